@@ -3,6 +3,7 @@ package v1
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"strings"
 	"time"
 
@@ -82,4 +83,25 @@ func (s EventSpec) Repeat(old *Event, message string, now time.Time) *Event {
 	e.Status.Count++
 	e.Status.Last, e.Status.Message = now, message
 	return e
+}
+
+func eventIndex(o meta.Object) []meta.IndexEntry {
+	return []meta.IndexEntry{{Index: ByAbout, Value: o.(*Event).Spec.About.String()}}
+}
+
+func byLast(a, b meta.Object) bool {
+	x, y := a.(*Event), b.(*Event)
+	if !x.Status.Last.Equal(y.Status.Last) {
+		return x.Status.Last.Before(y.Status.Last)
+	}
+	return x.Metadata.Name < y.Metadata.Name
+}
+
+var eventColumns = []meta.Column{
+	column("LAST", func(e *Event, now time.Time) string { return Age(e.Status.Last, now) }),
+	column("TYPE", func(e *Event, _ time.Time) string { return string(e.Spec.Type) }),
+	column("ABOUT", func(e *Event, _ time.Time) string { return strings.ToLower(e.Spec.About.String()) }),
+	column("REASON", func(e *Event, _ time.Time) string { return e.Spec.Reason }),
+	column("COUNT", func(e *Event, _ time.Time) string { return fmt.Sprint(e.Status.Count) }),
+	column("MESSAGE", func(e *Event, _ time.Time) string { return e.Status.Message }),
 }

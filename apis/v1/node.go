@@ -1,8 +1,10 @@
 package v1
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
+	"time"
 
 	"warren.io/warren/apis/meta"
 )
@@ -175,10 +177,34 @@ func nodeRemovable(o meta.Object) string {
 	return ""
 }
 
-// taskHostedOn returns the node whose agent holds a task.
-func taskHostedOn(o meta.Object) meta.Key {
-	if node := o.(*Task).Spec.Node; node != "" {
-		return meta.Key{Kind: "Node", Name: node}
+var nodeColumns = []meta.Column{
+	column("STATE", func(n *Node, _ time.Time) string { return NodeSummary(n) }),
+	column("ROLE", func(n *Node, _ time.Time) string { return string(n.Status.Role) }),
+	column("CPU", func(n *Node, _ time.Time) string { return n.Status.Capacity.CPU.String() }),
+	column("MEMORY", func(n *Node, _ time.Time) string { return Size(n.Status.Capacity.Memory) }),
+	column("SUBNET", func(n *Node, _ time.Time) string { return n.Status.Subnet }),
+	column("VERSION", func(n *Node, _ time.Time) string { return n.Status.Version }),
+	column("AGE", func(n *Node, now time.Time) string { return Age(n.Metadata.Created, now) }),
+	wideColumn("ADDRESS", func(n *Node, _ time.Time) string { return n.Status.Address }),
+	wideColumn("PLATFORM", func(n *Node, _ time.Time) string { return n.Status.OS + "/" + n.Status.Arch }),
+	wideColumn("KERNEL", func(n *Node, _ time.Time) string { return n.Status.Kernel }),
+}
+
+// NodeSummary returns the state of a node, and whether it is cordoned or drained.
+func NodeSummary(n *Node) string {
+	word := cmp.Or(string(n.Status.State), "Joining")
+	if ActiveMachine(n) != "" {
+		word += "," + ConditionDuplicated
 	}
-	return meta.Key{}
+	if n.Status.Locked {
+		word += ",Locked"
+	}
+	switch {
+	case n.Spec.Drain != "":
+		return word + ",Draining"
+	case n.Spec.Unschedulable:
+		return word + ",Cordoned"
+	default:
+		return word
+	}
 }

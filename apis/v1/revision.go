@@ -159,3 +159,7 @@ func HasKey(o meta.Object, key string) bool {
 	}
 	return false
 }
+
+func revisionIndex(o meta.Object) []meta.IndexEntry {
+	return []meta.IndexEntry{{Index: ByService, Value: o.(*Revision).Spec.Service}}
+}

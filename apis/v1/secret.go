@@ -3,7 +3,6 @@ package v1
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"strings"
@@ -132,46 +131,6 @@ var secretColumns = []meta.Column{
 	column("AGE", func(s *Secret, now time.Time) string { return Age(s.Metadata.Created, now) }),
 }
 
-// Config holds files for services that are not secret. Since 0.2.
-type Config = meta.Resource[ConfigSpec, ConfigStatus]
-
-// ConfigSpec is written by users.
-type ConfigSpec struct {
-	// Data are files as text, by name.
-	Data map[string]string `json:"data,omitempty"`
-	// BinaryData are files in base64, by name.
-	BinaryData map[string]Blob `json:"binaryData,omitempty"`
-}
-
-// ConfigStatus is empty in this release.
-type ConfigStatus struct{}
-
-// Kind implements meta.Spec.
-func (*ConfigSpec) Kind() string { return "Config" }
-
-// Default implements meta.Spec.
-func (*ConfigSpec) Default() {}
-
-// DeleteProtected implements meta.DeleteProtected.
-func (*ConfigSpec) DeleteProtected() {}
-
-// Validate implements meta.Spec.
-func (s *ConfigSpec) Validate(p *meta.Problems, at string) {
-	c := dataCheck{p: p, seen: map[string]string{}}
-	for _, key := range meta.SortedKeys(s.Data) {
-		c.add(at+".data", key, len(s.Data[key]))
-	}
-	for _, key := range meta.SortedKeys(s.BinaryData) {
-		c.add(at+".binaryData", key, len(s.BinaryData[key]))
-	}
-	c.total(at)
-}
-
-var configColumns = []meta.Column{
-	column("FILES", func(c *Config, _ time.Time) string { return fmt.Sprint(len(c.Spec.Data) + len(c.Spec.BinaryData)) }),
-	column("AGE", func(c *Config, now time.Time) string { return Age(c.Metadata.Created, now) }),
-}
-
 // Prepare implements meta.Preparer. It moves the values to the encrypted content, and describes them in keys.
 func (s *SecretSpec) Prepare(old any, p *meta.Problems) {
 	values := make(Values, len(s.StringData.Values)+len(s.Data.Values)+len(s.Keys))
@@ -217,73 +176,4 @@ func (s *SecretSpec) content() (c *Content, unreadable bool) {
 		return &Content{}, s.Content.Sealed != ""
 	}
 	return c, false
-}
-
-// References implements meta.Referrer.
-func (s *ServiceSpec) References() []meta.Key {
-	all, _ := s.Sources()
-	return append(all, s.volumeKeys()...)
-}
-
-// Delivery is a version of a Secret or Config for a node that runs a task with it. It is encrypted, so that only this node can read
-// it. The leader creates and deletes deliveries. The node keeps a copy on disk for when it is disconnected. Since 0.2.
-type Delivery = meta.Resource[DeliverySpec, DeliveryStatus]
-
-// DeliverySpec is immutable.
-type DeliverySpec struct {
-	// Node is the recipient.
-	Node string `json:"node"`
-	// Source is the Secret or Config, and its version.
-	Source Source `json:"source"`
-	// Sealed are the values by key, in JSON, encrypted to the node's key with HPKE, in base64.
-	Sealed string `json:"sealed"`
-}
-
-// DeliveryStatus is empty in this release.
-type DeliveryStatus struct{}
-
-// Kind implements meta.Spec.
-func (*DeliverySpec) Kind() string { return "Delivery" }
-
-// Default implements meta.Spec.
-func (*DeliverySpec) Default() {}
-
-// Validate implements meta.Spec.
-func (*DeliverySpec) Validate(*meta.Problems, string) {}
-
-// Redact implements meta.Redacter.
-func (s *DeliverySpec) Redact() { s.Sealed = "" }
-
-// AssociatedData binds a delivery to its node, source and version: with any other it cannot be decrypted.
-func (s Source) AssociatedData(node string) []byte {
-	text, _ := json.Marshal([]any{"warren delivery 1", node, s.Kind, s.Name, s.Version})
-	return text
-}
-
-// DeliveryFor returns the delivery that a task uses: the version for which the task was created or, if that was never delivered, the
-// next one. A task that follows its source uses the latest. It returns nil if there is none yet.
-func DeliveryFor(s Source, all []*Delivery) (found *Delivery) {
-	for _, d := range all {
-		is := d.Spec.Source
-		if is.Key() != s.Key() || is.Version < s.Version {
-			continue
-		}
-		if found == nil || (is.Version < found.Spec.Source.Version) == (s.Version > 0) {
-			found = d
-		}
-	}
-	return found
-}
-
-// ReasonSourceMissing is the reason of the condition Updated of a service that uses a Secret, a Config or a key that does not exist.
-const ReasonSourceMissing = "SourceMissing"
-
-// ContentVersion returns the version of the content of a Secret or Config. It grows with each change, even if the object is deleted
-// and created again.
-func ContentVersion(o meta.Object) int64 { return o.Meta().UID + o.Meta().Generation }
-
-var deliveryColumns = []meta.Column{
-	column("NODE", func(d *Delivery, _ time.Time) string { return d.Spec.Node }),
-	column("SOURCE", func(d *Delivery, _ time.Time) string { return d.Spec.Source.Key().String() }),
-	column("AGE", func(d *Delivery, now time.Time) string { return Age(d.Metadata.Created, now) }),
 }

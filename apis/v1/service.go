@@ -1,6 +1,7 @@
 package v1
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -327,4 +328,29 @@ func checkNames(p *meta.Problems, at string, names []string) {
 			p.Add(at+index(i), "%q is listed twice", n)
 		}
 	}
+}
+
+// References implements meta.Referrer.
+func (s *ServiceSpec) References() []meta.Key {
+	all, _ := s.Sources()
+	return append(all, s.volumeKeys()...)
+}
+
+func serviceIndex(o meta.Object) (out []meta.IndexEntry) {
+	for _, key := range o.(*Service).Spec.References() {
+		out = append(out, meta.IndexEntry{Index: BySource, Value: key.String()})
+	}
+	return out
+}
+
+var serviceColumns = []meta.Column{
+	column("MODE", func(s *Service, _ time.Time) string { return string(s.Spec.Mode) }),
+	column("READY", func(s *Service, _ time.Time) string {
+		return fmt.Sprintf("%d/%d", s.Status.Ready, s.Status.Desired)
+	}),
+	column("UPDATED", func(s *Service, _ time.Time) string { return fmt.Sprint(s.Status.Updated) }),
+	column("PORTS", func(s *Service, _ time.Time) string { return cmp.Or(FormatPorts(s.Spec.Ports), "-") }),
+	column("IMAGE", func(s *Service, _ time.Time) string { return s.Spec.Image }),
+	column("AGE", func(s *Service, now time.Time) string { return Age(s.Metadata.Created, now) }),
+	wideColumn("DIGEST", func(s *Service, _ time.Time) string { return shortDigest(s.Status.Image.Digest) }),
 }

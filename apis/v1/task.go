@@ -1,6 +1,7 @@
 package v1
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -187,4 +188,65 @@ func (s *TaskSpec) Validate(p *meta.Problems, at string) {
 	if s.Service == "" {
 		p.Add(at+".service", "is required")
 	}
+}
+
+// taskHostedOn returns the node whose agent holds a task.
+func taskHostedOn(o meta.Object) meta.Key {
+	if node := o.(*Task).Spec.Node; node != "" {
+		return meta.Key{Kind: "Node", Name: node}
+	}
+	return meta.Key{}
+}
+
+func taskIndex(o meta.Object) []meta.IndexEntry {
+	t := o.(*Task)
+	out := []meta.IndexEntry{{Index: ByNode, Value: t.Spec.Node}, {Index: ByService, Value: t.Spec.Service}}
+	for _, s := range t.Spec.AllSources() {
+		out = append(out, meta.IndexEntry{Index: BySource, Value: s.Key().String()})
+	}
+	return out
+}
+
+var taskColumns = []meta.Column{
+	column("STATUS", func(t *Task, _ time.Time) string { return TaskSummary(t) }),
+	column("RESTARTS", func(t *Task, _ time.Time) string { return fmt.Sprint(t.Status.Restarts) }),
+	column("NODE", func(t *Task, _ time.Time) string { return t.Spec.Node }),
+	column("ADDRESS", func(t *Task, _ time.Time) string { return t.Status.Address }),
+	column("AGE", func(t *Task, now time.Time) string { return Age(t.Metadata.Created, now) }),
+	wideColumn("IMAGE", func(t *Task, _ time.Time) string { return t.Spec.Image }),
+	wideColumn("DIGEST", func(t *Task, _ time.Time) string { return shortDigest(t.Status.ImageDigest) }),
+	wideColumn("PID", func(t *Task, _ time.Time) string { return strings.TrimPrefix(fmt.Sprint(t.Status.PID), "0") }),
+	wideColumn("MESSAGE", func(t *Task, _ time.Time) string { return TaskProblem(t) }),
+}
+
+// TaskProblem returns a sentence that says why a task does not run, as far as known, or "" if it does.
+func TaskProblem(t *Task) string {
+	if t.Status.Ready {
+		return ""
+	}
+	var causes []string
+	for _, r := range t.Status.Pending {
+		causes = append(causes, r.Message)
+	}
+	switch {
+	case len(causes) > 0:
+		return strings.Join(causes, ", ")
+	case t.Status.Message != "":
+		return t.Status.Message
+	}
+	return t.Status.Reason
+}
+
+// TaskSummary returns the state of a task in one word.
+func TaskSummary(t *Task) string {
+	s := t.Status
+	switch {
+	case !t.Metadata.Deleted.IsZero():
+		return "Stopping"
+	case s.Phase == "":
+		return string(TaskPending)
+	case s.Reason != "" && !s.Ready && s.Phase != TaskPending:
+		return s.Reason
+	}
+	return string(s.Phase)
 }

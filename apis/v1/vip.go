@@ -1,12 +1,14 @@
 package v1
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"warren.io/warren/apis/meta"
 )
@@ -228,4 +230,23 @@ func FormatPorts(ports []ServicePort) string {
 		}
 	}
 	return strings.Join(words, ",")
+}
+
+func vipIndex(o meta.Object) []meta.IndexEntry {
+	v := o.(*VIP)
+	out, seen := []meta.IndexEntry{{Index: ByAddress, Value: v.Spec.Address}}, map[string]bool{}
+	for _, b := range v.Spec.Backends {
+		if !seen[b.Node] {
+			seen[b.Node] = true
+			out = append(out, meta.IndexEntry{Index: ByNode, Value: b.Node})
+		}
+	}
+	return out
+}
+
+var vipColumns = []meta.Column{
+	column("ADDRESS", func(v *VIP, _ time.Time) string { return cmp.Or(v.Spec.Address, "-") }),
+	column("PORTS", func(v *VIP, _ time.Time) string { return cmp.Or(FormatPorts(v.Spec.Ports), "-") }),
+	column("BACKENDS", func(v *VIP, _ time.Time) string { return fmt.Sprint(len(v.Spec.Backends)) }),
+	column("AGE", func(v *VIP, now time.Time) string { return Age(v.Metadata.Created, now) }),
 }

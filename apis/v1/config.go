@@ -1,0 +1,48 @@
+package v1
+
+import (
+	"fmt"
+	"time"
+
+	"warren.io/warren/apis/meta"
+)
+
+// Config holds files for services that are not secret. Since 0.2.
+type Config = meta.Resource[ConfigSpec, ConfigStatus]
+
+// ConfigSpec is written by users.
+type ConfigSpec struct {
+	// Data are files as text, by name.
+	Data map[string]string `json:"data,omitempty"`
+	// BinaryData are files in base64, by name.
+	BinaryData map[string]Blob `json:"binaryData,omitempty"`
+}
+
+// ConfigStatus is empty in this release.
+type ConfigStatus struct{}
+
+// Kind implements meta.Spec.
+func (*ConfigSpec) Kind() string { return "Config" }
+
+// Default implements meta.Spec.
+func (*ConfigSpec) Default() {}
+
+// DeleteProtected implements meta.DeleteProtected.
+func (*ConfigSpec) DeleteProtected() {}
+
+// Validate implements meta.Spec.
+func (s *ConfigSpec) Validate(p *meta.Problems, at string) {
+	c := dataCheck{p: p, seen: map[string]string{}}
+	for _, key := range meta.SortedKeys(s.Data) {
+		c.add(at+".data", key, len(s.Data[key]))
+	}
+	for _, key := range meta.SortedKeys(s.BinaryData) {
+		c.add(at+".binaryData", key, len(s.BinaryData[key]))
+	}
+	c.total(at)
+}
+
+var configColumns = []meta.Column{
+	column("FILES", func(c *Config, _ time.Time) string { return fmt.Sprint(len(c.Spec.Data) + len(c.Spec.BinaryData)) }),
+	column("AGE", func(c *Config, now time.Time) string { return Age(c.Metadata.Created, now) }),
+}

@@ -1,0 +1,67 @@
+package v1
+
+import (
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+)
+
+// User is a person who has logged in. Deleting it revokes access at once.
+type User = meta.Resource[UserSpec, UserStatus]
+
+// UserSpec is set when the person logs in. Administrators can change the role later.
+type UserSpec struct {
+	// Role is viewer, operator or admin.
+	Role Role `json:"role"`
+}
+
+// UserStatus is written when the person logs in.
+type UserStatus struct {
+	// Identity is the SHA-256 of the person's public key, in hex.
+	Identity string `json:"identity,omitempty"`
+	// LoggedIn is when the person last logged in.
+	LoggedIn time.Time `json:"loggedIn,omitzero"`
+	// Signer is the fingerprint of the authority that signed the newest certificate; empty if unknown.
+	Signer string `json:"signer,omitempty"`
+}
+
+// The roles of people.
+const (
+	RoleViewer   Role = "viewer"
+	RoleOperator Role = "operator"
+)
+
+// AdminName is the name in the administrator's certificate that the first manager creates. There is no User of that name: the
+// certificate is valid without one.
+const AdminName = "admin"
+
+// UserRoles are the roles of people. Each includes the rights of the ones before it.
+var UserRoles = []Role{RoleViewer, RoleOperator, RoleAdmin}
+
+// IsUserRole reports whether a role is that of a person, not of a machine.
+func (r Role) IsUserRole() bool { return slices.Contains(UserRoles, r) }
+
+// AtLeast reports whether a role includes the rights of another one.
+func (r Role) AtLeast(other Role) bool {
+	return r.IsUserRole() && other.IsUserRole() && slices.Index(UserRoles, r) >= slices.Index(UserRoles, other)
+}
+
+// Kind implements meta.Spec.
+func (*UserSpec) Kind() string { return "User" }
+
+// Default implements meta.Spec.
+func (*UserSpec) Default() {}
+
+// Validate implements meta.Spec.
+func (s *UserSpec) Validate(p *meta.Problems, at string) {
+	if !s.Role.IsUserRole() {
+		p.Add(at+".role", "%s", notAllowed(string(s.Role), []string{string(RoleViewer), string(RoleOperator), string(RoleAdmin)}))
+	}
+}
+
+var userColumns = []meta.Column{
+	column("ROLE", func(u *User, _ time.Time) string { return string(u.Spec.Role) }),
+	column("LOGGED IN", func(u *User, now time.Time) string { return Age(u.Status.LoggedIn, now) }),
+	column("AGE", func(u *User, now time.Time) string { return Age(u.Metadata.Created, now) }),
+}
