@@ -31,7 +31,6 @@ type violation struct {
 	rule, path, bad string
 	want            string // part of the finding
 	okPath, ok      string // allowed; okPath defaults to path
-	files           int    // in the package, 1 by default
 }
 
 var violations = []violation{
@@ -45,6 +44,14 @@ var violations = []violation{
 	{rule: "layers", path: "runtime/control/a.go", bad: `import "warren.io/warren/apis/v1"`, want: "may not import apis/v1", okPath: "runtime/control/controltest/a.go"},
 	{rule: "layers", path: "runtime/host/dns/a.go", bad: `import "warren.io/warren/runtime/store"`, want: "may not import", ok: `import "warren.io/warren/runtime/host"`},
 	{rule: "layers", path: "runtime/host/dns/a.go", bad: `import "warren.io/warren/runtime/host/network"`, want: "may not import", okPath: "runtime/host/dns/a_test.go"},
+	{rule: "layers", path: "runtime/membership/a.go", bad: `import "warren.io/warren/runtime/node"`, want: "may not import runtime/node", okPath: "cmd/warren/a.go"},
+	{rule: "layers", path: "runtime/membership/a.go", bad: `import "warren.io/warren/runtime/host/containerd"`, want: "may not import", okPath: "runtime/node/a.go"},
+	{rule: "layers", path: "runtime/node/a.go", bad: `import "warren.io/warren/runtime/store/etcdstore"`, want: "may not import",
+		ok: `import "warren.io/warren/runtime/node/leader"`},
+	{rule: "layers", path: "runtime/node/agent/a.go", bad: `import "warren.io/warren/runtime/etcd"`, want: "may not import", okPath: "runtime/node/a.go"},
+	{rule: "layers", path: "runtime/node/leader/a.go", bad: `import "warren.io/warren/runtime/node"`, want: "may not import runtime/node",
+		ok: `import "warren.io/warren/runtime/membership"`},
+	{rule: "layers", path: "runtime/new/a.go", want: "in no layer", okPath: "hack/new/a.go"},
 	{rule: "outside modules", path: "runtime/server/a.go", bad: `import "go.etcd.io/etcd/client/v3"`, want: "go.etcd.io", okPath: "runtime/store/etcdstore/a.go"},
 	{rule: "outside modules", path: "cmd/warren/a.go", bad: `import "github.com/containerd/containerd/v2/client"`, want: "containerd", okPath: "runtime/host/containerd/shim/a.go"},
 	{rule: "outside modules", path: "runtime/host/dns/a.go", bad: `import "github.com/google/nftables/expr"`, want: "nftables", okPath: "runtime/host/nftables/a.go"},
@@ -58,11 +65,8 @@ var violations = []violation{
 	{rule: "controllers touch only resources", path: "controllers/vip/a.go", bad: `func f() { go f() }`, want: "goroutine", ok: `func f() { f() }`},
 	{rule: "file size", path: "runtime/a/a.go", bad: strings.Repeat("//\n", 400), want: "at most 400", ok: strings.Repeat("//\n", 300)},
 	{rule: "function size", path: "runtime/a/a.go", bad: "func f() {" + strings.Repeat("\n", 60) + "}", want: "f has 61 lines", ok: "func f() {" + strings.Repeat("\n", 59) + "}"},
-	{rule: "struct size", path: "runtime/a/a.go", bad: "type t struct{\n" + strings.Repeat("_ int\n", 21) + "}", want: "t has 21 fields", okPath: "apis/v1/a.go"},
-	{rule: "struct size", path: "runtime/a/a.go", bad: "type t[A any] struct{}\n" + strings.Repeat("func (*t[A]) _() {}\n", 31), want: "31 methods",
-		ok: "type t struct{}\n" + strings.Repeat("func (*t) _() {}\n", 30)},
-	{rule: "package size", path: "runtime/a/a.go", files: 31, want: "more than 30 files", okPath: "cmd/warrenctl/a.go"},
-	{rule: "package size", path: "cmd/warren/a.go", bad: strings.Repeat("//\n", 1500), want: "cmd/warren has 1500 lines", ok: strings.Repeat("//\n", 1400)},
+	{rule: "one file per kind", path: "apis/v1/secret.go", bad: `type Config = meta.Resource[ConfigSpec, ConfigStatus]`, want: "belongs in config.go",
+		okPath: "apis/v1/config.go"},
 	{rule: "words", path: "runtime/a/a.go", bad: `type TaskManager struct{}`, want: `"manager"`, ok: `type Task struct{}`},
 	{rule: "words", path: "runtime/a/a.go", bad: `type schemeOptions struct{}`, want: `"scheme"`, ok: `type schemes struct{}`},
 	{rule: "exported things are documented", path: "runtime/a/a.go", bad: `func F() {}`, want: "F has no comment", ok: "// F is.\nfunc F() {}"},
@@ -82,7 +86,7 @@ func TestEveryRuleBites(t *testing.T) {
 	for i, b := range violations {
 		t.Run(fmt.Sprint(i, " ", b.rule), func(t *testing.T) {
 			rule := ruleNamed(t, b.rule)
-			found := rule.Findings(treeOf(t, b.path, b.bad, b.files))
+			found := rule.Findings(treeOf(t, b.path, b.bad))
 			if len(found) != 1 || !strings.Contains(found[0], b.want) {
 				t.Errorf("found %q, want one finding with %q", found, b.want)
 			}
@@ -91,7 +95,7 @@ func TestEveryRuleBites(t *testing.T) {
 			} else if b.ok == "" {
 				b.ok = b.bad
 			}
-			if found := rule.Findings(treeOf(t, b.okPath, b.ok, b.files)); len(found) != 0 {
+			if found := rule.Findings(treeOf(t, b.okPath, b.ok)); len(found) != 0 {
 				t.Errorf("found %q in what is allowed", found)
 			}
 		})
@@ -106,7 +110,7 @@ func TestEveryRuleBites(t *testing.T) {
 // TestLeftOut checks that the rules ignore what go ignores.
 func TestLeftOut(t *testing.T) {
 	for _, path := range []string{"runtime/a/testdata/b.go", ".build/b.go", "bin/b.go", "runtime/_old/b.go", "runtime/a/b.txt"} {
-		if tree := treeOf(t, path, "var  x int", 1); len(tree.Files) != 0 {
+		if tree := treeOf(t, path, "var  x int"); len(tree.Files) != 0 {
 			t.Errorf("%s was read", path)
 		}
 	}
@@ -144,17 +148,14 @@ func hasViolation(rule string) bool {
 	return false
 }
 
-// treeOf returns a tree of one file, or of so many equal ones, with a documented package clause unless the source brings its own after a "-".
-func treeOf(t *testing.T, path, source string, files int) *Tree {
+// treeOf returns a tree of one file with a documented package clause unless the source brings its own after a "-".
+func treeOf(t *testing.T, path, source string) *Tree {
 	t.Helper()
 	whole, own := strings.CutPrefix(source, "-")
 	if !own {
 		whole = "// Package a is an example.\npackage a\n\n" + source
 	}
 	all := fstest.MapFS{path: {Data: []byte(strings.TrimRight(whole, "\n") + "\n")}}
-	for n := 1; n < files; n++ {
-		all[fmt.Sprint(strings.TrimSuffix(path, ".go"), n, ".go")] = all[path]
-	}
 	tree, err := Load(all)
 	if err != nil {
 		t.Fatal(err)

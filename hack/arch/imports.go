@@ -19,8 +19,11 @@ func layerOf(dir string) string {
 
 func checkLayers(f *File) []string {
 	layer := layerOf(f.Dir())
-	if layer == "" {
+	if top, _, _ := strings.Cut(f.Dir(), "/"); unlayered[top] {
 		return nil
+	}
+	if layer == "" {
+		return []string{f.At(f.AST.Name, "%s is in no layer: say in hack/arch/rules.go what it may import", f.Dir())}
 	}
 	var found []string
 	f.Imports(func(imported string, own bool, at ast.Node) {

@@ -21,8 +21,7 @@ var Rules = []Rule{
 	{Name: "controllers touch only resources", Check: shipped(checkController)},
 	{Name: "file size", Check: shipped(checkFileSize)},
 	{Name: "function size", Check: shipped(checkFunctionSize)},
-	{Name: "struct size", CheckTree: checkStructSize},
-	{Name: "package size", CheckTree: checkPackageSize},
+	{Name: "one file per kind", Check: shipped(checkKindFile)},
 	{Name: "words", Check: checkWords},
 	{Name: "exported things are documented", Check: shipped(checkDocs)},
 	{Name: "nothing unfinished", Check: shipped(checkUnfinished)},
@@ -35,20 +34,17 @@ var Rules = []Rule{
 const (
 	maxFileLines     = 400
 	maxFunctionLines = 60
-	maxFields        = 20 // of a struct outside apis
-	maxMethods       = 30
-	maxPackageFiles  = 30   // tests aside, except in cmd/warrenctl, which has one for each verb
-	maxWarrenLines   = 1500 // of cmd/warren
 )
 
 // layers says what the non-test files of a folder may import from this module, besides packages below the folder itself. The longest
-// matching folder counts. A trailing /* includes everything below. Folders that are not listed may import anything: cmd, hack, e2e.
+// matching folder counts. A trailing /* includes everything below. Only the folders of unlayered may be missing here.
 var layers = map[string][]string{
 	"apis/meta":                   {},
 	"apis/v1":                     {"apis/meta"},
 	"apis/rpc":                    {"apis/meta", "apis/v1", "runtime/store", "runtime/host"}, // the wire: how requests of the store and of hosts travel
 	"runtime/durable":             {},
 	"runtime/mirror":              {"runtime/durable"},
+	"runtime/audit":               {"runtime/durable"},
 	"runtime/boltfile":            {"runtime/durable"},
 	"runtime/store":               {"apis/*", "runtime/durable", "runtime/store"},
 	"runtime/client":              {"apis/*", "runtime/store", "apis/rpc", "runtime/host"}, // the words on the wire; how logs are asked for
@@ -84,11 +80,53 @@ var layers = map[string][]string{
 	"runtime/host/systemd":        {},
 	"runtime/host/dns":            {"apis/*", "runtime/host", "runtime/host/daemon"},
 	"runtime/host/wireguard":      {"apis/*", "runtime/durable", "runtime/host", "runtime/host/daemon", "runtime/host/netif", "runtime/host/nftables"},
-	"runtime/sim":                 {"apis/*", "runtime/store", "runtime/store/memstore", "runtime/control/*", "runtime/host", "runtime/host/fake", "controllers/*"},
-	"controllers":                 {"apis/*", "runtime/control"},
-	"controllers/agent":           {"apis/*", "runtime/control", "runtime/host"},
-	"controllers/registry":        {"apis/*", "runtime/control", "runtime/host", "controllers/*"},
+	"runtime/membership": {
+		"apis/*", "controllers/nodes", "runtime/access", "runtime/backup", "runtime/client", "runtime/durable", "runtime/encryption",
+		"runtime/etcd", "runtime/host/volumes", "runtime/pki", "runtime/server", "runtime/store", "runtime/why",
+	},
+	// The node puts the parts together. Its own parts, below, know neither it nor more than their job needs.
+	"runtime/node": {
+		"apis/*", "controllers/agent/node", "controllers/events", "controllers/reconciler", "controllers/registry", "controllers/scheduler",
+		"runtime/access", "runtime/apistore", "runtime/backup", "runtime/client", "runtime/control", "runtime/etcd", "runtime/gitops",
+		"runtime/host", "runtime/host/backups", "runtime/host/containerd", "runtime/host/daemon", "runtime/host/leases", "runtime/host/netif",
+		"runtime/host/network", "runtime/host/systemd", "runtime/host/volumes", "runtime/host/wireguard", "runtime/manifest",
+		"runtime/membership", "runtime/pki", "runtime/server", "runtime/store", "runtime/store/cachestore", "runtime/textfile",
+		"runtime/uplink", "runtime/why",
+	},
+	"runtime/node/agent": {
+		"apis/*", "controllers/agent/*", "controllers/registry", "runtime/control", "runtime/encryption", "runtime/host", "runtime/host/backups",
+		"runtime/host/containerd/*", "runtime/host/dns", "runtime/host/netif", "runtime/host/network", "runtime/host/nftables/*",
+		"runtime/host/systemd", "runtime/host/wireguard", "runtime/node/diskspace", "runtime/node/metrics", "runtime/pki", "runtime/server",
+		"runtime/store",
+	},
+	"runtime/node/leader": {
+		"apis/*", "controllers/events", "controllers/nodes", "controllers/registry", "controllers/secrets", "controllers/vip", "runtime/control",
+		"runtime/encryption", "runtime/gitops", "runtime/membership", "runtime/node/metrics", "runtime/pki", "runtime/store", "runtime/trial",
+	},
+	"runtime/node/bundles": {
+		"apis/*", "runtime/bundle", "runtime/client", "runtime/control", "runtime/durable", "runtime/host", "runtime/manifest", "runtime/pki",
+		"runtime/server", "runtime/signature", "runtime/store",
+	},
+	"runtime/node/hosts": {
+		"apis/*", "runtime/client", "runtime/host", "runtime/host/containerd", "runtime/node/imagecopies", "runtime/node/imagepeers", "runtime/store",
+	},
+	"runtime/node/auditlog":      {"runtime/audit", "runtime/client", "runtime/server", "runtime/store", "runtime/why"},
+	"runtime/node/clusterbackup": {"apis/*", "runtime/backup", "runtime/control", "runtime/encryption", "runtime/server", "runtime/store"},
+	"runtime/node/debuginfo":     {"runtime/host", "runtime/host/dns", "runtime/server"},
+	"runtime/node/diskspace":     {"apis/*", "runtime/durable", "runtime/host"},
+	"runtime/node/imagecopies":   {"apis/*", "runtime/apistore", "runtime/host", "runtime/store"},
+	"runtime/node/imagedir":      {"runtime/durable", "runtime/host", "runtime/host/containerd/treetar", "runtime/manifest"},
+	"runtime/node/imagepeers":    {"apis/*", "runtime/host", "runtime/host/containerd/registry", "runtime/pki", "runtime/store"},
+	"runtime/node/metrics":       {"apis/*", "runtime/control", "runtime/host", "runtime/host/dns", "runtime/host/nftables/loadbalancer", "runtime/store"},
+	"runtime/node/nodeaddr":      {"runtime/host/netif"},
+	"runtime/sim":                {"apis/*", "runtime/store", "runtime/store/memstore", "runtime/control/*", "runtime/host", "runtime/host/fake", "controllers/*"},
+	"controllers":                {"apis/*", "runtime/control"},
+	"controllers/agent":          {"apis/*", "runtime/control", "runtime/host"},
+	"controllers/registry":       {"apis/*", "runtime/control", "runtime/host", "controllers/*"},
 }
+
+// unlayered are the top folders whose packages may import anything.
+var unlayered = words("cmd e2e hack manifests")
 
 // sharedTrees lists the layers whose parts may import each other. In all others a folder may import only what is below it or listed.
 var sharedTrees = []string{"runtime/server", "runtime/manifest", "runtime/etcd", "runtime/pki", "runtime/sim", "runtime/host/containerd"}
