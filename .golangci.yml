@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e]
+  build-tags: [e2e, grpcnotrace, no_rdt, urfave_cli_no_docs] # those of hack/env, for its build cache
 
 linters:
   default: none

@@ -1,16 +1,19 @@
 # Warren's build. `make` prints the targets. All output goes to bin/ and .build/.
 
+# Recipes run in the environment of hack/env.
+export GOFLAGS     := $(shell . hack/env && echo "$$GOFLAGS")
+export PATH        := $(shell . hack/env && echo "$$PATH")
+export CGO_ENABLED := 0
+
 GO     ?= go
+TAGS   := $(patsubst -tags=%,%,$(filter -tags=%,$(GOFLAGS)))
 SEEDS  ?= 200
 ARCHES ?= amd64 arm64
-HOST   := $(shell GOARCH= $(GO) env GOARCH)
+HOST   := $(shell . hack/env && $(GO) env GOHOSTARCH)
 GOARCH ?= $(HOST)
 export GOARCH
 # Programs and tests that run on this machine are built for it, whatever GOARCH says.
 GO_HERE := GOARCH=$(HOST) $(GO)
-
-# The product is built and tested without cgo.
-export CGO_ENABLED = 0
 
 ifeq ($(GOARCH),$(HOST))
 BIN   := bin
@@ -21,13 +24,13 @@ HELLO := .build/hello-$(GOARCH).tar
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help deps assets build package install warrenctl size hello run lint test test-unit test-e2e test-vm sim sim-long mutants linear bench bench-peers clean
+.PHONY: help deps assets build package install warrenctl size hello run lint test test-all test-rest test-long test-unit test-e2e test-vm sim sim-long mutants linear bench bench-peers clean
 
 help: ## print this
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 	@echo '  GOARCH=arm64 with build and size makes bin/arm64/warren, with hello .build/hello-arm64.tar'
 
-deps: ## install what building and testing needs (as root on Debian), or list it
+deps: ## install what a build needs (as root on Debian), or list it
 	@hack/deps
 
 # No file times here: go build knows what changed, and takes half a second if nothing did.
@@ -44,7 +47,7 @@ package: build hello ## make a .deb, a .rpm and a .tar.gz in bin/packages for ea
 install: build hello ## install this build here as a service (as root), or only its files below DESTDIR
 	@DESTDIR='$(DESTDIR)' hack/package/install
 
-warrenctl: deps ## build warrenctl for laptops, bin/warrenctl-OS-ARCH for Linux, macOS and Windows; SYSTEMS=darwin/arm64 for one of them
+warrenctl: ## build warrenctl for laptops, bin/warrenctl-OS-ARCH for Linux, macOS and Windows; SYSTEMS=darwin/arm64 for one of them
 	@hack/build-warrenctl
 
 size: build ## print the size of the binary, plain and compressed
@@ -56,21 +59,34 @@ hello: ## pack the demo web server into an OCI image archive, .build/hello.tar
 run: build hello ## start a node in the foreground with the demo stack (as root); Ctrl-C cleans up
 	@exec hack/run
 
-lint: ## run gofmt, the tests of the architecture and of the contributors' guide, golangci-lint with go vet, and go vet for arm64
+lint: ## run gofmt and golangci-lint, and check that the code compiles for arm64, macOS and Windows
 	@unformatted=$$(gofmt -l apis cmd controllers e2e hack runtime 2>/dev/null); \
 		[ -z "$$unformatted" ] || { echo "run gofmt on:"; echo "$$unformatted"; exit 1; }
-	@$(GO_HERE) test ./hack/arch ./hack/guide
 	@hack/golangci-lint
-	@GOARCH=arm64 CGO_ENABLED=0 go vet ./cmd/warren
+	@$(GO_HERE) run ./hack/portable
 
-test: deps ## run everything: lint, fast tests, simulation, end-to-end tests (as root)
-	@hack/test
+test: ## run vet, the unit tests, the simulation and, as root, the smoke tests on real nodes
+	@hack/deps test
+	@$(GO_HERE) run ./hack/tiers quick
 
-test-unit: ## run the fast tests, without root and containers
-	@$(GO_HERE) test -short -p 4 ./... # many tests wait
+test-all: ## run make test, then the linter, the race detector, mutants and the other end-to-end tests (as root)
+	@$(MAKE) --no-print-directory test
+	@$(MAKE) --no-print-directory test-rest
 
-test-e2e: build hello ## test with real processes, networks and containers (as root)
-	@hack/test-e2e
+test-rest: # what test-all adds to test
+	@hack/deps all
+	@$(GO_HERE) run ./hack/tiers rest
+
+test-long: ## run the soak tests and 1,000 seeds of the simulation, and build for all systems (as root)
+	@hack/deps all
+	@$(GO_HERE) run ./hack/tiers long
+
+test-unit: ## run the unit tests, without root and containers
+	@$(GO_HERE) run ./hack/tiers unit
+
+test-e2e: ## run the end-to-end tests of test-all, or those that match RUN='TestReset|e2e/secrets' (as root)
+	@hack/deps all
+	@$(GO_HERE) run ./hack/tiers e2e '$(RUN)'
 
 test-vm: build hello ## test on virtual machines: reboots, a tunnel, arm64, POWER_CUTS=2 rounds of power cuts (as root; installs QEMU); WARREN_KVM=no emulates
 	@WARREN_POWER_CUTS=$(or $(POWER_CUTS),2) hack/test-vm
@@ -78,14 +94,14 @@ test-vm: build hello ## test on virtual machines: reboots, a tunnel, arm64, POWE
 sim: ## simulate SEEDS=200 small clusters with faults, and a large one; SEED=n repeats one
 	@SEEDS=$(SEEDS) $(GO_HERE) test -count=1 -timeout 30m -run '$(if $(SEED),Seeds,.)' ./runtime/sim
 
-sim-long: ## simulate 1,000 seeds, in less than 3 minutes on two processors
+sim-long: ## simulate 1,000 seeds
 	@$(MAKE) --no-print-directory sim SEEDS=1000
 
 mutants: ## break the controllers on purpose and check that the simulation notices
 	@$(GO_HERE) run ./hack/mutants
 
 linear: ## check the history of three etcd members under kills, pauses and cuts for LENGTH=10m; SEED=n repeats the faults
-	@WARREN_LINEAR=$(or $(LENGTH),10m) WARREN_LINEAR_SEED=$(SEED) $(GO_HERE) test -tags e2e -count=1 -timeout 0 -v -run Linearizability ./runtime/etcd
+	@WARREN_LINEAR=$(or $(LENGTH),10m) WARREN_LINEAR_SEED=$(SEED) $(GO_HERE) test -tags e2e,$(TAGS) -count=1 -timeout 0 -v -run Linearizability ./runtime/etcd
 
 bench: build hello ## measure starts, throughput, memory and idle load (as root); ARGS='-only start,idle -quick'
 	@$(GO_HERE) run ./hack/bench $(ARGS)

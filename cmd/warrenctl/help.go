@@ -1,11 +1,8 @@
 package warrenctl
 
 import (
-	"bytes"
-	"compress/gzip"
 	"embed"
 	"fmt"
-	"io"
 	"io/fs"
 	"strings"
 
@@ -54,12 +51,9 @@ func printTopic(p *program, app *cli.App, name string) error {
 	return usagef("no help on %q; topics and verbs: %s", name, strings.Join(all, ", "))
 }
 
-// Topic returns the text of a help topic. The small program for laptops has it compressed (hack/build-warrenctl).
+// Topic returns the text of a help topic.
 func Topic(name string) (string, bool) {
 	text, err := topics.ReadFile("help/" + name + ".md")
-	if packed, no := gzip.NewReader(bytes.NewReader(text)); no == nil {
-		text, err = io.ReadAll(packed)
-	}
 	return string(text), err == nil
 }
 
@@ -68,61 +62,69 @@ func topicNames() []string {
 	return collect(entries, func(e fs.DirEntry) string { return strings.TrimSuffix(e.Name(), ".md") })
 }
 
+// The templates of the help. They set the widths of columns themselves, so that all lists line up.
+const (
+	appHelp = `warrenctl: {{.App.Usage}}
+
+USAGE  warrenctl VERB [KIND[/NAME]] [FLAGS]
+
+{{template "verbs" .App.Commands}}
+TOPICS (warrenctl help TOPIC)
+  {{join topics ", "}}
+` + commonHelp
+	commandHelp = `warrenctl {{.Name}}: {{.Command.Usage}}
+
+USAGE  warrenctl {{.Name}} {{.Command.ArgsUsage}}
+{{with .Command.Description}}
+{{.}}
+{{end}}{{with .Command.Subcommands}}
+{{template "verbs" .}}{{end}}{{with .Command.Flags}}
+FLAGS
+{{template "flags" .}}{{end}}{{if .SeeTopic}}
+See also: warrenctl help {{.Name}}
+{{end}}` + commonHelp
+	commonHelp = `
+GLOBAL FLAGS
+{{template "flags" .App.Flags}}
+{{- define "verbs"}}VERBS
+{{range .}}  {{printf "%-12s %s" .Name .Usage}}
+{{end}}{{end}}
+{{- define "flags"}}{{range .}}  {{flag .}}
+{{end}}{{end}}`
+)
+
+// helpPage is what the templates are filled with.
+type helpPage struct {
+	App      *cli.App
+	Command  *cli.Command
+	Name     string // of Command, with that of its parent
+	SeeTopic bool   // a topic has the same name
+}
+
 // printUsage prints the help for a command, or for all.
 func printUsage(p *program, app *cli.App, l *commandLine) error {
+	page, template := helpPage{App: app}, commandHelp
 	switch {
 	case l.command == nil:
-		p.printf("warrenctl: %s\n\nUSAGE  warrenctl VERB [KIND[/NAME]] [FLAGS]\n\n", app.Usage)
-		printCommands(p, "VERBS", app.Commands)
-		p.printf("\nTOPICS (warrenctl help TOPIC)\n  %s\n", strings.Join(topicNames(), ", "))
+		template = appHelp
 	case l.subcommand != nil:
-		printCommandHelp(p, l.command.Name+" "+l.subcommand.Name, l.subcommand)
+		page.Command, page.Name = l.subcommand, l.command.Name+" "+l.subcommand.Name
 	default:
-		printCommandHelp(p, l.command.Name, l.command)
-		if _, guide := Topic(l.command.Name); guide && l.help {
-			p.printf("\nSee also: warrenctl help %s\n", l.command.Name)
-		}
+		_, guide := Topic(l.command.Name)
+		page.Command, page.Name, page.SeeTopic = l.command, l.command.Name, guide && l.help
 	}
-	printFlags(p, "GLOBAL FLAGS", app.Flags)
+	cli.HelpPrinterCustom(p.out, template, page, map[string]any{"topics": topicNames, "flag": describeFlag})
 	return nil
 }
 
-func printCommandHelp(p *program, name string, c *cli.Command) {
-	p.printf("warrenctl %s: %s\n\nUSAGE  warrenctl %s %s\n", name, c.Usage, name, c.ArgsUsage)
-	if c.Description != "" {
-		p.printf("\n%s\n", c.Description)
+// describeFlag returns a flag's line in the help: its names, what it does, its variable and its default.
+func describeFlag(f cli.DocGenerationFlag) string {
+	text := strings.ReplaceAll(f.GetUsage(), "`", "")
+	if env := f.GetEnvVars(); len(env) > 0 {
+		text += fmt.Sprintf(" (or the variable %s)", strings.Join(env, ", "))
 	}
-	if len(c.Subcommands) > 0 {
-		p.printf("\n")
-		printCommands(p, "VERBS", c.Subcommands)
+	if v := strings.TrimSuffix(strings.Trim(f.GetDefaultText(), `"`), "0s"); f.TakesValue() && v != "" && v != "-1" {
+		text += fmt.Sprintf(" (default %s)", v)
 	}
-	printFlags(p, "FLAGS", c.Flags)
-}
-
-func printCommands(p *program, title string, all []*cli.Command) {
-	p.printf("%s\n", title)
-	for _, c := range all {
-		p.printf("  %-12s %s\n", c.Name, c.Usage)
-	}
-}
-
-func printFlags(p *program, title string, all []cli.Flag) {
-	if len(all) == 0 {
-		return
-	}
-	p.printf("\n%s\n", title)
-	for _, f := range all {
-		doc, ok := f.(cli.DocGenerationFlag)
-		if !ok {
-			continue
-		}
-		text := strings.ReplaceAll(doc.GetUsage(), "`", "")
-		if env := doc.GetEnvVars(); len(env) > 0 {
-			text += fmt.Sprintf(" (or the variable %s)", strings.Join(env, ", "))
-		}
-		if v := strings.TrimSuffix(strings.Trim(doc.GetDefaultText(), `"`), "0s"); doc.TakesValue() && v != "" && v != "-1" {
-			text += fmt.Sprintf(" (default %s)", v)
-		}
-		p.printf("  %-20s %s\n", commaList(f.Names(), dashedFlag), text)
-	}
+	return fmt.Sprintf("%-20s %s", commaList(f.Names(), dashedFlag), text)
 }

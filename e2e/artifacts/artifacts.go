@@ -36,7 +36,16 @@ func copyAll() error {
 	if bin == "" {
 		bin = "../../bin/warren"
 	}
-	return errors.Join(Copy(bin, Warren), Copy("../../.build/hello.tar", HelloTar), os.Symlink("warren", Warrenctl))
+	return errors.Join(link(bin, Warren), Copy("../../.build/hello.tar", HelloTar), os.Symlink("warren", Warrenctl))
+}
+
+// link lets tests that run side by side share the pages of one binary. go build replaces a file and never writes into it.
+func link(from, to string) error {
+	from, err := filepath.EvalSymlinks(from)
+	if err != nil || os.Link(from, to) == nil {
+		return err
+	}
+	return Copy(from, to)
 }
 
 // Copy copies an executable.

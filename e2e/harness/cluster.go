@@ -14,6 +14,7 @@ package harness
 
 import (
 	"encoding/json"
+	"net/http"
 	"path/filepath"
 	"testing"
 	"time"
@@ -58,8 +59,9 @@ func (c *Cluster) Adopt(h *testbed.Host) *Node {
 // Await waits until ok returns true, and fails the test with the state of the cluster if that takes longer than Timeout.
 func (c *Cluster) Await(what string, ok func() bool) {
 	c.T.Helper()
-	for deadline := time.Now().Add(Timeout); !ok(); time.Sleep(25 * time.Millisecond) {
-		if time.Now().After(deadline) {
+	// The longer it takes, the less often it asks: most checks start a process, and other tests share the machine.
+	for began := time.Now(); !ok(); time.Sleep(min(25*time.Millisecond+time.Since(began)/10, 250*time.Millisecond)) {
+		if time.Since(began) > Timeout {
 			var state, ready string
 			if len(c.Nodes) > 0 {
 				_, ready = c.Nodes[0].Get("/readyz")
@@ -70,15 +72,16 @@ func (c *Cluster) Await(what string, ok func() bool) {
 	}
 }
 
-// Items returns the resources of a kind as a node lists them, or nil if it cannot.
+// Items returns the resources of a kind as a node lists them, or nil if it cannot. It uses the JSON route, since tests call it in loops
+// and a start of warrenctl costs far more.
 func Items[T any](n interface {
-	Try(args ...string) (out, errs string, err error)
+	Get(path string) (code int, body string)
 }, kind string) []T {
 	var list struct {
 		Items []T `json:"items"`
 	}
-	out, _, err := n.Try("get", kind, "-o", "json")
-	if err != nil || json.Unmarshal([]byte(out), &list) != nil {
+	code, body := n.Get("/v1/" + kind)
+	if code != http.StatusOK || json.Unmarshal([]byte(body), &list) != nil {
 		return nil
 	}
 	return list.Items

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"sigs.k8s.io/yaml"
+
 	"warren.io/warren/cmd/warrenctl/system"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/manifest"
@@ -174,7 +176,7 @@ func Change(path string, f func(*Config) error) (err error) {
 	if err := f(&c); err != nil {
 		return err
 	}
-	data, err := manifest.Marshal(c)
+	data, err := yaml.Marshal(c)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// variant is the build of warren that end-to-end tests run.
+type variant int
+
+const (
+	plain variant = iota
+	race
+)
+
+// result is how one run of a test went.
+type result struct {
+	output    string
+	passed    bool
+	took, cpu time.Duration
+}
+
+var (
+	logLine  = regexp.MustCompile(`(?m)^\s+\w+\.go:\d+: (.*)`)
+	skipLine = regexp.MustCompile(`(?m)^\s*--- SKIP: (\S+)`)
+)
+
+// endToEnd runs tests side by side, each in a process of its own, as a step.
+func (r *runner) endToEnd(ctx context.Context, name string, tests []*test, v variant) {
+	if ctx.Err() != nil {
+		return
+	}
+	s := r.report.begin(name)
+	dir, err := os.MkdirTemp("", "warren-tiers-")
+	if err != nil {
+		s.fail(err.Error(), "")
+		s.end(0)
+		return
+	}
+	defer os.RemoveAll(dir)
+	cpu, ok := compile(ctx, s, dir, tests)
+	if ok {
+		cpu += r.runAll(ctx, s, tests, func(t *test) result { return runTest(ctx, dir, t, v) })
+	}
+	s.end(cpu)
+}
+
+func binary(dir, pkg string) string {
+	return filepath.Join(dir, strings.ReplaceAll(pkg, "/", "-")+".test")
+}
+
+// compile builds the test programs into dir.
+func compile(ctx context.Context, s *step, dir string, tests []*test) (cpu time.Duration, ok bool) {
+	done := map[string]bool{}
+	for _, t := range tests {
+		if done[t.pkg] {
+			continue
+		}
+		done[t.pkg] = true
+		var out strings.Builder
+		args := []string{"go", "test", "-c", "-vet=off", "-tags", tags("e2e"), "-ldflags=-s -w", "-o", binary(dir, t.pkg), "./" + t.pkg}
+		used, err := command{args: args}.run(ctx, &out)
+		if cpu += used; err != nil {
+			s.fail("compile "+t.pkg+": "+err.Error(), out.String())
+			return cpu, false
+		}
+	}
+	return cpu, true
+}
+
+func runTest(ctx context.Context, dir string, t *test, v variant) result {
+	c := command{args: []string{binary(dir, t.pkg), "-test.v", "-test.timeout=15m", "-test.run=^" + t.name + "$"}, dir: t.pkg}
+	races := binary(dir, t.pkg) + "." + t.name + ".race"
+	if v == race {
+		bin, _ := filepath.Abs("bin/race/warren") // if that fails, so does the test
+		// Reports go to files, since nobody reads the output of some of a node's processes.
+		c.env = []string{"WARREN_BIN=" + bin, "GORACE=atexit_sleep_ms=0 log_path=" + races}
+	}
+	var out strings.Builder
+	began := time.Now()
+	cpu, err := c.run(ctx, &out)
+	reports, _ := filepath.Glob(races + ".*")
+	for _, file := range reports {
+		text, _ := os.ReadFile(file)
+		out.Write(text)
+	}
+	ran := regexp.MustCompile(`(?m)^--- (PASS|SKIP): ` + t.name + ` `).MatchString(out.String())
+	return result{output: out.String(), passed: err == nil && ran && len(reports) == 0, took: time.Since(began), cpu: cpu}
+}
+
+// runAll runs the tests, then repeats failed ones where that is allowed. It returns the processor time of all runs.
+func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(*test) result) (cpu time.Duration) {
+	var mu sync.Mutex
+	var again []*test
+	runOnce := func(t *test) result {
+		res := run(t)
+		mu.Lock()
+		defer mu.Unlock()
+		cpu += res.cpu
+		r.report.test(t, res)
+		return res
+	}
+	schedule(ctx, tests, r.slots, func(t *test) {
+		switch res := runOnce(t); {
+		case res.passed:
+			r.readSkips(s, t, res.output)
+		case r.ci && mayRepeat(t, res):
+			r.report.printf("%s\n", res.output)
+			mu.Lock()
+			defer mu.Unlock()
+			again = append(again, t)
+		default:
+			s.fail(t.String(), res.output)
+		}
+	})
+	for i, t := range again {
+		if i >= maxRepeated {
+			s.fail(fmt.Sprintf("%s (not repeated, since more than %d tests failed)", t, maxRepeated), "")
+			continue
+		}
+		res := runOnce(t)
+		if res.passed {
+			res = runOnce(t)
+		}
+		if !res.passed {
+			s.fail(t.String(), res.output)
+			continue
+		}
+		r.readSkips(s, t, res.output)
+		r.report.flaky(t.String())
+	}
+	return cpu
+}
+
+// maxRepeated is how many failures of one step may be bad luck.
+const maxRepeated = 6
+
+// mayRepeat reports whether a failure may be due to a busy machine. A lost write, a broken guard, a crash or a race never is.
+func mayRepeat(t *test, res result) bool {
+	crashed := slices.ContainsFunc([]string{"DATA RACE", "panic: ", "fatal error: "}, func(word string) bool {
+		return strings.Contains(res.output, word)
+	})
+	return !t.strict && !crashed
+}
+
+// readSkips reports the skips in the output of a test program.
+func (r *runner) readSkips(s *step, t *test, output string) {
+	for _, at := range skipLine.FindAllStringSubmatchIndex(output, -1) {
+		reason := ""
+		if logged := logLine.FindAllStringSubmatch(output[:at[0]], -1); len(logged) > 0 {
+			reason = logged[len(logged)-1][1]
+		}
+		r.skipped(s, t.pkg, output[at[2]:at[3]], reason, false)
+	}
+}

@@ -1,0 +1,87 @@
+// Command tiers runs Warren's tests in tiers, and prints how long each step took and what was skipped. The Makefile calls it.
+//
+//	tiers quick       vet, unit tests, the simulation and the smoke tests
+//	tiers rest        the linter, the race detector, mutants and the other end-to-end tests
+//	tiers long        soak tests, and builds for all systems
+//	tiers unit        the unit tests
+//	tiers e2e [RE]    the end-to-end tests of quick and rest, or all whose "package Test" matches RE
+//
+// tests.txt says which test belongs to which tier. With CI=true a skip that it does not list is a failure, and an end-to-end test that
+// has failed is repeated, unless it is strict.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"regexp"
+	"runtime"
+	"syscall"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "tiers:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string) error {
+	if len(args) == 0 {
+		return errors.New("name a tier: quick, rest, long, unit or e2e")
+	}
+	all, err := findTests(".")
+	if err != nil {
+		return err
+	}
+	if err := all.mark(marksFile); err != nil {
+		return err
+	}
+	r := &runner{tests: all, report: newReport(os.Stdout), ci: os.Getenv("CI") == "true", slots: 2 * runtime.GOMAXPROCS(0)}
+	root := os.Geteuid() == 0
+	if !root && args[0] != "unit" && (args[0] != "quick" || r.ci) {
+		return errors.New("these tests start containers and need root; make test runs what it can without")
+	}
+	switch args[0] {
+	case "quick":
+		r.quick(ctx, root)
+	case "rest":
+		r.rest(ctx)
+	case "long":
+		r.long(ctx)
+	case "unit":
+		r.unit(ctx)
+	case "e2e":
+		chosen, err := all.matching(args[1:])
+		if err != nil {
+			return err
+		}
+		if r.build(ctx) {
+			r.endToEnd(ctx, "end-to-end tests", chosen, plain)
+		}
+	default:
+		return fmt.Errorf("unknown tier %q; there are quick, rest, long, unit and e2e", args[0])
+	}
+	return errors.Join(r.report.summary(args[0]), ctx.Err())
+}
+
+// matching returns the end-to-end tests that match a pattern, or without one all that are not long.
+func (s suite) matching(args []string) ([]*test, error) {
+	if len(args) == 0 || args[0] == "" {
+		return s.endToEnd(func(t *test) bool { return !t.long }), nil
+	}
+	pattern, err := regexp.Compile(args[0])
+	if err != nil {
+		return nil, err
+	}
+	chosen := s.endToEnd(func(t *test) bool { return pattern.MatchString(t.String()) })
+	if len(chosen) == 0 {
+		return nil, fmt.Errorf("no end-to-end test matches %q", args[0])
+	}
+	return chosen, nil
+}

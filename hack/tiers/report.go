@@ -1,0 +1,101 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// report prints what happens, and sums it up at the end. Steps may run side by side.
+type report struct {
+	out   io.Writer
+	began time.Time
+
+	mu                                  sync.Mutex
+	times, skips, left, flakes, failure []string
+}
+
+// step is a step that has begun.
+type step struct {
+	report *report
+	name   string
+	began  time.Time
+	failed bool
+}
+
+func newReport(out io.Writer) *report { return &report{out: out, began: time.Now()} }
+
+func (r *report) printf(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fmt.Fprintf(r.out, format, args...)
+}
+
+func (r *report) add(list *[]string, line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !slices.Contains(*list, line) {
+		*list = append(*list, line)
+	}
+}
+
+func (r *report) skip(line string)    { r.add(&r.skips, line) }
+func (r *report) leftOut(line string) { r.add(&r.left, line) }
+func (r *report) flaky(line string)   { r.add(&r.flakes, line) }
+
+func (r *report) begin(name string) *step {
+	r.printf("== %s (at %s)\n", name, time.Since(r.began).Round(time.Second))
+	return &step{report: r, name: name, began: time.Now()}
+}
+
+// test prints the result of one run of an end-to-end test.
+func (r *report) test(t *test, res result) {
+	r.printf("%-4s %4.0f s %4.0f s CPU  %s\n", verdict(res.passed), res.took.Seconds(), res.cpu.Seconds(), t)
+}
+
+func verdict(passed bool) string {
+	if passed {
+		return "ok"
+	}
+	return "FAIL"
+}
+
+// fail makes the step fail, and prints what failed with its output.
+func (s *step) fail(what, output string) {
+	s.report.printf("--- %s: %s\n%s\n", s.name, what, strings.TrimRight(output, "\n"))
+	s.report.add(&s.report.failure, s.name+": "+what)
+	s.report.mu.Lock()
+	defer s.report.mu.Unlock()
+	s.failed = true
+}
+
+// end records the times of the step, and reports whether it succeeded.
+func (s *step) end(cpu time.Duration) bool {
+	line := fmt.Sprintf("%-4s %4.0f s %4.0f s CPU  %s", verdict(!s.failed), time.Since(s.began).Seconds(), cpu.Seconds(), s.name)
+	s.report.printf("== %s\n", line)
+	s.report.add(&s.report.times, line)
+	return !s.failed
+}
+
+// summary prints times, skips and failures, and returns an error if anything failed.
+func (r *report) summary(tier string) error {
+	for _, part := range []struct {
+		title string
+		lines []string
+	}{
+		{"Steps", r.times}, {"Skipped", r.skips}, {"Left out", r.left},
+		{"Flaky: failed once, then passed twice alone; mend these", r.flakes}, {"Failed", r.failure},
+	} {
+		if len(part.lines) > 0 {
+			r.printf("\n%s\n  %s\n", part.title, strings.Join(part.lines, "\n  "))
+		}
+	}
+	r.printf("\n%s: tier %s took %s\n", verdict(len(r.failure) == 0), tier, time.Since(r.began).Round(time.Second))
+	if len(r.failure) > 0 {
+		return fmt.Errorf("failed: %s", r.failure[0])
+	}
+	return nil
+}

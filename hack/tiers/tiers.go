@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+)
+
+// runner runs the steps of a tier. A step that fails does not stop the others, unless they need its result.
+type runner struct {
+	tests  suite
+	report *report
+	ci     bool
+	slots  int // for end-to-end tests, which mostly wait
+}
+
+// racePackages run their unit tests under the race detector. The others start no goroutines that share memory: controllers are
+// functions of a snapshot, and the simulation is a single goroutine.
+var racePackages = []string{"./cmd/...", "./runtime/..."}
+
+func (r *runner) quick(ctx context.Context, root bool) {
+	smoke := r.tests.endToEnd(func(t *test) bool { return t.smoke })
+	if !r.build(ctx) {
+		return
+	}
+	r.unit(ctx)
+	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}})
+	r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}})
+	if !root {
+		r.report.leftOut(fmt.Sprintf("%d smoke tests on real nodes, which need root; try: sudo make test", len(smoke)))
+		return
+	}
+	r.endToEnd(ctx, "smoke tests", smoke, plain)
+}
+
+// rest gives the processor time that end-to-end tests leave to the steps that only compute.
+func (r *runner) rest(ctx context.Context) {
+	if !r.build(ctx) || !r.fixtures(ctx) {
+		return
+	}
+	var raceBuilt bool
+	var background sync.WaitGroup
+	background.Go(func() {
+		raceBuilt = r.step(ctx, "build with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}, idle: true})
+		r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true})
+	})
+	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.long }), plain)
+	background.Wait()
+	r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
+	r.goTest(ctx, "unit tests with -race", []string{"CGO_ENABLED=1"}, append([]string{"-race"}, racePackages...))
+	if raceBuilt {
+		r.endToEnd(ctx, "smoke tests with -race", r.tests.endToEnd(func(t *test) bool { return t.smoke }), race)
+	}
+}
+
+func (r *runner) long(ctx context.Context) {
+	if r.build(ctx) && r.fixtures(ctx) {
+		r.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
+	}
+	r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim-long"}})
+	r.step(ctx, "warrenctl for all systems", command{args: []string{"make", "-s", "warrenctl"}})
+	r.step(ctx, "warren for arm64", command{args: []string{"make", "-s", "build", "GOARCH=arm64"}})
+}
+
+func (r *runner) build(ctx context.Context) bool {
+	return r.step(ctx, "build", command{args: []string{"make", "-s", "build", "hello"}})
+}
+
+// fixtures makes what tests would otherwise make on first use, while their time runs and they slow down their neighbours.
+func (r *runner) fixtures(ctx context.Context) bool {
+	return r.step(ctx, "fixtures", command{args: []string{"hack/fixtures"}})
+}
+
+func (r *runner) unit(ctx context.Context) { r.goTest(ctx, "unit tests", nil, []string{"./..."}) }
