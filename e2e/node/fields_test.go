@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/manifest"
 )
@@ -174,7 +175,10 @@ dns: {searches: [example.org], options: ["ndots:2"]}`, func(s *fieldCheck) {
 	"reservations": {"resources.reservations.cpu resources.reservations.memory",
 		`resources: {reservations: {cpu: 125m, memory: 24Mi, pids: 10}}`, func(s *fieldCheck) {
 			s.cgroup("cpu/cpu.shares", "128", "cpu.weight", "")
-			s.cgroup("memory/memory.soft_limit_in_bytes", "25165824", "memory.low", "25165824")
+			s.equal("reserved memory", *s.spec.Linux.Resources.Memory.Reservation, int64(25165824))
+			if !testbed.IgnoresSoftLimit(s.T) {
+				s.cgroup("memory/memory.soft_limit_in_bytes", "25165824", "memory.low", "25165824")
+			}
 			s.cgroup("pids/pids.max", "max", "pids.max", "max") // a reservation is no limit
 		}},
 	"reached": {"ports", `

@@ -19,6 +19,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host"
 )
 
@@ -90,7 +91,7 @@ func TestEveryFieldIsReal(t *testing.T) {
 	expect("no new privileges", statusField(l.Status, "NoNewPrivs"), "1")
 	expect("capabilities in reach", statusField(l.Status, "CapBnd"), "00000000a80425fb")
 	expect("capabilities of a user", statusField(l.Status, "CapEff"), "0000000000000000")
-	w.checkCgroup("a", map[string][2]string{
+	files := map[string][2]string{
 		"cpu/cpu.cfs_quota_us":               {"50000", ""},
 		"cpu/cpu.cfs_period_us":              {"100000", ""},
 		"cpu/cpu.shares":                     {"256", ""},
@@ -98,7 +99,11 @@ func TestEveryFieldIsReal(t *testing.T) {
 		"memory/memory.memsw.limit_in_bytes": {"67108864", "may be missing"},
 		"memory/memory.soft_limit_in_bytes":  {"33554432", ""},
 		"pids/pids.max":                      {"50", ""},
-	}, map[string]string{"cpu.max": "50000 100000", "memory.max": "67108864", "memory.swap.max": "0", "memory.low": "33554432", "pids.max": "50"})
+	}
+	if testbed.IgnoresSoftLimit(t) {
+		delete(files, "memory/memory.soft_limit_in_bytes")
+	}
+	w.checkCgroup("a", files, map[string]string{"cpu.max": "50000 100000", "memory.max": "67108864", "memory.swap.max": "0", "memory.low": "33554432", "pids.max": "50"})
 	c, err := w.host.client.ContainerService().Get(w.host.ctx, "a")
 	if err != nil {
 		t.Fatal(err)
@@ -110,6 +115,7 @@ func TestEveryFieldIsReal(t *testing.T) {
 	if err := typeurl.UnmarshalTo(c.Spec, &spec); err != nil {
 		t.Fatal(err)
 	}
+	expect("reserved memory", spec.Linux.Resources.Memory.Reservation, 32<<20)
 	expect("annotation", spec.Annotations["team"], "x")
 	expect("cgroup", spec.Linux.CgroupsPath, "/warren-"+InstanceOf(w.data)+"/a")
 	for _, p := range []string{"/proc/kcore", "/proc/keys", "/sys/firmware"} {
