@@ -183,12 +183,15 @@ func TestReboot(t *testing.T) {
 	w.ready()
 	w.Await("they run again", func() bool {
 		all := w.tasks("web")
-		return w.service("web").Status.Ready == 2 && len(all) == 2 && all[0].Status.Restarts+all[1].Status.Restarts == 2
+		return w.service("web").Status.Ready == 2 && len(all) == 2 && all[0].Status.Restarts > 0 && all[1].Status.Restarts > 0
 	})
 	for i, task := range w.current("web") {
 		old := before[i]
 		if task.Metadata.Name != old.Metadata.Name || task.Status.Address != old.Status.Address || task.Status.Failures != 0 {
 			t.Errorf("%s at %s became %s at %s, failures %d", old.Metadata.Name, old.Status.Address, task.Metadata.Name, task.Status.Address, task.Status.Failures)
+		}
+		if task.Status.Restarts != 1 {
+			t.Errorf("%s: one reboot is counted as %d restarts", task.Metadata.Name, task.Status.Restarts)
 		}
 		w.checkAlive(task)
 	}

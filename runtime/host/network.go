@@ -13,6 +13,8 @@ type Network interface {
 	// Configure creates the bridge, its address (the first of the subnet), forwarding and outbound NAT. It is idempotent, repairs what is missing,
 	// and keeps attachments. It fails if the subnet changes while attachments exist.
 	Configure(ctx context.Context, c NetworkConfig) error
+	// Configured is closed when the first Configure has returned, with or without success. Until then Attach and HostNetwork return ErrNotReady.
+	Configured() <-chan struct{}
 	// Attach creates the namespace for id, or returns the existing one. The address want is used if it is valid and free.
 	Attach(ctx context.Context, id string, want netip.Addr) (Attachment, error)
 	// HostNetwork returns the attachment of tasks in the network of the node itself: without a namespace, at the address of the bridge.

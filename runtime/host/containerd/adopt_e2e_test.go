@@ -267,6 +267,24 @@ func TestRebootLosesTasksButKeepsResults(t *testing.T) {
 	}
 }
 
+// After a reboot the next attempt may be wanted before the node has its network. That is no failure.
+func TestRebootWithLateNetwork(t *testing.T) {
+	w := newHarness(t)
+	a := task("a", "sleep")
+	w.set(a)
+	w.awaitPhase("a", host.Running)
+	configured := make(chan struct{})
+	w.config = func(c *Config) { c.Network.(*fakeNetwork).late = configured }
+	w.reboot()
+	a.Attempt++
+	w.set(a)
+	w.await("it waits or has failed", func(all []host.State) bool { return all[0].Attempt == a.Attempt && all[0].Message != "" })
+	close(configured)
+	if s := w.awaitPhase("a", host.Running); s.Attempt != a.Attempt {
+		t.Errorf("%+v", s)
+	}
+}
+
 func TestOrphansAreRemoved(t *testing.T) {
 	w := newHarness(t)
 	w.set(task("keep", "sleep"))

@@ -300,13 +300,28 @@ func mountsBelow(t *testing.T, dir string) []string {
 
 // fakeNetwork gives each task an empty network namespace.
 type fakeNetwork struct {
-	dir string
-	mu  sync.Mutex
+	dir  string
+	late chan struct{} // if set, the network is configured when it is closed
+	mu   sync.Mutex
 }
 
 func (n *fakeNetwork) Configure(context.Context, host.NetworkConfig) error { return nil }
 
+func (n *fakeNetwork) Configured() <-chan struct{} {
+	if n.late != nil {
+		return n.late
+	}
+	done := make(chan struct{})
+	close(done)
+	return done
+}
+
 func (n *fakeNetwork) Attach(_ context.Context, id string, want netip.Addr) (host.Attachment, error) {
+	select {
+	case <-n.Configured():
+	default:
+		return host.Attachment{}, host.ErrNotReady
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if id == "refused" {

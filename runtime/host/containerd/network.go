@@ -9,6 +9,31 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
+// awaitNetwork waits until the node has configured its network. After a reboot tasks may be wanted earlier, and an attempt that failed for that would
+// count against them. It returns false if the desired state has changed, or the host is being closed.
+func (w *worker) awaitNetwork(want host.Task) bool {
+	configured := w.h.cfg.Network.Configured()
+	select {
+	case <-configured:
+		return true
+	default:
+	}
+	ctx, done := w.interruptible(want)
+	if ctx == nil {
+		return false
+	}
+	defer done()
+	s := w.rec.state(w.name, host.Creating)
+	s.Message = "waits for the network of its node"
+	w.publish(s)
+	select {
+	case <-configured:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // attachNetwork returns the network of the container: its own, that of the task whose sidecar it is, or that of the node.
 func (c *container) attachNetwork(ctx context.Context, t *v1.TaskTemplate) (host.Attachment, error) {
 	if t.HostNetwork {

@@ -214,12 +214,15 @@ func (w *worker) startAttempt(want host.Task) {
 		w.failStart(want, err)
 		return
 	}
-	want.Template.ImageCredentials = "" // they do not get into the container
 	if want.Attempt == 0 {
 		w.unstarted = false
 		w.publishPulling("its image is there; it starts when there is room", time.Time{}, v1.ReasonPrepared)
 		return
 	}
+	if !w.awaitNetwork(want) {
+		return
+	}
+	want.Template.ImageCredentials = "" // they do not get into the container
 	w.createAttempt(want, img)
 }
 

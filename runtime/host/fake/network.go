@@ -27,6 +27,13 @@ func (n *network) Configure(_ context.Context, c host.NetworkConfig) error {
 	return nil
 }
 
+// Configured implements host.Network. Attach never fails, so there is nothing to wait for.
+func (n *network) Configured() <-chan struct{} {
+	done := make(chan struct{})
+	close(done)
+	return done
+}
+
 // Attach implements host.Network.
 func (n *network) Attach(_ context.Context, id string, want netip.Addr) (host.Attachment, error) {
 	return host.Attachment{ID: id, Address: netip.PrefixFrom(want, 24)}, nil

@@ -28,6 +28,7 @@ const (
 // Configure implements host.Network. It also puts links back on the bridge that were removed from it.
 func (n *Network) Configure(_ context.Context, c host.NetworkConfig) error {
 	defer n.lock("/configure")() // no id contains a slash
+	defer n.firstTry.Do(func() { close(n.configured) })
 	if c.MTU == 0 {
 		c.MTU = defaultMTU
 	}

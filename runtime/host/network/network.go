@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/go-logr/logr"
@@ -46,6 +47,8 @@ type Network struct {
 	locks       *locker.Locker // one Attach or Detach per id at a time
 	current     atomic.Pointer[host.NetworkConfig]
 	configError atomic.Pointer[error] // of the last Configure, if it failed
+	configured  chan struct{}         // closed by the first Configure
+	firstTry    sync.Once
 	dns         taskDNS
 	// blockedForward and blockedDNS are the firewalls that were last warned about, so that there is one warning for each.
 	blockedForward, blockedDNS string
@@ -56,7 +59,7 @@ func Open(c Config) (*Network, error) {
 	if c.Log.GetSink() == nil {
 		c.Log = logr.Discard()
 	}
-	n := &Network{config: c, addresses: newAddresses(), locks: locker.New(), dns: newTaskDNS(c)}
+	n := &Network{config: c, addresses: newAddresses(), locks: locker.New(), configured: make(chan struct{}), dns: newTaskDNS(c)}
 	if err := os.MkdirAll(n.netnsDir(), 0o711); err != nil {
 		return nil, fmt.Errorf("open network: %w", err)
 	}
@@ -79,6 +82,9 @@ func (n *Network) Current() (host.NetworkConfig, bool) {
 	}
 	return host.NetworkConfig{}, false
 }
+
+// Configured implements host.Network.
+func (n *Network) Configured() <-chan struct{} { return n.configured }
 
 // Close closes the connection to the kernel. Attachments stay.
 func (n *Network) Close() { n.links.Close() }
