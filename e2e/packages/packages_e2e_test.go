@@ -51,6 +51,9 @@ func clean(m *machine) {
 	m.sh(`warren --version && warrenctl --version
 		systemd-analyze verify --man=no /usr/lib/systemd/system/warren.service
 		bash -n /usr/share/bash-completion/completions/warrenctl`)
+	m.sh(`for part in Go go.etcd.io/etcd/server/v3 github.com/opencontainers/runc github.com/cyphar/filepath-securejoin glibc libseccomp; do
+		grep "^$part " /usr/share/doc/warren/THIRD-PARTY-NOTICES
+	done`)
 
 	before := m.sh(processes)
 	m.sh("echo 'log-format: json' >>/etc/warren/config.yaml && apt-get install -y ./second.deb")
