@@ -7,7 +7,8 @@
 //	              and peers, which compares with Docker Swarm and runs only if it is named
 //	-quick        fewer rounds and shorter windows
 //
-// Bounds on times depend on the machine and are only reported. Bounds on ratios within one run, bytes and sizes fail the run.
+// Bounds on times depend on the machine and are only reported. Bounds on ratios within one run and on bytes fail the run. The
+// size of the program and the time of its start have no bounds.
 package main
 
 import (

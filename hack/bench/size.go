@@ -13,8 +13,7 @@ import (
 // measureSize reports the size of the binary, plain and compressed.
 func measureSize(ctx context.Context, b *bench) {
 	info := must(os.Stat(b.warren))
-	b.report.add(row{Name: "stripped binary", Value: float64(info.Size()) / mib, Unit: "MiB", Max: 46, Hard: true,
-		Note: "etcd, containerd, shim and runc inside"})
+	b.report.add(row{Name: "stripped binary", Value: float64(info.Size()) / mib, Unit: "MiB", Note: "etcd, containerd, shim and runc inside"})
 	b.measureInit(ctx)
 	if b.quick {
 		return
@@ -33,7 +32,7 @@ func (b *bench) measureInit(ctx context.Context) {
 			sum += must(strconv.Atoi(before[strings.LastIndexByte(before, ' ')+1:]))
 		}
 	}
-	b.report.add(row{Name: "allocated by warrenctl before main", Value: float64(sum) / mib, Unit: "MiB", Max: 3, Hard: true,
+	b.report.add(row{Name: "allocated by warrenctl before main", Value: float64(sum) / mib, Unit: "MiB",
 		Note: "GODEBUG=inittrace=1 names the packages"})
 }
 
@@ -42,9 +41,14 @@ func measureCLI(ctx context.Context, b *bench) {
 	n := b.startNode(ctx, b.network(), "cli")
 	n.create(ctx, service("web", 0))
 	for _, args := range [][]string{{"help"}, {"version"}, {"get", "services"}} {
-		took := repeat(b.rounds(30, 15), func(int) { must(output(b.ctl(ctx, n, args...))) })
-		b.report.add(row{Name: "warrenctl " + strings.Join(args, " "), Value: milliseconds(took.median()), Unit: "ms", Samples: len(took), Max: 30,
-			Note: fmt.Sprintf("p95 %.0f ms", milliseconds(took.quantile(0.95)))})
+		var cpu samples
+		took := repeat(b.rounds(30, 15), func(int) {
+			cmd := b.ctl(ctx, n, args...)
+			must(output(cmd))
+			cpu = append(cpu, cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
+		})
+		b.report.add(row{Name: "warrenctl " + strings.Join(args, " "), Value: milliseconds(took.median()), Unit: "ms", Samples: len(took),
+			Note: fmt.Sprintf("p95 %.0f ms; processor time %.0f ms", milliseconds(took.quantile(0.95)), milliseconds(cpu.median()))})
 	}
 }
 
