@@ -4,61 +4,101 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/testbed"
 )
 
-// peer is an orchestrator with one node.
-type peer struct {
-	name   string
-	node   *node
-	create func(ctx context.Context, name string, replicas int) // returns when all tasks run
-	remove func(ctx context.Context, name string)               // returns when all tasks are gone
-	start  func(ctx context.Context)                            // restarts the daemon after a kill
-	tasks  func(ctx context.Context) (map[string]bool, error)   // the running tasks
+// peer is an orchestrator with one node. It has one service at a time.
+type peer interface {
+	// machine returns the host and the daemon.
+	machine() *node
+	// deploy creates a service and returns when all its tasks are reported as ready.
+	deploy(ctx context.Context, w workload)
+	// undeploy deletes the service and returns when its tasks are gone.
+	undeploy(ctx context.Context, w workload)
+	// logs returns what the tasks have printed.
+	logs(ctx context.Context, w workload) string
+	// restart starts the daemon after a kill.
+	restart(ctx context.Context)
+	// ready returns the number of tasks that are reported as ready.
+	ready(ctx context.Context) (int, error)
+}
+
+// workload is a service of the demo image, which both peers get alike.
+type workload struct {
+	name     string
+	replicas int
+	checked  bool // whether it has a health check
+}
+
+// The health check of a workload.
+const (
+	checkInterval    = 5 * time.Second
+	checkTimeout     = 5 * time.Second
+	checkRetries     = 3
+	checkStartPeriod = 30 * time.Second
+)
+
+var checkCommand = []string{"/hello", "-ask", "8080"}
+
+var peerNames = [...]string{"Warren", "Docker Swarm"}
+
+// contest measures the peers and fills the table.
+type contest struct {
+	*bench
+	peers [len(peerNames)]peer
+	table *table
 }
 
 // measurePeers runs Warren and Docker Swarm on this machine and measures them in turn, so that other load affects both alike.
 func measurePeers(ctx context.Context, b *bench) {
 	bed := b.network()
-	n := b.startNode(ctx, bed, "warren")
-	s := newSwarm(ctx, b, bed)
-	peers := []peer{b.warrenPeer(n), {name: "Docker Swarm", node: s.node, create: s.create, remove: s.remove, start: s.start, tasks: s.running}}
-	b.report.add(
-		row{Name: "daemon started until it takes services: Warren", Value: n.booted.Seconds(), Unit: "s", Samples: 1, Note: "a fresh node"},
-		row{Name: "daemon started until it takes services: Docker Swarm", Value: s.booted.Seconds(), Unit: "s", Samples: 1, Note: "a fresh engine, without swarm init"},
-		row{Name: "programs to install: Warren", Value: sizeOf(b.warren), Unit: "MiB", Note: "one file"},
-		row{Name: "programs to install: Docker Swarm", Unit: "MiB", Note: "dockerd, docker-proxy, runc, docker, containerd, its shim",
-			Value: sizeOf(docker+"/sbin/dockerd", docker+"/sbin/docker-proxy", docker+"/sbin/runc", docker+"/bin/docker", docker+"/bin/containerd", docker+"/bin/containerd-shim-runc-v2")})
-	compareStarts(ctx, b, peers)
-	compareIdle(ctx, b, peers)
-	compareKills(ctx, b, peers)
+	n := must(b.startWarren(ctx, peerHost(bed, "warren"), "run", "--node-name", "warren"))
+	c := &contest{bench: b, peers: [...]peer{&warren{n, b}, newSwarm(ctx, b, peerHost(bed, "swarm"))},
+		table: &table{columns: []string{peerNames[0], peerNames[1], peerNames[0] + ", with a check", peerNames[1] + ", with a check"}}}
+	b.report.table = c.table
+	sizes := [...]float64{sizeOf(b.warren), sizeOf(dockerPrograms...)}
+	for i, p := range c.peers {
+		c.add(i, false, row{Name: "Programs to install", Value: sizes[i], Unit: "MiB"})
+		c.add(i, false, row{Name: "New node started until it is ready", Value: p.machine().booted.Seconds(), Unit: "s", Samples: 1})
+		first := workload{name: "first", replicas: 1} // reads programs from the disk
+		p.deploy(ctx, first)
+		p.undeploy(ctx, first)
+	}
+	c.idle(ctx, false)
+	c.idle(ctx, true)
+	for _, checked := range []bool{false, true} {
+		c.starts(ctx, 1, checked, b.rounds(5, 1))
+		c.starts(ctx, b.rounds(many, 10), checked, b.rounds(3, 1))
+	}
+	c.kills(ctx)
 }
 
-func (b *bench) warrenPeer(n *node) peer {
-	return peer{name: "Warren", node: n,
-		create: func(ctx context.Context, name string, replicas int) {
-			w := n.watch(ctx)
-			defer w.end()
-			n.create(ctx, service(name, replicas))
-			w.until(func(v view) bool { return v.ready() == replicas })
-		},
-		remove: func(ctx context.Context, name string) { n.remove(ctx, name) },
-		start:  func(ctx context.Context) { *n = *must(b.restart(ctx, n)) },
-		tasks: func(ctx context.Context) (map[string]bool, error) {
-			all, _, err := n.Only("Task").List(ctx)
-			pids := map[string]bool{}
-			for _, o := range all {
-				if t := o.(*v1.Task); t.Status.Ready {
-					pids[fmt.Sprint(t.Status.PID)] = true
-				}
-			}
-			return pids, err
-		}}
+// peerHost adds a host whose run directory is in memory, as /run is. On a disk, the files of each runc exec would count as written.
+func peerHost(bed *testbed.Network, name string) *testbed.Host {
+	h := must(bed.AddHost(name))
+	check(unix.Mount("tmpfs", h.RunDir, "tmpfs", 0, "mode=755")) // until the host is removed
+	return h
+}
+
+// add reports a figure of a peer.
+func (c *contest) add(peer int, checked bool, r row) {
+	column := peer
+	if checked {
+		column += len(c.peers)
+	}
+	c.table.set(r.Name, column, figure(r.Value)+" "+r.Unit)
+	r.Name += ": " + c.table.columns[column]
+	c.report.add(r)
 }
 
 // sizeOf returns the size of files together, in MiB.
@@ -69,78 +109,186 @@ func sizeOf(paths ...string) (sum float64) {
 	return sum
 }
 
-// compareStarts starts and removes services of one task and of many.
-func compareStarts(ctx context.Context, b *bench, peers []peer) {
-	for _, x := range []struct{ replicas, rounds int }{{1, b.rounds(20, 5)}, {many, b.rounds(5, 2)}} {
-		up, down := map[string]samples{}, map[string]samples{}
-		for i := range x.rounds + 1 {
-			for _, p := range peers {
-				name := fmt.Sprintf("s%d-%d", x.replicas, i)
-				u := timed(func() { p.create(ctx, name, x.replicas) })
-				d := timed(func() { p.remove(ctx, name) })
-				if i > 0 { // the first round reads programs from the disk
-					up[p.name], down[p.name] = append(up[p.name], u), append(down[p.name], d)
-				}
-			}
+// starts creates and deletes a service several times.
+func (c *contest) starts(ctx context.Context, replicas int, checked bool, rounds int) {
+	var up, down [len(peerNames)]samples
+	for round := range rounds {
+		w := workload{fmt.Sprintf("s%d-%t-%d", replicas, checked, round), replicas, checked}
+		for i, p := range c.peers {
+			up[i] = append(up[i], timed(func() { p.deploy(ctx, w) }))
+			down[i] = append(down[i], timed(func() { p.undeploy(ctx, w) }))
 		}
-		for _, p := range peers {
-			b.report.add(
-				row{Name: fmt.Sprintf("service of %d created until its tasks run: %s", x.replicas, p.name), Value: up[p.name].median().Seconds(), Unit: "s", Samples: x.rounds},
-				row{Name: fmt.Sprintf("service of %d deleted until its tasks are gone: %s", x.replicas, p.name), Value: down[p.name].median().Seconds(), Unit: "s", Samples: x.rounds})
-		}
+	}
+	what := fmt.Sprintf("Service of %d", replicas)
+	for i := range c.peers {
+		c.add(i, checked, row{Name: what + " created until its tasks are ready", Value: up[i].median().Seconds(), Unit: "s", Samples: rounds})
+		c.add(i, checked, row{Name: what + " deleted until its tasks are gone", Value: down[i].median().Seconds(), Unit: "s", Samples: rounds})
 	}
 }
 
-// compareIdle measures both while each runs some idle tasks.
-func compareIdle(ctx context.Context, b *bench, peers []peer) {
-	for _, p := range peers {
-		p.create(ctx, "idle", idleTasks)
+// idle measures both at the same time, while each runs tasks that get no requests but those of their checks.
+func (c *contest) idle(ctx context.Context, checked bool) {
+	w := workload{fmt.Sprintf("idle-%t", checked), idleTasks, checked}
+	window := time.Duration(c.rounds(30, 15)) * time.Second
+	for _, p := range c.peers {
+		p.deploy(ctx, w)
 	}
-	sleep(ctx, time.Duration(b.rounds(60, 10))*time.Second)
-	var before []use
-	for _, p := range peers {
-		before = append(before, p.node.usage())
+	sleep(ctx, time.Duration(c.rounds(20, 5))*time.Second)
+	var from, to [len(peerNames)]use
+	var first [len(peerNames)]checkCount
+	for i, p := range c.peers {
+		first[i] = countChecks(ctx, p, w)
 	}
-	sleep(ctx, time.Duration(b.rounds(300, 30))*time.Second)
-	for i, p := range peers {
-		u := p.node.usage()
-		over := fmt.Sprintf("over %.0f s", u.at.Sub(before[i].at).Seconds())
-		b.report.add(
-			row{Name: fmt.Sprintf("memory with %d idle tasks: %s", idleTasks, p.name), Value: p.node.memory(testbed.Warren, testbed.Other), Unit: "MiB PSS",
-				Note: fmt.Sprintf("without the shims, which take %.1f MiB a task", p.node.memory(testbed.Shim)/idleTasks)},
-			row{Name: "processor while idle: " + p.name, Value: u.cpuSince(before[i]), Unit: "% of a core", Note: over},
-			row{Name: "written while idle: " + p.name, Value: float64(u.written-before[i].written) / 1024, Unit: "KiB", Note: over})
+	for i, p := range c.peers {
+		from[i] = p.machine().totalUsage()
 	}
+	sleep(ctx, window)
+	for i, p := range c.peers {
+		to[i] = p.machine().totalUsage()
+	}
+	check(ctx.Err())
+	for i, p := range c.peers {
+		n := p.machine()
+		daemons, shims := n.memory(testbed.Warren, testbed.Other), n.memory(testbed.Shim)
+		rate := must(countChecks(ctx, p, w).rateSince(first[i], w))
+		for _, r := range []row{
+			{Name: fmt.Sprintf("Memory with %d idle tasks, without them and their shims", idleTasks), Value: daemons, Unit: "MiB"},
+			{Name: "Memory of a shim", Value: shims / idleTasks, Unit: "MiB"},
+			{Name: "Checks that these tasks answered", Value: 60 * rate, Unit: "a minute"},
+			{Name: "Processor meanwhile, with tasks and checks", Value: to[i].cpuSince(from[i]), Unit: "% of a core"},
+			{Name: fmt.Sprintf("Written to disk in %.0f s of that", window.Seconds()), Value: float64(to[i].written-from[i].written) / 1024, Unit: "KiB"},
+		} {
+			c.add(i, checked, r)
+		}
+	}
+	for _, p := range c.peers {
+		p.undeploy(ctx, w)
+	}
+}
+
+// checkCount is how many health checks the tasks of a peer had answered at some time.
+type checkCount struct {
+	peer     string
+	answered int
+	at       time.Time
+}
+
+// countChecks asks the tasks and not the orchestrator: the demo logs each request.
+func countChecks(ctx context.Context, p peer, w workload) checkCount {
+	text, name := p.logs(ctx, w), p.machine().host.Name
+	if n := strings.Count(text, "hello: listening on"); n != w.replicas { // or a missing log would pass for one without checks
+		check(fmt.Errorf("%s: the logs show %d starts of %d tasks", name, n, w.replicas))
+	}
+	return checkCount{name, strings.Count(text, "GET /healthz"), time.Now()}
+}
+
+// rateSince returns the checks per second, or an error if they are not those of the workload. Both peers begin an interval when a check
+// has ended, so a busy machine runs fewer.
+func (c checkCount) rateSince(before checkCount, w workload) (float64, error) {
+	rate := float64(c.answered-before.answered) / c.at.Sub(before.at).Seconds()
+	due := float64(w.replicas) / checkInterval.Seconds()
+	switch {
+	case !w.checked && c.answered > 0:
+		return 0, fmt.Errorf("%s has run %d health checks of a service without one", c.peer, c.answered)
+	case w.checked && (rate < due*2/3 || rate > due*4/3):
+		return 0, fmt.Errorf("%s runs %.1f health checks a second instead of %.1f", c.peer, rate, due)
+	}
+	return rate, nil
+}
+
+// totalUsage returns what all processes of the host have used, those of tasks too. One that has ended counts for its parent, so the sum has
+// the commands of checks and each runc that has started one. Files that were deleted before they reached the disk do not count.
+func (n *node) totalUsage() use {
+	const tick = time.Second / 100 // USER_HZ on every Linux that Go runs on
+	pids := n.processes()
+	u := use{at: time.Now()}
+	for _, pid := range pids {
+		p, _ := procfs.NewProc(pid) // one that has just ended reads as zero
+		s, _ := p.Stat()
+		io, _ := p.IO()
+		u.cpu += time.Duration(int(s.UTime+s.STime)+s.CUTime+s.CSTime) * tick
+		u.written += int64(io.WriteBytes) - io.CancelledWriteBytes
+	}
+	return u
 }
 
 // memory returns the memory of the node's processes of these kinds, in MiB.
 func (n *node) memory(kinds ...testbed.Kind) (sum float64) {
 	for _, pid := range n.processes(kinds...) {
-		sum += float64(memory(pid).Pss) / mib
+		p, _ := procfs.NewProc(pid) // one that has just ended reads as zero
+		m, _ := p.ProcSMapsRollup()
+		sum += float64(m.Pss) / mib
 	}
 	return sum
 }
 
-// compareKills kills each daemon with kill -9 and starts it again.
-func compareKills(ctx context.Context, b *bench, peers []peer) {
-	for _, p := range peers {
-		before := must(p.tasks(ctx))
-		check(syscall.Kill(p.node.pid, syscall.SIGKILL))
-		<-p.node.ended
-		_ = os.Remove(filepath.Join(p.node.host.RunDir, "pid")) // dockerd would take the file for a running daemon
-		began := time.Now()
-		p.start(ctx)
-		var after map[string]bool
-		for deadline := began.Add(2 * patience); len(after) != len(before) && time.Now().Before(deadline); sleep(ctx, 10*time.Millisecond) {
-			after, _ = p.tasks(ctx)
-		}
-		took, restarted := time.Since(began), 0
-		for id := range before {
-			if !after[id] {
-				restarted++
+// kills kills each daemon with kill -9, starts it again, and counts the tasks that have another process then.
+func (c *contest) kills(ctx context.Context) {
+	w := workload{name: "kept", replicas: idleTasks}
+	for i, p := range c.peers {
+		p.deploy(ctx, w)
+		n := p.machine()
+		before := n.servers()
+		check(syscall.Kill(n.pid, syscall.SIGKILL))
+		<-n.ended
+		p.restart(ctx)
+		var after []int
+		check(await(ctx, 200*time.Millisecond, func() error {
+			ready, err := p.ready(ctx) // which at first is what was known before the kill
+			if after = p.machine().servers(); err == nil && (ready != w.replicas || len(after) != w.replicas) {
+				err = fmt.Errorf("%s: of %d tasks %d are ready and %d run", peerNames[i], w.replicas, ready, len(after))
 			}
-		}
-		b.report.add(row{Name: fmt.Sprintf("tasks of %d restarted by a kill -9 of the daemon: %s", len(before), p.name), Value: float64(restarted), Unit: "tasks",
-			Note: fmt.Sprintf("all ran %.1f s after its next start", took.Seconds())})
+			return err
+		}))
+		ended := slices.DeleteFunc(before, func(pid int) bool { return slices.Contains(after, pid) })
+		c.add(i, false, row{Name: "Tasks restarted by a `kill -9` of the daemon", Value: float64(len(ended)), Unit: fmt.Sprint("of ", w.replicas)})
 	}
+}
+
+// servers returns the PIDs of the demo's servers.
+func (n *node) servers() (pids []int) {
+	for _, p := range must(n.host.Processes(testbed.Task)) {
+		if slices.Equal(p.Args, []string{"/hello"}) {
+			pids = append(pids, p.PID)
+		}
+	}
+	return pids
+}
+
+// warren is a node as a peer.
+type warren struct {
+	*node
+	b *bench
+}
+
+func (p *warren) machine() *node { return p.node }
+
+func (p *warren) deploy(ctx context.Context, w workload) {
+	s := service(w.name, w.replicas)
+	if w.checked {
+		s.Spec.Readiness = &v1.Readiness{Exec: &v1.ExecCheck{Command: checkCommand}, Interval: new(meta.Duration(checkInterval)),
+			Timeout: new(meta.Duration(checkTimeout)), Retries: checkRetries, StartPeriod: new(meta.Duration(checkStartPeriod))}
+	}
+	watch := p.watch(ctx)
+	defer watch.end()
+	p.create(ctx, s)
+	watch.until(func(v view) bool { return v.ready() == w.replicas })
+}
+
+func (p *warren) undeploy(ctx context.Context, w workload) { p.remove(ctx, w.name) }
+
+func (p *warren) logs(ctx context.Context, w workload) string {
+	return must(output(p.b.ctl(ctx, p.node, "logs", "service/"+w.name)))
+}
+
+func (p *warren) restart(ctx context.Context) { p.node = must(p.b.restart(ctx, p.node)) }
+
+func (p *warren) ready(ctx context.Context) (n int, err error) {
+	all, _, err := p.Only("Task").List(ctx)
+	for _, o := range all {
+		if o.(*v1.Task).Status.Ready {
+			n++
+		}
+	}
+	return n, err
 }

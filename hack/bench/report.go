@@ -83,6 +83,7 @@ type report struct {
 	Rows    []row     `json:"rows"`
 	Noise   []noise   `json:"noise"`
 	current string
+	table   *table // nil without a comparison of peers
 }
 
 func newReport(quick bool) *report {
@@ -136,6 +137,36 @@ func (r *report) print(w io.Writer) {
 		fmt.Fprintf(w, " %s %.0f %.0f;", n.Measure, n.Before, n.During)
 	}
 	fmt.Fprintln(w)
+	if r.table != nil {
+		fmt.Fprintf(w, "\n%s", r.table)
+	}
+}
+
+// table has figures side by side, for hack/design/figures.md.
+type table struct {
+	columns []string
+	rows    [][]string // a name, and a cell for each column
+}
+
+// set fills a cell. Rows are in the order of their first cells.
+func (t *table) set(name string, column int, text string) {
+	i := slices.IndexFunc(t.rows, func(r []string) bool { return r[0] == name })
+	if i < 0 {
+		i, t.rows = len(t.rows), append(t.rows, append([]string{name}, make([]string, len(t.columns))...))
+	}
+	t.rows[i][1+column] = text
+}
+
+// String returns the table in Markdown.
+func (t *table) String() string {
+	line := func(cells []string) string {
+		return strings.ReplaceAll("| "+strings.Join(cells, " | ")+" |\n", "  ", " ")
+	}
+	lines := []string{line(append([]string{""}, t.columns...)), strings.Repeat("|---", 1+len(t.columns)) + "|\n"}
+	for _, r := range t.rows {
+		lines = append(lines, line(r))
+	}
+	return strings.Join(lines, "")
 }
 
 func (r *report) write(path string) error {

@@ -72,3 +72,30 @@ func TestChoose(t *testing.T) {
 		t.Error("accepted")
 	}
 }
+
+func TestTable(t *testing.T) {
+	x := &table{columns: []string{"a", "b"}}
+	x.set("one", 1, "2 s")
+	x.set("two", 0, "3 s")
+	x.set("one", 0, "1 s")
+	if got, want := x.String(), "| | a | b |\n|---|---|---|\n| one | 1 s | 2 s |\n| two | 3 s | |\n"; got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestPeersRunTheChecksOfTheWorkload(t *testing.T) {
+	for _, c := range []struct {
+		checked       bool
+		before, after int // answered by 20 tasks, 30 s apart
+		ok            bool
+	}{
+		{false, 0, 0, true}, {false, 0, 120, false}, {false, 20, 20, false},
+		{true, 40, 160, true}, {true, 40, 145, true}, {true, 20, 20, false}, {true, 40, 60, false}, {true, 40, 640, false},
+	} {
+		now := time.Now()
+		before, after := checkCount{answered: c.before, at: now}, checkCount{answered: c.after, at: now.Add(30 * time.Second)}
+		if _, err := after.rateSince(before, workload{replicas: 20, checked: c.checked}); (err == nil) != c.ok {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
