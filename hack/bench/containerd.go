@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/containerd/v2/pkg/oci"
@@ -22,6 +23,7 @@ type bareContainerd struct {
 	image   client.Image
 	runtime client.NewContainerOpts
 	cgroup  string
+	seccomp oci.SpecOpts // sets the profile that the node gives its tasks
 }
 
 func newBareContainerd(ctx context.Context, b *bench, n *node) *bareContainerd {
@@ -37,7 +39,25 @@ func newBareContainerd(ctx context.Context, b *bench, n *node) *bareContainerd {
 	p := &bareContainerd{client: c, image: client.NewImage(c, must(c.Import(ctx, f))[0]), cgroup: "/warren-" + n.host.Instance + "/plain-",
 		runtime: client.WithRuntime(shims[0], &options.Options{BinaryName: filepath.Join(filepath.Dir(shims[0]), "runc"), Root: filepath.Join(n.host.RunDir, "runc")})}
 	check(p.image.Unpack(ctx, "overlayfs"))
+	p.seccomp = seccompOfTasks(ctx, n, c)
 	return p
+}
+
+// seccompOfTasks copies the profile from a task. Docker's own has one architecture more, and runc takes longer to compile it.
+func seccompOfTasks(ctx context.Context, n *node, c *client.Client) oci.SpecOpts {
+	n.create(ctx, service("model", 1))
+	n.awaitTasks(ctx, 1)
+	ctx = namespaces.WithNamespace(ctx, "warren")
+	tasks := must(c.Containers(ctx))
+	if len(tasks) != 1 {
+		check(fmt.Errorf("find the container of a task: there are %d", len(tasks)))
+	}
+	profile := must(tasks[0].Spec(ctx)).Linux.Seccomp
+	n.remove(ctx, "model")
+	return func(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) error {
+		s.Linux.Seccomp = profile
+		return nil
+	}
 }
 
 // run starts a container, returns how long that took, and removes it.

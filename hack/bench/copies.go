@@ -41,7 +41,7 @@ func (s *site) copyRate(ctx context.Context, dir string) {
 	})
 	s.removeImage(ctx, a)
 	s.b.report.add(row{Name: "image from node to node, against plain TCP through the same tunnel", Value: c.ratio, Unit: "x", Min: 0.8, Samples: c.samples,
-		Note: fmt.Sprintf("%.2f Gbit/s; %.2f plainly", c.value, c.plain)})
+		Note: fmt.Sprintf("%.2f Gbit/s while bytes flow, without unpacking; %.2f plainly, and thrown away", c.value, c.plain)})
 }
 
 // copyImage makes a node fetch an image, and returns the Gbit/s between the first and the last report of its progress. The one that says that all

@@ -106,7 +106,7 @@ func greeting(i int) map[string]string {
 	return map[string]string{"web.yaml": fmt.Sprintf("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: '%s', env: {ROUND: '%d'}, update: {minHealthyTime: 0s}}\n", imageName, i)}
 }
 
-// measurePush measures the time from a commit until a task of it runs.
+// measurePush measures the time from the news of a commit until a task of it runs. Without news, a source is asked each minute.
 func measurePush(ctx context.Context, b *bench, n *node, g *gitServer) {
 	w := n.watch(ctx)
 	defer w.end()
@@ -130,7 +130,7 @@ func measurePush(ctx context.Context, b *bench, n *node, g *gitServer) {
 			awaitRound(i + 1)
 		}))
 	}
-	b.report.add(row{Name: "pushed commit, until a task of it runs", Value: milliseconds(took.median()), Unit: "ms", Samples: len(took), Note: "from the news of the server; the image is there"})
+	b.report.add(row{Name: "news of a commit, until a task of it runs", Value: milliseconds(took.median()), Unit: "ms", Samples: len(took), Note: "the image is there"})
 }
 
 // configs returns manifests of small objects, a hundred in a file.

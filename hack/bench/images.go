@@ -20,8 +20,8 @@ import (
 	spec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// measureImport alternates between imports by warrenctl and tar, which does the same work: it writes the parts of the archive and the files
-// of the layers to disk, and syncs them.
+// measureImport alternates between imports by warrenctl and tar, both until the parts of the archive and the files of the layers are on
+// disk. tar checks no digests, and leaves the layers to gzip, one after the other.
 func measureImport(ctx context.Context, b *bench) {
 	n := b.startNode(ctx, b.network(), "import")
 	dir := must(os.MkdirTemp(filepath.Dir(n.host.DataDir), "import-"))
@@ -29,18 +29,18 @@ func measureImport(ctx context.Context, b *bench) {
 	var a archive
 	for i := range b.rounds(5, 2) {
 		a = newArchive(dir, i)
-		c := b.runCtl(ctx, n, "image", "import", a.path)
+		took := timeSynced(dir, func() { b.runCtl(ctx, n, "image", "import", a.path) })
 		first, both := a.byTar(ctx, dir)
-		ours, bare, whole = append(ours, a.rate(c.took)), append(bare, a.rate(first)), append(whole, a.rate(both))
-		ratios = append(ratios, c.took.Seconds()/both.Seconds())
+		ours, bare, whole = append(ours, a.rate(took)), append(bare, a.rate(first)), append(whole, a.rate(both))
+		ratios = append(ratios, took.Seconds()/both.Seconds())
 		b.runCtl(ctx, n, "image", "rm", a.name)
 		check(os.Remove(a.path))
 	}
 	b.report.add(
 		row{Name: "image import", Value: median(ours), Unit: "MB/s", Samples: len(ours),
 			Note: fmt.Sprintf("an archive of %d MiB, of the archive's bytes; %d MiB in 200 files when unpacked, which an import does", a.size/mib, a.plain/mib)},
-		row{Name: "tar -x of the same archive", Value: median(bare), Unit: "MB/s", Samples: len(bare), Note: "interleaved; checks and unpacks nothing"},
-		row{Name: "tar -x of it and of its layers", Value: median(whole), Unit: "MB/s", Samples: len(whole), Note: "interleaved; synced"},
+		row{Name: "tar -x of the same archive", Value: median(bare), Unit: "MB/s", Samples: len(bare), Note: "interleaved; checks, unpacks and syncs nothing"},
+		row{Name: "tar -x of it and of its layers", Value: median(whole), Unit: "MB/s", Samples: len(whole), Note: "interleaved; synced, checks no digests"},
 		row{Name: "import over the latter", Value: median(ratios), Unit: "x", Samples: len(ratios)},
 	)
 }
@@ -52,14 +52,13 @@ func (a archive) byTar(ctx context.Context, dir string) (first, both time.Durati
 	to := filepath.Join(dir, "tar")
 	check(os.Mkdir(to, 0o755))
 	defer os.RemoveAll(to)
-	began := time.Now()
-	must(output(exec.CommandContext(ctx, "tar", "-x", "-f", a.path, "-C", to)))
-	first = time.Since(began)
-	for _, l := range a.layers {
-		must(output(exec.CommandContext(ctx, "tar", "-x", "-z", "-f", filepath.Join(to, "blobs", "sha256", l), "-C", to)))
-	}
-	must(output(exec.CommandContext(ctx, "sync", "-f", to)))
-	return first, time.Since(began)
+	both = timeSynced(dir, func() {
+		first = timed(func() { must(output(exec.CommandContext(ctx, "tar", "-x", "-f", a.path, "-C", to))) })
+		for _, l := range a.layers {
+			must(output(exec.CommandContext(ctx, "tar", "-x", "-z", "-f", filepath.Join(to, "blobs", "sha256", l), "-C", to)))
+		}
+	})
+	return first, both
 }
 
 // archive is an OCI image archive.

@@ -3,11 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"io/fs"
-	"net/http"
-	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -18,16 +13,14 @@ import (
 
 // measureMove compares moving a volume in use to another node with cp -a, both until the data is on disk. All nodes share one disk and one
 // machine's processors. Moved data is encrypted, which takes a processor twice as long as cp -a: 1.4 s for 1 GiB, both ends together. Tasks
-// stop and start again, which takes as long for a small volume as for a large one. So the report also compares with cp -a and encryption
-// together.
+// stop and start again, which takes as long for a small volume as for a large one. cp -a does neither.
 func measureMove(ctx context.Context, b *bench) {
 	all := b.startManagers(ctx, b.network())
 	b.withData(all[0].volume(ctx, "db"), func(data, what string) string {
-		var ratios, alone, tls []float64
+		var ratios []float64
 		var still samples
 		for i := range b.rounds(7, 3) {
 			plain := timeCopy(ctx, data, filepath.Dir(all[0].host.DataDir))
-			sealed := timed(func() { readThroughTLS(data) })
 			to := all[i%len(all)]
 			if strings.HasPrefix(data, to.host.DataDir) {
 				to = all[(i+1)%len(all)]
@@ -35,39 +28,11 @@ func measureMove(ctx context.Context, b *bench) {
 			var stood time.Duration
 			moved := timeSynced(data, func() { data, stood = all[0].move(ctx, "db", to) })
 			ratios, still = append(ratios, plain.Seconds()/moved.Seconds()), append(still, stood)
-			tls = append(tls, sealed.Seconds()/plain.Seconds())
-			alone = append(alone, (plain+sealed).Seconds()/(moved-stood).Seconds())
 		}
-		b.report.add(row{Name: "speed of a move to another node beside cp -a, " + what, Value: median(ratios), Unit: "times", Samples: len(ratios),
-			Note: fmt.Sprintf("%.2f while tasks run, beside cp -a and the same bytes through TLS, which alone takes %.1f times as long as cp -a", median(alone), median(tls))},
+		b.report.add(row{Name: "speed of a move to another node beside cp -a, " + what, Value: median(ratios), Unit: "times", Samples: len(ratios)},
 			row{Name: "no task runs for that", Value: milliseconds(still.median()), Unit: "ms", Samples: len(still), Note: "from the order to stop until the next one is ready"})
 		return data
 	})
-}
-
-// readThroughTLS reads the files of a tree and sends them to this process, encrypted.
-func readThroughTLS(dir string) {
-	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-			if err != nil || !e.Type().IsRegular() {
-				return err
-			}
-			f, err := os.Open(path)
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			_, err = io.Copy(w, f)
-			return err
-		})
-		if err != nil {
-			panic(http.ErrAbortHandler) // the client notices
-		}
-	}))
-	defer s.Close()
-	r := must(s.Client().Get(s.URL))
-	defer r.Body.Close()
-	must(io.Copy(io.Discard, r.Body))
 }
 
 // move returns the new path of a volume's data, and how long its service had no task.

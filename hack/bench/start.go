@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/containerd/v2/contrib/seccomp"
-
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -29,7 +27,7 @@ func measureStart(ctx context.Context, b *bench) {
 	for i := range b.rounds(30, 15) + 2 {
 		mine := n.startOne(ctx, fmt.Sprintf("one-%d", i))
 		other := p.run(ctx, fmt.Sprintf("one-%d", i))
-		third := p.run(ctx, fmt.Sprintf("guarded-%d", i), seccomp.WithDefaultProfile())
+		third := p.run(ctx, fmt.Sprintf("guarded-%d", i), p.seccomp)
 		if i >= 2 { // the first rounds read programs from the disk
 			ours, theirs, guarded = append(ours, mine), append(theirs, other), append(guarded, third)
 		}
@@ -55,9 +53,10 @@ func reportStart(b *bench, ours []times, theirs, guarded samples) {
 		row{Name: "apply to process running", Value: running.median().Seconds(), Unit: "s", Samples: n, Goal: 0.12, Note: note},
 		row{Name: "containerd client alone", Value: theirs.median().Seconds(), Unit: "s", Samples: n,
 			Note: fmt.Sprintf("interleaved; no network, no log, no seccomp; p95 %.0f ms", milliseconds(theirs.quantile(0.95)))},
-		row{Name: "the same with Docker's seccomp profile", Value: guarded.median().Seconds(), Unit: "s", Samples: n,
-			Note: "interleaved; the profile that every task of ours has, compiled by runc at each start"},
-		row{Name: "ratio of the two", Value: running.median().Seconds() / theirs.median().Seconds(), Unit: "x", Samples: n, Max: 2, Hard: true},
+		row{Name: "the same with the seccomp profile of tasks", Value: guarded.median().Seconds(), Unit: "s", Samples: n,
+			Note: "interleaved; runc compiles it at each start"},
+		row{Name: "a task against containerd alone", Value: running.median().Seconds() / theirs.median().Seconds(), Unit: "x", Samples: n, Max: 2, Hard: true},
+		row{Name: "the same, both with seccomp", Value: running.median().Seconds() / guarded.median().Seconds(), Unit: "x", Samples: n},
 		row{Name: "apply to HTTP answer", Value: answered.median().Seconds(), Unit: "s", Samples: n},
 	)
 }
@@ -122,9 +121,9 @@ func measureReplicas(ctx context.Context, b *bench) {
 		row{Name: fmt.Sprintf("%d replicas: apply to all ready", many), Value: ours.median().Seconds(), Unit: "s", Samples: k, Max: 3,
 			Note: "status of the service says so"},
 		row{Name: fmt.Sprintf("%d starts on containerd alone", many), Value: theirs.median().Seconds(), Unit: "s", Samples: k,
-			Note: fmt.Sprintf("%d at once", parallel)},
+			Note: fmt.Sprintf("%d at once; the same seccomp profile, no network, no log", parallel)},
 		row{Name: "commits meanwhile", Value: median(commits), Unit: "", Samples: k, Note: fmt.Sprintf("from apply to all ready, of all controllers; the log was synced %.0f times", median(syncs))},
-		row{Name: "ratio of the two", Value: ours.median().Seconds() / theirs.median().Seconds(), Unit: "x", Samples: k},
+		row{Name: "replicas against containerd alone", Value: ours.median().Seconds() / theirs.median().Seconds(), Unit: "x", Samples: k},
 		row{Name: fmt.Sprintf("%d replicas: delete to all gone", many), Value: gone.median().Seconds(), Unit: "s", Samples: k},
 	)
 }
@@ -173,7 +172,7 @@ func (p *bareContainerd) startMany(ctx context.Context, name string) time.Durati
 		for i := range many {
 			slots <- struct{}{}
 			work.Go(func() {
-				_, removes[i], errs[i] = p.start(ctx, fmt.Sprintf("%s-%d", name, i))
+				_, removes[i], errs[i] = p.start(ctx, fmt.Sprintf("%s-%d", name, i), p.seccomp)
 				<-slots
 			})
 		}
