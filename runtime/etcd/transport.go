@@ -20,13 +20,18 @@ const (
 )
 
 // limitSilence has etcd's connections to other members end when a machine is gone. Otherwise they last for minutes, and a member that has moved cannot
-// learn meanwhile that this one has, too. etcd has no setting for that: it means to limit streams, by a Dial that net/http ignores beside a DialContext,
-// and does not limit single requests. It must not have started.
+// learn meanwhile that this one has, too. etcd means to limit streams, by a Dial that net/http ignores beside a DialContext, and does not limit single
+// requests. It has neither a setting for that nor a public way to its transport, so this uses private fields; TestConnectionsEnd fails if they change.
+// The server must not have started.
 func limitSilence(server *etcdserver.EtcdServer) {
 	t := transportOf(server)
-	t.RemoveAllPeers() // it calls them already
-	roundTripper(t, "streamRt").DialContext = nil
-	sends := roundTripper(t, "pipelineRt")
+	// etcd calls the others already. RemoveAllPeers waits for its goroutines, but not for the dials that net/http has begun for them. Those still
+	// read the http.Transport of the streams, which is therefore replaced and not changed.
+	t.RemoveAllPeers()
+	streams := (*roundTripper(t, "streamRt")).(*http.Transport).Clone()
+	streams.DialContext = nil
+	*roundTripper(t, "streamRt") = streams
+	sends := (*roundTripper(t, "pipelineRt")).(*http.Transport) // unused until the server starts
 	dial := sends.DialContext
 	sends.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)
@@ -48,6 +53,6 @@ func transportOf(server *etcdserver.EtcdServer) *rafthttp.Transport {
 	return (*rafthttp.Transport)(reflect.ValueOf(server).Elem().FieldByName("r").FieldByName("transport").Elem().UnsafePointer())
 }
 
-func roundTripper(t *rafthttp.Transport, field string) *http.Transport {
-	return (*http.Transport)(reflect.ValueOf(t).Elem().FieldByName(field).Elem().UnsafePointer())
+func roundTripper(t *rafthttp.Transport, field string) *http.RoundTripper {
+	return (*http.RoundTripper)(reflect.ValueOf(t).Elem().FieldByName(field).Addr().UnsafePointer())
 }

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"net"
+	"net/http"
 	"syscall"
 	"testing"
 	"time"
@@ -18,10 +19,11 @@ func TestConnectionsEnd(t *testing.T) {
 	}
 	defer l.Close()
 	all := transportOf(n.server)
-	if streams := roundTripper(all, "streamRt"); streams.DialContext != nil || streams.Dial == nil { //nolint:staticcheck // that is the one of etcd
+	streams, sends := (*roundTripper(all, "streamRt")).(*http.Transport), (*roundTripper(all, "pipelineRt")).(*http.Transport)
+	if streams.DialContext != nil || streams.Dial == nil { //nolint:staticcheck // that is the one of etcd
 		t.Error("streams have no time limits")
 	}
-	c, err := roundTripper(all, "pipelineRt").DialContext(t.Context(), "tcp", l.Addr().String())
+	c, err := sends.DialContext(t.Context(), "tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
