@@ -127,6 +127,9 @@ func (st *startup) startEtcd(settings config.ServerConfig) error {
 	if st.config.Peer.enabled() {
 		limitSilence(server)
 	}
+	if st.config.snapshotAtStart {
+		server.ForceSnapshot() // it takes no lock, so it is not safe once etcd runs
+	}
 	server.Start()
 	st.server = server
 	return nil

@@ -66,6 +66,9 @@ type Config struct {
 	CloseTimeout time.Duration
 	// OnCommit, if set, is called after every commit, for metrics.
 	OnCommit func(store.Outcome)
+
+	// snapshotAtStart has etcd write a snapshot as soon as it has applied its log.
+	snapshotAtStart bool
 }
 
 // Defaults and limits.

@@ -15,6 +15,24 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
+// restartWithSnapshot returns the member that takes the place of q, with a snapshot of all that q has committed.
+func restartWithSnapshot(t *testing.T, q *Server) *Server {
+	t.Helper()
+	if err := q.Close(); err != nil {
+		t.Fatal(err)
+	}
+	config := q.config
+	config.snapshotAtStart = true
+	q, err := Start(t.Context(), config)
+	if err == nil {
+		err = q.awaitSnapshot(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return q
+}
+
 // TestDamagedFiles damages every file of a member that is alone, in every way that a card does: it starts with all that it had, or says that
 // it is damaged. Then it can be salvaged, unless its database has lost what both of its states have.
 func TestDamagedFiles(t *testing.T) {
@@ -27,9 +45,7 @@ func TestDamagedFiles(t *testing.T) {
 	const count = 60
 	for i := range count {
 		if i == count/2 {
-			if err := q.forceSnapshot(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			q = restartWithSnapshot(t, q)
 		}
 		commit(t, q.Store(), store.CreateOp(service(fmt.Sprintf("s%d", i))))
 	}
@@ -79,12 +95,13 @@ func TestDamagedAnew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer q.Close()
 	const count = 200
 	for i := range count {
 		commit(t, q.Store(), store.CreateOp(service(fmt.Sprintf("s%d", i))))
 	}
-	if err := errors.Join(q.forceSnapshot(t.Context()), q.maintenance.defragment()); err != nil {
+	q = restartWithSnapshot(t, q)
+	defer q.Close()
+	if err := q.maintenance.defragment(); err != nil {
 		t.Fatal(err)
 	}
 	config.DataDir += ".off"
@@ -129,7 +146,7 @@ func TestDatabaseOfBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 	commit(t, q.Store(), store.CreateOp(service("after")))
-	if err := errors.Join(q.forceSnapshot(t.Context()), q.Close(), os.WriteFile(databasePath(config.DataDir), old, 0o600)); err != nil {
+	if err := errors.Join(restartWithSnapshot(t, q).Close(), os.WriteFile(databasePath(config.DataDir), old, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	if found, err := reopened(t, config); !errors.Is(err, ErrCorrupt) {

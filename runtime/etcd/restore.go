@@ -80,8 +80,10 @@ func revisionKey(rev store.Revision, part int64) []byte {
 	return binary.BigEndian.AppendUint64(append(out, '_'), uint64(part))
 }
 
-// verifyRestored starts the member and compares its objects with the original ones.
+// verifyRestored starts the member and compares its objects with the original ones. It leaves a snapshot: joining members get the WAL if
+// it is complete, which has none of the restored objects; with a snapshot they get the database.
 func verifyRestored(ctx context.Context, config Config, all []meta.Object, rev store.Revision) (err error) {
+	config.snapshotAtStart = true
 	srv, err := Start(ctx, config)
 	if err != nil {
 		return err
@@ -105,16 +107,11 @@ func verifyRestored(ctx context.Context, config Config, all []meta.Object, rev s
 			return fmt.Errorf("%s has changed: %w", o.Key(), err)
 		}
 	}
-	return srv.forceSnapshot(ctx)
+	return srv.awaitSnapshot(ctx)
 }
 
-// forceSnapshot ends the WAL with a snapshot. Joining members get the WAL if it is complete, which has none of the restored objects; with a
-// snapshot they get the database. Any entry makes etcd check whether a snapshot is due; this one changes nothing.
-func (srv *Server) forceSnapshot(ctx context.Context) error {
-	srv.server.ForceSnapshot()
-	if _, err := srv.client.AlarmList(ctx); err != nil {
-		return fmt.Errorf("end the log: %w", err)
-	}
+// awaitSnapshot waits until the member has a snapshot.
+func (srv *Server) awaitSnapshot(ctx context.Context) error {
 	for ctx.Err() == nil && srv.Err() == nil {
 		if found, _ := filepath.Glob(filepath.Join(srv.config.DataDir, "member", "snap", "*.snap")); len(found) > 0 {
 			return nil
