@@ -49,25 +49,13 @@ func TestIdleWritesNothing(t *testing.T) {
 
 	// Compaction and the storage version are settled some seconds after the last commit, old log segments are removed
 	// every 30 seconds.
-	last, since := written(t), time.Now()
-	for range time.Tick(time.Second) {
-		if now := written(t); now != last {
-			last, since = now, time.Now()
-		}
-		if time.Since(since) > 35*time.Second {
-			break
-		}
-	}
-	length := time.Minute
-	if v, err := time.ParseDuration(os.Getenv("WARREN_IDLE")); err == nil {
-		length = v
-	}
+	settle(t, 35*time.Second)
 	go func() {
 		for b := range w {
 			t.Errorf("somebody committed %+v", b)
 		}
 	}()
-	idle(t, q, length)
+	idle(t, q, idleLength(time.Minute))
 }
 
 // idle watches for so long that nothing is written. What a slow machine settles late may spoil two watches, but what is
@@ -97,29 +85,39 @@ func TestThreeIdleWriteNothing(t *testing.T) {
 	c.put(c.nodes[0], "web")
 	terms, _, _ := reigns(t, c.leader().Server)
 	<-terms
+	settle(t, 10*time.Second)
+	idle(t, c.nodes[0].Server, idleLength(20*time.Second))
+}
+
+// A single member that may get others ticks as fast as one of three, and writes nothing either. WARREN_IDLE says for how long; default 10s.
+func TestIdleAloneWithAnAddress(t *testing.T) {
+	c := newCluster(t, 1)
+	c.put(c.nodes[0], "web")
+	terms, _, _ := reigns(t, c.nodes[0].Server)
+	<-terms
+	settle(t, 10*time.Second)
+	idle(t, c.nodes[0].Server, idleLength(10*time.Second))
+}
+
+// settle waits until what was written last has reached the disk, and nothing has followed for so long.
+func settle(t *testing.T, quiet time.Duration) {
+	t.Helper()
 	last, since := written(t), time.Now()
-	for range time.Tick(time.Second) { // what was written last reaches the disk
+	for range time.Tick(time.Second) {
 		if now := written(t); now != last {
 			last, since = now, time.Now()
 		}
-		if time.Since(since) > 10*time.Second {
-			break
+		if time.Since(since) > quiet {
+			return
 		}
 	}
-	length := 20 * time.Second
-	if v, err := time.ParseDuration(os.Getenv("WARREN_IDLE")); err == nil {
-		length = v
-	}
-	idle(t, c.nodes[0].Server, length)
 }
 
-// A single member that may get others is ready for them all the time; what that costs is told.
-func TestIdleAloneWithAnAddress(t *testing.T) {
-	newCluster(t, 1)
-	cpu := processorTime(t)
-	length := 10 * time.Second
-	time.Sleep(length) // idling is what is tested
-	t.Logf("%.2f %% of a processor", 100*(processorTime(t)-cpu).Seconds()/length.Seconds())
+func idleLength(otherwise time.Duration) time.Duration {
+	if v, err := time.ParseDuration(os.Getenv("WARREN_IDLE")); err == nil {
+		return v
+	}
+	return otherwise
 }
 
 func processorTime(t *testing.T) time.Duration {
