@@ -3,6 +3,7 @@ package release
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ import (
 	"warren.io/warren/runtime/manifest"
 )
 
-// Manifests written for the release are still accepted.
+// Manifests written for a release are still accepted.
 func TestReleasedKinds(t *testing.T) {
 	s := Surface{}
 	for _, k := range v1.Kinds {
@@ -111,22 +112,27 @@ func (x schema) addTo(s Surface, path string) {
 	}
 }
 
-// Manifests of the release still mean the same: a template with another hash would replace all tasks at an upgrade.
+// Manifests of a release still mean the same: a template with another hash would replace all tasks at an upgrade.
 func TestReleasedManifests(t *testing.T) {
-	docs, err := manifest.Read(nil, "testdata")
-	if err != nil {
-		t.Fatal(err)
+	for _, release := range all(t) {
+		t.Run(release, func(t *testing.T) {
+			t.Chdir(filepath.Join("testdata", release))
+			docs, err := manifest.Reader{Recursive: true}.Read("manifests")
+			if err != nil {
+				t.Fatal(err)
+			}
+			s := Surface{}
+			for _, d := range docs {
+				if service, ok := d.Object.(*v1.Service); ok {
+					s[d.File+" "+d.Object.Key().String()] = []string{v1.TemplateHash(service)}
+				}
+			}
+			check(t, release, "hashes of templates", s)
+		})
 	}
-	s := Surface{}
-	for _, d := range docs {
-		if service, ok := d.Object.(*v1.Service); ok {
-			s[d.File+" "+d.Object.Key().String()] = []string{v1.TemplateHash(service)}
-		}
-	}
-	Check(t, "hashes of templates", s)
 }
 
-// Programs generated from the release's proto files work with this server, and the other way round.
+// Programs generated from a release's proto files work with this server, and the other way round.
 func TestReleasedMessages(t *testing.T) {
 	s := Surface{}
 	protoregistry.GlobalFiles.RangeFilesByPackage("warren.v1", func(f protoreflect.FileDescriptor) bool {

@@ -1,9 +1,11 @@
-// Package release compares this source with the released commit 684ff0f. What was written for it has to work, and everything it stored has
-// to be readable.
+// Package release compares this source with the releases 0.1 (commit 684ff0f) and 0.2 (42136369). What was written for them has to work,
+// and everything they stored has to be readable. testdata has a folder for each; e2e/network runs their programs beside this one.
+//
+// To add a release, name its commit in hack/released-source, raise Last, and run hack/released-surface and hack/released-files.
 package release
 
 import (
-	_ "embed"
+	"embed"
 	"fmt"
 	"os"
 	"slices"
@@ -13,18 +15,42 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// released is what 684ff0f offers, written by hack/released-surface.
+// Last is the newest release. Its nodes work in one cluster with those of this source.
+const Last = "0.2"
+
+// surfaces are what the releases offer, written by hack/released-surface.
 //
-//go:embed released.txt
-var released string
+//go:embed testdata/*/surface.txt
+var surfaces embed.FS
+
+// all returns the names of the releases.
+func all(t *testing.T) (names []string) {
+	t.Helper()
+	folders, err := surfaces.ReadDir("testdata")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range folders {
+		names = append(names, f.Name())
+	}
+	return names
+}
 
 // Surface is what people and programs rely on: parts, such as flags or fields, by subject, such as a verb or a message. A part that begins
 // with "!" is a requirement that they have to meet.
 type Surface map[string][]string
 
-// Check reports what is missing from a section of the released surface, and new requirements. New parts are fine. With WARREN_RELEASED=FILE
-// it adds the section to that file instead.
+// Check reports what is missing from a section of the surface of any release, and new requirements. New parts are fine. With
+// WARREN_RELEASED=FILE it adds the section to that file instead.
 func Check(t *testing.T, section string, now Surface) {
+	t.Helper()
+	for _, release := range all(t) {
+		check(t, release, section, now)
+	}
+}
+
+// check is Check for one release.
+func check(t *testing.T, release, section string, now Surface) {
 	t.Helper()
 	if file := os.Getenv("WARREN_RELEASED"); file != "" {
 		if err := now.add(file, section); err != nil {
@@ -32,12 +58,16 @@ func Check(t *testing.T, section string, now Surface) {
 		}
 		return
 	}
-	was := parseReleased(released)[section]
+	text, err := surfaces.ReadFile("testdata/" + release + "/surface.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	was := parseReleased(string(text))[section]
 	if len(was) == 0 {
-		t.Fatalf("released.txt has no section %q", section)
+		t.Fatalf("the surface of %s has no section %q", release, section)
 	}
 	for _, problem := range was.missing(now) {
-		t.Errorf("%s: %s; programs and files written for the released commit 684ff0f need it as it was", section, problem)
+		t.Errorf("%s: %s; programs and files written for release %s need it as it was", section, problem, release)
 	}
 }
 
