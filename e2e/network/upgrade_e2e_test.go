@@ -16,33 +16,59 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/release"
 )
 
-// TestUpgrade upgrades a cluster of the released warren node by node, and downgrades it again. No request is lost, no task is touched, all
-// stored objects stay, and either warrenctl works with either node.
+// TestUpgrade upgrades a cluster of the last release node by node, and downgrades it again. No request is lost, no task is touched, all
+// stored objects and the data of a volume stay, secrets reach a worker of the other release, and either warrenctl works with either node.
 func TestUpgrade(t *testing.T) {
-	u := newReleasedCluster(t)
-	u.createEverything()
-	x := u.startLoad(u.address)
+	u := newReleasedCluster(t, release.Last)
 	managers, w := u.machines[:3], u.machines[3]
-	for _, m := range managers[:2] {
-		x.during("the upgrade of "+m.Name, func() { u.replace(m, "") })
-	}
+	u.createWiki(managers[0], w)
+	u.createEverything()
+	backup := u.stored
+	x := u.startLoad(u.address)
+	u.replaceAll(x, "the upgrade", "", managers[:2]...)
+	u.testOtherCtl(managers[1], u.old)
+	u.testOtherCtl(managers[2], "")
+	u.replaceAll(x, "the upgrade", "", managers[2])
+	u.checkObjects(managers[0])
+	x.during("a new secret for a released worker", func() { u.changePassword(managers[0]) })
+	u.recordObjects()
+	u.replaceAll(x, "the upgrade", "", w)
+	u.checkObjects(managers[0])
+	u.restartWeb(x)
+	u.replaceAll(x, "the way back", u.old, managers...)
+	u.checkObjects(managers[2])
+	x.during("a new secret from released managers", func() { u.changePassword(managers[0]) })
+	u.recordObjects()
+	u.replaceAll(x, "the way back", u.old, w)
+	u.checkObjects(managers[2])
+	x.end()
+	u.testUpgradeWithoutManager(w)
+	u.coldStart("", u.machines...)
+	u.checkWiki(managers[0], "wiki")
+	u.stored = backup
+	u.testRestoreReleasedBackup()
+}
+
+// TestUpgradeFromFirstRelease is TestUpgrade for 0.1, which has no secrets and volumes, and whose managers cannot start locked.
+func TestUpgradeFromFirstRelease(t *testing.T) {
+	u := newReleasedCluster(t, meta.FirstRelease)
+	managers, w := u.machines[:3], u.machines[3]
+	u.createEverything()
+	backup := u.stored
+	x := u.startLoad(u.address)
+	u.replaceAll(x, "the upgrade", "", managers[:2]...)
 	if out, errs, err := managers[0].Try("cluster", "update", "--autolock"); err == nil || out != "" || !strings.Contains(errs, "upgrade all managers first") {
 		t.Errorf("a lock that a manager does not know: %v %s%s", err, out, errs)
 	}
 	u.testOtherCtl(managers[1], u.old)
 	u.testOtherCtl(managers[2], "")
-	for _, m := range []*machine{managers[2], w} {
-		x.during("the upgrade of "+m.Name, func() { u.replace(m, "") })
-	}
+	u.replaceAll(x, "the upgrade", "", managers[2], w)
 	u.checkObjects(managers[0])
-	x.during("a restart of all tasks", func() { managers[0].Ctl("restart", "service/web", "--wait"); managers[0].awaitBackends(4) })
-	backup := u.stored
-	u.recordObjects()
-	for _, m := range u.machines {
-		x.during("the way back of "+m.Name, func() { u.replace(m, u.old) })
-	}
+	u.restartWeb(x)
+	u.replaceAll(x, "the way back", u.old, u.machines...)
 	u.checkObjects(managers[2])
 	x.end()
 	u.testUpgradeWithoutManager(w)
@@ -50,26 +76,35 @@ func TestUpgrade(t *testing.T) {
 	u.testRestoreReleasedBackup()
 }
 
-// upgrade is a cluster of three managers and a worker.
+// upgrade is a cluster that a release has begun.
 type upgrade struct {
 	*cluster
 	old, dir string
 	address  string // of the service web
+	password string // in the secret of the service wiki; empty without that service
+	rows     int    // in its volume
 	tasks    []v1.Task
 	stored   map[string]map[string]any
 	audit    []string
 }
 
-// newReleasedCluster starts a cluster of the released warren.
-func newReleasedCluster(t *testing.T) *upgrade {
-	build := exec.Command("../../hack/released-build")
+// newUpgrade builds the warren of a release, which new machines get.
+func newUpgrade(t *testing.T, version string) *upgrade {
+	build := exec.Command("../../hack/released-build", version)
 	build.Stderr = os.Stderr
 	out, err := build.Output()
 	if err != nil {
-		t.Fatal("build the released warren: ", err)
+		t.Fatalf("build warren %s: %v", version, err)
 	}
 	u := &upgrade{cluster: newCluster(t), old: strings.TrimSpace(string(out)), dir: t.TempDir()}
 	u.binDir = u.old
+	u.write("pass", "correct horse battery\n")
+	return u
+}
+
+// newReleasedCluster starts three managers and a worker of a release.
+func newReleasedCluster(t *testing.T, version string) *upgrade {
+	u := newUpgrade(t, version)
 	m := u.machine("m1")
 	m.StartManager()
 	m.AwaitNodes(v1.NodeReady, "m1")
@@ -93,7 +128,6 @@ func (u *upgrade) createEverything() {
 	m.Apply(strings.Replace(cluster, "downAfter: 12s", "downAfter: 5m", 1)) // or tasks would be replaced when a busy machine is slow to start the other warren
 	u.write("stack/web.yaml", served+"  mode: Global\n")
 	u.write("stack/idle.yaml", strings.NewReplacer("name: web", "name: idle, labels: {app: idle}, annotations: {note: kept}", "spec:", "spec:\n  replicas: 0").Replace(served))
-	u.write("pass", "correct horse battery\n")
 	m.Ctl("apply", "-f", u.path("stack"), "--prune", "--wait")
 	token := strings.TrimSpace(m.Ctl("token", "create", "--role", "operator", "--user", "anna"))
 	m.Ctl("--config", u.path("config.yaml"), "login", m.APIAddress(), "--token", token, "--context", "lab")
@@ -101,14 +135,48 @@ func (u *upgrade) createEverything() {
 	m.Ctl("label", "node/w", "zone=b")
 	m.Ctl("annotate", "node/w", "note=kept")
 	m.Ctl("backup", "create", "-o", u.path("old.backup"), "--passphrase-file", u.path("pass"))
-	u.address = m.awaitBackends(4)
+	u.address = u.awaitWeb()
 	u.recordObjects()
 }
 
 // recordObjects remembers everything that is stored now.
 func (u *upgrade) recordObjects() {
 	m := u.machines[0]
-	u.tasks, u.stored, u.audit = m.awaitTasks(4), u.objects(m), strings.Split(strings.TrimSpace(m.Ctl("audit", "--tail", "-1")), "\n")
+	u.tasks, u.stored, u.audit = u.awaitAllTasks(), u.objects(m), strings.Split(strings.TrimSpace(m.Ctl("audit", "--tail", "-1")), "\n")
+	if len(u.stored) < 14 {
+		u.T.Fatalf("%s knows of %d objects only: %v", m.Name, len(u.stored), meta.SortedKeys(u.stored))
+	}
+}
+
+// awaitAllTasks waits until web has a task on each machine, and wiki its one.
+func (u *upgrade) awaitAllTasks() []v1.Task {
+	u.T.Helper()
+	if u.password == "" {
+		return u.machines[0].awaitTasks(len(u.machines))
+	}
+	return u.machines[0].awaitTasks(len(u.machines) + 1)
+}
+
+// awaitWeb waits until all tasks of the service web accept connections, and returns its address.
+func (u *upgrade) awaitWeb() (address string) {
+	u.T.Helper()
+	u.awaitAllTasks()
+	u.Await("web is reached", func() bool {
+		for _, vip := range harness.Items[v1.VIP](u.machines[0], "vips") {
+			if vip.Metadata.Name == "web" && len(vip.Spec.Backends) == len(u.machines) {
+				address = vip.Spec.Address
+			}
+		}
+		return address != ""
+	})
+	return address
+}
+
+// restartWeb replaces the tasks of web, so that the way back meets tasks that this warren has started.
+func (u *upgrade) restartWeb(x *loadSet) {
+	u.T.Helper()
+	x.during("a restart of all tasks", func() { u.machines[0].Ctl("restart", "service/web", "--wait"); u.awaitWeb() })
+	u.recordObjects()
 }
 
 func (u *upgrade) path(name string) string { return filepath.Join(u.dir, name) }
@@ -146,6 +214,31 @@ func (u *upgrade) replace(m *machine, bin string) {
 	at.AwaitNodes(v1.NodeReady, m.Name)
 }
 
+// replaceAll replaces the warren of one machine after the other, while requests are sent.
+func (u *upgrade) replaceAll(x *loadSet, what, bin string, machines ...*machine) {
+	u.T.Helper()
+	for _, m := range machines {
+		x.during(what+" of "+m.Name, func() { u.replace(m, bin) })
+	}
+}
+
+// coldStart turns machines off, and on again with another warren, which finds nothing but their data directories.
+func (u *upgrade) coldStart(bin string, machines ...*machine) {
+	u.T.Helper()
+	for _, m := range machines {
+		if err := m.Reboot(); err != nil {
+			u.T.Fatal(err)
+		}
+	}
+	for _, m := range machines {
+		m.BinDir = bin
+		m.Start("run")
+	}
+	for _, m := range machines {
+		u.Await(m.Name+" is well", m.isReady)
+	}
+}
+
 // isReady asks the node itself.
 func (m *machine) isReady() bool { code, _ := m.Get("/readyz"); return code == http.StatusOK }
 
@@ -162,21 +255,13 @@ func (u *upgrade) objects(m *machine) map[string]map[string]any {
 			all[k.Name+"/"+about["name"].(string)] = map[string]any{"spec": o["spec"], "labels": about["labels"], "annotations": about["annotations"], "uid": about["uid"]}
 		}
 	}
-	if len(all) < 14 {
-		u.T.Fatalf("%s knows of %d objects only: %v", m.Name, len(all), meta.SortedKeys(all))
-	}
 	return all
 }
 
-// checkObjects reports recorded objects that are missing or changed.
+// checkObjects reports what is missing or changed: objects, lines of the audit log, processes and data.
 func (u *upgrade) checkObjects(at *machine) {
 	u.T.Helper()
-	now := u.objects(at)
-	for _, name := range meta.SortedKeys(u.stored) {
-		if lost := missing(name, u.stored[name], now[name]); lost != "" {
-			u.T.Errorf("at %s: %s", at.Name, lost)
-		}
-	}
+	u.checkStored("at "+at.Name, at)
 	audit := at.Ctl("audit", "--tail", "-1")
 	for _, l := range u.audit {
 		if _, said, _ := strings.Cut(l, " "); !strings.Contains(audit, strings.TrimSpace(said)) {
@@ -184,6 +269,20 @@ func (u *upgrade) checkObjects(at *machine) {
 		}
 	}
 	u.checkTasks(at, u.tasks)
+	if u.password != "" {
+		u.checkWiki(at, "wiki")
+	}
+}
+
+// checkStored reports recorded objects that are missing or changed.
+func (u *upgrade) checkStored(when string, at *machine) {
+	u.T.Helper()
+	now := u.objects(at)
+	for _, name := range meta.SortedKeys(u.stored) {
+		if lost := missing(name, u.stored[name], now[name]); lost != "" {
+			u.T.Errorf("%s: %s", when, lost)
+		}
+	}
 }
 
 // checkTasks reports tasks whose process has changed.
@@ -225,7 +324,8 @@ func (u *upgrade) testOtherCtl(m *machine, bin string) {
 		return err == nil
 	})
 	task, file := u.tasks[0].Metadata.Name, u.path("copied")
-	for _, x := range []struct{ line, want string }{
+	type command struct{ line, want string }
+	commands := []command{
 		{"version", "on node " + m.Name},
 		{"get all", "service/web"},
 		{"get svc,tasks -o name", "task/" + task},
@@ -260,7 +360,13 @@ func (u *upgrade) testOtherCtl(m *machine, bin string) {
 		{"backup create -o " + u.path(m.Name+".backup") + " --passphrase-file " + u.path("pass"), ""},
 		{"backup verify " + u.path("old.backup") + " --passphrase-file " + u.path("pass"), "ok"},
 		{"--config " + u.path("config.yaml") + " --context lab whoami", "operator"},
-	} {
+	}
+	if u.password != "" {
+		volume := u.path(m.Name+".volume") + " --passphrase-file " + u.path("pass")
+		commands = append(commands, command{"describe secret/wiki", "password"}, command{"get volumes", "wiki"},
+			command{"volume backup wiki -o " + volume, ""}, command{"volume verify " + volume, "ok"})
+	}
+	for _, x := range commands {
 		if out, errs, err := m.Try(strings.Fields(x.line)...); err != nil || !strings.Contains(out, x.want) {
 			u.T.Errorf("%s at %s: %s: %v, no %q in\n%s%s", m.Binary("warrenctl"), m.Name, x.line, err, x.want, out, errs)
 		}
@@ -295,10 +401,5 @@ func (u *upgrade) testRestoreReleasedBackup() {
 	r.Ctl("backup", "restore", u.path("old.backup"), "--passphrase-file", u.path("pass"), "--data-dir", r.DataDir, "--run-dir", r.RunDir)
 	r.Start("run", "--listen", r.APIAddress())
 	u.Await("the recovered manager is well", r.isReady)
-	now := u.objects(r)
-	for _, name := range meta.SortedKeys(u.stored) {
-		if lost := missing(name, u.stored[name], now[name]); lost != "" {
-			u.T.Errorf("after a recovery from the backup: %s", lost)
-		}
-	}
+	u.checkStored("after a recovery from the backup", r)
 }
