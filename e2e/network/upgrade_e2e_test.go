@@ -17,6 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/release"
+	"warren.io/warren/runtime/pki"
 )
 
 // TestUpgrade upgrades a cluster of the last release node by node, and downgrades it again. No request is lost, no task is touched, all
@@ -108,6 +109,7 @@ func newReleasedCluster(t *testing.T, version string) *upgrade {
 	m := u.machine("m1")
 	m.StartManager()
 	m.AwaitNodes(v1.NodeReady, "m1")
+	u.Await("m1 admits managers", func() bool { return pki.AuthoritySealed(filepath.Join(m.DataDir, "keys")) }) // 0.1 does not ask for long
 	for _, name := range []string{"m2", "m3"} {
 		x := u.machine(name)
 		x.Start("join", m.APIAddress(), "--token", strings.TrimSpace(m.Ctl("token", "create", "--role", "manager")), "--node-name", name, "--listen", x.APIAddress())
