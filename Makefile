@@ -89,6 +89,7 @@ test-e2e: ## run the end-to-end tests of test-all, or those that match RUN='Test
 	@$(GO_HERE) run ./hack/tiers e2e '$(RUN)'
 
 test-vm: build hello ## test on virtual machines: reboots, a tunnel, arm64, POWER_CUTS=2 rounds of power cuts (as root; installs QEMU); WARREN_KVM=no emulates
+	@hack/deps all
 	@WARREN_POWER_CUTS=$(or $(POWER_CUTS),2) hack/test-vm
 
 sim: ## simulate SEEDS=200 small clusters with faults, and a large one; SEED=n repeats one
@@ -104,9 +105,11 @@ linear: ## check the history of three etcd members under kills, pauses and cuts 
 	@WARREN_LINEAR=$(or $(LENGTH),10m) WARREN_LINEAR_SEED=$(SEED) $(GO_HERE) test -tags e2e,$(TAGS) -count=1 -timeout 0 -v -run Linearizability ./runtime/etcd
 
 bench: build hello ## measure starts, throughput, memory and idle load (as root); ARGS='-only start,idle -quick'
+	@hack/deps all
 	@$(GO_HERE) run ./hack/bench $(ARGS)
 
 bench-peers: build hello ## measure Warren and Docker Swarm in turn (as root; downloads Debian's Docker)
+	@hack/deps all
 	@$(GO_HERE) run ./hack/bench -only peers $(ARGS)
 
 clean: ## remove all build output
