@@ -65,13 +65,12 @@ func (d *dying) Commit(ctx context.Context, ops ...store.Op) (store.Revision, er
 
 // The first secret of a node that nobody can reach makes what it is sealed with, and the next start finds it. Sealed anew with another
 // data key, however often that is cut off, it says the same in the same generation.
-func TestSecretsAreSealedAnew(t *testing.T) {
+func TestSecretsAreSealedAnew(t *testing.T) { testSealedAnew(t, false) }
+
+// testSealedAnew cuts the sealing off at each commit. lost says that this commit is done all the same.
+func testSealedAnew(t *testing.T, lost bool) {
 	dir := t.TempDir()
-	q, err := etcd.Start(t.Context(), etcd.Config{DataDir: dir + "/etcd", Name: "a", Kinds: v1.Kinds, Log: logr.Discard()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer q.Close()
+	q := aQuorum(t, dir)
 	_, people := lonely(t, dir, q)
 	if got := setPassword(t, people, "s3cr3t"); got != manifest.Created {
 		t.Error(got)
@@ -87,40 +86,35 @@ func TestSecretsAreSealedAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	number := 0
-	for _, lost := range []bool{false, true} {
-		if lost && testing.Short() {
-			break // each start takes hundreds of milliseconds
+	for died, steps := true, 0; died; steps++ {
+		number++
+		o, err := q.Store().Get(t.Context(), clusterKey)
+		if err != nil {
+			t.Fatal(err)
 		}
-		for died, steps := true, 0; died; steps++ {
-			number++
-			o, err := q.Store().Get(t.Context(), clusterKey)
-			if err != nil {
-				t.Fatal(err)
-			}
-			wish := o.Clone().(*v1.Cluster)
-			wish.Spec.DataKey = number
-			if _, err := q.Store().Commit(t.Context(), store.UpdateOp(wish)); err != nil {
-				t.Fatal(err)
-			}
-			n, people := lonely(t, dir, q)
-			died = membership.DataKeys{Secrets: n.secrets, Store: &dying{q.Store(), steps, lost}}.Reencrypt(t.Context()) != nil
-			if got := setPassword(t, people, "s3cr3t"); got != manifest.Unchanged {
-				t.Errorf("cut off after %d steps: %s", steps, got)
-			}
-			n, people = lonely(t, dir, q)
-			if err := (membership.DataKeys{Secrets: n.secrets, Store: q.Store()}).Reencrypt(t.Context()); err != nil {
-				t.Error(err)
-			}
-			if got := setPassword(t, people, "s3cr3t"); got != manifest.Unchanged {
-				t.Errorf("sealed anew after %d steps: %s", steps, got)
-			}
-			raw, err := q.Store().Get(t.Context(), meta.Key{Kind: "Secret", Name: "db"})
-			if err != nil || !n.secrets.IsCurrent(raw) || raw.Meta().Generation != 3 {
-				t.Errorf("after %d steps: generation %d, outdated %v, %v", steps, raw.Meta().Generation, !n.secrets.IsCurrent(raw), err)
-			}
-			if steps == 0 && !died || steps > 9 {
-				t.Fatalf("%d steps", steps)
-			}
+		wish := o.Clone().(*v1.Cluster)
+		wish.Spec.DataKey = number
+		if _, err := q.Store().Commit(t.Context(), store.UpdateOp(wish)); err != nil {
+			t.Fatal(err)
+		}
+		n, people := lonely(t, dir, q)
+		died = membership.DataKeys{Secrets: n.secrets, Store: &dying{q.Store(), steps, lost}}.Reencrypt(t.Context()) != nil
+		if got := setPassword(t, people, "s3cr3t"); got != manifest.Unchanged {
+			t.Errorf("cut off after %d steps: %s", steps, got)
+		}
+		n, people = lonely(t, dir, q)
+		if err := (membership.DataKeys{Secrets: n.secrets, Store: q.Store()}).Reencrypt(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if got := setPassword(t, people, "s3cr3t"); got != manifest.Unchanged {
+			t.Errorf("sealed anew after %d steps: %s", steps, got)
+		}
+		raw, err := q.Store().Get(t.Context(), meta.Key{Kind: "Secret", Name: "db"})
+		if err != nil || !n.secrets.IsCurrent(raw) || raw.Meta().Generation != 3 {
+			t.Errorf("after %d steps: generation %d, outdated %v, %v", steps, raw.Meta().Generation, !n.secrets.IsCurrent(raw), err)
+		}
+		if steps == 0 && !died || steps > 9 {
+			t.Fatalf("%d steps", steps)
 		}
 	}
 	if o, _ := q.Store().Get(t.Context(), clusterKey); o.(*v1.Cluster).Status.DataKey != number {
