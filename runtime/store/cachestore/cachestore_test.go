@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -55,6 +56,29 @@ func TestReportsGoOut(t *testing.T) {
 		t.Error("removed, and still seen")
 	}
 	r.await("it is removed there", func() bool { return r.there("a") == nil })
+}
+
+// A report that crosses a change by the managers, as the first one of a node that joins does, is sent again at once, also if the change
+// arrives before the conflict.
+func TestReportCrossesAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, refused := newManagers(task("a")), make(chan struct{})
+		m.refuse = func([]store.Op) error {
+			<-refused
+			return nil
+		}
+		r := newRig(t, m)
+		r.await("the task comes", func() bool { return r.here("a") != nil })
+		r.report("a", 1)
+		synctest.Wait() // the report is on its way
+		r.change("a", func(t *v1.Task) { t.Status.Released = true })
+		synctest.Wait() // the change has arrived
+		close(refused)
+		synctest.Wait()
+		if s := r.there("a").Status; s.Restarts != 1 || !s.Released {
+			t.Errorf("the managers have %+v", s)
+		}
+	})
 }
 
 // While alone the newest report of each object is kept; with the managers back, what they did meanwhile holds.
@@ -136,6 +160,8 @@ func TestStrangers(t *testing.T) {
 	r.await("the task comes", func() bool { return r.here("a") != nil })
 	r.report("a", 1)
 	r.await("it is reported", func() bool { return r.there("a").Status.Restarts == 1 })
+	r.add("b")
+	r.await("the node has seen a later revision than an old store has", func() bool { return r.here("b") != nil })
 	right := m.Store
 	foreign := cluster("c2")
 	stranger := memstore.New(foreign)

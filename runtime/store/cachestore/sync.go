@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -63,6 +64,8 @@ func (s *Store) logDisconnect(ctx context.Context, held bool, err error) {
 
 // syncOnce follows the managers' store from a list on, until there is an error. held reports whether the list was accepted.
 func (s *Store) syncOnce(ctx context.Context) (held bool, err error) {
+	var reporting sync.WaitGroup
+	defer reporting.Wait() // or a late answer could change the copy after the next list, or after it was saved for the last time
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all, rev, err := s.config.Remote.List(ctx)
@@ -74,7 +77,7 @@ func (s *Store) syncOnce(ctx context.Context) (held bool, err error) {
 	}
 	s.markReady()
 	failed := make(chan error, 1)
-	go func() { failed <- s.reports.run(ctx) }()
+	reporting.Go(func() { failed <- s.reports.run(ctx) })
 	watch := s.config.Remote.Watch(ctx, rev)
 	for {
 		select {

@@ -85,7 +85,7 @@ func (r *reporter) writeBack(ctx context.Context, keys []meta.Key) error {
 	case ctx.Err() != nil || errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown):
 		return err // the next list will show whether it was applied
 	case len(ops) == 1:
-		r.markRejected(what[0].key, err)
+		r.markRejected(ops[0], err)
 		return nil
 	}
 	for _, x := range what {
@@ -161,21 +161,24 @@ func (e *entry) viewWithUID(o meta.Object) meta.Object {
 	return v
 }
 
-// markRejected postpones what the managers refuse, and logs that once. After a conflict the watch will show their version.
-func (r *reporter) markRejected(key meta.Key, err error) {
+// markRejected postpones what the managers refuse, and logs that once. After a conflict the watch will show their version; if it has
+// already, there is nothing to wait for.
+func (r *reporter) markRejected(op store.Op, err error) {
 	r.objects.mu.Lock()
 	defer r.objects.mu.Unlock()
-	e := r.objects.entries[key]
+	e := r.objects.entries[op.Key]
 	if e == nil {
 		return
 	}
 	if errors.Is(err, store.ErrConflict) {
-		e.retryAt = time.Now().Add(maxRetry)
+		if e.base == nil || e.base.Meta().Revision == op.Guard {
+			e.retryAt = time.Now().Add(maxRetry)
+		}
 		return
 	}
 	e.retryAt = time.Now().Add(rejectedRetry)
 	if e.loggedError != err.Error() {
 		e.loggedError = err.Error()
-		r.config.Log.Error(err, "the managers reject the reports of this node; trying again", "object", key.String(), "wait", rejectedRetry.String())
+		r.config.Log.Error(err, "the managers reject the reports of this node; trying again", "object", op.Key.String(), "wait", rejectedRetry.String())
 	}
 }
