@@ -48,8 +48,10 @@ func TestSlowFollower(t *testing.T) {
 	l.Copy("stdout", iotestReader("line 0\n"))
 	<-first
 	var before, after runtime.MemStats
+	runtime.GC()
 	runtime.ReadMemStats(&before)
 	l.Copy("stdout", iotestReader(numbered(n)[len("line 0\n"):]))
+	runtime.GC() // what is kept counts, not what the collector has yet to find
 	runtime.ReadMemStats(&after)
 	close(written)
 	select {
