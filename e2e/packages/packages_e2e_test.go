@@ -75,7 +75,7 @@ func clean(m *machine) {
 
 // released starts with the released version as people set it up. No task notices that the package takes over.
 func released(m *machine) {
-	dir, err := exec.Command("../../hack/released-build").Output()
+	dir, err := exec.Command("../../hack/released-build", "0.1").Output()
 	if err != nil {
 		m.t.Fatal(err)
 	}
