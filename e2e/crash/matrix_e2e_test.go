@@ -18,9 +18,14 @@ const (
 	settledPasses = 2                // consecutive passes without a problem, at the same revision
 )
 
-// TestMatrix runs the matrix. Each node has its own seed.
-func TestMatrix(t *testing.T) {
-	seed, rounds := number(t, "SEED", 1), number(t, "ROUNDS", 60)
+// TestMatrix runs the matrix on one node.
+func TestMatrix(t *testing.T) { runMatrix(t, number(t, "SEED", 1), number(t, "ROUNDS", roundsOfLife)) }
+
+// TestMatrixLong continues with more nodes.
+func TestMatrixLong(t *testing.T) { runMatrix(t, 2, 5*roundsOfLife) }
+
+// runMatrix gives each node its own seed.
+func runMatrix(t *testing.T, seed, rounds int) {
 	start := time.Now()
 	count := tally{}
 	for done := 0; done < rounds && !t.Failed(); seed++ {
@@ -66,7 +71,7 @@ func runLife(t *testing.T, seed, rounds int, count tally) {
 		begin := time.Now()
 		w.round(t, r)
 		if t.Failed() {
-			t.Fatalf("round %d failed: %s\nrepeat it with: SEED=%d ROUNDS=%d go test -tags e2e -count=1 -v ./e2e/crash", i, r, seed, i)
+			t.Fatalf("round %d failed: %s\nrepeat it with: SEED=%d ROUNDS=%d go test -tags e2e -count=1 -v -run 'TestMatrix$' ./e2e/crash", i, r, seed, i)
 		}
 		count.add(r)
 		t.Logf("round %d in %s: %s", i, time.Since(begin).Round(time.Millisecond), r)
