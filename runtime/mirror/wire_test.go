@@ -71,17 +71,17 @@ func TestOverAWire(t *testing.T) {
 				for range 100 {
 					w.change()
 				}
-				var busy sync.WaitGroup
+				after := 0
+				if w.IntN(2) == 0 {
+					after = 1 + w.IntN(1<<uint(8+w.IntN(16)))
+				}
+				var busy sync.WaitGroup // has the random numbers to itself
 				if w.IntN(2) == 0 {
 					busy.Go(func() {
 						for range 100 {
 							w.change()
 						}
 					})
-				}
-				after := 0
-				if w.IntN(2) == 0 {
-					after = 1 + w.IntN(1<<uint(8+w.IntN(16)))
 				}
 				_, _, err := over(t.Context(), from, c, Options{}, after)
 				busy.Wait()
