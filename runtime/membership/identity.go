@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -144,7 +145,7 @@ type Self struct {
 	// Locate records both in an identity.
 	Locate func(*Identity)
 
-	worker bool
+	worker atomic.Bool // the API asks for it while the node starts
 	mu     sync.Mutex
 	id     Identity
 }
@@ -157,16 +158,17 @@ func (s *Self) Load(name string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.Name, s.Cluster, s.worker, s.id = id.Name, id.Cluster, id.IsWorker(), id
+	s.Name, s.Cluster, s.id = id.Name, id.Cluster, id
+	s.worker.Store(id.IsWorker())
 	return nil
 }
 
 // IsWorker reports whether this process runs a worker. A change of the role needs another process.
-func (s *Self) IsWorker() bool { return s.worker }
+func (s *Self) IsWorker() bool { return s.worker.Load() }
 
 // Role returns the role of the node in this process.
 func (s *Self) Role() v1.Role {
-	if s.worker {
+	if s.IsWorker() {
 		return v1.RoleWorker
 	}
 	return v1.RoleManager

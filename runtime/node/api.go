@@ -123,11 +123,12 @@ func (a *api) serveMetrics() error {
 }
 
 func (a *api) info(ctx context.Context) (server.Info, error) {
-	i := server.Info{Version: Version, Node: a.id.Name, ClusterID: a.id.Cluster, Leader: a.leader.IsLeader()}
+	id := a.id.Identity() // under its lock: the API answers while the node starts
+	i := server.Info{Version: Version, Node: id.Name, ClusterID: id.Cluster, Leader: a.leader.IsLeader()}
 	if a.id.IsWorker() {
 		return i, nil
 	}
-	if _, err := a.apiStore.Get(ctx, clusterKey); err == nil {
+	if _, err := a.apiStore.Get(ctx, clusterKey); err == nil && !a.id.IsWorker() { // it may have turned out to be one meanwhile
 		i.Revision = a.member.Etcd.Load().Health().Revision
 	}
 	return i, nil
