@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,12 +22,15 @@ import (
 // machine notes what it fetches.
 type machine struct {
 	host.Images
+	mu     sync.Mutex // the passing of time orders nothing for the race detector
 	pulled []string
 	fails  int // how often the image bad does
 }
 
 // PullImage implements host.Images.
 func (m *machine) PullImage(_ context.Context, r host.PullRequest, _ func(host.Pull) error) (host.Image, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if r.Image == "bad" && m.fails > 0 {
 		m.fails--
 		return host.Image{}, errors.New("nobody has it")
@@ -36,14 +41,20 @@ func (m *machine) PullImage(_ context.Context, r host.PullRequest, _ func(host.P
 
 func TestCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, full, events := &machine{fails: 2}, "", 0
-		c := &Copies{Log: logr.Discard(), Images: func() (host.Images, error) { return m, nil }, DiskFull: func() string { return full }, OnEvent: func(host.Event) { events++ }}
+		var full atomic.Value
+		var events atomic.Int32
+		full.Store("")
+		m := &machine{fails: 2}
+		c := &Copies{Log: logr.Discard(), Images: func() (host.Images, error) { return m, nil },
+			DiskFull: func() string { return full.Load().(string) }, OnEvent: func(host.Event) { events.Add(1) }}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go c.Run(ctx)
 		check := func(what string, want ...string) {
 			t.Helper()
 			synctest.Wait()
+			m.mu.Lock()
+			defer m.mu.Unlock()
 			if !slices.Equal(m.pulled, want) {
 				t.Errorf("%s: %q, want %q", what, m.pulled, want)
 			}
@@ -52,13 +63,13 @@ func TestCopies(t *testing.T) {
 		check("one fails", "a", "b")
 		time.Sleep(2*retryAfter + time.Second)
 		check("it is tried again", "a", "b", "bad")
-		full = "/ is full"
+		full.Store("/ is full")
 		c.SetImageCopies([]host.ImageCopy{{Image: "a"}, {Image: "c"}, {Image: "d"}})
 		check("the disk is full", "a", "b", "bad")
-		if events != 1 {
-			t.Errorf("%d events", events)
+		if n := events.Load(); n != 1 {
+			t.Errorf("%d events", n)
 		}
-		full = ""
+		full.Store("")
 		time.Sleep(retryAfter + time.Second)
 		check("there is room", "a", "b", "bad", "c", "d")
 	})
