@@ -24,7 +24,7 @@ HELLO := .build/hello-$(GOARCH).tar
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help deps assets build package install warrenctl size hello run lint test test-all test-rest test-long test-unit test-e2e test-vm sim sim-long mutants linear bench bench-peers clean
+.PHONY: help deps assets build package install warrenctl size hello run lint test test-all test-rest test-long test-race test-unit test-e2e test-vm sim sim-long mutants linear bench bench-peers clean
 
 help: ## print this
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -80,6 +80,10 @@ test-rest: # what test-all adds to test
 test-long: ## run the soak tests and 1,000 seeds of the simulation, and build for all systems (as root)
 	@hack/deps all
 	@$(GO_HERE) run ./hack/tiers long
+
+test-race: ## run the smoke tests and the unit tests of test-all with the race detector (as root)
+	@hack/deps test
+	@$(GO_HERE) run ./hack/tiers race
 
 test-unit: ## run the unit tests, without root and containers
 	@$(GO_HERE) run ./hack/tiers unit

@@ -2,7 +2,8 @@
 //
 //	tiers quick       vet, unit tests, the simulation and the smoke tests
 //	tiers rest        the linter, the race detector, mutants and the other end-to-end tests
-//	tiers long        soak tests, and builds for all systems
+//	tiers long        soak tests, all unit tests with the race detector, and builds for all systems
+//	tiers race        the part of rest that uses the race detector
 //	tiers unit        the unit tests
 //	tiers e2e [RE]    the end-to-end tests of quick and rest, or all whose "package Test" matches RE
 //
@@ -33,7 +34,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("name a tier: quick, rest, long, unit or e2e")
+		return errors.New("name a tier: quick, rest, long, race, unit or e2e")
 	}
 	all, err := findTests(".")
 	if err != nil {
@@ -54,6 +55,10 @@ func run(ctx context.Context, args []string) error {
 		r.rest(ctx)
 	case "long":
 		r.long(ctx)
+	case "race":
+		if r.build(ctx) {
+			r.race(ctx)
+		}
 	case "unit":
 		r.unit(ctx)
 	case "e2e":
@@ -65,7 +70,7 @@ func run(ctx context.Context, args []string) error {
 			r.endToEnd(ctx, "end-to-end tests", chosen, plain)
 		}
 	default:
-		return fmt.Errorf("unknown tier %q; there are quick, rest, long, unit and e2e", args[0])
+		return fmt.Errorf("unknown tier %q; there are quick, rest, long, race, unit and e2e", args[0])
 	}
 	return errors.Join(r.report.summary(args[0]), ctx.Err())
 }

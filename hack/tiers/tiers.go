@@ -14,9 +14,12 @@ type runner struct {
 	slots  int // for end-to-end tests, which mostly wait
 }
 
-// racePackages run their unit tests under the race detector. The others start no goroutines that share memory: controllers are
-// functions of a snapshot, and the simulation is a single goroutine.
-var racePackages = []string{"./cmd/...", "./runtime/..."}
+// racePackages run their unit tests under the race detector in rest: those in which goroutines share the most. Tier long adds all others.
+var racePackages = []string{
+	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/server", "./runtime/uplink",
+	"./runtime/membership", "./runtime/apistore", "./runtime/gitops", "./runtime/node/...", "./runtime/host/dns", "./runtime/host/volumes",
+	"./runtime/host/containerd", "./runtime/host/containerd/tasklog", "./runtime/host/containerd/readiness",
+}
 
 func (r *runner) quick(ctx context.Context, root bool) {
 	smoke := r.tests.endToEnd(func(t *test) bool { return t.smoke })
@@ -24,8 +27,10 @@ func (r *runner) quick(ctx context.Context, root bool) {
 		return
 	}
 	r.unit(ctx)
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}, idle: true}) })
 	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}})
-	r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}})
 	if !root {
 		r.report.leftOut(fmt.Sprintf("%d smoke tests on real nodes, which need root; try: sudo make test", len(smoke)))
 		return
@@ -33,30 +38,37 @@ func (r *runner) quick(ctx context.Context, root bool) {
 	r.endToEnd(ctx, "smoke tests", smoke, plain)
 }
 
-// rest gives the processor time that end-to-end tests leave to the steps that only compute.
+// rest gives the processor time that end-to-end tests leave to the linter.
 func (r *runner) rest(ctx context.Context) {
 	if !r.build(ctx) || !r.fixtures(ctx) {
 		return
 	}
-	var raceBuilt bool
 	var background sync.WaitGroup
-	background.Go(func() {
-		raceBuilt = r.step(ctx, "build with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}, idle: true})
-		r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true})
-	})
+	background.Go(func() { r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true}) })
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.long }), plain)
 	background.Wait()
 	r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
-	r.goTest(ctx, "unit tests with -race", []string{"CGO_ENABLED=1"}, append([]string{"-race"}, racePackages...))
-	if raceBuilt {
+	r.race(ctx)
+}
+
+// race runs the tests that use the race detector.
+func (r *runner) race(ctx context.Context) {
+	if r.step(ctx, "build with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}}) {
 		r.endToEnd(ctx, "smoke tests with -race", r.tests.endToEnd(func(t *test) bool { return t.smoke }), race)
 	}
+	r.raceUnit(ctx, racePackages...)
+}
+
+// raceUnit runs fewer packages at once than unit does: the detector makes each several times slower, and their time limits stay.
+func (r *runner) raceUnit(ctx context.Context, packages ...string) {
+	r.goTest(ctx, "unit tests with -race", []string{"CGO_ENABLED=1"}, append([]string{"-race", "-p", "2"}, packages...))
 }
 
 func (r *runner) long(ctx context.Context) {
 	if r.build(ctx) && r.fixtures(ctx) {
 		r.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
 	}
+	r.raceUnit(ctx, "./cmd/...", "./runtime/...")
 	r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim-long"}})
 	r.step(ctx, "warrenctl for all systems", command{args: []string{"make", "-s", "warrenctl"}})
 	r.step(ctx, "warren for arm64", command{args: []string{"make", "-s", "build", "GOARCH=arm64"}})

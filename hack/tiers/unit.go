@@ -24,7 +24,7 @@ func (r *runner) goTest(ctx context.Context, name string, env, args []string) {
 	s := r.report.begin(name)
 	var out bytes.Buffer
 	// Many tests wait, so more packages run at once than there are processors. Vet has a step of its own.
-	args = append([]string{"go", "test", "-json", "-short", "-vet=off", "-timeout", "15m", "-p", strconv.Itoa(r.slots)}, args...)
+	args = append([]string{"go", "test", "-json", "-short", "-vet=off", "-timeout", "20m", "-p", strconv.Itoa(r.slots)}, args...)
 	cpu, err := command{args: args, env: env}.run(ctx, &out)
 	r.readEvents(s, out.Bytes())
 	if err != nil && !s.failed {
