@@ -10,7 +10,7 @@ TAGS   := $(patsubst -tags=%,%,$(filter -tags=%,$(GOFLAGS)))
 SEEDS  ?= 200
 ARCHES ?= amd64 arm64
 HOST   := $(shell . hack/env && $(GO) env GOHOSTARCH)
-GOARCH ?= $(HOST)
+GOARCH := $(or $(GOARCH),$(HOST))
 export GOARCH
 # Programs and tests that run on this machine are built for it, whatever GOARCH says.
 GO_HERE := GOARCH=$(HOST) $(GO)

@@ -45,7 +45,7 @@ func TestGuide(t *testing.T) {
 	}
 	run(t, dir, "generate", "./apis/v1")
 	run(t, dir, "test", "-trimpath", "./controllers/teams")
-	run(t, dir, "vet", "-trimpath", "-tags", "e2e", "./controllers/registry", "./runtime/host/containerd", "./e2e/node")
+	run(t, dir, "vet", "-trimpath", "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containerd", "./e2e/node")
 }
 
 var (

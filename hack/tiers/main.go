@@ -2,7 +2,7 @@
 //
 //	tiers quick       vet, unit tests, the simulation and the smoke tests
 //	tiers rest        the linter, the race detector, mutants and the other end-to-end tests
-//	tiers long        soak tests, all unit tests with the race detector, and builds for all systems
+//	tiers long        soak tests, more unit tests with the race detector, and builds for all systems
 //	tiers race        the part of rest that uses the race detector
 //	tiers unit        the unit tests
 //	tiers e2e [RE]    the end-to-end tests of quick and rest, or all whose "package Test" matches RE

@@ -14,12 +14,15 @@ type runner struct {
 	slots  int // for end-to-end tests, which mostly wait
 }
 
-// racePackages run their unit tests under the race detector in rest: those in which goroutines share the most. Tier long adds all others.
+// racePackages run their unit tests under the race detector in rest: those in which goroutines share the most. Tier long has the others.
 var racePackages = []string{
 	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/server", "./runtime/uplink",
 	"./runtime/membership", "./runtime/apistore", "./runtime/gitops", "./runtime/node/...", "./runtime/host/dns", "./runtime/host/volumes",
 	"./runtime/host/containerd", "./runtime/host/containerd/tasklog", "./runtime/host/containerd/readiness",
 }
+
+// raceEtcdTests restore a store and replace etcd's transport. The whole package is too slow under the detector.
+const raceEtcdTests = "^Test(Plant|DatabaseOfBefore|ConnectionsEnd|AddressChanges)$"
 
 func (r *runner) quick(ctx context.Context, root bool) {
 	smoke := r.tests.endToEnd(func(t *test) bool { return t.smoke })
@@ -57,6 +60,7 @@ func (r *runner) race(ctx context.Context) {
 		r.endToEnd(ctx, "smoke tests with -race", r.tests.endToEnd(func(t *test) bool { return t.smoke }), race)
 	}
 	r.raceUnit(ctx, racePackages...)
+	r.raceUnit(ctx, "-run", raceEtcdTests, "./runtime/etcd")
 }
 
 // raceUnit runs fewer packages at once than unit does: the detector makes each several times slower, and their time limits stay.

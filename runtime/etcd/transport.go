@@ -31,7 +31,7 @@ func limitSilence(server *etcdserver.EtcdServer) {
 	streams := (*roundTripper(t, "streamRt")).(*http.Transport).Clone()
 	streams.DialContext = nil
 	*roundTripper(t, "streamRt") = streams
-	sends := (*roundTripper(t, "pipelineRt")).(*http.Transport) // unused until the server starts
+	sends := (*roundTripper(t, "pipelineRt")).(*http.Transport) // unused until the server starts, or the prober first asks, after proberInterval
 	dial := sends.DialContext
 	sends.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)
