@@ -81,7 +81,7 @@ test-long: ## run the soak tests and 1,000 seeds of the simulation, and build fo
 	@hack/deps all
 	@$(GO_HERE) run ./hack/tiers long
 
-test-race: ## run the smoke tests and the unit tests of test-all with the race detector (as root)
+test-race: ## run the tests of test-all that use the race detector (as root)
 	@hack/deps test
 	@$(GO_HERE) run ./hack/tiers race
 

@@ -32,7 +32,9 @@ func (r *runner) quick(ctx context.Context, root bool) {
 	r.unit(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
-	background.Go(func() { r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}, idle: true}) })
+	background.Go(func() {
+		r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}, idle: true})
+	})
 	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}})
 	if !root {
 		r.report.leftOut(fmt.Sprintf("%d smoke tests on real nodes, which need root; try: sudo make test", len(smoke)))
@@ -54,13 +56,20 @@ func (r *runner) rest(ctx context.Context) {
 	r.race(ctx)
 }
 
-// race runs the tests that use the race detector.
+// race runs the tests of rest that use the race detector.
 func (r *runner) race(ctx context.Context) {
-	if r.step(ctx, "build with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}}) {
-		r.endToEnd(ctx, "smoke tests with -race", r.tests.endToEnd(func(t *test) bool { return t.smoke }), race)
-	}
+	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.race }))
 	r.raceUnit(ctx, racePackages...)
 	r.raceUnit(ctx, "-run", raceEtcdTests, "./runtime/etcd")
+}
+
+// raceNodes runs end-to-end tests against nodes with the race detector. These are so slow that only half as many run at once.
+func (r *runner) raceNodes(ctx context.Context, tests []*test) {
+	if r.step(ctx, "build with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}}) {
+		half := *r
+		half.slots = max(1, r.slots/2)
+		half.endToEnd(ctx, "smoke tests with -race", tests, race)
+	}
 }
 
 // raceUnit runs fewer packages at once than unit does: the detector makes each several times slower, and their time limits stay.
@@ -72,6 +81,7 @@ func (r *runner) long(ctx context.Context) {
 	if r.build(ctx) && r.fixtures(ctx) {
 		r.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
 	}
+	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.smoke }))
 	r.raceUnit(ctx, "./cmd/...", "./runtime/...")
 	r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim-long"}})
 	r.step(ctx, "warrenctl for all systems", command{args: []string{"make", "-s", "warrenctl"}})
