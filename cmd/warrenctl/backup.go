@@ -79,6 +79,9 @@ func createBackup(p *program, c *cli.Context) error {
 	if c.Args().Present() {
 		return withHint(usagef("backup create takes no arguments"), "warrenctl backup create -o %s", c.Args().First())
 	}
+	if err := checkKeepsPassphrase(c); err != nil {
+		return err
+	}
 	s, err := p.client(c)
 	if err != nil {
 		return err
@@ -179,4 +182,14 @@ func printBackup(p *program, b *backup.Backup, all []meta.Object) {
 		return
 	}
 	p.printf("ok: restored into a temporary store and started\n")
+}
+
+// checkKeepsPassphrase refuses to write a backup over the file with its passphrase, without which no backup opens.
+func checkKeepsPassphrase(c *cli.Context) error {
+	out, err := os.Stat(c.String("output"))
+	passphrase, other := os.Stat(c.String("passphrase-file"))
+	if err == nil && other == nil && os.SameFile(out, passphrase) {
+		return usagef("%s is the passphrase file; write the backup to another file", c.String("output"))
+	}
+	return nil
 }

@@ -71,7 +71,10 @@ func backupVolume(p *program, c *cli.Context) error {
 	if places != 1 {
 		return withHint(usagef("the backup needs one target: -o, --to-directory or --to-node"), "warrenctl volume backup %s -o %[1]s%s", c.Args().First(), volumebackup.Suffix)
 	}
-	var err error
+	err := checkKeepsPassphrase(c)
+	if err != nil {
+		return err
+	}
 	if w.s, err = p.client(c); err != nil {
 		return err
 	}
