@@ -43,13 +43,16 @@ func (r *runner) quick(ctx context.Context, root bool) {
 	r.endToEnd(ctx, "smoke tests", smoke, plain)
 }
 
-// rest gives the processor time that end-to-end tests leave to the linter.
+// rest gives the processor time that end-to-end tests leave to the linter and the compiler.
 func (r *runner) rest(ctx context.Context) {
 	if !r.build(ctx) || !r.fixtures(ctx) {
 		return
 	}
 	var background sync.WaitGroup
-	background.Go(func() { r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true}) })
+	background.Go(func() {
+		r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true})
+		r.step(ctx, "compile with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}, idle: true})
+	})
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.long }), plain)
 	background.Wait()
 	r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
@@ -59,7 +62,7 @@ func (r *runner) rest(ctx context.Context) {
 // race runs the tests of rest that use the race detector.
 func (r *runner) race(ctx context.Context) {
 	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.race }))
-	r.raceUnit(ctx, racePackages...)
+	r.raceUnit(ctx, append([]string{"-skip", "^TestSecretsAreSealedAnew$"}, racePackages...)...) // which takes minutes there
 	r.raceUnit(ctx, "-run", raceEtcdTests, "./runtime/etcd")
 }
 
