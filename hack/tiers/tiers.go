@@ -33,7 +33,7 @@ func (r *runner) quick(ctx context.Context, root bool) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() {
-		r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}, idle: true})
+		r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}})
 	})
 	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}})
 	if !root {
