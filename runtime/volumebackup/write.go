@@ -1,5 +1,3 @@
-//go:build linux
-
 package volumebackup
 
 import (
@@ -11,7 +9,6 @@ import (
 	"sync"
 
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/mirror"
 )
 
 // Source is what a backup is created from.
@@ -25,16 +22,16 @@ type Source struct {
 
 var errTooLarge = errors.New("the volume is too large for a backup")
 
-// Write writes a backup, or the rest of one.
-func (s Source) Write(ctx context.Context, w io.Writer) (Totals, error) {
-	t, err := s.write(ctx, w)
+// pack writes a backup with the records that fill adds.
+func (s Source) pack(ctx context.Context, w io.Writer, fill func(*packer) error) (Totals, error) {
+	t, err := s.write(ctx, w, fill)
 	if err != nil {
 		err = fmt.Errorf("write backup of volume %s: %w", s.About.Volume, err)
 	}
 	return t, err
 }
 
-func (s Source) write(ctx context.Context, w io.Writer) (t Totals, err error) {
+func (s Source) write(ctx context.Context, w io.Writer, fill func(*packer) error) (t Totals, err error) {
 	if s.First == 0 {
 		if _, err := w.Write(s.Blocks.Header()); err != nil {
 			return t, err
@@ -47,7 +44,7 @@ func (s Source) write(ctx context.Context, w io.Writer) (t Totals, err error) {
 	defer squeezing.zstd.Close()
 	room, out := sync.Pool{New: func() any { return make([]byte, 0, blockSize+blockSize/16) }}, sync.Pool{New: func() any { return make([]byte, 0, blockSize+blockSize/16) }}
 	err = pipeline(ctx, workers(), func(give func(*backupBlock) error) error {
-		t, err = s.blocks(ctx, func(number uint32, last bool, block []byte) ([]byte, error) {
+		t, err = s.blocks(ctx, fill, func(number uint32, last bool, block []byte) ([]byte, error) {
 			return room.Get().([]byte)[:0], give(&backupBlock{frame: frame{number: number, last: last}, block: block}) //nolint:forcetypeassert // as New makes them
 		})
 		return err
@@ -72,7 +69,7 @@ func (s Source) write(ctx context.Context, w io.Writer) (t Totals, err error) {
 }
 
 // blocks creates the blocks from First on, before they are compressed.
-func (s Source) blocks(ctx context.Context, emit func(number uint32, last bool, block []byte) ([]byte, error)) (Totals, error) {
+func (s Source) blocks(ctx context.Context, fill func(*packer) error, emit func(number uint32, last bool, block []byte) ([]byte, error)) (Totals, error) {
 	block := make([]byte, 0, blockSize+blockSize/16) // with room to encrypt it in place
 	s.About.Format = Format
 	if s.First == 0 {
@@ -84,14 +81,14 @@ func (s Source) blocks(ctx context.Context, emit func(number uint32, last bool, 
 			return Totals{}, err
 		}
 	}
-	p := &packer{ctx: ctx, top: s.Dir, first: s.First, number: 1, block: block, links: map[[2]uint64]string{}}
+	p := &packer{ctx: ctx, first: s.First, number: 1, block: block}
 	p.emit = func(number uint32, block []byte) ([]byte, error) {
 		if number >= plainBit-1 {
 			return nil, errTooLarge
 		}
 		return emit(number, false, block)
 	}
-	err := mirror.Walk(ctx, s.Dir, p.add, p.end)
+	err := fill(p)
 	if err == nil {
 		err = p.flush()
 	}
