@@ -53,7 +53,7 @@ type NodeStatus struct {
 	DeviceNames map[string][]string `json:"deviceNames,omitempty"`
 
 	// Images are complete on the node, so that tasks start without a registry. They are listed by name, like hello:1, and by digest,
-	// sorted. If there are very many, only the newest are listed.
+	// sorted. If there are very many, only the newest are listed. Since 0.2.
 	Images []string `json:"images,omitempty"`
 
 	// Downloading is set while the node receives images from registries at a limited rate, which it shares with others that do so at the

@@ -164,10 +164,10 @@ func (u *update) replaceOutdated(s slot) {
 
 func (w *observed) stopsFirst() bool { return w.svc.Spec.EffectiveUpdate().Order == v1.StopFirst }
 
-// canWait reports whether a node lets a task wait for the end of another one. Nodes of earlier releases do not.
+// canWait reports whether a node lets a task wait for the end of another one. Nodes of 0.1 do not.
 func (w *observed) canWait(node string) bool {
 	n := w.named[node]
-	return n == nil || meta.ReleaseOf(n.Status.Version) == meta.Release || n.Status.Version == ""
+	return n == nil || meta.ReleaseOf(n.Status.Version) != meta.FirstRelease || n.Status.Version == ""
 }
 
 // worthKeeping reports whether a task runs or may run again: one that has just crashed is not given up for one that may never run.
