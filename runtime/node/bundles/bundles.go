@@ -188,7 +188,7 @@ func (x *operation) manifests() ([]meta.Object, error) {
 }
 
 func (x *operation) options() manifest.Options {
-	return manifest.Options{Set: "bundle." + x.in.Name, Prune: x.in.Prune, Guard: manifest.GuardShrink}
+	return manifest.Options{Set: "bundle." + x.in.Name, Prune: x.in.Prune, KeepData: true, Guard: manifest.GuardShrink}
 }
 
 // hint adds what to do where somebody has to decide.

@@ -258,3 +258,26 @@ func TestBundleAmongOthers(t *testing.T) {
 	}
 	x.has(10, "Refused", "web=a:11")
 }
+
+func TestPruneKeepsData(t *testing.T) {
+	x := newSite(t)
+	web, key := serviceText("web", "a:1"), meta.Key{Kind: "Volume", Name: "db"}
+	if _, err := x.bring(1, nil, web, "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {retain: Delete}\n"); err != nil {
+		t.Fatal(err)
+	}
+	o, err := x.mem.Get(t.Context(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o = o.Clone()
+	o.Meta().Finalizers = []string{"agent/volumes"}
+	if _, err := x.mem.Commit(t.Context(), store.UpdateOp(o)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := x.bring(2, nil, web); err != nil {
+		t.Fatal(err)
+	}
+	if o, err = x.mem.Get(t.Context(), key); err != nil || o.Meta().Deleted.IsZero() || o.(*v1.Volume).Spec.Retain != v1.RetainKeep {
+		t.Errorf("the volume is %+v, %v", o, err)
+	}
+}
