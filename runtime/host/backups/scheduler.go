@@ -136,7 +136,7 @@ func (p *Scheduler) passphrase(j host.BackupJob) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("secret %s: %w", secret.Secret, err)
 	}
-	text := string(values[secret.Key])
+	text := encryption.ParsePassphrase(values[secret.Key])
 	if text == "" {
 		return "", fmt.Errorf("secret %s has no key %s, which should be the passphrase", secret.Secret, secret.Key)
 	}
