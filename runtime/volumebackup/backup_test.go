@@ -353,3 +353,19 @@ func TestLongPaths(t *testing.T) {
 		t.Errorf("a path that is too long: %.400v", err)
 	}
 }
+
+// TestCheck: a backup that the reader refuses gets no end.
+func TestCheck(t *testing.T) {
+	for _, first := range []uint32{0, 1, 2} {
+		for _, size := range []int64{3 * blockSize, -1} {
+			s := source("")
+			s.First, s.Check = first, true
+			_, err := s.WriteFrom(t.Context(), &bytes.Buffer{}, func(to Sink) error {
+				return errors.Join(to.Data("a", 0, make([]byte, 3*blockSize)), to.End(Entry{Path: "a", Mode: unix.S_IFREG, Size: size}))
+			})
+			if errors.Is(err, errRecord) != (size < 0) || size > 0 && err != nil {
+				t.Errorf("from block %d, size %d: %v", first, size, err)
+			}
+		}
+	}
+}

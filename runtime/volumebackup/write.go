@@ -1,12 +1,15 @@
 package volumebackup
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"sync"
+
+	"github.com/klauspost/compress/zstd"
 
 	"warren.io/warren/runtime/encryption"
 )
@@ -18,6 +21,8 @@ type Source struct {
 	Blocks *encryption.Blocks
 	// First is the first block, to resume an interrupted backup. 0 means all of it, with its header.
 	First uint32
+	// Check passes each block through the reader before it is written, for a receiver that does not read the backup back with its key.
+	Check bool
 }
 
 var errTooLarge = errors.New("the volume is too large for a backup")
@@ -42,6 +47,11 @@ func (s Source) write(ctx context.Context, w io.Writer, fill func(*packer) error
 		return t, err
 	}
 	defer squeezing.zstd.Close()
+	check := checker{Source: s}
+	if check.unzip, err = newDecoder(); err != nil {
+		return t, err
+	}
+	defer check.unzip.Close()
 	room, out := sync.Pool{New: func() any { return make([]byte, 0, blockSize+blockSize/16) }}, sync.Pool{New: func() any { return make([]byte, 0, blockSize+blockSize/16) }}
 	err = pipeline(ctx, workers(), func(give func(*backupBlock) error) error {
 		t, err = s.blocks(ctx, fill, func(number uint32, last bool, block []byte) ([]byte, error) {
@@ -61,11 +71,42 @@ func (s Source) write(ctx context.Context, w io.Writer, fill func(*packer) error
 		out.Put(spare) //nolint:staticcheck // a slice's header is nothing beside a block
 		return nil
 	}, func(m *backupBlock) error {
+		if err := check.read(m.data); err != nil {
+			return fmt.Errorf("it could not be restored: %w", err)
+		}
 		_, err := squeezing.time(func() (int, error) { return w.Write(m.data) })
 		room.Put(m.data[:0]) //nolint:staticcheck // as above
 		return err
 	})
 	return t, err
+}
+
+// checker reads the frames of a backup as a restore does, if Check is set.
+type checker struct {
+	Source
+	unzip *zstd.Decoder
+	count uint32 // of frames so far
+	at    int64
+	last  backupBlock // for its buffers
+	Totals
+}
+
+func (c *checker) read(sealed []byte) (err error) {
+	if !c.Check {
+		return nil
+	}
+	m := &c.last
+	if m.frame, err = readFrame(bytes.NewReader(sealed), c.First+c.count, c.at, m.data); err != nil {
+		return err
+	}
+	c.count, c.at = c.count+1, c.at+m.size()
+	if m.block, err = m.open(c.Blocks, c.unzip, m.block); err != nil {
+		return err
+	}
+	if m.number == 0 || m.last && c.First > 1 { // the About has no records, and the totals include blocks that were not seen
+		return nil
+	}
+	return c.apply(m, discardSink{})
 }
 
 // blocks creates the blocks from First on, before they are compressed.

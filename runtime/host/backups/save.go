@@ -31,6 +31,7 @@ func (s *Store) SaveVolume(ctx context.Context, w host.SaveVolumeRequest, emit f
 	}
 	src.First = w.First
 	if w.Directory == "" && w.Node == "" {
+		src.Check = true
 		_, err := src.Write(ctx, writerFunc(func(data []byte) error { return emit(host.BackupChunk{Data: data}) }))
 		return err
 	}
@@ -56,7 +57,7 @@ func (s writerFunc) Write(b []byte) (int, error) {
 // Destination is where a backup is stored: a Directory of this node, or another Node.
 type Destination struct {
 	Directory, Node string
-	Keep            int // how many backups of the volume to keep, the newest; 0: all
+	Keep            int // for a scheduled backup: how many of them to keep, the newest
 }
 
 // Create creates a backup and returns the path of the file. It calls tell with the number of bytes written.
@@ -67,9 +68,10 @@ func (s *Store) Create(ctx context.Context, src volumebackup.Source, to Destinat
 		return &stream{ctx: ctx, source: src, progress: tell}, nil
 	}
 	if to.Node != "" && to.Node != s.Node {
+		src.Check = true // that node gets no key, and can only verify checksums
 		return s.Send(ctx, to.Node, p, from)
 	}
-	return s.PutBackup(ctx, p, from)
+	return s.keep(ctx, p, src.Blocks.Key(), from)
 }
 
 // stream creates a backup while it is read.
