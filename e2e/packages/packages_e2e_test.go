@@ -107,9 +107,15 @@ func (m *machine) removed() {
 	m.stopped()
 }
 
-// purged removes the package and all that it made.
+// purged removes the package. The user's data stays and is named; without any, nothing is left.
 func (m *machine) purged() {
 	m.t.Helper()
+	m.sh(`apt-get remove -y warren && mkdir -p /var/lib/warren/volumes/kept/db-7/data /etc/warren/manifests
+		files="/var/lib/warren/volumes/kept/db-7/data/rows /etc/warren/manifests/mine.yaml /etc/warren/backup-passphrase"
+		touch $files && apt-get purge -y warren >purge.log && rm $files && rm -r /var/lib/warren/volumes/kept/db-7 &&
+		grep /var/lib/warren/volumes/kept purge.log && grep /etc/warren/manifests purge.log && grep backup-passphrase purge.log`)
+	m.sh("apt-get install -y ./second.deb && systemctl enable --now warren")
+	m.await(running)
 	m.sh("apt-get purge -y warren && [ ! -e /var/lib/warren ] && [ ! -e /etc/warren ]")
 	m.stopped()
 }
