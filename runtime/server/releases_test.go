@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
@@ -188,5 +190,31 @@ func TestClientNamesItsRelease(t *testing.T) {
 	commit(t, f.dial(t), put(aService("web")))
 	if got := <-releases; got != meta.Release {
 		t.Errorf("release %s, want %s", got, meta.Release)
+	}
+}
+
+func TestReleasedClientsOverTLS(t *testing.T) {
+	serverCert, serverPool := certificate(t, "server")
+	userCert, userPool := certificate(t, "user")
+	releases := make(chan string, 1)
+	f := serve(t, func(c *Config) { c.Store = releaseRecorder{c.Store, releases} })
+	l, err := ListenTLS("127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{serverCert}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: userPool})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.serveOn(t, l)
+	creds := credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{userCert}, RootCAs: serverPool})
+	for window, want := range map[int32]string{window01: "0.1", window02: "0.2"} {
+		c, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(creds), grpc.WithStaticStreamWindowSize(window))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		if err := write(t.Context(), t, rpc.NewWarrenClient(c), aService("web"), store.Any); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-releases; got != want {
+			t.Errorf("release %s, want %s", got, want)
+		}
 	}
 }
