@@ -98,6 +98,26 @@ func (m *Mount) Source() (key meta.Key, ok bool) {
 // Follows reports whether the files of a running task are updated when their source changes.
 func (m *Mount) Follows() bool { return m.OnChange == ChangeSignals || m.OnChange == ChangeSilent }
 
+// WritesStorage reports whether a task can write to storage that outlives it: a volume or a host path.
+func (t *TaskTemplate) WritesStorage() bool {
+	for m := range t.AllMounts() {
+		if !m.ReadOnly && (m.Volume != "" || m.HostPath != "") {
+			return true
+		}
+	}
+	return false
+}
+
+// WritesHostPath reports whether a task can write to a file or directory of its node.
+func (t *TaskTemplate) WritesHostPath() bool {
+	for m := range t.AllMounts() {
+		if !m.ReadOnly && m.HostPath != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // Sources returns the Secrets and Configs that a template uses, sorted by kind and name. A change of a pinned one replaces the tasks.
 func (t *TaskTemplate) Sources() (all, pinned []meta.Key) {
 	for m := range t.AllMounts() {

@@ -109,6 +109,14 @@ type PendingReason struct {
 	Message string `json:"message"`
 }
 
+// CausePredecessor is the cause of a pending task for which a node has room, but whose predecessor has to stop first.
+const CausePredecessor = "predecessor"
+
+// WaitsForPredecessor reports whether a task gets a node as soon as its predecessor has stopped.
+func WaitsForPredecessor(t *Task) bool {
+	return t.Spec.Node == "" && len(t.Status.Pending) == 1 && t.Status.Pending[0].Cause == CausePredecessor
+}
+
 // SameSlot reports whether two tasks belong to the same slot of a service, so that one succeeds the other.
 func SameSlot(a, b *Task) bool {
 	x, y := &a.Spec, &b.Spec
