@@ -124,13 +124,16 @@ func (s *Cache) assign(tx *control.Tx, t *v1.Task, places []*nodeInfo) {
 	rankSpread(t, places)
 	best, refused := choose(t, places)
 	if best == nil {
-		reasons := s.volumeReasons(t, places, explain(t, refused, places))
+		reasons := homeReasons(tx, t, places, s.volumeReasons(t, places, explain(t, refused, places)))
 		if !slices.Equal(t.Status.Pending, reasons) {
 			s.written = append(s.written, t.Metadata.Name)
 			tx.Warn(t, "Pending", "%s", sentence(reasons))
 			control.Modify(tx, t, func(t *v1.Task) { t.Status.Pending = reasons })
 		}
 		explainEach(tx, t, places)
+		return
+	}
+	if s.holdBack(tx, t) {
 		return
 	}
 	tx.Reason(t, nil, "%s", choice(t, best, refused, places))
