@@ -22,6 +22,7 @@ type observed struct {
 	up    *Uptimes
 	named map[string]*v1.Node // nodes by name
 	placing
+	options v1.Update // see updateOptions
 	// mounted are the volumes of the service and its tasks.
 	mounted []*v1.Volume
 	dependencies
@@ -68,18 +69,19 @@ func makePlan(w observed) plan {
 	for _, n := range w.nodes {
 		w.named[n.Metadata.Name] = n
 	}
-	w.placing = w.place()
+	w.placing, w.options = w.place(), w.updateOptions()
 	d := &planner{observed: w, hash: w.template(), tasks: map[slot]*v1.Task{}, leaving: map[slot]*v1.Task{}}
 	d.plan = plan{status: w.svc.Status, causes: map[string]cause{}}
 	d.resolveImage() // assignSlots depends on it
 	d.assignSlots()
+	d.rememberNodes()
 	wanted := d.wanted()
 	d.removeUnwanted(wanted)
 	if d.missing == "" {
 		for _, s := range wanted {
 			d.fill(s)
 		}
-		u := update{planner: d, wanted: wanted, how: w.svc.Spec.EffectiveUpdate()}
+		u := update{planner: d, wanted: wanted, how: w.options}
 		u.run()
 	}
 	d.updateStatus(wanted)

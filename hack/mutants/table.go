@@ -31,6 +31,8 @@ const (
 	shares      = "Shares$"
 	removedNode = "RemovedNodeShares$"
 	copies      = "ImageCopies$"
+	overlap     = "WritersNeverOverlap$"
+	home        = "HostPathStays$"
 	second      = "SecondImageCopy$"
 )
 
@@ -85,6 +87,11 @@ var mutants = []mutant{
 		"certain && deleted", shares},
 	{"writers: the tasks of a removed node are taken for over", "runtime/control/collector.go", " && !slices.ContainsFunc(o.Meta().Finalizers, onLeader)",
 		" && slices.ContainsFunc(o.Meta().Finalizers, func(string) bool { return true })", removedNode},
+	{"writers: only single writers stop first", "apis/v1/update.go", "s.Update == nil || s.Update.Order != StartFirst",
+		"s.Update != nil && s.Update.Order != StartFirst", overlap},
+	{"writers: a successor gets a node while its predecessor stops", "controllers/scheduler/predecessor.go", "&& !t.Status.Phase.Terminal()",
+		"&& t.Metadata.Deleted.IsZero()", overlap},
+	{"writers: a Compose service leaves its host path", "controllers/reconciler/task.go", "d.home(s))", "d.home(slot{}))", home},
 	{"move: the rest is fetched while tasks may still write", "controllers/agent/volumes/move.go", "v1.MoveStopsTasks(v) && m.Still == m.Turn", "v1.MoveStopsTasks(v)", data},
 	{"move: what was said before it was cancelled counts", "controllers/scheduler/volumemoves.go", "m.Turn = max(m.Turn, m.Still, m.Near, m.Arrived, m.Cleared) + 1", "m.Turn = max(m.Turn, 1)", data},
 	{"move: goes on after somebody cancelled it", "controllers/scheduler/volumemoves.go", "case m.To != \"\" && m.To != to:", "case m.To != \"\" && m.To != to && m.Turn < 0:", data},
