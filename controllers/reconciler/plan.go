@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sort"
 	"time"
 
@@ -75,6 +76,9 @@ func makePlan(w observed) plan {
 	d.resolveImage() // assignSlots depends on it
 	d.assignSlots()
 	d.rememberNodes()
+	if d.resolving && d.image.Digest == "" { // a spare task without a node resolves nothing
+		d.resolving = slices.ContainsFunc(d.liveTasks(), func(t *v1.Task) bool { return !d.outdated(t) && (t.Spec.Node != "" || !d.spare(t)) })
+	}
 	wanted := d.wanted()
 	d.removeUnwanted(wanted)
 	if d.missing == "" {

@@ -92,3 +92,31 @@ func (d *planner) waitsAtHome(s slot, t *v1.Task) bool {
 	d.explain(t, "node %s is down, and has the host path that the task writes; it goes on there when the node is back", t.Spec.Node)
 	return true
 }
+
+// spare reports whether a task only waits for a volume with a single writer that another slot of its service writes. It does not hold
+// up an update: its turn may depend on the replacement of that very task.
+func (d *planner) spare(t *v1.Task) bool {
+	inUse := len(t.Status.Pending) == 1 && t.Status.Pending[0].Cause == volumeCause
+	if !t.Status.StartedAt.IsZero() || t.Status.Reason != v1.ReasonPrepared && !inUse {
+		return false
+	}
+	for _, slots := range []map[slot]*v1.Task{d.tasks, d.leaving} {
+		for s, other := range slots {
+			if s == slotOf(t) || other.Status.StartedAt.IsZero() || other.Status.Phase.Terminal() {
+				continue
+			}
+			if slices.ContainsFunc(d.exclusive, func(name string) bool { return writes(t, name) && writes(other, name) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// volumeCause is the scheduler's cause for a task that cannot have one of its volumes.
+const volumeCause = "volume"
+
+func writes(t *v1.Task, volume string) bool {
+	w, _ := t.Spec.MountsVolume(volume)
+	return w
+}

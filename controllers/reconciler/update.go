@@ -35,7 +35,7 @@ func (u *update) assess() bool {
 			old = append(old, s)
 		case u.outdated(t):
 			u.next = append(u.next, s)
-		case !t.Status.Ready && t.Status.Phase != v1.TaskComplete && !u.unreachable(t):
+		case !t.Status.Ready && t.Status.Phase != v1.TaskComplete && !u.unreachable(t) && !u.spare(t):
 			u.waits = append(u.waits, t)
 		default:
 			u.fresh = append(u.fresh, t)

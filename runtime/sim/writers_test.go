@@ -113,6 +113,7 @@ func TestHostPathStays(t *testing.T) {
 			t.Fatalf("%s: %d tasks on other nodes, and the tasks say %q, want %q", step, n, said, waits)
 		}
 	}
+	run(t, w, 10*time.Second) // among ready nodes the first is chosen
 	apply("hello:1", v1.ComposeStandalone, 1)
 	stays("first", "")
 	w.setNodeSpec(0, gentle)
@@ -131,5 +132,34 @@ func TestHostPathStays(t *testing.T) {
 	run(t, w, time.Minute)
 	if tasksOn(w, "n001") != 0 {
 		t.Fatal("a service for a swarm stays on its drained node")
+	}
+}
+
+// Of several replicas only one writes a SingleWriter volume. Those that wait for their turn do not hold up an update, also if all of
+// them wrote while the volume allowed that.
+func TestReplicasOfASingleWriter(t *testing.T) {
+	remote := v1.VolumeSpec{Driver: v1.DriverNFS, Source: "nas:/db"}
+	for name, c := range map[string]struct {
+		spec   v1.VolumeSpec
+		access []v1.VolumeAccess
+	}{
+		"local":            {v1.VolumeSpec{}, []v1.VolumeAccess{v1.SingleWriter}},
+		"remote":           {remote, []v1.VolumeAccess{v1.SingleWriter}},
+		"had many writers": {remote, []v1.VolumeAccess{v1.ManyWriters, v1.ManyReaders, v1.SingleWriter}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := New(Config{Seed: 1, Nodes: 3, Lag: 50 * time.Millisecond, StepTime: time.Second})
+			mount := func(s *v1.Service) { s.Spec.Mounts = []v1.Mount{{Path: "/data", Volume: "db"}} }
+			put(t, w, Service("db", "hello:1", 3, mount))
+			for _, c.spec.Access = range c.access {
+				putVolume(w, "db", c.spec)
+				run(t, w, time.Minute)
+			}
+			put(t, w, Service("db", "hello:2", 3, mount))
+			run(t, w, 3*time.Minute)
+			if st := w.check.services["db"].Status; st.Updated != 3 || st.Ready != 1 || st.Rollout.Phase != v1.RolloutComplete {
+				t.Fatalf("%d updated, %d ready, rollout %+v; want 3, 1 and Complete", st.Updated, st.Ready, st.Rollout)
+			}
+		})
 	}
 }
