@@ -51,6 +51,9 @@ func clean(m *machine) {
 	m.sh(`warren --version && warrenctl --version
 		systemd-analyze verify --man=no /usr/lib/systemd/system/warren.service
 		bash -n /usr/share/bash-completion/completions/warrenctl`)
+	m.sh(`for part in Go go.etcd.io/etcd/server/v3 github.com/opencontainers/runc github.com/cyphar/filepath-securejoin glibc libseccomp; do
+		grep "^$part " /usr/share/doc/warren/THIRD-PARTY-NOTICES
+	done`)
 
 	before := m.sh(processes)
 	m.sh("echo 'log-format: json' >>/etc/warren/config.yaml && apt-get install -y ./second.deb")
@@ -72,7 +75,7 @@ func clean(m *machine) {
 
 // released starts with the released version as people set it up. No task notices that the package takes over.
 func released(m *machine) {
-	dir, err := exec.Command("../../hack/released-build").Output()
+	dir, err := exec.Command("../../hack/released-build", "0.1").Output()
 	if err != nil {
 		m.t.Fatal(err)
 	}
