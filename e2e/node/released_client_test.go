@@ -26,7 +26,7 @@ func releasedClient(t *testing.T, release string) string {
 // TestReleasedClients checks that the clients of earlier releases change only what they know, and can still change all of that.
 func TestReleasedClients(t *testing.T) {
 	t.Parallel()
-	first := releasedClient(t, "0.1")
+	first, second := releasedClient(t, "0.1"), releasedClient(t, "0.2")
 	w := startNode(t)
 	run := func(stdin, program string, args ...string) {
 		t.Helper()
@@ -65,4 +65,9 @@ func TestReleasedClients(t *testing.T) {
 	run(plain, first, "apply", "-f", "-")
 	want.Env = nil
 	check("apply")
+
+	// The same manifest means something else to a client that knows mounts.
+	run(plain, second, "apply", "-f", "-")
+	want.Mounts, want.Liveness, want.Update, want.Resources.Limits.Disk = nil, nil, nil, 0
+	check("apply by 0.2")
 }

@@ -143,6 +143,7 @@ func (a *admitted) admitDelete(kind *meta.Kind, op Op, old meta.Object) (Op, err
 
 func (a *admitted) admitPut(kind *meta.Kind, op Op, old meta.Object) (Op, error) {
 	switch {
+	case kind.UserRequests:
 	case !kind.UserWritable():
 		return op, fmt.Errorf("write %s: %w: only the system writes this kind", op.Key, ErrForbidden)
 	case !kind.UserWrites && old == nil:

@@ -268,6 +268,7 @@ func (s *explainer) addOrigin(t *v1.Task) {
 func (s *explainer) addNextCommand(t *v1.Task) {
 	st := &t.Status
 	switch {
+	case !st.Ready && s.addRestores(t):
 	case st.Reason == imagePull:
 		s.addMissingImage(t)
 		s.addCommand("warrenctl help images")

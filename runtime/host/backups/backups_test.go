@@ -228,7 +228,7 @@ func TestRetention(t *testing.T) {
 		blocks        *encryption.Blocks
 	}{{2, 2, 0, locked}, {2, 3, 2, another}, {4, 4, 2, locked}, {4, 4, 2, locked}, {4, 5, 0, another}, {6, 6, 2, locked}} {
 		src := volumebackup.Source{Dir: t.TempDir(), Blocks: c.blocks, About: volumebackup.About{Cluster: "c1", Volume: "db", UID: 17, Created: time.Unix(c.second, 0)}}
-		file, err := s.Create(t.Context(), src, Destination{Directory: dir, Keep: c.keep}, func(int64) error { return nil })
+		file, err := s.Create(t.Context(), source{Source: src}, Destination{Directory: dir, Keep: c.keep}, func(int64) error { return nil })
 		if err != nil || filepath.Base(file) != name(c.named) {
 			t.Fatalf("got %s, %v; want %s", file, err, name(c.named))
 		}

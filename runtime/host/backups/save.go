@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/volumebackup"
 )
 
 // SaveVolume implements host.VolumeBackups.
@@ -21,11 +20,10 @@ func (s *Store) SaveVolume(ctx context.Context, w host.SaveVolumeRequest, emit f
 	if err != nil {
 		return fmt.Errorf("backup of %s: its header %w", w.Data, err)
 	}
-	src, err := s.Source(ctx, w.Data, w.Snapshot, b)
-	if err != nil {
-		return fmt.Errorf("backup of %s: %w", w.Data, err)
-	}
-	defer holdSnapshot(src.Dir)()
+	return s.withSource(ctx, w.Data, w.Snapshot, b, func(ctx context.Context, src source) error { return s.save(ctx, src, w, emit) })
+}
+
+func (s *Store) save(ctx context.Context, src source, w host.SaveVolumeRequest, emit func(host.BackupChunk) error) error {
 	if err := emit(host.BackupChunk{Snapshot: src.About.Snapshot}); err != nil {
 		return err
 	}
@@ -61,7 +59,7 @@ type Destination struct {
 }
 
 // Create creates a backup and returns the path of the file. It calls tell with the number of bytes written.
-func (s *Store) Create(ctx context.Context, src volumebackup.Source, to Destination, tell func(int64) error) (string, error) {
+func (s *Store) Create(ctx context.Context, src source, to Destination, tell func(int64) error) (string, error) {
 	p := host.PutBackupRequest{Data: src.About.VolumeID(), Head: src.Blocks.Header(), Directory: to.Directory, File: src.About.FileName(), Keep: to.Keep}
 	from := func(next uint32) (io.ReadCloser, error) {
 		src.First = next
@@ -77,7 +75,7 @@ func (s *Store) Create(ctx context.Context, src volumebackup.Source, to Destinat
 // stream creates a backup while it is read.
 type stream struct {
 	ctx        context.Context
-	source     volumebackup.Source
+	source     source
 	progress   func(int64) error
 	written    int64
 	reportedAt time.Time

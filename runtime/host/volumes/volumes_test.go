@@ -191,7 +191,7 @@ func TestLostAndNamed(t *testing.T) {
 	}
 	v.Ends = host.KeepData
 	until(t, k, poked, v, func(s host.VolumeState) bool { return s.Ended })
-	if _, err := k.Provide(next, write("new")); err != nil {
+	if err := k.create(next, write("new")); err != nil {
 		t.Fatal(err)
 	}
 	v.Ends, v.Made = "", true
