@@ -49,8 +49,8 @@ type ServiceSpec struct {
 	Networks []string `json:"networks,omitempty"`
 }
 
-// AnnotationCompose marks a Service from a Compose file, whose tasks keep their data as Docker's containers do. It is not a field of the
-// spec: managers of earlier releases accept it, and adding it replaces no tasks.
+// AnnotationCompose marks a Service from a Compose file, and its tasks, which keep their data as Docker's containers do. It is not a
+// field of the spec: managers of earlier releases accept it, and adding it replaces no tasks.
 const AnnotationCompose = "compose.warren.io/mode"
 
 // The values of AnnotationCompose.
@@ -103,6 +103,9 @@ type ServiceStatus struct {
 	Rollout *Rollout `json:"rollout,omitempty"`
 	// Nodes are the nodes of the slots, in their order, for a Compose service that stays where it has written a host path. Since 0.3.
 	Nodes []string `json:"nodes,omitempty"`
+	// ImageVolumes are the paths that images of a Compose service have declared as volumes. Each slot has a Volume for each of them,
+	// unless the service mounts something there. Since 0.3.
+	ImageVolumes []string `json:"imageVolumes,omitempty"`
 	// Conditions: Available while all tasks are ready, Updated when all have the current template.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }

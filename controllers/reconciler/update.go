@@ -185,13 +185,13 @@ func (d *planner) keepOutdated(s slot, t, newest *v1.Task) {
 	case !waits:
 		d.explain(t, "the template of service %s changed; it goes when its successor %s is ready and stays so for %s", name, newest.Metadata.Name,
 			d.svc.Spec.MinHealthyTime())
-	case d.writesFirst(t):
+	case d.writesFirst(t) || sharesImageVolume(t, newest):
 		d.drop(t, asked("the template of service %s changed, and %s can write its volume only when it has stopped", name, newest.Metadata.Name))
 		return
 	case how.Order == v1.StopFirst:
 		d.drop(t, asked("the template of service %s changed, and its order is StopFirst", name))
 		return
-	case d.keepsApart(t):
+	case d.keepsApart(t) || v1.WaitsForPredecessor(newest):
 		d.drop(t, asked("the template of service %s changed, and %s starts only when it has stopped: %s", name, newest.Metadata.Name, oneWriter))
 		return
 	case how.Order == v1.StartFirst || how.Strategy == v1.BlueGreen:
