@@ -101,7 +101,7 @@ var mutants = []mutant{
 		"cmp.Or(v1.StepReason(v), kept.Reason(v)[:0])", "KeptData"},
 	{"kept: tasks do not stop for a restore", "controllers/reconciler/volumes.go", "case v.Status.Step.Turn != 0:", "case v.Status.Step.Turn < 0:", "KeptData"},
 	{"drain: a task goes before its successor is ready", "controllers/reconciler/drain.go", "return t.Status.Ready\n}", "return true\n}", drain},
-	{"drain: all tasks of a service at once", "controllers/reconciler/drain.go", "case len(d.leaving) > 0:", "case len(d.leaving) < 0:", drain},
+	{"drain: all tasks of a service at once", "controllers/reconciler/drain.go", "case len(d.leaving) > 0 ||", "case len(d.leaving) < 0 ||", drain},
 	{"drain: the old task stays for ever", "controllers/reconciler/drain.go", "|| d.started(newest, t):", "|| !d.started(newest, t) && d.room < 0:", drain},
 	{"loss: a service that keeps its tasks is not asked", "controllers/reconciler/drain.go", "if loss.Action == v1.Keep {", "if loss.Action == v1.Keep && d.room < 0 {", loss},
 	{"collector: what a removed node held stays", "runtime/control/collector.go", "return terminating(o) && home != (meta.Key{}) && !tx.exists(home)", "return false && home == (meta.Key{})", removed},
