@@ -8,12 +8,15 @@ import (
 	"strings"
 )
 
-// Release is the current release. The comments of the fields that it introduces end with "Since 0.3.".
-const Release = "0.3"
+// Release is the current release. The comments of the fields that it introduces end with "Since 0.2.1.".
+//
+// It begins with 0.2 because nodes of that release take any other for 0.1, and beside a manager of 0.1 they withdraw their devices and
+// their keys for secrets. From this release on, numbers are compared by order.
+const Release = "0.2.1"
 
-var versionPattern = Pattern(`^v?([0-9]+\.[0-9]+)([-+.]|$)`)
+var versionPattern = Pattern(`^v?([0-9]+\.[0-9]+(?:\.[1-9][0-9]*)?)([-+.]|$)`)
 
-// ReleaseOf returns the release of a version like 0.2+f186aae or v0.2.1. Versions without a number belong to the first release.
+// ReleaseOf returns the release of a version like 0.2+f186aae or v0.2.0. Versions without a number belong to the first release.
 func ReleaseOf(version string) string {
 	if m := versionPattern().FindStringSubmatch(version); m != nil {
 		return m[1]
@@ -24,7 +27,7 @@ func ReleaseOf(version string) string {
 // isNewer reports whether release a came after b: 0.10 after 0.9.
 func isNewer(a, b string) bool {
 	number := func(release string) (n int) {
-		for part := range strings.SplitSeq(release, ".") {
+		for _, part := range strings.Split(release+".0.0", ".")[:3] {
 			x, _ := strconv.Atoi(part)
 			n = n*1000 + x
 		}

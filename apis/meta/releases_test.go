@@ -22,7 +22,7 @@ type keptSpec struct {
 	Inline keptItem            `json:"inline,omitzero"`
 }
 
-var keptFields = Docs{"meta.keptSpec.second": "Since 0.2.", "meta.keptItem.third": "Since 0.3."}.NewerFields(reflect.TypeFor[keptSpec]())
+var keptFields = Docs{"meta.keptSpec.second": "Since 0.2.", "meta.keptItem.third": "Since 0.2.1."}.NewerFields(reflect.TypeFor[keptSpec]())
 
 func TestKeep(t *testing.T) {
 	for name, c := range map[string]struct{ release, old, written, want string }{
@@ -30,7 +30,7 @@ func TestKeep(t *testing.T) {
 
 		"known field is removed":  {"0.2", `{"second":[{"name":"x","third":"3"}]}`, `{}`, `{}`},
 		"inside of a newer field": {"0.2", `{"second":[{"name":"x","third":"3"}]}`, `{"second":[{"name":"x"}]}`, `{"second":[{"name":"x","third":"3"}]}`},
-		"current release":         {"0.3", `{"list":[{"name":"x","third":"3"}]}`, `{"list":[{"name":"x"}]}`, `{"list":[{"name":"x"}]}`},
+		"current release":         {"0.2.1", `{"list":[{"name":"x","third":"3"}]}`, `{"list":[{"name":"x"}]}`, `{"list":[{"name":"x"}]}`},
 		"later release":           {"0.10", `{"list":[{"name":"x","third":"3"}]}`, `{"list":[{"name":"x"}]}`, `{"list":[{"name":"x"}]}`},
 		"written after all":       {"0.2", `{"inline":{"third":"3"}}`, `{"inline":{"third":"4"}}`, `{"inline":{"third":"4"}}`},
 		"struct that looks empty": {"0.2", `{"inline":{"third":"3"}}`, `{}`, `{"inline":{"third":"3"}}`},
@@ -67,7 +67,7 @@ func TestKeep(t *testing.T) {
 
 func TestUnknownTo(t *testing.T) {
 	s := reflect.ValueOf(&keptSpec{Second: []keptItem{{}, {Third: "3"}}})
-	for release, want := range map[string][]string{"0.1": {"spec.second"}, "0.2": {"spec.second[1].third"}, "0.3": nil} {
+	for release, want := range map[string][]string{"0.1": {"spec.second"}, "0.2": {"spec.second[1].third"}, "0.2.1": nil} {
 		if got := keptFields.UnknownTo(s, "spec", release); !slices.Equal(got, want) {
 			t.Errorf("unknown to %s: %v, want %v", release, got, want)
 		}

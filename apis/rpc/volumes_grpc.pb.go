@@ -43,9 +43,9 @@ type VolumesClient interface {
 	RestoreSnapshot(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotResponse], error)
 	// RemoveSnapshot removes a snapshot for good.
 	RemoveSnapshot(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (*RemoveSnapshotResponse, error)
-	// HasData says whether the data of a volume is on a node now. Since 0.3.
+	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
 	HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error)
-	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.3.
+	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
 	RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error)
 }
 
@@ -149,9 +149,9 @@ type VolumesServer interface {
 	RestoreSnapshot(*SnapshotRequest, grpc.ServerStreamingServer[SnapshotResponse]) error
 	// RemoveSnapshot removes a snapshot for good.
 	RemoveSnapshot(context.Context, *SnapshotRequest) (*RemoveSnapshotResponse, error)
-	// HasData says whether the data of a volume is on a node now. Since 0.3.
+	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
 	HasData(context.Context, *DataRequest) (*HasDataResponse, error)
-	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.3.
+	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
 	RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error)
 	mustEmbedUnimplementedVolumesServer()
 }

@@ -85,7 +85,7 @@ type NodeStatus struct {
 	// DiskFull says which disk of the node is full; empty while there is room. Since 0.2.
 	DiskFull string `json:"diskFull,omitempty"`
 
-	// Kept is the data on the node that no volume uses, oldest first. Since 0.3.
+	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
 	Kept []KeptData `json:"kept,omitempty"`
 
 	// State is Ready, Suspect or Down; empty until the agent of a new node has started.

@@ -101,10 +101,10 @@ type ServiceStatus struct {
 	PreviousContainerImages []string `json:"previousContainerImages,omitempty"`
 	// Rollout is the state of the last change of the template. Empty if there was none. Since 0.2.
 	Rollout *Rollout `json:"rollout,omitempty"`
-	// Nodes are the nodes of the slots, in their order, for a Compose service that stays where it has written a host path. Since 0.3.
+	// Nodes are the nodes of the slots, in their order, for a Compose service that stays where it has written a host path. Since 0.2.1.
 	Nodes []string `json:"nodes,omitempty"`
 	// ImageVolumes are the paths that images of a Compose service have declared as volumes. Each slot has a Volume for each of them,
-	// unless the service mounts something there. Since 0.3.
+	// unless the service mounts something there. Since 0.2.1.
 	ImageVolumes []string `json:"imageVolumes,omitempty"`
 	// Conditions: Available while all tasks are ready, Updated when all have the current template.
 	Conditions meta.Conditions `json:"conditions,omitempty"`

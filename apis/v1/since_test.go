@@ -30,7 +30,7 @@ func TestNewer(t *testing.T) {
 
 func TestReleaseOf(t *testing.T) {
 	for version, want := range map[string]string{
-		"": "0.1", "unknown": "0.1", "684ff0f": "0.1", "0.1.0": "0.1", "0.2+f186aae": "0.2", "v0.2.1-3-gf186aae": "0.2", "0.2": "0.2", "1.10+x": "1.10", "0.2x": "0.1",
+		"": "0.1", "unknown": "0.1", "684ff0f": "0.1", "0.1.0": "0.1", "0.2+f186aae": "0.2", "v0.2.0-3-gf186aae": "0.2", "0.2.1+f186aae": "0.2.1", "0.2": "0.2", "1.10+x": "1.10", "0.2x": "0.1",
 	} {
 		if got := meta.ReleaseOf(version); got != want {
 			t.Errorf("%q is of release %s, want %s", version, got, want)

@@ -91,7 +91,7 @@ type TaskStatus struct {
 	Address string `json:"address,omitempty"`
 	// Devices are the devices that the task has now: paths on the node, or full names of CDI. Since 0.2.
 	Devices []string `json:"devices,omitempty"`
-	// Unmounted are the paths that the image declares as volumes, and at which the task has no mount. Since 0.3.
+	// Unmounted are the paths that the image declares as volumes, and at which the task has no mount. Since 0.2.1.
 	Unmounted []string `json:"unmounted,omitempty"`
 	// PID is the process ID of its first process on the node.
 	PID int `json:"pid,omitempty"`

@@ -88,9 +88,9 @@ type VolumeStatus struct {
 	Enforced bool `json:"enforced,omitempty"`
 	// Move is the state of a move to another node.
 	Move VolumeMove `json:"move,omitzero"`
-	// Step is work on the data that the tasks are stopped for. Since 0.3.
+	// Step is work on the data that the tasks are stopped for. Since 0.2.1.
 	Step VolumeStep `json:"step,omitzero"`
-	// StepResult is how the last step ended. Since 0.3.
+	// StepResult is how the last step ended. Since 0.2.1.
 	StepResult VolumeStepResult `json:"stepResult,omitzero"`
 	// Backup is the state of the scheduled backups. Since 0.2.
 	Backup VolumeBackupStatus `json:"backup,omitzero"`

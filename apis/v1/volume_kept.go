@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// KeptData is data on a node that no volume uses: that of a deleted volume, or of a restore that was not completed. Since 0.3.
+// KeptData is data on a node that no volume uses: that of a deleted volume, or of a restore that was not completed. Since 0.2.1.
 type KeptData struct {
 	// ID is the name of the volume and a number, like db-17.
 	ID string `json:"id"`
@@ -17,7 +17,7 @@ type KeptData struct {
 	Since time.Time `json:"since,omitzero"`
 }
 
-// VolumeStep is work on the data of a volume, during which no task may use it. Since 0.3.
+// VolumeStep is work on the data of a volume, during which no task may use it. Since 0.2.1.
 type VolumeStep struct {
 	// Turn identifies the step. Later steps have higher numbers.
 	Turn int64 `json:"turn,omitempty"`
@@ -40,7 +40,7 @@ const (
 	ActionHold    VolumeAction = "Hold"    // only stop the tasks
 )
 
-// VolumeStepResult is what a node reports about a step. Since 0.3.
+// VolumeStepResult is what a node reports about a step. Since 0.2.1.
 type VolumeStepResult struct {
 	// Turn and Data are those of the step.
 	Turn int64  `json:"turn,omitempty"`
@@ -141,5 +141,5 @@ func SameKept(a, b *Node) bool {
 
 // KnowsSteps reports whether a node's release carries out steps and reports kept data.
 func KnowsSteps(n *Node) bool {
-	return meta.Supports(meta.ReleaseOf(n.Status.Version), "Since 0.3.")
+	return meta.Supports(meta.ReleaseOf(n.Status.Version), "Since 0.2.1.")
 }

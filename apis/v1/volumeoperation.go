@@ -9,7 +9,7 @@ import (
 )
 
 // VolumeOperation is a request to do something once with the data of a volume. The verbs of `warrenctl volume` create it, so that they
-// never change a spec that a manifest owns. It is deleted a day after it has ended. Since 0.3.
+// never change a spec that a manifest owns. It is deleted a day after it has ended. Since 0.2.1.
 type VolumeOperation = meta.Resource[VolumeOperationSpec, VolumeOperationStatus]
 
 // VolumeOperationSpec is written by whoever asks for the operation.

@@ -36,8 +36,8 @@ func build(t *testing.T, version string) string {
 // TestPackage is the life of a package on a new Debian: installed, upgraded, removed and purged, there and on a node that was set up by hand.
 func TestPackage(t *testing.T) {
 	m := newMachine(t)
-	m.bring(build(t, "0.3.0+test1"), "first.deb")
-	m.bring(build(t, "0.3.0+test2"), "second.deb")
+	m.bring(build(t, "0.2.1+test1"), "first.deb")
+	m.bring(build(t, "0.2.1+test2"), "second.deb")
 	if t.Run("clean", func(t *testing.T) { clean(&machine{t, m.root, m.init}) }) {
 		t.Run("released", func(t *testing.T) { released(&machine{t, m.root, m.init}) })
 	}
@@ -93,7 +93,7 @@ func released(m *machine) {
 	m.await(running)
 	before := m.sh(processes)
 	m.sh("apt-get install -y ./first.deb")
-	m.await(`warrenctl get nodes -o 'jsonpath={.items[0].status.version}' | grep ^0.3`)
+	m.await(`warrenctl get nodes -o 'jsonpath={.items[0].status.version}' | grep ^0.2.1`)
 	m.await(running)
 	if now := m.sh(processes); now != before {
 		m.t.Errorf("tasks have the processes %s after the package took over, and had %s", now, before)
