@@ -261,6 +261,9 @@ type withStatus struct {
 
 // Commit implements store.Store.
 func (s withStatus) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
+	if len(ops) == 0 { // admission asks for the revision before it checks a published port
+		return s.Store.Commit(ctx)
+	}
 	op, err := s.of.status(ctx)
 	if err != nil {
 		return 0, err

@@ -281,3 +281,13 @@ func TestPruneKeepsData(t *testing.T) {
 		t.Errorf("the volume is %+v, %v", o, err)
 	}
 }
+
+// Admission makes an empty commit before it checks a port, which must not record the bundle as applied.
+func TestBundlePublishesPort(t *testing.T) {
+	x := newSite(t)
+	web := strings.Replace(serviceText("web", "a:1"), "spec: {", "spec: {ports: [{port: 80, publish: Cluster}], ", 1)
+	if done, err := x.bring(1, nil, web); err != nil || done.Again {
+		t.Errorf("%+v, %v", done, err)
+	}
+	x.has(1, "Applied", "web=a:1")
+}
