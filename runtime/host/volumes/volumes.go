@@ -135,6 +135,9 @@ func (k *Store) Provide(v host.Volume, fill func(dir string) error) (string, err
 		}
 		defer k.notify()
 	}
+	if errors.Is(err, ErrLost) { // why and restore go by the status of the volume, which would say so only at the next poll
+		defer k.notify()
+	}
 	if err != nil {
 		return "", fmt.Errorf("volume %s: %w", v.Name, err)
 	}

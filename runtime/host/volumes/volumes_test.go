@@ -119,6 +119,14 @@ func TestLost(t *testing.T) {
 	}
 }
 
+// TestLossIsAnnounced: a task that misses its data has the state of the volume reported at once.
+func TestLossIsAnnounced(t *testing.T) {
+	k, poked := open(t, t.TempDir())
+	if _, err := k.Provide(host.Volume{Name: "db", UID: 7, Made: true}, write("image")); !errors.Is(err, ErrLost) || len(poked) == 0 {
+		t.Errorf("%v, after %d notifications", err, len(poked))
+	}
+}
+
 func TestEnds(t *testing.T) {
 	dir := t.TempDir()
 	k, poked := open(t, dir)
