@@ -19,6 +19,9 @@ type Kind struct {
 	// UserWrites allows users to create, change and delete objects of this kind, UserUpdates to change existing ones, and UserDeletes
 	// to delete them. Everything else is written by controllers.
 	UserWrites, UserUpdates, UserDeletes bool
+	// UserRequests allows users to create and change objects through the API, but not in manifests: each asks for something to be done
+	// once, and a manifest is applied again and again.
+	UserRequests bool
 	// CheckImmutable, if set, reports changes by a user to fields that are immutable.
 	CheckImmutable func(old, new Object, p *Problems)
 	// CheckDelete, if set, returns why a user cannot delete an object now, or "".

@@ -54,7 +54,7 @@ type TypeSchema struct {
 // TypeSchemer is a type with its own JSON form.
 type TypeSchemer interface{ TypeSchema() TypeSchema }
 
-// FirstRelease is the release of fields whose comment does not say "Since 0.2.".
+// FirstRelease is the release of fields whose comment names none, like "Since 0.2.".
 const FirstRelease = "0.1"
 
 // Docs are the comments of the Go source, by "v1.ServiceSpec" for types, "v1.ServiceSpec.replicas" for fields and

@@ -1,17 +1,22 @@
 package meta
 
 import (
+	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// Release is the current release. The comments of the fields that it introduces end with "Since 0.2.".
-const Release = "0.2"
+// Release is the current release. The comments of the fields that it introduces end with "Since 0.2.1.".
+//
+// It begins with 0.2 because nodes of that release take any other for 0.1, and beside a manager of 0.1 they withdraw their devices and
+// their keys for secrets. From this release on, numbers are compared by order.
+const Release = "0.2.1"
 
-var versionPattern = Pattern(`^v?([0-9]+\.[0-9]+)([-+.]|$)`)
+var versionPattern = Pattern(`^v?([0-9]+\.[0-9]+(?:\.[1-9][0-9]*)?)([-+.]|$)`)
 
-// ReleaseOf returns the release of a version like 0.2+f186aae or v0.2.1. Versions without a number belong to the first release.
+// ReleaseOf returns the release of a version like 0.2+f186aae or v0.2.0. Versions without a number belong to the first release.
 func ReleaseOf(version string) string {
 	if m := versionPattern().FindStringSubmatch(version); m != nil {
 		return m[1]
@@ -22,7 +27,7 @@ func ReleaseOf(version string) string {
 // isNewer reports whether release a came after b: 0.10 after 0.9.
 func isNewer(a, b string) bool {
 	number := func(release string) (n int) {
-		for part := range strings.SplitSeq(release, ".") {
+		for _, part := range strings.Split(release+".0.0", ".")[:3] {
 			x, _ := strconv.Atoi(part)
 			n = n*1000 + x
 		}
@@ -61,11 +66,9 @@ func (d Docs) NewerFields(t reflect.Type) (out NewerFields) {
 		if !f.IsExported() || name == "-" || name == "" && !f.Anonymous {
 			continue
 		}
-		a := newerField{name: name, index: i}
+		a := newerField{name: name, index: i, below: d.NewerFields(f.Type)}
 		if _, since := sinceOf(d[typeKey(t)+"."+name]); since != FirstRelease {
 			a.since = since
-		} else {
-			a.below = d.NewerFields(f.Type)
 		}
 		if a.since != "" || len(a.below) > 0 {
 			out = append(out, a)
@@ -76,6 +79,9 @@ func (d Docs) NewerFields(t reflect.Type) (out NewerFields) {
 
 // UnknownTo returns the paths of the fields that are set in v and unknown to a release.
 func (as NewerFields) UnknownTo(v reflect.Value, path, release string) (out []string) {
+	if len(as) == 0 {
+		return nil
+	}
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
@@ -96,9 +102,9 @@ func (as NewerFields) UnknownTo(v reflect.Value, path, release string) (out []st
 				at = joinPath(path, a.name)
 			}
 			switch {
-			case a.since == "":
+			case !isNewer(a.since, release):
 				out = append(out, a.below.UnknownTo(field, at, release)...)
-			case !field.IsZero() && isNewer(a.since, release):
+			case !field.IsZero():
 				out = append(out, at)
 			}
 		}
@@ -117,4 +123,84 @@ func (as NewerFields) Restore(old, v reflect.Value) {
 			a.below.Restore(was, is)
 		}
 	}
+}
+
+// KnownTo reports whether a release knows all of the fields.
+func (as NewerFields) KnownTo(release string) bool {
+	return !slices.ContainsFunc(as, func(a newerField) bool { return isNewer(a.since, release) || !a.below.KnownTo(release) })
+}
+
+// Keep copies from old to v the fields that a release does not know, and has therefore dropped when it made v from old. What the
+// release has removed, such as an item of a list, stays removed with all of its fields. v shares memory with old afterwards.
+func (as NewerFields) Keep(old, v reflect.Value, release string) {
+	if len(as) == 0 {
+		return
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		if !old.IsNil() && !v.IsNil() {
+			as.Keep(old.Elem(), v.Elem(), release)
+		}
+	case reflect.Slice:
+		for _, p := range pairItems(old, v) {
+			as.Keep(old.Index(p.was), v.Index(p.is), release)
+		}
+	case reflect.Map:
+		for _, key := range v.MapKeys() {
+			if was := old.MapIndex(key); was.IsValid() {
+				is := reflect.New(was.Type()).Elem() // values of a map cannot be changed in place
+				is.Set(v.MapIndex(key))
+				as.Keep(was, is, release)
+				v.SetMapIndex(key, is)
+			}
+		}
+	case reflect.Struct:
+		for _, a := range as {
+			switch was, is := old.Field(a.index), v.Field(a.index); {
+			case !isNewer(a.since, release):
+				a.below.Keep(was, is, release)
+			case is.IsZero():
+				is.Set(was)
+			}
+		}
+	}
+}
+
+// itemPair has the positions of an item in two versions of a list, and the number of fields that are the same in both.
+type itemPair struct{ was, is, same int }
+
+// pairItems finds the items of a list of structs in its next version. The first field identifies an item: the name of a variable, the
+// path of a mount. Among items that share it, such as a port for TCP and UDP, the most similar ones are paired.
+func pairItems(old, v reflect.Value) (pairs []itemPair) {
+	if v.Type().Elem().Kind() != reflect.Struct {
+		return nil
+	}
+	id := func(list reflect.Value, i int) string { return fmt.Sprint(reflect.Indirect(list.Index(i).Field(0))) }
+	byID := map[string][]int{}
+	for was := range old.Len() {
+		byID[id(old, was)] = append(byID[id(old, was)], was)
+	}
+	for is := range v.Len() {
+		for _, was := range byID[id(v, is)] {
+			pairs = append(pairs, itemPair{was, is, sameFields(old.Index(was), v.Index(is))})
+		}
+	}
+	slices.SortStableFunc(pairs, func(a, b itemPair) int { return b.same - a.same })
+	from, to := make([]bool, old.Len()), make([]bool, v.Len())
+	return slices.DeleteFunc(pairs, func(p itemPair) bool {
+		if from[p.was] || to[p.is] {
+			return true
+		}
+		from[p.was], to[p.is] = true, true
+		return false
+	})
+}
+
+func sameFields(a, b reflect.Value) (n int) {
+	for i := range a.NumField() {
+		if a.Field(i).CanInterface() && equalValues(a.Field(i), b.Field(i)) {
+			n++
+		}
+	}
+	return n
 }

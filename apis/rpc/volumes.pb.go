@@ -327,6 +327,130 @@ func (*RemoveSnapshotResponse) Descriptor() ([]byte, []int) {
 	return file_volumes_proto_rawDescGZIP(), []int{5}
 }
 
+type DataRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          string                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"` // like db-17
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataRequest) Reset() {
+	*x = DataRequest{}
+	mi := &file_volumes_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataRequest) ProtoMessage() {}
+
+func (x *DataRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volumes_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataRequest.ProtoReflect.Descriptor instead.
+func (*DataRequest) Descriptor() ([]byte, []int) {
+	return file_volumes_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DataRequest) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
+type HasDataResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Exists        bool                   `protobuf:"varint,1,opt,name=exists,proto3" json:"exists,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HasDataResponse) Reset() {
+	*x = HasDataResponse{}
+	mi := &file_volumes_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HasDataResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HasDataResponse) ProtoMessage() {}
+
+func (x *HasDataResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volumes_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HasDataResponse.ProtoReflect.Descriptor instead.
+func (*HasDataResponse) Descriptor() ([]byte, []int) {
+	return file_volumes_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *HasDataResponse) GetExists() bool {
+	if x != nil {
+		return x.Exists
+	}
+	return false
+}
+
+type RemoveKeptResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveKeptResponse) Reset() {
+	*x = RemoveKeptResponse{}
+	mi := &file_volumes_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveKeptResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveKeptResponse) ProtoMessage() {}
+
+func (x *RemoveKeptResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volumes_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveKeptResponse.ProtoReflect.Descriptor instead.
+func (*RemoveKeptResponse) Descriptor() ([]byte, []int) {
+	return file_volumes_proto_rawDescGZIP(), []int{8}
+}
+
 var File_volumes_proto protoreflect.FileDescriptor
 
 const file_volumes_proto_rawDesc = "" +
@@ -350,12 +474,20 @@ const file_volumes_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\"P\n" +
 	"\x15ListSnapshotsResponse\x127\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x19.warren.v1.VolumeSnapshotR\tsnapshots\"\x18\n" +
-	"\x16RemoveSnapshotResponse2\xc3\x02\n" +
+	"\x16RemoveSnapshotResponse\"!\n" +
+	"\vDataRequest\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\tR\x04data\")\n" +
+	"\x0fHasDataResponse\x12\x16\n" +
+	"\x06exists\x18\x01 \x01(\bR\x06exists\"\x14\n" +
+	"\x12RemoveKeptResponse2\xc7\x03\n" +
 	"\aVolumes\x12E\n" +
 	"\bSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12R\n" +
 	"\rListSnapshots\x12\x1f.warren.v1.ListSnapshotsRequest\x1a .warren.v1.ListSnapshotsResponse\x12L\n" +
 	"\x0fRestoreSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12O\n" +
-	"\x0eRemoveSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a!.warren.v1.RemoveSnapshotResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"\x0eRemoveSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a!.warren.v1.RemoveSnapshotResponse\x12=\n" +
+	"\aHasData\x12\x16.warren.v1.DataRequest\x1a\x1a.warren.v1.HasDataResponse\x12C\n" +
+	"\n" +
+	"RemoveKept\x12\x16.warren.v1.DataRequest\x1a\x1d.warren.v1.RemoveKeptResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_volumes_proto_rawDescOnce sync.Once
@@ -369,7 +501,7 @@ func file_volumes_proto_rawDescGZIP() []byte {
 	return file_volumes_proto_rawDescData
 }
 
-var file_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_volumes_proto_goTypes = []any{
 	(*VolumeSnapshot)(nil),         // 0: warren.v1.VolumeSnapshot
 	(*SnapshotRequest)(nil),        // 1: warren.v1.SnapshotRequest
@@ -377,6 +509,9 @@ var file_volumes_proto_goTypes = []any{
 	(*ListSnapshotsRequest)(nil),   // 3: warren.v1.ListSnapshotsRequest
 	(*ListSnapshotsResponse)(nil),  // 4: warren.v1.ListSnapshotsResponse
 	(*RemoveSnapshotResponse)(nil), // 5: warren.v1.RemoveSnapshotResponse
+	(*DataRequest)(nil),            // 6: warren.v1.DataRequest
+	(*HasDataResponse)(nil),        // 7: warren.v1.HasDataResponse
+	(*RemoveKeptResponse)(nil),     // 8: warren.v1.RemoveKeptResponse
 }
 var file_volumes_proto_depIdxs = []int32{
 	0, // 0: warren.v1.SnapshotResponse.snapshot:type_name -> warren.v1.VolumeSnapshot
@@ -385,12 +520,16 @@ var file_volumes_proto_depIdxs = []int32{
 	3, // 3: warren.v1.Volumes.ListSnapshots:input_type -> warren.v1.ListSnapshotsRequest
 	1, // 4: warren.v1.Volumes.RestoreSnapshot:input_type -> warren.v1.SnapshotRequest
 	1, // 5: warren.v1.Volumes.RemoveSnapshot:input_type -> warren.v1.SnapshotRequest
-	2, // 6: warren.v1.Volumes.Snapshot:output_type -> warren.v1.SnapshotResponse
-	4, // 7: warren.v1.Volumes.ListSnapshots:output_type -> warren.v1.ListSnapshotsResponse
-	2, // 8: warren.v1.Volumes.RestoreSnapshot:output_type -> warren.v1.SnapshotResponse
-	5, // 9: warren.v1.Volumes.RemoveSnapshot:output_type -> warren.v1.RemoveSnapshotResponse
-	6, // [6:10] is the sub-list for method output_type
-	2, // [2:6] is the sub-list for method input_type
+	6, // 6: warren.v1.Volumes.HasData:input_type -> warren.v1.DataRequest
+	6, // 7: warren.v1.Volumes.RemoveKept:input_type -> warren.v1.DataRequest
+	2, // 8: warren.v1.Volumes.Snapshot:output_type -> warren.v1.SnapshotResponse
+	4, // 9: warren.v1.Volumes.ListSnapshots:output_type -> warren.v1.ListSnapshotsResponse
+	2, // 10: warren.v1.Volumes.RestoreSnapshot:output_type -> warren.v1.SnapshotResponse
+	5, // 11: warren.v1.Volumes.RemoveSnapshot:output_type -> warren.v1.RemoveSnapshotResponse
+	7, // 12: warren.v1.Volumes.HasData:output_type -> warren.v1.HasDataResponse
+	8, // 13: warren.v1.Volumes.RemoveKept:output_type -> warren.v1.RemoveKeptResponse
+	8, // [8:14] is the sub-list for method output_type
+	2, // [2:8] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -407,7 +546,7 @@ func file_volumes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volumes_proto_rawDesc), len(file_volumes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

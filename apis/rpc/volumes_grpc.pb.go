@@ -25,6 +25,8 @@ const (
 	Volumes_ListSnapshots_FullMethodName   = "/warren.v1.Volumes/ListSnapshots"
 	Volumes_RestoreSnapshot_FullMethodName = "/warren.v1.Volumes/RestoreSnapshot"
 	Volumes_RemoveSnapshot_FullMethodName  = "/warren.v1.Volumes/RemoveSnapshot"
+	Volumes_HasData_FullMethodName         = "/warren.v1.Volumes/HasData"
+	Volumes_RemoveKept_FullMethodName      = "/warren.v1.Volumes/RemoveKept"
 )
 
 // VolumesClient is the client API for Volumes service.
@@ -41,6 +43,10 @@ type VolumesClient interface {
 	RestoreSnapshot(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotResponse], error)
 	// RemoveSnapshot removes a snapshot for good.
 	RemoveSnapshot(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (*RemoveSnapshotResponse, error)
+	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
+	HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error)
+	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
+	RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error)
 }
 
 type volumesClient struct {
@@ -109,6 +115,26 @@ func (c *volumesClient) RemoveSnapshot(ctx context.Context, in *SnapshotRequest,
 	return out, nil
 }
 
+func (c *volumesClient) HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HasDataResponse)
+	err := c.cc.Invoke(ctx, Volumes_HasData_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumesClient) RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveKeptResponse)
+	err := c.cc.Invoke(ctx, Volumes_RemoveKept_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // VolumesServer is the server API for Volumes service.
 // All implementations must embed UnimplementedVolumesServer
 // for forward compatibility.
@@ -123,6 +149,10 @@ type VolumesServer interface {
 	RestoreSnapshot(*SnapshotRequest, grpc.ServerStreamingServer[SnapshotResponse]) error
 	// RemoveSnapshot removes a snapshot for good.
 	RemoveSnapshot(context.Context, *SnapshotRequest) (*RemoveSnapshotResponse, error)
+	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
+	HasData(context.Context, *DataRequest) (*HasDataResponse, error)
+	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
+	RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error)
 	mustEmbedUnimplementedVolumesServer()
 }
 
@@ -144,6 +174,12 @@ func (UnimplementedVolumesServer) RestoreSnapshot(*SnapshotRequest, grpc.ServerS
 }
 func (UnimplementedVolumesServer) RemoveSnapshot(context.Context, *SnapshotRequest) (*RemoveSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveSnapshot not implemented")
+}
+func (UnimplementedVolumesServer) HasData(context.Context, *DataRequest) (*HasDataResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HasData not implemented")
+}
+func (UnimplementedVolumesServer) RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveKept not implemented")
 }
 func (UnimplementedVolumesServer) mustEmbedUnimplementedVolumesServer() {}
 func (UnimplementedVolumesServer) testEmbeddedByValue()                 {}
@@ -224,6 +260,42 @@ func _Volumes_RemoveSnapshot_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Volumes_HasData_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumesServer).HasData(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Volumes_HasData_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumesServer).HasData(ctx, req.(*DataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Volumes_RemoveKept_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumesServer).RemoveKept(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Volumes_RemoveKept_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumesServer).RemoveKept(ctx, req.(*DataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Volumes_ServiceDesc is the grpc.ServiceDesc for Volumes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -238,6 +310,14 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveSnapshot",
 			Handler:    _Volumes_RemoveSnapshot_Handler,
+		},
+		{
+			MethodName: "HasData",
+			Handler:    _Volumes_HasData_Handler,
+		},
+		{
+			MethodName: "RemoveKept",
+			Handler:    _Volumes_RemoveKept_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -97,6 +97,30 @@ func RestoreUnsupported(old, written *Task) {
 	newerFields()[TaskKind.Name].Restore(reflect.ValueOf(&old.Spec).Elem(), reflect.ValueOf(&written.Spec).Elem())
 }
 
+// newerStatusFields are like newerFields, for the status. That of a Node is left out: it describes the program that runs there now, so
+// that a node which was downgraded has to drop what the later release reported.
+var newerStatusFields = sync.OnceValue(func() map[string]meta.NewerFields {
+	out := map[string]meta.NewerFields{}
+	for _, k := range Kinds {
+		if k != NodeKind {
+			out[k.Name] = docs().NewerFields(reflect.TypeOf(k.New().StatusOf()))
+		}
+	}
+	return out
+})
+
+// KnowsAllFields reports whether a release knows all the fields of a kind that KeepUnsupported would keep.
+func KnowsAllFields(release, kind string) bool {
+	return newerFields()[kind].KnownTo(release) && newerStatusFields()[kind].KnownTo(release)
+}
+
+// KeepUnsupported adds the fields that a release does not know to an object that it has written in place of old.
+func KeepUnsupported(old, written meta.Object, release string) {
+	old = old.Clone()
+	newerFields()[old.Key().Kind].Keep(reflect.ValueOf(old.SpecOf()), reflect.ValueOf(written.SpecOf()), release)
+	newerStatusFields()[old.Key().Kind].Keep(reflect.ValueOf(old.StatusOf()), reflect.ValueOf(written.StatusOf()), release)
+}
+
 // containerHints maps the names that Kubernetes and Compose have for fields of a container.
 func containerHints() map[string]string {
 	return map[string]string{

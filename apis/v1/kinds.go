@@ -9,7 +9,7 @@ import (
 )
 
 // Kinds are all kinds, in the order of `get all`.
-var Kinds = meta.Kinds{ClusterKind, NodeKind, ServiceKind, ConfigKind, SecretKind, VolumeKind, VIPKind, TaskKind, RevisionKind, ImageCopyKind, GitSourceKind, BundleKind, TrialKind, TokenKind, UserKind, AuthorityKind, DeliveryKind, EventKind}
+var Kinds = meta.Kinds{ClusterKind, NodeKind, ServiceKind, ConfigKind, SecretKind, VolumeKind, VolumeOperationKind, VIPKind, TaskKind, RevisionKind, ImageCopyKind, GitSourceKind, BundleKind, TrialKind, TokenKind, UserKind, AuthorityKind, DeliveryKind, EventKind}
 
 // The kinds.
 var (
@@ -31,6 +31,9 @@ var (
 	UserKind      = meta.Define[UserSpec, UserStatus](meta.Kind{Columns: userColumns, UserUpdates: true, UserDeletes: true})
 	AuthorityKind = meta.Define[AuthoritySpec, AuthorityStatus](meta.Kind{Plural: "authorities", Columns: authorityColumns})
 	EventKind     = meta.Define[EventSpec, EventStatus](meta.Kind{Short: []string{"ev"}, Columns: eventColumns, Index: eventIndex, Sort: byLast})
+
+	VolumeOperationKind = meta.Define[VolumeOperationSpec, VolumeOperationStatus](meta.Kind{Columns: volumeOperationColumns, UserRequests: true,
+		UserDeletes: true, CheckImmutable: volumeOperationFixed})
 )
 
 // Indexes.

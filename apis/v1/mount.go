@@ -98,6 +98,43 @@ func (m *Mount) Source() (key meta.Key, ok bool) {
 // Follows reports whether the files of a running task are updated when their source changes.
 func (m *Mount) Follows() bool { return m.OnChange == ChangeSignals || m.OnChange == ChangeSilent }
 
+// WritesStorage reports whether a task can write to storage that outlives it: a volume or a host path.
+func (t *TaskTemplate) WritesStorage() bool {
+	for m := range t.AllMounts() {
+		if !m.ReadOnly && (m.Volume != "" || m.HostPath != "") {
+			return true
+		}
+	}
+	return false
+}
+
+// WritesHostPath reports whether a task can write to a file or directory of its node.
+func (t *TaskTemplate) WritesHostPath() bool {
+	for m := range t.AllMounts() {
+		if !m.ReadOnly && m.HostPath != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// Unmounted returns the paths among the volumes of an image that need a mount of their own, as far as there is room for more mounts. A
+// path below another mount does not: a volume there would hide the data that the task has written to that one.
+func (t *TaskTemplate) Unmounted(volumes []string) (paths []string) {
+	var mounted []string
+	for i := range t.Mounts {
+		mounted = append(mounted, t.Mounts[i].Target())
+	}
+	for _, p := range volumes {
+		p = path.Join("/", p)
+		covers := func(dir string) bool { return strings.HasPrefix(p+"/", dir+"/") }
+		if len(mounted) < MaxMounts && !isReserved(p) && !strings.ContainsRune(p, 0) && !slices.ContainsFunc(mounted, covers) {
+			paths, mounted = append(paths, p), append(mounted, p)
+		}
+	}
+	return paths
+}
+
 // Sources returns the Secrets and Configs that a template uses, sorted by kind and name. A change of a pinned one replaces the tasks.
 func (t *TaskTemplate) Sources() (all, pinned []meta.Key) {
 	for m := range t.AllMounts() {
@@ -130,6 +167,10 @@ var modeForm = meta.Pattern(`^0?[0-7]{3,4}$`)
 // reserved are paths that Warren or the kernel provides.
 var reserved = []string{"/", "/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"}
 
+func isReserved(target string) bool {
+	return slices.Contains(reserved, target) || strings.HasPrefix(target, "/proc/") || strings.HasPrefix(target, "/sys/")
+}
+
 func (t *TaskTemplate) checkMounts(p *meta.Problems, at string) {
 	if len(t.Mounts) > MaxMounts {
 		p.Add(at, "has %d entries; at most %d are allowed", len(t.Mounts), MaxMounts)
@@ -147,7 +188,7 @@ func (t *TaskTemplate) checkMounts(p *meta.Problems, at string) {
 			p.Add(here+".path", "is required, e.g. /etc/myapp")
 		case m.Path != "" && !path.IsAbs(m.Path) || strings.ContainsRune(m.Path, 0):
 			p.Add(here+".path", "%q is not absolute; it begins with '/'", m.Path)
-		case slices.Contains(reserved, target) || strings.HasPrefix(target, "/proc/") || strings.HasPrefix(target, "/sys/"):
+		case isReserved(target):
 			p.Add(here+".path", "%s cannot be mounted over; choose another path", target)
 		case twice:
 			p.Add(here+".path", "%s is taken by %s[%d]; choose another path", target, at, other)

@@ -53,7 +53,7 @@ type NodeStatus struct {
 	DeviceNames map[string][]string `json:"deviceNames,omitempty"`
 
 	// Images are complete on the node, so that tasks start without a registry. They are listed by name, like hello:1, and by digest,
-	// sorted. If there are very many, only the newest are listed.
+	// sorted. If there are very many, only the newest are listed. Since 0.2.
 	Images []string `json:"images,omitempty"`
 
 	// Downloading is set while the node receives images from registries at a limited rate, which it shares with others that do so at the
@@ -84,6 +84,9 @@ type NodeStatus struct {
 
 	// DiskFull says which disk of the node is full; empty while there is room. Since 0.2.
 	DiskFull string `json:"diskFull,omitempty"`
+
+	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
+	Kept []KeptData `json:"kept,omitempty"`
 
 	// State is Ready, Suspect or Down; empty until the agent of a new node has started.
 	State NodeState `json:"state,omitempty"`

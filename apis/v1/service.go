@@ -49,6 +49,16 @@ type ServiceSpec struct {
 	Networks []string `json:"networks,omitempty"`
 }
 
+// AnnotationCompose marks a Service from a Compose file, and its tasks, which keep their data as Docker's containers do. It is not a
+// field of the spec: managers of earlier releases accept it, and adding it replaces no tasks.
+const AnnotationCompose = "compose.warren.io/mode"
+
+// The values of AnnotationCompose.
+const (
+	ComposeStandalone = "standalone" // written for one machine: a task that writes a host path stays on its node
+	ComposeSwarm      = "swarm"      // written for a cluster
+)
+
 // NodeLoss says what happens to tasks on a node that is down. Tasks of global services always wait for their node.
 type NodeLoss struct {
 	// After is how long the node must have been down before tasks are replaced, in addition to the cluster's downAfter. Default 0s.
@@ -91,6 +101,11 @@ type ServiceStatus struct {
 	PreviousContainerImages []string `json:"previousContainerImages,omitempty"`
 	// Rollout is the state of the last change of the template. Empty if there was none. Since 0.2.
 	Rollout *Rollout `json:"rollout,omitempty"`
+	// Nodes are the nodes of the slots, in their order, for a Compose service that stays where it has written a host path. Since 0.2.1.
+	Nodes []string `json:"nodes,omitempty"`
+	// ImageVolumes are the paths that images of a Compose service have declared as volumes. Each slot has a Volume for each of them,
+	// unless the service mounts something there. Since 0.2.1.
+	ImageVolumes []string `json:"imageVolumes,omitempty"`
 	// Conditions: Available while all tasks are ready, Updated when all have the current template.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }

@@ -91,6 +91,8 @@ type TaskStatus struct {
 	Address string `json:"address,omitempty"`
 	// Devices are the devices that the task has now: paths on the node, or full names of CDI. Since 0.2.
 	Devices []string `json:"devices,omitempty"`
+	// Unmounted are the paths that the image declares as volumes, and at which the task has no mount. Since 0.2.1.
+	Unmounted []string `json:"unmounted,omitempty"`
 	// PID is the process ID of its first process on the node.
 	PID int `json:"pid,omitempty"`
 	// StartedAt is when the last process started, FinishedAt when the last one ended.
@@ -107,6 +109,14 @@ type PendingReason struct {
 	Cause   string `json:"cause"`
 	Nodes   int    `json:"nodes"`
 	Message string `json:"message"`
+}
+
+// CausePredecessor is the cause of a pending task for which a node has room, but whose predecessor has to stop first.
+const CausePredecessor = "predecessor"
+
+// WaitsForPredecessor reports whether a task gets a node as soon as its predecessor has stopped.
+func WaitsForPredecessor(t *Task) bool {
+	return t.Spec.Node == "" && len(t.Status.Pending) == 1 && t.Status.Pending[0].Cause == CausePredecessor
 }
 
 // SameSlot reports whether two tasks belong to the same slot of a service, so that one succeeds the other.
@@ -155,6 +165,9 @@ const (
 
 	// ReasonTakenBack: the task was rolled back, since nobody has confirmed the change.
 	ReasonTakenBack = "TakenBack"
+
+	// ReasonImageVolumes is set by the host: the image of a Compose service declares volumes, which the successor of the task gets.
+	ReasonImageVolumes = "ImageVolumes"
 
 	// ReasonPrepared is set by the host: the image is there, but the task waits for its predecessor to make room.
 	ReasonPrepared = "Prepared"

@@ -16,7 +16,7 @@ type Update struct {
 	// Delay is the time between two replacements. Default 0s.
 	Delay meta.Duration `json:"delay,omitempty"`
 	// Order is Auto, StartFirst or StopFirst. Default Auto: a task runs until its successor is healthy, unless there is no room for
-	// both, or they write the same volume, use devices, or are in the network of their node.
+	// both, or one of them can write a volume or a host path, uses devices, or is in the network of its node.
 	Order UpdateOrder `json:"order,omitempty"`
 	// MinHealthyTime is how long a new task has to be ready before its predecessor is stopped and the next task is replaced. Default:
 	// 10s, or 500ms with a readiness check.
@@ -135,6 +135,12 @@ func (s *ServiceSpec) EffectiveUpdate() Update {
 		u.Standby = duration(defaultStandby)
 	}
 	return u
+}
+
+// KeepsApart reports whether a task of the service has to stop before its successor starts, because one of their templates can write
+// to storage that outlives it. Few programs survive a second instance on their files, so only an explicit StartFirst allows one.
+func (s *ServiceSpec) KeepsApart(old, next *TaskTemplate) bool {
+	return (s.Update == nil || s.Update.Order != StartFirst) && (old.WritesStorage() || next.WritesStorage())
 }
 
 func (s *ServiceSpec) checkUpdate(p *meta.Problems, at string) {

@@ -22,7 +22,8 @@ type VolumeSpec struct {
 	// Access is SingleWriter, ManyWriters or ManyReaders. Default SingleWriter: one task at a time writes the volume, and a new task
 	// starts when the old one has stopped. With ManyReaders all mounts are readOnly.
 	Access VolumeAccess `json:"access,omitempty"`
-	// Retain is Keep or Delete: what happens to the data when the Volume is deleted. Default Keep: it stays on its node.
+	// Retain is Keep or Delete: what happens to the data when the Volume is deleted. Default Keep: it stays on its node, and a new
+	// volume of the same name gets it back.
 	Retain VolumeRetain `json:"retain,omitempty"`
 	// Size is the maximum size of the data, like 10Gi. It is enforced if the disk supports project quotas, and only reported
 	// otherwise. Default: no limit.
@@ -87,6 +88,10 @@ type VolumeStatus struct {
 	Enforced bool `json:"enforced,omitempty"`
 	// Move is the state of a move to another node.
 	Move VolumeMove `json:"move,omitzero"`
+	// Step is work on the data that the tasks are stopped for. Since 0.2.1.
+	Step VolumeStep `json:"step,omitzero"`
+	// StepResult is how the last step ended. Since 0.2.1.
+	StepResult VolumeStepResult `json:"stepResult,omitzero"`
 	// Backup is the state of the scheduled backups. Since 0.2.
 	Backup VolumeBackupStatus `json:"backup,omitzero"`
 	// Conditions: Ready while the data is available, and Fits while it does not exceed size.
@@ -150,8 +155,8 @@ var dataIDPattern = meta.Pattern(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?-[0-9]+$`)
 func volumeFixed(was, is meta.Object, p *meta.Problems) {
 	old, now := was.(*Volume), is.(*Volume)
 	at := old.Status.Node
-	if old.Status.Made && now.Spec.Adopt != old.Spec.Adopt {
-		p.Add("spec.adopt", "the volume has data already; make another one")
+	if old.Status.Made && now.Spec.Adopt != old.Spec.Adopt && now.Spec.Adopt != "" {
+		p.Add("spec.adopt", "the volume has data already; to replace it: warrenctl volume adopt %s %s", now.Metadata.Name, now.Spec.Adopt)
 	}
 	slotsFixed(old, now, p)
 	if old.Spec.Driver != now.Spec.Driver {
@@ -368,8 +373,8 @@ func HasCopy(v *Volume, node string) bool {
 	return v.Status.Node == node || m.To == node || m.Leftovers[node] != 0
 }
 
-// SameMove reports whether two versions of a volume have the same decisions about moves, regardless of what nodes report.
+// SameMove reports whether two versions of a volume have the same decisions about moves and steps, regardless of what nodes report.
 func SameMove(a, b *Volume) bool {
 	x, y := &a.Status.Move, &b.Status.Move
-	return x.Turn == y.Turn && x.To == y.To && x.Phase == y.Phase && len(x.Leftovers) == len(y.Leftovers)
+	return x.Turn == y.Turn && x.To == y.To && x.Phase == y.Phase && len(x.Leftovers) == len(y.Leftovers) && a.Status.Step == b.Status.Step
 }

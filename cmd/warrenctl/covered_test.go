@@ -33,12 +33,24 @@ var proven = map[string]string{
 	"volume restore --from":            savedAndRestored,
 	"volume restore --node":            savedElsewhere,
 	"volume restore --passphrase-file": savedAndRestored,
+
+	"volume restore --replace": siteRestored, "volume restore --timeout": siteRestored,
+	"volume backup --stop-tasks": withoutRoom, "volume export --stop-tasks": withoutRoom,
+	"volume import": imported, "volume import --node": imported, "volume import --timeout": imported,
+	"volume export": imported, "volume export -o": imported, "volume export --output": imported,
+	"volume kept": keptData, "volume kept -o": keptData, "volume kept --output": keptData, "volume rm --kept": keptData,
+	"volume adopt": keptData, "volume adopt --node": keptData, "volume adopt --timeout": keptData,
+	"volume reset": keptData, "volume reset --node": keptData, "volume reset --timeout": keptData,
 }
 
 // What is saved of a volume has to be restored by a task that uses it.
 const (
 	beside           = "e2e/node/containers_test.go:TestContainers"
 	savedAndRestored = "e2e/node/volume_backup_test.go:TestVolumeBackup"
+	siteRestored     = "e2e/node/volume_restore_test.go:TestRestoreSite"
+	withoutRoom      = "e2e/node/volume_restore_test.go:TestBackupWithoutRoom"
+	imported         = "e2e/node/volume_data_test.go:TestImportAndExport"
+	keptData         = "e2e/node/volume_data_test.go:TestKeptData"
 	savedElsewhere   = "e2e/cluster/backups_e2e_test.go:TestBackupsElsewhere"
 )
 

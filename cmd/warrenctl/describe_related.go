@@ -14,11 +14,16 @@ import (
 func relatedLines(o meta.Object, related []meta.Object) [][2]string {
 	switch x := o.(type) {
 	case *v1.Task:
-		return [][2]string{{"service", serviceSummary(x.Spec.Service, related)}, {"node", nodeSummary(x.Spec.Node, related)}}
+		return [][2]string{{"service", serviceSummary(x.Spec.Service, related)}, {"node", nodeSummary(x.Spec.Node, related)},
+			{"warning", unmountedWarning(x)}}
 	case *v1.Volume:
 		return volumeUseLines(x, related)
 	case *v1.Service:
-		return serviceVIPLines(x.Metadata.Name, related)
+		var tasks []*v1.Task
+		for _, t := range selectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: v1.ByService, Value: x.Metadata.Name}) {
+			tasks = append(tasks, t.(*v1.Task))
+		}
+		return append(serviceVIPLines(x.Metadata.Name, related), [2]string{"warning", unmountedWarning(tasks...)})
 	case *v1.Secret, *v1.Config:
 		return dataLines(o, related)
 	case *v1.Cluster:
@@ -26,6 +31,23 @@ func relatedLines(o meta.Object, related []meta.Object) [][2]string {
 			{"tasks", itoa(len(ofKind(v1.TaskKind, related)))}}
 	}
 	return nil
+}
+
+// unmountedWarning names the volumes of their images at which tasks have no mount, or returns "". Tasks of Compose services get them.
+func unmountedWarning(tasks ...*v1.Task) string {
+	paths := map[string]bool{}
+	for _, t := range tasks {
+		if t.Metadata.Deleted.IsZero() && t.Metadata.Annotations[v1.AnnotationCompose] == "" {
+			for _, p := range t.Status.Unmounted {
+				paths[p] = true
+			}
+		}
+	}
+	if len(paths) == 0 {
+		return ""
+	}
+	return sanitize("nothing is mounted at " + strings.Join(meta.SortedKeys(paths), " and ") +
+		", which the image declares as a volume; what is written there is lost at each restart: warrenctl help storage")
 }
 
 func serviceSummary(name string, related []meta.Object) string {

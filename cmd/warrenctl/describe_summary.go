@@ -50,6 +50,8 @@ func serviceLines(s *v1.Service) [][2]string {
 		{"digest", st.Image.Digest},
 		{"readiness", formatReadiness(s.Spec.Readiness)},
 		{"node loss", formatNodeLoss(s.Spec.NodeLoss)},
+		{"stays on", strings.Join(slices.DeleteFunc(slices.Clone(st.Nodes), func(node string) bool { return node == "" }), ", ")},
+		{"image volumes", strings.Join(s.Spec.Unmounted(st.ImageVolumes), ", ")},
 	}
 }
 

@@ -37,7 +37,7 @@ func printDiff(p *program, ctx context.Context, s *client.Store, plan manifest.P
 	if plan.Changes() == 0 {
 		return nil
 	}
-	there, _, err := s.Only(v1.TaskKind.Name, v1.NodeKind.Name, v1.VolumeKind.Name).List(ctx)
+	there, _, err := s.Only(v1.ServiceKind.Name, v1.TaskKind.Name, v1.NodeKind.Name, v1.VolumeKind.Name).List(ctx)
 	if err != nil {
 		return err
 	}
@@ -77,11 +77,16 @@ func consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 	}
 	was, ok := s.From.(*v1.Service)
 	if !ok {
-		return replacementLines(tasksUsing(s, there))
+		services := map[string]*v1.Service{}
+		for _, o := range ofKind(v1.ServiceKind, there) {
+			services[o.Meta().Name] = o.(*v1.Service)
+		}
+		return replacementLines(tasksUsing(s, there), func(t *v1.Task) bool { return stopsFirst(services[t.Spec.Service], t, true, there) })
 	}
 	now, _ := s.To.(*v1.Service)
 	unfit := unfitNodes(now, there)
-	var stopped, replaced []string
+	var stopped []string
+	var replaced []*v1.Task
 	for _, o := range sortedByKind(v1.TaskKind, selectIndexed(v1.TaskKind, there, meta.IndexEntry{Index: v1.ByService, Value: s.Key.Name})) {
 		t := o.(*v1.Task)
 		switch {
@@ -90,28 +95,59 @@ func consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 			now.Spec.Mode == v1.Global && unfit[t.Spec.Node]:
 			stopped = append(stopped, t.Metadata.Name)
 		case v1.TemplateHash(was) != v1.TemplateHash(now), unfit[t.Spec.Node]:
-			replaced = append(replaced, t.Metadata.Name)
+			replaced = append(replaced, t)
 		}
 	}
 	if len(stopped) > 0 {
-		return append([][2]string{{"stops", strings.Join(stopped, ", ")}}, replacementLines(replaced)...)
+		out = [][2]string{{"stops", strings.Join(stopped, ", ")}}
 	}
-	return replacementLines(replaced)
+	updated := now != nil && v1.TemplateHash(was) != v1.TemplateHash(now)
+	return append(out, replacementLines(replaced, func(t *v1.Task) bool { return stopsFirst(now, t, updated, there) })...)
 }
 
-func replacementLines(tasks []string) [][2]string {
-	if len(tasks) == 0 {
-		return nil
+// replacementLines lists the tasks that run until their successors are ready, and those that stop first.
+func replacementLines(tasks []*v1.Task, stops func(*v1.Task) bool) (out [][2]string) {
+	byOrder := map[string][]string{}
+	for _, t := range tasks {
+		order := "each when its successor is ready"
+		if stops(t) {
+			order = "each stops before its successor starts"
+		}
+		byOrder[order] = append(byOrder[order], t.Metadata.Name)
 	}
-	how := ""
-	if len(tasks) > 1 {
-		how = ", one by one"
+	for _, order := range meta.SortedKeys(byOrder) {
+		names := byOrder[order]
+		out = append(out, [2]string{"replaces", strings.Join(names, ", ") + when(len(names) > 1, ", one by one") + ", " + order})
 	}
-	return [][2]string{{"replaces", strings.Join(tasks, ", ") + how + ", each when its successor is ready"}}
+	return out
+}
+
+// stopsFirst reports whether a task of a service stops before its successor starts, in an update or in a move to another node.
+func stopsFirst(s *v1.Service, t *v1.Task, updated bool, there []meta.Object) bool {
+	if s == nil {
+		return false
+	}
+	if updated && s.Spec.EffectiveUpdate().Order == v1.StopFirst {
+		return true
+	}
+	apart := s.Spec.KeepsApart(&t.Spec.TaskTemplate, &s.Spec.TaskTemplate)
+	for _, o := range there {
+		switch x := o.(type) {
+		case *v1.Volume:
+			if writes, _ := t.Spec.MountsVolume(x.Metadata.Name); writes && x.Spec.Access == v1.SingleWriter {
+				return true
+			}
+		case *v1.Node: // as the leader, a manager of an earlier release lets writers overlap
+			if v := x.Status.Version; x.Status.Role == v1.RoleManager && v != "" && !meta.Supports(meta.ReleaseOf(v), "Since 0.2.1.") {
+				apart = false
+			}
+		}
+	}
+	return apart
 }
 
 // tasksUsing returns the tasks that were created with the current content of a Secret or Config, if that changes.
-func tasksUsing(s manifest.Step, there []meta.Object) (out []string) {
+func tasksUsing(s manifest.Step, there []meta.Object) (out []*v1.Task) {
 	if s.Action != manifest.Configured || v1.DigestOf(s.From) == v1.DigestOf(s.To) {
 		return nil
 	}
@@ -119,7 +155,7 @@ func tasksUsing(s manifest.Step, there []meta.Object) (out []string) {
 		t := o.(*v1.Task)
 		made := func(x v1.Source) bool { return x.Key() == s.Key && x.Version != 0 }
 		if t.Metadata.Deleted.IsZero() && slices.ContainsFunc(t.Spec.Sources, made) {
-			out = append(out, t.Metadata.Name)
+			out = append(out, t)
 		}
 	}
 	return out

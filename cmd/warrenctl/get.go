@@ -139,11 +139,11 @@ func (q *query) parseKinds(words []string) error {
 	return nil
 }
 
-// listedKinds returns all kinds except events, revisions and copies of images, which are numerous and have their own verbs.
+// listedKinds returns all kinds except events, revisions, copies of images and operations on volumes, which are numerous and have their own verbs.
 func listedKinds() []*meta.Kind {
 	var out []*meta.Kind
 	for _, k := range v1.Kinds {
-		if k != v1.EventKind && k != v1.RevisionKind && k != v1.ImageCopyKind {
+		if k != v1.EventKind && k != v1.RevisionKind && k != v1.ImageCopyKind && k != v1.VolumeOperationKind {
 			out = append(out, k)
 		}
 	}

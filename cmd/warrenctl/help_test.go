@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -77,8 +78,16 @@ func TestHelpRuns(t *testing.T) {
 // inProgress are the flags of commands that end only when they are interrupted.
 var goesOn = []string{"-w", "--watch", "--follow", "drain", "rotate-ca"}
 
+// movesData matches the commands that need a real node. They are only parsed here; e2e/node and e2e/secondday run them.
+var movesData = regexp.MustCompile(`^volume (import|export|adopt|reset|rm --kept) | backups[/ ]`)
+
 // helps runs one command of a help text with the names of the demo cluster in it.
 func helps(ts *testscript.TestScript, _ bool, args []string) {
+	if movesData.MatchString(strings.Join(args, " ")) {
+		_, err := parseArgs((&program{}).newApp(), args)
+		ts.Check(err)
+		return
+	}
 	endless := false
 	for i, a := range args {
 		a = strings.NewReplacer("task/NAME", "task/web-1-1", "node/NAME", "node/n1", "/NAME", "/web", "NAME", "web", "/etc/warren/manifests", "manifests", "/usr/share/warren/hello.tar", "hello.tar", "/usr/share/warren/hello.yaml", "stack.yaml", "192.0.2.1:7070", ts.Getenv("FAR"), "TOKEN", ts.Getenv("TOKEN")).Replace(a)

@@ -83,6 +83,7 @@ func removeNodes(p *program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	before, _ := readSite(c.Context, s) // only for a warning
 	var ops []store.Op
 	for _, key := range keys {
 		ops = append(ops, store.Op{Verb: store.Delete, Key: key, Guard: store.Any})
@@ -98,6 +99,7 @@ func removeNodes(p *program, c *cli.Context) error {
 	}
 	for _, key := range keys {
 		p.printf("%s removed\n", refName(key.Kind, key.Name))
+		noteKeptData(p, named(before.nodes, key.Name))
 	}
 	return nil
 }

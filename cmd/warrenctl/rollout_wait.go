@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -85,6 +86,7 @@ func (w *rolloutWaiter) run(ctx context.Context, s serviceWatcher, most timeout)
 	unfollow := w.followPulls(timed, s)
 	err := watchChanges(w.p, looked, s, w.takeAll, w.takeChange)
 	unfollow()
+	w.warnUnmounted()
 	if looked.Err() != nil && timed.Err() == nil {
 		err = context.Cause(looked)
 	}
@@ -95,6 +97,17 @@ func (w *rolloutWaiter) run(ctx context.Context, s serviceWatcher, most timeout)
 		return w.timeoutError(most)
 	}
 	return err
+}
+
+// warnUnmounted names the volumes of images at which the services have no mount.
+func (w *rolloutWaiter) warnUnmounted() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, key := range w.keys {
+		if text := unmountedWarning(slices.Collect(maps.Values(w.tasks[key.Name]))...); text != "" {
+			w.p.note("warning: %s: %s", refName(key.Kind, key.Name), text)
+		}
+	}
 }
 
 // takeAll processes the first list.

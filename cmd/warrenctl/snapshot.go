@@ -95,8 +95,14 @@ func restoreSnapshot(p *program, c *cli.Context) error {
 		return withSnapshotHint(err, volume)
 	}
 	p.printf("volume/%s restored from %s@%s\n", volume, volume, name)
-	p.note("the previous data is in the snapshot %s@%s", volume, aside.Name)
+	notePreviousData(p, volume, aside)
 	return nil
+}
+
+func notePreviousData(p *program, volume string, aside host.Snapshot) {
+	if aside.Name != "" { // otherwise it was lost
+		p.note("the previous data is in the snapshot %s@%s", volume, aside.Name)
+	}
 }
 
 // snapshotsLine describes scheduled snapshots.
@@ -165,6 +171,9 @@ func printSnapshots(p *program, volume, node string, all []host.Snapshot, form s
 
 // removeVolumes deletes snapshots, given as VOLUME@SNAPSHOT, and volumes.
 func removeVolumes(p *program, c *cli.Context) error {
+	if c.Bool("kept") {
+		return removeKept(p, c)
+	}
 	if !c.Args().Present() {
 		return withHint(usagef("missing snapshot or volume"), "warrenctl volume rm VOLUME@SNAPSHOT")
 	}

@@ -180,6 +180,9 @@ func keptDataText(v *v1.Volume, n *v1.Node) string {
 	if of := v.Spec.SlotOf; of != "" {
 		again += " --slot-of " + of
 	}
+	if n != nil && v1.KnowsSteps(n) {
+		again = fmt.Sprintf("; a new volume %s gets it back, and warrenctl volume rm --kept %s deletes it", name, id)
+	}
 	switch ready := v.Status.Conditions.Find(v1.ConditionReady); {
 	case n == nil:
 		return fmt.Sprintf("node %s no longer belongs to the cluster; any data on its machine stays there in %s", node, path.Dir(v.Status.Path))
@@ -195,7 +198,7 @@ func keptDataText(v *v1.Volume, n *v1.Node) string {
 // volumeCommand works on the data of volumes. Volumes themselves are resources like all others.
 func volumeCommand(p *program) *cli.Command {
 	return &cli.Command{
-		Name: "volume", Usage: "back up, restore and move the data of volumes", ArgsUsage: "snapshot|snapshots|backup|verify|restore|move|rm ...",
+		Name: "volume", Usage: "back up, restore and move the data of volumes", ArgsUsage: "snapshot|snapshots|backup|verify|restore|move|import|export|kept|adopt|reset|rm ...",
 		Description: "To create a volume, use warrenctl create volume; to show one, warrenctl describe volume/NAME.",
 		Subcommands: []*cli.Command{
 			{Name: "snapshot", Usage: "create a snapshot of the data on its node", ArgsUsage: "VOLUME [SNAPSHOT]", Action: p.action(createSnapshot),
@@ -206,16 +209,14 @@ func volumeCommand(p *program) *cli.Command {
 			{Name: "verify", Usage: "check a backup of a volume and show what it contains", ArgsUsage: "FILE | NODE:FILE", Action: p.action(verifyVolume),
 				Description: "This writes nothing. For a FILE on this machine it needs no node.",
 				Flags:       []cli.Flag{passphraseFlag()}},
-			{Name: "restore", Usage: "restore the data from a snapshot or backup; the present data becomes a snapshot, too", ArgsUsage: "VOLUME SNAPSHOT | VOLUME --from FILE",
-				Description: "Tasks that use the volume are stopped and then started with the restored data. A backup can also be restored into a new\n" +
-					"volume.",
-				Action: p.action(restoreVolume),
-				Flags: []cli.Flag{&cli.StringFlag{Name: "from", Usage: "restore this backup `FILE`, on this machine or as NODE:FILE"},
-					&cli.StringFlag{Name: "node", Usage: "`NAME` of the node for a new volume (default: its previous node)"}, passphraseFlag()}},
+			volumeRestoreCommand(p),
 			volumeMoveCommand(p),
-			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete a snapshot, or a volume that no service uses", ArgsUsage: "VOLUME@SNAPSHOT|VOLUME...", Action: p.action(removeVolumes),
+			volumeImportCommand(p), explainServerVolume(p, volumeExportCommand(p)),
+			volumeKeptCommand(p), volumeAdoptCommand(p), volumeResetCommand(p),
+			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete a snapshot, kept data, or a volume that no service uses",
+				ArgsUsage: "VOLUME@SNAPSHOT|VOLUME... | --kept DATA...", Action: p.action(removeVolumes),
 				Description: "The data of a deleted volume is kept on its node unless the volume has retain: Delete, as with warrenctl delete volume/NAME.",
-				Flags:       []cli.Flag{snapshotNodeFlag()}},
+				Flags:       []cli.Flag{snapshotNodeFlag(), &cli.BoolFlag{Name: "kept", Usage: "delete kept data, such as db-17, with its snapshots, for good"}}},
 		},
 	}
 }

@@ -37,7 +37,7 @@ func volumeBackupCommand(p *program) *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` on this machine"},
 			&cli.StringFlag{Name: "to-directory", Usage: "write to this `DIR` on the volume's node, which must allow it: warren run --allow-host-path"},
-			&cli.StringFlag{Name: "to-node", Usage: "store the backup on the node with this `NAME`"}, passphraseFlag(),
+			&cli.StringFlag{Name: "to-node", Usage: "store the backup on the node with this `NAME`"}, passphraseFlag(), stopTasksFlag(),
 		},
 	}
 }
@@ -81,28 +81,49 @@ func backupVolume(p *program, c *cli.Context) error {
 	if w.v, err = volumeWithData(c.Context, w.s, c.Args().First()); err != nil {
 		return err
 	}
-	if o, err := w.s.Get(c.Context, clusterKey); err == nil {
-		w.cluster = o.(*v1.Cluster).Spec.ID
-	}
+	w.cluster = clusterID(c.Context, w.s)
 	if w.passphrase, err = encryption.NewPassphrase(c.String("passphrase-file"), p.getenv); err != nil {
 		return passphraseError(err)
 	}
 	where := ""
-	err = retryTransfer(p, c.Context, func() (err error) {
-		before := w.written
-		if w.dir == "" && w.node == "" {
-			where, err = w.writeLocal(c.Context)
-		} else {
-			where, err = w.writeRemote(c.Context)
+	err = duringBackup(p, c.Context, w.s, w.v, c.Bool("stop-tasks"), func() (string, error) {
+		if where, err = w.write(c.Context); err != nil || w.file == "" {
+			return where, err
 		}
-		return markProgress(err, w.written > before)
+		return filepath.Abs(where)
 	})
 	if err != nil {
-		return fmt.Errorf("volume backup %s: %w", w.v.Metadata.Name, err)
+		return withStopHint(c, fmt.Errorf("volume backup %s: %w", w.v.Metadata.Name, err))
 	}
 	p.printf("%s\n", where)
 	p.note("keep the passphrase elsewhere: without it the file is useless")
 	return nil
+}
+
+// write writes the backup, continuing after interruptions, and returns where it is.
+func (w *volumeBackup) write(ctx context.Context) (where string, err error) {
+	err = retryTransfer(w.p, ctx, func() (err error) {
+		before := w.written
+		if w.file != "" {
+			where, err = w.writeLocal(ctx)
+		} else {
+			where, err = w.writeRemote(ctx)
+		}
+		return markProgress(err, w.written > before)
+	})
+	return where, err
+}
+
+func stopTasksFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "stop-tasks", Usage: "stop the tasks that use the volume meanwhile, so that its disk needs no room for a snapshot"}
+}
+
+// withStopHint offers to stop the tasks if there is no room for a snapshot.
+func withStopHint(c *cli.Context, err error) error {
+	if errors.Is(err, host.ErrNoSpace) && !c.Bool("stop-tasks") {
+		return withHint(err, "the same with --stop-tasks, which needs no snapshot; the tasks start again afterwards")
+	}
+	return err
 }
 
 // volumeWithData returns a volume that has data.
@@ -198,7 +219,7 @@ func (w *volumeBackup) writeLocal(ctx context.Context) (string, error) {
 	}
 	wish.Snapshot, wish.Head, wish.Key = w.snapshot, b.Header(), b.Key()
 	if !end {
-		if err := w.fetch(ctx, f, at, wish); errors.Is(err, host.ErrNoFile) && in != nil {
+		if err := w.fetch(ctx, f, at, wish); errors.Is(err, host.ErrNoFile) && wish.Snapshot != "" {
 			w.p.note("the snapshot of %s no longer exists; starting over", part)
 			if w.startOver, w.snapshot = true, ""; f.Truncate(0) == nil {
 				return w.writeLocal(ctx)
@@ -209,6 +230,12 @@ func (w *volumeBackup) writeLocal(ctx context.Context) (string, error) {
 		}
 	}
 	if err := f.Sync(); err != nil { // rename only what is on disk
+		return "", err
+	}
+	if err := volumebackup.VerifyFile(ctx, f, b.Key()); err != nil {
+		if ctx.Err() == nil {
+			err = errors.Join(fmt.Errorf("the backup could not be restored: it %w", err), f.Close(), os.Remove(part))
+		}
 		return "", err
 	}
 	if err := errors.Join(os.Rename(part, file), durable.SyncDir(filepath.Dir(file))); err != nil {
@@ -257,7 +284,7 @@ func (w *volumeBackup) writeRemote(ctx context.Context) (string, error) {
 	if err := w.s.Host.ReadBackup(client.WithNode(ctx, at), part, 0, &limitedBuffer{&head, 64 << 10}); err != nil && !errors.Is(err, errBufferFull) && !errors.Is(err, host.ErrNoFile) {
 		return "", err
 	}
-	in, b, err := w.openPartial(&head, at+":"+part)
+	_, b, err := w.openPartial(&head, at+":"+part)
 	if err != nil {
 		return "", err
 	}
@@ -270,7 +297,7 @@ func (w *volumeBackup) writeRemote(ctx context.Context) (string, error) {
 		return nil
 	})
 	bar.end()
-	if errors.Is(err, host.ErrNoFile) && in != nil {
+	if errors.Is(err, host.ErrNoFile) && wish.Snapshot != "" {
 		w.startOver, w.snapshot = true, ""
 		return w.writeRemote(ctx)
 	}

@@ -20,7 +20,7 @@ func volumeMoveCommand(p *program) *cli.Command {
 		Name: "move", Usage: "move the data of a volume, and its tasks, to another node", ArgsUsage: "VOLUME --to NODE",
 		Description: "The data is copied while tasks use it; they stop only for the last part. The old node keeps the data until the copy is complete.\n" +
 			"The move continues if you interrupt this command. To cancel it, move the volume to the node with the data.\n" +
-			"Snapshots stay on their node.",
+			"Snapshots stay on their node. The spec of the volume changes only if it names a node.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "`NODE` to move the data to"},
 			&cli.BoolFlag{Name: "no-wait", Usage: "return at once"},
@@ -39,39 +39,61 @@ func moveVolume(p *program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.Get(c.Context, meta.Key{Kind: v1.NodeKind.Name, Name: to}); errors.Is(err, store.ErrNotFound) {
-		return withHint(fmt.Errorf("node %q: %w", to, store.ErrNotFound), "warrenctl get nodes")
-	} else if err != nil {
+	x, err := readSite(c.Context, s)
+	if err != nil {
 		return err
 	}
 	key := meta.Key{Kind: v1.VolumeKind.Name, Name: strings.TrimPrefix(c.Args().First(), "volume/")}
-	var at string
-	err = modify(p, c.Context, s, []meta.Key{key}, func(o meta.Object) (string, error) {
-		v := o.(*v1.Volume)
-		if err := v1.CheckOnNode(v); err != nil {
-			return "", err
-		}
-		at = v.Status.Node
-		switch v.Spec.Node = to; {
-		case at == "":
-			return "will be created on node " + to, nil
-		case at == to && v.Status.Move.To != "":
-			return "stays on node " + to, nil
-		case at == to:
-			return "is on node " + to, nil
-		}
-		return "moving to node " + to, nil
-	})
-	if err != nil || at == "" || c.Bool("no-wait") {
+	v := named(x.volumes, key.Name)
+	switch {
+	case named(x.nodes, to) == nil:
+		return withHint(fmt.Errorf("node %q: %w", to, store.ErrNotFound), "warrenctl get nodes")
+	case v == nil:
+		return notFound(key)
+	case v.Spec.Remote():
+		return v1.CheckOnNode(v)
+	}
+	m := &moveWatcher{p: p, volume: key.Name, to: to, from: v.Status.Node, onProgress: func() {}}
+	if v.Spec.Node != "" || x.checkRelease("") != nil { // the spec would move the data back, or the managers know no other way
+		err = modify(p, c.Context, s, []meta.Key{key}, func(o meta.Object) (string, error) {
+			o.(*v1.Volume).Spec.Node = to
+			return describeMove(v, to), nil
+		})
+	} else if m.operation, err = startMove(p, c, s, key.Name, to); err == nil {
+		p.printf("volume/%s %s\n", key.Name, describeMove(v, to))
+	}
+	if err != nil || m.from == "" || c.Bool("no-wait") {
 		return err
 	}
-	return (&moveWatcher{p: p, volume: key.Name, to: to, from: at, onProgress: func() {}}).run(c.Context, s, timeoutOf(c))
+	return m.run(c.Context, s, timeoutOf(c))
+}
+
+// startMove asks for a move, and returns when it has been accepted.
+func startMove(p *program, c *cli.Context, s *client.Store, volume, to string) (*v1.VolumeOperation, error) {
+	op, err := startOperation(p, c.Context, s, v1.VolumeOperationSpec{Volume: volume, Type: v1.OperationMove, Node: to})
+	if err != nil {
+		return nil, err
+	}
+	return op.VolumeOperation, op.await(c.Context, func(s v1.VolumeOperationStatus) bool { return s.Phase != "" })
+}
+
+func describeMove(v *v1.Volume, to string) string {
+	switch at := v.Status.Node; {
+	case at == "":
+		return "will be created on node " + to
+	case at == to && v.Status.Move.To != "":
+		return "stays on node " + to
+	case at == to:
+		return "is on node " + to
+	}
+	return "moving to node " + to
 }
 
 // moveWatcher shows how the data moves. The cluster does this with or without it.
 type moveWatcher struct {
 	p                *program
 	volume, to, from string
+	operation        *v1.VolumeOperation // nil if the spec asks for the move
 	lastLine         string
 	began            time.Time
 	onProgress       func()
@@ -82,9 +104,19 @@ func (m *moveWatcher) run(ctx context.Context, s *client.Store, most timeout) er
 	defer cancel()
 	m.onProgress, m.began = further, time.Now()
 	var v *v1.Volume
-	err := watchState(m.p, timed, s.Only(v1.VolumeKind.Name), func(key meta.Key, o meta.Object) {
-		if key.Name == m.volume {
+	kinds := []string{v1.VolumeKind.Name}
+	if m.operation != nil {
+		kinds = append(kinds, v1.VolumeOperationKind.Name)
+	}
+	err := watchState(m.p, timed, s.Only(kinds...), func(key meta.Key, o meta.Object) {
+		switch op, exists := o.(*v1.VolumeOperation); {
+		case key == meta.Key{Kind: v1.VolumeKind.Name, Name: m.volume}:
 			v, _ = o.(*v1.Volume)
+		case m.operation == nil || key != m.operation.Key():
+		case exists:
+			m.operation.Status = op.Status
+		default:
+			m.operation.Status = v1.VolumeOperationStatus{Phase: v1.OperationFailed, Message: "its operation was deleted"}
 		}
 	}, func() error {
 		if v == nil {
@@ -123,7 +155,9 @@ func (m *moveWatcher) noteSnapshots(ctx context.Context, s *client.Store) {
 // report prints the progress. It returns errDone when the data has arrived.
 func (m *moveWatcher) report(v *v1.Volume) error {
 	switch {
-	case v.Spec.Node != m.to:
+	case m.operation != nil && m.operation.Status.Phase == v1.OperationFailed:
+		return &exitError{error: fmt.Errorf("volume %q does not move to node %s: %s", m.volume, m.to, m.operation.Status.Message), code: codeNegative}
+	case m.operation == nil && v.Spec.Node != m.to:
 		return &exitError{error: fmt.Errorf("somebody else is moving volume %q to another node: %s", m.volume, v.Spec.Node), code: codeNegative}
 	case v.Status.Node == m.to && v.Status.Move.To == "":
 		return errDone

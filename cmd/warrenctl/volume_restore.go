@@ -1,13 +1,14 @@
 package warrenctl
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"io"
-	"os"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -20,192 +21,207 @@ import (
 	"warren.io/warren/runtime/volumebackup"
 )
 
-func verifyVolume(p *program, c *cli.Context) error {
-	if c.NArg() != 1 {
-		return withHint(usagef("missing backup file"), "warrenctl volume verify FILE")
+func volumeRestoreCommand(p *program) *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "restore the data from a snapshot or backup; the present data becomes a snapshot, too",
+		ArgsUsage: "VOLUME SNAPSHOT | VOLUME --from FILE|DIR | --from DIR",
+		Description: "Tasks that use the volume are stopped and then started with the restored data. A backup can also be restored when the data is\n" +
+			"lost, when its node was removed, and into a new volume. Of a directory the newest backup is taken; without a VOLUME, that\n" +
+			"of each volume whose data is gone.",
+		Action: p.action(restoreVolume),
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "from", Usage: "restore this backup `FILE`, on this machine or as NODE:FILE, or from a directory of backups"},
+			dataNodeFlag(), passphraseFlag(),
+			&cli.BoolFlag{Name: "replace", Usage: "with a directory and no VOLUME: also restore volumes that have data"},
+			timeoutFlag(untilReplaced),
+		},
 	}
-	f, r, err := openVolumeBackup(p, c, c.Args().First())
-	if err != nil {
-		return fmt.Errorf("volume verify: %w", err)
-	}
-	defer f.Close()
-	t, err := r.Verify(c.Context)
-	if err != nil {
-		return withDamageHint(fmt.Errorf("volume verify: %s %w", c.Args().First(), err))
-	}
-	a := r.About
-	table{{"volume", a.Volume}, {"created", a.Created.UTC().Format(time.RFC3339)}, {"node", a.Node}, {"cluster", a.Cluster}, {"warren", a.Warren},
-		{"entries", fmt.Sprint(t.Entries)}, {"data", v1.Size(meta.Bytes(t.Bytes))}}.print(p.out)
-	p.printf("ok: complete and undamaged\n")
-	return nil
 }
 
-// openVolumeBackup opens a backup on this machine or on a node, and reads its header.
-func openVolumeBackup(p *program, c *cli.Context, name string) (io.ReadSeekCloser, *volumebackup.Reader, error) {
-	var f io.ReadSeekCloser
-	if node, file, away := splitTaskPath(name); away && strings.HasPrefix(file, "/") {
-		s, err := p.dial(p.readClientFlags(c))
-		if err != nil {
-			return nil, nil, err
-		}
-		f = &remoteFile{ctx: client.WithNode(c.Context, node), s: s, name: file}
-	} else {
-		here, err := os.Open(name)
-		if err != nil {
-			return nil, nil, err
-		}
-		f = here
-	}
-	passphrases, err := encryption.Passphrases(c.String("passphrase-file"), p.getenv)
-	if err != nil {
-		return nil, nil, errors.Join(passphraseError(err), f.Close())
-	}
-	r, err := volumebackup.Open(f, passphrases...)
-	if errors.Is(err, encryption.ErrNotSealed) {
-		err = fmt.Errorf("%s is not a backup of a volume", name)
-	} else if err != nil {
-		err = withDamageHint(fmt.Errorf("%s: %w", name, err))
-	}
-	if err != nil {
-		return nil, nil, errors.Join(err, f.Close())
-	}
-	return f, r, nil
+const untilReplaced = "maximum time to wait for the tasks to stop and the data to be put in place"
+
+func dataNodeFlag() cli.Flag {
+	return &cli.StringFlag{Name: "node", Usage: "`NAME` of the node for a volume that has none (default: its previous node, or the only one)"}
 }
 
-// remoteFile reads a backup on a node sequentially. Seeking forward skips data.
-type remoteFile struct {
-	ctx    context.Context
-	s      *client.Store
-	name   string
-	at     int64
-	pipe   *io.PipeReader
-	cancel context.CancelFunc
-}
-
-// Read implements io.Reader.
-func (f *remoteFile) Read(b []byte) (int, error) {
-	if f.pipe == nil {
-		in, out := io.Pipe()
-		ctx, cancel := context.WithCancel(f.ctx)
-		f.pipe, f.cancel = in, cancel
-		from := f.at
-		go func() { _ = out.CloseWithError(f.s.Host.ReadBackup(ctx, f.name, from, out)) }() // always returns nil
-	}
-	n, err := f.pipe.Read(b)
-	f.at += int64(n)
-	return n, err
-}
-
-// Seek implements io.Seeker, except for io.SeekEnd.
-func (f *remoteFile) Seek(offset int64, whence int) (int64, error) {
-	if whence == io.SeekCurrent {
-		offset += f.at
-	} else if whence == io.SeekEnd {
-		return f.at, errors.ErrUnsupported
-	}
-	if f.pipe != nil && offset >= f.at {
-		_, err := io.CopyN(io.Discard, f, offset-f.at)
-		return f.at, err
-	}
-	err := f.Close()
-	f.at = offset
-	return offset, err
-}
-
-// Close implements io.Closer.
-func (f *remoteFile) Close() error {
-	if f.pipe == nil {
-		return nil
-	}
-	f.cancel()
-	err := f.pipe.Close()
-	f.pipe = nil
-	return err
-}
-
-// restoreVolume restores a snapshot or a backup.
+// restoreVolume restores a snapshot, a backup, or a directory of backups.
 func restoreVolume(p *program, c *cli.Context) error {
 	from := c.String("from")
-	if from == "" && (c.IsSet("node") || c.IsSet("passphrase-file")) {
+	all := from != "" && c.NArg() == 0 && isDir(from)
+	switch {
+	case from == "" && (c.IsSet("node") || c.IsSet("passphrase-file")):
 		return usagef("--node and --passphrase-file work only with --from FILE")
-	}
-	if from == "" {
+	case c.Bool("replace") && !all:
+		return usagef("--replace works only with --from DIR and without a volume; a volume that is named is always restored")
+	case from == "":
 		return restoreSnapshot(p, c)
 	}
-	name, snapshot, err := parseVolumeArg(c.Args().Slice())
-	if err == nil && snapshot != "" {
-		err = usagef("use either a snapshot or --from FILE")
+	name := ""
+	if !all {
+		volume, snapshot, err := parseVolumeArg(c.Args().Slice())
+		if err == nil && snapshot != "" {
+			err = usagef("use either a snapshot or --from FILE")
+		}
+		if name = volume; err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
-	}
-	return restoreVolumeFrom(p, c, name, from)
-}
-
-// restoreVolumeFrom restores a backup into a new volume, or into an existing one. If that has data, the data becomes a snapshot.
-func restoreVolumeFrom(p *program, c *cli.Context, name, from string) error {
 	s, err := p.dial(p.readClientFlags(c))
 	if err != nil {
 		return err
+	}
+	if isDir(from) {
+		return restoreDirectory(p, c, s, name, from)
 	}
 	f, r, err := openVolumeBackup(p, c, from)
 	if err != nil {
 		return fmt.Errorf("volume restore: %w", err)
 	}
 	defer f.Close()
-	key := meta.Key{Kind: v1.VolumeKind.Name, Name: name}
-	v := meta.New[v1.Volume](name)
-	o, err := s.Get(c.Context, key)
-	switch {
-	case err == nil:
-		v = o.(*v1.Volume)
-		if err := v1.CheckOnNode(v); err != nil {
-			return err
-		}
-	case !errors.Is(err, store.ErrNotFound):
-		return err
-	}
-	at, err := nodeForData(c.Context, s, v, c.String("node"), r.About.Node)
+	t, err := findTarget(c.Context, s, name, c.String("node"), r.About.Node)
 	if err != nil {
 		return err
 	}
-	to := host.PutBackupRequest{Data: v1.DataID(name, r.About.Created.UnixMilli()), Head: r.Blocks.Header(), Key: r.Blocks.Key()}
-	if v.Status.Made {
-		to.Data, to.File = v1.DataID(name, v.Metadata.UID), "backup-"+r.About.Created.UTC().Format("20060102-150405")
-	}
-	if err := sendData(p, c.Context, s, at, to, f); err != nil {
-		return fmt.Errorf("volume restore %s: %w", name, err)
-	}
-	if !v.Status.Made {
-		return adoptData(p, c.Context, s, v, o != nil, at, to.Data)
-	}
-	bar := &progress{p: p, what: "copied"}
-	aside, err := s.Host.RestoreSnapshot(c.Context, name, to.File, bar.copied)
-	if bar.end(); err != nil {
-		return withSnapshotHint(fmt.Errorf("volume restore %s: %w", name, err), name)
-	}
-	p.printf("volume/%s restored from %s\n", name, from)
-	p.note("the previous data is in the snapshot %s@%s", name, aside.Name)
-	return s.Host.RemoveSnapshot(c.Context, name, to.File)
+	return restoreVolumeBackup(p, c, s, t, f, r, from)
 }
 
-// nodeForData returns the node that has, or will have, the data of a volume.
-func nodeForData(ctx context.Context, s *client.Store, v *v1.Volume, wish, before string) (string, error) {
-	for _, at := range []string{v.Status.Node, v.Spec.Node} {
-		if at != "" && wish != "" && at != wish {
-			return "", fmt.Errorf("volume %s is on node %s; omit --node", v.Metadata.Name, at)
+// target is a volume whose data is to be replaced, and the node on which that happens.
+type target struct {
+	site   site
+	volume *v1.Volume
+	exists bool
+	node   string
+}
+
+// findTarget looks up a volume, which need not exist. wish is the node that the user has named, and previous one that had the data once.
+func findTarget(ctx context.Context, s *client.Store, name, wish, previous string) (target, error) {
+	x, err := readSite(ctx, s)
+	if err != nil {
+		return target{}, err
+	}
+	t := target{site: x, volume: named(x.volumes, name)}
+	if t.exists = t.volume != nil; !t.exists {
+		t.volume = x.newVolume(name)
+	}
+	if err := v1.CheckOnNode(t.volume); err != nil {
+		return t, err
+	}
+	if t.volume.Spec.PerSlot {
+		return t, fmt.Errorf("volume %s has perSlot and no data of its own; name the volume of a slot, such as %[1]s-1", name)
+	}
+	t.node, err = x.nodeFor(t.volume, wish, previous)
+	return t, err
+}
+
+// newVolume returns a volume that does not exist yet. If its name is that of a slot of a volume with perSlot, it belongs to that.
+func (x site) newVolume(name string) *v1.Volume {
+	v := meta.New[v1.Volume](name)
+	for _, pattern := range x.volumes {
+		slot, ok := strings.CutPrefix(name, pattern.Metadata.Name+"-")
+		if ok && pattern.Spec.PerSlot && (strings.Trim(slot, "0123456789") == "" || named(x.nodes, slot) != nil) {
+			v.Spec = v1.SlotVolumeSpec(pattern, name, v1.VolumeSpec{})
 		}
-		if at != "" {
-			return at, nil
+	}
+	v.SetDefaults()
+	return v
+}
+
+// nodeFor returns the node that has, or will have, the data of a volume.
+func (x site) nodeFor(v *v1.Volume, wish, previous string) (string, error) {
+	name := v.Metadata.Name
+	home := cmp.Or(named(x.nodes, v.Status.Node), named(x.nodes, v.Spec.Node))
+	switch {
+	case home != nil && home.Status.State == v1.NodeDown:
+		return "", withHint(fmt.Errorf("volume %s is on node %s, which is Down; its tasks may still run there", name, home.Metadata.Name),
+			"start that node or, if it is gone for good: warrenctl node rm %s --%s", home.Metadata.Name, loseVolumesFlag)
+	case home != nil && (wish == "" || wish == home.Metadata.Name):
+		return home.Metadata.Name, nil
+	case home != nil && !v1.DataMissing(v):
+		return "", fmt.Errorf("volume %s is on node %s; omit --node", name, home.Metadata.Name)
+	}
+	ready := slices.DeleteFunc(slices.Clone(x.nodes), func(n *v1.Node) bool { return n.Status.State == v1.NodeDown })
+	switch {
+	case wish != "" && named(x.nodes, wish) == nil:
+		return "", withHint(fmt.Errorf("node %q: %w", wish, store.ErrNotFound), "warrenctl get nodes")
+	case wish != "":
+		return wish, nil
+	case named(ready, previous) != nil:
+		return previous, nil
+	case len(ready) == 1:
+		return ready[0].Metadata.Name, nil
+	case previous != "":
+		return "", withHint(fmt.Errorf("node %q: %w", previous, store.ErrNotFound), "--node NAME for the location of the data")
+	}
+	return "", withHint(fmt.Errorf("volume %s has no node yet", name), "--node NAME for the location of the data")
+}
+
+// stagedID returns the name under which data waits on its node until an operation puts it in place. It is not the volume's own, which
+// would take it back as kept data. It is the same for the same backup, so that an interrupted transfer continues.
+func stagedID(volume string, head []byte) string {
+	sum := sha256.Sum256(head)
+	return v1.DataID("restore."+volume, int64(binary.BigEndian.Uint32(sum[:])))
+}
+
+// put puts data in place that has arrived on the node, and creates the volume if it does not exist.
+func (t target) put(p *program, c *cli.Context, s *client.Store, data, from string) error {
+	var with []store.Op
+	if !t.exists {
+		with = append(with, store.CreateOp(t.volume))
+	}
+	spec := v1.VolumeOperationSpec{Volume: t.volume.Metadata.Name, Type: v1.OperationRestore, Node: t.node, Data: data, File: from}
+	if err := replaceData(p, c.Context, s, timeoutOf(c), spec, with...); err != nil {
+		return err
+	}
+	if at := t.volume.Spec.Node; at != "" && at != t.node {
+		p.note("warning: spec.node of volume %s names node %s; the data moves there as soon as it can", spec.Volume, at)
+	}
+	return nil
+}
+
+// restoreVolumeBackup restores a backup into a volume. If that has data, the data becomes a snapshot.
+func restoreVolumeBackup(p *program, c *cli.Context, s *client.Store, t target, f io.ReadSeeker, r *volumebackup.Reader, from string) error {
+	name, v := t.volume.Metadata.Name, t.volume
+	if v.Status.Made && !v1.DataMissing(v) {
+		if r.About.Volume != name {
+			p.note("warning: %s is a backup of volume %s, and replaces the data of volume %s", from, r.About.Volume, name)
+		} else if id := clusterID(c.Context, s); id != "" && id != r.About.Cluster {
+			p.note("warning: %s is a backup from another cluster, and replaces the data of volume %s", from, name)
 		}
 	}
-	if wish != "" {
-		before = wish
+	if t.site.checkRelease(t.node) != nil {
+		return restoreError(name, restoreWithoutOperation(p, c.Context, s, t, f, r, from))
 	}
-	if _, err := s.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: before}); err != nil {
-		return "", withHint(fmt.Errorf("node %q: %w", before, err), "--node NAME for the location of the data")
+	to := host.PutBackupRequest{Data: stagedID(name, r.Blocks.Header()), Head: r.Blocks.Header(), Key: r.Blocks.Key()}
+	if err := sendData(p, c.Context, s, t.node, to, f); err != nil {
+		return restoreError(name, err)
 	}
-	return before, nil
+	if err := t.put(p, c, s, to.Data, from); err != nil {
+		return restoreError(name, err)
+	}
+	switch {
+	case !t.exists:
+		p.printf("volume/%s created\n", name)
+	case !v.Status.Made:
+		p.printf("volume/%s has the data of the backup\n", name)
+	default:
+		p.printf("volume/%s restored from %s\n", name, from)
+	}
+	return nil
+}
+
+func restoreError(volume string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("volume restore %s: %w", volume, err)
+}
+
+// clusterID returns the ID of the cluster, or "" if it cannot be read.
+func clusterID(ctx context.Context, s *client.Store) string {
+	if o, err := s.Get(ctx, clusterKey); err == nil {
+		return o.(*v1.Cluster).Spec.ID
+	}
+	return ""
 }
 
 // sendData sends a backup to a node, which unpacks it. After an interruption it continues where it stopped.
@@ -238,26 +254,4 @@ func (c countingReader) Read(b []byte) (int, error) {
 	*c.n += int64(n)
 	c.bar.show(*c.n, " compressed")
 	return n, err
-}
-
-// adoptData makes a volume use data that a node keeps for it.
-func adoptData(p *program, ctx context.Context, s *client.Store, v *v1.Volume, exists bool, node, data string) error {
-	key := v.Key()
-	if !exists {
-		v.Spec.Node, v.Spec.Adopt = node, data
-		v.SetDefaults()
-		if _, err := s.Commit(ctx, store.CreateOp(v)); err != nil {
-			return err
-		}
-		p.printf("volume/%s created\n", key.Name)
-		return nil
-	}
-	return modify(p, ctx, s, []meta.Key{key}, func(o meta.Object) (string, error) {
-		v := o.(*v1.Volume)
-		if v.Status.Made {
-			return "", fmt.Errorf("volume %s has got data meanwhile", key.Name)
-		}
-		v.Spec.Node, v.Spec.Adopt = node, data
-		return "has the data of the backup", nil
-	})
 }

@@ -14,7 +14,7 @@ import (
 
 func whyCommand(p *program) *cli.Command {
 	return &cli.Command{
-		Name: "why", Usage: "explain the state of a task, service or node", ArgsUsage: "task/NAME | service/NAME | node/NAME",
+		Name: "why", Usage: "explain the state of a task, service, node or volume", ArgsUsage: "task/NAME | service/NAME | node/NAME | volume/NAME",
 		Description: "The first line is the cause. Deleted tasks and services are also explained: completely since warren was started, and briefly as\n" +
 			"long as there are events. A NAME alone works, too.",
 		Action: func(c *cli.Context) error {
@@ -32,9 +32,9 @@ func whyCommand(p *program) *cli.Command {
 			}
 			for _, key := range keys {
 				switch key.Kind {
-				case v1.TaskKind.Name, v1.ServiceKind.Name, v1.NodeKind.Name:
+				case v1.TaskKind.Name, v1.ServiceKind.Name, v1.NodeKind.Name, v1.VolumeKind.Name:
 				default:
-					return withHint(usagef("why works for tasks, services and nodes, but not for a %s", strings.ToLower(key.Kind)), "warrenctl describe %s", refName(key.Kind, key.Name))
+					return withHint(usagef("why works for tasks, services, nodes and volumes, but not for a %s", strings.ToLower(key.Kind)), "warrenctl describe %s", refName(key.Kind, key.Name))
 				}
 			}
 			return runWhy(p, c, keys)

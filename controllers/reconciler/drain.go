@@ -29,15 +29,15 @@ func (w *observed) whyMoves(t *v1.Task) (why, reason string) {
 	return w.misplaced(t), "Moving"
 }
 
-// move creates a successor for a task that has to leave its node. A ready task stays until its successor is ready, and only one task
-// of the service moves at a time.
+// move creates a successor for a task that has to leave its node. A ready task stays until its successor is ready or, if they must not
+// overlap, until there is room for it. Only one task of the service moves at a time.
 func (d *planner) move(s slot, t *v1.Task) {
 	why, reason := d.whyMoves(t)
 	switch {
 	case !t.Status.Ready || d.drain(t.Spec.Node) == v1.DrainForce:
 		d.event(false, reason, "%s is replaced: %s", t.Metadata.Name, why)
 		d.replace(s, asked("%s", why))
-	case len(d.leaving) > 0:
+	case len(d.leaving) > 0 || d.keepsApart(t) && d.anotherStarts():
 		d.explain(t, "%s; another task of the service goes first", why)
 	case d.make(s, asked("%s", why)):
 		d.event(false, reason, "%s gets a successor: %s", t.Metadata.Name, why)
@@ -63,9 +63,7 @@ func (d *planner) assignSlot(s slot, all []*v1.Task) {
 			why, _ := d.whyMoves(t)
 			d.drop(t, asked("%s, and %s can write its volume only when it has stopped", why, newest.Metadata.Name))
 		case d.mustMove(t):
-			why, _ := d.whyMoves(t)
-			d.explain(t, "%s; it goes when its successor %s is ready", why, newest.Metadata.Name)
-			d.leaving[s] = t
+			d.keepMoving(s, t, newest)
 		case d.outdated(t) && !d.outdated(newest):
 			d.keepOutdated(s, t, newest)
 		case newest.Status.Ready && !t.Status.Ready:
@@ -75,6 +73,20 @@ func (d *planner) assignSlot(s slot, all []*v1.Task) {
 			d.drop(newest, d.undone(t, newest))
 		}
 	}
+}
+
+// keepMoving decides whether a task that has to leave its node stays beside a successor that is not healthy yet.
+func (d *planner) keepMoving(s slot, t, newest *v1.Task) {
+	switch why, _ := d.whyMoves(t); {
+	case v1.WaitsForPredecessor(newest):
+		d.drop(t, asked("%s, and %s starts only when it has stopped: %s", why, newest.Metadata.Name, oneWriter))
+		return
+	case d.keepsApart(t):
+		d.explain(t, "%s; it stops when a node can take its successor %s", why, newest.Metadata.Name)
+	default:
+		d.explain(t, "%s; it goes when its successor %s is ready", why, newest.Metadata.Name)
+	}
+	d.leaving[s] = t
 }
 
 // succeeded returns why a task with a healthy successor is removed.
@@ -124,7 +136,7 @@ func (d *planner) runsOn(n *v1.Node) bool {
 // replaceLost replaces a task whose node is down or gone, unless its service waits for the node. It does not wait for nodes that are
 // gone or drained.
 func (d *planner) replaceLost(s slot, t *v1.Task) {
-	if d.waitsForData(t) {
+	if d.waitsForData(t) || d.waitsAtHome(s, t) {
 		return
 	}
 	if n := d.named[t.Spec.Node]; n != nil && !d.mustMove(t) && d.svc.Spec.NodeLoss != nil {

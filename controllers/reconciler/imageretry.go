@@ -24,7 +24,7 @@ const (
 func (d *planner) cannotPull(s slot, t *v1.Task) bool {
 	other := func(n *v1.Node) bool { return d.takesFrom(n, t) }
 	return t.Status.Reason == v1.ReasonImagePull && t.Status.StartedAt.IsZero() && s.node == "" && len(t.Spec.Volumes()) == 0 && !d.outdated(t) &&
-		slices.ContainsFunc(d.nodes, other)
+		d.home(s) == "" && slices.ContainsFunc(d.nodes, other)
 }
 
 // takesFrom reports whether a node could take a task from its current one.

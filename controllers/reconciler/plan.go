@@ -3,6 +3,7 @@ package reconciler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sort"
 	"time"
 
@@ -13,15 +14,17 @@ import (
 
 // observed is the state on which a plan depends.
 type observed struct {
-	svc   *v1.Service
-	all   []*v1.Task // all with the service's name, including those of an earlier service of that name
-	nodes []*v1.Node
-	now   time.Time
-	room  int // how many objects may be written
-	on    func(node string) []*v1.Task
-	up    *Uptimes
-	named map[string]*v1.Node // nodes by name
+	svc    *v1.Service
+	all    []*v1.Task // all with the service's name, including those of an earlier service of that name
+	nodes  []*v1.Node
+	now    time.Time
+	room   int // how many objects may be written
+	on     func(node string) []*v1.Task
+	volume func(name string) (*v1.Volume, bool)
+	up     *Uptimes
+	named  map[string]*v1.Node // nodes by name
 	placing
+	options v1.Update // see updateOptions
 	// mounted are the volumes of the service and its tasks.
 	mounted []*v1.Volume
 	dependencies
@@ -68,18 +71,23 @@ func makePlan(w observed) plan {
 	for _, n := range w.nodes {
 		w.named[n.Metadata.Name] = n
 	}
-	w.placing = w.place()
+	w.placing, w.options = w.place(), w.updateOptions()
 	d := &planner{observed: w, hash: w.template(), tasks: map[slot]*v1.Task{}, leaving: map[slot]*v1.Task{}}
 	d.plan = plan{status: w.svc.Status, causes: map[string]cause{}}
 	d.resolveImage() // assignSlots depends on it
 	d.assignSlots()
+	d.rememberNodes()
+	d.learnImageVolumes()
+	if d.resolving && d.image.Digest == "" { // a spare task without a node resolves nothing
+		d.resolving = slices.ContainsFunc(d.liveTasks(), func(t *v1.Task) bool { return !d.outdated(t) && (t.Spec.Node != "" || !d.spare(t)) })
+	}
 	wanted := d.wanted()
 	d.removeUnwanted(wanted)
 	if d.missing == "" {
 		for _, s := range wanted {
 			d.fill(s)
 		}
-		u := update{planner: d, wanted: wanted, how: w.svc.Spec.EffectiveUpdate()}
+		u := update{planner: d, wanted: wanted, how: w.options}
 		u.run()
 	}
 	d.updateStatus(wanted)
@@ -179,6 +187,8 @@ func (d *planner) fill(s slot) {
 		d.replaceLost(s, t)
 	case t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected:
 		d.retry(s, t)
+	case lacksImageVolumes(t):
+		d.giveImageVolumes(s, t)
 	case d.mustMove(t):
 		d.move(s, t)
 	case d.cannotPull(s, t):
@@ -250,7 +260,11 @@ func (d *planner) drop(t *v1.Task, why cause) {
 
 // make creates the next task of a slot. Until the digest of the image is known, only one task is created, which resolves it.
 func (d *planner) make(s slot, why cause) bool {
-	volumes := d.ownVolumes(s)
+	volumes, ok := d.newImageVolumes(s)
+	if !ok {
+		return false
+	}
+	volumes = append(volumes, d.ownVolumes(s)...)
 	if d.room <= len(volumes) || d.image.Digest == "" && d.resolving {
 		d.explain(nil, "the other tasks wait for the first one, which finds out what the image is")
 		return false

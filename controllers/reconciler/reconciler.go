@@ -72,6 +72,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	own := 1 + min(len(supply.history.all), 1) // the service, and a revision
 	w := observed{svc: is, all: tasks, nodes: control.List[v1.Node](tx), now: tx.Now(), room: tx.Room() - own, up: c.Up, dependencies: supply,
 		on: func(node string) []*v1.Task { return control.Where[v1.Task](tx, v1.ByNode, node) }}
+	w.volume = func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
 	w.mounted = mountedBy(tx, is, tasks)
 	p := makePlan(w)
 	if all := p.writes(svc); tx.RoomFor(all) < len(all) { // they are large; the rest comes with the next commit

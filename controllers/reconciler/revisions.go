@@ -90,6 +90,7 @@ func revisionOf(tx *control.Tx, svc *v1.Service, t *v1.Task) *v1.Revision {
 	r := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, t.Spec.TemplateHash))
 	r.Spec = v1.RevisionSpec{Hash: t.Spec.TemplateHash, RestartedAt: t.Metadata.Annotations[v1.AnnotationRestartedAt], Sources: t.Spec.Sources,
 		Template: *meta.CloneOf(&t.Spec.TaskTemplate)}
+	r.Spec.Template.Mounts = slices.DeleteFunc(r.Spec.Template.Mounts, func(m v1.Mount) bool { return isImageVolume(t, m) })
 	for m := range r.Spec.Template.AllMounts() { // tasks mount the volume of their slot
 		if v, ok := control.Get[v1.Volume](tx, m.Volume); ok && v.Spec.SlotOf != "" {
 			m.Volume = v.Spec.SlotOf

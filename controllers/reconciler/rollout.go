@@ -199,7 +199,7 @@ func (u *update) canary(busy int) int {
 // standby returns how long the old task of a slot stays beside a ready one with the strategy BlueGreen.
 func (w *observed) standby(t *v1.Task) time.Duration {
 	const later = time.Hour // something else triggers a run before
-	r, how := w.svc.Status.Rollout, w.svc.Spec.EffectiveUpdate()
+	r, how := w.svc.Status.Rollout, w.options
 	switch {
 	case r == nil || r.Template != t.Spec.TemplateHash || r.Phase == v1.RolloutComplete || r.Phase == v1.RolledBack || how.Strategy != v1.BlueGreen:
 		return 0

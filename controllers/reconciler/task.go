@@ -24,6 +24,8 @@ func (d *planner) newTask(s slot) *v1.Task {
 		t.Metadata.Labels[k] = v
 	}
 	t.Metadata.Annotate(v1.AnnotationRestartedAt, d.svc.Metadata.Annotations[v1.AnnotationRestartedAt])
+	t.Metadata.Annotate(v1.AnnotationCompose, d.svc.Metadata.Annotations[v1.AnnotationCompose])
+	t.Metadata.Annotate(v1.AnnotationFollowsOn, d.home(s))
 	t.Spec = v1.TaskSpec{
 		Service: d.svc.Metadata.Name, Slot: s.number, OnlyNode: s.node,
 		TemplateHash: d.hash, TaskTemplate: *meta.CloneOf(&d.svc.Spec.TaskTemplate),
@@ -31,6 +33,7 @@ func (d *planner) newTask(s slot) *v1.Task {
 	}
 	d.mount(t, s, d.perSlot)
 	d.giveEarlier(t, s)
+	d.mountImageVolumes(t, s)
 	return t
 }
 

@@ -35,7 +35,7 @@ func (u *update) assess() bool {
 			old = append(old, s)
 		case u.outdated(t):
 			u.next = append(u.next, s)
-		case !t.Status.Ready && t.Status.Phase != v1.TaskComplete && !u.unreachable(t):
+		case !t.Status.Ready && t.Status.Phase != v1.TaskComplete && !u.unreachable(t) && !u.spare(t):
 			u.waits = append(u.waits, t)
 		default:
 			u.fresh = append(u.fresh, t)
@@ -98,7 +98,8 @@ func (u *update) run() {
 func (u *update) orphaned() bool {
 	for _, t := range u.waits {
 		s := slotOf(t)
-		if old := u.leaving[s]; t.Metadata.Annotations[v1.AnnotationFollowsOn] != "" && t.Spec.Node == "" && (old == nil || u.mustMove(old)) {
+		old, on := u.leaving[s], t.Metadata.Annotations[v1.AnnotationFollowsOn]
+		if on != "" && on != u.home(s) && t.Spec.Node == "" && (old == nil || u.mustMove(old)) {
 			u.replace(s, happened("the task that it was to follow does not stay on its node"))
 			return true
 		}
@@ -156,7 +157,7 @@ func (u *update) replaceOutdated(s slot) {
 	case u.make(s, why):
 		u.event(false, "Updating", "%s gets a successor: the service changed", t.Metadata.Name)
 		u.leaving[s] = t
-		if u.stopsFirst() {
+		if u.followsOnNode(t) {
 			u.tasks[s].Metadata.Annotate(v1.AnnotationFollowsOn, t.Spec.Node)
 		}
 	}
@@ -164,10 +165,10 @@ func (u *update) replaceOutdated(s slot) {
 
 func (w *observed) stopsFirst() bool { return w.svc.Spec.EffectiveUpdate().Order == v1.StopFirst }
 
-// canWait reports whether a node lets a task wait for the end of another one. Nodes of earlier releases do not.
+// canWait reports whether a node lets a task wait for the end of another one. Nodes of 0.1 do not.
 func (w *observed) canWait(node string) bool {
 	n := w.named[node]
-	return n == nil || meta.ReleaseOf(n.Status.Version) == meta.Release || n.Status.Version == ""
+	return n == nil || meta.ReleaseOf(n.Status.Version) != meta.FirstRelease || n.Status.Version == ""
 }
 
 // worthKeeping reports whether a task runs or may run again: one that has just crashed is not given up for one that may never run.
@@ -178,15 +179,20 @@ func worthKeeping(t *v1.Task) bool {
 // keepOutdated decides whether an outdated task stays beside a current one that is not healthy yet.
 func (d *planner) keepOutdated(s slot, t, newest *v1.Task) {
 	name, how := d.svc.Metadata.Name, d.svc.Spec.EffectiveUpdate()
-	switch {
-	case newest.Status.Reason != v1.ReasonPrepared:
+	switch waits := newest.Status.Reason == v1.ReasonPrepared || v1.WaitsForPredecessor(newest); {
+	case !waits && d.keepsApart(t):
+		d.explain(t, "the template of service %s changed; it stops when its successor %s can start", name, newest.Metadata.Name)
+	case !waits:
 		d.explain(t, "the template of service %s changed; it goes when its successor %s is ready and stays so for %s", name, newest.Metadata.Name,
 			d.svc.Spec.MinHealthyTime())
-	case d.writesFirst(t):
+	case d.writesFirst(t) || sharesImageVolume(t, newest):
 		d.drop(t, asked("the template of service %s changed, and %s can write its volume only when it has stopped", name, newest.Metadata.Name))
 		return
 	case how.Order == v1.StopFirst:
 		d.drop(t, asked("the template of service %s changed, and its order is StopFirst", name))
+		return
+	case d.keepsApart(t) || v1.WaitsForPredecessor(newest):
+		d.drop(t, asked("the template of service %s changed, and %s starts only when it has stopped: %s", name, newest.Metadata.Name, oneWriter))
 		return
 	case how.Order == v1.StartFirst || how.Strategy == v1.BlueGreen:
 		d.explain(t, "its successor %s has no room beside it, and the service says that it is not to stop first", newest.Metadata.Name)

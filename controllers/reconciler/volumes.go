@@ -47,8 +47,8 @@ func (w *observed) writesFirst(t *v1.Task) bool {
 	})
 }
 
-// displaced returns why a task has to stop because one of its volumes moves to another node or is there already, or "". Its successor
-// starts where the data is.
+// displaced returns why a task has to stop because one of its volumes is worked on, moves to another node or is there already, or "".
+// Its successor starts where the data is.
 func (w *observed) displaced(t *v1.Task) string {
 	mounts := t.Spec.Volumes()
 	for _, v := range w.mounted {
@@ -58,6 +58,8 @@ func (w *observed) displaced(t *v1.Task) string {
 		switch at := v.Status.Node; {
 		case v1.MoveStopsTasks(v):
 			return fmt.Sprintf("volume %s goes to node %s", v.Metadata.Name, v.Status.Move.To)
+		case v.Status.Step.Turn != 0:
+			return fmt.Sprintf("volume %s %s", v.Metadata.Name, v1.StepReason(v))
 		case at != "" && at != t.Spec.Node:
 			return fmt.Sprintf("volume %s is on node %s", v.Metadata.Name, at)
 		}

@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/snapshots"
 	"warren.io/warren/controllers/agent/tasks"
-	"warren.io/warren/controllers/agent/volumes"
+	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/authority"
 	"warren.io/warren/controllers/events"
 	"warren.io/warren/controllers/managers"
@@ -26,6 +26,7 @@ import (
 	"warren.io/warren/controllers/slots"
 	"warren.io/warren/controllers/tokens"
 	"warren.io/warren/controllers/vip"
+	"warren.io/warren/controllers/volumes"
 	"warren.io/warren/controllers/writers"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
@@ -53,6 +54,7 @@ func (l Leader) Controllers() []control.Controller {
 		events.Controller{},
 		l.Secrets,
 		slots.Controller{},
+		volumes.Controller{},
 		writers.Controller{Expiring: &writers.ExpiringLeases{}, From: l.WritersFrom},
 		control.GarbageCollector{Kinds: v1.Kinds},
 		tokens.Controller{},
@@ -89,7 +91,7 @@ func (a Agent) Controllers() []control.Controller {
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections},
 		images.Controller{Host: a.Images},
-		volumes.Controller{Node: node, Host: a.Volumes},
+		agentvolumes.Controller{Node: node, Host: a.Volumes},
 		snapshots.Controller{Node: node, Host: a.Snapshots},
 		backups.Controller{Node: node, Host: a.Backups},
 	}

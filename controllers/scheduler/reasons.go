@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -29,7 +30,7 @@ func explainEach(tx *control.Tx, t *v1.Task, places []*nodeInfo) {
 }
 
 func otherNode(t *v1.Task, _ *nodeInfo) string {
-	return fmt.Sprintf("is not %s, to which the task belongs", t.Spec.OnlyNode)
+	return fmt.Sprintf("is not %s, to which the task belongs", cmp.Or(t.Spec.OnlyNode, t.Metadata.Annotations[v1.AnnotationFollowsOn]))
 }
 
 func notReady(_ *v1.Task, p *nodeInfo) string {

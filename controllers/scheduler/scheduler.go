@@ -21,7 +21,7 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "scheduler", Runs: control.OnLeader,
 		Reads: []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Node", Items: nodeChanged}, {Kind: "Service", Items: serviceChanged},
-			{Kind: "Volume", Items: volumeChanged}},
+			{Kind: "Volume", Items: volumeChanged}, {Kind: "VolumeOperation", Items: moveRequested}},
 		Writes: []string{"Task.spec.node", "Task.status.pending", "Volume.status.node",
 			"Volume.status.move.{turn,to,phase,leftovers}"},
 	}
@@ -46,7 +46,7 @@ func nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Node).Status, new.(*v1.Node).Status
 		if old.(*v1.Node).Spec == new.(*v1.Node).Spec && a.State == b.State && a.Capacity == b.Capacity && a.Version == b.Version && maps.Equal(a.Devices, b.Devices) &&
-			maps.EqualFunc(a.DeviceNames, b.DeviceNames, slices.Equal) &&
+			maps.EqualFunc(a.DeviceNames, b.DeviceNames, slices.Equal) && v1.SameKept(old.(*v1.Node), new.(*v1.Node)) &&
 			v1.SamePlacementAttributes(old.(*v1.Node), new.(*v1.Node)) {
 			return nil
 		}
@@ -124,13 +124,16 @@ func (s *Cache) assign(tx *control.Tx, t *v1.Task, places []*nodeInfo) {
 	rankSpread(t, places)
 	best, refused := choose(t, places)
 	if best == nil {
-		reasons := s.volumeReasons(t, places, explain(t, refused, places))
+		reasons := homeReasons(tx, t, places, s.volumeReasons(t, places, explain(t, refused, places)))
 		if !slices.Equal(t.Status.Pending, reasons) {
 			s.written = append(s.written, t.Metadata.Name)
 			tx.Warn(t, "Pending", "%s", sentence(reasons))
 			control.Modify(tx, t, func(t *v1.Task) { t.Status.Pending = reasons })
 		}
 		explainEach(tx, t, places)
+		return
+	}
+	if s.holdBack(tx, t) {
 		return
 	}
 	tx.Reason(t, nil, "%s", choice(t, best, refused, places))

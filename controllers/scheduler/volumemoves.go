@@ -24,7 +24,7 @@ func (s *Cache) stepMoves(tx *control.Tx) bool {
 	}
 	for _, name := range meta.SortedKeys(s.volumes) {
 		v := s.volumes[name]
-		node, m, what := nextMove(v.Volume, state)
+		node, m, what := v.next(state)
 		if what == nothing {
 			continue
 		}
@@ -53,12 +53,49 @@ type moveEvent struct {
 
 var nothing moveEvent
 
-// nextMove returns the next step to move the data of a volume to the desired node. state returns the state of a node, or "" if it is
-// gone.
-func nextMove(v *v1.Volume, state func(string) v1.NodeState) (at string, m v1.VolumeMove, what moveEvent) {
+// moveRequested triggers a run if an operation that moves a volume has changed.
+func moveRequested(old, new meta.Object) []string {
+	if cmp.Or(new, old).(*v1.VolumeOperation).Spec.Type != v1.OperationMove {
+		return nil
+	}
+	return control.One(old, new)
+}
+
+// requestedMoves returns the nodes that running operations ask for, by the ID of the data.
+func requestedMoves(tx *control.Tx) map[string]string {
+	nodes := map[string]string{}
+	for _, op := range control.List[v1.VolumeOperation](tx) {
+		if op.Spec.Type == v1.OperationMove && op.Status.Phase == v1.OperationRunning {
+			nodes[v1.DataID(op.Spec.Volume, op.Status.VolumeUID)] = op.Spec.Node
+		}
+	}
+	return nodes
+}
+
+// next returns the next change of where a volume is or goes. state returns the state of a node, or "" if it is gone.
+func (v *volume) next(state func(string) v1.NodeState) (at string, m v1.VolumeMove, what moveEvent) {
+	at, m = v.Status.Node, v.Status.Move
+	switch step := v.Status.Step; {
+	case step.Turn != 0 && (at != step.Node || m.To != ""):
+		// The data is new or lost. What other nodes have of it is not cleared: it may be all that is left.
+		if at != "" {
+			newTurn(&m)
+		}
+		m.To, m.Phase, m.Leftovers = "", "", nil
+		return step.Node, m, moveEvent{silent: true}
+	case v.blocked != "":
+		return at, m, nothing
+	case at == "" && v.Spec.Node == "" && v.wanted != "": // an operation does not last until the first task comes
+		return v.wanted, m, moveEvent{silent: true}
+	}
+	return nextMove(v.Volume, v.wanted, state)
+}
+
+// nextMove returns the next step to move the data of a volume to the wanted node, if there is one.
+func nextMove(v *v1.Volume, wanted string, state func(string) v1.NodeState) (at string, m v1.VolumeMove, what moveEvent) {
 	at, m = v.Status.Node, v.Status.Move
 	m.Leftovers = maps.Clone(m.Leftovers)
-	to := cmp.Or(v.Spec.Node, at)
+	to := cmp.Or(wanted, at)
 	if !v.Metadata.Deleted.IsZero() {
 		to = at
 	}
@@ -70,9 +107,10 @@ func nextMove(v *v1.Volume, state func(string) v1.NodeState) (at string, m v1.Vo
 		addLeftover(&m, at)
 		at, m.To, m.Phase = to, "", ""
 		return at, m, moveEvent{reason: "Moved", text: "its data is on node " + at + " now"}
-	case dataMissing(v) && v.Metadata.Deleted.IsZero():
+	case v1.DataMissing(v) && v.Metadata.Deleted.IsZero():
+		// After a recovery from an old backup the data may be on another node, which a new turn would make remove it as an obsolete copy.
 		return at, m, nothing
-	case dataMissing(v) && (m.To != "" || len(m.Leftovers) > 0): // the volume can be deleted when no node takes part in a move
+	case v1.DataMissing(v) && (m.To != "" || len(m.Leftovers) > 0): // the volume can be deleted when no node takes part in a move
 		m.To, m.Phase, m.Leftovers = "", "", nil
 		return at, m, moveEvent{reason: "CopiesLeft", text: "its data is not on node " + at + "; what other nodes have of it stays there", warning: true}
 	case m.To != "" && m.To != to:
@@ -104,12 +142,6 @@ func nextMove(v *v1.Volume, state func(string) v1.NodeState) (at string, m v1.Vo
 		}
 	}
 	return at, m, what
-}
-
-// dataMissing reports whether the volume's node does not find the data. After a recovery from an old backup the data may be on another
-// node: a new turn would make that node treat it as an obsolete copy, and remove it.
-func dataMissing(v *v1.Volume) bool {
-	return v.Status.Made && v.Status.Conditions.Find(v1.ConditionReady).Reason == "Problem"
 }
 
 // newTurn begins a new turn.

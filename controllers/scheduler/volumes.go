@@ -16,6 +16,10 @@ type volumes map[string]*volume
 type volume struct {
 	*v1.Volume
 	node string // the current or chosen node; "" if there is none yet
+	// wanted is the node that the spec or an operation asks for, or "".
+	wanted string
+	// blocked is why no task can have the volume now, as a clause that follows its name, or "".
+	blocked string
 	// moveChanged is set if this run has changed the move. That takes effect when it is committed.
 	moveChanged bool
 }
@@ -36,7 +40,8 @@ func volumeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Volume), new.(*v1.Volume)
 		x, y := &a.Status.Move, &b.Status.Move
-		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) && dataMissing(a) == dataMissing(b) &&
+		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) && v1.DataMissing(a) == v1.DataMissing(b) &&
+			a.Status.Made == b.Status.Made && a.Status.StepResult == b.Status.StepResult &&
 			x.Still == y.Still && x.Near == y.Near && x.Arrived == y.Arrived && x.Cleared == y.Cleared && x.ClearedBy == y.ClearedBy {
 			return nil
 		}
@@ -51,12 +56,14 @@ func (s *Cache) updateVolumes(tx *control.Tx) {
 	if s.volumes == nil {
 		s.volumes = volumes{}
 	}
-	there := map[string]bool{}
+	there, kept, moves := map[string]bool{}, v1.IndexKept(control.List[v1.Node](tx), all), requestedMoves(tx)
 	for _, v := range all {
-		name, node := v.Metadata.Name, cmp.Or(v.Status.Node, v.Spec.Node)
+		name := v.Metadata.Name
+		is := &volume{Volume: v, wanted: cmp.Or(v.Spec.Node, moves[v1.DataID(name, v.Metadata.UID)]), blocked: cmp.Or(v1.StepReason(v), kept.Reason(v))}
+		is.node = cmp.Or(v.Status.Node, is.wanted)
 		old := s.volumes[name]
-		s.settled = s.settled && old != nil && !old.moveChanged && old.node == node && len(volumeChanged(old.Volume, v)) == 0
-		s.volumes[name], there[name] = &volume{Volume: v, node: node}, true
+		s.settled = s.settled && old != nil && !old.moveChanged && old.node == is.node && old.blocked == is.blocked && len(volumeChanged(old.Volume, v)) == 0
+		s.volumes[name], there[name] = is, true
 	}
 	for name := range s.volumes {
 		if !there[name] {
@@ -75,6 +82,8 @@ func (p *nodeInfo) volumeProblem(t *v1.Task) string {
 			return "cannot have volume " + name + ", which does not exist"
 		case v1.MoveStopsTasks(v.Volume):
 			return fmt.Sprintf("cannot have volume %s, which is on its way to node %s", name, v.Status.Move.To)
+		case v.blocked != "":
+			return fmt.Sprintf("cannot have volume %s, which %s", name, v.blocked)
 		case v.node != "" && v.node != p.name:
 			return fmt.Sprintf("does not have volume %s, which is on node %s", name, v.node)
 		case p.writer(t, name) != "":
@@ -107,6 +116,11 @@ func lacksVolume(t *v1.Task, p *nodeInfo) string { return p.volumeProblem(t) }
 
 // volumeReasons returns why a task is pending that can only run on the node with its data.
 func (s *Cache) volumeReasons(t *v1.Task, places []*nodeInfo, reasons []v1.PendingReason) []v1.PendingReason {
+	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
+		if v := s.volumes[name]; v != nil && v.blocked != "" {
+			return []v1.PendingReason{{Cause: volumeCause, Message: fmt.Sprintf("volume %s %s", name, v.blocked)}}
+		}
+	}
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
 		v := s.volumes[name]
 		if v == nil || !v.Metadata.Deleted.IsZero() {

@@ -74,9 +74,9 @@ func TestBackupsElsewhere(t *testing.T) {
 	}
 	for name, from := range map[string]string{"one": file, "two": there} {
 		m.Ctl("volume", "restore", name, "--from", from, "--node", "m", "--passphrase-file", pass)
-		kept, _ := filepath.Glob(filepath.Join(m.DataDir, "volumes", "kept", name+"-*", "data", "rows"))
-		if v := volume(name); v.Spec.Node != "m" || len(kept) != 1 || !strings.Contains(kept[0], v.Spec.Adopt) {
-			t.Errorf("%s: %+v, %v", name, v.Spec, kept)
+		rows, _ := filepath.Glob(filepath.Join(m.DataDir, "volumes", name+"-*", "data", "rows"))
+		if v := volume(name); v.Status.Node != "m" || v.Spec.Node != "" || v.Spec.Adopt != "" || len(rows) != 1 {
+			t.Errorf("%s: %+v, %v", name, v, rows)
 		}
 	}
 

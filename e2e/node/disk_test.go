@@ -18,7 +18,12 @@ import (
 // smallDisk puts the data directory on a file system of its own, which the testbed unmounts.
 func (w *testNode) smallDisk(size string) {
 	w.T.Helper()
-	if err := syscall.Mount("tmpfs", w.DataDir, "tmpfs", 0, "size="+size); err != nil {
+	w.mountTmpfs(w.DataDir, size)
+}
+
+func (w *testNode) mountTmpfs(dir, size string) {
+	w.T.Helper()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
 		w.T.Fatal(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 )
 
@@ -85,6 +86,26 @@ func TestKioskFollows(t *testing.T) {
 	w.start("--manifests", dir)
 	w.Await("beta is pruned after the start", func() bool { return w.readyz().code == 200 && w.runsExactly("alpha", "byhand") })
 	w.checkAlive(kept)
+}
+
+// TestKioskPruneKeepsData checks that a missing file does not destroy the data of a volume, even with retain: Delete.
+func TestKioskPruneKeepsData(t *testing.T) {
+	t.Parallel()
+	w, dir := newKiosk(t)
+	file := filepath.Join(dir, "db.yaml")
+	write(t, file, "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {retain: Delete}\n---\n"+service("db", keepsRows))
+	w.Await("the database runs", func() bool { return w.runsExactly("alpha", "beta", "byhand", "db") })
+	w.Await("its volume has data", func() bool { return only[v1.Volume](w, "volumes").Status.Made })
+	v := only[v1.Volume](w, "volumes")
+	write(t, filepath.Join(v.Status.Path, "note"), "acknowledged")
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	w.Await("the volume is pruned", func() bool { return len(w.list("volumes")) == 0 })
+	v.Spec.Retain = v1.RetainKeep
+	if text, err := os.ReadFile(filepath.Join(v1.RetainedPath(v), "data", "note")); err != nil || string(text) != "acknowledged" {
+		t.Errorf("the kept data has %q, %v", text, err)
+	}
 }
 
 // TestKioskKeeps checks that a broken directory deletes nothing, and that users can read what is wrong.

@@ -104,11 +104,11 @@ func TestRowsStay(t *testing.T) {
 	}
 	w.Ctl("delete", "service/db", "--wait")
 	r := w.try("delete", "volume/db", "--wait")
-	_, again, ok := strings.Cut(strings.TrimSpace(r.err), "to use it again: warrenctl ")
+	_, id, ok := strings.Cut(strings.TrimSuffix(r.err, " deletes it\n"), "volume rm --kept ")
 	if r.code != 0 || !ok {
 		t.Fatalf("%+v", r)
 	}
-	w.Ctl(strings.Fields(again)...)
+	w.Ctl("create", "volume", "db", "--node", "n1", "--adopt", id)
 	w.Apply(service("db", keepsRows))
 	task := w.awaitTask("db", "runs again", ready)
 	w.Await("the adopted data has all rows", func() bool {

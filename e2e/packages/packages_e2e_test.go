@@ -36,8 +36,8 @@ func build(t *testing.T, version string) string {
 // TestPackage is the life of a package on a new Debian: installed, upgraded, removed and purged, there and on a node that was set up by hand.
 func TestPackage(t *testing.T) {
 	m := newMachine(t)
-	m.bring(build(t, "0.2.0+test1"), "first.deb")
-	m.bring(build(t, "0.2.0+test2"), "second.deb")
+	m.bring(build(t, "0.2.1+test1"), "first.deb")
+	m.bring(build(t, "0.2.1+test2"), "second.deb")
 	if t.Run("clean", func(t *testing.T) { clean(&machine{t, m.root, m.init}) }) {
 		t.Run("released", func(t *testing.T) { released(&machine{t, m.root, m.init}) })
 	}
@@ -93,7 +93,7 @@ func released(m *machine) {
 	m.await(running)
 	before := m.sh(processes)
 	m.sh("apt-get install -y ./first.deb")
-	m.await(`warrenctl get nodes -o 'jsonpath={.items[0].status.version}' | grep ^0.2`)
+	m.await(`warrenctl get nodes -o 'jsonpath={.items[0].status.version}' | grep ^0.2.1`)
 	m.await(running)
 	if now := m.sh(processes); now != before {
 		m.t.Errorf("tasks have the processes %s after the package took over, and had %s", now, before)
@@ -110,9 +110,15 @@ func (m *machine) removed() {
 	m.stopped()
 }
 
-// purged removes the package and all that it made.
+// purged removes the package. The user's data stays and is named; without any, nothing is left.
 func (m *machine) purged() {
 	m.t.Helper()
+	m.sh(`apt-get remove -y warren && mkdir -p /var/lib/warren/volumes/kept/db-7/data /etc/warren/manifests
+		files="/var/lib/warren/volumes/kept/db-7/data/rows /etc/warren/manifests/mine.yaml /etc/warren/backup-passphrase"
+		touch $files && apt-get purge -y warren >purge.log && rm $files && rm -r /var/lib/warren/volumes/kept/db-7 &&
+		grep /var/lib/warren/volumes/kept purge.log && grep /etc/warren/manifests purge.log && grep backup-passphrase purge.log`)
+	m.sh("apt-get install -y ./second.deb && systemctl enable --now warren")
+	m.await(running)
 	m.sh("apt-get purge -y warren && [ ! -e /var/lib/warren ] && [ ! -e /etc/warren ]")
 	m.stopped()
 }

@@ -94,3 +94,27 @@ func TestFollowed(t *testing.T) {
 		t.Error("without a file there is nothing to follow")
 	}
 }
+
+func TestRowsHaveKeysAndOneWriter(t *testing.T) {
+	t.Setenv("WARREN_TASK", "db-1-1")
+	file, p := filepath.Join(t.TempDir(), "rows"), newPage()
+	var err error
+	if p.rows, err = openRows(file); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{"/rows?key=7", "/rows", "/rows?key=a%0Ab"} {
+		w := httptest.NewRecorder()
+		p.handler().ServeHTTP(w, httptest.NewRequest(http.MethodPost, path, nil))
+		if w.Code != http.StatusOK || w.Header().Get("Task") != "db-1-1" {
+			t.Errorf("POST %s: %d %v", path, w.Code, w.Header())
+		}
+	}
+	if _, err := openRows(file); err == nil {
+		t.Error("a second writer opened the file")
+	}
+	w := httptest.NewRecorder()
+	p.handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/rows/keys", nil))
+	if got, want := w.Body.String(), `{"keys":["7","a%0Ab"],"refused":"db-1-1","task":"db-1-1"}`+"\n"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

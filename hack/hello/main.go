@@ -15,7 +15,8 @@
 //	-follow FILE   print FILE, and again at each SIGHUP, which then does not end it
 //	-ask PORT      exit with code 0 if a hello on this port is healthy, else with 1: the image's HEALTHCHECK
 //	-unplug LINK   take a network link such as eth0 down while it serves
-//	-rows FILE     POST /rows adds a line, which is on disk before the answer with its number; GET /rows returns the number of lines
+//	-rows FILE     POST /rows adds a line, which is on disk before the answer with its number; GET /rows returns the number of lines.
+//	               With ?key=K the line has a key; GET /rows/keys lists those, and names a task that was refused as a second writer
 package main
 
 import (

@@ -61,6 +61,7 @@ func (p *page) handler() http.Handler {
 	if p.rows != nil {
 		mux.HandleFunc("GET /rows", p.rows.count)
 		mux.HandleFunc("POST /rows", p.rows.add)
+		mux.HandleFunc("GET /rows/keys", p.rows.keys)
 	}
 	mux.HandleFunc("/crash", func(http.ResponseWriter, *http.Request) {
 		fmt.Fprintln(os.Stderr, "hello: crashing as told")

@@ -31,6 +31,8 @@ const (
 	shares      = "Shares$"
 	removedNode = "RemovedNodeShares$"
 	copies      = "ImageCopies$"
+	overlap     = "WritersNeverOverlap$"
+	home        = "HostPathStays$"
 	second      = "SecondImageCopy$"
 )
 
@@ -85,13 +87,21 @@ var mutants = []mutant{
 		"certain && deleted", shares},
 	{"writers: the tasks of a removed node are taken for over", "runtime/control/collector.go", " && !slices.ContainsFunc(o.Meta().Finalizers, onLeader)",
 		" && slices.ContainsFunc(o.Meta().Finalizers, func(string) bool { return true })", removedNode},
+	{"writers: only single writers stop first", "apis/v1/update.go", "s.Update == nil || s.Update.Order != StartFirst",
+		"s.Update != nil && s.Update.Order != StartFirst", overlap},
+	{"writers: a successor gets a node while its predecessor stops", "controllers/scheduler/predecessor.go", "&& !t.Status.Phase.Terminal()",
+		"&& t.Metadata.Deleted.IsZero()", overlap},
+	{"writers: a Compose service leaves its host path", "controllers/reconciler/task.go", "d.home(s))", "d.home(slot{}))", home},
 	{"move: the rest is fetched while tasks may still write", "controllers/agent/volumes/move.go", "v1.MoveStopsTasks(v) && m.Still == m.Turn", "v1.MoveStopsTasks(v)", data},
 	{"move: what was said before it was cancelled counts", "controllers/scheduler/volumemoves.go", "m.Turn = max(m.Turn, m.Still, m.Near, m.Arrived, m.Cleared) + 1", "m.Turn = max(m.Turn, 1)", data},
 	{"move: goes on after somebody cancelled it", "controllers/scheduler/volumemoves.go", "case m.To != \"\" && m.To != to:", "case m.To != \"\" && m.To != to && m.Turn < 0:", data},
 	{"move: a copy that is left over stays", "controllers/scheduler/volumemoves.go", "\tm.Leftovers[node] = m.Turn\n", "\t_ = node\n", data},
 	{"move: tasks do not stop for it", "controllers/reconciler/volumes.go", "case v1.MoveStopsTasks(v):", "case v1.MoveStopsTasks(v) && at == t.Spec.Node && at == \"\":", data},
+	{"kept: a task is placed while its volume waits for kept data", "controllers/scheduler/volumes.go", "cmp.Or(v1.StepReason(v), kept.Reason(v))",
+		"cmp.Or(v1.StepReason(v), kept.Reason(v)[:0])", "KeptData"},
+	{"kept: tasks do not stop for a restore", "controllers/reconciler/volumes.go", "case v.Status.Step.Turn != 0:", "case v.Status.Step.Turn < 0:", "KeptData"},
 	{"drain: a task goes before its successor is ready", "controllers/reconciler/drain.go", "return t.Status.Ready\n}", "return true\n}", drain},
-	{"drain: all tasks of a service at once", "controllers/reconciler/drain.go", "case len(d.leaving) > 0:", "case len(d.leaving) < 0:", drain},
+	{"drain: all tasks of a service at once", "controllers/reconciler/drain.go", "case len(d.leaving) > 0 ||", "case len(d.leaving) < 0 ||", drain},
 	{"drain: the old task stays for ever", "controllers/reconciler/drain.go", "|| d.started(newest, t):", "|| !d.started(newest, t) && d.room < 0:", drain},
 	{"loss: a service that keeps its tasks is not asked", "controllers/reconciler/drain.go", "if loss.Action == v1.Keep {", "if loss.Action == v1.Keep && d.room < 0 {", loss},
 	{"collector: what a removed node held stays", "runtime/control/collector.go", "return terminating(o) && home != (meta.Key{}) && !tx.exists(home)", "return false && home == (meta.Key{})", removed},

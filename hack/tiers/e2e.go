@@ -76,7 +76,11 @@ func compile(ctx context.Context, s *step, dir string, tests []*test) (cpu time.
 }
 
 func runTest(ctx context.Context, dir string, t *test, v variant) result {
-	c := command{args: []string{binary(dir, t.pkg), "-test.v", "-test.timeout=15m", "-test.run=^" + t.name + "$"}, dir: t.pkg}
+	timeout := "15m"
+	if t.long {
+		timeout = "1h"
+	}
+	c := command{args: []string{binary(dir, t.pkg), "-test.v", "-test.timeout=" + timeout, "-test.run=^" + t.name + "$"}, dir: t.pkg}
 	races := binary(dir, t.pkg) + "." + t.name + ".race"
 	if v == race {
 		bin, _ := filepath.Abs("bin/race/warren") // if that fails, so does the test

@@ -72,6 +72,8 @@ var calls = map[string]grant{
 	rpc.Volumes_Snapshot_FullMethodName:        {v1.RoleOperator, 0},
 	rpc.Volumes_RestoreSnapshot_FullMethodName: {v1.RoleOperator, 0},
 	rpc.Volumes_RemoveSnapshot_FullMethodName:  {v1.RoleOperator, 0},
+	rpc.Volumes_HasData_FullMethodName:         {v1.RoleOperator, 0},
+	rpc.Volumes_RemoveKept_FullMethodName:      {v1.RoleOperator, 0},
 	rpc.VolumeBackups_Save_FullMethodName:      {v1.RoleOperator, 0},
 	rpc.VolumeBackups_Put_FullMethodName:       {v1.RoleOperator, worker}, // a worker: files only, and of its own volumes
 	rpc.VolumeBackups_Read_FullMethodName:      {v1.RoleOperator, 0},

@@ -23,7 +23,7 @@ func TestHelpHasTheRolesOfKinds(t *testing.T) {
 	help := helpUsers(t)
 	for _, k := range v1.Kinds {
 		r := RolesFor(k.Name)
-		if !k.UserWritable() {
+		if !k.UserWritable() && !k.UserRequests {
 			r.Write = "-"
 		}
 		if !k.UserWrites && !k.UserDeletes {

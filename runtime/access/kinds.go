@@ -35,6 +35,8 @@ var kinds = map[string]roles{
 	v1.AuthorityKind.Name: {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
 	v1.TokenKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
 	v1.UserKind.Name:      {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin}, // but all users see themselves
+
+	v1.VolumeOperationKind.Name: {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
 }
 
 // RolesFor returns the roles for a kind.

@@ -72,6 +72,17 @@ func TestFile(t *testing.T) {
 	}
 }
 
+func TestSaveReadsBack(t *testing.T) {
+	b, dir := example(t), t.TempDir()
+	b.Files = append(b.Files, File{Name: "ca.crt", Data: make([]byte, maxFile+1)})
+	if err := b.Save(filepath.Join(dir, "x.backup"), "correct horse"); err == nil {
+		t.Error("a backup that Open refuses was saved")
+	}
+	if all, _ := os.ReadDir(dir); len(all) > 0 {
+		t.Errorf("left: %v", all)
+	}
+}
+
 func text(t testing.TB, b *Backup) string {
 	t.Helper()
 	var out bytes.Buffer

@@ -14,7 +14,7 @@ import (
 // Files that are being written have these names. A kill may leave them behind.
 const tempPrefix, tempSuffix = ".warren-backup-", ".unfinished"
 
-// Save writes a backup to a file that only its owner can read. The file never has less than the whole backup.
+// Save writes a backup to a file that only its owner can read. The file gets its name only after Open has accepted it.
 func (b *Backup) Save(path, passphrase string) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return fmt.Errorf("write backup: %s is a folder; name a file in it", path)
@@ -25,6 +25,9 @@ func (b *Backup) Save(path, passphrase string) error {
 	}
 	err = b.fill(f, passphrase)
 	if err = errors.Join(err, f.Close()); err == nil {
+		_, err = Open(f.Name(), passphrase)
+	}
+	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

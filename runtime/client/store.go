@@ -159,10 +159,18 @@ func (c *Conn) decode(x *rpc.Object) (meta.Object, error) {
 	return o, nil
 }
 
+// withRelease tells the server which fields this program knows: decode drops the others, and a write must not remove them.
+func withRelease(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, rpc.ReleaseHeader, meta.Release)
+}
+
 // Commit implements store.Store.
 func (s *Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
 	r := &rpc.CommitRequest{Ops: make([]*rpc.Op, len(ops))}
 	for i, op := range ops {
+		if op.Final != nil {
+			return 0, rpc.Invalid("%s: the API cannot change and delete an object in one commit", op.Key)
+		}
 		x := &rpc.Op{Verb: rpc.Verb(op.Verb), Key: rpc.ToKey(op.Key), Guard: op.Guard}
 		if op.Verb == store.Put {
 			data, err := meta.Encode(op.Object)
@@ -174,7 +182,7 @@ func (s *Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, er
 		r.Ops[i] = x
 	}
 	var to peer.Peer
-	answer, err := s.api.Commit(ctx, r, grpc.Peer(&to))
+	answer, err := s.api.Commit(withRelease(ctx), r, grpc.Peer(&to))
 	if err != nil {
 		return 0, s.commitError(ctx, err, to.Addr != nil)
 	}
@@ -187,7 +195,7 @@ func (s *Store) Preview(ctx context.Context, o meta.Object) (meta.Object, error)
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.api.Preview(ctx, &rpc.PreviewRequest{Object: &rpc.Object{Key: rpc.ToKey(o.Key()), Json: data}})
+	r, err := s.api.Preview(withRelease(ctx), &rpc.PreviewRequest{Object: &rpc.Object{Key: rpc.ToKey(o.Key()), Json: data}})
 	if status.Code(err) == codes.Unimplemented {
 		return nil, fmt.Errorf("%s: %w: this manager runs a release that does not know the kind %s; upgrade all managers first: warrenctl help upgrade",
 			o.Key(), store.ErrForbidden, o.Key().Kind)

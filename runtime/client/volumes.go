@@ -61,6 +61,18 @@ func (h Host) RemoveSnapshot(ctx context.Context, volume, name string) error {
 	return h.conn.explain(ctx, err)
 }
 
+// HasData implements host.VolumeData.
+func (h Host) HasData(ctx context.Context, id string) (bool, error) {
+	m, err := rpc.NewVolumesClient(h.conn.transport).HasData(ctx, &rpc.DataRequest{Data: id})
+	return m.GetExists(), h.conn.explain(ctx, err)
+}
+
+// RemoveKept implements host.VolumeData.
+func (h Host) RemoveKept(ctx context.Context, id string) error {
+	_, err := rpc.NewVolumesClient(h.conn.transport).RemoveKept(ctx, &rpc.DataRequest{Data: id})
+	return h.conn.explain(ctx, err)
+}
+
 // SaveVolume implements host.VolumeBackups.
 func (h Host) SaveVolume(ctx context.Context, s host.SaveVolumeRequest, emit func(host.BackupChunk) error) error {
 	return receive(ctx, h.conn, rpc.NewVolumeBackupsClient(h.conn.transport).Save, &rpc.SaveVolumeRequest{

@@ -45,7 +45,26 @@ func deploy(s *types.ServiceConfig, x *v1.ServiceSpec) {
 
 func cores(n float32) meta.CPU { return meta.CPU(n*1000 + 0.5) }
 
-// update ignores the order start-first, which is the default here unless two tasks would get in each other's way.
+// mode returns whether a service is written for a swarm. Files for a single machine use deploy, too, for resources and restarts.
+func mode(d *types.DeployConfig) string {
+	if d == nil || d.Mode == "" && d.Replicas == nil && d.UpdateConfig == nil &&
+		len(d.Placement.Constraints)+len(d.Placement.Preferences) == 0 && d.Placement.MaxReplicas == 0 {
+		return v1.ComposeStandalone
+	}
+	return v1.ComposeSwarm
+}
+
+// startFirst converts the order start-first where it differs from the default, which is for tasks that write storage. Tasks that need
+// the same ports or devices cannot overlap.
+func (c *serviceConverter) startFirst() {
+	d := c.in.Deploy
+	if d != nil && d.UpdateConfig != nil && d.UpdateConfig.Order == "start-first" && c.spec.WritesStorage() &&
+		c.spec.EffectiveUpdate().Order == v1.OrderAuto {
+		c.spec.Update.Order = v1.StartFirst
+	}
+}
+
+// update converts update_config, except for the order start-first.
 func update(u *types.UpdateConfig) *v1.Update {
 	if u == nil {
 		return nil

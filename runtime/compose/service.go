@@ -54,6 +54,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	deploy(s, x)
 	c.mounts()
 	c.devices()
+	c.startFirst()
 	for _, labels := range []map[string]string{s.Labels, s.CustomLabels} {
 		for name, value := range labels {
 			var wrong meta.Problems
@@ -62,6 +63,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 			}
 		}
 	}
+	o.Metadata.Annotate(v1.AnnotationCompose, mode(s.Deploy))
 	if len(s.Labels) > 0 {
 		c.warn(at("services", s.Name, "labels"), "are annotations here; programs that read them from Docker, like Traefik, do not find them")
 	}

@@ -2,6 +2,7 @@ package encryption
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -206,6 +207,46 @@ func TestPassphraseFilesOfEditors(t *testing.T) {
 	}
 	if p, err := NewPassphrase(file, os.Getenv); p != "by \xff chance" || err != nil {
 		t.Errorf("%q %v", p, err)
+	}
+}
+
+// A file, and a Secret or variable with its content, give the same passphrase. The file also opens what 0.2 made of any of them.
+func TestOneReading(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pass")
+	for _, c := range []struct{ content, want, ofFile string }{
+		{content: "some words", want: "some words"},
+		{content: "some words\n", want: "some words"},
+		{content: "some words\r\n", want: "some words"},
+		{content: "\ufeffsome words \n\n", want: "some words "},
+		{content: in16("\ufeffsome words\r\n", binary.LittleEndian), want: "some words"},
+		{content: "\x9c\nrandom\x00bytes", want: "\x9c\nrandom\x00bytes"},
+		{content: "\n\x9crandom bytes\n\n", want: "\n\x9crandom bytes\n"},
+		{content: strings.Repeat("\x9c", 70<<10), want: strings.Repeat("\x9c", 70<<10)},
+		{content: "-----BEGIN KEY-----\r\nsecret\r\n", want: "-----BEGIN KEY-----\nsecret", ofFile: "-----BEGIN KEY-----"},
+	} {
+		if err := os.WriteFile(file, []byte(c.content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		env := func(string) string { return c.content }
+		ofFile, err1 := NewPassphrase(file, env)
+		ofVariable, err2 := NewPassphrase("", env)
+		ofSecret := ParsePassphrase([]byte(c.content))
+		if err := errors.Join(err1, err2); err != nil || ofFile != cmp.Or(c.ofFile, c.want) || ofVariable != c.want || ofSecret != c.want {
+			t.Errorf("%.40q: file %.40q, variable %.40q, Secret %.40q, %v", c.content, ofFile, ofVariable, ofSecret, err)
+		}
+		line, _, _ := strings.Cut(c.content[:min(len(c.content), 64<<10)], "\n")
+		for _, from := range []string{file, ""} {
+			all, err := Passphrases(from, env)
+			for _, used := range []string{ofFile, ofSecret, c.content, strings.TrimRight(c.content, "\n"), strings.TrimSuffix(line, "\r")} {
+				if used != "" && !slices.Contains(all, used) {
+					t.Errorf("%.40q does not open a backup made with %.40q: %v", c.content, used, err)
+				}
+			}
+		}
+	}
+	typed, err := Passphrases("", func(string) string { return "some words" })
+	if err != nil || !slices.Contains(typed, "some words\n") || !slices.Contains(typed, "some words\r\n") {
+		t.Errorf("typed: %q, %v", typed, err)
 	}
 }
 

@@ -21,84 +21,114 @@ const PassphraseVariable = "WARREN_PASSPHRASE"
 // minPassphrase is the minimum length of a new passphrase: rounds do not help against one that is guessed at once.
 const minPassphrase = 8
 
+// maxPassphraseFile is how much of a file is read: more than a Secret holds. 0.2 read only maxPassphraseFile02.
+const maxPassphraseFile, maxPassphraseFile02 = 4 << 20, 64 << 10
+
+var errEmptyPassphrase = errors.New("the passphrase is empty")
+
 // ErrNoPassphrase means that there is no passphrase.
 var ErrNoPassphrase = errors.New("a passphrase is required, and there is no terminal to ask for it")
+
+// ParsePassphrase returns the passphrase in the content of a file, a Secret or a variable. Text means the same in every encoding and without the
+// newlines at its end, which editors and echo add. Anything else may be random bytes, and loses only one line ending.
+func ParsePassphrase(data []byte) string {
+	if text, err := textfile.Decode(data); err == nil {
+		return strings.TrimRight(string(text), "\n")
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(string(data), "\n"), "\r")
+}
+
+// parseFile is ParsePassphrase, except that a text file may have notes after its first line. A Secret has none: its first line may be the header of
+// a PEM key, which everybody knows.
+func parseFile(data []byte) string {
+	if text, err := textfile.Decode(data); err == nil {
+		return textfile.FirstLine(text)
+	}
+	return ParsePassphrase(data)
+}
 
 // NewPassphrase reads a new passphrase from a file, or from the environment, or from the terminal, which asks twice and does not show it.
 // It fails if the passphrase is too short.
 func NewPassphrase(file string, getenv func(string) string) (string, error) {
-	all, err := readPassphrase(file, getenv, true)
-	if err == nil && len(all[0]) < minPassphrase {
-		err = fmt.Errorf("the passphrase is too short: use at least %d characters", minPassphrase)
-	}
-	if err != nil {
+	p, _, err := readPassphrase(file, getenv, true)
+	switch {
+	case err != nil:
 		return "", err
+	case p == "":
+		return "", errEmptyPassphrase
+	case len(p) < minPassphrase:
+		return "", fmt.Errorf("the passphrase is too short: use at least %d characters", minPassphrase)
 	}
-	return all[0], nil
+	return p, nil
 }
 
-// Passphrases reads a passphrase in the same way, for NewReader. It also returns what earlier versions made of the same file: they used the
-// bytes of the first line, with the byte-order mark and the encoding of an editor, which nobody can type.
+// Passphrases reads a passphrase in the same way, for NewReader. After it come all that any version has made of the same file, or of a Secret or
+// variable with its content, likeliest first.
 func Passphrases(file string, getenv func(string) string) ([]string, error) {
-	all, err := readPassphrase(file, getenv, false)
+	p, data, err := readPassphrase(file, getenv, false)
 	if err != nil {
 		return nil, err
 	}
+	if len(data) == 0 {
+		return nil, errEmptyPassphrase
+	}
+	start := data[:min(len(data), maxPassphraseFile02)]
 	wide := []byte{0xff, 0xfe}
-	for _, c := range utf16.Encode([]rune(all[0])) {
+	for _, c := range utf16.Encode([]rune(p)) {
 		wide = binary.LittleEndian.AppendUint16(wide, c)
 	}
 	var unique []string
-	for _, p := range append(all, "\ufeff"+all[0], string(wide)+"\r\x00", string(wide)) {
-		if !slices.Contains(unique, p) {
-			unique = append(unique, p)
+	for _, candidate := range []string{
+		p, ParsePassphrase(data), parseFile(data),
+		string(data), strings.TrimRight(string(data), "\n"), // 0.2: a Secret, and a variable set to $(cat FILE)
+		parseFile(start), strings.TrimSuffix(textfile.FirstLine(start), "\r"), // 0.2: a text file; 0.1: every file
+		p + "\n", p + "\r\n", "\ufeff" + p, string(wide) + "\r\x00", string(wide), // the same if the file is lost and the passphrase is typed
+	} {
+		if candidate != "" && !slices.Contains(unique, candidate) {
+			unique = append(unique, candidate)
 		}
 	}
 	return unique, nil
 }
 
-// readPassphrase returns the passphrase, and the bytes that a file has for it.
-func readPassphrase(file string, getenv func(string) string, fresh bool) (all []string, err error) {
+// readPassphrase returns the passphrase, and the bytes that it was read from.
+func readPassphrase(file string, getenv func(string) string, fresh bool) (string, []byte, error) {
+	if file != "" {
+		data, err := readPassphraseFile(file)
+		if err != nil {
+			return "", nil, fmt.Errorf("read passphrase: %w", err)
+		}
+		return parseFile(data), data, nil
+	}
 	p := getenv(PassphraseVariable)
-	switch {
-	case file != "":
-		all, err = passphraseFile(file)
-	case p != "":
-		all = []string{p}
-	default:
-		all = []string{""}
-		all[0], err = Prompt(os.Stdin, "Passphrase: ")
-		if err == nil && fresh {
-			p, err = Prompt(os.Stdin, "Once more: ")
-			if err == nil && all[0] != p {
-				err = errors.New("the two passphrases differ")
-			}
+	if p == "" {
+		var err error
+		if p, err = promptPassphrase(fresh); err != nil {
+			return "", nil, err
 		}
 	}
-	if err == nil && all[0] == "" {
-		err = errors.New("the passphrase is empty")
-	}
-	return all, err
+	return ParsePassphrase([]byte(p)), []byte(p), nil
 }
 
-// passphraseFile returns the first line, since editors add a newline that nobody meant. A file that is not text is used as it is: it may be
-// random bytes.
-func passphraseFile(path string) ([]string, error) {
+func readPassphraseFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("read passphrase: %w", err)
+		return nil, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, 64<<10))
-	if err != nil {
-		return nil, fmt.Errorf("read passphrase: %w", err)
+	return io.ReadAll(io.LimitReader(f, maxPassphraseFile))
+}
+
+func promptPassphrase(twice bool) (string, error) {
+	p, err := Prompt(os.Stdin, "Passphrase: ")
+	if err != nil || !twice {
+		return p, err
 	}
-	raw := strings.TrimSuffix(textfile.FirstLine(data), "\r")
-	text, err := textfile.Decode(data)
-	if err != nil {
-		return []string{raw}, nil
+	again, err := Prompt(os.Stdin, "Once more: ")
+	if err == nil && again != p {
+		err = errors.New("the two passphrases differ")
 	}
-	return []string{textfile.FirstLine(text), raw}, nil
+	return p, err
 }
 
 // Prompt reads a line that the terminal does not show. It returns ErrNoPassphrase if there is no terminal.

@@ -85,6 +85,7 @@ func (x *source) apply(ctx context.Context, s *v1.GitSource, c git.Commit, rev r
 	marks := map[string]string{v1.AnnotationAppliedRevision: rev.String()}
 	maps.Copy(marks, o.Note.Annotations)
 	o.Set, o.Note = setOf(x.name), manifest.Note{Key: x.key(), Annotations: marks}
+	o.KeepData = true
 	o.Inherits = func(set string) bool { return x.of.isOrphaned(ctx, set) }
 	plan, err := manifest.Apply(ctx, x.of.UserStore, objects, o)
 	if errors.Is(err, manifest.ErrPruneTooMuch) {

@@ -8,5 +8,6 @@ type API interface {
 	TaskExec
 	Meter
 	Snapshots
+	VolumeData
 	VolumeBackups
 }

@@ -46,7 +46,7 @@ type PutBackupRequest struct {
 	Data            string // of the volume
 	Head, Key       []byte
 	Directory, File string
-	Keep            int // how many backups of the volume to keep, the newest; 0: all
+	Keep            int // for a scheduled backup: how many of them to keep, the newest
 }
 
 // BackupScheduler creates backups that are due, in the background.

@@ -18,6 +18,7 @@ const (
 	ReasonImageRepaired    = "ImageRepaired"
 	ReasonDatabaseRepaired = "DatabaseRepaired" // containerd's database was damaged and was recreated
 	ReasonNotEnforced      = "NotEnforced"      // a limit that the kernel does not support
+	ReasonUnmounted        = "Unmounted"        // the image declares a volume at which the task has no mount
 	ReasonServerSilent     = "ServerSilent"     // the server of a share that a task has mounted does not answer
 	ReasonServerBack       = "ServerBack"       // it answers again
 	ReasonKilled           = "Killed"           // a task that did not stop when asked to

@@ -47,6 +47,11 @@ type Task struct {
 	Attempt, Failures int
 	// Earlier marks a task that runs its earlier specification, because a change was rolled back. It is set by the caller, too.
 	Earlier bool
+	// KeepFiles keeps what the container has written to its root file system from one attempt to the next.
+	KeepFiles bool
+	// NeedsImageVolumes starts nothing if the image declares a volume at which the template has no mount. The State is then Pulling with the
+	// Reason ImageVolumes.
+	NeedsImageVolumes bool
 
 	Template    v1.TaskTemplate   // image, command, resources ... as the user wrote them
 	ImageDigest string            // pinned digest "sha256:...", or "" to resolve Template.Image here
@@ -110,6 +115,7 @@ type State struct {
 	Reason, Message   string   // while it is Running: why it is not ready
 	ImageDigest       string   // what Template.Image resolved to, "" while unknown
 	Platforms         []string // of the image, e.g. "linux/amd64", "linux/arm64"; nil while unknown
+	Unmounted         []string // volumes of the image at which the template has no mount; nil while unknown
 	Address           netip.Addr
 	PID               int // of the first process, in the host's pid namespace; 0 unless Running
 	StartedAt         time.Time

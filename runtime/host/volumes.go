@@ -12,6 +12,23 @@ import (
 type Volumes interface {
 	// ReconcileVolumes returns the states of volumes, in their order, and removes the data of those that end. It returns at once.
 	ReconcileVolumes(ctx context.Context, all []Volume) []VolumeState
+	// KeptData returns the data that no volume uses, oldest first.
+	KeptData() ([]v1.KeptData, error)
+}
+
+// VolumeData answers users about the data on a node, by its ID.
+type VolumeData interface {
+	// HasData reports whether the data of a volume is on the node, and complete.
+	HasData(ctx context.Context, id string) (bool, error)
+	// RemoveKept removes kept data and its snapshots for good.
+	RemoveKept(ctx context.Context, id string) error
+}
+
+// DirectReader reads the data of a volume without a snapshot.
+type DirectReader interface {
+	// ReadDirect calls read with the directory of data that no task writes, and returns ErrNotPossible otherwise. The context ends when a task
+	// starts. What was read counts only if unchanged returns nil afterwards.
+	ReadDirect(ctx context.Context, id string, read func(ctx context.Context, dir string, unchanged func() error) error) error
 }
 
 // Volume is data on this machine that outlives the tasks that use it.
@@ -29,6 +46,8 @@ type Volume struct {
 	Move MoveStep
 	// From is the node that has the data, for MoveFetch and MoveFinish.
 	From string
+	// Step is work on the data that is due. No task uses the volume meanwhile.
+	Step v1.VolumeStep
 	// Size limits the data, 0 for no limit.
 	Size int64
 }
@@ -76,6 +95,8 @@ type VolumeState struct {
 	Enforced bool
 	// Still is the turn for which nobody writes the data, 0 if tasks may.
 	Still int64
+	// Step is the result of the step that was asked for. Until there is one, the other fields mean nothing.
+	Step v1.VolumeStepResult
 	// Near means that a copy is almost complete, Done that it is complete or removed, as asked for in this turn.
 	Near, Done bool
 	// Copied is the number of bytes of the present pass over the data, where the first is Pass 1.

@@ -35,6 +35,9 @@ type Options struct {
 	Prunes func(meta.Object) bool
 	// Keeps, if not nil, selects objects that stay in the set unchanged even if it does not contain them.
 	Keeps func(meta.Key) bool
+	// KeepData makes pruning keep the data of volumes, whatever their retain says. It is for sources that nobody attends: a missing
+	// file or a bad commit can be put right, but deleted data cannot. It needs the store of a manager, not a client of the API.
+	KeepData bool
 	// Guard limits what pruning may remove.
 	Guard Guard
 	// EmptyFiles are files that should not be empty. Pruning is refused while there are any, see ErrEmptyFile.
@@ -89,6 +92,18 @@ type Plan struct {
 	// Trial has to be confirmed, or the changes are rolled back. It may be nil.
 	Trial *v1.Trial
 	notes []store.Op
+	kept  []store.Op // for volumes that are deleted with their owners, see keepData
+}
+
+// ops returns the operations of the steps, and those that they need.
+func (p Plan) ops() []store.Op {
+	ops := slices.Clone(p.kept)
+	for _, s := range p.Steps {
+		if s.Action != Unchanged {
+			ops = append(ops, s.op)
+		}
+	}
+	return ops
 }
 
 // Changes returns the number of steps that change something.
@@ -104,12 +119,7 @@ func (p Plan) Changes() int {
 
 // Commit applies all steps as a whole. store.ErrConflict means that an object has changed since the plan was made.
 func (p Plan) Commit(ctx context.Context, to store.Store) (store.Revision, error) {
-	ops := p.notes
-	for _, s := range p.Steps {
-		if s.Action != Unchanged {
-			ops = append(ops, s.op)
-		}
-	}
+	ops := slices.Concat(p.notes, p.ops())
 	if len(ops) == 0 {
 		return 0, nil
 	}
@@ -122,12 +132,7 @@ func (p Plan) Commit(ctx context.Context, to store.Store) (store.Revision, error
 // DryRun checks whether the plan would be accepted, without changing anything: it adds a condition on an existing object that is never
 // true.
 func (p Plan) DryRun(ctx context.Context, to store.Store, there meta.Key) error {
-	ops := []store.Op{{Verb: store.Check, Key: there, Guard: math.MaxInt64}}
-	for _, s := range p.Steps {
-		if s.Action != Unchanged {
-			ops = append(ops, s.op)
-		}
-	}
+	ops := append([]store.Op{{Verb: store.Check, Key: there, Guard: math.MaxInt64}}, p.ops()...)
 	if _, err := to.Commit(ctx, ops...); !errors.Is(err, store.ErrConflict) {
 		return err
 	}
@@ -172,6 +177,9 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	}
 	if err := errors.Join(wrong...); err != nil {
 		return plan, err
+	}
+	if o.KeepData {
+		plan.keepData(all)
 	}
 	if len(o.Note.Annotations) > 0 {
 		err = plan.note(ctx, in, o.Note)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
 )
 
@@ -71,6 +72,35 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 		return nil, fmt.Errorf("%w: %s; would remove %s: write the file again, or remove it, too", ErrEmptyFile, strings.Join(o.EmptyFiles, ", "), names(steps))
 	}
 	return steps, nil
+}
+
+// keepData sets retain to Keep in the volumes that the plan deletes, and in those that go with an object that it deletes, like the
+// volumes of slots. Agents of all releases obey that field. It changes in the same commit, so that a plan that is refused changes nothing.
+func (p *Plan) keepData(all []meta.Object) {
+	steps, deleted := map[meta.Key]*Step{}, map[meta.Key]bool{}
+	for i, s := range p.Steps {
+		steps[s.Key], deleted[s.Key] = &p.Steps[i], s.Action == Deleted
+	}
+	for _, o := range all {
+		v, ok := o.(*v1.Volume)
+		if !ok || !v.Metadata.Deleted.IsZero() {
+			continue
+		}
+		owner := meta.Key{Kind: v.Metadata.Owner.Kind, Name: v.Metadata.Owner.Name}
+		if !deleted[v.Key()] && !deleted[owner] && !deleted[meta.Key{Kind: v.Kind, Name: v.Spec.SlotOf}] {
+			continue
+		}
+		kept := meta.CloneOf(v)
+		kept.Spec.Retain = v1.RetainKeep
+		switch s := steps[v.Key()]; {
+		case s != nil && s.Action == Configured:
+			s.To.(*v1.Volume).Spec.Retain = v1.RetainKeep
+		case !deleted[v.Key()]: // even if it says Keep: it may be about to get the retain of its owner
+			p.kept = append(p.kept, store.UpdateOp(kept))
+		case v.Spec.Retain != v1.RetainKeep:
+			s.op.Final = kept
+		}
+	}
 }
 
 // shownNames is the number of objects that an error names.

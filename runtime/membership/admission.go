@@ -100,7 +100,7 @@ func (a *Admission) isPromoted(ctx context.Context, node string) bool {
 		return false
 	}
 	status := o.(*v1.Node).Status
-	return status.Role == v1.RoleWorker && meta.ReleaseOf(status.Version) == meta.Release
+	return status.Role == v1.RoleWorker && meta.ReleaseOf(status.Version) != meta.FirstRelease
 }
 
 // Login implements server.Membership.

@@ -207,7 +207,7 @@ func (m *controlPlane) followManifests(ctx context.Context) error {
 	m.imageDir.Wait(ctx)
 	apply := func(ctx context.Context, objects []meta.Object) error {
 		plan, err := manifest.Apply(store.WithAuthor(ctx, "manifests "+m.ManifestsDir), m.apiStore, objects, manifest.Options{
-			Set: manifestSet, Prune: true, Guard: manifest.GuardShrink, EmptyFiles: manifest.EmptyFiles(m.ManifestsDir)})
+			Set: manifestSet, Prune: true, KeepData: true, Guard: manifest.GuardShrink, EmptyFiles: manifest.EmptyFiles(m.ManifestsDir)})
 		if errors.Is(err, manifest.ErrPruneTooMuch) {
 			err = fmt.Errorf("%w; if that is intended: warrenctl apply -f %s --set %s --prune --force", err, m.ManifestsDir, manifestSet)
 		}

@@ -33,7 +33,9 @@ func (s callers) ofCall(ctx context.Context) access.Caller {
 	switch info := p.AuthInfo.(type) {
 	case localPeer:
 		c = access.Caller{Role: v1.RoleAdmin, Name: info.user}
-	case credentials.TLSInfo:
+	case tlsPeer:
+		c = s.ofTLS(ctx, info.State)
+	case credentials.TLSInfo: // through net/http
 		c = s.ofTLS(ctx, info.State)
 	}
 	c.Address, c.Machine = p.Addr.String(), machineID(ctx)
@@ -141,12 +143,13 @@ type acceptedCreds struct{}
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (acceptedCreds) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn := &prefaceConn{Conn: c}
 	if t := tlsConn(c); t != nil {
 		info := credentials.TLSInfo{State: t.ConnectionState()}
 		info.SecurityLevel = credentials.PrivacyAndIntegrity
-		return c, info, nil
+		return conn, tlsPeer{info, &conn.preface}, nil
 	}
-	return c, localPeer{credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}, localUser(c)}, nil
+	return conn, localPeer{credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}, localUser(c), &conn.preface}, nil
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -163,10 +166,17 @@ func (o acceptedCreds) Clone() credentials.TransportCredentials { return o }
 // OverrideServerName implements credentials.TransportCredentials.
 func (acceptedCreds) OverrideServerName(string) error { return nil }
 
+// tlsPeer is the other side of a TLS connection.
+type tlsPeer struct {
+	credentials.TLSInfo
+	*preface
+}
+
 // localPeer is the other side of a unix socket, which file permissions have let in.
 type localPeer struct {
 	credentials.CommonAuthInfo
 	user string
+	*preface
 }
 
 // AuthType implements credentials.AuthInfo.

@@ -84,7 +84,7 @@ func (s warrenServer) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.Co
 	if err != nil {
 		return nil, err
 	}
-	rev, err := view.Commit(ctx, ops...)
+	rev, err := commitAs(ctx, view, callerRelease(ctx), ops)
 	if err != nil {
 		return nil, err
 	}
@@ -94,12 +94,15 @@ func (s warrenServer) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.Co
 // Preview implements the API.
 func (s warrenServer) Preview(ctx context.Context, r *rpc.PreviewRequest) (*rpc.PreviewResponse, error) {
 	key := r.GetObject().GetKey()
-	op, err := decodeOp(s.config.Kinds, &rpc.Op{Verb: rpc.Verb_PUT, Key: key, Json: r.GetObject().GetJson()})
+	op, err := decodeOp(s.config.Kinds, &rpc.Op{Verb: rpc.Verb_PUT, Key: key, Json: r.GetObject().GetJson(), Guard: store.Any})
 	if err != nil {
 		return nil, rpc.Invalid("%s: %v", key.Meta(), err)
 	}
 	view, err := s.access.View(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if op, err = keepUnsupported(ctx, view, callerRelease(ctx), op); err != nil {
 		return nil, err
 	}
 	o, err := store.Preview(ctx, view, op.Object)

@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
 	"warren.io/warren/apis/meta"
@@ -55,7 +54,7 @@ type named struct {
 func (n named) Get(ctx context.Context, k meta.Key) (meta.Object, error) {
 	who := "nobody"
 	if p, ok := peer.FromContext(ctx); ok {
-		if t, ok := p.AuthInfo.(credentials.TLSInfo); ok {
+		if t, ok := p.AuthInfo.(tlsPeer); ok {
 			who = t.State.PeerCertificates[0].Subject.CommonName
 		}
 	}

@@ -90,6 +90,25 @@ func (v volumesServer) RemoveSnapshot(ctx context.Context, r *rpc.SnapshotReques
 	return &rpc.RemoveSnapshotResponse{}, h.RemoveSnapshot(ctx, volume, r.GetName())
 }
 
+// HasData implements the API.
+func (v volumesServer) HasData(ctx context.Context, r *rpc.DataRequest) (*rpc.HasDataResponse, error) {
+	h, err := v.machines.ofNode(ctx, "volumes")
+	if err != nil {
+		return nil, err
+	}
+	exists, err := h.HasData(ctx, r.GetData())
+	return &rpc.HasDataResponse{Exists: exists}, err
+}
+
+// RemoveKept implements the API.
+func (v volumesServer) RemoveKept(ctx context.Context, r *rpc.DataRequest) (*rpc.RemoveKeptResponse, error) {
+	h, err := v.machines.ofNode(ctx, "volumes")
+	if err != nil {
+		return nil, err
+	}
+	return &rpc.RemoveKeptResponse{}, h.RemoveKept(ctx, r.GetData())
+}
+
 // volumeBackupsServer implements the VolumeBackups service.
 type volumeBackupsServer struct {
 	rpc.UnimplementedVolumeBackupsServer

@@ -324,6 +324,9 @@ func (d disks) ReconcileVolumes(ctx context.Context, all []host.Volume) []host.V
 	return out
 }
 
+// KeptData implements host.Volumes.
+func (d disks) KeptData() ([]v1.KeptData, error) { return d.n.machine.KeptData() }
+
 // readVolume returns the data of a volume on another node.
 func (n *node) readVolume(from, volume string) (data int64, made, ok bool) {
 	other := n.w.byName[from]

@@ -128,6 +128,13 @@ func (a *admitted) admitDelete(kind *meta.Kind, op Op, old meta.Object) (Op, err
 		return op, nil
 	}
 	marked := old.Clone()
+	if op.Final != nil {
+		put, err := a.admitPut(kind, Op{Verb: Put, Key: op.Key, Object: op.Final, Guard: op.Guard}, old)
+		if err != nil {
+			return op, err
+		}
+		marked = put.Object
+	}
 	if marked.Meta().Deleted.IsZero() {
 		marked.Meta().Deleted = a.now().UTC()
 	}
@@ -136,6 +143,7 @@ func (a *admitted) admitDelete(kind *meta.Kind, op Op, old meta.Object) (Op, err
 
 func (a *admitted) admitPut(kind *meta.Kind, op Op, old meta.Object) (Op, error) {
 	switch {
+	case kind.UserRequests:
 	case !kind.UserWritable():
 		return op, fmt.Errorf("write %s: %w: only the system writes this kind", op.Key, ErrForbidden)
 	case !kind.UserWrites && old == nil:

@@ -64,6 +64,8 @@ type Op struct {
 	Key    meta.Key
 	Object meta.Object
 	Guard  Revision
+	// Final, in a Delete through Admit, is written together with the deletion, so that the finalizers see no other version.
+	Final meta.Object
 }
 
 // CreateOp creates an object that must not exist yet.

@@ -203,3 +203,25 @@ func TestKeeper(t *testing.T) {
 		})
 	}
 }
+
+// A trial neither deletes a volume nor does its rollback: tasks may have written to it meanwhile.
+func TestVolumesOutliveTrials(t *testing.T) {
+	people := store.Admit(memstore.New(), v1.Kinds, time.Now)
+	volume := meta.New[v1.Volume]("db")
+	volume.Spec.Retain = v1.RetainDelete
+	o := manifest.Options{Set: "shop", Prune: true, Confirm: time.Hour}
+	plan, err := manifest.Apply(t.Context(), people, append(objects(t, map[string]string{"a": "a:1"}), volume), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := RollBack(t.Context(), people, plan.Trial); err != nil || images(t, people) != "" {
+		t.Fatalf("%v; there are %s", err, images(t, people))
+	}
+	o.Guard = manifest.GuardNone
+	if _, err := manifest.Apply(t.Context(), people, objects(t, map[string]string{"b": "b:1"}), o); !errors.Is(err, manifest.ErrNotTriable) {
+		t.Errorf("a trial that prunes the volume: %v", err)
+	}
+	if _, err := people.Get(t.Context(), volume.Key()); err != nil {
+		t.Error(err)
+	}
+}

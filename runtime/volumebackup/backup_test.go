@@ -322,3 +322,50 @@ func (l limited) end(e *entry) error {
 	}
 	return l.unpacker.end(e)
 }
+
+// deepTree creates a file below so many directories with long names.
+func deepTree(t *testing.T, depth int) string {
+	dir, name := t.TempDir(), strings.Repeat("d", 250)
+	root, err := os.OpenRoot(dir)
+	must(t, err)
+	for range depth {
+		must(t, root.Mkdir(name, 0o755))
+		next, err := root.OpenRoot(name)
+		must(t, errors.Join(err, root.Close()))
+		root = next
+	}
+	must(t, errors.Join(root.WriteFile("file", []byte("deep"), 0o600), root.Link("file", "link"), root.Close()))
+	return dir
+}
+
+// TestLongPaths: a tree with paths beyond PATH_MAX is restored, and one that could not be is refused when it is written.
+func TestLongPaths(t *testing.T) {
+	to := t.TempDir()
+	must(t, reader(t, saved(t, deepTree(t, 20))).Restore(t.Context(), to, &RestoreProgress{}, never))
+	root, err := os.OpenRoot(to)
+	must(t, err)
+	defer root.Close()
+	if data, err := root.ReadFile(strings.Repeat(strings.Repeat("d", 250)+"/", 20) + "link"); err != nil || string(data) != "deep" {
+		t.Errorf("got %q, %v", data, err)
+	}
+	_, err = source(deepTree(t, maxPath/250)).Write(t.Context(), &bytes.Buffer{})
+	if err == nil || !strings.Contains(err.Error(), "a backup holds paths of less than") || len(err.Error()) > 300 {
+		t.Errorf("a path that is too long: %.400v", err)
+	}
+}
+
+// TestCheck: a backup that the reader refuses gets no end.
+func TestCheck(t *testing.T) {
+	for _, first := range []uint32{0, 1, 2} {
+		for _, size := range []int64{3 * blockSize, -1} {
+			s := source("")
+			s.First, s.Check = first, true
+			_, err := s.WriteFrom(t.Context(), &bytes.Buffer{}, func(to Sink) error {
+				return errors.Join(to.Data("a", 0, make([]byte, 3*blockSize)), to.End(Entry{Path: "a", Mode: unix.S_IFREG, Size: size}))
+			})
+			if errors.Is(err, errRecord) != (size < 0) || size > 0 && err != nil {
+				t.Errorf("from block %d, size %d: %v", first, size, err)
+			}
+		}
+	}
+}

@@ -4,9 +4,9 @@ package volumebackup
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -17,54 +17,26 @@ import (
 	"warren.io/warren/runtime/mirror"
 )
 
-// packer converts a tree to records, and fills blocks with them. The same tree gives the same blocks; the data of those before the first one wanted
-// is not read.
-type packer struct {
-	ctx    context.Context
-	top    string
-	first  uint32
-	number uint32 // of the present block
-	block  []byte
-	emit   func(number uint32, block []byte) ([]byte, error) // returns a buffer for the next block
-	links  map[[2]uint64]string
-	Totals
+// Write writes a backup, or the rest of one.
+func (s Source) Write(ctx context.Context, w io.Writer) (Totals, error) {
+	return s.pack(ctx, w, func(p *packer) error {
+		t := &treePacker{packer: p, top: s.Dir, links: map[[2]uint64]string{}}
+		return mirror.Walk(ctx, s.Dir, t.add, t.end)
+	})
 }
 
-// wanted reports whether the present block will be written.
-func (p *packer) wanted() bool { return p.number >= p.first }
-
-// flush completes the present block.
-func (p *packer) flush() (err error) {
-	if len(p.block) == 0 {
-		return nil
-	}
-	if err := p.ctx.Err(); err != nil {
-		return err
-	}
-	if p.wanted() {
-		p.block, err = p.emit(p.number, p.block)
-	}
-	p.number, p.block = p.number+1, p.block[:0]
-	return err
-}
-
-// put appends a record, which is never split.
-func (p *packer) put(record []byte) error {
-	if len(record) > maxBlock {
-		return errors.New("its attributes are too large for a backup")
-	}
-	if len(p.block)+len(record) > blockSize {
-		if err := p.flush(); err != nil {
-			return err
-		}
-	}
-	p.block = append(p.block, record...)
-	return nil
+// treePacker converts a tree to records. The same tree gives the same blocks.
+type treePacker struct {
+	*packer
+	top   string
+	links map[[2]uint64]string
 }
 
 // add adds an entry, except the end of a directory.
-func (p *packer) add(e *mirror.Entry) error {
+func (p *treePacker) add(e *mirror.Entry) error {
 	switch {
+	case len(e.Path) >= maxPath:
+		return checkPath(e.Path)
 	case e.Is(unix.S_IFDIR):
 		return p.put(text([]byte{recordDir}, e.Path))
 	case !e.Is(unix.S_IFREG):
@@ -85,7 +57,7 @@ func (p *packer) add(e *mirror.Entry) error {
 }
 
 // end adds the metadata of an entry, after its content.
-func (p *packer) end(e *mirror.Entry) error {
+func (p *treePacker) end(e *mirror.Entry) error {
 	out, err := newEntry(e)
 	if err == nil {
 		p.Entries++
@@ -98,7 +70,7 @@ func (p *packer) end(e *mirror.Entry) error {
 }
 
 // failed adds the path to an error. A missing file is an error here, although Walk would skip it.
-func (p *packer) failed(e *mirror.Entry, err error) error {
+func (p *treePacker) failed(e *mirror.Entry, err error) error {
 	if errors.Is(err, mirror.ErrGone) {
 		err = errors.New("it is gone: somebody changes the tree")
 	}
@@ -106,7 +78,7 @@ func (p *packer) failed(e *mirror.Entry, err error) error {
 }
 
 // file adds the data of a file, without its holes.
-func (p *packer) file(e *mirror.Entry) error {
+func (p *treePacker) file(e *mirror.Entry) error {
 	size := e.Stat.Size
 	if size == 0 {
 		return nil
@@ -128,34 +100,9 @@ func (p *packer) file(e *mirror.Entry) error {
 		if from, err = f.Seek(data, unix.SEEK_HOLE); err != nil {
 			return err
 		}
-		if err := p.extent(f, e.Path, data, min(from, size)); err != nil {
+		if err := p.extent(io.NewSectionReader(f, data, from-data), e.Path, data, min(from, size)); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// extent reads data directly into blocks.
-func (p *packer) extent(f *os.File, name string, from, to int64) error {
-	for from < to {
-		head := 1 + 3*numberBytes + len(name)
-		if blockSize-len(p.block) < head+int(min(to-from, leastData)) {
-			if err := p.flush(); err != nil {
-				return err
-			}
-		}
-		n := int(min(to-from, int64(blockSize-len(p.block)-head)))
-		b := text(append(p.block, recordData), name)
-		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(from)), uint64(n))
-		at := len(b)
-		b = b[:at+n] // within its capacity
-		if p.wanted() {
-			if got, err := f.ReadAt(b[at:], from); got < n {
-				return errors.Join(fmt.Errorf("it ended at byte %d of %d: somebody changes it", from+int64(got), to), ignoreEOF(err))
-			}
-		}
-		p.block, from = b, from+int64(n)
-		p.Bytes += int64(n)
 	}
 	return nil
 }

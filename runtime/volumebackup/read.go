@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -177,4 +178,13 @@ func (r *Reader) FindEnd(ctx context.Context) (next uint32, at int64, end bool, 
 		err = nil
 	}
 	return next, at, end, err
+}
+
+// VerifyFile reads a whole backup from its start, as a restore does.
+func VerifyFile(ctx context.Context, f io.ReaderAt, key []byte) error {
+	r, err := OpenWithKey(io.NewSectionReader(f, 0, math.MaxInt64), key)
+	if err == nil {
+		_, err = r.Verify(ctx)
+	}
+	return err
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"path/filepath"
+	"strings"
 
 	"warren.io/warren/runtime/mirror"
 )
@@ -16,7 +16,7 @@ const (
 	recordData  = 'w'      // path, offset, bytes of a file
 	recordEnd   = 'e'      // entry: the file or directory is complete
 	recordLink  = 'l'      // path, path of the file that it is a hard link to
-	maxPath     = 4096     // PATH_MAX of Linux
+	maxPath     = 64 << 10 // more than PATH_MAX: trees are walked and restored one directory at a time
 	leastData   = 64 << 10 // space that a block must have left to continue a large file there
 	numberBytes = binary.MaxVarintLen64
 )
@@ -59,11 +59,22 @@ type cursor struct{ mirror.Reader }
 // path parses a path, and refuses any that leads out of the volume.
 func (c *cursor) path() string {
 	p := c.Text()
-	if p != "" && (p == "." || !filepath.IsLocal(p) || path.Clean(p) != p) || len(p) >= maxPath {
-		c.Fail(fmt.Errorf("%w: %.80q is not a path in a volume", errRecord, p))
+	if err := checkPath(p); err != nil {
+		c.Fail(fmt.Errorf("%w: %w", errRecord, err))
 		return ""
 	}
 	return p
+}
+
+// checkPath applies the rules of Linux on every system, since a backup may be read anywhere.
+func checkPath(p string) error {
+	switch {
+	case len(p) >= maxPath:
+		return fmt.Errorf("the path that begins with %.80q has %d bytes; a backup holds paths of less than %d", p, len(p), maxPath)
+	case p != "" && (path.Clean("/"+p) != "/"+p || strings.ContainsRune(p, 0)):
+		return fmt.Errorf("%.80q is not a path in a volume", p)
+	}
+	return nil
 }
 
 func (c *cursor) entry() *entry {

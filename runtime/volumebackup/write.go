@@ -1,8 +1,7 @@
-//go:build linux
-
 package volumebackup
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,8 +9,9 @@ import (
 	"io"
 	"sync"
 
+	"github.com/klauspost/compress/zstd"
+
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/mirror"
 )
 
 // Source is what a backup is created from.
@@ -21,20 +21,22 @@ type Source struct {
 	Blocks *encryption.Blocks
 	// First is the first block, to resume an interrupted backup. 0 means all of it, with its header.
 	First uint32
+	// Check passes each block through the reader before it is written, for a receiver that does not read the backup back with its key.
+	Check bool
 }
 
 var errTooLarge = errors.New("the volume is too large for a backup")
 
-// Write writes a backup, or the rest of one.
-func (s Source) Write(ctx context.Context, w io.Writer) (Totals, error) {
-	t, err := s.write(ctx, w)
+// pack writes a backup with the records that fill adds.
+func (s Source) pack(ctx context.Context, w io.Writer, fill func(*packer) error) (Totals, error) {
+	t, err := s.write(ctx, w, fill)
 	if err != nil {
 		err = fmt.Errorf("write backup of volume %s: %w", s.About.Volume, err)
 	}
 	return t, err
 }
 
-func (s Source) write(ctx context.Context, w io.Writer) (t Totals, err error) {
+func (s Source) write(ctx context.Context, w io.Writer, fill func(*packer) error) (t Totals, err error) {
 	if s.First == 0 {
 		if _, err := w.Write(s.Blocks.Header()); err != nil {
 			return t, err
@@ -45,9 +47,14 @@ func (s Source) write(ctx context.Context, w io.Writer) (t Totals, err error) {
 		return t, err
 	}
 	defer squeezing.zstd.Close()
+	check := checker{Source: s}
+	if check.unzip, err = newDecoder(); err != nil {
+		return t, err
+	}
+	defer check.unzip.Close()
 	room, out := sync.Pool{New: func() any { return make([]byte, 0, blockSize+blockSize/16) }}, sync.Pool{New: func() any { return make([]byte, 0, blockSize+blockSize/16) }}
 	err = pipeline(ctx, workers(), func(give func(*backupBlock) error) error {
-		t, err = s.blocks(ctx, func(number uint32, last bool, block []byte) ([]byte, error) {
+		t, err = s.blocks(ctx, fill, func(number uint32, last bool, block []byte) ([]byte, error) {
 			return room.Get().([]byte)[:0], give(&backupBlock{frame: frame{number: number, last: last}, block: block}) //nolint:forcetypeassert // as New makes them
 		})
 		return err
@@ -64,6 +71,9 @@ func (s Source) write(ctx context.Context, w io.Writer) (t Totals, err error) {
 		out.Put(spare) //nolint:staticcheck // a slice's header is nothing beside a block
 		return nil
 	}, func(m *backupBlock) error {
+		if err := check.read(m.data); err != nil {
+			return fmt.Errorf("it could not be restored: %w", err)
+		}
 		_, err := squeezing.time(func() (int, error) { return w.Write(m.data) })
 		room.Put(m.data[:0]) //nolint:staticcheck // as above
 		return err
@@ -71,8 +81,36 @@ func (s Source) write(ctx context.Context, w io.Writer) (t Totals, err error) {
 	return t, err
 }
 
+// checker reads the frames of a backup as a restore does, if Check is set.
+type checker struct {
+	Source
+	unzip *zstd.Decoder
+	count uint32 // of frames so far
+	at    int64
+	last  backupBlock // for its buffers
+	Totals
+}
+
+func (c *checker) read(sealed []byte) (err error) {
+	if !c.Check {
+		return nil
+	}
+	m := &c.last
+	if m.frame, err = readFrame(bytes.NewReader(sealed), c.First+c.count, c.at, m.data); err != nil {
+		return err
+	}
+	c.count, c.at = c.count+1, c.at+m.size()
+	if m.block, err = m.open(c.Blocks, c.unzip, m.block); err != nil {
+		return err
+	}
+	if m.number == 0 || m.last && c.First > 1 { // the About has no records, and the totals include blocks that were not seen
+		return nil
+	}
+	return c.apply(m, discardSink{})
+}
+
 // blocks creates the blocks from First on, before they are compressed.
-func (s Source) blocks(ctx context.Context, emit func(number uint32, last bool, block []byte) ([]byte, error)) (Totals, error) {
+func (s Source) blocks(ctx context.Context, fill func(*packer) error, emit func(number uint32, last bool, block []byte) ([]byte, error)) (Totals, error) {
 	block := make([]byte, 0, blockSize+blockSize/16) // with room to encrypt it in place
 	s.About.Format = Format
 	if s.First == 0 {
@@ -84,14 +122,14 @@ func (s Source) blocks(ctx context.Context, emit func(number uint32, last bool, 
 			return Totals{}, err
 		}
 	}
-	p := &packer{ctx: ctx, top: s.Dir, first: s.First, number: 1, block: block, links: map[[2]uint64]string{}}
+	p := &packer{ctx: ctx, first: s.First, number: 1, block: block}
 	p.emit = func(number uint32, block []byte) ([]byte, error) {
 		if number >= plainBit-1 {
 			return nil, errTooLarge
 		}
 		return emit(number, false, block)
 	}
-	err := mirror.Walk(ctx, s.Dir, p.add, p.end)
+	err := fill(p)
 	if err == nil {
 		err = p.flush()
 	}

@@ -80,6 +80,8 @@ func (s *explainer) describeStopping(t *v1.Task) string {
 func (v *Input) describePending(t *v1.Task) string {
 	words := v.Explanations[taskKey(t.Metadata.Name)]
 	switch {
+	case v1.WaitsForPredecessor(t):
+		return "is pending: it " + t.Status.Pending[0].Message
 	case len(words) == 1 && (len(t.Spec.Volumes()) == 0 || len(t.Status.Pending) == 0): // otherwise Pending says where the data is
 		return "is pending: no node fits: " + words[0]
 	case len(t.Status.Pending) == 0:
@@ -268,6 +270,7 @@ func (s *explainer) addOrigin(t *v1.Task) {
 func (s *explainer) addNextCommand(t *v1.Task) {
 	st := &t.Status
 	switch {
+	case !st.Ready && s.addRestores(t):
 	case st.Reason == imagePull:
 		s.addMissingImage(t)
 		s.addCommand("warrenctl help images")

@@ -63,12 +63,16 @@ func TestVolumeInUse(t *testing.T) {
 		`user root changed service/web: spec.command set to ["/other"] 1s ago (revision 11)`)
 }
 
-// Who only reads a volume, or writes one that many may write, makes way for want of room and of nothing else.
+// A task that only reads a volume makes way for want of room. One that writes it stops first, also if many may write.
 func TestVolumeShared(t *testing.T) {
 	for name, c := range map[string]struct {
 		access   v1.VolumeAccess
 		readOnly bool
-	}{"reads": {v1.SingleWriter, true}, "many writers": {v1.ManyWriters, false}} {
+		why      string
+	}{
+		"reads":        {v1.SingleWriter, true, "there is no room for web-1-2 beside it"},
+		"many writers": {v1.ManyWriters, false, "web-1-2 starts only when it has stopped: the service writes a volume or a host path"},
+	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			r.current("n1", v1.NodeReady)
@@ -82,7 +86,7 @@ func TestVolumeShared(t *testing.T) {
 			r.run("web-1-1")
 			r.as("user root", r.web(func(s *v1.Service) { uses(s); s.Spec.Command = []string{"/other"} }))
 			r.status("web-1-2", func(s *v1.TaskStatus) { s.Phase, s.Reason = v1.TaskPreparing, v1.ReasonPrepared })
-			r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 0s ago because the template of service web changed, and there is no room for web-1-2 beside it; "+
+			r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 0s ago because the template of service web changed, and "+c.why+"; "+
 				`user root changed service/web: spec.command set to ["/other"] 0s ago (revision 11)`)
 		})
 	}

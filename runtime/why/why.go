@@ -1,4 +1,4 @@
-// Package why explains why a task, a service or a node is as it is. It uses the stored objects, including events, and what the
+// Package why explains why a task, a service, a node or a volume is as it is. It uses the stored objects, including events, and what the
 // controllers know: the reasons of their last decisions (control.Trace), and why they leave objects as they are (control.Explain).
 package why
 
@@ -46,7 +46,7 @@ func (a Answer) Lines() []string {
 	return out
 }
 
-// Explain explains a task, a service or a node. It returns false if nothing is known about it.
+// Explain explains a task, a service, a node or a volume. It returns false if nothing is known about it.
 func Explain(v Input, key meta.Key) (Answer, bool) {
 	s := &explainer{Input: v, key: key}
 	o, there := v.Snapshot.Get(key)
@@ -57,6 +57,8 @@ func Explain(v Input, key meta.Key) (Answer, bool) {
 		s.service(x)
 	case *v1.Node:
 		s.node(x)
+	case *v1.Volume:
+		s.volume(x)
 	}
 	if !there && !s.gone() {
 		return Answer{}, false
@@ -66,7 +68,7 @@ func Explain(v Input, key meta.Key) (Answer, bool) {
 
 // Supported reports whether objects of a kind can be explained.
 func Supported(kind string) bool {
-	return kind == v1.TaskKind.Name || kind == v1.ServiceKind.Name || kind == v1.NodeKind.Name
+	return kind == v1.TaskKind.Name || kind == v1.ServiceKind.Name || kind == v1.NodeKind.Name || kind == v1.VolumeKind.Name
 }
 
 // explainer builds an answer.

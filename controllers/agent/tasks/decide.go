@@ -59,6 +59,9 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 		Name: t.Metadata.Name, UID: t.Metadata.UID, Service: t.Spec.Service, Slot: t.Spec.Slot, Attempt: attempt, Failures: failures,
 		Template: t.Spec.TaskTemplate, ImageDigest: cmp.Or(t.Spec.ImageDigest, d.status.ImageDigest), Labels: t.Metadata.Labels,
 	}
+	if t.Metadata.Annotations[v1.AnnotationCompose] != "" {
+		d.want.KeepFiles, d.want.NeedsImageVolumes = true, true
+	}
 }
 
 var phaseOrder = map[v1.TaskPhase]int{
@@ -83,6 +86,9 @@ func (d *decision) observe(t *v1.Task, s *host.State, now time.Time) {
 	}
 	if s.ImageDigest != "" {
 		st.ImageDigest, st.Platforms = s.ImageDigest, s.Platforms
+	}
+	if s.Unmounted != nil && !s.Earlier {
+		st.Unmounted = s.Unmounted
 	}
 	if st.PID = 0; s.Address.IsValid() {
 		st.Address = s.Address.String()

@@ -41,7 +41,7 @@ func (c *Controller) Contract() control.Contract {
 			{Kind: "Service", Items: serviceChanged},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Items: volumeChanged}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
-			"startedAt,finishedAt,exitCode,exitReason,devices}"},
+			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted}"},
 		Finalizer: []string{"Task"},
 	}
 }
@@ -86,6 +86,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		}
 		d.switchTemplate(given[i], t, s)
 		c.addVolumes(tx, t, s, all, running, &d)
+		d.waitForStray(t, s, all, states)
 		d.addSources(t, s, delivered)
 		c.checkDependencies(tx, t, s, all, states, &d)
 		c.checkDevices(tx, t, s, all, &d)
@@ -152,6 +153,7 @@ func same(a, b *v1.TaskStatus) bool {
 		a.Message == b.Message && a.ImageDigest == b.ImageDigest && a.Address == b.Address && a.PID == b.PID &&
 		a.ExitReason == b.ExitReason && a.StartedAt.Equal(b.StartedAt) && a.FinishedAt.Equal(b.FinishedAt) &&
 		slices.Equal(a.Platforms, b.Platforms) && slices.Equal(a.Pending, b.Pending) && slices.Equal(a.Devices, b.Devices) &&
+		slices.Equal(a.Unmounted, b.Unmounted) &&
 		(a.ExitCode == b.ExitCode || a.ExitCode != nil && b.ExitCode != nil && *a.ExitCode == *b.ExitCode)
 }
 

@@ -65,6 +65,9 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 		if v1.MoveStopsTasks(v) {
 			reason, wait = v1.ReasonUndelivered, fmt.Sprintf("waits for volume %s, which is on its way to node %s", name, v.Status.Move.To)
 		}
+		if why := v1.StepReason(v); why != "" {
+			reason, wait = v1.ReasonUndelivered, fmt.Sprintf("waits for volume %s, which %s", name, why)
+		}
 		d.want.Volumes = append(d.want.Volumes, host.Volume{Name: name, UID: v.Metadata.UID, Made: v.Status.Made, Adopt: v.Spec.Adopt, Turn: v.Status.Move.Turn})
 		if !mounts[name] || v.Spec.Access != v1.SingleWriter {
 			continue

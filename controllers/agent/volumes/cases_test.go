@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/control/controltest"
 	"warren.io/warren/runtime/host"
@@ -14,6 +15,7 @@ import (
 type disk struct {
 	c      *controltest.Case
 	States map[string]host.VolumeState `json:"states"`
+	Kept   []v1.KeptData               `json:"kept"`
 }
 
 // ReconcileVolumes implements host.Volumes.
@@ -27,6 +29,9 @@ func (d *disk) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vol
 	d.c.Host = asked
 	return out
 }
+
+// KeptData implements host.Volumes.
+func (d *disk) KeptData() ([]v1.KeptData, error) { return d.Kept, nil }
 
 func TestCases(t *testing.T) {
 	controltest.Run(t, func(t *testing.T, c *controltest.Case) control.Controller {

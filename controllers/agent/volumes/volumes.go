@@ -1,4 +1,5 @@
-// Package volumes reports the state of the volumes on a node, and has their data kept or removed when they are deleted.
+// Package volumes reports the state of the volumes and the kept data on a node, carries out steps, and has the data of deleted volumes
+// kept or removed.
 package volumes
 
 import (
@@ -26,8 +27,8 @@ type Controller struct {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Volume", Items: volumeChanged}, {Kind: "Cluster"}, {Kind: "Task", Items: taskRemoved}, {Kind: "Node", Items: c.diskFullChanged}},
-		Writes: []string{"Volume.status.{path,made,used,free,enforced,conditions}",
+		Reads: []control.Input{{Kind: "Volume", Items: volumeChanged}, {Kind: "Cluster"}, {Kind: "Task", Items: taskRemoved}, {Kind: "Node", Items: c.nodeChanged}},
+		Writes: []string{"Volume.status.{path,made,used,free,enforced,conditions,stepResult}", "Node.status.kept",
 			"Volume.status.move.{still,near,arrived,cleared,clearedBy,copied,pass,message}"},
 		Finalizer: []string{"Volume"},
 	}
@@ -45,9 +46,10 @@ func volumeChanged(old, new meta.Object) []string {
 	return control.One(old, new)
 }
 
-// taskRemoved triggers a run, since a deleted volume may have waited for the task.
+// taskRemoved triggers a run if a task is gone or has ended, since a deleted volume or a step may have waited for that.
 func taskRemoved(old, new meta.Object) []string {
-	if new != nil || len(old.(*v1.Task).Spec.Volumes()) == 0 {
+	if old == nil || new != nil && (old.(*v1.Task).Status.Phase.Terminal() || !new.(*v1.Task).Status.Phase.Terminal()) ||
+		len(old.(*v1.Task).Spec.Volumes()) == 0 {
 		return nil
 	}
 	return control.One(old, new)
@@ -59,36 +61,23 @@ const pollInterval = time.Minute
 // Reconcile implements control.Controller.
 func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (control.Result, error) {
 	all := control.Where[v1.Volume](tx, v1.ByNode, c.Node)
-	if len(all) == 0 {
+	var ask []host.Volume
+	var states []host.VolumeState
+	if len(all) > 0 {
+		ask = c.requests(tx, all)
+		states = c.Host.ReconcileVolumes(ctx, ask)
+	}
+	if hasKept := c.reportKept(tx); len(all) == 0 && !hasKept {
 		return control.Result{}, nil
-	}
-	used := map[string]bool{}
-	for _, t := range control.Where[v1.Task](tx, v1.ByNode, c.Node) {
-		for name := range t.Spec.Volumes() {
-			used[name] = true
-		}
-	}
-	ask := make([]host.Volume, len(all))
-	for i, v := range all {
-		ask[i] = host.Volume{Name: v.Metadata.Name, UID: v.Metadata.UID, Made: v.Status.Made, Adopt: v.Spec.Adopt, Turn: v.Status.Move.Turn,
-			Size: int64(v.Spec.Size)}
-		switch {
-		case v.Status.Node != c.Node:
-			ask[i].Move, ask[i].From = movePart(v, c.Node), v.Status.Node
-		case v1.MoveStopsTasks(v) && !used[v.Metadata.Name]:
-			ask[i].Move = host.MoveFreeze
-		case v.Metadata.Deleted.IsZero() || used[v.Metadata.Name] || len(v.Status.Move.Leftovers) > 0 || v.Status.Move.To != "":
-		case v.Spec.Retain == v1.RetainDelete:
-			ask[i].Ends = host.RemoveData
-		default:
-			ask[i].Ends = host.KeepData
-		}
 	}
 	again, full := pollInterval, ""
 	if n, ok := control.Get[v1.Node](tx, c.Node); ok {
 		full = n.Status.DiskFull
 	}
-	for i, s := range c.Host.ReconcileVolumes(ctx, ask) {
+	for i, s := range states {
+		if ask[i].Step.Turn != s.Step.Turn { // the host says when it is done
+			continue
+		}
 		if inProgress(ask[i].Move, s) {
 			again = movePollInterval
 		}
@@ -100,8 +89,40 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 			continue
 		}
 		report(tx, all[i], s, ask[i].Ends != "", full)
+		if s.Step.Turn != 0 {
+			reportStep(tx, all[i], s)
+		}
 	}
 	return control.Result{After: again}, nil
+}
+
+// requests returns what the host has to do for each volume.
+func (c Controller) requests(tx *control.Tx, all []*v1.Volume) []host.Volume {
+	used, live := map[string]bool{}, map[string]bool{}
+	for _, t := range control.Where[v1.Task](tx, v1.ByNode, c.Node) {
+		for name := range t.Spec.Volumes() {
+			used[name], live[name] = true, live[name] || !t.Status.Phase.Terminal()
+		}
+	}
+	ask := make([]host.Volume, len(all))
+	for i, v := range all {
+		ask[i] = host.Volume{Name: v.Metadata.Name, UID: v.Metadata.UID, Made: v.Status.Made, Adopt: v.Spec.Adopt, Turn: v.Status.Move.Turn,
+			Size: int64(v.Spec.Size)}
+		switch {
+		case v.Status.Node != c.Node:
+			ask[i].Move, ask[i].From = movePart(v, c.Node), v.Status.Node
+		case v.Status.Step.Turn != 0:
+			ask[i].Step = c.dueStep(v, live[v.Metadata.Name])
+		case v1.MoveStopsTasks(v) && !used[v.Metadata.Name]:
+			ask[i].Move = host.MoveFreeze
+		case v.Metadata.Deleted.IsZero() || used[v.Metadata.Name] || len(v.Status.Move.Leftovers) > 0 || v.Status.Move.To != "":
+		case v.Spec.Retain == v1.RetainDelete:
+			ask[i].Ends = host.RemoveData
+		default:
+			ask[i].Ends = host.KeepData
+		}
+	}
+	return ask
 }
 
 // report writes the status, and keeps the finalizer until the data was kept or removed.
@@ -190,9 +211,10 @@ func rounded(told meta.Bytes, now int64, least meta.Bytes) meta.Bytes {
 	return (n + unit/2) / unit * unit
 }
 
-// diskFullChanged triggers a run if a disk of the node became full, or has room again.
-func (c Controller) diskFullChanged(old, new meta.Object) []string {
-	if new == nil || new.Key().Name != c.Node || old != nil && old.(*v1.Node).Status.DiskFull == new.(*v1.Node).Status.DiskFull {
+// nodeChanged triggers a run if a disk of the node became full or has room again, or if the node has lost its report of kept data.
+func (c Controller) nodeChanged(old, new meta.Object) []string {
+	if new == nil || new.Key().Name != c.Node ||
+		old != nil && old.(*v1.Node).Status.DiskFull == new.(*v1.Node).Status.DiskFull && v1.SameKept(old.(*v1.Node), new.(*v1.Node)) {
 		return nil
 	}
 	return control.One(old, new)

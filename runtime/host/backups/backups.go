@@ -3,6 +3,7 @@
 //
 //	DATA_DIR/volumes/backups/warren-CLUSTER-db-17-20260102T030405Z.volume
 //	DATA_DIR/volumes/backups/.warren-CLUSTER-db-17-unfinished              continued when somebody sends the rest
+//	DATA_DIR/volumes/backups/.warren-CLUSTER-db-17-20260102T030405Z.volume.scheduled   empty; retention may remove that backup
 package backups
 
 import (
@@ -14,7 +15,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -136,6 +136,11 @@ func (s *Store) PutBackup(ctx context.Context, p host.PutBackupRequest, from fun
 	if len(p.Key) > 0 {
 		return s.restore(ctx, p, from)
 	}
+	return s.keep(ctx, p, nil, from)
+}
+
+// keep stores a backup as a file. With its key it verifies the content, otherwise the checksums.
+func (s *Store) keep(ctx context.Context, p host.PutBackupRequest, key []byte, from func(uint32) (io.ReadCloser, error)) (string, error) {
 	if at, ours := volumebackup.ParseFileName(p.File, s.Cluster, p.Data); !ours || at.IsZero() {
 		return "", fmt.Errorf("keep backup: %.200q %w the name of a backup of %q", p.File, errInvalid, p.Data)
 	}
@@ -144,7 +149,7 @@ func (s *Store) PutBackup(ctx context.Context, p host.PutBackupRequest, from fun
 		return "", fmt.Errorf("keep backup: %w", err)
 	}
 	defer root.Close()
-	if err := s.receive(ctx, root, p, from); err != nil {
+	if p.File, err = s.receive(ctx, root, p, key, from); err != nil {
 		return "", fmt.Errorf("keep backup in %s on node %s: %w", dir, s.Node, err)
 	}
 	if p.Keep > 0 { // the new backup was verified
@@ -153,53 +158,67 @@ func (s *Store) PutBackup(ctx context.Context, p host.PutBackupRequest, from fun
 	return filepath.Join(dir, p.File), nil
 }
 
-// receive writes a temporary file, continuing an interrupted attempt, and renames it when it is complete on disk.
-func (s *Store) receive(ctx context.Context, root *os.Root, p host.PutBackupRequest, from func(uint32) (io.ReadCloser, error)) error {
+// receive writes a temporary file, continuing an interrupted attempt, and renames it when it is verified on disk. It returns the new name.
+func (s *Store) receive(ctx context.Context, root *os.Root, p host.PutBackupRequest, key []byte, from func(uint32) (io.ReadCloser, error)) (string, error) {
 	part := volumebackup.PartialName(s.Cluster, p.Data)
 	f, err := root.OpenFile(part, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer f.Close()
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return errors.New("another backup of this volume is being written there")
+		return "", errors.New("another backup of this volume is being written there")
 	}
-	next, at, end, err := volumebackup.ScanPartial(contextReader{ctx, f}, p.Head)
+	if err := complete(ctx, f, p.Head, from); err != nil {
+		return "", err
+	}
+	err = verifyWritten(ctx, f, p.Head, key)          // also after an attempt that was killed before this step
+	if err != nil && key != nil && ctx.Err() == nil { // its checksums may be right, so the next attempt would continue it
+		return "", errors.Join(fmt.Errorf("it could not be restored: %w", err), root.Remove(part))
+	}
 	if err != nil {
-		return err
+		return "", err
 	}
-	if !end {
-		if err := f.Truncate(at); err != nil {
-			return err
-		}
-		r, err := from(next)
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(volumebackup.WritebackWriter(f, at), r)
-		if err = errors.Join(err, r.Close()); err != nil {
-			return err
-		}
+	name := s.freeName(root, p)
+	if err := mark(root, name, p.Keep > 0); err != nil {
+		return "", err
 	}
-	if err := verifyWritten(ctx, f, p.Head); err != nil { // also after an attempt that was killed before this step
-		return err
-	}
-	if err := root.Rename(part, p.File); err != nil {
-		return err
+	if err := root.Rename(part, name); err != nil {
+		return "", err
 	}
 	top, err := root.Open(".")
 	if err != nil {
+		return "", err
+	}
+	return name, errors.Join(top.Sync(), top.Close())
+}
+
+// complete appends the blocks that a file lacks.
+func complete(ctx context.Context, f *os.File, head []byte, from func(uint32) (io.ReadCloser, error)) error {
+	next, at, end, err := volumebackup.ScanPartial(contextReader{ctx, f}, head)
+	if err != nil || end {
 		return err
 	}
-	return errors.Join(top.Sync(), top.Close())
+	if err := f.Truncate(at); err != nil {
+		return err
+	}
+	r, err := from(next)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(volumebackup.WritebackWriter(f, at), r)
+	return errors.Join(err, r.Close())
 }
 
 // verifyWritten reads everything back from the disk.
-func verifyWritten(ctx context.Context, f *os.File, head []byte) error {
+func verifyWritten(ctx context.Context, f *os.File, head, key []byte) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // do not read from the cache
+	if key != nil {
+		return volumebackup.VerifyFile(ctx, f, key)
+	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
@@ -208,22 +227,4 @@ func verifyWritten(ctx context.Context, f *os.File, head []byte) error {
 		err = fmt.Errorf("it %w (after byte %d)", encryption.ErrTruncated, at)
 	}
 	return err
-}
-
-// prune removes the oldest backups of a volume beyond those to keep. It never removes the new one, whatever the times in the names of the others.
-func (s *Store) prune(root *os.Root, p host.PutBackupRequest) error {
-	entries, err := fs.ReadDir(root.FS(), ".")
-	if err != nil {
-		return err
-	}
-	names := slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		_, ours := volumebackup.ParseFileName(e.Name(), s.Cluster, p.Data)
-		return !ours || e.Name() == p.File
-	})
-	for ; len(names) >= p.Keep; names = names[1:] { // sorted by name, and thus by time
-		if err := root.Remove(names[0].Name()); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -206,22 +207,69 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-func TestThin(t *testing.T) {
+// TestRetention: only the oldest scheduled backups of the volume are removed.
+func TestRetention(t *testing.T) {
 	s, _ := node(t, "n1")
-	s.HostPaths = []string{t.TempDir()}
-	dir := s.HostPaths[0]
-	for _, name := range []string{
-		"warren-c1-db-17-20010909T014640Z.volume", "warren-c1-db-17-20020909T014640Z.volume", "warren-c1-db-17-20030909T014640Z.volume",
-		"warren-c2-db-17-20000909T014640Z.volume", "warren-c1-db-18-20000909T014640Z.volume", "warren-c1-db-17-x.volume", "letter",
-	} {
-		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	dir := t.TempDir()
+	s.HostPaths = []string{dir}
+	name := func(second int64) string {
+		return volumebackup.About{Cluster: "c1", Volume: "db", UID: 17, Created: time.Unix(second, 0)}.FileName()
 	}
-	root, err := os.OpenRoot(dir)
+	others := []string{"warren-c2-db-17-19700101T000001Z.volume", "warren-c1-db-18-19700101T000001Z.volume"}
+	want := append([]string{name(1), "letter", markName(others[0]), markName(others[1])}, others...) // the first is of 0.2
+	for _, file := range append([]string{markName(name(2)), markName(name(9))}, want...) {           // marks of deleted backups
+		must(t, os.WriteFile(filepath.Join(dir, file), nil, 0o600))
+	}
+	another, err := encryption.NewBlocks("another horse")
 	must(t, err)
-	must(t, s.prune(root, host.PutBackupRequest{Data: "db-17", File: "warren-c1-db-17-20030909T014640Z.volume", Keep: 2}))
-	left, err := filepath.Glob(dir + "/*")
-	if err != nil || len(left) != 6 || strings.Contains(strings.Join(left, " "), "c1-db-17-2001") {
-		t.Errorf("%v %v", left, err)
+	for _, c := range []struct {
+		second, named int64
+		keep          int
+		blocks        *encryption.Blocks
+	}{{2, 2, 0, locked}, {2, 3, 2, another}, {4, 4, 2, locked}, {4, 4, 2, locked}, {4, 5, 0, another}, {6, 6, 2, locked}} {
+		src := volumebackup.Source{Dir: t.TempDir(), Blocks: c.blocks, About: volumebackup.About{Cluster: "c1", Volume: "db", UID: 17, Created: time.Unix(c.second, 0)}}
+		file, err := s.Create(t.Context(), source{Source: src}, Destination{Directory: dir, Keep: c.keep}, func(int64) error { return nil })
+		if err != nil || filepath.Base(file) != name(c.named) {
+			t.Fatalf("got %s, %v; want %s", file, err, name(c.named))
+		}
+	}
+	want = append(want, name(2), name(4), markName(name(4)), name(5), name(6), markName(name(6)))
+	slices.Sort(want)
+	left, err := fs.Glob(os.DirFS(dir), "*")
+	if err != nil || !slices.Equal(left, want) {
+		t.Errorf("left: %q, %v\nwant: %q", left, err, want)
+	}
+}
+
+// TestUnrestorableBackup: a backup with the right checksums that the reader refuses is not kept, and the next attempt starts over.
+func TestUnrestorableBackup(t *testing.T) {
+	s, _ := node(t, "n1")
+	src, err := s.Source(t.Context(), "db-17", "s1", locked)
+	must(t, err)
+	var bad bytes.Buffer
+	_, err = src.WriteFrom(t.Context(), &bad, func(to volumebackup.Sink) error { return to.End(volumebackup.Entry{Size: -1}) })
+	must(t, errors.Join(err, os.MkdirAll(s.ownDir(), 0o700)))
+	must(t, os.WriteFile(filepath.Join(s.ownDir(), volumebackup.PartialName("c1", "db-17")), bad.Bytes(), 0o600))
+	w := wish()
+	w.Node = "n1"
+	if _, err := last(t, s, w); err == nil || !strings.Contains(err.Error(), "could not be restored") {
+		t.Fatalf("got %v", err)
+	}
+	if left, _ := os.ReadDir(s.ownDir()); len(left) > 0 {
+		t.Errorf("left: %v", left)
+	}
+	file, err := last(t, s, w)
+	must(t, err)
+	verified(t, file)
+}
+
+// TestSecretWithNewline: a Secret that was made from a file gives the passphrase of that file.
+func TestSecretWithNewline(t *testing.T) {
+	p := &Scheduler{OpenSecret: func(host.Source) (map[string][]byte, error) {
+		return map[string][]byte{"": []byte("some words\n")}, nil
+	}}
+	if got, err := p.passphrase(host.BackupJob{}); got != "some words" || err != nil {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 

@@ -138,12 +138,15 @@ func (s *Store) unpack(ctx context.Context, dir string, p host.PutBackupRequest,
 		return err
 	}
 	err = volumebackup.Resume(contextReader{ctx, r}, b, so.Next).Restore(ctx, data, &so.RestoreProgress, func() error {
+		if err := volumes.CheckSpace(0, data); err != nil {
+			return err
+		}
 		if so.Ended || time.Since(saved) < saveInterval {
 			return nil
 		}
 		return save()
 	})
-	if errors.Is(err, encryption.ErrDamaged) || errors.Is(err, unix.ENOSPC) { // it cannot succeed, or the disk needs the space
+	if errors.Is(err, encryption.ErrDamaged) || errors.Is(err, unix.ENOSPC) || errors.Is(err, host.ErrNoSpace) { // it cannot succeed, or the disk needs the space
 		return 0, errors.Join(err, r.Close(), os.RemoveAll(dir))
 	}
 	return so.Bytes, errors.Join(err, r.Close(), save())

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/volumebackup"
 )
 
 // SaveVolume implements host.VolumeBackups.
@@ -21,16 +20,16 @@ func (s *Store) SaveVolume(ctx context.Context, w host.SaveVolumeRequest, emit f
 	if err != nil {
 		return fmt.Errorf("backup of %s: its header %w", w.Data, err)
 	}
-	src, err := s.Source(ctx, w.Data, w.Snapshot, b)
-	if err != nil {
-		return fmt.Errorf("backup of %s: %w", w.Data, err)
-	}
-	defer holdSnapshot(src.Dir)()
+	return s.withSource(ctx, w.Data, w.Snapshot, b, func(ctx context.Context, src source) error { return s.save(ctx, src, w, emit) })
+}
+
+func (s *Store) save(ctx context.Context, src source, w host.SaveVolumeRequest, emit func(host.BackupChunk) error) error {
 	if err := emit(host.BackupChunk{Snapshot: src.About.Snapshot}); err != nil {
 		return err
 	}
 	src.First = w.First
 	if w.Directory == "" && w.Node == "" {
+		src.Check = true
 		_, err := src.Write(ctx, writerFunc(func(data []byte) error { return emit(host.BackupChunk{Data: data}) }))
 		return err
 	}
@@ -56,26 +55,27 @@ func (s writerFunc) Write(b []byte) (int, error) {
 // Destination is where a backup is stored: a Directory of this node, or another Node.
 type Destination struct {
 	Directory, Node string
-	Keep            int // how many backups of the volume to keep, the newest; 0: all
+	Keep            int // for a scheduled backup: how many of them to keep, the newest
 }
 
 // Create creates a backup and returns the path of the file. It calls tell with the number of bytes written.
-func (s *Store) Create(ctx context.Context, src volumebackup.Source, to Destination, tell func(int64) error) (string, error) {
+func (s *Store) Create(ctx context.Context, src source, to Destination, tell func(int64) error) (string, error) {
 	p := host.PutBackupRequest{Data: src.About.VolumeID(), Head: src.Blocks.Header(), Directory: to.Directory, File: src.About.FileName(), Keep: to.Keep}
 	from := func(next uint32) (io.ReadCloser, error) {
 		src.First = next
 		return &stream{ctx: ctx, source: src, progress: tell}, nil
 	}
 	if to.Node != "" && to.Node != s.Node {
+		src.Check = true // that node gets no key, and can only verify checksums
 		return s.Send(ctx, to.Node, p, from)
 	}
-	return s.PutBackup(ctx, p, from)
+	return s.keep(ctx, p, src.Blocks.Key(), from)
 }
 
 // stream creates a backup while it is read.
 type stream struct {
 	ctx        context.Context
-	source     volumebackup.Source
+	source     source
 	progress   func(int64) error
 	written    int64
 	reportedAt time.Time

@@ -108,26 +108,26 @@ func (p *Scheduler) backUp(ctx context.Context, j host.BackupJob, x *job) (s hos
 	if err != nil {
 		return s, err
 	}
-	src, err := p.Source(ctx, j.Data, snapshot, b)
+	save := func(ctx context.Context, src source) error {
+		x.blocks, x.snapshot = src.Blocks, src.About.Snapshot
+		file, err := p.Create(ctx, src, Destination{Directory: j.Directory, Node: j.Node, Keep: j.Keep}, func(int64) error { return nil })
+		s = host.BackupState{Time: src.About.Created, File: file}
+		return err
+	}
+	err = p.withSource(ctx, j.Data, snapshot, b, save)
 	if errors.Is(err, host.ErrNoFile) && snapshot != "" { // the interruption was too long
 		if b, err = encryption.NewBlocks(passphrase); err == nil {
-			src, err = p.Source(ctx, j.Data, "", b)
+			err = p.withSource(ctx, j.Data, "", b, save)
 		}
 	}
 	if err != nil {
-		return s, err
-	}
-	defer holdSnapshot(src.Dir)()
-	x.blocks, x.snapshot = b, src.About.Snapshot
-	file, err := p.Create(ctx, src, Destination{Directory: j.Directory, Node: j.Node, Keep: j.Keep}, func(int64) error { return nil })
-	if err != nil {
-		return s, err
+		return host.BackupState{}, err
 	}
 	x.blocks = nil
-	if err := p.removeSnapshot(ctx, j.Data, src.About.Snapshot); err != nil { // the backup is complete; the next one tries again
+	if err := p.removeSnapshot(ctx, j.Data, x.snapshot); err != nil { // the backup is complete; the next one tries again
 		p.Log.Error(err, "cannot remove the snapshot that a backup was made from", "volume", j.Data)
 	}
-	return host.BackupState{Time: src.About.Created, File: file}, nil
+	return s, nil
 }
 
 func (p *Scheduler) passphrase(j host.BackupJob) (string, error) {
@@ -136,7 +136,7 @@ func (p *Scheduler) passphrase(j host.BackupJob) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("secret %s: %w", secret.Secret, err)
 	}
-	text := string(values[secret.Key])
+	text := encryption.ParsePassphrase(values[secret.Key])
 	if text == "" {
 		return "", fmt.Errorf("secret %s has no key %s, which should be the passphrase", secret.Secret, secret.Key)
 	}

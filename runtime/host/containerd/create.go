@@ -91,7 +91,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("make root file system: %w", err)
 	}
-	usr, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs)
+	usr, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -113,13 +113,26 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	return spec, rootfs, made, err
 }
 
+// snapshotKey names the root file system of the attempt. A task that keeps its files has one for all attempts.
 func (c *container) snapshotKey() string {
-	return fmt.Sprintf("%s%s-%d-%d", images.TaskPrefix, c.name, c.rec.uid, c.rec.attempt)
+	attempt := c.rec.attempt
+	if c.rec.keepFiles {
+		attempt = 0
+	}
+	return fmt.Sprintf("%s%s-%d-%d", images.TaskPrefix, c.name, c.rec.uid, attempt)
 }
 
-// makeRootFS makes a new writable layer on the image.
+// makeRootFS makes a new writable layer on the image, unless the task keeps that of an earlier attempt.
 func (c *container) makeRootFS(ctx context.Context, img *images.Image) ([]mount.Mount, error) {
 	s := c.h.client.SnapshotService(images.Snapshotter)
+	if c.rec.keepFiles {
+		switch kept, err := s.Stat(ctx, c.snapshotKey()); {
+		case err == nil && kept.Parent == img.ChainID:
+			return s.Mounts(ctx, c.snapshotKey())
+		case err != nil && !errdefs.IsNotFound(err):
+			return nil, err
+		}
+	}
 	mounts, err := s.Prepare(ctx, c.snapshotKey(), img.ChainID, images.GCRoot)
 	if !errdefs.IsAlreadyExists(err) {
 		return mounts, err
@@ -130,13 +143,13 @@ func (c *container) makeRootFS(ctx context.Context, img *images.Image) ([]mount.
 	return s.Prepare(ctx, c.snapshotKey(), img.ChainID, images.GCRoot)
 }
 
-// findUser finds the user that a task runs as. Layers do not change, so it is looked up once for each image.
-func (h *Host) findUser(ctx context.Context, name string, img *images.Image, rootfs []mount.Mount) (specs.User, error) {
+// findUser finds the user that a task runs as. Layers do not change, so it is looked up once for each image, unless the task may have changed its files.
+func (h *Host) findUser(ctx context.Context, name string, img *images.Image, rootfs []mount.Mount, changed bool) (specs.User, error) {
 	if usr, ok := runtimespec.NumericUser(name); ok {
 		return usr, nil
 	}
 	key := img.ChainID + " " + name
-	if known, ok := h.users.Load(key); ok {
+	if known, ok := h.users.Load(key); ok && !changed {
 		return known.(specs.User), nil
 	}
 	var found specs.User
@@ -145,7 +158,7 @@ func (h *Host) findUser(ctx context.Context, name string, img *images.Image, roo
 		found, wrong = runtimespec.LookUpUser(root, name)
 		return nil
 	})
-	if err = cmp.Or(wrong, err); err == nil {
+	if err = cmp.Or(wrong, err); err == nil && !changed {
 		h.users.Store(key, found)
 	}
 	return found, err

@@ -49,6 +49,7 @@ const (
 	labelDevices   = labelPrefix + "devices"      // their IDs, with commas
 	labelHeld      = labelPrefix + "devices-held" // see devices.Pool.Held
 	labelDisk      = labelPrefix + "disk-limit"   // bytes
+	labelKeepFiles = labelPrefix + "keep-files"   // "true" if all attempts have the same root file system
 	labelResult    = labelPrefix + "result"       // Exited or Failed; none while it runs
 	labelReason    = labelPrefix + "reason"
 	labelMessage   = labelPrefix + "message"
@@ -86,6 +87,8 @@ type record struct {
 	devices     []string
 	heldDevices []string
 	diskLimit   int64 // 0 for none
+	keepFiles   bool
+	unmounted   []string // volumes of the image without a mount; never stored
 	outcome
 }
 
@@ -109,7 +112,7 @@ func newRecord(cluster string, t host.Task) *record {
 		cluster: cluster, boot: images.BootID(), within: t.Within, hostNetwork: t.Template.HostNetwork,
 		uid: t.UID, attempt: t.Attempt, failures: t.Failures, earlier: t.Earlier, service: t.Service, signal: "SIGTERM", grace: defaultGrace,
 		probes:    probes{readiness: t.Template.Readiness, startup: t.Template.Startup, liveness: t.Template.Liveness},
-		diskLimit: int64(t.Template.Resources.Limits.Disk),
+		diskLimit: int64(t.Template.Resources.Limits.Disk), keepFiles: t.KeepFiles,
 	}
 	if p := t.Template.StopGracePeriod; p != nil {
 		r.grace = time.Duration(*p)
@@ -157,6 +160,9 @@ func (r *record) labels(user map[string]string) map[string]string {
 	if r.earlier {
 		l[labelEarlier] = "true"
 	}
+	if r.keepFiles {
+		l[labelKeepFiles] = "true"
+	}
 	if r.diskLimit > 0 {
 		l[labelDisk] = strconv.FormatInt(r.diskLimit, 10)
 	}
@@ -191,7 +197,7 @@ func (o outcome) labels() map[string]string {
 func readRecord(l map[string]string) (*record, error) {
 	r := &record{
 		cluster: l[labelCluster], within: l[labelWithin], boot: l[labelBoot], service: l[labelService], digest: l[labelDigest], signal: l[labelSignal],
-		hostNetwork: l[labelShared] == "true", earlier: l[labelEarlier] == "true",
+		hostNetwork: l[labelShared] == "true", earlier: l[labelEarlier] == "true", keepFiles: l[labelKeepFiles] == "true",
 		outcome: outcome{result: host.Phase(l[labelResult]), reason: l[labelReason], message: l[labelMessage], oomKilled: l[labelOOM] == "true"},
 	}
 	for label, list := range map[string]*[]string{labelDevices: &r.devices, labelHeld: &r.heldDevices, labelPlatforms: &r.platforms} {
@@ -236,7 +242,7 @@ func (r *record) state(name string, phase host.Phase) host.State {
 		Name: name, Within: r.within, Cold: r.rebooted, UID: r.uid, Attempt: r.attempt, Failures: r.failures, Earlier: r.earlier, Phase: phase,
 		Reason: r.reason, Message: r.message, ImageDigest: r.digest, Platforms: r.platforms, Address: r.address,
 		StartedAt: r.started, ExitedAt: r.exited, ExitCode: r.exitCode, OOMKilled: r.oomKilled,
-		Devices: devices,
+		Devices: devices, Unmounted: r.unmounted,
 	}
 }
 

@@ -220,7 +220,7 @@ func (w *worker) stopFailed(reason, message string) {
 	w.complete()
 }
 
-// removeAttempt removes task and snapshot of the recorded attempt. The container stays, since it has the result.
+// removeAttempt removes the task of the recorded attempt, and its snapshot unless that is kept. The container stays, since it has the result.
 func (c *container) removeAttempt() error {
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
@@ -238,6 +238,14 @@ func (c *container) removeAttempt() error {
 	if err := c.h.sources.Remove(c.name); err != nil {
 		return err
 	}
+	if c.rec.keepFiles && c.rec.reason != host.ReasonDiskLimit {
+		return nil
+	}
+	return c.removeRootFS(ctx)
+}
+
+// removeRootFS removes what a task has written outside of its mounts.
+func (c *container) removeRootFS(ctx context.Context) error {
 	// containerd would remove the files later, and not at all on a full disk, since it has to write something first.
 	root := c.h.client.SnapshotService(images.Snapshotter)
 	layers, err := upperDirs(ctx, root, c.snapshotKey())
@@ -317,6 +325,11 @@ func (c *container) removeAll(leftovers bool) error {
 	defer cancel()
 	if leftovers {
 		if err := c.removeAttempt(); err != nil {
+			return err
+		}
+	}
+	if c.rec.keepFiles {
+		if err := c.removeRootFS(ctx); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	cfs "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/volumes"
@@ -63,6 +64,22 @@ func (v *taskVolumes) volumeInUse(volume string) bool {
 		}
 	}
 	return false
+}
+
+// KeptData implements host.Volumes.
+func (v *taskVolumes) KeptData() ([]v1.KeptData, error) { return v.volumes.KeptData() }
+
+// HasData implements host.VolumeData.
+func (v *taskVolumes) HasData(_ context.Context, id string) (bool, error) {
+	return v.volumes.HasData(id)
+}
+
+// RemoveKept implements host.VolumeData.
+func (v *taskVolumes) RemoveKept(_ context.Context, id string) error { return v.volumes.RemoveKept(id) }
+
+// ReadDirect implements host.DirectReader.
+func (v *taskVolumes) ReadDirect(ctx context.Context, id string, read func(context.Context, string, func() error) error) error {
+	return v.snapshots.ReadDirect(ctx, id, read)
 }
 
 // VolumeSizes returns the last known sizes of the volumes here, by name.

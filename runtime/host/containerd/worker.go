@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
@@ -160,7 +161,8 @@ func (w *worker) publishPulling(message string, retry time.Time, reason string) 
 	w.publish(s)
 }
 
-// cleanUp removes task and snapshot of an attempt that has ended, so that it takes neither memory nor disk.
+// cleanUp removes task and snapshot of an attempt that has ended, so that it takes neither memory nor disk. The snapshot of a task that keeps its files
+// stays.
 func (w *worker) cleanUp() bool {
 	if !w.leftovers {
 		return true
@@ -214,6 +216,12 @@ func (w *worker) startAttempt(want host.Task) {
 		w.failStart(want, err)
 		return
 	}
+	w.rec.unmounted = want.Template.Unmounted(meta.SortedKeys(img.Config.Volumes))
+	if len(w.rec.unmounted) > 0 && want.NeedsImageVolumes && !want.Earlier { // a rollback must not wait for a manager
+		w.unstarted = false
+		w.publishPulling("waits for a volume at "+strings.Join(w.rec.unmounted, " and ")+", which its image declares", time.Time{}, v1.ReasonImageVolumes)
+		return
+	}
 	if want.Attempt == 0 {
 		w.unstarted = false
 		w.publishPulling("its image is there; it starts when there is room", time.Time{}, v1.ReasonPrepared)
@@ -249,6 +257,10 @@ func (w *worker) createAttempt(want host.Task, img *images.Image) {
 	w.measureStart("started", time.Since(since))
 	if ignored := w.h.support.Ignored(want.Template.Resources); len(ignored) > 0 && want.Attempt == 1 {
 		w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonNotEnforced, Message: strings.Join(ignored, "; ")})
+	}
+	if len(w.rec.unmounted) > 0 && want.Attempt == 1 {
+		w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonUnmounted, Message: "nothing is mounted at " +
+			strings.Join(w.rec.unmounted, " and ") + ", which the image declares as a volume; what is written there is lost with the container"})
 	}
 }
 

@@ -15,6 +15,7 @@ type API struct {
 	host.TaskExec
 	host.Meter
 	host.Snapshots
+	host.VolumeData
 	host.VolumeBackups
 	Registry *Registry // nil for a machine without containers
 }

@@ -57,6 +57,8 @@ type Hooks struct {
 	ConfirmLease func(task string, uid int64, begins bool) bool
 	// OnWrite returns the data of a volume after a task has written to it, given the data before.
 	OnWrite func(volume string, found int64) int64
+	// OnReplace is called when a step has replaced the data of a volume.
+	OnReplace func(step v1.VolumeStep)
 	// ReadRemote reads a volume on another node; ok is false if that cannot be reached.
 	ReadRemote func(node, volume string) (data int64, made, ok bool)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 )
 
@@ -12,14 +13,16 @@ import (
 type disks struct {
 	machine *Machine
 	volumes map[string]*volumeData // by ID
+	kept    map[string]int64       // the data of deleted volumes, by ID
 }
 
 // volumeData is the data of one volume: a number instead of files.
 type volumeData struct {
 	data      int64
 	made      bool
-	arrivedIn int64 // the turn in which the data came here
-	frozenFor int64 // the turn for which nobody writes it, 0 if tasks may
+	arrivedIn int64               // the turn in which the data came here
+	step      v1.VolumeStepResult // the last one
+	frozenFor int64               // the turn for which nobody writes it, 0 if tasks may
 	// copy comes from another node: what it has so far, and the turn in which it was complete.
 	copy struct {
 		data  int64
@@ -66,6 +69,8 @@ func (s *disks) mountVolumes(b *container) string {
 			d.adoptCopy()
 		case !d.made && v.Made:
 			return "the data of volume " + v.Name + " is lost"
+		case !d.made && s.hasKept(v.Name):
+			return "an earlier volume " + v.Name + " has left kept data"
 		case !d.made:
 			d.made = true
 		}
@@ -112,7 +117,15 @@ func (s *disks) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 	d := s.volume(v.ID())
 	switch {
+	case v.Step.Turn != 0:
+		state.Step = s.takeStep(v, d)
 	case v.Ends != "":
+		if !d.made && d.copy.whole != 0 && d.copy.made {
+			d.adoptCopy()
+		}
+		if v.Ends == host.KeepData && d.made {
+			s.Keep(v.ID(), d.data)
+		}
 		delete(s.volumes, v.ID())
 		return host.VolumeState{Ended: true}
 	case v.Move == host.MoveFetch || v.Move == host.MoveFinish:
@@ -125,7 +138,8 @@ func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 		return state
 	case v.Move == host.MoveFreeze:
 		d.frozenFor = max(d.frozenFor, v.Turn)
-	case v.Turn > d.frozenFor:
+	}
+	if v.Move == "" && v.Turn > d.frozenFor {
 		d.frozenFor = 0
 	}
 	if !d.made && d.copy.whole != 0 && d.copy.made {
@@ -138,6 +152,57 @@ func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 		state.Still = d.frozenFor
 	}
 	return state
+}
+
+// takeStep carries out a step as soon as no process has the volume. The real host stops those that no task accounts for.
+func (s *disks) takeStep(v host.Volume, d *volumeData) v1.VolumeStepResult {
+	step := v.Step
+	if d.step.Turn >= step.Turn {
+		return v1.VolumeStepResult{Turn: step.Turn, Data: step.Data, Error: d.step.Error}
+	}
+	if s.mounted(v.ID()) {
+		return v1.VolumeStepResult{}
+	}
+	d.step = v1.VolumeStepResult{Turn: step.Turn, Data: step.Data}
+	switch data, kept := s.kept[step.Data]; {
+	case step.Action == v1.ActionHold:
+	case step.Action == v1.ActionAdopt && d.made:
+		d.step.Error = "the volume has data"
+	case step.Action != v1.ActionEmpty && !kept:
+		d.step.Error = "there is no kept data " + step.Data
+	default:
+		delete(s.kept, step.Data)
+		d.data, d.made, d.copy.whole = data, true, 0
+		if s.machine.OnReplace != nil {
+			s.machine.OnReplace(step)
+		}
+	}
+	return d.step
+}
+
+// Keep adds kept data, as the end of a volume or the upload of a backup does.
+func (s *disks) Keep(id string, data int64) {
+	if s.kept == nil {
+		s.kept = map[string]int64{}
+	}
+	s.kept[id] = data
+}
+
+// KeptData implements host.Volumes.
+func (s *disks) KeptData() (all []v1.KeptData, _ error) {
+	for _, id := range meta.SortedKeys(s.kept) {
+		all = append(all, v1.KeptData{ID: id})
+	}
+	return all, nil
+}
+
+func (s *disks) hasKept(volume string) bool {
+	for id := range s.kept {
+		if name, _ := v1.ParseDataID(id); name == volume {
+			return true
+		}
+	}
+	return false
 }
 
 // fetch continues a copy, one pass at a time. What MoveFinish asks for is what a pass finds that started after that.

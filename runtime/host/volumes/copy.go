@@ -15,21 +15,24 @@ import (
 	"warren.io/warren/runtime/mirror"
 )
 
-// size returns the last measured disk usage of a volume, or 0. Counting its files now would take as long as copying small ones.
-func (k *Store) size(id string) int64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if x := k.volumes[id]; x != nil {
-		return x.usage.used
+// checkRoomForCopy returns an error if a copy of a directory would fill its disk. It counts the files only if the disk is more than half
+// full, since that takes as long as copying small ones.
+func checkRoomForCopy(from, to string) error {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(from, &disk); err != nil {
+		return err
 	}
-	return 0
+	if CheckSpace(int64(disk.Blocks-disk.Bfree)*disk.Bsize, to) == nil {
+		return nil
+	}
+	return CheckSpace(DiskUsage(from), to)
 }
 
 // watchSpace returns a context that is cancelled when a copy is about to fill the disk, and the progress function that checks it.
 func watchSpace(ctx context.Context, to string, progress func(int64)) (context.Context, context.CancelCauseFunc, func(mirror.Stats)) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	return ctx, cancel, func(s mirror.Stats) {
-		if err := checkSpace(0, to); err != nil {
+		if err := CheckSpace(0, to); err != nil {
 			cancel(err)
 		}
 		if progress != nil {
@@ -38,8 +41,8 @@ func watchSpace(ctx context.Context, to string, progress func(int64)) (context.C
 	}
 }
 
-// checkSpace returns an error if a copy of some size would fill the disk, which tasks need, too.
-func checkSpace(need int64, to string) error {
+// CheckSpace returns an error if a copy of some size would fill the disk, which tasks need, too.
+func CheckSpace(need int64, to string) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(to, &disk); err != nil {
 		return err
@@ -65,7 +68,7 @@ const (
 func (s *Snapshots) copy(ctx context.Context, id, from, tmp string, progress func(int64)) (size int64, still time.Duration, err error) {
 	to, shares := filepath.Join(tmp, contentDir), mirror.CanReflink(from, tmp)
 	if !shares {
-		if err := checkSpace(s.store.size(id), tmp); err != nil {
+		if err := checkRoomForCopy(from, tmp); err != nil {
 			return 0, 0, err
 		}
 	}

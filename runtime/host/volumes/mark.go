@@ -23,6 +23,27 @@ type markContent struct {
 	OwnDisk bool `json:"ownDisk,omitempty"`
 	// Turn is that of the move by which the data came here.
 	Turn int64 `json:"turn,omitempty"`
+	// Step is the turn of the step that put the data in place, and Replaced the snapshot with the data that was there before.
+	Step     int64  `json:"step,omitempty"`
+	Replaced string `json:"replaced,omitempty"`
+	// Unfilled means that the volume was reset, and that no task has brought the files of its image yet.
+	Unfilled bool `json:"unfilled,omitempty"`
+}
+
+// readMark returns the mark in a directory, or a zero one.
+func readMark(top string) (m markContent) {
+	if text, err := os.ReadFile(filepath.Join(top, markFile)); err == nil {
+		_ = json.Unmarshal(text, &m) // check reports damage
+	}
+	return m
+}
+
+func writeMark(top string, m markContent) error {
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return durable.Write(filepath.Join(top, markFile), text)
 }
 
 // check returns an error if something is missing in the directory of a volume.
@@ -51,10 +72,7 @@ func (k *Store) check(top string) error {
 		return fmt.Errorf("%w: %s was a disk of its own, which is not mounted; mount it, or, if the data has moved here, take ownDisk out of %s", ErrLost, data, path)
 	}
 	a.OwnDisk = true
-	if text, err = json.Marshal(a); err == nil {
-		err = durable.Write(path, text)
-	}
-	if err != nil { // the data is there all the same
+	if err := writeMark(top, a); err != nil { // the data is there all the same
 		k.log.Error(err, "cannot record that a volume has a disk of its own", "file", path)
 	}
 	return nil

@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -110,13 +109,7 @@ func (k *Store) installCopy(id string) error {
 }
 
 // arrivalTurn returns the turn in which the data of a volume came to this node, or its copy was completed; 0 for data that was created here.
-func arrivalTurn(top string) int64 {
-	var a markContent
-	if text, err := os.ReadFile(filepath.Join(top, markFile)); err == nil {
-		_ = json.Unmarshal(text, &a)
-	}
-	return a.Turn
-}
+func arrivalTurn(top string) int64 { return readMark(top).Turn }
 
 // reconcileCopy does what is asked of a node that does not have the data of a volume.
 func (k *Store) reconcileCopy(v host.Volume, x *volume) host.VolumeState {
@@ -138,6 +131,7 @@ func (k *Store) clearCopy(v host.Volume, x *volume) (s host.VolumeState) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.cancelReads()
 	left := false
 	for _, name := range []string{v.ID(), incomingPrefix + v.ID()} {
 		top := filepath.Join(k.dir, name)
@@ -287,11 +281,7 @@ func (k *Store) receive(ctx context.Context, v host.Volume, x *volume, from Sour
 	if err != nil || v.Move != host.MoveFinish {
 		return err
 	}
-	text, err := json.Marshal(markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Turn: v.Turn})
-	if err != nil {
-		return err
-	}
-	return durable.Write(filepath.Join(top, markFile), text)
+	return writeMark(top, markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Turn: v.Turn})
 }
 
 // prepareCopy creates the directory for a copy, or finds one that was started. Data that was left here when the volume moved away is used as well.

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/mirror"
@@ -27,6 +29,9 @@ func (s *Snapshots) Restore(ctx context.Context, id, name string, progress func(
 	if err != nil {
 		return aside, err
 	}
+	if _, err := os.Lstat(filepath.Join(s.store.dir, id)); errors.Is(err, fs.ErrNotExist) {
+		return aside, s.recreate(ctx, id, from)
+	}
 	data, err := s.data(id)
 	if err != nil {
 		return aside, err
@@ -36,7 +41,7 @@ func (s *Snapshots) Restore(ctx context.Context, id, name string, progress func(
 			host.ErrNotPossible, data, filepath.Join(from, contentDir)))
 	}
 	now := time.Now().UTC().Truncate(time.Second)
-	aside = host.Snapshot{Name: "before-restore-" + now.Format(timeLayout), Made: now}
+	aside = host.Snapshot{Name: s.freeName(id, "before-restore"), Made: now}
 	tmp := filepath.Join(s.folder(id), swapPrefix+aside.Name)
 	if err := s.swap(ctx, id, from, tmp, data, &aside, progress); err != nil {
 		return aside, fmt.Errorf("restore %s@%s: %w", nameOf(id), name, errors.Join(err, s.recoverInterrupted(id)))
@@ -45,12 +50,28 @@ func (s *Snapshots) Restore(ctx context.Context, id, name string, progress func(
 	return aside, nil
 }
 
+// recreate makes the directory of a volume again from a snapshot, after it was lost. No task can have started without it.
+func (s *Snapshots) recreate(ctx context.Context, id, from string) error {
+	x := s.store.volume(id)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	defer s.store.notify()
+	if err := CheckSpace(DiskUsage(filepath.Join(from, contentDir)), from); err != nil && !mirror.CanReflink(from, s.store.dir) {
+		return err
+	}
+	name, uid := v1.ParseDataID(id)
+	return s.store.create(host.Volume{Name: name, UID: uid}, func(to string) error {
+		_, err := mirror.Pass(ctx, filepath.Join(from, contentDir), to, mirror.Options{Last: true})
+		return err
+	})
+}
+
 func (s *Snapshots) swap(ctx context.Context, id, from, tmp, data string, aside *host.Snapshot, progress func(int64)) error {
 	if err := s.prepare(tmp); err != nil {
 		return err
 	}
 	if !mirror.CanReflink(from, tmp) {
-		if err := checkSpace(DiskUsage(filepath.Join(from, contentDir)), tmp); err != nil {
+		if err := CheckSpace(DiskUsage(filepath.Join(from, contentDir)), tmp); err != nil {
 			return err
 		}
 	}
@@ -82,6 +103,7 @@ func (s *Snapshots) swap(ctx context.Context, id, from, tmp, data string, aside 
 	if _, err := os.Lstat(filepath.Join(s.store.dir, frozenPrefix+id)); err == nil { // the other node would not get the restored data
 		return fmt.Errorf("%w: the volume is on its way to another node", host.ErrNotReady)
 	}
+	x.cancelReads()
 	if err := s.tasks.Stop(ctx, data); err != nil {
 		return err
 	}

@@ -42,6 +42,7 @@ type Snapshots struct {
 
 	mu        sync.Mutex
 	busy      map[string]bool      // by the ID of a volume
+	idle      *sync.Cond           // signals changes of busy
 	schedules map[string]*schedule // by the ID of a volume
 	onChange  func()               // see OnChange
 }
@@ -63,6 +64,12 @@ type snapshotRecord struct {
 // Snapshots returns the snapshots of the volumes of k.
 func (k *Store) Snapshots(tasks Tasks) *Snapshots {
 	s := &Snapshots{store: k, tasks: tasks, busy: map[string]bool{}, schedules: map[string]*schedule{}, onChange: func() {}}
+	s.idle = sync.NewCond(&s.mu)
+	defer func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.snapshots = s
+	}()
 	for _, id := range idsIn(filepath.Join(k.dir, snapshotsDir)) {
 		if err := s.recoverInterrupted(id); err != nil {
 			k.log.Error(err, "cannot remove what an interrupted snapshot has left", "volume", id)
@@ -128,11 +135,25 @@ func (s *Snapshots) lock(id string) (end func(), err error) {
 		return nil, fmt.Errorf("%w: another snapshot or restore of volume %s is going on", host.ErrNotReady, nameOf(id))
 	}
 	s.busy[id] = true
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.busy, id)
-	}, nil
+	return func() { s.unlock(id) }, nil
+}
+
+// waitForLock is like lock, but waits for another operation to end.
+func (s *Snapshots) waitForLock(id string) (end func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.busy[id] {
+		s.idle.Wait()
+	}
+	s.busy[id] = true
+	return func() { s.unlock(id) }
+}
+
+func (s *Snapshots) unlock(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.busy, id)
+	s.idle.Broadcast()
 }
 
 // data returns the directory with the data of a volume, which must be complete.

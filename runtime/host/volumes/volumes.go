@@ -2,7 +2,7 @@
 //
 //	DATA_DIR/volumes/db-17/volume.json   the mark: the directory has the data of a volume
 //	DATA_DIR/volumes/db-17/data          what tasks mount
-//	DATA_DIR/volumes/kept/db-17          of a volume that was deleted, until another one adopts it
+//	DATA_DIR/volumes/kept/db-17          of a volume that was deleted, until another one takes it over
 package volumes
 
 import (
@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
@@ -32,8 +33,9 @@ const (
 	markFile      = "volume.json"
 	contentDir    = "data"
 	keptDir       = "kept"
-	newPrefix     = ".new-"  // being created
-	removedPrefix = ".gone-" // being removed
+	newPrefix     = ".new-"   // being created
+	removedPrefix = ".gone-"  // being removed
+	emptyPrefix   = ".empty-" // about to take the place of data that is reset
 )
 
 // ErrLost is returned for a volume whose data has disappeared.
@@ -49,6 +51,8 @@ type Store struct {
 	volumes   map[string]*volume // by ID
 	sizes     map[string]host.VolumeState
 	source    Source
+	snapshots *Snapshots // which carry out steps
+	keptMu    sync.Mutex // held while kept data is taken or removed
 	measuring sync.Mutex // one at a time
 	warned    sync.Map   // reasons why sizes are not enforced
 }
@@ -62,6 +66,8 @@ type volume struct {
 	usage   usage
 	freezeState
 	copy incoming
+	step stepState
+	readers
 }
 
 var _ host.Volumes = (*Store)(nil)
@@ -117,13 +123,19 @@ func (k *Store) Provide(v host.Volume, fill func(dir string) error) (string, err
 	if turn, err := k.frozenTurn(v, x); err != nil || turn != 0 {
 		return "", errors.Join(err, fmt.Errorf("volume %s is on its way to another node", v.Name))
 	}
+	x.cancelReads()
 	there, err := k.exists(v, x)
-	if err == nil && !there {
+	if there {
+		err = k.fillReset(v, fill)
+	} else if err == nil {
 		if v.Adopt != "" {
 			err = k.adopt(v)
 		} else {
 			err = k.create(v, fill)
 		}
+		defer k.notify()
+	}
+	if errors.Is(err, ErrLost) { // why and restore go by the status of the volume, which would say so only at the next poll
 		defer k.notify()
 	}
 	if err != nil {
@@ -158,6 +170,11 @@ func (k *Store) exists(v host.Volume, x *volume) (bool, error) {
 		return false, none
 	case made:
 		return false, fmt.Errorf("%w: %s is missing; if its disk is not mounted, mount it%s", ErrLost, top, otherData(k.dir, v.Name))
+	}
+	// The leader gives it back as soon as it knows, which it may not yet.
+	if kept := idsNamed(filepath.Join(k.dir, keptDir), v.Name); v.Adopt == "" && len(kept) > 0 {
+		return false, fmt.Errorf("an earlier volume %s has left the kept data %s; warrenctl volume adopt %[1]s DATA takes it over, and "+
+			"warrenctl volume reset %[1]s starts empty", v.Name, strings.Join(kept, " and "))
 	}
 	if left := idsNamed(k.dir, v.Name); v.Adopt == "" && len(left) > 0 {
 		return false, fmt.Errorf("%s has data of an earlier volume %s, which nobody uses; to take it over, set adopt: %s, and node, in the spec of this one "+
@@ -224,6 +241,8 @@ func (k *Store) create(v host.Volume, fill func(string) error) (err error) {
 
 // adopt takes over data without a volume: retained data, or what is left of an earlier volume of the same name.
 func (k *Store) adopt(v host.Volume) error {
+	k.keptMu.Lock()
+	defer k.keptMu.Unlock()
 	from, left := filepath.Join(k.dir, keptDir, v.Adopt), idsNamed(k.dir, v.Name)
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		if !slices.Contains(left, v.Adopt) {
@@ -265,6 +284,14 @@ func rename(from, to string) error {
 	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
 }
 
+// replaceEmptyDir renames a directory to the name of an empty one, which os.Rename refuses.
+func replaceEmptyDir(from, to string) error {
+	if err := unix.Rename(from, to); err != nil {
+		return fmt.Errorf("rename %s to %s: %w", from, to, err)
+	}
+	return durable.SyncDir(filepath.Dir(to))
+}
+
 // ReconcileVolumes implements host.Volumes.
 func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.VolumeState {
 	out := make([]host.VolumeState, len(all))
@@ -279,6 +306,11 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 			continue
 		}
 		s := host.VolumeState{Path: k.path(v.ID())}
+		if v.Step.Turn != 0 {
+			if s.Step = k.startStep(v, x); s.Step.Turn == 0 {
+				continue
+			}
+		}
 		turn, stuck := k.frozenTurn(v, x)
 		s.Still = turn
 		made, err := k.exists(v, x)
@@ -312,68 +344,6 @@ func (k *Store) Sizes() map[string]host.VolumeState {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.sizes
-}
-
-// startRetire removes the data of a volume in the background, once.
-func (k *Store) startRetire(v host.Volume, x *volume) host.VolumeState {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if x.ending || x.end.Ended {
-		return x.end
-	}
-	x.ending = true
-	go func() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		s := host.VolumeState{Ended: true}
-		var err error
-		if s.Kept, err = k.retire(v); err != nil {
-			s = host.VolumeState{Problem: err.Error()}
-		}
-		k.mu.Lock()
-		news := x.end != s // a failure is retried at the next call, not at once
-		x.ending, x.end = false, s
-		k.mu.Unlock()
-		if news {
-			k.notify()
-		}
-	}()
-	return x.end
-}
-
-// retire removes the data from use by one rename, and returns where it is retained. It may be repeated.
-func (k *Store) retire(v host.Volume) (string, error) {
-	if err := os.RemoveAll(filepath.Join(k.dir, newPrefix+v.ID())); err != nil { // of an interrupted create
-		return "", err
-	}
-	if err := k.installCopy(v.ID()); err != nil { // it may just have come from another node
-		return "", err
-	}
-	from, to := filepath.Join(k.dir, v.ID()), filepath.Join(k.dir, keptDir, v.ID())
-	keep := v.Ends != host.RemoveData
-	if !keep {
-		to = filepath.Join(k.dir, removedPrefix+v.ID())
-	}
-	if _, err := os.Stat(from); err == nil {
-		if err := makeDir(filepath.Dir(to)); err != nil {
-			return "", err
-		}
-		if err := rename(from, to); err != nil {
-			return "", fmt.Errorf("put the data out of use: %w", err)
-		}
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return "", err
-	}
-	if err := clearLimit(filepath.Join(to, contentDir)); err != nil {
-		return "", err
-	}
-	if !keep {
-		return "", errors.Join(k.removeSnapshots(v.ID()), RemoveAll(to))
-	}
-	if _, err := os.Stat(to); err != nil {
-		return "", nil
-	}
-	return to, nil
 }
 
 // nameOf returns the name of the volume that an ID belongs to, or "" for other directories, like lost+found.

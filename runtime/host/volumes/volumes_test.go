@@ -119,6 +119,14 @@ func TestLost(t *testing.T) {
 	}
 }
 
+// TestLossIsAnnounced: a task that misses its data has the state of the volume reported at once.
+func TestLossIsAnnounced(t *testing.T) {
+	k, poked := open(t, t.TempDir())
+	if _, err := k.Provide(host.Volume{Name: "db", UID: 7, Made: true}, write("image")); !errors.Is(err, ErrLost) || len(poked) == 0 {
+		t.Errorf("%v, after %d notifications", err, len(poked))
+	}
+}
+
 func TestEnds(t *testing.T) {
 	dir := t.TempDir()
 	k, poked := open(t, dir)
@@ -191,7 +199,7 @@ func TestLostAndNamed(t *testing.T) {
 	}
 	v.Ends = host.KeepData
 	until(t, k, poked, v, func(s host.VolumeState) bool { return s.Ended })
-	if _, err := k.Provide(next, write("new")); err != nil {
+	if err := k.create(next, write("new")); err != nil {
 		t.Fatal(err)
 	}
 	v.Ends, v.Made = "", true

@@ -188,7 +188,7 @@ func (x *operation) manifests() ([]meta.Object, error) {
 }
 
 func (x *operation) options() manifest.Options {
-	return manifest.Options{Set: "bundle." + x.in.Name, Prune: x.in.Prune, Guard: manifest.GuardShrink}
+	return manifest.Options{Set: "bundle." + x.in.Name, Prune: x.in.Prune, KeepData: true, Guard: manifest.GuardShrink}
 }
 
 // hint adds what to do where somebody has to decide.
@@ -261,6 +261,9 @@ type withStatus struct {
 
 // Commit implements store.Store.
 func (s withStatus) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
+	if len(ops) == 0 { // admission asks for the revision before it checks a published port
+		return s.Store.Commit(ctx)
+	}
 	op, err := s.of.status(ctx)
 	if err != nil {
 		return 0, err

@@ -258,3 +258,36 @@ func TestBundleAmongOthers(t *testing.T) {
 	}
 	x.has(10, "Refused", "web=a:11")
 }
+
+func TestPruneKeepsData(t *testing.T) {
+	x := newSite(t)
+	web, key := serviceText("web", "a:1"), meta.Key{Kind: "Volume", Name: "db"}
+	if _, err := x.bring(1, nil, web, "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {retain: Delete}\n"); err != nil {
+		t.Fatal(err)
+	}
+	o, err := x.mem.Get(t.Context(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o = o.Clone()
+	o.Meta().Finalizers = []string{"agent/volumes"}
+	if _, err := x.mem.Commit(t.Context(), store.UpdateOp(o)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := x.bring(2, nil, web); err != nil {
+		t.Fatal(err)
+	}
+	if o, err = x.mem.Get(t.Context(), key); err != nil || o.Meta().Deleted.IsZero() || o.(*v1.Volume).Spec.Retain != v1.RetainKeep {
+		t.Errorf("the volume is %+v, %v", o, err)
+	}
+}
+
+// Admission makes an empty commit before it checks a port, which must not record the bundle as applied.
+func TestBundlePublishesPort(t *testing.T) {
+	x := newSite(t)
+	web := strings.Replace(serviceText("web", "a:1"), "spec: {", "spec: {ports: [{port: 80, publish: Cluster}], ", 1)
+	if done, err := x.bring(1, nil, web); err != nil || done.Again {
+		t.Errorf("%+v, %v", done, err)
+	}
+	x.has(1, "Applied", "web=a:1")
+}

@@ -164,9 +164,6 @@ func (s *Scheduler) save(ctx context.Context) error {
 	if err := errors.Join(backup.RemoveUnfinished(s.Dir), b.Save(path, passphrase)); err != nil {
 		return err
 	}
-	if _, err := backup.Open(path, passphrase); err != nil {
-		return fmt.Errorf("cannot read the new backup: %w", err)
-	}
 	s.Log.Info("backup is written", "file", path, "revision", b.Revision)
 	return prune(s.Dir, s.Cluster, s.Keep)
 }

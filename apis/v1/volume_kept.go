@@ -1,0 +1,145 @@
+package v1
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+)
+
+// KeptData is data on a node that no volume uses: that of a deleted volume, or of a restore that was not completed. Since 0.2.1.
+type KeptData struct {
+	// ID is the name of the volume and a number, like db-17.
+	ID string `json:"id"`
+	// Since is when the data was put aside.
+	Since time.Time `json:"since,omitzero"`
+}
+
+// VolumeStep is work on the data of a volume, during which no task may use it. Since 0.2.1.
+type VolumeStep struct {
+	// Turn identifies the step. Later steps have higher numbers.
+	Turn int64 `json:"turn,omitempty"`
+	// Action is Adopt, Replace, Empty or Hold.
+	Action VolumeAction `json:"action,omitempty"`
+	// Node does the work, and has the volume from then on.
+	Node string `json:"node,omitempty"`
+	// Data is the kept data to put in place.
+	Data string `json:"data,omitempty"`
+}
+
+// VolumeAction is what a node does in a step.
+type VolumeAction string
+
+// The values of VolumeAction.
+const (
+	ActionAdopt   VolumeAction = "Adopt"   // put kept data in place, unless the volume has data
+	ActionReplace VolumeAction = "Replace" // put kept data in place; the present data becomes a snapshot
+	ActionEmpty   VolumeAction = "Empty"   // the same with an empty directory
+	ActionHold    VolumeAction = "Hold"    // only stop the tasks
+)
+
+// VolumeStepResult is what a node reports about a step. Since 0.2.1.
+type VolumeStepResult struct {
+	// Turn and Data are those of the step.
+	Turn int64  `json:"turn,omitempty"`
+	Data string `json:"data,omitempty"`
+	// Error is why the step has failed.
+	Error string `json:"error,omitempty"`
+	// Snapshot has the data that was replaced, if there was any.
+	Snapshot string `json:"snapshot,omitempty"`
+}
+
+// DataMissing reports whether the node of a volume does not find its data.
+func DataMissing(v *Volume) bool {
+	return v.Status.Made && v.Status.Conditions.Find(ConditionReady).Reason == "Problem"
+}
+
+// StepReason returns why no task can use a volume now, as a clause that follows its name, or "" if there is no step.
+func StepReason(v *Volume) string {
+	switch s := v.Status.Step; s.Action {
+	case "":
+		return ""
+	case ActionAdopt:
+		return "gets its kept data back on node " + s.Node
+	case ActionHold:
+		return "is being backed up with its tasks stopped"
+	case ActionEmpty:
+		return "is being reset on node " + s.Node
+	default:
+		return "is being restored on node " + s.Node
+	}
+}
+
+// KeptCopy is kept data and the node that has it.
+type KeptCopy struct {
+	KeptData
+	Node *Node
+}
+
+// KeptIndex has the kept data of a cluster by the name of its volume.
+type KeptIndex map[string][]KeptCopy
+
+// IndexKept returns the kept data that no volume has asked for by spec.adopt.
+func IndexKept(nodes []*Node, volumes []*Volume) KeptIndex {
+	claimed := map[string]bool{}
+	for _, v := range volumes {
+		if v.Spec.Adopt != "" && !v.Status.Made {
+			claimed[v.Spec.Adopt] = true
+		}
+	}
+	index := KeptIndex{}
+	for _, n := range nodes {
+		for _, k := range n.Status.Kept {
+			if name, _ := ParseDataID(k.ID); !claimed[k.ID] {
+				index[name] = append(index[name], KeptCopy{k, n})
+			}
+		}
+	}
+	return index
+}
+
+// For returns the kept data that may be that of a volume. While there is any, the volume does not start empty.
+func (x KeptIndex) For(v *Volume) []KeptCopy {
+	if v.Status.Made || v.Spec.Adopt != "" || v.Spec.PerSlot || v.Spec.Remote() || !v.Metadata.Deleted.IsZero() {
+		return nil
+	}
+	// Once the volume has a node, that may have made its data already.
+	return slices.DeleteFunc(slices.Clone(x[v.Metadata.Name]), func(c KeptCopy) bool {
+		return v.Status.Node != "" && v.Status.Node != c.Node.Metadata.Name
+	})
+}
+
+// Reason returns why a volume waits for kept data, as a clause that follows its name, or "" if it does not.
+func (x KeptIndex) Reason(v *Volume) string {
+	all, name := x.For(v), v.Metadata.Name
+	if len(all) == 0 {
+		return ""
+	}
+	var places []string
+	for _, c := range all {
+		places = append(places, c.ID+" on node "+c.Node.Metadata.Name)
+	}
+	empty := "warrenctl volume reset " + name + " starts it empty"
+	switch c := all[0]; {
+	case len(all) > 1:
+		return fmt.Sprintf("has kept data more than once: %s; warrenctl volume adopt %s DATA chooses, and %s", strings.Join(places, ", "), name, empty)
+	case c.Node.Status.State != NodeReady:
+		return fmt.Sprintf("waits for its kept data %s, which is not Ready; %s", places[0], empty)
+	case v.Status.StepResult.Data == c.ID && v.Status.StepResult.Error != "":
+		return fmt.Sprintf("cannot get its kept data %s back: %s; warrenctl volume adopt %s %s tries again, and %s",
+			places[0], v.Status.StepResult.Error, name, c.ID, empty)
+	}
+	return "gets its kept data back on node " + all[0].Node.Metadata.Name
+}
+
+// SameKept reports whether two versions of a node have the same kept data.
+func SameKept(a, b *Node) bool {
+	return slices.EqualFunc(a.Status.Kept, b.Status.Kept, func(x, y KeptData) bool { return x.ID == y.ID })
+}
+
+// KnowsSteps reports whether a node's release carries out steps and reports kept data.
+func KnowsSteps(n *Node) bool {
+	return meta.Supports(meta.ReleaseOf(n.Status.Version), "Since 0.2.1.")
+}

@@ -1,0 +1,46 @@
+package volumes
+
+import (
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/host"
+)
+
+// dueStep returns the step that this node has to carry out now. It waits for the tasks to go, and for the scheduler to end a move.
+func (c Controller) dueStep(v *v1.Volume, live bool) v1.VolumeStep {
+	s := v.Status.Step
+	if s.Node != c.Node || v.Status.Node != c.Node || v.Status.Move.To != "" || v.Status.StepResult.Turn == s.Turn || live {
+		return v1.VolumeStep{}
+	}
+	return s
+}
+
+// reportStep reports the result of a step. It shares the commit with the state of the data after the step.
+func reportStep(tx *control.Tx, v *v1.Volume, s host.VolumeState) {
+	control.Modify(tx, v, func(v *v1.Volume) { v.Status.StepResult = s.Step })
+}
+
+// maxKept limits the kept data that a node reports, since its object is sent to all managers with each change. The node itself refuses
+// to start a volume empty beside older data.
+const maxKept = 500
+
+// reportKept reports the kept data of this node, and returns whether there is any. It shares the commit in which a deleted volume
+// goes, so that no new volume of that name can miss the data.
+func (c Controller) reportKept(tx *control.Tx) bool {
+	n, ok := control.Get[v1.Node](tx, c.Node)
+	kept, err := c.Host.KeptData()
+	if !ok || err != nil {
+		return true
+	}
+	// Managers of earlier releases would drop the field.
+	if len(kept) > 0 && slices.ContainsFunc(control.List[v1.Node](tx), func(m *v1.Node) bool {
+		return m.Metadata.Name != c.Node && m.Status.Role == v1.RoleManager && !v1.KnowsSteps(m)
+	}) {
+		return true
+	}
+	kept = kept[max(0, len(kept)-maxKept):]
+	control.Modify(tx, n, func(n *v1.Node) { n.Status.Kept = kept })
+	return len(kept) > 0
+}

@@ -1,0 +1,85 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// holdBack keeps a task without a node while an earlier one must not overlap with it. The reconciler stops that one when it sees the
+// cause. Nodes only know their own tasks, so none of them could wait for it.
+func (s *Cache) holdBack(tx *control.Tx, t *v1.Task) bool {
+	svc, ok := control.Get[v1.Service](tx, t.Spec.Service)
+	if !ok {
+		return false
+	}
+	if r := svc.Status.Rollout; !t.Spec.WritesStorage() && (r == nil || r.Phase == v1.RolloutComplete) {
+		return false // saves the search for most tasks
+	}
+	for _, old := range control.Where[v1.Task](tx, v1.ByService, t.Spec.Service) {
+		if !precedes(old, t) || !svc.Spec.KeepsApart(&old.Spec.TaskTemplate, &t.Spec.TaskTemplate) || !s.mayRun(old) || s.waitsOnNode(t, old) {
+			continue
+		}
+		text := fmt.Sprintf("waits until %s has stopped, since the service writes a volume or a host path", old.Metadata.Name)
+		if reasons := []v1.PendingReason{{Cause: v1.CausePredecessor, Message: text}}; !slices.Equal(t.Status.Pending, reasons) {
+			s.written = append(s.written, t.Metadata.Name)
+			control.Modify(tx, t, func(t *v1.Task) { t.Status.Pending = reasons })
+		}
+		return true
+	}
+	return false
+}
+
+// precedes reports whether t takes the place of old, also after their service was created again or has changed its mode.
+func precedes(old, t *v1.Task) bool {
+	a, b := &old.Spec, &t.Spec
+	return old.Metadata.UID < t.Metadata.UID && (a.Slot == b.Slot && a.OnlyNode == b.OnlyNode || (a.OnlyNode == "") != (b.OnlyNode == ""))
+}
+
+// mayRun reports whether a task is worth waiting for. A node that is down may never report its end.
+func (s *Cache) mayRun(t *v1.Task) bool {
+	p := s.nodes[t.Spec.Node]
+	return p != nil && p.node != nil && p.node.Status.State != v1.NodeDown && !t.Status.Phase.Terminal()
+}
+
+// waitsOnNode reports whether a task waits for the end of old after it has got a node, and pulls its image meanwhile.
+func (s *Cache) waitsOnNode(t, old *v1.Task) bool {
+	if t.Metadata.Annotations[v1.AnnotationFollowsOn] == old.Spec.Node && v1.SameSlot(old, t) {
+		return true
+	}
+	alone := t.Spec.ExclusiveVolumes()
+	for name, writes := range t.Spec.Volumes() {
+		if v := s.volumes[name]; writes && v != nil && v.Spec.Access == v1.SingleWriter {
+			alone = append(alone, name)
+		}
+	}
+	return slices.ContainsFunc(alone, func(name string) bool {
+		writes, _ := old.Spec.MountsVolume(name)
+		return writes
+	})
+}
+
+// homeReasons returns why a task is pending that stays on the node where its slot has written a host path.
+func homeReasons(tx *control.Tx, t *v1.Task, places []*nodeInfo, reasons []v1.PendingReason) []v1.PendingReason {
+	home := t.Metadata.Annotations[v1.AnnotationFollowsOn]
+	if svc, ok := control.Get[v1.Service](tx, t.Spec.Service); !ok || home == "" || !slices.Contains(svc.Status.Nodes, home) {
+		return reasons
+	}
+	cause, what := "node", "is gone; to run it elsewhere, see warrenctl help compose"
+	for _, p := range places {
+		if p.name != home {
+			continue
+		}
+		if i := refusedBy(t, p); i >= 0 {
+			cause = filters[i].cause
+			what, _, _ = strings.Cut(filters[i].detail(t, p), ": ")
+		}
+		if p.node.Spec.Drain != "" && cause == cordonedCause {
+			what = "is drained"
+		}
+	}
+	return []v1.PendingReason{{Cause: cause, Nodes: len(places), Message: fmt.Sprintf("its host path is on node %s, which %s", home, what)}}
+}

@@ -1,0 +1,190 @@
+// Package volumes carries out operations on the data of volumes, and gives a new volume the data that an earlier one of its name has left.
+//
+// Work that excludes tasks is a step in the volume's status: the reconciler stops the tasks, the scheduler gives the volume to the node
+// of the step, and that node does the work and reports the result. A step that changes data is never withdrawn, because a node that is
+// cut off may be in the middle of it. The scheduler takes the turns of a move, since it decides where volumes are.
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// Controller works on all volumes at once, since they compete for kept data.
+type Controller struct{}
+
+// Contract implements control.Controller.
+func (Controller) Contract() control.Contract {
+	return control.Contract{
+		Name: "volumes", Runs: control.OnLeader,
+		Reads:  []control.Input{{Kind: "VolumeOperation"}, {Kind: "Volume", Items: volumeChanged}, {Kind: "Node", Items: nodeChanged}},
+		Writes: []string{"VolumeOperation", "VolumeOperation.status", "Volume.status.step"},
+	}
+}
+
+// volumeChanged ignores reports of sizes and progress.
+func volumeChanged(old, new meta.Object) []string {
+	if old != nil && new != nil {
+		a, b := old.(*v1.Volume), new.(*v1.Volume)
+		if a.Spec == b.Spec && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made &&
+			a.Status.StepResult == b.Status.StepResult && v1.SameMove(a, b) && v1.DataMissing(a) == v1.DataMissing(b) {
+			return nil
+		}
+	}
+	return control.One(old, new)
+}
+
+func nodeChanged(old, new meta.Object) []string {
+	if old != nil && new != nil {
+		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && v1.SameKept(a, b) {
+			return nil
+		}
+	}
+	return control.One(old, new)
+}
+
+// keepEnded is how long an operation can be looked at after it has ended.
+const keepEnded = 24 * time.Hour
+
+// run is one reconcile.
+type run struct {
+	tx    *control.Tx
+	kept  v1.KeptIndex
+	after time.Duration
+}
+
+// wakeAt asks for another run at a time, and reports whether that is still to come.
+func (r *run) wakeAt(t time.Time) bool {
+	left := t.Sub(r.tx.Now())
+	if left > 0 && (r.after == 0 || left < r.after) {
+		r.after = left
+	}
+	return left > 0
+}
+
+// Reconcile implements control.Controller.
+func (Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.Result, error) {
+	volumes, operations := control.List[v1.Volume](tx), control.List[v1.VolumeOperation](tx)
+	r := &run{tx: tx, kept: v1.IndexKept(control.List[v1.Node](tx), volumes)}
+	slices.SortStableFunc(operations, func(a, b *v1.VolumeOperation) int { return cmp.Compare(a.Metadata.UID, b.Metadata.UID) })
+	open, backups := map[string][]*v1.VolumeOperation{}, v1.NewestBackups(operations)
+	for _, op := range operations {
+		if tx.Room() == 0 {
+			return control.Result{After: 1}, nil // the rest with the next commit
+		}
+		v, exists := control.Get[v1.Volume](tx, op.Spec.Volume)
+		switch {
+		case op.Status.Phase.Terminal():
+			// The newest backup of a volume stays, so that why can name it when the data is lost.
+			if (!exists || backups[op.Spec.Volume] != op) && !r.wakeAt(op.Status.Updated.Add(keepEnded)) {
+				tx.Delete(op)
+			}
+		case !exists || op.Status.VolumeUID != 0 && op.Status.VolumeUID != v.Metadata.UID:
+			r.fail(op, "volume %s does not exist, or was deleted meanwhile", op.Spec.Volume)
+		default:
+			open[op.Spec.Volume] = append(open[op.Spec.Volume], op)
+		}
+	}
+	for _, v := range volumes {
+		ops := open[v.Metadata.Name]
+		ops = ops[:min(len(ops), maxOpen)]
+		if tx.Room() <= len(ops) {
+			return control.Result{After: 1}, nil
+		}
+		r.volume(v, ops)
+	}
+	return control.Result{After: r.after}, nil
+}
+
+// maxOpen is how many operations of a volume are looked at in one run. Later ones wait.
+const maxOpen = 16
+
+// volume advances the operations of a volume, oldest first. It begins at most one, so that the next sees its effect.
+func (r *run) volume(v *v1.Volume, ops []*v1.VolumeOperation) {
+	var waiting, moves []*v1.VolumeOperation
+	var owner *v1.VolumeOperation // of the step
+	for _, op := range ops {
+		switch {
+		case op.Status.Phase == "":
+			waiting = append(waiting, op)
+		case op.Spec.Type == v1.OperationMove && r.followMove(v, op):
+			moves = append(moves, op)
+		case op.Spec.Type == v1.OperationMove, op.Spec.Type == v1.OperationBackup && !r.followBackup(op):
+		case op.Status.Turn != 0 && op.Status.Turn == v.Status.Step.Turn:
+			owner = op
+		case op.Status.Turn != 0: // a manager of an earlier release has dropped the step
+			r.fail(op, "it was interrupted; check the volume, and try again")
+		}
+	}
+	if v.Status.Step.Turn != 0 {
+		r.followStep(v, owner)
+	}
+	for _, op := range waiting {
+		if r.begin(v, op, moves) {
+			return
+		}
+	}
+	if v.Status.Step.Turn == 0 {
+		r.adoptKept(v)
+	}
+}
+
+// adoptKept gives a volume without data its kept data back, if there is no doubt which that is.
+func (r *run) adoptKept(v *v1.Volume) {
+	all := r.kept.For(v)
+	if len(all) != 1 || all[0].Node.Status.State != v1.NodeReady || v.Status.StepResult.Data == all[0].ID && v.Status.StepResult.Error != "" {
+		return
+	}
+	node := all[0].Node.Metadata.Name
+	r.tx.Event(v, "Adopting", "gets its kept data %s back, on node %s", all[0].ID, node)
+	r.setStep(v, v1.VolumeStep{Turn: r.turn(), Action: v1.ActionAdopt, Node: node, Data: all[0].ID})
+}
+
+// turn returns the number of a new step. Revisions only grow, also across a recovery of the cluster.
+func (r *run) turn() int64 { return int64(r.tx.Revision()) }
+
+func (r *run) setStep(v *v1.Volume, s v1.VolumeStep) {
+	control.Modify(r.tx, v, func(v *v1.Volume) { v.Status.Step = s })
+}
+
+// followStep ends the step of a volume when it is over. op is nil if no operation waits for it.
+func (r *run) followStep(v *v1.Volume, op *v1.VolumeOperation) {
+	step, result := v.Status.Step, v.Status.StepResult
+	_, hasNode := control.Get[v1.Node](r.tx, step.Node)
+	done := result.Turn == step.Turn
+	switch {
+	case step.Action == v1.ActionHold && op == nil:
+	case !hasNode && (!done || step.Action == v1.ActionHold):
+		r.fail(op, "node %s was removed", step.Node)
+	case !done:
+		return
+	case step.Action == v1.ActionHold:
+		control.Modify(r.tx, op, func(op *v1.VolumeOperation) { op.Status.TasksStopped = true })
+		return
+	case result.Error != "":
+		r.tx.Warn(v, "StepFailed", "%s", result.Error)
+		r.fail(op, "%s", result.Error)
+	case op != nil:
+		control.Modify(r.tx, op, func(op *v1.VolumeOperation) { op.Status.Snapshot = result.Snapshot })
+		r.tx.Event(v, string(op.Spec.Type), "%s", describeReplacement(op, result))
+		r.setPhase(op, v1.OperationSucceeded, "")
+	}
+	r.setStep(v, v1.VolumeStep{})
+}
+
+func describeReplacement(op *v1.VolumeOperation, result v1.VolumeStepResult) string {
+	text := "starts empty"
+	if op.Spec.Type == v1.OperationRestore {
+		text = "has the data of " + cmp.Or(op.Spec.File, op.Spec.Data)
+	}
+	if result.Snapshot != "" {
+		text += "; the previous data is in the snapshot " + result.Snapshot
+	}
+	return text
+}

@@ -1,0 +1,73 @@
+//go:build e2e
+
+package node
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// releasedClient returns the path of the warrenctl of a release.
+func releasedClient(t *testing.T, release string) string {
+	t.Helper()
+	build := exec.Command("../../hack/released-build", release)
+	build.Stderr = os.Stderr
+	dir, err := build.Output()
+	if err != nil {
+		t.Fatalf("build release %s: %v", release, err)
+	}
+	return filepath.Join(strings.TrimSpace(string(dir)), "warrenctl")
+}
+
+// TestReleasedClients checks that the clients of earlier releases change only what they know, and can still change all of that.
+func TestReleasedClients(t *testing.T) {
+	t.Parallel()
+	first, second := releasedClient(t, "0.1"), releasedClient(t, "0.2")
+	w := startNode(t)
+	run := func(stdin, program string, args ...string) {
+		t.Helper()
+		if out, errs, err := w.Run(stdin, program, args...); err != nil {
+			t.Fatalf("%s %q: %v\n%s%s", program, args, err, out, errs)
+		}
+	}
+	w.Ctl("create", "volume", "db")
+	w.Apply(service("db", keepsRows+"\nliveness: {tcp: {port: 8080}}\nenv: {MODE: before}\nresources: {limits: {disk: 100Mi}}"), "--wait")
+	want := w.service("db").Spec
+	check := func(after string) {
+		t.Helper()
+		if got := w.service("db").Spec; !reflect.DeepEqual(got, want) {
+			t.Fatalf("after %s the service is\n%+v, want\n%+v", after, got, want)
+		}
+	}
+
+	for _, args := range [][]string{{"label", "service/db", "tier=data"}, {"annotate", "service/db", "note=old"}, {"restart", "service/db", "--wait"}} {
+		run("", first, args...)
+		check(args[0])
+	}
+	if m := w.service("db").Metadata; m.Labels["tier"] != "data" || m.Annotations["note"] != "old" {
+		t.Errorf("the metadata is %+v", m)
+	}
+	if task := w.awaitTask("db", "runs", ready); len(task.Spec.Mounts) != 1 || task.Spec.Liveness == nil {
+		t.Errorf("the restarted task is %+v", task.Spec)
+	}
+	run("", first, "scale", "service/db", "--replicas", "0")
+	*want.Replicas = 0
+	check("scale")
+	run("", "env", "VISUAL=sed -i s/before/after/", first, "edit", "service/db")
+	want.Env[0].Value = "after"
+	check("edit")
+	plain := "apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: db}\n" +
+		"spec: {image: '" + want.Image + "', args: [-rows, /data/rows], restart: {delay: 100ms}, replicas: 0}\n"
+	run(plain, first, "apply", "-f", "-")
+	want.Env = nil
+	check("apply")
+
+	// The same manifest means something else to a client that knows mounts.
+	run(plain, second, "apply", "-f", "-")
+	want.Mounts, want.Liveness, want.Update, want.Resources.Limits.Disk = nil, nil, nil, 0
+	check("apply by 0.2")
+}

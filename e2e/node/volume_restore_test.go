@@ -1,0 +1,115 @@
+//go:build e2e
+
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+)
+
+// TestRestoreOfLostData restores a lost directory and the deleted volume of a slot, with the services in place.
+func TestRestoreOfLostData(t *testing.T) {
+	t.Parallel()
+	dir, pass := backupDir(t)
+	w, file := startNode(t), filepath.Join(dir, "db.volume")
+	w.Apply(withVolume("db", ""))
+	w.addRowTo("db", "0")
+	w.Ctl("volume", "backup", "db", "-o", file, "--passphrase-file", pass)
+	if err := os.RemoveAll(filepath.Dir(w.dataDirOf("db"))); err != nil {
+		t.Fatal(err)
+	}
+	w.Ctl("delete", "task/"+w.awaitTask("db", "runs", ready).Metadata.Name)
+	w.awaitCause("service/db", "try: warrenctl volume restore db --from "+file, "its data is lost")
+	w.Ctl("volume", "restore", "db", "--from", file, "--passphrase-file", pass)
+	w.Apply(withVolume("db", ""), "--wait")
+	w.awaitCount("db", "1")
+	contains(t, "why", w.Ctl("why", "volume/db"), "has its data on node n1")
+
+	w.Apply(strings.Replace(withVolume("slots", "perSlot: true"), "mounts:", "replicas: 0\n  mounts:", 1))
+	w.Ctl("volume", "restore", "slots-1", "--from", file, "--passphrase-file", pass)
+	w.Ctl("scale", "service/slots=1")
+	w.awaitCount("slots", "1")
+	r := w.try("volume", "restore", "slots-1", "--from", file, "--passphrase-file", pass)
+	if r.code != 0 || !strings.Contains(r.err, "warning: "+file+" is a backup of volume db") {
+		t.Errorf("the backup of another volume: %+v", r)
+	}
+}
+
+// TestRestoreSite brings a site back on a new machine from one directory.
+func TestRestoreSite(t *testing.T) {
+	t.Parallel()
+	dir, pass := backupDir(t)
+	old := startNode(t)
+	for _, name := range []string{"a", "b"} {
+		old.Apply(withVolume(name, ""))
+		old.addRowTo(name, "0")
+	}
+	old.Ctl("volume", "backup", "a", "-o", dir+"/z-older.volume", "--passphrase-file", pass)
+	old.addRowTo("a", "1")
+	old.Ctl("volume", "backup", "a", "-o", dir+"/a.volume", "--passphrase-file", pass)
+	late := filepath.Join(t.TempDir(), "b.volume")
+	old.Ctl("volume", "backup", "b", "-o", late, "--passphrase-file", pass)
+	old.Ctl("backup", "create", "-o", dir+"/warren.backup", "--passphrase-file", pass)
+	old.KillWarren()
+
+	w := newTestNode(t)
+	if r := w.run("", artifacts.Warren, "recover", "--from", dir+"/warren.backup", "--passphrase-file", pass); r.code != 0 {
+		t.Fatalf("%+v", r)
+	}
+	w.start()
+	w.ready()
+	w.Ctl("image", "import", artifacts.HelloTar)
+	restore := []string{"volume", "restore", "--from", dir, "--passphrase-file", pass, "--timeout", "90s"}
+	if r := w.try(restore...); r.code != 1 || !strings.Contains(r.out, "volume/a restored") || !strings.Contains(r.err, "the data of volume b is gone") {
+		t.Errorf("with a backup missing: %+v", r)
+	}
+	w.addRowTo("a", "2")
+	if data, err := os.ReadFile(late); err != nil || os.WriteFile(dir+"/b.volume", data, 0o600) != nil {
+		t.Fatal(err)
+	}
+	contains(t, "the second run", w.Ctl(restore...), "volume/a unchanged", "volume/b restored")
+	w.awaitCount("a", "3")
+	w.awaitCount("b", "1")
+	if r := w.try(restore...); r.code != 1 || !strings.Contains(r.err, "nothing was restored") {
+		t.Errorf("with nothing to do: %+v", r)
+	}
+	w.Ctl(append(restore, "--replace")...)
+	w.awaitCount("a", "2")
+}
+
+// TestBackupWithoutRoom backs up a volume that is larger than the free space of its disk.
+func TestBackupWithoutRoom(t *testing.T) {
+	t.Parallel()
+	dir, pass := backupDir(t)
+	w, file := newTestNode(t), filepath.Join(dir, "db.volume")
+	if err := os.MkdirAll(w.DataDir+"/volumes", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	w.mountTmpfs(w.DataDir+"/volumes", "32m")
+	w.start()
+	w.ready()
+	w.Ctl("image", "import", artifacts.HelloTar)
+	w.Apply(withVolume("db", ""))
+	w.addRowTo("db", "0")
+	w.Await("the data is known", func() bool { return only[v1.Volume](w, "volumes").Status.Made })
+	write(t, w.dataDirOf("db")+"/large", strings.Repeat("x", 20<<20))
+	backup := []string{"volume", "backup", "db", "-o", file, "--passphrase-file", pass}
+	if r := w.try(backup...); r.code != 1 || !strings.Contains(r.err, "no room") || !strings.Contains(r.err, "--stop-tasks") {
+		t.Errorf("while a task writes: %+v", r)
+	}
+	w.Ctl(append(backup, "--stop-tasks")...)
+	contains(t, "the backup", w.Ctl("volume", "verify", file, "--passphrase-file", pass), "20", "ok: complete")
+	w.awaitCount("db", "1")
+	if n := len(w.Ctl("volume", "export", "db", "--stop-tasks")); n < 20<<20 {
+		t.Errorf("the export has %d bytes", n)
+	}
+	if r := w.try("volume", "restore", "db", "--from", file, "--passphrase-file", pass); r.code != 1 {
+		t.Errorf("a restore without room: %+v", r)
+	}
+	w.addRowTo("db", "1")
+}

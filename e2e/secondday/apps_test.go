@@ -1,0 +1,274 @@
+//go:build e2e
+
+package secondday
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/git/gittest"
+)
+
+// storage is where an app keeps its rows.
+type storage int
+
+const (
+	oneVolume    storage = iota
+	slotVolumes          // one for each replica
+	sharedVolume         // which a second service mounts, too
+	imageVolume          // only the image declares it
+	hostPath
+)
+
+// app is a service that keeps rows, with the way in which its manifest reaches the cluster.
+type app struct {
+	name    string
+	way     *way
+	storage storage
+	retain  v1.VolumeRetain
+	port    int
+
+	// What its manifest says.
+	version  int
+	replicas int
+	broken   bool   // its program exits at once
+	absent   bool   // only the other objects of its set are left
+	schedule string // the directory for scheduled backups
+	source   string // the GitSource that has it
+
+	rows  *client       // nil until it is installed
+	slots map[int]*slot // that have had a task
+}
+
+// slot is what the model knows about the data of a replica, apart from its rows.
+type slot struct {
+	number    int
+	volume    string // empty with a host path
+	node      string // empty if the cluster may choose
+	snapshots []saved
+	backups   []saved
+}
+
+// saved is a snapshot or a backup.
+type saved struct {
+	name string
+	contents
+}
+
+func newApps() []*app {
+	all := []*app{
+		{name: "file", way: &byFile},
+		{name: "slots", way: &byFile, storage: slotVolumes},
+		{name: "compose", way: &byCompose, storage: sharedVolume},
+		{name: "image", way: &byCompose, storage: imageVolume},
+		{name: "host", way: &byCompose, storage: hostPath},
+		{name: "kiosk", way: &byKiosk, retain: v1.RetainDelete},
+		{name: "git", way: &byGit, retain: v1.RetainDelete, source: "north"},
+		{name: "bundle", way: &byBundle},
+	}
+	for i, a := range all {
+		a.port, a.version, a.replicas, a.slots = 8091+i, 1, 1, map[int]*slot{}
+		if a.storage == slotVolumes {
+			a.replicas = 2
+		}
+		if a.retain == "" {
+			a.retain = v1.RetainKeep
+		}
+	}
+	return all
+}
+
+func (a *app) service() string {
+	if a.way.compose {
+		return a.name + "-db"
+	}
+	return a.name
+}
+
+func (a *app) ref() string { return "service/" + a.service() }
+
+// file is the name of the manifest on the desk, for the ways that are not unattended.
+func (a *app) file() string {
+	if a.way.compose {
+		return a.name + "/compose.yaml"
+	}
+	return a.name + ".yaml"
+}
+
+func (a *app) args() string {
+	if a.broken {
+		return `[-exit, "1"]`
+	}
+	return "[-rows, /data/rows]"
+}
+
+// manifest returns the volume and the service. Like most manifests, it names no node.
+func (a *app) manifest() string {
+	if a.absent {
+		return ""
+	}
+	backup := ""
+	if a.schedule != "" {
+		backup = fmt.Sprintf(", backup: {every: 1s, keep: 1, directory: %q, passphrase: {secret: vault, key: passphrase}}", a.schedule)
+	}
+	return fmt.Sprintf(`---
+apiVersion: warren.io/v1
+kind: Volume
+metadata: {name: %[1]s}
+spec: {retain: %[2]s, perSlot: %[3]t%[4]s}
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: %[1]s, labels: {edited: never}}
+spec:
+  image: %[5]s
+  args: %[6]s
+  env: {VERSION: "%[7]d"}
+  replicas: %[8]d
+  workingDir: /data
+  mounts: [{path: /data, volume: %[1]s}]
+  ports: [{port: 8080, publish: Cluster, hostPort: %[9]d}]
+  readiness: {tcp: {port: 8080}}
+  restart: {delay: 100ms, maxDelay: 200ms, window: 1s}
+  update: {minHealthyTime: 100ms}
+`, a.name, a.retain, a.storage == slotVolumes, backup, helloImage, a.args(), a.version, a.replicas, a.port)
+}
+
+// composeFile returns a file as people write it for Docker, without deploy.
+func (a *app) composeFile(hostDir string) string {
+	text := fmt.Sprintf("name: %s\nservices:\n  other: {image: %q, scale: 0}\n", a.name, helloImage)
+	if a.absent {
+		return text
+	}
+	text += fmt.Sprintf(`  db:
+    command: %s
+    environment: {VERSION: "%d"}
+    working_dir: /data
+    ports: ["%d:8080"]
+    restart: always
+`, a.args(), a.version, a.port)
+	switch a.storage {
+	case imageVolume:
+		return text + fmt.Sprintf("    image: %s\n", volumeImage)
+	case hostPath:
+		return text + fmt.Sprintf("    image: %s\n    volumes: [%q]\n", helloImage, hostDir+":/data")
+	}
+	return text + fmt.Sprintf(`    image: %[1]s
+    volumes: ["data:/data"]
+  backup: {image: %[1]q, restart: always, volumes: ["data:/source"]}
+volumes: {data: }
+`, helloImage)
+}
+
+func config(name string, value int) string {
+	return fmt.Sprintf("---\napiVersion: warren.io/v1\nkind: Config\nmetadata: {name: %s}\nspec: {data: {value: \"%d\"}}\n", name, value)
+}
+
+// others returns the rest of a set: enough that the app is not more than half of it, and a mark that shows which delivery has arrived.
+func others(set string, mark int) string { return config(set+"-mark", mark) + config(set+"-rest", 0) }
+
+// way is how manifests reach the cluster.
+type way struct {
+	compose    bool
+	unattended bool                 // it prunes without anybody looking, and may revert changes by hand
+	prepare    func(d *day, a *app) // once, before the first delivery
+	// deliver returns when the cluster has the app's manifest.
+	deliver func(d *day, a *app)
+}
+
+var (
+	byFile    = way{deliver: applyFile}
+	byCompose = way{compose: true, deliver: applyCompose}
+	byKiosk   = way{unattended: true, deliver: copyToKiosk}
+	byGit     = way{unattended: true, prepare: followGit, deliver: pushToGit}
+	byBundle  = way{unattended: true, prepare: allowBundles, deliver: applyBundle}
+)
+
+func (d *day) deliver(a *app) {
+	d.note("%s: version %d, replicas %d, broken %t, absent %t", a.name, a.version, a.replicas, a.broken, a.absent)
+	d.with(max(d.client, v02), func() { a.way.deliver(d, a) }) // 0.1 knows no volumes
+}
+
+func applyFile(d *day, a *app) {
+	file := d.write(a.file(), a.manifest()+others(a.name, 0))
+	d.ctl("apply", "-f", file, "--set", a.name, "--prune")
+}
+
+func applyCompose(d *day, a *app) {
+	d.must(os.MkdirAll(d.path("srv"), 0o755))
+	d.ctl("apply", "-f", d.write(a.file(), a.composeFile(d.path("srv"))), "--prune", "--force")
+}
+
+func copyToKiosk(d *day, a *app) {
+	if a.absent {
+		d.must(os.Remove(d.path("kiosk/app.yaml")))
+	} else {
+		d.write("kiosk/app.yaml", a.manifest())
+	}
+	mark := d.next()
+	d.write("kiosk/mark.yaml", others("kiosk", mark))
+	d.awaitMark("kiosk", mark)
+}
+
+func (d *day) awaitMark(set string, mark int) {
+	d.await(fmt.Sprintf("delivery %d of %s is applied", mark, set), func() bool {
+		c := find[v1.Config](d.site, "configs", set+"-mark")
+		return c != nil && c.Spec.Data["value"] == strconv.Itoa(mark)
+	})
+}
+
+// gitSources follow the directories of the same names.
+var gitSources = []string{"north", "south"}
+
+func followGit(d *day, _ *app) {
+	d.repo = gittest.Serve(d.t, nil)
+	d.must(os.Rename(d.repo.Work, d.path("repo"))) // where the manager may read it
+	d.repo.Work = d.path("repo")
+	d.repo.Commit(map[string]string{"north/mark.yaml": others("north", 0), "south/mark.yaml": others("south", 0)})
+	d.applyGitSources("10m")
+}
+
+func (d *day) applyGitSources(healthTimeout string) {
+	var text strings.Builder
+	for _, name := range gitSources {
+		fmt.Fprintf(&text, "---\napiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: %s}\n", name)
+		fmt.Fprintf(&text, "spec: {url: 'file://%s/.git', path: %s, interval: 5s, prune: true, healthTimeout: %s}\n", d.repo.Work, name, healthTimeout)
+	}
+	d.ctl("apply", "-f", d.write("sources.yaml", text.String()))
+}
+
+func pushToGit(d *day, a *app) { d.awaitMark(a.source, d.push(a, a.manifest())) }
+
+// push commits a text as the app's file, and returns the mark of the commit.
+func (d *day) push(a *app, text string) (mark int) {
+	for _, source := range gitSources {
+		d.must(os.RemoveAll(d.path("repo/" + source + "/app.yaml")))
+	}
+	mark = d.next()
+	files := map[string]string{a.source + "/mark.yaml": others(a.source, mark)}
+	if text != "" {
+		files[a.source+"/app.yaml"] = text
+	}
+	d.note("git commit %.12s", d.repo.Commit(files))
+	d.ctl("gitops", "sync", a.source)
+	return mark
+}
+
+func allowBundles(d *day, a *app) {
+	d.local("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", d.path("key"))
+	key, err := os.ReadFile(d.path("key.pub"))
+	d.must(err)
+	text := fmt.Sprintf("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: %s}\nspec: {verify: [%q]}\n", a.name, strings.TrimSpace(string(key)))
+	d.ctl("apply", "-f", d.write("signers.yaml", text))
+}
+
+func applyBundle(d *day, a *app) {
+	mark := d.next()
+	file, bundle := d.write("bundle/app.yaml", a.manifest()+others(a.name, mark)), d.path(fmt.Sprintf("%d.bundle", mark))
+	d.ctl("bundle", "create", "-f", file, "--name", a.name, "--number", strconv.Itoa(mark), "--key", d.path("key"), "--prune", "--allow-missing", "-o", bundle)
+	d.ctl("bundle", "apply", bundle)
+	d.awaitMark(a.name, mark)
+}

@@ -1,0 +1,151 @@
+//go:build e2e
+
+package secondday
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren.io/warren/e2e/testbed"
+)
+
+// client writes rows to an app through its published port, and knows which rows each replica must have. Their keys count up.
+type client struct {
+	http    *http.Client
+	url     string
+	service string
+	busy    atomic.Bool // it writes faster while a step is about its app
+
+	mu     sync.Mutex
+	next   int // the key of the next request
+	newest int // the key of the last acknowledged row
+	slots  map[int]*ledger
+}
+
+// ledger is what one replica must have.
+type ledger struct {
+	present, absent []int
+	// from is the key of the first request after the data was last replaced. An earlier one may have gone to the old data.
+	from int
+}
+
+// contents is what is known about a copy of the data: it has these rows, may have others, and has none from the key until on.
+type contents struct {
+	rows  []int
+	until int
+}
+
+func httpFrom(h *testbed.Host) *http.Client {
+	return &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DialContext: h.Dial, DisableKeepAlives: true}}
+}
+
+func startClient(t *testing.T, from *testbed.Host, a *app) *client {
+	c := &client{http: httpFrom(from), url: fmt.Sprintf("http://%s:%d/rows", from.Address.Addr(), a.port), service: a.service(), next: 1}
+	c.slots = map[int]*ledger{}
+	var running sync.WaitGroup
+	running.Go(func() {
+		tick := time.NewTicker(50 * time.Millisecond)
+		defer tick.Stop()
+		for i := 0; t.Context().Err() == nil; i++ {
+			if <-tick.C; c.busy.Load() || i%20 == 0 {
+				_ = c.write(t.Context()) // many steps interrupt the service
+			}
+		}
+	})
+	t.Cleanup(running.Wait)
+	return c
+}
+
+// write adds one row.
+func (c *client) write(ctx context.Context) error {
+	c.mu.Lock()
+	key := c.next
+	c.next++
+	c.mu.Unlock()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+"?key="+strconv.Itoa(key), nil)
+	if err != nil {
+		return err
+	}
+	r, err := c.http.Do(req)
+	if err != nil {
+		return err
+	}
+	defer r.Body.Close()
+	body, _ := io.ReadAll(r.Body) // the header is the acknowledgement
+	var slot, count int
+	if _, err := fmt.Sscanf(strings.TrimPrefix(r.Header.Get("Task"), c.service), "-%d-%d", &slot, &count); err != nil {
+		return fmt.Errorf("%s from task %q: %s", r.Status, r.Header.Get("Task"), body)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.ledger(slot); key >= l.from {
+		l.present = append(l.present, key)
+	}
+	c.newest = max(c.newest, key)
+	return nil
+}
+
+func (c *client) ledger(slot int) *ledger {
+	if c.slots[slot] == nil {
+		c.slots[slot] = &ledger{}
+	}
+	return c.slots[slot]
+}
+
+// expected returns what a replica must have from now on.
+func (c *client) expected(slot int) ledger {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := *c.ledger(slot)
+	l.present = slices.Clone(l.present)
+	return l
+}
+
+// progress returns the key of the next request and that of the last acknowledged row.
+func (c *client) progress() (next, newest int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.next, c.newest
+}
+
+// copied returns the contents of a copy of a replica's data that f makes.
+func (c *client) copied(slot int, f func()) contents {
+	rows := c.expected(slot).present
+	f()
+	until, _ := c.progress()
+	return contents{rows, until}
+}
+
+// replaced records that f replaces the data of a replica. This is the only way in which a step may discard rows.
+func (c *client) replaced(slot int, with contents, f func()) {
+	newer := slices.DeleteFunc(c.expected(slot).present, func(key int) bool { return key < with.until })
+	f()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.slots[slot] = &ledger{present: slices.Clone(with.rows), absent: newer, from: c.next}
+}
+
+// compare returns an error unless the keys of a replica's rows are as expected.
+func (l ledger) compare(keys []string) error {
+	has := map[string]bool{}
+	for _, key := range keys {
+		has[key] = true
+	}
+	lost := slices.DeleteFunc(slices.Clone(l.present), func(key int) bool { return has[strconv.Itoa(key)] })
+	if len(lost) > 0 {
+		return fmt.Errorf("has lost %d of %d acknowledged rows, from %d to %d", len(lost), len(l.present), lost[0], lost[len(lost)-1])
+	}
+	if i := slices.IndexFunc(l.absent, func(key int) bool { return has[strconv.Itoa(key)] }); i >= 0 {
+		return fmt.Errorf("has row %d, although its data was replaced by data without it", l.absent[i])
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+//go:build linux
+
+// Package scripts tests the maintainer scripts in a directory that stands in for the root.
+package scripts
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// postremove creates files, or directories if they end in a slash, runs the script, and returns the root and the output.
+func postremove(t *testing.T, action string, files ...string) (root, output string) {
+	root, bin := t.TempDir(), t.TempDir()
+	var err error
+	for _, stub := range []string{"deb-systemd-helper", "systemctl"} {
+		err = errors.Join(err, os.WriteFile(filepath.Join(bin, stub), []byte("#!/bin/sh\n"), 0o700))
+	}
+	for _, name := range files {
+		dir, file := filepath.Split(name)
+		if err = errors.Join(err, os.MkdirAll(filepath.Join(root, dir), 0o700)); file != "" {
+			err = errors.Join(err, os.WriteFile(filepath.Join(root, name), nil, 0o600))
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := exec.Command("sh", "postremove", action)
+	c.Env = []string{"DPKG_ROOT=" + root, "PATH=" + bin + ":" + os.Getenv("PATH")}
+	out, err := c.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return root, string(out)
+}
+
+func TestRemovalKeepsData(t *testing.T) {
+	const store = "var/lib/warren/etcd/db"
+	for file, named := range map[string]string{
+		"var/lib/warren/volumes/db-7/data/rows":        "var/lib/warren/volumes/db-7",
+		"var/lib/warren/volumes/kept/db-7/data/rows":   "var/lib/warren/volumes/kept",
+		"var/lib/warren/volumes/backups/db.volume":     "var/lib/warren/volumes/backups",
+		"var/lib/warren/backups/warren-c1-1-r1.backup": "var/lib/warren/backups/warren-c1-1-r1.backup",
+		"etc/warren/manifests/web.yaml":                "etc/warren/manifests",
+		"etc/warren/backup-passphrase":                 "etc/warren/backup-passphrase",
+	} {
+		for _, action := range []string{"purge", "0"} {
+			root, out := postremove(t, action, file, store)
+			if _, err := os.Stat(filepath.Join(root, file)); err != nil || !slices.Contains(strings.Fields(out), filepath.Join(root, named)) {
+				t.Errorf("%s with %s: %v\n%s", action, file, err, out)
+			}
+			_, err := os.Stat(filepath.Join(root, store))
+			if stays := action == "0" || strings.HasPrefix(file, "var/"); stays != (err == nil) {
+				t.Errorf("%s with %s: the store should stay: %t; %v", action, file, stays, err)
+			}
+		}
+	}
+}
+
+func TestPurgeWithoutData(t *testing.T) {
+	root, out := postremove(t, "purge", "var/lib/warren/node.json", "var/lib/warren/volumes/kept/", "etc/warren/manifests/")
+	for _, dir := range []string{"var/lib/warren", "etc/warren"} {
+		if _, err := os.Stat(filepath.Join(root, dir)); !errors.Is(err, os.ErrNotExist) || out != "" {
+			t.Errorf("%s: %v\n%s", dir, err, out)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package gitops
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store"
+)
+
+// webAndVolume returns the manifests of web, and of a volume whose data is deleted with it.
+func webAndVolume(image string) map[string]string {
+	files := map[string]string{"db.yaml": "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {retain: Delete}\n"}
+	maps.Copy(files, web(image))
+	return files
+}
+
+var volumeKey = meta.Key{Kind: "Volume", Name: "db"}
+
+// fillVolume does what an agent does when a task uses the volume.
+func (w *world) fillVolume() {
+	w.t.Helper()
+	w.until("the volume has data", func() bool {
+		o, err := w.store.Get(w.t.Context(), volumeKey)
+		if err != nil {
+			return false
+		}
+		v := o.Clone().(*v1.Volume)
+		v.Metadata.Finalizers, v.Status.Made = []string{"agent/volumes"}, true
+		_, err = w.store.Commit(w.t.Context(), store.UpdateOp(v))
+		return err == nil
+	})
+}
+
+func (w *world) awaitKeptData() {
+	w.t.Helper()
+	w.until("the volume is deleted", func() bool {
+		o, err := w.store.Get(w.t.Context(), volumeKey)
+		if err != nil || o.Meta().Deleted.IsZero() {
+			return false
+		}
+		if retain := o.(*v1.Volume).Spec.Retain; retain != v1.RetainKeep {
+			w.t.Errorf("it is deleted with retain: %s", retain)
+		}
+		return true
+	})
+}
+
+func TestPruneKeepsData(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.repo.Commit(webAndVolume("web:1"))
+	w.write(func(s *v1.GitSource) { s.Spec.Prune = true })
+	w.fillVolume()
+	w.repo.Git(w.repo.Work, "rm", "-q", "db.yaml")
+	w.repo.Commit(nil)
+	w.sync()
+	w.awaitKeptData()
+}
+
+func TestRollbackKeepsData(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	first := w.repo.Commit(web("web:1"))
+	w.write(func(*v1.GitSource) {})
+	w.await("the first commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
+	w.runs(true)
+	w.await("its services run", func(s *v1.GitSource) bool { return parseRevision(s.Status.Healthy).commit == first })
+	w.repo.Commit(webAndVolume("web:2"))
+	w.sync()
+	w.fillVolume()
+	w.runs(false)
+	w.write(func(s *v1.GitSource) { s.Spec.HealthTimeout = meta.Duration(time.Second) })
+	w.awaitKeptData()
+}

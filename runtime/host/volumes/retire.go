@@ -1,0 +1,74 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"warren.io/warren/runtime/host"
+)
+
+// startRetire removes the data of a volume in the background, once.
+func (k *Store) startRetire(v host.Volume, x *volume) host.VolumeState {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if x.ending || x.end.Ended {
+		return x.end
+	}
+	x.ending = true
+	go func() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.cancelReads()
+		s := host.VolumeState{Ended: true}
+		var err error
+		if s.Kept, err = k.retire(v); err != nil {
+			s = host.VolumeState{Problem: err.Error()}
+		}
+		k.mu.Lock()
+		news := x.end != s // a failure is retried at the next call, not at once
+		x.ending, x.end = false, s
+		k.mu.Unlock()
+		if news {
+			k.notify()
+		}
+	}()
+	return x.end
+}
+
+// retire removes the data from use by one rename, and returns where it is retained. It may be repeated.
+func (k *Store) retire(v host.Volume) (string, error) {
+	if err := os.RemoveAll(filepath.Join(k.dir, newPrefix+v.ID())); err != nil { // of an interrupted create
+		return "", err
+	}
+	if err := k.installCopy(v.ID()); err != nil { // it may just have come from another node
+		return "", err
+	}
+	from, to := filepath.Join(k.dir, v.ID()), filepath.Join(k.dir, keptDir, v.ID())
+	keep := v.Ends != host.RemoveData
+	if !keep {
+		to = filepath.Join(k.dir, removedPrefix+v.ID())
+	}
+	if _, err := os.Stat(from); err == nil {
+		if err := makeDir(filepath.Dir(to)); err != nil {
+			return "", err
+		}
+		if err := rename(from, to); err != nil {
+			return "", fmt.Errorf("put the data out of use: %w", err)
+		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	if err := clearLimit(filepath.Join(to, contentDir)); err != nil {
+		return "", err
+	}
+	if !keep {
+		return "", errors.Join(k.removeSnapshots(v.ID()), RemoveAll(to))
+	}
+	if _, err := os.Stat(to); err != nil {
+		return "", nil
+	}
+	return to, nil
+}

@@ -1,0 +1,203 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/mirror"
+)
+
+// A step replaces the directory of a volume by two renames: the present one becomes a snapshot, and another takes its place. In between
+// the data is missing, so no task starts. The mark of the new directory has the turn of the step, which tells after a power cut
+// whether there is anything left to do.
+
+// stepState is the last step of a volume that this process has begun.
+type stepState struct {
+	running bool
+	result  v1.VolumeStepResult
+}
+
+// startStep carries out a step in the background, once. It returns its result, which is zero until then.
+func (k *Store) startStep(v host.Volume, x *volume) v1.VolumeStepResult {
+	if v.Step.Action == v1.ActionHold {
+		return v1.VolumeStepResult{Turn: v.Step.Turn}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if x.step.result.Turn == v.Step.Turn {
+		return x.step.result
+	}
+	x.copy.stop()
+	if !x.step.running && k.snapshots != nil {
+		x.step.running = true
+		go func() {
+			result := v1.VolumeStepResult{Turn: v.Step.Turn, Data: v.Step.Data}
+			var err error
+			if result.Snapshot, err = k.snapshots.replace(v, x); err != nil {
+				result.Error = err.Error()
+			}
+			k.mu.Lock()
+			x.step, x.usage = stepState{result: result}, usage{}
+			k.mu.Unlock()
+			k.notify()
+		}()
+	}
+	return v1.VolumeStepResult{}
+}
+
+// replace puts other data in the place of a volume's, and returns the snapshot that has the previous data. It may be repeated.
+func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err error) {
+	k, id := s.store, v.ID()
+	top := filepath.Join(k.dir, id)
+	defer s.waitForLock(id)()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.cancelReads()
+	k.keptMu.Lock()
+	defer k.keptMu.Unlock()
+	if err := k.installCopy(id); err != nil {
+		return "", err
+	}
+	if m := readMark(top); m.Step >= v.Step.Turn {
+		return m.Replaced, nil
+	}
+	if _, err := os.Lstat(top); err == nil && v.Step.Action == v1.ActionAdopt {
+		return "", fmt.Errorf("volume %s has got data of its own meanwhile", v.Name)
+	}
+	from, err := k.incomingData(v)
+	if err != nil {
+		return "", err
+	}
+	mark := markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Step: v.Step.Turn,
+		Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled}
+	hasData, err := s.release(top)
+	if err != nil {
+		return "", err
+	}
+	if was := readMark(from); hasData {
+		mark.Replaced = s.freeName(id, "before-"+map[bool]string{true: "reset", false: "restore"}[v.Step.Action == v1.ActionEmpty])
+	} else if was.Step == v.Step.Turn { // it was interrupted between the renames
+		mark.Replaced = was.Replaced
+	}
+	if err := writeMark(from, mark); err != nil {
+		return "", err
+	}
+	if err := s.putAside(id, top, mark.Replaced, hasData); err != nil {
+		return "", err
+	}
+	s.takeSnapshots(v.Step.Data, id)
+	return mark.Replaced, rename(from, top)
+}
+
+// incomingData returns the directory that is to take the place of a volume's.
+func (k *Store) incomingData(v host.Volume) (string, error) {
+	from := filepath.Join(k.dir, keptDir, v.Step.Data)
+	if v.Step.Action == v1.ActionEmpty {
+		from = filepath.Join(k.dir, emptyPrefix+v.ID())
+		if err := errors.Join(makeDir(k.dir), os.MkdirAll(filepath.Join(from, contentDir), 0o755)); err != nil {
+			return "", err
+		}
+	} else if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("there is no kept data %s; there is: %s", v.Step.Data, orNone(idsIn(filepath.Dir(from))))
+	} else if err := k.check(from); err != nil {
+		return "", err
+	}
+	return from, k.assignProject(filepath.Join(from, contentDir))
+}
+
+// release stops the processes that still have the data in a volume's directory mounted, and reports whether there is any data.
+func (s *Snapshots) release(top string) (hasData bool, err error) {
+	data := filepath.Join(top, contentDir)
+	if _, err := os.Stat(data); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if own, err := onOtherDisk(s.store.dir, data); err != nil || own {
+		return false, errors.Join(err, fmt.Errorf("%w: %s is a disk of its own, which cannot be renamed; unmount it first", host.ErrNotPossible, data))
+	}
+	return true, s.tasks.Stop(context.Background(), data)
+}
+
+// putAside makes the directory of a volume a snapshot. One without data is kept under a hidden name: it may hold files of its owner.
+func (s *Snapshots) putAside(id, top, name string, hasData bool) error {
+	if !hasData {
+		if os.Remove(filepath.Join(top, markFile)) == nil {
+			_ = os.Remove(top) // if it is not empty, it is renamed
+		}
+		err := rename(top, filepath.Join(s.store.dir, ".damaged-"+id+"-"+strconv.FormatInt(time.Now().UnixNano(), 10)))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	}
+	data := filepath.Join(top, contentDir)
+	record := snapshotRecord{Snapshot: host.Snapshot{Name: name, Made: time.Now().UTC().Truncate(time.Second), Size: DiskUsage(data)}}
+	if err := errors.Join(makeDir(filepath.Dir(s.folder(id))), makeDir(s.folder(id)), clearLimit(data)); err != nil {
+		return err
+	}
+	return s.publish(top, filepath.Join(s.folder(id), name), record)
+}
+
+// takeSnapshots gives a volume the snapshots of the data that it takes over. Those whose names it has already get the ID in front.
+func (s *Snapshots) takeSnapshots(from, id string) {
+	if from == "" || from == id {
+		return
+	}
+	all, err := s.List(from)
+	for _, one := range all {
+		to := filepath.Join(s.folder(id), one.Name)
+		if _, taken := os.Lstat(to); taken == nil {
+			to = filepath.Join(s.folder(id), from+"-"+one.Name)
+		}
+		err = errors.Join(err, makeDir(s.folder(id)), rename(filepath.Join(s.folder(from), one.Name), to))
+	}
+	if err != nil {
+		s.store.log.Error(err, "some snapshots of adopted data stay under its old name", "data", from)
+	}
+	_ = os.Remove(s.folder(from)) // only if it is empty
+}
+
+// freeName returns a name for a new snapshot: a prefix and the time, and a number if several are made in one second.
+func (s *Snapshots) freeName(id, prefix string) string {
+	base := prefix + "-" + time.Now().UTC().Format(timeLayout)
+	for n, name := 2, base; ; n, name = n+1, base+"-"+strconv.Itoa(n) {
+		if _, err := os.Lstat(filepath.Join(s.folder(id), name)); err != nil {
+			return name
+		}
+	}
+}
+
+// fillReset gives a volume that was reset the files of the image, as a new one gets them. It leaves data alone that has come meanwhile.
+func (k *Store) fillReset(v host.Volume, fill func(string) error) error {
+	top, tmp := filepath.Join(k.dir, v.ID()), filepath.Join(k.dir, newPrefix+v.ID())
+	mark := readMark(top)
+	if !mark.Unfilled {
+		return nil
+	}
+	if entries, err := os.ReadDir(k.path(v.ID())); err != nil {
+		return err
+	} else if len(entries) == 0 {
+		if err := errors.Join(os.RemoveAll(tmp), os.Mkdir(tmp, 0o755), k.assignProject(tmp)); err != nil {
+			return err
+		}
+		if err := fill(tmp); err != nil {
+			return errors.Join(fmt.Errorf("fill it with what the image has there: %w", err), os.RemoveAll(tmp))
+		}
+		if err := mirror.Sync(tmp); err != nil {
+			return err
+		}
+		if err := replaceEmptyDir(tmp, k.path(v.ID())); err != nil {
+			return err
+		}
+		k.notify() // the size limit has to be set again
+	}
+	mark.Unfilled = false
+	return writeMark(top, mark)
+}

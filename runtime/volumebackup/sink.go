@@ -1,0 +1,111 @@
+package volumebackup
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Entry is the metadata of a file or directory, with the numbers of Linux.
+type Entry struct {
+	Path     string // relative, with slashes; "" is the root
+	Mode     uint32 // including the type, as in stat
+	UID, GID uint32
+	Device   uint64
+	Size     int64
+	ModTime  time.Time
+	Target   string // of a symbolic link
+	Xattrs   map[string]string
+}
+
+// Sink receives a tree as a backup holds it.
+type Sink interface {
+	// Dir begins a directory, before anything in it.
+	Dir(path string) error
+	// Data is a part of a regular file, valid until the call returns; what no call covers is a hole.
+	Data(path string, offset int64, data []byte) error
+	// End completes a file after its data, or a directory after its content.
+	End(e Entry) error
+	// Link is a hard link to a complete file.
+	Link(path, target string) error
+}
+
+// WriteFrom is like Write, with the tree that fill passes to a Sink instead of Dir. If fill fails, the backup has no end and cannot be restored.
+func (s Source) WriteFrom(ctx context.Context, w io.Writer, fill func(Sink) error) (Totals, error) {
+	return s.pack(ctx, w, func(p *packer) error { return fill(packSink{p}) })
+}
+
+// packSink writes records.
+type packSink struct{ p *packer }
+
+// Dir implements Sink.
+func (s packSink) Dir(path string) error {
+	if err := checkPath(path); err != nil {
+		return err
+	}
+	return s.p.put(text([]byte{recordDir}, path))
+}
+
+// Data implements Sink.
+func (s packSink) Data(path string, offset int64, data []byte) error {
+	if err := checkPath(path); err != nil {
+		return err
+	}
+	return s.p.extent(bytes.NewReader(data), path, offset, offset+int64(len(data)))
+}
+
+// End implements Sink.
+func (s packSink) End(e Entry) error {
+	if err := checkPath(e.Path); err != nil {
+		return err
+	}
+	out := entry{
+		path: e.Path, mode: e.Mode, uid: e.UID, gid: e.GID, device: e.Device, size: e.Size, target: e.Target,
+		seconds: e.ModTime.Unix(), nanoseconds: uint32(e.ModTime.Nanosecond()),
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.Xattrs)) {
+		out.names, out.attribute = append(out.names, name), append(out.attribute, e.Xattrs[name])
+	}
+	s.p.Entries++
+	return s.p.put(out.encode(nil))
+}
+
+// Link implements Sink.
+func (s packSink) Link(path, target string) error {
+	for _, p := range []string{path, target} {
+		if err := checkPath(p); err != nil {
+			return err
+		}
+	}
+	s.p.Entries++
+	return s.p.put(text(text([]byte{recordLink}, path), target))
+}
+
+// Walk passes everything that remains to a Sink. The tree is complete only if there is no error.
+func (r *Reader) Walk(ctx context.Context, to Sink) (t Totals, err error) {
+	err = r.each(ctx, func(m *backupBlock) error { return t.apply(m, exportedSink{to}) })
+	return t, err
+}
+
+type exportedSink struct{ to Sink }
+
+func (s exportedSink) dir(path string) error          { return s.to.Dir(path) }
+func (s exportedSink) link(path, target string) error { return s.to.Link(path, target) }
+
+func (s exportedSink) data(path string, offset int64, data []byte) error {
+	return s.to.Data(path, offset, data)
+}
+
+func (s exportedSink) end(e *entry) error {
+	out := Entry{
+		Path: e.path, Mode: e.mode, UID: e.uid, GID: e.gid, Device: e.device, Size: e.size, Target: e.target,
+		ModTime: time.Unix(e.seconds, int64(e.nanoseconds)), Xattrs: map[string]string{},
+	}
+	for i, name := range e.names {
+		out.Xattrs[name] = e.attribute[i]
+	}
+	return s.to.End(out)
+}
