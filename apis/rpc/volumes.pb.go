@@ -374,6 +374,7 @@ func (x *DataRequest) GetData() string {
 type HasDataResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Exists        bool                   `protobuf:"varint,1,opt,name=exists,proto3" json:"exists,omitempty"`
+	StartedEmpty  int64                  `protobuf:"varint,2,opt,name=started_empty,json=startedEmpty,proto3" json:"started_empty,omitempty"` // seconds since 1970; 0 if the data came by a move, a restore or an import
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -413,6 +414,13 @@ func (x *HasDataResponse) GetExists() bool {
 		return x.Exists
 	}
 	return false
+}
+
+func (x *HasDataResponse) GetStartedEmpty() int64 {
+	if x != nil {
+		return x.StartedEmpty
+	}
+	return 0
 }
 
 type RemoveKeptResponse struct {
@@ -476,9 +484,10 @@ const file_volumes_proto_rawDesc = "" +
 	"\tsnapshots\x18\x01 \x03(\v2\x19.warren.v1.VolumeSnapshotR\tsnapshots\"\x18\n" +
 	"\x16RemoveSnapshotResponse\"!\n" +
 	"\vDataRequest\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\tR\x04data\")\n" +
+	"\x04data\x18\x01 \x01(\tR\x04data\"N\n" +
 	"\x0fHasDataResponse\x12\x16\n" +
-	"\x06exists\x18\x01 \x01(\bR\x06exists\"\x14\n" +
+	"\x06exists\x18\x01 \x01(\bR\x06exists\x12#\n" +
+	"\rstarted_empty\x18\x02 \x01(\x03R\fstartedEmpty\"\x14\n" +
 	"\x12RemoveKeptResponse2\xc7\x03\n" +
 	"\aVolumes\x12E\n" +
 	"\bSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12R\n" +

@@ -88,6 +88,10 @@ type NodeStatus struct {
 	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
 	Kept []KeptData `json:"kept,omitempty"`
 
+	// Homes are the slots, like shop-db/1, that have written a host path here. They return here when their Compose service is created
+	// again. Since 0.2.1.
+	Homes []string `json:"homes,omitempty"`
+
 	// State is Ready, Suspect or Down; empty until the agent of a new node has started.
 	State NodeState `json:"state,omitempty"`
 	// Subnet is the node's part of the task network, like 10.0.1.0/24.

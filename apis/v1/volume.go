@@ -279,6 +279,16 @@ func SlotVolumeName(pattern string, slot int, node string) string {
 	return pattern + "-" + cmp.Or(node, strconv.Itoa(slot))
 }
 
+// AnnotationRestored marks a volume that a restore or an import has created. If its name is that of a slot, it joins the volume with
+// perSlot when that is applied later.
+const AnnotationRestored = "warren.io/restored"
+
+// IsSlotName reports whether a name can be that of a slot of the volume pattern. isNode tells the names of nodes.
+func IsSlotName(name, pattern string, isNode func(string) bool) bool {
+	slot, ok := strings.CutPrefix(name, pattern+"-")
+	return ok && slot != "" && (strings.Trim(slot, "0123456789") == "" || isNode(slot))
+}
+
 // SlotVolumeSpec returns the spec of the volume of a slot: that of the volume with perSlot, except for node and adopt. On a server
 // each slot has its own directory.
 func SlotVolumeSpec(pattern *Volume, name string, own VolumeSpec) VolumeSpec {
@@ -310,7 +320,7 @@ func slotsFixed(old, now *Volume, p *meta.Problems) {
 		p.Add("spec.perSlot", "stays as it is; delete the volume with its services, and create it again")
 	}
 	switch was := old.Spec.SlotOf; {
-	case was == now.Spec.SlotOf:
+	case was == now.Spec.SlotOf, was == "" && old.Metadata.Annotations[AnnotationRestored] != "":
 	case was != "":
 		p.Add("spec.slotOf", "it is one of the volumes that %s has for each slot, and stays so; use another name for another volume", was)
 	default:

@@ -70,6 +70,11 @@ var right = map[string]struct {
 	"volume backup":          {"db -o OUT --passphrase-file FILE", true},
 	"volume verify":          {"FILE --passphrase-file FILE", false},
 	"volume move":            {"db --to n1", true},
+	"volume import":          {"db ARCHIVE", true},
+	"volume export":          {"db -o OUT", true},
+	"volume kept":            {"", true},
+	"volume adopt":           {"db db-17", true},
+	"volume reset":           {"db", true},
 	"volume rm":              {"db@now", true},
 	"backup create":          {"-o OUT --passphrase-file FILE", true},
 	"backup restore":         {"FILE --passphrase-file FILE", false},
@@ -117,7 +122,7 @@ func verbs(t *testing.T, f func(t *testing.T, verb string, c *cli.Command, line 
 	if err := packed(dir); err != nil {
 		t.Fatal(err)
 	}
-	places := strings.NewReplacer("FILE", file, "OUT", filepath.Join(dir, "out"), "KEY", filepath.Join(dir, "key"))
+	places := strings.NewReplacer("FILE", file, "ARCHIVE", t.TempDir(), "OUT", filepath.Join(dir, "out"), "KEY", filepath.Join(dir, "key"))
 	var walk func(path string, all []*cli.Command)
 	walk = func(path string, all []*cli.Command) {
 		for _, c := range all {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -116,9 +115,9 @@ func findTarget(ctx context.Context, s *client.Store, name, wish, previous strin
 // newVolume returns a volume that does not exist yet. If its name is that of a slot of a volume with perSlot, it belongs to that.
 func (x site) newVolume(name string) *v1.Volume {
 	v := meta.New[v1.Volume](name)
+	v.Metadata.Annotate(v1.AnnotationRestored, "true")
 	for _, pattern := range x.volumes {
-		slot, ok := strings.CutPrefix(name, pattern.Metadata.Name+"-")
-		if ok && pattern.Spec.PerSlot && (strings.Trim(slot, "0123456789") == "" || named(x.nodes, slot) != nil) {
+		if pattern.Spec.PerSlot && v1.IsSlotName(name, pattern.Metadata.Name, func(node string) bool { return named(x.nodes, node) != nil }) {
 			v.Spec = v1.SlotVolumeSpec(pattern, name, v1.VolumeSpec{})
 		}
 	}
@@ -149,6 +148,8 @@ func (x site) nodeFor(v *v1.Volume, wish, previous string) (string, error) {
 		return previous, nil
 	case len(ready) == 1:
 		return ready[0].Metadata.Name, nil
+	case named(x.nodes, previous) != nil:
+		return "", withHint(fmt.Errorf("node %s, which had the data of volume %s, is Down", previous, name), "--node NAME for the location of the data")
 	case previous != "":
 		return "", withHint(fmt.Errorf("node %q: %w", previous, store.ErrNotFound), "--node NAME for the location of the data")
 	}

@@ -11,9 +11,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -116,10 +118,13 @@ func restoreIfGone(p *program, c *cli.Context, s *client.Store, b backupFile, re
 		switch has, err := hasData(c, s, t); {
 		case err != nil:
 			return false, restoreError(about.Volume, err)
-		case has && t.volume.Metadata.UID != about.UID: // it may have started empty
+		case has.StartedEmpty.After(about.Created):
+			return false, withHint(fmt.Errorf("volume %s was not restored: it has started empty after %s was made", about.Volume, b.path),
+				"warrenctl volume restore %s --from %s", about.Volume, b.path)
+		case has.Exists && t.volume.Metadata.UID != about.UID && !wasRestored(c, s, t.volume, b.path):
 			return false, withHint(fmt.Errorf("volume %s was not restored: it has data, but not necessarily that of %s", about.Volume, b.path),
 				"warrenctl volume restore %s --from %s", about.Volume, b.path)
-		case has:
+		case has.Exists:
 			p.printf("volume/%s unchanged: it has its data\n", about.Volume)
 			return false, nil
 		}
@@ -133,20 +138,45 @@ func restoreIfGone(p *program, c *cli.Context, s *client.Store, b backupFile, re
 	return err == nil, err
 }
 
-// hasData asks the node, since after a recovery the status of a volume is as old as the backup of the cluster.
-func hasData(c *cli.Context, s *client.Store, t target) (bool, error) {
+// wasRestored reports whether a file has been restored into a volume, as by an earlier run of the same command.
+func wasRestored(c *cli.Context, s *client.Store, v *v1.Volume, file string) bool {
+	all, _, _ := s.Only(v1.VolumeOperationKind.Name).List(c.Context) // without the list, the user is asked
+	return slices.ContainsFunc(all, func(o meta.Object) bool {
+		op, ok := o.(*v1.VolumeOperation)
+		return ok && op.Spec.Type == v1.OperationRestore && op.Spec.Volume == v.Metadata.Name && op.Status.VolumeUID == v.Metadata.UID &&
+			op.Status.Phase == v1.OperationSucceeded && op.Spec.File == file
+	})
+}
+
+// hasData asks the nodes, since after a recovery the status of a volume is as old as the backup of the cluster. Data that the volume does
+// not use, but that may be newer than a backup, is an error.
+func hasData(c *cli.Context, s *client.Store, t target) (has host.DataState, err error) {
 	v := t.volume
 	if kept := v1.IndexKept(t.site.nodes, t.site.volumes).For(v); len(kept) > 0 {
-		return false, withHint(fmt.Errorf("node %s keeps data of it, which may be newer than the backup: %s", kept[0].Node.Metadata.Name, kept[0].ID),
+		return has, withHint(fmt.Errorf("node %s keeps data of it, which may be newer than the backup: %s", kept[0].Node.Metadata.Name, kept[0].ID),
 			"apply the volume to get that back, or name it to restore the backup")
 	}
-	if v.Status.Node != t.node {
-		return false, nil
+	id := v1.DataID(v.Metadata.Name, v.Metadata.UID)
+	if v.Status.Node == t.node {
+		if err := t.site.checkRelease(t.node); err != nil {
+			return has, err
+		}
+		if has, err = s.Host.HasData(client.WithNode(c.Context, t.node), id); err != nil || has.Exists {
+			return has, err
+		}
 	}
-	if err := t.site.checkRelease(t.node); err != nil {
-		return false, err
+	for _, n := range t.site.nodes {
+		name := n.Metadata.Name
+		if !t.exists || name == v.Status.Node || n.Status.State != v1.NodeReady || !v1.KnowsSteps(n) {
+			continue
+		}
+		// A node that is lost counts as Ready for some seconds after a recovery, so an error means no data.
+		if there, _ := s.Host.HasData(client.WithNode(c.Context, name), id); there.Exists {
+			return has, withHint(fmt.Errorf("node %s has its data %s, which may be newer than the backup: it may have moved there", name, id),
+				"delete the volume and apply it with node: %s and adopt: %s; or name it to restore the backup", name, id)
+		}
 	}
-	return s.Host.HasData(client.WithNode(c.Context, t.node), v1.DataID(v.Metadata.Name, v.Metadata.UID))
+	return has, nil
 }
 
 // checkNoneLeftOut returns an error for each volume whose data is gone and of which the directory has no backup.
@@ -157,13 +187,13 @@ func checkNoneLeftOut(p *program, c *cli.Context, s *client.Store, dir string, b
 		if _, ok := backups[name]; ok || !v.Status.Made || !v.Metadata.Deleted.IsZero() {
 			continue
 		}
-		has, unknown := false, error(nil)
+		has, unknown := host.DataState{}, error(nil)
 		if node != nil {
-			has, unknown = hasData(c, s, target{site: x, volume: v, node: v.Status.Node})
+			has, unknown = hasData(c, s, target{site: x, volume: v, exists: true, node: v.Status.Node})
 		}
 		if unknown != nil {
 			p.note("warning: %s has no backup of volume %s, whose node does not say whether it has the data: %v", dir, name, unknown)
-		} else if !has {
+		} else if !has.Exists {
 			err = errors.Join(err, fmt.Errorf("the data of volume %s is gone, and %s has no backup of it; warrenctl volume reset %[1]s starts it empty", name, dir))
 		}
 	}

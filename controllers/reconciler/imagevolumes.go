@@ -12,6 +12,12 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
+// Annotations of the Volume for a path that an image declares.
+const (
+	annotationImageService = "warren.io/image-volume-of"
+	annotationImagePath    = "warren.io/image-volume-path"
+)
+
 // imageVolumeName returns the name of a slot's Volume for a path that the image declares, like shop-db-1-data-3fa2c1d0. It follows from
 // names alone, so that a service finds its data when it is created again.
 func imageVolumeName(service string, s slot, dir string) string {
@@ -62,6 +68,19 @@ func (d *planner) learnImageVolumes() {
 	}
 }
 
+// inheritImageVolumes gives a new Compose service the paths of an earlier one of its name, which its present image may not declare.
+func (d *planner) inheritImageVolumes() {
+	if d.svc.Status.Count > 0 || d.svc.Metadata.Annotations[v1.AnnotationCompose] == "" {
+		return
+	}
+	for _, v := range d.allVolumes() {
+		a := v.Metadata.Annotations
+		if a[annotationImageService] == d.svc.Metadata.Name && v.Metadata.Deleted.IsZero() && !slices.Contains(d.status.ImageVolumes, a[annotationImagePath]) {
+			d.status.ImageVolumes = append(slices.Clone(d.status.ImageVolumes), a[annotationImagePath])
+		}
+	}
+}
+
 // imageMounts returns the mounts that a slot needs in addition to those of a template.
 func (d *planner) imageMounts(template *v1.TaskTemplate, s slot) (mounts []v1.Mount) {
 	if len(d.status.ImageVolumes) == 0 {
@@ -98,7 +117,10 @@ func (d *planner) newImageVolumes(s slot) (made []*v1.Volume, ok bool) {
 			d.requeueAfter(time.Second) // nothing refers to it, so its end triggers no run
 			return nil, false
 		case !there && !slices.ContainsFunc(d.volumes, func(v *v1.Volume) bool { return v.Metadata.Name == m.Volume }):
-			made = append(made, meta.New[v1.Volume](m.Volume))
+			v := meta.New[v1.Volume](m.Volume)
+			v.Metadata.Annotate(annotationImagePath, m.Path)
+			v.Metadata.Annotate(annotationImageService, d.svc.Metadata.Name)
+			made = append(made, v)
 		}
 	}
 	return made, true

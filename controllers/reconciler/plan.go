@@ -21,8 +21,10 @@ type observed struct {
 	room   int // how many objects may be written
 	on     func(node string) []*v1.Task
 	volume func(name string) (*v1.Volume, bool)
-	up     *Uptimes
-	named  map[string]*v1.Node // nodes by name
+	// allVolumes is a function because only a new service needs the list.
+	allVolumes func() []*v1.Volume
+	up         *Uptimes
+	named      map[string]*v1.Node // nodes by name
 	placing
 	options v1.Update // see updateOptions
 	// mounted are the volumes of the service and its tasks.
@@ -77,6 +79,7 @@ func makePlan(w observed) plan {
 	d.resolveImage() // assignSlots depends on it
 	d.assignSlots()
 	d.rememberNodes()
+	d.inheritImageVolumes()
 	d.learnImageVolumes()
 	if d.resolving && d.image.Digest == "" { // a spare task without a node resolves nothing
 		d.resolving = slices.ContainsFunc(d.liveTasks(), func(t *v1.Task) bool { return !d.outdated(t) && (t.Spec.Node != "" || !d.spare(t)) })

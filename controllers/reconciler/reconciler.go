@@ -34,7 +34,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
 		},
-		Writes: []string{"Task", "Volume", "Service.status", "Revision", "Revision.spec", "Revision.status"},
+		Writes: []string{"Task", "Volume", "Service.status", "Node.status.homes", "Revision", "Revision.spec", "Revision.status"},
 	}
 }
 
@@ -73,6 +73,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	w := observed{svc: is, all: tasks, nodes: control.List[v1.Node](tx), now: tx.Now(), room: tx.Room() - own, up: c.Up, dependencies: supply,
 		on: func(node string) []*v1.Task { return control.Where[v1.Task](tx, v1.ByNode, node) }}
 	w.volume = func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
+	w.allVolumes = func() []*v1.Volume { return control.List[v1.Volume](tx) }
 	w.mounted = mountedBy(tx, is, tasks)
 	p := makePlan(w)
 	if all := p.writes(svc); tx.RoomFor(all) < len(all) { // they are large; the rest comes with the next commit
@@ -102,6 +103,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		}
 	}
 	control.Modify(tx, svc, func(s *v1.Service) { s.Status = p.status })
+	recordHomes(tx, name, p.status.Nodes)
 	for _, n := range p.events {
 		if n.Warning {
 			tx.Warn(svc, n.Reason, "%s", n.Message)

@@ -1,9 +1,12 @@
 package reconciler
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
 )
 
 // oneWriter says why a task stops before its successor starts.
@@ -35,6 +38,16 @@ func (w *observed) followsOnNode(t *v1.Task) bool {
 	return takesIt && w.keepsApart(t) && !w.writesFirst(t)
 }
 
+// dataElsewhere reports whether a volume of a task is bound to another node than the given one.
+func (w *observed) dataElsewhere(t *v1.Task, node string) bool {
+	for name := range t.Spec.Volumes() {
+		if v, ok := w.volume(name); ok && cmp.Or(v.Status.Node, v.Spec.Node, node) != node {
+			return true
+		}
+	}
+	return false
+}
+
 // anotherStarts reports whether the task of another slot is about to serve. Its predecessor may have stopped for it.
 func (d *planner) anotherStarts() bool {
 	for _, t := range d.tasks {
@@ -63,6 +76,9 @@ func (d *planner) rememberNodes() {
 		return
 	}
 	nodes := slices.Clone(d.status.Nodes)
+	if d.svc.Status.Count == 0 {
+		nodes = d.earlierHomes()
+	}
 	for _, t := range d.all {
 		n := t.Spec.Slot
 		if n == 0 || t.Metadata.Owner.UID != d.svc.Metadata.UID || t.Status.StartedAt.IsZero() || !t.Spec.WritesHostPath() {
@@ -74,6 +90,42 @@ func (d *planner) rememberNodes() {
 		}
 	}
 	d.status.Nodes = nodes
+}
+
+func homeName(service string, slot int) string { return service + "/" + strconv.Itoa(slot) }
+
+// earlierHomes returns the nodes of the slots of an earlier service of this name, unless its constraints rule them out now.
+func (d *planner) earlierHomes() (nodes []string) {
+	for _, n := range d.nodes {
+		for slot := 1; slot <= *d.svc.Spec.Replicas && d.unfit[n.Metadata.Name] == ""; slot++ {
+			if slices.Contains(n.Status.Homes, homeName(d.svc.Metadata.Name, slot)) {
+				nodes = append(nodes, make([]string, max(0, slot-len(nodes)))...)
+				nodes[slot-1] = n.Metadata.Name
+			}
+		}
+	}
+	return nodes
+}
+
+// maxHomes limits the slots that a node remembers, since nothing tells that a service is gone for good.
+const maxHomes = 200
+
+// recordHomes notes the nodes of a service's slots where they outlive the service.
+func recordHomes(tx *control.Tx, service string, homes []string) {
+	for i, home := range homes {
+		name := homeName(service, i+1)
+		for _, n := range control.List[v1.Node](tx) {
+			here := n.Metadata.Name == home
+			if home == "" || here == slices.Contains(n.Status.Homes, name) || tx.Room() == 0 || here && len(n.Status.Homes) >= maxHomes {
+				continue
+			}
+			control.Modify(tx, n, func(n *v1.Node) {
+				if n.Status.Homes = slices.DeleteFunc(n.Status.Homes, func(x string) bool { return x == name }); here {
+					n.Status.Homes = append(n.Status.Homes, name)
+				}
+			})
+		}
+	}
 }
 
 // home returns the node on which a slot stays, or "".

@@ -94,12 +94,13 @@ func (u *update) run() {
 	}
 }
 
-// orphaned replaces a task that should follow its predecessor on a node, if the predecessor is gone or has to move.
+// orphaned replaces a task that should follow its predecessor on a node, if the predecessor is gone or has to move, or the
+// task's data is not there.
 func (u *update) orphaned() bool {
 	for _, t := range u.waits {
 		s := slotOf(t)
 		old, on := u.leaving[s], t.Metadata.Annotations[v1.AnnotationFollowsOn]
-		if on != "" && on != u.home(s) && t.Spec.Node == "" && (old == nil || u.mustMove(old)) {
+		if on != "" && on != u.home(s) && t.Spec.Node == "" && (old == nil || u.mustMove(old) || u.dataElsewhere(t, on)) {
 			u.replace(s, happened("the task that it was to follow does not stay on its node"))
 			return true
 		}
@@ -157,7 +158,11 @@ func (u *update) replaceOutdated(s slot) {
 	case u.make(s, why):
 		u.event(false, "Updating", "%s gets a successor: the service changed", t.Metadata.Name)
 		u.leaving[s] = t
-		if u.followsOnNode(t) {
+		switch elsewhere := u.dataElsewhere(u.tasks[s], t.Spec.Node); {
+		case elsewhere && u.stopsFirst() && u.room > 0:
+			u.drop(t, why)
+			delete(u.leaving, s)
+		case !elsewhere && u.followsOnNode(t):
 			u.tasks[s].Metadata.Annotate(v1.AnnotationFollowsOn, t.Spec.Node)
 		}
 	}

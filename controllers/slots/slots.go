@@ -5,6 +5,7 @@ package slots
 import (
 	"context"
 	"reflect"
+	"slices"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -18,7 +19,7 @@ type Controller struct{}
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "slots", Kind: "Volume", Runs: control.OnLeader,
-		Reads:  []control.Input{{Kind: "Volume", Items: patterns}},
+		Reads:  []control.Input{{Kind: "Volume", Items: patterns}, {Kind: "Node", Items: control.NoItems}, {Kind: "Service", Items: control.NoItems}},
 		Writes: []string{"Volume.spec", "Volume.metadata.owner"},
 	}
 }
@@ -44,7 +45,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	}
 	for _, v := range control.List[v1.Volume](tx) {
 		want, owner := v1.SlotVolumeSpec(pattern, v.Metadata.Name, v.Spec), meta.OwnerOf(pattern)
-		if v.Spec.SlotOf != name || !v.Metadata.Deleted.IsZero() || v.Metadata.Owner == owner && reflect.DeepEqual(v.Spec, want) {
+		if v.Spec.SlotOf != name && !restoredSlot(tx, v, pattern) || !v.Metadata.Deleted.IsZero() || v.Metadata.Owner == owner && reflect.DeepEqual(v.Spec, want) {
 			continue
 		}
 		if tx.Room() == 0 {
@@ -53,4 +54,13 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 		control.Modify(tx, v, func(v *v1.Volume) { v.Spec, v.Metadata.Owner = want, owner })
 	}
 	return control.Result{}, nil
+}
+
+// restoredSlot reports whether a volume was restored for a slot before the pattern existed, and has not been put to another use.
+func restoredSlot(tx *control.Tx, v, pattern *v1.Volume) bool {
+	name := v.Metadata.Name
+	isNode := func(node string) bool { _, ok := control.Get[v1.Node](tx, node); return ok }
+	return v.Metadata.Annotations[v1.AnnotationRestored] != "" && v.Spec.SlotOf == "" && !v.Spec.PerSlot && !pattern.Spec.Remote() &&
+		v1.IsSlotName(name, pattern.Metadata.Name, isNode) &&
+		!slices.ContainsFunc(control.List[v1.Service](tx), func(s *v1.Service) bool { _, uses := s.Spec.Volumes()[name]; return uses })
 }

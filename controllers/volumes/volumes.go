@@ -137,13 +137,26 @@ func (r *run) volume(v *v1.Volume, ops []*v1.VolumeOperation) {
 
 // adoptKept gives a volume without data its kept data back, if there is no doubt which that is.
 func (r *run) adoptKept(v *v1.Volume) {
-	all := r.kept.For(v)
+	all := append(r.kept.For(v), r.requested(v)...)
 	if len(all) != 1 || all[0].Node.Status.State != v1.NodeReady || v.Status.StepResult.Data == all[0].ID && v.Status.StepResult.Error != "" {
 		return
 	}
 	node := all[0].Node.Metadata.Name
 	r.tx.Event(v, "Adopting", "gets its kept data %s back, on node %s", all[0].ID, node)
 	r.setStep(v, v1.VolumeStep{Turn: r.turn(), Action: v1.ActionAdopt, Node: node, Data: all[0].ID})
+}
+
+// requested returns the kept data that spec.adopt names. It is put in place before a task needs it, because warrenctl 0.2 restores by
+// writing that field, and the next apply removes it.
+func (r *run) requested(v *v1.Volume) []v1.KeptCopy {
+	n, ok := control.Get[v1.Node](r.tx, v.Spec.Node)
+	if !ok || v.Spec.Adopt == "" || v.Status.Node != "" || !v.Metadata.Deleted.IsZero() {
+		return nil
+	}
+	if i := slices.IndexFunc(n.Status.Kept, func(k v1.KeptData) bool { return k.ID == v.Spec.Adopt }); i >= 0 {
+		return []v1.KeptCopy{{KeptData: n.Status.Kept[i], Node: n}}
+	}
+	return nil
 }
 
 // turn returns the number of a new step. Revisions only grow, also across a recovery of the cluster.

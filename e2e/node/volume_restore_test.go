@@ -3,10 +3,12 @@
 package node
 
 import (
+	"crypto/rand"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
@@ -82,6 +84,34 @@ func TestRestoreSite(t *testing.T) {
 	w.awaitCount("a", "2")
 }
 
+// TestRestoreSiteAfterEmptyStart recovers from a backup of the cluster that is older than the data of a volume.
+func TestRestoreSiteAfterEmptyStart(t *testing.T) {
+	t.Parallel()
+	dir, pass := backupDir(t)
+	old := startNode(t)
+	old.Apply(strings.Replace(withVolume("db", ""), "mounts:", "replicas: 0\n  mounts:", 1))
+	old.Ctl("backup", "create", "-o", dir+"/warren.backup", "--passphrase-file", pass)
+	old.Ctl("scale", "service/db=1")
+	old.addRowTo("db", "0")
+	old.Ctl("volume", "backup", "db", "-o", dir+"/db.volume", "--passphrase-file", pass)
+	made := time.Now()
+	old.KillWarren()
+
+	w := newTestNode(t)
+	if r := w.run("", artifacts.Warren, "recover", "--from", dir+"/warren.backup", "--passphrase-file", pass); r.code != 0 {
+		t.Fatalf("%+v", r)
+	}
+	w.start()
+	w.ready()
+	w.Ctl("image", "import", artifacts.HelloTar)
+	w.Await("the backup is older than a second", func() bool { return time.Since(made) > time.Second })
+	w.Ctl("scale", "service/db=1")
+	w.awaitCount("db", "0")
+	if r := w.try("volume", "restore", "--from", dir, "--passphrase-file", pass); r.code != 1 || !strings.Contains(r.err, "it has started empty") {
+		t.Errorf("%+v", r)
+	}
+}
+
 // TestBackupWithoutRoom backs up a volume that is larger than the free space of its disk.
 func TestBackupWithoutRoom(t *testing.T) {
 	t.Parallel()
@@ -97,7 +127,9 @@ func TestBackupWithoutRoom(t *testing.T) {
 	w.Apply(withVolume("db", ""))
 	w.addRowTo("db", "0")
 	w.Await("the data is known", func() bool { return only[v1.Volume](w, "volumes").Status.Made })
-	write(t, w.dataDirOf("db")+"/large", strings.Repeat("x", 20<<20))
+	noise := make([]byte, 20<<20)
+	_, _ = rand.Read(noise) // never fails
+	write(t, w.dataDirOf("db")+"/large", string(noise))
 	backup := []string{"volume", "backup", "db", "-o", file, "--passphrase-file", pass}
 	if r := w.try(backup...); r.code != 1 || !strings.Contains(r.err, "no room") || !strings.Contains(r.err, "--stop-tasks") {
 		t.Errorf("while a task writes: %+v", r)
@@ -105,6 +137,12 @@ func TestBackupWithoutRoom(t *testing.T) {
 	w.Ctl(append(backup, "--stop-tasks")...)
 	contains(t, "the backup", w.Ctl("volume", "verify", file, "--passphrase-file", pass), "20", "ok: complete")
 	w.awaitCount("db", "1")
+	if r := w.try("volume", "backup", "db", "--to-node", "n1", "--stop-tasks", "--passphrase-file", pass); r.code != 1 || !strings.Contains(r.err, "stay free") {
+		t.Errorf("a backup to the same disk: %+v", r)
+	}
+	if parts, _ := filepath.Glob(w.DataDir + "/volumes/backups/.*"); len(parts) > 0 {
+		t.Errorf("it has left %q", parts)
+	}
 	if n := len(w.Ctl("volume", "export", "db", "--stop-tasks")); n < 20<<20 {
 		t.Errorf("the export has %d bytes", n)
 	}

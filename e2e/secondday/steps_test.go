@@ -41,7 +41,7 @@ var steps = []step{
 	{"backup", v02, hasVolume, func(d *day, a *app) { d.backup(a, d.anySlot(a)) }},
 	{"scheduled-backup", v02, func(a *app, _ release) bool { return a.storage == oneVolume }, scheduledBackup},
 	{"restore", v02, hasVolume, restore},
-	{"restore-deleted", v02, survivesApply, restoreDeleted},
+	{"restore-deleted", v02, restoresAhead, restoreDeleted},
 	{"lose-directory", v02, needsNewRestore, loseDirectory},
 	{"lose-node", v02, needsNewRestore, loseNode},
 	{"move", v02, func(a *app, c release) bool { return hasVolume(a, c) && (c == current || !inGit(a, c)) }, move}, // 0.2 writes the spec
@@ -63,9 +63,10 @@ func hasVolume(a *app, _ release) bool       { return a.storage != hostPath }
 func needsNewRestore(a *app, c release) bool { return hasVolume(a, c) && c == current }
 func noClient(_ *app, c release) bool        { return c == current }
 
-// survivesApply leaves out two known faults of a restore that precedes the manifest. The apply removes the spec.adopt that 0.2 writes, and
-// the volume of a slot is restored as one of its own, which its service then refuses.
-func survivesApply(a *app, c release) bool { return needsNewRestore(a, c) && a.storage != slotVolumes }
+// restoresAhead reports whether a client can restore a volume before its manifest is applied. 0.2 does not know the volumes of slots then.
+func restoresAhead(a *app, c release) bool {
+	return hasVolume(a, c) && (c == current || a.storage != slotVolumes)
+}
 
 func (d *day) anySlot(a *app) *slot { return a.slots[1+d.rand.IntN(a.replicas)] }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -62,9 +63,13 @@ func (h Host) RemoveSnapshot(ctx context.Context, volume, name string) error {
 }
 
 // HasData implements host.VolumeData.
-func (h Host) HasData(ctx context.Context, id string) (bool, error) {
+func (h Host) HasData(ctx context.Context, id string) (host.DataState, error) {
 	m, err := rpc.NewVolumesClient(h.conn.transport).HasData(ctx, &rpc.DataRequest{Data: id})
-	return m.GetExists(), h.conn.explain(ctx, err)
+	s := host.DataState{Exists: m.GetExists()}
+	if at := m.GetStartedEmpty(); at != 0 {
+		s.StartedEmpty = time.Unix(at, 0)
+	}
+	return s, h.conn.explain(ctx, err)
 }
 
 // RemoveKept implements host.VolumeData.

@@ -19,7 +19,7 @@ type Volumes interface {
 // VolumeData answers users about the data on a node, by its ID.
 type VolumeData interface {
 	// HasData reports whether the data of a volume is on the node, and complete.
-	HasData(ctx context.Context, id string) (bool, error)
+	HasData(ctx context.Context, id string) (DataState, error)
 	// RemoveKept removes kept data and its snapshots for good.
 	RemoveKept(ctx context.Context, id string) error
 }
@@ -164,4 +164,11 @@ type SnapshotJob struct {
 type SnapshotJobState struct {
 	Next    time.Duration // until it is due again
 	Problem string        // why the last attempt failed, if that has not been reported yet
+}
+
+// DataState says whether a node has the data of a volume.
+type DataState struct {
+	Exists bool
+	// StartedEmpty is when a task created the data. It is zero if the data came by a move, a restore or an import.
+	StartedEmpty time.Time
 }

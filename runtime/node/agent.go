@@ -55,7 +55,9 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 		Store: n.store, Log: n.Log, Metrics: n.metrics, Disk: n.disk, SetHealth: n.health.set, OnEvent: n.hostEvent, NewEvent: n.events.newEvent,
 		OnOpen: func(h *containerd.Host, mesh host.Mesh) {
 			n.imageDir.Host = importingHost{h, n.hosts.ImageRecords}
-			n.hosts.Open(h, data.backups(h), mesh)
+			backups := data.backups(h)
+			backups.OnKept = h.VolumesChanged
+			n.hosts.Open(h, backups, mesh)
 		},
 		OnMesh: n.hosts.ImagePeers.Serve, FetchVolume: data.fetch, VolumeBackups: data.backups, Unknown: unknown,
 	}

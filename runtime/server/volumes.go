@@ -96,8 +96,8 @@ func (v volumesServer) HasData(ctx context.Context, r *rpc.DataRequest) (*rpc.Ha
 	if err != nil {
 		return nil, err
 	}
-	exists, err := h.HasData(ctx, r.GetData())
-	return &rpc.HasDataResponse{Exists: exists}, err
+	s, err := h.HasData(ctx, r.GetData())
+	return &rpc.HasDataResponse{Exists: s.Exists, StartedEmpty: max(s.StartedEmpty.Unix(), 0)}, err
 }
 
 // RemoveKept implements the API.

@@ -100,6 +100,9 @@ func (d *imageDisk) PullImage(ctx context.Context, r host.PullRequest, _ func(ho
 	}
 	defer d.busy.Store(false)
 	digest := cmp.Or(r.Digest, v1.ImageDigest(r.Image))
+	d.w.turn.Lock()
+	was := d.images[r.Image]
+	d.w.turn.Unlock()
 	for _, takes := range []time.Duration{time.Millisecond, 1600 * time.Millisecond} { // to look whether it is here, and to receive it
 		select {
 		case <-ctx.Done():
@@ -107,7 +110,7 @@ func (d *imageDisk) PullImage(ctx context.Context, r host.PullRequest, _ func(ho
 		case <-time.After(takes):
 		}
 		d.w.turn.Lock()
-		if takes > time.Second && d.w.sends(d, digest) {
+		if takes > time.Second && d.w.sends(d, digest) && d.images[r.Image] == was {
 			d.images[r.Image] = digest
 			d.fetched++
 		}

@@ -8,18 +8,23 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// dueStep returns the step that this node has to carry out now. It waits for the tasks to go, and for the scheduler to end a move.
+// dueStep returns the step that this node has to carry out now. It waits for the tasks to go, and for the scheduler to end a move. It
+// also waits for its finalizer: a volume that went away during the step would leave data that nobody knows of.
 func (c Controller) dueStep(v *v1.Volume, live bool) v1.VolumeStep {
 	s := v.Status.Step
-	if s.Node != c.Node || v.Status.Node != c.Node || v.Status.Move.To != "" || v.Status.StepResult.Turn == s.Turn || live {
+	if s.Node != c.Node || v.Status.Node != c.Node || v.Status.Move.To != "" || v.Status.StepResult.Turn == s.Turn || live ||
+		!slices.Contains(v.Metadata.Finalizers, Name) {
 		return v1.VolumeStep{}
 	}
 	return s
 }
 
-// reportStep reports the result of a step. It shares the commit with the state of the data after the step.
+// reportStep reports the result of a step, in the same commit as the state of the data after it. A success is removed when the step has
+// ended, so that release 0.2 can read the volume after a downgrade.
 func reportStep(tx *control.Tx, v *v1.Volume, s host.VolumeState) {
-	control.Modify(tx, v, func(v *v1.Volume) { v.Status.StepResult = s.Step })
+	if s.Step.Turn != 0 || v.Status.Step.Turn == 0 && v.Status.StepResult.Error == "" && !s.Ended {
+		control.Modify(tx, v, func(v *v1.Volume) { v.Status.StepResult = s.Step })
+	}
 }
 
 // maxKept limits the kept data that a node reports, since its object is sent to all managers with each change. The node itself refuses

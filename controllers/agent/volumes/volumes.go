@@ -5,6 +5,7 @@ package volumes
 import (
 	"context"
 	"math/bits"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,7 @@ func volumeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Volume), new.(*v1.Volume)
 		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) &&
-			a.Status.Move.Still == b.Status.Move.Still {
+			a.Status.Move.Still == b.Status.Move.Still && slices.Equal(a.Metadata.Finalizers, b.Metadata.Finalizers) {
 			return nil
 		}
 	}
@@ -89,9 +90,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 			continue
 		}
 		report(tx, all[i], s, ask[i].Ends != "", full)
-		if s.Step.Turn != 0 {
-			reportStep(tx, all[i], s)
-		}
+		reportStep(tx, all[i], s)
 	}
 	return control.Result{After: again}, nil
 }

@@ -32,6 +32,8 @@ type Store struct {
 	// HostPaths are the directories below which users may access files of this machine.
 	HostPaths []string
 	Snapshots host.Snapshots
+	// OnKept, if set, is called when a restore has added kept data.
+	OnKept func()
 	// Send sends a backup to another node, which stores it.
 	Send func(ctx context.Context, node string, p host.PutBackupRequest, from func(uint32) (io.ReadCloser, error)) (string, error)
 }
@@ -169,7 +171,9 @@ func (s *Store) receive(ctx context.Context, root *os.Root, p host.PutBackupRequ
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return "", errors.New("another backup of this volume is being written there")
 	}
-	if err := complete(ctx, f, p.Head, from); err != nil {
+	if err := complete(ctx, f, p.Head, from); errors.Is(err, host.ErrNoSpace) || errors.Is(err, unix.ENOSPC) {
+		return "", errors.Join(err, root.Remove(part)) // tasks need the space
+	} else if err != nil {
 		return "", err
 	}
 	err = verifyWritten(ctx, f, p.Head, key)          // also after an attempt that was killed before this step
@@ -206,8 +210,22 @@ func complete(ctx context.Context, f *os.File, head []byte, from func(uint32) (i
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(volumebackup.WritebackWriter(f, at), r)
+	_, err = io.Copy(reserveWriter{volumebackup.WritebackWriter(f, at), f.Name()}, r)
 	return errors.Join(err, r.Close())
+}
+
+// reserveWriter writes to a file until only the reserve of its disk is free.
+type reserveWriter struct {
+	to   io.Writer
+	file string
+}
+
+// Write implements io.Writer.
+func (w reserveWriter) Write(b []byte) (int, error) {
+	if err := volumes.CheckSpace(0, w.file); err != nil {
+		return 0, err
+	}
+	return w.to.Write(b)
 }
 
 // verifyWritten reads everything back from the disk.

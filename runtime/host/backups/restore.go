@@ -72,6 +72,9 @@ func (s *Store) restore(ctx context.Context, p host.PutBackupRequest, from func(
 	if p.File != "" {
 		return to, volumes.AddSnapshot(s.DataDir, p.Data, dir, host.Snapshot{Name: p.File, Made: time.Now().UTC().Truncate(time.Second), Size: size})
 	}
+	if s.OnKept != nil {
+		defer s.OnKept()
+	}
 	return to, volumes.AddKept(s.DataDir, p.Data, dir)
 }
 

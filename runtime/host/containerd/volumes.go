@@ -70,7 +70,7 @@ func (v *taskVolumes) volumeInUse(volume string) bool {
 func (v *taskVolumes) KeptData() ([]v1.KeptData, error) { return v.volumes.KeptData() }
 
 // HasData implements host.VolumeData.
-func (v *taskVolumes) HasData(_ context.Context, id string) (bool, error) {
+func (v *taskVolumes) HasData(_ context.Context, id string) (host.DataState, error) {
 	return v.volumes.HasData(id)
 }
 
@@ -87,6 +87,9 @@ func (v *taskVolumes) VolumeSizes() map[string]host.VolumeState { return v.volum
 
 // WatchVolumes calls changed, which must return at once, when ReconcileVolumes may return something else.
 func (v *taskVolumes) WatchVolumes(changed func()) { v.volumes.OnChange(changed) }
+
+// VolumesChanged reports that data has been added from outside.
+func (v *taskVolumes) VolumesChanged() { v.volumes.Notify() }
 
 // SetVolumeSource sets how the data of volumes on other nodes is read.
 func (v *taskVolumes) SetVolumeSource(s volumes.Source) { v.volumes.SetSource(s) }

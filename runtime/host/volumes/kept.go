@@ -52,7 +52,7 @@ func (k *Store) RemoveKept(id string) error {
 	if err != nil {
 		return err
 	}
-	k.notify()
+	k.Notify()
 	if _, err := os.Stat(filepath.Join(k.dir, id)); err == nil { // a recovered cluster uses that ID again, and the snapshots with it
 		return RemoveAll(gone)
 	}
@@ -60,13 +60,19 @@ func (k *Store) RemoveKept(id string) error {
 }
 
 // HasData reports whether the data of a volume is here, and complete.
-func (k *Store) HasData(id string) (bool, error) {
+func (k *Store) HasData(id string) (host.DataState, error) {
 	if name, _ := v1.ParseDataID(id); name == "" {
-		return false, fmt.Errorf("%w: data has a name like db-17, not %.80q", host.ErrInvalidName, id)
+		return host.DataState{}, fmt.Errorf("%w: data has a name like db-17, not %.80q", host.ErrInvalidName, id)
 	}
-	err := k.check(filepath.Join(k.dir, id))
-	if errors.Is(err, ErrLost) {
-		return false, nil
+	top := filepath.Join(k.dir, id)
+	switch err := k.check(top); {
+	case errors.Is(err, ErrLost):
+		return host.DataState{}, nil
+	case err != nil:
+		return host.DataState{}, err
 	}
-	return err == nil, err
+	if m := readMark(top); m.Step == 0 && m.Turn == 0 && v1.DataID(m.Volume, m.UID) == id {
+		return host.DataState{Exists: true, StartedEmpty: m.Made}, nil
+	}
+	return host.DataState{Exists: true}, nil
 }

@@ -26,6 +26,8 @@ type markContent struct {
 	// Step is the turn of the step that put the data in place, and Replaced the snapshot with the data that was there before.
 	Step     int64  `json:"step,omitempty"`
 	Replaced string `json:"replaced,omitempty"`
+	// Adopted is the spec.adopt of the volume, so that the same manifest finds the data again under its later name.
+	Adopted string `json:"adopted,omitempty"`
 	// Unfilled means that the volume was reset, and that no task has brought the files of its image yet.
 	Unfilled bool `json:"unfilled,omitempty"`
 }

@@ -41,7 +41,7 @@ func (k *Store) SetSource(s Source) {
 	k.mu.Lock()
 	k.source = s
 	k.mu.Unlock()
-	k.notify()
+	k.Notify()
 }
 
 // Send sends what has changed in a volume to the other end of conn, since that last received it.
@@ -235,7 +235,7 @@ func (k *Store) runPass(ctx context.Context, v host.Volume, x *volume, from Sour
 	case err != nil:
 		c.problem, c.failed, c.again = err.Error(), c.failed+1, time.Now().Add(passRetry)
 		c.near = c.near && c.failed < maxFailures
-		time.AfterFunc(passRetry+10*time.Millisecond, k.notify)
+		time.AfterFunc(passRetry+10*time.Millisecond, k.Notify)
 	default:
 		c.problem, c.failed, c.done = "", 0, last
 		c.near = c.near || took < shortPass || c.pass >= movePasses || c.took > 0 && took > c.took*3/4
@@ -245,7 +245,7 @@ func (k *Store) runPass(ctx context.Context, v host.Volume, x *volume, from Sour
 	if err != nil && !stopped {
 		k.log.Error(err, "cannot copy the data of a volume that moves here, trying again", "volume", v.Name)
 	}
-	k.notify()
+	k.Notify()
 }
 
 func (k *Store) receive(ctx context.Context, v host.Volume, x *volume, from Source) error {
@@ -271,7 +271,7 @@ func (k *Store) receive(ctx context.Context, v host.Volume, x *volume, from Sour
 			k.mu.Unlock()
 			if time.Since(told) > 2*time.Second {
 				told = time.Now()
-				k.notify()
+				k.Notify()
 			}
 		},
 	})
@@ -281,7 +281,7 @@ func (k *Store) receive(ctx context.Context, v host.Volume, x *volume, from Sour
 	if err != nil || v.Move != host.MoveFinish {
 		return err
 	}
-	return writeMark(top, markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Turn: v.Turn})
+	return writeMark(top, markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Turn: v.Turn, Adopted: v.Adopt})
 }
 
 // prepareCopy creates the directory for a copy, or finds one that was started. Data that was left here when the volume moved away is used as well.

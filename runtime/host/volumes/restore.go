@@ -46,7 +46,7 @@ func (s *Snapshots) Restore(ctx context.Context, id, name string, progress func(
 	if err := s.swap(ctx, id, from, tmp, data, &aside, progress); err != nil {
 		return aside, fmt.Errorf("restore %s@%s: %w", nameOf(id), name, errors.Join(err, s.recoverInterrupted(id)))
 	}
-	s.store.notify()
+	s.store.Notify()
 	return aside, nil
 }
 
@@ -55,7 +55,7 @@ func (s *Snapshots) recreate(ctx context.Context, id, from string) error {
 	x := s.store.volume(id)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	defer s.store.notify()
+	defer s.store.Notify()
 	if err := CheckSpace(DiskUsage(filepath.Join(from, contentDir)), from); err != nil && !mirror.CanReflink(from, s.store.dir) {
 		return err
 	}

@@ -32,7 +32,7 @@ func (k *Store) startRetire(v host.Volume, x *volume) host.VolumeState {
 		x.ending, x.end = false, s
 		k.mu.Unlock()
 		if news {
-			k.notify()
+			k.Notify()
 		}
 	}()
 	return x.end

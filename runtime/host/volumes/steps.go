@@ -47,7 +47,7 @@ func (k *Store) startStep(v host.Volume, x *volume) v1.VolumeStepResult {
 			k.mu.Lock()
 			x.step, x.usage = stepState{result: result}, usage{}
 			k.mu.Unlock()
-			k.notify()
+			k.Notify()
 		}()
 	}
 	return v1.VolumeStepResult{}
@@ -66,8 +66,11 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 	if err := k.installCopy(id); err != nil {
 		return "", err
 	}
-	if m := readMark(top); m.Step >= v.Step.Turn {
-		return m.Replaced, nil
+	old := readMark(top)
+	if old.Step == v.Step.Turn {
+		return old.Replaced, nil
+	} else if old.Step > v.Step.Turn { // this node has an old view of the cluster, or the data is from another cluster
+		return "", fmt.Errorf("a later step has put the data in place; if it comes from another cluster, take step out of %s", filepath.Join(top, markFile))
 	}
 	if _, err := os.Lstat(top); err == nil && v.Step.Action == v1.ActionAdopt {
 		return "", fmt.Errorf("volume %s has got data of its own meanwhile", v.Name)
@@ -77,7 +80,7 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 		return "", err
 	}
 	mark := markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Step: v.Step.Turn,
-		Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled}
+		Turn: old.Turn, Adopted: v.Adopt, Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled}
 	hasData, err := s.release(top)
 	if err != nil {
 		return "", err
@@ -196,7 +199,7 @@ func (k *Store) fillReset(v host.Volume, fill func(string) error) error {
 		if err := replaceEmptyDir(tmp, k.path(v.ID())); err != nil {
 			return err
 		}
-		k.notify() // the size limit has to be set again
+		k.Notify() // the size limit has to be set again
 	}
 	mark.Unfilled = false
 	return writeMark(top, mark)

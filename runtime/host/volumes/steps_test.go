@@ -53,7 +53,10 @@ func TestReplaceOnce(t *testing.T) {
 		t.Fatalf("got %+v, then %+v, and the data %q", one, again, staged(dir))
 	}
 	takeStep(t, dir, v1.VolumeStep{Turn: 11, Action: v1.ActionReplace, Data: "a-2"})
-	s, _ := takeStep(t, dir, v1.VolumeStep{Turn: 9, Action: v1.ActionEmpty}) // a node may know less than its disk
+	s, old := takeStep(t, dir, v1.VolumeStep{Turn: 9, Action: v1.ActionEmpty}) // a node may know less than its disk
+	if !strings.Contains(old.Error, "a later step") {
+		t.Errorf("a step that was not carried out: %+v", old)
+	}
 	all, err := s.List("db-7")
 	if kept, _ := s.store.KeptData(); staged(dir) != "second" || len(all) != 2 || err != nil || len(kept) != 0 {
 		t.Errorf("data %q, snapshots %v (%v), kept %v", staged(dir), all, err, kept)
@@ -145,5 +148,32 @@ func TestTaskEndsDirectRead(t *testing.T) {
 	})
 	if !errors.Is(err, errWritten) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestAdoptFindsItsDataAgain(t *testing.T) {
+	dir := t.TempDir()
+	stage(t, dir, "old-1", "first")
+	k, _ := open(t, dir)
+	for uid := range int64(3) {
+		v := host.Volume{Name: "db", UID: 5 + uid, Adopt: "old-1"}
+		if _, err := k.Provide(v, nil); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := k.HasData(v.ID()); err != nil || s != (host.DataState{Exists: true}) {
+			t.Errorf("adopted data: %+v, %v", s, err)
+		}
+		if v.UID < 7 {
+			if err := os.Rename(filepath.Join(dir, Folder, v.ID()), KeptDataPath(dir, v.ID())); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if staged(dir) != "first" {
+		t.Errorf("the third volume has %q", staged(dir))
+	}
+	stage(t, dir, "web-2", "other")
+	if _, err := k.Provide(host.Volume{Name: "web", UID: 9, Adopt: "typo-1"}, nil); err == nil {
+		t.Error("a volume got data that it did not name")
 	}
 }

@@ -57,7 +57,7 @@ func (k *Store) measure(id string, x *volume, s *host.VolumeState) {
 		*m = usage{used: used, known: true, at: time.Now(), took: time.Since(began), written: written}
 		k.mu.Unlock()
 		if changed {
-			k.notify()
+			k.Notify()
 		}
 	}()
 }

@@ -13,7 +13,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -86,7 +85,8 @@ func (k *Store) OnChange(changed func()) {
 	k.changed = changed
 }
 
-func (k *Store) notify() {
+// Notify calls the function that was given to OnChange.
+func (k *Store) Notify() {
 	k.mu.Lock()
 	changed := k.changed
 	k.mu.Unlock()
@@ -133,10 +133,10 @@ func (k *Store) Provide(v host.Volume, fill func(dir string) error) (string, err
 		} else {
 			err = k.create(v, fill)
 		}
-		defer k.notify()
+		defer k.Notify()
 	}
 	if errors.Is(err, ErrLost) { // why and restore go by the status of the volume, which would say so only at the next poll
-		defer k.notify()
+		defer k.Notify()
 	}
 	if err != nil {
 		return "", fmt.Errorf("volume %s: %w", v.Name, err)
@@ -237,29 +237,6 @@ func (k *Store) create(v host.Volume, fill func(string) error) (err error) {
 		return err
 	}
 	return rename(tmp, filepath.Join(k.dir, v.ID()))
-}
-
-// adopt takes over data without a volume: retained data, or what is left of an earlier volume of the same name.
-func (k *Store) adopt(v host.Volume) error {
-	k.keptMu.Lock()
-	defer k.keptMu.Unlock()
-	from, left := filepath.Join(k.dir, keptDir, v.Adopt), idsNamed(k.dir, v.Name)
-	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
-		if !slices.Contains(left, v.Adopt) {
-			return fmt.Errorf("there is no data %s to adopt; there is: %s", v.Adopt, orNone(append(left, idsIn(filepath.Join(k.dir, keptDir))...)))
-		}
-		from = filepath.Join(k.dir, v.Adopt)
-	}
-	if err := k.check(from); err != nil {
-		return err
-	}
-	if err := k.assignProject(filepath.Join(from, contentDir)); err != nil {
-		return err
-	}
-	if err := os.Rename(filepath.Join(k.dir, snapshotsDir, v.Adopt), filepath.Join(k.dir, snapshotsDir, v.ID())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		k.log.Error(err, "the snapshots of adopted data stay under its old name", "data", v.Adopt)
-	}
-	return rename(from, filepath.Join(k.dir, v.ID()))
 }
 
 func orNone(names []string) string {

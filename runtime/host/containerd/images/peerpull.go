@@ -48,7 +48,7 @@ func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func
 		}))
 	}()
 	if !here {
-		img, err = s.pullFromPeers(ctx, name, ref)
+		img, err = s.pullFromPeers(ctx, name, ref, img)
 	}
 	if r.AllPlatforms && (err == nil || errors.As(err, new(*PlatformError))) {
 		img, err = s.pulls.pullVariants(ctx, name, ref, err == nil)
@@ -65,8 +65,9 @@ func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func
 	return s.describe(ctx, img), nil
 }
 
-// pullFromPeers fetches what ref refers to, unless it is here under another name, and names it.
-func (s *Store) pullFromPeers(ctx context.Context, name, ref string) (images.Image, error) {
+// pullFromPeers fetches what ref refers to, unless it is here under another name, and names it. was is what had the name before. An
+// image that is imported under the name meanwhile keeps it: it is newer, and may exist nowhere else.
+func (s *Store) pullFromPeers(ctx context.Context, name, ref string, was images.Image) (images.Image, error) {
 	digest := ociarchive.PinnedDigest(ref, "")
 	img, err := s.get(ctx, ref, digest)
 	if err == nil && digest != "" {
@@ -80,6 +81,9 @@ func (s *Store) pullFromPeers(ctx context.Context, name, ref string) (images.Ima
 	}
 	if err != nil {
 		return img, err
+	}
+	if now, err := s.client.ImageService().Get(ctx, name); err == nil && now.Target.Digest != was.Target.Digest && now.Target.Digest != img.Target.Digest {
+		return img, fmt.Errorf("pull %s: another image got that name meanwhile", name)
 	}
 	return s.rename(ctx, img, name, pulled)
 }

@@ -1,0 +1,59 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+)
+
+// adopt takes over data without a volume: retained data, or what is left of an earlier volume of the same name.
+func (k *Store) adopt(v host.Volume) error {
+	k.keptMu.Lock()
+	defer k.keptMu.Unlock()
+	from, err := k.findAdopted(v)
+	if err != nil {
+		return err
+	}
+	if err := k.check(from); err != nil {
+		return err
+	}
+	if err := k.assignProject(filepath.Join(from, contentDir)); err != nil {
+		return err
+	}
+	mark := readMark(from)
+	mark.Adopted, mark.Step, mark.Replaced = v.Adopt, 0, "" // steps are counted by the cluster, which may be a new one
+	if err := writeMark(from, mark); err != nil {
+		return err
+	}
+	id := filepath.Base(from)
+	if err := os.Rename(filepath.Join(k.dir, snapshotsDir, id), filepath.Join(k.dir, snapshotsDir, v.ID())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		k.log.Error(err, "the snapshots of adopted data stay under its old name", "data", id)
+	}
+	return rename(from, filepath.Join(k.dir, v.ID()))
+}
+
+// findAdopted returns the directory that spec.adopt means. A volume that has adopted it before, and was deleted, has left it under its
+// own ID.
+func (k *Store) findAdopted(v host.Volume) (string, error) {
+	kept, left := filepath.Join(k.dir, keptDir), idsNamed(k.dir, v.Name)
+	if _, err := os.Stat(filepath.Join(kept, v.Adopt)); !errors.Is(err, fs.ErrNotExist) {
+		return filepath.Join(kept, v.Adopt), nil
+	}
+	if slices.Contains(left, v.Adopt) {
+		return filepath.Join(k.dir, v.Adopt), nil
+	}
+	later := slices.DeleteFunc(idsNamed(kept, v.Name), func(id string) bool {
+		m := readMark(filepath.Join(kept, id))
+		return m.Adopted != v.Adopt && v1.DataID(m.Volume, m.UID) != v.Adopt // 0.2 left the mark as it was
+	})
+	if len(later) != 1 {
+		return "", fmt.Errorf("there is no data %s to adopt; there is: %s", v.Adopt, orNone(append(left, idsIn(kept)...)))
+	}
+	return filepath.Join(kept, later[0]), nil
+}
