@@ -105,7 +105,7 @@ func (r *run) followBackup(op *v1.VolumeOperation) bool {
 	case op.Spec.File != "":
 		r.setPhase(op, v1.OperationSucceeded, "")
 		return false
-	case op.Status.ObservedGeneration != op.Metadata.Generation:
+	case op.Status.ObservedGeneration != op.Metadata.Generation, op.Status.Updated.After(r.tx.Now()): // by the clock of another leader
 		r.setPhase(op, v1.OperationRunning, "")
 	case !r.wakeAt(op.Status.Updated.Add(v1.BackupLease)):
 		r.fail(op, "its client has not been heard from for %s", v1.BackupLease)
