@@ -18,7 +18,7 @@ import (
 type Controller interface {
 	Contract() Contract
 	// Reconcile takes the next step for a work item. It reads one snapshot. Its writes to tx are committed as a whole after it returns
-	// nil, or not at all. It must not block, keep tx, or depend on anything but tx and its own host. Another run without changes must
+	// nil, or not at all. It must not block (see Work), keep tx, or depend on anything but tx and its own host. Another run without changes must
 	// write nothing.
 	Reconcile(ctx context.Context, tx *Tx, name string) (Result, error)
 }
@@ -39,11 +39,17 @@ type Contract struct {
 	// Writes are the kinds that it creates and deletes ("Task") and the fields that it changes ("Task.spec.node",
 	// "Node.status.{state,subnet}"). No two controllers write the same field.
 	Writes []string
+	// Commits names what the controller's Work writes to the store by itself, as kinds or as Manifests. The engine cannot check those
+	// commits, so they have to be guarded by the revisions that they were planned on.
+	Commits []string
 	// Finalizer lists the kinds whose deleted objects it keeps until it has cleaned up. The finalizer has the name of the controller.
 	Finalizer []string
 	// Runs is where the controller runs.
 	Runs string
 }
+
+// Manifests, in Contract.Commits, stands for whatever users can write, through the same admission as theirs.
+const Manifests = "manifests"
 
 // The values of Contract.Runs.
 const (
@@ -243,7 +249,7 @@ func Graph(all []Contract) []string {
 		for _, in := range c.Reads {
 			reads = append(reads, in.Kind)
 		}
-		writes := strings.Join(c.Writes, " ")
+		writes := strings.Join(slices.Concat(c.Writes, c.Commits), " ")
 		if writes == "" {
 			writes = "-"
 		}

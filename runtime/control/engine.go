@@ -17,7 +17,7 @@ import (
 )
 
 // Engine runs a group of controllers on a store. Only one reconcile runs at a time, so that the order of writes follows from the order
-// of inputs. Slow work belongs into a host.
+// of inputs. What takes long is declared as Work.
 //
 // Run drives the engine with a clock and a watch. The simulation does the same step by step with Load, Apply, Step and Next.
 type Engine struct {
@@ -33,6 +33,8 @@ type Engine struct {
 	OnReconcile func(Outcome)
 	// Trace, if set, records what was committed, and why.
 	Trace *Trace
+	// Go, if set, runs Work in place of a new goroutine. It must not call do before it returns. TakeRequests takes the result.
+	Go func(do func())
 
 	once     sync.Once
 	snap     *Snapshot
@@ -42,6 +44,7 @@ type Engine struct {
 	runners  []runner
 	failures map[item]int
 	requests requests
+	jobs     jobs
 	// triggers are the changes that triggered the waiting items; timers have none.
 	triggers map[item]Trigger
 }
@@ -67,7 +70,7 @@ func (e *Engine) init() {
 		if e.Now == nil {
 			e.Now = time.Now
 		}
-		e.failures, e.triggers = map[item]int{}, map[item]Trigger{}
+		e.failures, e.triggers, e.jobs.byItem = map[item]int{}, map[item]Trigger{}, map[item][]*job{}
 		for _, c := range e.Controllers {
 			e.runners = append(e.runners, runner{Controller: c, contract: c.Contract()})
 		}
@@ -201,7 +204,7 @@ func (e *Engine) Step(ctx context.Context) (bool, error) {
 
 func (e *Engine) reconcile(ctx context.Context, p *runner, it item) (int, Result, error) {
 	tx := NewTx(e.snap, &p.contract, e.Now())
-	tx.changes = &e.changes
+	tx.changes, tx.jobs = &e.changes, e.jobs.byItem[it]
 	res, err := reconcileSafely(ctx, p, tx, it.name)
 	if err != nil {
 		return 0, res, err
@@ -211,15 +214,15 @@ func (e *Engine) reconcile(ctx context.Context, p *runner, it item) (int, Result
 		return 0, res, err
 	}
 	ops = append(ops, e.eventOps(tx)...)
-	if len(ops) == 0 {
-		return 0, res, nil
+	if len(ops) > 0 {
+		rev, err := e.Store.Commit(ctx, ops...)
+		if err != nil {
+			return 0, res, err
+		}
+		p.lastCommit = rev
+		e.recordDecision(tx, it, rev)
 	}
-	rev, err := e.Store.Commit(ctx, ops...)
-	if err != nil {
-		return 0, res, err
-	}
-	p.lastCommit = rev
-	e.recordDecision(tx, it, rev)
+	e.syncWork(ctx, it, tx.wanted)
 	return len(ops), res, nil
 }
 
@@ -280,12 +283,17 @@ const (
 	maxBackoff = 30 * time.Second
 )
 
-// backoff doubles with each failure in a row. The jitter of up to a quarter is derived from the item, so that runs are reproducible.
+// backoff doubles with each failure in a row.
 func backoff(it item, fails int) time.Duration {
 	d := maxBackoff
 	if fails < 12 {
 		d = min(minBackoff<<(fails-1), maxBackoff)
 	}
+	return jitter(it, fails, d)
+}
+
+// jitter shortens a wait by up to a quarter. It is derived from the item, so that runs are reproducible.
+func jitter(it item, fails int, d time.Duration) time.Duration {
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%d/%s/%d", it.controller, it.name, fails)
 	return d - d/4*time.Duration(h.Sum32()%1000)/1000

@@ -19,6 +19,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	if err := e.checkContracts(); err != nil {
 		return fmt.Errorf("engine %s: %w", e.Name, err)
 	}
+	defer e.stopWork()
 	var wait time.Duration
 	for failed := 0; ctx.Err() == nil; {
 		l, err := e.relist(ctx, wait)
@@ -180,14 +181,19 @@ func (e *Engine) Enqueue(controller, name string) {
 	e.requests.mu.Lock()
 	e.requests.asked = append(e.requests.asked, request{controller, name})
 	e.requests.mu.Unlock()
+	e.requests.notify()
+}
+
+func (p *requests) notify() {
 	select {
-	case e.requests.wake() <- struct{}{}:
+	case p.wake() <- struct{}{}:
 	default:
 	}
 }
 
-// TakeRequests schedules the items that were requested by Enqueue. Run calls it; engines driven by Step need it.
+// TakeRequests schedules the items that were requested by Enqueue, or whose Work has ended. Run calls it; engines driven by Step need it.
 func (e *Engine) TakeRequests() {
+	e.takeResults()
 	e.requests.mu.Lock()
 	asked := e.requests.asked
 	e.requests.asked = nil

@@ -24,6 +24,8 @@ type Tx struct {
 	events       []Event
 	reasons      map[meta.Key]Effect
 	explanations map[meta.Key][]string // nil: not kept
+	jobs         []*job                // the work of the item
+	wanted       []declared            // by this reconcile
 	err          error
 }
 

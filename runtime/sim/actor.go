@@ -54,9 +54,28 @@ func (a *process) boot() {
 		Now:         func() time.Time { return a.w.now.Add(a.skew) },
 		OnReconcile: a.done,
 	}
+	a.engine.Go = a.workOf(a.engine)
 	a.loaded, a.inbox, a.due = false, nil, nil
 	a.boots++
 	a.activate()
+}
+
+// workOf returns how an engine runs slow work: all at once, after a random time, unless the process has ended by then.
+func (a *process) workOf(e *control.Engine) func(do func()) {
+	return func(do func()) {
+		a.w.timers.set(a.w.now.Add(a.w.upTo(a.w.StepTime)), func() {
+			switch {
+			case a.engine != e || a.gone:
+			case a.asleep:
+				a.w.timers.set(a.w.now.Add(time.Second), func() { a.workOf(e)(do) })
+			default:
+				do()
+				a.w.publish()
+				e.TakeRequests()
+				a.activate()
+			}
+		})
+	}
 }
 
 // done checks the result of a reconcile. A controller that conflicts with its own acknowledged write has used an outdated snapshot.
