@@ -78,7 +78,7 @@ func TestEveryKindInEveryForm(t *testing.T) {
 		must("explain", strings.ToLower(k.Name))
 		must("schema", k.Plural)
 	}
-	if text := must("get", "all"); strings.Count(text, "NAME ") != len(v1.Kinds)-3 {
+	if text := must("get", "all"); strings.Count(text, "NAME ") != len(listedKinds()) {
 		t.Errorf("get all: %s", text)
 	}
 }
