@@ -13,10 +13,15 @@ import (
 // file to sites without a network. Since 0.2.
 type Bundle = meta.Resource[BundleSpec, BundleStatus]
 
-// BundleSpec says who may sign the bundles.
+// BundleSpec says who may sign the bundles, and what happens to one that fails.
 type BundleSpec struct {
 	// Verify are the public SSH keys of the signers, like ssh-ed25519 AAAA... anna.
 	Verify []string `json:"verify"`
+	// HealthTimeout is how long the services that a bundle changes may take until all of them run. Default 10m. Since 0.2.1.
+	HealthTimeout meta.Duration `json:"healthTimeout,omitempty"`
+	// OnFailure is Rollback or Hold: what happens to a bundle whose services fail, or do not run in time. Default Rollback, to the last
+	// bundle whose services ran well. Since 0.2.1.
+	OnFailure SourceFailure `json:"onFailure,omitempty"`
 }
 
 // BundleStatus is written when a bundle is applied or refused.
@@ -32,7 +37,7 @@ type BundleStatus struct {
 	Applied time.Time `json:"applied,omitzero"`
 	// Objects is the number of objects in the current bundle.
 	Objects int `json:"objects,omitempty"`
-	// Conditions: Applied is False if the last bundle was refused.
+	// Conditions: Applied is False if the last bundle was refused or has failed, Healthy is True when its services run.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -55,6 +60,7 @@ func (*BundleSpec) CheckName(name string) string {
 
 // Validate implements meta.Spec.
 func (s *BundleSpec) Validate(p *meta.Problems, at string) {
+	checkOnFailure(p, at, s.OnFailure, s.HealthTimeout)
 	if len(s.Verify) == 0 {
 		p.Add(at+".verify", "is required: a public key like ssh-ed25519 AAAA... anna, as it is in ~/.ssh/id_ed25519.pub")
 	}

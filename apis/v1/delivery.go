@@ -43,11 +43,11 @@ func (s Source) AssociatedData(node string) []byte {
 }
 
 // DeliveryFor returns the delivery that a task uses: the version for which the task was created or, if that was never delivered, the
-// next one. A task that follows its source uses the latest. It returns nil if there is none yet.
+// next one, unless the source is exact. A task that follows its source uses the latest. It returns nil if there is none yet.
 func DeliveryFor(s Source, all []*Delivery) (found *Delivery) {
 	for _, d := range all {
 		is := d.Spec.Source
-		if is.Key() != s.Key() || is.Version < s.Version {
+		if is.Key() != s.Key() || is.Version < s.Version || s.Exact && is.Version != s.Version {
 			continue
 		}
 		if found == nil || (is.Version < found.Spec.Source.Version) == (s.Version > 0) {

@@ -45,11 +45,11 @@ type GitSourceSpec struct {
 	TimeZone string `json:"timeZone,omitempty"`
 	// Substitute are Configs whose values replace ${KEY} in the manifests. Later ones take precedence.
 	Substitute []string `json:"substitute,omitempty"`
-	// HealthTimeout is how long the services of a commit may take until all of them run. Time to fetch images does not count. Default
-	// 10m.
+	// HealthTimeout is how long the services that a commit changes may take until all of them run. Time to fetch images and pauses of
+	// updates do not count. Default 10m.
 	HealthTimeout meta.Duration `json:"healthTimeout,omitempty"`
-	// OnFailure is Rollback or Hold: what happens to a commit whose services do not run in time. Default Rollback, to the last commit
-	// whose services did.
+	// OnFailure is Rollback or Hold: what happens to a commit whose services fail, or do not run in time. Default Rollback, to the
+	// last commit whose services ran well.
 	OnFailure SourceFailure `json:"onFailure,omitempty"`
 	// Confirm is the time within which somebody has to run warrenctl confirm. Otherwise the last good commit is restored. Default: no
 	// confirmation.
@@ -125,8 +125,8 @@ const (
 	SyncForce        = " force"
 	// AnnotationAppliedRevision is the applied revision. It is written together with the objects of that revision.
 	AnnotationAppliedRevision = "warren.io/applied-revision"
-	// AnnotationBeforeRevision is the state when that revision replaced the last good one: the revision of the store, and the services
-	// that did not run, as NAME@GENERATION.
+	// AnnotationBeforeRevision is the revision of the store at which that revision replaced the last good one. It is written for
+	// leaders of release 0.2.
 	AnnotationBeforeRevision = "warren.io/before-revision"
 	// AnnotationPushedAt is when the server last announced a push.
 	AnnotationPushedAt = "warren.io/pushed-at"
@@ -147,8 +147,10 @@ const (
 	defaultGitInterval = time.Minute
 	minGitInterval     = 5 * time.Second
 	maxGitInterval     = 30 * 24 * time.Hour
-	defaultGitHealth   = 10 * time.Minute
 )
+
+// DefaultHealthTimeout is the default healthTimeout of all sources.
+const DefaultHealthTimeout = meta.Duration(10 * time.Minute)
 
 // Kind implements meta.Spec.
 func (*GitSourceSpec) Kind() string { return "GitSource" }
@@ -164,7 +166,7 @@ func (*GitSourceSpec) CheckName(name string) string {
 // Default implements meta.Spec.
 func (s *GitSourceSpec) Default() {
 	s.Interval = cmp.Or(s.Interval, meta.Duration(defaultGitInterval))
-	s.HealthTimeout = cmp.Or(s.HealthTimeout, meta.Duration(defaultGitHealth))
+	s.HealthTimeout = cmp.Or(s.HealthTimeout, DefaultHealthTimeout)
 	s.OnFailure = cmp.Or(s.OnFailure, SourceRollback)
 }
 
@@ -200,10 +202,7 @@ func (s *GitSourceSpec) checkMore(p *meta.Problems, at string) {
 			p.Add(at+".substitute"+index(i), "%s; it is the name of a Config", why)
 		}
 	}
-	checkDuration(p, at+".healthTimeout", &s.HealthTimeout, meta.Duration(time.Second))
-	if allowed := []string{string(SourceRollback), string(SourceHold)}; !slices.Contains(allowed, string(s.OnFailure)) {
-		p.Add(at+".onFailure", "%s", notAllowed(string(s.OnFailure), allowed))
-	}
+	checkOnFailure(p, at, s.OnFailure, s.HealthTimeout)
 	if c := time.Duration(s.Confirm); c != 0 && (c < MinTrial || c > MaxTrial) {
 		p.Add(at+".confirm", "%s is out of range; %s to %s are allowed", s.Confirm, meta.Duration(MinTrial), meta.Duration(MaxTrial))
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // Kinds are all kinds, in the order of `get all`.
-var Kinds = meta.Kinds{ClusterKind, NodeKind, ServiceKind, ConfigKind, SecretKind, VolumeKind, VolumeOperationKind, VIPKind, TaskKind, RevisionKind, ImageCopyKind, GitSourceKind, BundleKind, TrialKind, TokenKind, UserKind, AuthorityKind, DeliveryKind, EventKind}
+var Kinds = meta.Kinds{ClusterKind, NodeKind, ServiceKind, ConfigKind, SecretKind, VolumeKind, VolumeOperationKind, VIPKind, TaskKind, RevisionKind,
+	ContentRevisionKind, ImageCopyKind, GitSourceKind, BundleKind, SetKind, SetRevisionKind, TrialKind, TokenKind, UserKind, AuthorityKind, DeliveryKind, EventKind}
 
 // The kinds.
 var (
@@ -34,6 +35,10 @@ var (
 
 	VolumeOperationKind = meta.Define[VolumeOperationSpec, VolumeOperationStatus](meta.Kind{Columns: volumeOperationColumns, UserRequests: true,
 		UserDeletes: true, CheckImmutable: volumeOperationFixed})
+	ContentRevisionKind = meta.Define[ContentRevisionSpec, ContentRevisionStatus](meta.Kind{Columns: contentRevisionColumns,
+		Index: contentRevisionIndex, UserDeletes: true})
+	SetKind         = meta.Define[SetSpec, SetStatus](meta.Kind{Columns: setColumns, UserDeletes: true})
+	SetRevisionKind = meta.Define[SetRevisionSpec, SetRevisionStatus](meta.Kind{Columns: setRevisionColumns, Index: setRevisionIndex})
 )
 
 // Indexes.

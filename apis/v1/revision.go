@@ -31,6 +31,8 @@ type RevisionSpec struct {
 	RestartedAt string `json:"restartedAt,omitempty"`
 	// Sources are the Secrets and Configs that the tasks used, with versions for those whose change replaces tasks.
 	Sources []Source `json:"sources,omitempty"`
+	// Inputs is the digest in status.inputs of the service, where that differs from the hash. Since 0.2.1.
+	Inputs string `json:"inputs,omitempty"`
 	// Template is the template of the tasks.
 	Template TaskTemplate `json:"template"`
 }
@@ -72,8 +74,7 @@ func (r *RevisionSpec) Restore(s *Service) {
 	s.Metadata.Annotate(AnnotationRestartedAt, r.RestartedAt)
 }
 
-// ChangedSince returns the Secrets and Configs of a revision that have changed since, like secret/db. A rollback does not restore
-// their content. get returns an object, or nil if it does not exist.
+// ChangedSince returns the Secrets and Configs of a revision that have changed since, like secret/db. get returns an object, or nil if it does not exist.
 func (r *RevisionSpec) ChangedSince(get func(meta.Key) meta.Object) (names []string) {
 	for _, s := range r.Sources {
 		name := strings.ToLower(s.Kind) + "/" + s.Name
@@ -161,5 +162,10 @@ func HasKey(o meta.Object, key string) bool {
 }
 
 func revisionIndex(o meta.Object) []meta.IndexEntry {
-	return []meta.IndexEntry{{Index: ByService, Value: o.(*Revision).Spec.Service}}
+	r := o.(*Revision)
+	out := []meta.IndexEntry{{Index: ByService, Value: r.Spec.Service}}
+	for _, s := range r.Spec.Sources {
+		out = append(out, meta.IndexEntry{Index: BySource, Value: s.Key().String()})
+	}
+	return out
 }

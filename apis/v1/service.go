@@ -101,6 +101,8 @@ type ServiceStatus struct {
 	PreviousContainerImages []string `json:"previousContainerImages,omitempty"`
 	// Rollout is the state of the last change of the template. Empty if there was none. Since 0.2.
 	Rollout *Rollout `json:"rollout,omitempty"`
+	// Inputs are the Secrets and Configs that this status is about, if a change of any would replace tasks. Since 0.2.1.
+	Inputs *ServiceInputs `json:"inputs,omitempty"`
 	// Nodes are the nodes of the slots, in their order, for a Compose service that stays where it has written a host path. Since 0.2.1.
 	Nodes []string `json:"nodes,omitempty"`
 	// ImageVolumes are the paths that images of a Compose service have declared as volumes. Each slot has a Volume for each of them,
@@ -125,6 +127,10 @@ type Rollout struct {
 	Message string `json:"message,omitempty"`
 	// Serving is the hash of the template whose tasks get connections, if tasks of several templates are ready.
 	Serving string `json:"serving,omitempty"`
+	// Probation is set while failures of a complete update still count, see update.monitor. Since 0.2.1.
+	Probation bool `json:"probation,omitempty"`
+	// Failed is set if the update is paused because it has failed. Since 0.2.1.
+	Failed bool `json:"failed,omitempty"`
 }
 
 // Name identifies a rollout of a service, even if an earlier one had the same template.

@@ -24,6 +24,9 @@ type Update struct {
 	// ProgressDeadline is how long an update may go on without progress, which is another ready task or another completed init
 	// container, before it has failed. Time to pull images does not count. Default 10m.
 	ProgressDeadline *meta.Duration `json:"progressDeadline,omitempty"`
+	// Monitor is how long a revision stays on probation after its update. It has failed if one of its tasks fails 5 times in a row, or
+	// crashes 3 times with less than this time in between. Default 5m; 0s turns it off. Since 0.2.1.
+	Monitor *meta.Duration `json:"monitor,omitempty"`
 	// FailureAction is Rollback, Pause or Continue. Default: Rollback if the service has a check, else Pause.
 	FailureAction FailureAction `json:"failureAction,omitempty"`
 	// MaxFailureRatio is the fraction of tasks that may fail, from 0 to 1. Default 0.
@@ -79,6 +82,7 @@ const (
 	MaxHealthyTime            = 24 * time.Hour
 	MaxParallelism            = 1000
 	MaxUpdateSteps            = 20
+	DefaultMonitor            = 5 * time.Minute
 	defaultDeadline           = 10 * time.Minute
 	defaultStandby            = time.Minute
 	shortestProgress          = meta.Duration(time.Second)
@@ -131,6 +135,9 @@ func (s *ServiceSpec) EffectiveUpdate() Update {
 	if u.ProgressDeadline == nil {
 		u.ProgressDeadline = duration(defaultDeadline)
 	}
+	if u.Monitor == nil {
+		u.Monitor = duration(DefaultMonitor)
+	}
 	if u.Standby == nil {
 		u.Standby = duration(defaultStandby)
 	}
@@ -160,9 +167,8 @@ func (s *ServiceSpec) checkUpdate(p *meta.Problems, at string) {
 			p.Add(at+"."+x.field, "%s", notAllowed(x.value, x.allowed))
 		}
 	}
-	if t := u.MinHealthyTime; t != nil && (*t < 0 || time.Duration(*t) > MaxHealthyTime) {
-		p.Add(at+".minHealthyTime", "%s is out of range; 0s to %s are allowed", *t, meta.Duration(MaxHealthyTime))
-	}
+	checkHealthyTime(p, at+".minHealthyTime", u.MinHealthyTime)
+	checkHealthyTime(p, at+".monitor", u.Monitor)
 	if u.Parallelism < 0 || u.Parallelism > MaxParallelism {
 		p.Add(at+".parallelism", "%d is out of range; 1 to %d are allowed", u.Parallelism, MaxParallelism)
 	}
@@ -174,6 +180,12 @@ func (s *ServiceSpec) checkUpdate(p *meta.Problems, at string) {
 	checkDuration(p, at+".standby", u.Standby, 0)
 	s.checkUpdateOptions(p, at)
 	u.checkSteps(p, at+".steps")
+}
+
+func checkHealthyTime(p *meta.Problems, at string, t *meta.Duration) {
+	if t != nil && (*t < 0 || time.Duration(*t) > MaxHealthyTime) {
+		p.Add(at, "%s is out of range; 0s to %s are allowed", *t, meta.Duration(MaxHealthyTime))
+	}
 }
 
 func checkDuration(p *meta.Problems, at string, t *meta.Duration, least meta.Duration) {

@@ -52,6 +52,8 @@ func runFlags() []cli.Flag {
 	return append(slices.Concat(dirFlags(), pullFlags(), imageFlags(), backupFlags(), meshFlags()),
 		&cli.StringFlag{Name: "node-name", Usage: "name of this node, fixed at its first start (default: the host name)"},
 		&cli.StringFlag{Name: "manifests", Usage: "apply the manifests in this `DIR` at the start and whenever they change"},
+		&cli.StringFlag{Name: "manifests-on-failure", Usage: "`ACTION` for manifests whose services fail: Rollback (default) or Hold"},
+		&cli.DurationFlag{Name: "manifests-health-timeout", Usage: "`TIME` in which the services that manifests change have to run", DefaultText: "10m"},
 		&cli.StringFlag{Name: "bundles", Usage: "apply the signed bundles that appear in this `DIR`, in its folders, or on a stick that is mounted there"},
 		&cli.StringSliceFlag{Name: "allow-host-path", Usage: "allow tasks to mount this `PATH` of the host and everything below it"},
 		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH` for exclusive use, like serial=/dev/ttyUSB0; PATH may be a pattern"},
@@ -95,6 +97,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 			cfg.Log, err = newLog(c, io.MultiWriter(cfg.LogBuffer, logFile{os.Stderr}))
 			return err
 		},
+		func() error { return readManifestsPolicy(c, &cfg) },
 		func() (err error) { cfg.Devices, err = readDevices(c); return err },
 		func() (err error) { cfg.Registry, err = readRegistry(c); return err },
 		func() (err error) { cfg.ImageGC, err = readImageGC(c); return err },
@@ -285,4 +288,16 @@ func readNetworks(c *cli.Context) (node.Networks, error) {
 		return n, usagef("--task-network, --service-network: %w", err)
 	}
 	return n, nil
+}
+
+// readManifestsPolicy reads what happens to manifests of the directory whose services fail.
+func readManifestsPolicy(c *cli.Context, cfg *node.Config) error {
+	cfg.ManifestsOnFailure, cfg.ManifestsHealthTimeout = v1.SourceFailure(c.String("manifests-on-failure")), c.Duration("manifests-health-timeout")
+	if action := cfg.ManifestsOnFailure; action != "" && action != v1.SourceRollback && action != v1.SourceHold {
+		return usagef("--manifests-on-failure %q: write Rollback or Hold", action)
+	}
+	if c.IsSet("manifests-health-timeout") && cfg.ManifestsHealthTimeout < time.Second {
+		return usagef("--manifests-health-timeout %s: write 1s or more", cfg.ManifestsHealthTimeout)
+	}
+	return nil
 }

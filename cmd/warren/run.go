@@ -51,6 +51,6 @@ func joinCommand() *cli.Command {
 // joinFlags are those of run, without what only managers use.
 func joinFlags() []cli.Flag {
 	return slices.DeleteFunc(runFlags(), func(f cli.Flag) bool {
-		return slices.Contains([]string{"manifests", "unlock-key-file", "managers"}, f.Names()[0])
+		return slices.Contains([]string{"manifests", "manifests-on-failure", "manifests-health-timeout", "unlock-key-file", "managers"}, f.Names()[0])
 	})
 }

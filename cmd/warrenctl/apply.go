@@ -92,18 +92,19 @@ func prepareApply(p *program, c *cli.Context) (*client.Store, []meta.Object, man
 
 // waitForPlan waits until everything that was applied runs and everything that was pruned is gone.
 func waitForPlan(p *program, ctx context.Context, s *client.Store, plan manifest.Plan, most timeout) error {
-	var kept []meta.Key
 	gone := &deletionWaiter{remaining: map[meta.Key]bool{}, uids: map[meta.Key]int64{}}
 	for _, step := range plan.Steps {
 		if step.Action == manifest.Deleted {
 			gone.keys = append(gone.keys, step.Key)
 			gone.uids[step.Key] = step.From.Meta().UID
-		} else {
-			kept = append(kept, step.Key)
 		}
 	}
 	began := time.Now()
-	if err := newRolloutWaiter(p, kept).run(ctx, watchServices(s), most); err != nil || len(gone.keys) == 0 {
+	w, err := waiterFor(p, ctx, s, plan)
+	if err != nil {
+		return err
+	}
+	if err := w.run(ctx, watchServices(s), most); err != nil || len(gone.keys) == 0 {
 		return err
 	}
 	if most.total {

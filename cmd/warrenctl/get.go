@@ -141,9 +141,11 @@ func (q *query) parseKinds(words []string) error {
 
 // listedKinds returns all kinds except events, revisions, copies of images and operations on volumes, which are numerous and have their own verbs.
 func listedKinds() []*meta.Kind {
+	records := []*meta.Kind{v1.EventKind, v1.RevisionKind, v1.ContentRevisionKind, v1.ImageCopyKind, v1.VolumeOperationKind,
+		v1.SetKind, v1.SetRevisionKind}
 	var out []*meta.Kind
 	for _, k := range v1.Kinds {
-		if k != v1.EventKind && k != v1.RevisionKind && k != v1.ImageCopyKind && k != v1.VolumeOperationKind {
+		if !slices.Contains(records, k) {
 			out = append(out, k)
 		}
 	}

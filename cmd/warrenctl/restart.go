@@ -53,10 +53,11 @@ func restartSelection(c *cli.Context) (*selection, error) {
 }
 
 func runRestart(p *program, c *cli.Context, s *client.Store, keys []meta.Key) error {
-	before := map[meta.Key]string{}
+	before, expect := map[meta.Key]string{}, newExpectation(c.Context, s)
 	err := modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
 		svc := o.(*v1.Service)
-		before[o.Key()] = svc.Status.Image.Template
+		before[o.Key()] = v1.WantedTemplate(svc)
+		expect.wrote(svc, svc)
 		svc.Metadata.Annotate(v1.AnnotationRestartedAt, p.now().UTC().Format(time.RFC3339Nano))
 		return "restarting", nil
 	})
@@ -64,6 +65,6 @@ func runRestart(p *program, c *cli.Context, s *client.Store, keys []meta.Key) er
 		return err
 	}
 	w := newRolloutWaiter(p, keys)
-	w.oldTemplates = before
+	w.oldTemplates, w.expect = before, expect
 	return w.run(c.Context, watchServices(s), timeoutOf(c))
 }

@@ -30,6 +30,7 @@ func rolloutCommand(p *program) *cli.Command {
 		}}
 	}
 	undo := []cli.Flag{&cli.Int64Flag{Name: "to", Aliases: []string{"to-revision"}, Usage: "`REVISION` to return to (default: the last good one)"},
+		&cli.BoolFlag{Name: "with-sources", Usage: "also return to the versions of Secrets and Configs that the revision had"},
 		&cli.BoolFlag{Name: "wait", Usage: "wait until all tasks are up to date"}, timeoutFlag(sinceProgress)}
 	return &cli.Command{
 		Name: "rollout", Usage: "watch, control and undo updates of services", ArgsUsage: "status|history|undo|pause|resume|restart|promote|abort service/NAME",
@@ -39,8 +40,9 @@ func rolloutCommand(p *program) *cli.Command {
 				Description: "Exit code 0 means that it is complete, 3 that it failed or was rolled back, 4 that it timed out."},
 			{Name: "history", Usage: "list the revisions of a service", ArgsUsage: "service/NAME", Action: p.action(rolloutHistory)},
 			{Name: "undo", Usage: "return to an earlier revision", ArgsUsage: "service/NAME", Flags: undo, Action: p.action(rolloutUndo),
-				Description: "This restores the task template, including the exact image. The content of Secrets and Configs and everything outside the template,\n" +
-					"such as replicas and ports, stay as they are. Secrets and Configs that have changed since are listed."},
+				Description: "This restores the task template, including the exact image. Everything outside the template, such as replicas and ports, stays\n" +
+					"as it is. With --with-sources, or if nothing else differs, the tasks also get the Secrets and Configs as they were, until the\n" +
+					"service is applied again or these change. Otherwise those that have changed since are listed."},
 			steer("pause", "stop replacing tasks for now", nil, func(_ *cli.Context, s *v1.Service) (string, error) {
 				s.Metadata.Annotate(v1.AnnotationPaused, "true")
 				return "paused", nil
@@ -76,7 +78,9 @@ func rolloutStatus(p *program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return newRolloutWaiter(p, keys).run(c.Context, watchServices(s), timeoutOf(c))
+	w := newRolloutWaiter(p, keys)
+	w.expect = newExpectation(c.Context, s, v1.ConfigKind.Name) // viewers cannot read Secrets
+	return w.run(c.Context, watchServices(s), timeoutOf(c))
 }
 
 // listRevisions returns the revisions of a service, newest first.
@@ -123,6 +127,9 @@ func historyTable(s *v1.Service, all []*v1.Revision, now time.Time) table {
 	for _, r := range all {
 		state, cause := v1.RevisionState(r), cmp.Or(r.Spec.Cause, "-")
 		if r.Spec.Hash == s.Status.Image.Template {
+			if ro := s.Status.Rollout; ro != nil && ro.Probation {
+				state += ",Probation"
+			}
 			state += ",Runs"
 		}
 		if r.Status.Failure != "" {
@@ -131,72 +138,6 @@ func historyTable(s *v1.Service, all []*v1.Revision, now time.Time) table {
 		rows = append(rows, []string{fmt.Sprint(r.Spec.Number), state, v1.Age(r.Metadata.Created, now), r.Spec.Template.Image, cause})
 	}
 	return rows
-}
-
-func rolloutUndo(p *program, c *cli.Context) error {
-	s, keys, err := rolloutSelection(p, c)
-	if err != nil {
-		return err
-	}
-	if len(keys) != 1 {
-		return usagef("undo updates of one service at a time")
-	}
-	all, err := listRevisions(c.Context, s, keys[0].Name)
-	if err != nil {
-		return err
-	}
-	var r *v1.Revision
-	err = modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
-		svc := o.(*v1.Service)
-		if r, err = findRevision(svc, all, c.Int64("to")); err != nil {
-			return "", err
-		}
-		r.Spec.Restore(svc)
-		return fmt.Sprintf("returns to revision %d", r.Spec.Number), nil
-	})
-	if err != nil {
-		return err
-	}
-	noteChangedSources(p, c.Context, s, r)
-	if !c.Bool("wait") {
-		return nil
-	}
-	return newRolloutWaiter(p, keys).run(c.Context, watchServices(s), timeoutOf(c))
-}
-
-// noteChangedSources lists the Secrets and Configs that have changed since a revision.
-func noteChangedSources(p *program, ctx context.Context, s *client.Store, r *v1.Revision) {
-	var unseen error
-	changed := r.Spec.ChangedSince(func(key meta.Key) meta.Object {
-		o, err := s.Get(ctx, key)
-		if err != nil && !errors.Is(err, store.ErrNotFound) {
-			unseen = err
-		}
-		return o
-	})
-	if len(changed) > 0 && unseen == nil {
-		p.note("revision %d used other versions of %s; their present content stays", r.Spec.Number, strings.Join(changed, ", "))
-	}
-}
-
-// findRevision returns the revision to return to.
-func findRevision(s *v1.Service, all []*v1.Revision, to int64) (*v1.Revision, error) {
-	list := "warrenctl rollout history service/" + s.Metadata.Name
-	if len(all) == 0 {
-		return nil, &exitError{error: errors.New(refName(s.Kind, s.Metadata.Name) + " has only one revision, so there is nothing to undo"), code: codeNegative}
-	}
-	if r := s.Status.Rollout; to == 0 && r != nil && r.Phase == v1.RolledBack {
-		to = r.To
-	}
-	for i, r := range all {
-		if to == r.Spec.Number || to == 0 && i > 0 && r.Status.Good && r.Status.Failure == "" {
-			return r, nil
-		}
-	}
-	if to == 0 {
-		return nil, withHint(fmt.Errorf("%s has no earlier good revision; select one with --to", refName(s.Kind, s.Metadata.Name)), "%s", list)
-	}
-	return nil, withHint(fmt.Errorf("%s has no revision %d", refName(s.Kind, s.Metadata.Name), to), "%s", list)
 }
 
 // activeRollout returns the update that is in progress.

@@ -34,6 +34,9 @@ type rolloutWaiter struct {
 	uptimes      map[string]uptime         // of ready tasks, by name
 	recheck      func(after time.Duration) // checks once more after a time, even without a change
 	best         bestProgress
+	expect       expectation
+	nodesByName  map[string]*v1.Node
+	volumes      map[string]*v1.Volume
 	// onProgress is called after progress.
 	onProgress func()
 
@@ -44,7 +47,7 @@ type rolloutWaiter struct {
 // newRolloutWaiter returns a waiter for the services among keys.
 func newRolloutWaiter(p *program, keys []meta.Key) *rolloutWaiter {
 	w := &rolloutWaiter{p: p, services: map[meta.Key]*v1.Service{}, tasks: map[string]map[string]*v1.Task{}, lastLines: map[meta.Key]string{}, uptimes: map[string]uptime{},
-		best: bestProgress{}, onProgress: func() {}}
+		best: bestProgress{}, onProgress: func() {}, nodesByName: map[string]*v1.Node{}, volumes: map[string]*v1.Volume{}}
 	for _, key := range keys {
 		if key.Kind == v1.ServiceKind.Name {
 			w.keys = append(w.keys, key)
@@ -63,7 +66,7 @@ func watchServices(s *client.Store) serviceWatcher {
 	return struct {
 		store.Store
 		host.Pulls
-	}{s.Only(v1.ServiceKind.Name, v1.TaskKind.Name), s.Host}
+	}{s.Only(v1.ServiceKind.Name, v1.TaskKind.Name, v1.NodeKind.Name, v1.VolumeKind.Name), s.Host}
 }
 
 // run waits until all services are up to date, and shows the progress.
@@ -92,6 +95,7 @@ func (w *rolloutWaiter) run(ctx context.Context, s serviceWatcher, most timeout)
 	}
 	switch {
 	case errors.Is(err, errDone):
+		w.warnAway()
 		return nil
 	case timedOut(ctx, timed, err):
 		return w.timeoutError(most)
@@ -151,8 +155,14 @@ func (w *rolloutWaiter) update(key meta.Key, o meta.Object) {
 		}
 		w.tasks[x.Spec.Service][key.Name] = x
 		w.trackUptime(x)
+	case *v1.Node:
+		w.nodesByName[key.Name] = x
+	case *v1.Volume:
+		w.volumes[key.Name] = x
 	default:
-		delete(w.services, key)
+		if delete(w.services, key); key.Kind == v1.NodeKind.Name {
+			delete(w.nodesByName, key.Name)
+		}
 		for _, tasks := range w.tasks {
 			if key.Kind == v1.TaskKind.Name {
 				delete(tasks, key.Name)
@@ -162,7 +172,7 @@ func (w *rolloutWaiter) update(key meta.Key, o meta.Object) {
 }
 
 // isSettled reports whether a service runs exactly what its latest spec says. Tasks that have completed and are not restarted
-// count as running.
+// count as running, and those that wait for a node that is down are left out.
 func (w *rolloutWaiter) isSettled(s *v1.Service) bool {
 	st, ended := s.Status, 0
 	for _, t := range w.tasks[s.Metadata.Name] {
@@ -170,13 +180,21 @@ func (w *rolloutWaiter) isSettled(s *v1.Service) bool {
 			ended++
 		}
 	}
-	return w.isObserved(s) && st.Ready+ended >= st.Desired && st.Updated >= st.Desired && st.Tasks <= st.Desired && !w.isFailing(s)
+	if !w.isObserved(s) || w.isFailing(s) || st.Rollout != nil && (st.Rollout.Phase == v1.RolledBack || st.Rollout.Failed) {
+		return false
+	}
+	if st.Ready+ended >= st.Desired && st.Updated >= st.Desired && st.Tasks <= st.Desired {
+		return true
+	}
+	c := w.census(s)
+	return c.Away > 0 && c.RunsWhereItCan(s) && st.Conditions.Find(v1.ConditionUpdated).Reason != v1.ReasonSourceMissing
 }
 
 // isObserved reports whether the status belongs to the latest spec.
 func (w *rolloutWaiter) isObserved(s *v1.Service) bool {
 	old, restarted := w.oldTemplates[s.Key()]
-	return s.Status.ObservedGeneration >= s.Metadata.Generation && (!restarted || s.Status.Image.Template != old)
+	return s.Status.ObservedGeneration >= s.Metadata.Generation && (!restarted || v1.WantedTemplate(s) != old) &&
+		v1.ObservesSources(s, w.expect.source)
 }
 
 // failure explains why waiting is pointless: a new task was given up or can never run. A task on a node of the wrong platform is
@@ -187,6 +205,10 @@ func (w *rolloutWaiter) failure(s *v1.Service) error {
 	}
 	if r := s.Status.Rollout; r != nil && r.Phase == v1.RolledBack {
 		err := fmt.Errorf("%s was rolled back to revision %d: %s", refName(s.Kind, s.Metadata.Name), r.To, sanitize(r.Message))
+		return &exitError{error: err, code: codeNegative, hint: "warrenctl why " + refName(s.Kind, s.Metadata.Name)}
+	}
+	if r := s.Status.Rollout; r != nil && r.Failed {
+		err := fmt.Errorf("the update of %s has failed: %s", refName(s.Kind, s.Metadata.Name), sanitize(r.Message))
 		return &exitError{error: err, code: codeNegative, hint: "warrenctl why " + refName(s.Kind, s.Metadata.Name)}
 	}
 	tasks := w.tasks[s.Metadata.Name]
@@ -209,6 +231,11 @@ func (w *rolloutWaiter) report() error {
 		s := w.services[key]
 		if s == nil {
 			return &exitError{error: fmt.Errorf("wait for %s: it was deleted", refName(key.Kind, key.Name)), code: codeNegative}
+		}
+		if w.isObserved(s) {
+			if err := w.expect.superseded(s); err != nil {
+				return err
+			}
 		}
 		no = errors.Join(no, w.failure(s))
 		done, left = done && w.isSettled(s), max(left, w.remainingTrial(s))
@@ -320,61 +347,3 @@ func (w *rolloutWaiter) reasons(service string) string {
 
 // notReadyReason returns why a task is not ready.
 func notReadyReason(t *v1.Task) string { return v1.TaskProblem(t) }
-
-// minUptime is how long a task must run before it counts as stable, unless its service sets another time. A readiness check does
-// not shorten it, because nobody who waits is in a hurry.
-const minUptime = v1.DefaultHealthyTime
-
-// uptime is the time since which a process is ready, by the local clock, since the clock of a node may differ.
-type uptime struct {
-	process time.Time // its start, by the node's clock
-	since   time.Time
-	ended   bool // it was ready before
-}
-
-// trackUptime records since when a task is ready. For tasks in the first list it uses the node's time.
-func (w *rolloutWaiter) trackUptime(t *v1.Task) {
-	name, began := t.Metadata.Name, t.Status.StartedAt
-	was, known := w.uptimes[name]
-	switch {
-	case !t.Status.Ready:
-		if known {
-			w.uptimes[name] = uptime{ended: true}
-		}
-		return
-	case known && !was.ended && was.process.Equal(began):
-		return
-	}
-	since := time.Now()
-	if !w.listed {
-		since = since.Add(-max(w.p.now().Sub(began), 0))
-	}
-	w.uptimes[name] = uptime{process: began, since: since}
-}
-
-// remainingTrial returns how much longer the tasks of a service must stay up.
-func (w *rolloutWaiter) remainingTrial(s *v1.Service) (left time.Duration) {
-	need := minUptime
-	if s.Spec.Update != nil && s.Spec.Update.MinHealthyTime != nil {
-		need = s.Spec.MinHealthyTime()
-	}
-	for name, t := range w.tasks[s.Metadata.Name] {
-		if t.Status.Ready && t.Metadata.Deleted.IsZero() && !t.Status.StartedAt.IsZero() {
-			left = max(left, need-time.Since(w.uptimes[name].since))
-		}
-	}
-	return left
-}
-
-// isFailing reports whether a task has stopped, or has failed recently and may fail again, until it has run for its
-// restart.window. Tasks show this before their service does.
-func (w *rolloutWaiter) isFailing(s *v1.Service) bool {
-	for _, t := range w.tasks[s.Metadata.Name] {
-		st := &t.Status
-		ended := st.Phase == v1.TaskFailed || st.Phase == v1.TaskRejected || w.uptimes[t.Metadata.Name].ended && st.Phase != v1.TaskComplete
-		if t.Metadata.Deleted.IsZero() && (ended || st.Failures > 0 && !st.Phase.Terminal()) {
-			return true
-		}
-	}
-	return false
-}

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -11,13 +12,14 @@ import (
 
 // dependencies are the Secrets, Configs and volumes of a service, and its history.
 type dependencies struct {
-	sources   []v1.Source   // for new tasks
-	digests   []string      // of pinned Secrets and Configs: a change replaces tasks
-	missing   string        // what does not exist, and how to create it; "" if nothing is missing
-	exclusive []string      // volumes of which a new task has to be the only writer
-	perSlot   []perSlot     // mounted volumes with perSlot, and remote ones
-	history   history       // earlier templates
-	lease     meta.Duration // for the only writer of a remote volume
+	sources   []v1.Source       // for new tasks
+	digests   []string          // of pinned Secrets and Configs: a change replaces tasks
+	inputs    *v1.ServiceInputs // for the status
+	missing   string            // what does not exist, and how to create it; "" if nothing is missing
+	exclusive []string          // volumes of which a new task has to be the only writer
+	perSlot   []perSlot         // mounted volumes with perSlot, and remote ones
+	history   history           // earlier templates
+	lease     meta.Duration     // for the only writer of a remote volume
 	trial     trial
 }
 
@@ -27,23 +29,35 @@ func servicesUsing(s *control.Snapshot, key meta.Key) (names []string) {
 	return names
 }
 
-func dependenciesOf(tx *control.Tx, svc *v1.Service) (s dependencies) {
+// dependenciesOf returns the dependencies of a service, with the versions of Secrets and Configs of an earlier revision if one is given.
+func dependenciesOf(tx *control.Tx, svc *v1.Service, earlier *v1.Revision) (s dependencies) {
 	all, pinned := svc.Spec.Sources()
-	found := map[meta.Key]meta.Object{}
+	found, seen := map[meta.Key]meta.Object{}, []v1.Source(nil)
+	var used []string
 	for _, key := range all {
 		o := sourceOf(tx, key)
-		if found[key] = o; o == nil {
+		if o == nil {
 			s.setMissing("%s %s does not exist; create it: warrenctl create %s %s --from-file KEY=FILE", strings.ToLower(key.Kind), key.Name, strings.ToLower(key.Kind), key.Name)
 			continue
 		}
 		source := v1.Source{Kind: key.Kind, Name: key.Name}
-		for _, p := range pinned {
-			if p == key {
-				source.Version = v1.ContentVersion(o)
-				s.digests = append(s.digests, v1.DigestOf(o))
+		if slices.Contains(pinned, key) {
+			source.Version = v1.ContentVersion(o)
+			seen = append(seen, source)
+			if then := earlierVersion(tx, svc, o, earlier); then != nil {
+				o, source.Version, source.Exact = then, v1.ContentVersion(then), true
 			}
+			digest := v1.DigestOf(o)
+			s.digests = append(s.digests, digest)
+			if part := svc.Spec.UsedPart(o); part != o {
+				digest = v1.DigestOf(part)
+			}
+			used = append(used, digest)
 		}
-		s.sources = append(s.sources, source)
+		found[key], s.sources = o, append(s.sources, source)
+	}
+	if len(seen) > 0 {
+		s.inputs = &v1.ServiceInputs{Sources: seen, Restored: svc.Metadata.Annotations[v1.AnnotationRestoredSources], Digest: v1.TemplateHash(svc, used...)}
 	}
 	s.checkVolumes(tx, svc)
 	for _, use := range usesOf(&svc.Spec.TaskTemplate) {
@@ -52,6 +66,47 @@ func dependenciesOf(tx *control.Tx, svc *v1.Service) (s dependencies) {
 		}
 	}
 	return s
+}
+
+// earlierVersion returns the version of a Secret or Config that a revision had, or else that an undo has asked for. It returns nil if
+// that is the present one, or was not kept.
+func earlierVersion(tx *control.Tx, svc *v1.Service, now meta.Object, of *v1.Revision) meta.Object {
+	want := v1.Source{Kind: now.Key().Kind, Name: now.Key().Name, Version: v1.RestoredVersion(svc, now)}
+	if of != nil {
+		if i := slices.IndexFunc(of.Spec.Sources, func(s v1.Source) bool { return s.Key() == now.Key() && s.Version > 0 }); i >= 0 {
+			want.Version = of.Spec.Sources[i].Version
+		}
+	}
+	if want.Version == 0 || want.Version == v1.ContentVersion(now) {
+		return nil
+	}
+	if r, ok := control.Get[v1.ContentRevision](tx, v1.ContentRevisionName(want)); ok {
+		return r.Spec.Object()
+	}
+	return nil
+}
+
+// restorable reports whether all versions of Secrets and Configs that a revision had are there.
+func restorable(tx *control.Tx, r *v1.Revision) bool {
+	return !slices.ContainsFunc(r.Spec.Sources, func(s v1.Source) bool {
+		now := sourceOf(tx, s.Key())
+		_, kept := control.Get[v1.ContentRevision](tx, v1.ContentRevisionName(s))
+		return now == nil || s.Version > 0 && s.Version != v1.ContentVersion(now) && !kept
+	})
+}
+
+// hashOf returns the hash for the tasks of a service. It is the hash that tasks with the same template and the same used keys have had.
+// Otherwise it covers all keys, as in release 0.2, so that a leader of either release keeps the tasks of the other.
+func (s *dependencies) hashOf(svc *v1.Service, all *history) string {
+	if s.inputs != nil {
+		if was := svc.Status.Inputs; was != nil && was.Digest == s.inputs.Digest {
+			return was.Template
+		}
+		if i := slices.IndexFunc(all.all, func(r *v1.Revision) bool { return r.Spec.Inputs == s.inputs.Digest }); i >= 0 {
+			return all.all[i].Spec.Hash
+		}
+	}
+	return v1.TemplateHash(svc, s.digests...)
 }
 
 func (s *dependencies) setMissing(format string, args ...any) {

@@ -21,6 +21,8 @@ type observed struct {
 	room   int // how many objects may be written
 	on     func(node string) []*v1.Task
 	volume func(name string) (*v1.Volume, bool)
+	// restorable reports whether the Secrets and Configs of a revision are still there as they were.
+	restorable func(*v1.Revision) bool
 	// allVolumes is a function because only a new service needs the list.
 	allVolumes func() []*v1.Volume
 	up         *Uptimes
@@ -40,6 +42,7 @@ type plan struct {
 	after          time.Duration
 	events         []control.Event
 	causes         map[string]cause // by task: why it is created or removed
+	doubtful       bool             // tasks of the update keep crashing
 	explanations   []explanation    // about tasks that stay as they are
 }
 
@@ -76,13 +79,16 @@ func makePlan(w observed) plan {
 	w.placing, w.options = w.place(), w.updateOptions()
 	d := &planner{observed: w, hash: w.template(), tasks: map[slot]*v1.Task{}, leaving: map[slot]*v1.Task{}}
 	d.plan = plan{status: w.svc.Status, causes: map[string]cause{}}
+	d.status.Inputs = w.inputs
 	d.resolveImage() // assignSlots depends on it
 	d.assignSlots()
 	d.rememberNodes()
 	d.inheritImageVolumes()
 	d.learnImageVolumes()
-	if d.resolving && d.image.Digest == "" { // a spare task without a node resolves nothing
-		d.resolving = slices.ContainsFunc(d.liveTasks(), func(t *v1.Task) bool { return !d.outdated(t) && (t.Spec.Node != "" || !d.spare(t)) })
+	if d.resolving && d.image.Digest == "" { // a task that gets no node resolves nothing
+		d.resolving = slices.ContainsFunc(d.liveTasks(), func(t *v1.Task) bool {
+			return !d.outdated(t) && (t.Spec.Node != "" || !d.spare(t) && !d.unreachable(t))
+		})
 	}
 	wanted := d.wanted()
 	d.removeUnwanted(wanted)

@@ -30,6 +30,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Config", Dependents: servicesUsing},
 			{Kind: "Volume", Dependents: volumeUsers},
 			{Kind: "Revision", Items: control.NoItems},
+			{Kind: "ContentRevision", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
@@ -74,6 +75,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		on: func(node string) []*v1.Task { return control.Where[v1.Task](tx, v1.ByNode, node) }}
 	w.volume = func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
 	w.allVolumes = func() []*v1.Volume { return control.List[v1.Volume](tx) }
+	w.restorable = func(r *v1.Revision) bool { return restorable(tx, r) }
 	w.mounted = mountedBy(tx, is, tasks)
 	p := makePlan(w)
 	if all := p.writes(svc); tx.RoomFor(all) < len(all) { // they are large; the rest comes with the next commit
@@ -116,18 +118,22 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 
 // wanted returns the service as its tasks should run it, which is an earlier revision after a rollback, and records new revisions.
 func (c Controller) wanted(tx *control.Tx, svc *v1.Service, tasks []*v1.Task) (*v1.Service, dependencies) {
-	s, all := dependenciesOf(tx, svc), historyOf(tx, svc)
+	s, all := dependenciesOf(tx, svc, nil), historyOf(tx, svc)
 	if s.missing != "" {
-		s.history = all
+		s.history, s.inputs = all, svc.Status.Inputs
 		return svc, s
 	}
-	all.wanted = v1.TemplateHash(svc, s.digests...)
-	all.record(tx, svc, tasks, s.sources)
-	is := all.effective(svc)
+	all.wanted = s.hashOf(svc, &all)
+	if s.inputs != nil {
+		s.inputs.Template = all.wanted
+	}
+	all.record(tx, svc, tasks, &s)
+	is, earlier := all.effective(svc)
 	all.hash = all.wanted
-	if is != svc {
-		s = dependenciesOf(tx, is)
-		all.hash = v1.TemplateHash(is, s.digests...)
+	if earlier != nil {
+		inputs := s.inputs
+		s = dependenciesOf(tx, is, earlier)
+		all.hash, s.inputs = s.hashOf(is, &all), inputs
 	}
 	s.history = all
 	s.checkTrial(tx, is)

@@ -45,7 +45,7 @@ func (p *history) next() int64 {
 
 // record creates a revision when the template changes. The first template of a service gets no revision until a second one appears, or
 // the service is scaled to 0; then it is restored from the tasks.
-func (p *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, sources []v1.Source) {
+func (p *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, s *dependencies) {
 	if len(p.all) > 0 && p.all[0].Spec.Hash == p.wanted {
 		return
 	}
@@ -72,12 +72,29 @@ func (p *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, sour
 		}
 		p.write(tx, revisionOf(tx, svc, t))
 	}
-	r := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, p.wanted))
+	r, sources := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, p.wanted)), inexact(s.sources)
 	r.Spec = v1.RevisionSpec{Hash: p.wanted, Cause: p.cause(tx, svc, sources), RestartedAt: svc.Metadata.Annotations[v1.AnnotationRestartedAt],
-		Sources: sources, Template: *meta.CloneOf(&svc.Spec.TaskTemplate)}
+		Sources: sources, Inputs: inputsOf(s.inputs, p.wanted), Template: *meta.CloneOf(&svc.Spec.TaskTemplate)}
 	r.Status = served
 	p.write(tx, own(r, svc))
 	p.prune(tx, tasks)
+}
+
+// inexact returns sources as a revision records them: whether a version is an earlier one depends on when it is used.
+func inexact(sources []v1.Source) []v1.Source {
+	out := slices.Clone(sources)
+	for i := range out {
+		out[i].Exact = false
+	}
+	return out
+}
+
+// inputsOf returns spec.inputs for the revision with a hash.
+func inputsOf(in *v1.ServiceInputs, hash string) string {
+	if in == nil || in.Template != hash || in.Digest == hash {
+		return ""
+	}
+	return in.Digest
 }
 
 func own(r *v1.Revision, svc *v1.Service) *v1.Revision {
@@ -88,8 +105,8 @@ func own(r *v1.Revision, svc *v1.Service) *v1.Revision {
 // revisionOf returns the revision of a task.
 func revisionOf(tx *control.Tx, svc *v1.Service, t *v1.Task) *v1.Revision {
 	r := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, t.Spec.TemplateHash))
-	r.Spec = v1.RevisionSpec{Hash: t.Spec.TemplateHash, RestartedAt: t.Metadata.Annotations[v1.AnnotationRestartedAt], Sources: t.Spec.Sources,
-		Template: *meta.CloneOf(&t.Spec.TaskTemplate)}
+	r.Spec = v1.RevisionSpec{Hash: t.Spec.TemplateHash, RestartedAt: t.Metadata.Annotations[v1.AnnotationRestartedAt], Sources: inexact(t.Spec.Sources),
+		Inputs: inputsOf(svc.Status.Inputs, t.Spec.TemplateHash), Template: *meta.CloneOf(&t.Spec.TaskTemplate)}
 	r.Spec.Template.Mounts = slices.DeleteFunc(r.Spec.Template.Mounts, func(m v1.Mount) bool { return isImageVolume(t, m) })
 	for m := range r.Spec.Template.AllMounts() { // tasks mount the volume of their slot
 		if v, ok := control.Get[v1.Volume](tx, m.Volume); ok && v.Spec.SlotOf != "" {
@@ -124,6 +141,7 @@ func (p *history) write(tx *control.Tx, r *v1.Revision) {
 	}
 	again := old.Clone().(*v1.Revision)
 	again.Spec.Number, again.Spec.Cause, again.Spec.Sources, again.Status.Failure = number, r.Spec.Cause, r.Spec.Sources, ""
+	again.Spec.Inputs = r.Spec.Inputs
 	control.Modify(tx, old, func(r *v1.Revision) { r.Spec, r.Status = again.Spec, again.Status })
 	p.all = append([]*v1.Revision{again}, slices.DeleteFunc(p.all, func(r *v1.Revision) bool { return r == old })...)
 }
@@ -166,27 +184,26 @@ func restored(r *v1.Revision, svc *v1.Service) string {
 
 // effective returns the service as its tasks should run it: with the template that users want or, after a rollback, that of an earlier
 // revision. Everything outside of the template is always as users want it.
-func (p *history) effective(svc *v1.Service) *v1.Service {
+func (p *history) effective(svc *v1.Service) (is *v1.Service, earlier *v1.Revision) {
 	r := svc.Status.Rollout
 	if r == nil || r.Phase != v1.RolledBack || r.Template != p.wanted {
-		return svc
+		return svc, nil
 	}
 	i := slices.IndexFunc(p.all, func(x *v1.Revision) bool { return x.Spec.Number == r.To })
 	if i < 0 {
-		return svc
+		return svc, nil
 	}
 	out := svc.Clone().(*v1.Service)
 	p.all[i].Spec.Restore(out)
-	return out
+	return out, p.all[i]
 }
 
-// lastGood returns the newest good revision with another template than the current one.
-func (p *history) lastGood(svc *v1.Service) *v1.Revision {
-	now := v1.TemplateHash(svc)
-	for _, r := range p.all {
-		if r.Status.Good && r.Status.Failure == "" && r.Spec.Hash != p.wanted && restored(r, svc) != now {
-			return r
-		}
+// lastGood returns the revision that last ran well, or nil. If that differs only by versions of Secrets and Configs that were not kept,
+// there is none: an older revision might not understand today's data.
+func (p *history) lastGood(svc *v1.Service, restorable func(*v1.Revision) bool) *v1.Revision {
+	i := slices.IndexFunc(p.all, func(r *v1.Revision) bool { return r.Status.Good && r.Status.Failure == "" && r.Spec.Hash != p.wanted })
+	if i < 0 || restored(p.all[i], svc) == v1.TemplateHash(svc) && !restorable(p.all[i]) {
+		return nil
 	}
-	return nil
+	return p.all[i]
 }

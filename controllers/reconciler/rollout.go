@@ -12,10 +12,6 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// maxFailures is how often in a row a new task may fail before its update has failed. Many programs fail a few times while they wait
-// for another one.
-const maxFailures = 5
-
 // pullPollInterval is how often to check whether an image was pulled after the deadline.
 const pullPollInterval = 10 * time.Second
 
@@ -26,7 +22,7 @@ func (u *update) current() *v1.Rollout {
 	case was != nil && was.Template == wanted:
 		r := *was
 		if r.Phase == v1.RolloutPaused { // paused again below if that still holds
-			r.Phase, r.Message = v1.RolloutProgressing, ""
+			r.Phase, r.Message, r.Failed = v1.RolloutProgressing, "", false
 		}
 		u.status.Rollout = &r
 		return &r
@@ -39,6 +35,9 @@ func (u *update) current() *v1.Rollout {
 		return r // the first template, whose image resolved to different digests
 	}
 	r.Revision = now.Spec.Number
+	if now.Status.Good { // going back takes no steps: the tasks that they would spare are the bad ones
+		r.Step = len(u.how.Steps)
+	}
 	if u.how.Strategy == v1.BlueGreen {
 		for _, s := range u.next {
 			if t := u.tasks[s]; t.Status.Ready {
@@ -54,8 +53,8 @@ func (u *update) current() *v1.Rollout {
 // Continue late tasks count as done.
 func (u *update) failed() bool {
 	if u.svc.Metadata.Annotations[v1.AnnotationAborted] == u.rollout.Name() {
-		if !u.rollBack("somebody took it back") {
-			u.pause("somebody took it back, and no revision before it has served")
+		if !u.rollBack("aborted on request") {
+			u.pause("aborted on request, and there is no earlier revision to return to")
 		}
 		return true
 	}
@@ -74,13 +73,14 @@ func (u *update) failed() bool {
 		u.event(true, "UpdateFailed", "the update stops: %s", why)
 	}
 	u.pause(why)
+	u.rollout.Failed = true
 	return true
 }
 
 // failure returns why the update has failed, or "".
 func (u *update) failure() string {
 	if failing := u.failing(); !u.tolerates(len(failing)) {
-		return failing[0].Metadata.Name + " " + describeFailure(failing[0])
+		return u.describeFailure(failing[0])
 	}
 	far, fetches := len(u.waits)+len(u.fresh), false
 	for _, t := range u.fresh {
@@ -97,7 +97,7 @@ func (u *update) failure() string {
 	var still time.Duration
 	for _, t := range u.waits {
 		far += startProgress(t)
-		fetches = fetches || t.Status.Reason == v1.ReasonDependency || v1.FetchesImage(t)
+		fetches = fetches || t.Status.Reason == v1.ReasonDependency || v1.FetchesImage(t) || u.unreachable(t)
 		if own := u.up.stuckFor(t, is, u.now); last == nil || own > still {
 			last, still = t, own
 		}
@@ -110,22 +110,11 @@ func (u *update) failure() string {
 		u.requeueAfter(max(left, pullPollInterval))
 		return ""
 	}
-	why := fmt.Sprintf("no further task became ready within %s: %s %s", *u.how.ProgressDeadline, last.Metadata.Name, describeFailure(last))
+	why := fmt.Sprintf("no further task became ready within %s: %s", *u.how.ProgressDeadline, u.describeFailure(last))
 	if last.Status.Reason == v1.ReasonInitializing {
 		why += "; one that needs more time gets it by update.progressDeadline"
 	}
 	return why
-}
-
-// failing returns new tasks that were given up or fail repeatedly.
-func (u *update) failing() (out []*v1.Task) {
-	for _, t := range u.waits {
-		elsewhere := t.Status.Reason == v1.ReasonPlatformMismatch && len(t.Spec.Platforms) == 0
-		if t.Status.Failures >= maxFailures || t.Status.Phase.Terminal() && !elsewhere {
-			out = append(out, t)
-		}
-	}
-	return out
 }
 
 // tolerates reports whether an update continues with a number of failing tasks.
@@ -133,19 +122,10 @@ func (u *update) tolerates(failing int) bool {
 	return u.how.FailureAction == v1.Continue || float64(failing) <= u.how.MaxFailureRatio*float64(len(u.wanted))
 }
 
-// describeFailure returns why a task fails, without parts that change each time.
-func describeFailure(t *v1.Task) string {
-	why, _, _ := strings.Cut(v1.TaskProblem(t), "; started again at ")
-	if t.Status.Failures > 1 {
-		return "fails again and again: " + why
-	}
-	return "is not ready: " + why
-}
-
 // rollBack starts a rollback to the last good revision. It only records that: the next run plans with the earlier template. It returns
 // false if there is no good revision.
 func (u *update) rollBack(why string) bool {
-	to := u.history.lastGood(u.svc)
+	to := u.history.lastGood(u.svc, u.restorable)
 	if to == nil {
 		return false
 	}
@@ -219,13 +199,14 @@ func (u *update) complete() {
 	switch {
 	case beside && u.how.Strategy == v1.BlueGreen && u.rollout.Phase != v1.RolledBack && u.rollout.Serving != u.hash && len(u.waits) == 0:
 		u.rollout.Serving = u.hash
-		u.event(false, "Switched", "connections are led to revision %d; the older tasks stay for %s", u.rollout.Revision, *u.how.Standby)
+		u.event(false, "Switched", "new connections go to revision %d; the older tasks stay for %s, and serve the connections that are open until then", u.rollout.Revision, *u.how.Standby)
 		u.requeueAfter(time.Duration(*u.how.Standby))
 	case beside || len(u.waits) > 0:
 	case u.rollout.Phase == v1.RolledBack:
 		u.rollout.Serving = ""
 	default:
 		u.rollout.Phase, u.rollout.Message, u.rollout.Serving = v1.RolloutComplete, "", ""
+		u.rollout.Probation = *u.how.Monitor > 0 && u.rollout.Revision > 0
 	}
 }
 
@@ -265,14 +246,20 @@ func (p *plan) finishRollout(tx *control.Tx, svc *v1.Service, all *history) {
 		p.status.Updated = 0
 		p.status.Conditions = svc.Status.Conditions.With(p.status.Conditions.Find(v1.ConditionAvailable), tx.Now()).With(rolledBackCondition(r), tx.Now())
 	}
-	if is := all.of(r.Template); is != nil && (was == nil || was.Phase != r.Phase || was.Template != r.Template) {
-		control.Modify(tx, is, func(x *v1.Revision) {
-			switch r.Phase {
-			case v1.RolloutComplete:
-				x.Status.Good, x.Status.Image = x.Status.Good || p.status.Ready > 0, p.status.Image
-			case v1.RolledBack:
-				x.Status.Failure = r.Message
-			}
-		})
+	is := all.of(r.Template)
+	if is == nil {
+		return
 	}
+	changed := was == nil || was.Phase != r.Phase || was.Template != r.Template
+	control.Modify(tx, is, func(x *v1.Revision) {
+		if r.Phase == v1.RolledBack && changed {
+			x.Status.Failure = r.Message
+		}
+		switch {
+		case p.doubtful:
+			x.Status.Good = false
+		case r.Phase == v1.RolloutComplete && (changed || was.Probation):
+			x.Status.Good, x.Status.Image = x.Status.Good || p.status.Ready > 0, p.status.Image
+		}
+	})
 }

@@ -46,7 +46,7 @@ func (s *dependencies) checkTrial(tx *control.Tx, svc *v1.Service) {
 		e.Template, e.ImageDigest, e.Sources = &r.Spec.Template, r.Status.Image.Digest, r.Spec.Sources
 		was := svc.Clone().(*v1.Service)
 		r.Spec.Restore(was)
-		s.trial.volumes = dependenciesOf(tx, was).perSlot
+		s.trial.volumes = dependenciesOf(tx, was, nil).perSlot
 	}
 	s.trial.earlier = e
 }

@@ -25,23 +25,25 @@ type update struct {
 
 // assess sorts the slots by their state. It returns false if one is empty, which has to be filled first.
 func (u *update) assess() bool {
-	var old []slot
+	var old, away []slot
 	for _, s := range u.wanted {
 		switch t := u.tasks[s]; {
 		case t == nil:
 			return false
 		case u.mustMove(t): // it is replaced for another reason
+		case u.outdated(t) && u.unreachable(t):
+			away = append(away, s)
 		case u.outdated(t) && t.Status.Ready:
 			old = append(old, s)
 		case u.outdated(t):
 			u.next = append(u.next, s)
-		case !t.Status.Ready && t.Status.Phase != v1.TaskComplete && !u.unreachable(t) && !u.spare(t):
+		case !t.Status.Ready && t.Status.Phase != v1.TaskComplete && !(u.unreachable(t) && u.leaving[s] == nil) && !u.spare(t):
 			u.waits = append(u.waits, t)
 		default:
 			u.fresh = append(u.fresh, t)
 		}
 	}
-	u.next = append(u.next, old...)
+	u.next = slices.Concat(u.next, old, away) // a canary has to be where it runs
 	return true
 }
 
@@ -51,21 +53,21 @@ func (u *update) run() {
 		return
 	}
 	r := u.current()
-	if r == nil || r.Phase == v1.RolloutComplete && len(u.next) == 0 {
+	if u.rollout = r; r == nil || r.Phase == v1.RolloutComplete && len(u.next) == 0 && u.passesProbation() {
 		return
 	}
-	u.rollout = r
 	if u.how.Strategy == v1.BlueGreen {
 		u.how.Parallelism = len(u.wanted)
 	}
-	if failing := u.failing(); len(failing) > 0 && u.tolerates(len(failing)) {
-		u.waits = slices.DeleteFunc(u.waits, func(t *v1.Task) bool { return slices.Contains(failing, t) })
-		u.fresh = append(u.fresh, failing...)
-	}
 	forward := r.Phase != v1.RolledBack
-	if r.Phase == v1.RolloutComplete { // there are outdated tasks again
-		r.Phase = v1.RolloutProgressing
+	if r.Phase == v1.RolloutComplete { // there are outdated tasks again, or it has failed its probation
+		r.Phase, r.Probation = v1.RolloutProgressing, false
 	}
+	if failing := u.failing(); u.tolerates(len(failing)) {
+		u.fresh = append(u.fresh, slices.DeleteFunc(slices.Clone(u.waits), func(t *v1.Task) bool { return !slices.Contains(failing, t) })...)
+		u.waits = slices.DeleteFunc(u.waits, func(t *v1.Task) bool { return slices.Contains(failing, t) })
+	}
+	u.doubtful = u.doubtful && forward // otherwise the tasks are those of an earlier revision
 	if forward && u.failed() {
 		return
 	}
@@ -141,11 +143,9 @@ func (w *observed) untilSettled(t *v1.Task, need time.Duration) time.Duration {
 	return max(w.untilHealthy(t, need), w.standby(t))
 }
 
-// unreachable reports whether the task of a global service belongs to a node that is down. It does not hold up the update. It may not
-// even have a node, since nodes that are down get no tasks.
+// unreachable reports whether a task waits for a node that is down. It does not hold up the update, and does not fail it.
 func (w *observed) unreachable(t *v1.Task) bool {
-	n := w.named[t.Spec.OnlyNode]
-	return n != nil && n.Status.State == v1.NodeDown
+	return v1.Nodes{ByName: w.named, Volume: w.volume}.Awaited(w.svc, t) != ""
 }
 
 // replaceOutdated replaces an outdated task. It runs until its successor is healthy, unless another task of the slot does that.

@@ -7,15 +7,17 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/probation"
 )
 
 // Uptimes remembers since when tasks have been in their state. It uses the leader's clock, since the times in a task's status are by
 // the clock of its node, which may be wrong by years. It is kept in memory. A new leader starts over, so that a task may count as
 // healthy too late, but never too early.
 type Uptimes struct {
-	tasks map[string]uptime // by name
-	marks map[string]mark   // see unchangedFor
-	swept time.Time         // when old entries were last removed
+	tasks   map[string]uptime // by name
+	marks   map[string]mark   // see unchangedFor
+	crashes probation.Crashes
+	swept   time.Time // when old entries were last removed
 }
 
 // uptime is the state of a process, or of the wait for one.
@@ -104,7 +106,7 @@ func (u *Uptimes) stuckFor(t *v1.Task, is string, now time.Time) time.Duration {
 		return 0
 	}
 	name, far := slotMark(t), startProgress(t)
-	if m := u.marks[name]; far < m.best && m.again < maxFailures {
+	if m := u.marks[name]; far < m.best && m.again < probation.MaxFailures {
 		m.best, m.since, m.again = far, now, m.again+1
 		u.marks[name] = m
 	}

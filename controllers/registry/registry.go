@@ -17,14 +17,18 @@ import (
 	"warren.io/warren/controllers/agent/tasks"
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/authority"
+	"warren.io/warren/controllers/bundles"
 	"warren.io/warren/controllers/events"
+	"warren.io/warren/controllers/gitops"
 	"warren.io/warren/controllers/managers"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/controllers/reconciler"
 	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/controllers/secrets"
+	"warren.io/warren/controllers/sets"
 	"warren.io/warren/controllers/slots"
 	"warren.io/warren/controllers/tokens"
+	"warren.io/warren/controllers/trials"
 	"warren.io/warren/controllers/vip"
 	"warren.io/warren/controllers/volumes"
 	"warren.io/warren/controllers/writers"
@@ -40,6 +44,10 @@ type Leader struct {
 	Members  managers.Members
 	Keys     authority.Keys
 	Secrets  secrets.Controller // how secrets are encrypted for nodes
+	// Sets, Repositories and RollBackTrial do the slow work of deployments.
+	Sets          sets.Applier
+	Repositories  gitops.Repositories
+	RollBackTrial func(context.Context, *v1.Trial) (string, error)
 	// WritersFrom is when the first task may become the only writer of a remote volume: see writers.Controller.
 	WritersFrom time.Time
 }
@@ -53,8 +61,14 @@ func (l Leader) Controllers() []control.Controller {
 		vip.Controller{Applied: l.Applied},
 		events.Controller{},
 		l.Secrets,
+		secrets.Revisions{},
 		slots.Controller{},
 		volumes.Controller{},
+		sets.Controller{Applier: l.Sets, Memory: &sets.Memory{}, StableTime: v1.DefaultHealthyTime},
+		gitops.Controller{Repositories: l.Repositories},
+		gitops.Cache{Repositories: l.Repositories},
+		bundles.Controller{},
+		trials.Controller{RollBack: l.RollBackTrial, Ends: map[string]time.Time{}},
 		writers.Controller{Expiring: &writers.ExpiringLeases{}, From: l.WritersFrom},
 		control.GarbageCollector{Kinds: v1.Kinds},
 		tokens.Controller{},

@@ -1,4 +1,5 @@
-// Package secrets delivers Secrets and Configs to the nodes whose tasks use them, encrypted for each node.
+// Package secrets delivers Secrets and Configs to the nodes whose tasks use them, encrypted for each node, and keeps their earlier
+// versions for rollbacks.
 package secrets
 
 import (
@@ -34,6 +35,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Trial", Items: trialEnded},
 			{Kind: "Secret", Dependents: nodesOf},
 			{Kind: "Config", Dependents: nodesOf},
+			{Kind: "ContentRevision", Items: control.NoItems},
 		},
 		Writes: []string{"Delivery"},
 	}
@@ -220,16 +222,27 @@ func (p *delivery) reportUnreadable(s *v1.Secret, has bool) {
 	}
 }
 
+// sourceOf returns the version of a Secret or Config that is to be delivered: the present one, unless the source is exact.
 func sourceOf(tx *control.Tx, s v1.Source) (meta.Object, bool) {
-	if s.Kind == v1.ConfigKind.Name {
-		o, ok := control.Get[v1.Config](tx, s.Name)
+	if !s.Exact {
+		return presentOf(tx, s.Key())
+	}
+	if r, ok := control.Get[v1.ContentRevision](tx, v1.ContentRevisionName(s)); ok {
+		return r.Spec.Object(), true
+	}
+	return nil, false
+}
+
+func presentOf(tx *control.Tx, key meta.Key) (meta.Object, bool) {
+	if key.Kind == v1.ConfigKind.Name {
+		o, ok := control.Get[v1.Config](tx, key.Name)
 		return o, ok
 	}
-	o, ok := control.Get[v1.Secret](tx, s.Name)
+	o, ok := control.Get[v1.Secret](tx, key.Name)
 	return o, ok
 }
 
-// deliver creates a delivery of the current version, or returns nil if that is not possible now.
+// deliver creates a delivery of a version, or returns nil if that is not possible now.
 func (p *delivery) deliver(o meta.Object) (*v1.Delivery, error) {
 	if p.tx.Room() == 0 {
 		p.after = 1 // the rest with the next commit

@@ -35,7 +35,7 @@ func (x *loadSet) testRollouts(m *machine) {
 			return len(s) == 1 && s[0].Status.Rollout != nil && s[0].Status.Rollout.Phase == v1.RolloutPaused && s[0].Status.Updated == 1
 		})
 		m.Ctl("rollout", "abort", "service/web")
-		m.checkCtl(3, "somebody took it back", "rollout", "status", "service/web")
+		m.checkCtl(3, "aborted on request", "rollout", "status", "service/web")
 		m.awaitBackends(3)
 	})
 	for _, t := range m.awaitTasks(3) {

@@ -62,8 +62,9 @@ var layers = map[string][]string{
 	"runtime/git":                 {"apis/v1", "runtime/durable", "runtime/signature"},
 	"runtime/compose":             {"apis/*", "runtime/manifest"},
 	"runtime/kubernetes":          {"apis/*", "runtime/manifest"},
-	"runtime/gitops":              {"apis/*", "runtime/control", "runtime/git", "runtime/manifest", "runtime/store"},
-	"runtime/trial":               {"apis/*", "runtime/control", "runtime/store"},
+	"runtime/gitops":              {"apis/*", "controllers/gitops", "runtime/git", "runtime/manifest", "runtime/sets", "runtime/store"},
+	"runtime/sets":                {"apis/*", "controllers/sets", "runtime/control", "runtime/encryption", "runtime/manifest", "runtime/store"},
+	"runtime/trial":               {"apis/*", "runtime/store"},
 	"runtime/manifest":            {"apis/*", "runtime/store", "runtime/textfile"},
 	"runtime/pki":                 {"apis/*", "runtime/durable", "runtime/store", "runtime/encryption", "runtime/textfile"},
 	"runtime/encryption":          {"runtime/textfile"},
@@ -92,7 +93,7 @@ var layers = map[string][]string{
 		"runtime/host", "runtime/host/backups", "runtime/host/containerd", "runtime/host/daemon", "runtime/host/leases", "runtime/host/netif",
 		"runtime/host/network", "runtime/host/systemd", "runtime/host/volumes", "runtime/host/wireguard", "runtime/manifest",
 		"runtime/membership", "runtime/pki", "runtime/server", "runtime/store", "runtime/store/cachestore", "runtime/textfile",
-		"runtime/uplink", "runtime/why",
+		"runtime/sets", "runtime/uplink", "runtime/why",
 	},
 	"runtime/node/agent": {
 		"apis/*", "controllers/agent/*", "controllers/registry", "runtime/control", "runtime/encryption", "runtime/host", "runtime/host/backups",
@@ -102,11 +103,11 @@ var layers = map[string][]string{
 	},
 	"runtime/node/leader": {
 		"apis/*", "controllers/events", "controllers/nodes", "controllers/registry", "controllers/secrets", "controllers/vip", "runtime/control",
-		"runtime/encryption", "runtime/gitops", "runtime/membership", "runtime/node/metrics", "runtime/pki", "runtime/store", "runtime/trial",
+		"runtime/encryption", "runtime/gitops", "runtime/membership", "runtime/node/metrics", "runtime/pki", "runtime/sets", "runtime/store", "runtime/trial",
 	},
 	"runtime/node/bundles": {
 		"apis/*", "runtime/bundle", "runtime/client", "runtime/control", "runtime/durable", "runtime/host", "runtime/manifest", "runtime/pki",
-		"runtime/server", "runtime/signature", "runtime/store",
+		"runtime/server", "runtime/sets", "runtime/signature", "runtime/store",
 	},
 	"runtime/node/hosts": {
 		"apis/*", "runtime/client", "runtime/host", "runtime/host/containerd", "runtime/node/imagecopies", "runtime/node/imagepeers", "runtime/store",
@@ -118,10 +119,11 @@ var layers = map[string][]string{
 	"runtime/node/imagecopies":   {"apis/*", "runtime/apistore", "runtime/host", "runtime/store"},
 	"runtime/node/imagedir":      {"runtime/durable", "runtime/host", "runtime/host/containerd/treetar", "runtime/manifest"},
 	"runtime/node/imagepeers":    {"apis/*", "runtime/host", "runtime/host/containerd/registry", "runtime/pki", "runtime/store"},
+	"runtime/node/kiosk":         {"apis/*", "runtime/control", "runtime/manifest", "runtime/sets"},
 	"runtime/node/metrics":       {"apis/*", "runtime/control", "runtime/host", "runtime/host/dns", "runtime/host/nftables/loadbalancer", "runtime/store"},
 	"runtime/node/nodeaddr":      {"runtime/host/netif"},
-	"runtime/sim":                {"apis/*", "runtime/store", "runtime/store/memstore", "runtime/control/*", "runtime/host", "runtime/host/fake", "controllers/*"},
-	"controllers":                {"apis/*", "runtime/control"},
+	"runtime/sim":                {"apis/*", "runtime/store", "runtime/store/memstore", "runtime/control/*", "runtime/host", "runtime/host/fake", "runtime/sets", "runtime/trial", "controllers/*"},
+	"controllers":                {"apis/*", "runtime/control", "controllers/internal/*"},
 	"controllers/agent":          {"apis/*", "runtime/control", "runtime/host"},
 	"controllers/registry":       {"apis/*", "runtime/control", "runtime/host", "controllers/*"},
 }

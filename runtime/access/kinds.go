@@ -36,6 +36,9 @@ var kinds = map[string]roles{
 	v1.TokenKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
 	v1.UserKind.Name:      {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin}, // but all users see themselves
 
+	v1.ContentRevisionKind.Name: {v1.RoleOperator, v1.RoleAdmin, v1.RoleAdmin}, // as Secrets
+	v1.SetKind.Name:             {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
+	v1.SetRevisionKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
 	v1.VolumeOperationKind.Name: {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
 }
 

@@ -20,6 +20,8 @@ type Work[T any] struct {
 	Run func(context.Context) (T, error)
 	// Every, if set, repeats the work this long after it has ended. It also limits the wait after a failure.
 	Every time.Duration
+	// Trigger repeats the work when it changes, without cancelling a run: a slow one would never end.
+	Trigger string
 }
 
 // Progress is the state of work.
@@ -35,7 +37,8 @@ func (p Progress[T]) Done() bool { return p.Runs > 0 && p.Err == nil }
 
 // Want declares the work for the item of a transaction, and returns how far it is. New work starts after the commit.
 func (w Work[T]) Want(tx *Tx) (p Progress[T]) {
-	tx.wanted = append(tx.wanted, declared{key: w.Key, every: w.Every, run: func(ctx context.Context) (any, error) { return w.Run(ctx) }})
+	tx.wanted = append(tx.wanted, declared{key: w.Key, trigger: w.Trigger, every: w.Every,
+		run: func(ctx context.Context) (any, error) { return w.Run(ctx) }})
 	if i := slices.IndexFunc(tx.jobs, func(j *job) bool { return j.key == w.Key }); i >= 0 {
 		j := tx.jobs[i]
 		p.Runs, p.Err = j.runs, j.err
@@ -61,9 +64,10 @@ func (e permanentError) Unwrap() error { return e.error }
 
 // declared is Work without its type, since one engine has work of many.
 type declared struct {
-	key   string
-	every time.Duration
-	run   func(context.Context) (any, error)
+	key     string
+	trigger string
+	every   time.Duration
+	run     func(context.Context) (any, error)
 }
 
 // job is the engine's state of work.
@@ -72,6 +76,7 @@ type job struct {
 	item     item
 	cancel   context.CancelFunc // nil unless it runs
 	due      time.Time          // of the next run; zero if there is none
+	began    string             // the trigger of the last run
 	runs     int
 	failures int // in a row
 	value    any
@@ -126,6 +131,8 @@ func (e *Engine) syncWork(ctx context.Context, it item, wanted []declared) {
 	}
 	for _, j := range all {
 		switch {
+		case j.cancel == nil && j.began != j.trigger:
+			e.startJob(ctx, j)
 		case j.due.IsZero():
 		case j.due.After(e.Now()):
 			e.queue.add(it, j.due)
@@ -137,7 +144,7 @@ func (e *Engine) syncWork(ctx context.Context, it item, wanted []declared) {
 
 func (e *Engine) startJob(ctx context.Context, j *job) {
 	ctx, cancel := context.WithCancel(ctx)
-	j.cancel, j.due = cancel, time.Time{}
+	j.cancel, j.due, j.began = cancel, time.Time{}, j.trigger
 	run := j.run
 	do := func() {
 		defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -35,7 +36,7 @@ func (*fetcher) Contract() control.Contract {
 
 func (f *fetcher) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
 	if s, ok := control.Get[v1.Service](tx, name); ok {
-		p := control.Work[string]{Key: s.Spec.Image, Every: f.every, Run: func(ctx context.Context) (string, error) {
+		p := control.Work[string]{Key: s.Spec.Image, Every: f.every, Trigger: s.Metadata.Labels["trigger"], Run: func(ctx context.Context) (string, error) {
 			f.mu.Lock()
 			f.runs = append(f.runs, time.Now())
 			f.mu.Unlock()
@@ -59,7 +60,8 @@ func (f *fetcher) start(t *testing.T) (set func(image string, d time.Duration)) 
 	t.Cleanup(func() { cancel(); running.Wait() })
 	return func(image string, d time.Duration) {
 		o := meta.New[v1.Service]("web")
-		o.Spec.Image = image
+		image, trigger, _ := strings.Cut(image, " ")
+		o.Spec.Image, o.Metadata.Labels = image, map[string]string{"trigger": trigger}
 		op := store.Op{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any}
 		if image == "" {
 			op = store.Op{Verb: store.Delete, Key: o.Key(), Guard: store.Any}
@@ -91,6 +93,10 @@ func TestWorkRunsOnceForEachKey(t *testing.T) {
 		set("b", time.Hour)
 		if set("b", time.Hour); !f.last.Done() || f.last.Value != "digest of b" || len(f.runs) != 2 {
 			t.Errorf("got %+v after %d runs", f.last, len(f.runs))
+		}
+		set("b 1", time.Second)
+		if set("b 2", time.Hour); len(f.runs) != 4 || f.runs[3].Sub(f.runs[2]) != time.Minute {
+			t.Errorf("two triggers ran it at %v", f.runs[2:])
 		}
 		set("c", time.Second)
 		if set("", time.Second); !slices.Equal(cancelled, []string{"a", "c"}) {

@@ -7,15 +7,20 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/git"
+	"warren.io/warren/runtime/store"
 )
 
+// fetchLimit limits a fetch: a slow network takes long, and a dead one should not block for ever.
+const fetchLimit = 30 * time.Minute
+
 // fetch fetches the current commit of a source.
-func (f *Follower) fetch(ctx context.Context, c git.Checkout, s *v1.GitSource) (git.Commit, error) {
-	from, err := f.origin(ctx, s)
+func (r *Repositories) fetch(ctx context.Context, c git.Checkout, s *v1.GitSource) (git.Commit, error) {
+	from, err := r.origin(ctx, s)
 	if err != nil {
 		return git.Commit{}, err
 	}
@@ -25,8 +30,8 @@ func (f *Follower) fetch(ctx context.Context, c git.Checkout, s *v1.GitSource) (
 }
 
 // ensure returns an earlier commit of the source with its manifests, and fetches them if necessary.
-func (f *Follower) ensure(ctx context.Context, s *v1.GitSource, c git.Checkout, hash string) (git.Commit, error) {
-	from, err := f.origin(ctx, s)
+func (r *Repositories) ensure(ctx context.Context, s *v1.GitSource, c git.Checkout, hash string) (git.Commit, error) {
+	from, err := r.origin(ctx, s)
 	if err != nil && !c.Has(hash) {
 		return git.Commit{}, err
 	}
@@ -36,10 +41,10 @@ func (f *Follower) ensure(ctx context.Context, s *v1.GitSource, c git.Checkout, 
 }
 
 // origin returns the repository with the login.
-func (f *Follower) origin(ctx context.Context, s *v1.GitSource) (from git.Source, err error) {
+func (r *Repositories) origin(ctx context.Context, s *v1.GitSource) (from git.Source, err error) {
 	from = git.Source{URL: s.Spec.URL, Ref: s.Spec.Ref, Signers: s.Spec.Verify}
 	if dir := git.Local(s.Spec.URL); dir != "" {
-		if err := f.Allowed(dir); err != nil {
+		if err := r.Allowed(dir); err != nil {
 			return from, err
 		}
 	}
@@ -52,7 +57,7 @@ func (f *Follower) origin(ctx context.Context, s *v1.GitSource) (from git.Source
 	if name == "" {
 		return from, nil
 	}
-	v, err := f.values(ctx, v1.SecretKind.Name, name)
+	v, err := valuesOf(ctx, r.Sets.Store, v1.SecretKind.Name, name)
 	if err != nil {
 		return from, fmt.Errorf("credentials: %w", err)
 	}
@@ -77,8 +82,8 @@ func first(v v1.Values, keys ...string) []byte {
 	return nil
 }
 
-func (f *Follower) values(ctx context.Context, kind, name string) (v1.Values, error) {
-	o, err := f.Store.Get(ctx, meta.Key{Kind: kind, Name: name})
+func valuesOf(ctx context.Context, in store.Store, kind, name string) (v1.Values, error) {
+	o, err := in.Get(ctx, meta.Key{Kind: kind, Name: name})
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", strings.ToLower(kind), name, err)
 	}

@@ -14,8 +14,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/gitops"
+	setcontroller "warren.io/warren/controllers/sets"
+	"warren.io/warren/controllers/trials"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/git/gittest"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 	"warren.io/warren/runtime/trial"
@@ -28,12 +32,11 @@ type world struct {
 	repo   *gittest.Server
 	store  *memstore.Store
 	people store.Store
-	told   chan control.Event
 	looks  atomic.Int64
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, repo: gittest.Serve(t, nil), store: memstore.New(), told: make(chan control.Event, 1000)}
+	w := &world{t: t, repo: gittest.Serve(t, nil), store: memstore.New()}
 	w.people = store.Admit(w.store, v1.Kinds, time.Now)
 	w.lead()
 	t.Cleanup(func() { w.stop() })
@@ -46,21 +49,24 @@ func (w *world) lead() {
 		w.stop()
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	tell := func(_ context.Context, n control.Event) { w.told <- n }
-	f := &Follower{Dir: filepath.Join(w.t.TempDir(), "git"), Store: w.store, UserStore: w.people, Log: testr.New(w.t), Record: tell, StableTime: 100 * time.Millisecond, OnSync: func(string) { w.looks.Add(1) },
+	revisions := sets.Store{Store: w.store, Admit: func(s store.Store) store.Store { return store.Admit(s, v1.Kinds, time.Now) }, Now: time.Now,
+		OpenSecrets: func(context.Context, meta.Object) error { return nil }}
+	repos := &Repositories{Dir: filepath.Join(w.t.TempDir(), "git"), Sets: revisions, OnSync: func(string) { w.looks.Add(1) },
 		Allowed: func(dir string) error {
 			if !strings.HasPrefix(dir, filepath.Dir(w.repo.Work)) {
 				return errors.New("not this one")
 			}
 			return nil
 		}}
-	k := &trial.Supervisor{Store: w.store, UserStore: w.people, Record: tell, Log: testr.New(w.t), Now: time.Now}
-	done := make(chan struct{}, 2)
-	go func() { f.Run(ctx); done <- struct{}{} }()
-	go func() { k.Run(ctx); done <- struct{}{} }()
+	e := &control.Engine{Store: w.store, Kinds: v1.Kinds, Log: testr.New(w.t), Controllers: []control.Controller{
+		gitops.Controller{Repositories: repos}, control.GarbageCollector{Kinds: v1.Kinds},
+		setcontroller.Controller{Applier: revisions, Memory: &setcontroller.Memory{}, StableTime: 100 * time.Millisecond},
+		trials.Controller{Ends: map[string]time.Time{}, RollBack: func(ctx context.Context, t *v1.Trial) (string, error) { return trial.RollBack(ctx, w.people, t) }},
+	}}
+	done := make(chan struct{})
+	go func() { _ = e.Run(ctx); close(done) }()
 	w.stop = func() {
 		stop()
-		<-done
 		<-done
 	}
 }
@@ -135,12 +141,14 @@ func (w *world) runs(well bool) {
 		}
 		s := o.Clone().(*v1.Service)
 		s.Status = v1.ServiceStatus{ObservedGeneration: s.Metadata.Generation, Desired: 1}
+		task := meta.New[v1.Task]("web-1-1")
+		task.Metadata.Owner, task.Spec.Service, task.Spec.Slot, task.Status.Ready = meta.OwnerOf(s), "web", 1, well
 		is := meta.Condition{Type: v1.ConditionUpdated, Status: meta.False, Reason: "Updating", Message: "it crashes"}
 		if well {
 			s.Status.Ready, is.Status, is.Message = 1, meta.True, ""
 		}
 		s.Status.Conditions = s.Status.Conditions.With(is, time.Now())
-		if _, err := w.store.Commit(w.t.Context(), store.UpdateOp(s)); err == nil {
+		if _, err := w.store.Commit(w.t.Context(), store.UpdateOp(s), store.Op{Verb: store.Put, Key: task.Key(), Object: task, Guard: store.Any}); err == nil {
 			return
 		}
 	}
@@ -163,7 +171,7 @@ func TestFollows(t *testing.T) {
 		t.Errorf("the image is %s", w.image())
 	}
 	w.runs(true)
-	w.await("its services run", func(s *v1.GitSource) bool { return parseRevision(s.Status.Healthy).commit == first })
+	w.await("its services run", func(s *v1.GitSource) bool { return gitops.CommitOf(s.Status.Healthy) == first })
 
 	// A value changes.
 	o, _ := w.people.Get(t.Context(), values.Key())
@@ -228,7 +236,7 @@ func TestFailsAndComesBack(t *testing.T) {
 	w.lead()
 	w.runs(false)
 	s := w.await("it is taken back", func(s *v1.GitSource) bool { return failed(s) == second && s.Status.Applied == first })
-	if w.image() != "web:1" || applies(s).Reason != unhealthy || !strings.Contains(applies(s).Message, "of Anna: service ") {
+	if w.image() != "web:1" || applies(s).Reason != v1.SourceUnhealthy || !strings.Contains(applies(s).Message, "of Anna: service ") {
 		t.Errorf("%+v, image %s", s.Status, w.image())
 	}
 	if _, err := w.people.Get(t.Context(), meta.Key{Kind: "Service", Name: "more"}); !errors.Is(err, store.ErrNotFound) {
@@ -257,7 +265,7 @@ func TestWindow(t *testing.T) {
 	w.write(func(s *v1.GitSource) {
 		s.Spec.Windows = []v1.Window{{Days: []string{tomorrow}, From: "12:00", To: "12:01"}}
 	})
-	s := w.await("it waits", func(s *v1.GitSource) bool { return applies(s).Reason == pending })
+	s := w.await("it waits", func(s *v1.GitSource) bool { return applies(s).Reason == v1.SourcePending })
 	if s.Status.Wanted != first || s.Status.Applied != "" || w.image() != "" || !strings.Contains(applies(s).Message, "opens at "+tomorrow) {
 		t.Errorf("%+v", s.Status)
 	}
@@ -278,7 +286,7 @@ func TestWindow(t *testing.T) {
 		s.Spec.Windows = []v1.Window{{Days: []string{tomorrow}, From: "12:00", To: "12:01"}}
 		s.Metadata.Annotate(v1.AnnotationSyncAt, "2"+v1.SyncForce)
 	})
-	w.await("the third one waits", func(s *v1.GitSource) bool { return applies(s).Reason == pending && s.Status.Wanted == third })
+	w.await("the third one waits", func(s *v1.GitSource) bool { return applies(s).Reason == v1.SourcePending && s.Status.Wanted == third })
 	w.write(func(s *v1.GitSource) { s.Spec.Windows = nil })
 	w.await("most of it goes", func(s *v1.GitSource) bool { return s.Status.Applied == third })
 }
@@ -302,9 +310,10 @@ func TestConfirm(t *testing.T) {
 	})
 	w.repo.Git(w.repo.Work, "reset", "-q", "--hard", second)
 	w.lead()
+	w.await("the next leader has fetched", func(s *v1.GitSource) bool { return s.Status.Wanted == second })
 	decide(v1.TrialUndo)
-	s := w.await("it is taken back", func(s *v1.GitSource) bool { return failed(s) == second })
-	if w.image() != "web:1" || s.Status.Applied != first || applies(s).Status != meta.False {
+	s := w.await("it is taken back", func(s *v1.GitSource) bool { return failed(s) == second && s.Status.Applied == first })
+	if w.image() != "web:1" || applies(s).Status != meta.False {
 		t.Errorf("%+v, image %s", s.Status, w.image())
 	}
 	w.sync()
@@ -351,7 +360,7 @@ func failed(s *v1.GitSource) string {
 	if len(s.Status.Failed) == 0 {
 		return ""
 	}
-	return parseRevision(s.Status.Failed[0].Revision).commit
+	return gitops.CommitOf(s.Status.Failed[0].Revision)
 }
 
 // Another directory of the same commit is another revision.
@@ -415,7 +424,7 @@ func TestIllBefore(t *testing.T) {
 	w.await("a service that it has changed is", func(s *v1.GitSource) bool { return failed(s) == third && s.Status.Applied == second })
 }
 
-// All of a repository comes by one commit of the store, which has its limit.
+// A repository may be larger than one commit of the store, up to a limit.
 func TestManyObjects(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -426,16 +435,17 @@ func TestManyObjects(t *testing.T) {
 		}
 		return files
 	}
-	first := w.repo.Commit(many(maxObjects))
+	const count = 2*store.MaxUserOps + 1
+	first := w.repo.Commit(many(count))
 	w.write(func(s *v1.GitSource) {})
-	s := w.await("all are applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
-	if s.Status.Objects != maxObjects {
-		t.Errorf("%d objects", s.Status.Objects)
+	s := w.await("all are applied", func(s *v1.GitSource) bool { return s.Status.Applied == first && applies(s).Status == meta.True })
+	if all, _, err := store.ListRaw(t.Context(), w.store, "Config"); s.Status.Objects != count || len(all) != count {
+		t.Errorf("%d objects, of which %d are there: %v", s.Status.Objects, len(all), err)
 	}
-	w.repo.Commit(many(10 * maxObjects))
+	w.repo.Commit(many(v1.MaxSetObjects + 1))
 	w.sync()
 	w.await("more are refused", func(s *v1.GitSource) bool {
-		return applies(s).Reason == refused && strings.HasSuffix(applies(s).Message, fmt.Sprintf("there are more than %d objects", maxObjects))
+		return applies(s).Reason == v1.SourceRefused && strings.HasSuffix(applies(s).Message, fmt.Sprintf("there are more than %d objects", v1.MaxSetObjects))
 	})
 }
 
@@ -445,7 +455,7 @@ func TestNothingNew(t *testing.T) {
 	w := newWorld(t)
 	first := w.repo.Commit(map[string]string{"a.yaml": "apiVersion: warren.io/v1\nkind: Config\nmetadata: {name: a}\nspec: {data: {a: b}}\n"})
 	w.write(func(s *v1.GitSource) { s.Spec.Prune = true })
-	w.await("it is applied, and healthy", func(s *v1.GitSource) bool { return s.Status.Healthy == first })
+	w.await("it is applied, and healthy", func(s *v1.GitSource) bool { return s.Status.Healthy == first && s.Status.ObservedGeneration == 1 })
 	for i := range 3 {
 		looks := w.looks.Load()
 		before := w.write(func(s *v1.GitSource) { s.Metadata.Annotate(v1.AnnotationPushedAt, fmt.Sprint(i)) })
@@ -460,5 +470,61 @@ func TestNothingNew(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The way back needs neither the server nor the values of the time, and no leader that has seen them.
+func TestRollbackFromTheStore(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.repo.Commit(web("web:${VERSION}"))
+	set := func(version string) {
+		values := meta.New[v1.Config]("site")
+		values.Spec.Data = map[string]string{"VERSION": version}
+		if _, err := w.people.Commit(t.Context(), store.Op{Verb: store.Put, Key: values.Key(), Object: values, Guard: store.Any}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	set("1")
+	w.write(func(s *v1.GitSource) { s.Spec.Substitute = []string{"site"} })
+	w.until("it is applied", func() bool { return w.image() == "web:1" })
+	w.runs(true)
+	w.await("its services run", func(s *v1.GitSource) bool { return s.Status.Healthy != "" })
+	set("2")
+	w.until("the service has the new value", func() bool { return w.image() == "web:2" })
+	w.write(func(s *v1.GitSource) { s.Spec.URL = "file:///gone" })
+	w.lead()
+	w.write(func(s *v1.GitSource) { s.Spec.URL, s.Spec.HealthTimeout = "file:///gone", meta.Duration(time.Second) })
+	w.until("it is rolled back", func() bool { return w.image() == "web:1" })
+}
+
+// A leader of release 0.2 has applied and rolled back commits without a set, or beside an outdated one.
+func TestTakesOverFromEarlierRelease(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	first := w.repo.Commit(web("web:1"))
+	w.write(func(s *v1.GitSource) { s.Spec.HealthTimeout = meta.Duration(time.Second) })
+	s := w.await("the first commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first }).Clone().(*v1.GitSource)
+	w.stop()
+	second, third := w.repo.Commit(web("web:2")), w.repo.Commit(web("web:3"))
+	o, _ := w.store.Get(t.Context(), meta.Key{Kind: "Service", Name: "web"})
+	svc := o.Clone().(*v1.Service)
+	svc.Spec.Image = "web:2"
+	s.Metadata.Annotate(v1.AnnotationAppliedRevision, second)
+	s.Status = v1.GitSourceStatus{Applied: second, Revision: second, Healthy: second,
+		Failed: []v1.FailedRevision{{Revision: third, Reason: v1.SourceUnhealthy, Message: "it crashed"}}}
+	if _, err := w.store.Commit(t.Context(), store.UpdateOp(svc), store.Op{Verb: store.Put, Key: s.Key(), Object: s, Guard: store.Any}); err != nil {
+		t.Fatal(err)
+	}
+	w.lead()
+	w.await("the failed commit stays away", func(s *v1.GitSource) bool { return applies(s).Message == "it crashed" && s.Status.Applied == second })
+	if o, _ = w.store.Get(t.Context(), svc.Key()); o.Meta().Generation != svc.Metadata.Generation {
+		t.Errorf("the service was changed to %s", w.image())
+	}
+	fourth := w.repo.Commit(web("web:4"))
+	w.write(func(s *v1.GitSource) { s.Metadata.Annotate(v1.AnnotationPushedAt, "now") })
+	w.await("the next one fails", func(s *v1.GitSource) bool { return failed(s) == fourth && s.Status.Applied == second })
+	if w.image() != "web:2" {
+		t.Errorf("it was rolled back to %s", w.image())
 	}
 }

@@ -67,7 +67,7 @@ func TestRollbackKeepsData(t *testing.T) {
 	w.write(func(*v1.GitSource) {})
 	w.await("the first commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
 	w.runs(true)
-	w.await("its services run", func(s *v1.GitSource) bool { return parseRevision(s.Status.Healthy).commit == first })
+	w.await("its services run", func(s *v1.GitSource) bool { return s.Status.Healthy == first })
 	w.repo.Commit(webAndVolume("web:2"))
 	w.sync()
 	w.fillVolume()

@@ -34,7 +34,7 @@ func HandleWebhook(ctx context.Context, in, people store.Store, name string, hea
 	} else if err != nil {
 		return err
 	}
-	values, err := (&Follower{Store: in}).values(ctx, v1.SecretKind.Name, o.(*v1.GitSource).Spec.Credentials)
+	values, err := valuesOf(ctx, in, v1.SecretKind.Name, o.(*v1.GitSource).Spec.Credentials)
 	secret := strings.TrimSpace(string(values["webhook"]))
 	if err != nil || secret == "" {
 		return errNoHook

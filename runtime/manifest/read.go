@@ -120,7 +120,7 @@ func (r *reader) directory(dir string) {
 		r.fail(dir, 0, "%v", cause(err))
 	}
 	for _, name := range names {
-		if isManifest(name) {
+		if IsManifest(name) {
 			r.file(name)
 		} else if r.Warn != nil {
 			r.Warn(Problem{File: name, Problem: meta.Problem{Reason: "is left out: its name ends in .txt, which Windows may not show"}})
@@ -137,7 +137,7 @@ func list(dir string) ([]string, error) {
 	var names []string
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		if !isManifest(path) && !isManifest(withoutTxt(path)) {
+		if !IsManifest(path) && !IsManifest(withoutTxt(path)) {
 			continue
 		}
 		// Broken links are included: opening them reports the problem. Directories, pipes and devices are not.
@@ -176,12 +176,12 @@ func EmptyFiles(dir string) []string {
 	files, _ := list(dir) // Read has reported the error
 	return slices.DeleteFunc(files, func(file string) bool {
 		info, err := os.Stat(file)
-		return err != nil || info.Size() > 0 || !isManifest(file)
+		return err != nil || info.Size() > 0 || !IsManifest(file)
 	})
 }
 
-// isManifest reports whether a file is read by its name. Hidden files and backups of editors (.#a.yaml, a.yaml~, #a.yaml#) are not.
-func isManifest(path string) bool {
+// IsManifest reports whether a file is read by its name. Hidden files and backups of editors (.#a.yaml, a.yaml~, #a.yaml#) are not.
+func IsManifest(path string) bool {
 	name := filepath.Base(path)
 	if strings.HasPrefix(name, ".") || strings.HasPrefix(name, "#") {
 		return false

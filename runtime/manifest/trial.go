@@ -38,9 +38,9 @@ func trialOf(ctx context.Context, in store.Store, plan Plan, o Options) (*v1.Tri
 			wrong = append(wrong, fmt.Errorf("%s: %w: only a %s can; apply it before, without --confirm", s.Key, ErrNotTriable, strings.Join(v1.Triable, ", ")))
 			continue
 		}
-		c := v1.TrialChange{Was: userPart(s.From)}
+		c := v1.TrialChange{Was: UserPart(s.From)}
 		if s.Action != Deleted {
-			c.Is = userPart(s.To)
+			c.Is = UserPart(s.To)
 		}
 		changes = append(changes, c)
 		t.Spec.Before = append(t.Spec.Before, v1.TrialObject{Kind: kind, Name: s.Key.Name, New: s.From == nil, Was: fingerprint(c.Was), Is: fingerprint(c.Is)})
@@ -66,8 +66,8 @@ func isPermanent(s Step) bool {
 	return s.Action == Configured && !meta.SpecChanged(s.From, s.To)
 }
 
-// userPart returns an object without the fields of the system.
-func userPart(o meta.Object) meta.Object {
+// UserPart returns an object without the fields of the system, or nil for nil.
+func UserPart(o meta.Object) meta.Object {
 	if o == nil {
 		return nil
 	}

@@ -2,7 +2,9 @@ package node
 
 import (
 	"github.com/go-logr/logr"
+	"time"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/debuginfo"
@@ -26,6 +28,9 @@ type Config struct {
 	NodeName        string // "" for the host name
 
 	ManifestsDir, ImagesDir, BundlesDir string // "" for none
+	// ManifestsOnFailure and ManifestsHealthTimeout are for ManifestsDir what onFailure and healthTimeout are for a GitSource.
+	ManifestsOnFailure     v1.SourceFailure
+	ManifestsHealthTimeout time.Duration
 
 	// ListenFlag and AdvertiseFlag are the flags, Listen and Advertise what the node makes of them: where it serves the API, and where other machines
 	// reach that. AddressDetected means that it has found Advertise itself.

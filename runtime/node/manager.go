@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"path/filepath"
@@ -19,7 +17,6 @@ import (
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/auditlog"
@@ -27,7 +24,9 @@ import (
 	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/imagecopies"
+	"warren.io/warren/runtime/node/kiosk"
 	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 
@@ -190,7 +189,7 @@ func (m *controlPlane) readAudit(ctx context.Context, q server.AuditQuery, emit 
 
 func (m *controlPlane) bundleApplier() bundles.Applier {
 	return bundles.Applier{
-		Node: m.id.Name, Cluster: m.id.Cluster, KeysDir: m.id.KeysDir(), Log: m.Log, Store: m.service.Store, API: m.apiStore, Admit: m.admit,
+		Node: m.id.Name, Cluster: m.id.Cluster, KeysDir: m.id.KeysDir(), Log: m.Log, Store: m.service.Store, Sets: m.sets(),
 		Images: func() (host.ContentStore, error) {
 			h, err := m.hosts.Local()
 			return importingHost{h, m.hosts.ImageRecords}, err
@@ -198,38 +197,17 @@ func (m *controlPlane) bundleApplier() bundles.Applier {
 	}
 }
 
-// manifestSet labels what --manifests has brought, wherever the directory lies: it may be moved.
-const manifestSet = "manifests"
+// sets returns where the sources of this manager submit their revisions.
+func (m *controlPlane) sets() sets.Store {
+	return sets.Store{Store: m.service.Store, Admit: m.admit, OpenSecrets: m.secrets.Prepare, Node: m.id.Name, Now: time.Now}
+}
 
-// followManifests keeps the cluster at what --manifests says, after the first look at the images. It removes only what the directory has
-// brought, and never most of that at once unless as much replaces it: half a copy of the directory looks like that.
+// followManifests submits what --manifests says, after the first look at the images.
 func (m *controlPlane) followManifests(ctx context.Context) error {
 	m.imageDir.Wait(ctx)
-	apply := func(ctx context.Context, objects []meta.Object) error {
-		plan, err := manifest.Apply(store.WithAuthor(ctx, "manifests "+m.ManifestsDir), m.apiStore, objects, manifest.Options{
-			Set: manifestSet, Prune: true, KeepData: true, Guard: manifest.GuardShrink, EmptyFiles: manifest.EmptyFiles(m.ManifestsDir)})
-		if errors.Is(err, manifest.ErrPruneTooMuch) {
-			err = fmt.Errorf("%w; if that is intended: warrenctl apply -f %s --set %s --prune --force", err, m.ManifestsDir, manifestSet)
-		}
-		if err == nil && plan.Changes() > 0 {
-			m.Log.Info("manifests applied", "dir", m.ManifestsDir, "changes", plan.Changes())
-		}
-		return err
-	}
-	return manifest.Follow(ctx, m.ManifestsDir, apply, func(s manifest.Status) {
-		m.health.set("manifests", s.Err)
-		event := control.Event{About: clusterKey, Warning: true, Reason: "ManifestsRefused", Message: s.String()}
-		if s.Err == nil {
-			m.Log.Info("manifests are good", "status", s.String())
-			if len(s.Warnings) == 0 {
-				return
-			}
-			event.Reason = "ManifestsDoubtful"
-		} else {
-			m.Log.Error(s.Err, "manifests are not applied, the last good state stays", "dir", s.Dir)
-		}
-		m.events.record(ctx, "manifests", event)
-	})
+	d := kiosk.Directory{Path: m.ManifestsDir, OnFailure: m.ManifestsOnFailure, HealthTimeout: m.ManifestsHealthTimeout, Sets: m.sets(), Log: m.Log,
+		SetHealth: func(err error) { m.health.set("manifests", err) }, Record: m.events.as("manifests")}
+	return d.Run(ctx)
 }
 
 // gitHook takes the webhook of a git server for a GitSource.

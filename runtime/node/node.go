@@ -120,7 +120,7 @@ func newNode(cfg Config) *node {
 	n.imageDir.SetHealth = func(err error) { n.health.set("images-dir", err) }
 	n.controlPlane, n.worker = n.newControlPlane(), &worker{node: n}
 	n.disk.CacheError = n.worker.cacheError
-	n.leader = &leader.Leader{Log: cfg.Log, Metrics: n.metrics, GitDir: filepath.Join(cfg.DataDir, "git"), HostPaths: cfg.HostPaths, Admit: n.controlPlane.admit, Record: n.events.as}
+	n.leader = &leader.Leader{Log: cfg.Log, Metrics: n.metrics, GitDir: filepath.Join(cfg.DataDir, "git"), HostPaths: cfg.HostPaths, Admit: n.controlPlane.admit}
 	n.openMembership()
 	n.leader.Membership = n.service
 	n.hosts.Store, n.hosts.Dial, n.hosts.Self, n.hosts.CheckManager = n.apiStore, n.service.Conns.DialNode, func() string { return n.id.Name }, n.checkManager

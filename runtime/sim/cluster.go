@@ -42,6 +42,9 @@ type Config struct {
 // Cluster is a simulated cluster.
 type Cluster struct {
 	Config
+	// Head is what the git server has, or nil if it cannot be reached.
+	Head *Commit
+
 	now time.Time
 	random
 	store    *memstore.Store

@@ -48,7 +48,9 @@ func (ms *managers) newLeader(m *member) {
 		l.activate()
 	})
 	l.make = func() []control.Controller {
-		return registry.Leader{Liveness: l.heartbeats, Applied: l.applied, Members: noMembers{}, Secrets: secrets.Controller{Seal: sealed}}.Controllers()
+		all := registry.Leader{Liveness: l.heartbeats, Applied: l.applied, Members: noMembers{}, Secrets: secrets.Controller{Seal: sealed}}
+		l.addDeployments(&all)
+		return all.Controllers()
 	}
 	l.boot()
 	if old := ms.leader; old != nil {

@@ -75,7 +75,9 @@ func (c *checker) checkSources(n *node, want host.Task) {
 		return // the node does not know yet that it was deleted
 	}
 	for _, s := range t.Spec.Sources {
-		i := slices.IndexFunc(want.Sources, func(x host.Source) bool { return x.Key() == s.Key() && x.Version >= s.Version })
+		i := slices.IndexFunc(want.Sources, func(x host.Source) bool {
+			return x.Key() == s.Key() && (x.Version == s.Version || x.Version > s.Version && !s.Exact)
+		})
 		if i < 0 {
 			c.w.fail("%s starts without %s of version %d: %+v", t.Key(), s.Key(), s.Version, want.Sources)
 		} else if x := want.Sources[i]; !strings.HasPrefix(x.Sealed, fmt.Sprintf("%s: %s: ", n.sealKey, x.AssociatedData(n.name))) {

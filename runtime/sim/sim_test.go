@@ -87,6 +87,9 @@ func silent(w *Cluster) error {
 		if w.check.updating(s) { // it is stuck, and fails when its time is over
 			rest = 12 * time.Minute
 		}
+		if r := s.Status.Rollout; r != nil && (r.Probation || r.Phase == v1.RolloutProgressing) {
+			rest = max(rest, 2*time.Minute+v1.DefaultMonitor)
+		}
 	}
 	if err := w.Run(rest); err != nil {
 		return err

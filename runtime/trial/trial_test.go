@@ -12,6 +12,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/events"
+	"warren.io/warren/controllers/trials"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
@@ -109,7 +111,7 @@ func TestTakeBackChangedSince(t *testing.T) {
 		}
 	}
 	text, err := RollBack(t.Context(), people, x)
-	if err != nil || images(t, people) != "a=a:1 b=b:1 c=c:1 d=d:2" || !strings.Contains(text, "left alone: service/d, which was changed since") {
+	if err != nil || images(t, people) != "a=a:1 b=b:1 c=c:1 d=d:2" || !strings.Contains(text, "left alone: later changes of service/a, service/d, which was changed since") {
 		t.Errorf("%s, %v; there are %s", text, err, images(t, people))
 	}
 	o, err := people.Get(t.Context(), meta.Key{Kind: "Service", Name: "a"})
@@ -189,13 +191,23 @@ func TestKeeper(t *testing.T) {
 				}
 			}
 			told := make(chan control.Event, 10)
-			k := &Supervisor{Store: s, UserStore: people, Log: testr.New(t), Now: time.Now, Record: func(_ context.Context, n control.Event) { told <- n }}
+			e := &control.Engine{Store: s, Kinds: v1.Kinds, Log: testr.New(t), Controllers: []control.Controller{trials.Controller{Ends: map[string]time.Time{},
+				RollBack: func(ctx context.Context, x *v1.Trial) (string, error) { return RollBack(ctx, people, x) }}},
+				Record: func(find func(meta.Key) (meta.Object, bool), source string, n control.Event, now time.Time) meta.Object {
+					told <- n
+					return events.Record(find, source, n, now)
+				}}
 			ctx, stop := context.WithCancel(t.Context())
-			done := make(chan struct{})
-			go func() { k.Run(ctx); close(done) }()
+			defer stop()
+			ended := make(chan struct{})
+			e.OnReconcile = func(o control.Outcome) {
+				if o.Ops > 0 {
+					stop()
+				}
+			}
+			go func() { _ = e.Run(ctx); close(ended) }()
+			<-ended
 			note := <-told
-			stop()
-			<-done
 			o, err := s.Get(t.Context(), x.Key())
 			if err != nil || o.(*v1.Trial).Status.Phase != c.phase || images(t, s) != c.images || note.Reason != string(c.phase) {
 				t.Errorf("%+v, %v; there are %s; told %+v", o, err, images(t, s), note)
@@ -223,5 +235,31 @@ func TestVolumesOutliveTrials(t *testing.T) {
 	}
 	if _, err := people.Get(t.Context(), volume.Key()); err != nil {
 		t.Error(err)
+	}
+}
+
+// An apply during a trial has the tried values, too. They go, and its own stay, also within one list.
+func TestApplyDuringTrial(t *testing.T) {
+	people := store.Admit(memstore.New(), v1.Kinds, time.Now)
+	apply := func(spec string, o manifest.Options) manifest.Plan {
+		t.Helper()
+		docs, err := manifest.Read(strings.NewReader("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: 'a:1', "+spec+"}\n"), "-")
+		if err != nil {
+			t.Fatal(err)
+		}
+		plan, err := manifest.Apply(t.Context(), people, manifest.Objects(docs), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return plan
+	}
+	apply("env: [A=1, GONE=1, B=1], args: [-a], ports: [{port: 80}]", manifest.Options{})
+	tried := apply("env: [A=tried, B=1, NEW=1], args: [-a, -tried], ports: [{port: 81}]", manifest.Options{Confirm: time.Hour})
+	apply("env: [A=tried, B=2, NEW=1], args: [-a, -tried, -b], ports: [{port: 81}, {port: 90}]", manifest.Options{})
+	if did, err := RollBack(t.Context(), people, tried.Trial); err != nil || !strings.Contains(did, "later changes of service/web") {
+		t.Errorf("%q, %v", did, err)
+	}
+	if plan := apply("env: [A=1, GONE=1, B=2], args: [-a, -b], ports: [{port: 80}, {port: 90}]", manifest.Options{}); plan.Changes() > 0 {
+		t.Errorf("it differs in %+v", plan.Steps[0].Fields)
 	}
 }

@@ -61,8 +61,8 @@ func TestFailedInitContainer(t *testing.T) {
 		"try: warrenctl logs web-1-1 -c migrate --tail 20")
 }
 
-// A rollback does not bring back what Secrets and Configs said, and tells which ones say something else since.
-func TestTakenBackWithoutConfigs(t *testing.T) {
+// After a rollback the tasks have other content than the Secrets and Configs, and why names these.
+func TestTakenBackWithConfigs(t *testing.T) {
 	r := newRig(t)
 	page := meta.New[v1.Config]("page")
 	page.Spec.Data = map[string]string{"a": "old"}
@@ -79,5 +79,5 @@ func TestTakenBackWithoutConfigs(t *testing.T) {
 		r.web(func(s *v1.Service) { s.Spec.Command = []string{"/nonsense"} }))
 	r.status("web-1-2", func(s *v1.TaskStatus) { s.Phase, s.Failures, s.Message = v1.TaskRunning, 5, "exited with code 3" })
 	r.says("Service", "web", "service/web runs revision 1 again, since revision 2 failed: web-1-2 fails again and again: exited with code 3",
-		"revision 1 had other versions of config/page; what these say now was not taken back")
+		"its tasks have config/page as in revision 1, not the present content")
 }

@@ -39,6 +39,12 @@ func (s *explainer) service(svc *v1.Service) {
 	default:
 		s.describeHealthy(tasks)
 	}
+	if restored := svc.Metadata.Annotations[v1.AnnotationRestoredSources]; restored != "" && s.hasEarlierSources(svc) {
+		s.addDetail("an undo has given it earlier versions of Secrets or Configs, until it is applied again: %s", restored)
+	}
+	if r := st.Rollout; r != nil && r.Probation {
+		s.addDetail("revision %d is on probation for %s: repeated crashes fail it", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
+	}
 	s.addExplanations(s.key)
 	for _, t := range ill[min(len(ill), 1):min(len(ill), maxTasks)] {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
@@ -60,9 +66,23 @@ func (s *explainer) takenBack(svc *v1.Service) {
 		if back.Spec.Number != r.To || back.Metadata.Owner.UID != svc.Metadata.UID {
 			return
 		}
-		if changed := back.Spec.ChangedSince(s.object); len(changed) > 0 {
-			s.addDetail("revision %d had other versions of %s; what these say now was not taken back", r.To, strings.Join(changed, ", "))
+		if changed := back.Spec.ChangedSince(s.object); len(changed) == 0 {
+			return
+		} else if s.hasEarlierSources(svc) {
+			s.addDetail("its tasks have %s as in revision %d, not the present content", strings.Join(changed, ", "), r.To)
+		} else {
+			s.addDetail("revision %d had other versions of %s, which were not kept; its tasks have the present content", r.To, strings.Join(changed, ", "))
 		}
+	})
+}
+
+// hasEarlierSources reports whether tasks of a service have an earlier version of a Secret or Config.
+func (s *explainer) hasEarlierSources(svc *v1.Service) bool {
+	return slices.ContainsFunc(s.tasks(v1.ByService, svc.Metadata.Name), func(t *v1.Task) bool {
+		return slices.ContainsFunc(t.Spec.Sources, func(x v1.Source) bool {
+			now := s.object(x.Key())
+			return now != nil && x.Version > 0 && x.Version != v1.ContentVersion(now)
+		})
 	})
 }
 

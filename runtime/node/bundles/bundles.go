@@ -1,5 +1,5 @@
-// Package bundles applies bundles, signed files with manifests and images, to a cluster: those that people upload and those that appear in a
-// directory or on a stick.
+// Package bundles takes bundles, signed files with manifests and images: those that people upload and those that appear in a directory or
+// on a stick. It imports the images, and submits the manifests as a revision of a set.
 package bundles
 
 import (
@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/signature"
 	"warren.io/warren/runtime/store"
 )
@@ -33,9 +33,7 @@ type Applier struct {
 	Log           logr.Logger
 
 	Store store.Store // the cluster, without admission
-	API   store.Store // the cluster as people see it
-	// Admit returns a store that checks what people write before it reaches the inner one.
-	Admit func(store.Store) store.Store
+	Sets  sets.Store
 	// Images are those of this node. It returns an error until containers are up.
 	Images func() (host.ContentStore, error)
 	// Dial returns the API of another node.
@@ -47,9 +45,12 @@ type Applier struct {
 var errOutdated = errors.New("only newer ones are taken")
 
 // Apply applies a bundle. Until all of it has been read and verified nothing changes but unused content in the image store; then its
-// manifests and its number are written in one commit.
+// manifests are submitted, and it waits until the cluster has them. One that has failed is tried again.
 func (a *Applier) Apply(ctx context.Context, from io.Reader) (server.AppliedBundle, error) {
-	x := &operation{Applier: a}
+	return (&operation{Applier: a, retries: true}).run(ctx, from)
+}
+
+func (x *operation) run(ctx context.Context, from io.Reader) (server.AppliedBundle, error) {
 	err := x.apply(ctx, from)
 	if err != nil && ctx.Err() == nil {
 		x.reject(ctx, err)
@@ -60,10 +61,11 @@ func (a *Applier) Apply(ctx context.Context, from io.Reader) (server.AppliedBund
 // operation applies one bundle.
 type operation struct {
 	*Applier
-	in      *bundle.Reader
-	source  *v1.Bundle // what the cluster allows for bundles of this name
-	out     server.AppliedBundle
-	objects int // in its manifests
+	in     *bundle.Reader
+	source *v1.Bundle // what the cluster allows for bundles of this name
+	out    server.AppliedBundle
+	// retries is set if somebody asks for the bundle. One that lies on a stick is not applied again after it has failed.
+	retries bool
 }
 
 func (x *operation) apply(ctx context.Context, from io.Reader) (err error) {
@@ -74,40 +76,26 @@ func (x *operation) apply(ctx context.Context, from io.Reader) (err error) {
 	if x.in.Cluster != "" && x.in.Cluster != x.Cluster {
 		return fmt.Errorf("the bundle is for cluster %s, and this is %s", x.in.Cluster, x.Cluster)
 	}
-	if s := x.source.Status; s.Number == x.in.Number && s.Digest == x.in.Digest {
-		x.out.Again = true
+	if x.out.Again, err = x.isApplied(ctx); err != nil {
+		return err
+	} else if x.out.Again {
 		x.receipt(ctx)
 		return nil
-	}
-	if err := x.checkNumber(x.source); err != nil {
-		return err
 	}
 	objects, err := x.manifests()
 	if err != nil {
 		return err
 	}
-	x.objects = len(objects)
-	if len(objects) > 0 { // refuse what can be refused before images arrive, which takes long
-		plan, err := manifest.Compare(ctx, x.API, objects, x.options())
-		if err == nil {
-			err = plan.DryRun(ctx, x.API, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
-		}
-		if err = errors.Join(err, checkKeys(objects)); err != nil {
-			return x.hint(err)
-		}
+	if err := x.preview(ctx, objects); err != nil { // refuse what can be refused before images arrive, which takes long
+		return err
 	}
 	if err := x.importImages(ctx); err != nil {
 		return err
 	}
-	if err := x.commit(ctx, objects); errors.Is(err, errApplied) { // somebody else has applied the same one meanwhile
-		x.out.Again = true
-		x.receipt(ctx)
-		return nil
-	} else if err != nil {
-		return x.hint(err)
+	if err := x.submit(ctx, objects); err != nil {
+		return err
 	}
 	x.Log.Info("bundle applied", "name", x.in.Name, "number", x.in.Number, "signer", x.out.Signer, "objects", len(objects))
-	x.Record(ctx, control.Event{About: x.source.Key(), Reason: "Applied", Message: fmt.Sprintf("bundle %d of %s: %d objects", x.in.Number, x.out.Signer, len(objects))})
 	x.receipt(ctx)
 	return nil
 }
@@ -183,108 +171,13 @@ func (x *operation) manifests() ([]meta.Object, error) {
 	if len(texts) == 0 {
 		return nil, nil // it has only images
 	}
-	docs, err := manifest.Reader{}.Parse(texts...)
+	docs, err := manifest.Reader{Most: v1.MaxSetObjects}.Parse(texts...)
 	return manifest.Objects(docs), err
-}
-
-func (x *operation) options() manifest.Options {
-	return manifest.Options{Set: "bundle." + x.in.Name, Prune: x.in.Prune, KeepData: true, Guard: manifest.GuardShrink}
-}
-
-// hint adds what to do where somebody has to decide.
-func (x *operation) hint(err error) error {
-	if errors.Is(err, manifest.ErrPruneTooMuch) {
-		return fmt.Errorf("%w\ntry: if that is intended, tar -xf FILE manifests, warrenctl apply -R -f manifests --set %s --prune --force, and then the bundle again", err, x.options().Set)
-	}
-	return err
-}
-
-// commit writes the manifests and the number of the bundle in one commit: a new leader or a power cut leaves both or neither.
-func (x *operation) commit(ctx context.Context, objects []meta.Object) error {
-	author := fmt.Sprintf("bundle %s %d of %s", x.in.Name, x.in.Number, x.out.Signer)
-	if by := store.Author(ctx); by != "" {
-		author += ", brought by " + by
-	}
-	if len(objects) > 0 {
-		plan, err := manifest.Apply(store.WithAuthor(ctx, author), x.Admit(withStatus{x.Store, x}), objects, x.options())
-		if err != nil {
-			return err
-		}
-		for _, s := range plan.Steps {
-			x.out.Steps = append(x.out.Steps, fmt.Sprintf("%s/%s %s", strings.ToLower(s.Key.Kind), s.Key.Name, s.Action))
-		}
-	}
-	for {
-		op, err := x.status(ctx)
-		if errors.Is(err, errApplied) {
-			return nil
-		}
-		if err == nil { // no manifest had to change
-			_, err = x.Store.Commit(ctx, op)
-		}
-		if err == nil || !errors.Is(err, store.ErrConflict) && !errors.Is(err, store.ErrUnknown) {
-			return err
-		}
-	}
-}
-
-// errApplied means that the cluster has the bundle by now.
-var errApplied = errors.New("the bundle has been applied already")
-
-// status returns the operation that records that the cluster has the bundle.
-func (x *operation) status(ctx context.Context) (op store.Op, err error) {
-	o, err := x.Store.Get(ctx, x.source.Key())
-	if err != nil {
-		return op, err
-	}
-	now := o.Clone().(*v1.Bundle)
-	if now.Status.Number == x.in.Number && now.Status.Digest == x.in.Digest {
-		return op, errApplied
-	}
-	if now.Metadata.Generation != x.source.Metadata.Generation || now.Metadata.UID != x.source.Metadata.UID {
-		return op, fmt.Errorf("%s was changed meanwhile; apply the bundle again", now.Key())
-	}
-	if err := x.checkNumber(now); err != nil {
-		return op, err
-	}
-	at := time.Now().UTC()
-	now.Status = v1.BundleStatus{Number: x.in.Number, Digest: x.in.Digest, Signer: x.out.Signer, Made: x.in.Made, Applied: at, Objects: x.objects,
-		Conditions: now.Status.Conditions.With(meta.Condition{Type: v1.ConditionApplied, Status: meta.True, Reason: "Applied", Message: "the cluster has what the bundle has"}, at)}
-	return store.UpdateOp(now), nil
-}
-
-// withStatus adds the status of the bundle to each commit.
-type withStatus struct {
-	store.Store
-	of *operation
-}
-
-// Commit implements store.Store.
-func (s withStatus) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
-	if len(ops) == 0 { // admission asks for the revision before it checks a published port
-		return s.Store.Commit(ctx)
-	}
-	op, err := s.of.status(ctx)
-	if err != nil {
-		return 0, err
-	}
-	own := slices.IndexFunc(ops, func(o store.Op) bool { return o.Key == op.Key })
-	switch {
-	case own < 0:
-		return s.Store.Commit(ctx, append(ops, op)...)
-	case ops[own].Verb != store.Put:
-		return 0, fmt.Errorf("%w: the bundle would delete %s, without which the cluster takes no other one; put that into the manifests again", store.ErrForbidden, op.Key)
-	}
-	ops = slices.Clone(ops) // it has new keys for the next bundle
-	now := ops[own].Object.Clone().(*v1.Bundle)
-	now.Status = op.Object.(*v1.Bundle).Status
-	ops[own].Object = now
-	return s.Store.Commit(ctx, ops...)
 }
 
 // reject records what was wrong with a bundle. Outdated ones are no news: they lie on sticks for years.
 func (x *operation) reject(ctx context.Context, wrong error) {
-	if x.source == nil || errors.Is(wrong, errOutdated) || temporary(wrong) {
+	if x.source == nil || errors.Is(wrong, errOutdated) || errors.As(wrong, new(setError)) || temporary(wrong) {
 		return
 	}
 	text, _, _ := strings.Cut(wrong.Error(), "\ntry: ")
@@ -302,6 +195,5 @@ func (x *operation) reject(ctx context.Context, wrong error) {
 
 // temporary reports whether an error says nothing about a bundle and is over soon.
 func temporary(err error) bool {
-	return slices.ContainsFunc([]error{host.ErrNotReady, store.ErrUnavailable, store.ErrUnknown, store.ErrConflict, store.ErrFenced},
-		func(e error) bool { return errors.Is(err, e) })
+	return errors.Is(err, host.ErrNotReady) || sets.IsTemporary(err)
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,11 +20,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/bundles"
+	setcontroller "warren.io/warren/controllers/sets"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -34,7 +38,7 @@ type site struct {
 	applier *Applier
 	mem     *memstore.Store
 	key     ssh.Signer
-	// before, where set, is called once before the next commit.
+	// before, where set, is called once before a revision is next made the wanted one.
 	before func() error
 	file   []byte // the last bundle
 }
@@ -53,7 +57,17 @@ func newSite(t *testing.T) *site {
 	b.Spec.Verify = []string{strings.TrimSpace(string(ssh.MarshalAuthorizedKey(x.key.PublicKey()))) + " anna"}
 	x.mem = memstore.New(b)
 	admit := func(s store.Store) store.Store { return store.Redact(store.Admit(s, v1.Kinds, time.Now), v1.Kinds) }
-	x.applier = &Applier{Node: "n1", Cluster: "abc", Log: logr.Discard(), Store: shaky{x.mem, x}, API: admit(x.mem), Admit: admit,
+	revisions := sets.Store{Store: x.mem, Admit: admit, Now: time.Now, OpenSecrets: func(context.Context, meta.Object) error { return nil }}
+	ctx, stop := context.WithCancel(t.Context())
+	var leader sync.WaitGroup
+	leader.Go(func() {
+		_ = (&control.Engine{Store: x.mem, Kinds: v1.Kinds, Log: logr.Discard(), Controllers: []control.Controller{
+			setcontroller.Controller{Applier: revisions, Memory: &setcontroller.Memory{}}, bundles.Controller{}}}).Run(ctx)
+	})
+	t.Cleanup(func() { stop(); leader.Wait() })
+	submits := revisions
+	submits.Store = shaky{x.mem, x}
+	x.applier = &Applier{Node: "n1", Cluster: "abc", Log: logr.Discard(), Store: x.mem, Sets: submits,
 		Images: func() (host.ContentStore, error) { return nil, host.ErrNotReady }, Record: func(context.Context, control.Event) {}}
 	return x
 }
@@ -66,7 +80,8 @@ type shaky struct {
 
 // Commit implements store.Store.
 func (s shaky) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
-	if do := s.of.before; do != nil {
+	submits := func(op store.Op) bool { set, ok := op.Object.(*v1.Set); return ok && set.Spec.Wanted.Number > 0 }
+	if do := s.of.before; do != nil && slices.ContainsFunc(ops, submits) {
 		s.of.before = nil
 		if err := do(); err != nil {
 			if errors.Is(err, store.ErrUnknown) {
@@ -147,9 +162,8 @@ func TestBundleIsTakenOnce(t *testing.T) {
 	}
 	x.has(5, "Applied", "db=a:1", "web=a:1")
 	o, err := x.mem.Get(t.Context(), meta.Key{Kind: "Service", Name: "web"})
-	b, wrong := x.mem.Get(t.Context(), meta.Key{Kind: "Bundle", Name: "site"})
-	if err != nil || wrong != nil || o.Meta().Revision != b.Meta().Revision || o.Meta().Labels[manifest.SetLabel] != "bundle.site" {
-		t.Errorf("not written at once: %+v, %+v, %v %v", o.Meta(), b.Meta(), err, wrong)
+	if err != nil || o.Meta().Labels[manifest.SetLabel] != "bundle.site" {
+		t.Errorf("not in its set: %+v, %v", o, err)
 	}
 
 	for _, older := range []int64{4, 5} {
@@ -290,4 +304,41 @@ func TestBundlePublishesPort(t *testing.T) {
 		t.Errorf("%+v, %v", done, err)
 	}
 	x.has(1, "Applied", "web=a:1")
+}
+
+// A bundle that fails is rolled back, but not the keys that it has brought. It is only tried again on request.
+func TestBundleIsRolledBack(t *testing.T) {
+	x := newSite(t)
+	own := "apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec:\n  healthTimeout: 1s\n  verify:\n  - " +
+		string(ssh.MarshalAuthorizedKey(x.key.PublicKey()))
+	if _, err := x.bring(1, nil, own, "apiVersion: warren.io/v1\nkind: Config\nmetadata: {name: a}\n"); err != nil {
+		t.Fatal(err)
+	}
+	await := func(reason string) *v1.Bundle {
+		t.Helper()
+		var b *v1.Bundle
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := sets.Until(ctx, x.mem, meta.Key{Kind: "Bundle", Name: "site"}, func(o meta.Object) bool {
+			b = o.(*v1.Bundle)
+			return b.Status.Conditions.Find(v1.ConditionApplied).Reason == reason && b.Status.Conditions.Find(v1.ConditionHealthy).Status == meta.True
+		}); err != nil {
+			t.Fatalf("%v: %+v", err, b.Status)
+		}
+		return b
+	}
+	await(v1.SourceApplied)
+	if _, err := x.bring(2, nil, own+"  - "+string(ssh.MarshalAuthorizedKey(newSite(t).key.PublicKey())), serviceText("web", "a:1")); err != nil {
+		t.Fatal(err)
+	}
+	if b := await(v1.SourceUnhealthy); len(b.Spec.Verify) != 2 {
+		t.Errorf("the keys are %q", b.Spec.Verify)
+	}
+	x.has(2, v1.SourceUnhealthy)
+	if _, err := (&operation{Applier: x.applier}).run(t.Context(), bytes.NewReader(x.file)); err == nil || !strings.Contains(err.Error(), "to try it again") {
+		t.Errorf("from a stick: %v", err)
+	}
+	if done, err := x.again(); err != nil || done.Again || !slices.Contains(done.Steps, "service/web created") {
+		t.Errorf("on request: %+v, %v", done, err)
+	}
 }

@@ -169,7 +169,7 @@ func (d *Dir) applyFile(ctx context.Context, f file) error {
 		return err
 	}
 	defer r.Close()
-	applied, err := d.Apply(store.WithAuthor(ctx, "directory "+d.Path), r)
+	applied, err := (&operation{Applier: &d.Applier}).run(store.WithAuthor(ctx, "directory "+d.Path), r)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Package leader runs what only one of the managers runs: the controllers of the cluster, git repositories and trials.
+// Package leader runs what only one of the managers runs: the controllers of the cluster.
 package leader
 
 import (
@@ -24,6 +24,7 @@ import (
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/trial"
 )
@@ -37,8 +38,6 @@ type Leader struct {
 	HostPaths  []string // where git repositories on this machine may lie
 	// Admit returns a store that checks what people write before it reaches the inner one.
 	Admit func(store.Store) store.Store
-	// Record returns a function that records events of a source.
-	Record func(source string) func(context.Context, control.Event)
 	// WritersFrom is when the first task may become the only writer of a remote volume.
 	WritersFrom time.Time
 	// Trace has the decisions of controllers and people.
@@ -101,8 +100,10 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	l.mu.Lock()
 	l.heartbeats, l.applied = heartbeats, applied
 	l.mu.Unlock()
-	engine.Controllers = registry.Leader{Node: m.Name, Liveness: heartbeats, Applied: applied, Members: &membership.Remover{Member: m.Member, Context: ctx},
-		Keys: pki.Rotation{Ring: keyring}, Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom}.Controllers()
+	all := registry.Leader{Node: m.Name, Liveness: heartbeats, Applied: applied, Members: &membership.Remover{Member: m.Member, Context: ctx},
+		Keys: pki.Rotation{Ring: keyring}, Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom}
+	l.addDeployments(&all, engine.Store)
+	engine.Controllers = all.Controllers()
 	defer l.Metrics.Engines.Add(engine)()
 
 	ctx, stop := context.WithCancel(ctx)
@@ -110,11 +111,6 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	defer work.Wait()
 	defer stop()
 	work.Go(func() { membership.DataKeys{Secrets: m.Secrets, Store: s}.Rotate(ctx) })
-	work.Go(func() { l.followRepositories(ctx, engine.Store) })
-	work.Go(func() {
-		t := trial.Supervisor{Store: engine.Store, UserStore: l.Admit(engine.Store), Log: l.Log.WithName("trial"), Now: time.Now, Record: l.Record("trial")}
-		t.Run(ctx)
-	})
 	work.Go(func() {
 		select {
 		case <-lockChange:
@@ -125,13 +121,18 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	return engine.Run(ctx)
 }
 
-// followRepositories keeps the cluster at what its GitSources say.
-func (l *Leader) followRepositories(ctx context.Context, s store.Store) {
-	f := gitops.Follower{
-		Dir: l.GitDir, Store: s, UserStore: l.Admit(s), Log: l.Log.WithName("gitops"), Allowed: l.mayRead, StableTime: v1.DefaultHealthyTime, Record: l.Record("git"),
-		OnSync: func(result string) { l.Metrics.GitSyncs.WithLabelValues(result).Inc() },
-	}
-	f.Run(ctx)
+// addDeployments gives the controllers of sets, repositories and trials their slow work, on the store of this term.
+func (l *Leader) addDeployments(to *registry.Leader, s store.Store) {
+	count := func(result string) { l.Metrics.GitSyncs.WithLabelValues(result).Inc() }
+	all := sets.Store{Store: s, Admit: l.Admit, OpenSecrets: l.Membership.Secrets.Prepare, Node: l.Membership.Name, Now: time.Now,
+		OnResult: func(set *v1.Set, reason string) {
+			l.Log.Info("revision of a set", "set", set.Metadata.Name, "revision", set.Spec.Wanted.Name, "result", reason)
+			if set.Metadata.Owner.Kind == v1.GitSourceKind.Name {
+				count(reason)
+			}
+		}}
+	to.Sets, to.Repositories = all, &gitops.Repositories{Dir: l.GitDir, Sets: all, Allowed: l.mayRead, OnSync: count}
+	to.RollBackTrial = func(ctx context.Context, t *v1.Trial) (string, error) { return trial.RollBack(ctx, l.Admit(s), t) }
 }
 
 // mayRead allows repositories on this machine where tasks may mount files, too.

@@ -1,0 +1,195 @@
+package sets
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// Applier makes the commits of sets.
+type Applier interface {
+	// Apply makes at most one commit. A refusal is marked by control.Permanent.
+	Apply(context.Context, Job) error
+}
+
+// Job is a commit that brings the cluster to a revision, or closer to it.
+type Job struct {
+	// Set is the set as the job was planned on, and Inputs are those of its GitSource, if it has one. The job is void when either has
+	// another spec, or the set has made another commit.
+	Set    *v1.Set
+	Inputs string
+	// Version is the revision. Its Prune and Force apply.
+	Version v1.SetVersion
+	// Back marks a rollback. It deletes only what is younger than status.since, and releases other objects from the set.
+	Back bool
+	// Confirm, if not 0, puts the changes on trial.
+	Confirm time.Duration
+	// Record changes the status of the set in the same commit. It is nil for a commit that only reverts manual changes.
+	Record func(*v1.SetStatus, Commit)
+}
+
+// Commit describes what a job is about to write.
+type Commit struct {
+	// Revision is that of the store before it.
+	Revision int64
+	// Changed has the services whose tasks it concerns, with TemplateOf.
+	Changed map[string]string
+	// Trial is the name of the trial that it creates, or "".
+	Trial string
+	// Released are the objects that leave the set, as KIND/NAME.
+	Released []string
+	// More is set if the revision needs another commit.
+	More bool
+}
+
+// TemplateOf identifies the template of a service, whether or not it is restarted.
+func TemplateOf(s *v1.Service) string { return v1.TemplateHash(&v1.Service{Spec: s.Spec}) }
+
+// want declares a job.
+func (r *run) want(kind string, j Job, every time.Duration) control.Progress[struct{}] {
+	j.Set, j.Inputs = r.set, r.policy.inputs
+	m := r.set.Metadata
+	return control.Work[struct{}]{
+		Key:   fmt.Sprint(kind, m.UID, m.Generation, r.set.Status.Commits, j.Version.Number, " ", j.Inputs),
+		Every: every,
+		Run:   func(ctx context.Context) (struct{}, error) { return struct{}{}, r.Applier.Apply(ctx, j) },
+	}.Want(r.tx)
+}
+
+// quietRuns is how often a job may fail for a passing reason before the status says so.
+const quietRuns = 3
+
+// applyWanted applies the wanted revision.
+func (r *run) applyWanted() {
+	v, now := r.set.Spec.Wanted, r.tx.Now()
+	j := Job{Version: v, Record: func(st *v1.SetStatus, c Commit) { recordApplied(st, v, c, now) }}
+	if v.Name != r.status.Applied.Name {
+		j.Confirm = r.policy.confirm
+	}
+	switch p := r.want("apply", j, r.policy.interval); {
+	case control.IsPermanent(p.Err):
+		r.report(v1.SourceRefused, v.Title+": "+p.Err.Error())
+	case p.Err != nil && p.Runs >= quietRuns:
+		r.report(v1.SourcePending, v.Title+": "+p.Err.Error())
+	}
+}
+
+// recordApplied makes a revision the applied one.
+func recordApplied(st *v1.SetStatus, v v1.SetVersion, c Commit, now time.Time) {
+	was := st.Applied
+	if v.Retry {
+		st.Failed = slices.DeleteFunc(st.Failed, func(f v1.SetFailure) bool { return f.Version.Same(v) })
+	}
+	if c.Trial != "" {
+		st.Trial, st.Previous = c.Trial, &was
+	}
+	st.Applied, st.Incomplete = v, c.More
+	if v.Same(was) && len(c.Changed) == 0 { // nothing new is to be judged
+		if st.Good.Same(v) {
+			st.Good = v
+		}
+		if v.Name != was.Name {
+			st.AppliedAt = now
+		}
+		return
+	}
+	if ranWell(st) && !v.Same(was) {
+		st.Good = was
+	}
+	if st.Good.Same(was) {
+		st.Since, st.Changed = c.Revision, nil
+	}
+	st.AppliedAt = now
+	watch(st, c, now)
+}
+
+// watch has the services of a commit judged.
+func watch(st *v1.SetStatus, c Commit, now time.Time) {
+	if st.Changed == nil && len(c.Changed) > 0 {
+		st.Changed = map[string]string{}
+	}
+	maps.Copy(st.Changed, c.Changed)
+	st.Conditions = st.Conditions.With(meta.Condition{Type: v1.ConditionHealthy, Status: meta.False, Reason: notRunning, Message: "its update begins"}, now)
+}
+
+// resume makes the next commit of a revision that is too large for one. If that is refused, the revision has failed.
+func (r *run) resume() {
+	v, now := r.status.Applied, r.tx.Now()
+	v.Force = true // the guard has seen all of it
+	j := Job{Version: v, Back: v.Number == r.status.Good.Number, Record: func(st *v1.SetStatus, c Commit) {
+		st.Incomplete = c.More
+		watch(st, c, now)
+	}}
+	if p := r.want("resume", j, 0); control.IsPermanent(p.Err) {
+		r.fail(v1.SourceRefused, v.About()+": was applied only in part: "+p.Err.Error())
+		r.wake(1)
+	}
+}
+
+// wayBack returns the revision to which the applied one has to be rolled back, if any.
+func (r *run) wayBack() (v1.SetVersion, bool) {
+	st := r.status
+	if st.Previous != nil {
+		return *st.Previous, true
+	}
+	return st.Good, st.FailureOf(st.Applied) != nil && r.policy.onFailure == v1.SourceRollback && st.Good.Content != "" && !st.Good.Same(st.Applied)
+}
+
+// rollBack returns to an earlier revision.
+func (r *run) rollBack(to v1.SetVersion) {
+	now, confirmed := r.tx.Now(), r.status.Previous == nil
+	j := Job{Version: to, Back: confirmed, Record: func(st *v1.SetStatus, c Commit) {
+		st.Applied, st.AppliedAt, st.Previous, st.Incomplete = to, now, nil, c.More
+		watch(st, c, now)
+		st.Conditions = st.Conditions.With(meta.Condition{Type: v1.ConditionHealthy, Status: meta.False, Reason: rolledBack,
+			Message: describeRollback(to, c.Released)}, now)
+	}}
+	if !confirmed {
+		j.Version.Content = "" // the trial has restored the objects, and has left alone what others have changed since
+	}
+	p := r.want("rollback", j, time.Minute)
+	message, reason := r.blocked(), r.blockedReason()
+	if message == "" {
+		return
+	}
+	if control.IsPermanent(p.Err) || p.Err != nil && p.Runs >= quietRuns {
+		message += fmt.Sprintf("; cannot roll back to %s: %v", to.Title, p.Err)
+	}
+	r.report(reason, message)
+}
+
+func describeRollback(to v1.SetVersion, released []string) string {
+	message := cmp.Or(to.Title, "what was there before") + " runs again"
+	if len(released) > 0 {
+		message += "; what was there before the set had it stays as it is now: " + strings.Join(released, ", ")
+	}
+	return message
+}
+
+// drift reverts manual changes to the objects of the applied revision, also while its source cannot be reached.
+func (r *run) drift() (p control.Progress[struct{}]) {
+	v := r.status.Applied
+	if r.policy.interval == 0 || v.Content == "" || r.status.Incomplete {
+		return control.Progress[struct{}]{Runs: 1}
+	}
+	v.Prune, v.Force = v.Prune && v.Number == r.set.Spec.Wanted.Number, false
+	return r.want("drift", Job{Version: v}, r.policy.interval)
+}
+
+// correctDrift returns why manual changes cannot be reverted.
+func (r *run) correctDrift() error {
+	if p := r.drift(); control.IsPermanent(p.Err) {
+		return p.Err
+	}
+	return nil
+}
+
+func (r *run) driftChecked() bool { return r.drift().Done() }

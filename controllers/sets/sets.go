@@ -1,0 +1,243 @@
+// Package sets applies the revisions of sets, watches the services that they change, and takes back those that fail. Git repositories,
+// bundles and the kiosk directory only submit revisions, so all of them have the same way in and the same way back.
+//
+// A set writes any kind, through the admission for users, which may refuse it. So applying is slow work. Each run of it is one commit, and
+// that includes the status of the set: progress is never anywhere but in the store.
+package sets
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// Controller works on one Set at a time.
+type Controller struct {
+	Applier Applier
+	Memory  *Memory
+	// StableTime is how long the services of a revision have to run before it is healthy.
+	StableTime time.Duration
+}
+
+// Contract implements control.Controller.
+func (Controller) Contract() control.Contract {
+	return control.Contract{
+		Name: "sets", Kind: "Set", Runs: control.OnLeader,
+		Reads: []control.Input{
+			{Kind: "Set"}, {Kind: "SetRevision", Items: control.NoItems},
+			{Kind: "GitSource", Items: setOf(v1.GitSetPrefix)}, {Kind: "Bundle", Items: setOf(v1.BundleSetPrefix)},
+			{Kind: "Trial", Items: func(_, _ meta.Object) []string { return control.All }},
+			{Kind: "Service", Dependents: watching}, {Kind: "Task", Dependents: watching}, {Kind: "Node", Dependents: watching},
+			{Kind: "Volume", Items: control.NoItems}, {Kind: "Secret", Items: control.NoItems}, {Kind: "Config", Items: control.NoItems},
+		},
+		Writes:  []string{"Set.status", "SetRevision"},
+		Commits: []string{control.Manifests},
+	}
+}
+
+func setOf(prefix string) func(old, new meta.Object) []string {
+	return func(_, new meta.Object) []string {
+		if new == nil {
+			return nil // the set goes with it
+		}
+		return []string{prefix + new.Key().Name}
+	}
+}
+
+// watching returns the sets whose services are being judged.
+func watching(s *control.Snapshot, _ meta.Key) (names []string) {
+	s.Each(v1.SetKind.Name, func(o meta.Object) bool {
+		if len(o.(*v1.Set).Status.Changed) > 0 {
+			names = append(names, o.Key().Name)
+		}
+		return true
+	})
+	return names
+}
+
+// run is one reconcile.
+type run struct {
+	Controller
+	tx     *control.Tx
+	set    *v1.Set
+	status *v1.SetStatus // as it will be
+	policy policy
+	after  time.Duration
+}
+
+// Reconcile implements control.Controller.
+func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+	set, ok := control.Get[v1.Set](tx, name)
+	if !ok {
+		c.Memory.forget(name)
+		return control.Result{}, nil
+	}
+	r := &run{Controller: c, tx: tx, set: set, status: meta.CloneOf(&set.Status)}
+	if r.policy, ok = policyOf(tx, set); !ok {
+		return control.Result{}, nil
+	}
+	if r.followTrial() && !r.policy.suspended {
+		r.judge()
+		r.advance()
+	}
+	control.Modify(tx, set, func(s *v1.Set) { s.Status = *r.status })
+	r.collect()
+	return control.Result{After: r.after}, nil
+}
+
+// advance wants the next commit, and reports how far the wanted revision is.
+func (r *run) advance() {
+	st, wanted := r.status, r.set.Spec.Wanted
+	back, goesBack := r.wayBack()
+	switch {
+	case st.Previous != nil || goesBack && (wanted.Number == st.Applied.Number || r.blocked() != "" || r.isRefused()):
+		r.rollBack(back)
+		if r.isRefused() && !r.isFinal() {
+			r.applyWanted()
+		}
+	case st.Incomplete && st.FailureOf(st.Applied) == nil:
+		r.resume()
+	case wanted.Number == 0:
+		r.correctDrift()
+	case r.blocked() != "":
+		r.report(r.blockedReason(), r.blocked())
+		r.correctDrift()
+	case wanted.Number == st.Applied.Number:
+		if err := r.correctDrift(); err != nil {
+			r.report(v1.SourceRefused, wanted.Title+": "+err.Error())
+		} else if !r.isRefused() || r.driftChecked() {
+			r.report(v1.SourceApplied, "")
+		}
+	case r.isFinal():
+	default:
+		if r.applyWanted(); r.isRefused() {
+			r.correctDrift()
+		}
+	}
+}
+
+// isRefused reports whether the last attempt to apply the wanted revision was refused.
+func (r *run) isRefused() bool {
+	return r.status.Observed == r.set.Spec.Wanted.Number && r.status.Conditions.Find(v1.ConditionApplied).Reason == v1.SourceRefused
+}
+
+// isFinal reports whether a refusal stays. Whoever has brought a bundle is told of it, and would not expect it to be applied later.
+func (r *run) isFinal() bool { return r.isRefused() && r.policy.interval == 0 }
+
+// blocked returns why the wanted revision is not to be applied now, or "".
+func (r *run) blocked() string {
+	wanted := r.set.Spec.Wanted
+	if f := r.status.FailureOf(wanted); f != nil && f.Version.Name == wanted.Name {
+		return f.Message
+	} else if f != nil {
+		return fmt.Sprintf("%s: has the same manifests as %s", describe(wanted), f.Message)
+	}
+	if open, next := v1.InWindow(r.policy.windows, r.policy.timeZone, r.tx.Now()); !open && wanted.Name != r.status.Applied.Name {
+		r.wake(min(next.Sub(r.tx.Now()), r.policy.interval)) // the clock may be set meanwhile
+		return fmt.Sprintf("%s: waits for its window, which opens at %s", describe(wanted), next.Format("Mon 2006-01-02 15:04 MST"))
+	}
+	return ""
+}
+
+func (r *run) blockedReason() string {
+	if f := r.status.FailureOf(r.set.Spec.Wanted); f != nil {
+		return f.Reason
+	}
+	return v1.SourcePending
+}
+
+func describe(v v1.SetVersion) string { return strings.TrimSuffix(v.About()+": "+v.Subject, ": ") }
+
+// report sets the condition Applied, and records an event when it changes.
+func (r *run) report(reason, message string) {
+	st, wanted := r.status, r.set.Spec.Wanted
+	was, is := st.Conditions.Find(v1.ConditionApplied), meta.Condition{Type: v1.ConditionApplied, Status: meta.False, Reason: reason, Message: short(message)}
+	if reason == v1.SourceApplied {
+		is.Status, is.Message = meta.True, "the cluster has what the "+r.policy.noun+" has"
+	}
+	switch {
+	case reason == v1.SourceApplied && st.Observed != wanted.Number && wanted.Name != "":
+		r.tx.Event(r.policy.source, reason, "%s", describe(wanted))
+	case reason == v1.SourceApplied || was.Reason == is.Reason && was.Message == is.Message:
+	case reason == v1.SourceRefused:
+		r.tx.Warn(r.policy.source, reason, "%s", is.Message)
+	case r.status.FailureOf(wanted) == nil: // a failure has an event of its own
+		r.tx.Event(r.policy.source, reason, "%s", is.Message)
+	}
+	st.Observed, st.Conditions = wanted.Number, st.Conditions.With(is, r.tx.Now())
+}
+
+// maxMessage limits the length of errors in the status, since a revision may contain many mistakes.
+const maxMessage = 4096
+
+func short(text string) string {
+	if len(text) > maxMessage {
+		return strings.ToValidUTF8(text[:maxMessage], "") + " ..."
+	}
+	return text
+}
+
+// maxFailed is the number of failed revisions that are remembered.
+const maxFailed = 5
+
+// fail records that the applied revision has failed.
+func (r *run) fail(reason, message string) {
+	st := r.status
+	st.Failed = slices.DeleteFunc(st.Failed, func(f v1.SetFailure) bool { return f.Version.Same(st.Applied) })
+	st.Failed = slices.Insert(st.Failed[:min(len(st.Failed), maxFailed-1)], 0, v1.SetFailure{Version: st.Applied, Reason: reason, Message: short(message)})
+	r.tx.Warn(r.policy.source, reason, "%s", short(message))
+}
+
+// followTrial follows the trial of the applied revision, and reports whether there is none any more.
+func (r *run) followTrial() bool {
+	st, wanted := r.status, r.set.Spec.Wanted
+	t, ok := control.Get[v1.Trial](r.tx, st.Trial)
+	switch {
+	case st.Trial == "":
+		return true
+	case ok && t.Status.Phase == "" && wanted.Number != 0 && wanted.Name != st.Applied.Name:
+		r.report(v1.SourceUnconfirmed, fmt.Sprintf("%s: waits until %s is confirmed: warrenctl confirm %s", describe(wanted), st.Applied.Title, st.Trial))
+		return false
+	case ok && t.Status.Phase == "":
+		r.report(v1.SourceUnconfirmed, fmt.Sprintf("%s: runs, and is taken back in %s unless it is confirmed: warrenctl confirm %s",
+			describe(st.Applied), t.Spec.Within, st.Trial))
+		return false
+	case ok && t.Status.Phase == v1.TrialTakenBack:
+		r.fail(v1.SourceUnconfirmed, fmt.Sprintf("%s: taken back: %s", st.Applied.Title, t.Status.Message))
+	default:
+		st.Previous, st.AppliedAt = nil, r.tx.Now()
+	}
+	st.Trial = ""
+	return true
+}
+
+// collect deletes the manifests that no revision has. Those with a number above the wanted one are still being written.
+func (r *run) collect() {
+	used := map[string]bool{}
+	for _, v := range v1.SetVersions(r.set) {
+		used[v.Content] = true
+	}
+	for _, part := range control.Where[v1.SetRevision](r.tx, v1.BySet, r.set.Metadata.Name) {
+		if used[part.Spec.Content] || part.Spec.Number > r.set.Spec.Wanted.Number {
+			continue
+		}
+		if r.tx.Room() == 0 {
+			r.wake(1) // the rest with the next commit
+			return
+		}
+		r.tx.Delete(part)
+	}
+}
+
+// wake asks for another run.
+func (r *run) wake(after time.Duration) {
+	if after = max(after, 1); r.after == 0 || after < r.after {
+		r.after = after
+	}
+}

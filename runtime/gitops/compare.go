@@ -1,0 +1,64 @@
+package gitops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/sets"
+)
+
+// Limits of the result of a comparison.
+const (
+	maxLines = 200
+	maxLine  = 200
+)
+
+// Compare implements gitops.Repositories.
+func (r *Repositories) Compare(ctx context.Context, s *v1.GitSource) (lines []string) {
+	plan, err := r.preview(ctx, s)
+	if err != nil {
+		return []string{"! " + err.Error()}
+	}
+	signs := map[manifest.Action]string{manifest.Created: "+", manifest.Deleted: "-", manifest.Configured: "~"}
+	for _, step := range plan.Steps {
+		if signs[step.Action] == "" {
+			continue
+		}
+		lines = append(lines, fmt.Sprintf("%s %s/%s", signs[step.Action], strings.ToLower(step.Key.Kind), step.Key.Name))
+		for _, f := range step.Fields {
+			line := fmt.Sprintf("    %s  %s -> %s", f.Path, cmp.Or(f.From, "-"), cmp.Or(f.To, "-"))
+			lines = append(lines, strings.ToValidUTF8(line[:min(len(line), maxLine)], ""))
+		}
+	}
+	if more := len(lines) - maxLines; more > 0 {
+		lines = append(lines[:maxLines], fmt.Sprintf("and %d more lines", more))
+	}
+	return lines
+}
+
+func (r *Repositories) preview(ctx context.Context, s *v1.GitSource) (plan manifest.Plan, err error) {
+	c, done, err := r.open(ctx, idOf(s))
+	if err != nil {
+		return plan, err
+	}
+	defer done()
+	at := c.checkout(s.Spec.Path)
+	commit, err := r.fetch(ctx, at, s)
+	if err != nil {
+		return plan, err
+	}
+	values, err := r.substitutes(ctx, s)
+	if err != nil {
+		return plan, err
+	}
+	objects, err := c.read(at, revisionName(commit.Hash, at.Path, values), commit.Hash, values)
+	if err != nil {
+		return plan, err
+	}
+	return r.Sets.Preview(ctx, sets.Request{Source: sets.Source{Set: v1.GitSetPrefix + s.Metadata.Name},
+		Version: v1.SetVersion{Prune: s.Spec.Prune, Force: true}, Objects: objects})
+}

@@ -1,0 +1,120 @@
+// Package kiosk submits the manifests of a directory as revisions of a set, whenever they change.
+package kiosk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/go-logr/logr"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/sets"
+)
+
+// Set labels what the directory has brought, wherever that lies: it may be moved.
+const Set = "manifests"
+
+// Directory is the directory of --manifests.
+type Directory struct {
+	Path          string
+	OnFailure     v1.SourceFailure
+	HealthTimeout time.Duration
+	Sets          sets.Store
+	Log           logr.Logger
+	// SetHealth is told why the cluster does not have what the directory says, or nil.
+	SetHealth func(error)
+	Record    func(context.Context, control.Event)
+}
+
+// Run follows the directory until ctx ends.
+func (d Directory) Run(ctx context.Context) error {
+	return manifest.Follow(ctx, d.Path, d.submit, func(s manifest.Status) {
+		d.SetHealth(s.Err)
+		event := control.Event{About: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, Warning: true, Reason: "ManifestsRefused", Message: s.String()}
+		if s.Err == nil {
+			d.Log.Info("manifests are good", "status", s.String())
+			if len(s.Warnings) == 0 {
+				return
+			}
+			event.Reason = "ManifestsDoubtful"
+		} else {
+			d.Log.Error(s.Err, "manifests are not applied, the last good state stays", "dir", s.Dir)
+		}
+		d.Record(ctx, event)
+	})
+}
+
+// applyTimeout limits the wait for the leader. Changes of the directory are not seen meanwhile.
+const applyTimeout = 30 * time.Second
+
+// submit submits the objects of the directory, and waits until they are applied. It removes only what the directory has brought, and never
+// most of that at once unless as much replaces it: half a copy of the directory looks like that.
+func (d Directory) submit(ctx context.Context, objects []meta.Object) error {
+	r := d.request(objects)
+	plan, err := d.Sets.Preview(ctx, r, manifest.EmptyFiles(d.Path)...)
+	if errors.Is(err, manifest.ErrPruneTooMuch) {
+		return fmt.Errorf("%w; if that is intended: warrenctl apply -f %s --set %s --prune --force", err, d.Path, Set)
+	} else if err != nil {
+		return err
+	}
+	// Whoever saves a file wants it to be applied. But if the cluster differs because it was rolled back, that needs a newer file.
+	set, _ := d.Sets.Get(ctx, Set) // Submit reports that
+	r.Again = plan.Changes() > 0 && set != nil && set.Status.FailureOf(set.Spec.Wanted) == nil
+	if supported, err := d.Sets.IsSupported(ctx); err != nil {
+		return err
+	} else if supported {
+		err = d.await(ctx, r)
+		return d.applied(plan, err)
+	}
+	return d.applied(d.Sets.ApplyDirectly(ctx, r))
+}
+
+func (d Directory) applied(plan manifest.Plan, err error) error {
+	if err == nil && plan.Changes() > 0 {
+		d.Log.Info("manifests applied", "dir", d.Path, "changes", plan.Changes())
+	}
+	return err
+}
+
+func (d Directory) await(ctx context.Context, r sets.Request) error {
+	number, err := d.Sets.Submit(ctx, r)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	switch is, err := d.Sets.Await(ctx, Set, number); {
+	case err != nil:
+		return fmt.Errorf("the leader has not applied them yet: %w", err)
+	case is.Reason == v1.SourceUnhealthy:
+		return fmt.Errorf("%s; to try them again, touch a file", is.Message)
+	case is.Status != meta.True:
+		return errors.New(is.Message)
+	}
+	return nil
+}
+
+// request names the manifests by the time of the newest file. So manifests that have failed are tried again when somebody writes them
+// again, but not after a reboot.
+func (d Directory) request(objects []meta.Object) sets.Request {
+	var newest time.Time
+	entries, _ := os.ReadDir(d.Path) // it has just been read
+	for _, e := range entries {
+		if info, err := os.Stat(filepath.Join(d.Path, e.Name())); err == nil && manifest.IsManifest(e.Name()) && info.ModTime().After(newest) {
+			newest = info.ModTime().UTC()
+		}
+	}
+	earlier := v1.SetVersion{Name: "earlier", Title: "the earlier manifests", By: "manifests " + d.Path}
+	return sets.Request{Objects: objects,
+		Source: sets.Source{Set: Set, OnFailure: d.OnFailure, HealthTimeout: meta.Duration(d.HealthTimeout), Earlier: v1.SetStatus{Applied: earlier, Good: earlier}},
+		Version: v1.SetVersion{Name: newest.Format(time.RFC3339Nano), Title: "the manifests of " + newest.Format(time.RFC3339), By: earlier.By,
+			Subject: fmt.Sprintf("%d objects", len(objects)), Prune: true, Retry: true},
+	}
+}

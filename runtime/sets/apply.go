@@ -1,0 +1,228 @@
+package sets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/sets"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// errVoid is the result of a job whose set has changed. The controller replaces the job when it sees that.
+var errVoid = errors.New("the set has changed meanwhile")
+
+// Annotations of the trials of a repository: their revision, and the previous one.
+const (
+	TrialOf    = "warren.io/revision"
+	TrialAfter = "warren.io/after-revision"
+)
+
+// Apply implements sets.Applier.
+func (s Store) Apply(ctx context.Context, j sets.Job) error {
+	var objects []meta.Object
+	var err error
+	if j.Version.Content != "" {
+		objects, err = s.objects(ctx, j.Version)
+	}
+	if err == nil {
+		err = retryConflicts(func() error { return s.commit(store.WithAuthor(ctx, j.Version.By), j, objects) })
+	}
+	if IsTemporary(err) || errors.Is(err, errVoid) {
+		return err
+	}
+	if s.OnResult != nil && j.Record != nil && j.Version.Number == j.Set.Spec.Wanted.Number && j.Set.Status.Observed != j.Version.Number {
+		s.OnResult(j.Set, map[bool]string{true: v1.SourceApplied, false: v1.SourceRefused}[err == nil])
+	}
+	if owner := j.Set.Metadata.Owner; errors.Is(err, manifest.ErrPruneTooMuch) && owner.Kind == v1.GitSourceKind.Name {
+		err = fmt.Errorf("%w; if that is intended: warrenctl gitops sync %s --force", err, owner.Name)
+	}
+	return control.Permanent(err)
+}
+
+// commit plans and makes the commit of a job.
+func (s Store) commit(ctx context.Context, j sets.Job, objects []meta.Object) error {
+	set, source, err := s.current(ctx, j)
+	if err != nil {
+		return err
+	}
+	rev, err := s.Store.Commit(ctx) // an empty commit returns the present revision
+	if err != nil {
+		return err
+	}
+	plan, err := s.plan(ctx, j, set, objects)
+	if err != nil {
+		return err
+	}
+	c := sets.Commit{Revision: rev, Released: released(plan)}
+	if plan, c.More = plan.Batch(); plan.Trial != nil && c.More {
+		return fmt.Errorf("%w: a change that waits for a confirmation has at most %d objects", store.ErrTooLarge, store.MaxUserOps)
+	} else if plan.Trial != nil {
+		c.Trial = plan.Trial.Metadata.Name
+	}
+	own := store.Op{Verb: store.Check, Key: set.Key(), Guard: set.Metadata.Revision}
+	if j.Record != nil {
+		if c.Changed, err = s.changed(ctx, plan); err != nil {
+			return err
+		}
+		set = meta.CloneOf(set)
+		j.Record(&set.Status, c)
+		set.Status.Commits++
+		own = store.UpdateOp(set)
+	}
+	extra := append([]store.Op{own}, note(source, set, plan)...)
+	if !plan.IsEmpty() {
+		_, err = plan.Commit(ctx, s.Admit(withOps{s.Store, extra}))
+	} else if j.Record != nil {
+		_, err = s.Store.Commit(ctx, extra...)
+	}
+	return err
+}
+
+// current returns the set of a job and its GitSource, which may be nil, unless the job is void.
+func (s Store) current(ctx context.Context, j sets.Job) (set *v1.Set, source *v1.GitSource, err error) {
+	set, err = s.Get(ctx, j.Set.Metadata.Name)
+	if owner := j.Set.Metadata.Owner; err == nil && owner.Kind == v1.GitSourceKind.Name {
+		var o meta.Object
+		o, err = s.Store.Get(ctx, meta.Key{Kind: owner.Kind, Name: owner.Name})
+		source, _ = o.(*v1.GitSource)
+	}
+	switch {
+	case err != nil && !errors.Is(err, store.ErrNotFound):
+		return nil, nil, err
+	case err != nil, set.Metadata.UID != j.Set.Metadata.UID, set.Metadata.Generation != j.Set.Metadata.Generation,
+		set.Status.Commits != j.Set.Status.Commits, source != nil && sets.Inputs(source) != j.Inputs:
+		return nil, nil, errVoid
+	}
+	return set, source, nil
+}
+
+// options returns how a revision is applied. Nobody attends a source, so it never deletes data.
+func (s Store) options(ctx context.Context, set string, v v1.SetVersion) manifest.Options {
+	o := manifest.Options{Set: set, Prune: v.Prune, KeepData: true, Guard: manifest.GuardShrink}
+	if v.Force {
+		o.Guard = manifest.GuardNone
+	}
+	if name, ok := strings.CutPrefix(set, v1.GitSetPrefix); ok {
+		o.Keeps = func(key meta.Key) bool { return key == meta.Key{Kind: v1.GitSourceKind.Name, Name: name} }
+		o.Inherits = func(other string) bool { return s.isOrphaned(ctx, other) }
+	}
+	return o
+}
+
+// isOrphaned reports whether a set belongs to a GitSource that is gone. A source with the same objects takes them over.
+func (s Store) isOrphaned(ctx context.Context, set string) bool {
+	name, ok := strings.CutPrefix(set, v1.GitSetPrefix)
+	if !ok {
+		return false
+	}
+	_, err := s.Store.Get(ctx, meta.Key{Kind: v1.GitSourceKind.Name, Name: name})
+	return errors.Is(err, store.ErrNotFound)
+}
+
+func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta.Object) (manifest.Plan, error) {
+	o := s.options(ctx, set.Metadata.Name, j.Version)
+	if o.Confirm = j.Confirm; j.Confirm > 0 {
+		o.Annotations = map[string]string{TrialOf: j.Version.Name, TrialAfter: set.Status.Applied.Name}
+	}
+	if keeps := o.Keeps; j.Back {
+		// Who may sign bundles is not rolled back: a key may have been revoked.
+		objects = slices.DeleteFunc(slices.Clone(objects), func(o meta.Object) bool { return o.Key().Kind == v1.BundleKind.Name })
+		o.Keeps = func(key meta.Key) bool { return key.Kind == v1.BundleKind.Name || keeps != nil && keeps(key) }
+		o.Prune, o.Guard, o.Prunes = true, manifest.GuardNone, func(o meta.Object) bool { return o.Meta().UID > set.Status.Since }
+	}
+	if len(objects) == 0 {
+		return manifest.Plan{}, nil
+	}
+	return manifest.Compare(ctx, s.Admit(s.Store), objects, o)
+}
+
+// note returns the operation that keeps a GitSource from changing during a commit, and records the applied revision in it for leaders of
+// release 0.2. If the plan changes the source itself, that gets the annotations.
+func note(source *v1.GitSource, set *v1.Set, plan manifest.Plan) []store.Op {
+	if source == nil {
+		return nil
+	}
+	var o meta.Object = meta.CloneOf(source)
+	i := slices.IndexFunc(plan.Steps, func(s manifest.Step) bool { return s.Key == source.Key() && s.Action == manifest.Configured })
+	if i >= 0 {
+		o = plan.Steps[i].To
+	}
+	o.Meta().Annotate(v1.AnnotationAppliedRevision, set.Status.Applied.Name)
+	o.Meta().Annotate(v1.AnnotationBeforeRevision, strconv.FormatInt(set.Status.Since, 10))
+	switch {
+	case i >= 0:
+		return nil
+	case len(meta.Diff(source, o)) == 0:
+		return []store.Op{{Verb: store.Check, Key: source.Key(), Guard: source.Metadata.Revision}}
+	}
+	return []store.Op{store.UpdateOp(o)}
+}
+
+// changed returns the services whose tasks a plan concerns: those that it changes, and those that use a key that it changes.
+func (s Store) changed(ctx context.Context, plan manifest.Plan) (map[string]string, error) {
+	changed, sources := map[string]string{}, map[meta.Key]manifest.Step{}
+	for _, step := range plan.Steps {
+		switch step.To.(type) {
+		case *v1.Service:
+			if step.From == nil || meta.SpecChanged(step.From, step.To) {
+				changed[step.Key.Name] = sets.TemplateOf(step.To.(*v1.Service))
+			}
+		case *v1.Config, *v1.Secret:
+			if step.Action != manifest.Unchanged {
+				sources[step.Key] = step
+			}
+		}
+	}
+	if len(sources) == 0 {
+		return changed, nil
+	}
+	services, _, err := list[v1.Service](ctx, s.Store)
+	for _, svc := range services {
+		used, _ := svc.Spec.Sources()
+		differs := func(key meta.Key) bool {
+			step, ok := sources[key]
+			return ok && (step.From == nil || v1.DigestOf(svc.Spec.UsedPart(step.From)) != v1.DigestOf(svc.Spec.UsedPart(step.To)))
+		}
+		if changed[svc.Metadata.Name] == "" && slices.ContainsFunc(used, differs) {
+			changed[svc.Metadata.Name] = sets.TemplateOf(svc)
+		}
+	}
+	return changed, err
+}
+
+// released returns the objects that a plan removes from the set without deleting them.
+func released(plan manifest.Plan) (names []string) {
+	for _, step := range plan.Steps {
+		if step.Action == manifest.Configured && step.To.Meta().Labels[manifest.SetLabel] == "" {
+			names = append(names, strings.ToLower(step.Key.Kind)+"/"+step.Key.Name)
+		}
+	}
+	return names
+}
+
+// withOps adds operations, which admission would not allow, to each commit that has passed it.
+type withOps struct {
+	store.Store
+	ops []store.Op
+}
+
+// Commit implements store.Store.
+func (s withOps) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
+	if len(ops) == 0 { // admission asks for the revision before it checks a published port
+		return s.Store.Commit(ctx)
+	}
+	return s.Store.Commit(ctx, slices.Concat(ops, s.ops)...)
+}
+
+// ListRaw implements store.RawLister.
+func (s withOps) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject, store.Revision, error) {
+	return store.ListRaw(ctx, s.Store, kinds...)
+}

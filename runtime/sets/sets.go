@@ -1,0 +1,133 @@
+// Package sets keeps the revisions of sets in the store, and makes the commits of controllers/sets. Sources submit their manifests here,
+// and nowhere else.
+package sets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// Store is the cluster's store, as far as sets need it.
+type Store struct {
+	// Store decrypts secrets, and admits everything.
+	Store store.Store
+	// Admit returns a store that checks what people write before it reaches the inner one.
+	Admit func(store.Store) store.Store
+	// OpenSecrets makes sure that an object with secrets can be encrypted.
+	OpenSecrets func(context.Context, meta.Object) error
+	Node        string
+	Now         func() time.Time
+	// OnResult, if set, is told when a new revision was applied or refused.
+	OnResult func(set *v1.Set, reason string)
+}
+
+func keyOf(set string) meta.Key { return meta.Key{Kind: v1.SetKind.Name, Name: set} }
+
+// Get returns a set.
+func (s Store) Get(ctx context.Context, name string) (*v1.Set, error) {
+	o, err := s.Store.Get(ctx, keyOf(name))
+	if err != nil {
+		return nil, err
+	}
+	return o.(*v1.Set), nil
+}
+
+// IsTemporary reports whether an error says nothing about manifests, and passes by itself.
+func IsTemporary(err error) bool {
+	return slices.ContainsFunc([]error{store.ErrUnavailable, store.ErrUnknown, store.ErrConflict, store.ErrFenced, store.ErrNoSpace,
+		manifest.ErrDeleting, encryption.ErrLocked, context.Canceled, context.DeadlineExceeded}, func(e error) bool { return errors.Is(err, e) })
+}
+
+// attempts is how often a commit is planned while others write the same objects, or answers are lost.
+const attempts = 8
+
+func retryConflicts(do func() error) (err error) {
+	for range attempts {
+		if err = do(); !errors.Is(err, store.ErrConflict) && !errors.Is(err, store.ErrUnknown) {
+			break
+		}
+	}
+	return err
+}
+
+// list returns the objects of a kind.
+func list[R any, P meta.Ptr[R]](ctx context.Context, s store.Store) ([]P, store.Revision, error) {
+	raw, rev, err := store.ListRaw(ctx, s, meta.KindOf[R, P]())
+	all := make([]P, 0, len(raw))
+	for _, r := range raw {
+		if o, err := v1.Kinds.Decode(r.JSON); err == nil { // damage is reported elsewhere
+			all = append(all, o.(P))
+		}
+	}
+	return all, rev, err
+}
+
+// Await waits until the controller has decided about a revision, and returns its condition Applied. It waits on while that is Pending.
+func (s Store) Await(ctx context.Context, name string, number int64) (is meta.Condition, err error) {
+	err = Until(ctx, s.Store, keyOf(name), func(o meta.Object) bool {
+		set := o.(*v1.Set)
+		if set.Status.Observed < number {
+			return false
+		}
+		if is = set.Status.Conditions.Find(v1.ConditionApplied); set.Status.Observed > number {
+			is = meta.Condition{Status: meta.False, Reason: v1.SourceRefused, Message: "it was superseded by " + set.Spec.Wanted.About()}
+		}
+		return is.Reason != v1.SourcePending
+	})
+	if err != nil && is.Message != "" {
+		err = fmt.Errorf("%s: %w", is.Message, err)
+	}
+	return is, err
+}
+
+// Until waits until something holds for an object. It fails if the object is deleted.
+func Until(ctx context.Context, s store.Store, key meta.Key, holds func(meta.Object) bool) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	rev, err := s.Commit(ctx) // an empty commit returns the present revision
+	if err != nil {
+		return err
+	}
+	if o, err := s.Get(ctx, key); err != nil || holds(o) {
+		return err
+	}
+	for b := range s.Watch(ctx, rev) {
+		if b.Err != nil {
+			return fmt.Errorf("%w: %w", store.ErrUnavailable, b.Err)
+		}
+		for _, c := range b.Changes {
+			if c.Key == key && c.Object == nil {
+				return fmt.Errorf("%s: %w", key, store.ErrNotFound)
+			} else if c.Key == key && holds(c.Object) {
+				return nil
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// IsSupported reports whether all managers know sets. The leader may be any of them.
+func (s Store) IsSupported(ctx context.Context) (bool, error) {
+	nodes, _, err := list[v1.Node](ctx, s.Store)
+	return !slices.ContainsFunc(nodes, func(n *v1.Node) bool {
+		return n.Metadata.Name != s.Node && n.Status.Role == v1.RoleManager && n.Status.Version != "" && !v1.KnowsSteps(n)
+	}), err
+}
+
+// ApplyDirectly applies a revision as release 0.2 does, without a way back. It is for the time in which a manager runs that release.
+func (s Store) ApplyDirectly(ctx context.Context, r Request) (manifest.Plan, error) {
+	_, err := s.Store.Commit(ctx, store.Op{Verb: store.Delete, Key: keyOf(r.Set), Guard: store.Any}) // it would be outdated
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return manifest.Plan{}, err
+	}
+	return manifest.Apply(store.WithAuthor(ctx, r.Version.By), s.Admit(s.Store), r.Objects, s.options(ctx, r.Set, r.Version))
+}

@@ -1,0 +1,170 @@
+package sets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/sets"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// Source is where the revisions of a set come from.
+type Source struct {
+	Set string
+	// Owner is its GitSource or Bundle. The kiosk's directory has none, and these settings instead.
+	Owner         meta.Object
+	OnFailure     v1.SourceFailure
+	HealthTimeout meta.Duration
+	// Earlier is the status with which the set begins if it does not exist, and the cluster has objects of it. An earlier release has
+	// applied these, or the set was deleted. They become the manifests of Applied, and of Good if that has the same name.
+	Earlier v1.SetStatus
+}
+
+// Request is a revision that a source has.
+type Request struct {
+	Source
+	// Version needs no Number, Content, Parts and Objects.
+	Version v1.SetVersion
+	Objects []meta.Object
+	// Again makes it a new revision even if the set wants the same one already, which reverts manual changes or retries it.
+	Again bool
+	// Check, if set, may refuse the revision in view of the set. It returns guards for what else it has read.
+	Check func(context.Context, *v1.Set) ([]store.Op, error)
+}
+
+// Submit makes a revision the wanted one of its set, and returns its number. It writes nothing if that is so already.
+func (s Store) Submit(ctx context.Context, r Request) (number int64, err error) {
+	c, err := encode(r.Objects)
+	if err != nil {
+		return 0, err
+	}
+	err = retryConflicts(func() error {
+		set, err := s.Open(ctx, r.Source)
+		var guards []store.Op
+		if err == nil && r.Check != nil {
+			guards, err = r.Check(ctx, set)
+		}
+		if err == nil {
+			number, err = s.submit(ctx, set, r, c, guards)
+		}
+		return err
+	})
+	return number, err
+}
+
+func (s Store) submit(ctx context.Context, set *v1.Set, r Request, c content, guards []store.Op) (int64, error) {
+	v, was := r.Version, set.Spec.Wanted
+	v.Number = max(was.Number, set.Status.Applied.Number) + 1
+	same, known, err := s.find(ctx, set, c)
+	if err != nil {
+		return 0, err
+	}
+	if v.Content, v.Parts, v.Objects = same.Content, same.Parts, same.Objects; !known {
+		if err := s.write(ctx, set, &v, c); err != nil {
+			return 0, err
+		}
+	}
+	if v.Content == was.Content && v.Name == was.Name && v.Request == was.Request && v.Prune == was.Prune && !r.Again {
+		v = was
+	}
+	next := meta.CloneOf(set)
+	if next.Spec = (v1.SetSpec{Wanted: v, OnFailure: r.OnFailure, HealthTimeout: r.HealthTimeout}); !meta.SpecChanged(set, next) {
+		return v.Number, nil
+	}
+	next.Metadata.Generation++
+	_, err = s.Store.Commit(ctx, append(guards, store.UpdateOp(next))...)
+	return v.Number, err
+}
+
+// Open returns the set of a source, and creates it if it does not exist.
+func (s Store) Open(ctx context.Context, from Source) (*v1.Set, error) {
+	var owner meta.Owner
+	if from.Owner != nil {
+		owner = meta.OwnerOf(from.Owner)
+	}
+	set, err := s.Get(ctx, from.Set)
+	if errors.Is(err, store.ErrNotFound) {
+		set = meta.New[v1.Set](from.Set)
+		set.Metadata.Owner, set.Metadata.Created, set.Metadata.Generation = owner, s.Now().UTC(), 1
+		if _, err = s.Store.Commit(ctx, store.CreateOp(set)); err == nil {
+			set, err = s.Get(ctx, from.Set)
+		}
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case set.Metadata.Owner != owner:
+		return nil, fmt.Errorf("%s of an earlier source is still there: %w", set.Key(), store.ErrConflict)
+	case set.Spec.Wanted.Number != 0 || set.Status.Applied.Number != 0 || from.Earlier.Applied.Name == "":
+		return set, nil
+	}
+	return s.inherit(ctx, set, from.Earlier)
+}
+
+// inherit makes the objects that the cluster has of a new set its first revision, so that the next one has a way back.
+func (s Store) inherit(ctx context.Context, set *v1.Set, st v1.SetStatus) (*v1.Set, error) {
+	objects, services, err := s.members(ctx, set.Metadata.Name)
+	if err != nil || len(objects) == 0 && set.Metadata.Owner.Kind != v1.GitSourceKind.Name {
+		return set, err
+	}
+	st.Applied.Number = 1
+	if c, err := encode(objects); err == nil && len(objects) > 0 { // too many are no reason to refuse the next revision
+		if err := s.write(ctx, set, &st.Applied, c); IsTemporary(err) {
+			return nil, err
+		} else if err != nil {
+			st.Applied.Content, st.Applied.Parts = "", 0
+		}
+	}
+	if st.Good.Name == st.Applied.Name {
+		st.Good = st.Applied
+	} else {
+		st.Changed = maps.Clone(services)
+	}
+	next := meta.CloneOf(set)
+	next.Status = st
+	if _, err := s.Store.Commit(ctx, store.UpdateOp(next)); err != nil {
+		return nil, err
+	}
+	return s.Get(ctx, set.Metadata.Name)
+}
+
+// members returns the objects of a set as manifests, and the templates of its services. It returns none if a Secret cannot be read.
+func (s Store) members(ctx context.Context, set string) (objects []meta.Object, services map[string]string, err error) {
+	all, _, err := s.Store.List(ctx)
+	services = map[string]string{}
+	for _, o := range all {
+		if o.Meta().Labels[manifest.SetLabel] != set || !o.Meta().Deleted.IsZero() {
+			continue
+		}
+		written := manifest.UserPart(o)
+		switch o := written.(type) {
+		case *v1.Service:
+			services[o.Metadata.Name] = sets.TemplateOf(o)
+		case *v1.Secret:
+			values, unreadable := v1.ValuesOf(o)
+			if unreadable != nil {
+				return nil, nil, nil //nolint:nilerr // then there is no way back, which must not block the way forward
+			}
+			o.Spec = v1.SecretSpec{Data: v1.WriteOnlyBlobs{Values: values}}
+		}
+		objects = append(objects, written)
+	}
+	return objects, services, err
+}
+
+// Preview returns what a revision would change, or why it would be refused. It changes nothing.
+func (s Store) Preview(ctx context.Context, r Request, emptyFiles ...string) (manifest.Plan, error) {
+	people, o := s.Admit(s.Store), s.options(ctx, r.Set, r.Version)
+	o.EmptyFiles = emptyFiles
+	plan, err := manifest.Compare(ctx, people, r.Objects, o)
+	if err != nil || plan.IsEmpty() {
+		return plan, err
+	}
+	first, _ := plan.Batch()
+	return plan, first.DryRun(ctx, people, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+}

@@ -1,0 +1,221 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store"
+)
+
+// Each scenario begins when first and then second have run well.
+var (
+	first  = release{image: "1", config: "a", agent: "1"}
+	second = release{image: "2", config: "b", agent: "1"}
+)
+
+// scenarios are what can become of a release.
+var scenarios = map[string]func(*site) error{
+	"good":                   func(s *site) error { return s.succeeds(release{image: "3", config: "c", agent: "2"}) },
+	"does not parse":         doesNotParse,
+	"crashes at once":        fails(release{image: "ends-at-once", config: "c", agent: "1"}, 90*time.Second),
+	"crashes after 8s":       fails(release{image: "ends-late", config: "b", agent: "1"}, 3*time.Minute),
+	"crashes after a minute": fails(release{image: "ends-after-a-minute", config: "b", agent: "1"}, 6*time.Minute),
+	"bad config":             fails(release{image: "2", config: "typo", agent: "1"}, 90*time.Second),
+	"unused key":             unusedKey,
+	"node down":              nodeDown,
+	"revert":                 revert,
+}
+
+// TestWaysIn runs every scenario through every way in, with leaders that are replaced at each step or not. The outcome depends on the
+// settings, and not on the way.
+func TestWaysIn(t *testing.T) {
+	names := meta.SortedKeys(scenarios)
+	each(t, func(seed uint64) error {
+		n := uint64(len(names))
+		s, name := newSite(seed, []string{byGit, byApply, byKiosk, byBundle}[seed%4]), names[seed%n]
+		s.checked, s.hold, s.killing = s.chance(500), s.chance(250), s.chance(300)
+		s.hold = s.hold || s.way == byApply && !s.checked // nothing would roll it back
+		s.update = []string{"", "order: StopFirst", "parallelism: 2"}[s.rng.IntN(3)]
+		if err := s.live(scenarios[name]); err != nil {
+			return fmt.Errorf("seed %d: %s by %s (checked %t, hold %t, killing %t, %q): %w", seed, name, s.way, s.checked, s.hold, s.killing, s.update, err)
+		}
+		return nil
+	})
+}
+
+func (s *site) live(scenario func(*site) error) error {
+	for _, r := range []release{first, second} {
+		if err := s.succeeds(r); err != nil {
+			return err
+		}
+	}
+	clear(s.ran)
+	if err := scenario(s); err != nil {
+		return err
+	}
+	for is := range s.ran {
+		if is[0] == '1' {
+			return fmt.Errorf("%s, which is older than the last good release, ran on today's data", is)
+		}
+	}
+	return s.err
+}
+
+func (s *site) succeeds(r release) error {
+	if err := s.deliver(r); err != nil {
+		return err
+	}
+	return s.until(4*time.Minute, allOf(s.runs(r), s.isUpdated, s.reports(v1.SourceApplied, true)))
+}
+
+func (s *site) isUpdated() error {
+	if r := s.check.services["web"].Status.Rollout; r != nil && r.Phase != v1.RolloutComplete {
+		return fmt.Errorf("the rollout is %+v", r)
+	}
+	return nil
+}
+
+// staysAs checks that something holds until all probations are over, and that nothing is written after that.
+func (s *site) staysAs(holds func() error) error {
+	s.killing = false
+	if err := errors.Join(s.Run(v1.DefaultMonitor+time.Minute), holds()); err != nil {
+		return err
+	}
+	before := s.Revision()
+	if err := s.Run(2 * time.Minute); err != nil || s.Revision() == before {
+		return err
+	}
+	return fmt.Errorf("idling wrote %d commits%s", s.Revision()-before, s.describe())
+}
+
+func doesNotParse(s *site) error {
+	if err := s.deliver(release{image: `3", colour: "`, config: "c", agent: "1"}); err != nil {
+		return err
+	}
+	reason := map[bool]string{true: v1.SourceRefused, false: v1.SourceApplied}[s.way == byGit]
+	return s.staysAs(allOf(s.runs(second), s.reports(reason, true)))
+}
+
+// fails returns the scenario of a release that is known to have failed within some time.
+func fails(bad release, within time.Duration) func(*site) error {
+	return func(s *site) error {
+		if err := s.deliver(bad); err != nil {
+			return err
+		}
+		if s.killing {
+			within += 5 * time.Minute // each leader counts from zero
+		}
+		if s.hold {
+			return s.isHeld(within)
+		}
+		if err := s.until(within, s.hasFailed); err != nil {
+			return err
+		}
+		back := allOf(s.runs(second), s.reports(v1.SourceUnhealthy, true))
+		if err := s.until(3*time.Minute, back); err != nil {
+			return err
+		}
+		if s.Head = nil; s.way != byGit { // whose status would be about the server
+			return s.staysAs(back)
+		}
+		return s.staysAs(s.runs(second))
+	}
+}
+
+func (s *site) hasFailed() error {
+	r, set := s.check.services["web"].Status.Rollout, s.set()
+	if set != nil && len(set.Status.Failed) > 0 || set == nil && (r.Phase == v1.RolledBack || r.Failed) {
+		return nil
+	}
+	return fmt.Errorf("the failure is not known%s", s.describe())
+}
+
+// isHeld checks that a failure is reported and not rolled back, and that the next release mends it.
+func (s *site) isHeld(within time.Duration) error {
+	if err := s.until(within, allOf(s.hasFailed, s.reports(v1.SourceUnhealthy, false))); err != nil {
+		return err
+	}
+	if err := s.Run(time.Minute); err != nil {
+		return err
+	}
+	if set := s.set(); s.check.services["web"].Status.Rollout.Phase == v1.RolledBack || set != nil && set.Status.Applied.Number != set.Spec.Wanted.Number {
+		return fmt.Errorf("it was rolled back%s", s.describe())
+	}
+	return s.succeeds(release{image: "3", config: "c", agent: "1"})
+}
+
+func unusedKey(s *site) error {
+	count, next := s.check.services["web"].Status.Count, second
+	next.unused = "x"
+	if err := errors.Join(s.succeeds(next), s.Run(time.Minute)); err != nil || s.check.services["web"].Status.Count == count {
+		return err
+	}
+	return errors.New("tasks were replaced")
+}
+
+// nodeDown updates a global service while the node is down that another service is pinned to.
+func nodeDown(s *site) error {
+	s.Reboot(2, time.Hour)
+	next := release{image: "3", config: "b", agent: "2"}
+	if err := errors.Join(s.Run(time.Minute), s.succeeds(next)); err != nil {
+		return err
+	}
+	updated := func() error {
+		if all := s.tasksOf("agent"); len(all) != 2 || slices.ContainsFunc(all, func(t *v1.Task) bool { return t.Spec.Image != "agent:2" || !t.Status.Ready }) {
+			return fmt.Errorf("the global service is not updated on the nodes that are up: %+v", s.check.services["agent"].Status)
+		}
+		return nil
+	}
+	return errors.Join(s.Run(6*time.Minute), s.staysAs(allOf(s.runs(next), updated, s.reports(v1.SourceApplied, true))))
+}
+
+// revert leaves a canary paused for longer than a source waits for its services, and then goes back.
+func revert(s *site) error {
+	s.update = "strategy: Canary, steps: [{percent: 50}]"
+	if err := errors.Join(s.deliver(release{image: "3", config: "c", agent: "1"}), s.Run(12*time.Minute)); err != nil {
+		return err
+	}
+	if r := s.check.services["web"].Status.Rollout; r.Phase != v1.RolloutPaused || r.Failed {
+		return fmt.Errorf("the canary is %+v", r)
+	}
+	if err := s.reports(v1.SourceApplied, false)(); err != nil {
+		return err
+	}
+	return s.succeeds(second)
+}
+
+// A service that neither runs nor fails takes the whole revision back when healthTimeout is over.
+func TestHealthTimeout(t *testing.T) {
+	s := newSite(1, byKiosk)
+	if err := errors.Join(s.succeeds(first), s.succeeds(second)); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.deliver(release{image: "3", config: "c", agent: "no-image"}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.until(9*time.Minute, s.hasFailed); err == nil {
+		t.Fatalf("it has failed before its healthTimeout%s", s.describe())
+	}
+	if err := s.until(4*time.Minute, allOf(s.runs(second), s.reports(v1.SourceUnhealthy, true))); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A repository reverts manual changes, also while its server is away, and with the manifests that another leader has fetched.
+func TestDriftWithoutServer(t *testing.T) {
+	s := newSite(1, byGit)
+	if err := s.succeeds(first); err != nil {
+		t.Fatal(err)
+	}
+	s.Head = nil
+	s.managers.ReplaceLeader()
+	s.mustCommit(store.Op{Verb: store.Delete, Key: meta.Key{Kind: "Service", Name: "web"}, Guard: store.Any})
+	if err := errors.Join(s.Run(5*time.Second), s.until(2*time.Minute, allOf(s.runs(first), s.reports(v1.SourceUnreachable, true)))); err != nil {
+		t.Fatal(err)
+	}
+}
