@@ -36,6 +36,16 @@ func SecretsOf(o Object) map[string]*Secret {
 	return s.Secrets()
 }
 
+// WithSecrets returns the names of the kinds whose objects can have secrets.
+func (ks Kinds) WithSecrets() (names []string) {
+	for _, k := range ks {
+		if _, ok := k.New().SpecOf().(SecretHolder); ok {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
 // Redacter is a spec with more fields that must not be shown.
 type Redacter interface{ Redact() }
 

@@ -4,6 +4,7 @@ package registry
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
@@ -17,6 +18,7 @@ import (
 	"warren.io/warren/controllers/agent/tasks"
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/authority"
+	"warren.io/warren/controllers/datakey"
 	"warren.io/warren/controllers/events"
 	"warren.io/warren/controllers/managers"
 	"warren.io/warren/controllers/nodes"
@@ -39,6 +41,7 @@ type Leader struct {
 	Applied  vip.NodeProgress
 	Members  managers.Members
 	Keys     authority.Keys
+	DataKeys datakey.Keys
 	Secrets  secrets.Controller // how secrets are encrypted for nodes
 	// WritersFrom is when the first task may become the only writer of a remote volume: see writers.Controller.
 	WritersFrom time.Time
@@ -60,6 +63,7 @@ func (l Leader) Controllers() []control.Controller {
 		tokens.Controller{},
 		managers.Controller{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
+		datakey.Controller{Keys: l.DataKeys, Kinds: v1.Kinds},
 	}
 }
 
@@ -118,9 +122,9 @@ func (c ofCluster) Reconcile(ctx context.Context, tx *control.Tx, name string) (
 	return c.Controller.Reconcile(ctx, tx, name)
 }
 
-// Contracts returns the contracts of all controllers.
+// Contracts returns the contracts of all controllers, and of the other writers in the background.
 func Contracts() []control.Contract {
-	return append(contracts(Leader{}.Controllers()), AgentContracts()...)
+	return slices.Concat(contracts(Leader{}.Controllers()), AgentContracts(), otherWriters)
 }
 
 // AgentContracts returns the contracts of the controllers that run on every node: what a worker may write.

@@ -19,6 +19,7 @@ var Rules = []Rule{
 	{Name: "layers", Check: shipped(checkLayers)},
 	{Name: "outside modules", Check: checkOutside},
 	{Name: "controllers touch only resources", Check: shipped(checkController)},
+	{Name: "writers are declared", Check: shipped(checkCommits)},
 	{Name: "file size", Check: shipped(checkFileSize)},
 	{Name: "function size", Check: shipped(checkFunctionSize)},
 	{Name: "one file per kind", Check: shipped(checkKindFile)},

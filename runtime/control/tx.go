@@ -72,6 +72,12 @@ func List[R any, P meta.Ptr[R]](tx *Tx) []P {
 	return out
 }
 
+// Each calls f for all objects of a kind, sorted by name. It is for controllers that treat several kinds alike.
+func (tx *Tx) Each(kind string, f func(meta.Object)) {
+	tx.mustRead(kind)
+	tx.snap.Each(kind, func(o meta.Object) bool { f(o); return true })
+}
+
 // Where returns the objects of a kind with a value in an index, sorted by name.
 func Where[R any, P meta.Ptr[R]](tx *Tx, index, value string) []P {
 	kind := meta.KindOf[R, P]()

@@ -4,82 +4,65 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
-// DataKeys encrypts all secrets in a store with the newest data key.
+// DataKeys does the work of the leader's controller for data keys. It implements datakey.Keys.
 type DataKeys struct {
-	*Secrets
-	Store store.Store // below all encryption
+	Secrets *Secrets
+	Store   store.Store // below all encryption
+	Kinds   meta.Kinds
+
+	reported atomic.Bool // the present failure is in the log
 }
 
-// Rotate encrypts all secrets with a new data key whenever people ask for one, while this node leads. Nothing waits for it: whoever meets a secret
-// with an unknown key gets that from the store.
-func (d DataKeys) Rotate(ctx context.Context) {
-	for reported := false; ctx.Err() == nil; {
-		err := d.Reencrypt(ctx)
-		if err == nil || errors.Is(err, pki.ErrLocked) || errors.Is(err, encryption.ErrWrongUnlockKey) || errors.Is(err, encryption.ErrDamaged) { // Run reports these
-			select {
-			case <-d.rekey:
-			case <-ctx.Done():
-			}
-			continue
-		}
-		if ctx.Err() == nil && !errors.Is(err, store.ErrConflict) && !reported {
-			reported = true
-			d.Log.Error(err, "cannot encrypt secrets with a new key yet, trying again")
-		}
-		sleep(ctx, retryInterval)
+// IsCurrent implements datakey.Keys.
+func (d *DataKeys) IsCurrent(sealed string) bool { return d.Secrets.Keyring.IsCurrent(sealed) }
+
+// Reencrypt implements datakey.Keys.
+func (d *DataKeys) Reencrypt(ctx context.Context, number int) error {
+	err := d.prepareKey(ctx, number)
+	if err == nil {
+		err = d.reencryptAll(ctx)
 	}
+	switch {
+	case err == nil:
+		d.reported.Store(false)
+	case ctx.Err() != nil, errors.Is(err, store.ErrConflict):
+	case errors.Is(err, pki.ErrLocked), errors.Is(err, encryption.ErrWrongUnlockKey), errors.Is(err, encryption.ErrDamaged):
+		// Secrets.Run reports these.
+	case !d.reported.Swap(true):
+		d.Secrets.Log.Error(err, "cannot encrypt secrets with a new key yet, trying again")
+	}
+	return err
 }
 
-// Reencrypt makes a new data key if the cluster wants one, and encrypts with the present one whatever is not. It continues where an earlier call has
-// stopped.
-func (d DataKeys) Reencrypt(ctx context.Context) error {
-	if d.Keyring.Locked() {
-		if err := d.open(ctx, false); err != nil {
+// prepareKey opens the keyring, with a data key of at least this number.
+func (d *DataKeys) prepareKey(ctx context.Context, number int) error {
+	s := d.Secrets
+	if s.Keyring.Locked() {
+		if err := s.open(ctx, false); err != nil {
 			return err
 		}
 	}
-	o, err := d.Store.Get(ctx, clusterKey)
-	if err != nil {
-		return err
+	if number == 0 {
+		return nil
 	}
-	c := o.(*v1.Cluster)
-	wanted := c.Spec.DataKey > c.Status.DataKey
-	if wanted {
-		if err := d.newDataKey(ctx, c.Spec.DataKey); err != nil {
-			return fmt.Errorf("make a new data key: %w", err)
-		}
-	}
-	if err := d.reencryptAll(ctx); err != nil || !wanted {
-		return err
-	}
-	if o, err = d.Store.Get(ctx, clusterKey); err != nil {
-		return err
-	}
-	done := meta.CloneOf(o.(*v1.Cluster))
-	done.Status.DataKey = c.Spec.DataKey
-	_, err = d.Store.Commit(ctx, store.UpdateOp(done))
-	return err
-}
-
-func (d DataKeys) newDataKey(ctx context.Context, number int) error {
-	d.syncing.Lock()
-	defer d.syncing.Unlock()
-	err := pki.RotateDataKey(ctx, d.KeysDir(), d.Store, number)
-	if errors.Is(err, store.ErrNotFound) {
-		return nil // nothing is encrypted yet, and the first key will be new
-	}
+	s.syncing.Lock()
+	defer s.syncing.Unlock()
+	err := pki.RotateDataKey(ctx, s.KeysDir(), d.Store, number)
 	if err == nil {
-		err = d.sync(ctx, d.Store)
+		err = s.sync(ctx, d.Store)
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("make a new data key: %w", err)
+	}
+	return nil
 }
 
 // IsCurrent reports whether all secrets of an object are encrypted with the present data key.
@@ -92,31 +75,43 @@ func (s *Secrets) IsCurrent(o meta.Object) bool {
 	return true
 }
 
-// reencryptAll writes each object again, in its generation, that is encrypted with a former data key.
-func (d DataKeys) reencryptAll(ctx context.Context) error {
-	all, _, err := store.ListRaw(ctx, d.Store, v1.AuthorityKind.Name, v1.SecretKind.Name)
+// reencryptAll writes each object again that is encrypted with a former data key. One that has changed meanwhile does not hold up the
+// others.
+func (d *DataKeys) reencryptAll(ctx context.Context) (conflict error) {
+	all, _, err := store.ListRaw(ctx, d.Store, d.Kinds.WithSecrets()...)
 	if err != nil {
 		return err
 	}
 	for _, raw := range all {
-		o, err := v1.Kinds.Decode(raw.JSON)
-		if err != nil || d.IsCurrent(o) {
+		o, err := d.Kinds.Decode(raw.JSON)
+		if err != nil || d.Secrets.IsCurrent(o) {
 			continue // what cannot be decoded is reported elsewhere
 		}
-		o = store.Decrypt(o, &d.Keyring).Clone()
-		for field, x := range meta.SecretsOf(o) {
-			if x.Sealed != "" && x.Plain == nil {
-				d.Log.Info("cannot open a secret; leaving it as it is", "object", o.Key().String(), "field", field)
-				continue
-			}
-			x.Sealed = ""
+		if err := d.reencrypt(ctx, o); errors.Is(err, store.ErrConflict) {
+			conflict = err
+		} else if err != nil {
+			return err
 		}
-		if !d.IsCurrent(o) {
+	}
+	return conflict
+}
+
+// reencrypt writes an object again, in its generation.
+func (d *DataKeys) reencrypt(ctx context.Context, o meta.Object) error {
+	s := d.Secrets
+	o = store.Decrypt(o, &s.Keyring).Clone()
+	for field, x := range meta.SecretsOf(o) {
+		if x.Sealed != "" && x.Plain == nil {
+			s.Log.Info("cannot open a secret; leaving it as it is", "object", o.Key().String(), "field", field)
 			continue
 		}
-		if _, err := store.Encrypt(d.Store, &d.Keyring).Commit(ctx, store.UpdateOp(o)); err != nil {
-			return fmt.Errorf("encrypt %s again: %w", o.Key(), err)
-		}
+		x.Sealed = ""
+	}
+	if !s.IsCurrent(o) {
+		return nil
+	}
+	if _, err := store.Encrypt(d.Store, &s.Keyring).Commit(ctx, store.UpdateOp(o)); err != nil {
+		return fmt.Errorf("encrypt %s again: %w", o.Key(), err)
 	}
 	return nil
 }

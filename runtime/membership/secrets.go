@@ -24,7 +24,6 @@ type Secrets struct {
 	Keyring encryption.Keyring
 	Trust   *Trust
 
-	rekey   chan struct{} // the Cluster has changed: it may want a new data key
 	failed  chan struct{} // an attempt to open the authority has failed
 	syncing sync.Mutex    // held while the authority is exchanged with the store
 
@@ -37,7 +36,7 @@ type Secrets struct {
 
 // NewSecrets returns the secrets of a node that is starting.
 func NewSecrets(m *Member) *Secrets {
-	s := &Secrets{Member: m, rekey: make(chan struct{}, 1), failed: make(chan struct{}, 1), lock: make(chan struct{})}
+	s := &Secrets{Member: m, failed: make(chan struct{}, 1), lock: make(chan struct{})}
 	s.Trust = &Trust{Member: m, secrets: s, status: make(chan v1.ClusterStatus, 1)}
 	return s
 }
@@ -83,7 +82,6 @@ func (s *Secrets) noteLock(err error) {
 		s.Log.Info("this manager is locked: until it has the unlock key, it opens no secrets and signs no certificates; all else goes on", "now", "warrenctl cluster unlock")
 	} else {
 		s.Log.Info("this manager is unlocked")
-		notify(s.rekey)
 	}
 	s.Trust.Changed()
 }

@@ -32,7 +32,6 @@ type Trust struct {
 
 // SetClusterStatus implements the agent's TrustStore. State shows what came of it.
 func (t *Trust) SetClusterStatus(status v1.ClusterStatus) {
-	notify(t.secrets.rekey)
 	for {
 		select {
 		case t.status <- status:

@@ -79,31 +79,18 @@ func testSealedAnew(t *testing.T, lost bool) {
 		t.Error(got)
 	}
 	setPassword(t, people, "s3cr3t")
-	cluster := meta.New[v1.Cluster](v1.ClusterName)
-	cluster.Spec.ID = "x"
-	cluster.SetDefaults()
-	if _, err := q.Store().Commit(t.Context(), store.CreateOp(cluster)); err != nil {
-		t.Fatal(err)
-	}
 	number := 0
 	for died, steps := true, 0; died; steps++ {
 		number++
-		o, err := q.Store().Get(t.Context(), clusterKey)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wish := o.Clone().(*v1.Cluster)
-		wish.Spec.DataKey = number
-		if _, err := q.Store().Commit(t.Context(), store.UpdateOp(wish)); err != nil {
-			t.Fatal(err)
-		}
 		n, people := lonely(t, dir, q)
-		died = membership.DataKeys{Secrets: n.secrets, Store: &dying{q.Store(), steps, lost}}.Reencrypt(t.Context()) != nil
+		keys := &membership.DataKeys{Secrets: n.secrets, Store: &dying{q.Store(), steps, lost}, Kinds: v1.Kinds}
+		died = keys.Reencrypt(t.Context(), number) != nil
 		if got := setPassword(t, people, "s3cr3t"); got != manifest.Unchanged {
 			t.Errorf("cut off after %d steps: %s", steps, got)
 		}
 		n, people = lonely(t, dir, q)
-		if err := (membership.DataKeys{Secrets: n.secrets, Store: q.Store()}).Reencrypt(t.Context()); err != nil {
+		keys = &membership.DataKeys{Secrets: n.secrets, Store: q.Store(), Kinds: v1.Kinds}
+		if err := keys.Reencrypt(t.Context(), number); err != nil {
 			t.Error(err)
 		}
 		if got := setPassword(t, people, "s3cr3t"); got != manifest.Unchanged {
@@ -117,7 +104,7 @@ func testSealedAnew(t *testing.T, lost bool) {
 			t.Fatalf("%d steps", steps)
 		}
 	}
-	if o, _ := q.Store().Get(t.Context(), clusterKey); o.(*v1.Cluster).Status.DataKey != number {
+	if o, _ := q.Store().Get(t.Context(), meta.Key{Kind: "Authority", Name: v1.AuthorityName}); o.(*v1.Authority).Spec.DataKeyNumber != number {
 		t.Errorf("%+v", o)
 	}
 }

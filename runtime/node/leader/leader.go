@@ -102,14 +102,14 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	l.heartbeats, l.applied = heartbeats, applied
 	l.mu.Unlock()
 	engine.Controllers = registry.Leader{Node: m.Name, Liveness: heartbeats, Applied: applied, Members: &membership.Remover{Member: m.Member, Context: ctx},
-		Keys: pki.Rotation{Ring: keyring}, Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom}.Controllers()
+		DataKeys: &membership.DataKeys{Secrets: m.Secrets, Store: s, Kinds: v1.Kinds},
+		Keys:     pki.Rotation{Ring: keyring}, Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom}.Controllers()
 	defer l.Metrics.Engines.Add(engine)()
 
 	ctx, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer stop()
-	work.Go(func() { membership.DataKeys{Secrets: m.Secrets, Store: s}.Rotate(ctx) })
 	work.Go(func() { l.followRepositories(ctx, engine.Store) })
 	work.Go(func() {
 		t := trial.Supervisor{Store: engine.Store, UserStore: l.Admit(engine.Store), Log: l.Log.WithName("trial"), Now: time.Now, Record: l.Record("trial")}

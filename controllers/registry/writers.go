@@ -1,0 +1,26 @@
+package registry
+
+import "warren.io/warren/runtime/control"
+
+// onManagers is where writers run that each manager needs for itself.
+const onManagers = "every manager"
+
+// otherWriters are the contracts of what writes to the store in the background and cannot be a controller. No engine enforces them;
+// hack/arch lists their files.
+var otherWriters = []control.Contract{
+	// No engine runs before there is a Cluster, and the leader's needs the Authority to read secrets.
+	{
+		Name: "bootstrap", Runs: onManagers,
+		Reads: []control.Input{{Kind: "Cluster"}, {Kind: "Authority"}}, Commits: []string{"Cluster", "Authority"},
+	},
+	// A manager registers its key once, at its start. The contract of an agent's controller would let workers write the field, too.
+	{
+		Name: "identity", Runs: onManagers,
+		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.identity"},
+	},
+	// What the machine reports about itself follows from no resource: a killed process, a full disk, a failed backup of the cluster.
+	{
+		Name: "machine", Runs: control.OnEveryNode,
+		Reads: []control.Input{{Kind: "Event"}}, Commits: []string{"Event"},
+	},
+}

@@ -1,0 +1,86 @@
+package arch
+
+import (
+	"go/ast"
+	"slices"
+)
+
+// committers lists the files and folders that may commit to a store. All other code changes the cluster in a controller's transaction,
+// so that `warrenctl graph` shows every writer but the handlers of requests.
+var committers = struct {
+	// wrappers pass on the commits of their callers.
+	wrappers []string
+	// handlers commit while a client waits for the answer.
+	handlers []string
+	// declared commit in the background. Each belongs to the contract of that name in controllers/registry, which has Commits.
+	declared map[string][]string
+	// undeclared commit in the background without a contract. Nothing is added here.
+	undeclared []string
+	// others have no store of a cluster, or play its users.
+	others []string
+}{
+	wrappers: []string{
+		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/apistore/guard.go", "runtime/access/kinds.go",
+		"runtime/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go",
+	},
+	handlers: []string{
+		"runtime/server/releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
+	},
+	declared: map[string][]string{
+		"bootstrap": {"runtime/node/cluster.go", "runtime/pki/authority.go"},
+		"datakey":   {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
+		"identity":  {"runtime/membership/member.go"},
+		"machine":   {"runtime/node/events.go"},
+	},
+	undeclared: []string{
+		"runtime/gitops/apply.go", "runtime/trial/trial.go", "runtime/node/bundles/bundles.go", "runtime/node/manager.go",
+		"runtime/node/imagecopies/records.go",
+	},
+	others: []string{"runtime/host/containerd", "runtime/server/distribution", "runtime/sim", "cmd/warrenctl", "e2e", "hack"},
+}
+
+// allCommitters returns all paths in committers.
+func allCommitters() []string {
+	c := committers
+	all := slices.Concat(c.wrappers, c.handlers, c.undeclared, c.others)
+	for _, paths := range c.declared {
+		all = append(all, paths...)
+	}
+	return all
+}
+
+func checkCommits(f *File) []string {
+	if slices.ContainsFunc(allCommitters(), func(path string) bool { return below(f.Path, path) }) {
+		return nil
+	}
+	return commitsIn(f)
+}
+
+// commitsIn finds calls of a method Commit, and uses of manifest.Apply. It has no types to go by, but a store's Commit takes a context,
+// unlike those of etcd and git.
+func commitsIn(f *File) []string {
+	const advice = "write in a controller, or declare a contract and list the file in hack/arch/commits.go"
+	manifest := ""
+	f.Imports(func(imported string, own bool, at ast.Node) {
+		if !own || imported != "runtime/manifest" {
+			return
+		}
+		manifest = "manifest"
+		if alias := at.(*ast.ImportSpec).Name; alias != nil {
+			manifest = alias.Name
+		}
+	})
+	return inspect(f, func(n ast.Node) string {
+		switch n := n.(type) {
+		case *ast.CallExpr:
+			if method, ok := n.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "Commit" && len(n.Args) > 0 {
+				return f.At(n, "Commit writes to the cluster: %s", advice)
+			}
+		case *ast.SelectorExpr:
+			if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == manifest && n.Sel.Name == "Apply" {
+				return f.At(n, "manifest.Apply writes to the cluster: %s", advice)
+			}
+		}
+		return ""
+	})
+}
