@@ -14,8 +14,8 @@ import (
 func relatedLines(o meta.Object, related []meta.Object) [][2]string {
 	switch x := o.(type) {
 	case *v1.Task:
-		return [][2]string{{"service", serviceSummary(x.Spec.Service, related)}, {"node", nodeSummary(x.Spec.Node, related)},
-			{"warning", unmountedWarning(x)}}
+		return slices.Concat([][2]string{{"service", serviceSummary(x.Spec.Service, related)}}, newRolloutIndex(related).describe(x),
+			[][2]string{{"node", nodeSummary(x.Spec.Node, related)}, {"warning", unmountedWarning(x)}})
 	case *v1.Volume:
 		return volumeUseLines(x, related)
 	case *v1.Service:
@@ -119,20 +119,23 @@ func formatShare(text string, part, whole int64) string {
 func printTasks(p *program, o meta.Object, related []meta.Object) {
 	index := map[string]string{v1.ServiceKind.Name: v1.ByService, v1.NodeKind.Name: v1.ByNode}[o.Key().Kind]
 	tasks := sortedByKind(v1.TaskKind, selectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: index, Value: o.Meta().Name}))
-	h := tableHead(v1.TaskKind, false)
-	h[0] = "TASK"
-	t, why := table{h}, false
+	t, rollouts := table{tableHead(v1.TaskKind, false)}, newRolloutIndex(related)
+	t[0][0] = "TASK"
 	for _, x := range tasks {
-		reason := v1.TaskProblem(x.(*v1.Task))
-		t, why = append(t, append(tableRow(v1.TaskKind, x, "", false, p.now()), reason)), why || reason != ""
+		t = append(t, rollouts.row(x.(*v1.Task), "", false, p.now()))
 	}
-	for i := range t {
-		if i == 0 && why {
-			t[0] = append(t[0], "WHY")
-		} else if i > 0 && !why {
-			t[i] = t[i][:len(t[i])-1]
+	addColumn := func(head string, value func(*v1.Task) string) {
+		cells := collect(tasks, func(o meta.Object) string { return value(o.(*v1.Task)) })
+		if strings.Join(cells, "") == "" {
+			return
+		}
+		for i, cell := range append([]string{head}, cells...) {
+			t[i] = append(t[i], cell)
 		}
 	}
+	addColumn("REVISION", rollouts.revision)
+	addColumn("ROLE", rollouts.role)
+	addColumn("WHY", v1.TaskProblem)
 	printSection(p, t)
 }
 

@@ -2,6 +2,7 @@ package warrenctl
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -68,7 +69,7 @@ func unknownFieldError(name string, f *meta.Field, part string) error {
 
 func printField(p *program, name string, f *meta.Field, recursive bool) {
 	p.printf("%s\n", name)
-	printFacts(p, "  ", [][2]string{{"type", f.Type}, {"default", f.Default}, {"needed", requiredText(f)}, {"since", f.Since}}...)
+	printFacts(p, "  ", [][2]string{{"type", f.Type}, {"default", defaultOf(f)}, {"needed", requiredText(f)}, {"since", f.Since}}...)
 	if f.Doc != "" {
 		p.printf("\n%s", wrapText(f.Doc, "  "))
 	}
@@ -77,6 +78,18 @@ func printField(p *program, name string, f *meta.Field, recursive bool) {
 		f = f.Item
 	}
 	printSection(p, fieldRows(table{{"FIELD", "TYPE", "DEFAULT", "ABOUT"}}, f, "", recursive))
+}
+
+// statedDefault finds a default in the comment of a field, if it begins with a value: "Default 10m.", "Default Auto: a task ...".
+var statedDefault = regexp.MustCompile(`\bDefault:? ([0-9A-Z/].*?)[.:](?: |$)`)
+
+// defaultOf returns the default of a field. Some are not stored in the object but applied where it is used, like those below
+// spec.update, and only the comment has them.
+func defaultOf(f *meta.Field) string {
+	if m := statedDefault.FindStringSubmatch(f.Doc); m != nil && f.Default == "" && f.Item == nil && len(f.Fields) == 0 {
+		return m[1]
+	}
+	return f.Default
 }
 
 func requiredText(f *meta.Field) string {
@@ -104,7 +117,7 @@ func fieldRows(t table, f *meta.Field, indent string, recursive bool) table {
 		if x.Required && !x.System {
 			name += "*"
 		}
-		t = append(t, []string{indent + name, x.Type, x.Default, firstSentence(x.Doc)})
+		t = append(t, []string{indent + name, x.Type, defaultOf(x), firstSentence(x.Doc)})
 		inner := x
 		for inner.Item != nil {
 			inner = inner.Item

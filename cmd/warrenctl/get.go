@@ -33,7 +33,14 @@ type query struct {
 	columns      []column
 	sortBy       *jsonpath.Path
 	requirements []requirement
+
+	rollouts rolloutIndex // for tables of tasks
 }
+
+// isTable reports whether the output has the columns of the kinds.
+func (q *query) isTable() bool { return q.output == "" || q.output == "wide" }
+
+func (q *query) showsTasks() bool { return q.isTable() && slices.Contains(q.kinds, v1.TaskKind) }
 
 func getCommand(p *program) *cli.Command {
 	return &cli.Command{
@@ -42,7 +49,9 @@ func getCommand(p *program) *cli.Command {
 			"Examples of selectors: app=web,tier!=db,env in (a,b),present,!absent. Of field selectors:\n" +
 			"status.phase=Running,spec.node!=n1. Of paths: .spec.node, .status.conditions[0].reason, .spec.env[*].name,\n" +
 			".status.conditions[?(@.status==\"False\")].type. A template is text with paths in braces; several resources form a List:\n" +
-			"{range .items[*]}{.metadata.name}{\"\\n\"}{end}.",
+			"{range .items[*]}{.metadata.name}{\"\\n\"}{end}.\n" +
+			"To follow a rollout, use get tasks -w -o wide: it ends with the REVISION of each task and its ROLE, which is Canary, or in a\n" +
+			"blue-green update Preview before the switch and Standby after it.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: outputFormats},
 			&cli.StringFlag{Name: "selector", Aliases: []string{"l"}, Usage: "select by labels"},
@@ -203,6 +212,13 @@ func runGet(p *program, c *cli.Context, s *client.Store, q *query) error {
 	if q.output == "wide" && slices.Contains(q.kinds, v1.NodeKind) {
 		p.peers = fetchPeers(c.Context, s, "")
 	}
+	if q.showsTasks() {
+		related, _, err := s.Only(q.relatedKinds()...).List(c.Context)
+		if err != nil {
+			return err
+		}
+		q.rollouts = newRolloutIndex(related)
+	}
 	if len(objects) > 0 || len(missing) == 0 {
 		if err := printObjects(p, q, objects); err != nil {
 			return err
@@ -287,6 +303,9 @@ func printTables(p *program, q *query, objects []meta.Object) {
 // table returns a head and a row for each object of a kind.
 func (q *query) table(k *meta.Kind, own []meta.Object, now time.Time) table {
 	t := table{tableHead(k, q.output == "wide")}
+	if k == v1.TaskKind && q.output == "wide" {
+		t[0] = append(t[0], rolloutColumns...)
+	}
 	for _, o := range own {
 		t = append(t, q.row(k, o, now))
 	}
@@ -297,7 +316,12 @@ func (q *query) table(k *meta.Kind, own []meta.Object, now time.Time) table {
 }
 
 func (q *query) row(k *meta.Kind, o meta.Object, now time.Time) []string {
-	r := tableRow(k, o, q.prefix(k), q.output == "wide", now)
+	var r []string
+	if t, ok := o.(*v1.Task); ok {
+		r = q.rollouts.row(t, q.prefix(k), q.output == "wide", now)
+	} else {
+		r = tableRow(k, o, q.prefix(k), q.output == "wide", now)
+	}
 	if !q.labels {
 		return r
 	}

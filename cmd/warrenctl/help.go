@@ -16,7 +16,7 @@ var topics embed.FS
 
 func helpCommand(p *program) *cli.Command {
 	return &cli.Command{
-		Name: "help", Usage: "show help for a verb or topic", ArgsUsage: "[VERB|TOPIC]",
+		Name: "help", Usage: "show help for a verb or topic", ArgsUsage: "[VERB [VERB]|TOPIC]",
 		Action: func(c *cli.Context) error {
 			word := c.Args().First()
 			if word == "" {
@@ -25,6 +25,12 @@ func helpCommand(p *program) *cli.Command {
 			verb := c.App.Command(word)
 			text, guide := Topic(word)
 			switch {
+			case verb != nil && len(verb.Subcommands) > 0 && c.Args().Len() > 1:
+				l, err := parseArgs(c.App, []string{word, c.Args().Get(1), "--help"})
+				if err != nil {
+					return err
+				}
+				return printUsage(p, c.App, l)
 			case verb != nil && guide: // such as cluster
 				p.printf("%s\n", text)
 				return printUsage(p, c.App, &commandLine{command: verb})

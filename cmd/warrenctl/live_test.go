@@ -198,7 +198,7 @@ func TestWatchGoesOn(t *testing.T) {
 		"web         Replicated   0/2         2           -           a:1         0s\n" +
 		"web         Replicated   1/2         2           -           a:1         0s\n" +
 		"web         Replicated   2/2         2           -           a:1         0s\n" +
-		"old         Deleted\n" +
+		"old         Deleted      -           -           -           -           -\n" +
 		"new         Replicated   0/1         1           -           a:1         0s\n"
 	if got := n.out.String(); got != want {
 		t.Errorf("printed\n%s\nwant\n%s", got, want)

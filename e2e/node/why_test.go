@@ -140,8 +140,8 @@ func TestWhy(t *testing.T) {
 		})
 	}
 	t.Run("healthy", func(t *testing.T) {
-		w.Apply(service("well", image+"replicas: 2"), "--wait")
-		w.awaitWhy("service/well", "is well: all of its 2 tasks run")
+		w.Apply(service("fine", image+"replicas: 2"), "--wait")
+		w.awaitWhy("service/fine", "is healthy: all of its 2 tasks run")
 	})
 	t.Run("refused manifests", func(t *testing.T) {
 		write(t, filepath.Join(manifests, "bad.yaml"), "kind: Nonsense\n")

@@ -55,6 +55,8 @@ const Manifests = "manifests"
 const (
 	OnLeader    = "leader"
 	OnEveryNode = "every node"
+	// Outside is a program of its own, whose store is the API. It can write only what users can.
+	Outside = "outside"
 )
 
 // Input is a kind that a controller reads.
@@ -133,6 +135,9 @@ func CheckContracts(kinds meta.Kinds, all []Contract) error {
 		if err := checkKinds(kinds, c); err != nil {
 			return err
 		}
+		if err := checkOutside(kinds, c); err != nil {
+			return err
+		}
 		for _, path := range expand(c.Writes) {
 			for _, other := range claims {
 				if overlap(other.path, path) {
@@ -177,6 +182,30 @@ func checkKinds(kinds meta.Kinds, c Contract) error {
 		}
 		if kind, _ := kinds.ByName(name); part && !hasField(kind, rest) {
 			return fmt.Errorf("contract of %s: writes %s, which is no field", c.Name, path)
+		}
+	}
+	return nil
+}
+
+// checkOutside rejects writes that the API does not take. It ignores some of them without an error, and the controller would repeat
+// those without end.
+func checkOutside(kinds meta.Kinds, c Contract) error {
+	if c.Runs != Outside {
+		return nil
+	}
+	if len(c.Finalizer) > 0 {
+		return fmt.Errorf("contract of %s: only Warren's own controllers have finalizers", c.Name)
+	}
+	for _, path := range expand(c.Writes) {
+		name, field, _ := strings.Cut(path, ".")
+		kind, _ := kinds.ByName(name)
+		allowed := kind.UserWrites || kind.UserRequests || kind.UserDeletes
+		if field != "" {
+			usersField := covers("spec", field) || field == "metadata.labels" || field == "metadata.annotations"
+			allowed = usersField && (kind.UserWritable() || kind.UserRequests)
+		}
+		if !allowed {
+			return fmt.Errorf("contract of %s: writes %s, which only Warren's own controllers can", c.Name, path)
 		}
 	}
 	return nil

@@ -95,10 +95,11 @@ func (v *Input) whyNoTasks(svc *v1.Service) string {
 	return "spec.replicas is 0"
 }
 
-// describeHealthy describes a service that is as it should be. It mentions restarts all the same.
+// describeHealthy describes a service whose tasks are all ready, which may be so only between two crashes.
 func (s *explainer) describeHealthy(tasks []*v1.Task) {
 	ended := 0
 	var troubled []*v1.Task
+	var named *v1.Task // in the cause
 	for _, t := range tasks {
 		if t.Status.Phase == v1.TaskComplete {
 			ended++
@@ -106,19 +107,23 @@ func (s *explainer) describeHealthy(tasks []*v1.Task) {
 			troubled = append(troubled, t)
 		}
 	}
-	switch {
+	switch t, restarts := s.restarting(tasks); {
+	case restarts >= manyRestarts:
+		s.setCause("keeps restarting: %s %s", t.Metadata.Name, s.describeTask(t))
+		s.addNextCommand(t)
+		named = t
 	case len(troubled) > 0:
-		t := troubled[0]
-		s.setCause("runs, but not as it should: %s %s%s", t.Metadata.Name, s.describeTask(t), others(len(troubled)-1))
+		named = troubled[0]
+		s.setCause("runs, but not as it should: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
 	case ended == 0:
-		s.setCause("is well: all of its %s run", count(len(tasks), "task"))
+		s.setCause("is healthy: all of its %s run", count(len(tasks), "task"))
 	case ended == len(tasks):
 		s.setCause("has done its work: all of its %s have ended as they should", count(ended, "task"))
 	default:
-		s.setCause("is well: of its %s %d run and %d have ended as they should", count(len(tasks), "task"), len(tasks)-ended, ended)
+		s.setCause("is healthy: of its %s %d run and %d have ended as they should", count(len(tasks), "task"), len(tasks)-ended, ended)
 	}
 	for _, t := range tasks {
-		if (t.Status.Restarts > 0 || slices.Contains(troubled[min(1, len(troubled)):], t)) && len(s.More) < maxTasks {
+		if t != named && (t.Status.Restarts > 0 || slices.Contains(troubled, t)) && len(s.More) < maxTasks {
 			s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
 		}
 	}

@@ -176,7 +176,7 @@ func TestScaledDown(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(replicas(2)))
 	r.run("web-1-1", "web-2-2")
-	r.says("Service", "web", "service/web is well: all of its 2 tasks run")
+	r.says("Service", "web", "service/web is healthy: all of its 2 tasks run")
 	r.as("key anna", r.web(replicas(1)))
 	r.says("Task", "web-2-2", "task/web-2-2 was removed 0s ago because service web wants 1 replica; key anna changed service/web: spec.replicas 2 -> 1 0s ago (revision 10)",
 		"reconciler decided it on revision 10 and committed it as revision 11")
@@ -277,7 +277,7 @@ func TestTroubleOfATaskThatRuns(t *testing.T) {
 	r.says("Task", "web-2-2", "task/web-2-2 runs on node n1 since 60s, but "+killed)
 	r.now = r.now.Add(time.Minute)
 	r.run("web-2-2")
-	r.says("Service", "web", "service/web is well: all of its 2 tasks run")
+	r.says("Service", "web", "service/web is healthy: all of its 2 tasks run")
 }
 
 // sudo tells what is in its way; the answer names the field that changes that.
@@ -300,7 +300,7 @@ func TestDone(t *testing.T) {
 	r.status("web-1-1", func(s *v1.TaskStatus) {
 		s.Phase, s.Ready, s.ExitCode, s.FinishedAt = v1.TaskComplete, false, &code, r.now
 	})
-	r.says("Service", "web", "service/web is well: of its 2 tasks 1 run and 1 have ended as they should")
+	r.says("Service", "web", "service/web is healthy: of its 2 tasks 1 run and 1 have ended as they should")
 	r.says("Task", "web-1-1", "task/web-1-1 has ended as it should, its process exited with code 0, 0s ago")
 	r.status("web-2-2", func(s *v1.TaskStatus) { s.Phase, s.Ready, s.ExitCode = v1.TaskComplete, false, &code })
 	r.says("Service", "web", "service/web has done its work: all of its 2 tasks have ended as they should")

@@ -1,0 +1,46 @@
+package why
+
+import (
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// A service keeps restarting if its tasks have been restarted manyRestarts times within restartPeriod.
+const (
+	manyRestarts  = 3
+	restartPeriod = 5 * time.Minute
+)
+
+// restarting returns the task with the most recent restarts, and the number of those of all tasks.
+func (v *Input) restarting(tasks []*v1.Task) (worst *v1.Task, total int) {
+	most := 0
+	for _, t := range tasks {
+		n := v.recentRestarts(t)
+		if total += n; n > most {
+			worst, most = t, n
+		}
+	}
+	return worst, total
+}
+
+// recentRestarts returns how often a running task has at least been restarted lately. Its status has the time of the last restart only,
+// and forgets failures as soon as a process has run for some seconds.
+func (v *Input) recentRestarts(t *v1.Task) int {
+	st := &t.Status
+	recent := func(at time.Time) bool { return v.Now.Sub(at) < restartPeriod }
+	switch {
+	case st.Restarts == 0 || st.Phase != v1.TaskRunning || !recent(st.StartedAt):
+		return 0
+	case st.ExitReason == lost: // a reboot restarts all tasks of a node, and is not their fault
+		return st.Failures
+	case v.Now.Sub(t.Metadata.Created) < time.Duration(st.Restarts)*restartPeriod/manyRestarts: // as often for all of its life
+		return st.Restarts
+	}
+	for _, e := range v.eventsAbout(t.Key()) {
+		if e.Spec.Reason == v1.ReasonCrashLoop && recent(e.Status.Last) {
+			return max(st.Failures, manyRestarts)
+		}
+	}
+	return max(st.Failures, 1)
+}
