@@ -133,7 +133,9 @@ func printTasks(p *program, o meta.Object, related []meta.Object) {
 			t[i] = append(t[i], cell)
 		}
 	}
-	addColumn("REVISION", rollouts.revision)
+	if slices.ContainsFunc(tasks, func(o meta.Object) bool { return rollouts.revision(o.(*v1.Task)) != "1" }) {
+		addColumn("REVISION", rollouts.revision)
+	}
 	addColumn("ROLE", rollouts.role)
 	addColumn("WHY", v1.TaskProblem)
 	printSection(p, t)

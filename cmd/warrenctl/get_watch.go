@@ -168,6 +168,9 @@ func (w *tableWatch) room(k *meta.Kind, column string) int {
 func (w *tableWatch) printChanges(changes []store.Change) error {
 	services := map[string]bool{}
 	for _, c := range changes {
+		if c.Object == nil && c.Key.Kind == v1.ServiceKind.Name {
+			w.q.rollouts.forget(c.Key.Name)
+		}
 		if name := w.q.rollouts.add(c.Object); name != "" {
 			services[name] = true
 		}

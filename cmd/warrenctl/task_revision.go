@@ -28,13 +28,11 @@ var rolloutColumns = []string{"REVISION", "ROLE"}
 // rolloutIndex knows what tasks do not say themselves: their revision, and their role in a rollout. The zero value knows nothing.
 type rolloutIndex struct {
 	services  map[string]*v1.Service
-	revisions map[serviceTemplate]int64
+	revisions map[string]map[string]int64 // numbers by service and template hash
 }
 
-type serviceTemplate struct{ service, hash string }
-
 func newRolloutIndex(objects []meta.Object) rolloutIndex {
-	x := rolloutIndex{services: map[string]*v1.Service{}, revisions: map[serviceTemplate]int64{}}
+	x := rolloutIndex{services: map[string]*v1.Service{}, revisions: map[string]map[string]int64{}}
 	for _, o := range objects {
 		x.add(o)
 	}
@@ -48,15 +46,28 @@ func (x rolloutIndex) add(o meta.Object) string {
 		x.services[o.Metadata.Name] = o
 		return o.Metadata.Name
 	case *v1.Revision:
-		x.revisions[serviceTemplate{o.Spec.Service, o.Spec.Hash}] = o.Spec.Number
+		if x.revisions[o.Spec.Service] == nil {
+			x.revisions[o.Spec.Service] = map[string]int64{}
+		}
+		x.revisions[o.Spec.Service][o.Spec.Hash] = o.Spec.Number
 		return o.Spec.Service
 	}
 	return ""
 }
 
+// forget drops a deleted service. Another one of its name counts its revisions from 1 again.
+func (x rolloutIndex) forget(service string) {
+	delete(x.services, service)
+	delete(x.revisions, service)
+}
+
 // revision returns the number of the revision of a task, or "" if it is not kept.
 func (x rolloutIndex) revision(t *v1.Task) string {
-	return countOrEmpty(x.revisions[serviceTemplate{t.Spec.Service, t.Spec.TemplateHash}])
+	numbers := x.revisions[t.Spec.Service]
+	if len(numbers) == 0 && x.services[t.Spec.Service] != nil {
+		return "1" // the first template is recorded only when there is a second one
+	}
+	return countOrEmpty(numbers[t.Spec.TemplateHash])
 }
 
 // role returns the role of a task, or "" if it is an ordinary one.
