@@ -101,7 +101,8 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	l.heartbeats, l.applied = heartbeats, applied
 	l.mu.Unlock()
 	all := registry.Leader{Node: m.Name, Liveness: heartbeats, Applied: applied, Members: &membership.Remover{Member: m.Member, Context: ctx},
-		Keys: pki.Rotation{Ring: keyring}, Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom}
+		DataKeys: &membership.DataKeys{Secrets: m.Secrets, Store: s, Kinds: v1.Kinds}, Keys: pki.Rotation{Ring: keyring},
+		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom}
 	l.addDeployments(&all, engine.Store)
 	engine.Controllers = all.Controllers()
 	defer l.Metrics.Engines.Add(engine)()
@@ -110,7 +111,6 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer stop()
-	work.Go(func() { membership.DataKeys{Secrets: m.Secrets, Store: s}.Rotate(ctx) })
 	work.Go(func() {
 		select {
 		case <-lockChange:
