@@ -149,7 +149,15 @@ func (r *Resource[S, T]) Validate(p *Problems) {
 			p.Add("metadata.name", "%s", why)
 		}
 	}
+	if m, ok := any(&r.Spec).(MetadataChecker); ok {
+		m.CheckMetadata(p, &r.Metadata)
+	}
 	any(&r.Spec).(Spec).Validate(p, "spec")
+}
+
+// MetadataChecker is a spec whose kind has further rules for labels or annotations.
+type MetadataChecker interface {
+	CheckMetadata(p *Problems, m *Metadata)
 }
 
 // NameChecker is a spec whose kind has further rules for names. CheckName returns why a name is not allowed, or "".

@@ -177,14 +177,14 @@ func (m *Pull) Host() host.Pull {
 
 // ToPullRequest returns a request for an image.
 func ToPullRequest(r host.PullRequest) *PullImageRequest {
-	return &PullImageRequest{Image: utf8(r.Image), Digest: utf8(r.Digest),
+	return &PullImageRequest{Image: utf8(r.Image), Digest: utf8(r.Digest), Registry: r.Registry,
 		Source: &ImageSource{Image: utf8(r.Source.Image), Addresses: r.Source.Addresses, Permit: r.Source.Permit}}
 }
 
 // Host is the inverse of ToPullRequest.
 func (r *PullImageRequest) Host() host.PullRequest {
 	s := r.GetSource()
-	return host.PullRequest{Image: r.GetImage(), Digest: r.GetDigest(),
+	return host.PullRequest{Image: r.GetImage(), Digest: r.GetDigest(), Registry: r.GetRegistry(),
 		Source: host.ImageSource{Image: s.GetImage(), Addresses: s.GetAddresses(), Permit: s.GetPermit()}}
 }
 

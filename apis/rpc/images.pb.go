@@ -23,6 +23,96 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ResolveElsewhereRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A full name, like docker.io/library/web:1.
+	Image         string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveElsewhereRequest) Reset() {
+	*x = ResolveElsewhereRequest{}
+	mi := &file_images_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveElsewhereRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveElsewhereRequest) ProtoMessage() {}
+
+func (x *ResolveElsewhereRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_images_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveElsewhereRequest.ProtoReflect.Descriptor instead.
+func (*ResolveElsewhereRequest) Descriptor() ([]byte, []int) {
+	return file_images_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ResolveElsewhereRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+type ResolveElsewhereResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if no node has got an answer.
+	Digest        string `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveElsewhereResponse) Reset() {
+	*x = ResolveElsewhereResponse{}
+	mi := &file_images_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveElsewhereResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveElsewhereResponse) ProtoMessage() {}
+
+func (x *ResolveElsewhereResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_images_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveElsewhereResponse.ProtoReflect.Descriptor instead.
+func (*ResolveElsewhereResponse) Descriptor() ([]byte, []int) {
+	return file_images_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ResolveElsewhereResponse) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 type LocateImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A full name, like docker.io/library/web:1, or a digest.
@@ -33,7 +123,7 @@ type LocateImageRequest struct {
 
 func (x *LocateImageRequest) Reset() {
 	*x = LocateImageRequest{}
-	mi := &file_images_proto_msgTypes[0]
+	mi := &file_images_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -45,7 +135,7 @@ func (x *LocateImageRequest) String() string {
 func (*LocateImageRequest) ProtoMessage() {}
 
 func (x *LocateImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_images_proto_msgTypes[0]
+	mi := &file_images_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -58,7 +148,7 @@ func (x *LocateImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateImageRequest.ProtoReflect.Descriptor instead.
 func (*LocateImageRequest) Descriptor() ([]byte, []int) {
-	return file_images_proto_rawDescGZIP(), []int{0}
+	return file_images_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *LocateImageRequest) GetImage() string {
@@ -80,7 +170,7 @@ type LocateImageResponse struct {
 
 func (x *LocateImageResponse) Reset() {
 	*x = LocateImageResponse{}
-	mi := &file_images_proto_msgTypes[1]
+	mi := &file_images_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -92,7 +182,7 @@ func (x *LocateImageResponse) String() string {
 func (*LocateImageResponse) ProtoMessage() {}
 
 func (x *LocateImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_images_proto_msgTypes[1]
+	mi := &file_images_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -105,7 +195,7 @@ func (x *LocateImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateImageResponse.ProtoReflect.Descriptor instead.
 func (*LocateImageResponse) Descriptor() ([]byte, []int) {
-	return file_images_proto_rawDescGZIP(), []int{1}
+	return file_images_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *LocateImageResponse) GetAddresses() []string {
@@ -126,14 +216,19 @@ var File_images_proto protoreflect.FileDescriptor
 
 const file_images_proto_rawDesc = "" +
 	"\n" +
-	"\fimages.proto\x12\twarren.v1\"*\n" +
+	"\fimages.proto\x12\twarren.v1\"/\n" +
+	"\x17ResolveElsewhereRequest\x12\x14\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\"2\n" +
+	"\x18ResolveElsewhereResponse\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\"*\n" +
 	"\x12LocateImageRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\"K\n" +
 	"\x13LocateImageResponse\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06permit\x18\x02 \x01(\tR\x06permit2Q\n" +
+	"\x06permit\x18\x02 \x01(\tR\x06permit2\xae\x01\n" +
 	"\x06Images\x12G\n" +
-	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
+	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse\x12[\n" +
+	"\x10ResolveElsewhere\x12\".warren.v1.ResolveElsewhereRequest\x1a#.warren.v1.ResolveElsewhereResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
 	file_images_proto_rawDescOnce sync.Once
@@ -147,16 +242,20 @@ func file_images_proto_rawDescGZIP() []byte {
 	return file_images_proto_rawDescData
 }
 
-var file_images_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_images_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_images_proto_goTypes = []any{
-	(*LocateImageRequest)(nil),  // 0: warren.v1.LocateImageRequest
-	(*LocateImageResponse)(nil), // 1: warren.v1.LocateImageResponse
+	(*ResolveElsewhereRequest)(nil),  // 0: warren.v1.ResolveElsewhereRequest
+	(*ResolveElsewhereResponse)(nil), // 1: warren.v1.ResolveElsewhereResponse
+	(*LocateImageRequest)(nil),       // 2: warren.v1.LocateImageRequest
+	(*LocateImageResponse)(nil),      // 3: warren.v1.LocateImageResponse
 }
 var file_images_proto_depIdxs = []int32{
-	0, // 0: warren.v1.Images.Locate:input_type -> warren.v1.LocateImageRequest
-	1, // 1: warren.v1.Images.Locate:output_type -> warren.v1.LocateImageResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
+	2, // 0: warren.v1.Images.Locate:input_type -> warren.v1.LocateImageRequest
+	0, // 1: warren.v1.Images.ResolveElsewhere:input_type -> warren.v1.ResolveElsewhereRequest
+	3, // 2: warren.v1.Images.Locate:output_type -> warren.v1.LocateImageResponse
+	1, // 3: warren.v1.Images.ResolveElsewhere:output_type -> warren.v1.ResolveElsewhereResponse
+	2, // [2:4] is the sub-list for method output_type
+	0, // [0:2] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -173,7 +272,7 @@ func file_images_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_images_proto_rawDesc), len(file_images_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,7 +21,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Images_Locate_FullMethodName = "/warren.v1.Images/Locate"
+	Images_Locate_FullMethodName           = "/warren.v1.Images/Locate"
+	Images_ResolveElsewhere_FullMethodName = "/warren.v1.Images/ResolveElsewhere"
 )
 
 // ImagesClient is the client API for Images service.
@@ -32,6 +33,8 @@ const (
 type ImagesClient interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(ctx context.Context, in *LocateImageRequest, opts ...grpc.CallOption) (*LocateImageResponse, error)
+	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
+	ResolveElsewhere(ctx context.Context, in *ResolveElsewhereRequest, opts ...grpc.CallOption) (*ResolveElsewhereResponse, error)
 }
 
 type imagesClient struct {
@@ -52,6 +55,16 @@ func (c *imagesClient) Locate(ctx context.Context, in *LocateImageRequest, opts 
 	return out, nil
 }
 
+func (c *imagesClient) ResolveElsewhere(ctx context.Context, in *ResolveElsewhereRequest, opts ...grpc.CallOption) (*ResolveElsewhereResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveElsewhereResponse)
+	err := c.cc.Invoke(ctx, Images_ResolveElsewhere_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ImagesServer is the server API for Images service.
 // All implementations must embed UnimplementedImagesServer
 // for forward compatibility.
@@ -60,6 +73,8 @@ func (c *imagesClient) Locate(ctx context.Context, in *LocateImageRequest, opts 
 type ImagesServer interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error)
+	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
+	ResolveElsewhere(context.Context, *ResolveElsewhereRequest) (*ResolveElsewhereResponse, error)
 	mustEmbedUnimplementedImagesServer()
 }
 
@@ -72,6 +87,9 @@ type UnimplementedImagesServer struct{}
 
 func (UnimplementedImagesServer) Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Locate not implemented")
+}
+func (UnimplementedImagesServer) ResolveElsewhere(context.Context, *ResolveElsewhereRequest) (*ResolveElsewhereResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveElsewhere not implemented")
 }
 func (UnimplementedImagesServer) mustEmbedUnimplementedImagesServer() {}
 func (UnimplementedImagesServer) testEmbeddedByValue()                {}
@@ -112,6 +130,24 @@ func _Images_Locate_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Images_ResolveElsewhere_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveElsewhereRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImagesServer).ResolveElsewhere(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Images_ResolveElsewhere_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImagesServer).ResolveElsewhere(ctx, req.(*ResolveElsewhereRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Images_ServiceDesc is the grpc.ServiceDesc for Images service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -122,6 +158,10 @@ var Images_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Locate",
 			Handler:    _Images_Locate_Handler,
+		},
+		{
+			MethodName: "ResolveElsewhere",
+			Handler:    _Images_ResolveElsewhere_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -22,7 +22,7 @@ var (
 	DeliveryKind  = meta.Define[DeliverySpec, DeliveryStatus](meta.Kind{Plural: "deliveries", Columns: deliveryColumns, Index: deliveryIndex})
 	TaskKind      = meta.Define[TaskSpec, TaskStatus](meta.Kind{Short: []string{"ta"}, Columns: taskColumns, Index: taskIndex, UserDeletes: true, HostedOn: taskHostedOn})
 	RevisionKind  = meta.Define[RevisionSpec, RevisionStatus](meta.Kind{Short: []string{"rev"}, Columns: revisionColumns, Index: revisionIndex})
-	ImageCopyKind = meta.Define[ImageCopySpec, ImageCopyStatus](meta.Kind{Plural: "imagecopies", Columns: imageCopyColumns})
+	ImageCopyKind = meta.Define[ImageCopySpec, ImageCopyStatus](meta.Kind{Plural: "imagecopies", Columns: imageCopyColumns, UserDeletes: true})
 	VIPKind       = meta.Define[VIPSpec, VIPStatus](meta.Kind{Columns: vipColumns, Index: vipIndex})
 	GitSourceKind = meta.Define[GitSourceSpec, GitSourceStatus](meta.Kind{Short: []string{"git"}, Columns: gitSourceColumns, UserWrites: true})
 	BundleKind    = meta.Define[BundleSpec, BundleStatus](meta.Kind{Columns: bundleColumns, UserWrites: true})

@@ -152,6 +152,10 @@ type ServiceImage struct {
 	Digest string `json:"digest,omitempty"`
 	// Platforms are the platforms of the image, like linux/amd64.
 	Platforms []string `json:"platforms,omitempty"`
+	// Containers are the tags of init containers and sidecars with what they resolved to. Since 0.2.1.
+	Containers PinnedImages `json:"containers,omitempty"`
+	// Fallback says why a tag was resolved from the cache of the cluster, and not by its registry. Since 0.2.1.
+	Fallback string `json:"fallback,omitempty"`
 }
 
 // Conditions of a Service.

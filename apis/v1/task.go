@@ -23,7 +23,7 @@ type TaskSpec struct {
 	// TemplateHash identifies the template of the task.
 	TemplateHash string `json:"templateHash"`
 	TaskTemplate
-	// ImageDigest pins the image. It is empty in the first task of a template, which resolves the image.
+	// ImageDigest pins the image. It is empty in the first task of a template if that has to resolve the tag.
 	ImageDigest string `json:"imageDigest,omitempty"`
 	// Platforms are the platforms of the image, like linux/amd64; empty while unknown.
 	Platforms []string `json:"platforms,omitempty"`
@@ -87,6 +87,10 @@ type TaskStatus struct {
 	// ImageDigest is the digest of the running image, Platforms are its platforms.
 	ImageDigest string   `json:"imageDigest,omitempty"`
 	Platforms   []string `json:"platforms,omitempty"`
+	// ContainerImages are the tags of init containers and sidecars with what they resolved to. Since 0.2.1.
+	ContainerImages PinnedImages `json:"containerImages,omitempty"`
+	// ImageFallback says why a tag was resolved from the cache of the cluster, and not by its registry. Since 0.2.1.
+	ImageFallback string `json:"imageFallback,omitempty"`
 	// Address is the IP address of the task.
 	Address string `json:"address,omitempty"`
 	// Devices are the devices that the task has now: paths on the node, or full names of CDI. Since 0.2.

@@ -342,7 +342,7 @@ func NamesImage(t *Task, image string) bool {
 			return true
 		}
 	}
-	return t.Spec.ImageDigest == image || names(t.Spec.Image)
+	return t.Spec.ImageDigest == image || names(t.Spec.Image) || pinsImage(t, image)
 }
 
 // HasImage reports whether a node has the image of a task.

@@ -25,7 +25,7 @@ func applyCommand(p *program) *cli.Command {
 		Flags: slices.Concat(fileFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "show what would happen without changing anything"},
 			&cli.BoolFlag{Name: "wait", Usage: "wait until all tasks of the applied services are up to date, and pruned objects are gone"},
-			timeoutFlag(sinceProgress),
+			timeoutFlag(sinceProgress), pullFlag(),
 			&cli.BoolFlag{Name: "force", Usage: "prune even if that deletes more than half of the set"},
 			&cli.DurationFlag{Name: "confirm", Usage: "undo the change after `TIME`, such as 10m, unless it is confirmed with warrenctl confirm"},
 		}, setFlags(), composeFlags()),
@@ -50,6 +50,10 @@ func runApply(p *program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	images, err := pullForApply(p, c, s, objects)
+	if err != nil {
+		return err
+	}
 	plan, err := manifest.Apply(c.Context, writableKinds(s), objects, o)
 	if err != nil {
 		return withApplyHint(err)
@@ -70,8 +74,8 @@ func runApply(p *program, c *cli.Context) error {
 			}
 		}
 	}
-	if !c.Bool("wait") {
-		return nil
+	if err := images.finish(c, plan); err != nil || !c.Bool("wait") {
+		return err
 	}
 	return waitForPlan(p, c.Context, s, plan, timeoutOf(c))
 }
@@ -102,6 +106,7 @@ func waitForPlan(p *program, ctx context.Context, s *client.Store, plan manifest
 			kept = append(kept, step.Key)
 		}
 	}
+	defer warnCachedImages(p, ctx, s, kept)
 	began := time.Now()
 	if err := newRolloutWaiter(p, kept).run(ctx, watchServices(s), most); err != nil || len(gone.keys) == 0 {
 		return err
@@ -171,7 +176,7 @@ func applyOptions(p *program, c *cli.Context) (manifest.Options, error) {
 	if c.IsSet("confirm") && (o.Confirm < v1.MinTrial || o.Confirm > v1.MaxTrial) {
 		return o, usagef("--confirm %s is out of range; the range is %s to %s", o.Confirm, meta.Duration(v1.MinTrial), meta.Duration(v1.MaxTrial))
 	}
-	return o, nil
+	return o, checkPullFlag(c)
 }
 
 // setName returns the name of the applied file or directory, without its extension.

@@ -48,6 +48,8 @@ func serviceLines(s *v1.Service) [][2]string {
 		{"tasks", fmt.Sprintf("%d of %d ready, %d updated", st.Ready, st.Desired, st.Updated)},
 		{"image", s.Spec.Image},
 		{"digest", st.Image.Digest},
+		{"pull policy", string(v1.PullPolicyOf(&s.Metadata, ""))},
+		{"image cache", st.Image.Fallback},
 		{"readiness", formatReadiness(s.Spec.Readiness)},
 		{"node loss", formatNodeLoss(s.Spec.NodeLoss)},
 		{"stays on", strings.Join(slices.DeleteFunc(slices.Clone(st.Nodes), func(node string) bool { return node == "" }), ", ")},

@@ -22,13 +22,14 @@ func imageCommand(p *program) *cli.Command {
 			})}
 	}
 	return &cli.Command{
-		Name: "image", Usage: "import, list, pin and delete images on a node", ArgsUsage: "import|list|pin|unpin|rm ...",
+		Name: "image", Usage: "import, pull, list, pin and delete images on a node", ArgsUsage: "import|pull|list|pin|unpin|rm ...",
 		Subcommands: []*cli.Command{
 			{Name: "import", Usage: "import images from OCI or docker archives", ArgsUsage: "FILE|DIR|-...", Action: p.connected(importImages),
 				Description: "Archives can be compressed (gzip, zstd, xz, bzip2). An OCI layout can also be a directory.",
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "bring them to every node at once, not only when tasks need them"},
 					&cli.BoolFlag{Name: "pin", Usage: "never delete them when the disk fills up"},
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the image, if the archive has only one, instead of the name in the archive"}, nodeFlag()}},
+			imagePullCommand(p),
 			{Name: "list", Aliases: []string{"ls"}, Usage: "list the images on the node", Flags: node,
 				Action: p.connected(listImages)},
 			pin("pin", "never delete images when the disk fills up", true), pin("unpin", "allow pinned images to be deleted again", false),

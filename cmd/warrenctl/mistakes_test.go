@@ -60,6 +60,7 @@ var right = map[string]struct {
 	"graph":                  {"", true},
 	"image import":           {"FILE", true},
 	"image list":             {"", true},
+	"image pull":             {"registry.example/web:1", true},
 	"image rm":               {"warren.io/hello:1", true},
 	"image tag":              {"warren.io/hello:1 shop/web:2", true},
 	"image pin":              {"warren.io/hello:1", true},

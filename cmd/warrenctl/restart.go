@@ -1,6 +1,7 @@
 package warrenctl
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -53,17 +54,23 @@ func restartSelection(c *cli.Context) (*selection, error) {
 }
 
 func runRestart(p *program, c *cli.Context, s *client.Store, keys []meta.Key) error {
+	before, err := requestRestart(p, c.Context, s, keys)
+	if err != nil || !c.Bool("wait") {
+		return err
+	}
+	defer warnCachedImages(p, c.Context, s, keys)
+	w := newRolloutWaiter(p, keys)
+	w.oldTemplates = before
+	return w.run(c.Context, watchServices(s), timeoutOf(c))
+}
+
+// requestRestart gives services a new template hash, and returns the ones that they had.
+func requestRestart(p *program, ctx context.Context, s *client.Store, keys []meta.Key) (map[meta.Key]string, error) {
 	before := map[meta.Key]string{}
-	err := modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
+	return before, modify(p, ctx, s, keys, func(o meta.Object) (string, error) {
 		svc := o.(*v1.Service)
 		before[o.Key()] = svc.Status.Image.Template
 		svc.Metadata.Annotate(v1.AnnotationRestartedAt, p.now().UTC().Format(time.RFC3339Nano))
 		return "restarting", nil
 	})
-	if err != nil || !c.Bool("wait") {
-		return err
-	}
-	w := newRolloutWaiter(p, keys)
-	w.oldTemplates = before
-	return w.run(c.Context, watchServices(s), timeoutOf(c))
 }

@@ -322,6 +322,14 @@ func (s *someImages) PullImage(ctx context.Context, r host.PullRequest, progress
 	return all[0], progress(host.Pull{Name: r.Image, Phase: host.PullFetching, Done: all[0].Size / 2, Total: all[0].Size})
 }
 
+// ResolveImage knows one registry, in which all tags mean the same.
+func (*someImages) ResolveImage(_ context.Context, ref string) (string, error) {
+	if !strings.HasPrefix(ref, "registry.example/") {
+		return "", errors.New("the registry does not answer")
+	}
+	return "sha256:" + strings.Repeat("b", 64), nil
+}
+
 func (s *someImages) TagImage(_ context.Context, ref, name string) (string, error) {
 	if s.gone || ref != "warren.io/hello:1" {
 		return "", fmt.Errorf("tag image %s: %w", ref, host.ErrNotFound)

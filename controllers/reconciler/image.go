@@ -15,7 +15,7 @@ func (d *planner) resolveImage() {
 		d.status.PreviousImages = prependImage(d.status.PreviousImages, d.image.Digest)
 		d.image = v1.ServiceImage{Template: d.hash}
 		if r := d.history.of(d.hash); r != nil { // a restored template keeps its digest
-			d.image = v1.ServiceImage{Template: d.hash, Digest: r.Status.Image.Digest, Platforms: r.Status.Image.Platforms}
+			d.image.Digest, d.image.Platforms, d.image.Containers = r.Status.Image.Digest, r.Status.Image.Platforms, r.Status.Image.Containers
 		}
 		if _, digest, ok := strings.Cut(d.svc.Spec.Image, "@"); ok {
 			d.image.Digest = digest
@@ -23,15 +23,19 @@ func (d *planner) resolveImage() {
 	}
 	live := d.liveTasks()
 	if now := movedTag(live, d.hash, d.image.Digest); now != "" {
-		d.image.Digest, d.image.Platforms = now, nil
+		// What a registry has under the name of an imported image is somebody else's.
+		if now = cmp.Or(d.importedDigest(d.svc.Spec.Image), now); now != d.image.Digest {
+			d.image.Digest, d.image.Platforms = now, nil
+		}
 	}
 	for _, t := range live {
 		if d.outdated(t) {
 			continue
 		}
-		if d.image.Digest == "" {
-			d.image.Digest = t.Status.ImageDigest
+		if d.image.Digest == "" && t.Status.ImageDigest != "" { // even one that was given the digest has to find out the platforms
+			d.image.Digest = cmp.Or(t.Spec.ImageDigest, t.Status.ImageDigest)
 		}
+		d.learnTags(t)
 		if len(d.image.Platforms) == 0 {
 			d.image.Platforms = t.Status.Platforms
 		} else if t.Status.Reason == v1.ReasonPlatformMismatch { // of another container of the task

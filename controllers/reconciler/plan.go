@@ -21,6 +21,8 @@ type observed struct {
 	room   int // how many objects may be written
 	on     func(node string) []*v1.Task
 	volume func(name string) (*v1.Volume, bool)
+	// imageCopy may be nil.
+	imageCopy func(name string) (*v1.ImageCopy, bool)
 	// allVolumes is a function because only a new service needs the list.
 	allVolumes func() []*v1.Volume
 	up         *Uptimes

@@ -30,6 +30,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Config", Dependents: servicesUsing},
 			{Kind: "Volume", Dependents: volumeUsers},
 			{Kind: "Revision", Items: control.NoItems},
+			{Kind: "ImageCopy", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
@@ -73,6 +74,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	w := observed{svc: is, all: tasks, nodes: control.List[v1.Node](tx), now: tx.Now(), room: tx.Room() - own, up: c.Up, dependencies: supply,
 		on: func(node string) []*v1.Task { return control.Where[v1.Task](tx, v1.ByNode, node) }}
 	w.volume = func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
+	w.imageCopy = func(name string) (*v1.ImageCopy, bool) { return control.Get[v1.ImageCopy](tx, name) }
 	w.allVolumes = func() []*v1.Volume { return control.List[v1.Volume](tx) }
 	w.mounted = mountedBy(tx, is, tasks)
 	p := makePlan(w)

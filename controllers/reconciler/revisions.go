@@ -103,6 +103,7 @@ func revisionOf(tx *control.Tx, svc *v1.Service, t *v1.Task) *v1.Revision {
 // servedBy returns the status of a revision according to one of its tasks.
 func servedBy(t *v1.Task) v1.RevisionStatus {
 	image := v1.ServiceImage{Template: t.Spec.TemplateHash, Digest: cmp.Or(t.Spec.ImageDigest, t.Status.ImageDigest), Platforms: t.Spec.Platforms}
+	image.Containers = t.Status.ContainerImages
 	if len(image.Platforms) == 0 {
 		image.Platforms = t.Status.Platforms
 	}

@@ -29,6 +29,7 @@ func (d *planner) newTask(s slot) *v1.Task {
 		TemplateHash: d.hash, TaskTemplate: *meta.CloneOf(&d.svc.Spec.TaskTemplate),
 		ImageDigest: d.image.Digest, Platforms: d.image.Platforms, Sources: d.sources,
 	}
+	d.pinImages(t)
 	d.mount(t, s, d.perSlot)
 	d.giveEarlier(t, s)
 	d.mountImageVolumes(t, s)

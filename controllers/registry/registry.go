@@ -3,13 +3,14 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backups"
 	"warren.io/warren/controllers/agent/imagecopies"
-	"warren.io/warren/controllers/agent/images"
+	agentimages "warren.io/warren/controllers/agent/images"
 	"warren.io/warren/controllers/agent/mesh"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/serviceproxy"
@@ -18,6 +19,7 @@ import (
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/authority"
 	"warren.io/warren/controllers/events"
+	"warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/managers"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/controllers/reconciler"
@@ -53,6 +55,7 @@ func (l Leader) Controllers() []control.Controller {
 		vip.Controller{Applied: l.Applied},
 		events.Controller{},
 		l.Secrets,
+		images.Controller{},
 		slots.Controller{},
 		volumes.Controller{},
 		writers.Controller{Expiring: &writers.ExpiringLeases{}, From: l.WritersFrom},
@@ -74,7 +77,8 @@ type Agent struct {
 	Connections  host.Conntrack
 	Applied      func(turn int64) // see serviceproxy.Controller
 	Images       host.ImageRetainer
-	Copies       host.ImageCopies // of a manager
+	Copies       host.ImageCopies  // of a manager
+	Collected    *images.Collected // of a manager; may be nil
 	Volumes      host.Volumes
 	Snapshots    host.SnapshotScheduler
 	Backups      host.BackupScheduler
@@ -90,13 +94,13 @@ func (a Agent) Controllers() []control.Controller {
 		mesh.Controller{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections},
-		images.Controller{Host: a.Images},
+		agentimages.Controller{Host: a.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes},
 		snapshots.Controller{Node: node, Host: a.Snapshots},
 		backups.Controller{Node: node, Host: a.Backups},
 	}
 	if a.Node.Role != v1.RoleWorker {
-		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies})
+		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))
 	}
 	for i, c := range all {
 		all[i] = ofCluster{c, a.Cluster}
@@ -120,11 +124,13 @@ func (c ofCluster) Reconcile(ctx context.Context, tx *control.Tx, name string) (
 
 // Contracts returns the contracts of all controllers.
 func Contracts() []control.Contract {
-	return append(contracts(Leader{}.Controllers()), AgentContracts()...)
+	return append(contracts(Leader{}.Controllers()), contracts(Agent{}.Controllers())...)
 }
 
 // AgentContracts returns the contracts of the controllers that run on every node: what a worker may write.
-func AgentContracts() []control.Contract { return contracts(Agent{}.Controllers()) }
+func AgentContracts() []control.Contract {
+	return contracts(Agent{Node: agentnode.Controller{Role: v1.RoleWorker}}.Controllers())
+}
 
 func contracts(all []control.Controller) []control.Contract {
 	out := make([]control.Contract, len(all))

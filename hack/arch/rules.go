@@ -95,7 +95,8 @@ var layers = map[string][]string{
 		"runtime/uplink", "runtime/why",
 	},
 	"runtime/node/agent": {
-		"apis/*", "controllers/agent/*", "controllers/registry", "runtime/control", "runtime/encryption", "runtime/host", "runtime/host/backups",
+		"apis/*", "controllers/agent/*", "controllers/images", "controllers/registry", "runtime/control", "runtime/encryption", "runtime/host",
+		"runtime/host/backups",
 		"runtime/host/containerd/*", "runtime/host/dns", "runtime/host/netif", "runtime/host/network", "runtime/host/nftables/*",
 		"runtime/host/systemd", "runtime/host/wireguard", "runtime/node/diskspace", "runtime/node/metrics", "runtime/pki", "runtime/server",
 		"runtime/store",

@@ -56,6 +56,12 @@ func (h Host) TagImage(ctx context.Context, image, name string) (string, error) 
 	return r.GetName(), h.conn.explain(ctx, err)
 }
 
+// ResolveImage implements host.Images.
+func (h Host) ResolveImage(ctx context.Context, image string) (string, error) {
+	r, err := h.api.ResolveImage(ctx, &rpc.ResolveImageRequest{Image: image})
+	return r.GetDigest(), h.conn.explain(ctx, err)
+}
+
 // PullImage implements host.Images.
 func (h Host) PullImage(ctx context.Context, r host.PullRequest, progress func(host.Pull) error) (host.Image, error) {
 	var image host.Image

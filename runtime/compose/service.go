@@ -64,10 +64,18 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 		}
 	}
 	o.Metadata.Annotate(v1.AnnotationCompose, mode(s.Deploy))
+	if policy := pullPolicies[s.PullPolicy]; policy != "" {
+		o.Metadata.Annotate(v1.AnnotationPullPolicy, string(policy))
+	}
 	if len(s.Labels) > 0 {
 		c.warn(at("services", s.Name, "labels"), "are annotations here; programs that read them from Docker, like Traefik, do not find them")
 	}
 	return o
+}
+
+// pullPolicies are the values of pull_policy that differ from the default. Warren neither builds images nor pulls them by the clock.
+var pullPolicies = map[string]v1.PullPolicy{
+	"always": v1.PullAlways, "missing": v1.PullIfNotPresent, "if_not_present": v1.PullIfNotPresent, "never": v1.PullNever,
 }
 
 func set[M ~map[string]V, V any](m *M, name string, value V) {

@@ -53,8 +53,10 @@ type Task struct {
 	// Reason ImageVolumes.
 	NeedsImageVolumes bool
 
-	Template    v1.TaskTemplate   // image, command, resources ... as the user wrote them
-	ImageDigest string            // pinned digest "sha256:...", or "" to resolve Template.Image here
+	Template    v1.TaskTemplate // image, command, resources ... as the user wrote them
+	ImageDigest string          // pinned digest "sha256:...", or "" to resolve Template.Image here
+	PullPolicy  v1.PullPolicy
+	LastDigest  string            // what the tag meant last in the cluster, for the case that no registry answers; may be ""
 	Labels      map[string]string // of the container
 	// Sources are the Secrets and Configs that the template names, in its order. A new version replaces the files of mounts that follow their
 	// source while the task runs; everything else uses it from the next attempt.
@@ -114,6 +116,7 @@ type State struct {
 	Phase             Phase
 	Reason, Message   string   // while it is Running: why it is not ready
 	ImageDigest       string   // what Template.Image resolved to, "" while unknown
+	ImageFallback     string   // why the tag was resolved from the cache and not by its registry; known until warren ends
 	Platforms         []string // of the image, e.g. "linux/amd64", "linux/arm64"; nil while unknown
 	Unmounted         []string // volumes of the image at which the template has no mount; nil while unknown
 	Address           netip.Addr

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -22,14 +23,21 @@ type Images interface {
 	PinImage(ctx context.Context, ref string, pinned bool) error
 	// TagImage gives an image, found by name or digest, another name, and returns the full name.
 	TagImage(ctx context.Context, ref, name string) (string, error)
-	// PullImage fetches an image from other nodes, never from a registry, and calls progress now and then. It does nothing if the image is here.
+	// ResolveImage returns what a tag means in its registry now. It uses the logins of the node, and that of a task that names the image.
+	ResolveImage(ctx context.Context, ref string) (digest string, err error)
+	// PullImage fetches an image from other nodes, and calls progress now and then. It does nothing if the image is here.
 	PullImage(ctx context.Context, r PullRequest, progress func(Pull) error) (Image, error)
 }
+
+// ErrImported means that the image of a registry would replace one that may exist nowhere else.
+var ErrImported = errors.New("an image was pushed to the cluster or imported under that name, and goes before that of the registry")
 
 // PullRequest says which image to fetch from other nodes.
 type PullRequest struct {
 	Image  string // name or digest
 	Digest string // what the name refers to; "": what it refers to on other nodes
+	// Registry fetches from the registry what no other node has. It needs the Digest that ResolveImage has returned.
+	Registry bool
 	// AllPlatforms fetches the variants for other machines, too, as far as other nodes have them.
 	AllPlatforms bool
 	// Source is where to get it; the zero value means that this node asks a manager.

@@ -13,6 +13,7 @@ import (
 // container converts a container of a pod. The first one becomes the task itself, which has more fields than the others.
 func (c *converter) container(w *workload, n *yaml.Node, path string, first bool) v1.Container {
 	var out v1.Container
+	var policy v1.PullPolicy
 	x := &w.service.Spec
 	if ports := manifest.Child(n, "ports"); ports != nil { // probes refer to them by name
 		c.each(func(_ int, n *yaml.Node, path string) {
@@ -22,7 +23,7 @@ func (c *converter) container(w *workload, n *yaml.Node, path string, first bool
 		})(ports, path+".ports")
 	}
 	known := fields{"name": into(c, &out.Name), "image": into(c, &out.Image), "command": into(c, &out.Command), "args": into(c, &out.Args), "workingDir": into(c, &out.WorkingDir),
-		"tty": into(c, &out.TTY), "ports": nil, "imagePullPolicy": nil, "terminationMessagePath": nil, "terminationMessagePolicy": nil,
+		"tty": into(c, &out.TTY), "ports": nil, "imagePullPolicy": into(c, &policy), "terminationMessagePath": nil, "terminationMessagePolicy": nil,
 		"env":          c.each(func(_ int, n *yaml.Node, path string) { out.Env = append(out.Env, c.env(n, path)) }),
 		"envFrom":      c.each(func(_ int, n *yaml.Node, path string) { out.Env = append(out.Env, c.envFrom(n, path)...) }),
 		"volumeMounts": c.each(func(_ int, n *yaml.Node, path string) { out.Mounts = append(out.Mounts, c.mount(w, n, path)) }),
@@ -50,6 +51,17 @@ func (c *converter) container(w *workload, n *yaml.Node, path string, first bool
 		}
 	}
 	c.read(n, path, known)
+	name := out.Name
+	if first {
+		name = ""
+	}
+	switch policy {
+	case "", v1.PullAlways: // the default here: as in Kubernetes, applying the same manifest again pulls nothing
+	case v1.PullIfNotPresent, v1.PullNever:
+		w.service.Metadata.Annotate(v1.PullPolicyKey(name), string(policy))
+	default:
+		c.refuse(n, path+".imagePullPolicy", "%q is not allowed; use one of Always, IfNotPresent, Never", policy)
+	}
 	return out
 }
 

@@ -43,7 +43,7 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 	if ip, err := netip.ParseAddr(nodeaddr.Host(n.AdvertiseFlag)); err == nil && ip.IsGlobalUnicast() { // who reaches the API there may reach the mesh
 		options.Mesh.Endpoints = append(slices.Clip(options.Mesh.Endpoints), netip.AddrPortFrom(ip, uint16(options.Mesh.Port)))
 	}
-	options.Registry.Peers = n.hosts.ImagePeers.Find
+	options.Registry.Peers, options.Registry.Elsewhere = n.hosts.ImagePeers.Find, n.resolveElsewhere
 	data := volumeData{n}
 	return agent.Config{
 		Options: options, Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, KeysDir: n.id.KeysDir(),
@@ -65,11 +65,8 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 
 // hostEvent takes what people should know about this machine.
 func (n *node) hostEvent(e host.Event) {
-	switch e.Reason {
-	case host.ReasonImageDamaged:
+	if e.Reason == host.ReasonImageDamaged {
 		n.imageDir.Trigger() // an archive may have what is missing
-	case host.ReasonImagesRemoved:
-		n.Go(func() { n.hosts.ImageRecords.Collected(n.ctx, e.Images) })
 	}
 	n.events.enqueue(e)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
@@ -32,6 +33,27 @@ func (n *node) newImagePeers() *imagepeers.Peers {
 			}
 			return n.hosts.WithImage(ctx, n.id.Name, image)
 		}}
+}
+
+// elsewhereTimeout is longer than a manager waits for other nodes.
+const elsewhereTimeout = 15 * time.Second
+
+// resolveElsewhere returns what other nodes hear from the registry about a tag, or "".
+func (n *node) resolveElsewhere(ctx context.Context, image string) (digest string) {
+	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
+	defer cancel()
+	var err error
+	switch {
+	case n.disconnected():
+	case n.id.IsWorker():
+		digest, err = n.worker.uplink.Conn.ResolveElsewhere(ctx, image)
+	default:
+		digest, err = n.hosts.ResolveElsewhere(ctx, n.id.Name, image)
+	}
+	if err != nil {
+		n.Log.V(1).Info("cannot have other nodes resolve a tag", "image", image, "cause", err.Error())
+	}
+	return digest
 }
 
 // newImageRecords returns how this node records in the store which images people have imported. A worker does not.

@@ -194,6 +194,8 @@ func (f *fakeImages) ListImages(context.Context) ([]host.Image, error) {
 		Platforms: []string{"linux/amd64"}, Created: time.Unix(1, 2).UTC(), Pinned: f.pinned, Status: "Incomplete"}}, nil
 }
 
+func (*fakeImages) ResolveImage(context.Context, string) (string, error) { return "sha256:a", nil }
+
 func (f *fakeImages) PinImage(_ context.Context, ref string, pinned bool) error {
 	if ref != "hello:1" {
 		return fmt.Errorf("pin image %s: %w", ref, host.ErrNotFound)

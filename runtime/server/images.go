@@ -28,6 +28,28 @@ func (s imagesServer) Locate(ctx context.Context, r *rpc.LocateImageRequest) (*r
 	return s.config.Hosts.WithImage(ctx, access.CallerOf(ctx).Name, r.GetImage())
 }
 
+// ResolveElsewhere implements the API.
+func (s imagesServer) ResolveElsewhere(ctx context.Context, r *rpc.ResolveElsewhereRequest) (*rpc.ResolveElsewhereResponse, error) {
+	if s.config.Hosts == nil {
+		return nil, notServed("images of other nodes")
+	}
+	if err := s.access.CheckImage(ctx, r.GetImage()); err != nil {
+		return nil, err
+	}
+	digest, err := s.config.Hosts.ResolveElsewhere(ctx, access.CallerOf(ctx).Name, r.GetImage())
+	return &rpc.ResolveElsewhereResponse{Digest: digest}, err
+}
+
+// ResolveImage implements the API.
+func (s warrenServer) ResolveImage(ctx context.Context, r *rpc.ResolveImageRequest) (*rpc.ResolveImageResponse, error) {
+	h, err := s.machines.ofNode(ctx, "images")
+	if err != nil {
+		return nil, err
+	}
+	digest, err := h.ResolveImage(ctx, r.GetImage())
+	return &rpc.ResolveImageResponse{Digest: digest}, err
+}
+
 // PullImage implements the API.
 func (s warrenServer) PullImage(r *rpc.PullImageRequest, out grpc.ServerStreamingServer[rpc.PullImageResponse]) error {
 	h, err := s.machines.ofNode(out.Context(), "images")

@@ -32,6 +32,8 @@ type Hosts interface {
 	OfVolume(ctx context.Context, volume, node string) (context.Context, host.Snapshots, string, error)
 	// WithImage returns where another node gets an image.
 	WithImage(ctx context.Context, node, image string) (*rpc.LocateImageResponse, error)
+	// ResolveElsewhere returns what nodes other than one hear from the registry about a tag, or "".
+	ResolveElsewhere(ctx context.Context, node, image string) (string, error)
 	// ImageRegistry returns the images of the node that is asked.
 	ImageRegistry() (host.ImageRegistry, error)
 }

@@ -54,7 +54,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 
 // imagesOf returns the images of a service: by name until the name is resolved, and by digest, including earlier ones.
 func imagesOf(s *v1.Service) []string {
-	out := append(s.Spec.AllImages(), s.Status.PreviousContainerImages...)
+	out := slices.Concat(s.Spec.AllImages(), s.Status.PreviousContainerImages, s.Status.Image.Containers)
 	for _, image := range out {
 		if _, digest, ok := strings.Cut(image, "@"); ok {
 			out = append(out, digest)

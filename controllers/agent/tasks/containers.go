@@ -144,9 +144,7 @@ func (c *containers) add(x *v1.Container, begins, once bool) bool {
 	p := &v1.Task{Metadata: c.t.Metadata}
 	p.Metadata.Name, p.Metadata.Deleted = v1.ContainerName(c.t.Metadata.Name, x.Name), time.Time{}
 	p.Spec = v1.TaskSpec{Service: c.t.Spec.Service, Slot: c.t.Spec.Slot, TaskTemplate: c.t.Spec.ContainerTemplate(x)}
-	if x.Image == "" {
-		p.Spec.ImageDigest = cmp.Or(c.t.Spec.ImageDigest, c.d.status.ImageDigest)
-	}
+	p.Spec.ImageDigest = c.digestOf(x)
 	if s != nil {
 		p.Status.ImageDigest = s.ImageDigest
 	}
@@ -157,6 +155,7 @@ func (c *containers) add(x *v1.Container, begins, once bool) bool {
 		r.Policy = v1.RestartOnFailure
 	}
 	d := decide(p, s, c.now)
+	c.reportImage(x, &d)
 	if d.want.Attempt = before + max(d.want.Attempt, 1); !begins || c.forbidden {
 		d.want.Attempt = before + attemptOf(s)
 	}
@@ -173,6 +172,35 @@ func (c *containers) add(x *v1.Container, begins, once bool) bool {
 		return d.status.Phase == v1.TaskComplete
 	}
 	return s != nil && s.Phase == host.Running
+}
+
+// digestOf returns the digest of a container's image, or "" if the host has to resolve it.
+func (c *containers) digestOf(x *v1.Container) string {
+	switch {
+	case x.Image == "":
+		return cmp.Or(c.t.Spec.ImageDigest, c.d.status.ImageDigest)
+	case c.given.Earlier: // what the task was given is about the other template
+		return ""
+	}
+	return v1.TaskDigest(c.t, v1.Tag{Container: x.Name, Image: x.Image})
+}
+
+// reportImage gives a container with an image of its own its pull policy, and reports what its tag resolved to. A digest counts only when the
+// image is here: the registry may delete it during the pull.
+func (c *containers) reportImage(x *v1.Container, d *decision) {
+	if x.Image == "" {
+		return
+	}
+	d.want.PullPolicy = v1.PullPolicyOf(&c.t.Metadata, x.Name)
+	if c.given.Earlier {
+		d.want.PullPolicy, d.want.LastDigest = v1.PullIfNotPresent, "" // a rollback must not take newer content
+		return
+	}
+	st := &c.d.status
+	st.ImageFallback = cmp.Or(st.ImageFallback, d.status.ImageFallback)
+	if !d.status.StartedAt.IsZero() {
+		st.ContainerImages = st.ContainerImages.With(x.Image, d.status.ImageDigest)
+	}
 }
 
 // wait holds the task until the last added container is in the required state, or ends the task if that is impossible.

@@ -58,6 +58,7 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 	d.want = host.Task{
 		Name: t.Metadata.Name, UID: t.Metadata.UID, Service: t.Spec.Service, Slot: t.Spec.Slot, Attempt: attempt, Failures: failures,
 		Template: t.Spec.TaskTemplate, ImageDigest: cmp.Or(t.Spec.ImageDigest, d.status.ImageDigest), Labels: t.Metadata.Labels,
+		PullPolicy: v1.PullPolicyOf(&t.Metadata, ""), LastDigest: v1.PinnedIn(t, v1.AnnotationLastImages).Digest(t.Spec.Image),
 	}
 	if t.Metadata.Annotations[v1.AnnotationCompose] != "" {
 		d.want.KeepFiles, d.want.NeedsImageVolumes = true, true
@@ -87,6 +88,7 @@ func (d *decision) observe(t *v1.Task, s *host.State, now time.Time) {
 	if s.ImageDigest != "" {
 		st.ImageDigest, st.Platforms = s.ImageDigest, s.Platforms
 	}
+	st.ImageFallback = cmp.Or(st.ImageFallback, s.ImageFallback)
 	if s.Unmounted != nil && !s.Earlier {
 		st.Unmounted = s.Unmounted
 	}

@@ -101,7 +101,9 @@ func (d *decision) switchTemplate(given, t *v1.Task, s *host.State) {
 		d.want.Earlier = s.Earlier
 		return
 	}
-	d.want.Earlier = back
+	if d.want.Earlier = back; back && d.want.PullPolicy != v1.PullNever { // a rollback must not take newer content
+		d.want.PullPolicy = v1.PullIfNotPresent
+	}
 	if s != nil && s.Earlier != back && s.Attempt > 0 { // before the first attempt nothing has to be restarted
 		d.want.Attempt, d.want.Failures = s.Attempt+1, 0
 		if d.want.ImageDigest = t.Spec.ImageDigest; !back { // the status is about the other image

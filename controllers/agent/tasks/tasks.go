@@ -41,7 +41,7 @@ func (c *Controller) Contract() control.Contract {
 			{Kind: "Service", Items: serviceChanged},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Items: volumeChanged}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
-			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted}"},
+			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback}"},
 		Finalizer: []string{"Task"},
 	}
 }
@@ -153,7 +153,7 @@ func same(a, b *v1.TaskStatus) bool {
 		a.Message == b.Message && a.ImageDigest == b.ImageDigest && a.Address == b.Address && a.PID == b.PID &&
 		a.ExitReason == b.ExitReason && a.StartedAt.Equal(b.StartedAt) && a.FinishedAt.Equal(b.FinishedAt) &&
 		slices.Equal(a.Platforms, b.Platforms) && slices.Equal(a.Pending, b.Pending) && slices.Equal(a.Devices, b.Devices) &&
-		slices.Equal(a.Unmounted, b.Unmounted) &&
+		slices.Equal(a.Unmounted, b.Unmounted) && slices.Equal(a.ContainerImages, b.ContainerImages) && a.ImageFallback == b.ImageFallback &&
 		(a.ExitCode == b.ExitCode || a.ExitCode != nil && b.ExitCode != nil && *a.ExitCode == *b.ExitCode)
 }
 

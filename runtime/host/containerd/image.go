@@ -33,21 +33,21 @@ func (w *worker) ensureImage(want host.Task) *images.Image {
 		}
 		begins()
 	}
+	var choice images.Choice
 	for tries := 1; ; tries++ {
 		added := w.h.imageStore.Added()
-		img, err := w.h.imageStore.Find(ctx, want.Template.Image, want.ImageDigest)
-		if errors.Is(err, host.ErrNotFound) {
-			if !failed {
-				begins()
-			}
-			img, err = w.h.pullImage(ctx, want, added, news)
+		starts := begins
+		if failed {
+			starts = func() {}
 		}
+		img, err := w.fetchImage(ctx, &want, &choice, added, starts, news)
 		if err == nil {
 			return img
 		}
 		if ctx.Err() != nil || w.rejectImage(err) {
 			return nil
 		}
+		choice.PeersOnly = false // the other node may be gone
 		if errors.As(err, new(images.PartialPullError)) && pullReason(err) == "" {
 			tries = 1
 		}
@@ -94,20 +94,106 @@ func pullReason(err error) string {
 	return host.ReasonImagePull
 }
 
-// pullImage pulls the image of a task with the credentials that the task has.
-func (h *Host) pullImage(ctx context.Context, want host.Task, added <-chan struct{}, news func(*images.Image)) (*images.Image, error) {
-	var creds registry.TaskCredentials
-	key := sources.SecretKey(want.Template.ImageCredentials)
-	if key.Name != "" {
-		values, err := h.sources.Read(want, key)
+// fetchImage is one try to get the image of a task. If the task has no digest, it decides what the tag means and sets choice. It calls starts
+// before it uses the network.
+func (w *worker) fetchImage(ctx context.Context, want *host.Task, choice *images.Choice, added <-chan struct{}, starts func(),
+	news func(*images.Image),
+) (img *images.Image, err error) {
+	store, ref := w.h.imageStore, want.Template.Image
+	if want.ImageDigest == "" && v1.ImageDigest(ref) == "" {
+		creds := func() (registry.TaskCredentials, error) { starts(); return w.h.credentials(*want) }
+		*choice, err = store.Choose(ctx, images.TagQuery{Ref: ref, Policy: want.PullPolicy, Last: want.LastDigest, Credentials: creds})
 		if err != nil {
-			return nil, undeliveredError{fmt.Errorf("log in to the registry: %w", err)}
+			return nil, err
 		}
-		if creds, err = registry.ReadTaskCredentials(values); err != nil {
-			return nil, fmt.Errorf("log in to the registry with %s: %w", key, err)
+		want.ImageDigest, w.rec.fallback = choice.Digest, localPort.ReplaceAllString(choice.Fallback, "->")
+	}
+	img, err = store.Find(ctx, ref, want.ImageDigest)
+	if errors.Is(err, host.ErrNotFound) {
+		starts()
+		img, err = w.h.pullImage(ctx, *want, choice.PeersOnly, added, news)
+	}
+	switch {
+	case !choice.Current:
+	case err != nil: // a task on a node that reaches the registry can fetch it for this one
+		w.rec.digest = choice.Digest
+	default:
+		if err := store.MoveTag(ctx, ref, img); err != nil { // tasks go by the digest
+			w.h.cfg.Log.Error(err, "cannot move the tag of an image", "image", ref)
 		}
 	}
-	img, err := h.imageStore.Pull(ctx, want.Template.Image, want.ImageDigest, creds, added, news)
+	return img, err
+}
+
+// credentials returns the logins that a task has for registries.
+func (h *Host) credentials(want host.Task) (creds registry.TaskCredentials, err error) {
+	key := sources.SecretKey(want.Template.ImageCredentials)
+	if key.Name == "" {
+		return creds, nil
+	}
+	values, err := h.sources.Read(want, key)
+	if err != nil {
+		return creds, undeliveredError{fmt.Errorf("log in to the registry: %w", err)}
+	}
+	if creds, err = registry.ReadTaskCredentials(values); err != nil {
+		return creds, fmt.Errorf("log in to the registry with %s: %w", key, err)
+	}
+	return creds, nil
+}
+
+// credentialsFor returns the logins of the newest task on this node that names an image and has some.
+func (h *Host) credentialsFor(ref string) (registry.TaskCredentials, error) {
+	var newest host.Task
+	h.mu.Lock()
+	for _, w := range h.workers {
+		t := w.want
+		if t != nil && t.UID > newest.UID && t.Template.ImageCredentials != "" && v1.ImageName(t.Template.Image) == v1.ImageName(ref) {
+			newest = *t
+		}
+	}
+	h.mu.Unlock()
+	return h.credentials(newest)
+}
+
+// ResolveImage implements host.Images.
+func (h *Host) ResolveImage(ctx context.Context, ref string) (string, error) {
+	creds, err := h.credentialsFor(ref)
+	if err != nil {
+		return "", err
+	}
+	return h.imageStore.Resolve(ctx, ref, creds)
+}
+
+// PullImage implements host.Images.
+func (h *Host) PullImage(ctx context.Context, r host.PullRequest, progress func(host.Pull) error) (host.Image, error) {
+	if !r.Registry {
+		return h.imageStore.PullImage(ctx, r, progress)
+	}
+	creds, err := h.credentialsFor(r.Image)
+	if err != nil {
+		return host.Image{}, err
+	}
+	if r.Digest == "" {
+		return host.Image{}, fmt.Errorf("pull %s: no digest was given", r.Image)
+	}
+	return h.imageStore.PullTag(ctx, r, creds, progress)
+}
+
+// pullImage pulls the image of a task with the credentials that the task has.
+func (h *Host) pullImage(ctx context.Context, want host.Task, peersOnly bool, added <-chan struct{}, news func(*images.Image)) (*images.Image, error) {
+	if peersOnly || want.PullPolicy == v1.PullNever {
+		img, err := h.imageStore.Pull(ctx, want.Template.Image, want.ImageDigest, images.Origin{PeersOnly: true}, added, news)
+		if err != nil && want.PullPolicy == v1.PullNever {
+			err = fmt.Errorf("%w; the pull policy is %s", err, v1.PullNever)
+		}
+		return img, err
+	}
+	creds, err := h.credentials(want)
+	if err != nil {
+		return nil, err
+	}
+	key := sources.SecretKey(want.Template.ImageCredentials)
+	img, err := h.imageStore.Pull(ctx, want.Template.Image, want.ImageDigest, images.Origin{Credentials: creds}, added, news)
 	if err == nil || ctx.Err() != nil || key.Name == "" {
 		return img, err
 	}

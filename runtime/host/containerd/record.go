@@ -75,6 +75,7 @@ type record struct {
 	earlier           bool
 	service           string
 	digest            string
+	fallback          string // see host.State; it is not stored
 	platforms         []string
 	address           netip.Addr
 	signal            string
@@ -242,7 +243,7 @@ func (r *record) state(name string, phase host.Phase) host.State {
 		Name: name, Within: r.within, Cold: r.rebooted, UID: r.uid, Attempt: r.attempt, Failures: r.failures, Earlier: r.earlier, Phase: phase,
 		Reason: r.reason, Message: r.message, ImageDigest: r.digest, Platforms: r.platforms, Address: r.address,
 		StartedAt: r.started, ExitedAt: r.exited, ExitCode: r.exitCode, OOMKilled: r.oomKilled,
-		Devices: devices, Unmounted: r.unmounted,
+		Devices: devices, Unmounted: r.unmounted, ImageFallback: r.fallback,
 	}
 }
 

@@ -31,6 +31,9 @@ func (API) WithImage(context.Context, string, string) (*rpc.LocateImageResponse,
 	return &rpc.LocateImageResponse{}, nil
 }
 
+// ResolveElsewhere returns that no other node reaches a registry.
+func (API) ResolveElsewhere(context.Context, string, string) (string, error) { return "", nil }
+
 // ImageRegistry implements server.Hosts.
 func (a API) ImageRegistry() (host.ImageRegistry, error) {
 	if a.Registry == nil {

@@ -18,6 +18,7 @@ import (
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/tasks"
+	imagerecords "warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
@@ -101,12 +102,22 @@ func (a *Agent) enqueue(controllers ...string) func() {
 	}
 }
 
+// hostEvent passes an event of the machine on. Images that a manager has deleted lose their records.
+func (a *Agent) hostEvent(e host.Event) {
+	if e.Reason == host.ReasonImagesRemoved && a.Controllers.Node.Role != v1.RoleWorker {
+		a.Controllers.Collected.Add(e.Images)
+		a.engine.Enqueue(imagerecords.CollectedName, "")
+	}
+	a.OnEvent(e)
+}
+
 // Start takes over the tasks that run, and prepares what the controllers work with.
 func (a *Agent) Start(ctx context.Context) (err error) {
 	c := &a.Controllers
 	a.engine = &control.Engine{Name: "agent", Kinds: v1.Kinds, Store: store.View(a.Store, tasks.Visible(c.Node.Node)), Log: a.Log.WithName("agent"),
 		Record: a.NewEvent, OnReconcile: a.Metrics.Reconciled}
 	node := a.enqueue(agentnode.Name)
+	c.Collected = &imagerecords.Collected{}
 	a.Disk.OnChange = node
 	a.work.Go(func() { _ = a.Disk.Run(ctx) })
 	a.openSecretKey(ctx)
@@ -125,7 +136,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.host, err = containerd.Open(ctx, containerd.Config{
 		DataDir: a.DataDir, RunDir: a.RunDir, Socket: a.Containerd, NodeName: c.Node.Node, Cluster: c.Cluster, Network: a.network,
 		OnChange: a.enqueue(tasks.Name, serviceproxy.Name), // services must not lead to what has ended
-		Log:      a.Log.WithName("containerd"), Registry: a.Registry, OnMeasurement: a.Metrics.Measured, ImageGC: a.ImageGC, OnEvent: a.OnEvent,
+		Log:      a.Log.WithName("containerd"), Registry: a.Registry, OnMeasurement: a.Metrics.Measured, ImageGC: a.ImageGC, OnEvent: a.hostEvent,
 		Decrypt: a.decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Devices: a.Devices,
 	})
 	if err != nil {

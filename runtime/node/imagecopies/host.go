@@ -35,6 +35,21 @@ func (h recorded) TagImage(ctx context.Context, ref, name string) (string, error
 	return full, err
 }
 
+// PullImage implements host.Images.
+func (h recorded) PullImage(ctx context.Context, r host.PullRequest, progress func(host.Pull) error) (host.Image, error) {
+	if !r.Registry {
+		return h.API.PullImage(ctx, r, progress)
+	}
+	if err := h.records.checkPull(ctx, r.Image); err != nil {
+		return host.Image{}, err
+	}
+	image, err := h.API.PullImage(ctx, r, progress)
+	if err == nil {
+		h.records.Pulled(ctx, image)
+	}
+	return image, err
+}
+
 // PinImage implements host.Images.
 func (h recorded) PinImage(ctx context.Context, ref string, pinned bool) error {
 	err := h.API.PinImage(ctx, ref, pinned)

@@ -103,8 +103,6 @@ func TestRecords(t *testing.T) {
 	pinned.Pinned = true
 	r.Pinned(t.Context(), []host.Image{pinned})
 	check("pinned", v1.ImageCopySpec{Name: image.Name, Digest: image.Digest, Pinned: true})
-	r.Collected(t.Context(), []string{image.Name})
-	check("pinned images stay", v1.ImageCopySpec{Name: image.Name, Digest: image.Digest, Pinned: true})
 	r.Pinned(t.Context(), []host.Image{image})
 	check("no longer pinned")
 	r.Imported(t.Context(), []host.Image{image})
@@ -112,6 +110,16 @@ func TestRecords(t *testing.T) {
 	check("removed")
 	restore()
 	check("a task uses it", v1.ImageCopySpec{Name: image.Name, Digest: image.Digest, Imported: true})
-	r.Collected(t.Context(), []string{image.Name})
-	check("for lack of space")
+	other := host.Image{Name: image.Name, Digest: "sha256:b"}
+	r.Pulled(t.Context(), other)
+	check("a pull does not take the name of an import", v1.ImageCopySpec{Name: image.Name, Digest: image.Digest, Imported: true})
+	if _, err := r.Recorded(nil).PullImage(t.Context(), host.PullRequest{Image: "web:1", Registry: true}, nil); !errors.Is(err, host.ErrImported) {
+		t.Errorf("pull of an imported name: %v", err)
+	}
+	r.Remove(t.Context(), "web:1")
+	r.Pulled(t.Context(), other)
+	r.Pinned(t.Context(), []host.Image{pinned})
+	check("pinned on a node with a stale tag", v1.ImageCopySpec{Name: image.Name, Digest: other.Digest, Pulled: true, Pinned: true})
+	r.Imported(t.Context(), []host.Image{image})
+	check("an import takes the name of a pull", v1.ImageCopySpec{Name: image.Name, Digest: image.Digest, Imported: true})
 }

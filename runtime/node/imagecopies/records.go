@@ -3,7 +3,7 @@ package imagecopies
 import (
 	"context"
 	"errors"
-	"slices"
+	"fmt"
 	"strings"
 	"time"
 
@@ -26,12 +26,43 @@ type Records struct {
 
 // Imported records images that were imported or named here: all managers get them. The images are here even if that fails.
 func (r *Records) Imported(ctx context.Context, images []host.Image) {
-	r.each(ctx, images, func(s *v1.ImageCopySpec, i host.Image) { s.Digest, s.Imported, s.Pinned = i.Digest, true, i.Pinned })
+	r.each(ctx, images, func(s *v1.ImageCopySpec, i host.Image) {
+		s.Digest, s.Imported, s.Pulled, s.Pinned = i.Digest, true, false, i.Pinned
+	})
+}
+
+// Pulled records an image that somebody has fetched from its registry. One that was imported meanwhile keeps the name.
+func (r *Records) Pulled(ctx context.Context, image host.Image) {
+	r.each(ctx, []host.Image{image}, func(s *v1.ImageCopySpec, i host.Image) {
+		if !s.Imported {
+			s.Digest, s.Pulled = i.Digest, true
+		}
+	})
+}
+
+// checkPull returns an error if an image was imported under a name: the node that pulls it may not have a copy, and would not know.
+func (r *Records) checkPull(ctx context.Context, image string) error {
+	s := r.Store()
+	if s == nil {
+		return nil
+	}
+	found, err := s.Get(ctx, v1.ImageCopyKey(v1.FullImageName(image)))
+	switch {
+	case errors.Is(err, store.ErrNotFound):
+		return nil
+	case err == nil && found.(*v1.ImageCopy).Spec.Imported:
+		return fmt.Errorf("pull %s: %w", image, host.ErrImported)
+	}
+	return err
 }
 
 // Pinned records images that were pinned, or are no longer.
 func (r *Records) Pinned(ctx context.Context, images []host.Image) {
-	r.each(ctx, images, func(s *v1.ImageCopySpec, i host.Image) { s.Digest, s.Pinned = i.Digest, i.Pinned })
+	r.each(ctx, images, func(s *v1.ImageCopySpec, i host.Image) {
+		if s.Pinned = i.Pinned; !s.Imported && !s.Pulled { // else the tag on that node may be stale
+			s.Digest = i.Digest
+		}
+	})
 }
 
 func (r *Records) each(ctx context.Context, images []host.Image, change func(*v1.ImageCopySpec, host.Image)) {
@@ -64,7 +95,7 @@ func (r *Records) change(ctx context.Context, s store.Store, name string, change
 		record.Spec.Name = name
 		change(&record.Spec)
 		op := store.UpdateOp(record) // Absent for a new one
-		switch keep := record.Spec.Imported || record.Spec.Pinned; {
+		switch keep := record.Spec.Imported || record.Spec.Pulled || record.Spec.Pinned; {
 		case record.Spec == old, !keep && op.Guard == store.Absent:
 			return nil
 		case !keep:
@@ -91,12 +122,6 @@ func (r *Records) Remove(ctx context.Context, image string) (restore func()) {
 			_ = r.change(context.WithoutCancel(ctx), r.Store(), i.Spec.Name, func(s *v1.ImageCopySpec) { *s = i.Spec })
 		}
 	}
-}
-
-// Collected ends the records of images that this manager has removed for lack of space: they are what nobody uses. What other managers still have
-// goes when they need its space.
-func (r *Records) Collected(ctx context.Context, names []string) {
-	r.remove(ctx, func(i *v1.ImageCopy) bool { return slices.Contains(names, i.Spec.Name) && !i.Spec.Pinned })
 }
 
 func (r *Records) remove(ctx context.Context, which func(*v1.ImageCopy) bool) (gone []*v1.ImageCopy) {

@@ -71,7 +71,6 @@ type Store struct {
 }
 
 var (
-	_ host.Images        = (*Store)(nil)
 	_ host.ImageRetainer = (*Store)(nil)
 	_ host.ContentStore  = (*Store)(nil)
 	_ host.Pulls         = (*Store)(nil)
@@ -242,10 +241,16 @@ func (s *Store) Find(ctx context.Context, ref, pinned string) (*Image, error) {
 	return s.prepare(ctx, img)
 }
 
-// Pull fetches an image from its registry. It calls news with nil when the registry has answered, and again as soon as the digest and the platforms
+// Origin says from where Pull fetches an image.
+type Origin struct {
+	Credentials registry.TaskCredentials
+	PeersOnly   bool
+}
+
+// Pull fetches an image from other nodes or its registry. It calls news with nil when the registry has answered, and again as soon as the digest and the platforms
 // of the image are known. It gives up when the image arrives in another way:
 // somebody imports it because no registry answers. added is from Added, before the image was looked for.
-func (s *Store) Pull(ctx context.Context, ref, pinned string, creds registry.TaskCredentials, added <-chan struct{}, news func(*Image)) (*Image, error) {
+func (s *Store) Pull(ctx context.Context, ref, pinned string, from Origin, added <-chan struct{}, news func(*Image)) (*Image, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -257,9 +262,12 @@ func (s *Store) Pull(ctx context.Context, ref, pinned string, creds registry.Tas
 		case <-ctx.Done():
 		}
 	}()
-	img, err := s.pulls.pull(ctx, ref, pinned, source{creds: creds}, news)
+	img, err := s.pulls.pull(ctx, ref, pinned, source{creds: from.Credentials, peers: from.PeersOnly}, news)
+	if err != nil && from.PeersOnly {
+		return nil, err
+	}
 	if err != nil {
-		return nil, s.pulls.explainMissing(ctx, ref, pinned, creds, err)
+		return nil, s.pulls.explainMissing(ctx, ref, pinned, from.Credentials, err)
 	}
 	if pinned != "" {
 		s.pulls.nameByTag(ctx, ref, img)

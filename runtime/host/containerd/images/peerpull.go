@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,8 +21,7 @@ import (
 
 // PullImage implements host.Images.
 func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func(host.Pull) error) (host.Image, error) {
-	ctx, cancel := context.WithCancelCause(s.scoped(ctx))
-	defer cancel(nil)
+	ctx = s.scoped(ctx)
 	name, ref, err := namesToPull(r)
 	if err != nil {
 		return host.Image{}, err
@@ -37,27 +35,15 @@ func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func
 	if err := s.retainUsed(ctx); err != nil { // the name may have been that of another image
 		return host.Image{}, fmt.Errorf("pull %s: %w", name, err)
 	}
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		cancel(s.WatchPulls(ctx, func(all []host.Pull) error {
-			if i := slices.IndexFunc(all, func(p host.Pull) bool { return p.Name == ref }); i >= 0 {
-				return progress(all[i])
-			}
-			return nil
-		}))
-	}()
-	if !here {
-		img, err = s.pullFromPeers(ctx, name, ref, img)
-	}
-	if r.AllPlatforms && (err == nil || errors.As(err, new(*PlatformError))) {
-		img, err = s.pulls.pullVariants(ctx, name, ref, err == nil)
-	}
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		err = cause
-	}
-	cancel(nil)
-	<-watched // progress is not called after the return
+	err = s.withProgress(ctx, ref, progress, func(ctx context.Context) (err error) {
+		if !here {
+			img, err = s.pullFromPeers(ctx, name, ref, img)
+		}
+		if r.AllPlatforms && (err == nil || errors.As(err, new(*PlatformError))) {
+			img, err = s.pulls.pullVariants(ctx, name, ref, err == nil)
+		}
+		return err
+	})
 	if err != nil {
 		return host.Image{}, err
 	}
@@ -73,7 +59,7 @@ func (s *Store) pullFromPeers(ctx context.Context, name, ref string, was images.
 	if err == nil && digest != "" {
 		_, err = s.prepare(ctx, img)
 	}
-	pulled := err != nil || digest == ""
+	pulled := err != nil || digest == "" || s.status(ctx, img.Target) != ""
 	if pulled {
 		if err = s.pulls.pullPatiently(ctx, ref); err == nil {
 			img, err = s.client.ImageService().Get(ctx, ref)

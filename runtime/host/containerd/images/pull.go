@@ -166,12 +166,17 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 	if f.from.peers {
 		resolver = p.registry.PeerResolver()
 	}
+	_, err = p.client.ImageService().Get(ctx, name)
+	isNew := errdefs.IsNotFound(err)
 	pulled, err := p.client.Pull(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
 		client.WithPullUnpack, client.WithPullSnapshotter(Snapshotter),
 		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackDuplicationSuppressor(&p.locks)}),
 		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler { return p.identify(p.trackProgress(inner, f.progress), f) }))
-	if err == nil && f.from.peers && p.status(held, pulled.Target()) != "" {
+	if err == nil && p.status(held, pulled.Target()) != "" {
 		err = p.fetchUnpacked(held, resolver, name, pulled.Target(), f.progress)
+		if err != nil && isNew { // or the next try would find the image, and leave it incomplete for ever
+			_ = p.client.ImageService().Delete(context.WithoutCancel(ctx), name)
+		}
 	}
 	var img *Image
 	if err == nil {
@@ -184,8 +189,8 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 	return img, err
 }
 
-// fetchUnpacked fetches the layers that a pull has left out, since their files are here from blobs that were compressed otherwise. A copy for other
-// nodes needs them; they are not worth a slow link.
+// fetchUnpacked fetches the layers that a pull has left out, since their files are here from blobs that were compressed otherwise. Without them
+// the image cannot be sent to other nodes, nor unpacked again.
 func (p *puller) fetchUnpacked(ctx context.Context, resolver remotes.Resolver, name string, target ocispec.Descriptor, progress *registry.Pull) error {
 	from, err := resolver.Fetcher(ctx, name)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"golang.org/x/sys/unix"
@@ -41,6 +42,8 @@ type Config struct {
 	Link *Link
 	// Peers returns other nodes that have an image, by its full name or digest. It may be nil.
 	Peers func(ctx context.Context, image string) []Peer
+	// Elsewhere returns what other nodes hear from the registry about a tag, by its full name, or "". It may be nil.
+	Elsewhere func(ctx context.Context, image string) string
 }
 
 // Source fetches images.
@@ -134,11 +137,33 @@ func (s *Source) Close() {
 func (s *Source) Resolver() remotes.Resolver { return s.ResolverWith(TaskCredentials{}) }
 
 // ResolverWith is Resolver with the credentials of a task, which come before those of the node.
-func (s *Source) ResolverWith(logins TaskCredentials) remotes.Resolver {
+func (s *Source) ResolverWith(logins TaskCredentials) remotes.Resolver { return s.resolverWith(logins) }
+
+func (s *Source) resolverWith(logins TaskCredentials) *resolver {
 	creds := docker.WithAuthCreds(s.loginFrom(logins))
 	own := docker.NewDockerAuthorizer(docker.WithAuthClient(s.direct), creds)
 	others := docker.NewDockerAuthorizer(docker.WithAuthClient(s.mirrors), creds)
 	return &resolver{source: s, outside: func(name string) ([]docker.RegistryHost, error) { return s.hosts(name, own, others) }}
+}
+
+// Resolve returns what a tag, by its full name, means in its registry now.
+func (s *Source) Resolve(ctx context.Context, name string, logins TaskCredentials) (string, error) {
+	_, target, err := s.resolverWith(logins).resolveOutside(ctx, name)
+	if err == nil && !images.IsIndexType(target.MediaType) && !images.IsManifestType(target.MediaType) {
+		err = fmt.Errorf("unexpected media type %s: a proxy or captive portal answered instead of the registry", target.MediaType)
+	}
+	if err != nil {
+		return "", err
+	}
+	return target.Digest.String(), nil
+}
+
+// ResolveElsewhere is Resolve by other nodes. It returns "" if none of them gets an answer.
+func (s *Source) ResolveElsewhere(ctx context.Context, name string) string {
+	if s.config.Elsewhere == nil {
+		return ""
+	}
+	return s.config.Elsewhere(ctx, name)
 }
 
 // hosts returns the servers to try for a registry: its mirrors, then itself. They use HTTPS, unless the registry is on this machine or a mirror's URL

@@ -1,0 +1,146 @@
+package warrenctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+)
+
+func imagePullCommand(p *program) *cli.Command {
+	return &cli.Command{
+		Name: "pull", Usage: "fetch what tags mean in their registries now", ArgsUsage: "NAME...", Action: p.connected(pullImages),
+		Description: "One node downloads the image, and the others get it from there. Services keep their content until they are restarted.",
+		Flags:       []cli.Flag{&cli.StringFlag{Name: "node", Usage: "name of the node (default: the first that reaches the registry)"}},
+	}
+}
+
+func pullImages(p *program, c *cli.Context, s *client.Store) error {
+	if !c.Args().Present() {
+		return withHint(usagef("pull: missing image"), "warrenctl image pull NAME:TAG")
+	}
+	r, err := newRegistryClient(p, c.Context, s, c.String("node"))
+	if err != nil {
+		return err
+	}
+	records := imageRecords(c.Context, s)
+	for _, image := range c.Args().Slice() {
+		if records[v1.ImageName(image)].Imported {
+			return withHint(fmt.Errorf("pull %s: %w", image, host.ErrImported), "warrenctl image rm --all %s", image)
+		}
+		if _, err := r.pull(c.Context, image, ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// imageRecords returns the ImageCopies by canonical name. A worker and a manager of release 0.1 have none to show.
+func imageRecords(ctx context.Context, s *client.Store) map[string]v1.ImageCopySpec {
+	all, _, _ := s.Only(v1.ImageCopyKind.Name).List(ctx)
+	records := map[string]v1.ImageCopySpec{}
+	for _, o := range all {
+		if i, ok := o.(*v1.ImageCopy); ok {
+			records[v1.ImageName(i.Spec.Name)] = i.Spec
+		}
+	}
+	return records
+}
+
+// registryClient reaches registries through the nodes, of which only some may have a way there, or the login.
+type registryClient struct {
+	p     *program
+	s     *client.Store
+	nodes []string // the connected one first
+	tasks []*v1.Task
+}
+
+// newRegistryClient returns a client that uses one node, or any for "".
+func newRegistryClient(p *program, ctx context.Context, s *client.Store, only string) (*registryClient, error) {
+	if only != "" {
+		return &registryClient{p: p, s: s, nodes: []string{only}}, nil
+	}
+	here, err := s.Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes, objects, err := imageNodes(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	r := &registryClient{p: p, s: s, nodes: []string{here.Node}}
+	for _, n := range nodes {
+		if n.node == here.Node && n.role == v1.RoleWorker { // it does not reach the others
+			r.nodes = r.nodes[:1]
+			break
+		}
+		if n.err == nil && n.node != here.Node {
+			r.nodes = append(r.nodes, n.node)
+		}
+	}
+	for _, o := range objects {
+		if t, ok := o.(*v1.Task); ok {
+			r.tasks = append(r.tasks, t)
+		}
+	}
+	return r, nil
+}
+
+// maxPullNodes limits how long a pull takes to fail in a large cluster without a registry.
+const maxPullNodes = 8
+
+// nodesFor returns the nodes to try. Those that run the image come first: they need it next, and have the login of its service.
+func (r *registryClient) nodesFor(image string) []string {
+	var first, rest []string
+	for _, node := range r.nodes {
+		if slices.ContainsFunc(r.tasks, func(t *v1.Task) bool { return t.Spec.Node == node && v1.NamesImage(t, image) }) {
+			first = append(first, node)
+		} else {
+			rest = append(rest, node)
+		}
+	}
+	return slices.Concat(first[:min(len(first), maxPullNodes)], rest[:min(len(rest), maxPullNodes)])
+}
+
+// pull returns what a tag means in its registry, and has a node fetch that unless it is the digest have.
+func (r *registryClient) pull(ctx context.Context, image, have string) (string, error) {
+	var causes []string
+	for _, node := range r.nodesFor(image) {
+		digest, err := r.pullOn(ctx, node, image, have)
+		if err == nil || ctx.Err() != nil {
+			return digest, err
+		}
+		if errors.Is(err, rpc.ErrNotServed) {
+			err = errors.New("it runs a release before 0.2.1")
+		}
+		cause, _, _ := strings.Cut(err.Error(), "\n")
+		causes = append(causes, fmt.Sprintf("node %s: %s", node, cause))
+	}
+	return "", fmt.Errorf("cannot pull %s: %s", image, strings.Join(causes, "; "))
+}
+
+func (r *registryClient) pullOn(ctx context.Context, node, image, have string) (string, error) {
+	ctx = client.WithNode(ctx, node)
+	digest, err := r.s.Host.ResolveImage(ctx, image)
+	if err != nil || digest == have {
+		return digest, err
+	}
+	lines := liveLines{p: r.p}
+	_, err = r.s.Host.PullImage(ctx, host.PullRequest{Image: image, Digest: digest, Registry: true}, func(u host.Pull) error {
+		lines.set(node, node+": "+image+" "+pullStatus(u))
+		return nil
+	})
+	lines.clear()
+	if err == nil {
+		r.p.printf("image %s pulled on node %s: %s\n", image, node, digest)
+	}
+	return digest, err
+}
