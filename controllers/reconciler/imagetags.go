@@ -10,6 +10,7 @@ import (
 // pinImages tells a new task what the cluster knows about its tags. Its node asks the registry for those that remain.
 func (d *planner) pinImages(t *v1.Task) {
 	var containers, last v1.PinnedImages
+	t.Spec.ImageDigest = v1.ImageDigest(t.Spec.Image)
 	for _, tag := range t.Spec.Tags() {
 		policy := v1.PullPolicyOf(&d.svc.Metadata, tag.Container)
 		digest := d.image.DigestOfTag(tag)

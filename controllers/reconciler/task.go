@@ -27,7 +27,7 @@ func (d *planner) newTask(s slot) *v1.Task {
 	t.Spec = v1.TaskSpec{
 		Service: d.svc.Metadata.Name, Slot: s.number, OnlyNode: s.node,
 		TemplateHash: d.hash, TaskTemplate: *meta.CloneOf(&d.svc.Spec.TaskTemplate),
-		ImageDigest: d.image.Digest, Platforms: d.image.Platforms, Sources: d.sources,
+		Platforms: d.image.Platforms, Sources: d.sources,
 	}
 	d.pinImages(t)
 	d.mount(t, s, d.perSlot)

@@ -144,16 +144,13 @@ func TestPullPinsTheDigest(t *testing.T) {
 			t.Errorf("%s runs %s (given %s), want %s", task.Metadata.Name, task.Status.ImageDigest, task.Spec.ImageDigest, old)
 		}
 	}
-	w.Apply(service("other", imageLine("hello:1")), "--wait")
 	w.Apply(service("pinned", imageLine("hello@"+old)), "--wait")
 	if n := s.requests.Load() - pulled; n != 0 {
 		t.Errorf("%d requests for content that is here", n)
 	}
 
-	// A present image is not resolved again. Once it is removed, the next template follows the tag.
-	w.Ctl("delete", "service/web", "service/other", "service/pinned")
+	w.Ctl("delete", "service/web", "service/pinned")
 	w.Await("no task is left", func() bool { return len(w.list("tasks")) == 0 })
-	w.Ctl("image", "rm", registryAddress+"/hello:1")
 	w.Apply(service("web", imageLine("hello:1")), "--wait")
 	if got := w.awaitTask("web", "runs", ready).Status.ImageDigest; got != fresh {
 		t.Errorf("a new service runs %s, want %s, which the tag means now", got, fresh)
