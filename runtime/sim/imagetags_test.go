@@ -18,10 +18,14 @@ func tagCluster(seed uint64) *Cluster {
 	return New(Config{Seed: seed, Nodes: 3, Managers: 3, Lag: 100 * time.Millisecond, StepTime: time.Second, LostAnswers: 20})
 }
 
-func putRecord(w *Cluster, spec v1.ImageCopySpec) {
+func putRecord(t *testing.T, w *Cluster, spec v1.ImageCopySpec) {
+	t.Helper()
 	i := meta.New[v1.ImageCopy](v1.ImageCopyKey(spec.Name).Name)
 	i.Spec = spec
-	w.mustCommit(store.Op{Verb: store.Put, Key: i.Key(), Object: i, Guard: store.Any})
+	if _, err := w.store.Commit(t.Context(), store.Op{Verb: store.Put, Key: i.Key(), Object: i, Guard: store.Any}); err != nil {
+		t.Fatal(err)
+	}
+	w.publish()
 }
 
 // recordedDigest returns the digest in the record of an image, or "" if there is none.
@@ -57,14 +61,14 @@ func TestTagMeansOneThing(t *testing.T) {
 		restartWith(t, w, "", first, "new")
 		pulled := push()
 		restartWith(t, w, v1.PullIfNotPresent, first, "what it has run is present")
-		putRecord(w, v1.ImageCopySpec{Name: fullHello, Digest: pulled, Pulled: true})
+		putRecord(t, w, v1.ImageCopySpec{Name: fullHello, Digest: pulled, Pulled: true})
 		newest := push()
 		restartWith(t, w, v1.PullNever, pulled, "somebody has pulled it")
 		restartWith(t, w, "", newest, "a restart asks the registry")
 		w.managers.ReplaceLeader()
 		restartWith(t, w, v1.PullIfNotPresent, newest, "an earlier pull does not take it back")
 		own := w.pushes.resolve("own")
-		putRecord(w, v1.ImageCopySpec{Name: fullHello, Digest: own, Imported: true})
+		putRecord(t, w, v1.ImageCopySpec{Name: fullHello, Digest: own, Imported: true})
 		restartWith(t, w, v1.PullAlways, own, "what was pushed to the cluster wins")
 		if err := silent(w); err != nil {
 			t.Fatal(err)
@@ -76,7 +80,7 @@ func TestTagMeansOneThing(t *testing.T) {
 func TestPullOutlastsOlderTasks(t *testing.T) {
 	w := tagCluster(1)
 	restartWith(t, w, "", w.pushes.resolve("hello:1"), "new")
-	putRecord(w, v1.ImageCopySpec{Name: fullHello, Digest: "sha256:pulled", Pulled: true})
+	putRecord(t, w, v1.ImageCopySpec{Name: fullHello, Digest: "sha256:pulled", Pulled: true})
 	run(t, w, time.Minute)
 	if got := recordedDigest(t, w, fullHello); got != "sha256:pulled" {
 		t.Errorf("the record has %s", got)
@@ -91,8 +95,8 @@ func TestCollectedImages(t *testing.T) {
 		n := w.nodes[0]
 		n.equip = func(a *registry.Agent) { a.Node.Role, a.Copies, a.Collected = v1.RoleManager, noCopies{}, collected }
 		n.boot()
-		putRecord(w, v1.ImageCopySpec{Name: fullHello, Digest: "sha256:a", Imported: true})
-		putRecord(w, v1.ImageCopySpec{Name: "pinned", Digest: "sha256:b", Pinned: true})
+		putRecord(t, w, v1.ImageCopySpec{Name: fullHello, Digest: "sha256:a", Imported: true})
+		putRecord(t, w, v1.ImageCopySpec{Name: "pinned", Digest: "sha256:b", Pinned: true})
 		run(t, w, 10*time.Second)
 		w.Cut(0, 5*time.Second)
 		collected.Add([]string{fullHello, "pinned"})
@@ -103,7 +107,7 @@ func TestCollectedImages(t *testing.T) {
 		if got, pinned := recordedDigest(t, w, fullHello), recordedDigest(t, w, "pinned"); got != "" || pinned == "" {
 			t.Fatalf("seed %d: the records have %q and %q", seed, got, pinned)
 		}
-		putRecord(w, v1.ImageCopySpec{Name: fullHello, Digest: "sha256:c", Imported: true})
+		putRecord(t, w, v1.ImageCopySpec{Name: fullHello, Digest: "sha256:c", Imported: true})
 		run(t, w, time.Minute)
 		if recordedDigest(t, w, fullHello) == "" {
 			t.Fatalf("seed %d: the record of the next import has ended", seed)
