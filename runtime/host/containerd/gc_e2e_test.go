@@ -22,7 +22,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
 
@@ -234,7 +233,7 @@ func TestPinsStay(t *testing.T) {
 	}
 	r.push("app:1", variant(t, runtime.GOARCH, "one"))
 	pull := func() {
-		if _, err := w.host.Pull(w.host.ctx, r.address+"/app:1", "", registry.TaskCredentials{}, nil, func(*images.Image) {}); err != nil {
+		if _, err := w.host.Pull(w.host.ctx, r.address+"/app:1", "", images.Origin{}, nil, func(*images.Image) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
