@@ -74,7 +74,7 @@ var mutants = []mutant{
 		"TagMeansOneThing$"},
 	{"images: a pulled tag does not follow the registry", "controllers/images/images.go", "i.Spec.Digest = digest", "", "TagMeansOneThing$"},
 	{"images: an older task overrules a pull", "controllers/images/images.go", "t.Metadata.UID <= newest", "newest == 0", "PullOutlastsOlderTasks$"},
-	{"reconciler: the image before is forgotten", "controllers/reconciler/task.go", "return append([]string{left}, rest...)", "return rest", seeds},
+	{"reconciler: the image before is forgotten", "controllers/reconciler/image.go", "return append([]string{left}, rest...)", "return rest", seeds},
 	{"reconciler: writes on every run", "controllers/reconciler/plan.go", "With(available, d.now).With(updated, d.now)",
 		"With(available, d.now).With(updated, d.now)\n\tst.Conditions[0].TransitionTime = d.now", seeds},
 	{"scheduler: ignores memory", "controllers/scheduler/filters.go", "return fits(reservations(t).Memory, p.free().Memory)", "return true", seeds},
