@@ -1,6 +1,7 @@
 package warrenctl
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -53,18 +54,25 @@ func restartSelection(c *cli.Context) (*selection, error) {
 }
 
 func runRestart(p *program, c *cli.Context, s *client.Store, keys []meta.Key) error {
-	before, expect := map[meta.Key]string{}, newExpectation(c.Context, s)
-	err := modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
-		svc := o.(*v1.Service)
-		before[o.Key()] = v1.WantedTemplate(svc)
-		expect.wrote(svc, svc)
-		svc.Metadata.Annotate(v1.AnnotationRestartedAt, p.now().UTC().Format(time.RFC3339Nano))
-		return "restarting", nil
-	})
+	expect := newExpectation(c.Context, s)
+	before, err := requestRestart(p, c.Context, s, keys, func(svc *v1.Service) { expect.wrote(svc, svc) })
 	if err != nil || !c.Bool("wait") {
 		return err
 	}
+	defer warnCachedImages(p, c.Context, s, keys)
 	w := newRolloutWaiter(p, keys)
 	w.oldTemplates, w.expect = before, expect
 	return w.run(c.Context, watchServices(s), timeoutOf(c))
+}
+
+// requestRestart gives services a new template hash, and returns the ones that they had. seen is called with each.
+func requestRestart(p *program, ctx context.Context, s *client.Store, keys []meta.Key, seen func(*v1.Service)) (map[meta.Key]string, error) {
+	before := map[meta.Key]string{}
+	return before, modify(p, ctx, s, keys, func(o meta.Object) (string, error) {
+		svc := o.(*v1.Service)
+		before[o.Key()] = v1.WantedTemplate(svc)
+		seen(svc)
+		svc.Metadata.Annotate(v1.AnnotationRestartedAt, p.now().UTC().Format(time.RFC3339Nano))
+		return "restarting", nil
+	})
 }

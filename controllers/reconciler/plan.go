@@ -23,6 +23,8 @@ type observed struct {
 	volume func(name string) (*v1.Volume, bool)
 	// restorable reports whether the Secrets and Configs of a revision are still there as they were.
 	restorable func(*v1.Revision) bool
+	// imageCopy may be nil.
+	imageCopy func(name string) (*v1.ImageCopy, bool)
 	// allVolumes is a function because only a new service needs the list.
 	allVolumes func() []*v1.Volume
 	up         *Uptimes

@@ -31,6 +31,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Volume", Dependents: volumeUsers},
 			{Kind: "Revision", Items: control.NoItems},
 			{Kind: "ContentRevision", Items: control.NoItems},
+			{Kind: "ImageCopy", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
@@ -74,6 +75,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	w := observed{svc: is, all: tasks, nodes: control.List[v1.Node](tx), now: tx.Now(), room: tx.Room() - own, up: c.Up, dependencies: supply,
 		on: func(node string) []*v1.Task { return control.Where[v1.Task](tx, v1.ByNode, node) }}
 	w.volume = func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
+	w.imageCopy = func(name string) (*v1.ImageCopy, bool) { return control.Get[v1.ImageCopy](tx, name) }
 	w.allVolumes = func() []*v1.Volume { return control.List[v1.Volume](tx) }
 	w.restorable = func(r *v1.Revision) bool { return restorable(tx, r) }
 	w.mounted = mountedBy(tx, is, tasks)

@@ -3,6 +3,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backups"
 	"warren.io/warren/controllers/agent/imagecopies"
-	"warren.io/warren/controllers/agent/images"
+	agentimages "warren.io/warren/controllers/agent/images"
 	"warren.io/warren/controllers/agent/mesh"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/serviceproxy"
@@ -22,6 +23,7 @@ import (
 	"warren.io/warren/controllers/datakey"
 	"warren.io/warren/controllers/events"
 	"warren.io/warren/controllers/gitops"
+	"warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/managers"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/controllers/reconciler"
@@ -65,6 +67,7 @@ func (l Leader) Controllers() []control.Controller {
 		events.Controller{},
 		l.Secrets,
 		secrets.Revisions{},
+		images.Controller{},
 		slots.Controller{},
 		volumes.Controller{},
 		sets.Controller{Applier: l.Sets, Memory: &sets.Memory{}, StableTime: v1.DefaultHealthyTime},
@@ -92,7 +95,8 @@ type Agent struct {
 	Connections  host.Conntrack
 	Applied      func(turn int64) // see serviceproxy.Controller
 	Images       host.ImageRetainer
-	Copies       host.ImageCopies // of a manager
+	Copies       host.ImageCopies  // of a manager
+	Collected    *images.Collected // of a manager; may be nil
 	Volumes      host.Volumes
 	Snapshots    host.SnapshotScheduler
 	Backups      host.BackupScheduler
@@ -108,13 +112,13 @@ func (a Agent) Controllers() []control.Controller {
 		mesh.Controller{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections},
-		images.Controller{Host: a.Images},
+		agentimages.Controller{Host: a.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes},
 		snapshots.Controller{Node: node, Host: a.Snapshots},
 		backups.Controller{Node: node, Host: a.Backups},
 	}
 	if a.Node.Role != v1.RoleWorker {
-		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies})
+		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))
 	}
 	for i, c := range all {
 		all[i] = ofCluster{c, a.Cluster}
@@ -138,11 +142,13 @@ func (c ofCluster) Reconcile(ctx context.Context, tx *control.Tx, name string) (
 
 // Contracts returns the contracts of all controllers, and of the other writers in the background.
 func Contracts() []control.Contract {
-	return slices.Concat(contracts(Leader{}.Controllers()), AgentContracts(), otherWriters)
+	return slices.Concat(contracts(Leader{}.Controllers()), contracts(Agent{}.Controllers()), otherWriters)
 }
 
 // AgentContracts returns the contracts of the controllers that run on every node: what a worker may write.
-func AgentContracts() []control.Contract { return contracts(Agent{}.Controllers()) }
+func AgentContracts() []control.Contract {
+	return contracts(Agent{Node: agentnode.Controller{Role: v1.RoleWorker}}.Controllers())
+}
 
 func contracts(all []control.Controller) []control.Contract {
 	out := make([]control.Contract, len(all))

@@ -18,6 +18,16 @@ var otherWriters = []control.Contract{
 		Name: "identity", Runs: onManagers,
 		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.identity"},
 	},
+	// The directories of --manifests and --bundles lie on one manager, which need not lead. While another one runs release 0.2, their
+	// manifests are applied directly.
+	{
+		Name: "kiosk", Runs: onManagers,
+		Reads: []control.Input{{Kind: "Set"}}, Commits: []string{"Set.spec", "SetRevision", control.Manifests},
+	},
+	{
+		Name: "bundle-files", Runs: onManagers,
+		Reads: []control.Input{{Kind: "Set"}, {Kind: "Bundle"}}, Commits: []string{"Set.spec", "SetRevision", "Bundle.status", control.Manifests},
+	},
 	// What the machine reports about itself follows from no resource: a killed process, a full disk, a failed backup of the cluster.
 	{
 		Name: "machine", Runs: control.OnEveryNode,

@@ -14,8 +14,6 @@ var committers = struct {
 	handlers []string
 	// declared commit in the background. Each belongs to the contract of that name in controllers/registry, which has Commits.
 	declared map[string][]string
-	// undeclared commit in the background without a contract. Nothing is added here.
-	undeclared []string
 	// others have no store of a cluster, or play its users.
 	others []string
 }{
@@ -25,16 +23,18 @@ var committers = struct {
 	},
 	handlers: []string{
 		"runtime/server/releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
+		"runtime/node/imagecopies/records.go",
 	},
 	declared: map[string][]string{
-		"bootstrap": {"runtime/node/cluster.go", "runtime/pki/authority.go"},
-		"datakey":   {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
-		"identity":  {"runtime/membership/member.go"},
-		"machine":   {"runtime/node/events.go"},
-	},
-	undeclared: []string{
-		"runtime/gitops/apply.go", "runtime/trial/trial.go", "runtime/node/bundles/bundles.go", "runtime/node/manager.go",
-		"runtime/node/imagecopies/records.go",
+		"bootstrap":    {"runtime/node/cluster.go", "runtime/pki/authority.go"},
+		"datakey":      {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
+		"identity":     {"runtime/membership/member.go"},
+		"machine":      {"runtime/node/events.go"},
+		"sets":         {"runtime/sets/apply.go"},
+		"trials":       {"runtime/trial/trial.go"},
+		"gitops":       {"runtime/sets/submit.go", "runtime/sets/content.go"},
+		"kiosk":        {"runtime/sets/submit.go", "runtime/sets/content.go", "runtime/sets/sets.go"},
+		"bundle-files": {"runtime/node/bundles/bundles.go", "runtime/node/bundles/submit.go"},
 	},
 	others: []string{"runtime/host/containerd", "runtime/server/distribution", "runtime/sim", "cmd/warrenctl", "e2e", "hack"},
 }
@@ -42,7 +42,7 @@ var committers = struct {
 // allCommitters returns all paths in committers.
 func allCommitters() []string {
 	c := committers
-	all := slices.Concat(c.wrappers, c.handlers, c.undeclared, c.others)
+	all := slices.Concat(c.wrappers, c.handlers, c.others)
 	for _, paths := range c.declared {
 		all = append(all, paths...)
 	}
