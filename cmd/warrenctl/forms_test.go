@@ -26,6 +26,9 @@ func TestEveryKindInEveryForm(t *testing.T) {
 {"apiVersion":"warren.io/v1","kind":"Secret","metadata":{"name":"db"},"spec":{"keys":[{"name":"password","size":6,"digest":"0011"}]}}
 {"apiVersion":"warren.io/v1","kind":"Volume","metadata":{"name":"data"}}
 {"apiVersion":"warren.io/v1","kind":"VolumeOperation","metadata":{"name":"data-ab12"},"spec":{"volume":"data","type":"Move","node":"n1"}}
+{"apiVersion":"warren.io/v1","kind":"Set","metadata":{"name":"manifests"},"spec":{"wanted":{"number":1}}}
+{"apiVersion":"warren.io/v1","kind":"SetRevision","metadata":{"name":"ab12-0"},"spec":{"set":"manifests","number":1,"content":"ab12","plain":"AA=="}}
+{"apiVersion":"warren.io/v1","kind":"ContentRevision","metadata":{"name":"ab12"},"spec":{"source":{"kind":"Config","name":"web","version":7},"config":{}}}
 {"apiVersion":"warren.io/v1","kind":"Revision","metadata":{"name":"web-ab12"},"spec":{"service":"web","number":1,"hash":"ab12","template":{"image":"web:1"}}}
 {"apiVersion":"warren.io/v1","kind":"ImageCopy","metadata":{"name":"ab12"},"spec":{"name":"docker.io/library/web:1","digest":"sha256:ab","imported":true}}
 {"apiVersion":"warren.io/v1","kind":"Delivery","metadata":{"name":"n1.secret.db.7"},"spec":{"node":"n1","source":{"kind":"Secret","name":"db","version":7},"sealed":"AA=="}}

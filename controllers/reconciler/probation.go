@@ -21,6 +21,9 @@ func (u *update) crashesOf(t *v1.Task) (int, time.Duration) {
 func (u *update) failing() (out []*v1.Task) {
 	for _, t := range slices.Concat(u.waits, u.fresh) {
 		crashes, _ := u.crashesOf(t)
+		if u.rollout.Phase == v1.RolloutComplete && probation.CannotStart(t) {
+			continue
+		}
 		u.doubtful = u.doubtful || probation.Doubtful(t, crashes)
 		refused := u.rollout.Phase != v1.RolloutComplete && (probation.CannotRun(t) || t.Status.Phase == v1.TaskFailed)
 		if (refused || probation.Fails(t, crashes)) && !u.unreachable(t) {
@@ -54,7 +57,7 @@ func (u *update) passesProbation() bool {
 	left := monitor - u.up.unchangedFor(name, r.Name(), 0, u.now)
 	for _, t := range slices.Concat(u.waits, u.fresh) {
 		_, calm := u.crashesOf(t)
-		if left = max(left, calm); t.Status.Failures > 0 && !t.Status.Phase.Terminal() && !u.unreachable(t) {
+		if left = max(left, calm); t.Status.Failures > 0 && !t.Status.Phase.Terminal() && !probation.CannotStart(t) && !u.unreachable(t) {
 			left = max(left, pullPollInterval) // it may be about to fail
 		}
 	}

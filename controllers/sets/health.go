@@ -25,6 +25,11 @@ func ranWell(st *v1.SetStatus) bool {
 	return reason == running || reason == nodeDown
 }
 
+// hasRun reports whether all services of the applied revision have run.
+func (r *run) hasRun() bool {
+	return ranWell(r.status) || r.status.Conditions.Find(v1.ConditionHealthy).Reason == crashing
+}
+
 // Memory has the clocks of sets. They run on the leader, and another one starts over: a revision may fail too late, but not too early.
 type Memory struct {
 	clocks  map[string]*clock
@@ -87,7 +92,7 @@ func (r *run) judge() {
 	if c.counts {
 		c.spent += now.Sub(c.judged)
 	}
-	v, hasRun := r.verdict(c), ranWell(st) || was.Reason == crashing
+	v, hasRun := r.verdict(c), r.hasRun()
 	c.judged, c.counts = now, !hasRun && v.state == starting && !v.stopsClock
 	switch {
 	case v.state == failed || c.counts && c.spent >= r.policy.healthTimeout:

@@ -147,7 +147,7 @@ func (r *run) look(s *v1.Service, nodes v1.Nodes) (x service) {
 func (r *run) lookAtTasks(x *service, s *v1.Service, tasks []*v1.Task, nodes v1.Nodes) (problem string, fetches bool) {
 	for _, t := range tasks {
 		if t.Metadata.Owner.UID != s.Metadata.UID || !t.Metadata.Deleted.IsZero() || t.Spec.TemplateHash != s.Status.Image.Template ||
-			nodes.Awaited(s, t) != "" {
+			nodes.Awaited(s, t) != "" || r.hasRun() && (probation.CannotStart(t) || probation.CannotRun(t)) {
 			continue
 		}
 		crashes, calm := r.Memory.crashes.Of(t, r.tx.Now(), time.Duration(*s.Spec.EffectiveUpdate().Monitor))

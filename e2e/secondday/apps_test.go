@@ -32,12 +32,13 @@ type app struct {
 	port    int
 
 	// What its manifest says.
-	version  int
-	replicas int
-	broken   bool   // its program exits at once
-	absent   bool   // only the other objects of its set are left
-	schedule string // the directory for scheduled backups
-	source   string // the GitSource that has it
+	version    int
+	replicas   int
+	broken     bool   // its program exits at once
+	shortLived bool   // it exits after two seconds
+	absent     bool   // only the other objects of its set are left
+	schedule   string // the directory for scheduled backups
+	source     string // the GitSource that has it
 
 	rows  *client       // nil until it is installed
 	slots map[int]*slot // that have had a task
@@ -101,6 +102,9 @@ func (a *app) file() string {
 func (a *app) args() string {
 	if a.broken {
 		return `[-exit, "1"]`
+	}
+	if a.shortLived {
+		return "[-rows, /data/rows, -fail-after, 2s]"
 	}
 	return "[-rows, /data/rows]"
 }

@@ -34,6 +34,7 @@ var steps = []step{
 	{"delete", v02, byHand, func(d *day, a *app) { d.remove(a); d.bringBack(a) }},
 	{"prune", v02, nil, func(d *day, a *app) { d.prune(a); d.bringBack(a) }},
 	{"git-mv", v02, inGit, moveBetweenSources},
+	{"crashes-later", current, func(a *app, _ release) bool { return !a.way.compose }, crashesLater},
 	{"git-rollback", v02, inGit, badCommit},
 
 	{"snapshot", v02, hasVolume, func(d *day, a *app) { d.snapshot(a, d.anySlot(a)) }},
@@ -92,6 +93,7 @@ func change(d *day, a *app) {
 
 // badChange delivers a version that cannot start, and then the one before it.
 func badChange(d *day, a *app) {
+	d.awaitHealthySet(a)
 	good := a.version
 	a.version, a.broken = d.next()+1, true
 	d.deliver(a)
@@ -99,8 +101,7 @@ func badChange(d *day, a *app) {
 		if a.way.compose { // without a check nothing is rolled back
 			return slices.ContainsFunc(d.tasks(a), func(t v1.Task) bool { return versionOf(t) == a.version && t.Status.Failures > 0 })
 		}
-		s := find[v1.Service](d.site, "services", a.service())
-		return s != nil && s.Status.ObservedGeneration == s.Metadata.Generation && s.Status.Rollout != nil && s.Status.Rollout.Phase == v1.RolledBack
+		return d.isRolledBack(a)
 	})
 	d.checkWhy(a)
 	if !a.way.compose {

@@ -34,6 +34,9 @@ const (
 	overlap     = "WritersNeverOverlap$"
 	home        = "HostPathStays$"
 	second      = "SecondImageCopy$"
+	waysIn      = "WaysIn$"
+	timesOut    = "HealthTimeout$"
+	drift       = "DriftWithoutServer$"
 )
 
 var mutants = []mutant{
@@ -114,7 +117,7 @@ var mutants = []mutant{
 	{"nodes: a leader that stood still thinks all dead", "controllers/nodes/heartbeats.go", "now.Sub(b.lastUsed) >= b.silence", "now.Sub(b.lastUsed) < 0", sleeps},
 	{"nodes: a time to come stays in the condition", "controllers/nodes/nodes.go", "all[i].TransitionTime = now\n", "all[i].TransitionTime = all[i].TransitionTime.Add(0)\n", wild},
 	{"update: an init container that ends is no progress", "controllers/reconciler/uptime.go", "return t.Status.Initialized + 1", "return 1", deadline},
-	{"update: init containers that run again have no time of their own", "controllers/reconciler/uptime.go", "far < m.best && m.again < maxFailures", "far < m.best && m.again < 0", again},
+	{"update: init containers that run again have no time of their own", "controllers/reconciler/uptime.go", "far < m.best && m.again < probation.MaxFailures", "far < m.best && m.again < 0", again},
 	{"reconciler: does not hear since when a node is down", "controllers/reconciler/reconciler.go", " && stateSince(a).Equal(stateSince(b))", "", wild},
 	{"reconciler: replaces what is only suspected", "controllers/reconciler/plan.go", `t.Spec.Node != "" && (n == nil || n.Status.State == v1.NodeDown)`,
 		`t.Spec.Node != "" && (n == nil || n.Status.State != v1.NodeReady)`, flapping},
@@ -144,4 +147,14 @@ var mutants = []mutant{
 	{"image copies: a lost node still has its images", "controllers/agent/imagecopies/imagecopies.go", "if n.Status.State != v1.NodeReady {", `if n.Status.State == "" {`, second},
 	{"image copies: a removed image stays recorded", "runtime/node/imagecopies/records.go", "if _, err = s.Commit(ctx, store.Op{Verb: store.Delete, Key: i.Key(), Guard: store.Any}); err == nil {", "if err == nil {", copies},
 	{"image copies: what no node could send is not tried again", "runtime/node/imagecopies/imagecopies.go", "\t\tclear(failed)\n", "", copies},
+
+	// the way in and the way back
+	{"work: a result wakes nobody", "runtime/control/work.go", "e.schedule(j.item.controller, j.item.name)", "_ = j.item", drift},
+	{"sets: a revision is good as soon as it is applied", "controllers/sets/apply.go", "if ranWell(st) && !v.Same(was) {\n\t\tst.Good = was",
+		"if !v.Same(was) {\n\t\tst.Good = v", timesOut},
+	{"sets: a pause counts against healthTimeout", "controllers/sets/verdict.go", "x.state, x.why = waiting, rollout.Message",
+		"x.state, x.why = starting, rollout.Message", waysIn},
+	{"sets: there is no probation", "controllers/sets/health.go", "left := max(v.monitor-r.tx.Now().Sub(c.running), v.calm)", "left := v.calm", waysIn},
+	{"update: going back takes the steps", "controllers/reconciler/rollout.go", "r.Step = len(u.how.Steps)", "r.Step = 0", waysIn},
+	{"update: a rollback has the present Configs", "controllers/reconciler/reconciler.go", "dependenciesOf(tx, is, earlier)", "dependenciesOf(tx, is, nil)", waysIn},
 }

@@ -10,6 +10,9 @@
 # Apply the manifests in this directory at each boot and whenever they change.
 #manifests: /etc/warren/manifests
 
+# What happens to manifests whose services fail: Rollback or Hold.
+#manifests-on-failure: Rollback
+
 # Import the image archives in this directory.
 #images: /var/lib/warren-images
 

@@ -83,6 +83,10 @@ func Fails(t *v1.Task, crashes int) bool {
 	return crashes >= MaxCrashes || t.Status.Failures >= MaxFailures || t.Status.Phase == v1.TaskFailed && !notItsFault(t)
 }
 
+// CannotStart reports whether the node of a task has failed to start its process. If the revision has run before, that is for something
+// that the node lacks now, like the data of a volume, and a rollback would not help.
+func CannotStart(t *v1.Task) bool { return t.Status.Failures > 0 && t.Status.StartedAt.IsZero() }
+
 // Doubtful reports whether a task has failed so often that its revision is not one to return to.
 func Doubtful(t *v1.Task, crashes int) bool {
 	return crashes >= MaxCrashes-1 || crashes > 0 && t.Status.Failures >= MaxCrashes
