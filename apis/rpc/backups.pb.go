@@ -249,8 +249,9 @@ type PutBackupStart struct {
 	Head          []byte                 `protobuf:"bytes,2,opt,name=head,proto3" json:"head,omitempty"`
 	Directory     string                 `protobuf:"bytes,3,opt,name=directory,proto3" json:"directory,omitempty"` // for the file; empty: where the node keeps backups of other nodes
 	File          string                 `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
-	Key           []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`    // restore it, in place of keeping a file
-	Keep          int32                  `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"` // how many of the volume's newest files to keep there; 0: all
+	Key           []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`             // restore it, in place of keeping a file
+	Keep          int32                  `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"`          // how many of the volume's newest files to keep there; 0: all
+	Ancestors     []string               `protobuf:"bytes,7,rep,name=ancestors,proto3" json:"ancestors,omitempty"` // with key: the volumes that the data descends from, as CLUSTER/ID. Since 0.2.1.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -325,6 +326,13 @@ func (x *PutBackupStart) GetKeep() int32 {
 		return x.Keep
 	}
 	return 0
+}
+
+func (x *PutBackupStart) GetAncestors() []string {
+	if x != nil {
+		return x.Ancestors
+	}
+	return nil
 }
 
 type PutBackupResponse struct {
@@ -504,14 +512,15 @@ const file_backups_proto_rawDesc = "" +
 	"\bsnapshot\x18\x04 \x01(\tR\bsnapshot\"W\n" +
 	"\x10PutBackupRequest\x12/\n" +
 	"\x05start\x18\x01 \x01(\v2\x19.warren.v1.PutBackupStartR\x05start\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\x90\x01\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xae\x01\n" +
 	"\x0ePutBackupStart\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\tR\x04data\x12\x12\n" +
 	"\x04head\x18\x02 \x01(\fR\x04head\x12\x1c\n" +
 	"\tdirectory\x18\x03 \x01(\tR\tdirectory\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x12\n" +
-	"\x04keep\x18\x06 \x01(\x05R\x04keep\"Q\n" +
+	"\x04keep\x18\x06 \x01(\x05R\x04keep\x12\x1c\n" +
+	"\tancestors\x18\a \x03(\tR\tancestors\"Q\n" +
 	"\x11PutBackupResponse\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\bR\x05begin\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\rR\x04next\x12\x12\n" +

@@ -375,6 +375,8 @@ type HasDataResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Exists        bool                   `protobuf:"varint,1,opt,name=exists,proto3" json:"exists,omitempty"`
 	StartedEmpty  int64                  `protobuf:"varint,2,opt,name=started_empty,json=startedEmpty,proto3" json:"started_empty,omitempty"` // seconds since 1970; 0 if the data came by a move, a restore or an import
+	Root          *Ownership             `protobuf:"bytes,3,opt,name=root,proto3" json:"root,omitempty"`                                      // of the top directory, if a task or a restore has set it
+	Others        []string               `protobuf:"bytes,4,rep,name=others,proto3" json:"others,omitempty"`                                  // other data on the node that volumes of the same name have left
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -423,6 +425,80 @@ func (x *HasDataResponse) GetStartedEmpty() int64 {
 	return 0
 }
 
+func (x *HasDataResponse) GetRoot() *Ownership {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+func (x *HasDataResponse) GetOthers() []string {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+type Ownership struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Uid           uint32                 `protobuf:"varint,1,opt,name=uid,proto3" json:"uid,omitempty"`
+	Gid           uint32                 `protobuf:"varint,2,opt,name=gid,proto3" json:"gid,omitempty"`
+	Mode          uint32                 `protobuf:"varint,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ownership) Reset() {
+	*x = Ownership{}
+	mi := &file_volumes_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ownership) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ownership) ProtoMessage() {}
+
+func (x *Ownership) ProtoReflect() protoreflect.Message {
+	mi := &file_volumes_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ownership.ProtoReflect.Descriptor instead.
+func (*Ownership) Descriptor() ([]byte, []int) {
+	return file_volumes_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Ownership) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *Ownership) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
+func (x *Ownership) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
 type RemoveKeptResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -431,7 +507,7 @@ type RemoveKeptResponse struct {
 
 func (x *RemoveKeptResponse) Reset() {
 	*x = RemoveKeptResponse{}
-	mi := &file_volumes_proto_msgTypes[8]
+	mi := &file_volumes_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +519,7 @@ func (x *RemoveKeptResponse) String() string {
 func (*RemoveKeptResponse) ProtoMessage() {}
 
 func (x *RemoveKeptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volumes_proto_msgTypes[8]
+	mi := &file_volumes_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +532,7 @@ func (x *RemoveKeptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveKeptResponse.ProtoReflect.Descriptor instead.
 func (*RemoveKeptResponse) Descriptor() ([]byte, []int) {
-	return file_volumes_proto_rawDescGZIP(), []int{8}
+	return file_volumes_proto_rawDescGZIP(), []int{9}
 }
 
 var File_volumes_proto protoreflect.FileDescriptor
@@ -484,10 +560,16 @@ const file_volumes_proto_rawDesc = "" +
 	"\tsnapshots\x18\x01 \x03(\v2\x19.warren.v1.VolumeSnapshotR\tsnapshots\"\x18\n" +
 	"\x16RemoveSnapshotResponse\"!\n" +
 	"\vDataRequest\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\tR\x04data\"N\n" +
+	"\x04data\x18\x01 \x01(\tR\x04data\"\x90\x01\n" +
 	"\x0fHasDataResponse\x12\x16\n" +
 	"\x06exists\x18\x01 \x01(\bR\x06exists\x12#\n" +
-	"\rstarted_empty\x18\x02 \x01(\x03R\fstartedEmpty\"\x14\n" +
+	"\rstarted_empty\x18\x02 \x01(\x03R\fstartedEmpty\x12(\n" +
+	"\x04root\x18\x03 \x01(\v2\x14.warren.v1.OwnershipR\x04root\x12\x16\n" +
+	"\x06others\x18\x04 \x03(\tR\x06others\"C\n" +
+	"\tOwnership\x12\x10\n" +
+	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x02 \x01(\rR\x03gid\x12\x12\n" +
+	"\x04mode\x18\x03 \x01(\rR\x04mode\"\x14\n" +
 	"\x12RemoveKeptResponse2\xc7\x03\n" +
 	"\aVolumes\x12E\n" +
 	"\bSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12R\n" +
@@ -510,7 +592,7 @@ func file_volumes_proto_rawDescGZIP() []byte {
 	return file_volumes_proto_rawDescData
 }
 
-var file_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_volumes_proto_goTypes = []any{
 	(*VolumeSnapshot)(nil),         // 0: warren.v1.VolumeSnapshot
 	(*SnapshotRequest)(nil),        // 1: warren.v1.SnapshotRequest
@@ -520,28 +602,30 @@ var file_volumes_proto_goTypes = []any{
 	(*RemoveSnapshotResponse)(nil), // 5: warren.v1.RemoveSnapshotResponse
 	(*DataRequest)(nil),            // 6: warren.v1.DataRequest
 	(*HasDataResponse)(nil),        // 7: warren.v1.HasDataResponse
-	(*RemoveKeptResponse)(nil),     // 8: warren.v1.RemoveKeptResponse
+	(*Ownership)(nil),              // 8: warren.v1.Ownership
+	(*RemoveKeptResponse)(nil),     // 9: warren.v1.RemoveKeptResponse
 }
 var file_volumes_proto_depIdxs = []int32{
 	0, // 0: warren.v1.SnapshotResponse.snapshot:type_name -> warren.v1.VolumeSnapshot
 	0, // 1: warren.v1.ListSnapshotsResponse.snapshots:type_name -> warren.v1.VolumeSnapshot
-	1, // 2: warren.v1.Volumes.Snapshot:input_type -> warren.v1.SnapshotRequest
-	3, // 3: warren.v1.Volumes.ListSnapshots:input_type -> warren.v1.ListSnapshotsRequest
-	1, // 4: warren.v1.Volumes.RestoreSnapshot:input_type -> warren.v1.SnapshotRequest
-	1, // 5: warren.v1.Volumes.RemoveSnapshot:input_type -> warren.v1.SnapshotRequest
-	6, // 6: warren.v1.Volumes.HasData:input_type -> warren.v1.DataRequest
-	6, // 7: warren.v1.Volumes.RemoveKept:input_type -> warren.v1.DataRequest
-	2, // 8: warren.v1.Volumes.Snapshot:output_type -> warren.v1.SnapshotResponse
-	4, // 9: warren.v1.Volumes.ListSnapshots:output_type -> warren.v1.ListSnapshotsResponse
-	2, // 10: warren.v1.Volumes.RestoreSnapshot:output_type -> warren.v1.SnapshotResponse
-	5, // 11: warren.v1.Volumes.RemoveSnapshot:output_type -> warren.v1.RemoveSnapshotResponse
-	7, // 12: warren.v1.Volumes.HasData:output_type -> warren.v1.HasDataResponse
-	8, // 13: warren.v1.Volumes.RemoveKept:output_type -> warren.v1.RemoveKeptResponse
-	8, // [8:14] is the sub-list for method output_type
-	2, // [2:8] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	8, // 2: warren.v1.HasDataResponse.root:type_name -> warren.v1.Ownership
+	1, // 3: warren.v1.Volumes.Snapshot:input_type -> warren.v1.SnapshotRequest
+	3, // 4: warren.v1.Volumes.ListSnapshots:input_type -> warren.v1.ListSnapshotsRequest
+	1, // 5: warren.v1.Volumes.RestoreSnapshot:input_type -> warren.v1.SnapshotRequest
+	1, // 6: warren.v1.Volumes.RemoveSnapshot:input_type -> warren.v1.SnapshotRequest
+	6, // 7: warren.v1.Volumes.HasData:input_type -> warren.v1.DataRequest
+	6, // 8: warren.v1.Volumes.RemoveKept:input_type -> warren.v1.DataRequest
+	2, // 9: warren.v1.Volumes.Snapshot:output_type -> warren.v1.SnapshotResponse
+	4, // 10: warren.v1.Volumes.ListSnapshots:output_type -> warren.v1.ListSnapshotsResponse
+	2, // 11: warren.v1.Volumes.RestoreSnapshot:output_type -> warren.v1.SnapshotResponse
+	5, // 12: warren.v1.Volumes.RemoveSnapshot:output_type -> warren.v1.RemoveSnapshotResponse
+	7, // 13: warren.v1.Volumes.HasData:output_type -> warren.v1.HasDataResponse
+	9, // 14: warren.v1.Volumes.RemoveKept:output_type -> warren.v1.RemoveKeptResponse
+	9, // [9:15] is the sub-list for method output_type
+	3, // [3:9] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_volumes_proto_init() }
@@ -555,7 +639,7 @@ func file_volumes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volumes_proto_rawDesc), len(file_volumes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,13 +9,25 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// KeptData is data on a node that no volume uses: that of a deleted volume, or of a restore that was not completed. Since 0.2.1.
+// KeptData is data on a node that no volume uses: that of a deleted volume, of a restore that was not completed, or of a volume
+// that the cluster has forgotten. Since 0.2.1.
 type KeptData struct {
 	// ID is the name of the volume and a number, like db-17.
 	ID string `json:"id"`
 	// Since is when the data was put aside.
 	Since time.Time `json:"since,omitzero"`
+	// Form is Stray for data that was never put aside, and Snapshots if only those are left. Since 0.2.1.
+	Form KeptForm `json:"form,omitempty"`
 }
+
+// KeptForm tells data that the node has merely found from data that it has put aside, which has no form.
+type KeptForm string
+
+// The values of KeptForm.
+const (
+	KeptStray     KeptForm = "Stray"     // where a volume's data lies, but the node knows no such volume, as after a recovery
+	KeptSnapshots KeptForm = "Snapshots" // of data that has moved away
+)
 
 // VolumeStep is work on the data of a volume, during which no task may use it. Since 0.2.1.
 type VolumeStep struct {
@@ -78,10 +90,35 @@ type KeptCopy struct {
 	Node *Node
 }
 
+// AllKept returns the kept data of a cluster. A node knows only its own volumes, and those perhaps late, so what it has merely found
+// counts only if no volume accounts for it.
+func AllKept(nodes []*Node, volumes []*Volume) (all []KeptCopy) {
+	for _, n := range nodes {
+		for _, k := range n.Status.Kept {
+			name, uid := ParseDataID(k.ID)
+			if k.Form == "" || !slices.ContainsFunc(volumes, func(v *Volume) bool {
+				return v.Metadata.UID == uid && v.Metadata.Name == name && (k.Form == KeptSnapshots || HasCopy(v, n.Metadata.Name))
+			}) {
+				all = append(all, KeptCopy{k, n})
+			}
+		}
+	}
+	return all
+}
+
+// Place names the data and its node.
+func (c KeptCopy) Place() string { return c.ID + " on node " + c.Node.Metadata.Name }
+
+// ReturnsTo reports whether a volume gets the data without being asked to. Nobody has said that stray data of another volume is no
+// longer in use, or that it is the newest.
+func (c KeptCopy) ReturnsTo(v *Volume) bool {
+	return c.Form == "" || c.ID == v.Spec.Adopt || c.ID == DataID(v.Metadata.Name, v.Metadata.UID)
+}
+
 // KeptIndex has the kept data of a cluster by the name of its volume.
 type KeptIndex map[string][]KeptCopy
 
-// IndexKept returns the kept data that no volume has asked for by spec.adopt.
+// IndexKept returns the kept data that no volume has asked for by spec.adopt, without mere snapshots.
 func IndexKept(nodes []*Node, volumes []*Volume) KeptIndex {
 	claimed := map[string]bool{}
 	for _, v := range volumes {
@@ -90,11 +127,9 @@ func IndexKept(nodes []*Node, volumes []*Volume) KeptIndex {
 		}
 	}
 	index := KeptIndex{}
-	for _, n := range nodes {
-		for _, k := range n.Status.Kept {
-			if name, _ := ParseDataID(k.ID); !claimed[k.ID] {
-				index[name] = append(index[name], KeptCopy{k, n})
-			}
+	for _, c := range AllKept(nodes, volumes) {
+		if name, _ := ParseDataID(c.ID); !claimed[c.ID] && c.Form != KeptSnapshots {
+			index[name] = append(index[name], c)
 		}
 	}
 	return index
@@ -119,7 +154,7 @@ func (x KeptIndex) Reason(v *Volume) string {
 	}
 	var places []string
 	for _, c := range all {
-		places = append(places, c.ID+" on node "+c.Node.Metadata.Name)
+		places = append(places, c.Place())
 	}
 	empty := "warrenctl volume reset " + name + " starts it empty"
 	switch c := all[0]; {
@@ -127,6 +162,9 @@ func (x KeptIndex) Reason(v *Volume) string {
 		return fmt.Sprintf("has kept data more than once: %s; warrenctl volume adopt %s DATA chooses, and %s", strings.Join(places, ", "), name, empty)
 	case c.Node.Status.State != NodeReady:
 		return fmt.Sprintf("waits for its kept data %s, which is not Ready; %s", places[0], empty)
+	case !c.ReturnsTo(v):
+		return fmt.Sprintf("may have the data %s, which no volume accounts for; warrenctl volume adopt %s %s takes it over, and %s",
+			places[0], name, c.ID, empty)
 	case v.Status.StepResult.Data == c.ID && v.Status.StepResult.Error != "":
 		return fmt.Sprintf("cannot get its kept data %s back: %s; warrenctl volume adopt %s %s tries again, and %s",
 			places[0], v.Status.StepResult.Error, name, c.ID, empty)
@@ -136,7 +174,7 @@ func (x KeptIndex) Reason(v *Volume) string {
 
 // SameKept reports whether two versions of a node have the same kept data.
 func SameKept(a, b *Node) bool {
-	return slices.EqualFunc(a.Status.Kept, b.Status.Kept, func(x, y KeptData) bool { return x.ID == y.ID })
+	return slices.EqualFunc(a.Status.Kept, b.Status.Kept, func(x, y KeptData) bool { return x.ID == y.ID && x.Form == y.Form })
 }
 
 // KnowsSteps reports whether a node's release carries out steps and reports kept data.

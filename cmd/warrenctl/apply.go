@@ -44,6 +44,7 @@ func runApply(p *program, c *cli.Context) error {
 			return withApplyHint(err)
 		}
 		printSteps(p, plan, " (dry run)")
+		warnAboutData(p, c.Context, s, plan)
 		return nil
 	}
 	there, err := volumesAndNodes(c.Context, s, o.Prune)
@@ -60,6 +61,7 @@ func runApply(p *program, c *cli.Context) error {
 	}
 	printSteps(p, plan, "")
 	printTrial(p, plan)
+	warnAboutData(p, c.Context, s, plan)
 	var changed []meta.Object
 	for _, step := range plan.Steps {
 		if step.Action == manifest.Configured {

@@ -38,8 +38,8 @@ var proven = map[string]string{
 	"volume backup --stop-tasks": withoutRoom, "volume export --stop-tasks": withoutRoom,
 	"volume import": imported, "volume import --node": imported, "volume import --timeout": imported,
 	"volume export": imported, "volume export -o": imported, "volume export --output": imported,
-	"volume kept": keptData, "volume kept -o": keptData, "volume kept --output": keptData, "volume rm --kept": keptData,
-	"volume adopt": keptData, "volume adopt --node": keptData, "volume adopt --timeout": keptData,
+	"volume kept -o": keptData, "volume kept --output": keptData,
+	"volume adopt --node": keptData, "volume adopt --timeout": keptData,
 	"volume reset": keptData, "volume reset --node": keptData, "volume reset --timeout": keptData,
 }
 

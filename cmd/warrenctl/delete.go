@@ -20,7 +20,7 @@ func deleteCommand(p *program) *cli.Command {
 	return &cli.Command{
 		Name: "delete", Usage: "delete resources, all or none", ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all | -f FILE|DIR|-",
 		Description: "Deleting a service stops its tasks. A deleted task is replaced by its service.\n" +
-			"Objects in files that do not exist are skipped.",
+			"Objects in files that do not exist are skipped. If none of them exists, that is an error, except with --ignore-not-found.",
 		Flags: slices.Concat(selectionFlags(), fileFlags(), []cli.Flag{
 			&cli.BoolFlag{Name: "wait", Usage: "wait until they are gone, including the tasks of deleted services"}, timeoutFlag(inTotal),
 			&cli.BoolFlag{Name: "ignore-not-found", Usage: "succeed even if some or all of them do not exist"}}),

@@ -99,7 +99,7 @@ func removeNodes(p *program, c *cli.Context) error {
 	}
 	for _, key := range keys {
 		p.printf("%s removed\n", refName(key.Kind, key.Name))
-		noteKeptData(p, named(before.nodes, key.Name))
+		noteKeptData(p, before, key.Name)
 	}
 	return nil
 }

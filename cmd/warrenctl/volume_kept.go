@@ -15,9 +15,10 @@ import (
 
 func volumeKeptCommand(p *program) *cli.Command {
 	return &cli.Command{
-		Name: "kept", Usage: "list the data that deleted volumes have left on the nodes", Action: p.action(listKept),
-		Description: "A new volume of the same name gets its kept data back. To delete kept data: warrenctl volume rm --kept DATA.",
-		Flags:       []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json, yaml or name"}},
+		Name: "kept", Usage: "list the data on the nodes that no volume uses", Action: p.action(listKept),
+		Description: "A new volume of the same name gets the data of a deleted one back. Stray data, which a recovery has left without its volume,\n" +
+			"has to be adopted. To delete any of it: warrenctl volume rm --kept DATA.",
+		Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json, yaml or name"}},
 	}
 }
 
@@ -40,34 +41,44 @@ func volumeResetCommand(p *program) *cli.Command {
 
 // keptRow is kept data as it is printed.
 type keptRow struct {
-	ID     string    `json:"id"`
-	Volume string    `json:"volume"`
-	Node   string    `json:"node"`
-	Since  time.Time `json:"since"`
+	ID     string      `json:"id"`
+	Volume string      `json:"volume"`
+	Node   string      `json:"node"`
+	Since  time.Time   `json:"since"`
+	Form   v1.KeptForm `json:"form,omitempty"`
 }
+
+var keptForms = map[v1.KeptForm]string{"": "kept data", v1.KeptStray: "stray data", v1.KeptSnapshots: "only snapshots"}
 
 func (x site) kept() []keptRow {
 	all := []keptRow{}
-	for _, n := range x.nodes {
-		for _, k := range n.Status.Kept {
-			volume, _ := v1.ParseDataID(k.ID)
-			all = append(all, keptRow{k.ID, volume, n.Metadata.Name, k.Since})
-		}
+	for _, k := range v1.AllKept(x.nodes, x.volumes) {
+		volume, _ := v1.ParseDataID(k.ID)
+		all = append(all, keptRow{k.ID, volume, k.Node.Metadata.Name, k.Since, k.Form})
 	}
 	slices.SortStableFunc(all, func(a, b keptRow) int { return cmp.Or(cmp.Compare(a.Volume, b.Volume), a.Since.Compare(b.Since)) })
 	return all
 }
 
-// findKept returns the kept data with an ID, on one node if that is named.
-func (x site) findKept(id, node string) (keptRow, error) {
-	found := slices.DeleteFunc(x.kept(), func(k keptRow) bool { return k.ID != id || node != "" && k.Node != node })
-	switch len(found) {
-	case 0:
-		return keptRow{}, withHint(fmt.Errorf("kept data %q: %w", id, store.ErrNotFound), "warrenctl volume kept")
-	case 1:
-		return found[0], nil
+// findKept returns the kept data with an ID, followed by the snapshots that it has left on other nodes; on one node if that is named.
+func (x site) findKept(id, node string) ([]keptRow, error) {
+	var data, snapshots []keptRow
+	for _, k := range x.kept() {
+		switch {
+		case k.ID != id || node != "" && k.Node != node:
+		case k.Form == v1.KeptSnapshots:
+			snapshots = append(snapshots, k)
+		default:
+			data = append(data, k)
+		}
 	}
-	return keptRow{}, usagef("the nodes %s keep data %s; choose one with --node", commaList(found, func(k keptRow) string { return k.Node }), id)
+	switch {
+	case len(data)+len(snapshots) == 0:
+		return nil, withHint(fmt.Errorf("kept data %q: %w", id, store.ErrNotFound), "warrenctl volume kept")
+	case len(data) > 1:
+		return nil, usagef("the nodes %s keep data %s; choose one with --node", commaList(data, func(k keptRow) string { return k.Node }), id)
+	}
+	return append(data, snapshots...), nil
 }
 
 // dialSite connects and reads the nodes and volumes. Unlike p.client it does not send calls to the node of --node.
@@ -97,9 +108,9 @@ func listKept(p *program, c *cli.Context) error {
 			p.note("warning: node %s runs an earlier release, which does not report kept data", n.Metadata.Name)
 		}
 	}
-	all, rows := x.kept(), table{{"DATA", "VOLUME", "NODE", "AGE"}}
+	all, rows := x.kept(), table{{"DATA", "VOLUME", "NODE", "AGE", "WHAT"}}
 	for _, k := range all {
-		rows = append(rows, []string{k.ID, k.Volume, k.Node, v1.Age(k.Since, p.now())})
+		rows = append(rows, []string{k.ID, k.Volume, k.Node, v1.Age(k.Since, p.now()), keptForms[k.Form]})
 	}
 	switch {
 	case form == "name":
@@ -127,17 +138,26 @@ func removeKept(p *program, c *cli.Context) error {
 	}
 	var all []keptRow
 	for _, id := range c.Args().Slice() {
-		k, err := x.findKept(id, c.String("node"))
+		found, err := x.findKept(id, c.String("node"))
 		if err != nil {
 			return err
 		}
-		all = append(all, k)
+		all = append(all, found...)
 	}
 	for _, k := range all {
 		if err := s.Host.RemoveKept(client.WithNode(c.Context, k.Node), k.ID); err != nil {
 			return fmt.Errorf("remove kept data %s on node %s: %w", k.ID, k.Node, err)
 		}
-		p.printf("kept data %s removed from node %s\n", k.ID, k.Node)
+		if k.Form == v1.KeptSnapshots {
+			p.printf("snapshots of %s removed from node %s\n", k.ID, k.Node)
+		} else {
+			p.printf("kept data %s removed from node %s\n", k.ID, k.Node)
+		}
+	}
+	for _, k := range x.kept() {
+		if k.Form == v1.KeptSnapshots && !slices.Contains(all, k) && slices.ContainsFunc(all, func(gone keptRow) bool { return gone.Volume == k.Volume }) {
+			p.note("node %s still has snapshots of a volume %s: warrenctl volume rm --kept %s --node %[1]s", k.Node, k.Volume, k.ID)
+		}
 	}
 	return nil
 }
@@ -154,9 +174,13 @@ func adoptKept(p *program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	k, err := x.findKept(id, c.String("node"))
+	found, err := x.findKept(id, c.String("node"))
 	if err != nil {
 		return err
+	}
+	k := found[0]
+	if k.Form == v1.KeptSnapshots {
+		return withHint(fmt.Errorf("node %s has only snapshots of %s", k.Node, id), "warrenctl volume snapshots %s --node %s", k.Volume, k.Node)
 	}
 	t := target{site: x, volume: named(x.volumes, name), node: k.Node}
 	if t.exists = t.volume != nil; !t.exists {
@@ -186,7 +210,7 @@ func resetVolume(p *program, c *cli.Context) error {
 		return withHint(fmt.Errorf("volume %q: %w", name, store.ErrNotFound), "warrenctl get volumes")
 	}
 	for _, k := range x.kept() {
-		if k.Volume == name {
+		if k.Volume == name && k.Form != v1.KeptSnapshots {
 			previous = k.Node
 		}
 	}
@@ -204,10 +228,10 @@ func resetVolume(p *program, c *cli.Context) error {
 	return nil
 }
 
-// noteKeptData warns that the cluster has forgotten the kept data of a node that was removed. n may be nil.
-func noteKeptData(p *program, n *v1.Node) {
-	if n != nil && len(n.Status.Kept) > 0 {
-		p.note("warning: node %s keeps data of deleted volumes, which new ones will not get back now: %s", n.Metadata.Name,
-			commaList(n.Status.Kept, func(k v1.KeptData) string { return k.ID }))
+// noteKeptData warns that the cluster has forgotten the kept data of a node that was removed.
+func noteKeptData(p *program, x site, node string) {
+	if kept := slices.DeleteFunc(x.kept(), func(k keptRow) bool { return k.Node != node || k.Form == v1.KeptSnapshots }); len(kept) > 0 {
+		p.note("warning: node %s keeps data of deleted volumes, which new ones will not get back now: %s", node,
+			commaList(kept, func(k keptRow) string { return k.ID }))
 	}
 }

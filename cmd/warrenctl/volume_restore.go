@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"os"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -26,7 +28,7 @@ func volumeRestoreCommand(p *program) *cli.Command {
 		ArgsUsage: "VOLUME SNAPSHOT | VOLUME --from FILE|DIR | --from DIR",
 		Description: "Tasks that use the volume are stopped and then started with the restored data. A backup can also be restored when the data is\n" +
 			"lost, when its node was removed, and into a new volume. Of a directory the newest backup is taken; without a VOLUME, that\n" +
-			"of each volume whose data is gone.",
+			"of each volume whose data is gone. If it has backups of unrelated volumes of one name, you have to name the file.",
 		Action: p.action(restoreVolume),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "from", Usage: "restore this backup `FILE`, on this machine or as NODE:FILE, or from a directory of backups"},
@@ -54,6 +56,8 @@ func restoreVolume(p *program, c *cli.Context) error {
 		return usagef("--replace works only with --from DIR and without a volume; a volume that is named is always restored")
 	case from == "":
 		return restoreSnapshot(p, c)
+	case c.NArg() == 0 && !all:
+		return missingVolumeError(from)
 	}
 	name := ""
 	if !all {
@@ -82,6 +86,18 @@ func restoreVolume(p *program, c *cli.Context) error {
 		return err
 	}
 	return restoreVolumeBackup(p, c, s, t, f, r, from)
+}
+
+// missingVolumeError explains why a restore needs a volume: its source is no directory on this machine.
+func missingVolumeError(from string) error {
+	if node, file, away := splitTaskPath(from); away && strings.HasPrefix(file, "/") {
+		return withHint(usagef("a directory of backups has to be on this machine; from node %s, one file at a time is restored", node),
+			"on that node: warrenctl volume restore --from %s; or here: warrenctl volume restore VOLUME --from %s:FILE", file, node)
+	}
+	if _, err := os.Stat(from); err != nil {
+		return err
+	}
+	return withHint(usagef("missing volume: %s is not a directory", from), "warrenctl volume restore VOLUME --from %s", from)
 }
 
 // target is a volume whose data is to be replaced, and the node on which that happens.
@@ -188,11 +204,15 @@ func restoreVolumeBackup(p *program, c *cli.Context, s *client.Store, t target, 
 		} else if id := clusterID(c.Context, s); id != "" && id != r.About.Cluster {
 			p.note("warning: %s is a backup from another cluster, and replaces the data of volume %s", from, name)
 		}
+	} else if kept := v1.IndexKept(t.site.nodes, t.site.volumes)[name]; len(kept) > 0 {
+		p.note("warning: there is data of a volume %s that may be newer than the backup: %s; warrenctl volume adopt %[1]s DATA takes it over",
+			name, commaList(kept, v1.KeptCopy.Place))
 	}
 	if t.site.checkRelease(t.node) != nil {
 		return restoreError(name, restoreWithoutOperation(p, c.Context, s, t, f, r, from))
 	}
-	to := host.PutBackupRequest{Data: stagedID(name, r.Blocks.Header()), Head: r.Blocks.Header(), Key: r.Blocks.Key()}
+	to := host.PutBackupRequest{Data: stagedID(name, r.Blocks.Header()), Head: r.Blocks.Header(), Key: r.Blocks.Key(),
+		Ancestors: append(slices.Clone(r.About.Ancestors), r.About.Source())}
 	if err := sendData(p, c.Context, s, t.node, to, f); err != nil {
 		return restoreError(name, err)
 	}

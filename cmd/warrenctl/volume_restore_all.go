@@ -1,6 +1,7 @@
 package warrenctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -23,6 +25,8 @@ import (
 type backupFile struct {
 	path   string
 	reader *volumebackup.Reader // has read the header only
+	// rivals are the newest backups of the other volumes of its name from which its data is not known to descend, newest first.
+	rivals []backupFile
 }
 
 // restoreDirectory restores the newest backup in a directory: of one volume, or without a name of each whose data is gone. A volume
@@ -32,7 +36,7 @@ func restoreDirectory(p *program, c *cli.Context, s *client.Store, name, dir str
 	if err != nil {
 		return passphraseError(err)
 	}
-	newest, unreadable := newestBackups(dir, clusterID(c.Context, s), passphrases)
+	newest, unreadable := newestBackups(dir, passphrases)
 	if name != "" {
 		maps.DeleteFunc(newest, func(volume string, _ backupFile) bool { return volume != name })
 	}
@@ -53,11 +57,11 @@ func restoreDirectory(p *program, c *cli.Context, s *client.Store, name, dir str
 	return withHint(errors.New("nothing was restored: all of these volumes have their data"), "--replace, to go back to the backups")
 }
 
-// newestBackups returns the newest backup of each volume in a directory, preferring those of one cluster. The error names the files
-// that cannot be opened: any of them may be newer.
-func newestBackups(dir, cluster string, passphrases []string) (map[string]backupFile, error) {
+// newestBackups returns the newest backup of each volume in a directory. The error names the files that cannot be opened: any of them
+// may be newer.
+func newestBackups(dir string, passphrases []string) (map[string]backupFile, error) {
 	entries, err := os.ReadDir(dir)
-	newest, problems := map[string]backupFile{}, []error{err}
+	all, problems := map[string][]backupFile{}, []error{err}
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || strings.HasPrefix(e.Name(), ".") {
@@ -71,10 +75,11 @@ func newestBackups(dir, cluster string, passphrases []string) (map[string]backup
 			problems = append(problems, fmt.Errorf("%s was left out: %w", path, err))
 			continue
 		}
-		old, seen := newest[r.About.Volume]
-		if !seen || isBetterBackup(r.About, old.reader.About, cluster) {
-			newest[r.About.Volume] = backupFile{path, r}
-		}
+		all[r.About.Volume] = append(all[r.About.Volume], backupFile{path: path, reader: r})
+	}
+	newest := map[string]backupFile{}
+	for volume, files := range all {
+		newest[volume] = newestOf(files)
 	}
 	return newest, errors.Join(problems...)
 }
@@ -88,19 +93,50 @@ func readBackupHeader(path string, passphrases []string) (*volumebackup.Reader, 
 	return volumebackup.Open(f, passphrases...)
 }
 
-func isBetterBackup(a, b volumebackup.About, cluster string) bool {
-	switch {
-	case (a.Cluster == cluster) != (b.Cluster == cluster):
-		return a.Cluster == cluster
-	case a.Created.Equal(b.Created):
-		return a.Snapshot > b.Snapshot // whose names have milliseconds
+// newestOf returns the newest of the backups of volumes with one name, with its rivals. Being newer does not make it better than those:
+// a volume that started empty on a rebuilt machine is backed up at once.
+func newestOf(files []backupFile) backupFile {
+	slices.SortStableFunc(files, func(a, b backupFile) int {
+		x, y := a.reader.About, b.reader.About
+		return cmp.Or(y.Created.Compare(x.Created), cmp.Compare(y.Snapshot, x.Snapshot)) // whose names have milliseconds
+	})
+	newest := files[0]
+	related, named := map[string]bool{newest.reader.About.Source(): true}, map[string]bool{}
+	for _, f := range files {
+		switch about := f.reader.About; {
+		case related[about.Source()]:
+			for _, source := range about.Ancestors {
+				related[source] = true
+			}
+		case !named[about.Source()]:
+			named[about.Source()], newest.rivals = true, append(newest.rivals, f)
+		}
 	}
-	return a.Created.After(b.Created)
+	newest.rivals = slices.DeleteFunc(newest.rivals, func(f backupFile) bool { return related[f.reader.About.Source()] })
+	return newest
+}
+
+// rivalsError asks the user to choose between a backup and its rivals.
+func rivalsError(b backupFile, cluster string, v *v1.Volume) error {
+	var text strings.Builder
+	for _, f := range append([]backupFile{b}, b.rivals...) {
+		about, of := f.reader.About, "the present volume"
+		if about.Cluster != cluster {
+			of = "cluster " + about.Cluster
+		} else if about.UID != v.Metadata.UID {
+			of = "another volume of this cluster, " + about.VolumeID()
+		}
+		fmt.Fprintf(&text, "\n  %s, made %s, of %s", f.path, about.Created.UTC().Format(time.RFC3339), of)
+	}
+	name := v.Metadata.Name
+	return fmt.Errorf("volume %s was not restored: there are backups of several volumes of this name, which may not have the same data; "+
+		"the newest of each:%s\nchoose one with warrenctl volume restore %[1]s --from FILE; warrenctl volume verify FILE shows how much it holds",
+		name, text.String())
 }
 
 // restoreIfGone restores a backup unless its volume has data, and reports whether it did.
 func restoreIfGone(p *program, c *cli.Context, s *client.Store, b backupFile, replace bool) (bool, error) {
-	about := b.reader.About
+	about, cluster := b.reader.About, clusterID(c.Context, s)
 	x, err := readSite(c.Context, s)
 	if err != nil {
 		return false, err
@@ -114,28 +150,33 @@ func restoreIfGone(p *program, c *cli.Context, s *client.Store, b backupFile, re
 	if err != nil {
 		return false, err
 	}
-	if !replace {
-		switch has, err := hasData(c, s, t); {
-		case err != nil:
+	var has host.DataState
+	if c.NArg() == 0 && (!replace || x.checkRelease(t.node) == nil) { // a node of 0.2 cannot be asked
+		if has, err = hasData(c, s, t); err != nil {
 			return false, restoreError(about.Volume, err)
-		case has.StartedEmpty.After(about.Created):
-			return false, withHint(fmt.Errorf("volume %s was not restored: it has started empty after %s was made", about.Volume, b.path),
-				"warrenctl volume restore %s --from %s", about.Volume, b.path)
-		case has.Exists && t.volume.Metadata.UID != about.UID && !wasRestored(c, s, t.volume, b.path):
-			return false, withHint(fmt.Errorf("volume %s was not restored: it has data, but not necessarily that of %s", about.Volume, b.path),
-				"warrenctl volume restore %s --from %s", about.Volume, b.path)
-		case has.Exists:
-			p.printf("volume/%s unchanged: it has its data\n", about.Volume)
-			return false, nil
 		}
 	}
-	f, err := os.Open(b.path)
-	if err != nil {
-		return false, err
+	restored := func(f backupFile) bool { return wasRestored(c, s, t.volume, f.path) }
+	byName := fmt.Sprintf("warrenctl volume restore %s --from %s", about.Volume, b.path)
+	switch {
+	case has.Exists && !replace && (restored(b) || slices.ContainsFunc(b.rivals, restored)): // the user has chosen
+	case len(b.rivals) > 0:
+		return false, rivalsError(b, cluster, t.volume)
+	case replace || !has.Exists:
+		f, err := os.Open(b.path)
+		if err != nil {
+			return false, err
+		}
+		defer f.Close()
+		err = restoreVolumeBackup(p, c, s, t, f, b.reader, b.path)
+		return err == nil, err
+	case has.StartedEmpty.After(about.Created):
+		return false, withHint(fmt.Errorf("volume %s was not restored: it has started empty after %s was made", about.Volume, b.path), "%s", byName)
+	case t.volume.Metadata.UID != about.UID || cluster != about.Cluster:
+		return false, withHint(fmt.Errorf("volume %s was not restored: it has data, but not necessarily that of %s", about.Volume, b.path), "%s", byName)
 	}
-	defer f.Close()
-	err = restoreVolumeBackup(p, c, s, t, f, b.reader, b.path)
-	return err == nil, err
+	p.printf("volume/%s unchanged: it has its data\n", about.Volume)
+	return false, nil
 }
 
 // wasRestored reports whether a file has been restored into a volume, as by an earlier run of the same command.
@@ -148,14 +189,10 @@ func wasRestored(c *cli.Context, s *client.Store, v *v1.Volume, file string) boo
 	})
 }
 
-// hasData asks the nodes, since after a recovery the status of a volume is as old as the backup of the cluster. Data that the volume does
-// not use, but that may be newer than a backup, is an error.
+// hasData asks the nodes, since after a recovery the status of a volume is as old as the backup of the cluster. If it has no data, then
+// data of its name that no volume uses is an unusedDataError.
 func hasData(c *cli.Context, s *client.Store, t target) (has host.DataState, err error) {
 	v := t.volume
-	if kept := v1.IndexKept(t.site.nodes, t.site.volumes).For(v); len(kept) > 0 {
-		return has, withHint(fmt.Errorf("node %s keeps data of it, which may be newer than the backup: %s", kept[0].Node.Metadata.Name, kept[0].ID),
-			"apply the volume to get that back, or name it to restore the backup")
-	}
 	id := v1.DataID(v.Metadata.Name, v.Metadata.UID)
 	if v.Status.Node == t.node {
 		if err := t.site.checkRelease(t.node); err != nil {
@@ -165,18 +202,36 @@ func hasData(c *cli.Context, s *client.Store, t target) (has host.DataState, err
 			return has, err
 		}
 	}
+	places := collect(v1.IndexKept(t.site.nodes, t.site.volumes)[v.Metadata.Name], v1.KeptCopy.Place)
 	for _, n := range t.site.nodes {
-		name := n.Metadata.Name
-		if !t.exists || name == v.Status.Node || n.Status.State != v1.NodeReady || !v1.KnowsSteps(n) {
+		if n.Status.State != v1.NodeReady || !v1.KnowsSteps(n) {
 			continue
 		}
 		// A node that is lost counts as Ready for some seconds after a recovery, so an error means no data.
-		if there, _ := s.Host.HasData(client.WithNode(c.Context, name), id); there.Exists {
-			return has, withHint(fmt.Errorf("node %s has its data %s, which may be newer than the backup: it may have moved there", name, id),
-				"delete the volume and apply it with node: %s and adopt: %s; or name it to restore the backup", name, id)
+		there, _ := s.Host.HasData(client.WithNode(c.Context, n.Metadata.Name), id)
+		if there.Exists {
+			there.Others = append(there.Others, id)
+		}
+		for _, other := range there.Others {
+			places = append(places, v1.KeptCopy{KeptData: v1.KeptData{ID: other}, Node: n}.Place())
 		}
 	}
+	if slices.Sort(places); len(places) > 0 {
+		return has, unusedDataError{v.Metadata.Name, slices.Compact(places)}
+	}
 	return has, nil
+}
+
+// unusedDataError says where the data of a volume may be.
+type unusedDataError struct {
+	volume string
+	places []string
+}
+
+// Error implements error.
+func (e unusedDataError) Error() string {
+	return fmt.Sprintf("there is data of a volume %s that may be newer than any backup: %s; warrenctl volume adopt %[1]s DATA takes it over, "+
+		"and warrenctl volume restore %[1]s --from FILE restores a backup all the same", e.volume, strings.Join(e.places, ", "))
 }
 
 // checkNoneLeftOut returns an error for each volume whose data is gone and of which the directory has no backup.
@@ -191,7 +246,9 @@ func checkNoneLeftOut(p *program, c *cli.Context, s *client.Store, dir string, b
 		if node != nil {
 			has, unknown = hasData(c, s, target{site: x, volume: v, exists: true, node: v.Status.Node})
 		}
-		if unknown != nil {
+		if errors.As(unknown, &unusedDataError{}) {
+			err = errors.Join(err, restoreError(name, unknown))
+		} else if unknown != nil {
 			p.note("warning: %s has no backup of volume %s, whose node does not say whether it has the data: %v", dir, name, unknown)
 		} else if !has.Exists {
 			err = errors.Join(err, fmt.Errorf("the data of volume %s is gone, and %s has no backup of it; warrenctl volume reset %[1]s starts it empty", name, dir))

@@ -2,6 +2,7 @@ package warrenctl
 
 import (
 	"cmp"
+	"compress/gzip"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -9,7 +10,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/urfave/cli/v2"
 
 	v1 "warren.io/warren/apis/v1"
@@ -27,7 +31,8 @@ func volumeImportCommand(p *program) *cli.Command {
 	return &cli.Command{
 		Name: "import", Usage: "replace the data by a directory or a tar archive; the present data becomes a snapshot", ArgsUsage: "VOLUME DIR|TAR|-",
 		Description: "Owners, modes, links and extended attributes are kept. When all has arrived, the tasks that use the volume are stopped and\n" +
-			"started with the new data. Nothing may write to DIR meanwhile. The volume is created if it does not exist.",
+			"started with the new data. Nothing may write to DIR meanwhile. The volume is created if it does not exist.\n" +
+			"If an archive does not list its top directory, that keeps its owner and mode; in a new volume it gets the owner of the files.",
 		Flags:  []cli.Flag{dataNodeFlag(), timeoutFlag(untilReplaced)},
 		Action: p.action(importVolume),
 	}
@@ -36,9 +41,10 @@ func volumeImportCommand(p *program) *cli.Command {
 func volumeExportCommand(p *program) *cli.Command {
 	return &cli.Command{
 		Name: "export", Usage: "write the data, as it is at one point in time, as a tar archive", ArgsUsage: "VOLUME",
-		Description: "Tasks keep running. The archive is not encrypted. Each large file passes through TMPDIR on this machine.",
-		Flags:       []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: standard output)"}, stopTasksFlag()},
-		Action:      p.action(exportVolume),
+		Description: "Tasks keep running. The archive is not encrypted. Each large file passes through TMPDIR on this machine.\n" +
+			"A FILE that ends with .gz or .tgz is compressed with gzip, one that ends with .zst with zstd.",
+		Flags:  []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: standard output)"}, stopTasksFlag()},
+		Action: p.action(exportVolume),
 	}
 }
 
@@ -64,7 +70,7 @@ func importVolume(p *program, c *cli.Context) error {
 	}
 	data := ""
 	if err == nil {
-		data, err = sendTree(p, client.WithNode(c.Context, t.node), s, name, from)
+		data, err = sendTree(p, client.WithNode(c.Context, t.node), s, t.volume, from)
 	}
 	if from == "-" {
 		from = "standard input"
@@ -80,24 +86,27 @@ func importVolume(p *program, c *cli.Context) error {
 }
 
 // sendTree sends a directory or an archive to a node, and returns the name of the data there.
-func sendTree(p *program, ctx context.Context, s *client.Store, volume, from string) (string, error) {
+func sendTree(p *program, ctx context.Context, s *client.Store, v *v1.Volume, from string) (string, error) {
+	volume, remark := v.Metadata.Name, make(chan string, 1)
 	blocks, err := encryption.NewBlocks(rand.Text())
 	if err != nil {
 		return "", err
 	}
+	// Data that is damaged has no owner worth keeping, and a node that does not answer fails the transfer.
+	has, _ := s.Host.HasData(ctx, v1.DataID(volume, v.Metadata.UID))
+	root := func(o *volumetar.Owner) { remark <- chooseRoot(o, has.Root) }
 	bar, sent := &progress{p: p, what: "import"}, int64(0)
-	defer bar.end()
 	to := host.PutBackupRequest{Data: stagedID(volume, blocks.Header()), Head: blocks.Header(), Key: blocks.Key()}
 	failed := make(chan error, 1)
 	_, err = s.Host.PutBackup(ctx, to, func(next uint32) (io.ReadCloser, error) {
-		src := volumebackup.Source{About: volumebackup.About{Volume: volume}, Blocks: blocks, First: next}
+		src := volumebackup.Source{About: volumebackup.About{Volume: volume, Created: time.Now()}, Blocks: blocks, First: next}
 		in, out := io.Pipe()
 		go func() {
 			var err error
 			if from == "-" {
-				_, err = volumetar.FromTar(ctx, out, src, p.in)
+				_, err = volumetar.FromTar(ctx, out, src, p.in, root)
 			} else {
-				_, err = volumetar.FromPath(ctx, out, src, from)
+				_, err = volumetar.FromPath(ctx, out, src, from, root)
 			}
 			if err != nil && !errors.Is(err, io.ErrClosedPipe) {
 				failed <- err
@@ -113,7 +122,20 @@ func sendTree(p *program, ctx context.Context, s *client.Store, volume, from str
 	case err = <-failed: // the node only knows that the data was cut short
 	default:
 	}
+	if bar.end(); err == nil && len(remark) > 0 {
+		p.note("%s", <-remark)
+	}
 	return to.Data, err
+}
+
+// chooseRoot decides who owns the top directory if an archive does not list it, and describes that. was is nil for a volume without data.
+func chooseRoot(o *volumetar.Owner, was *host.Ownership) string {
+	how := "gets"
+	if was != nil {
+		*o, how = volumetar.Owner(*was), "keeps"
+	}
+	return fmt.Sprintf("the archive does not list its top directory, which %s the owner %d:%d and the mode %04o; tar -C DIR . includes it",
+		how, o.UID, o.GID, o.Mode)
 }
 
 func exportVolume(p *program, c *cli.Context) error {
@@ -128,6 +150,8 @@ func exportVolume(p *program, c *cli.Context) error {
 		return withHint(usagef("a tar archive is not for a terminal"), "warrenctl volume export %s -o %[1]s.tar", name)
 	case isDir(file):
 		return usagef("%s is a directory; name a file in it", file)
+	case slices.Contains([]string{".xz", ".txz", ".bz2", ".tbz2", ".zip"}, filepath.Ext(file)):
+		return usagef("cannot write %s files; use .tar, .tar.gz or .tar.zst", filepath.Ext(file))
 	}
 	s, err := p.client(c)
 	if err != nil {
@@ -141,12 +165,30 @@ func exportVolume(p *program, c *cli.Context) error {
 		if file == "-" {
 			return v1.NoBackupFile, receiveTar(p, c.Context, s, v, p.out)
 		}
-		return v1.NoBackupFile, writeWhole(file, func(w io.Writer) error { return receiveTar(p, c.Context, s, v, w) })
+		return v1.NoBackupFile, writeWhole(file, func(w io.Writer) error {
+			return compressAs(file, w, func(w io.Writer) error { return receiveTar(p, c.Context, s, v, w) })
+		})
 	})
 	if err != nil {
 		return withStopHint(c, fmt.Errorf("volume export %s: %w", name, err))
 	}
 	return nil
+}
+
+// compressAs compresses what write writes as the name of a file says.
+func compressAs(file string, w io.Writer, write func(io.Writer) error) (err error) {
+	var z io.WriteCloser
+	switch filepath.Ext(file) {
+	case ".gz", ".tgz":
+		z = gzip.NewWriter(w)
+	case ".zst", ".tzst":
+		if z, err = zstd.NewWriter(w); err != nil {
+			return err
+		}
+	default:
+		return write(w)
+	}
+	return errors.Join(write(z), z.Close())
 }
 
 func (p *program) outIsTerminal() bool {

@@ -138,7 +138,8 @@ func (r *run) volume(v *v1.Volume, ops []*v1.VolumeOperation) {
 // adoptKept gives a volume without data its kept data back, if there is no doubt which that is.
 func (r *run) adoptKept(v *v1.Volume) {
 	all := append(r.kept.For(v), r.requested(v)...)
-	if len(all) != 1 || all[0].Node.Status.State != v1.NodeReady || v.Status.StepResult.Data == all[0].ID && v.Status.StepResult.Error != "" {
+	if len(all) != 1 || !all[0].ReturnsTo(v) || all[0].Node.Status.State != v1.NodeReady ||
+		v.Status.StepResult.Data == all[0].ID && v.Status.StepResult.Error != "" {
 		return
 	}
 	node := all[0].Node.Metadata.Name
@@ -153,10 +154,9 @@ func (r *run) requested(v *v1.Volume) []v1.KeptCopy {
 	if !ok || v.Spec.Adopt == "" || v.Status.Node != "" || !v.Metadata.Deleted.IsZero() {
 		return nil
 	}
-	if i := slices.IndexFunc(n.Status.Kept, func(k v1.KeptData) bool { return k.ID == v.Spec.Adopt }); i >= 0 {
-		return []v1.KeptCopy{{KeptData: n.Status.Kept[i], Node: n}}
-	}
-	return nil
+	return slices.DeleteFunc(v1.AllKept([]*v1.Node{n}, control.List[v1.Volume](r.tx)), func(c v1.KeptCopy) bool {
+		return c.ID != v.Spec.Adopt || c.Form == v1.KeptSnapshots
+	})
 }
 
 // turn returns the number of a new step. Revisions only grow, also across a recovery of the cluster.

@@ -4,6 +4,8 @@ package cluster
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -82,4 +84,62 @@ func TestVolumeMoves(t *testing.T) {
 	m.Ctl("volume", "move", "db", "--to", "m", "--no-wait") // it may have arrived by now, or be half-way
 	on(m, "3")
 	more(m, "4")
+}
+
+// TestMovedBeforeRecovery finds the data of a volume that has moved after the backup of the cluster, and the snapshots that it left behind.
+func TestMovedBeforeRecovery(t *testing.T) {
+	t.Parallel()
+	c, dir := newCluster(t), t.TempDir()
+	m, a := c.machine("m"), c.machine("a")
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m")
+	a.Join(m)
+	m.AwaitNodes(v1.NodeReady, "a")
+	c.testImages(m, a)
+	file, phrase := filepath.Join(dir, "backup"), filepath.Join(dir, "passphrase")
+	if err := os.WriteFile(phrase, []byte("correct horse\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	on := func(at *machine, method, want string) {
+		t.Helper()
+		c.Await("the database runs on "+at.Name+" with "+want+" rows", func() bool {
+			all := m.readyTasks()
+			return len(all) == 1 && all[0].Spec.Node == at.Name && at.rows(method, all[0].Status.Address) == want
+		})
+	}
+	says := func(want string, args ...string) {
+		t.Helper()
+		c.Await(args[0]+" says "+want, func() bool { out, _, _ := m.Try(args...); return strings.Contains(out, want) })
+	}
+	m.Ctl("create", "volume", "db")
+	m.Ctl("volume", "move", "db", "--to", "m")
+	m.Apply(rows)
+	on(m, http.MethodPost, "1")
+	m.Ctl("volume", "snapshot", "db", "first")
+	v := harness.Items[v1.Volume](m, "volumes")[0]
+	id := v1.DataID("db", v.Metadata.UID)
+	says("has its data", "why", "volume/db")
+	m.Ctl("backup", "create", "-o", file, "--passphrase-file", phrase)
+	m.Ctl("volume", "move", "db", "--to", "a")
+	on(a, http.MethodPost, "2")
+	c.Await("nothing is left on m", func() bool { return len(harness.Items[v1.Volume](m, "volumes")[0].Status.Move.Leftovers) == 0 })
+
+	c.killWarren(m)
+	if out, err := m.Warren("recover", "--from", file, "--passphrase-file", phrase, "--force").CombinedOutput(); err != nil {
+		t.Fatalf("recover: %v %s", err, out)
+	}
+	m.Start("run")
+	says("try: warrenctl volume adopt db "+id+" --node a", "why", "volume/db")
+	m.AwaitNodes(v1.NodeReady, "m", "a")
+	m.Ctl("volume", "adopt", "db", id)
+	on(a, http.MethodGet, "2")
+
+	m.Ctl("delete", "service/db", "volume/db", "--wait")
+	m.Apply(rows)
+	on(a, http.MethodGet, "2")
+	says("db@first", "volume", "snapshots", "db", "--node", "m", "-o", "name")
+	m.Ctl("volume", "rm", "--kept", id)
+	if left := m.Ctl("volume", "snapshots", "db", "--node", "m", "-o", "name"); left != "" {
+		t.Errorf("removed, and there is %q", left)
+	}
 }

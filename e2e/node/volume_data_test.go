@@ -58,6 +58,9 @@ func TestKeptData(t *testing.T) {
 	w.Apply(withVolume("db", ""))
 	w.addRowTo("db", "1")
 	contains(t, "snapshots", w.Ctl("volume", "snapshots", "db"), "one")
+	if events := w.Ctl("events"); strings.Contains(events, "has left the kept data") {
+		t.Errorf("the return of kept data warns:\n%s", events)
+	}
 
 	remove("db")
 	var kept []struct{ ID, Volume, Node string }
@@ -129,6 +132,14 @@ func TestImportAndExport(t *testing.T) {
 	var st syscall.Stat_t
 	if err := syscall.Stat(w.dataDirOf("db")+"/secret", &st); err != nil || st.Uid != 70 || st.Gid != 71 || st.Mode&0o777 != 0o640 {
 		t.Errorf("%+v, %v", st, err)
+	}
+
+	if err := errors.Join(os.Chown(w.dataDirOf("db"), 72, 73), exec.Command("tar", "-cf", archive, "-C", tree, "secret").Run()); err != nil {
+		t.Fatal(err)
+	}
+	r := w.try("volume", "import", "db", archive)
+	if err := syscall.Stat(w.dataDirOf("db"), &st); err != nil || st.Uid != 72 || st.Mtim.Sec <= 0 || !strings.Contains(r.err, "keeps the owner 72:73") {
+		t.Errorf("an archive without its top directory: %+v, %+v, %v", r, st, err)
 	}
 }
 

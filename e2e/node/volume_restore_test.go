@@ -25,6 +25,10 @@ func TestRestoreOfLostData(t *testing.T) {
 	if err := os.RemoveAll(filepath.Dir(w.dataDirOf("db"))); err != nil {
 		t.Fatal(err)
 	}
+	if r := w.try("volume", "export", "db"); r.code != 1 || !strings.Contains(r.err, "its data is lost") {
+		t.Errorf("an export of lost data: %+v", r)
+	}
+	w.awaitCause("volume/db", "its data is lost")
 	w.Ctl("delete", "task/"+w.awaitTask("db", "runs", ready).Metadata.Name)
 	w.awaitCause("service/db", "try: warrenctl volume restore db --from "+file, "its data is lost")
 	w.Ctl("volume", "restore", "db", "--from", file, "--passphrase-file", pass)
@@ -110,6 +114,48 @@ func TestRestoreSiteAfterEmptyStart(t *testing.T) {
 	if r := w.try("volume", "restore", "--from", dir, "--passphrase-file", pass); r.code != 1 || !strings.Contains(r.err, "it has started empty") {
 		t.Errorf("%+v", r)
 	}
+}
+
+// TestStrayDataAfterRecovery recovers a cluster from before a volume was deleted and applied again, and then rebuilds its machine.
+func TestStrayDataAfterRecovery(t *testing.T) {
+	t.Parallel()
+	dir, pass := backupDir(t)
+	w, restore := startNode(t), []string{"volume", "restore", "--from", dir, "--passphrase-file", pass}
+	w.Apply(withVolume("db", ""))
+	w.addRowTo("db", "0")
+	w.Ctl("volume", "backup", "db", "-o", dir+"/first.volume", "--passphrase-file", pass)
+	w.Ctl("backup", "create", "-o", dir+"/warren.backup", "--passphrase-file", pass)
+	w.Ctl("delete", "service/db", "volume/db", "--wait")
+	w.Apply(withVolume("db", ""))
+	w.addRowTo("db", "1")
+	id := filepath.Base(filepath.Dir(w.dataDirOf("db")))
+	w.Ctl("volume", "backup", "db", "-o", dir+"/second.volume", "--passphrase-file", pass)
+	contains(t, "backups that descend from one another", w.try(restore...).out, "volume/db unchanged")
+	w.addRowTo("db", "2")
+	w.terminate()
+	w.runWarren("recover", "--from", dir+"/warren.backup", "--passphrase-file", pass, "--force")
+	w.start()
+	w.ready()
+	if r := w.try(restore...); r.code != 1 || !strings.Contains(r.err, id+" on node n1") {
+		t.Errorf("a restore beside stray data: %+v", r)
+	}
+	w.awaitCause("volume/db", "try: warrenctl volume adopt db "+id)
+	w.Ctl("volume", "adopt", "db", id)
+	w.awaitCount("db", "3")
+	w.KillWarren()
+
+	w = startNode(t)
+	w.Apply(withVolume("db", ""), "--wait")
+	w.Ctl("volume", "backup", "db", "-o", dir+"/empty.volume", "--passphrase-file", pass)
+	for _, more := range [][]string{nil, {"db"}, {"--replace"}} {
+		if r := w.try(append(restore, more...)...); r.code != 1 || !strings.Contains(r.err, "empty.volume") || !strings.Contains(r.err, "second.volume") {
+			t.Errorf("%q with the backups of two clusters: %+v", more, r)
+		}
+	}
+	w.Ctl("volume", "restore", "db", "--from", dir+"/second.volume", "--passphrase-file", pass)
+	w.addRowTo("db", "2")
+	w.Ctl("volume", "backup", "db", "-o", dir+"/third.volume", "--passphrase-file", pass)
+	contains(t, "after the choice", w.Ctl(append(restore, "db")...), "third.volume")
 }
 
 // TestBackupWithoutRoom backs up a volume that is larger than the free space of its disk.

@@ -65,7 +65,10 @@ func (h Host) RemoveSnapshot(ctx context.Context, volume, name string) error {
 // HasData implements host.VolumeData.
 func (h Host) HasData(ctx context.Context, id string) (host.DataState, error) {
 	m, err := rpc.NewVolumesClient(h.conn.transport).HasData(ctx, &rpc.DataRequest{Data: id})
-	s := host.DataState{Exists: m.GetExists()}
+	s := host.DataState{Exists: m.GetExists(), Others: m.GetOthers()}
+	if r := m.GetRoot(); r != nil {
+		s.Root = &host.Ownership{UID: r.GetUid(), GID: r.GetGid(), Mode: r.GetMode()}
+	}
 	if at := m.GetStartedEmpty(); at != 0 {
 		s.StartedEmpty = time.Unix(at, 0)
 	}
@@ -95,7 +98,8 @@ func (h Host) PutBackup(ctx context.Context, p host.PutBackupRequest, from func(
 	if err != nil {
 		return "", h.conn.explain(ctx, err)
 	}
-	_ = stream.Send(&rpc.PutBackupRequest{Start: &rpc.PutBackupStart{Data: p.Data, Head: p.Head, Key: p.Key, Directory: p.Directory, File: p.File, Keep: int32(min(p.Keep, math.MaxInt32))}})
+	_ = stream.Send(&rpc.PutBackupRequest{Start: &rpc.PutBackupStart{Data: p.Data, Head: p.Head, Key: p.Key, Directory: p.Directory,
+		File: p.File, Keep: int32(min(p.Keep, math.MaxInt32)), Ancestors: p.Ancestors}})
 	m, err := stream.Recv() // an error about the first message, too
 	if err == nil && m.GetBegin() {
 		if err := sendBackup(m.GetNext(), from, stream.Send); err != nil {

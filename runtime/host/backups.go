@@ -47,6 +47,8 @@ type PutBackupRequest struct {
 	Head, Key       []byte
 	Directory, File string
 	Keep            int // for a scheduled backup: how many of them to keep, the newest
+	// Ancestors are the sources that restored data descends from, as in the header of a backup.
+	Ancestors []string
 }
 
 // BackupScheduler creates backups that are due, in the background.

@@ -12,7 +12,7 @@ import (
 type Volumes interface {
 	// ReconcileVolumes returns the states of volumes, in their order, and removes the data of those that end. It returns at once.
 	ReconcileVolumes(ctx context.Context, all []Volume) []VolumeState
-	// KeptData returns the data that no volume uses, oldest first.
+	// KeptData returns the data that no volume uses, oldest first. That includes what belongs to none of the last ReconcileVolumes.
 	KeptData() ([]v1.KeptData, error)
 }
 
@@ -171,4 +171,11 @@ type DataState struct {
 	Exists bool
 	// StartedEmpty is when a task created the data. It is zero if the data came by a move, a restore or an import.
 	StartedEmpty time.Time
+	// Root is the top directory of the data. It is nil if there is none, or no task has used it since a reset.
+	Root *Ownership
+	// Others are the IDs of other data on the node that volumes of the same name have left.
+	Others []string
 }
+
+// Ownership is the owner and the permissions of a directory.
+type Ownership struct{ UID, GID, Mode uint32 }

@@ -97,7 +97,11 @@ func (v volumesServer) HasData(ctx context.Context, r *rpc.DataRequest) (*rpc.Ha
 		return nil, err
 	}
 	s, err := h.HasData(ctx, r.GetData())
-	return &rpc.HasDataResponse{Exists: s.Exists, StartedEmpty: max(s.StartedEmpty.Unix(), 0)}, err
+	m := &rpc.HasDataResponse{Exists: s.Exists, StartedEmpty: max(s.StartedEmpty.Unix(), 0), Others: s.Others}
+	if s.Root != nil {
+		m.Root = &rpc.Ownership{Uid: s.Root.UID, Gid: s.Root.GID, Mode: s.Root.Mode}
+	}
+	return m, err
 }
 
 // RemoveKept implements the API.
@@ -150,7 +154,8 @@ func (v volumeBackupsServer) Put(stream grpc.BidiStreamingServer[rpc.PutBackupRe
 		return err
 	}
 	s := first.GetStart()
-	wish := host.PutBackupRequest{Data: s.GetData(), Head: s.GetHead(), Key: s.GetKey(), Directory: s.GetDirectory(), File: s.GetFile(), Keep: int(s.GetKeep())}
+	wish := host.PutBackupRequest{Data: s.GetData(), Head: s.GetHead(), Key: s.GetKey(), Directory: s.GetDirectory(), File: s.GetFile(), Keep: int(s.GetKeep()),
+		Ancestors: s.GetAncestors()}
 	ctx, done := v.life.with(stream.Context())
 	defer done()
 	if err := v.checkPut(ctx, wish); err != nil {

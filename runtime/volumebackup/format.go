@@ -45,7 +45,12 @@ type About struct {
 	Node     string    `json:"node"`
 	Snapshot string    `json:"snapshot"` // that it was created from; an interrupted transfer can only continue with the same one
 	Created  time.Time `json:"created"`  // time of the data
+	// Ancestors are the sources of earlier volumes that the data is known to descend from: by kept data, or by a restore.
+	Ancestors []string `json:"ancestors,omitempty"`
 }
+
+// Source names the volume that was backed up among those of all clusters, as CLUSTER/ID.
+func (a About) Source() string { return a.Cluster + "/" + a.VolumeID() }
 
 // Totals are counted while a backup is written, and compared when it is read.
 type Totals struct {

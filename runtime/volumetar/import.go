@@ -30,9 +30,10 @@ var (
 )
 
 // FromTar writes a backup with the content of a tar archive, which may be compressed with gzip or zstd. Entries may come in any order. A directory
-// that the archive does not list, such as its root, belongs to root and has mode 0755. It refuses an archive without its end marker, and paths that
-// are absolute, contain "..", or lead through a symbolic link.
-func FromTar(ctx context.Context, w io.Writer, src volumebackup.Source, archive io.Reader) (volumebackup.Totals, error) {
+// that the archive does not list has mode 0755 and the owner of the entries, or root if those differ. If that is the top directory, root may
+// change it, unless it is nil. FromTar refuses an archive without its end marker, and paths that are absolute, contain "..", or lead through a
+// symbolic link.
+func FromTar(ctx context.Context, w io.Writer, src volumebackup.Source, archive io.Reader, root func(*Owner)) (volumebackup.Totals, error) {
 	plain, err := decompress(archive)
 	if err != nil {
 		return volumebackup.Totals{}, fmt.Errorf("read archive: %w", err)
@@ -46,6 +47,7 @@ func FromTar(ctx context.Context, w io.Writer, src volumebackup.Source, archive 
 	}
 	return src.WriteFrom(ctx, w, func(to volumebackup.Sink) error {
 		im := newImporter(ctx, to, src.About.Created)
+		im.root = root
 		for ; err == nil; h, err = r.Next() {
 			if err := im.add(h, r); err != nil {
 				return err
@@ -115,13 +117,19 @@ type importer struct {
 	dirs    map[string]volumebackup.Entry // they end last, since anything may follow in them
 	files   map[string]seenFile
 	buf     []byte
+	root    func(*Owner)
+	owners  map[Owner]bool // of the entries, without modes; two are enough
 }
+
+// Owner is the owner and the permissions of a directory.
+type Owner struct{ UID, GID, Mode uint32 }
 
 type seenFile struct{ regular, linked bool }
 
 func newImporter(ctx context.Context, to volumebackup.Sink, created time.Time) *importer {
 	return &importer{
 		ctx: ctx, to: to, created: created, dirs: map[string]volumebackup.Entry{}, files: map[string]seenFile{}, buf: make([]byte, chunkSize),
+		owners: map[Owner]bool{},
 	}
 }
 
@@ -148,7 +156,7 @@ func (im *importer) mkdirAll(name string) error {
 			return err
 		}
 	}
-	im.dirs[name] = volumebackup.Entry{Path: name, Mode: typeDir | 0o755, ModTime: im.created}
+	im.dirs[name] = volumebackup.Entry{} // until it is listed
 	return im.to.Dir(name)
 }
 
@@ -167,6 +175,9 @@ func (im *importer) addEntry(h *tar.Header, content io.Reader) error {
 	e, err := newEntry(h)
 	if err != nil {
 		return err
+	}
+	if len(im.owners) < 2 {
+		im.owners[Owner{UID: e.UID, GID: e.GID}] = true
 	}
 	if h.Typeflag == tar.TypeDir {
 		err := im.mkdirAll(e.Path)
@@ -241,11 +252,27 @@ func (im *importer) finish() error {
 		return err
 	}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(im.dirs))) {
-		if err := im.to.End(im.dirs[name]); err != nil {
+		e := im.dirs[name]
+		if e.Mode == 0 {
+			e = im.unlisted(name)
+		}
+		if err := im.to.End(e); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unlisted returns the entry of a directory that the archive does not list. Whoever owns all files has to be able to add more.
+func (im *importer) unlisted(name string) volumebackup.Entry {
+	var o Owner
+	if len(im.owners) == 1 {
+		o = slices.Collect(maps.Keys(im.owners))[0]
+	}
+	if o.Mode = 0o755; name == "" && im.root != nil {
+		im.root(&o)
+	}
+	return volumebackup.Entry{Path: name, Mode: typeDir | o.Mode, UID: o.UID, GID: o.GID, ModTime: im.created}
 }
 
 func newEntry(h *tar.Header) (e volumebackup.Entry, err error) {

@@ -1,9 +1,9 @@
 // Package volumetar converts tar archives and directories to backups of volumes, and backups to tar archives, as streams.
 //
 //	src := volumebackup.Source{About: about, Blocks: blocks} // First continues a transfer, if the same input is read from its start
-//	totals, err := volumetar.FromTar(ctx, w, src, archive)    // plain, gzip or zstd
+//	totals, err := volumetar.FromTar(ctx, w, src, archive, nil) // plain, gzip or zstd
 //	totals, err := volumetar.FromDir(ctx, w, src, dir)
-//	totals, err := volumetar.FromPath(ctx, w, src, name)      // a directory, or a file or pipe with an archive
+//	totals, err := volumetar.FromPath(ctx, w, src, name, nil)   // a directory, or a file or pipe with an archive
 //
 //	r, err := volumebackup.OpenWithKey(backup, blocks.Key())
 //	totals, err := volumetar.ToTar(ctx, w, r, tempDir)
@@ -45,7 +45,7 @@ var tarTypes = map[uint32]byte{
 const xattrPrefix = "SCHILY.xattr."
 
 // FromPath calls FromDir for a directory, and FromTar for anything else.
-func FromPath(ctx context.Context, w io.Writer, src volumebackup.Source, name string) (volumebackup.Totals, error) {
+func FromPath(ctx context.Context, w io.Writer, src volumebackup.Source, name string, root func(*Owner)) (volumebackup.Totals, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
 		return FromDir(ctx, w, src, name)
 	}
@@ -54,7 +54,7 @@ func FromPath(ctx context.Context, w io.Writer, src volumebackup.Source, name st
 		return volumebackup.Totals{}, err
 	}
 	defer f.Close()
-	return FromTar(ctx, w, src, f)
+	return FromTar(ctx, w, src, f, root)
 }
 
 // FromDir writes a backup of a directory, which must not change meanwhile. On systems other than Linux, hard links become copies and extended

@@ -51,7 +51,7 @@ func restore(t *testing.T, backup []byte) string {
 
 func fromTar(t *testing.T, archive []byte) ([]byte, error) {
 	var out bytes.Buffer
-	_, err := FromTar(t.Context(), &out, source, bytes.NewReader(archive))
+	_, err := FromTar(t.Context(), &out, source, bytes.NewReader(archive), nil)
 	return out.Bytes(), err
 }
 
@@ -110,7 +110,7 @@ func sameTree(t *testing.T, got, want string, linux bool) {
 
 func export(t *testing.T, dir string) []byte {
 	var backup, archive bytes.Buffer
-	_, err := FromPath(t.Context(), &backup, source, dir)
+	_, err := FromPath(t.Context(), &backup, source, dir, nil)
 	must(t, err)
 	_, err = ToTar(t.Context(), &archive, open(t, backup.Bytes()), t.TempDir())
 	must(t, err)
@@ -234,6 +234,28 @@ func TestRefused(t *testing.T) {
 		if r, err := volumebackup.OpenWithKey(bytes.NewReader(backup), source.Blocks.Key()); err == nil {
 			if _, err := r.Verify(t.Context()); err == nil {
 				t.Errorf("%s: the backup is complete", c.want)
+			}
+		}
+	}
+}
+
+func TestUnlistedRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root restores owners")
+	}
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	must(t, errors.Join(w.WriteHeader(&tar.Header{Name: "sub/rows", Typeflag: tar.TypeReg, Mode: 0o600, Uid: 999, Gid: 998}), w.Close()))
+	for want, root := range map[Owner]func(*Owner){{999, 998, 0o755}: nil, {70, 71, 0o700}: func(o *Owner) { *o = Owner{70, 71, 0o700} }} {
+		var backup bytes.Buffer
+		_, err := FromTar(t.Context(), &backup, source, bytes.NewReader(archive.Bytes()), root)
+		must(t, err)
+		dir := restore(t, backup.Bytes())
+		for name, want := range map[string]Owner{"": want, "sub": {999, 998, 0o755}} {
+			var st unix.Stat_t
+			must(t, unix.Stat(filepath.Join(dir, name), &st))
+			if got := (Owner{st.Uid, st.Gid, st.Mode & 0o7777}); got != want {
+				t.Errorf("%q: got %v, want %v", name, got, want)
 			}
 		}
 	}

@@ -61,6 +61,7 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 	if v.Status.Step.Turn != 0 || !v1.DataMissing(v) && (hasNode || v.Status.Node == "") {
 		return false
 	}
+	s.addKept(v)
 	file, made := s.newestBackup(v)
 	if file == "" {
 		s.addDetail("the cluster knows no backup of volume %s", name)
@@ -70,6 +71,15 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 	s.addCommand("warrenctl volume restore %s --from %s", name, cmp.Or(file, "FILE"))
 	s.addCommand("warrenctl volume reset %s, to start empty", name)
 	return true
+}
+
+// addKept names the data that may be what a volume has lost: after a recovery the cluster may have an old name or node for it.
+func (s *explainer) addKept(v *v1.Volume) {
+	name := v.Metadata.Name
+	for _, c := range v1.IndexKept(objectsOf[v1.Node](&s.Input), objectsOf[v1.Volume](&s.Input))[name] {
+		s.addDetail("there is data of a volume %s that no volume uses, and it may be newer than any backup: %s", name, c.Place())
+		s.addCommand("warrenctl volume adopt %s %s --node %s", name, c.ID, c.Node.Metadata.Name)
+	}
 }
 
 // newestBackup returns the newest backup that was made by the schedule or by hand, as restore takes it.

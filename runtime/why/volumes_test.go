@@ -91,3 +91,22 @@ func TestVolumeShared(t *testing.T) {
 		})
 	}
 }
+
+// After a recovery the data of a volume may lie on another node, or under another ID.
+func TestStrayData(t *testing.T) {
+	r := newRig(t)
+	r.current("n1", v1.NodeReady)
+	n := meta.New[v1.Node]("n2")
+	n.Status.State, n.Status.Kept = v1.NodeReady, []v1.KeptData{{ID: "db-843", Form: v1.KeptStray}}
+	r.put(n)
+	v := meta.New[v1.Volume]("db")
+	v.SetDefaults()
+	r.put(v)
+	r.says("Volume", "db", "volume/db may have the data db-843 on node n2, which no volume accounts for; "+
+		"warrenctl volume adopt db db-843 takes it over, and warrenctl volume reset db starts it empty")
+	v = meta.CloneOf(v)
+	v.Status.Node, v.Status.Made = "n1", true
+	v.Status.Conditions = meta.Conditions{{Type: v1.ConditionReady, Status: meta.False, Reason: "Problem", Message: "its data is lost"}}
+	r.put(v)
+	r.says("Volume", "db", "volume/db cannot be used on node n1: its data is lost", "db-843 on node n2", "try: warrenctl volume adopt db db-843 --node n2")
+}

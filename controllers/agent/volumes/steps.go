@@ -19,6 +19,11 @@ func (c Controller) dueStep(v *v1.Volume, live bool) v1.VolumeStep {
 	return s
 }
 
+// awaitsFirstData reports whether a step is about to give a volume its first data.
+func awaitsFirstData(v *v1.Volume) bool {
+	return !v.Status.Made && v.Status.Step.Turn != 0 && v.Status.Step.Turn != v.Status.StepResult.Turn
+}
+
 // reportStep reports the result of a step, in the same commit as the state of the data after it. A success is removed when the step has
 // ended, so that release 0.2 can read the volume after a downgrade.
 func reportStep(tx *control.Tx, v *v1.Volume, s host.VolumeState) {

@@ -62,12 +62,8 @@ const pollInterval = time.Minute
 // Reconcile implements control.Controller.
 func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (control.Result, error) {
 	all := control.Where[v1.Volume](tx, v1.ByNode, c.Node)
-	var ask []host.Volume
-	var states []host.VolumeState
-	if len(all) > 0 {
-		ask = c.requests(tx, all)
-		states = c.Host.ReconcileVolumes(ctx, ask)
-	}
+	ask := c.requests(tx, all)
+	states := c.Host.ReconcileVolumes(ctx, ask) // also without volumes: all data on the node is then stray
 	if hasKept := c.reportKept(tx); len(all) == 0 && !hasKept {
 		return control.Result{}, nil
 	}
@@ -88,6 +84,9 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		if all[i].Status.Node != c.Node {
 			c.reportCopy(tx, all[i], s, ask[i].Move)
 			continue
+		}
+		if awaitsFirstData(all[i]) && s.Step.Turn == 0 {
+			s.Problem = "" // the host does not know of the step yet, and finds the kept data in its way
 		}
 		report(tx, all[i], s, ask[i].Ends != "", full)
 		reportStep(tx, all[i], s)

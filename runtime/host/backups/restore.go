@@ -75,7 +75,7 @@ func (s *Store) restore(ctx context.Context, p host.PutBackupRequest, from func(
 	if s.OnKept != nil {
 		defer s.OnKept()
 	}
-	return to, volumes.AddKept(s.DataDir, p.Data, dir)
+	return to, volumes.AddKept(s.DataDir, p.Data, dir, p.Ancestors...)
 }
 
 // removeStaleRestores removes interrupted restores that nobody has continued.

@@ -86,7 +86,10 @@ func (v *taskVolumes) ReadDirect(ctx context.Context, id string, read func(conte
 func (v *taskVolumes) VolumeSizes() map[string]host.VolumeState { return v.volumes.Sizes() }
 
 // WatchVolumes calls changed, which must return at once, when ReconcileVolumes may return something else.
-func (v *taskVolumes) WatchVolumes(changed func()) { v.volumes.OnChange(changed) }
+func (v *taskVolumes) WatchVolumes(changed func()) {
+	v.volumes.OnChange(changed)
+	v.background.Go(func() { v.volumes.Watch(v.ctx) })
+}
 
 // VolumesChanged reports that data has been added from outside.
 func (v *taskVolumes) VolumesChanged() { v.volumes.Notify() }
@@ -106,7 +109,7 @@ func (v *taskVolumes) Snapshot(ctx context.Context, id, name string, progress fu
 
 // ListSnapshots implements host.Snapshots.
 func (v *taskVolumes) ListSnapshots(_ context.Context, id string) ([]host.Snapshot, error) {
-	return v.snapshots.List(id)
+	return v.snapshots.ListAll(id)
 }
 
 // RestoreSnapshot implements host.Snapshots.

@@ -28,6 +28,7 @@ func (k *Store) adopt(v host.Volume) error {
 	}
 	mark := readMark(from)
 	mark.Adopted, mark.Step, mark.Replaced = v.Adopt, 0, "" // steps are counted by the cluster, which may be a new one
+	mark.Ancestors = ancestorsOf(from, v)
 	if err := writeMark(from, mark); err != nil {
 		return err
 	}

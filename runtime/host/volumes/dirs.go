@@ -37,9 +37,10 @@ func MakeDataDir(data string) error {
 }
 
 // AddKept makes data that came from elsewhere available for a new volume to adopt. It is in the folder "data" of a directory, and on disk.
-func AddKept(dataDir, id, dir string) error {
+func AddKept(dataDir, id, dir string, ancestors ...string) error {
 	name, uid := v1.ParseDataID(id)
-	return install(dir, KeptDataPath(dataDir, id), markFile, markContent{Volume: name, UID: uid, Made: time.Now().UTC().Truncate(time.Second)})
+	mark := markContent{Volume: name, UID: uid, Made: time.Now().UTC().Truncate(time.Second), Ancestors: ancestors}
+	return install(dir, KeptDataPath(dataDir, id), markFile, mark)
 }
 
 // AddSnapshot makes data that came from elsewhere a snapshot of a volume, as AddKept does.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -16,22 +17,69 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
+// Stray data lies where that of a volume does, but this node knows no such volume. The node may only be behind, so it leaves the data
+// in place and reports it. Those who see the whole cluster decide whether it is unused.
+
+func (k *Store) setKnown(all []host.Volume) {
+	known := make(map[string]host.Volume, len(all))
+	for _, v := range all {
+		known[v.ID()] = v
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.known = known
+}
+
+// isUnknown reports whether an ID is of none of this node's volumes. That cannot be said before the node has been told which those are.
+func (k *Store) isUnknown(id string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	_, known := k.known[id]
+	return k.known != nil && !known
+}
+
+// mayExist reports whether there is something at a path, or that cannot be told.
+func mayExist(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// findKept returns the directory and the form of the kept data with an ID. The directory is "" if there is none.
+func (k *Store) findKept(id string) (string, v1.KeptForm) {
+	if dir := filepath.Join(k.dir, keptDir, id); mayExist(dir) {
+		return dir, ""
+	}
+	if !k.isUnknown(id) {
+		return "", ""
+	}
+	if dir := filepath.Join(k.dir, id); mayExist(dir) {
+		return dir, v1.KeptStray
+	}
+	dir := filepath.Join(k.dir, snapshotsDir, id)
+	if left, _ := os.ReadDir(dir); len(left) > 0 {
+		return dir, v1.KeptSnapshots
+	}
+	return "", ""
+}
+
 // KeptData implements host.Volumes.
 func (k *Store) KeptData() ([]v1.KeptData, error) {
-	dir := filepath.Join(k.dir, keptDir)
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+	kept := filepath.Join(k.dir, keptDir)
+	if _, err := os.ReadDir(kept); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
+	ids := slices.Concat(idsIn(kept), idsIn(k.dir), idsIn(filepath.Join(k.dir, snapshotsDir)))
+	slices.Sort(ids)
 	var all []v1.KeptData
-	for _, e := range entries {
+	for _, id := range slices.Compact(ids) {
 		var st unix.Stat_t
-		if name, _ := v1.ParseDataID(e.Name()); name != "" && e.IsDir() && unix.Stat(filepath.Join(dir, e.Name()), &st) == nil {
-			all = append(all, v1.KeptData{ID: e.Name(), Since: time.Unix(st.Ctim.Sec, 0).UTC()}) // the time of its rename
+		name, _ := v1.ParseDataID(id)
+		if dir, form := k.findKept(id); name != "" && dir != "" && unix.Stat(dir, &st) == nil {
+			all = append(all, v1.KeptData{ID: id, Since: time.Unix(st.Ctim.Sec, 0).UTC(), Form: form}) // the time of its rename
 		}
 	}
-	slices.SortFunc(all, func(a, b v1.KeptData) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.ID, b.ID)) })
-	return all, err
+	slices.SortStableFunc(all, func(a, b v1.KeptData) int { return cmp.Compare(a.Since.Unix(), b.Since.Unix()) })
+	return all, nil
 }
 
 // RemoveKept removes kept data and its snapshots for good.
@@ -39,40 +87,76 @@ func (k *Store) RemoveKept(id string) error {
 	if name, _ := v1.ParseDataID(id); name == "" {
 		return fmt.Errorf("%w: kept data has a name like db-17, not %.80q", host.ErrInvalidName, id)
 	}
-	k.keptMu.Lock()
 	gone := filepath.Join(k.dir, removedPrefix+keptDir+"-"+id)
-	err := RemoveAll(gone)
-	if err == nil {
-		err = rename(filepath.Join(k.dir, keptDir, id), gone)
-	}
-	k.keptMu.Unlock()
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("kept data %s: %w", id, host.ErrNotFound)
-	}
-	if err != nil {
+	if err := k.discardKept(id, gone); err != nil {
 		return err
 	}
-	k.Notify()
-	if _, err := os.Stat(filepath.Join(k.dir, id)); err == nil { // a recovered cluster uses that ID again, and the snapshots with it
+	defer k.Notify()
+	if mayExist(filepath.Join(k.dir, id)) { // a recovered cluster uses that ID again, and the snapshots with it
 		return RemoveAll(gone)
 	}
 	return errors.Join(k.removeSnapshots(id), RemoveAll(gone))
 }
 
-// HasData reports whether the data of a volume is here, and complete.
-func (k *Store) HasData(id string) (host.DataState, error) {
-	if name, _ := v1.ParseDataID(id); name == "" {
-		return host.DataState{}, fmt.Errorf("%w: data has a name like db-17, not %.80q", host.ErrInvalidName, id)
+// discardKept gives kept data the name under which it is removed.
+func (k *Store) discardKept(id, gone string) error {
+	k.keptMu.Lock()
+	defer k.keptMu.Unlock()
+	dir, form := k.findKept(id)
+	if dir == "" {
+		return fmt.Errorf("kept data %s: %w", id, host.ErrNotFound)
 	}
+	if form == v1.KeptStray {
+		if err := k.checkUnwritten(id); err != nil {
+			return err
+		}
+	}
+	if err := RemoveAll(gone); err != nil {
+		return err
+	}
+	if err := rename(dir, gone); err != nil || form != v1.KeptStray {
+		return err
+	}
+	return clearLimit(filepath.Join(gone, contentDir))
+}
+
+// checkUnwritten returns an error if a task writes stray data, as one may that a recovery has left running.
+func (k *Store) checkUnwritten(id string) error {
+	k.mu.Lock()
+	s := k.snapshots
+	k.mu.Unlock()
+	if s == nil || !mayExist(k.path(id)) {
+		return nil
+	}
+	writers, err := s.tasks.Writers(k.path(id))
+	if len(writers) > 0 {
+		return fmt.Errorf("%w: %s is written by %s; a task that a recovery left is stopped by warren recover --stop-unknown",
+			host.ErrNotPossible, id, strings.Join(writers, ", "))
+	}
+	return err
+}
+
+// HasData reports whether the data of a volume is here, and complete.
+func (k *Store) HasData(id string) (s host.DataState, err error) {
+	if name, _ := v1.ParseDataID(id); name == "" {
+		return s, fmt.Errorf("%w: data has a name like db-17, not %.80q", host.ErrInvalidName, id)
+	}
+	s.Others = k.otherData(id)
 	top := filepath.Join(k.dir, id)
 	switch err := k.check(top); {
 	case errors.Is(err, ErrLost):
-		return host.DataState{}, nil
+		return s, nil
 	case err != nil:
-		return host.DataState{}, err
+		return s, err
 	}
-	if m := readMark(top); m.Step == 0 && m.Turn == 0 && v1.DataID(m.Volume, m.UID) == id {
-		return host.DataState{Exists: true, StartedEmpty: m.Made}, nil
+	s.Exists = true
+	m := readMark(top)
+	if m.Step == 0 && m.Turn == 0 && v1.DataID(m.Volume, m.UID) == id {
+		s.StartedEmpty = m.Made
 	}
-	return host.DataState{Exists: true}, nil
+	var st unix.Stat_t
+	if err = unix.Stat(k.path(id), &st); err == nil && !m.Unfilled {
+		s.Root = &host.Ownership{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
+	}
+	return s, err
 }

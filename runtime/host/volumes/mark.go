@@ -7,11 +7,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/host"
 )
 
 // markContent is the content of the mark.
@@ -30,6 +33,31 @@ type markContent struct {
 	Adopted string `json:"adopted,omitempty"`
 	// Unfilled means that the volume was reset, and that no task has brought the files of its image yet.
 	Unfilled bool `json:"unfilled,omitempty"`
+	// Ancestors are the IDs under which earlier volumes had this data, oldest first. Those from a backup have "CLUSTER/" in front.
+	Ancestors []string `json:"ancestors,omitempty"`
+}
+
+// maxAncestors keeps marks and the headers of backups small.
+const maxAncestors = 32
+
+// ancestorsOf returns the ancestors of the data in a directory once a volume has taken it over.
+func ancestorsOf(dir string, v host.Volume) []string {
+	all, id := readMark(dir).Ancestors, filepath.Base(dir)
+	if nameOf(id) == v.Name && id != v.ID() && !slices.Contains(all, id) {
+		all = append(all, id)
+	}
+	return all[max(0, len(all)-maxAncestors):]
+}
+
+// Ancestors returns the earlier data that the data with an ID is known to descend from, as CLUSTER/ID.
+func Ancestors(dataDir, cluster, id string) []string {
+	all := readMark(filepath.Join(dataDir, Folder, id)).Ancestors
+	for i, one := range all {
+		if !strings.Contains(one, "/") {
+			all[i] = cluster + "/" + one
+		}
+	}
+	return all
 }
 
 // readMark returns the mark in a directory, or a zero one.

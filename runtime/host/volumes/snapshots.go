@@ -160,7 +160,10 @@ func (s *Snapshots) unlock(id string) {
 func (s *Snapshots) data(id string) (string, error) {
 	top := filepath.Join(s.store.dir, id)
 	if _, err := os.Stat(top); errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("volume %s has no data yet", nameOf(id))
+		if !s.store.hasHadData(id) {
+			return "", fmt.Errorf("volume %s has no data yet", nameOf(id))
+		}
+		return "", fmt.Errorf("volume %s: %w", nameOf(id), s.store.missingError(id))
 	}
 	if err := s.store.check(top); err != nil {
 		return "", fmt.Errorf("volume %s: %w", nameOf(id), err)
@@ -264,7 +267,10 @@ func (s *Snapshots) Remove(id, name string) error {
 	if err != nil {
 		return err
 	}
-	gone := filepath.Join(s.folder(id), removedPrefix+name)
+	if filepath.Dir(at) != s.folder(id) {
+		defer s.store.Notify() // it may be the last one that was reported as kept
+	}
+	gone := filepath.Join(filepath.Dir(at), removedPrefix+filepath.Base(at))
 	if err := rename(at, gone); err != nil {
 		return err
 	}
@@ -276,6 +282,11 @@ func (s *Snapshots) find(id, name string) (string, error) {
 	if meta.CheckName(name) == "" {
 		if _, err := os.Stat(at); err == nil {
 			return at, nil
+		}
+	}
+	for _, one := range s.inherited(id) {
+		if one.Name == name {
+			return one.dir, nil
 		}
 	}
 	return "", fmt.Errorf("snapshot %s@%s: %w", nameOf(id), name, host.ErrNotFound)

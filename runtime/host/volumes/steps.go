@@ -72,15 +72,18 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 	} else if old.Step > v.Step.Turn { // this node has an old view of the cluster, or the data is from another cluster
 		return "", fmt.Errorf("a later step has put the data in place; if it comes from another cluster, take step out of %s", filepath.Join(top, markFile))
 	}
+	if v.Step.Data == id && !mayExist(filepath.Join(k.dir, keptDir, id)) {
+		return "", k.reclaim(v, top)
+	}
 	if _, err := os.Lstat(top); err == nil && v.Step.Action == v1.ActionAdopt {
 		return "", fmt.Errorf("volume %s has got data of its own meanwhile", v.Name)
 	}
-	from, err := k.incomingData(v)
+	from, err := s.incomingData(v)
 	if err != nil {
 		return "", err
 	}
 	mark := markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Step: v.Step.Turn,
-		Turn: old.Turn, Adopted: v.Adopt, Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled}
+		Turn: old.Turn, Adopted: v.Adopt, Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled, Ancestors: ancestorsOf(from, v)}
 	hasData, err := s.release(top)
 	if err != nil {
 		return "", err
@@ -100,18 +103,37 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 	return mark.Replaced, rename(from, top)
 }
 
+// reclaim takes over stray data that is the volume's own: a recovered cluster did not know that it had come to this node.
+func (k *Store) reclaim(v host.Volume, top string) error {
+	if err := k.check(top); err != nil {
+		return err
+	}
+	mark := readMark(top)
+	mark.Step, mark.Replaced, mark.Turn = v.Step.Turn, "", v.Turn // the cluster has forgotten the later turns
+	return writeMark(top, mark)
+}
+
 // incomingData returns the directory that is to take the place of a volume's.
-func (k *Store) incomingData(v host.Volume) (string, error) {
-	from := filepath.Join(k.dir, keptDir, v.Step.Data)
+func (s *Snapshots) incomingData(v host.Volume) (string, error) {
+	k := s.store
 	if v.Step.Action == v1.ActionEmpty {
-		from = filepath.Join(k.dir, emptyPrefix+v.ID())
+		from := filepath.Join(k.dir, emptyPrefix+v.ID())
 		if err := errors.Join(makeDir(k.dir), os.MkdirAll(filepath.Join(from, contentDir), 0o755)); err != nil {
 			return "", err
 		}
-	} else if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("there is no kept data %s; there is: %s", v.Step.Data, orNone(idsIn(filepath.Dir(from))))
-	} else if err := k.check(from); err != nil {
+		return from, k.assignProject(filepath.Join(from, contentDir))
+	}
+	from, form := k.findKept(v.Step.Data)
+	if from == "" || form == v1.KeptSnapshots {
+		return "", fmt.Errorf("there is no kept data %s; there is: %s", v.Step.Data, orNone(idsIn(filepath.Join(k.dir, keptDir))))
+	}
+	if err := k.check(from); err != nil {
 		return "", err
+	}
+	if form == v1.KeptStray { // a task that a recovery has left may still write there
+		if err := s.tasks.Stop(context.Background(), filepath.Join(from, contentDir)); err != nil {
+			return "", err
+		}
 	}
 	return from, k.assignProject(filepath.Join(from, contentDir))
 }

@@ -160,7 +160,7 @@ func TestAdoptFindsItsDataAgain(t *testing.T) {
 		if _, err := k.Provide(v, nil); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := k.HasData(v.ID()); err != nil || s != (host.DataState{Exists: true}) {
+		if s, err := k.HasData(v.ID()); err != nil || !s.Exists || !s.StartedEmpty.IsZero() {
 			t.Errorf("adopted data: %+v, %v", s, err)
 		}
 		if v.UID < 7 {

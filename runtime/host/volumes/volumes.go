@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -49,6 +50,8 @@ type Store struct {
 	changed   func()             // see OnChange
 	volumes   map[string]*volume // by ID
 	sizes     map[string]host.VolumeState
+	known     map[string]host.Volume // by ID, as of the last ReconcileVolumes; nil before the first
+	present   []string               // those of them whose data was here
 	source    Source
 	snapshots *Snapshots // which carry out steps
 	keptMu    sync.Mutex // held while kept data is taken or removed
@@ -169,7 +172,7 @@ func (k *Store) exists(v host.Volume, x *volume) (bool, error) {
 	case !errors.Is(none, fs.ErrNotExist):
 		return false, none
 	case made:
-		return false, fmt.Errorf("%w: %s is missing; if its disk is not mounted, mount it%s", ErrLost, top, otherData(k.dir, v.Name))
+		return false, k.missingError(v.ID())
 	}
 	// The leader gives it back as soon as it knows, which it may not yet.
 	if kept := idsNamed(filepath.Join(k.dir, keptDir), v.Name); v.Adopt == "" && len(kept) > 0 {
@@ -177,19 +180,25 @@ func (k *Store) exists(v host.Volume, x *volume) (bool, error) {
 			"warrenctl volume reset %[1]s starts empty", v.Name, strings.Join(kept, " and "))
 	}
 	if left := idsNamed(k.dir, v.Name); v.Adopt == "" && len(left) > 0 {
-		return false, fmt.Errorf("%s has data of an earlier volume %s, which nobody uses; to take it over, set adopt: %s, and node, in the spec of this one "+
-			"(warrenctl edit volume/%s); otherwise move it away", filepath.Join(k.dir, left[0]), v.Name, strings.Join(left, " or "), v.Name)
+		return false, fmt.Errorf("%s has data of an earlier volume %s, which nobody uses; warrenctl volume adopt %[2]s %s takes it over, and "+
+			"warrenctl volume reset %[2]s starts empty", filepath.Join(k.dir, left[0]), v.Name, strings.Join(left, " or "))
 	}
 	return false, nil
 }
 
-// otherData lists data of volumes with the same name for an error message: a recovered cluster may know a volume that was deleted since.
-func otherData(dir, name string) string {
-	all := append(idsNamed(dir, name), idsNamed(filepath.Join(dir, keptDir), name)...)
-	if len(all) == 0 {
-		return ""
+// missingError says that data is lost. It names the data of volumes with the same name: a recovered cluster may know one that was deleted since.
+func (k *Store) missingError(id string) error {
+	err := fmt.Errorf("%w: %s is missing; if its disk is not mounted, mount it", ErrLost, filepath.Join(k.dir, id))
+	if others := k.otherData(id); len(others) > 0 {
+		return fmt.Errorf("%w; the node has %s of volumes with this name, which warrenctl volume adopt takes over", err, strings.Join(others, ", "))
 	}
-	return fmt.Sprintf("; the node has %s of volumes with this name: to use that, delete this one with its services, and create it again with node and adopt", strings.Join(all, ", "))
+	return err
+}
+
+// otherData returns the data here that volumes with the same name have left.
+func (k *Store) otherData(id string) []string {
+	stray := slices.DeleteFunc(idsNamed(k.dir, nameOf(id)), func(other string) bool { return other == id })
+	return append(stray, idsNamed(filepath.Join(k.dir, keptDir), nameOf(id))...)
 }
 
 // idsNamed returns the data in a folder of volumes with a name. Only one volume at a time has a name, so all other data with it is unused: a
@@ -271,6 +280,7 @@ func replaceEmptyDir(from, to string) error {
 
 // ReconcileVolumes implements host.Volumes.
 func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.VolumeState {
+	k.setKnown(all)
 	out := make([]host.VolumeState, len(all))
 	for i, v := range all {
 		x := k.volume(v.ID())
@@ -304,14 +314,17 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 		}
 		out[i] = s
 	}
-	sizes := map[string]host.VolumeState{}
+	sizes, present := map[string]host.VolumeState{}, []string(nil)
 	for i, v := range all {
+		if out[i].Made {
+			present = append(present, v.ID())
+		}
 		if out[i].Measured {
 			sizes[v.Name] = out[i]
 		}
 	}
 	k.mu.Lock()
-	k.sizes = sizes
+	k.sizes, k.present = sizes, present
 	k.mu.Unlock()
 	return out
 }

@@ -174,7 +174,7 @@ func TestEarlierData(t *testing.T) {
 	v := host.Volume{Name: "db", UID: 9}
 	_, err := k.Provide(v, write("image"))
 	s := k.ReconcileVolumes(t.Context(), []host.Volume{v})[0]
-	if err == nil || !strings.Contains(err.Error(), "adopt: db-7") || !strings.Contains(s.Problem, "adopt: db-7") || s.Made {
+	if err == nil || !strings.Contains(err.Error(), "adopt db db-7") || !strings.Contains(s.Problem, "adopt db db-7") || s.Made {
 		t.Errorf("%v; %+v", err, s)
 	}
 	v.Adopt = "db-1-8"

@@ -1,0 +1,52 @@
+package volumes
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+)
+
+// inheritedSnapshot is a snapshot of an earlier volume of the same name, whose data has left this node.
+type inheritedSnapshot struct {
+	host.Snapshot
+	dir string
+}
+
+// inherited returns the snapshots that stayed here when earlier volumes of the same name moved away. They remain under their own IDs:
+// this node cannot tell whether the volume has got that data, so neither its schedule nor its deletion may remove them. Those whose
+// names are taken get the ID in front.
+func (s *Snapshots) inherited(id string) (all []inheritedSnapshot) {
+	taken := map[string]bool{}
+	own, _ := os.ReadDir(s.folder(id))
+	for _, e := range own {
+		taken[e.Name()] = true
+	}
+	for _, other := range idsNamed(filepath.Join(s.store.dir, snapshotsDir), nameOf(id)) {
+		if _, form := s.store.findKept(other); other == id || form != v1.KeptSnapshots {
+			continue
+		}
+		list, _ := s.List(other) // what is damaged goes with the rest, as kept data
+		for _, one := range list {
+			dir := filepath.Join(s.folder(other), one.Name)
+			if taken[one.Name] {
+				one.Name = other + "-" + one.Name
+			}
+			taken[one.Name], one.Scheduled = true, false
+			all = append(all, inheritedSnapshot{one, dir})
+		}
+	}
+	return all
+}
+
+// ListAll returns the snapshots that a volume can use on this node, oldest first: its own, and those that it has inherited.
+func (s *Snapshots) ListAll(id string) ([]host.Snapshot, error) {
+	all, err := s.List(id)
+	for _, one := range s.inherited(id) {
+		all = append(all, one.Snapshot)
+	}
+	slices.SortStableFunc(all, func(a, b host.Snapshot) int { return a.Made.Compare(b.Made) })
+	return all, err
+}

@@ -1,0 +1,44 @@
+package volumes
+
+import (
+	"context"
+	"os"
+	"time"
+)
+
+// watchInterval is how soon the loss of data is noticed. A running task does not notice it, and volumes are reconciled once a minute.
+const watchInterval = 3 * time.Second
+
+// Watch reports a change when the data of a volume disappears, until the context ends.
+func (k *Store) Watch(ctx context.Context) {
+	tick := time.NewTicker(watchInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			k.noticeLoss()
+		}
+	}
+}
+
+func (k *Store) noticeLoss() {
+	k.mu.Lock()
+	present := k.present
+	k.mu.Unlock()
+	for _, id := range present {
+		if _, err := os.Stat(k.path(id)); err != nil {
+			k.Notify()
+			return
+		}
+	}
+}
+
+// hasHadData reports whether missing data is lost, rather than not made yet.
+func (k *Store) hasHadData(id string) bool {
+	x := k.volume(id)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return x.hadData || k.known[id].Made
+}
