@@ -78,8 +78,8 @@ func warnCoveredVolume(p *program, plan manifest.Plan, step manifest.Step, old *
 	}
 	how := fmt.Sprintf("warrenctl volume export %s | warrenctl volume import %s -", name, m.Volume)
 	if below := strings.TrimPrefix(dir, m.Target()); below != "" {
-		how = fmt.Sprintf("mkdir -p %[1]s && warrenctl volume export %s | sudo tar -xp --numeric-owner -C %[1]s && sudo warrenctl volume import %[3]s %[3]s",
-			path.Join(m.Volume, below), name, m.Volume)
+		how = fmt.Sprintf("mkdir -p %[1]s && warrenctl volume export %s | sudo tar -xp --numeric-owner -C %[1]s && "+
+			"sudo warrenctl volume import %[3]s %[3]s", path.Join(m.Volume, below), name, m.Volume)
 	}
 	p.note("warning: service %s has kept %s in volume %s, and now gets volume %s there, which does not get that data by itself; "+
 		"to copy it over: %s",

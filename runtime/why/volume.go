@@ -3,6 +3,7 @@ package why
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -47,9 +48,15 @@ func (s *explainer) volume(v *v1.Volume) {
 // addRestores names the way back for each volume of a task whose data is lost, and reports whether there is one.
 func (s *explainer) addRestores(t *v1.Task) (lost bool) {
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
-		if v, ok := s.object(meta.Key{Kind: v1.VolumeKind.Name, Name: name}).(*v1.Volume); ok && s.addRestore(v) {
-			lost = true
+		v, ok := s.object(meta.Key{Kind: v1.VolumeKind.Name, Name: name}).(*v1.Volume)
+		if !ok {
+			continue
 		}
+		// The node may notice the loss before the task does.
+		if problem := v.Status.Conditions.Find(v1.ConditionReady).Message; v1.DataMissing(v) && !strings.Contains(t.Status.Message, problem) {
+			s.addDetail("volume %s cannot be used: %s", name, problem)
+		}
+		lost = s.addRestore(v) || lost
 	}
 	return lost
 }
