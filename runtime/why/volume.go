@@ -3,6 +3,7 @@ package why
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -47,9 +48,15 @@ func (s *explainer) volume(v *v1.Volume) {
 // addRestores names the way back for each volume of a task whose data is lost, and reports whether there is one.
 func (s *explainer) addRestores(t *v1.Task) (lost bool) {
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
-		if v, ok := s.object(meta.Key{Kind: v1.VolumeKind.Name, Name: name}).(*v1.Volume); ok && s.addRestore(v) {
-			lost = true
+		v, ok := s.object(meta.Key{Kind: v1.VolumeKind.Name, Name: name}).(*v1.Volume)
+		if !ok {
+			continue
 		}
+		// The node may notice the loss before the task does.
+		if problem := v.Status.Conditions.Find(v1.ConditionReady).Message; v1.DataMissing(v) && !strings.Contains(t.Status.Message, problem) {
+			s.addDetail("volume %s cannot be used: %s", name, problem)
+		}
+		lost = s.addRestore(v) || lost
 	}
 	return lost
 }
@@ -61,6 +68,7 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 	if v.Status.Step.Turn != 0 || !v1.DataMissing(v) && (hasNode || v.Status.Node == "") {
 		return false
 	}
+	s.addKept(v)
 	file, made := s.newestBackup(v)
 	if file == "" {
 		s.addDetail("the cluster knows no backup of volume %s", name)
@@ -70,6 +78,15 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 	s.addCommand("warrenctl volume restore %s --from %s", name, cmp.Or(file, "FILE"))
 	s.addCommand("warrenctl volume reset %s, to start empty", name)
 	return true
+}
+
+// addKept names the data that may be what a volume has lost: after a recovery the cluster may have an old name or node for it.
+func (s *explainer) addKept(v *v1.Volume) {
+	name := v.Metadata.Name
+	for _, c := range v1.IndexKept(objectsOf[v1.Node](&s.Input), objectsOf[v1.Volume](&s.Input))[name] {
+		s.addDetail("there is data of a volume %s that no volume uses, and it may be newer than any backup: %s", name, c.Place())
+		s.addCommand("warrenctl volume adopt %s %s --node %s", name, c.ID, c.Node.Metadata.Name)
+	}
 }
 
 // newestBackup returns the newest backup that was made by the schedule or by hand, as restore takes it.
