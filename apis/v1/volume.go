@@ -279,6 +279,12 @@ func SlotVolumeName(pattern string, slot int, node string) string {
 	return pattern + "-" + cmp.Or(node, strconv.Itoa(slot))
 }
 
+// Annotations of the Volume for a path that an image declares: its service, and that path.
+const (
+	AnnotationImageVolumeOf   = "warren.io/image-volume-of"
+	AnnotationImageVolumePath = "warren.io/image-volume-path"
+)
+
 // AnnotationRestored marks a volume that a restore or an import has created. If its name is that of a slot, it joins the volume with
 // perSlot when that is applied later.
 const AnnotationRestored = "warren.io/restored"

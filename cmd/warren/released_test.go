@@ -35,7 +35,7 @@ func checkNames(t *testing.T) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		files = append(files, found...)
+		files = append(files, slices.DeleteFunc(found, func(name string) bool { return strings.HasSuffix(name, "_test.go") })...)
 	}
 	var names []string
 	add := func(e ast.Expr) {

@@ -34,6 +34,8 @@ var proven = map[string]string{
 	"volume restore --node":            savedElsewhere,
 	"volume restore --passphrase-file": savedAndRestored,
 
+	"rollout undo --with-sources": "e2e/node/rollback_test.go:TestRollbackOfSecret",
+
 	"volume restore --replace": siteRestored, "volume restore --timeout": siteRestored,
 	"volume backup --stop-tasks": withoutRoom, "volume export --stop-tasks": withoutRoom,
 	"volume import": imported, "volume import --node": imported, "volume import --timeout": imported,

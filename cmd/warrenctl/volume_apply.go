@@ -12,12 +12,6 @@ import (
 	"warren.io/warren/runtime/manifest"
 )
 
-// The annotations that the reconciler gives the Volume for a path that an image declares.
-const (
-	annotationImageService = "warren.io/image-volume-of"
-	annotationImagePath    = "warren.io/image-volume-path"
-)
-
 // warnAboutData names what an apply does to data, or to its protection, that the files do not show.
 func warnAboutData(p *program, ctx context.Context, s *client.Store, plan manifest.Plan) {
 	var services []manifest.Step
@@ -42,7 +36,7 @@ func warnAboutData(p *program, ctx context.Context, s *client.Store, plan manife
 	all, _, _ := s.Only(v1.VolumeKind.Name).List(ctx) // the apply does not fail for want of a warning
 	for _, o := range sortedByKind(v1.VolumeKind, ofKind(v1.VolumeKind, all)) {
 		for _, step := range services {
-			if old := o.(*v1.Volume); old.Metadata.Annotations[annotationImageService] == step.Key.Name && old.Status.Made {
+			if old := o.(*v1.Volume); old.Metadata.Annotations[v1.AnnotationImageVolumeOf] == step.Key.Name && old.Status.Made {
 				warnCoveredVolume(p, plan, step, old)
 			}
 		}
@@ -62,7 +56,7 @@ func warnRemovedSchedules(p *program, from, to *v1.Volume) {
 
 // warnCoveredVolume warns if a service gets a volume at or above the path at which it has had old, a volume of its image.
 func warnCoveredVolume(p *program, plan manifest.Plan, step manifest.Step, old *v1.Volume) {
-	dir, name := old.Metadata.Annotations[annotationImagePath], old.Metadata.Name
+	dir, name := old.Metadata.Annotations[v1.AnnotationImageVolumePath], old.Metadata.Name
 	m := mountAbove(step.To.(*v1.Service), dir)
 	if m == nil || m.Volume == "" || m.Volume == name {
 		return

@@ -12,12 +12,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// Annotations of the Volume for a path that an image declares.
-const (
-	annotationImageService = "warren.io/image-volume-of"
-	annotationImagePath    = "warren.io/image-volume-path"
-)
-
 // imageVolumeName returns the name of a slot's Volume for a path that the image declares, like shop-db-1-data-3fa2c1d0. It follows from
 // names alone, so that a service finds its data when it is created again.
 func imageVolumeName(service string, s slot, dir string) string {
@@ -75,8 +69,8 @@ func (d *planner) inheritImageVolumes() {
 	}
 	for _, v := range d.allVolumes() {
 		a := v.Metadata.Annotations
-		if a[annotationImageService] == d.svc.Metadata.Name && v.Metadata.Deleted.IsZero() && !slices.Contains(d.status.ImageVolumes, a[annotationImagePath]) {
-			d.status.ImageVolumes = append(slices.Clone(d.status.ImageVolumes), a[annotationImagePath])
+		if a[v1.AnnotationImageVolumeOf] == d.svc.Metadata.Name && v.Metadata.Deleted.IsZero() && !slices.Contains(d.status.ImageVolumes, a[v1.AnnotationImageVolumePath]) {
+			d.status.ImageVolumes = append(slices.Clone(d.status.ImageVolumes), a[v1.AnnotationImageVolumePath])
 		}
 	}
 }
@@ -118,8 +112,8 @@ func (d *planner) newImageVolumes(s slot) (made []*v1.Volume, ok bool) {
 			return nil, false
 		case !there && !slices.ContainsFunc(d.volumes, func(v *v1.Volume) bool { return v.Metadata.Name == m.Volume }):
 			v := meta.New[v1.Volume](m.Volume)
-			v.Metadata.Annotate(annotationImagePath, m.Path)
-			v.Metadata.Annotate(annotationImageService, d.svc.Metadata.Name)
+			v.Metadata.Annotate(v1.AnnotationImageVolumePath, m.Path)
+			v.Metadata.Annotate(v1.AnnotationImageVolumeOf, d.svc.Metadata.Name)
 			made = append(made, v)
 		}
 	}

@@ -105,6 +105,21 @@ func TestProbation(t *testing.T) {
 	w.awaitManifestsOK()
 }
 
+// TestKioskHolds has a directory whose service finds no node fail after its timeout, and stay.
+func TestKioskHolds(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "boot")
+	write(t, dir+"/a.yaml", portSecret("1", ""))
+	w := startNode(t, "--manifests", dir, "--manifests-on-failure", "Hold", "--manifests-health-timeout", "1s")
+	w.awaitManifestsOK()
+	set := func() v1.SetStatus { return only[v1.Set](w, "sets").Status }
+	w.Await("there is a way back", func() bool { return set().Good.Number != 0 })
+	write(t, dir+"/b.yaml", service("gpu", image+"placement: {constraints: [node.labels.gpu exists]}"))
+	w.Await("it has failed", func() bool { return set().Conditions.Find(v1.ConditionApplied).Reason == v1.SourceUnhealthy })
+	w.Ctl("label", "node/n1", "gpu=yes")
+	w.Await("it was held, and runs after all", func() bool { return len(set().Failed) == 0 && w.runsExactly("gpu") })
+}
+
 // TestUpgradeWithSources upgrades a node of 0.2 that has a repository, a bundle, a directory and a running trial.
 func TestUpgradeWithSources(t *testing.T) {
 	t.Parallel()
