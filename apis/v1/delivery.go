@@ -43,11 +43,11 @@ func (s Source) AssociatedData(node string) []byte {
 }
 
 // DeliveryFor returns the delivery that a task uses: the version for which the task was created or, if that was never delivered, the
-// next one, unless the source is exact. A task that follows its source uses the latest. It returns nil if there is none yet.
+// next one. A task that follows its source uses the latest. It returns nil if there is none yet.
 func DeliveryFor(s Source, all []*Delivery) (found *Delivery) {
 	for _, d := range all {
 		is := d.Spec.Source
-		if is.Key() != s.Key() || is.Version < s.Version || s.Exact && is.Version != s.Version {
+		if is.Key() != s.Key() || is.Version < s.Version {
 			continue
 		}
 		if found == nil || (is.Version < found.Spec.Source.Version) == (s.Version > 0) {
@@ -55,6 +55,19 @@ func DeliveryFor(s Source, all []*Delivery) (found *Delivery) {
 		}
 	}
 	return found
+}
+
+// AnnotationExactSources is "true" on a Task that has earlier versions of its Secrets and Configs, for which no later ones will do. It is
+// no field, so that nodes of 0.2 get such tasks. They may start one with the later version, until the earlier one has arrived.
+const AnnotationExactSources = "warren.io/exact-sources"
+
+// TaskDelivery is DeliveryFor for a source of a task.
+func TaskDelivery(t *Task, s Source, all []*Delivery) *Delivery {
+	d := DeliveryFor(s, all)
+	if d != nil && s.Version > 0 && d.Spec.Source.Version != s.Version && t.Metadata.Annotations[AnnotationExactSources] != "" {
+		return nil
+	}
+	return d
 }
 
 // ReasonSourceMissing is the reason of the condition Updated of a service that uses a Secret, a Config or a key that does not exist.

@@ -71,8 +71,6 @@ type Source struct {
 	Name string `json:"name"`
 	// Version is the version of the content that the task was created for, or 0 for the latest one.
 	Version int64 `json:"version,omitempty"`
-	// Exact is set if the version is an earlier one, for which no later one will do. Since 0.2.1.
-	Exact bool `json:"exact,omitempty"`
 }
 
 // Key returns the key of the object.

@@ -42,6 +42,10 @@ type SetVersion struct {
 	Content string `json:"content,omitempty"`
 	Parts   int    `json:"parts,omitempty"`
 	Objects int    `json:"objects,omitempty"`
+	// Inherited is set if the manifests were made from the objects that the cluster had.
+	Inherited bool `json:"inherited,omitempty"`
+	// Generation is that of the GitSource whose settings have fetched and verified it. With another one it is not applied.
+	Generation int64 `json:"generation,omitempty"`
 	// Prune deletes the objects of the set that it does not contain, and Force even most of them.
 	Prune bool `json:"prune,omitempty"`
 	Force bool `json:"force,omitempty"`
@@ -60,7 +64,7 @@ func (v SetVersion) About() string {
 
 // Same reports whether two revisions have the same manifests. Those that release 0.2 has applied are only known by name.
 func (v SetVersion) Same(other SetVersion) bool {
-	if v.Content == "" || other.Content == "" {
+	if v.Content == "" || other.Content == "" || v.Inherited || other.Inherited {
 		return v.Name != "" && v.Name == other.Name
 	}
 	return v.Content == other.Content
@@ -82,6 +86,8 @@ type SetStatus struct {
 	Since int64 `json:"since,omitempty"`
 	// Changed has the services by which the applied revision is judged, with the hashes of their templates.
 	Changed map[string]string `json:"changed,omitempty"`
+	// Probations are those of earlier revisions that later ones have not ended, the oldest first.
+	Probations []SetProbation `json:"probations,omitempty"`
 	// Trial is the trial of the applied revision, and Previous the revision that it has replaced. Previous stays without a trial until
 	// one that was not confirmed is taken back.
 	Trial    string      `json:"trial,omitempty"`
@@ -90,6 +96,15 @@ type SetStatus struct {
 	Failed []SetFailure `json:"failed,omitempty"`
 	// Conditions: Applied while the cluster has the wanted revision, Healthy when the services that it has changed run.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
+}
+
+// SetProbation is the probation of services that a revision has changed, and later ones have not.
+type SetProbation struct {
+	// Services are their names.
+	Services []string `json:"services"`
+	// Good and Since are as in the status before that revision: the way back if one of them fails.
+	Good  SetVersion `json:"good,omitzero"`
+	Since int64      `json:"since,omitempty"`
 }
 
 // SetFailure is a revision that has failed.
@@ -110,6 +125,9 @@ const (
 	SourceUnhealthy   = "Unhealthy"   // its services have failed
 	SourceUnconfirmed = "Unconfirmed" // it waits for a confirmation, or was not confirmed
 )
+
+// SetLabel has the name of the set that has applied an object.
+const SetLabel = "warren.io/set"
 
 // BundleSetPrefix precedes the name of a Bundle in the name of its set.
 const BundleSetPrefix = "bundle."
@@ -135,6 +153,9 @@ func SetVersions(s *Set) []SetVersion {
 	}
 	for _, f := range s.Status.Failed {
 		all = append(all, f.Version)
+	}
+	for _, p := range s.Status.Probations {
+		all = append(all, p.Good)
 	}
 	return all
 }

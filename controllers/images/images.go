@@ -17,7 +17,7 @@ type Controller struct{}
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "images", Kind: "ImageCopy", Runs: control.OnLeader,
-		Reads:  []control.Input{{Kind: "ImageCopy"}, {Kind: "Task", Items: taskStarted}},
+		Reads:  []control.Input{{Kind: "ImageCopy"}, {Kind: "Task", Items: taskStarted}, {Kind: "Node", Items: control.NoItems}},
 		Writes: []string{"ImageCopy.spec.digest"},
 	}
 }
@@ -55,6 +55,9 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	for _, t := range control.List[v1.Task](tx) {
 		if t.Metadata.UID <= newest {
 			continue
+		}
+		if n, ok := control.Get[v1.Node](tx, t.Spec.Node); ok && !v1.KnowsSteps(n) {
+			continue // release 0.2 takes a tag from its cache, and does not say so
 		}
 		if d := resolved(t).Digest(record.Spec.Name); d != "" {
 			newest, digest = t.Metadata.UID, d

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 type dependencies struct {
 	sources   []v1.Source       // for new tasks
 	digests   []string          // of pinned Secrets and Configs: a change replaces tasks
+	exact     bool              // some of these are earlier versions
 	inputs    *v1.ServiceInputs // for the status
 	missing   string            // what does not exist, and how to create it; "" if nothing is missing
 	exclusive []string          // volumes of which a new task has to be the only writer
@@ -26,6 +28,21 @@ type dependencies struct {
 // servicesUsing returns the services that refer to an object.
 func servicesUsing(s *control.Snapshot, key meta.Key) (names []string) {
 	s.Where("Service", v1.BySource, key.String(), func(o meta.Object) { names = append(names, o.Key().Name) })
+	return names
+}
+
+// restoringServices returns the services that use earlier versions of Secrets or Configs, if such a version is gone.
+func restoringServices(s *control.Snapshot, key meta.Key) (names []string) {
+	if _, there := s.Get(key); there {
+		return nil
+	}
+	s.Each(v1.ServiceKind.Name, func(o meta.Object) bool {
+		svc := o.(*v1.Service)
+		if r := svc.Status.Rollout; r != nil && r.Phase == v1.RolledBack || svc.Metadata.Annotations[v1.AnnotationRestoredSources] != "" {
+			names = append(names, svc.Metadata.Name)
+		}
+		return true
+	})
 	return names
 }
 
@@ -45,7 +62,7 @@ func dependenciesOf(tx *control.Tx, svc *v1.Service, earlier *v1.Revision) (s de
 			source.Version = v1.ContentVersion(o)
 			seen = append(seen, source)
 			if then := earlierVersion(tx, svc, o, earlier); then != nil {
-				o, source.Version, source.Exact = then, v1.ContentVersion(then), true
+				o, source.Version, s.exact = then, v1.ContentVersion(then), true
 			}
 			digest := v1.DigestOf(o)
 			s.digests = append(s.digests, digest)
@@ -102,7 +119,7 @@ func (s *dependencies) hashOf(svc *v1.Service, all *history) string {
 		if was := svc.Status.Inputs; was != nil && was.Digest == s.inputs.Digest {
 			return was.Template
 		}
-		if i := slices.IndexFunc(all.all, func(r *v1.Revision) bool { return r.Spec.Inputs == s.inputs.Digest }); i >= 0 {
+		if i := slices.IndexFunc(all.all, func(r *v1.Revision) bool { return cmp.Or(r.Spec.Inputs, r.Spec.Hash) == s.inputs.Digest }); i >= 0 {
 			return all.all[i].Spec.Hash
 		}
 	}

@@ -30,7 +30,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Config", Dependents: servicesUsing},
 			{Kind: "Volume", Dependents: volumeUsers},
 			{Kind: "Revision", Items: control.NoItems},
-			{Kind: "ContentRevision", Items: control.NoItems},
+			{Kind: "ContentRevision", Dependents: restoringServices},
 			{Kind: "ImageCopy", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
 			{Kind: "Event", Items: control.NoItems},

@@ -72,21 +72,12 @@ func (p *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, s *d
 		}
 		p.write(tx, revisionOf(tx, svc, t))
 	}
-	r, sources := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, p.wanted)), inexact(s.sources)
+	r, sources := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, p.wanted)), s.sources
 	r.Spec = v1.RevisionSpec{Hash: p.wanted, Cause: p.cause(tx, svc, sources), RestartedAt: svc.Metadata.Annotations[v1.AnnotationRestartedAt],
 		Sources: sources, Inputs: inputsOf(s.inputs, p.wanted), Template: *meta.CloneOf(&svc.Spec.TaskTemplate)}
 	r.Status = served
 	p.write(tx, own(r, svc))
 	p.prune(tx, tasks)
-}
-
-// inexact returns sources as a revision records them: whether a version is an earlier one depends on when it is used.
-func inexact(sources []v1.Source) []v1.Source {
-	out := slices.Clone(sources)
-	for i := range out {
-		out[i].Exact = false
-	}
-	return out
 }
 
 // inputsOf returns spec.inputs for the revision with a hash.
@@ -105,7 +96,7 @@ func own(r *v1.Revision, svc *v1.Service) *v1.Revision {
 // revisionOf returns the revision of a task.
 func revisionOf(tx *control.Tx, svc *v1.Service, t *v1.Task) *v1.Revision {
 	r := meta.New[v1.Revision](v1.RevisionName(svc.Metadata.Name, t.Spec.TemplateHash))
-	r.Spec = v1.RevisionSpec{Hash: t.Spec.TemplateHash, RestartedAt: t.Metadata.Annotations[v1.AnnotationRestartedAt], Sources: inexact(t.Spec.Sources),
+	r.Spec = v1.RevisionSpec{Hash: t.Spec.TemplateHash, RestartedAt: t.Metadata.Annotations[v1.AnnotationRestartedAt], Sources: t.Spec.Sources,
 		Inputs: inputsOf(svc.Status.Inputs, t.Spec.TemplateHash), Template: *meta.CloneOf(&t.Spec.TaskTemplate)}
 	r.Spec.Template.Mounts = slices.DeleteFunc(r.Spec.Template.Mounts, func(m v1.Mount) bool { return isImageVolume(t, m) })
 	for m := range r.Spec.Template.AllMounts() { // tasks mount the volume of their slot

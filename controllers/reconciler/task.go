@@ -24,6 +24,9 @@ func (d *planner) newTask(s slot) *v1.Task {
 	t.Metadata.Annotate(v1.AnnotationRestartedAt, d.svc.Metadata.Annotations[v1.AnnotationRestartedAt])
 	t.Metadata.Annotate(v1.AnnotationCompose, d.svc.Metadata.Annotations[v1.AnnotationCompose])
 	t.Metadata.Annotate(v1.AnnotationFollowsOn, d.home(s))
+	if d.exact {
+		t.Metadata.Annotate(v1.AnnotationExactSources, "true")
+	}
 	t.Spec = v1.TaskSpec{
 		Service: d.svc.Metadata.Name, Slot: s.number, OnlyNode: s.node,
 		TemplateHash: d.hash, TaskTemplate: *meta.CloneOf(&d.svc.Spec.TaskTemplate),

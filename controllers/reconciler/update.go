@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -24,12 +25,13 @@ type update struct {
 }
 
 // assess sorts the slots by their state. It returns false if one is empty, which has to be filled first.
-func (u *update) assess() bool {
+func (u *update) assess() (filled bool) {
 	var old, away []slot
+	filled = true
 	for _, s := range u.wanted {
 		switch t := u.tasks[s]; {
 		case t == nil:
-			return false
+			filled = false
 		case u.mustMove(t): // it is replaced for another reason
 		case u.outdated(t) && u.unreachable(t):
 			away = append(away, s)
@@ -44,12 +46,15 @@ func (u *update) assess() bool {
 		}
 	}
 	u.next = slices.Concat(u.next, old, away) // a canary has to be where it runs
-	return true
+	return filled
 }
 
 // run replaces outdated tasks, as many at a time as the service allows. It continues when the new ones have been ready for a while.
 func (u *update) run() {
 	if !u.assess() || u.orphaned() {
+		if was := u.svc.Status.Rollout; was != nil && was.Template != cmp.Or(u.history.wanted, u.hash) {
+			u.current() // or the result of the last rollout would be taken for that of this one
+		}
 		return
 	}
 	r := u.current()

@@ -152,13 +152,13 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 			if !uses(t) {
 				continue
 			}
-			if err := p.deliverAll(sourcesOf(tx, t)); err != nil {
+			if err := p.deliverAll(sourcesOf(tx, t), t.Metadata.Annotations[v1.AnnotationExactSources] != ""); err != nil {
 				return control.Result{}, err
 			}
 		}
 		for _, v := range control.Where[v1.Volume](tx, v1.ByNode, name) {
 			if s := passphrase(v); s.Name != "" && v.Status.Node == name {
-				if err := p.deliverAll([]v1.Source{s}); err != nil {
+				if err := p.deliverAll([]v1.Source{s}, false); err != nil {
 					return control.Result{}, err
 				}
 			}
@@ -187,11 +187,16 @@ type delivery struct {
 	after    time.Duration   // when to run again
 }
 
-// deliverAll delivers the sources of a task, or of the backups of a volume.
-func (p *delivery) deliverAll(sources []v1.Source) error {
+// deliverAll delivers the sources of a task, or of the backups of a volume. If they are exact, kept versions go before present ones.
+func (p *delivery) deliverAll(sources []v1.Source, exact bool) error {
 	for _, s := range sources {
 		d := v1.DeliveryFor(s, p.readable)
-		o, ok := sourceOf(p.tx, s)
+		o, ok := presentOf(p.tx, s.Key())
+		if r, kept := control.Get[v1.ContentRevision](p.tx, v1.ContentRevisionName(s)); exact && kept {
+			if o, ok = r.Spec.Object(), true; d != nil && d.Spec.Source.Version != s.Version {
+				d = nil
+			}
+		}
 		if secret, is := o.(*v1.Secret); ok && is && secret.Spec.Content.DecryptError != "" {
 			p.reportUnreadable(secret, d != nil)
 			ok = false
@@ -220,17 +225,6 @@ func (p *delivery) reportUnreadable(s *v1.Secret, has bool) {
 	case !has:
 		p.tx.Warn(s, "Locked", "cannot be delivered to node %s yet: %s", p.node.Metadata.Name, c.DecryptError)
 	}
-}
-
-// sourceOf returns the version of a Secret or Config that is to be delivered: the present one, unless the source is exact.
-func sourceOf(tx *control.Tx, s v1.Source) (meta.Object, bool) {
-	if !s.Exact {
-		return presentOf(tx, s.Key())
-	}
-	if r, ok := control.Get[v1.ContentRevision](tx, v1.ContentRevisionName(s)); ok {
-		return r.Spec.Object(), true
-	}
-	return nil, false
 }
 
 func presentOf(tx *control.Tx, key meta.Key) (meta.Object, bool) {

@@ -101,14 +101,39 @@ func recordApplied(st *v1.SetStatus, v v1.SetVersion, c Commit, now time.Time) {
 		}
 		return
 	}
-	if ranWell(st) && !v.Same(was) {
-		st.Good = was
+	if ranWell(st) && !v.Same(was) && !st.Good.Same(was) {
+		promote(st, was, c)
+	} else if st.Good.Same(was) {
+		st.Since = c.Revision
+		maps.DeleteFunc(st.Changed, func(name, _ string) bool { return probationOf(st, name) < 0 })
 	}
-	if st.Good.Same(was) {
-		st.Since, st.Changed = c.Revision, nil
+	for i, p := range st.Probations { // a service that is changed again is judged anew
+		st.Probations[i].Services = slices.DeleteFunc(p.Services, func(name string) bool { return c.Changed[name] != "" })
 	}
+	st.Probations = slices.DeleteFunc(st.Probations, func(p v1.SetProbation) bool { return len(p.Services) == 0 })
 	st.AppliedAt = now
 	watch(st, c, now)
+}
+
+// maxProbations limits the revisions that a set keeps for the probations of earlier ones.
+const maxProbations = 5
+
+// promote makes a revision good that has run well until the next one came. The probation of its services goes on.
+func promote(st *v1.SetStatus, v v1.SetVersion, next Commit) {
+	own := slices.DeleteFunc(meta.SortedKeys(st.Changed), func(name string) bool { return probationOf(st, name) >= 0 })
+	st.Probations = append(st.Probations, v1.SetProbation{Services: own, Good: st.Good, Since: st.Since})
+	if len(st.Probations) > maxProbations {
+		for _, name := range st.Probations[0].Services {
+			delete(st.Changed, name)
+		}
+		st.Probations = st.Probations[1:]
+	}
+	st.Good, st.Since = v, next.Revision
+}
+
+// probationOf returns the index of the earlier probation that has a service, or -1.
+func probationOf(st *v1.SetStatus, service string) int {
+	return slices.IndexFunc(st.Probations, func(p v1.SetProbation) bool { return slices.Contains(p.Services, service) })
 }
 
 // watch has the services of a commit judged.
@@ -174,8 +199,8 @@ func describeRollback(to v1.SetVersion, released []string) string {
 	return message
 }
 
-// drift reverts manual changes to the objects of the applied revision, also while its source cannot be reached.
-func (r *run) drift() (p control.Progress[struct{}]) {
+// correctDrift reverts manual changes to the objects of the applied revision, also while its source cannot be reached.
+func (r *run) correctDrift() control.Progress[struct{}] {
 	v := r.status.Applied
 	if r.policy.interval == 0 || v.Content == "" || r.status.Incomplete {
 		return control.Progress[struct{}]{Runs: 1}
@@ -183,13 +208,3 @@ func (r *run) drift() (p control.Progress[struct{}]) {
 	v.Prune, v.Force = v.Prune && v.Number == r.set.Spec.Wanted.Number, false
 	return r.want("drift", Job{Version: v}, r.policy.interval)
 }
-
-// correctDrift returns why manual changes cannot be reverted.
-func (r *run) correctDrift() error {
-	if p := r.drift(); control.IsPermanent(p.Err) {
-		return p.Err
-	}
-	return nil
-}
-
-func (r *run) driftChecked() bool { return r.drift().Done() }

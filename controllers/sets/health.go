@@ -93,11 +93,17 @@ func (r *run) judge() {
 		c.spent += now.Sub(c.judged)
 	}
 	v, hasRun := r.verdict(c), r.hasRun()
+	if was.Reason == nodeDown && v.away == "" && v.state > away { // the node is back, and its services have not run yet
+		hasRun = false
+	}
 	c.judged, c.counts = now, !hasRun && v.state == starting && !v.stopsClock
 	switch {
 	case v.state == failed || c.counts && c.spent >= r.policy.healthTimeout:
 		c.running, c.counts = time.Time{}, false
 		r.setHealth(notRunning, v.why)
+		if i := probationOf(st, v.service); i >= 0 { // an earlier revision is to blame
+			st.Good, st.Since, st.Probations = st.Probations[i].Good, st.Probations[i].Since, st.Probations[:i]
+		}
 		if st.FailureOf(st.Applied) == nil && !st.Good.Same(st.Applied) { // otherwise it is not the cause
 			r.fail(v1.SourceUnhealthy, st.Applied.About()+": "+v.why)
 		}
@@ -146,7 +152,7 @@ func (r *run) followProbation(c *clock, v verdict) {
 		r.wake(left)
 	default:
 		r.setHealth(running, "all services run")
-		st.Good, st.Changed = st.Applied, nil
+		st.Good, st.Changed, st.Probations = st.Applied, nil, nil
 	}
 }
 

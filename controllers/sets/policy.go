@@ -16,6 +16,7 @@ type policy struct {
 	noun   string      // for it in messages
 	// inputs changes with everything of the source that matters here.
 	inputs        string
+	generation    int64
 	onFailure     v1.SourceFailure
 	healthTimeout time.Duration
 	confirm       time.Duration
@@ -36,7 +37,8 @@ func policyOf(tx *control.Tx, set *v1.Set) (p policy, ok bool) {
 		if !ok || s.Metadata.UID != owner.UID {
 			return p, false
 		}
-		p = policy{source: s, noun: "repository", inputs: Inputs(s), onFailure: s.Spec.OnFailure, healthTimeout: time.Duration(s.Spec.HealthTimeout),
+		p = policy{source: s, noun: "repository", inputs: Inputs(s), generation: s.Metadata.Generation,
+			onFailure: s.Spec.OnFailure, healthTimeout: time.Duration(s.Spec.HealthTimeout),
 			confirm: time.Duration(s.Spec.Confirm), interval: time.Duration(s.Spec.Interval), windows: s.Spec.Windows, timeZone: s.Spec.TimeZone,
 			suspended: v1.IsSuspended(s) || v1.SetIsOutdated(set, s)}
 	case v1.BundleKind.Name:

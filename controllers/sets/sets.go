@@ -95,10 +95,12 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 func (r *run) advance() {
 	st, wanted := r.status, r.set.Spec.Wanted
 	back, goesBack := r.wayBack()
+	// After a change of the source, such as a revoked key, a revision has to be fetched again.
+	isNew := wanted.Number != st.Applied.Number && wanted.Generation == r.policy.generation
 	switch {
-	case st.Previous != nil || goesBack && (wanted.Number == st.Applied.Number || r.blocked() != "" || r.isRefused()):
+	case st.Previous != nil || goesBack && (!isNew || r.blocked() != "" || r.isRefused()):
 		r.rollBack(back)
-		if r.isRefused() && !r.isFinal() {
+		if isNew && r.isRefused() && !r.isFinal() {
 			r.applyWanted()
 		}
 	case st.Incomplete && st.FailureOf(st.Applied) == nil:
@@ -109,12 +111,13 @@ func (r *run) advance() {
 		r.report(r.blockedReason(), r.blocked())
 		r.correctDrift()
 	case wanted.Number == st.Applied.Number:
-		if err := r.correctDrift(); err != nil {
-			r.report(v1.SourceRefused, wanted.Title+": "+err.Error())
-		} else if !r.isRefused() || r.driftChecked() {
+		if p := r.correctDrift(); control.IsPermanent(p.Err) {
+			r.report(v1.SourceRefused, wanted.Title+": "+p.Err.Error())
+		} else if !r.isRefused() || p.Done() {
 			r.report(v1.SourceApplied, "")
 		}
-	case r.isFinal():
+	case !isNew || r.isFinal():
+		r.correctDrift()
 	default:
 		if r.applyWanted(); r.isRefused() {
 			r.correctDrift()

@@ -24,8 +24,9 @@ const (
 
 // verdict is the state of the services that a revision has changed. Others are no fault of it.
 type verdict struct {
-	state state // of the worst
-	why   string
+	state   state // of the worst
+	service string
+	why     string
 	// stopsClock is set while one of them waits: the others may depend on it.
 	stopsClock bool
 	// away and doubt say why one waits for a node, or keeps crashing.
@@ -63,9 +64,11 @@ func (r *run) verdict(c *clock) (v verdict) {
 		x, prefix := all[s], "service "+s.Metadata.Name+": "
 		if c.hasFailed(s, x, othersStart) {
 			x.state, x.why = failed, x.reason
+		} else if x.state != failed && probationOf(r.status, s.Metadata.Name) >= 0 { // it does not hold up this revision
+			x.state = runs
 		}
 		if x.state > v.state {
-			v.state, v.why = x.state, prefix+x.why
+			v.state, v.service, v.why = x.state, s.Metadata.Name, prefix+x.why
 		}
 		if x.state == away {
 			v.away = cmp.Or(v.away, prefix+x.why)
@@ -111,8 +114,10 @@ func (c *clock) hasFailed(s *v1.Service, x service, othersStart bool) bool {
 func (r *run) look(s *v1.Service, nodes v1.Nodes) (x service) {
 	st, how := &s.Status, s.Spec.EffectiveUpdate()
 	updated, rollout := st.Conditions.Find(v1.ConditionUpdated), cmp.Or(st.Rollout, &v1.Rollout{})
-	switch {
-	case TemplateOf(s) != r.status.Changed[s.Metadata.Name]:
+	switch changed := TemplateOf(s) != r.status.Changed[s.Metadata.Name]; {
+	case changed && s.Metadata.Labels[v1.SetLabel] != r.set.Metadata.Name: // it only uses a Secret or Config of the set
+		return service{state: runs}
+	case changed:
 		return service{state: waiting, why: "it was changed by hand"}
 	case st.ObservedGeneration != s.Metadata.Generation || !v1.ObservesSources(s, r.source):
 		return service{state: starting, why: "its update begins"}
@@ -145,9 +150,10 @@ func (r *run) look(s *v1.Service, nodes v1.Nodes) (x service) {
 // lookAtTasks collects the new tasks of a service and their failures. It returns why the first of them does not run well, and whether one
 // is pulling its image.
 func (r *run) lookAtTasks(x *service, s *v1.Service, tasks []*v1.Task, nodes v1.Nodes) (problem string, fetches bool) {
+	hasRun := r.hasRun() && r.status.Conditions.Find(v1.ConditionHealthy).Reason != nodeDown || probationOf(r.status, s.Metadata.Name) >= 0
 	for _, t := range tasks {
 		if t.Metadata.Owner.UID != s.Metadata.UID || !t.Metadata.Deleted.IsZero() || t.Spec.TemplateHash != s.Status.Image.Template ||
-			nodes.Awaited(s, t) != "" || r.hasRun() && (probation.CannotStart(t) || probation.CannotRun(t)) {
+			nodes.Awaited(s, t) != "" || hasRun && (probation.CannotStart(t) || probation.CannotRun(t)) {
 			continue
 		}
 		crashes, calm := r.Memory.crashes.Of(t, r.tx.Now(), time.Duration(*s.Spec.EffectiveUpdate().Monitor))

@@ -35,7 +35,7 @@ const (
 	home        = "HostPathStays$"
 	second      = "SecondImageCopy$"
 	waysIn      = "WaysIn$"
-	timesOut    = "HealthTimeout$"
+	outlasts    = "ProbationOutlastsNextRevision$"
 	drift       = "DriftWithoutServer$"
 )
 
@@ -150,8 +150,7 @@ var mutants = []mutant{
 
 	// the way in and the way back
 	{"work: a result wakes nobody", "runtime/control/work.go", "e.schedule(j.item.controller, j.item.name)", "_ = j.item", drift},
-	{"sets: a revision is good as soon as it is applied", "controllers/sets/apply.go", "if ranWell(st) && !v.Same(was) {\n\t\tst.Good = was",
-		"if !v.Same(was) {\n\t\tst.Good = v", timesOut},
+	{"sets: the next revision ends a probation", "controllers/sets/health.go", "i >= 0 { // an earlier revision is to blame", "i < -1 {", outlasts},
 	{"sets: a pause counts against healthTimeout", "controllers/sets/verdict.go", "x.state, x.why = waiting, rollout.Message",
 		"x.state, x.why = starting, rollout.Message", waysIn},
 	{"sets: there is no probation", "controllers/sets/health.go", "left := max(v.monitor-r.tx.Now().Sub(c.running), v.calm)", "left := v.calm", waysIn},

@@ -131,7 +131,7 @@ func (r *Repositories) submit(ctx context.Context, c *localCopy, s *v1.GitSource
 	at, was := c.checkout(s.Spec.Path), set.Spec.Wanted
 	v := versionOf(s, commit, revisionName(commit.Hash, at.Path, values))
 	if v.Retry = v.Request != s.Status.Synced && v.Request != was.Request; v.Name == was.Name && v.Request == was.Request {
-		if v.Retry = was.Retry; v.Prune == was.Prune {
+		if v.Retry = was.Retry && set.Status.FailureOf(was) == nil; v.Generation == was.Generation {
 			return was.Number, nil
 		}
 	}
@@ -149,7 +149,7 @@ func (r *Repositories) submit(ctx context.Context, c *localCopy, s *v1.GitSource
 
 func versionOf(s *v1.GitSource, c git.Commit, name string) v1.SetVersion {
 	v := v1.SetVersion{Name: name, Title: "commit " + v1.ShortCommit(c.Hash), Author: c.Author, Subject: c.Subject, Signer: c.Signer, Tag: c.Version,
-		Prune: s.Spec.Prune, Request: s.Metadata.Annotations[v1.AnnotationSyncAt]}
+		Generation: s.Metadata.Generation, Prune: s.Spec.Prune, Request: s.Metadata.Annotations[v1.AnnotationSyncAt]}
 	v.By = fmt.Sprintf("gitsource %s, %s", s.Metadata.Name, v.About())
 	return v
 }

@@ -316,6 +316,8 @@ func TestConfirm(t *testing.T) {
 	if w.image() != "web:1" || applies(s).Status != meta.False {
 		t.Errorf("%+v, image %s", s.Status, w.image())
 	}
+	w.runs(true)
+	w.await("the first commit is healthy again", func(s *v1.GitSource) bool { return s.Status.Conditions.Find(v1.ConditionHealthy).Status == meta.True })
 	w.sync()
 	w.until("it comes again", func() bool { return w.image() == "web:2" })
 	decide(v1.TrialKeep)
@@ -526,5 +528,51 @@ func TestTakesOverFromEarlierRelease(t *testing.T) {
 	w.await("the next one fails", func(s *v1.GitSource) bool { return failed(s) == fourth && s.Status.Applied == second })
 	if w.image() != "web:2" {
 		t.Errorf("it was rolled back to %s", w.image())
+	}
+}
+
+// A commit that waits is not applied with settings that would not have fetched it.
+func TestWaitingCommitNeedsItsSettings(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.repo.Commit(web("web:1"))
+	tomorrow := time.Now().UTC().Add(24 * time.Hour).Format("Mon")
+	w.write(func(s *v1.GitSource) {
+		s.Spec.Windows = []v1.Window{{Days: []string{tomorrow}, From: "12:00", To: "12:01"}}
+	})
+	w.await("it waits", func(s *v1.GitSource) bool { return applies(s).Reason == v1.SourcePending })
+	w.write(func(s *v1.GitSource) {
+		s.Spec.Windows, s.Spec.Verify = nil, []string{"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB"}
+	})
+	if w.await("it is not signed", func(s *v1.GitSource) bool { return applies(s).Reason == v1.SourceRefused }); w.image() != "" {
+		t.Errorf("%s was applied", w.image())
+	}
+}
+
+// A commit that release 0.2 has put on trial has failed when the trial is taken back, although the set has other manifests for it.
+func TestInheritedTrial(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	first := w.repo.Commit(web("web:1"))
+	w.write(func(*v1.GitSource) {})
+	w.await("the first commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
+	second := w.repo.Commit(web("web:2"))
+	w.write(func(s *v1.GitSource) { s.Spec.Confirm = meta.Duration(time.Hour) })
+	trial, key := w.trial(), meta.Key{Kind: "Set", Name: "git.site"}
+	w.stop()
+	if _, err := w.store.Commit(t.Context(), store.Op{Verb: store.Delete, Key: key, Guard: store.Any}); err != nil {
+		t.Fatal(err)
+	}
+	w.lead()
+	w.until("the commit is submitted", func() bool {
+		o, err := w.store.Get(t.Context(), key)
+		return err == nil && o.(*v1.Set).Status.Observed > 0
+	})
+	w.decide(trial, v1.TrialUndo)
+	w.await("it stays taken back", func(s *v1.GitSource) bool {
+		return failed(s) == second && s.Status.Applied == first && strings.Contains(applies(s).Message, "taken back: ")
+	})
+	if w.image() != "web:1" {
+		t.Errorf("the image is %s", w.image())
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // SetLabel marks the objects that a set has applied. Pruning the set removes only those. It is ignored in files.
-const SetLabel = "warren.io/set"
+const SetLabel = v1.SetLabel
 
 // Errors of Compare and Apply. Use errors.Is.
 var (

@@ -61,7 +61,7 @@ func (s Store) commit(ctx context.Context, j sets.Job, objects []meta.Object) er
 	if err != nil {
 		return err
 	}
-	c := sets.Commit{Revision: rev, Released: released(plan)}
+	c, whole := sets.Commit{Revision: rev, Released: released(plan)}, plan
 	if plan, c.More = plan.Batch(); plan.Trial != nil && c.More {
 		return fmt.Errorf("%w: a change that waits for a confirmation has at most %d objects", store.ErrTooLarge, store.MaxUserOps)
 	} else if plan.Trial != nil {
@@ -70,6 +70,9 @@ func (s Store) commit(ctx context.Context, j sets.Job, objects []meta.Object) er
 	own := store.Op{Verb: store.Check, Key: set.Key(), Guard: set.Metadata.Revision}
 	if j.Record != nil {
 		if c.Changed, err = s.changed(ctx, plan); err != nil {
+			return err
+		}
+		if err := s.refresh(ctx, c.Changed, set.Status.Changed, whole); err != nil {
 			return err
 		}
 		set = meta.CloneOf(set)
@@ -196,6 +199,26 @@ func (s Store) changed(ctx context.Context, plan manifest.Plan) (map[string]stri
 		}
 	}
 	return changed, err
+}
+
+// refresh adds the services that are being judged, and have another template without a change by this plan: somebody has made the same
+// change by hand, or a trial has taken them back, after which there is no plan.
+func (s Store) refresh(ctx context.Context, changed, judged map[string]string, plan manifest.Plan) (err error) {
+	var services []*v1.Service
+	for _, step := range plan.Steps {
+		if svc, ok := step.To.(*v1.Service); ok {
+			services = append(services, svc)
+		}
+	}
+	if len(plan.Steps) == 0 {
+		services, _, err = list[v1.Service](ctx, s.Store)
+	}
+	for _, svc := range services {
+		if was := judged[svc.Metadata.Name]; was != "" && was != sets.TemplateOf(svc) {
+			changed[svc.Metadata.Name] = sets.TemplateOf(svc)
+		}
+	}
+	return err
 }
 
 // released returns the objects that a plan removes from the set without deleting them.

@@ -69,7 +69,7 @@ func (s Store) submit(ctx context.Context, set *v1.Set, r Request, c content, gu
 			return 0, err
 		}
 	}
-	if v.Content == was.Content && v.Name == was.Name && v.Request == was.Request && v.Prune == was.Prune && !r.Again {
+	if v.Content == was.Content && v.Name == was.Name && v.Request == was.Request && v.Prune == was.Prune && v.Generation == was.Generation && !r.Again {
 		v = was
 	}
 	next := meta.CloneOf(set)
@@ -112,7 +112,7 @@ func (s Store) inherit(ctx context.Context, set *v1.Set, st v1.SetStatus) (*v1.S
 	if err != nil || len(objects) == 0 && set.Metadata.Owner.Kind != v1.GitSourceKind.Name {
 		return set, err
 	}
-	st.Applied.Number = 1
+	st.Applied.Number, st.Applied.Inherited = 1, true
 	if c, err := encode(objects); err == nil && len(objects) > 0 { // too many are no reason to refuse the next revision
 		if err := s.write(ctx, set, &st.Applied, c); IsTemporary(err) {
 			return nil, err

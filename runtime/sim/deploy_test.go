@@ -219,3 +219,67 @@ func TestDriftWithoutServer(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// twoReleases returns a kiosk on which first and second have run well.
+func twoReleases(t *testing.T) *site {
+	t.Helper()
+	s := newSite(1, byKiosk)
+	must(t, s.succeeds(first), s.succeeds(second), s.Run(v1.DefaultMonitor))
+	return s
+}
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A revision that changes another service neither ends the probation of the one before it, nor takes that one with it when it fails.
+func TestProbationOutlastsNextRevision(t *testing.T) {
+	s := twoReleases(t)
+	must(t, s.succeeds(release{image: "ends-after-a-minute", config: "b", agent: "1"}), s.deliver(release{image: "ends-after-a-minute", config: "b", agent: "2"}))
+	must(t, s.until(8*time.Minute, allOf(s.runs(second), s.reports(v1.SourceUnhealthy, true))))
+
+	third := release{image: "3", config: "b", agent: "1"}
+	must(t, s.succeeds(third), s.deliver(release{image: "3", config: "b", agent: "ends-at-once"}), s.until(2*time.Minute, s.reports(v1.SourceUnhealthy, true)))
+	must(t, s.runs(third)())
+}
+
+// What was mended by hand, and then by the source, is judged like any other revision.
+func TestMendedByHand(t *testing.T) {
+	s := twoReleases(t)
+	third := release{image: "3", config: "b", agent: "1"}
+	must(t, s.deliver(release{image: "no-image", config: "b", agent: "1"}), s.Run(20*time.Second))
+	web := meta.CloneOf(s.check.services["web"])
+	web.Spec.Image = "hello:3"
+	s.mustCommit(store.UpdateOp(web))
+	must(t, s.Run(time.Minute), s.succeeds(third))
+}
+
+// A service on a node that is down is judged when the node is back.
+func TestJudgedWhenNodeIsBack(t *testing.T) {
+	s := twoReleases(t)
+	s.Reboot(2, 20*time.Minute)
+	must(t, s.Run(time.Minute), s.deliver(release{image: "2", config: "b", agent: "1", till: "no-image"}), s.Run(18*time.Minute))
+	for range 8 {
+		must(t, s.reports(v1.SourceApplied, false)(), s.Run(time.Minute))
+	}
+	must(t, s.until(10*time.Minute, s.reports(v1.SourceUnhealthy, true)))
+}
+
+// The result of a rollout says nothing about the next one, even while that has empty slots.
+func TestFixWithMoreReplicas(t *testing.T) {
+	s := newSite(1, byApply)
+	s.checked = true
+	must(t, s.succeeds(first), s.deliver(release{image: "ends-at-once", config: "b", agent: "1"}), s.until(2*time.Minute, s.hasFailed))
+	web := meta.CloneOf(s.check.services["web"])
+	web.Spec.Image, web.Spec.Replicas = "hello:3", new(5)
+	s.mustCommit(store.UpdateOp(web))
+	for range 100 {
+		must(t, s.Run(50*time.Millisecond))
+		if st := s.check.services["web"].Status; st.ObservedGeneration > web.Metadata.Generation && st.Rollout.Phase == v1.RolledBack {
+			t.Fatalf("the fix is reported as %+v", st.Rollout)
+		}
+	}
+}

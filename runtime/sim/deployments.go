@@ -80,7 +80,7 @@ func (r repositories) Sync(ctx context.Context, s *v1.GitSource) (f gitops.Fetch
 		return f, head.Err
 	}
 	f.Number, err = r.sets.Submit(ctx, sets.Request{Source: sets.Source{Set: v1.GitSetPrefix + s.Metadata.Name, Owner: s}, Objects: head.Objects,
-		Version: v1.SetVersion{Name: head.Hash, Title: "commit " + head.Hash, Prune: s.Spec.Prune}})
+		Version: v1.SetVersion{Name: head.Hash, Title: "commit " + head.Hash, Generation: s.Metadata.Generation, Prune: s.Spec.Prune}})
 	if sets.IsTemporary(err) {
 		err = fmt.Errorf("%w: %w", gitops.ErrRetry, err)
 	}

@@ -74,9 +74,12 @@ func (c *checker) checkSources(n *node, want host.Task) {
 	if t == nil || t.Metadata.UID != want.UID {
 		return // the node does not know yet that it was deleted
 	}
+	exact := func(s v1.Source) bool {
+		return s.Version > 0 && t.Metadata.Annotations[v1.AnnotationExactSources] != ""
+	}
 	for _, s := range t.Spec.Sources {
 		i := slices.IndexFunc(want.Sources, func(x host.Source) bool {
-			return x.Key() == s.Key() && (x.Version == s.Version || x.Version > s.Version && !s.Exact)
+			return x.Key() == s.Key() && (x.Version == s.Version || x.Version > s.Version && !exact(s))
 		})
 		if i < 0 {
 			c.w.fail("%s starts without %s of version %d: %+v", t.Key(), s.Key(), s.Version, want.Sources)

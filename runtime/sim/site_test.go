@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -38,7 +39,7 @@ type site struct {
 }
 
 // release is a version of the stack: a service web with a Config, a global service, and one that stays on the last node.
-type release struct{ image, config, unused, agent string }
+type release struct{ image, config, unused, agent, till string }
 
 func (r release) String() string { return r.image + " with " + r.config }
 
@@ -65,7 +66,7 @@ spec: {image: "agent:%s", mode: Global}
 apiVersion: warren.io/v1
 kind: Service
 metadata: {name: till}
-spec: {image: "till:1", placement: {constraints: ["node.name == n003"]}}
+spec: {image: "till:%s", placement: {constraints: ["node.name == n003"]}}
 `
 
 func newSite(seed uint64, way string) *site {
@@ -113,7 +114,8 @@ func (s *site) manifests(r release) ([]meta.Object, error) {
 	if s.checked && !s.hold {
 		action = v1.Rollback
 	}
-	docs, err := manifest.Reader{}.Parse(manifest.Text{Name: "stack.yaml", Data: fmt.Appendf(nil, stack, r.config, r.unused, r.image, action, s.update, check, r.agent)})
+	docs, err := manifest.Reader{}.Parse(manifest.Text{Name: "stack.yaml", Data: fmt.Appendf(nil, stack, r.config, r.unused, r.image, action, s.update, check, r.agent,
+		cmp.Or(r.till, "1"))})
 	return manifest.Objects(docs), err
 }
 
@@ -222,7 +224,7 @@ func (s *site) tasksOf(service string) (all []*v1.Task) {
 func (s *site) configOf(t *v1.Task) string {
 	var all []*v1.Delivery
 	s.byName[t.Spec.Node].engine.Snapshot().Each(v1.DeliveryKind.Name, func(o meta.Object) bool { all = append(all, o.(*v1.Delivery)); return true })
-	if d := v1.DeliveryFor(t.Spec.Sources[0], all); d != nil {
+	if d := v1.TaskDelivery(t, t.Spec.Sources[0], all); d != nil {
 		return releaseOf("", d.Spec.Sealed).config
 	}
 	return ""

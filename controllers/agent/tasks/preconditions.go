@@ -232,7 +232,7 @@ func (d *decision) addSources(t *v1.Task, s *host.State, delivered []*v1.Deliver
 	}
 	var missing []string
 	for _, source := range t.Spec.Sources {
-		if got := v1.DeliveryFor(source, delivered); got != nil {
+		if got := v1.TaskDelivery(t, source, delivered); got != nil {
 			d.want.Sources = append(d.want.Sources, host.Source{Source: got.Spec.Source, Sealed: got.Spec.Sealed})
 		} else {
 			missing = append(missing, strings.ToLower(source.Kind)+" "+source.Name)
