@@ -190,7 +190,12 @@ var setColumns = []meta.Column{
 		return cmp.Or(s.Status.Conditions.Find(ConditionHealthy).Reason, "-")
 	}),
 	column("AGE", func(s *Set, now time.Time) string { return Age(s.Metadata.Created, now) }),
-	wideColumn("GOOD", func(s *Set, _ time.Time) string { return cmp.Or(s.Status.Good.Title, "-") }),
+	wideColumn("GOOD", func(s *Set, _ time.Time) string {
+		if s.Status.Conditions.Find(ConditionHealthy).Status == meta.True { // the next revision would return to it
+			return s.Status.Applied.Title
+		}
+		return cmp.Or(s.Status.Good.Title, "-")
+	}),
 	wideColumn("MESSAGE", func(s *Set, _ time.Time) string {
 		if c := s.Status.Conditions.Find(ConditionApplied); c.Status == meta.False {
 			return c.Message

@@ -59,14 +59,15 @@ func (e *expectation) source(key meta.Key) meta.Object {
 	return e.lookUp(key)
 }
 
-// superseded returns an error if somebody else has changed what the tasks of a service are to run.
-func (e *expectation) superseded(s *v1.Service) error {
+// superseded returns an error if somebody else has changed what the tasks of a service are to run. observed says whether its status
+// is about the change.
+func (e *expectation) superseded(s *v1.Service, observed bool) error {
 	by := ""
 	if mine, ok := e.written[s.Key()].(*v1.Service); ok && s.Metadata.Generation > mine.Metadata.Generation &&
 		!reflect.DeepEqual(s.Spec.TaskTemplate, mine.Spec.TaskTemplate) {
 		by = "it"
 	}
-	if in := s.Status.Inputs; in != nil && e.templates != nil {
+	if in := s.Status.Inputs; in != nil && e.templates != nil && observed {
 		i := slices.IndexFunc(in.Sources, func(seen v1.Source) bool {
 			o := e.written[seen.Key()]
 			return o != nil && seen.Version > v1.ContentVersion(o)

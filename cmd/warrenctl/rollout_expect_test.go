@@ -33,7 +33,7 @@ func TestWaitIsAboutItsOwnChange(t *testing.T) {
 		"another config": {seen(7), "superseded: somebody else has changed config/web"},
 		"another image": {func(s *v1.Service) {
 			seen(6)(s)
-			s.Spec.Image, s.Metadata.Generation, s.Status.ObservedGeneration = "web:2", 2, 2
+			s.Spec.Image, s.Metadata.Generation = "web:2", 2
 		}, "superseded: somebody else has changed it"},
 		"scaled": {func(s *v1.Service) { seen(6)(s); s.Metadata.Generation, s.Status.ObservedGeneration = 2, 2 }, errDone.Error()},
 		"failed": {func(s *v1.Service) {

@@ -232,10 +232,8 @@ func (w *rolloutWaiter) report() error {
 		if s == nil {
 			return &exitError{error: fmt.Errorf("wait for %s: it was deleted", refName(key.Kind, key.Name)), code: codeNegative}
 		}
-		if w.isObserved(s) {
-			if err := w.expect.superseded(s); err != nil {
-				return err
-			}
+		if err := w.expect.superseded(s, w.isObserved(s)); err != nil {
+			return err
 		}
 		no = errors.Join(no, w.failure(s))
 		done, left = done && w.isSettled(s), max(left, w.remainingTrial(s))

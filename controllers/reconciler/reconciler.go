@@ -139,6 +139,7 @@ func (c Controller) wanted(tx *control.Tx, svc *v1.Service, tasks []*v1.Task) (*
 	}
 	s.history = all
 	s.checkTrial(tx, is)
+	s.failTried(tx, tasks)
 	return is, s
 }
 

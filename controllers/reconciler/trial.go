@@ -51,6 +51,16 @@ func (s *dependencies) checkTrial(tx *control.Tx, svc *v1.Service) {
 	s.trial.earlier = e
 }
 
+// failTried marks the revisions of trials that were taken back. They have run, but no rollback may return to them: they may have cut off
+// whoever should have confirmed them.
+func (s *dependencies) failTried(tx *control.Tx, tasks []*v1.Task) {
+	for _, t := range tasks {
+		if r := s.history.of(t.Spec.TemplateHash); r != nil && r.Spec.Hash != s.history.wanted && s.trial.rolledBack(t) {
+			control.Modify(tx, r, func(r *v1.Revision) { r.Status.Good, r.Status.Failure = false, "it was not confirmed" })
+		}
+	}
+}
+
 // rolledBack reports whether a task may run its earlier template, since its trial was rolled back or is unknown.
 func (t *trial) rolledBack(x *v1.Task) bool {
 	if x.Spec.Earlier == nil {

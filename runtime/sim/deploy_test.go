@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
 
@@ -282,4 +283,19 @@ func TestFixWithMoreReplicas(t *testing.T) {
 			t.Fatalf("the fix is reported as %+v", st.Rollout)
 		}
 	}
+}
+
+// A fix that is not confirmed does not come back by the rollback of what it was to fix.
+func TestUnconfirmedFixStaysAway(t *testing.T) {
+	s := newSite(1, byApply)
+	s.checked = true
+	must(t, s.succeeds(second), s.deliver(release{image: "ends-at-once", config: "b", agent: "1"}), s.until(2*time.Minute, s.hasFailed))
+	fix := release{image: "3", config: "b", agent: "1"}
+	objects, err := s.manifests(fix)
+	must(t, err)
+	s.check.writer = nil
+	clear(s.check.authors)
+	_, err = manifest.Apply(t.Context(), store.Admit(s.store, v1.Kinds, s.Now), objects, manifest.Options{Confirm: time.Minute})
+	s.publish()
+	must(t, err, s.until(50*time.Second, allOf(s.runs(fix), s.isUpdated)), s.Run(3*time.Minute), s.runs(second)())
 }

@@ -58,7 +58,7 @@ func (s *explainer) takenBack(svc *v1.Service) {
 	s.setCause("runs revision %d again, since revision %d failed: %s", r.To, r.Revision, r.Message)
 	if o, ok := s.Snapshot.Get(meta.Key{Kind: v1.RevisionKind.Name, Name: v1.RevisionName(svc.Metadata.Name, r.Template)}); ok {
 		if cause := o.(*v1.Revision).Spec.Cause; cause != "" {
-			s.addDetail("revision %d is of %s", r.Revision, cause)
+			s.addDetail("the cause of revision %d: %s", r.Revision, cause)
 		}
 	}
 	s.Snapshot.Where(v1.RevisionKind.Name, v1.ByService, svc.Metadata.Name, func(o meta.Object) {

@@ -108,7 +108,8 @@ func (x *operation) open(ctx context.Context, from io.Reader) (*bundle.Reader, e
 func (x *operation) signers(ctx context.Context, name string) ([]signature.Key, error) {
 	o, err := x.Store.Get(ctx, meta.Key{Kind: v1.BundleKind.Name, Name: name})
 	if errors.Is(err, store.ErrNotFound) {
-		return nil, fmt.Errorf("%w: this cluster takes no bundles called %q\ntry: warrenctl help bundles, which says how an administrator allows them", store.ErrForbidden, name)
+		return nil, fmt.Errorf("%w: this cluster takes no bundles called %q\ntry: warrenctl get bundles for the names that it takes, and bundle create --name; "+
+			"warrenctl help bundles says how an administrator allows others", store.ErrForbidden, name)
 	}
 	if err != nil {
 		return nil, err
