@@ -31,11 +31,11 @@ func (r *runner) quick(ctx context.Context, root bool) {
 	}
 	r.unit(ctx)
 	var background sync.WaitGroup
-	defer background.Wait()
 	background.Go(func() {
 		r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}})
 	})
 	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}})
+	background.Wait() // beside the simulation, real nodes miss their time limits on two cores
 	if !root {
 		r.report.leftOut(fmt.Sprintf("%d smoke tests on real nodes, which need root; try: sudo make test", len(smoke)))
 		return
