@@ -82,8 +82,13 @@ func TestBackupsElsewhere(t *testing.T) {
 
 	m.Apply("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: vault}\nspec: {stringData: {pass: correct horse battery}}\n---\n" +
 		"apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {node: a, backup: {every: 1s, keep: 1, node: m, passphrase: {secret: vault, key: pass}}}\n")
+	var first string
+	c.Await("a scheduled backup", func() bool { first = volume("db").Status.Backup.File; return first != "" })
 	c.Await("another backup, and the older one has gone", func() bool {
-		_, err := os.Stat(strings.TrimPrefix(there, "m:"))
-		return volume("db").Status.Backup.File != "" && os.IsNotExist(err)
+		_, err := os.Stat(first)
+		return volume("db").Status.Backup.File != first && os.IsNotExist(err)
 	})
+	if _, err := os.Stat(strings.TrimPrefix(there, "m:")); err != nil {
+		t.Errorf("the backup that was made by hand: %v", err)
+	}
 }

@@ -140,6 +140,16 @@ func restoreDeleted(d *day, a *app) {
 	d.remove(a)
 	d.restoreMissing(a, s, from)
 	d.bringBack(a)
+	if d.release < current {
+		return
+	}
+	// With the old data still there, the next deletion would leave two candidates, and the tasks would rightly wait.
+	d.settle(a)
+	d.with(current, func() {
+		for _, id := range d.kept(s.volume) {
+			d.ctl("volume", "rm", "--kept", id)
+		}
+	})
 }
 
 func loseDirectory(d *day, a *app) {
