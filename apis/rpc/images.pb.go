@@ -23,6 +23,94 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ResolveImageRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveImageRequest) Reset() {
+	*x = ResolveImageRequest{}
+	mi := &file_images_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveImageRequest) ProtoMessage() {}
+
+func (x *ResolveImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_images_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveImageRequest.ProtoReflect.Descriptor instead.
+func (*ResolveImageRequest) Descriptor() ([]byte, []int) {
+	return file_images_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ResolveImageRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+type ResolveImageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveImageResponse) Reset() {
+	*x = ResolveImageResponse{}
+	mi := &file_images_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveImageResponse) ProtoMessage() {}
+
+func (x *ResolveImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_images_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveImageResponse.ProtoReflect.Descriptor instead.
+func (*ResolveImageResponse) Descriptor() ([]byte, []int) {
+	return file_images_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ResolveImageResponse) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 type ResolveElsewhereRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A full name, like docker.io/library/web:1.
@@ -33,7 +121,7 @@ type ResolveElsewhereRequest struct {
 
 func (x *ResolveElsewhereRequest) Reset() {
 	*x = ResolveElsewhereRequest{}
-	mi := &file_images_proto_msgTypes[0]
+	mi := &file_images_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -45,7 +133,7 @@ func (x *ResolveElsewhereRequest) String() string {
 func (*ResolveElsewhereRequest) ProtoMessage() {}
 
 func (x *ResolveElsewhereRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_images_proto_msgTypes[0]
+	mi := &file_images_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -58,7 +146,7 @@ func (x *ResolveElsewhereRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveElsewhereRequest.ProtoReflect.Descriptor instead.
 func (*ResolveElsewhereRequest) Descriptor() ([]byte, []int) {
-	return file_images_proto_rawDescGZIP(), []int{0}
+	return file_images_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ResolveElsewhereRequest) GetImage() string {
@@ -78,7 +166,7 @@ type ResolveElsewhereResponse struct {
 
 func (x *ResolveElsewhereResponse) Reset() {
 	*x = ResolveElsewhereResponse{}
-	mi := &file_images_proto_msgTypes[1]
+	mi := &file_images_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -90,7 +178,7 @@ func (x *ResolveElsewhereResponse) String() string {
 func (*ResolveElsewhereResponse) ProtoMessage() {}
 
 func (x *ResolveElsewhereResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_images_proto_msgTypes[1]
+	mi := &file_images_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -103,7 +191,7 @@ func (x *ResolveElsewhereResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveElsewhereResponse.ProtoReflect.Descriptor instead.
 func (*ResolveElsewhereResponse) Descriptor() ([]byte, []int) {
-	return file_images_proto_rawDescGZIP(), []int{1}
+	return file_images_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ResolveElsewhereResponse) GetDigest() string {
@@ -123,7 +211,7 @@ type LocateImageRequest struct {
 
 func (x *LocateImageRequest) Reset() {
 	*x = LocateImageRequest{}
-	mi := &file_images_proto_msgTypes[2]
+	mi := &file_images_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -135,7 +223,7 @@ func (x *LocateImageRequest) String() string {
 func (*LocateImageRequest) ProtoMessage() {}
 
 func (x *LocateImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_images_proto_msgTypes[2]
+	mi := &file_images_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -148,7 +236,7 @@ func (x *LocateImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateImageRequest.ProtoReflect.Descriptor instead.
 func (*LocateImageRequest) Descriptor() ([]byte, []int) {
-	return file_images_proto_rawDescGZIP(), []int{2}
+	return file_images_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LocateImageRequest) GetImage() string {
@@ -170,7 +258,7 @@ type LocateImageResponse struct {
 
 func (x *LocateImageResponse) Reset() {
 	*x = LocateImageResponse{}
-	mi := &file_images_proto_msgTypes[3]
+	mi := &file_images_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -182,7 +270,7 @@ func (x *LocateImageResponse) String() string {
 func (*LocateImageResponse) ProtoMessage() {}
 
 func (x *LocateImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_images_proto_msgTypes[3]
+	mi := &file_images_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -195,7 +283,7 @@ func (x *LocateImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateImageResponse.ProtoReflect.Descriptor instead.
 func (*LocateImageResponse) Descriptor() ([]byte, []int) {
-	return file_images_proto_rawDescGZIP(), []int{3}
+	return file_images_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LocateImageResponse) GetAddresses() []string {
@@ -216,7 +304,11 @@ var File_images_proto protoreflect.FileDescriptor
 
 const file_images_proto_rawDesc = "" +
 	"\n" +
-	"\fimages.proto\x12\twarren.v1\"/\n" +
+	"\fimages.proto\x12\twarren.v1\"+\n" +
+	"\x13ResolveImageRequest\x12\x14\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\".\n" +
+	"\x14ResolveImageResponse\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\"/\n" +
 	"\x17ResolveElsewhereRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\"2\n" +
 	"\x18ResolveElsewhereResponse\x12\x16\n" +
@@ -225,9 +317,11 @@ const file_images_proto_rawDesc = "" +
 	"\x05image\x18\x01 \x01(\tR\x05image\"K\n" +
 	"\x13LocateImageResponse\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06permit\x18\x02 \x01(\tR\x06permit2\xae\x01\n" +
+	"\x06permit\x18\x02 \x01(\tR\x06permit2Q\n" +
 	"\x06Images\x12G\n" +
-	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse\x12[\n" +
+	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse2\xb4\x01\n" +
+	"\x04Tags\x12O\n" +
+	"\fResolveImage\x12\x1e.warren.v1.ResolveImageRequest\x1a\x1f.warren.v1.ResolveImageResponse\x12[\n" +
 	"\x10ResolveElsewhere\x12\".warren.v1.ResolveElsewhereRequest\x1a#.warren.v1.ResolveElsewhereResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
 
 var (
@@ -242,20 +336,24 @@ func file_images_proto_rawDescGZIP() []byte {
 	return file_images_proto_rawDescData
 }
 
-var file_images_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_images_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_images_proto_goTypes = []any{
-	(*ResolveElsewhereRequest)(nil),  // 0: warren.v1.ResolveElsewhereRequest
-	(*ResolveElsewhereResponse)(nil), // 1: warren.v1.ResolveElsewhereResponse
-	(*LocateImageRequest)(nil),       // 2: warren.v1.LocateImageRequest
-	(*LocateImageResponse)(nil),      // 3: warren.v1.LocateImageResponse
+	(*ResolveImageRequest)(nil),      // 0: warren.v1.ResolveImageRequest
+	(*ResolveImageResponse)(nil),     // 1: warren.v1.ResolveImageResponse
+	(*ResolveElsewhereRequest)(nil),  // 2: warren.v1.ResolveElsewhereRequest
+	(*ResolveElsewhereResponse)(nil), // 3: warren.v1.ResolveElsewhereResponse
+	(*LocateImageRequest)(nil),       // 4: warren.v1.LocateImageRequest
+	(*LocateImageResponse)(nil),      // 5: warren.v1.LocateImageResponse
 }
 var file_images_proto_depIdxs = []int32{
-	2, // 0: warren.v1.Images.Locate:input_type -> warren.v1.LocateImageRequest
-	0, // 1: warren.v1.Images.ResolveElsewhere:input_type -> warren.v1.ResolveElsewhereRequest
-	3, // 2: warren.v1.Images.Locate:output_type -> warren.v1.LocateImageResponse
-	1, // 3: warren.v1.Images.ResolveElsewhere:output_type -> warren.v1.ResolveElsewhereResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
+	4, // 0: warren.v1.Images.Locate:input_type -> warren.v1.LocateImageRequest
+	0, // 1: warren.v1.Tags.ResolveImage:input_type -> warren.v1.ResolveImageRequest
+	2, // 2: warren.v1.Tags.ResolveElsewhere:input_type -> warren.v1.ResolveElsewhereRequest
+	5, // 3: warren.v1.Images.Locate:output_type -> warren.v1.LocateImageResponse
+	1, // 4: warren.v1.Tags.ResolveImage:output_type -> warren.v1.ResolveImageResponse
+	3, // 5: warren.v1.Tags.ResolveElsewhere:output_type -> warren.v1.ResolveElsewhereResponse
+	3, // [3:6] is the sub-list for method output_type
+	0, // [0:3] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -272,9 +370,9 @@ func file_images_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_images_proto_rawDesc), len(file_images_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_images_proto_goTypes,
 		DependencyIndexes: file_images_proto_depIdxs,

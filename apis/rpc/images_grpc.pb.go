@@ -21,8 +21,7 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Images_Locate_FullMethodName           = "/warren.v1.Images/Locate"
-	Images_ResolveElsewhere_FullMethodName = "/warren.v1.Images/ResolveElsewhere"
+	Images_Locate_FullMethodName = "/warren.v1.Images/Locate"
 )
 
 // ImagesClient is the client API for Images service.
@@ -33,8 +32,6 @@ const (
 type ImagesClient interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(ctx context.Context, in *LocateImageRequest, opts ...grpc.CallOption) (*LocateImageResponse, error)
-	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
-	ResolveElsewhere(ctx context.Context, in *ResolveElsewhereRequest, opts ...grpc.CallOption) (*ResolveElsewhereResponse, error)
 }
 
 type imagesClient struct {
@@ -55,16 +52,6 @@ func (c *imagesClient) Locate(ctx context.Context, in *LocateImageRequest, opts 
 	return out, nil
 }
 
-func (c *imagesClient) ResolveElsewhere(ctx context.Context, in *ResolveElsewhereRequest, opts ...grpc.CallOption) (*ResolveElsewhereResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ResolveElsewhereResponse)
-	err := c.cc.Invoke(ctx, Images_ResolveElsewhere_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // ImagesServer is the server API for Images service.
 // All implementations must embed UnimplementedImagesServer
 // for forward compatibility.
@@ -73,8 +60,6 @@ func (c *imagesClient) ResolveElsewhere(ctx context.Context, in *ResolveElsewher
 type ImagesServer interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error)
-	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
-	ResolveElsewhere(context.Context, *ResolveElsewhereRequest) (*ResolveElsewhereResponse, error)
 	mustEmbedUnimplementedImagesServer()
 }
 
@@ -87,9 +72,6 @@ type UnimplementedImagesServer struct{}
 
 func (UnimplementedImagesServer) Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Locate not implemented")
-}
-func (UnimplementedImagesServer) ResolveElsewhere(context.Context, *ResolveElsewhereRequest) (*ResolveElsewhereResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ResolveElsewhere not implemented")
 }
 func (UnimplementedImagesServer) mustEmbedUnimplementedImagesServer() {}
 func (UnimplementedImagesServer) testEmbeddedByValue()                {}
@@ -130,24 +112,6 @@ func _Images_Locate_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Images_ResolveElsewhere_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ResolveElsewhereRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ImagesServer).ResolveElsewhere(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Images_ResolveElsewhere_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ImagesServer).ResolveElsewhere(ctx, req.(*ResolveElsewhereRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Images_ServiceDesc is the grpc.ServiceDesc for Images service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -159,9 +123,153 @@ var Images_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "Locate",
 			Handler:    _Images_Locate_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "images.proto",
+}
+
+const (
+	Tags_ResolveImage_FullMethodName     = "/warren.v1.Tags/ResolveImage"
+	Tags_ResolveElsewhere_FullMethodName = "/warren.v1.Tags/ResolveElsewhere"
+)
+
+// TagsClient is the client API for Tags service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Tags finds out what the tags of images mean.
+type TagsClient interface {
+	// ResolveImage makes a node ask the registry what a tag means. Since 0.2.1.
+	ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error)
+	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
+	ResolveElsewhere(ctx context.Context, in *ResolveElsewhereRequest, opts ...grpc.CallOption) (*ResolveElsewhereResponse, error)
+}
+
+type tagsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewTagsClient(cc grpc.ClientConnInterface) TagsClient {
+	return &tagsClient{cc}
+}
+
+func (c *tagsClient) ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveImageResponse)
+	err := c.cc.Invoke(ctx, Tags_ResolveImage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *tagsClient) ResolveElsewhere(ctx context.Context, in *ResolveElsewhereRequest, opts ...grpc.CallOption) (*ResolveElsewhereResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveElsewhereResponse)
+	err := c.cc.Invoke(ctx, Tags_ResolveElsewhere_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// TagsServer is the server API for Tags service.
+// All implementations must embed UnimplementedTagsServer
+// for forward compatibility.
+//
+// Tags finds out what the tags of images mean.
+type TagsServer interface {
+	// ResolveImage makes a node ask the registry what a tag means. Since 0.2.1.
+	ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error)
+	// ResolveElsewhere has other nodes ask the registry what a tag means. A worker may ask for the images of its tasks. Since 0.2.1.
+	ResolveElsewhere(context.Context, *ResolveElsewhereRequest) (*ResolveElsewhereResponse, error)
+	mustEmbedUnimplementedTagsServer()
+}
+
+// UnimplementedTagsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedTagsServer struct{}
+
+func (UnimplementedTagsServer) ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveImage not implemented")
+}
+func (UnimplementedTagsServer) ResolveElsewhere(context.Context, *ResolveElsewhereRequest) (*ResolveElsewhereResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveElsewhere not implemented")
+}
+func (UnimplementedTagsServer) mustEmbedUnimplementedTagsServer() {}
+func (UnimplementedTagsServer) testEmbeddedByValue()              {}
+
+// UnsafeTagsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to TagsServer will
+// result in compilation errors.
+type UnsafeTagsServer interface {
+	mustEmbedUnimplementedTagsServer()
+}
+
+func RegisterTagsServer(s grpc.ServiceRegistrar, srv TagsServer) {
+	// If the following call panics, it indicates UnimplementedTagsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Tags_ServiceDesc, srv)
+}
+
+func _Tags_ResolveImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveImageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TagsServer).ResolveImage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Tags_ResolveImage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TagsServer).ResolveImage(ctx, req.(*ResolveImageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Tags_ResolveElsewhere_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveElsewhereRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TagsServer).ResolveElsewhere(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Tags_ResolveElsewhere_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TagsServer).ResolveElsewhere(ctx, req.(*ResolveElsewhereRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Tags_ServiceDesc is the grpc.ServiceDesc for Tags service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Tags_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "warren.v1.Tags",
+	HandlerType: (*TagsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ResolveImage",
+			Handler:    _Tags_ResolveImage_Handler,
+		},
 		{
 			MethodName: "ResolveElsewhere",
-			Handler:    _Images_ResolveElsewhere_Handler,
+			Handler:    _Tags_ResolveElsewhere_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -570,12 +570,14 @@ const file_volumes_proto_rawDesc = "" +
 	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x02 \x01(\rR\x03gid\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\"\x14\n" +
-	"\x12RemoveKeptResponse2\xc7\x03\n" +
+	"\x12RemoveKeptResponse2\xc3\x02\n" +
 	"\aVolumes\x12E\n" +
 	"\bSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12R\n" +
 	"\rListSnapshots\x12\x1f.warren.v1.ListSnapshotsRequest\x1a .warren.v1.ListSnapshotsResponse\x12L\n" +
 	"\x0fRestoreSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a\x1b.warren.v1.SnapshotResponse0\x01\x12O\n" +
-	"\x0eRemoveSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a!.warren.v1.RemoveSnapshotResponse\x12=\n" +
+	"\x0eRemoveSnapshot\x12\x1a.warren.v1.SnapshotRequest\x1a!.warren.v1.RemoveSnapshotResponse2\x90\x01\n" +
+	"\n" +
+	"VolumeData\x12=\n" +
 	"\aHasData\x12\x16.warren.v1.DataRequest\x1a\x1a.warren.v1.HasDataResponse\x12C\n" +
 	"\n" +
 	"RemoveKept\x12\x16.warren.v1.DataRequest\x1a\x1d.warren.v1.RemoveKeptResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
@@ -613,14 +615,14 @@ var file_volumes_proto_depIdxs = []int32{
 	3, // 4: warren.v1.Volumes.ListSnapshots:input_type -> warren.v1.ListSnapshotsRequest
 	1, // 5: warren.v1.Volumes.RestoreSnapshot:input_type -> warren.v1.SnapshotRequest
 	1, // 6: warren.v1.Volumes.RemoveSnapshot:input_type -> warren.v1.SnapshotRequest
-	6, // 7: warren.v1.Volumes.HasData:input_type -> warren.v1.DataRequest
-	6, // 8: warren.v1.Volumes.RemoveKept:input_type -> warren.v1.DataRequest
+	6, // 7: warren.v1.VolumeData.HasData:input_type -> warren.v1.DataRequest
+	6, // 8: warren.v1.VolumeData.RemoveKept:input_type -> warren.v1.DataRequest
 	2, // 9: warren.v1.Volumes.Snapshot:output_type -> warren.v1.SnapshotResponse
 	4, // 10: warren.v1.Volumes.ListSnapshots:output_type -> warren.v1.ListSnapshotsResponse
 	2, // 11: warren.v1.Volumes.RestoreSnapshot:output_type -> warren.v1.SnapshotResponse
 	5, // 12: warren.v1.Volumes.RemoveSnapshot:output_type -> warren.v1.RemoveSnapshotResponse
-	7, // 13: warren.v1.Volumes.HasData:output_type -> warren.v1.HasDataResponse
-	9, // 14: warren.v1.Volumes.RemoveKept:output_type -> warren.v1.RemoveKeptResponse
+	7, // 13: warren.v1.VolumeData.HasData:output_type -> warren.v1.HasDataResponse
+	9, // 14: warren.v1.VolumeData.RemoveKept:output_type -> warren.v1.RemoveKeptResponse
 	9, // [9:15] is the sub-list for method output_type
 	3, // [3:9] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
@@ -641,7 +643,7 @@ func file_volumes_proto_init() {
 			NumEnums:      0,
 			NumMessages:   10,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_volumes_proto_goTypes,
 		DependencyIndexes: file_volumes_proto_depIdxs,

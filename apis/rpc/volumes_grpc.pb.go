@@ -25,8 +25,6 @@ const (
 	Volumes_ListSnapshots_FullMethodName   = "/warren.v1.Volumes/ListSnapshots"
 	Volumes_RestoreSnapshot_FullMethodName = "/warren.v1.Volumes/RestoreSnapshot"
 	Volumes_RemoveSnapshot_FullMethodName  = "/warren.v1.Volumes/RemoveSnapshot"
-	Volumes_HasData_FullMethodName         = "/warren.v1.Volumes/HasData"
-	Volumes_RemoveKept_FullMethodName      = "/warren.v1.Volumes/RemoveKept"
 )
 
 // VolumesClient is the client API for Volumes service.
@@ -43,10 +41,6 @@ type VolumesClient interface {
 	RestoreSnapshot(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotResponse], error)
 	// RemoveSnapshot removes a snapshot for good.
 	RemoveSnapshot(ctx context.Context, in *SnapshotRequest, opts ...grpc.CallOption) (*RemoveSnapshotResponse, error)
-	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
-	HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error)
-	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
-	RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error)
 }
 
 type volumesClient struct {
@@ -115,26 +109,6 @@ func (c *volumesClient) RemoveSnapshot(ctx context.Context, in *SnapshotRequest,
 	return out, nil
 }
 
-func (c *volumesClient) HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(HasDataResponse)
-	err := c.cc.Invoke(ctx, Volumes_HasData_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *volumesClient) RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(RemoveKeptResponse)
-	err := c.cc.Invoke(ctx, Volumes_RemoveKept_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // VolumesServer is the server API for Volumes service.
 // All implementations must embed UnimplementedVolumesServer
 // for forward compatibility.
@@ -149,10 +123,6 @@ type VolumesServer interface {
 	RestoreSnapshot(*SnapshotRequest, grpc.ServerStreamingServer[SnapshotResponse]) error
 	// RemoveSnapshot removes a snapshot for good.
 	RemoveSnapshot(context.Context, *SnapshotRequest) (*RemoveSnapshotResponse, error)
-	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
-	HasData(context.Context, *DataRequest) (*HasDataResponse, error)
-	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
-	RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error)
 	mustEmbedUnimplementedVolumesServer()
 }
 
@@ -174,12 +144,6 @@ func (UnimplementedVolumesServer) RestoreSnapshot(*SnapshotRequest, grpc.ServerS
 }
 func (UnimplementedVolumesServer) RemoveSnapshot(context.Context, *SnapshotRequest) (*RemoveSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveSnapshot not implemented")
-}
-func (UnimplementedVolumesServer) HasData(context.Context, *DataRequest) (*HasDataResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method HasData not implemented")
-}
-func (UnimplementedVolumesServer) RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method RemoveKept not implemented")
 }
 func (UnimplementedVolumesServer) mustEmbedUnimplementedVolumesServer() {}
 func (UnimplementedVolumesServer) testEmbeddedByValue()                 {}
@@ -260,42 +224,6 @@ func _Volumes_RemoveSnapshot_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Volumes_HasData_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(DataRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(VolumesServer).HasData(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Volumes_HasData_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(VolumesServer).HasData(ctx, req.(*DataRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Volumes_RemoveKept_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(DataRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(VolumesServer).RemoveKept(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Volumes_RemoveKept_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(VolumesServer).RemoveKept(ctx, req.(*DataRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Volumes_ServiceDesc is the grpc.ServiceDesc for Volumes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -311,14 +239,6 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "RemoveSnapshot",
 			Handler:    _Volumes_RemoveSnapshot_Handler,
 		},
-		{
-			MethodName: "HasData",
-			Handler:    _Volumes_HasData_Handler,
-		},
-		{
-			MethodName: "RemoveKept",
-			Handler:    _Volumes_RemoveKept_Handler,
-		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -332,5 +252,155 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 			ServerStreams: true,
 		},
 	},
+	Metadata: "volumes.proto",
+}
+
+const (
+	VolumeData_HasData_FullMethodName    = "/warren.v1.VolumeData/HasData"
+	VolumeData_RemoveKept_FullMethodName = "/warren.v1.VolumeData/RemoveKept"
+)
+
+// VolumeDataClient is the client API for VolumeData service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// VolumeData works with data by its ID, also when it has no volume. It is a service of its own because a new method would break programs
+// that implement the Go interface VolumesClient.
+type VolumeDataClient interface {
+	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
+	HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error)
+	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
+	RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error)
+}
+
+type volumeDataClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewVolumeDataClient(cc grpc.ClientConnInterface) VolumeDataClient {
+	return &volumeDataClient{cc}
+}
+
+func (c *volumeDataClient) HasData(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*HasDataResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HasDataResponse)
+	err := c.cc.Invoke(ctx, VolumeData_HasData_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeDataClient) RemoveKept(ctx context.Context, in *DataRequest, opts ...grpc.CallOption) (*RemoveKeptResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveKeptResponse)
+	err := c.cc.Invoke(ctx, VolumeData_RemoveKept_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// VolumeDataServer is the server API for VolumeData service.
+// All implementations must embed UnimplementedVolumeDataServer
+// for forward compatibility.
+//
+// VolumeData works with data by its ID, also when it has no volume. It is a service of its own because a new method would break programs
+// that implement the Go interface VolumesClient.
+type VolumeDataServer interface {
+	// HasData says whether the data of a volume is on a node now. Since 0.2.1.
+	HasData(context.Context, *DataRequest) (*HasDataResponse, error)
+	// RemoveKept removes kept data of a node, with its snapshots, for good. Since 0.2.1.
+	RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error)
+	mustEmbedUnimplementedVolumeDataServer()
+}
+
+// UnimplementedVolumeDataServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedVolumeDataServer struct{}
+
+func (UnimplementedVolumeDataServer) HasData(context.Context, *DataRequest) (*HasDataResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HasData not implemented")
+}
+func (UnimplementedVolumeDataServer) RemoveKept(context.Context, *DataRequest) (*RemoveKeptResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveKept not implemented")
+}
+func (UnimplementedVolumeDataServer) mustEmbedUnimplementedVolumeDataServer() {}
+func (UnimplementedVolumeDataServer) testEmbeddedByValue()                    {}
+
+// UnsafeVolumeDataServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to VolumeDataServer will
+// result in compilation errors.
+type UnsafeVolumeDataServer interface {
+	mustEmbedUnimplementedVolumeDataServer()
+}
+
+func RegisterVolumeDataServer(s grpc.ServiceRegistrar, srv VolumeDataServer) {
+	// If the following call panics, it indicates UnimplementedVolumeDataServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&VolumeData_ServiceDesc, srv)
+}
+
+func _VolumeData_HasData_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeDataServer).HasData(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeData_HasData_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeDataServer).HasData(ctx, req.(*DataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeData_RemoveKept_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeDataServer).RemoveKept(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeData_RemoveKept_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeDataServer).RemoveKept(ctx, req.(*DataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// VolumeData_ServiceDesc is the grpc.ServiceDesc for VolumeData service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var VolumeData_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "warren.v1.VolumeData",
+	HandlerType: (*VolumeDataServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "HasData",
+			Handler:    _VolumeData_HasData_Handler,
+		},
+		{
+			MethodName: "RemoveKept",
+			Handler:    _VolumeData_RemoveKept_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "volumes.proto",
 }

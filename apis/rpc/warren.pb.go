@@ -1580,94 +1580,6 @@ func (x *PullImageRequest) GetRegistry() bool {
 	return false
 }
 
-type ResolveImageRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ResolveImageRequest) Reset() {
-	*x = ResolveImageRequest{}
-	mi := &file_warren_proto_msgTypes[29]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ResolveImageRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ResolveImageRequest) ProtoMessage() {}
-
-func (x *ResolveImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[29]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ResolveImageRequest.ProtoReflect.Descriptor instead.
-func (*ResolveImageRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{29}
-}
-
-func (x *ResolveImageRequest) GetImage() string {
-	if x != nil {
-		return x.Image
-	}
-	return ""
-}
-
-type ResolveImageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ResolveImageResponse) Reset() {
-	*x = ResolveImageResponse{}
-	mi := &file_warren_proto_msgTypes[30]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ResolveImageResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ResolveImageResponse) ProtoMessage() {}
-
-func (x *ResolveImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[30]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ResolveImageResponse.ProtoReflect.Descriptor instead.
-func (*ResolveImageResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{30}
-}
-
-func (x *ResolveImageResponse) GetDigest() string {
-	if x != nil {
-		return x.Digest
-	}
-	return ""
-}
-
 type ImageSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`         // that the permit is for
@@ -1679,7 +1591,7 @@ type ImageSource struct {
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_warren_proto_msgTypes[31]
+	mi := &file_warren_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1603,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[31]
+	mi := &file_warren_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1616,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{31}
+	return file_warren_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -1738,7 +1650,7 @@ type PullImageResponse struct {
 
 func (x *PullImageResponse) Reset() {
 	*x = PullImageResponse{}
-	mi := &file_warren_proto_msgTypes[32]
+	mi := &file_warren_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1662,7 @@ func (x *PullImageResponse) String() string {
 func (*PullImageResponse) ProtoMessage() {}
 
 func (x *PullImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[32]
+	mi := &file_warren_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1675,7 @@ func (x *PullImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullImageResponse.ProtoReflect.Descriptor instead.
 func (*PullImageResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{32}
+	return file_warren_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PullImageResponse) GetProgress() *Pull {
@@ -1793,7 +1705,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_warren_proto_msgTypes[33]
+	mi := &file_warren_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1717,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[33]
+	mi := &file_warren_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1730,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{33}
+	return file_warren_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -1871,7 +1783,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_warren_proto_msgTypes[34]
+	mi := &file_warren_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +1795,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[34]
+	mi := &file_warren_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +1808,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{34}
+	return file_warren_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExecStart) GetTask() string {
@@ -1962,7 +1874,7 @@ type ExecAs struct {
 
 func (x *ExecAs) Reset() {
 	*x = ExecAs{}
-	mi := &file_warren_proto_msgTypes[35]
+	mi := &file_warren_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +1886,7 @@ func (x *ExecAs) String() string {
 func (*ExecAs) ProtoMessage() {}
 
 func (x *ExecAs) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[35]
+	mi := &file_warren_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +1899,7 @@ func (x *ExecAs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAs.ProtoReflect.Descriptor instead.
 func (*ExecAs) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{35}
+	return file_warren_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExecAs) GetArgs() []string {
@@ -2028,7 +1940,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_warren_proto_msgTypes[36]
+	mi := &file_warren_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +1952,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[36]
+	mi := &file_warren_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +1965,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{36}
+	return file_warren_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TerminalSize) GetWidth() uint32 {
@@ -2084,7 +1996,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_warren_proto_msgTypes[37]
+	mi := &file_warren_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2096,7 +2008,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[37]
+	mi := &file_warren_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2109,7 +2021,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{37}
+	return file_warren_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -2157,7 +2069,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_warren_proto_msgTypes[38]
+	mi := &file_warren_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2081,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[38]
+	mi := &file_warren_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2094,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{38}
+	return file_warren_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ForwardRequest) GetStart() *ForwardStart {
@@ -2209,7 +2121,7 @@ type ForwardStart struct {
 
 func (x *ForwardStart) Reset() {
 	*x = ForwardStart{}
-	mi := &file_warren_proto_msgTypes[39]
+	mi := &file_warren_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2133,7 @@ func (x *ForwardStart) String() string {
 func (*ForwardStart) ProtoMessage() {}
 
 func (x *ForwardStart) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[39]
+	mi := &file_warren_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2146,7 @@ func (x *ForwardStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardStart.ProtoReflect.Descriptor instead.
 func (*ForwardStart) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{39}
+	return file_warren_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ForwardStart) GetTask() string {
@@ -2261,7 +2173,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_warren_proto_msgTypes[40]
+	mi := &file_warren_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2185,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[40]
+	mi := &file_warren_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2198,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{40}
+	return file_warren_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -2313,7 +2225,7 @@ type ReadFilesRequest struct {
 
 func (x *ReadFilesRequest) Reset() {
 	*x = ReadFilesRequest{}
-	mi := &file_warren_proto_msgTypes[41]
+	mi := &file_warren_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2237,7 @@ func (x *ReadFilesRequest) String() string {
 func (*ReadFilesRequest) ProtoMessage() {}
 
 func (x *ReadFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[41]
+	mi := &file_warren_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2250,7 @@ func (x *ReadFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFilesRequest.ProtoReflect.Descriptor instead.
 func (*ReadFilesRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{41}
+	return file_warren_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadFilesRequest) GetTask() string {
@@ -2364,7 +2276,7 @@ type ReadFilesResponse struct {
 
 func (x *ReadFilesResponse) Reset() {
 	*x = ReadFilesResponse{}
-	mi := &file_warren_proto_msgTypes[42]
+	mi := &file_warren_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2288,7 @@ func (x *ReadFilesResponse) String() string {
 func (*ReadFilesResponse) ProtoMessage() {}
 
 func (x *ReadFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[42]
+	mi := &file_warren_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2301,7 @@ func (x *ReadFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFilesResponse.ProtoReflect.Descriptor instead.
 func (*ReadFilesResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{42}
+	return file_warren_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadFilesResponse) GetData() []byte {
@@ -2409,7 +2321,7 @@ type WriteFilesRequest struct {
 
 func (x *WriteFilesRequest) Reset() {
 	*x = WriteFilesRequest{}
-	mi := &file_warren_proto_msgTypes[43]
+	mi := &file_warren_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2333,7 @@ func (x *WriteFilesRequest) String() string {
 func (*WriteFilesRequest) ProtoMessage() {}
 
 func (x *WriteFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[43]
+	mi := &file_warren_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2346,7 @@ func (x *WriteFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFilesRequest.ProtoReflect.Descriptor instead.
 func (*WriteFilesRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{43}
+	return file_warren_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WriteFilesRequest) GetStart() *WriteFilesStart {
@@ -2463,7 +2375,7 @@ type WriteFilesStart struct {
 
 func (x *WriteFilesStart) Reset() {
 	*x = WriteFilesStart{}
-	mi := &file_warren_proto_msgTypes[44]
+	mi := &file_warren_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2387,7 @@ func (x *WriteFilesStart) String() string {
 func (*WriteFilesStart) ProtoMessage() {}
 
 func (x *WriteFilesStart) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[44]
+	mi := &file_warren_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2400,7 @@ func (x *WriteFilesStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFilesStart.ProtoReflect.Descriptor instead.
 func (*WriteFilesStart) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{44}
+	return file_warren_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WriteFilesStart) GetTask() string {
@@ -2520,7 +2432,7 @@ type WriteFilesResponse struct {
 
 func (x *WriteFilesResponse) Reset() {
 	*x = WriteFilesResponse{}
-	mi := &file_warren_proto_msgTypes[45]
+	mi := &file_warren_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2444,7 @@ func (x *WriteFilesResponse) String() string {
 func (*WriteFilesResponse) ProtoMessage() {}
 
 func (x *WriteFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[45]
+	mi := &file_warren_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2457,7 @@ func (x *WriteFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFilesResponse.ProtoReflect.Descriptor instead.
 func (*WriteFilesResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{45}
+	return file_warren_proto_rawDescGZIP(), []int{43}
 }
 
 type UsageRequest struct {
@@ -2556,7 +2468,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_warren_proto_msgTypes[46]
+	mi := &file_warren_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2568,7 +2480,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[46]
+	mi := &file_warren_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2581,7 +2493,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{46}
+	return file_warren_proto_rawDescGZIP(), []int{44}
 }
 
 // Counters are totals since the start of the machine or the task.
@@ -2601,7 +2513,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_warren_proto_msgTypes[47]
+	mi := &file_warren_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2525,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[47]
+	mi := &file_warren_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2538,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{47}
+	return file_warren_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Counters) GetCpuNanos() int64 {
@@ -2701,7 +2613,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_warren_proto_msgTypes[48]
+	mi := &file_warren_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2713,7 +2625,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[48]
+	mi := &file_warren_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2726,7 +2638,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{48}
+	return file_warren_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UsageResponse) GetNode() string {
@@ -2803,7 +2715,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_warren_proto_msgTypes[49]
+	mi := &file_warren_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2727,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[49]
+	mi := &file_warren_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2740,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{49}
+	return file_warren_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Peer) GetName() string {
@@ -2906,7 +2818,7 @@ type TaskUsage struct {
 
 func (x *TaskUsage) Reset() {
 	*x = TaskUsage{}
-	mi := &file_warren_proto_msgTypes[50]
+	mi := &file_warren_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +2830,7 @@ func (x *TaskUsage) String() string {
 func (*TaskUsage) ProtoMessage() {}
 
 func (x *TaskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[50]
+	mi := &file_warren_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +2843,7 @@ func (x *TaskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskUsage.ProtoReflect.Descriptor instead.
 func (*TaskUsage) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{50}
+	return file_warren_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TaskUsage) GetName() string {
@@ -2970,7 +2882,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_warren_proto_msgTypes[51]
+	mi := &file_warren_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +2894,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[51]
+	mi := &file_warren_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +2907,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{51}
+	return file_warren_proto_rawDescGZIP(), []int{49}
 }
 
 type InfoResponse struct {
@@ -3012,7 +2924,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_warren_proto_msgTypes[52]
+	mi := &file_warren_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3024,7 +2936,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[52]
+	mi := &file_warren_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3037,7 +2949,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{52}
+	return file_warren_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -3093,7 +3005,7 @@ type ReadyCheck struct {
 
 func (x *ReadyCheck) Reset() {
 	*x = ReadyCheck{}
-	mi := &file_warren_proto_msgTypes[53]
+	mi := &file_warren_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3017,7 @@ func (x *ReadyCheck) String() string {
 func (*ReadyCheck) ProtoMessage() {}
 
 func (x *ReadyCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[53]
+	mi := &file_warren_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3030,7 @@ func (x *ReadyCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadyCheck.ProtoReflect.Descriptor instead.
 func (*ReadyCheck) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{53}
+	return file_warren_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReadyCheck) GetName() string {
@@ -3150,7 +3062,7 @@ type GraphRequest struct {
 
 func (x *GraphRequest) Reset() {
 	*x = GraphRequest{}
-	mi := &file_warren_proto_msgTypes[54]
+	mi := &file_warren_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3074,7 @@ func (x *GraphRequest) String() string {
 func (*GraphRequest) ProtoMessage() {}
 
 func (x *GraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[54]
+	mi := &file_warren_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3087,7 @@ func (x *GraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphRequest.ProtoReflect.Descriptor instead.
 func (*GraphRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{54}
+	return file_warren_proto_rawDescGZIP(), []int{52}
 }
 
 type GraphResponse struct {
@@ -3187,7 +3099,7 @@ type GraphResponse struct {
 
 func (x *GraphResponse) Reset() {
 	*x = GraphResponse{}
-	mi := &file_warren_proto_msgTypes[55]
+	mi := &file_warren_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3111,7 @@ func (x *GraphResponse) String() string {
 func (*GraphResponse) ProtoMessage() {}
 
 func (x *GraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[55]
+	mi := &file_warren_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3124,7 @@ func (x *GraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphResponse.ProtoReflect.Descriptor instead.
 func (*GraphResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{55}
+	return file_warren_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GraphResponse) GetLines() []string {
@@ -3231,7 +3143,7 @@ type WhyRequest struct {
 
 func (x *WhyRequest) Reset() {
 	*x = WhyRequest{}
-	mi := &file_warren_proto_msgTypes[56]
+	mi := &file_warren_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3243,7 +3155,7 @@ func (x *WhyRequest) String() string {
 func (*WhyRequest) ProtoMessage() {}
 
 func (x *WhyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[56]
+	mi := &file_warren_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3256,7 +3168,7 @@ func (x *WhyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhyRequest.ProtoReflect.Descriptor instead.
 func (*WhyRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{56}
+	return file_warren_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WhyRequest) GetKey() *Key {
@@ -3276,7 +3188,7 @@ type WhyResponse struct {
 
 func (x *WhyResponse) Reset() {
 	*x = WhyResponse{}
-	mi := &file_warren_proto_msgTypes[57]
+	mi := &file_warren_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3200,7 @@ func (x *WhyResponse) String() string {
 func (*WhyResponse) ProtoMessage() {}
 
 func (x *WhyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[57]
+	mi := &file_warren_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3213,7 @@ func (x *WhyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhyResponse.ProtoReflect.Descriptor instead.
 func (*WhyResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{57}
+	return file_warren_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WhyResponse) GetLines() []string {
@@ -3320,7 +3232,7 @@ type StopRequest struct {
 
 func (x *StopRequest) Reset() {
 	*x = StopRequest{}
-	mi := &file_warren_proto_msgTypes[58]
+	mi := &file_warren_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3332,7 +3244,7 @@ func (x *StopRequest) String() string {
 func (*StopRequest) ProtoMessage() {}
 
 func (x *StopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[58]
+	mi := &file_warren_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3345,7 +3257,7 @@ func (x *StopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRequest.ProtoReflect.Descriptor instead.
 func (*StopRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{58}
+	return file_warren_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StopRequest) GetTasks() bool {
@@ -3363,7 +3275,7 @@ type StopResponse struct {
 
 func (x *StopResponse) Reset() {
 	*x = StopResponse{}
-	mi := &file_warren_proto_msgTypes[59]
+	mi := &file_warren_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3287,7 @@ func (x *StopResponse) String() string {
 func (*StopResponse) ProtoMessage() {}
 
 func (x *StopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[59]
+	mi := &file_warren_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3300,7 @@ func (x *StopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopResponse.ProtoReflect.Descriptor instead.
 func (*StopResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{59}
+	return file_warren_proto_rawDescGZIP(), []int{57}
 }
 
 // ErrorDetail lets the other side rebuild an error with its identity, not only its text.
@@ -3404,7 +3316,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_warren_proto_msgTypes[60]
+	mi := &file_warren_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3416,7 +3328,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[60]
+	mi := &file_warren_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3429,7 +3341,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{60}
+	return file_warren_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ErrorDetail) GetText() string {
@@ -3471,7 +3383,7 @@ type InvalidObject struct {
 
 func (x *InvalidObject) Reset() {
 	*x = InvalidObject{}
-	mi := &file_warren_proto_msgTypes[61]
+	mi := &file_warren_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3395,7 @@ func (x *InvalidObject) String() string {
 func (*InvalidObject) ProtoMessage() {}
 
 func (x *InvalidObject) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[61]
+	mi := &file_warren_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3408,7 @@ func (x *InvalidObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidObject.ProtoReflect.Descriptor instead.
 func (*InvalidObject) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{61}
+	return file_warren_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *InvalidObject) GetKey() *Key {
@@ -3524,7 +3436,7 @@ type Conflict struct {
 
 func (x *Conflict) Reset() {
 	*x = Conflict{}
-	mi := &file_warren_proto_msgTypes[62]
+	mi := &file_warren_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3536,7 +3448,7 @@ func (x *Conflict) String() string {
 func (*Conflict) ProtoMessage() {}
 
 func (x *Conflict) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[62]
+	mi := &file_warren_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3549,7 +3461,7 @@ func (x *Conflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
 func (*Conflict) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{62}
+	return file_warren_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Conflict) GetKey() *Key {
@@ -3583,7 +3495,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_warren_proto_msgTypes[63]
+	mi := &file_warren_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3507,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[63]
+	mi := &file_warren_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3520,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{63}
+	return file_warren_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Problem) GetPath() string {
@@ -3633,7 +3545,7 @@ type WatchPullsRequest struct {
 
 func (x *WatchPullsRequest) Reset() {
 	*x = WatchPullsRequest{}
-	mi := &file_warren_proto_msgTypes[64]
+	mi := &file_warren_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3645,7 +3557,7 @@ func (x *WatchPullsRequest) String() string {
 func (*WatchPullsRequest) ProtoMessage() {}
 
 func (x *WatchPullsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[64]
+	mi := &file_warren_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3658,7 +3570,7 @@ func (x *WatchPullsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchPullsRequest.ProtoReflect.Descriptor instead.
 func (*WatchPullsRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{64}
+	return file_warren_proto_rawDescGZIP(), []int{62}
 }
 
 // WatchPullsResponse has all current pulls.
@@ -3671,7 +3583,7 @@ type WatchPullsResponse struct {
 
 func (x *WatchPullsResponse) Reset() {
 	*x = WatchPullsResponse{}
-	mi := &file_warren_proto_msgTypes[65]
+	mi := &file_warren_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3595,7 @@ func (x *WatchPullsResponse) String() string {
 func (*WatchPullsResponse) ProtoMessage() {}
 
 func (x *WatchPullsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[65]
+	mi := &file_warren_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3608,7 @@ func (x *WatchPullsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchPullsResponse.ProtoReflect.Descriptor instead.
 func (*WatchPullsResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{65}
+	return file_warren_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *WatchPullsResponse) GetPulls() []*Pull {
@@ -3722,7 +3634,7 @@ type Pull struct {
 
 func (x *Pull) Reset() {
 	*x = Pull{}
-	mi := &file_warren_proto_msgTypes[66]
+	mi := &file_warren_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3734,7 +3646,7 @@ func (x *Pull) String() string {
 func (*Pull) ProtoMessage() {}
 
 func (x *Pull) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[66]
+	mi := &file_warren_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3747,7 +3659,7 @@ func (x *Pull) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pull.ProtoReflect.Descriptor instead.
 func (*Pull) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{66}
+	return file_warren_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Pull) GetName() string {
@@ -3807,7 +3719,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_warren_proto_msgTypes[67]
+	mi := &file_warren_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3819,7 +3731,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[67]
+	mi := &file_warren_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3832,7 +3744,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{67}
+	return file_warren_proto_rawDescGZIP(), []int{65}
 }
 
 type BackupResponse struct {
@@ -3844,7 +3756,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_warren_proto_msgTypes[68]
+	mi := &file_warren_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3768,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[68]
+	mi := &file_warren_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3781,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{68}
+	return file_warren_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BackupResponse) GetData() []byte {
@@ -3971,11 +3883,7 @@ const file_warren_proto_rawDesc = "" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12.\n" +
 	"\x06source\x18\x03 \x01(\v2\x16.warren.v1.ImageSourceR\x06source\x12\x1a\n" +
-	"\bregistry\x18\x04 \x01(\bR\bregistry\"+\n" +
-	"\x13ResolveImageRequest\x12\x14\n" +
-	"\x05image\x18\x01 \x01(\tR\x05image\".\n" +
-	"\x14ResolveImageResponse\x12\x16\n" +
-	"\x06digest\x18\x01 \x01(\tR\x06digest\"Y\n" +
+	"\bregistry\x18\x04 \x01(\bR\bregistry\"Y\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
@@ -4125,7 +4033,7 @@ const file_warren_proto_rawDesc = "" +
 	"\x03PUT\x10\x00\x12\n" +
 	"\n" +
 	"\x06DELETE\x10\x01\x12\t\n" +
-	"\x05CHECK\x10\x022\xc9\f\n" +
+	"\x05CHECK\x10\x022\xf8\v\n" +
 	"\x06Warren\x124\n" +
 	"\x03Get\x12\x15.warren.v1.GetRequest\x1a\x16.warren.v1.GetResponse\x129\n" +
 	"\x04List\x12\x16.warren.v1.ListRequest\x1a\x17.warren.v1.ListResponse0\x01\x12<\n" +
@@ -4138,8 +4046,7 @@ const file_warren_proto_rawDesc = "" +
 	"ListImages\x12\x1c.warren.v1.ListImagesRequest\x1a\x1d.warren.v1.ListImagesResponse\x12L\n" +
 	"\vRemoveImage\x12\x1d.warren.v1.RemoveImageRequest\x1a\x1e.warren.v1.RemoveImageResponse\x12C\n" +
 	"\bPinImage\x12\x1a.warren.v1.PinImageRequest\x1a\x1b.warren.v1.PinImageResponse\x12C\n" +
-	"\bTagImage\x12\x1a.warren.v1.TagImageRequest\x1a\x1b.warren.v1.TagImageResponse\x12O\n" +
-	"\fResolveImage\x12\x1e.warren.v1.ResolveImageRequest\x1a\x1f.warren.v1.ResolveImageResponse\x12H\n" +
+	"\bTagImage\x12\x1a.warren.v1.TagImageRequest\x1a\x1b.warren.v1.TagImageResponse\x12H\n" +
 	"\tPullImage\x12\x1b.warren.v1.PullImageRequest\x1a\x1c.warren.v1.PullImageResponse0\x01\x12K\n" +
 	"\n" +
 	"WatchPulls\x12\x1c.warren.v1.WatchPullsRequest\x1a\x1d.warren.v1.WatchPullsResponse0\x01\x12;\n" +
@@ -4168,78 +4075,76 @@ func file_warren_proto_rawDescGZIP() []byte {
 }
 
 var file_warren_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_warren_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_warren_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_warren_proto_goTypes = []any{
-	(Verb)(0),                    // 0: warren.v1.Verb
-	(*Key)(nil),                  // 1: warren.v1.Key
-	(*Object)(nil),               // 2: warren.v1.Object
-	(*Filter)(nil),               // 3: warren.v1.Filter
-	(*GetRequest)(nil),           // 4: warren.v1.GetRequest
-	(*GetResponse)(nil),          // 5: warren.v1.GetResponse
-	(*ListRequest)(nil),          // 6: warren.v1.ListRequest
-	(*ListResponse)(nil),         // 7: warren.v1.ListResponse
-	(*WatchRequest)(nil),         // 8: warren.v1.WatchRequest
-	(*WatchResponse)(nil),        // 9: warren.v1.WatchResponse
-	(*Op)(nil),                   // 10: warren.v1.Op
-	(*CommitRequest)(nil),        // 11: warren.v1.CommitRequest
-	(*CommitResponse)(nil),       // 12: warren.v1.CommitResponse
-	(*PreviewRequest)(nil),       // 13: warren.v1.PreviewRequest
-	(*PreviewResponse)(nil),      // 14: warren.v1.PreviewResponse
-	(*LogsRequest)(nil),          // 15: warren.v1.LogsRequest
-	(*LogsResponse)(nil),         // 16: warren.v1.LogsResponse
-	(*LogLine)(nil),              // 17: warren.v1.LogLine
-	(*Image)(nil),                // 18: warren.v1.Image
-	(*ImportImageRequest)(nil),   // 19: warren.v1.ImportImageRequest
-	(*ImportImageResponse)(nil),  // 20: warren.v1.ImportImageResponse
-	(*ListImagesRequest)(nil),    // 21: warren.v1.ListImagesRequest
-	(*ListImagesResponse)(nil),   // 22: warren.v1.ListImagesResponse
-	(*RemoveImageRequest)(nil),   // 23: warren.v1.RemoveImageRequest
-	(*RemoveImageResponse)(nil),  // 24: warren.v1.RemoveImageResponse
-	(*PinImageRequest)(nil),      // 25: warren.v1.PinImageRequest
-	(*PinImageResponse)(nil),     // 26: warren.v1.PinImageResponse
-	(*TagImageRequest)(nil),      // 27: warren.v1.TagImageRequest
-	(*TagImageResponse)(nil),     // 28: warren.v1.TagImageResponse
-	(*PullImageRequest)(nil),     // 29: warren.v1.PullImageRequest
-	(*ResolveImageRequest)(nil),  // 30: warren.v1.ResolveImageRequest
-	(*ResolveImageResponse)(nil), // 31: warren.v1.ResolveImageResponse
-	(*ImageSource)(nil),          // 32: warren.v1.ImageSource
-	(*PullImageResponse)(nil),    // 33: warren.v1.PullImageResponse
-	(*ExecRequest)(nil),          // 34: warren.v1.ExecRequest
-	(*ExecStart)(nil),            // 35: warren.v1.ExecStart
-	(*ExecAs)(nil),               // 36: warren.v1.ExecAs
-	(*TerminalSize)(nil),         // 37: warren.v1.TerminalSize
-	(*ExecResponse)(nil),         // 38: warren.v1.ExecResponse
-	(*ForwardRequest)(nil),       // 39: warren.v1.ForwardRequest
-	(*ForwardStart)(nil),         // 40: warren.v1.ForwardStart
-	(*ForwardResponse)(nil),      // 41: warren.v1.ForwardResponse
-	(*ReadFilesRequest)(nil),     // 42: warren.v1.ReadFilesRequest
-	(*ReadFilesResponse)(nil),    // 43: warren.v1.ReadFilesResponse
-	(*WriteFilesRequest)(nil),    // 44: warren.v1.WriteFilesRequest
-	(*WriteFilesStart)(nil),      // 45: warren.v1.WriteFilesStart
-	(*WriteFilesResponse)(nil),   // 46: warren.v1.WriteFilesResponse
-	(*UsageRequest)(nil),         // 47: warren.v1.UsageRequest
-	(*Counters)(nil),             // 48: warren.v1.Counters
-	(*UsageResponse)(nil),        // 49: warren.v1.UsageResponse
-	(*Peer)(nil),                 // 50: warren.v1.Peer
-	(*TaskUsage)(nil),            // 51: warren.v1.TaskUsage
-	(*InfoRequest)(nil),          // 52: warren.v1.InfoRequest
-	(*InfoResponse)(nil),         // 53: warren.v1.InfoResponse
-	(*ReadyCheck)(nil),           // 54: warren.v1.ReadyCheck
-	(*GraphRequest)(nil),         // 55: warren.v1.GraphRequest
-	(*GraphResponse)(nil),        // 56: warren.v1.GraphResponse
-	(*WhyRequest)(nil),           // 57: warren.v1.WhyRequest
-	(*WhyResponse)(nil),          // 58: warren.v1.WhyResponse
-	(*StopRequest)(nil),          // 59: warren.v1.StopRequest
-	(*StopResponse)(nil),         // 60: warren.v1.StopResponse
-	(*ErrorDetail)(nil),          // 61: warren.v1.ErrorDetail
-	(*InvalidObject)(nil),        // 62: warren.v1.InvalidObject
-	(*Conflict)(nil),             // 63: warren.v1.Conflict
-	(*Problem)(nil),              // 64: warren.v1.Problem
-	(*WatchPullsRequest)(nil),    // 65: warren.v1.WatchPullsRequest
-	(*WatchPullsResponse)(nil),   // 66: warren.v1.WatchPullsResponse
-	(*Pull)(nil),                 // 67: warren.v1.Pull
-	(*BackupRequest)(nil),        // 68: warren.v1.BackupRequest
-	(*BackupResponse)(nil),       // 69: warren.v1.BackupResponse
+	(Verb)(0),                   // 0: warren.v1.Verb
+	(*Key)(nil),                 // 1: warren.v1.Key
+	(*Object)(nil),              // 2: warren.v1.Object
+	(*Filter)(nil),              // 3: warren.v1.Filter
+	(*GetRequest)(nil),          // 4: warren.v1.GetRequest
+	(*GetResponse)(nil),         // 5: warren.v1.GetResponse
+	(*ListRequest)(nil),         // 6: warren.v1.ListRequest
+	(*ListResponse)(nil),        // 7: warren.v1.ListResponse
+	(*WatchRequest)(nil),        // 8: warren.v1.WatchRequest
+	(*WatchResponse)(nil),       // 9: warren.v1.WatchResponse
+	(*Op)(nil),                  // 10: warren.v1.Op
+	(*CommitRequest)(nil),       // 11: warren.v1.CommitRequest
+	(*CommitResponse)(nil),      // 12: warren.v1.CommitResponse
+	(*PreviewRequest)(nil),      // 13: warren.v1.PreviewRequest
+	(*PreviewResponse)(nil),     // 14: warren.v1.PreviewResponse
+	(*LogsRequest)(nil),         // 15: warren.v1.LogsRequest
+	(*LogsResponse)(nil),        // 16: warren.v1.LogsResponse
+	(*LogLine)(nil),             // 17: warren.v1.LogLine
+	(*Image)(nil),               // 18: warren.v1.Image
+	(*ImportImageRequest)(nil),  // 19: warren.v1.ImportImageRequest
+	(*ImportImageResponse)(nil), // 20: warren.v1.ImportImageResponse
+	(*ListImagesRequest)(nil),   // 21: warren.v1.ListImagesRequest
+	(*ListImagesResponse)(nil),  // 22: warren.v1.ListImagesResponse
+	(*RemoveImageRequest)(nil),  // 23: warren.v1.RemoveImageRequest
+	(*RemoveImageResponse)(nil), // 24: warren.v1.RemoveImageResponse
+	(*PinImageRequest)(nil),     // 25: warren.v1.PinImageRequest
+	(*PinImageResponse)(nil),    // 26: warren.v1.PinImageResponse
+	(*TagImageRequest)(nil),     // 27: warren.v1.TagImageRequest
+	(*TagImageResponse)(nil),    // 28: warren.v1.TagImageResponse
+	(*PullImageRequest)(nil),    // 29: warren.v1.PullImageRequest
+	(*ImageSource)(nil),         // 30: warren.v1.ImageSource
+	(*PullImageResponse)(nil),   // 31: warren.v1.PullImageResponse
+	(*ExecRequest)(nil),         // 32: warren.v1.ExecRequest
+	(*ExecStart)(nil),           // 33: warren.v1.ExecStart
+	(*ExecAs)(nil),              // 34: warren.v1.ExecAs
+	(*TerminalSize)(nil),        // 35: warren.v1.TerminalSize
+	(*ExecResponse)(nil),        // 36: warren.v1.ExecResponse
+	(*ForwardRequest)(nil),      // 37: warren.v1.ForwardRequest
+	(*ForwardStart)(nil),        // 38: warren.v1.ForwardStart
+	(*ForwardResponse)(nil),     // 39: warren.v1.ForwardResponse
+	(*ReadFilesRequest)(nil),    // 40: warren.v1.ReadFilesRequest
+	(*ReadFilesResponse)(nil),   // 41: warren.v1.ReadFilesResponse
+	(*WriteFilesRequest)(nil),   // 42: warren.v1.WriteFilesRequest
+	(*WriteFilesStart)(nil),     // 43: warren.v1.WriteFilesStart
+	(*WriteFilesResponse)(nil),  // 44: warren.v1.WriteFilesResponse
+	(*UsageRequest)(nil),        // 45: warren.v1.UsageRequest
+	(*Counters)(nil),            // 46: warren.v1.Counters
+	(*UsageResponse)(nil),       // 47: warren.v1.UsageResponse
+	(*Peer)(nil),                // 48: warren.v1.Peer
+	(*TaskUsage)(nil),           // 49: warren.v1.TaskUsage
+	(*InfoRequest)(nil),         // 50: warren.v1.InfoRequest
+	(*InfoResponse)(nil),        // 51: warren.v1.InfoResponse
+	(*ReadyCheck)(nil),          // 52: warren.v1.ReadyCheck
+	(*GraphRequest)(nil),        // 53: warren.v1.GraphRequest
+	(*GraphResponse)(nil),       // 54: warren.v1.GraphResponse
+	(*WhyRequest)(nil),          // 55: warren.v1.WhyRequest
+	(*WhyResponse)(nil),         // 56: warren.v1.WhyResponse
+	(*StopRequest)(nil),         // 57: warren.v1.StopRequest
+	(*StopResponse)(nil),        // 58: warren.v1.StopResponse
+	(*ErrorDetail)(nil),         // 59: warren.v1.ErrorDetail
+	(*InvalidObject)(nil),       // 60: warren.v1.InvalidObject
+	(*Conflict)(nil),            // 61: warren.v1.Conflict
+	(*Problem)(nil),             // 62: warren.v1.Problem
+	(*WatchPullsRequest)(nil),   // 63: warren.v1.WatchPullsRequest
+	(*WatchPullsResponse)(nil),  // 64: warren.v1.WatchPullsResponse
+	(*Pull)(nil),                // 65: warren.v1.Pull
+	(*BackupRequest)(nil),       // 66: warren.v1.BackupRequest
+	(*BackupResponse)(nil),      // 67: warren.v1.BackupResponse
 }
 var file_warren_proto_depIdxs = []int32{
 	1,  // 0: warren.v1.Object.key:type_name -> warren.v1.Key
@@ -4257,27 +4162,27 @@ var file_warren_proto_depIdxs = []int32{
 	17, // 12: warren.v1.LogsResponse.lines:type_name -> warren.v1.LogLine
 	18, // 13: warren.v1.ImportImageResponse.images:type_name -> warren.v1.Image
 	18, // 14: warren.v1.ListImagesResponse.images:type_name -> warren.v1.Image
-	32, // 15: warren.v1.PullImageRequest.source:type_name -> warren.v1.ImageSource
-	67, // 16: warren.v1.PullImageResponse.progress:type_name -> warren.v1.Pull
+	30, // 15: warren.v1.PullImageRequest.source:type_name -> warren.v1.ImageSource
+	65, // 16: warren.v1.PullImageResponse.progress:type_name -> warren.v1.Pull
 	18, // 17: warren.v1.PullImageResponse.image:type_name -> warren.v1.Image
-	35, // 18: warren.v1.ExecRequest.start:type_name -> warren.v1.ExecStart
-	37, // 19: warren.v1.ExecRequest.size:type_name -> warren.v1.TerminalSize
-	37, // 20: warren.v1.ExecStart.size:type_name -> warren.v1.TerminalSize
-	36, // 21: warren.v1.ExecStart.as:type_name -> warren.v1.ExecAs
-	40, // 22: warren.v1.ForwardRequest.start:type_name -> warren.v1.ForwardStart
-	45, // 23: warren.v1.WriteFilesRequest.start:type_name -> warren.v1.WriteFilesStart
-	48, // 24: warren.v1.UsageResponse.total:type_name -> warren.v1.Counters
-	51, // 25: warren.v1.UsageResponse.tasks:type_name -> warren.v1.TaskUsage
-	50, // 26: warren.v1.UsageResponse.peers:type_name -> warren.v1.Peer
-	48, // 27: warren.v1.TaskUsage.counters:type_name -> warren.v1.Counters
-	54, // 28: warren.v1.InfoResponse.ready:type_name -> warren.v1.ReadyCheck
+	33, // 18: warren.v1.ExecRequest.start:type_name -> warren.v1.ExecStart
+	35, // 19: warren.v1.ExecRequest.size:type_name -> warren.v1.TerminalSize
+	35, // 20: warren.v1.ExecStart.size:type_name -> warren.v1.TerminalSize
+	34, // 21: warren.v1.ExecStart.as:type_name -> warren.v1.ExecAs
+	38, // 22: warren.v1.ForwardRequest.start:type_name -> warren.v1.ForwardStart
+	43, // 23: warren.v1.WriteFilesRequest.start:type_name -> warren.v1.WriteFilesStart
+	46, // 24: warren.v1.UsageResponse.total:type_name -> warren.v1.Counters
+	49, // 25: warren.v1.UsageResponse.tasks:type_name -> warren.v1.TaskUsage
+	48, // 26: warren.v1.UsageResponse.peers:type_name -> warren.v1.Peer
+	46, // 27: warren.v1.TaskUsage.counters:type_name -> warren.v1.Counters
+	52, // 28: warren.v1.InfoResponse.ready:type_name -> warren.v1.ReadyCheck
 	1,  // 29: warren.v1.WhyRequest.key:type_name -> warren.v1.Key
-	63, // 30: warren.v1.ErrorDetail.conflict:type_name -> warren.v1.Conflict
-	62, // 31: warren.v1.ErrorDetail.invalid:type_name -> warren.v1.InvalidObject
+	61, // 30: warren.v1.ErrorDetail.conflict:type_name -> warren.v1.Conflict
+	60, // 31: warren.v1.ErrorDetail.invalid:type_name -> warren.v1.InvalidObject
 	1,  // 32: warren.v1.InvalidObject.key:type_name -> warren.v1.Key
-	64, // 33: warren.v1.InvalidObject.problems:type_name -> warren.v1.Problem
+	62, // 33: warren.v1.InvalidObject.problems:type_name -> warren.v1.Problem
 	1,  // 34: warren.v1.Conflict.key:type_name -> warren.v1.Key
-	67, // 35: warren.v1.WatchPullsResponse.pulls:type_name -> warren.v1.Pull
+	65, // 35: warren.v1.WatchPullsResponse.pulls:type_name -> warren.v1.Pull
 	4,  // 36: warren.v1.Warren.Get:input_type -> warren.v1.GetRequest
 	6,  // 37: warren.v1.Warren.List:input_type -> warren.v1.ListRequest
 	8,  // 38: warren.v1.Warren.Watch:input_type -> warren.v1.WatchRequest
@@ -4289,45 +4194,43 @@ var file_warren_proto_depIdxs = []int32{
 	23, // 44: warren.v1.Warren.RemoveImage:input_type -> warren.v1.RemoveImageRequest
 	25, // 45: warren.v1.Warren.PinImage:input_type -> warren.v1.PinImageRequest
 	27, // 46: warren.v1.Warren.TagImage:input_type -> warren.v1.TagImageRequest
-	30, // 47: warren.v1.Warren.ResolveImage:input_type -> warren.v1.ResolveImageRequest
-	29, // 48: warren.v1.Warren.PullImage:input_type -> warren.v1.PullImageRequest
-	65, // 49: warren.v1.Warren.WatchPulls:input_type -> warren.v1.WatchPullsRequest
-	34, // 50: warren.v1.Warren.Exec:input_type -> warren.v1.ExecRequest
-	39, // 51: warren.v1.Warren.Forward:input_type -> warren.v1.ForwardRequest
-	42, // 52: warren.v1.Warren.ReadFiles:input_type -> warren.v1.ReadFilesRequest
-	44, // 53: warren.v1.Warren.WriteFiles:input_type -> warren.v1.WriteFilesRequest
-	47, // 54: warren.v1.Warren.Usage:input_type -> warren.v1.UsageRequest
-	52, // 55: warren.v1.Warren.Info:input_type -> warren.v1.InfoRequest
-	55, // 56: warren.v1.Warren.Graph:input_type -> warren.v1.GraphRequest
-	57, // 57: warren.v1.Warren.Why:input_type -> warren.v1.WhyRequest
-	59, // 58: warren.v1.Warren.Stop:input_type -> warren.v1.StopRequest
-	68, // 59: warren.v1.Warren.Backup:input_type -> warren.v1.BackupRequest
-	5,  // 60: warren.v1.Warren.Get:output_type -> warren.v1.GetResponse
-	7,  // 61: warren.v1.Warren.List:output_type -> warren.v1.ListResponse
-	9,  // 62: warren.v1.Warren.Watch:output_type -> warren.v1.WatchResponse
-	12, // 63: warren.v1.Warren.Commit:output_type -> warren.v1.CommitResponse
-	14, // 64: warren.v1.Warren.Preview:output_type -> warren.v1.PreviewResponse
-	16, // 65: warren.v1.Warren.Logs:output_type -> warren.v1.LogsResponse
-	20, // 66: warren.v1.Warren.ImportImage:output_type -> warren.v1.ImportImageResponse
-	22, // 67: warren.v1.Warren.ListImages:output_type -> warren.v1.ListImagesResponse
-	24, // 68: warren.v1.Warren.RemoveImage:output_type -> warren.v1.RemoveImageResponse
-	26, // 69: warren.v1.Warren.PinImage:output_type -> warren.v1.PinImageResponse
-	28, // 70: warren.v1.Warren.TagImage:output_type -> warren.v1.TagImageResponse
-	31, // 71: warren.v1.Warren.ResolveImage:output_type -> warren.v1.ResolveImageResponse
-	33, // 72: warren.v1.Warren.PullImage:output_type -> warren.v1.PullImageResponse
-	66, // 73: warren.v1.Warren.WatchPulls:output_type -> warren.v1.WatchPullsResponse
-	38, // 74: warren.v1.Warren.Exec:output_type -> warren.v1.ExecResponse
-	41, // 75: warren.v1.Warren.Forward:output_type -> warren.v1.ForwardResponse
-	43, // 76: warren.v1.Warren.ReadFiles:output_type -> warren.v1.ReadFilesResponse
-	46, // 77: warren.v1.Warren.WriteFiles:output_type -> warren.v1.WriteFilesResponse
-	49, // 78: warren.v1.Warren.Usage:output_type -> warren.v1.UsageResponse
-	53, // 79: warren.v1.Warren.Info:output_type -> warren.v1.InfoResponse
-	56, // 80: warren.v1.Warren.Graph:output_type -> warren.v1.GraphResponse
-	58, // 81: warren.v1.Warren.Why:output_type -> warren.v1.WhyResponse
-	60, // 82: warren.v1.Warren.Stop:output_type -> warren.v1.StopResponse
-	69, // 83: warren.v1.Warren.Backup:output_type -> warren.v1.BackupResponse
-	60, // [60:84] is the sub-list for method output_type
-	36, // [36:60] is the sub-list for method input_type
+	29, // 47: warren.v1.Warren.PullImage:input_type -> warren.v1.PullImageRequest
+	63, // 48: warren.v1.Warren.WatchPulls:input_type -> warren.v1.WatchPullsRequest
+	32, // 49: warren.v1.Warren.Exec:input_type -> warren.v1.ExecRequest
+	37, // 50: warren.v1.Warren.Forward:input_type -> warren.v1.ForwardRequest
+	40, // 51: warren.v1.Warren.ReadFiles:input_type -> warren.v1.ReadFilesRequest
+	42, // 52: warren.v1.Warren.WriteFiles:input_type -> warren.v1.WriteFilesRequest
+	45, // 53: warren.v1.Warren.Usage:input_type -> warren.v1.UsageRequest
+	50, // 54: warren.v1.Warren.Info:input_type -> warren.v1.InfoRequest
+	53, // 55: warren.v1.Warren.Graph:input_type -> warren.v1.GraphRequest
+	55, // 56: warren.v1.Warren.Why:input_type -> warren.v1.WhyRequest
+	57, // 57: warren.v1.Warren.Stop:input_type -> warren.v1.StopRequest
+	66, // 58: warren.v1.Warren.Backup:input_type -> warren.v1.BackupRequest
+	5,  // 59: warren.v1.Warren.Get:output_type -> warren.v1.GetResponse
+	7,  // 60: warren.v1.Warren.List:output_type -> warren.v1.ListResponse
+	9,  // 61: warren.v1.Warren.Watch:output_type -> warren.v1.WatchResponse
+	12, // 62: warren.v1.Warren.Commit:output_type -> warren.v1.CommitResponse
+	14, // 63: warren.v1.Warren.Preview:output_type -> warren.v1.PreviewResponse
+	16, // 64: warren.v1.Warren.Logs:output_type -> warren.v1.LogsResponse
+	20, // 65: warren.v1.Warren.ImportImage:output_type -> warren.v1.ImportImageResponse
+	22, // 66: warren.v1.Warren.ListImages:output_type -> warren.v1.ListImagesResponse
+	24, // 67: warren.v1.Warren.RemoveImage:output_type -> warren.v1.RemoveImageResponse
+	26, // 68: warren.v1.Warren.PinImage:output_type -> warren.v1.PinImageResponse
+	28, // 69: warren.v1.Warren.TagImage:output_type -> warren.v1.TagImageResponse
+	31, // 70: warren.v1.Warren.PullImage:output_type -> warren.v1.PullImageResponse
+	64, // 71: warren.v1.Warren.WatchPulls:output_type -> warren.v1.WatchPullsResponse
+	36, // 72: warren.v1.Warren.Exec:output_type -> warren.v1.ExecResponse
+	39, // 73: warren.v1.Warren.Forward:output_type -> warren.v1.ForwardResponse
+	41, // 74: warren.v1.Warren.ReadFiles:output_type -> warren.v1.ReadFilesResponse
+	44, // 75: warren.v1.Warren.WriteFiles:output_type -> warren.v1.WriteFilesResponse
+	47, // 76: warren.v1.Warren.Usage:output_type -> warren.v1.UsageResponse
+	51, // 77: warren.v1.Warren.Info:output_type -> warren.v1.InfoResponse
+	54, // 78: warren.v1.Warren.Graph:output_type -> warren.v1.GraphResponse
+	56, // 79: warren.v1.Warren.Why:output_type -> warren.v1.WhyResponse
+	58, // 80: warren.v1.Warren.Stop:output_type -> warren.v1.StopResponse
+	67, // 81: warren.v1.Warren.Backup:output_type -> warren.v1.BackupResponse
+	59, // [59:82] is the sub-list for method output_type
+	36, // [36:59] is the sub-list for method input_type
 	36, // [36:36] is the sub-list for extension type_name
 	36, // [36:36] is the sub-list for extension extendee
 	0,  // [0:36] is the sub-list for field type_name
@@ -4344,7 +4247,7 @@ func file_warren_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_warren_proto_rawDesc), len(file_warren_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   69,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

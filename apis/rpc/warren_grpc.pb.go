@@ -21,30 +21,29 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Warren_Get_FullMethodName          = "/warren.v1.Warren/Get"
-	Warren_List_FullMethodName         = "/warren.v1.Warren/List"
-	Warren_Watch_FullMethodName        = "/warren.v1.Warren/Watch"
-	Warren_Commit_FullMethodName       = "/warren.v1.Warren/Commit"
-	Warren_Preview_FullMethodName      = "/warren.v1.Warren/Preview"
-	Warren_Logs_FullMethodName         = "/warren.v1.Warren/Logs"
-	Warren_ImportImage_FullMethodName  = "/warren.v1.Warren/ImportImage"
-	Warren_ListImages_FullMethodName   = "/warren.v1.Warren/ListImages"
-	Warren_RemoveImage_FullMethodName  = "/warren.v1.Warren/RemoveImage"
-	Warren_PinImage_FullMethodName     = "/warren.v1.Warren/PinImage"
-	Warren_TagImage_FullMethodName     = "/warren.v1.Warren/TagImage"
-	Warren_ResolveImage_FullMethodName = "/warren.v1.Warren/ResolveImage"
-	Warren_PullImage_FullMethodName    = "/warren.v1.Warren/PullImage"
-	Warren_WatchPulls_FullMethodName   = "/warren.v1.Warren/WatchPulls"
-	Warren_Exec_FullMethodName         = "/warren.v1.Warren/Exec"
-	Warren_Forward_FullMethodName      = "/warren.v1.Warren/Forward"
-	Warren_ReadFiles_FullMethodName    = "/warren.v1.Warren/ReadFiles"
-	Warren_WriteFiles_FullMethodName   = "/warren.v1.Warren/WriteFiles"
-	Warren_Usage_FullMethodName        = "/warren.v1.Warren/Usage"
-	Warren_Info_FullMethodName         = "/warren.v1.Warren/Info"
-	Warren_Graph_FullMethodName        = "/warren.v1.Warren/Graph"
-	Warren_Why_FullMethodName          = "/warren.v1.Warren/Why"
-	Warren_Stop_FullMethodName         = "/warren.v1.Warren/Stop"
-	Warren_Backup_FullMethodName       = "/warren.v1.Warren/Backup"
+	Warren_Get_FullMethodName         = "/warren.v1.Warren/Get"
+	Warren_List_FullMethodName        = "/warren.v1.Warren/List"
+	Warren_Watch_FullMethodName       = "/warren.v1.Warren/Watch"
+	Warren_Commit_FullMethodName      = "/warren.v1.Warren/Commit"
+	Warren_Preview_FullMethodName     = "/warren.v1.Warren/Preview"
+	Warren_Logs_FullMethodName        = "/warren.v1.Warren/Logs"
+	Warren_ImportImage_FullMethodName = "/warren.v1.Warren/ImportImage"
+	Warren_ListImages_FullMethodName  = "/warren.v1.Warren/ListImages"
+	Warren_RemoveImage_FullMethodName = "/warren.v1.Warren/RemoveImage"
+	Warren_PinImage_FullMethodName    = "/warren.v1.Warren/PinImage"
+	Warren_TagImage_FullMethodName    = "/warren.v1.Warren/TagImage"
+	Warren_PullImage_FullMethodName   = "/warren.v1.Warren/PullImage"
+	Warren_WatchPulls_FullMethodName  = "/warren.v1.Warren/WatchPulls"
+	Warren_Exec_FullMethodName        = "/warren.v1.Warren/Exec"
+	Warren_Forward_FullMethodName     = "/warren.v1.Warren/Forward"
+	Warren_ReadFiles_FullMethodName   = "/warren.v1.Warren/ReadFiles"
+	Warren_WriteFiles_FullMethodName  = "/warren.v1.Warren/WriteFiles"
+	Warren_Usage_FullMethodName       = "/warren.v1.Warren/Usage"
+	Warren_Info_FullMethodName        = "/warren.v1.Warren/Info"
+	Warren_Graph_FullMethodName       = "/warren.v1.Warren/Graph"
+	Warren_Why_FullMethodName         = "/warren.v1.Warren/Why"
+	Warren_Stop_FullMethodName        = "/warren.v1.Warren/Stop"
+	Warren_Backup_FullMethodName      = "/warren.v1.Warren/Backup"
 )
 
 // WarrenClient is the client API for Warren service.
@@ -73,8 +72,6 @@ type WarrenClient interface {
 	PinImage(ctx context.Context, in *PinImageRequest, opts ...grpc.CallOption) (*PinImageResponse, error)
 	// TagImage gives an image another name.
 	TagImage(ctx context.Context, in *TagImageRequest, opts ...grpc.CallOption) (*TagImageResponse, error)
-	// ResolveImage makes a node ask the registry what a tag means. Since 0.2.1.
-	ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error)
 	// PullImage makes a node fetch an image from other nodes that have it, and sends how far it is. The last answer has the image.
 	// If the node has it already, that is the only answer.
 	PullImage(ctx context.Context, in *PullImageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PullImageResponse], error)
@@ -244,16 +241,6 @@ func (c *warrenClient) TagImage(ctx context.Context, in *TagImageRequest, opts .
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TagImageResponse)
 	err := c.cc.Invoke(ctx, Warren_TagImage_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *warrenClient) ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ResolveImageResponse)
-	err := c.cc.Invoke(ctx, Warren_ResolveImage_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -451,8 +438,6 @@ type WarrenServer interface {
 	PinImage(context.Context, *PinImageRequest) (*PinImageResponse, error)
 	// TagImage gives an image another name.
 	TagImage(context.Context, *TagImageRequest) (*TagImageResponse, error)
-	// ResolveImage makes a node ask the registry what a tag means. Since 0.2.1.
-	ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error)
 	// PullImage makes a node fetch an image from other nodes that have it, and sends how far it is. The last answer has the image.
 	// If the node has it already, that is the only answer.
 	PullImage(*PullImageRequest, grpc.ServerStreamingServer[PullImageResponse]) error
@@ -520,9 +505,6 @@ func (UnimplementedWarrenServer) PinImage(context.Context, *PinImageRequest) (*P
 }
 func (UnimplementedWarrenServer) TagImage(context.Context, *TagImageRequest) (*TagImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TagImage not implemented")
-}
-func (UnimplementedWarrenServer) ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ResolveImage not implemented")
 }
 func (UnimplementedWarrenServer) PullImage(*PullImageRequest, grpc.ServerStreamingServer[PullImageResponse]) error {
 	return status.Error(codes.Unimplemented, "method PullImage not implemented")
@@ -747,24 +729,6 @@ func _Warren_TagImage_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Warren_ResolveImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ResolveImageRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(WarrenServer).ResolveImage(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Warren_ResolveImage_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(WarrenServer).ResolveImage(ctx, req.(*ResolveImageRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _Warren_PullImage_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(PullImageRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -954,10 +918,6 @@ var Warren_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TagImage",
 			Handler:    _Warren_TagImage_Handler,
-		},
-		{
-			MethodName: "ResolveImage",
-			Handler:    _Warren_ResolveImage_Handler,
 		},
 		{
 			MethodName: "Usage",

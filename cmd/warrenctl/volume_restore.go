@@ -212,7 +212,7 @@ func restoreVolumeBackup(p *program, c *cli.Context, s *client.Store, t target, 
 		return restoreError(name, restoreWithoutOperation(p, c.Context, s, t, f, r, from))
 	}
 	to := host.PutBackupRequest{Data: stagedID(name, r.Blocks.Header()), Head: r.Blocks.Header(), Key: r.Blocks.Key(),
-		Ancestors: append(slices.Clone(r.About.Ancestors), r.About.Source())}
+		Ancestors: append(strings.Fields(r.About.Ancestors), r.About.Source())}
 	if err := sendData(p, c.Context, s, t.node, to, f); err != nil {
 		return restoreError(name, err)
 	}

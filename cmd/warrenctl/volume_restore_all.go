@@ -105,7 +105,7 @@ func newestOf(files []backupFile) backupFile {
 	for _, f := range files {
 		switch about := f.reader.About; {
 		case related[about.Source()]:
-			for _, source := range about.Ancestors {
+			for source := range strings.FieldsSeq(about.Ancestors) {
 				related[source] = true
 			}
 		case !named[about.Source()]:

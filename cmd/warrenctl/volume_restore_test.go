@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 
 func TestNewestBackupAndRivals(t *testing.T) {
 	file := func(path, cluster string, uid int64, hour time.Duration, ancestors ...string) backupFile {
-		about := volumebackup.About{Cluster: cluster, Volume: "db", UID: uid, Created: noon.Add(hour * time.Hour), Ancestors: ancestors}
+		about := volumebackup.About{Cluster: cluster, Volume: "db", UID: uid, Created: noon.Add(hour * time.Hour), Ancestors: strings.Join(ancestors, " ")}
 		return backupFile{path: path, reader: &volumebackup.Reader{About: about}}
 	}
 	older, good, empty := file("older", "a", 7, 1), file("good", "a", 7, 2), file("empty", "b", 7, 3)

@@ -26,7 +26,7 @@ import (
 )
 
 // TestUpgradeSingleNode starts this warren on the data directory of a single node of the last release, and gives it the backups and a bundle
-// that the release has written. Then the release gets the directory back, and reads the backups of this warren.
+// that the release has written. Then the release gets the directory back, and reads a volume backup of this warren.
 func TestUpgradeSingleNode(t *testing.T) {
 	u := newUpgrade(t, release.Last)
 	m := u.machine("n1")
@@ -60,7 +60,9 @@ func TestUpgradeSingleNode(t *testing.T) {
 
 	u.coldStart(u.old, m)
 	u.checkWiki(m, "wiki")
-	m.Ctl("backup", "verify", u.path("new.backup"), pass)
+	if _, errs, err := m.Try("backup", "verify", u.path("new.backup"), pass); err == nil || !strings.Contains(errs, "kind is unknown") {
+		t.Errorf("the release must refuse a backup with newer kinds, as help upgrade says: %v\n%s", err, errs)
+	}
 	m.Ctl("volume", "verify", u.path("new.volume"), pass)
 }
 

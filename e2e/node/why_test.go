@@ -158,7 +158,7 @@ func afterKill(w *testNode) {
 	w.awaitWhy("task/small-2-2", "is gone", "ScaledDown: removed small-2-2: service small wants 1 replica")
 	w.awaitWhy("task/bare-1-1", "user root deleted it")
 	w.awaitWhy("service/left", "user root deleted it")
-	w.Await("controllers have made their tasks", func() bool { return len(w.current("well")) == 2 && ready(w.current("well")[0]) })
+	w.Await("controllers have made their tasks", func() bool { return len(w.current("fine")) == 2 && ready(w.current("fine")[0]) })
 	if r := w.try("why", "task/nobody-1-1"); r.code != 1 || !strings.Contains(r.err, `task "nobody-1-1": not found`) {
 		w.T.Errorf("exit %d: %s%s", r.code, r.out, r.err)
 	}

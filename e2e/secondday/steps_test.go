@@ -206,6 +206,10 @@ func (d *day) prune(a *app) {
 func (d *day) bringBack(a *app) {
 	a.absent = false
 	a.forgetDeleted()
+	if a.storage == imageVolume { // 0.2 does not mark a service as Compose's, so one that it creates gets no volumes of its image
+		d.with(current, func() { d.deliver(a) })
+		return
+	}
 	d.deliver(a)
 }
 

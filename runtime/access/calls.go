@@ -69,12 +69,12 @@ var calls = map[string]grant{
 	rpc.Warren_PinImage_FullMethodName:         {v1.RoleOperator, 0},
 	rpc.Warren_TagImage_FullMethodName:         {v1.RoleOperator, 0},
 	rpc.Warren_PullImage_FullMethodName:        {v1.RoleOperator, 0},
-	rpc.Warren_ResolveImage_FullMethodName:     {v1.RoleOperator, 0},
+	rpc.Tags_ResolveImage_FullMethodName:       {v1.RoleOperator, 0},
 	rpc.Volumes_Snapshot_FullMethodName:        {v1.RoleOperator, 0},
 	rpc.Volumes_RestoreSnapshot_FullMethodName: {v1.RoleOperator, 0},
 	rpc.Volumes_RemoveSnapshot_FullMethodName:  {v1.RoleOperator, 0},
-	rpc.Volumes_HasData_FullMethodName:         {v1.RoleOperator, 0},
-	rpc.Volumes_RemoveKept_FullMethodName:      {v1.RoleOperator, 0},
+	rpc.VolumeData_HasData_FullMethodName:      {v1.RoleOperator, 0},
+	rpc.VolumeData_RemoveKept_FullMethodName:   {v1.RoleOperator, 0},
 	rpc.VolumeBackups_Save_FullMethodName:      {v1.RoleOperator, 0},
 	rpc.VolumeBackups_Put_FullMethodName:       {v1.RoleOperator, worker}, // a worker: files only, and of its own volumes
 	rpc.VolumeBackups_Read_FullMethodName:      {v1.RoleOperator, 0},
@@ -94,12 +94,12 @@ var calls = map[string]grant{
 	rpc.Audit_Read_FullMethodName:             {v1.RoleAdmin, 0},
 
 	// Between nodes.
-	rpc.Images_Locate_FullMethodName:           {"", worker}, // images of its tasks
-	rpc.Images_ResolveElsewhere_FullMethodName: {"", worker}, // images of its tasks
-	rpc.Membership_Heartbeat_FullMethodName:    {"", worker},
-	rpc.Membership_Reach_FullMethodName:        {"", worker | duplicateNode}, // by which a duplicate is seen to be still there
-	rpc.Membership_Place_FullMethodName:        {"", newManager | expiredNode},
-	rpc.Membership_Relay_FullMethodName:        {"", 0},
+	rpc.Images_Locate_FullMethodName:         {"", worker}, // images of its tasks
+	rpc.Tags_ResolveElsewhere_FullMethodName: {"", worker}, // images of its tasks
+	rpc.Membership_Heartbeat_FullMethodName:  {"", worker},
+	rpc.Membership_Reach_FullMethodName:      {"", worker | duplicateNode}, // by which a duplicate is seen to be still there
+	rpc.Membership_Place_FullMethodName:      {"", newManager | expiredNode},
+	rpc.Membership_Relay_FullMethodName:      {"", 0},
 }
 
 // NeedsCertificate reports whether a call can be made only with a certificate.

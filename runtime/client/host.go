@@ -58,7 +58,7 @@ func (h Host) TagImage(ctx context.Context, image, name string) (string, error) 
 
 // ResolveImage implements host.Images.
 func (h Host) ResolveImage(ctx context.Context, image string) (string, error) {
-	r, err := h.api.ResolveImage(ctx, &rpc.ResolveImageRequest{Image: image})
+	r, err := rpc.NewTagsClient(h.conn.transport).ResolveImage(ctx, &rpc.ResolveImageRequest{Image: image})
 	return r.GetDigest(), h.conn.explain(ctx, err)
 }
 

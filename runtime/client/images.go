@@ -14,6 +14,6 @@ func (c *Conn) LocateImage(ctx context.Context, image string) (*rpc.LocateImageR
 
 // ResolveElsewhere returns what other nodes hear from the registry about a tag, given by its full name, or "".
 func (c *Conn) ResolveElsewhere(ctx context.Context, image string) (string, error) {
-	r, err := rpc.NewImagesClient(c.transport).ResolveElsewhere(ctx, &rpc.ResolveElsewhereRequest{Image: image})
+	r, err := rpc.NewTagsClient(c.transport).ResolveElsewhere(ctx, &rpc.ResolveElsewhereRequest{Image: image})
 	return r.GetDigest(), c.explain(ctx, err)
 }

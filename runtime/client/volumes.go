@@ -64,7 +64,7 @@ func (h Host) RemoveSnapshot(ctx context.Context, volume, name string) error {
 
 // HasData implements host.VolumeData.
 func (h Host) HasData(ctx context.Context, id string) (host.DataState, error) {
-	m, err := rpc.NewVolumesClient(h.conn.transport).HasData(ctx, &rpc.DataRequest{Data: id})
+	m, err := rpc.NewVolumeDataClient(h.conn.transport).HasData(ctx, &rpc.DataRequest{Data: id})
 	s := host.DataState{Exists: m.GetExists(), Others: m.GetOthers()}
 	if r := m.GetRoot(); r != nil {
 		s.Root = &host.Ownership{UID: r.GetUid(), GID: r.GetGid(), Mode: r.GetMode()}
@@ -77,7 +77,7 @@ func (h Host) HasData(ctx context.Context, id string) (host.DataState, error) {
 
 // RemoveKept implements host.VolumeData.
 func (h Host) RemoveKept(ctx context.Context, id string) error {
-	_, err := rpc.NewVolumesClient(h.conn.transport).RemoveKept(ctx, &rpc.DataRequest{Data: id})
+	_, err := rpc.NewVolumeDataClient(h.conn.transport).RemoveKept(ctx, &rpc.DataRequest{Data: id})
 	return h.conn.explain(ctx, err)
 }
 

@@ -48,7 +48,7 @@ type Contract struct {
 	Runs string
 }
 
-// Manifests, in Contract.Commits, stands for whatever users can write, through the same admission as theirs.
+// Manifests in Contract.Commits stands for whatever users can write, through the same admission as theirs.
 const Manifests = "manifests"
 
 // The values of Contract.Runs.

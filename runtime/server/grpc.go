@@ -44,10 +44,12 @@ func newGRPC(s *Server) *grpc.Server {
 	rpc.RegisterDebugServer(g, debugServer{Server: s})
 	rpc.RegisterAuditServer(g, auditServer{Server: s})
 	rpc.RegisterVolumesServer(g, volumesServer{Server: s})
+	rpc.RegisterVolumeDataServer(g, volumeDataServer{Server: s})
 	rpc.RegisterVolumeBackupsServer(g, volumeBackupsServer{Server: s})
 	rpc.RegisterMovesServer(g, s.moves)
 	rpc.RegisterBundlesServer(g, bundlesServer{Server: s})
 	rpc.RegisterImagesServer(g, imagesServer{Server: s})
+	rpc.RegisterTagsServer(g, tagsServer{Server: s})
 	healthpb.RegisterHealthServer(g, healthServer{ready: s.health})
 	reflection.Register(g)
 	return g

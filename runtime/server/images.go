@@ -28,8 +28,14 @@ func (s imagesServer) Locate(ctx context.Context, r *rpc.LocateImageRequest) (*r
 	return s.config.Hosts.WithImage(ctx, access.CallerOf(ctx).Name, r.GetImage())
 }
 
+// tagsServer implements the Tags service.
+type tagsServer struct {
+	rpc.UnimplementedTagsServer
+	*Server
+}
+
 // ResolveElsewhere implements the API.
-func (s imagesServer) ResolveElsewhere(ctx context.Context, r *rpc.ResolveElsewhereRequest) (*rpc.ResolveElsewhereResponse, error) {
+func (s tagsServer) ResolveElsewhere(ctx context.Context, r *rpc.ResolveElsewhereRequest) (*rpc.ResolveElsewhereResponse, error) {
 	if s.config.Hosts == nil {
 		return nil, notServed("images of other nodes")
 	}
@@ -41,7 +47,7 @@ func (s imagesServer) ResolveElsewhere(ctx context.Context, r *rpc.ResolveElsewh
 }
 
 // ResolveImage implements the API.
-func (s warrenServer) ResolveImage(ctx context.Context, r *rpc.ResolveImageRequest) (*rpc.ResolveImageResponse, error) {
+func (s tagsServer) ResolveImage(ctx context.Context, r *rpc.ResolveImageRequest) (*rpc.ResolveImageResponse, error) {
 	h, err := s.machines.ofNode(ctx, "images")
 	if err != nil {
 		return nil, err

@@ -90,8 +90,14 @@ func (v volumesServer) RemoveSnapshot(ctx context.Context, r *rpc.SnapshotReques
 	return &rpc.RemoveSnapshotResponse{}, h.RemoveSnapshot(ctx, volume, r.GetName())
 }
 
+// volumeDataServer implements the VolumeData service.
+type volumeDataServer struct {
+	rpc.UnimplementedVolumeDataServer
+	*Server
+}
+
 // HasData implements the API.
-func (v volumesServer) HasData(ctx context.Context, r *rpc.DataRequest) (*rpc.HasDataResponse, error) {
+func (v volumeDataServer) HasData(ctx context.Context, r *rpc.DataRequest) (*rpc.HasDataResponse, error) {
 	h, err := v.machines.ofNode(ctx, "volumes")
 	if err != nil {
 		return nil, err
@@ -105,7 +111,7 @@ func (v volumesServer) HasData(ctx context.Context, r *rpc.DataRequest) (*rpc.Ha
 }
 
 // RemoveKept implements the API.
-func (v volumesServer) RemoveKept(ctx context.Context, r *rpc.DataRequest) (*rpc.RemoveKeptResponse, error) {
+func (v volumeDataServer) RemoveKept(ctx context.Context, r *rpc.DataRequest) (*rpc.RemoveKeptResponse, error) {
 	h, err := v.machines.ofNode(ctx, "volumes")
 	if err != nil {
 		return nil, err

@@ -45,8 +45,9 @@ type About struct {
 	Node     string    `json:"node"`
 	Snapshot string    `json:"snapshot"` // that it was created from; an interrupted transfer can only continue with the same one
 	Created  time.Time `json:"created"`  // time of the data
-	// Ancestors are the sources of earlier volumes that the data is known to descend from: by kept data, or by a restore.
-	Ancestors []string `json:"ancestors,omitempty"`
+	// Ancestors are the sources of earlier volumes that the data is known to descend from: by kept data, or by a restore. Spaces
+	// separate them: with a slice, About would not be comparable, as it is in 0.2.
+	Ancestors string `json:"ancestors,omitempty"`
 }
 
 // Source names the volume that was backed up among those of all clusters, as CLUSTER/ID.

@@ -222,7 +222,7 @@ type reserveWriter struct {
 
 // Write implements io.Writer.
 func (w reserveWriter) Write(b []byte) (int, error) {
-	if err := volumes.CheckSpace(0, w.file); err != nil {
+	if err := volumes.CheckWrite(len(b), w.file); err != nil {
 		return 0, err
 	}
 	return w.to.Write(b)

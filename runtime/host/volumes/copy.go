@@ -43,16 +43,23 @@ func watchSpace(ctx context.Context, to string, progress func(int64)) (context.C
 
 // CheckSpace returns an error if a copy of some size would fill the disk, which tasks need, too.
 func CheckSpace(need int64, to string) error {
+	takes := ""
+	if need > 0 {
+		takes = "it takes " + v1.Size(meta.Bytes(need)) + ", and "
+	}
+	return checkSpace(need, to, takes)
+}
+
+// CheckWrite is CheckSpace for the next n bytes of a stream, whose size is not known.
+func CheckWrite(n int, to string) error { return checkSpace(int64(n), to, "") }
+
+func checkSpace(need int64, to, takes string) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(to, &disk); err != nil {
 		return err
 	}
 	free := int64(disk.Bavail) * disk.Bsize
 	if rest := int64(disk.Blocks) * disk.Bsize / 50; need+rest > free {
-		takes := ""
-		if need > 0 {
-			takes = "it takes " + v1.Size(meta.Bytes(need)) + ", and "
-		}
 		return fmt.Errorf("%w: %s%s are free on its disk, of which %s stay free for tasks", host.ErrNoSpace, takes, v1.Size(meta.Bytes(free)), v1.Size(meta.Bytes(rest)))
 	}
 	return nil
