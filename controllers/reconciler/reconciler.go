@@ -47,11 +47,12 @@ func serviceOf(old, new meta.Object) []string {
 	return []string{new.(*v1.Task).Spec.Service}
 }
 
-// nodeChanged returns all services if a node's state, drain or labels change: services may lose tasks, and global ones gain or lose a
+// nodeChanged returns all services if a node's state, drain, release or labels change: services may lose tasks, and global ones gain or lose a
 // slot.
 func nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
-		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && a.Spec == b.Spec && stateSince(a).Equal(stateSince(b)) && v1.SamePlacementAttributes(a, b) {
+		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && a.Spec == b.Spec &&
+			a.Status.Version == b.Status.Version && stateSince(a).Equal(stateSince(b)) && v1.SamePlacementAttributes(a, b) {
 			return nil
 		}
 	}
@@ -105,6 +106,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		} else {
 			tx.Explain(w.task, "%s", w.text)
 		}
+	}
+	if supply.inputsCanWait(svc, w.nodes) {
+		p.status.Inputs = nil
 	}
 	control.Modify(tx, svc, func(s *v1.Service) { s.Status = p.status })
 	recordHomes(tx, name, p.status.Nodes)

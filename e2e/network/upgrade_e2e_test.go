@@ -249,8 +249,8 @@ func (u *upgrade) objects(m *machine) map[string]map[string]any {
 	u.T.Helper()
 	all := map[string]map[string]any{}
 	for _, k := range v1.Kinds {
-		if k == v1.EventKind || k == v1.VIPKind || k == v1.RevisionKind || k == v1.ImageCopyKind { // which follow events, or are not shown by the earlier release
-			continue
+		if k == v1.EventKind || k == v1.VIPKind || k == v1.RevisionKind || k == v1.ImageCopyKind || k == v1.ContentRevisionKind {
+			continue // they follow events, or are not shown by the earlier release
 		}
 		for _, o := range harness.Items[map[string]any](m, k.Plural) {
 			about := o["metadata"].(map[string]any)
