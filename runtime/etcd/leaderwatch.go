@@ -34,7 +34,8 @@ var errLeaderChanged = errors.New("the leader changed before the answer came")
 // wait until etcd gives up: more than five seconds.
 type leaderWatch struct {
 	*instance
-	peers *peers
+	peers   *peers
+	current func() types.ID // returns the leader as etcd knows it now, or 0
 
 	mu         sync.Mutex
 	term       context.Context // of all requests under this leader; ends with a cause
@@ -48,6 +49,7 @@ type leaderWatch struct {
 
 func newLeaderWatch(p *peers) *leaderWatch {
 	w := &leaderWatch{instance: p.instance, peers: p, changed: make(chan struct{}), leaderSeen: time.Now()}
+	w.current = func() types.ID { return w.server.Leader() }
 	w.term, w.endTerm = context.WithCancelCause(context.Background())
 	return w
 }
@@ -67,6 +69,11 @@ func (w *leaderWatch) nextTerm(cause error, when <-chan struct{}) {
 		}()
 	}
 	w.term, w.endTerm = context.WithCancelCause(context.Background())
+	w.wake()
+}
+
+// wake makes those who wait for a leader look again. The mutex is held.
+func (w *leaderWatch) wake() {
 	close(w.changed)
 	w.changed = make(chan struct{})
 }
@@ -112,7 +119,7 @@ func (w *leaderWatch) run() {
 
 // poll looks at the leader. first is closed when the first entry of a new term is committed.
 func (w *leaderWatch) poll(first <-chan struct{}) {
-	now, leader := time.Now(), w.server.Leader()
+	now, leader := time.Now(), w.current()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -125,6 +132,7 @@ func (w *leaderWatch) poll(first <-chan struct{}) {
 			w.leader = leader
 			w.nextTerm(errLeaderChanged, first)
 		}
+		w.wake() // a request may have found no leader between two polls that both find the same one
 		return
 	case w.leader != 0:
 		w.leader, w.lastProbe = 0, time.Time{}
@@ -140,7 +148,7 @@ func (w *leaderWatch) checkQuorum() {
 	voters, reachable := countVoters(w.peers.probe(context.Background(), w.peers.known()))
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.leader != 0 || w.server.Leader() != 0 {
+	if w.leader != 0 || w.current() != 0 {
 		return
 	}
 	var why error
@@ -169,7 +177,7 @@ func (w *leaderWatch) awaitLeader(ctx context.Context) (context.Context, func(),
 	for {
 		term, changed, refusal := w.state()
 		switch {
-		case w.server.Leader() != 0:
+		case w.current() != 0:
 			inner, cancel := context.WithCancelCause(ctx)
 			stop := context.AfterFunc(term, func() { cancel(context.Cause(term)) })
 			return inner, func() { stop(); cancel(nil) }, nil
