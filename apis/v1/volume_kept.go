@@ -181,3 +181,8 @@ func SameKept(a, b *Node) bool {
 func KnowsSteps(n *Node) bool {
 	return meta.Supports(meta.ReleaseOf(n.Status.Version), "Since 0.2.1.")
 }
+
+// IsOldManager reports whether a node is a manager of release 0.2 or earlier. While there is one, it may become the leader.
+func IsOldManager(n *Node) bool {
+	return n.Status.Role == RoleManager && n.Status.Version != "" && !KnowsSteps(n)
+}

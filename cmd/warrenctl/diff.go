@@ -138,9 +138,7 @@ func stopsFirst(s *v1.Service, t *v1.Task, updated bool, there []meta.Object) bo
 				return true
 			}
 		case *v1.Node: // as the leader, a manager of an earlier release lets writers overlap
-			if v := x.Status.Version; x.Status.Role == v1.RoleManager && v != "" && !meta.Supports(meta.ReleaseOf(v), "Since 0.2.1.") {
-				apart = false
-			}
+			apart = apart && !v1.IsOldManager(x)
 		}
 	}
 	return apart

@@ -129,10 +129,7 @@ func (s *dependencies) hashOf(svc *v1.Service, all *history) string {
 // inputsCanWait reports whether status.inputs is left out for now. A manager of 0.2 cannot back up a service that has the field, and
 // while the hash is the one that 0.2 computes, readers do without it.
 func (s *dependencies) inputsCanWait(svc *v1.Service, nodes []*v1.Node) bool {
-	isOld := func(n *v1.Node) bool {
-		return n.Status.Role == v1.RoleManager && n.Status.Version != "" && !v1.KnowsSteps(n)
-	}
-	return s.inputs != nil && s.missing == "" && !s.exact && s.inputs.Restored == "" && slices.ContainsFunc(nodes, isOld) &&
+	return s.inputs != nil && s.missing == "" && !s.exact && s.inputs.Restored == "" && slices.ContainsFunc(nodes, v1.IsOldManager) &&
 		s.inputs.Template == v1.TemplateHash(svc, s.digests...)
 }
 

@@ -66,6 +66,7 @@ func TestMetrics(t *testing.T) {
 		return s.has("warren_volume_used_bytes") && s["warren_task_cpu_seconds_total"+busy] > first["warren_task_cpu_seconds_total"+busy]+0.2 && s["warren_task_network_bytes_total"+traffic] > 100 &&
 			s["warren_task_restarts_total"] >= 2 && s[`warren_task_exits_total{outcome="failed"}`] >= 2 && s[`warren_task_exits_total{outcome="oom_killed"}`] >= 1
 	})
+	w.Await("the first backup is written", func() bool { return w.scrape().has("warren_backup_age_seconds") })
 	s := w.scrape()
 	for series, least := range map[string]float64{
 		"warren_task_memory_bytes" + busy: 1 << 20, "warren_task_processes" + busy: 1, `warren_task_starts_total{outcome="started"}`: 5,
