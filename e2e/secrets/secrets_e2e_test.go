@@ -288,7 +288,8 @@ func (c *cluster) testNoManager(m, a *machine, web, follower []v1.Task) {
 		c.Await("tasks run again after "+after, func() bool {
 			now = own()
 			return len(now) == 2 && !slices.ContainsFunc(now, func(t v1.Task) bool {
-				return !t.Status.Ready || slices.ContainsFunc(before, func(b v1.Task) bool { return b.Status.PID == t.Status.PID })
+				// A worker that has just started reports what its journal says, which may be from before the last restart of a task.
+				return !t.Status.Ready || !isAlive(t) || slices.ContainsFunc(before, func(b v1.Task) bool { return b.Status.PID == t.Status.PID })
 			})
 		})
 		c.checkSecrets(now[1], c.canary+"-two")

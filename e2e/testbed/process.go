@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 // Kind is the role of a process on its host.
@@ -32,7 +33,7 @@ type Process struct {
 	Args []string // command line
 }
 
-const killTimeout = 15 * time.Second
+const killTimeout = time.Minute
 
 // Processes returns the host's processes of these kinds, or all: those in its network namespace or that of one of its tasks, in its cgroup,
 // or with one of its directories in the program's path or command line. The caller's own process and its parents are left out.
@@ -55,36 +56,65 @@ func (h *Host) Processes(kinds ...Kind) ([]Process, error) {
 
 // Kill kills the processes of these kinds, or all of them, and returns when they are gone. New ones that appear meanwhile are killed, too.
 func (h *Host) Kill(kinds ...Kind) error {
+	dying := map[int]Process{} // by pidfd
+	defer func() {
+		for pidfd := range dying {
+			unix.Close(pidfd)
+		}
+	}()
 	for deadline := time.Now().Add(killTimeout); ; time.Sleep(5 * time.Millisecond) {
 		left, err := h.Processes(kinds...)
-		if err != nil || len(left) == 0 {
+		if err != nil {
 			return err
+		}
+		for _, p := range left {
+			if err := h.kill(p, dying); err != nil {
+				return err
+			}
+		}
+		for pidfd, p := range dying {
+			if hasEnded(pidfd) {
+				unix.Close(pidfd)
+				delete(dying, pidfd)
+			} else if !slices.ContainsFunc(left, func(x Process) bool { return x.PID == p.PID }) {
+				left = append(left, p)
+			}
+		}
+		if len(left) == 0 {
+			return nil
 		}
 		if time.Now().After(deadline) {
 			return fmt.Errorf("kill processes of %s: %d are left, the first is %d %q", h.Name, len(left), left[0].PID, left[0].Args)
 		}
-		for _, p := range left {
-			if err := h.kill(p.PID); err != nil {
-				return err
-			}
-		}
 	}
 }
 
-// kill inspects the process again once it has a handle: the PID may belong to another process by now.
-func (h *Host) kill(pid int) error {
-	p, err := os.FindProcess(pid)
-	if err != nil {
+// kill kills a process and adds it to dying. It inspects it again once it has a handle: the PID may belong to another process by now.
+func (h *Host) kill(p Process, dying map[int]Process) error {
+	for _, x := range dying {
+		if x.PID == p.PID {
+			return nil
+		}
+	}
+	pidfd, err := unix.PidfdOpen(p.PID, 0)
+	if err != nil { // it is gone
 		return nil
 	}
-	defer p.Release()
-	if _, ours := h.inspect(pid, namespaces(h)); !ours {
-		return nil
+	if _, ours := h.inspect(p.PID, namespaces(h)); !ours {
+		return unix.Close(pidfd)
 	}
-	if err := p.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("kill %d: %w", pid, err)
+	dying[pidfd] = p
+	if err := unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
+		return fmt.Errorf("kill %d: %w", p.PID, err)
 	}
 	return nil
+}
+
+// hasEnded reports whether all threads of a process have ended. /proc shows a zombie as soon as the first has, while another one may
+// still wait for the disk, and keeps the locks and sockets of the process until then.
+func hasEnded(pidfd int) bool {
+	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0)
+	return n > 0
 }
 
 // inspect reads a process; ok reports whether it is alive and belongs to the host.
