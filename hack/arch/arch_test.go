@@ -51,6 +51,8 @@ var violations = []violation{
 	{rule: "layers", path: "runtime/node/agent/a.go", bad: `import "warren.io/warren/runtime/etcd"`, want: "may not import", okPath: "runtime/node/a.go"},
 	{rule: "layers", path: "runtime/node/leader/a.go", bad: `import "warren.io/warren/runtime/node"`, want: "may not import runtime/node",
 		ok: `import "warren.io/warren/runtime/membership"`},
+	{rule: "layers", path: "runtime/host/dns/a.go", bad: `import "warren.io/warren/runtime/internal/retry"`, want: "may not import",
+		ok: `import "warren.io/warren/runtime/internal/delay"`, okPath: "runtime/pki/a.go"},
 	{rule: "layers", path: "runtime/new/a.go", want: "in no layer", okPath: "hack/new/a.go"},
 	{rule: "outside modules", path: "runtime/server/a.go", bad: `import "go.etcd.io/etcd/client/v3"`, want: "go.etcd.io", okPath: "runtime/store/etcdstore/a.go"},
 	{rule: "outside modules", path: "cmd/warren/a.go", bad: `import "github.com/containerd/containerd/v2/client"`, want: "containerd", okPath: "runtime/host/containerd/shim/a.go"},

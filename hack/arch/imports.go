@@ -41,6 +41,9 @@ func mayImport(dir, layer, imported string) bool {
 	if below(imported, dir) {
 		return true
 	}
+	if below(dir, "runtime") && below(imported, "runtime/internal") { // but no way to the store for a package that has none
+		return !slices.Contains(layers[imported], "runtime/store") || mayImport(dir, layer, "runtime/store")
+	}
 	for _, tree := range sharedTrees {
 		if below(dir, tree) && below(imported, tree) {
 			return true

@@ -44,6 +44,9 @@ var layers = map[string][]string{
 	"apis/v1":                     {"apis/meta"},
 	"apis/rpc":                    {"apis/meta", "apis/v1", "runtime/store", "runtime/host"}, // the wire: how requests of the store and of hosts travel
 	"runtime/durable":             {},
+	"runtime/internal/delay":      {},
+	"runtime/internal/retry":      {"runtime/store"},
+	"runtime/internal/listwatch":  {"apis/*", "runtime/store"},
 	"runtime/mirror":              {"runtime/durable"},
 	"runtime/audit":               {"runtime/durable"},
 	"runtime/boltfile":            {"runtime/durable"},

@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -107,7 +108,7 @@ func keyMatches(key string, cert *x509.Certificate) bool {
 
 // Follow keeps n as the store is until ctx ends.
 func (n *Nodes) Follow(ctx context.Context) {
-	follow(ctx, n.Store, v1.NodeKind.Name, n.set, func() {})
+	listwatch.Follow(ctx, n.Store, v1.NodeKind.Name, retryInterval, n.set, func() {})
 }
 
 // set takes the new state of a node, nil for one that was removed.

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -34,7 +35,7 @@ type Users struct {
 // another key or role, closeConns closes the user's connections but those to keep, so that what was begun with the old role ends.
 func NewUsers(ctx context.Context, s store.Store, run func(func()), closeConns func(name string, keep func(*x509.Certificate) bool) int) *Users {
 	u := &Users{store: s, ctx: ctx, closeConns: closeConns, listed: make(chan struct{}), users: map[string]*v1.User{}, early: map[string]bool{}}
-	u.start = func() { run(func() { follow(ctx, s, v1.UserKind.Name, u.set, u.synced) }) }
+	u.start = func() { run(func() { listwatch.Follow(ctx, s, v1.UserKind.Name, retryInterval, u.set, u.synced) }) }
 	return u
 }
 
@@ -131,52 +132,3 @@ func (u *Users) synced() {
 
 // retryInterval is the wait after the store failed.
 const retryInterval = 200 * time.Millisecond
-
-// follow calls set for all objects of a kind, and again for each that changes, with nil for one that was deleted. It calls synced after each
-// list, and returns when ctx ends.
-func follow(ctx context.Context, s store.Store, kind string, set func(name string, o meta.Object), synced func()) {
-	known := map[string]bool{}
-	update := func(name string, o meta.Object) {
-		if known[name] = o != nil; o == nil {
-			delete(known, name)
-		}
-		set(name, o)
-	}
-	for ctx.Err() == nil {
-		if all, rev, err := store.ListRaw(ctx, s, kind); err == nil {
-			listed := map[string]bool{}
-			for _, raw := range all {
-				if o, err := v1.Kinds.Decode(raw.JSON); err == nil {
-					listed[raw.Key.Name] = true
-					update(raw.Key.Name, o)
-				}
-			}
-			for name := range known {
-				if !listed[name] {
-					update(name, nil)
-				}
-			}
-			synced()
-			watch(ctx, s, rev, kind, update)
-		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
-		}
-	}
-}
-
-func watch(ctx context.Context, s store.Store, after store.Revision, kind string, update func(name string, o meta.Object)) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for b := range s.Watch(ctx, after) {
-		for _, c := range b.Changes {
-			if c.Key.Kind == kind {
-				update(c.Key.Name, c.Object)
-			}
-		}
-		if b.Err != nil {
-			return
-		}
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
 
@@ -25,9 +26,7 @@ func CallWithToken[T any](ctx context.Context, call func(context.Context) (T, er
 		if err == nil || !errors.Is(err, store.ErrUnavailable) || errors.Is(err, ErrCertificate) || n == tokenAttempts {
 			return result, err
 		}
-		select {
-		case <-time.After(tokenRetry):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, tokenRetry) {
 			return result, err
 		}
 	}

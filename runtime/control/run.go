@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
 
@@ -56,7 +57,7 @@ func (e *Engine) relist(ctx context.Context, wait time.Duration) (listing, error
 	answer := make(chan listing, 1)
 	go func() {
 		var l listing
-		sleep(ctx, wait)
+		delay.Sleep(ctx, wait)
 		l.objects, l.revision, l.err = e.Store.List(ctx)
 		answer <- l
 	}()
@@ -146,15 +147,6 @@ func (e *Engine) wait() time.Duration {
 		return time.Hour
 	}
 	return max(at.Sub(e.Now()), 0)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // requests are requests of other goroutines to run an item.

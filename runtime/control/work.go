@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // Work is something that takes too long for a reconcile, such as a fetch. A controller declares in each reconcile the work that its item
@@ -204,7 +206,7 @@ func (j *job) pause() time.Duration {
 	if j.failures == 0 {
 		return j.every
 	}
-	wait := min(minWorkBackoff<<min(j.failures-1, 16), maxWorkBackoff)
+	wait := delay.Backoff(j.failures, minWorkBackoff, maxWorkBackoff)
 	if j.every > 0 {
 		wait = min(wait, j.every)
 	}
@@ -227,7 +229,7 @@ func (e *Engine) stopWork() {
 	clear(e.jobs.byItem)
 	done, cancel := context.WithCancel(context.Background())
 	go func() { e.jobs.running.Wait(); cancel() }()
-	if sleep(done, stopTimeout); done.Err() == nil {
+	if delay.Sleep(done, stopTimeout); done.Err() == nil {
 		e.Log.Info("some work does not end, and is left behind", "engine", e.Name)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -23,6 +24,9 @@ const maxHook = 25 << 20
 
 // errNoHook is also returned for missing sources, so that strangers cannot probe for names.
 var errNoHook = fmt.Errorf("there is no such webhook: %w", store.ErrNotFound)
+
+// webhookAttempts is how often a push is recorded while others write the same source.
+const webhookAttempts = 6
 
 // HandleWebhook handles a push event of a git server, and triggers a sync. The request has to prove knowledge of the key webhook in
 // the source's credentials: GitHub, Gitea, Forgejo and Bitbucket sign with it, and GitLab sends it. The store in has to decrypt
@@ -43,17 +47,16 @@ func HandleWebhook(ctx context.Context, in, people store.Store, name string, hea
 		return fmt.Errorf("%w: the signature is not that of the key webhook in the source's credentials", store.ErrForbidden)
 	}
 	ctx = store.WithAuthor(ctx, "webhook")
-	for try := 0; ; try++ {
+	return retry.OnConflict(webhookAttempts, func() error {
 		o, err := people.Get(ctx, o.Key())
 		if err != nil {
 			return err
 		}
 		s := o.Clone().(*v1.GitSource)
 		s.Metadata.Annotate(v1.AnnotationPushedAt, time.Now().UTC().Format(time.RFC3339Nano))
-		if _, err = people.Commit(ctx, store.UpdateOp(s)); err == nil || !errors.Is(err, store.ErrConflict) || try == 5 {
-			return err
-		}
-	}
+		_, err = people.Commit(ctx, store.UpdateOp(s))
+		return err
+	})
 }
 
 func sentBy(secret string, header http.Header, body io.Reader) bool {

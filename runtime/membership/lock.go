@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -137,10 +138,9 @@ func (l *Autolock) setLock(ctx context.Context, cluster store.Store, p server.Lo
 		}
 		l.passKey(ctx, server.UnlockParams{Text: p.Key, Next: true})
 	}
-	err := store.ErrConflict
-	for i := 0; i < maxLockAttempts && errors.Is(err, store.ErrConflict); i++ {
-		err = pki.SetLock(ctx, l.KeysDir(), cluster, pki.LockSettings{Autolock: p.Auto, UnlockKey: p.Key})
-	}
+	err := retry.OnConflict(maxLockAttempts, func() error {
+		return pki.SetLock(ctx, l.KeysDir(), cluster, pki.LockSettings{Autolock: p.Auto, UnlockKey: p.Key})
+	})
 	if err = errors.Join(err, l.open(ctx, false)); err != nil { // open in any case: the commit may have been made
 		return out, err
 	}

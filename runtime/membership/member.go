@@ -18,6 +18,8 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/etcd"
+	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -170,7 +172,7 @@ const (
 // have moved and the leader cannot find this one. A manager that has not moved passes the address on. That way this one also learns if the cluster was
 // recovered without it.
 func (m *Member) AnnounceAddress(ctx context.Context) {
-	for s := m.Etcd.Load(); m.HasPeers() && sleep(ctx, announceInterval) && s.Err() == nil; {
+	for s := m.Etcd.Load(); m.HasPeers() && delay.Sleep(ctx, announceInterval) && s.Err() == nil; {
 		if s.Leadership.LeaderlessFor() < announceAfter && s.Members.KnowsAddress() {
 			continue
 		}
@@ -249,7 +251,7 @@ func (m *Member) SaveManagers() {
 
 // RenewCertificate renews the certificate of this manager in time. The others see it with the next connection.
 func (m *Member) RenewCertificate(ctx context.Context) {
-	for m.HasPeers() && sleep(ctx, 24*time.Hour) {
+	for m.HasPeers() && delay.Sleep(ctx, 24*time.Hour) {
 		if _, _, err := pki.OpenPeerCert(m.KeysDir(), m.Name); err != nil {
 			m.Log.Error(err, "cannot renew the certificate of this manager")
 		}
@@ -258,13 +260,13 @@ func (m *Member) RenewCertificate(ctx context.Context) {
 
 // RegisterKey writes the key of this manager into its Node: the first manager has not joined, and one that has lost its key has made another.
 func (m *Member) RegisterKey(ctx context.Context, s store.Store) {
-	for m.key != "" && updateNode(ctx, s, m.Name, func(n *v1.NodeStatus) { n.Identity = m.key }) != nil && sleep(ctx, retryInterval) {
+	for m.key != "" && updateNode(ctx, s, m.Name, func(n *v1.NodeStatus) { n.Identity = m.key }) != nil && delay.Sleep(ctx, retryInterval) {
 	}
 }
 
 // updateNode changes the status of a node, also while others change it.
 func updateNode(ctx context.Context, s store.Store, name string, change func(*v1.NodeStatus)) error {
-	for {
+	return retry.OnConflict(retry.Forever, func() error {
 		o, err := s.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: name})
 		if err != nil {
 			return err
@@ -273,10 +275,9 @@ func updateNode(ctx context.Context, s store.Store, name string, change func(*v1
 		if change(&n.Status); reflect.DeepEqual(n, o) {
 			return nil
 		}
-		if _, err := s.Commit(ctx, store.UpdateOp(n)); !errors.Is(err, store.ErrConflict) {
-			return err
-		}
-	}
+		_, err = s.Commit(ctx, store.UpdateOp(n))
+		return err
+	})
 }
 
 // Remover removes managers for the leader's controller. It implements managers.Members.

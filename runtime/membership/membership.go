@@ -49,18 +49,6 @@ const (
 	callTimeout = 20 * time.Second
 )
 
-// sleep reports whether ctx is still valid after a wait.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // notify wakes the reader of a channel of one.
 func notify(c chan struct{}) {
 	select {

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/etcd"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -85,7 +86,7 @@ func (m *Member) removed(ctx context.Context, err error) error {
 	case successor != nil && successor.Reachable:
 		m.Log.Info("another machine is this manager, as if it had a copy of this disk; stopping the tasks here, and waiting until it is gone, or warren reset here", "address", successor.Address)
 		m.StopTasks(ctx)
-		sleep(ctx, callTimeout)
+		delay.Sleep(ctx, callTimeout)
 		return ErrRestart
 	case successor != nil:
 		m.Log.Info("the store of this manager is no longer valid; fetching it from the others")
@@ -99,7 +100,7 @@ func (m *Member) removed(ctx context.Context, err error) error {
 // is deleted then, and a manager that was away itself may not know yet. It asks all at once: the tasks of this node soon count as lost.
 func (m *Member) findSuccessor(ctx context.Context, managers []string) (*client.MemberStatus, error) {
 	as, err := pki.OpenNode(m.KeysDir())
-	for ; err == nil && ctx.Err() == nil; sleep(ctx, retryInterval) {
+	for ; err == nil && ctx.Err() == nil; delay.Sleep(ctx, retryInterval) {
 		asking, cancel := context.WithCancel(ctx)
 		answers := askManagers(asking, managers, as, true)
 		for range managers {

@@ -9,6 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/etcd"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -40,7 +41,7 @@ func (s *Service) SearchManagers(ctx context.Context) {
 	if err != nil {
 		s.Log.Error(err, "cannot save the addresses of --managers")
 	}
-	for first := true; first || sleep(ctx, searchInterval); first = false {
+	for first := true; first || delay.Sleep(ctx, searchInterval); first = false {
 		for _, address := range s.missingManagers() {
 			if err := s.compareStores(ctx, address); err != nil && ctx.Err() == nil {
 				s.Log.V(1).Info("cannot find a missing manager", "address", address, "cause", err.Error())

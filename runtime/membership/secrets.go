@@ -12,6 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -228,7 +229,7 @@ func (s *Secrets) reportUnusable(err error) {
 // authority only with its first secret, or if an earlier start has begun that.
 func (s *Secrets) Run(ctx context.Context) {
 	create := s.Listen != "" || pki.AuthorityUnsealed(s.KeysDir())
-	for reported := false; ctx.Err() == nil; sleep(ctx, retryInterval) {
+	for reported := false; ctx.Err() == nil; delay.Sleep(ctx, retryInterval) {
 		err := s.open(ctx, create)
 		switch {
 		case errors.Is(err, pki.ErrLocked):

@@ -12,6 +12,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -83,7 +84,7 @@ func (t *Trust) Follow(ctx context.Context) {
 				if err == nil {
 					t.dataKey = status.DataKey
 				}
-				if !errors.Is(err, store.ErrUnavailable) || !sleep(ctx, retryInterval) || len(t.status) > 0 {
+				if !errors.Is(err, store.ErrUnavailable) || !delay.Sleep(ctx, retryInterval) || len(t.status) > 0 {
 					break
 				}
 			}
@@ -93,7 +94,7 @@ func (t *Trust) Follow(ctx context.Context) {
 					break
 				}
 				t.Log.Error(err, "cannot take over the authorities of the cluster yet, trying again")
-				if sleep(ctx, retryInterval); len(t.status) > 0 {
+				if delay.Sleep(ctx, retryInterval); len(t.status) > 0 {
 					break
 				}
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
 )
@@ -78,7 +79,7 @@ func (n *node) followAddress(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !sleep(ctx, addressSettles) {
+		if !delay.Sleep(ctx, addressSettles) {
 			return
 		}
 		id := n.id.Identity()

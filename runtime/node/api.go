@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/debuginfo"
 	"warren.io/warren/runtime/server"
 )
@@ -92,7 +93,7 @@ func (a *api) listen(ctx context.Context) error {
 		a.Log.Error(err, "this machine does not have the address of --listen yet; waiting for it, tasks go on")
 		a.health.set("listen", err)
 		a.Go(func() {
-			for err != nil && sleep(ctx, retryInterval) {
+			for err != nil && delay.Sleep(ctx, retryInterval) {
 				err = try()
 			}
 			a.health.set("listen", err)

@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/auditlog"
@@ -113,7 +114,7 @@ func (m *controlPlane) openLeases(ctx context.Context) error {
 	wait := v1.LeaseWait(time.Duration(lease))
 	m.leader.WritersFrom = time.Now().Add(wait)
 	m.Go(func() {
-		if !sleep(ctx, wait) {
+		if !delay.Sleep(ctx, wait) {
 			return
 		}
 		if err := m.id.Update(func(id *membership.Identity) { id.Leases = 0 }); err != nil {
@@ -135,7 +136,7 @@ func (m *controlPlane) unknownTasks() *agent.UnknownTasks {
 // watchStoreSpace records an event before the store of this manager is full: then it takes no more events, and clients of another manager do not
 // notice.
 func (m *controlPlane) watchStoreSpace(ctx context.Context) {
-	for low := false; sleep(ctx, diskspace.Interval); {
+	for low := false; delay.Sleep(ctx, diskspace.Interval); {
 		now := m.etcd().Health().SpaceWarnings
 		if len(now) > 0 && !low {
 			message := strings.Join(now, "; ")

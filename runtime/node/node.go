@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
@@ -210,7 +211,7 @@ func (n *node) checkStore(ctx context.Context) []server.Check {
 // openData opens the data directory and the store in it. A problem that somebody can solve, such as a full or read-only disk, is reported
 // and waited for: nobody has to restart this node then.
 func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
-	for wait := time.Second; ; wait = min(2*wait, 30*time.Second) {
+	for failures := 1; ; failures++ {
 		if lock, err = n.tryOpenData(ctx); err == nil || errors.Is(err, membership.ErrLocked) || errors.Is(err, errRestart) || ctx.Err() != nil {
 			return lock, err
 		}
@@ -219,10 +220,11 @@ func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
 				return nil, errors.Join(errRestart, wrong)
 			}
 		}
+		wait := delay.Backoff(failures, time.Second, 30*time.Second)
 		n.Log.Error(err, "store cannot start, trying again; tasks go on", "dir", n.DataDir, "wait", wait.String())
 		n.health.set("store", err)
 		n.apiStore.SetReason(err.Error())
-		if !sleep(ctx, wait) {
+		if !delay.Sleep(ctx, wait) {
 			return nil, ctx.Err()
 		}
 		if errors.Is(err, etcd.ErrBroken) { // only another process can open it

@@ -11,6 +11,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/etcd"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/server"
 )
 
@@ -31,16 +32,6 @@ type part struct {
 
 // retryInterval is the wait before something is tried again that may soon succeed.
 const retryInterval = time.Second
-
-// sleep waits for d. It returns false if ctx ends before.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // loop returns a run function that cannot fail.
 func loop(f func(context.Context)) func(context.Context) error {
@@ -94,7 +85,7 @@ func (s *supervisor) keepRunning(ctx context.Context, p part) {
 		}
 		s.log.Error(err, "a part of this node has failed, starting it again", "part", p.name, "wait", restartWait.String())
 		s.health.set(p.name, err)
-		if !sleep(ctx, restartWait) {
+		if !delay.Sleep(ctx, restartWait) {
 			return
 		}
 		s.health.set(p.name, nil)

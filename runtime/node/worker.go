@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -143,7 +144,7 @@ func (w *worker) setRole(role v1.Role) {
 			if err := w.promote(w.ctx); err != nil && w.ctx.Err() == nil {
 				w.Log.Error(err, "cannot become a manager, trying again")
 			}
-			if !sleep(w.ctx, promoteInterval) {
+			if !delay.Sleep(w.ctx, promoteInterval) {
 				return
 			}
 		}

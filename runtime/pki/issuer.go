@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -53,8 +54,8 @@ func (d *Issuer) CreateToken(ctx context.Context, user string, role v1.Role, ttl
 	return token.String(), t, nil
 }
 
-// maxAttempts are needed to count a use of a token while others use it.
-const maxAttempts = 20
+// maxRetries are needed to count a use of a token while others use it.
+const maxRetries = 20
 
 // Join admits a machine as a node: it counts the use of the token and creates the Node in one commit. If the answer is lost, the machine
 // can ask again with the same key, which costs no further use.
@@ -73,12 +74,10 @@ func (d *Issuer) Join(ctx context.Context, text, name, address string, csr []byt
 	if err := d.checkCurrent(ctx); err != nil {
 		return nil, "", err
 	}
-	for try := 0; ; try++ {
+	err = retry.OnConflict(1+maxRetries, func() (err error) {
 		role, err = d.admitNode(ctx, token, name, address, key)
-		if err == nil || try == maxAttempts || !errors.Is(err, store.ErrConflict) {
-			break
-		}
-	}
+		return err
+	})
 	if err != nil {
 		return nil, "", err
 	}

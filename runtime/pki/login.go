@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -26,12 +27,10 @@ func (d *Issuer) Login(ctx context.Context, text, name string, csr []byte) (cert
 		return nil, nil, err
 	}
 	ctx = store.WithAuthor(ctx, "token "+token.ID)
-	for try := 0; ; try++ {
+	err = retry.OnConflict(1+maxRetries, func() (err error) {
 		u, err = d.admitUser(ctx, token, name, key)
-		if err == nil || try == maxAttempts || !errors.Is(err, store.ErrConflict) {
-			break
-		}
-	}
+		return err
+	})
 	if err != nil {
 		return nil, nil, err
 	}

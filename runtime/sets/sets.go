@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -50,14 +51,7 @@ func IsTemporary(err error) bool {
 // attempts is how often a commit is planned while others write the same objects, or answers are lost.
 const attempts = 8
 
-func retryConflicts(do func() error) (err error) {
-	for range attempts {
-		if err = do(); !errors.Is(err, store.ErrConflict) && !errors.Is(err, store.ErrUnknown) {
-			break
-		}
-	}
-	return err
-}
+func retryConflicts(do func() error) error { return retry.OnConflict(attempts, do, store.ErrUnknown) }
 
 // list returns the objects of a kind.
 func list[R any, P meta.Ptr[R]](ctx context.Context, s store.Store) ([]P, store.Revision, error) {

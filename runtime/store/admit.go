@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // ErrForbidden means that somebody may not do something.
@@ -45,12 +46,7 @@ func RetryConflict(ctx context.Context, ops []Op, err error, try int) bool {
 	if !errors.As(err, &conflict) || !slices.ContainsFunc(ops, indifferent) || try == retries {
 		return false
 	}
-	select {
-	case <-time.After(min(first<<try, longest)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return delay.Sleep(ctx, delay.Backoff(try+1, first, longest))
 }
 
 // Commit implements Store.

@@ -9,6 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // Dial returns the API of one manager.
@@ -55,7 +56,7 @@ func (u *Uplink) keepTunnel(ctx context.Context, address string, serve func(net.
 	for ctx.Err() == nil {
 		if err := u.serveTunnel(ctx, address, serve); err != nil && ctx.Err() == nil {
 			u.log.V(1).Info("a manager cannot call this node", "manager", address, "cause", err.Error())
-			sleep(ctx, tunnelInterval)
+			delay.Sleep(ctx, tunnelInterval)
 		}
 	}
 }
@@ -97,7 +98,7 @@ func (u *Uplink) KeepCertificate(ctx context.Context) {
 				u.log.Error(err, "cannot renew the certificate, trying again", "expires", u.identity.Expires(), "wait", pause.String())
 			}
 			reported = true
-			sleep(ctx, pause)
+			delay.Sleep(ctx, pause)
 			continue
 		}
 		reported = false

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -215,7 +216,7 @@ func (u *Uplink) SendHeartbeats(ctx context.Context, intervals <-chan time.Durat
 		}
 		report(err)
 		if !errors.Is(err, store.ErrForbidden) {
-			sleep(ctx, retryInterval)
+			delay.Sleep(ctx, retryInterval)
 			continue
 		}
 		select {
@@ -231,12 +232,4 @@ func (u *Uplink) afterRenewal() <-chan struct{} {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.renewed
-}
-
-// sleep returns when d has passed or ctx has ended.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -18,6 +18,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	keys "warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
@@ -281,7 +282,7 @@ func TestUplinkMovesOn(t *testing.T) {
 		for n := int64(1); ctx.Err() == nil; n++ {
 			select {
 			case news <- n:
-				sleep(ctx, 20*time.Millisecond)
+				delay.Sleep(ctx, 20*time.Millisecond)
 			case <-ctx.Done():
 			}
 		}

@@ -15,6 +15,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // adoptAll takes over the containers that are there. Only then is the desired state acted on.
@@ -26,10 +27,8 @@ func (h *Host) adoptAll() {
 			break
 		}
 		h.log.Error(err, "cannot adopt running tasks, will try again")
-		select {
-		case <-h.ctx.Done():
+		if !delay.Sleep(h.ctx, delay.JitteredBackoff(tries, 100*time.Millisecond, 10*time.Second)) {
 			return
-		case <-time.After(backoff(tries, 100*time.Millisecond, 10*time.Second)):
 		}
 	}
 	h.exec.KillStale(stale)

@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // container has what containerd and the machine have of a task. Only its worker uses it.
@@ -263,10 +264,8 @@ func (c *container) createTask(ctx context.Context, r *tasks.CreateTaskRequest) 
 		if !errdefs.IsAlreadyExists(errgrpc.ToNative(err)) || tries > 10 {
 			return int(made.GetPid()), err
 		}
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, delay.JitteredBackoff(tries, 20*time.Millisecond, 2*time.Second)) {
 			return 0, ctx.Err()
-		case <-time.After(backoff(tries, 20*time.Millisecond, 2*time.Second)):
 		}
 	}
 }

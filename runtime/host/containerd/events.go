@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // scoped returns a caller's context with our containerd namespace.
@@ -47,10 +48,7 @@ func (e *env) subscribe(ctx context.Context, filter string, started func(), each
 				open = false
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		delay.Sleep(ctx, time.Second)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/sources"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // fileUpdater updates the files of a running task when their Secrets and Configs change, if its mounts ask for that.
@@ -37,7 +38,7 @@ func (f *fileUpdater) run(ctx context.Context, w *worker) {
 			if err := f.update(ctx, *want); err != nil && ctx.Err() == nil {
 				tries++
 				f.report(true, err.Error())
-				again = time.After(backoff(tries, time.Second, 5*time.Minute))
+				again = time.After(delay.JitteredBackoff(tries, time.Second, 5*time.Minute))
 			}
 		}
 		select {

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containerd/sources"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // ensureImage finds the task's image here or pulls it, however long that takes. It returns nil if the desired state has changed, or the image was
@@ -51,7 +52,7 @@ func (w *worker) ensureImage(want host.Task) *images.Image {
 		if errors.As(err, new(images.PartialPullError)) && pullReason(err) == "" {
 			tries = 1
 		}
-		message, wait := localPort.ReplaceAllString(err.Error(), "->"), backoff(tries, time.Second, 2*time.Minute)
+		message, wait := localPort.ReplaceAllString(err.Error(), "->"), delay.JitteredBackoff(tries, time.Second, 2*time.Minute)
 		if closed := (registry.ClosedError{}); errors.As(err, &closed) {
 			tries, message, wait = 0, closed.Error(), closed.Wait()
 		}

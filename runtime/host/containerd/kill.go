@@ -19,6 +19,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // shims are the processes of containerd beside tasks, with what they leave.
@@ -94,10 +95,7 @@ func (s shims) awaitCleanup(task string) {
 		if errdefs.IsNotFound(errgrpc.ToNative(err)) {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		delay.Sleep(ctx, wait)
 	}
 	s.log.Info("containerd did not clean up after a shim in time", "task", task, "answer", fmt.Sprint(err))
 	ctx, cancel = s.cleanupContext()

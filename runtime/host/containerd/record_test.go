@@ -58,16 +58,6 @@ func TestSocketsFitWhereRunIsLong(t *testing.T) {
 	}
 }
 
-func TestBackoffGrowsAndIsBounded(t *testing.T) {
-	for tries, most := range map[int]time.Duration{1: time.Second, 2: 2 * time.Second, 5: 16 * time.Second, 9: 2 * time.Minute, 99: 2 * time.Minute} {
-		for range 50 {
-			if d := backoff(tries, time.Second, 2*time.Minute); d > most || d < most*4/5-time.Millisecond {
-				t.Errorf("%d: %v", tries, d)
-			}
-		}
-	}
-}
-
 // A pull that breaks on a slow link and has brought something is no failure, for which the task would be sent to another node.
 func TestReasonOfPulls(t *testing.T) {
 	broke := errors.New("connection reset")

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/sources"
 	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/host/shares"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // shareCheckInterval is how often file servers are checked, and how long one may take to answer.
@@ -180,10 +181,8 @@ func (s *servers) watchShares() {
 		for _, share := range back {
 			s.emitForShare(share, false, host.ReasonServerBack, share.Source+" answers again")
 		}
-		select {
-		case <-s.ctx.Done():
+		if !delay.Sleep(s.ctx, shareCheckInterval) {
 			return
-		case <-time.After(shareCheckInterval):
 		}
 	}
 }

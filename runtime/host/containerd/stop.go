@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // killTimeout is how long a process may take to end after SIGKILL before containerd is bypassed.
@@ -83,10 +84,9 @@ func (w *worker) handleLostShim(cause error) {
 			w.markLost(cause)
 			return
 		}
-		select { // an existing containerd may be restarting
-		case <-w.h.ctx.Done():
+		// An existing containerd may be restarting.
+		if !delay.Sleep(w.h.ctx, delay.JitteredBackoff(tries, 50*time.Millisecond, 2*time.Second)) {
 			return
-		case <-time.After(backoff(tries, 50*time.Millisecond, 2*time.Second)):
 		}
 	}
 }

@@ -3,7 +3,6 @@ package containerd
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"reflect"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // worker brings a container to its desired state, step by step, in a goroutine of its own.
@@ -287,14 +287,8 @@ func (w *worker) backOff() {
 	select {
 	case <-w.h.ctx.Done():
 	case <-w.wake:
-	case <-time.After(backoff(w.tries, 200*time.Millisecond, 30*time.Second)):
+	case <-time.After(delay.JitteredBackoff(w.tries, 200*time.Millisecond, 30*time.Second)):
 	}
-}
-
-// backoff doubles from first up to most, less up to a fifth, so that many do not come at once.
-func backoff(tries int, first, most time.Duration) time.Duration {
-	d := min(first<<min(tries-1, 20), most)
-	return d - time.Duration(rand.Int64N(int64(d)/5+1))
 }
 
 // interruptible returns a context that ends when the desired state changes. It is nil if that has happened already. The caller calls done.

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // Program describes a daemon.
@@ -145,9 +147,7 @@ func (p Program) waitReady(ctx context.Context) (record, error) {
 		if !Running(p.RunDir, p.Name) {
 			return r, fmt.Errorf("warren %s exited before it was ready%s", p.Name, p.logTail())
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pollInterval) {
 			return r, fmt.Errorf("wait for warren %s: %w%s", p.Name, ctx.Err(), p.logTail())
 		}
 	}
@@ -188,9 +188,7 @@ func Stop(ctx context.Context, runDir, name string) error {
 			}
 			signalRunning(runDir, name, r.PID, signal)
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("stop warren %s: %w", name, ctx.Err())
 		}
 	}
@@ -282,9 +280,7 @@ func KillOrphans(ctx context.Context, runDir, name string) error {
 		for _, pid := range pids {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("end earlier processes of warren: %w", ctx.Err())
 		}
 	}

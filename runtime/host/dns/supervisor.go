@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // Supervisor runs the DNS server at the address of this node's bridge, in a process that outlives warren. While warren runs it holds the sockets of
@@ -96,13 +97,10 @@ func (k *Supervisor) Run(ctx context.Context) {
 			k.Log.Info("warren dns has ended, starting it again; questions wait for it")
 			continue
 		}
-		wait := min(time.Second<<min(failed, 6), time.Minute)
+		wait := delay.Backoff(failed, 2*time.Second, time.Minute)
 		k.Log.Error(err, "names of services are not answered, trying again; meanwhile tasks ask the servers of the host", "wait", wait.String())
 		k.setError(err)
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		delay.Sleep(ctx, wait)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

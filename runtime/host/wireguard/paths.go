@@ -8,6 +8,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 const (
@@ -140,7 +141,7 @@ func (p *peer) scheduleTry(now time.Time) {
 	if p.alive(relay, now) {
 		longest = maxEndpointRetry
 	}
-	p.nextTry = p.tryUntil.Add(min(endpointRetry<<min(p.tries/n-endpointRounds, 10), longest))
+	p.nextTry = p.tryUntil.Add(delay.Backoff(p.tries/n-endpointRounds+1, endpointRetry, longest))
 }
 
 // tryDue reports whether the next endpoint should be tried. That resets the peer, which would lose a handshake that has just begun to succeed: the

@@ -3,6 +3,8 @@ package wireguard
 import (
 	"net/netip"
 	"time"
+
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // candidateSizes are tried when packets of full size do not arrive: the MTUs of usual links without the overhead of a tunnel, down to the minimum.
@@ -45,7 +47,7 @@ const (
 func (s *pmtu) due(now time.Time) bool {
 	waited := now.Sub(s.asked)
 	if s.state == settled && s.found == 0 { // all were lost, as while a tunnel opens
-		return waited >= min(probeTimeout<<min(s.timeouts, 10), searchInterval)
+		return waited >= delay.Backoff(s.timeouts+1, probeTimeout, searchInterval)
 	}
 	return s.state != settled || s.sent >= minTraffic && waited >= confirmInterval
 }

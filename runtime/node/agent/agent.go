@@ -30,6 +30,7 @@ import (
 	imageregistry "warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/server"
@@ -204,20 +205,10 @@ const devicesInterval = 10 * time.Second
 
 func (a *Agent) watchDevices(ctx context.Context, changed func()) {
 	count := func() string { return fmt.Sprint(a.Devices.Count()) } // which sorts them
-	for was := count(); sleep(ctx, devicesInterval); {
+	for was := count(); delay.Sleep(ctx, devicesInterval); {
 		if now := count(); now != was {
 			was = now
 			changed()
 		}
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

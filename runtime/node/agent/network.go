@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/runtime/host/nftables/isolation"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
 	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/node/metrics"
 )
 
@@ -111,7 +112,7 @@ func (a *Agent) checkKernel(ctx context.Context) {
 	a.OnEvent(host.Event{Warning: true, Reason: loadbalancer.ReasonKernelLacks, Message: "services are not reached here: " + err.Error()})
 	for err != nil {
 		a.SetHealth("services", err)
-		if !sleep(ctx, kernelInterval) {
+		if !delay.Sleep(ctx, kernelInterval) {
 			return
 		}
 		err = loadbalancer.CheckKernel()

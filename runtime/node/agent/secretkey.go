@@ -9,6 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 )
 
@@ -23,7 +24,7 @@ func (a *Agent) openSecretKey(ctx context.Context) {
 		a.Log.Error(err, "cannot save the key that decrypts secrets, trying again; without it the next start makes a new one")
 		a.SetHealth("secrets-key", err)
 		a.work.Go(func() {
-			for err != nil && sleep(ctx, time.Second) {
+			for err != nil && delay.Sleep(ctx, time.Second) {
 				err = pki.SaveSecretsKey(a.KeysDir, key)
 				a.SetHealth("secrets-key", err)
 			}

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -63,30 +64,14 @@ func notify(c chan struct{}) {
 // watchAllowed has refused files looked at again when somebody changes which bundles the cluster takes.
 func (d *Dir) watchAllowed(ctx context.Context) {
 	known := map[string]int64{}
-	look := func(o meta.Object) {
+	look := func(_ string, o meta.Object) {
 		if b, ok := o.(*v1.Bundle); ok && known[b.Metadata.Name] != b.Metadata.UID+b.Metadata.Generation {
 			known[b.Metadata.Name] = b.Metadata.UID + b.Metadata.Generation
 			d.allowed.Store(true)
 			notify(d.trigger)
 		}
 	}
-	for ctx.Err() == nil {
-		all, rev, err := d.Store.List(ctx)
-		if err == nil {
-			for _, o := range all {
-				look(o)
-			}
-			for b := range d.Store.Watch(ctx, rev) {
-				for _, c := range b.Changes {
-					look(c.Object)
-				}
-			}
-		}
-		select {
-		case <-time.After(settled):
-		case <-ctx.Done():
-		}
-	}
+	listwatch.Follow(ctx, d.Store, v1.BundleKind.Name, settled, look, func() {})
 }
 
 // find lists the bundles in a directory and its folders.

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
@@ -168,7 +169,7 @@ func (x *operation) unchangedSource(ctx context.Context) (*v1.Bundle, error) {
 
 // recordApplied records a bundle that is no revision of a set: it has only images, or a manager runs release 0.2.
 func (x *operation) recordApplied(ctx context.Context, v v1.SetVersion, objects int) error {
-	for {
+	return retry.OnConflict(retry.Forever, func() error {
 		o, err := x.Store.Get(ctx, x.source.Key())
 		if err != nil {
 			return err
@@ -183,8 +184,6 @@ func (x *operation) recordApplied(ctx context.Context, v v1.SetVersion, objects 
 		if _, err = x.Store.Commit(ctx, store.UpdateOp(now)); err == nil {
 			x.Record(ctx, control.Event{About: now.Key(), Reason: v1.SourceApplied, Message: v.About() + ": " + v.Subject})
 		}
-		if !errors.Is(err, store.ErrConflict) && !errors.Is(err, store.ErrUnknown) {
-			return err
-		}
-	}
+		return err
+	}, store.ErrUnknown)
 }

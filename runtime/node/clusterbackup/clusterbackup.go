@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )
@@ -126,9 +127,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	s.running, s.current = true, last.at
 	s.mu.Unlock()
 	for due := last.at.Add(s.Interval); ; {
-		select {
-		case <-time.After(time.Until(due)):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, time.Until(due)) {
 			return nil
 		}
 		err := s.save(ctx)

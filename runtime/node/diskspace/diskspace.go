@@ -18,6 +18,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 const (
@@ -85,9 +86,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.OnChange()
 			m.Record(ctx, e)
 		}
-		select {
-		case <-time.After(Interval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, Interval) {
 			return nil
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/apistore"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/store"
 )
 
@@ -79,7 +80,7 @@ func (r *Records) each(ctx context.Context, images []host.Image, change func(*v1
 
 // change changes the record of an image, which ends when there is no reason for it.
 func (r *Records) change(ctx context.Context, s store.Store, name string, change func(*v1.ImageCopySpec)) error {
-	for {
+	return retry.OnConflict(retry.Forever, func() error {
 		key := v1.ImageCopyKey(name)
 		record, old := meta.New[v1.ImageCopy](key.Name), v1.ImageCopySpec{}
 		found, err := s.Get(ctx, key)
@@ -106,10 +107,9 @@ func (r *Records) change(ctx context.Context, s store.Store, name string, change
 				return err
 			}
 		}
-		if _, err = s.Commit(ctx, op); !errors.Is(err, store.ErrConflict) {
-			return err
-		}
-	}
+		_, err = s.Commit(ctx, op)
+		return err
+	})
 }
 
 // Remove ends the records of an image, given by name or digest, before it is removed. If that fails, restore brings them back.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
 
@@ -57,7 +58,7 @@ func (d *saver) run(ctx context.Context) {
 		}
 		select {
 		case <-d.wake:
-			sleepFor(ctx, persistDelay)
+			delay.Sleep(ctx, persistDelay)
 		case <-retry:
 		case <-ctx.Done():
 			_ = d.save()

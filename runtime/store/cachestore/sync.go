@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
 
@@ -30,14 +31,14 @@ func (s *Store) Run(ctx context.Context) {
 		t := time.AfterFunc(s.config.StartTimeout, s.markReady)
 		defer t.Stop()
 	}
-	for wait := minRetry; ctx.Err() == nil; {
+	for failures := 0; ctx.Err() == nil; {
 		held, err := s.syncOnce(ctx)
 		if s.logDisconnect(ctx, held, err); held {
-			wait = minRetry
+			failures = 0
 		}
 		if !errors.Is(err, store.ErrCompacted) {
-			sleepFor(ctx, wait)
-			wait = min(2*wait, maxRetry)
+			failures++
+			delay.Sleep(ctx, delay.Backoff(failures, minRetry, maxRetry))
 		}
 	}
 	<-kept
@@ -171,13 +172,4 @@ func (s *Store) applyBatch(b store.Batch, ok bool) error {
 	maps.DeleteFunc(s.objects.deletedAt, func(_ meta.Key, at store.Revision) bool { return at <= b.Revision })
 	s.objects.applyRemote(keys, theirs, b.Revision)
 	return nil
-}
-
-func sleepFor(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

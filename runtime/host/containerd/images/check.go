@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // checker looks for content and unpacked layers that a crash has damaged, and removes them, so that they are fetched or unpacked again.
@@ -166,10 +167,8 @@ func (p *pacedReader) read(ctx context.Context, into hash.Hash, r io.Reader) err
 			return err
 		}
 		ahead := time.Duration(p.done*int64(time.Second)/checkRate) - time.Since(p.begun)
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, max(0, ahead)) {
 			return ctx.Err()
-		case <-time.After(max(0, ahead)):
 		}
 	}
 }

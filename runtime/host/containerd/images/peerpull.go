@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // PullImage implements host.Images.
@@ -150,9 +151,7 @@ func (p *puller) pullPatiently(ctx context.Context, ref string) error {
 		if final || tries == peerTries {
 			return err
 		}
-		select {
-		case <-time.After(time.Second << tries):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, time.Second<<tries) {
 			return err
 		}
 	}

@@ -3,12 +3,12 @@ package images
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // repairTries is how often an incomplete image is requested again after a start: for about a quarter of an hour, since a network may take its time
@@ -28,8 +28,7 @@ func (s *Store) repair() {
 			tries--
 			again = time.After(closed.Opens.Sub(closed.Now))
 		} else if tries < repairTries {
-			wait := min(time.Second<<(tries-1), 5*time.Minute)
-			again = time.After(wait - rand.N(wait/5)) // so that not all nodes of a site come at once
+			again = time.After(delay.JitteredBackoff(tries, time.Second, 5*time.Minute)) // so that not all nodes of a site come at once
 		}
 		select {
 		case <-s.ctx.Done():

@@ -14,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // Peer is another node that has an image. It answers like a registry.
@@ -88,9 +89,7 @@ func (r *resolver) findPeers(ctx context.Context, ref string) (found, error) {
 		if err == nil || !errors.As(err, new(*url.Error)) {
 			return f, err
 		}
-		select {
-		case <-time.After(peersRetry):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, peersRetry) {
 			return f, err
 		}
 	}
