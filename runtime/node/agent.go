@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	v1 "warren.io/warren/apis/v1"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
@@ -44,12 +45,13 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 		options.Mesh.Endpoints = append(slices.Clip(options.Mesh.Endpoints), netip.AddrPortFrom(ip, uint16(options.Mesh.Port)))
 	}
 	options.Registry.Peers, options.Registry.Elsewhere = n.hosts.ImagePeers.Find, n.resolveElsewhere
-	data := volumeData{n}
+	data := n.newVolumeData()
 	return agent.Config{
 		Options: options, Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, KeysDir: n.id.KeysDir(),
 		Controllers: registry.Agent{
-			Cluster:      n.id.Cluster,
-			Node:         agentnode.Controller{Node: n.id.Name, Role: n.id.Role(), Address: n.Advertise, SetHeartbeat: n.heartbeat.setInterval, SetRole: n.worker.setRole, Keys: n.secrets.Trust},
+			Cluster: n.id.Cluster,
+			Node: agentnode.Controller{Node: n.id.Name, Role: n.id.Role(), Address: n.Advertise, SetHeartbeat: n.heartbeat.setInterval,
+				SetRole: func(role v1.Role) { n.worker.setRole(n.ctx, role) }, Keys: n.secrets.Trust},
 			Disconnected: n.disconnected, Applied: n.heartbeat.setApplied, Copies: &n.controlPlane.copies,
 		},
 		Store: n.store, Log: n.Log, Metrics: n.metrics, Disk: n.disk, SetHealth: n.health.set, OnEvent: n.hostEvent, NewEvent: n.events.newEvent,

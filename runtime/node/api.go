@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/go-logr/logr"
+
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/apistore"
@@ -17,21 +19,69 @@ import (
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/debuginfo"
+	"warren.io/warren/runtime/node/hosts"
+	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/store"
 )
 
 // api serves the API of this node. It starts before the other parts and says what is missing.
 type api struct {
-	*node
-	*server.Server
+	*server.Server // set before the part starts
+
+	log                   logr.Logger
+	runDir, metricsListen string
+	id                    *membership.Self
+	member                *membership.Member
+	secrets               *membership.Secrets
+	leader                *leader.Leader
+	hosts                 *hosts.Hosts
+	apiStore              *store.Deferred
+	health                *healthBoard
+	background            func(func())
+
 	socket   handover
 	shutdown func()      // ends the node for good
 	tasks    atomic.Bool // have stopped, and the daemons shall
 }
 
+func (n *node) newAPI() *api {
+	return &api{
+		log: n.Log, runDir: n.RunDir, metricsListen: n.MetricsListen, id: &n.id, member: n.member, secrets: n.secrets, leader: n.leader,
+		hosts: &n.hosts, apiStore: n.apiStore, health: &n.health, background: n.Go,
+		socket: handover{log: n.Log, runDir: n.RunDir, keysDir: n.id.KeysDir()},
+	}
+}
+
+// newServer connects each call of the API with the part that answers it.
+func (n *node) newServer() *server.Server {
+	debug := debuginfo.Reporter{Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, Log: n.LogBuffer, Metrics: n.metrics.Handler(),
+		Host: func() (debuginfo.Host, error) { return n.hosts.Local() }}
+	m := n.controlPlane
+	c := server.Config{
+		Store: apistore.Tasks{Store: n.apiStore, IsWorker: n.id.IsWorker}, Kinds: v1.Kinds, Log: n.Log.WithName("api"),
+		Hosts: &n.hosts, Volumes: n.newVolumeData(),
+		Health: n.checkParts, Info: n.api.info, Stop: n.api.stop, Metrics: n.metrics.Handler(), Debug: debug.Report,
+		Why:        n.newExplainer().explain,
+		Graph:      func() []string { return control.Graph(registry.Contracts()) },
+		Membership: n.service.API(), Nodes: &n.service.Conns.Nodes,
+		Bundles: bundleAPI{m}, Backup: m.sendBackup, Audit: m.readAudit, GitHook: m.gitHook,
+		Peers: server.Peers{Match: etcd.IsPeerRequest, ConnContext: etcd.ConnContext, Handler: func() http.Handler {
+			if s := n.member.Etcd.Load(); s != nil {
+				return s.Handler()
+			}
+			return nil
+		}},
+	}
+	if n.Pprof {
+		c.Pprof = debuginfo.Pprof()
+	}
+	return server.New(c)
+}
+
 func (a *api) part() part {
-	a.Server = a.newServer()
 	return part{name: "api", drain: a.Shutdown, start: func(context.Context) error {
 		l, err := a.socket.listen()
 		if err != nil {
@@ -42,37 +92,15 @@ func (a *api) part() part {
 	}}
 }
 
-func (a *api) newServer() *server.Server {
-	debug := debuginfo.Reporter{Version: Version, DataDir: a.DataDir, RunDir: a.RunDir, Log: a.LogBuffer, Metrics: a.metrics.Handler(),
-		Host: func() (debuginfo.Host, error) { return a.hosts.Local() }}
-	c := server.Config{
-		Store: apistore.Tasks{Store: a.apiStore, IsWorker: a.id.IsWorker}, Kinds: v1.Kinds, Log: a.Log.WithName("api"),
-		Hosts: &a.hosts, Volumes: volumeData{a.node},
-		Health: a.checkParts, Info: a.info, Stop: a.stop, Metrics: a.metrics.Handler(), Debug: debug.Report, Why: explainer{a.node}.explain,
-		Graph:      func() []string { return control.Graph(registry.Contracts()) },
-		Membership: a.service.API(), Nodes: &a.service.Conns.Nodes, Bundles: bundleAPI{a.controlPlane}, Backup: a.controlPlane.sendBackup, Audit: a.controlPlane.readAudit, GitHook: a.controlPlane.gitHook,
-		Peers: server.Peers{Match: etcd.IsPeerRequest, ConnContext: etcd.ConnContext, Handler: func() http.Handler {
-			if s := a.member.Etcd.Load(); s != nil {
-				return s.Handler()
-			}
-			return nil
-		}},
-	}
-	if a.Pprof {
-		c.Pprof = debuginfo.Pprof()
-	}
-	return server.New(c)
-}
-
 func (a *api) serve(l net.Listener) {
 	if err := a.Serve(l); !errors.Is(err, server.ErrClosed) {
-		a.Log.Error(err, "api ended", "address", l.Addr().String())
+		a.log.Error(err, "api ended", "address", l.Addr().String())
 	}
 }
 
 // listen serves the API on HOST:PORT to clients with keys. That needs the data directory, so it comes after the store.
 func (a *api) listen(ctx context.Context) error {
-	if a.Listen == "" {
+	if a.id.Listen == "" {
 		return nil
 	}
 	a.secrets.Check(ctx)
@@ -81,18 +109,18 @@ func (a *api) listen(ctx context.Context) error {
 		return fmt.Errorf("--listen: %w", err)
 	}
 	try := func() error {
-		l, err := server.ListenTLS(a.Listen, keys.Config())
+		l, err := server.ListenTLS(a.id.Listen, keys.Config())
 		if err != nil {
 			return fmt.Errorf("--listen: %w", err)
 		}
-		a.Log.Info("api is served with keys", "address", l.Addr().String(), "keys", a.id.KeysDir())
+		a.log.Info("api is served with keys", "address", l.Addr().String(), "keys", a.id.KeysDir())
 		go a.serve(l)
 		return nil
 	}
 	if err = try(); errors.Is(err, syscall.EADDRNOTAVAIL) && a.id.Cluster != "" { // a machine may start before its links have their addresses
-		a.Log.Error(err, "this machine does not have the address of --listen yet; waiting for it, tasks go on")
+		a.log.Error(err, "this machine does not have the address of --listen yet; waiting for it, tasks go on")
 		a.health.set("listen", err)
-		a.Go(func() {
+		a.background(func() {
 			for err != nil && delay.Sleep(ctx, retryInterval) {
 				err = try()
 			}
@@ -105,20 +133,20 @@ func (a *api) listen(ctx context.Context) error {
 
 // serveMetrics serves health and metrics, which hold no secrets, on a port of this machine.
 func (a *api) serveMetrics() error {
-	if a.MetricsListen == "" {
+	if a.metricsListen == "" {
 		return nil
 	}
-	host, _, err := net.SplitHostPort(a.MetricsListen)
+	host, _, err := net.SplitHostPort(a.metricsListen)
 	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return UsageError{fmt.Errorf("--metrics-listen %q: must be HOST:PORT on loopback, like 127.0.0.1:9100", a.MetricsListen)}
+		return UsageError{fmt.Errorf("--metrics-listen %q: must be HOST:PORT on loopback, like 127.0.0.1:9100", a.metricsListen)}
 	}
-	l, err := net.Listen("tcp", a.MetricsListen)
+	l, err := net.Listen("tcp", a.metricsListen)
 	if err != nil {
 		return fmt.Errorf("--metrics-listen: %w", err)
 	}
 	go func() {
 		h := &http.Server{Handler: a.HealthHandler(), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10}
-		a.Log.Error(h.Serve(l), "metrics port ended")
+		a.log.Error(h.Serve(l), "metrics port ended")
 	}()
 	return nil
 }
@@ -156,5 +184,5 @@ func (a *api) stopDaemons(ctx context.Context) error {
 	if !a.tasks.Load() {
 		return nil
 	}
-	return daemon.StopAll(ctx, a.RunDir)
+	return daemon.StopAll(ctx, a.runDir)
 }

@@ -23,9 +23,9 @@ import (
 // openCluster opens the store to everybody once it is known to be that of this node's cluster. A new store gets a Cluster. A store that was
 // emptied or exchanged is not used: its empty list would stop every task.
 func (m *controlPlane) openCluster(ctx context.Context) error {
-	_, ran := os.Stat(filepath.Join(m.RunDir, "containerd"))
+	_, ran := os.Stat(filepath.Join(m.runDir, "containerd"))
 	booted := m.id.Cluster != "" && errors.Is(ran, fs.ErrNotExist)
-	s := store.Encrypt(m.store, &m.secrets.Keyring)
+	s := store.Encrypt(m.store(), &m.secrets.Keyring)
 	if err := m.awaitStore(ctx); err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (m *controlPlane) openCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.Networks.fit(cluster.Spec); err != nil {
+	if err := m.networks.fit(cluster.Spec); err != nil {
 		return err
 	}
 	switch id := cluster.Spec.ID; {
@@ -46,11 +46,11 @@ func (m *controlPlane) openCluster(ctx context.Context) error {
 		}
 	case m.id.Cluster != id:
 		return m.refuse(ctx, fmt.Errorf("%w: node %s belongs to %s, the store in %s/etcd is of %s; bring the right one back, or run warren reset",
-			membership.ErrWrongCluster, m.id.Name, m.id.Cluster, m.DataDir, id))
+			membership.ErrWrongCluster, m.id.Name, m.id.Cluster, m.dataDir, id))
 	}
 	if rev, epoch := m.etcd().Health().Revision, m.id.Identity().Epoch; rev < epoch {
 		return m.refuse(ctx, fmt.Errorf("%w: node %s was recovered at revision %d, the store in %s/etcd is from before that, at %d; bring the right one back, or recover again",
-			membership.ErrWrongCluster, m.id.Name, epoch, m.DataDir, rev))
+			membership.ErrWrongCluster, m.id.Name, epoch, m.dataDir, rev))
 	}
 	// Without a majority a worker asks another manager: it must not get an old answer.
 	m.service.SetStore(store.Encrypt(m.etcd().Store(), &m.secrets.Keyring), m.recorder())
@@ -123,16 +123,16 @@ func (m *controlPlane) cluster(ctx context.Context, s store.Store) (*v1.Cluster,
 			return nil, err
 		case m.id.Cluster != "":
 			return nil, m.refuse(ctx, fmt.Errorf("%w: node %s belongs to %s, the store in %s/etcd is empty; bring it back, or warren stop and warren recover --from BACKUP --force, or run warren reset",
-				membership.ErrWrongCluster, m.id.Name, m.id.Cluster, m.DataDir))
+				membership.ErrWrongCluster, m.id.Name, m.id.Cluster, m.dataDir))
 		}
-		if left, _ := os.ReadDir(filepath.Join(m.RunDir, "tasks")); len(left) > 0 {
+		if left, _ := os.ReadDir(filepath.Join(m.runDir, "tasks")); len(left) > 0 {
 			return nil, m.refuse(ctx, fmt.Errorf("%w: tasks of an earlier node run below %s, but %s is new; bring back what was there, or run warren reset",
-				membership.ErrWrongCluster, m.RunDir, m.DataDir))
+				membership.ErrWrongCluster, m.runDir, m.dataDir))
 		}
-		if m.Networks.Tasks == "" || m.Networks.Services == "" {
-			nodeaddr.Await(ctx, m.Log)
+		if m.networks.Tasks == "" || m.networks.Services == "" {
+			nodeaddr.Await(ctx, m.log)
 		}
-		networks, err := m.Networks.choose()
+		networks, err := m.networks.choose()
 		if err != nil {
 			return nil, err
 		}

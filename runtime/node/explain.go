@@ -12,13 +12,29 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/node/hosts"
+	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )
 
 // explainer answers warrenctl why.
-type explainer struct{ *node }
+type explainer struct {
+	id         *membership.Self
+	member     *membership.Member
+	conns      *membership.Connections
+	leader     *leader.Leader
+	hosts      *hosts.Hosts
+	apiStore   store.Store
+	checkParts func(context.Context) []server.Check
+}
+
+func (n *node) newExplainer() explainer {
+	return explainer{id: &n.id, member: n.member, conns: n.service.Conns, leader: n.leader, hosts: &n.hosts, apiStore: n.apiStore,
+		checkParts: n.checkParts}
+}
 
 // explain says why an object is as it is: from the store, from what was decided here, and from what the leader's controllers say now.
 func (e explainer) explain(ctx context.Context, key meta.Key) ([]string, error) {
@@ -41,7 +57,7 @@ func (e explainer) explain(ctx context.Context, key meta.Key) ([]string, error) 
 		return nil, err
 	}
 	in.Snapshot = control.NewSnapshot(v1.Kinds, objects, rev)
-	in.ImageSource = imageSources{explainer: e, ctx: ctx, snap: in.Snapshot, pulls: map[string][]host.Pull{}}.of
+	in.ImageSource = imageSources{hosts: e.hosts, ctx: ctx, snap: in.Snapshot, pulls: map[string][]host.Pull{}}.of
 	if e.id.IsWorker() {
 		in.Explanations = map[meta.Key][]string{} // others decide
 	} else if in.Explanations, err = askControllers(ctx, in.Snapshot, in.Now, key); err != nil {
@@ -62,7 +78,7 @@ func (e explainer) askLeader(ctx context.Context, key meta.Key) ([]string, error
 	}
 	for _, m := range e.member.OtherMembers() {
 		if m.Leader {
-			s, err := e.service.Conns.DialNode(m.Name)
+			s, err := e.conns.DialNode(m.Name)
 			if err != nil {
 				return nil, err
 			}

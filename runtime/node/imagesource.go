@@ -13,12 +13,13 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/why"
 )
 
 // imageSources finds out for warrenctl why where tasks get their images. Only managers know.
 type imageSources struct {
-	explainer
+	hosts *hosts.Hosts
 	ctx   context.Context //nolint:containedctx // of one answer
 	snap  *control.Snapshot
 	pulls map[string][]host.Pull // by node

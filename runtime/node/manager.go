@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-logr/logr"
+
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
@@ -24,23 +26,48 @@ import (
 	"warren.io/warren/runtime/node/bundles"
 	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/diskspace"
+	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/imagecopies"
 	"warren.io/warren/runtime/node/kiosk"
+	"warren.io/warren/runtime/node/leader"
+	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 
-// controlPlane has the parts that only managers run.
+// controlPlane is what only managers do.
 type controlPlane struct {
-	*node
+	log             logr.Logger
+	dataDir, runDir string
+	networks        Networks
+	id              *membership.Self
+	member          *membership.Member
+	secrets         *membership.Secrets
+	service         *membership.Service
+	leader          *leader.Leader
+	hosts           *hosts.Hosts
+	apiStore        *store.Deferred
+	store           func() store.Store // returns nil until the data directory is open
+	events          *eventRecorder
+	metrics         *metrics.Metrics
+	health          *healthBoard
+	background      func(func())
+	checkManager    func() error
+	refuse          func(ctx context.Context, reason error) error
+
 	audit   auditlog.Log
 	backups clusterbackup.Scheduler
 	copies  imagecopies.Copies
 }
 
 func (n *node) newControlPlane() *controlPlane {
-	m := &controlPlane{node: n}
+	m := &controlPlane{
+		log: n.Log, dataDir: n.DataDir, runDir: n.RunDir, networks: n.Networks,
+		id: &n.id, member: n.member, secrets: n.secrets, service: n.service, leader: n.leader, hosts: &n.hosts,
+		apiStore: n.apiStore, store: func() store.Store { return n.store }, events: &n.events, metrics: n.metrics,
+		health: &n.health, background: n.Go, checkManager: n.checkManager, refuse: n.refuse,
+	}
 	m.audit.Log, m.audit.Others = n.Log, m.others
 	m.copies.Log, m.copies.DiskFull, m.copies.OnEvent = n.Log.WithName("images"), n.disk.Full, n.events.enqueue
 	m.copies.Images = func() (host.Images, error) { return n.hosts.Local() }
@@ -51,38 +78,42 @@ func (n *node) newControlPlane() *controlPlane {
 // etcd returns the store of this manager, which has started.
 func (m *controlPlane) etcd() *etcd.Server { return m.member.Etcd.Load() }
 
-// parts returns the parts of a manager, which runs tasks, too.
-func (m *controlPlane) parts() []part {
+// managerParts returns the parts of a manager, which runs tasks, too.
+func (n *node) managerParts() []part {
+	m := n.controlPlane
 	parts := []part{
-		{name: "listen", start: m.api.listen},
+		{name: "listen", start: n.api.listen},
 		{name: "audit log", start: m.openAudit, stop: func(context.Context) error { return m.audit.Close() }},
-		{name: "member address", run: loop(m.member.AnnounceAddress)},
-		{name: "missing managers", run: loop(m.service.SearchManagers)},
-		{name: "address", run: loop(m.followAddress)},
+		{name: "member address", run: loop(n.member.AnnounceAddress)},
+		{name: "missing managers", run: loop(n.service.SearchManagers)},
+		{name: "address", run: loop(n.followAddress)},
 		{name: "cluster", start: m.openCluster},
-		{name: "leases", start: m.openLeases},
-		{name: "nodes", run: loop(func(ctx context.Context) { m.service.FollowNodes(ctx, m.api.Server) })},
-		{name: "authority", run: loop(m.secrets.Run)},
+		{name: "leases", start: loop(func(ctx context.Context) {
+			n.keepLeases(ctx, n.store, func() {})
+			m.delayWriters(ctx)
+		})},
+		{name: "nodes", run: loop(func(ctx context.Context) { n.service.FollowNodes(ctx, n.api.Server) })},
+		{name: "authority", run: loop(n.secrets.Run)},
 	}
-	parts = append(parts, m.agentParts(m.unknownTasks())...)
+	parts = append(parts, n.agentParts(m.unknownTasks())...)
 	parts = append(parts,
-		part{name: "leader", run: m.leader.Run},
-		part{name: "heartbeat", run: loop(func(ctx context.Context) { m.heartbeat.run(ctx, m.beat) })},
+		part{name: "leader", run: n.leader.Run},
+		part{name: "heartbeat", run: loop(func(ctx context.Context) { n.heartbeat.run(ctx, m.beat) })},
 		part{name: "image copies", run: loop(m.copies.Run)},
-		part{name: "relay", run: loop(m.service.Heartbeats.Relay)},
-		part{name: "certificate", run: loop(m.member.RenewCertificate)},
-		part{name: "identity", run: loop(func(ctx context.Context) { m.member.RegisterKey(ctx, m.store) })},
+		part{name: "relay", run: loop(n.service.Heartbeats.Relay)},
+		part{name: "certificate", run: loop(n.member.RenewCertificate)},
+		part{name: "identity", run: loop(func(ctx context.Context) { n.member.RegisterKey(ctx, n.store) })},
 		part{name: "backup", start: m.openBackups, run: m.backups.Run, checks: m.backups.Checks},
 		part{name: "store space", run: loop(m.watchStoreSpace)},
 	)
-	if m.BundlesDir != "" {
+	if n.BundlesDir != "" {
 		parts = append(parts, part{name: "bundles", run: func(ctx context.Context) error {
-			d := bundles.Dir{Applier: m.bundleApplier(), Path: m.BundlesDir}
+			d := bundles.Dir{Applier: m.bundleApplier(), Path: n.BundlesDir}
 			return d.Run(ctx)
 		}})
 	}
-	if m.ManifestsDir != "" {
-		parts = append(parts, part{name: "manifests", run: m.followManifests})
+	if n.ManifestsDir != "" {
+		parts = append(parts, part{name: "manifests", run: n.followManifests})
 	}
 	return parts
 }
@@ -94,7 +125,7 @@ func (m *controlPlane) beat(applied int64) {
 }
 
 func (m *controlPlane) openAudit(context.Context) error {
-	m.audit.Open(filepath.Join(m.DataDir, "audit"), m.metrics.AuditLost.Inc)
+	m.audit.Open(filepath.Join(m.dataDir, "audit"), m.metrics.AuditLost.Inc)
 	return nil
 }
 
@@ -103,25 +134,23 @@ func (m *controlPlane) openBackups(context.Context) error {
 	return nil
 }
 
-// openLeases lets tasks go on that are the only writers of remote volumes. After a recovery, new ones wait until those that this store does not
-// know have lost their leases.
-func (m *controlPlane) openLeases(ctx context.Context) error {
-	m.keepLeases(ctx, m.store, func() {})
+// delayWriters makes new writers of remote volumes wait after a recovery, until those that this store does not know have lost their
+// leases. It returns at once.
+func (m *controlPlane) delayWriters(ctx context.Context) {
 	lease := m.id.Identity().Leases
 	if lease == 0 {
-		return nil
+		return
 	}
 	wait := v1.LeaseWait(time.Duration(lease))
 	m.leader.WritersFrom = time.Now().Add(wait)
-	m.Go(func() {
+	m.background(func() {
 		if !delay.Sleep(ctx, wait) {
 			return
 		}
 		if err := m.id.Update(func(id *membership.Identity) { id.Leases = 0 }); err != nil {
-			m.Log.Error(err, "cannot save that the leases from before the recovery are over; the next start waits for them again")
+			m.log.Error(err, "cannot save that the leases from before the recovery are over; the next start waits for them again")
 		}
 	})
-	return nil
 }
 
 // unknownTasks are kept after a recovery.
@@ -129,7 +158,7 @@ func (m *controlPlane) unknownTasks() *agent.UnknownTasks {
 	if !m.id.Identity().Hold {
 		return nil
 	}
-	return &agent.UnknownTasks{Store: m.etcd().Store(), Log: m.Log, Record: m.events.as("recover"),
+	return &agent.UnknownTasks{Store: m.etcd().Store(), Log: m.log, Record: m.events.as("recover"),
 		Done: func() error { return m.id.Update(func(id *membership.Identity) { id.Hold = false }) }}
 }
 
@@ -140,7 +169,7 @@ func (m *controlPlane) watchStoreSpace(ctx context.Context) {
 		now := m.etcd().Health().SpaceWarnings
 		if len(now) > 0 && !low {
 			message := strings.Join(now, "; ")
-			m.Log.Info("the store of this manager is nearly full", "cause", message)
+			m.log.Info("the store of this manager is nearly full", "cause", message)
 			m.events.record(ctx, "store", control.Event{About: meta.Key{Kind: v1.NodeKind.Name, Name: m.id.Name}, Warning: true, Reason: "StoreNearlyFull", Message: message})
 		}
 		low = len(now) > 0
@@ -190,7 +219,7 @@ func (m *controlPlane) readAudit(ctx context.Context, q server.AuditQuery, emit 
 
 func (m *controlPlane) bundleApplier() bundles.Applier {
 	return bundles.Applier{
-		Node: m.id.Name, Cluster: m.id.Cluster, KeysDir: m.id.KeysDir(), Log: m.Log, Store: m.service.Store, Sets: m.sets(),
+		Node: m.id.Name, Cluster: m.id.Cluster, KeysDir: m.id.KeysDir(), Log: m.log, Store: m.service.Store, Sets: m.sets(),
 		Images: func() (host.ContentStore, error) {
 			h, err := m.hosts.Local()
 			return importingHost{h, m.hosts.ImageRecords}, err
@@ -204,10 +233,11 @@ func (m *controlPlane) sets() sets.Store {
 }
 
 // followManifests submits what --manifests says, after the first look at the images.
-func (m *controlPlane) followManifests(ctx context.Context) error {
-	m.imageDir.Wait(ctx)
-	d := kiosk.Directory{Path: m.ManifestsDir, OnFailure: m.ManifestsOnFailure, HealthTimeout: m.ManifestsHealthTimeout, Sets: m.sets(), Log: m.Log,
-		SetHealth: func(err error) { m.health.set("manifests", err) }, Record: m.events.as("manifests")}
+func (n *node) followManifests(ctx context.Context) error {
+	n.imageDir.Wait(ctx)
+	d := kiosk.Directory{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
+		Sets: n.controlPlane.sets(), Log: n.Log, Record: n.events.as("manifests"),
+		SetHealth: func(err error) { n.health.set("manifests", err) }}
 	return d.Run(ctx)
 }
 
@@ -216,11 +246,11 @@ func (m *controlPlane) gitHook(ctx context.Context, name string, header http.Hea
 	if err := m.checkManager(); err != nil {
 		return err
 	}
-	return gitops.HandleWebhook(ctx, store.Encrypt(m.store, &m.secrets.Keyring), m.apiStore, name, header, body)
+	return gitops.HandleWebhook(ctx, store.Encrypt(m.store(), &m.secrets.Keyring), m.apiStore, name, header, body)
 }
 
 // bundleAPI implements server.Bundles.
-type bundleAPI struct{ *controlPlane }
+type bundleAPI struct{ controlPlane *controlPlane }
 
 // ApplyBundle implements server.Bundles.
 func (b bundleAPI) ApplyBundle(ctx context.Context, from io.Reader) (server.AppliedBundle, error) {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/apistore"
 	"warren.io/warren/runtime/etcd"
@@ -19,7 +18,6 @@ import (
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
 	"warren.io/warren/runtime/pki"
-	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/textfile"
 )
@@ -62,7 +60,7 @@ func (n *node) openMembership() {
 	n.secrets = membership.NewSecrets(n.member)
 	n.service = membership.NewService(n.member, n.secrets)
 	n.service.Conns.Nodes.Contracts = registry.AgentContracts()
-	n.service.Redirect, n.service.Autolock.OnChange, n.service.Heartbeats.IsLeader, n.service.Heartbeats.OnHeartbeat = n.worker.askManager, n.controlPlane.audit.Append, n.leader.IsLeader, n.leader.RecordHeartbeat
+	n.service.Heartbeats.IsLeader, n.service.Heartbeats.OnHeartbeat = n.leader.IsLeader, n.leader.RecordHeartbeat
 	n.service.Heartbeats.Interval = func() time.Duration { return time.Duration(n.heartbeat.interval.Load()) }
 	n.service.Autolock.CheckSupported = func(ctx context.Context, s store.Store, o meta.Object) error {
 		return apistore.CheckReleases(ctx, s, n.id.Name, o)
@@ -90,15 +88,6 @@ func (n *node) stopTasksHere(ctx context.Context) (bool, error) {
 	return true, withTasks(ctx, n.DataDir, n.RunDir, n.Containerd, func(h *containerd.Host, _ *network.Network) error {
 		return errors.Join(h.StopAll(ctx), h.Close())
 	})
-}
-
-// checkDuplicate warns a worker that another machine says it is the same node.
-func (n *node) checkDuplicate(ctx context.Context, known store.Store) []server.Check {
-	o, err := known.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: n.id.Name})
-	if err != nil || v1.ActiveMachine(o.(*v1.Node)) == "" {
-		return nil
-	}
-	return []server.Check{{Name: "copied", OK: true, Message: "warning: " + o.(*v1.Node).Status.Conditions.Find(v1.ConditionDuplicated).Message}}
 }
 
 // checkManager returns an error at a worker.

@@ -28,7 +28,7 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// node is what the parts of this process share.
+// node puts the parts of this process together, and hands each what it needs.
 type node struct {
 	Config
 	supervisor
@@ -82,6 +82,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("run: %w", err)
 	}
 	defer lock.Close() // last of all: warren stop waits for it
+	n.api.Server = n.newServer()
 	if err := n.startParts(ctx, n.api.part()); err != nil {
 		return err
 	}
@@ -119,14 +120,16 @@ func newNode(cfg Config) *node {
 	n.imageDir = imagedir.New(cfg.ImagesDir)
 	n.imageDir.Log, n.imageDir.Record = cfg.Log, n.events.recordHost
 	n.imageDir.SetHealth = func(err error) { n.health.set("images-dir", err) }
-	n.controlPlane, n.worker = n.newControlPlane(), &worker{node: n}
-	n.disk.CacheError = n.worker.cacheError
-	n.leader = &leader.Leader{Log: cfg.Log, Metrics: n.metrics, GitDir: filepath.Join(cfg.DataDir, "git"), HostPaths: cfg.HostPaths, Admit: n.controlPlane.admit}
+	n.leader = &leader.Leader{Log: cfg.Log, Metrics: n.metrics, GitDir: filepath.Join(cfg.DataDir, "git"), HostPaths: cfg.HostPaths}
 	n.openMembership()
-	n.leader.Membership = n.service
+	n.controlPlane, n.worker, n.api = n.newControlPlane(), n.newWorker(), n.newAPI()
+
+	// These were made first, since they are handed to the parts, but call the parts in turn.
+	n.disk.CacheError = n.worker.cacheError
+	n.leader.Membership, n.leader.Admit = n.service, n.controlPlane.admit
+	n.service.Redirect, n.service.Autolock.OnChange = n.worker.askManager, n.controlPlane.audit.Append
 	n.hosts.Store, n.hosts.Dial, n.hosts.Self, n.hosts.CheckManager = n.apiStore, n.service.Conns.DialNode, func() string { return n.id.Name }, n.checkManager
 	n.hosts.ImagePeers, n.hosts.ImageRecords = n.newImagePeers(), n.newImageRecords()
-	n.api = &api{node: n, socket: handover{log: cfg.Log, runDir: cfg.RunDir, keysDir: n.id.KeysDir()}}
 	n.metrics.Registry.MustRegister(metrics.BackupAge(n.controlPlane.backups.Current))
 
 	n.health.set("store", errors.New("is starting"))
@@ -145,9 +148,9 @@ func (n *node) runParts(ctx context.Context) error {
 		return err
 	}
 	n.metrics.Registry.MustRegister(&metrics.Machine{Version: Version, Meter: &n.hosts, Leading: n.leader.IsLeader, Node: n.id.Name, Dir: n.DataDir})
-	parts, ended := n.controlPlane.parts, (<-chan struct{})(nil)
+	parts, ended := n.managerParts, (<-chan struct{})(nil)
 	if n.id.IsWorker() {
-		parts = n.worker.parts
+		parts = n.workerParts
 	} else {
 		ended = n.member.Etcd.Load().Done()
 		n.events.node, n.events.store = n.id.Name, n.store

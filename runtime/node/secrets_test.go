@@ -215,7 +215,7 @@ func (b *busy) Commit(ctx context.Context, ops ...store.Op) (store.Revision, err
 func TestClusterOnABusyDisk(t *testing.T) {
 	dir := t.TempDir()
 	n, _ := lonely(t, dir, aQuorum(t, dir))
-	n.RunDir, n.Networks.Tasks, n.Networks.Services = dir, "10.0.0.0/16", "10.1.0.0/16"
+	n.controlPlane.runDir, n.controlPlane.networks = dir, Networks{Tasks: "10.0.0.0/16", Services: "10.1.0.0/16"}
 	c, err := n.controlPlane.cluster(t.Context(), &busy{n.controlPlane.etcd().Store(), []error{store.ErrNoSpace, store.ErrUnavailable, store.ErrUnknown}})
 	if err != nil {
 		t.Fatal(err)

@@ -10,11 +10,27 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
+	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/store"
 )
 
 // volumeData moves the data of volumes between nodes. It implements server.VolumeData.
-type volumeData struct{ *node }
+type volumeData struct {
+	dataDir   string
+	hostPaths []string
+	id        *membership.Self
+	conns     *membership.Connections
+	hosts     *hosts.Hosts
+	apiStore  store.Store
+	api       *api    // for its server, which is made later
+	worker    *worker // for its uplink, which is opened later
+}
+
+func (n *node) newVolumeData() volumeData {
+	return volumeData{dataDir: n.DataDir, hostPaths: n.HostPaths, id: &n.id, conns: n.service.Conns, hosts: &n.hosts, apiStore: n.apiStore,
+		api: n.api, worker: n.worker}
+}
 
 // SendVolume implements server.VolumeData. A manager passes on what another node has.
 func (d volumeData) SendVolume(ctx context.Context, volume string, conn io.ReadWriter) error {
@@ -84,12 +100,12 @@ func (d volumeData) fetch(ctx context.Context, volume string) (io.ReadWriteClose
 // fetchFrom connects a manager to another node. Nobody can connect to a worker, so it is asked to open a connection. One of an earlier release
 // cannot do that.
 func (d volumeData) fetchFrom(ctx context.Context, volume, node string) (io.ReadWriteCloser, error) {
-	if worker := d.service.Conns.Tunnel(node); worker != nil {
+	if worker := d.conns.Tunnel(node); worker != nil {
 		if conn := d.awaitPush(ctx, worker, volume, node); conn != nil {
 			return conn, nil
 		}
 	}
-	other, err := d.service.Conns.DialNode(node)
+	other, err := d.conns.DialNode(node)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +131,8 @@ func (d volumeData) awaitPush(ctx context.Context, worker *client.Store, volume,
 
 // backups returns the backups of volumes on this node.
 func (d volumeData) backups(h host.Snapshots) *backups.Store {
-	return &backups.Store{Node: d.id.Name, Cluster: d.id.Cluster, Version: Version, DataDir: d.DataDir, HostPaths: d.HostPaths, Send: d.sendBackup, Snapshots: h}
+	return &backups.Store{Node: d.id.Name, Cluster: d.id.Cluster, Version: Version, DataDir: d.dataDir, HostPaths: d.hostPaths,
+		Send: d.sendBackup, Snapshots: h}
 }
 
 // sendBackup has another node keep a backup. A worker reaches it through its managers.
@@ -123,7 +140,7 @@ func (d volumeData) sendBackup(ctx context.Context, node string, p host.PutBacku
 	if d.id.IsWorker() {
 		return d.worker.uplink.Conn.Host.PutBackup(client.WithNode(ctx, node), p, from)
 	}
-	other, err := d.service.Conns.DialNode(node)
+	other, err := d.conns.DialNode(node)
 	if err != nil {
 		return "", err
 	}

@@ -10,69 +10,101 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/go-logr/logr"
+
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/cachestore"
 	"warren.io/warren/runtime/uplink"
 )
 
-// worker has the parts that only workers run.
+// worker is a worker's link to its managers, and what it knows from them.
 type worker struct {
-	*node
+	log             logr.Logger
+	dataDir, runDir string
+	id              *membership.Self
+	secrets         *membership.Secrets
+	disk            *diskspace.Monitor
+	health          *healthBoard
+	background      func(func())
+	restart         func(cause error)
+
 	uplink *uplink.Uplink
 	cache  atomic.Pointer[cachestore.Store] // what this node knows of its cluster
 
 	promoted, promoting atomic.Bool // the managers want it to be one of them, and it is becoming one
 }
 
-// parts returns the parts of a worker: the agent, over the store of the managers.
-func (w *worker) parts() []part {
-	for flag, dir := range map[string]string{"--manifests": w.ManifestsDir, "--bundles": w.BundlesDir} {
+func (n *node) newWorker() *worker {
+	return &worker{log: n.Log, dataDir: n.DataDir, runDir: n.RunDir, id: &n.id, secrets: n.secrets, disk: n.disk, health: &n.health,
+		background: n.Go, restart: func(cause error) { n.restart(cause) }} // n.restart is set when the node runs
+}
+
+// workerParts returns the parts of a worker: the agent, over the store of the managers.
+func (n *node) workerParts() []part {
+	w := n.worker
+	for flag, dir := range map[string]string{"--manifests": n.ManifestsDir, "--bundles": n.BundlesDir} {
 		if dir != "" {
-			w.Log.Info(flag+" is for managers; this node is a worker and ignores it", "dir", dir)
+			n.Log.Info(flag+" is for managers; this node is a worker and ignores it", "dir", dir)
 		}
 	}
-	if w.ManifestsDir != "" {
-		w.health.set("manifests", nil)
+	if n.ManifestsDir != "" {
+		n.health.set("manifests", nil)
 	}
 	return append([]part{
-		{name: "link", start: w.openUplink, stop: func(context.Context) error {
+		{name: "link", start: n.openWorkerStore, stop: func(context.Context) error {
 			if w.uplink == nil {
 				return nil
 			}
 			return w.uplink.Close()
 		}},
 		{name: "journal", run: loop(func(ctx context.Context) { w.cache.Load().Run(ctx) })},
-		{name: "leases", start: loop(func(ctx context.Context) { w.keepLeases(ctx, w.uplink.Conn, w.uplink.ReportUseless) })},
-		{name: "address", run: loop(w.followAddress)},
+		{name: "leases", start: loop(func(ctx context.Context) { n.keepLeases(ctx, w.uplink.Conn, w.uplink.ReportUseless) })},
+		{name: "address", run: loop(n.followAddress)},
 		{name: "heartbeat", run: loop(func(ctx context.Context) {
-			w.uplink.SendHeartbeats(ctx, w.heartbeat.intervals, w.heartbeat.revisions, w.reportUplink())
+			w.uplink.SendHeartbeats(ctx, n.heartbeat.intervals, n.heartbeat.revisions, w.reportUplink())
 		})},
-		{name: "reverse connections", run: loop(func(ctx context.Context) { w.uplink.ServeTunnels(ctx, w.api.Serve) })},
+		{name: "reverse connections", run: loop(func(ctx context.Context) { w.uplink.ServeTunnels(ctx, n.api.Serve) })},
 		{name: "certificate", run: loop(func(ctx context.Context) { w.uplink.KeepCertificate(ctx) })},
-	}, w.agentParts(nil)...)
+	}, n.agentParts(nil)...)
+}
+
+// openWorkerStore makes the cache of a worker the store of this node.
+func (n *node) openWorkerStore(context.Context) error {
+	w := n.worker
+	if err := w.openUplink(); err != nil {
+		return err
+	}
+	cache := w.cache.Load()
+	n.store = awaitedStore{cache}
+	n.events.node, n.events.store = n.id.Name, n.store
+	n.apiStore.Open(readOnlyStore{store.Redact(store.View(staleStore{cache, n.id.Name}, w.visible), v1.Kinds), w})
+	n.health.set("store", errors.New("no manager has answered yet"))
+	return nil
 }
 
 // openUplink opens the connection to the managers and the cache.
-func (w *worker) openUplink(context.Context) error {
-	machine, err := membership.MachineID(w.RunDir)
+func (w *worker) openUplink() error {
+	machine, err := membership.MachineID(w.runDir)
 	if err != nil {
 		return err
 	}
 	save := func(managers []string) error {
 		return w.id.Update(func(id *membership.Identity) { id.Managers = managers })
 	}
-	if w.uplink, err = uplink.Open(w.id.Identity().Managers, w.id.KeysDir(), machine, save, w.Log.WithName("link")); err != nil {
+	if w.uplink, err = uplink.Open(w.id.Identity().Managers, w.id.KeysDir(), machine, save, w.log.WithName("link")); err != nil {
 		return err
 	}
 	w.uplink.OnRenewed, w.secrets.Trust.Signer, w.secrets.Trust.Renew = w.secrets.Trust.Changed, w.uplink.Signer, w.uplink.RenewOutdated
 	cache := cachestore.Open(cachestore.Config{
 		Dir: w.cacheDir(), Node: w.id.Name, Cluster: w.id.Cluster, Kinds: v1.Kinds, Remote: w.uplink.Store(), ReleaseReserve: w.disk.MakeRoom,
-		MemoryOnly: []string{v1.EventKind.Name}, EraseDeleted: []string{v1.DeliveryKind.Name}, Log: w.Log.WithName("journal"), StartTimeout: cacheTimeout,
+		MemoryOnly: []string{v1.EventKind.Name}, EraseDeleted: []string{v1.DeliveryKind.Name},
+		Log: w.log.WithName("journal"), StartTimeout: cacheTimeout,
 		Anchor: clusterKey, CheckAnchor: func(o meta.Object) error {
 			if id := o.(*v1.Cluster).Spec.ID; id != w.id.Cluster {
 				return fmt.Errorf("node %s belongs to %s, they have %s", w.id.Name, w.id.Cluster, id)
@@ -81,10 +113,6 @@ func (w *worker) openUplink(context.Context) error {
 		},
 	})
 	w.cache.Store(cache)
-	w.store = awaitedStore{cache}
-	w.events.node, w.events.store = w.id.Name, w.store
-	w.apiStore.Open(readOnlyStore{store.Redact(store.View(staleStore{cache, w.id.Name}, w.visible), v1.Kinds), w})
-	w.health.set("store", errors.New("no manager has answered yet"))
 	return nil
 }
 
@@ -92,7 +120,7 @@ func (w *worker) openUplink(context.Context) error {
 // and what they say counts more.
 const cacheTimeout = 5 * time.Second
 
-func (w *worker) cacheDir() string { return filepath.Join(w.DataDir, "journal") }
+func (w *worker) cacheDir() string { return filepath.Join(w.dataDir, "journal") }
 
 // cacheError returns the last error in writing the cache.
 func (w *worker) cacheError() error {
@@ -110,6 +138,15 @@ func (w *worker) checkCache(ctx context.Context) []server.Check {
 	return append([]server.Check{check("journal", c.Health())}, w.checkDuplicate(ctx, c)...)
 }
 
+// checkDuplicate warns a worker that another machine says it is the same node.
+func (w *worker) checkDuplicate(ctx context.Context, known store.Store) []server.Check {
+	o, err := known.Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: w.id.Name})
+	if err != nil || v1.ActiveMachine(o.(*v1.Node)) == "" {
+		return nil
+	}
+	return []server.Check{warned("copied", []string{o.(*v1.Node).Status.Conditions.Find(v1.ConditionDuplicated).Message})}
+}
+
 // reportUplink returns a function that reports in /readyz and, when it changes, in the log whether the managers hear this node.
 func (w *worker) reportUplink() func(error) {
 	var mu sync.Mutex
@@ -120,9 +157,9 @@ func (w *worker) reportUplink() func(error) {
 		w.health.set("store", err)
 		switch {
 		case err == nil && !up:
-			w.Log.Info("managers hear this node")
+			w.log.Info("managers hear this node")
 		case err != nil && (up || !logged):
-			w.Log.Error(err, "managers do not hear this node; its tasks go on")
+			w.log.Error(err, "managers do not hear this node; its tasks go on")
 		}
 		up, logged = err == nil, true
 	}
@@ -133,18 +170,18 @@ const promoteInterval = 5 * time.Second
 
 // setRole is called with the role that the managers want this node to have. A worker that is to be a manager restarts as one. A manager that is to
 // be a worker waits until the others have removed it.
-func (w *worker) setRole(role v1.Role) {
+func (w *worker) setRole(ctx context.Context, role v1.Role) {
 	w.promoted.Store(w.id.IsWorker() && role == v1.RoleManager)
 	if !w.promoted.Load() || w.promoting.Swap(true) {
 		return
 	}
-	w.Go(func() {
+	w.background(func() {
 		defer w.promoting.Store(false)
 		for w.promoted.Load() {
-			if err := w.promote(w.ctx); err != nil && w.ctx.Err() == nil {
-				w.Log.Error(err, "cannot become a manager, trying again")
+			if err := w.promote(ctx); err != nil && ctx.Err() == nil {
+				w.log.Error(err, "cannot become a manager, trying again")
 			}
-			if !delay.Sleep(w.ctx, promoteInterval) {
+			if !delay.Sleep(ctx, promoteInterval) {
 				return
 			}
 		}
@@ -152,14 +189,14 @@ func (w *worker) setRole(role v1.Role) {
 }
 
 func (w *worker) promote(ctx context.Context) error {
-	if w.Advertise == "" {
+	if w.id.Advertise == "" {
 		return membership.ErrNoAddress
 	}
 	r, err := w.uplink.Renew(ctx)
 	if err != nil || r.Role != string(v1.RoleManager) {
 		return err
 	}
-	w.Log.Info("this node becomes a manager", "address", w.Advertise)
+	w.log.Info("this node becomes a manager", "address", w.id.Advertise)
 	if err := w.id.Promote(r.Authority); err != nil {
 		return err
 	}
