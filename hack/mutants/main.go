@@ -3,11 +3,11 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -20,7 +20,7 @@ type verdict struct {
 	took time.Duration
 }
 
-// atOnce is the number of parallel mutants. Each builds and runs on about one processor.
+// atOnce is the number of parallel mutants. Each runs on about one processor.
 const atOnce = 2
 
 func main() {
@@ -43,11 +43,25 @@ func run(chosen []mutant) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if v := try(dir, -1, mutant{name: "no error", test: "(Seeds|Update|Partition)"}); v.ok {
+	files, woven, err := weave(chosen)
+	if err != nil {
+		return err
+	}
+	shared, err := build(filepath.Join(dir, "shared"), files)
+	if err != nil {
+		return err
+	}
+	if v := try(shared, mutant{test: "(Seeds|Update|Partition)"}); v.ok {
 		return fmt.Errorf("the simulation fails without any mutant: %s", v.text)
 	}
+	verdicts := tryAll(chosen, func(i int) (string, error) {
+		if woven[chosen[i].name] {
+			return shared, nil
+		}
+		return buildAlone(filepath.Join(dir, strconv.Itoa(i)), chosen[i])
+	})
 	bad := 0
-	for i, v := range tryAll(dir, chosen) {
+	for i, v := range verdicts {
 		word := "caught"
 		if !v.ok {
 			word = "NOT CAUGHT"
@@ -62,15 +76,21 @@ func run(chosen []mutant) error {
 	return nil
 }
 
-// tryAll returns the results in the order of the table.
-func tryAll(dir string, chosen []mutant) []verdict {
+// tryAll returns the results in the order of the table. program returns the simulation that contains a mutant.
+func tryAll(chosen []mutant, program func(i int) (string, error)) []verdict {
 	out := make([]verdict, len(chosen))
 	free := make(chan struct{}, atOnce)
 	var all sync.WaitGroup
 	for i, m := range chosen {
 		free <- struct{}{}
 		all.Go(func() {
-			out[i] = try(dir, i, m)
+			began := time.Now()
+			if path, err := program(i); err != nil {
+				out[i].text = err.Error()
+			} else {
+				out[i] = try(path, m)
+			}
+			out[i].took = time.Since(began)
 			<-free
 		})
 	}
@@ -78,62 +98,24 @@ func tryAll(dir string, chosen []mutant) []verdict {
 	return out
 }
 
-// try builds and runs the simulation with a mutant.
-func try(dir string, i int, m mutant) verdict {
-	args := []string{"test", "-count=1", "-vet=off", "-timeout=90s", "-run", "^Test" + m.test}
-	if m.file != "" {
-		overlay, err := write(dir, i, m)
-		if err != nil {
-			return verdict{text: err.Error()}
-		}
-		args = append(args, "-overlay", overlay)
-	}
-	began := time.Now()
-	var v verdict
+// try runs the simulation with a mutant, or without one if it has no name.
+func try(program string, m mutant) (v verdict) {
 	for _, seeds := range []string{"40", "600"} { // which of them finds an error changes with the simulation
-		cmd := exec.Command("go", append(args, "./runtime/sim")...)
-		cmd.Env = append(os.Environ(), "SEED=", "SEEDS="+seeds)
+		cmd := exec.Command(program, "-test.timeout=90s", "-test.failfast", "-test.run=^Test"+m.test)
+		cmd.Dir, cmd.Env = simulation, append(os.Environ(), "SEED=", "SEEDS="+seeds, mutantVariable+"="+m.name)
 		output, err := cmd.CombinedOutput()
-		if v = judge(string(output), err); err != nil || m.file == "" {
+		if v = judge(string(output), err); err != nil || m.name == "" {
 			break
 		}
 	}
-	v.took = time.Since(began)
 	return v
 }
 
-// write writes the changed copy of a file, and the overlay that replaces the original.
-func write(dir string, i int, m mutant) (string, error) {
-	data, err := os.ReadFile(m.file)
-	if err != nil {
-		return "", err
-	}
-	if n := strings.Count(string(data), m.old); n != 1 {
-		return "", fmt.Errorf("%s: the text to replace occurs %d times, not once", m.file, n)
-	}
-	original, err := filepath.Abs(m.file)
-	if err != nil {
-		return "", err
-	}
-	broken := filepath.Join(dir, fmt.Sprintf("%d.go", i))
-	if err := os.WriteFile(broken, []byte(strings.Replace(string(data), m.old, m.new, 1)), 0o600); err != nil {
-		return "", err
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{original: broken}})
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(dir, fmt.Sprintf("%d.json", i))
-	return path, os.WriteFile(path, overlay, 0o600)
-}
-
-// judge interprets the output of go test. Only a failed test counts: a mutant that does not compile is a mistake in the table.
+// judge interprets the output of the simulation. Only a failed test counts.
 func judge(output string, err error) verdict {
 	switch {
 	case err == nil:
 		return verdict{text: "all tests pass"}
-	case strings.Contains(output, "[build failed]") || strings.Contains(output, "[setup failed]"):
-		return verdict{text: "does not compile:\n" + output}
 	case strings.Contains(output, "panic: test timed out"):
 		return verdict{ok: true, text: "does not end"}
 	case strings.Contains(output, "panic: "):

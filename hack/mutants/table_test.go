@@ -15,3 +15,13 @@ func TestTable(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesDiffer(t *testing.T) {
+	seen := map[string]bool{}
+	for _, m := range mutants {
+		if m.name == "" || seen[m.name] {
+			t.Errorf("%q does not tell one mutant", m.name)
+		}
+		seen[m.name] = true
+	}
+}

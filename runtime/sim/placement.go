@@ -39,13 +39,16 @@ func (c *checker) fits(s *v1.Service, t *v1.Task, n *v1.Node) bool {
 	if p.ParseConstraints().FirstUnmet(n) != "" {
 		return false
 	}
+	if p.MaxPerNode == 0 {
+		return true
+	}
 	others := map[string]bool{}
 	for _, x := range c.tasks {
 		if x.Spec.Service == t.Spec.Service && x.Spec.Node == n.Metadata.Name && !x.Status.Phase.Terminal() && slotKey(x) != slotKey(t) {
 			others[slotKey(x)] = true
 		}
 	}
-	return p.MaxPerNode == 0 || len(others) < p.MaxPerNode
+	return len(others) < p.MaxPerNode
 }
 
 // placed checks the node of a task that was just assigned.

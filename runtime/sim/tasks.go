@@ -125,6 +125,9 @@ func (c *checker) bound(t *v1.Task) {
 		c.w.fail("%s: bound to %s and belongs to %s", t.Key(), t.Spec.Node, only)
 	}
 	u := c.used[t.Spec.Node]
+	if !exceeds(u, n.Status.Capacity, t.Spec.Resources.Reservations) {
+		return
+	}
 	for _, old := range c.tasks { // they stop before this one starts
 		if old.Spec.Node == t.Spec.Node && old.Metadata.UID < t.Metadata.UID && v1.SameSlot(old, t) && !old.Status.Phase.Terminal() {
 			u = u.Minus(old.Spec.Resources.Reservations)
