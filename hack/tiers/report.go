@@ -14,8 +14,8 @@ type report struct {
 	out   io.Writer
 	began time.Time
 
-	mu                                  sync.Mutex
-	times, skips, left, flakes, failure []string
+	mu                                            sync.Mutex
+	times, skips, left, flakes, failure, excerpts []string
 }
 
 // step is a step that has begun.
@@ -67,9 +67,26 @@ func verdict(passed bool) string {
 func (s *step) fail(what, output string) {
 	s.report.printf("--- %s: %s\n%s\n", s.name, what, strings.TrimRight(output, "\n"))
 	s.report.add(&s.report.failure, s.name+": "+what)
+	s.report.add(&s.report.excerpts, what+"\n"+excerpt(output))
 	s.report.mu.Lock()
 	defer s.report.mu.Unlock()
 	s.failed = true
+}
+
+// excerptLines is how much of a failure's output the summary repeats, since logs are often cut in the middle.
+const excerptLines = 25
+
+// excerpt returns the beginning of a failure's output.
+func excerpt(output string) string {
+	var out strings.Builder
+	n := 0
+	for line := range strings.Lines(output) {
+		if n < excerptLines && !strings.HasPrefix(line, "=== ") {
+			fmt.Fprintf(&out, "    %.300s\n", strings.TrimSpace(line))
+			n++
+		}
+	}
+	return strings.TrimSuffix(out.String(), "\n")
 }
 
 // end records the times of the step, and reports whether it succeeded.
@@ -87,7 +104,7 @@ func (r *report) summary(tier string) error {
 		lines []string
 	}{
 		{"Steps", r.times}, {"Skipped", r.skips}, {"Left out", r.left},
-		{"Flaky: failed once, then passed twice alone; mend these", r.flakes}, {"Failed", r.failure},
+		{"Flaky: failed once, then passed twice alone; mend these", r.flakes}, {"Output of failures", r.excerpts}, {"Failed", r.failure},
 	} {
 		if len(part.lines) > 0 {
 			r.printf("\n%s\n  %s\n", part.title, strings.Join(part.lines, "\n  "))
