@@ -11,6 +11,9 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 )
 
 // sealed adds the passphrase to a command.
@@ -213,6 +216,22 @@ func loseNode(d *day, a *app) {
 		d.bringBack(b)
 	}
 	d.join()
+	d.awaitPinned("w")
+}
+
+// awaitPinned waits until the volumes whose spec.node names a node are there. warrenctl 0.2 moves a volume by that field, and no
+// manifest takes it from the volume of a slot.
+func (d *day) awaitPinned(node string) {
+	for _, v := range harness.Items[v1.Volume](d.manager, "volumes") {
+		for _, a := range d.installed() {
+			for _, s := range a.slots {
+				if s.volume == v.Metadata.Name && v.Spec.Node == node {
+					d.await(s.volume+" moves to "+node, func() bool { return d.volume(s.volume).Status.Node == node })
+					s.node = node
+				}
+			}
+		}
+	}
 }
 
 func move(d *day, a *app) {
