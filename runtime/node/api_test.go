@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"errors"
+	"net/http"
 	"testing"
 	"time"
 
@@ -31,5 +33,16 @@ func TestListsArePassedOn(t *testing.T) {
 	n.apiStore.Open(n.controlPlane.admit(store.Encrypt(several, &n.secrets.Keyring)))
 	if all, _, err := store.ListRaw(t.Context(), n.apiStore, "Task"); err != nil || len(all) != 1 {
 		t.Errorf("%v %v", all, err)
+	}
+}
+
+// The API answers while the node starts, before it has a store or a link to its managers.
+func TestCallsBeforeTheStart(t *testing.T) {
+	n := newNode(Config{})
+	if err := n.controlPlane.gitHook(t.Context(), "shop", nil, http.NoBody); !errors.Is(err, store.ErrUnavailable) {
+		t.Errorf("a webhook: %v", err)
+	}
+	if err := n.worker.askManager(); !errors.Is(err, store.ErrForbidden) {
+		t.Errorf("a call that is for managers: %v", err)
 	}
 }

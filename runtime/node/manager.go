@@ -246,6 +246,9 @@ func (m *controlPlane) gitHook(ctx context.Context, name string, header http.Hea
 	if err := m.checkManager(); err != nil {
 		return err
 	}
+	if _, err := m.apiStore.Get(ctx, clusterKey); err != nil { // the API answers before there is a store
+		return err
+	}
 	return gitops.HandleWebhook(ctx, store.Encrypt(m.store(), &m.secrets.Keyring), m.apiStore, name, header, body)
 }
 

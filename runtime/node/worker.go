@@ -207,7 +207,7 @@ func (w *worker) promote(ctx context.Context) error {
 // askManager is the error for people who ask a worker for what managers do.
 func (w *worker) askManager() error {
 	return fmt.Errorf("%w: node %s is a worker; what it does is decided at the managers\ntry: the same with --server %s and --keys DIR, or on that machine",
-		store.ErrForbidden, w.id.Name, strings.Join(w.uplink.Managers(), " or "))
+		store.ErrForbidden, w.id.Name, strings.Join(w.id.Identity().Managers, " or "))
 }
 
 // visible reports whether a worker shows an object to people. Of services it knows only the images, of other nodes only how to reach them.
