@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -145,6 +146,17 @@ func TestImageVolumes(t *testing.T) {
 	w.awaitNoOrphans()
 	apply(2)
 	hasRow("delete and apply", w.awaitTask("shop-db", "runs", ready))
+
+	// warrenctl 0.2 creates the service without the volumes of its image. Their data waits for the next task.
+	w.Ctl("delete", "-f", file)
+	w.awaitNoOrphans()
+	if out, errs, err := w.Run("", releasedClient(t, "0.2"), "apply", "-f", file); err != nil {
+		t.Fatalf("apply by 0.2: %v\n%s%s", err, out, errs)
+	}
+	db = w.awaitTask("shop-db", "runs", ready)
+	w.Await("why names the path", func() bool { return strings.Contains(w.try("why", "service/shop-db").out, "/data") })
+	apply(3)
+	hasRow("an apply by 0.2 and one by this release", w.awaitSuccessor(db))
 
 	const warning = "nothing is mounted at /data"
 	plain := filepath.Join(t.TempDir(), "plain.yaml")
