@@ -12,7 +12,7 @@ import (
 
 // Nobody is told that something is not there, or is given something else, that is there under this very name.
 func TestWordsFromElsewhereAreNotOurs(t *testing.T) {
-	app := (&program{}).newApp()
+	app := newApp(&program{})
 	ours := everyVerbAndFlag(app)
 	for verb := range verbHints {
 		if slices.Contains(commandNames(app.Commands), verb) || aliases[verb] != "" {
@@ -41,7 +41,7 @@ func TestWordsFromElsewhereAreNotOurs(t *testing.T) {
 
 // Every habit leads to a verb or a flag that there is.
 func TestHabitsLeadSomewhere(t *testing.T) {
-	app := (&program{}).newApp()
+	app := newApp(&program{})
 	for said, means := range aliases {
 		args := strings.Fields(strings.TrimPrefix(said, "* "))
 		if strings.HasPrefix(said, "* ") {
@@ -58,7 +58,7 @@ func TestHabitsLeadSomewhere(t *testing.T) {
 }
 
 func TestHabitsArranged(t *testing.T) {
-	app := (&program{}).newApp()
+	app := newApp(&program{})
 	app.Name = "warrenctl"
 	for line, want := range map[string]string{
 		"-o json get pods":                        "get -o=json -- pods",

@@ -17,7 +17,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/store"
 )
 
 func backupCommand(p *program) *cli.Command {
@@ -46,19 +45,11 @@ func backupCommand(p *program) *cli.Command {
 	}
 }
 
-// Functions of the node, which only the command warren has. It sets them.
-var (
-	// Recover runs warren recover with these arguments and returns its exit code.
-	Recover func(args []string) int
-	// StartStore creates a store with these objects in an empty directory and starts it once.
-	StartStore func(ctx context.Context, dir string, objects []meta.Object, revision store.Revision) error
-)
-
 func restoreBackup(p *program, c *cli.Context) error {
 	if c.Args().Len() != 1 {
 		return withHint(usagef("missing backup file"), "warrenctl backup restore FILE")
 	}
-	if Recover == nil {
+	if p.recoverNode == nil {
 		return withHint(usagef("this warrenctl does not include a node"), "warren recover --from FILE, on the machine that becomes the manager")
 	}
 	args := []string{"--from", c.Args().First(), "--data-dir", c.String("data-dir"), "--run-dir", c.String("run-dir")}
@@ -69,7 +60,7 @@ func restoreBackup(p *program, c *cli.Context) error {
 		args = append(args, "--force")
 	}
 	p.note("warren recover %s", strings.Join(args, " "))
-	if code := Recover(args); code != 0 {
+	if code := p.recoverNode(args); code != 0 {
 		return &exitError{code: code}
 	}
 	return nil
@@ -135,8 +126,8 @@ func verifyBackup(p *program, c *cli.Context) error {
 		return withDamageHint(err)
 	}
 	all, err := b.Decode(v1.Kinds)
-	if err == nil && StartStore != nil {
-		err = tryRestore(c.Context, b, all)
+	if err == nil && p.startStore != nil {
+		err = tryRestore(p, c.Context, b, all)
 	}
 	if err != nil {
 		return fmt.Errorf("backup verify %s: %w", path, err)
@@ -153,12 +144,12 @@ func withDamageHint(err error) error {
 }
 
 // tryRestore restores a backup into a temporary directory.
-func tryRestore(ctx context.Context, b *backup.Backup, all []meta.Object) error {
+func tryRestore(p *program, ctx context.Context, b *backup.Backup, all []meta.Object) error {
 	dir, err := os.MkdirTemp("", "warren-verify-")
 	if err != nil {
 		return err
 	}
-	return errors.Join(StartStore(ctx, filepath.Join(dir, "etcd"), all, b.Revision), os.RemoveAll(dir))
+	return errors.Join(p.startStore(ctx, filepath.Join(dir, "etcd"), all, b.Revision), os.RemoveAll(dir))
 }
 
 func printBackup(p *program, b *backup.Backup, all []meta.Object) {
@@ -177,7 +168,7 @@ func printBackup(p *program, b *backup.Backup, all []meta.Object) {
 		t = append(t, []string{k, fmt.Sprint(counts[k])})
 	}
 	t.print(p.out)
-	if StartStore == nil {
+	if p.startStore == nil {
 		p.printf("ok: everything can be read; to test a restore as well, run this on a node\n")
 		return
 	}

@@ -41,7 +41,7 @@ func confirmCommand(p *program) *cli.Command {
 			return modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
 				t := o.(*v1.Trial)
 				if t.Status.Phase != "" {
-					return "", &exitError{error: fmt.Errorf("trial/%s is over: %s", t.Metadata.Name, t.Status.Message), code: codeNegative}
+					return "", &exitError{err: fmt.Errorf("trial/%s is over: %s", t.Metadata.Name, t.Status.Message), code: codeNegative}
 				}
 				t.Spec.Decision = decision
 				return word, nil
@@ -60,7 +60,7 @@ func onlyOpenTrial(all []meta.Object) ([]meta.Key, error) {
 	}
 	switch len(open) {
 	case 0:
-		return nil, &exitError{error: errors.New("no change needs confirmation"), code: codeNegative, hint: "warrenctl get trials -o wide"}
+		return nil, &exitError{err: errors.New("no change needs confirmation"), code: codeNegative, hint: "warrenctl get trials -o wide"}
 	case 1:
 		return open, nil
 	}

@@ -216,6 +216,14 @@ func (p *program) renewCertificateNow(t endpoint, within time.Duration) {
 	})
 }
 
+// awaitRenewal waits for the renewal of the certificate, and reports whether one has begun.
+func (p *program) awaitRenewal() bool {
+	if p.renewal != nil {
+		<-p.renewal
+	}
+	return p.renewal != nil
+}
+
 // close closes the connection, if there is one.
 func (p *program) close() {
 	if p.renewal != nil {

@@ -34,7 +34,7 @@ func convertCommand(p *program) *cli.Command {
 				return usagef("unknown output %q; use yaml or json", form)
 			}
 			objects, err := readObjects(p, c)
-			if err == nil && p.compose.project == nil && p.compose.objects == nil {
+			if err == nil && !p.hasConverted() {
 				err = usagef("these are Warren manifests already; convert reads Compose files and Kubernetes manifests")
 			}
 			if err != nil {
@@ -125,3 +125,6 @@ func projectObjects(c *cli.Context, project *compose.Project) ([]meta.Object, er
 	}
 	return project.Objects, nil
 }
+
+// hasConverted reports whether the files that were read are Compose files or Kubernetes manifests.
+func (p *program) hasConverted() bool { return p.compose.project != nil || p.compose.objects != nil }

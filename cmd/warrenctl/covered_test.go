@@ -76,7 +76,7 @@ func TestEveryVerbAndFlagHasAScript(t *testing.T) {
 			usedBy(string(text), used)
 		}
 	}
-	for _, name := range everyVerbAndFlag((&program{}).newApp()) {
+	for _, name := range everyVerbAndFlag(newApp(&program{})) {
 		test := proven[name]
 		switch {
 		case used[name] && test != "":
@@ -158,7 +158,7 @@ func namesIn(words []string) []string {
 	for len(words) > 1 && (words[0] == "<" || words[0] == ">") {
 		words = words[2:]
 	}
-	app := (&program{}).newApp()
+	app := newApp(&program{})
 	l, err := parseArgs(app, words)
 	if err != nil || l.command == nil {
 		return nil

@@ -71,7 +71,7 @@ func runCreate(p *program, c *cli.Context, kind *meta.Kind) error {
 	o := newDataObject(kind, words[0], given.values)
 	var wrong meta.Problems
 	if o.Validate(&wrong); wrong.Err() != nil {
-		return &exitError{error: wrong.Err(), code: codeUsage}
+		return &exitError{err: wrong.Err(), code: codeUsage}
 	}
 	if kind == v1.SecretKind {
 		for _, key := range given.trailingNewline {

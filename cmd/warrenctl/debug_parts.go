@@ -70,7 +70,7 @@ func (v *reportCollector) addTaskLogs(ctx context.Context, all []meta.Object, pa
 
 func (v *reportCollector) versions() []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "warrenctl %s, %s, %s/%s\n", Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	fmt.Fprintf(&b, "warrenctl %s, %s, %s/%s\n", v.version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 	fmt.Fprintf(&b, "warren %s on node %s\ncluster %s, revision %d, leader %v\nasked at %s\n",
 		v.info.Version, v.info.Node, v.info.ClusterID, v.info.Revision, v.info.Leader, v.now().UTC().Format(time.RFC3339))
 	return b.Bytes()

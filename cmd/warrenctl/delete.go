@@ -182,7 +182,7 @@ func (w *deletionWaiter) wait(ctx context.Context, p *program, s *client.Store, 
 		return nil
 	case timedOut(ctx, timed, err):
 		left := commaList(slices.SortedFunc(maps.Keys(w.remaining), byKey), func(key meta.Key) string { return refName(key.Kind, key.Name) })
-		return &exitError{error: fmt.Errorf("not gone after %s: %s", most, left), code: codeTimeout}
+		return &exitError{err: fmt.Errorf("not gone after %s: %s", most, left), code: codeTimeout}
 	}
 	return err
 }

@@ -32,27 +32,27 @@ const (
 
 // exitError is an error with an exit code and an optional next step. Without an error it only sets the exit code.
 type exitError struct {
-	error
+	err  error
 	code int
 	hint string
 }
 
 func (e *exitError) Error() string {
-	if e.error == nil {
+	if e.err == nil {
 		return ""
 	}
-	return e.error.Error()
+	return e.err.Error()
 }
 
-func (e *exitError) Unwrap() error { return e.error }
+func (e *exitError) Unwrap() error { return e.err }
 
 func usagef(format string, args ...any) error {
-	return &exitError{error: fmt.Errorf(format, args...), code: codeUsage}
+	return &exitError{err: fmt.Errorf(format, args...), code: codeUsage}
 }
 
 // withHint adds the next step to an error.
 func withHint(err error, format string, args ...any) error {
-	e := &exitError{error: err, code: codeFailed, hint: fmt.Sprintf(format, args...)}
+	e := &exitError{err: err, code: codeFailed, hint: fmt.Sprintf(format, args...)}
 	if was := (*exitError)(nil); errors.As(err, &was) {
 		e.code = was.code
 	}
@@ -78,9 +78,9 @@ func (p *program) printError(err error) int {
 	if err == nil {
 		return codeOK
 	}
-	e := &exitError{error: err, code: codeFailed}
+	e := &exitError{err: err, code: codeFailed}
 	errors.As(err, &e)
-	if e.error == nil {
+	if e.err == nil {
 		return e.code
 	}
 	text, next, _ := strings.Cut(err.Error(), "\ntry: ") // errors of the server may contain one, too

@@ -64,7 +64,7 @@ func execCommand(p *program) *cli.Command {
 			code, err := runInTask(p, c.Context, s.Host, task, command)
 			switch {
 			case errors.Is(err, host.ErrNoCommand):
-				return &exitError{error: err, code: codeCommandNotFound, hint: shellHint(task, command.Args[0])}
+				return &exitError{err: err, code: codeCommandNotFound, hint: shellHint(task, command.Args[0])}
 			case err != nil:
 				return taskError(c.Context, s, task, err)
 			}

@@ -196,7 +196,7 @@ func gitopsDiff(p *program, c *cli.Context) error {
 	}, func() error { return done })
 	switch {
 	case timedOut(c.Context, timed, err):
-		return &exitError{error: fmt.Errorf("gitsource/%s %s: no result; is there a leader, and does the git server answer?", keys[0].Name, most.String()), code: codeTimeout,
+		return &exitError{err: fmt.Errorf("gitsource/%s %s: no result; is there a leader, and does the git server answer?", keys[0].Name, most.String()), code: codeTimeout,
 			hint: "warrenctl gitops status " + keys[0].Name}
 	case !errors.Is(err, errDone):
 		return err

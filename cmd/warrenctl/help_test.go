@@ -31,7 +31,7 @@ func commandsIn(text string) []string {
 			}
 			part, _, _ = strings.Cut(part, "   ")
 			verb, _, _ := strings.Cut(strings.TrimRight(part, ",. "), " ")
-			if slices.Contains(commandNames((&program{}).newApp().Commands), verb) || aliases[verb] != "" {
+			if slices.Contains(commandNames(newApp(&program{}).Commands), verb) || aliases[verb] != "" {
 				out = append(out, strings.TrimRight(part, ",. "))
 			}
 		}
@@ -84,7 +84,7 @@ var movesData = regexp.MustCompile(`^volume (import|export|adopt|reset|rm --kept
 // helps runs one command of a help text with the names of the demo cluster in it.
 func helps(ts *testscript.TestScript, _ bool, args []string) {
 	if movesData.MatchString(strings.Join(args, " ")) {
-		_, err := parseArgs((&program{}).newApp(), args)
+		_, err := parseArgs(newApp(&program{}), args)
 		ts.Check(err)
 		return
 	}
@@ -127,7 +127,7 @@ func helps(ts *testscript.TestScript, _ bool, args []string) {
 		in = testUnlockKey
 	}
 	p := &program{in: strings.NewReader(in), out: out, err: errs, now: func() time.Time { return noon }, getenv: environment}
-	code := p.run(ctx, append([]string{"--server", ts.Getenv("WARREN_SERVER")}, args...))
+	code := execute(p, ctx, append([]string{"--server", ts.Getenv("WARREN_SERVER")}, args...))
 	if interrupted := code == codeInterrupted && endless; code != codeOK && code != codeNegative && !interrupted {
 		ts.Fatalf("exit code %d", code)
 	}

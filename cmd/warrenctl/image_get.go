@@ -76,24 +76,28 @@ func getImages(p *program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	nodes, objects, err := imageNodes(c.Context, s)
-	if err != nil {
-		return err
-	}
 	if c.Bool("watch") {
-		w := &imageWatch{p: p, s: s, q: q, nodes: nodes, objects: objects}
-		return w.run(c.Context)
+		return watchImages(p, c.Context, s, q.noHeaders)
 	}
-	askNodes(c.Context, nodes, func(ctx context.Context, n *nodeImages) error { return n.fetch(ctx, s) })
-	if err := noteSilent(p, nodes); err != nil {
-		return err
-	}
-	chosen, err := chosenImages(c.Args().Slice(), mergeImages(nodes, objects))
+	chosen, err := findImages(p, c.Context, s, c.Args().Slice())
 	if err != nil {
 		return err
 	}
 	sortItems(q, chosen)
 	return printClusterImages(p, q, chosen)
+}
+
+// findImages asks all nodes for their images, and returns those that the arguments of get name.
+func findImages(p *program, ctx context.Context, s *client.Store, words []string) ([]clusterImage, error) {
+	nodes, objects, err := imageNodes(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	askNodes(ctx, nodes, func(ctx context.Context, n *nodeImages) error { return n.fetch(ctx, s) })
+	if err := noteSilent(p, nodes); err != nil {
+		return nil, err
+	}
+	return chosenImages(words, mergeImages(nodes, objects))
 }
 
 // imageNodes returns the nodes to ask for images, and the services and tasks that may need some. If nobody can say which nodes there are, it returns the

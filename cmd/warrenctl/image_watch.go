@@ -16,11 +16,11 @@ import (
 
 // imageWatch prints the images of all nodes, and then a line for each percent of progress and for each image that has arrived.
 type imageWatch struct {
-	p       *program
-	s       *client.Store
-	q       *query
-	nodes   []nodeImages
-	objects []meta.Object // that may need images
+	p         *program
+	s         *client.Store
+	noHeaders bool
+	nodes     []nodeImages
+	objects   []meta.Object // that may need images
 
 	said   map[string]string // the state of each image when it was last printed
 	known  map[string]bool   // names of pulls
@@ -32,6 +32,16 @@ type nodePulls struct {
 	node  int
 	pulls []host.Pull
 	err   error
+}
+
+// watchImages prints the images of all nodes, and then their changes until ctx ends.
+func watchImages(p *program, ctx context.Context, s *client.Store, noHeaders bool) error {
+	nodes, objects, err := imageNodes(ctx, s)
+	if err != nil {
+		return err
+	}
+	w := &imageWatch{p: p, s: s, noHeaders: noHeaders, nodes: nodes, objects: objects}
+	return w.run(ctx)
 }
 
 func (w *imageWatch) run(ctx context.Context) error {
@@ -136,8 +146,8 @@ func (w *imageWatch) print() {
 		}
 	}
 	t := clusterImageRows(w.p, changed, false)
-	if first {
-		t = w.q.withoutHead(append(table{clusterImageHead}, t...))
+	if first && !w.noHeaders {
+		t = append(table{clusterImageHead}, t...)
 	}
 	if len(t) > 0 {
 		w.widths = maxWidths(w.widths, t.widths())

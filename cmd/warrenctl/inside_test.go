@@ -18,6 +18,7 @@ import (
 
 // someInside are tasks that know a few commands. Their files lie in a folder of the script.
 type someInside struct {
+	echoPort
 	files string
 	asked int
 }
@@ -73,18 +74,6 @@ func (s *someInside) Exec(_ context.Context, task string, c host.Command) (int, 
 	return 0, fmt.Errorf("exec in %s: %w: %q: executable file not found in $PATH", task, host.ErrNoCommand, c.Args[0])
 }
 
-func (s *someInside) DialTask(_ context.Context, task string, port int) (net.Conn, error) {
-	if port != 80 {
-		return nil, fmt.Errorf("connect to %s port %d: connection refused", task, port)
-	}
-	here, there := net.Pipe()
-	go func() {
-		defer there.Close()
-		_, _ = io.CopyN(there, there, 5)
-	}()
-	return here, nil
-}
-
 func (s *someInside) ReadFiles(ctx context.Context, task, name string, to io.Writer) error {
 	root, err := os.OpenRoot(s.files)
 	if err != nil {
@@ -127,3 +116,21 @@ func (s *someInside) Usage(context.Context) (host.Usage, error) {
 			{Name: "web-1-1", Service: "web", Counters: counters(500*time.Millisecond, 10)},
 		}}, nil
 }
+
+// echoPort is the network of tasks that listen on port 80 only, where they send back five bytes.
+type echoPort struct{}
+
+// DialTask implements host.TaskExec.
+func (echoPort) DialTask(_ context.Context, task string, port int) (net.Conn, error) {
+	if port != 80 {
+		return nil, fmt.Errorf("connect to %s port %d: connection refused", task, port)
+	}
+	here, there := net.Pipe()
+	go func() {
+		defer there.Close()
+		_, _ = io.CopyN(there, there, 5)
+	}()
+	return here, nil
+}
+
+var _ host.TaskExec = (*someInside)(nil)

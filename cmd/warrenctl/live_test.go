@@ -37,6 +37,18 @@ func (x *text) Write(p []byte) (int, error) {
 	return x.b.Write(p)
 }
 
+// await waits until a text has been printed, and reports whether that happened soon.
+func (x *text) await(want string) bool {
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(soon); !strings.Contains(x.String(), want); <-tick.C {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
+}
+
 func (x *text) String() string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -98,7 +110,7 @@ func (n *live) run(terminal bool, args ...string) {
 	n.stop = stop
 	p := &program{in: strings.NewReader(""), out: &n.out, err: &n.err, now: func() time.Time { return noon }, getenv: os.Getenv, interactive: terminal}
 	args = append([]string{"--server", "unix://" + filepath.Join(n.dir, server.SocketName)}, args...)
-	go func() { n.code <- p.run(ctx, args) }()
+	go func() { n.code <- execute(p, ctx, args) }()
 }
 
 // exit waits for the end of warrenctl.
@@ -117,10 +129,8 @@ func (n *live) exit() int {
 // prints waits until warrenctl has printed a text.
 func (n *live) prints(to *text, want string) {
 	n.t.Helper()
-	for end := time.Now().Add(soon); !strings.Contains(to.String(), want); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			n.t.Fatalf("%q is not printed, but %q and %q", want, &n.out, &n.err)
-		}
+	if !to.await(want) {
+		n.t.Fatalf("%q is not printed, but %q and %q", want, &n.out, &n.err)
 	}
 }
 

@@ -91,7 +91,7 @@ func printUnlockKey(p *program, c *cli.Context, s *client.Store) error {
 	case err != nil:
 		return err
 	case !now.Auto:
-		return &exitError{error: errors.New("managers do not start locked, so there is no key to enter"), code: codeNegative, hint: "warrenctl cluster update --autolock"}
+		return &exitError{err: errors.New("managers do not start locked, so there is no key to enter"), code: codeNegative, hint: "warrenctl cluster update --autolock"}
 	case c.Bool("rotate"):
 		return replaceUnlockKey(p, c, s)
 	}
@@ -113,7 +113,7 @@ func unlockCluster(p *program, c *cli.Context) error {
 	}
 	all, err := s.Membership.Unlock(c.Context, client.UnlockParams{Text: key})
 	if errors.Is(err, store.ErrNotFound) {
-		return &exitError{error: errors.New("the cluster has no secrets yet, so nothing is locked"), code: codeNegative}
+		return &exitError{err: errors.New("the cluster has no secrets yet, so nothing is locked"), code: codeNegative}
 	}
 	if err != nil {
 		return err

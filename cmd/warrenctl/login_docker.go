@@ -44,8 +44,7 @@ func runDockerLogin(p *program, c *cli.Context, a clientFlags) error {
 			"warrenctl login HOST:PORT --token TOKEN --docker; or on a manager: sudo warrenctl --keys DATA_DIR/keys login --docker HOST:PORT")
 	}
 	if t.user != nil && t.user.RenewIn(time.Now()) <= 0 { // the password ends with the certificate
-		if _, err := p.dial(a); err == nil && p.renewal != nil {
-			<-p.renewal
+		if _, err := p.dial(a); err == nil && p.awaitRenewal() {
 			if t, err = p.resolveEndpoint(a); err != nil {
 				return err
 			}
@@ -74,10 +73,10 @@ func runDockerLogin(p *program, c *cli.Context, a clientFlags) error {
 	if err := tryRegistry(c.Context, l); err != nil {
 		return fmt.Errorf("log docker in to %s: %w", l.Server, err)
 	}
-	return p.writeDockerLogin(l, cert.NotAfter)
+	return writeDockerLogin(p, l, cert.NotAfter)
 }
 
-func (p *program) writeDockerLogin(l dockerconfig.Login, until time.Time) error {
+func writeDockerLogin(p *program, l dockerconfig.Login, until time.Time) error {
 	home, err := p.homeDir()
 	if err != nil {
 		return err

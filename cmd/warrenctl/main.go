@@ -16,12 +16,22 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store"
 )
 
 // Version is the version of the program, set by package main.
 var Version = "unknown"
+
+// Functions of the node, which only the command warren has. It sets them.
+var (
+	// Recover runs warren recover with these arguments and returns its exit code.
+	Recover func(args []string) int
+	// StartStore creates a store with these objects in an empty directory and starts it once.
+	StartStore func(ctx context.Context, dir string, objects []meta.Object, revision store.Revision) error
+)
 
 // DefaultServer is the socket of the local node.
 const DefaultServer = "unix:///run/warren/warren.sock"
@@ -34,7 +44,13 @@ type program struct {
 	getenv   func(string) string
 	// interactive is true if err is a terminal, where lines can be overwritten.
 	interactive bool
-	conn        *client.Store
+	// version is the version of warrenctl.
+	version string
+	// recoverNode runs warren recover, and startStore starts a store from a backup. Both are nil in a warrenctl without a node.
+	recoverNode func(args []string) int
+	startStore  func(ctx context.Context, dir string, objects []meta.Object, revision store.Revision) error
+	// conn is the connection, once it is made.
+	conn *client.Store
 	// globalFlags are the given flags of warrenctl itself.
 	globalFlags []string
 	// renewal is closed when the renewal of a certificate has finished.
@@ -46,6 +62,8 @@ type program struct {
 	pulls []host.Pull
 	// peers are the connections between nodes, for describe and get.
 	peers []host.PeerState
+	// output is out after guardOutput.
+	output *terminalWriter
 	// compose caches the Compose files in the arguments.
 	compose composeInput
 }
@@ -55,14 +73,15 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	p := &program{in: os.Stdin, out: stdout, err: stderr, now: time.Now, getenv: os.Getenv, interactive: isTerminal(stderr)}
-	return p.run(ctx, args)
+	return execute(p, ctx, args)
 }
 
-func (p *program) run(ctx context.Context, args []string) (code int) {
+// execute runs one command line and returns its exit code.
+func execute(p *program, ctx context.Context, args []string) (code int) {
 	defer p.recoverPanic(&code)
-	out := &terminalWriter{out: p.out, terminal: isTerminal(p.out)}
-	p.out = out
-	app := p.newApp()
+	p.version, p.recoverNode, p.startStore = Version, Recover, StartStore
+	p.guardOutput()
+	app := newApp(p)
 	if len(args) > 0 && args[0] == completeVerb {
 		return runComplete(p, ctx, app, args[1:])
 	}
@@ -77,10 +96,21 @@ func (p *program) run(ctx context.Context, args []string) (code int) {
 	default:
 		err = app.RunContext(ctx, line.args(app.Name))
 	}
+	return p.finish(ctx, err)
+}
+
+// guardOutput escapes what is printed on a terminal from now on, and lets finish notice a failed write.
+func (p *program) guardOutput() {
+	p.output = &terminalWriter{out: p.out, terminal: isTerminal(p.out)}
+	p.out = p.output
+}
+
+// finish closes the connection, prints the error of a verb and returns the exit code. guardOutput must have been called.
+func (p *program) finish(ctx context.Context, err error) int {
 	p.close()
-	out.flush()
-	if err == nil && out.err != nil {
-		err = fmt.Errorf("print: %w", out.err)
+	p.output.flush()
+	if err == nil && p.output.err != nil {
+		err = fmt.Errorf("print: %w", p.output.err)
 	}
 	if ctx.Err() != nil && err != nil && !hasNoMessage(err) {
 		return codeInterrupted
@@ -89,7 +119,7 @@ func (p *program) run(ctx context.Context, args []string) (code int) {
 }
 
 // newApp returns all commands in the order of the help.
-func (p *program) newApp() *cli.App {
+func newApp(p *program) *cli.App {
 	app := &cli.App{
 		Name:            "warrenctl",
 		Usage:           "manage a Warren cluster",
@@ -158,7 +188,7 @@ func (p *program) note(format string, args ...any) {
 // hasNoMessage reports whether an error only carries an exit code.
 func hasNoMessage(err error) bool {
 	var e *exitError
-	return errors.As(err, &e) && e.error == nil
+	return errors.As(err, &e) && e.err == nil
 }
 
 // refName returns a reference as users type it: service/web.

@@ -141,7 +141,7 @@ func verbs(t *testing.T, f func(t *testing.T, verb string, c *cli.Command, line 
 			t.Run(verb, func(t *testing.T) { f(t, verb, c, line) })
 		}
 	}
-	walk("", (&program{}).newApp().Commands)
+	walk("", newApp(&program{}).Commands)
 }
 
 // outcome is how a call of warrenctl ended.
@@ -156,7 +156,7 @@ func say(ctx context.Context, server string, args ...string) outcome {
 	p := &program{in: strings.NewReader(""), out: &out, err: &err, now: func() time.Time { return noon }, getenv: func(name string) string {
 		return map[string]string{"EDITOR": "true"}[name]
 	}}
-	code := p.run(ctx, append([]string{"--server", server}, args...))
+	code := execute(p, ctx, append([]string{"--server", server}, args...))
 	return outcome{code, out.String(), err.String()}
 }
 

@@ -170,7 +170,7 @@ func (d *drainWatcher) run(ctx context.Context, s *client.Store, most timeout) e
 		return err
 	}
 	err := fmt.Errorf("node/%s is not drained %s%s; it stays cordoned, and the drain continues", d.name, most, d.lastStatus())
-	return &exitError{error: err, code: codeTimeout, hint: fmt.Sprintf("warrenctl node uncordon %s to end the drain, or warrenctl node drain %s --force", d.name, d.name)}
+	return &exitError{err: err, code: codeTimeout, hint: fmt.Sprintf("warrenctl node uncordon %s to end the drain, or warrenctl node drain %s --force", d.name, d.name)}
 }
 
 // watch waits until the node is empty, and reports whether that happened in time.
@@ -214,9 +214,9 @@ func (d *drainWatcher) update(key meta.Key, o meta.Object) {
 func (d *drainWatcher) report() error {
 	switch {
 	case d.object == nil:
-		return &exitError{error: fmt.Errorf("node %q was deleted meanwhile", d.name), code: codeNegative}
+		return &exitError{err: fmt.Errorf("node %q was deleted meanwhile", d.name), code: codeNegative}
 	case d.object.Spec.Drain == "":
-		return &exitError{error: fmt.Errorf("somebody else ended the drain of node %q", d.name), code: codeNegative}
+		return &exitError{err: fmt.Errorf("somebody else ended the drain of node %q", d.name), code: codeNegative}
 	}
 	left := d.remaining()
 	if len(left) == 0 {

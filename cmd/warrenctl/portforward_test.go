@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,29 +21,52 @@ import (
 	"warren.io/warren/runtime/store/memstore"
 )
 
-// TestForward: a connection comes through and ends on both sides, a refused one is told of and cut, and at the end nothing
-// listens any more.
-func TestForward(t *testing.T) {
-	task := meta.New[v1.Task]("web-1-1")
-	task.Spec.Service = "web"
+// onlyPorts are tasks that can be dialed and nothing else.
+type onlyPorts struct{ host.TaskExec }
+
+func (onlyPorts) DialTask(ctx context.Context, task string, port int) (net.Conn, error) {
+	return echoPort{}.DialTask(ctx, task, port)
+}
+
+// serve returns a connection to a server that has these objects. Both end with the test.
+func serve(t *testing.T, objects ...meta.Object) *client.Store {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := server.New(server.Config{Store: store.Admit(memstore.New(task), v1.Kinds, time.Now), Kinds: v1.Kinds, Log: logr.Discard(), Hosts: fake.API{TaskExec: &someInside{}}})
+	s := server.New(server.Config{Store: store.Admit(memstore.New(objects...), v1.Kinds, time.Now), Kinds: v1.Kinds, Log: logr.Discard(),
+		Hosts: fake.API{TaskExec: onlyPorts{}}})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	conn, err := client.Dial(l.Addr().String(), client.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() {
+		_ = conn.Close()
+		if err := s.Shutdown(context.Background()); err != nil {
+			t.Error(err)
+		}
+		<-served
+	})
+	return conn
+}
+
+// TestForward: a connection comes through and ends on both sides, a refused one is told of and cut, and at the end nothing
+// listens any more.
+func TestForward(t *testing.T) {
+	task := meta.New[v1.Task]("web-1-1")
+	task.Spec.Service = "web"
+	conn := serve(t, task)
 	var out, errs text
 	ctx, cancel := context.WithCancel(t.Context())
 	f := &portForwarder{p: &program{out: &out, err: &errs}, s: conn, target: "web-1-1"}
 	ended := make(chan error, 1)
 	go func() { ended <- f.run(ctx, []portPair{{0, 80}, {0, 81}}) }()
-	n := &live{t: t}
-	n.prints(&out, "port 81\n")
+	if !out.await("port 81\n") {
+		t.Fatalf("printed only %q and %q", &out, &errs)
+	}
 	var places []string
 	for line := range strings.Lines(out.String()) {
 		place, _, _ := strings.Cut(line, " -> ")
@@ -67,7 +89,9 @@ func TestForward(t *testing.T) {
 	if got, err := say(places[1]); got != "" || err == nil {
 		t.Errorf("a port where nobody listens: %q %v", got, err)
 	}
-	n.prints(&errs, "port-forward: connect to web-1-1 port 81: connection refused\n")
+	if !errs.await("port-forward: connect to web-1-1 port 81: connection refused\n") {
+		t.Fatalf("printed only %q and %q", &out, &errs)
+	}
 	cancel()
 	if err := <-ended; err != context.Canceled {
 		t.Errorf("ended with %v", err)
@@ -75,26 +99,13 @@ func TestForward(t *testing.T) {
 	if _, err := say(places[0]); err == nil {
 		t.Error("somebody listens still")
 	}
-	_ = conn.Close()
-	if err := s.Shutdown(context.Background()); err != nil {
-		t.Error(err)
-	}
-	<-served
 }
-
-var _ host.TaskExec = (*someInside)(nil)
 
 // Who knows the port of the service need not know where its tasks listen.
 func TestForwardToTheServicesPort(t *testing.T) {
-	n := newLive(t, nil)
 	web := svc("web", 1, 1, 1, 1)
 	web.Spec.Ports = []v1.ServicePort{{Port: 80, TargetPort: 8080}, {Port: 9090, TargetPort: 80}, {Port: 443}, {Port: 81, TargetPort: 8081}}
-	n.put(web, task("web-1-1", "web", true))
-	conn, err := client.Dial("unix://"+filepath.Join(n.dir, server.SocketName), client.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	conn := serve(t, web, task("web-1-1", "web", true))
 	pairs := []portPair{{1, 80}, {2, 81}, {3, 443}, {4, 9090}, {5, 7}}
 	resolveTargetPorts(t.Context(), conn, "web-1-1", pairs)
 	if want := []portPair{{1, 80}, {2, 8081}, {3, 443}, {4, 80}, {5, 7}}; !slices.Equal(pairs, want) {

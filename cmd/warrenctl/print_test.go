@@ -72,7 +72,7 @@ func TestHelpIsTrue(t *testing.T) {
 			}
 		}
 		for _, c := range commandsIn(string(text)) {
-			if _, err := parseArgs((&program{}).newApp(), strings.Fields(c)); err != nil {
+			if _, err := parseArgs(newApp(&program{}), strings.Fields(c)); err != nil {
 				t.Errorf("help %s: warrenctl %s: %v", name, c, err)
 			}
 		}
@@ -86,7 +86,7 @@ func (full) Write([]byte) (int, error) { return 0, errors.New("no space left on 
 func TestOutputIsFull(t *testing.T) {
 	var stderr bytes.Buffer
 	p := &program{out: full{}, err: &stderr, now: time.Now}
-	if code := p.run(context.Background(), []string{"help"}); code != codeFailed || stderr.String() != "warrenctl: print: no space left on device\n" {
+	if code := execute(p, context.Background(), []string{"help"}); code != codeFailed || stderr.String() != "warrenctl: print: no space left on device\n" {
 		t.Errorf("exit code %d: %s", code, &stderr)
 	}
 }
@@ -104,7 +104,7 @@ func TestArrange(t *testing.T) {
 		"logs -f web --tail 5":                    "x logs -f --tail=5 -- web",
 		"scale service/web --replicas 3 --server": "error: flag --server needs a value",
 	} {
-		l, err := parseArgs((&program{}).newApp(), strings.Fields(in))
+		l, err := parseArgs(newApp(&program{}), strings.Fields(in))
 		got := ""
 		if err != nil {
 			got = "error: " + err.Error()
@@ -121,7 +121,7 @@ func FuzzArrange(f *testing.F) {
 	f.Add("get services -o json")
 	f.Add("- -- --- -= --= -f= image -- a")
 	f.Fuzz(func(t *testing.T, text string) {
-		l, err := parseArgs((&program{}).newApp(), strings.Fields(text))
+		l, err := parseArgs(newApp(&program{}), strings.Fields(text))
 		if (l == nil) == (err == nil) {
 			t.Fatalf("%v, %v", l, err)
 		}

@@ -102,7 +102,7 @@ func TestOwnMistake(t *testing.T) {
 	n.put(svc("web", 1, 1, 1, 1))
 	var out, err bytes.Buffer
 	p := &program{in: strings.NewReader(""), out: &out, err: &err, now: func() time.Time { panic("no\ntime") }, getenv: os.Getenv}
-	code := p.run(t.Context(), []string{"--server", "unix://" + filepath.Join(n.dir, server.SocketName), "get", "services"})
+	code := execute(p, t.Context(), []string{"--server", "unix://" + filepath.Join(n.dir, server.SocketName), "get", "services"})
 	want := "warrenctl: internal error at process_test.go:"
 	if lines := strings.Split(err.String(), "\n"); code != codeFailed || out.Len() > 0 || len(lines) != 3 || !strings.HasPrefix(lines[0], want) ||
 		!strings.HasSuffix(lines[0], ": no time") || !strings.HasPrefix(lines[1], "try: ") {

@@ -9,7 +9,7 @@ import (
 
 // Scripts that were written for the release go on working.
 func TestReleasedCommands(t *testing.T) {
-	app := (&program{}).newApp()
+	app := newApp(&program{})
 	s := release.Surface{"warrenctl": release.Flags(app.Flags)}
 	s.Commands("warrenctl ", app.Commands)
 	for name, code := range map[string]int{"done": codeOK, "failed": codeFailed, "usage": codeUsage, "no": codeNegative, "late": codeTimeout, "interrupted": codeInterrupted, "no command": codeCommandNotFound} {

@@ -144,7 +144,7 @@ func historyTable(s *v1.Service, all []*v1.Revision, now time.Time) table {
 func activeRollout(s *v1.Service) (*v1.Rollout, error) {
 	r := s.Status.Rollout
 	if r == nil || r.Phase == v1.RolloutComplete || r.Phase == v1.RolledBack || s.Status.ObservedGeneration < s.Metadata.Generation {
-		return nil, &exitError{error: fmt.Errorf("%s is not being updated", refName(s.Kind, s.Metadata.Name)), code: codeNegative, hint: "warrenctl rollout undo service/" + s.Metadata.Name}
+		return nil, &exitError{err: fmt.Errorf("%s is not being updated", refName(s.Kind, s.Metadata.Name)), code: codeNegative, hint: "warrenctl rollout undo service/" + s.Metadata.Name}
 	}
 	return r, nil
 }
@@ -156,7 +156,7 @@ func promoteRollout(c *cli.Context, s *v1.Service) (string, error) {
 	}
 	steps := len(s.Spec.EffectiveUpdate().Steps)
 	if r.Step >= steps {
-		return "", &exitError{error: fmt.Errorf("%s is not at a step of a canary update", refName(s.Kind, s.Metadata.Name)), code: codeNegative}
+		return "", &exitError{err: fmt.Errorf("%s is not at a step of a canary update", refName(s.Kind, s.Metadata.Name)), code: codeNegative}
 	}
 	next := r.Step + 1
 	if c.Bool("full") {

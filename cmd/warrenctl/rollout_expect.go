@@ -82,7 +82,7 @@ func (e *expectation) superseded(s *v1.Service, observed bool) error {
 		return nil
 	}
 	name := refName(s.Kind, s.Metadata.Name)
-	return &exitError{error: fmt.Errorf("%s: this revision was superseded: somebody else has changed %s meanwhile", name, by), code: codeNegative,
+	return &exitError{err: fmt.Errorf("%s: this revision was superseded: somebody else has changed %s meanwhile", name, by), code: codeNegative,
 		hint: "warrenctl rollout status " + name}
 }
 

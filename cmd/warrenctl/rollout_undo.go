@@ -89,7 +89,7 @@ func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func
 func findRevision(s *v1.Service, all []*v1.Revision, to int64) (*v1.Revision, error) {
 	list := "warrenctl rollout history service/" + s.Metadata.Name
 	if len(all) == 0 {
-		return nil, &exitError{error: errors.New(refName(s.Kind, s.Metadata.Name) + " has only one revision, so there is nothing to undo"), code: codeNegative}
+		return nil, &exitError{err: errors.New(refName(s.Kind, s.Metadata.Name) + " has only one revision, so there is nothing to undo"), code: codeNegative}
 	}
 	if r := s.Status.Rollout; to == 0 && r != nil && r.Phase == v1.RolledBack {
 		to = r.To

@@ -205,11 +205,11 @@ func (w *rolloutWaiter) failure(s *v1.Service) error {
 	}
 	if r := s.Status.Rollout; r != nil && r.Phase == v1.RolledBack {
 		err := fmt.Errorf("%s was rolled back to revision %d: %s", refName(s.Kind, s.Metadata.Name), r.To, sanitize(r.Message))
-		return &exitError{error: err, code: codeNegative, hint: "warrenctl why " + refName(s.Kind, s.Metadata.Name)}
+		return &exitError{err: err, code: codeNegative, hint: "warrenctl why " + refName(s.Kind, s.Metadata.Name)}
 	}
 	if r := s.Status.Rollout; r != nil && r.Failed {
 		err := fmt.Errorf("the update of %s has failed: %s", refName(s.Kind, s.Metadata.Name), sanitize(r.Message))
-		return &exitError{error: err, code: codeNegative, hint: "warrenctl why " + refName(s.Kind, s.Metadata.Name)}
+		return &exitError{err: err, code: codeNegative, hint: "warrenctl why " + refName(s.Kind, s.Metadata.Name)}
 	}
 	tasks := w.tasks[s.Metadata.Name]
 	for _, name := range meta.SortedKeys(tasks) {
@@ -218,7 +218,7 @@ func (w *rolloutWaiter) failure(s *v1.Service) error {
 		final := t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected
 		if final && !elsewhere && t.Spec.TemplateHash == s.Status.Image.Template && t.Metadata.Deleted.IsZero() {
 			err := fmt.Errorf("%s cannot become ready: %s: %s", refName(s.Kind, s.Metadata.Name), name, sanitize(notReadyReason(t)))
-			return &exitError{error: err, code: codeNegative, hint: "warrenctl why task/" + name}
+			return &exitError{err: err, code: codeNegative, hint: "warrenctl why task/" + name}
 		}
 	}
 	return nil
@@ -230,7 +230,7 @@ func (w *rolloutWaiter) report() error {
 	for _, key := range w.keys {
 		s := w.services[key]
 		if s == nil {
-			return &exitError{error: fmt.Errorf("wait for %s: it was deleted", refName(key.Kind, key.Name)), code: codeNegative}
+			return &exitError{err: fmt.Errorf("wait for %s: it was deleted", refName(key.Kind, key.Name)), code: codeNegative}
 		}
 		if err := w.expect.superseded(s, w.isObserved(s)); err != nil {
 			return err
@@ -326,7 +326,7 @@ func (w *rolloutWaiter) timeoutError(most timeout) error {
 	if err == nil {
 		err = fmt.Errorf("no answer within %s", most.limit)
 	}
-	return &exitError{error: err, code: codeTimeout, hint: next}
+	return &exitError{err: err, code: codeTimeout, hint: next}
 }
 
 // reasons returns the reasons given by the tasks of a service, without duplicates.

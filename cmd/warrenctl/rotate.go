@@ -13,10 +13,10 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-var (
-	clusterKey   = meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}
-	authorityKey = meta.Key{Kind: v1.AuthorityKind.Name, Name: v1.AuthorityName}
-)
+// clusterKey is the key of the only Cluster.
+var clusterKey = meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}
+
+var authorityKey = meta.Key{Kind: v1.AuthorityKind.Name, Name: v1.AuthorityName}
 
 // rotateCA requests a rotation, unless one is in progress, and shows its progress.
 func rotateCA(p *program, c *cli.Context, s *client.Store) error {
@@ -37,7 +37,7 @@ func rotateCA(p *program, c *cli.Context, s *client.Store) error {
 		case x.Status.Rotation != "":
 			want = a.Spec.Number
 		case c.Bool("finish"):
-			return "", &exitError{error: errors.New("there is no rotation to finish"), code: codeNegative, hint: "warrenctl cluster rotate-ca"}
+			return "", &exitError{err: errors.New("there is no rotation to finish"), code: codeNegative, hint: "warrenctl cluster rotate-ca"}
 		default:
 			x.Spec.Authority = want
 		}
@@ -116,7 +116,7 @@ func rotationStatus(c *v1.Cluster) string {
 // rotateKey requests a new key, unless that is in progress, and waits for it.
 func rotateKey(p *program, c *cli.Context, s *client.Store) error {
 	if _, err := s.Get(c.Context, authorityKey); errors.Is(err, store.ErrNotFound) {
-		return &exitError{error: errors.New("the cluster has no secrets yet; the first one gets a new key"), code: codeNegative}
+		return &exitError{err: errors.New("the cluster has no secrets yet; the first one gets a new key"), code: codeNegative}
 	} else if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func schemaFor(t *testing.T, kinds ...string) *jsonschema.Schema {
 	t.Helper()
 	var out, stderr bytes.Buffer
 	p := &program{out: &out, err: &stderr}
-	if code := p.run(context.Background(), append([]string{"schema"}, kinds...)); code != codeOK {
+	if code := execute(p, context.Background(), append([]string{"schema"}, kinds...)); code != codeOK {
 		t.Fatal(stderr.String())
 	}
 	doc, err := jsonschema.UnmarshalJSON(&out)

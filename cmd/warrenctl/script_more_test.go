@@ -36,7 +36,7 @@ func begins(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Defer(sitDown(p, ts, &r.out, true, true))
 	}
 	args = append([]string{"--server", ts.Getenv("WARREN_SERVER")}, args...)
-	go func() { r.code <- p.run(ctx, args) }()
+	go func() { r.code <- execute(p, ctx, args) }()
 	ts.Defer(stop)
 	ts.Value("node").(*node).running = r
 }

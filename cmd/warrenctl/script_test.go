@@ -186,7 +186,7 @@ func call(ts *testscript.TestScript, args []string, in []byte, stdout, stderr io
 	if ts.Getenv(inTerminal) != "" {
 		end = sitDown(p, ts, &out, in == nil, file == "")
 	}
-	code := p.run(context.Background(), args)
+	code := execute(p, context.Background(), args)
 	end()
 	if file != "" {
 		ts.Check(os.WriteFile(file, out.Bytes(), 0o600))

@@ -55,7 +55,7 @@ func createVolumeCommand(p *program) *cli.Command {
 			v.SetDefaults()
 			var wrong meta.Problems
 			if v.Validate(&wrong); wrong.Err() != nil {
-				return &exitError{error: wrong.Err(), code: codeUsage}
+				return &exitError{err: wrong.Err(), code: codeUsage}
 			}
 			done := "created (dry run)"
 			if !c.Bool("dry-run") {

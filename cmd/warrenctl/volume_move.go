@@ -120,7 +120,7 @@ func (m *moveWatcher) run(ctx context.Context, s *client.Store, most timeout) er
 		}
 	}, func() error {
 		if v == nil {
-			return &exitError{error: fmt.Errorf("volume %q was deleted meanwhile", m.volume), code: codeNegative}
+			return &exitError{err: fmt.Errorf("volume %q was deleted meanwhile", m.volume), code: codeNegative}
 		}
 		return m.report(v)
 	})
@@ -134,7 +134,7 @@ func (m *moveWatcher) run(ctx context.Context, s *client.Store, most timeout) er
 		m.noteSnapshots(ctx, s)
 		return nil
 	case timedOut(ctx, timed, err):
-		return &exitError{error: fmt.Errorf("volume/%s is not on node %s %s: %s; the move continues", m.volume, m.to, most, m.lastLine), code: codeTimeout, hint: "warrenctl describe volume/" + m.volume + ", or " + back + ", which cancels it"}
+		return &exitError{err: fmt.Errorf("volume/%s is not on node %s %s: %s; the move continues", m.volume, m.to, most, m.lastLine), code: codeTimeout, hint: "warrenctl describe volume/" + m.volume + ", or " + back + ", which cancels it"}
 	case ctx.Err() != nil:
 		m.p.note("the move continues; to cancel it: %s", back)
 	}
@@ -156,9 +156,9 @@ func (m *moveWatcher) noteSnapshots(ctx context.Context, s *client.Store) {
 func (m *moveWatcher) report(v *v1.Volume) error {
 	switch {
 	case m.operation != nil && m.operation.Status.Phase == v1.OperationFailed:
-		return &exitError{error: fmt.Errorf("volume %q does not move to node %s: %s", m.volume, m.to, m.operation.Status.Message), code: codeNegative}
+		return &exitError{err: fmt.Errorf("volume %q does not move to node %s: %s", m.volume, m.to, m.operation.Status.Message), code: codeNegative}
 	case m.operation == nil && v.Spec.Node != m.to:
-		return &exitError{error: fmt.Errorf("somebody else is moving volume %q to another node: %s", m.volume, v.Spec.Node), code: codeNegative}
+		return &exitError{err: fmt.Errorf("somebody else is moving volume %q to another node: %s", m.volume, v.Spec.Node), code: codeNegative}
 	case v.Status.Node == m.to && v.Status.Move.To == "":
 		return errDone
 	}

@@ -112,7 +112,7 @@ func replaceData(p *program, ctx context.Context, s *client.Store, most timeout,
 	defer cancel()
 	switch err := op.await(timed, hasSucceeded); {
 	case timedOut(ctx, timed, err):
-		return &exitError{error: fmt.Errorf("%s has not ended %s; it continues", op.ref(), most), code: codeTimeout, hint: "warrenctl why volume/" + spec.Volume}
+		return &exitError{err: fmt.Errorf("%s has not ended %s; it continues", op.ref(), most), code: codeTimeout, hint: "warrenctl why volume/" + spec.Volume}
 	case ctx.Err() != nil:
 		p.note("the operation continues: warrenctl get %s", op.ref())
 		return ctx.Err()

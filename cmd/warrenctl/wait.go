@@ -176,7 +176,7 @@ func (w *conditionWaiter) run(ctx context.Context, s *client.Store, most timeout
 	case errors.Is(err, errDone):
 		return nil
 	case timedOut(ctx, timed, err):
-		return &exitError{error: w.unmetError(" " + most.String()), code: codeTimeout, hint: w.whyHint()}
+		return &exitError{err: w.unmetError(" " + most.String()), code: codeTimeout, hint: w.whyHint()}
 	}
 	return err
 }
@@ -197,7 +197,7 @@ func (w *conditionWaiter) takeFirst(all []meta.Object, now bool) error {
 	}
 	err := w.check()
 	if err == nil && now {
-		return &exitError{error: w.unmetError(""), code: codeNegative, hint: w.whyHint()}
+		return &exitError{err: w.unmetError(""), code: codeNegative, hint: w.whyHint()}
 	}
 	return err
 }
@@ -210,7 +210,7 @@ func (w *conditionWaiter) check() error {
 		switch {
 		case w.done[key]:
 		case gone && !w.test.deleted:
-			return &exitError{error: fmt.Errorf("%s was deleted", refName(key.Kind, key.Name)), code: codeNegative}
+			return &exitError{err: fmt.Errorf("%s was deleted", refName(key.Kind, key.Name)), code: codeNegative}
 		case gone:
 			w.done[key] = true
 			w.p.printf("%s deleted\n", refName(key.Kind, key.Name))
