@@ -18,14 +18,6 @@ var aliases = map[string]string{
 	"cp -r": "", "cp -R": "", "cp --recursive": "",
 }
 
-// kindAliases maps kinds of Kubernetes to those of Warren.
-var kindAliases = map[string]string{
-	"pod": "tasks", "pods": "tasks", "po": "tasks", "container": "tasks", "containers": "tasks",
-	"deployment": "services", "deployments": "services", "deploy": "services", "daemonset": "services", "daemonsets": "services", "ds": "services",
-	"statefulset": "services", "statefulsets": "services", "sts": "services", "replicaset": "services", "replicasets": "services", "rs": "services",
-	"pv": "volumes", "pvc": "volumes", "persistentvolumes": "volumes", "persistentvolumeclaims": "volumes",
-}
-
 // serviceVerbs are the verbs that apply only to services, so a name without a kind means a service.
 var serviceVerbs = []string{"scale", "restart", "rollout"}
 

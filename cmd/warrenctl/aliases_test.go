@@ -8,11 +8,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 )
 
 // Nobody is told that something is not there, or is given something else, that is there under this very name.
 func TestWordsFromElsewhereAreNotOurs(t *testing.T) {
-	app := newApp(&program{})
+	app := newApp(&ctl.Program{})
 	ours := everyVerbAndFlag(app)
 	for verb := range verbHints {
 		if slices.Contains(commandNames(app.Commands), verb) || aliases[verb] != "" {
@@ -32,7 +34,7 @@ func TestWordsFromElsewhereAreNotOurs(t *testing.T) {
 			}
 		}
 	}
-	for word := range kindAliases {
+	for word := range resource.KindAliases {
 		if k, err := v1.Kinds.Find(word); err == nil {
 			t.Errorf("%s is the kind %s", word, k.Name)
 		}
@@ -41,7 +43,7 @@ func TestWordsFromElsewhereAreNotOurs(t *testing.T) {
 
 // Every habit leads to a verb or a flag that there is.
 func TestHabitsLeadSomewhere(t *testing.T) {
-	app := newApp(&program{})
+	app := newApp(&ctl.Program{})
 	for said, means := range aliases {
 		args := strings.Fields(strings.TrimPrefix(said, "* "))
 		if strings.HasPrefix(said, "* ") {
@@ -58,7 +60,7 @@ func TestHabitsLeadSomewhere(t *testing.T) {
 }
 
 func TestHabitsArranged(t *testing.T) {
-	app := newApp(&program{})
+	app := newApp(&ctl.Program{})
 	app.Name = "warrenctl"
 	for line, want := range map[string]string{
 		"-o json get pods":                        "get -o=json -- pods",

@@ -11,6 +11,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/cluster"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 )
 
 // commandLine is a parsed command line, in which flags may stand before and after names.
@@ -72,7 +75,8 @@ func parseArgs(app *cli.App, args []string) (*commandLine, error) {
 	case l.command == nil:
 		l.help = true
 	case !l.hasCommand() && !l.help:
-		return nil, withHint(usagef("%s needs one of %s", l.command.Name, strings.Join(commandNames(l.command.Subcommands), ", ")), "warrenctl %s --help", l.command.Name)
+		return nil, ctl.WithHint(ctl.Usagef("%s needs one of %s", l.command.Name, strings.Join(commandNames(l.command.Subcommands), ", ")),
+			"warrenctl %s --help", l.command.Name)
 	case l.target().ArgsUsage == "" && len(l.positional) > 0 && !l.help:
 		return nil, l.tooManyError()
 	case slices.Contains(serviceVerbs, l.command.Name):
@@ -120,13 +124,13 @@ func qualifyServices(words []string) []string {
 	if len(words) == 0 {
 		return nil
 	}
-	if kind, _, _ := strings.Cut(words[0], "="); !strings.Contains(kind, "/") && !isName(kind) {
+	if kind, _, _ := strings.Cut(words[0], "="); !strings.Contains(kind, "/") && !resource.IsName(kind) {
 		return words
 	}
 	out := slices.Clone(words)
 	for i, w := range out {
-		if name, _, _ := strings.Cut(w, "="); isName(name) {
-			out[i] = refName(v1.ServiceKind.Name, w)
+		if name, _, _ := strings.Cut(w, "="); resource.IsName(name) {
+			out[i] = ctl.RefName(v1.ServiceKind.Name, w)
 		}
 	}
 	return out
@@ -153,16 +157,17 @@ func (l *commandLine) path() string {
 
 // tooManyError reports an unexpected argument, and where it may belong.
 func (l *commandLine) tooManyError() error {
-	if l.subcommand != nil && l.subcommand.Name == unlockVerb {
-		return withHint(usagef("unexpected argument %q: pass the key on stdin or in a file, since other users can read arguments and shells store them", l.positional[0]), "warrenctl cluster unlock, which prompts for it")
+	if l.subcommand != nil && l.subcommand.Name == cluster.UnlockVerb {
+		return ctl.WithHint(ctl.Usagef("unexpected argument %q: pass the key on stdin or in a file, "+
+			"since other users can read arguments and shells store them", l.positional[0]), "warrenctl cluster unlock, which prompts for it")
 	}
-	err := usagef("unexpected argument %q: %s takes no names", l.positional[0], l.path())
+	err := ctl.Usagef("unexpected argument %q: %s takes no names", l.positional[0], l.path())
 	for _, f := range l.flagDefs() {
 		if slices.Contains(f.Names(), "for") {
-			return withHint(err, "warrenctl %s --for %s", l.path(), exampleRef(l.positional[0]))
+			return ctl.WithHint(err, "warrenctl %s --for %s", l.path(), resource.ExampleRef(l.positional[0]))
 		}
 	}
-	return withHint(err, "warrenctl %s --help", l.path())
+	return ctl.WithHint(err, "warrenctl %s --help", l.path())
 }
 
 // addWord adds a verb, a subcommand or a name.
@@ -170,7 +175,7 @@ func (l *commandLine) addWord(app *cli.App, word string) error {
 	var err error
 	switch {
 	case l.command == nil && verbHints[word] != "": // even if a verb is spelled similarly
-		err = withHint(usagef("unknown verb %q", word), "%s", verbHints[word])
+		err = ctl.WithHint(ctl.Usagef("unknown verb %q", word), "%s", verbHints[word])
 	case l.command == nil:
 		l.command, err = findCommand(app.Commands, word, "unknown verb %q")
 	case !l.hasCommand():
@@ -183,19 +188,19 @@ func (l *commandLine) addWord(app *cli.App, word string) error {
 
 func findCommand(all []*cli.Command, word, wrong string) (*cli.Command, error) {
 	for _, c := range all {
-		if c.HasName(word) || c.Name == kindAliases[strings.ToLower(word)] {
+		if c.HasName(word) || c.Name == resource.KindAliases[strings.ToLower(word)] {
 			return c, nil
 		}
 	}
-	err := usagef(wrong, word)
+	err := ctl.Usagef(wrong, word)
 	if near := meta.Suggest(strings.ToLower(word), commandNames(all)); near != "" {
-		return nil, usagef("%v; did you mean %q?", err, near)
+		return nil, ctl.Usagef("%v; did you mean %q?", err, near)
 	}
-	return nil, withHint(err, "%s", cmp.Or(verbHints[word], "warrenctl help"))
+	return nil, ctl.WithHint(err, "%s", cmp.Or(verbHints[word], "warrenctl help"))
 }
 
 func commandNames(all []*cli.Command) []string {
-	return collect(all, func(c *cli.Command) string { return c.Name })
+	return ctl.Collect(all, func(c *cli.Command) string { return c.Name })
 }
 
 // addFlag adds a flag, with its value from the following arguments if it needs one, and returns the rest.
@@ -221,7 +226,7 @@ func (l *commandLine) addFlag(app *cli.App, arg string, rest []string) ([]string
 	}
 	if !given && !isBoolFlag(f) {
 		if len(rest) == 0 {
-			return nil, usagef("flag %s needs a value", arg)
+			return nil, ctl.Usagef("flag %s needs a value", arg)
 		}
 		value, given, rest = rest[0], true, rest[1:]
 	}
@@ -332,14 +337,14 @@ func (l *commandLine) unknownFlagError(app *cli.App, arg string) error {
 	if path := l.path(); path != "" {
 		verb, help = " of "+path, "warrenctl "+path+" --help"
 	}
-	err := usagef("unknown flag %s%s", strings.SplitN(arg, "=", 2)[0], verb)
+	err := ctl.Usagef("unknown flag %s%s", strings.SplitN(arg, "=", 2)[0], verb)
 	if why := cmp.Or(verbFlagHints[l.path()+" "+name], flagHints[name]); why != "" {
-		return usagef("%v; %s", err, why)
+		return ctl.Usagef("%v; %s", err, why)
 	}
 	if near := meta.Suggest(name, all); near != "" && len(name) > 1 {
-		return usagef("%v; did you mean %q?", err, dashedFlag(near))
+		return ctl.Usagef("%v; did you mean %q?", err, dashedFlag(near))
 	}
-	return withHint(err, "%s", help)
+	return ctl.WithHint(err, "%s", help)
 }
 
 func dashedFlag(name string) string {
@@ -358,5 +363,5 @@ func flagValueError(_ *cli.Context, err error, _ bool) error {
 	if regexp.MustCompile(`--(timeout|interval|confirm)$`).MatchString(text) {
 		text += "; use 30s, 5m or 1h"
 	}
-	return usagef("%s", text)
+	return ctl.Usagef("%s", text)
 }

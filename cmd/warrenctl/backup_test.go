@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -25,7 +26,7 @@ func backupOf(mem *memstore.Store) func(context.Context, io.Writer) error {
 			return err
 		}
 		b := backup.Backup{Objects: all, Files: []backup.File{{Name: "ca.crt", Data: []byte("x")}, {Name: "admin.key", Data: []byte("y")}},
-			Header: backup.Header{Format: backup.Format, Warren: "0.1.0", Created: noon, Cluster: "X", Node: "n1", Revision: rev}}
+			Header: backup.Header{Format: backup.Format, Warren: "0.1.0", Created: ctltest.Noon, Cluster: "X", Node: "n1", Revision: rev}}
 		return b.Write(w)
 	}
 }

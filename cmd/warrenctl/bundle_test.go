@@ -21,6 +21,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	bundleverb "warren.io/warren/cmd/warrenctl/internal/bundle"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/pki"
@@ -126,7 +128,7 @@ func (s *someBundles) ApplyBundle(ctx context.Context, from io.Reader) (out serv
 				return out, err
 			}
 			for _, d := range docs {
-				out.Steps = append(out.Steps, refName(d.Object.Key().Kind, d.Object.Key().Name)+" created")
+				out.Steps = append(out.Steps, ctl.RefName(d.Object.Key().Kind, d.Object.Key().Name)+" created")
 			}
 		}
 		r.Images[0].Layers = append(r.Images[0].Layers, "sha256:"+f.SHA256)
@@ -172,14 +174,15 @@ func TestKeyOfAgent(t *testing.T) {
 			go func() { _ = agent.ServeAgent(ring, c) }()
 		}
 	}()
-	p := &program{getenv: func(string) string { return filepath.Join(dir, "agent") }}
-	if _, err := signingKey(p, filepath.Join(dir, "key.pub")); err == nil || !strings.Contains(err.Error(), "ssh-agent does not have the key anna@example.com") {
+	p := &ctl.Program{Getenv: func(string) string { return filepath.Join(dir, "agent") }}
+	if _, err := bundleverb.SigningKey(p, filepath.Join(dir, "key.pub")); err == nil ||
+		!strings.Contains(err.Error(), "ssh-agent does not have the key anna@example.com") {
 		t.Errorf("before it has the key: %v", err)
 	}
 	if err := ring.Add(agent.AddedKey{PrivateKey: private}); err != nil {
 		t.Fatal(err)
 	}
-	key, err := signingKey(p, filepath.Join(dir, "key.pub"))
+	key, err := bundleverb.SigningKey(p, filepath.Join(dir, "key.pub"))
 	if err != nil {
 		t.Fatal(err)
 	}

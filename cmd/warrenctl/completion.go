@@ -12,12 +12,17 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/contexts"
+	"warren.io/warren/cmd/warrenctl/internal/auth"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/get"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 )
 
 //go:embed completion/*
 var completionScripts embed.FS
 
-func completionCommand(p *program) *cli.Command {
+func completionCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "completion", Usage: "print a shell completion script", ArgsUsage: "bash|zsh|fish",
 		Description: "Names of resources are completed if the node answers quickly.\n\n" +
@@ -26,13 +31,13 @@ func completionCommand(p *program) *cli.Command {
 			"  fish   once:               warrenctl completion fish > ~/.config/fish/completions/warrenctl.fish",
 		Action: func(c *cli.Context) error {
 			if c.Args().Len() != 1 {
-				return withHint(usagef("missing shell"), "warrenctl completion bash")
+				return ctl.WithHint(ctl.Usagef("missing shell"), "warrenctl completion bash")
 			}
 			text, err := completionScripts.ReadFile("completion/" + c.Args().First())
 			if err != nil {
-				return usagef("unsupported shell %q; use bash, zsh or fish", c.Args().First())
+				return ctl.Usagef("unsupported shell %q; use bash, zsh or fish", c.Args().First())
 			}
-			p.printf("%s", text)
+			p.Printf("%s", text)
 			return nil
 		},
 	}
@@ -45,35 +50,36 @@ const completeVerb = "__complete"
 var completeTimeout = 500 * time.Millisecond
 
 // runComplete prints the possible completions of the last word, one per line. It ignores all errors.
-func runComplete(p *program, ctx context.Context, app *cli.App, words []string) int {
+func runComplete(p *ctl.Program, ctx context.Context, app *cli.App, words []string) int {
 	if len(words) == 0 {
 		words = []string{""}
 	}
 	ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 	defer cancel()
 	t := &completion{p: p, ctx: ctx, app: app, word: words[len(words)-1]}
-	for name, to := range map[string]*string{"WARREN_SERVER": &t.server, "WARREN_KEYS": &t.keys, "WARREN_CONTEXT": &t.context, "WARREN_CONFIG": &t.config} {
-		*to = p.getenv(name)
+	for name, to := range map[string]*string{"WARREN_SERVER": &t.Server, "WARREN_KEYS": &t.Keys, "WARREN_CONTEXT": &t.Context,
+		"WARREN_CONFIG": &t.Config} {
+		*to = p.Getenv(name)
 	}
 	t.parse(words[:len(words)-1])
 	before := t.splitFlagValue()
 	for _, c := range t.candidates() {
 		if strings.HasPrefix(c, t.word) {
-			p.printf("%s%s\n", before, c)
+			p.Printf("%s%s\n", before, c)
 		}
 	}
-	if p.conn != nil {
-		_ = p.conn.Close()
+	if p.Conn != nil {
+		_ = p.Conn.Close()
 	}
-	return codeOK
+	return ctl.CodeOK
 }
 
 // completion is an unfinished command line.
 type completion struct {
-	p   *program
+	p   *ctl.Program
 	ctx context.Context
 	app *cli.App
-	clientFlags
+	ctl.ClientFlags
 	line commandLine
 	flag cli.Flag // the flag whose value comes next
 	word string   // the word to complete
@@ -126,13 +132,13 @@ func (t *completion) splitFlagValue() string {
 func (t *completion) setFlag(f cli.Flag, value string) {
 	switch f.Names()[0] {
 	case "server":
-		t.server, t.clientFlags.serverSet = value, true
+		t.Server, t.ClientFlags.ServerSet = value, true
 	case "keys":
-		t.keys = value
+		t.Keys = value
 	case "context":
-		t.context = value
+		t.Context = value
 	case "config":
-		t.config = value
+		t.Config = value
 	}
 }
 
@@ -172,7 +178,7 @@ func (t *completion) flagValues(flag string) []string {
 	case flag == "for":
 		return t.kindSlashNames(v1.ServiceKind, v1.TaskKind, v1.NodeKind)
 	case flag == "role":
-		return tokenRoles()
+		return auth.TokenRoles()
 	case flag == "context":
 		return t.contextNames()
 	case flag == "set":
@@ -196,7 +202,7 @@ func (t *completion) arguments() []string {
 	switch t.verbName() {
 	case "get":
 		if first {
-			return append(t.kindsOrNames(), allKinds, "images")
+			return append(t.kindsOrNames(), resource.AllKinds, "images")
 		}
 		return t.kindsOrNames()
 	case "describe", "delete", "wait", "label", "annotate":
@@ -214,7 +220,7 @@ func (t *completion) arguments() []string {
 	case "explain":
 		return t.explainPaths()
 	case "schema":
-		return kindPlurals()
+		return resource.KindPlurals()
 	case "completion":
 		return []string{"bash", "zsh", "fish"}
 	case "help":
@@ -223,23 +229,19 @@ func (t *completion) arguments() []string {
 	return nil
 }
 
-func kindPlurals() []string {
-	return collect(v1.Kinds, func(k *meta.Kind) string { return k.Plural })
-}
-
 // kindsOrNames returns kinds, then names of the given kind; or names after KIND/.
 func (t *completion) kindsOrNames() []string {
 	if word, _, slash := strings.Cut(t.word, "/"); slash {
-		k, err := kindOf(word)
+		k, err := resource.KindOf(word)
 		if err != nil {
 			return nil
 		}
 		return t.kindSlashNames(k)
 	}
 	if len(t.line.positional) == 0 || strings.Contains(t.line.positional[0], "/") {
-		return kindPlurals()
+		return resource.KindPlurals()
 	}
-	k, err := kindOf(t.line.positional[0])
+	k, err := resource.KindOf(t.line.positional[0])
 	if err != nil {
 		return nil
 	}
@@ -251,8 +253,8 @@ func (t *completion) kindSlashNames(kinds ...*meta.Kind) []string {
 	word, _, begun := strings.Cut(t.word, "/")
 	var out []string
 	for _, k := range kinds {
-		prefix := refName(k.Name, "")
-		if written, err := kindOf(word); begun && written == k && err == nil {
+		prefix := ctl.RefName(k.Name, "")
+		if written, err := resource.KindOf(word); begun && written == k && err == nil {
 			prefix = word + "/"
 		}
 		for _, name := range t.objectNames(k) {
@@ -264,7 +266,7 @@ func (t *completion) kindSlashNames(kinds ...*meta.Kind) []string {
 
 // list returns the objects of a kind, if the node answers in time.
 func (t *completion) list(k *meta.Kind) []meta.Object {
-	s, err := t.p.dial(t.clientFlags)
+	s, err := t.p.Dial(t.ClientFlags)
 	if err != nil {
 		return nil
 	}
@@ -272,18 +274,18 @@ func (t *completion) list(k *meta.Kind) []meta.Object {
 	if err != nil {
 		return nil
 	}
-	return sortedByKind(k, all)
+	return printer.SortedByKind(k, all)
 }
 
 func (t *completion) objectNames(k *meta.Kind) []string {
-	return collect(t.list(k), func(o meta.Object) string { return o.Meta().Name })
+	return ctl.Collect(t.list(k), func(o meta.Object) string { return o.Meta().Name })
 }
 
 // setNames returns the names of all sets.
 func (t *completion) setNames() []string {
 	seen := map[string]bool{}
 	for _, o := range t.list(v1.ServiceKind) {
-		if set := setLabel(o); set != "" {
+		if set := resource.SetLabel(o); set != "" {
 			seen[set] = true
 		}
 	}
@@ -296,7 +298,7 @@ func (t *completion) explainPaths() []string {
 	if dot {
 		return t.fieldPaths(kind, "")
 	}
-	return collect(v1.Kinds, func(k *meta.Kind) string { return strings.ToLower(k.Name) })
+	return ctl.Collect(v1.Kinds, func(k *meta.Kind) string { return strings.ToLower(k.Name) })
 }
 
 // fieldPaths returns the fields one level below the typed path, with a trailing dot if they have fields of their own.
@@ -305,13 +307,13 @@ func (t *completion) fieldPaths(kind, before string) []string {
 	if word == "" && len(t.line.positional) > 0 {
 		word, _, _ = strings.Cut(t.line.positional[0], "/")
 	}
-	k, err := kindOf(word)
+	k, err := resource.KindOf(word)
 	if err != nil {
 		return nil
 	}
 	path := t.word[:strings.LastIndex(t.word, ".")+1]
 	inner := strings.TrimPrefix(strings.TrimPrefix(path, kind), ".")
-	f, _, err := findField(strings.TrimSuffix(k.Name+"."+inner, "."))
+	f, _, err := get.FindField(strings.TrimSuffix(k.Name+"."+inner, "."))
 	if err != nil {
 		return nil
 	}
@@ -333,10 +335,10 @@ func (t *completion) fieldPaths(kind, before string) []string {
 
 // contextNames returns the names of all contexts.
 func (t *completion) contextNames() []string {
-	path, err := t.p.configPath(t.clientFlags)
+	path, err := t.p.ConfigPath(t.ClientFlags)
 	if err != nil {
 		return nil
 	}
 	cfg, _ := contexts.Load(path)
-	return collect(cfg.Contexts, func(x contexts.Context) string { return x.Name })
+	return ctl.Collect(cfg.Contexts, func(x contexts.Context) string { return x.Name })
 }

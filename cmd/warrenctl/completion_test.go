@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/server"
 )
 
@@ -15,7 +16,7 @@ import (
 const asMain = "WARRENCTL_TEST_MAIN"
 
 func TestMain(m *testing.M) {
-	completeTimeout = soon // machines that run tests are busy
+	completeTimeout = ctltest.Soon // machines that run tests are busy
 	if os.Getenv(asMain) != "" {
 		os.Exit(Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
@@ -29,7 +30,8 @@ func TestBashCompletes(t *testing.T) {
 		t.Skip("there is no bash")
 	}
 	n := newLive(t, nil)
-	n.put(svc("web", 1, 1, 1, 1), task("web-1-1", "web", true), task("web-1-2", "web", true), task("other-1-1", "other", true))
+	n.put(ctltest.Service("web", 1, 1, 1, 1), ctltest.Task("web-1-1", "web", true), ctltest.Task("web-1-2", "web", true),
+		ctltest.Task("other-1-1", "other", true))
 	dir := t.TempDir()
 	self := fmt.Sprintf("#!/bin/sh\n%s=1 exec %s \"$@\"\n", asMain, os.Args[0])
 	if err := os.WriteFile(filepath.Join(dir, "warrenctl"), []byte(self), 0o755); err != nil {

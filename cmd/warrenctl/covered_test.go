@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 )
 
 // proven are the verbs and flags that no script can use, and the test that shows what each of them does instead.
@@ -76,7 +78,7 @@ func TestEveryVerbAndFlagHasAScript(t *testing.T) {
 			usedBy(string(text), used)
 		}
 	}
-	for _, name := range everyVerbAndFlag(newApp(&program{})) {
+	for _, name := range everyVerbAndFlag(newApp(&ctl.Program{})) {
 		test := proven[name]
 		switch {
 		case used[name] && test != "":
@@ -158,7 +160,7 @@ func namesIn(words []string) []string {
 	for len(words) > 1 && (words[0] == "<" || words[0] == ">") {
 		words = words[2:]
 	}
-	app := newApp(&program{})
+	app := newApp(&ctl.Program{})
 	l, err := parseArgs(app, words)
 	if err != nil || l.command == nil {
 		return nil

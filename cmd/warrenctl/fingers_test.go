@@ -13,6 +13,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 )
 
 // inTerminal is set in scripts whose commands are typed in a terminal.
@@ -46,7 +48,7 @@ const hungUp = "\x00"
 
 // sitDown gives a warrenctl a terminal for its errors, and its input and output too if they go nowhere else. What is shown there is
 // written to a buffer; all of it when end returns.
-func sitDown(p *program, ts *testscript.TestScript, to io.Writer, in, out bool) (end func()) {
+func sitDown(p *ctl.Program, ts *testscript.TestScript, to io.Writer, in, out bool) (end func()) {
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	ts.Check(err)
 	n, err := unix.IoctlGetUint32(int(master.Fd()), unix.TIOCGPTN)
@@ -55,14 +57,14 @@ func sitDown(p *program, ts *testscript.TestScript, to io.Writer, in, out bool) 
 	tty, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
 	ts.Check(err)
 	if in {
-		p.in = tty
+		p.In = tty
 	}
 	if out {
-		p.out = tty
+		p.Out = tty
 	} else {
 		to = io.Discard
 	}
-	p.err, p.interactive = tty, true
+	p.Err, p.Interactive = tty, true
 	shown := make(chan struct{})
 	go func() {
 		defer close(shown)

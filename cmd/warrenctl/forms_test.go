@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -43,7 +45,7 @@ func TestEveryKindInEveryForm(t *testing.T) {
 	must := func(args ...string) string {
 		t.Helper()
 		o := say(t.Context(), at, args...)
-		if o.code != codeOK || o.out == "" || o.err != "" {
+		if o.code != ctl.CodeOK || o.out == "" || o.err != "" {
 			t.Fatalf("%q: %+v", args, o)
 		}
 		return o.out
@@ -81,7 +83,7 @@ func TestEveryKindInEveryForm(t *testing.T) {
 		must("explain", strings.ToLower(k.Name))
 		must("schema", k.Plural)
 	}
-	if text := must("get", "all"); strings.Count(text, "NAME ") != len(listedKinds()) {
+	if text := must("get", "all"); strings.Count(text, "NAME ") != len(resource.ListedKinds()) {
 		t.Errorf("get all: %s", text)
 	}
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 )
 
 //go:embed help/*.md
 var topics embed.FS
 
-func helpCommand(p *program) *cli.Command {
+func helpCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "help", Usage: "show help for a verb or topic", ArgsUsage: "[VERB [VERB]|TOPIC]",
 		Action: func(c *cli.Context) error {
@@ -32,7 +33,7 @@ func helpCommand(p *program) *cli.Command {
 				}
 				return printUsage(p, c.App, l)
 			case verb != nil && guide: // such as cluster
-				p.printf("%s\n", text)
+				p.Printf("%s\n", text)
 				return printUsage(p, c.App, &commandLine{command: verb})
 			case verb != nil:
 				return printUsage(p, c.App, &commandLine{command: verb})
@@ -42,9 +43,9 @@ func helpCommand(p *program) *cli.Command {
 	}
 }
 
-func printTopic(p *program, app *cli.App, name string) error {
+func printTopic(p *ctl.Program, app *cli.App, name string) error {
 	if text, ok := Topic(name); ok {
-		p.printf("%s", text)
+		p.Printf("%s", text)
 		return nil
 	}
 	if l, err := parseArgs(app, []string{name, "--help"}); err == nil && l.command != nil { // an alias
@@ -52,9 +53,9 @@ func printTopic(p *program, app *cli.App, name string) error {
 	}
 	all := append(topicNames(), commandNames(app.Commands)...)
 	if near := meta.Suggest(name, all); near != "" {
-		return usagef("no help on %q; did you mean %q?", name, near)
+		return ctl.Usagef("no help on %q; did you mean %q?", name, near)
 	}
-	return usagef("no help on %q; topics and verbs: %s", name, strings.Join(all, ", "))
+	return ctl.Usagef("no help on %q; topics and verbs: %s", name, strings.Join(all, ", "))
 }
 
 // Topic returns the text of a help topic.
@@ -65,7 +66,7 @@ func Topic(name string) (string, bool) {
 
 func topicNames() []string {
 	entries, _ := topics.ReadDir("help") // cannot fail: it is embedded
-	return collect(entries, func(e fs.DirEntry) string { return strings.TrimSuffix(e.Name(), ".md") })
+	return ctl.Collect(entries, func(e fs.DirEntry) string { return strings.TrimSuffix(e.Name(), ".md") })
 }
 
 // The templates of the help. They set the widths of columns themselves, so that all lists line up.
@@ -108,7 +109,7 @@ type helpPage struct {
 }
 
 // printUsage prints the help for a command, or for all.
-func printUsage(p *program, app *cli.App, l *commandLine) error {
+func printUsage(p *ctl.Program, app *cli.App, l *commandLine) error {
 	page, template := helpPage{App: app}, commandHelp
 	switch {
 	case l.command == nil:
@@ -119,7 +120,7 @@ func printUsage(p *program, app *cli.App, l *commandLine) error {
 		_, guide := Topic(l.command.Name)
 		page.Command, page.Name, page.SeeTopic = l.command, l.command.Name, guide && l.help
 	}
-	cli.HelpPrinterCustom(p.out, template, page, map[string]any{"topics": topicNames, "flag": describeFlag})
+	cli.HelpPrinterCustom(p.Out, template, page, map[string]any{"topics": topicNames, "flag": describeFlag})
 	return nil
 }
 
@@ -132,5 +133,5 @@ func describeFlag(f cli.DocGenerationFlag) string {
 	if v := strings.TrimSuffix(strings.Trim(f.GetDefaultText(), `"`), "0s"); f.TakesValue() && v != "" && v != "-1" {
 		text += fmt.Sprintf(" (default %s)", v)
 	}
-	return fmt.Sprintf("%-20s %s", commaList(f.Names(), dashedFlag), text)
+	return fmt.Sprintf("%-20s %s", ctl.CommaList(f.Names(), dashedFlag), text)
 }

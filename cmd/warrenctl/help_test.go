@@ -16,6 +16,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/cluster"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -31,7 +34,7 @@ func commandsIn(text string) []string {
 			}
 			part, _, _ = strings.Cut(part, "   ")
 			verb, _, _ := strings.Cut(strings.TrimRight(part, ",. "), " ")
-			if slices.Contains(commandNames(newApp(&program{}).Commands), verb) || aliases[verb] != "" {
+			if slices.Contains(commandNames(newApp(&ctl.Program{}).Commands), verb) || aliases[verb] != "" {
 				out = append(out, strings.TrimRight(part, ",. "))
 			}
 		}
@@ -84,7 +87,7 @@ var movesData = regexp.MustCompile(`^volume (import|export|adopt|reset|rm --kept
 // helps runs one command of a help text with the names of the demo cluster in it.
 func helps(ts *testscript.TestScript, _ bool, args []string) {
 	if movesData.MatchString(strings.Join(args, " ")) {
-		_, err := parseArgs(newApp(&program{}), args)
+		_, err := parseArgs(newApp(&ctl.Program{}), args)
 		ts.Check(err)
 		return
 	}
@@ -123,12 +126,12 @@ func helps(ts *testscript.TestScript, _ bool, args []string) {
 		return ts.Getenv(name)
 	}
 	in := "archive"
-	if slices.Contains(args, unlockVerb) {
+	if slices.Contains(args, cluster.UnlockVerb) {
 		in = testUnlockKey
 	}
-	p := &program{in: strings.NewReader(in), out: out, err: errs, now: func() time.Time { return noon }, getenv: environment}
+	p := &ctl.Program{In: strings.NewReader(in), Out: out, Err: errs, Now: func() time.Time { return ctltest.Noon }, Getenv: environment}
 	code := execute(p, ctx, append([]string{"--server", ts.Getenv("WARREN_SERVER")}, args...))
-	if interrupted := code == codeInterrupted && endless; code != codeOK && code != codeNegative && !interrupted {
+	if interrupted := code == ctl.CodeInterrupted && endless; code != ctl.CodeOK && code != ctl.CodeNegative && !interrupted {
 		ts.Fatalf("exit code %d", code)
 	}
 }

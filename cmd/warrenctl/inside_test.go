@@ -5,20 +5,21 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/treetar"
 )
 
 // someInside are tasks that know a few commands. Their files lie in a folder of the script.
 type someInside struct {
-	echoPort
+	ctltest.EchoPort
 	files string
 	asked int
 }
@@ -96,7 +97,7 @@ func (s *someInside) WriteFiles(_ context.Context, task, name, base string, from
 		return err
 	}
 	defer root.Close()
-	dir, file, err := treetar.Target(strings.TrimPrefix(name, "/"), base, func(p string) bool { return isDir(filepath.Join(s.files, p)) })
+	dir, file, err := treetar.Target(strings.TrimPrefix(name, "/"), base, func(p string) bool { return ctl.IsDir(filepath.Join(s.files, p)) })
 	if err != nil {
 		return err
 	}
@@ -110,27 +111,11 @@ func (s *someInside) Usage(context.Context) (host.Usage, error) {
 	counters := func(busy time.Duration, memory int64) host.Counters {
 		return host.Counters{CPU: time.Duration(n) * busy, Memory: memory << 20, MemoryLimit: 64 << 20, Received: n << 10, Sent: n << 11, Read: n << 20, Wrote: 0, Pids: 5}
 	}
-	return host.Usage{Node: "n1", Time: noon.Add(time.Duration(n) * time.Second), Cores: 4, DiskSize: 100 << 30, DiskUsed: 25 << 30,
+	return host.Usage{Node: "n1", Time: ctltest.Noon.Add(time.Duration(n) * time.Second), Cores: 4, DiskSize: 100 << 30, DiskUsed: 25 << 30,
 		Total: counters(2*time.Second, 1024), Tasks: []host.TaskUsage{
 			{Name: "api-1-1", Service: "api", Counters: counters(20*time.Millisecond, 30)},
 			{Name: "web-1-1", Service: "web", Counters: counters(500*time.Millisecond, 10)},
 		}}, nil
-}
-
-// echoPort is the network of tasks that listen on port 80 only, where they send back five bytes.
-type echoPort struct{}
-
-// DialTask implements host.TaskExec.
-func (echoPort) DialTask(_ context.Context, task string, port int) (net.Conn, error) {
-	if port != 80 {
-		return nil, fmt.Errorf("connect to %s port %d: connection refused", task, port)
-	}
-	here, there := net.Pipe()
-	go func() {
-		defer there.Close()
-		_, _ = io.CopyN(there, there, 5)
-	}()
-	return here, nil
 }
 
 var _ host.TaskExec = (*someInside)(nil)

@@ -8,6 +8,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/manifest"
 )
@@ -32,7 +34,7 @@ func (n *live) stored(name string) *v1.Service {
 // A restart is done when tasks of the new version run, and not while the status is that of before.
 func TestRestartWaits(t *testing.T) {
 	n := newLive(t, nil)
-	web := svc("web", 1, 1, 1, 1)
+	web := ctltest.Service("web", 1, 1, 1, 1)
 	web.Status.Image.Template = "old"
 	n.put(web)
 	n.run(false, "restart", "service/web", "--wait")
@@ -46,7 +48,7 @@ func TestRestartWaits(t *testing.T) {
 	n.prints(&n.err, "service/web: 1 of 1 ready, 0 updated\n")
 	web.Status.Updated = 1
 	n.put(web)
-	if code := n.exit(); code != codeOK || n.out.String() != "service/web restarting\n" {
+	if code := n.exit(); code != ctl.CodeOK || n.out.String() != "service/web restarting\n" {
 		t.Errorf("exit code %d: %s%s", code, &n.out, &n.err)
 	}
 }
@@ -54,22 +56,22 @@ func TestRestartWaits(t *testing.T) {
 // Waiting ends at once when it is of no use: a task was given up.
 func TestWaitIsHopeless(t *testing.T) {
 	n := newLive(t, nil)
-	web := svc("web", 1, 1, 1, 0)
+	web := ctltest.Service("web", 1, 1, 1, 0)
 	web.Status.Image.Template = "old"
 	n.put(web)
 	n.run(false, "restart", "service/web", "--wait")
 	n.prints(&n.err, "waiting for the cluster")
 	web = n.stored("web")
 	web.Status.Image.Template = "new"
-	mistaken := of(web, task("web-1-1", "web", false))
+	mistaken := of(web, ctltest.Task("web-1-1", "web", false))
 	mistaken.Status = v1.TaskStatus{Phase: v1.TaskRejected, Reason: host.ReasonPlatformMismatch} // goes to another machine
 	n.put(web, mistaken)
 	n.prints(&n.err, "1 PlatformMismatch")
-	failed := of(web, task("web-1-2", "web", false))
+	failed := of(web, ctltest.Task("web-1-2", "web", false))
 	failed.Status = v1.TaskStatus{Phase: v1.TaskFailed, Reason: "MaxAttempts", Message: "failed 3 times in a row"}
 	n.put(failed)
 	want := "warrenctl: service/web cannot become ready: web-1-2: failed 3 times in a row\ntry: warrenctl why task/web-1-2\n"
-	if code := n.exit(); code != codeNegative || !strings.HasSuffix(n.err.String(), want) {
+	if code := n.exit(); code != ctl.CodeNegative || !strings.HasSuffix(n.err.String(), want) {
 		t.Errorf("exit code %d: %s", code, &n.err)
 	}
 }
@@ -77,7 +79,7 @@ func TestWaitIsHopeless(t *testing.T) {
 // A task that has done its work is no reason to wait.
 func TestWaitForAJob(t *testing.T) {
 	n := newLive(t, nil)
-	job := svc("job", 1, 1, 1, 0)
+	job := ctltest.Service("job", 1, 1, 1, 0)
 	job.Status.Image.Template = "old"
 	n.put(job)
 	n.run(false, "restart", "service/job", "--wait")
@@ -85,10 +87,10 @@ func TestWaitForAJob(t *testing.T) {
 	job = n.stored("job")
 	job.Status.Image.Template = "new"
 	n.put(job)
-	done := of(job, task("job-1-1", "job", false))
+	done := of(job, ctltest.Task("job-1-1", "job", false))
 	done.Status.Phase = v1.TaskComplete
 	n.put(done)
-	if code := n.exit(); code != codeOK {
+	if code := n.exit(); code != ctl.CodeOK {
 		t.Errorf("exit code %d: %s", code, &n.err)
 	}
 }
@@ -96,11 +98,11 @@ func TestWaitForAJob(t *testing.T) {
 // wait goes on over a restart of the node, and ends when what it waits for is gone.
 func TestWaitGoesOn(t *testing.T) {
 	n := newLive(t, nil)
-	web := svc("web", 2, 1, 1, 1)
+	web := ctltest.Service("web", 2, 1, 1, 1)
 	web.Status.Conditions = meta.Conditions{{Type: v1.ConditionAvailable, Status: meta.True}}
-	good := svc("good", 1, 1, 1, 1)
+	good := ctltest.Service("good", 1, 1, 1, 1)
 	good.Status.Conditions = web.Status.Conditions
-	n.put(web, good, svc("api", 1, 1, 1, 0))
+	n.put(web, good, ctltest.Service("api", 1, 1, 1, 0))
 	n.run(false, "wait", "service/web", "service/api", "service/good", "--for", "condition=Available")
 	n.prints(&n.out, "service/good condition met\n")
 	n.down()
@@ -110,7 +112,7 @@ func TestWaitGoesOn(t *testing.T) {
 	n.up()
 	n.prints(&n.out, "service/web condition met\n")
 	n.remove("Service", "api")
-	if code := n.exit(); code != codeNegative || !strings.HasSuffix(n.err.String(), "warrenctl: service/api was deleted\n") {
+	if code := n.exit(); code != ctl.CodeNegative || !strings.HasSuffix(n.err.String(), "warrenctl: service/api was deleted\n") {
 		t.Errorf("exit code %d: %s", code, &n.err)
 	}
 }
@@ -118,15 +120,15 @@ func TestWaitGoesOn(t *testing.T) {
 // A deleted service is gone when its tasks are; those of another service of that name are not waited for.
 func TestDeleteWaits(t *testing.T) {
 	n := newLive(t, nil)
-	n.put(svc("web", 1, 1, 1, 1))
+	n.put(ctltest.Service("web", 1, 1, 1, 1))
 	web := n.stored("web")
-	n.put(of(web, task("web-1-1", "web", true)))
+	n.put(of(web, ctltest.Task("web-1-1", "web", true)))
 	n.run(false, "delete", "service/web", "--wait")
 	n.prints(&n.out, "service/web deleted\n")
-	n.put(svc("web", 1, 0, 1, 0))
-	n.put(of(n.stored("web"), task("web-1-2", "web", true)))
+	n.put(ctltest.Service("web", 1, 0, 1, 0))
+	n.put(of(n.stored("web"), ctltest.Task("web-1-2", "web", true)))
 	n.remove("Task", "web-1-1")
-	if code := n.exit(); code != codeOK {
+	if code := n.exit(); code != ctl.CodeOK {
 		t.Errorf("exit code %d: %s", code, &n.err)
 	}
 }
@@ -139,10 +141,10 @@ func TestEditAmongOthers(t *testing.T) {
 	t.Setenv("EDITOR", "touch "+dir+"/open; until [ -e "+dir+"/go ]; do sleep 0.01; done; sed -i 's/a:1/a:2/'")
 	open, goOn := filepath.Join(dir, "open"), filepath.Join(dir, "go")
 	for _, other := range []bool{false, true} {
-		n.put(svc("web", 1, 1, 2, 0))
+		n.put(ctltest.Service("web", 1, 1, 2, 0))
 		n.run(false, "edit", "service/web")
 		n.appears(open)
-		web := svc("web", 1, 1, 2, 1)
+		web := ctltest.Service("web", 1, 1, 2, 1)
 		if other {
 			web.Spec.Args = []string{"-v"}
 		}
@@ -152,9 +154,10 @@ func TestEditAmongOthers(t *testing.T) {
 		}
 		code, image := n.exit(), n.stored("web").Spec.Image
 		switch {
-		case !other && (code != codeOK || image != "a:2"):
+		case !other && (code != ctl.CodeOK || image != "a:2"):
 			t.Errorf("exit code %d, image %s: %s", code, image, &n.err)
-		case other && (code != codeFailed || image != "a:1" || !strings.Contains(n.err.String(), "service/web was changed by somebody else meanwhile")):
+		case other && (code != ctl.CodeFailed || image != "a:1" ||
+			!strings.Contains(n.err.String(), "service/web was changed by somebody else meanwhile")):
 			t.Errorf("exit code %d, image %s: %s", code, image, &n.err)
 		}
 		_, _ = os.Remove(open), os.Remove(goOn)
@@ -166,18 +169,18 @@ func TestApplyWaitsForThePruned(t *testing.T) {
 	n := newLive(t, nil)
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"web", "old"} {
-		s := svc(name, 1, 1, 1, 1)
+		s := ctltest.Service(name, 1, 1, 1, 1)
 		s.Metadata.Labels = map[string]string{manifest.SetLabel: "shop"}
 		n.put(s)
 	}
-	n.put(of(n.stored("old"), task("old-1-1", "old", true)))
+	n.put(of(n.stored("old"), ctltest.Task("old-1-1", "old", true)))
 	if err := os.WriteFile("web.yaml", []byte("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: 'a:1'}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	n.run(false, "apply", "-f", "web.yaml", "--set", "shop", "--prune", "--wait")
 	n.prints(&n.err, "service/web: 1 of 1 ready\n")
 	n.remove("Task", "old-1-1")
-	if code := n.exit(); code != codeOK || n.out.String() != "service/web unchanged\nservice/old deleted\n" {
+	if code := n.exit(); code != ctl.CodeOK || n.out.String() != "service/web unchanged\nservice/old deleted\n" {
 		t.Errorf("exit code %d: %s%s", code, &n.out, &n.err)
 	}
 }

@@ -1,7 +1,6 @@
 package warrenctl
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -15,45 +14,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
-
-// soon is how long a test waits for what should happen at once.
-const soon = 20 * time.Second
-
-// text is what a running warrenctl has printed so far.
-type text struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (x *text) Write(p []byte) (int, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.b.Write(p)
-}
-
-// await waits until a text has been printed, and reports whether that happened soon.
-func (x *text) await(want string) bool {
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(soon); !strings.Contains(x.String(), want); <-tick.C {
-		if time.Now().After(end) {
-			return false
-		}
-	}
-	return true
-}
-
-func (x *text) String() string {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.b.String()
-}
 
 // live is a node that can go away and come back, and a warrenctl that goes on meanwhile.
 type live struct {
@@ -62,7 +30,7 @@ type live struct {
 	mem      *memstore.Store
 	logs     host.Logs
 	server   *server.Server
-	out, err text
+	out, err ctltest.Text
 	stop     context.CancelFunc
 	code     chan int
 }
@@ -97,7 +65,7 @@ func (n *live) up() {
 }
 
 func (n *live) down() {
-	ctx, cancel := context.WithTimeout(context.Background(), soon)
+	ctx, cancel := context.WithTimeout(context.Background(), ctltest.Soon)
 	defer cancel()
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.t.Errorf("shut down: %v", err)
@@ -108,7 +76,8 @@ func (n *live) down() {
 func (n *live) run(terminal bool, args ...string) {
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop = stop
-	p := &program{in: strings.NewReader(""), out: &n.out, err: &n.err, now: func() time.Time { return noon }, getenv: os.Getenv, interactive: terminal}
+	p := &ctl.Program{In: strings.NewReader(""), Out: &n.out, Err: &n.err, Now: func() time.Time { return ctltest.Noon }, Getenv: os.Getenv,
+		Interactive: terminal}
 	args = append([]string{"--server", "unix://" + filepath.Join(n.dir, server.SocketName)}, args...)
 	go func() { n.code <- execute(p, ctx, args) }()
 }
@@ -120,16 +89,16 @@ func (n *live) exit() int {
 	select {
 	case code := <-n.code:
 		return code
-	case <-time.After(soon):
+	case <-time.After(ctltest.Soon):
 		n.t.Fatalf("does not end; printed %q and %q", &n.out, &n.err)
 		return -1
 	}
 }
 
 // prints waits until warrenctl has printed a text.
-func (n *live) prints(to *text, want string) {
+func (n *live) prints(to *ctltest.Text, want string) {
 	n.t.Helper()
-	if !to.await(want) {
+	if !to.Await(want) {
 		n.t.Fatalf("%q is not printed, but %q and %q", want, &n.out, &n.err)
 	}
 }
@@ -137,7 +106,7 @@ func (n *live) prints(to *text, want string) {
 // appears waits until a file is there.
 func (n *live) appears(file string) {
 	n.t.Helper()
-	for end := time.Now().Add(soon); ; time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(ctltest.Soon); ; time.Sleep(2 * time.Millisecond) {
 		if _, err := os.Stat(file); err == nil {
 			return
 		}
@@ -163,44 +132,23 @@ func (n *live) remove(kind, name string) {
 	}
 }
 
-func svc(name string, generation, observed int64, desired, ready int) *v1.Service {
-	s := meta.New[v1.Service](name)
-	s.Spec.Image = "a:1"
-	s.SetDefaults()
-	*s.Spec.Replicas = desired
-	s.Metadata.Created, s.Metadata.Generation = noon, generation
-	s.Status = v1.ServiceStatus{ObservedGeneration: observed, Desired: desired, Tasks: desired, Updated: desired, Ready: ready}
-	return s
-}
-
-func task(name, service string, started bool) *v1.Task {
-	x := meta.New[v1.Task](name)
-	x.Spec.Service, x.Spec.Image = service, "a:1"
-	x.Metadata.Created = noon
-	x.Status.Phase = v1.TaskPreparing
-	if started {
-		x.Status.Phase, x.Status.Ready, x.Status.StartedAt = v1.TaskRunning, true, noon
-	}
-	return x
-}
-
 func TestWatchGoesOn(t *testing.T) {
 	n := newLive(t, nil)
-	n.put(svc("web", 1, 1, 2, 0), svc("old", 1, 1, 1, 1))
+	n.put(ctltest.Service("web", 1, 1, 2, 0), ctltest.Service("old", 1, 1, 1, 1))
 	n.run(false, "get", "services", "-w")
 	n.prints(&n.out, "web         Replicated   0/2")
-	n.put(svc("web", 1, 1, 2, 1))
+	n.put(ctltest.Service("web", 1, 1, 2, 1))
 	n.prints(&n.out, "web         Replicated   1/2")
 
 	n.down()
 	n.prints(&n.err, "waiting for it")
-	n.put(svc("web", 1, 1, 2, 2)) // happens while nobody is connected
+	n.put(ctltest.Service("web", 1, 1, 2, 2)) // happens while nobody is connected
 	n.remove("Service", "old")
 	n.mem.Compact()
 	n.up()
 	n.prints(&n.out, "web         Replicated   2/2")
 	n.prints(&n.out, "old         Deleted")
-	n.put(svc("new", 1, 1, 1, 0))
+	n.put(ctltest.Service("new", 1, 1, 1, 0))
 	n.prints(&n.out, "new         Replicated   0/1")
 
 	want := "NAME        MODE         READY       UPDATED     PORTS       IMAGE       AGE\n" +
@@ -214,7 +162,7 @@ func TestWatchGoesOn(t *testing.T) {
 		t.Errorf("printed\n%s\nwant\n%s", got, want)
 	}
 	n.stop()
-	if code := n.exit(); code != codeInterrupted {
+	if code := n.exit(); code != ctl.CodeInterrupted {
 		t.Errorf("exit code %d after an interrupt", code)
 	}
 }
@@ -227,16 +175,16 @@ func TestApplyWaits(t *testing.T) {
 	}
 	n.run(false, "apply", "-f", "web.yaml", "--wait")
 	n.prints(&n.err, "service/web: waiting for the cluster\n")
-	n.put(svc("web", 1, 1, 2, 0))
+	n.put(ctltest.Service("web", 1, 1, 2, 0))
 	n.prints(&n.err, "service/web: 0 of 2 ready\n")
-	n.put(task("web-1-1", "web", false), task("other-1-1", "other", false))
+	n.put(ctltest.Task("web-1-1", "web", false), ctltest.Task("other-1-1", "other", false))
 	n.prints(&n.err, "service/web: 0 of 2 ready, 1 Preparing\n")
-	n.put(task("web-1-1", "web", true))
+	n.put(ctltest.Task("web-1-1", "web", true))
 	n.down()
 	n.prints(&n.err, "waiting for it")
 	n.up()
-	n.put(svc("web", 1, 1, 2, 2))
-	if code := n.exit(); code != codeOK {
+	n.put(ctltest.Service("web", 1, 1, 2, 2))
+	if code := n.exit(); code != ctl.CodeOK {
 		t.Errorf("exit code %d: %s", code, &n.err)
 	}
 	if got := n.out.String(); got != "service/web created\n" {
@@ -255,60 +203,19 @@ func TestApplyWaitsForWhatLasts(t *testing.T) {
 	n.run(false, "apply", "-f", "web.yaml", "--wait", "--timeout", "1h")
 	n.prints(&n.err, "service/web: waiting for the cluster\n")
 	web := func(ready int) *v1.Service {
-		s := svc("web", 1, 1, 1, ready)
+		s := ctltest.Service("web", 1, 1, 1, ready)
 		s.Spec.Update = n.stored("web").Spec.Update
 		return s
 	}
-	n.put(task("web-1-1", "web", true), web(1)) // which would have to run for longer than the test takes
+	n.put(ctltest.Task("web-1-1", "web", true), web(1)) // which would have to run for longer than the test takes
 	n.prints(&n.err, "service/web: 1 of 1 ready\n")
-	n.put(task("web-1-1", "web", false), web(0))
+	n.put(ctltest.Task("web-1-1", "web", false), web(0))
 	n.prints(&n.err, "service/web: 0 of 1 ready, 1 Preparing\n")
 	began, last := time.Now(), web(1)
 	last.Spec.Update.MinHealthyTime = new(meta.Duration(500 * time.Millisecond))
-	n.put(task("web-1-1", "web", true), last)
-	if code := n.exit(); code != codeOK || time.Since(began) < 500*time.Millisecond {
+	n.put(ctltest.Task("web-1-1", "web", true), last)
+	if code := n.exit(); code != ctl.CodeOK || time.Since(began) < 500*time.Millisecond {
 		t.Errorf("exit code %d after %s: %s", code, time.Since(began), &n.err)
-	}
-}
-
-// How long tasks have been up, and what they know before their service does.
-func TestWaitsForTasksThatStayUp(t *testing.T) {
-	web, runs := svc("web", 1, 1, 1, 1), task("web-1-1", "web", true)
-	p := &program{now: func() time.Time { return noon.Add(4 * time.Second) }}
-	begin := func(change func(*v1.Task)) *rolloutWaiter {
-		w := newRolloutWaiter(p, []meta.Key{web.Key()})
-		w.update(web.Key(), web)
-		x := runs.Clone().(*v1.Task)
-		change(x)
-		w.update(x.Key(), x)
-		w.listed = true
-		return w
-	}
-	same := func(*v1.Task) {}
-	w := begin(same)
-	if left := w.remainingTrial(web); !w.isSettled(web) || left > minUptime-4*time.Second || left < minUptime/2 {
-		t.Errorf("a task that runs for 4 s has to do so for %s more; settled: %t", left, w.isSettled(web))
-	}
-	again := runs.Clone().(*v1.Task)
-	again.Status.StartedAt = noon.Add(-time.Hour) // by a clock that is wrong
-	if w.update(again.Key(), again); w.remainingTrial(web) < minUptime/2 {
-		t.Error("a process that began before our eyes counts from when its node says")
-	}
-	if w = begin(func(x *v1.Task) { x.Status.StartedAt = noon.Add(-time.Hour) }); w.remainingTrial(web) > 0 {
-		t.Error("what has been running for an hour is waited for")
-	}
-	crashed := runs.Clone().(*v1.Task)
-	crashed.Status.Ready = false
-	if w.update(crashed.Key(), crashed); w.isSettled(web) {
-		t.Error("a task that has just ended is settled, since its service has not heard of it")
-	}
-	for _, phase := range []v1.TaskPhase{v1.TaskFailed, v1.TaskRejected} {
-		if begin(func(x *v1.Task) { x.Status.Phase, x.Status.Ready = phase, false }).isSettled(web) {
-			t.Errorf("a task that is %s is settled", phase)
-		}
-	}
-	if begin(func(x *v1.Task) { x.Status.Failures = 1 }).isSettled(web) {
-		t.Error("a task that crashes again and again is settled")
 	}
 }
 
@@ -320,10 +227,10 @@ func TestApplyWaitsOnATerminal(t *testing.T) {
 	}
 	n.run(true, "apply", "-f", "web.yaml", "--wait")
 	n.prints(&n.err, "waiting for the cluster")
-	n.put(svc("web", 1, 1, 2, 1))
+	n.put(ctltest.Service("web", 1, 1, 2, 1))
 	n.prints(&n.err, "\x1b[1A\r\x1b[Kservice/web: 1 of 2 ready\n")
 	n.remove("Service", "web")
-	if code := n.exit(); code != codeNegative || !strings.Contains(n.err.String(), "warrenctl: wait for service/web: it was deleted") {
+	if code := n.exit(); code != ctl.CodeNegative || !strings.Contains(n.err.String(), "warrenctl: wait for service/web: it was deleted") {
 		t.Errorf("exit code %d: %s", code, &n.err)
 	}
 }
@@ -335,7 +242,7 @@ func TestEventsWatch(t *testing.T) {
 	for i, about := range []string{"other", "web"} {
 		e := meta.New[v1.Event](fmt.Sprintf("e%d", i))
 		e.Spec = v1.EventSpec{About: meta.Key{Kind: "Service", Name: about}, Type: v1.EventNormal, Reason: "Told"}
-		e.Status = v1.EventStatus{Count: 1, Last: noon, Message: "about " + about}
+		e.Status = v1.EventStatus{Count: 1, Last: ctltest.Noon, Message: "about " + about}
 		n.put(e)
 	}
 	n.prints(&n.out, "about web")
@@ -369,7 +276,7 @@ func (g *growing) ReadLogs(ctx context.Context, name string, o host.LogOptions, 
 				return nil
 			}
 			g.mu.Lock()
-			l := host.LogLine{Time: noon.Add(time.Duration(len(g.past)) * time.Second), Text: name + " " + text}
+			l := host.LogLine{Time: ctltest.Noon.Add(time.Duration(len(g.past)) * time.Second), Text: name + " " + text}
 			g.past = append(g.past, l)
 			g.mu.Unlock()
 			if err := emit(l); err != nil {
@@ -384,9 +291,9 @@ func (g *growing) ReadLogs(ctx context.Context, name string, o host.LogOptions, 
 func TestLogsFollow(t *testing.T) {
 	g := &growing{lines: make(chan string)}
 	n := newLive(t, g)
-	n.put(svc("web", 1, 1, 1, 0), task("web-1-1", "web", false))
+	n.put(ctltest.Service("web", 1, 1, 1, 0), ctltest.Task("web-1-1", "web", false))
 	n.run(false, "logs", "-f", "service/web")
-	n.put(task("web-1-1", "web", true)) // starts only now
+	n.put(ctltest.Task("web-1-1", "web", true)) // starts only now
 	g.lines <- "one"
 	n.prints(&n.out, "web-1-1 | web-1-1 one\n")
 	n.down()
@@ -401,13 +308,13 @@ func TestLogsFollow(t *testing.T) {
 func TestLogsFollowEndsWithTheTask(t *testing.T) {
 	g := &growing{lines: make(chan string)}
 	n := newLive(t, g)
-	n.put(task("web-1-1", "web", true))
+	n.put(ctltest.Task("web-1-1", "web", true))
 	n.run(false, "logs", "-f", "web-1-1")
 	g.lines <- "one"
 	n.prints(&n.out, "web-1-1 one\n")
 	close(g.lines)
 	n.remove("Task", "web-1-1")
-	if code := n.exit(); code != codeOK {
+	if code := n.exit(); code != ctl.CodeOK {
 		t.Errorf("exit code %d: %s", code, &n.err)
 	}
 }

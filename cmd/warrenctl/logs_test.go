@@ -1,10 +1,8 @@
 package warrenctl
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +10,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
+	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -20,7 +21,7 @@ func (n *live) tasks(names ...string) {
 	n.t.Helper()
 	for _, name := range names {
 		x := meta.New[v1.Task](name)
-		x.Spec.Service, x.Status.StartedAt = "web", noon
+		x.Spec.Service, x.Status.StartedAt = "web", ctltest.Noon
 		if _, err := n.mem.Commit(n.t.Context(), store.Op{Verb: store.Put, Key: x.Key(), Object: x, Guard: store.Any}); err != nil {
 			n.t.Fatal(err)
 		}
@@ -32,7 +33,7 @@ type stuckLogs struct{}
 
 func (stuckLogs) ReadLogs(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error {
 	for i := range 3 {
-		if err := emit(host.LogLine{Time: noon.Add(time.Duration(i) * time.Second), Text: fmt.Sprintf("line %d", i)}); err != nil {
+		if err := emit(host.LogLine{Time: ctltest.Noon.Add(time.Duration(i) * time.Second), Text: fmt.Sprintf("line %d", i)}); err != nil {
 			return err
 		}
 		if task == "web-2" {
@@ -45,9 +46,9 @@ func (stuckLogs) ReadLogs(ctx context.Context, task string, o host.LogOptions, e
 
 // TestSilentTask: one that does not answer is one line, and the rest is printed.
 func TestSilentTask(t *testing.T) {
-	was := silenceTimeout
-	t.Cleanup(func() { silenceTimeout = was })
-	silenceTimeout = 2 * time.Second
+	was := tasks.SilenceTimeout
+	t.Cleanup(func() { tasks.SilenceTimeout = was })
+	tasks.SilenceTimeout = 2 * time.Second
 	n := newLive(t, stuckLogs{})
 	n.tasks("web-1", "web-2")
 	n.run(false, "logs", "web-1", "web-2")
@@ -64,9 +65,9 @@ func TestSilentTask(t *testing.T) {
 
 // TestSilentTasks: many that do not answer, as on a machine that was cut off, hold up no longer than one.
 func TestSilentTasks(t *testing.T) {
-	was := silenceTimeout
-	t.Cleanup(func() { silenceTimeout = was })
-	silenceTimeout = time.Second
+	was := tasks.SilenceTimeout
+	t.Cleanup(func() { tasks.SilenceTimeout = was })
+	tasks.SilenceTimeout = time.Second
 	n := newLive(t, mute{})
 	args := []string{"logs"}
 	for i := range 60 {
@@ -74,7 +75,7 @@ func TestSilentTasks(t *testing.T) {
 	}
 	n.tasks(args[1:]...)
 	n.run(false, args...)
-	if code := n.exit(); code != codeFailed { // within 20 s, or the test ends
+	if code := n.exit(); code != ctl.CodeFailed { // within 20 s, or the test ends
 		t.Errorf("exit code %d", code)
 	}
 	if got := n.err.String(); strings.Count(got, "\n") != 1 || strings.Count(got, "web-") != 60 {
@@ -96,7 +97,7 @@ type awayLogs struct{ back chan struct{} }
 func (a awayLogs) ReadLogs(ctx context.Context, task string, _ host.LogOptions, emit func(host.LogLine) error) error {
 	select {
 	case <-a.back:
-		_ = emit(host.LogLine{Time: noon, Text: "here again"})
+		_ = emit(host.LogLine{Time: ctltest.Noon, Text: "here again"})
 		<-ctx.Done()
 		return ctx.Err()
 	default:
@@ -126,7 +127,7 @@ type brokenLogs struct{ calls *atomic.Int32 }
 func (b brokenLogs) ReadLogs(ctx context.Context, _ string, o host.LogOptions, emit func(host.LogLine) error) error {
 	call := b.calls.Add(1)
 	for i := range 10 {
-		line := host.LogLine{Time: noon.Add(time.Duration(i/4) * time.Second), Text: fmt.Sprintf("line %d", i)}
+		line := host.LogLine{Time: ctltest.Noon.Add(time.Duration(i/4) * time.Second), Text: fmt.Sprintf("line %d", i)}
 		if line.Time.Before(o.Since) {
 			continue
 		}
@@ -137,7 +138,7 @@ func (b brokenLogs) ReadLogs(ctx context.Context, _ string, o host.LogOptions, e
 			return fmt.Errorf("cut: %w", store.ErrUnavailable)
 		}
 	}
-	_ = emit(host.LogLine{Time: noon, Stream: host.Notice, Text: "lines may be missing here"})
+	_ = emit(host.LogLine{Time: ctltest.Noon, Stream: host.Notice, Text: "lines may be missing here"})
 	<-ctx.Done()
 	return ctx.Err()
 }
@@ -162,10 +163,10 @@ func TestFollowOverBreak(t *testing.T) {
 type lastLogs struct{ removed chan struct{} }
 
 func (l lastLogs) ReadLogs(ctx context.Context, task string, _ host.LogOptions, emit func(host.LogLine) error) error {
-	_ = emit(host.LogLine{Time: noon, Text: "hello"})
+	_ = emit(host.LogLine{Time: ctltest.Noon, Text: "hello"})
 	select {
 	case <-l.removed:
-		return emit(host.LogLine{Time: noon.Add(time.Second), Text: "bye"})
+		return emit(host.LogLine{Time: ctltest.Noon.Add(time.Second), Text: "bye"})
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -187,23 +188,10 @@ func TestFollowEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	close(l.removed)
-	if code := n.exit(); code != codeOK {
+	if code := n.exit(); code != ctl.CodeOK {
 		t.Errorf("exit code %d", code)
 	}
 	if got := n.out.String(); got != "web-1-1 | hello\nweb-1-1 | bye\n" {
 		t.Errorf("printed %q", got)
-	}
-}
-
-func TestColours(t *testing.T) {
-	var out bytes.Buffer
-	o := newLogOutput(&program{out: &out, err: &out, getenv: os.Getenv}, false)
-	o.prefix, o.colours = true, true
-	for _, task := range []string{"a", "b", "a"} {
-		o.writeLine(task, host.LogLine{Text: "x"})
-	}
-	o.close()
-	if got, want := out.String(), "\x1b[36ma |\x1b[0m x\n\x1b[33mb |\x1b[0m x\n\x1b[36ma |\x1b[0m x\n"; got != want {
-		t.Errorf("%q", got)
 	}
 }

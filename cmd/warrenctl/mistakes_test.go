@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 )
 
 // right is one command line without a mistake for each verb. Those that ask a node are marked, so that the walks below can
@@ -141,7 +144,7 @@ func verbs(t *testing.T, f func(t *testing.T, verb string, c *cli.Command, line 
 			t.Run(verb, func(t *testing.T) { f(t, verb, c, line) })
 		}
 	}
-	walk("", newApp(&program{}).Commands)
+	walk("", newApp(&ctl.Program{}).Commands)
 }
 
 // outcome is how a call of warrenctl ended.
@@ -153,9 +156,10 @@ type outcome struct {
 // say runs warrenctl within this process.
 func say(ctx context.Context, server string, args ...string) outcome {
 	var out, err bytes.Buffer
-	p := &program{in: strings.NewReader(""), out: &out, err: &err, now: func() time.Time { return noon }, getenv: func(name string) string {
-		return map[string]string{"EDITOR": "true"}[name]
-	}}
+	p := &ctl.Program{In: strings.NewReader(""), Out: &out, Err: &err, Now: func() time.Time { return ctltest.Noon },
+		Getenv: func(name string) string {
+			return map[string]string{"EDITOR": "true"}[name]
+		}}
 	code := execute(p, ctx, append([]string{"--server", server}, args...))
 	return outcome{code, out.String(), err.String()}
 }
@@ -194,25 +198,27 @@ func TestEveryVerbRefusesWhatIsWrittenWrongly(t *testing.T) {
 		ask := func(args ...string) outcome { return say(t.Context(), nowhere, args...) }
 		words := len(strings.Fields(verb))
 		with := append(append([]string{}, line[:words]...), "--no-such-flag")
-		ask(append(with, line[words:]...)...).clear(t, "unknown flag", codeUsage, true, "unknown flag --no-such-flag of "+verb, "try: warrenctl "+verb+" --help")
+		ask(append(with, line[words:]...)...).clear(t, "unknown flag", ctl.CodeUsage, true, "unknown flag --no-such-flag of "+verb,
+			"try: warrenctl "+verb+" --help")
 		for _, f := range c.Flags {
 			name := f.Names()[0]
 			if _, single := f.(*cli.BoolFlag); !single {
-				ask(append(line[:words:words], "--"+name)...).clear(t, "--"+name+" without a value", codeUsage, false, "flag --"+name+" needs a value")
+				ask(append(line[:words:words], "--"+name)...).clear(t, "--"+name+" without a value", ctl.CodeUsage, false,
+					"flag --"+name+" needs a value")
 			}
 			if len(name) > 4 {
 				wrong := "--" + name[:2] + name[3:]
-				ask(append(line[:words:words], wrong)...).clear(t, wrong, codeUsage, true, "unknown flag "+wrong, "did you mean")
+				ask(append(line[:words:words], wrong)...).clear(t, wrong, ctl.CodeUsage, true, "unknown flag "+wrong, "did you mean")
 			}
 			switch f.(type) {
 			case *cli.DurationFlag, *cli.IntFlag, *cli.BoolFlag:
-				ask(append(line[:words:words], "--"+name+"=x y")...).clear(t, "--"+name+"='x y'", codeUsage, false, "--"+name, `"x y"`)
+				ask(append(line[:words:words], "--"+name+"=x y")...).clear(t, "--"+name+"='x y'", ctl.CodeUsage, false, "--"+name, `"x y"`)
 			}
 		}
 		for i := 1; i <= words; i++ { // a typing error in each word of the verb
 			wrong := append([]string{}, line...)
 			wrong[i-1] = wrong[i-1][:1] + "xq" + wrong[i-1][1:]
-			ask(wrong...).clear(t, "unknown verb", codeUsage, true, "unknown verb ")
+			ask(wrong...).clear(t, "unknown verb", ctl.CodeUsage, true, "unknown verb ")
 		}
 	})
 }
@@ -222,23 +228,23 @@ func TestEveryVerbSaysWhatItNeeds(t *testing.T) {
 	verbs(t, func(t *testing.T, verb string, c *cli.Command, line []string) {
 		words := strings.Fields(verb)
 		if r := right[verb]; r.args != "" && !strings.HasPrefix(r.args, "--") && verb != "debug bundle" {
-			say(t.Context(), nowhere, words...).clear(t, "nothing", codeUsage, true)
+			say(t.Context(), nowhere, words...).clear(t, "nothing", ctl.CodeUsage, true)
 		}
 		if c.ArgsUsage == "" {
-			say(t.Context(), nowhere, append(line, "surplus")...).clear(t, "too much", codeUsage, true, "surplus")
+			say(t.Context(), nowhere, append(line, "surplus")...).clear(t, "too much", ctl.CodeUsage, true, "surplus")
 		}
 		for _, kind := range []string{"frobs/x", "servces/x", "service/", "/web", "service/a/b"} {
 			switch verb {
 			case "describe", "delete", "edit", "restart", "why", "get":
-				say(t.Context(), nowhere, append(words, kind)...).clear(t, kind, codeUsage, false, strings.SplitN(kind, "/", 2)[0])
+				say(t.Context(), nowhere, append(words, kind)...).clear(t, kind, ctl.CodeUsage, false, strings.SplitN(kind, "/", 2)[0])
 			case "label", "annotate":
-				say(t.Context(), nowhere, append(words, kind, "a=b")...).clear(t, kind, codeUsage, false)
+				say(t.Context(), nowhere, append(words, kind, "a=b")...).clear(t, kind, ctl.CodeUsage, false)
 			case "wait":
-				say(t.Context(), nowhere, append(words, kind, "--for", "delete")...).clear(t, kind, codeUsage, false)
+				say(t.Context(), nowhere, append(words, kind, "--for", "delete")...).clear(t, kind, ctl.CodeUsage, false)
 			case "scale":
-				say(t.Context(), nowhere, append(words, kind+"=3")...).clear(t, kind, codeUsage, false)
+				say(t.Context(), nowhere, append(words, kind+"=3")...).clear(t, kind, ctl.CodeUsage, false)
 			case "events":
-				say(t.Context(), nowhere, append(words, "--for", kind)...).clear(t, kind, codeUsage, false)
+				say(t.Context(), nowhere, append(words, "--for", kind)...).clear(t, kind, ctl.CodeUsage, false)
 			}
 		}
 	})
@@ -263,12 +269,12 @@ func TestEveryVerbWithoutANode(t *testing.T) {
 		code   int
 		words  string
 	}{
-		"no socket":            {nowhere, codeFailed, "there is no such socket"},
-		"nobody at the socket": {"unix://" + dead, codeFailed, "nobody listens there"},
-		"nobody at the port":   {"127.0.0.1:1", codeFailed, "nobody listens there"},
-		"no folder":            {"unix://" + dead + "/x/y", codeFailed, "cannot reach warren"},
-		"elsewhere":            {"node.example.org:7070", codeUsage, "needs a certificate"},
-		"no address":           {"nonsense", codeUsage, "write unix:///PATH or HOST:PORT"},
+		"no socket":            {nowhere, ctl.CodeFailed, "there is no such socket"},
+		"nobody at the socket": {"unix://" + dead, ctl.CodeFailed, "nobody listens there"},
+		"nobody at the port":   {"127.0.0.1:1", ctl.CodeFailed, "nobody listens there"},
+		"no folder":            {"unix://" + dead + "/x/y", ctl.CodeFailed, "cannot reach warren"},
+		"elsewhere":            {"node.example.org:7070", ctl.CodeUsage, "needs a certificate"},
+		"no address":           {"nonsense", ctl.CodeUsage, "write unix:///PATH or HOST:PORT"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			verbs(t, func(t *testing.T, verb string, c *cli.Command, line []string) {
@@ -292,14 +298,14 @@ func TestEveryVerbOnNothing(t *testing.T) {
 	verbs(t, func(t *testing.T, verb string, c *cli.Command, line []string) {
 		switch verb {
 		case "describe", "delete", "edit", "label", "annotate", "scale", "restart", "logs", "exec", "cp", "port-forward", "why":
-			say(t.Context(), at, line...).clear(t, "nothing there", codeFailed, true, "not found", "try: warrenctl get ")
+			say(t.Context(), at, line...).clear(t, "nothing there", ctl.CodeFailed, true, "not found", "try: warrenctl get ")
 		}
 	})
 	if _, _, err := n.mem.List(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for _, k := range []string{"nodes", "services", "tasks", "events", "clusters", "all"} {
-		if o := say(t.Context(), at, "get", k); o.code != codeOK || o.out != "" || !strings.HasPrefix(o.err, "no ") {
+		if o := say(t.Context(), at, "get", k); o.code != ctl.CodeOK || o.out != "" || !strings.HasPrefix(o.err, "no ") {
 			t.Errorf("get %s of nothing: %+v", k, o)
 		}
 	}
@@ -333,10 +339,10 @@ func TestEveryVerbEndsWhenInterrupted(t *testing.T) {
 		stop()
 		select {
 		case o := <-ended:
-			if o.code != codeInterrupted || o.err != "" {
+			if o.code != ctl.CodeInterrupted || o.err != "" {
 				t.Errorf("interrupted: %+v", o)
 			}
-		case <-time.After(soon):
+		case <-time.After(ctltest.Soon):
 			t.Errorf("does not end when interrupted")
 		}
 	})

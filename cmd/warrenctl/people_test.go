@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -28,8 +29,8 @@ func (*someMembers) Addresses() ([]string, error) { return nil, nil }
 
 func (m *someMembers) CreateToken(ctx context.Context, w server.TokenParams) (server.IssuedToken, error) {
 	t := meta.New[v1.Token]("abcd2345")
-	t.Spec = v1.TokenSpec{Role: v1.Role(w.Role), User: w.User, Hash: "00", Expires: noon.Add(w.TTL), Uses: w.Uses}
-	t.Metadata.Created = noon
+	t.Spec = v1.TokenSpec{Role: v1.Role(w.Role), User: w.User, Hash: "00", Expires: ctltest.Noon.Add(w.TTL), Uses: w.Uses}
+	t.Metadata.Created = ctltest.Noon
 	_, err := m.mem.Commit(ctx, store.Op{Verb: store.Put, Key: t.Key(), Object: t, Guard: store.Any})
 	return server.IssuedToken{Text: "warren1.PIN.abcd2345.SECRET", ID: "abcd2345", Expires: t.Spec.Expires, Address: "192.0.2.1:7070"}, err
 }

@@ -12,12 +12,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/manifest"
 )
 
 func TestTable(t *testing.T) {
 	var b bytes.Buffer
-	table{{"NAME", "WHAT", "LAST"}, {"größe", "", "x"}, {"a", "two\nlines\x1b[31m", ""}}.print(&b)
+	printer.Table{{"NAME", "WHAT", "LAST"}, {"größe", "", "x"}, {"a", "two\nlines\x1b[31m", ""}}.Print(&b)
 	want := "NAME    WHAT             LAST\ngröße   -                x\na       two lines [31m   -\n"
 	if got := b.String(); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
@@ -44,7 +46,7 @@ func FuzzPrintAndRead(f *testing.F) {
 			t.Fatal(err)
 		}
 		var asJSON bytes.Buffer
-		if err := writeJSON(&asJSON, []meta.Object{s}, false); err != nil {
+		if err := printer.WriteJSON(&asJSON, []meta.Object{s}, false); err != nil {
 			t.Fatal(err)
 		}
 		for _, text := range [][]byte{asYAML, asJSON.Bytes()} {
@@ -72,7 +74,7 @@ func TestHelpIsTrue(t *testing.T) {
 			}
 		}
 		for _, c := range commandsIn(string(text)) {
-			if _, err := parseArgs(newApp(&program{}), strings.Fields(c)); err != nil {
+			if _, err := parseArgs(newApp(&ctl.Program{}), strings.Fields(c)); err != nil {
 				t.Errorf("help %s: warrenctl %s: %v", name, c, err)
 			}
 		}
@@ -85,8 +87,9 @@ func (full) Write([]byte) (int, error) { return 0, errors.New("no space left on 
 
 func TestOutputIsFull(t *testing.T) {
 	var stderr bytes.Buffer
-	p := &program{out: full{}, err: &stderr, now: time.Now}
-	if code := execute(p, context.Background(), []string{"help"}); code != codeFailed || stderr.String() != "warrenctl: print: no space left on device\n" {
+	p := &ctl.Program{Out: full{}, Err: &stderr, Now: time.Now}
+	if code := execute(p, context.Background(), []string{"help"}); code != ctl.CodeFailed ||
+		stderr.String() != "warrenctl: print: no space left on device\n" {
 		t.Errorf("exit code %d: %s", code, &stderr)
 	}
 }
@@ -104,7 +107,7 @@ func TestArrange(t *testing.T) {
 		"logs -f web --tail 5":                    "x logs -f --tail=5 -- web",
 		"scale service/web --replicas 3 --server": "error: flag --server needs a value",
 	} {
-		l, err := parseArgs(newApp(&program{}), strings.Fields(in))
+		l, err := parseArgs(newApp(&ctl.Program{}), strings.Fields(in))
 		got := ""
 		if err != nil {
 			got = "error: " + err.Error()
@@ -121,7 +124,7 @@ func FuzzArrange(f *testing.F) {
 	f.Add("get services -o json")
 	f.Add("- -- --- -= --= -f= image -- a")
 	f.Fuzz(func(t *testing.T, text string) {
-		l, err := parseArgs(newApp(&program{}), strings.Fields(text))
+		l, err := parseArgs(newApp(&ctl.Program{}), strings.Fields(text))
 		if (l == nil) == (err == nil) {
 			t.Fatalf("%v, %v", l, err)
 		}
@@ -141,7 +144,7 @@ func TestJSONOfAList(t *testing.T) {
 		enc := json.NewEncoder(&want)
 		enc.SetEscapeHTML(false)
 		enc.SetIndent("", "  ")
-		if err := errors.Join(writeJSON(&got, all, false), enc.Encode(listOf(all))); err != nil {
+		if err := errors.Join(printer.WriteJSON(&got, all, false), enc.Encode(printer.ListOf(all))); err != nil {
 			t.Fatal(err)
 		}
 		if got.String() != want.String() {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/server"
 )
 
@@ -32,7 +34,7 @@ func (n *live) process(line string) *exec.Cmd {
 func TestReaderThatGoesAway(t *testing.T) {
 	n := newLive(t, someLogs{})
 	for i := range 200 {
-		n.put(svc(fmt.Sprintf("web-%d", i), 1, 1, 1, 1))
+		n.put(ctltest.Service(fmt.Sprintf("web-%d", i), 1, 1, 1, 1))
 	}
 	for _, verb := range []string{"get services", "get services -o yaml", "get services -o json", "schema", "help", "explain service -r", "completion bash", "describe services"} {
 		cmd := n.process("warrenctl " + verb + " | head -1")
@@ -47,7 +49,7 @@ func TestReaderThatGoesAway(t *testing.T) {
 // A full disk is not silent: half an answer is a failure.
 func TestOutputThatFails(t *testing.T) {
 	n := newLive(t, nil)
-	n.put(svc("web", 1, 1, 1, 1))
+	n.put(ctltest.Service("web", 1, 1, 1, 1))
 	out, err := n.process("warrenctl get services > /dev/full; echo $?").CombinedOutput()
 	if err != nil || !strings.HasPrefix(string(out), "warrenctl: print: ") || !strings.HasSuffix(string(out), "no space left on device\n1\n") {
 		t.Errorf("%q %v", out, err)
@@ -57,16 +59,17 @@ func TestOutputThatFails(t *testing.T) {
 // Ctrl-C ends it with 130 and without a word; so does what systemd and shells send.
 func TestInterruption(t *testing.T) {
 	n := newLive(t, nil)
-	n.put(svc("web", 1, 1, 1, 1))
+	n.put(ctltest.Service("web", 1, 1, 1, 1))
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		for _, verb := range []string{"get services -w", "wait service/web --for delete", "events -w"} {
 			cmd := n.process("exec warrenctl " + verb)
-			var out, errs text
+			var out, errs ctltest.Text
 			cmd.Stdout, cmd.Stderr = &out, &errs
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(soon); !strings.Contains(out.String(), "\n") && !strings.HasPrefix(verb, "wait") && time.Now().Before(end); {
+			for end := time.Now().Add(ctltest.Soon); !strings.Contains(out.String(), "\n") && !strings.HasPrefix(verb, "wait") &&
+				time.Now().Before(end); {
 				time.Sleep(time.Millisecond)
 			}
 			if strings.HasPrefix(verb, "wait") {
@@ -74,7 +77,7 @@ func TestInterruption(t *testing.T) {
 			}
 			_ = cmd.Process.Signal(signal)
 			_ = cmd.Wait()
-			if code := cmd.ProcessState.ExitCode(); code != codeInterrupted || errs.String() != "" {
+			if code := cmd.ProcessState.ExitCode(); code != ctl.CodeInterrupted || errs.String() != "" {
 				t.Errorf("%s after %v: exit code %d, %q", verb, signal, code, &errs)
 			}
 		}
@@ -84,7 +87,7 @@ func TestInterruption(t *testing.T) {
 // awaitConnection waits until a process has a socket: then it handles signals.
 func awaitConnection(t *testing.T, pid int) {
 	t.Helper()
-	for end := time.Now().Add(soon); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(ctltest.Soon); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 		for _, e := range entries {
 			to, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, e.Name()))
@@ -99,12 +102,13 @@ func awaitConnection(t *testing.T, pid int) {
 // A mistake of warrenctl itself is one line, too.
 func TestOwnMistake(t *testing.T) {
 	n := newLive(t, nil)
-	n.put(svc("web", 1, 1, 1, 1))
+	n.put(ctltest.Service("web", 1, 1, 1, 1))
 	var out, err bytes.Buffer
-	p := &program{in: strings.NewReader(""), out: &out, err: &err, now: func() time.Time { panic("no\ntime") }, getenv: os.Getenv}
+	p := &ctl.Program{In: strings.NewReader(""), Out: &out, Err: &err, Now: func() time.Time { panic("no\ntime") }, Getenv: os.Getenv}
 	code := execute(p, t.Context(), []string{"--server", "unix://" + filepath.Join(n.dir, server.SocketName), "get", "services"})
 	want := "warrenctl: internal error at process_test.go:"
-	if lines := strings.Split(err.String(), "\n"); code != codeFailed || out.Len() > 0 || len(lines) != 3 || !strings.HasPrefix(lines[0], want) ||
+	if lines := strings.Split(err.String(), "\n"); code != ctl.CodeFailed || out.Len() > 0 || len(lines) != 3 ||
+		!strings.HasPrefix(lines[0], want) ||
 		!strings.HasSuffix(lines[0], ": no time") || !strings.HasPrefix(lines[1], "try: ") {
 		t.Errorf("%d %q %q", code, &out, &err)
 	}

@@ -13,14 +13,16 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
 )
 
 // schemaFor compiles what `warrenctl schema` prints, which also holds it against the schema of schemas.
 func schemaFor(t *testing.T, kinds ...string) *jsonschema.Schema {
 	t.Helper()
 	var out, stderr bytes.Buffer
-	p := &program{out: &out, err: &stderr}
-	if code := execute(p, context.Background(), append([]string{"schema"}, kinds...)); code != codeOK {
+	p := &ctl.Program{Out: &out, Err: &stderr}
+	if code := execute(p, context.Background(), append([]string{"schema"}, kinds...)); code != ctl.CodeOK {
 		t.Fatal(stderr.String())
 	}
 	doc, err := jsonschema.UnmarshalJSON(&out)
@@ -93,7 +95,7 @@ func TestSchemaAcceptsWhatGetPrints(t *testing.T) {
 		all = append(all, o)
 	}
 	var list bytes.Buffer
-	if err := writeJSON(&list, all, false); err != nil {
+	if err := printer.WriteJSON(&list, all, false); err != nil {
 		t.Fatal(err)
 	}
 	if err := against(t, s, list.Bytes()); err != nil {

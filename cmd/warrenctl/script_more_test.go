@@ -15,6 +15,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store/memstore"
@@ -22,7 +24,7 @@ import (
 
 // running is a warrenctl that goes on while its script does.
 type running struct {
-	out, err text
+	out, err ctltest.Text
 	stop     context.CancelFunc
 	code     chan int
 }
@@ -31,7 +33,7 @@ type running struct {
 func begins(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, stop := context.WithCancel(context.Background())
 	r := &running{stop: stop, code: make(chan int, 1)}
-	p := &program{in: strings.NewReader(""), out: &r.out, err: &r.err, now: func() time.Time { return noon }, getenv: ts.Getenv}
+	p := &ctl.Program{In: strings.NewReader(""), Out: &r.out, Err: &r.err, Now: func() time.Time { return ctltest.Noon }, Getenv: ts.Getenv}
 	if ts.Getenv(inTerminal) != "" {
 		ts.Defer(sitDown(p, ts, &r.out, true, true))
 	}
@@ -45,7 +47,7 @@ func begins(ts *testscript.TestScript, _ bool, args []string) {
 func shows(ts *testscript.TestScript, _ bool, args []string) {
 	r := ts.Value("node").(*node).running
 	want := strings.Join(args, " ")
-	for end := time.Now().Add(soon); !strings.Contains(r.out.String(), want); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(ctltest.Soon); !strings.Contains(r.out.String(), want); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
 			ts.Fatalf("%q is not printed, but %q and %q", want, &r.out, &r.err)
 		}
@@ -58,10 +60,10 @@ func interrupts(ts *testscript.TestScript, _ bool, _ []string) {
 	r.stop()
 	select {
 	case code := <-r.code:
-		if code != codeInterrupted {
+		if code != ctl.CodeInterrupted {
 			ts.Fatalf("exit code %d after an interruption: %s%s", code, &r.out, &r.err)
 		}
-	case <-time.After(soon):
+	case <-time.After(ctltest.Soon):
 		ts.Fatalf("does not end when interrupted")
 	}
 	_, err := ts.Stdout().Write([]byte(r.out.String()))
@@ -132,6 +134,6 @@ func reasonsIn(mem *memstore.Store) func(context.Context, meta.Key) ([]string, e
 		if _, err := mem.Get(ctx, key); err != nil {
 			return nil, err
 		}
-		return []string{refName(key.Kind, key.Name) + " is so because it was asked for.", "", "before that nothing was decided."}, nil
+		return []string{ctl.RefName(key.Kind, key.Name) + " is so because it was asked for.", "", "before that nothing was decided."}, nil
 	}
 }

@@ -22,6 +22,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/auth"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -39,13 +42,10 @@ func init() {
 		}
 		return 1
 	}
-	daemonCerts = "" // this machine's docker is no part of the tests
+	auth.DaemonCerts = "" // this machine's docker is no part of the tests
 }
 
 var update = flag.Bool("update", false, "write what is printed now into the scripts")
-
-// noon is the time at which all scripts take place.
-var noon = time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
 
 // Each script in testdata talks to its own server over a memory store in which no controller works: what controllers would
 // write, the script puts there. Commands beside those of testscript:
@@ -69,7 +69,7 @@ func scripts() testscript.Params {
 	return testscript.Params{
 		Setup: setup,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"warrenctl": func(ts *testscript.TestScript, neg bool, args []string) { run(ts, codeOK, args) },
+			"warrenctl": func(ts *testscript.TestScript, neg bool, args []string) { run(ts, ctl.CodeOK, args) },
 			"exits": func(ts *testscript.TestScript, neg bool, args []string) {
 				code, err := strconv.Atoi(args[0])
 				ts.Check(err)
@@ -109,7 +109,7 @@ func setup(env *testscript.Env) error {
 	}
 	kept := &someSnapshots{}
 	s := server.New(server.Config{
-		Store: store.Admit(n.mem, v1.Kinds, func() time.Time { return noon }), Kinds: v1.Kinds, Log: logr.Discard(),
+		Store: store.Admit(n.mem, v1.Kinds, func() time.Time { return ctltest.Noon }), Kinds: v1.Kinds, Log: logr.Discard(),
 		Hosts: someNodes{fake.API{Logs: someLogs{}, Images: &someImages{}, Pulls: somePulls{n.mem}, TaskExec: inside, Meter: inside, Snapshots: kept,
 			VolumeBackups: someBackups{kept}}, n.mem},
 		Bundles: &someBundles{Store: n.mem, dir: env.WorkDir},
@@ -181,7 +181,7 @@ func call(ts *testscript.TestScript, args []string, in []byte, stdout, stderr io
 		}
 	}
 	var out, err bytes.Buffer
-	p := &program{in: bytes.NewReader(in), out: &out, err: &err, now: func() time.Time { return noon }, getenv: ts.Getenv}
+	p := &ctl.Program{In: bytes.NewReader(in), Out: &out, Err: &err, Now: func() time.Time { return ctltest.Noon }, Getenv: ts.Getenv}
 	end := func() {}
 	if ts.Getenv(inTerminal) != "" {
 		end = sitDown(p, ts, &out, in == nil, file == "")
@@ -258,7 +258,8 @@ func (someLogs) ReadLogs(ctx context.Context, task string, o host.LogOptions, em
 		from = max(0, 3-o.Tail)
 	}
 	for i := from; i < 3; i++ {
-		line := host.LogLine{Time: noon.Add(time.Duration(3*i+at-6) * time.Second), Stream: "stdout", Text: fmt.Sprintf("%s %d", word, i+1)}
+		line := host.LogLine{Time: ctltest.Noon.Add(time.Duration(3*i+at-6) * time.Second), Stream: "stdout",
+			Text: fmt.Sprintf("%s %d", word, i+1)}
 		if line.Time.Before(o.Since) {
 			continue
 		}
@@ -277,7 +278,7 @@ func (s somePulls) WatchPulls(ctx context.Context, emit func([]host.Pull) error)
 		return emit(nil)
 	}
 	p := host.Pull{Name: "docker.io/library/shop:2", Refs: []string{"shop:2"}, Phase: host.PullFetching, Done: 12 << 20, Total: 30 << 20, Rate: 3 << 20,
-		Started: noon.Add(-4 * time.Second)}
+		Started: ctltest.Noon.Add(-4 * time.Second)}
 	more := p
 	more.Done, more.Rate = 15<<20, 2<<20
 	for _, all := range [][]host.Pull{{p}, {p}, {more}} {
@@ -342,7 +343,7 @@ func (s *someImages) ListImages(context.Context) ([]host.Image, error) {
 		return nil, nil
 	}
 	return []host.Image{{Name: "warren.io/hello:1", Digest: "sha256:" + strings.Repeat("a", 64), Size: 5 << 20,
-		Platforms: []string{"linux/amd64"}, Created: noon.Add(-72 * time.Hour), Pinned: s.pinned}}, nil
+		Platforms: []string{"linux/amd64"}, Created: ctltest.Noon.Add(-72 * time.Hour), Pinned: s.pinned}}, nil
 }
 
 func (s *someImages) PinImage(_ context.Context, name string, pinned bool) error {

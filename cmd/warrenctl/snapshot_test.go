@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 )
@@ -33,7 +34,7 @@ func (s *someSnapshots) Snapshot(_ context.Context, volume, name string, _ func(
 	} else if volume != "db" {
 		return host.Snapshot{}, err
 	}
-	made := host.Snapshot{Name: name, Made: noon.Add(-time.Hour), Size: 5 << 20, Still: 12 * time.Millisecond}
+	made := host.Snapshot{Name: name, Made: ctltest.Noon.Add(-time.Hour), Size: 5 << 20, Still: 12 * time.Millisecond}
 	s.all = append(s.all, made)
 	return made, nil
 }

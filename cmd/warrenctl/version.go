@@ -1,17 +1,21 @@
 package warrenctl
 
-import "github.com/urfave/cli/v2"
+import (
+	"github.com/urfave/cli/v2"
 
-func versionCommand(p *program) *cli.Command {
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+)
+
+func versionCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "version", Usage: "print the versions of warrenctl and of the node",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "client", Usage: "print only the version of warrenctl, without asking a node"}},
 		Action: func(c *cli.Context) error {
-			p.printf("warrenctl  %s\n", Version)
+			p.Printf("warrenctl  %s\n", Version)
 			if c.Bool("client") {
 				return nil
 			}
-			s, err := p.client(c)
+			s, err := p.Client(c)
 			if err != nil {
 				return err
 			}
@@ -19,7 +23,7 @@ func versionCommand(p *program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			p.printf("warren     %s on node %s\n", info.Version, info.Node)
+			p.Printf("warren     %s on node %s\n", info.Version, info.Node)
 			return nil
 		},
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/volumebackup"
@@ -31,7 +32,8 @@ func (s someBackups) SaveVolume(ctx context.Context, w host.SaveVolumeRequest, e
 	}
 	in, out := io.Pipe()
 	go func() {
-		_, err := volumebackup.Source{Dir: dir, Blocks: b, About: volumebackup.About{Volume: "db", Node: "n1", Created: noon}}.Write(ctx, out)
+		_, err := volumebackup.Source{Dir: dir, Blocks: b, About: volumebackup.About{Volume: "db", Node: "n1", Created: ctltest.Noon}}.Write(ctx,
+			out)
 		_ = out.CloseWithError(err)
 	}()
 	data, err := io.ReadAll(in)
@@ -46,7 +48,7 @@ func (s someBackups) PutBackup(_ context.Context, p host.PutBackupRequest, from 
 	if err == nil {
 		_, err = io.Copy(io.Discard, r)
 	}
-	s.all = append(s.all, host.Snapshot{Name: p.File, Made: noon})
+	s.all = append(s.all, host.Snapshot{Name: p.File, Made: ctltest.Noon})
 	return p.File, err
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 )
 
 // What becomes of a deleted volume's data depends on whether its node can see to it.
@@ -28,10 +29,10 @@ func TestWhatIsKept(t *testing.T) {
 		v := meta.New[v1.Volume]("db")
 		v.SetDefaults()
 		v.Metadata.UID, v.Status = 7, v1.VolumeStatus{Node: "n1", Made: true, Path: "/d/volumes/db-7/data", Conditions: c.conditions}
-		if got := keptDataText(v, c.node); !strings.HasPrefix(got, want) {
+		if got := resource.KeptDataText(v, c.node); !strings.HasPrefix(got, want) {
 			t.Errorf("%s\nwant %s", got, want)
 		}
-		if v.Spec.Retain = v1.RetainDelete; keptDataText(v, c.node) != "" {
+		if v.Spec.Retain = v1.RetainDelete; resource.KeptDataText(v, c.node) != "" {
 			t.Error("it says something of data that is to be removed")
 		}
 	}

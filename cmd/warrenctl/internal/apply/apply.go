@@ -1,0 +1,174 @@
+// Package apply has the verbs that read manifests: apply, diff and convert.
+package apply
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/rollout"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/manifest"
+)
+
+// Command returns the verb apply.
+func Command(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "apply", Usage: "apply manifests or Compose files, all or nothing", ArgsUsage: "-f FILE|DIR|- ...",
+		Description: setsHelp + "\n" +
+			"With --wait the exit code is 0 once everything has run for 10s, or for its update.minHealthyTime; 3 if something cannot run; 4 on a timeout.",
+		Flags: slices.Concat(ctl.FileFlags(), []cli.Flag{
+			&cli.BoolFlag{Name: "dry-run", Usage: "show what would happen without changing anything"},
+			&cli.BoolFlag{Name: "wait", Usage: "wait until all tasks of the applied services are up to date, and pruned objects are gone"},
+			ctl.TimeoutFlag(ctl.SinceProgress), pullFlag(),
+			&cli.BoolFlag{Name: "force", Usage: "prune even if that deletes more than half of the set"},
+			&cli.DurationFlag{Name: "confirm", Usage: "undo the change after `TIME`, such as 10m, unless it is confirmed with warrenctl confirm"},
+		}, setFlags(), ctl.ComposeFlags()),
+		Action: p.Action(runApply),
+	}
+}
+
+func runApply(p *ctl.Program, c *cli.Context) error {
+	s, objects, o, err := prepareApply(p, c)
+	if err != nil {
+		return err
+	}
+	if c.Bool("dry-run") {
+		plan, err := manifest.Compare(c.Context, resource.WritableKinds(s), objects, o)
+		if err != nil {
+			return resource.WithApplyHint(err)
+		}
+		printSteps(p, plan, " (dry run)")
+		warnAboutData(p, c.Context, s, plan)
+		return nil
+	}
+	there, err := resource.VolumesAndNodes(c.Context, s, o.Prune)
+	if err != nil {
+		return err
+	}
+	images, err := pullForApply(p, c, s, objects)
+	if err != nil {
+		return err
+	}
+	plan, err := manifest.Apply(c.Context, resource.WritableKinds(s), objects, o)
+	if err != nil {
+		return resource.WithApplyHint(err)
+	}
+	printSteps(p, plan, "")
+	rollout.PrintTrial(p, plan)
+	warnAboutData(p, c.Context, s, plan)
+	var changed []meta.Object
+	for _, step := range plan.Steps {
+		if step.Action == manifest.Configured {
+			changed = append(changed, step.To)
+		}
+	}
+	resource.WarnGitManaged(p, c.Context, s, changed)
+	for _, step := range plan.Steps {
+		if v, ok := step.From.(*v1.Volume); ok && step.Action == manifest.Deleted {
+			for _, word := range resource.DeletedDataNotes(v, there) {
+				p.Note("%s", word)
+			}
+		}
+	}
+	if err := images.finish(c, plan); err != nil || !c.Bool("wait") {
+		return err
+	}
+	return waitForPlan(p, c.Context, s, plan, ctl.TimeoutOf(c))
+}
+
+// prepareApply reads the flags and files of apply and diff, and connects to the node.
+func prepareApply(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Object, manifest.Options, error) {
+	o, err := applyOptions(p, c)
+	if err != nil {
+		return nil, nil, o, err
+	}
+	objects, err := ctl.ReadObjects(p, c)
+	if err != nil {
+		return nil, nil, o, err
+	}
+	s, err := p.Client(c)
+	return s, objects, o, err
+}
+
+// waitForPlan waits until everything that was applied runs and everything that was pruned is gone.
+func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.Plan, most ctl.Timeout) error {
+	gone := &resource.DeletionWaiter{Remaining: map[meta.Key]bool{}, UIDs: map[meta.Key]int64{}}
+	for _, step := range plan.Steps {
+		if step.Action == manifest.Deleted {
+			gone.Keys = append(gone.Keys, step.Key)
+			gone.UIDs[step.Key] = step.From.Meta().UID
+		}
+	}
+	began := time.Now()
+	w, err := rollout.WaiterFor(p, ctx, s, plan)
+	if err != nil {
+		return err
+	}
+	defer rollout.WarnCachedImages(p, ctx, s, w.Keys)
+	if err := w.Run(ctx, rollout.WatchServices(s), most); err != nil || len(gone.Keys) == 0 {
+		return err
+	}
+	if most.Total {
+		most.Limit -= time.Since(began)
+	}
+	return gone.Wait(ctx, p, s, most.Limit)
+}
+
+func printSteps(p *ctl.Program, plan manifest.Plan, suffix string) {
+	for _, s := range plan.Steps {
+		p.Printf("%s %s%s\n", ctl.RefName(s.Key.Kind, s.Key.Name), s.Action, suffix)
+	}
+}
+
+// setFlags returns the flags of apply and diff for sets.
+func setFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "set", Usage: "name of the set that the objects belong to (default with --prune: name of the file or directory)"},
+		&cli.BoolFlag{Name: "prune", Usage: "delete objects of the set that are no longer in the files"},
+	}
+}
+
+// setsHelp describes sets in the help of apply.
+const setsHelp = "Objects that are not in the files stay as they are. With --prune, those that were applied with the same set before are\n" +
+	"deleted. Objects without a set, or of other sets, are never deleted."
+
+// applyOptions reads the flags. A Compose project is a set.
+func applyOptions(p *ctl.Program, c *cli.Context) (manifest.Options, error) {
+	o := manifest.Options{Set: c.String("set"), Prune: c.Bool("prune")}
+	project, err := ctl.ComposeProject(p, c)
+	if err != nil {
+		return o, err
+	}
+	if project != nil {
+		o.Set, o.Keeps = project.Name, project.KeepsPruned
+	}
+	switch {
+	case c.Bool("force") && !o.Prune:
+		return o, ctl.Usagef("--force needs --prune")
+	case c.Bool("force"):
+		o.Guard = manifest.GuardNone
+	}
+	if o.Set == "" && o.Prune {
+		name, err := resource.SetName(ctl.FileNames(c))
+		if err != nil {
+			return o, err
+		}
+		o.Set = name
+	}
+	if why := meta.CheckName(o.Set); o.Set != "" && why != "" {
+		return o, ctl.Usagef("--set: %s", why)
+	}
+	o.Confirm = c.Duration("confirm")
+	if c.IsSet("confirm") && (o.Confirm < v1.MinTrial || o.Confirm > v1.MaxTrial) {
+		return o, ctl.Usagef("--confirm %s is out of range; the range is %s to %s", o.Confirm, meta.Duration(v1.MinTrial),
+			meta.Duration(v1.MaxTrial))
+	}
+	return o, checkPullFlag(c)
+}

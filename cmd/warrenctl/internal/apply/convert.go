@@ -1,0 +1,42 @@
+package apply
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/manifest"
+)
+
+// ConvertCommand returns the verb convert.
+func ConvertCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "convert", Usage: "convert Compose files and Kubernetes manifests to Warren manifests", ArgsUsage: "-f FILE ...",
+		Description: "apply reads these files directly. Convert them to use features that Compose lacks: warrenctl help compose",
+		Flags: slices.Concat(ctl.FileFlags()[:1], ctl.ComposeFlags(), []cli.Flag{
+			&cli.StringFlag{Name: "set", Usage: "name of the project (default: from the files or their directory)"},
+			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "yaml or json"}}),
+		Action: func(c *cli.Context) error {
+			form := cmp.Or(c.String("output"), "yaml")
+			if form != "yaml" && form != "json" {
+				return ctl.Usagef("unknown output %q; use yaml or json", form)
+			}
+			objects, err := ctl.ReadObjects(p, c)
+			if err == nil && !p.HasConverted() {
+				err = ctl.Usagef("these are Warren manifests already; convert reads Compose files and Kubernetes manifests")
+			}
+			if err != nil {
+				return err
+			}
+			if form == "json" {
+				return printer.WriteJSON(p.Out, objects, false)
+			}
+			text, err := manifest.YAML(objects...)
+			p.Printf("%s", text)
+			return err
+		},
+	}
+}

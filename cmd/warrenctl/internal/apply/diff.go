@@ -1,0 +1,178 @@
+package apply
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/manifest"
+)
+
+// DiffCommand returns the verb diff.
+func DiffCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "diff", Usage: "show what apply would change", ArgsUsage: "-f FILE|DIR|- ...",
+		Description: "This also shows which tasks would be replaced or stopped. Exit code 3 means that there are changes, 0 that there are none.",
+		Flags:       slices.Concat(ctl.FileFlags(), setFlags(), ctl.ComposeFlags()),
+		Action: func(c *cli.Context) error {
+			s, objects, o, err := prepareApply(p, c)
+			if err != nil {
+				return err
+			}
+			o.Guard = manifest.GuardNone // reading is harmless
+			plan, err := manifest.Compare(c.Context, resource.WritableKinds(s), objects, o)
+			if err != nil {
+				return resource.WithApplyHint(err)
+			}
+			return printDiff(p, c.Context, s, plan)
+		},
+	}
+}
+
+func printDiff(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.Plan) error {
+	if plan.Changes() == 0 {
+		return nil
+	}
+	there, _, err := s.Only(v1.ServiceKind.Name, v1.TaskKind.Name, v1.NodeKind.Name, v1.VolumeKind.Name).List(ctx)
+	if err != nil {
+		return err
+	}
+	printChanges(p, plan, there)
+	return &ctl.ExitError{Code: ctl.CodeNegative}
+}
+
+// printChanges prints a line for each new or deleted object and for each changed field, with the effect on tasks.
+func printChanges(p *ctl.Program, plan manifest.Plan, there []meta.Object) {
+	for _, s := range plan.Steps {
+		name := ctl.RefName(s.Key.Kind, s.Key.Name)
+		var lines [][2]string
+		switch s.Action {
+		case manifest.Unchanged:
+			continue
+		case manifest.Created:
+			p.Printf("+ %s\n", name)
+		case manifest.Deleted:
+			p.Printf("- %s\n", name)
+		case manifest.Configured:
+			p.Printf("~ %s\n", name)
+			for _, f := range s.Fields {
+				lines = append(lines, [2]string{f.Path, ctl.OrDash(f.From) + " -> " + ctl.OrDash(f.To)})
+			}
+		}
+		printer.Facts(p, "    ", append(lines, consequences(s, there)...)...)
+	}
+}
+
+// consequences returns which tasks a step stops or replaces.
+func consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
+	if v, ok := s.From.(*v1.Volume); ok && s.Action == manifest.Deleted {
+		for _, word := range resource.DeletedDataNotes(v, there) {
+			out = append(out, [2]string{"data", word})
+		}
+		return out
+	}
+	was, ok := s.From.(*v1.Service)
+	if !ok {
+		services := map[string]*v1.Service{}
+		for _, o := range resource.OfKind(v1.ServiceKind, there) {
+			services[o.Meta().Name] = o.(*v1.Service)
+		}
+		return replacementLines(tasksUsing(s, there), func(t *v1.Task) bool { return stopsFirst(services[t.Spec.Service], t, true, there) })
+	}
+	now, _ := s.To.(*v1.Service)
+	unfit := unfitNodes(now, there)
+	var stopped []string
+	var replaced []*v1.Task
+	for _, o := range printer.SortedByKind(v1.TaskKind,
+		resource.SelectIndexed(v1.TaskKind, there, meta.IndexEntry{Index: v1.ByService, Value: s.Key.Name})) {
+		t := o.(*v1.Task)
+		switch {
+		case !t.Metadata.Deleted.IsZero():
+		case now == nil, now.Spec.Mode != was.Spec.Mode, now.Spec.Mode == v1.Replicated && t.Spec.Slot > *now.Spec.Replicas,
+			now.Spec.Mode == v1.Global && unfit[t.Spec.Node]:
+			stopped = append(stopped, t.Metadata.Name)
+		case v1.TemplateHash(was) != v1.TemplateHash(now), unfit[t.Spec.Node]:
+			replaced = append(replaced, t)
+		}
+	}
+	if len(stopped) > 0 {
+		out = [][2]string{{"stops", strings.Join(stopped, ", ")}}
+	}
+	updated := now != nil && v1.TemplateHash(was) != v1.TemplateHash(now)
+	return append(out, replacementLines(replaced, func(t *v1.Task) bool { return stopsFirst(now, t, updated, there) })...)
+}
+
+// replacementLines lists the tasks that run until their successors are ready, and those that stop first.
+func replacementLines(tasks []*v1.Task, stops func(*v1.Task) bool) (out [][2]string) {
+	byOrder := map[string][]string{}
+	for _, t := range tasks {
+		order := "each when its successor is ready"
+		if stops(t) {
+			order = "each stops before its successor starts"
+		}
+		byOrder[order] = append(byOrder[order], t.Metadata.Name)
+	}
+	for _, order := range meta.SortedKeys(byOrder) {
+		names := byOrder[order]
+		out = append(out, [2]string{"replaces", strings.Join(names, ", ") + ctl.When(len(names) > 1, ", one by one") + ", " + order})
+	}
+	return out
+}
+
+// stopsFirst reports whether a task of a service stops before its successor starts, in an update or in a move to another node.
+func stopsFirst(s *v1.Service, t *v1.Task, updated bool, there []meta.Object) bool {
+	if s == nil {
+		return false
+	}
+	if updated && s.Spec.EffectiveUpdate().Order == v1.StopFirst {
+		return true
+	}
+	apart := s.Spec.KeepsApart(&t.Spec.TaskTemplate, &s.Spec.TaskTemplate)
+	for _, o := range there {
+		switch x := o.(type) {
+		case *v1.Volume:
+			if writes, _ := t.Spec.MountsVolume(x.Metadata.Name); writes && x.Spec.Access == v1.SingleWriter {
+				return true
+			}
+		case *v1.Node: // as the leader, a manager of an earlier release lets writers overlap
+			apart = apart && !v1.IsOldManager(x)
+		}
+	}
+	return apart
+}
+
+// tasksUsing returns the tasks that were created with the current content of a Secret or Config, if that changes.
+func tasksUsing(s manifest.Step, there []meta.Object) (out []*v1.Task) {
+	if s.Action != manifest.Configured || v1.DigestOf(s.From) == v1.DigestOf(s.To) {
+		return nil
+	}
+	for _, o := range printer.SortedByKind(v1.TaskKind, resource.OfKind(v1.TaskKind, there)) {
+		t := o.(*v1.Task)
+		made := func(x v1.Source) bool { return x.Key() == s.Key && x.Version != 0 }
+		if t.Metadata.Deleted.IsZero() && slices.ContainsFunc(t.Spec.Sources, made) {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// unfitNodes returns the nodes that do not meet the constraints of a service, which is nil if it is deleted.
+func unfitNodes(s *v1.Service, there []meta.Object) map[string]bool {
+	out := map[string]bool{}
+	if s == nil {
+		return out
+	}
+	rules := s.Spec.Placement.ParseConstraints()
+	for _, o := range resource.OfKind(v1.NodeKind, there) {
+		out[o.Meta().Name] = rules.FirstUnmet(o.(*v1.Node)) != ""
+	}
+	return out
+}

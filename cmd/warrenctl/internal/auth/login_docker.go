@@ -1,0 +1,150 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/contexts"
+	"warren.io/warren/cmd/warrenctl/dockerconfig"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/pki"
+)
+
+// DaemonCerts is where docker's daemon looks for certificates. Tests have none.
+var DaemonCerts = "/etc/docker/certs.d"
+
+// runDockerLogin logs docker and the like in to a manager, as the user of a context or of --keys.
+func runDockerLogin(p *ctl.Program, c *cli.Context, a ctl.ClientFlags) error {
+	server, _, _ := strings.Cut(c.Args().First(), ",")
+	switch {
+	case a.Keys != "":
+		a.Server = cmp.Or(server, a.Server)
+	case !a.ServerSet || strings.HasPrefix(a.Server, "unix:"):
+		a.Server, a.ServerSet = "", false // it has no user
+	}
+	t, err := p.ResolveEndpoint(a)
+	if err != nil {
+		return err
+	}
+	if t.Options.TLS == nil {
+		return ctl.WithHint(ctl.Usagef("docker needs a user, and nobody is logged in to a cluster here"),
+			"warrenctl login HOST:PORT --token TOKEN --docker; or on a manager: sudo warrenctl --keys DATA_DIR/keys login --docker HOST:PORT")
+	}
+	if t.User != nil && t.User.RenewIn(time.Now()) <= 0 { // the password ends with the certificate
+		if _, err := p.Dial(a); err == nil && p.AwaitRenewal() {
+			if t, err = p.ResolveEndpoint(a); err != nil {
+				return err
+			}
+		}
+	}
+	l := dockerconfig.Login{Server: cmp.Or(server, t.Servers[0])}
+	if err := contexts.CheckServers([]string{l.Server}); err != nil {
+		return ctl.Usagef("%v", err)
+	}
+	own := &t.Options.TLS.Certificates[0]
+	if l.Password, err = pki.NewPassword(own); err != nil {
+		return err
+	}
+	if c.Bool("print") {
+		p.Printf("%s\n", l.Password)
+		return nil
+	}
+	cert, err := x509.ParseCertificate(own.Certificate[0])
+	if err != nil {
+		return err
+	}
+	l.User = cert.Subject.CommonName
+	if l.CA, err = authoritiesOf(t, a.Keys); err != nil {
+		return err
+	}
+	if err := tryRegistry(c.Context, l); err != nil {
+		return fmt.Errorf("log docker in to %s: %w", l.Server, err)
+	}
+	return writeDockerLogin(p, l, cert.NotAfter)
+}
+
+func writeDockerLogin(p *ctl.Program, l dockerconfig.Login, until time.Time) error {
+	home, err := p.HomeDir()
+	if err != nil {
+		return err
+	}
+	place := dockerconfig.Place{Home: home, OS: runtime.GOOS, Getenv: p.Getenv}
+	if os.Geteuid() == 0 {
+		place.System = DaemonCerts
+	}
+	files, err := place.Write(l)
+	for _, f := range files {
+		p.Printf("wrote %s\n", f)
+	}
+	if err != nil {
+		return err
+	}
+	p.Printf("docker, skopeo and buildah are logged in to %s as %s until %s\n", l.Server, l.User, until.UTC().Format(time.DateOnly))
+	if place.OS == "linux" && place.System == "" {
+		p.Printf("docker's daemon needs the certificate, too: sudo install -D %s /etc/docker/certs.d/%s/ca.crt\n", files[len(files)-1], l.Server)
+	}
+	p.Printf("what is pushed to %s/shop/web:1 is in manifests: image: shop/web:1\n", l.Server)
+	return nil
+}
+
+// authoritiesOf returns the authorities that a user trusts, in PEM.
+func authoritiesOf(t ctl.Endpoint, keys string) (string, error) {
+	if t.User != nil {
+		return t.User.Authorities(), nil
+	}
+	text, err := os.ReadFile(filepath.Join(keys, "ca.crt"))
+	return string(text), err
+}
+
+// tryRegistry connects as docker does, which is stricter than warrenctl: the certificate has to name the address.
+func tryRegistry(ctx context.Context, l dockerconfig.Login) error {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(l.CA))
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	// This is the only request by HTTP, and net/http would make the program 0.7 MiB larger.
+	d := tls.Dialer{Config: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Time: pki.Now}}
+	conn, err := d.DialContext(ctx, "tcp", l.Server)
+	if wrong := (x509.HostnameError{}); errors.As(err, &wrong) {
+		return ctl.WithHint(err, "another address of that manager; or start it with --advertise %s", l.Server)
+	}
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	login := base64.StdEncoding.EncodeToString([]byte(l.User + ":" + l.Password))
+	if _, err := fmt.Fprintf(conn, "GET /v2/ HTTP/1.0\r\nHost: %s\r\nAuthorization: Basic %s\r\n\r\n", l.Server, login); err != nil {
+		return err
+	}
+	answer, err := io.ReadAll(io.LimitReader(conn, 64<<10))
+	if err != nil {
+		return err
+	}
+	head, body, _ := strings.Cut(string(answer), "\r\n\r\n")
+	status, _, _ := strings.Cut(head, "\r\n")
+	if _, status, _ = strings.Cut(status, " "); strings.HasPrefix(status, "200") {
+		return nil
+	}
+	var text struct {
+		Errors []struct{ Message string }
+	}
+	if json.Unmarshal([]byte(body), &text) == nil && len(text.Errors) > 0 {
+		return errors.New(strings.TrimSpace(text.Errors[0].Message))
+	}
+	return fmt.Errorf("it answers %q; is it an older release?", status)
+}

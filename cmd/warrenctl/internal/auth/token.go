@@ -1,0 +1,120 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/get"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// TokenCommand returns the verb token.
+func TokenCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "token", Usage: "create, list and revoke tokens with which machines join and users log in", ArgsUsage: "create|list|revoke ...",
+		Subcommands: []*cli.Command{
+			{Name: "create", Usage: "create a token and print it once", Action: p.Action(createToken), Flags: []cli.Flag{
+				&cli.StringFlag{Name: "role", Usage: "role of the machine, worker or manager; or of the user, viewer, operator or admin (default: the present role of --user)"},
+				&cli.StringFlag{Name: "user", Usage: "user who logs in with the token; an existing user gets a new key (default: a new user, who chooses a name)"},
+				&cli.DurationFlag{Name: "ttl", Value: 24 * time.Hour, Usage: "how long the token is valid"},
+				&cli.IntFlag{Name: "uses", Value: 1, Usage: "how often it can be used"},
+			}},
+			{Name: "list", Aliases: []string{"ls"}, Usage: "list tokens, including recently used and expired ones",
+				Action: get.ListAction(p, v1.TokenKind)},
+			{Name: "revoke", Usage: "revoke tokens; nodes and users that already used them are not affected", ArgsUsage: "ID...", Action: deleteAction(p, v1.TokenKind, "token ID", "revoked")},
+		},
+	}
+}
+
+func createToken(p *ctl.Program, c *cli.Context) error {
+	role, user := v1.Role(c.String("role")), c.String("user")
+	if role == "" && user == "" {
+		return ctl.WithHint(ctl.Usagef("missing role or user"), "warrenctl token create --role worker")
+	}
+	if role != "" && !slices.Contains(TokenRoles(), string(role)) {
+		return ctl.WithHint(ctl.Usagef("--role %q: use worker or manager for machines; viewer, operator or admin for users", role),
+			"warrenctl token create --role worker")
+	}
+	if user != "" && role != "" && !role.IsUserRole() {
+		return ctl.Usagef("--user needs the role of a user, and %s is for machines", role)
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	has, err := userRole(c.Context, s, user)
+	if err != nil {
+		return err
+	}
+	if role == "" {
+		if role = has; role == "" {
+			return ctl.WithHint(ctl.Usagef("user %q does not exist yet, so the token needs a role", user),
+				"warrenctl token create --role viewer --user %s", user)
+		}
+	}
+	t, err := s.Membership.CreateToken(c.Context, client.TokenParams{Role: string(role), User: user, TTL: c.Duration("ttl"), Uses: c.Int("uses")})
+	if err != nil {
+		return err
+	}
+	p.Printf("%s\n", t.Text)
+	if role.IsUserRole() {
+		p.Note("token %s: valid for %d login(s) as %s until %s:\n  warrenctl login %s --token TOKEN%s", t.ID, c.Int("uses"), role,
+			t.Expires.Format(time.RFC3339),
+			cmp.Or(t.Address, "HOST:PORT"), ctl.When(user == "", " --user NAME"))
+		if has != "" && has != role {
+			p.Note("warning: %s is %s now, and this login changes that to %s\n"+
+				"try: warrenctl token revoke %s, and the same command without --role, which keeps %s", user, has, role, t.ID, has)
+		}
+		return nil
+	}
+	p.Note("token %s: valid for %d machine(s) until %s:\n  warren join %s --token TOKEN%s", t.ID, c.Int("uses"),
+		t.Expires.Format(time.RFC3339), cmp.Or(t.Address, "HOST:PORT"), ctl.When(role == v1.RoleManager, " --listen 0.0.0.0:7070"))
+	return nil
+}
+
+// userRole returns the role of a user, or "" if there is no such user.
+func userRole(ctx context.Context, s *client.Store, user string) (v1.Role, error) {
+	if user == "" {
+		return "", nil
+	}
+	o, err := s.Get(ctx, meta.Key{Kind: v1.UserKind.Name, Name: user})
+	switch {
+	case errors.Is(err, store.ErrNotFound):
+		return "", nil
+	case err != nil:
+		return "", err
+	}
+	return o.(*v1.User).Spec.Role, nil
+}
+
+// TokenRoles returns the roles that a token can have.
+func TokenRoles() []string {
+	return ctl.Collect(append([]v1.Role{v1.RoleWorker, v1.RoleManager}, v1.UserRoles...), func(r v1.Role) string { return string(r) })
+}
+
+// deleteAction returns the action that deletes the objects of a kind in the arguments, one after the other.
+func deleteAction(p *ctl.Program, k *meta.Kind, what, done string) cli.ActionFunc {
+	return p.Connected(func(p *ctl.Program, c *cli.Context, s *client.Store) error {
+		if !c.Args().Present() {
+			return ctl.WithHint(ctl.Usagef("missing %s", what), "warrenctl %s list", strings.ToLower(k.Name))
+		}
+		for _, name := range c.Args().Slice() {
+			key := meta.Key{Kind: k.Name, Name: name}
+			if _, err := s.Commit(c.Context, store.Op{Verb: store.Delete, Key: key, Guard: store.Any}); err != nil {
+				return ctl.ObjectError(key, err)
+			}
+			p.Printf("%s %s\n", ctl.RefName(k.Name, name), done)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,112 @@
+// Package cluster has the verbs that administer a cluster: cluster, node and backup.
+package cluster
+
+import (
+	"fmt"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// Command returns the verb cluster.
+func Command(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "cluster", Usage: "show the managers, and manage keys and certificates", ArgsUsage: "status|rotate-ca|rotate-key|update|unlock|unlock-key",
+		Subcommands: append([]*cli.Command{
+			{Name: "status", Usage: "list the managers, their roles and whether the connected one reaches them", Action: p.Action(clusterStatus),
+				Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json (default: a table)"}}},
+			{Name: "rotate-ca", Usage: "replace the cluster's certificate authority, or show the progress of that", Action: p.Connected(rotateCA),
+				Description: "The cluster continues if you interrupt this command, which only shows the progress. It waits for nodes that are off.",
+				Flags:       []cli.Flag{&cli.BoolFlag{Name: "finish", Usage: "do not wait for nodes that are Down or for users who have not connected; they must join or log in again"}}},
+			{Name: "rotate-key", Usage: "re-encrypt all secrets in the store with a new key", Action: p.Connected(rotateKey),
+				Description: "The cluster continues if you interrupt this command, which only shows the progress."},
+		}, lockCommands(p)...),
+	}
+}
+
+func clusterStatus(p *ctl.Program, c *cli.Context) error {
+	if o := c.String("output"); o != "" && o != "json" {
+		return ctl.Usagef("-o %q: use json, or omit it", o)
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	all, err := s.Membership.Managers(c.Context, false)
+	if err != nil {
+		return err
+	}
+	if c.String("output") == "json" {
+		return printer.Document(p, "json", all)
+	}
+	t := printer.Table{{"MANAGER", "ROLE", "REACHABLE", "ADDRESS"}}
+	for _, m := range all {
+		t = append(t, []string{m.Name, managerRole(m), ctl.YesNo(m.Reachable), m.Address})
+	}
+	t.Print(p.Out)
+	for _, m := range all { // present and expected problems
+		if m.Detail != "" {
+			p.Note("%s: %s", m.Name, m.Detail)
+		}
+	}
+	if o, err := s.Get(c.Context, resource.ClusterKey); err == nil {
+		if line := rotationStatus(o.(*v1.Cluster)); line != "" {
+			p.Note("authority: %s", ctl.Sanitize(line))
+		}
+	}
+	return nil
+}
+
+func managerRole(m client.MemberStatus) string {
+	switch {
+	case m.Leader:
+		return "leader"
+	case m.Voter:
+		return "follower"
+	}
+	return "joining"
+}
+
+// setNodeRoles promotes or demotes nodes, all or none.
+func setNodeRoles(p *ctl.Program, c *cli.Context) error {
+	role := v1.RoleManager
+	if c.Command.Name == "demote" {
+		role = v1.RoleWorker
+	}
+	s, keys, err := nodesNamed(p, c)
+	if err != nil {
+		return err
+	}
+	change := 0
+	err = resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
+		n := o.(*v1.Node)
+		switch {
+		case n.Status.Role == role && (n.Spec.Role == role || n.Spec.Role == ""):
+			return "is a " + string(role) + " already", nil
+		case role == v1.RoleManager && n.Status.Address == "":
+			return "", ctl.WithHint(fmt.Errorf("node %q: %w: it has no address for the other managers", n.Metadata.Name, store.ErrForbidden),
+				"warren run --listen HOST:PORT on that node, once")
+		case role == v1.RoleManager:
+			change++
+		default:
+			change--
+		}
+		n.Spec.Role = role
+		return "becomes a " + string(role) + "; see warrenctl cluster status", nil
+	})
+	if err != nil {
+		return err
+	}
+	all, err := s.Membership.Managers(c.Context, false)
+	if n := len(all) + change; err == nil && change != 0 && n > 0 && n%2 == 0 { // it tolerates no more failures than one less
+		p.Note("warning: %d managers tolerate no more failures than %d, and any of them can fail: use %d or %d", n, n-1, n-1, n+1)
+	}
+	return nil
+}

@@ -1,0 +1,281 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/volume"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// NodeCommand returns the verb node.
+func NodeCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "node", Usage: "cordon, drain, uncordon, promote, demote and remove nodes", ArgsUsage: "cordon|drain|uncordon|promote|demote|rm NAME...",
+		Subcommands: []*cli.Command{
+			{Name: "cordon", Usage: "stop scheduling new tasks on nodes; existing tasks stay", ArgsUsage: "NAME...",
+				Action: nodeAction(p, "cordoned", func(s *v1.NodeSpec) { s.Unschedulable = true })},
+			{Name: "uncordon", Usage: "schedule tasks on nodes again, and end a drain", ArgsUsage: "NAME...",
+				Action: nodeAction(p, "uncordoned", func(s *v1.NodeSpec) { s.Unschedulable, s.Drain = false, "" })},
+			{Name: "drain", Usage: "cordon a node and replace its tasks on other nodes", ArgsUsage: "NAME", Action: p.Action(drainNode),
+				Description: "A task stops when its successor on another node is ready, one at a time in each service. Tasks of global services stop.\n" +
+					"The cluster continues the drain when this command ends, until warrenctl node uncordon NAME.",
+				Flags: []cli.Flag{ctl.TimeoutFlag(ctl.SinceProgress),
+					&cli.BoolFlag{Name: "force", Usage: "stop all tasks at once, even if they fit on no other node"}}},
+			{Name: "promote", Usage: "promote workers to managers", ArgsUsage: "NAME...", Action: p.Action(setNodeRoles),
+				Description: "The worker must run with --listen. It becomes a manager within seconds; its tasks keep running."},
+			{Name: "demote", Usage: "demote managers to workers", ArgsUsage: "NAME...", Action: p.Action(setNodeRoles),
+				Description: "This is refused if the remaining reachable managers would not be a majority. Tasks keep running."},
+			{Name: "rm", Aliases: []string{"remove"}, Usage: "remove nodes for good", ArgsUsage: "NAME...", Action: p.Action(removeNodes),
+				Description: "The tasks of a node that is Down are replaced elsewhere, including those that wait for it. If the node is still alive, it\n" +
+					"stops its tasks and registers again.",
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove nodes that are not Down, after stopping their tasks"},
+					&cli.BoolFlag{Name: resource.LoseVolumesFlag, Usage: "also remove nodes with the only copy of a volume"},
+					&cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, Usage: "with --force: how long to wait for the tasks to stop before removing the node"}}},
+		},
+	}
+}
+
+// nodesNamed returns the nodes in the arguments, at least one.
+func nodesNamed(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Key, error) {
+	keys, err := resource.KeysOfKind(v1.NodeKind, "a node", c.Args().Slice()...)
+	if err == nil && len(keys) == 0 {
+		err = ctl.WithHint(ctl.Usagef("%s: missing node", c.Command.Name), "warrenctl get nodes")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := p.Client(c)
+	return s, keys, err
+}
+
+// nodeAction returns the action that changes the spec of nodes, all or none.
+func nodeAction(p *ctl.Program, done string, change func(*v1.NodeSpec)) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		s, keys, err := nodesNamed(p, c)
+		if err != nil {
+			return err
+		}
+		return changeNodes(p, c, s, keys, done, change)
+	}
+}
+
+func changeNodes(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key, done string, change func(*v1.NodeSpec)) error {
+	return resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
+		change(&o.(*v1.Node).Spec)
+		return done, nil
+	})
+}
+
+func removeNodes(p *ctl.Program, c *cli.Context) error {
+	s, keys, err := nodesNamed(p, c)
+	if err == nil && !c.Bool(resource.LoseVolumesFlag) {
+		err = resource.CheckVolumeData(c.Context, s, keys)
+	}
+	if err == nil && c.Bool("force") {
+		err = stopTasks(p, c, s, keys)
+	}
+	if err != nil {
+		return err
+	}
+	before, _ := volume.ReadSite(c.Context, s) // only for a warning
+	var ops []store.Op
+	for _, key := range keys {
+		ops = append(ops, store.Op{Verb: store.Delete, Key: key, Guard: store.Any})
+	}
+	_, err = s.Commit(c.Context, ops...)
+	switch {
+	case errors.Is(err, store.ErrNotFound) && len(keys) == 1:
+		return ctl.NotFound(keys[0])
+	case errors.Is(err, store.ErrForbidden) && !c.Bool("force"):
+		return ctl.WithHint(err, "warrenctl node drain %s, then warrenctl node rm %s --force", keys[0].Name, keys[0].Name)
+	case err != nil:
+		return err
+	}
+	for _, key := range keys {
+		p.Printf("%s removed\n", ctl.RefName(key.Kind, key.Name))
+		volume.NoteKeptData(p, before, key.Name)
+	}
+	return nil
+}
+
+// stopTasks stops the tasks of nodes that are to be removed, but not those of the only manager, which cannot be.
+func stopTasks(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) error {
+	all, err := s.Membership.Managers(c.Context, false)
+	for _, key := range keys {
+		if err == nil && len(all) == 1 && all[0].Name == key.Name {
+			err = fmt.Errorf("remove node %q: %w: it is the only manager", key.Name, store.ErrForbidden)
+		}
+	}
+	if err == nil {
+		err = changeNodes(p, c, s, keys, "draining by force", func(s *v1.NodeSpec) { s.Unschedulable, s.Drain = true, v1.DrainForce })
+	}
+	for _, key := range keys { // tasks that first hand over their connections lose none
+		if err == nil {
+			_, err = newDrainWatcher(p, key.Name).watch(c.Context, s, ctl.Timeout{Limit: c.Duration("timeout"), Total: true})
+		}
+	}
+	return err
+}
+
+func drainNode(p *ctl.Program, c *cli.Context) error {
+	s, keys, err := nodesNamed(p, c)
+	if err == nil && len(keys) > 1 {
+		err = ctl.WithHint(ctl.Usagef("drain one node at a time"), "warrenctl node drain %s", keys[0].Name)
+	}
+	if err != nil {
+		return err
+	}
+	err = changeNodes(p, c, s, keys, "draining", func(spec *v1.NodeSpec) {
+		if spec.Unschedulable = true; spec.Drain == "" || c.Bool("force") {
+			spec.Drain = v1.DrainGentle
+		}
+		if c.Bool("force") {
+			spec.Drain = v1.DrainForce
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return newDrainWatcher(p, keys[0].Name).run(c.Context, s, ctl.TimeoutOf(c))
+}
+
+// drainWatcher shows how the tasks of a node are replaced. The cluster does this with or without it.
+type drainWatcher struct {
+	p          *ctl.Program
+	name       string
+	object     *v1.Node
+	tasks      map[string]*v1.Task
+	lastLine   string
+	fewestLeft int // fewest tasks left so far; -1 at first
+	// onProgress is called after progress.
+	onProgress func()
+}
+
+func newDrainWatcher(p *ctl.Program, node string) *drainWatcher {
+	return &drainWatcher{p: p, name: node, tasks: map[string]*v1.Task{}, fewestLeft: -1, onProgress: func() {}}
+}
+
+func (d *drainWatcher) run(ctx context.Context, s *client.Store, most ctl.Timeout) error {
+	switch empty, err := d.watch(ctx, s, most); {
+	case empty:
+		d.p.Printf("node/%s drained\n", d.name)
+		return nil
+	case err != nil:
+		return err
+	}
+	err := fmt.Errorf("node/%s is not drained %s%s; it stays cordoned, and the drain continues", d.name, most, d.lastStatus())
+	return &ctl.ExitError{Err: err, Code: ctl.CodeTimeout,
+		Hint: fmt.Sprintf("warrenctl node uncordon %s to end the drain, or warrenctl node drain %s --force", d.name, d.name)}
+}
+
+// watch waits until the node is empty, and reports whether that happened in time.
+func (d *drainWatcher) watch(ctx context.Context, s *client.Store, most ctl.Timeout) (empty bool, err error) {
+	timed, further, cancel := most.Context(ctx)
+	defer cancel()
+	d.onProgress = further
+	err = resource.WatchState(d.p, timed, s.Only(v1.NodeKind.Name, v1.TaskKind.Name), d.update, d.report)
+	if d.p.Interactive && d.lastLine != "" {
+		_, _ = fmt.Fprintln(d.p.Err)
+	}
+	if errors.Is(err, resource.ErrDone) || ctl.TimedOut(ctx, timed, err) {
+		return errors.Is(err, resource.ErrDone), nil
+	}
+	return false, err
+}
+
+func (d *drainWatcher) lastStatus() string {
+	if d.lastLine == "" {
+		return ""
+	}
+	return ": " + strings.TrimPrefix(d.lastLine, "node/"+d.name+": ")
+}
+
+func (d *drainWatcher) update(key meta.Key, o meta.Object) {
+	switch x := o.(type) {
+	case *v1.Node:
+		if key.Name == d.name {
+			d.object = x
+		}
+	case *v1.Task:
+		d.tasks[key.Name] = x
+	default:
+		if delete(d.tasks, key.Name); key.Kind == v1.NodeKind.Name && key.Name == d.name {
+			d.object = nil
+		}
+	}
+}
+
+// report prints the progress. It returns resource.ErrDone when the node is empty.
+func (d *drainWatcher) report() error {
+	switch {
+	case d.object == nil:
+		return &ctl.ExitError{Err: fmt.Errorf("node %q was deleted meanwhile", d.name), Code: ctl.CodeNegative}
+	case d.object.Spec.Drain == "":
+		return &ctl.ExitError{Err: fmt.Errorf("somebody else ended the drain of node %q", d.name), Code: ctl.CodeNegative}
+	}
+	left := d.remaining()
+	if len(left) == 0 {
+		return resource.ErrDone
+	}
+	if d.fewestLeft < 0 || len(left) < d.fewestLeft {
+		d.fewestLeft = len(left)
+		d.onProgress()
+	}
+	line := ctl.Sanitize(fmt.Sprintf("node/%s: %s left: %s", d.name, ctl.Plural(len(left), "task"),
+		strings.Join(left[:min(len(left), 3)], "; ")))
+	if more := len(left) - 3; more > 0 {
+		line += fmt.Sprintf("; and %d more", more)
+	}
+	if line != d.lastLine && d.p.Interactive {
+		_, _ = fmt.Fprintf(d.p.Err, "\r\x1b[K%s", line)
+	} else if line != d.lastLine {
+		d.p.Note("%s", line)
+	}
+	d.lastLine = line
+	return nil
+}
+
+// remaining says for each task on the node what it waits for, unless the node is down.
+func (d *drainWatcher) remaining() []string {
+	var stop, wait, turn []string
+	for _, name := range meta.SortedKeys(d.tasks) {
+		t := d.tasks[name]
+		if t.Spec.Node != d.name || t.Status.Phase.Terminal() {
+			continue
+		}
+		next := d.successor(t)
+		switch {
+		case !t.Metadata.Deleted.IsZero() && d.object.Status.State == v1.NodeDown:
+		case !t.Metadata.Deleted.IsZero():
+			stop = append(stop, name+" stops")
+		case next != nil:
+			wait = append(wait, fmt.Sprintf("%s waits for its successor %s, which is %s", name, next.Metadata.Name, resource.TaskState(next)))
+		default:
+			turn = append(turn, name+" waits for its turn")
+		}
+	}
+	return append(append(wait, stop...), turn...)
+}
+
+// successor returns the task that replaces another one, if it exists already.
+func (d *drainWatcher) successor(t *v1.Task) *v1.Task {
+	for _, name := range meta.SortedKeys(d.tasks) {
+		x := d.tasks[name]
+		if x.Spec.Service == t.Spec.Service && x.Spec.Slot == t.Spec.Slot && x.Spec.OnlyNode == t.Spec.OnlyNode &&
+			x.Spec.Node != d.name && x.Metadata.UID > t.Metadata.UID && x.Metadata.Deleted.IsZero() {
+			return x
+		}
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+var authorityKey = meta.Key{Kind: v1.AuthorityKind.Name, Name: v1.AuthorityName}
+
+// rotateCA requests a rotation, unless one is in progress, and shows its progress.
+func rotateCA(p *ctl.Program, c *cli.Context, s *client.Store) error {
+	o, err := s.Get(c.Context, authorityKey)
+	if errors.Is(err, store.ErrNotFound) {
+		return ctl.WithHint(errors.New("this cluster has no certificate authority, since its manager is not reachable from other machines"),
+			"warren run --listen HOST:PORT on the manager")
+	}
+	if err != nil {
+		return err
+	}
+	a := o.(*v1.Authority)
+	want := a.Spec.Number + 1
+	err = resource.Modify(p, c.Context, s, []meta.Key{resource.ClusterKey}, func(o meta.Object) (string, error) {
+		x := o.(*v1.Cluster)
+		switch {
+		case x.Spec.Authority > a.Spec.Number:
+			want = x.Spec.Authority
+		case x.Status.Rotation != "":
+			want = a.Spec.Number
+		case c.Bool("finish"):
+			return "", &ctl.ExitError{Err: errors.New("there is no rotation to finish"), Code: ctl.CodeNegative, Hint: "warrenctl cluster rotate-ca"}
+		default:
+			x.Spec.Authority = want
+		}
+		if c.Bool("finish") {
+			x.Spec.LeaveBehind = want
+		}
+		return fmt.Sprintf("gets authority %d", want), nil
+	})
+	if err != nil {
+		return err
+	}
+	r := &rotationWatcher{p: p, want: want}
+	err = resource.WatchState(p, c.Context, s.Only(v1.ClusterKind.Name, v1.AuthorityKind.Name), r.update, r.report)
+	if errors.Is(err, resource.ErrDone) {
+		p.Printf("authority %d has replaced the previous one, whose certificates are no longer accepted\n", want)
+		return nil
+	}
+	return err
+}
+
+// rotationWatcher tracks a rotation.
+type rotationWatcher struct {
+	p         *ctl.Program
+	want      int
+	cluster   *v1.Cluster
+	authority *v1.Authority
+	lastLine  string
+}
+
+func (r *rotationWatcher) update(_ meta.Key, o meta.Object) {
+	switch x := o.(type) {
+	case *v1.Cluster:
+		r.cluster = x
+	case *v1.Authority:
+		r.authority = x
+	}
+}
+
+// report prints changes. It returns resource.ErrDone at the end.
+func (r *rotationWatcher) report() error {
+	if r.cluster == nil || r.authority == nil {
+		return nil
+	}
+	if r.cluster.Status.Authorities != r.authority.Spec.TrustBundle() {
+		return nil // the commit changed both, but only one has arrived yet
+	}
+	if r.authority.Spec.Number >= r.want && r.cluster.Status.Rotation == "" {
+		return resource.ErrDone
+	}
+	if line := rotationStatus(r.cluster); line != "" && line != r.lastLine {
+		r.lastLine = line
+		r.p.Printf("%s\n", ctl.Sanitize(line))
+	}
+	return nil
+}
+
+// rotationStatus returns the progress of a rotation, or "".
+func rotationStatus(c *v1.Cluster) string {
+	line := map[v1.RotationPhase]string{
+		v1.RotationIntroduce: "introduce: all managers learn to trust the new authority",
+		v1.RotationRenew:     "renew: the new authority signs, and nodes and users get new certificates",
+		v1.RotationForget:    "forget: managers restart without the old authority, which is no longer trusted",
+	}[c.Status.Rotation]
+	if line == "" {
+		return ""
+	}
+	if w := c.Status.Waiting; len(w) > 0 {
+		line += "; waiting for " + strings.Join(w[:min(len(w), 5)], ", ")
+		if more := len(w) - 5; more > 0 {
+			line += fmt.Sprintf(" and %d more", more)
+		}
+	}
+	return line
+}
+
+// rotateKey requests a new key, unless that is in progress, and waits for it.
+func rotateKey(p *ctl.Program, c *cli.Context, s *client.Store) error {
+	if _, err := s.Get(c.Context, authorityKey); errors.Is(err, store.ErrNotFound) {
+		return &ctl.ExitError{Err: errors.New("the cluster has no secrets yet; the first one gets a new key"), Code: ctl.CodeNegative}
+	} else if err != nil {
+		return err
+	}
+	want := 0
+	err := resource.Modify(p, c.Context, s, []meta.Key{resource.ClusterKey}, func(o meta.Object) (string, error) {
+		x := o.(*v1.Cluster)
+		if x.Spec.DataKey <= x.Status.DataKey {
+			x.Spec.DataKey = x.Status.DataKey + 1
+		}
+		want = x.Spec.DataKey
+		return fmt.Sprintf("gets data key %d", want), nil
+	})
+	if err != nil {
+		return err
+	}
+	has := 0
+	err = resource.WatchState(p, c.Context, s.Only(v1.ClusterKind.Name), func(_ meta.Key, o meta.Object) {
+		if x, ok := o.(*v1.Cluster); ok {
+			has = x.Status.DataKey
+		}
+	}, func() error {
+		if has >= want {
+			return resource.ErrDone
+		}
+		return nil
+	})
+	if errors.Is(err, resource.ErrDone) {
+		p.Printf("all secrets are encrypted with data key %d\n", want)
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,100 @@
+package ctl
+
+import (
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/manifest"
+)
+
+// FileFlags returns the flags of verbs that read manifests.
+func FileFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringSliceFlag{Name: "file", Aliases: []string{"f"}, Usage: "file, directory or - for stdin; can be repeated"},
+		&cli.BoolFlag{Name: "recursive", Aliases: []string{"R"}, Usage: "include subdirectories"},
+	}
+}
+
+// FileNames returns the files in the flags, which may be separated by commas. A file name may also contain a comma.
+func FileNames(c *cli.Context) []string {
+	var files []string
+	for _, name := range c.StringSlice("file") {
+		if _, err := os.Stat(name); err == nil {
+			files = append(files, name)
+			continue
+		}
+		files = append(files, strings.Split(name, ",")...)
+	}
+	return files
+}
+
+// ReadObjects reads the objects in all files.
+func ReadObjects(p *Program, c *cli.Context) ([]meta.Object, error) {
+	files := FileNames(c)
+	if project, err := ComposeProject(p, c); err != nil {
+		return nil, err
+	} else if project != nil && !c.Args().Present() {
+		return projectObjects(c, project)
+	}
+	if len(p.compose.objects) > 0 && !c.Args().Present() && c.Command.Name != "create" {
+		return p.compose.objects, nil
+	}
+	switch {
+	case len(files) == 0 && c.Args().Present():
+		return nil, WithHint(Usagef("%s needs -f before a file", c.Command.Name), "warrenctl %s -f %s", c.Command.Name, c.Args().First())
+	case len(files) == 0:
+		return nil, WithHint(Usagef("%s needs files", c.Command.Name), "warrenctl %s -f FILE|DIR|-", c.Command.Name)
+	case c.Args().Present():
+		return nil, Usagef("unexpected argument %q; each file needs its own -f", c.Args().First())
+	}
+	r := manifest.Reader{Stdin: p.In, Recursive: c.Bool("recursive"), Warn: func(w manifest.Problem) { p.Note("warning: %s", w) }}
+	docs, err := r.Read(files...)
+	if errors.Is(err, manifest.ErrEmpty) && !r.Recursive && slices.ContainsFunc(files, IsDir) {
+		err = WithHint(err, "-R, if the files are in subdirectories")
+	}
+	return manifest.Objects(docs), err
+}
+
+// IsDir reports whether a local path is a directory.
+func IsDir(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.IsDir()
+}
+
+// Stdio means standard input or output in place of a local path; the data is then a tar archive.
+const Stdio = "-"
+
+// Pipe connects a sender with a receiver. An error of the sender comes first, because it also breaks the receiver.
+func Pipe(send func(io.Writer) error, receive func(io.Reader) error) error {
+	from, to := io.Pipe()
+	sent := make(chan error, 1)
+	go func() {
+		err := send(to)
+		_ = to.CloseWithError(err) // nil means io.EOF
+		sent <- err
+	}()
+	err := receive(from)
+	_ = from.CloseWithError(errReceiverDone)
+	if e := <-sent; e != nil && !errors.Is(e, errReceiverDone) {
+		return e
+	}
+	return err
+}
+
+// errReceiverDone closes the sending end of a pipe when the reader has finished.
+var errReceiverDone = errors.New("the receiver has finished")
+
+// SplitTaskPath splits TASK:PATH. Names that begin with a dot or a slash are local.
+func SplitTaskPath(word string) (task, name string, ok bool) {
+	task, name, ok = strings.Cut(word, ":")
+	if !ok || task == "" || strings.HasPrefix(task, ".") || strings.HasPrefix(task, "/") {
+		return "", "", false
+	}
+	return task, name, true
+}

@@ -1,0 +1,66 @@
+package get
+
+import (
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+)
+
+// AuditCommand returns the verb audit.
+func AuditCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "audit", Usage: "show who changed what, oldest first",
+		Description: "All changes by users and by directories of manifests, from the log in DATA_DIR/audit. It contains no values.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "for", Usage: "only changes of KIND/NAME, which may have been deleted"},
+			&cli.IntFlag{Name: "tail", Value: -1, Usage: "show only the last N entries (default all)"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "keep printing new entries"},
+		},
+		Action: func(c *cli.Context) error {
+			q := client.AuditQuery{Tail: c.Int("tail"), Follow: c.Bool("follow")}
+			if c.Args().Present() {
+				return ctl.WithHint(ctl.Usagef("unexpected argument %q", c.Args().First()), "warrenctl audit --for KIND/NAME")
+			}
+			if word := c.String("for"); word != "" {
+				key, err := resource.KeyOf(word)
+				if err != nil {
+					return err
+				}
+				q.Key = key.String()
+			}
+			s, err := p.Client(c)
+			if err != nil {
+				return err
+			}
+			none := true
+			err = s.Audit(c.Context, q, func(x client.Change) error {
+				none = false
+				printAuditEntry(p, x)
+				return nil
+			})
+			if err == nil && none {
+				p.Note("no changes")
+			}
+			return err
+		},
+	}
+}
+
+// printAuditEntry prints one line: time, author, change and revision.
+func printAuditEntry(p *ctl.Program, x client.Change) {
+	kind, name, _ := strings.Cut(x.Key, "/")
+	what := ctl.RefName(kind, name)
+	if len(x.Fields) > 0 {
+		what += ": " + strings.Join(x.Fields, ", ")
+	}
+	at := "revision " + ctl.CountOrEmpty(x.Revision)
+	if x.Revision == 0 {
+		at = "outcome unknown"
+	}
+	p.Printf("%s\n", ctl.Sanitize(x.Time.UTC().Format(time.RFC3339)+"  "+x.Author+" "+x.Verb+" "+what+" ("+at+")"))
+}

@@ -1,0 +1,131 @@
+package get
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/bundle"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/image"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+)
+
+// maxEvents limits the events in the output.
+const maxEvents = 10
+
+// DescribeCommand returns the verb describe.
+func DescribeCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "describe", Usage: "show everything about a resource and what belongs to it", ArgsUsage: "KIND/NAME... | KIND [NAME...] | KIND -l SELECTOR",
+		Description: "A kind without names describes all its objects. A NAME alone works, too.",
+		Flags:       resource.SelectionFlags(),
+		Action: func(c *cli.Context) error {
+			words := c.Args().Slice()
+			if len(words) == 1 && resource.IsName(words[0]) && !c.IsSet("selector") && !c.Bool("all") {
+				return describeByName(p, c, words[0])
+			}
+			if kind, keys, err := resource.KeysOf(words); err == nil && kind != nil && len(keys) == 0 && !c.IsSet("selector") {
+				_ = c.Set("all", "true")
+			}
+			x, err := resource.ParseSelection(c, words, "warrenctl describe service/NAME")
+			if err != nil {
+				return err
+			}
+			s, keys, err := x.Resolve(p, c)
+			if err != nil || len(keys) == 0 {
+				return err
+			}
+			return describeKeys(p, c, s, keys)
+		},
+	}
+}
+
+func describeByName(p *ctl.Program, c *cli.Context, name string) error {
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	key, err := resource.FindByName(c.Context, s, name)
+	if err != nil {
+		return err
+	}
+	return describeKeys(p, c, s, []meta.Key{key})
+}
+
+func describeKeys(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) error {
+	related, _, err := s.List(c.Context)
+	if err != nil {
+		return err
+	}
+	p.Pulls = image.FetchPulls(c.Context, s)
+	var missing []error
+	first := true
+	for _, key := range keys {
+		o, err := s.Get(c.Context, key)
+		if err != nil {
+			missing = append(missing, ctl.ObjectError(key, err))
+			continue
+		}
+		if !first {
+			p.Printf("\n")
+		}
+		first = false
+		if n, ok := o.(*v1.Node); ok && n.Status.State != v1.NodeDown {
+			p.Peers = fetchPeers(c.Context, s, key.Name)
+		}
+		printDescription(p, o, related)
+	}
+	return errors.Join(missing...)
+}
+
+// printDescription prints the spec and status of an object, then tables of related objects.
+func printDescription(p *ctl.Program, o meta.Object, related []meta.Object) {
+	p.Printf("%s %s\n", o.Key().Kind, o.Meta().Name)
+	own := append(append(summaryLines(p, o), bundle.Facts(p, o)...), [2]string{"pull", image.PullLine(p, o)},
+		[2]string{"placement", formatPlacement(o)})
+	first := min(1, len(own)) // the state first, then the owner
+	printer.Facts(p, "  ", slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:])...)
+	printConditions(p, resource.ConditionsOf(o))
+	if n, ok := o.(*v1.Node); ok {
+		printNodeResources(p, n, related)
+		printPeers(p)
+	}
+	printTasks(p, o, related)
+	printRecentEvents(p, o, related)
+}
+
+func commonLines(p *ctl.Program, o meta.Object) [][2]string {
+	m := o.Meta()
+	out := [][2]string{{"labels", formatLabels(m.Labels)}, {"annotations", formatLabels(m.Annotations)}}
+	if !m.Created.IsZero() {
+		out = append(out, [2]string{"created", v1.Age(m.Created, p.Now()) + " ago"})
+	}
+	if !m.Deleted.IsZero() {
+		out = append(out, [2]string{"being deleted", "since " + v1.Age(m.Deleted, p.Now()) + ", waiting for " + strings.Join(m.Finalizers, ", ")})
+	}
+	if _, task := o.(*v1.Task); m.Owner.Name != "" && !task { // the output has its service already
+		out = append(out, [2]string{"owner", ctl.RefName(m.Owner.Kind, m.Owner.Name)})
+	}
+	return out
+}
+
+func labelTexts(m map[string]string) []string {
+	return ctl.Collect(meta.SortedKeys(m), func(k string) string { return k + "=" + m[k] })
+}
+
+func formatLabels(m map[string]string) string { return strings.Join(labelTexts(m), ", ") }
+
+func printConditions(p *ctl.Program, all meta.Conditions) {
+	t := printer.Table{{"CONDITION", "STATUS", "SINCE", "REASON", "MESSAGE"}}
+	for _, c := range all {
+		t = append(t, []string{c.Type, string(c.Status), v1.Age(c.TransitionTime, p.Now()), c.Reason, c.Message})
+	}
+	printer.Section(p, t)
+}

@@ -1,0 +1,279 @@
+package get
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+)
+
+// mountLines lists the mounts of a task.
+func mountLines(mounts []v1.Mount) (out [][2]string) {
+	for i := range mounts {
+		out = append(out, [2]string{"mount", mounts[i].Target() + ": " + formatMount(&mounts[i])})
+	}
+	return out
+}
+
+func formatMount(m *v1.Mount) string {
+	key, ok := m.Source()
+	switch {
+	case m.Tmpfs != nil:
+		return strings.TrimSpace("memory " + sizeOrEmpty(m.Tmpfs.Size))
+	case !ok:
+		from := m.HostPath + " of the node"
+		if m.Volume != "" {
+			from = "volume/" + m.Volume
+		}
+		if m.Share != nil {
+			from += ", " + m.Share.Source + " by " + string(m.Share.Driver)
+		}
+		if m.ReadOnly {
+			from += ", read-only"
+		}
+		return from
+	}
+	text := ctl.RefName(key.Kind, key.Name)
+	if m.Key != "" {
+		text += ", key " + m.Key
+	}
+	switch m.OnChange {
+	case v1.ChangeSignals:
+		text += "; a change updates the files and sends " + cmp.Or(m.Signal, "SIGHUP")
+	case v1.ChangeSilent:
+		text += "; a change updates the files"
+	}
+	return text
+}
+
+func sizeOrEmpty(b meta.Bytes) string {
+	if b == 0 {
+		return ""
+	}
+	return v1.Size(b)
+}
+
+func formatUlimits(all v1.Ulimits) string {
+	return ctl.CommaList(meta.SortedKeys(all), func(name string) string { return fmt.Sprintf("%s %s", name, all[name]) })
+}
+
+// dataLines lists the content of a Secret or Config, and the services that use it.
+func dataLines(o meta.Object, related []meta.Object) [][2]string {
+	out := [][2]string{{"used by", cmp.Or(strings.Join(servicesUsing(o.Key(), related), ", "), "no service")}}
+	switch x := o.(type) {
+	case *v1.Secret:
+		for _, k := range x.Spec.Keys {
+			out = append(out, [2]string{"key", fmt.Sprintf("%s: %d bytes, digest %s", k.Name, k.Size, k.Digest)})
+		}
+	case *v1.Config:
+		sizes := map[string]int{}
+		for name, text := range x.Spec.Data {
+			sizes[name] = len(text)
+		}
+		for name, blob := range x.Spec.BinaryData {
+			sizes[name] = len(blob)
+		}
+		for _, name := range meta.SortedKeys(sizes) {
+			out = append(out, [2]string{"file", fmt.Sprintf("%s: %d bytes", name, sizes[name])})
+		}
+	}
+	return out
+}
+
+// servicesUsing returns the services that refer to an object.
+func servicesUsing(key meta.Key, related []meta.Object) (out []string) {
+	for _, o := range printer.SortedByKind(v1.ServiceKind, resource.OfKind(v1.ServiceKind, related)) {
+		if s := o.(*v1.Service); slices.Contains(s.Spec.References(), key) {
+			out = append(out, ctl.RefName(v1.ServiceKind.Name, s.Metadata.Name))
+		}
+	}
+	return out
+}
+
+// optionLines lists what a task needs from its node apart from resources.
+func optionLines(t *v1.TaskTemplate) [][2]string {
+	var capabilities []string
+	if list := t.Capabilities.Drop; len(list) > 0 {
+		capabilities = append(capabilities, "without "+strings.Join(list, ", "))
+	}
+	if list := t.Capabilities.Add; len(list) > 0 {
+		capabilities = append(capabilities, "with "+strings.Join(list, ", "))
+	}
+	if t.Privileged {
+		capabilities = append(capabilities, "all privileges of root on the node (privileged)")
+	}
+	container := func(c v1.Container) string { return c.Name + " (" + t.ContainerTemplate(&c).Image + ")" }
+	return [][2]string{
+		{"init containers", ctl.CommaList(t.InitContainers, container)}, {"sidecars", ctl.CommaList(t.Sidecars, container)},
+		{"terminal", ctl.When(t.TTY, "yes")}, {"network", ctl.When(t.HostNetwork, "the node's")},
+		{"devices", ctl.CommaList(t.Devices, func(r v1.DeviceRequest) string { return r.Class + " " + strconv.Itoa(r.Number()) })},
+		{"capabilities", strings.Join(capabilities, ", ")},
+		{"sysctls", ctl.CommaList(meta.SortedKeys(t.Sysctls), func(name string) string { return name + "=" + string(t.Sysctls[name]) })},
+		{"extra hosts", strings.Join(t.ExtraHosts, ", ")}, {"dns", t.DNS.String()},
+	}
+}
+
+// formatDeviceCounts returns the number of devices per class, without classes for single CDI devices.
+func formatDeviceCounts(all map[string]int) string {
+	classes := slices.DeleteFunc(meta.SortedKeys(all), func(class string) bool { return strings.Contains(class, "=") })
+	return ctl.CommaList(classes, func(class string) string { return class + " " + strconv.Itoa(all[class]) })
+}
+
+// formatPlacement returns the placement rules of a service.
+func formatPlacement(o meta.Object) string {
+	s, ok := o.(*v1.Service)
+	if !ok {
+		return ""
+	}
+	p := s.Spec.Placement
+	words := p.Constraints
+	if len(p.Spread) > 0 {
+		words = append(words[:len(words):len(words)], "spread over "+strings.Join(p.Spread, ", "))
+	}
+	if p.MaxPerNode > 0 {
+		words = append(words[:len(words):len(words)], fmt.Sprintf("at most %d per node", p.MaxPerNode))
+	}
+	return strings.Join(words, "; ")
+}
+
+// serviceVIPLines returns the address and ports of a service.
+func serviceVIPLines(service string, related []meta.Object) [][2]string {
+	for _, o := range resource.OfKind(v1.VIPKind, related) {
+		if o.Meta().Name == service {
+			return vipLines(&o.(*v1.VIP).Spec)
+		}
+	}
+	return nil
+}
+
+func vipLines(v *v1.VIPSpec) [][2]string {
+	if len(v.Ports) == 0 {
+		return nil
+	}
+	address, leads := v.Address, formatBackends(v.Backends)
+	if address == "" {
+		address = "none; clients choose a task"
+	}
+	if v.Affinity == v1.AffinityClientIP {
+		leads += "; each client stays with the same one"
+	}
+	return [][2]string{{"address", address}, {"ports", formatPorts(v.Ports)}, {"back-ends", leads}}
+}
+
+// formatPorts lists the ports and their targets: 80 to 8080 (8000 on every node).
+func formatPorts(ports []v1.ServicePort) string {
+	var out []string
+	for _, p := range ports {
+		text := strconv.Itoa(p.Port)
+		if p.Protocol != v1.TCP {
+			text += "/" + string(p.Protocol)
+		}
+		if p.TargetPort != p.Port {
+			text += " to " + strconv.Itoa(p.TargetPort)
+		}
+		switch p.Publish {
+		case v1.PublishHost:
+			text += fmt.Sprintf(" (%d on nodes that run a task)", p.HostPort)
+		case v1.PublishCluster:
+			text += fmt.Sprintf(" (%d on every node)", p.HostPort)
+		}
+		out = append(out, text)
+	}
+	return strings.Join(out, ", ")
+}
+
+// maxNamedBackends limits the names in one line.
+const maxNamedBackends = 5
+
+func formatBackends(all []v1.Backend) string {
+	if len(all) == 0 {
+		return "none: no task is ready, connections are refused"
+	}
+	var out []string
+	for i, b := range all {
+		if i == maxNamedBackends {
+			out = append(out, fmt.Sprintf("and %d more", len(all)-i))
+			break
+		}
+		out = append(out, fmt.Sprintf("%s (%s on %s)", b.Task, b.Address, b.Node))
+	}
+	return strings.Join(out, ", ")
+}
+
+// peerColumns are the columns about the connection between two nodes.
+var peerColumns = []string{"WAY", "ENDPOINT", "HANDSHAKE", "RECEIVED", "SENT", "RTT", "MTU"}
+
+// fetchPeers asks a node, or with "" the connected one, how it reaches the others. It returns nothing if that fails.
+func fetchPeers(ctx context.Context, s *client.Store, node string) []host.PeerState {
+	ctx, cancel := context.WithTimeout(ctx, ctl.NodeTimeout)
+	defer cancel()
+	if node != "" {
+		ctx = client.WithNode(ctx, node)
+	}
+	u, err := s.Host.Usage(ctx)
+	if err != nil {
+		return nil
+	}
+	return u.Peers
+}
+
+func peerCells(p host.PeerState, now time.Time) []string {
+	way := "direct"
+	switch {
+	case p.Silent:
+		way = "silent"
+	case p.Relayed:
+		way = "relayed"
+	}
+	out := []string{way, "", "", v1.Size(meta.Bytes(p.Received)), v1.Size(meta.Bytes(p.Sent)), "", ctl.CountOrEmpty(int64(p.MTU))}
+	if p.Endpoint.IsValid() {
+		out[1] = p.Endpoint.String()
+	}
+	if !p.Handshake.IsZero() {
+		out[2] = v1.Age(p.Handshake, now)
+	}
+	if p.RTT > 0 {
+		out[5] = p.RTT.Round(10 * time.Microsecond).String()
+	}
+	return out
+}
+
+// printPeers prints how a node reaches the others.
+func printPeers(p *ctl.Program) {
+	t := printer.Table{append([]string{"PEER"}, peerColumns...)}
+	for _, x := range p.Peers {
+		t = append(t, append([]string{x.Name}, peerCells(x, p.Now())...))
+	}
+	printer.Section(p, t)
+}
+
+// addPeerColumns adds to a table of nodes how the connected node reaches them.
+func addPeerColumns(p *ctl.Program, t printer.Table, prefix string) printer.Table {
+	if len(p.Peers) == 0 {
+		return t
+	}
+	byName := map[string]host.PeerState{}
+	for _, x := range p.Peers {
+		byName[prefix+x.Name] = x
+	}
+	t[0] = append(t[0], peerColumns...)
+	for i, line := range t[1:] {
+		cells := make([]string, len(peerColumns))
+		if x, ok := byName[line[0]]; ok {
+			cells = peerCells(x, p.Now())
+		}
+		t[i+1] = append(line, cells...)
+	}
+	return t
+}

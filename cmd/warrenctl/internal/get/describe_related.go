@@ -1,0 +1,137 @@
+package get
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/volume"
+	"warren.io/warren/runtime/host"
+)
+
+// relatedLines summarizes the owner of an object, or what belongs to it.
+func relatedLines(o meta.Object, related []meta.Object) [][2]string {
+	switch x := o.(type) {
+	case *v1.Task:
+		return slices.Concat([][2]string{{"service", serviceSummary(x.Spec.Service, related)}}, newRolloutIndex(related).describe(x),
+			[][2]string{{"node", resource.NodeSummary(x.Spec.Node, related)}, {"warning", resource.UnmountedWarning(x)}})
+	case *v1.Volume:
+		return volume.UseFacts(x, related)
+	case *v1.Service:
+		var tasks []*v1.Task
+		for _, t := range resource.SelectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: v1.ByService, Value: x.Metadata.Name}) {
+			tasks = append(tasks, t.(*v1.Task))
+		}
+		return append(serviceVIPLines(x.Metadata.Name, related), [2]string{"warning", resource.UnmountedWarning(tasks...)})
+	case *v1.Secret, *v1.Config:
+		return dataLines(o, related)
+	case *v1.Cluster:
+		return [][2]string{{"nodes", strings.Join(resource.NodeSummaries(related), ", ")},
+			{"services", strconv.Itoa(len(resource.OfKind(v1.ServiceKind, related)))},
+			{"tasks", strconv.Itoa(len(resource.OfKind(v1.TaskKind, related)))}}
+	}
+	return nil
+}
+
+func serviceSummary(name string, related []meta.Object) string {
+	for _, o := range resource.OfKind(v1.ServiceKind, related) {
+		if s := o.(*v1.Service); s.Metadata.Name == name {
+			return fmt.Sprintf("%s: %d of %d ready, %d updated", name, s.Status.Ready, s.Status.Desired, s.Status.Updated)
+		}
+	}
+	return name + ": deleted"
+}
+
+// printNodeResources prints the reservations and limits of the tasks on a node.
+func printNodeResources(p *ctl.Program, n *v1.Node, related []meta.Object) {
+	var reserved, limits v1.ResourceList
+	for _, o := range resource.SelectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: v1.ByNode, Value: n.Metadata.Name}) {
+		t := o.(*v1.Task)
+		if !t.Status.Phase.Terminal() {
+			reserved, limits = sumResources(reserved, t.Spec.Resources.Reservations), sumResources(limits, t.Spec.Resources.Limits.ResourceList)
+		}
+	}
+	has := n.Status.Capacity
+	t := printer.Table{
+		{"RESOURCE", "CAPACITY", "RESERVED", "LIMITS"},
+		{"cpu", has.CPU.String(), formatShare(reserved.CPU.String(), int64(reserved.CPU), int64(has.CPU)), formatShare(limits.CPU.String(), int64(limits.CPU), int64(has.CPU))},
+		{"memory", v1.Size(has.Memory), formatShare(v1.Size(reserved.Memory), int64(reserved.Memory), int64(has.Memory)), formatShare(v1.Size(limits.Memory), int64(limits.Memory), int64(has.Memory))},
+		{"pids", ctl.CountOrEmpty(has.Pids), formatShare(ctl.CountOrEmpty(reserved.Pids), reserved.Pids, has.Pids),
+			formatShare(ctl.CountOrEmpty(limits.Pids), limits.Pids, has.Pids)},
+	}
+	printer.Section(p, t)
+}
+
+func sumResources(a, b v1.ResourceList) v1.ResourceList {
+	return v1.ResourceList{CPU: a.CPU + b.CPU, Memory: a.Memory + b.Memory, Pids: a.Pids + b.Pids}
+}
+
+func formatShare(text string, part, whole int64) string {
+	if part == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s (%s)", text, ctl.OrDash(percent(part, whole)))
+}
+
+// printTasks prints the tasks of a service or on a node, with the reason if any of them do not run.
+func printTasks(p *ctl.Program, o meta.Object, related []meta.Object) {
+	index := map[string]string{v1.ServiceKind.Name: v1.ByService, v1.NodeKind.Name: v1.ByNode}[o.Key().Kind]
+	tasks := printer.SortedByKind(v1.TaskKind,
+		resource.SelectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: index, Value: o.Meta().Name}))
+	t, rollouts := printer.Table{printer.TableHead(v1.TaskKind, false)}, newRolloutIndex(related)
+	t[0][0] = "TASK"
+	for _, x := range tasks {
+		t = append(t, rollouts.row(x.(*v1.Task), "", false, p.Now()))
+	}
+	addColumn := func(head string, value func(*v1.Task) string) {
+		cells := ctl.Collect(tasks, func(o meta.Object) string { return value(o.(*v1.Task)) })
+		if strings.Join(cells, "") == "" {
+			return
+		}
+		for i, cell := range append([]string{head}, cells...) {
+			t[i] = append(t[i], cell)
+		}
+	}
+	if slices.ContainsFunc(tasks, func(o meta.Object) bool { return rollouts.revision(o.(*v1.Task)) != "1" }) {
+		addColumn("REVISION", rollouts.revision)
+	}
+	addColumn("ROLE", rollouts.role)
+	addColumn("WHY", v1.TaskProblem)
+	printer.Section(p, t)
+}
+
+// aboutVolumeServer reports whether an event is about the server of a volume. Nodes report those for the tasks that use it.
+func aboutVolumeServer(o meta.Object, e *v1.Event, related []meta.Object) bool {
+	v, ok := o.(*v1.Volume)
+	if !ok || !v.Spec.Remote() || e.Spec.Reason != host.ReasonServerSilent && e.Spec.Reason != host.ReasonServerBack {
+		return false
+	}
+	return slices.ContainsFunc(resource.OfKind(v1.TaskKind, related), func(o meta.Object) bool {
+		_, uses := o.(*v1.Task).Spec.MountsVolume(v.Metadata.Name)
+		return uses && o.Key() == e.Spec.About && strings.HasPrefix(e.Status.Message, v.Spec.Source+" ")
+	})
+}
+
+// printRecentEvents prints the last events about an object, for a service also those about its tasks, including deleted ones.
+func printRecentEvents(p *ctl.Program, o meta.Object, related []meta.Object) {
+	wants := eventsAbout(o.Key(), resource.OfKind(v1.ServiceKind, related))
+	var events []meta.Object
+	for _, e := range printer.SortedByKind(v1.EventKind, resource.OfKind(v1.EventKind, related)) {
+		if wants(e) || aboutVolumeServer(o, e.(*v1.Event), related) {
+			events = append(events, e)
+		}
+	}
+	t := printer.Table{{"EVENT", "LAST", "COUNT", "ABOUT", "MESSAGE"}}
+	for _, x := range events[max(0, len(events)-maxEvents):] {
+		e := x.(*v1.Event)
+		t = append(t, []string{e.Spec.Reason, v1.Age(e.Status.Last, p.Now()), strconv.Itoa(e.Status.Count),
+			ctl.RefName(e.Spec.About.Kind, e.Spec.About.Name), e.Status.Message})
+	}
+	printer.Section(p, t)
+}

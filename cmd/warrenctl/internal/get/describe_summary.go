@@ -1,0 +1,173 @@
+package get
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/volume"
+)
+
+// summaryLines returns the most important facts about an object. Empty values are omitted.
+func summaryLines(p *ctl.Program, o meta.Object) [][2]string {
+	switch x := o.(type) {
+	case *v1.Service:
+		return append(append(serviceLines(x), templateLines(&x.Spec.TaskTemplate)...), [2]string{"task labels", formatLabels(x.Spec.Labels)})
+	case *v1.Task:
+		return append(taskLines(p, x), templateLines(&x.Spec.TaskTemplate)...)
+	case *v1.Node:
+		return nodeLines(x)
+	case *v1.VIP:
+		return vipLines(&x.Spec)
+	case *v1.Event:
+		return [][2]string{{"about", ctl.RefName(x.Spec.About.Kind, x.Spec.About.Name)}, {"reason", x.Spec.Reason},
+			{"message", x.Status.Message}, {"type", string(x.Spec.Type)}, {"count", strconv.Itoa(x.Status.Count)},
+			{"first", v1.Age(x.Status.First, p.Now()) + " ago"}, {"last", v1.Age(x.Status.Last, p.Now()) + " ago"}, {"reported by", x.Spec.Source}}
+	case *v1.Volume:
+		return append(volume.Facts(x), [2]string{"moves", volume.MoveStatus(x)})
+	case *v1.Cluster:
+		return clusterLines(x.Spec)
+	}
+	return nil
+}
+
+func serviceLines(s *v1.Service) [][2]string {
+	mode := "one task on every node"
+	if s.Spec.Mode != v1.Global && s.Spec.Replicas != nil {
+		if mode = fmt.Sprintf("%d replicas", *s.Spec.Replicas); *s.Spec.Replicas == 1 {
+			mode = "1 replica"
+		}
+	}
+	st := s.Status
+	return [][2]string{
+		{"runs", mode},
+		{"tasks", fmt.Sprintf("%d of %d ready, %d updated", st.Ready, st.Desired, st.Updated)},
+		{"image", s.Spec.Image},
+		{"digest", st.Image.Digest},
+		{"pull policy", string(v1.PullPolicyOf(&s.Metadata, ""))},
+		{"image cache", st.Image.Fallback},
+		{"readiness", formatReadiness(s.Spec.Readiness)},
+		{"node loss", formatNodeLoss(s.Spec.NodeLoss)},
+		{"stays on", strings.Join(slices.DeleteFunc(slices.Clone(st.Nodes), func(node string) bool { return node == "" }), ", ")},
+		{"image volumes", strings.Join(s.Spec.Unmounted(st.ImageVolumes), ", ")},
+	}
+}
+
+func taskLines(p *ctl.Program, t *v1.Task) [][2]string {
+	st := t.Status
+	started, last := "", ""
+	if !st.StartedAt.IsZero() {
+		started = v1.Age(st.StartedAt, p.Now()) + " ago"
+	}
+	if st.ExitCode != nil {
+		last = "code " + strconv.Itoa(*st.ExitCode)
+		if !st.FinishedAt.IsZero() {
+			last += ", " + v1.Age(st.FinishedAt, p.Now()) + " ago"
+		}
+		if st.ExitReason != "" {
+			last += ", " + st.ExitReason
+		}
+	}
+	return [][2]string{
+		{"status", resource.TaskState(t)}, {"slot", ctl.CountOrEmpty(int64(t.Spec.Slot))}, {"address", st.Address},
+		{"started", started}, {"restarts", strconv.Itoa(st.Restarts)}, {"last exit", last}, {"pid", ctl.CountOrEmpty(int64(st.PID))},
+		{"has devices", strings.Join(st.Devices, ", ")}, {"image", t.Spec.Image}, {"digest", st.ImageDigest},
+	}
+}
+
+func nodeLines(n *v1.Node) [][2]string {
+	st, wish := n.Status, ""
+	switch {
+	case n.Spec.Drain == v1.DrainForce:
+		wish = "forced drain: all tasks stop at once"
+	case n.Spec.Drain != "":
+		wish = "draining: a task stops when its successor on another node is ready"
+	case n.Spec.Unschedulable:
+		wish = "cordoned: gets no new tasks"
+	}
+	return [][2]string{
+		{"state", string(st.State)}, {"tasks", wish}, {"hostname", st.Hostname}, {"platform", st.OS + "/" + st.Arch}, {"kernel", st.Kernel},
+		{"version", st.Version}, {"subnet", st.Subnet}, {"devices", formatDeviceCounts(st.Devices)},
+	}
+}
+
+func templateLines(t *v1.TaskTemplate) [][2]string {
+	stop := t.StopSignal
+	if t.StopGracePeriod != nil {
+		stop = strings.TrimSpace(stop + " within " + t.StopGracePeriod.String())
+	}
+	return append([][2]string{
+		{"command", strings.Join(slices.Concat(t.Command, t.Args), " ")},
+		{"env", ctl.CommaList(t.Env, func(e v1.EnvVar) string { return e.Name })}, {"working dir", t.WorkingDir}, {"user", t.User},
+		{"hostname", t.Hostname},
+		{"limits", formatLimits(t.Resources.Limits)}, {"reserved", formatResources(t.Resources.Reservations)},
+		{"restart", formatRestart(&t.Restart)}, {"stop", stop}, {"root", ctl.When(t.ReadOnlyRootFilesystem, "read-only")},
+		{"escalation", ctl.When(t.AllowPrivilegeEscalation, "allowed")},
+		{"init", ctl.When(t.Init, "with a small first process")}, {"shared memory", sizeOrEmpty(t.ShmSize)},
+		{"ulimits", formatUlimits(t.Ulimits)},
+	}, append(optionLines(t), mountLines(t.Mounts)...)...)
+}
+
+func formatLimits(l v1.Limits) string {
+	text := formatResources(l.ResourceList)
+	if l.Disk == 0 {
+		return text
+	}
+	return strings.TrimPrefix(text+", disk "+v1.Size(l.Disk), ", ")
+}
+
+func formatResources(r v1.ResourceList) string {
+	var out []string
+	if r.CPU != 0 {
+		out = append(out, "cpu "+r.CPU.String())
+	}
+	if r.Memory != 0 {
+		out = append(out, "memory "+v1.Size(r.Memory))
+	}
+	if r.Pids != 0 {
+		out = append(out, "pids "+ctl.CountOrEmpty(r.Pids))
+	}
+	return strings.Join(out, ", ")
+}
+
+func formatRestart(r *v1.Restart) string {
+	text := string(r.Policy)
+	if r.Policy != v1.RestartNever && r.Delay != nil && r.MaxDelay != nil {
+		text += fmt.Sprintf(", after %s up to %s", r.Delay, r.MaxDelay)
+	}
+	if r.MaxAttempts > 0 {
+		text += fmt.Sprintf(", gives up after %d consecutive failures", r.MaxAttempts)
+	}
+	return text
+}
+
+func clusterLines(s v1.ClusterSpec) [][2]string {
+	s.Default()
+	return [][2]string{{"id", s.ID}, {"allows", ctl.CommaList(s.Allow, func(a v1.Permission) string { return string(a) })},
+		{"task network", s.TaskNetwork}, {"virtual IPs", s.ServiceNetwork}, {"heartbeat", s.Heartbeat.String()},
+		{"missing heartbeats", fmt.Sprintf("suspect after %s, down after %s", s.SuspectAfter, s.DownAfter)}}
+}
+
+// formatReadiness returns the readiness check, if there is one.
+func formatReadiness(r *v1.Readiness) string {
+	if r == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s, every %s", r.Description(), r.Interval)
+}
+
+// formatNodeLoss says what happens to tasks when their node is down, if the service sets it.
+func formatNodeLoss(l *v1.NodeLoss) string {
+	switch {
+	case l == nil:
+		return ""
+	case l.Action == v1.Keep:
+		return "tasks wait for the node"
+	}
+	return fmt.Sprintf("tasks are replaced once their node has been down for %s", l.After)
+}

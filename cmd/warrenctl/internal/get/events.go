@@ -1,0 +1,123 @@
+package get
+
+import (
+	"context"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// EventsCommand returns the verb events.
+func EventsCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "events", Usage: "show events, oldest first",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "for", Usage: "only events about KIND/NAME; for a service also those about its tasks"},
+			&cli.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "keep printing new events"},
+		},
+		Action: func(c *cli.Context) error {
+			var about meta.Key
+			if word := c.String("for"); word != "" {
+				var err error
+				if about, err = resource.KeyOf(word); err != nil {
+					return err
+				}
+			}
+			s, err := p.Client(c)
+			if err != nil {
+				return err
+			}
+			wants, err := eventFilter(c.Context, s, about)
+			if err != nil {
+				return err
+			}
+			return printEvents(p, c.Context, s.Only(v1.EventKind.Name), wants, c.Bool("watch"))
+		},
+	}
+}
+
+// eventFilter returns the filter for events about an object, or for all events with the zero key. Events about the tasks of a
+// service belong to it, even if the tasks were deleted.
+func eventFilter(ctx context.Context, s *client.Store, about meta.Key) (func(meta.Object) bool, error) {
+	if about.Name == "" {
+		return func(meta.Object) bool { return true }, nil
+	}
+	if about.Kind != v1.ServiceKind.Name {
+		return eventsAbout(about, nil), nil
+	}
+	services, _, err := s.Only(v1.ServiceKind.Name).List(ctx)
+	return eventsAbout(about, services), err
+}
+
+// eventsAbout is eventFilter for a given list of services.
+func eventsAbout(about meta.Key, services []meta.Object) func(meta.Object) bool {
+	names := []string{about.Name}
+	for _, s := range services {
+		names = append(names, s.Meta().Name)
+	}
+	return func(o meta.Object) bool {
+		key := o.(*v1.Event).Spec.About
+		ofTask := about.Kind == v1.ServiceKind.Name && key.Kind == v1.TaskKind.Name
+		return key == about || ofTask && serviceOfTask(key.Name, names) == about.Name
+	}
+}
+
+// serviceOfTask returns the service of a task by the task's name, SERVICE-SLOT-COUNT or SERVICE-NODE-COUNT. The longest match
+// wins, since the name of one service can start with that of another.
+func serviceOfTask(task string, services []string) string {
+	best := ""
+	for _, s := range services {
+		rest, ok := strings.CutPrefix(task, s+"-")
+		dash := strings.LastIndexByte(rest, '-')
+		if ok && dash > 0 && len(s) > len(best) && strings.Trim(rest[dash+1:], "0123456789") == "" {
+			best = s
+		}
+	}
+	return best
+}
+
+func printEvents(p *ctl.Program, ctx context.Context, s store.Store, wants func(meta.Object) bool, goOn bool) error {
+	var widths []int
+	first := func(all []meta.Object) error {
+		widths = printEventTable(p, all, wants)
+		return nil
+	}
+	if !goOn {
+		all, _, err := s.List(ctx)
+		if err == nil {
+			err = first(all)
+		}
+		return err
+	}
+	return resource.WatchChanges(p, ctx, s, first, func(c store.Change) error {
+		if c.Object != nil && wants(c.Object) { // expired events are not news
+			printer.Table{eventRow(p, c.Object)}.PrintAligned(p.Out, widths)
+		}
+		return nil
+	})
+}
+
+// printEventTable prints the selected events and returns the column widths.
+func printEventTable(p *ctl.Program, all []meta.Object, wants func(meta.Object) bool) []int {
+	t := printer.Table{printer.TableHead(v1.EventKind, false)[1:]}
+	for _, o := range printer.SortedByKind(v1.EventKind, all) {
+		if wants(o) {
+			t = append(t, eventRow(p, o))
+		}
+	}
+	t.Print(p.Out)
+	return t.Widths()
+}
+
+// eventRow omits the event's name, which means nothing to users.
+func eventRow(p *ctl.Program, o meta.Object) []string {
+	return printer.TableRow(v1.EventKind, o, "", false, p.Now())[1:]
+}

@@ -1,0 +1,330 @@
+// Package get has the verbs that only show something: get, describe, why, events, audit, top, graph, explain and schema.
+package get
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/jsonpath"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// query describes the output of get.
+type query struct {
+	kinds    []*meta.Kind
+	others   []*meta.Field // documents that are no resources
+	keys     []meta.Key    // empty: all objects of the kinds
+	selector string
+	output   string
+	// withKind prints names with their kind, because there are several kinds.
+	withKind  bool
+	labels    bool // as a table column
+	noHeaders bool // no table headers
+
+	template     *jsonpath.Template
+	columns      []column
+	sortBy       *jsonpath.Path
+	requirements []requirement
+
+	rollouts rolloutIndex // for tables of tasks
+}
+
+// isTable reports whether the output has the columns of the kinds.
+func (q *query) isTable() bool { return q.output == "" || q.output == "wide" }
+
+func (q *query) showsTasks() bool { return q.isTable() && slices.Contains(q.kinds, v1.TaskKind) }
+
+// Command returns the verb get.
+func Command(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "get", Usage: "list resources", ArgsUsage: "KIND [NAME...] | KIND,KIND... | KIND/NAME... | all",
+		Description: "KIND is one of " + kindNames() + ", or images, which lists those that any node has or is pulling.\n" +
+			"Examples of selectors: app=web,tier!=db,env in (a,b),present,!absent. Of field selectors:\n" +
+			"status.phase=Running,spec.node!=n1. Of paths: .spec.node, .status.conditions[0].reason, .spec.env[*].name,\n" +
+			".status.conditions[?(@.status==\"False\")].type. A template is text with paths in braces; several resources form a List:\n" +
+			"{range .items[*]}{.metadata.name}{\"\\n\"}{end}.\n" +
+			"To follow a rollout, use get tasks -w -o wide: it ends with the REVISION of each task and its ROLE, which is Canary, or in a\n" +
+			"blue-green update Preview before the switch and Standby after it.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: outputFormats},
+			&cli.StringFlag{Name: "selector", Aliases: []string{"l"}, Usage: "select by labels"},
+			&cli.StringFlag{Name: "field-selector", Usage: "select by fields"},
+			&cli.StringFlag{Name: "sort-by", Usage: "sort by the field at this path"},
+			&cli.BoolFlag{Name: "show-labels", Usage: "add a column with the labels"},
+			&cli.BoolFlag{Name: "no-headers", Usage: "omit the table headers"},
+			&cli.BoolFlag{Name: "watch", Aliases: []string{"w"}, Usage: "keep printing changes"},
+		},
+		Action: func(c *cli.Context) error {
+			if isImages(c.Args().Slice()) {
+				return getImages(p, c)
+			}
+			q, err := parseQuery(c)
+			if err != nil {
+				return err
+			}
+			s, err := p.Client(c)
+			if err != nil {
+				return err
+			}
+			if c.Bool("watch") {
+				return watchQuery(p, c.Context, s, q)
+			}
+			return runGet(p, c, s, q)
+		},
+	}
+}
+
+func kindNames() string {
+	text := ""
+	for _, k := range v1.Kinds {
+		text += k.Plural
+		if len(k.Short) > 0 {
+			text += " (" + k.Short[0] + ")"
+		}
+		text += ", "
+	}
+	return text + resource.AllKinds
+}
+
+func parseQuery(c *cli.Context) (*query, error) {
+	q := &query{selector: c.String("selector"), labels: c.Bool("show-labels"), noHeaders: c.Bool("no-headers")}
+	if _, err := meta.ParseSelector(q.selector); err != nil {
+		return nil, ctl.Usagef("%v", err)
+	}
+	words := c.Args().Slice()
+	if len(words) == 0 {
+		return nil, ctl.WithHint(ctl.Usagef("missing kind"), "warrenctl get all")
+	}
+	if words[0] == resource.AllKinds {
+		if len(words) > 1 {
+			return nil, ctl.Usagef("unexpected argument %q after all", words[1])
+		}
+		q.kinds, q.withKind = resource.ListedKinds(), true
+		return q, q.parseOutput(c)
+	}
+	if q.withKind = strings.Contains(words[0], ","); q.withKind {
+		if err := q.parseKinds(words); err != nil {
+			return nil, err
+		}
+		return q, q.parseOutput(c)
+	}
+	kind, keys, err := resource.KeysOf(words)
+	if err != nil {
+		return nil, err
+	}
+	if q.keys = keys; kind != nil {
+		q.kinds = []*meta.Kind{kind}
+	} else {
+		q.kinds = resource.KindsOf(keys)
+		q.withKind = len(q.kinds) > 1
+	}
+	if len(keys) > 0 && (q.selector != "" || c.String("field-selector") != "") {
+		return nil, ctl.Usagef("use either names or a selector")
+	}
+	return q, q.parseOutput(c)
+}
+
+// parseKinds parses KIND,KIND,...
+func (q *query) parseKinds(words []string) error {
+	if len(words) > 1 {
+		return ctl.Usagef("unexpected argument %q after several kinds; use KIND/NAME...", words[1])
+	}
+	for word := range strings.SplitSeq(words[0], ",") {
+		k, err := resource.KindOf(word)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(q.kinds, k) {
+			q.kinds = append(q.kinds, k)
+		}
+	}
+	return nil
+}
+
+// view restricts a store to the query, so that the server sends only what that needs. Objects that leave the view look deleted.
+func (q *query) view(s *client.Store) store.Store {
+	f := client.Filter{Labels: q.selector, Kinds: ctl.Collect(q.kinds, resource.NameOfKind)}
+	if len(q.keys) == 1 {
+		f.Name = q.keys[0].Name
+	}
+	if len(q.requirements) == 0 {
+		return s.Filter(f)
+	}
+	return store.View(s.Filter(f), q.matches)
+}
+
+func (q *query) wantsKey(key meta.Key) bool {
+	return len(q.keys) == 0 || slices.Contains(q.keys, key)
+}
+
+// runGet prints the current objects, and reports missing ones as errors afterwards.
+func runGet(p *ctl.Program, c *cli.Context, s *client.Store, q *query) error {
+	var objects []meta.Object
+	var missing []error
+	if len(q.keys) == 0 {
+		all, _, err := q.view(s).List(c.Context)
+		if err != nil {
+			return err
+		}
+		objects = all
+	}
+	for _, key := range q.keys {
+		o, err := s.Get(c.Context, key)
+		if err != nil {
+			missing = append(missing, ctl.ObjectError(key, err))
+			continue
+		}
+		objects = append(objects, o)
+	}
+	if q.output == "wide" && slices.Contains(q.kinds, v1.NodeKind) {
+		p.Peers = fetchPeers(c.Context, s, "")
+	}
+	if q.showsTasks() {
+		related, _, err := s.Only(q.relatedKinds()...).List(c.Context)
+		if err != nil {
+			return err
+		}
+		q.rollouts = newRolloutIndex(related)
+	}
+	if len(objects) > 0 || len(missing) == 0 {
+		if err := printObjects(p, q, objects); err != nil {
+			return err
+		}
+	}
+	return errors.Join(missing...)
+}
+
+// printObjects prints objects in the requested format.
+func printObjects(p *ctl.Program, q *query, objects []meta.Object) error {
+	var ordered []meta.Object
+	for _, k := range q.kinds {
+		ordered = append(ordered, printer.SortedByKind(k, resource.OfKind(k, objects))...)
+	}
+	sortItems(q, ordered)
+	switch q.output {
+	case "jsonpath":
+		if len(q.keys) == 1 {
+			return printTemplate(p, q, jsonpath.Of(ordered[0]))
+		}
+		return printTemplate(p, q, jsonpath.Of(printer.ListOf(ordered)))
+	case "custom-columns":
+		q.withoutHead(q.customTable(ordered...)).Print(p.Out)
+		return nil
+	case "json":
+		return printer.WriteJSON(p.Out, ordered, len(q.keys) == 1)
+	case "yaml":
+		text, err := manifest.YAML(ordered...)
+		p.Printf("%s", text)
+		return err
+	case "name":
+		for _, o := range ordered {
+			p.Printf("%s\n", ctl.RefName(o.Key().Kind, o.Meta().Name))
+		}
+		return nil
+	}
+	if len(ordered) == 0 {
+		p.Note("%s", q.emptyMessage())
+	}
+	printTables(p, q, ordered)
+	return nil
+}
+
+func (q *query) emptyMessage() string {
+	what := "resources"
+	if !q.withKind {
+		what = q.kinds[0].Plural
+	}
+	var with []string
+	if q.selector != "" {
+		with = append(with, q.selector)
+	}
+	for _, d := range q.requirements {
+		with = append(with, d.String())
+	}
+	if len(with) > 0 {
+		return fmt.Sprintf("no %s with %s", what, strings.Join(with, ","))
+	}
+	return "no " + what
+}
+
+// printTables prints one table for each kind.
+func printTables(p *ctl.Program, q *query, objects []meta.Object) {
+	first := true
+	for _, k := range q.kinds {
+		own := resource.OfKind(k, objects)
+		if len(own) == 0 {
+			continue
+		}
+		if !first {
+			p.Printf("\n")
+		}
+		first = false
+		t := q.table(k, own, p.Now())
+		if k == v1.NodeKind && q.output == "wide" {
+			t = addPeerColumns(p, t, q.prefix(k))
+		}
+		q.withoutHead(t).Print(p.Out)
+	}
+}
+
+// table returns a head and a row for each object of a kind.
+func (q *query) table(k *meta.Kind, own []meta.Object, now time.Time) printer.Table {
+	t := printer.Table{printer.TableHead(k, q.output == "wide")}
+	if k == v1.TaskKind && q.output == "wide" {
+		t[0] = append(t[0], rolloutColumns...)
+	}
+	for _, o := range own {
+		t = append(t, q.row(k, o, now))
+	}
+	if q.labels {
+		t[0] = append(t[0], "LABELS")
+	}
+	return t
+}
+
+func (q *query) row(k *meta.Kind, o meta.Object, now time.Time) []string {
+	var r []string
+	if t, ok := o.(*v1.Task); ok {
+		r = q.rollouts.row(t, q.prefix(k), q.output == "wide", now)
+	} else {
+		r = printer.TableRow(k, o, q.prefix(k), q.output == "wide", now)
+	}
+	if !q.labels {
+		return r
+	}
+	return append(r, strings.Join(labelTexts(o.Meta().Labels), ","))
+}
+
+// withoutHead applies --no-headers.
+func (q *query) withoutHead(t printer.Table) printer.Table {
+	if q.noHeaders {
+		return t[1:]
+	}
+	return t
+}
+
+func (q *query) prefix(k *meta.Kind) string {
+	if q.withKind {
+		return ctl.RefName(k.Name, "")
+	}
+	return ""
+}
+
+// ListAction returns the action that lists the objects of a kind.
+func ListAction(p *ctl.Program, k *meta.Kind) cli.ActionFunc {
+	return p.Connected(func(p *ctl.Program, c *cli.Context, s *client.Store) error {
+		return runGet(p, c, s, &query{kinds: []*meta.Kind{k}})
+	})
+}

@@ -1,0 +1,184 @@
+// Package gitops has the verb gitops.
+package gitops
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+)
+
+// Command returns the verb gitops.
+func Command(p *ctl.Program) *cli.Command {
+	steer := func(name, usage string, change func(*v1.GitSource) (string, error)) *cli.Command {
+		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "NAME...", Action: func(c *cli.Context) error { return changeSources(p, c, change) }}
+	}
+	return &cli.Command{
+		Name: "gitops", Usage: "show and control the git repositories that the cluster follows", ArgsUsage: "status|diff|sync|suspend|resume [NAME...]",
+		Description: "Repositories are resources of kind GitSource: warrenctl help gitops",
+		Subcommands: []*cli.Command{
+			{Name: "status", Usage: "show the deployed commit of each repository, and problems", ArgsUsage: "[NAME...]",
+				Action: p.Action(gitopsStatus)},
+			{Name: "sync", Usage: "check the server now, and retry what was rolled back", ArgsUsage: "NAME...", Action: p.Action(gitopsSync),
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "allow the next commit to delete more than half of the objects"}}},
+			{Name: "diff", Usage: "show what a repository would change in the cluster", ArgsUsage: "NAME",
+				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the result")}, Action: p.Action(gitopsDiff),
+				Description: "Exit code 3 means that there are changes, 0 that there are none. This also works while the source is suspended."},
+			steer("suspend", "stop following for now", func(s *v1.GitSource) (string, error) {
+				s.Metadata.Annotate(v1.AnnotationSuspended, "true")
+				return "suspended", nil
+			}),
+			steer("resume", "follow again", func(s *v1.GitSource) (string, error) {
+				s.Metadata.Annotate(v1.AnnotationSuspended, "")
+				s.Spec.Suspend = false
+				return "resumed", nil
+			}),
+		},
+	}
+}
+
+func changeSources(p *ctl.Program, c *cli.Context, change func(*v1.GitSource) (string, error)) error {
+	s, keys, err := parseSources(p, c)
+	if err != nil {
+		return err
+	}
+	if len(keys) == 0 {
+		return ctl.WithHint(ctl.Usagef("%s: missing repository", c.Command.Name), "warrenctl get gitsources")
+	}
+	return resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) { return change(o.(*v1.GitSource)) })
+}
+
+func gitopsSync(p *ctl.Program, c *cli.Context) error {
+	at := p.Now().UTC().Format(time.RFC3339Nano)
+	if c.Bool("force") {
+		at += v1.SyncForce
+	}
+	return changeSources(p, c, func(s *v1.GitSource) (string, error) {
+		if v1.IsSuspended(s) {
+			return "", ctl.WithHint(fmt.Errorf("gitsource/%s is suspended", s.Metadata.Name), "warrenctl gitops resume %s", s.Metadata.Name)
+		}
+		s.Metadata.Annotate(v1.AnnotationSyncAt, at)
+		return "syncing", nil
+	})
+}
+
+// parseSources returns the repositories in the arguments.
+func parseSources(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Key, error) {
+	keys, err := resource.KeysOfKind(v1.GitSourceKind, "a gitsource", c.Args().Slice()...)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := p.Client(c)
+	return s, keys, err
+}
+
+func gitopsStatus(p *ctl.Program, c *cli.Context) error {
+	s, keys, err := parseSources(p, c)
+	if err != nil {
+		return err
+	}
+	var all []*v1.GitSource
+	if len(keys) == 0 {
+		list, _, err := s.Only(v1.GitSourceKind.Name).List(c.Context)
+		if err != nil {
+			return err
+		}
+		for _, o := range list {
+			all = append(all, o.(*v1.GitSource))
+		}
+	}
+	for _, key := range keys {
+		o, err := s.Get(c.Context, key)
+		if err != nil {
+			return ctl.ObjectError(key, err)
+		}
+		all = append(all, o.(*v1.GitSource))
+	}
+	if len(all) == 0 {
+		p.Printf("the cluster follows no repository; see warrenctl help gitops\n")
+	}
+	for _, x := range all {
+		printGitSource(p, x)
+	}
+	return nil
+}
+
+func printGitSource(p *ctl.Program, x *v1.GitSource) {
+	st, is, runs := x.Status, x.Status.Conditions.Find(v1.ConditionApplied), x.Status.Conditions.Find(v1.ConditionHealthy)
+	state := cmp.Or(is.Reason, "New")
+	if v1.IsSuspended(x) {
+		state = "Suspended"
+	}
+	p.Printf("%s  %s\n  %s %s\n", x.Metadata.Name, state, x.Spec.URL, x.Spec.Ref)
+	if st.Applied != "" {
+		p.Printf("  commit %s by %s: %s (%d objects)\n", v1.ShortCommit(st.Applied), st.Author, st.Subject, st.Objects)
+	}
+	if st.Version != "" {
+		p.Printf("  version %s\n", st.Version)
+	}
+	if st.Signer != "" {
+		p.Printf("  signed by %s\n", st.Signer)
+	}
+	if is.Status == meta.False {
+		p.Printf("  %s\n", is.Message)
+		if slices.ContainsFunc(st.Failed, func(f v1.FailedRevision) bool { return f.Reason == is.Reason }) {
+			p.Printf("  to retry it: warrenctl gitops sync %s\n", x.Metadata.Name)
+		}
+	}
+	if runs.Status == meta.False && st.Revision != st.Healthy {
+		p.Printf("  waiting for its services: %s\n", runs.Message)
+	}
+}
+
+// gitopsDiff asks the leader for a comparison, because that has the repository.
+func gitopsDiff(p *ctl.Program, c *cli.Context) error {
+	s, keys, err := parseSources(p, c)
+	if err != nil {
+		return err
+	}
+	if len(keys) != 1 {
+		return ctl.WithHint(ctl.Usagef("name one repository"), "warrenctl get gitsources")
+	}
+	at := p.Now().UTC().Format(time.RFC3339Nano)
+	_, _, err = resource.ModifySilently(c.Context, s, keys, func(o meta.Object) (string, error) {
+		o.Meta().Annotate(v1.AnnotationCompareAt, at)
+		return "", nil
+	})
+	if err != nil {
+		return err
+	}
+	most := ctl.TimeoutOf(c)
+	timed, _, cancel := most.Context(c.Context)
+	defer cancel()
+	var found []string
+	done := error(nil)
+	err = resource.WatchState(p, timed, s.Only(v1.GitSourceKind.Name), func(key meta.Key, o meta.Object) {
+		if x, ok := o.(*v1.GitSource); ok && key == keys[0] && x.Status.Compared == at {
+			found, done = x.Status.Changes, resource.ErrDone
+		}
+	}, func() error { return done })
+	switch {
+	case ctl.TimedOut(c.Context, timed, err):
+		return &ctl.ExitError{Err: fmt.Errorf("gitsource/%s %s: no result; is there a leader, and does the git server answer?", keys[0].Name,
+			most.String()), Code: ctl.CodeTimeout,
+			Hint: "warrenctl gitops status " + keys[0].Name}
+	case !errors.Is(err, resource.ErrDone):
+		return err
+	case len(found) == 0:
+		return nil
+	case strings.HasPrefix(found[0], "! "):
+		return errors.New(strings.TrimPrefix(found[0], "! "))
+	}
+	p.Printf("%s\n", strings.Join(found, "\n"))
+	return &ctl.ExitError{Code: ctl.CodeNegative}
+}

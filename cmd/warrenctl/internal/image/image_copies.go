@@ -1,0 +1,178 @@
+package image
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+)
+
+// imageCopies bring imported images from the first node to all others, which also get them from each other.
+type imageCopies struct {
+	p       *ctl.Program
+	ctx     context.Context //nolint:containedctx // of the command
+	s       *client.Store
+	options host.ImportOptions
+	first   string
+	others  []nodeImages
+	work    sync.WaitGroup
+
+	mu     sync.Mutex
+	failed map[string]bool // nodes
+	lines  printer.LiveLines
+}
+
+// newImageCopies finds out which nodes there are. The connected one has to be a manager, since it reaches the others.
+func newImageCopies(p *ctl.Program, ctx context.Context, s *client.Store, o host.ImportOptions) (*imageCopies, error) {
+	here, err := s.Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes, _, err := imageNodes(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	c := &imageCopies{p: p, ctx: ctx, s: s, options: o, first: here.Node, failed: map[string]bool{}, lines: printer.LiveLines{Program: p}}
+	for _, n := range nodes {
+		if n.node == here.Node && n.role == v1.RoleWorker {
+			return nil, ctl.WithHint(ctl.Usagef("node %s is a worker, which does not reach all others", n.node),
+				"the same on a manager, or with --server MANAGER:7070 and --keys DIR")
+		}
+		if n.node != here.Node {
+			c.others = append(c.others, n)
+		}
+	}
+	return c, nil
+}
+
+// copiesPerNode is how many nodes get an image from one that has it, at the same time: one transfer fills most links, and a second one uses them while
+// the first node unpacks.
+const copiesPerNode = 2
+
+// begin copies the images of an archive, while the next one may be imported.
+func (c *imageCopies) begin(archive string, images []host.Image) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lines.Clear()
+	if err := printImported(c.p, images, c.options); err != nil {
+		return err
+	}
+	if len(c.others) > 0 {
+		c.work.Go(func() { c.copyToAll(archive, images) })
+	}
+	return nil
+}
+
+func (c *imageCopies) copyToAll(archive string, images []host.Image) {
+	c.awaitReport(images)
+	ended := make(chan bool)
+	have, running := 1, 0
+	for next := 0; next < len(c.others) || running > 0; {
+		for ; next < len(c.others) && running < min(copiesPerNode*have, nodesAtOnce); next++ {
+			n := c.others[next]
+			running++
+			go func() { ended <- c.copy(n, archive, images) }()
+		}
+		if <-ended {
+			have++
+		}
+		running--
+	}
+}
+
+// reportTimeout is how long the first node may take to tell managers which images it has.
+const reportTimeout = 15 * time.Second
+
+// awaitReport waits until managers know that the first node has the images.
+func (c *imageCopies) awaitReport(images []host.Image) {
+	ctx, cancel := context.WithTimeout(c.ctx, reportTimeout)
+	defer cancel()
+	var has []string
+	_ = resource.WatchState(c.p, ctx, c.s.Only(v1.NodeKind.Name), func(_ meta.Key, o meta.Object) {
+		if n, ok := o.(*v1.Node); ok && n.Metadata.Name == c.first {
+			has = n.Status.Images
+		}
+	}, func() error {
+		if slices.ContainsFunc(images, func(i host.Image) bool { return !slices.Contains(has, i.Digest) }) {
+			return nil
+		}
+		return errReported
+	})
+}
+
+// errReported ends a watch.
+var errReported = errors.New("managers know of the images")
+
+// copy brings images to a node, and reports whether it has them all.
+func (c *imageCopies) copy(n nodeImages, archive string, images []host.Image) bool {
+	ctx, imported := client.WithNode(c.ctx, n.node), false
+	for _, i := range images {
+		err := n.err
+		if err == nil && !imported {
+			_, err = c.s.Host.PullImage(ctx, host.PullRequest{Image: i.Name, Digest: i.Digest}, func(u host.Pull) error {
+				c.show(n.node, i.Name+" "+PullStatus(u))
+				return nil
+			})
+		}
+		if errors.Is(err, rpc.ErrNotServed) && archive != ctl.Stdio { // it is of an earlier release
+			c.show(n.node, "importing "+archive)
+			_, err = importArchive(&ctl.Program{Now: c.p.Now}, ctx, c.s, archive, host.ImportOptions{Name: c.options.Name})
+			imported = err == nil
+		}
+		if err == nil && c.options.Pin {
+			err = c.s.Host.PinImage(ctx, i.Name, true)
+		}
+		if c.report(n.node, i.Name, err); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// show shows what a node is doing, on a terminal.
+func (c *imageCopies) show(node, text string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lines.Set(node, node+": "+text)
+}
+
+// report says that a node has an image, or why not.
+func (c *imageCopies) report(node, image string, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lines.Set(node, "")
+	c.lines.Clear()
+	if err == nil {
+		c.p.Printf("image %s copied to node %s\n", image, node)
+		return
+	}
+	c.failed[node] = true
+	if c.ctx.Err() == nil {
+		cause, _, _ := strings.Cut(err.Error(), "\n")
+		c.p.Note("node %s does not have image %s: %s", node, image, cause)
+	}
+}
+
+// wait returns when all is done, with an error that names the nodes without some of the images.
+func (c *imageCopies) wait() error {
+	c.work.Wait()
+	c.lines.Clear()
+	if len(c.failed) == 0 {
+		return nil
+	}
+	names := meta.SortedKeys(c.failed)
+	return ctl.WithHint(fmt.Errorf("%d of %d nodes did not get all images: %s", len(names), len(c.others)+1, strings.Join(names, ", ")),
+		"warrenctl get images")
+}

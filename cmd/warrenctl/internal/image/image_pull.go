@@ -1,0 +1,148 @@
+package image
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+)
+
+func imagePullCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "pull", Usage: "fetch what tags mean in their registries now", ArgsUsage: "NAME...", Action: p.Connected(pullImages),
+		Description: "One node downloads the image, and the others get it from there. Services keep their content until they are restarted.",
+		Flags:       []cli.Flag{&cli.StringFlag{Name: "node", Usage: "name of the node (default: the first that reaches the registry)"}},
+	}
+}
+
+func pullImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
+	if !c.Args().Present() {
+		return ctl.WithHint(ctl.Usagef("pull: missing image"), "warrenctl image pull NAME:TAG")
+	}
+	r, err := NewRegistryClient(p, c.Context, s, c.String("node"))
+	if err != nil {
+		return err
+	}
+	records := Records(c.Context, s)
+	for _, image := range c.Args().Slice() {
+		if records[v1.ImageName(image)].Imported {
+			return ctl.WithHint(fmt.Errorf("pull %s: %w", image, host.ErrImported), "warrenctl image rm --all %s", image)
+		}
+		if _, err := r.Pull(c.Context, image, ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Records returns the ImageCopies by canonical name. A worker and a manager of release 0.1 have none to show.
+func Records(ctx context.Context, s *client.Store) map[string]v1.ImageCopySpec {
+	all, _, _ := s.Only(v1.ImageCopyKind.Name).List(ctx)
+	records := map[string]v1.ImageCopySpec{}
+	for _, o := range all {
+		if i, ok := o.(*v1.ImageCopy); ok {
+			records[v1.ImageName(i.Spec.Name)] = i.Spec
+		}
+	}
+	return records
+}
+
+// RegistryClient reaches registries through the nodes, of which only some may have a way there, or the login.
+type RegistryClient struct {
+	p     *ctl.Program
+	s     *client.Store
+	nodes []string // the connected one first
+	tasks []*v1.Task
+}
+
+// NewRegistryClient returns a client that uses one node, or any for "".
+func NewRegistryClient(p *ctl.Program, ctx context.Context, s *client.Store, only string) (*RegistryClient, error) {
+	if only != "" {
+		return &RegistryClient{p: p, s: s, nodes: []string{only}}, nil
+	}
+	here, err := s.Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes, objects, err := imageNodes(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	r := &RegistryClient{p: p, s: s, nodes: []string{here.Node}}
+	for _, n := range nodes {
+		if n.node == here.Node && n.role == v1.RoleWorker { // it does not reach the others
+			r.nodes = r.nodes[:1]
+			break
+		}
+		if n.err == nil && n.node != here.Node {
+			r.nodes = append(r.nodes, n.node)
+		}
+	}
+	for _, o := range objects {
+		if t, ok := o.(*v1.Task); ok {
+			r.tasks = append(r.tasks, t)
+		}
+	}
+	return r, nil
+}
+
+// maxPullNodes limits how long a pull takes to fail in a large cluster without a registry.
+const maxPullNodes = 8
+
+// nodesFor returns the nodes to try. Those that run the image come first: they need it next, and have the login of its service.
+func (r *RegistryClient) nodesFor(image string) []string {
+	var first, rest []string
+	for _, node := range r.nodes {
+		if slices.ContainsFunc(r.tasks, func(t *v1.Task) bool { return t.Spec.Node == node && v1.NamesImage(t, image) }) {
+			first = append(first, node)
+		} else {
+			rest = append(rest, node)
+		}
+	}
+	return slices.Concat(first[:min(len(first), maxPullNodes)], rest[:min(len(rest), maxPullNodes)])
+}
+
+// Pull returns what a tag means in its registry, and has a node fetch that unless it is the digest have.
+func (r *RegistryClient) Pull(ctx context.Context, image, have string) (string, error) {
+	var causes []string
+	for _, node := range r.nodesFor(image) {
+		digest, err := r.pullOn(ctx, node, image, have)
+		if err == nil || ctx.Err() != nil {
+			return digest, err
+		}
+		if errors.Is(err, rpc.ErrNotServed) {
+			err = errors.New("it runs a release before 0.2.1")
+		}
+		cause, _, _ := strings.Cut(err.Error(), "\n")
+		causes = append(causes, fmt.Sprintf("node %s: %s", node, cause))
+	}
+	return "", fmt.Errorf("cannot pull %s: %s", image, strings.Join(causes, "; "))
+}
+
+func (r *RegistryClient) pullOn(ctx context.Context, node, image, have string) (string, error) {
+	ctx = client.WithNode(ctx, node)
+	digest, err := r.s.Host.ResolveImage(ctx, image)
+	if err != nil || digest == have {
+		return digest, err
+	}
+	lines := printer.LiveLines{Program: r.p}
+	_, err = r.s.Host.PullImage(ctx, host.PullRequest{Image: image, Digest: digest, Registry: true}, func(u host.Pull) error {
+		lines.Set(node, node+": "+image+" "+PullStatus(u))
+		return nil
+	})
+	lines.Clear()
+	if err == nil {
+		r.p.Printf("image %s pulled on node %s: %s\n", image, node, digest)
+	}
+	return digest, err
+}

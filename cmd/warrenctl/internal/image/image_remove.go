@@ -1,0 +1,149 @@
+package image
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+)
+
+func removeImages(p *ctl.Program) cli.ActionFunc {
+	one, all := p.Connected(removeFromOne), p.Connected(removeFromAll)
+	return func(c *cli.Context) error {
+		switch {
+		case !c.Args().Present():
+			return ctl.WithHint(ctl.Usagef("missing image"), "warrenctl image list")
+		case !c.Bool("all"):
+			return one(c)
+		case c.String("node") != "":
+			return ctl.Usagef("use either --all or --node")
+		}
+		return all(c)
+	}
+}
+
+// removeFromOne deletes images from one node. With a digest they go under all their names.
+func removeFromOne(p *ctl.Program, c *cli.Context, s *client.Store) error {
+	before, err := s.Host.ListImages(c.Context)
+	if err != nil {
+		return err
+	}
+	for _, ref := range c.Args().Slice() {
+		ref = wholeDigest(c.Context, s, ref)
+		if err := s.Host.RemoveImage(c.Context, ref); err != nil {
+			return imageError(ref, err)
+		}
+		p.Printf("image %s removed\n", ref)
+		for _, i := range before {
+			if i.Digest == ref && i.Name != ref {
+				p.Printf("image %s removed\n", i.Name)
+			}
+		}
+	}
+	noteOtherNames(p, before, c.Args().Slice())
+	return nil
+}
+
+// noteOtherNames says which images take as much space as before, since they have other names than those that were removed.
+func noteOtherNames(p *ctl.Program, before []host.Image, removed []string) {
+	gone, others := map[string]bool{}, map[string][]string{} // by digest
+	for _, i := range before {
+		is := func(ref string) bool {
+			return v1.ImageName(ref) == v1.ImageName(i.Name) || strings.HasPrefix(ref, "sha256:") && strings.HasPrefix(i.Digest, ref)
+		}
+		if slices.ContainsFunc(removed, is) {
+			gone[i.Digest] = true
+		} else if v1.ImageDigest(i.Name) == "" && !slices.Contains(others[i.Digest], i.Name) {
+			others[i.Digest] = append(others[i.Digest], i.Name)
+		}
+	}
+	for _, digest := range meta.SortedKeys(gone) {
+		if len(others[digest]) > 0 {
+			p.Note("the content of %s is kept: it is also called %s", digest[:min(len(digest), shortDigest)], shortList(others[digest], false))
+		}
+	}
+}
+
+// removeFromAll deletes images from every node that has them, whatever they are called there.
+func removeFromAll(p *ctl.Program, c *cli.Context, s *client.Store) error {
+	nodes, _, err := imageNodes(c.Context, s)
+	if err != nil {
+		return err
+	}
+	askNodes(c.Context, nodes, func(ctx context.Context, n *nodeImages) (err error) {
+		n.images, err = s.Host.ListImages(ctx)
+		return err
+	})
+	failed := map[string]bool{}
+	fail := func(node string, err error) {
+		failed[node] = true
+		cause, _, _ := strings.Cut(err.Error(), "\n")
+		p.Note("node %s keeps what it has: %s", node, cause)
+	}
+	for _, n := range nodes {
+		if n.err != nil {
+			fail(n.node, n.err)
+		}
+	}
+	for _, ref := range c.Args().Slice() {
+		known, found := namesOfImage(nodes, ref), false
+		for _, n := range nodes {
+			for _, i := range n.images {
+				if !known(i) {
+					continue
+				}
+				found = true
+				err := s.Host.RemoveImage(client.WithNode(c.Context, n.node), i.Name)
+				if err != nil && !errors.Is(err, host.ErrNotFound) { // it may have gone with another of its names
+					fail(n.node, err)
+					continue
+				}
+				p.Printf("image %s removed from node %s\n", i.Name, n.node)
+			}
+		}
+		if !found && len(failed) == 0 {
+			return imageError(ref, host.ErrNotFound)
+		}
+	}
+	var before []host.Image
+	for _, n := range nodes {
+		before = append(before, n.images...)
+	}
+	noteOtherNames(p, before, c.Args().Slice())
+	if len(failed) > 0 {
+		return ctl.WithHint(fmt.Errorf("not removed from all nodes: %s", strings.Join(meta.SortedKeys(failed), ", ")), "warrenctl get images")
+	}
+	return nil
+}
+
+// namesOfImage returns whether an image on a node is the one that people call ref. Nodes that got it from others know only its repository and digest.
+func namesOfImage(nodes []nodeImages, ref string) func(host.Image) bool {
+	if strings.HasPrefix(ref, "sha256:") && len(ref) >= shortDigest {
+		return func(i host.Image) bool { return strings.HasPrefix(i.Digest, ref) }
+	}
+	var all imageMerger
+	for _, n := range nodes {
+		for _, i := range n.images {
+			if v1.ImageName(i.Name) == v1.ImageName(ref) {
+				all = append(all, &Entry{imageItem: imageItem{Image: i}})
+			}
+		}
+	}
+	return func(i host.Image) bool {
+		for _, c := range all {
+			if c.isNamedBy(i) {
+				return true
+			}
+		}
+		return false
+	}
+}

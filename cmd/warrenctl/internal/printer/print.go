@@ -1,0 +1,173 @@
+// Package printer prints tables, documents and progress.
+package printer
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/manifest"
+)
+
+// Table has one row per line, starting with the head.
+type Table [][]string
+
+// ColumnGap separates columns.
+const ColumnGap = "   "
+
+// Print writes the table with aligned columns and without trailing spaces.
+func (t Table) Print(w io.Writer) { t.PrintAligned(w, t.Widths()) }
+
+// Widths returns the width of each column.
+func (t Table) Widths() []int {
+	var widths []int
+	for _, row := range t {
+		for i, cell := range row {
+			if i == len(widths) {
+				widths = append(widths, 0)
+			}
+			widths[i] = max(widths[i], utf8.RuneCountInString(ctl.Sanitize(cell)))
+		}
+	}
+	return widths
+}
+
+// PrintAligned writes the table with the given widths, so that later rows line up with earlier ones.
+func (t Table) PrintAligned(w io.Writer, widths []int) {
+	var b strings.Builder
+	for _, row := range t {
+		var line strings.Builder
+		for i, cell := range row {
+			cell = ctl.Sanitize(cell)
+			line.WriteString(cell)
+			if pad := 0; i < len(row)-1 {
+				if i < len(widths) {
+					pad = max(widths[i]-utf8.RuneCountInString(cell), 0)
+				}
+				line.WriteString(strings.Repeat(" ", pad) + ColumnGap)
+			}
+		}
+		b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
+	}
+	_, _ = io.WriteString(w, b.String())
+}
+
+// Document prints something that is no resource as JSON or YAML.
+func Document(p *ctl.Program, form string, v any) error {
+	if form == "json" {
+		enc := json.NewEncoder(p.Out)
+		enc.SetIndent("", "  ")
+		return enc.Encode(v)
+	}
+	text, err := manifest.Marshal(v)
+	p.Printf("%s", text)
+	return err
+}
+
+// Facts prints names and values in two columns, without empty values.
+func Facts(p *ctl.Program, indent string, facts ...[2]string) {
+	t := Table{}
+	for _, f := range facts {
+		if f[1] != "" {
+			t = append(t, []string{indent + f[0], f[1]})
+		}
+	}
+	t.Print(p.Out)
+}
+
+// Section prints a table after an empty line, if it has more than a head.
+func Section(p *ctl.Program, t Table) {
+	if len(t) > 1 {
+		p.Printf("\n")
+		t.Print(p.Out)
+	}
+}
+
+// TableHead returns the names of the columns of a kind.
+func TableHead(k *meta.Kind, wide bool) []string {
+	out := []string{"NAME"}
+	for _, c := range k.Columns {
+		if wide || !c.Wide {
+			out = append(out, strings.ToUpper(c.Name))
+		}
+	}
+	return out
+}
+
+// TableRow returns the cells of an object. prefix precedes the name, as in service/web.
+func TableRow(k *meta.Kind, o meta.Object, prefix string, wide bool, now time.Time) []string {
+	out := []string{prefix + o.Meta().Name}
+	for _, c := range k.Columns {
+		if wide || !c.Wide {
+			out = append(out, c.Value(o, now))
+		}
+	}
+	return out
+}
+
+// SortedByKind sorts the objects of one kind in the order defined by the kind.
+func SortedByKind(k *meta.Kind, objects []meta.Object) []meta.Object {
+	out := slices.Clone(objects)
+	slices.SortStableFunc(out, func(a, b meta.Object) int {
+		switch {
+		case k.Sort != nil && k.Sort(a, b):
+			return -1
+		case k.Sort != nil && k.Sort(b, a):
+			return 1
+		case k.Sort != nil:
+			return 0
+		}
+		return strings.Compare(a.Meta().Name, b.Meta().Name)
+	})
+	return out
+}
+
+// ListOf returns a List of objects.
+func ListOf(objects []meta.Object) map[string]any {
+	return map[string]any{"apiVersion": meta.APIVersion, "kind": meta.ListKind, "items": append([]meta.Object{}, objects...)}
+}
+
+// WriteJSON writes one object, or a List, in a format that apply accepts. It encodes one object at a time to save memory.
+func WriteJSON(w io.Writer, objects []meta.Object, single bool) error {
+	if single {
+		return writeIndented(w, objects[0], "", "\n")
+	}
+	begin, end := "{\n  \"apiVersion\": %q,\n  \"items\": [", "],\n  \"kind\": %q\n}\n"
+	if len(objects) > 0 {
+		end = "\n  " + end
+	}
+	out := bufio.NewWriterSize(w, 64<<10)
+	_, _ = fmt.Fprintf(out, begin, meta.APIVersion)
+	for i, o := range objects {
+		comma := ","
+		if i == len(objects)-1 {
+			comma = ""
+		}
+		_, _ = out.WriteString("\n    ")
+		if err := writeIndented(out, o, "    ", comma); err != nil {
+			return err
+		}
+	}
+	_, _ = fmt.Fprintf(out, end, meta.ListKind)
+	return out.Flush()
+}
+
+func writeIndented(w io.Writer, o meta.Object, prefix, after string) error {
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent(prefix, "  ")
+	if err := enc.Encode(o); err != nil {
+		return err
+	}
+	_, err := w.Write(append(bytes.TrimSuffix(b.Bytes(), []byte("\n")), after...))
+	return err
+}

@@ -1,0 +1,123 @@
+package resource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// Delete deletes all objects or none, and says what happens to the data of volumes.
+func Delete(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) error {
+	kept, err := deletedVolumes(c.Context, s, keys)
+	if err != nil {
+		return err
+	}
+	ops := make([]store.Op, len(keys))
+	for i, key := range keys {
+		ops[i] = store.Op{Verb: store.Delete, Key: key, Guard: store.Any}
+	}
+	brought := gitManaged(c.Context, s, keys)
+	if _, err := s.Commit(c.Context, ops...); err != nil {
+		return missingError(p, c, keys, err)
+	}
+	for _, key := range keys {
+		p.Printf("%s deleted\n", ctl.RefName(key.Kind, key.Name))
+		for _, word := range kept[key] {
+			p.Note("%s", word)
+		}
+	}
+	WarnGitManaged(p, c.Context, s, brought)
+	return nil
+}
+
+// missingError reports which objects do not exist.
+func missingError(p *ctl.Program, c *cli.Context, keys []meta.Key, err error) error {
+	if !errors.Is(err, store.ErrNotFound) {
+		return err
+	}
+	var all []error
+	for _, key := range keys {
+		if _, err := p.Conn.Get(c.Context, key); errors.Is(err, store.ErrNotFound) {
+			all = append(all, ctl.NotFound(key))
+		}
+	}
+	if len(all) == 0 {
+		return err
+	}
+	return errors.Join(all...)
+}
+
+// DeletionWaiter waits for deleted objects and the tasks of deleted services.
+type DeletionWaiter struct {
+	Keys      []meta.Key
+	UIDs      map[meta.Key]int64 // nil: do not wait
+	Remaining map[meta.Key]bool
+}
+
+// RecordUIDs remembers the UIDs of the objects before they are deleted.
+func (w *DeletionWaiter) RecordUIDs(ctx context.Context, s *client.Store) error {
+	w.UIDs = map[meta.Key]int64{}
+	for _, key := range w.Keys {
+		o, err := s.Get(ctx, key)
+		switch {
+		case err == nil:
+			w.UIDs[key] = o.Meta().UID
+		case !errors.Is(err, store.ErrNotFound): // the commit reports missing objects
+			return err
+		}
+	}
+	return nil
+}
+
+// concerns reports whether an object was deleted, or its owner was.
+func (w *DeletionWaiter) concerns(o meta.Object) bool {
+	uid, deleted := w.UIDs[o.Key()]
+	owner := o.Meta().Owner
+	ownerUID, orphan := w.UIDs[meta.Key{Kind: owner.Kind, Name: owner.Name}]
+	return deleted && uid == o.Meta().UID || orphan && ownerUID == owner.UID
+}
+
+// Wait returns when all of them are gone.
+func (w *DeletionWaiter) Wait(ctx context.Context, p *ctl.Program, s *client.Store, most time.Duration) error {
+	if w.UIDs == nil {
+		return nil
+	}
+	kinds := append(ctl.Collect(KindsOf(w.Keys), NameOfKind), v1.TaskKind.Name)
+	timed, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	err := WatchState(p, timed, s.Only(kinds...), w.update, w.check)
+	switch {
+	case errors.Is(err, ErrDone):
+		return nil
+	case ctl.TimedOut(ctx, timed, err):
+		left := ctl.CommaList(slices.SortedFunc(maps.Keys(w.Remaining), byKey),
+			func(key meta.Key) string { return ctl.RefName(key.Kind, key.Name) })
+		return &ctl.ExitError{Err: fmt.Errorf("not gone after %s: %s", most, left), Code: ctl.CodeTimeout}
+	}
+	return err
+}
+
+func (w *DeletionWaiter) update(key meta.Key, o meta.Object) {
+	delete(w.Remaining, key)
+	if o != nil && w.concerns(o) {
+		w.Remaining[key] = true
+	}
+}
+
+func (w *DeletionWaiter) check() error {
+	if len(w.Remaining) == 0 {
+		return ErrDone
+	}
+	return nil
+}

@@ -1,0 +1,117 @@
+package resource
+
+import (
+	"slices"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/jsonpath"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// KindAliases maps kinds of Kubernetes to those of Warren.
+var KindAliases = map[string]string{
+	"pod": "tasks", "pods": "tasks", "po": "tasks", "container": "tasks", "containers": "tasks",
+	"deployment": "services", "deployments": "services", "deploy": "services", "daemonset": "services", "daemonsets": "services", "ds": "services",
+	"statefulset": "services", "statefulsets": "services", "sts": "services", "replicaset": "services", "replicasets": "services", "rs": "services",
+	"pv": "volumes", "pvc": "volumes", "persistentvolumes": "volumes", "persistentvolumeclaims": "volumes",
+}
+
+// KindPlurals returns the plurals of all kinds.
+func KindPlurals() []string {
+	return ctl.Collect(v1.Kinds, func(k *meta.Kind) string { return k.Plural })
+}
+
+// NameOfKind returns the name of a kind, for use with ctl.Collect.
+func NameOfKind(k *meta.Kind) string { return k.Name }
+
+// KindsOf returns the kinds of keys without duplicates, in the order of the keys.
+func KindsOf(keys []meta.Key) []*meta.Kind {
+	var out []*meta.Kind
+	seen := map[string]bool{}
+	for _, key := range keys {
+		if k, ok := v1.Kinds.ByName(key.Kind); ok && !seen[key.Kind] {
+			seen[key.Kind] = true
+			out = append(out, k)
+		}
+	}
+	return out
+}
+
+// OfKind returns the objects of one kind.
+func OfKind(k *meta.Kind, objects []meta.Object) []meta.Object {
+	var out []meta.Object
+	for _, o := range objects {
+		if o.Key().Kind == k.Name {
+			out = append(out, o)
+		}
+	}
+	return out
+}
+
+// ListedKinds returns all kinds except events, revisions, copies of images and operations on volumes, which are numerous and have their own
+// verbs.
+func ListedKinds() []*meta.Kind {
+	records := []*meta.Kind{v1.EventKind, v1.RevisionKind, v1.ContentRevisionKind, v1.ImageCopyKind, v1.VolumeOperationKind,
+		v1.SetKind, v1.SetRevisionKind}
+	var out []*meta.Kind
+	for _, k := range v1.Kinds {
+		if !slices.Contains(records, k) {
+			out = append(out, k)
+		}
+	}
+	return out
+}
+
+// WritableKinds returns the part of the store that users write, which is all that apply needs to read.
+func WritableKinds(s *client.Store) store.Store {
+	var names []string
+	for _, k := range v1.Kinds {
+		if k.UserWritable() {
+			names = append(names, k.Name)
+		}
+	}
+	return s.Only(names...)
+}
+
+// ClusterKey is the key of the only Cluster.
+var ClusterKey = meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}
+
+// SelectIndexed returns the objects of a kind with this index entry.
+func SelectIndexed(k *meta.Kind, objects []meta.Object, want meta.IndexEntry) []meta.Object {
+	var out []meta.Object
+	for _, o := range OfKind(k, objects) {
+		for _, e := range k.Index(o) {
+			if e == want {
+				out = append(out, o)
+			}
+		}
+	}
+	return out
+}
+
+// ConditionsOf returns the conditions of an object, or nil if its kind has none.
+func ConditionsOf(o meta.Object) meta.Conditions {
+	switch x := o.(type) {
+	case *v1.Service:
+		return x.Status.Conditions
+	case *v1.Node:
+		return x.Status.Conditions
+	case *v1.Volume:
+		return x.Status.Conditions
+	case *v1.Bundle:
+		return x.Status.Conditions
+	}
+	return nil
+}
+
+// ParsePath parses a path and checks it against the schemas, so that a typo is not an empty result.
+func ParsePath(text string, roots []*meta.Field) (*jsonpath.Path, error) {
+	p, err := jsonpath.ParsePath(text)
+	if err == nil {
+		err = p.Check(roots...)
+	}
+	return p, err
+}

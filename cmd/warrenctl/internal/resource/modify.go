@@ -1,0 +1,78 @@
+package resource
+
+import (
+	"context"
+	"errors"
+	"maps"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/store"
+)
+
+// maxAttempts limits the attempts to change objects that others change at the same time.
+const maxAttempts = 8
+
+// Modify changes objects in one commit, all or none, and prints what was done to each. change modifies a copy and returns that
+// text. It is called again if somebody else has changed an object meanwhile.
+func Modify(p *ctl.Program, ctx context.Context, s store.Store, keys []meta.Key, change func(meta.Object) (string, error)) error {
+	text, changed, err := ModifySilently(ctx, s, keys, change)
+	if err == nil {
+		p.Printf("%s", text)
+		WarnGitManaged(p, ctx, s, changed)
+	}
+	return err
+}
+
+// ModifySilently returns the text and the objects whose spec was changed.
+func ModifySilently(ctx context.Context, s store.Store, keys []meta.Key, change func(meta.Object) (string, error)) (text string,
+	changed []meta.Object, err error) {
+	for range maxAttempts {
+		if text, changed, err = modifyOnce(ctx, s, keys, change); !errors.Is(err, store.ErrConflict) {
+			break
+		}
+	}
+	return text, changed, err
+}
+
+func modifyOnce(ctx context.Context, s store.Store, keys []meta.Key, change func(meta.Object) (string, error)) (string, []meta.Object, error) {
+	var ops []store.Op
+	var changed []meta.Object
+	var wrong []error
+	text, seen := "", map[meta.Key]bool{}
+	for _, key := range keys {
+		if seen[key] {
+			continue
+		}
+		seen[key] = true
+		was, err := s.Get(ctx, key)
+		if err != nil {
+			wrong = append(wrong, ctl.ObjectError(key, err))
+			continue
+		}
+		o := was.Clone()
+		done, err := change(o)
+		switch {
+		case err != nil:
+			wrong = append(wrong, err)
+		case Unchanged(was, o):
+			text += ctl.RefName(key.Kind, key.Name) + " unchanged\n"
+		default:
+			if ops = append(ops, store.UpdateOp(o)); meta.SpecChanged(was, o) {
+				changed = append(changed, o)
+			}
+			text += ctl.RefName(key.Kind, key.Name) + " " + done + "\n"
+		}
+	}
+	if len(wrong) > 0 || len(ops) == 0 {
+		return text, nil, errors.Join(wrong...)
+	}
+	_, err := s.Commit(ctx, ops...)
+	return text, changed, err
+}
+
+// Unchanged reports whether two versions of an object are equal in everything that users write.
+func Unchanged(a, b meta.Object) bool {
+	x, y := a.Meta(), b.Meta()
+	return !meta.SpecChanged(a, b) && maps.Equal(x.Labels, y.Labels) && maps.Equal(x.Annotations, y.Annotations)
+}

@@ -1,0 +1,267 @@
+// Package resource has what several verbs do with resources: it names, selects, watches, changes and deletes them.
+package resource
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store"
+)
+
+// AllKinds stands for all kinds in get.
+const AllKinds = "all"
+
+// KindOf returns the kind that a user means.
+func KindOf(word string) (*meta.Kind, error) {
+	k, err := v1.Kinds.Find(cmp.Or(KindAliases[strings.ToLower(word)], word))
+	switch {
+	case err == nil:
+		return k, nil
+	case word == AllKinds:
+		return nil, ctl.WithHint(ctl.Usagef("only get supports all kinds at once"), "warrenctl get all")
+	case slices.Contains([]string{"ns", "namespace", "namespaces"}, word):
+		return nil, ctl.WithHint(ctl.Usagef("there are no namespaces; names are unique in the cluster"), "warrenctl get all")
+	case isImageKind(word):
+		return nil, ctl.WithHint(ctl.Usagef("images are no resources; only get and image read and change them"),
+			"warrenctl get images NAME -o yaml, or warrenctl image rm NAME")
+	}
+	return nil, ctl.Usagef("%v", err)
+}
+
+func isImageKind(word string) bool {
+	return slices.Contains([]string{"image", "images"}, strings.ToLower(word))
+}
+
+// KeysOf parses KIND NAME... or KIND/NAME.... For a kind without names it returns no keys.
+func KeysOf(words []string) (*meta.Kind, []meta.Key, error) {
+	if len(words) == 0 {
+		return nil, nil, nil
+	}
+	if !strings.Contains(words[0], "/") {
+		k, err := KindOf(words[0])
+		if err != nil {
+			return nil, nil, suggestName(err, words[0])
+		}
+		var keys []meta.Key
+		for _, name := range words[1:] {
+			if strings.Contains(name, "/") {
+				return nil, nil, ctl.Usagef("unexpected %q after a kind; use %s NAME... or KIND/NAME...", name, words[0])
+			}
+			keys = append(keys, meta.Key{Kind: k.Name, Name: name})
+		}
+		return k, keys, nil
+	}
+	var keys []meta.Key
+	for _, w := range words {
+		key, err := KeyOf(w)
+		if err != nil {
+			return nil, nil, err
+		}
+		keys = append(keys, key)
+	}
+	return nil, keys, nil
+}
+
+// KeyOf parses KIND/NAME.
+func KeyOf(word string) (meta.Key, error) {
+	kind, name, ok := strings.Cut(word, "/")
+	if !ok || kind == "" || name == "" || strings.Contains(name, "/") && !isImageKind(kind) {
+		like := "service/web"
+		if !ok {
+			like = ExampleRef(word)
+		}
+		return meta.Key{}, ctl.Usagef("%q is not a valid reference; use KIND/NAME, such as %s", word, like)
+	}
+	k, err := KindOf(kind)
+	if err != nil {
+		return meta.Key{}, err
+	}
+	return meta.Key{Kind: k.Name, Name: name}, nil
+}
+
+// KeysOfKind parses NAME or KIND/NAME for verbs that work on a single kind. The error for another kind says that it is not what.
+func KeysOfKind(k *meta.Kind, what string, words ...string) (keys []meta.Key, err error) {
+	for _, w := range words {
+		key := meta.Key{Kind: k.Name, Name: w}
+		if strings.Contains(w, "/") {
+			if key, err = KeyOf(w); err == nil && key.Kind != k.Name {
+				err = ctl.Usagef("%s is not %s", w, what)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		keys = append(keys, key)
+	}
+	return keys, nil
+}
+
+// IsName reports whether a word can only be a name, because it is not a kind.
+func IsName(word string) bool {
+	_, err := KindOf(word)
+	return err != nil && word != AllKinds && meta.CheckName(word) == ""
+}
+
+// FindByName finds an object by its name alone. Services, tasks and nodes come first.
+func FindByName(ctx context.Context, s *client.Store, name string) (meta.Key, error) {
+	found, _, err := s.Filter(client.Filter{Name: name}).List(ctx)
+	if err != nil {
+		return meta.Key{}, err
+	}
+	for _, k := range []*meta.Kind{v1.ServiceKind, v1.TaskKind, v1.NodeKind} {
+		if own := OfKind(k, found); len(own) > 0 {
+			return own[0].Key(), nil
+		}
+	}
+	var may []string
+	for _, o := range found {
+		may = append(may, ctl.RefName(o.Key().Kind, name))
+	}
+	switch near := meta.Suggest(name, KindPlurals()); {
+	case len(may) == 1:
+		return found[0].Key(), nil
+	case len(may) > 1:
+		return meta.Key{}, ctl.Usagef("%q is ambiguous: %s", name, strings.Join(may, ", "))
+	case near != "":
+		return meta.Key{}, ctl.Usagef("there is no %q; did you mean %q?", name, near)
+	}
+	return meta.Key{}, ctl.WithHint(fmt.Errorf("there is no %q", name), "warrenctl get all")
+}
+
+// ExampleRef returns KIND/NAME for an error message, using the word if it can be a name.
+func ExampleRef(word string) string {
+	_, err := KindOf(word)
+	switch {
+	case err == nil || meta.CheckName(word) != "" && !strings.Contains(word, "/"):
+		return "service/web"
+	case strings.Contains(word, "/"):
+		return word
+	}
+	return "service/" + word
+}
+
+// suggestName adds to an error about an unknown kind that the word may be a name.
+func suggestName(err error, word string) error {
+	var e *ctl.ExitError
+	if errors.As(err, &e) && e.Hint != "" || strings.Contains(err.Error(), "did you mean") || meta.CheckName(word) != "" {
+		return err
+	}
+	return ctl.WithHint(err, "KIND/NAME, such as service/%s", word)
+}
+
+// ResolveTask returns the task named by TASK, task/NAME or service/NAME, which means its first running task.
+func ResolveTask(ctx context.Context, s *client.Store, word string) (string, error) {
+	key, err := TaskKey(word)
+	if err == nil && key.Kind != v1.TaskKind.Name && key.Kind != v1.ServiceKind.Name {
+		err = ctl.Usagef("%s is not a task or service", word)
+	}
+	if err != nil {
+		return "", err
+	}
+	o, err := TaskOrService(ctx, s, key, word)
+	if err != nil {
+		return "", err
+	}
+	if o.Key().Kind == v1.ServiceKind.Name {
+		return firstRunningTask(ctx, s, o.Meta().Name)
+	}
+	return o.Meta().Name, nil
+}
+
+// TaskKey parses TASK or KIND/NAME.
+func TaskKey(word string) (meta.Key, error) {
+	if strings.Contains(word, "/") {
+		return KeyOf(word)
+	}
+	return meta.Key{Kind: v1.TaskKind.Name, Name: word}, nil
+}
+
+// TaskOrService returns the object with the key of a word. A bare word can also be a service, if there is no such task.
+func TaskOrService(ctx context.Context, s *client.Store, key meta.Key, word string) (meta.Object, error) {
+	o, err := s.Get(ctx, key)
+	if key.Name == word && errors.Is(err, store.ErrNotFound) {
+		if service, e := s.Get(ctx, meta.Key{Kind: v1.ServiceKind.Name, Name: word}); e == nil {
+			return service, nil
+		}
+	}
+	return o, ctl.ObjectError(key, err)
+}
+
+// firstRunningTask returns the first running task of a service, preferring ready ones.
+func firstRunningTask(ctx context.Context, s *client.Store, service string) (string, error) {
+	all, _, err := s.Only(v1.TaskKind.Name).List(ctx)
+	if err != nil {
+		return "", err
+	}
+	var tasks []*v1.Task
+	for _, o := range all {
+		if t, ok := o.(*v1.Task); ok && t.Spec.Service == service && t.Status.PID != 0 {
+			tasks = append(tasks, t)
+		}
+	}
+	if len(tasks) == 0 {
+		return "", ctl.WithHint(fmt.Errorf("service %q has no running task", service), "warrenctl why service/%s", service)
+	}
+	return slices.MinFunc(tasks, func(a, b *v1.Task) int {
+		if a.Status.Ready != b.Status.Ready {
+			if a.Status.Ready {
+				return -1
+			}
+			return 1
+		}
+		return a.Spec.Slot - b.Spec.Slot
+	}).Metadata.Name, nil
+}
+
+// TaskError adds the state of the task to an error about a task that is not running.
+func TaskError(ctx context.Context, s *client.Store, task string, err error) error {
+	if !errors.Is(err, host.ErrNotRunning) && !errors.Is(err, host.ErrNotFound) {
+		return err
+	}
+	task = v1.TaskOf(task)
+	// If it runs again by now, the original error says more.
+	if o, e := s.Get(ctx, meta.Key{Kind: v1.TaskKind.Name, Name: task}); e == nil && !o.(*v1.Task).Status.Ready {
+		err = fmt.Errorf("task %q is not running; it is %s", task, TaskState(o.(*v1.Task)))
+	}
+	return ctl.WithHint(err, "warrenctl why task/%s", task)
+}
+
+// CheckRunning returns an error unless the task has a process.
+func CheckRunning(ctx context.Context, s *client.Store, task string) error {
+	o, err := s.Get(ctx, meta.Key{Kind: v1.TaskKind.Name, Name: task})
+	if err != nil || o.(*v1.Task).Status.PID != 0 {
+		return err
+	}
+	return TaskError(ctx, s, task, host.ErrNotRunning)
+}
+
+// CheckContainer returns an error if a task or service has no init container or sidecar of this name.
+func CheckContainer(o meta.Object, name string) error {
+	var t *v1.TaskTemplate
+	switch o := o.(type) {
+	case *v1.Task:
+		t = &o.Spec.TaskTemplate
+	case *v1.Service:
+		t = &o.Spec.TaskTemplate
+	}
+	if name == "" || t == nil {
+		return nil
+	}
+	all, about := t.ContainerNames(), strings.ToLower(o.Key().String())
+	switch {
+	case slices.Contains(all, name):
+		return nil
+	case len(all) == 0:
+		return ctl.Usagef("%s has no container %s, only its main container; omit --container", about, name)
+	}
+	return ctl.Usagef("%s has no container %s; its other containers are %s", about, name, strings.Join(all, ", "))
+}

@@ -1,0 +1,120 @@
+package resource
+
+import (
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/client"
+)
+
+// Selection is what a verb applies to: named objects, objects with labels, or all objects of a kind.
+type Selection struct {
+	verb   string
+	kind   *meta.Kind // nil if every name has its kind
+	Keys   []meta.Key // nil before Resolve
+	labels string
+	// SkipDeleted omits objects that are being deleted, unless they are named.
+	SkipDeleted bool
+}
+
+// SelectionFlags returns the flags that replace names.
+func SelectionFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "selector", Aliases: []string{"l"}, Usage: "select objects of the kind by labels"},
+		&cli.BoolFlag{Name: "all", Usage: "select all objects of the kind"},
+	}
+}
+
+// ParseSelection parses the words of the command line that name something.
+func ParseSelection(c *cli.Context, words []string, example string) (*Selection, error) {
+	kind, keys, err := KeysOf(words)
+	x := &Selection{verb: c.Command.Name, kind: kind, Keys: keys, labels: c.String("selector")}
+	if x.verb == "wait" {
+		x.verb = "wait for"
+	}
+	labels, every := c.IsSet("selector"), c.Bool("all")
+	switch {
+	case err != nil:
+		return nil, err
+	case labels && every:
+		return nil, ctl.Usagef("use either --selector or --all")
+	case (labels || every) && len(keys) > 0:
+		return nil, ctl.Usagef("use either names or --selector and --all")
+	case (labels || every) && kind == nil:
+		return nil, ctl.WithHint(ctl.Usagef("%s: missing kind", x.verb), "warrenctl %s services with the same flags", c.Command.Name)
+	case labels && strings.TrimSpace(x.labels) == "":
+		return nil, ctl.WithHint(ctl.Usagef("the selector is empty"), "--all to select all")
+	case labels:
+		if _, err := meta.ParseSelector(x.labels); err != nil {
+			return nil, ctl.Usagef("%v", err)
+		}
+	case every:
+	case len(keys) == 0 && kind != nil:
+		return nil, ctl.WithHint(ctl.Usagef("%s: missing names of %s", x.verb, kind.Plural), "names, --selector app=web or --all")
+	case len(keys) == 0:
+		return nil, ctl.WithHint(ctl.Usagef("%s: missing names", x.verb), "%s", example)
+	}
+	return x, nil
+}
+
+// Kinds returns the kinds of the selected objects.
+func (x *Selection) Kinds() []*meta.Kind {
+	if x.kind != nil {
+		return []*meta.Kind{x.kind}
+	}
+	return KindsOf(x.Keys)
+}
+
+// CheckWritable returns an error if users cannot change these kinds.
+func (x *Selection) CheckWritable() error {
+	for _, k := range x.Kinds() {
+		switch {
+		case k == v1.TaskKind:
+			return ctl.WithHint(ctl.Usagef("%s are managed by the cluster according to their service", k.Plural),
+				"warrenctl edit service/NAME, where spec.labels are those of its tasks")
+		case !k.UserWritable():
+			return ctl.Usagef("%s are managed by the cluster and cannot be changed", k.Plural)
+		}
+	}
+	return nil
+}
+
+// CheckDeletable returns an error if users cannot delete these kinds.
+func (x *Selection) CheckDeletable() error {
+	for _, k := range x.Kinds() {
+		if !k.UserWrites && !k.UserDeletes {
+			return ctl.Usagef("%s are managed by the cluster and cannot be deleted", k.Plural)
+		}
+	}
+	return nil
+}
+
+// Resolve connects to the node and returns the keys of the selected objects. If there are none it prints a message, which is not
+// an error.
+func (x *Selection) Resolve(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Key, error) {
+	s, err := p.Client(c)
+	if err != nil || len(x.Keys) > 0 {
+		return s, x.Keys, err
+	}
+	all, _, err := s.Filter(client.Filter{Kinds: []string{x.kind.Name}, Labels: x.labels}).List(c.Context)
+	if err != nil {
+		return nil, nil, err
+	}
+	var keys []meta.Key
+	for _, o := range printer.SortedByKind(x.kind, all) {
+		if !x.SkipDeleted || o.Meta().Deleted.IsZero() {
+			keys = append(keys, o.Key())
+		}
+	}
+	if len(keys) == 0 && x.labels != "" {
+		p.Note("no %s with %s", x.kind.Plural, x.labels)
+	} else if len(keys) == 0 {
+		p.Note("no %s", x.kind.Plural)
+	}
+	return s, keys, nil
+}

@@ -1,0 +1,136 @@
+package resource
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/client"
+)
+
+// deletedVolumes describes what happens to the data of deleted volumes, and refuses to delete nodes with such data.
+func deletedVolumes(ctx context.Context, s *client.Store, keys []meta.Key) (map[meta.Key][]string, error) {
+	volumes := map[meta.Key]bool{}
+	for _, key := range keys {
+		if key.Kind == v1.NodeKind.Name {
+			if err := CheckVolumeData(ctx, s, []meta.Key{key}); err != nil {
+				return nil, err
+			}
+		} else if key.Kind == v1.VolumeKind.Name {
+			volumes[key] = true
+		}
+	}
+	there, err := VolumesAndNodes(ctx, s, len(volumes) > 0)
+	out := map[meta.Key][]string{}
+	for _, o := range OfKind(v1.VolumeKind, there) {
+		if volumes[o.Key()] {
+			out[o.Key()] = DeletedDataNotes(o.(*v1.Volume), there)
+		}
+	}
+	return out, err
+}
+
+// CheckVolumeData refuses to remove nodes that have the data of volumes.
+func CheckVolumeData(ctx context.Context, s *client.Store, keys []meta.Key) error {
+	all, _, err := s.List(ctx)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		var lost []string
+		for _, o := range OfKind(v1.VolumeKind, all) {
+			if v := o.(*v1.Volume); key.Kind == v1.NodeKind.Name && v.Status.Made && v.Status.Node == key.Name {
+				lost = append(lost, fmt.Sprintf("%s (%s)", v.Metadata.Name, v1.Size(v.Status.Used)))
+			}
+		}
+		if len(lost) > 0 {
+			return ctl.WithHint(fmt.Errorf("node %s has the only copy of volumes, which would be lost: %s", key.Name, strings.Join(lost, ", ")),
+				"warrenctl node rm %s --%s", key.Name, LoseVolumesFlag)
+		}
+	}
+	return nil
+}
+
+// VolumesAndNodes returns the volumes and nodes before some are deleted, if any are.
+func VolumesAndNodes(ctx context.Context, s *client.Store, any bool) ([]meta.Object, error) {
+	if !any {
+		return nil, nil
+	}
+	all, _, err := s.Only(v1.VolumeKind.Name, v1.NodeKind.Name).List(ctx)
+	return all, err
+}
+
+// DeletedDataNotes describes what happens to the data of a deleted volume and of the volumes of its slots.
+func DeletedDataNotes(v *v1.Volume, there []meta.Object) (out []string) {
+	if !v.Spec.PerSlot {
+		if word := KeptDataText(v, nodeWithData(v, there)); word != "" {
+			out = append(out, word)
+		}
+		return out
+	}
+	for _, own := range SlotVolumes(v, there) {
+		word := KeptDataText(own, nodeWithData(own, there))
+		switch {
+		case word != "":
+			word = ": " + word
+		case own.Status.Made:
+			word = ", with its data on node " + own.Status.Node
+		}
+		out = append(out, "volume/"+own.Metadata.Name+" is deleted with it"+word)
+	}
+	return out
+}
+
+// LoseVolumesFlag allows losing the data of volumes.
+const LoseVolumesFlag = "yes-lose-volumes"
+
+// KeptDataText says where the data of a deleted volume stays, if it does. Its node keeps it, if that still exists.
+func KeptDataText(v *v1.Volume, n *v1.Node) string {
+	at, name, node := v1.RetainedPath(v), v.Metadata.Name, v.Status.Node
+	if at == "" {
+		return ""
+	}
+	id := v1.DataID(name, v.Metadata.UID)
+	again := fmt.Sprintf("; to use it again: warrenctl create volume %s --node %s --adopt %s", name, node, id)
+	if of := v.Spec.SlotOf; of != "" {
+		again += " --slot-of " + of
+	}
+	if n != nil && v1.KnowsSteps(n) {
+		again = fmt.Sprintf("; a new volume %s gets it back, and warrenctl volume rm --kept %s deletes it", name, id)
+	}
+	switch ready := v.Status.Conditions.Find(v1.ConditionReady); {
+	case n == nil:
+		return fmt.Sprintf("node %s no longer belongs to the cluster; any data on its machine stays there in %s", node, path.Dir(v.Status.Path))
+	case ready.Status == meta.False:
+		return fmt.Sprintf("the data cannot be kept on node %s now: %s", node, ready.Message)
+	case n.Status.State == v1.NodeDown:
+		return fmt.Sprintf("the data will be kept on node %s, which is Down, in %s once it is back%s", node, at, again)
+	default:
+		return fmt.Sprintf("the data is kept on node %s in %s%s", node, at, again)
+	}
+}
+
+// nodeWithData returns the node with the data of a volume, or nil.
+func nodeWithData(v *v1.Volume, there []meta.Object) *v1.Node {
+	for _, o := range OfKind(v1.NodeKind, there) {
+		if o.Meta().Name == v.Status.Node {
+			return o.(*v1.Node)
+		}
+	}
+	return nil
+}
+
+// SlotVolumes returns the volumes of the slots of a volume with perSlot.
+func SlotVolumes(v *v1.Volume, there []meta.Object) (out []*v1.Volume) {
+	for _, o := range printer.SortedByKind(v1.VolumeKind, OfKind(v1.VolumeKind, there)) {
+		if own := o.(*v1.Volume); own.Spec.SlotOf == v.Metadata.Name && own.Metadata.Deleted.IsZero() {
+			out = append(out, own)
+		}
+	}
+	return out
+}

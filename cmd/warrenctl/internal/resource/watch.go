@@ -1,0 +1,141 @@
+package resource
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/store"
+)
+
+// WatchChanges calls first with all objects, then each with every change. After a lost connection or a compaction it lists the
+// objects again and reports the differences. It ends with ctx or with an error of first or each.
+func WatchChanges(p *ctl.Program, ctx context.Context, s store.Store, first func([]meta.Object) error,
+	each func(store.Change) error) error {
+	return WatchCommits(p, ctx, s, first, func(changes []store.Change) error {
+		for _, c := range changes {
+			if err := each(c); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// WatchCommits is like WatchChanges, and reports the changes of a commit together.
+func WatchCommits(p *ctl.Program, ctx context.Context, s store.Store, first func([]meta.Object) error,
+	each func([]store.Change) error) error {
+	seen := seenObjects{}
+	begun := false
+	for {
+		objects, rev, err := s.List(ctx)
+		switch {
+		case err != nil && begun && errors.Is(err, store.ErrUnavailable) && ctx.Err() == nil:
+			if err := ctl.Sleep(ctx, RetryInterval); err != nil {
+				return err
+			}
+			continue
+		case err != nil:
+			return err
+		case !begun:
+			begun = true
+			for _, o := range objects {
+				seen[o.Key()] = o.Meta().Revision
+			}
+			err = first(objects)
+		default:
+			err = each(seen.replace(objects))
+		}
+		if err != nil {
+			return err
+		}
+		if err := followChanges(p, ctx, s, rev, seen, each); err != nil {
+			return err
+		}
+	}
+}
+
+// WatchState calls update for all objects, and then for every change: with nil for a deleted object. After the first list and each
+// change it calls check, whose first error ends the watch.
+func WatchState(p *ctl.Program, ctx context.Context, s store.Store, update func(meta.Key, meta.Object), check func() error) error {
+	return WatchChanges(p, ctx, s, func(all []meta.Object) error {
+		for _, o := range all {
+			update(o.Key(), o)
+		}
+		return check()
+	}, func(c store.Change) error {
+		update(c.Key, c.Object)
+		return check()
+	})
+}
+
+// followChanges reports changes until the watch breaks, which is not an error.
+func followChanges(p *ctl.Program, ctx context.Context, s store.Store, after store.Revision, seen seenObjects,
+	each func([]store.Change) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for b := range s.Watch(ctx, after) {
+		if b.Err != nil {
+			if errors.Is(b.Err, store.ErrCompacted) || errors.Is(b.Err, store.ErrUnavailable) {
+				if errors.Is(b.Err, store.ErrUnavailable) {
+					p.Note("%v; waiting for it", b.Err)
+				}
+				return nil
+			}
+			return b.Err
+		}
+		if err := each(seen.apply(b.Changes)); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// seenObjects has the revision of each object that a watch has reported.
+type seenObjects map[meta.Key]store.Revision
+
+// apply takes in changes, and returns them without those that it has seen and without deletions of unknown objects.
+func (seen seenObjects) apply(changes []store.Change) (news []store.Change) {
+	for _, c := range changes {
+		revision, known := seen[c.Key]
+		switch {
+		case c.Object == nil && known:
+			delete(seen, c.Key)
+		case c.Object != nil && (!known || revision != c.Object.Meta().Revision):
+			seen[c.Key] = c.Object.Meta().Revision
+		default:
+			continue
+		}
+		news = append(news, c)
+	}
+	return news
+}
+
+// replace takes in a list of all objects, and returns what has changed.
+func (seen seenObjects) replace(objects []meta.Object) []store.Change {
+	var changes []store.Change
+	there := map[meta.Key]bool{}
+	for _, o := range objects {
+		there[o.Key()] = true
+		changes = append(changes, store.Change{Key: o.Key(), Object: o})
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(seen), byKey) {
+		if !there[key] {
+			changes = append(changes, store.Change{Key: key})
+		}
+	}
+	return seen.apply(changes)
+}
+
+func byKey(a, b meta.Key) int { return strings.Compare(a.String(), b.String()) }
+
+// RetryInterval is the time between attempts to reach a node.
+const RetryInterval = 300 * time.Millisecond
+
+// ErrDone ends a watch after the expected change.
+var ErrDone = errors.New("settled")

@@ -1,0 +1,34 @@
+package rollout
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/store"
+)
+
+// An init container that ends is progress, as it is for the update.
+func TestInitContainersAreProgress(t *testing.T) {
+	svc, task := meta.New[v1.Service]("web"), meta.New[v1.Task]("web-1-1")
+	svc.Status.Desired, task.Spec.Service = 1, "web"
+	w := newRolloutWaiter((&ctl.Program{Err: io.Discard, Now: time.Now}), []meta.Key{svc.Key()})
+	if err := w.takeAll([]meta.Object{svc, task}); err != nil {
+		t.Fatal(err)
+	}
+	steps := 0
+	w.onProgress = func() { steps++ }
+	for _, done := range []int{0, 1, 1, 2} {
+		next := meta.CloneOf(task)
+		next.Status.Initialized = done
+		if err := w.takeChange(store.Change{Key: task.Key(), Object: next}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if steps != 2 {
+		t.Errorf("%d steps were seen, want 2", steps)
+	}
+}

@@ -1,0 +1,279 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/jsonpath"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// WaitCommand returns the verb wait.
+func WaitCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "wait", Usage: "wait for a condition", ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all --for WHAT",
+		Description: "WHAT is one of\n  condition=TYPE[=STATUS]      such as condition=Available or condition=Available=False\n" +
+			"  delete                       until they are deleted\n  jsonpath={PATH}[=VALUE]      such as jsonpath={.status.ready}=3; without a value: until the field is set\n" +
+			"Exit code 0 means that all objects meet the condition, 4 a timeout, 3 that one of them was deleted or, with --timeout 0, that\n" +
+			"the condition is not met now.",
+		Flags: append(resource.SelectionFlags(),
+			&cli.StringFlag{Name: "for", Usage: "condition=TYPE[=STATUS], delete or jsonpath={PATH}[=VALUE]"}, ctl.TimeoutFlag(ctl.SinceProgress)),
+		Action: func(c *cli.Context) error {
+			x, err := resource.ParseSelection(c, c.Args().Slice(), "warrenctl wait service/NAME --for condition=Available")
+			if err != nil {
+				return err
+			}
+			w := &conditionWaiter{p: p, objects: map[meta.Key]meta.Object{}, done: map[meta.Key]bool{}, uids: map[meta.Key]int64{}, best: bestProgress{}}
+			if w.test, err = parseWaitCondition(c.String("for"), x.Kinds()); err != nil {
+				return err
+			}
+			x.SkipDeleted = !w.test.deleted
+			s, keys, err := x.Resolve(p, c)
+			switch w.keys = keys; {
+			case err != nil:
+				return err
+			case len(keys) == 0 && w.test.deleted:
+				return nil
+			case len(keys) == 0:
+				return &ctl.ExitError{Code: ctl.CodeNegative}
+			}
+			return w.run(c.Context, s, ctl.TimeoutOf(c))
+		},
+	}
+}
+
+// waitCondition is the condition to wait for.
+type waitCondition struct {
+	deleted bool // it is met by deleted objects
+	// holds reports whether an object meets the condition, and describes its state.
+	holds func(meta.Object) (bool, string)
+}
+
+func parseWaitCondition(text string, kinds []*meta.Kind) (waitCondition, error) {
+	what, rest, _ := strings.Cut(text, "=")
+	switch {
+	case text == "":
+		return waitCondition{}, ctl.WithHint(ctl.Usagef("missing condition"),
+			"--for condition=Available, --for delete or --for 'jsonpath={.status.ready}=3'")
+	case text == "delete":
+		return waitCondition{deleted: true, holds: func(meta.Object) (bool, string) { return false, "it still exists" }}, nil
+	case what == "condition" && rest != "":
+		return conditionStatusIs(rest, kinds)
+	case what == "jsonpath" && rest != "":
+		return pathValueIs(rest, kinds)
+	}
+	return waitCondition{}, ctl.Usagef("invalid condition --for %s; use condition=TYPE[=STATUS], delete or jsonpath={PATH}[=VALUE]", text)
+}
+
+// conditionTypes lists the conditions of each kind.
+var conditionTypes = map[string][]string{
+	v1.ServiceKind.Name: {v1.ConditionAvailable, v1.ConditionUpdated},
+	v1.NodeKind.Name:    {v1.ConditionReady},
+	v1.TaskKind.Name:    {v1.ConditionReady}, // a field of its own
+}
+
+func conditionStatusIs(text string, kinds []*meta.Kind) (waitCondition, error) {
+	name, status, given := strings.Cut(text, "=")
+	want := string(meta.True)
+	if given {
+		want = status
+	}
+	for _, kind := range kinds {
+		known, of := conditionTypes[kind.Name], strings.ToLower(kind.Name)
+		i := slices.IndexFunc(known, func(k string) bool { return strings.EqualFold(k, name) })
+		switch near := meta.Suggest(name, known); {
+		case i >= 0:
+			name = known[i]
+		case len(known) == 0:
+			return waitCondition{}, ctl.WithHint(ctl.Usagef("%s have no conditions", kind.Plural), "--for 'jsonpath={.status.ready}=true'")
+		case near != "":
+			return waitCondition{}, ctl.Usagef("a %s has no condition %q; did you mean %q?", of, name, near)
+		default:
+			return waitCondition{}, ctl.Usagef("a %s has no condition %q; it has %s", of, name, strings.Join(known, ", "))
+		}
+	}
+	return waitCondition{holds: func(o meta.Object) (bool, string) {
+		c := resource.ConditionsOf(o).Find(name)
+		if t, ok := o.(*v1.Task); ok {
+			c = readyCondition(t)
+		}
+		if s, ok := o.(*v1.Service); ok && s.Status.ObservedGeneration < s.Metadata.Generation {
+			return false, name + " is not known yet for the latest change"
+		}
+		switch {
+		case c.Type == "":
+			return false, name + " is not known yet"
+		case c.Message != "":
+			return strings.EqualFold(string(c.Status), want), fmt.Sprintf("%s is %s: %s", name, c.Status, c.Message)
+		}
+		return strings.EqualFold(string(c.Status), want), fmt.Sprintf("%s is %s", name, c.Status)
+	}}, nil
+}
+
+// readyCondition returns the field ready of a task as a condition.
+func readyCondition(t *v1.Task) meta.Condition {
+	c := meta.Condition{Type: v1.ConditionReady, Status: meta.False, Message: notReadyReason(t)}
+	if t.Status.Ready {
+		c.Status = meta.True
+	}
+	return c
+}
+
+func pathValueIs(text string, kinds []*meta.Kind) (waitCondition, error) {
+	path, want, given := strings.Cut(text, "}=")
+	if given {
+		path += "}"
+	} else if !strings.HasPrefix(text, "{") {
+		path, want, given = strings.Cut(text, "=")
+	}
+	p, err := resource.ParsePath(path, ctl.Collect(kinds, v1.Outline))
+	if err != nil {
+		return waitCondition{}, ctl.Usagef("%v", err)
+	}
+	return waitCondition{holds: func(o meta.Object) (bool, string) {
+		found := p.Find(jsonpath.Of(o))
+		is := jsonpath.Join(found, ",")
+		if !given {
+			return is != "", p.String() + " has no value"
+		}
+		return is == want, fmt.Sprintf("%s is %s", p, ctl.OrDash(is))
+	}}, nil
+}
+
+// answerTimeout limits the time for an answer with --timeout 0.
+const answerTimeout = 10 * time.Second
+
+// conditionWaiter waits until objects meet a condition.
+type conditionWaiter struct {
+	p       *ctl.Program
+	test    waitCondition
+	keys    []meta.Key
+	objects map[meta.Key]meta.Object
+	uids    map[meta.Key]int64 // UIDs at the start
+	done    map[meta.Key]bool
+	best    bestProgress
+}
+
+func (w *conditionWaiter) run(ctx context.Context, s *client.Store, most ctl.Timeout) error {
+	now := most.Limit == 0
+	timed, further, cancel := ctl.Timeout{Limit: cmp.Or(most.Limit, answerTimeout), Total: most.Total}.Context(ctx)
+	defer cancel()
+	err := resource.WatchChanges(w.p, timed, s.Only(ctl.Collect(resource.KindsOf(w.keys), resource.NameOfKind)...),
+		func(all []meta.Object) error { return w.takeFirst(all, now) }, func(c store.Change) error {
+			w.objects[c.Key] = c.Object
+			if slices.Contains(w.keys, c.Key) && w.best.improved(c.Object) {
+				further()
+			}
+			return w.check()
+		})
+	switch {
+	case errors.Is(err, resource.ErrDone):
+		return nil
+	case ctl.TimedOut(ctx, timed, err):
+		return &ctl.ExitError{Err: w.unmetError(" " + most.String()), Code: ctl.CodeTimeout, Hint: w.whyHint()}
+	}
+	return err
+}
+
+// takeFirst processes the first list. Objects must exist, unless the condition is their deletion.
+func (w *conditionWaiter) takeFirst(all []meta.Object, now bool) error {
+	for _, o := range all {
+		w.objects[o.Key()], w.uids[o.Key()] = o, o.Meta().UID
+	}
+	var missing []error
+	for _, key := range w.keys {
+		if w.objects[key] == nil && !w.test.deleted {
+			missing = append(missing, ctl.NotFound(key))
+		}
+	}
+	if err := errors.Join(missing...); err != nil {
+		return err
+	}
+	err := w.check()
+	if err == nil && now {
+		return &ctl.ExitError{Err: w.unmetError(""), Code: ctl.CodeNegative, Hint: w.whyHint()}
+	}
+	return err
+}
+
+// check prints the objects that now meet the condition, once. It returns resource.ErrDone when all do.
+func (w *conditionWaiter) check() error {
+	for _, key := range w.keys {
+		o := w.objects[key]
+		gone := o == nil || o.Meta().UID != w.uids[key] // an object with the same name is another one
+		switch {
+		case w.done[key]:
+		case gone && !w.test.deleted:
+			return &ctl.ExitError{Err: fmt.Errorf("%s was deleted", ctl.RefName(key.Kind, key.Name)), Code: ctl.CodeNegative}
+		case gone:
+			w.done[key] = true
+			w.p.Printf("%s deleted\n", ctl.RefName(key.Kind, key.Name))
+		default:
+			if ok, _ := w.test.holds(o); ok {
+				w.done[key] = true
+				w.p.Printf("%s condition met\n", ctl.RefName(key.Kind, key.Name))
+			}
+		}
+	}
+	for _, key := range w.keys {
+		if !w.done[key] {
+			return nil
+		}
+	}
+	return resource.ErrDone
+}
+
+// resource.WhyHint returns the command that explains the first object that does not meet the condition.
+func (w *conditionWaiter) whyHint() string {
+	for _, key := range w.keys {
+		if !w.done[key] {
+			return resource.WhyHint(key)
+		}
+	}
+	return ""
+}
+
+// unmetError describes the objects that do not meet the condition.
+func (w *conditionWaiter) unmetError(after string) error {
+	var all []error
+	for _, key := range w.keys {
+		if w.done[key] {
+			continue
+		}
+		how := "no answer"
+		if o := w.objects[key]; o != nil {
+			_, how = w.test.holds(o)
+		}
+		all = append(all, fmt.Errorf("%s%s: %s", ctl.RefName(key.Kind, key.Name), after, ctl.Sanitize(how)))
+	}
+	return errors.Join(all...)
+}
+
+// bestProgress is the best state of each version of a service, so that a flapping task is not progress.
+type bestProgress map[string]int
+
+// improved reports whether more tasks of a service are up to date or ready than ever before.
+func (f bestProgress) improved(o meta.Object) bool {
+	s, ok := o.(*v1.Service)
+	if !ok {
+		return false
+	}
+	version, now := s.Metadata.Name+" "+s.Status.Image.Template, s.Status.Updated+s.Status.Ready
+	if now <= f[version] {
+		return false
+	}
+	f[version] = now
+	return true
+}

@@ -1,0 +1,362 @@
+// Package tasks has the verbs that reach into tasks: logs, exec, cp and port-forward.
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+)
+
+// LogsCommand returns the verb logs.
+func LogsCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "logs", Usage: "print the logs of tasks", ArgsUsage: "TASK... | service/NAME... | -l SELECTOR",
+		Description: "Lines of several tasks are sorted by time and prefixed with the task's name. Tasks that do not answer, and lines that were lost\n" +
+			"because the reader was too slow, are reported on stderr.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "keep printing new lines, also of new tasks of a service"},
+			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Usage: "print only the last lines of each task"},
+			&cli.StringFlag{Name: "since", Usage: "print only lines newer than an age like 5m or a time like 2026-01-02T15:04:05Z"},
+			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Usage: "prefix each line with its time"},
+			&cli.BoolFlag{Name: "previous", Aliases: []string{"p"}, Usage: "print the logs of the previous attempt, for example after a crash"},
+			&cli.StringFlag{Name: "container", Aliases: []string{"c"}, Usage: "print the logs of the init container or sidecar `NAME`"},
+			&cli.StringFlag{Name: "selector", Aliases: []string{"l"}, Usage: "select tasks by labels, such as tier=front"},
+		},
+		Action: func(c *cli.Context) error {
+			l, err := newLogs(p, c)
+			if err != nil {
+				return err
+			}
+			defer l.out.close()
+			if c.Bool("follow") {
+				return l.follow(c.Context)
+			}
+			return l.print(c.Context)
+		},
+	}
+}
+
+// newLogs reads the command line.
+func newLogs(p *ctl.Program, c *cli.Context) (*logs, error) {
+	labels := c.String("selector")
+	switch {
+	case !c.Args().Present() && labels == "":
+		return nil, ctl.WithHint(ctl.Usagef("missing task or service"), "warrenctl get tasks")
+	case c.Args().Present() && labels != "":
+		return nil, ctl.Usagef("use either names or --selector")
+	case c.Bool("follow") && c.Bool("previous"):
+		return nil, ctl.Usagef("use either --previous or --follow, since a previous attempt has ended")
+	}
+	o := host.LogOptions{Tail: c.Int("tail"), Previous: c.Bool("previous")}
+	if o.Tail < -1 {
+		return nil, ctl.Usagef("--tail %d: use a number of lines, or -1 for all", o.Tail)
+	}
+	_, err := meta.ParseSelector(labels)
+	if err != nil {
+		return nil, ctl.Usagef("%v", err)
+	}
+	if o.Since, err = parseSince(p, c.String("since")); err != nil {
+		return nil, err
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return nil, err
+	}
+	l := &logs{p: p, s: s, options: o, labels: labels, container: c.String("container"), tasks: map[string]bool{}, services: map[string]bool{}, reported: map[string]bool{}}
+	ctx, cancel := context.WithTimeoutCause(c.Context, SilenceTimeout, ctl.NoAnswerFrom(s.Target()))
+	defer cancel()
+	if err := l.resolve(ctx, c.Args().Slice()); err != nil {
+		return nil, err
+	}
+	l.out = newLogOutput(p, c.Bool("timestamps"))
+	return l, nil
+}
+
+// parseSince parses an age or a time.
+func parseSince(p *ctl.Program, text string) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
+		return p.Now().Add(-age), nil
+	}
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return at, nil
+	}
+	return time.Time{}, ctl.Usagef("--since %q: use an age like 5m or 2h30m, or a time like 2026-01-02T15:04:05Z", text)
+}
+
+// SilenceTimeout is how long to wait for a task that does not answer. Tests shorten it.
+var SilenceTimeout = 5 * time.Second
+
+// logs prints the logs of tasks selected by name, service or labels.
+type logs struct {
+	p       *ctl.Program
+	s       *client.Store
+	options host.LogOptions
+	labels  string
+	// container is an init container or sidecar, or "" for the main container.
+	container string
+	tasks     map[string]bool
+	services  map[string]bool
+	out       *logWriter
+
+	mu       sync.Mutex
+	reported map[string]bool // reasons for missing lines that were reported
+}
+
+// view returns the part of the store with the possible tasks, and their services.
+func (l *logs) view() *client.Store {
+	kinds := []string{v1.TaskKind.Name}
+	if len(l.services) > 0 {
+		kinds = append(kinds, v1.ServiceKind.Name)
+	}
+	return l.s.Filter(client.Filter{Kinds: kinds, Labels: l.labels})
+}
+
+// resolve parses names of tasks and services. A bare name can be either, with tasks first.
+func (l *logs) resolve(ctx context.Context, words []string) error {
+	for _, w := range words {
+		key, err := resource.TaskKey(w)
+		if err != nil {
+			return err
+		}
+		o, err := resource.TaskOrService(ctx, l.s, key, w)
+		if err == nil {
+			err = resource.CheckContainer(o, l.container)
+		}
+		if err != nil {
+			return err
+		}
+		switch key = o.Key(); key.Kind {
+		case v1.TaskKind.Name:
+			l.tasks[key.Name] = true
+		case v1.ServiceKind.Name:
+			l.services[key.Name] = true
+		default:
+			return ctl.Usagef("a %s has no logs; name a task or a service", strings.ToLower(key.Kind))
+		}
+	}
+	return nil
+}
+
+func (l *logs) wants(o meta.Object) bool {
+	t, ok := o.(*v1.Task)
+	return ok && (l.labels != "" || l.tasks[t.Metadata.Name] || l.services[t.Spec.Service])
+}
+
+// isPrefixed reports whether lines need the name of their task.
+func (l *logs) isPrefixed() bool { return l.labels != "" || len(l.services) > 0 || len(l.tasks) > 1 }
+
+// print prints all existing lines, sorted by time.
+func (l *logs) print(ctx context.Context) error {
+	all, err := l.list(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var readers []*taskReader
+	l.out.prefix = l.isPrefixed()
+	for _, o := range all {
+		if l.wants(o) {
+			l.out.widen(o.Meta().Name)
+			readers = append(readers, l.read(ctx, o.Meta().Name))
+		}
+	}
+	if len(readers) == 0 {
+		l.p.Note("no tasks%s", l.selectionText())
+	}
+	l.merge(readers)
+	l.noteNothingWritten(readers, all)
+	return l.failures(readers, all)
+}
+
+// selectionText describes the selection in messages.
+func (l *logs) selectionText() string {
+	if l.labels != "" {
+		return " with " + l.labels
+	}
+	return " of " + strings.Join(slices.Concat(meta.SortedKeys(l.services), meta.SortedKeys(l.tasks)), ", ")
+}
+
+func (l *logs) list(ctx context.Context) ([]meta.Object, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, SilenceTimeout, ctl.NoAnswerFrom(l.s.Target()))
+	defer cancel()
+	all, _, err := l.view().List(ctx)
+	return all, err
+}
+
+// noteNothingWritten explains missing output of tasks that do not run.
+func (l *logs) noteNothingWritten(readers []*taskReader, all []meta.Object) {
+	for _, r := range readers {
+		if r.wrote || r.failure() != nil || l.options.Tail == 0 {
+			continue
+		}
+		since := ""
+		if !l.options.Since.IsZero() {
+			since = " since then"
+		}
+		if how := unreadyState(r.task, all); how != "" {
+			l.p.Note("task %q has written nothing%s; it is %s", r.task, since, how)
+		}
+	}
+}
+
+// unreadyState returns the state of a task that is not ready, or "".
+func unreadyState(name string, all []meta.Object) string {
+	for _, o := range all {
+		if t, ok := o.(*v1.Task); ok && t.Metadata.Name == name && !t.Status.Ready {
+			return resource.TaskState(t)
+		}
+	}
+	return ""
+}
+
+// failures reports each reason once, since tasks on the same node often share it. It returns an error only if nothing could be
+// read.
+func (l *logs) failures(readers []*taskReader, all []meta.Object) error {
+	var silent []string
+	var failed []error
+	count := 0
+	for _, r := range readers {
+		err := r.failure()
+		if err != nil {
+			count++
+		}
+		switch {
+		case r.silent:
+			silent = append(silent, r.task)
+			continue
+		case err == nil:
+			continue
+		case errors.Is(err, host.ErrNotFound):
+			err = l.noLogError(r.task, all)
+		}
+		if !slices.ContainsFunc(failed, func(e error) bool { return e.Error() == err.Error() }) {
+			failed = append(failed, err)
+		}
+	}
+	if len(silent) > 0 {
+		failed = append(failed, fmt.Errorf("no answer within %v from %s; the rest is missing", SilenceTimeout, strings.Join(silent, ", ")))
+	}
+	if count == len(readers) {
+		return errors.Join(failed...)
+	}
+	for _, err := range failed {
+		l.p.Note("%v", err)
+	}
+	return nil
+}
+
+// noLogError explains why a task has no log.
+func (l *logs) noLogError(task string, all []meta.Object) error {
+	if l.options.Previous {
+		return fmt.Errorf("task %q was started only once", task)
+	}
+	if how := unreadyState(task, all); how != "" {
+		return fmt.Errorf("task %q has written nothing yet; it is %s", task, how)
+	}
+	return fmt.Errorf("task %q has written nothing yet", task)
+}
+
+// taskReader reads the log of one task.
+type taskReader struct {
+	task      string
+	lines     chan host.LogLine
+	err       error // set before lines is closed
+	head      *host.LogLine
+	wrote     bool         // any line was printed
+	silent    bool         // it did not answer in time
+	lastHeard atomic.Int64 // time of the last answer, in Unix nanoseconds; all tasks are asked at once and have the same time to answer
+	cancel    context.CancelFunc
+}
+
+func (l *logs) read(ctx context.Context, task string) *taskReader {
+	ctx, cancel := context.WithCancel(ctx)
+	r := &taskReader{task: task, lines: make(chan host.LogLine, 256), cancel: cancel}
+	r.lastHeard.Store(time.Now().UnixNano())
+	go func() {
+		defer close(r.lines)
+		defer cancel()
+		r.err = l.s.Host.ReadLogs(ctx, v1.ContainerName(task, l.container), l.options, func(x host.LogLine) error {
+			select {
+			case r.lines <- x:
+				r.lastHeard.Store(time.Now().UnixNano())
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
+	}()
+	return r
+}
+
+var errNoAnswer = errors.New("no answer")
+
+// failure returns why the log is incomplete. Call it after reading everything.
+func (r *taskReader) failure() error {
+	if r.silent {
+		return errNoAnswer
+	}
+	return r.err
+}
+
+// next sets head to the next line, or to nil at the end or after a timeout.
+func (r *taskReader) next() {
+	r.head = nil
+	select {
+	case x, ok := <-r.lines:
+		if ok {
+			r.head = &x
+		}
+		return
+	default:
+	}
+	late := time.NewTimer(SilenceTimeout - time.Since(time.Unix(0, r.lastHeard.Load())))
+	defer late.Stop()
+	select {
+	case x, ok := <-r.lines:
+		if ok {
+			r.head = &x
+		}
+	case <-late.C:
+		r.silent = true
+		r.cancel()
+	}
+}
+
+// merge prints all lines, oldest first.
+func (l *logs) merge(readers []*taskReader) {
+	for _, r := range readers {
+		r.next()
+	}
+	for {
+		var oldest *taskReader
+		for _, r := range readers {
+			if r.head != nil && (oldest == nil || r.head.Time.Before(oldest.head.Time)) {
+				oldest = r
+			}
+		}
+		if oldest == nil {
+			return
+		}
+		oldest.wrote = true
+		l.out.writeLine(oldest.task, *oldest.head)
+		oldest.next()
+	}
+}

@@ -1,0 +1,167 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store"
+)
+
+// followMemory is the memory above which garbage is collected more often: each log may have 4 MiB on its way.
+const followMemory = 100 << 20
+
+// follow prints new lines, including those of new tasks, until all named tasks and services are deleted.
+func (l *logs) follow(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	debug.SetMemoryLimit(followMemory)
+	l.out.prefix = l.isPrefixed()
+	reading := map[string]bool{}
+	var running sync.WaitGroup
+	begin := func(o meta.Object) {
+		if t, ok := o.(*v1.Task); ok && l.wants(o) && !t.Status.StartedAt.IsZero() && !reading[t.Metadata.Name] {
+			reading[t.Metadata.Name] = true
+			running.Go(func() {
+				if err := l.followTask(ctx, t.Metadata.Name); err != nil {
+					cancel(err)
+				}
+			})
+		}
+	}
+	err := resource.WatchChanges(l.p, ctx, l.view(), func(all []meta.Object) error {
+		there := map[meta.Key]bool{}
+		for _, o := range all {
+			there[o.Key()] = true
+			begin(o)
+		}
+		for _, key := range l.followedKeys() {
+			if !there[key] { // deleted before the first list
+				l.forget(key)
+			}
+		}
+		if len(all) == 0 && l.labels != "" {
+			l.p.Note("no tasks with %s yet; waiting for them", l.labels)
+		}
+		return l.checkDone()
+	}, func(c store.Change) error {
+		if begin(c.Object); c.Object == nil {
+			l.forget(c.Key)
+		}
+		return l.checkDone()
+	})
+	if errors.Is(err, resource.ErrDone) {
+		running.Wait()
+		return nil
+	}
+	cause := context.Cause(ctx)
+	cancel(nil)
+	running.Wait()
+	if cause != nil {
+		return cause
+	}
+	return err
+}
+
+// followedKeys returns the tasks and services that were named.
+func (l *logs) followedKeys() (all []meta.Key) {
+	for name := range l.tasks {
+		all = append(all, meta.Key{Kind: v1.TaskKind.Name, Name: name})
+	}
+	for name := range l.services {
+		all = append(all, meta.Key{Kind: v1.ServiceKind.Name, Name: name})
+	}
+	return all
+}
+
+// forget records that a task or service was deleted. The rest of the logs is still read.
+func (l *logs) forget(key meta.Key) {
+	if key.Kind == v1.ServiceKind.Name {
+		delete(l.services, key.Name)
+	} else {
+		delete(l.tasks, key.Name)
+	}
+}
+
+// checkDone returns resource.ErrDone when no task can write any more.
+func (l *logs) checkDone() error {
+	if len(l.tasks)+len(l.services) == 0 && l.labels == "" {
+		return resource.ErrDone
+	}
+	return nil
+}
+
+// followTask follows one task, also after lost connections, without repeating or skipping lines. As lines can have the same time,
+// it reads those of the last time again and skips the ones already printed.
+func (l *logs) followTask(ctx context.Context, task string) error {
+	o := l.options
+	o.Follow = true
+	printed := 0 // printed lines with the time of the last one
+	why := ""    // reason for missing lines
+	for {
+		pass, began := printed, time.Now()
+		err := l.s.Host.ReadLogs(ctx, v1.ContainerName(task, l.container), o, func(x host.LogLine) error {
+			if x.Stream == host.Notice {
+				l.out.writeLine(task, x)
+				return nil
+			}
+			same := x.Time.Equal(o.Since)
+			if same && pass > 0 {
+				pass--
+				return nil
+			}
+			if !same {
+				printed = 0
+			}
+			l.out.writeLine(task, x)
+			printed++
+			o.Since, o.Tail = x.Time, -1
+			return nil
+		})
+		switch {
+		case err == nil || errors.Is(err, host.ErrNotFound) || ctx.Err() != nil:
+			return nil
+		case !errors.Is(err, store.ErrUnavailable):
+			return fmt.Errorf("logs of %s: %w", task, err)
+		}
+		if time.Since(began) > SilenceTimeout {
+			why = l.forgetReported(why)
+		}
+		if !client.IsUnreachable(err) { // otherwise the watch of the store has reported it
+			why = l.noteUnavailable(err)
+		}
+		if ctl.Sleep(ctx, resource.RetryInterval) != nil {
+			return nil
+		}
+	}
+}
+
+// noteUnavailable reports why lines are missing, once for all tasks with the same reason, such as those on one node.
+func (l *logs) noteUnavailable(err error) string {
+	why, _, _ := strings.Cut(err.Error(), "\n")
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.reported[why] {
+		l.reported[why] = true
+		l.p.Note("%s; waiting for it", why)
+	}
+	return why
+}
+
+// forgetReported clears a reason, so that it is reported again if it returns.
+func (l *logs) forgetReported(why string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.reported, why)
+	return ""
+}

@@ -1,0 +1,216 @@
+package volume
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store"
+)
+
+// parseVolumeArg parses VOLUME [SNAPSHOT], also as volume/VOLUME and VOLUME@SNAPSHOT.
+func parseVolumeArg(args []string) (volume, snapshot string, err error) {
+	if len(args) == 0 {
+		return "", "", ctl.WithHint(ctl.Usagef("missing volume"), "warrenctl get volumes")
+	}
+	volume, snapshot, both := strings.Cut(args[0], "@")
+	keys, err := resource.KeysOfKind(v1.VolumeKind, "a volume", volume)
+	if err != nil {
+		return "", "", err
+	}
+	volume = keys[0].Name
+	rest := args[1:]
+	if !both && len(rest) > 0 {
+		snapshot, rest = rest[0], rest[1:]
+	}
+	if len(rest) > 0 {
+		return "", "", ctl.Usagef("unexpected argument %q", rest[0])
+	}
+	for _, name := range []string{volume, snapshot} {
+		if why := meta.CheckName(name); why != "" && name != "" {
+			return "", "", ctl.Usagef("%q: %s", name, why)
+		}
+	}
+	return volume, snapshot, nil
+}
+
+// withSnapshotHint adds the next step to errors of a node.
+func withSnapshotHint(err error, volume string) error {
+	switch {
+	case errors.Is(err, host.ErrNotFound):
+		return ctl.WithHint(err, "warrenctl volume snapshots %s", volume)
+	case errors.Is(err, store.ErrNotFound):
+		return ctl.WithHint(err, "warrenctl get volumes")
+	case errors.Is(err, host.ErrNoSpace):
+		return ctl.WithHint(err, "warrenctl volume rm %s@SNAPSHOT to delete one that you do not need", volume)
+	}
+	return err
+}
+
+func createSnapshot(p *ctl.Program, c *cli.Context) error {
+	volume, name, err := parseVolumeArg(c.Args().Slice())
+	if err != nil {
+		return err
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	bar := &printer.Progress{Program: p, What: "copied"}
+	made, err := s.Host.Snapshot(c.Context, volume, name, bar.Copied)
+	if bar.End(); err != nil {
+		return withSnapshotHint(err, volume)
+	}
+	still := ""
+	if made.Still > 0 {
+		still = fmt.Sprintf("; tasks were paused for %s", max(made.Still.Round(time.Millisecond), time.Millisecond))
+	}
+	p.Printf("snapshot %s@%s created: %s%s\n", volume, made.Name, v1.Size(meta.Bytes(made.Size)), still)
+	return nil
+}
+
+func restoreSnapshot(p *ctl.Program, c *cli.Context) error {
+	volume, name, err := parseVolumeArg(c.Args().Slice())
+	if err == nil && name == "" {
+		err = ctl.WithHint(ctl.Usagef("missing snapshot of volume %s", volume), "warrenctl volume snapshots %s", volume)
+	}
+	if err != nil {
+		return err
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	bar := &printer.Progress{Program: p, What: "copied"}
+	aside, err := s.Host.RestoreSnapshot(c.Context, volume, name, bar.Copied)
+	if bar.End(); err != nil {
+		return withSnapshotHint(err, volume)
+	}
+	p.Printf("volume/%s restored from %s@%s\n", volume, volume, name)
+	notePreviousData(p, volume, aside)
+	return nil
+}
+
+func notePreviousData(p *ctl.Program, volume string, aside host.Snapshot) {
+	if aside.Name != "" { // otherwise it was lost
+		p.Note("the previous data is in the snapshot %s@%s", volume, aside.Name)
+	}
+}
+
+// snapshotsLine describes scheduled snapshots.
+func snapshotsLine(v *v1.Volume) string {
+	s := v.Spec.Snapshots
+	if s.Every == 0 {
+		return ""
+	}
+	return fmt.Sprintf("every %s, keeping the last %d; see warrenctl volume snapshots %s", time.Duration(s.Every), s.Keep, v.Metadata.Name)
+}
+
+func listSnapshots(p *ctl.Program, c *cli.Context) error {
+	form := c.String("output")
+	if !slices.Contains([]string{"", "json", "yaml", "name"}, form) {
+		return ctl.Usagef("unknown output %q for snapshots; use json, yaml or name", form)
+	}
+	volume, name, err := parseVolumeArg(c.Args().Slice())
+	if err == nil && name != "" {
+		err = ctl.Usagef("unexpected argument %q: this lists all snapshots", name)
+	}
+	if err != nil {
+		return err
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	all, err := s.Host.ListSnapshots(c.Context, volume)
+	if err != nil {
+		return withSnapshotHint(err, volume)
+	}
+	node := c.String("node")
+	if node == "" {
+		if o, err := s.Get(c.Context, meta.Key{Kind: v1.VolumeKind.Name, Name: volume}); err == nil {
+			node = o.(*v1.Volume).Status.Node
+		}
+	}
+	return printSnapshots(p, volume, node, all, form)
+}
+
+func printSnapshots(p *ctl.Program, volume, node string, all []host.Snapshot, form string) error {
+	if form == "json" || form == "yaml" {
+		return printer.Document(p, form, all)
+	}
+	if form == "" && len(all) == 0 {
+		on := ""
+		if node != "" {
+			on = " on node " + node
+		}
+		p.Note("volume %s has no snapshots%s", volume, on)
+		return nil
+	}
+	rows := printer.Table{{"NAME", "SIZE", "AGE", "NODE"}}
+	for _, one := range all {
+		if form == "name" {
+			p.Printf("%s@%s\n", volume, one.Name)
+			continue
+		}
+		rows = append(rows, []string{one.Name, v1.Size(meta.Bytes(one.Size)), v1.Age(one.Made, p.Now()), node})
+	}
+	if form == "" {
+		rows.Print(p.Out)
+	}
+	return nil
+}
+
+// removeVolumes deletes snapshots, given as VOLUME@SNAPSHOT, and volumes.
+func removeVolumes(p *ctl.Program, c *cli.Context) error {
+	if c.Bool("kept") {
+		return removeKept(p, c)
+	}
+	if !c.Args().Present() {
+		return ctl.WithHint(ctl.Usagef("missing snapshot or volume"), "warrenctl volume rm VOLUME@SNAPSHOT")
+	}
+	var keys []meta.Key
+	var snapshots [][2]string
+	for _, word := range c.Args().Slice() {
+		volume, name, err := parseVolumeArg([]string{word})
+		if err != nil {
+			return err
+		}
+		if strings.Contains(word, "@") {
+			if name == "" {
+				return ctl.WithHint(ctl.Usagef("%q does not name a snapshot", word), "warrenctl volume snapshots %s", volume)
+			}
+			snapshots = append(snapshots, [2]string{volume, name})
+			continue
+		}
+		keys = append(keys, meta.Key{Kind: v1.VolumeKind.Name, Name: volume})
+	}
+	if len(keys) > 0 && c.IsSet("node") {
+		return ctl.WithHint(ctl.Usagef("--node works only with snapshots, but %s is a volume", keys[0].Name), "warrenctl volume rm %s",
+			keys[0].Name)
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	for _, one := range snapshots {
+		if err := s.Host.RemoveSnapshot(c.Context, one[0], one[1]); err != nil {
+			return withSnapshotHint(err, one[0])
+		}
+		p.Printf("snapshot %s@%s removed\n", one[0], one[1])
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	return resource.Delete(p, c, s, keys)
+}

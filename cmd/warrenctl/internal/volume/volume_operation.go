@@ -1,0 +1,200 @@
+package volume
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// Site is the nodes and volumes of a cluster at one moment.
+type Site struct {
+	nodes   []*v1.Node
+	volumes []*v1.Volume
+}
+
+// ReadSite lists the nodes and volumes of the cluster.
+func ReadSite(ctx context.Context, s *client.Store) (Site, error) {
+	all, err := resource.VolumesAndNodes(ctx, s, true)
+	var x Site
+	for _, o := range printer.SortedByKind(v1.NodeKind, resource.OfKind(v1.NodeKind, all)) {
+		x.nodes = append(x.nodes, o.(*v1.Node))
+	}
+	for _, o := range printer.SortedByKind(v1.VolumeKind, resource.OfKind(v1.VolumeKind, all)) {
+		x.volumes = append(x.volumes, o.(*v1.Volume))
+	}
+	return x, err
+}
+
+// named returns the object with a name, or nil.
+func named[P meta.Object](all []P, name string) (found P) {
+	if i := slices.IndexFunc(all, func(o P) bool { return o.Meta().Name == name }); i >= 0 {
+		found = all[i]
+	}
+	return found
+}
+
+// checkRelease returns an error unless all managers, and a node if one is named, know operations on volumes.
+func (x Site) checkRelease(node string) error {
+	for _, n := range x.nodes {
+		if (n.Status.Role == v1.RoleManager || n.Metadata.Name == node) && !v1.KnowsSteps(n) {
+			return ctl.WithHint(fmt.Errorf("node %s runs release %s, which cannot do this", n.Metadata.Name, meta.ReleaseOf(n.Status.Version)),
+				"warrenctl help upgrade")
+		}
+	}
+	if len(x.nodes) == 0 {
+		return errors.New("the cluster has no nodes")
+	}
+	return nil
+}
+
+// operation is a VolumeOperation that this command has asked for.
+type operation struct {
+	p *ctl.Program
+	s *client.Store
+	*v1.VolumeOperation
+}
+
+// startOperation creates an operation, in one commit with other changes.
+func startOperation(p *ctl.Program, ctx context.Context, s *client.Store, spec v1.VolumeOperationSpec, with ...store.Op) (*operation,
+	error) {
+	prefix := strings.TrimRight(spec.Volume[:min(len(spec.Volume), 40)], ".-")
+	op := meta.New[v1.VolumeOperation](strings.ToLower(prefix + "-" + string(spec.Type) + "-" + rand.Text()[:6]))
+	op.Spec = spec
+	_, err := s.Commit(ctx, append(with, store.CreateOp(op))...)
+	return &operation{p, s, op}, err
+}
+
+// await waits until the status satisfies done. It returns an error if the operation fails first.
+func (o *operation) await(ctx context.Context, done func(v1.VolumeOperationStatus) bool) error {
+	deleted := false
+	err := resource.WatchState(o.p, ctx, o.s.Only(v1.VolumeOperationKind.Name), func(key meta.Key, is meta.Object) {
+		if op, ok := is.(*v1.VolumeOperation); key == o.Key() {
+			if deleted = !ok; ok {
+				o.Status = op.Status
+			}
+		}
+	}, func() error {
+		switch {
+		case deleted:
+			return fmt.Errorf("%s was deleted meanwhile", o.ref())
+		case o.Status.Phase == v1.OperationFailed:
+			return errors.New(o.Status.Message)
+		case done(o.Status):
+			return resource.ErrDone
+		}
+		return nil
+	})
+	if errors.Is(err, resource.ErrDone) {
+		return nil
+	}
+	return err
+}
+
+func (o *operation) ref() string { return ctl.RefName(v1.VolumeOperationKind.Name, o.Metadata.Name) }
+
+func hasSucceeded(s v1.VolumeOperationStatus) bool { return s.Phase == v1.OperationSucceeded }
+
+// replaceData carries out a Restore or a Reset, and says where the previous data is.
+func replaceData(p *ctl.Program, ctx context.Context, s *client.Store, most ctl.Timeout, spec v1.VolumeOperationSpec,
+	with ...store.Op) error {
+	op, err := startOperation(p, ctx, s, spec, with...)
+	if err != nil {
+		return err
+	}
+	timed, _, cancel := most.Context(ctx)
+	defer cancel()
+	switch err := op.await(timed, hasSucceeded); {
+	case ctl.TimedOut(ctx, timed, err):
+		return &ctl.ExitError{Err: fmt.Errorf("%s has not ended %s; it continues", op.ref(), most), Code: ctl.CodeTimeout,
+			Hint: "warrenctl why volume/" + spec.Volume}
+	case ctx.Err() != nil:
+		p.Note("the operation continues: warrenctl get %s", op.ref())
+		return ctx.Err()
+	case err != nil:
+		return err
+	case op.Status.Snapshot != "":
+		p.Note("the previous data is in the snapshot %s@%s", spec.Volume, op.Status.Snapshot)
+	}
+	return nil
+}
+
+// duringBackup calls take as an operation of type Backup, which records the file that it returns and may stop the volume's tasks
+// meanwhile. If this process dies, the operation expires and they start again.
+func duringBackup(p *ctl.Program, ctx context.Context, s *client.Store, v *v1.Volume, stopTasks bool,
+	take func() (file string, err error)) error {
+	var op *operation
+	x, err := ReadSite(ctx, s)
+	if err == nil {
+		err = x.checkRelease(v.Status.Node)
+	}
+	if err == nil {
+		op, err = startOperation(p, ctx, s, v1.VolumeOperationSpec{Volume: v.Metadata.Name, Type: v1.OperationBackup, StopTasks: stopTasks})
+	}
+	if err != nil {
+		if !stopTasks { // a backup matters more than its record
+			_, err = take()
+		}
+		return err
+	}
+	stopRenewing := op.keepRenewing(ctx)
+	if stopTasks {
+		p.Note("stopping the tasks that use volume %s", v.Metadata.Name)
+		err = op.await(ctx, func(s v1.VolumeOperationStatus) bool { return s.TasksStopped })
+	}
+	file := ""
+	if err == nil {
+		file, err = take()
+	}
+	stopRenewing()
+	op.finish(ctx, file, err == nil)
+	return err
+}
+
+// keepRenewing renews a Backup until the returned function is called.
+func (o *operation) keepRenewing(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
+		for ctl.Sleep(ctx, v1.BackupLease/4) == nil {
+			// If the operation expires, tasks start, which makes a backup fail that depends on their absence.
+			_ = o.update(ctx, func(s *v1.VolumeOperationSpec) { s.Renewals++ })
+		}
+	})
+	return func() { cancel(); renewer.Wait() }
+}
+
+func (o *operation) update(ctx context.Context, change func(*v1.VolumeOperationSpec)) error {
+	_, _, err := resource.ModifySilently(ctx, o.s, []meta.Key{o.Key()}, func(op meta.Object) (string, error) {
+		change(&op.(*v1.VolumeOperation).Spec)
+		return "", nil
+	})
+	return err
+}
+
+// finish completes a Backup, or withdraws one that has failed. It does so after an interrupt, too.
+func (o *operation) finish(ctx context.Context, file string, complete bool) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	var err error
+	if complete {
+		err = o.update(ctx, func(s *v1.VolumeOperationSpec) { s.File = file })
+	} else {
+		_, err = o.s.Commit(ctx, store.Op{Verb: store.Delete, Key: o.Key(), Guard: store.Any})
+	}
+	if err != nil && o.Spec.StopTasks {
+		o.p.Note("the tasks start again when %s expires, within %s: %v", o.ref(), v1.BackupLease, err)
+	}
+}

@@ -1,0 +1,283 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/volumebackup"
+)
+
+func volumeRestoreCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "restore the data from a snapshot or backup; the present data becomes a snapshot, too",
+		ArgsUsage: "VOLUME SNAPSHOT | VOLUME --from FILE|DIR | --from DIR",
+		Description: "Tasks that use the volume are stopped and then started with the restored data. A backup can also be restored when the data is\n" +
+			"lost, when its node was removed, and into a new volume. Of a directory the newest backup is taken; without a VOLUME, that\n" +
+			"of each volume whose data is gone. If it has backups of unrelated volumes of one name, you have to name the file.",
+		Action: p.Action(restoreVolume),
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "from", Usage: "restore this backup `FILE`, on this machine or as NODE:FILE, or from a directory of backups"},
+			dataNodeFlag(), ctl.PassphraseFlag(),
+			&cli.BoolFlag{Name: "replace", Usage: "with a directory and no VOLUME: also restore volumes that have data"},
+			ctl.TimeoutFlag(untilReplaced),
+		},
+	}
+}
+
+const untilReplaced = "maximum time to wait for the tasks to stop and the data to be put in place"
+
+func dataNodeFlag() cli.Flag {
+	return &cli.StringFlag{Name: "node", Usage: "`NAME` of the node for a volume that has none (default: its previous node, or the only one)"}
+}
+
+// restoreVolume restores a snapshot, a backup, or a directory of backups.
+func restoreVolume(p *ctl.Program, c *cli.Context) error {
+	from := c.String("from")
+	all := from != "" && c.NArg() == 0 && ctl.IsDir(from)
+	switch {
+	case from == "" && (c.IsSet("node") || c.IsSet("passphrase-file")):
+		return ctl.Usagef("--node and --passphrase-file work only with --from FILE")
+	case c.Bool("replace") && !all:
+		return ctl.Usagef("--replace works only with --from DIR and without a volume; a volume that is named is always restored")
+	case from == "":
+		return restoreSnapshot(p, c)
+	case c.NArg() == 0 && !all:
+		return missingVolumeError(from)
+	}
+	name := ""
+	if !all {
+		volume, snapshot, err := parseVolumeArg(c.Args().Slice())
+		if err == nil && snapshot != "" {
+			err = ctl.Usagef("use either a snapshot or --from FILE")
+		}
+		if name = volume; err != nil {
+			return err
+		}
+	}
+	s, err := p.Dial(p.ReadClientFlags(c))
+	if err != nil {
+		return err
+	}
+	if ctl.IsDir(from) {
+		return restoreDirectory(p, c, s, name, from)
+	}
+	f, r, err := openVolumeBackup(p, c, from)
+	if err != nil {
+		return fmt.Errorf("volume restore: %w", err)
+	}
+	defer f.Close()
+	t, err := findTarget(c.Context, s, name, c.String("node"), r.About.Node)
+	if err != nil {
+		return err
+	}
+	return restoreVolumeBackup(p, c, s, t, f, r, from)
+}
+
+// missingVolumeError explains why a restore needs a volume: its source is no directory on this machine.
+func missingVolumeError(from string) error {
+	if node, file, away := ctl.SplitTaskPath(from); away && strings.HasPrefix(file, "/") {
+		return ctl.WithHint(ctl.Usagef("a directory of backups has to be on this machine; from node %s, one file at a time is restored", node),
+			"on that node: warrenctl volume restore --from %s; or here: warrenctl volume restore VOLUME --from %s:FILE", file, node)
+	}
+	if _, err := os.Stat(from); err != nil {
+		return err
+	}
+	return ctl.WithHint(ctl.Usagef("missing volume: %s is not a directory", from), "warrenctl volume restore VOLUME --from %s", from)
+}
+
+// target is a volume whose data is to be replaced, and the node on which that happens.
+type target struct {
+	site   Site
+	volume *v1.Volume
+	exists bool
+	node   string
+}
+
+// findTarget looks up a volume, which need not exist. wish is the node that the user has named, and previous one that had the data once.
+func findTarget(ctx context.Context, s *client.Store, name, wish, previous string) (target, error) {
+	x, err := ReadSite(ctx, s)
+	if err != nil {
+		return target{}, err
+	}
+	t := target{site: x, volume: named(x.volumes, name)}
+	if t.exists = t.volume != nil; !t.exists {
+		t.volume = x.newVolume(name)
+	}
+	if err := v1.CheckOnNode(t.volume); err != nil {
+		return t, err
+	}
+	if t.volume.Spec.PerSlot {
+		return t, fmt.Errorf("volume %s has perSlot and no data of its own; name the volume of a slot, such as %[1]s-1", name)
+	}
+	t.node, err = x.nodeFor(t.volume, wish, previous)
+	return t, err
+}
+
+// newVolume returns a volume that does not exist yet. If its name is that of a slot of a volume with perSlot, it belongs to that.
+func (x Site) newVolume(name string) *v1.Volume {
+	v := meta.New[v1.Volume](name)
+	v.Metadata.Annotate(v1.AnnotationRestored, "true")
+	for _, pattern := range x.volumes {
+		if pattern.Spec.PerSlot && v1.IsSlotName(name, pattern.Metadata.Name, func(node string) bool { return named(x.nodes, node) != nil }) {
+			v.Spec = v1.SlotVolumeSpec(pattern, name, v1.VolumeSpec{})
+		}
+	}
+	v.SetDefaults()
+	return v
+}
+
+// nodeFor returns the node that has, or will have, the data of a volume.
+func (x Site) nodeFor(v *v1.Volume, wish, previous string) (string, error) {
+	name := v.Metadata.Name
+	home := cmp.Or(named(x.nodes, v.Status.Node), named(x.nodes, v.Spec.Node))
+	switch {
+	case home != nil && home.Status.State == v1.NodeDown:
+		return "", ctl.WithHint(fmt.Errorf("volume %s is on node %s, which is Down; its tasks may still run there", name, home.Metadata.Name),
+			"start that node or, if it is gone for good: warrenctl node rm %s --%s", home.Metadata.Name, resource.LoseVolumesFlag)
+	case home != nil && (wish == "" || wish == home.Metadata.Name):
+		return home.Metadata.Name, nil
+	case home != nil && !v1.DataMissing(v):
+		return "", fmt.Errorf("volume %s is on node %s; omit --node", name, home.Metadata.Name)
+	}
+	ready := slices.DeleteFunc(slices.Clone(x.nodes), func(n *v1.Node) bool { return n.Status.State == v1.NodeDown })
+	switch {
+	case wish != "" && named(x.nodes, wish) == nil:
+		return "", ctl.WithHint(fmt.Errorf("node %q: %w", wish, store.ErrNotFound), "warrenctl get nodes")
+	case wish != "":
+		return wish, nil
+	case named(ready, previous) != nil:
+		return previous, nil
+	case len(ready) == 1:
+		return ready[0].Metadata.Name, nil
+	case named(x.nodes, previous) != nil:
+		return "", ctl.WithHint(fmt.Errorf("node %s, which had the data of volume %s, is Down", previous, name),
+			"--node NAME for the location of the data")
+	case previous != "":
+		return "", ctl.WithHint(fmt.Errorf("node %q: %w", previous, store.ErrNotFound), "--node NAME for the location of the data")
+	}
+	return "", ctl.WithHint(fmt.Errorf("volume %s has no node yet", name), "--node NAME for the location of the data")
+}
+
+// stagedID returns the name under which data waits on its node until an operation puts it in place. It is not the volume's own, which
+// would take it back as kept data. It is the same for the same backup, so that an interrupted transfer continues.
+func stagedID(volume string, head []byte) string {
+	sum := sha256.Sum256(head)
+	return v1.DataID("restore."+volume, int64(binary.BigEndian.Uint32(sum[:])))
+}
+
+// put puts data in place that has arrived on the node, and creates the volume if it does not exist.
+func (t target) put(p *ctl.Program, c *cli.Context, s *client.Store, data, from string) error {
+	var with []store.Op
+	if !t.exists {
+		with = append(with, store.CreateOp(t.volume))
+	}
+	spec := v1.VolumeOperationSpec{Volume: t.volume.Metadata.Name, Type: v1.OperationRestore, Node: t.node, Data: data, File: from}
+	if err := replaceData(p, c.Context, s, ctl.TimeoutOf(c), spec, with...); err != nil {
+		return err
+	}
+	if at := t.volume.Spec.Node; at != "" && at != t.node {
+		p.Note("warning: spec.node of volume %s names node %s; the data moves there as soon as it can", spec.Volume, at)
+	}
+	return nil
+}
+
+// restoreVolumeBackup restores a backup into a volume. If that has data, the data becomes a snapshot.
+func restoreVolumeBackup(p *ctl.Program, c *cli.Context, s *client.Store, t target, f io.ReadSeeker, r *volumebackup.Reader,
+	from string) error {
+	name, v := t.volume.Metadata.Name, t.volume
+	if v.Status.Made && !v1.DataMissing(v) {
+		if r.About.Volume != name {
+			p.Note("warning: %s is a backup of volume %s, and replaces the data of volume %s", from, r.About.Volume, name)
+		} else if id := clusterID(c.Context, s); id != "" && id != r.About.Cluster {
+			p.Note("warning: %s is a backup from another cluster, and replaces the data of volume %s", from, name)
+		}
+	} else if kept := v1.IndexKept(t.site.nodes, t.site.volumes)[name]; len(kept) > 0 {
+		p.Note("warning: there is data of a volume %s that may be newer than the backup: %s; warrenctl volume adopt %[1]s DATA takes it over",
+			name, ctl.CommaList(kept, v1.KeptCopy.Place))
+	}
+	if t.site.checkRelease(t.node) != nil {
+		return restoreError(name, restoreWithoutOperation(p, c.Context, s, t, f, r, from))
+	}
+	to := host.PutBackupRequest{Data: stagedID(name, r.Blocks.Header()), Head: r.Blocks.Header(), Key: r.Blocks.Key(),
+		Ancestors: append(strings.Fields(r.About.Ancestors), r.About.Source())}
+	if err := sendData(p, c.Context, s, t.node, to, f); err != nil {
+		return restoreError(name, err)
+	}
+	if err := t.put(p, c, s, to.Data, from); err != nil {
+		return restoreError(name, err)
+	}
+	switch {
+	case !t.exists:
+		p.Printf("volume/%s created\n", name)
+	case !v.Status.Made:
+		p.Printf("volume/%s has the data of the backup\n", name)
+	default:
+		p.Printf("volume/%s restored from %s\n", name, from)
+	}
+	return nil
+}
+
+func restoreError(volume string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("volume restore %s: %w", volume, err)
+}
+
+// clusterID returns the ID of the cluster, or "" if it cannot be read.
+func clusterID(ctx context.Context, s *client.Store) string {
+	if o, err := s.Get(ctx, resource.ClusterKey); err == nil {
+		return o.(*v1.Cluster).Spec.ID
+	}
+	return ""
+}
+
+// sendData sends a backup to a node, which unpacks it. After an interruption it continues where it stopped.
+func sendData(p *ctl.Program, ctx context.Context, s *client.Store, node string, to host.PutBackupRequest, f io.ReadSeeker) error {
+	bar := &printer.Progress{Program: p, What: "restore"}
+	defer bar.End()
+	sent := int64(0)
+	return retryTransfer(p, ctx, func() error {
+		before := sent
+		_, err := s.Host.PutBackup(client.WithNode(ctx, node), to, func(next uint32) (io.ReadCloser, error) {
+			if _, err := f.Seek(int64(encryption.BlockHeaderSize), io.SeekStart); err != nil {
+				return nil, err
+			}
+			return io.NopCloser(countingReader{f, &sent, bar}), volumebackup.SkipBlocks(f, next)
+		})
+		return markProgress(err, sent > before)
+	})
+}
+
+// countingReader shows the progress of reading.
+type countingReader struct {
+	io.Reader
+	n   *int64
+	bar *printer.Progress
+}
+
+// Read implements io.Reader.
+func (c countingReader) Read(b []byte) (int, error) {
+	n, err := c.Reader.Read(b)
+	*c.n += int64(n)
+	c.bar.Show(*c.n, " compressed")
+	return n, err
+}

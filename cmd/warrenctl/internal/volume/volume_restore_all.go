@@ -1,0 +1,261 @@
+package volume
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/volumebackup"
+)
+
+// backupFile is a backup in a directory.
+type backupFile struct {
+	path   string
+	reader *volumebackup.Reader // has read the header only
+	// rivals are the newest backups of the other volumes of its name from which its data is not known to descend, newest first.
+	rivals []backupFile
+}
+
+// restoreDirectory restores the newest backup in a directory: of one volume, or without a name of each whose data is gone. A volume
+// that fails does not keep the others from being restored.
+func restoreDirectory(p *ctl.Program, c *cli.Context, s *client.Store, name, dir string) error {
+	passphrases, err := encryption.Passphrases(c.String("passphrase-file"), p.Getenv)
+	if err != nil {
+		return ctl.PassphraseError(err)
+	}
+	newest, unreadable := newestBackups(dir, passphrases)
+	if name != "" {
+		maps.DeleteFunc(newest, func(volume string, _ backupFile) bool { return volume != name })
+	}
+	if len(newest) == 0 {
+		return errors.Join(fmt.Errorf("volume restore: %s has no backup of %s", dir, strings.TrimSpace("a volume "+name)), unreadable)
+	}
+	failures, restored := []error{unreadable}, false
+	for _, volume := range slices.Sorted(maps.Keys(newest)) {
+		done, err := restoreIfGone(p, c, s, newest[volume], name != "" || c.Bool("replace"))
+		failures, restored = append(failures, err), restored || done
+	}
+	if name == "" {
+		failures = append(failures, checkNoneLeftOut(p, c, s, dir, newest))
+	}
+	if err := errors.Join(failures...); err != nil || restored {
+		return err
+	}
+	return ctl.WithHint(errors.New("nothing was restored: all of these volumes have their data"), "--replace, to go back to the backups")
+}
+
+// newestBackups returns the newest backup of each volume in a directory. The error names the files that cannot be opened: any of them
+// may be newer.
+func newestBackups(dir string, passphrases []string) (map[string]backupFile, error) {
+	entries, err := os.ReadDir(dir)
+	all, problems := map[string][]backupFile{}, []error{err}
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || strings.HasPrefix(e.Name(), ".") {
+			continue
+		}
+		r, err := readBackupHeader(path, passphrases)
+		if errors.Is(err, encryption.ErrNotSealed) && !strings.HasSuffix(path, volumebackup.Suffix) { // such as the backup of the cluster
+			continue
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s was left out: %w", path, err))
+			continue
+		}
+		all[r.About.Volume] = append(all[r.About.Volume], backupFile{path: path, reader: r})
+	}
+	newest := map[string]backupFile{}
+	for volume, files := range all {
+		newest[volume] = newestOf(files)
+	}
+	return newest, errors.Join(problems...)
+}
+
+func readBackupHeader(path string, passphrases []string) (*volumebackup.Reader, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return volumebackup.Open(f, passphrases...)
+}
+
+// newestOf returns the newest of the backups of volumes with one name, with its rivals. Being newer does not make it better than those:
+// a volume that started empty on a rebuilt machine is backed up at once.
+func newestOf(files []backupFile) backupFile {
+	slices.SortStableFunc(files, func(a, b backupFile) int {
+		x, y := a.reader.About, b.reader.About
+		return cmp.Or(y.Created.Compare(x.Created), cmp.Compare(y.Snapshot, x.Snapshot)) // whose names have milliseconds
+	})
+	newest := files[0]
+	related, named := map[string]bool{newest.reader.About.Source(): true}, map[string]bool{}
+	for _, f := range files {
+		switch about := f.reader.About; {
+		case related[about.Source()]:
+			for source := range strings.FieldsSeq(about.Ancestors) {
+				related[source] = true
+			}
+		case !named[about.Source()]:
+			named[about.Source()], newest.rivals = true, append(newest.rivals, f)
+		}
+	}
+	newest.rivals = slices.DeleteFunc(newest.rivals, func(f backupFile) bool { return related[f.reader.About.Source()] })
+	return newest
+}
+
+// rivalsError asks the user to choose between a backup and its rivals.
+func rivalsError(b backupFile, cluster string, v *v1.Volume) error {
+	var text strings.Builder
+	for _, f := range append([]backupFile{b}, b.rivals...) {
+		about, of := f.reader.About, "the present volume"
+		if about.Cluster != cluster {
+			of = "cluster " + about.Cluster
+		} else if about.UID != v.Metadata.UID {
+			of = "another volume of this cluster, " + about.VolumeID()
+		}
+		fmt.Fprintf(&text, "\n  %s, made %s, of %s", f.path, about.Created.UTC().Format(time.RFC3339), of)
+	}
+	name := v.Metadata.Name
+	return fmt.Errorf("volume %s was not restored: there are backups of several volumes of this name, which may not have the same data; "+
+		"the newest of each:%s\nchoose one with warrenctl volume restore %[1]s --from FILE; warrenctl volume verify FILE shows how much it holds",
+		name, text.String())
+}
+
+// restoreIfGone restores a backup unless its volume has data, and reports whether it did.
+func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, b backupFile, replace bool) (bool, error) {
+	about, cluster := b.reader.About, clusterID(c.Context, s)
+	x, err := ReadSite(c.Context, s)
+	if err != nil {
+		return false, err
+	}
+	wish := c.String("node")
+	v := named(x.volumes, about.Volume)
+	if v != nil && named(x.nodes, v.Status.Node) != nil && c.NArg() == 0 {
+		wish = "" // --node is for those that have none
+	}
+	t, err := findTarget(c.Context, s, about.Volume, wish, about.Node)
+	if err != nil {
+		return false, err
+	}
+	var has host.DataState
+	if c.NArg() == 0 && (!replace || x.checkRelease(t.node) == nil) { // a node of 0.2 cannot be asked
+		if has, err = hasData(c, s, t); err != nil {
+			return false, restoreError(about.Volume, err)
+		}
+	}
+	restored := func(f backupFile) bool { return wasRestored(c, s, t.volume, f.path) }
+	byName := fmt.Sprintf("warrenctl volume restore %s --from %s", about.Volume, b.path)
+	switch {
+	case has.Exists && !replace && (restored(b) || slices.ContainsFunc(b.rivals, restored)): // the user has chosen
+	case len(b.rivals) > 0:
+		return false, rivalsError(b, cluster, t.volume)
+	case replace || !has.Exists:
+		f, err := os.Open(b.path)
+		if err != nil {
+			return false, err
+		}
+		defer f.Close()
+		err = restoreVolumeBackup(p, c, s, t, f, b.reader, b.path)
+		return err == nil, err
+	case has.StartedEmpty.After(about.Created):
+		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: it has started empty after %s was made", about.Volume, b.path), "%s",
+			byName)
+	case t.volume.Metadata.UID != about.UID || cluster != about.Cluster:
+		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: it has data, but not necessarily that of %s", about.Volume, b.path),
+			"%s", byName)
+	}
+	p.Printf("volume/%s unchanged: it has its data\n", about.Volume)
+	return false, nil
+}
+
+// wasRestored reports whether a file has been restored into a volume, as by an earlier run of the same command.
+func wasRestored(c *cli.Context, s *client.Store, v *v1.Volume, file string) bool {
+	all, _, _ := s.Only(v1.VolumeOperationKind.Name).List(c.Context) // without the list, the user is asked
+	return slices.ContainsFunc(all, func(o meta.Object) bool {
+		op, ok := o.(*v1.VolumeOperation)
+		return ok && op.Spec.Type == v1.OperationRestore && op.Spec.Volume == v.Metadata.Name && op.Status.VolumeUID == v.Metadata.UID &&
+			op.Status.Phase == v1.OperationSucceeded && op.Spec.File == file
+	})
+}
+
+// hasData asks the nodes, since after a recovery the status of a volume is as old as the backup of the cluster. If it has no data, then
+// data of its name that no volume uses is an unusedDataError.
+func hasData(c *cli.Context, s *client.Store, t target) (has host.DataState, err error) {
+	v := t.volume
+	id := v1.DataID(v.Metadata.Name, v.Metadata.UID)
+	if v.Status.Node == t.node {
+		if err := t.site.checkRelease(t.node); err != nil {
+			return has, err
+		}
+		if has, err = s.Host.HasData(client.WithNode(c.Context, t.node), id); err != nil || has.Exists {
+			return has, err
+		}
+	}
+	places := ctl.Collect(v1.IndexKept(t.site.nodes, t.site.volumes)[v.Metadata.Name], v1.KeptCopy.Place)
+	for _, n := range t.site.nodes {
+		if n.Status.State != v1.NodeReady || !v1.KnowsSteps(n) {
+			continue
+		}
+		// A node that is lost counts as Ready for some seconds after a recovery, so an error means no data.
+		there, _ := s.Host.HasData(client.WithNode(c.Context, n.Metadata.Name), id)
+		if there.Exists {
+			there.Others = append(there.Others, id)
+		}
+		for _, other := range there.Others {
+			places = append(places, v1.KeptCopy{KeptData: v1.KeptData{ID: other}, Node: n}.Place())
+		}
+	}
+	if slices.Sort(places); len(places) > 0 {
+		return has, unusedDataError{v.Metadata.Name, slices.Compact(places)}
+	}
+	return has, nil
+}
+
+// unusedDataError says where the data of a volume may be.
+type unusedDataError struct {
+	volume string
+	places []string
+}
+
+// Error implements error.
+func (e unusedDataError) Error() string {
+	return fmt.Sprintf("there is data of a volume %s that may be newer than any backup: %s; warrenctl volume adopt %[1]s DATA takes it over, "+
+		"and warrenctl volume restore %[1]s --from FILE restores a backup all the same", e.volume, strings.Join(e.places, ", "))
+}
+
+// checkNoneLeftOut returns an error for each volume whose data is gone and of which the directory has no backup.
+func checkNoneLeftOut(p *ctl.Program, c *cli.Context, s *client.Store, dir string, backups map[string]backupFile) error {
+	x, err := ReadSite(c.Context, s)
+	for _, v := range x.volumes {
+		name, node := v.Metadata.Name, named(x.nodes, v.Status.Node)
+		if _, ok := backups[name]; ok || !v.Status.Made || !v.Metadata.Deleted.IsZero() {
+			continue
+		}
+		has, unknown := host.DataState{}, error(nil)
+		if node != nil {
+			has, unknown = hasData(c, s, target{site: x, volume: v, exists: true, node: v.Status.Node})
+		}
+		if errors.As(unknown, &unusedDataError{}) {
+			err = errors.Join(err, restoreError(name, unknown))
+		} else if unknown != nil {
+			p.Note("warning: %s has no backup of volume %s, whose node does not say whether it has the data: %v", dir, name, unknown)
+		} else if !has.Exists {
+			err = errors.Join(err, fmt.Errorf("the data of volume %s is gone, and %s has no backup of it; warrenctl volume reset %[1]s starts it empty", name, dir))
+		}
+	}
+	return err
+}
