@@ -118,6 +118,17 @@ func (t *TaskTemplate) WritesHostPath() bool {
 	return false
 }
 
+// UnmountedPaths returns the volumes of their images at which tasks have no mount, sorted. Tasks of Compose services are about to get them.
+func UnmountedPaths(tasks ...*Task) (paths []string) {
+	for _, t := range tasks {
+		if t.Metadata.Deleted.IsZero() && t.Metadata.Annotations[AnnotationCompose] == "" {
+			paths = append(paths, t.Status.Unmounted...)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
 // Unmounted returns the paths among the volumes of an image that need a mount of their own, as far as there is room for more mounts. A
 // path below another mount does not: a volume there would hide the data that the task has written to that one.
 func (t *TaskTemplate) Unmounted(volumes []string) (paths []string) {

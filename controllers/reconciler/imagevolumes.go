@@ -62,9 +62,10 @@ func (d *planner) learnImageVolumes() {
 	}
 }
 
-// inheritImageVolumes gives a new Compose service the paths of an earlier one of its name, which its present image may not declare.
+// inheritImageVolumes gives a new service the paths of an earlier one of its name, which its present image may not declare. It need not
+// be marked as Compose's: warrenctl 0.2 does not do that, and would start it empty.
 func (d *planner) inheritImageVolumes() {
-	if d.svc.Status.Count > 0 || d.svc.Metadata.Annotations[v1.AnnotationCompose] == "" {
+	if d.svc.Status.Count > 0 || d.allVolumes == nil {
 		return
 	}
 	for _, v := range d.allVolumes() {

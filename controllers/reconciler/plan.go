@@ -25,7 +25,7 @@ type observed struct {
 	restorable func(*v1.Revision) bool
 	// imageCopy may be nil.
 	imageCopy func(name string) (*v1.ImageCopy, bool)
-	// allVolumes is a function because only a new service needs the list.
+	// allVolumes is a function because only a new service needs the list. It is nil for none.
 	allVolumes func() []*v1.Volume
 	up         *Uptimes
 	named      map[string]*v1.Node // nodes by name

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -147,18 +146,26 @@ func TestImageVolumes(t *testing.T) {
 	apply(2)
 	hasRow("delete and apply", w.awaitTask("shop-db", "runs", ready))
 
-	// warrenctl 0.2 creates the service without the volumes of its image. Their data waits for the next task.
+	applyByReleased := func() *v1.Task {
+		t.Helper()
+		if out, errs, err := w.Run("", releasedClient(t, "0.2"), "apply", "-f", file); err != nil {
+			t.Fatalf("apply by 0.2: %v\n%s%s", err, out, errs)
+		}
+		return w.awaitTask("shop-db", "runs", ready)
+	}
+	const warning = "nothing is mounted at /data"
 	w.Ctl("delete", "-f", file)
 	w.awaitNoOrphans()
-	if out, errs, err := w.Run("", releasedClient(t, "0.2"), "apply", "-f", file); err != nil {
-		t.Fatalf("apply by 0.2: %v\n%s%s", err, out, errs)
-	}
-	db = w.awaitTask("shop-db", "runs", ready)
-	w.Await("why names the path", func() bool { return strings.Contains(w.try("why", "service/shop-db").out, "/data") })
+	db = applyByReleased()
+	hasRow("delete, and apply by 0.2", db)
+	w.Ctl("delete", "-f", file)
+	w.Ctl("delete", "volume/"+db.Spec.SlotVolumes[0], "--wait")
+	w.awaitNoOrphans()
+	db = applyByReleased()
+	contains(t, "why", w.Ctl("why", "service/shop-db"), warning)
 	apply(3)
-	hasRow("an apply by 0.2 and one by this release", w.awaitSuccessor(db))
+	hasRow("the deletion of its volume, and apply by 0.2 and by this release", w.awaitSuccessor(db))
 
-	const warning = "nothing is mounted at /data"
 	plain := filepath.Join(t.TempDir(), "plain.yaml")
 	write(t, plain, service("plain", "image: warren.io/db:1\nupdate: {minHealthyTime: 0s}"))
 	contains(t, "apply --wait", w.try("apply", "-f", plain, "--wait").err, warning)

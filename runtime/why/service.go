@@ -45,6 +45,10 @@ func (s *explainer) service(svc *v1.Service) {
 	if r := st.Rollout; r != nil && r.Probation {
 		s.addDetail("revision %d is on probation for %s: repeated crashes fail it", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
 	}
+	if paths := v1.UnmountedPaths(tasks...); len(paths) > 0 {
+		s.addDetail("nothing is mounted at %s, which its image declares as a volume; what is written there is lost at each restart",
+			strings.Join(paths, " and "))
+	}
 	s.addExplanations(s.key)
 	for _, t := range ill[min(len(ill), 1):min(len(ill), maxTasks)] {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))

@@ -27,20 +27,13 @@ func WhyHint(key meta.Key) string {
 	return "warrenctl describe " + ctl.RefName(key.Kind, key.Name)
 }
 
-// UnmountedWarning names the volumes of their images at which tasks have no mount, or returns "". Tasks of Compose services get them.
+// UnmountedWarning names the volumes of their images at which tasks have no mount, or returns "".
 func UnmountedWarning(tasks ...*v1.Task) string {
-	paths := map[string]bool{}
-	for _, t := range tasks {
-		if t.Metadata.Deleted.IsZero() && t.Metadata.Annotations[v1.AnnotationCompose] == "" {
-			for _, p := range t.Status.Unmounted {
-				paths[p] = true
-			}
-		}
-	}
+	paths := v1.UnmountedPaths(tasks...)
 	if len(paths) == 0 {
 		return ""
 	}
-	return ctl.Sanitize("nothing is mounted at " + strings.Join(meta.SortedKeys(paths), " and ") +
+	return ctl.Sanitize("nothing is mounted at " + strings.Join(paths, " and ") +
 		", which the image declares as a volume; what is written there is lost at each restart: warrenctl help storage")
 }
 
