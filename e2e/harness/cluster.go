@@ -65,7 +65,10 @@ func (c *Cluster) Await(what string, ok func() bool) {
 			var state, ready string
 			if len(c.Nodes) > 0 {
 				_, ready = c.Nodes[0].Get("/readyz")
-				state, _, _ = c.Nodes[0].Try("get", "all,events", "-o", "wide")
+				for _, kinds := range []string{"all", "events"} {
+					out, errs, _ := c.Nodes[0].Try("get", kinds, "-o", "wide")
+					state += out + errs
+				}
 			}
 			c.T.Fatalf("not within %s: %s\n%s\n%s", Timeout, what, ready, state)
 		}
