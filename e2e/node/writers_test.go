@@ -146,23 +146,24 @@ func TestImageVolumes(t *testing.T) {
 	apply(2)
 	hasRow("delete and apply", w.awaitTask("shop-db", "runs", ready))
 
-	applyByReleased := func() *v1.Task {
+	applyByReleased := func() {
 		t.Helper()
 		if out, errs, err := w.Run("", releasedClient(t, "0.2"), "apply", "-f", file); err != nil {
 			t.Fatalf("apply by 0.2: %v\n%s%s", err, out, errs)
 		}
-		return w.awaitTask("shop-db", "runs", ready)
 	}
 	const warning = "nothing is mounted at /data"
 	w.Ctl("delete", "-f", file)
 	w.awaitNoOrphans()
-	db = applyByReleased()
+	applyByReleased()
+	db = w.awaitTask("shop-db", "runs", ready)
 	hasRow("delete, and apply by 0.2", db)
 	w.Ctl("delete", "-f", file)
 	w.Ctl("delete", "volume/"+db.Spec.SlotVolumes[0], "--wait")
 	w.awaitNoOrphans()
-	db = applyByReleased()
-	contains(t, "why", w.Ctl("why", "service/shop-db"), warning)
+	applyByReleased()
+	db = w.awaitTask("shop-db", "lacks its volume", func(x *v1.Task) bool { return len(x.Status.Unmounted) > 0 })
+	contains(t, "why", w.try("why", "service/shop-db").out, warning)
 	apply(3)
 	hasRow("the deletion of its volume, and apply by 0.2 and by this release", w.awaitSuccessor(db))
 
