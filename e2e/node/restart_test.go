@@ -64,7 +64,7 @@ args: [-lines, "1", -exit, "1"]
 restart: {delay: 200ms, maxDelay: 1600ms}`))
 	task := w.awaitTask("ill", "loops", func(t *v1.Task) bool { return t.Status.Restarts >= 6 && t.Status.Reason == v1.ReasonCrashLoop })
 	contains(t, "message", task.Status.Message, "exited with code 1", "started again at")
-	contains(t, "list", w.Ctl("get", "tasks"), "CrashLoop")
+	w.Await("the list shows it between two starts", func() bool { return strings.Contains(w.Ctl("get", "tasks"), "CrashLoop") })
 	at := w.startTimes(task.Metadata.Name)
 	if len(at) < 6 {
 		t.Fatalf("starts at %v", at)
