@@ -39,7 +39,8 @@ type Volume struct {
 	Made bool
 	// Adopt is the retained data of an earlier volume that this one takes over.
 	Adopt string
-	// Ends is what happens to the data of a volume that is being deleted, KeepData or RemoveData. No task has it mounted any more.
+	// Ends is what happens to the data of a volume that is being deleted, KeepData or RemoveData. No task uses it any more.
+	// The process of one that was deleted as it started may still be stopping; what it writes follows the data.
 	Ends ReclaimPolicy
 	// Turn numbers the decisions about moves of the volume, and Move is this node's step in it. Nothing that was asked in an earlier turn counts.
 	Turn int64

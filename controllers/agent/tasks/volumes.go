@@ -11,16 +11,21 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// volumeChanged ignores the reports of this node, except for the first one that there is data.
+// volumeChanged ignores the reports of this node, except for its finalizer and the first one that there is data.
 func volumeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Volume), new.(*v1.Volume)
-		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made && v1.SameMove(a, b) {
+		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made && v1.SameMove(a, b) &&
+			awaitsFinalizer(a) == awaitsFinalizer(b) {
 			return nil
 		}
 	}
 	return control.One(old, new)
 }
+
+// awaitsFinalizer reports whether a new volume would still go at once if it were deleted. What a task wrote to it would then not be kept
+// for the next volume of its name.
+func awaitsFinalizer(v *v1.Volume) bool { return !v.Status.Made && len(v.Metadata.Finalizers) == 0 }
 
 // processes are the running processes on this machine.
 type processes struct {
@@ -61,6 +66,9 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 		if !ok || v.Status.Node != c.Node {
 			reason, wait = v1.ReasonUndelivered, fmt.Sprintf("waits for volume %s, which is not on this node", name)
 			break
+		}
+		if awaitsFinalizer(v) && wait == "" {
+			reason, wait = v1.ReasonPrepared, fmt.Sprintf("waits until this node has reported volume %s", name)
 		}
 		if v1.MoveStopsTasks(v) {
 			reason, wait = v1.ReasonUndelivered, fmt.Sprintf("waits for volume %s, which is on its way to node %s", name, v.Status.Move.To)

@@ -82,7 +82,9 @@ func (s *disks) mountVolumes(b *container) string {
 // write makes a process write to its volumes.
 func (s *disks) write(b *container) {
 	for _, v := range b.volumes {
-		if d := s.volume(v.ID()); s.machine.OnWrite != nil && v.writes {
+		if data, kept := s.kept[v.ID()]; kept && s.machine.OnWrite != nil && v.writes { // a mount follows its directory when that is renamed
+			s.kept[v.ID()] = s.machine.OnWrite(v.ID(), data)
+		} else if d := s.volume(v.ID()); s.machine.OnWrite != nil && v.writes {
 			d.data = s.machine.OnWrite(v.ID(), d.data)
 		}
 	}
