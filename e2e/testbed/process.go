@@ -97,7 +97,9 @@ func (h *Host) kill(p Process, dying map[int]Process) error {
 		}
 	}
 	pidfd, err := unix.PidfdOpen(p.PID, 0)
-	if err != nil { // it is gone
+	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EMFILE) {
+		return fmt.Errorf("kill %d: %w", p.PID, err)
+	} else if err != nil { // it is gone, for which kernels have several errors
 		return nil
 	}
 	if _, ours := h.inspect(p.PID, namespaces(h)); !ours {
