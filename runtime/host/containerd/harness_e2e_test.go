@@ -10,7 +10,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -29,6 +28,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/network/netns"
 )
 
 func bg() context.Context { return context.Background() }
@@ -340,23 +340,11 @@ func (n *fakeNetwork) Attach(_ context.Context, id string, want netip.Addr) (hos
 	if err := os.WriteFile(resolv, []byte("nameserver 10.0.1.1\n"), 0o644); err != nil {
 		return a, err
 	}
-	if _, err := os.Stat(path); err == nil {
-		return a, nil
+	h, _, err := netns.Open(path) // a killed host may have left the file without the namespace
+	if err == nil {
+		h.Close()
 	}
-	if err := os.WriteFile(path, nil, 0o444); err != nil {
-		return a, err
-	}
-	failed := make(chan error)
-	go func() {
-		runtime.LockOSThread() // and never unlocked: the thread ends with the goroutine
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			failed <- err
-			return
-		}
-		from := fmt.Sprintf("/proc/%d/task/%d/ns/net", os.Getpid(), unix.Gettid())
-		failed <- unix.Mount(from, path, "", unix.MS_BIND, "")
-	}()
-	return a, <-failed
+	return a, err
 }
 
 func (n *fakeNetwork) HostNetwork(context.Context) (host.Attachment, error) {
