@@ -68,6 +68,23 @@ func (s shims) killAll() (err error) {
 	return err
 }
 
+// hasLeftovers reports whether a task that containerd no longer knows still has a process, a bundle or a record of runc. containerd forgets a task whose
+// shim was killed even if it could not clean up after it, as during a start, and each of the three makes all later attempts fail.
+func (s shims) hasLeftovers(task string) bool {
+	dirs := []string{s.paths.runcState(s.namespace, task)}
+	if s.cfg.Socket == "" {
+		dirs = append(dirs, s.paths.bundles(s.namespace, task)...)
+	}
+	for _, dir := range dirs {
+		if _, err := os.Lstat(dir); err == nil {
+			return true
+		}
+	}
+	group := s.groups.Group(task)
+	pids, _ := cgroups.PIDs(group)
+	return len(pids) > 0 && !blockedOnServer(group)
+}
+
 // forceRemove removes a task that containerd cannot remove. It kills the shim and every process of the task, and removes what they leave.
 func (s shims) forceRemove(task string) error {
 	for _, p := range s.running() {
@@ -126,15 +143,18 @@ func (s shims) socket(task string) string {
 	return strings.TrimPrefix(address, "unix://")
 }
 
-// removeGroup deletes the control group of a task that has ended. While its processes wait for a file server, that is left to the next start of this
-// node.
+// removeGroup deletes the control group of a task that has ended, and kills what is still in it. While its processes wait for a file server, that is
+// left to the next start of this node.
 func (s shims) removeGroup(task string) error {
-	err := s.groups.Remove(task)
-	if err != nil && blockedOnServer(s.groups.Group(task)) {
+	if s.groups.Remove(task) == nil {
+		return nil
+	}
+	group := s.groups.Group(task)
+	if blockedOnServer(group) {
 		s.log.Info("killed processes of a removed task wait for a file server", "task", task)
 		return nil
 	}
-	return err
+	return errors.Join(cgroups.Kill(group), s.groups.Remove(task))
 }
 
 // removeMounted removes a bundle, in which a root file system may still be mounted.

@@ -228,7 +228,7 @@ func (c *container) removeAttempt() error {
 	if err != nil {
 		c.h.log.Info("containerd cannot delete a task", "task", c.name, "cause", err.Error())
 	}
-	if err != nil || c.shimUnknown {
+	if err != nil || c.shimUnknown || c.h.shims.hasLeftovers(c.name) {
 		if err := c.h.shims.forceRemove(c.name); err != nil {
 			return err
 		}
