@@ -3,9 +3,15 @@ package etcd
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
@@ -97,4 +103,33 @@ func TestUnusedRoomIsGivenBack(t *testing.T) {
 		}
 	}
 	c.put(c.nodes[1], "after")
+}
+
+// The leader's request waits for a compaction first, and the member may be closed meanwhile.
+func TestNoDefragAfterClose(t *testing.T) {
+	t.Chdir(t.TempDir()) // where etcd would write the new file of a closed database
+	srv, err := Start(t.Context(), Config{DataDir: filepath.Join(t.TempDir(), "etcd"), Kinds: v1.Kinds, Log: logr.Discard()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	serve := func() <-chan int {
+		code := make(chan int, 1)
+		go func() {
+			defer close(code) // etcd ends a goroutine in which it fails
+			answer := httptest.NewRecorder()
+			srv.maintenance.serveDefrag(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/tidy?rev=1000", nil))
+			code <- answer.Code
+		}()
+		return code
+	}
+	waiting := serve()
+	if err := srv.Close(); err != nil {
+		t.Error(err)
+	}
+	if during, after := <-waiting, <-serve(); during != http.StatusServiceUnavailable || after != http.StatusServiceUnavailable {
+		t.Errorf("status %d during Close and %d after it, want 503", during, after)
+	}
+	if left, err := os.ReadDir("."); err != nil || len(left) > 0 {
+		t.Errorf("the working directory has %v: %v", left, err)
+	}
 }

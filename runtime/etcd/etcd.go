@@ -359,6 +359,8 @@ func (srv *Server) stopEtcd() bool {
 	go func() {
 		defer close(stopped)
 		srv.Leadership.Resign()
+		srv.maintenance.serving.Lock()
+		defer srv.maintenance.serving.Unlock()
 		srv.server.HardStop()
 	}()
 	patience := srv.config.CloseTimeout

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -32,6 +33,7 @@ type maintenance struct {
 	reclaimedRev store.Revision // of the last reclaimSpace or defragmentAll
 	lastRev      store.Revision // last seen by canShrink
 	lastRevAt    time.Time      // when that was new
+	serving      sync.Mutex     // held while a request of the leader uses the database, which must not be closed then
 }
 
 // run compacts history and makes room when the database is full. It writes only after somebody else has written: while nothing is
@@ -146,7 +148,13 @@ const defragTimeout = 2 * time.Minute
 // meanwhile.
 func (m *maintenance) serveDefrag(w http.ResponseWriter, r *http.Request) {
 	rev, _ := strconv.ParseInt(r.URL.Query().Get("rev"), 10, 64)
+	m.serving.Lock()
+	defer m.serving.Unlock()
 	m.awaitCompaction(r.Context(), rev)
+	if err := m.checkRunning(); err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
 	if err := m.defragment(); err != nil {
 		http.Error(w, err.Error(), http.StatusInsufficientStorage)
 	}
@@ -159,7 +167,7 @@ const compactionTimeout = 5 * time.Second
 func (m *maintenance) awaitCompaction(ctx context.Context, rev store.Revision) {
 	ctx, cancel := context.WithTimeout(ctx, compactionTimeout)
 	defer cancel()
-	for ctx.Err() == nil && m.err() == nil {
+	for ctx.Err() == nil && m.checkRunning() == nil {
 		m.server.Backend().ForceCommit()
 		if m.server.KV().FirstRev() >= rev && m.server.Backend().SizeInUse() < m.server.Backend().Size()/2 {
 			return
