@@ -22,6 +22,8 @@ type BundleSpec struct {
 	// OnFailure is Rollback or Hold: what happens to a bundle whose services fail, or do not run in time. Default Rollback, to the last
 	// bundle whose services ran well. Since 0.2.1.
 	OnFailure SourceFailure `json:"onFailure,omitempty"`
+	// Decryption has the key for files that SOPS has encrypted. Without it they are refused. Since 0.2.1.
+	Decryption Decryption `json:"decryption,omitzero"`
 }
 
 // BundleStatus is written when a bundle is applied or refused.
@@ -61,6 +63,7 @@ func (*BundleSpec) CheckName(name string) string {
 // Validate implements meta.Spec.
 func (s *BundleSpec) Validate(p *meta.Problems, at string) {
 	checkOnFailure(p, at, s.OnFailure, s.HealthTimeout)
+	s.Decryption.check(p, at)
 	if len(s.Verify) == 0 {
 		p.Add(at+".verify", "is required: a public key like ssh-ed25519 AAAA... anna, as it is in ~/.ssh/id_ed25519.pub")
 	}

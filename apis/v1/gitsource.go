@@ -54,6 +54,8 @@ type GitSourceSpec struct {
 	// Confirm is the time within which somebody has to run warrenctl confirm. Otherwise the last good commit is restored. Default: no
 	// confirmation.
 	Confirm meta.Duration `json:"confirm,omitempty"`
+	// Decryption has the key for files that SOPS has encrypted. Without it they are refused. Since 0.2.1.
+	Decryption Decryption `json:"decryption,omitzero"`
 }
 
 // SourceFailure is what happens to a commit that fails.
@@ -197,6 +199,7 @@ func (s *GitSourceSpec) checkMore(p *meta.Problems, at string) {
 		}
 	}
 	checkWindows(p, at, s.Windows, s.TimeZone)
+	s.Decryption.check(p, at)
 	for i, name := range s.Substitute {
 		if why := meta.CheckName(name); why != "" {
 			p.Add(at+".substitute"+index(i), "%s; it is the name of a Config", why)
@@ -256,10 +259,11 @@ func withoutPassword(address string) string {
 
 // References implements meta.Referrer.
 func (s *GitSourceSpec) References() []meta.Key {
-	if s.Credentials == "" {
-		return nil
+	keys := s.Decryption.references()
+	if s.Credentials == "" || s.Credentials == s.Decryption.Secret {
+		return keys
 	}
-	return []meta.Key{{Kind: SecretKind.Name, Name: s.Credentials}} // a missing Config is reported in the status
+	return append(keys, meta.Key{Kind: SecretKind.Name, Name: s.Credentials}) // a missing Config is reported in the status
 }
 
 var gitSourceColumns = []meta.Column{
