@@ -40,6 +40,13 @@ type Mount struct {
 	Template bool `json:"template,omitempty"`
 	// Share is the remote directory of a volume on a server. Warren sets it in tasks; it is ignored in a Service. Since 0.2.
 	Share *Share `json:"share,omitempty"`
+	// Extract mounts a file or directory of the archive that key holds, or with "." all of it. The archive is a tar file compressed by
+	// gzip, with at most 32Mi in 10,000 entries, which keep their modes and numeric owners. Since 0.2.1.
+	Extract string `json:"extract,omitempty"`
+	// Seed fills a new local volume, instead of the image. It never changes a volume that has data. Since 0.2.1.
+	Seed VolumeSeed `json:"seed,omitzero"`
+	// NoCopy leaves a new volume empty, whatever the image has at the path. Since 0.2.1.
+	NoCopy bool `json:"noCopy,omitempty"`
 }
 
 // Tmpfs is a file system in memory. Its files count towards the memory of the task.
@@ -155,6 +162,9 @@ func (t *TaskTemplate) Sources() (all, pinned []meta.Key) {
 				pinned = append(pinned, key)
 			}
 		}
+		if m.Seed.Secret != "" {
+			all = append(all, meta.Key{Kind: "Secret", Name: m.Seed.Secret}) // the volume of a running task is filled already
+		}
 	}
 	for v := range t.AllEnv() {
 		if v.Secret != "" {
@@ -193,6 +203,7 @@ func (t *TaskTemplate) checkMounts(p *meta.Problems, at string) {
 			continue
 		}
 		m.checkFiles(p, here)
+		m.checkArchives(p, here)
 		target := m.Target()
 		switch other, twice := seen[target]; {
 		case m.Path == "" && m.Secret == "":

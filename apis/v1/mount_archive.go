@@ -1,0 +1,54 @@
+package v1
+
+import (
+	"io/fs"
+
+	"warren.io/warren/apis/meta"
+)
+
+// VolumeSeed refers to the first content of a volume: an archive in a Secret, like that of extract. Since 0.2.1.
+type VolumeSeed struct {
+	// Secret is the name of the Secret. Since 0.2.1.
+	Secret string `json:"secret,omitempty"`
+	// Key of the archive in the Secret. Since 0.2.1.
+	Key string `json:"key,omitempty"`
+}
+
+// Limits of what an archive in a Secret or Config contains. A node keeps a mounted one in memory.
+const (
+	MaxArchiveBytes   = 32 << 20
+	MaxArchiveEntries = 10000
+)
+
+// ArchiveTaskUser is the user name of those entries of an archive that belong to the user of the task, whoever that is.
+const ArchiveTaskUser = "warren-task"
+
+// AnnotationAnonymousVolumes on a Service lists volumes, separated by spaces, that are those of its first replica only. The other
+// replicas get their own, and all are created on demand. One that exists with ManyWriters stays shared: release 0.2 made those, and
+// every replica has its data there. It is no field, so that it replaces no task.
+const AnnotationAnonymousVolumes = "warren.io/anonymous-volumes"
+
+// checkArchives checks the fields that say what a mount contains at first.
+func (m *Mount) checkArchives(p *meta.Problems, at string) {
+	switch {
+	case m.Extract == "":
+	case m.Key == "":
+		p.Add(at+".key", "is required with extract: the key of the archive in a secret or config")
+	case !fs.ValidPath(m.Extract):
+		p.Add(at+".extract", "%q is not a path in an archive; write it like conf/app.ini, or . for all of it", m.Extract)
+	case m.Template || m.Mode != "" || m.UID != nil || m.GID != nil:
+		p.Add(at+".extract", "takes the files as they are in the archive; leave out template, mode, uid and gid")
+	}
+	if m.NoCopy && m.Volume == "" {
+		p.Add(at+".noCopy", "only has an effect with volume; leave it out")
+	}
+	switch {
+	case m.Seed == VolumeSeed{}:
+	case m.Volume == "":
+		p.Add(at+".seed", "only has an effect with volume; leave it out")
+	case m.NoCopy:
+		p.Add(at+".noCopy", "has no effect with seed; leave it out")
+	case meta.CheckName(m.Seed.Secret) != "" || m.Seed.Key == "":
+		p.Add(at+".seed", "is not complete; write {secret: NAME, key: KEY}, a key of a Secret")
+	}
+}
