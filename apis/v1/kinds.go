@@ -10,7 +10,8 @@ import (
 
 // Kinds are all kinds, in the order of `get all`.
 var Kinds = meta.Kinds{ClusterKind, NodeKind, ServiceKind, ConfigKind, SecretKind, VolumeKind, VolumeOperationKind, VIPKind, TaskKind, RevisionKind,
-	ContentRevisionKind, ImageCopyKind, GitSourceKind, BundleKind, SetKind, SetRevisionKind, TrialKind, TokenKind, UserKind, AuthorityKind, DeliveryKind, EventKind}
+	ContentRevisionKind, ImageCopyKind, GitSourceKind, BundleKind, SetKind, SetRevisionKind, TrialKind, NotificationKind,
+	TokenKind, UserKind, AuthorityKind, DeliveryKind, EventKind}
 
 // The kinds.
 var (
@@ -39,6 +40,8 @@ var (
 		Index: contentRevisionIndex, UserDeletes: true})
 	SetKind         = meta.Define[SetSpec, SetStatus](meta.Kind{Columns: setColumns, UserDeletes: true})
 	SetRevisionKind = meta.Define[SetRevisionSpec, SetRevisionStatus](meta.Kind{Columns: setRevisionColumns, Index: setRevisionIndex})
+
+	NotificationKind = meta.Define[NotificationSpec, NotificationStatus](meta.Kind{Columns: notificationColumns, UserWrites: true})
 )
 
 // Indexes.

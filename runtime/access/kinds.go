@@ -39,6 +39,7 @@ var kinds = map[string]roles{
 	v1.ContentRevisionKind.Name: {v1.RoleOperator, v1.RoleAdmin, v1.RoleAdmin}, // as Secrets
 	v1.SetKind.Name:             {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 	v1.SetRevisionKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
+	v1.NotificationKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // the leader connects wherever it says
 	v1.VolumeOperationKind.Name: {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
 }
 

@@ -1,0 +1,234 @@
+package v1
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"warren.io/warren/apis/meta"
+)
+
+// Notification posts the failures and recoveries of the cluster to a webhook. Since 0.2.1.
+type Notification = meta.Resource[NotificationSpec, NotificationStatus]
+
+// NotificationSpec says what to post, and where.
+type NotificationSpec struct {
+	// Site names this cluster in messages, like shop-12.
+	Site string `json:"site"`
+	// URL of the webhook, like https://ops.example.org/hooks/warren. Every user can read it, so one that has to stay secret, like
+	// Slack's, belongs in the Secret instead.
+	URL string `json:"url,omitempty"`
+	// Secret is the name of a Secret with any of the keys url, key to sign messages, and ca for a server with its own authority.
+	Secret string `json:"secret,omitempty"`
+	// Format is JSON or Slack. Default JSON, which follows Standard Webhooks.
+	Format NotificationFormat `json:"format,omitempty"`
+	// Topics are any of Source, Rollout, Node, Backup and Disk. Default: all.
+	Topics []Topic `json:"topics,omitempty"`
+	// Delay is how long a failure or a recovery has to last before it is posted. What happens meanwhile goes into the same message.
+	// Default 30s.
+	Delay meta.Duration `json:"delay,omitempty"`
+}
+
+// NotificationFormat is the format of messages.
+type NotificationFormat string
+
+// The values of NotificationFormat.
+const (
+	FormatJSON  NotificationFormat = "JSON"
+	FormatSlack NotificationFormat = "Slack" // of incoming webhooks
+)
+
+// Topic is a class of failures.
+type Topic string
+
+// The topics.
+const (
+	TopicSource  Topic = "Source"  // a git repository, a bundle or the kiosk directory
+	TopicRollout Topic = "Rollout" // the update of a service
+	TopicNode    Topic = "Node"    // a node that is down
+	TopicBackup  Topic = "Backup"  // scheduled backups of the cluster or of a volume
+	TopicDisk    Topic = "Disk"    // a full disk of a node or of a volume
+)
+
+var topics = []string{string(TopicSource), string(TopicRollout), string(TopicNode), string(TopicBackup), string(TopicDisk)}
+
+// NotificationStatus is written by the leader.
+type NotificationStatus struct {
+	// Incidents are the failures that were reported and go on, and those that have ended lately.
+	Incidents []Incident `json:"incidents,omitempty"`
+	// Queue has the messages that the webhook has not accepted yet, the oldest first.
+	Queue []QueuedMessage `json:"queue,omitempty"`
+	// Sent counts the messages that the webhook has accepted, and LastSent is when it last did.
+	Sent     int64     `json:"sent,omitempty"`
+	LastSent time.Time `json:"lastSent,omitzero"`
+	// Dropped counts the alerts that a full queue has lost.
+	Dropped int64 `json:"dropped,omitempty"`
+	// Tested is the last request of warrenctl notification test that was carried out, and TestError why its message was not accepted.
+	Tested    string `json:"tested,omitempty"`
+	TestError string `json:"testError,omitempty"`
+	// Conditions: Ready is False if the settings cannot be used, or the last message was not accepted.
+	Conditions meta.Conditions `json:"conditions,omitempty"`
+	// ObservedGeneration is the generation of the spec that this status is about.
+	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
+}
+
+// Incident is a failure that was reported.
+type Incident struct {
+	// Topic and About say what has failed.
+	Topic Topic    `json:"topic"`
+	About meta.Key `json:"about"`
+	// Reason is a word, and Revision the last commit, bundle or revision of a service that was reported, if any.
+	Reason   string `json:"reason,omitempty"`
+	Revision string `json:"revision,omitempty"`
+	// Began is when the failure was first seen, and Ended when its recovery was reported.
+	Began time.Time `json:"began,omitzero"`
+	Ended time.Time `json:"ended,omitzero"`
+	// Relapses is how often the same failure has come back. Each time its recovery has to last longer.
+	Relapses int `json:"relapses,omitempty"`
+}
+
+// QueuedMessage is one request to a webhook.
+type QueuedMessage struct {
+	// ID stays the same when the message is sent again.
+	ID string `json:"id"`
+	// Time is when the last alert was added, and Failing the number of failures that went on then.
+	Time    time.Time `json:"time"`
+	Failing int       `json:"failing,omitempty"`
+	// Dropped is the number of alerts that a full queue has lost since the previous message.
+	Dropped int `json:"dropped,omitempty"`
+	// Alerts are in the order in which they were reported.
+	Alerts []Alert `json:"alerts"`
+}
+
+// Alert is a failure or a recovery.
+type Alert struct {
+	// Type is Failure, Recovery or Test.
+	Type AlertType `json:"type"`
+	// Time is when it was first seen.
+	Time time.Time `json:"time"`
+	// Topic and About say what has failed or recovered.
+	Topic Topic    `json:"topic,omitempty"`
+	About meta.Key `json:"about"`
+	// Reason is a word for programs, Message a sentence for people.
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
+	// Revision is the commit, the number of the bundle, or the revision of the service, if any.
+	Revision string `json:"revision,omitempty"`
+}
+
+// AlertType says what an alert reports.
+type AlertType string
+
+// The values of AlertType.
+const (
+	AlertFailure  AlertType = "Failure"
+	AlertRecovery AlertType = "Recovery"
+	AlertTest     AlertType = "Test"
+)
+
+// AnnotationTestAt of a Notification is when somebody last asked for a test message.
+const AnnotationTestAt = "warren.io/test-at"
+
+// ConditionManifestsApplied of a Node is False while the directory of its --manifests cannot be applied. A node has this condition, and
+// ConditionBackedUp for its --backup-dir, only after a failure.
+const ConditionManifestsApplied = "ManifestsApplied"
+
+// Limits and defaults of a Notification.
+const (
+	maxSite           = 100
+	defaultAlertDelay = meta.Duration(30 * time.Second)
+	minAlertDelay     = meta.Duration(time.Second)
+	maxAlertDelay     = meta.Duration(time.Hour)
+)
+
+// Kind implements meta.Spec.
+func (*NotificationSpec) Kind() string { return "Notification" }
+
+// Default implements meta.Spec.
+func (s *NotificationSpec) Default() {
+	s.Format, s.Delay = cmp.Or(s.Format, FormatJSON), cmp.Or(s.Delay, defaultAlertDelay)
+}
+
+// Validate implements meta.Spec.
+func (s *NotificationSpec) Validate(p *meta.Problems, at string) {
+	switch {
+	case strings.TrimSpace(s.Site) == "":
+		p.Add(at+".site", "is required: the name of this cluster in messages, like shop-12")
+	case len(s.Site) > maxSite || strings.ContainsFunc(s.Site, unicode.IsControl):
+		p.Add(at+".site", "must be one line of at most %d bytes", maxSite)
+	}
+	switch u, err := ParseWebhookURL(s.URL); {
+	case s.URL == "" && s.Secret == "":
+		p.Add(at, "url or secret is required: the address of the webhook, or a Secret that has it in the key url")
+	case s.URL == "":
+	case err != nil:
+		p.Add(at+".url", "%v", err)
+	case u.User != nil:
+		p.Add(at+".url", "has a login, which everybody could read; put it into the key url of a Secret, and name that in secret")
+	}
+	if why := meta.CheckName(s.Secret); s.Secret != "" && why != "" {
+		p.Add(at+".secret", "is not the name of a Secret") // it may be the secret itself
+	}
+	if s.Format != FormatJSON && s.Format != FormatSlack {
+		p.Add(at+".format", "%s", notAllowed(string(s.Format), []string{string(FormatJSON), string(FormatSlack)}))
+	}
+	for i, t := range s.Topics {
+		if !slices.Contains(topics, string(t)) {
+			p.Add(at+".topics"+index(i), "%s", notAllowed(string(t), topics))
+		}
+	}
+	if s.Delay < minAlertDelay || s.Delay > maxAlertDelay {
+		p.Add(at+".delay", "%s is out of range; %s to %s are allowed", s.Delay, minAlertDelay, maxAlertDelay)
+	}
+}
+
+// ParseWebhookURL parses the address of a webhook. The error does not quote it.
+func ParseWebhookURL(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" {
+		return nil, errors.New("is not a supported address; write https://HOST/PATH or http://HOST/PATH")
+	}
+	return u, nil
+}
+
+// References implements meta.Referrer.
+func (s *NotificationSpec) References() []meta.Key {
+	if s.Secret == "" {
+		return nil
+	}
+	return []meta.Key{{Kind: SecretKind.Name, Name: s.Secret}}
+}
+
+// Failing returns the incidents that go on.
+func (s *NotificationStatus) Failing() []Incident {
+	return slices.DeleteFunc(slices.Clone(s.Incidents), func(x Incident) bool { return !x.Ended.IsZero() })
+}
+
+// Queued returns the number of alerts in the queue.
+func (s *NotificationStatus) Queued() (n int) {
+	for _, m := range s.Queue {
+		n += len(m.Alerts)
+	}
+	return n
+}
+
+var notificationColumns = []meta.Column{
+	column("SITE", func(n *Notification, _ time.Time) string { return n.Spec.Site }),
+	column("FORMAT", func(n *Notification, _ time.Time) string { return string(n.Spec.Format) }),
+	column("STATUS", func(n *Notification, _ time.Time) string {
+		return cmp.Or(n.Status.Conditions.Find(ConditionReady).Reason, "New")
+	}),
+	column("FAILING", func(n *Notification, _ time.Time) string { return fmt.Sprint(len(n.Status.Failing())) }),
+	column("QUEUED", func(n *Notification, _ time.Time) string { return fmt.Sprint(n.Status.Queued()) }),
+	column("LAST SENT", func(n *Notification, now time.Time) string { return Age(n.Status.LastSent, now) }),
+	column("AGE", func(n *Notification, now time.Time) string { return Age(n.Metadata.Created, now) }),
+	wideColumn("DROPPED", func(n *Notification, _ time.Time) string { return fmt.Sprint(n.Status.Dropped) }),
+	wideColumn("MESSAGE", func(n *Notification, _ time.Time) string {
+		return cmp.Or(n.Status.Conditions.Find(ConditionReady).Message, "-")
+	}),
+}

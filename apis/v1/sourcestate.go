@@ -1,0 +1,86 @@
+package v1
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+)
+
+// SourceState is how far the newest revision of a GitSource, a Bundle or a Set has come. Their conditions alone do not tell: after a
+// rollback Healthy is about the earlier revision, and after a change of the spec both are about the earlier one.
+type SourceState struct {
+	// Revision is the commit, the number of the bundle, or the name of the set's revision; "" if it is not known.
+	Revision string
+	// Applied and Healthy are about that revision. They have no Status while the leader has not looked at the latest change.
+	Applied, Healthy meta.Condition
+	// Failed is set if it does not just take time: the revision was refused or has failed, or cannot be fetched. Applied says why.
+	Failed bool
+}
+
+// StateOfGitSource returns the state of the present commit of a repository.
+func StateOfGitSource(s *GitSource) SourceState {
+	st := &s.Status
+	is, request := st.Conditions.Find(ConditionApplied), s.Metadata.Annotations[AnnotationSyncAt]
+	failed := SyncFailed(request)
+	answered := request == "" || request == st.Synced || st.Conditions.Find(failed.Type).Message == failed.Message
+	switch {
+	case st.ObservedGeneration < s.Metadata.Generation || !answered || is.Status == meta.True && st.Wanted != st.Applied:
+		return SourceState{}
+	case is.Reason == SourceUnreachable:
+		return sourceState("", st.Conditions, false)
+	}
+	takenBack := slices.ContainsFunc(st.Failed, func(f FailedRevision) bool { return strings.Contains(is.Message, f.Message) })
+	return sourceState(st.Wanted, st.Conditions, takenBack)
+}
+
+// SyncFailed returns the condition that a GitSource has while a request of warrenctl gitops sync was tried, but not carried out. It is
+// no field, because managers of release 0.2 know conditions, but cannot back up new fields.
+func SyncFailed(request string) meta.Condition {
+	return meta.Condition{Type: "Synced", Status: meta.False, Reason: "Failed", Message: "the request of " + request + " is tried again"}
+}
+
+// StateOfSet returns the state of the wanted revision of a set.
+func StateOfSet(s *Set) SourceState {
+	if s.Status.Observed != s.Spec.Wanted.Number {
+		return SourceState{}
+	}
+	return sourceState(s.Spec.Wanted.Name, s.Status.Conditions, s.Status.FailureOf(s.Spec.Wanted) != nil)
+}
+
+// StateOfBundle returns the state of the last bundle that was brought. set is its set, which knows of a bundle first, or nil.
+func StateOfBundle(b *Bundle, set *Set) SourceState {
+	own := sourceState(strconv.FormatInt(b.Status.Number, 10), b.Status.Conditions, false)
+	var number int64
+	if set != nil && set.Metadata.Owner.UID == b.Metadata.UID {
+		number, _ = strconv.ParseInt(set.Spec.Wanted.Name, 10, 64)
+	}
+	switch {
+	case own.Applied.Reason == SourceRefused && (number == 0 || StateOfSet(set).Applied.Message != own.Applied.Message):
+		own.Revision = "" // a manager has refused it before it became a revision
+	case number != 0 && (number >= b.Status.Number || StateOfSet(set).Applied.Status == meta.True):
+		if own = StateOfSet(set); own.Applied.Status == meta.True && number > b.Status.Number {
+			return SourceState{}
+		} else if own.Applied.Status == meta.True {
+			own.Revision = strconv.FormatInt(b.Status.Number, 10) // it may have brought only images since
+		}
+	case own.Applied.Status == meta.True && own.Healthy.Status == "" && b.Status.Objects == 0:
+		own.Healthy = meta.Condition{Type: ConditionHealthy, Status: meta.True, Reason: "Running", Message: "it has only images"}
+	}
+	return own
+}
+
+func sourceState(revision string, all meta.Conditions, takenBack bool) SourceState {
+	s := SourceState{Revision: revision, Applied: all.Find(ConditionApplied), Healthy: all.Find(ConditionHealthy)}
+	switch s.Applied.Status {
+	case "":
+		return SourceState{}
+	case meta.True:
+		return s
+	}
+	s.Failed = s.Applied.Reason != SourcePending && (s.Applied.Reason != SourceUnconfirmed || takenBack)
+	s.Healthy = s.Applied
+	s.Healthy.Type = ConditionHealthy
+	return s
+}
