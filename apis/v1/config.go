@@ -16,6 +16,8 @@ type ConfigSpec struct {
 	Data map[string]string `json:"data,omitempty"`
 	// BinaryData are files in base64, by name.
 	BinaryData map[string]Blob `json:"binaryData,omitempty"`
+	// Files are files beside the manifest, as PATH, KEY=PATH or DIRECTORY. They become data when the manifest is read. Since 0.2.1.
+	Files []string `json:"files,omitempty"`
 }
 
 // ConfigStatus is empty in this release.
@@ -38,6 +40,9 @@ func (s *ConfigSpec) Validate(p *meta.Problems, at string) {
 	}
 	for _, key := range meta.SortedKeys(s.BinaryData) {
 		c.add(at+".binaryData", key, len(s.BinaryData[key]))
+	}
+	if len(s.Files) > 0 {
+		p.Add(at+".files", "are read only where the manifest lies beside them, as with warrenctl apply -f FILE; put their content into data")
 	}
 	c.total(at)
 }

@@ -52,6 +52,21 @@ type SetVersion struct {
 	// Retry applies it even if the same manifests have failed before. Request is the last request to retry that the source has seen.
 	Retry   bool   `json:"retry,omitempty"`
 	Request string `json:"request,omitempty"`
+	// Files describes the files from which the manifests were read.
+	Files SetFiles `json:"files,omitzero"`
+}
+
+// SetFiles describes the files of a revision.
+type SetFiles struct {
+	// Manifests has a short digest of the name of each manifest. The next revision is refused if one of them is no manifest any more.
+	Manifests string `json:"manifests,omitempty"`
+	// Skipped are the first of the YAML and JSON files that are no manifests, and Warnings the first of the probable mistakes.
+	Skipped  []string `json:"skipped,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+	// Projects are the Compose projects. The set takes over what warrenctl apply has made of them.
+	Projects []string `json:"projects,omitempty"`
+	// Volumes are those of Compose projects in this and in earlier revisions. They are never pruned.
+	Volumes []string `json:"volumes,omitempty"`
 }
 
 // About returns the title with the author, if there is one.
