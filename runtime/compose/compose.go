@@ -31,6 +31,12 @@ type Options struct {
 	Env []string
 	// Profiles are enabled in addition to COMPOSE_PROFILES; "*" enables all.
 	Profiles []string
+	// EnvFiles have the variables that Env does not have, instead of .env. Later ones take precedence.
+	EnvFiles []string
+	// Tree has the files. Default: those of this machine.
+	Tree Tree
+	// Strict rejects variables that are not set, instead of warning about them. It is for sources that nobody attends.
+	Strict bool
 }
 
 // Project is the converted content of Compose files.
@@ -121,6 +127,7 @@ func byLine(all []manifest.Problem) {
 // converter converts a project.
 type converter struct {
 	project            *types.Project
+	tree               Tree
 	sources            sources
 	warnings, problems []manifest.Problem
 	// volumes, configs and secrets are created when services use them, by name. writers counts the tasks that write a volume.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,8 +26,8 @@ var timezoneFiles = []string{"/etc/localtime", "/etc/timezone"}
 func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Mount) (v1.Mount, bool) {
 	near, err := filepath.Rel(c.project.WorkingDir, m.Source)
 	inside := err == nil && (filepath.IsLocal(near) || c.sources.writes(near))
-	info, err := os.Stat(m.Source)
-	missing := os.IsNotExist(err)
+	info, err := c.tree.Stat(m.Source)
+	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case slices.Contains(dockerSockets, m.Source):
 		c.refuse(here, "there is no Docker here that it could speak to")
@@ -50,7 +49,7 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		c.refuse(here, "%v", cause(err))
 		return out, false
 	}
-	if missing || info.IsDir() && len(visible(m.Source)) == 0 {
+	if missing || info.IsDir() && len(c.visible(m.Source)) == 0 {
 		out.Volume = truncateName(c.name("dir-" + near))
 		c.claimName(here, "volume", out.Volume, "./"+near)
 		c.volume(out.Volume)
@@ -66,7 +65,7 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		if !m.ReadOnly {
 			c.warn(here, "comes along as the config %s, which the task can only read", out.Config)
 		}
-		if info.Mode()&0o004 == 0 { // programs require private keys to be unreadable for others
+		if isSecret(info) {
 			return c.secretFile(here, out, m.Source, info)
 		}
 		return out, c.addFiles(here, &out, m.Source)
@@ -76,7 +75,7 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 
 // secretFile converts a file that only its owner can read to a secret with the same owner.
 func (c *converter) secretFile(here []string, out v1.Mount, file string, info fs.FileInfo) (v1.Mount, bool) {
-	data, err := os.ReadFile(file)
+	data, err := c.tree.ReadFile(file)
 	if err != nil || len(data) > v1.MaxData {
 		c.refuse(here, "is not a file of at most %s: %v", meta.Bytes(v1.MaxData), cause(err))
 		return out, false
@@ -96,8 +95,8 @@ func secretOf(name, key string, data []byte) *v1.Secret {
 }
 
 // visible returns the entries of a directory, except for files like .gitkeep.
-func visible(dir string) []fs.DirEntry {
-	all, _ := os.ReadDir(dir)
+func (c *converter) visible(dir string) []fs.DirEntry {
+	all, _ := c.tree.ReadDir(dir)
 	return slices.DeleteFunc(all, func(e fs.DirEntry) bool {
 		return slices.Contains([]string{".gitkeep", ".keep", ".gitignore", ".DS_Store"}, e.Name())
 	})
@@ -116,7 +115,7 @@ func (c *converter) directory(here []string, out *v1.Mount, m types.ServiceVolum
 		return false
 	}
 	var files []string
-	for _, e := range visible(m.Source) {
+	for _, e := range c.visible(m.Source) {
 		if e.IsDir() {
 			c.refuse(here, "%s has folders in it, and only files come along; mount each folder, or name a volume in its place, and copy them: warrenctl cp %s/. TASK:%s", near, near, m.Target)
 			return false
@@ -137,7 +136,7 @@ func (c *converter) addFiles(here []string, out *v1.Mount, files ...string) bool
 	}
 	size := int64(0)
 	for _, file := range files {
-		info, err := os.Stat(file)
+		info, err := c.tree.Stat(file)
 		if err != nil {
 			c.refuse(here, "%v", cause(err))
 			return false
@@ -149,7 +148,7 @@ func (c *converter) addFiles(here []string, out *v1.Mount, files ...string) bool
 		if info.Mode()&0o111 != 0 {
 			out.Mode = "0555"
 		}
-		data, err := os.ReadFile(file)
+		data, err := c.tree.ReadFile(file)
 		if err != nil {
 			c.refuse(here, "%v", cause(err))
 			return false
@@ -211,13 +210,13 @@ func (c *converter) content(f types.FileObjectConfig, here []string, key string)
 		}
 		return []byte(cmp.Or(f.Content, value)), true
 	}
-	info, err := os.Stat(f.File)
+	info, err := c.tree.Stat(f.File)
 	if err == nil && info.Size() > v1.MaxData {
 		c.refuse(here, "has %s; at most %s fit", v1.Size(meta.Bytes(info.Size())), meta.Bytes(v1.MaxData))
 		return nil, false
 	}
 	if err == nil {
-		data, err = os.ReadFile(f.File)
+		data, err = c.tree.ReadFile(f.File)
 	}
 	if err != nil {
 		c.refuse(here, "%s: %v", filepath.Base(f.File), cause(err))

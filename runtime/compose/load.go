@@ -28,6 +28,7 @@ import (
 // load reads the files with the library, like docker compose: variables come from the environment, and then from .env next to the
 // first file.
 func (c *converter) load(ctx context.Context, files []manifest.Text, o Options) error {
+	c.tree = cmp.Or[Tree](o.Tree, LocalTree{})
 	for _, p := range c.sources {
 		if n := loop(p.top, map[*yaml.Node]bool{}); n != nil {
 			return &manifest.Problems{List: []manifest.Problem{{File: p.Name, Line: n.Line, Problem: meta.Problem{Reason: "*" + n.Value + " stands in itself"}}}}
