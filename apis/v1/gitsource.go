@@ -3,8 +3,6 @@ package v1
 import (
 	"cmp"
 	"fmt"
-	"net/url"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -221,40 +219,6 @@ func VersionRange(ref string) (*semver.Constraints, error) {
 		return nil, nil
 	}
 	return semver.NewConstraint(ref)
-}
-
-// scpForm matches git@HOST:PATH, which git treats as SSH.
-var scpForm = meta.Pattern(`^([A-Za-z0-9._-]+@)?[A-Za-z0-9._-]+:[^/:0-9][^:]*$`)
-
-func (s *GitSourceSpec) checkURL(p *meta.Problems, at string) {
-	if scpForm().MatchString(s.URL) {
-		return
-	}
-	u, err := url.Parse(s.URL)
-	switch {
-	case s.URL == "":
-		p.Add(at, "is required, e.g. https://git.example.org/site.git")
-	case err == nil && u.Scheme == "file" && u.Host == "" && path.IsAbs(u.Path):
-	case err != nil || !slices.Contains([]string{"https", "http", "ssh"}, u.Scheme) || u.Host == "":
-		p.Add(at, "%q is not a supported address; write https://HOST/PATH, ssh://git@HOST/PATH or file:///PATH", withoutPassword(s.URL))
-	case u.User != nil && (u.Scheme != "ssh" || u.User.String() != u.User.Username()):
-		p.Add(at, "has a login, which everybody could read; put it into a Secret, and name that in credentials")
-	case s.Credentials != "" && u.Scheme == "http" && !isLoopback(u.Hostname()):
-		p.Add(at, "credentials would cross the network in plain text; write https://")
-	}
-}
-
-func isLoopback(host string) bool {
-	return host == "localhost" || strings.HasPrefix(host, "127.") || host == "::1"
-}
-
-// withoutPassword removes the login from a URL, for error messages.
-func withoutPassword(address string) string {
-	scheme, rest, ok := strings.Cut(address, "://")
-	if i := strings.LastIndexByte(rest, '@'); ok && i >= 0 {
-		return scheme + "://..." + rest[i:]
-	}
-	return address
 }
 
 // References implements meta.Referrer.

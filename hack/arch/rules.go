@@ -63,7 +63,7 @@ var layers = map[string][]string{
 	"runtime/textfile":            {},
 	"runtime/signature":           {},
 	"runtime/bundle":              {"apis/meta", "runtime/durable", "runtime/signature"},
-	"runtime/git":                 {"apis/v1", "runtime/durable", "runtime/signature"},
+	"runtime/git":                 {"apis/v1", "runtime/signature"},
 	"runtime/compose":             {"apis/*", "runtime/manifest"},
 	"runtime/kubernetes":          {"apis/*", "runtime/manifest"},
 	"runtime/gitops":              {"apis/*", "controllers/gitops", "runtime/git", "runtime/manifest", "runtime/sets", "runtime/store"},

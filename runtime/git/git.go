@@ -3,16 +3,16 @@ package git
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/go-git/go-billy/v5/osfs"
@@ -31,14 +31,12 @@ type Commit struct {
 	Signer string
 	// Version is the tag that was selected by a range.
 	Version string
+	// Files is the whole repository at this commit. It can be read until the context of the fetch ends.
+	Files *Tree
 }
 
-// Checkout stores the manifests of a repository below a directory, separately for each fetched commit, until Keep removes them.
-type Checkout struct {
-	Dir string
-	// Path is the directory with the manifests in the repository. "" is the top directory.
-	Path string
-}
+// Checkout keeps what was fetched of a repository.
+type Checkout struct{ Dir string }
 
 // Errors of Fetch. Use errors.Is.
 var (
@@ -61,55 +59,26 @@ const serverTimeout = 5 * time.Minute
 
 const wanted = plumbing.ReferenceName("refs/heads/wanted")
 
-// ManifestDir returns the directory with the manifests of a commit.
-func (c Checkout) ManifestDir(hash string) string {
-	if c.top() != "" {
-		hash += fmt.Sprintf("-%x", sha256.Sum256([]byte(c.top())))[:9]
-	}
-	return filepath.Join(c.Dir, hash)
-}
-
-func (c Checkout) top() string { return strings.Trim(path.Clean("/"+c.Path), "/") }
-
-// Has reports whether the manifests of a commit are available.
-func (c Checkout) Has(hash string) bool {
-	_, err := os.Stat(c.ManifestDir(hash))
-	return hash != "" && err == nil
-}
-
-// Same reports whether two available commits have the same manifests.
-func (c Checkout) Same(one, other string) bool {
-	if !c.Has(one) || !c.Has(other) {
-		return false
-	}
-	a, err1 := digest(c.ManifestDir(one))
-	b, err2 := digest(c.ManifestDir(other))
-	return err1 == nil && err2 == nil && a == b
-}
-
-// Keep removes all manifests except those in the given directories, see ManifestDir.
-func (c Checkout) Keep(places ...string) error {
-	entries, err := os.ReadDir(c.Dir)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	for _, e := range entries {
-		if at := filepath.Join(c.Dir, e.Name()); e.Name() != objects && !slices.Contains(places, at) {
-			err = errors.Join(err, os.RemoveAll(at))
-		}
+// CheckDir returns an error unless the commit has a directory. "" is the top directory.
+func (c Commit) CheckDir(dir string) error {
+	dir = path.Clean("/" + dir)[1:]
+	_, err := c.Files.ReadDir(path.Clean(dir))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return fmt.Errorf("commit %.12s %w: %s", c.Hash, ErrNoPath, dir)
 	}
 	return err
 }
 
 const objects = "objects.git"
 
-// Fetch asks the server for the source's commit, and writes its manifests to ManifestDir unless they are there. If nothing has
+// Fetch asks the server for the source's commit, and fetches it unless it is there. If nothing has
 // changed, it writes nothing. If the error is about the content of the commit, it also returns the commit.
 func (c Checkout) Fetch(ctx context.Context, s Source) (Commit, error) {
-	if plumbing.IsHash(s.Ref) && c.Has(s.Ref) {
+	if plumbing.IsHash(s.Ref) {
 		if repo, err := c.open(s); err == nil {
 			if found, err := repo.CommitObject(plumbing.NewHash(s.Ref)); err == nil {
 				if c, err := s.signed(commitOf(found), found, nil); err == nil { // otherwise the tag may be signed, which only the server knows
+					c.Files = &Tree{objects: storedObjects{repo}, root: found.TreeHash}
 					return c, nil // a hash never changes its meaning
 				}
 			}
@@ -140,8 +109,8 @@ func (c Checkout) Fetch(ctx context.Context, s Source) (Commit, error) {
 		return Commit{}, fmt.Errorf("%s does not give commit %s any more by a branch or a tag: %w", s.URL, s.Ref, ErrNoRef)
 	}
 	commit, err := s.signed(commitOf(found), found, tag)
-	if commit.Version = at.version; err == nil && !c.Has(commit.Hash) {
-		err = c.write(ctx, found)
+	if commit.Version = at.version; err == nil {
+		commit.Files = &Tree{objects: storedObjects{repo}, root: found.TreeHash}
 	}
 	return commit, err
 }
@@ -161,46 +130,6 @@ func (s Source) find(ctx context.Context) (*remote, remoteRef, error) {
 		err = fmt.Errorf("%s %w", s.URL, err)
 	}
 	return w, at, err
-}
-
-// Ensure makes the manifests of an earlier commit available. If necessary it fetches the history.
-func (c Checkout) Ensure(ctx context.Context, s Source, hash string) (Commit, error) {
-	repo, err := c.open(s)
-	if err != nil && c.Has(hash) { // the repository may be gone
-		return Commit{Hash: hash}, nil
-	} else if err != nil {
-		return Commit{}, err
-	}
-	found, err := repo.CommitObject(plumbing.NewHash(hash))
-	if err != nil && c.Has(hash) {
-		return Commit{Hash: hash}, nil
-	}
-	if err != nil && Local(s.URL) != "" {
-		return Commit{}, s.lacks(hash, err)
-	}
-	if err != nil {
-		way, at, err := s.find(ctx)
-		if err != nil {
-			return Commit{}, err
-		}
-		way.whole = true
-		if err := errors.Join(os.RemoveAll(filepath.Join(c.Dir, objects)), ctx.Err()); err != nil { // a shallow history hides the rest
-			return Commit{}, err
-		}
-		if repo, err = c.open(s); err == nil {
-			err = c.fetch(ctx, repo, way, at)
-		}
-		if err != nil {
-			return Commit{}, err
-		}
-		if found, err = repo.CommitObject(plumbing.NewHash(hash)); err != nil {
-			return Commit{}, fmt.Errorf("%s does not lead to commit %s any more: %w", s.URL, hash, ErrNoRef)
-		}
-	}
-	if !c.Has(hash) {
-		err = c.write(ctx, found)
-	}
-	return commitOf(found), err
 }
 
 // fetched returns the result of the last fetch: a commit, and the annotated tag that led to it, if any.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"warren.io/warren/runtime/git/gittest"
 )
@@ -16,14 +17,14 @@ func TestFetch(t *testing.T) {
 	s := gittest.Serve(t, nil)
 	first := s.Commit(map[string]string{"site/web.yaml": "a: 1\n", "site/deep/x.JSON": "{}", "README.md": "x", ".github/ci.yaml": "x", "big.bin": strings.Repeat("0123456789abcdef", 1<<12)})
 	s.Git(s.Work, "tag", "-a", "v1", "-m", "one")
-	c := Checkout{filepath.Join(t.TempDir(), "x"), "site"}
+	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
 	from := Source{URL: s.URL, Username: "anna", Password: "secret"}
 	got, err := c.Fetch(t.Context(), from)
 	if err != nil || got.Hash != first || got.Author != "Anna" || got.Subject != "change" || got.Time.IsZero() {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	if names := files(t, c.ManifestDir(first)); names != "deep/x.JSON web.yaml" {
-		t.Errorf("there are %s", names)
+	if err := fstest.TestFS(got.Files, "site/web.yaml", "site/deep/x.JSON", "big.bin"); err != nil {
+		t.Error(err)
 	}
 
 	// What did not change is not fetched again, and of what did only that comes.
@@ -39,7 +40,7 @@ func TestFetch(t *testing.T) {
 	t.Logf("%d bytes came for one changed line", s.Sent.Load())
 	for ref, want := range map[string]string{"v1": first, "refs/tags/v1": first, first: first, "main": second, "": second} {
 		from.Ref = ref
-		if got, err = c.Fetch(t.Context(), from); err != nil || got.Hash != want || !c.Has(want) {
+		if got, err = c.Fetch(t.Context(), from); err != nil || got.Hash != want {
 			t.Errorf("%q: %+v, %v", ref, got, err)
 		}
 	}
@@ -49,14 +50,8 @@ func TestFetch(t *testing.T) {
 	s.Git(s.Work, "branch", "-m", "main")
 	third := s.Commit(map[string]string{"site/web.yaml": "a: 3\n"})
 	from.Ref = "main"
-	if got, err = c.Fetch(t.Context(), from); err != nil || got.Hash != third || !c.Has(third) {
+	if got, err = c.Fetch(t.Context(), from); err != nil || got.Hash != third {
 		t.Errorf("%+v, %v", got, err)
-	}
-	if got, err = c.Ensure(t.Context(), from, second); !errors.Is(err, ErrNoRef) && !c.Has(second) {
-		t.Errorf("what no branch leads to any more: %+v, %v", got, err)
-	}
-	if err := c.Keep(c.ManifestDir(second)); err != nil || c.Has(first) || !c.Has(second) {
-		t.Errorf("the manifests of the first commit are there %t, of the second %t; %v", c.Has(first), c.Has(second), err)
 	}
 }
 
@@ -90,69 +85,14 @@ func TestFetchFails(t *testing.T) {
 	fails("empty", good, "has no commits yet")
 	s.Commit(map[string]string{"a.yaml": "x"})
 	fails("branch", Source{URL: s.URL, Username: "anna", Password: "secret", Ref: "none"}, "has no such branch, tag or commit: none")
-	c.Path = "none"
-	fails("path", good, "has no such directory: none")
-	c.Path = ""
 	fails("no login", Source{URL: s.URL}, "write credentials")
 	fails("bad login", Source{URL: s.URL, Username: "anna", Password: "x"}, "refuses the login")
 	fails("repository", Source{URL: s.URL + "x", Username: "anna", Password: "secret"}, "no such repository")
-	if err := os.Symlink("/etc/passwd", filepath.Join(s.Work, "b.yaml")); err != nil {
-		t.Fatal(err)
-	}
-	s.Commit(nil)
-	fails("link", good, "b.yaml: is a link")
-	s.Git(s.Work, "rm", "-q", "b.yaml")
-	if err := errors.Join(os.Mkdir(filepath.Join(s.Work, "all"), 0o755), os.Symlink("all", filepath.Join(s.Work, "common"))); err != nil {
-		t.Fatal(err)
-	}
-	s.Commit(nil)
-	fails("link to a directory", good, "common: is a link")
-	s.Git(s.Work, "rm", "-q", "common")
-	s.Git(s.Work, "update-index", "--add", "--cacheinfo", "160000,"+s.Git(s.Work, "rev-parse", "HEAD")+",sub")
-	s.Git(s.Work, "commit", "-q", "-m", "x")
-	fails("submodule", good, "sub: is a submodule")
-	s.Git(s.Work, "rm", "-q", "--cached", "sub")
-	last := s.Commit(nil)
-
-	// What was fetched is damaged, or the way broke off: the next time it comes anew.
-	if _, err := c.Fetch(t.Context(), good); err != nil {
-		t.Fatal(err)
-	}
-	packs, _ := filepath.Glob(filepath.Join(c.Dir, objects, "objects", "pack", "*"))
-	for _, p := range packs {
-		if err := errors.Join(os.Chmod(p, 0o600), os.Truncate(p, 10)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := c.Keep(); err != nil {
-		t.Fatal(err)
-	}
-	for try := 0; !c.Has(last); try++ {
-		if _, err := c.Fetch(t.Context(), good); err != nil && try > 2 {
-			t.Fatal(err)
-		}
-	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := c.Fetch(ended, good); !errors.Is(err, context.Canceled) {
 		t.Errorf("a fetch that nobody waits for: %v", err)
 	}
-}
-
-func files(t *testing.T, dir string) string {
-	t.Helper()
-	var names []string
-	err := filepath.WalkDir(dir, func(p string, d os.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
-			rel, _ := filepath.Rel(dir, p)
-			names = append(names, rel)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Join(names, " ")
 }
 
 // state tells apart what a directory has at two times.

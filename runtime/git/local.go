@@ -83,3 +83,14 @@ func localRefs(dir string) (refs []*plumbing.Reference, err error) {
 	}
 	return refs, err
 }
+
+// storedObjects are the objects of a repository in the format of git.
+type storedObjects struct{ repo *git.Repository }
+
+func (s storedObjects) object(h plumbing.Hash, _ func() []plumbing.Hash) (plumbing.EncodedObject, error) {
+	o, err := s.repo.Storer.EncodedObject(plumbing.AnyObject, h)
+	if err != nil {
+		return nil, fmt.Errorf("read object %s of the repository: %w", h, err)
+	}
+	return o, nil
+}

@@ -2,7 +2,6 @@ package git
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,7 +24,7 @@ func TestSSH(t *testing.T) {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	second := s.Commit(map[string]string{"a.yaml": "x: 2\n"})
-	if got, err := c.Fetch(t.Context(), good); err != nil || got.Hash != second || !c.Has(second) {
+	if got, err := c.Fetch(t.Context(), good); err != nil || got.Hash != second {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	other := s.ServeSSH(t)
@@ -82,7 +81,7 @@ func TestDirectory(t *testing.T) {
 	second := s.Commit(map[string]string{"a.yaml": "x: 2\n"})
 	bare := filepath.Join(t.TempDir(), "bare.git")
 	s.Git(s.Work, "clone", "-q", "--bare", s.Work, bare)
-	if got, err := c.Fetch(t.Context(), Source{URL: "file://" + bare}); err != nil || got.Hash != second || !c.Has(second) {
+	if got, err := c.Fetch(t.Context(), Source{URL: "file://" + bare}); err != nil || got.Hash != second {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	s.Git(s.Work, "tag", "-a", "v1", "-m", "one", first)
@@ -92,24 +91,12 @@ func TestDirectory(t *testing.T) {
 	loose := s.Commit(map[string]string{"a.yaml": "x: 3\n"})
 	for ref, want := range map[string]string{"v1": first, "^1": first, "main": second, loose: loose} {
 		from.Ref = ref
-		if got, err := c.Fetch(t.Context(), from); err != nil || got.Hash != want || !c.Has(want) {
+		if got, err := c.Fetch(t.Context(), from); err != nil || got.Hash != want {
 			t.Errorf("%s: %+v, %v", ref, got, err)
 		}
 	}
-	if err := c.Keep(); err != nil {
-		t.Error(err)
-	}
-	if got, err := c.Ensure(t.Context(), from, first); err != nil || got.Subject == "" || !c.Has(first) {
-		t.Errorf("%+v, %v", got, err)
-	}
-	if _, err := c.Ensure(t.Context(), from, strings.Repeat("0", 40)); !errors.Is(err, ErrNoRef) {
-		t.Error(err)
-	}
-	if _, err := os.Stat(filepath.Join(c.Dir, objects)); err == nil {
+	if entries, _ := os.ReadDir(c.Dir); len(entries) > 0 {
 		t.Error("the history was copied")
-	}
-	if got, err := c.Ensure(t.Context(), Source{URL: "file://" + s.Work + "/gone"}, first); err != nil || got.Hash != first {
-		t.Errorf("the directory is gone, not the manifests: %+v, %v", got, err)
 	}
 	s.Git(s.Work, "symbolic-ref", "HEAD", "refs/heads/master")
 	if _, err := c.Fetch(t.Context(), Source{URL: "file://" + s.Work}); err == nil || !strings.Contains(err.Error(), "write one as ref") {
@@ -160,24 +147,21 @@ func TestSigned(t *testing.T) {
 		t.Helper()
 		from.Ref = ref
 		got, err := c.Fetch(t.Context(), from)
-		if want == "" && (err != nil || !strings.HasPrefix(got.Signer, signer) || !c.Has(got.Hash)) {
+		if want == "" && (err != nil || !strings.HasPrefix(got.Signer, signer)) {
 			t.Errorf("%s: %+v, %v", what, got, err)
 		}
-		if want != "" && (err == nil || !strings.Contains(err.Error(), want) || got.Hash == "") {
+		if want != "" && (err == nil || !strings.Contains(err.Error(), want) || got.Hash == "" || got.Files != nil) {
 			t.Errorf("%s: %+v, %v", what, got, err)
 		}
 	}
 	check("no signature", "main", "", "it has no signature")
-	if files, _ := filepath.Glob(filepath.Join(c.Dir, "*", "a.yaml")); len(files) > 0 {
-		t.Errorf("there are %s of a commit that nobody has signed", files)
-	}
 	signing(anna, "commit", "-q", "--allow-empty", "-S", "-m", "hers")
 	check("hers", "main", "anna", "")
 	signing(berta, "commit", "-q", "--allow-empty", "-S", "-m", "of another one")
 	check("of another one", "main", "", "is not a trusted one")
 	signing(anna, "tag", "-s", "-m", "fine", "v1")
 	check("the tag is hers", "v1", "anna", "")
-	check("the branch still is not", "main", "", "is not a trusted one") // though its manifests are there
+	check("the branch still is not", "main", "", "is not a trusted one") // though its commit is there
 	signing(berta, "commit", "-q", "--allow-empty", "-S", "-m", "another")
 	signing(berta, "tag", "-s", "-m", "fine", "v2")
 	check("both of another one", "v2", "", "is not a trusted one")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/git"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sets"
 )
@@ -46,19 +47,18 @@ func (r *Repositories) preview(ctx context.Context, s *v1.GitSource) (plan manif
 		return plan, err
 	}
 	defer done()
-	at := c.checkout(s.Spec.Path)
-	commit, err := r.fetch(ctx, at, s)
-	if err != nil {
-		return plan, err
-	}
-	values, err := r.substitutes(ctx, s)
-	if err != nil {
-		return plan, err
-	}
-	objects, err := c.read(at, revisionName(commit.Hash, at.Path, values), commit.Hash, values)
-	if err != nil {
-		return plan, err
-	}
-	return r.Sets.Preview(ctx, sets.Request{Source: sets.Source{Set: v1.GitSetPrefix + s.Metadata.Name},
-		Version: v1.SetVersion{Prune: s.Spec.Prune, Force: true}, Objects: objects})
+	_, err = r.withCommit(ctx, c, s, func(commit git.Commit) error {
+		values, err := r.substitutes(ctx, s)
+		if err != nil {
+			return err
+		}
+		objects, err := c.read(commit, dirOf(s), revisionName(commit.Hash, dirOf(s), values), values)
+		if err != nil {
+			return err
+		}
+		plan, err = r.Sets.Preview(ctx, sets.Request{Source: sets.Source{Set: v1.GitSetPrefix + s.Metadata.Name},
+			Version: v1.SetVersion{Prune: s.Spec.Prune, Force: true}, Objects: objects})
+		return err
+	})
+	return plan, err
 }

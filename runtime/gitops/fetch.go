@@ -18,26 +18,24 @@ import (
 // fetchLimit limits a fetch: a slow network takes long, and a dead one should not block for ever.
 const fetchLimit = 30 * time.Minute
 
-// fetch fetches the current commit of a source.
-func (r *Repositories) fetch(ctx context.Context, c git.Checkout, s *v1.GitSource) (git.Commit, error) {
+// withCommit fetches the current commit of a source, and calls use, which may read its files. It returns the hash unless the error is
+// about the server or the cache. A failure of commit.Files takes the place of whatever use has made of it.
+func (r *Repositories) withCommit(ctx context.Context, c *localCopy, s *v1.GitSource, use func(git.Commit) error) (string, error) {
 	from, err := r.origin(ctx, s)
 	if err != nil {
-		return git.Commit{}, err
+		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
-	return c.Fetch(ctx, from)
-}
-
-// ensure returns an earlier commit of the source with its manifests, and fetches them if necessary.
-func (r *Repositories) ensure(ctx context.Context, s *v1.GitSource, c git.Checkout, hash string) (git.Commit, error) {
-	from, err := r.origin(ctx, s)
-	if err != nil && !c.Has(hash) {
-		return git.Commit{}, err
+	commit, err := git.Checkout{Dir: c.dir}.Fetch(ctx, from)
+	if err != nil {
+		return commit.Hash, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
-	defer cancel()
-	return c.Ensure(ctx, from, hash)
+	if err = use(commit); commit.Files.Err() != nil {
+		c.refused = ""
+		return "", commit.Files.Err()
+	}
+	return commit.Hash, err
 }
 
 // origin returns the repository with the login.
