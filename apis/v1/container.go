@@ -25,9 +25,15 @@ type Container struct {
 	Env        Env    `json:"env,omitempty"`
 	WorkingDir string `json:"workingDir,omitempty"`
 	User       string `json:"user,omitempty"`
+	// EnvFrom and ExpandEnv are like those of the service, and not inherited either. Since 0.2.1.
+	EnvFrom   []EnvSource `json:"envFrom,omitempty"`
+	ExpandEnv bool        `json:"expandEnv,omitempty"`
+	// RunAsGroup and RunAsNonRoot are like those of the service, and not inherited either. Since 0.2.1.
+	RunAsGroup   *int64 `json:"runAsGroup,omitempty"`
+	RunAsNonRoot bool   `json:"runAsNonRoot,omitempty"`
 	// Limits are the most that the container may use of each resource. What it needs is part of the reservations of the service.
 	Limits Limits `json:"limits,omitzero"`
-	// Mounts are those of the container. Containers share files by mounting the same volume.
+	// Mounts are those of the container. Containers share files by mounting the same volume or emptyDir.
 	Mounts []Mount `json:"mounts,omitempty"`
 	// ReadOnlyRootFilesystem allows writing to mounts only.
 	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty"`
@@ -81,6 +87,8 @@ func (t *TaskTemplate) ContainerTemplate(c *Container) TaskTemplate {
 	if len(c.Capabilities.Add)+len(c.Capabilities.Drop) == 0 {
 		out.Capabilities.Drop = t.Capabilities.Drop
 	}
+	out.EnvFrom, out.ExpandEnv, out.RunAsGroup, out.RunAsNonRoot = c.EnvFrom, c.ExpandEnv, c.RunAsGroup, c.RunAsNonRoot
+	out.FSGroup, out.HostnameOrdinal, out.Domainname = t.FSGroup, t.HostnameOrdinal, t.Domainname
 	out.copyNetwork(t)
 	out.Default()
 	return out
@@ -182,6 +190,7 @@ func (t *TaskTemplate) checkContainers(p *meta.Problems, at string) {
 			}
 			own.copyNetwork(&TaskTemplate{})
 			own.ImageCredentials, own.Hostname, own.Labels, own.StopGracePeriod, own.Restart = "", "", nil, nil, Restart{Policy: RestartAlways}
+			own.FSGroup, own.HostnameOrdinal, own.Domainname = nil, false, ""
 			var wrong meta.Problems
 			own.Validate(&wrong, here)
 			for _, w := range wrong.List { // the limits of a container are not below resources

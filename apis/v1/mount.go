@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Mount adds files to the file system of a task. Exactly one of Volume, Secret, Config, Tmpfs and HostPath is set.
+// Mount adds files to the file system of a task. Exactly one of Volume, Secret, Config, Tmpfs, EmptyDir and HostPath is set.
 type Mount struct {
 	// Path is where to mount it, an absolute path. It hides what the image has there. Default for a secret: /run/secrets/NAME.
 	Path string `json:"path,omitempty"`
@@ -20,11 +20,15 @@ type Mount struct {
 	Config string `json:"config,omitempty"`
 	// Tmpfs is an empty directory in memory that is removed with the task.
 	Tmpfs *Tmpfs `json:"tmpfs,omitempty"`
+	// EmptyDir is an empty directory on disk. It outlasts restarts of the containers, and is removed with the task. Since 0.2.1.
+	EmptyDir *EmptyDir `json:"emptyDir,omitempty"`
 	// HostPath is a file or directory of the node. The node has to allow it: warren run --allow-host-path. What the node unmounts
 	// below it disappears from the task, too, unless it is readOnly.
 	HostPath string `json:"hostPath,omitempty"`
 	// Key mounts a single key of the Secret or Config. Path is the file.
 	Key string `json:"key,omitempty"`
+	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while key does not. Since 0.2.1.
+	Optional bool `json:"optional,omitempty"`
 	// ReadOnly prevents the task from writing there. Secrets and Configs are always read-only.
 	ReadOnly bool `json:"readOnly,omitempty"`
 	// UID and GID are the numeric owner and group of the files. Default: those of the task.
@@ -166,11 +170,8 @@ func (t *TaskTemplate) Sources() (all, pinned []meta.Key) {
 			all = append(all, meta.Key{Kind: "Secret", Name: m.Seed.Secret}) // the volume of a running task is filled already
 		}
 	}
-	for v := range t.AllEnv() {
-		if v.Secret != "" {
-			key := meta.Key{Kind: "Secret", Name: v.Secret}
-			all, pinned = append(all, key), append(pinned, key)
-		}
+	for _, use := range t.envUses() {
+		all, pinned = append(all, use.From), append(pinned, use.From)
 	}
 	if t.ImageCredentials != "" {
 		all = append(all, meta.Key{Kind: "Secret", Name: t.ImageCredentials}) // a running task does not need a new one
@@ -225,14 +226,15 @@ func (m *Mount) checkKind(p *meta.Problems, at string) bool {
 	for _, x := range []struct {
 		name string
 		set  bool
-	}{{"volume", m.Volume != ""}, {"secret", m.Secret != ""}, {"config", m.Config != ""}, {"tmpfs", m.Tmpfs != nil}, {"hostPath", m.HostPath != ""}} {
+	}{{"volume", m.Volume != ""}, {"secret", m.Secret != ""}, {"config", m.Config != ""}, {"tmpfs", m.Tmpfs != nil},
+		{"emptyDir", m.EmptyDir != nil}, {"hostPath", m.HostPath != ""}} {
 		if x.set {
 			has = append(has, x.name)
 		}
 	}
 	switch {
 	case len(has) == 0:
-		p.Add(at, "does not say what to mount; write one of volume, secret, config, tmpfs and hostPath")
+		p.Add(at, "does not say what to mount; write one of volume, secret, config, tmpfs, emptyDir and hostPath")
 	case len(has) > 1:
 		p.Add(at, "has %s; exactly one of them is allowed in a mount", strings.Join(has, " and "))
 	}
@@ -256,12 +258,13 @@ func (m *Mount) checkFiles(p *meta.Problems, at string) {
 		}
 	}
 	only("key", m.Key != "", source, "secret and config")
+	only("optional", m.Optional, source && !m.Follows(), "secret and config, and onChange Restart")
 	only("onChange", m.OnChange != "", source, "secret and config")
 	only("signal", m.Signal != "", m.OnChange == ChangeSignals, "onChange Signal")
 	only("template", m.Template, m.Config != "", "config")
-	only("uid", m.UID != nil, m.HostPath == "" && m.Volume == "", "secret, config and tmpfs")
-	only("gid", m.GID != nil, m.HostPath == "" && m.Volume == "", "secret, config and tmpfs")
-	only("mode", m.Mode != "", m.HostPath == "" && m.Volume == "", "secret, config and tmpfs")
+	only("uid", m.UID != nil, source || m.Tmpfs != nil, "secret, config and tmpfs")
+	only("gid", m.GID != nil, source || m.Tmpfs != nil, "secret, config and tmpfs")
+	only("mode", m.Mode != "", source || m.Tmpfs != nil, "secret, config and tmpfs")
 	changes := []string{string(ChangeRestarts), string(ChangeSignals), string(ChangeSilent)}
 	switch {
 	case m.OnChange != "" && !slices.Contains(changes, string(m.OnChange)):
@@ -275,14 +278,9 @@ func (m *Mount) checkFiles(p *meta.Problems, at string) {
 	if m.Mode != "" && !modeForm().MatchString(m.Mode) {
 		p.Add(at+".mode", "%q are not valid permissions; write them in octal, like \"0440\"", m.Mode)
 	}
-	for _, x := range []struct {
-		name string
-		id   *int64
-	}{{"uid", m.UID}, {"gid", m.GID}} {
-		if x.id != nil && (*x.id < 0 || *x.id > 1<<32-2) {
-			p.Add(at+"."+x.name, "%d is out of range; 0 to %d are allowed", *x.id, int64(1<<32-2))
-		}
-	}
+	checkID(p, at+".uid", m.UID)
+	checkID(p, at+".gid", m.GID)
+	m.EmptyDir.validate(p, at+".emptyDir")
 	if m.Tmpfs != nil {
 		checkMemorySize(p, at+".tmpfs.size", m.Tmpfs.Size)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode"
 
 	"warren.io/warren/apis/meta"
 )
@@ -37,6 +38,31 @@ type HTTPCheck struct {
 	Path string `json:"path,omitempty"`
 	// Port of the task, 1 to 65535.
 	Port int `json:"port"`
+	// Headers are sent with the request, like Host: shop.example.org. Since 0.2.1.
+	Headers *HTTPHeaders `json:"headers,omitempty"`
+	// TLS uses HTTPS. The certificate is not verified. Since 0.2.1.
+	TLS bool `json:"tls,omitempty"`
+}
+
+// HTTPHeaders are the values of headers by name. Since 0.2.1.
+type HTTPHeaders map[string]string
+
+var headerName = meta.Pattern("^[-A-Za-z0-9!#$%&'*+.^_`|~]+$")
+
+func (h *HTTPHeaders) validate(p *meta.Problems, at string) {
+	if h == nil {
+		return
+	}
+	size := 0
+	for _, name := range meta.SortedKeys(*h) {
+		value := (*h)[name]
+		if size += len(name) + len(value); !headerName().MatchString(name) || strings.ContainsFunc(value, unicode.IsControl) {
+			p.Add(at+"."+name, "is not a valid header; a name is like X-Probe, and a value is one line")
+		}
+	}
+	if size > MaxCheckPath {
+		p.Add(at, "are %d characters long; at most %d are allowed", size, MaxCheckPath)
+	}
 }
 
 // TCPCheck is a connection.
@@ -125,6 +151,7 @@ func (r *Readiness) Validate(p *meta.Problems, at string) {
 		p.Add(at, "needs exactly one of http, tcp, grpc, exec and image")
 	case r.HTTP != nil:
 		checkPort(p, at+".http.port", r.HTTP.Port)
+		r.HTTP.Headers.validate(p, at+".http.headers")
 		if !strings.HasPrefix(r.HTTP.Path, "/") || strings.ContainsAny(r.HTTP.Path, " \r\n\x00") {
 			p.Add(at+".http.path", "%q is not a valid path; it begins with '/' and has no spaces", r.HTTP.Path)
 		} else if len(r.HTTP.Path) > MaxCheckPath {

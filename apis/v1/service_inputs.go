@@ -45,14 +45,9 @@ func RestoredVersion(s *Service, of meta.Object) int64 {
 // UsedPart returns a Secret or Config without the keys that a template does not use.
 func (t *TaskTemplate) UsedPart(o meta.Object) meta.Object {
 	used := map[string]bool{}
-	for m := range t.AllMounts() {
-		if key, ok := m.Source(); ok && key == o.Key() {
-			used[m.Key] = true
-		}
-	}
-	for v := range t.AllEnv() {
-		if o.Key() == (meta.Key{Kind: SecretKind.Name, Name: v.Secret}) {
-			used[v.Key] = true
+	for _, use := range t.SourceUses() {
+		if use.From == o.Key() {
+			used[use.Key] = true
 		}
 	}
 	if used[""] { // all of it

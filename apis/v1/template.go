@@ -23,12 +23,28 @@ type TaskTemplate struct {
 	// Env is added to the environment of the image. It is written as a map, or as a list of NAME=value or {name, value}. {secret, key}
 	// takes the value from a Secret.
 	Env Env `json:"env,omitempty"`
+	// EnvFrom makes a variable of each key of Secrets and Configs. Later entries win, and env wins over all of them. Since 0.2.1.
+	EnvFrom []EnvSource `json:"envFrom,omitempty"`
+	// ExpandEnv replaces $(NAME) in command, args and the values of env by a variable of envFrom or an earlier one of env, when the task
+	// starts. $$ stands for $. An unknown name stays as it is written. Since 0.2.1.
+	ExpandEnv bool `json:"expandEnv,omitempty"`
 	// WorkingDir is the working directory, an absolute path. Default: that of the image.
 	WorkingDir string `json:"workingDir,omitempty"`
 	// User is "user", "uid", "user:group" or "uid:gid". Names are looked up in the image.
 	User string `json:"user,omitempty"`
+	// RunAsGroup is the numeric primary group, instead of that of the user. Since 0.2.1.
+	RunAsGroup *int64 `json:"runAsGroup,omitempty"`
+	// RunAsNonRoot rejects a task whose user, or else that of its image, is root. Since 0.2.1.
+	RunAsNonRoot bool `json:"runAsNonRoot,omitempty"`
+	// FSGroup is an additional group of all containers. The volumes on the node that they write, and their emptyDirs, are handed to that
+	// group, unless their top directory already is. Since 0.2.1.
+	FSGroup *int64 `json:"fsGroup,omitempty"`
 	// Hostname is the host name inside the container. Default: the name of the task.
 	Hostname string `json:"hostname,omitempty"`
+	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1. Since 0.2.1.
+	HostnameOrdinal bool `json:"hostnameOrdinal,omitempty"`
+	// Domainname follows the host name in the full name of the task, which hostname -f prints. Since 0.2.1.
+	Domainname string `json:"domainname,omitempty"`
 	// Resources are the limits and reservations.
 	Resources Resources `json:"resources,omitzero"`
 	// Restart says what happens when the process ends.
@@ -155,6 +171,12 @@ type EnvVar struct {
 	// Secret is the name of the Secret that has the value, and Key the key in it. Since 0.2.
 	Secret string `json:"secret,omitempty"`
 	Key    string `json:"key,omitempty"`
+	// Config is the name of the Config that has the value under key. Since 0.2.1.
+	Config string `json:"config,omitempty"`
+	// Optional leaves the variable out while the Secret or Config, or its key, does not exist. Since 0.2.1.
+	Optional bool `json:"optional,omitempty"`
+	// Field takes the value from the task: Task.Name, Task.Hostname, Task.Address, Node.Name or Node.Address. Since 0.2.1.
+	Field EnvField `json:"field,omitempty"`
 }
 
 // Env is a list of variables with unique names, in the written order; a map is sorted by name.
@@ -222,6 +244,8 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	checkWords(p, at+".command", t.Command)
 	checkWords(p, at+".args", t.Args)
 	t.Env.validate(p, at+".env")
+	validateEnvFrom(p, at+".envFrom", t.EnvFrom)
+	t.checkIdentity(p, at)
 	if t.WorkingDir != "" && (!path.IsAbs(t.WorkingDir) || strings.ContainsRune(t.WorkingDir, 0)) {
 		p.Add(at+".workingDir", "%q is not absolute; it begins with '/'", t.WorkingDir)
 	}

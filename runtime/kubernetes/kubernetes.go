@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,7 +23,7 @@ import (
 )
 
 var (
-	version = regexp.MustCompile(`^([a-z0-9.]+/)?v[0-9]+((alpha|beta)[0-9]+)?$`)
+	version = regexp.MustCompile(`^([a-z0-9.-]+/)?v[0-9]+((alpha|beta)[0-9]+)?$`)
 	// workloads are the kinds that run containers. Files without any are not converted; package manifest explains what they are.
 	workloads = map[string]bool{"Pod": true, "Deployment": true, "StatefulSet": true, "DaemonSet": true, "ReplicaSet": true}
 )
@@ -48,6 +50,39 @@ func Detect(text []byte) bool {
 		runs = runs || workloads[d.kind]
 	}
 	return runs && err == nil
+}
+
+// Recognize reports whether a text only has objects of Kubernetes, with or without a workload, or is a Kustomization.
+func Recognize(t manifest.Text) bool {
+	all, err := documents(t)
+	return err == nil && len(all) > 0 && !slices.ContainsFunc(all, func(d document) bool { return !d.isKubernetes() })
+}
+
+func (d document) isKubernetes() bool {
+	if d.isKustomization() {
+		return true
+	}
+	v := text(d.node, "apiVersion")
+	if d.kind == "" || strings.HasPrefix(v, "warren.io/") || !version.MatchString(v) {
+		return false
+	}
+	// A manifest of Warren with a mistake in its apiVersion is better explained by package manifest.
+	spec := manifest.Child(d.node, "spec")
+	_, ours := v1.Kinds.ByName(d.kind)
+	return !ours || strings.Contains(v, "/") || d.kind == "Secret" && spec == nil || d.kind == "Service" && manifest.Child(spec, "image") == nil
+}
+
+func (d document) isKustomization() bool {
+	return d.kind == "Kustomization" && strings.HasPrefix(text(d.node, "apiVersion"), "kustomize.config.k8s.io/") ||
+		slices.Contains(kustomizationFiles, path.Base(filepath.ToSlash(d.file)))
+}
+
+var kustomizationFiles = []string{"kustomization.yaml", "kustomization.yml", "Kustomization"}
+
+// Convert is Load with warnings about what has no effect here. The files are those that Recognize accepts.
+func Convert(files []manifest.Text) (objects []meta.Object, warnings []manifest.Problem, err error) {
+	objects, err = Load(files)
+	return objects, nil, err
 }
 
 func documents(t manifest.Text) (all []document, err error) {

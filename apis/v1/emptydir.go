@@ -1,0 +1,21 @@
+package v1
+
+import "warren.io/warren/apis/meta"
+
+// EmptyDir is a directory of a task on the disk of its node. Since 0.2.1.
+type EmptyDir struct {
+	// Name identifies it within the task: containers that use the same name share the directory.
+	Name string `json:"name"`
+	// Size limits it, like 500Mi. A container that finds it exceeded is restarted as after a failure, without the files. Default: no limit.
+	Size meta.Bytes `json:"size,omitempty"`
+}
+
+func (d *EmptyDir) validate(p *meta.Problems, at string) {
+	if d == nil {
+		return
+	}
+	if why := meta.CheckName(d.Name); why != "" {
+		p.Add(at+".name", "%s", why)
+	}
+	checkMemorySize(p, at+".size", d.Size)
+}
