@@ -89,6 +89,7 @@ func (t *TaskTemplate) ContainerTemplate(c *Container) TaskTemplate {
 	}
 	out.EnvFrom, out.ExpandEnv, out.RunAsGroup, out.RunAsNonRoot = c.EnvFrom, c.ExpandEnv, c.RunAsGroup, c.RunAsNonRoot
 	out.FSGroup, out.HostnameOrdinal, out.Domainname = t.FSGroup, t.HostnameOrdinal, t.Domainname
+	out.SupplementalGroups = numericGroups(t.SupplementalGroups)
 	out.copyNetwork(t)
 	out.Default()
 	return out

@@ -92,6 +92,9 @@ type NodeStatus struct {
 	// again. Since 0.2.1.
 	Homes []string `json:"homes,omitempty"`
 
+	// HostPaths are the files and directories of the node that tasks may mount, with all below them. Since 0.2.1.
+	HostPaths []string `json:"hostPaths,omitempty"`
+
 	// State is Ready, Suspect or Down; empty until the agent of a new node has started.
 	State NodeState `json:"state,omitempty"`
 	// Subnet is the node's part of the task network, like 10.0.1.0/24.

@@ -122,6 +122,9 @@ func (t *TaskTemplate) exclusiveField() string {
 	if t.HostNetwork {
 		return "hostNetwork"
 	}
+	if t.NetworkOf != "" {
+		return "networkOf"
+	}
 	if t.HasDevices() {
 		return "devices"
 	}

@@ -108,6 +108,8 @@ type ServiceStatus struct {
 	// ImageVolumes are the paths that images of a Compose service have declared as volumes. Each slot has a Volume for each of them,
 	// unless the service mounts something there. Since 0.2.1.
 	ImageVolumes []string `json:"imageVolumes,omitempty"`
+	// Dependencies is about the entries of spec.dependsOn that have restart or optional. Since 0.2.1.
+	Dependencies *DependencyStatus `json:"dependencies,omitempty"`
 	// Conditions: Available while all tasks are ready, Updated when all have the current template.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
@@ -254,6 +256,10 @@ type Dependency struct {
 	Service string `json:"service"`
 	// Condition is Started, Ready or Completed. Default Ready.
 	Condition DependencyCondition `json:"condition,omitempty"`
+	// Restart replaces the tasks each time that an update or a restart of the other service is complete. Since 0.2.1.
+	Restart bool `json:"restart,omitempty"`
+	// Optional lets tasks start if the other service does not exist, has no replicas, or has failed. Since 0.2.1.
+	Optional bool `json:"optional,omitempty"`
 }
 
 // DependencyCondition is the state that tasks wait for.
@@ -339,6 +345,7 @@ func (s *ServiceSpec) checkReach(p *meta.Problems, at string) {
 	}
 	checkNames(p, at+".networks", s.Networks)
 	s.checkHostNetwork(p, at)
+	s.checkNamespace(p, at)
 }
 
 // checkNames checks a list of names of networks.
@@ -364,6 +371,9 @@ func (s *ServiceSpec) References() []meta.Key {
 func serviceIndex(o meta.Object) (out []meta.IndexEntry) {
 	for _, key := range o.(*Service).Spec.References() {
 		out = append(out, meta.IndexEntry{Index: BySource, Value: key.String()})
+	}
+	for _, name := range o.(*Service).Spec.Followed() {
+		out = append(out, meta.IndexEntry{Index: BySource, Value: meta.Key{Kind: "Service", Name: name}.String()})
 	}
 	return out
 }

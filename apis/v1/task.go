@@ -33,6 +33,8 @@ type TaskSpec struct {
 	SlotVolumes []string `json:"slotVolumes,omitempty"`
 	// Earlier is what the task runs again if the change that created it is not confirmed. Since 0.2.
 	Earlier *Earlier `json:"earlier,omitempty"`
+	// NetworkTask is the task of the service in networkOf whose network namespace this one shares. Since 0.2.1.
+	NetworkTask string `json:"networkTask,omitempty"`
 	// Node is where the task runs; empty until it is scheduled.
 	Node string `json:"node,omitempty"`
 }
@@ -64,7 +66,7 @@ func (p TaskPhase) Terminal() bool {
 	return p == TaskComplete || p == TaskFailed || p == TaskRejected
 }
 
-// TaskStatus is written by the agent, Pending by the scheduler, and Released by the vip controller.
+// TaskStatus is written by the agent, Pending by the scheduler, and Released and Announced by the vip controller.
 type TaskStatus struct {
 	// Phase is the progress of the task. It never goes back.
 	Phase TaskPhase `json:"phase,omitempty"`
@@ -93,6 +95,9 @@ type TaskStatus struct {
 	ImageFallback string `json:"imageFallback,omitempty"`
 	// Address is the IP address of the task.
 	Address string `json:"address,omitempty"`
+	// Announced is the address, once all nodes know to which networks it belongs. A task on named networks waits for that if there are
+	// other nodes. Since 0.2.1.
+	Announced string `json:"announced,omitempty"`
 	// Devices are the devices that the task has now: paths on the node, or full names of CDI. Since 0.2.
 	Devices []string `json:"devices,omitempty"`
 	// Unmounted are the paths that the image declares as volumes, and at which the task has no mount. Since 0.2.1.

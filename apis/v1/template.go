@@ -39,6 +39,9 @@ type TaskTemplate struct {
 	// FSGroup is an additional group of all containers. The volumes on the node that they write, and their emptyDirs, are handed to that
 	// group, unless their top directory already is. Since 0.2.1.
 	FSGroup *int64 `json:"fsGroup,omitempty"`
+	// SupplementalGroups are added to the groups of the user, by name or number. Names are looked up in the image. Init containers and
+	// sidecars get those that are numbers. Since 0.2.1.
+	SupplementalGroups []Group `json:"supplementalGroups,omitempty"`
 	// Hostname is the host name inside the container. Default: the name of the task.
 	Hostname string `json:"hostname,omitempty"`
 	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1. Since 0.2.1.
@@ -88,6 +91,11 @@ type TaskTemplate struct {
 	Privileged bool `json:"privileged,omitempty"`
 	// HostNetwork runs the task in the network of its node. The cluster has to allow it: warrenctl help devices. Since 0.2.
 	HostNetwork bool `json:"hostNetwork,omitempty"`
+	// Internal leaves the task no way out of the cluster: it reaches tasks, services and nodes only. Since 0.2.1.
+	Internal bool `json:"internal,omitempty"`
+	// NetworkOf is a service in whose first task's network namespace the tasks run, on the same node. They are replaced when that task
+	// is. Since 0.2.1.
+	NetworkOf string `json:"networkOf,omitempty"`
 	// Devices of the node for the exclusive use of the task, like [{class: serial}]. Since 0.2.
 	Devices []DeviceRequest `json:"devices,omitempty"`
 	// Sysctls are settings of the kernel for the task only, like net.core.somaxconn: 1024. Since 0.2.
@@ -255,6 +263,7 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	if t.Hostname != "" && (len(t.Hostname) > 63 || !hostnameForm().MatchString(t.Hostname)) {
 		p.Add(at+".hostname", "%q is not a valid host name; use up to 63 letters, digits, '-' and '.'", t.Hostname)
 	}
+	checkGroups(p, at+".supplementalGroups", t.SupplementalGroups)
 	t.Resources.validate(p, at+".resources")
 	t.Restart.validate(p, at+".restart")
 	t.checkMounts(p, at+".mounts")

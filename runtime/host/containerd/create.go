@@ -93,6 +93,9 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		return nil, nil, nil, fmt.Errorf("make root file system: %w", err)
 	}
 	usr, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
+	if err == nil {
+		err = addGroups(ctx, &usr, want.Template.SupplementalGroups, rootfs)
+	}
 	if err != nil {
 		return nil, nil, nil, err
 	}
