@@ -64,6 +64,21 @@ type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }
 
+// RetryAfter marks an error of work that is not to be repeated sooner than after d, as a server has asked. Only a Trigger repeats it before.
+func RetryAfter(err error, d time.Duration) error {
+	if err == nil || d <= 0 {
+		return err
+	}
+	return delayedError{err, d}
+}
+
+type delayedError struct {
+	error
+	wait time.Duration
+}
+
+func (e delayedError) Unwrap() error { return e.error }
+
 // declared is Work without its type, since one engine has work of many.
 type declared struct {
 	key     string
@@ -192,7 +207,8 @@ func (e *Engine) takeResults() {
 			j.failures = 0
 		}
 		if wait := j.pause(); wait > 0 {
-			j.due = e.Now().Add(wait)
+			asked, _ := errors.AsType[delayedError](r.err)
+			j.due = e.Now().Add(max(wait, asked.wait))
 		}
 		if errors.Is(r.err, ErrContract) {
 			e.Log.Error(r.err, "work failed", "controller", e.runners[j.item.controller].contract.Name, "item", j.item.name)

@@ -135,3 +135,14 @@ func TestPanicOfWorkIsAnError(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkWaitsAsLongAsAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		busy := errors.New("busy")
+		f := &fetcher{every: time.Minute, run: func(context.Context, string) (string, error) { return "", control.RetryAfter(busy, time.Hour) }}
+		f.start(t)("a", 90*time.Minute)
+		if len(f.runs) != 2 || f.runs[1].Sub(f.runs[0]) != time.Hour || !errors.Is(f.last.Err, busy) {
+			t.Errorf("got %+v after runs at %v", f.last, f.runs)
+		}
+	})
+}
