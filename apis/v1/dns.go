@@ -22,6 +22,9 @@ const HostGateway = "host-gateway"
 type DNS struct {
 	// Nameservers are up to 3 addresses of servers that are asked instead of the node. They do not know the names of services and tasks.
 	Nameservers []string `json:"nameservers,omitempty"`
+	// Forwarders are the servers that the node asks for names outside of the cluster, instead of its own. A loopback address means the
+	// task itself. Since 0.2.1.
+	Forwarders []string `json:"forwarders,omitempty"`
 	// Searches replace the search domains of the node.
 	Searches []string `json:"searches,omitempty"`
 	// Options are options of resolv.conf, like ndots:2.
@@ -98,6 +101,7 @@ func (d *DNS) validate(p *meta.Problems, at string) {
 	if len(d.Nameservers) > MaxNameservers {
 		p.Add(at+".nameservers", "are %d; programs ask the first %d only", len(d.Nameservers), MaxNameservers)
 	}
+	d.checkForwarders(p, at+".forwarders")
 	if len(d.Searches) > MaxSearches {
 		p.Add(at+".searches", "are %d; at most %d are allowed", len(d.Searches), MaxSearches)
 	}
@@ -126,7 +130,7 @@ func (d DNS) String() string {
 	for _, part := range []struct {
 		word string
 		list []string
-	}{{"asks", d.Nameservers}, {"searches", d.Searches}, {"options", d.Options}} {
+	}{{"asks", d.Nameservers}, {"forwards to", d.Forwarders}, {"searches", d.Searches}, {"options", d.Options}} {
 		if len(part.list) > 0 {
 			out = append(out, fmt.Sprintf("%s %s", part.word, strings.Join(part.list, " ")))
 		}

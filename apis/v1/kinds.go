@@ -25,7 +25,7 @@ var (
 	TaskKind      = meta.Define[TaskSpec, TaskStatus](meta.Kind{Short: []string{"ta"}, Columns: taskColumns, Index: taskIndex, UserDeletes: true, HostedOn: taskHostedOn})
 	RevisionKind  = meta.Define[RevisionSpec, RevisionStatus](meta.Kind{Short: []string{"rev"}, Columns: revisionColumns, Index: revisionIndex})
 	ImageCopyKind = meta.Define[ImageCopySpec, ImageCopyStatus](meta.Kind{Plural: "imagecopies", Columns: imageCopyColumns, UserDeletes: true})
-	VIPKind       = meta.Define[VIPSpec, VIPStatus](meta.Kind{Columns: vipColumns, Index: vipIndex})
+	VIPKind       = meta.Define[VIPSpec, VIPStatus](meta.Kind{Columns: vipColumns, Index: vipIndex, Claims: vipClaims})
 	GitSourceKind = meta.Define[GitSourceSpec, GitSourceStatus](meta.Kind{Short: []string{"git"}, Columns: gitSourceColumns, UserWrites: true})
 	BundleKind    = meta.Define[BundleSpec, BundleStatus](meta.Kind{Columns: bundleColumns, UserWrites: true})
 	TrialKind     = meta.Define[TrialSpec, TrialStatus](meta.Kind{Columns: trialColumns, UserWrites: true, CheckImmutable: trialFixed, CheckDelete: trialRemovable})

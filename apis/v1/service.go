@@ -41,6 +41,11 @@ type ServiceSpec struct {
 	Ports []ServicePort `json:"ports,omitempty"`
 	// Aliases are more names at which tasks find the service. Services go before aliases. Changing them restarts no tasks. Since 0.2.
 	Aliases []string `json:"aliases,omitempty"`
+	// TaskAliases are more names that resolve to the ready tasks, not to the virtual IP. Changing them restarts no tasks. Since 0.2.1.
+	TaskAliases []string `json:"taskAliases,omitempty"`
+	// NodePorts publish ports at one address, in ranges, or with numbers that the cluster chooses. Changing them restarts no tasks.
+	// Since 0.2.1.
+	NodePorts []NodePort `json:"nodePorts,omitempty"`
 	// VIP is Auto or None. Default Auto: a service with ports keeps a virtual IP for its whole life.
 	VIP VIPMode `json:"vip,omitempty"`
 	// Affinity is None or ClientIP. Default None: each connection goes to any ready task.
@@ -322,6 +327,9 @@ func (s *ServiceSpec) defaultReach() {
 	for i := range s.Ports {
 		s.Ports[i].setDefaults()
 	}
+	for i := range s.NodePorts {
+		s.NodePorts[i].setDefaults()
+	}
 	if s.VIP == "" {
 		s.VIP = VIPAuto
 	}
@@ -332,7 +340,9 @@ func (s *ServiceSpec) defaultReach() {
 
 func (s *ServiceSpec) checkReach(p *meta.Problems, at string) {
 	validatePorts(p, at+".ports", s.Ports)
+	s.checkNodePorts(p, at+".nodePorts")
 	validateAliases(p, at+".aliases", s.Aliases)
+	s.checkOwnNames(p, at)
 	modes, affinities := []string{string(VIPAuto), string(VIPNone)}, []string{string(AffinityNone), string(AffinityClientIP)}
 	if !slices.Contains(modes, string(s.VIP)) {
 		p.Add(at+".vip", "%s", notAllowed(string(s.VIP), modes))
@@ -371,6 +381,9 @@ func (s *ServiceSpec) References() []meta.Key {
 func serviceIndex(o meta.Object) (out []meta.IndexEntry) {
 	for _, key := range o.(*Service).Spec.References() {
 		out = append(out, meta.IndexEntry{Index: BySource, Value: key.String()})
+	}
+	for _, n := range o.(*Service).Spec.Published() {
+		out = n.appendIndex(out)
 	}
 	for _, name := range o.(*Service).Spec.Followed() {
 		out = append(out, meta.IndexEntry{Index: BySource, Value: meta.Key{Kind: "Service", Name: name}.String()})

@@ -217,7 +217,7 @@ func (s *ServiceSpec) checkUpdateOptions(p *meta.Problems, at string) {
 		p.Add(at+".strategy", "BlueGreen starts all new tasks beside the older ones, and with %s they would be in each other's way", s.exclusiveField())
 	case u.Order == StopFirst:
 		p.Add(at+".order", "strategy BlueGreen starts all new tasks beside the older ones; leave it out")
-	case s.Mode == Global && len(s.Ports) == 0, len(s.Ports) == 0:
+	case len(s.Ports)+len(s.NodePorts) == 0:
 		p.Add(at+".strategy", "BlueGreen leads connections from the older tasks to the new ones, and the service has no ports")
 	}
 }

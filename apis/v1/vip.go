@@ -32,6 +32,18 @@ type VIPSpec struct {
 	// Others are the addresses of running tasks that get no new connections. They are only listed if the service names networks, since
 	// they are part of those, too.
 	Others []string `json:"others,omitempty"`
+	// AllPortsAddress is the virtual IP of a service with the annotation warren.io/all-ports. It is the same as address if that is set.
+	// Nodes of earlier releases would refuse most ports there, so they must not see it. Since 0.2.1.
+	AllPortsAddress string `json:"allPortsAddress,omitempty"`
+	// Unready are the tasks that get the connections to allPortsAddress because none is ready. Since 0.2.1.
+	Unready []Backend `json:"unready,omitempty"`
+	// NodePorts are those of the service, with their numbers. Since 0.2.1.
+	NodePorts []OpenPort `json:"nodePorts,omitempty"`
+	// TaskAliases are those of the service. Since 0.2.1.
+	TaskAliases []string `json:"taskAliases,omitempty"`
+	// HostnamePrefix is the hostname of a service with hostnameOrdinal: with db, the task in slot 1 is called db-0.
+	// Since 0.2.1.
+	HostnamePrefix string `json:"hostnamePrefix,omitempty"`
 	// Turn grows with every change of any VIP: a node that has applied one change has applied all earlier ones.
 	Turn int64 `json:"turn,omitempty"`
 }
@@ -52,7 +64,8 @@ const MaxBackends = 1000
 // ConnectionDraining reports whether a task that is being deleted may still get connections through a VIP, which may be nil. Its agent
 // keeps it running until it is released.
 func ConnectionDraining(t *Task, v *VIP) bool {
-	return !t.Metadata.Deleted.IsZero() && t.Status.Ready && v != nil && len(v.Spec.Ports) > 0
+	return !t.Metadata.Deleted.IsZero() && t.Status.Ready && v != nil &&
+		(len(v.Spec.Ports)+len(v.Spec.NodePorts) > 0 || v.Spec.AllPortsAddress != "")
 }
 
 // VIPStatus is empty: nodes report how far they are by heartbeats.
@@ -214,6 +227,9 @@ func serviceClaims(o meta.Object) []meta.Claim {
 				Shared: p.Publish == PublishHost})
 		}
 	}
+	for i, n := range o.(*Service).Spec.NodePorts {
+		out = n.appendClaims(out, "spec.nodePorts"+index(i)+".hostPort")
+	}
 	return out
 }
 
@@ -232,9 +248,23 @@ func FormatPorts(ports []ServicePort) string {
 	return strings.Join(words, ",")
 }
 
+// formatPorts formats ports and nodePorts for tables: 80,30412->80.
+func (v *VIPSpec) formatPorts() string {
+	text := FormatPorts(v.Ports)
+	for _, n := range v.NodePorts {
+		text += "," + n.String() + "->" + FormatPortRange(n.TargetPort, n.Count)
+	}
+	return cmp.Or(strings.TrimPrefix(text, ","), "-")
+}
+
 func vipIndex(o meta.Object) []meta.IndexEntry {
 	v := o.(*VIP)
-	out, seen := []meta.IndexEntry{{Index: ByAddress, Value: v.Spec.Address}}, map[string]bool{}
+	out, seen := []meta.IndexEntry{{Index: ByAddress, Value: v.Spec.VirtualIP()}}, map[string]bool{}
+	for _, n := range v.Spec.NodePorts {
+		if n.Chosen {
+			out = n.appendIndex(out)
+		}
+	}
 	for _, b := range v.Spec.Backends {
 		if !seen[b.Node] {
 			seen[b.Node] = true
@@ -245,8 +275,8 @@ func vipIndex(o meta.Object) []meta.IndexEntry {
 }
 
 var vipColumns = []meta.Column{
-	column("ADDRESS", func(v *VIP, _ time.Time) string { return cmp.Or(v.Spec.Address, "-") }),
-	column("PORTS", func(v *VIP, _ time.Time) string { return cmp.Or(FormatPorts(v.Spec.Ports), "-") }),
+	column("ADDRESS", func(v *VIP, _ time.Time) string { return cmp.Or(v.Spec.VirtualIP(), "-") }),
+	column("PORTS", func(v *VIP, _ time.Time) string { return v.Spec.formatPorts() }),
 	column("BACKENDS", func(v *VIP, _ time.Time) string { return fmt.Sprint(len(v.Spec.Backends)) }),
 	column("AGE", func(v *VIP, now time.Time) string { return Age(v.Metadata.Created, now) }),
 }

@@ -19,13 +19,16 @@ type claims struct {
 	holders map[string]map[meta.Key]meta.Claim // by what they claim
 }
 
-// check refuses objects with new claims that conflict with those of another object of their kind. It does not notice two people who claim
+// check refuses objects with new claims that conflict with those of another object. It does not notice two people who claim
 // the same at the same moment: whoever acts on claims has to deal with that. old are the objects that the operations replace.
 func (c *claims) check(ctx context.Context, in Store, ops []Op, old map[meta.Key]meta.Object) error {
 	fresh, claimed := map[meta.Key][]meta.Claim{}, false
 	for _, op := range ops {
-		had := c.claimsOf(old[op.Key])
-		fresh[op.Key] = slices.DeleteFunc(c.claimsOf(op.Object), func(x meta.Claim) bool { return slices.ContainsFunc(had, x.Equal) })
+		had := map[string]meta.Claim{}
+		for _, x := range c.claimsOf(old[op.Key]) {
+			had[x.What] = x
+		}
+		fresh[op.Key] = slices.DeleteFunc(c.claimsOf(op.Object), func(x meta.Claim) bool { return x.Equal(had[x.What]) })
 		claimed = claimed || len(fresh[op.Key]) > 0
 	}
 	if !claimed {
@@ -78,14 +81,16 @@ func (c *claims) set(key meta.Key, all []meta.Claim) {
 
 func (c *claims) conflicts(key meta.Key, fresh []meta.Claim) error {
 	invalid := &InvalidError{Key: key}
+	reported := map[string]bool{} // a field may have thousands of claims
 	for _, x := range fresh {
 		var holder meta.Key
 		for other, has := range c.holders[x.What] {
-			if other != key && other.Kind == key.Kind && x.Conflicts(has) && (holder == meta.Key{} || meta.KeyLess(other, holder)) {
+			if other.Name != key.Name && x.Conflicts(has) && (holder == meta.Key{} || meta.KeyLess(other, holder)) {
 				holder = other
 			}
 		}
-		if holder != (meta.Key{}) {
+		if holder != (meta.Key{}) && !reported[x.At] {
+			reported[x.At] = true
 			invalid.Problems.Add(x.At, "%s is taken by %s; choose another one", x.What, holder)
 		}
 	}

@@ -1,0 +1,176 @@
+package v1
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"warren.io/warren/apis/meta"
+)
+
+// NodePort publishes a port or a range of ports on nodes. These are not fields of ServicePort, because release 0.2 would ignore the
+// address there and open the port at all of them. Since 0.2.1.
+type NodePort struct {
+	// TargetPort is the port on which the tasks listen.
+	TargetPort int `json:"targetPort"`
+	// HostPort is the port on the nodes. Default: the cluster chooses one from 30000 to 32767, and keeps it for the life of the service.
+	HostPort int `json:"hostPort,omitempty"`
+	// HostIP is the only address at which the port is open, on the nodes that have it, like 127.0.0.1. Default: all addresses.
+	HostIP string `json:"hostIP,omitempty"`
+	// Count is the number of consecutive ports, from hostPort and targetPort on. Default 1.
+	Count int `json:"count,omitempty"`
+	// Protocol is TCP or UDP. Default TCP.
+	Protocol Protocol `json:"protocol,omitempty"`
+	// Publish is Cluster: on every node, for any task; or Host: on the nodes with a task, for that task. Default Cluster.
+	Publish PublishMode `json:"publish,omitempty"`
+}
+
+// OpenPort is a NodePort with its number on the nodes. That is 0 if the cluster has none left to choose. Since 0.2.1.
+type OpenPort struct {
+	NodePort
+	// Chosen is set if the cluster has chosen the number.
+	Chosen bool `json:"chosen,omitempty"`
+}
+
+// The ports among which the cluster chooses. They are below those that Linux gives to clients.
+const (
+	FirstChosenPort = 30000
+	LastChosenPort  = 32767
+)
+
+// Limits of nodePorts: the entries of a service, the ports in all of them, and those in one entry without a number.
+const (
+	MaxNodePorts     = 64
+	MaxNodePortCount = 32768
+	MaxChosenCount   = 1000
+)
+
+// ByHostPort indexes services by the ports that they name, and VIPs by those that were chosen for them, as decimal numbers. It only has
+// those from FirstChosenPort to LastChosenPort.
+const ByHostPort = "hostPort"
+
+// Bounds implements meta.Bounded.
+func (*NodePort) Bounds() map[string]map[string]any {
+	return map[string]map[string]any{"targetPort": {"minimum": 1, "maximum": 65535}, "hostPort": {"minimum": 0, "maximum": 65535},
+		"count": {"minimum": 0, "maximum": MaxNodePortCount}, "hostIP": {"pattern": "^" + ipv4Pattern + "$"}}
+}
+
+func (n *NodePort) setDefaults() {
+	n.Count, n.Protocol, n.Publish = cmp.Or(n.Count, 1), cmp.Or(n.Protocol, TCP), cmp.Or(n.Publish, PublishCluster)
+}
+
+func (n *NodePort) validate(p *meta.Problems, at string) {
+	port := ServicePort{Port: 1, TargetPort: n.TargetPort, Protocol: n.Protocol, Publish: n.Publish, HostPort: cmp.Or(n.HostPort, 1)}
+	port.validate(p, at)
+	switch first := max(n.HostPort, n.TargetPort); {
+	case n.Count < 1 || n.Count > MaxNodePortCount:
+		p.Add(at+".count", "%d is out of range; 1 to %d are allowed", n.Count, MaxNodePortCount)
+	case n.HostPort == 0 && n.Count > MaxChosenCount:
+		p.Add(at+".count", "%d are too many for the cluster to choose; write a hostPort, or at most %d", n.Count, MaxChosenCount)
+	case first <= 65535 && first+n.Count-1 > 65535:
+		p.Add(at+".count", "%d ports from %d on end after 65535", n.Count, first)
+	}
+	if a, err := netip.ParseAddr(n.HostIP); n.HostIP != "" && (err != nil || !a.Is4() || a.IsUnspecified() || a.IsMulticast()) {
+		p.Add(at+".hostIP", "%q is not an IPv4 address of a machine; write one like 127.0.0.1, or leave it out for all addresses", n.HostIP)
+	}
+}
+
+// overlaps reports whether two entries with numbers open the same port at the same address.
+func (n NodePort) overlaps(o NodePort) bool {
+	return n.HostPort != 0 && o.HostPort != 0 && n.Protocol == o.Protocol && (n.HostIP == o.HostIP || n.HostIP == "" || o.HostIP == "") &&
+		n.HostPort < o.HostPort+o.Count && o.HostPort < n.HostPort+n.Count
+}
+
+// String returns the ports on the nodes: 8080, 127.0.0.1:5000-5099/UDP.
+func (n NodePort) String() string {
+	text := FormatPortRange(n.HostPort, n.Count)
+	if n.HostPort == 0 {
+		text = "auto"
+	}
+	if n.HostIP != "" {
+		text = n.HostIP + ":" + text
+	}
+	if n.Protocol == UDP {
+		text += "/UDP"
+	}
+	return text
+}
+
+// FormatPortRange formats consecutive ports: 80, 5000-5099.
+func FormatPortRange(first, count int) string {
+	if count <= 1 {
+		return strconv.Itoa(first)
+	}
+	return fmt.Sprintf("%d-%d", first, first+count-1)
+}
+
+// Published returns all that a service publishes: nodePorts, and then the published ones of ports.
+func (s *ServiceSpec) Published() []NodePort {
+	all := slices.Clone(s.NodePorts)
+	for _, p := range s.Ports {
+		if p.Publish != "" {
+			all = append(all, NodePort{TargetPort: p.TargetPort, HostPort: p.HostPort, Count: 1, Protocol: p.Protocol, Publish: p.Publish})
+		}
+	}
+	return all
+}
+
+func (s *ServiceSpec) checkNodePorts(p *meta.Problems, at string) {
+	if len(s.NodePorts) > MaxNodePorts {
+		p.Add(at, "has %d entries; at most %d are allowed", len(s.NodePorts), MaxNodePorts)
+		return
+	}
+	switch {
+	case len(s.NodePorts) == 0:
+		return
+	case s.HostNetwork:
+		p.Add(at, "have no effect with hostNetwork, where tasks listen on ports of their node themselves; leave them out")
+	case s.Internal:
+		p.Add(at, "have no effect with internal, where tasks cannot answer clients outside; leave one of them out")
+	case s.NetworkOf != "":
+		p.Add(at, "have no effect with networkOf; write them in service %s", s.NetworkOf)
+	}
+	all, total := s.Published(), 0
+	for i, n := range s.NodePorts {
+		n.validate(p, at+index(i))
+		if j := slices.IndexFunc(all[i+1:], n.overlaps); j >= 0 {
+			p.Add(at+index(i)+".hostPort", "%s is also published as %s", n, all[i+1+j])
+		}
+		total += n.Count
+	}
+	if total > MaxNodePortCount {
+		p.Add(at, "are %d ports together; at most %d are allowed", total, MaxNodePortCount)
+	}
+}
+
+// appendClaims adds a claim for each port. One at a single address conflicts with the same port at all addresses, but not at another one.
+func (n NodePort) appendClaims(all []meta.Claim, at string) []meta.Claim {
+	for port := n.HostPort; n.HostPort > 0 && port < n.HostPort+min(n.Count, MaxNodePortCount); port++ {
+		shared := n.Publish == PublishHost
+		all = append(all, meta.Claim{At: at, What: fmt.Sprintf("%s port %d of the nodes", n.Protocol, port), Shared: shared || n.HostIP != ""})
+		if n.HostIP != "" {
+			all = append(all, meta.Claim{At: at, What: fmt.Sprintf("%s port %d at %s", n.Protocol, port, n.HostIP), Shared: shared})
+		}
+	}
+	return all
+}
+
+// vipClaims returns the ports that were chosen for a service, so that no other one takes them away by naming them.
+func vipClaims(o meta.Object) (all []meta.Claim) {
+	for i, n := range o.(*VIP).Spec.NodePorts {
+		if n.Chosen {
+			n.HostIP, n.Publish = "", PublishCluster
+			all = n.appendClaims(all, "spec.nodePorts"+index(i)+".hostPort")
+		}
+	}
+	return all
+}
+
+func (n NodePort) appendIndex(all []meta.IndexEntry) []meta.IndexEntry {
+	for port := max(n.HostPort, FirstChosenPort); port < min(n.HostPort+n.Count, LastChosenPort+1); port++ {
+		all = append(all, meta.IndexEntry{Index: ByHostPort, Value: strconv.Itoa(port)})
+	}
+	return all
+}
