@@ -26,6 +26,7 @@ import (
 	"warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/managers"
 	"warren.io/warren/controllers/nodes"
+	"warren.io/warren/controllers/notifications"
 	"warren.io/warren/controllers/reconciler"
 	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/controllers/secrets"
@@ -53,6 +54,8 @@ type Leader struct {
 	Sets          sets.Applier
 	Repositories  gitops.Repositories
 	RollBackTrial func(context.Context, *v1.Trial) (string, error)
+	// Webhooks posts the messages of Notifications.
+	Webhooks notifications.Sender
 	// WritersFrom is when the first task may become the only writer of a remote volume: see writers.Controller.
 	WritersFrom time.Time
 }
@@ -81,6 +84,7 @@ func (l Leader) Controllers() []control.Controller {
 		managers.Controller{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
 		datakey.Controller{Keys: l.DataKeys, Kinds: v1.Kinds},
+		notifications.Controller{Sender: l.Webhooks, Memory: &notifications.Memory{}},
 	}
 }
 

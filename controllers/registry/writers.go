@@ -28,6 +28,11 @@ var otherWriters = []control.Contract{
 		Name: "bundle-files", Runs: onManagers,
 		Reads: []control.Input{{Kind: "Set"}, {Kind: "Bundle"}}, Commits: []string{"Set.spec", "SetRevision", "Bundle.status", control.Manifests},
 	},
+	// Only the manager itself knows that its directory cannot be read, or that its backups fail.
+	{
+		Name: "manager-conditions", Runs: onManagers,
+		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.conditions"},
+	},
 	// What the machine reports about itself follows from no resource: a killed process, a full disk, a failed backup of the cluster.
 	{
 		Name: "machine", Runs: control.OnEveryNode,

@@ -35,6 +35,8 @@ var committers = struct {
 		"gitops":       {"runtime/sets/submit.go", "runtime/sets/content.go"},
 		"kiosk":        {"runtime/sets/submit.go", "runtime/sets/content.go", "runtime/sets/sets.go"},
 		"bundle-files": {"runtime/node/bundles/bundles.go", "runtime/node/bundles/submit.go"},
+
+		"manager-conditions": {"runtime/node/conditions.go"},
 	},
 	others: []string{"runtime/host/containerd", "runtime/server/distribution", "runtime/sim", "cmd/warrenctl", "e2e", "hack"},
 }

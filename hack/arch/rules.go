@@ -68,6 +68,7 @@ var layers = map[string][]string{
 	"runtime/kubernetes":          {"apis/*", "runtime/manifest"},
 	"runtime/gitops":              {"apis/*", "controllers/gitops", "runtime/git", "runtime/manifest", "runtime/sets", "runtime/store"},
 	"runtime/sets":                {"apis/*", "controllers/sets", "runtime/control", "runtime/encryption", "runtime/manifest", "runtime/store"},
+	"runtime/webhook":             {"apis/*", "controllers/notifications", "runtime/control"},
 	"runtime/trial":               {"apis/*", "runtime/store"},
 	"runtime/manifest":            {"apis/*", "runtime/store", "runtime/textfile"},
 	"runtime/pki":                 {"apis/*", "runtime/durable", "runtime/store", "runtime/encryption", "runtime/textfile"},
@@ -109,6 +110,7 @@ var layers = map[string][]string{
 	"runtime/node/leader": {
 		"apis/*", "controllers/events", "controllers/nodes", "controllers/registry", "controllers/secrets", "controllers/vip", "runtime/control",
 		"runtime/encryption", "runtime/gitops", "runtime/membership", "runtime/node/metrics", "runtime/pki", "runtime/sets", "runtime/store", "runtime/trial",
+		"runtime/webhook",
 	},
 	"runtime/node/bundles": {
 		"apis/*", "runtime/bundle", "runtime/client", "runtime/control", "runtime/durable", "runtime/host", "runtime/manifest", "runtime/pki",

@@ -59,6 +59,8 @@ type controlPlane struct {
 	audit   auditlog.Log
 	backups clusterbackup.Scheduler
 	copies  imagecopies.Copies
+
+	conditions *conditions
 }
 
 func (n *node) newControlPlane() *controlPlane {
@@ -66,12 +68,13 @@ func (n *node) newControlPlane() *controlPlane {
 		log: n.Log, dataDir: n.DataDir, runDir: n.RunDir, networks: n.Networks,
 		id: &n.id, member: n.member, secrets: n.secrets, service: n.service, leader: n.leader, hosts: &n.hosts,
 		apiStore: n.apiStore, store: func() store.Store { return n.store }, events: &n.events, metrics: n.metrics,
-		health: &n.health, background: n.Go, checkManager: n.checkManager, refuse: n.refuse,
+		health: &n.health, background: n.Go, checkManager: n.checkManager, refuse: n.refuse, conditions: newConditions(),
 	}
 	m.audit.Log, m.audit.Others = n.Log, m.others
 	m.copies.Log, m.copies.DiskFull, m.copies.OnEvent = n.Log.WithName("images"), n.disk.Full, n.events.enqueue
 	m.copies.Images = func() (host.Images, error) { return n.hosts.Local() }
-	m.backups = clusterbackup.Scheduler{Config: n.Backups, Log: n.Log, Backup: m.backup, Record: n.events.as("backup")}
+	m.backups = clusterbackup.Scheduler{Config: n.Backups, Log: n.Log, Backup: m.backup, Record: n.events.as("backup"),
+		SetHealth: m.conditions.setBackedUp}
 	return m
 }
 
@@ -104,6 +107,7 @@ func (n *node) managerParts() []part {
 		part{name: "certificate", run: loop(n.member.RenewCertificate)},
 		part{name: "identity", run: loop(func(ctx context.Context) { n.member.RegisterKey(ctx, n.store) })},
 		part{name: "backup", start: m.openBackups, run: m.backups.Run, checks: m.backups.Checks},
+		part{name: "conditions", run: loop(func(ctx context.Context) { m.conditions.run(ctx, n.store, n.id.Name) })},
 		part{name: "store space", run: loop(m.watchStoreSpace)},
 	)
 	if n.BundlesDir != "" {
@@ -114,6 +118,8 @@ func (n *node) managerParts() []part {
 	}
 	if n.ManifestsDir != "" {
 		parts = append(parts, part{name: "manifests", run: n.followManifests})
+	} else {
+		m.conditions.setManifestsApplied(nil) // it may have had a directory before
 	}
 	return parts
 }
@@ -237,7 +243,10 @@ func (n *node) followManifests(ctx context.Context) error {
 	n.imageDir.Wait(ctx)
 	d := kiosk.Directory{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
 		Sets: n.controlPlane.sets(), Log: n.Log, Record: n.events.as("manifests"),
-		SetHealth: func(err error) { n.health.set("manifests", err) }}
+		SetHealth: func(err error) {
+			n.health.set("manifests", err)
+			n.controlPlane.conditions.setManifestsApplied(err)
+		}}
 	return d.Run(ctx)
 }
 

@@ -44,6 +44,8 @@ type Cluster struct {
 	Config
 	// Head is what the git server has, or nil if it cannot be reached.
 	Head *Commit
+	// Webhook gets the messages of Notifications.
+	Webhook Webhook
 
 	now time.Time
 	random

@@ -50,6 +50,7 @@ func (ms *managers) newLeader(m *member) {
 	l.make = func() []control.Controller {
 		all := registry.Leader{Liveness: l.heartbeats, Applied: l.applied, Members: noMembers{}, Secrets: secrets.Controller{Seal: sealed}}
 		l.addDeployments(&all)
+		all.Webhooks = sender{&l.process}
 		return all.Controllers()
 	}
 	l.boot()

@@ -78,6 +78,8 @@ type Scheduler struct {
 	Revision func() store.Revision
 	Backup   func(context.Context) (*backup.Backup, error)
 	Record   func(context.Context, control.Event)
+	// SetHealth is told of the first failure in a row, and of nil whenever nothing fails.
+	SetHealth func(error)
 
 	mu      sync.Mutex
 	running bool
@@ -120,6 +122,7 @@ func (s *Scheduler) done(now time.Time, err error) (first bool) {
 // Run takes backups until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) error {
 	if s.Dir == "" {
+		s.SetHealth(nil) // there may have been a directory before
 		return nil
 	}
 	last, _ := newest(s.Dir, s.Cluster)
@@ -137,6 +140,9 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		if s.done(time.Now(), err) {
 			s.Log.Error(err, "backup failed, trying again", "dir", s.Dir)
 			s.Record(ctx, control.Event{About: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, Warning: true, Reason: "BackupFailed", Message: err.Error()})
+			s.SetHealth(err)
+		} else if err == nil {
+			s.SetHealth(nil)
 		}
 		due = time.Now().Add(s.Interval)
 		if err != nil {

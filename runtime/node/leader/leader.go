@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/trial"
+	"warren.io/warren/runtime/webhook"
 )
 
 // Leader runs them whenever this manager is the leader.
@@ -102,7 +103,8 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	l.mu.Unlock()
 	all := registry.Leader{Node: m.Name, Liveness: heartbeats, Applied: applied, Members: &membership.Remover{Member: m.Member, Context: ctx},
 		DataKeys: &membership.DataKeys{Secrets: m.Secrets, Store: s, Kinds: v1.Kinds}, Keys: pki.Rotation{Ring: keyring},
-		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom}
+		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom,
+		Webhooks: webhook.Sender{}}
 	l.addDeployments(&all, engine.Store)
 	engine.Controllers = all.Controllers()
 	defer l.Metrics.Engines.Add(engine)()

@@ -1,0 +1,170 @@
+package notifications
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+const (
+	// maxIncidents bounds the status. Further failures are only counted, until there is room.
+	maxIncidents = 500
+	// relapseWithin is how long after its recovery the same failure counts as flapping.
+	relapseWithin = 2 * time.Hour
+	// maxHold limits how long something that flaps has to be healthy before its recovery is reported.
+	maxHold = time.Hour
+	// blipMemory is for how many delays a failure is remembered that was too short to report. If it comes back, it is reported.
+	blipMemory = 10
+)
+
+// report queues the failures and recoveries that are due, and returns when the next ones will be, or 0.
+func (r *run) report() time.Duration {
+	st, now, delay := r.status, r.tx.Now(), time.Duration(r.of.Spec.Delay)
+	st.Incidents = slices.DeleteFunc(st.Incidents, func(x v1.Incident) bool { return !r.wants(x.Topic) })
+	known := map[subject]v1.Incident{}
+	for _, x := range st.Incidents {
+		known[subject{x.Topic, x.About}] = x
+	}
+	found, c := r.findings(), r.Memory.of(r.of)
+	due := c.recoveries(known, found, now, delay)
+	maps.Copy(due, c.failures(known, found, now, delay))
+	if len(due) == 0 {
+		return 0
+	}
+	next := slices.MinFunc(slices.Collect(maps.Values(due)), time.Time.Compare)
+	if wait := max(next.Sub(now), r.untilNextMessage()); wait > 0 {
+		return wait
+	}
+	var alerts []v1.Alert
+	for _, s := range slices.SortedFunc(maps.Keys(due), compareSubjects) {
+		switch x, f := known[s], found[s]; {
+		case due[s].Sub(now) > delay: // what is due sooner comes along, so that an outage is one message
+		case f.failed():
+			known[s] = opened(x, f, c.failing[s].began.UTC())
+			alerts = append(alerts, alert(v1.AlertFailure, f, c.failing[s].began))
+		default:
+			x.Ended = now.UTC()
+			known[s] = x
+			alerts = append(alerts, alert(v1.AlertRecovery, r.recovery(s), c.well[s]))
+		}
+	}
+	st.Incidents = worthKeeping(known, now)
+	maps.DeleteFunc(found, func(_ subject, f finding) bool { return !f.failed() })
+	r.enqueue(alerts, len(found))
+	return 0 // the commit triggers the next run
+}
+
+// untilNextMessage keeps messages a delay apart.
+func (r *run) untilNextMessage() time.Duration {
+	last := r.status.LastSent
+	if q := r.status.Queue; len(q) > 0 {
+		last = q[len(q)-1].Time
+	}
+	if last.IsZero() || last.After(r.tx.Now()) { // by another clock
+		return 0
+	}
+	return time.Duration(r.of.Spec.Delay) - r.tx.Now().Sub(last)
+}
+
+func isOpen(x v1.Incident) bool { return x.Topic != "" && x.Ended.IsZero() }
+
+// failures returns when each failure is due that is not reported yet.
+func (c *clocks) failures(known map[subject]v1.Incident, found map[subject]finding, now time.Time, delay time.Duration) map[subject]time.Time {
+	isReported := func(s subject) bool {
+		x, f := known[s], found[s]
+		return isOpen(x) && (!f.failed() || f.revision == "" || f.revision == x.Revision)
+	}
+	for s, f := range c.failing {
+		switch {
+		case isReported(s) || !f.ended.IsZero() && now.Sub(f.ended) > blipMemory*delay:
+			delete(c.failing, s)
+		case f.ended.IsZero() && !found[s].failed():
+			c.failing[s] = failure{began: f.began, ended: now}
+		}
+	}
+	due, room := map[subject]time.Time{}, maxIncidents
+	for _, x := range known {
+		if isOpen(x) {
+			room--
+		}
+	}
+	for _, s := range slices.SortedFunc(maps.Keys(found), compareSubjects) {
+		if !found[s].failed() || isReported(s) || !isOpen(known[s]) && room <= 0 {
+			continue
+		}
+		if !isOpen(known[s]) {
+			room--
+		}
+		began := now
+		if f, ok := c.failing[s]; ok && !f.began.After(now) {
+			began = f.began
+		}
+		c.failing[s], due[s] = failure{began: began}, began.Add(delay)
+	}
+	return due
+}
+
+// recoveries returns when each recovery is due that is not reported yet.
+func (c *clocks) recoveries(known map[subject]v1.Incident, found map[subject]finding, now time.Time, delay time.Duration) map[subject]time.Time {
+	due, well := map[subject]time.Time{}, map[subject]time.Time{}
+	for s, x := range known {
+		if _, doubtful := found[s]; doubtful || !isOpen(x) {
+			continue
+		}
+		since, ok := c.well[s]
+		if !ok || since.After(now) {
+			since = now
+		}
+		well[s], due[s] = since, since.Add(hold(delay, x.Relapses))
+	}
+	c.well = well
+	return due
+}
+
+// hold returns how long a recovery has to last: four times as long with each relapse.
+func hold(delay time.Duration, relapses int) time.Duration {
+	for ; relapses > 0 && delay < maxHold; relapses-- {
+		delay = min(4*delay, maxHold)
+	}
+	return delay
+}
+
+// opened returns the incident of a failure. was is the previous one of its subject, if any.
+func opened(was v1.Incident, f finding, began time.Time) v1.Incident {
+	x := v1.Incident{Topic: f.topic, About: f.about, Reason: f.reason, Revision: f.revision, Began: began}
+	if !was.Ended.IsZero() && was.Revision == f.revision && began.Sub(was.Ended) < relapseWithin {
+		x.Relapses = was.Relapses + 1
+	}
+	return x
+}
+
+// worthKeeping returns the incidents that go on, and as many of those that could have a relapse as there is room for. Old ones are removed
+// with the next message and not by a timer, since an idle cluster writes nothing.
+func worthKeeping(known map[subject]v1.Incident, now time.Time) []v1.Incident {
+	var open, ended []v1.Incident
+	for _, s := range slices.SortedFunc(maps.Keys(known), compareSubjects) {
+		if x := known[s]; isOpen(x) {
+			open = append(open, x)
+		} else if now.Sub(x.Ended) < relapseWithin {
+			ended = append(ended, x)
+		}
+	}
+	return append(open, ended[:min(len(ended), max(maxIncidents-len(open), 0))]...)
+}
+
+// maxText limits the message of an alert. With the limits of incidents and of the queue, the status fits into the store.
+const maxText = 500
+
+func alert(is v1.AlertType, f finding, at time.Time) v1.Alert {
+	// One line, so that the subject of a commit cannot pose as another alert.
+	text := strings.Join(strings.FieldsFunc(f.message, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), " ")
+	if len(text) > maxText {
+		text = text[:maxText] + " ..."
+	}
+	return v1.Alert{Type: is, Time: at.UTC(), Topic: f.topic, About: f.about, Reason: f.reason, Message: strings.ToValidUTF8(text, ""),
+		Revision: f.revision}
+}

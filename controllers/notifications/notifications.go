@@ -1,0 +1,90 @@
+// Package notifications tells webhooks what has failed, and what has recovered.
+//
+// It compares the failures that the cluster has with those that it has reported, so a change of the leader loses none and repeats none.
+// The difference goes into a queue in the status, in the same commit that marks it as reported. Sending is slow work.
+package notifications
+
+import (
+	"context"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// Controller works on one Notification at a time.
+type Controller struct {
+	Sender Sender
+	Memory *Memory
+}
+
+// Contract implements control.Controller.
+func (Controller) Contract() control.Contract {
+	all := func(_, _ meta.Object) []string { return control.All }
+	return control.Contract{
+		Name: "notifications", Kind: "Notification", Runs: control.OnLeader,
+		Reads: []control.Input{
+			{Kind: "Notification"}, {Kind: "Secret", Items: all}, {Kind: "Cluster", Items: control.NoItems},
+			{Kind: "GitSource", Items: all}, {Kind: "Bundle", Items: all}, {Kind: "Set", Items: all},
+			{Kind: "Service", Items: ifChanged(ofService)}, {Kind: "Node", Items: ifChanged(ofNode)}, {Kind: "Volume", Items: ifChanged(ofVolume)},
+		},
+		Writes: []string{"Notification.status"},
+	}
+}
+
+// run is one reconcile.
+type run struct {
+	Controller
+	tx      *control.Tx
+	of      *v1.Notification
+	status  *v1.NotificationStatus // as it will be
+	cluster string                 // its ID
+}
+
+// Reconcile implements control.Controller.
+func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+	n, ok := control.Get[v1.Notification](tx, name)
+	if !ok {
+		c.Memory.forget(name)
+		return control.Result{}, nil
+	}
+	r := &run{Controller: c, tx: tx, of: n, status: meta.CloneOf(&n.Status)}
+	if cluster, ok := control.Get[v1.Cluster](tx, v1.ClusterName); ok {
+		r.cluster = cluster.Spec.ID
+	}
+	r.deliver()
+	after := r.report()
+	control.Modify(tx, n, func(n *v1.Notification) { n.Status = *r.status })
+	return control.Result{After: after}, nil
+}
+
+// Memory has the clocks of failures and recoveries that are not reported yet. Another leader starts them over, and reports later.
+type Memory struct{ byName map[string]*clocks }
+
+// clocks are those of one Notification.
+type clocks struct {
+	uid     int64
+	failing map[subject]failure
+	well    map[subject]time.Time // since when
+}
+
+// failure is one that is not reported yet.
+type failure struct {
+	began time.Time
+	ended time.Time // zero while it lasts
+}
+
+func (m *Memory) of(n *v1.Notification) *clocks {
+	if c := m.byName[n.Metadata.Name]; c != nil && c.uid == n.Metadata.UID {
+		return c
+	}
+	if m.byName == nil {
+		m.byName = map[string]*clocks{}
+	}
+	c := &clocks{uid: n.Metadata.UID, failing: map[subject]failure{}, well: map[subject]time.Time{}}
+	m.byName[n.Metadata.Name] = c
+	return c
+}
+
+func (m *Memory) forget(name string) { delete(m.byName, name) }

@@ -1,0 +1,41 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"warren.io/warren/controllers/notifications"
+)
+
+// Webhook is the simulated receiver of all Notifications.
+type Webhook struct {
+	// Err is the answer to each request, or nil if it accepts messages.
+	Err error
+	// Requests has the time of each request, and Received the accepted messages. One with a known ID is accepted and ignored.
+	Requests []time.Time
+	Received []notifications.Message
+}
+
+// sender implements notifications.Sender for a leader.
+type sender struct{ of *process }
+
+// Send implements notifications.Sender.
+func (s sender) Send(_ context.Context, _ notifications.Webhook, m notifications.Message) error {
+	w := s.of.w
+	hook := &w.Webhook
+	if hook.Requests = append(hook.Requests, w.now); hook.Err != nil {
+		return hook.Err
+	}
+	i := slices.IndexFunc(hook.Received, func(x notifications.Message) bool { return x.ID == m.ID })
+	if i < 0 {
+		hook.Received = append(hook.Received, m)
+	} else if !slices.Equal(hook.Received[i].Alerts, m.Alerts) {
+		w.fail("message %s was sent again with other alerts, which the receiver ignores", m.ID)
+	}
+	if w.chance(w.LostAnswers) {
+		return errors.New("the answer is lost")
+	}
+	return nil
+}

@@ -1,0 +1,70 @@
+package webhook
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/notifications"
+)
+
+// payload has the form that Standard Webhooks recommends.
+type payload struct {
+	Type      string    `json:"type"`
+	Timestamp time.Time `json:"timestamp"`
+	Data      data      `json:"data"`
+}
+
+type data struct {
+	Site         string     `json:"site"`
+	Cluster      string     `json:"cluster"`
+	Notification string     `json:"notification"`
+	Failing      int        `json:"failing"`
+	Dropped      int        `json:"dropped"`
+	Alerts       []v1.Alert `json:"alerts"`
+}
+
+// slackMessage is what an incoming webhook of Slack takes.
+type slackMessage struct {
+	Text        string `json:"text"`
+	Markdown    bool   `json:"mrkdwn"`
+	UnfurlLinks bool   `json:"unfurl_links"`
+	UnfurlMedia bool   `json:"unfurl_media"`
+}
+
+// encode returns the body of a request.
+func encode(format v1.NotificationFormat, m notifications.Message) (body []byte) {
+	if format == v1.FormatSlack {
+		body, _ = json.Marshal(slackMessage{Text: slackText.Replace(text(m))}) // cannot fail
+		return body
+	}
+	body, _ = json.Marshal(payload{Type: "warren.alerts", Timestamp: m.Time, Data: data{
+		Site: m.Site, Cluster: m.Cluster, Notification: m.Notification, Failing: m.Failing, Dropped: m.Dropped, Alerts: m.Alerts,
+	}})
+	return body
+}
+
+// slackText keeps text from becoming a link with another label, or a mention of everybody. Slack needs only the first three; Mattermost and
+// others that take its format also know mentions without brackets, which a word joiner breaks.
+var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u2060", "](", "]\u2060(")
+
+// text returns a message for people, with one line for each alert. These have their time, since a message may arrive days later.
+func text(m notifications.Message) string {
+	var b strings.Builder
+	switch m.Failing {
+	case 0:
+		fmt.Fprintf(&b, "%s: nothing is failing", m.Site)
+	default:
+		fmt.Fprintf(&b, "%s: %d failing", m.Site, m.Failing)
+	}
+	if m.Dropped > 0 {
+		fmt.Fprintf(&b, "\nalerts that were dropped because the queue was full: %d", m.Dropped)
+	}
+	words := map[v1.AlertType]string{v1.AlertFailure: "FAILED", v1.AlertRecovery: "recovered", v1.AlertTest: "test"}
+	for _, a := range m.Alerts {
+		fmt.Fprintf(&b, "\n%s %s/%s, %s: %s", words[a.Type], strings.ToLower(a.About.Kind), a.About.Name, a.Time.Format("Jan 2 15:04 MST"), a.Message)
+	}
+	return b.String()
+}
