@@ -1,0 +1,188 @@
+package sops
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"go.yaml.in/yaml/v3"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+// Decrypter decrypts the files of one load.
+type Decrypter struct {
+	keys func() (Keys, error) // nil if the files stay closed
+
+	mu     sync.Mutex
+	hidden map[string]hidden // by token
+	files  map[string][]byte // the plain text of each file, by its masked text
+}
+
+// hidden is what a token stands for.
+type hidden struct{ origin, plain string }
+
+// NewDecrypter returns a Decrypter that asks for the keys at the first encrypted file.
+func NewDecrypter(keys func() (Keys, error)) *Decrypter {
+	d := WithoutKeys()
+	d.keys = sync.OnceValues(keys)
+	return d
+}
+
+// WithoutKeys returns a Decrypter that leaves the tokens in the Secrets, and cannot check a MAC. Its objects show whether the files
+// are valid and what they need, and must not be applied.
+func WithoutKeys() *Decrypter {
+	return &Decrypter{hidden: map[string]hidden{}, files: map[string][]byte{}}
+}
+
+// A token is valid as a name and as base64, and no format needs quotes for it. It is made of the encrypted value, so it tells nothing.
+var tokenForm = meta.Pattern(`sops[0-9a-f]{28}`)
+
+func (s *sealed) token() string {
+	sum := sha256.Sum256([]byte(s.text))
+	return fmt.Sprintf("sops%x", sum[:14])
+}
+
+// Mask returns an encrypted file with tokens for its encrypted values, and any other file as it is. Errors do not name the file.
+func (d *Decrypter) Mask(name string, data []byte) ([]byte, error) {
+	f, err := parse(name, data)
+	if f == nil {
+		return data, err
+	}
+	var plain []byte
+	if d.keys == nil {
+		_, err = f.meta.recipients()
+	} else {
+		plain, err = f.decrypt(d.keys)
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.hide(name, f)
+	masked, err := f.encode()
+	if err == nil && d.keys != nil {
+		d.files[string(masked)] = plain
+	}
+	return masked, err
+}
+
+// decrypt returns the file as sops decrypt does.
+func (f *file) decrypt(keys func() (Keys, error)) ([]byte, error) {
+	key, err := f.open(keys)
+	if err != nil {
+		return nil, err
+	}
+	for _, doc := range f.docs {
+		liftComments(doc)
+	}
+	f.openComments(key)
+	for _, v := range f.values {
+		if v.sealed != nil {
+			v.set(v.sealed.kind, v.plain)
+		}
+	}
+	return f.encode()
+}
+
+// hide replaces the encrypted values of a file by tokens, and empties its comments.
+func (d *Decrypter) hide(name string, f *file) {
+	isManifest := make([]bool, len(f.docs))
+	for i, doc := range f.docs {
+		isManifest[i] = field(doc, "apiVersion") != nil && field(doc, "kind") != nil && f.format != formatDotenv
+		liftComments(doc)
+		eachComment(doc, nil, func(comment *string, _ []string) {
+			*comment = "#" + strings.Repeat("\n#", strings.Count(*comment, "\n"))
+		})
+	}
+	for _, v := range f.values {
+		switch {
+		case v.sealed == nil || v.sealed.kind == kindComment:
+		case !isManifest[v.doc] || !isIdentity(v.path):
+			h := hidden{origin: v.name() + " of " + name, plain: v.plain}
+			if f.format == formatDotenv {
+				h.plain = unquoteDotenv(v.plain)
+			} else if f.format == formatBinary {
+				h.origin = name
+			}
+			d.hidden[v.sealed.token()] = h
+			v.set("str", v.sealed.token())
+		case d.keys == nil: // what the document is cannot be known
+			f.docs[v.doc] = standIn(v.sealed.token())
+		}
+	}
+}
+
+// standIn returns the manifest of an empty Secret.
+func standIn(name string) *yaml.Node {
+	metadata := &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{text("name"), text(name)}}
+	return &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{text("apiVersion"), text(meta.APIVersion), text("kind"),
+		text(v1.SecretKind.Name), text("metadata"), metadata, text("spec"), {Kind: yaml.MappingNode}}}
+}
+
+// isIdentity reports whether a field of a manifest says which object it is. SOPS encrypts these, too, unless it is told otherwise.
+func isIdentity(path []string) bool {
+	if len(path) > 1 && path[0] == "metadata" {
+		return slices.Contains([]string{"name", "namespace", "labels"}, path[1])
+	}
+	return len(path) == 1 && slices.Contains([]string{"apiVersion", "kind", "type", "immutable"}, path[0])
+}
+
+// find returns what the first token in a text stands for.
+func (d *Decrypter) find(s string) (hidden, bool) {
+	for _, token := range tokenForm().FindAllString(s, -1) {
+		if h, ok := d.hidden[token]; ok {
+			return h, true
+		}
+	}
+	return d.findDecoded(s)
+}
+
+// findDecoded recognizes a token that a parser has taken for base64.
+func (d *Decrypter) findDecoded(s string) (hidden, bool) {
+	const size = 24
+	if len(s) != size {
+		return hidden{}, false
+	}
+	h, ok := d.hidden[base64.StdEncoding.EncodeToString([]byte(s))]
+	return h, ok
+}
+
+// Describe replaces the tokens in a message by where their values are from.
+func (d *Decrypter) Describe(message string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return tokenForm().ReplaceAllStringFunc(message, func(token string) string {
+		if h, ok := d.hidden[token]; ok {
+			return "<encrypted " + h.origin + ">"
+		}
+		return token
+	})
+}
+
+// Explain is Describe for an error, which may be nil.
+func (d *Decrypter) Explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	if text := d.Describe(err.Error()); text != err.Error() {
+		return explained{text + "\n" + hint, err}
+	}
+	return err
+}
+
+const hint = "try: an encrypted value can only be in a Secret or in env; leave others in the clear with --encrypted-regex of sops: " +
+	"warrenctl help secrets"
+
+type explained struct {
+	text string
+	err  error
+}
+
+func (e explained) Error() string { return e.text }
+func (e explained) Unwrap() error { return e.err }

@@ -1,0 +1,234 @@
+package sops
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+)
+
+// Reveal replaces the tokens in Secrets by their values. The variables of a service that have such values move to a Secret of its
+// own, which Reveal adds. A token anywhere else is an error.
+func (d *Decrypter) Reveal(docs []manifest.Document) ([]manifest.Document, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.hidden) == 0 {
+		return docs, nil
+	}
+	taken := map[meta.Key]bool{}
+	for _, doc := range docs {
+		taken[doc.Object.Key()] = true
+	}
+	var out []manifest.Document
+	var problems []error
+	for _, doc := range docs {
+		added, err := d.reveal(doc.Object)
+		if added != nil && taken[added.Key()] {
+			err = fmt.Errorf("its encrypted variables go to %s, which is in the manifests already; rename that", added.Key())
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s: %s: %w", place(doc), doc.Object.Key(), err))
+		} else if added != nil {
+			out = append(out, manifest.Document{Object: added, File: doc.File, Line: doc.Line})
+		}
+		out = append(out, doc)
+	}
+	if len(problems) > 0 {
+		return nil, fmt.Errorf("%w\n%s", errors.Join(problems...), hint)
+	}
+	return out, nil
+}
+
+func place(doc manifest.Document) string {
+	if doc.Line == 0 {
+		return doc.File
+	}
+	return fmt.Sprintf("%s:%d", doc.File, doc.Line)
+}
+
+func (d *Decrypter) reveal(o meta.Object) (added *v1.Secret, err error) {
+	rest := o
+	switch o := o.(type) {
+	case *v1.Secret:
+		err, rest = d.fill(&o.Spec), &v1.Secret{Metadata: o.Metadata}
+	case *v1.Service:
+		added, err = d.moveEnv(o)
+	}
+	if at, h, found := d.search(reflect.ValueOf(rest), ""); err == nil && found {
+		err = fmt.Errorf("%s would show the encrypted %s to all users, and store it in the clear", strings.TrimPrefix(at, "."), h.origin)
+	}
+	return added, err
+}
+
+// fill replaces the tokens in the values of a Secret.
+func (d *Decrypter) fill(s *v1.SecretSpec) error {
+	for _, key := range meta.SortedKeys(s.Data.Values) {
+		data, err := d.expand(string(s.Data.Values[key]))
+		if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
+		s.Data.Values[key] = []byte(data)
+	}
+	for _, key := range meta.SortedKeys(s.StringData.Values) {
+		data, err := d.expand(s.StringData.Values[key])
+		if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
+		delete(s.StringData.Values, key)
+		put(s, key, data)
+	}
+	return nil
+}
+
+// put adds a value to a Secret. JSON would damage one that is no text, unless it is in base64.
+func put(s *v1.SecretSpec, key, value string) {
+	if utf8.ValidString(value) {
+		if s.StringData.Values == nil {
+			s.StringData.Values = map[string]string{}
+		}
+		s.StringData.Values[key] = value
+		return
+	}
+	if s.Data.Values == nil {
+		s.Data.Values = v1.Values{}
+	}
+	s.Data.Values[key] = []byte(value)
+}
+
+// expand returns what a value stands for: a whole file, a value in base64, or a text with values in it.
+func (d *Decrypter) expand(s string) (string, error) {
+	if h, found := d.findInArchive([]byte(s)); found {
+		return "", fmt.Errorf("the encrypted %s is part of a directory; make a secret of that file by itself", h.origin)
+	}
+	if d.keys == nil {
+		return s, nil
+	}
+	if plain, ok := d.files[s]; ok {
+		return string(plain), nil
+	}
+	if h, ok := d.findDecoded(s); ok {
+		data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(h.plain), ""))
+		if err != nil {
+			return "", fmt.Errorf("the encrypted %s is not valid base64; text belongs in stringData", h.origin)
+		}
+		return string(data), nil
+	}
+	return tokenForm().ReplaceAllStringFunc(s, func(token string) string {
+		if h, ok := d.hidden[token]; ok {
+			return h.plain
+		}
+		return token
+	}), nil
+}
+
+// moveEnv makes the variables with encrypted values refer to a new Secret. It returns nil if there are none.
+func (d *Decrypter) moveEnv(s *v1.Service) (*v1.Secret, error) {
+	secret, moved := meta.New[v1.Secret](envSecretName(s.Metadata.Name)), map[string]bool{}
+	secret.Metadata.Labels = maps.Clone(s.Metadata.Labels)
+	envs := map[string]v1.Env{"": s.Spec.Env}
+	for _, c := range slices.Concat(s.Spec.InitContainers, s.Spec.Sidecars) {
+		envs[c.Name+"."] = c.Env
+	}
+	for _, prefix := range meta.SortedKeys(envs) {
+		for i, v := range envs[prefix] {
+			h, found := d.find(v.Value)
+			if !found {
+				continue
+			}
+			if strings.Contains(v.Value, "$(") || strings.Contains(v.Value, "$$") {
+				if s.Spec.ExpandEnv || prefix != "" { // which is not done in the values of Secrets
+					return nil, fmt.Errorf("variable %s has both $ and the encrypted %s; give that a variable of its own", v.Name, h.origin)
+				}
+			}
+			value, err := d.expand(v.Value)
+			if err != nil {
+				return nil, err
+			}
+			key := prefix + v.Name
+			for moved[key] {
+				key += "_"
+			}
+			put(&secret.Spec, key, value)
+			moved[key], envs[prefix][i] = true, v1.EnvVar{Name: v.Name, Secret: secret.Metadata.Name, Key: key}
+		}
+	}
+	if len(moved) == 0 {
+		return nil, nil
+	}
+	return secret, nil
+}
+
+func envSecretName(service string) string {
+	const suffix = ".sops"
+	if len(service+suffix) > meta.MaxName {
+		sum := sha256.Sum256([]byte(service))
+		service = fmt.Sprintf("%s%x", service[:meta.MaxName-len(suffix)-8], sum[:4])
+	}
+	return service + suffix
+}
+
+// search returns the first field below a value that has a token.
+func (d *Decrypter) search(v reflect.Value, at string) (where string, h hidden, found bool) {
+	try := func(child reflect.Value, step string) {
+		if !found {
+			where, h, found = d.search(child, at+step)
+		}
+	}
+	switch v.Kind() {
+	case reflect.String:
+		h, found = d.find(v.String())
+		return at, h, found
+	case reflect.Pointer, reflect.Interface:
+		try(v.Elem(), "")
+	case reflect.Struct:
+		for i := range v.NumField() {
+			name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
+			try(v.Field(i), strings.TrimSuffix("."+name, "."))
+		}
+	case reflect.Map:
+		keys := v.MapKeys() // sorted, since a message that changes would be written to the status again and again
+		slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
+		for _, key := range keys {
+			try(key, "")
+			try(v.MapIndex(key), "."+key.String())
+		}
+	case reflect.Slice:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			if h, found = d.find(string(v.Bytes())); !found {
+				h, found = d.findInArchive(v.Bytes())
+			}
+			return at, h, found
+		}
+		for i := range v.Len() {
+			try(v.Index(i), fmt.Sprintf("[%d]", i))
+		}
+	default:
+	}
+	return where, h, found
+}
+
+// findInArchive looks into the archive that is made of a mounted directory.
+func (d *Decrypter) findInArchive(data []byte) (hidden, bool) {
+	const most = 64 << 20 // more than a task can mount
+	if !bytes.HasPrefix(data, []byte{0x1f, 0x8b}) {
+		return hidden{}, false
+	}
+	r, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return hidden{}, false
+	}
+	content, _ := io.ReadAll(io.LimitReader(r, most)) // a damaged one is not of our making
+	return d.find(string(content))
+}
