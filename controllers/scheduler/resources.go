@@ -25,9 +25,9 @@ func newPorts() *ports { return &ports{map[string][]port{}, map[port][]string{}}
 func (p *ports) set(name string, svc *v1.Service) bool {
 	var now []port
 	if svc != nil {
-		for _, x := range svc.Spec.Ports {
-			if x.Publish == v1.PublishHost {
-				now = append(now, port{x.Protocol, x.HostPort})
+		for _, x := range svc.Spec.Published() {
+			for i := 0; x.Publish == v1.PublishHost && x.HostPort != 0 && i < x.Count; i++ {
+				now = append(now, port{x.Protocol, x.HostPort + i})
 			}
 		}
 	}

@@ -61,7 +61,7 @@ func serviceChanged(old, new meta.Object) []string {
 	}
 	if new != nil {
 		a, b := &old.(*v1.Service).Spec, &new.(*v1.Service).Spec
-		if slices.Equal(a.Ports, b.Ports) && a.Placement.Equal(b.Placement) {
+		if slices.Equal(a.Ports, b.Ports) && slices.Equal(a.NodePorts, b.NodePorts) && a.Placement.Equal(b.Placement) {
 			return nil
 		}
 	}

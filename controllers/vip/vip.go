@@ -2,10 +2,13 @@
 package vip
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -34,7 +37,8 @@ func (Controller) Contract() control.Contract {
 
 // serviceChanged ignores changes of the status, except for the template that gets connections.
 func serviceChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && old.Meta().Generation == new.Meta().Generation && servingTemplate(old.(*v1.Service)) == servingTemplate(new.(*v1.Service)) {
+	if old != nil && new != nil && old.Meta().Generation == new.Meta().Generation && servingTemplate(old.(*v1.Service)) == servingTemplate(new.(*v1.Service)) &&
+		v1.HasAllPorts(old.(*v1.Service)) == v1.HasAllPorts(new.(*v1.Service)) {
 		return nil
 	}
 	if new == nil {
@@ -61,7 +65,7 @@ func taskChanged(old, new meta.Object) []string {
 func nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Node).Status, new.(*v1.Node).Status
-		if a.State == b.State && a.Subnet == b.Subnet {
+		if a.State == b.State && a.Subnet == b.Subnet && v1.IsOldManager(old.(*v1.Node)) == v1.IsOldManager(new.(*v1.Node)) {
 			return nil
 		}
 	}
@@ -90,18 +94,21 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if there {
 		had = vip.Spec
 	}
-	want := decide(svc, running(tx, svc))
-	want.Turn = had.Turn
-	if wantsAddress(svc) {
-		if want.Address = had.Address; want.Address == "" {
-			var err error
-			if want.Address, err = freeAddress(tx, svc); err != nil {
-				return control.Result{}, err
-			}
-		}
+	tasks := running(tx, svc)
+	want := decide(svc, tasks)
+	want.Turn, want.NodePorts = had.Turn, openPorts(tx, svc, had.NodePorts)
+	if err := assignAddress(tx, svc, &had, &want); err != nil {
+		return control.Result{}, err
+	}
+	if want.AllPortsAddress != "" && len(want.Backends) == 0 {
+		want.Unready = unready(tasks)
+	}
+	var retry time.Duration
+	if lacksPort(&want) {
+		retry = exhaustedRetry
 	}
 	if there && reflect.DeepEqual(want, had) {
-		return control.Result{After: c.release(tx, vip)}, nil
+		return control.Result{After: cmp.Or(c.release(tx, vip), retry)}, nil
 	}
 	want.Turn = int64(tx.Revision()) // it grows, since each commit is based on a snapshot with the previous one
 	if there {
@@ -111,7 +118,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	vip = meta.New[v1.VIP](name)
 	vip.Metadata.Owner, vip.Spec = meta.OwnerOf(svc), want
 	tx.Create(vip)
-	return control.Result{}, nil
+	return control.Result{After: retry}, nil
 }
 
 func wantsAddress(s *v1.Service) bool { return len(s.Spec.Ports) > 0 && s.Spec.VIP != v1.VIPNone }
@@ -148,7 +155,10 @@ func runs(t *v1.Task) bool { return t.Status.Phase == v1.TaskRunning && t.Status
 // decide selects the ready tasks on nodes that are Ready, or else those on nodes that are Suspect.
 func decide(svc *v1.Service, tasks []placed) v1.VIPSpec {
 	spec := *meta.CloneOf(&svc.Spec)
-	want := v1.VIPSpec{Ports: spec.Ports, Affinity: spec.Affinity, Networks: spec.Networks, Aliases: spec.Aliases}
+	want := v1.VIPSpec{Ports: spec.Ports, Affinity: spec.Affinity, Networks: spec.Networks, Aliases: spec.Aliases, TaskAliases: spec.TaskAliases}
+	if spec.HostnameOrdinal {
+		want.HostnamePrefix = strings.ToLower(spec.Hostname)
+	}
 	serve := servingTasks(svc, tasks)
 	for _, state := range []v1.NodeState{v1.NodeReady, v1.NodeSuspect} {
 		if want.Backends = backends(serve, state); len(want.Backends) > 0 {

@@ -94,7 +94,7 @@ type State struct {
 func (c Controller) change(tx *control.Tx, now localView) (set func(context.Context, host.Services) error, turn int64) {
 	var some []host.Service
 	add := func(v *v1.VIP) {
-		some = append(some, host.Service{Name: v.Metadata.Name, VIPSpec: v.Spec})
+		some = append(some, serviceOf(v))
 		some[len(some)-1].Backends = available(v.Spec.Backends, now.unavailable)
 		turn = max(turn, v.Spec.Turn)
 	}
@@ -117,6 +117,19 @@ func (c Controller) change(tx *control.Tx, now localView) (set func(context.Cont
 		}
 	}
 	return func(ctx context.Context, h host.Services) error { return h.UpdateServices(ctx, some, gone) }, turn
+}
+
+// serviceOf returns a service as the hosts see it: its virtual IP is in Address, also if that is only there for all ports. Such an
+// address leads each port to the same one of the tasks.
+func serviceOf(v *v1.VIP) host.Service {
+	s := host.Service{Name: v.Metadata.Name, VIPSpec: v.Spec}
+	if s.Address == "" && s.AllPortsAddress != "" {
+		s.Address, s.Ports = s.AllPortsAddress, slices.Clone(s.Ports)
+		for i := range s.Ports {
+			s.Ports[i].Port = s.Ports[i].TargetPort
+		}
+	}
+	return s
 }
 
 // down returns the subnets of nodes that are down.

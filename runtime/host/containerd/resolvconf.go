@@ -40,14 +40,20 @@ type resolvConfs struct {
 // dnsSettingsFile is the file beside a task's own resolv.conf with its DNS settings. It can be found without knowing the task.
 const dnsSettingsFile = "dns.json"
 
-// writeResolvConf gives a task with DNS settings a resolv.conf of its own.
+// writeResolvConf makes a task known to the node's DNS server, and gives one with DNS settings a resolv.conf of its own.
 func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) error {
 	d := t.Template.DNS
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	if network.Address.IsValid() && !t.Template.HostNetwork && t.Template.NetworkOf == "" { // the address is its own
+		client := host.DNSClient{Service: t.Service, Forwarders: d.Forwarders}
+		if err := client.Write(filepath.Dir(r.paths.tasks), network.Address.Addr()); err != nil {
+			return err
+		}
+	}
 	if len(d.Nameservers)+len(d.Searches)+len(d.Options) == 0 {
 		return nil
 	}
-	r.writing.Lock()
-	defer r.writing.Unlock()
 	dir := r.paths.taskFiles(t.Name)
 	settings, err := json.Marshal(d)
 	if err == nil {

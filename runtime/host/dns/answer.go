@@ -14,7 +14,7 @@ const ttl = 5
 
 // answer returns the reply to a question about services, or nil if it should be forwarded. With yield, a reply from upstream takes precedence if it
 // has records.
-func (t *table) answer(r *dns.Msg) (m *dns.Msg, yield bool) {
+func (t *table) answer(r *dns.Msg, from client) (m *dns.Msg, yield bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	q := r.Question[0]
@@ -33,7 +33,7 @@ func (t *table) answer(r *dns.Msg) (m *dns.Msg, yield bool) {
 	if known == missing {
 		m.Rcode = dns.RcodeNameError
 	} else if found.service != nil {
-		found.addRecords(m, q)
+		found.addRecords(m, q, from)
 	}
 	if len(m.Answer) == 0 {
 		m.Ns = []dns.RR{soaRecord(found.zone)}
@@ -54,10 +54,10 @@ func reply(r *dns.Msg) *dns.Msg {
 }
 
 // addRecords adds the records of the requested type. A name without such records exists all the same.
-func (g *target) addRecords(m *dns.Msg, q dns.Question) {
+func (g *target) addRecords(m *dns.Msg, q dns.Question, from client) {
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeANY:
-		for _, addr := range g.addresses() {
+		for _, addr := range g.addresses(from) {
 			m.Answer = append(m.Answer, aRecord(q.Name, addr))
 		}
 	case dns.TypeSRV:
@@ -66,7 +66,12 @@ func (g *target) addRecords(m *dns.Msg, q dns.Question) {
 }
 
 // addresses returns the addresses in random order, to spread the load of those who take the first.
-func (g *target) addresses() []netip.Addr {
+//
+// A task of a service with all ports gets its own address, as in Docker: programs listen at their own name, and check their health by it.
+func (g *target) addresses(from client) []netip.Addr {
+	if !g.perTask && g.service.allPorts && from.task().Service == g.service.name {
+		return []netip.Addr{from.addr}
+	}
 	if !g.perTask {
 		return []netip.Addr{g.service.vip}
 	}

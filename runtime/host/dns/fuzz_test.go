@@ -22,7 +22,7 @@ func FuzzAnswer(f *testing.F) {
 		if r.Unpack(raw) != nil || len(r.Question) != 1 {
 			return // the library answers those
 		}
-		m, _ := table.answer(r)
+		m, _ := table.answer(r, machine)
 		if m == nil {
 			m = failure(r, dns.RcodeServerFailure)
 		}

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"time"
 
@@ -30,6 +31,7 @@ type Server struct {
 
 	names    zoneReader
 	forward  forwarder
+	custom   forwarders
 	counters counters
 }
 
@@ -66,14 +68,15 @@ func (s *Server) Serve(ctx context.Context) error {
 // ServeDNS implements dns.Handler.
 func (s *Server) ServeDNS(w dns.ResponseWriter, r *dns.Msg) {
 	network := w.RemoteAddr().Network()
-	m := s.answer(r, network)
+	from, _ := netip.ParseAddrPort(w.RemoteAddr().String())
+	m := s.answer(r, network, s.clientAt(from.Addr().Unmap()))
 	truncate(m, r, network)
 	if err := w.WriteMsg(m); err != nil && !errors.Is(err, net.ErrClosed) {
 		s.Log.V(1).Info("cannot send an answer", "to", w.RemoteAddr().String(), "cause", err.Error())
 	}
 }
 
-func (s *Server) answer(r *dns.Msg, network string) *dns.Msg {
+func (s *Server) answer(r *dns.Msg, network string, from client) *dns.Msg {
 	if code := checkEDNS(r); code != dns.RcodeSuccess {
 		return failure(r, code)
 	}
@@ -85,17 +88,17 @@ func (s *Server) answer(r *dns.Msg, network string) *dns.Msg {
 		return failure(r, dns.RcodeRefused)
 	}
 	t := s.names.current()
-	if t == nil && dns.IsSubDomain(zone, q.Name) {
+	if t == nil && (dns.IsSubDomain(zone, q.Name) || dns.IsSubDomain(clusterDomain, q.Name)) {
 		s.counters.failed.Add(1) // after a reboot: the services are not known yet
 		return failure(r, dns.RcodeServerFailure)
 	}
 	var own *dns.Msg
 	var yield bool
 	if t != nil {
-		own, yield = t.answer(r)
+		own, yield = t.answer(r, from)
 	}
 	if own == nil || yield {
-		m, cached := s.forward.resolve(r, network)
+		m, cached := s.forwarderOf(from).resolve(r, network)
 		if own == nil || m != nil && m.Rcode == dns.RcodeSuccess {
 			return s.forwarded(r, m, cached)
 		}

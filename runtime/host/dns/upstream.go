@@ -13,7 +13,7 @@ import (
 // upstream has the servers in the host's resolv.conf, which is checked for changes at each question. Unlike tasks, the host can also reach servers on
 // its own loopback.
 type upstream struct {
-	path string
+	path string     // "" if servers are given
 	self netip.Addr // our own address, which must not be asked
 	port uint16     // 53, except in tests
 
@@ -30,7 +30,7 @@ func (u *upstream) current() (servers []netip.AddrPort, changed bool) {
 	info, _ := os.Stat(u.path)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if !u.read || !sameFile(u.from, info) {
+	if u.path != "" && (!u.read || !sameFile(u.from, info)) {
 		raw, _ := os.ReadFile(u.path) // without it there are no servers, and the question fails
 		changed = u.read
 		u.servers, u.from, u.read, u.preferred, u.silent = parseServers(raw, u.self, u.port), info, true, 0, false

@@ -31,13 +31,16 @@ type service struct {
 	vip   netip.Addr // invalid if it has none
 	ports []v1.ServicePort
 	tasks []task // that are ready
-	// aliases are more names of the service.
-	aliases []string
+	// aliases are more names of the service. taskAliases are those of them that stand for its tasks.
+	aliases, taskAliases []string
+	allPorts             bool   // its own tasks get their own address instead of the virtual IP
+	hostname             string // with which the host names of its tasks begin, if they are numbered
 }
 
 // task is a ready task.
 type task struct {
 	name string // within its service: web-3, or its full name in a service without slots
+	slot string // the same, unless name is its numbered host name
 	full string // its full name
 	addr netip.Addr
 }
@@ -89,11 +92,19 @@ func (t *table) remove(name string) {
 }
 
 func newService(h host.Service) *service {
-	s := &service{name: h.Name, ports: h.Ports, aliases: h.Aliases}
+	s := &service{name: h.Name, ports: h.Ports, aliases: slices.Concat(h.Aliases, h.TaskAliases), taskAliases: h.TaskAliases,
+		allPorts: h.AllPortsAddress != "", hostname: h.HostnamePrefix}
 	s.vip, _ = netip.ParseAddr(h.Address)
 	for _, b := range h.Backends {
 		if a, err := netip.ParseAddr(b.Address); err == nil {
-			s.tasks = append(s.tasks, task{name: slotName(h.Name, b), full: b.Task, addr: a})
+			k := task{name: slotName(h.Name, b), slot: slotName(h.Name, b), full: b.Task, addr: a}
+			if s.hostname != "" && b.Slot > 0 {
+				k.name = s.hostname + "-" + strconv.Itoa(b.Slot-1)
+			}
+			if s.hostname == s.name { // web-1 cannot be both the first and the second replica
+				k.slot = k.name
+			}
+			s.tasks = append(s.tasks, k)
 		}
 	}
 	return s
@@ -114,12 +125,15 @@ func (t *table) find(name string) (found target, known nameStatus) {
 	if name == zone {
 		return target{zone: zone}, exists
 	}
+	if found, ok := t.findInCluster(name); ok {
+		return found, exists
+	}
 	short, inZone := strings.CutSuffix(name, "."+zone)
 	short = strings.TrimSuffix(short, ".")
 	for end := len(short); end > 0; { // names of services and tasks may contain dots
 		end = strings.LastIndexByte(short[:end], '.')
 		s := t.services[short[end+1:]]
-		if s == nil || !found.parsePrefix(s, short[:max(end, 0)]) {
+		if s == nil || !found.parse(s, short, short[:max(end, 0)]) {
 			continue
 		}
 		if found.zone = zone; inZone {
@@ -131,11 +145,7 @@ func (t *table) find(name string) (found target, known nameStatus) {
 		}
 		return found, exists
 	}
-	s, before := t.projectService(short)
-	if s == nil {
-		s, before = t.aliased(short), ""
-	}
-	if s != nil && found.parsePrefix(s, before) {
+	if t.findByOtherName(short, &found) {
 		if found.zone = zone; inZone {
 			return found, exists
 		}
@@ -146,6 +156,19 @@ func (t *table) find(name string) (found target, known nameStatus) {
 		return target{zone: zone}, missing
 	}
 	return target{}, notOurs
+}
+
+// findByOtherName looks up a name that ends with a project's name for a service, or with an alias.
+func (t *table) findByOtherName(name string, found *target) bool {
+	if s, before := t.projectService(name); s != nil && found.parse(s, name, before) {
+		return true
+	}
+	for rest, more := name, true; more; _, rest, more = strings.Cut(rest, ".") {
+		if s := t.aliased(rest); s != nil && found.parse(s, name, strings.TrimSuffix(name[:len(name)-len(rest)], ".")) {
+			return true
+		}
+	}
+	return strings.HasSuffix(name, "."+defaultNamespace) && t.findInNamespace(name, found)
 }
 
 // projectService finds a service of a project, which has a domain of its own: db.shop is the service shop-db. Names in Compose files may contain '_'.
@@ -169,6 +192,11 @@ func (t *table) aliased(name string) *service {
 			}
 		}
 	}
+	return t.firstAliased(name)
+}
+
+// firstAliased returns the first service by name that has an alias, or nil.
+func (t *table) firstAliased(name string) *service {
 	if all := t.aliases[name]; len(all) > 0 {
 		return t.services[all[0]]
 	}
@@ -195,9 +223,16 @@ type target struct {
 	ambiguous bool             // may be the name of a task, but none is ready: home-server.home, if there is a service home
 }
 
-// parsePrefix parses what precedes the name of a service: [_PORT.][_PROTOCOL.][tasks|SLOT|TASK]. It reports whether such a name exists.
-func (g *target) parsePrefix(s *service, before string) bool {
-	*g = target{service: s, tasks: s.tasks, ports: s.ports, perTask: !s.vip.IsValid()}
+// isTaskAlias reports whether a name of the service, with or without its project, stands for its tasks.
+func (s *service) isTaskAlias(name string) bool {
+	inProject := name[:max(strings.LastIndexByte(name, '.'), 0)]
+	return slices.Contains(s.taskAliases, name) || slices.Contains(s.taskAliases, inProject)
+}
+
+// parse parses what precedes the service in a name: [_PORT.][_PROTOCOL.][tasks|SLOT|TASK]. It reports whether such a name exists.
+func (g *target) parse(s *service, name, before string) bool {
+	*g = target{service: s, tasks: s.tasks, ports: s.ports}
+	g.perTask = !s.vip.IsValid() || s.isTaskAlias(strings.TrimPrefix(name[len(before):], "."))
 	var ports []string
 	for strings.HasPrefix(before, "_") {
 		var label string
@@ -215,11 +250,14 @@ func (g *target) selectTasks(name string) bool {
 	}
 	g.tasks = nil
 	for _, k := range g.service.tasks {
-		if k.name == name || k.full == name {
+		if k.name == name || k.slot == name || k.full == name {
 			g.tasks = []task{k}
 		}
 	}
 	number, begins := strings.CutPrefix(name, g.service.name+"-")
+	if !begins && g.service.hostname != "" {
+		number, begins = strings.CutPrefix(name, g.service.hostname+"-")
+	}
 	g.ambiguous = g.tasks == nil && strings.Trim(number, "-0123456789") != ""
 	return g.tasks != nil || begins
 }

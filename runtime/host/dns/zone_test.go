@@ -42,6 +42,9 @@ var someServices = []host.Service{
 
 var someNetworks = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16"), netip.MustParsePrefix("10.1.0.0/16")}
 
+// machine is a client that is no task.
+var machine = client{task: func() host.DNSClient { return host.DNSClient{} }}
+
 func ask(name, kind string) *dns.Msg {
 	return new(dns.Msg).SetQuestion(dns.Fqdn(name), dns.StringToType[kind])
 }
@@ -80,7 +83,7 @@ func TestAnswers(t *testing.T) {
 	for line := range strings.Lines(string(questions)) {
 		got.WriteString(line)
 		if name, kind, ok := strings.Cut(strings.TrimSpace(line), " "); ok && name != "#" {
-			got.WriteString(render(table.answer(ask(name, kind))))
+			got.WriteString(render(table.answer(ask(name, kind), machine)))
 		}
 	}
 	if *update {

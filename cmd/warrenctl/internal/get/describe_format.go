@@ -158,23 +158,29 @@ func serviceVIPLines(service string, related []meta.Object) [][2]string {
 }
 
 func vipLines(v *v1.VIPSpec) [][2]string {
-	if len(v.Ports) == 0 {
+	if len(v.Ports)+len(v.NodePorts) == 0 && v.AllPortsAddress == "" {
 		return nil
 	}
-	address, leads := v.Address, formatBackends(v.Backends)
+	address, leads := v.VirtualIP(), formatBackends(v.Backends)
 	if address == "" {
 		address = "none; clients choose a task"
+	}
+	if len(v.Unready) > 0 {
+		leads = formatBackends(v.Unready) + "; none is ready"
 	}
 	if v.Affinity == v1.AffinityClientIP {
 		leads += "; each client stays with the same one"
 	}
-	return [][2]string{{"address", address}, {"ports", formatPorts(v.Ports)}, {"back-ends", leads}}
+	return [][2]string{{"address", address}, {"ports", formatPorts(v)}, {"back-ends", leads}}
 }
 
 // formatPorts lists the ports and their targets: 80 to 8080 (8000 on every node).
-func formatPorts(ports []v1.ServicePort) string {
+func formatPorts(v *v1.VIPSpec) string {
 	var out []string
-	for _, p := range ports {
+	if v.AllPortsAddress != "" {
+		out = append(out, "all")
+	}
+	for _, p := range v.Ports {
 		text := strconv.Itoa(p.Port)
 		if p.Protocol != v1.TCP {
 			text += "/" + string(p.Protocol)
@@ -189,6 +195,18 @@ func formatPorts(ports []v1.ServicePort) string {
 			text += fmt.Sprintf(" (%d on every node)", p.HostPort)
 		}
 		out = append(out, text)
+	}
+	for _, n := range v.NodePorts {
+		where := n.String() + " on every node"
+		switch {
+		case n.HostPort == 0:
+			where = fmt.Sprintf("not published: no free port from %d to %d", v1.FirstChosenPort, v1.LastChosenPort)
+		case n.Publish == v1.PublishHost:
+			where = n.String() + " on nodes that run a task"
+		case n.HostIP != "":
+			where = n.String() + " on nodes with that address"
+		}
+		out = append(out, fmt.Sprintf("%s (%s)", v1.FormatPortRange(n.TargetPort, n.Count), where))
 	}
 	return strings.Join(out, ", ")
 }

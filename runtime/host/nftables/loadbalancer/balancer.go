@@ -149,7 +149,7 @@ func (b *Balancer) replace() error {
 	}
 	b.installed, b.stats = map[frontend]pool{}, Stats{}
 	b.record(nil, want, start)
-	b.dropStaleFlows(findStaleFlows(was, want))
+	b.dropStaleFlows(findStaleFlows(was, want, b.networks.Services))
 	return nil
 }
 
@@ -174,7 +174,7 @@ func (b *Balancer) change(touched map[frontend]bool) error {
 		return err
 	}
 	b.record(was, is, start)
-	b.dropStaleFlows(findStaleFlows(was, is))
+	b.dropStaleFlows(findStaleFlows(was, is, b.networks.Services))
 	return nil
 }
 

@@ -18,7 +18,7 @@ type staleFlows struct {
 }
 
 // findStaleFlows returns the UDP flows that a change concerns.
-func findStaleFlows(was, is map[frontend]pool) staleFlows {
+func findStaleFlows(was, is map[frontend]pool, vips netip.Prefix) staleFlows {
 	out := staleFlows{map[backend]bool{}, map[uint16]bool{}}
 	eachUDP(was, func(f frontend, w pool) {
 		for _, t := range w.backends {
@@ -29,7 +29,7 @@ func findStaleFlows(was, is map[frontend]pool) staleFlows {
 		for _, t := range w.backends {
 			delete(out.removedBackends, t)
 		}
-		if _, had := was[f]; !had && f.address == [4]byte{} {
+		if _, had := was[f]; !had && f.port != 0 && !vips.Contains(netip.AddrFrom4(f.address)) {
 			out.newPorts[f.port] = true
 		}
 	})
@@ -38,7 +38,7 @@ func findStaleFlows(was, is map[frontend]pool) staleFlows {
 
 func eachUDP(ways map[frontend]pool, do func(frontend, pool)) {
 	for f, w := range ways {
-		if f.protocol == unix.IPPROTO_UDP {
+		if f.protocol == unix.IPPROTO_UDP || f.protocol == anyProtocol {
 			do(f, w)
 		}
 	}
@@ -90,5 +90,5 @@ func (f staleFlows) MatchConntrackFlow(c *netlink.ConntrackFlow) bool {
 	if from.Equal(c.Forward.DstIP) { // it was not redirected
 		return f.newPorts[c.Forward.DstPort]
 	}
-	return f.removedBackends[backend{[4]byte(from), c.Reverse.SrcPort}]
+	return f.removedBackends[backend{[4]byte(from), c.Reverse.SrcPort}] || f.removedBackends[backend{address: [4]byte(from)}]
 }

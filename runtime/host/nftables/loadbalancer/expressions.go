@@ -15,6 +15,8 @@ import (
 const (
 	reg0, reg1, reg2, reg3 = unix.NFT_REG32_00, unix.NFT_REG32_01, unix.NFT_REG32_02, unix.NFT_REG32_03
 
+	keepPort = 0 // instead of a register
+
 	fromAddress, toAddress = nft.Source, nft.Destination
 
 	equal, notEqual = expr.CmpOpEq, expr.CmpOpNeq
@@ -28,6 +30,20 @@ var join = slices.Concat[[]expr.Any]
 // port loads the destination port.
 func port(register uint32) expr.Any {
 	return &expr.Payload{DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}
+}
+
+// sourcePort loads the source port.
+func sourcePort(register uint32) expr.Any {
+	return &expr.Payload{DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}
+}
+
+// onePort loads the frontend of a packet at an address, and allPorts that for all ports of its destination.
+func onePort(address expr.Any) []expr.Any {
+	return []expr.Any{address, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg1}, port(reg2)}
+}
+
+func allPorts() []expr.Any {
+	return []expr.Any{nft.Address(toAddress, reg0), immediate(reg1, anyProtocol), immediate(reg2, 0)}
 }
 
 func immediate(register, value uint32) expr.Any {
@@ -44,16 +60,21 @@ func hashSlot(below uint32) expr.Any {
 }
 
 // dnatToSlot looks the slot up and redirects the connection to its backend. If there is no element, the next rule is tried.
-func dnatToSlot() []expr.Any {
+// The port is taken from a register, or with keepPort left as it is.
+func dnatToSlot(portRegister uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Lookup{SourceRegister: reg0, DestRegister: reg0, IsDestRegSet: true, SetName: slotMap.Name},
-		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: reg0, RegProtoMin: reg1},
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: reg0, RegProtoMin: portRegister},
 	}
 }
 
 // inSet matches if a set has the frontend in the registers.
 func inSet(set *nftables.Set) []expr.Any {
 	return []expr.Any{&expr.Lookup{SourceRegister: reg0, SetName: set.Name}}
+}
+
+func notInSet(set *nftables.Set) []expr.Any {
+	return []expr.Any{&expr.Lookup{SourceRegister: reg0, SetName: set.Name, Invert: true}}
 }
 
 // isKnownVIP matches a ping to an existing virtual IP.

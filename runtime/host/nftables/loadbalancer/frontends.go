@@ -10,15 +10,19 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// frontend is where connections arrive: at a virtual IP or, if address is zero, at any address of this machine. Port 0 is for pings of a virtual IP,
-// which this machine answers itself while there are tasks.
+// frontend is where connections arrive: at a virtual IP, at an address of this machine or, if address is zero, at any of those. Port 0 is
+// for pings of a virtual IP, which this machine answers itself while there are tasks, and with anyProtocol for all ports that have no
+// frontend of their own.
 type frontend struct {
 	address  [4]byte
 	protocol byte
 	port     uint16
 }
 
-// backend is the address of a task.
+// anyProtocol is the protocol of the frontend for all ports. It alone exists without backends, too.
+const anyProtocol = 0
+
+// backend is the address of a task. Port 0 leaves the port of a connection as it is.
 type backend struct {
 	address [4]byte
 	port    uint16
@@ -27,50 +31,90 @@ type backend struct {
 // pool has the backends of a frontend.
 type pool struct {
 	sticky   bool // selected by the client's address
+	direct   bool // the backends see the addresses of clients on this node, too
 	backends []backend
 }
 
-func (w pool) equal(o pool) bool { return w.sticky == o.sticky && slices.Equal(w.backends, o.backends) }
+func (w pool) equal(o pool) bool {
+	return w.sticky == o.sticky && w.direct == o.direct && slices.Equal(w.backends, o.backends)
+}
+
+// maxBalancedRange is the longest range of ports whose connections are balanced. A longer one leads to a single task, since each port
+// would take a table of slots, and protocols that use such ranges need all ports at the same task.
+const maxBalancedRange = 64
 
 // poolsOf returns the pools of all frontends of a service.
 func (b *Balancer) poolsOf(s host.Service) map[frontend]pool {
-	out := map[frontend]pool{}
-	vip, _ := netip.ParseAddr(s.Address)
-	var everywhere, here [][4]byte
-	for _, t := range s.Backends {
-		a, err := netip.ParseAddr(t.Address)
-		if err != nil || !a.Is4() {
-			continue
-		}
-		everywhere = append(everywhere, a.As4())
-		if t.Node == b.Node {
-			here = append(here, a.As4())
+	out, sticky := map[frontend]pool{}, s.Affinity == v1.AffinityClientIP
+	add := func(f frontend, tasks [][4]byte, port int) {
+		if _, taken := out[f]; !taken && len(tasks) > 0 {
+			out[f] = pool{sticky: sticky, backends: backendsOf(tasks, port)}
 		}
 	}
-	if vip.Is4() && len(everywhere) > 0 {
-		out[frontend{vip.As4(), unix.IPPROTO_ICMP, 0}] = pool{backends: []backend{{address: vip.As4()}}}
+	ready := addressesOf(s.Backends, "")
+	if vip, _ := netip.ParseAddr(s.Address); vip.Is4() {
+		tasks := ready
+		if len(tasks) == 0 {
+			tasks = addressesOf(s.Unready, "")
+		}
+		if len(tasks) > 0 {
+			out[frontend{vip.As4(), unix.IPPROTO_ICMP, 0}] = pool{backends: []backend{{address: vip.As4()}}}
+		}
+		if s.AllPortsAddress != "" {
+			out[frontend{vip.As4(), anyProtocol, 0}] = pool{sticky: sticky, direct: len(s.Networks) > 0, backends: backendsOf(tasks, 0)}
+		}
+		for _, p := range s.Ports {
+			add(frontend{vip.As4(), protocolOf(p.Protocol), uint16(p.Port)}, tasks, p.TargetPort)
+		}
 	}
-	for _, p := range s.Ports {
-		add := func(f frontend, tasks [][4]byte) {
-			if _, taken := out[f]; !taken && len(tasks) > 0 {
-				out[f] = pool{s.Affinity == v1.AffinityClientIP, backendsOf(tasks, p.TargetPort)}
-			}
+	published := v1.ServiceSpec{Ports: s.Ports}
+	for _, n := range s.NodePorts {
+		published.NodePorts = append(published.NodePorts, n.NodePort)
+	}
+	for _, n := range published.Published() {
+		address, ok := b.hostAddress(n.HostIP)
+		tasks := ready
+		if n.Publish == v1.PublishHost {
+			tasks = addressesOf(s.Backends, b.Node)
 		}
-		protocol := byte(unix.IPPROTO_TCP)
-		if p.Protocol == v1.UDP {
-			protocol = unix.IPPROTO_UDP
+		if n.Count > maxBalancedRange {
+			tasks = tasks[:min(len(tasks), 1)]
 		}
-		if vip.Is4() {
-			add(frontend{vip.As4(), protocol, uint16(p.Port)}, everywhere)
-		}
-		switch p.Publish {
-		case v1.PublishCluster:
-			add(frontend{protocol: protocol, port: uint16(p.HostPort)}, everywhere)
-		case v1.PublishHost:
-			add(frontend{protocol: protocol, port: uint16(p.HostPort)}, here)
+		for i := 0; ok && n.HostPort != 0 && i < n.Count; i++ {
+			add(frontend{address, protocolOf(n.Protocol), uint16(n.HostPort + i)}, tasks, n.TargetPort+i)
 		}
 	}
 	return out
+}
+
+// hostAddress parses the address of a published port, which is zero for all addresses. A virtual IP is none: that would take connections
+// from another service.
+func (b *Balancer) hostAddress(text string) (address [4]byte, ok bool) {
+	if text == "" {
+		return address, true
+	}
+	a, _ := netip.ParseAddr(text)
+	if network, _ := b.Network(); !a.Is4() || network.Services.Contains(a) {
+		return address, false
+	}
+	return a.As4(), true
+}
+
+// addressesOf returns the addresses of the tasks on a node, or on all if node is "".
+func addressesOf(tasks []v1.Backend, node string) (out [][4]byte) {
+	for _, t := range tasks {
+		if a, _ := netip.ParseAddr(t.Address); a.Is4() && (node == "" || t.Node == node) {
+			out = append(out, a.As4())
+		}
+	}
+	return out
+}
+
+func protocolOf(p v1.Protocol) byte {
+	if p == v1.UDP {
+		return unix.IPPROTO_UDP
+	}
+	return unix.IPPROTO_TCP
 }
 
 func backendsOf(tasks [][4]byte, port int) []backend {

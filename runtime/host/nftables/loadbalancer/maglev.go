@@ -25,6 +25,9 @@ func (w pool) slotCount() uint64 {
 // order of the slots of its own, and in turn each takes its next free one. All nodes get the same result, shares differ by one slot, and few slots
 // change when a backend is added or removed.
 func (w pool) assignSlots() []backend {
+	if len(w.backends) == 0 {
+		return nil
+	}
 	size := w.slotCount()
 	slots, taken := make([]backend, size), make([]bool, size)
 	next, skip := make([]uint64, len(w.backends)), make([]uint64, len(w.backends))

@@ -25,7 +25,7 @@ func shares(slots []backend) map[backend]int {
 func TestSharesAreEven(t *testing.T) {
 	for n := 1; n <= 1000; n = n*5/4 + 1 {
 		for _, sticky := range []bool{false, true} {
-			w := pool{sticky, some(n)}
+			w := pool{sticky: sticky, backends: some(n)}
 			slots := w.assignSlots()
 			got := shares(slots)
 			if len(got) != n {
@@ -43,7 +43,8 @@ func TestSharesAreEven(t *testing.T) {
 // TestFewSlotsMove: when one of ten tasks is removed, few clients of the others get another task.
 func TestFewSlotsMove(t *testing.T) {
 	all := some(10)
-	before, after := pool{true, all}.assignSlots(), pool{true, slices.Delete(slices.Clone(all), 3, 4)}.assignSlots()
+	before := pool{sticky: true, backends: all}.assignSlots()
+	after := pool{sticky: true, backends: slices.Delete(slices.Clone(all), 3, 4)}.assignSlots()
 	moved := 0
 	for i := range before {
 		if before[i] != all[3] && before[i] != after[i] {

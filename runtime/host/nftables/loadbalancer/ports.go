@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -18,13 +19,17 @@ const ReasonPortInUse = "PortInUse"
 // recheckInterval is how often to check whether a program has released a port, since nothing reports that.
 const recheckInterval = 30 * time.Second
 
+// maxPortEvents limits the events of one change, since a program may have a whole range of ports.
+const maxPortEvents = 64
+
 // skipOccupied removes published ports from want on which programs of this machine listen: redirecting their connections could cut off the managers,
 // or an administrator. Ports that are redirected already, as in old, are not checked.
 func (b *Balancer) skipOccupied(want, old map[frontend]pool) {
 	spared := map[frontend]bool{}
 	var own []netip.Addr
+	var fresh []uint16
 	for f := range want {
-		if _, led := old[f]; led || f.address != [4]byte{} {
+		if _, led := old[f]; led || b.networks.Services.Contains(netip.AddrFrom4(f.address)) {
 			continue
 		}
 		if own == nil {
@@ -34,10 +39,14 @@ func (b *Balancer) skipOccupied(want, old map[frontend]pool) {
 			continue
 		}
 		delete(want, f)
-		if spared[f] = true; !b.occupied[f] && b.OnEvent != nil {
-			b.OnEvent(host.Event{Warning: true, Reason: ReasonPortInUse, Message: fmt.Sprintf(
-				"a program of this machine listens on port %d, which a service publishes: the program keeps it here", f.port)})
+		if spared[f] = true; !b.occupied[f] {
+			fresh = append(fresh, f.port)
 		}
+	}
+	slices.Sort(fresh)
+	for i := 0; b.OnEvent != nil && i < min(len(fresh), maxPortEvents); i++ {
+		b.OnEvent(host.Event{Warning: true, Reason: ReasonPortInUse, Message: fmt.Sprintf(
+			"a program of this machine listens on port %d, which a service publishes: the program keeps it here", fresh[i])})
 	}
 	if b.occupied = spared; b.recheck != nil {
 		b.recheck.Stop()
@@ -66,6 +75,9 @@ func (f frontend) inUse(own []netip.Addr) bool {
 	kind := unix.SOCK_STREAM
 	if f.protocol == unix.IPPROTO_UDP {
 		kind = unix.SOCK_DGRAM
+	}
+	if f.address != [4]byte{} {
+		own = []netip.Addr{netip.AddrFrom4(f.address)}
 	}
 	for _, a := range own {
 		if errors.Is(tryBind(kind, &unix.SockaddrInet4{Addr: a.As4(), Port: int(f.port)}), unix.EADDRINUSE) {

@@ -42,8 +42,9 @@ func regularChain(name string, rules ...[]expr.Any) chain {
 func (p networkConfig) chains() []chain {
 	nat := nftables.ChainTypeNAT
 	all := []chain{
-		regularChain("vips", join(nft.Protocol(icmp), isKnownVIP(), redirect()), gotoChain("ports")),
+		regularChain("vips", join(nft.Protocol(icmp), isKnownVIP(), redirect()), jumpToChain("ports"), jumpToChain("all-ports"), delayRefusal()),
 		regularChain("services",
+			join(nft.InNetwork(toAddress, p.Services, notEqual), toLocal(), jumpToChain("ports")), // published at one address
 			// Other addresses belong to programs, like 127.0.0.53.
 			join(nft.InNetwork(toAddress, loopback, equal), nft.InNetwork(toAddress, localhost, notEqual), returnVerdict()),
 			join(nft.InNetwork(toAddress, p.Subnet, notEqual), toLocal(), gotoChain("published")),
@@ -56,8 +57,17 @@ func (p networkConfig) chains() []chain {
 		baseChain("refusals", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, refusals()...),
 		baseChain("own-refusals", nftables.ChainTypeFilter, nftables.ChainHookInput, nftables.ChainPriorityFilter, refusals()...),
 	}
-	all = append(all, slotChains("ports", nft.Address(toAddress, reg0))...)
-	return append(all, slotChains("published", immediate(reg0, 0))...) // the machine itself answers at a published port without a task
+	all = append(all, slotChains("ports", onePort(nft.Address(toAddress, reg0)), reg1)...)
+	all = append(all, slotChains("all-ports", allPorts(), keepPort)...)
+	// The machine itself answers at a published port without a task.
+	return append(all, slotChains("published", onePort(immediate(reg0, 0)), reg1)...)
+}
+
+// delayRefusal drops the first packet of a connection to a virtual IP for all ports that has no task. A task may have started a moment ago,
+// and its clients with it. Their kernel tries again after a second, and is refused if there is still none.
+func delayRefusal() []expr.Any {
+	client := []expr.Any{nft.Address(fromAddress, reg0), sourcePort(reg1)}
+	return join(nft.Protocol(tcp), allPorts(), inSet(vacantSet), client, notInSet(refusedSet), addToSet(refusedSet), dropVerdict())
 }
 
 // refuseUnknown refuses connections to virtual IPs that do not exist or do not have this port. If the machine is in another network with the same
@@ -69,14 +79,16 @@ func (p networkConfig) refuseUnknown(way expr.Any) [][]expr.Any {
 
 // slotChains returns the chains that select a slot. Slot 0 is tried last: it exists for every frontend, even if another processor changes the number
 // of slots and the map between the two lookups.
-func slotChains(name string, address expr.Any) []chain {
-	front := join([]expr.Any{address, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg1}, port(reg2)})
-	pick := func(number ...expr.Any) []expr.Any { return join(front, number, dnatToSlot()) }
+//
+// The chain that uses the others comes first: a release that does not know them deletes them in this order.
+func slotChains(name string, front []expr.Any, portRegister uint32) []chain {
+	pick := func(number ...expr.Any) []expr.Any { return join(front, number, dnatToSlot(portRegister)) }
 	with := func(rules ...[]expr.Any) [][]expr.Any { return append(rules, pick(immediate(reg3, 0))) }
 	return []chain{
+		regularChain(name, with(join(front, inSet(stickySet), gotoChain(name+"-sticky")), join(front, inSet(largeSet), gotoChain(name+"-large")),
+			pick(randomSlot(smallTable)))...),
 		regularChain(name+"-large", with(pick(randomSlot(largeTable)))...),
 		regularChain(name+"-sticky", with(pick(nft.Address(fromAddress, reg3), hashSlot(largeTable)))...),
-		regularChain(name, with(join(front, inSet(stickySet), gotoChain(name+"-sticky")), join(front, inSet(largeSet), gotoChain(name+"-large")), pick(randomSlot(smallTable)))...),
 	}
 }
 
@@ -92,9 +104,14 @@ func refusals() [][]expr.Any {
 
 // masqueradeRules make replies return to where the connection was redirected: a task on the same bridge would answer its neighbour directly, and one
 // on another node cannot reach clients outside. All other connections keep their source address.
+//
+// So do those to direct backends, unless a task connects to itself. They are on named networks, whose packets always pass the machine.
 func (p networkConfig) masqueradeRules() [][]expr.Any {
 	onBridge, elsewhere := nft.Interface(expr.MetaKeyOIFNAME, p.Bridge, equal), nft.Interface(expr.MetaKeyOIFNAME, p.Bridge, notEqual)
 	return [][]expr.Any{
+		join(isDNAT(), onBridge, nft.InNetwork(fromAddress, p.Subnet, equal),
+			[]expr.Any{nft.Address(toAddress, reg0), nft.Address(toAddress, reg1)}, inSet(directSet),
+			[]expr.Any{nft.Address(fromAddress, reg0)}, notInSet(directSet), returnVerdict()),
 		join(isDNAT(), onBridge, nft.InNetwork(fromAddress, p.Subnet, equal), masquerade()),
 		join(isDNAT(), onBridge, nft.InNetwork(fromAddress, loopback, equal), masquerade()),
 		join(isDNAT(), elsewhere, nft.InNetwork(toAddress, p.Tasks, equal), nft.InNetwork(fromAddress, p.Subnet, notEqual), masquerade()),

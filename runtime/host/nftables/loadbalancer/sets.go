@@ -1,6 +1,7 @@
 package loadbalancer
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -22,7 +23,12 @@ var (
 	// largeSet and stickySet have the frontends with a large table; those in stickySet select the slot by the client's address.
 	largeSet  = frontendSet("large")
 	stickySet = frontendSet("sticky")
-	sets      = []*nftables.Set{slotMap, largeSet, stickySet}
+	// vacantSet has the frontends for all ports that have no backend.
+	vacantSet = frontendSet("vacant")
+	// directSet has the backends of direct pools. Each address is paired with itself, because a rule cannot compare two fields of a packet.
+	directSet = &nftables.Set{Table: table, Name: "direct", Concatenation: true,
+		KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeIPAddr)}
+	sets = []*nftables.Set{slotMap, largeSet, stickySet, vacantSet, directSet}
 	// refusedSet has the clients, by address and port, whose connections were refused a moment ago. The kernel fills it.
 	refusedSet = &nftables.Set{Table: table, Name: "refused", Concatenation: true, Dynamic: true, HasTimeout: true, Timeout: 10 * time.Second, Size: 1 << 16,
 		KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)}
@@ -37,13 +43,18 @@ func frontendSet(name string) *nftables.Set {
 type elements map[*nftables.Set]map[string]string
 
 func elementsOf(ways map[frontend]pool) elements {
-	out := elements{slotMap: {}, largeSet: {}, stickySet: {}}
+	out := elements{slotMap: {}, largeSet: {}, stickySet: {}, vacantSet: {}, directSet: {}}
 	for f, w := range ways {
 		key := f.key()
 		for i, t := range w.assignSlots() {
 			out[slotMap][string(binary.NativeEndian.AppendUint32(slices.Clone(key), uint32(i)))] = t.value()
 		}
+		for i := 0; w.direct && i < len(w.backends); i++ {
+			out[directSet][string(bytes.Repeat(w.backends[i].address[:], 2))] = ""
+		}
 		switch {
+		case len(w.backends) == 0:
+			out[vacantSet][string(key)] = ""
 		case w.slotCount() != largeTable:
 		case w.sticky:
 			out[stickySet][string(key)] = ""

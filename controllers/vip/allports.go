@@ -1,0 +1,43 @@
+package vip
+
+import (
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// assignAddress gives a VIP the virtual IP that it had, or a new one, if the service wants any.
+func assignAddress(tx *control.Tx, svc *v1.Service, had, want *v1.VIPSpec) (err error) {
+	// A manager of 0.2 would drop the address as the leader, and cannot back it up.
+	allPorts := v1.HasAllPorts(svc) && (had.AllPortsAddress != "" || !slices.ContainsFunc(control.List[v1.Node](tx), v1.IsOldManager))
+	address := had.VirtualIP()
+	if address == "" && (allPorts || wantsAddress(svc)) {
+		address, err = freeAddress(tx, svc)
+	}
+	if wantsAddress(svc) {
+		want.Address = address
+	}
+	if allPorts {
+		want.AllPortsAddress = address
+	}
+	return err
+}
+
+// unready returns the tasks that get connections while none is ready. Those that are about to start come last: their address is known
+// before their process runs, so that a client which starts right after it is not refused.
+func unready(tasks []placed) (out []v1.Backend) {
+	for _, started := range []bool{true, false} {
+		for _, state := range []v1.NodeState{v1.NodeReady, v1.NodeSuspect} {
+			for _, t := range tasks {
+				if t.node == state && (t.Status.Phase == v1.TaskRunning) == started && t.Metadata.Deleted.IsZero() && len(out) < v1.MaxBackends {
+					out = append(out, v1.Backend{Task: t.Metadata.Name, Slot: t.Spec.Slot, Node: t.Spec.Node, Address: t.Status.Address})
+				}
+			}
+			if len(out) > 0 {
+				return out
+			}
+		}
+	}
+	return nil
+}

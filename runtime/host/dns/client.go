@@ -1,0 +1,62 @@
+package dns
+
+import (
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"warren.io/warren/runtime/host"
+)
+
+// client is who has sent a query.
+type client struct {
+	addr netip.Addr
+	task func() host.DNSClient // reads a file, which most answers do not need
+}
+
+func (s *Server) clientAt(addr netip.Addr) client {
+	return client{addr, sync.OnceValue(func() host.DNSClient { return host.ReadDNSClient(s.RunDir, addr) })}
+}
+
+// maxForwarderLists limits the lists of servers that are remembered with their answers.
+const maxForwarderLists = 32
+
+// forwarders has a forwarder for each list of servers that tasks name. They share no cache, since their answers may differ.
+type forwarders struct {
+	mu        sync.Mutex
+	byServers map[string]*forwarder
+}
+
+// forwarderOf returns what resolves the names of a client that are not ours.
+func (s *Server) forwarderOf(c client) *forwarder {
+	if len(c.task().Forwarders) == 0 {
+		return &s.forward
+	}
+	var servers []netip.AddrPort
+	for _, text := range c.task().Forwarders {
+		a, err := netip.ParseAddr(text)
+		if a = a.Unmap(); a.IsLoopback() { // that of the task, not of the machine
+			a = c.addr
+		}
+		if err == nil && a != s.forward.upstream.self {
+			servers = append(servers, netip.AddrPortFrom(a, s.forward.upstream.port))
+		}
+	}
+	if len(servers) == 0 { // the task has named its node
+		return &s.forward
+	}
+	return s.custom.get(servers)
+}
+
+func (f *forwarders) get(servers []netip.AddrPort) *forwarder {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	key := fmt.Sprint(servers)
+	if f.byServers[key] == nil {
+		if f.byServers == nil || len(f.byServers) >= maxForwarderLists {
+			f.byServers = map[string]*forwarder{}
+		}
+		f.byServers[key] = &forwarder{upstream: upstream{servers: servers}}
+	}
+	return f.byServers[key]
+}

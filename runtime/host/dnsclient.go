@@ -1,0 +1,44 @@
+package host
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+)
+
+// DNSClient is what the node's DNS server knows about the task at an address. It is in a file that is written before the task starts, so
+// that the answers are right from the first query on, also without a manager. The next task at the address replaces it.
+type DNSClient struct {
+	Service    string   `json:"service"`
+	Forwarders []string `json:"forwarders,omitempty"`
+}
+
+func dnsClientFile(runDir string, at netip.Addr) string {
+	return filepath.Join(runDir, "dns-clients", at.String())
+}
+
+// Write stores the client at an address.
+func (c DNSClient) Write(runDir string, at netip.Addr) error {
+	path := dnsClientFile(runDir, at)
+	data, err := json.Marshal(c)
+	if err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700)); err == nil {
+		if err = os.WriteFile(path+".new", data, 0o600); err == nil {
+			err = os.Rename(path+".new", path)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("write the task's DNS settings: %w", err)
+	}
+	return nil
+}
+
+// ReadDNSClient returns the client at an address. It is empty for the machine itself, and for tasks that an earlier release has started.
+func ReadDNSClient(runDir string, at netip.Addr) (c DNSClient) {
+	if data, err := os.ReadFile(dnsClientFile(runDir, at)); err != nil || json.Unmarshal(data, &c) != nil {
+		return DNSClient{}
+	}
+	return c
+}
