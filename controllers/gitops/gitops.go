@@ -33,6 +33,8 @@ type Fetched struct {
 	Commit string
 	// Number is that of its revision in the set.
 	Number int64
+
+	request string // of warrenctl gitops sync, when the sync began
 }
 
 // Controller works on one GitSource at a time.
@@ -118,6 +120,7 @@ func (c Controller) sync(tx *control.Tx, s *v1.GitSource, set *v1.Set) control.P
 	return control.Work[Fetched]{Key: fmt.Sprint("sync ", s.Metadata.UID, s.Metadata.Generation), Trigger: trigger, Every: time.Duration(s.Spec.Interval),
 		Run: func(ctx context.Context) (Fetched, error) {
 			f, err := c.Repositories.Sync(ctx, s)
+			f.request = a[v1.AnnotationSyncAt]
 			if !errors.Is(err, ErrRetry) {
 				err = control.Permanent(err) // a server is asked once in an interval
 			}

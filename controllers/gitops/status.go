@@ -3,6 +3,7 @@ package gitops
 import (
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -43,11 +44,15 @@ func report(tx *control.Tx, s *v1.GitSource, st *v1.GitSourceStatus, set *v1.Set
 		if st.Conditions = st.Conditions.With(is, tx.Now()); was.Reason != is.Reason || was.Message != is.Message {
 			tx.Warn(s, is.Reason, "%s", is.Message)
 		}
+		if request := p.Value.request; request != "" && request != st.Synced { // whoever waits for it has the answer now
+			st.Conditions = st.Conditions.With(v1.SyncFailed(request), tx.Now())
+		}
 	case !synced && (was.Reason == v1.SourceUnreachable || was.Reason == v1.SourceRefused): // until this leader knows better
 	case set == nil || set.Spec.Wanted.Number == 0 || set.Status.Observed != set.Spec.Wanted.Number || set.Status.Observed < p.Value.Number:
 	default:
 		is, wanted := set.Status.Conditions.Find(v1.ConditionApplied), set.Spec.Wanted
 		st.Wanted, st.Refused, st.Synced, st.Conditions = CommitOf(wanted.Name), "", wanted.Request, st.Conditions.With(is, tx.Now())
+		st.Conditions = slices.DeleteFunc(st.Conditions, func(c meta.Condition) bool { return c.Type == v1.SyncFailed("").Type })
 		if is.Reason == v1.SourceRefused {
 			st.Refused = st.Wanted
 		}
