@@ -250,6 +250,7 @@ var keys = map[string]string{
 	"env": "environment", "args": "command", "command": "entrypoint", "mounts": "volumes", "workingDir": "working_dir", "readiness": "healthcheck",
 	"placement": "deploy", "update": "deploy", "resources": "deploy", "replicas": "deploy", "shmSize": "shm_size", "stopSignal": "stop_signal",
 	"stopGracePeriod": "stop_grace_period", "extraHosts": "extra_hosts", "capabilities": "cap_add", "dependsOn": "depends_on",
+	"nodePorts": "ports",
 }
 
 // check validates an object, and reports problems at the place in the file from which it was converted.

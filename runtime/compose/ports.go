@@ -12,67 +12,109 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// ports converts published ports. Within a project all ports are reachable, regardless of expose, so names resolve to the tasks
-// directly.
-func (c *serviceConverter) ports() {
-	for _, p := range c.in.Ports {
-		if !slices.Contains([]string{"", "tcp", "udp"}, strings.ToLower(p.Protocol)) {
-			c.refuse(at("services", c.in.Name, "ports", strconv.Itoa(int(p.Target))), "%s cannot be published; tcp and udp can", p.Protocol)
-			continue
-		}
-		c.publish(p)
-	}
-	if len(c.spec.Ports) > 0 {
-		c.spec.VIP = v1.VIPNone
+// allPorts gives a service an address at which all its ports are reached, regardless of expose, unless it asks for those of its tasks.
+func (c *serviceConverter) allPorts(o *v1.Service) {
+	if !c.spec.HostNetwork && c.spec.NetworkOf == "" && (c.in.Deploy == nil || c.in.Deploy.EndpointMode != "dnsrr") {
+		o.Metadata.Annotate(v1.AnnotationAllPorts, "true")
 	}
 }
 
-func protocolOf(text string) v1.Protocol {
-	if strings.EqualFold(text, "udp") {
-		return v1.UDP
+// ports converts published ports. What spec.ports can express is written there, since every release knows that.
+func (c *serviceConverter) ports() {
+	var all []v1.NodePort
+	seen := map[v1.NodePort]bool{} // the same port for IPv4 and IPv6
+	for _, p := range c.in.Ports {
+		if n, ok := c.nodePort(p); ok && !seen[n] {
+			all, seen[n] = append(all, n), true
+		}
 	}
-	return ""
+	few := len(all) <= v1.MaxPorts
+	if !few {
+		all = ranges(all)
+	}
+	for _, n := range all {
+		if n.HostIP == "" && n.HostPort != 0 && n.Count == 0 && len(c.spec.Ports) < v1.MaxPorts {
+			c.publish(n)
+			continue
+		}
+		c.spec.NodePorts = append(c.spec.NodePorts, n)
+		if p := (v1.ServicePort{Port: n.TargetPort, Protocol: n.Protocol}); few && !taken(c.spec.Ports, p) {
+			c.spec.Ports = append(c.spec.Ports, p) // for SRV records
+		}
+	}
+	if len(c.spec.Ports) > 0 {
+		c.spec.VIP = v1.VIPNone // where all ports at one address are not known, names have to resolve to the tasks
+	}
+}
+
+// nodePort converts a single port, with the defaults left out. It returns false for one that is not opened.
+func (c *serviceConverter) nodePort(p types.ServicePortConfig) (n v1.NodePort, ok bool) {
+	first, _, _ := strings.Cut(p.Published, "-")
+	n.HostPort, _ = strconv.Atoi(first)
+	n.TargetPort = int(p.Target)
+	if p.Mode == "host" {
+		n.Publish = v1.PublishHost
+	}
+	here := at("services", c.in.Name, "ports", strconv.Itoa(n.TargetPort))
+	switch strings.ToLower(p.Protocol) {
+	case "", "tcp":
+	case "udp":
+		n.Protocol = v1.UDP
+	default:
+		c.refuse(here, "%s cannot be published; tcp and udp can", p.Protocol)
+		return n, false
+	}
+	switch address, err := netip.ParseAddr(strings.Trim(p.HostIP, "[]")); {
+	case p.HostIP == "" || address.IsUnspecified():
+	case err != nil:
+		c.refuse(here, "%q is not an address; write one like 127.0.0.1", p.HostIP)
+		return n, false
+	case address.Unmap().Is4():
+		n.HostIP = address.Unmap().String()
+	case address.IsLoopback():
+		c.warn(here, "is not opened at %s, since ports are published for IPv4; programs of a node reach one at 127.0.0.1", address)
+		return n, false
+	default:
+		c.refuse(here, "%s cannot be left out, and ports are published for IPv4; write an address of that kind, or none for all", address)
+		return n, false
+	}
+	return n, true
+}
+
+// ranges joins consecutive ports, into which the library has split the ranges of the file.
+func ranges(all []v1.NodePort) (out []v1.NodePort) {
+	for _, n := range all {
+		if len(out) > 0 {
+			last := &out[len(out)-1]
+			next, count := *last, max(last.Count, 1)
+			if next.Count, next.TargetPort = 0, next.TargetPort+count; next.HostPort != 0 {
+				next.HostPort += count
+			}
+			if n == next {
+				last.Count = count + 1
+				continue
+			}
+		}
+		out = append(out, n)
+	}
+	return out
 }
 
 func taken(all []v1.ServicePort, p v1.ServicePort) bool {
 	return slices.ContainsFunc(all, func(q v1.ServicePort) bool { return q.Port == p.Port && q.Protocol == p.Protocol })
 }
 
-// publish opens a port on the nodes. It rejects ports for a single address, since they would be open at all addresses.
-func (c *serviceConverter) publish(p types.ServicePortConfig) {
-	out := v1.ServicePort{Port: int(p.Target), Protocol: protocolOf(p.Protocol)}
-	first, _, _ := strings.Cut(p.Published, "-")
-	host, _ := strconv.Atoi(first)
-	here := at("services", c.in.Name, "ports", strconv.Itoa(int(p.Target)))
-	address, err := netip.ParseAddr(p.HostIP)
-	open := err != nil || address.IsUnspecified()
-	switch {
-	case host == 0:
-		c.warn(here, "names no port of the machines, so it is reached from tasks only; write one before it, like 8080:%d", p.Target)
-	case !open && address.IsLoopback():
-		c.warn(here, "is for programs of one machine, and not opened; there it is reached by warrenctl port-forward service/%s %d:%d", c.name(c.in.Name), host, p.Target)
-	case !open:
-		c.refuse(here, "%s cannot be left out: ports are open at all addresses of each node; if that is right, write %d:%d", p.HostIP, host, p.Target)
-	default:
-		if out.Publish = v1.PublishCluster; p.Mode == "host" {
-			out.Publish = v1.PublishHost
-		}
-		if slices.ContainsFunc(c.spec.Ports, func(q v1.ServicePort) bool {
-			return q.Publish != "" && cmp.Or(q.HostPort, q.Port) == host && q.Protocol == out.Protocol
-		}) {
-			return // the same port for IPv6
-		}
-		if taken(c.spec.Ports, out) { // a port of the task at several host ports
-			out.Port, out.TargetPort = host, out.Port
-			for taken(c.spec.Ports, out) {
-				out.Port++
-			}
-		}
-		if host != out.Port {
-			out.HostPort = host
+// publish opens a single port at all addresses.
+func (c *serviceConverter) publish(n v1.NodePort) {
+	out := v1.ServicePort{Port: n.TargetPort, Protocol: n.Protocol, Publish: cmp.Or(n.Publish, v1.PublishCluster)}
+	if taken(c.spec.Ports, out) { // a port of the task at several host ports
+		out.Port, out.TargetPort = n.HostPort, out.Port
+		for taken(c.spec.Ports, out) {
+			out.Port++
 		}
 	}
-	if !taken(c.spec.Ports, out) {
-		c.spec.Ports = append(c.spec.Ports, out)
+	if n.HostPort != out.Port {
+		out.HostPort = n.HostPort
 	}
+	c.spec.Ports = append(c.spec.Ports, out)
 }

@@ -51,6 +51,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	c.hook()
 	c.security()
 	c.network()
+	c.allPorts(o)
 	deploy(s, x)
 	c.mounts()
 	c.devices()

@@ -34,7 +34,6 @@ var unsupported = map[string]string{
 	"services.*.cpuset":              "tasks run on all processors; for a limit write cpus",
 	"services.*.credential_spec":     "it is for Windows",
 	"services.*.device_cgroup_rules": "name the devices",
-	"services.*.dns":                 "names are asked of the node, which knows the services; it asks the servers of its own /etc/resolv.conf",
 	"services.*.domainname":          "the name of a service has no domain",
 	"services.*.external_links":      "services of other projects are found as SERVICE.PROJECT",
 	"services.*.group_add":           "the task has the groups that its user has in the image",
