@@ -32,8 +32,8 @@ type VIPSpec struct {
 	// Others are the addresses of running tasks that get no new connections. They are only listed if the service names networks, since
 	// they are part of those, too.
 	Others []string `json:"others,omitempty"`
-	// AllPortsAddress is the virtual IP of a service with the annotation warren.io/all-ports. It is the same as address if that is set.
-	// Nodes of earlier releases would refuse most ports there, so they must not see it. Since 0.2.1.
+	// AllPortsAddress is the virtual IP of a service with the annotation network.warren.io/all-ports. It is the same as address if that
+	// is set. Nodes of earlier releases would refuse most ports there, so they must not see it. Since 0.2.1.
 	AllPortsAddress string `json:"allPortsAddress,omitempty"`
 	// Unready are the tasks that get the connections to allPortsAddress because none is ready. Since 0.2.1.
 	Unready []Backend `json:"unready,omitempty"`

@@ -37,9 +37,11 @@ func (Controller) Contract() control.Contract {
 
 // serviceChanged ignores changes of the status, except for the template that gets connections.
 func serviceChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && old.Meta().Generation == new.Meta().Generation && servingTemplate(old.(*v1.Service)) == servingTemplate(new.(*v1.Service)) &&
-		v1.HasAllPorts(old.(*v1.Service)) == v1.HasAllPorts(new.(*v1.Service)) {
-		return nil
+	if old != nil && new != nil {
+		a, b := old.(*v1.Service), new.(*v1.Service)
+		if a.Metadata.Generation == b.Metadata.Generation && servingTemplate(a) == servingTemplate(b) && v1.HasAllPorts(a) == v1.HasAllPorts(b) {
+			return nil
+		}
 	}
 	if new == nil {
 		new = old
