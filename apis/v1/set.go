@@ -65,8 +65,6 @@ type SetFiles struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Projects are the Compose projects. The set takes over what warrenctl apply has made of them.
 	Projects []string `json:"projects,omitempty"`
-	// Volumes are those of Compose projects in this and in earlier revisions. They are never pruned.
-	Volumes []string `json:"volumes,omitempty"`
 }
 
 // About returns the title with the author, if there is one.

@@ -1,22 +1,22 @@
 package compose
 
 import (
-	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/schema"
+	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v3"
@@ -26,91 +26,115 @@ import (
 )
 
 // load reads the files with the library, like docker compose: variables come from the environment, and then from .env next to the
-// first file.
+// first file. The library would open other files on this machine, so what needs them is done here: see include.go and envfiles.go.
 func (c *converter) load(ctx context.Context, files []manifest.Text, o Options) error {
 	c.tree = cmp.Or[Tree](o.Tree, LocalTree{})
 	for _, p := range c.sources {
-		if n := loop(p.top, map[*yaml.Node]bool{}); n != nil {
-			return &manifest.Problems{List: []manifest.Problem{{File: p.Name, Line: n.Line, Problem: meta.Problem{Reason: "*" + n.Value + " stands in itself"}}}}
+		if err := checkLoop(p.Name, p.top); err != nil {
+			return err
 		}
-	}
-	details := types.ConfigDetails{WorkingDir: ".", Environment: types.Mapping{}}
-	for _, v := range o.Env {
-		name, value, _ := strings.Cut(v, "=")
-		details.Environment[name] = value
-	}
-	if i := slices.IndexFunc(files, func(f manifest.Text) bool { return f.Name != stdin }); i >= 0 {
-		details.WorkingDir = filepath.Dir(files[i].Name)
 	}
 	var err error
-	if details.WorkingDir, err = filepath.Abs(details.WorkingDir); err != nil {
-		return err
-	}
-	for _, f := range files {
-		name := f.Name
-		if name != stdin {
-			if name, err = filepath.Abs(f.Name); err != nil {
-				return err
-			}
-		}
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: name, Content: f.Data})
-	}
-	if err := dotEnv(details); err != nil {
-		return c.explain(err)
-	}
-	dotenv.RegisterFormat("raw", raw)
-	heard, end := listen()
-	defer end()
-	c.project, err = loader.LoadWithContext(ctx, details, func(l *loader.Options) {
-		name := cmp.Or(o.Name, details.Environment["COMPOSE_PROJECT_NAME"])
-		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir))), name != "")
-		l.Profiles = append(strings.Split(details.Environment["COMPOSE_PROFILES"], ","), o.Profiles...)
-		loader.WithUnsupportedAttributesCheck(patterns(), c.unsupported)(l)
-	})
-	c.notes(heard.all)
+	c.notes(listen(func() { c.project, err = c.parse(ctx, files, o) }))
 	if err != nil {
 		return c.explain(err)
+	}
+	if o.Strict && len(c.unset) > 0 {
+		for i, p := range c.unset {
+			name, _, _ := strings.Cut(p.Reason, " ")
+			c.unset[i].Reason = fmt.Sprintf("%s is not set; set it in .env or in the values of the site, or write ${%s:-} if it may be empty", name, name[1:])
+		}
+		return &manifest.Problems{List: c.unset}
 	}
 	c.problems, c.warnings = c.enabled(c.problems), c.enabled(c.warnings)
 	return nil
 }
 
+func checkLoop(file string, top *yaml.Node) error {
+	n := loop(top, map[*yaml.Node]bool{})
+	if n == nil {
+		return nil
+	}
+	return &manifest.Problems{List: []manifest.Problem{{File: file, Line: n.Line, Problem: meta.Problem{Reason: "*" + n.Value + " stands in itself"}}}}
+}
+
 // stdin is the name of the standard input.
 const stdin = "stdin"
 
-// dotEnv adds the variables in .env that the environment does not have.
-func dotEnv(details types.ConfigDetails) error {
-	file := filepath.Join(details.WorkingDir, ".env")
-	if info, err := os.Stat(file); err != nil || info.IsDir() {
-		return nil
+// details returns the files with their directory and their variables.
+func (c *converter) details(files []manifest.Text, o Options) (d types.ConfigDetails, err error) {
+	d = types.ConfigDetails{WorkingDir: ".", Environment: types.Mapping{}}
+	if i := slices.IndexFunc(files, func(f manifest.Text) bool { return f.Name != stdin }); i >= 0 {
+		d.WorkingDir = filepath.Dir(files[i].Name)
 	}
-	values, err := dotenv.GetEnvFromFile(details.Environment, []string{file})
-	if err != nil {
-		return err
+	if d.WorkingDir, err = c.tree.Abs(d.WorkingDir); err != nil {
+		return d, err
 	}
-	details.Environment.Merge(values)
-	return nil
-}
-
-// raw reads an env_file in the format raw: without quotes and variables.
-func raw(r io.Reader, file string, into map[string]string, lookup func(string) (string, bool)) error {
-	lines := bufio.NewScanner(r)
-	for n := 1; lines.Scan(); n++ {
-		text := strings.TrimLeft(strings.TrimPrefix(lines.Text(), "\ufeff"), " \t")
-		name, value, found := strings.Cut(text, "=")
-		switch {
-		case text == "" || text[0] == '#':
-		case name == "" || strings.ContainsAny(name, " \t"):
-			return fmt.Errorf("%s:%d: %q is not a valid name of a variable", file, n, name)
-		case found:
-			into[name] = value
-		default:
-			if value, there := lookup(name); there {
-				into[name] = value
+	if o.Strict { // no shell has set it
+		d.Environment["PWD"] = d.WorkingDir
+	}
+	for _, v := range o.Env {
+		name, value, _ := strings.Cut(v, "=")
+		d.Environment[name] = value
+	}
+	for _, f := range files {
+		name := f.Name
+		if name != stdin {
+			if name, err = c.tree.Abs(f.Name); err != nil {
+				return d, err
 			}
 		}
+		d.ConfigFiles = append(d.ConfigFiles, types.ConfigFile{Filename: name, Content: append([]byte{}, f.Data...)}) // nil would be read
 	}
-	return lines.Err()
+	d.Environment, err = withEnvFiles(c.tree, d.Environment, d.WorkingDir, o.EnvFiles)
+	return d, err
+}
+
+// parse merges the files into a project.
+func (c *converter) parse(ctx context.Context, files []manifest.Text, o Options) (*types.Project, error) {
+	d, err := c.details(files, o)
+	if err != nil {
+		return nil, err
+	}
+	name, err := projectName(d, o)
+	if err != nil {
+		return nil, err
+	}
+	d.Environment["COMPOSE_PROJECT_NAME"] = name
+	options := []func(*loader.Options){func(l *loader.Options) {
+		l.SetProjectName(name, true)
+		l.Profiles = append(strings.Split(d.Environment["COMPOSE_PROFILES"], ","), o.Profiles...)
+		l.SkipResolveEnvironment, l.SkipResolveLabels = true, true
+	}}
+	x := &includer{Options: o, tree: c.tree, name: name}
+	model, err := x.model(ctx, d, options[0], loader.WithUnsupportedAttributesCheck(patterns(), c.unsupported))
+	c.problems, c.warnings = slices.DeleteFunc(c.problems, isAboutBase), slices.DeleteFunc(c.warnings, isAboutBase)
+	if err != nil {
+		return nil, err
+	}
+	project, err := loader.ModelToProject(model, loader.ToOptions(&d, options), d)
+	if err != nil {
+		return nil, err
+	}
+	return project, resolveFiles(c.tree, project)
+}
+
+// projectName returns the name from the options, the environment, the last file that has one, or the directory.
+func projectName(d types.ConfigDetails, o Options) (string, error) {
+	if name := cmp.Or(o.Name, d.Environment["COMPOSE_PROJECT_NAME"]); name != "" {
+		return name, nil
+	}
+	var top struct {
+		Name string `yaml:"name"`
+	}
+	name := ""
+	for _, f := range d.ConfigFiles {
+		for dec := yaml.NewDecoder(bytes.NewReader(f.Content)); dec.Decode(&top) == nil; { // the library reports errors
+			name = cmp.Or(top.Name, name)
+		}
+	}
+	name, err := template.Substitute(name, d.LookupEnv)
+	return cmp.Or(loader.NormalizeProjectName(name), loader.NormalizeProjectName(filepath.Base(d.WorkingDir))), err
 }
 
 // enabled removes problems of services whose profile is not enabled.
@@ -122,29 +146,40 @@ func (c *converter) enabled(all []manifest.Problem) []manifest.Problem {
 	})
 }
 
-// logHook collects the warnings that the library logs.
-type logHook struct{ all []string }
-
-// Levels implements logrus.Hook.
-func (*logHook) Levels() []logrus.Level { return []logrus.Level{logrus.WarnLevel} }
-
-// Fire implements logrus.Hook.
-func (w *logHook) Fire(e *logrus.Entry) error {
-	w.all = append(w.all, e.Message)
-	return nil
+// listener collects the warnings that the library logs. On a node containerd uses the same logger, so other entries pass.
+type listener struct {
+	next logrus.Formatter
+	all  []string
 }
 
-// listen collects log messages until end is called.
-func listen() (heard *logHook, end func()) {
-	heard = &logHook{}
-	log := logrus.StandardLogger()
-	out, hooks := log.Out, log.ReplaceHooks(logrus.LevelHooks{})
-	log.SetOutput(io.Discard)
-	log.AddHook(heard)
-	return heard, func() {
-		log.ReplaceHooks(hooks)
-		log.SetOutput(out)
+// Format implements logrus.Formatter.
+func (l *listener) Format(e *logrus.Entry) ([]byte, error) {
+	callers := make([]uintptr, 16)
+	for frames, more := runtime.CallersFrames(callers[:runtime.Callers(0, callers)]), true; more; {
+		var f runtime.Frame
+		if f, more = frames.Next(); strings.HasPrefix(f.Function, "github.com/compose-spec/") {
+			if e.Level == logrus.WarnLevel {
+				l.all = append(l.all, e.Message)
+			}
+			return nil, nil
+		}
 	}
+	return l.next.Format(e)
+}
+
+// listening is held while the library runs, since its warnings do not say which files they are about.
+var listening sync.Mutex
+
+// listen returns the warnings that the library logs during a call.
+func listen(call func()) []string {
+	listening.Lock()
+	defer listening.Unlock()
+	log := logrus.StandardLogger()
+	heard := &listener{next: log.Formatter}
+	log.SetFormatter(heard)
+	defer log.SetFormatter(heard.next)
+	call()
+	return heard.all
 }
 
 var unset = regexp.MustCompile(`^The "(.+)" variable is not set`)
@@ -179,6 +214,9 @@ var (
 
 // explain finds the place in the files for an error of the library.
 func (c *converter) explain(err error) error {
+	if manifest.IsProblem(err) {
+		return err
+	}
 	text := errorFile.ReplaceAllString(strings.TrimSuffix(err.Error(), ": invalid compose project"), "")
 	text = errorWhile.ReplaceAllString(strings.Join(strings.Fields(text), " "), "$1 ")
 	var path []string

@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -187,6 +188,7 @@ func (r *reader) document(file string, before int, n *yaml.Node) {
 	if !r.substitute(file, before, n) {
 		return
 	}
+	n, files := r.cutFiles(n)
 	w := &writer{}
 	w.node(n, 0)
 	if w.bad != "" {
@@ -205,6 +207,9 @@ func (r *reader) document(file string, before int, n *yaml.Node) {
 		return find(places, path)
 	}
 	o, problems := kinds.DecodeStrictFunc(w.out.Bytes(), func(path string) bool { return at(path).plain })
+	if c, ok := o.(*v1.Config); ok && files != nil && problems.Err() == nil {
+		problems, places = r.addFiles(file, c, files), map[string]place{"": {line: files.Line}}
+	}
 	r.take(file, before+n.Line, o, problems, func(path string) int { return before + at(path).line })
 	r.warnVariables(file, before, o, n)
 }

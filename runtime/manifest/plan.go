@@ -42,6 +42,8 @@ type Options struct {
 	Guard Guard
 	// EmptyFiles are files that should not be empty. Pruning is refused while there are any, see ErrEmptyFile.
 	EmptyFiles []string
+	// Skipped are files that were passed over, and may once have been manifests. Pruning is refused while there are any, see ErrSkipped.
+	Skipped []string
 	// Inherits, if not nil, reports whether this set takes over the objects of another set.
 	Inherits func(set string) bool
 	// Confirm, if not 0, is the time within which somebody has to confirm the changes. Otherwise they are rolled back.
@@ -316,7 +318,7 @@ const systemPrefix = "warren.io/"
 // keepAnnotations replaces the system's annotations of o by those of have: applying an old file must not trigger a restart.
 func keepAnnotations(o, have meta.Object) {
 	isMark := func(key, _ string) bool { return strings.HasPrefix(key, systemPrefix) }
-	maps.DeleteFunc(o.Meta().Annotations, isMark)
+	maps.DeleteFunc(o.Meta().Annotations, func(key, value string) bool { return isMark(key, value) && key != AnnotationProject })
 	if have == nil {
 		return
 	}

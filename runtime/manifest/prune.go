@@ -19,9 +19,17 @@ var ErrPruneTooMuch = errors.New("would remove more than half of the set")
 // missing objects may have been in there. Nothing was changed.
 var ErrEmptyFile = errors.New("empty as after a copy that broke off")
 
+// ErrSkipped means that pruning would remove something while files are passed over: the missing objects may have been in there, before a
+// bad merge or a failed download. Nothing was changed.
+var ErrSkipped = errors.New("would prune although files are passed over")
+
+// AnnotationProject names the Compose project in a directory that a Volume belongs to. As with docker compose, pruning keeps such a volume
+// even when the project is gone.
+const AnnotationProject = "warren.io/compose-project"
+
 // PruneRefused reports whether pruning was refused, so that somebody has to decide.
 func PruneRefused(err error) bool {
-	return errors.Is(err, ErrPruneTooMuch) || errors.Is(err, ErrEmptyFile)
+	return errors.Is(err, ErrPruneTooMuch) || errors.Is(err, ErrEmptyFile) || errors.Is(err, ErrSkipped)
 }
 
 // Guard is how much pruning may remove before it fails with ErrPruneTooMuch.
@@ -45,7 +53,7 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 		if x.Meta().Labels[SetLabel] != o.Set || !x.Meta().Deleted.IsZero() || x.Key() == o.Note.Key {
 			continue
 		}
-		if o.Keeps != nil && !wanted[x.Key()] && o.Keeps(x.Key()) {
+		if !wanted[x.Key()] && (o.Keeps != nil && o.Keeps(x.Key()) || x.Meta().Annotations[AnnotationProject] != "") {
 			continue
 		}
 		members++
@@ -70,6 +78,10 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 	}
 	if len(steps) > 0 && len(o.EmptyFiles) > 0 {
 		return nil, fmt.Errorf("%w: %s; would remove %s: write the file again, or remove it, too", ErrEmptyFile, strings.Join(o.EmptyFiles, ", "), names(steps))
+	}
+	if len(steps) > 0 && len(o.Skipped) > 0 {
+		return nil, fmt.Errorf("%w: %s; would remove %s: if they are no manifests, name them in .warrenignore", ErrSkipped,
+			Enumerate(o.Skipped), names(steps))
 	}
 	return steps, nil
 }
@@ -107,12 +119,18 @@ func (p *Plan) keepData(all []meta.Object) {
 const shownNames = 5
 
 func names(steps []Step) string {
-	var out []string
-	for _, s := range steps[:min(len(steps), shownNames)] {
-		out = append(out, s.Key.String())
+	out := make([]string, len(steps))
+	for i, s := range steps {
+		out[i] = s.Key.String()
 	}
-	if more := len(steps) - shownNames; more > 0 {
-		out = append(out, fmt.Sprintf("and %d more", more))
+	return Enumerate(out)
+}
+
+// Enumerate returns the first few of some names, and how many more there are.
+func Enumerate(names []string) string {
+	text := strings.Join(names[:min(len(names), shownNames)], ", ")
+	if more := len(names) - shownNames; more > 0 {
+		text += fmt.Sprintf(", and %d more", more)
 	}
-	return strings.Join(out, ", ")
+	return text
 }

@@ -1,0 +1,403 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/paths"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
+
+	"warren.io/warren/runtime/manifest"
+)
+
+// model is the library's form of merged files: YAML as maps and lists.
+type model = map[string]any
+
+// includer follows include and extends through a Tree. It loads what they name on its own, and gives the library files that need no others:
+// an included project becomes a file that the including one overrides, and the base of a service becomes a hidden service beside it.
+type includer struct {
+	Options
+	tree Tree
+	name string // of the project
+	// loads and bases count what was read and added; open are the files that are being loaded.
+	loads, bases int
+	open         []string
+}
+
+// maxLoads limits how many files are read for one project, since each may include the next one twice.
+const maxLoads = 1000
+
+// basePrefix begins the names of hidden services.
+const basePrefix = "warren-extends-"
+
+func isAboutBase(p manifest.Problem) bool { return strings.HasPrefix(p.Path, "services."+basePrefix) }
+
+// noFiles keeps the library from opening a file that the includer has overlooked.
+type noFiles struct{}
+
+// Accept implements loader.ResourceLoader.
+func (noFiles) Accept(string) bool { return true }
+
+// Dir implements loader.ResourceLoader.
+func (noFiles) Dir(string) string { return "." }
+
+// Load implements loader.ResourceLoader.
+func (noFiles) Load(_ context.Context, name string) (string, error) {
+	return "", fmt.Errorf("cannot read %s; write extends with file and service directly in the service", name)
+}
+
+// model merges files, and makes their paths absolute.
+func (x *includer) model(ctx context.Context, d types.ConfigDetails, options ...func(*loader.Options)) (model, error) {
+	files := d.ConfigFiles
+	d.ConfigFiles = nil
+	for _, f := range files {
+		if slices.Contains(x.open, f.Filename) {
+			return nil, fmt.Errorf("%s includes or extends itself", filepath.Base(f.Filename))
+		}
+		x.open = append(x.open, f.Filename)
+		more, err := x.flatten(ctx, d, f)
+		if x.open = x.open[:len(x.open)-1]; err != nil {
+			return nil, err
+		}
+		d.ConfigFiles = append(d.ConfigFiles, more...)
+	}
+	m, err := loader.LoadModelWithContext(ctx, d, append(options, func(l *loader.Options) {
+		l.SetProjectName(x.name, true)
+		l.SkipInclude, l.ResolvePaths, l.ResourceLoaders = true, false, []loader.ResourceLoader{noFiles{}}
+	})...)
+	if err != nil {
+		return nil, err
+	}
+	delete(m, "include")
+	maps.DeleteFunc(section(m, "services"), func(name string, _ any) bool { return strings.HasPrefix(name, basePrefix) })
+	if x.Strict {
+		if err := forgetMachine(m); err != nil {
+			return nil, err
+		}
+	}
+	return m, paths.ResolveRelativePaths(m, d.WorkingDir, nil)
+}
+
+func section(m model, key string) model {
+	s, _ := m[key].(model)
+	return s
+}
+
+// forgetMachine rejects or removes the paths for which the library would look at this machine.
+func forgetMachine(m model) error {
+	for name := range section(m, "services") {
+		s := section(section(m, "services"), name)
+		delete(s, "develop") // it has no effect, which has been reported
+		mounts, _ := s["volumes"].([]any)
+		for _, v := range mounts {
+			if mount, _ := v.(model); strings.HasPrefix(fmt.Sprint(mount["source"]), "~") {
+				return fmt.Errorf("services.%s.volumes %s is in a home directory, but a node has no user; write the whole path", name, mount["source"])
+			}
+		}
+	}
+	for name := range section(m, "volumes") {
+		if device := section(section(section(m, "volumes"), name), "driver_opts")["device"]; strings.HasPrefix(fmt.Sprint(device), "~") {
+			return fmt.Errorf("volumes.%s.driver_opts %s is in a home directory, but a node has no user; write the whole path", name, device)
+		}
+	}
+	return nil
+}
+
+// flatten returns files that mean the same as f, and name no others.
+func (x *includer) flatten(ctx context.Context, d types.ConfigDetails, f types.ConfigFile) (out []types.ConfigFile, err error) {
+	docs, err := documents(f)
+	if err != nil || len(docs) == 0 {
+		return []types.ConfigFile{f}, err
+	}
+	for _, doc := range docs {
+		included, err := x.include(ctx, d, doc)
+		if err != nil {
+			return nil, err
+		}
+		if err := x.extend(ctx, d, doc, included); err != nil {
+			return nil, err
+		}
+		for _, m := range included {
+			text, err := yaml.Marshal(escaped(m))
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, types.ConfigFile{Filename: f.Filename, Content: text})
+		}
+		text, err := yaml.Marshal(doc)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, types.ConfigFile{Filename: f.Filename, Content: text})
+	}
+	return out, nil
+}
+
+// documents returns the documents of a file if it may name other files. It leaves mistakes in the syntax to the library.
+func documents(f types.ConfigFile) (all []*yaml.Node, err error) {
+	names := false
+	for dec := yaml.NewDecoder(bytes.NewReader(f.Content)); ; {
+		var n yaml.Node
+		switch err := dec.Decode(&n); {
+		case errors.Is(err, io.EOF) && names:
+			return all, nil
+		case err != nil && bytes.Contains(f.Content, []byte("include")) && !errors.Is(err, io.EOF):
+			return nil, fmt.Errorf("failed to parse %s: %w", f.Filename, err)
+		case err != nil:
+			return nil, nil
+		}
+		if err := checkLoop(f.Filename, &n); err != nil {
+			return nil, err
+		}
+		var top struct{ Include yaml.Node }
+		_ = n.Decode(&top) // it may be no map
+		names = names || !top.Include.IsZero() || len(extensions(&n)) > 0
+		all = append(all, n.Content[0])
+	}
+}
+
+// escaped returns a model that interpolation turns into v.
+func escaped(v any) any {
+	switch v := v.(type) {
+	case string:
+		return strings.ReplaceAll(v, "$", "$$")
+	case []any:
+		out := make([]any, len(v))
+		for i := range v {
+			out[i] = escaped(v[i])
+		}
+		return out
+	case model:
+		out := model{}
+		for key := range v {
+			out[key] = escaped(v[key])
+		}
+		return out
+	}
+	return v
+}
+
+// read returns a file that another one names.
+func (x *includer) read(d types.ConfigDetails, name string) (f types.ConfigFile, err error) {
+	if x.loads++; x.loads > maxLoads {
+		return f, fmt.Errorf("include and extends name more than %d files", maxLoads)
+	}
+	if strings.Contains(name, "://") || strings.HasPrefix(name, "git@") {
+		return f, fmt.Errorf("%s is not fetched; put its files beside this one", name)
+	}
+	if f.Filename, err = absolute(d, name); err != nil {
+		return f, err
+	}
+	data, err := x.tree.ReadFile(f.Filename)
+	if err != nil {
+		return f, fmt.Errorf("%s: %w", name, cause(err))
+	}
+	if x.OnInclude != nil {
+		x.OnInclude(f.Filename)
+	}
+	f.Content = append([]byte{}, data...)
+	return f, nil
+}
+
+// absolute returns the file that a path with variables names.
+func absolute(d types.ConfigDetails, name string) (string, error) {
+	name, err := template.Substitute(name, d.LookupEnv)
+	if filepath.IsAbs(name) {
+		return name, err
+	}
+	return filepath.Join(d.WorkingDir, name), err
+}
+
+// inclusion is an item of include.
+type inclusion struct {
+	Path    names  `yaml:"path"`
+	Dir     string `yaml:"project_directory"`
+	EnvFile names  `yaml:"env_file"`
+}
+
+// UnmarshalYAML accepts a path, too.
+func (i *inclusion) UnmarshalYAML(n *yaml.Node) error {
+	if n.Kind == yaml.ScalarNode {
+		return n.Decode(&i.Path)
+	}
+	type plain inclusion
+	return n.Decode((*plain)(i))
+}
+
+// names are one path or a list of them.
+type names []string
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (l *names) UnmarshalYAML(n *yaml.Node) error {
+	if n.Kind == yaml.ScalarNode {
+		*l = names{n.Value}
+		return nil
+	}
+	return n.Decode((*[]string)(l))
+}
+
+// include returns the projects that a document includes. What several of them include is returned once.
+func (x *includer) include(ctx context.Context, d types.ConfigDetails, doc *yaml.Node) (all []model, err error) {
+	var top struct{ Include []inclusion }
+	if err := doc.Decode(&top); err != nil && doc.Kind == yaml.MappingNode {
+		return nil, fmt.Errorf("include must be a list of paths: %w", err)
+	}
+	for _, i := range top.Include {
+		m, err := x.project(ctx, d, i)
+		if err != nil {
+			return nil, fmt.Errorf("include: %w", err)
+		}
+		maps.DeleteFunc(m, func(key string, _ any) bool { return key == "name" || strings.HasPrefix(key, "x-") })
+		for _, earlier := range all {
+			for key := range m {
+				maps.DeleteFunc(section(m, key), func(name string, v any) bool { return v != nil && reflect.DeepEqual(v, section(earlier, key)[name]) })
+			}
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+func (x *includer) project(ctx context.Context, d types.ConfigDetails, i inclusion) (m model, err error) {
+	if len(i.Path) == 0 {
+		return nil, errors.New("path is required")
+	}
+	var own types.ConfigDetails
+	for _, name := range i.Path {
+		f, err := x.read(d, name)
+		if err != nil {
+			return nil, err
+		}
+		own.ConfigFiles = append(own.ConfigFiles, f)
+	}
+	if own.WorkingDir = filepath.Dir(own.ConfigFiles[0].Filename); i.Dir != "" {
+		if own.WorkingDir, err = absolute(d, i.Dir); err != nil {
+			return nil, err
+		}
+	}
+	var envFiles []string
+	for _, name := range slices.DeleteFunc(slices.Clone(i.EnvFile), func(name string) bool { return name == "/dev/null" }) {
+		if name, err = absolute(d, name); err != nil {
+			return nil, err
+		}
+		envFiles = append(envFiles, name)
+	}
+	if own.Environment = d.Environment; len(envFiles) > 0 || len(i.EnvFile) == 0 {
+		if own.Environment, err = withEnvFiles(x.tree, d.Environment, own.WorkingDir, envFiles); err != nil {
+			return nil, err
+		}
+	}
+	return x.model(ctx, own, func(l *loader.Options) { l.SkipNormalization = true })
+}
+
+// extensions returns the values of the keys extends below a node.
+func extensions(n *yaml.Node) (all []*yaml.Node) {
+	for i, child := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[i-1].Value == "extends" {
+			all = append(all, child)
+		} else {
+			all = append(all, extensions(child)...)
+		}
+	}
+	return all
+}
+
+// extension is the value of extends.
+type extension struct {
+	File    string `yaml:"file,omitempty"`
+	Service string `yaml:"service"`
+}
+
+// extend adds the services of other files that a document extends to it.
+func (x *includer) extend(ctx context.Context, d types.ConfigDetails, doc *yaml.Node, included []model) error {
+	services := manifest.Child(doc, "services")
+	if services == nil || services.Kind != yaml.MappingNode {
+		return nil
+	}
+	for _, n := range extensions(doc) {
+		e := extension{Service: n.Value}
+		if n.Kind != yaml.ScalarNode && n.Decode(&e) != nil || strings.HasPrefix(e.Service, basePrefix) {
+			continue
+		}
+		base, err := x.base(ctx, d, e, included)
+		if err != nil {
+			return fmt.Errorf("extends: %w", err)
+		} else if base == nil || e.File == "" && manifest.Child(services, e.Service) != nil {
+			continue
+		}
+		x.bases++
+		name, anchor, hidden := fmt.Sprint(basePrefix, x.bases), n.Anchor, &yaml.Node{}
+		if err := errors.Join(hidden.Encode(escaped(base)), n.Encode(extension{Service: name})); err != nil {
+			return err
+		}
+		n.Anchor = anchor
+		services.Content = append(services.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: name}, hidden)
+	}
+	return nil
+}
+
+// base returns the service that an extension names if that is in another file, or else nil.
+func (x *includer) base(ctx context.Context, d types.ConfigDetails, e extension, included []model) (base model, err error) {
+	if e.File == "" {
+		for _, m := range included {
+			if s := section(section(m, "services"), e.Service); s != nil {
+				base = s
+			}
+		}
+		return base, nil
+	}
+	f, err := x.read(d, e.File)
+	if err != nil {
+		return nil, err
+	}
+	name, err := template.Substitute(e.Service, d.LookupEnv)
+	if err != nil {
+		return nil, err
+	}
+	if f.Content, err = onlyService(f, name); err != nil {
+		return nil, err
+	}
+	own := types.ConfigDetails{WorkingDir: filepath.Dir(f.Filename), Environment: d.Environment}
+	f.Filename += ": " + name // other services of a file that is being loaded can be extended
+	own.ConfigFiles = []types.ConfigFile{f}
+	m, err := x.model(ctx, own, func(l *loader.Options) { l.SkipNormalization, l.SkipValidation, l.SkipDefaultValues = true, true, true })
+	if base = section(section(m, "services"), name); err == nil && base == nil {
+		base = model{}
+	}
+	return base, err
+}
+
+// onlyService returns a file in which only a service and those that it extends name other files.
+func onlyService(f types.ConfigFile, name string) ([]byte, error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal(f.Content, &doc); err != nil || len(doc.Content) == 0 {
+		return nil, fmt.Errorf("%s: %w", filepath.Base(f.Filename), cmp.Or(err, manifest.ErrEmpty))
+	}
+	top, err := manifest.Expand(doc.Content[0])
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", filepath.Base(f.Filename), err)
+	}
+	all, needed := manifest.Child(top, "services"), map[string]*yaml.Node{}
+	for next := name; needed[next] == nil && manifest.Child(all, next) != nil; {
+		needed[next] = manifest.Child(all, next)
+		if e := manifest.Child(needed[next], "extends"); e != nil && manifest.Child(e, "file") == nil {
+			next = cmp.Or(manifest.Child(e, "service"), e).Value
+		}
+	}
+	if len(needed) == 0 {
+		return nil, fmt.Errorf("%s has no service %s", filepath.Base(f.Filename), name)
+	}
+	return yaml.Marshal(model{"services": needed})
+}

@@ -1,0 +1,70 @@
+package manifest
+
+import (
+	"bytes"
+	"errors"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Section is the text between two document markers.
+type Section struct {
+	Text []byte
+	// Before is the number of lines above it.
+	Before int
+}
+
+// Sections splits a decoded text.
+func Sections(text []byte) (all []Section) {
+	for _, p := range split(text) {
+		all = append(all, Section{p.text, p.before})
+	}
+	return all
+}
+
+// Documents parses a section. There are several in a List, or in JSON. Their lines are relative to the section.
+func (s Section) Documents() (all []*yaml.Node, err error) {
+	values, err := part{s.Text, s.Before}.values()
+	for _, v := range values {
+		all = append(all, items(v)...)
+	}
+	return all, err
+}
+
+// Substitute replaces variables in a document of another format, as Values does. Mistakes are returned as *Problems.
+func Substitute(file string, s Section, doc *yaml.Node, values map[string]string) error {
+	r := &reader{Reader: Reader{Values: values}, last: s.Before + bytes.Count(s.Text, []byte("\n")) + 1}
+	r.substitute(file, s.Before, doc)
+	return r.problems.err()
+}
+
+// Expand returns a copy of a node without aliases and merge keys, in which a change has an effect in one place only.
+func Expand(n *yaml.Node) (*yaml.Node, error) {
+	w, left := &writer{}, maxIndexed
+	out := w.expand(n, 0, &left)
+	if w.bad != "" {
+		return nil, errors.New(w.bad)
+	}
+	return out, nil
+}
+
+func (w *writer) expand(n *yaml.Node, depth int, left *int) *yaml.Node {
+	n = resolve(n)
+	out := &yaml.Node{Kind: n.Kind, Style: n.Style, Tag: n.Tag, Value: n.Value, Line: n.Line, Column: n.Column}
+	switch *left--; {
+	case w.bad != "":
+	case depth > maxDepth:
+		w.fail(n, "is nested more than %d levels deep", maxDepth)
+	case *left < 0:
+		w.fail(n, "is too large: its aliases expand to more than %d values", maxIndexed)
+	case n.Kind == yaml.MappingNode:
+		for _, e := range w.entries(n, depth) {
+			out.Content = append(out.Content, w.expand(e.key, depth+1, left), w.expand(e.value, depth+1, left))
+		}
+	default:
+		for _, item := range n.Content {
+			out.Content = append(out.Content, w.expand(item, depth+1, left))
+		}
+	}
+	return out
+}
