@@ -1,0 +1,197 @@
+package loader
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/compose"
+	"warren.io/warren/runtime/kubernetes"
+	"warren.io/warren/runtime/manifest"
+)
+
+// project is a Compose project that has not been converted.
+type project struct {
+	files  []manifest.Text
+	values map[string]string
+	images []image
+	// byName is set if its files were given by name, listed if a kustomization has it, and isMain if it lies in the only directory.
+	byName, listed, isMain bool
+
+	out *compose.Project
+	err error
+}
+
+// convert turns a layer into objects.
+func (l *loader) convert(all layer) {
+	c := &conversion{loader: l, origins: map[string]origin{}}
+	for _, t := range all.texts {
+		if !l.isFull() && l.ctx.Err() == nil {
+			c.warren(t)
+			c.collect(t)
+		}
+	}
+	for _, g := range all.generated {
+		c.generate(g)
+	}
+	c.kubernetes()
+	l.compose(all.projects)
+}
+
+// conversion converts manifests.
+type conversion struct {
+	*loader
+	origins map[string]origin
+	// theirs are the texts of Kubernetes. They are converted together, since their objects refer to each other.
+	theirs []manifest.Text
+}
+
+// locate returns the place in the files for a place in a text.
+func (c *conversion) locate(p manifest.Problem) manifest.Problem {
+	if o, edited := c.origins[p.File]; edited {
+		if p.File, p.Line = o.file, o.line; len(o.by) > 0 && p.Reason != "" {
+			p.Reason += " (as changed by " + strings.Join(o.by, ", ") + ")"
+		}
+	}
+	return p
+}
+
+func (c *conversion) reportAt(file string, err error) {
+	if all := (*manifest.Problems)(nil); errors.As(err, &all) {
+		for i, p := range all.List {
+			all.List[i] = c.locate(p)
+		}
+	}
+	if !errors.Is(err, manifest.ErrEmpty) {
+		c.report(file, err)
+	}
+}
+
+func (c *conversion) warnAt(p manifest.Problem) { c.out.Warnings = append(c.out.Warnings, c.locate(p)) }
+
+// warren decodes Warren's manifests in a file.
+func (c *conversion) warren(t *text) {
+	texts, err := t.render(ofWarren, c.origins)
+	if c.report(t.Name, err); len(texts) == 0 {
+		return
+	}
+	r := manifest.Reader{Values: t.values, Warn: c.warnAt, Files: func(_ string, entries []string) (map[string][]byte, error) {
+		c.out.Converted = true
+		return c.readFiles(t.Name, entries)
+	}}
+	docs, err := r.Parse(texts...)
+	c.reportAt(t.Name, err)
+	for _, d := range docs {
+		at := c.locate(manifest.Problem{File: d.File, Line: d.Line})
+		c.out.Documents = append(c.out.Documents, manifest.Document{Object: d.Object, File: at.File, Line: at.Line})
+	}
+	c.out.Converted = c.out.Converted || t.values != nil
+}
+
+// collect notes the manifests of Kubernetes in a file.
+func (c *conversion) collect(t *text) {
+	for _, p := range t.parts {
+		if p.format == ofKubernetes && t.values != nil && (p.edited || bytes.Contains(p.Text, []byte("${"))) {
+			for _, doc := range p.documents() {
+				c.report(t.Name, manifest.Substitute(t.Name, p.Section, doc, t.values))
+				p.edited = true
+			}
+		}
+	}
+	texts, err := t.render(ofKubernetes, c.origins)
+	c.report(t.Name, err)
+	c.theirs = append(c.theirs, texts...)
+}
+
+func (c *conversion) kubernetes() {
+	if len(c.theirs) == 0 {
+		return
+	}
+	c.out.Converted = true
+	first := c.locate(manifest.Problem{File: c.theirs[0].Name}).File
+	objects, warnings, err := kubernetes.Convert(c.theirs)
+	c.reportAt(first, err)
+	for _, p := range warnings {
+		c.warnAt(p)
+	}
+	for _, o := range objects {
+		c.out.Documents = append(c.out.Documents, manifest.Document{Object: o, File: c.fileOf(o, first)})
+	}
+}
+
+// fileOf guesses the file from which an object of Kubernetes was converted, for messages about the object as a whole.
+func (c *conversion) fileOf(o meta.Object, otherwise string) string {
+	for _, t := range c.theirs {
+		if bytes.Contains(t.Data, []byte("name: "+o.Key().Name)) {
+			return c.locate(manifest.Problem{File: t.Name}).File
+		}
+	}
+	return otherwise
+}
+
+// compose converts projects, except those that are a part of another one.
+func (l *loader) compose(all []*project) {
+	for _, p := range all {
+		if l.ctx.Err() != nil {
+			return
+		}
+		p.out, p.err = compose.Load(l.ctx, p.files, l.composeOptions(p))
+	}
+	dirs := map[string]string{}
+	for _, p := range all {
+		first := p.files[0].Name
+		// Projects that include each other have failed, and must not vanish.
+		if l.included[l.tree.abs(first)] && !p.byName && (p.err == nil || !strings.Contains(p.err.Error(), "includes or extends itself")) {
+			continue
+		}
+		if l.report(first, p.err); p.err != nil {
+			continue
+		}
+		if other, twice := dirs[p.out.Name]; twice {
+			l.fail(first, 0, "is the project %s, and so is %s; give one of them another name: in the file", p.out.Name, other)
+			continue
+		}
+		dirs[p.out.Name] = first
+		l.addProject(p)
+	}
+}
+
+func (l *loader) composeOptions(p *project) compose.Options {
+	o := compose.Options{Env: slices.Clone(l.Env), Profiles: l.Profiles, Tree: l.tree, Strict: l.FS != nil}
+	o.OnInclude = func(name string) {
+		if !slices.ContainsFunc(p.files, func(t manifest.Text) bool { return l.tree.abs(t.Name) == name }) {
+			l.included[name] = true
+		}
+	}
+	if p.byName {
+		o.Name, o.EnvFiles = l.Project, l.EnvFiles
+	}
+	for _, name := range meta.SortedKeys(p.values) {
+		o.Env = append(o.Env, name+"="+p.values[name])
+	}
+	return o
+}
+
+func (l *loader) addProject(p *project) {
+	l.out.Converted, l.out.Projects = true, append(l.out.Projects, p.out.Name)
+	l.out.Warnings = append(l.out.Warnings, p.out.Warnings...)
+	if p.byName || p.isMain {
+		l.out.Project = p.out
+	}
+	for _, o := range p.out.Objects {
+		switch o := o.(type) {
+		case *v1.Volume:
+			if !p.byName || l.FS != nil { // otherwise the project is a set of its own, and warrenctl knows what to keep
+				o.Metadata.Annotate(manifest.AnnotationProject, p.out.Name)
+			}
+		case *v1.Service:
+			for _, i := range p.images {
+				o.Spec.Image = i.apply(o.Spec.Image)
+			}
+		}
+		l.out.Documents = append(l.out.Documents, manifest.Document{Object: o, File: p.files[0].Name})
+	}
+}

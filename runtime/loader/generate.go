@@ -1,0 +1,152 @@
+package loader
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/compose"
+	"warren.io/warren/runtime/manifest"
+)
+
+// readFiles returns the files that another one names, by key. An entry is PATH, KEY=PATH, or a directory for the visible files in it.
+func (l *loader) readFiles(file string, entries []string) (map[string][]byte, error) {
+	all := map[string][]byte{}
+	for _, entry := range entries {
+		files, err := l.filesOf(file, entry)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", entry, cause(err))
+		}
+		for _, key := range meta.SortedKeys(files) {
+			if _, twice := all[key]; twice {
+				return nil, fmt.Errorf("two files are called %s; write KEY=PATH for one of them", key)
+			}
+			if all[key], err = l.tree.ReadFile(files[key]); err != nil {
+				return nil, fmt.Errorf("%s: %w", files[key], cause(err))
+			}
+		}
+	}
+	return all, nil
+}
+
+// filesOf returns the names of the files of an entry, by key.
+func (l *loader) filesOf(file, entry string) (map[string]string, error) {
+	key, name, hasKey := strings.Cut(entry, "=")
+	if !hasKey {
+		key, name = filepath.Base(entry), entry
+	}
+	if name = beside(file, name); hasKey || !l.tree.isDir(name) {
+		return map[string]string{key: name}, nil
+	}
+	entries, err := l.tree.ReadDir(name)
+	files := map[string]string{}
+	for _, e := range entries {
+		if at := filepath.Join(name, e.Name()); l.tree.isDir(at) && !strings.HasPrefix(e.Name(), ".") {
+			return nil, fmt.Errorf("has the directory %s in it, and a Config has only files; name those", e.Name())
+		} else if !strings.HasPrefix(e.Name(), ".") {
+			files[e.Name()] = at
+		}
+	}
+	return files, err
+}
+
+// generator is an item of configMapGenerator or secretGenerator.
+type generator struct {
+	Name      string   `yaml:"name"`
+	Namespace string   `yaml:"namespace"`
+	Behavior  string   `yaml:"behavior"`
+	Files     []string `yaml:"files"`
+	Envs      []string `yaml:"envs"`
+	Literals  []string `yaml:"literals"`
+	// Type makes no difference here.
+	Type    string           `yaml:"type"`
+	Options generatorOptions `yaml:"options"`
+}
+
+// generatorOptions make no difference: names never get a suffix, since tasks are replaced when what they use changes.
+type generatorOptions struct {
+	DisableNameSuffixHash bool `yaml:"disableNameSuffixHash"`
+}
+
+// generated is the result of a generator.
+type generated struct {
+	file            string
+	secret          bool
+	name, namespace string
+	values          map[string][]byte
+}
+
+// addGenerated runs a generator of a kustomization.
+func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) error {
+	values, err := l.readFiles(file, g.Files)
+	if err != nil {
+		return err
+	}
+	for _, name := range g.Envs {
+		env, err := compose.ReadEnvFiles(l.tree, beside(file, name))
+		if err != nil {
+			return err
+		}
+		for key, value := range env {
+			values[key] = []byte(value)
+		}
+	}
+	for i, literal := range g.Literals {
+		key, value, ok := strings.Cut(literal, "=")
+		if !ok {
+			return fmt.Errorf("literals[%d]: write KEY=VALUE", i)
+		}
+		if n := len(value); n > 1 && value[0] == value[n-1] && strings.ContainsAny(value[:1], `"'`) {
+			value = value[1 : n-1]
+		}
+		values[key] = []byte(value)
+	}
+	i := slices.IndexFunc(y.generated, func(o *generated) bool { return o.secret == secret && o.name == g.Name })
+	switch behavior := cmp.Or(g.Behavior, "create"); {
+	case behavior == "create":
+		y.generated = append(y.generated, &generated{file, secret, g.Name, g.Namespace, values})
+	case behavior != "merge" && behavior != "replace":
+		return fmt.Errorf("behavior: %q is not allowed; write create, merge or replace", behavior)
+	case i < 0:
+		return fmt.Errorf("behavior: no generator of a base has made it; to change a manifest, write a patch")
+	case behavior == "merge":
+		maps.Copy(y.generated[i].values, values)
+	default:
+		y.generated[i].values = values
+	}
+	return nil
+}
+
+// generate adds a generated object. Beside manifests of Kubernetes it is one of them, so that those can refer to it.
+func (c *conversion) generate(g *generated) {
+	if len(c.theirs) > 0 {
+		kind, field := "ConfigMap", "binaryData"
+		if g.secret {
+			kind, field = "Secret", "data"
+		}
+		metadata := map[string]string{"name": g.name, "namespace": cmp.Or(g.namespace, "default")}
+		data, _ := json.Marshal(map[string]any{"apiVersion": "v1", "kind": kind, "metadata": metadata, field: g.values}) // cannot fail
+		c.theirs = append(c.theirs, manifest.Text{Name: g.file, Data: data})
+		return
+	}
+	config, secret := meta.New[v1.Config](g.name), meta.New[v1.Secret](g.name)
+	o, put := meta.Object(config), config.Spec.Put
+	if g.secret {
+		o, put = secret, secret.Spec.Put
+	}
+	for key, value := range g.values {
+		put(key, value)
+	}
+	var wrong meta.Problems
+	o.Validate(&wrong)
+	for _, p := range wrong.List {
+		c.add(manifest.Problem{File: g.file, Object: o.Key().String(), Problem: p})
+	}
+	c.out.Documents = append(c.out.Documents, manifest.Document{Object: o, File: g.file})
+}

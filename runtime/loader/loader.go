@@ -1,0 +1,307 @@
+// Package loader reads a tree of files in all formats that Warren knows: its own manifests, Compose projects, Kubernetes manifests, and
+// kustomizations that combine and patch them. warrenctl, git sources, the kiosk's directory and bundles all use it, so the same files are
+// the same objects by every way in.
+//
+// A directory is searched for YAML and JSON files. Those that are no manifests are passed over and listed; those of which that cannot be
+// told, since they are unreadable, are mistakes. With any mistake there are no objects. The loader writes nothing to disk.
+package loader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/compose"
+	"warren.io/warren/runtime/manifest"
+)
+
+// Options configure Load. The zero value reads files of this machine.
+type Options struct {
+	// FS, if not nil, has all files. Then nothing else is read, and links cannot lead out of it.
+	FS fs.FS
+	// Name is the name of the top directory of FS. A Compose project in there is called so, unless it has a name.
+	Name string
+	// Stdin is read for the path "-".
+	Stdin io.Reader
+	// Recursive includes subdirectories.
+	Recursive bool
+	// Values, if not nil, replace ${KEY} in all formats. They take precedence over the values of kustomizations, and over .env.
+	Values map[string]string
+	// EnvFiles have more Values. For Compose files that are given by name they replace .env, as with docker compose.
+	EnvFiles []string
+	// Env is the environment of Compose projects, like os.Environ, and Profiles are their profiles.
+	Env, Profiles []string
+	// Project is the name for the project of Compose files that are given by name.
+	Project string
+	// Decrypt, if not nil, is called once for each file that is read, and returns its content. The file counts as encrypted if that differs.
+	// Its errors should not name the file.
+	Decrypt func(name string, data []byte) ([]byte, error)
+	// Most, if not 0, is the maximum number of objects.
+	Most int
+}
+
+// Result is what a tree holds.
+type Result struct {
+	// Documents are the objects. Those that were converted have no line.
+	Documents []manifest.Document
+	manifest.Listing
+	// Project is the Compose project that was given by name, or lies directly in the only directory. It may be nil.
+	Project *compose.Project
+	// Converted is set unless all objects stand in Warren's manifests as they are.
+	Converted bool
+	// Misread, if not "", is a file that release 0.2 would overlook without an error.
+	Misread string
+	// Files are all files that were read, sorted by name, and Visited the names of all that were looked for, directories included.
+	Files   []File
+	Visited []string
+}
+
+// File is a file that was read.
+type File struct {
+	// Name is absolute, or relative to Options.FS.
+	Name string
+	Mode fs.FileMode
+	// Data is the content as it is stored, which may be encrypted.
+	Data      []byte
+	Encrypted bool
+	// Needed is false if the file was only looked at, and passed over.
+	Needed bool
+}
+
+// Objects returns the objects in order.
+func (r *Result) Objects() []meta.Object { return manifest.Objects(r.Documents) }
+
+// ErrMixed means that Compose files were given by name together with others. It is unclear whether those override them.
+var ErrMixed = errors.New("apply them separately, or name their directory")
+
+// Load reads files and directories. Mistakes are returned as *manifest.Problems, and a tree without objects as manifest.ErrEmpty. The result
+// is never nil: with an error it has no objects, but says what was visited.
+func Load(ctx context.Context, o Options, paths ...string) (*Result, error) {
+	l := &loader{Options: o, ctx: ctx, tree: newTree(o), out: &Result{}, entered: map[string]bool{}, included: map[string]bool{}}
+	err := l.load(paths)
+	l.out.Files, l.out.Visited = l.tree.record()
+	l.tree.tidy(l.out.Warnings)
+	if err == nil {
+		return l.out, nil
+	}
+	l.out.Documents = nil
+	return l.out, l.tree.tidyError(err)
+}
+
+// loader is the state of Load.
+type loader struct {
+	Options
+	ctx      context.Context
+	tree     *tree
+	out      *Result
+	problems manifest.Problems
+	// entered are the directories that were searched, without links in their names; open are the kustomizations that are being read.
+	entered map[string]bool
+	open    []string
+	// included are the files that Compose files include or extend.
+	included map[string]bool
+	// others are the files that were found, and seem to be no manifests.
+	others []other
+	found  int // files and directories
+}
+
+// layer is what a directory or a kustomization holds, before it is converted.
+type layer struct {
+	texts     []*text
+	projects  []*project
+	generated []*generated
+}
+
+func (y *layer) add(more layer) {
+	y.texts, y.projects = append(y.texts, more.texts...), append(y.projects, more.projects...)
+	y.generated = append(y.generated, more.generated...)
+}
+
+func (l *loader) load(paths []string) error {
+	all, err := l.arguments(paths)
+	if err != nil {
+		return err
+	}
+	l.convert(all)
+	l.settleOthers()
+	l.checkObjects()
+	switch {
+	case l.ctx.Err() != nil:
+		return l.ctx.Err()
+	case l.isFull():
+		return fmt.Errorf("there are more than %d objects", l.Most)
+	case len(l.problems.List) > 0:
+		return &l.problems
+	case len(l.out.Documents) > 0 || l.out.Project != nil && len(paths) > 0 && all.projects[0].byName:
+		return nil
+	}
+	err = fmt.Errorf("%s: %w", l.describe(paths), manifest.ErrEmpty)
+	if len(l.out.Skipped) > 0 {
+		err = fmt.Errorf("%w; these are no manifests: %s", err, manifest.Enumerate(l.out.Skipped))
+	}
+	return err
+}
+
+func (l *loader) describe(paths []string) string {
+	if l.FS != nil && slices.Equal(paths, []string{"."}) {
+		return "the directory"
+	}
+	return strings.Join(paths, ", ")
+}
+
+func (l *loader) isFull() bool { return l.Most > 0 && len(l.out.Documents) > l.Most }
+
+// arguments reads the paths of Load.
+func (l *loader) arguments(paths []string) (all layer, err error) {
+	files := make([]*manifest.Text, len(paths))
+	for i, name := range paths {
+		files[i] = l.argument(name)
+	}
+	isCompose := func(t *manifest.Text) bool { return t != nil && compose.Detect(t.Data) }
+	if i := slices.IndexFunc(files, isCompose); i >= 0 {
+		p := &project{byName: true, values: l.Values}
+		for j, t := range files {
+			if t == nil || strings.Contains(string(t.Data), "apiVersion: warren.io/") || formatOf(*t) == ofKubernetes {
+				return all, fmt.Errorf("%s is a Compose file, but %s is not; %w", files[i].Name, paths[j], ErrMixed)
+			}
+			p.files = append(p.files, *t)
+		}
+		return layer{projects: []*project{p}}, nil
+	}
+	values := l.readValues(l.Values, l.EnvFiles)
+	for i, name := range paths {
+		switch t := files[i]; {
+		case t != nil && isKustomization(t.Name):
+			all.add(l.kustomization(t.Name, values))
+		case t != nil:
+			all.texts = append(all.texts, l.newText(*t, values))
+		case l.tree.isDir(name):
+			here := l.directory(name, l.Recursive, values)
+			for _, p := range here.projects {
+				p.isMain = len(paths) == 1 && !p.listed && filepath.Dir(p.files[0].Name) == filepath.Clean(name)
+			}
+			all.add(here)
+		}
+	}
+	return all, nil
+}
+
+// argument returns the file that a path names. It returns nil for a directory, and after a mistake.
+func (l *loader) argument(name string) *manifest.Text {
+	switch _, err := l.tree.stat(name); {
+	case name == manifest.Stdin && l.Stdin != nil:
+		data, err := l.tree.readStream("stdin", l.Stdin)
+		return l.checked("stdin", data, err)
+	case err != nil && (strings.HasPrefix(name, "https://") || strings.HasPrefix(name, "http://")):
+		l.fail(name, 0, "is not a file; to read from there: curl -fsS URL | warrenctl apply -f -")
+		return nil
+	case l.tree.isDir(name):
+		return nil
+	}
+	return l.read(name)
+}
+
+// read returns a manifest in any format, or nil after a mistake.
+func (l *loader) read(name string) *manifest.Text {
+	data, err := l.tree.ReadFile(name)
+	return l.checked(name, data, err)
+}
+
+func (l *loader) checked(name string, data []byte, err error) *manifest.Text {
+	switch {
+	case errors.Is(err, errTooLarge) || len(data) > manifest.MaxFile:
+		l.fail(name, 1, "is larger than %s", meta.Bytes(manifest.MaxFile))
+	case err != nil:
+		l.fail(name, 0, "%v", cause(err))
+	default:
+		l.out.Manifests = append(l.out.Manifests, name)
+		return &manifest.Text{Name: name, Data: data}
+	}
+	return nil
+}
+
+// readValues returns values with the variables of files that they do not have.
+func (l *loader) readValues(values map[string]string, files []string) map[string]string {
+	if len(files) == 0 {
+		return values
+	}
+	all, err := compose.ReadEnvFiles(l.tree, files...)
+	if err != nil {
+		l.report(files[0], err)
+		return values
+	}
+	for name, value := range values {
+		all[name] = value
+	}
+	return all
+}
+
+// checkObjects finds what is only wrong in view of all objects, or of the tree.
+func (l *loader) checkObjects() {
+	first := map[meta.Key]manifest.Document{}
+	for _, d := range l.out.Documents {
+		p := manifest.Problem{File: d.File, Line: d.Line, Object: d.Object.Key().String()}
+		if f, twice := first[d.Object.Key()]; twice {
+			p.Reason = "is given twice; the first is in " + strings.TrimSuffix(fmt.Sprintf("%s:%d", f.File, f.Line), ":0")
+			l.add(p)
+			continue
+		}
+		first[d.Object.Key()] = d
+		if s, ok := d.Object.(*v1.Service); ok && l.FS != nil {
+			for _, m := range s.Spec.Mounts {
+				if strings.HasPrefix(filepath.ToSlash(m.HostPath), virtualTop) {
+					p.Reason = "mounts a directory at " + m.Path + " that only exists beside the files; write a path of the node, or name a volume"
+					l.add(p)
+				}
+			}
+		}
+	}
+}
+
+func (l *loader) add(p manifest.Problem) {
+	if len(l.problems.List) >= manifest.MaxShown {
+		l.problems.More++
+	} else if !slices.Contains(l.problems.List, p) {
+		l.problems.List = append(l.problems.List, p)
+	}
+}
+
+func (l *loader) fail(file string, line int, format string, args ...any) {
+	l.add(problem(file, line, format, args...))
+}
+
+func (l *loader) warn(file string, format string, args ...any) {
+	l.out.Warnings = append(l.out.Warnings, problem(file, 0, format, args...))
+}
+
+func problem(file string, line int, format string, args ...any) manifest.Problem {
+	return manifest.Problem{File: file, Line: line, Problem: meta.Problem{Reason: fmt.Sprintf(format, args...)}}
+}
+
+// report adds the problems in an error, which may be nil. Other errors are about a file.
+func (l *loader) report(file string, err error) {
+	var all *manifest.Problems
+	if errors.As(err, &all) {
+		for _, p := range all.List {
+			l.add(p)
+		}
+		l.problems.More += all.More
+	} else if err != nil {
+		l.fail(file, 0, "%s", strings.TrimPrefix(err.Error(), file+": "))
+	}
+}
+
+// cause returns an error without the path, which the message already contains.
+func cause(err error) error {
+	if p := (*fs.PathError)(nil); errors.As(err, &p) {
+		return p.Err
+	}
+	return err
+}
