@@ -49,23 +49,44 @@ func StateOfSet(s *Set) SourceState {
 	return sourceState(s.Spec.Wanted.Name, s.Status.Conditions, s.Status.FailureOf(s.Spec.Wanted) != nil)
 }
 
+// KioskSet is the name of the set of the directory of --manifests.
+const KioskSet = "manifests"
+
+// StateOfKiosk returns the state of the directory of --manifests. Only its manager knows of files that cannot be read, and if they never
+// could, set is nil.
+func StateOfKiosk(set *Set, nodes ...*Node) (s SourceState) {
+	if set != nil {
+		s = StateOfSet(set)
+	}
+	for _, n := range nodes {
+		c := n.Status.Conditions.Find(ConditionManifestsApplied)
+		if c.Status != meta.False || n.Status.Role == RoleWorker || s.Failed && strings.HasPrefix(c.Message, s.Applied.Message) {
+			continue
+		}
+		c.Type, c.Message = ConditionApplied, "on node "+n.Metadata.Name+": "+c.Message
+		return sourceState("", meta.Conditions{c}, false)
+	}
+	return s
+}
+
 // StateOfBundle returns the state of the last bundle that was brought. set is its set, which knows of a bundle first, or nil.
 func StateOfBundle(b *Bundle, set *Set) SourceState {
-	own := sourceState(strconv.FormatInt(b.Status.Number, 10), b.Status.Conditions, false)
-	var number int64
+	own, ofSet, number := sourceState(strconv.FormatInt(b.Status.Number, 10), b.Status.Conditions, false), SourceState{}, int64(0)
 	if set != nil && set.Metadata.Owner.UID == b.Metadata.UID {
+		ofSet = StateOfSet(set)
 		number, _ = strconv.ParseInt(set.Spec.Wanted.Name, 10, 64)
 	}
 	switch {
-	case own.Applied.Reason == SourceRefused && (number == 0 || StateOfSet(set).Applied.Message != own.Applied.Message):
+	case own.Applied.Reason == SourceRefused && ofSet.Applied.Message != own.Applied.Message:
 		own.Revision = "" // a manager has refused it before it became a revision
-	case number != 0 && (number >= b.Status.Number || StateOfSet(set).Applied.Status == meta.True):
-		if own = StateOfSet(set); own.Applied.Status == meta.True && number > b.Status.Number {
-			return SourceState{}
-		} else if own.Applied.Status == meta.True {
-			own.Revision = strconv.FormatInt(b.Status.Number, 10) // it may have brought only images since
-		}
-	case own.Applied.Status == meta.True && own.Healthy.Status == "" && b.Status.Objects == 0:
+	case number > b.Status.Number && ofSet.Applied.Status == meta.True: // the Bundle is about to say so
+		return SourceState{}
+	case number >= max(b.Status.Number, 1):
+		return ofSet
+	case own.Applied.Status != meta.True:
+	case b.Status.Objects > 0: // it was applied beside a manager of release 0.2, and nobody judges it
+		own.Healthy = meta.Condition{}
+	default:
 		own.Healthy = meta.Condition{Type: ConditionHealthy, Status: meta.True, Reason: "Running", Message: "it has only images"}
 	}
 	return own

@@ -172,7 +172,7 @@ func (t *completion) flagValues(flag string) []string {
 	case flag == "output":
 		return []string{"text", "dot"}
 	case flag == "for" && verb == "wait":
-		return []string{"condition=Available", "condition=Updated", "condition=Ready", "delete", "jsonpath="}
+		return []string{"condition=Available", "condition=Updated", "condition=Ready", "condition=Applied", "condition=Healthy", "delete", "jsonpath="}
 	case flag == "for" && t.verbName() == "audit":
 		return t.kindSlashNames(v1.ServiceKind, v1.NodeKind)
 	case flag == "for":
@@ -212,7 +212,7 @@ func (t *completion) arguments() []string {
 	case "node":
 		return t.objectNames(v1.NodeKind)
 	case "why":
-		return t.kindSlashNames(v1.ServiceKind, v1.TaskKind, v1.NodeKind)
+		return t.kindSlashNames(v1.ServiceKind, v1.TaskKind, v1.NodeKind, v1.GitSourceKind, v1.BundleKind, v1.NotificationKind)
 	case "logs", "exec", "cp", "port-forward":
 		return append(t.objectNames(v1.TaskKind), t.kindSlashNames(v1.ServiceKind)...)
 	case "volume":

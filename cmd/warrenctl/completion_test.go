@@ -46,7 +46,7 @@ func TestBashCompletes(t *testing.T) {
 		"why service/":      "service/web",
 
 		"get tasks --output = js":              "json jsonpath=",
-		"wait service/web --for condition = A": "Available", // as bash takes it apart
+		"wait service/web --for condition = A": "Available Applied", // as bash takes it apart
 	} {
 		script := `source <(warrenctl completion bash); COMP_WORDS=(warrenctl ` + line + `); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _warrenctl; echo "${COMPREPLY[@]}"`
 		cmd := exec.Command(bash, "--norc", "-c", script)

@@ -24,6 +24,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/gitops"
 	"warren.io/warren/cmd/warrenctl/internal/image"
+	"warren.io/warren/cmd/warrenctl/internal/notification"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/cmd/warrenctl/internal/volume"
@@ -94,7 +95,7 @@ func newApp(p *ctl.Program) *cli.App {
 			tasks.LogsCommand(p), tasks.ExecCommand(p), tasks.CopyCommand(p), tasks.PortForwardCommand(p), get.TopCommand(p),
 			auth.TokenCommand(p), auth.UserCommand(p), auth.LoginCommand(p), auth.WhoamiCommand(p), auth.ConfigCommand(p),
 			cluster.Command(p), get.EventsCommand(p), get.AuditCommand(p), get.GraphCommand(p), cluster.NodeCommand(p),
-			image.Command(p), volume.Command(p), cluster.BackupCommand(p), bundle.Command(p), debug.Command(p),
+			image.Command(p), volume.Command(p), cluster.BackupCommand(p), bundle.Command(p), notification.Command(p), debug.Command(p),
 			get.ExplainCommand(p), get.SchemaCommand(p), completionCommand(p), versionCommand(p), helpCommand(p),
 		},
 		OnUsageError: flagValueError,

@@ -49,6 +49,7 @@ var right = map[string]struct {
 	"gitops sync":            {"site", true},
 	"gitops suspend":         {"site", true},
 	"gitops resume":          {"site", true},
+	"notification test":      {"office", true},
 	"confirm":                {"", true},
 	"wait":                   {"service/web --for delete", true},
 	"logs":                   {"web-1-1", true},

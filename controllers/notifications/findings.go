@@ -32,7 +32,7 @@ type finding struct {
 func (f finding) failed() bool { return f.reason != "" }
 
 // kioskSet is the set of the directory of --manifests.
-var kioskSet = meta.Key{Kind: v1.SetKind.Name, Name: "manifests"}
+var kioskSet = meta.Key{Kind: v1.SetKind.Name, Name: v1.KioskSet}
 
 // ifChanged ignores changes that do not change the findings of an object, which are most.
 func ifChanged[P meta.Object](of func(P) []finding) func(old, new meta.Object) []string {
@@ -64,13 +64,15 @@ func (r *run) findings() map[subject]finding {
 	for _, b := range control.List[v1.Bundle](r.tx) {
 		add(ofSource(b.Key(), r.stateOfBundle(b)))
 	}
-	if set, ok := control.Get[v1.Set](r.tx, kioskSet.Name); ok {
-		add(ofSource(kioskSet, v1.StateOfSet(set)))
+	nodes := control.List[v1.Node](r.tx)
+	set, exists := control.Get[v1.Set](r.tx, v1.KioskSet)
+	if state := v1.StateOfKiosk(set, nodes...); exists || state.Failed {
+		add(ofSource(kioskSet, state))
 	}
 	for _, s := range control.List[v1.Service](r.tx) {
 		add(ofService(s))
 	}
-	for _, n := range control.List[v1.Node](r.tx) {
+	for _, n := range nodes {
 		add(ofNode(n))
 	}
 	for _, v := range control.List[v1.Volume](r.tx) {
@@ -132,16 +134,15 @@ func ofNode(n *v1.Node) (all []finding) {
 	if st.DiskFull != "" {
 		add(v1.TopicDisk, v1.ConditionDiskFull, "a disk is full: "+st.DiskFull)
 	}
-	if st.Role == v1.RoleWorker { // it may have been a manager
-		return all
-	}
-	if c := st.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False {
+	if c := st.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && st.Role != v1.RoleWorker { // it may have been a manager
 		add(v1.TopicBackup, c.Reason, "the backup of the cluster has failed: "+c.Message)
 	}
-	if c := st.Conditions.Find(v1.ConditionManifestsApplied); c.Status == meta.False {
-		all = append(all, finding{subject: subject{v1.TopicSource, kioskSet}, reason: c.Reason, message: "on node " + n.Metadata.Name + ": " + c.Message})
-	}
 	return all
+}
+
+// ofNodeAndKiosk also returns what the node knows of the directory of --manifests.
+func ofNodeAndKiosk(n *v1.Node) []finding {
+	return append(ofNode(n), ofSource(kioskSet, v1.StateOfKiosk(nil, n))...)
 }
 
 func ofVolume(v *v1.Volume) (all []finding) {

@@ -115,7 +115,7 @@ func TestWhatIsReported(t *testing.T) {
 	const backup = `"spec":{"backup":{"every":"1h","passphrase":{"secret":"%s"}}},"status":{"backup":{"conditions":[{"type":"BackedUp","status":"%s","reason":"%s"}]}}`
 	node := func(more string) string { return `"status":{"state":"Ready",` + more + `}` }
 	condition := func(name, status, reason string) string {
-		return fmt.Sprintf(`"conditions":[{"type":%q,"status":%q,"reason":%q},{"type":"Healthy","status":"True"}]`, name, status, reason)
+		return fmt.Sprintf(`"conditions":[{"type":%q,"status":%q,"reason":%q,"message":"why"},{"type":"Healthy","status":"True"}]`, name, status, reason)
 	}
 	for _, c := range []struct{ kind, bad, good, failure, recovery string }{
 		{"Node", node(`"diskFull":"at /data"`), node(`"diskFull":""`), "Disk Node/x DiskFull", "Disk Node/x Recovered"},

@@ -53,6 +53,8 @@ func TestMetrics(t *testing.T) {
 	w.Apply(service("web", imageLine("hello:1")), "--wait") // before the same layer arrives by an import
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Ctl("create", "volume", "data")
+	newHeadOffice(w, "Disk")
+	w.Apply("apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\nspec: {url: 'file:///srv/site.git', suspend: true}\n")
 	w.Apply(service("busy", image+"args: [-lines, \"-1\"]\nresources: {limits: {cpu: 300m, memory: 64Mi}}\nmounts: [{path: /data, volume: data}]") +
 		service("bad", image+"args: [-exit, \"3\"]\nrestart: {delay: 100ms, maxDelay: 100ms}") +
 		service("fat", image+"args: [-eat, 64Mi]\nresources: {limits: {memory: 16Mi}}"))

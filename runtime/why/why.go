@@ -46,7 +46,7 @@ func (a Answer) Lines() []string {
 	return out
 }
 
-// Explain explains a task, a service, a node or a volume. It returns false if nothing is known about it.
+// Explain explains a task, a service, a node, a volume, a source or a notification. It returns false if nothing is known about it.
 func Explain(v Input, key meta.Key) (Answer, bool) {
 	s := &explainer{Input: v, key: key}
 	o, there := v.Snapshot.Get(key)
@@ -59,16 +59,20 @@ func Explain(v Input, key meta.Key) (Answer, bool) {
 		s.node(x)
 	case *v1.Volume:
 		s.volume(x)
+	case *v1.GitSource:
+		s.gitSource(x)
+	case *v1.Bundle:
+		s.bundle(x)
+	case *v1.Notification:
+		s.notification(x)
+	}
+	if key.Kind == v1.SetKind.Name { // a directory that was never read has no set
+		there = s.set(s.setNamed(key.Name))
 	}
 	if !there && !s.gone() {
 		return Answer{}, false
 	}
 	return s.Answer, true
-}
-
-// Supported reports whether objects of a kind can be explained.
-func Supported(kind string) bool {
-	return kind == v1.TaskKind.Name || kind == v1.ServiceKind.Name || kind == v1.NodeKind.Name || kind == v1.VolumeKind.Name
 }
 
 // explainer builds an answer.

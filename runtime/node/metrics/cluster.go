@@ -58,7 +58,7 @@ func (e *engines) Add(engine *control.Engine) (remove func()) {
 
 // Describe implements prometheus.Collector.
 func (e *engines) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, sourcesDesc} {
+	for _, d := range append([]*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, sourcesDesc}, sourceDescs...) {
 		out <- d
 	}
 }
@@ -75,6 +75,7 @@ func (e *engines) Collect(out chan<- prometheus.Metric) {
 	}
 	if leader := e.running["leader"]; leader != nil && leader.Latest() != nil {
 		collectCluster(leader.Latest(), out)
+		collectSources(leader.Latest(), out)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/signature"
@@ -34,7 +35,9 @@ func Command(p *ctl.Program) *cli.Command {
 					Usage: "`FILE` with the public keys of accepted signers, one per line, such as ~/.ssh/id_ed25519.pub"}}},
 			{Name: "apply", Usage: "apply a bundle, all or nothing", ArgsUsage: "FILE|-", Action: p.Action(applyBundle),
 				Description: "The cluster needs a Bundle object with the name of the bundle: warrenctl help bundles",
-				Flags:       []cli.Flag{&cli.StringFlag{Name: "receipt", Usage: "write the receipt to this `FILE` (default: next to the bundle, with the extension " + bundle.ReceiptExtension + ")"}}},
+				Flags: []cli.Flag{&cli.StringFlag{Name: "receipt", Usage: "write the receipt to this `FILE` (default: next to the bundle, with the extension " + bundle.ReceiptExtension + ")"},
+					&cli.BoolFlag{Name: "wait", Usage: "wait until its services are healthy; exit code 3 if they fail"},
+					ctl.TimeoutFlag(ctl.SinceProgress)}},
 		},
 	}
 }
@@ -101,7 +104,12 @@ func applyBundle(p *ctl.Program, c *cli.Context) error {
 	if done.Again {
 		return fmt.Errorf("%s: the cluster already has bundle %s %d; nothing changed", name, done.Name, done.Number)
 	}
-	return nil
+	if !c.Bool("wait") {
+		return nil
+	}
+	return resource.AwaitDeployments(p, c.Context, s, ctl.TimeoutOf(c),
+		&resource.Deployment{Source: meta.Key{Kind: v1.BundleKind.Name, Name: done.Name}, Revision: strconv.FormatInt(done.Number, 10),
+			Requested: func(o meta.Object) bool { return o.(*v1.Bundle).Status.Number >= done.Number }})
 }
 
 func verifyBundle(p *ctl.Program, c *cli.Context) error {

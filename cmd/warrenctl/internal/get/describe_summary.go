@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/notification"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/volume"
 )
@@ -32,6 +33,8 @@ func summaryLines(p *ctl.Program, o meta.Object) [][2]string {
 		return append(volume.Facts(x), [2]string{"moves", volume.MoveStatus(x)})
 	case *v1.Cluster:
 		return clusterLines(x.Spec)
+	case *v1.Notification:
+		return notification.Facts(p, x)
 	}
 	return nil
 }

@@ -17,9 +17,10 @@ import (
 // WhyCommand returns the verb why.
 func WhyCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "why", Usage: "explain the state of a task, service, node or volume", ArgsUsage: "task/NAME | service/NAME | node/NAME | volume/NAME",
+		Name: "why", Usage: "explain the state of a task, service, node, volume, source or notification", ArgsUsage: "KIND/NAME",
 		Description: "The first line is the cause. Deleted tasks and services are also explained: completely since warren was started, and briefly as\n" +
-			"long as there are events. A NAME alone works, too.",
+			"long as there are events. A NAME alone works, too.\n" +
+			"KIND is task, service, node, volume, gitsource, bundle, set or notification. The directory of --manifests is set/manifests.",
 		Action: func(c *cli.Context) error {
 			if words := c.Args().Slice(); len(words) == 1 && resource.IsName(words[0]) {
 				return whyByName(p, c, words[0])
@@ -36,9 +37,10 @@ func WhyCommand(p *ctl.Program) *cli.Command {
 			for _, key := range keys {
 				switch key.Kind {
 				case v1.TaskKind.Name, v1.ServiceKind.Name, v1.NodeKind.Name, v1.VolumeKind.Name:
+				case v1.GitSourceKind.Name, v1.BundleKind.Name, v1.SetKind.Name, v1.NotificationKind.Name:
 				default:
-					return ctl.WithHint(ctl.Usagef("why works for tasks, services, nodes and volumes, but not for a %s", strings.ToLower(key.Kind)),
-						"warrenctl describe %s", ctl.RefName(key.Kind, key.Name))
+					return ctl.WithHint(ctl.Usagef("why works for tasks, services, nodes, volumes, sources and notifications, but not for a %s",
+						strings.ToLower(key.Kind)), "warrenctl describe %s", ctl.RefName(key.Kind, key.Name))
 				}
 			}
 			return runWhy(p, c, keys)
@@ -46,15 +48,15 @@ func WhyCommand(p *ctl.Program) *cli.Command {
 	}
 }
 
-// whyByName tries services, tasks and nodes, in this order.
+// whyByName tries services, tasks, nodes and sources, in this order.
 func whyByName(p *ctl.Program, c *cli.Context, name string) error {
 	var err error
-	for _, k := range []*meta.Kind{v1.ServiceKind, v1.TaskKind, v1.NodeKind} {
+	for _, k := range []*meta.Kind{v1.ServiceKind, v1.TaskKind, v1.NodeKind, v1.GitSourceKind, v1.BundleKind} {
 		if err = runWhy(p, c, []meta.Key{{Kind: k.Name, Name: name}}); !errors.Is(err, store.ErrNotFound) {
 			return err
 		}
 	}
-	return ctl.WithHint(fmt.Errorf("there is no service, task or node %q", name), "warrenctl get all")
+	return ctl.WithHint(fmt.Errorf("there is no service, task, node or source %q", name), "warrenctl get all")
 }
 
 func runWhy(p *ctl.Program, c *cli.Context, keys []meta.Key) error {
@@ -71,6 +73,9 @@ func runWhy(p *ctl.Program, c *cli.Context, keys []meta.Key) error {
 			continue
 		case err != nil:
 			return fmt.Errorf("why %s: %w", ctl.RefName(key.Kind, key.Name), err)
+		case len(lines) > 0 && lines[0] == "":
+			return ctl.WithHint(fmt.Errorf("the leader runs an older release, which cannot explain a %s", strings.ToLower(key.Kind)),
+				"warrenctl describe %s", ctl.RefName(key.Kind, key.Name))
 		case i > 0:
 			p.Printf("\n")
 		}

@@ -30,7 +30,9 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "status", Usage: "show the deployed commit of each repository, and problems", ArgsUsage: "[NAME...]",
 				Action: p.Action(gitopsStatus)},
 			{Name: "sync", Usage: "check the server now, and retry what was rolled back", ArgsUsage: "NAME...", Action: p.Action(gitopsSync),
-				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "allow the next commit to delete more than half of the objects"}}},
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "allow the next commit to delete more than half of the objects"},
+					&cli.BoolFlag{Name: "wait", Usage: "wait until the commit that the server has now is healthy"}, ctl.TimeoutFlag(ctl.SinceProgress)},
+				Description: "With --wait, exit code 3 means that the commit cannot be fetched, was refused or has failed."},
 			{Name: "diff", Usage: "show what a repository would change in the cluster", ArgsUsage: "NAME",
 				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the result")}, Action: p.Action(gitopsDiff),
 				Description: "Exit code 3 means that there are changes, 0 that there are none. This also works while the source is suspended."},
@@ -63,13 +65,30 @@ func gitopsSync(p *ctl.Program, c *cli.Context) error {
 	if c.Bool("force") {
 		at += v1.SyncForce
 	}
-	return changeSources(p, c, func(s *v1.GitSource) (string, error) {
+	before := map[string]string{} // the previous requests
+	err := changeSources(p, c, func(s *v1.GitSource) (string, error) {
 		if v1.IsSuspended(s) {
 			return "", ctl.WithHint(fmt.Errorf("gitsource/%s is suspended", s.Metadata.Name), "warrenctl gitops resume %s", s.Metadata.Name)
 		}
+		before[s.Metadata.Name] = s.Metadata.Annotations[v1.AnnotationSyncAt]
 		s.Metadata.Annotate(v1.AnnotationSyncAt, at)
 		return "syncing", nil
 	})
+	if err != nil || !c.Bool("wait") {
+		return err
+	}
+	s, keys, err := parseSources(p, c)
+	if err != nil {
+		return err
+	}
+	requested := func(o meta.Object) bool { // a later request of somebody else is as good
+		request := o.Meta().Annotations[v1.AnnotationSyncAt]
+		return request == at || request != before[o.Meta().Name]
+	}
+	all := ctl.Collect(keys, func(key meta.Key) *resource.Deployment {
+		return &resource.Deployment{Source: key, Requested: requested}
+	})
+	return resource.AwaitDeployments(p, c.Context, s, ctl.TimeoutOf(c), all...)
 }
 
 // parseSources returns the repositories in the arguments.

@@ -103,6 +103,12 @@ func ConditionsOf(o meta.Object) meta.Conditions {
 		return x.Status.Conditions
 	case *v1.Bundle:
 		return x.Status.Conditions
+	case *v1.GitSource:
+		return x.Status.Conditions
+	case *v1.Set:
+		return x.Status.Conditions
+	case *v1.Notification:
+		return x.Status.Conditions
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ func TaskState(t *v1.Task) string {
 // WhyHint returns the command that explains the state of an object.
 func WhyHint(key meta.Key) string {
 	switch key.Kind {
-	case v1.ServiceKind.Name, v1.TaskKind.Name, v1.NodeKind.Name:
+	case v1.ServiceKind.Name, v1.TaskKind.Name, v1.NodeKind.Name, v1.GitSourceKind.Name, v1.BundleKind.Name, v1.SetKind.Name,
+		v1.NotificationKind.Name:
 		return "warrenctl why " + ctl.RefName(key.Kind, key.Name)
 	}
 	return "warrenctl describe " + ctl.RefName(key.Kind, key.Name)

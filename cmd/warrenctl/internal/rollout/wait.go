@@ -26,6 +26,7 @@ func WaitCommand(p *ctl.Program) *cli.Command {
 		Name: "wait", Usage: "wait for a condition", ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all --for WHAT",
 		Description: "WHAT is one of\n  condition=TYPE[=STATUS]      such as condition=Available or condition=Available=False\n" +
 			"  delete                       until they are deleted\n  jsonpath={PATH}[=VALUE]      such as jsonpath={.status.ready}=3; without a value: until the field is set\n" +
+			"A gitsource, bundle or set is Applied, and then Healthy, only if its newest commit or bundle is: not after a rollback.\n" +
 			"Exit code 0 means that all objects meet the condition, 4 a timeout, 3 that one of them was deleted or, with --timeout 0, that\n" +
 			"the condition is not met now.",
 		Flags: append(resource.SelectionFlags(),
@@ -58,8 +59,11 @@ func WaitCommand(p *ctl.Program) *cli.Command {
 type waitCondition struct {
 	deleted bool // it is met by deleted objects
 	// holds reports whether an object meets the condition, and describes its state.
-	holds func(meta.Object) (bool, string)
+	holds func(meta.Object, watched) (bool, string)
 }
+
+// watched has the objects of the kinds that are watched.
+type watched = map[meta.Key]meta.Object
 
 func parseWaitCondition(text string, kinds []*meta.Kind) (waitCondition, error) {
 	what, rest, _ := strings.Cut(text, "=")
@@ -68,7 +72,7 @@ func parseWaitCondition(text string, kinds []*meta.Kind) (waitCondition, error) 
 		return waitCondition{}, ctl.WithHint(ctl.Usagef("missing condition"),
 			"--for condition=Available, --for delete or --for 'jsonpath={.status.ready}=3'")
 	case text == "delete":
-		return waitCondition{deleted: true, holds: func(meta.Object) (bool, string) { return false, "it still exists" }}, nil
+		return waitCondition{deleted: true, holds: func(meta.Object, watched) (bool, string) { return false, "it still exists" }}, nil
 	case what == "condition" && rest != "":
 		return conditionStatusIs(rest, kinds)
 	case what == "jsonpath" && rest != "":
@@ -82,6 +86,11 @@ var conditionTypes = map[string][]string{
 	v1.ServiceKind.Name: {v1.ConditionAvailable, v1.ConditionUpdated},
 	v1.NodeKind.Name:    {v1.ConditionReady},
 	v1.TaskKind.Name:    {v1.ConditionReady}, // a field of its own
+
+	v1.GitSourceKind.Name:    {v1.ConditionApplied, v1.ConditionHealthy},
+	v1.BundleKind.Name:       {v1.ConditionApplied, v1.ConditionHealthy},
+	v1.SetKind.Name:          {v1.ConditionApplied, v1.ConditionHealthy},
+	v1.NotificationKind.Name: {v1.ConditionReady},
 }
 
 func conditionStatusIs(text string, kinds []*meta.Kind) (waitCondition, error) {
@@ -104,15 +113,11 @@ func conditionStatusIs(text string, kinds []*meta.Kind) (waitCondition, error) {
 			return waitCondition{}, ctl.Usagef("a %s has no condition %q; it has %s", of, name, strings.Join(known, ", "))
 		}
 	}
-	return waitCondition{holds: func(o meta.Object) (bool, string) {
-		c := resource.ConditionsOf(o).Find(name)
-		if t, ok := o.(*v1.Task); ok {
-			c = readyCondition(t)
-		}
-		if s, ok := o.(*v1.Service); ok && s.Status.ObservedGeneration < s.Metadata.Generation {
-			return false, name + " is not known yet for the latest change"
-		}
+	return waitCondition{holds: func(o meta.Object, all watched) (bool, string) {
+		c, current := conditionOf(o, name, all)
 		switch {
+		case !current:
+			return false, name + " is not known yet for the latest change"
 		case c.Type == "":
 			return false, name + " is not known yet"
 		case c.Message != "":
@@ -120,6 +125,23 @@ func conditionStatusIs(text string, kinds []*meta.Kind) (waitCondition, error) {
 		}
 		return strings.EqualFold(string(c.Status), want), fmt.Sprintf("%s is %s", name, c.Status)
 	}}, nil
+}
+
+// conditionOf returns a condition, and whether it is about the latest change of the object.
+func conditionOf(o meta.Object, name string, all watched) (c meta.Condition, current bool) {
+	if s, ok := resource.StateOfSource(o, all); ok {
+		return meta.Conditions{s.Applied, s.Healthy}.Find(name), s.Applied.Status != ""
+	}
+	c = resource.ConditionsOf(o).Find(name)
+	switch o := o.(type) {
+	case *v1.Task:
+		return readyCondition(o), true
+	case *v1.Service:
+		return c, o.Status.ObservedGeneration >= o.Metadata.Generation
+	case *v1.Notification:
+		return c, o.Status.ObservedGeneration >= o.Metadata.Generation
+	}
+	return c, true
 }
 
 // readyCondition returns the field ready of a task as a condition.
@@ -142,7 +164,7 @@ func pathValueIs(text string, kinds []*meta.Kind) (waitCondition, error) {
 	if err != nil {
 		return waitCondition{}, ctl.Usagef("%v", err)
 	}
-	return waitCondition{holds: func(o meta.Object) (bool, string) {
+	return waitCondition{holds: func(o meta.Object, _ watched) (bool, string) {
 		found := p.Find(jsonpath.Of(o))
 		is := jsonpath.Join(found, ",")
 		if !given {
@@ -170,7 +192,7 @@ func (w *conditionWaiter) run(ctx context.Context, s *client.Store, most ctl.Tim
 	now := most.Limit == 0
 	timed, further, cancel := ctl.Timeout{Limit: cmp.Or(most.Limit, answerTimeout), Total: most.Total}.Context(ctx)
 	defer cancel()
-	err := resource.WatchChanges(w.p, timed, s.Only(ctl.Collect(resource.KindsOf(w.keys), resource.NameOfKind)...),
+	err := resource.WatchChanges(w.p, timed, s.Only(resource.KindsToWatch(w.keys)...),
 		func(all []meta.Object) error { return w.takeFirst(all, now) }, func(c store.Change) error {
 			w.objects[c.Key] = c.Object
 			if slices.Contains(w.keys, c.Key) && w.best.improved(c.Object) {
@@ -221,7 +243,7 @@ func (w *conditionWaiter) check() error {
 			w.done[key] = true
 			w.p.Printf("%s deleted\n", ctl.RefName(key.Kind, key.Name))
 		default:
-			if ok, _ := w.test.holds(o); ok {
+			if ok, _ := w.test.holds(o, w.objects); ok {
 				w.done[key] = true
 				w.p.Printf("%s condition met\n", ctl.RefName(key.Kind, key.Name))
 			}
@@ -254,7 +276,7 @@ func (w *conditionWaiter) unmetError(after string) error {
 		}
 		how := "no answer"
 		if o := w.objects[key]; o != nil {
-			_, how = w.test.holds(o)
+			_, how = w.test.holds(o, w.objects)
 		}
 		all = append(all, fmt.Errorf("%s%s: %s", ctl.RefName(key.Kind, key.Name), after, ctl.Sanitize(how)))
 	}

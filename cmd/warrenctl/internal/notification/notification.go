@@ -1,0 +1,99 @@
+// Package notification has the verb notification, and what describe shows of a Notification.
+package notification
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+)
+
+// Command returns the verb notification.
+func Command(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "notification", Usage: "test the webhooks that hear of failures", ArgsUsage: "test NAME",
+		Description: "Webhooks are resources of kind Notification: warrenctl help notifications",
+		Subcommands: []*cli.Command{
+			{Name: "test", Usage: "have the leader post a test message, and show the answer", ArgsUsage: "NAME", Action: p.Action(test),
+				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the result")}},
+		},
+	}
+}
+
+func test(p *ctl.Program, c *cli.Context) error {
+	keys, err := resource.KeysOfKind(v1.NotificationKind, "a notification", c.Args().Slice()...)
+	if err != nil {
+		return err
+	}
+	if len(keys) != 1 {
+		return ctl.WithHint(ctl.Usagef("name one notification"), "warrenctl get notifications")
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	request, ref := p.Now().UTC().Format(time.RFC3339Nano), ctl.RefName(keys[0].Kind, keys[0].Name)
+	_, _, err = resource.ModifySilently(c.Context, s, keys, func(o meta.Object) (string, error) {
+		o.Meta().Annotate(v1.AnnotationTestAt, request)
+		return "", nil
+	})
+	if err != nil {
+		return err
+	}
+	most := ctl.TimeoutOf(c)
+	timed, _, cancel := most.Context(c.Context)
+	defer cancel()
+	var n *v1.Notification
+	err = resource.WatchState(p, timed, s.Only(v1.NotificationKind.Name), func(key meta.Key, o meta.Object) {
+		if key == keys[0] {
+			n, _ = o.(*v1.Notification)
+		}
+	}, func() error {
+		if n == nil || n.Status.Tested == request {
+			return resource.ErrDone
+		}
+		return nil
+	})
+	switch {
+	case ctl.TimedOut(c.Context, timed, err):
+		return &ctl.ExitError{Err: fmt.Errorf("%s %s: no result; is there a leader?", ref, most), Code: ctl.CodeTimeout}
+	case !errors.Is(err, resource.ErrDone):
+		return err
+	case n == nil:
+		return fmt.Errorf("%s was deleted", ref)
+	case n.Status.TestError != "":
+		return ctl.WithHint(fmt.Errorf("%s: %s", ref, ctl.Sanitize(n.Status.TestError)), "warrenctl help notifications")
+	}
+	p.Printf("%s: the webhook has accepted the test message\n", ref)
+	return nil
+}
+
+// Facts returns the most important facts about a Notification.
+func Facts(p *ctl.Program, n *v1.Notification) [][2]string {
+	st := &n.Status
+	lines := [][2]string{
+		{"site", n.Spec.Site}, {"url", cmp.Or(n.Spec.URL, "in the secret")}, {"secret", n.Spec.Secret}, {"format", string(n.Spec.Format)},
+		{"topics", cmp.Or(ctl.CommaList(n.Spec.Topics, func(t v1.Topic) string { return string(t) }), "all")}, {"delay", n.Spec.Delay.String()},
+	}
+	if st.Sent > 0 {
+		lines = append(lines, [2]string{"sent", ctl.Plural(int(st.Sent), "message") + ", the last " + v1.Age(st.LastSent, p.Now()) + " ago"})
+	}
+	if len(st.Queue) > 0 {
+		lines = append(lines, [2]string{"queued", ctl.Plural(st.Queued(), "alert") + " for " + v1.Age(st.Queue[0].Time, p.Now())})
+	}
+	if st.Dropped > 0 {
+		lines = append(lines, [2]string{"dropped", ctl.Plural(int(st.Dropped), "alert") + ", because the queue was full"})
+	}
+	failing := ctl.Collect(st.Failing(), func(x v1.Incident) string {
+		return fmt.Sprintf("%s (%s, %s)", ctl.RefName(x.About.Kind, x.About.Name), x.Reason, v1.Age(x.Began, p.Now()))
+	})
+	return append(lines, [2]string{"failing", strings.Join(failing, ", ")})
+}

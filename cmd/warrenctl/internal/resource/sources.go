@@ -1,0 +1,147 @@
+package resource
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
+)
+
+// StateOfSource returns the state of a GitSource, a Bundle or a Set, and false for other objects. all has those of KindsToWatch.
+func StateOfSource(o meta.Object, all map[meta.Key]meta.Object) (v1.SourceState, bool) {
+	switch o := o.(type) {
+	case *v1.GitSource:
+		return v1.StateOfGitSource(o), true
+	case *v1.Bundle:
+		set, _ := all[meta.Key{Kind: v1.SetKind.Name, Name: v1.BundleSetPrefix + o.Metadata.Name}].(*v1.Set)
+		return v1.StateOfBundle(o, set), true
+	case *v1.Set:
+		if o.Metadata.Name != v1.KioskSet {
+			return v1.StateOfSet(o), true
+		}
+		var nodes []*v1.Node
+		for _, key := range slices.SortedFunc(maps.Keys(all), byKey) {
+			if n, ok := all[key].(*v1.Node); ok {
+				nodes = append(nodes, n)
+			}
+		}
+		return v1.StateOfKiosk(o, nodes...), true
+	}
+	return v1.SourceState{}, false
+}
+
+// KindsToWatch returns the names of the kinds that tell the state of objects.
+func KindsToWatch(keys []meta.Key) []string {
+	kinds := ctl.Collect(KindsOf(keys), NameOfKind)
+	if slices.Contains(kinds, v1.SetKind.Name) {
+		kinds = append(kinds, v1.NodeKind.Name)
+	}
+	if slices.Contains(kinds, v1.BundleKind.Name) {
+		kinds = append(kinds, v1.SetKind.Name)
+	}
+	slices.Sort(kinds)
+	return slices.Compact(kinds)
+}
+
+// Deployment is a revision of a GitSource or a Bundle that somebody waits for.
+type Deployment struct {
+	Source meta.Key
+	// Revision is the number of the bundle. For a repository it is the first commit that is reported once Requested holds.
+	Revision  string
+	Requested func(meta.Object) bool
+
+	uid      int64
+	progress string
+	ended    bool
+	err      error
+}
+
+// AwaitDeployments waits until each revision is healthy or has failed, and prints which.
+func AwaitDeployments(p *ctl.Program, ctx context.Context, s *client.Store, most ctl.Timeout, all ...*Deployment) error {
+	timed, further, cancel := most.Context(ctx)
+	defer cancel()
+	objects := map[meta.Key]meta.Object{}
+	kinds := KindsToWatch(ctl.Collect(all, func(d *Deployment) meta.Key { return d.Source }))
+	err := WatchState(p, timed, s.Only(kinds...), func(key meta.Key, o meta.Object) { objects[key] = o }, func() error {
+		for _, d := range all {
+			if was := d.progress; !d.ended && d.look(p, objects) && d.progress != was {
+				p.Note("%s: %s", d.ref(), d.progress)
+				further()
+			}
+		}
+		if slices.ContainsFunc(all, func(d *Deployment) bool { return !d.ended }) {
+			return nil
+		}
+		return ErrDone
+	})
+	if !errors.Is(err, ErrDone) && !ctl.TimedOut(ctx, timed, err) {
+		return err
+	}
+	result := &ctl.ExitError{Code: ctl.CodeTimeout}
+	for _, d := range all {
+		if d.err != nil {
+			result.Code = ctl.CodeNegative
+		} else if !d.ended {
+			d.err = fmt.Errorf("%s %s: %s", d.ref(), most, cmp.Or(d.progress, "no answer; is there a leader?"))
+		}
+		if d.err != nil {
+			result.Err, result.Hint = errors.Join(result.Err, d.err), cmp.Or(result.Hint, WhyHint(d.Source))
+		}
+	}
+	if result.Err == nil {
+		return nil
+	}
+	return result
+}
+
+func (d *Deployment) ref() string { return ctl.RefName(d.Source.Kind, d.Source.Name) }
+
+func (d *Deployment) title(revision string) string {
+	if d.Source.Kind == v1.BundleKind.Name {
+		return "bundle " + revision
+	}
+	return "commit " + v1.ShortCommit(revision)
+}
+
+// look takes in the present state, and reports whether the wait goes on.
+func (d *Deployment) look(p *ctl.Program, objects map[meta.Key]meta.Object) bool {
+	end := func(format string, args ...any) {
+		d.ended, d.err = true, fmt.Errorf("%s: %s", d.ref(), ctl.Sanitize(fmt.Sprintf(format, args...)))
+	}
+	o := objects[d.Source]
+	if o == nil || d.uid != 0 && d.uid != o.Meta().UID {
+		end("it was deleted")
+		return false
+	}
+	d.uid = o.Meta().UID
+	state, _ := StateOfSource(o, objects)
+	git, isGit := o.(*v1.GitSource)
+	switch {
+	case d.Requested != nil && !d.Requested(o):
+	case isGit && v1.IsSuspended(git) && state.Healthy.Status != meta.True:
+		end("it was suspended")
+	case state.Applied.Status == "":
+	case state.Revision == "" && d.Revision != "": // a later fetch or another bundle has failed, which decides nothing
+		d.progress = ctl.Sanitize(state.Applied.Message)
+	case state.Revision != d.Revision && d.Revision != "":
+		end("%s was replaced by %s before it was healthy", d.title(d.Revision), d.title(state.Revision))
+	case state.Failed:
+		end("%s", state.Applied.Message)
+	case state.Healthy.Status == meta.True:
+		d.ended = true
+		p.Printf("%s: %s is healthy\n", d.ref(), d.title(state.Revision))
+	case state.Applied.Status == meta.True:
+		d.Revision = state.Revision
+		d.progress = ctl.Sanitize(d.title(d.Revision) + " is applied; " + cmp.Or(state.Healthy.Message, "its services are not judged yet"))
+	default:
+		d.Revision, d.progress = state.Revision, ctl.Sanitize(state.Applied.Message)
+	}
+	return !d.ended
+}

@@ -1,0 +1,84 @@
+package metrics
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+var (
+	sourceInfo = desc("warren_source_info", "1; the commit or bundle that the cluster has of a source, and the newest one.",
+		"kind", "source", "applied", "wanted", "reason")
+	sourceHealthy = desc("warren_source_healthy", "1 if the newest commit or bundle is applied and its services have started well.", "kind", "source")
+	sourceFailed  = desc("warren_source_failed", "1 if the newest commit or bundle cannot be fetched, was refused or has failed.", "kind", "source")
+
+	notificationReady   = desc("warren_notification_ready", "0 if a webhook cannot be used, or has not accepted the last message.", "notification")
+	notificationQueued  = desc("warren_notification_queued_alerts", "Alerts that wait for a webhook.", "notification")
+	notificationSent    = desc("warren_notification_sent_total", "Messages that a webhook has accepted.", "notification")
+	notificationDropped = desc("warren_notification_dropped_total", "Alerts that a full queue has lost.", "notification")
+
+	sourceDescs = []*prometheus.Desc{
+		sourceInfo, sourceHealthy, sourceFailed, notificationReady, notificationQueued, notificationSent, notificationDropped,
+	}
+)
+
+func oneIf(yes bool) float64 {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// collectSources reports each repository, bundle and kiosk directory, and each webhook.
+func collectSources(s *control.Snapshot, out chan<- prometheus.Metric) {
+	source := func(key meta.Key, applied string, state v1.SourceState) {
+		out <- gauge(sourceInfo, 1, key.Kind, key.Name, applied, state.Revision, state.Applied.Reason)
+		out <- gauge(sourceHealthy, oneIf(state.Healthy.Status == meta.True), key.Kind, key.Name)
+		out <- gauge(sourceFailed, oneIf(state.Failed), key.Kind, key.Name)
+	}
+	s.Each(v1.GitSourceKind.Name, func(o meta.Object) bool {
+		g := o.(*v1.GitSource)
+		source(g.Key(), g.Status.Applied, v1.StateOfGitSource(g))
+		return true
+	})
+	s.Each(v1.BundleKind.Name, func(o meta.Object) bool {
+		b, applied := o.(*v1.Bundle), ""
+		set := setNamed(s, v1.BundleSetPrefix+b.Metadata.Name)
+		state := v1.StateOfBundle(b, set)
+		if set != nil && state.Applied.Status != meta.True { // the number of the Bundle stays after a rollback
+			applied = set.Status.Applied.Name
+		} else if b.Status.Number != 0 {
+			applied = strconv.FormatInt(b.Status.Number, 10)
+		}
+		source(b.Key(), applied, state)
+		return true
+	})
+	kiosk := setNamed(s, v1.KioskSet)
+	if state := v1.StateOfKiosk(kiosk, nodesIn(s)...); kiosk != nil || state.Failed {
+		source(meta.Key{Kind: v1.SetKind.Name, Name: v1.KioskSet}, cmp.Or(kiosk, &v1.Set{}).Status.Applied.Name, state)
+	}
+	s.Each(v1.NotificationKind.Name, func(o meta.Object) bool {
+		name, st := o.Key().Name, &o.(*v1.Notification).Status
+		out <- gauge(notificationReady, oneIf(st.Conditions.Find(v1.ConditionReady).Status != meta.False), name)
+		out <- gauge(notificationQueued, float64(st.Queued()), name)
+		out <- total(notificationSent, float64(st.Sent), name)
+		out <- total(notificationDropped, float64(st.Dropped), name)
+		return true
+	})
+}
+
+func nodesIn(s *control.Snapshot) (all []*v1.Node) {
+	s.Each(v1.NodeKind.Name, func(o meta.Object) bool { all = append(all, o.(*v1.Node)); return true })
+	return all
+}
+
+func setNamed(s *control.Snapshot, name string) *v1.Set {
+	o, _ := s.Get(meta.Key{Kind: v1.SetKind.Name, Name: name})
+	set, _ := o.(*v1.Set)
+	return set
+}

@@ -1,0 +1,126 @@
+package why
+
+import (
+	"cmp"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+func (s *explainer) setNamed(name string) *v1.Set {
+	set, _ := s.object(meta.Key{Kind: v1.SetKind.Name, Name: name}).(*v1.Set)
+	return set
+}
+
+func (s *explainer) gitSource(g *v1.GitSource) {
+	state, name := v1.StateOfGitSource(g), g.Metadata.Name
+	set := s.setNamed(v1.GitSetPrefix + name)
+	switch {
+	case v1.IsSuspended(g):
+		s.setCause("is suspended: the repository is not checked, and manual changes stay")
+		s.addRunning(set)
+		s.addCommand("warrenctl gitops resume %s", name)
+	case state.Applied.Status == "":
+		s.setCause("is being fetched: the leader has no result for its latest change or request yet")
+		s.addRunning(set)
+	default:
+		s.source(state, "commit "+v1.ShortCommit(state.Revision), set, "warrenctl gitops sync "+name+" --wait")
+	}
+	s.events(false)
+}
+
+func (s *explainer) bundle(b *v1.Bundle) {
+	set := s.setNamed(v1.BundleSetPrefix + b.Metadata.Name)
+	switch state := v1.StateOfBundle(b, set); {
+	case state.Applied.Status != "":
+		s.source(state, "bundle "+state.Revision, set, "warrenctl bundle apply FILE --wait")
+	case set != nil && set.Spec.Wanted.Number != 0:
+		s.setCause("has %s, which the leader has not applied yet", set.Spec.Wanted.Title)
+	default:
+		s.setCause("has not received a bundle yet")
+		s.addCommand("warrenctl bundle apply FILE --wait")
+	}
+	s.events(false)
+}
+
+// set explains a set, which is nil if it does not exist. It reports whether anything is known.
+func (s *explainer) set(set *v1.Set) bool {
+	state, title := v1.SourceState{}, ""
+	if set != nil {
+		state, title = v1.StateOfSet(set), set.Spec.Wanted.Title
+	}
+	if s.key.Name == v1.KioskSet {
+		state = v1.StateOfKiosk(set, objectsOf[v1.Node](&s.Input)...)
+	}
+	switch {
+	case state.Applied.Status != "":
+		s.source(state, title, set, "")
+	case set == nil:
+		return false
+	case set.Spec.Wanted.Number == 0:
+		s.setCause("has no revision yet")
+	default:
+		s.setCause("has %s, which the leader has not applied yet", title)
+	}
+	s.events(false)
+	return true
+}
+
+// source explains the newest revision of a source. set may be nil. retry is the command that tries it again, if any.
+func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retry string) {
+	switch is := state.Applied; {
+	case is.Reason == v1.SourceUnreachable:
+		s.setProblem("cannot be fetched", is.Message)
+	case is.Reason == v1.SourceRefused:
+		s.setProblem("is refused", is.Message)
+	case state.Failed:
+		s.setProblem("has failed", is.Message)
+	case is.Status != meta.True:
+		s.setProblem("is not done yet", is.Message)
+	case state.Healthy.Status == meta.True:
+		s.setCause("has applied %s, and its services have started well", title)
+		return
+	default:
+		s.setCause("has applied %s, which is not healthy yet: %s", title, cmp.Or(state.Healthy.Message, "it is not judged yet"))
+	}
+	if state.Applied.Status != meta.True {
+		s.addRunning(set)
+	}
+	for _, message := range []string{state.Applied.Message, state.Healthy.Message} {
+		if service := s.serviceNamedIn(message); service != "" {
+			s.addCommand("warrenctl why service/%s", service)
+			break
+		}
+	}
+	if state.Failed && retry != "" {
+		s.addCommand("%s   # when the cause is gone", retry)
+	}
+}
+
+// setProblem sets the cause to the first line of a message. Manifests may have a mistake in each of many lines.
+func (s *explainer) setProblem(state, message string) {
+	lines := strings.Split(message, "\n")
+	s.setCause("%s: %s", state, lines[0])
+	s.More = append(s.More, lines[1:]...)
+}
+
+// addRunning says what the cluster has in place of the newest revision.
+func (s *explainer) addRunning(set *v1.Set) {
+	if set == nil || set.Status.Applied.Number == 0 {
+		return
+	}
+	st := &set.Status
+	s.addDetail("the cluster has %s, applied %s: %s", st.Applied.About(), s.ago(st.AppliedAt),
+		cmp.Or(st.Conditions.Find(v1.ConditionHealthy).Message, "it is not judged yet"))
+}
+
+// serviceNamedIn returns the service that a verdict of a set blames, or "".
+func (s *explainer) serviceNamedIn(message string) string {
+	for _, rest := range strings.Split(message, "service ")[1:] {
+		if name, _, _ := strings.Cut(rest, ":"); s.object(serviceKey(name)) != nil {
+			return name
+		}
+	}
+	return ""
+}
