@@ -6,7 +6,7 @@ import "warren.io/warren/apis/meta"
 type EmptyDir struct {
 	// Name identifies it within the task: containers that use the same name share the directory.
 	Name string `json:"name"`
-	// Size limits it, like 500Mi. A container that finds it exceeded is restarted as after a failure, without the files. Default: no limit.
+	// Size limits it, like 500Mi. A task that exceeds it is stopped and replaced. Default: no limit.
 	Size meta.Bytes `json:"size,omitempty"`
 }
 

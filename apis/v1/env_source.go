@@ -59,6 +59,9 @@ func (t *TaskTemplate) SourceUses() (all []SourceUse) {
 		if key, ok := m.Source(); ok {
 			all = append(all, SourceUse{key, m.Key, m.Optional, "the mount at " + m.Target()})
 		}
+		if m.Seed.Secret != "" {
+			all = append(all, SourceUse{meta.Key{Kind: "Secret", Name: m.Seed.Secret}, m.Seed.Key, false, "the seed of volume " + m.Volume})
+		}
 	}
 	return append(all, t.envUses()...)
 }

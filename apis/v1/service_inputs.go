@@ -82,6 +82,11 @@ func ObservesSources(s *Service, get func(meta.Key) meta.Object) bool {
 		return true
 	}
 	if in != nil {
+		for _, key := range pinned { // an optional one may be new
+			if get(key) != nil && !s.Spec.Requires(key) && !slices.ContainsFunc(in.Sources, func(seen Source) bool { return seen.Key() == key }) {
+				return false
+			}
+		}
 		return in.Restored == s.Metadata.Annotations[AnnotationRestoredSources] && !slices.ContainsFunc(in.Sources, func(seen Source) bool {
 			o := get(seen.Key())
 			return o != nil && seen.Version < ContentVersion(o)

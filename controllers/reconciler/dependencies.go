@@ -53,6 +53,9 @@ func dependenciesOf(tx *control.Tx, svc *v1.Service, earlier *v1.Revision) (s de
 	var used []string
 	for _, key := range all {
 		o := sourceOf(tx, key)
+		if o == nil && !svc.Spec.Requires(key) {
+			continue
+		}
 		if o == nil {
 			s.setMissing("%s %s does not exist; create it: warrenctl create %s %s --from-file KEY=FILE", strings.ToLower(key.Kind), key.Name, strings.ToLower(key.Kind), key.Name)
 			continue
@@ -61,6 +64,10 @@ func dependenciesOf(tx *control.Tx, svc *v1.Service, earlier *v1.Revision) (s de
 		if slices.Contains(pinned, key) {
 			source.Version = v1.ContentVersion(o)
 			seen = append(seen, source)
+			if ranWithout(earlier, key) {
+				s.exact = true
+				continue
+			}
 			if then := earlierVersion(tx, svc, o, earlier); then != nil {
 				o, source.Version, s.exact = then, v1.ContentVersion(then), true
 			}
@@ -77,12 +84,18 @@ func dependenciesOf(tx *control.Tx, svc *v1.Service, earlier *v1.Revision) (s de
 		s.inputs = &v1.ServiceInputs{Sources: seen, Restored: svc.Metadata.Annotations[v1.AnnotationRestoredSources], Digest: v1.TemplateHash(svc, used...)}
 	}
 	s.checkVolumes(tx, svc)
-	for _, use := range usesOf(&svc.Spec.TaskTemplate) {
-		if o := found[use.from]; o != nil && use.key != "" && !v1.HasKey(o, use.key) {
-			s.setMissing("%s %s has no key %s, which %s names; add it there, or name another one", strings.ToLower(use.from.Kind), use.from.Name, use.key, use.at)
+	for _, use := range svc.Spec.SourceUses() {
+		if o := found[use.From]; o != nil && use.Key != "" && !use.Optional && !v1.HasKey(o, use.Key) {
+			s.setMissing("%s %s has no key %s, which %s names; add it there, or name another one",
+				strings.ToLower(use.From.Kind), use.From.Name, use.Key, use.Place)
 		}
 	}
 	return s
+}
+
+// ranWithout reports whether an optional Secret or Config did not exist yet for a revision, which may be nil.
+func ranWithout(r *v1.Revision, key meta.Key) bool {
+	return r != nil && !r.Spec.Template.Requires(key) && !slices.ContainsFunc(r.Spec.Sources, func(s v1.Source) bool { return s.Key() == key })
 }
 
 // earlierVersion returns the version of a Secret or Config that a revision had, or else that an undo has asked for. It returns nil if
@@ -148,26 +161,6 @@ func sourceOf(tx *control.Tx, key meta.Key) meta.Object {
 		return o
 	}
 	return nil
-}
-
-// use is a reference of a template to a key.
-type use struct {
-	from    meta.Key
-	key, at string
-}
-
-func usesOf(t *v1.TaskTemplate) (all []use) {
-	for m := range t.AllMounts() {
-		if key, ok := m.Source(); ok {
-			all = append(all, use{key, m.Key, "the mount at " + m.Target()})
-		}
-	}
-	for v := range t.AllEnv() {
-		if v.Secret != "" {
-			all = append(all, use{meta.Key{Kind: v1.SecretKind.Name, Name: v.Secret}, v.Key, "the variable " + v.Name})
-		}
-	}
-	return all
 }
 
 // template returns the hash for new tasks. While something is missing it is the last one, so that existing tasks stay.

@@ -94,8 +94,15 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	}
 	usr, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
 	if err == nil {
+		usr, err = runtimespec.RunAs(usr, &want.Template)
+	}
+	if err == nil {
 		err = addGroups(ctx, &usr, want.Template.SupplementalGroups, rootfs)
 	}
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	env, err := c.h.sources.Environment(want, network)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -103,11 +110,17 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	if err != nil {
 		return nil, nil, nil, err
 	}
+	want.Template = env.Template
+	secretEnv, secretArgs := env.HasSecrets()
 	spec, err := runtimespec.Build(runtimespec.Input{
 		Task: want, Image: img.Config, User: usr, Attachment: network, Node: c.h.cfg.NodeName, Cgroup: c.h.groups.NewGroup(c.name),
-		Files: c.h.paths.taskFiles(c.name), Secrets: c.h.sources.Path(c.name), SecretEnv: made.secretEnv, Init: c.h.programs.init, Mounts: made.list,
+		Files: c.h.paths.taskFiles(c.name), Secrets: c.h.sources.Path(c.name), SecretEnv: secretEnv, SecretArgs: secretArgs,
+		Init: c.h.programs.init, Mounts: made.list,
 		Support: c.h.support, AppArmor: c.h.appArmor.Load(), Limits: runtimespec.ReadProcessLimits(),
 	})
+	if err == nil {
+		err = c.h.sources.WriteEnvironment(c.name, env, usr)
+	}
 	if err == nil {
 		err = c.allocateDevices(ctx, want, spec)
 	}
@@ -343,6 +356,9 @@ func (e *env) writeHosts(t host.Task, network host.Attachment) error {
 	names := name
 	if short, _, _ := strings.Cut(name, "."); short != name {
 		names += " " + short
+	}
+	if t.Template.Domainname != "" {
+		names = name + "." + t.Template.Domainname + " " + names
 	}
 	hosts := "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n" +
 		network.Address.Addr().String() + "\t" + names + "\n" + extraHosts(&t.Template, network)

@@ -59,14 +59,21 @@ func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit
 		e.log.Error(err, "the disk limit of a task has no effect", "task", task)
 		return
 	}
-	dirs = append(dirs, e.paths.taskLogs(task))
+	if sum := awaitDiskUsage(ctx, append(dirs, e.paths.taskLogs(task)), limit); sum > 0 {
+		e.log.Info("a task exceeds its disk limit", "task", task, "bytes", sum, "limit", limit)
+		exceeded <- struct{}{}
+	}
+}
+
+// awaitDiskUsage returns what some directories take up as soon as that exceeds a limit, or 0 when ctx ends.
+func awaitDiskUsage(ctx context.Context, dirs []string, limit int64) int64 {
 	use := taskDiskUsage{limit: limit}
 	tick := time.NewTicker(diskCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return 0
 		case <-tick.C:
 		}
 		began := time.Now()
@@ -79,9 +86,7 @@ func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit
 		}
 		use.count(sum, began, time.Now())
 		if sum > limit {
-			e.log.Info("a task exceeds its disk limit", "task", task, "bytes", sum, "limit", limit)
-			exceeded <- struct{}{}
-			return
+			return sum
 		}
 	}
 }

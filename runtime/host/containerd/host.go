@@ -33,7 +33,7 @@ import (
 // Config says where a host keeps its files and what it works with. The functions are called often and must return at once. OnChange, OnMeasurement,
 // OnEvent and FreeReserve may be nil.
 type Config struct {
-	DataDir string // has containerd/, bin/ and logs/
+	DataDir string // has containerd/, bin/, emptydirs/ and logs/
 	RunDir  string // has containerd/, s/, runc/ and tasks/; a reboot empties it
 	// Socket is that of an existing containerd. If it is empty, one runs inside this process.
 	Socket string

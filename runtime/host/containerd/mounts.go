@@ -18,11 +18,10 @@ import (
 	"warren.io/warren/runtime/host/containerd/taskexec"
 )
 
-// taskMounts is what the mounts of a task, and its variables from Secrets, have become on this machine.
+// taskMounts is what the mounts of a task have become on this machine.
 type taskMounts struct {
-	list      []specs.Mount
-	files     []hostFile // to be verified and closed
-	secretEnv bool       // variables are in a file of the task
+	list  []specs.Mount
+	files []hostFile // to be verified and closed
 }
 
 func (m *taskMounts) close() {
@@ -42,7 +41,7 @@ func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, root
 			}
 		}
 		var files []specs.Mount
-		files, m.secretEnv, err = h.sources.Write(t, usr)
+		files, err = h.sources.Write(t, usr)
 		m.list = append(m.list, files...)
 	}
 	if err == nil {
@@ -50,6 +49,12 @@ func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, root
 	}
 	if err == nil {
 		err = h.mountVolumes(ctx, m, t, rootfs)
+	}
+	if err == nil {
+		err = h.mountEmptyDirs(m, t)
+	}
+	if err == nil {
+		err = applyFSGroup(&t.Template, m.list)
 	}
 	if err != nil {
 		m.close()

@@ -11,7 +11,7 @@ const maxSocketDir = 42
 
 // paths are all places that a host uses.
 type paths struct {
-	bin, logs                         string // in DATA_DIR
+	bin, logs, emptyDirs              string // in DATA_DIR
 	containerdRoot                    string // in DATA_DIR
 	containerdState, tempMounts, runc string // in RUN_DIR
 	tasks, commands, secrets          string // in RUN_DIR
@@ -32,6 +32,7 @@ func newPaths(cfg Config) (paths, error) {
 		bin: filepath.Join(data, "bin"), logs: filepath.Join(data, "logs"), containerdRoot: filepath.Join(data, "containerd"),
 		containerdState: filepath.Join(run, "containerd"), tempMounts: filepath.Join(run, "containerd", "tmpmounts"), runc: filepath.Join(run, "runc"),
 		tasks: filepath.Join(run, "tasks"), commands: filepath.Join(run, "exec"), secrets: filepath.Join(run, "secrets"),
+		emptyDirs: filepath.Join(data, "emptydirs"),
 	}
 	sockets := run
 	if len(run)+len("/s") > maxSocketDir {

@@ -79,6 +79,7 @@ func (w *worker) watchRunning(adopted bool) {
 		w.diskFull = exceeded
 		w.h.background.Go(func() { w.h.enforceDiskLimit(ctx, w.name, key, limit, exceeded) })
 	}
+	w.evicted = w.watchEmptyDirs(ctx)
 	files := fileUpdater{h: w.h, task: s}
 	w.h.background.Go(func() { files.run(ctx, w) })
 	for _, c := range []*v1.Readiness{w.rec.startup, w.rec.readiness, w.rec.liveness} {
@@ -103,7 +104,7 @@ func (w *worker) watchRunning(adopted bool) {
 func (w *worker) cancelProbes() {
 	if w.stopProbes != nil {
 		w.stopProbes()
-		w.stopProbes = nil
+		w.stopProbes, w.evicted = nil, nil
 	}
 }
 

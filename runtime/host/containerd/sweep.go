@@ -94,6 +94,7 @@ func (h *Host) orphanKinds() []orphanKind {
 		{"root file system", h.listSnapshots, nobody, h.removeSnapshot},
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
 		{"files", listDir(h.paths.tasks), sameName, removeIn(h.paths.tasks)},
+		{"emptyDirs", listDir(h.paths.emptyDirs), sameName, removeIn(h.paths.emptyDirs)},
 		{"secrets", listDir(h.paths.secrets), sameName, plain(h.sources.Remove)},
 		{"log", func(ctx context.Context) ([]string, error) {
 			if h.keepLogs.Load() {

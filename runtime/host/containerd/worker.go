@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"errors"
+	"os"
 	"reflect"
 	"strings"
 	"time"
@@ -33,6 +34,7 @@ type worker struct {
 	outOfMemory chan struct{}      // gets an element when the kernel kills a process of the task
 	oomReport   <-chan time.Time   // when to report that, if the task goes on
 	diskFull    <-chan struct{}    // gets an element when the task exceeds its disk limit; nil without one
+	evicted     <-chan string      // gets the reason why the task has to be replaced
 	probeFailed <-chan string      // gets the reason why the task has to stop; nil if it has no probe
 }
 
@@ -126,6 +128,8 @@ func (w *worker) waitForEvent() bool {
 		w.reportOOMKills()
 	case <-w.diskFull:
 		w.stopOverDiskLimit()
+	case reason := <-w.evicted:
+		w.evict(reason)
 	case reason := <-w.probeFailed:
 		w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonUnhealthy, Message: "it " + reason + "; it is stopped"})
 		w.stopFailed(host.ReasonUnhealthy, "stopped since it "+reason)
@@ -136,13 +140,17 @@ func (w *worker) waitForEvent() bool {
 // retire removes the worker if its container is still unwanted.
 func (w *worker) retire() bool {
 	w.h.mu.Lock()
-	gone := w.want == nil
+	gone, files := w.want == nil, ""
 	if gone {
 		delete(w.h.workers, w.name)
+		files = w.h.abandonEmptyDirs(w.name)
 	}
 	w.h.mu.Unlock()
 	if gone {
 		w.h.cfg.OnChange()
+	}
+	if err := os.RemoveAll(files); err != nil { // the next sweep tries again
+		w.h.log.Error(err, "cannot remove the emptyDirs of a task", "task", w.name)
 	}
 	return gone
 }

@@ -31,6 +31,8 @@ func formatMount(m *v1.Mount) string {
 	switch {
 	case m.Tmpfs != nil:
 		return strings.TrimSpace("memory " + sizeOrEmpty(m.Tmpfs.Size))
+	case m.EmptyDir != nil:
+		return strings.TrimSpace("emptyDir " + m.EmptyDir.Name + " " + sizeOrEmpty(m.EmptyDir.Size))
 	case !ok:
 		from := m.HostPath + " of the node"
 		if m.Volume != "" {

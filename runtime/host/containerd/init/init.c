@@ -1,9 +1,10 @@
 // The first process of a task with `init: true`, which also starts the program of a task with variables from Secrets.
 //
-//	init [-x] [-e FILE] -- PROGRAM [ARGUMENT...]
+//	init [-x] [-e FILE] [-a FILE] -- PROGRAM [ARGUMENT...]
 //
 // It starts the program, forwards all signals to it, reaps orphaned zombies, and ends with the program's exit code. With -x it becomes the program
-// instead. FILE has further variables for the program, NAME=value, each followed by a zero byte.
+// instead. The file of -e has further variables for the program, NAME=value, each followed by a zero byte. That of -a has texts in the same
+// form, which replace as many arguments at the end.
 //
 // With -s it runs the probes of a task: it runs the program once for each byte that it reads, and writes the exit code as one byte to its standard
 // error output. To put a process into a container costs twenty times as much as to start one there.
@@ -150,28 +151,43 @@ static void serve(char **args, char **env)
 	call(__NR_exit_group, 0, 0, 0, 0);
 }
 
+// load maps a file.
+static char *load(const char *name, long *size)
+{
+	long file = call(__NR_openat, -100, name, 0, 0);
+	*size = call(__NR_lseek, file, 0, SEEK_END, 0);
+	long at = ask(__NR_mmap, 0, *size, PROT_READ_WRITE, MAP_PRIVATE, file, 0);
+	if (file < 0 || *size <= 0 || (at < 0 && at > -4096))
+		fail("the program without its variables", file < 0 ? file : -EIO);
+	call(__NR_close, file, 0, 0, 0);
+	return (char *)at;
+}
+
 __attribute__((used)) static void begin(long *stack)
 {
-	char **args = (char **)stack + 1, **env = args + *stack + 1, *more = 0;
-	long become = 0, checks = 0, size = 0, known = 0, added = 0;
+	char **args = (char **)stack + 1, **env = args + *stack + 1, *more = 0, *words = 0;
+	long become = 0, checks = 0, size = 0, words_size = 0, known = 0, added = 0;
 	for (args++; *args && (*args)[0] == '-' && (*args)[1] != '-'; args++) {
 		if ((*args)[1] == 'x') {
 			become = 1;
 		} else if ((*args)[1] == 's') {
 			checks = 1;
 		} else if ((*args)[1] == 'e' && args[1]) {
-			long file = call(__NR_openat, -100, *++args, 0, 0);
-			size = call(__NR_lseek, file, 0, SEEK_END, 0);
-			long at = ask(__NR_mmap, 0, size, PROT_READ_WRITE, MAP_PRIVATE, file, 0);
-			if (file < 0 || size <= 0 || (at < 0 && at > -4096))
-				fail("the program without its variables", file < 0 ? file : -EIO);
-			call(__NR_close, file, 0, 0, 0);
-			more = (char *)at;
+			more = load(*++args, &size);
+		} else if ((*args)[1] == 'a' && args[1]) {
+			words = load(*++args, &words_size);
 		}
 	}
 	if (!*args || !args[1])
 		fail("nothing", -EINVAL);
 	args++;
+	char **word = env - 1; // the end of the arguments
+	for (long i = 0; i < words_size; i++)
+		word -= !words[i];
+	if (word < args)
+		fail("the program without its arguments", -EINVAL);
+	for (char *w = words; w < words + words_size; w += length(w) + 1)
+		*word++ = w;
 	while (env[known])
 		known++;
 	for (long i = 0; i < size; i++)

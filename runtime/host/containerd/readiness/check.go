@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -33,7 +34,8 @@ const (
 
 // asker goes straight to the task: without a proxy, over a new connection each time, and without following redirects.
 var asker = http.Client{
-	Transport:     &http.Transport{DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: mostHeader},
+	Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: mostHeader,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // no certificate names the address of a task
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 
@@ -118,11 +120,21 @@ func call(ctx context.Context, c v1.Readiness, address netip.Addr) string {
 }
 
 func get(ctx context.Context, c v1.Readiness, address netip.Addr) string {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at(address, c.HTTP.Port)+c.HTTP.Path, nil)
+	scheme := "http://"
+	if c.HTTP.TLS {
+		scheme = "https://"
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+at(address, c.HTTP.Port)+c.HTTP.Path, nil)
 	if err != nil {
 		return words(err, c)
 	}
 	r.Header.Set("User-Agent", "warren-readiness")
+	if c.HTTP.Headers != nil {
+		for name, value := range *c.HTTP.Headers {
+			r.Header.Set(name, value)
+		}
+		r.Host = r.Header.Get("Host")
+	}
 	answer, err := asker.Do(r)
 	if err != nil {
 		return words(err, c)

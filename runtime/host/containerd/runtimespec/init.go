@@ -11,15 +11,23 @@ import (
 const (
 	InitPath = "/dev/warren/init"
 	envPath  = "/dev/warren/env"
+	argsPath = "/dev/warren/args"
 )
 
-// EnvFile is the name of the file in Input.Secrets with environment variables that come from Secrets.
-const EnvFile = "env"
+// The files in Input.Secrets with environment variables and arguments that come from Secrets.
+const (
+	EnvFile  = "env"
+	ArgsFile = "args"
+)
 
 // initArgs returns what comes before the task's own program: see init/init.c. Variables from Secrets take this way since containerd keeps the
 // specification on disk.
 func initArgs(in Input) []string {
 	switch stay := in.Task.Template.Init; {
+	case stay && in.SecretArgs:
+		return []string{InitPath, "-e", envPath, "-a", argsPath, "--"}
+	case in.SecretArgs:
+		return []string{InitPath, "-x", "-e", envPath, "-a", argsPath, "--"}
 	case stay && in.SecretEnv:
 		return []string{InitPath, "-e", envPath, "--"}
 	case stay:
@@ -38,6 +46,9 @@ func initMounts(in Input) (all []specs.Mount) {
 	}
 	if in.SecretEnv {
 		all = append(all, Bind(filepath.Join(in.Secrets, EnvFile), envPath, "ro"))
+	}
+	if in.SecretArgs {
+		all = append(all, Bind(filepath.Join(in.Secrets, ArgsFile), argsPath, "ro"))
 	}
 	return all
 }

@@ -36,6 +36,7 @@ type Input struct {
 	Files      string // directory with the task's hosts and hostname
 	Secrets    string // directory with the content of its Secrets and Configs
 	SecretEnv  bool   // Secrets has a file with environment variables
+	SecretArgs bool   // and one with the last arguments
 	Init       string // program
 	Mounts     []specs.Mount
 	Support    cgroups.Support
@@ -140,4 +141,4 @@ func MergeEnv(env []string, add ...string) []string {
 }
 
 // Hostname returns the host name of a task.
-func Hostname(t host.Task) string { return cmp.Or(t.Template.Hostname, t.Within, t.Name) }
+func Hostname(t host.Task) string { return cmp.Or(t.Template.HostnameOf(t.Slot), t.Within, t.Name) }

@@ -2,7 +2,6 @@
 package sources
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -52,24 +51,24 @@ func (s Store) Read(t host.Task, key meta.Key) (map[string][]byte, error) {
 	return nil, fmt.Errorf("%s has not come to node %s yet", key, s.Node)
 }
 
-// Write writes all sources of a task, and returns how the task mounts them. env reports whether some are environment variables.
-func (s Store) Write(t host.Task, usr specs.User) (mounts []specs.Mount, env bool, err error) {
+// Write writes all sources of a task, and returns how the task mounts them.
+func (s Store) Write(t host.Task, usr specs.User) (mounts []specs.Mount, err error) {
 	if err := s.Remove(t.Name); err != nil { // of an interrupted attempt
-		return nil, false, err
+		return nil, err
 	}
 	if all, _ := t.Template.Sources(); len(all) == 0 {
-		return nil, false, nil
+		return nil, nil
 	}
 	dir := s.Path(t.Name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, false, fmt.Errorf("make directory: %w", err)
+		return nil, fmt.Errorf("make directory: %w", err)
 	}
 	if err := mountRAM(dir, unix.Mount); err != nil {
-		return nil, false, fmt.Errorf("mount memory for secrets and configs: %w", err)
+		return nil, fmt.Errorf("mount memory for secrets and configs: %w", err)
 	}
 	top, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	defer func() { _ = top.Close() }()
 	for i := range t.Template.Mounts {
@@ -80,11 +79,14 @@ func (s Store) Write(t host.Task, usr specs.User) (mounts []specs.Mount, env boo
 		}
 		files, err := s.files(t, m)
 		if err != nil {
-			return nil, false, err
+			return nil, err
+		}
+		if m.Key != "" && len(files) == 0 { // it is optional
+			continue
 		}
 		owner := runtimespec.OwnerOf(m, usr, defaultMode(m))
 		if err := writeMount(top, strconv.Itoa(i), files, owner, usr, m.Follows()); err != nil {
-			return nil, false, fmt.Errorf("write files of %s: %w", key, err)
+			return nil, fmt.Errorf("write files of %s: %w", key, err)
 		}
 		mount := runtimespec.Bind(filepath.Join(dir, strconv.Itoa(i), m.Key), m.Target(), "ro")
 		exec := "noexec"
@@ -94,8 +96,7 @@ func (s Store) Write(t host.Task, usr specs.User) (mounts []specs.Mount, env boo
 		mount.Options = append(mount.Options, "nosuid", "nodev", exec)
 		mounts = append(mounts, mount)
 	}
-	env, err = s.writeEnv(top, t, usr)
-	return mounts, env, err
+	return mounts, nil
 }
 
 // mountRAM mounts memory that is never swapped. A ramfs has no size limit, but Secrets and Configs have one.
@@ -143,11 +144,14 @@ func valueOf(all map[string][]byte, key meta.Key, name string) ([]byte, error) {
 // files returns the files of a mount by name.
 func (s Store) files(t host.Task, m *v1.Mount) (map[string][]byte, error) {
 	key, _ := m.Source()
-	files, err := s.Read(t, key)
+	files, err := s.readOptional(t, key, m.Optional)
 	if err != nil {
 		return nil, err
 	}
 	if m.Key != "" {
+		if _, there := files[m.Key]; m.Optional && !there {
+			return map[string][]byte{}, nil
+		}
 		value, err := valueOf(files, key, m.Key)
 		if err != nil {
 			return nil, err
@@ -162,34 +166,4 @@ func (s Store) files(t host.Task, m *v1.Mount) (map[string][]byte, error) {
 		}
 	}
 	return files, nil
-}
-
-// writeEnv writes the variables that come from Secrets, as init reads them.
-func (s Store) writeEnv(top *os.Root, t host.Task, usr specs.User) (bool, error) {
-	const maxLen = 128<<10 - 1 // of one variable in the kernel
-	var text bytes.Buffer
-	for _, v := range t.Template.Env {
-		if v.Secret == "" {
-			continue
-		}
-		key := SecretKey(v.Secret)
-		all, err := s.Read(t, key)
-		if err != nil {
-			return false, err
-		}
-		value, err := valueOf(all, key, v.Key)
-		switch {
-		case err != nil:
-			return false, err
-		case bytes.IndexByte(value, 0) >= 0:
-			return false, fmt.Errorf("%w: key %s of %s has a zero byte, which no variable can have; mount it as a file", errInvalid, v.Key, key)
-		case len(v.Name)+len(value)+1 > maxLen:
-			return false, fmt.Errorf("%w: key %s of %s is too long for a variable; mount it as a file", errInvalid, v.Key, key)
-		}
-		fmt.Fprintf(&text, "%s=%s\x00", v.Name, value)
-	}
-	if text.Len() == 0 {
-		return false, nil
-	}
-	return true, writeFile(top, runtimespec.EnvFile, text.Bytes(), runtimespec.Owner{UID: int(usr.UID), GID: int(usr.GID), Mode: 0o400})
 }

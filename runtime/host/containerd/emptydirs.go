@@ -1,0 +1,115 @@
+package containerd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/runtimespec"
+)
+
+// An emptyDir is the directory emptydirs/TASK/UID/NAME in DATA_DIR, with these entries.
+const (
+	emptyDirFiles = "files" // what containers mount
+	emptyDirLimit = "limit" // a link whose target is the size in bytes, if it has one: making a link is atomic
+)
+
+func (p paths) taskEmptyDirs(task string, uid int64) string {
+	return filepath.Join(p.emptyDirs, task, strconv.FormatInt(uid, 10))
+}
+
+// mountEmptyDirs adds the emptyDirs of a container to its mounts. The first container of a task that uses one makes it.
+func (e *env) mountEmptyDirs(made *taskMounts, t host.Task) error {
+	for i := range t.Template.Mounts {
+		m := &t.Template.Mounts[i]
+		if m.EmptyDir == nil {
+			continue
+		}
+		dir := filepath.Join(e.paths.taskEmptyDirs(cmp.Or(t.Within, t.Name), t.UID), m.EmptyDir.Name)
+		if err := makeEmptyDir(dir, m.EmptyDir.Size); err != nil {
+			return fmt.Errorf("make emptyDir %s: %w", m.EmptyDir.Name, err)
+		}
+		made.list = append(made.list, runtimespec.Bind(filepath.Join(dir, emptyDirFiles), m.Target(), runtimespec.Access(m.ReadOnly)))
+	}
+	return nil
+}
+
+func makeEmptyDir(dir string, size meta.Bytes) error {
+	files := filepath.Join(dir, emptyDirFiles)
+	if err := os.MkdirAll(files, 0o700); err != nil {
+		return err
+	}
+	if size > 0 {
+		if err := os.Symlink(strconv.FormatInt(int64(size), 10), filepath.Join(dir, emptyDirLimit)); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	// A container may have changed the mode of a directory that it has used.
+	if entries, err := os.ReadDir(files); err != nil || len(entries) > 0 {
+		return err
+	}
+	return os.Chmod(files, 0o777)
+}
+
+// watchEmptyDirs returns a channel that gets the reason to evict a task when one of its emptyDirs exceeds its size, until ctx ends.
+func (w *worker) watchEmptyDirs(ctx context.Context) <-chan string {
+	if w.rec.within != "" {
+		return nil // the main container starts last, and watches for all
+	}
+	top := w.h.paths.taskEmptyDirs(w.name, w.rec.uid)
+	entries, _ := os.ReadDir(top) // most tasks have none
+	exceeded := make(chan string, len(entries))
+	for _, e := range entries {
+		text, _ := os.Readlink(filepath.Join(top, e.Name(), emptyDirLimit))
+		limit, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			continue
+		}
+		w.h.background.Go(func() {
+			if awaitDiskUsage(ctx, []string{filepath.Join(top, e.Name(), emptyDirFiles)}, limit) > 0 {
+				exceeded <- fmt.Sprintf("its emptyDir %s exceeds its size of %s", e.Name(), v1.Size(meta.Bytes(limit)))
+			}
+		})
+	}
+	return exceeded
+}
+
+// evict ends a task for good, so that a new one replaces it. A restart would lack what its init containers have put into the emptyDirs.
+func (w *worker) evict(reason string) {
+	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonDiskLimit, Message: reason + "; it is stopped and replaced"})
+	if w.rec.grace = min(w.rec.grace, maxDiskGrace); !w.stop() {
+		return
+	}
+	w.rec.result, w.rec.reason, w.rec.message, w.rec.exited = host.Rejected, host.ReasonDiskLimit, reason, time.Now()
+	w.leftovers = true
+	w.publish(w.rec.state(w.name, host.Rejected))
+}
+
+// abandonEmptyDirs puts the emptyDirs of a container's task aside if no container of that task is left, and returns what to remove, or "".
+// The caller holds the lock, so that no new task of that name gets them meanwhile.
+func (h *Host) abandonEmptyDirs(container string) string {
+	task := v1.TaskOf(container)
+	dir := filepath.Join(h.paths.emptyDirs, task)
+	if _, err := os.Lstat(dir); err != nil {
+		return ""
+	}
+	for name := range h.workers {
+		if v1.TaskOf(name) == task {
+			return ""
+		}
+	}
+	aside := filepath.Join(h.paths.emptyDirs, "."+task)
+	if err := os.Rename(dir, aside); err != nil {
+		return dir // a full disk may have no room for another name
+	}
+	return aside
+}

@@ -1,0 +1,186 @@
+package sources
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/runtimespec"
+)
+
+const (
+	// maxVariable is the kernel's limit for one variable or argument.
+	maxVariable = 128<<10 - 1
+	// maxExpanded limits what all references of a container stand for. Each variable can double the one before.
+	maxExpanded = 2 << 20
+)
+
+// Environment is what a container is started with. containerd keeps the specification of a container on disk, so whatever has a part of a
+// Secret takes another way: through files in memory that init reads.
+type Environment struct {
+	// Template is that of the task without anything left to look up. Variables that init adds have a Secret and no value.
+	Template v1.TaskTemplate
+
+	variables []string // NAME=value
+	arguments []string // command and args, if one of them has a part of a Secret
+}
+
+// HasSecrets reports whether init has to add variables, and whether it has to replace arguments.
+func (e *Environment) HasSecrets() (variables, arguments bool) {
+	return len(e.variables) > 0, len(e.arguments) > 0
+}
+
+// value is a text, and a Secret of which it has a part.
+type value struct{ text, secret string }
+
+// scope has the variables that are defined so far.
+type scope struct {
+	names    []string
+	values   map[string]value
+	expanded int
+}
+
+func (s *scope) set(name string, v value) error {
+	switch {
+	case strings.ContainsRune(v.text, 0):
+		return fmt.Errorf("%w: the value of %s has a zero byte, which no variable can have; mount it as a file", errInvalid, name)
+	case len(name)+len(v.text)+1 > maxVariable || s.expanded > maxExpanded:
+		return fmt.Errorf("%w: the value of %s is too long for a variable; mount it as a file", errInvalid, name)
+	}
+	if _, known := s.values[name]; !known {
+		s.names = append(s.names, name)
+	}
+	s.values[name] = v
+	return nil
+}
+
+func (s *scope) expand(text string) (out value) {
+	out.text = v1.ExpandEnv(text, func(name string) (string, bool) {
+		v, ok := s.values[name]
+		s.expanded += len(v.text)
+		out.secret = cmp.Or(out.secret, v.secret)
+		return v.text, ok && s.expanded <= maxExpanded
+	})
+	return out
+}
+
+// Environment looks up the variables of a container, and expands the references to them.
+func (s Store) Environment(t host.Task, network host.Attachment) (*Environment, error) {
+	known := &scope{values: map[string]value{}}
+	for _, from := range t.Template.EnvFrom {
+		all, err := s.readOptional(t, from.Source(), from.Optional)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range meta.SortedKeys(all) {
+			if err := known.set(from.Prefix+key, value{string(all[key]), from.Secret}); err != nil {
+				return nil, fmt.Errorf("%w (key %s of %s)", err, key, from.Source())
+			}
+		}
+	}
+	fields := map[v1.EnvField]string{
+		v1.EnvTaskName: cmp.Or(t.Within, t.Name), v1.EnvTaskHostname: runtimespec.Hostname(t), v1.EnvTaskAddress: network.Address.Addr().String(),
+		v1.EnvNodeName: s.Node, v1.EnvNodeAddress: network.Gateway.String(),
+	}
+	for _, v := range t.Template.Env {
+		var err error
+		switch _, referred := v.Source(); {
+		case referred:
+			err = s.setFromKey(known, t, v)
+		case v.Field != "":
+			err = known.set(v.Name, value{text: fields[v.Field]})
+		case t.Template.ExpandEnv:
+			err = known.set(v.Name, known.expand(v.Value))
+		default:
+			err = known.set(v.Name, value{text: v.Value})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return known.environment(t.Template)
+}
+
+func (s Store) setFromKey(known *scope, t host.Task, v v1.EnvVar) error {
+	key, _ := v.Source()
+	all, err := s.readOptional(t, key, v.Optional)
+	if _, there := all[v.Key]; err != nil || v.Optional && !there {
+		return err
+	}
+	text, err := valueOf(all, key, v.Key)
+	if err != nil {
+		return err
+	}
+	if err := known.set(v.Name, value{string(text), v.Secret}); err != nil {
+		return fmt.Errorf("%w (key %s of %s)", err, v.Key, key)
+	}
+	return nil
+}
+
+// readOptional is Read, but an optional source that did not exist when the task was made has no keys.
+func (s Store) readOptional(t host.Task, key meta.Key, optional bool) (map[string][]byte, error) {
+	if optional && !slices.ContainsFunc(t.Sources, func(s host.Source) bool { return s.Key() == key }) {
+		return map[string][]byte{}, nil
+	}
+	return s.Read(t, key)
+}
+
+func (s *scope) environment(t v1.TaskTemplate) (*Environment, error) {
+	e := &Environment{Template: t}
+	e.Template.Env, e.Template.EnvFrom, e.Template.ExpandEnv = nil, nil, false
+	for _, name := range s.names {
+		v := s.values[name]
+		if v.secret != "" {
+			e.variables, v.text = append(e.variables, name+"="+v.text), ""
+		}
+		e.Template.Env = append(e.Template.Env, v1.EnvVar{Name: name, Value: v.text, Secret: v.secret})
+	}
+	if !t.ExpandEnv {
+		return e, nil
+	}
+	public, secret := slices.Concat(t.Command, t.Args), false
+	whole := make([]string, len(public))
+	for i, word := range public {
+		v := s.expand(word)
+		if len(v.text) > maxVariable || s.expanded > maxExpanded {
+			return nil, fmt.Errorf("%w: command and args are too long with the variables that they refer to", errInvalid)
+		}
+		if whole[i] = v.text; v.secret == "" {
+			public[i] = v.text
+		}
+		secret = secret || v.secret != ""
+	}
+	if e.Template.Command, e.Template.Args = public[:len(t.Command)], public[len(t.Command):]; secret {
+		e.arguments = whole
+	}
+	return e, nil
+}
+
+// WriteEnvironment writes the files for init, after Write has made the directory of the task.
+func (s Store) WriteEnvironment(task string, e *Environment, usr specs.User) error {
+	if len(e.variables) == 0 {
+		return nil
+	}
+	top, err := os.OpenRoot(s.Path(task))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = top.Close() }()
+	for name, list := range map[string][]string{runtimespec.EnvFile: e.variables, runtimespec.ArgsFile: e.arguments} {
+		if len(list) == 0 {
+			continue
+		}
+		owner := runtimespec.Owner{UID: int(usr.UID), GID: int(usr.GID), Mode: 0o400}
+		if err := writeFile(top, name, []byte(strings.Join(list, "\x00")+"\x00"), owner); err != nil {
+			return fmt.Errorf("write variables from secrets: %w", err)
+		}
+	}
+	return nil
+}
