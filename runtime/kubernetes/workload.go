@@ -2,8 +2,6 @@ package kubernetes
 
 import (
 	"cmp"
-	"fmt"
-	"strconv"
 
 	"go.yaml.in/yaml/v3"
 
@@ -15,146 +13,121 @@ import (
 // workload is a Service under construction.
 type workload struct {
 	document
-	service *v1.Service
-	labels  map[string]string // of its pods
-	named   string            // by the Kubernetes Service that selects it
-	ports   map[string]int    // by name
-	volumes map[string]v1.Mount
-	empty   map[string]int // the number of containers that mount an emptyDir
+	service     *v1.Service
+	labels      map[string]string // of its pods
+	annotations *yaml.Node        // of its pods; may be nil
+	account     string
+	subdomain   string
+	runAs       runAs          // for containers that do not say
+	ports       map[string]int // by name
+	volumes     map[string]*volume
+	frontends   []frontend // the Kubernetes Services that select it
 }
 
+// label is a label of pods in a namespace.
+type label struct{ namespace, key, value string }
+
 func (c *converter) workload(d document) {
-	w := &workload{document: d, service: meta.New[v1.Service](d.name), ports: map[string]int{}, volumes: map[string]v1.Mount{}, empty: map[string]int{}}
+	w := &workload{document: d, service: meta.New[v1.Service](d.name), ports: map[string]int{}, volumes: map[string]*volume{}}
 	x := &w.service.Spec
-	c.workloads = append(c.workloads, w)
 	if d.kind == "Pod" {
-		c.top(&w.service.Metadata, fields{"spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }})
-		w.labels = w.service.Metadata.Labels
-		return
+		w.peekMetadata(d.node)
+		c.top(&w.service.Metadata.Labels, fields{"spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }})
+	} else {
+		c.top(&w.service.Metadata.Labels, fields{"spec": func(n *yaml.Node, path string) { c.controller(w, n, path) }})
+		x.Labels = w.labels
 	}
+	if w.subdomain != "" {
+		x.Domainname = w.subdomain + "." + d.namespace + ".svc.cluster.local"
+	}
+	c.workloads = append(c.workloads, w)
+	for key, value := range w.labels {
+		l := label{d.namespace, key, value}
+		c.selectable[l] = append(c.selectable[l], w)
+	}
+}
+
+// peekMetadata takes what containers may refer to from the metadata of a pod. Mistakes are reported when that is read.
+func (w *workload) peekMetadata(pod *yaml.Node) {
+	m := manifest.Child(pod, "metadata")
+	w.annotations = manifest.Child(m, "annotations")
+	if labels := manifest.Child(m, "labels"); labels != nil {
+		_ = labels.Decode(&w.labels)
+	}
+}
+
+// controller converts the spec of a workload that has a template.
+func (c *converter) controller(w *workload, n *yaml.Node, path string) {
+	x := &w.service.Spec
 	var update v1.Update
-	strategy := func(n *yaml.Node, path string) {
-		kind := ""
-		if c.read(n, path, fields{"type": into(c, &kind), "rollingUpdate": nil}); kind == "Recreate" {
-			update.Order = v1.StopFirst
-		}
+	known := fields{
+		"selector": descriptive, // it only repeats labels of the template
+		"template": func(n *yaml.Node, path string) {
+			w.peekMetadata(n)
+			c.read(n, path, fields{"metadata": c.metadata(&w.labels), "spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }})
+		},
+		"replicas": into(c, &x.Replicas), "strategy": c.strategy(&update), "updateStrategy": c.strategy(&update),
+		"minReadySeconds": seconds(c, &update.MinHealthyTime), "progressDeadlineSeconds": seconds(c, &update.ProgressDeadline),
+		"revisionHistoryLimit": c.ignored("all services keep the same number of revisions", "10"),
 	}
-	template := func(n *yaml.Node, path string) {
-		c.read(n, path, fields{"spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }, "metadata": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"labels": into(c, &w.labels), "annotations": nil, "creationTimestamp": nil, "name": nil, "namespace": nil})
-		}})
+	if w.kind == "StatefulSet" {
+		c.statefulSet(w, n, path, known)
+	} else {
+		c.read(n, path, known)
 	}
-	c.top(&w.service.Metadata, fields{"spec": func(n *yaml.Node, path string) {
-		if claims := manifest.Child(n, "volumeClaimTemplates"); claims != nil { // the pod refers to them
-			c.each(func(_ int, n *yaml.Node, path string) { c.perSlot(w, n, path) })(claims, path+".volumeClaimTemplates")
-		}
-		c.read(n, path, fields{"replicas": into(c, &x.Replicas), "selector": nil, "revisionHistoryLimit": nil, "serviceName": nil, "podManagementPolicy": nil,
-			"template": template, "strategy": strategy, "updateStrategy": strategy, "volumeClaimTemplates": nil, "persistentVolumeClaimRetentionPolicy": nil,
-			"minReadySeconds": seconds(c, &update.MinHealthyTime), "progressDeadlineSeconds": seconds(c, &update.ProgressDeadline)})
-	}})
-	if d.kind == "DaemonSet" {
+	switch w.kind {
+	case "DaemonSet":
 		x.Mode = v1.Global
+	case "StatefulSet":
+		update.Order = v1.StopFirst // two tasks never have the same name
 	}
 	if update.Order != "" || update.MinHealthyTime != nil || update.ProgressDeadline != nil {
 		x.Update = &update
 	}
-	x.Labels = w.labels
 }
 
-// perSlot converts a volumeClaimTemplate.
-func (c *converter) perSlot(w *workload, n *yaml.Node, path string) {
-	name := text(manifest.Child(n, "metadata"), "name")
-	v := meta.New[v1.Volume](name + "-" + w.name)
-	v.Spec.PerSlot = true
-	c.read(n, path, fields{"metadata": nil, "apiVersion": nil, "kind": nil, "status": nil, "spec": func(n *yaml.Node, path string) { c.claim(v, n, path) }})
-	w.volumes[name] = v1.Mount{Volume: v.Metadata.Name}
-	c.add(w.document, v)
-}
-
-func (c *converter) pod(w *workload, n *yaml.Node, path string) {
-	x := &w.service.Spec
-	if volumes := manifest.Child(n, "volumes"); volumes != nil { // containers refer to them
-		c.each(func(_ int, n *yaml.Node, path string) { c.volume(w, n, path) })(volumes, path+".volumes")
-	}
-	var user, group, files *int64
-	selector, account := map[string]string{}, ""
-	var pulls []struct{ Name string }
-	c.read(n, path, fields{"volumes": nil, "dnsPolicy": nil, "schedulerName": nil, "enableServiceLinks": nil, "tolerations": nil, "automountServiceAccountToken": nil,
-		"containers": c.each(func(i int, n *yaml.Node, path string) {
-			if one := c.container(w, n, path, i == 0); i == 0 {
-				x.Image, x.Command, x.Args, x.Env, x.WorkingDir, x.User, x.TTY = one.Image, one.Command, one.Args, one.Env, one.WorkingDir, one.User, one.TTY
-				x.Resources.Limits, x.Mounts, x.ReadOnlyRootFilesystem, x.Capabilities = one.Limits, one.Mounts, one.ReadOnlyRootFilesystem, one.Capabilities
-			} else {
-				x.Sidecars = append(x.Sidecars, one)
+func (c *converter) strategy(update *v1.Update) handler {
+	oneByOne := c.ignored("tasks are replaced one at a time", "0", "0%", "1", "25%")
+	return c.nested(fields{
+		"type": func(n *yaml.Node, path string) {
+			if c.only("RollingUpdate", "Recreate")(n, path); n.Value == "Recreate" {
+				update.Order = v1.StopFirst
 			}
-		}),
-		"initContainers": c.each(func(_ int, n *yaml.Node, path string) {
-			x.InitContainers = append(x.InitContainers, c.container(w, n, path, false))
-		}),
-		"restartPolicy": into(c, &x.Restart.Policy), "terminationGracePeriodSeconds": seconds(c, &x.StopGracePeriod), "hostNetwork": into(c, &x.HostNetwork),
-		"hostname": into(c, &x.Hostname), "nodeSelector": into(c, &selector), "imagePullSecrets": into(c, &pulls),
-		"serviceAccountName": into(c, &account), "serviceAccount": into(c, &account),
-		"securityContext": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"runAsUser": into(c, &user), "runAsGroup": into(c, &group), "runAsNonRoot": nil, "seccompProfile": nil, "fsGroup": into(c, &files), "fsGroupChangePolicy": nil})
-		}})
-	if files != nil && *files != 0 && len(x.Volumes()) > 0 {
-		c.refuse(n, path+".securityContext.fsGroup", "volumes belong to whom the image says, or to root; have an init container change that, and leave it out")
-	}
-	if account != "" && account != "default" {
-		c.refuse(n, path+".serviceAccountName", "%s has no equivalent here: tasks have no rights in the cluster", account)
-	}
-	x.User = cmp.Or(x.User, userOf(user, group))
-	for _, beside := range [][]v1.Container{x.InitContainers, x.Sidecars} {
-		for i := range beside {
-			beside[i].User = cmp.Or(beside[i].User, userOf(user, group))
-		}
-	}
-	for _, key := range meta.SortedKeys(selector) {
-		name := map[string]string{"kubernetes.io/arch": "node.arch", "kubernetes.io/os": "node.platform.os", "kubernetes.io/hostname": "node.name"}[key]
-		x.Placement.Constraints = append(x.Placement.Constraints, cmp.Or(name, "node.labels."+key)+" == "+selector[key])
-	}
-	if len(pulls) > 0 {
-		x.ImageCredentials = pulls[0].Name
-	}
-	for _, name := range meta.SortedKeys(w.empty) {
-		if w.empty[name] > 1 {
-			c.refuse(n, path+".volumes", "%s is shared by containers, and begins empty; make a PersistentVolumeClaim of it", name)
-		}
+		},
+		"rollingUpdate": c.nested(fields{"maxUnavailable": oneByOne, "partition": c.only("0"), "maxSurge": func(n *yaml.Node, path string) {
+			if oneByOne(n, path); n.Value == "0" || n.Value == "0%" {
+				update.Order = v1.StopFirst
+			}
+		}}),
+	})
+}
+
+// statefulSet converts the spec of a StatefulSet, given the fields that it shares with other workloads.
+func (c *converter) statefulSet(w *workload, n *yaml.Node, path string, known fields) {
+	readFirst(n, path, "volumeClaimTemplates", c.each(func(_ int, n *yaml.Node, path string) { c.claimTemplate(w, n, path) }))
+	var governing, policy string
+	kept := c.ignored("the volumes of replicas stay until they are deleted", "Retain")
+	known["volumeClaimTemplates"], known["serviceName"] = readBefore, into(c, &governing)
+	known["podManagementPolicy"] = choice(c, &policy, "OrderedReady", "Parallel")
+	known["ordinals"] = c.nested(fields{"start": c.only("0")})
+	known["persistentVolumeClaimRetentionPolicy"] = c.nested(fields{"whenDeleted": kept, "whenScaled": kept})
+	c.read(n, path, known)
+	x := &w.service.Spec
+	x.Hostname, x.HostnameOrdinal, w.subdomain = w.name, true, governing
+	if cmp.Or(policy, "OrderedReady") == "OrderedReady" && x.Replicas != nil && *x.Replicas > 1 {
+		c.warn(n, path+".podManagementPolicy", "OrderedReady has no effect here: new replicas start at the same time")
 	}
 }
 
-func userOf(user, group *int64) string {
-	switch {
-	case user == nil:
-		return ""
-	case group == nil:
-		return strconv.FormatInt(*user, 10)
-	}
-	return strconv.FormatInt(*user, 10) + ":" + strconv.FormatInt(*group, 10)
-}
-
-// volume converts a volume of a pod.
-func (c *converter) volume(w *workload, n *yaml.Node, path string) {
-	name, m, size, mode := "", v1.Mount{}, meta.Bytes(0), 0
-	c.read(n, path, fields{"name": into(c, &name),
-		"configMap": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"name": into(c, &m.Config), "defaultMode": into(c, &mode), "optional": nil})
-		},
-		"secret": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"secretName": into(c, &m.Secret), "defaultMode": into(c, &mode), "optional": nil})
-		},
-		"persistentVolumeClaim": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"claimName": into(c, &m.Volume), "readOnly": into(c, &m.ReadOnly)})
-		},
-		"hostPath": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"path": into(c, &m.HostPath), "type": nil})
-		},
-		"emptyDir": func(n *yaml.Node, path string) {
-			c.read(n, path, fields{"medium": nil, "sizeLimit": quantity(c, &size)})
-			m.Tmpfs = &v1.Tmpfs{Size: size}
-		}})
-	if mode != 0 {
-		m.Mode = fmt.Sprintf("%04o", mode)
-	}
-	w.volumes[name] = m
+// claimTemplate converts a volumeClaimTemplate.
+func (c *converter) claimTemplate(w *workload, n *yaml.Node, path string) {
+	name := text(manifest.Child(n, "metadata"), "name")
+	d := document{origin{w.namespace, "PersistentVolumeClaim", name + "-" + w.name}, w.file, n}
+	v := meta.New[v1.Volume](qualify(d.namespace, d.name))
+	v.Spec.PerSlot = true
+	c.read(n, path, fields{
+		"apiVersion": descriptive, "kind": descriptive, "status": descriptive, "metadata": c.metadata(&v.Metadata.Labels), "spec": c.claim(v),
+	})
+	w.volumes[name] = &volume{Mount: v1.Mount{Volume: v.Metadata.Name}}
+	c.add(d, v)
 }

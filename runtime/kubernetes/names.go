@@ -1,0 +1,73 @@
+package kubernetes
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+const defaultNamespace = "default"
+
+var namespaceName = meta.Pattern(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+
+// origin is what an object is in Kubernetes.
+type origin struct{ namespace, kind, name string }
+
+// String returns the value of v1.AnnotationKubernetes.
+func (o origin) String() string { return o.namespace + "/" + o.kind + "/" + o.name }
+
+// originOf returns what an object was converted from. Its namespace is "" if it was not, or by release 0.2.
+func originOf(o meta.Object) (from origin) {
+	var rest string
+	from.namespace, rest, _ = strings.Cut(o.Meta().Annotations[v1.AnnotationKubernetes], "/")
+	from.kind, from.name, _ = strings.Cut(rest, "/")
+	return from
+}
+
+// qualify returns the name that an object of a namespace has here. As in a Compose project, web of staging is staging-web.
+func qualify(namespace, name string) string {
+	if namespace == defaultNamespace || name == "" {
+		return name
+	}
+	return shorten(namespace, name, meta.MaxName)
+}
+
+// serviceName is qualify for services, whose names are shorter.
+func serviceName(namespace, name string) string { return shorten(namespace, name, v1.MaxServiceName) }
+
+func shorten(namespace, name string, limit int) string {
+	if namespace != defaultNamespace {
+		name = namespace + "-" + name
+	}
+	if len(name) <= limit {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("%s-%x", strings.TrimRight(name[:limit-9], "-."), sum[:4])
+}
+
+// alias returns the alias by which a name is found in its namespace, and only there.
+func alias(namespace, name string) string {
+	if namespace == defaultNamespace {
+		return name
+	}
+	return name + "." + namespace
+}
+
+// resolvesByItself reports whether a service of that name needs no alias to be found by a name of a namespace.
+func resolvesByItself(service, namespace, name string) bool {
+	return namespace == defaultNamespace && service == name || namespace != defaultNamespace && service == namespace+"-"+name
+}
+
+// reference returns a handler that decodes the name of another object of the namespace.
+func (c *converter) reference(to *string) handler {
+	return func(n *yaml.Node, path string) {
+		into(c, to)(n, path)
+		*to = qualify(c.at.namespace, *to)
+	}
+}
