@@ -70,7 +70,7 @@ var layers = map[string][]string{
 	"runtime/gitops":              {"apis/*", "controllers/gitops", "runtime/git", "runtime/manifest", "runtime/sets", "runtime/store"},
 	"runtime/sets":                {"apis/*", "controllers/sets", "runtime/control", "runtime/encryption", "runtime/manifest", "runtime/store"},
 	"runtime/webhook":             {"apis/*", "controllers/notifications", "runtime/control"},
-	"runtime/sops":                {"apis/*", "runtime/manifest", "runtime/store", "runtime/textfile"},
+	"runtime/sops":                {"apis/*", "runtime/loader", "runtime/manifest", "runtime/store", "runtime/textfile"},
 	"runtime/trial":               {"apis/*", "runtime/store"},
 	"runtime/manifest":            {"apis/*", "runtime/store", "runtime/textfile"},
 	"runtime/pki":                 {"apis/*", "runtime/durable", "runtime/store", "runtime/encryption", "runtime/textfile"},

@@ -3,6 +3,7 @@ package sops
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,13 +13,13 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
 )
 
-// Decrypter decrypts the files of one load.
+// Decrypter decrypts the files of one load. It is not safe for concurrent use.
 type Decrypter struct {
 	keys func() (Keys, error) // nil if the files stay closed
 
-	mu     sync.Mutex
 	hidden map[string]hidden // by token
 	files  map[string][]byte // the plain text of each file, by its masked text
 }
@@ -47,8 +48,8 @@ func (s *sealed) token() string {
 	return fmt.Sprintf("sops%x", sum[:14])
 }
 
-// Mask returns an encrypted file with tokens for its encrypted values, and any other file as it is. Errors do not name the file.
-func (d *Decrypter) Mask(name string, data []byte) ([]byte, error) {
+// mask returns an encrypted file with tokens for its encrypted values, and any other file as it is. Errors do not name the file.
+func (d *Decrypter) mask(name string, data []byte) ([]byte, error) {
 	f, err := parse(name, data)
 	if f == nil {
 		return data, err
@@ -62,13 +63,9 @@ func (d *Decrypter) Mask(name string, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	d.hide(name, f)
 	masked, err := f.encode()
-	if err == nil && d.keys != nil {
-		d.files[string(masked)] = plain
-	}
+	d.files[string(masked)] = plain
 	return masked, err
 }
 
@@ -153,10 +150,8 @@ func (d *Decrypter) findDecoded(s string) (hidden, bool) {
 	return h, ok
 }
 
-// Describe replaces the tokens in a message by where their values are from.
-func (d *Decrypter) Describe(message string) string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// describe replaces the tokens in a message by where their values are from.
+func (d *Decrypter) describe(message string) string {
 	return tokenForm().ReplaceAllStringFunc(message, func(token string) string {
 		if h, ok := d.hidden[token]; ok {
 			return "<encrypted " + h.origin + ">"
@@ -165,15 +160,18 @@ func (d *Decrypter) Describe(message string) string {
 	})
 }
 
-// Explain is Describe for an error, which may be nil.
-func (d *Decrypter) Explain(err error) error {
-	if err == nil {
-		return nil
+// explain is describe for an error.
+func (d *Decrypter) explain(err error) error {
+	text := d.describe(err.Error())
+	if text == err.Error() {
+		return err
 	}
-	if text := d.Describe(err.Error()); text != err.Error() {
-		return explained{text + "\n" + hint, err}
+	if all := (*manifest.Problems)(nil); errors.As(err, &all) { // some print these themselves
+		for i, p := range all.List {
+			all.List[i].Reason = d.describe(p.Reason)
+		}
 	}
-	return err
+	return explained{text + "\n" + hint, err}
 }
 
 const hint = "try: an encrypted value can only be in a Secret or in env; leave others in the clear with --encrypted-regex of sops: " +

@@ -1,33 +1,27 @@
 package sops
 
 import (
-	"bytes"
-	"compress/gzip"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
 )
 
-// Reveal replaces the tokens in Secrets by their values. The variables of a service that have such values move to a Secret of its
-// own, which Reveal adds. A token anywhere else is an error.
-func (d *Decrypter) Reveal(docs []manifest.Document) ([]manifest.Document, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.hidden) == 0 {
-		return docs, nil
+// revealAll replaces the tokens in Secrets by their values. The variables of a service that have such values move to a Secret of its
+// own, which is added, and also returned by the key of the service. A token anywhere else is an error.
+func (d *Decrypter) revealAll(docs []manifest.Document) ([]manifest.Document, map[meta.Key]meta.Object, error) {
+	if err := d.checkSeeds(docs); err != nil {
+		return nil, nil, err
 	}
-	taken := map[meta.Key]bool{}
+	taken, secrets := map[meta.Key]bool{}, map[meta.Key]meta.Object{}
 	for _, doc := range docs {
 		taken[doc.Object.Key()] = true
 	}
@@ -41,14 +35,14 @@ func (d *Decrypter) Reveal(docs []manifest.Document) ([]manifest.Document, error
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %s: %w", place(doc), doc.Object.Key(), err))
 		} else if added != nil {
-			out = append(out, manifest.Document{Object: added, File: doc.File, Line: doc.Line})
+			out, secrets[doc.Object.Key()] = append(out, manifest.Document{Object: added, File: doc.File, Line: doc.Line}), added
 		}
 		out = append(out, doc)
 	}
 	if len(problems) > 0 {
-		return nil, fmt.Errorf("%w\n%s", errors.Join(problems...), hint)
+		return nil, nil, fmt.Errorf("%w\n%s", errors.Join(problems[:min(len(problems), manifest.MaxShown)]...), hint)
 	}
-	return out, nil
+	return out, secrets, nil
 }
 
 func place(doc manifest.Document) string {
@@ -87,33 +81,19 @@ func (d *Decrypter) fill(s *v1.SecretSpec) error {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 		delete(s.StringData.Values, key)
-		put(s, key, data)
+		s.Put(key, []byte(data))
 	}
 	return nil
 }
 
-// put adds a value to a Secret. JSON would damage one that is no text, unless it is in base64.
-func put(s *v1.SecretSpec, key, value string) {
-	if utf8.ValidString(value) {
-		if s.StringData.Values == nil {
-			s.StringData.Values = map[string]string{}
-		}
-		s.StringData.Values[key] = value
-		return
-	}
-	if s.Data.Values == nil {
-		s.Data.Values = v1.Values{}
-	}
-	s.Data.Values[key] = []byte(value)
-}
-
-// expand returns what a value stands for: a whole file, a value in base64, or a text with values in it.
+// expand returns what a value stands for: an archive, a whole file, a value in base64, or a text with values in it.
 func (d *Decrypter) expand(s string) (string, error) {
-	if h, found := d.findInArchive([]byte(s)); found {
-		return "", fmt.Errorf("the encrypted %s is part of a directory; make a secret of that file by itself", h.origin)
-	}
 	if d.keys == nil {
 		return s, nil
+	}
+	if _, found := d.findInArchive([]byte(s)); found {
+		data, err := d.expandArchive([]byte(s))
+		return string(data), err
 	}
 	if plain, ok := d.files[s]; ok {
 		return string(plain), nil
@@ -160,7 +140,7 @@ func (d *Decrypter) moveEnv(s *v1.Service) (*v1.Secret, error) {
 			for moved[key] {
 				key += "_"
 			}
-			put(&secret.Spec, key, value)
+			secret.Spec.Put(key, []byte(value))
 			moved[key], envs[prefix][i] = true, v1.EnvVar{Name: v.Name, Secret: secret.Metadata.Name, Key: key}
 		}
 	}
@@ -217,18 +197,4 @@ func (d *Decrypter) search(v reflect.Value, at string) (where string, h hidden, 
 	default:
 	}
 	return where, h, found
-}
-
-// findInArchive looks into the archive that is made of a mounted directory.
-func (d *Decrypter) findInArchive(data []byte) (hidden, bool) {
-	const most = 64 << 20 // more than a task can mount
-	if !bytes.HasPrefix(data, []byte{0x1f, 0x8b}) {
-		return hidden{}, false
-	}
-	r, err := gzip.NewReader(bytes.NewReader(data))
-	if err != nil {
-		return hidden{}, false
-	}
-	content, _ := io.ReadAll(io.LimitReader(r, most)) // a damaged one is not of our making
-	return d.find(string(content))
 }

@@ -1,28 +1,34 @@
 package sops
 
 import (
+	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"context"
+	"errors"
 	"reflect"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sops/sopstest"
 )
 
+func load(d *Decrypter, files map[string]string) (*loader.Result, error) {
+	tree := fstest.MapFS{}
+	for name, content := range files {
+		tree[name] = &fstest.MapFile{Data: []byte(content), Mode: 0o644}
+	}
+	return d.Load(context.Background(), loader.Options{FS: tree, Name: "shop", Values: map[string]string{"X": "substituted"}}, ".")
+}
+
 func read(d *Decrypter, encrypted string) ([]meta.Object, error) {
-	masked, err := d.Mask("site.yaml", []byte(encrypted))
-	if err != nil {
-		return nil, err
-	}
-	docs, err := manifest.Reader{Values: map[string]string{"X": "substituted"}}.Parse(manifest.Text{Name: "site.yaml", Data: masked})
-	if err == nil {
-		docs, err = d.Reveal(docs)
-	}
-	return manifest.Objects(docs), d.Explain(err)
+	r, err := load(d, map[string]string{"site.yaml": encrypted})
+	return r.Objects(), err
 }
 
 func manifestOf(kind, spec string) string {
@@ -88,19 +94,36 @@ func TestValuesGoNowhereElse(t *testing.T) {
 	}
 }
 
+func archiveOf(t *testing.T, content []byte) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	packed := gzip.NewWriter(&out)
+	w := tar.NewWriter(packed)
+	err := w.WriteHeader(&tar.Header{Name: "key.pem", Mode: 0o600, Size: int64(len(content))})
+	_, failed := w.Write(content)
+	if err := errors.Join(err, failed, w.Close(), packed.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
 func TestEncryptedFileInAnArchive(t *testing.T) {
 	key := sopstest.NewKey(t)
 	d := NewDecrypter(keysOf(key))
-	masked, err := d.Mask("certs/key.pem", []byte(key.Encrypt(t, "key.pem", "hunter2")))
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	if _, failed := w.Write(append(make([]byte, 512), masked...)); err != nil || failed != nil || w.Close() != nil {
-		t.Fatal(err, failed)
+	masked, err := d.mask("certs/key.pem", []byte(key.Encrypt(t, "key.pem", "hunter2")))
+	if err != nil {
+		t.Fatal(err)
 	}
-	config, secret := meta.New[v1.Config]("certs"), meta.New[v1.Secret]("certs")
-	config.Spec.BinaryData, secret.Spec.Data.Values = map[string]v1.Blob{"a": packed.Bytes()}, v1.Values{"a": packed.Bytes()}
-	for _, o := range []meta.Object{config, secret} {
-		_, err := d.Reveal([]manifest.Document{{Object: o}})
-		wantError(t, err, "the encrypted certs/key.pem")
+	config, secret, service := meta.New[v1.Config]("certs"), meta.New[v1.Secret]("certs"), meta.New[v1.Service]("web")
+	config.Spec.Put("a", archiveOf(t, masked))
+	secret.Spec.Put("a", archiveOf(t, masked))
+	service.Spec.Mounts = []v1.Mount{{Path: "/certs", Volume: "certs", Seed: v1.VolumeSeed{Secret: "certs", Key: "a"}}}
+	_, _, err = d.revealAll([]manifest.Document{{Object: config}})
+	wantError(t, err, "would show the encrypted certs/key.pem")
+	_, _, err = d.revealAll([]manifest.Document{{Object: secret}, {Object: service}})
+	wantError(t, err, "the volume at /certs would store the encrypted certs/key.pem")
+	_, _, err = d.revealAll([]manifest.Document{{Object: secret}})
+	if err != nil || !bytes.Equal(secret.Spec.Data.Values["a"], archiveOf(t, []byte("hunter2"))) {
+		t.Errorf("the archive does not have the plain text: %v", err)
 	}
 }

@@ -1,8 +1,7 @@
 // Package sops reads files that SOPS has encrypted with age, and keeps their values out of everything but Secrets.
 //
 // Parsers quote their input in errors, expand variables in it, and copy it into objects that every viewer can read. So they never get
-// the values: Decrypter.Mask gives them the file with a token for each, and Decrypter.Reveal puts the values into the Secrets that
-// they have made of it.
+// the values: they read the file with a token in place of each, and the values are put into the Secrets that they have made of it.
 package sops
 
 import (

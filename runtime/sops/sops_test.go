@@ -90,7 +90,7 @@ func TestDecryptsAsSopsDoes(t *testing.T) {
 					t.Fatalf("error %v, got\n%s\nwant\n%s", err, got, want)
 				}
 			}
-			masked, err := NewDecrypter(keysOf(key)).Mask(s.name, []byte(encrypted))
+			masked, err := NewDecrypter(keysOf(key)).mask(s.name, []byte(encrypted))
 			if text := string(masked); err != nil || strings.Contains(text, "hunter2") || strings.Contains(text, "ENC[") {
 				t.Errorf("error %v, masked:\n%s", err, text)
 			}
@@ -174,7 +174,7 @@ func TestOtherFilesStay(t *testing.T) {
 		"config.yaml": "kind: Config\nfile: |\n  " + strings.ReplaceAll(encrypted, "\n", "\n  "),
 		"image.png":   "\x89PNG\xff",
 	} {
-		if got, err := NewDecrypter(keysOf()).Mask(name, []byte(content)); err != nil || string(got) != content {
+		if got, err := NewDecrypter(keysOf()).mask(name, []byte(content)); err != nil || string(got) != content {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
@@ -190,7 +190,7 @@ func TestDamage(t *testing.T) {
 			i := r.IntN(len(encrypted))
 			end := encrypted[min(len(encrypted), i+r.IntN(3)*r.IntN(200)):]
 			damaged := encrypted[:i] + []string{"", "\n", "\"", "[", "=", ":", "\xff", "- "}[r.IntN(8)] + []string{"", end, end}[r.IntN(3)]
-			masked, err := NewDecrypter(keys).Mask(s.name, []byte(damaged))
+			masked, err := NewDecrypter(keys).mask(s.name, []byte(damaged))
 			if err != nil {
 				wantError(t, err)
 			} else if strings.Contains(string(masked), "hunter2") || regexp.MustCompile(`(?m)^[\w"\t ]+[:=] ?"?ENC\[AES256_GCM,`).Match(masked) {

@@ -1,0 +1,5 @@
+resources: [../../base]
+values: [site.env, secrets.env]
+patches:
+  - path: till.yaml
+  - path: office.yaml

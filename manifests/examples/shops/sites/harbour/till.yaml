@@ -1,0 +1,5 @@
+# The harbour is open at night.
+services:
+  till:
+    environment:
+      HOURS: 0-24

@@ -1,0 +1,2 @@
+resources: [../../base]
+values: [site.env, secrets.env]

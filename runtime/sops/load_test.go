@@ -1,0 +1,114 @@
+package sops
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/sops/sopstest"
+)
+
+// secretValues returns the values of all Secrets, and fails if another object has a password.
+func secretValues(t *testing.T, objects []meta.Object) (all []string) {
+	t.Helper()
+	for _, o := range objects {
+		s, ok := o.(*v1.Secret)
+		if !ok {
+			if text, err := meta.Encode(o); err != nil || strings.Contains(string(text), "hunter2") || tokenForm().Match(text) {
+				t.Errorf("%s: %v", text, err)
+			}
+			continue
+		}
+		all = slices.AppendSeq(all, maps.Values(s.Spec.StringData.Values))
+		for _, data := range s.Spec.Data.Values {
+			all = append(all, string(data))
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+func TestAllFormatsOfManifests(t *testing.T) {
+	key := sopstest.NewKey(t)
+	const settings = "# for the till\ndb:\n    password: 'hunter2: #'\n    port: 5432\n"
+	for name, c := range map[string]struct {
+		plain, encrypted map[string]string
+		want             []string
+	}{
+		"Compose": {
+			map[string]string{"compose.yaml": `
+services:
+  web: {image: web, env_file: web.env, environment: {URL: "db://till:${DB}@db"}, secrets: [key, settings]}
+secrets: {key: {file: key.der}, settings: {file: settings.yaml}}`},
+			map[string]string{".env": "DB=hunter2$x\n", "web.env": "A='hunter2 a'\nB=\"hunter2 \\\"b\"\n", "key.der": "hunter2\xff",
+				"settings.yaml": settings},
+			[]string{settings, "db://till:hunter2$x@db", `hunter2 "b`, "hunter2 a", "hunter2\xff"},
+		},
+		"Kubernetes": {
+			nil,
+			map[string]string{"db.yaml": "apiVersion: v1\nkind: Secret\ntype: Opaque\nmetadata: {name: db}\ndata: {a: aHVudGVyMg==}\n",
+				"more.json": `{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "more"}, "stringData": {"a": "hunter2b"}}`},
+			[]string{"hunter2", "hunter2b"},
+		},
+		"kustomization": {
+			map[string]string{"db.yaml": manifestOf("Secret", `{stringData: {a: "${A}"}}`),
+				"kustomization.yaml": "resources: [db.yaml]\nvalues: [a.env]\nsecretGenerator: [{name: more, envs: [b.env], files: [c.txt]}]"},
+			map[string]string{"a.env": "A=hunter2a\n", "b.env": "B=hunter2b\n", "c.txt": "hunter2c\n"},
+			[]string{"hunter2a", "hunter2b", "hunter2c\n"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			files := map[string]string{}
+			maps.Copy(files, c.plain)
+			for name, content := range c.encrypted {
+				files[name] = key.Encrypt(t, name, content)
+			}
+			r, err := load(NewDecrypter(keysOf(key)), files)
+			if got := secretValues(t, r.Objects()); err != nil || !slices.Equal(got, c.want) {
+				t.Errorf("error %v, values %q, want %q", err, got, c.want)
+			}
+			if r.Project != nil && len(r.Project.Objects) != len(r.Documents) {
+				t.Errorf("the project has %d of %d objects", len(r.Project.Objects), len(r.Documents))
+			}
+			if closed, err := load(WithoutKeys(), files); err != nil || len(closed.Documents) != len(r.Documents) {
+				t.Errorf("without keys: %d of %d objects, %v", len(closed.Documents), len(r.Documents), err)
+			}
+			r, err = load(NewDecrypter(keysOf(sopstest.NewKey(t))), files)
+			if wantError(t, err, "it is encrypted for "+key.Public); len(r.Documents) > 0 {
+				t.Errorf("%d objects with the wrong key", len(r.Documents))
+			}
+		})
+	}
+}
+
+// An optional file that cannot be decrypted must not count as one that is missing.
+func TestWrongKeyIsNeverPassedOver(t *testing.T) {
+	key, other := sopstest.NewKey(t), sopstest.NewKey(t)
+	for name, service := range map[string]string{
+		".env":     `environment: {A: "${A:-default}"}`,
+		"a.env":    "env_file: [{path: a.env, required: false}]",
+		"conf/a":   "volumes: [./conf:/conf:ro]",
+		"a.txt":    "volumes: [./a.txt:/a.txt:ro]",
+		"any.yaml": "init: true",
+	} {
+		files := map[string]string{"compose.yaml": "services: {web: {image: web, " + service + "}}", name: key.Encrypt(t, name, "A=b: c\n")}
+		_, err := load(NewDecrypter(keysOf(other)), files)
+		wantError(t, err, strings.TrimSuffix(name, "/a"), "it is encrypted for")
+	}
+}
+
+func TestExampleNeedsKeys(t *testing.T) {
+	for _, site := range []string{"north", "south", "harbour"} {
+		o := loader.Options{FS: os.DirFS("../../manifests/examples/shops"), Recursive: true}
+		if r, err := WithoutKeys().Load(t.Context(), o, "sites/"+site); err != nil || len(r.Warnings) > 0 {
+			t.Errorf("%s: %v, warnings %v", site, err, r.Warnings)
+		}
+		_, err := NewDecrypter(keysOf()).Load(t.Context(), o, "sites/"+site)
+		wantError(t, err, "sites/"+site+"/secrets.env", "it is encrypted with SOPS")
+	}
+}
