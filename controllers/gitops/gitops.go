@@ -33,6 +33,8 @@ type Fetched struct {
 	Commit string
 	// Number is that of its revision in the set.
 	Number int64
+	// Wait is how long a server that has failed is left alone, if that is longer than the interval.
+	Wait time.Duration
 
 	request string // of warrenctl gitops sync, when the sync began
 }
@@ -122,7 +124,7 @@ func (c Controller) sync(tx *control.Tx, s *v1.GitSource, set *v1.Set) control.P
 			f, err := c.Repositories.Sync(ctx, s)
 			f.request = a[v1.AnnotationSyncAt]
 			if !errors.Is(err, ErrRetry) {
-				err = control.Permanent(err) // a server is asked once in an interval
+				err = control.RetryAfter(control.Permanent(err), f.Wait) // a server is asked at most once in an interval
 			}
 			return f, err
 		}}.Want(tx)

@@ -28,29 +28,10 @@ const port = 2222
 // Start runs a server until the test ends. It has users and a run directory of its own, which the machine does not see.
 func Start(t *testing.T, on *testbed.Host, repository string) Server {
 	t.Helper()
-	if out, err := exec.Command("../../hack/sshd").CombinedOutput(); err != nil {
-		t.Fatalf("hack/sshd: %v\n%s", err, out)
-	}
-	root, err := filepath.Abs("../../.build/sshd")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, address := t.TempDir(), on.Address.Addr().String()
-	for _, name := range []string{"host", "login"} {
-		if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", name, "-f", filepath.Join(dir, name)).CombinedOutput(); err != nil {
-			t.Fatalf("ssh-keygen: %v\n%s", err, out)
-		}
-	}
-	write(t, filepath.Join(dir, "passwd"), "root:x:0:0::/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\ngit:x:0:0::/tmp:/bin/sh\n")
-	write(t, filepath.Join(dir, "config"), fmt.Sprintf("Port %d\nListenAddress %s\nHostKey %s/host\nAuthorizedKeysFile %s/login.pub\nStrictModes no\nUsePAM no\n"+
-		"PidFile none\nPasswordAuthentication no\nMaxStartups 100\n", port, address, dir, dir))
-	libraries, err := filepath.Glob(filepath.Join(root, "*", "lib", "*-linux-*"))
-	if err != nil || len(libraries) == 0 {
-		libraries, _ = filepath.Glob(filepath.Join(root, "lib", "*-linux-*"))
-	}
-	const script = `mount --bind "$0/passwd" /etc/passwd && mount -t tmpfs run /run && mkdir /run/sshd && exec "$1/usr/sbin/sshd" -D -e -f "$0/config"`
-	cmd := on.Command(t.Context(), "unshare", "-m", "sh", "-c", script, dir, root)
-	cmd.Env = append(cmd.Env, "LD_LIBRARY_PATH="+strings.Join(libraries, ":"))
+	address := on.Address.Addr().String()
+	root, dir, env := prepare(t, fmt.Sprintf("Port %d\nListenAddress %s\n", port, address))
+	cmd := on.Command(t.Context(), "unshare", "-m", "sh", "-c", script, dir, root, "-D")
+	cmd.Env = append(cmd.Env, env)
 	log, err := os.Create(filepath.Join(dir, "log"))
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +58,36 @@ func Start(t *testing.T, on *testbed.Host, repository string) Server {
 		}
 	}
 	return s
+}
+
+// script runs the server. Its arguments are the dir and the root of prepare, and the mode of sshd.
+const script = `mount --bind "$0/passwd" /etc/passwd && mount -t tmpfs run /run && mkdir /run/sshd &&
+exec "$1/usr/sbin/sshd" "$2" -e -f "$0/config"`
+
+// prepare unpacks the server to root, and writes keys and its configuration to dir. env is a variable that it needs.
+func prepare(t *testing.T, settings string) (root, dir, env string) {
+	t.Helper()
+	if out, err := exec.Command("../../hack/sshd").CombinedOutput(); err != nil {
+		t.Fatalf("hack/sshd: %v\n%s", err, out)
+	}
+	root, err := filepath.Abs("../../.build/sshd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir = t.TempDir()
+	for _, name := range []string{"host", "login"} {
+		if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", name, "-f", filepath.Join(dir, name)).CombinedOutput(); err != nil {
+			t.Fatalf("ssh-keygen: %v\n%s", err, out)
+		}
+	}
+	write(t, filepath.Join(dir, "passwd"), "root:x:0:0::/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\ngit:x:0:0::/tmp:/bin/sh\n")
+	write(t, filepath.Join(dir, "config"), fmt.Sprintf("HostKey %s/host\nAuthorizedKeysFile %s/login.pub\nStrictModes no\nUsePAM no\n"+
+		"PidFile none\nPasswordAuthentication no\nMaxStartups 100\n%s", dir, dir, settings))
+	libraries, err := filepath.Glob(filepath.Join(root, "*", "lib", "*-linux-*"))
+	if err != nil || len(libraries) == 0 {
+		libraries, _ = filepath.Glob(filepath.Join(root, "lib", "*-linux-*"))
+	}
+	return root, dir, "LD_LIBRARY_PATH=" + strings.Join(libraries, ":")
 }
 
 func write(t *testing.T, file, text string) {

@@ -63,7 +63,7 @@ var layers = map[string][]string{
 	"runtime/textfile":            {},
 	"runtime/signature":           {},
 	"runtime/bundle":              {"apis/meta", "runtime/durable", "runtime/signature"},
-	"runtime/git":                 {"apis/v1", "runtime/signature"},
+	"runtime/git":                 {"apis/meta", "apis/v1", "runtime/signature"},
 	"runtime/compose":             {"apis/*", "runtime/manifest"},
 	"runtime/loader":              {"apis/*", "runtime/compose", "runtime/kubernetes", "runtime/manifest", "runtime/textfile"},
 	"runtime/kubernetes":          {"apis/*", "runtime/manifest"},

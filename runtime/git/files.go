@@ -33,9 +33,10 @@ const maxLinks = 40
 
 // objectSource has the objects of a commit.
 type objectSource interface {
-	// object returns an object, which has no content if it is a blob larger than maxFile. If it has to be fetched, those that along
-	// returns are fetched with it.
+	// object returns an object that matches its hash. It has no content if it is larger than maxFile. along is nil unless it is a blob,
+	// and returns those to fetch with it.
 	object(h plumbing.Hash, along func() []plumbing.Hash) (plumbing.EncodedObject, error)
+	close()
 }
 
 // Tree is the whole repository at a commit. It follows links as os.DirFS does, but not out of the repository.
@@ -65,6 +66,13 @@ func (t *Tree) Err() error {
 	return t.err
 }
 
+// Close ends the connection to the server.
+func (t *Tree) Close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.objects.close()
+}
+
 // fail notes a failure. It drops the chain of the error, which may contain fs.ErrNotExist or io.EOF. The caller holds the lock.
 func (t *Tree) fail(err error) error {
 	if t.err == nil {
@@ -87,7 +95,7 @@ func (t *Tree) list(dir entry) ([]object.TreeEntry, error) {
 		return all, nil
 	}
 	var tree object.Tree
-	o, err := t.objects.object(dir.hash, func() []plumbing.Hash { return nil })
+	o, err := t.objects.object(dir.hash, nil)
 	if err == nil {
 		err = tree.Decode(o)
 	}
@@ -111,6 +119,9 @@ func (t *Tree) list(dir entry) ([]object.TreeEntry, error) {
 func (t *Tree) blob(e entry) (plumbing.EncodedObject, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.err != nil { // or a dead server would be asked for each file
+		return nil, t.fail(t.err)
+	}
 	o, err := t.objects.object(e.hash, e.similar)
 	if err != nil {
 		return nil, t.fail(err)
@@ -188,7 +199,7 @@ func (t *Tree) find(name string, follow bool) (entry, error) {
 }
 
 func (t *Tree) entry(all []object.TreeEntry, i int) entry {
-	return entry{tree: t, name: all[i].Name, mode: all[i].Mode, hash: all[i].Hash, siblings: all}
+	return entry{tree: t, name: all[i].Name, ext: path.Ext(all[i].Name), mode: all[i].Mode, hash: all[i].Hash, siblings: all}
 }
 
 // Open implements fs.FS.
@@ -262,6 +273,7 @@ func (t *Tree) ReadLink(name string) (string, error) {
 type entry struct {
 	tree     *Tree
 	name     string
+	ext      string // of its own name, which differs if it was reached through a link
 	mode     filemode.FileMode
 	hash     plumbing.Hash
 	siblings []object.TreeEntry // with itself
@@ -269,10 +281,8 @@ type entry struct {
 
 // similar returns the files that are likely to be read next. Sizes are unknown before a fetch, and a video may lie beside the manifests.
 func (e entry) similar() (all []plumbing.Hash) {
-	own := e.siblings[slices.IndexFunc(e.siblings, func(s object.TreeEntry) bool { return s.Hash == e.hash && s.Mode == e.mode })]
-	ext := path.Ext(own.Name)
 	for _, s := range e.siblings {
-		if s.Mode == own.Mode && (s.Mode == filemode.Symlink || ext != "" && path.Ext(s.Name) == ext) {
+		if s.Mode == e.mode && (s.Mode == filemode.Symlink || e.ext != "" && path.Ext(s.Name) == e.ext) {
 			all = append(all, s.Hash)
 		}
 	}

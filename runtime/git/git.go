@@ -1,27 +1,43 @@
-// Package git fetches the manifests of a repository at a branch, a tag or a commit.
+// Package git fetches a repository at a branch, a tag or a commit, and offers it as a file system.
+//
+// go-git decodes objects and packs, and reads local repositories. The conversation with a server is here, since go-git 5 has neither
+// version 2 of the protocol nor filters, thin packs or multi_ack, and each of them decides what a fetch costs or whether it works.
 package git
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net"
-	"os"
 	"path"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/go-git/go-billy/v5/osfs"
-	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/plumbing"
-	"github.com/go-git/go-git/v5/plumbing/cache"
 	"github.com/go-git/go-git/v5/plumbing/object"
-	"github.com/go-git/go-git/v5/storage/filesystem"
+
+	v1 "warren.io/warren/apis/v1"
 )
+
+// Source is a repository, what to fetch from it, and how to log in.
+type Source struct {
+	// URL is what v1.ParseGitURL takes.
+	URL string
+	// Ref is a branch, a tag, a full name like refs/heads/main, a commit, or a range of versions like >=1.2 <2, which selects the tag
+	// with the greatest version. "" is the HEAD of the server.
+	Ref                string
+	Username, Password string
+	CA                 []byte // accepted authorities in addition to those of the machine, in PEM
+	// Identity is a private key for SSH with the passphrase Password. KnownHosts are the keys of servers, as printed by ssh-keyscan.
+	Identity, KnownHosts []byte
+	// Signers are public keys, either OpenPGP keys in ASCII armor or SSH keys. One of them has to have signed the commit or its tag.
+	// If there are none, signatures are not checked.
+	Signers []string
+	// Trial marks settings that are only tried. The server is asked even for a commit that is named by its hash and is in the cache,
+	// and the commit that is followed stays there.
+	Trial bool
+}
 
 // Commit describes a commit.
 type Commit struct {
@@ -31,14 +47,11 @@ type Commit struct {
 	Signer string
 	// Version is the tag that was selected by a range.
 	Version string
-	// Files is the whole repository at this commit. It can be read until the context of the fetch ends.
+	// Files is the whole repository at this commit. It can be read until it is closed, or the context of the fetch ends.
 	Files *Tree
 }
 
-// Checkout keeps what was fetched of a repository.
-type Checkout struct{ Dir string }
-
-// Errors of Fetch. Use errors.Is.
+// Errors of Fetch and CheckDir. Use errors.Is.
 var (
 	// ErrNoRef means that the server has no such branch or tag.
 	ErrNoRef = errors.New("has no such branch, tag or commit")
@@ -46,18 +59,106 @@ var (
 	ErrNoPath = errors.New("has no such directory")
 )
 
-// Limits of a repository. Its manifests become a single commit of the store, which has a lower limit.
+// Limits of a repository, since the cluster uses the same disk and memory.
 const (
-	maxFile    = 16 << 20
-	maxFiles   = 1000
-	maxFetched = 256 << 20 // compressed size in bytes
-	maxPacks   = 50        // packs, before everything is fetched again
+	maxFile     = 16 << 20
+	maxFiles    = 1000
+	maxFetched  = 256 << 20 // bytes on the wire, for one commit
+	maxUnpacked = 2 << 30   // bytes in one pack, with a block of the disk for each object
 )
 
-// serverTimeout limits how long a server may take to answer.
+// serverTimeout limits how long a server may be silent: it compresses the objects before it sends them.
 const serverTimeout = 5 * time.Minute
 
-const wanted = plumbing.ReferenceName("refs/heads/wanted")
+// repository is a local repository, or the cache of a remote one.
+type repository interface {
+	objectSource
+	// refs returns at least the references that begin with one of the prefixes. With peel, an annotated tag also appears as NAME^{}.
+	refs(prefixes []string, peel bool) (map[string]plumbing.Hash, error)
+	// has reports whether a commit or an annotated tag can be read without a server.
+	has(h plumbing.Hash) bool
+	// choose makes a commit or an annotated tag the one that is read.
+	choose(h plumbing.Hash) error
+}
+
+// Fetch asks the server for the source's commit, and fetches it unless it is in the cache. If nothing has changed, it writes nothing. If
+// the error is about the commit, it also returns the commit, without files. Otherwise the caller has to close those.
+func (c *Cache) Fetch(ctx context.Context, s Source) (Commit, error) {
+	at, err := v1.ParseGitURL(s.URL)
+	if err != nil {
+		return Commit{}, fmt.Errorf("url: %w", err)
+	}
+	var repo repository = &fetcher{cache: c, server: &server{ctx: ctx, source: s, at: at, memory: &c.memory}}
+	if at.Scheme == "file" {
+		if repo, err = openLocal(path.Clean(at.Path), s); err != nil {
+			return Commit{}, err
+		}
+	}
+	commit, err := s.resolve(repo)
+	if err != nil {
+		repo.close()
+	}
+	return commit, err
+}
+
+// resolve returns the commit that the source's ref stands for.
+func (s Source) resolve(repo repository) (Commit, error) {
+	if h := plumbing.NewHash(s.Ref); plumbing.IsHash(s.Ref) && !s.Trial && repo.has(h) { // a hash never changes its meaning
+		if c, err := s.load(repo, h); !errors.Is(err, ErrUnsigned) { // a tag may be signed, which only the server knows
+			return c, err
+		}
+	}
+	h, version, err := s.find(repo)
+	if err != nil {
+		return Commit{}, err
+	}
+	c, err := s.load(repo, h)
+	if plumbing.IsHash(s.Ref) && c.Hash != "" && h != plumbing.NewHash(s.Ref) && !strings.EqualFold(c.Hash, s.Ref) {
+		return Commit{}, fmt.Errorf("%s lists a tag for commit %s that leads to another one", s.URL, s.Ref)
+	}
+	c.Version = version
+	return c, err
+}
+
+// load reads a commit, or an annotated tag and its commit, and checks the signature.
+func (s Source) load(repo repository, h plumbing.Hash) (Commit, error) {
+	if err := repo.choose(h); err != nil {
+		return Commit{}, err
+	}
+	found, tag, err := peel(repo, h)
+	if err != nil {
+		return Commit{}, err
+	}
+	subject, _, _ := strings.Cut(found.Message, "\n")
+	c := Commit{Hash: found.Hash.String(), Author: cleanText(found.Author.Name), Subject: cleanText(subject), Time: found.Author.When.UTC()}
+	if c, err = s.signed(c, found, tag); err == nil {
+		c.Files = &Tree{objects: repo, root: found.TreeHash}
+	}
+	return c, err
+}
+
+// peel returns the commit that an object is or leads to, and the first annotated tag on the way, if any.
+func peel(from objectSource, h plumbing.Hash) (commit *object.Commit, first *object.Tag, err error) {
+	for {
+		o, err := from.object(h, nil)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case o.Type() == plumbing.CommitObject:
+			commit = &object.Commit{}
+			return commit, first, commit.Decode(o)
+		case o.Type() != plumbing.TagObject:
+			return nil, nil, fmt.Errorf("%s is a %s, not a commit", h, o.Type())
+		}
+		tag := &object.Tag{}
+		if err := tag.Decode(o); err != nil {
+			return nil, nil, err
+		}
+		if h = tag.Target; first == nil {
+			first = tag
+		}
+	}
+}
 
 // CheckDir returns an error unless the commit has a directory. "" is the top directory.
 func (c Commit) CheckDir(dir string) error {
@@ -67,182 +168,6 @@ func (c Commit) CheckDir(dir string) error {
 		return fmt.Errorf("commit %.12s %w: %s", c.Hash, ErrNoPath, dir)
 	}
 	return err
-}
-
-const objects = "objects.git"
-
-// Fetch asks the server for the source's commit, and fetches it unless it is there. If nothing has
-// changed, it writes nothing. If the error is about the content of the commit, it also returns the commit.
-func (c Checkout) Fetch(ctx context.Context, s Source) (Commit, error) {
-	if plumbing.IsHash(s.Ref) {
-		if repo, err := c.open(s); err == nil {
-			if found, err := repo.CommitObject(plumbing.NewHash(s.Ref)); err == nil {
-				if c, err := s.signed(commitOf(found), found, nil); err == nil { // otherwise the tag may be signed, which only the server knows
-					c.Files = &Tree{objects: storedObjects{repo}, root: found.TreeHash}
-					return c, nil // a hash never changes its meaning
-				}
-			}
-		}
-	}
-	way, at, err := s.find(ctx)
-	if err != nil {
-		return Commit{}, err
-	}
-	repo, err := c.open(s)
-	if err != nil {
-		return Commit{}, err
-	}
-	found, err := repo.CommitObject(plumbing.NewHash(at.commit))
-	tag := at.tagIn(repo)
-	if err != nil || at.tag != "" && tag == nil {
-		if Local(s.URL) != "" {
-			return Commit{}, s.lacks(at.commit, err)
-		}
-		if err := c.fetch(ctx, repo, way, at); err != nil {
-			return Commit{}, err
-		}
-		if found, tag, err = fetched(repo); err != nil {
-			return Commit{}, c.damaged(err)
-		}
-	}
-	if at.commit == s.Ref && found.Hash.String() != s.Ref { // the branch has moved since it was listed
-		return Commit{}, fmt.Errorf("%s does not give commit %s any more by a branch or a tag: %w", s.URL, s.Ref, ErrNoRef)
-	}
-	commit, err := s.signed(commitOf(found), found, tag)
-	if commit.Version = at.version; err == nil {
-		commit.Files = &Tree{objects: storedObjects{repo}, root: found.TreeHash}
-	}
-	return commit, err
-}
-
-// find asks the server for the source's commit.
-func (s Source) find(ctx context.Context) (*remote, remoteRef, error) {
-	w, err := s.remote()
-	if err != nil {
-		return nil, remoteRef{}, err
-	}
-	refs, err := w.list(ctx)
-	if err != nil {
-		return nil, remoteRef{}, err
-	}
-	at, err := findRef(refs, s.Ref)
-	if err != nil {
-		err = fmt.Errorf("%s %w", s.URL, err)
-	}
-	return w, at, err
-}
-
-// fetched returns the result of the last fetch: a commit, and the annotated tag that led to it, if any.
-func fetched(repo *git.Repository) (*object.Commit, *object.Tag, error) {
-	ref, err := repo.Reference(wanted, true)
-	if err != nil {
-		return nil, nil, err
-	}
-	at, err := repo.ResolveRevision(plumbing.Revision(wanted.String() + "^{commit}"))
-	if err != nil {
-		return nil, nil, err
-	}
-	found, err := repo.CommitObject(*at)
-	if err != nil {
-		return nil, nil, err
-	}
-	tag, err := repo.TagObject(ref.Hash())
-	if errors.Is(err, plumbing.ErrObjectNotFound) {
-		return found, nil, nil
-	}
-	return found, tag, err
-}
-
-// fetch fetches objects. After an error that is not about the network it removes what was fetched, since that may be the cause.
-func (c Checkout) fetch(ctx context.Context, repo *git.Repository, w *remote, at remoteRef) error {
-	s := w.source
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	go c.limitSize(ctx, stop)
-	err := w.fetch(ctx, repo, at)
-	switch {
-	case err == nil || errors.Is(err, git.NoErrAlreadyUpToDate):
-		return nil
-	case ctx.Err() != nil:
-		return fmt.Errorf("fetch %s: %w", s.URL, context.Cause(ctx))
-	case errors.Is(err, git.ErrExactSHA1NotSupported):
-		return fmt.Errorf("%s gives only commits that a branch or a tag leads to, and %s is none of them: %w", s.URL, s.Ref, ErrNoRef)
-	case isNetworkError(err):
-		return explain(s, err)
-	}
-	return errors.Join(explain(s, err), os.RemoveAll(filepath.Join(c.Dir, objects)))
-}
-
-// isNetworkError reports whether an error says nothing about the fetched objects.
-func isNetworkError(err error) bool {
-	if hidden := new(plumbing.UnexpectedError); errors.As(err, &hidden) {
-		err = hidden.Err
-	}
-	return errors.As(err, new(net.Error)) || errors.Is(err, io.ErrUnexpectedEOF)
-}
-
-// limitSize cancels a fetch that is too large for a repository of manifests, since the cluster uses the same disk.
-func (c Checkout) limitSize(ctx context.Context, stop context.CancelCauseFunc) {
-	for tick := time.NewTicker(time.Second); ; {
-		select {
-		case <-ctx.Done():
-			tick.Stop()
-			return
-		case <-tick.C:
-		}
-		size := int64(0)
-		packs, _ := filepath.Glob(filepath.Join(c.Dir, objects, "objects", "pack", "*"))
-		for _, p := range packs {
-			if info, err := os.Stat(p); err == nil {
-				size += info.Size()
-			}
-		}
-		if size > maxFetched {
-			stop(fmt.Errorf("it has more than %d MiB; put the manifests into a repository of their own", maxFetched>>20))
-		}
-	}
-}
-
-// open opens a local repository, or the fetched objects of a remote one. After many fetches it starts over.
-func (c Checkout) open(from Source) (*git.Repository, error) {
-	if dir := Local(from.URL); dir != "" {
-		repo, err := local(dir)
-		if err != nil {
-			err = explain(from, err)
-		}
-		return repo, err
-	}
-	dir := filepath.Join(c.Dir, objects)
-	broken, _ := filepath.Glob(filepath.Join(dir, "objects", "pack", "tmp_*")) // of cancelled fetches
-	for _, f := range broken {
-		if err := os.Remove(f); err != nil {
-			return nil, err
-		}
-	}
-	if packs, _ := filepath.Glob(filepath.Join(dir, "objects", "pack", "*.pack")); len(packs) > maxPacks {
-		if err := os.RemoveAll(dir); err != nil {
-			return nil, err
-		}
-	}
-	s := filesystem.NewStorage(osfs.New(dir), cache.NewObjectLRU(cache.MiByte))
-	repo, err := git.Open(s, nil)
-	if errors.Is(err, git.ErrRepositoryNotExists) {
-		repo, err = git.Init(s, nil)
-	}
-	if err != nil {
-		return nil, c.damaged(err)
-	}
-	return repo, nil
-}
-
-// damaged removes objects that a power cut or a bad disk has damaged, so that they are fetched again.
-func (c Checkout) damaged(err error) error {
-	return errors.Join(fmt.Errorf("read the repository: %w; what was fetched of it comes anew", err), os.RemoveAll(filepath.Join(c.Dir, objects)))
-}
-
-func commitOf(c *object.Commit) Commit {
-	subject, _, _ := strings.Cut(c.Message, "\n")
-	return Commit{Hash: c.Hash.String(), Author: cleanText(c.Author.Name), Subject: cleanText(subject), Time: c.Author.When.UTC()}
 }
 
 // cleanText returns a short valid text, whatever its encoding.

@@ -17,7 +17,7 @@ func TestFetch(t *testing.T) {
 	s := gittest.Serve(t, nil)
 	first := s.Commit(map[string]string{"site/web.yaml": "a: 1\n", "site/deep/x.JSON": "{}", "README.md": "x", ".github/ci.yaml": "x", "big.bin": strings.Repeat("0123456789abcdef", 1<<12)})
 	s.Git(s.Work, "tag", "-a", "v1", "-m", "one")
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	from := Source{URL: s.URL, Username: "anna", Password: "secret"}
 	got, err := c.Fetch(t.Context(), from)
 	if err != nil || got.Hash != first || got.Author != "Anna" || got.Subject != "change" || got.Time.IsZero() {
@@ -55,7 +55,7 @@ func TestFetch(t *testing.T) {
 	}
 }
 
-// Who names a commit gets that one or none, also when its branch moves between two questions.
+// Who names a commit gets that one, also when its branch moves between two questions.
 func TestPinnedCommit(t *testing.T) {
 	s := gittest.Serve(t, nil)
 	pinned := s.Commit(map[string]string{"a.yaml": "x: 1\n"})
@@ -65,16 +65,28 @@ func TestPinnedCommit(t *testing.T) {
 			s.Commit(map[string]string{"a.yaml": "x: 2\n"})
 		}
 	}
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	got, err := c.Fetch(t.Context(), Source{URL: s.URL, Username: "anna", Password: "secret", Ref: pinned})
-	if !errors.Is(err, ErrNoRef) || got.Hash != "" || asked < 3 {
+	if err != nil || got.Hash != pinned || read(t, got, "a.yaml") != "x: 1\n" || asked < 3 {
 		t.Errorf("after %d questions: %+v, %v", asked, got, err)
+	}
+	from := Source{URL: s.URL, Username: "anna", Password: "wrong", Ref: pinned}
+	if got, err = c.Fetch(t.Context(), from); err != nil || got.Hash != pinned {
+		t.Errorf("the server is needed again: %+v, %v", got, err)
+	}
+	from.Trial = true
+	if _, err = c.Fetch(t.Context(), from); err == nil {
+		t.Error("a trial has not asked the server")
+	}
+	from.Password, from.Ref = "secret", strings.Repeat("1", 40)
+	if _, err = c.Fetch(t.Context(), from); !errors.Is(err, ErrNoRef) {
+		t.Errorf("a commit that does not exist: %v", err)
 	}
 }
 
 func TestFetchFails(t *testing.T) {
 	s := gittest.Serve(t, nil)
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	good := Source{URL: s.URL, Username: "anna", Password: "secret"}
 	fails := func(what string, from Source, want string) {
 		t.Helper()

@@ -3,94 +3,108 @@ package git
 import (
 	"errors"
 	"fmt"
+	"path"
 
 	"github.com/go-git/go-billy/v5/osfs"
-	"github.com/go-git/go-git/v5"
-	"github.com/go-git/go-git/v5/config"
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/cache"
-	"github.com/go-git/go-git/v5/plumbing/transport"
+	"github.com/go-git/go-git/v5/plumbing/storer"
 	"github.com/go-git/go-git/v5/storage/filesystem"
+
+	v1 "warren.io/warren/apis/v1"
 )
 
-// local opens a repository on this machine in place, with or without a work tree. It copies and writes nothing.
-func local(dir string) (*git.Repository, error) {
+// Local returns the directory of a repository on this machine, or "".
+func Local(address string) string {
+	at, err := v1.ParseGitURL(address)
+	if err != nil || at.Scheme != "file" {
+		return ""
+	}
+	return path.Clean(at.Path)
+}
+
+// local is a repository on this machine, with or without a work tree. It is read in place.
+type local struct {
+	source  Source
+	storage *filesystem.Storage
+}
+
+func openLocal(dir string, s Source) (*local, error) {
 	top := osfs.New(dir)
 	if info, err := top.Stat(".git"); err == nil && info.IsDir() {
-		if top, err = top.Chroot(".git"); err != nil {
-			return nil, err
-		}
+		top = osfs.New(path.Join(dir, ".git"))
+	} else if err == nil {
+		return nil, s.explain(errors.New("is a further work tree of a repository; write the directory of that"))
 	}
-	if info, err := top.Stat(".git"); err == nil && info.Mode().IsRegular() {
-		return nil, errors.New("is a further work tree of a repository; write the directory of that")
+	if _, err := top.Stat("HEAD"); err != nil {
+		return nil, s.explain(errNoRepository)
 	}
-	if _, err := top.Stat("config"); err != nil {
-		return nil, transport.ErrRepositoryNotFound
+	l := &local{source: s, storage: filesystem.NewStorage(top, cache.NewObjectLRU(cache.MiByte))}
+	c, err := l.storage.Config()
+	if err == nil { // other extensions do not matter for reading commits and files
+		err = checkFormat(c.Raw.Section("extensions").Option("objectformat"))
 	}
-	repo, err := git.Open(plainStorage{filesystem.NewStorage(top, cache.NewObjectLRU(cache.MiByte))}, nil)
-	if errors.Is(err, git.ErrRepositoryNotExists) {
-		err = transport.ErrRepositoryNotFound
-	}
-	return repo, err
+	return l, s.explain(err)
 }
 
-// plainStorage ignores extensions of a repository that do not matter for reading commits and files. It only rejects other hash
-// functions.
-type plainStorage struct{ *filesystem.Storage }
-
-// Config implements config.ConfigStorer.
-func (p plainStorage) Config() (*config.Config, error) {
-	c, err := p.Storage.Config()
-	if err != nil {
-		return nil, err
+func checkFormat(hash string) error {
+	if hash != "" && hash != "sha1" {
+		return fmt.Errorf("has hashes of the kind %s, which cannot be read yet", cleanText(hash))
 	}
-	if f := c.Raw.Section("extensions").Option("objectformat"); f != "" && f != "sha1" {
-		return nil, fmt.Errorf("has hashes of the kind %s, which cannot be read yet", f)
-	}
-	return config.NewConfig(), nil
+	return nil
 }
 
-// lacks returns the error for a missing or unreadable commit in a local repository.
-func (s Source) lacks(hash string, err error) error {
-	if err != nil && !errors.Is(err, plumbing.ErrObjectNotFound) {
-		return fmt.Errorf("%s: read commit %s: %w", s.URL, hash, err)
-	}
-	return fmt.Errorf("%s %w, or has it in another repository, as after git clone --shared: %s", s.URL, ErrNoRef, hash)
-}
-
-// localRefs lists the references of a local repository like a server: annotated tags also have a peeled reference.
-func localRefs(dir string) (refs []*plumbing.Reference, err error) {
-	repo, err := local(dir)
+func (l *local) refs(_ []string, peeled bool) (map[string]plumbing.Hash, error) {
+	all, err := l.storage.IterReferences()
 	if err != nil {
-		return nil, err
+		return nil, l.source.explain(err)
 	}
-	all, err := repo.References()
-	if err != nil {
-		return nil, err
-	}
-	some := false
+	refs := map[string]plumbing.Hash{}
 	err = all.ForEach(func(r *plumbing.Reference) error {
-		refs, some = append(refs, r), some || r.Type() == plumbing.HashReference
-		if tag, err := repo.TagObject(r.Hash()); err == nil {
-			if c, err := tag.Commit(); err == nil {
-				refs = append(refs, plumbing.NewHashReference(r.Name()+"^{}", c.Hash))
+		to, err := storer.ResolveReference(l.storage, r.Name())
+		if errors.Is(err, plumbing.ErrReferenceNotFound) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if refs[r.Name().String()] = to.Hash(); peeled && r.Name().IsTag() {
+			if commit, tag, err := peel(l, to.Hash()); err == nil && tag != nil {
+				refs[r.Name().String()+peeledSuffix] = commit.Hash
 			}
 		}
 		return nil
 	})
-	if err == nil && !some {
-		err = transport.ErrEmptyRemoteRepository
-	}
-	return refs, err
+	return refs, l.source.explain(err)
 }
 
-// storedObjects are the objects of a repository in the format of git.
-type storedObjects struct{ repo *git.Repository }
+func (l *local) has(h plumbing.Hash) bool { return l.storage.HasEncodedObject(h) == nil }
 
-func (s storedObjects) object(h plumbing.Hash, _ func() []plumbing.Hash) (plumbing.EncodedObject, error) {
-	o, err := s.repo.Storer.EncodedObject(plumbing.AnyObject, h)
+func (l *local) choose(h plumbing.Hash) error {
+	err := l.storage.HasEncodedObject(h)
+	if errors.Is(err, plumbing.ErrObjectNotFound) {
+		return fmt.Errorf("%s %w, or has it in another repository, as after git clone --shared: %s", l.source.URL, ErrNoRef, h)
+	}
+	return l.source.explain(err)
+}
+
+func (l *local) object(h plumbing.Hash, _ func() []plumbing.Hash) (o plumbing.EncodedObject, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%s: read object %s: %v; git fsck there tells more", l.source.URL, h, err)
+		}
+	}()
+	if size, err := l.storage.EncodedObjectSize(h); err != nil || size > maxFile {
+		return largeBlob(size), err
+	}
+	if o, err = l.storage.EncodedObject(plumbing.AnyObject, h); err != nil {
+		return nil, err
+	}
+	r, err := o.Reader()
 	if err != nil {
-		return nil, fmt.Errorf("read object %s of the repository: %w", h, err)
+		return nil, err
 	}
-	return o, nil
+	defer r.Close()
+	return readChecked(r, o.Type(), o.Size(), h)
 }
+
+func (l *local) close() { _ = l.storage.Close() }

@@ -3,107 +3,115 @@ package git
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/Masterminds/semver/v3"
-	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/plumbing"
-	"github.com/go-git/go-git/v5/plumbing/object"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
-// remoteRef is what a server has for a name.
-type remoteRef struct {
-	ref     plumbing.ReferenceName // "": a commit without a reference
-	commit  string
-	tag     string // the object of an annotated tag, which may be signed
-	version string
+const (
+	branchPrefix = "refs/heads/"
+	tagPrefix    = "refs/tags/"
+	peeledSuffix = "^{}"
+)
+
+// find asks for the commit or the annotated tag that the source's ref stands for. version is the tag that a range has selected.
+func (s Source) find(repo repository) (h plumbing.Hash, version string, err error) {
+	among, err := v1.VersionRange(s.Ref)
+	switch {
+	case err != nil:
+		return h, "", fmt.Errorf("%s %w: %s", s.URL, ErrNoRef, s.Ref)
+	case plumbing.IsHash(s.Ref):
+		h, err = s.findPinned(repo)
+	case among == nil:
+		h, err = s.findName(repo)
+	default:
+		refs, err := repo.refs([]string{tagPrefix}, false)
+		if err != nil {
+			return h, "", err
+		}
+		if version = newest(refs, among, s.Ref); version == "" {
+			return h, "", fmt.Errorf("%s %w: no tag is a version of the range %s", s.URL, ErrNoRef, s.Ref)
+		}
+		h = refs[tagPrefix+version]
+	}
+	return h, version, err
 }
 
-// tagIn returns the annotated tag if a repository has it, or nil.
-func (p remoteRef) tagIn(repo *git.Repository) *object.Tag {
-	if p.tag == "" {
-		return nil
+func (s Source) findName(repo repository) (h plumbing.Hash, err error) {
+	names := []string{branchPrefix + s.Ref, tagPrefix + s.Ref}
+	if s.Ref == "" {
+		names = []string{"HEAD"}
+	} else if s.Ref == "HEAD" || strings.HasPrefix(s.Ref, "refs/") {
+		names = append(names, s.Ref)
 	}
-	tag, err := repo.TagObject(plumbing.NewHash(p.tag))
-	if err != nil {
-		return nil
-	}
-	return tag
-}
-
-// findRef finds a name among the references of a server.
-func findRef(refs []*plumbing.Reference, name string) (remoteRef, error) {
-	all := map[plumbing.ReferenceName]*plumbing.Reference{}
-	for _, r := range refs {
-		all[r.Name()] = r
-	}
-	among, err := v1.VersionRange(name)
-	if err != nil {
-		return remoteRef{}, fmt.Errorf("%w: %s", ErrNoRef, name)
-	}
-	if among != nil {
-		return newest(all, among, name)
-	}
-	look := []string{"refs/heads/" + name, "refs/tags/" + name, name}
-	if name == "" {
-		look = []string{"HEAD"}
-	}
-	for _, n := range look {
-		if p := at(all, plumbing.ReferenceName(n)); p.commit != "" {
-			return p, nil
+	refs, err := repo.refs(append(names, "HEAD"), false)
+	for _, name := range names {
+		if h, ok := refs[name]; ok {
+			return h, err
 		}
 	}
-	if name == "" {
-		return remoteRef{}, fmt.Errorf("%w as its HEAD says; write one as ref, like main", ErrNoRef)
+	if err == nil && len(refs) == 0 {
+		refs, err = repo.refs([]string{branchPrefix, tagPrefix}, false)
 	}
-	if !plumbing.IsHash(name) {
-		return remoteRef{}, fmt.Errorf("%w: %s", ErrNoRef, name)
+	switch {
+	case err != nil:
+		return h, err
+	case len(refs) == 0:
+		return h, fmt.Errorf("%s has no commits yet", s.URL)
+	case s.Ref == "":
+		return h, fmt.Errorf("%s %w as its HEAD says; write one as ref, like main", s.URL, ErrNoRef)
 	}
-	for _, r := range refs { // most servers only return a commit by a reference to it
-		if r.Hash().String() == name {
-			return remoteRef{ref: plumbing.ReferenceName(strings.TrimSuffix(r.Name().String(), "^{}")), commit: name}, nil
+	return h, fmt.Errorf("%s %w: %s", s.URL, ErrNoRef, s.Ref)
+}
+
+// findPinned returns an annotated tag of a commit that is named by its hash, if there is one and it may be needed, or else that hash.
+// The tag may be signed, and an old server only sends what a reference points to.
+func (s Source) findPinned(repo repository) (plumbing.Hash, error) {
+	h, prefix := plumbing.NewHash(s.Ref), "HEAD"
+	if len(s.Signers) > 0 {
+		prefix = tagPrefix
+	}
+	refs, err := repo.refs([]string{prefix}, true)
+	for _, name := range slices.Sorted(maps.Keys(refs)) {
+		if tag, ok := strings.CutSuffix(name, peeledSuffix); ok && refs[name] == h {
+			return refs[tag], err
 		}
 	}
-	return remoteRef{commit: name}, nil
+	return h, err
 }
 
-func at(all map[plumbing.ReferenceName]*plumbing.Reference, ref plumbing.ReferenceName) remoteRef {
-	r := all[ref]
-	for hops := 0; r != nil && r.Type() == plumbing.SymbolicReference && hops < 10; hops++ {
-		ref = r.Target()
-		r = all[ref]
-	}
-	switch peeled := all[ref+"^{}"]; {
-	case r == nil || r.Type() != plumbing.HashReference:
-		return remoteRef{}
-	case peeled != nil:
-		return remoteRef{ref: ref, commit: peeled.Hash().String(), tag: r.Hash().String()}
-	}
-	return remoteRef{ref: ref, commit: r.Hash().String()}
-}
+var (
+	// plainVersion matches tags like 1.2 and v3, but neither build numbers like 42 nor dates like 20240101 or 2024.1.5.
+	plainVersion = meta.Pattern(`^(v?\d{1,3}\.|v\d{1,5}($|[-+]))`)
+	// dateRange matches a range that names a date or a large build number, and dottedRange one that names a version other than 0.0.0.
+	dateRange   = meta.Pattern(`(^|[^.\w-])v?\d{4}`)
+	dottedRange = meta.Pattern(`[1-9]\d*\.|\.\d*[1-9]`)
+)
 
-// newest returns the tag with the greatest version in a range.
-func newest(all map[plumbing.ReferenceName]*plumbing.Reference, among *semver.Constraints, name string) (remoteRef, error) {
-	best, chosen := (*semver.Version)(nil), ""
-	for ref := range all {
-		tag, ok := strings.CutPrefix(ref.String(), "refs/tags/")
-		if !ok || strings.HasSuffix(tag, "^{}") {
+// newest returns the tag with the greatest version in a range, or "". Dates and build numbers are greater than any version, so they only
+// count if the range names one, or if neither the range nor any tag looks like a version.
+func newest(refs map[string]plumbing.Hash, among *semver.Constraints, text string) (chosen string) {
+	versions, plain := map[string]*semver.Version{}, dottedRange().MatchString(text)
+	for name := range refs {
+		tag, ok := strings.CutPrefix(name, tagPrefix)
+		if v, err := semver.NewVersion(tag); ok && err == nil {
+			versions[tag], plain = v, plain || plainVersion().MatchString(tag)
+		}
+	}
+	plain = plain && !dateRange().MatchString(text)
+	for tag, v := range versions {
+		if plain && !plainVersion().MatchString(tag) || !among.Check(v) {
 			continue
 		}
-		v, err := semver.NewVersion(tag)
-		if err != nil || !among.Check(v) {
-			continue
-		}
-		if best == nil || cmp.Or(v.Compare(best), cmp.Compare(tag, chosen)) > 0 { // 1.0 and v1.0.0 are equal: always choose the same one
-			best, chosen = v, tag
+		if chosen == "" || cmp.Or(v.Compare(versions[chosen]), cmp.Compare(tag, chosen)) > 0 { // 1.0 and v1.0.0 are equal
+			chosen = tag
 		}
 	}
-	if best == nil {
-		return remoteRef{}, fmt.Errorf("%w: no tag is a version of the range %s", ErrNoRef, name)
-	}
-	p := at(all, plumbing.ReferenceName("refs/tags/"+chosen))
-	p.version = chosen
-	return p, nil
+	return chosen
 }

@@ -18,7 +18,7 @@ func TestSSH(t *testing.T) {
 	s := gittest.Serve(t, nil)
 	server := s.ServeSSH(t)
 	first := s.Commit(map[string]string{"a.yaml": "x: 1\n"})
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	good := Source{URL: server.URL, Identity: []byte(server.Identity), Password: "phrase", KnownHosts: []byte(server.KnownHosts)}
 	if got, err := c.Fetch(t.Context(), good); err != nil || got.Hash != first {
 		t.Fatalf("%+v, %v", got, err)
@@ -59,7 +59,7 @@ func TestAuthority(t *testing.T) {
 	s := gittest.Serve(t, nil)
 	first := s.Commit(map[string]string{"a.yaml": "x: 1\n"})
 	address, authority := s.ServeTLS(t)
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	from := Source{URL: address, Username: "anna", Password: "secret", CA: authority}
 	if got, err := c.Fetch(t.Context(), from); err != nil || got.Hash != first {
 		t.Fatalf("%+v, %v", got, err)
@@ -73,7 +73,7 @@ func TestAuthority(t *testing.T) {
 func TestDirectory(t *testing.T) {
 	s := gittest.Serve(t, nil)
 	first := s.Commit(map[string]string{"a.yaml": "x: 1\n"})
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	from := Source{URL: "file://" + s.Work}
 	if got, err := c.Fetch(t.Context(), from); err != nil || got.Hash != first {
 		t.Fatalf("%+v, %v", got, err)
@@ -119,7 +119,7 @@ func TestVersions(t *testing.T) {
 		commits[tag] = s.Commit(map[string]string{"a.yaml": "x: " + tag + "\n"})
 		s.Git(s.Work, "tag", "-a", tag, "-m", tag)
 	}
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	from := Source{URL: s.URL, Username: "anna", Password: "secret"}
 	for among, want := range map[string]string{"^1.2": "v1.10.0", ">=1 <3": "2.0.0", "*": "2.0.0", ">=2.1.0-0": "v2.1.0-rc.1", "~1.2": "v1.2.0", "2.0.0": "2.0.0"} {
 		from.Ref = among
@@ -140,7 +140,7 @@ func TestSigned(t *testing.T) {
 		s.Git(s.Work, append([]string{"-c", "gpg.format=ssh", "-c", "user.signingkey=" + key}, args...)...)
 	}
 	s.Commit(map[string]string{"a.yaml": "x: 1\n"})
-	c := Checkout{Dir: filepath.Join(t.TempDir(), "x")}
+	c := &Cache{Dir: filepath.Join(t.TempDir(), "x")}
 	pgp, public := pgpKeys(t)
 	from := Source{URL: s.URL, Username: "anna", Password: "secret", Signers: []string{public, text(t, anna+".pub")}}
 	check := func(what, ref, signer, want string) {

@@ -1,128 +1,127 @@
 package git
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
-	"net/url"
 	"os"
 	"strings"
-	"time"
 
-	"github.com/go-git/go-git/v5/plumbing/transport"
-	gitssh "github.com/go-git/go-git/v5/plumbing/transport/ssh"
 	"github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
-	"golang.org/x/net/proxy"
 	"golang.org/x/sys/unix"
+
+	v1 "warren.io/warren/apis/v1"
 )
 
-// The library only allows a custom dialer for SSH as a proxy. Without one it would wait forever for a silent server.
-const timeoutScheme = "patient"
-
-var timeoutProxy = transport.ProxyOptions{URL: timeoutScheme + "://ssh"}
-
-// sshSilence limits how long a server may be silent: it compresses the objects before it sends them.
-const sshSilence = serverTimeout
-
-func installSSH() {
-	gitssh.DefaultSSHConfig = nil // the configuration of root on one manager should not matter
-	proxy.RegisterDialerType(timeoutScheme, func(*url.URL, proxy.Dialer) (proxy.Dialer, error) { return timeoutDialer{}, nil })
-}
-
-type timeoutDialer struct{}
-
-// Dial implements proxy.Dialer.
-func (d timeoutDialer) Dial(network, address string) (net.Conn, error) {
-	return d.DialContext(context.Background(), network, address)
-}
-
-// DialContext implements proxy.ContextDialer.
-func (timeoutDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	c, err := proxy.Dial(ctx, network, address)
+// newSSH logs in to a server.
+func newSSH(ctx context.Context, s Source, at v1.GitURL) (*stream, error) {
+	if len(s.KnownHosts) == 0 {
+		return nil, credentialsError(fmt.Sprintf("the credentials need the server's key, as known_hosts: ssh-keyscan %s prints it; "+
+			"compare it with what its administrators say", at.Host))
+	}
+	known, err := knownServers(s.KnownHosts)
+	if err != nil {
+		return nil, credentialsError("known_hosts in the credentials: " + err.Error())
+	}
+	login, err := s.sshLogin()
 	if err != nil {
 		return nil, err
 	}
-	return &timeoutConn{c}, nil
-}
-
-// timeoutConn fails when nothing was received or sent for a long time.
-type timeoutConn struct{ net.Conn }
-
-func (c *timeoutConn) Read(b []byte) (int, error) {
-	if err := c.SetReadDeadline(time.Now().Add(sshSilence)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Read(b)
-}
-
-func (c *timeoutConn) Write(b []byte) (int, error) {
-	if err := c.SetWriteDeadline(time.Now().Add(sshSilence)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Write(b)
-}
-
-func (s Source) sshLogin(at *transport.Endpoint) (transport.AuthMethod, error) {
-	user := at.User
-	if user == "" {
-		user = s.Username
-	}
-	if user == "" {
-		user = gitssh.DefaultUsername
-	}
-	if len(s.KnownHosts) == 0 {
-		return nil, fmt.Errorf("%s: the credentials need the server's key, as known_hosts: ssh-keyscan %s prints it; compare it with what its administrators say", s.URL, at.Host)
-	}
-	helper, err := knownServers(s.KnownHosts, at)
+	address := net.JoinHostPort(at.Host, cmp.Or(at.Port, "22"))
+	c, err := dial(ctx, address)
 	if err != nil {
-		return nil, fmt.Errorf("%s: known_hosts in the credentials: %w", s.URL, err)
+		return nil, err
 	}
+	conn, channels, requests, err := ssh.NewClientConn(c, address, &ssh.ClientConfig{User: cmp.Or(at.User, s.Username, "git"),
+		Auth: []ssh.AuthMethod{login}, HostKeyCallback: known.HostKeyCallback(), HostKeyAlgorithms: known.HostKeyAlgorithms(address)})
+	if err != nil {
+		return nil, err // it has closed the connection
+	}
+	client := ssh.NewClient(conn, channels, requests)
+	return &stream{start: func() (io.ReadWriteCloser, error) { return startUploadPack(client, at.Path) }, done: func() { _ = client.Close() }}, nil
+}
+
+// sshProgram is git upload-pack on a server.
+type sshProgram struct {
+	io.Writer
+	session        *ssh.Session
+	output, errors io.Reader
+}
+
+func startUploadPack(client *ssh.Client, path string) (io.ReadWriteCloser, error) {
+	session, err := client.NewSession()
+	if err != nil {
+		return nil, err
+	}
+	p := &sshProgram{session: session}
+	p.Writer, _ = session.StdinPipe() // these only fail after the start
+	p.output, _ = session.StdoutPipe()
+	p.errors, _ = session.StderrPipe()
+	// Like OpenSSH, it does not wait for an answer: a server that drops the variable speaks the old protocol.
+	if _, err = session.SendRequest("env", false, ssh.Marshal(struct{ Name, Value string }{"GIT_PROTOCOL", "version=2"})); err == nil {
+		err = session.Start("git-upload-pack '" + strings.NewReplacer("'", `'\''`, "!", `'\!'`).Replace(path) + "'")
+	}
+	if err != nil {
+		_ = session.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// Read returns at the end of the output what the program has complained of, if anything.
+func (p *sshProgram) Read(b []byte) (int, error) {
+	n, err := p.output.Read(b)
+	if errors.Is(err, io.EOF) {
+		if said, _ := io.ReadAll(io.LimitReader(p.errors, maxRest)); len(said) > 0 {
+			err = refusal(said)
+		}
+	}
+	return n, err
+}
+
+func (p *sshProgram) Close() error { return p.session.Close() }
+
+func (s Source) sshLogin() (ssh.AuthMethod, error) {
 	if len(s.Identity) == 0 && s.Password == "" {
-		return nil, fmt.Errorf("%s: the credentials need a private key, as ssh-privatekey, or a password", s.URL)
+		return nil, credentialsError("the credentials need a private key, as ssh-privatekey, or a password")
 	}
 	if len(s.Identity) == 0 {
-		return &gitssh.Password{User: user, Password: s.Password, HostKeyCallbackHelper: helper}, nil
+		return ssh.Password(s.Password), nil
 	}
 	key, err := ssh.ParsePrivateKey(s.Identity)
 	if missing := new(ssh.PassphraseMissingError); errors.As(err, &missing) {
 		if s.Password == "" {
-			return nil, fmt.Errorf("%s: ssh-privatekey in the credentials has a passphrase; put that beside it, as password", s.URL)
+			return nil, credentialsError("ssh-privatekey in the credentials has a passphrase; put that beside it, as password")
 		}
 		key, err = ssh.ParsePrivateKeyWithPassphrase(s.Identity, []byte(s.Password))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: ssh-privatekey in the credentials is not a private key as made by ssh-keygen, or the passphrase is wrong", s.URL)
+		return nil, credentialsError("ssh-privatekey in the credentials is not a private key as made by ssh-keygen, or the passphrase is wrong")
 	}
-	return &gitssh.PublicKeys{User: user, Signer: key, HostKeyCallbackHelper: helper}, nil
+	return ssh.PublicKeys(key), nil
 }
 
 // knownServers parses the keys of servers. The library only reads files, so they are in a file in memory.
-func knownServers(text []byte, at *transport.Endpoint) (h gitssh.HostKeyCallbackHelper, err error) {
+func knownServers(text []byte) (*knownhosts.HostKeyDB, error) {
 	fd, err := unix.MemfdCreate("known_hosts", unix.MFD_CLOEXEC)
 	if err != nil {
-		return h, err
+		return nil, err
 	}
 	f := os.NewFile(uintptr(fd), "known_hosts")
 	defer f.Close()
-	if _, err := f.Write(append(text, '\n')); err != nil {
-		return h, err
+	if _, err := fmt.Fprintf(f, "%s\n", text); err != nil {
+		return nil, err
 	}
 	file := fmt.Sprintf("/proc/self/fd/%d", fd)
 	known, err := knownhosts.NewDB(file)
 	if err != nil {
-		return h, errors.New(strings.ReplaceAll(err.Error(), file, "line "))
+		return nil, errors.New(strings.ReplaceAll(err.Error(), file, "line "))
 	}
-	port := at.Port
-	if port == 0 {
-		port = gitssh.DefaultPort
-	}
-	h.HostKeyCallback = known.HostKeyCallback()
-	h.HostKeyAlgorithms = known.HostKeyAlgorithms(net.JoinHostPort(at.Host, fmt.Sprint(port)))
-	return h, nil
+	return known, nil
 }
 
 // explainSSH rewords errors about logins and server keys, or returns "".

@@ -3,6 +3,7 @@ package gitops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/git"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
 
@@ -21,16 +23,17 @@ const fetchLimit = 30 * time.Minute
 // withCommit fetches the current commit of a source, and calls use, which may read its files. It returns the hash unless the error is
 // about the server or the cache. A failure of commit.Files takes the place of whatever use has made of it.
 func (r *Repositories) withCommit(ctx context.Context, c *localCopy, s *v1.GitSource, use func(git.Commit) error) (string, error) {
-	from, err := r.origin(ctx, s)
+	from, err := r.origin(ctx, s, nil)
 	if err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
-	commit, err := git.Checkout{Dir: c.dir}.Fetch(ctx, from)
+	commit, err := c.cache.Fetch(ctx, from)
 	if err != nil {
 		return commit.Hash, err
 	}
+	defer commit.Files.Close()
 	if err = use(commit); commit.Files.Err() != nil {
 		c.refused = ""
 		return "", commit.Files.Err()
@@ -38,9 +41,31 @@ func (r *Repositories) withCommit(ctx context.Context, c *localCopy, s *v1.GitSo
 	return commit.Hash, err
 }
 
-// origin returns the repository with the login.
-func (r *Repositories) origin(ctx context.Context, s *v1.GitSource) (from git.Source, err error) {
-	from = git.Source{URL: s.Spec.URL, Ref: s.Spec.Ref, Signers: s.Spec.Verify}
+// maxBackoff limits the wait after failures, unless the interval is longer or the server asks for more.
+const maxBackoff = 10 * time.Minute
+
+// backoff counts the fetches in a row that have failed for a generation of a source.
+type backoff struct {
+	generation int64
+	failures   int
+}
+
+// failed counts a failure, and returns how long to leave the server alone.
+func (b *backoff) failed(s *v1.GitSource, err error) time.Duration {
+	if b.generation != s.Metadata.Generation {
+		*b = backoff{generation: s.Metadata.Generation}
+	}
+	b.failures++
+	wait := delay.JitteredBackoff(b.failures, time.Duration(s.Spec.Interval), maxBackoff)
+	if busy, ok := errors.AsType[*git.BusyError](err); ok {
+		wait = max(wait, time.Until(busy.Until))
+	}
+	return wait
+}
+
+// origin returns the repository with the login, as it will be after some objects are applied.
+func (r *Repositories) origin(ctx context.Context, s *v1.GitSource, objects []meta.Object) (from git.Source, err error) {
+	from = git.Source{URL: s.Spec.URL, Ref: s.Spec.Ref, Signers: append([]string(nil), s.Spec.Verify...)}
 	if dir := git.Local(s.Spec.URL); dir != "" {
 		if err := r.Allowed(dir); err != nil {
 			return from, err
@@ -55,14 +80,14 @@ func (r *Repositories) origin(ctx context.Context, s *v1.GitSource) (from git.So
 	if name == "" {
 		return from, nil
 	}
-	v, err := valuesOf(ctx, r.Sets.Store, v1.SecretKind.Name, name)
+	v, err := r.secretAfter(ctx, name, objects)
 	if err != nil {
 		return from, fmt.Errorf("credentials: %w", err)
 	}
 	if !slices.ContainsFunc(credentials, func(key string) bool { return len(v[key]) > 0 }) {
 		return from, fmt.Errorf("credentials: secret %s has the keys %s, and none of %s", name, strings.Join(slices.Sorted(maps.Keys(v)), ", "), strings.Join(credentials, ", "))
 	}
-	from.Username, from.CA = strings.TrimSpace(string(v["username"])), v["ca"]
+	from.Username, from.CA = strings.TrimSpace(string(v["username"])), first(v, "ca")
 	from.Password = strings.TrimSpace(cmp.Or(string(v["password"]), string(v["token"])))
 	from.Identity, from.KnownHosts = first(v, "ssh-privatekey", "identity"), first(v, "known_hosts", "known-hosts")
 	return from, nil

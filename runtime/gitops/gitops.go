@@ -31,8 +31,10 @@ type Repositories struct {
 
 // localCopy is the fetched repository of a source.
 type localCopy struct {
-	dir  string
-	lock chan struct{} // work that was cancelled may still be at it
+	dir     string
+	lock    chan struct{} // work that was cancelled may still be at it
+	cache   git.Cache
+	backoff backoff
 	// refused is the last revision whose manifests could not be read. That would not change.
 	refused string
 	err     error
@@ -43,6 +45,7 @@ func (r *Repositories) open(ctx context.Context, id string) (c *localCopy, done 
 	r.mu.Lock()
 	if c = r.copies[id]; c == nil {
 		c = &localCopy{dir: filepath.Join(r.Dir, id), lock: make(chan struct{}, 1)}
+		c.cache.Dir = c.dir
 		if r.copies == nil {
 			r.copies = map[string]*localCopy{}
 		}
@@ -97,10 +100,14 @@ func (r *Repositories) Sync(ctx context.Context, s *v1.GitSource) (f gitops.Fetc
 		f.Number, err = r.submit(ctx, c, s, commit, source, set)
 		return err
 	})
+	if f.Commit != "" {
+		c.backoff = backoff{}
+	}
 	switch {
 	case ctx.Err() != nil || sets.IsTemporary(err) && !errors.Is(err, context.DeadlineExceeded): // which is the server's
 		return f, fmt.Errorf("%w: %w", gitops.ErrRetry, err)
 	case err != nil && f.Commit == "":
+		f.Wait = c.backoff.failed(s, err)
 		r.OnSync(v1.SourceUnreachable)
 	case err != nil:
 		r.OnSync(v1.SourceRefused)

@@ -3,6 +3,9 @@ package gitops
 import (
 	"context"
 	"fmt"
+	"maps"
+	"reflect"
+	"slices"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -10,16 +13,77 @@ import (
 )
 
 // checkOwnSource is the last check before the objects of a commit are submitted. It rejects them if a file could not be fetched, or if
-// they set the path of their own GitSource to a missing directory: no later commit could repair that.
-func (r *Repositories) checkOwnSource(_ context.Context, _ *localCopy, s *v1.GitSource, commit git.Commit, objects []meta.Object) error {
-	for _, o := range objects {
-		to, ok := o.(*v1.GitSource)
-		if !ok || to.Metadata.Name != s.Metadata.Name || to.Spec.URL != s.Spec.URL || to.Spec.Ref != s.Spec.Ref {
-			continue
-		}
-		if err := commit.CheckDir(to.Spec.Path); err != nil {
-			return fmt.Errorf("gitsource %s: spec.path: %w", s.Metadata.Name, err)
+// they change their own GitSource or its credentials to something that does not work: no later commit could repair that.
+func (r *Repositories) checkOwnSource(ctx context.Context, c *localCopy, s *v1.GitSource, commit git.Commit, objects []meta.Object) error {
+	if err := commit.Files.Err(); err != nil {
+		return err
+	}
+	to := s
+	if o, ok := findObject(objects, s.Key()).(*v1.GitSource); ok {
+		to = o
+	}
+	if err := r.try(ctx, c, s, to, commit, objects); err != nil {
+		return fmt.Errorf("gitsource %s: %v", s.Metadata.Name, err) // what the server does is no fault of the store
+	}
+	return nil
+}
+
+// try fetches as a source would after the objects of its commit have changed it from s to another.
+func (r *Repositories) try(ctx context.Context, c *localCopy, s, to *v1.GitSource, commit git.Commit, objects []meta.Object) error {
+	for _, name := range to.Spec.Substitute {
+		if findObject(objects, meta.Key{Kind: v1.ConfigKind.Name, Name: name}) == nil {
+			if _, err := valuesOf(ctx, r.Sets.Store, v1.ConfigKind.Name, name); err != nil {
+				return fmt.Errorf("spec.substitute: %w", err)
+			}
 		}
 	}
-	return commit.Files.Err()
+	was, err := r.origin(ctx, s, nil)
+	if err != nil {
+		return err
+	}
+	from, err := r.origin(ctx, to, objects)
+	if err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(from, was) {
+		ctx, cancel := context.WithTimeout(ctx, fetchLimit)
+		defer cancel()
+		from.Trial = true
+		if commit, err = c.cache.Fetch(ctx, from); err != nil {
+			if commit.Hash != "" {
+				err = fmt.Errorf("commit %s %w", v1.ShortCommit(commit.Hash), err)
+			}
+			return fmt.Errorf("with the settings and credentials of this commit no further one could be fetched: %w", err)
+		}
+		defer commit.Files.Close()
+	}
+	if err := commit.CheckDir(to.Spec.Path); err != nil {
+		return fmt.Errorf("spec.path: %w", err)
+	}
+	return nil
+}
+
+func findObject(objects []meta.Object, key meta.Key) meta.Object {
+	if i := slices.IndexFunc(objects, func(o meta.Object) bool { return o.Key() == key }); i >= 0 {
+		return objects[i]
+	}
+	return nil
+}
+
+// secretAfter returns the values that a Secret will have after some objects are applied.
+func (r *Repositories) secretAfter(ctx context.Context, name string, objects []meta.Object) (v1.Values, error) {
+	stored, err := valuesOf(ctx, r.Sets.Store, v1.SecretKind.Name, name)
+	secret, ok := findObject(objects, meta.Key{Kind: v1.SecretKind.Name, Name: name}).(*v1.Secret)
+	if !ok {
+		return stored, err
+	}
+	values := v1.Values{}
+	for _, key := range secret.Spec.Keys { // a key without a new value keeps its value
+		values[key.Name] = stored[key.Name]
+	}
+	maps.Copy(values, secret.Spec.Data.Values)
+	for key, text := range secret.Spec.StringData.Values {
+		values[key] = []byte(text)
+	}
+	return values, nil
 }

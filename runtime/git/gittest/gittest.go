@@ -4,6 +4,8 @@ package gittest
 import (
 	"encoding/pem"
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/cgi"
@@ -23,7 +25,9 @@ type Server struct {
 	URL  string
 	Sent atomic.Int64 // bytes
 	// Before, if set, is called before each answer.
-	Before  func()
+	Before func()
+	// Backend is git http-backend without a login, for servers of a test's own. The repository is at /work/.git.
+	Backend http.Handler
 	handler http.Handler
 }
 
@@ -38,6 +42,7 @@ func Serve(t *testing.T, l net.Listener) *Server {
 	s := &Server{t: t, Work: filepath.Join(top, "work")}
 	s.Git(top, "init", "-q", "-b", "main", s.Work)
 	h := &cgi.Handler{Path: filepath.Join(strings.TrimSpace(string(backend)), "git-http-backend"), Env: []string{"GIT_PROJECT_ROOT=" + top, "GIT_HTTP_EXPORT_ALL=1"}}
+	s.Backend = h
 	s.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if name, password, _ := r.BasicAuth(); name+password != "anna"+"secret" {
 			w.Header().Set("WWW-Authenticate", "Basic")
@@ -66,6 +71,38 @@ func (s *Server) ServeTLS(t *testing.T) (url string, authority []byte) {
 	web := httptest.NewTLSServer(s.handler)
 	t.Cleanup(web.Close)
 	return web.URL + "/work/.git", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})
+}
+
+// ServeLink serves a handler by HTTPS on a link of its own. It returns the address of the repository there, and the authority.
+func ServeLink(t *testing.T, h http.Handler) (l *Link, url string, authority []byte) {
+	t.Helper()
+	web := httptest.NewUnstartedServer(h)
+	_ = web.Listener.Close()
+	l = NewLink(t)
+	web.Listener, web.EnableHTTP2 = l, true
+	web.StartTLS()
+	t.Cleanup(web.Close)
+	return l, web.URL + "/work/.git", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})
+}
+
+// Noise returns bytes that cannot be compressed. They depend on the seed only.
+func Noise(seed byte, size int) string {
+	data := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(data) // cannot fail
+	return string(data)
+}
+
+// AddPullRequests adds references as a forge keeps them for pull requests, to the last commit.
+func (s *Server) AddPullRequests(count int) {
+	s.t.Helper()
+	var text strings.Builder
+	head := s.Git(s.Work, "rev-parse", "HEAD")
+	for i := range count {
+		fmt.Fprintf(&text, "%s refs/pull/%d/head\n", head, i)
+	}
+	if err := os.WriteFile(filepath.Join(s.Work, ".git", "packed-refs"), []byte(text.String()), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 type counted struct {

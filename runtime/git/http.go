@@ -1,0 +1,179 @@
+package git
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/delay"
+)
+
+// httpTransport speaks gitprotocol-http(5). Its connection lasts for one fetch only: an idle one may be dead without an error.
+type httpTransport struct {
+	ctx    context.Context
+	source Source
+	memory *memory
+	client *http.Client
+	base   *url.URL
+	users  []string // the names to try with the password; after the greeting the one that has worked, or none
+}
+
+const (
+	refsPath     = "/info/refs"
+	maxRedirects = 10
+)
+
+func newHTTP(ctx context.Context, s Source, at v1.GitURL, m *memory) (*httpTransport, error) {
+	base, err := url.Parse(s.URL)
+	if err != nil {
+		return nil, err
+	}
+	base.User = nil
+	t := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, TLSHandshakeTimeout: dialTimeout,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			c, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return timeoutConn{c}, nil
+		}}
+	if len(s.CA) > 0 {
+		pool, err := x509.SystemCertPool()
+		if err != nil {
+			pool = x509.NewCertPool()
+		}
+		pool.AppendCertsFromPEM(s.CA) // without one, the error about the server's certificate says enough
+		t.TLSClientConfig = &tls.Config{RootCAs: pool}
+	}
+	client := &http.Client{Transport: t, CheckRedirect: checkRedirect}
+	return &httpTransport{ctx: ctx, source: s, memory: m, client: client, base: base, users: usersOf(s, at, m.user)}, nil
+}
+
+// usersOf returns the names to log in with. Most servers take any name with a token; Bitbucket takes only its own.
+func usersOf(s Source, at v1.GitURL, last string) []string {
+	switch {
+	case s.Username != "":
+		return []string{s.Username}
+	case s.Password == "":
+		return nil
+	}
+	users := slices.Compact([]string{cmp.Or(at.User, "git"), "x-token-auth"})
+	if last == users[len(users)-1] {
+		slices.Reverse(users)
+	}
+	return users
+}
+
+// checkRedirect follows a repository that has moved, as git does: in the first request only. The login stays with its host.
+func checkRedirect(r *http.Request, via []*http.Request) error {
+	switch first := via[0]; {
+	case first.Method != http.MethodGet || len(via) >= maxRedirects:
+		return http.ErrUseLastResponse
+	case via[len(via)-1].URL.Scheme == "https" && r.URL.Scheme != "https":
+		return errors.New("the server redirects to an address without TLS")
+	case !strings.EqualFold(r.URL.Hostname(), first.URL.Hostname()):
+		r.Header.Del("Authorization")
+	}
+	return nil
+}
+
+func (t *httpTransport) close() { t.client.CloseIdleConnections() }
+
+func (t *httpTransport) greet(read func(*packets) error) error {
+	at := t.base.JoinPath(refsPath)
+	at.RawQuery = "service=git-upload-pack"
+	answer, err := t.do(http.MethodGet, at, nil)
+	for ; errors.Is(err, errLogin) && len(t.users) > 1; answer, err = t.do(http.MethodGet, at, nil) {
+		t.users = t.users[1:]
+	}
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	moved := *answer.Request.URL
+	dir, ok := strings.CutSuffix(moved.Path, refsPath)
+	if !ok || !strings.HasPrefix(answer.Header.Get("Content-Type"), "application/x-git-upload-pack-advertisement") {
+		return fmt.Errorf("%w; it may be a page to log in, or serve plain files without git http-backend", errNotGit)
+	}
+	moved.Path, moved.RawPath, moved.RawQuery = dir, strings.TrimSuffix(moved.RawPath, refsPath), ""
+	if t.base = &moved; answer.Request.Header.Get("Authorization") == "" {
+		t.users = nil
+	} else {
+		t.memory.user = t.users[0]
+	}
+	return readBody(answer, read)
+}
+
+func (t *httpTransport) exchange(m *message, _ bool, read func(*packets) error) error {
+	answer, err := t.do(http.MethodPost, t.base.JoinPath("git-upload-pack"), m.Bytes())
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	return readBody(answer, read)
+}
+
+// maxRest limits what is read of an answer only so that its connection can be used again, or for a message.
+const maxRest = 4096
+
+func readBody(answer *http.Response, read func(*packets) error) error {
+	err := read(newPackets(answer.Body))
+	if err == nil {
+		_, _ = io.CopyN(io.Discard, answer.Body, maxRest)
+	}
+	return err
+}
+
+// do sends a request. Any status but 200 is an error.
+func (t *httpTransport) do(method string, at *url.URL, body []byte) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(t.ctx, method, at.String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("User-Agent", agent)
+	if method == http.MethodGet || bytes.HasPrefix(body[4:], []byte("command=")) {
+		r.Header.Set("Git-Protocol", "version=2")
+	}
+	if method == http.MethodPost {
+		r.Header.Set("Content-Type", "application/x-git-upload-pack-request")
+		r.Header.Set("Accept", "application/x-git-upload-pack-result")
+	}
+	if len(t.users) > 0 {
+		r.SetBasicAuth(t.users[0], t.source.Password)
+	}
+	answer, err := t.client.Do(r)
+	if err != nil || answer.StatusCode == http.StatusOK {
+		return answer, err
+	}
+	defer answer.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(answer.Body, maxRest))
+	status := fmt.Sprint(answer.StatusCode, " ", http.StatusText(answer.StatusCode))
+	if wait := delay.RetryAfter(answer.Header); wait > 0 { // GitHub sends it with 403, too
+		t.memory.busy, t.memory.busyURL = &BusyError{Status: status, Wait: wait, Until: time.Now().Add(wait)}, t.source.URL
+		return nil, t.memory.busy
+	}
+	switch answer.StatusCode {
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNonAuthoritativeInfo: // the last is Azure DevOps's page to log in
+		return nil, errLogin
+	case http.StatusNotFound:
+		return nil, errNoRepository
+	case http.StatusBadRequest:
+		if t.source.Password != "" {
+			text = bytes.ReplaceAll(text, []byte(t.source.Password), []byte("..."))
+		}
+		return nil, refusal(status + " " + string(text))
+	}
+	return nil, fmt.Errorf("the server answers %s", status)
+}
