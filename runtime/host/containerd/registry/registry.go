@@ -77,8 +77,8 @@ func New(c Config) (*Source, error) {
 		c.Link = NewLink(c.Rate, c.Window, nil)
 	}
 	s := &Source{config: c, slots: make(chan struct{}, c.Parallel), stall: stallAfter}
-	s.direct = &http.Client{Transport: ranged{c.Link.transport(s.transport(trusted, 30*time.Second))}}
-	s.mirrors = &http.Client{Transport: ranged{c.Link.transport(s.transport(trusted, mirrorPatience))}}
+	s.direct = &http.Client{Transport: newPolite(ranged{c.Link.transport(s.transport(trusted, 30*time.Second))}, busyPatience)}
+	s.mirrors = &http.Client{Transport: newPolite(ranged{c.Link.transport(s.transport(trusted, mirrorPatience))}, 0)}
 	return s, nil
 }
 
