@@ -88,7 +88,8 @@ func (o *headOffice) hears(start string) (alert string) {
 		defer o.mu.Unlock()
 		i := slices.IndexFunc(o.alerts, func(a string) bool { return strings.HasPrefix(a, start) })
 		if i >= 0 {
-			alert, o.alerts = o.alerts[i], slices.Delete(o.alerts, i, i+1)
+			alert = o.alerts[i]
+			o.alerts = slices.Delete(o.alerts, i, i+1)
 		}
 		return i >= 0
 	})
