@@ -21,11 +21,14 @@ const (
 	blipMemory = 10
 )
 
+// incidents are the reported failures.
+type incidents map[subject]v1.Incident
+
 // report queues the failures and recoveries that are due, and returns when the next ones will be, or 0.
 func (r *run) report() time.Duration {
 	st, now, delay := r.status, r.tx.Now(), time.Duration(r.of.Spec.Delay)
 	st.Incidents = slices.DeleteFunc(st.Incidents, func(x v1.Incident) bool { return !r.wants(x.Topic) })
-	known := map[subject]v1.Incident{}
+	known := incidents{}
 	for _, x := range st.Incidents {
 		known[subject{x.Topic, x.About}] = x
 	}
@@ -73,7 +76,7 @@ func (r *run) untilNextMessage() time.Duration {
 func isOpen(x v1.Incident) bool { return x.Topic != "" && x.Ended.IsZero() }
 
 // failures returns when each failure is due that is not reported yet.
-func (c *clocks) failures(known map[subject]v1.Incident, found map[subject]finding, now time.Time, delay time.Duration) map[subject]time.Time {
+func (c *clocks) failures(known incidents, found map[subject]finding, now time.Time, delay time.Duration) map[subject]time.Time {
 	isReported := func(s subject) bool {
 		x, f := known[s], found[s]
 		return isOpen(x) && (!f.failed() || f.revision == "" || f.revision == x.Revision)
@@ -109,7 +112,7 @@ func (c *clocks) failures(known map[subject]v1.Incident, found map[subject]findi
 }
 
 // recoveries returns when each recovery is due that is not reported yet.
-func (c *clocks) recoveries(known map[subject]v1.Incident, found map[subject]finding, now time.Time, delay time.Duration) map[subject]time.Time {
+func (c *clocks) recoveries(known incidents, found map[subject]finding, now time.Time, delay time.Duration) map[subject]time.Time {
 	due, well := map[subject]time.Time{}, map[subject]time.Time{}
 	for s, x := range known {
 		if _, doubtful := found[s]; doubtful || !isOpen(x) {
@@ -144,7 +147,7 @@ func opened(was v1.Incident, f finding, began time.Time) v1.Incident {
 
 // worthKeeping returns the incidents that go on, and as many of those that could have a relapse as there is room for. Old ones are removed
 // with the next message and not by a timer, since an idle cluster writes nothing.
-func worthKeeping(known map[subject]v1.Incident, now time.Time) []v1.Incident {
+func worthKeeping(known incidents, now time.Time) []v1.Incident {
 	var open, ended []v1.Incident
 	for _, s := range slices.SortedFunc(maps.Keys(known), compareSubjects) {
 		if x := known[s]; isOpen(x) {

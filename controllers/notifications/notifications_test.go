@@ -112,14 +112,17 @@ func decode(t *testing.T, kind, name, rest string) meta.Object {
 }
 
 func TestWhatIsReported(t *testing.T) {
-	const backup = `"spec":{"backup":{"every":"1h","passphrase":{"secret":"%s"}}},"status":{"backup":{"conditions":[{"type":"BackedUp","status":"%s","reason":"%s"}]}}`
+	const backup = `"spec":{"backup":{"every":"1h","passphrase":{"secret":"%s"}}},` +
+		`"status":{"backup":{"conditions":[{"type":"BackedUp","status":"%s","reason":"%s"}]}}`
 	node := func(more string) string { return `"status":{"state":"Ready",` + more + `}` }
 	condition := func(name, status, reason string) string {
-		return fmt.Sprintf(`"conditions":[{"type":%q,"status":%q,"reason":%q,"message":"why"},{"type":"Healthy","status":"True"}]`, name, status, reason)
+		return fmt.Sprintf(`"conditions":[{"type":%q,"status":%q,"reason":%q,"message":"why"},{"type":"Healthy","status":"True"}]`,
+			name, status, reason)
 	}
 	for _, c := range []struct{ kind, bad, good, failure, recovery string }{
 		{"Node", node(`"diskFull":"at /data"`), node(`"diskFull":""`), "Disk Node/x DiskFull", "Disk Node/x Recovered"},
-		{"Node", node(condition("Duplicated", "True", "m1")), node(condition("Duplicated", "False", "")), "Node Node/x Duplicated", "Node Node/x Recovered"},
+		{"Node", node(condition("Duplicated", "True", "m1")), node(condition("Duplicated", "False", "")),
+			"Node Node/x Duplicated", "Node Node/x Recovered"},
 		{"Node", node(condition("BackedUp", "False", "BackupFailed")), node(condition("BackedUp", "True", "")),
 			"Backup Node/x BackupFailed", "Backup Node/x Recovered"},
 		{"Volume", fmt.Sprintf(backup, "phrase", "False", "BackupFailed"), fmt.Sprintf(backup, "phrase", "True", ""),
@@ -131,7 +134,8 @@ func TestWhatIsReported(t *testing.T) {
 		{"GitSource", `"status":{` + condition("Applied", "False", "Unreachable") + `}`,
 			`"status":{"wanted":"a","applied":"a",` + condition("Applied", "True", "Applied") + `}`,
 			"Source GitSource/x Unreachable", "Source GitSource/x Recovered a"},
-		{"Bundle", `"status":{"number":1,` + condition("Applied", "False", "Refused") + `}`, `"status":{"number":2,` + condition("Applied", "True", "Applied") + `}`,
+		{"Bundle", `"status":{"number":1,` + condition("Applied", "False", "Refused") + `}`,
+			`"status":{"number":2,` + condition("Applied", "True", "Applied") + `}`,
 			"Source Bundle/x Refused", "Source Bundle/x Recovered 2"},
 	} {
 		t.Run(c.failure, func(t *testing.T) {
@@ -150,7 +154,8 @@ func TestWhatIsReported(t *testing.T) {
 func TestEachCommitIsReportedOnce(t *testing.T) {
 	inSite(t, plain, func(t *testing.T, s *site) {
 		source := func(commit, reason string) meta.Object {
-			return decode(t, "GitSource", "x", fmt.Sprintf(`"status":{"wanted":%q,"conditions":[{"type":"Applied","status":"False","reason":%q}]}`, commit, reason))
+			return decode(t, "GitSource", "x", fmt.Sprintf(`"status":{"wanted":%q,"conditions":[{"type":"Applied","status":"False","reason":%q}]}`,
+				commit, reason))
 		}
 		s.put(source("a", "Pending"))
 		s.put(source("a", "Unconfirmed"))
@@ -244,8 +249,9 @@ func TestAlertsWaitForAUsableSecret(t *testing.T) {
 		const address = "https://office.invalid/hidden"
 		s.put(decode(t, "Node", "x", `"status":{"state":"Down"}`))
 		for want, values := range map[string][]string{
-			"it has no key url": {"URL", address}, "is not a supported address": {"url", "hidden"}, "ca is not": {"url", address, "ca", "hidden"},
-			"base64": {"url", address, "key", "whsec_hidden!"}, "key is empty": {"url", address, "key", "\n"},
+			"it has no key url": {"URL", address}, "is not a supported address": {"url", "hidden"},
+			"ca is not": {"url", address, "ca", "hidden"},
+			"base64":    {"url", address, "key", "whsec_hidden!"}, "key is empty": {"url", address, "key", "\n"},
 		} {
 			s.put(secretWith(values...))
 			st := s.notification().Status
@@ -272,7 +278,8 @@ func TestTestMessageIsSentOnce(t *testing.T) {
 			return s.notification().Status
 		}
 		s.answer(fmt.Errorf("%w: 404", ErrRejected))
-		if st := ask("1"); st.Tested != "1" || !strings.Contains(st.TestError, "404") || st.Conditions.Find(v1.ConditionReady).Reason != rejected {
+		if st := ask("1"); st.Tested != "1" || !strings.Contains(st.TestError, "404") ||
+			st.Conditions.Find(v1.ConditionReady).Reason != rejected {
 			t.Errorf("got %+v", st)
 		}
 		s.answer(nil)

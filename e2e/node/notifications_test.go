@@ -46,11 +46,12 @@ func (w *testNode) loopback() (l net.Listener) {
 
 func newHeadOffice(w *testNode, topics string) *headOffice {
 	o := &headOffice{w: w}
-	s := &httptest.Server{Listener: w.loopback(), Config: &http.Server{Handler: o}} //nolint:gosec // only the node connects
+	s := &httptest.Server{Listener: w.loopback(), Config: &http.Server{Handler: o}}
 	s.Start()
 	w.T.Cleanup(s.Close)
 	w.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: office}\nspec: {stringData: {url: %q, key: %q}}\n---\n"+
-		"apiVersion: warren.io/v1\nkind: Notification\nmetadata: {name: office}\nspec: {site: shop-12, secret: office, delay: 1s, topics: [%s]}\n",
+		"apiVersion: warren.io/v1\nkind: Notification\nmetadata: {name: office}\n"+
+		"spec: {site: shop-12, secret: office, delay: 1s, topics: [%s]}\n",
 		s.URL+officePath, "whsec_"+base64.StdEncoding.EncodeToString([]byte(officeKey)), topics))
 	return o
 }
@@ -144,7 +145,8 @@ func TestCommitsAreAwaitedAndReported(t *testing.T) {
 	push := func(text string) string { return repo.Commit(map[string]string{"site.yaml": text}) }
 	good := push(settings("1"))
 	w.Apply("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: login}\nspec: {stringData: {username: anna, password: secret}}\n---\n" +
-		"apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\nspec: {url: \"" + repo.URL + "\", interval: 1h, credentials: login}\n")
+		"apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\n" +
+		"spec: {url: \"" + repo.URL + "\", interval: 1h, credentials: login}\n")
 	await := []string{"gitops", "sync", "site", "--wait"}
 	contains(t, "sync", w.Ctl(await...), "commit "+good[:12]+" is healthy")
 
@@ -199,7 +201,8 @@ func TestBundleIsAwaited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec: {verify: [%q]}\n", strings.TrimSpace(string(public))))
+	w.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec: {verify: [%q]}\n",
+		strings.TrimSpace(string(public))))
 	pack := func(number, text string) {
 		write(t, desk+"/site/site.yaml", text)
 		w.Ctl("bundle", "create", "-f", desk+"/site", "--name", "site", "--number", number, "--allow-missing", "--key", key, "-o", file)

@@ -64,7 +64,8 @@ func text(m notifications.Message) string {
 	}
 	words := map[v1.AlertType]string{v1.AlertFailure: "FAILED", v1.AlertRecovery: "recovered", v1.AlertTest: "test"}
 	for _, a := range m.Alerts {
-		fmt.Fprintf(&b, "\n%s %s/%s, %s: %s", words[a.Type], strings.ToLower(a.About.Kind), a.About.Name, a.Time.Format("Jan 2 15:04 MST"), a.Message)
+		fmt.Fprintf(&b, "\n%s %s/%s, %s: %s", words[a.Type], strings.ToLower(a.About.Kind), a.About.Name,
+			a.Time.Format("Jan 2 15:04 MST"), a.Message)
 	}
 	return b.String()
 }

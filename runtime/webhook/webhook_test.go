@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/notifications"
+	"warren.io/warren/runtime/control"
 )
 
 var at = time.Date(2026, 3, 1, 8, 30, 0, 0, time.UTC)
@@ -32,8 +34,8 @@ var message = notifications.Message{Site: "shop-12", Cluster: "ABC", Notificatio
 }}
 
 func TestRequestIsSigned(t *testing.T) {
-	const want = `{"type":"warren.alerts","timestamp":"2026-03-01T08:30:00Z","data":{"site":"shop-12","cluster":"ABC","notification":"office",` +
-		`"failing":1,"dropped":2,"alerts":[{"type":"Failure","time":"2026-03-01T08:30:00Z","topic":"Source",` +
+	const want = `{"type":"warren.alerts","timestamp":"2026-03-01T08:30:00Z","data":{"site":"shop-12","cluster":"ABC",` +
+		`"notification":"office","failing":1,"dropped":2,"alerts":[{"type":"Failure","time":"2026-03-01T08:30:00Z","topic":"Source",` +
 		`"about":{"kind":"GitSource","name":"site"},"reason":"Refused","message":"\u003c!channel\u003e \u0026 @all [a](b)","revision":"abc"}]}}`
 	before := time.Now().Unix()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -159,6 +161,11 @@ func TestErrorsHaveNoAddress(t *testing.T) {
 }
 
 func TestRetryAfter(t *testing.T) {
+	busy := &http.Response{StatusCode: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"120"}}}
+	want := control.RetryAfter(errors.New("the webhook answers 429 Too Many Requests"), 2*time.Minute)
+	if got := checkAnswer(busy, ""); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v", got)
+	}
 	for text, want := range map[string]time.Duration{
 		"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "99999999999999": time.Hour,
 		at.Add(time.Minute).Format(http.TimeFormat): time.Minute, at.Add(-time.Minute).Format(http.TimeFormat): 0,

@@ -14,10 +14,12 @@ import (
 var (
 	sourceInfo = desc("warren_source_info", "1; the commit or bundle that the cluster has of a source, and the newest one.",
 		"kind", "source", "applied", "wanted", "reason")
-	sourceHealthy = desc("warren_source_healthy", "1 if the newest commit or bundle is applied and its services have started well.", "kind", "source")
-	sourceFailed  = desc("warren_source_failed", "1 if the newest commit or bundle cannot be fetched, was refused or has failed.", "kind", "source")
+	sourceHealthy = desc("warren_source_healthy", "1 if the newest commit or bundle is applied and its services have started well.",
+		"kind", "source")
+	sourceFailed = desc("warren_source_failed", "1 if the newest commit or bundle cannot be fetched, was refused or has failed.",
+		"kind", "source")
 
-	notificationReady   = desc("warren_notification_ready", "0 if a webhook cannot be used, or has not accepted the last message.", "notification")
+	notificationReady   = desc("warren_notification_ready", "0 if a webhook has not accepted the last message.", "notification")
 	notificationQueued  = desc("warren_notification_queued_alerts", "Alerts that wait for a webhook.", "notification")
 	notificationSent    = desc("warren_notification_sent_total", "Messages that a webhook has accepted.", "notification")
 	notificationDropped = desc("warren_notification_dropped_total", "Alerts that a full queue has lost.", "notification")

@@ -106,6 +106,10 @@ func redactStruct(v reflect.Value, withEnv bool) {
 			x.Value = redacted
 		}
 		return
+	case *v1.NotificationSpec: // whoever knows the address can post there
+		if x.URL != "" {
+			x.URL = redacted
+		}
 	case *v1.ConfigSpec: // whole files, in which secrets cannot be recognized
 		for name := range x.Data {
 			x.Data[name] = redacted

@@ -113,3 +113,11 @@ func TestRedactConfigs(t *testing.T) {
 		t.Errorf("%+v", r.Spec)
 	}
 }
+
+func TestRedactWebhook(t *testing.T) {
+	n := meta.New[v1.Notification]("office")
+	n.Spec.URL = "https://hooks.example.org/T0/B0/hunter2"
+	if r := redact(n, true).(*v1.Notification); r.Spec.URL != redacted {
+		t.Errorf("%+v", r.Spec)
+	}
+}
