@@ -3,6 +3,8 @@ package git
 import (
 	"bufio"
 	"bytes"
+	"compress/zlib"
+	"crypto/sha1"
 	"errors"
 	"io"
 	"io/fs"
@@ -175,6 +177,32 @@ func TestPatch(t *testing.T) {
 		if err := run(); got.Len() > len(want) || err == nil && got.Len() != len(want) {
 			t.Fatalf("%d of %d bytes: %v", got.Len(), len(want), err)
 		}
+	}
+}
+
+// A delta may come before its base, which may be a delta, too.
+func TestDeltasBeforeTheirBase(t *testing.T) {
+	texts := [][]byte{[]byte(manifest(0)["north/web.yaml"]), []byte(manifest(1)["north/web.yaml"]), []byte(manifest(2)["north/web.yaml"])}
+	pack := bytes.NewBufferString("PACK\x00\x00\x00\x02\x00\x00\x00\x03")
+	for i := 2; i >= 0; i-- {
+		kind, data, base := plumbing.BlobObject, texts[i], []byte(nil)
+		if i > 0 {
+			h := plumbing.ComputeHash(plumbing.BlobObject, texts[i-1])
+			kind, data, base = plumbing.REFDeltaObject, packfile.DiffDelta(texts[i-1], texts[i]), h[:]
+		}
+		pack.Write(append([]byte{0x80 | byte(kind)<<4 | byte(len(data)&15), byte(len(data) >> 4)}, base...))
+		z := zlib.NewWriter(pack)
+		z.Write(data)
+		z.Close()
+	}
+	sum := sha1.Sum(pack.Bytes())
+	pack.Write(sum[:])
+	c := &Cache{Dir: t.TempDir()}
+	if err := errors.Join(os.Mkdir(filepath.Join(c.Dir, objectsDir), 0o700), c.unpack(t.Context(), pack)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.object(plumbing.ComputeHash(plumbing.BlobObject, texts[2]), nil); err != nil {
+		t.Error(err)
 	}
 }
 

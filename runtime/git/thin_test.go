@@ -1,8 +1,10 @@
 package git
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -36,6 +38,21 @@ func newSite(t *testing.T, server http.Handler) *site {
 func oldProtocol(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("Git-Protocol")
+		h.ServeHTTP(w, r)
+	})
+}
+
+// onlyCommits is a server that refuses to send objects that no reference points to.
+func onlyCommits(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if bytes.Contains(body, []byte("want ")) && !bytes.Contains(body, []byte("deepen")) {
+			var m message
+			m.line("ERR want not valid")
+			w.Write(m.Bytes())
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
 		h.ServeHTTP(w, r)
 	})
 }
@@ -96,7 +113,7 @@ func TestLargeFileOutsidePath(t *testing.T) {
 		{"version 2 with filters", repo.Backend, "allowFilter", true},
 		{"version 2", repo.Backend, "", false},
 		{"version 0 with filters", oldProtocol(repo.Backend), "allowFilter allowAnySHA1InWant", true},
-		{"version 0 with filters and no single blobs", oldProtocol(repo.Backend), "allowFilter", false},
+		{"filters and no single blobs", onlyCommits(repo.Backend), "allowFilter", false},
 		{"version 0", oldProtocol(repo.Backend), "", false},
 	} {
 		for _, key := range []string{"allowFilter", "allowAnySHA1InWant"} {

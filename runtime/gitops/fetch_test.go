@@ -97,6 +97,22 @@ func TestOwnSourceIsTriedFirst(t *testing.T) {
 	accepted(good+", interval: 2m", "stringData: {token: two}")
 }
 
+func TestOwnValuesAreNotPruned(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	files := web("web:1")
+	files["site.yaml"] = "apiVersion: warren.io/v1\nkind: Config\nmetadata: {name: site}\nspec: {data: {A: b}}\n"
+	first := w.repo.Commit(files)
+	w.write(func(s *v1.GitSource) { s.Spec.Prune = true })
+	w.await("it is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
+	w.repo.Git(w.repo.Work, "rm", "-q", "site.yaml")
+	second := w.repo.Commit(nil)
+	w.write(func(s *v1.GitSource) { s.Spec.Substitute = []string{"site"} })
+	w.await("it is refused", func(s *v1.GitSource) bool {
+		return s.Status.Refused == second && strings.HasSuffix(applies(s).Message, "config site: this commit would delete it")
+	})
+}
+
 // direct returns repositories that a test calls itself, and a source for them.
 func direct(t *testing.T, address string) (*Repositories, *v1.GitSource) {
 	s := meta.New[v1.GitSource]("site")

@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/git"
+	"warren.io/warren/runtime/manifest"
 )
 
 // checkOwnSource is the last check before the objects of a commit are submitted. It rejects them if a file could not be fetched, or if
@@ -30,12 +31,8 @@ func (r *Repositories) checkOwnSource(ctx context.Context, c *localCopy, s *v1.G
 
 // try fetches as a source would after the objects of its commit have changed it from s to another.
 func (r *Repositories) try(ctx context.Context, c *localCopy, s, to *v1.GitSource, commit git.Commit, objects []meta.Object) error {
-	for _, name := range to.Spec.Substitute {
-		if findObject(objects, meta.Key{Kind: v1.ConfigKind.Name, Name: name}) == nil {
-			if _, err := valuesOf(ctx, r.Sets.Store, v1.ConfigKind.Name, name); err != nil {
-				return fmt.Errorf("spec.substitute: %w", err)
-			}
-		}
+	if err := r.checkSubstitutes(ctx, s, to, objects); err != nil {
+		return fmt.Errorf("spec.substitute: %w", err)
 	}
 	was, err := r.origin(ctx, s, nil)
 	if err != nil {
@@ -59,6 +56,24 @@ func (r *Repositories) try(ctx context.Context, c *localCopy, s, to *v1.GitSourc
 	}
 	if err := commit.CheckDir(to.Spec.Path); err != nil {
 		return fmt.Errorf("spec.path: %w", err)
+	}
+	return nil
+}
+
+// checkSubstitutes returns an error if a Config with values would be missing afterwards. No commit is read without it.
+func (r *Repositories) checkSubstitutes(ctx context.Context, s, to *v1.GitSource, objects []meta.Object) error {
+	for _, name := range to.Spec.Substitute {
+		key := meta.Key{Kind: v1.ConfigKind.Name, Name: name}
+		if findObject(objects, key) != nil {
+			continue
+		}
+		o, err := r.Sets.Store.Get(ctx, key)
+		if err != nil {
+			return fmt.Errorf("config %s: %w", name, err)
+		}
+		if s.Spec.Prune && o.Meta().Labels[manifest.SetLabel] == v1.GitSetPrefix+s.Metadata.Name {
+			return fmt.Errorf("config %s: this commit would delete it", name)
+		}
 	}
 	return nil
 }
