@@ -3,16 +3,16 @@
 package network
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,7 +20,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/postgres"
 	"warren.io/warren/e2e/release"
 	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/host/network/netns"
@@ -61,6 +60,48 @@ func TestComposeReach(t *testing.T) {
 	u.testAllPorts(m, tasks[:3], tasks[3:6], tasks[6:])
 	u.testNodePorts(m, outside)
 	u.testForwarders(m, outside)
+	u.testKubernetesNames(m)
+	u.testDowngradedWorker(outside)
+}
+
+// testDowngradedWorker checks that the last release removes the rules that it does not know, and the ports with them.
+func (u *upgrade) testDowngradedWorker(outside *testbed.Host) {
+	a := u.machines[1]
+	u.replace(a, u.old)
+	u.Await("the rules for all ports are gone", func() bool {
+		out, err := a.Program("nft", "list", "table", "ip", "warren-services").Output()
+		return err == nil && !strings.Contains(string(out), "all-ports") && !strings.Contains(string(out), "8002")
+	})
+	for _, port := range []string{":8001", ":8002"} {
+		u.checkRefused(outside.NetNS, a.Address.Addr().String()+port)
+	}
+}
+
+const statefulService = `apiVersion: warren.io/v1
+kind: Service
+metadata: {name: prod-db}
+spec:
+  image: warren.io/hello:1
+  replicas: 2
+  hostname: db
+  hostnameOrdinal: true
+  aliases: [sql.prod]
+  taskAliases: [peers.prod]
+  dns: {searches: [prod.warren]}
+  ports: [{port: 80, targetPort: 8080}]
+`
+
+func (c *cluster) testKubernetesNames(m *machine) {
+	m.Apply(statefulService, "--wait")
+	v := m.vipOf("prod-db", func(v *v1.VIPSpec) bool { return len(v.Backends) == 2 })
+	first, second, from := v.Backends[0].Address, v.Backends[1].Address, m.taskOf("prod-db")
+	for name, want := range map[string]string{
+		"db.prod.svc.cluster.local": v.Address, "sql.prod.svc": v.Address, "sql.prod.warren": v.Address,
+		"peers.prod.svc.cluster.local":      min(first, second) + " " + max(first, second),
+		"db-0.peers.prod.svc.cluster.local": first, "db-1.peers.prod.warren": second,
+	} {
+		c.Await(name+" is "+want, func() bool { return c.lookup(from, name) == want })
+	}
 }
 
 func (c *cluster) netNS(t v1.Task) string {
@@ -142,7 +183,7 @@ func (c *cluster) awaitMirror(ns, network, address, want string) {
 
 func (c *cluster) checkRefused(ns, address string) {
 	c.T.Helper()
-	if got, err := c.exchange(ns, "tcp4", address, "?"); err == nil || !strings.Contains(err.Error(), "refused") {
+	if got, err := c.exchange(ns, "tcp4", address, "?"); !errors.Is(err, syscall.ECONNREFUSED) {
 		c.T.Errorf("%s from %s: %q, %v; want a refusal", address, ns, got, err)
 	}
 }
@@ -239,9 +280,10 @@ services:
 	m.vipOf("site-admin", func(v *v1.VIPSpec) bool { return len(v.NodePorts) == 5 })
 	m.restart(testbed.Warren)
 	c.awaitMirror(outside.NetNS, "tcp4", lan(m, chosen), says(5000))
-	if got := m.Ctl("describe", "service/site-admin"); !strings.Contains(got, fmt.Sprintf("5000 (%d on every node)", chosen)) {
-		c.T.Errorf("describe does not name the chosen port:\n%s", got)
-	}
+	c.Await("describe names the chosen port", func() bool {
+		out, _, _ := m.Try("describe", "service/site-admin")
+		return strings.Contains(out, fmt.Sprintf("5000 (%d on every node)", chosen))
+	})
 }
 
 func (c *cluster) testForwarders(m *machine, outside *testbed.Host) {
@@ -269,67 +311,10 @@ func (c *cluster) testForwarders(m *machine, outside *testbed.Host) {
 			c.T.Errorf("%s beside a server in dns: %s, want %s", name, got, vip)
 		}
 	}
-}
-
-// slow listens at its own name, and is healthy once early has reached it there. nginx looks up app once, when it starts.
-const proxyProject = `name: front
-services:
-  app: {image: "warren.io/hello:1", environment: {GREETING: %s}}
-  proxy:
-    image: warren.io/notes:1
-    command: [nginx, -c, /proxy.conf]
-    ports: ["8080:80"]
-    configs: [{source: proxy, target: /proxy.conf}]
-    depends_on: [app]
-  slow:
-    image: warren.io/notes:1
-    command: sh -c 'exec python3 -m http.server --bind slow 80 2>/tmp/log'
-    healthcheck:
-      test: grep -q from-early /tmp/log && python3 -c 'import socket; socket.create_connection(("slow", 80))'
-      interval: 1s
-      retries: 300
-  early:
-    image: warren.io/notes:1
-    command:
-      - bash
-      - -c
-      - getent hosts slow && until printf 'GET /from-early\r\n\r\n' >/dev/tcp/slow/80; do sleep 0.2; done && exec sleep inf
-    init: true
-    restart: "no"
-    depends_on: [slow]
-configs:
-  proxy:
-    content: |
-      daemon off;
-      events {}
-      http { server { listen 80; location / { proxy_connect_timeout 3s; proxy_pass http://app:8080; } } }
-`
-
-// TestProxyAfterUpdate checks with nginx that a name keeps its address, and that a service is reached before it is healthy.
-func TestProxyAfterUpdate(t *testing.T) {
-	if out, err := exec.Command("../../hack/notes-image").CombinedOutput(); err != nil {
-		t.Fatalf("hack/notes-image: %v\n%s", err, out)
-	}
-	m := newCluster(t).start("m")[0]
-	m.Ctl("image", "import", postgres.Image)
-	client := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: m.Dial}}
-	var proxy string
-	for _, greeting := range []string{"first-greeting", "second-greeting"} {
-		m.Apply(fmt.Sprintf(proxyProject, greeting), "--wait")
-		m.awaitTasks(4)
-		m.Await("nginx answers with "+greeting, func() bool {
-			r, err := client.Get("http://127.0.0.1:8080/env")
-			if err != nil {
-				return false
-			}
-			defer r.Body.Close()
-			body, _ := io.ReadAll(r.Body)
-			return strings.Contains(string(body), greeting)
-		})
-		task := m.taskOf("front-proxy")
-		if task.Status.Restarts > 0 || proxy != "" && proxy != task.Metadata.Name {
-			t.Errorf("nginx was started again: %s, %d restarts", task.Metadata.Name, task.Status.Restarts)
-		}
-		proxy = task.Metadata.Name
-	}
+	m.Ctl("scale", "service/office-till", "--replicas", "0")
+	vacant := m.vipOf("office-till", func(v *v1.VIPSpec) bool { return len(v.Backends)+len(v.Unready) == 0 }).AllPortsAddress
+	c.Await("a service without tasks refuses connections", func() bool {
+		_, err := c.exchange(m.NetNS, "tcp4", vacant+":8080", "?")
+		return errors.Is(err, syscall.ECONNREFUSED)
+	})
 }

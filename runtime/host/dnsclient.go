@@ -13,6 +13,7 @@ import (
 // that the answers are right from the first query on, also without a manager. The next task at the address replaces it.
 type DNSClient struct {
 	Service    string   `json:"service"`
+	Domain     string   `json:"domain,omitempty"` // of its project or namespace, like shop.warren
 	Forwarders []string `json:"forwarders,omitempty"`
 }
 

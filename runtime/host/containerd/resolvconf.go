@@ -18,6 +18,9 @@ import (
 // clusterDomain is the domain of services and tasks. Only the node's own name server knows it.
 const clusterDomain = "warren"
 
+// inCluster reports whether a search domain is that of a project.
+func inCluster(domain string) bool { return strings.HasSuffix(domain, "."+clusterDomain) }
+
 // extraHosts returns the lines of /etc/hosts that a task adds.
 func extraHosts(t *v1.TaskTemplate, network host.Attachment) string {
 	var b strings.Builder
@@ -47,6 +50,9 @@ func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) err
 	defer r.writing.Unlock()
 	if network.Address.IsValid() && !t.Template.HostNetwork && t.Template.NetworkOf == "" { // the address is its own
 		client := host.DNSClient{Service: t.Service, Forwarders: d.Forwarders}
+		if i := slices.IndexFunc(d.Searches, inCluster); i >= 0 {
+			client.Domain = d.Searches[i]
+		}
 		if err := client.Write(filepath.Dir(r.paths.tasks), network.Address.Addr()); err != nil {
 			return err
 		}
@@ -123,7 +129,6 @@ func resolvConf(shared string, d v1.DNS) string {
 	if len(d.Nameservers) > 0 {
 		servers = d.Nameservers
 	}
-	inCluster := func(s string) bool { return strings.HasSuffix(s, "."+clusterDomain) }
 	if slices.ContainsFunc(d.Searches, func(s string) bool { return !inCluster(s) }) {
 		searches = d.Searches
 	}

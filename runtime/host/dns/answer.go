@@ -25,7 +25,7 @@ func (t *table) answer(r *dns.Msg, from client) (m *dns.Msg, yield bool) {
 	if strings.HasSuffix(name, ".in-addr.arpa.") {
 		return t.reverse(r, name), false
 	}
-	found, known := t.find(name)
+	found, known := t.findFor(from, name)
 	if known == notOurs {
 		return nil, false
 	}

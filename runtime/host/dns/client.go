@@ -3,6 +3,7 @@ package dns
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 
 	"warren.io/warren/runtime/host"
@@ -16,6 +17,23 @@ type client struct {
 
 func (s *Server) clientAt(addr netip.Addr) client {
 	return client{addr, sync.OnceValue(func() host.DNSClient { return host.ReadDNSClient(s.RunDir, addr) })}
+}
+
+// findFor is find for a client, whose own project goes first. Its search list would do that for a single label, but a name like db-0.db is
+// asked as it is first, and by musl in no other way.
+func (t *table) findFor(c client, name string) (target, nameStatus) {
+	found, known := t.find(name)
+	if found.zone == zone || strings.Count(name, ".") < 2 || c.task().Domain == "" {
+		return found, known
+	}
+	own, inProject := t.find(name + strings.ToLower(c.task().Domain) + ".")
+	if inProject != exists {
+		return found, known
+	}
+	if own.zone = name[strings.LastIndexByte(name[:len(name)-1], '.')+1:]; known == notOurs || own.ambiguous {
+		known = upstreamFirst
+	}
+	return own, known
 }
 
 // maxForwarderLists limits the lists of servers that are remembered with their answers.
