@@ -24,6 +24,7 @@ import (
 
 	"warren.io/warren/controllers/notifications"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 // timeout limits a request. Standard Webhooks recommends 15 to 30 s.
@@ -111,7 +112,7 @@ func checkAnswer(answer *http.Response, address string) (err error) {
 	default:
 		err = fmt.Errorf("%w: %s%s", notifications.ErrRejected, status(code), errorCode(answer.Body, address))
 	}
-	return control.RetryAfter(err, retryAfter(answer.Header))
+	return control.RetryAfter(err, delay.RetryAfter(answer.Header))
 }
 
 // errorCode returns an answer like Slack's channel_not_found. Other texts are left out, since error pages quote the address.
@@ -123,26 +124,6 @@ func errorCode(body io.Reader, address string) string {
 		return ""
 	}
 	return " (" + word + ")"
-}
-
-// maxRetryAfter keeps a mistake of a server from silencing a site for long.
-const maxRetryAfter = time.Hour
-
-// retryAfter returns the wait that a server asks for, or 0.
-func retryAfter(h http.Header) time.Duration {
-	text := h.Get("Retry-After")
-	if seconds, err := strconv.ParseUint(text, 10, 64); err == nil {
-		return time.Duration(min(seconds, uint64(maxRetryAfter/time.Second))) * time.Second
-	}
-	at, err := http.ParseTime(text)
-	if err != nil {
-		return 0
-	}
-	now, err := http.ParseTime(h.Get("Date")) // the clock of a site may be wrong
-	if err != nil {
-		now = time.Now()
-	}
-	return min(max(at.Sub(now), 0), maxRetryAfter)
 }
 
 // describe returns the cause of a failed request in words of its own: those of net/http have the address, which may be a secret.

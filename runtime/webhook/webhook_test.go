@@ -166,12 +166,4 @@ func TestRetryAfter(t *testing.T) {
 	if got := checkAnswer(busy, ""); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %#v", got)
 	}
-	for text, want := range map[string]time.Duration{
-		"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "99999999999999": time.Hour,
-		at.Add(time.Minute).Format(http.TimeFormat): time.Minute, at.Add(-time.Minute).Format(http.TimeFormat): 0,
-	} {
-		if got := retryAfter(http.Header{"Retry-After": {text}, "Date": {at.Format(http.TimeFormat)}}); got != want {
-			t.Errorf("%q: got %s, want %s", text, got, want)
-		}
-	}
 }
