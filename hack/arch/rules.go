@@ -66,7 +66,7 @@ var layers = map[string][]string{
 	"runtime/git":                 {"apis/meta", "apis/v1", "runtime/signature"},
 	"runtime/compose":             {"apis/*", "runtime/manifest"},
 	"runtime/loader":              {"apis/*", "runtime/compose", "runtime/kubernetes", "runtime/manifest", "runtime/textfile"},
-	"runtime/kubernetes":          {"apis/*", "runtime/manifest"},
+	"runtime/kubernetes":          {"apis/*", "runtime/manifest", "runtime/store"},
 	"runtime/gitops":              {"apis/*", "controllers/gitops", "runtime/git", "runtime/manifest", "runtime/sets", "runtime/store"},
 	"runtime/sets":                {"apis/*", "controllers/sets", "runtime/control", "runtime/encryption", "runtime/manifest", "runtime/store"},
 	"runtime/webhook":             {"apis/*", "controllers/notifications", "runtime/control"},

@@ -134,7 +134,9 @@ func (c *converter) convert(d document) {
 
 // add validates an object and adds it.
 func (c *converter) add(d document, o meta.Object) {
-	o.Meta().Annotate(v1.AnnotationKubernetes, d.String())
+	if m := o.Meta(); m.Annotations[v1.AnnotationKubernetes] == "" {
+		m.Annotate(v1.AnnotationKubernetes, d.String())
+	}
 	if other, taken := c.added[o.Key()]; taken {
 		c.refuse(d.node, "metadata.name", "would be %s here, and so would %s at %s:%d; rename one of them",
 			o.Key(), other, other.file, other.node.Line)

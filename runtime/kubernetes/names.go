@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"crypto/sha256"
 	"fmt"
+	"path"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -18,15 +19,25 @@ var namespaceName = meta.Pattern(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 // origin is what an object is in Kubernetes.
 type origin struct{ namespace, kind, name string }
 
-// String returns the value of v1.AnnotationKubernetes.
 func (o origin) String() string { return o.namespace + "/" + o.kind + "/" + o.name }
 
 // originOf returns what an object was converted from. Its namespace is "" if it was not, or by release 0.2.
-func originOf(o meta.Object) (from origin) {
-	var rest string
-	from.namespace, rest, _ = strings.Cut(o.Meta().Annotations[v1.AnnotationKubernetes], "/")
-	from.kind, from.name, _ = strings.Cut(rest, "/")
-	return from
+func originOf(o meta.Object) origin {
+	parts := strings.Split(o.Meta().Annotations[v1.AnnotationKubernetes]+"//", "/")
+	return origin{parts[0], parts[1], parts[2]}
+}
+
+// writtenName returns the name in the manifests that an object is called after. For a workload that may be the name of its Service, which
+// then follows its origin in the annotation.
+func writtenName(o meta.Object) string { return path.Base(o.Meta().Annotations[v1.AnnotationKubernetes]) }
+
+// isConverted reports whether an object has the name that Convert has given it. A copy under another name is an object of its own.
+func isConverted(o meta.Object) bool {
+	from, name := originOf(o), qualify
+	if o.Key().Kind == v1.ServiceKind.Name {
+		name = serviceName
+	}
+	return from.name != "" && o.Key().Name == name(from.namespace, writtenName(o))
 }
 
 // qualify returns the name that an object of a namespace has here. As in a Compose project, web of staging is staging-web.

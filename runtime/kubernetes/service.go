@@ -129,6 +129,9 @@ func (c *converter) expose(w *workload) {
 		first = w.frontends[0]
 	}
 	w.service.Metadata.Name = serviceName(w.namespace, first.name)
+	if first.name != w.name {
+		w.service.Metadata.Annotate(v1.AnnotationKubernetes, w.String()+"/"+first.name)
+	}
 	if first.headless {
 		x.VIP = v1.VIPNone
 	} else if first.affinity == v1.AffinityClientIP {

@@ -1,0 +1,88 @@
+package kubernetes
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+)
+
+// mayBeConverted reports whether release 0.2, which has left no mark, may have made a service from a workload.
+func mayBeConverted(s *v1.Service) bool {
+	return s.Metadata.Annotations[v1.AnnotationCompose] == "" && len(s.Spec.Labels) > 0
+}
+
+// resembles reports whether release 0.2 may have made a service from some version of the workload of s. The selector of a workload never
+// changes, so all versions have a label in common.
+func resembles(earlier, s *v1.Service) bool {
+	if earlier.Metadata.Annotations[v1.AnnotationCompose] != "" {
+		return false
+	}
+	for key, value := range s.Spec.Labels {
+		if has, ok := earlier.Spec.Labels[key]; ok && has == value {
+			return true
+		}
+	}
+	return len(s.Spec.Labels)+len(earlier.Spec.Labels) == 0 && repository(earlier.Spec.Image) == repository(s.Spec.Image) // a Pod
+}
+
+func repository(image string) string {
+	name, _, _ := strings.Cut(image, "@")
+	name = v1.ImageName(name)
+	return name[:strings.LastIndexByte(name, ':')]
+}
+
+// isSame reports whether release 0.2 has made a service from these very manifests, as far as its conversion agrees with today's. With any
+// difference they might be those of another namespace.
+func (k *keeper) isSame(earlier, s *v1.Service) bool {
+	a, b := &earlier.Spec, &s.Spec
+	same := slices.Equal(a.AllImages(), b.AllImages()) && maps.Equal(a.Labels, b.Labels) &&
+		slices.EqualFunc(slices.Concat(a.Command, a.Args), slices.Concat(b.Command, b.Args), sameText) && sameVariables(a, b) &&
+		a.Resources == b.Resources && *cmp.Or(a.Replicas, new(1)) == *cmp.Or(b.Replicas, new(1)) &&
+		slices.EqualFunc(a.Ports, b.Ports, func(p, q v1.ServicePort) bool { return p.Port == q.Port && (q.HostPort == 0 || p.HostPort == q.HostPort) })
+	namespace := originOf(s).namespace
+	var plain []meta.Key
+	for _, key := range b.References() {
+		plain = append(plain, meta.Key{Kind: key.Kind, Name: plainName(namespace, key.Name)})
+		if o := k.wanted[key]; same && o != nil && key.Kind != v1.VolumeKind.Name {
+			same = k.isUnchanged(o)
+		}
+	}
+	return same && !slices.ContainsFunc(a.References(), func(key meta.Key) bool { return !slices.Contains(plain, key) })
+}
+
+// sameText compares a text of release 0.2, which has replaced no references, with one of today.
+func sameText(earlier, now string) bool {
+	return earlier == now || v1.ExpandEnv(earlier, func(string) (string, bool) { return "", true }) != earlier
+}
+
+func sameVariables(a, b *v1.ServiceSpec) bool {
+	was, is := map[string][]v1.EnvVar{}, map[string]bool{}
+	for v := range a.AllEnv() {
+		was[v.Name] = append(was[v.Name], v)
+	}
+	for v := range b.AllEnv() {
+		is[v.Name] = true
+		if !slices.ContainsFunc(was[v.Name], func(old v1.EnvVar) bool { return v.Key != "" || sameText(old.Value, v.Value) }) {
+			return false
+		}
+	}
+	return len(is) == len(was) || slices.ContainsFunc(b.SourceUses(), func(u v1.SourceUse) bool { return u.Key == "" })
+}
+
+// isUnchanged reports whether the cluster has a Secret or Config as it is, under its name without the namespace.
+func (k *keeper) isUnchanged(o meta.Object) bool {
+	plain := o.Clone()
+	plain.Meta().Name = originOf(o).name
+	plan, err := manifest.Compare(k.ctx, k.in, []meta.Object{plain}, manifest.Options{})
+	if err != nil {
+		k.failed = err
+		return false
+	}
+	step := plan.Steps[0]
+	return step.From != nil && !slices.ContainsFunc(step.Fields, func(f manifest.FieldChange) bool { return strings.HasPrefix(f.Path, "spec") })
+}

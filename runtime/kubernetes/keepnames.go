@@ -1,0 +1,296 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store"
+)
+
+// KeepNames returns objects with the names that those from Kubernetes manifests already have in a cluster, and notes for the user. Under
+// another name a workload would run twice, or find empty volumes. Names differ from those of Convert where release 0.2 has applied an
+// object, which ignored namespaces, and where the Services that select a workload have changed.
+//
+// It returns an error if an object would replace one of another namespace, or if only the user can tell what an object of release 0.2 is.
+func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept []meta.Object, notes []string, err error) {
+	if !slices.ContainsFunc(objects, isConverted) {
+		return objects, nil, nil
+	}
+	k, err := readCluster(ctx, in)
+	if err != nil {
+		return nil, nil, err
+	}
+	var services []*v1.Service
+	var data []meta.Object
+	for _, o := range objects {
+		if isConverted(o) {
+			o = o.Clone()
+			if s, ok := o.(*v1.Service); ok {
+				services = append(services, s)
+			} else {
+				data, k.wanted[o.Key()] = append(data, o), o
+			}
+		}
+		kept = append(kept, o)
+	}
+	for _, s := range services {
+		k.nameService(s)
+	}
+	for _, s := range services { // now it is known to which namespace the users of the other objects belong
+		k.renameReferences(s)
+	}
+	for _, o := range data {
+		k.nameData(o)
+	}
+	k.checkUnique(kept)
+	if k.failed != nil {
+		return nil, nil, k.failed
+	}
+	return kept, k.notes, errors.Join(k.refusals...)
+}
+
+// keeper is the state of KeepNames.
+type keeper struct {
+	ctx      context.Context
+	in       store.Store
+	live     map[meta.Key]meta.Object // all services and volumes, and what else was asked for; nil if it does not exist
+	byOrigin map[origin]*v1.Service
+	users    map[meta.Key][]*v1.Service
+	keptData map[string]string        // the nodes with data of deleted volumes, by the names of those
+	wanted   map[meta.Key]meta.Object // by the names of Convert
+	claimed  map[string]string        // the namespaces of services of release 0.2 that were recognized
+	notes    []string
+	refusals []error
+	failed   error // of the store
+}
+
+func readCluster(ctx context.Context, in store.Store) (*keeper, error) {
+	k := &keeper{ctx: ctx, in: in, live: map[meta.Key]meta.Object{}, byOrigin: map[origin]*v1.Service{}, users: map[meta.Key][]*v1.Service{},
+		keptData: map[string]string{}, wanted: map[meta.Key]meta.Object{}, claimed: map[string]string{}}
+	all, _, err := store.ListRaw(ctx, in, v1.ServiceKind.Name, v1.VolumeKind.Name, v1.NodeKind.Name)
+	if err != nil {
+		return nil, err
+	}
+	for _, raw := range all {
+		o, err := v1.Kinds.Decode(raw.JSON)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", raw.Key, err)
+		}
+		switch k.live[raw.Key] = o; o := o.(type) {
+		case *v1.Service:
+			k.byOrigin[originOf(o)] = o
+			for _, key := range o.Spec.References() {
+				k.users[key] = append(k.users[key], o)
+			}
+		case *v1.Node:
+			for _, data := range o.Status.Kept {
+				if name, _ := v1.ParseDataID(data.ID); data.Form == "" {
+					k.keptData[name] = o.Metadata.Name
+				}
+			}
+		}
+	}
+	return k, nil
+}
+
+// get returns an object of the cluster, or nil.
+func (k *keeper) get(kind, name string) meta.Object {
+	key := meta.Key{Kind: kind, Name: name}
+	if o, known := k.live[key]; known || kind == v1.ServiceKind.Name || kind == v1.VolumeKind.Name || k.failed != nil {
+		return o
+	}
+	o, err := k.in.Get(k.ctx, key)
+	if err != nil {
+		if o = nil; !errors.Is(err, store.ErrNotFound) {
+			k.failed = err
+		}
+	}
+	k.live[key] = o
+	return o
+}
+
+// namespaceOf returns the namespace of an object of the cluster, or "" if that is not known.
+func (k *keeper) namespaceOf(o meta.Object) string {
+	if key := o.Key(); key.Kind == v1.ServiceKind.Name && k.claimed[key.Name] != "" {
+		return k.claimed[key.Name]
+	}
+	return originOf(o).namespace
+}
+
+// nameService gives a service the name that it has in the cluster.
+func (k *keeper) nameService(s *v1.Service) {
+	from := originOf(s)
+	plain := writtenName(s)
+	earlier, _ := k.get(v1.ServiceKind.Name, plain).(*v1.Service)
+	switch there := k.get(v1.ServiceKind.Name, s.Metadata.Name); {
+	case there != nil && originOf(there) == from:
+	case earlier != nil && k.namespaceOf(earlier) == from.namespace:
+		k.rename(s, plain)
+	case k.byOrigin[from] != nil:
+		k.rename(s, k.byOrigin[from].Metadata.Name)
+	case there != nil && from.namespace != defaultNamespace && k.namespaceOf(there) == "":
+		k.refusals = append(k.refusals, fmt.Errorf("%s would replace %s, which is not from a Kubernetes manifest; rename one of them, or: %s",
+			from, refName(there), markAs(there, from.namespace)))
+	case there != nil:
+		k.checkNamespace(s, there)
+	case earlier == nil || k.namespaceOf(earlier) != "" || !resembles(earlier, s):
+	case k.isSame(earlier, s):
+		k.claimed[plain] = from.namespace
+		k.notes = append(k.notes, fmt.Sprintf("%s is %s as release 0.2 has applied it, and keeps its name", refName(earlier), from))
+		k.rename(s, plain)
+	default:
+		k.ask(s, earlier)
+	}
+}
+
+// plainName returns a name of Convert without its namespace.
+func plainName(namespace, name string) string {
+	if namespace == defaultNamespace {
+		return name
+	}
+	return strings.TrimPrefix(name, namespace+"-")
+}
+
+// rename gives a service another name. Tasks still find it by that of the manifests.
+func (k *keeper) rename(s *v1.Service, name string) {
+	namespace, plain, x := originOf(s).namespace, writtenName(s), &s.Spec
+	if s.Metadata.Name == name {
+		return
+	}
+	if a := alias(namespace, plain); !slices.Contains(x.Aliases, a) && v1.IsAlias(a) {
+		x.Aliases = append(x.Aliases, a)
+	}
+	s.Metadata.Name = name
+	isOwn := func(a string) bool { return resolvesByItself(name, namespace, strings.TrimSuffix(a, "."+namespace)) }
+	if i := slices.IndexFunc(x.TaskAliases, isOwn); i >= 0 {
+		k.notes = append(k.notes, fmt.Sprintf("%s keeps its name, so the headless Service %s resolves to its virtual IP; its tasks are tasks.%s",
+			refName(s), x.TaskAliases[i], x.TaskAliases[i]))
+	}
+	x.Aliases, x.TaskAliases = slices.DeleteFunc(x.Aliases, isOwn), slices.DeleteFunc(x.TaskAliases, isOwn)
+}
+
+// renameReferences makes a service refer to the names that its volumes, Secrets and Configs have in the cluster.
+func (k *keeper) renameReferences(s *v1.Service) {
+	namespace, x := originOf(s).namespace, &s.Spec
+	rename := func(kind string, name *string) {
+		if *name != "" {
+			*name = k.dataName(namespace, kind, *name)
+		}
+	}
+	source := func(secret, config *string) {
+		rename(v1.SecretKind.Name, secret)
+		rename(v1.ConfigKind.Name, config)
+	}
+	variables := func(env v1.Env, from []v1.EnvSource) {
+		for i := range env {
+			source(&env[i].Secret, &env[i].Config)
+		}
+		for i := range from {
+			source(&from[i].Secret, &from[i].Config)
+		}
+	}
+	rename(v1.SecretKind.Name, &x.ImageCredentials)
+	for m := range x.AllMounts() {
+		rename(v1.VolumeKind.Name, &m.Volume)
+		source(&m.Secret, &m.Config)
+	}
+	variables(x.Env, x.EnvFrom)
+	for _, c := range slices.Concat(x.InitContainers, x.Sidecars) {
+		variables(c.Env, c.EnvFrom)
+	}
+}
+
+// dataName returns the name that a volume, Secret or Config of a namespace has in the cluster.
+func (k *keeper) dataName(namespace, kind, name string) string {
+	plain := plainName(namespace, name)
+	if plain == name {
+		return name
+	}
+	earlier := k.get(kind, plain)
+	if earlier == nil {
+		return name
+	}
+	isOurs := func(s *v1.Service) bool { return k.namespaceOf(s) == namespace }
+	// Release 0.2 has let several namespaces share an object, and each of them goes on using it.
+	if owner := k.namespaceOf(earlier); owner == namespace || k.get(kind, name) == nil && slices.ContainsFunc(k.users[earlier.Key()], isOurs) {
+		return plain
+	}
+	return name
+}
+
+// nameData gives a volume, Secret or Config the name that it has in the cluster.
+func (k *keeper) nameData(o meta.Object) {
+	from, key := originOf(o), o.Key()
+	o.Meta().Name = k.dataName(from.namespace, key.Kind, key.Name)
+	if there := k.get(key.Kind, o.Meta().Name); there != nil {
+		k.checkNamespace(o, there)
+		return
+	}
+	if from.namespace == defaultNamespace {
+		return
+	}
+	earlier := k.get(key.Kind, from.name)
+	if earlier == nil {
+		k.checkKeptData(o)
+		return
+	}
+	users := k.users[earlier.Key()]
+	isUnknown := func(s *v1.Service) bool { return k.namespaceOf(s) == "" && mayBeConverted(s) }
+	if k.namespaceOf(earlier) == "" && (slices.ContainsFunc(users, isUnknown) || len(users) == 0 && key.Kind == v1.VolumeKind.Name) {
+		k.ask(o, earlier)
+	}
+}
+
+// checkKeptData refuses a new volume if one that had its name without the namespace has left data. That would come back in release 0.2.
+func (k *keeper) checkKeptData(o meta.Object) {
+	v, ok := o.(*v1.Volume)
+	if !ok {
+		return
+	}
+	from, own := originOf(v), v.Metadata.Name
+	earlier := from.name
+	if v.Spec.PerSlot {
+		earlier, own = v1.SlotVolumeName(earlier, 1, ""), v1.SlotVolumeName(own, 1, "")
+	}
+	if node := k.keptData[earlier]; node != "" && k.keptData[own] == "" {
+		k.refusals = append(k.refusals, fmt.Errorf("%s would begin empty as %s, while node %s keeps the data of a deleted volume %s. "+
+			"If that is its data: warrenctl create volume %s && warrenctl annotate volume/%s %s=%s. If not: warrenctl create volume %s",
+			from, refName(v), node, earlier, from.name, from.name, v1.AnnotationKubernetes, from.namespace, v.Metadata.Name))
+	}
+}
+
+func (k *keeper) checkNamespace(o, there meta.Object) {
+	if from, other := originOf(o), k.namespaceOf(there); other != "" && other != from.namespace {
+		k.refusals = append(k.refusals, fmt.Errorf("%s would replace %s, which is of the namespace %s; rename one of them, or: %s",
+			from, refName(there), other, markAs(there, from.namespace)))
+	}
+}
+
+// checkUnique refuses objects that have got the same name.
+func (k *keeper) checkUnique(all []meta.Object) {
+	seen := map[meta.Key]meta.Object{}
+	for _, o := range all {
+		if first := seen[o.Key()]; first != nil {
+			k.refusals = append(k.refusals, fmt.Errorf("two objects in the files would be %s; rename one of them, or delete that", refName(o)))
+		}
+		seen[o.Key()] = o
+	}
+}
+
+// ask refuses an object until the user has said whether one of the cluster is the same.
+func (k *keeper) ask(o, earlier meta.Object) {
+	from := originOf(o)
+	k.refusals = append(k.refusals, fmt.Errorf("%s may be %s as release 0.2 has applied it, without its namespace. If it is: %s. If not: %s",
+		refName(earlier), from, markAs(earlier, from.namespace), markAs(earlier, defaultNamespace)))
+}
+
+func markAs(o meta.Object, namespace string) string {
+	return fmt.Sprintf("warrenctl annotate --overwrite %s %s=%s", refName(o), v1.AnnotationKubernetes, namespace)
+}
+
+func refName(o meta.Object) string { return strings.ToLower(o.Key().Kind) + "/" + o.Key().Name }
