@@ -43,7 +43,9 @@ func (k *keeper) isSame(earlier, s *v1.Service) bool {
 	same := slices.Equal(a.AllImages(), b.AllImages()) && maps.Equal(a.Labels, b.Labels) &&
 		slices.EqualFunc(slices.Concat(a.Command, a.Args), slices.Concat(b.Command, b.Args), sameText) && sameVariables(a, b) &&
 		a.Resources == b.Resources && *cmp.Or(a.Replicas, new(1)) == *cmp.Or(b.Replicas, new(1)) &&
-		slices.EqualFunc(a.Ports, b.Ports, func(p, q v1.ServicePort) bool { return p.Port == q.Port && (q.HostPort == 0 || p.HostPort == q.HostPort) })
+		slices.EqualFunc(a.Ports, b.Ports, func(p, q v1.ServicePort) bool {
+			return p.Port == q.Port && (q.HostPort == 0 || p.HostPort == q.HostPort)
+		})
 	namespace := originOf(s).namespace
 	var plain []meta.Key
 	for _, key := range b.References() {

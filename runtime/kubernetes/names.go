@@ -29,7 +29,9 @@ func originOf(o meta.Object) origin {
 
 // writtenName returns the name in the manifests that an object is called after. For a workload that may be the name of its Service, which
 // then follows its origin in the annotation.
-func writtenName(o meta.Object) string { return path.Base(o.Meta().Annotations[v1.AnnotationKubernetes]) }
+func writtenName(o meta.Object) string {
+	return path.Base(o.Meta().Annotations[v1.AnnotationKubernetes])
+}
 
 // isConverted reports whether an object has the name that Convert has given it. A copy under another name is an object of its own.
 func isConverted(o meta.Object) bool {

@@ -1,0 +1,267 @@
+//go:build e2e
+
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// deployment returns a Deployment whose pods have the label app: NAME.
+func deployment(namespace, name, pod string) string {
+	return fmt.Sprintf("---\napiVersion: apps/v1\nkind: Deployment\nmetadata: {name: %s, namespace: %s}\nspec:\n  template:\n"+
+		"    metadata: {labels: {app: %[1]s}}\n    spec:\n      %[3]s\n", name, namespace, strings.ReplaceAll(pod, "\n", "\n      "))
+}
+
+// kubeObject returns an object of the core group of Kubernetes.
+func kubeObject(namespace, kind, name, rest string) string {
+	return fmt.Sprintf("---\napiVersion: v1\nkind: %s\nmetadata: {name: %s, namespace: %s}\n%s\n", kind, name, namespace, rest)
+}
+
+// inTask returns the path by which this process finds a file of a task.
+func inTask(t *v1.Task, name string) string {
+	return fmt.Sprintf("/proc/%d/root%s", t.Status.PID, name)
+}
+
+// ownerAndMode describes a file of a task, as in 0:2000 -rw-r-----.
+func ownerAndMode(t *v1.Task, name string) string {
+	info, err := os.Stat(inTask(t, name))
+	if err != nil {
+		return "missing"
+	}
+	stat := info.Sys().(*syscall.Stat_t)
+	return fmt.Sprintf("%d:%d %s", stat.Uid, stat.Gid, info.Mode())
+}
+
+func (w *testNode) postRow(t *v1.Task) {
+	w.T.Helper()
+	w.visit(t)
+	answer, err := w.hostHTTP.Post("http://"+t.Status.Address+":8080/rows", "text/plain", nil)
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	_ = answer.Body.Close()
+}
+
+const podWithFields = `securityContext: {runAsUser: 1000, runAsGroup: 3000, fsGroup: 2000, supplementalGroups: [4000], runAsNonRoot: true}
+serviceAccountName: web
+initContainers:
+- {name: first, image: "warren.io/hello:1", args: [-exit, "0"], volumeMounts: [{name: scratch, mountPath: /scratch}]}
+containers:
+- name: web
+  image: warren.io/hello:1
+  args: [-rows, /data/rows, "$(URL)", "$$(URL)", "$(C_LEVEL)"]
+  securityContext: {runAsUser: 1001}
+  envFrom: [{configMapRef: {name: settings}, prefix: C_}, {secretRef: {name: later, optional: true}}]
+  env:
+  - {name: PASSWORD, valueFrom: {secretKeyRef: {name: login, key: password}}}
+  - {name: IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+  - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+  - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  - {name: URL, value: "db://app:$(PASSWORD)@$(IP)"}
+  - {name: MAYBE, valueFrom: {configMapKeyRef: {name: nothing, key: x, optional: true}}}
+  readinessProbe: {httpGet: {port: 8080, path: /healthz, httpHeaders: [{name: Cookie, value: a=b}]}}
+  volumeMounts:
+  - {name: data, mountPath: /data}
+  - {name: scratch, mountPath: /scratch}
+  - {name: login, mountPath: /login}
+  - {name: settings, mountPath: /settings}
+  - {name: later, mountPath: /later}
+- name: side
+  image: warren.io/hello:1
+  args: [-rows, /shared/rows]
+  env: [{name: PORT, value: "9090"}]
+  volumeMounts: [{name: scratch, mountPath: /shared}]
+volumes:
+- {name: data, persistentVolumeClaim: {claimName: data}}
+- {name: scratch, emptyDir: {}}
+- {name: login, secret: {secretName: login, defaultMode: 0400}}
+- {name: settings, configMap: {name: settings, items: [{key: LEVEL, path: sub/level}, {key: LEVEL, path: run, mode: 0755}]}}
+- {name: later, secret: {secretName: later, optional: true}}`
+
+// TestKubernetesFields looks at the fields of a pod from its processes.
+func TestKubernetesFields(t *testing.T) {
+	t.Parallel()
+	const password = "canary-$(IP)-7391"
+	w := startNode(t)
+	w.Apply(kubeObject("default", "Secret", "login", "stringData: {password: '"+password+"'}") +
+		kubeObject("default", "ConfigMap", "settings", "data: {LEVEL: debug}") + kubeObject("default", "ServiceAccount", "web", "") +
+		kubeObject("default", "PersistentVolumeClaim", "data", "spec: {accessModes: [ReadWriteOnce]}") +
+		deployment("default", "web", podWithFields))
+	task := w.awaitTask("web", "runs", ready)
+	h, url := w.visit(task), "db://app:"+password+"@"+task.Status.Address
+	if want := []string{url, "$(URL)", "debug"}; !slices.Equal(h.Args[len(h.Args)-3:], want) {
+		t.Errorf("its arguments are %q, want them to end with %q", h.Args, want)
+	}
+	for _, want := range []string{"URL=" + url, "C_LEVEL=debug", "NODE=a", "POD=" + task.Metadata.Name} {
+		if !slices.Contains(h.Env, want) || slices.Contains(h.Env, "MAYBE=") {
+			t.Errorf("its variables are %q, want %s and no MAYBE", h.Env, want)
+		}
+	}
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", task.Status.PID))
+	contains(t, "its status", string(status), "Uid:\t1001\t", "Gid:\t3000\t", "Groups:\t2000 3000 4000")
+	for name, want := range map[string]string{
+		"/login/password": "0:2000 -r--r-----", "/settings/sub/level": "0:2000 -rw-r--r--", "/settings/run": "0:2000 -rwxr-xr-x",
+		"/settings/LEVEL": "missing", "/data": "0:2000 dgrwxrwxr-x", "/data/rows": "1001:2000", "/scratch/rows": "1000:2000", "/later": "1001:3000 d",
+	} {
+		w.Await(name+" is "+want, func() bool { return strings.HasPrefix(ownerAndMode(task, name), want) })
+	}
+	w.checkNotStored(password)
+	w.checkEmptyDir(task)
+
+	w.Ctl("create", "secret", "later", "--from-literal", "EXTRA=here")
+	task = w.awaitTask("web", "is replaced", func(x *v1.Task) bool { return ready(x) && x.Metadata.Name != task.Metadata.Name })
+	if text, _ := os.ReadFile(inTask(task, "/later/EXTRA")); string(text) != "here" || !slices.Contains(w.visit(task).Env, "EXTRA=here") {
+		t.Errorf("the optional secret has not arrived: the file has %q", text)
+	}
+	if got := ownerAndMode(task, "/scratch/kept"); got != "missing" {
+		t.Errorf("a new task has a file of the emptyDir of the old one: %s", got)
+	}
+	w.Ctl("delete", "service/web", "--wait")
+	w.Await("the emptyDirs are gone", func() bool {
+		left, err := os.ReadDir(filepath.Join(w.DataDir, "emptydirs"))
+		return err == nil && len(left) == 0
+	})
+}
+
+// checkNotStored fails the test if a text is in an object, in the specification of a container, or anywhere else on the node's disk.
+func (w *testNode) checkNotStored(secret string) {
+	w.T.Helper()
+	if strings.Contains(w.Ctl("get", "services,tasks,revisions", "-o", "yaml"), secret) {
+		w.T.Error("an object has the secret")
+	}
+	for _, dir := range []string{filepath.Join(w.DataDir, "containerd"), filepath.Join(w.RunDir, "tasks")} {
+		err := filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error {
+			if err == nil && e.Type().IsRegular() {
+				if data, _ := os.ReadFile(name); bytes.Contains(data, []byte(secret)) {
+					w.T.Errorf("%s has the secret", name)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			w.T.Fatal(err)
+		}
+	}
+}
+
+// checkEmptyDir checks that /scratch of a task is on the disk of the node, and outlasts restarts of warren and of the container.
+func (w *testNode) checkEmptyDir(task *v1.Task) {
+	w.T.Helper()
+	write(w.T, inTask(task, "/scratch/kept"), "x")
+	if found, _ := filepath.Glob(filepath.Join(w.DataDir, "emptydirs", task.Metadata.Name, "*", "scratch", "*", "kept")); len(found) != 1 {
+		w.T.Errorf("the file is not in the data directory: %q", found)
+	}
+	w.KillWarren()
+	w.start()
+	w.ready()
+	_, _ = get(w.hostHTTP, "http://"+task.Status.Address+":8080/crash")
+	again := w.awaitTask("web", "is restarted", func(x *v1.Task) bool { return ready(x) && x.Status.Restarts > 0 })
+	if got := ownerAndMode(again, "/scratch/kept"); got == "missing" {
+		w.T.Error("the emptyDir has not outlasted a restart")
+	}
+}
+
+// TestKubernetesLimits checks what only the node can enforce: the user of an image, and the size of an emptyDir.
+func TestKubernetesLimits(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	const hello = `containers: [{name: c, image: "warren.io/hello:1"`
+	w.Apply(deployment("default", "root", "securityContext: {runAsNonRoot: true}\n"+hello+"}]") +
+		deployment("default", "group", "securityContext: {runAsGroup: 3000}\n"+hello+"}]") +
+		deployment("default", "small", "volumes: [{name: s, emptyDir: {sizeLimit: 1Mi}}]\n"+hello+", volumeMounts: [{name: s, mountPath: /s}]}]"))
+	w.Await("root is rejected", func() bool {
+		return slices.ContainsFunc(w.tasks("root"), func(x *v1.Task) bool {
+			return x.Status.Phase == v1.TaskRejected && strings.Contains(x.Status.Message, "runAsNonRoot") && x.Status.StartedAt.IsZero()
+		})
+	})
+	if h := w.visit(w.awaitTask("group", "runs", ready)); h.UID != 0 || h.GID != 3000 {
+		t.Errorf("it runs as %d:%d, want the user of the image and group 3000", h.UID, h.GID)
+	}
+	full := w.awaitTask("small", "runs", ready)
+	write(t, inTask(full, "/s/large"), strings.Repeat("x", 2<<20))
+	next := w.awaitTask("small", "is replaced", func(x *v1.Task) bool { return ready(x) && x.Metadata.Name != full.Metadata.Name })
+	if got := ownerAndMode(next, "/s/large"); got != "missing" {
+		t.Errorf("the new task has the file: %s", got)
+	}
+	contains(t, "events", w.Ctl("get", "events"), "its emptyDir s exceeds its size of 1")
+}
+
+// shop returns a web server, and a database with a volume and a Secret.
+func shop(namespace string) string {
+	return deployment(namespace, "web", `containers: [{name: c, image: "warren.io/hello:1", env: [{name: SITE, value: `+namespace+`}]}]`) +
+		kubeObject(namespace, "Service", "web", "spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}") +
+		kubeObject(namespace, "Secret", "login", "stringData: {PASSWORD: of-"+namespace+"}") +
+		kubeObject(namespace, "Service", "db", "spec: {clusterIP: None, selector: {app: db}, ports: [{port: 8080}]}") + `---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: pg, namespace: ` + namespace + `}
+spec:
+  serviceName: db
+  volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce]}}]
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers:
+      - name: c
+        image: warren.io/hello:1
+        args: [-rows, /data/rows]
+        envFrom: [{secretRef: {name: login}}]
+        volumeMounts: [{name: data, mountPath: /data}]
+`
+}
+
+// TestKubernetesNamespaces applies prod with the client of release 0.2, which has ignored namespaces, and then staging and prod with this one.
+func TestKubernetesNamespaces(t *testing.T) {
+	t.Parallel()
+	old := releasedClient(t, "0.2")
+	w := startNode(t)
+	if r := w.run(shop("prod"), old, "apply", "-f", "-"); r.code != 0 {
+		t.Fatalf("release 0.2: %s", r.err)
+	}
+	w.postRow(w.awaitTask("db", "runs", ready))
+	if r := w.run(shop("staging"), w.Binary("warrenctl"), "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "warrenctl annotate") {
+		t.Fatalf("staging was applied while nothing told whose the services are: %s%s", r.out, r.err)
+	}
+	for _, namespace := range []string{"prod", "staging", "prod"} {
+		w.Apply(shop(namespace))
+	}
+	if got, want := strings.Fields(w.Ctl("get", "services", "-o", "name")),
+		[]string{"service/db", "service/staging-db", "service/staging-web", "service/web"}; !slices.Equal(got, want) {
+		t.Fatalf("there are %q, want %q", got, want)
+	}
+	for _, site := range []struct{ namespace, prefix, rows string }{{"prod", "", "1"}, {"staging", "staging-", "0"}} {
+		db := w.awaitTask(site.prefix+"db", "has its name", func(x *v1.Task) bool { return ready(x) && x.Spec.HostnameOrdinal })
+		if h := w.visit(db); h.Hostname != "pg-0" || !slices.Contains(h.Env, "PASSWORD=of-"+site.namespace) || w.rows(db) != site.rows {
+			t.Errorf("the database of %s is %s, with %s rows and %q", site.namespace, h.Hostname, w.rows(db), h.Env)
+		}
+		domain := "." + site.namespace + ".svc.cluster.local"
+		hosts, _ := os.ReadFile(inTask(db, "/etc/hosts"))
+		contains(t, "its hosts", string(hosts), "pg-0.db"+domain+" pg-0")
+		web := w.awaitTask(site.prefix+"web", "runs", func(x *v1.Task) bool { return ready(x) && len(x.Spec.DNS.Searches) > 0 })
+		w.Ctl("cp", insideProgram(t), web.Metadata.Name+":/inside")
+		for _, name := range []string{"db", "db." + site.namespace, "db" + domain, "pg-0.db", "pg-0.db" + domain} {
+			w.Await(name+" leads to the database of "+site.namespace, func() bool { return w.lookup(web, name) == db.Status.Address })
+		}
+		w.Await("the node port leads to "+site.namespace, func() bool {
+			ports := w.vipSpec(site.prefix + "web").NodePorts
+			if len(ports) != 1 {
+				return false
+			}
+			a, err := get(w.hostHTTP, fmt.Sprintf("http://%s:%d/env", w.Address.Addr(), ports[0].HostPort))
+			return err == nil && strings.Contains(a.body, "SITE="+site.namespace)
+		})
+	}
+	if r := w.run(shop("prod"), w.Binary("warrenctl"), "delete", "-f", "-"); r.code != 0 || !strings.Contains(r.out, "service/web deleted") {
+		t.Errorf("delete does not find prod: %s%s", r.out, r.err)
+	}
+}
