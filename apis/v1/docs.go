@@ -2,7 +2,6 @@ package v1
 
 import (
 	_ "embed"
-	"maps"
 	"reflect"
 	"strings"
 	"sync"
@@ -33,14 +32,9 @@ func (Env) TypeSchema() meta.TypeSchema {
 	name := map[string]any{"type": "string", "pattern": envName().String()}
 	pair := map[string]any{"type": "string", "pattern": "^[A-Za-z_][A-Za-z0-9_.-]*="}
 	text := map[string]any{"type": "string"}
-	from := map[string]any{"secret": text, "config": text, "key": text, "optional": map[string]any{"type": "boolean"},
-		"field": map[string]any{"type": "string", "enum": envFieldNames}}
-	named := map[string]any{"name": name, "value": value}
-	maps.Copy(named, from)
-	variable := map[string]any{"type": "object", "properties": named, "required": []string{"name"}, "additionalProperties": false}
-	needs := func(fields ...string) any { return map[string]any{"required": fields} }
-	secret := map[string]any{"type": "object", "properties": from, "additionalProperties": false,
-		"anyOf": []any{needs("secret", "key"), needs("config", "key"), needs("field")}}
+	variable := map[string]any{"type": "object", "properties": map[string]any{"name": name, "value": value, "secret": text, "key": text}, "required": []string{"name"},
+		"additionalProperties": false}
+	secret := map[string]any{"type": "object", "properties": map[string]any{"secret": text, "key": text}, "required": []string{"secret", "key"}, "additionalProperties": false}
 	return meta.TypeSchema{Name: "map of NAME: value or NAME: {secret, key}, or list of NAME=value, {name, value} or {name, secret, key}", Schema: map[string]any{"anyOf": []any{
 		map[string]any{"type": "object", "propertyNames": map[string]any{"pattern": envName().String()}, "additionalProperties": map[string]any{"anyOf": []any{value, secret}}},
 		map[string]any{"type": "array", "items": map[string]any{"anyOf": []any{pair, variable}}},

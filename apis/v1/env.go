@@ -133,19 +133,18 @@ func envItem(raw json.RawMessage) (EnvVar, error) {
 	return envFields(raw, "NAME=value, {name: NAME, value: text} or {name: NAME, secret: NAME, key: KEY}")
 }
 
+// envFields refuses unknown fields, in earlier releases, too. With one more field in EnvVar their nodes and clients could not read services.
 func envFields(raw json.RawMessage, form string) (EnvVar, error) {
 	var v struct {
-		Name, Secret, Config, Key string
-		Value                     json.RawMessage
-		Optional                  bool
-		Field                     EnvField
+		Name, Secret, Key string
+		Value             json.RawMessage
 	}
 	dec := json.NewDecoder(bytes.NewReader(raw))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&v); err != nil {
 		return EnvVar{}, fmt.Errorf("write %s", form)
 	}
-	out := EnvVar{Name: v.Name, Secret: v.Secret, Config: v.Config, Key: v.Key, Optional: v.Optional, Field: v.Field}
+	out := EnvVar{Name: v.Name, Secret: v.Secret, Key: v.Key}
 	if v.Value == nil {
 		return out, nil
 	}
@@ -180,7 +179,25 @@ func (e Env) validate(p *meta.Problems, path string) {
 		case strings.ContainsRune(v.Value, 0):
 			p.Add(at+".value", "of %s contains a zero byte", v.Name)
 		}
-		v.checkSource(p, at)
+		v.checkSecret(p, at)
 		seen[v.Name] = true
+	}
+}
+
+// checkSecret checks that a variable has either a value or a key of a Secret.
+func (v EnvVar) checkSecret(p *meta.Problems, at string) {
+	switch {
+	case v.Secret == "" && v.Key == "":
+	case v.Secret == "":
+		p.Add(at+".secret", "of %s is missing: the name of the Secret that has the key %s", v.Name, v.Key)
+	case v.Value != "":
+		p.Add(at+".value", "of %s is given along with a secret; write one of them", v.Name)
+	case v.Key == "":
+		p.Add(at+".key", "of %s is missing: which value of secret %s it is", v.Name, v.Secret)
+	default:
+		if why := meta.CheckName(v.Secret); why != "" {
+			p.Add(at+".secret", "%s", why)
+		}
+		checkDataKey(p, at+".key", v.Key)
 	}
 }

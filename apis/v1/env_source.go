@@ -23,26 +23,26 @@ var envFieldNames = []string{
 	string(EnvTaskName), string(EnvTaskHostname), string(EnvTaskAddress), string(EnvNodeName), string(EnvNodeAddress),
 }
 
-// EnvSource is a Secret or Config whose keys become variables. Since 0.2.1.
+// EnvSource is a Secret or Config whose keys become variables, or the source of a single variable. Since 0.2.1.
 type EnvSource struct {
-	// Secret or Config is its name. Exactly one of them is set.
+	// Name is that of the single variable. It needs key or field.
+	Name string `json:"name,omitempty"`
+	// Secret or Config is the name of the object. Exactly one of them and field is set.
 	Secret string `json:"secret,omitempty"`
 	Config string `json:"config,omitempty"`
-	// Prefix is put before each key.
+	// Key is the key that has the value. Default: each key becomes a variable.
+	Key string `json:"key,omitempty"`
+	// Field takes the value from the task: Task.Name, Task.Hostname, Task.Address, Node.Name or Node.Address.
+	Field EnvField `json:"field,omitempty"`
+	// Prefix is put before the name of each key.
 	Prefix string `json:"prefix,omitempty"`
-	// Optional lets tasks start while it does not exist.
+	// Optional lets tasks start without the variables while the object or its key does not exist.
 	Optional bool `json:"optional,omitempty"`
 }
 
-// Source returns the Secret or Config.
-func (s EnvSource) Source() meta.Key {
-	key, _ := (&Mount{Secret: s.Secret, Config: s.Config}).Source()
-	return key
-}
-
-// Source returns the Secret or Config that has the value. ok is false for other variables.
-func (v EnvVar) Source() (key meta.Key, ok bool) {
-	return (&Mount{Secret: v.Secret, Config: v.Config}).Source()
+// Source returns the Secret or Config. ok is false for a field.
+func (s EnvSource) Source() (key meta.Key, ok bool) {
+	return (&Mount{Secret: s.Secret, Config: s.Config}).Source()
 }
 
 // SourceUse is a place in a template that refers to a Secret or Config.
@@ -50,7 +50,7 @@ type SourceUse struct {
 	From     meta.Key
 	Key      string // "" for all keys
 	Optional bool
-	Place    string // for messages: the variable PASSWORD
+	Place    string // for messages about Key: the variable PASSWORD
 }
 
 // SourceUses returns the references of all containers to Secrets and Configs, except for imageCredentials.
@@ -68,13 +68,15 @@ func (t *TaskTemplate) SourceUses() (all []SourceUse) {
 
 func (t *TaskTemplate) envUses() (all []SourceUse) {
 	for v := range t.AllEnv() {
-		if key, ok := v.Source(); ok {
-			all = append(all, SourceUse{key, v.Key, v.Optional, "the variable " + v.Name})
+		if v.Secret != "" {
+			all = append(all, SourceUse{meta.Key{Kind: "Secret", Name: v.Secret}, v.Key, false, "the variable " + v.Name})
 		}
 	}
 	add := func(sources []EnvSource) {
 		for _, s := range sources {
-			all = append(all, SourceUse{s.Source(), "", s.Optional, "envFrom"})
+			if key, ok := s.Source(); ok {
+				all = append(all, SourceUse{key, s.Key, s.Optional, "the variable " + s.Name})
+			}
 		}
 	}
 	add(t.EnvFrom)
@@ -114,47 +116,31 @@ func ExpandEnv(text string, lookup func(name string) (string, bool)) string {
 	return b.String()
 }
 
-// checkSource checks that a variable has its value from one place.
-func (v EnvVar) checkSource(p *meta.Problems, at string) {
-	from, referred := v.Source()
-	kind := strings.ToLower(from.Kind)
-	switch {
-	case v.Field != "" && (referred || v.Value != "" || v.Key != ""):
-		p.Add(at+".field", "of %s is given along with a value, secret or config; write one of them", v.Name)
-	case v.Field != "" && !slices.Contains(envFieldNames, string(v.Field)):
-		p.Add(at+".field", "%s", notAllowed(string(v.Field), envFieldNames))
-	case !referred && v.Key != "":
-		p.Add(at+".secret", "of %s is missing: the name of the Secret that has the key %s", v.Name, v.Key)
-	case !referred && v.Optional:
-		p.Add(at+".optional", "only has an effect with secret and config; leave it out")
-	case !referred:
-	case v.Secret != "" && v.Config != "":
-		p.Add(at+".config", "of %s is given along with a secret; write one of them", v.Name)
-	case v.Value != "":
-		p.Add(at+".value", "of %s is given along with a %s; write one of them", v.Name, kind)
-	case v.Key == "":
-		p.Add(at+".key", "of %s is missing: which value of %s %s it is", v.Name, kind, from.Name)
-	default:
-		if why := meta.CheckName(from.Name); why != "" {
-			p.Add(at+"."+kind, "%s", why)
-		}
-		checkDataKey(p, at+".key", v.Key)
+func validateEnvFrom(p *meta.Problems, at string, all []EnvSource) {
+	if len(all) > MaxArgs {
+		p.Add(at, "has %d entries; at most %d are allowed", len(all), MaxArgs)
+	}
+	for i, s := range all {
+		s.validate(p, at+index(i))
 	}
 }
 
-func validateEnvFrom(p *meta.Problems, at string, all []EnvSource) {
-	if len(all) > MaxMounts {
-		p.Add(at, "has %d entries; at most %d are allowed", len(all), MaxMounts)
-	}
-	for i, s := range all {
-		here, from := at+index(i), s.Source()
-		if (s.Secret == "") == (s.Config == "") {
-			p.Add(here, "needs exactly one of secret and config")
-		} else if why := meta.CheckName(from.Name); why != "" {
-			p.Add(here+"."+strings.ToLower(from.Kind), "%s", why)
-		}
-		if s.Prefix != "" && !envName().MatchString(s.Prefix) {
-			p.Add(here+".prefix", "%q cannot begin a variable name; use letters, digits and '_', not beginning with a digit", s.Prefix)
-		}
+func (s EnvSource) validate(p *meta.Problems, at string) {
+	from, referred := s.Source()
+	switch single := s.Key != "" || s.Field != ""; {
+	case referred == (s.Field != "") || s.Secret != "" && s.Config != "":
+		p.Add(at, "needs exactly one of secret, config and field")
+	case s.Field != "" && (s.Key != "" || s.Optional):
+		p.Add(at, "has key or optional, which only have an effect with secret and config; leave them out")
+	case s.Field != "" && !slices.Contains(envFieldNames, string(s.Field)):
+		p.Add(at+".field", "%s", notAllowed(string(s.Field), envFieldNames))
+	case referred && meta.CheckName(from.Name) != "":
+		p.Add(at+"."+strings.ToLower(from.Kind), "%s", meta.CheckName(from.Name))
+	case single != (s.Name != "") || single && s.Prefix != "":
+		p.Add(at, "needs a name along with key or field, or else a prefix at most")
+	case s.Name+s.Prefix != "" && !envName().MatchString(s.Name+s.Prefix):
+		p.Add(at, "%q is not a valid variable name; use letters, digits and '_', not beginning with a digit", s.Name+s.Prefix)
+	case s.Key != "":
+		checkDataKey(p, at+".key", s.Key)
 	}
 }

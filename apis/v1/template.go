@@ -23,7 +23,7 @@ type TaskTemplate struct {
 	// Env is added to the environment of the image. It is written as a map, or as a list of NAME=value or {name, value}. {secret, key}
 	// takes the value from a Secret.
 	Env Env `json:"env,omitempty"`
-	// EnvFrom makes a variable of each key of Secrets and Configs. Later entries win, and env wins over all of them. Since 0.2.1.
+	// EnvFrom takes variables from Secrets, Configs and the task itself. Later entries win, and env wins over all of them. Since 0.2.1.
 	EnvFrom []EnvSource `json:"envFrom,omitempty"`
 	// ExpandEnv replaces $(NAME) in command, args and the values of env by a variable of envFrom or an earlier one of env, when the task
 	// starts. $$ stands for $. An unknown name stays as it is written. Since 0.2.1.
@@ -179,12 +179,6 @@ type EnvVar struct {
 	// Secret is the name of the Secret that has the value, and Key the key in it. Since 0.2.
 	Secret string `json:"secret,omitempty"`
 	Key    string `json:"key,omitempty"`
-	// Config is the name of the Config that has the value under key. Since 0.2.1.
-	Config string `json:"config,omitempty"`
-	// Optional leaves the variable out while the Secret or Config, or its key, does not exist. Since 0.2.1.
-	Optional bool `json:"optional,omitempty"`
-	// Field takes the value from the task: Task.Name, Task.Hostname, Task.Address, Node.Name or Node.Address. Since 0.2.1.
-	Field EnvField `json:"field,omitempty"`
 }
 
 // Env is a list of variables with unique names, in the written order; a map is sorted by name.

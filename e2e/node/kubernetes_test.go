@@ -92,6 +92,7 @@ volumes:
 func TestKubernetesFields(t *testing.T) {
 	t.Parallel()
 	const password = "canary-$(IP)-7391"
+	old := releasedClient(t, "0.2")
 	w := startNode(t)
 	w.Apply(kubeObject("default", "Secret", "login", "stringData: {password: '"+password+"'}") +
 		kubeObject("default", "ConfigMap", "settings", "data: {LEVEL: debug}") + kubeObject("default", "ServiceAccount", "web", "") +
@@ -116,6 +117,9 @@ func TestKubernetesFields(t *testing.T) {
 		w.Await(name+" is "+want, func() bool { return strings.HasPrefix(ownerAndMode(task, name), want) })
 	}
 	w.checkNotStored(password)
+	if r := w.run("", old, "get", "services,tasks"); r.code != 0 { // its nodes read them in the same way
+		t.Errorf("release 0.2 cannot read the new fields: %s", r.err)
+	}
 	w.checkEmptyDir(task)
 
 	w.Ctl("create", "secret", "later", "--from-literal", "EXTRA=here")

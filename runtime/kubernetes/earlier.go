@@ -73,7 +73,8 @@ func sameVariables(a, b *v1.ServiceSpec) bool {
 			return false
 		}
 	}
-	return len(is) == len(was) || slices.ContainsFunc(b.SourceUses(), func(u v1.SourceUse) bool { return u.Key == "" })
+	looksUp := func(c v1.Container) bool { return len(c.EnvFrom) > 0 } // what release 0.2 has copied into env
+	return len(is) == len(was) || len(b.EnvFrom) > 0 || slices.ContainsFunc(slices.Concat(b.InitContainers, b.Sidecars), looksUp)
 }
 
 // isUnchanged reports whether the cluster has a Secret or Config as it is, under its name without the namespace.

@@ -23,13 +23,14 @@ var (
 
 // variable is a variable of a container.
 type variable struct {
-	v1.EnvVar        // as the node would expand it
-	text      string // its value, if that is in the files
-	known     bool   // whether it is
-	imported  bool   // by envFrom
-	referred  bool   // by $(NAME)
-	node      *yaml.Node
-	path      string
+	v1.EnvSource        // its name, and where its value is if it has none of its own
+	written      string // its own value, as the node would expand it
+	text         string // its value, if that is in the files
+	known        bool   // whether it is
+	imported     bool   // by envFrom
+	referred     bool   // by $(NAME)
+	node         *yaml.Node
+	path         string
 }
 
 // scope has the variables of a container that are defined so far.
@@ -37,15 +38,16 @@ type scope struct {
 	*converter
 	all      []*variable
 	latest   map[string]*variable
-	open     bool // envFrom has more variables than the files tell
-	onNode   bool // a reference stands for something that must be looked up on the node
+	early    map[string]bool // names that were referred to before env had them
+	open     bool            // envFrom has more variables than the files tell
+	onNode   bool            // a reference stands for something that must be looked up on the node
 	expanded int
 }
 
 // environment converts env and envFrom, and the references to them. It replaces references itself if all of them lead to texts in the
 // container. Otherwise the node does, so that the values of Secrets and ConfigMaps stay out of the Service.
 func (c *converter) environment(w *workload, out *v1.Container, resources v1.Resources, n *yaml.Node, path string) {
-	s := &scope{converter: c, latest: map[string]*variable{}}
+	s := &scope{converter: c, latest: map[string]*variable{}, early: map[string]bool{}}
 	var sources []v1.EnvSource
 	readFirst(n, path, "envFrom", c.each(func(_ int, n *yaml.Node, path string) { sources = append(sources, s.envFrom(n, path)) }))
 	readFirst(n, path, "env", c.each(func(_ int, n *yaml.Node, path string) { s.env(w, resources, n, path) }))
@@ -58,28 +60,41 @@ func (c *converter) environment(w *workload, out *v1.Container, resources v1.Res
 	}
 	// An optional variable leaves one of envFrom as it is.
 	unsure := slices.ContainsFunc(s.all, func(v *variable) bool { return v.Optional || v.imported && !variableName().MatchString(v.Name) })
-	if s.onNode || s.open || unsure {
+	lookedUp := s.onNode || s.open || unsure
+	if lookedUp {
 		out.EnvFrom = sources
 	}
 	var imported, own v1.Env
 	for _, v := range s.all {
-		if v.known && !s.onNode {
-			v.EnvVar = v1.EnvVar{Name: v.Name, Value: v.text}
-		}
 		switch last := s.latest[v.Name]; {
-		case v.imported && (out.EnvFrom != nil || last != v):
+		case v.imported && (lookedUp || last != v):
 		case v.imported:
-			imported = append(imported, v.EnvVar)
-		case last == v:
-			own = append(own, v.EnvVar)
-		case last.Optional || v.referred && s.onNode:
-			c.refuse(last.node, last.path, "%s is set twice, and the first value counts, too; rename one of them", v.Name)
+			imported = append(imported, v1.EnvVar{Name: v.Name, Value: v.text, Secret: v.Secret, Key: v.secretKey()})
+		case last != v:
+			if last.Optional || v.referred && s.onNode {
+				c.refuse(last.node, last.path, "%s is set twice, and the first value counts, too; rename one of them", v.Name)
+			}
+		case v.known && !s.onNode:
+			own = append(own, v1.EnvVar{Name: v.Name, Value: v.text})
+		case v.Config == "" && v.Field == "" && !v.Optional:
+			own = append(own, v1.EnvVar{Name: v.Name, Value: v.written, Secret: v.Secret, Key: v.Key})
+		case s.onNode && s.early[v.Name]: // the node would know it by then
+			c.refuse(v.node, v.path, "$(%s) is used before it is set; put it first", v.Name)
+		default:
+			out.EnvFrom = append(out.EnvFrom, v.EnvSource)
 		}
 	}
 	// The written order makes no difference to a program, but another one would replace the tasks that release 0.2 has started.
 	if out.Env = slices.Concat(imported, own); position(n, "env") < position(n, "envFrom") {
 		out.Env = slices.Concat(own, imported)
 	}
+}
+
+func (v *variable) secretKey() string {
+	if v.Secret == "" {
+		return ""
+	}
+	return v.Key
 }
 
 func position(n *yaml.Node, field string) int {
@@ -97,13 +112,14 @@ func (s *scope) envFrom(n *yaml.Node, path string) (from v1.EnvSource) {
 		return c.nested(fields{"name": c.reference(name), "optional": into(c, &from.Optional)})
 	}
 	c.read(n, path, fields{"configMapRef": ref(&from.Config), "secretRef": ref(&from.Secret), "prefix": into(c, &from.Prefix)})
-	o := c.data[from.Source()]
+	source, _ := from.Source()
+	o := c.data[source]
 	if o == nil {
 		s.open = true
 		return from
 	}
 	for _, key := range keysOf(o) {
-		v := &variable{EnvVar: v1.EnvVar{Name: from.Prefix + key, Secret: from.Secret, Config: from.Config, Key: key}, imported: true}
+		v := &variable{EnvSource: v1.EnvSource{Name: from.Prefix + key, Secret: from.Secret, Config: from.Config, Key: key}, imported: true}
 		if config, ok := o.(*v1.Config); ok {
 			v.text, v.known = config.Spec.Data[key], true
 		}
@@ -118,8 +134,8 @@ func (s *scope) env(w *workload, resources v1.Resources, n *yaml.Node, path stri
 	key := func(name *string) handler {
 		return c.nested(fields{"name": c.reference(name), "key": into(c, &v.Key), "optional": into(c, &v.Optional)})
 	}
-	fixed := func(text string) { v.Value = strings.ReplaceAll(text, "$", "$$") }
-	c.read(n, path, fields{"name": into(c, &v.Name), "value": into(c, &v.Value), "valueFrom": c.nested(fields{
+	fixed := func(text string) { v.written = strings.ReplaceAll(text, "$", "$$") }
+	c.read(n, path, fields{"name": into(c, &v.Name), "value": into(c, &v.written), "valueFrom": c.nested(fields{
 		"secretKeyRef": key(&v.Secret), "configMapKeyRef": key(&v.Config),
 		"fieldRef": func(n *yaml.Node, path string) {
 			var text string
@@ -133,7 +149,7 @@ func (s *scope) env(w *workload, resources v1.Resources, n *yaml.Node, path stri
 	case text(n, "value") != "" && position(n, "valueFrom") >= 0 && (referred || v.Field != ""):
 		c.refuse(n, path, "has a value and valueFrom; write one of them")
 	case !referred && v.Field == "":
-		v.text, v.known = s.expand(v.Value, n, path+".value"), true
+		v.text, v.known = s.expand(v.written, n, path+".value"), true
 	case o == nil:
 	case hasKey(o, v.Key):
 		v.Optional = false
@@ -157,6 +173,9 @@ func (s *scope) expandAll(words []string, n *yaml.Node, path string) (all []stri
 func (s *scope) expand(text string, n *yaml.Node, path string) string {
 	return v1.ExpandEnv(text, func(name string) (string, bool) {
 		v := s.latest[name]
+		if v == nil || v.imported {
+			s.early[name] = true
+		}
 		switch {
 		case v != nil:
 			v.referred, s.onNode = true, s.onNode || !v.known || v.Config != ""

@@ -188,7 +188,7 @@ func (k *keeper) renameReferences(s *v1.Service) {
 	}
 	variables := func(env v1.Env, from []v1.EnvSource) {
 		for i := range env {
-			source(&env[i].Secret, &env[i].Config)
+			rename(v1.SecretKind.Name, &env[i].Secret)
 		}
 		for i := range from {
 			source(&from[i].Secret, &from[i].Config)

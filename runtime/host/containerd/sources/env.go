@@ -74,28 +74,26 @@ func (s *scope) expand(text string) (out value) {
 // Environment looks up the variables of a container, and expands the references to them.
 func (s Store) Environment(t host.Task, network host.Attachment) (*Environment, error) {
 	known := &scope{values: map[string]value{}}
-	for _, from := range t.Template.EnvFrom {
-		all, err := s.readOptional(t, from.Source(), from.Optional)
-		if err != nil {
-			return nil, err
-		}
-		for _, key := range meta.SortedKeys(all) {
-			if err := known.set(from.Prefix+key, value{string(all[key]), from.Secret}); err != nil {
-				return nil, fmt.Errorf("%w (key %s of %s)", err, key, from.Source())
-			}
-		}
-	}
 	fields := map[v1.EnvField]string{
 		v1.EnvTaskName: cmp.Or(t.Within, t.Name), v1.EnvTaskHostname: runtimespec.Hostname(t), v1.EnvTaskAddress: network.Address.Addr().String(),
 		v1.EnvNodeName: s.Node, v1.EnvNodeAddress: network.Gateway.String(),
 	}
+	for _, from := range t.Template.EnvFrom {
+		var err error
+		if from.Field != "" {
+			err = known.set(from.Name, value{text: fields[from.Field]})
+		} else {
+			err = s.setFrom(known, t, from)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	for _, v := range t.Template.Env {
 		var err error
-		switch _, referred := v.Source(); {
-		case referred:
-			err = s.setFromKey(known, t, v)
-		case v.Field != "":
-			err = known.set(v.Name, value{text: fields[v.Field]})
+		switch {
+		case v.Secret != "":
+			err = s.setFrom(known, t, v1.EnvSource{Name: v.Name, Secret: v.Secret, Key: v.Key})
 		case t.Template.ExpandEnv:
 			err = known.set(v.Name, known.expand(v.Value))
 		default:
@@ -108,18 +106,27 @@ func (s Store) Environment(t host.Task, network host.Attachment) (*Environment, 
 	return known.environment(t.Template)
 }
 
-func (s Store) setFromKey(known *scope, t host.Task, v v1.EnvVar) error {
-	key, _ := v.Source()
-	all, err := s.readOptional(t, key, v.Optional)
-	if _, there := all[v.Key]; err != nil || v.Optional && !there {
-		return err
-	}
-	text, err := valueOf(all, key, v.Key)
+// setFrom sets the variables of a Secret or Config.
+func (s Store) setFrom(known *scope, t host.Task, from v1.EnvSource) error {
+	source, _ := from.Source()
+	all, err := s.readOptional(t, source, from.Optional)
 	if err != nil {
 		return err
 	}
-	if err := known.set(v.Name, value{string(text), v.Secret}); err != nil {
-		return fmt.Errorf("%w (key %s of %s)", err, v.Key, key)
+	keys := []string{from.Key}
+	if from.Key == "" {
+		keys = meta.SortedKeys(all)
+	} else if _, there := all[from.Key]; from.Optional && !there {
+		return nil
+	}
+	for _, key := range keys {
+		text, err := valueOf(all, source, key)
+		if err != nil {
+			return err
+		}
+		if err := known.set(cmp.Or(from.Name, from.Prefix+key), value{string(text), from.Secret}); err != nil {
+			return fmt.Errorf("%w (key %s of %s)", err, key, source)
+		}
 	}
 	return nil
 }

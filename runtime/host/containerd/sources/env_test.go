@@ -26,16 +26,16 @@ func environment(t v1.TaskTemplate) (*Environment, error) {
 func TestEnvironment(t *testing.T) {
 	e, err := environment(v1.TaskTemplate{ExpandEnv: true, Hostname: "db", HostnameOrdinal: true,
 		Command: []string{"run", "$(H)"}, Args: []string{"$(V)", "$(L)"},
-		EnvFrom: []v1.EnvSource{{Secret: "db"}, {Config: "app"}, {Config: "none", Optional: true}},
-		Env: v1.Env{{Name: "U", Value: "a:$(P)$(H)"}, {Name: "V", Value: "$(U)!"}, {Name: "H", Field: v1.EnvTaskHostname},
-			{Name: "P", Secret: "db", Key: "missing", Optional: true}}})
+		EnvFrom: []v1.EnvSource{{Secret: "db"}, {Config: "app"}, {Config: "none", Optional: true}, {Name: "H", Field: v1.EnvTaskHostname},
+			{Name: "P", Secret: "db", Key: "missing", Optional: true}},
+		Env: v1.Env{{Name: "U", Value: "a:$(P)$(V)"}, {Name: "V", Value: "$(U)!"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"P=hunter2", "U=a:hunter2$(H)", "V=a:hunter2$(H)!"}; !slices.Equal(e.variables, want) {
+	if want := []string{"P=hunter2", "U=a:hunter2$(V)", "V=a:hunter2$(V)!"}; !slices.Equal(e.variables, want) {
 		t.Errorf("init adds %q, want %q", e.variables, want)
 	}
-	if want := []string{"run", "db-1", "a:hunter2$(H)!", "$(P)"}; !slices.Equal(e.arguments, want) {
+	if want := []string{"run", "db-1", "a:hunter2$(V)!", "$(P)"}; !slices.Equal(e.arguments, want) {
 		t.Errorf("init passes %q, want %q", e.arguments, want)
 	}
 	if text := fmt.Sprint(e.Template); strings.Contains(text, "hunter2") {
