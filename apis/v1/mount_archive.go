@@ -26,7 +26,7 @@ const ArchiveTaskUser = "warren-task"
 // AnnotationAnonymousVolumes on a Service lists volumes, separated by spaces, that are those of its first replica only. The other
 // replicas get their own, and all are created on demand. One that exists with ManyWriters stays shared: release 0.2 made those, and
 // every replica has its data there. It is no field, so that it replaces no task.
-const AnnotationAnonymousVolumes = "warren.io/anonymous-volumes"
+const AnnotationAnonymousVolumes = "compose.warren.io/anonymous-volumes"
 
 // checkArchives checks the fields that say what a mount contains at first.
 func (m *Mount) checkArchives(p *meta.Problems, at string) {

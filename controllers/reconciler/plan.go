@@ -275,7 +275,7 @@ func (d *planner) make(s slot, why cause) bool {
 	if !ok {
 		return false
 	}
-	volumes = append(volumes, d.ownVolumes(s)...)
+	volumes = slices.Concat(volumes, d.ownVolumes(s), d.newAnonymousVolumes(s))
 	if d.room <= len(volumes) || d.image.Digest == "" && d.resolving {
 		d.explain(nil, "the other tasks wait for the first one, which finds out what the image is")
 		return false

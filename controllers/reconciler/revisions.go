@@ -100,8 +100,8 @@ func revisionOf(tx *control.Tx, svc *v1.Service, t *v1.Task) *v1.Revision {
 		Inputs: inputsOf(svc.Status.Inputs, t.Spec.TemplateHash), Template: *meta.CloneOf(&t.Spec.TaskTemplate)}
 	r.Spec.Template.Mounts = slices.DeleteFunc(r.Spec.Template.Mounts, func(m v1.Mount) bool { return isImageVolume(t, m) })
 	for m := range r.Spec.Template.AllMounts() { // tasks mount the volume of their slot
-		if v, ok := control.Get[v1.Volume](tx, m.Volume); ok && v.Spec.SlotOf != "" {
-			m.Volume = v.Spec.SlotOf
+		if v, ok := control.Get[v1.Volume](tx, m.Volume); ok {
+			m.Volume = cmp.Or(v.Spec.SlotOf, v.Metadata.Annotations[annotationAnonymousOf], m.Volume)
 		}
 	}
 	r.Status = servedBy(t)

@@ -15,18 +15,31 @@ func (s *dependencies) checkVolumes(tx *control.Tx, svc *v1.Service) {
 	writes := svc.Spec.Volumes()
 	for _, name := range meta.SortedKeys(writes) {
 		switch v, ok := control.Get[v1.Volume](tx, name); {
+		case isAnonymous(tx, svc, name, v):
+			s.checkAnonymousVolumes(tx, svc, name)
 		case !ok:
 			s.setMissing("volume %s does not exist; create it: warrenctl create volume %s", name, name)
 		case !v.Metadata.Deleted.IsZero():
 			s.setMissing("volume %s is being deleted", name)
 		case writes[name] && v.Spec.Access == v1.ManyReaders:
 			s.setMissing("volume %s has access ManyReaders, so nobody writes it; write readOnly: true at its mount", name)
+		case v.Spec.Remote() && seeds(&svc.Spec.TaskTemplate, name):
+			s.setMissing("volume %s is on a server, and only local volumes are filled; leave out seed at its mount", name)
 		case v.Spec.PerSlot || v.Spec.Remote():
 			s.checkSlotVolumes(tx, svc, v)
 		case writes[name] && v.Spec.Access == v1.SingleWriter:
 			s.exclusive = append(s.exclusive, name)
 		}
 	}
+}
+
+func seeds(t *v1.TaskTemplate, volume string) bool {
+	for m := range t.AllMounts() {
+		if m.Volume == volume && m.Seed.Secret != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // waitsForData reports whether a task stays on a node that is down, since its data is only there.
@@ -110,15 +123,16 @@ func servicesMounting(s *control.Snapshot, key meta.Key) []string {
 	return names
 }
 
-// perSlot is a volume with perSlot, and which volumes of slots exist; or a remote volume.
+// perSlot is a volume with perSlot or an anonymous one, and which volumes of slots exist; or a remote volume.
 type perSlot struct {
 	*v1.Volume
-	there map[string]bool
+	there     map[string]bool
+	anonymous bool
 }
 
 // checkSlotVolumes checks the volumes of the slots of a service. Another volume of the same name is in the way.
 func (s *dependencies) checkSlotVolumes(tx *control.Tx, svc *v1.Service, pattern *v1.Volume) {
-	own := perSlot{pattern, map[string]bool{}}
+	own := perSlot{Volume: pattern, there: map[string]bool{}}
 	alone := pattern.Spec.Access == v1.SingleWriter && svc.Spec.Volumes()[pattern.Metadata.Name]
 	if pattern.Spec.Remote() && alone {
 		s.lease = leaseOf(tx)
@@ -199,6 +213,10 @@ func (w *observed) mount(t *v1.Task, s slot, volumes []perSlot) {
 		if spec.PerSlot {
 			own = v1.SlotVolumeName(own, s.number, s.node)
 			spec = v1.SlotVolumeSpec(p.Volume, own, v1.VolumeSpec{})
+		} else if p.anonymous {
+			own = anonymousVolumeName(own, s)
+		}
+		if own != p.Metadata.Name {
 			t.Spec.SlotVolumes = append(t.Spec.SlotVolumes, own)
 		}
 		for m := range t.Spec.AllMounts() {

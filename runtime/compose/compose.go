@@ -10,8 +10,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -47,6 +45,9 @@ type Project struct {
 	Objects []meta.Object
 	// Warnings say what was omitted, and what somebody has to do.
 	Warnings []manifest.Problem
+	// FormerImages are the names that release 0.2 gave to built images where they differ from Docker's, by service. A cluster may
+	// have an image only under that name.
+	FormerImages map[string]string
 	// disabled are the services whose profiles are not enabled.
 	disabled map[string]bool
 }
@@ -83,14 +84,12 @@ func Detect(text []byte) bool {
 // Load reads Compose files, each of which overrides the previous ones. Mistakes are returned as *manifest.Problems.
 func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, error) {
 	c := &converter{sources: newSources(files), volumes: map[string]*v1.Volume{}, writers: map[string]int{}, configs: map[string]*v1.Config{},
-		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{}, dirs: map[string][]string{}, globalWriters: map[string]int{}}
+		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{}, dirs: map[string][]string{},
+		sent: map[string][]string{}, globalWriters: map[string]int{}}
 	if err := c.load(ctx, files, o); err != nil {
 		return nil, err
 	}
-	if long := c.longNames(); len(long) > 0 {
-		return nil, &manifest.Problems{List: long}
-	}
-	out := &Project{Name: label(c.project.Name), disabled: map[string]bool{}}
+	out := &Project{Name: label(c.project.Name), FormerImages: map[string]string{}, disabled: map[string]bool{}}
 	for name := range c.project.DisabledServices {
 		out.disabled[c.name(name)] = true
 	}
@@ -104,25 +103,38 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 		s := c.project.Services[name]
 		o := c.service(&s)
 		c.check(o, at("services", name))
+		if former := c.fullName(name); s.Image == "" && former != o.Spec.Image {
+			out.FormerImages[o.Metadata.Name] = former
+		}
 		services = append(services, o)
 	}
 	out.Objects = append(c.shared(), services...)
 	c.checkDuplicates(services)
 	c.checkNestedDirs()
 	if len(c.problems) > 0 {
-		c.problems = append(c.problems, c.unset...) // they may be the cause
+		c.problems = append(distinct(c.problems), c.unset...) // they may be the cause
 		byLine(c.problems)
 		more := max(len(c.problems)-manifest.MaxShown, 0)
 		return nil, &manifest.Problems{List: c.problems[:len(c.problems)-more], More: more}
 	}
-	out.Warnings = c.warnings
-	byLine(out.Warnings)
+	byLine(c.warnings)
+	out.Warnings = distinct(c.warnings)
 	return out, nil
 }
 
 func byLine(all []manifest.Problem) {
 	slices.SortStableFunc(all, func(a, b manifest.Problem) int {
 		return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line, strings.Compare(a.Path, b.Path))
+	})
+}
+
+// distinct removes repetitions: what several services share is converted for each of them.
+func distinct(all []manifest.Problem) []manifest.Problem {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(all, func(p manifest.Problem) bool {
+		repeated := seen[p.String()]
+		seen[p.String()] = true
+		return repeated
 	})
 }
 
@@ -139,32 +151,13 @@ type converter struct {
 	secrets map[string]*v1.Secret
 	// healthAwaited are the services whose health other services wait for.
 	healthAwaited map[string]bool
-	// origins maps kinds and names in the cluster to their names in the files; dirs are the directories that became volumes.
-	origins map[string]string
-	dirs    map[string][]string
+	// origins maps kinds and names in the cluster to their names in the files; dirs are the directories that became volumes,
+	// sent those that come along.
+	origins    map[string]string
+	dirs, sent map[string][]string
 	// globalWriters counts the global services that write a volume.
 	globalWriters map[string]int
 	unset         []manifest.Problem // variables without a value
-}
-
-// claimName records the name of something in the cluster, and rejects a second use.
-func (c *converter) claimName(here []string, kind, name, origin string) {
-	key := kind + " " + name
-	if was := c.origins[key]; was != "" && was != origin {
-		c.refuse(here, "%s and %s would both be the %s %s; '_', '/' and capitals become '-' and small letters", was, origin, kind, name)
-	}
-	c.origins[key] = origin
-}
-
-// checkNestedDirs rejects directories inside of each other, which would be separate volumes.
-func (c *converter) checkNestedDirs() {
-	for _, dir := range meta.SortedKeys(c.dirs) {
-		for _, top := range meta.SortedKeys(c.dirs) {
-			if dir != top && (top == "." || strings.HasPrefix(dir, top+"/")) {
-				c.refuse(c.dirs[dir], "%s lies in %s, and each would be a volume of its own; name one volume, and mount it in both places", dir, top)
-			}
-		}
-	}
 }
 
 // at returns a path in a Compose file.
@@ -176,39 +169,6 @@ func (c *converter) warn(path []string, format string, args ...any) {
 
 func (c *converter) refuse(path []string, format string, args ...any) {
 	c.problems = append(c.problems, c.sources.problem(path, format, args...))
-}
-
-// name returns the name in the cluster for a name in the project.
-func (c *converter) name(of string) string { return label(c.project.Name) + "-" + label(of) }
-
-// longNames finds services whose names in the cluster are too long, usually because of the project's.
-func (c *converter) longNames() (all []manifest.Problem) {
-	for _, name := range meta.SortedKeys(c.project.Services) {
-		if full := c.name(name); len(full) > v1.MaxServiceName {
-			all = append(all, c.sources.problem(at("services", name), "would be called %s, which has %d characters; at most %d are allowed: choose a shorter name for the project with --set NAME, or for the service",
-				full, len(full), v1.MaxServiceName))
-		}
-	}
-	return all
-}
-
-// label converts a name of Compose, which may contain '_' and capitals.
-func label(name string) string {
-	fit := func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
-			return r
-		}
-		return '-'
-	}
-	return strings.Trim(strings.Map(fit, strings.ToLower(name)), "-")
-}
-
-// truncateName shortens a generated name.
-func truncateName(name string) string {
-	if len(name) <= meta.MaxName {
-		return name
-	}
-	return fmt.Sprintf("%s-%x", strings.Trim(name[:meta.MaxName-9], "-"), sha256.Sum256([]byte(name)))[:meta.MaxName]
 }
 
 // shared returns the objects that services share, sorted by kind and name.
@@ -233,18 +193,6 @@ func (c *converter) shared() (all []meta.Object) {
 		all = append(all, c.configs[name])
 	}
 	return all
-}
-
-// checkDuplicates finds services whose names only differ in '_' or capitals.
-func (c *converter) checkDuplicates(services []meta.Object) {
-	seen := map[string]bool{}
-	for _, o := range services {
-		name := o.Key().Name
-		if seen[name] {
-			c.refuse(at("services"), "two services would be called %s; '_' and capitals become '-' and small letters", name)
-		}
-		seen[name] = true
-	}
 }
 
 // keys maps fields of a Service to the keys of a Compose file from which they are converted, if the names differ.

@@ -21,8 +21,8 @@ var dockerSockets = []string{"/var/run/docker.sock", "/run/docker.sock", "/run/p
 // timezoneFiles contain the time zone of a machine. Tasks get those of this machine.
 var timezoneFiles = []string{"/etc/localtime", "/etc/timezone"}
 
-// bind converts a bind mount. Files next to the Compose file do not exist on other machines: read-only ones become a Config, and an
-// empty directory that a task may write becomes a volume. Other paths are those of the node.
+// bind converts a bind mount. Files next to the Compose file do not exist on other machines: those that tasks only read come along,
+// and a directory that they write becomes a volume. Other paths are those of the node.
 func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Mount) (v1.Mount, bool) {
 	near, err := filepath.Rel(c.project.WorkingDir, m.Source)
 	inside := err == nil && (filepath.IsLocal(near) || c.sources.writes(near))
@@ -40,37 +40,50 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		near = filepath.Base(m.Source)
 	case !inside:
 		out.HostPath = m.Source
+		c.warnIgnored(here, []ignored{{"bind.create_host_path", mustExist(m), "a node creates a missing directory below a path that it allows"}})
 		c.warn(here, "%s is that of the node where the task runs, which has to allow it: warren run --allow-host-path %s", m.Source, m.Source)
 		return out, true
 	case missing && filepath.Ext(near) != "" && filepath.Ext(near) == filepath.Ext(m.Target):
 		c.refuse(here, "there is no file %s", near)
 		return out, false
+	case missing && mustExist(m):
+		c.refuse(here, "there is no %s, and create_host_path is false", near)
+		return out, false
 	case err != nil && !missing:
 		c.refuse(here, "%v", cause(err))
 		return out, false
 	}
-	if missing || info.IsDir() && len(c.visible(m.Source)) == 0 {
-		out.Volume = truncateName(c.name("dir-" + near))
-		c.claimName(here, "volume", out.Volume, "./"+near)
-		c.volume(out.Volume)
-		c.dirs[near] = here
-		c.warn(here, "is the volume %s here, since other machines do not have %s", out.Volume, near)
-		return out, true
+	if missing || info.IsDir() {
+		return c.directory(here, m, near, out)
 	}
-	out.ReadOnly = false // a Config is always read-only
-	out.Config = truncateName(c.name(near))
-	c.claimName(here, "config", out.Config, "./"+near)
-	if !info.IsDir() {
-		out.Key = dataKey(near)
-		if !m.ReadOnly {
-			c.warn(here, "comes along as the config %s, which the task can only read", out.Config)
-		}
-		if isSecret(info) {
-			return c.secretFile(here, out, m.Source, info)
-		}
-		return out, c.addFiles(here, &out, m.Source)
+	return c.bindFile(here, m, near, info, out)
+}
+
+func mustExist(m types.ServiceVolumeConfig) bool {
+	return m.Bind != nil && !bool(m.Bind.CreateHostPath)
+}
+
+// bindFile converts a single file. One that is too large for a Config may fit when it is compressed.
+func (c *converter) bindFile(here []string, m types.ServiceVolumeConfig, near string, info fs.FileInfo, out v1.Mount) (v1.Mount, bool) {
+	out.ReadOnly = false // it always is
+	name, key := c.scoped(near), dataKey(near)
+	large, kind := info.Size()+int64(len(key)) > v1.MaxData, "config"
+	if large || isSecret(info) {
+		kind = "secret"
 	}
-	return out, c.directory(here, &out, m)
+	if !m.ReadOnly {
+		c.warn(here, "comes along as the %s %s, which the task can only read", kind, name)
+	}
+	if large {
+		out.Secret, out.Key, out.Extract = name, archiveKey, key
+		return out, c.archive(here, name, near, func() ([]byte, error) { return pack(c.tree, m.Source, key, false) })
+	}
+	c.claimName(here, kind, name, "./"+near)
+	out.Config, out.Key = name, key
+	if isSecret(info) {
+		return c.secretFile(here, out, m.Source, info)
+	}
+	return out, c.addFiles(here, &out, m.Source)
 }
 
 // secretFile converts a file that only its owner can read to a secret with the same owner.
@@ -92,41 +105,6 @@ func secretOf(name, key string, data []byte) *v1.Secret {
 	o := meta.New[v1.Secret](name)
 	o.Spec.Put(key, data)
 	return o
-}
-
-// visible returns the entries of a directory, except for files like .gitkeep.
-func (c *converter) visible(dir string) []fs.DirEntry {
-	all, _ := c.tree.ReadDir(dir)
-	return slices.DeleteFunc(all, func(e fs.DirEntry) bool {
-		return slices.Contains([]string{".gitkeep", ".keep", ".gitignore", ".DS_Store"}, e.Name())
-	})
-}
-
-// isConfigDir reports whether programs only read files in a directory.
-func isConfigDir(target string) bool {
-	return strings.HasPrefix(target, "/etc/") || strings.HasPrefix(target, "/docker-entrypoint")
-}
-
-func (c *converter) directory(here []string, out *v1.Mount, m types.ServiceVolumeConfig) bool {
-	near, _ := filepath.Rel(c.project.WorkingDir, m.Source)
-	if !m.ReadOnly && !isConfigDir(m.Target) {
-		c.refuse(here, "%s has files that the task may write, which other machines do not have; if it only reads them, write :ro, else name a volume in its place, and copy them: "+
-			"warrenctl cp %s/. TASK:%s", near, near, m.Target)
-		return false
-	}
-	var files []string
-	for _, e := range c.visible(m.Source) {
-		if e.IsDir() {
-			c.refuse(here, "%s has folders in it, and only files come along; mount each folder, or name a volume in its place, and copy them: warrenctl cp %s/. TASK:%s", near, near, m.Target)
-			return false
-		}
-		if dataKey(e.Name()) != e.Name() {
-			c.refuse(here, "%s/%s cannot come along by this name; letters, digits, '-', '_' and '.' are allowed", near, e.Name())
-			return false
-		}
-		files = append(files, filepath.Join(m.Source, e.Name()))
-	}
-	return c.addFiles(here, out, files...)
 }
 
 // addFiles adds files to the config of a mount.
@@ -176,32 +154,40 @@ func dataKey(file string) string {
 	return strings.Map(fit, filepath.Base(file))
 }
 
-// config converts a config of the project, and returns its name and key.
-func (c *converter) config(source string) (name, key string) {
-	f := types.FileObjectConfig(c.project.Configs[source])
-	name, key = label(f.Name), dataKey(source)
-	c.claimName(at("configs", source), "config", name, f.Name)
-	if data, ok := c.content(f, at("configs", source), key); ok {
-		c.put(name, key, data)
+// config converts a config of the project for a mount. A file that was encrypted stays a secret.
+func (c *converter) config(source string, out *v1.Mount) {
+	f, here := types.FileObjectConfig(c.project.Configs[source]), at("configs", source)
+	if info, err := c.tree.Stat(f.File); f.File != "" && err == nil {
+		if _, decrypted := info.(Decrypted); decrypted {
+			c.secret(f, here, out)
+			return
+		}
 	}
-	return name, key
+	out.Config, out.Key = truncateName(label(f.Name)), dataKey(source)
+	c.claimName(here, "config", out.Config, f.Name)
+	if data, ok := c.content(f, here, out.Key); ok {
+		c.put(out.Config, out.Key, data)
+		c.annotate(&c.configs[out.Config].Metadata, append(here, "labels"), f.Labels)
+	}
 }
 
-func (c *converter) secret(source string) (name, key string) {
-	f := types.FileObjectConfig(c.project.Secrets[source])
-	name, key = label(f.Name), dataKey(source)
-	c.claimName(at("secrets", source), "secret", name, f.Name)
-	if data, ok := c.content(f, at("secrets", source), key); ok {
-		c.secrets[name] = secretOf(name, key, data)
+// secret converts a secret of the project for a mount.
+func (c *converter) secret(f types.FileObjectConfig, here []string, out *v1.Mount) {
+	out.Secret, out.Key = truncateName(label(f.Name)), dataKey(here[1])
+	c.claimName(here, "secret", out.Secret, f.Name)
+	c.warnIgnored(here, []ignored{{"driver_opts", len(f.DriverOpts) > 0, "there are no drivers here"}})
+	if data, ok := c.content(f, here, out.Key); ok {
+		c.secrets[out.Secret] = secretOf(out.Secret, out.Key, data)
+		c.annotate(&c.secrets[out.Secret].Metadata, append(here, "labels"), f.Labels)
 	}
-	return name, key
 }
 
 // content returns the content of a config or secret. ok is false if it exists already, or cannot be read.
 func (c *converter) content(f types.FileObjectConfig, here []string, key string) (data []byte, ok bool) {
 	switch {
 	case bool(f.External):
-		c.warn(here, "has to be there, with the key %s: warrenctl create %s %s --from-file %s=PATH", key, strings.TrimSuffix(here[0], "s"), label(f.Name), key)
+		c.warn(here, "has to be there, with the key %s: warrenctl create %s %s --from-file %s=PATH", key, strings.TrimSuffix(here[0], "s"),
+			truncateName(label(f.Name)), key)
 		return nil, false
 	case f.File == "":
 		value, there := c.project.Environment[f.Environment]

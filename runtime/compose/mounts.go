@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -23,7 +22,8 @@ func (c *serviceConverter) mounts() {
 		}
 	}
 	for _, text := range c.in.Tmpfs {
-		c.spec.Mounts = append(c.spec.Mounts, c.tmpfs(c.in.Name, text))
+		target, options, _ := strings.Cut(text, ":")
+		c.spec.Mounts = append(c.spec.Mounts, c.tmpfs(at("services", c.in.Name, "tmpfs", target), target, splitOptions(options)))
 	}
 	for _, f := range c.in.Secrets {
 		target := cmp.Or(f.Target, f.Source)
@@ -31,12 +31,12 @@ func (c *serviceConverter) mounts() {
 			target = v1.SecretsDir + target
 		}
 		out := c.file(types.FileReferenceConfig(f), target, at("services", c.in.Name, "secrets", f.Source))
-		out.Secret, out.Key = c.secret(f.Source)
+		c.secret(types.FileObjectConfig(c.project.Secrets[f.Source]), at("secrets", f.Source), &out)
 		c.spec.Mounts = append(c.spec.Mounts, out)
 	}
 	for _, f := range c.in.Configs {
 		out := c.file(types.FileReferenceConfig(f), path.Join("/", cmp.Or(f.Target, f.Source)), at("services", c.in.Name, "configs", f.Source))
-		out.Config, out.Key = c.config(f.Source)
+		c.config(f.Source, &out)
 		c.spec.Mounts = append(c.spec.Mounts, out)
 	}
 	for _, m := range c.spec.Mounts {
@@ -78,100 +78,27 @@ func (c *serviceConverter) mount(m types.ServiceVolumeConfig) (v1.Mount, bool) {
 	if m.Volume != nil && m.Volume.Subpath != "" {
 		c.refuse(here, "a volume is mounted as a whole; make one for %s", m.Volume.Subpath)
 	}
-	if m.Source == "" { // an anonymous volume, which docker compose keeps for the service, too
-		out.Volume = truncateName(c.name(c.in.Name + m.Target))
-		c.claimName(here, "volume", out.Volume, c.in.Name+":"+m.Target)
-		c.volume(out.Volume)
-		return out, true
+	ok := true
+	if m.Source == "" {
+		out = c.anonymous(here, out)
+	} else {
+		out, ok = c.named(m, out)
 	}
-	return c.named(m, out)
+	if v := c.volumes[out.Volume]; m.Volume != nil && out.Volume != "" && (v == nil || !v.Spec.Remote()) { // nothing else is ever filled
+		out.NoCopy = m.Volume.NoCopy
+	}
+	return out, ok
 }
 
-// volume returns the Volume of a name, and creates it the first time.
-func (c *converter) volume(name string) *v1.Volume {
-	if c.volumes[name] == nil {
-		c.volumes[name] = meta.New[v1.Volume](name)
-	}
-	return c.volumes[name]
-}
-
-// named converts a volume that the files declare. With mount options the local driver mounts other file systems.
-func (c *converter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.Mount, bool) {
-	v, here := c.project.Volumes[m.Source], at("volumes", m.Source)
-	name := label(v.Name)
-	out.Volume = name
-	c.claimName(here, "volume", name, v.Name)
-	if v.External {
-		return out, true
-	}
-	if v.Driver != "" && v.Driver != "local" {
-		c.refuse(append(here, "driver"), "%s is not there; there are local, and with driver_opts nfs and cifs: warrenctl help storage", v.Driver)
-		return out, false
-	}
-	kind, device, options := v.DriverOpts["type"], v.DriverOpts["device"], strings.Split(v.DriverOpts["o"], ",")
-	switch {
-	case device == "" && kind != "tmpfs":
-		c.volume(name)
-	case kind == "tmpfs":
-		out.Volume = ""
-		return c.tmpfs(m.Source, out.Path+":"+strings.Join(options, ",")), true
-	case strings.HasPrefix(kind, "nfs"), kind == "cifs":
-		c.server(name, kind, device, options)
-	case slices.Contains(options, "bind"):
-		out.Volume, out.HostPath = "", device
-		c.warn(here, "is a directory of the node where the task runs, which has to allow it: warren run --allow-host-path %s", device)
-	default:
-		c.refuse(append(here, "driver_opts"), "nothing of type %q can be mounted here; there are nfs and cifs: warrenctl help storage", kind)
-		return out, false
-	}
-	return out, true
-}
-
-// server converts a volume on a server. Its login becomes a Secret.
-func (c *converter) server(name, kind, device string, options []string) {
-	v := c.volume(name)
-	v.Spec.Access, v.Spec.Source, v.Spec.Driver = v1.ManyWriters, device, v1.DriverCIFS
-	address, login := "", map[string]string{}
-	var rest []string
-	for _, o := range options {
-		switch key, value, _ := strings.Cut(o, "="); key {
-		case "", "rw", "defaults":
-		case "addr":
-			address = value
-		case "username", "user":
-			login["username"] = value
-		case "password", "pass":
-			login["password"] = value
-		case "domain":
-			login["domain"] = value
-		default:
-			rest = append(rest, o)
-		}
-	}
-	v.Spec.Options = strings.Join(rest, ",")
-	if strings.HasPrefix(kind, "nfs") {
-		v.Spec.Driver = v1.DriverNFS
-		if strings.HasPrefix(device, ":") {
-			v.Spec.Source = address + device
-		}
-	} else if len(login) > 0 {
-		v.Spec.Credentials = name
-		secret := meta.New[v1.Secret](name)
-		secret.Spec.StringData.Values = login
-		c.secrets[name] = secret
-	}
-}
-
-// tmpfs parses PATH:OPTIONS.
-func (c *converter) tmpfs(service, text string) v1.Mount {
-	target, options, _ := strings.Cut(text, ":")
+// tmpfs converts a file system in memory with its mount options.
+func (c *converter) tmpfs(here []string, target string, options []string) v1.Mount {
 	m := v1.Mount{Path: target, Tmpfs: &v1.Tmpfs{}}
-	for o := range strings.SplitSeq(options, ",") {
+	for _, o := range options {
 		switch key, value, _ := strings.Cut(o, "="); key {
 		case "size":
 			size, err := units.RAMInBytes(value)
 			if err != nil {
-				c.refuse(at("services", service, "tmpfs", target), "%q is not a valid size", value)
+				c.refuse(here, "%q is not a valid size", value)
 			}
 			m.Tmpfs.Size = meta.Bytes(size)
 		case "mode":
@@ -182,6 +109,9 @@ func (c *converter) tmpfs(service, text string) v1.Mount {
 			m.GID = number(value)
 		case "ro":
 			m.ReadOnly = true
+		case "", "rw", "defaults", "exec", "nosuid", "nodev":
+		default:
+			c.warn(here, "%s is left out: it is mounted with exec, nosuid and nodev", o)
 		}
 	}
 	return m

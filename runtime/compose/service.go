@@ -19,12 +19,14 @@ type serviceConverter struct {
 	*converter
 	in   *types.ServiceConfig
 	spec *v1.ServiceSpec
+	// anonymousVolumes are those of which each replica has its own.
+	anonymousVolumes []string
 }
 
 func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	o := meta.New[v1.Service](all.name(s.Name))
 	x := &o.Spec
-	c := serviceConverter{all, s, x}
+	c := serviceConverter{converter: all, in: s, spec: x}
 	x.Image = c.image()
 	c.command()
 	x.Env = c.env()
@@ -56,14 +58,10 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	c.mounts()
 	c.devices()
 	c.startFirst()
-	for _, labels := range []map[string]string{s.Labels, s.CustomLabels} {
-		for name, value := range labels {
-			var wrong meta.Problems
-			if meta.CheckLabels(&wrong, "", map[string]string{name: ""}); wrong.Err() == nil {
-				o.Metadata.Annotate(name, value)
-			}
-		}
-	}
+	c.aliasLongName()
+	c.ignoredKeys()
+	c.annotate(&o.Metadata, at("services", s.Name, "labels"), s.Labels)
+	o.Metadata.Annotate(v1.AnnotationAnonymousVolumes, strings.Join(c.anonymousVolumes, " "))
 	o.Metadata.Annotate(v1.AnnotationCompose, mode(s.Deploy))
 	if policy := pullPolicies[s.PullPolicy]; policy != "" {
 		o.Metadata.Annotate(v1.AnnotationPullPolicy, string(policy))
@@ -96,7 +94,7 @@ func (c *serviceConverter) image() string {
 	if c.in.Build == nil {
 		return c.in.Image
 	}
-	image := cmp.Or(c.in.Image, c.name(c.in.Name))
+	image := cmp.Or(c.in.Image, strings.ToLower(c.project.Name+"-"+c.in.Name))
 	c.warn(at("services", c.in.Name, "build"), "images are not built here; unless a registry has it: docker compose build %s && docker save %s | warrenctl image import -", c.in.Name, image)
 	return image
 }
@@ -278,6 +276,9 @@ func (c *serviceConverter) devices() {
 		all = append(all, c.in.Deploy.Resources.Reservations.Devices...)
 	}
 	for _, d := range all {
+		if len(d.Options) > 0 || slices.ContainsFunc(d.Capabilities, func(name string) bool { return name != "gpu" }) {
+			c.warn(at("services", c.in.Name, "gpus"), "options and capabilities are left out: the task gets what the node offers with the device")
+		}
 		class := cmp.Or(d.Driver, "nvidia") + ".com/gpu"
 		if d.Driver == "cdi" {
 			class = ""

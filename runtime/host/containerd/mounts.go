@@ -13,6 +13,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/taskexec"
@@ -48,7 +49,7 @@ func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, root
 		err = h.bindShares(ctx, m, t, usr)
 	}
 	if err == nil {
-		err = h.mountVolumes(ctx, m, t, rootfs)
+		err = h.mountVolumes(m, t, func(x *v1.Mount, dir string) error { return h.fillVolume(ctx, t, x, usr, rootfs, dir) })
 	}
 	if err == nil {
 		err = h.mountEmptyDirs(m, t)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/mount"
 	cfs "github.com/containerd/continuity/fs"
+	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
@@ -133,8 +134,8 @@ func (v *taskVolumes) WatchSnapshots(changed func()) { v.snapshots.OnChange(chan
 // SnapshotFailures returns how many scheduled snapshots have failed, by volume.
 func (v *taskVolumes) SnapshotFailures() map[string]int { return v.snapshots.Failures() }
 
-// mountVolumes adds the volumes of a task to its mounts. A new volume begins with what the image has at the path.
-func (v *taskVolumes) mountVolumes(ctx context.Context, made *taskMounts, t host.Task, rootfs []mount.Mount) error {
+// mountVolumes adds the volumes of a task to its mounts. It calls fill for those that have never had data.
+func (v *taskVolumes) mountVolumes(made *taskMounts, t host.Task, fill func(m *v1.Mount, dir string) error) error {
 	for i := range t.Template.Mounts {
 		m := &t.Template.Mounts[i]
 		if m.Volume == "" || m.Share != nil {
@@ -144,13 +145,27 @@ func (v *taskVolumes) mountVolumes(ctx context.Context, made *taskMounts, t host
 		if at < 0 {
 			return fmt.Errorf("volume %s is not on this node", m.Volume)
 		}
-		from, err := v.volumes.Provide(t.Volumes[at], func(to string) error {
-			return withImageFiles(ctx, rootfs, func(root string) error { return copyImageDir(root, m.Target(), to) })
-		})
+		from, err := v.volumes.Provide(t.Volumes[at], func(dir string) error { return fill(m, dir) })
 		if err != nil {
 			return err
 		}
 		made.list = append(made.list, runtimespec.Bind(from, m.Target(), runtimespec.Access(m.ReadOnly)))
+	}
+	return nil
+}
+
+// fillVolume gives a new volume its first content: its seed, or else what the image has at the path.
+func (h *Host) fillVolume(ctx context.Context, t host.Task, m *v1.Mount, usr specs.User, rootfs []mount.Mount, dir string) error {
+	var err error
+	what := "its seed"
+	if m.Seed.Secret != "" {
+		err = h.sources.Seed(t, m, usr, dir)
+	} else if !m.NoCopy {
+		what = "what the image has there"
+		err = withImageFiles(ctx, rootfs, func(root string) error { return copyImageDir(root, m.Target(), dir) })
+	}
+	if err != nil {
+		return fmt.Errorf("fill it with %s: %w", what, err)
 	}
 	return nil
 }

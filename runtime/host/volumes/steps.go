@@ -199,7 +199,7 @@ func (s *Snapshots) freeName(id, prefix string) string {
 	}
 }
 
-// fillReset gives a volume that was reset the files of the image, as a new one gets them. It leaves data alone that has come meanwhile.
+// fillReset gives a volume that was reset its first content, as a new one gets it. It leaves data alone that has come meanwhile.
 func (k *Store) fillReset(v host.Volume, fill func(string) error) error {
 	top, tmp := filepath.Join(k.dir, v.ID()), filepath.Join(k.dir, newPrefix+v.ID())
 	mark := readMark(top)
@@ -213,7 +213,7 @@ func (k *Store) fillReset(v host.Volume, fill func(string) error) error {
 			return err
 		}
 		if err := fill(tmp); err != nil {
-			return errors.Join(fmt.Errorf("fill it with what the image has there: %w", err), os.RemoveAll(tmp))
+			return errors.Join(err, os.RemoveAll(tmp))
 		}
 		if err := mirror.Sync(tmp); err != nil {
 			return err

@@ -233,7 +233,7 @@ func (k *Store) create(v host.Volume, fill func(string) error) (err error) {
 		return err
 	}
 	if err := fill(filepath.Join(tmp, contentDir)); err != nil {
-		return fmt.Errorf("fill it with what the image has there: %w", err)
+		return err
 	}
 	about, err := json.Marshal(markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second)})
 	if err != nil {

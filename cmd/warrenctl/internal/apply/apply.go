@@ -94,7 +94,11 @@ func prepareApply(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Object,
 		return nil, nil, o, err
 	}
 	s, err := p.Client(c)
-	return s, objects, o, err
+	if err != nil {
+		return nil, nil, o, err
+	}
+	project, _ := ctl.ComposeProject(p, c) // ReadObjects has returned its error
+	return s, objects, o, keepFormerImages(p, c.Context, s, project, objects)
 }
 
 // waitForPlan waits until everything that was applied runs and everything that was pruned is gone.

@@ -28,15 +28,19 @@ func warnAboutData(p *ctl.Program, ctx context.Context, s *client.Store, plan ma
 				warnRemovedSchedules(p, from, to)
 			}
 		case *v1.Service:
+			if from, ok := step.From.(*v1.Service); ok {
+				warnHiddenVolumes(p, from, to)
+			}
 			if len(to.Spec.Volumes()) > 0 {
 				services = append(services, step)
 			}
 		}
 	}
-	if len(services) == 0 {
+	if len(services) == 0 && len(seededMounts(plan)) == 0 {
 		return
 	}
 	all, _, _ := s.Only(v1.VolumeKind.Name).List(ctx) // the apply does not fail for want of a warning
+	warnUnusedSeeds(p, plan, all)
 	for _, o := range printer.SortedByKind(v1.VolumeKind, resource.OfKind(v1.VolumeKind, all)) {
 		for _, step := range services {
 			if old := o.(*v1.Volume); old.Metadata.Annotations[v1.AnnotationImageVolumeOf] == step.Key.Name && old.Status.Made {

@@ -41,6 +41,9 @@ func formatMount(m *v1.Mount) string {
 		if m.Share != nil {
 			from += ", " + m.Share.Source + " by " + string(m.Share.Driver)
 		}
+		if m.Seed.Secret != "" {
+			from += ", filled once from secret/" + m.Seed.Secret
+		}
 		if m.ReadOnly {
 			from += ", read-only"
 		}
@@ -49,6 +52,9 @@ func formatMount(m *v1.Mount) string {
 	text := ctl.RefName(key.Kind, key.Name)
 	if m.Key != "" {
 		text += ", key " + m.Key
+	}
+	if m.Extract != "" {
+		text += ", extracted"
 	}
 	switch m.OnChange {
 	case v1.ChangeSignals:

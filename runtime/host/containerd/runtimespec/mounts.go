@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,22 +58,28 @@ func sortMounts(all []specs.Mount, secrets string) ([]specs.Mount, error) {
 		if outer < 0 || !strings.HasPrefix(all[outer].Source, secrets+"/") {
 			continue
 		}
-		if err := makeMountPoint(filepath.Join(all[outer].Source, strings.TrimPrefix(m.Destination, all[outer].Destination)), m); err != nil {
+		if err := makeMountPoint(all[outer].Source, strings.TrimPrefix(m.Destination, all[outer].Destination+"/"), m); err != nil {
 			return nil, fmt.Errorf("make mount point %s: %w", m.Destination, err)
 		}
 	}
 	return all, nil
 }
 
-func makeMountPoint(at string, m specs.Mount) error {
-	info, err := os.Stat(m.Source)
-	if m.Type != "bind" || err == nil && info.IsDir() {
-		return os.MkdirAll(at, 0o755)
-	}
-	if err := os.MkdirAll(path.Dir(at), 0o755); err != nil {
+// makeMountPoint does not leave dir, which may have links from an archive.
+func makeMountPoint(dir, at string, m specs.Mount) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(at, os.O_CREATE, 0o444)
+	defer func() { _ = root.Close() }()
+	info, err := os.Stat(m.Source)
+	if m.Type != "bind" || err == nil && info.IsDir() {
+		return root.MkdirAll(at, 0o755)
+	}
+	if err := root.MkdirAll(path.Dir(at), 0o755); err != nil {
+		return err
+	}
+	f, err := root.OpenFile(at, os.O_CREATE, 0o444)
 	if err != nil {
 		return err
 	}

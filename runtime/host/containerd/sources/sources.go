@@ -85,12 +85,18 @@ func (s Store) Write(t host.Task, usr specs.User) (mounts []specs.Mount, err err
 			continue
 		}
 		owner := runtimespec.OwnerOf(m, usr, defaultMode(m))
-		if err := writeMount(top, strconv.Itoa(i), files, owner, usr, m.Follows()); err != nil {
+		from := m.Key
+		if m.Extract != "" {
+			from, err = extracted, extractMount(top, strconv.Itoa(i), files[m.Key], m.Extract, usr)
+		} else {
+			err = writeMount(top, strconv.Itoa(i), files, owner, usr, m.Follows())
+		}
+		if err != nil {
 			return nil, fmt.Errorf("write files of %s: %w", key, err)
 		}
-		mount := runtimespec.Bind(filepath.Join(dir, strconv.Itoa(i), m.Key), m.Target(), "ro")
+		mount := runtimespec.Bind(filepath.Join(dir, strconv.Itoa(i), from), m.Target(), "ro")
 		exec := "noexec"
-		if m.Config != "" && owner.Mode&0o111 != 0 { // a script
+		if m.Extract != "" || m.Config != "" && owner.Mode&0o111 != 0 { // a script
 			exec = "exec"
 		}
 		mount.Options = append(mount.Options, "nosuid", "nodev", exec)

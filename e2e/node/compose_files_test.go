@@ -1,0 +1,256 @@
+//go:build e2e
+
+package node
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
+)
+
+// inTask returns the path at which this process finds a file of a task.
+func inTask(task *v1.Task, path string) string {
+	return fmt.Sprintf("/proc/%d/root%s", task.Status.PID, path)
+}
+
+// fileIn returns the text of a file in a task, or why it cannot be read.
+func fileIn(task *v1.Task, path string) string {
+	data, err := os.ReadFile(inTask(task, path))
+	if err != nil {
+		return errors.Unwrap(err).Error()
+	}
+	return string(data)
+}
+
+const noFile = "no such file or directory"
+
+// awaitReplicas waits until a service has n ready tasks of its present template and no others, and returns them by slot.
+func (w *testNode) awaitReplicas(service string, n int) (all []*v1.Task) {
+	w.T.Helper()
+	w.Await(fmt.Sprintf("%d tasks of %s", n, service), func() bool {
+		s := w.service(service)
+		all = w.tasks(service)
+		return s.Status.ObservedGeneration == s.Metadata.Generation && s.Status.Updated == n && len(all) == n &&
+			!slices.ContainsFunc(all, func(t *v1.Task) bool { return !ready(t) })
+	})
+	return all
+}
+
+// applyProject applies a Compose file, and returns the warnings.
+func (w *testNode) applyProject(file, text string, flags ...string) string {
+	w.T.Helper()
+	write(w.T, file, text)
+	out, errs, err := w.Try(append([]string{"apply", "-f", file}, flags...)...)
+	if err != nil {
+		w.T.Fatalf("apply: %v\n%s%s", err, out, errs)
+	}
+	return errs
+}
+
+const withDirectories = `
+name: shop
+services:
+  app:
+    image: warren.io/hello:1
+    environment: {V: "%d"}
+    volumes: ["./data:/data", "./conf:/conf:ro", "/conf/cache", "bare:/etc:nocopy"]
+volumes: {bare: }
+`
+
+// TestComposeDirectories checks that a directory fills its volume once, whatever happens later, and that a read-only one follows the files.
+func TestComposeDirectories(t *testing.T) {
+	t.Parallel()
+	cluster, dir := harness.New(t), t.TempDir()
+	w, other := &testNode{Node: cluster.Add("a")}, cluster.Add("b")
+	w.StartManager()
+	w.AwaitNodes(v1.NodeReady, "a")
+	w.ImportImage(w)
+	at := func(name string) string { return filepath.Join(dir, name) }
+	for name, text := range map[string]string{"data/db/rows": "first", "data/gone": "", "conf/tls/key": "one", "conf/run": ""} {
+		write(t, at(name), text)
+	}
+	if err := errors.Join(os.Mkdir(at("data/empty"), 0o700), os.Chown(at("data/empty"), 7, 8), os.Chmod(at("conf/tls/key"), 0o600),
+		os.Chmod(at("conf/run"), 0o755), os.Symlink("tls/key", at("conf/link"))); err != nil {
+		t.Fatal(err)
+	}
+	w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 1))
+	task := w.awaitTask("shop-app", "runs", ready)
+	for path, want := range map[string]string{"/data/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 0:0", "/conf/run": "-rwxr-xr-x 0:0"} {
+		info, err := os.Stat(inTask(task, path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if st := info.Sys().(*syscall.Stat_t); fmt.Sprintf("%s %d:%d", info.Mode(), st.Uid, st.Gid) != want {
+			t.Errorf("%s is %s %d:%d, want %s", path, info.Mode(), st.Uid, st.Gid, want)
+		}
+	}
+	if err := os.WriteFile(inTask(task, "/conf/new"), nil, 0o600); !errors.Is(err, syscall.EROFS) || fileIn(task, "/etc/passwd") != noFile {
+		t.Errorf("a write to /conf: %v; the volume with nocopy has %q", err, fileIn(task, "/etc/passwd"))
+	}
+	has := func(after, rows, gone, key string) {
+		t.Helper()
+		got := []string{fileIn(task, "/data/db/rows"), fileIn(task, "/data/gone"), fileIn(task, "/conf/link")}
+		if want := []string{rows, gone, key}; !slices.Equal(got, want) {
+			t.Fatalf("after %s the task has %q, want %q", after, got, want)
+		}
+	}
+	replaced := func() {
+		t.Helper()
+		old := task.Metadata.Name
+		task = w.awaitTask("shop-app", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name != old && ready(t) })
+	}
+	has("the first apply", "first", "", "one")
+	write(t, inTask(task, "/data/db/rows"), "written")
+	if err := os.Remove(inTask(task, "/data/gone")); err != nil {
+		t.Fatal(err)
+	}
+
+	w.Await("the data is known", func() bool { return strings.Contains(w.Ctl("get", "volume/shop-dir-data", "-o", "yaml"), "made: true") })
+	write(t, at("data/db/rows"), "second")
+	write(t, at("conf/tls/key"), "two")
+	contains(t, "apply", w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 2), "--wait"), "volume shop-dir-data has data")
+	replaced()
+	has("another apply", "written", noFile, "two")
+	w.Ctl("rollout", "undo", "service/shop-app", "--with-sources")
+	replaced()
+	has("an undo", "written", noFile, "one")
+
+	write(t, at("pass"), "a passphrase for the test")
+	backup := []string{at("data.volume"), "--passphrase-file=" + at("pass")}
+	w.Ctl(append([]string{"volume", "backup", "shop-dir-data", "-o"}, backup...)...)
+	w.Ctl("volume", "reset", "shop-dir-data")
+	replaced()
+	has("a reset", "second", "", "one")
+	w.Ctl(append([]string{"volume", "restore", "shop-dir-data", "--from"}, backup...)...)
+	replaced()
+	has("a restore", "written", noFile, "one")
+
+	other.Join(w)
+	w.AwaitNodes(v1.NodeReady, "b")
+	other.ImportImage(w)
+	for _, v := range objects[v1.Volume](w, "volumes") {
+		w.Ctl("volume", "move", v.Metadata.Name, "--to", "b")
+	}
+	task = w.awaitTask("shop-app", "has moved", func(t *v1.Task) bool { return t.Spec.Node == "b" && ready(t) })
+	has("a move", "written", noFile, "one")
+}
+
+const withReplicas = `
+name: the_name_of_a_repository_that_says_all_of_it
+services:
+  work_er: {image: "warren.io/hello:1", scale: %d, volumes: [/scratch]}
+`
+
+// TestComposeReplicas checks that each replica keeps its own anonymous volume while the service is scaled, in a project with a long name.
+func TestComposeReplicas(t *testing.T) {
+	t.Parallel()
+	w, file := startNode(t), filepath.Join(t.TempDir(), "compose.yaml")
+	w.applyProject(file, fmt.Sprintf(withReplicas, 2))
+	name := only[v1.Service](w, "services").Metadata.Name
+	for _, task := range w.awaitReplicas(name, 2) {
+		write(t, inTask(task, "/scratch/slot"), fmt.Sprint(task.Spec.Slot))
+	}
+	check := func(want ...string) {
+		t.Helper()
+		for i, task := range w.awaitReplicas(name, len(want)) {
+			if got := fileIn(task, "/scratch/slot"); got != want[i] {
+				t.Fatalf("%s has %q, want %q", task.Metadata.Name, got, want[i])
+			}
+		}
+	}
+	check("1", "2")
+	w.applyProject(file, fmt.Sprintf(withReplicas, 1), "--prune")
+	check("1")
+	w.applyProject(file, fmt.Sprintf(withReplicas, 3), "--prune")
+	check("1", "2", noFile)
+	w.Ctl("delete", "-f", file)
+	w.applyProject(file, fmt.Sprintf(withReplicas, 1))
+	w.Ctl("scale", "service/"+name, "--replicas", "2")
+	check("1", "2")
+	task := w.tasks(name)[0]
+	w.Ctl("cp", insideProgram(t), task.Metadata.Name+":/inside")
+	w.Await("the service is found by its own name", func() bool {
+		out, _, _ := w.Try("exec", task.Metadata.Name, "--", "/inside", "lookup", "work_er")
+		vip := w.vipSpec(name)
+		return vip.VirtualIP() != "" && strings.TrimSpace(out) == vip.VirtualIP()
+	})
+}
+
+const ofLastRelease = `
+name: my_shop
+services:
+  db: {image: "warren.io/hello:1", volumes: ["rows:/named", "./data:/dir", "/anonymous", "./conf:/conf:ro"]}
+  worker: {image: "warren.io/hello:1", deploy: {replicas: 2}, volumes: ["/anonymous"]}
+  web_ui: {build: .}
+volumes: {rows: }
+`
+
+// TestComposeOfLastRelease applies a project again that release 0.2 has applied. It keeps its names, its tasks and its data.
+func TestComposeOfLastRelease(t *testing.T) {
+	t.Parallel()
+	w, dir := newTestNode(t), t.TempDir()
+	file := filepath.Join(dir, "compose.yaml")
+	write(t, filepath.Join(dir, "conf/app.ini"), "setting")
+	importAs := func(name string) {
+		w.Ctl("image", "import", writeArchive(t, filepath.Join(t.TempDir(), "image.tar"), name, artifacts.HelloImage(t)))
+	}
+	w.BinDir = filepath.Dir(releasedClient(t, "0.2"))
+	w.start()
+	w.ready()
+	w.Ctl("image", "import", artifacts.HelloTar)
+	importAs("docker.io/library/my-shop-web-ui:latest")
+	w.applyProject(file, ofLastRelease)
+	replicas := map[string]int{"my-shop-db": 1, "my-shop-worker": 2, "my-shop-web-ui": 1}
+	files := map[string][]string{"my-shop-db": {"/named/a", "/dir/a", "/anonymous/a"}, "my-shop-worker": {"/anonymous/1", "/anonymous/2"}}
+	for name, paths := range files {
+		tasks := w.awaitReplicas(name, replicas[name])
+		for i, path := range paths {
+			write(t, inTask(tasks[i%len(tasks)], path), path)
+		}
+	}
+	check := func(after string) {
+		t.Helper()
+		for _, name := range meta.SortedKeys(replicas) {
+			for _, task := range w.awaitReplicas(name, replicas[name]) {
+				for _, path := range files[name] {
+					if got := fileIn(task, path); got != path {
+						t.Errorf("after %s, %s has %q in %s", after, task.Metadata.Name, got, path)
+					}
+				}
+			}
+		}
+	}
+	check("the apply of 0.2")
+	names := func(kinds string) string { return w.Ctl("get", kinds, "-o", "name") }
+	all, volumes := names("services,volumes,configs,secrets,tasks"), names("volumes")
+
+	w.terminate()
+	w.BinDir = ""
+	w.start()
+	w.ready()
+	contains(t, "apply", w.applyProject(file, ofLastRelease, "--prune", "--wait"), "keeps the image my-shop-web-ui")
+	check("the apply of this release")
+	if now := names("services,volumes,configs,secrets,tasks"); now != all {
+		t.Errorf("the objects were\n%s\nand are\n%s", all, now)
+	}
+
+	// New tasks, files that would fill the volume if it were new, and the image under Docker's name.
+	write(t, filepath.Join(dir, "data/a"), "seed")
+	importAs("docker.io/library/my_shop-web_ui:latest")
+	contains(t, "apply", w.applyProject(file, ofLastRelease, "--prune"), "volume my-shop-dir-data has data")
+	w.Ctl("restart", "service/my-shop-worker", "--wait")
+	check("new tasks")
+	if image := w.service("my-shop-web-ui").Spec.Image; image != "my_shop-web_ui" || names("volumes") != volumes {
+		t.Errorf("the image is %s; the volumes were\n%s\nand are\n%s", image, volumes, names("volumes"))
+	}
+}

@@ -1,0 +1,143 @@
+package compose
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+// archiveKey is the key of an archive in its Secret. It is never a Config: a directory may have keys and passwords of any mode.
+const archiveKey = "files.tar.gz"
+
+// errTooLarge states the limits of an archive.
+var errTooLarge = fmt.Errorf("is too large: at most %s when compressed, %s when not, and %d files and folders come along",
+	meta.Bytes(v1.MaxData), meta.Bytes(v1.MaxArchiveBytes), v1.MaxArchiveEntries)
+
+// LinkTree is a Tree whose symbolic links stay links in a mounted directory. Those of other trees are followed.
+type LinkTree interface {
+	Tree
+	// ReadLink returns the target of a symbolic link.
+	ReadLink(name string) (string, error)
+}
+
+// ReadLink implements LinkTree.
+func (LocalTree) ReadLink(name string) (string, error) { return os.Readlink(name) }
+
+// packer writes an archive. It has no times, so that the same files restart no task.
+type packer struct {
+	tree    Tree
+	links   LinkTree // nil if links are followed
+	packed  bytes.Buffer
+	out     *tar.Writer
+	size    int64
+	entries int
+}
+
+// pack returns an archive that has a file or directory under a name.
+func pack(tree Tree, source, name string, keepLinks bool) ([]byte, error) {
+	p := &packer{tree: tree}
+	if keepLinks {
+		p.links, _ = tree.(LinkTree)
+	}
+	compressed, _ := gzip.NewWriterLevel(&p.packed, gzip.BestCompression) // the level is valid
+	p.out = tar.NewWriter(compressed)
+	if err := p.add(source, name); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(p.out.Close(), compressed.Close()); err != nil {
+		return nil, err
+	}
+	return p.packed.Bytes(), p.checkLimits()
+}
+
+func (p *packer) checkLimits() error {
+	if p.packed.Len()+len(archiveKey) > v1.MaxData || p.size > v1.MaxArchiveBytes || p.entries > v1.MaxArchiveEntries {
+		return errTooLarge
+	}
+	return nil
+}
+
+func (p *packer) add(source, name string) error {
+	info, err := p.tree.Stat(source)
+	switch {
+	case err != nil:
+		return unreadable(name, err)
+	case info.IsDir():
+		return p.addDir(source, name, info)
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("cannot come along: %s is no file, folder or link", name)
+	case info.Size() > v1.MaxArchiveBytes-p.size:
+		return errTooLarge
+	}
+	data, err := p.tree.ReadFile(source)
+	if err != nil {
+		return unreadable(name, err)
+	}
+	return p.write(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(data))}, info, data)
+}
+
+func (p *packer) addDir(source, name string, info fs.FileInfo) error {
+	if err := p.write(&tar.Header{Typeflag: tar.TypeDir, Name: name + "/"}, info, nil); err != nil {
+		return err
+	}
+	entries, err := visible(p.tree, source)
+	if err != nil {
+		return unreadable(name, err)
+	}
+	for _, e := range entries {
+		from, to := filepath.Join(source, e.Name()), path.Join(name, e.Name())
+		switch {
+		case e.Name() == ".git":
+		case e.Type() == fs.ModeSymlink && p.links != nil:
+			err = p.addLink(from, to, info)
+		default:
+			err = p.add(from, to)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addLink adds a link, which gets the owner of its directory.
+func (p *packer) addLink(source, name string, dir fs.FileInfo) error {
+	target, err := p.links.ReadLink(source)
+	if err != nil {
+		return unreadable(name, err)
+	}
+	return p.write(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: filepath.ToSlash(target)}, dir, nil)
+}
+
+func (p *packer) write(h *tar.Header, info fs.FileInfo, data []byte) error {
+	h.Mode = int64(info.Mode().Perm())
+	for bit, octal := range map[fs.FileMode]int64{fs.ModeSticky: 0o1000, fs.ModeSetgid: 0o2000} {
+		if info.IsDir() && info.Mode()&bit != 0 {
+			h.Mode |= octal
+		}
+	}
+	if uid, gid, ok := owner(info); ok {
+		h.Uid, h.Gid = int(uid), int(gid)
+	} else {
+		h.Uname = v1.ArchiveTaskUser
+	}
+	if err := p.out.WriteHeader(h); err != nil {
+		return err
+	}
+	p.size, p.entries = p.size+h.Size, p.entries+1
+	_, err := p.out.Write(data)
+	return errors.Join(err, p.checkLimits())
+}
+
+func unreadable(name string, err error) error {
+	return fmt.Errorf("cannot come along: %s: %w", name, cause(err))
+}

@@ -1,0 +1,108 @@
+package compose
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"warren.io/warren/apis/meta"
+)
+
+// ignored is a key without effect. Unlike those in unsupported, it depends on its value or on other keys whether that matters.
+type ignored struct {
+	key     string // with dots, below some path
+	matters bool
+	why     string
+}
+
+func (c *converter) warnIgnored(here []string, all []ignored) {
+	for _, x := range all {
+		if x.matters {
+			c.warn(slices.Concat(here, strings.Split(x.key, ".")), "is left out: %s", x.why)
+		}
+	}
+}
+
+func isFalse(b *bool) bool { return b != nil && !*b }
+
+// ignoredKeys reports what the conversion of a service has not used.
+func (c *serviceConverter) ignoredKeys() {
+	s, here := c.in, at("services", c.in.Name)
+	health := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
+	const byClock = "tags are not pulled by the clock: warrenctl help images"
+	c.warnIgnored(here, []ignored{
+		{"attach", s.Attach != nil, "apply shows no logs: warrenctl logs"},
+		{"develop", s.Develop != nil, "nothing watches files here"},
+		{"expose", len(s.Expose) > 0, "the project reaches its services on any port"},
+		{"pull_policy", !slices.Contains([]string{"", "build"}, s.PullPolicy) && pullPolicies[s.PullPolicy] == "", byClock},
+		{"pull_refresh_after", s.PullRefreshAfter != "", byClock},
+		{"healthcheck", s.HealthCheck != nil && !health.Disable && len(health.Test) == 0 && c.spec.Readiness == nil,
+			"without test the check of the image runs only if another service waits for it"},
+		{"healthcheck.start_interval", health.StartInterval != nil, "a task that is not ready yet is checked often anyway"},
+	})
+	for _, p := range s.Ports {
+		c.warnIgnored(append(here, "ports", strconv.Itoa(int(p.Target))), []ignored{
+			{"name", p.Name != "", "nobody reads it here"},
+			{"app_protocol", p.AppProtocol != "", "nobody reads it here"},
+		})
+	}
+	for _, d := range s.Devices {
+		c.warnIgnored(append(here, "devices", d.Source), []ignored{
+			{"permissions", d.Permissions != "" && !strings.Contains(d.Permissions, "w"), "the task may read and write the device"},
+		})
+	}
+	for _, m := range s.Volumes {
+		c.ignoredMountKeys(m)
+	}
+	for _, name := range meta.SortedKeys(s.Networks) {
+		c.ignoredNetworkKeys(name)
+	}
+}
+
+func (c *serviceConverter) ignoredMountKeys(m types.ServiceVolumeConfig) {
+	bind := cmp.Or(m.Bind, &types.ServiceVolumeBind{CreateHostPath: true})
+	c.warnIgnored(at("services", c.in.Name, "volumes", m.Target), []ignored{
+		{"consistency", m.Consistency != "", "it is for Docker Desktop"},
+		{"bind.selinux", bind.SELinux != "", "files keep their labels"},
+		{"bind.propagation", bind.Propagation != "", "mounts of the node reach the task, unless it is read-only, and none go the other way"},
+		{"bind.recursive", bind.Recursive != "" && bind.Recursive != "enabled", "what is mounted below is always included"},
+		{"volume.labels", m.Volume != nil && len(m.Volume.Labels) > 0, "write them where the volume is declared"},
+	})
+}
+
+func (c *serviceConverter) ignoredNetworkKeys(name string) {
+	const single = "a task has one interface, whatever its networks"
+	if n := c.in.Networks[name]; n != nil {
+		c.warnIgnored(at("services", c.in.Name, "networks", name), []ignored{
+			{"driver_opts", len(n.DriverOpts) > 0, "they are for Docker's networks"},
+			{"gw_priority", n.GatewayPriority != 0, single},
+			{"interface_name", n.InterfaceName != "", single},
+			{"priority", n.Priority != 0, single},
+			{"link_local_ips", len(n.LinkLocalIPs) > 0, "addresses are those of the cluster"},
+			{"use_service_name_alias", isFalse(n.UseServiceNameAlias), "the project always finds a service by its name"},
+		})
+	}
+	n := c.project.Networks[name]
+	c.warnIgnored(at("networks", name), []ignored{
+		{"driver", !slices.Contains([]string{"", "bridge", "overlay", "macvlan", "ipvlan"}, n.Driver), "all networks are Warren's own"},
+		{"attachable", n.Attachable, "any service may name a network"},
+		{"labels", len(n.Labels) > 0, "a network is only a name here"},
+		{"enable_ipv4", isFalse(n.EnableIPv4), "tasks speak IPv4"},
+		{"enable_ipv6", n.EnableIPv6 != nil && *n.EnableIPv6, "tasks speak IPv4"},
+	})
+}
+
+// annotate turns labels into annotations.
+func (c *converter) annotate(m *meta.Metadata, here []string, labels types.Labels) {
+	for _, name := range meta.SortedKeys(labels) {
+		var wrong meta.Problems
+		if meta.CheckLabels(&wrong, "", map[string]string{name: ""}); wrong.Err() == nil {
+			m.Annotate(name, labels[name])
+		} else {
+			c.warn(slices.Concat(here, at(name)), "is left out: it is no name for an annotation")
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+// volume returns the Volume of a name, and creates it the first time.
+func (c *converter) volume(name string) *v1.Volume {
+	if c.volumes[name] == nil {
+		c.volumes[name] = meta.New[v1.Volume](name)
+	}
+	return c.volumes[name]
+}
+
+// anonymous converts a volume without a name, which docker compose keeps for each replica. For several replicas the cluster creates
+// the volumes, since only it knows whether they share one from release 0.2.
+func (c *serviceConverter) anonymous(here []string, out v1.Mount) v1.Mount {
+	out.Volume = c.scoped(c.in.Name + out.Path)
+	c.claimName(here, "volume", out.Volume, c.in.Name+":"+out.Path)
+	if c.spec.Mode != v1.Global {
+		c.anonymousVolumes = append(c.anonymousVolumes, out.Volume)
+	}
+	if c.spec.Replicas == nil || *c.spec.Replicas < 2 {
+		c.volume(out.Volume)
+	}
+	return out
+}
+
+// named converts a volume that the files declare. With mount options the local driver mounts other file systems.
+func (c *serviceConverter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.Mount, bool) {
+	v, here := c.project.Volumes[m.Source], at("volumes", m.Source)
+	name := truncateName(label(v.Name))
+	out.Volume = name
+	c.claimName(here, "volume", name, v.Name)
+	if v.External {
+		return out, true
+	}
+	if v.Driver != "" && v.Driver != "local" {
+		c.refuse(append(here, "driver"), "%s is not there; there are local, and with driver_opts nfs and cifs: warrenctl help storage", v.Driver)
+		return out, false
+	}
+	kind, device, options := v.DriverOpts["type"], v.DriverOpts["device"], splitOptions(v.DriverOpts["o"])
+	for _, key := range meta.SortedKeys(v.DriverOpts) {
+		if !slices.Contains([]string{"type", "device", "o"}, key) || device == "" && kind != "tmpfs" {
+			c.warn(append(here, "driver_opts", key), "is left out: only type, device and o count, and only with a device")
+		}
+	}
+	switch {
+	case device == "" && kind != "tmpfs":
+		c.volume(name)
+	case kind == "tmpfs" && c.servicesMounting(m.Source) > 1:
+		c.warn(here, "is on disk and keeps its files, since services cannot share memory here")
+		c.volume(name)
+	case kind == "tmpfs":
+		c.warn(here, "is memory of each task here, which no other task sees")
+		memory := c.tmpfs(append(here, "driver_opts"), out.Path, options)
+		memory.ReadOnly = memory.ReadOnly || m.ReadOnly
+		return memory, true
+	case strings.HasPrefix(kind, "nfs"), kind == "cifs":
+		c.server(append(here, "driver_opts", "o"), name, kind, device, options)
+	case slices.Contains(options, "bind"):
+		out.Volume, out.HostPath = "", device
+		c.warn(here, "is a directory of the node where the task runs, which has to allow it: warren run --allow-host-path %s", device)
+	default:
+		c.refuse(append(here, "driver_opts"), "nothing of type %q can be mounted here; there are nfs and cifs: warrenctl help storage", kind)
+		return out, false
+	}
+	if o := c.volumes[name]; o != nil {
+		c.annotate(&o.Metadata, append(here, "labels"), v.Labels)
+	}
+	return out, true
+}
+
+func (c *converter) servicesMounting(volume string) (n int) {
+	for _, s := range c.project.Services {
+		if slices.ContainsFunc(s.Volumes, func(m types.ServiceVolumeConfig) bool { return m.Type == types.VolumeTypeVolume && m.Source == volume }) {
+			n++
+		}
+	}
+	return n
+}
+
+func isPassword(option string) bool {
+	return strings.HasPrefix(option, "password=") || strings.HasPrefix(option, "pass=")
+}
+
+// splitOptions splits mount options as the kernel does for CIFS: in a password two commas stand for one.
+func splitOptions(text string) (all []string) {
+	for text != "" {
+		option, rest, _ := strings.Cut(text, ",")
+		for isPassword(option) && strings.HasPrefix(rest, ",") {
+			var more string
+			more, rest, _ = strings.Cut(rest[1:], ",")
+			option += "," + more
+		}
+		all, text = append(all, option), rest
+	}
+	return all
+}
+
+// cifsOptions are the names of mount options that may follow a password, without "no" in front.
+var cifsOptions = strings.Fields(`acdirmax acl acregmax actimeo addr async atime auto backupgid backupuid blocksend brl bsize cache case
+	cifsacl closetimeo compress cruid defaults dev dfs dir_mode diratime dirmode dirsync dom domain domainauto dynperm echo_interval esize
+	exec fail file_mode forcedirectio forcegid forcemandatorylock forceuid fsc gid guest handlecache handletimeout hard idsfromsid
+	ignorecase intr iocharset ip lazytime lease linux locallease lock mand mapchars mapposix max_cached_dirs max_channels max_credits
+	mfsymlinks modefromsid multichannel multiuser netbiosname _netdev perm persistenthandles port posix posixpaths prefixpath rasize rdma
+	relatime resilienthandles ro rsize rw rwpidforward seal sec serverino servern setuids sfu sharesock sign sloppy snapshot soft sparse
+	srcaddr strictatime strictsync suid sync tcpnodelay uid unc unix user user_xattr username vers version workgroup wsize`)
+
+func isCIFSOption(option string) bool {
+	name, _, _ := strings.Cut(option, "=")
+	return name == "" || slices.Contains(cifsOptions, strings.TrimPrefix(name, "no")) || strings.HasPrefix(name, "x-")
+}
+
+// server converts a volume on a server. Its login becomes a Secret.
+func (c *converter) server(here []string, name, kind, device string, options []string) {
+	v := c.volume(name)
+	v.Spec.Access, v.Spec.Source, v.Spec.Driver = v1.ManyWriters, device, v1.DriverCIFS
+	address, login := "", map[string]string{}
+	var rest []string
+	for i, o := range options {
+		if i > 0 && isPassword(options[i-1]) && !isCIFSOption(o) { // the rest of the password, which everybody could read in the Volume
+			c.refuse(here, "what follows the password is no mount option; write a comma in a password twice, as for Docker")
+			return
+		}
+		switch key, value, _ := strings.Cut(o, "="); key {
+		case "", "rw", "defaults":
+		case "addr":
+			address = value
+		case "username", "user":
+			login["username"] = value
+		case "password", "pass":
+			login["password"] = value
+		case "domain":
+			login["domain"] = value
+		default:
+			rest = append(rest, o)
+		}
+	}
+	v.Spec.Options = strings.Join(rest, ",")
+	if strings.HasPrefix(kind, "nfs") {
+		v.Spec.Driver = v1.DriverNFS
+		if strings.HasPrefix(device, ":") {
+			v.Spec.Source = address + device
+		}
+	} else if len(login) > 0 {
+		v.Spec.Credentials = name
+		secret := meta.New[v1.Secret](name)
+		secret.Spec.StringData.Values = login
+		c.secrets[name] = secret
+	}
+}
