@@ -162,7 +162,7 @@ func (r *run) report(reason, message string) {
 	st, wanted := r.status, r.set.Spec.Wanted
 	was, is := st.Conditions.Find(v1.ConditionApplied), meta.Condition{Type: v1.ConditionApplied, Status: meta.False, Reason: reason, Message: short(message)}
 	if reason == v1.SourceApplied {
-		is.Status, is.Message = meta.True, "the cluster has what the "+r.policy.noun+" has"
+		is.Status, is.Message = meta.True, "the cluster has what the "+r.policy.noun+" has"+remarks(wanted.Files)
 	}
 	switch {
 	case reason == v1.SourceApplied && st.Observed != wanted.Number && wanted.Name != "":
@@ -174,6 +174,17 @@ func (r *run) report(reason, message string) {
 		r.tx.Event(r.policy.source, reason, "%s", is.Message)
 	}
 	st.Observed, st.Conditions = wanted.Number, st.Conditions.With(is, r.tx.Now())
+}
+
+// remarks returns what people should know about the files of a revision.
+func remarks(f v1.SetFiles) (text string) {
+	if len(f.Skipped) > 0 {
+		text = "; passed over as no manifests: " + strings.Join(f.Skipped, ", ")
+	}
+	for _, w := range f.Warnings {
+		text += "\nwarning: " + w
+	}
+	return text
 }
 
 // maxMessage limits the length of errors in the status, since a revision may contain many mistakes.

@@ -67,7 +67,7 @@ var layers = map[string][]string{
 	"runtime/compose":             {"apis/*", "runtime/manifest"},
 	"runtime/loader":              {"apis/*", "runtime/compose", "runtime/kubernetes", "runtime/manifest", "runtime/textfile"},
 	"runtime/kubernetes":          {"apis/*", "runtime/manifest", "runtime/store"},
-	"runtime/gitops":              {"apis/*", "controllers/gitops", "runtime/git", "runtime/manifest", "runtime/sets", "runtime/store"},
+	"runtime/gitops":              {"apis/*", "controllers/gitops", "runtime/git", "runtime/loader", "runtime/manifest", "runtime/sets", "runtime/store"},
 	"runtime/sets":                {"apis/*", "controllers/sets", "runtime/control", "runtime/encryption", "runtime/manifest", "runtime/store"},
 	"runtime/webhook":             {"apis/*", "controllers/notifications", "runtime/control"},
 	"runtime/sops":                {"apis/*", "runtime/loader", "runtime/manifest", "runtime/store", "runtime/textfile"},
@@ -116,7 +116,7 @@ var layers = map[string][]string{
 	},
 	"runtime/node/bundles": {
 		"apis/*", "runtime/bundle", "runtime/client", "runtime/control", "runtime/durable", "runtime/host", "runtime/manifest", "runtime/pki",
-		"runtime/server", "runtime/sets", "runtime/signature", "runtime/store",
+		"runtime/loader", "runtime/server", "runtime/sets", "runtime/signature", "runtime/store",
 	},
 	"runtime/node/hosts": {
 		"apis/*", "runtime/client", "runtime/host", "runtime/host/containerd", "runtime/node/imagecopies", "runtime/node/imagepeers", "runtime/store",
@@ -128,7 +128,7 @@ var layers = map[string][]string{
 	"runtime/node/imagecopies":   {"apis/*", "runtime/apistore", "runtime/host", "runtime/store"},
 	"runtime/node/imagedir":      {"runtime/durable", "runtime/host", "runtime/host/containerd/treetar", "runtime/manifest"},
 	"runtime/node/imagepeers":    {"apis/*", "runtime/host", "runtime/host/containerd/registry", "runtime/pki", "runtime/store"},
-	"runtime/node/kiosk":         {"apis/*", "runtime/control", "runtime/manifest", "runtime/sets"},
+	"runtime/node/kiosk":         {"apis/*", "runtime/control", "runtime/loader", "runtime/manifest", "runtime/sets"},
 	"runtime/node/metrics":       {"apis/*", "runtime/control", "runtime/host", "runtime/host/dns", "runtime/host/nftables/loadbalancer", "runtime/store"},
 	"runtime/node/nodeaddr":      {"runtime/host/netif"},
 	"runtime/sim":                {"apis/*", "runtime/store", "runtime/store/memstore", "runtime/control/*", "runtime/host", "runtime/host/fake", "runtime/sets", "runtime/trial", "controllers/*"},

@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"strings"
 	"time"
@@ -31,6 +32,22 @@ type Index struct {
 	Files []File `json:"files"`
 	// There are image layers that the bundle omits, since the site has them.
 	There []File `json:"there,omitempty"`
+	// Tree says how to read the files below Manifests. If it is nil, each of them is a manifest of Warren. Release 0.2 refuses a bundle
+	// that has one.
+	Tree *Tree `json:"tree,omitempty"`
+}
+
+// Tree has the arguments with which warrenctl apply would read the files of a bundle. Names are relative to Manifests.
+type Tree struct {
+	// Name is what the directory with all files was called.
+	Name string `json:"name"`
+	// Paths are the files and directories to read, Recursive includes subdirectories.
+	Paths     []string `json:"paths"`
+	Recursive bool     `json:"recursive,omitempty"`
+	// Project, Profiles and EnvFiles are for Compose.
+	Project  string   `json:"project,omitempty"`
+	Profiles []string `json:"profiles,omitempty"`
+	EnvFiles []string `json:"envFiles,omitempty"`
 }
 
 // File is a file in a bundle.
@@ -38,6 +55,8 @@ type File struct {
 	Name   string `json:"name"`
 	Size   int64  `json:"size"`
 	SHA256 string `json:"sha256"`
+	// Mode has the permissions of a file in a Tree.
+	Mode fs.FileMode `json:"mode,omitempty"`
 }
 
 // Names of files in a bundle.
@@ -59,7 +78,8 @@ const Namespace = "warren-bundle"
 const Extension = ".bundle"
 
 const (
-	format       = 1
+	format       = 2 // with a Tree
+	firstFormat  = 1
 	maxIndex     = 4 << 20 // bytes that are read before the signature is checked
 	maxSignature = 64 << 10
 )

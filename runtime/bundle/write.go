@@ -14,7 +14,9 @@ import (
 
 // Write writes a bundle with the files of an index. open returns the content of a file.
 func Write(w io.Writer, x Index, key ssh.Signer, open func(File) (io.ReadCloser, error)) error {
-	x.Format = format
+	if x.Format = firstFormat; x.Tree != nil {
+		x.Format = format
+	}
 	if err := x.check(); err != nil {
 		return err
 	}

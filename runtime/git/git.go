@@ -62,7 +62,6 @@ var (
 // Limits of a repository, since the cluster uses the same disk and memory.
 const (
 	maxFile     = 16 << 20
-	maxFiles    = 1000
 	maxFetched  = 256 << 20 // bytes on the wire, for one commit
 	maxUnpacked = 2 << 30   // bytes in one pack, with a block of the disk for each object
 )

@@ -52,12 +52,12 @@ func (r *Repositories) preview(ctx context.Context, s *v1.GitSource) (plan manif
 		if err != nil {
 			return err
 		}
-		objects, err := c.read(commit, dirOf(s), revisionName(commit.Hash, dirOf(s), values), values)
+		read, err := r.read(ctx, c, s, commit, values)
 		if err != nil {
 			return err
 		}
 		plan, err = r.Sets.Preview(ctx, sets.Request{Source: sets.Source{Set: v1.GitSetPrefix + s.Metadata.Name},
-			Version: v1.SetVersion{Prune: s.Spec.Prune, Force: true}, Objects: objects})
+			Version: v1.SetVersion{Prune: s.Spec.Prune, Force: true}, Objects: read.Objects(), Files: read.Listing})
 		return err
 	})
 	return plan, err

@@ -1,20 +1,17 @@
 package gitops
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"path"
-	"path/filepath"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/git"
-	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/sets"
 )
 
@@ -33,14 +30,14 @@ func (r *Repositories) submit(ctx context.Context, c *localCopy, s *v1.GitSource
 	}
 	v.Force = strings.HasSuffix(v.Request, v1.SyncForce) && v.Request != s.Status.Forced &&
 		!(set.Status.Applied.Force && set.Status.Applied.Request == v.Request)
-	objects, err := c.read(commit, dirOf(s), v.Name, values)
+	read, err := r.read(ctx, c, s, commit, values)
 	if err == nil {
-		err = r.checkOwnSource(ctx, c, s, commit, objects)
+		err = r.checkOwnSource(ctx, c, s, commit, read.Objects())
 	}
 	if err != nil {
 		return 0, err
 	}
-	return r.Sets.Submit(ctx, sets.Request{Source: from, Version: v, Objects: objects})
+	return r.Sets.Submit(ctx, sets.Request{Source: from, Version: v, Objects: read.Objects(), Files: read.Listing})
 }
 
 func versionOf(s *v1.GitSource, c git.Commit, name string) v1.SetVersion {
@@ -82,20 +79,41 @@ func (r *Repositories) substitutes(ctx context.Context, s *v1.GitSource) (values
 // dirOf returns the directory with the manifests of a source. "" is the top directory.
 func dirOf(s *v1.GitSource) string { return strings.Trim(path.Clean("/"+s.Spec.Path), "/") }
 
-// read reads the manifests of a revision. Its errors name files as in the repository.
-func (c *localCopy) read(commit git.Commit, top, revision string, values map[string]string) ([]meta.Object, error) {
+// cloneName returns the name of the directory that git clone makes. A Compose project at the top is called so on a laptop, too.
+func cloneName(address string) string {
+	address = strings.TrimRight(strings.TrimSuffix(strings.TrimRight(address, "/"), ".git"), "/")
+	return address[strings.LastIndexAny(address, "/:")+1:]
+}
+
+// read reads the manifests of a commit. Its errors name files as in the repository.
+func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, commit git.Commit, values map[string]string) (*loader.Result, error) {
+	revision := s.Spec.URL + " " + revisionName(commit.Hash, dirOf(s), values)
 	if c.refused == revision {
 		return nil, c.err
 	}
-	dir, err := git.WriteManifests(commit, top, filepath.Join(c.dir, "manifests"))
-	if err != nil {
+	if err := commit.CheckDir(dirOf(s)); err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir)
-	docs, err := manifest.Reader{Recursive: true, Values: values, Most: v1.MaxSetObjects}.Read(dir)
-	if err != nil {
-		err = errors.New(strings.ReplaceAll(strings.ReplaceAll(err.Error(), dir+"/", strings.TrimLeft(top+"/", "/")), dir, "the directory"))
-		c.refused, c.err = revision, err
+	o := loader.Options{FS: commit.Files, Name: cloneName(s.Spec.URL), Recursive: true, Values: values, Most: v1.MaxSetObjects}
+	read, err := loader.Load(ctx, o, cmp.Or(dirOf(s), "."))
+	if failed := cmp.Or(commit.Files.Err(), ctx.Err()); failed != nil { // says nothing about the commit
+		return nil, failed
 	}
-	return manifest.Objects(docs), err
+	if err != nil {
+		c.refused, c.err = revision, err
+		return nil, err
+	}
+	return read, r.checkOldLeader(ctx, read)
+}
+
+// checkOldLeader refuses a commit of which a leader of release 0.2 would prune a part. It refuses all other commits that it cannot read.
+func (r *Repositories) checkOldLeader(ctx context.Context, read *loader.Result) error {
+	if read.Misread == "" {
+		return nil
+	}
+	supported, err := r.Sets.IsSupported(ctx)
+	if err == nil && !supported {
+		err = fmt.Errorf("%s: a manager runs release 0.2, which would overlook this link; give it a name without a dot, or upgrade", read.Misread)
+	}
+	return err
 }

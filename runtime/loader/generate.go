@@ -1,13 +1,18 @@
 package loader
 
 import (
+	"bytes"
 	"cmp"
-	"encoding/json"
+	"encoding/base64"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -114,7 +119,7 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 	case behavior != "merge" && behavior != "replace":
 		return fmt.Errorf("behavior: %q is not allowed; write create, merge or replace", behavior)
 	case i < 0:
-		return fmt.Errorf("behavior: no generator of a base has made it; to change a manifest, write a patch")
+		return errors.New("behavior: no generator of a base has made it; to change a manifest, write a patch")
 	case behavior == "merge":
 		maps.Copy(y.generated[i].values, values)
 	default:
@@ -126,13 +131,7 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 // generate adds a generated object. Beside manifests of Kubernetes it is one of them, so that those can refer to it.
 func (c *conversion) generate(g *generated) {
 	if len(c.theirs) > 0 {
-		kind, field := "ConfigMap", "binaryData"
-		if g.secret {
-			kind, field = "Secret", "data"
-		}
-		metadata := map[string]string{"name": g.name, "namespace": cmp.Or(g.namespace, "default")}
-		data, _ := json.Marshal(map[string]any{"apiVersion": "v1", "kind": kind, "metadata": metadata, field: g.values}) // cannot fail
-		c.theirs = append(c.theirs, manifest.Text{Name: g.file, Data: data})
+		c.theirs = append(c.theirs, g.asKubernetes())
 		return
 	}
 	config, secret := meta.New[v1.Config](g.name), meta.New[v1.Secret](g.name)
@@ -149,4 +148,25 @@ func (c *conversion) generate(g *generated) {
 		c.add(manifest.Problem{File: g.file, Object: o.Key().String(), Problem: p})
 	}
 	c.out.Documents = append(c.out.Documents, manifest.Document{Object: o, File: g.file})
+}
+
+func (g *generated) asKubernetes() manifest.Text {
+	texts, blobs := map[string]string{}, map[string]string{}
+	for key, value := range g.values {
+		if utf8.Valid(value) && !bytes.Contains(value, []byte{0}) {
+			texts[key] = string(value)
+		} else {
+			blobs[key] = base64.StdEncoding.EncodeToString(value)
+		}
+	}
+	metadata := map[string]string{"name": g.name}
+	if g.namespace != "" {
+		metadata["namespace"] = g.namespace
+	}
+	doc := map[string]any{"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": texts, "binaryData": blobs}
+	if g.secret {
+		doc = map[string]any{"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": texts, "data": blobs}
+	}
+	data, _ := yaml.Marshal(doc) // cannot fail
+	return manifest.Text{Name: g.file, Data: data}
 }

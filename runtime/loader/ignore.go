@@ -27,10 +27,13 @@ type rules []rule
 // rulesAbove returns the rules of the directories above one, up to the top of its git repository.
 func (l *loader) rulesAbove(dir string) rules {
 	dir = l.tree.abs(dir)
-	if _, err := l.tree.stat(filepath.Join(dir, ".git")); err == nil || dir == l.tree.root || dir == filepath.Dir(dir) {
+	up := filepath.Dir(dir)
+	if dir == l.tree.root || dir == up {
 		return nil
 	}
-	up := filepath.Dir(dir)
+	if _, err := l.tree.stat(filepath.Join(dir, ".git")); err == nil {
+		return nil
+	}
 	if _, err := l.tree.stat(filepath.Join(up, IgnoreFile)); errors.Is(err, fs.ErrPermission) && l.FS == nil { // as after sudo -u
 		return nil
 	}

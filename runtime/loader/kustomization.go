@@ -144,7 +144,7 @@ func (l *loader) resource(file, item string, values map[string]string) layer {
 func (l *loader) listedFile(name string, values map[string]string) (y layer) {
 	switch t := l.read(name); {
 	case t == nil || !l.count(name):
-	case len(bytes.TrimSpace(t.Data)) == 0:
+	case isBlank(t.Data):
 		l.fail(name, 0, "is %v", manifest.ErrEmptyFile)
 	case compose.Detect(t.Data):
 		y.projects = []*project{{files: []manifest.Text{*t}, values: values}}

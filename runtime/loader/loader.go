@@ -7,6 +7,7 @@
 package loader
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -139,7 +140,7 @@ func (l *loader) load(paths []string) error {
 		return fmt.Errorf("there are more than %d objects", l.Most)
 	case len(l.problems.List) > 0:
 		return &l.problems
-	case len(l.out.Documents) > 0 || l.out.Project != nil && len(paths) > 0 && all.projects[0].byName:
+	case len(l.out.Documents) > 0 || l.out.Project != nil && all.projects[0].byName:
 		return nil
 	}
 	err = fmt.Errorf("%s: %w", l.describe(paths), manifest.ErrEmpty)
@@ -168,7 +169,7 @@ func (l *loader) arguments(paths []string) (all layer, err error) {
 	if i := slices.IndexFunc(files, isCompose); i >= 0 {
 		p := &project{byName: true, values: l.Values}
 		for j, t := range files {
-			if t == nil || strings.Contains(string(t.Data), "apiVersion: warren.io/") || formatOf(*t) == ofKubernetes {
+			if t == nil || bytes.Contains(t.Data, []byte("apiVersion: warren.io/")) || formatOf(*t) == ofKubernetes {
 				return all, fmt.Errorf("%s is a Compose file, but %s is not; %w", files[i].Name, paths[j], ErrMixed)
 			}
 			p.files = append(p.files, *t)
@@ -220,6 +221,9 @@ func (l *loader) checked(name string, data []byte, err error) *manifest.Text {
 		l.fail(name, 1, "is larger than %s", meta.Bytes(manifest.MaxFile))
 	case err != nil:
 		l.fail(name, 0, "%v", cause(err))
+	case isBlank(data):
+		l.others = append(l.others, other{name: name, blank: true, empty: len(data) == 0})
+		return &manifest.Text{Name: name, Data: data}
 	default:
 		l.out.Manifests = append(l.out.Manifests, name)
 		return &manifest.Text{Name: name, Data: data}

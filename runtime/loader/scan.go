@@ -145,11 +145,13 @@ func (s *search) files(dir string, names []string) {
 		case format == ofCompose || hasName(name, composeFiles) || hasName(name, overrideFiles):
 			composed = append(composed, name)
 		case format != ofComments:
-			s.others = append(s.others, other{name: name, unreadable: format == unreadable, blank: len(bytes.TrimSpace(data)) == 0})
+			s.others = append(s.others, other{name: name, unreadable: format == unreadable, blank: isBlank(data), empty: len(data) == 0})
 		}
 	}
 	s.project(dir, composed)
 }
+
+func isBlank(data []byte) bool { return len(bytes.TrimSpace(data)) == 0 }
 
 func isJSON(name string) bool { return strings.EqualFold(filepath.Ext(name), ".json") }
 
@@ -192,7 +194,8 @@ type other struct {
 	unreadable bool
 	// stray is set for a Compose file in a directory without a project, and unlisted for any file beside a kustomization.
 	stray, unlisted bool
-	blank           bool
+	// blank is set if it has only white space, and empty if it has not even that.
+	blank, empty bool
 }
 
 // settleOthers lists the files that are no manifests, or reports them.
@@ -208,16 +211,16 @@ func (l *loader) settleOthers() {
 			continue
 		case l.included[l.tree.abs(o.name)]:
 			continue
-		case used:
+		case o.empty:
+			l.out.Empty = append(l.out.Empty, o.name)
+		case used || o.blank:
 		case o.unreadable:
 			l.explain(o.name)
 		case o.stray && !failed:
 			l.fail(o.name, 0, "is a Compose file that docker compose would not find; call it compose.yaml, or name it in kustomization.yaml or %s",
 				IgnoreFile)
-		case !o.blank:
+		default:
 			l.out.Skipped = append(l.out.Skipped, o.name)
-		case len(l.tree.load(o.name).Data) == 0:
-			l.out.Empty = append(l.out.Empty, o.name)
 		}
 		l.out.Others = append(l.out.Others, o.name)
 	}

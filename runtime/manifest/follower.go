@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -22,6 +23,8 @@ type Status struct {
 	Retry time.Duration
 	// Warnings are probable mistakes in valid files.
 	Warnings []Problem
+	// Skipped are the files that are no manifests.
+	Skipped []string
 }
 
 // String returns a line for people.
@@ -31,6 +34,9 @@ func (s Status) String() string {
 		text := fmt.Sprintf("%s: %d objects applied", s.Dir, s.Objects)
 		if s.Objects == 1 {
 			text = s.Dir + ": 1 object applied"
+		}
+		if len(s.Skipped) > 0 {
+			text += "; passed over as no manifests: " + Enumerate(s.Skipped)
 		}
 		for _, w := range s.Warnings {
 			text += "; " + w.String()
@@ -77,10 +83,21 @@ type Follower struct {
 	// Report is called when the status changes.
 	Report func(Status)
 	Timing Timing
+	// Read, if not nil, reads the directory in place of a Reader. Apply gets the objects of its last result.
+	Read func(context.Context) (Contents, error)
 
+	uses    []string            // of the last result of Read
 	good    map[meta.Key]string // the last applied objects, as JSON
 	applied bool
 	last    string // the last reported status
+}
+
+// Contents are what a directory holds.
+type Contents struct {
+	Documents []Document
+	Listing
+	// Uses are the files and directories on which the result depends, also if that is an error. They need not exist.
+	Uses []string
 }
 
 // Follow applies a directory at once and after each change until ctx ends. It watches the directory and does not poll.
@@ -96,6 +113,10 @@ func (f *Follower) Run(ctx context.Context) error {
 		return fmt.Errorf("follow %s: %w", f.Dir, err)
 	}
 	defer w.close()
+	w.folders, w.files = true, func(dir string) ([]string, error) {
+		files, err := list(dir)
+		return append(files, f.uses...), err
+	}
 	pace, retry := f.Timing.orDefault(), time.Duration(0)
 	for ctx.Err() == nil {
 		again := f.apply(ctx, w, pace, retry)
@@ -112,7 +133,7 @@ func (f *Follower) Run(ctx context.Context) error {
 // apply reads and applies the directory once, and returns when to try again. 0 means after the next change.
 func (f *Follower) apply(ctx context.Context, w *watch, pace Timing, retried time.Duration) time.Duration {
 	w.refresh() // before reading, so that no later change is missed
-	docs, warnings, err := f.read(ctx, w, pace)
+	c, err := f.read(ctx, w, pace)
 	if ctx.Err() != nil {
 		return 0
 	}
@@ -120,8 +141,8 @@ func (f *Follower) apply(ctx context.Context, w *watch, pace Timing, retried tim
 		f.report(Status{Dir: f.Dir, Objects: len(f.good), Err: err})
 		return 0
 	}
-	now := texts(docs)
-	if err := f.Apply(ctx, Objects(docs)); err != nil {
+	now := texts(c.Documents)
+	if err := f.Apply(ctx, Objects(c.Documents)); err != nil {
 		if ctx.Err() != nil {
 			return 0
 		}
@@ -133,7 +154,7 @@ func (f *Follower) apply(ctx context.Context, w *watch, pace Timing, retried tim
 		return again
 	}
 	f.good, f.applied = now, true
-	f.report(Status{Dir: f.Dir, Objects: len(now), Warnings: warnings})
+	f.report(Status{Dir: f.Dir, Objects: len(now), Warnings: c.Warnings, Skipped: c.Skipped})
 	return 0
 }
 
@@ -142,29 +163,44 @@ const maxRereads = 10
 
 // read returns the objects of the directory. If somebody seems to be writing, since there is less than before or a file is incomplete,
 // it waits until nothing changes for a while.
-func (f *Follower) read(ctx context.Context, w *watch, pace Timing) ([]Document, []Problem, error) {
-	docs, warnings, err := readDir(f.Dir)
+func (f *Follower) read(ctx context.Context, w *watch, pace Timing) (Contents, error) {
+	c, err := f.readWatched(ctx, w)
 	for range maxRereads {
-		if err != nil || !f.isPartial(docs, pace) || !w.wait(ctx, pace.Settle) {
+		if err != nil || !f.isPartial(c.Documents, pace) || !w.wait(ctx, pace.Settle) {
 			break
 		}
 		w.waitQuiet(ctx, pace.Quiet)
 		w.refresh()
-		docs, warnings, err = readDir(f.Dir)
+		c, err = f.readWatched(ctx, w)
 	}
-	return docs, warnings, err
+	return c, err
 }
 
-func readDir(dir string) (docs []Document, warnings []Problem, err error) {
-	info, err := os.Stat(dir)
+// readWatched reads the directory, and again if it uses files that were not watched meanwhile.
+func (f *Follower) readWatched(ctx context.Context, w *watch) (c Contents, err error) {
+	for range maxRereads {
+		if c, err = f.readDir(ctx); slices.Equal(c.Uses, f.uses) {
+			break
+		}
+		f.uses = c.Uses
+		w.refresh()
+	}
+	return c, err
+}
+
+func (f *Follower) readDir(ctx context.Context) (c Contents, err error) {
+	info, err := os.Stat(f.Dir)
 	switch {
 	case err != nil:
-		return nil, nil, fmt.Errorf("%s: %w", dir, cause(err))
+		return c, fmt.Errorf("%s: %w", f.Dir, cause(err))
 	case !info.IsDir():
-		return nil, nil, fmt.Errorf("%s: is not a directory", dir)
+		return c, fmt.Errorf("%s: is not a directory", f.Dir)
+	case f.Read != nil:
+		return f.Read(ctx)
 	}
-	docs, err = Reader{Warn: func(p Problem) { warnings = append(warnings, p) }}.Read(dir)
-	return docs, warnings, err
+	var warnings []Problem
+	docs, err := Reader{Warn: func(p Problem) { warnings = append(warnings, p) }}.Read(f.Dir)
+	return Contents{Documents: docs, Listing: Listing{Warnings: warnings}}, err
 }
 
 // isPartial reports whether the objects may be a part of what somebody is writing.

@@ -113,9 +113,12 @@ func (s Store) options(ctx context.Context, set string, v v1.SetVersion) manifes
 	if v.Force {
 		o.Guard = manifest.GuardNone
 	}
-	if name, ok := strings.CutPrefix(set, v1.GitSetPrefix); ok {
+	name, isGit := strings.CutPrefix(set, v1.GitSetPrefix)
+	o.Inherits = func(other string) bool {
+		return slices.Contains(v.Files.Projects, other) || isGit && s.isOrphaned(ctx, other)
+	}
+	if isGit {
 		o.Keeps = func(key meta.Key) bool { return key == meta.Key{Kind: v1.GitSourceKind.Name, Name: name} }
-		o.Inherits = func(other string) bool { return s.isOrphaned(ctx, other) }
 	}
 	return o
 }

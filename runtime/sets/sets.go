@@ -121,5 +121,5 @@ func (s Store) ApplyDirectly(ctx context.Context, r Request) (manifest.Plan, err
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return manifest.Plan{}, err
 	}
-	return manifest.Apply(store.WithAuthor(ctx, r.Version.By), s.Admit(s.Store), r.Objects, s.options(ctx, r.Set, r.Version))
+	return manifest.Apply(store.WithAuthor(ctx, r.Version.By), s.Admit(s.Store), r.Objects, s.requestOptions(ctx, &v1.Set{}, r))
 }

@@ -28,9 +28,11 @@ type Source struct {
 // Request is a revision that a source has.
 type Request struct {
 	Source
-	// Version needs no Number, Content, Parts and Objects.
+	// Version needs no Number, Content, Parts, Objects and Files.
 	Version v1.SetVersion
 	Objects []meta.Object
+	// Files are those from which the objects were read.
+	Files manifest.Listing
 	// Again makes it a new revision even if the set wants the same one already, which reverts manual changes or retries it.
 	Again bool
 	// Check, if set, may refuse the revision in view of the set. It returns guards for what else it has read.
@@ -43,9 +45,13 @@ func (s Store) Submit(ctx context.Context, r Request) (number int64, err error) 
 	if err != nil {
 		return 0, err
 	}
+	r.Version.Files = describe(r.Files)
 	err = retryConflicts(func() error {
 		set, err := s.Open(ctx, r.Source)
 		var guards []store.Op
+		if err == nil {
+			err = s.checkFiles(ctx, set, r)
+		}
 		if err == nil && r.Check != nil {
 			guards, err = r.Check(ctx, set)
 		}
@@ -159,9 +165,18 @@ func (s Store) members(ctx context.Context, set string) (objects []meta.Object, 
 
 // Preview returns what a revision would change, or why it would be refused. It changes nothing.
 func (s Store) Preview(ctx context.Context, r Request, emptyFiles ...string) (manifest.Plan, error) {
-	people, o := s.Admit(s.Store), s.options(ctx, r.Set, r.Version)
+	set, err := s.Get(ctx, r.Set)
+	if errors.Is(err, store.ErrNotFound) {
+		set = meta.New[v1.Set](r.Set)
+	} else if err != nil {
+		return manifest.Plan{}, err
+	}
+	people, o := s.Admit(s.Store), s.requestOptions(ctx, set, r)
 	o.EmptyFiles = emptyFiles
 	plan, err := manifest.Compare(ctx, people, r.Objects, o)
+	if lost := checkManifests(set, r.Files); lost != nil && !errors.Is(err, manifest.ErrEmptyFile) {
+		return plan, lost
+	}
 	if err != nil || plan.IsEmpty() {
 		return plan, err
 	}

@@ -64,6 +64,7 @@ type operation struct {
 	in     *bundle.Reader
 	source *v1.Bundle // what the cluster allows for bundles of this name
 	out    server.AppliedBundle
+	files  manifest.Listing
 	// retries is set if somebody asks for the bundle. One that lies on a stick is not applied again after it has failed.
 	retries bool
 }
@@ -82,7 +83,7 @@ func (x *operation) apply(ctx context.Context, from io.Reader) (err error) {
 		x.receipt(ctx)
 		return nil
 	}
-	objects, err := x.manifests()
+	objects, err := x.manifests(ctx)
 	if err != nil {
 		return err
 	}
@@ -147,33 +148,6 @@ func (x *operation) checkNumber(now *v1.Bundle) error {
 			errOutdated, x.in.Name, x.in.Number, has, now.Status.Made.UTC().Format(time.RFC3339), has+1)
 	}
 	return nil
-}
-
-// manifests reads the manifests, which come first. Errors name their files.
-func (x *operation) manifests() ([]meta.Object, error) {
-	var texts []manifest.Text
-	for _, f := range x.in.Files {
-		if !f.IsManifest() {
-			break
-		}
-		if f.Size > manifest.MaxFile {
-			return nil, fmt.Errorf("%s is larger than %s", f.Name, meta.Bytes(manifest.MaxFile))
-		}
-		_, r, err := x.in.Next()
-		if err != nil {
-			return nil, err
-		}
-		data, err := io.ReadAll(r)
-		if err != nil {
-			return nil, err
-		}
-		texts = append(texts, manifest.Text{Name: strings.TrimPrefix(f.Name, bundle.Manifests), Data: data})
-	}
-	if len(texts) == 0 {
-		return nil, nil // it has only images
-	}
-	docs, err := manifest.Reader{Most: v1.MaxSetObjects}.Parse(texts...)
-	return manifest.Objects(docs), err
 }
 
 // reject records what was wrong with a bundle. Outdated ones are no news: they lie on sticks for years.

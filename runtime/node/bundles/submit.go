@@ -47,7 +47,8 @@ func (x *operation) request(ctx context.Context, objects []meta.Object) sets.Req
 	if by := store.Author(ctx); by != "" {
 		v.By += ", brought by " + by
 	}
-	r := sets.Request{Source: sets.Source{Set: x.set(), Owner: x.source}, Version: v, Objects: objects, Again: true, Check: x.checkSet}
+	r := sets.Request{Source: sets.Source{Set: x.set(), Owner: x.source}, Version: v, Objects: objects, Files: x.files, Again: true,
+		Check: x.checkSet}
 	if was := x.source.Status; was.Number != 0 {
 		earlier := x.version(was.Number, was.Signer, was.Objects)
 		r.Earlier = v1.SetStatus{Applied: earlier, AppliedAt: was.Applied, Good: earlier}

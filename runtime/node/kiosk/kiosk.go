@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -35,7 +34,14 @@ type Directory struct {
 
 // Run follows the directory until ctx ends.
 func (d Directory) Run(ctx context.Context) error {
-	return manifest.Follow(ctx, d.Path, d.submit, func(s manifest.Status) {
+	var last manifest.Contents
+	f := &manifest.Follower{Dir: d.Path}
+	f.Read = func(ctx context.Context) (_ manifest.Contents, err error) {
+		last, err = d.read(ctx)
+		return last, err
+	}
+	f.Apply = func(ctx context.Context, _ []meta.Object) error { return d.submit(ctx, last) }
+	f.Report = func(s manifest.Status) {
 		d.SetHealth(s.Err)
 		event := control.Event{About: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, Warning: true, Reason: "ManifestsRefused", Message: s.String()}
 		if s.Err == nil {
@@ -48,7 +54,8 @@ func (d Directory) Run(ctx context.Context) error {
 			d.Log.Error(s.Err, "manifests are not applied, the last good state stays", "dir", s.Dir)
 		}
 		d.Record(ctx, event)
-	})
+	}
+	return f.Run(ctx)
 }
 
 // applyTimeout limits the wait for the leader. Changes of the directory are not seen meanwhile.
@@ -56,9 +63,9 @@ const applyTimeout = 30 * time.Second
 
 // submit submits the objects of the directory, and waits until they are applied. It removes only what the directory has brought, and never
 // most of that at once unless as much replaces it: half a copy of the directory looks like that.
-func (d Directory) submit(ctx context.Context, objects []meta.Object) error {
-	r := d.request(objects)
-	plan, err := d.Sets.Preview(ctx, r, manifest.EmptyFiles(d.Path)...)
+func (d Directory) submit(ctx context.Context, c manifest.Contents) error {
+	r := d.request(c)
+	plan, err := d.Sets.Preview(ctx, r, d.paths(c.Empty)...)
 	if errors.Is(err, manifest.ErrPruneTooMuch) {
 		return fmt.Errorf("%w; if that is intended: warrenctl apply -f %s --set %s --prune --force", err, d.Path, Set)
 	} else if err != nil {
@@ -103,18 +110,17 @@ func (d Directory) await(ctx context.Context, r sets.Request) error {
 
 // request names the manifests by the time of the newest file. So manifests that have failed are tried again when somebody writes them
 // again, but not after a reboot.
-func (d Directory) request(objects []meta.Object) sets.Request {
+func (d Directory) request(c manifest.Contents) sets.Request {
 	var newest time.Time
-	entries, _ := os.ReadDir(d.Path) // it has just been read
-	for _, e := range entries {
-		if info, err := os.Stat(filepath.Join(d.Path, e.Name())); err == nil && manifest.IsManifest(e.Name()) && info.ModTime().After(newest) {
+	for _, name := range c.Uses {
+		if info, err := os.Stat(name); err == nil && !info.IsDir() && info.ModTime().After(newest) {
 			newest = info.ModTime().UTC()
 		}
 	}
 	earlier := v1.SetVersion{Name: "earlier", Title: "the earlier manifests", By: "manifests " + d.Path}
-	return sets.Request{Objects: objects,
+	return sets.Request{Objects: manifest.Objects(c.Documents), Files: c.Listing,
 		Source: sets.Source{Set: Set, OnFailure: d.OnFailure, HealthTimeout: meta.Duration(d.HealthTimeout), Earlier: v1.SetStatus{Applied: earlier, Good: earlier}},
 		Version: v1.SetVersion{Name: newest.Format(time.RFC3339Nano), Title: "the manifests of " + newest.Format(time.RFC3339), By: earlier.By,
-			Subject: fmt.Sprintf("%d objects", len(objects)), Prune: true, Retry: true},
+			Subject: fmt.Sprintf("%d objects", len(c.Documents)), Prune: true, Retry: true},
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -27,7 +28,7 @@ func Command(p *ctl.Program) *cli.Command {
 			&cli.BoolFlag{Name: "dry-run", Usage: "show what would happen without changing anything"},
 			&cli.BoolFlag{Name: "wait", Usage: "wait until all tasks of the applied services are up to date, and pruned objects are gone"},
 			ctl.TimeoutFlag(ctl.SinceProgress), pullFlag(),
-			&cli.BoolFlag{Name: "force", Usage: "prune even if that deletes more than half of the set"},
+			&cli.BoolFlag{Name: "force", Usage: "prune even if that deletes more than half of the set, or files are passed over"},
 			&cli.DurationFlag{Name: "confirm", Usage: "undo the change after `TIME`, such as 10m, unless it is confirmed with warrenctl confirm"},
 		}, setFlags(), ctl.ComposeFlags()),
 		Action: p.Action(runApply),
@@ -85,11 +86,14 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 
 // prepareApply reads the flags and files of apply and diff, and connects to the node.
 func prepareApply(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Object, manifest.Options, error) {
-	o, err := applyOptions(p, c)
+	o, err := applyOptions(c)
 	if err != nil {
 		return nil, nil, o, err
 	}
-	objects, err := ctl.ReadObjects(p, c)
+	read, err := ctl.Load(p, c)
+	if err == nil {
+		err = chooseSet(c, read, &o)
+	}
 	if err != nil {
 		return nil, nil, o, err
 	}
@@ -97,8 +101,8 @@ func prepareApply(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Object,
 	if err != nil {
 		return nil, nil, o, err
 	}
-	project, _ := ctl.ComposeProject(p, c) // ReadObjects has returned its error
-	return s, objects, o, keepFormerImages(p, c.Context, s, project, objects)
+	objects := read.Objects()
+	return s, objects, o, keepFormerImages(p, c.Context, s, read.Project, objects)
 }
 
 // waitForPlan waits until everything that was applied runs and everything that was pruned is gone.
@@ -143,31 +147,33 @@ func setFlags() []cli.Flag {
 const setsHelp = "Objects that are not in the files stay as they are. With --prune, those that were applied with the same set before are\n" +
 	"deleted. Objects without a set, or of other sets, are never deleted."
 
-// applyOptions reads the flags. A Compose project is a set.
-func applyOptions(p *ctl.Program, c *cli.Context) (manifest.Options, error) {
+// chooseSet completes the options in view of the files. A Compose project is a set.
+func chooseSet(c *cli.Context, read *loader.Result, o *manifest.Options) (err error) {
+	if project := read.Project; project != nil {
+		if o.Keeps = project.KeepsPruned; o.Set == "" || !ctl.IsDir(ctl.FileNames(c)[0]) {
+			o.Set = project.Name
+		}
+	}
+	if o.Guard != manifest.GuardNone {
+		o.Skipped = read.Skipped
+	}
+	if o.Set == "" && o.Prune {
+		o.Set, err = resource.SetName(ctl.FileNames(c))
+	}
+	if why := meta.CheckName(o.Set); o.Set != "" && why != "" {
+		return ctl.Usagef("--set: %s", why)
+	}
+	return err
+}
+
+// applyOptions reads the flags.
+func applyOptions(c *cli.Context) (manifest.Options, error) {
 	o := manifest.Options{Set: c.String("set"), Prune: c.Bool("prune")}
-	project, err := ctl.ComposeProject(p, c)
-	if err != nil {
-		return o, err
-	}
-	if project != nil {
-		o.Set, o.Keeps = project.Name, project.KeepsPruned
-	}
 	switch {
 	case c.Bool("force") && !o.Prune:
 		return o, ctl.Usagef("--force needs --prune")
 	case c.Bool("force"):
 		o.Guard = manifest.GuardNone
-	}
-	if o.Set == "" && o.Prune {
-		name, err := resource.SetName(ctl.FileNames(c))
-		if err != nil {
-			return o, err
-		}
-		o.Set = name
-	}
-	if why := meta.CheckName(o.Set); o.Set != "" && why != "" {
-		return o, ctl.Usagef("--set: %s", why)
 	}
 	o.Confirm = c.Duration("confirm")
 	if c.IsSet("confirm") && (o.Confirm < v1.MinTrial || o.Confirm > v1.MaxTrial) {

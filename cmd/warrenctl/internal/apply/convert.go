@@ -14,9 +14,9 @@ import (
 // ConvertCommand returns the verb convert.
 func ConvertCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "convert", Usage: "convert Compose files and Kubernetes manifests to Warren manifests", ArgsUsage: "-f FILE ...",
+		Name: "convert", Usage: "convert Compose files and Kubernetes manifests to Warren manifests", ArgsUsage: "-f FILE|DIR|- ...",
 		Description: "apply reads these files directly. Convert them to use features that Compose lacks: warrenctl help compose",
-		Flags: slices.Concat(ctl.FileFlags()[:1], ctl.ComposeFlags(), []cli.Flag{
+		Flags: slices.Concat(ctl.FileFlags(), ctl.ComposeFlags(), []cli.Flag{
 			&cli.StringFlag{Name: "set", Usage: "name of the project (default: from the files or their directory)"},
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "yaml or json"}}),
 		Action: func(c *cli.Context) error {
@@ -24,13 +24,14 @@ func ConvertCommand(p *ctl.Program) *cli.Command {
 			if form != "yaml" && form != "json" {
 				return ctl.Usagef("unknown output %q; use yaml or json", form)
 			}
-			objects, err := ctl.ReadObjects(p, c)
-			if err == nil && !p.HasConverted() {
+			read, err := ctl.Load(p, c)
+			if err == nil && !read.Converted {
 				err = ctl.Usagef("these are Warren manifests already; convert reads Compose files and Kubernetes manifests")
 			}
 			if err != nil {
 				return err
 			}
+			objects := read.Objects()
 			if form == "json" {
 				return printer.WriteJSON(p.Out, objects, false)
 			}

@@ -27,7 +27,7 @@ func DiffCommand(p *ctl.Program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			o.Guard = manifest.GuardNone // reading is harmless
+			o.Guard, o.Skipped = manifest.GuardNone, nil // reading is harmless
 			plan, err := manifest.Compare(c.Context, resource.WritableKinds(s), objects, o)
 			if err != nil {
 				return resource.WithApplyHint(err)

@@ -28,12 +28,12 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
-	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/signature"
 )
 
 func createBundleFlags() []cli.Flag {
-	return append(ctl.FileFlags(),
+	return append(slices.Concat(ctl.FileFlags(), ctl.ComposeFlags()),
+		&cli.StringFlag{Name: "set", Usage: "for Compose files: name of the project (default: from the files or their directory)"},
 		&cli.StringSliceFlag{Name: "image", Usage: "include the images of this archive or OCI layout, or the image with this `NAME` from the node; can be repeated"},
 		&cli.StringFlag{Name: "key", Usage: "sign with the private SSH key in this `FILE`, or with the key of FILE.pub in ssh-agent (default: ~/.ssh/id_ed25519)"},
 		&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: NAME" + bundle.Extension + " here)"},
@@ -61,20 +61,16 @@ func createBundle(p *ctl.Program, c *cli.Context) error {
 	if len(ctl.FileNames(c)) == 0 {
 		return ctl.WithHint(ctl.Usagef("missing manifests"), "warrenctl bundle create -f DIR --image FILE -o site%s", bundle.Extension)
 	}
-	objects, err := ctl.ReadObjects(p, c)
-	if err != nil {
-		return err
-	}
-	x := &bundleBuilder{Program: p, objects: objects, texts: map[string][]byte{}}
+	x := &bundleBuilder{Program: p, texts: map[string][]byte{}}
 	out, err := x.readFlags(c)
 	if err != nil {
 		return err
 	}
-	key, err := SigningKey(p, c.String("key"))
-	if err != nil {
+	if err := x.addFiles(c); err != nil {
 		return err
 	}
-	if err := x.addManifests(ctl.FileNames(c), c.Bool("recursive")); err != nil {
+	key, err := SigningKey(p, c.String("key"))
+	if err != nil {
 		return err
 	}
 	if x.receipt, err = openReceipt(p, c); err != nil {
@@ -94,7 +90,7 @@ func createBundle(p *ctl.Program, c *cli.Context) error {
 	if err := x.write(c.Context, out, key); err != nil {
 		return fmt.Errorf("bundle create: %w", err)
 	}
-	p.Printf("%s: bundle %s %d, %s, %s%s\n", out, x.Name, x.Number, ctl.Plural(len(objects), "object"), v1.Size(meta.Bytes(x.Size())),
+	p.Printf("%s: bundle %s %d, %s, %s%s\n", out, x.Name, x.Number, ctl.Plural(len(x.objects), "object"), v1.Size(meta.Bytes(x.Size())),
 		x.omittedText())
 	return nil
 }
@@ -157,37 +153,6 @@ func (x *bundleBuilder) readFlags(c *cli.Context) (out string, err error) {
 		x.Number, _ = strconv.ParseInt(x.Made.Format("20060102150405"), 10, 64)
 	}
 	return cmp.Or(out, x.Name+bundle.Extension), nil
-}
-
-// addManifests adds the files unchanged, with their paths relative to the arguments.
-func (x *bundleBuilder) addManifests(sources []string, recursive bool) error {
-	for _, source := range sources {
-		docs, err := manifest.Reader{Recursive: recursive}.Read(source)
-		if errors.Is(err, manifest.ErrEmpty) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		for _, d := range docs {
-			name, err := filepath.Rel(source, d.File)
-			if err != nil || name == "." {
-				name = filepath.Base(d.File)
-			}
-			name = bundle.Manifests + filepath.ToSlash(name)
-			data, err := os.ReadFile(d.File)
-			if err != nil {
-				return err
-			}
-			if was, ok := x.texts[name]; ok && string(was) != string(data) {
-				return ctl.Usagef("two files have the same name in the bundle, %s; name their parent directory, with -R", name)
-			}
-			if x.texts[name] == nil {
-				x.add(name, data)
-			}
-		}
-	}
-	return nil
 }
 
 func (x *bundleBuilder) add(name string, data []byte) {

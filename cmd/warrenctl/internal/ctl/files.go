@@ -4,13 +4,9 @@ import (
 	"errors"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-
-	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/manifest"
 )
 
 // FileFlags returns the flags of verbs that read manifests.
@@ -32,33 +28,6 @@ func FileNames(c *cli.Context) []string {
 		files = append(files, strings.Split(name, ",")...)
 	}
 	return files
-}
-
-// ReadObjects reads the objects in all files.
-func ReadObjects(p *Program, c *cli.Context) ([]meta.Object, error) {
-	files := FileNames(c)
-	if project, err := ComposeProject(p, c); err != nil {
-		return nil, err
-	} else if project != nil && !c.Args().Present() {
-		return projectObjects(c, project)
-	}
-	if len(p.compose.objects) > 0 && !c.Args().Present() && c.Command.Name != "create" {
-		return p.compose.objects, nil
-	}
-	switch {
-	case len(files) == 0 && c.Args().Present():
-		return nil, WithHint(Usagef("%s needs -f before a file", c.Command.Name), "warrenctl %s -f %s", c.Command.Name, c.Args().First())
-	case len(files) == 0:
-		return nil, WithHint(Usagef("%s needs files", c.Command.Name), "warrenctl %s -f FILE|DIR|-", c.Command.Name)
-	case c.Args().Present():
-		return nil, Usagef("unexpected argument %q; each file needs its own -f", c.Args().First())
-	}
-	r := manifest.Reader{Stdin: p.In, Recursive: c.Bool("recursive"), Warn: func(w manifest.Problem) { p.Note("warning: %s", w) }}
-	docs, err := r.Read(files...)
-	if errors.Is(err, manifest.ErrEmpty) && !r.Recursive && slices.ContainsFunc(files, IsDir) {
-		err = WithHint(err, "-R, if the files are in subdirectories")
-	}
-	return manifest.Objects(docs), err
 }
 
 // IsDir reports whether a local path is a directory.

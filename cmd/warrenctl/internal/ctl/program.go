@@ -46,8 +46,6 @@ type Program struct {
 	Peers []host.PeerState
 	// output is Out after GuardOutput.
 	output *terminalWriter
-	// compose caches the Compose files in the arguments.
-	compose composeInput
 }
 
 // GuardOutput escapes what is printed on a terminal from now on, and lets Finish notice a failed write.

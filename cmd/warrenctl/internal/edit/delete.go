@@ -2,29 +2,35 @@ package edit
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
 
 // DeleteCommand returns the verb delete.
 func DeleteCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "delete", Usage: "delete resources, all or none", ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all | -f FILE|DIR|-",
+		Name: "delete", Usage: "delete resources, all or none", ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all | -f FILE|DIR|- | --set NAME",
 		Description: "Deleting a service stops its tasks. A deleted task is replaced by its service.\n" +
-			"Objects in files that do not exist are skipped. If none of them exists, that is an error, except with --ignore-not-found.",
-		Flags: slices.Concat(resource.SelectionFlags(), ctl.FileFlags(), []cli.Flag{
+			"Objects in files that do not exist are skipped. If none of them exists, that is an error, except with --ignore-not-found.\n" +
+			"The volumes of a set or a Compose project stay, as with docker compose down.",
+		Flags: slices.Concat(resource.SelectionFlags(), ctl.FileFlags(), ctl.ComposeFlags(), []cli.Flag{
+			&cli.StringFlag{Name: "set", Usage: "delete what was applied as the set or Compose project with this `NAME`; with -f, the name of the project"},
 			&cli.BoolFlag{Name: "wait", Usage: "wait until they are gone, including the tasks of deleted services"}, ctl.TimeoutFlag(ctl.InTotal),
 			&cli.BoolFlag{Name: "ignore-not-found", Usage: "succeed even if some or all of them do not exist"}}),
 		Action: func(c *cli.Context) error {
 			x, err := deleteSelection(p, c)
-			if err != nil {
+			if err != nil || len(x.Keys) == 0 && (c.IsSet("file") || c.IsSet("set")) { // no keys would select a whole kind
 				return err
 			}
 			s, keys, err := x.Resolve(p, c)
@@ -50,6 +56,9 @@ func DeleteCommand(p *ctl.Program) *cli.Command {
 
 // deleteSelection returns the objects given by name, by label or in files.
 func deleteSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error) {
+	if len(c.StringSlice("file")) == 0 && c.IsSet("set") {
+		return setSelection(p, c)
+	}
 	if len(c.StringSlice("file")) == 0 {
 		x, err := resource.ParseSelection(c, c.Args().Slice(), "warrenctl delete service/NAME")
 		if err == nil {
@@ -60,12 +69,57 @@ func deleteSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error
 	if c.IsSet("selector") || c.Bool("all") {
 		return nil, ctl.Usagef("use either files or --selector and --all")
 	}
-	objects, err := ctl.ReadObjects(p, c)
-	x := &resource.Selection{}
-	for _, o := range objects {
-		x.Keys = append(x.Keys, o.Key())
+	read, err := ctl.Load(p, c)
+	if err != nil {
+		return nil, err
 	}
-	return x, err
+	byName := read.Project != nil && !ctl.IsDir(ctl.FileNames(c)[0])
+	if c.IsSet("set") && !byName {
+		return nil, ctl.Usagef("with -f, --set names the project of Compose files; use either files or --set")
+	}
+	x := &resource.Selection{}
+	for _, o := range read.Objects() {
+		if o.Key().Kind != v1.VolumeKind.Name || !byName && o.Meta().Annotations[manifest.AnnotationProject] == "" {
+			x.Keys = append(x.Keys, o.Key())
+		}
+	}
+	return x, nil
+}
+
+// setSelection returns the objects of a set, except for its volumes.
+func setSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error) {
+	set := c.String("set")
+	if c.IsSet("selector") || c.Bool("all") || c.Args().Present() {
+		return nil, ctl.WithHint(ctl.Usagef("--set deletes a whole set"), "warrenctl delete KIND -l %s=%s", manifest.SetLabel, set)
+	}
+	if why := meta.CheckName(set); why != "" {
+		return nil, ctl.Usagef("--set: %s", why)
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return nil, err
+	}
+	all, _, err := resource.WritableKinds(s).List(c.Context)
+	if err != nil {
+		return nil, err
+	}
+	x, volumes := &resource.Selection{}, []string{}
+	for _, o := range all {
+		switch {
+		case resource.SetLabel(o) != set || !o.Meta().Deleted.IsZero() || o.Meta().Owner.Kind != "":
+		case o.Key().Kind == v1.VolumeKind.Name:
+			volumes = append(volumes, o.Key().Name)
+		default:
+			x.Keys = append(x.Keys, o.Key())
+		}
+	}
+	if len(volumes) > 0 {
+		p.Note("its volumes stay; to delete them, too: warrenctl delete volume %s", strings.Join(volumes, " "))
+	}
+	if len(x.Keys) == 0 && !c.Bool("ignore-not-found") {
+		return nil, ctl.WithHint(fmt.Errorf("the set %s has nothing to delete", set), "warrenctl get services -l %s --show-labels", manifest.SetLabel)
+	}
+	return x, nil
 }
 
 // existingKeys returns the objects that exist, for files and for --ignore-not-found: whoever deletes a stack wants the rest of it

@@ -71,7 +71,7 @@ func WithApplyHint(err error) error {
 	switch {
 	case errors.Is(err, manifest.ErrDeleting):
 		return ctl.WithHint(err, "the same command again in a moment")
-	case errors.Is(err, manifest.ErrPruneTooMuch):
+	case errors.Is(err, manifest.ErrPruneTooMuch), errors.Is(err, manifest.ErrSkipped):
 		return ctl.WithHint(err, "warrenctl diff with the same flags; then add --force if that is what you want")
 	case errors.Is(err, manifest.ErrOtherSet):
 		return ctl.WithHint(err, "remove it from the files, or add --set with the name of its set")

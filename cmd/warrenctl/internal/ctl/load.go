@@ -1,0 +1,67 @@
+package ctl
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest"
+)
+
+// ComposeFlags returns the flags of verbs that read Compose files.
+func ComposeFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringSliceFlag{Name: "profile", Usage: "for Compose files: include services with this profile; can be repeated"},
+		&cli.StringSliceFlag{Name: "env-file", Usage: "take the values of ${KEY} from this `FILE`; can be repeated"},
+	}
+}
+
+// LoadOptions returns how a command reads its files.
+func LoadOptions(p *Program, c *cli.Context) loader.Options {
+	return loader.Options{Stdin: p.In, Recursive: c.Bool("recursive"), Env: os.Environ(), EnvFiles: c.StringSlice("env-file"),
+		Profiles: c.StringSlice("profile"), Project: c.String("set")}
+}
+
+// Load reads the files of a command, and prints what is remarkable about them.
+func Load(p *Program, c *cli.Context) (*loader.Result, error) {
+	read, err := LoadWith(c, LoadOptions(p, c))
+	if err == nil {
+		PrintRemarks(p, read.Listing)
+	}
+	return read, err
+}
+
+// LoadWith reads the files of a command with other options.
+func LoadWith(c *cli.Context, o loader.Options) (*loader.Result, error) {
+	files := FileNames(c)
+	switch {
+	case len(files) == 0 && c.Args().Present():
+		return nil, WithHint(Usagef("%s needs -f before a file", c.Command.Name), "warrenctl %s -f %s", c.Command.Name, c.Args().First())
+	case len(files) == 0:
+		return nil, WithHint(Usagef("%s needs files", c.Command.Name), "warrenctl %s -f FILE|DIR|-", c.Command.Name)
+	case c.Args().Present():
+		return nil, Usagef("unexpected argument %q; each file needs its own -f", c.Args().First())
+	}
+	read, err := loader.Load(c.Context, o, files...)
+	switch {
+	case errors.Is(err, loader.ErrMixed):
+		err = Usagef("%v", err)
+	case errors.Is(err, manifest.ErrEmpty) && !o.Recursive && slices.ContainsFunc(files, IsDir):
+		err = WithHint(err, "-R, if the files are in subdirectories")
+	}
+	return read, err
+}
+
+// PrintRemarks prints the warnings about files, and which were passed over.
+func PrintRemarks(p *Program, l manifest.Listing) {
+	for _, w := range l.Warnings {
+		p.Note("warning: %s", w)
+	}
+	if len(l.Skipped) > 0 {
+		p.Note("passed over as no manifests: %s", strings.Join(l.Skipped, ", "))
+	}
+}

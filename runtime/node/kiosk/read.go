@@ -1,0 +1,68 @@
+package kiosk
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest"
+)
+
+// read reads the directory. Messages and documents have whole paths, the listing has those within the directory, which may be moved.
+func (d Directory) read(ctx context.Context) (manifest.Contents, error) {
+	abs, err := filepath.Abs(d.Path)
+	if err != nil {
+		return manifest.Contents{}, err
+	}
+	read, err := loader.Load(ctx, loader.Options{FS: files{os.DirFS(abs)}, Name: filepath.Base(abs)}, ".")
+	c := manifest.Contents{Documents: read.Documents, Listing: read.Listing}
+	for _, name := range read.Visited {
+		c.Uses = append(c.Uses, filepath.Join(abs, name))
+	}
+	for i, doc := range c.Documents {
+		c.Documents[i].File = filepath.Join(d.Path, doc.File)
+	}
+	d.locate(c.Warnings)
+	if all := (*manifest.Problems)(nil); errors.As(err, &all) {
+		d.locate(all.List)
+	}
+	return c, err
+}
+
+func (d Directory) locate(all []manifest.Problem) {
+	for i, p := range all {
+		all[i].File = filepath.Join(d.Path, p.File)
+	}
+}
+
+func (d Directory) paths(names []string) (all []string) {
+	for _, name := range names {
+		all = append(all, filepath.Join(d.Path, name))
+	}
+	return all
+}
+
+// files are those of the directory. The manifests directly in it may be links to anywhere, as in /etc/systemd/system: whoever has made
+// these links could have written the files. Other links cannot lead out of it.
+type files struct{ fs.FS }
+
+// Stat implements fs.StatFS. Opening a pipe would block.
+func (f files) Stat(name string) (fs.FileInfo, error) { return fs.Stat(f.FS, name) }
+
+// ReadDir implements fs.ReadDirFS.
+func (f files) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(f.FS, name) }
+
+// ReadLink implements fs.ReadLinkFS.
+func (f files) ReadLink(name string) (string, error) { return fs.ReadLink(f.FS, name) }
+
+// Lstat implements fs.ReadLinkFS.
+func (f files) Lstat(name string) (fs.FileInfo, error) {
+	if !strings.Contains(name, "/") && manifest.IsManifest(name) {
+		return fs.Stat(f.FS, name)
+	}
+	return fs.Lstat(f.FS, name)
+}

@@ -1,0 +1,97 @@
+package sets
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+)
+
+// Limits of what a set says about the files of a revision.
+const (
+	maxSkipped  = 20
+	maxWarnings = 5
+	maxRemark   = 300 // bytes
+)
+
+// digestSize is the length of the digest of a name. A thousand names would be most of a set.
+const digestSize = 8
+
+func digestOf(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	return base64.RawURLEncoding.EncodeToString(sum[:])[:digestSize]
+}
+
+// describe returns what a set keeps of a listing.
+func describe(l manifest.Listing) v1.SetFiles {
+	digests, warnings := make([]string, len(l.Manifests)), make([]string, len(l.Warnings))
+	for i, name := range l.Manifests {
+		digests[i] = digestOf(name)
+	}
+	for i, w := range l.Warnings {
+		warnings[i] = w.String()
+	}
+	slices.Sort(digests)
+	return v1.SetFiles{Manifests: strings.Join(slices.Compact(digests), ""), Skipped: first(l.Skipped, maxSkipped),
+		Warnings: first(warnings, maxWarnings), Projects: l.Projects}
+}
+
+func first(all []string, most int) (some []string) {
+	for _, text := range all[:min(len(all), most)] {
+		some = append(some, strings.ToValidUTF8(text[:min(len(text), maxRemark)], ""))
+	}
+	if len(all) > most {
+		some = append(some, fmt.Sprintf("and %d more", len(all)-most))
+	}
+	return some
+}
+
+// checkManifests refuses files of which a manifest of the applied revision has turned into something else, such as the error page of a
+// server. Passing it over would prune its objects, now or when prune is turned on.
+func checkManifests(set *v1.Set, l manifest.Listing) error {
+	was := map[string]bool{}
+	for digest := range slices.Chunk([]byte(set.Status.Applied.Files.Manifests), digestSize) {
+		was[string(digest)] = true
+	}
+	lost := &manifest.Problems{}
+	for _, name := range l.Others {
+		if p := (manifest.Problem{File: name}); was[digestOf(name)] && len(lost.List) < manifest.MaxShown {
+			p.Reason = "was a manifest, and is none any more; restore it, delete it, or name it in .warrenignore"
+			lost.List = append(lost.List, p)
+		}
+	}
+	if len(lost.List) == 0 {
+		return nil
+	}
+	return lost
+}
+
+// requestOptions returns how a request would be applied. If the set does not know which files were manifests, as after release 0.2, any
+// file that is passed over may have been one.
+func (s Store) requestOptions(ctx context.Context, set *v1.Set, r Request) manifest.Options {
+	r.Version.Files.Projects = r.Files.Projects
+	o := s.options(ctx, r.Set, r.Version)
+	if set.Status.Applied.Files.Manifests == "" && !r.Version.Force {
+		o.Skipped = r.Files.Skipped
+	}
+	return o
+}
+
+// checkFiles refuses a request that would prune the objects of a file that is passed over.
+func (s Store) checkFiles(ctx context.Context, set *v1.Set, r Request) error {
+	o := s.requestOptions(ctx, set, r)
+	if len(o.Skipped) == 0 || !o.Prune {
+		return checkManifests(set, r.Files)
+	}
+	o.Guard = manifest.GuardNone
+	if _, err := manifest.Compare(ctx, s.Admit(s.Store), r.Objects, o); errors.Is(err, manifest.ErrSkipped) || IsTemporary(err) {
+		return err
+	}
+	return nil // the controller reports other mistakes
+}
