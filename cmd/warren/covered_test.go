@@ -19,6 +19,7 @@ var proven = map[string]string{
 	"run --manifests":                "e2e/node/kiosk_test.go:TestKioskFollows",
 	"run --manifests-on-failure":     "e2e/node/rollback_test.go:TestKioskHolds",
 	"run --manifests-health-timeout": "e2e/node/rollback_test.go:TestKioskHolds",
+	"run --manifests-decryption":     "e2e/node/sops_test.go:TestEncryptedFiles",
 	"run --containerd":               "e2e/node/containerd_test.go:TestContainerdOfSomebodyElse",
 	"run --registry-credentials":     "e2e/node/registry_test.go:TestRegistryCredentials",
 	"run --registry-mirror":          "e2e/node/pull_test.go:TestMirrors",

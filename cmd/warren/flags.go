@@ -54,6 +54,7 @@ func runFlags() []cli.Flag {
 		&cli.StringFlag{Name: "manifests", Usage: "apply the manifests in this `DIR` at the start and whenever they change"},
 		&cli.StringFlag{Name: "manifests-on-failure", Usage: "`ACTION` for manifests whose services fail: Rollback (default) or Hold"},
 		&cli.DurationFlag{Name: "manifests-health-timeout", Usage: "`TIME` in which the services that manifests change have to run", DefaultText: "10m"},
+		&cli.StringFlag{Name: "manifests-decryption", Usage: "`SECRET` with the age key for manifests that SOPS has encrypted"},
 		&cli.StringFlag{Name: "bundles", Usage: "apply the signed bundles that appear in this `DIR`, in its folders, or on a stick that is mounted there"},
 		&cli.StringSliceFlag{Name: "allow-host-path", Usage: "allow tasks to mount this `PATH` of the host and everything below it"},
 		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH` for exclusive use, like serial=/dev/ttyUSB0; PATH may be a pattern"},
@@ -290,7 +291,7 @@ func readNetworks(c *cli.Context) (node.Networks, error) {
 	return n, nil
 }
 
-// readManifestsPolicy reads what happens to manifests of the directory whose services fail.
+// readManifestsPolicy reads what happens to manifests of the directory whose services fail, and their key.
 func readManifestsPolicy(c *cli.Context, cfg *node.Config) error {
 	cfg.ManifestsOnFailure, cfg.ManifestsHealthTimeout = v1.SourceFailure(c.String("manifests-on-failure")), c.Duration("manifests-health-timeout")
 	if action := cfg.ManifestsOnFailure; action != "" && action != v1.SourceRollback && action != v1.SourceHold {
@@ -298,6 +299,10 @@ func readManifestsPolicy(c *cli.Context, cfg *node.Config) error {
 	}
 	if c.IsSet("manifests-health-timeout") && cfg.ManifestsHealthTimeout < time.Second {
 		return usagef("--manifests-health-timeout %s: write 1s or more", cfg.ManifestsHealthTimeout)
+	}
+	cfg.ManifestsDecryption = c.String("manifests-decryption")
+	if cfg.ManifestsDecryption != "" && meta.CheckName(cfg.ManifestsDecryption) != "" { // it may be the key itself
+		return usagef("--manifests-decryption: write the name of a Secret that has the key: warrenctl help secrets")
 	}
 	return nil
 }

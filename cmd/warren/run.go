@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -51,6 +52,6 @@ func joinCommand() *cli.Command {
 // joinFlags are those of run, without what only managers use.
 func joinFlags() []cli.Flag {
 	return slices.DeleteFunc(runFlags(), func(f cli.Flag) bool {
-		return slices.Contains([]string{"manifests", "manifests-on-failure", "manifests-health-timeout", "unlock-key-file", "managers"}, f.Names()[0])
+		return strings.HasPrefix(f.Names()[0], "manifests") || slices.Contains([]string{"unlock-key-file", "managers"}, f.Names()[0])
 	})
 }

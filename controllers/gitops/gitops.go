@@ -64,10 +64,11 @@ func sourceOf(old, new meta.Object) []string {
 	return nil
 }
 
-// users returns the sources that log in with a Secret, or take values from a Config.
+// users returns the sources that log in or decrypt with a Secret, or take values from a Config.
 func users(s *control.Snapshot, key meta.Key) (names []string) {
 	s.Each(v1.GitSourceKind.Name, func(o meta.Object) bool {
-		if spec := &o.(*v1.GitSource).Spec; spec.Credentials == key.Name || slices.Contains(spec.Substitute, key.Name) {
+		spec := &o.(*v1.GitSource).Spec
+		if spec.Credentials == key.Name || spec.Decryption.Secret == key.Name || slices.Contains(spec.Substitute, key.Name) {
 			names = append(names, o.Key().Name)
 		}
 		return true
@@ -111,8 +112,10 @@ func (c Controller) compare(tx *control.Tx, s *v1.GitSource, st *v1.GitSourceSta
 func (c Controller) sync(tx *control.Tx, s *v1.GitSource, set *v1.Set) control.Progress[Fetched] {
 	a := s.Metadata.Annotations
 	trigger := fmt.Sprint(a[v1.AnnotationSyncAt], a[v1.AnnotationPushedAt], set == nil && s.Status.Applied != "")
-	if o, ok := control.Get[v1.Secret](tx, s.Spec.Credentials); ok {
-		trigger += fmt.Sprint(" ", v1.ContentVersion(o))
+	for _, name := range []string{s.Spec.Credentials, s.Spec.Decryption.Secret} {
+		if o, ok := control.Get[v1.Secret](tx, name); ok {
+			trigger += fmt.Sprint(" ", v1.ContentVersion(o))
+		}
 	}
 	for _, name := range s.Spec.Substitute {
 		if o, ok := control.Get[v1.Config](tx, name); ok {

@@ -13,6 +13,9 @@
 # What happens to manifests whose services fail: Rollback or Hold.
 #manifests-on-failure: Rollback
 
+# The Secret with the age key for manifests that SOPS has encrypted.
+#manifests-decryption: site-key
+
 # Import the image archives in this directory.
 #images: /var/lib/warren-images
 

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/git"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/sets"
+	"warren.io/warren/runtime/sops"
 )
 
 // submit submits a commit, unless the set has it.
@@ -95,12 +96,18 @@ func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, 
 		return nil, err
 	}
 	o := loader.Options{FS: commit.Files, Name: cloneName(s.Spec.URL), Recursive: true, Values: values, Most: v1.MaxSetObjects}
-	read, err := loader.Load(ctx, o, cmp.Or(dirOf(s), "."))
+	d := sops.WithSecret(ctx, r.Sets.Store, s.Spec.Decryption.Secret, "spec.decryption.secret")
+	read, err := d.Load(ctx, o, cmp.Or(dirOf(s), "."))
 	if failed := cmp.Or(commit.Files.Err(), ctx.Err()); failed != nil { // says nothing about the commit
 		return nil, failed
 	}
+	if err == nil {
+		err = sops.CheckOwnKey(ctx, r.Sets.Store, s.Key(), s.Spec.Decryption.Secret, read)
+	}
 	if err != nil {
-		c.refused, c.err = revision, err
+		if !d.UsedKeys() { // which may change
+			c.refused, c.err = revision, err
+		}
 		return nil, err
 	}
 	return read, r.checkOldLeader(ctx, read)

@@ -85,6 +85,8 @@ type Follower struct {
 	Timing Timing
 	// Read, if not nil, reads the directory in place of a Reader. Apply gets the objects of its last result.
 	Read func(context.Context) (Contents, error)
+	// Trigger, if not nil, counts like a change of the directory.
+	Trigger <-chan struct{}
 
 	uses    []string            // of the last result of Read
 	good    map[meta.Key]string // the last applied objects, as JSON
@@ -113,6 +115,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		return fmt.Errorf("follow %s: %w", f.Dir, err)
 	}
 	defer w.close()
+	w.trigger = f.Trigger
 	w.folders, w.files = true, func(dir string) ([]string, error) {
 		files, err := list(dir)
 		return append(files, f.uses...), err

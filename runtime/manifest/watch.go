@@ -25,6 +25,7 @@ type watch struct {
 	blind   bool                               // changes may be missed
 	places  map[string]bool                    // watched directories with all links resolved; true: for everything in them
 	names   map[string]bool                    // relevant names in the other directories
+	trigger <-chan struct{}                    // other news that count as a change
 }
 
 // blindInterval is how often a change is reported without watches.
@@ -135,6 +136,8 @@ func (w *watch) wait(ctx context.Context, most time.Duration) bool {
 				return true
 			}
 		case <-lost: //nolint:errcheck // whatever it was, all is looked at anew
+			return true
+		case <-w.trigger:
 			return true
 		case <-timeout:
 			return late

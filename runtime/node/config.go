@@ -31,6 +31,7 @@ type Config struct {
 	// ManifestsOnFailure and ManifestsHealthTimeout are for ManifestsDir what onFailure and healthTimeout are for a GitSource.
 	ManifestsOnFailure     v1.SourceFailure
 	ManifestsHealthTimeout time.Duration
+	ManifestsDecryption    string // the name of a Secret
 
 	// ListenFlag and AdvertiseFlag are the flags, Listen and Advertise what the node makes of them: where it serves the API, and where other machines
 	// reach that. AddressDetected means that it has found Advertise itself.

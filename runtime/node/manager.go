@@ -242,7 +242,7 @@ func (m *controlPlane) sets() sets.Store {
 func (n *node) followManifests(ctx context.Context) error {
 	n.imageDir.Wait(ctx)
 	d := kiosk.Directory{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
-		Sets: n.controlPlane.sets(), Log: n.Log, Record: n.events.as("manifests"),
+		Decryption: n.ManifestsDecryption, Sets: n.controlPlane.sets(), Log: n.Log, Record: n.events.as("manifests"),
 		SetHealth: func(err error) {
 			n.health.set("manifests", err)
 			n.controlPlane.conditions.setManifestsApplied(err)

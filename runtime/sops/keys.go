@@ -1,7 +1,6 @@
 package sops
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,8 +11,6 @@ import (
 	"filippo.io/age"
 
 	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -51,29 +48,6 @@ func (k Keys) check() (Keys, error) {
 		return k, fmt.Errorf("%s has no private age key, a line like AGE-SECRET-KEY-1... as age-keygen writes it", k.from)
 	}
 	return k, nil
-}
-
-// SecretKeys returns the keys in all values of a Secret. Without a name the error says that setting is missing.
-func SecretKeys(ctx context.Context, in store.Store, name, setting string) (Keys, error) {
-	k := Keys{from: "secret " + name}
-	if name == "" {
-		return k, fmt.Errorf("no key is given; name the Secret that has it in %s: warrenctl help secrets", setting)
-	}
-	o, err := in.Get(ctx, meta.Key{Kind: v1.SecretKind.Name, Name: name})
-	if errors.Is(err, store.ErrNotFound) {
-		return k, fmt.Errorf("secret %s with the key does not exist; create it: warrenctl create secret %[1]s --from-file FILE", name)
-	}
-	var values v1.Values
-	if err == nil {
-		values, err = v1.ValuesOf(o)
-	}
-	if err != nil {
-		return k, fmt.Errorf("secret %s with the key cannot be read: %w", name, err)
-	}
-	for _, data := range values {
-		k.add(data)
-	}
-	return k.check()
 }
 
 // UserKeys returns the keys of the user from where sops takes them: SOPS_AGE_KEY, SOPS_AGE_KEY_FILE, and sops/age/keys.txt in the user's

@@ -12,7 +12,9 @@ import (
 func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string) (*loader.Result, error) {
 	o.Decrypt = d.mask
 	r, err := loader.Load(ctx, o, paths...)
-	if len(d.files) == 0 {
+	if err != nil && d.keysErr != nil { // the loader keeps only its text, but it may be one that passes
+		return r, explained{err: err, cause: d.keysErr}
+	} else if len(d.files) == 0 {
 		return r, err
 	}
 	r.Converted = true

@@ -18,7 +18,9 @@ import (
 
 // Decrypter decrypts the files of one load. It is not safe for concurrent use.
 type Decrypter struct {
-	keys func() (Keys, error) // nil if the files stay closed
+	keys     func() (Keys, error) // nil if the files stay closed
+	usedKeys bool
+	keysErr  error
 
 	hidden map[string]hidden // by token
 	files  map[string][]byte // the plain text of each file, by its masked text
@@ -30,9 +32,16 @@ type hidden struct{ origin, plain string }
 // NewDecrypter returns a Decrypter that asks for the keys at the first encrypted file.
 func NewDecrypter(keys func() (Keys, error)) *Decrypter {
 	d := WithoutKeys()
-	d.keys = sync.OnceValues(keys)
+	d.keys = sync.OnceValues(func() (k Keys, _ error) {
+		k, d.keysErr = keys()
+		d.usedKeys = true
+		return k, d.keysErr
+	})
 	return d
 }
+
+// UsedKeys reports whether the result of Load depends on the keys, and not only on the files.
+func (d *Decrypter) UsedKeys() bool { return d.usedKeys }
 
 // WithoutKeys returns a Decrypter that leaves the tokens in the Secrets, and cannot check a MAC. Its objects show whether the files
 // are valid and what they need, and must not be applied.
@@ -160,27 +169,30 @@ func (d *Decrypter) describe(message string) string {
 	})
 }
 
-// explain is describe for an error.
+// explain is describe for an error. Problems stay what they are, since callers complete their places.
 func (d *Decrypter) explain(err error) error {
 	text := d.describe(err.Error())
-	if text == err.Error() {
+	all := (*manifest.Problems)(nil)
+	switch {
+	case text == err.Error():
 		return err
+	case !errors.As(err, &all):
+		return errors.New(text)
 	}
-	if all := (*manifest.Problems)(nil); errors.As(err, &all) { // some print these themselves
-		for i, p := range all.List {
-			all.List[i].Reason = d.describe(p.Reason)
-		}
+	for i, p := range all.List {
+		all.List[i].Object, all.List[i].Reason = d.describe(p.Object), d.describe(p.Reason)
 	}
-	return explained{text + "\n" + hint, err}
+	return explained{err: err, hint: "\n" + hint}
 }
 
 const hint = "try: an encrypted value can only be in a Secret or in env; leave others in the clear with --encrypted-regex of sops: " +
 	"warrenctl help secrets"
 
+// explained is an error with a hint, or with a cause of which it has only the text.
 type explained struct {
-	text string
-	err  error
+	err, cause error
+	hint       string
 }
 
-func (e explained) Error() string { return e.text }
-func (e explained) Unwrap() error { return e.err }
+func (e explained) Error() string { return e.err.Error() + e.hint }
+func (e explained) Unwrap() error { return errors.Join(e.err, e.cause) }

@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/sops"
 	"warren.io/warren/runtime/store"
 )
 
@@ -38,6 +39,7 @@ type Dir struct {
 	done    map[string]string        // by path: the version of a file that needs no other look
 	waits   map[string]time.Duration // for room on the disk, longer each time
 	allowed atomic.Bool              // somebody has changed which bundles are taken
+	keys    sync.Map                 // the names of the Secrets that decrypt bundles
 }
 
 // Run applies bundles until ctx ends.
@@ -48,6 +50,7 @@ func (d *Dir) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	work.Go(func() { d.watchAllowed(ctx) })
+	work.Go(func() { d.watchKeys(ctx) })
 	work.Go(func() { watchMounts(ctx, func() { notify(d.trigger) }) })
 	entries := func(dir string) ([]string, error) { return filepath.Glob(filepath.Join(escape(dir), "*")) }
 	w := manifest.DirWatcher{Dir: d.Path, Files: entries, WatchDirs: true, OnChange: d.look, Trigger: d.trigger}
@@ -67,11 +70,22 @@ func (d *Dir) watchAllowed(ctx context.Context) {
 	look := func(_ string, o meta.Object) {
 		if b, ok := o.(*v1.Bundle); ok && known[b.Metadata.Name] != b.Metadata.UID+b.Metadata.Generation {
 			known[b.Metadata.Name] = b.Metadata.UID + b.Metadata.Generation
+			d.keys.Store(b.Spec.Decryption.Secret, true)
 			d.allowed.Store(true)
 			notify(d.trigger)
 		}
 	}
 	listwatch.Follow(ctx, d.Store, v1.BundleKind.Name, settled, look, func() {})
+}
+
+// watchKeys does the same when a Secret with the key for bundles changes.
+func (d *Dir) watchKeys(ctx context.Context) {
+	sops.WatchSecrets(ctx, d.Store, func(name string) {
+		if _, ok := d.keys.Load(name); ok {
+			d.allowed.Store(true)
+			notify(d.trigger)
+		}
+	})
 }
 
 // find lists the bundles in a directory and its folders.

@@ -10,6 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/sops"
 )
 
 // manifests reads the manifests, which come first. Errors name their files.
@@ -27,7 +28,11 @@ func (x *operation) manifests(ctx context.Context) ([]meta.Object, error) {
 	}
 	o := loader.Options{FS: loader.InMemory(files), Name: t.Name, Recursive: t.Recursive, Project: t.Project, Profiles: t.Profiles,
 		EnvFiles: t.EnvFiles, Most: v1.MaxSetObjects}
-	read, err := loader.Load(ctx, o, t.Paths...)
+	key := x.source.Spec.Decryption.Secret
+	read, err := sops.WithSecret(ctx, x.Store, key, "spec.decryption.secret of the Bundle").Load(ctx, o, t.Paths...)
+	if err == nil {
+		err = sops.CheckOwnKey(ctx, x.Store, x.source.Key(), key, read)
+	}
 	x.files = read.Listing
 	return read.Objects(), err
 }

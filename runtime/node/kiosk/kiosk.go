@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -25,6 +26,7 @@ type Directory struct {
 	Path          string
 	OnFailure     v1.SourceFailure
 	HealthTimeout time.Duration
+	Decryption    string // the Secret with the key for encrypted files
 	Sets          sets.Store
 	Log           logr.Logger
 	// SetHealth is told why the cluster does not have what the directory says, or nil.
@@ -35,7 +37,13 @@ type Directory struct {
 // Run follows the directory until ctx ends.
 func (d Directory) Run(ctx context.Context) error {
 	var last manifest.Contents
-	f := &manifest.Follower{Dir: d.Path}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	keyChanged := make(chan struct{}, 1)
+	watching.Go(func() { d.watchKey(ctx, keyChanged) })
+	f := &manifest.Follower{Dir: d.Path, Trigger: keyChanged}
 	f.Read = func(ctx context.Context) (_ manifest.Contents, err error) {
 		last, err = d.read(ctx)
 		return last, err

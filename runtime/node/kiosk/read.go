@@ -18,7 +18,7 @@ func (d Directory) read(ctx context.Context) (manifest.Contents, error) {
 	if err != nil {
 		return manifest.Contents{}, err
 	}
-	read, err := loader.Load(ctx, loader.Options{FS: files{os.DirFS(abs)}, Name: filepath.Base(abs)}, ".")
+	read, err := d.load(ctx, loader.Options{FS: files{os.DirFS(abs)}, Name: filepath.Base(abs)})
 	c := manifest.Contents{Documents: read.Documents, Listing: read.Listing}
 	for _, name := range read.Visited {
 		c.Uses = append(c.Uses, filepath.Join(abs, name))

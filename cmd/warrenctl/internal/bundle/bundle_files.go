@@ -11,13 +11,14 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/sops"
 )
 
 // addFiles reads the files of the command, and adds those that the site needs unchanged.
 func (x *bundleBuilder) addFiles(c *cli.Context) error {
 	o := ctl.LoadOptions(x.Program, c)
 	o.Env = nil // the site does not have it
-	read, err := ctl.LoadWith(c, o)
+	read, err := ctl.LoadWith(c, sops.WithoutKeys(), o)
 	if err != nil {
 		return err
 	}
@@ -33,7 +34,7 @@ func (x *bundleBuilder) addFiles(c *cli.Context) error {
 	// Reading them as the site will do shows what depends on this machine.
 	o = ctl.LoadOptions(x.Program, c)
 	o.FS, o.Name, o.Env, o.EnvFiles = loader.InMemory(files), x.Tree.Name, nil, x.Tree.EnvFiles
-	if read, err = loader.Load(c.Context, o, x.Tree.Paths...); err != nil {
+	if read, err = sops.WithoutKeys().Load(c.Context, o, x.Tree.Paths...); err != nil {
 		return err
 	}
 	x.objects = read.Objects()

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/sops"
 )
 
 // ComposeFlags returns the flags of verbs that read Compose files.
@@ -28,7 +29,8 @@ func LoadOptions(p *Program, c *cli.Context) loader.Options {
 
 // Load reads the files of a command, and prints what is remarkable about them.
 func Load(p *Program, c *cli.Context) (*loader.Result, error) {
-	read, err := LoadWith(c, LoadOptions(p, c))
+	d := sops.NewDecrypter(func() (sops.Keys, error) { return sops.UserKeys(p.Getenv) })
+	read, err := LoadWith(c, d, LoadOptions(p, c))
 	if err == nil {
 		PrintRemarks(p, read.Listing)
 	}
@@ -36,7 +38,7 @@ func Load(p *Program, c *cli.Context) (*loader.Result, error) {
 }
 
 // LoadWith reads the files of a command with other options.
-func LoadWith(c *cli.Context, o loader.Options) (*loader.Result, error) {
+func LoadWith(c *cli.Context, d *sops.Decrypter, o loader.Options) (*loader.Result, error) {
 	files := FileNames(c)
 	switch {
 	case len(files) == 0 && c.Args().Present():
@@ -46,7 +48,7 @@ func LoadWith(c *cli.Context, o loader.Options) (*loader.Result, error) {
 	case c.Args().Present():
 		return nil, Usagef("unexpected argument %q; each file needs its own -f", c.Args().First())
 	}
-	read, err := loader.Load(c.Context, o, files...)
+	read, err := d.Load(c.Context, o, files...)
 	switch {
 	case errors.Is(err, loader.ErrMixed):
 		err = Usagef("%v", err)
