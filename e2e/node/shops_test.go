@@ -32,8 +32,8 @@ import (
 
 const shopsExample = "../../manifests/examples/shops"
 
-// headOffice receives the messages of shops, and checks their signatures.
-type headOffice struct {
+// shopsOffice receives the messages of shops, and checks their signatures.
+type shopsOffice struct {
 	t      *testing.T
 	mu     sync.Mutex
 	alerts map[string][]v1.Alert // by site
@@ -42,7 +42,7 @@ type headOffice struct {
 
 func officeKeyOf(site string) string { return "office-key-of-" + site }
 
-func (o *headOffice) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+func (o *shopsOffice) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	var message struct {
 		Data struct {
 			Site   string
@@ -64,7 +64,7 @@ func (o *headOffice) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 }
 
 // heard returns the alerts of a site about its source.
-func (o *headOffice) heard(site string) []v1.Alert {
+func (o *shopsOffice) heard(site string) []v1.Alert {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(o.alerts[site]), func(a v1.Alert) bool { return a.Topic != v1.TopicSource })
@@ -136,7 +136,7 @@ func checkHidden(w *testNode, secret string) {
 // TestShops runs three sites from the example repository as its README says. One of them fails twice, and head office hears of it.
 func TestShops(t *testing.T) {
 	t.Parallel()
-	repo, office := gittest.Serve(t, nil), &headOffice{t: t, alerts: map[string][]v1.Alert{}}
+	repo, office := gittest.Serve(t, nil), &shopsOffice{t: t, alerts: map[string][]v1.Alert{}}
 	server, err := url.Parse(repo.URL)
 	if err != nil || os.CopyFS(repo.Work, os.DirFS(shopsExample)) != nil {
 		t.Fatal("cannot copy the example", err)
