@@ -29,7 +29,7 @@ type VIPSpec struct {
 	Aliases []string `json:"aliases,omitempty"`
 	// Backends are the ready tasks, sorted by name.
 	Backends []Backend `json:"backends,omitempty"`
-	// Others are the addresses of running tasks that get no new connections. They are only listed if the service names networks, since
+	// Others are the addresses of tasks that get no new connections. They are only listed if the service names networks, since
 	// they are part of those, too.
 	Others []string `json:"others,omitempty"`
 	// AllPortsAddress is the virtual IP of a service with the annotation network.warren.io/all-ports. It is the same as address if that

@@ -23,6 +23,8 @@ type dependencies struct {
 	history   history           // earlier templates
 	lease     meta.Duration     // for the only writer of a remote volume
 	trial     trial
+	dependsOn *v1.DependencyStatus // for the status
+	sharing
 }
 
 // servicesUsing returns the services that refer to an object.

@@ -136,7 +136,7 @@ func (d *planner) runsOn(n *v1.Node) bool {
 // replaceLost replaces a task whose node is down or gone, unless its service waits for the node. It does not wait for nodes that are
 // gone or drained.
 func (d *planner) replaceLost(s slot, t *v1.Task) {
-	if d.waitsForData(t) || d.waitsAtHome(s, t) {
+	if d.waitsForData(t) || d.waitsAtHome(s, t) || d.waitsAtAnchor(t) {
 		return
 	}
 	if n := d.named[t.Spec.Node]; n != nil && !d.mustMove(t) && d.svc.Spec.NodeLoss != nil {

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -46,5 +47,5 @@ func (w *observed) misplaced(t *v1.Task) string {
 	if why := w.unfit[t.Spec.Node]; why != "" {
 		return why
 	}
-	return w.many[t.Metadata.Name]
+	return cmp.Or(w.many[t.Metadata.Name], w.awayFromAnchor(t))
 }

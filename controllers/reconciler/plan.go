@@ -81,10 +81,11 @@ func makePlan(w observed) plan {
 	w.placing, w.options = w.place(), w.updateOptions()
 	d := &planner{observed: w, hash: w.template(), tasks: map[slot]*v1.Task{}, leaving: map[slot]*v1.Task{}}
 	d.plan = plan{status: w.svc.Status, causes: map[string]cause{}}
-	d.status.Inputs = w.inputs
+	d.status.Inputs, d.status.Dependencies = w.inputs, w.dependsOn
 	d.resolveImage() // assignSlots depends on it
 	d.assignSlots()
 	d.rememberNodes()
+	d.dropStranded()
 	d.inheritImageVolumes()
 	d.learnImageVolumes()
 	if d.resolving && d.image.Digest == "" { // a task that gets no node resolves nothing
@@ -240,7 +241,7 @@ func (d *planner) retry(s slot, t *v1.Task) {
 }
 
 func (d *planner) outdated(t *v1.Task) bool {
-	return t.Spec.TemplateHash != d.hash || d.hasOtherImage(t) || d.trial.rolledBack(t)
+	return t.Spec.TemplateHash != d.hash || d.hasOtherImage(t) || d.trial.rolledBack(t) || d.predatesDependency(t)
 }
 
 // hasOtherImage reports whether a task has another digest than its service. This happens if the first task was on a node that fell silent, and the
@@ -271,6 +272,10 @@ func (d *planner) drop(t *v1.Task, why cause) {
 
 // make creates the next task of a slot. Until the digest of the image is known, only one task is created, which resolves it.
 func (d *planner) make(s slot, why cause) bool {
+	if d.lacksOwner() {
+		d.explain(nil, "its tasks wait until a task of service %s has a node, since they share its network", d.svc.Spec.NetworkOf)
+		return false
+	}
 	volumes, ok := d.newImageVolumes(s)
 	if !ok {
 		return false

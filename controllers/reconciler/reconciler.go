@@ -3,6 +3,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -24,7 +25,9 @@ func (Controller) Contract() control.Contract {
 		Name: "reconciler", Kind: "Service", Runs: control.OnLeader,
 		Reads: []control.Input{
 			{Kind: "Service"},
+			{Kind: "Service", Dependents: relatedServices},
 			{Kind: "Task", Items: serviceOf},
+			{Kind: "Task", Dependents: followersOfTask},
 			{Kind: "Node", Items: nodeChanged},
 			{Kind: "Secret", Dependents: servicesUsing},
 			{Kind: "Config", Dependents: servicesUsing},
@@ -36,7 +39,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
 		},
-		Writes: []string{"Task", "Volume", "Service.status", "Node.status.homes", "Revision", "Revision.spec", "Revision.status"},
+		Writes: []string{"Task", "Task.metadata.labels", "Volume", "Service.status", "Node.status.homes", "Revision", "Revision.spec", "Revision.status"},
 	}
 }
 
@@ -72,6 +75,8 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	tasks := slices.Clone(control.Where[v1.Task](tx, v1.ByService, name))
 	is, supply := c.wanted(tx, svc, tasks)
+	supply.checkSharing(tx, is)
+	supply.dependsOn = dependencyStatus(tx, svc, cmp.Or(supply.history.wanted, svc.Status.Image.Template))
 	own := 1 + min(len(supply.history.all), 1) // the service, and a revision
 	w := observed{svc: is, all: tasks, nodes: control.List[v1.Node](tx), now: tx.Now(), room: tx.Room() - own, up: c.Up, dependencies: supply,
 		on: func(node string) []*v1.Task { return control.Where[v1.Task](tx, v1.ByNode, node) }}
@@ -112,6 +117,14 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	control.Modify(tx, svc, func(s *v1.Service) { s.Status = p.status })
 	recordHomes(tx, name, p.status.Nodes)
+	if !labelTasks(tx, &w, p.remove) {
+		p.after = 1
+	}
+	p.recordEvents(tx, svc)
+	return control.Result{After: p.after}, nil
+}
+
+func (p plan) recordEvents(tx *control.Tx, svc *v1.Service) {
 	for _, n := range p.events {
 		if n.Warning {
 			tx.Warn(svc, n.Reason, "%s", n.Message)
@@ -119,7 +132,6 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 			tx.Event(svc, n.Reason, "%s", n.Message)
 		}
 	}
-	return control.Result{After: p.after}, nil
 }
 
 // wanted returns the service as its tasks should run it, which is an earlier revision after a rollback, and records new revisions.

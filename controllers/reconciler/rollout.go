@@ -66,7 +66,7 @@ func (u *update) failed() bool {
 		u.fresh, u.waits = append(u.fresh, u.waits...), nil
 		return false
 	}
-	if u.how.FailureAction == v1.Rollback && u.rollBack(why) {
+	if u.how.FailureAction == v1.Rollback && !u.onlyRestarts() && u.rollBack(why) {
 		return true
 	}
 	if was := u.svc.Status.Rollout; was == nil || was.Phase != v1.RolloutPaused {

@@ -32,6 +32,10 @@ func (d *planner) newTask(s slot) *v1.Task {
 		TemplateHash: d.hash, TaskTemplate: *meta.CloneOf(&d.svc.Spec.TaskTemplate),
 		Platforms: d.image.Platforms, Sources: d.sources,
 	}
+	if set := setOf(d.svc, d.nodes); set != "" {
+		setLabel(t, set)
+	}
+	d.shareNetwork(t, s)
 	d.pinImages(t)
 	d.mount(t, s, d.perSlot)
 	d.giveEarlier(t, s)

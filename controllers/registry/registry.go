@@ -94,7 +94,8 @@ type Agent struct {
 	Node         agentnode.Controller // names the node for all others, too
 	Mesh         host.Mesh
 	Tasks        host.Tasks
-	Disconnected func() bool // see tasks.Controller
+	Disconnected func() bool      // see tasks.Controller
+	Admission    *tasks.Admission // may be nil
 	Services     []host.Services
 	Connections  host.Conntrack
 	Applied      func(turn int64) // see serviceproxy.Controller
@@ -110,8 +111,14 @@ type Agent struct {
 func (a Agent) Controllers() []control.Controller {
 	node := a.Node.Node
 	a.Node.MTU = func() int { return a.Mesh.Mesh().MTU }
+	if report := a.Applied; a.Admission != nil {
+		a.Applied = func(turn int64) {
+			report(turn)
+			a.Admission.Applied(turn)
+		}
+	}
 	all := []control.Controller{
-		&tasks.Controller{Node: node, Host: a.Tasks, Disconnected: a.Disconnected},
+		&tasks.Controller{Node: node, Host: a.Tasks, Disconnected: a.Disconnected, Admission: a.Admission},
 		a.Node,
 		mesh.Controller{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,

@@ -22,6 +22,7 @@ type filter struct {
 // filters in the order of their evaluation. A node counts for the first filter that rejects it.
 var filters = []filter{
 	{"node", isRequiredNode, "1 node is not the one it belongs to", "%d nodes are not the one it belongs to", otherNode},
+	sharedNetwork,
 	{unmetCause, meetsConstraints, "", "", tellUnmet}, // see unmetReasons
 	{"ready", isReady, "1 node is not ready", "%d nodes are not ready", notReady},
 	{"cordoned", isSchedulable, "1 node is cordoned", "%d nodes are cordoned", func(*v1.Task, *nodeInfo) string { return "is cordoned" }},

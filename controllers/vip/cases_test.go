@@ -26,6 +26,12 @@ func (h heard) Pending(_ *v1.Task, turn int64, nodes []string, _ time.Time) (boo
 	return false, time.Duration(h.Waited)
 }
 
+// Announced implements NodeProgress.
+func (h heard) Announced(t *v1.Task, turn int64, nodes []string, now time.Time) bool {
+	lack, _ := h.Pending(t, turn, nodes, now)
+	return !lack
+}
+
 func TestCases(t *testing.T) {
 	controltest.Run(t, func(t *testing.T, c *controltest.Case) control.Controller {
 		var h heard

@@ -65,6 +65,9 @@ type NodeProgress interface {
 	// Pending reports whether any of the nodes has not applied a turn yet, and for how long a task has waited for that, or since then if all
 	// have. When a node reports progress, the task's service is reconciled again.
 	Pending(t *v1.Task, turn int64, nodes []string, now time.Time) (lack bool, waited time.Duration)
+	// Announced reports whether all of the nodes have applied the turn with which it was first called for the address of a task. When a
+	// node reports progress, the task's service is reconciled again.
+	Announced(t *v1.Task, turn int64, nodes []string, now time.Time) bool
 }
 
 // AppliedRevisions is a NodeProgress fed by heartbeats. It only uses the leader's clock, since the deletion time of a task may be by
@@ -92,8 +95,9 @@ func (a asked) less(b asked) bool {
 
 // task identifies a task: tasks that were created together have the same UID.
 type task struct {
-	name string
-	uid  int64
+	name    string
+	uid     int64
+	address string // of a task that waits to start; "" for one that waits to stop
 }
 
 // wait belongs to a task that may not be stopped yet.
@@ -133,7 +137,7 @@ func (t *AppliedRevisions) Heard(node string, turn int64) {
 func (t *AppliedRevisions) Pending(of *v1.Task, turn int64, nodes []string, now time.Time) (bool, time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	key := task{of.Metadata.Name, of.Metadata.UID}
+	key := task{name: of.Metadata.Name, uid: of.Metadata.UID}
 	w, ok := t.waits[key]
 	if !ok || now.Before(w.since) {
 		w.since = now

@@ -31,7 +31,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "VIP", Items: vipRemoved},
 			{Kind: "Cluster", Items: control.NoItems},
 		},
-		Writes: []string{"VIP", "VIP.spec", "Task.status.released"},
+		Writes: []string{"VIP", "VIP.spec", "Task.status.{released,announced}"},
 	}
 }
 
@@ -54,7 +54,7 @@ func taskChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Task), new.(*v1.Task)
 		if a.Status.Ready == b.Status.Ready && a.Status.Address == b.Status.Address && a.Spec.Node == b.Spec.Node &&
-			runs(a) == runs(b) && a.Metadata.Deleted.Equal(b.Metadata.Deleted) {
+			a.Status.Phase == b.Status.Phase && a.Metadata.Deleted.Equal(b.Metadata.Deleted) {
 			return nil
 		}
 	}
@@ -96,7 +96,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if there {
 		had = vip.Spec
 	}
-	tasks := running(tx, svc)
+	tasks := attached(tx, svc)
 	want := decide(svc, tasks)
 	want.Turn, want.NodePorts = had.Turn, openPorts(tx, svc, had.NodePorts)
 	if err := assignAddress(tx, svc, &had, &want); err != nil {
@@ -110,7 +110,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		retry = exhaustedRetry
 	}
 	if there && reflect.DeepEqual(want, had) {
-		return control.Result{After: cmp.Or(c.release(tx, vip), retry)}, nil
+		return control.Result{After: cmp.Or(c.announce(tx, vip), c.release(tx, vip), retry)}, nil
 	}
 	want.Turn = int64(tx.Revision()) // it grows, since each commit is based on a snapshot with the previous one
 	if there {
@@ -131,28 +131,11 @@ type placed struct {
 	node v1.NodeState
 }
 
-// running returns the running tasks of the service with an address on existing nodes. The address has to be in the subnet of the node:
-// otherwise a node could claim the connections of other tasks.
-func running(tx *control.Tx, svc *v1.Service) []placed {
-	var out []placed
-	for _, t := range control.Where[v1.Task](tx, v1.ByService, svc.Metadata.Name) {
-		if t.Metadata.Owner.UID != svc.Metadata.UID || !runs(t) {
-			continue
-		}
-		if n, ok := control.Get[v1.Node](tx, t.Spec.Node); ok && contains(n.Status.Subnet, t.Status.Address) {
-			out = append(out, placed{t, n.Status.State})
-		}
-	}
-	return out
-}
-
 func contains(subnet, address string) bool {
 	p, err := netip.ParsePrefix(subnet)
 	a, err2 := netip.ParseAddr(address)
 	return err == nil && err2 == nil && p.Contains(a)
 }
-
-func runs(t *v1.Task) bool { return t.Status.Phase == v1.TaskRunning && t.Status.Address != "" }
 
 // decide selects the ready tasks on nodes that are Ready, or else those on nodes that are Suspect.
 func decide(svc *v1.Service, tasks []placed) v1.VIPSpec {

@@ -83,7 +83,7 @@ var layers = map[string][]string{
 	"runtime/host/backups":        {"apis/*", "runtime/durable", "runtime/host", "runtime/host/volumes", "runtime/encryption", "runtime/volumebackup"},
 	"runtime/host/leases":         {},
 	"runtime/host/netif":          {},
-	"runtime/host/network":        {"apis/*", "runtime/host", "runtime/host/netif", "runtime/host/nftables"},
+	"runtime/host/network":        {"apis/*", "runtime/host", "runtime/host/netif", "runtime/host/nftables", "runtime/host/nftables/isolation"},
 	"runtime/host/nftables":       {"apis/*", "runtime/host", "runtime/host/nftables/nft"},
 	"runtime/host/daemon":         {},
 	"runtime/host/systemd":        {},

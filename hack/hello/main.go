@@ -6,6 +6,7 @@
 //
 // The flags take effect in this order, before it serves:
 //
+//	-connect ADDR  connect once to HOST:PORT, and exit with code 1 if that fails
 //	-eat 64Mi      allocate and keep memory
 //	-lines N       write N lines to standard output (-1: endlessly); -rate R lines a second, -width W bytes each,
 //	               -stderr every second line to standard error
@@ -35,6 +36,7 @@ import (
 
 // options are the flags.
 type options struct {
+	connect   string
 	eat       size
 	lines     lines
 	exit      int
@@ -48,6 +50,7 @@ type options struct {
 
 func main() {
 	var o options
+	flag.StringVar(&o.connect, "connect", "", "connect once to this `address`, and exit with code 1 if that fails")
 	flag.Var(&o.eat, "eat", "allocate and keep so much memory, e.g. 64Mi")
 	flag.IntVar(&o.lines.count, "lines", 0, "write so many `lines` to standard output, -1 for no end")
 	flag.Float64Var(&o.lines.rate, "rate", 0, "lines a second, 0 for as fast as possible")
@@ -67,6 +70,14 @@ func main() {
 func run(o options) int {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1)
+	if o.connect != "" {
+		c, err := net.DialTimeout("tcp", o.connect, 20*time.Second)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "hello:", err)
+			return 1
+		}
+		_ = c.Close()
+	}
 	kept := allocate(int(o.eat))
 	defer func() { clear(kept) }() // keeps the memory in use until the end
 	if s := o.lines.write(signals); s != nil {

@@ -40,7 +40,6 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		near = filepath.Base(m.Source)
 	case !inside:
 		out.HostPath = m.Source
-		c.warnIgnored(here, []ignored{{"bind.create_host_path", mustExist(m), "a node creates a missing directory below a path that it allows"}})
 		c.warn(here, "%s is that of the node where the task runs, which has to allow it: warren run --allow-host-path %s", m.Source, m.Source)
 		return out, true
 	case missing && filepath.Ext(near) != "" && filepath.Ext(near) == filepath.Ext(m.Target):

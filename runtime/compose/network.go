@@ -13,18 +13,14 @@ import (
 // network converts networks, names and dependencies.
 func (c *serviceConverter) network() {
 	here := at("services", c.in.Name, "network_mode")
+	c.dependencies()
+	if other, ok := strings.CutPrefix(c.in.NetworkMode, types.ServicePrefix); ok {
+		c.shareNetwork(other)
+		return
+	}
 	c.spec.ExtraHosts = lines(c.in.ExtraHosts, "%s:%s")
 	c.dns()
 	c.spec.Aliases = c.aliases()
-	for _, name := range meta.SortedKeys(c.in.DependsOn) {
-		d := c.in.DependsOn[name]
-		if _, there := c.project.Services[name]; !there {
-			continue // an optional dependency
-		}
-		condition := map[string]v1.DependencyCondition{types.ServiceConditionStarted: v1.DependsStarted, types.ServiceConditionHealthy: v1.DependsReady,
-			types.ServiceConditionCompletedSuccessfully: v1.DependsCompleted}[d.Condition]
-		c.spec.DependsOn = append(c.spec.DependsOn, v1.Dependency{Service: c.name(name), Condition: condition})
-	}
 	switch mode := c.in.NetworkMode; mode {
 	case "host":
 		c.spec.HostNetwork = true
@@ -36,7 +32,7 @@ func (c *serviceConverter) network() {
 	case "none":
 		c.refuse(here, "has no equivalent here, and cannot be left out: tasks reach the world outside")
 	default:
-		c.refuse(here, "has no equivalent here, and cannot be left out: write what shares a network as one Service with sidecars: warrenctl help services")
+		c.refuse(here, "has no equivalent here, and cannot be left out: to share the network of a service, write service:NAME")
 	}
 	for _, name := range meta.SortedKeys(c.in.Networks) {
 		n := c.project.Networks[name]
@@ -50,7 +46,57 @@ func (c *serviceConverter) network() {
 		}
 		c.spec.Networks = append(c.spec.Networks, label(n.Name))
 	}
-	c.ports()
+	if c.spec.Internal = c.isInternal(); !c.spec.Internal {
+		c.ports()
+	} else if len(c.in.Ports) > 0 {
+		c.warn(at("services", c.in.Name, "ports"), "are not published, as in Docker, since all networks of the service are internal; add another one")
+	}
+}
+
+// isInternal reports whether none of the networks of a service leads outside.
+func (c *serviceConverter) isInternal() bool {
+	for name := range c.in.Networks {
+		if !c.project.Networks[name].Internal {
+			return false
+		}
+	}
+	return len(c.in.Networks) > 0
+}
+
+// shareNetwork converts network_mode: service:NAME. That service may share the network of a third one, or of the host.
+func (c *serviceConverter) shareNetwork(name string) {
+	here, owner := at("services", c.in.Name, "network_mode"), c.project.Services[name]
+	for range len(c.project.Services) { // the library refuses cycles
+		if next, ok := strings.CutPrefix(owner.NetworkMode, types.ServicePrefix); ok {
+			name, owner = next, c.project.Services[next]
+		}
+	}
+	for _, f := range []struct {
+		key  string
+		size int
+	}{
+		{"ports", len(c.in.Ports)}, {"extra_hosts", len(c.in.ExtraHosts)},
+		{"dns", len(c.in.DNS)}, {"dns_search", len(c.in.DNSSearch)}, {"dns_opt", len(c.in.DNSOpts)},
+	} {
+		if f.size > 0 {
+			c.refuse(at("services", c.in.Name, f.key), "has no effect with network_mode: %s; write it in service %s", c.in.NetworkMode, name)
+		}
+	}
+	of := serviceConverter{converter: c.converter, in: &owner, spec: c.spec}
+	if !of.inHostNetwork() {
+		c.spec.NetworkOf = c.name(name)
+		return
+	}
+	c.spec.HostNetwork, c.spec.ExtraHosts = true, lines(owner.ExtraHosts, "%s:%s")
+	of.dns()
+	c.warn(here, "is the network of the node, and needs the cluster's permission: warrenctl help devices")
+}
+
+// groups converts group_add.
+func (c *serviceConverter) groups() {
+	for _, g := range c.in.GroupAdd {
+		c.spec.SupplementalGroups = append(c.spec.SupplementalGroups, v1.Group(g))
+	}
 }
 
 // aliases returns more names at which a project finds a service: its own if it has dots, those of its container, its host and its

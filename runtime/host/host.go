@@ -52,6 +52,14 @@ type Task struct {
 	// NeedsImageVolumes starts nothing if the image declares a volume at which the template has no mount. The State is then Pulling with the
 	// Reason ImageVolumes.
 	NeedsImageVolumes bool
+	// NetworkOf is another task in whose network namespace the container runs, or "".
+	NetworkOf string
+	// NeedsAdmission gives the container its address, and starts its process only when Admitted is that address. Until then the State is
+	// Creating with AwaitsAdmission.
+	NeedsAdmission bool
+	Admitted       netip.Addr
+	// CreateHostPaths are the host paths that are created as directories if they are missing.
+	CreateHostPaths []string
 
 	Template    v1.TaskTemplate // image, command, resources ... as the user wrote them
 	ImageDigest string          // pinned digest "sha256:...", or "" to resolve Template.Image here
@@ -120,7 +128,8 @@ type State struct {
 	Platforms         []string // of the image, e.g. "linux/amd64", "linux/arm64"; nil while unknown
 	Unmounted         []string // volumes of the image at which the template has no mount; nil while unknown
 	Address           netip.Addr
-	PID               int // of the first process, in the host's pid namespace; 0 unless Running
+	AwaitsAdmission   bool // see Task.NeedsAdmission
+	PID               int  // of the first process, in the host's pid namespace; 0 unless Running
 	StartedAt         time.Time
 	ExitedAt          time.Time
 	ExitCode          int

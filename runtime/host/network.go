@@ -17,6 +17,8 @@ type Network interface {
 	Configured() <-chan struct{}
 	// Attach creates the namespace for id, or returns the existing one. The address want is used if it is valid and free.
 	Attach(ctx context.Context, id string, want netip.Addr) (Attachment, error)
+	// AttachInternal is like Attach, for a task that may only reach tasks, services and nodes.
+	AttachInternal(ctx context.Context, id string, want netip.Addr) (Attachment, error)
 	// HostNetwork returns the attachment of tasks in the network of the node itself: without a namespace, at the address of the bridge.
 	HostNetwork(ctx context.Context) (Attachment, error)
 	// Adopt makes the namespace of a running process that of id, if an earlier process of ours mounted it where this one cannot see it.
@@ -58,6 +60,13 @@ type Services interface {
 type Service struct {
 	Name string
 	v1.VIPSpec
+}
+
+// Isolation keeps apart tasks that share no network.
+type Isolation interface {
+	// SetLocalTasks replaces the networks of this node's tasks, by address. They are in effect when it returns nil, whether or not their
+	// Services list the addresses yet.
+	SetLocalTasks(ctx context.Context, networks map[netip.Addr][]string) error
 }
 
 // Conntrack knows the connections that were directed to tasks.

@@ -50,7 +50,7 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 	var steps []Step
 	members := 0
 	for _, x := range all {
-		if x.Meta().Labels[SetLabel] != o.Set || !x.Meta().Deleted.IsZero() || x.Key() == o.Note.Key {
+		if x.Meta().Labels[SetLabel] != o.Set || !x.Meta().Deleted.IsZero() || x.Key() == o.Note.Key || x.Key().Kind == v1.TaskKind.Name {
 			continue
 		}
 		if !wanted[x.Key()] && (o.Keeps != nil && o.Keeps(x.Key()) || x.Meta().Annotations[AnnotationProject] != "") {

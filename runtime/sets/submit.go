@@ -144,7 +144,7 @@ func (s Store) members(ctx context.Context, set string) (objects []meta.Object, 
 	all, _, err := s.Store.List(ctx)
 	services = map[string]string{}
 	for _, o := range all {
-		if o.Meta().Labels[manifest.SetLabel] != set || !o.Meta().Deleted.IsZero() {
+		if o.Meta().Labels[manifest.SetLabel] != set || !o.Meta().Deleted.IsZero() || o.Key().Kind == v1.TaskKind.Name {
 			continue
 		}
 		written := manifest.UserPart(o)

@@ -189,6 +189,7 @@ func (w *Cluster) newNode(name string) {
 				SetRole: func(v1.Role) {}, SealKey: n.sealKey},
 			Mesh: n.machine, Tasks: &notifyingMachine{n.machine, n}, Services: []host.Services{n.machine}, Applied: n.setApplied, Images: n.machine, Volumes: disks{n},
 		}
+		a.Admission = &tasks.Admission{Wake: func() { n.engine.Enqueue(tasks.Name, "") }}
 		if n.equip != nil {
 			n.equip(&a)
 		}

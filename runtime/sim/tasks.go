@@ -176,11 +176,12 @@ func (c *checker) checkSlot(t *v1.Task) {
 	}
 }
 
-// surpassed reports whether a task may run beside its successor, because the template or the image has changed.
+// surpassed reports whether a task may run beside its successor, because the template, the image or a dependency has changed. The
+// status that records the latter is written later in the same commit.
 func (c *checker) surpassed(t, next *v1.Task) bool {
 	s := c.services[t.Spec.Service]
 	older := t.Spec.TemplateHash != next.Spec.TemplateHash || t.Status.ImageDigest != next.Spec.ImageDigest
-	return s != nil && older
+	return s != nil && (older || slices.ContainsFunc(s.Spec.DependsOn, func(d v1.Dependency) bool { return d.Restart }))
 }
 
 // drained reports whether a node is drained as far as the leader knows.
@@ -206,6 +207,7 @@ func plus(u, r v1.ResourceList, sign int64) v1.ResourceList {
 // rights are the fields that the leader and an agent may change, independent of their contracts. Users may change the others.
 var rights = map[string][]string{
 	"leader": {"Service.status", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
+		"Task.status.announced", "Task.metadata.labels",
 		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes"},
 	"agent": {"Task.status", "Task.metadata.finalizers", "Node.status"},
 }

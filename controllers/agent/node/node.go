@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -37,6 +38,8 @@ type Controller struct {
 	SealKey string
 	// DiskFull returns which disk is full, or "". It may be nil. Changes trigger another run.
 	DiskFull func() string
+	// HostPaths are what tasks may mount of the machine.
+	HostPaths []string
 	// SetHeartbeat is called with the interval of the heartbeats.
 	SetHeartbeat func(heartbeat time.Duration)
 }
@@ -56,14 +59,15 @@ func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads:  []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}},
-		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading}"},
+		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}"},
 	}
 }
 
 // nodeChanged ignores other nodes, except for managers that change their release, and for those that begin or end to download.
 func (c Controller) nodeChanged(old, new meta.Object) []string {
 	is := func(what func(*v1.Node) bool, o meta.Object) bool { return o != nil && what(o.(*v1.Node)) }
-	turns := is(isOldManager, old) != is(isOldManager, new) || is(downloads, old) != is(downloads, new)
+	turns := is(isOldManager, old) != is(isOldManager, new) || is(downloads, old) != is(downloads, new) ||
+		is(v1.IsOldManager, old) != is(v1.IsOldManager, new)
 	if new == nil {
 		new = old
 	}
@@ -97,6 +101,10 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	c.shareRate(nodes)
 	known := c.allUpgraded(nodes)
 	control.Modify(tx, n, func(n *v1.Node) {
+		n.Status.HostPaths = nil
+		if !slices.ContainsFunc(nodes, func(x *v1.Node) bool { return x.Metadata.Name != c.Node && v1.IsOldManager(x) }) {
+			n.Status.HostPaths = slices.Clone(c.HostPaths) // a manager of 0.2 could not back the node up
+		}
 		if c.describe(n); known {
 			c.setNewFields(ctx, n)
 		} else {

@@ -30,12 +30,21 @@ func (c *Controller) servedElsewhere(v *v1.VIP) bool {
 func serviceChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Service), new.(*v1.Service)
-		if slices.Equal(a.Spec.DependsOn, b.Spec.DependsOn) && startedElsewhere(a) == startedElsewhere(b) && completed(a) == completed(b) {
+		if slices.Equal(a.Spec.DependsOn, b.Spec.DependsOn) && startedElsewhere(a) == startedElsewhere(b) && completed(a) == completed(b) &&
+			sameForTasks(a, b) {
 			return nil
 		}
 	}
 	return control.One(old, new)
 }
+
+// sameForTasks reports whether two versions of a service have the same networks, host paths to create and optional dependencies.
+func sameForTasks(a, b *v1.Service) bool {
+	return slices.Equal(a.Spec.Networks, b.Spec.Networks) && slices.Equal(v1.HostPathsToCreate(a), v1.HostPathsToCreate(b)) &&
+		slices.Equal(v1.FailedDependencies(a), v1.FailedDependencies(b)) && scaledToZero(a) == scaledToZero(b)
+}
+
+func scaledToZero(s *v1.Service) bool { return s.Spec.Replicas != nil && *s.Spec.Replicas == 0 }
 
 func startedElsewhere(s *v1.Service) bool { return s.Status.Unready+s.Status.Completed > 0 }
 func completed(s *v1.Service) bool {
@@ -63,6 +72,9 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 	}
 	for _, on := range svc.Spec.DependsOn {
 		other, ok := control.Get[v1.Service](tx, on.Service)
+		if on.Optional && (!ok || scaledToZero(other) || slices.Contains(v1.FailedDependencies(svc), on.Service)) {
+			continue
+		}
 		if ok && c.dependencyMet(tx, on, other, all, seen, old > 0) {
 			continue
 		}

@@ -24,6 +24,8 @@ type Controller struct {
 
 	// Disconnected reports whether no manager can be reached, or none leads. If it is nil, that is never so.
 	Disconnected func() bool
+	// Admission makes processes wait for their network. If it is nil, they start at once.
+	Admission *Admission
 
 	trials     map[string]time.Time // when each trial expires, by the clock of this machine
 	rolledBack map[int64]bool       // UIDs of tasks that run their earlier template until their trial is confirmed
@@ -49,7 +51,8 @@ func (c *Controller) Contract() control.Contract {
 // taskChanged ignores the reports of this controller.
 func taskChanged(old, new meta.Object) []string {
 	if old != nil && new != nil && old.Meta().Generation == new.Meta().Generation && old.Meta().Deleted.Equal(new.Meta().Deleted) &&
-		old.(*v1.Task).Status.Released == new.(*v1.Task).Status.Released {
+		old.(*v1.Task).Status.Released == new.(*v1.Task).Status.Released &&
+		old.(*v1.Task).Status.Announced == new.(*v1.Task).Status.Announced {
 		return nil
 	}
 	return control.One(old, new)
@@ -73,6 +76,8 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	delivered := control.Where[v1.Delivery](tx, v1.ByNode, c.Node)
 	running := processesOf(all, seen)
 	want := make([]host.Task, 0, len(all))
+	gate := c.beginAdmissions(ctx, tx, all, states)
+	defer gate.end()
 	var after time.Duration
 	for i, t := range all {
 		for len(seen) > 0 && seen[0].Name < t.Metadata.Name { // both are sorted
@@ -89,13 +94,18 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		d.waitForStray(t, s, all, states)
 		d.addSources(t, s, delivered)
 		c.checkDependencies(tx, t, s, all, states, &d)
+		d.waitForNetworkOwner(t, s, all, states)
 		c.checkDevices(tx, t, s, all, &d)
 		c.checkPermissions(tx, t, s, &d)
-		want = append(want, d.otherContainers(t, s, states, tx.Now(), func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) })...)
+		own := d.otherContainers(t, s, states, tx.Now(), func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) })
 		d.status.Devices = devicesOf(t, s, states)
 		if d.wanted {
-			want = append(want, d.want)
+			own = append(own, d.want)
 		}
+		joinNetwork(t, all, own)
+		allowHostPaths(tx, t, own)
+		gate.admit(t, &d, own)
+		want = append(want, own...)
 		if tx.Room() == 0 {
 			after = 1 // the rest with the next commit
 			continue

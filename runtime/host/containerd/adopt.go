@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -103,7 +102,7 @@ func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, netw
 		h.log.Error(err, "removing a container that is not ours", "container", c.ID)
 		rec = &record{uid: -1, outcome: outcome{result: host.Failed, reason: host.ReasonLost, message: err.Error()}}
 	}
-	network := cmp.Or(rec.within, c.ID)
+	network := rec.networkID(c.ID)
 	// A network goes when the machine does.
 	rec.rebooted = rec.boot != "" && rec.boot != images.BootID() || !rec.hostNetwork && rec.result != host.Failed && !slices.Contains(networks, network)
 	h.mu.Lock()
@@ -151,7 +150,7 @@ func (w *worker) adoptRunning(p *tasktypes.Process) {
 		w.rec.started = at
 	}
 	if !w.rec.hostNetwork {
-		if err := w.h.cfg.Network.Adopt(w.h.ctx, cmp.Or(w.rec.within, w.name), w.pid); err != nil {
+		if err := w.h.cfg.Network.Adopt(w.h.ctx, w.rec.networkID(w.name), w.pid); err != nil {
 			w.h.log.Error(err, "cannot adopt the network of a running task", "task", w.name)
 		}
 	}

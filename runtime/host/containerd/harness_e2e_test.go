@@ -377,3 +377,7 @@ func (n *fakeNetwork) List(context.Context) ([]string, error) {
 	}
 	return ids, err
 }
+
+func (n *fakeNetwork) AttachInternal(ctx context.Context, id string, want netip.Addr) (host.Attachment, error) {
+	return n.Attach(ctx, id, want)
+}

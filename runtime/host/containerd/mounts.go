@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
@@ -76,7 +77,11 @@ func (e *env) mountHostPaths(made *taskMounts, t host.Task) error {
 		if m.HostPath == "" {
 			continue
 		}
-		f, err := e.openHostPath(m.HostPath)
+		open := e.openHostPath
+		if slices.Contains(t.CreateHostPaths, m.HostPath) {
+			open = e.openOrCreateHostPath
+		}
+		f, err := open(m.HostPath)
 		if err != nil {
 			return err
 		}
@@ -102,7 +107,7 @@ func (e *env) openHostPath(name string) (*os.File, error) {
 		fd, err := openBelow(allowed, strings.TrimSuffix(rest, "/"))
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			return nil, fmt.Errorf("hostPath %s does not exist on node %s", name, e.cfg.NodeName)
+			return nil, fmt.Errorf("hostPath %s %w on node %s", name, errNoHostPath, e.cfg.NodeName)
 		case errors.Is(err, unix.EXDEV):
 			return nil, fmt.Errorf("%w: a link in hostPath %s leads out of %s, which is what node %s allows", errInvalid, name, allowed, e.cfg.NodeName)
 		case err != nil:

@@ -34,21 +34,27 @@ func (w *worker) awaitNetwork(want host.Task) bool {
 	}
 }
 
-// attachNetwork returns the network of the container: its own, that of the task whose sidecar it is, or that of the node.
+// attachNetwork returns the network of the container: its own, that of the task whose sidecar it is or whose network it shares, or that of the node.
 func (c *container) attachNetwork(ctx context.Context, t *v1.TaskTemplate) (host.Attachment, error) {
 	if t.HostNetwork {
 		return c.h.cfg.Network.HostNetwork(ctx)
 	}
-	network := cmp.Or(c.rec.within, c.name)
+	network := c.rec.networkID(c.name)
 	c.h.mu.Lock()
 	c.h.networks[c.name] = network
 	c.h.mu.Unlock()
+	if t.Internal {
+		return c.h.cfg.Network.AttachInternal(ctx, network, c.rec.address)
+	}
 	return c.h.cfg.Network.Attach(ctx, network, c.rec.address)
 }
 
+// networkID returns the attachment that a container is in.
+func (r *record) networkID(container string) string { return cmp.Or(r.networkOf, r.within, container) }
+
 // detachNetwork removes the network, unless another container is in it.
 func (c *container) detachNetwork(ctx context.Context) error {
-	network := cmp.Or(c.rec.within, c.name)
+	network := c.rec.networkID(c.name)
 	c.h.mu.Lock()
 	delete(c.h.networks, c.name)
 	c.h.mu.Unlock()

@@ -44,6 +44,7 @@ const (
 	labelLiveness  = labelPrefix + "liveness"     // the same
 	labelPreStop   = labelPrefix + "pre-stop"     // the command, in JSON
 	labelWithin    = labelPrefix + "within"       // the task whose network it is in; none on a task itself
+	labelNetworkOf = labelPrefix + "network-of"   // another task whose network it is in
 	labelShared    = labelPrefix + "host-network" // "true" in the network of the node
 	labelBoot      = labelPrefix + "boot"         // the ID of the boot in which it was started
 	labelDevices   = labelPrefix + "devices"      // their IDs, with commas
@@ -82,6 +83,7 @@ type record struct {
 	grace             time.Duration
 	probes
 	within      string
+	networkOf   string
 	hostNetwork bool
 	boot        string
 	rebooted    bool // the machine was off since; never stored
@@ -110,7 +112,7 @@ type outcome struct {
 // newRecord returns the record of a new attempt.
 func newRecord(cluster string, t host.Task) *record {
 	r := &record{
-		cluster: cluster, boot: images.BootID(), within: t.Within, hostNetwork: t.Template.HostNetwork,
+		cluster: cluster, boot: images.BootID(), within: t.Within, networkOf: t.NetworkOf, hostNetwork: t.Template.HostNetwork,
 		uid: t.UID, attempt: t.Attempt, failures: t.Failures, earlier: t.Earlier, service: t.Service, signal: "SIGTERM", grace: defaultGrace,
 		probes:    probes{readiness: t.Template.Readiness, startup: t.Template.Startup, liveness: t.Template.Liveness},
 		diskLimit: int64(t.Template.Resources.Limits.Disk), keepFiles: t.KeepFiles,
@@ -151,6 +153,9 @@ func (r *record) labels(user map[string]string) map[string]string {
 	}
 	if r.within != "" {
 		l[labelWithin] = r.within
+	}
+	if r.networkOf != "" {
+		l[labelNetworkOf] = r.networkOf
 	}
 	if len(r.devices) > 0 {
 		l[labelDevices], l[labelHeld] = strings.Join(r.devices, ","), strings.Join(r.heldDevices, ",")
@@ -198,6 +203,7 @@ func (o outcome) labels() map[string]string {
 func readRecord(l map[string]string) (*record, error) {
 	r := &record{
 		cluster: l[labelCluster], within: l[labelWithin], boot: l[labelBoot], service: l[labelService], digest: l[labelDigest], signal: l[labelSignal],
+		networkOf:   l[labelNetworkOf],
 		hostNetwork: l[labelShared] == "true", earlier: l[labelEarlier] == "true", keepFiles: l[labelKeepFiles] == "true",
 		outcome: outcome{result: host.Phase(l[labelResult]), reason: l[labelReason], message: l[labelMessage], oomKilled: l[labelOOM] == "true"},
 	}

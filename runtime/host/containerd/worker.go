@@ -235,7 +235,7 @@ func (w *worker) startAttempt(want host.Task) {
 		w.publishPulling("its image is there; it starts when there is room", time.Time{}, v1.ReasonPrepared)
 		return
 	}
-	if !w.awaitNetwork(want) {
+	if !w.awaitNetwork(want) || !w.awaitAdmission(want) {
 		return
 	}
 	want.Template.ImageCredentials = "" // they do not get into the container

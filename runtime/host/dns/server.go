@@ -97,6 +97,9 @@ func (s *Server) answer(r *dns.Msg, network string, from client) *dns.Msg {
 	if t != nil {
 		own, yield = t.answer(r, from)
 	}
+	if (own == nil || yield) && s.isInternal(from.addr) {
+		return cmp.Or(own, failure(r, dns.RcodeServerFailure))
+	}
 	if own == nil || yield {
 		m, cached := s.forwarderOf(from).resolve(r, network)
 		if own == nil || m != nil && m.Rcode == dns.RcodeSuccess {

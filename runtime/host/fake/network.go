@@ -39,6 +39,11 @@ func (n *network) Attach(_ context.Context, id string, want netip.Addr) (host.At
 	return host.Attachment{ID: id, Address: netip.PrefixFrom(want, 24)}, nil
 }
 
+// AttachInternal implements host.Network.
+func (n *network) AttachInternal(ctx context.Context, id string, want netip.Addr) (host.Attachment, error) {
+	return n.Attach(ctx, id, want)
+}
+
 // HostNetwork implements host.Network.
 func (n *network) HostNetwork(context.Context) (host.Attachment, error) {
 	return host.Attachment{}, nil

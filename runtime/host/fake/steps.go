@@ -49,6 +49,8 @@ func (m *Machine) reconcile() {
 		b, ok := m.containers[w.Name]
 		if !ok || b.UID == w.UID && b.Phase != host.Stopping && w.Attempt > b.Attempt {
 			m.start(w)
+		} else if b.UID == w.UID && b.Phase == host.Creating && b.AwaitsAdmission && b.nextStep.IsZero() && m.admitted(b) {
+			b.nextStep = m.after(0)
 		}
 	}
 }
@@ -113,16 +115,21 @@ func (m *Machine) create(b *container) {
 		fail(host.Rejected, host.ReasonInvalidSpec, "as it was told to")
 		return
 	}
-	address := m.freeAddress()
+	address := cmp.Or(b.Address, m.freeAddress())
 	if b.behavior.StartFails || m.StartFails != nil && m.StartFails() || !address.IsValid() {
 		fail(host.Failed, host.ReasonStartFailed, "as it was told to, or no address is free")
 		return
 	}
+	if b.Address = address; !m.admitted(b) {
+		b.AwaitsAdmission = true
+		return
+	}
+	b.AwaitsAdmission = false
 	if why := m.mountVolumes(b); why != "" {
 		fail(host.Failed, host.ReasonStartFailed, why)
 		return
 	}
-	b.Phase, b.StartedAt, b.PID, b.Address = host.Running, m.Now(), 1, address
+	b.Phase, b.StartedAt, b.PID = host.Running, m.Now(), 1
 	m.Starts[m.Incarnation(b.Name)]++
 	if b.behavior.Lives > 0 {
 		b.exitsAt = m.Now().Add(b.behavior.Lives)
@@ -131,6 +138,12 @@ func (m *Machine) create(b *container) {
 		b.Reason, b.Message = host.ReasonStarting, "has not passed yet"
 		b.nextStep = m.after(0)
 	}
+}
+
+// admitted reports whether a container may start at its address.
+func (m *Machine) admitted(b *container) bool {
+	i, ok := slices.BinarySearchFunc(m.want, b.Name, func(t host.Task, n string) int { return strings.Compare(t.Name, n) })
+	return !ok || !m.want[i].NeedsAdmission || m.want[i].Admitted == b.Address
 }
 
 // freeAddress returns the first free address of the subnet. The first address of all is the node's.

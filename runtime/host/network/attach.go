@@ -24,6 +24,10 @@ const (
 // Attach implements host.Network. It also repairs an existing attachment. It may be killed between any two steps because of their order: the file in
 // the netns directory is created first, and everything after that can be found through it.
 func (n *Network) Attach(_ context.Context, id string, want netip.Addr) (host.Attachment, error) {
+	return n.attachAs(id, want, false)
+}
+
+func (n *Network) attachAs(id string, want netip.Addr, internal bool) (host.Attachment, error) {
 	if err := checkID(id); err != nil {
 		return host.Attachment{}, err
 	}
@@ -36,7 +40,7 @@ func (n *Network) Attach(_ context.Context, id string, want netip.Addr) (host.At
 		}
 		return host.Attachment{}, fmt.Errorf("attach %s: network is not configured: %w", id, err)
 	}
-	address, err := n.attach(id, want, *c)
+	address, err := n.attach(id, want, internal, *c)
 	if err != nil {
 		return host.Attachment{}, fmt.Errorf("attach %s: %w", id, err)
 	}
@@ -54,7 +58,7 @@ func (n *Network) Attach(_ context.Context, id string, want netip.Addr) (host.At
 	return host.Attachment{ID: id, NetNS: path, Address: address, Gateway: bridge, ResolvConf: n.dns.path}, nil
 }
 
-func (n *Network) attach(id string, want netip.Addr, c host.NetworkConfig) (netip.Prefix, error) {
+func (n *Network) attach(id string, want netip.Addr, internal bool, c host.NetworkConfig) (netip.Prefix, error) {
 	bridge, err := n.links.LinkByName(Bridge)
 	if err != nil {
 		return netip.Prefix{}, fmt.Errorf("find bridge %s: %w", Bridge, err)
@@ -80,7 +84,10 @@ func (n *Network) attach(id string, want netip.Addr, c host.NetworkConfig) (neti
 	if err := n.ensureOuter(id, outer, bridge, c.MTU); err != nil {
 		return netip.Prefix{}, err
 	}
-	if err := ensureInner(inside, inner, address, gateway(c.Subnet), c.MTU); err != nil {
+	if err := n.confine(outer, address.Addr(), internal, c); err != nil {
+		return netip.Prefix{}, err
+	}
+	if err := ensureInner(inside, inner, address, internal, c); err != nil {
 		return netip.Prefix{}, err
 	}
 	if err := netns.Do(n.netnsPath(id), shareTimestamps); err != nil {
@@ -191,8 +198,8 @@ func (n *Network) ensureOuter(id string, outer, bridge netlink.Link, mtu int) er
 	return ensureUp(n.links, outer, mtu)
 }
 
-// ensureInner brings up lo and eth0, with its address and the default route.
-func ensureInner(h *netlink.Handle, inner netlink.Link, address netip.Prefix, gw netip.Addr, mtu int) error {
+// ensureInner brings up lo and eth0, with its address and routes.
+func ensureInner(h *netlink.Handle, inner netlink.Link, address netip.Prefix, internal bool, c host.NetworkConfig) error {
 	lo, err := h.LinkByName("lo")
 	if err != nil {
 		return fmt.Errorf("find lo in the namespace: %w", err)
@@ -210,10 +217,13 @@ func ensureInner(h *netlink.Handle, inner netlink.Link, address netip.Prefix, gw
 	if err := netif.SetAddress(h, inner, address); err != nil {
 		return err
 	}
-	if err := ensureUp(h, inner, mtu); err != nil {
+	if err := ensureUp(h, inner, c.MTU); err != nil {
 		return err
 	}
-	return ensureDefaultRoute(h, inner, gw)
+	if internal {
+		return ensureClusterRoutes(h, inner, c)
+	}
+	return ensureDefaultRoute(h, inner, gateway(c.Subnet))
 }
 
 func ensureDefaultRoute(h *netlink.Handle, inner netlink.Link, gw netip.Addr) error {

@@ -58,6 +58,9 @@ func (n *Network) configure(c host.NetworkConfig) error {
 	if err := n.reattachLinks(bridge); err != nil {
 		return err
 	}
+	if err := n.repairConfinement(c); err != nil {
+		return err
+	}
 	if err := enableForwarding(); err != nil {
 		return err
 	}

@@ -37,6 +37,8 @@ type Config struct {
 	// StartDNS gets the address of the bridge, and returns nil if a DNS server answers there from now on: then tasks use only that one. If it
 	// fails or is nil, they use the servers of the host.
 	StartDNS func(at netip.Addr) error
+	// ConfineDNS tells that server whether the task at an address is internal. It may be nil.
+	ConfineDNS func(task netip.Addr, internal bool) error
 }
 
 // Network is the task network of one node. It is safe for concurrent use.

@@ -149,6 +149,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.openVolumes(ctx)
 	c.Node.Machine, c.Node.Network, c.Node.Images = host.LocalMachine{Version: a.Version, Devices: a.Devices.Count}, a.network, a.host
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
+	c.Node.HostPaths = a.HostPaths
 	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh}, a.host, a.host, a.host, a.host
 	if a.Unknown != nil {
 		c.Tasks = a.Unknown.protect(a.host)

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/controllers/agent/mesh"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/serviceproxy"
+	"warren.io/warren/controllers/agent/tasks"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/dns"
@@ -39,7 +40,8 @@ func (a *Agent) openNetwork(ctx context.Context) (err error) {
 			a.Log.Error(err, "cannot update resolv.conf of tasks")
 		}
 	}}
-	a.network, err = network.Open(network.Config{RunDir: a.RunDir, Instance: instance, Log: a.Log.WithName("network"), StartDNS: names.ServeAt})
+	a.network, err = network.Open(network.Config{RunDir: a.RunDir, Instance: instance, Log: a.Log.WithName("network"), StartDNS: names.ServeAt,
+		ConfineDNS: func(task netip.Addr, internal bool) error { return dns.SetInternal(a.RunDir, task, internal) }})
 	if err != nil {
 		return err
 	}
@@ -72,6 +74,7 @@ func (a *Agent) openServices(ctx context.Context) {
 	balancer := &loadbalancer.Balancer{Node: a.Controllers.Node.Node, Bridge: network.Bridge, Network: a.network.Current, Log: a.Log.WithName("services"),
 		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated}
 	guard := &isolation.Guard{Bridge: network.Bridge, Network: a.network.Current}
+	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.enqueue(tasks.Name)}
 	names := &dns.ZoneFile{RunDir: a.RunDir, Networks: func() []netip.Prefix {
 		c, _ := a.network.Current()
 		return []netip.Prefix{c.Tasks, c.Services}

@@ -17,6 +17,7 @@ import (
 
 // warnAboutData names what an apply does to data, or to its protection, that the files do not show.
 func warnAboutData(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.Plan) {
+	warnAboutHostPaths(p, ctx, s, plan)
 	var services []manifest.Step
 	for _, step := range plan.Steps {
 		if step.Action != manifest.Created && step.Action != manifest.Configured {

@@ -124,7 +124,9 @@ func optionLines(t *v1.TaskTemplate) [][2]string {
 	container := func(c v1.Container) string { return c.Name + " (" + t.ContainerTemplate(&c).Image + ")" }
 	return [][2]string{
 		{"init containers", ctl.CommaList(t.InitContainers, container)}, {"sidecars", ctl.CommaList(t.Sidecars, container)},
-		{"terminal", ctl.When(t.TTY, "yes")}, {"network", ctl.When(t.HostNetwork, "the node's")},
+		{"terminal", ctl.When(t.TTY, "yes")}, {"groups", ctl.CommaList(t.SupplementalGroups, func(g v1.Group) string { return string(g) })},
+		{"network", ctl.When(t.HostNetwork, "the node's") + ctl.When(t.Internal, "internal") +
+			ctl.When(t.NetworkOf != "", "that of service "+t.NetworkOf)},
 		{"devices", ctl.CommaList(t.Devices, func(r v1.DeviceRequest) string { return r.Class + " " + strconv.Itoa(r.Number()) })},
 		{"capabilities", strings.Join(capabilities, ", ")},
 		{"sysctls", ctl.CommaList(meta.SortedKeys(t.Sysctls), func(name string) string { return name + "=" + string(t.Sysctls[name]) })},

@@ -38,6 +38,7 @@ type Guard struct {
 
 	mu        sync.Mutex
 	services  map[string]host.Service // that name their networks
+	local     map[netip.Addr][]string // the networks of this node's tasks
 	installed *policy                 // nil: unknown
 }
 
@@ -87,7 +88,7 @@ func (g *Guard) apply() error {
 	for _, name := range slices.Sorted(maps.Keys(g.services)) {
 		all = append(all, g.services[name])
 	}
-	want := policyFor(all)
+	want := policyFor(append(all, g.localServices()...))
 	if len(want.groups) > 0 {
 		network, ok := g.Network()
 		if !ok {
@@ -196,12 +197,12 @@ func (w policy) write() error {
 	return err
 }
 
-// Remove deletes both tables. It is no error if they do not exist.
+// Remove deletes all tables. It is no error if they do not exist.
 func Remove() error {
 	if err := (policy{}).write(); err != nil {
 		return fmt.Errorf("delete table %s: %w", TableName, err)
 	}
-	return nil
+	return removeInternal()
 }
 
 func addSet(c *nftables.Conn, set *nftables.Set, all []nftables.SetElement) error {

@@ -1,0 +1,131 @@
+package reconciler
+
+import (
+	"fmt"
+	"slices"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// relatedServices returns the services that follow a service, and the one whose network it shares.
+func relatedServices(s *control.Snapshot, key meta.Key) []string {
+	names := servicesUsing(s, key)
+	if o, ok := s.Get(key); ok && o.(*v1.Service).Spec.NetworkOf != "" {
+		names = append(names, o.(*v1.Service).Spec.NetworkOf)
+	}
+	return names
+}
+
+// followersOfTask returns the services that follow the service of a task. A task that is gone was marked as deleted before, or has
+// changed the status of its service.
+func followersOfTask(s *control.Snapshot, key meta.Key) []string {
+	if o, ok := s.Get(key); ok {
+		return servicesUsing(s, serviceKey(o.(*v1.Task).Spec.Service))
+	}
+	return nil
+}
+
+func serviceKey(name string) meta.Key { return meta.Key{Kind: v1.ServiceKind.Name, Name: name} }
+
+// liveTasksOf returns the tasks of a service that are not being deleted.
+func liveTasksOf(tx *control.Tx, svc *v1.Service) []*v1.Task {
+	w := observed{svc: svc, all: control.Where[v1.Task](tx, v1.ByService, svc.Metadata.Name)}
+	return w.liveTasks()
+}
+
+// dependencyStatus returns status.dependencies of a service whose wanted template has a hash.
+func dependencyStatus(tx *control.Tx, svc *v1.Service, hash string) *v1.DependencyStatus {
+	var was, is v1.DependencyStatus
+	if svc.Status.Dependencies != nil {
+		was = *svc.Status.Dependencies
+	}
+	if is.RestartUpTo = was.RestartUpTo; was.RestartOf == hash {
+		is.RestartOf = hash
+	}
+	for _, on := range svc.Spec.DependsOn {
+		other, ok := control.Get[v1.Service](tx, on.Service)
+		if ok && on.Optional && hasFailed(liveTasksOf(tx, other), on.Condition) {
+			is.Failed = append(is.Failed, on.Service)
+		}
+		if !on.Restart {
+			continue
+		}
+		version := was.Versions[on.Service]
+		if ok && (isSettled(other) || version == "" && other.Status.Image.Template != "") { // the first version may never become ready
+			if version != "" && version != versionOf(other) {
+				tx.Event(svc, "Restarting", "its tasks are replaced: service %s, on which it depends, was updated", on.Service)
+				if is.RestartUpTo = svc.Status.Count; hasProved(svc, hash) {
+					is.RestartOf = hash
+				}
+			}
+			version = versionOf(other)
+		}
+		if version != "" {
+			if is.Versions == nil {
+				is.Versions = map[string]string{}
+			}
+			is.Versions[on.Service] = version
+		}
+	}
+	if is.RestartUpTo == 0 && len(is.Versions)+len(is.Failed) == 0 {
+		return nil
+	}
+	return &is
+}
+
+// isSettled reports whether all tasks of a service have its template, and are ready or have succeeded.
+func isSettled(s *v1.Service) bool {
+	st := &s.Status
+	return st.ObservedGeneration == s.Metadata.Generation && st.Desired > 0 && st.Updated == st.Desired && st.Tasks == st.Desired &&
+		st.Ready+st.Completed >= st.Desired
+}
+
+// versionOf changes with each update of a service, and when it is restarted for a dependency of its own.
+func versionOf(s *v1.Service) string {
+	return fmt.Sprintf("%s/%d", s.Status.Image.Template, restartUpTo(s.Status.Dependencies))
+}
+
+func restartUpTo(s *v1.DependencyStatus) int64 {
+	if s == nil {
+		return 0
+	}
+	return s.RestartUpTo
+}
+
+// hasProved reports whether the update of a service to a template is over.
+func hasProved(svc *v1.Service, hash string) bool {
+	r := svc.Status.Rollout
+	return r != nil && r.Template == hash && r.Phase == v1.RolloutComplete && !r.Probation
+}
+
+// hasFailed reports whether it is no use to wait for the tasks of a service to reach a condition.
+func hasFailed(tasks []*v1.Task, condition v1.DependencyCondition) bool {
+	failed := func(t *v1.Task) bool {
+		switch s := &t.Status; {
+		case s.Phase == v1.TaskComplete:
+			return condition == v1.DependsReady
+		case s.Reason == v1.ReasonNotReady:
+			return condition == v1.DependsReady
+		default:
+			return s.Phase.Terminal() || s.Reason == v1.ReasonCrashLoop || s.Reason == v1.ReasonImagePull
+		}
+	}
+	if condition == v1.DependsCompleted {
+		return slices.ContainsFunc(tasks, failed)
+	}
+	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t *v1.Task) bool { return !failed(t) })
+}
+
+// predatesDependency reports whether a task is older than the last update of a dependency with restart.
+func (d *planner) predatesDependency(t *v1.Task) bool {
+	upTo := restartUpTo(d.status.Dependencies)
+	return upTo > 0 && countOf(t) <= upTo
+}
+
+// onlyRestarts reports whether the rollout replaces tasks by the same template, which has run well before. If that fails, an earlier
+// revision is no remedy.
+func (u *update) onlyRestarts() bool {
+	return u.status.Dependencies != nil && u.status.Dependencies.RestartOf == u.rollout.Template
+}

@@ -1,0 +1,48 @@
+package reconciler
+
+import (
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// setOf returns the set whose label the tasks of a service carry, or "". They carry none beside a manager of 0.2, which would take them
+// for members of the set, and prune them.
+func setOf(svc *v1.Service, nodes []*v1.Node) string {
+	set := svc.Metadata.Labels[v1.SetLabel]
+	if set == "" || slices.ContainsFunc(nodes, v1.IsOldManager) {
+		return ""
+	}
+	return set
+}
+
+// labelTasks updates the label of the set on existing tasks, in place. It reports whether the commit had room for all of them.
+func labelTasks(tx *control.Tx, w *observed, removed []*v1.Task) bool {
+	set := setOf(w.svc, w.nodes)
+	for _, t := range w.liveTasks() {
+		want := set
+		if want == "" {
+			want = t.Spec.Labels[v1.SetLabel]
+		}
+		if t.Metadata.Labels[v1.SetLabel] == want || slices.Contains(removed, t) {
+			continue
+		}
+		if tx.Room() == 0 {
+			return false
+		}
+		control.Modify(tx, t, func(t *v1.Task) { setLabel(t, want) })
+	}
+	return true
+}
+
+func setLabel(t *v1.Task, set string) {
+	switch {
+	case set == "":
+		delete(t.Metadata.Labels, v1.SetLabel)
+	case t.Metadata.Labels == nil:
+		t.Metadata.Labels = map[string]string{v1.SetLabel: set}
+	default:
+		t.Metadata.Labels[v1.SetLabel] = set
+	}
+}

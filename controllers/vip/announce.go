@@ -1,0 +1,82 @@
+package vip
+
+import (
+	"slices"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// isAttached reports whether a task has an address from which it may send: its process runs, or is about to.
+func isAttached(t *v1.Task) bool { return t.Status.Address != "" && !t.Status.Phase.Terminal() }
+
+// attached returns the tasks of the service with an address on existing nodes. The address has to be in the subnet of the node: otherwise
+// a node could claim the connections of other tasks.
+func attached(tx *control.Tx, svc *v1.Service) (out []placed) {
+	for _, t := range control.Where[v1.Task](tx, v1.ByService, svc.Metadata.Name) {
+		if t.Metadata.Owner.UID != svc.Metadata.UID || !isAttached(t) {
+			continue
+		}
+		if n, ok := control.Get[v1.Node](tx, t.Spec.Node); ok && contains(n.Status.Subnet, t.Status.Address) {
+			out = append(out, placed{t, n.Status.State})
+		}
+	}
+	return out
+}
+
+// announce tells tasks on named networks that are about to start when all nodes know their addresses. A node that does not answer is
+// not waited for here: the task's own node limits the wait.
+func (c Controller) announce(tx *control.Tx, vip *v1.VIP) (after time.Duration) {
+	var nodes []string
+	for _, t := range control.Where[v1.Task](tx, v1.ByService, vip.Metadata.Name) {
+		s := &t.Status
+		if s.PID != 0 || s.Announced == s.Address || !isAttached(t) || !t.Metadata.Deleted.IsZero() || !slices.Contains(vip.Spec.Others, s.Address) {
+			continue
+		}
+		if nodes == nil {
+			if nodes = audience(tx); len(nodes) < 2 {
+				return 0
+			}
+		}
+		if n, ok := control.Get[v1.Node](tx, t.Spec.Node); !ok || !v1.KnowsSteps(n) || !c.Applied.Announced(t, vip.Spec.Turn, nodes, tx.Now()) {
+			continue
+		}
+		if tx.Room() == 0 {
+			return 1
+		}
+		control.Modify(tx, t, func(t *v1.Task) { t.Status.Announced = t.Status.Address })
+	}
+	return 0
+}
+
+// audience returns the nodes that have to know an address. There are none beside a manager of 0.2, which cannot back up the field.
+func audience(tx *control.Tx) (names []string) {
+	for _, n := range control.List[v1.Node](tx) {
+		if v1.IsOldManager(n) {
+			return nil
+		}
+		if n.Status.State == v1.NodeReady {
+			names = append(names, n.Metadata.Name)
+		}
+	}
+	return names
+}
+
+// Announced implements NodeProgress.
+func (t *AppliedRevisions) Announced(of *v1.Task, turn int64, nodes []string, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := task{name: of.Metadata.Name, uid: of.Metadata.UID, address: of.Status.Address}
+	w, ok := t.waits[key]
+	if !ok {
+		w.asked = asked{turn, of.Spec.Service}
+	}
+	w.last = now
+	t.waits[key] = w
+	t.asked.ReplaceOrInsert(w.asked)
+	if now.Sub(t.swept).Abs() > forgotten {
+		t.sweep(now)
+	}
+	return !slices.ContainsFunc(nodes, func(n string) bool { return t.applied[n] < w.turn })
+}

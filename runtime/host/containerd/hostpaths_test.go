@@ -1,0 +1,52 @@
+package containerd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestCreateHostPath creates directories below an allowed path, but not through a link out of it, nor where a disk is missing.
+func TestCreateHostPath(t *testing.T) {
+	top, data := t.TempDir(), t.TempDir()
+	in := func(name string) string { return filepath.Join(top, name) }
+	err := errors.Join(os.MkdirAll(in("srv/disk"), 0o755), os.Mkdir(in("other"), 0o755), os.Symlink("../other", in("srv/far")),
+		os.Symlink("../other/new", in("srv/dangling")), os.Symlink("disk", in("srv/near")),
+		os.WriteFile(filepath.Join(data, "host-path-disks"), []byte(in("srv/disk")+"\n"), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &env{cfg: Config{NodeName: "n1", DataDir: data, HostPaths: []string{in("srv"), in("gone")}}}
+	for name, want := range map[string]string{
+		"srv/a/b": "", "srv/far/new": "leads out of", "srv/dangling/x": "leads out of", "other/new": "does not allow",
+		"gone": "is not there", "gone/a": "is not there", "srv/disk/db": "is not mounted", "srv/near/db": "is not mounted",
+	} {
+		f, err := e.openOrCreateHostPath(in(name))
+		if err == nil {
+			f.Close()
+		}
+		if _, missing := os.Stat(in(name)); (want == "") != (missing == nil) || (want == "") != (err == nil) ||
+			err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q; afterwards: %v", name, err, want, missing)
+		}
+	}
+}
+
+func TestDiskOfFstab(t *testing.T) {
+	dir := t.TempDir()
+	d := hostDisks{fstab: dir + "/fstab", known: dir + "/known"}
+	text := "#/dev/sdc " + dir + " ext4\n/dev/sda / ext4\n/dev/sdd none swap\nproc /proc proc\nUUID=1 " + dir + `/my\040disk ext4 nofail` + "\n"
+	if err := errors.Join(os.WriteFile(d.fstab, []byte(text), 0o600), d.remember("/proc/sys")); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{dir + "/my disk/db": dir + "/my disk", dir + "/my disk2": "", "/proc/x": ""} {
+		if got, err := d.unmounted(name); got != want || err != nil {
+			t.Errorf("%s: %q, %v; want %q", name, got, err, want)
+		}
+	}
+	if known, _ := os.ReadFile(d.known); !strings.HasPrefix(strings.TrimSpace(string(known)), "/proc") {
+		t.Errorf("remembered: %q", known)
+	}
+}

@@ -1,0 +1,75 @@
+package isolation
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host/nftables/nft"
+)
+
+// InternalTable is a table of the family bridge. It exists once an internal task has started on the machine.
+const InternalTable = "warren-internal"
+
+// InternalGroup is the group of the links of internal tasks. The rules look at the link, since a task can choose its source address.
+const InternalGroup = 0x57494e54
+
+func internalTable() *nftables.Table {
+	return &nftables.Table{Family: nftables.TableFamilyBridge, Name: InternalTable}
+}
+
+// ConfineInternal drops what links of InternalGroup send, except for ARP and for IPv4 packets to some networks.
+func ConfineInternal(allowed ...netip.Prefix) error {
+	c, err := nftables.New()
+	if err != nil {
+		return fmt.Errorf("open nftables: %w", err)
+	}
+	table := internalTable()
+	chain := &nftables.Chain{Name: "confine", Table: table, Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(-300)}
+	rules := [][]expr.Any{
+		{&expr.Meta{Key: expr.MetaKeyIIFGROUP, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: native(InternalGroup)}, pass},
+		append(etherType(0x08, 0x06), pass), // ARP
+	}
+	for _, network := range allowed {
+		rules = append(rules, slices.Concat(etherType(0x08, 0x00), nft.InNetwork(nft.Destination, network, expr.CmpOpEq), []expr.Any{pass}))
+	}
+	rules = append(rules, []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}})
+	comment := userdata.AppendString(nil, userdata.TypeComment, fmt.Sprint("only to ", allowed))
+	isOther := func(r *nftables.Rule) bool { return !slices.Equal(r.UserData, comment) }
+	if there, err := c.GetRules(table, chain); err == nil && len(there) == len(rules) && !slices.ContainsFunc(there, isOther) {
+		return nil
+	}
+	c.AddTable(table)
+	c.AddChain(chain)
+	c.FlushChain(chain)
+	for _, rule := range rules {
+		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule, UserData: comment})
+	}
+	if err := c.Flush(); err != nil {
+		return fmt.Errorf("confine internal tasks: %w", err)
+	}
+	return nil
+}
+
+func etherType(high, low byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{high, low}}}
+}
+
+func removeInternal() error {
+	c, err := nftables.New()
+	if err != nil {
+		return fmt.Errorf("open nftables: %w", err)
+	}
+	c.DelTable(internalTable())
+	if err := c.Flush(); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EOPNOTSUPP) {
+		return fmt.Errorf("delete table %s: %w", InternalTable, err)
+	}
+	return nil
+}
