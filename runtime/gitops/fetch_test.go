@@ -193,3 +193,22 @@ func TestUnreadableFileIsNotPruned(t *testing.T) {
 		}
 	}
 }
+
+// Reading the manifests fetches neither other directories nor the other files beside them.
+func TestOnlyManifestsAreFetched(t *testing.T) {
+	t.Parallel()
+	repo := gittest.Serve(t, nil)
+	repo.Git(repo.Work, "config", "uploadpack.allowFilter", "true")
+	const budget = 100_000
+	repo.Commit(map[string]string{"video.bin": gittest.Noise(1, budget), "south/a.yaml": gittest.Noise(2, budget),
+		"north/logo.png": gittest.Noise(3, budget), "north/web.yaml": web("web:1")["web.yaml"]})
+	link := gittest.NewLink(t)
+	server := &http.Server{Handler: repo.Backend}
+	go server.Serve(link)
+	defer server.Close()
+	r, s := direct(t, "http://"+link.Addr().String()+"/work/.git")
+	s.Spec.Path = "north"
+	if f, err := r.Sync(t.Context(), s); err != nil || f.Number == 0 || link.Bytes.Load() >= budget {
+		t.Errorf("%+v, %v after %d bytes", f, err, link.Bytes.Load())
+	}
+}
