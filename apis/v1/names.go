@@ -33,7 +33,7 @@ func (s *ServiceSpec) checkOwnNames(p *meta.Problems, at string) {
 		}
 	}
 	if s.HostNetwork && len(s.DNS.Forwarders) > 0 {
-		p.Add(at+".dns.forwarders", "have no effect with hostNetwork, where the node cannot tell the queries of the task from others; use nameservers")
+		p.Add(at+".dns.forwarders", "have no effect with hostNetwork, whose queries look like those of the node; use nameservers")
 	}
 }
 

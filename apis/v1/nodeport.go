@@ -149,9 +149,10 @@ func (s *ServiceSpec) checkNodePorts(p *meta.Problems, at string) {
 func (n NodePort) appendClaims(all []meta.Claim, at string) []meta.Claim {
 	for port := n.HostPort; n.HostPort > 0 && port < n.HostPort+min(n.Count, MaxNodePortCount); port++ {
 		shared := n.Publish == PublishHost
-		all = append(all, meta.Claim{At: at, What: fmt.Sprintf("%s port %d of the nodes", n.Protocol, port), Shared: shared || n.HostIP != ""})
+		what := fmt.Sprintf("%s port %d", n.Protocol, port)
+		all = append(all, meta.Claim{At: at, What: what + " of the nodes", Shared: shared || n.HostIP != ""})
 		if n.HostIP != "" {
-			all = append(all, meta.Claim{At: at, What: fmt.Sprintf("%s port %d at %s", n.Protocol, port, n.HostIP), Shared: shared})
+			all = append(all, meta.Claim{At: at, What: what + " at " + n.HostIP, Shared: shared})
 		}
 	}
 	return all

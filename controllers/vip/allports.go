@@ -30,7 +30,8 @@ func unready(tasks []placed) (out []v1.Backend) {
 	for _, started := range []bool{true, false} {
 		for _, state := range []v1.NodeState{v1.NodeReady, v1.NodeSuspect} {
 			for _, t := range tasks {
-				if t.node == state && (t.Status.Phase == v1.TaskRunning) == started && t.Metadata.Deleted.IsZero() && len(out) < v1.MaxBackends {
+				runs := t.Status.Phase == v1.TaskRunning
+				if t.node == state && runs == started && t.Metadata.Deleted.IsZero() && len(out) < v1.MaxBackends {
 					out = append(out, v1.Backend{Task: t.Metadata.Name, Slot: t.Spec.Slot, Node: t.Spec.Node, Address: t.Status.Address})
 				}
 			}

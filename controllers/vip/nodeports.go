@@ -22,8 +22,8 @@ func openPorts(tx *control.Tx, svc *v1.Service, had []v1.OpenPort) (out []v1.Ope
 	for _, exact := range []bool{true, false} { // an entry whose address or mode has changed keeps its number, too
 		for i := range out {
 			for _, old := range had {
-				same := old.Chosen && old.TargetPort == out[i].TargetPort && old.Protocol == out[i].Protocol && (!exact || old.HostIP == out[i].HostIP)
-				if same && out[i].HostPort == 0 && c.take(old.HostPort, out[i].Count) {
+				same := old.Chosen && old.TargetPort == out[i].TargetPort && old.Protocol == out[i].Protocol
+				if same && (!exact || old.HostIP == out[i].HostIP) && out[i].HostPort == 0 && c.take(old.HostPort, out[i].Count) {
 					out[i].HostPort = old.HostPort
 				}
 			}

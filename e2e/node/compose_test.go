@@ -18,8 +18,8 @@ import (
 )
 
 // applications are Compose files in the style of well-known ones, which share a node, with the port of each.
-var applications = map[string]int{"photos": 2283, "uptime": 3001, "stats": 3000, "social": 0, "papers": 8000, "login": 9000, "visits": 8001, "cloud": 8080,
-	"forge": 3002, "hole": 8053}
+var applications = map[string]int{"photos": 2283, "uptime": 3001, "stats": 3000, "social": 3003, "papers": 8000, "login": 9000,
+	"visits": 8001, "cloud": 8080, "forge": 3002, "hole": 8053}
 
 // TestCompose runs ten applications as their files say. They find each other by name, and keep their data over applies and power cuts.
 func TestCompose(t *testing.T) {
@@ -38,14 +38,11 @@ func TestCompose(t *testing.T) {
 	apply()
 	w.awaitAllTasks()
 	for name, port := range applications {
-		if port == 0 {
-			continue
-		}
 		w.Await(name+" answers", func() bool { return strings.HasPrefix(w.answerAt(fmt.Sprintf("127.0.0.1:%d", port)), name+"-") })
 	}
 	probe := w.taskWithTools("probe", "networks: [visits-default]\ndns: {searches: [visits.warren]}")
 	for name, service := range map[string]string{"visits_events_db": "visits-visits-events-db", "visits_db": "visits-visits-db", "db.stats": "stats-db"} {
-		w.Await(name+" leads to "+service, func() bool { return w.lookup(probe, name) == w.addresses(service) })
+		w.Await(name+" leads to "+service, func() bool { return w.lookup(probe, name) == w.vipSpec(service).AllPortsAddress })
 	}
 
 	before := map[string]string{}

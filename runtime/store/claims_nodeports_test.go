@@ -22,7 +22,8 @@ func TestNodePortsAreAdmitted(t *testing.T) {
 	vip := meta.New[v1.VIP]("auto")
 	vip.Spec.NodePorts = []v1.OpenPort{{NodePort: v1.NodePort{HostPort: 30001, Count: 1, Protocol: v1.TCP}, Chosen: true}}
 	commit(t, mem, store.CreateOp(vip))
-	commit(t, in, opening("local", v1.NodePort{HostPort: 8000, HostIP: "127.0.0.1"}), opening("range", v1.NodePort{HostPort: 10000, Count: 9000}))
+	commit(t, in, opening("local", v1.NodePort{HostPort: 8000, HostIP: "127.0.0.1"}),
+		opening("range", v1.NodePort{HostPort: 10000, Count: 9000}))
 	for want, op := range map[string]store.Op{
 		"TCP port 8000 at 127.0.0.1 is taken by Service/local":  opening("x", v1.NodePort{HostPort: 8000, HostIP: "127.0.0.1"}),
 		"TCP port 8000 of the nodes is taken by Service/local":  put(publishing("x", v1.PublishCluster, 8000)),
@@ -34,7 +35,8 @@ func TestNodePortsAreAdmitted(t *testing.T) {
 		"too many for the cluster to choose": opening("x", v1.NodePort{Count: 1001}),
 		`"::1" is not an IPv4 address`:       opening("x", v1.NodePort{HostIP: "::1"}),
 	} {
-		if _, err := in.Commit(t.Context(), op); err == nil || strings.Count(err.Error(), "nodePorts[") > 1 || !strings.Contains(err.Error(), want) {
+		_, err := in.Commit(t.Context(), op)
+		if err == nil || strings.Count(err.Error(), "nodePorts[") > 1 || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want only: %s", err, want)
 		}
 	}

@@ -42,7 +42,8 @@ func regularChain(name string, rules ...[]expr.Any) chain {
 func (p networkConfig) chains() []chain {
 	nat := nftables.ChainTypeNAT
 	all := []chain{
-		regularChain("vips", join(nft.Protocol(icmp), isKnownVIP(), redirect()), jumpToChain("ports"), jumpToChain("all-ports"), delayRefusal()),
+		regularChain("vips", join(nft.Protocol(icmp), isKnownVIP(), redirect()),
+			jumpToChain("ports"), jumpToChain("all-ports"), delayRefusal()),
 		regularChain("services",
 			join(nft.InNetwork(toAddress, p.Services, notEqual), toLocal(), jumpToChain("ports")), // published at one address
 			// Other addresses belong to programs, like 127.0.0.53.
@@ -85,8 +86,8 @@ func slotChains(name string, front []expr.Any, portRegister uint32) []chain {
 	pick := func(number ...expr.Any) []expr.Any { return join(front, number, dnatToSlot(portRegister)) }
 	with := func(rules ...[]expr.Any) [][]expr.Any { return append(rules, pick(immediate(reg3, 0))) }
 	return []chain{
-		regularChain(name, with(join(front, inSet(stickySet), gotoChain(name+"-sticky")), join(front, inSet(largeSet), gotoChain(name+"-large")),
-			pick(randomSlot(smallTable)))...),
+		regularChain(name, with(join(front, inSet(stickySet), gotoChain(name+"-sticky")),
+			join(front, inSet(largeSet), gotoChain(name+"-large")), pick(randomSlot(smallTable)))...),
 		regularChain(name+"-large", with(pick(randomSlot(largeTable)))...),
 		regularChain(name+"-sticky", with(pick(nft.Address(fromAddress, reg3), hashSlot(largeTable)))...),
 	}
