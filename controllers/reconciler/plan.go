@@ -228,6 +228,9 @@ func (d *planner) retry(s slot, t *v1.Task) {
 	if t.Status.Reason == v1.ReasonPlatformMismatch && len(t.Spec.Platforms) == 0 && len(d.image.Platforms) > 0 {
 		wait = 0
 	}
+	if t.Status.Phase == v1.TaskRejected && t.Status.Reason == v1.ReasonDiskLimit { // it has filled an emptyDir, which a new task has not
+		wait = t.Metadata.Created.Add(time.Duration(*t.Spec.Restart.Window)).Sub(d.now)
+	}
 	if wait > most {
 		wait = 0 // an end in the future is by a wrong clock
 	}

@@ -27,11 +27,6 @@ func kubeObject(namespace, kind, name, rest string) string {
 	return fmt.Sprintf("---\napiVersion: v1\nkind: %s\nmetadata: {name: %s, namespace: %s}\n%s\n", kind, name, namespace, rest)
 }
 
-// inTask returns the path by which this process finds a file of a task.
-func inTask(t *v1.Task, name string) string {
-	return fmt.Sprintf("/proc/%d/root%s", t.Status.PID, name)
-}
-
 // ownerAndMode describes a file of a task, as in 0:2000 -rw-r-----.
 func ownerAndMode(t *v1.Task, name string) string {
 	info, err := os.Stat(inTask(t, name))
@@ -103,7 +98,7 @@ func TestKubernetesFields(t *testing.T) {
 	if want := []string{url, "$(URL)", "debug"}; !slices.Equal(h.Args[len(h.Args)-3:], want) {
 		t.Errorf("its arguments are %q, want them to end with %q", h.Args, want)
 	}
-	for _, want := range []string{"URL=" + url, "C_LEVEL=debug", "NODE=a", "POD=" + task.Metadata.Name} {
+	for _, want := range []string{"URL=" + url, "C_LEVEL=debug", "NODE=" + task.Spec.Node, "POD=" + task.Metadata.Name} {
 		if !slices.Contains(h.Env, want) || slices.Contains(h.Env, "MAYBE=") {
 			t.Errorf("its variables are %q, want %s and no MAYBE", h.Env, want)
 		}

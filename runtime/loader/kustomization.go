@@ -32,6 +32,8 @@ type kustomization struct {
 	Configs    []generator      `yaml:"configMapGenerator"`
 	Secrets    []generator      `yaml:"secretGenerator"`
 	Options    generatorOptions `yaml:"generatorOptions"`
+	// Components are not supported, but projects ship the key with all items commented out.
+	Components []string `yaml:"components"`
 	// Values are files in the format of .env. kustomize does not have them; Flux has them as postBuild.
 	Values []string `yaml:"values"`
 }
@@ -96,6 +98,8 @@ func (l *loader) parseKustomization(file string) *kustomization {
 		l.fail(file, 0, "is not valid YAML: %s", strings.TrimPrefix(err.Error(), "yaml: "))
 	case cmp.Or(k.Kind, "Kustomization") != "Kustomization":
 		l.fail(file, 0, "kind: %s is not supported; write Kustomization", k.Kind)
+	case len(k.Components) > 0:
+		l.fail(file, 0, "components: are not supported. For all of kustomize: kubectl kustomize DIR | warrenctl apply -f -")
 	case len(k.Resources)+len(k.Bases)+len(k.Configs)+len(k.Secrets) == 0: // as after a copy that broke off
 		l.fail(file, 0, "has no resources")
 	default:

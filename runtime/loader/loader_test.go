@@ -215,6 +215,7 @@ func TestKustomizationMistakes(t *testing.T) {
 	patch := func(text string) string { return "resources: [a.yaml]\npatches: [" + text + "]" }
 	for text, want := range map[string]string{
 		"resources: [a.yaml]\nnamePrefix: x-":                                "kustomization.yaml:2: namePrefix: is not supported",
+		"resources: [a.yaml]\ncomponents: [b]":                               "components: are not supported",
 		"resources: [gone]":                                                  "resources: gone: file does not exist",
 		"resources: [a.yaml, docs]":                                          "docs has no manifests",
 		"resources: [.]":                                                     "is among its own resources",

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/sets"
+	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -41,6 +42,9 @@ type Request struct {
 
 // Submit makes a revision the wanted one of its set, and returns its number. It writes nothing if that is so already.
 func (s Store) Submit(ctx context.Context, r Request) (number int64, err error) {
+	if r.Objects, _, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
+		return 0, err
+	}
 	c, err := encode(r.Objects)
 	if err != nil {
 		return 0, err
@@ -169,6 +173,9 @@ func (s Store) Preview(ctx context.Context, r Request, emptyFiles ...string) (ma
 	if errors.Is(err, store.ErrNotFound) {
 		set = meta.New[v1.Set](r.Set)
 	} else if err != nil {
+		return manifest.Plan{}, err
+	}
+	if r.Objects, _, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
 		return manifest.Plan{}, err
 	}
 	people, o := s.Admit(s.Store), s.requestOptions(ctx, set, r)

@@ -101,7 +101,10 @@ func prepareApply(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Object,
 	if err != nil {
 		return nil, nil, o, err
 	}
-	objects := read.Objects()
+	objects, err := resource.KeepNames(p, c, read.Objects())
+	if err != nil {
+		return nil, nil, o, err
+	}
 	return s, objects, o, keepFormerImages(p, c.Context, s, read.Project, objects)
 }
 

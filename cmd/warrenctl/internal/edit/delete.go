@@ -77,8 +77,12 @@ func deleteSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error
 	if c.IsSet("set") && !byName {
 		return nil, ctl.Usagef("with -f, --set names the project of Compose files; use either files or --set")
 	}
+	objects, err := resource.KeepNames(p, c, read.Objects())
+	if err != nil {
+		return nil, err
+	}
 	x := &resource.Selection{}
-	for _, o := range read.Objects() {
+	for _, o := range objects {
 		if o.Key().Kind != v1.VolumeKind.Name || !byName && o.Meta().Annotations[manifest.AnnotationProject] == "" {
 			x.Keys = append(x.Keys, o.Key())
 		}

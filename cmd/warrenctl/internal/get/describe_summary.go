@@ -107,7 +107,8 @@ func templateLines(t *v1.TaskTemplate) [][2]string {
 	return append([][2]string{
 		{"command", strings.Join(slices.Concat(t.Command, t.Args), " ")},
 		{"env", ctl.CommaList(t.Env, func(e v1.EnvVar) string { return e.Name })}, {"working dir", t.WorkingDir}, {"user", t.User},
-		{"hostname", t.Hostname},
+		{"env from", ctl.CommaList(t.EnvFrom, formatEnvSource)}, {"identity", formatIdentity(t)},
+		{"hostname", t.Hostname + ctl.When(t.HostnameOrdinal, "-ORDINAL")},
 		{"limits", formatLimits(t.Resources.Limits)}, {"reserved", formatResources(t.Resources.Reservations)},
 		{"restart", formatRestart(&t.Restart)}, {"stop", stop}, {"root", ctl.When(t.ReadOnlyRootFilesystem, "read-only")},
 		{"escalation", ctl.When(t.AllowPrivilegeEscalation, "allowed")},
