@@ -19,3 +19,6 @@ func (d *EmptyDir) validate(p *meta.Problems, at string) {
 	}
 	checkMemorySize(p, at+".size", d.Size)
 }
+
+// ReasonDiskLimit is set by the host. A rejected task with this reason has exceeded the size of an emptyDir.
+const ReasonDiskLimit = "DiskLimit"

@@ -1,0 +1,47 @@
+package sets
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/kubernetes"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
+)
+
+// Manifests of Kubernetes that move from apply of release 0.2 to git, the kiosk or a bundle keep their service.
+func TestRevisionsKeepNames(t *testing.T) {
+	s := Store{Store: memstore.New(), Admit: func(s store.Store) store.Store { return store.Admit(s, v1.Kinds, time.Now) }, Now: time.Now,
+		OpenSecrets: func(context.Context, meta.Object) error { return nil }}
+	earlier := meta.New[v1.Service]("web")
+	earlier.Spec.Image = "hello:1"
+	if _, err := manifest.Apply(t.Context(), s.Admit(s.Store), []meta.Object{earlier}, manifest.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	request := func(image string) Request {
+		objects, err := kubernetes.Load([]manifest.Text{{Data: []byte(
+			"{apiVersion: v1, kind: Pod, metadata: {name: web, namespace: prod}, spec: {containers: [{name: c, image: '" + image + "'}]}}")}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return Request{Source: Source{Set: "shop"}, Version: v1.SetVersion{Name: image}, Objects: objects}
+	}
+	if _, err := s.Submit(t.Context(), request("hello:2")); err == nil || !strings.Contains(err.Error(), "service/web may be prod/Pod/web") {
+		t.Errorf("a changed manifest: %v", err)
+	}
+	if _, err := s.Submit(t.Context(), request("hello:1")); err != nil {
+		t.Fatal(err)
+	}
+	set, err := s.Get(t.Context(), "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if all, err := s.objects(t.Context(), set.Spec.Wanted); err != nil || len(all) != 1 || all[0].Key() != earlier.Key() {
+		t.Errorf("the revision has %v, %v", all, err)
+	}
+}
