@@ -195,8 +195,8 @@ func TestKubernetesLimits(t *testing.T) {
 	contains(t, "events", w.Ctl("get", "events"), "its emptyDir s exceeds its size of 1")
 }
 
-// shop returns a web server, and a database with a volume and a Secret.
-func shop(namespace string) string {
+// kubeShop returns a web server, and a database with a volume and a Secret.
+func kubeShop(namespace string) string {
 	return deployment(namespace, "web", `containers: [{name: c, image: "warren.io/hello:1", env: [{name: SITE, value: `+namespace+`}]}]`) +
 		kubeObject(namespace, "Service", "web", "spec: {type: NodePort, selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}") +
 		kubeObject(namespace, "Secret", "login", "stringData: {PASSWORD: of-"+namespace+"}") +
@@ -224,15 +224,15 @@ func TestKubernetesNamespaces(t *testing.T) {
 	t.Parallel()
 	old := releasedClient(t, "0.2")
 	w := startNode(t)
-	if r := w.run(shop("prod"), old, "apply", "-f", "-"); r.code != 0 {
+	if r := w.run(kubeShop("prod"), old, "apply", "-f", "-"); r.code != 0 {
 		t.Fatalf("release 0.2: %s", r.err)
 	}
 	w.postRow(w.awaitTask("db", "runs", ready))
-	if r := w.run(shop("staging"), w.Binary("warrenctl"), "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "warrenctl annotate") {
+	if r := w.run(kubeShop("staging"), w.Binary("warrenctl"), "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "warrenctl annotate") {
 		t.Fatalf("staging was applied while nothing told whose the services are: %s%s", r.out, r.err)
 	}
 	for _, namespace := range []string{"prod", "staging", "prod"} {
-		w.Apply(shop(namespace))
+		w.Apply(kubeShop(namespace))
 	}
 	if got, want := strings.Fields(w.Ctl("get", "services", "-o", "name")),
 		[]string{"service/db", "service/staging-db", "service/staging-web", "service/web"}; !slices.Equal(got, want) {
@@ -260,7 +260,7 @@ func TestKubernetesNamespaces(t *testing.T) {
 			return err == nil && strings.Contains(a.body, "SITE="+site.namespace)
 		})
 	}
-	if r := w.run(shop("prod"), w.Binary("warrenctl"), "delete", "-f", "-"); r.code != 0 || !strings.Contains(r.out, "service/web deleted") {
+	if r := w.run(kubeShop("prod"), w.Binary("warrenctl"), "delete", "-f", "-"); r.code != 0 || !strings.Contains(r.out, "service/web deleted") {
 		t.Errorf("delete does not find prod: %s%s", r.out, r.err)
 	}
 }
