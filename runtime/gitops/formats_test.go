@@ -110,7 +110,7 @@ func TestLinkThatAnOldLeaderOverlooks(t *testing.T) {
 	w := newWorld(t)
 	w.followWithPrune(services("a"))
 	old := meta.New[v1.Node]("old")
-	old.Spec.Role, old.Status.Version = v1.Manager, "0.2"
+	old.Status.Role, old.Status.Version = v1.RoleManager, "0.2"
 	if _, err := w.store.Commit(t.Context(), store.CreateOp(old)); err != nil {
 		t.Fatal(err)
 	}

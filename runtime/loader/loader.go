@@ -139,6 +139,7 @@ func (l *loader) load(paths []string) error {
 	case l.isFull():
 		return fmt.Errorf("there are more than %d objects", l.Most)
 	case len(l.problems.List) > 0:
+		slices.SortStableFunc(l.problems.List, func(a, b manifest.Problem) int { return position(paths, a.File) - position(paths, b.File) })
 		return &l.problems
 	case len(l.out.Documents) > 0 || l.out.Project != nil && all.projects[0].byName:
 		return nil
@@ -148,6 +149,13 @@ func (l *loader) load(paths []string) error {
 		err = fmt.Errorf("%w; these are no manifests: %s", err, manifest.Enumerate(l.out.Skipped))
 	}
 	return err
+}
+
+// position returns which of the paths has a file, or -1.
+func position(paths []string, file string) int {
+	return slices.IndexFunc(paths, func(name string) bool {
+		return file == name || file == "stdin" && name == manifest.Stdin || strings.HasPrefix(file, filepath.Clean(name)+string(filepath.Separator))
+	})
 }
 
 func (l *loader) describe(paths []string) string {

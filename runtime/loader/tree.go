@@ -20,14 +20,14 @@ import (
 
 // Limits of what is read. Files beside manifests may be larger than those.
 const (
-	MaxFile  = 16 << 20
-	MaxTotal = 128 << 20
+	maxFile  = 16 << 20
+	maxTotal = 128 << 20
 	maxLinks = 40 // on the way to a file, as in Linux
 )
 
 var (
 	errOutside  = errors.New("leads out of the given files")
-	errTooLarge = fmt.Errorf("is larger than %s", meta.Bytes(MaxFile))
+	errTooLarge = fmt.Errorf("is larger than %s", meta.Bytes(maxFile))
 )
 
 // virtualTop is where Options.FS seems to lie. Compose needs absolute names, and those of a node must not be taken for them.
@@ -201,7 +201,7 @@ func (t *tree) stored(name string) (data []byte, mode fs.FileMode, err error) {
 		return nil, 0, errors.New("is a directory")
 	case t.fsys != nil && !info.Mode().IsRegular(): // a pipe would block the node
 		return nil, 0, errors.New("is not a regular file")
-	case info.Size() > MaxFile:
+	case info.Size() > maxFile:
 		return nil, 0, errTooLarge
 	}
 	var f fs.File
@@ -219,11 +219,11 @@ func (t *tree) stored(name string) (data []byte, mode fs.FileMode, err error) {
 }
 
 func (t *tree) readAll(r io.Reader) ([]byte, error) {
-	if t.total > MaxTotal {
-		return nil, fmt.Errorf("is not read, since the other files have more than %s", meta.Bytes(MaxTotal))
+	if t.total > maxTotal {
+		return nil, fmt.Errorf("is not read, since the other files have more than %s", meta.Bytes(maxTotal))
 	}
-	data, err := io.ReadAll(io.LimitReader(r, MaxFile+1))
-	if t.total += len(data); len(data) > MaxFile {
+	data, err := io.ReadAll(io.LimitReader(r, maxFile+1))
+	if t.total += len(data); len(data) > maxFile {
 		return nil, errTooLarge
 	}
 	return data, err

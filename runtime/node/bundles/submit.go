@@ -90,7 +90,9 @@ func (x *operation) preview(ctx context.Context, objects []meta.Object) error {
 		return nil
 	}
 	plan, err := x.Sets.Preview(ctx, x.request(ctx, objects))
-	if errors.Is(err, manifest.ErrPruneTooMuch) {
+	if errors.Is(err, manifest.ErrPruneTooMuch) && x.in.Tree != nil { // unpacked in another directory, a project would have other names
+		return fmt.Errorf("%w\ntry: if that is intended, warrenctl delete those objects, and then the bundle again", err)
+	} else if errors.Is(err, manifest.ErrPruneTooMuch) {
 		return fmt.Errorf("%w\ntry: if that is intended, tar -xf FILE manifests, warrenctl apply -R -f manifests --set %s --prune --force, and then the bundle again", err, x.set())
 	}
 	x.out.Steps = nil

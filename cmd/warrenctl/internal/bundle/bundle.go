@@ -2,6 +2,7 @@
 package bundle
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,10 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/bundle"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/signature"
+	"warren.io/warren/runtime/sops"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -139,7 +142,7 @@ func verifyBundle(p *ctl.Program, c *cli.Context) error {
 	if b.Cluster != "" {
 		t = append(t, []string{"for cluster", b.Cluster})
 	}
-	rows, err := bundleContents(b)
+	rows, err := bundleContents(c.Context, b)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -149,8 +152,11 @@ func verifyBundle(p *ctl.Program, c *cli.Context) error {
 }
 
 // bundleContents reads a bundle to its end and lists its content.
-func bundleContents(b *bundle.Reader) (rows [][]string, err error) {
-	var texts []manifest.Text
+func bundleContents(ctx context.Context, b *bundle.Reader) (rows [][]string, err error) {
+	o, paths, err := loader.ReadBundle(b)
+	if err != nil {
+		return nil, err
+	}
 	var images []string
 	for {
 		f, r, err := b.Next()
@@ -160,25 +166,21 @@ func bundleContents(b *bundle.Reader) (rows [][]string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !f.IsManifest() && f.Name != bundle.Images || f.Size > manifest.MaxFile {
+		if f.Name != bundle.Images || f.Size > manifest.MaxFile {
 			continue // Next skips the rest
 		}
 		data, err := io.ReadAll(r)
 		if err != nil {
 			return nil, err
 		}
-		if f.IsManifest() {
-			texts = append(texts, manifest.Text{Name: f.Name, Data: data})
-			continue
-		}
 		images = layoutImageNames(data)
 	}
-	if len(texts) > 0 {
-		docs, err := manifest.Reader{}.Parse(texts...)
+	if len(paths) > 0 {
+		read, err := sops.WithoutKeys().Load(ctx, o, paths...)
 		if err != nil {
 			return nil, err
 		}
-		for _, d := range docs {
+		for _, d := range read.Documents {
 			rows = append(rows, []string{"object", ctl.RefName(d.Object.Key().Kind, d.Object.Key().Name)})
 		}
 	}

@@ -32,9 +32,7 @@ func (x *bundleBuilder) addFiles(c *cli.Context) error {
 		return err
 	}
 	// Reading them as the site will do shows what depends on this machine.
-	o = ctl.LoadOptions(x.Program, c)
-	o.FS, o.Name, o.Env, o.EnvFiles = loader.InMemory(files), x.Tree.Name, nil, x.Tree.EnvFiles
-	if read, err = sops.WithoutKeys().Load(c.Context, o, x.Tree.Paths...); err != nil {
+	if read, err = sops.WithoutKeys().Load(c.Context, loader.BundleOptions(x.Tree, files), x.Tree.Paths...); err != nil {
 		return err
 	}
 	x.objects = read.Objects()

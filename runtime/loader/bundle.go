@@ -1,0 +1,55 @@
+package loader
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"strings"
+	"testing/fstest"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/bundle"
+)
+
+// ReadBundle reads the files at the beginning of a bundle into memory, and returns the arguments for Load. There are no paths if the bundle
+// has only images.
+func ReadBundle(b *bundle.Reader) (o Options, paths []string, err error) {
+	var files []File
+	total, plain := int64(0), &bundle.Tree{}
+	for _, f := range b.Files {
+		if !f.IsManifest() {
+			break
+		}
+		if total += f.Size; f.Size > maxFile || total > maxTotal {
+			return o, nil, fmt.Errorf("%s is too large: a file may have %s, and all of them %s", f.Name, meta.Bytes(maxFile), meta.Bytes(maxTotal))
+		}
+		_, r, err := b.Next()
+		if err != nil {
+			return o, nil, err
+		}
+		data, err := io.ReadAll(r)
+		if err != nil {
+			return o, nil, err
+		}
+		name := strings.TrimPrefix(f.Name, bundle.Manifests)
+		files, plain.Paths = append(files, File{Name: name, Mode: f.Mode, Data: data}), append(plain.Paths, name)
+	}
+	t := cmp.Or(b.Tree, plain)
+	return BundleOptions(t, files), t.Paths, nil
+}
+
+// BundleOptions returns the options with which a site loads the files of a bundle. Their names are relative, and have slashes.
+func BundleOptions(t *bundle.Tree, files []File) Options {
+	all := fstest.MapFS{}
+	for _, f := range files {
+		all[f.Name] = &fstest.MapFile{Data: f.Data, Mode: cmp.Or(f.Mode.Perm(), 0o644)}
+		for dir := path.Dir(f.Name); dir != path.Dir(dir) && all[dir] == nil; dir = path.Dir(dir) { // spares MapFS a search
+			all[dir] = &fstest.MapFile{Mode: fs.ModeDir | 0o755}
+		}
+	}
+	return Options{FS: all, Name: t.Name, Recursive: t.Recursive, Project: t.Project, Profiles: t.Profiles, EnvFiles: t.EnvFiles,
+		Most: v1.MaxSetObjects}
+}
