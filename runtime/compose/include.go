@@ -2,8 +2,8 @@ package compose
 
 import (
 	"bytes"
-	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -130,13 +130,13 @@ func (x *includer) flatten(ctx context.Context, d types.ConfigDetails, f types.C
 			return nil, err
 		}
 		for _, m := range included {
-			text, err := yaml.Marshal(escaped(m))
+			text, err := json.Marshal(escaped(m))
 			if err != nil {
 				return nil, err
 			}
 			out = append(out, types.ConfigFile{Filename: f.Filename, Content: text})
 		}
-		text, err := yaml.Marshal(doc)
+		text, err := manifest.Marshal(doc)
 		if err != nil {
 			return nil, err
 		}
@@ -300,104 +300,4 @@ func (x *includer) project(ctx context.Context, d types.ConfigDetails, i inclusi
 		}
 	}
 	return x.model(ctx, own, func(l *loader.Options) { l.SkipNormalization = true })
-}
-
-// extensions returns the values of the keys extends below a node.
-func extensions(n *yaml.Node) (all []*yaml.Node) {
-	for i, child := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 1 && n.Content[i-1].Value == "extends" {
-			all = append(all, child)
-		} else {
-			all = append(all, extensions(child)...)
-		}
-	}
-	return all
-}
-
-// extension is the value of extends.
-type extension struct {
-	File    string `yaml:"file,omitempty"`
-	Service string `yaml:"service"`
-}
-
-// extend adds the services of other files that a document extends to it.
-func (x *includer) extend(ctx context.Context, d types.ConfigDetails, doc *yaml.Node, included []model) error {
-	services := manifest.Child(doc, "services")
-	if services == nil || services.Kind != yaml.MappingNode {
-		return nil
-	}
-	for _, n := range extensions(doc) {
-		e := extension{Service: n.Value}
-		if n.Kind != yaml.ScalarNode && n.Decode(&e) != nil || strings.HasPrefix(e.Service, basePrefix) {
-			continue
-		}
-		base, err := x.base(ctx, d, e, included)
-		if err != nil {
-			return fmt.Errorf("extends: %w", err)
-		} else if base == nil || e.File == "" && manifest.Child(services, e.Service) != nil {
-			continue
-		}
-		x.bases++
-		name, anchor, hidden := fmt.Sprint(basePrefix, x.bases), n.Anchor, &yaml.Node{}
-		if err := errors.Join(hidden.Encode(escaped(base)), n.Encode(extension{Service: name})); err != nil {
-			return err
-		}
-		n.Anchor = anchor
-		services.Content = append(services.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: name}, hidden)
-	}
-	return nil
-}
-
-// base returns the service that an extension names if that is in another file, or else nil.
-func (x *includer) base(ctx context.Context, d types.ConfigDetails, e extension, included []model) (base model, err error) {
-	if e.File == "" {
-		for _, m := range included {
-			if s := section(section(m, "services"), e.Service); s != nil {
-				base = s
-			}
-		}
-		return base, nil
-	}
-	f, err := x.read(d, e.File)
-	if err != nil {
-		return nil, err
-	}
-	name, err := template.Substitute(e.Service, d.LookupEnv)
-	if err != nil {
-		return nil, err
-	}
-	if f.Content, err = onlyService(f, name); err != nil {
-		return nil, err
-	}
-	own := types.ConfigDetails{WorkingDir: filepath.Dir(f.Filename), Environment: d.Environment}
-	f.Filename += ": " + name // other services of a file that is being loaded can be extended
-	own.ConfigFiles = []types.ConfigFile{f}
-	m, err := x.model(ctx, own, func(l *loader.Options) { l.SkipNormalization, l.SkipValidation, l.SkipDefaultValues = true, true, true })
-	if base = section(section(m, "services"), name); err == nil && base == nil {
-		base = model{}
-	}
-	return base, err
-}
-
-// onlyService returns a file in which only a service and those that it extends name other files.
-func onlyService(f types.ConfigFile, name string) ([]byte, error) {
-	var doc yaml.Node
-	if err := yaml.Unmarshal(f.Content, &doc); err != nil || len(doc.Content) == 0 {
-		return nil, fmt.Errorf("%s: %w", filepath.Base(f.Filename), cmp.Or(err, manifest.ErrEmpty))
-	}
-	top, err := manifest.Expand(doc.Content[0])
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Base(f.Filename), err)
-	}
-	all, needed := manifest.Child(top, "services"), map[string]*yaml.Node{}
-	for next := name; needed[next] == nil && manifest.Child(all, next) != nil; {
-		needed[next] = manifest.Child(all, next)
-		if e := manifest.Child(needed[next], "extends"); e != nil && manifest.Child(e, "file") == nil {
-			next = cmp.Or(manifest.Child(e, "service"), e).Value
-		}
-	}
-	if len(needed) == 0 {
-		return nil, fmt.Errorf("%s has no service %s", filepath.Base(f.Filename), name)
-	}
-	return yaml.Marshal(model{"services": needed})
 }

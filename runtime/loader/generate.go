@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"go.yaml.in/yaml/v3"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -150,10 +149,15 @@ func (c *conversion) generate(g *generated) {
 	c.out.Documents = append(c.out.Documents, manifest.Document{Object: o, File: g.file})
 }
 
+// isUnprintable reports whether a character does not belong into a text, or would not pass from JSON through a YAML parser.
+func isUnprintable(r rune) bool {
+	return r == 0 || r >= 0x7f && r <= 0x9f || r == 0xfffe || r == 0xffff
+}
+
 func (g *generated) asKubernetes() manifest.Text {
 	texts, blobs := map[string]string{}, map[string]string{}
 	for key, value := range g.values {
-		if utf8.Valid(value) && !bytes.Contains(value, []byte{0}) {
+		if utf8.Valid(value) && !bytes.ContainsFunc(value, isUnprintable) {
 			texts[key] = string(value)
 		} else {
 			blobs[key] = base64.StdEncoding.EncodeToString(value)
@@ -167,6 +171,6 @@ func (g *generated) asKubernetes() manifest.Text {
 	if g.secret {
 		doc = map[string]any{"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": texts, "data": blobs}
 	}
-	data, _ := yaml.Marshal(doc) // cannot fail
+	data, _ := json.Marshal(doc) // cannot fail
 	return manifest.Text{Name: g.file, Data: data}
 }

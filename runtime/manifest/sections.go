@@ -3,6 +3,7 @@ package manifest
 import (
 	"bytes"
 	"errors"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -36,6 +37,24 @@ func Substitute(file string, s Section, doc *yaml.Node, values map[string]string
 	r := &reader{Reader: Reader{Values: values}, last: s.Before + bytes.Count(s.Text, []byte("\n")) + 1}
 	r.substitute(file, s.Before, doc)
 	return r.problems.err()
+}
+
+// Marshal returns a text that parses to the values of a node. It changes the styles in which the encoder would not keep them: in braces it
+// quotes an empty value and ${NAME}, which makes them texts, and it adds lines to folded texts.
+func Marshal(n *yaml.Node) ([]byte, error) {
+	restyle(n)
+	return yaml.Marshal(n)
+}
+
+func restyle(n *yaml.Node) {
+	n.Style &^= yaml.FlowStyle
+	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
+	if n.Kind == yaml.ScalarNode && (n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 || strings.Contains(n.Value, "\n")) {
+		n.Style = n.Style&yaml.TaggedStyle | yaml.DoubleQuotedStyle
+	}
+	for _, child := range n.Content {
+		restyle(child)
+	}
 }
 
 // Expand returns a copy of a node without aliases and merge keys, in which a change has an effect in one place only.
