@@ -98,13 +98,15 @@ func (s *shop) secrets(key sopstest.Key, password string) map[string]string {
 	return map[string]string{"sites/" + s.Name + "/secrets.env": key.Encrypt(s.T, "secrets.env", plain)}
 }
 
-// awaitEnv waits until the till runs with these variables.
-func (s *shop) awaitEnv(want ...string) {
+// awaitEnv waits until the till runs with these variables, and returns all that it has.
+func (s *shop) awaitEnv(want ...string) (env string) {
 	s.T.Helper()
 	s.Await(fmt.Sprintf("the till of %s has %q", s.Name, want), func() bool {
 		a, _ := get(s.hostHTTP, "http://"+s.Address.Addr().String()+":8080/env") // empty while it is replaced
-		return !slices.ContainsFunc(want, func(v string) bool { return !strings.Contains(a.body, v+"\n") })
+		env = a.body
+		return !slices.ContainsFunc(want, func(v string) bool { return !strings.Contains(env, v+"\n") })
 	})
+	return env
 }
 
 func databaseURL(password string) string {
@@ -156,9 +158,10 @@ func TestShops(t *testing.T) {
 		if err != nil || !bytes.Contains(text, []byte(from)) {
 			t.Fatalf("%s lacks %q: %v", name, from, err)
 		}
-		return repo.Commit(map[string]string{name: strings.Replace(string(text), from, to, 1)})
+		return repo.Commit(map[string]string{name: strings.ReplaceAll(string(text), from, to)})
 	}
 	replace("base/office.yaml", "delay: 30s", "delay: 1s")
+	replace("base/till/compose.yaml", "restart: always", "restart: always\n    deploy: {update_config: {monitor: 1s}}")
 	for _, s := range shops {
 		s.ready()
 		s.Ctl("image", "import", artifacts.HelloTar)
@@ -178,6 +181,7 @@ func TestShops(t *testing.T) {
 		t.Helper()
 		south.Await(fmt.Sprintf("head office hears of %s %q", what, words), func() bool { return len(office.heard("south")) >= n })
 		a := office.heard("south")[n-1]
+		t.Logf("head office hears: %+v", a)
 		contains(t, "the alert", fmt.Sprint(a.Type, " ", a.Reason, " ", a.Message, " ", a.Revision), append(words, string(what))...)
 	}
 	syncFails := func(words ...string) {
@@ -186,15 +190,20 @@ func TestShops(t *testing.T) {
 		if contains(t, "gitops sync", r.out+r.err, words...); r.code == 0 {
 			t.Errorf("gitops sync succeeds: %+v", r)
 		}
+		t.Logf("gitops sync: %s%s", r.out, r.err)
 	}
 
 	// A commit for all shops, whose patch breaks the till in the south. That goes back to the commit before.
 	repo.Commit(map[string]string{"sites/south/till.yaml": "services: {till: {command: [--exit, '3']}}\n"})
 	replace("sites/south/kustomization.yaml", "values:", "patches: [{path: till.yaml}]\nvalues:")
 	broken := replace("base/till/compose.yaml", "      SHOP:", "      SEASON: winter\n      SHOP:")
+	north.Ctl("gitops", "sync", "shop")
+	harbour.Ctl("gitops", "sync", "shop")
 	syncFails("till")
 	hears(1, v1.AlertFailure, broken, "till")
-	south.awaitEnv("SHOP=south", databaseURL(password(south)))
+	if env := south.awaitEnv("SHOP=south", databaseURL(password(south))); strings.Contains(env, "SEASON") {
+		t.Errorf("the south runs a part of the commit that has failed:\n%s", env)
+	}
 	for _, s := range []*shop{north, harbour} {
 		s.Ctl("gitops", "sync", "shop", "--wait")
 		s.awaitEnv("SEASON=winter")
