@@ -115,7 +115,7 @@ func onlyService(f types.ConfigFile, name string) ([]byte, error) {
 	if len(needed.Content) == 0 {
 		return nil, fmt.Errorf("%s has no service %s", filepath.Base(f.Filename), name)
 	}
-	return manifest.Marshal(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{keyNode("services"), needed}})
+	return manifest.NodeText(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{keyNode("services"), needed}})
 }
 
 func keyNode(key string) *yaml.Node {

@@ -136,7 +136,7 @@ func (x *includer) flatten(ctx context.Context, d types.ConfigDetails, f types.C
 			}
 			out = append(out, types.ConfigFile{Filename: f.Filename, Content: text})
 		}
-		text, err := manifest.Marshal(doc)
+		text, err := manifest.NodeText(doc)
 		if err != nil {
 			return nil, err
 		}

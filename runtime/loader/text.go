@@ -129,7 +129,7 @@ func (t *text) render(of format, origins map[string]origin) (out []manifest.Text
 func encode(docs []*yaml.Node) ([]byte, error) {
 	var all []byte
 	for _, doc := range docs {
-		data, err := manifest.Marshal(doc)
+		data, err := manifest.NodeText(doc)
 		if err != nil {
 			return nil, err
 		}

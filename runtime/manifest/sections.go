@@ -39,9 +39,9 @@ func Substitute(file string, s Section, doc *yaml.Node, values map[string]string
 	return r.problems.err()
 }
 
-// Marshal returns a text that parses to the values of a node. It changes the styles in which the encoder would not keep them: in braces it
+// NodeText returns a text that parses to the values of a node. It changes the styles in which the encoder would not keep them: in braces it
 // quotes an empty value and ${NAME}, which makes them texts, and it adds lines to folded texts.
-func Marshal(n *yaml.Node) ([]byte, error) {
+func NodeText(n *yaml.Node) ([]byte, error) {
 	restyle(n)
 	return yaml.Marshal(n)
 }
