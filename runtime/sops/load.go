@@ -6,14 +6,24 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/manifest"
 )
 
 // Load is loader.Load for a tree that may have encrypted files. It sets Options.Decrypt.
 func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string) (*loader.Result, error) {
-	o.Decrypt = d.mask
+	var closed []manifest.Problem
+	o.Decrypt = func(name string, data []byte) ([]byte, error) {
+		masked, err := d.mask(name, data)
+		if err != nil {
+			closed = append(closed, manifest.Problem{File: name, Problem: meta.Problem{Reason: err.Error()}})
+		}
+		return masked, err
+	}
 	r, err := loader.Load(ctx, o, paths...)
-	if err != nil && d.keysErr != nil { // the loader keeps only its text, but it may be one that passes
-		return r, explained{err: err, cause: d.keysErr}
+	if err != nil && len(closed) > 0 && ctx.Err() == nil {
+		// Other mistakes may follow from these, such as variables that are not set, and would hide them.
+		shown := min(len(closed), manifest.MaxShown)
+		return r, explained{err: &manifest.Problems{List: closed[:shown], More: len(closed) - shown}, cause: d.keysErr}
 	} else if len(d.files) == 0 {
 		return r, err
 	}

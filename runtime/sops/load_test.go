@@ -1,6 +1,8 @@
 package sops
 
 import (
+	"compress/gzip"
+	"io"
 	"maps"
 	"os"
 	"slices"
@@ -98,8 +100,29 @@ func TestWrongKeyIsNeverPassedOver(t *testing.T) {
 	} {
 		files := map[string]string{"compose.yaml": "services: {web: {image: web, " + service + "}}", name: key.Encrypt(t, name, "A=b: c\n")}
 		_, err := load(NewDecrypter(keysOf(other)), files)
-		wantError(t, err, strings.TrimSuffix(name, "/a"), "it is encrypted for")
+		wantError(t, err, name+": it is encrypted for")
 	}
+}
+
+func TestMountedDirectory(t *testing.T) {
+	key := sopstest.NewKey(t)
+	files := map[string]string{"certs/ca.pem": "open", "certs/private/key.pem": key.Encrypt(t, "key.pem", "hunter2"),
+		"compose.yaml": "services: {web: {image: web, volumes: ['./certs:/certs:ro']}}"}
+	r, err := load(NewDecrypter(keysOf(key)), files)
+	values := secretValues(t, r.Objects())
+	if err != nil || len(values) != 1 {
+		t.Fatalf("%d values, %v", len(values), err)
+	}
+	archive, err := gzip.NewReader(strings.NewReader(values[0]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if content, err := io.ReadAll(archive); err != nil || !strings.Contains(string(content), "\x00hunter2\x00") {
+		t.Errorf("the archive lacks the plain text: %v", err)
+	}
+	files["compose.yaml"] = strings.Replace(files["compose.yaml"], ":ro", "", 1)
+	_, err = load(NewDecrypter(keysOf(key)), files)
+	wantError(t, err, "the volume at /certs would store the encrypted certs/private/key.pem")
 }
 
 func TestExampleNeedsKeys(t *testing.T) {
@@ -109,6 +132,8 @@ func TestExampleNeedsKeys(t *testing.T) {
 			t.Errorf("%s: %v, warnings %v", site, err, r.Warnings)
 		}
 		_, err := NewDecrypter(keysOf()).Load(t.Context(), o, "sites/"+site)
-		wantError(t, err, "sites/"+site+"/secrets.env", "it is encrypted with SOPS")
+		if wantError(t, err, "sites/"+site+"/secrets.env: it is encrypted with SOPS"); strings.Contains(err.Error(), "\n") {
+			t.Errorf("the cause is not all that is reported: %v", err)
+		}
 	}
 }
