@@ -253,4 +253,13 @@ func TestComposeOfLastRelease(t *testing.T) {
 	if image := w.service("my-shop-web-ui").Spec.Image; image != "my_shop-web_ui" || names("volumes") != volumes {
 		t.Errorf("the image is %s; the volumes were\n%s\nand are\n%s", image, volumes, names("volumes"))
 	}
+
+	// The way to separate replicas that help compose describes.
+	w.Ctl("delete", "service/my-shop-worker", "--wait")
+	w.Ctl("delete", "volume/my-shop-worker-anonymous", "--wait")
+	w.applyProject(file, ofLastRelease)
+	tasks := w.awaitReplicas("my-shop-worker", 2)
+	if first, second := fileIn(tasks[0], "/anonymous/2"), fileIn(tasks[1], "/anonymous/2"); first != "/anonymous/2" || second != noFile {
+		t.Errorf("the separated replicas have %q and %q", first, second)
+	}
 }

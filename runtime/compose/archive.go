@@ -48,9 +48,21 @@ func pack(tree Tree, source, name string, keepLinks bool) ([]byte, error) {
 	if keepLinks {
 		p.links, _ = tree.(LinkTree)
 	}
+	return p.run(func() error { return p.add(source, name) })
+}
+
+// packEmpty returns the archive of an empty directory.
+func packEmpty(mode, uid, gid int64) ([]byte, error) {
+	p := &packer{}
+	return p.run(func() error {
+		return p.out.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "./", Mode: mode, Uid: int(uid), Gid: int(gid)})
+	})
+}
+
+func (p *packer) run(add func() error) ([]byte, error) {
 	compressed, _ := gzip.NewWriterLevel(&p.packed, gzip.BestCompression) // the level is valid
 	p.out = tar.NewWriter(compressed)
-	if err := p.add(source, name); err != nil {
+	if err := add(); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(p.out.Close(), compressed.Close()); err != nil {

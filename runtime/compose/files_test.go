@@ -106,6 +106,13 @@ func TestWrittenDirectory(t *testing.T) {
 	}
 }
 
+func TestSharedTmpfs(t *testing.T) {
+	p := project(t, "services: {a: &s {image: a, volumes: ['run:/run:nocopy']}, b: *s}\nvolumes: {run: {driver_opts: {type: tmpfs, device: tmpfs}}}")
+	if m := named[v1.Service](p, "p-b").Spec.Mounts[0]; m.Volume != "p-run" || !slices.Equal(listing(t, p, m.Seed.Secret), []string{"1777 ./"}) {
+		t.Errorf("%+v", m)
+	}
+}
+
 func TestLargeFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	noise := make([]byte, v1.MaxData)

@@ -85,7 +85,7 @@ func (c *serviceConverter) mount(m types.ServiceVolumeConfig) (v1.Mount, bool) {
 		out, ok = c.named(m, out)
 	}
 	if v := c.volumes[out.Volume]; m.Volume != nil && out.Volume != "" && (v == nil || !v.Spec.Remote()) { // nothing else is ever filled
-		out.NoCopy = m.Volume.NoCopy
+		out.NoCopy = m.Volume.NoCopy && out.Seed.Secret == ""
 	}
 	return out, ok
 }

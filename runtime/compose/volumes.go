@@ -1,7 +1,9 @@
 package compose
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -55,8 +57,7 @@ func (c *serviceConverter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.
 	case device == "" && kind != "tmpfs":
 		c.volume(name)
 	case kind == "tmpfs" && c.servicesMounting(m.Source) > 1:
-		c.warn(here, "is on disk and keeps its files, since services cannot share memory here")
-		c.volume(name)
+		out.Seed = c.sharedTmpfs(here, name, options)
 	case kind == "tmpfs":
 		c.warn(here, "is memory of each task here, which no other task sees")
 		memory := c.tmpfs(append(here, "driver_opts"), out.Path, options)
@@ -75,6 +76,20 @@ func (c *serviceConverter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.
 		c.annotate(&o.Metadata, append(here, "labels"), v.Labels)
 	}
 	return out, true
+}
+
+// sharedTmpfs converts a tmpfs of several services to a volume. Its seed gives it the mode and the owner that it would have.
+func (c *converter) sharedTmpfs(here []string, name string, options []string) v1.VolumeSeed {
+	c.warn(here, "is on disk, has no size limit and keeps its files, since services cannot share memory here")
+	c.volume(name)
+	m, root := c.tmpfs(append(here, "driver_opts"), "", options), int64(0)
+	mode, err := strconv.ParseInt(cmp.Or(m.Mode, "1777"), 8, 13)
+	if err != nil {
+		c.refuse(append(here, "driver_opts"), "%q are not valid permissions; write them in octal, like 1777", m.Mode)
+	}
+	seed := v1.VolumeSeed{Secret: truncateName(name + "-seed"), Key: archiveKey}
+	c.archive(here, seed.Secret, name, func() ([]byte, error) { return packEmpty(mode, *cmp.Or(m.UID, &root), *cmp.Or(m.GID, &root)) })
+	return seed
 }
 
 func (c *converter) servicesMounting(volume string) (n int) {
