@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,14 +19,14 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-// inTask returns the path at which this process finds a file of a task.
-func inTask(task *v1.Task, path string) string {
+// pathIn returns the path at which this process finds a file of a task.
+func pathIn(task *v1.Task, path string) string {
 	return fmt.Sprintf("/proc/%d/root%s", task.Status.PID, path)
 }
 
 // fileIn returns the text of a file in a task, or why it cannot be read.
 func fileIn(task *v1.Task, path string) string {
-	data, err := os.ReadFile(inTask(task, path))
+	data, err := os.ReadFile(pathIn(task, path))
 	if err != nil {
 		return errors.Unwrap(err).Error()
 	}
@@ -33,6 +34,20 @@ func fileIn(task *v1.Task, path string) string {
 }
 
 const noFile = "no such file or directory"
+
+// checkModes checks the modes and owners of files in a task.
+func checkModes(t *testing.T, task *v1.Task, all map[string]string) {
+	t.Helper()
+	for path, want := range all {
+		info, err := os.Stat(pathIn(task, path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if st := info.Sys().(*syscall.Stat_t); fmt.Sprintf("%s %d:%d", info.Mode(), st.Uid, st.Gid) != want {
+			t.Errorf("%s is %s %d:%d, want %s", path, info.Mode(), st.Uid, st.Gid, want)
+		}
+	}
+}
 
 // awaitReplicas waits until a service has n ready tasks of its present template and no others, and returns them by slot.
 func (w *testNode) awaitReplicas(service string, n int) (all []*v1.Task) {
@@ -85,16 +100,8 @@ func TestComposeDirectories(t *testing.T) {
 	}
 	w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 1))
 	task := w.awaitTask("shop-app", "runs", ready)
-	for path, want := range map[string]string{"/data/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 0:0", "/conf/run": "-rwxr-xr-x 0:0"} {
-		info, err := os.Stat(inTask(task, path))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if st := info.Sys().(*syscall.Stat_t); fmt.Sprintf("%s %d:%d", info.Mode(), st.Uid, st.Gid) != want {
-			t.Errorf("%s is %s %d:%d, want %s", path, info.Mode(), st.Uid, st.Gid, want)
-		}
-	}
-	if err := os.WriteFile(inTask(task, "/conf/new"), nil, 0o600); !errors.Is(err, syscall.EROFS) || fileIn(task, "/etc/passwd") != noFile {
+	checkModes(t, task, map[string]string{"/data/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 0:0", "/conf/run": "-rwxr-xr-x 0:0"})
+	if err := os.WriteFile(pathIn(task, "/conf/new"), nil, 0o600); !errors.Is(err, syscall.EROFS) || fileIn(task, "/etc/passwd") != noFile {
 		t.Errorf("a write to /conf: %v; the volume with nocopy has %q", err, fileIn(task, "/etc/passwd"))
 	}
 	has := func(after, rows, gone, key string) {
@@ -110,8 +117,8 @@ func TestComposeDirectories(t *testing.T) {
 		task = w.awaitTask("shop-app", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name != old && ready(t) })
 	}
 	has("the first apply", "first", "", "one")
-	write(t, inTask(task, "/data/db/rows"), "written")
-	if err := os.Remove(inTask(task, "/data/gone")); err != nil {
+	write(t, pathIn(task, "/data/db/rows"), "written")
+	if err := os.Remove(pathIn(task, "/data/gone")); err != nil {
 		t.Fatal(err)
 	}
 
@@ -145,6 +152,31 @@ func TestComposeDirectories(t *testing.T) {
 	has("a move", "written", noFile, "one")
 }
 
+// TestComposeDirectoryInBundle checks that a bundle has all of a directory, not only its files.
+func TestComposeDirectoryInBundle(t *testing.T) {
+	t.Parallel()
+	w, dir := startNode(t), t.TempDir()
+	at := func(name string) string { return filepath.Join(dir, name) }
+	write(t, at("shop/compose.yaml"), "services: {app: {image: 'warren.io/hello:1', user: '7:8', volumes: ['.:/all', '../conf:/conf:ro']}}")
+	write(t, at("conf/tls/key"), "key")
+	if err := errors.Join(os.Mkdir(at("shop/empty"), 0o700), os.Chmod(at("conf/tls/key"), 0o600), os.Symlink("/conf/tls/key", at("shop/link")),
+		exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", at("signer")).Run()); err != nil {
+		t.Fatal(err)
+	}
+	public, err := os.ReadFile(at("signer.pub"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Apply("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec: {verify: [\"" + strings.TrimSpace(string(public)) + "\"]}\n")
+	w.Ctl("bundle", "create", "-f", at("shop/compose.yaml"), "--name", "site", "--allow-missing", "--key", at("signer"), "-o", at("site.bundle"))
+	w.Ctl("bundle", "apply", at("site.bundle"))
+	task := w.awaitTask("shop-app", "runs", ready)
+	checkModes(t, task, map[string]string{"/all/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 7:8"})
+	if target, err := os.Readlink(pathIn(task, "/all/link")); target != "/conf/tls/key" {
+		t.Errorf("the link leads to %q: %v", target, err)
+	}
+}
+
 const withReplicas = `
 name: the_name_of_a_repository_that_says_all_of_it
 services:
@@ -158,7 +190,7 @@ func TestComposeReplicas(t *testing.T) {
 	w.applyProject(file, fmt.Sprintf(withReplicas, 2))
 	name := only[v1.Service](w, "services").Metadata.Name
 	for _, task := range w.awaitReplicas(name, 2) {
-		write(t, inTask(task, "/scratch/slot"), fmt.Sprint(task.Spec.Slot))
+		write(t, pathIn(task, "/scratch/slot"), fmt.Sprint(task.Spec.Slot))
 	}
 	check := func(want ...string) {
 		t.Helper()
@@ -181,8 +213,7 @@ func TestComposeReplicas(t *testing.T) {
 	w.Ctl("cp", insideProgram(t), task.Metadata.Name+":/inside")
 	w.Await("the service is found by its own name", func() bool {
 		out, _, _ := w.Try("exec", task.Metadata.Name, "--", "/inside", "lookup", "work_er")
-		vip := w.vipSpec(name)
-		return vip.VirtualIP() != "" && strings.TrimSpace(out) == vip.VirtualIP()
+		return strings.TrimSpace(out) == task.Status.Address
 	})
 }
 
@@ -215,7 +246,7 @@ func TestComposeOfLastRelease(t *testing.T) {
 	for name, paths := range files {
 		tasks := w.awaitReplicas(name, replicas[name])
 		for i, path := range paths {
-			write(t, inTask(tasks[i%len(tasks)], path), path)
+			write(t, pathIn(tasks[i%len(tasks)], path), path)
 		}
 	}
 	check := func(after string) {

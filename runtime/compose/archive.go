@@ -22,15 +22,20 @@ const archiveKey = "files.tar.gz"
 var errTooLarge = fmt.Errorf("is too large: at most %s when compressed, %s when not, and %d files and folders come along",
 	meta.Bytes(v1.MaxData), meta.Bytes(v1.MaxArchiveBytes), v1.MaxArchiveEntries)
 
-// LinkTree is a Tree whose symbolic links stay links in a mounted directory. Those of other trees are followed.
+// LinkTree is a Tree that knows more than files. Its symbolic links stay links in a mounted directory; those of other trees are followed.
 type LinkTree interface {
 	Tree
 	// ReadLink returns the target of a symbolic link.
 	ReadLink(name string) (string, error)
+	// NeedDir is told the directories that come along. A copy of the tree needs them, too, with their modes and even if they are empty.
+	NeedDir(name string, mode fs.FileMode)
 }
 
 // ReadLink implements LinkTree.
 func (LocalTree) ReadLink(name string) (string, error) { return os.Readlink(name) }
+
+// NeedDir implements LinkTree.
+func (LocalTree) NeedDir(string, fs.FileMode) {}
 
 // packer writes an archive. It has no times, so that the same files restart no task.
 type packer struct {
@@ -100,6 +105,9 @@ func (p *packer) add(source, name string) error {
 func (p *packer) addDir(source, name string, info fs.FileInfo) error {
 	if err := p.write(&tar.Header{Typeflag: tar.TypeDir, Name: name + "/"}, info, nil); err != nil {
 		return err
+	}
+	if t, ok := p.tree.(LinkTree); ok {
+		t.NeedDir(source, info.Mode())
 	}
 	entries, err := visible(p.tree, source)
 	if err != nil {

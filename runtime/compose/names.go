@@ -60,7 +60,7 @@ func shorten(name string, most int) string {
 // of the project is unambiguous. So is a bare one, as long as the name in the cluster begins with that of the project.
 func (c *serviceConverter) aliasLongName() {
 	name, project, own := c.name(c.in.Name), label(c.project.Name), strings.ToLower(c.in.Name)
-	if name == c.fullName(c.in.Name) {
+	if name == c.fullName(c.in.Name) || c.spec.NetworkOf != "" { // the latter has no name in DNS
 		return
 	}
 	alias := own + "." + project
