@@ -147,3 +147,18 @@ func TestPasswordWithComma(t *testing.T) {
 		t.Errorf("a single comma: %v", err)
 	}
 }
+
+func TestLongNames(t *testing.T) {
+	const text = "name: %s\nservices: {db: {image: a, volumes: ['a_volume_of_rows:/v']}}\nvolumes: {a_volume_of_rows: }"
+	load := func(length int) error {
+		data := fmt.Appendf(nil, text, strings.Repeat("p", length))
+		_, err := compose.Load(t.Context(), []manifest.Text{{Name: "stdin", Data: data}}, compose.Options{})
+		return err
+	}
+	if err := load(60); err != nil {
+		t.Error(err)
+	}
+	if err := load(61); err == nil || !strings.Contains(err.Error(), "may have 62 characters") {
+		t.Errorf("names that are too long for DNS: %v", err)
+	}
+}

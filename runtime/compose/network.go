@@ -44,7 +44,7 @@ func (c *serviceConverter) network() {
 		case n.Driver == "macvlan" || n.Driver == "ipvlan":
 			c.warn(at("networks", name, "driver"), "tasks have no addresses of the network outside; write ports, or network_mode: host")
 		}
-		c.spec.Networks = append(c.spec.Networks, label(n.Name))
+		c.spec.Networks = append(c.spec.Networks, truncateName(label(n.Name)))
 	}
 	if c.spec.Internal = c.isInternal(); !c.spec.Internal {
 		c.ports()
