@@ -19,14 +19,14 @@ import (
 	"warren.io/warren/e2e/harness"
 )
 
-// pathIn returns the path at which this process finds a file of a task.
-func pathIn(task *v1.Task, path string) string {
+// inTask returns the path at which this process finds a file of a task.
+func inTask(task *v1.Task, path string) string {
 	return fmt.Sprintf("/proc/%d/root%s", task.Status.PID, path)
 }
 
 // fileIn returns the text of a file in a task, or why it cannot be read.
 func fileIn(task *v1.Task, path string) string {
-	data, err := os.ReadFile(pathIn(task, path))
+	data, err := os.ReadFile(inTask(task, path))
 	if err != nil {
 		return errors.Unwrap(err).Error()
 	}
@@ -39,7 +39,7 @@ const noFile = "no such file or directory"
 func checkModes(t *testing.T, task *v1.Task, all map[string]string) {
 	t.Helper()
 	for path, want := range all {
-		info, err := os.Stat(pathIn(task, path))
+		info, err := os.Stat(inTask(task, path))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +101,7 @@ func TestComposeDirectories(t *testing.T) {
 	w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 1))
 	task := w.awaitTask("shop-app", "runs", ready)
 	checkModes(t, task, map[string]string{"/data/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 0:0", "/conf/run": "-rwxr-xr-x 0:0"})
-	if err := os.WriteFile(pathIn(task, "/conf/new"), nil, 0o600); !errors.Is(err, syscall.EROFS) || fileIn(task, "/etc/passwd") != noFile {
+	if err := os.WriteFile(inTask(task, "/conf/new"), nil, 0o600); !errors.Is(err, syscall.EROFS) || fileIn(task, "/etc/passwd") != noFile {
 		t.Errorf("a write to /conf: %v; the volume with nocopy has %q", err, fileIn(task, "/etc/passwd"))
 	}
 	has := func(after, rows, gone, key string) {
@@ -117,8 +117,8 @@ func TestComposeDirectories(t *testing.T) {
 		task = w.awaitTask("shop-app", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name != old && ready(t) })
 	}
 	has("the first apply", "first", "", "one")
-	write(t, pathIn(task, "/data/db/rows"), "written")
-	if err := os.Remove(pathIn(task, "/data/gone")); err != nil {
+	write(t, inTask(task, "/data/db/rows"), "written")
+	if err := os.Remove(inTask(task, "/data/gone")); err != nil {
 		t.Fatal(err)
 	}
 
@@ -172,7 +172,7 @@ func TestComposeDirectoryInBundle(t *testing.T) {
 	w.Ctl("bundle", "apply", at("site.bundle"))
 	task := w.awaitTask("shop-app", "runs", ready)
 	checkModes(t, task, map[string]string{"/all/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 7:8"})
-	if target, err := os.Readlink(pathIn(task, "/all/link")); target != "/conf/tls/key" {
+	if target, err := os.Readlink(inTask(task, "/all/link")); target != "/conf/tls/key" {
 		t.Errorf("the link leads to %q: %v", target, err)
 	}
 }
@@ -190,7 +190,7 @@ func TestComposeReplicas(t *testing.T) {
 	w.applyProject(file, fmt.Sprintf(withReplicas, 2))
 	name := only[v1.Service](w, "services").Metadata.Name
 	for _, task := range w.awaitReplicas(name, 2) {
-		write(t, pathIn(task, "/scratch/slot"), fmt.Sprint(task.Spec.Slot))
+		write(t, inTask(task, "/scratch/slot"), fmt.Sprint(task.Spec.Slot))
 	}
 	check := func(want ...string) {
 		t.Helper()
@@ -246,7 +246,7 @@ func TestComposeOfLastRelease(t *testing.T) {
 	for name, paths := range files {
 		tasks := w.awaitReplicas(name, replicas[name])
 		for i, path := range paths {
-			write(t, pathIn(tasks[i%len(tasks)], path), path)
+			write(t, inTask(tasks[i%len(tasks)], path), path)
 		}
 	}
 	check := func(after string) {

@@ -6,7 +6,9 @@ import (
 )
 
 // clusterPackages have tests with several nodes, which take several times the processor time of others.
-var clusterPackages = []string{"e2e/cluster", "e2e/crash", "e2e/network", "e2e/packages", "e2e/release", "e2e/secondday", "e2e/secrets"}
+var clusterPackages = []string{
+	"e2e/cluster", "e2e/compose", "e2e/crash", "e2e/network", "e2e/packages", "e2e/release", "e2e/secondday", "e2e/secrets",
+}
 
 func (t *test) isCluster() bool { return slices.Contains(clusterPackages, t.pkg) }
 
