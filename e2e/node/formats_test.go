@@ -146,7 +146,8 @@ func TestFormatsFromGit(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)
 	repo := w.serveGit()
-	repo.Commit(shopFiles())
+	writeAll(t, repo.Work, shopFiles())
+	repo.Commit(nil)
 	w.followWithPrune(repo)
 	w.checkWayIn(wayIn{dir: repo.Work, set: "git.site", refusal: func() string { return w.Ctl("gitops", "status") }, bring: func() {
 		repo.Commit(nil)
@@ -175,7 +176,6 @@ func TestFormatsFromBundle(t *testing.T) {
 		number++
 		w.Ctl("bundle", "create", "-f", dir, "--key", key, "--prune", "--allow-missing", "--number", strconv.Itoa(number), "-o", file)
 		last = w.try("bundle", "apply", file)
-		t.Logf("%+v", last)
 	}})
 }
 

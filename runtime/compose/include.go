@@ -156,7 +156,7 @@ func documents(f types.ConfigFile) (all []*yaml.Node, err error) {
 		case err != nil && bytes.Contains(f.Content, []byte("include")) && !errors.Is(err, io.EOF):
 			return nil, fmt.Errorf("failed to parse %s: %w", f.Filename, err)
 		case err != nil:
-			return nil, nil
+			return nil, nil //nolint:nilerr // the library says it in the words of docker compose
 		}
 		if err := checkLoop(f.Filename, &n); err != nil {
 			return nil, err
