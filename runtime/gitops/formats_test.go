@@ -39,7 +39,9 @@ func (w *world) refuses(files map[string]string, why string) {
 	w.t.Helper()
 	commit := w.repo.Commit(files)
 	w.sync()
-	w.await("the commit is refused: "+why, func(s *v1.GitSource) bool { return s.Status.Refused == commit && strings.Contains(applies(s).Message, why) })
+	w.await("the commit is refused: "+why, func(s *v1.GitSource) bool {
+		return s.Status.Refused == commit && strings.Contains(applies(s).Message, why)
+	})
 }
 
 func (w *world) followWithPrune(files map[string]string) {
