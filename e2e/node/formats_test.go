@@ -103,8 +103,8 @@ func (w *testNode) checkWayIn(way wayIn) {
 	}
 
 	// The project goes, and comes back to its data.
-	writeAll(t, way.dir, map[string]string{"base/.warrenignore": "shop\n", "base/a.yaml": service("a", image), "base/b.yaml": service("b", image),
-		"base/k8s/service.yaml": shopFiles()["base/k8s/service.yaml"]})
+	writeAll(t, way.dir, map[string]string{"base/.warrenignore": "shop\n", "base/a.yaml": service("a", image),
+		"base/b.yaml": service("b", image), "base/k8s/service.yaml": shopFiles()["base/k8s/service.yaml"]})
 	way.bring()
 	w.Await("the project is pruned", func() bool { return w.runsExactly("api", "a", "b") })
 	if v := only[v1.Volume](w, "volumes"); v.Metadata.Name != "shop-data" || !v.Metadata.Deleted.IsZero() {

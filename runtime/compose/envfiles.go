@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// ReadEnvFiles returns the variables of files in the format of .env. Later files take precedence, and can use the variables of earlier ones.
+// ReadEnvFiles returns the variables of files in the format of .env. Later files take precedence, and can use earlier ones.
 func ReadEnvFiles(tree Tree, files ...string) (values map[string]string, err error) {
 	listen(func() { values, err = readEnvFiles(tree, nil, files) })
 	return values, err

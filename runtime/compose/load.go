@@ -42,7 +42,8 @@ func (c *converter) load(ctx context.Context, files []manifest.Text, o Options) 
 	if o.Strict && len(c.unset) > 0 {
 		for i, p := range c.unset {
 			name, _, _ := strings.Cut(p.Reason, " ")
-			c.unset[i].Reason = fmt.Sprintf("%s is not set; set it in .env or in the values of the site, or write ${%s:-} if it may be empty", name, name[1:])
+			c.unset[i].Reason = fmt.Sprintf("%s is not set; set it in .env or in the values of the site, or write ${%s:-} if it may be empty",
+				name, name[1:])
 		}
 		return &manifest.Problems{List: c.unset}
 	}
@@ -55,7 +56,8 @@ func checkLoop(file string, top *yaml.Node) error {
 	if n == nil {
 		return nil
 	}
-	return &manifest.Problems{List: []manifest.Problem{{File: file, Line: n.Line, Problem: meta.Problem{Reason: "*" + n.Value + " stands in itself"}}}}
+	p := manifest.Problem{File: file, Line: n.Line, Problem: meta.Problem{Reason: "*" + n.Value + " stands in itself"}}
+	return &manifest.Problems{List: []manifest.Problem{p}}
 }
 
 // stdin is the name of the standard input.

@@ -70,7 +70,8 @@ func TestFormerManifestIsNotPassedOver(t *testing.T) {
 
 	// A set that begins with what the cluster has, as after release 0.2, does not know which files were manifests.
 	w.stop()
-	if _, err := w.store.Commit(t.Context(), store.Op{Verb: store.Delete, Key: meta.Key{Kind: "Set", Name: "git.site"}, Guard: store.Any}); err != nil {
+	set := meta.Key{Kind: "Set", Name: "git.site"}
+	if _, err := w.store.Commit(t.Context(), store.Op{Verb: store.Delete, Key: set, Guard: store.Any}); err != nil {
 		t.Fatal(err)
 	}
 	w.repo.Commit(map[string]string{"b.yaml": "404: Not Found\n"})
@@ -129,7 +130,7 @@ func TestLinkThatAnOldLeaderOverlooks(t *testing.T) {
 }
 
 func TestCloneName(t *testing.T) {
-	for _, address := range []string{"https://example.org/a/shop.git", "https://example.org/shop/", "git@example.org:shop.git", "file:///srv/shop/.git"} {
+	for _, address := range []string{"https://host/a/shop.git", "https://host/shop/", "git@host:shop.git", "file:///srv/shop/.git"} {
 		if got := cloneName(address); got != "shop" {
 			t.Errorf("%s is cloned to %q", address, got)
 		}

@@ -87,7 +87,8 @@ func cloneName(address string) string {
 }
 
 // read reads the manifests of a commit. Its errors name files as in the repository.
-func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, commit git.Commit, values map[string]string) (*loader.Result, error) {
+func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, commit git.Commit,
+	values map[string]string) (*loader.Result, error) {
 	revision := s.Spec.URL + " " + revisionName(commit.Hash, dirOf(s), values)
 	if c.refused == revision {
 		return nil, c.err

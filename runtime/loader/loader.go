@@ -82,8 +82,8 @@ func (r *Result) Objects() []meta.Object { return manifest.Objects(r.Documents) 
 // ErrMixed means that Compose files were given by name together with others. It is unclear whether those override them.
 var ErrMixed = errors.New("apply them separately, or name their directory")
 
-// Load reads files and directories. Mistakes are returned as *manifest.Problems, and a tree without objects as manifest.ErrEmpty. The result
-// is never nil: with an error it has no objects, but says what was visited.
+// Load reads files and directories. Mistakes are returned as *manifest.Problems, and a tree without objects as manifest.ErrEmpty. The
+// result is never nil: with an error it has no objects, but says what was visited.
 func Load(ctx context.Context, o Options, paths ...string) (*Result, error) {
 	l := &loader{Options: o, ctx: ctx, tree: newTree(o), out: &Result{}, entered: map[string]bool{}, included: map[string]bool{}}
 	err := l.load(paths)
@@ -154,7 +154,8 @@ func (l *loader) load(paths []string) error {
 // position returns which of the paths has a file, or -1.
 func position(paths []string, file string) int {
 	return slices.IndexFunc(paths, func(name string) bool {
-		return file == name || file == "stdin" && name == manifest.Stdin || strings.HasPrefix(file, filepath.Clean(name)+string(filepath.Separator))
+		return file == name || file == "stdin" && name == manifest.Stdin ||
+			strings.HasPrefix(file, filepath.Clean(name)+string(filepath.Separator))
 	})
 }
 

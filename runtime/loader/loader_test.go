@@ -205,8 +205,8 @@ func TestDamageIsNoReasonToPassOver(t *testing.T) {
 	refuses(t, tree("a.yaml", service("a"), "shop/compose.yaml", ""), "shop/compose.yaml")
 	refuses(t, tree("a.yaml", service("a"), "shop/compose.prod.yaml", "services: {a: {image: a}}"), "docker compose would not find")
 	refuses(t, tree("a.yaml", service("a"), "shop/kustomization.yaml", ""), "has no resources")
-	refuses(t, tree("a/compose.yaml", "include: [../b/compose.yaml]", "b/compose.yaml", "include: [../a/compose.yaml]", "c.yaml", service("c")),
-		"includes or extends itself")
+	refuses(t, tree("a/compose.yaml", "include: [../b/compose.yaml]", "b/compose.yaml", "include: [../a/compose.yaml]",
+		"c.yaml", service("c")), "includes or extends itself")
 	refuses(t, tree("a/shop/compose.yaml", "services: {a: {image: a}}", "b/shop/compose.yaml", "services: {b: {image: b}}"), "and so is")
 	refuses(t, tree("renovate.json", "{}"), "holds no objects; these are no manifests: renovate.json")
 }

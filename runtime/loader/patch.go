@@ -84,7 +84,8 @@ func (y *layer) override(t manifest.Text, dir string) error {
 		return dir != "" && filepath.Base(filepath.Dir(p.files[0].Name)) != dir
 	})
 	if len(all) != 1 {
-		return fmt.Errorf("overrides a Compose file, but %d of the resources could be meant; name its directory with target: {name: NAME}", len(all))
+		return fmt.Errorf("overrides a Compose file, but %d of the resources could be meant; name its directory with target: {name: NAME}",
+			len(all))
 	}
 	all[0].files = append(all[0].files, t)
 	return nil

@@ -20,12 +20,13 @@ import (
 // DeleteCommand returns the verb delete.
 func DeleteCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "delete", Usage: "delete resources, all or none", ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all | -f FILE|DIR|- | --set NAME",
+		Name: "delete", Usage: "delete resources, all or none",
+		ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all | -f FILE|DIR|- | --set NAME",
 		Description: "Deleting a service stops its tasks. A deleted task is replaced by its service.\n" +
 			"Objects in files that do not exist are skipped. If none of them exists, that is an error, except with --ignore-not-found.\n" +
 			"The volumes of a set or a Compose project stay, as with docker compose down.",
 		Flags: slices.Concat(resource.SelectionFlags(), ctl.FileFlags(), ctl.ComposeFlags(), []cli.Flag{
-			&cli.StringFlag{Name: "set", Usage: "delete what was applied as the set or Compose project with this `NAME`; with -f, the name of the project"},
+			&cli.StringFlag{Name: "set", Usage: "delete the set or Compose project with this `NAME`; with -f, the name of the project"},
 			&cli.BoolFlag{Name: "wait", Usage: "wait until they are gone, including the tasks of deleted services"}, ctl.TimeoutFlag(ctl.InTotal),
 			&cli.BoolFlag{Name: "ignore-not-found", Usage: "succeed even if some or all of them do not exist"}}),
 		Action: func(c *cli.Context) error {
@@ -121,7 +122,8 @@ func setSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error) {
 		p.Note("its volumes stay; to delete them, too: warrenctl delete volume %s", strings.Join(volumes, " "))
 	}
 	if len(x.Keys) == 0 && !c.Bool("ignore-not-found") {
-		return nil, ctl.WithHint(fmt.Errorf("the set %s has nothing to delete", set), "warrenctl get services -l %s --show-labels", manifest.SetLabel)
+		return nil, ctl.WithHint(fmt.Errorf("the set %s has nothing to delete", set),
+			"warrenctl get services -l %s --show-labels", manifest.SetLabel)
 	}
 	return x, nil
 }
