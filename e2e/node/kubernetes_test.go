@@ -107,7 +107,8 @@ func TestKubernetesFields(t *testing.T) {
 	contains(t, "its status", string(status), "Uid:\t1001\t", "Gid:\t3000\t", "Groups:\t2000 3000 4000")
 	for name, want := range map[string]string{
 		"/login/password": "0:2000 -r--r-----", "/settings/sub/level": "0:2000 -rw-r--r--", "/settings/run": "0:2000 -rwxr-xr-x",
-		"/settings/LEVEL": "missing", "/data": "0:2000 dgrwxrwxr-x", "/data/rows": "1001:2000", "/scratch/rows": "1000:2000", "/later": "1001:3000 d",
+		"/settings/LEVEL": "missing", "/data": "0:2000 dgrwxrwxr-x", "/data/rows": "1001:2000", "/scratch/rows": "1000:2000",
+		"/later": "1001:3000 d",
 	} {
 		w.Await(name+" is "+want, func() bool { return strings.HasPrefix(ownerAndMode(task, name), want) })
 	}
@@ -219,7 +220,7 @@ spec:
 `
 }
 
-// TestKubernetesNamespaces applies prod with the client of release 0.2, which has ignored namespaces, and then staging and prod with this one.
+// TestKubernetesNamespaces applies prod with the client of release 0.2, which ignores namespaces, and then staging and prod again.
 func TestKubernetesNamespaces(t *testing.T) {
 	t.Parallel()
 	old := releasedClient(t, "0.2")
@@ -228,7 +229,8 @@ func TestKubernetesNamespaces(t *testing.T) {
 		t.Fatalf("release 0.2: %s", r.err)
 	}
 	w.postRow(w.awaitTask("db", "runs", ready))
-	if r := w.run(kubeShop("staging"), w.Binary("warrenctl"), "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "warrenctl annotate") {
+	ctl := w.Binary("warrenctl")
+	if r := w.run(kubeShop("staging"), ctl, "apply", "-f", "-"); r.code == 0 || !strings.Contains(r.err, "warrenctl annotate") {
 		t.Fatalf("staging was applied while nothing told whose the services are: %s%s", r.out, r.err)
 	}
 	for _, namespace := range []string{"prod", "staging", "prod"} {
@@ -260,7 +262,7 @@ func TestKubernetesNamespaces(t *testing.T) {
 			return err == nil && strings.Contains(a.body, "SITE="+site.namespace)
 		})
 	}
-	if r := w.run(kubeShop("prod"), w.Binary("warrenctl"), "delete", "-f", "-"); r.code != 0 || !strings.Contains(r.out, "service/web deleted") {
+	if r := w.run(kubeShop("prod"), ctl, "delete", "-f", "-"); r.code != 0 || !strings.Contains(r.out, "service/web deleted") {
 		t.Errorf("delete does not find prod: %s%s", r.out, r.err)
 	}
 }

@@ -11,6 +11,22 @@ import (
 	"warren.io/warren/runtime/manifest"
 )
 
+// earlierService returns the service that has the name of s without its namespace, or nil. Release 0.2 may also have named it after its
+// workload, or after another one of its Services.
+func (k *keeper) earlierService(s *v1.Service) *v1.Service {
+	from := originOf(s)
+	if earlier, ok := k.get(v1.ServiceKind.Name, writtenName(s)).(*v1.Service); ok {
+		return earlier
+	}
+	for _, name := range slices.Concat(s.Spec.Aliases, s.Spec.TaskAliases, []string{from.name}) {
+		earlier, ok := k.get(v1.ServiceKind.Name, strings.TrimSuffix(name, "."+from.namespace)).(*v1.Service)
+		if ok && originOf(earlier).name == "" && mayBeConverted(earlier) && maps.Equal(earlier.Spec.Labels, s.Spec.Labels) {
+			return earlier
+		}
+	}
+	return nil
+}
+
 // mayBeConverted reports whether release 0.2, which has left no mark, may have made a service from a workload.
 func mayBeConverted(s *v1.Service) bool {
 	return s.Metadata.Annotations[v1.AnnotationCompose] == "" && len(s.Spec.Labels) > 0
@@ -43,9 +59,7 @@ func (k *keeper) isSame(earlier, s *v1.Service) bool {
 	same := slices.Equal(a.AllImages(), b.AllImages()) && maps.Equal(a.Labels, b.Labels) &&
 		slices.EqualFunc(slices.Concat(a.Command, a.Args), slices.Concat(b.Command, b.Args), sameText) && sameVariables(a, b) &&
 		a.Resources == b.Resources && *cmp.Or(a.Replicas, new(1)) == *cmp.Or(b.Replicas, new(1)) &&
-		slices.EqualFunc(a.Ports, b.Ports, func(p, q v1.ServicePort) bool {
-			return p.Port == q.Port && (q.HostPort == 0 || p.HostPort == q.HostPort)
-		})
+		slices.EqualFunc(a.Ports, b.Ports, samePort)
 	namespace := originOf(s).namespace
 	var plain []meta.Key
 	for _, key := range b.References() {
@@ -55,6 +69,11 @@ func (k *keeper) isSame(earlier, s *v1.Service) bool {
 		}
 	}
 	return same && !slices.ContainsFunc(a.References(), func(key meta.Key) bool { return !slices.Contains(plain, key) })
+}
+
+// samePort compares a stored port, which has defaults, with a converted one.
+func samePort(stored, p v1.ServicePort) bool {
+	return stored.Port == p.Port && (p.HostPort == 0 || stored.HostPort == p.HostPort)
 }
 
 // sameText compares a text of release 0.2, which has replaced no references, with one of today.

@@ -16,7 +16,8 @@ import (
 // workload returns a workload with more fields in its spec, its pod and its container, each followed by a comma.
 func workload(kind, namespace, name, spec, pod, container string) string {
 	return fmt.Sprintf("---\n{apiVersion: apps/v1, kind: %s, metadata: {name: %s, namespace: %s}, spec: {%s template: "+
-		"{metadata: {labels: {app: %[2]s}}, spec: {%[5]s containers: [{%s name: c, image: 'hello:1'}]}}}}\n", kind, name, namespace, spec, pod, container)
+		"{metadata: {labels: {app: %[2]s}}, spec: {%[5]s containers: [{%s name: c, image: 'hello:1'}]}}}}\n",
+		kind, name, namespace, spec, pod, container)
 }
 
 func object(kind, namespace, name, rest string) string {
@@ -82,14 +83,17 @@ func TestVariables(t *testing.T) {
 		{web("", `args: ["$(DB_SERVICE_HOST)"],`), "refused", "use the name of the service"},
 		{login + web("", `env: [`+password+`, {name: U, value: "a:$(P)$$"}],`), "kept", "{name:U,value:a:$(P)$$}],expandEnv:true"},
 		{login + web("", `env: [`+password+`, {name: P, value: "a$(P)"}],`), "refused", "P is set twice"},
-		{login + web("", `envFrom: [{secretRef: {name: login}}], args: ["$(P)"],`), "kept", "args:[$(P)],envFrom:[{secret:login}],expandEnv:true"},
-		{web("", `envFrom: [{secretRef: {name: other}}], args: ["$(P)"],`), "kept", "args:[$(P)],envFrom:[{secret:other}],expandEnv:true"},
+		{login + web("", `envFrom: [{secretRef: {name: login}}], args: ["$(P)"],`), "kept",
+			"args:[$(P)],envFrom:[{secret:login}],expandEnv:true"},
+		{web("", `envFrom: [{secretRef: {name: other}}], args: ["$(P)"],`), "kept",
+			"args:[$(P)],envFrom:[{secret:other}],expandEnv:true"},
 		{settings + web("", `env: [{name: L, valueFrom: {configMapKeyRef: {name: settings, key: L}}}], args: ["$(L)"],`), "kept",
 			"args:[$(L)],envFrom:[{name:L,config:settings,key:L}],expandEnv:true"},
 		{settings + web("", `env: [{name: L, value: own}], envFrom: [{configMapRef: {name: settings}}],`), "kept",
 			"env:[{name:L,value:own},{name:M,value:x}]"},
 		{settings + web("", `env: [{name: N, valueFrom: {configMapKeyRef: {name: settings, key: N}}}],`), "refused", "has no key N"},
-		{settings + web("", `env: [{name: N, valueFrom: {configMapKeyRef: {name: settings, key: N, optional: true}}}],`), "kept", "optional:true"},
+		{settings + web("", `env: [{name: N, valueFrom: {configMapKeyRef: {name: settings, key: N, optional: true}}}],`), "kept",
+			"optional:true"},
 		{web("", `env: [{name: A, value: "1"}], livenessProbe: {exec: {command: [x, "$(A)"]}},`), "kept", "command:[x,1]"},
 		{login + web("", `env: [`+password+`, {name: U, value: "$(P)$(N)"}, {name: N, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}],`),
 			"refused", "$(N) is used before it is set"},
@@ -147,17 +151,20 @@ func TestWorkloadsAndServices(t *testing.T) {
 		{web("terminationGracePeriodSeconds: 0,", ""), "kept", "stopGracePeriod:0s"},
 		{web("initContainers: [&a {name: i, image: a, tty: true}, {<<: *a, name: j}],", ""), "kept", "{name:j,image:a,tty:true}"},
 		{web("", "startupProbe: {tcpSocket: {port: 1}, initialDelaySeconds: 5, failureThreshold: 6},"), "kept", "startPeriod:1m5s"},
-		{web("", "readinessProbe: {httpGet: {port: 1, scheme: HTTPS, httpHeaders: [{name: host, value: a}]}},"), "kept", "headers:{Host:a},tls:true"},
+		{web("", "readinessProbe: {httpGet: {port: 1, scheme: HTTPS, httpHeaders: [{name: host, value: a}]}},"), "kept",
+			"headers:{Host:a},tls:true"},
 		{web("", "ports: [{containerPort: 80, hostPort: 81}],"), "kept", "nodePorts:[{targetPort:80,hostPort:81,publish:Host}]"},
 		{stateful("updateStrategy: {type: OnDelete},"), "refused", "except for RollingUpdate"},
 		{stateful("updateStrategy: {rollingUpdate: {partition: 2}},"), "refused", "partition"},
 		{stateful("replicas: 2,"), "warned", "start at the same time"},
 		{web("", "") + frontend("web", "type: NodePort, ports: [{port: 80}]"), "kept", "nodePorts:[{targetPort:80,publish:Cluster}]"},
-		{web("", "") + frontend("web", "type: LoadBalancer, externalTrafficPolicy: Local, ports: [{port: 80}]"), "kept", "{port:80,publish:Host}"},
+		{web("", "") + frontend("web", "type: LoadBalancer, externalTrafficPolicy: Local, ports: [{port: 80}]"), "kept",
+			"{port:80,publish:Host}"},
 		{web("", "") + frontend("outside", "type: LoadBalancer, ports: [{port: 80}]") + frontend("web", "ports: [{port: 80}]"), "kept",
 			"ports:[{port:80,publish:Cluster}],aliases:[outside]"},
 		{web("", "") + frontend("web", "clusterIP: None") + frontend("read", "ports: [{port: 80}]"), "kept", "taskAliases:[web]"},
-		{web("", "") + frontend("a", "ports: [{port: 80}]") + frontend("b", "ports: [{port: 80, targetPort: 81}]"), "refused", "another targetPort"},
+		{web("", "") + frontend("a", "ports: [{port: 80}]") + frontend("b", "ports: [{port: 80, targetPort: 81}]"), "refused",
+			"another targetPort"},
 		{workload("Deployment", "prod", "web", "", "", "") + frontend("web", ""), "refused", "leads to 0 workloads"},
 		{workload("Deployment", "prod", "web", "", "", "env: ["+password+"],"), "kept", "secret:prod-login,key:P}],dns:{searches:[prod.warren]}"},
 		{workload("Deployment", "a-b", "c", "", "", "") + workload("Deployment", "a", "b-c", "", "", ""), "refused", "rename one of them"},

@@ -125,12 +125,11 @@ func (k *keeper) namespaceOf(o meta.Object) string {
 // nameService gives a service the name that it has in the cluster.
 func (k *keeper) nameService(s *v1.Service) {
 	from := originOf(s)
-	plain := writtenName(s)
-	earlier, _ := k.get(v1.ServiceKind.Name, plain).(*v1.Service)
+	earlier := k.earlierService(s)
 	switch there := k.get(v1.ServiceKind.Name, s.Metadata.Name); {
 	case there != nil && originOf(there) == from:
 	case earlier != nil && k.namespaceOf(earlier) == from.namespace:
-		k.rename(s, plain)
+		k.rename(s, earlier.Metadata.Name)
 	case k.byOrigin[from] != nil:
 		k.rename(s, k.byOrigin[from].Metadata.Name)
 	case there != nil && from.namespace != defaultNamespace && k.namespaceOf(there) == "":
@@ -139,10 +138,12 @@ func (k *keeper) nameService(s *v1.Service) {
 	case there != nil:
 		k.checkNamespace(s, there)
 	case earlier == nil || k.namespaceOf(earlier) != "" || !resembles(earlier, s):
+	case from.namespace == defaultNamespace: // only its Services have changed
+		k.rename(s, earlier.Metadata.Name)
 	case k.isSame(earlier, s):
-		k.claimed[plain] = from.namespace
+		k.claimed[earlier.Metadata.Name] = from.namespace
 		k.notes = append(k.notes, fmt.Sprintf("%s is %s as release 0.2 has applied it, and keeps its name", refName(earlier), from))
-		k.rename(s, plain)
+		k.rename(s, earlier.Metadata.Name)
 	default:
 		k.ask(s, earlier)
 	}

@@ -87,7 +87,7 @@ func (c cluster) mark(kind, name, namespace string) {
 
 func (c cluster) expect(text, want string) {
 	c.Helper()
-	if got := c.apply(text); got != want && !(strings.Contains(got, "warrenctl") && strings.Contains(got, want)) {
+	if got := c.apply(text); got != want && (!strings.Contains(got, "warrenctl") || !strings.Contains(got, want)) {
 		c.Errorf("got %s\nwant %s", got, want)
 	}
 }
@@ -96,7 +96,8 @@ func claim(namespace string) string { return object("PersistentVolumeClaim", nam
 
 func database(namespace, secret, more string) string {
 	return claim(namespace) + object("Secret", namespace, "login", "stringData: {P: "+secret+"}") + workload("Deployment", namespace, "db", "",
-		"volumes: [{name: v, persistentVolumeClaim: {claimName: data}}],", more+"volumeMounts: [{name: v, mountPath: /v}], env: ["+password+"],")
+		"volumes: [{name: v, persistentVolumeClaim: {claimName: data}}],",
+		more+"volumeMounts: [{name: v, mountPath: /v}], env: ["+password+"],")
 }
 
 const (
@@ -109,7 +110,8 @@ func TestNamespacesStayApart(t *testing.T) {
 	c.expect(database("default", "a", ""), plain)
 	c.expect(database("staging", "a", ""), staging)
 	c.expect(database("staging", "b", "args: [x],"), staging)
-	c.expect(workload("Deployment", "default", "staging-db", "", "", ""), "would replace service/staging-db, which is of the namespace staging")
+	c.expect(workload("Deployment", "default", "staging-db", "", "", ""),
+		"would replace service/staging-db, which is of the namespace staging")
 }
 
 func TestEarlierObjectsKeepTheirNames(t *testing.T) {
@@ -151,7 +153,8 @@ func TestKeptDataIsNotLeftBehind(t *testing.T) {
 // A workload is named after its Service, but does not run twice when it gets one.
 func TestWorkloadKeepsItsName(t *testing.T) {
 	c := newCluster(t)
-	c.expect(web("", ""), "web")
+	c.applyEarlier(web("", ""))
+	c.expect(web("", "")+frontend("www", "ports: [{port: 80}]"), "web")
 	c.expect(web("", "")+frontend("shop", "ports: [{port: 80}]"), "web")
 	o, err := c.Get(t.Context(), meta.Key{Kind: "Service", Name: "web"})
 	if err != nil || strings.Join(o.(*v1.Service).Spec.Aliases, " ") != "shop" {

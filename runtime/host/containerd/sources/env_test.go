@@ -55,7 +55,8 @@ func TestExpansionIsLimited(t *testing.T) {
 	for i := 1; i < 60; i++ {
 		env = append(env, v1.EnvVar{Name: fmt.Sprint("V", i), Value: fmt.Sprintf("$(V%d)$(V%[1]d)", i-1)})
 	}
-	if _, err := environment(v1.TaskTemplate{ExpandEnv: true, Env: env}); !errors.Is(err, errInvalid) || strings.Contains(err.Error(), "hunter2") {
+	_, err := environment(v1.TaskTemplate{ExpandEnv: true, Env: env})
+	if !errors.Is(err, errInvalid) || strings.Contains(err.Error(), "hunter2") {
 		t.Error(err)
 	}
 }
