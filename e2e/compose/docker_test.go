@@ -42,7 +42,8 @@ type observation struct {
 
 // tools are functions for scripts. The image has neither curl nor wget.
 const tools = `
-get() { timeout 5 bash -c 'exec 3<>/dev/tcp/$0/$1 && printf "GET $2 HTTP/1.0\r\n\r\n" >&3 && tail -n 1 <&3' "$1" "$2" "${3:-/}" 2>/dev/null || echo none; }
+request='exec 3<>/dev/tcp/$0/$1 && printf "GET $2 HTTP/1.0\r\n\r\n" >&3 && tail -n 1 <&3'
+get() { timeout 5 bash -c "$request" "$1" "$2" "${3:-/}" 2>/dev/null || echo none; }
 broker=the_broker_with_a_name_that_is_rather_long
 `
 
@@ -80,7 +81,8 @@ var afterUpdate = []observation{
 	{what: "an anonymous volume stays", service: "worker", script: "echo $V; ls /scratch", want: "two first"},
 	{what: "that of another replica, too", service: "worker", replica: 2, script: "echo $V; ls /scratch", want: "two second"},
 	{what: "a change in a read-only directory", service: "app", script: "cat /app/added", want: "later"},
-	{what: "a change in one that tasks write", service: "proxy", script: "cat /html/added 2>/dev/null || echo none", want: "later", onWarren: "none"},
+	{what: "a change in one that tasks write", service: "proxy", script: "cat /html/added 2>/dev/null || echo none", want: "later",
+		onWarren: "none"},
 	{what: "a new row", service: "app", script: `psql -qAtc "update orders set n = 43 returning n"`, want: "43"},
 }
 

@@ -3,6 +3,7 @@
 package node
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -94,6 +95,9 @@ func TestComposeDirectories(t *testing.T) {
 	for name, text := range map[string]string{"data/db/rows": "first", "data/gone": "", "conf/tls/key": "one", "conf/run": ""} {
 		write(t, at(name), text)
 	}
+	noise := make([]byte, v1.MaxData-2048) // nearly the limit
+	rand.Read(noise)
+	write(t, at("data/noise"), string(noise))
 	if err := errors.Join(os.Mkdir(at("data/empty"), 0o700), os.Chown(at("data/empty"), 7, 8), os.Chmod(at("conf/tls/key"), 0o600),
 		os.Chmod(at("conf/run"), 0o755), os.Symlink("tls/key", at("conf/link"))); err != nil {
 		t.Fatal(err)
@@ -117,6 +121,9 @@ func TestComposeDirectories(t *testing.T) {
 		task = w.awaitTask("shop-app", "is replaced", func(t *v1.Task) bool { return t.Metadata.Name != old && ready(t) })
 	}
 	has("the first apply", "first", "", "one")
+	if fileIn(task, "/data/noise") != string(noise) {
+		t.Error("the large file differs")
+	}
 	write(t, inTask(task, "/data/db/rows"), "written")
 	if err := os.Remove(inTask(task, "/data/gone")); err != nil {
 		t.Fatal(err)
@@ -167,8 +174,10 @@ func TestComposeDirectoryInBundle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Apply("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec: {verify: [\"" + strings.TrimSpace(string(public)) + "\"]}\n")
-	w.Ctl("bundle", "create", "-f", at("shop/compose.yaml"), "--name", "site", "--allow-missing", "--key", at("signer"), "-o", at("site.bundle"))
+	w.Apply("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\n" +
+		"spec: {verify: [\"" + strings.TrimSpace(string(public)) + "\"]}\n")
+	w.Ctl("bundle", "create", "-f", at("shop/compose.yaml"), "--name", "site", "--allow-missing",
+		"--key", at("signer"), "-o", at("site.bundle"))
 	w.Ctl("bundle", "apply", at("site.bundle"))
 	task := w.awaitTask("shop-app", "runs", ready)
 	checkModes(t, task, map[string]string{"/all/empty": "drwx------ 7:8", "/conf/tls/key": "-rw------- 7:8"})

@@ -43,7 +43,7 @@ func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near s
 	entries, err := visible(c.tree, m.Source)
 	name := c.scoped("dir-" + near)
 	if len(entries) > 0 && !c.isWritten(m.Source) {
-		return c.sendDirectory(here, m, near, entries, out)
+		return c.sendDirectory(here, m, near, entries)
 	}
 	out.Volume = name
 	c.claimName(here, "volume", name, "./"+near)
@@ -65,8 +65,8 @@ func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near s
 }
 
 // sendDirectory converts a directory that tasks only read. It is a Config if that can say all about it, and an archive otherwise.
-func (c *converter) sendDirectory(here []string, m types.ServiceVolumeConfig, near string, entries []fs.DirEntry, out v1.Mount) (v1.Mount, bool) {
-	out.ReadOnly = false // it always is
+func (c *converter) sendDirectory(here []string, m types.ServiceVolumeConfig, near string, entries []fs.DirEntry) (v1.Mount, bool) {
+	out := v1.Mount{Path: m.Target}
 	c.sent[near] = here
 	files, plain := c.flatFiles(m.Source, entries)
 	if plain {

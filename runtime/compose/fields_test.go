@@ -37,13 +37,15 @@ var samples = map[string]string{
 	"working_dir": "/w", "links": "['y:z']", "volumes_from": "[y]", "label_file": "[one]", "expose": "['80']", "network_mode": "host",
 	"env_file.[].path": "two", "env_file.[].format": "raw", "env_file.[].required": "false", "extends.file": "other.yaml",
 	"extends.service": "z", "test": "[CMD, b]", "depends_on.x.condition": "service_completed_successfully", "required": "false",
-	"deploy.mode": "global", "endpoint_mode": "dnsrr", "failure_action": "pause", "order": "stop-first", "max_failure_ratio": "0.5", "restart_policy.condition": "none",
+	"deploy.mode": "global", "endpoint_mode": "dnsrr",
+	"failure_action": "pause", "order": "stop-first", "max_failure_ratio": "0.5", "restart_policy.condition": "none",
 	"constraints": "[node.role == worker]", "spread": "node.labels.zone", "ipv4_address": "192.0.2.1", "use_service_name_alias": "false",
 	"enable_ipv4": "false", "ports.[].mode": "host", "host_ip": "127.0.0.1", "published": "'81'", "protocol": "udp",
 	"volumes.[].type": "tmpfs", "[].source": "y", "[].target": "/y", "ports.[].target": "81", "devices.[].source": "/dev/y",
 	"permissions": "r", "selinux": "z", "create_host_path": "false", "recursive": "disabled", "uid": "'7'", "gid": "'7'",
 	"[].mode": "0400", "x.file": "two", "secrets.x.environment": "SET", "configs.x.environment": "SET", "soft": "1", "hard": "9",
-	"depends_on.x.restart": "true", "build.ssh": "[default]", "watch.[].action": "restart", "concurrency": "queue", "missed_fires": "skip", "cron": "'0 0 * * *'",
+	"depends_on.x.restart": "true", "build.ssh": "[default]",
+	"watch.[].action": "restart", "concurrency": "queue", "missed_fires": "skip", "cron": "'0 0 * * *'",
 }
 
 // contexts are what a field needs beside it to mean anything. They are merged into the map at the end of a path, outer ones first. A
@@ -152,13 +154,15 @@ func above(p manifest.Problem, path []string) bool {
 
 func reportsAbove(all []manifest.Problem, path []string) bool {
 	return slices.ContainsFunc(all, func(p manifest.Problem) bool {
-		return above(p, path) && (strings.Contains(p.Reason, "here") || strings.Contains(p.Reason, "is one command") || strings.Contains(p.Reason, "as a whole"))
+		return above(p, path) &&
+			(strings.Contains(p.Reason, "here") || strings.Contains(p.Reason, "is one command") || strings.Contains(p.Reason, "as a whole"))
 	})
 }
 
 func leftOutAbove(all []manifest.Problem, path []string) bool {
 	return slices.ContainsFunc(all, func(p manifest.Problem) bool {
-		return strings.HasPrefix(strings.Join(path, "."), p.Path+".") && (strings.HasPrefix(p.Reason, "is left out") || strings.Contains(p.Reason, "not built"))
+		return strings.HasPrefix(strings.Join(path, "."), p.Path+".") &&
+			(strings.HasPrefix(p.Reason, "is left out") || strings.Contains(p.Reason, "not built"))
 	})
 }
 

@@ -107,8 +107,10 @@ func TestWrittenDirectory(t *testing.T) {
 }
 
 func TestSharedTmpfs(t *testing.T) {
-	p := project(t, "services: {a: &s {image: a, volumes: ['run:/run:nocopy']}, b: *s}\nvolumes: {run: {driver_opts: {type: tmpfs, device: tmpfs}}}")
-	if m := named[v1.Service](p, "p-b").Spec.Mounts[0]; m.Volume != "p-run" || !slices.Equal(listing(t, p, m.Seed.Secret), []string{"1777 ./"}) {
+	p := project(t, "services: {a: &s {image: a, volumes: ['run:/run:nocopy']}, b: *s}\n"+
+		"volumes: {run: {driver_opts: {type: tmpfs, device: tmpfs}}}")
+	m := named[v1.Service](p, "p-b").Spec.Mounts[0]
+	if m.Volume != "p-run" || !slices.Equal(listing(t, p, m.Seed.Secret), []string{"1777 ./"}) {
 		t.Errorf("%+v", m)
 	}
 }
@@ -138,7 +140,8 @@ func TestPasswordWithComma(t *testing.T) {
 		"username=u,password=a,,b,vers=3.0": "a,b", "vers=3.0,username=u,password=a,,,,b,,": "a,,b,", "username=u,pass=a,,,vers=3.0": "a,",
 	} {
 		p := project(t, fmt.Sprintf(text, options))
-		if got := named[v1.Secret](p, "p-nas").Spec.StringData.Values["password"]; got != want || named[v1.Volume](p, "p-nas").Spec.Options != "vers=3.0" {
+		got := named[v1.Secret](p, "p-nas").Spec.StringData.Values["password"]
+		if got != want || named[v1.Volume](p, "p-nas").Spec.Options != "vers=3.0" {
 			t.Errorf("%s: the password is %q, the volume %+v", options, got, named[v1.Volume](p, "p-nas").Spec)
 		}
 	}

@@ -94,7 +94,9 @@ func (c *converter) sharedTmpfs(here []string, name string, options []string) v1
 
 func (c *converter) servicesMounting(volume string) (n int) {
 	for _, s := range c.project.Services {
-		if slices.ContainsFunc(s.Volumes, func(m types.ServiceVolumeConfig) bool { return m.Type == types.VolumeTypeVolume && m.Source == volume }) {
+		if slices.ContainsFunc(s.Volumes, func(m types.ServiceVolumeConfig) bool {
+			return m.Type == types.VolumeTypeVolume && m.Source == volume
+		}) {
 			n++
 		}
 	}

@@ -45,7 +45,8 @@ func ReadBundle(b *bundle.Reader) (o Options, paths []string, err error) {
 func BundleOptions(t *bundle.Tree, files []File) Options {
 	all := fstest.MapFS{}
 	for _, f := range files {
-		all[f.Name] = &fstest.MapFile{Data: f.Data, Mode: cmp.Or(f.Mode&(fs.ModePerm|fs.ModeDir|fs.ModeSymlink|fs.ModeSticky|fs.ModeSetgid), 0o644)}
+		mode := f.Mode & (fs.ModePerm | fs.ModeDir | fs.ModeSymlink | fs.ModeSticky | fs.ModeSetgid)
+		all[f.Name] = &fstest.MapFile{Data: f.Data, Mode: cmp.Or(mode, 0o644)}
 		for dir := path.Dir(f.Name); dir != path.Dir(dir) && all[dir] == nil; dir = path.Dir(dir) { // spares MapFS a search
 			all[dir] = &fstest.MapFile{Mode: fs.ModeDir | 0o755}
 		}

@@ -47,12 +47,14 @@ func extract(t *testing.T, archive []byte, from string) (string, error) {
 		t.Fatal(err)
 	}
 	defer func() { _ = top.Close() }()
-	return filepath.Join(dir, "0", extracted), extractMount(top, "0", archive, from, specs.User{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())})
+	usr := specs.User{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
+	return filepath.Join(dir, "0", extracted), extractMount(top, "0", archive, from, usr)
 }
 
 func TestExtract(t *testing.T) {
-	archive := archiveOf(t, tar.Header{Name: "./", Mode: 0o750}, tar.Header{Name: "empty/", Mode: 0o1777}, tar.Header{Name: "a/key", Mode: 0o600, Size: 3},
-		tar.Header{Name: "ab", Mode: 0o4755}, tar.Header{Name: "link", Typeflag: tar.TypeSymlink, Linkname: "a/key"})
+	archive := archiveOf(t, tar.Header{Name: "./", Mode: 0o750}, tar.Header{Name: "empty/", Mode: 0o1777},
+		tar.Header{Name: "a/key", Mode: 0o600, Size: 3}, tar.Header{Name: "ab", Mode: 0o4755},
+		tar.Header{Name: "link", Typeflag: tar.TypeSymlink, Linkname: "a/key"})
 	for from, want := range map[string]map[string]string{
 		".":     {".": "drwxr-x---", "empty": "dtrwxrwxrwx", "a/key": "-rw-------", "ab": "-rwxr-xr-x", "link": "Lrwxrwxrwx"},
 		"a":     {"key": "-rw-------"},
