@@ -116,7 +116,8 @@ func databaseURL(password string) string {
 // checkHidden fails if a text is in the log or the data directory of a node, or in what users can read.
 func checkHidden(w *testNode, secret string) {
 	w.T.Helper()
-	shown := w.Log() + w.Ctl("audit") + w.Ctl("get", "services,tasks,configs,secrets,sets,gitsources,bundles,notifications,events", "-o", "yaml")
+	shown := w.Log() + w.Ctl("audit") +
+		w.Ctl("get", "services,tasks,configs,secrets,sets,gitsources,bundles,notifications,events", "-o", "yaml")
 	if strings.Contains(shown, secret) {
 		w.T.Errorf("%s shows %s", w.Name, secret)
 	}

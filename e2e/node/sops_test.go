@@ -22,7 +22,8 @@ func TestEncryptedFiles(t *testing.T) {
 	w, desk, key := newTestNode(t), t.TempDir(), sopstest.NewKey(t)
 	at := func(name string) string { return filepath.Join(desk, name) }
 	stack := func(name, password string) string {
-		secret := fmt.Sprintf("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: %s}\nspec: {stringData: {password: %s}}\n", name, password)
+		secret := fmt.Sprintf("apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: %s}\nspec: {stringData: {password: %s}}\n",
+			name, password)
 		user := service(name, image+"env: {PASSWORD: {secret: "+name+", key: password}}")
 		return key.Encrypt(t, "a.yaml", secret+user, "--encrypted-regex", "^(data|stringData)$")
 	}
@@ -57,7 +58,8 @@ func TestEncryptedFiles(t *testing.T) {
 		t.Errorf("the bundle does not have the encrypted file: %v", err)
 	}
 	w.Await("the bundle is refused", func() bool {
-		return strings.Contains(only[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionApplied).Message, "site-key with the key does not exist")
+		applied := only[v1.Bundle](w, "bundles").Status.Conditions.Find(v1.ConditionApplied)
+		return strings.Contains(applied.Message, "site-key with the key does not exist")
 	})
 
 	// The key is all that both have waited for.

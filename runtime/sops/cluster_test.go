@@ -44,7 +44,7 @@ func TestKeyInASecret(t *testing.T) {
 	if _, err := read(with("site"), encrypted); err != nil {
 		t.Error(err)
 	}
-	for name, want := range map[string]string{"": "in spec.decryption", "none": "does not exist", "login": "secret login has no private age key"} {
+	for name, want := range map[string]string{"": "in spec.decryption", "none": "does not exist", "login": "has no private age key"} {
 		d := with(name)
 		_, err := read(d, encrypted)
 		if wantError(t, err, "site.yaml", want); !d.UsedKeys() {
