@@ -142,6 +142,7 @@ func TestWorkloadsAndServices(t *testing.T) {
 	stateful := func(spec string) string { return workload("StatefulSet", "default", "web", spec, "", "") }
 	check(t, []conversion{
 		{web("hostPID: false, affinity: {nodeAffinity: {}},", ""), "warned", "hostPID: has no equivalent here, and is ignored"},
+		{workload("Deployment", "default", "a/b", "", "", ""), "refused", "metadata.name"},
 		{web("hostPID: true,", ""), "refused", "hostPID"},
 		{web("serviceAccountName: a,", ""), "warned", "no rights"},
 		{web("", "") + object("HorizontalPodAutoscaler", "default", "web", ""), "warned", "warrenctl scale"},

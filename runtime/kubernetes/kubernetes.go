@@ -111,8 +111,8 @@ func (c *converter) convert(d document) {
 		c.refuse(d.node, "kind", "a Kustomization is only followed in a file called kustomization.yaml: warrenctl help repository")
 	case grouped && group != "apps" && group != "extensions": // like the Service of Knative
 		c.refuse(d.node, "kind", "%s has no equivalent here: warrenctl help kubectl", d.kind)
-	case d.name == "":
-		c.refuse(d.node, "metadata.name", "is required")
+	case d.name == "" || strings.Contains(d.name, "/"):
+		c.refuse(d.node, "metadata.name", "is required, and has no '/'")
 	case !namespaceName().MatchString(d.namespace):
 		c.refuse(d.node, "metadata.namespace", "%q is not valid; use up to 63 lower-case letters, digits and '-'", d.namespace)
 	case workloads[d.kind]:
