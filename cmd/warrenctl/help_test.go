@@ -66,6 +66,7 @@ func TestHelpRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 		script += "-- stack.yaml --\n" + manifestIn(string(start)) + "-- hello.tar --\narchive\n-- id_ed25519 --\nkey\n-- known_hosts --\nkey\n-- passphrase --\ncorrect horse battery\n" +
+			"-- north.agekey --\nkey\n" +
 			`-- settings.json --` + "\n" + `{"apiVersion":"warren.io/v1","kind":"Cluster","metadata":{"name":"warren"},"spec":{"id":"X"}}` + "\n" +
 			`-- authority.json --` + "\n" + `{"apiVersion":"warren.io/v1","kind":"Authority","metadata":{"name":"cluster"},"spec":{"certificate":"PEM"}}` + "\n" +
 			`-- volume.json --` + "\n" + `{"apiVersion":"warren.io/v1","kind":"Volume","metadata":{"name":"db"},"status":{"node":"n1","made":true}}` + "\n"
