@@ -10,7 +10,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
-	"warren.io/warren/e2e/testbed"
 )
 
 // composeService returns a service of a Compose file that runs the demo image on a node.
@@ -56,7 +55,7 @@ func (m *machine) refusedStarts(project, serverNode, clientNode string, clients 
 	})
 	for _, t := range tasks {
 		if *t.Status.ExitCode != 0 {
-			failures = append(failures, m.Ctl("logs", "task/"+t.Metadata.Name))
+			failures = append(failures, m.Ctl("logs", "task/"+t.Metadata.Name)+m.Ctl("describe", "task/"+t.Metadata.Name))
 		}
 	}
 	return failures
@@ -67,13 +66,13 @@ func TestFirstConnection(t *testing.T) {
 	c := newCluster(t)
 	m := c.start("m")[0]
 	measure := func(project, serverNode, clientNode string) {
-		const rounds, clients = 4, 5
+		const rounds, clients = 2, 10
 		var failures []string
 		for i := range rounds {
 			failures = append(failures, m.refusedStarts(fmt.Sprint(project, i), serverNode, clientNode, clients)...)
 		}
 		if t.Logf("%s: %d of %d first connections failed", project, len(failures), rounds*clients); len(failures) > 0 {
-			t.Errorf("%s: %q", project, failures)
+			t.Errorf("%s: %s", project, failures)
 		}
 	}
 	measure("alone", "m", "m")
@@ -88,15 +87,16 @@ func TestFirstConnection(t *testing.T) {
 	c.Await("the mesh is up", func() bool { return c.connects(before, far.Status.Address+":8080") == nil })
 	measure("across", "w", "m")
 	measure("back", "m", "w")
+	announced := slices.DeleteFunc(m.tasksOf("back"), func(t v1.Task) bool { return t.Status.Announced != t.Status.Address })
+	if t.Logf("back: %d of %d tasks were announced", len(announced), len(m.tasksOf("back"))); len(announced) == 0 {
+		t.Error("tasks only start because they have waited long enough")
+	}
 
 	if err := w.Cut(); err != nil {
 		t.Fatal(err)
 	}
 	if failures := m.refusedStarts("peerdown", "m", "m", 2); len(failures) > 0 {
 		t.Errorf("while a node is away: %q", failures)
-	}
-	if err := w.Kill(testbed.Warren); err != nil {
-		t.Fatal(err)
 	}
 	if err := w.Reboot(); err != nil {
 		t.Fatal(err)

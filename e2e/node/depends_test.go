@@ -29,6 +29,7 @@ services:
     depends_on:
       db: {condition: service_started, restart: true}
       seed: {condition: service_completed_successfully, required: false}
+  stranger: {image: "warren.io/hello:1", group_add: [nosuch]}
   plain: {image: "warren.io/hello:1", depends_on: [db]}
   strict: {image: "warren.io/hello:1", depends_on: {seed: {condition: service_completed_successfully}}}
 `, version)
@@ -36,6 +37,7 @@ services:
 	w.Apply(file(1))
 	app, plain := w.awaitTask("shop-app", "runs although seed has failed", ready), w.awaitTask("shop-plain", "runs", ready)
 	w.awaitTask("shop-strict", "waits", func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonDependency })
+	w.awaitTask("shop-stranger", "is rejected", func(t *v1.Task) bool { return strings.Contains(t.Status.Message, `group "nosuch" is not in`) })
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", app.Status.PID))
 	contains(t, "status of the process", string(status), "Groups:\t44 1000 4711")
 	w.Await("the version of db is known", func() bool {
