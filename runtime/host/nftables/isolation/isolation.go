@@ -45,6 +45,7 @@ type Guard struct {
 // policy has everything that the rules depend on.
 type policy struct {
 	groups     map[netip.Addr]uint32 // number of the set of networks that a task or virtual IP is on
+	numbers    map[string]uint32     // of those sets, by their names with commas
 	connected  [][2]uint32           // pairs of such sets with a common network
 	restricted []netip.Addr          // addresses that are not on the default network
 	network    netip.Prefix
@@ -100,8 +101,12 @@ func (g *Guard) apply() error {
 		}
 		want.network, want.services, want.mac = network.Tasks.Masked(), network.Services.Masked(), string(link.HardwareAddr)
 	}
-	if g.installed != nil && reflect.DeepEqual(*g.installed, want) {
-		return nil
+	if old := g.installed; old != nil {
+		want.keepNumbers(old)
+		if reflect.DeepEqual(*old, want) || want.hasRulesOf(old) && want.update(old) == nil { // it fails if somebody has changed the tables
+			g.installed = &want
+			return nil
+		}
 	}
 	if err := want.write(); err != nil {
 		g.installed = nil
@@ -120,7 +125,7 @@ func (g *Guard) Invalidate() {
 
 // policyFor returns the policy for services. Those that name no network need no entry.
 func policyFor(all []host.Service) policy {
-	out := policy{groups: map[netip.Addr]uint32{}}
+	out := policy{groups: map[netip.Addr]uint32{}, numbers: map[string]uint32{}}
 	var sets [][]string
 	for _, s := range all {
 		if len(s.Networks) == 0 {
@@ -130,6 +135,7 @@ func policyFor(all []host.Service) policy {
 		n := slices.IndexFunc(sets, func(o []string) bool { return slices.Equal(o, names) })
 		if n < 0 {
 			n, sets = len(sets), append(sets, names)
+			out.numbers[strings.Join(names, ",")] = uint32(n)
 		}
 		for _, a := range addressesOf(s) {
 			out.groups[a] = uint32(n)

@@ -1,6 +1,7 @@
 package isolation
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 
@@ -16,7 +17,7 @@ const reg0, reg1 = unix.NFT_REG32_00, unix.NFT_REG32_01
 
 // redirect makes packets of these tasks, which the bridge would pass from port to port, go to the machine itself.
 func (w policy) redirect(c *nftables.Conn, table *nftables.Table) error {
-	members := &nftables.Set{Table: table, Name: "members", KeyType: nftables.TypeIPAddr}
+	members := membersSet(table)
 	if err := addSet(c, members, keysOf(w.members())); err != nil {
 		return err
 	}
@@ -41,24 +42,8 @@ func (w policy) redirect(c *nftables.Conn, table *nftables.Table) error {
 // task gets lost where packets on bridges also pass iptables. Nodes reach all tasks and all tasks reach nodes, since redirected connections have the
 // address of a node.
 func (w policy) forward(c *nftables.Conn, table *nftables.Table) error {
-	places := &nftables.Set{Table: table, Name: "places", IsMap: true, KeyType: nftables.TypeIPAddr, DataType: nftables.TypeMark}
-	elements := keysOf(w.members())
-	for i, a := range w.members() {
-		elements[i].Val = native(w.groups[a])
-	}
-	if err := addSet(c, places, elements); err != nil {
-		return err
-	}
-	together := &nftables.Set{Table: table, Name: "together", Concatenation: true, KeyType: nftables.MustConcatSetType(nftables.TypeMark, nftables.TypeMark)}
-	elements = make([]nftables.SetElement, len(w.connected))
-	for i, pair := range w.connected {
-		elements[i].Key = append(native(pair[0]), native(pair[1])...)
-	}
-	if err := addSet(c, together, elements); err != nil {
-		return err
-	}
-	apart := &nftables.Set{Table: table, Name: "apart", KeyType: nftables.TypeIPAddr}
-	if err := addSet(c, apart, keysOf(w.restricted)); err != nil {
+	places, together, apart := placesSet(table), togetherSet(table), apartSet(table)
+	if err := errors.Join(addSet(c, places, w.places()), addSet(c, together, w.pairs()), addSet(c, apart, keysOf(w.restricted))); err != nil {
 		return err
 	}
 	chain := c.AddChain(&nftables.Chain{Name: "decide", Table: table, Type: nftables.ChainTypeFilter,
