@@ -9,13 +9,13 @@ import (
 // AnnotationSharedNetworkNode on a Task is the node on which it has to run, since tasks of another service share a network namespace with it.
 const AnnotationSharedNetworkNode = "warren.io/shared-network-node"
 
-// AnnotationCreateHostPaths on a Service lists host paths, one on each line, that a node creates as directories if they are missing.
-// It is not a field of the mounts: managers of earlier releases accept it, and adding it replaces no tasks.
+// AnnotationCreateHostPaths on a Service and its tasks lists host paths, one on each line, that a node creates as directories if they are
+// missing. It is not a field of the mounts: managers of earlier releases accept it, and adding it replaces no tasks.
 const AnnotationCreateHostPaths = "mounts.warren.io/create-host-paths"
 
 // HostPathsToCreate returns the paths in AnnotationCreateHostPaths.
-func HostPathsToCreate(s *Service) []string {
-	if text := strings.TrimSpace(s.Metadata.Annotations[AnnotationCreateHostPaths]); text != "" {
+func HostPathsToCreate(t *Task) []string {
+	if text := strings.TrimSpace(t.Metadata.Annotations[AnnotationCreateHostPaths]); text != "" {
 		return strings.Split(text, "\n")
 	}
 	return nil

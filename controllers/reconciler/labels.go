@@ -17,21 +17,25 @@ func setOf(svc *v1.Service, nodes []*v1.Node) string {
 	return set
 }
 
-// labelTasks updates the label of the set on existing tasks, in place. It reports whether the commit had room for all of them.
+// labelTasks updates the label of the set and the host paths to create on existing tasks, in place. It reports whether the commit had
+// room for all of them.
 func labelTasks(tx *control.Tx, w *observed, removed []*v1.Task) bool {
-	set := setOf(w.svc, w.nodes)
+	set, paths := setOf(w.svc, w.nodes), w.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths]
 	for _, t := range w.liveTasks() {
 		want := set
 		if want == "" {
 			want = t.Spec.Labels[v1.SetLabel]
 		}
-		if t.Metadata.Labels[v1.SetLabel] == want || slices.Contains(removed, t) {
+		if t.Metadata.Labels[v1.SetLabel] == want && t.Metadata.Annotations[v1.AnnotationCreateHostPaths] == paths || slices.Contains(removed, t) {
 			continue
 		}
 		if tx.Room() == 0 {
 			return false
 		}
-		control.Modify(tx, t, func(t *v1.Task) { setLabel(t, want) })
+		control.Modify(tx, t, func(t *v1.Task) {
+			setLabel(t, want)
+			t.Metadata.Annotate(v1.AnnotationCreateHostPaths, paths)
+		})
 	}
 	return true
 }

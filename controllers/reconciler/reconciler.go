@@ -39,7 +39,8 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
 		},
-		Writes: []string{"Task", "Task.metadata.labels", "Volume", "Service.status", "Node.status.homes", "Revision", "Revision.spec", "Revision.status"},
+		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Service.status", "Node.status.homes",
+			"Revision", "Revision.spec", "Revision.status"},
 	}
 }
 

@@ -35,6 +35,7 @@ func (d *planner) newTask(s slot) *v1.Task {
 	if set := setOf(d.svc, d.nodes); set != "" {
 		setLabel(t, set)
 	}
+	t.Metadata.Annotate(v1.AnnotationCreateHostPaths, d.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths])
 	d.shareNetwork(t, s)
 	d.pinImages(t)
 	d.mount(t, s, d.perSlot)

@@ -169,3 +169,21 @@ func TestSharedNetwork(t *testing.T) {
 	m.Ctl("delete", "service/home-vpn")
 	c.Await("app stops without its network", func() bool { return len(m.tasksOf("home-app")) == 0 })
 }
+
+// TestWorkerKnowsEnough checks optional dependencies and missing host paths on a worker, which sees only a part of each service.
+func TestWorkerKnowsEnough(t *testing.T) {
+	c := newCluster(t)
+	m, w, dir := c.start("m")[0], c.machine("w"), t.TempDir()
+	w.Flags = []string{"--allow-host-path", dir}
+	w.Join(m)
+	m.AwaitNodes(v1.NodeReady, "m", "w")
+	w.ImportImage(m)
+	m.Apply("name: p\nservices:\n" + composeService("seed", "m", `command: [-exit, "1"], restart: "no"`) +
+		"  idle: {image: 'warren.io/hello:1', deploy: {replicas: 0}}\n" +
+		composeService("app", "w", "volumes: ['"+dir+"/new:/data'], depends_on: {seed: {condition: service_completed_successfully, "+
+			"required: false}, idle: {condition: service_started, required: false}}"))
+	m.awaitOnly("p-app", "runs", nil)
+	if _, err := os.Stat(dir + "/new"); err != nil {
+		t.Error(err)
+	}
+}

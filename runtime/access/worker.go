@@ -202,11 +202,15 @@ func onlyMesh(n *v1.Node) *v1.Node {
 	return out
 }
 
-// onlyImages returns what a worker needs of a service: its images, and how far it is, for tasks that wait for it.
+// onlyImages returns what a worker needs of a service: its images and networks, and how far it is, for tasks that wait for it.
 func onlyImages(s *v1.Service) *v1.Service {
 	out := meta.New[v1.Service](s.Metadata.Name)
 	identify(&out.Metadata, &s.Metadata)
 	out.Spec.Image, out.Spec.DependsOn = s.Spec.Image, s.Spec.DependsOn
+	out.Spec.Networks, out.Spec.Replicas = s.Spec.Networks, s.Spec.Replicas
+	if failed := v1.FailedDependencies(s); len(failed) > 0 {
+		out.Status.Dependencies = &v1.DependencyStatus{Failed: failed}
+	}
 	out.Spec.InitContainers, out.Spec.Sidecars = onlyNames(s.Spec.InitContainers), onlyNames(s.Spec.Sidecars)
 	out.Status.Image, out.Status.PreviousImages, out.Status.PreviousContainerImages = s.Status.Image, s.Status.PreviousImages, s.Status.PreviousContainerImages
 	out.Status.Desired, out.Status.Unready, out.Status.Completed = s.Status.Desired, s.Status.Unready, s.Status.Completed

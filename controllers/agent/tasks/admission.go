@@ -71,14 +71,25 @@ func (c *Controller) beginAdmissions(ctx context.Context, tx *control.Tx, all []
 	}
 	local := map[netip.Addr][]string{}
 	for _, t := range all {
-		if svc, ok := control.Get[v1.Service](tx, cmp.Or(t.Spec.NetworkOf, t.Spec.Service)); ok && len(svc.Spec.Networks) > 0 {
+		if networks := r.networksOf(cmp.Or(t.Spec.NetworkOf, t.Spec.Service)); len(networks) > 0 {
 			if s := attachedState(t, seen); s != nil && !t.Spec.HostNetwork {
-				local[s.Address] = svc.Spec.Networks
+				local[s.Address] = networks
 			}
 		}
 	}
 	r.isolated = c.Admission.Isolation.SetLocalTasks(ctx, local) == nil // the service proxy reports errors, and tries again
 	return r
+}
+
+// networksOf returns the networks that a service names. The Service has them first, except in a worker's copy that a manager of 0.2 made.
+func (r *admissions) networksOf(service string) []string {
+	if s, ok := control.Get[v1.Service](r.tx, service); ok && len(s.Spec.Networks) > 0 {
+		return s.Spec.Networks
+	}
+	if v, ok := control.Get[v1.VIP](r.tx, service); ok {
+		return v.Spec.Networks
+	}
+	return nil
 }
 
 func (r *admissions) end() {
@@ -115,7 +126,7 @@ func (r *admissions) admit(t *v1.Task, d *decision, containers []host.Task) {
 		return
 	}
 	svc, ok := control.Get[v1.Service](r.tx, t.Spec.Service)
-	if !ok || len(svc.Spec.Networks)+len(svc.Spec.DependsOn) == 0 {
+	if !ok || len(r.networksOf(svc.Metadata.Name))+len(svc.Spec.DependsOn) == 0 {
 		return
 	}
 	k := r.Admission.tickets[t.Metadata.Name]
@@ -148,7 +159,7 @@ func (r *admissions) check(t *v1.Task, svc *v1.Service, k *ticket, d *decision) 
 		lacks, limit = "this node has not applied the rules for its networks and dependencies", maxLocalWait
 	case !alone && !r.listed(svc):
 		lacks = "the leader has not listed the tasks that it depends on"
-	case !alone && len(svc.Spec.Networks) > 0 && t.Status.Announced != k.address.String() && r.hasPeers():
+	case !alone && len(r.networksOf(svc.Metadata.Name)) > 0 && t.Status.Announced != k.address.String() && r.hasPeers():
 		lacks = "not all nodes have confirmed its address"
 	}
 	left := limit - r.tx.Now().Sub(k.since)
@@ -162,7 +173,8 @@ func (r *admissions) check(t *v1.Task, svc *v1.Service, k *ticket, d *decision) 
 // applied reports whether this machine has applied what it knows about the networks and the dependencies of a service.
 func (r *admissions) applied(svc *v1.Service) bool {
 	turn := r.Admission.applied.Load() - 1
-	return turn >= 0 && (r.isolated || len(svc.Spec.Networks) == 0) && !slices.ContainsFunc(svc.Spec.DependsOn, func(on v1.Dependency) bool {
+	isolated := r.isolated || len(r.networksOf(svc.Metadata.Name)) == 0
+	return turn >= 0 && isolated && !slices.ContainsFunc(svc.Spec.DependsOn, func(on v1.Dependency) bool {
 		v, ok := control.Get[v1.VIP](r.tx, on.Service)
 		return ok && v.Spec.Turn > turn
 	})

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
 
@@ -55,10 +54,8 @@ func joinNetwork(t *v1.Task, all []*v1.Task, containers []host.Task) {
 }
 
 // allowHostPaths tells the containers of a task which missing host paths are created.
-func allowHostPaths(tx *control.Tx, t *v1.Task, containers []host.Task) {
-	if svc, ok := control.Get[v1.Service](tx, t.Spec.Service); ok {
-		for i := range containers {
-			containers[i].CreateHostPaths = v1.HostPathsToCreate(svc)
-		}
+func allowHostPaths(t *v1.Task, containers []host.Task) {
+	for i := range containers {
+		containers[i].CreateHostPaths = v1.HostPathsToCreate(t)
 	}
 }

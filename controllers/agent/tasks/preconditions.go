@@ -14,8 +14,11 @@ import (
 )
 
 // vipChanged triggers a run if a VIP is gone, since then nobody needs the tasks of its service, or if other nodes start or stop to
-// serve it, for which tasks here may wait.
+// serve it, for which tasks here may wait, or if its networks change.
 func (c *Controller) vipChanged(old, new meta.Object) []string {
+	if old != nil && new != nil && !slices.Equal(old.(*v1.VIP).Spec.Networks, new.(*v1.VIP).Spec.Networks) {
+		return control.One(old, new)
+	}
 	if new != nil && (old != nil && c.servedElsewhere(old.(*v1.VIP)) == c.servedElsewhere(new.(*v1.VIP)) || old == nil && !c.servedElsewhere(new.(*v1.VIP))) {
 		return nil
 	}
@@ -38,9 +41,9 @@ func serviceChanged(old, new meta.Object) []string {
 	return control.One(old, new)
 }
 
-// sameForTasks reports whether two versions of a service have the same networks, host paths to create and optional dependencies.
+// sameForTasks reports whether two versions of a service have the same networks and optional dependencies.
 func sameForTasks(a, b *v1.Service) bool {
-	return slices.Equal(a.Spec.Networks, b.Spec.Networks) && slices.Equal(v1.HostPathsToCreate(a), v1.HostPathsToCreate(b)) &&
+	return slices.Equal(a.Spec.Networks, b.Spec.Networks) &&
 		slices.Equal(v1.FailedDependencies(a), v1.FailedDependencies(b)) && scaledToZero(a) == scaledToZero(b)
 }
 

@@ -103,7 +103,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 			own = append(own, d.want)
 		}
 		joinNetwork(t, all, own)
-		allowHostPaths(tx, t, own)
+		allowHostPaths(t, own)
 		gate.admit(t, &d, own)
 		want = append(want, own...)
 		if tx.Room() == 0 {

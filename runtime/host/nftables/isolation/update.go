@@ -37,8 +37,8 @@ func (w policy) hasRulesOf(old *policy) bool {
 	return len(w.groups) > 0 && len(old.groups) > 0 && w.network == old.network && w.services == old.services && w.mac == old.mac
 }
 
-// update changes the elements that differ from old, in one transaction. Replacing the tables would refuse packets of all tasks for a
-// moment: the kernel empties the maps of a deleted table before it stops running its rules.
+// update changes the elements that differ from old, in one transaction. Every start of a task waits for that, and the
+// connections of others must not notice it.
 func (w policy) update(old *policy) error {
 	c, err := nftables.New(nft.LargeBuffers)
 	if err != nil {
