@@ -65,6 +65,9 @@ func TestSchemaAcceptsManifests(t *testing.T) {
 		if err != nil {
 			return err
 		}
+		if strings.Contains(path, "shops") && !strings.Contains(string(text), "apiVersion: warren.io/") {
+			return nil // an ordinary repository has the files of other programs, too
+		}
 		for _, doc := range strings.Split("\n"+string(text), "\n---") {
 			if err := against(t, s, []byte(doc)); err != nil {
 				t.Errorf("%s: %v", path, err)
