@@ -65,8 +65,8 @@ func TestSchemaAcceptsManifests(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if strings.Contains(path, "shops") && !strings.Contains(string(text), "apiVersion: warren.io/") {
-			return nil // an ordinary repository has the files of other programs, too
+		if strings.Contains(path, "shops") && !strings.HasSuffix(filepath.ToSlash(path), "base/office.yaml") {
+			return nil // the rest are patches and files of other programs
 		}
 		for _, doc := range strings.Split("\n"+string(text), "\n---") {
 			if err := against(t, s, []byte(doc)); err != nil {
