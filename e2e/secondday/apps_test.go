@@ -21,6 +21,7 @@ const (
 	sharedVolume         // which a second service mounts, too
 	imageVolume          // only the image declares it
 	hostPath
+	seededVolume // a directory beside the Compose file fills it
 )
 
 // app is a service that keeps rows, with the way in which its manifest reaches the cluster.
@@ -69,6 +70,8 @@ func newApps() []*app {
 		{name: "kiosk", way: &byKiosk, retain: v1.RetainDelete},
 		{name: "git", way: &byGit, retain: v1.RetainDelete, source: "north"},
 		{name: "bundle", way: &byBundle},
+		{name: "kube", way: &byKubernetes},
+		{name: "shop", way: &byGitCompose, storage: seededVolume},
 	}
 	for i, a := range all {
 		a.port, a.version, a.replicas, a.slots = 8091+i, 1, 1, map[int]*slot{}
@@ -83,7 +86,7 @@ func newApps() []*app {
 }
 
 func (a *app) service() string {
-	if a.way.compose {
+	if a.way.converted() {
 		return a.name + "-db"
 	}
 	return a.name
@@ -93,8 +96,11 @@ func (a *app) ref() string { return "service/" + a.service() }
 
 // file is the name of the manifest on the desk, for the ways that are not unattended.
 func (a *app) file() string {
-	if a.way.compose {
+	switch {
+	case a.way.compose:
 		return a.name + "/compose.yaml"
+	case a.way.kubernetes:
+		return a.name
 	}
 	return a.name + ".yaml"
 }
@@ -149,7 +155,7 @@ func (a *app) composeFile(hostDir string) string {
 	}
 	text += fmt.Sprintf(`  db:
     command: %s
-    environment: {VERSION: "%d"}
+    environment: {VERSION: "%d", PASSWORD: "${PASSWORD:-none}"}
     working_dir: /data
     ports: ["%d:8080"]
     restart: always
@@ -157,6 +163,8 @@ func (a *app) composeFile(hostDir string) string {
 	switch a.storage {
 	case imageVolume:
 		return text + fmt.Sprintf("    image: %s\n", volumeImage)
+	case seededVolume:
+		return text + fmt.Sprintf("    image: %s\n    volumes: [./data:/data]\n", helloImage)
 	case hostPath:
 		return text + fmt.Sprintf("    image: %s\n    volumes: [%q]\n", helloImage, hostDir+":/data")
 	}
@@ -176,12 +184,17 @@ func others(set string, mark int) string { return config(set+"-mark", mark) + co
 
 // way is how manifests reach the cluster.
 type way struct {
+	since      release // the first that has it, if it is later than 0.2
 	compose    bool
+	kubernetes bool
 	unattended bool                 // it prunes without anybody looking, and may revert changes by hand
 	prepare    func(d *day, a *app) // once, before the first delivery
 	// deliver returns when the cluster has the app's manifest.
 	deliver func(d *day, a *app)
 }
+
+// converted reports whether the manifest is of another program. These apps have no check, and wait for the defaults of updates.
+func (w *way) converted() bool { return w.compose || w.kubernetes }
 
 var (
 	byFile    = way{deliver: applyFile}
@@ -227,10 +240,17 @@ func (d *day) awaitMark(set string, mark int) {
 // gitSources follow the directories of the same names.
 var gitSources = []string{"north", "south"}
 
-func followGit(d *day, _ *app) {
+func (d *day) serveGit() {
+	if d.repo != nil {
+		return
+	}
 	d.repo = gittest.Serve(d.t, nil)
 	d.must(os.Rename(d.repo.Work, d.path("repo"))) // where the manager may read it
 	d.repo.Work = d.path("repo")
+}
+
+func followGit(d *day, _ *app) {
+	d.serveGit()
 	d.repo.Commit(map[string]string{"north/mark.yaml": others("north", 0), "south/mark.yaml": others("south", 0)})
 	d.applyGitSources("10m")
 }
@@ -246,8 +266,15 @@ func (d *day) applyGitSources(healthTimeout string) {
 
 func pushToGit(d *day, a *app) { d.awaitMark(a.source, d.push(a, a.manifest())) }
 
-// push commits a text as the app's file, and returns the mark of the commit.
+// push is commit, after which the app's source is asked to fetch.
 func (d *day) push(a *app, text string) (mark int) {
+	mark = d.commit(a, text)
+	d.ctl("gitops", "sync", a.source)
+	return mark
+}
+
+// commit commits a text as the app's file, and returns the mark of the commit.
+func (d *day) commit(a *app, text string) (mark int) {
 	for _, source := range gitSources {
 		d.must(os.RemoveAll(d.path("repo/" + source + "/app.yaml")))
 	}
@@ -257,7 +284,6 @@ func (d *day) push(a *app, text string) (mark int) {
 		files[a.source+"/app.yaml"] = text
 	}
 	d.note("git commit %.12s", d.repo.Commit(files))
-	d.ctl("gitops", "sync", a.source)
 	return mark
 }
 

@@ -123,6 +123,9 @@ func (d *day) turnsOf(s *step, only *regexp.Regexp) (all []turn) {
 		return nil
 	}
 	for _, a := range d.apps {
+		if a.way.since > d.release {
+			continue
+		}
 		for _, client := range []release{current, current, v02, v01} {
 			x := turn{s, a, client}
 			if client >= s.since && (s.fits == nil || s.fits(a, client)) && only.MatchString(x.String()) {

@@ -32,20 +32,22 @@ var steps = []step{
 	{"label", v01, byHand, label},
 	{"edit", v01, func(a *app, _ release) bool { return a.way == &byFile }, edit},
 	{"delete", v02, byHand, func(d *day, a *app) { d.remove(a); d.bringBack(a) }},
+	{"delete-set", current, byHand, deleteSet},
 	{"prune", v02, nil, func(d *day, a *app) { d.prune(a); d.bringBack(a) }},
 	{"git-mv", v02, inGit, moveBetweenSources},
-	{"crashes-later", current, func(a *app, _ release) bool { return !a.way.compose }, crashesLater},
+	{"crashes-later", current, func(a *app, _ release) bool { return !a.way.converted() }, crashesLater},
+	{"sync-wait", current, func(a *app, c release) bool { return inGit(a, c) || a.way == &byGitCompose }, syncAndWait},
 	{"git-rollback", v02, inGit, badCommit},
 
 	{"snapshot", v02, hasVolume, func(d *day, a *app) { d.snapshot(a, d.anySlot(a)) }},
 	{"restore-snapshot", v02, hasVolume, restoreSnapshot},
 	{"backup", v02, hasVolume, func(d *day, a *app) { d.backup(a, d.anySlot(a)) }},
-	{"scheduled-backup", v02, func(a *app, _ release) bool { return a.storage == oneVolume }, scheduledBackup},
+	{"scheduled-backup", v02, func(a *app, _ release) bool { return a.storage == oneVolume && !a.way.converted() }, scheduledBackup},
 	{"restore", v02, hasVolume, restore},
 	{"restore-deleted", v02, restoresAhead, restoreDeleted},
 	{"lose-directory", v02, needsNewRestore, loseDirectory},
 	{"lose-node", v02, needsNewRestore, loseNode},
-	{"move", v02, func(a *app, c release) bool { return hasVolume(a, c) && (c == current || !inGit(a, c)) }, move}, // 0.2 writes the spec
+	{"move", v02, func(a *app, c release) bool { return hasVolume(a, c) && (c == current || !reverts(a)) }, move}, // 0.2 writes the spec
 	{"export-import", current, hasVolume, exportImport},
 	{"reset", current, hasVolume, reset},
 	{"remove-kept", current, hasVolume, removeKept},
@@ -60,6 +62,7 @@ var steps = []step{
 
 func byHand(a *app, _ release) bool          { return !a.way.unattended }
 func inGit(a *app, _ release) bool           { return a.source != "" }
+func reverts(a *app) bool                    { return a.way == &byGit || a.way == &byGitCompose }
 func hasVolume(a *app, _ release) bool       { return a.storage != hostPath }
 func needsNewRestore(a *app, c release) bool { return hasVolume(a, c) && c == current }
 func noClient(_ *app, c release) bool        { return c == current }
@@ -71,10 +74,10 @@ func restoresAhead(a *app, c release) bool {
 
 func (d *day) anySlot(a *app) *slot { return a.slots[1+d.rand.IntN(a.replicas)] }
 
-// update runs a command that updates an app. Tasks from Compose files have to run for ten seconds before --wait returns, so it is left out.
+// update runs a command that updates an app. Converted tasks have to run for ten seconds before --wait returns, so it is left out.
 func (d *day) update(a *app, args ...string) {
 	d.t.Helper()
-	if a.way.compose {
+	if a.way.converted() {
 		d.ctl(args...)
 		return
 	}
@@ -98,13 +101,14 @@ func badChange(d *day, a *app) {
 	a.version, a.broken = d.next()+1, true
 	d.deliver(a)
 	d.await("the new version fails", func() bool {
-		if a.way.compose { // without a check nothing is rolled back
-			return slices.ContainsFunc(d.tasks(a), func(t v1.Task) bool { return versionOf(t) == a.version && t.Status.Failures > 0 })
+		if a.way.converted() { // without a check only a source rolls back
+			return a.way.unattended && d.isRolledBack(a) ||
+				slices.ContainsFunc(d.tasks(a), func(t v1.Task) bool { return versionOf(t) == a.version && t.Status.Failures > 0 })
 		}
 		return d.isRolledBack(a)
 	})
 	d.checkWhy(a)
-	if !a.way.compose {
+	if !a.way.converted() {
 		d.awaitNewRow(a)
 	}
 	a.version, a.broken = good, false
@@ -140,7 +144,7 @@ func scale(d *day, a *app) {
 func restart(d *day, a *app) {
 	old := d.tasks(a)
 	d.update(a, "restart", a.ref())
-	if !a.way.compose && d.anyLeft(a, old) {
+	if !a.way.converted() && d.anyLeft(a, old) {
 		d.t.Fatal("exit code 0, but a task was not replaced")
 	}
 	d.awaitReplaced(a, old)
@@ -185,7 +189,11 @@ func (d *day) remove(a *app) {
 		d.prune(a)
 		return
 	}
-	d.ctl("delete", "-f", d.path(a.file()), "--wait")
+	client := d.client
+	if a.way.kubernetes {
+		client = current
+	}
+	d.with(client, func() { d.ctl("delete", "-f", d.path(a.file()), "--wait") })
 	if find[v1.Service](d.site, "services", a.service()) != nil {
 		d.t.Fatal("exit code 0, but the service is still there")
 	}

@@ -240,7 +240,7 @@ func move(d *day, a *app) {
 }
 
 func (d *day) moveTo(a *app, s *slot, node string) {
-	if inGit(a, d.client) {
+	if reverts(a) {
 		defer func(was release) { d.client = was }(d.client)
 		d.client = current // git reverts what 0.2 writes into the spec
 	}
