@@ -76,17 +76,27 @@ func usersOf(s Source, at v1.GitURL, last string) []string {
 	return users
 }
 
-// checkRedirect follows a repository that has moved, as git does: in the first request only. The login stays with its host.
+// checkRedirect follows a repository that has moved, as git does: in the first request only. The login stays with its server.
 func checkRedirect(r *http.Request, via []*http.Request) error {
-	switch first := via[0]; {
+	r.URL.User = nil // net/http would make a login of it
+	switch first, last := via[0], via[len(via)-1]; {
 	case first.Method != http.MethodGet || len(via) >= maxRedirects:
 		return http.ErrUseLastResponse
-	case via[len(via)-1].URL.Scheme == "https" && r.URL.Scheme != "https":
+	case last.URL.Scheme == "https" && r.URL.Scheme != "https":
 		return errors.New("the server redirects to an address without TLS")
-	case !strings.EqualFold(r.URL.Hostname(), first.URL.Hostname()):
+	case !isSameServer(first.URL, r.URL) || last.Header.Get("Authorization") == "":
 		r.Header.Del("Authorization")
 	}
 	return nil
+}
+
+// isSameServer reports whether two addresses have the same host and port. The step from http to https on their usual ports counts.
+func isSameServer(from, to *url.URL) bool {
+	port := func(u *url.URL) string {
+		return cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	}
+	return strings.EqualFold(from.Hostname(), to.Hostname()) &&
+		(port(from) == port(to) || port(from) == "80" && port(to) == "443" && to.Scheme == "https")
 }
 
 func (t *httpTransport) close() { t.client.CloseIdleConnections() }
@@ -149,6 +159,7 @@ func (t *httpTransport) do(method string, at *url.URL, body []byte) (*http.Respo
 	if method == http.MethodPost {
 		r.Header.Set("Content-Type", "application/x-git-upload-pack-request")
 		r.Header.Set("Accept", "application/x-git-upload-pack-result")
+		r.Header["Idempotency-Key"] = nil // is not sent; net/http then tries again if the server has just closed the connection
 	}
 	if len(t.users) > 0 {
 		r.SetBasicAuth(t.users[0], t.source.Password)
@@ -163,6 +174,11 @@ func (t *httpTransport) do(method string, at *url.URL, body []byte) (*http.Respo
 	if wait := delay.RetryAfter(answer.Header); wait > 0 { // GitHub sends it with 403, too
 		t.memory.busy, t.memory.busyURL = &BusyError{Status: status, Wait: wait, Until: time.Now().Add(wait)}, t.source.URL
 		return nil, t.memory.busy
+	}
+	to := answer.Request.URL
+	if dir, ok := strings.CutSuffix(to.EscapedPath(), refsPath); ok && answer.StatusCode == http.StatusUnauthorized && !isSameServer(at, to) {
+		return nil, fmt.Errorf("it has moved to %s, which wants a login; credentials are only sent to the server in url",
+			cleanText(to.Scheme+"://"+to.Host+dir))
 	}
 	switch answer.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNonAuthoritativeInfo: // the last is Azure DevOps's page to log in

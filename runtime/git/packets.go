@@ -94,9 +94,14 @@ const (
 	bandError = 3
 )
 
+// maxChatter limits what an answer has besides its pack, such as progress reports, in bytes.
+const maxChatter = 16 << 20
+
+var errChatter = fmt.Errorf("the server has sent more than %d MiB of messages in place of the commit", maxChatter>>20)
+
 // pack skips what precedes the pack in the answer to a fetch, and returns the pack. A client that has said done needs none of that.
 func (p *packets) pack() (io.Reader, error) {
-	for {
+	for chatter := 0; chatter < maxChatter; {
 		if next, _ := p.r.Peek(4); string(next) == "PACK" { // the server has no side band
 			return p.r, nil
 		}
@@ -109,23 +114,29 @@ func (p *packets) pack() (io.Reader, error) {
 			band.take(payload)
 			return band, nil
 		}
+		chatter += len(payload) + 4
 	}
+	return nil, errChatter
 }
 
 // sideBand reads the data of a side band, up to the end of the message.
 type sideBand struct {
 	packets *packets
 	data    []byte
+	chatter int
 	err     error
 }
 
 func (s *sideBand) take(payload []byte) {
 	switch {
-	case len(payload) == 0:
-	case payload[0] == bandData:
+	case len(payload) > 1 && payload[0] == bandData:
 		s.data = payload[1:]
-	case payload[0] == bandError:
+	case len(payload) > 0 && payload[0] == bandError:
 		s.err = refusal(payload[1:])
+	default:
+		if s.chatter += len(payload) + 4; s.chatter >= maxChatter {
+			s.err = errChatter
+		}
 	}
 }
 
