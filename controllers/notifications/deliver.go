@@ -69,11 +69,14 @@ func (r *run) deliver() {
 	if len(st.Queue) == 0 {
 		return
 	}
-	message := r.message(st.Queue[0])
+	message, arrived := r.message(st.Queue[0]), false
 	p := control.Work[struct{}]{Key: message.ID + settings, Trigger: st.Tested, Run: func(ctx context.Context) (struct{}, error) {
+		if arrived { // a new trigger repeats even work that has succeeded
+			return struct{}{}, nil
+		}
 		return struct{}{}, r.Sender.Send(ctx, to, message)
 	}}.Want(r.tx)
-	if p.Done() {
+	if arrived = p.Done(); arrived {
 		st.Queue, st.Sent, st.LastSent = st.Queue[1:], st.Sent+1, r.tx.Now().UTC()
 	}
 	// A link that is down fails in many ways, and none of them is worth a write.

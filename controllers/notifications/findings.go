@@ -76,7 +76,9 @@ func (r *run) findings() map[subject]finding {
 		add(ofNode(n))
 	}
 	for _, v := range control.List[v1.Volume](r.tx) {
-		add(r.withoutPassphrase(v))
+		if _, ok := control.Get[v1.Secret](r.tx, v.Spec.Backup.Passphrase.Secret); !ok {
+			add(withoutPassphrase(v))
+		}
 		add(ofVolume(v))
 	}
 	return all
@@ -160,10 +162,15 @@ func ofVolume(v *v1.Volume) (all []finding) {
 	return all
 }
 
-// withoutPassphrase finds backups that are never tried.
-func (r *run) withoutPassphrase(v *v1.Volume) []finding {
+// ofVolumeAndPassphrase also returns what is found if the Secret with the passphrase is missing.
+func ofVolumeAndPassphrase(v *v1.Volume) []finding {
+	return append(ofVolume(v), withoutPassphrase(v)...)
+}
+
+// withoutPassphrase returns the finding of a volume whose passphrase is missing: its backups are never tried.
+func withoutPassphrase(v *v1.Volume) []finding {
 	source, scheduled := v.Spec.Backup.Source()
-	if _, ok := control.Get[v1.Secret](r.tx, source.Name); ok || !scheduled {
+	if !scheduled {
 		return nil
 	}
 	return []finding{{subject: subject{v1.TopicBackup, v.Key()}, reason: v1.ReasonSourceMissing,

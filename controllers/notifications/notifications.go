@@ -27,7 +27,7 @@ func (Controller) Contract() control.Contract {
 		Reads: []control.Input{
 			{Kind: "Notification"}, {Kind: "Secret", Items: all}, {Kind: "Cluster", Items: control.NoItems},
 			{Kind: "GitSource", Items: all}, {Kind: "Bundle", Items: all}, {Kind: "Set", Items: all},
-			{Kind: "Service", Items: ifChanged(ofService)}, {Kind: "Volume", Items: ifChanged(ofVolume)},
+			{Kind: "Service", Items: ifChanged(ofService)}, {Kind: "Volume", Items: ifChanged(ofVolumeAndPassphrase)},
 			{Kind: "Node", Items: ifChanged(ofNodeAndKiosk)},
 		},
 		Writes: []string{"Notification.status"},

@@ -29,9 +29,14 @@ type site struct {
 	err  error
 	to   Webhook
 	sent []Message
+	// slow is how long the webhook takes to answer other messages than tests.
+	slow time.Duration
 }
 
 func (s *site) Send(_ context.Context, to Webhook, m Message) error {
+	if m.Alerts[0].Type != v1.AlertTest {
+		defer func() { <-time.After(s.slow) }()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.to = to; s.err == nil {
@@ -287,6 +292,29 @@ func TestTestMessageIsSentOnce(t *testing.T) {
 			t.Errorf("got %+v", st)
 		}
 		s.hears("Test  Notification/office Requested")
+	})
+}
+
+// The answer to a test makes the queue try again, but not with a message that was under way and has arrived.
+func TestTestMessageDoublesNothing(t *testing.T) {
+	inSite(t, plain, func(t *testing.T, s *site) {
+		s.slow = 8 * time.Minute
+		s.put(decode(t, "Node", "x", `"status":{"state":"Down"}`))
+		n := s.notification()
+		n.Metadata.Annotate(v1.AnnotationTestAt, "1")
+		s.put(n)
+		s.put()
+		s.hears("Failure Node Node/x Down", "Test  Notification/office Requested")
+	})
+}
+
+func TestBackupThatIsScheduledLaterNeedsItsPassphrase(t *testing.T) {
+	inSite(t, plain, func(t *testing.T, s *site) {
+		s.put(meta.New[v1.Secret]("phrase"), decode(t, "Volume", "x", `"spec":{}`))
+		s.put(decode(t, "Volume", "x", `"spec":{"backup":{"every":"1h","passphrase":{"secret":"phrse"}}}`))
+		s.hears("Failure Backup Volume/x SourceMissing")
+		s.put(decode(t, "Volume", "x", `"spec":{"backup":{"every":"1h","passphrase":{"secret":"phrase"}}}`))
+		s.hears("Recovery Backup Volume/x Recovered")
 	})
 }
 
