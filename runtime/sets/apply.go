@@ -141,7 +141,12 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 	if keeps := o.Keeps; j.Back {
 		// Who may sign bundles is not rolled back: a key may have been revoked.
 		objects = slices.DeleteFunc(slices.Clone(objects), func(o meta.Object) bool { return o.Key().Kind == v1.BundleKind.Name })
-		o.Keeps = func(key meta.Key) bool { return key.Kind == v1.BundleKind.Name || keeps != nil && keeps(key) }
+		stays := func(key meta.Key) bool { return key.Kind == v1.BundleKind.Name || keeps != nil && keeps(key) }
+		spared, err := s.spared(ctx, set, objects, stays)
+		if err != nil {
+			return manifest.Plan{}, err
+		}
+		o.Keeps = func(key meta.Key) bool { return stays(key) || spared[key] }
 		o.Prune, o.Guard, o.Prunes = true, manifest.GuardNone, func(o meta.Object) bool { return o.Meta().UID > set.Status.Since }
 	}
 	if len(objects) == 0 {

@@ -1,0 +1,68 @@
+package gitops
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+func secretManifest(name, data string) string {
+	return "apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: " + name + "}\nspec: {stringData: {" + data + "}}\n"
+}
+
+// afterRollback runs a commit, and then has a second one with more files fail.
+func afterRollback(t *testing.T, more func(*world) map[string]string) *world {
+	w := newWorld(t)
+	files := web("web:1")
+	files["a.yaml"] = "apiVersion: warren.io/v1\nkind: Config\nmetadata: {name: a}\nspec: {data: {A: b}}\n"
+	first := w.repo.Commit(files)
+	w.write(func(s *v1.GitSource) { s.Spec.Prune = true })
+	w.await("the first commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == first })
+	w.runs(true)
+	w.await("its services run", func(s *v1.GitSource) bool { return s.Status.Healthy == first })
+	files = more(w)
+	files["web.yaml"] = web("web:2")["web.yaml"]
+	w.repo.Commit(files)
+	w.sync()
+	w.until("the second commit is applied", func() bool { return w.image() == "web:2" })
+	w.runs(false)
+	w.write(func(s *v1.GitSource) { s.Spec.HealthTimeout = meta.Duration(time.Second) })
+	s := w.await("it is taken back, or cannot be", func(s *v1.GitSource) bool {
+		return s.Status.Applied == first || strings.Contains(applies(s).Message, "cannot roll back")
+	})
+	if s.Status.Applied != first {
+		t.Fatal(applies(s).Message)
+	}
+	return w
+}
+
+// Somebody has to tell of the failure.
+func TestRollbackKeepsNewNotification(t *testing.T) {
+	t.Parallel()
+	w := afterRollback(t, func(*world) map[string]string {
+		return map[string]string{"more.yaml": "apiVersion: warren.io/v1\nkind: Notification\nmetadata: {name: office}\n" +
+			"spec: {site: shop, secret: office}\n---\n" + secretManifest("office", "url: 'https://office.invalid/'") + "---\n" +
+			secretManifest("other", "a: b")}
+	})
+	if !w.has("Notification", "office") || !w.has("Secret", "office") || w.has("Secret", "other") {
+		t.Fatal("want the notification, its secret, and no other")
+	}
+	w.repo.Git(w.repo.Work, "revert", "--no-edit", "HEAD")
+	w.sync()
+	w.until("a revert prunes them", func() bool { return !w.has("Notification", "office") && !w.has("Secret", "office") })
+}
+
+// The source stays, so the Secret that it has begun to use cannot be deleted.
+func TestRollbackKeepsSecretOfOwnSource(t *testing.T) {
+	t.Parallel()
+	w := afterRollback(t, func(w *world) map[string]string {
+		return map[string]string{"more.yaml": "apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\n" +
+			"spec: {url: 'file://" + w.repo.Work + "', credentials: login, healthTimeout: 1s}\n---\n" + secretManifest("login", "token: one")}
+	})
+	if !w.has("Secret", "login") {
+		t.Error("the credentials are gone")
+	}
+}
