@@ -176,7 +176,8 @@ func (t *httpTransport) do(method string, at *url.URL, body []byte) (*http.Respo
 		return nil, t.memory.busy
 	}
 	to := answer.Request.URL
-	if dir, ok := strings.CutSuffix(to.EscapedPath(), refsPath); ok && answer.StatusCode == http.StatusUnauthorized && !isSameServer(at, to) {
+	dir, isGit := strings.CutSuffix(to.EscapedPath(), refsPath) // and not a page to log in
+	if isGit && answer.StatusCode == http.StatusUnauthorized && !isSameServer(at, to) {
 		return nil, fmt.Errorf("it has moved to %s, which wants a login; credentials are only sent to the server in url",
 			cleanText(to.Scheme+"://"+to.Host+dir))
 	}

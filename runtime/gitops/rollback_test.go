@@ -60,7 +60,8 @@ func TestRollbackKeepsSecretOfOwnSource(t *testing.T) {
 	t.Parallel()
 	w := afterRollback(t, func(w *world) map[string]string {
 		return map[string]string{"more.yaml": "apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\n" +
-			"spec: {url: 'file://" + w.repo.Work + "', credentials: login, healthTimeout: 1s}\n---\n" + secretManifest("login", "token: one")}
+			"spec: {url: 'file://" + w.repo.Work + "', credentials: login, healthTimeout: 1s}\n---\n" +
+			secretManifest("login", "token: one")}
 	})
 	if !w.has("Secret", "login") {
 		t.Error("the credentials are gone")
