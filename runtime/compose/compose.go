@@ -35,8 +35,8 @@ type Options struct {
 	Tree Tree
 	// Strict rejects variables that are not set, instead of warning about them. It is for sources that nobody attends.
 	Strict bool
-	// OnInclude, if not nil, is called with the absolute name of each file that include or extends names.
-	OnInclude func(name string)
+	// OnInclude and OnExtend, if not nil, are called with the absolute name of each file that include or extends names.
+	OnInclude, OnExtend func(name string)
 }
 
 // Project is the converted content of Compose files.

@@ -17,10 +17,15 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// ReadEnvFiles returns the variables of files in the format of .env. Later files take precedence, and can use earlier ones.
-func ReadEnvFiles(tree Tree, files ...string) (values map[string]string, err error) {
-	listen(func() { values, err = readEnvFiles(tree, nil, files) })
-	return values, err
+// ReadEnvFiles returns the variables of files in the format of .env. Later files take precedence, and can use env and earlier ones.
+// missing are the variables that they use, and that have no value.
+func ReadEnvFiles(tree Tree, env map[string]string, files ...string) (values map[string]string, missing []string, err error) {
+	for _, warning := range listen(func() { values, err = readEnvFiles(tree, env, files) }) {
+		if found := unset.FindStringSubmatch(warning); found != nil {
+			missing = append(missing, found[1])
+		}
+	}
+	return values, missing, err
 }
 
 func readEnvFiles(tree Tree, env types.Mapping, files []string) (types.Mapping, error) {

@@ -74,7 +74,7 @@ func (x *includer) base(ctx context.Context, d types.ConfigDetails, e extension,
 		}
 		return base, nil
 	}
-	f, err := x.read(d, e.File)
+	f, err := x.read(d, e.File, x.OnExtend)
 	if err != nil {
 		return nil, err
 	}

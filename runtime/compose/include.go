@@ -189,8 +189,8 @@ func escaped(v any) any {
 	return v
 }
 
-// read returns a file that another one names.
-func (x *includer) read(d types.ConfigDetails, name string) (f types.ConfigFile, err error) {
+// read returns a file that another one names, and tells found of it.
+func (x *includer) read(d types.ConfigDetails, name string, found func(string)) (f types.ConfigFile, err error) {
 	if x.loads++; x.loads > maxLoads {
 		return f, fmt.Errorf("include and extends name more than %d files", maxLoads)
 	}
@@ -204,8 +204,8 @@ func (x *includer) read(d types.ConfigDetails, name string) (f types.ConfigFile,
 	if err != nil {
 		return f, fmt.Errorf("%s: %w", name, cause(err))
 	}
-	if x.OnInclude != nil {
-		x.OnInclude(f.Filename)
+	if found != nil {
+		found(f.Filename)
 	}
 	f.Content = append([]byte{}, data...)
 	return f, nil
@@ -276,7 +276,7 @@ func (x *includer) project(ctx context.Context, d types.ConfigDetails, i inclusi
 	}
 	var own types.ConfigDetails
 	for _, name := range i.Path {
-		f, err := x.read(d, name)
+		f, err := x.read(d, name, x.OnInclude)
 		if err != nil {
 			return nil, err
 		}

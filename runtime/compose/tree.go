@@ -32,10 +32,14 @@ type Decrypted struct {
 // Size implements fs.FileInfo.
 func (d Decrypted) Size() int64 { return d.Length }
 
-// isSecret reports whether a file belongs into a Secret: it is encrypted, or others cannot read it, as programs require of private keys.
+// PrivateKey is the result of Stat for a file that has a private key, whatever its mode says: git does not keep that.
+type PrivateKey struct{ fs.FileInfo }
+
+// isSecret reports whether a file belongs into a Secret: it is encrypted, has a private key, or others cannot read it.
 func isSecret(info fs.FileInfo) bool {
 	_, decrypted := info.(Decrypted)
-	return decrypted || info.Mode()&0o004 == 0
+	_, key := info.(PrivateKey)
+	return decrypted || key || info.Mode()&0o004 == 0
 }
 
 // LocalTree has the files of this machine.

@@ -20,6 +20,8 @@ type project struct {
 	images []image
 	// byName is set if its files were given by name, listed if a kustomization has it, and isMain if it lies in the only directory.
 	byName, listed, isMain bool
+	// guessed is set if its file has an unusual name, and nothing names it.
+	guessed bool
 
 	out *compose.Project
 	err error
@@ -144,7 +146,7 @@ func (l *loader) compose(all []*project) {
 	for _, p := range all {
 		first := p.files[0].Name
 		// Projects that include each other have failed, and must not vanish.
-		if l.included[l.tree.abs(first)] && !p.byName && (p.err == nil || !strings.Contains(p.err.Error(), "includes or extends itself")) {
+		if l.isPart(p) && (p.err == nil || !strings.Contains(p.err.Error(), "includes or extends itself")) {
 			continue
 		}
 		if l.report(first, p.err); p.err != nil {
@@ -159,13 +161,23 @@ func (l *loader) compose(all []*project) {
 	}
 }
 
+// isPart reports whether a project only exists for another one. That takes single services with extends, and leaves the project to itself,
+// unless it is a file that docker compose would not find.
+func (l *loader) isPart(p *project) bool {
+	first := l.tree.abs(p.files[0].Name)
+	return !p.byName && (l.included[first] || l.extended[first] && p.guessed)
+}
+
 func (l *loader) composeOptions(p *project) compose.Options {
 	o := compose.Options{Env: slices.Clone(l.Env), Profiles: l.Profiles, Tree: l.tree, Strict: l.FS != nil}
-	o.OnInclude = func(name string) {
-		if !slices.ContainsFunc(p.files, func(t manifest.Text) bool { return l.tree.abs(t.Name) == name }) {
-			l.included[name] = true
+	noteIn := func(all map[string]bool) func(string) {
+		return func(name string) {
+			if !slices.ContainsFunc(p.files, func(t manifest.Text) bool { return l.tree.abs(t.Name) == name }) {
+				all[name] = true
+			}
 		}
 	}
+	o.OnInclude, o.OnExtend = noteIn(l.included), noteIn(l.extended)
 	if p.byName {
 		o.Name, o.EnvFiles = l.Project, l.EnvFiles
 	}

@@ -15,8 +15,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/textfile"
 )
 
 // readFiles returns the files that another one names, by key. An entry is PATH, KEY=PATH, or a directory for the visible files in it.
@@ -93,12 +93,8 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 		return err
 	}
 	for _, name := range g.Envs {
-		env, err := compose.ReadEnvFiles(l.tree, beside(file, name))
-		if err != nil {
-			return err
-		}
-		for key, value := range env {
-			values[key] = []byte(value)
+		if err := l.readEnvs(beside(file, name), values); err != nil {
+			return fmt.Errorf("%s: %w", name, cause(err))
 		}
 	}
 	for i, literal := range g.Literals {
@@ -123,6 +119,28 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 		maps.Copy(y.generated[i].values, values)
 	default:
 		y.generated[i].values = values
+	}
+	return nil
+}
+
+// readEnvs adds the lines of a file of envs. As in kustomize, and unlike in .env, all after the = is the value: quotes, $ and #, too.
+func (l *loader) readEnvs(name string, values map[string][]byte) error {
+	data, err := l.tree.ReadFile(name)
+	if err == nil {
+		data, err = textfile.Decode(data)
+	}
+	if err != nil {
+		return err
+	}
+	for i, line := range strings.Split(string(data), "\n") {
+		if line = strings.TrimLeft(line, " \t"); line == "" || line[0] == '#' {
+			continue
+		}
+		key, value, ok := strings.Cut(line, "=")
+		if !ok || key == "" || strings.ContainsAny(key, " \t") {
+			return fmt.Errorf("line %d is not KEY=VALUE", i+1)
+		}
+		values[key] = []byte(value)
 	}
 	return nil
 }

@@ -24,20 +24,31 @@ type rule struct {
 // rules are in the order of their precedence, the last one first.
 type rules []rule
 
-// rulesAbove returns the rules of the directories above one, up to the top of its git repository.
-func (l *loader) rulesAbove(dir string) rules {
-	dir = l.tree.abs(dir)
-	up := filepath.Dir(dir)
-	if dir == l.tree.root || dir == up {
-		return nil
+// rulesAbove returns the rules of the directories above one, up to the top of its repository. Outside of one there are none: a file in
+// /tmp or in a home directory must not decide what is pruned.
+func (l *loader) rulesAbove(dir string) (all rules) {
+	var above []string
+	for dir = l.tree.abs(dir); !l.isTop(dir); above = append(above, dir) {
+		if dir == filepath.Dir(dir) {
+			return nil
+		}
+		dir = filepath.Dir(dir)
 	}
-	if _, err := l.tree.stat(filepath.Join(dir, ".git")); err == nil {
-		return nil
+	for _, dir := range slices.Backward(above) {
+		if _, err := l.tree.stat(filepath.Join(dir, IgnoreFile)); !errors.Is(err, fs.ErrPermission) || l.FS != nil { // as after sudo -u
+			all = l.withRules(all, dir)
+		}
 	}
-	if _, err := l.tree.stat(filepath.Join(up, IgnoreFile)); errors.Is(err, fs.ErrPermission) && l.FS == nil { // as after sudo -u
-		return nil
+	return all
+}
+
+// isTop reports whether a directory is the top of a repository, or of Options.FS.
+func (l *loader) isTop(dir string) bool {
+	if l.FS != nil {
+		return dir == l.tree.root
 	}
-	return l.withRules(l.rulesAbove(up), up)
+	_, err := l.tree.stat(filepath.Join(dir, ".git"))
+	return err == nil
 }
 
 // withRules returns the rules above a directory with its own.

@@ -41,7 +41,7 @@ type kustomization struct {
 const kustomizationKeys = "resources, patches, values, images, namespace, configMapGenerator and secretGenerator"
 
 func isKustomization(name string) bool {
-	return hasName(name, []string{"kustomization.yaml", "kustomization.yml"})
+	return hasName(name, []string{"kustomization.yaml", "kustomization.yml", "Kustomization"})
 }
 
 // kustomization returns what a kustomization holds.

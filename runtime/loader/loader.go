@@ -7,7 +7,6 @@
 package loader
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -79,13 +78,11 @@ type File struct {
 // Objects returns the objects in order.
 func (r *Result) Objects() []meta.Object { return manifest.Objects(r.Documents) }
 
-// ErrMixed means that Compose files were given by name together with others. It is unclear whether those override them.
-var ErrMixed = errors.New("apply them separately, or name their directory")
-
 // Load reads files and directories. Mistakes are returned as *manifest.Problems, and a tree without objects as manifest.ErrEmpty. The
 // result is never nil: with an error it has no objects, but says what was visited.
 func Load(ctx context.Context, o Options, paths ...string) (*Result, error) {
-	l := &loader{Options: o, ctx: ctx, tree: newTree(o), out: &Result{}, entered: map[string]bool{}, included: map[string]bool{}}
+	l := &loader{Options: o, ctx: ctx, tree: newTree(o), out: &Result{}, entered: map[string]bool{}, included: map[string]bool{},
+		extended: map[string]bool{}}
 	err := l.load(paths)
 	l.out.Files, l.out.Visited = l.tree.record()
 	l.tree.tidy(l.out.Warnings)
@@ -106,8 +103,8 @@ type loader struct {
 	// entered are the directories that were searched, without links in their names; open are the kustomizations that are being read.
 	entered map[string]bool
 	open    []string
-	// included are the files that Compose files include or extend.
-	included map[string]bool
+	// included and extended are the files that Compose files name in these ways, by absolute name.
+	included, extended map[string]bool
 	// others are the files that were found, and seem to be no manifests.
 	others []other
 	found  int // files and directories
@@ -126,10 +123,7 @@ func (y *layer) add(more layer) {
 }
 
 func (l *loader) load(paths []string) error {
-	all, err := l.arguments(paths)
-	if err != nil {
-		return err
-	}
+	all := l.arguments(paths)
 	l.convert(all)
 	l.settleOthers()
 	l.checkObjects()
@@ -144,7 +138,7 @@ func (l *loader) load(paths []string) error {
 	case len(l.out.Documents) > 0 || l.out.Project != nil && all.projects[0].byName:
 		return nil
 	}
-	err = fmt.Errorf("%s: %w", l.describe(paths), manifest.ErrEmpty)
+	err := fmt.Errorf("%s: %w", l.describe(paths), manifest.ErrEmpty)
 	if len(l.out.Skipped) > 0 {
 		err = fmt.Errorf("%w; these are no manifests: %s", err, manifest.Enumerate(l.out.Skipped))
 	}
@@ -169,21 +163,21 @@ func (l *loader) describe(paths []string) string {
 func (l *loader) isFull() bool { return l.Most > 0 && len(l.out.Documents) > l.Most }
 
 // arguments reads the paths of Load.
-func (l *loader) arguments(paths []string) (all layer, err error) {
+func (l *loader) arguments(paths []string) (all layer) {
 	files := make([]*manifest.Text, len(paths))
 	for i, name := range paths {
 		files[i] = l.argument(name)
 	}
-	isCompose := func(t *manifest.Text) bool { return t != nil && compose.Detect(t.Data) }
-	if i := slices.IndexFunc(files, isCompose); i >= 0 {
-		p := &project{byName: true, values: l.Values}
-		for j, t := range files {
-			if t == nil || bytes.Contains(t.Data, []byte("apiVersion: warren.io/")) || formatOf(*t) == ofKubernetes {
-				return all, fmt.Errorf("%s is a Compose file, but %s is not; %w", files[i].Name, paths[j], ErrMixed)
+	p := &project{byName: true, values: l.Values}
+	if slices.ContainsFunc(files, func(t *manifest.Text) bool { return t != nil && compose.Detect(t.Data) }) {
+		for i, t := range files {
+			if t != nil && mayOverride(*t) {
+				p.files, files[i] = append(p.files, *t), nil
 			}
-			p.files = append(p.files, *t)
 		}
-		return layer{projects: []*project{p}}, nil
+		if all.projects = []*project{p}; len(p.files) == len(paths) {
+			return all
+		}
 	}
 	values := l.readValues(l.Values, l.EnvFiles)
 	for i, name := range paths {
@@ -200,7 +194,16 @@ func (l *loader) arguments(paths []string) (all layer, err error) {
 			all.add(here)
 		}
 	}
-	return all, nil
+	return all
+}
+
+// mayOverride reports whether a file that is named together with a Compose file belongs to its project.
+func mayOverride(t manifest.Text) bool {
+	if compose.Detect(t.Data) {
+		return true
+	}
+	format := formatOf(t)
+	return format != ofWarren && format != ofKubernetes && !isKustomization(t.Name) && (format != unreadable || !manifestWords().Match(t.Data))
 }
 
 // argument returns the file that a path names. It returns nil for a directory, and after a mistake.
@@ -245,10 +248,13 @@ func (l *loader) readValues(values map[string]string, files []string) map[string
 	if len(files) == 0 {
 		return values
 	}
-	all, err := compose.ReadEnvFiles(l.tree, files...)
+	all, missing, err := compose.ReadEnvFiles(l.tree, values, files...)
 	if err != nil {
 		l.report(files[0], err)
 		return values
+	}
+	for _, name := range missing {
+		l.fail(strings.Join(files, ", "), 0, "$%s is not set; put a value with $ in single quotes, or write ${%[1]s:-} if it may be empty", name)
 	}
 	for name, value := range values {
 		all[name] = value

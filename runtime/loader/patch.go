@@ -97,16 +97,20 @@ func (y *layer) patch(file string, to target, patch *yaml.Node) error {
 	if err != nil {
 		return err
 	}
-	version := ""
-	if to == (target{}) {
+	version, single := "", to == (target{})
+	if single {
 		to = target{Kind: scalar(patch, "kind"), Name: scalar(patch, "metadata", "name"), Namespace: scalar(patch, "metadata", "namespace")}
 		if version = scalar(patch, "apiVersion"); to.Kind == "" || to.Name == "" {
 			return errors.New("a patch needs kind and metadata.name, or a target in the kustomization")
 		}
 	}
 	found := false
-	y.edit(file, func(t *text, _ *part, doc *yaml.Node) (*yaml.Node, bool) {
+	y.edit(file, func(t *text, p *part, doc *yaml.Node) (*yaml.Node, bool) {
 		if err != nil || !to.matches(doc) || version != "" && version != scalar(doc, "apiVersion") {
+			return doc, false
+		}
+		if found && single {
+			err = fmt.Errorf("there is more than one %s %s among the resources; add its namespace to the patch", to.Kind, to.Name)
 			return doc, false
 		}
 		found = true
@@ -115,7 +119,9 @@ func (y *layer) patch(file string, to target, patch *yaml.Node) error {
 		case yaml.SequenceNode:
 			err = applyOperations(doc, own)
 		case yaml.MappingNode:
-			prepare(own, file, t.Name)
+			if prepare(own, file, t.Name); p.format == ofKubernetes {
+				dropEmptyLists(own)
+			}
 			return merge(doc, own, ""), true
 		default:
 			err = errors.New("a patch is a part of a manifest, or a list of operations")
@@ -144,6 +150,18 @@ func prepare(patch *yaml.Node, file, targetFile string) {
 		if rel, err := filepath.Rel(filepath.Dir(targetFile), beside(file, name)); err == nil {
 			entry.Value = key + filepath.ToSlash(rel)
 		}
+	}
+}
+
+// dropEmptyLists removes the lists without items that would be merged. In kustomize they change nothing, and leave the volumes mounted.
+func dropEmptyLists(n *yaml.Node) {
+	for key := range mergeKeys {
+		if list := manifest.Child(n, key); list != nil && list.Kind == yaml.SequenceNode && len(list.Content) == 0 {
+			remove(n, key)
+		}
+	}
+	for _, child := range n.Content {
+		dropEmptyLists(child)
 	}
 }
 

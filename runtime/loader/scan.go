@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -50,6 +51,7 @@ func (l *loader) directory(dir string, recursive bool, values map[string]string)
 		if filepath.Ext(to.name) != "" && !manifest.IsManifest(to.name) {
 			l.out.Misread = to.name
 		}
+		l.out.Links = append(l.out.Links, to.name)
 		s.enter(to.name, to.rules)
 	}
 	if len(s.texts) > manifest.MaxFiles {
@@ -112,13 +114,15 @@ func (s *search) sort(dir string, entries []fs.DirEntry, rules rules) (files []s
 				mode = info.Mode()
 			case manifest.IsManifest(name) || s.FS != nil && s.recursive && filepath.Ext(name) == "": // its manifests would be pruned
 				s.fail(name, 0, "%v", cause(err))
+			case s.recursive: // it may have led to a directory of manifests
+				s.others = append(s.others, other{name: name})
 			}
 		}
 		switch ext := filepath.Ext(name); {
 		case mode.IsDir() && s.recursive && !rules.exclude(s.tree.abs(name), true):
 			dirs = append(dirs, e)
 		case !mode.IsRegular():
-		case manifest.IsManifest(name) && s.count(name):
+		case (manifest.IsManifest(name) || isKustomization(name)) && s.count(name):
 			files = append(files, name)
 		case strings.EqualFold(ext, ".txt") && manifest.IsManifest(strings.TrimSuffix(name, ext)):
 			s.warn(name, "is left out: its name ends in .txt, which Windows may not show")
@@ -165,13 +169,17 @@ func (s *search) project(dir string, names []string) {
 		}
 		return nil
 	}
-	own := first(composeFiles)
-	if own != nil {
-		own = append(own, first(overrideFiles)...)
-	} else if dir == s.top && len(names) == 1 && !hasName(names[0], overrideFiles) { // deeper down it may be a template or an example
-		own = names
+	if len(names) == 0 {
+		return
 	}
-	p := &project{values: s.values}
+	p, own := &project{values: s.values}, s.chosenFiles(dir)
+	switch main := first(composeFiles); {
+	case own != nil:
+	case main != nil:
+		own = slices.Concat(main, first(overrideFiles))
+	case dir == s.top && len(names) == 1 && !hasName(names[0], overrideFiles): // deeper down it may be a template or an example
+		own, p.guessed = names, true
+	}
 	for _, name := range names {
 		if !slices.Contains(own, name) {
 			s.others = append(s.others, other{name: name, stray: own == nil})
@@ -185,6 +193,29 @@ func (s *search) project(dir string, names []string) {
 	if len(own) > 0 && len(p.files) == len(own) {
 		s.projects = append(s.projects, p)
 	}
+}
+
+// chosenFiles returns the files that COMPOSE_FILE names in the .env of a directory, or nil.
+func (s *search) chosenFiles(dir string) (files []string) {
+	file := filepath.Join(dir, ".env")
+	env, _, _ := compose.ReadEnvFiles(s.tree, s.values, file) // it may be missing, and the project reports all else
+	if env["COMPOSE_FILE"] == "" {
+		return nil
+	}
+	for i, name := range strings.Split(env["COMPOSE_FILE"], cmp.Or(env["COMPOSE_PATH_SEPARATOR"], ":")) {
+		at := beside(file, name)
+		switch _, err := s.tree.stat(at); {
+		case err != nil:
+			s.fail(file, 0, "COMPOSE_FILE: %s: %v", name, cause(err))
+		case i == 0 && filepath.Dir(at) != filepath.Dir(file):
+			s.fail(file, 0, "COMPOSE_FILE: the first file, %s, has to be in the same directory", name)
+		default:
+			if files = append(files, at); i > 0 {
+				s.included[s.tree.abs(at)] = true
+			}
+		}
+	}
+	return files
 }
 
 // other is a YAML or JSON file that seems to be no manifest. Whether that is a mistake depends on whether something else uses it.
@@ -201,7 +232,12 @@ type other struct {
 // settleOthers lists the files that are no manifests, or reports them.
 func (l *loader) settleOthers() {
 	failed := len(l.problems.List) > 0 // then it is unknown which files would have been used
+	read := map[string]bool{}
+	for _, name := range l.out.Manifests {
+		read[l.tree.abs(name)] = true
+	}
 	for _, o := range l.others {
+		abs := l.tree.abs(o.name)
 		used := l.tree.isNeeded(o.name)
 		switch {
 		case o.unlisted:
@@ -209,10 +245,10 @@ func (l *loader) settleOthers() {
 				l.warn(o.name, "is left out: the kustomization beside it does not name it")
 			}
 			continue
-		case l.included[l.tree.abs(o.name)]:
-			continue
 		case o.empty:
 			l.out.Empty = append(l.out.Empty, o.name)
+		case l.included[abs] || l.extended[abs] || read[abs]: // a part of a project, or a patch
+			continue
 		case used || o.blank:
 		case o.unreadable:
 			l.explain(o.name)

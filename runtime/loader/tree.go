@@ -137,13 +137,24 @@ func (t *tree) isDir(name string) bool {
 // Stat implements compose.Tree.
 func (t *tree) Stat(name string) (fs.FileInfo, error) {
 	info, err := t.stat(name)
-	if err != nil || t.decrypt == nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > 2*manifest.MaxFile {
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > 2*manifest.MaxFile {
 		return info, err
 	}
 	if c := t.load(name); c.Encrypted {
 		return compose.Decrypted{FileInfo: info, Length: int64(len(c.plain))}, nil
+	} else if hasPrivateKey(c.plain) {
+		return compose.PrivateKey{FileInfo: info}, nil
 	}
 	return info, nil
+}
+
+// privateKey matches the keys of TLS, SSH, PGP, OpenVPN, PuTTY, age and WireGuard, also within JSON, but not a text that only mentions them.
+var privateKey = meta.Pattern(`-----BEGIN ([A-Z0-9 ]*PRIVATE KEY( BLOCK)?|OpenVPN Static key V1)-----(\s|\\[rn])+[0-9A-Za-z]|` +
+	`PuTTY-User-Key-File-[0-9]: |AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]{58}|PrivateKey *= *[0-9A-Za-z+/]{43}=`)
+
+func hasPrivateKey(data []byte) bool {
+	has := func(word string) bool { return bytes.Contains(data, []byte(word)) } // much quicker than the pattern
+	return (has("KEY") || has("Key") || has("key V1")) && privateKey().Match(data)
 }
 
 // ReadDir implements compose.Tree.

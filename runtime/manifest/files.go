@@ -13,7 +13,9 @@ import (
 type Listing struct {
 	// Manifests are the files that describe objects, in any format. Others are the rest.
 	Manifests, Others []string
-	// Skipped are those of Others that were passed over: they are not blank, and nothing else uses them.
+	// Links are the links through which directories were searched.
+	Links []string
+	// Skipped are those of Others that were passed over: they are not blank, and nothing else uses them. Broken links are among them.
 	Skipped []string
 	// Empty are those of Others that have no bytes.
 	Empty []string

@@ -30,8 +30,9 @@ func digestOf(name string) string {
 
 // describe returns what a set keeps of a listing.
 func describe(l manifest.Listing) v1.SetFiles {
-	digests, warnings := make([]string, len(l.Manifests)), make([]string, len(l.Warnings))
-	for i, name := range l.Manifests {
+	names := slices.Concat(l.Manifests, l.Links)
+	digests, warnings := make([]string, len(names)), make([]string, len(l.Warnings))
+	for i, name := range names {
 		digests[i] = digestOf(name)
 	}
 	for i, w := range l.Warnings {
@@ -52,16 +53,22 @@ func first(all []string, most int) (some []string) {
 	return some
 }
 
+// formerManifests returns a function that reports whether a file was a manifest in the applied revision.
+func formerManifests(set *v1.Set) func(name string) bool {
+	all := map[string]bool{}
+	for digest := range slices.Chunk([]byte(set.Status.Applied.Files.Manifests), digestSize) {
+		all[string(digest)] = true
+	}
+	return func(name string) bool { return all[digestOf(name)] }
+}
+
 // checkManifests refuses files of which a manifest of the applied revision has turned into something else, such as the error page of a
 // server. Passing it over would prune its objects, now or when prune is turned on.
 func checkManifests(set *v1.Set, l manifest.Listing) error {
-	was := map[string]bool{}
-	for digest := range slices.Chunk([]byte(set.Status.Applied.Files.Manifests), digestSize) {
-		was[string(digest)] = true
-	}
+	was := formerManifests(set)
 	lost := &manifest.Problems{}
 	for _, name := range l.Others {
-		if p := (manifest.Problem{File: name}); was[digestOf(name)] && len(lost.List) < manifest.MaxShown {
+		if p := (manifest.Problem{File: name}); was(name) && len(lost.List) < manifest.MaxShown {
 			p.Reason = "was a manifest, and is none any more; restore it, delete it, or name it in .warrenignore"
 			lost.List = append(lost.List, p)
 		}
@@ -72,12 +79,12 @@ func checkManifests(set *v1.Set, l manifest.Listing) error {
 	return lost
 }
 
-// requestOptions returns how a request would be applied. If the set does not know which files were manifests, as after release 0.2, any
-// file that is passed over may have been one.
+// requestOptions returns how a request would be applied. If the set knows none of the files, as after release 0.2 or when they have all
+// moved, any file that is passed over may have been a manifest.
 func (s Store) requestOptions(ctx context.Context, set *v1.Set, r Request) manifest.Options {
 	r.Version.Files.Projects = r.Files.Projects
 	o := s.options(ctx, r.Set, r.Version)
-	if set.Status.Applied.Files.Manifests == "" && !r.Version.Force {
+	if !slices.ContainsFunc(slices.Concat(r.Files.Manifests, r.Files.Others), formerManifests(set)) && !r.Version.Force {
 		o.Skipped = r.Files.Skipped
 	}
 	return o

@@ -2,6 +2,7 @@ package sops
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"warren.io/warren/apis/meta"
@@ -16,8 +17,9 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 		masked, err := d.mask(name, data)
 		if err != nil {
 			closed = append(closed, manifest.Problem{File: name, Problem: meta.Problem{Reason: err.Error()}})
+			return nil, errors.New(err.Error()) // a key that does not exist must not pass for an optional file that does not
 		}
-		return masked, err
+		return masked, nil
 	}
 	r, err := loader.Load(ctx, o, paths...)
 	if err != nil && len(closed) > 0 && ctx.Err() == nil {

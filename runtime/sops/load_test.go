@@ -51,6 +51,11 @@ secrets: {key: {file: key.der}, settings: {file: settings.yaml}}`},
 				"settings.yaml": settings},
 			[]string{settings, "db://till:hunter2$x@db", `hunter2 "b`, "hunter2 a", "hunter2\xff"},
 		},
+		"environment as a list": {
+			map[string]string{"compose.yaml": "services: {web: {image: web}}"},
+			map[string]string{"compose.override.yaml": "services: {web: {environment: [A=hunter2=$a, B=hunter2b]}}"},
+			[]string{"hunter2=$a", "hunter2b"},
+		},
 		"Kubernetes": {
 			nil,
 			map[string]string{"db.yaml": "apiVersion: v1\nkind: Secret\ntype: Opaque\nmetadata: {name: db}\ndata: {a: aHVudGVyMg==}\n",
@@ -101,6 +106,23 @@ func TestWrongKeyIsNeverPassedOver(t *testing.T) {
 		files := map[string]string{"compose.yaml": "services: {web: {image: web, " + service + "}}", name: key.Encrypt(t, name, "A=b: c\n")}
 		_, err := load(NewDecrypter(keysOf(other)), files)
 		wantError(t, err, name+": it is encrypted for")
+		_, err = load(NewDecrypter(func() (Keys, error) { return Keys{}, os.ErrNotExist }), files)
+		wantError(t, err, name+": it is encrypted with")
+	}
+}
+
+func TestProfilesAreNotEncrypted(t *testing.T) {
+	key := sopstest.NewKey(t)
+	const env = "COMPOSE_PROFILES=till\nA=hunter2\n"
+	files := map[string]string{"compose.yaml": "services: {web: {image: web}, till: {image: till, profiles: [till]}}",
+		".env": key.Encrypt(t, ".env", env)}
+	for _, d := range []*Decrypter{NewDecrypter(keysOf(key)), WithoutKeys()} {
+		_, err := load(d, files)
+		wantError(t, err, ".env: COMPOSE_PROFILES is encrypted")
+	}
+	files[".env"] = key.Encrypt(t, ".env", env, "--unencrypted-regex", "^COMPOSE_")
+	if r, err := load(NewDecrypter(keysOf(key)), files); err != nil || len(r.Documents) != 2 {
+		t.Errorf("%d objects, %v", len(r.Documents), err)
 	}
 }
 

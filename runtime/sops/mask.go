@@ -63,6 +63,9 @@ func (d *Decrypter) mask(name string, data []byte) ([]byte, error) {
 	if f == nil {
 		return data, err
 	}
+	if err := f.checkSettings(); err != nil {
+		return nil, err
+	}
 	var plain []byte
 	if d.keys == nil {
 		_, err = f.meta.recipients()
@@ -76,6 +79,18 @@ func (d *Decrypter) mask(name string, data []byte) ([]byte, error) {
 	masked, err := f.encode()
 	d.files[string(masked)] = plain
 	return masked, err
+}
+
+// composeSettings decide which services a Compose project has, and what they are called. A token in their place would choose none.
+var composeSettings = []string{"COMPOSE_PROFILES", "COMPOSE_PROJECT_NAME", "COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR"}
+
+func (f *file) checkSettings() error {
+	for _, v := range f.values {
+		if f.format == formatDotenv && v.sealed != nil && slices.Contains(composeSettings, v.name()) {
+			return fmt.Errorf("%s is encrypted, but decides what is applied; encrypt the file with --unencrypted-regex '^COMPOSE_'", v.name())
+		}
+	}
+	return nil
 }
 
 // decrypt returns the file as sops decrypt does.
@@ -109,6 +124,8 @@ func (d *Decrypter) hide(name string, f *file) {
 	for _, v := range f.values {
 		switch {
 		case v.sealed == nil || v.sealed.kind == kindComment:
+		case len(v.path) == 3 && v.path[0] == "services" && v.path[2] == "environment":
+			d.hideAssignment(name, v)
 		case !isManifest[v.doc] || !isIdentity(v.path):
 			h := hidden{origin: v.name() + " of " + name, plain: v.plain}
 			if f.format == formatDotenv {
@@ -122,6 +139,20 @@ func (d *Decrypter) hide(name string, f *file) {
 			f.docs[v.doc] = standIn(v.sealed.token())
 		}
 	}
+}
+
+// hideAssignment replaces an item NAME=value in the environment of a Compose service. SOPS encrypts it as a whole, and Compose would take a
+// mere token for a variable without a value, and drop it.
+func (d *Decrypter) hideAssignment(file string, v *value) {
+	token := v.sealed.token()
+	name, value, ok := strings.Cut(v.plain, "=")
+	if d.keys == nil {
+		name, ok = strings.ToUpper(token), true
+	}
+	if d.hidden[token] = (hidden{origin: v.name() + " of " + file, plain: value}); ok {
+		name += "=" + token
+	}
+	v.set("str", name)
 }
 
 // standIn returns the manifest of an empty Secret.

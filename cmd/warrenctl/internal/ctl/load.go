@@ -49,10 +49,7 @@ func LoadWith(c *cli.Context, d *sops.Decrypter, o loader.Options) (*loader.Resu
 		return nil, Usagef("unexpected argument %q; each file needs its own -f", c.Args().First())
 	}
 	read, err := d.Load(c.Context, o, files...)
-	switch {
-	case errors.Is(err, loader.ErrMixed):
-		err = Usagef("%v", err)
-	case errors.Is(err, manifest.ErrEmpty) && !o.Recursive && slices.ContainsFunc(files, IsDir):
+	if errors.Is(err, manifest.ErrEmpty) && !o.Recursive && slices.ContainsFunc(files, IsDir) {
 		err = WithHint(err, "-R, if the files are in subdirectories")
 	}
 	return read, err

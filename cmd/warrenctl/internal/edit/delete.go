@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -84,11 +85,18 @@ func deleteSelection(p *ctl.Program, c *cli.Context) (*resource.Selection, error
 	}
 	x := &resource.Selection{}
 	for _, o := range objects {
-		if o.Key().Kind != v1.VolumeKind.Name || !byName && o.Meta().Annotations[manifest.AnnotationProject] == "" {
+		if !isProjectVolume(o, read.Project) {
 			x.Keys = append(x.Keys, o.Key())
 		}
 	}
 	return x, nil
+}
+
+// isProjectVolume reports whether an object is a volume of a Compose project. Like docker compose down, delete keeps those.
+func isProjectVolume(o meta.Object, given *compose.Project) bool {
+	isIt := func(own meta.Object) bool { return own.Key() == o.Key() }
+	return o.Key().Kind == v1.VolumeKind.Name &&
+		(o.Meta().Annotations[manifest.AnnotationProject] != "" || given != nil && slices.ContainsFunc(given.Objects, isIt))
 }
 
 // setSelection returns the objects of a set, except for its volumes.

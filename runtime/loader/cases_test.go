@@ -1,0 +1,136 @@
+package loader_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren.io/warren/runtime/loader"
+)
+
+func holds(t *testing.T, want string, pairs ...string) *loader.Result {
+	t.Helper()
+	r, err := loader.Load(t.Context(), loader.Options{FS: tree(pairs...), Name: "repo", Recursive: true}, ".")
+	if got := summary(t, r, err); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+	for _, name := range r.Others {
+		if slices.Contains(r.Manifests, name) { // a source would refuse its next revision
+			t.Errorf("%s is a manifest, and is none", name)
+		}
+	}
+	return r
+}
+
+func TestExtendedProjectStays(t *testing.T) {
+	const db = "services: {db: {image: db}}"
+	holds(t, "Service/a-db db\nService/b-copy db\n",
+		"a/compose.yaml", db, "b/compose.yaml", "services: {copy: {extends: {file: ../a/compose.yaml, service: db}}}")
+	holds(t, "Service/b-copy db\n", "common.yaml", db, "b/compose.yaml", "services: {copy: {extends: {file: ../common.yaml, service: db}}}")
+}
+
+func TestPatchInSearchedDirectory(t *testing.T) {
+	holds(t, "Service/shop-db db A=b\n", "patches/a.yaml", "services: {db: {environment: {A: b}}}",
+		"site/Kustomization", "resources: [shop]\npatches: [{path: ../patches/a.yaml}]", "site/shop/compose.yaml", "services: {db: {image: db}}")
+}
+
+func TestComposeFileInEnv(t *testing.T) {
+	files := []string{"shop/compose.yaml", "services: {db: {image: db}}", "shop/compose.override.yaml", "services: {db: {image: debug}}",
+		"shop/prod.yaml", "services: {db: {environment: {A: b}}}", "shop/more/compose.yaml", "services: {web: {image: web}}", "shop/.env"}
+	with := func(env string) []string { return slices.Concat(files, []string{env}) }
+	const want = "Service/shop-db db A=b\nService/shop-web web\nskipped: shop/compose.override.yaml\n"
+	holds(t, want, with("COMPOSE_FILE=compose.yaml:./prod.yaml:more/compose.yaml")...)
+	holds(t, want, with("COMPOSE_PATH_SEPARATOR=;\nCOMPOSE_FILE=compose.yaml;prod.yaml;more/compose.yaml")...)
+	refuses(t, tree(with("COMPOSE_FILE=compose.yaml:gone.yaml")...), "shop/.env: COMPOSE_FILE: gone.yaml: file does not exist")
+	refuses(t, tree(with("COMPOSE_FILE=more/compose.yaml")...), "has to be in the same directory")
+}
+
+func TestComposeNamedWithManifests(t *testing.T) {
+	files := tree("compose.yaml", "services: {db: {image: db}}", "prod.yaml", "services: {db: {image: prod}}", "name.yaml", "name: shop",
+		"a.yaml", service("a"), "more/b.yaml", service("b"), "cut.yaml", "kind: Service\nspec: {image")
+	r, err := loader.Load(t.Context(), loader.Options{FS: files}, "a.yaml", "compose.yaml", "more", "prod.yaml", "name.yaml")
+	if got := summary(t, r, err); got != "Service/a web:1\nService/b web:1\nService/shop-db prod\n" || len(r.Project.Objects) != 1 {
+		t.Errorf("got\n%s", got)
+	}
+	for _, name := range []string{"cut.yaml", "gone.yaml"} {
+		if _, err := loader.Load(t.Context(), loader.Options{FS: files}, "compose.yaml", name); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("with %s: %v", name, err)
+		}
+	}
+}
+
+func TestPrivateKeysAreSecrets(t *testing.T) {
+	const project = "services: {web: {image: web, volumes: ['./a:/a:ro', './dir:/dir:ro']}}"
+	begin := func(kind string) string { return "-----BEGIN " + kind + "-----" }
+	for content, want := range map[string]string{
+		begin("PRIVATE KEY") + "\nAAAA":                                "Secret",
+		"a certificate\r\n" + begin("RSA PRIVATE KEY") + "\r\nAAAA":    "Secret",
+		begin("PGP PRIVATE KEY BLOCK") + "\n\nAAAA":                    "Secret",
+		begin("OpenVPN Static key V1") + "\n0000":                      "Secret",
+		`{"private_key": "` + begin("PRIVATE KEY") + `\nAAAA"}`:        "Secret",
+		"AGE-SECRET-KEY-1" + strings.Repeat("A", 58):                   "Secret",
+		"[Interface]\nPrivateKey = " + strings.Repeat("A", 43) + "=\n": "Secret",
+		begin("PUBLIC KEY") + "\nAAAA":                                 "Config",
+		"grep -- '" + begin("PRIVATE KEY") + "' $1":                    "Config",
+	} {
+		r, err := loader.Load(t.Context(), loader.Options{FS: tree("compose.yaml", project, "a", content, "dir/a", content)}, ".")
+		if all := r.Objects(); err != nil || len(all) != 3 || all[0].Key().Kind != want || all[1].Key().Kind != want {
+			t.Errorf("%q is no %s:\n%s", content, want, summary(t, r, err))
+		}
+	}
+}
+
+func TestValuesKeepTheirDollars(t *testing.T) {
+	const generator = "secretGenerator: [{name: db, envs: [db.env]}]"
+	holds(t, `Secret/db map["A":"pa$word #1" "B":"\"b\"" "C":""]`+"\n",
+		"kustomization.yaml", generator, "db.env", "\ufeff# a\r\nA=pa$word #1\r\n B=\"b\"\nC=\n")
+	refuses(t, tree("kustomization.yaml", generator, "db.env", "A=b\n404: Not Found"), "db.env: line 2 is not KEY=VALUE")
+
+	base := []string{"kustomization.yaml", "resources: [a.yaml]\nvalues: [a.env]", "a.yaml", strings.Replace(service("a"), "web:1", "${A}", 1),
+		"a.env", "A=web:$TAG"}
+	refuses(t, tree(base...), "a.env: $TAG is not set")
+	r, err := loader.Load(t.Context(), loader.Options{FS: tree(base...), Values: map[string]string{"TAG": "2"}}, ".")
+	if got := summary(t, r, err); got != "Service/a web:2\n" {
+		t.Errorf("with a value of the source: %s", got)
+	}
+}
+
+func TestPatchesOfKubernetes(t *testing.T) {
+	pod := func(namespace, spec string) string {
+		return "apiVersion: v1\nkind: Pod\nmetadata: {name: a" + namespace + "}\nspec: " + spec + "\n"
+	}
+	const site, spec = "resources: [a.yaml]\npatches: [{path: b.yaml}]", "{containers: [{name: c, image: web, env: [{name: A, value: b}]}]}"
+	patch := pod("", "{containers: [{name: c, image: other, env: []}]}")
+	holds(t, "Service/a other A=b\n", "kustomization.yaml", site, "a.yaml", pod("", spec), "b.yaml", patch)
+	both := pod(", namespace: prod", spec) + "---\n" + pod(", namespace: staging", spec)
+	refuses(t, tree("kustomization.yaml", site, "a.yaml", both, "b.yaml", patch), "more than one Pod a")
+}
+
+func TestBrokenLinkIsListed(t *testing.T) {
+	holds(t, "Service/a web:1\nskipped: base.d\n", "a.yaml", service("a"), "base.d", "-> .gone")
+	if r := holds(t, "Service/a web:1\n", ".base/a.yaml", service("a"), "base.d", "-> .base"); !slices.Equal(r.Links, []string{"base.d"}) {
+		t.Errorf("links: %v", r.Links)
+	}
+}
+
+func TestRulesAboveNeedARepository(t *testing.T) {
+	top := t.TempDir()
+	if err := os.CopyFS(top, tree(loader.IgnoreFile, "b.yaml", "site/a.yaml", service("a"), "site/b.yaml", service("b"))); err != nil {
+		t.Fatal(err)
+	}
+	for dir := top; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, ".git")); err == nil {
+			t.Skip("temporary directories are in a repository")
+		}
+	}
+	for _, want := range []int{2, 1} {
+		if r, err := loader.Load(t.Context(), loader.Options{}, filepath.Join(top, "site")); err != nil || len(r.Documents) != want {
+			t.Errorf("want %d objects, got\n%s", want, summary(t, r, err))
+		}
+		if err := os.MkdirAll(filepath.Join(top, ".git"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
