@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/nftables"
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
@@ -105,8 +106,12 @@ func TestInternalNetwork(t *testing.T) {
 		t.Fatalf("%v %s", err, out)
 	}
 	c.Await("the rules are back", func() bool {
-		out, _ := w.Program("nft", "list", "tables").Output()
-		return strings.Contains(string(out), "warren-internal") && strings.Contains(string(out), "ip warren\n")
+		var tables []*nftables.Table
+		err := w.Do(func() (err error) { tables, err = new(nftables.Conn).ListTables(); return err })
+		has := func(name string) bool {
+			return slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == name })
+		}
+		return err == nil && has("warren-internal") && has("warren")
 	})
 	if c.connects(db, outside+":8080") == nil {
 		t.Error("db gets out after a reload of the firewall")
