@@ -22,6 +22,9 @@ import (
 // extracted is the name of what a mount extracts, in the directory of the mount.
 const extracted = "files"
 
+// maxPath is the length of the longest path that programs can open.
+const maxPath = 4095
+
 // Seed fills the directory of a new volume with the archive that its mount names.
 func (s Store) Seed(t host.Task, m *v1.Mount, usr specs.User, dir string) error {
 	key := SecretKey(m.Seed.Secret)
@@ -76,7 +79,7 @@ func (u *unpacker) unpack(archive []byte) error {
 	if err != nil {
 		return damaged(err)
 	}
-	in, size := tar.NewReader(plain), int64(0)
+	in, size, paths := tar.NewReader(plain), int64(0), map[string]bool{}
 	for n := 1; ; n++ {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
@@ -84,16 +87,22 @@ func (u *unpacker) unpack(archive []byte) error {
 		} else if err != nil {
 			return damaged(err)
 		}
-		if size += min(h.Size, v1.MaxArchiveBytes+1); size > v1.MaxArchiveBytes || n > v1.MaxArchiveEntries {
+		name := path.Clean(h.Name)
+		switch {
+		case len(name) > maxPath:
+			return fmt.Errorf("%w: a path in the archive has more than %d bytes", errInvalid, maxPath)
+		case !fs.ValidPath(name):
+			return fmt.Errorf("%w: %q leads out of the archive", errInvalid, h.Name)
+		}
+		for p := name; p != "." && !paths[p]; p = path.Dir(p) { // directories without an entry take room, too
+			paths[p] = true
+		}
+		if size += min(h.Size, v1.MaxArchiveBytes+1); size > v1.MaxArchiveBytes || max(n, len(paths)) > v1.MaxArchiveEntries {
 			return fmt.Errorf("%w: the archive has more than %s or %d entries", errInvalid, meta.Bytes(v1.MaxArchiveBytes), v1.MaxArchiveEntries)
 		}
 		data, err := io.ReadAll(in)
 		if err != nil {
 			return damaged(err)
-		}
-		name := path.Clean(h.Name)
-		if !fs.ValidPath(name) {
-			return fmt.Errorf("%w: %q leads out of the archive", errInvalid, h.Name)
 		}
 		if rest, ok := u.below(name); ok && h.Typeflag != tar.TypeXGlobalHeader {
 			if err := u.write(path.Join(u.to, rest), h, data); err != nil {

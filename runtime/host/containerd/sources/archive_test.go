@@ -75,6 +75,10 @@ func TestExtract(t *testing.T) {
 func TestBadArchives(t *testing.T) {
 	outside := t.TempDir()
 	link := tar.Header{Name: "link", Typeflag: tar.TypeSymlink, Linkname: outside}
+	var deep []tar.Header
+	for _, top := range "abcdef" {
+		deep = append(deep, tar.Header{Name: string(top) + strings.Repeat("/a", 2000)})
+	}
 	for _, c := range []struct {
 		archive    []byte
 		from, want string
@@ -86,6 +90,8 @@ func TestBadArchives(t *testing.T) {
 		{archiveOf(t, link), "other", "no file or directory other"},
 		{archiveOf(t, tar.Header{Name: "pipe", Typeflag: tar.TypeFifo}), ".", "is no file"},
 		{archiveOf(t, tar.Header{Name: "large", Size: v1.MaxArchiveBytes + 1}), ".", "more than 32Mi"},
+		{archiveOf(t, tar.Header{Name: strings.Repeat("a/", 2048) + "a"}), "other", "more than 4095 bytes"},
+		{archiveOf(t, deep...), "other", "10000 entries"},
 	} {
 		if _, err := extract(t, c.archive, c.from); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v, want %q", err, c.want)
