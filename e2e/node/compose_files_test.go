@@ -294,6 +294,12 @@ func TestComposeOfLastRelease(t *testing.T) {
 		t.Errorf("the image is %s; the volumes were\n%s\nand are\n%s", image, volumes, names("volumes"))
 	}
 
+	// One of the replicas that share a volume, and two again.
+	w.applyProject(file, strings.Replace(ofLastRelease, "replicas: 2", "replicas: 1", 1), "--prune")
+	w.awaitReplicas("my-shop-worker", 1)
+	w.applyProject(file, ofLastRelease, "--prune")
+	check("scaling")
+
 	// The way to separate replicas that help compose describes.
 	w.Ctl("delete", "service/my-shop-worker", "--wait")
 	w.Ctl("delete", "volume/my-shop-worker-anonymous", "--wait")

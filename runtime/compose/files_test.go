@@ -165,3 +165,13 @@ func TestLongNames(t *testing.T) {
 		t.Errorf("names that are too long for DNS: %v", err)
 	}
 }
+
+// The volume of the first replica is part of the project at any scale. Otherwise a set that prunes volumes would delete it.
+func TestAnonymousVolumeAtAnyScale(t *testing.T) {
+	for replicas := range 3 {
+		p := project(t, fmt.Sprintf("services: {web: {image: a, scale: %d, volumes: [/cache]}}", replicas))
+		if v := named[v1.Volume](p, "p-web-cache"); v == nil || v.Spec.Access == v1.ManyWriters {
+			t.Errorf("%d replicas: %+v", replicas, v)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -40,7 +41,7 @@ func (c *serviceConverter) mounts() {
 		c.spec.Mounts = append(c.spec.Mounts, out)
 	}
 	for _, m := range c.spec.Mounts {
-		if m.Volume == "" || m.ReadOnly {
+		if m.Volume == "" || m.ReadOnly || slices.Contains(c.anonymousVolumes, m.Volume) {
 			continue
 		}
 		switch {

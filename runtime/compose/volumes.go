@@ -20,17 +20,15 @@ func (c *converter) volume(name string) *v1.Volume {
 	return c.volumes[name]
 }
 
-// anonymous converts a volume without a name, which docker compose keeps for each replica. For several replicas the cluster creates
-// the volumes, since only it knows whether they share one from release 0.2.
+// anonymous converts a volume without a name, which docker compose keeps for each replica. It is that of the first replica. The cluster
+// creates the others, since only it knows whether they share one from release 0.2.
 func (c *serviceConverter) anonymous(here []string, out v1.Mount) v1.Mount {
 	out.Volume = c.scoped(c.in.Name + out.Path)
 	c.claimName(here, "volume", out.Volume, c.in.Name+":"+out.Path)
 	if c.spec.Mode != v1.Global {
 		c.anonymousVolumes = append(c.anonymousVolumes, out.Volume)
 	}
-	if c.spec.Replicas == nil || *c.spec.Replicas < 2 {
-		c.volume(out.Volume)
-	}
+	c.volume(out.Volume)
 	return out
 }
 

@@ -158,7 +158,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	var plan Plan
 	var wrong []error
 	wanted := map[meta.Key]bool{}
-	for _, want := range objects {
+	for _, want := range keepSharedVolumes(objects, there) {
 		wanted[want.Key()] = true
 		step, err := compare(want, there[want.Key()], o)
 		if err != nil {

@@ -1,0 +1,30 @@
+package manifest
+
+import (
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+// keepSharedVolumes returns the objects with access ManyWriters in the anonymous volumes that replicas share already, as release 0.2
+// made them do. A Compose file has no way to say that, and a volume with data cannot get a single writer again.
+func keepSharedVolumes(objects []meta.Object, there map[meta.Key]meta.Object) []meta.Object {
+	shared := map[meta.Key]bool{}
+	for _, o := range objects {
+		for name := range strings.FieldsSeq(o.Meta().Annotations[v1.AnnotationAnonymousVolumes]) {
+			key := meta.Key{Kind: v1.VolumeKind.Name, Name: name}
+			v, ok := there[key].(*v1.Volume)
+			shared[key] = ok && v.Spec.Access == v1.ManyWriters
+		}
+	}
+	objects = slices.Clone(objects)
+	for i, o := range objects {
+		if v, ok := o.(*v1.Volume); ok && shared[v.Key()] {
+			v = meta.CloneOf(v)
+			v.Spec.Access, objects[i] = v1.ManyWriters, v
+		}
+	}
+	return objects
+}
