@@ -43,14 +43,55 @@ func ReadBundle(b *bundle.Reader) (o Options, paths []string, err error) {
 
 // BundleOptions returns the options with which a site loads the files of a bundle. Their names are relative, and have slashes.
 func BundleOptions(t *bundle.Tree, files []File) Options {
-	all := fstest.MapFS{}
+	all := directories{".": {}}
 	for _, f := range files {
 		mode := f.Mode & (fs.ModePerm | fs.ModeDir | fs.ModeSymlink | fs.ModeSticky | fs.ModeSetgid)
-		all[f.Name] = &fstest.MapFile{Data: f.Data, Mode: cmp.Or(mode, 0o644)}
-		for dir := path.Dir(f.Name); dir != path.Dir(dir) && all[dir] == nil; dir = path.Dir(dir) { // spares MapFS a search
-			all[dir] = &fstest.MapFile{Mode: fs.ModeDir | 0o755}
-		}
+		all.add(f.Name, &fstest.MapFile{Data: f.Data, Mode: cmp.Or(mode, 0o644)})
 	}
 	return Options{FS: all, Name: t.Name, Recursive: t.Recursive, Project: t.Project, Profiles: t.Profiles, EnvFiles: t.EnvFiles,
 		Most: v1.MaxSetObjects}
+}
+
+// directories are files in memory, by directory: one MapFS would search all files to list a directory, or to find that one is missing.
+// It follows no links, since the tree does that.
+type directories map[string]fstest.MapFS
+
+func (all directories) add(name string, f *fstest.MapFile) {
+	dir := path.Dir(name)
+	if dir == name { // the top
+		return
+	}
+	if all[dir] == nil {
+		all[dir] = fstest.MapFS{}
+		all.add(dir, &fstest.MapFile{Mode: fs.ModeDir | 0o755})
+	}
+	if all[dir][path.Base(name)] = f; f.Mode.IsDir() && all[name] == nil {
+		all[name] = fstest.MapFS{}
+	}
+}
+
+// Open implements fs.FS, for regular files.
+func (all directories) Open(name string) (fs.File, error) {
+	return all[path.Dir(name)].Open(path.Base(name))
+}
+
+// Stat implements fs.StatFS.
+func (all directories) Stat(name string) (fs.FileInfo, error) { return all.Lstat(name) }
+
+// Lstat implements fs.ReadLinkFS.
+func (all directories) Lstat(name string) (fs.FileInfo, error) {
+	return all[path.Dir(name)].Lstat(path.Base(name))
+}
+
+// ReadLink implements fs.ReadLinkFS.
+func (all directories) ReadLink(name string) (string, error) {
+	return all[path.Dir(name)].ReadLink(path.Base(name))
+}
+
+// ReadDir implements fs.ReadDirFS.
+func (all directories) ReadDir(name string) ([]fs.DirEntry, error) {
+	if all[name] == nil {
+		return nil, &fs.PathError{Op: "readdir", Path: name, Err: fs.ErrNotExist}
+	}
+	return all[name].ReadDir(".")
 }

@@ -36,6 +36,10 @@ func TestPatchInSearchedDirectory(t *testing.T) {
 		"site/Kustomization", "resources: [shop]\npatches: [{path: ../patches/a.yaml}]", "site/shop/compose.yaml", "services: {db: {image: db}}")
 }
 
+func TestManifestsMayHaveAnyName(t *testing.T) {
+	holds(t, "Service/a web:1\nService/b web:1\n", "compose.yaml", service("a"), "kustomization.yaml", service("b"))
+}
+
 func TestComposeFileInEnv(t *testing.T) {
 	files := []string{"shop/compose.yaml", "services: {db: {image: db}}", "shop/compose.override.yaml", "services: {db: {image: debug}}",
 		"shop/prod.yaml", "services: {db: {environment: {A: b}}}", "shop/more/compose.yaml", "services: {web: {image: web}}", "shop/.env"}
@@ -106,6 +110,14 @@ func TestPatchesOfKubernetes(t *testing.T) {
 	holds(t, "Service/a other A=b\n", "kustomization.yaml", site, "a.yaml", pod("", spec), "b.yaml", patch)
 	both := pod(", namespace: prod", spec) + "---\n" + pod(", namespace: staging", spec)
 	refuses(t, tree("kustomization.yaml", site, "a.yaml", both, "b.yaml", patch), "more than one Pod a")
+}
+
+func TestEmptyEnvFilesAreListed(t *testing.T) {
+	r := holds(t, "Service/repo-web web\n", ".env", "", "web.env", "", "unused.env", "",
+		"compose.yaml", "services: {web: {image: web, env_file: web.env}, till: {image: till, profiles: [till]}}")
+	if !slices.Equal(r.Empty, []string{".env", "web.env"}) {
+		t.Errorf("a kiosk would not prune because of %v", r.Empty)
+	}
 }
 
 func TestBrokenLinkIsListed(t *testing.T) {

@@ -44,6 +44,15 @@ func isKustomization(name string) bool {
 	return hasName(name, []string{"kustomization.yaml", "kustomization.yml", "Kustomization"})
 }
 
+// isKustomization reports whether a file has the name of one, and no manifests of Warren: those may have any name.
+func (l *loader) isKustomization(name string) bool {
+	if !isKustomization(name) {
+		return false
+	}
+	data, _ := l.tree.peek(name) // reading it reports that
+	return !isOnlyWarren(data)
+}
+
 // kustomization returns what a kustomization holds.
 func (l *loader) kustomization(file string, values map[string]string) (y layer) {
 	at, _ := l.tree.real(file) // reading it reports that
@@ -137,7 +146,7 @@ func (l *loader) resource(file, item string, values map[string]string) layer {
 			l.fail(file, 0, "resources: %s has no manifests", item)
 		}
 		return y
-	case isKustomization(name):
+	case l.isKustomization(name):
 		return l.kustomization(name, values)
 	default:
 		return l.listedFile(name, values)

@@ -85,6 +85,11 @@ func Load(ctx context.Context, o Options, paths ...string) (*Result, error) {
 		extended: map[string]bool{}}
 	err := l.load(paths)
 	l.out.Files, l.out.Visited = l.tree.record()
+	for _, f := range l.out.Files {
+		if name := filepath.Base(f.Name); len(f.Data) == 0 && (filepath.Ext(name) == ".env" || strings.HasPrefix(name, ".env.")) {
+			l.out.Empty = append(l.out.Empty, f.Name) // it may have had profiles, or the values of a Secret
+		}
+	}
 	l.tree.tidy(l.out.Warnings)
 	if err == nil {
 		return l.out, nil
@@ -182,7 +187,7 @@ func (l *loader) arguments(paths []string) (all layer) {
 	values := l.readValues(l.Values, l.EnvFiles)
 	for i, name := range paths {
 		switch t := files[i]; {
-		case t != nil && isKustomization(t.Name):
+		case t != nil && l.isKustomization(t.Name):
 			all.add(l.kustomization(t.Name, values))
 		case t != nil:
 			all.texts = append(all.texts, l.newText(*t, values))

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 )
@@ -105,6 +106,7 @@ func TestTrees(t *testing.T) {
 			}
 			if err == nil {
 				sameOnLaptop(t, files, path, onNode)
+				sameInBundle(t, path, onNode)
 			}
 		})
 	}
@@ -124,6 +126,14 @@ func sameOnLaptop(t *testing.T, files fs.FS, path string, onNode *loader.Result)
 	b, errB := manifest.YAML(here.Objects()...)
 	if !bytes.Equal(a, b) || errors.Join(errA, errB) != nil {
 		t.Errorf("a node has\n%s\nand a laptop\n%s\n%v", a, b, errors.Join(errA, errB))
+	}
+}
+
+func sameInBundle(t *testing.T, path string, onNode *loader.Result) {
+	t.Helper()
+	r, err := loader.Load(t.Context(), loader.BundleOptions(&bundle.Tree{Name: "repo", Recursive: true}, onNode.Files), path)
+	if got, want := summary(t, r, err), summary(t, onNode, nil); got != want {
+		t.Errorf("a bundle has\n%s\nand a node\n%s", got, want)
 	}
 }
 

@@ -83,7 +83,7 @@ func (s *search) enter(dir string, above rules) {
 	}
 	rules := s.withRules(above, dir)
 	files, dirs := s.sort(dir, entries, rules)
-	if i := slices.IndexFunc(files, isKustomization); i >= 0 {
+	if i := slices.IndexFunc(files, s.isKustomization); i >= 0 {
 		s.layer.add(s.kustomization(files[i], s.values))
 		for _, name := range slices.Delete(files, i, i+1) {
 			s.others = append(s.others, other{name: name, unlisted: true})

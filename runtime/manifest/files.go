@@ -17,7 +17,7 @@ type Listing struct {
 	Links []string
 	// Skipped are those of Others that were passed over: they are not blank, and nothing else uses them. Broken links are among them.
 	Skipped []string
-	// Empty are those of Others that have no bytes.
+	// Empty are those of Others that have no bytes, and files of variables without any.
 	Empty []string
 	// Projects are the names of the Compose projects.
 	Projects []string
