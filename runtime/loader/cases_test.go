@@ -59,7 +59,8 @@ func TestComposeNamedWithManifests(t *testing.T) {
 		t.Errorf("got\n%s", got)
 	}
 	for _, name := range []string{"cut.yaml", "gone.yaml"} {
-		if _, err := loader.Load(t.Context(), loader.Options{FS: files}, "compose.yaml", name); err == nil || !strings.Contains(err.Error(), name) {
+		_, err := loader.Load(t.Context(), loader.Options{FS: files}, "compose.yaml", name)
+		if err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("with %s: %v", name, err)
 		}
 	}

@@ -148,7 +148,7 @@ func (t *tree) Stat(name string) (fs.FileInfo, error) {
 	return info, nil
 }
 
-// privateKey matches the keys of TLS, SSH, PGP, OpenVPN, PuTTY, age and WireGuard, also within JSON, but not a text that only mentions them.
+// privateKey matches the keys of TLS, SSH, PGP, OpenVPN, PuTTY, age and WireGuard, also within JSON, but no mere mention of them.
 var privateKey = meta.Pattern(`-----BEGIN ([A-Z0-9 ]*PRIVATE KEY( BLOCK)?|OpenVPN Static key V1)-----(\s|\\[rn])+[0-9A-Za-z]|` +
 	`PuTTY-User-Key-File-[0-9]: |AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]{58}|PrivateKey *= *[0-9A-Za-z+/]{43}=`)
 
