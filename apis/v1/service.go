@@ -43,6 +43,9 @@ type ServiceSpec struct {
 	Aliases []string `json:"aliases,omitempty"`
 	// TaskAliases are more names that resolve to the ready tasks, not to the virtual IP. Changing them restarts no tasks. Since 0.2.1.
 	TaskAliases []string `json:"taskAliases,omitempty"`
+	// PublishUnready makes the names of tasks resolve before they are ready, so that they can find each other. The virtual IP still leads
+	// to ready tasks only. Changing it restarts no tasks. Since 0.2.1.
+	PublishUnready bool `json:"publishUnready,omitempty"`
 	// NodePorts publish ports at one address, in ranges, or with numbers that the cluster chooses. Changing them restarts no tasks.
 	// Since 0.2.1.
 	NodePorts []NodePort `json:"nodePorts,omitempty"`

@@ -37,6 +37,8 @@ type VIPSpec struct {
 	AllPortsAddress string `json:"allPortsAddress,omitempty"`
 	// Unready are the tasks that get the connections to allPortsAddress because none is ready. Since 0.2.1.
 	Unready []Backend `json:"unready,omitempty"`
+	// Peers are the tasks of a service with publishUnready, ready or not. Names resolve to them instead of the backends. Since 0.2.1.
+	Peers []Backend `json:"peers,omitempty"`
 	// NodePorts are those of the service, with their numbers. Since 0.2.1.
 	NodePorts []OpenPort `json:"nodePorts,omitempty"`
 	// TaskAliases are those of the service. Since 0.2.1.

@@ -32,7 +32,7 @@ func unready(tasks []placed) (out []v1.Backend) {
 			for _, t := range tasks {
 				runs := t.Status.Phase == v1.TaskRunning
 				if t.node == state && runs == started && t.Metadata.Deleted.IsZero() && len(out) < v1.MaxBackends {
-					out = append(out, v1.Backend{Task: t.Metadata.Name, Slot: t.Spec.Slot, Node: t.Spec.Node, Address: t.Status.Address})
+					out = append(out, t.backend())
 				}
 			}
 			if len(out) > 0 {

@@ -131,6 +131,10 @@ type placed struct {
 	node v1.NodeState
 }
 
+func (t placed) backend() v1.Backend {
+	return v1.Backend{Task: t.Metadata.Name, Slot: t.Spec.Slot, Node: t.Spec.Node, Address: t.Status.Address}
+}
+
 func contains(subnet, address string) bool {
 	p, err := netip.ParsePrefix(subnet)
 	a, err2 := netip.ParseAddr(address)
@@ -149,6 +153,9 @@ func decide(svc *v1.Service, tasks []placed) v1.VIPSpec {
 		if want.Backends = backends(serve, state); len(want.Backends) > 0 {
 			break
 		}
+	}
+	if spec.PublishUnready {
+		want.Peers = peers(tasks)
 	}
 	if len(spec.Networks) > 0 {
 		want.Others = others(tasks, want.Backends)
@@ -179,7 +186,17 @@ func servingTasks(svc *v1.Service, tasks []placed) []placed {
 func backends(tasks []placed, state v1.NodeState) (out []v1.Backend) {
 	for _, t := range tasks {
 		if t.node == state && t.Status.Ready && t.Metadata.Deleted.IsZero() && len(out) < v1.MaxBackends {
-			out = append(out, v1.Backend{Task: t.Metadata.Name, Slot: t.Spec.Slot, Node: t.Spec.Node, Address: t.Status.Address})
+			out = append(out, t.backend())
+		}
+	}
+	return out
+}
+
+// peers returns the tasks whose names resolve whether they are ready or not.
+func peers(tasks []placed) (out []v1.Backend) {
+	for _, t := range tasks {
+		if t.node != v1.NodeDown && t.Metadata.Deleted.IsZero() && len(out) < v1.MaxBackends {
+			out = append(out, t.backend())
 		}
 	}
 	return out

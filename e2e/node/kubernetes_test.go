@@ -266,3 +266,36 @@ func TestKubernetesNamespaces(t *testing.T) {
 		t.Errorf("delete does not find prod: %s%s", r.out, r.err)
 	}
 }
+
+// TestKubernetesPeers checks that the pods of a StatefulSet find each other before any of them is ready.
+func TestKubernetesPeers(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	w.Apply(kubeObject("prod", "Service", "peers", "spec: {clusterIP: None, publishNotReadyAddresses: true, selector: {app: db}}") + `---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db, namespace: prod}
+spec:
+  serviceName: peers
+  replicas: 2
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers: [{name: c, image: "warren.io/hello:1", readinessProbe: {tcpSocket: {port: 1}}}]
+`)
+	var first, second *v1.Task
+	w.Await("both tasks run", func() bool {
+		all := slices.DeleteFunc(w.tasks("prod-peers"), func(x *v1.Task) bool { return x.Status.Phase != v1.TaskRunning })
+		if len(all) == 2 {
+			first, second = all[0], all[1]
+		}
+		return first != nil
+	})
+	w.Ctl("cp", insideProgram(t), first.Metadata.Name+":/inside")
+	for _, name := range []string{"db-1.peers", "db-1.peers.prod.svc.cluster.local"} {
+		w.Await(name+" leads to the second task", func() bool { return w.lookup(first, name) == second.Status.Address })
+	}
+	if slices.ContainsFunc(w.tasks("prod-peers"), ready) {
+		t.Error("a task is ready, which proves nothing")
+	}
+}

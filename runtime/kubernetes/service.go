@@ -16,6 +16,7 @@ import (
 type frontend struct {
 	document
 	headless  bool
+	unready   bool // it publishes pods that are not ready
 	affinity  v1.Affinity
 	ports     []v1.ServicePort
 	nodePorts []v1.NodePort
@@ -44,7 +45,7 @@ func (c *converter) service(d document) {
 		"internalTrafficPolicy":         c.ignored("connections go to the tasks on all nodes", "Cluster"),
 		"ipFamilies":                    c.each(func(_ int, n *yaml.Node, path string) { c.ignored(onlyIPv4, "IPv4")(n, path) }),
 		"ipFamilyPolicy":                c.ignored(onlyIPv4, "SingleStack", "PreferDualStack"),
-		"publishNotReadyAddresses":      c.ignored("names resolve to ready tasks only, so tasks cannot wait for each other to be ready", "false"),
+		"publishNotReadyAddresses":      into(c, &f.unready),
 		"allocateLoadBalancerNodePorts": c.ignored(ownPorts, "false"), "loadBalancerIP": c.ignored(ownPorts),
 		"ports": c.each(func(_ int, n *yaml.Node, path string) {
 			var p v1.ServicePort
@@ -153,7 +154,23 @@ func (c *converter) expose(w *workload) {
 		}
 		c.addPorts(x, f)
 	}
+	c.publishUnready(w)
 	c.at = w.document
+}
+
+// publishUnready converts publishNotReadyAddresses, which here applies to the names of all tasks of a workload, and to no virtual IP.
+func (c *converter) publishUnready(w *workload) {
+	const path = "spec.publishNotReadyAddresses"
+	x := &w.service.Spec
+	x.PublishUnready = slices.ContainsFunc(w.frontends, func(f frontend) bool { return f.unready })
+	for _, f := range w.frontends {
+		switch c.at = f.document; {
+		case f.unready && !f.headless:
+			c.warn(f.node, path, "only applies to the names of tasks here; the virtual IP leads to those that are ready")
+		case x.PublishUnready && !f.unready && f.headless:
+			c.warn(f.node, path, "is set in another Service of this workload, and applies to this one, too")
+		}
+	}
 }
 
 // addPorts adds the ports of a frontend to those that a service has from others.

@@ -33,6 +33,8 @@ func TestNamesOfNamespaces(t *testing.T) {
 			Backends: []v1.Backend{backend("db-1-1", 1, "10.0.1.2"), backend("db-2-2", 2, "10.0.1.3")}}},
 		{Name: "prod-db", VIPSpec: v1.VIPSpec{Address: "10.1.0.2", HostnamePrefix: "db", Aliases: []string{"sql.prod"},
 			TaskAliases: []string{"peers.prod"}, Backends: []v1.Backend{backend("prod-db-1-1", 1, "10.0.2.2")}}},
+		{Name: "etcd", VIPSpec: v1.VIPSpec{HostnamePrefix: "etcd", Backends: []v1.Backend{backend("etcd-1-1", 1, "10.0.3.2")},
+			Peers: []v1.Backend{backend("etcd-1-1", 1, "10.0.3.2"), backend("etcd-2-2", 2, "10.0.3.3")}}},
 		{Name: "shop-app", VIPSpec: v1.VIPSpec{Address: "10.1.0.3", AllPortsAddress: "10.1.0.3", Aliases: []string{"api"}}},
 	}, someNetworks)
 	taskOf := func(service, domain string) client {
@@ -58,6 +60,8 @@ func TestNamesOfNamespaces(t *testing.T) {
 		{machine, "prod-db-1.prod-db", "10.0.2.2"},
 		{machine, "db.staging.svc.cluster.local", "unknown"},
 		{machine, "other.db.prod.svc.cluster.local", "unknown"},
+		{machine, "etcd-1.etcd.default.svc.cluster.local", "10.0.3.3"},
+		{machine, "etcd.default.svc.cluster.local", "10.0.3.2 10.0.3.3"},
 		{prod, "db-0.db", "10.0.2.2"},
 		{prod, "db-0.peers", "10.0.2.2"},
 		{prod, "db.default", "10.1.0.1"},

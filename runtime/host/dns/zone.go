@@ -30,14 +30,14 @@ type service struct {
 	name  string
 	vip   netip.Addr // invalid if it has none
 	ports []v1.ServicePort
-	tasks []task // that are ready
+	tasks []task // whose names resolve
 	// aliases are more names of the service. taskAliases are those of them that stand for its tasks.
 	aliases, taskAliases []string
 	allPorts             bool   // its own tasks get their own address instead of the virtual IP
 	hostname             string // with which the host names of its tasks begin, if they are numbered
 }
 
-// task is a ready task.
+// task is a task that is ready, or whose service publishes it anyway.
 type task struct {
 	name string // within its service: web-3, or its full name in a service without slots
 	slot string // the same, unless name is its numbered host name
@@ -95,7 +95,11 @@ func newService(h host.Service) *service {
 	s := &service{name: h.Name, ports: h.Ports, aliases: slices.Concat(h.Aliases, h.TaskAliases), taskAliases: h.TaskAliases,
 		allPorts: h.AllPortsAddress != "", hostname: h.HostnamePrefix}
 	s.vip, _ = netip.ParseAddr(h.Address)
-	for _, b := range h.Backends {
+	published := h.Peers
+	if len(published) == 0 {
+		published = h.Backends
+	}
+	for _, b := range published {
 		if a, err := netip.ParseAddr(b.Address); err == nil {
 			k := task{name: slotName(h.Name, b), slot: slotName(h.Name, b), full: b.Task, addr: a}
 			if s.hostname != "" && b.Slot > 0 {
