@@ -27,6 +27,11 @@ func (p paths) taskEmptyDirs(task string, uid int64) string {
 	return filepath.Join(p.emptyDirs, task, strconv.FormatInt(uid, 10))
 }
 
+// emptyDirsOf returns the directory that all containers of a task share.
+func (p paths) emptyDirsOf(t host.Task) string {
+	return p.taskEmptyDirs(cmp.Or(t.Within, t.Name), t.UID)
+}
+
 // mountEmptyDirs adds the emptyDirs of a container to its mounts. The first container of a task that uses one makes it.
 func (e *env) mountEmptyDirs(made *taskMounts, t host.Task) error {
 	for i := range t.Template.Mounts {
@@ -34,8 +39,8 @@ func (e *env) mountEmptyDirs(made *taskMounts, t host.Task) error {
 		if m.EmptyDir == nil {
 			continue
 		}
-		dir := filepath.Join(e.paths.taskEmptyDirs(cmp.Or(t.Within, t.Name), t.UID), m.EmptyDir.Name)
-		if err := makeEmptyDir(dir, m.EmptyDir.Size); err != nil {
+		dir := filepath.Join(e.paths.emptyDirsOf(t), m.EmptyDir.Name)
+		if err := e.makeEmptyDir(dir, m.EmptyDir.Size); err != nil {
 			return fmt.Errorf("make emptyDir %s: %w", m.EmptyDir.Name, err)
 		}
 		made.list = append(made.list, runtimespec.Bind(filepath.Join(dir, emptyDirFiles), m.Target(), runtimespec.Access(m.ReadOnly)))
@@ -43,9 +48,16 @@ func (e *env) mountEmptyDirs(made *taskMounts, t host.Task) error {
 	return nil
 }
 
-func makeEmptyDir(dir string, size meta.Bytes) error {
+// makeEmptyDir makes an emptyDir unless it exists, in which case an earlier container may have chosen its mode. It appears complete.
+func (e *env) makeEmptyDir(dir string, size meta.Bytes) error {
+	e.makingEmptyDir.Lock()
+	defer e.makingEmptyDir.Unlock()
 	files := filepath.Join(dir, emptyDirFiles)
-	if err := os.MkdirAll(files, 0o700); err != nil {
+	if _, err := os.Lstat(files); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	fresh := files + ".new"
+	if err := os.MkdirAll(fresh, 0o700); err != nil {
 		return err
 	}
 	if size > 0 {
@@ -53,11 +65,10 @@ func makeEmptyDir(dir string, size meta.Bytes) error {
 			return err
 		}
 	}
-	// A container may have changed the mode of a directory that it has used.
-	if entries, err := os.ReadDir(files); err != nil || len(entries) > 0 {
+	if err := os.Chmod(fresh, 0o777); err != nil {
 		return err
 	}
-	return os.Chmod(files, 0o777)
+	return os.Rename(fresh, files)
 }
 
 // watchEmptyDirs returns a channel that gets the reason to evict a task when one of its emptyDirs exceeds its size, until ctx ends.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 
@@ -13,8 +14,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// applyFSGroup hands the local volumes that a container writes, and its emptyDirs, to the fsGroup of its task.
-func applyFSGroup(t *v1.TaskTemplate, made []specs.Mount) error {
+// applyFSGroup hands the local volumes that a container writes, and its emptyDirs, to the fsGroup of its task. done is a directory that
+// lasts as long as the task.
+func applyFSGroup(t *v1.TaskTemplate, made []specs.Mount, done string) error {
 	if t.FSGroup == nil {
 		return nil
 	}
@@ -24,10 +26,29 @@ func applyFSGroup(t *v1.TaskTemplate, made []specs.Mount) error {
 			continue
 		}
 		at := slices.IndexFunc(made, func(x specs.Mount) bool { return x.Destination == m.Target() })
-		if err := handToGroup(made[at].Source, int(*t.FSGroup)); err != nil {
+		if err := handOnce(made[at].Source, int(*t.FSGroup), done); err != nil {
 			return fmt.Errorf("hand %s to fsGroup %d: %w", m.Target(), *t.FSGroup, err)
 		}
 	}
+	return nil
+}
+
+// handOnce is handToGroup for the first container of a task that mounts a directory. The others must not undo what an init container has
+// done to the permissions.
+func handOnce(dir string, gid int, done string) error {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return err
+	}
+	id := info.Sys().(*syscall.Stat_t) // a restored volume is another directory at the same path
+	mark := filepath.Join(done, fmt.Sprintf(".fsgroup-%d-%d-%d", gid, id.Dev, id.Ino))
+	if _, err := os.Lstat(mark); err == nil {
+		return nil
+	}
+	if err := handToGroup(dir, gid); err != nil {
+		return err
+	}
+	_ = os.MkdirAll(mark, 0o700) // a full disk must not keep the task from starting
 	return nil
 }
 

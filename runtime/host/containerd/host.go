@@ -113,6 +113,8 @@ type env struct {
 	groups     *cgroups.Tree
 	crash      *images.CrashMarker
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
+
+	makingEmptyDir sync.Mutex // sidecars start at the same time
 }
 
 var (

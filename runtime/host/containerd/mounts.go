@@ -56,7 +56,7 @@ func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, root
 		err = h.mountEmptyDirs(m, t)
 	}
 	if err == nil {
-		err = applyFSGroup(&t.Template, m.list)
+		err = applyFSGroup(&t.Template, m.list, h.paths.emptyDirsOf(t))
 	}
 	if err != nil {
 		m.close()
