@@ -96,5 +96,7 @@ func tryBind(kind int, at unix.Sockaddr) error {
 	if kind == unix.SOCK_STREAM { // ignore connections that were closed a moment ago
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
 	}
+	// The machine may get the address later, as from DHCP, and a program that listens at all addresses then has the port there.
+	_ = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1)
 	return unix.Bind(fd, at)
 }
