@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +11,31 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
 )
+
+// recognize finds the namespaces of the services that release 0.2 has made from these very manifests. If the manifests of several
+// namespaces fit, only the user can tell.
+func (k *keeper) recognize(services []*v1.Service) {
+	fits := map[string][]origin{}
+	for _, s := range services {
+		from, earlier := originOf(s), k.earlierService(s)
+		if earlier == nil || k.namespaceOf(earlier) != "" || k.byOrigin[from] != nil {
+			continue
+		}
+		isFree := earlier.Key() == s.Key() || k.get(v1.ServiceKind.Name, s.Metadata.Name) == nil
+		if isFree && resembles(earlier, s) && k.isSame(earlier, s) {
+			fits[earlier.Metadata.Name] = append(fits[earlier.Metadata.Name], from)
+		}
+	}
+	for _, name := range meta.SortedKeys(fits) {
+		if len(fits[name]) > 1 {
+			continue
+		}
+		from := fits[name][0]
+		if k.claimed[name] = from.namespace; from.namespace != defaultNamespace {
+			k.notes = append(k.notes, fmt.Sprintf("service/%s is %s as release 0.2 has applied it, and keeps its name", name, from))
+		}
+	}
+}
 
 // earlierService returns the service that has the name of s without its namespace, or nil. Release 0.2 may also have named it after its
 // workload, or after another one of its Services.

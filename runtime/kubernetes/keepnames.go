@@ -38,11 +38,13 @@ func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept
 		}
 		kept = append(kept, o)
 	}
+	k.recognize(services)
 	for _, s := range services {
 		k.nameService(s)
 	}
 	for _, s := range services { // now it is known to which namespace the users of the other objects belong
 		k.renameReferences(s)
+		k.checkReferences(s)
 	}
 	for _, o := range data {
 		k.nameData(o)
@@ -122,27 +124,37 @@ func (k *keeper) namespaceOf(o meta.Object) string {
 	return originOf(o).namespace
 }
 
+// hasPlainName reports whether an object of the cluster is of a namespace, and is called without it. The shop-db that Convert has made of
+// db in the namespace shop is not what the manifests there call shop-db.
+func (k *keeper) hasPlainName(o meta.Object, namespace string) bool {
+	return k.namespaceOf(o) == namespace && (namespace == defaultNamespace || !isConverted(o))
+}
+
+// isUsedIn reports whether a service of a namespace uses an object of the cluster.
+func (k *keeper) isUsedIn(namespace string, key meta.Key) bool {
+	return slices.ContainsFunc(k.users[key], func(s *v1.Service) bool { return k.namespaceOf(s) == namespace })
+}
+
 // nameService gives a service the name that it has in the cluster.
 func (k *keeper) nameService(s *v1.Service) {
 	from := originOf(s)
 	earlier := k.earlierService(s)
 	switch there := k.get(v1.ServiceKind.Name, s.Metadata.Name); {
 	case there != nil && originOf(there) == from:
-	case earlier != nil && k.namespaceOf(earlier) == from.namespace:
+	case there != nil && k.byOrigin[from] != nil && originOf(there).name != "" && k.namespaceOf(there) == from.namespace:
+		// Its Service has selected another workload so far. Under the name of that one it would run twice, and that one not at all.
+		k.refusals = append(k.refusals, fmt.Errorf("%s runs as %s, and its Service %s is %s, which runs %s; to switch: warrenctl delete %[4]s",
+			from, refName(k.byOrigin[from]), writtenName(s), refName(there), originOf(there)))
+	case earlier != nil && k.hasPlainName(earlier, from.namespace):
 		k.rename(s, earlier.Metadata.Name)
 	case k.byOrigin[from] != nil:
 		k.rename(s, k.byOrigin[from].Metadata.Name)
 	case there != nil && from.namespace != defaultNamespace && k.namespaceOf(there) == "":
-		k.refusals = append(k.refusals, fmt.Errorf("%s would replace %s, which is not from a Kubernetes manifest; rename one of them, or: %s",
-			from, refName(there), markAs(there, from.namespace)))
+		k.refuseForeign(s, there)
 	case there != nil:
 		k.checkNamespace(s, there)
 	case earlier == nil || k.namespaceOf(earlier) != "" || !resembles(earlier, s):
 	case from.namespace == defaultNamespace: // only its Services have changed
-		k.rename(s, earlier.Metadata.Name)
-	case k.isSame(earlier, s):
-		k.claimed[earlier.Metadata.Name] = from.namespace
-		k.notes = append(k.notes, fmt.Sprintf("%s is %s as release 0.2 has applied it, and keeps its name", refName(earlier), from))
 		k.rename(s, earlier.Metadata.Name)
 	default:
 		k.ask(s, earlier)
@@ -213,12 +225,11 @@ func (k *keeper) dataName(namespace, kind, name string) string {
 		return name
 	}
 	earlier := k.get(kind, plain)
-	if earlier == nil {
+	if earlier == nil || isConverted(earlier) && originOf(earlier).namespace == namespace {
 		return name
 	}
-	isOurs := func(s *v1.Service) bool { return k.namespaceOf(s) == namespace }
 	// Release 0.2 has let several namespaces share an object, and each of them goes on using it.
-	if owner := k.namespaceOf(earlier); owner == namespace || k.get(kind, name) == nil && slices.ContainsFunc(k.users[earlier.Key()], isOurs) {
+	if k.hasPlainName(earlier, namespace) || k.get(kind, name) == nil && k.isUsedIn(namespace, earlier.Key()) {
 		return plain
 	}
 	return name
@@ -230,6 +241,7 @@ func (k *keeper) nameData(o meta.Object) {
 	o.Meta().Name = k.dataName(from.namespace, key.Kind, key.Name)
 	if there := k.get(key.Kind, o.Meta().Name); there != nil {
 		k.checkNamespace(o, there)
+		k.checkForeign(o, there)
 		return
 	}
 	if from.namespace == defaultNamespace {
@@ -272,6 +284,41 @@ func (k *keeper) checkNamespace(o, there meta.Object) {
 	}
 }
 
+// checkForeign refuses a volume, Secret or Config whose name with its namespace happens to be that of something else, as db of shop is
+// that of db in the Compose project shop. One that was created by hand for the namespace is in no set, and nobody else uses it.
+func (k *keeper) checkForeign(o, there meta.Object) {
+	namespace, key := originOf(o).namespace, there.Key()
+	if namespace != defaultNamespace && k.namespaceOf(there) == "" && !k.isUsedIn(namespace, key) &&
+		(len(k.users[key]) > 0 || there.Meta().Labels[v1.SetLabel] != "") {
+		k.refuseForeign(o, there)
+	}
+}
+
+func (k *keeper) refuseForeign(o, there meta.Object) {
+	from := originOf(o)
+	k.refusals = append(k.refusals, fmt.Errorf("%s would replace %s, which is not from a Kubernetes manifest; rename one of them, or: %s",
+		from, refName(there), markAs(there, from.namespace)))
+}
+
+// checkReferences refuses a service that would begin to use an object of another namespace, as b-c of a is called like c of a-b.
+func (k *keeper) checkReferences(s *v1.Service) {
+	from := originOf(s)
+	isSelf := func(user *v1.Service) bool { return user.Key() == s.Key() }
+	for _, key := range s.Spec.References() {
+		o := k.wanted[key]
+		if o == nil {
+			o = k.get(key.Kind, key.Name)
+		}
+		if o == nil || k.isUsedIn(from.namespace, key) || slices.ContainsFunc(k.users[key], isSelf) {
+			continue
+		}
+		if other := k.namespaceOf(o); other != "" && other != from.namespace {
+			k.refusals = append(k.refusals, fmt.Errorf("%s would use %s, which is of the namespace %s; rename one of them, or: %s",
+				from, refName(o), other, markAs(o, from.namespace)))
+		}
+	}
+}
+
 // checkUnique refuses objects that have got the same name.
 func (k *keeper) checkUnique(all []meta.Object) {
 	seen := map[meta.Key]meta.Object{}
@@ -286,7 +333,8 @@ func (k *keeper) checkUnique(all []meta.Object) {
 // ask refuses an object until the user has said whether one of the cluster is the same.
 func (k *keeper) ask(o, earlier meta.Object) {
 	from := originOf(o)
-	k.refusals = append(k.refusals, fmt.Errorf("%s may be %s as release 0.2 has applied it, without its namespace. If it is: %s. If not: %s",
+	k.refusals = append(k.refusals, fmt.Errorf("%s may be %s as release 0.2 has applied it, without its namespace. If it is: %s. "+
+		"If not, name the namespace that it is of, as in: %s",
 		refName(earlier), from, markAs(earlier, from.namespace), markAs(earlier, defaultNamespace)))
 }
 

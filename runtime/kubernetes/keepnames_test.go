@@ -166,3 +166,50 @@ func TestWorkloadKeepsItsName(t *testing.T) {
 		t.Errorf("a copy under another name becomes %v, %v", kept, err)
 	}
 }
+
+// Whichever comes first in the files, staging does not get the data of prod.
+func TestSeveralNamespacesInTheFiles(t *testing.T) {
+	c := newCluster(t)
+	c.applyEarlier(database("prod", "a", ""))
+	c.expect(database("staging", "a", "")+database("prod", "a", ""), "service/db may be prod/Deployment/db")
+	c.expect(database("staging", "b", "")+database("prod", "a", ""),
+		"staging-data staging-login data login staging-db+staging-login+staging-data db+login+data")
+}
+
+func TestNamesThatBeginWithTheirNamespace(t *testing.T) {
+	c := newCluster(t)
+	c.expect(database("shop", "a", ""), "shop-data shop-login shop-db+shop-login+shop-data")
+	c.expect(workload("Deployment", "shop", "shop-db", "", "", ""), "shop-shop-db")
+	c.expect(object("PersistentVolumeClaim", "shop", "shop-data", ""), "shop-shop-data")
+}
+
+func TestDataOfOthersIsNotTaken(t *testing.T) {
+	c := newCluster(t)
+	used, kept, user := meta.New[v1.Volume]("shop-data"), meta.New[v1.Volume]("mail-data"), meta.New[v1.Service]("shop-sql")
+	user.Spec.Image, user.Spec.Mounts = "hello:1", []v1.Mount{{Volume: "shop-data", Path: "/v"}}
+	c.write([]meta.Object{used, user, meta.New[v1.Volume]("own-data")})
+	if _, err := manifest.Apply(t.Context(), c.Store, []meta.Object{kept}, manifest.Options{Set: "mail"}); err != nil {
+		t.Fatal(err)
+	}
+	c.expect(claim("shop"), "would replace volume/shop-data, which is not from a Kubernetes manifest")
+	c.expect(claim("mail"), "would replace volume/mail-data, which is not from a Kubernetes manifest")
+	c.expect(claim("own"), "own-data")
+
+	c.expect(claim("a-b"), "a-b-data")
+	c.expect(workload("Deployment", "a", "db", "", "volumes: [{name: v, persistentVolumeClaim: {claimName: b-data}}],",
+		"volumeMounts: [{name: v, mountPath: /v}],"), "would use volume/a-b-data, which is of the namespace a-b")
+}
+
+func TestServiceSelectsAnotherWorkload(t *testing.T) {
+	c := newCluster(t)
+	blue, green := workload("Deployment", "default", "blue", "", "", ""), workload("Deployment", "default", "green", "", "", "")
+	to := func(color string) string {
+		return object("Service", "default", "www", "spec: {selector: {app: "+color+"}, ports: [{port: 80}]}")
+	}
+	c.expect(blue+green+to("blue"), "www green")
+	c.expect(green+to("green"), "to switch: warrenctl delete service/www")
+	if _, err := c.Commit(t.Context(), store.Op{Verb: store.Delete, Key: meta.Key{Kind: "Service", Name: "www"}, Guard: store.Any}); err != nil {
+		t.Fatal(err)
+	}
+	c.expect(blue+green+to("green"), "blue green")
+}

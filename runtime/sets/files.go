@@ -28,8 +28,8 @@ func digestOf(name string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])[:digestSize]
 }
 
-// describe returns what a set keeps of a listing.
-func describe(l manifest.Listing) v1.SetFiles {
+// describe returns what a set keeps of a listing. Notes go before its warnings.
+func describe(l manifest.Listing, notes ...string) v1.SetFiles {
 	names := slices.Concat(l.Manifests, l.Links)
 	digests, warnings := make([]string, len(names)), make([]string, len(l.Warnings))
 	for i, name := range names {
@@ -40,7 +40,7 @@ func describe(l manifest.Listing) v1.SetFiles {
 	}
 	slices.Sort(digests)
 	return v1.SetFiles{Manifests: strings.Join(slices.Compact(digests), ""), Skipped: first(l.Skipped, maxSkipped),
-		Warnings: first(warnings, maxWarnings), Projects: l.Projects}
+		Warnings: first(slices.Concat(notes, warnings), maxWarnings), Projects: l.Projects}
 }
 
 func first(all []string, most int) (some []string) {

@@ -41,6 +41,9 @@ func TestRevisionsKeepNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if notes := set.Spec.Wanted.Files.Warnings; len(notes) != 1 || !strings.Contains(notes[0], "service/web is prod/Pod/web") {
+		t.Errorf("the revision has the warnings %q", notes)
+	}
 	if all, err := s.objects(t.Context(), set.Spec.Wanted); err != nil || len(all) != 1 || all[0].Key() != earlier.Key() {
 		t.Errorf("the revision has %v, %v", all, err)
 	}

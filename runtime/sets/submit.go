@@ -42,14 +42,15 @@ type Request struct {
 
 // Submit makes a revision the wanted one of its set, and returns its number. It writes nothing if that is so already.
 func (s Store) Submit(ctx context.Context, r Request) (number int64, err error) {
-	if r.Objects, _, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
+	var notes []string
+	if r.Objects, notes, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
 		return 0, err
 	}
 	c, err := encode(r.Objects)
 	if err != nil {
 		return 0, err
 	}
-	r.Version.Files = describe(r.Files)
+	r.Version.Files = describe(r.Files, notes...)
 	err = retryConflicts(func() error {
 		set, err := s.Open(ctx, r.Source)
 		var guards []store.Op
