@@ -105,6 +105,9 @@ func (w scenario) randomize(s *v1.Service) {
 	if w.chance(300) {
 		s.Spec.Readiness = &v1.Readiness{TCP: &v1.TCPCheck{Port: 80}}
 	}
+	if w.Seed%3 == 2 {
+		w.reach(s)
+	}
 	if s.SetDefaults(); w.chance(300) {
 		s.Spec.Restart.MaxAttempts = 2
 	}

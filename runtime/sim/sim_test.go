@@ -84,8 +84,8 @@ func rough(w *Cluster) error {
 func silent(w *Cluster) error {
 	rest := 2 * time.Minute // rows of failures end
 	for _, s := range w.check.services {
-		if w.check.updating(s) { // it is stuck, and fails when its time is over
-			rest = 12 * time.Minute
+		if w.check.updating(s) { // it is stuck, fails when its time is over, and what runs then is monitored
+			rest = 12*time.Minute + v1.DefaultMonitor
 		}
 		if r := s.Status.Rollout; r != nil && (r.Probation || r.Phase == v1.RolloutProgressing) {
 			rest = max(rest, 2*time.Minute+v1.DefaultMonitor)

@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"reflect"
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -30,16 +33,37 @@ func (c *addresses) vip(v *v1.VIP) {
 	if old != nil && old.Metadata.UID == v.Metadata.UID && old.Spec.Turn >= v.Spec.Turn {
 		c.w.fail("%s: changed, and its turn went from %d to %d", v.Key(), old.Spec.Turn, v.Spec.Turn)
 	}
-	if old != nil && old.Spec.Address != v.Spec.Address {
-		delete(c.given, old.Spec.Address)
+	if old != nil && old.Metadata.UID == v.Metadata.UID {
+		was, is := held(old), held(v)
+		for i := range min(len(was), len(is)) {
+			if was[i] != "" && is[i] != "" && was[i] != is[i] {
+				c.w.fail("%s: had %s, and has %s", v.Key(), was[i], is[i])
+			}
+		}
 	}
+	c.vipGone(v.Metadata.Name)
 	c.vips[v.Metadata.Name] = v
-	c.give(v.Spec.Address, v.Key())
+	for _, address := range held(v) {
+		c.give(address, v.Key())
+	}
+}
+
+// held returns what only one VIP may have: its address, which may be "", and the ports that were chosen for it.
+func held(v *v1.VIP) []string {
+	all := []string{v.Spec.VirtualIP()}
+	for _, n := range v.Spec.NodePorts {
+		for i := 0; n.Chosen && n.HostPort != 0 && i < n.Count; i++ {
+			all = append(all, fmt.Sprint("port ", n.HostPort+i))
+		}
+	}
+	return all
 }
 
 func (c *addresses) vipGone(name string) {
 	if old := c.vips[name]; old != nil {
-		delete(c.given, old.Spec.Address)
+		for _, address := range held(old) {
+			delete(c.given, address)
+		}
 	}
 	delete(c.vips, name)
 }
@@ -125,7 +149,11 @@ func (c *convergence) checkVIPs() error {
 		if v == nil || (v.Spec.Address == "") != (len(c.services[name].Spec.Ports) == 0) {
 			return fmt.Errorf("Service/%s: its VIP is %+v", name, v)
 		}
+		if err := c.checkNames(c.services[name], v); err != nil {
+			return fmt.Errorf("%s: %w: %+v", v.Key(), err, v.Spec)
+		}
 		want = append(want, host.Service{Name: name, VIPSpec: v.Spec})
+		want[len(want)-1].Address = v.Spec.VirtualIP()
 		ready := 0
 		for _, t := range c.tasks {
 			if t.Spec.Service == name && serves(t) {
@@ -147,4 +175,39 @@ func (c *convergence) checkVIPs() error {
 		}
 	}
 	return nil
+}
+
+// checkNames checks what a VIP has beside its address and its ready tasks.
+func (c *convergence) checkNames(svc *v1.Service, v *v1.VIP) error {
+	isStale := func(b v1.Backend) bool {
+		t := c.tasks[b.Task]
+		return t == nil || !live(t) || t.Status.Address != b.Address
+	}
+	switch x := &v.Spec; {
+	case v1.HasAllPorts(svc) != (x.AllPortsAddress != ""):
+		return errors.New("its address for all ports is not as the service asks")
+	case len(x.NodePorts) != len(svc.Spec.NodePorts) || slices.ContainsFunc(x.NodePorts, func(n v1.OpenPort) bool { return n.HostPort == 0 }):
+		return errors.New("its nodePorts are not those of the service")
+	case slices.ContainsFunc(slices.Concat(x.Unready, x.Peers), isStale):
+		return errors.New("it lists a task that is gone")
+	case len(x.Unready) > 0 && len(x.Backends) > 0:
+		return errors.New("it leads to tasks that are not ready, although some are")
+	case svc.Spec.PublishUnready && len(x.Peers) < len(x.Backends) || !svc.Spec.PublishUnready && len(x.Peers) > 0:
+		return errors.New("its peers are not as the service asks")
+	}
+	return nil
+}
+
+// reach adds ways to reach a service. It draws no random numbers, which would change what each seed does.
+func (w scenario) reach(s *v1.Service) {
+	ways := crc32.ChecksumIEEE(fmt.Append(nil, w.Seed, w.now.UnixNano()))
+	if ways&1 != 0 {
+		s.Metadata.Annotate(v1.AnnotationAllPorts, "true")
+	}
+	if ways&2 != 0 {
+		s.Spec.NodePorts = []v1.NodePort{{TargetPort: 80, Count: 1}, {TargetPort: 5000, Count: 20}}
+	}
+	if s.Spec.PublishUnready = ways&4 != 0; ways&8 != 0 {
+		s.Spec.Networks = []string{"shop"}
+	}
 }
