@@ -73,6 +73,19 @@ func (all sources) find(path []string) (file string, line int) {
 	return file, line
 }
 
+// has reports whether a file contains all of a path.
+func (all sources) has(path []string) bool {
+	for _, p := range all {
+		if len(p.top.Content) == 0 {
+			continue
+		}
+		if depth, _ := descend(p.top.Content[0], path, maxNodes); depth == len(path) {
+			return true
+		}
+	}
+	return false
+}
+
 // isEmpty reports whether a key has no value.
 func isEmpty(n *yaml.Node) bool { return n.Tag == "!!null" }
 
