@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"warren.io/warren/runtime/host"
 )
 
 // TestCreateHostPath creates directories below an allowed path, but not through a link out of it, nor where a disk is missing.
@@ -49,4 +52,20 @@ func TestDiskOfFstab(t *testing.T) {
 	if known, _ := os.ReadFile(d.known); !strings.HasPrefix(strings.TrimSpace(string(known)), "/proc") {
 		t.Errorf("remembered: %q", known)
 	}
+}
+
+// A task that runs since release 0.2 is allowed to create its host paths by the next apply, which does not restart it.
+func TestDiskOfRunningTask(t *testing.T) {
+	data := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := &env{cfg: Config{DataDir: data, HostPaths: []string{"/proc"}}}
+		h := &Host{env: e, table: &table{workers: map[string]*worker{}, desiredChanged: make(chan struct{})}}
+		w := h.newWorker("db-1-1")
+		w.setDesired(&host.Task{Name: "db-1-1"})
+		w.setDesired(&host.Task{Name: "db-1-1", CreateHostPaths: []string{"/proc/sys", "/dev/shm"}})
+		synctest.Wait()
+		if known, err := os.ReadFile(e.hostDisks().known); !strings.Contains(string(known), "/proc") || strings.Contains(string(known), "/dev") {
+			t.Errorf("remembered: %q, %v", known, err)
+		}
+	})
 }

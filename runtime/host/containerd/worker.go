@@ -82,6 +82,7 @@ func (w *worker) setDesired(t *host.Task) {
 	if reflect.DeepEqual(w.want, t) {
 		return
 	}
+	w.h.rememberDisks(w.want, t)
 	if addsDigest(w.want, t, w.state.ImageDigest) { // the worker has found it out itself, and goes on with its pull
 		w.want = t
 		return
