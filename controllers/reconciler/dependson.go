@@ -46,7 +46,7 @@ func dependencyStatus(tx *control.Tx, svc *v1.Service, hash string) *v1.Dependen
 	}
 	for _, on := range svc.Spec.DependsOn {
 		other, ok := control.Get[v1.Service](tx, on.Service)
-		if ok && on.Optional && hasFailed(liveTasksOf(tx, other), on.Condition) {
+		if ok && on.Optional && hasFailed(tx, liveTasksOf(tx, other), on.Condition) {
 			is.Failed = append(is.Failed, on.Service)
 		}
 		if !on.Restart {
@@ -101,11 +101,13 @@ func hasProved(svc *v1.Service, hash string) bool {
 }
 
 // hasFailed reports whether it is no use to wait for the tasks of a service to reach a condition.
-func hasFailed(tasks []*v1.Task, condition v1.DependencyCondition) bool {
+func hasFailed(tx *control.Tx, tasks []*v1.Task, condition v1.DependencyCondition) bool {
 	failed := func(t *v1.Task) bool {
 		switch s := &t.Status; {
 		case s.Phase == v1.TaskComplete:
 			return condition == v1.DependsReady
+		case lacksNode(tx, t):
+			return true
 		case s.Reason == v1.ReasonNotReady:
 			return condition == v1.DependsReady
 		default:
@@ -116,6 +118,15 @@ func hasFailed(tasks []*v1.Task, condition v1.DependencyCondition) bool {
 		return slices.ContainsFunc(tasks, failed)
 	}
 	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t *v1.Task) bool { return !failed(t) })
+}
+
+// lacksNode reports whether no node can run a task, or its node is down.
+func lacksNode(tx *control.Tx, t *v1.Task) bool {
+	if t.Spec.Node == "" {
+		return len(t.Status.Pending) > 0 && !v1.WaitsForPredecessor(t)
+	}
+	n, ok := control.Get[v1.Node](tx, t.Spec.Node)
+	return !ok || n.Status.State == v1.NodeDown
 }
 
 // predatesDependency reports whether a task is older than the last update of a dependency with restart.
