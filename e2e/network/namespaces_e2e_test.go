@@ -118,6 +118,28 @@ func TestInternalNetwork(t *testing.T) {
 	}
 }
 
+// keepsSettings checks that the restart of a task leaves alone what others have set up in the namespace that it shares.
+func (m *machine) keepsSettings(t *testing.T, task v1.Task) {
+	t.Helper()
+	inside, err := netns.NewHandle(fmt.Sprintf("/proc/%d/ns/net", task.Status.PID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inside.Close()
+	link, err := inside.LinkByName("eth0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	address, _ := netlink.ParseAddr("192.0.2.77/32")
+	if err := errors.Join(inside.AddrAdd(link, address), syscall.Kill(task.Status.PID, syscall.SIGKILL)); err != nil {
+		t.Fatal(err)
+	}
+	m.awaitOnly(task.Spec.Service, "restarts", func(now v1.Task) bool { return now.Status.Restarts > task.Status.Restarts })
+	if err := inside.AddrDel(link, address); err != nil {
+		t.Errorf("the restart of %s has removed an address: %v", task.Metadata.Name, err)
+	}
+}
+
 // TestSharedNetwork checks that a task stays in the network namespace of another service while that restarts, is updated and moves.
 func TestSharedNetwork(t *testing.T) {
 	c := newCluster(t)
@@ -155,6 +177,7 @@ func TestSharedNetwork(t *testing.T) {
 	if _, now := together("restarts", func(t v1.Task) bool { return t.Status.Restarts > 0 }); now.Status.PID != app.Status.PID {
 		t.Error("a restart of vpn has restarted app")
 	}
+	m.keepsSettings(t, app)
 	apply("m", "2", "")
 	together("is updated", func(t v1.Task) bool { return t.Metadata.Name != first.Metadata.Name })
 	apply("w", "2", "")

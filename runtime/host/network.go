@@ -19,6 +19,8 @@ type Network interface {
 	Attach(ctx context.Context, id string, want netip.Addr) (Attachment, error)
 	// AttachInternal is like Attach, for a task that may only reach tasks, services and nodes.
 	AttachInternal(ctx context.Context, id string, want netip.Addr) (Attachment, error)
+	// Join returns an existing attachment as it is, with the routes and addresses that its task has set.
+	Join(ctx context.Context, id string) (Attachment, error)
 	// HostNetwork returns the attachment of tasks in the network of the node itself: without a namespace, at the address of the bridge.
 	HostNetwork(ctx context.Context) (Attachment, error)
 	// Adopt makes the namespace of a running process that of id, if an earlier process of ours mounted it where this one cannot see it.

@@ -43,12 +43,11 @@ func joinNetwork(t *v1.Task, all []*v1.Task, containers []host.Task) {
 	for i := range containers {
 		c := &containers[i]
 		c.NetworkOf = t.Spec.NetworkTask
-		if owner == nil { // a start that is under way must not open a way out; the task is about to be replaced
-			c.Template.Internal = true
+		if owner == nil { // the task is about to be replaced
 			continue
 		}
 		own, of := &c.Template, &owner.Spec
-		own.Internal, own.ExtraHosts, own.DNS = of.Internal, of.ExtraHosts, of.DNS
+		own.ExtraHosts, own.DNS = of.ExtraHosts, of.DNS
 		own.Hostname = cmp.Or(own.Hostname, of.Hostname, owner.Metadata.Name)
 	}
 }

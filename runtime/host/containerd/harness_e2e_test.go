@@ -378,6 +378,10 @@ func (n *fakeNetwork) List(context.Context) ([]string, error) {
 	return ids, err
 }
 
+func (n *fakeNetwork) Join(ctx context.Context, id string) (host.Attachment, error) {
+	return n.Attach(ctx, id, netip.Addr{})
+}
+
 func (n *fakeNetwork) AttachInternal(ctx context.Context, id string, want netip.Addr) (host.Attachment, error) {
 	return n.Attach(ctx, id, want)
 }

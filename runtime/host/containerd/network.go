@@ -43,7 +43,10 @@ func (c *container) attachNetwork(ctx context.Context, t *v1.TaskTemplate) (host
 	c.h.mu.Lock()
 	c.h.networks[c.name] = network
 	c.h.mu.Unlock()
-	if t.Internal {
+	switch {
+	case c.rec.networkOf != "":
+		return c.h.cfg.Network.Join(ctx, network)
+	case t.Internal:
 		return c.h.cfg.Network.AttachInternal(ctx, network, c.rec.address)
 	}
 	return c.h.cfg.Network.Attach(ctx, network, c.rec.address)

@@ -44,6 +44,11 @@ func (n *network) AttachInternal(ctx context.Context, id string, want netip.Addr
 	return n.Attach(ctx, id, want)
 }
 
+// Join implements host.Network.
+func (n *network) Join(_ context.Context, id string) (host.Attachment, error) {
+	return host.Attachment{ID: id}, nil
+}
+
 // HostNetwork implements host.Network.
 func (n *network) HostNetwork(context.Context) (host.Attachment, error) {
 	return host.Attachment{}, nil
