@@ -119,7 +119,7 @@ func (s *GitSourceSpec) checkURL(p *meta.Problems, at string) {
 }
 
 func isLoopback(host string) bool {
-	return host == "localhost" || strings.HasPrefix(host, "127.") || host == "::1"
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // withoutPassword removes the login from a URL, for error messages.

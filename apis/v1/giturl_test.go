@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"warren.io/warren/apis/meta"
 )
 
 func TestParseGitURL(t *testing.T) {
@@ -57,6 +59,16 @@ func TestGitURLHasHostOrDirectory(t *testing.T) {
 		u, err := ParseGitURL(address)
 		if err == nil && (strings.HasPrefix(u.Host, "-") || u.Host == "" && (u.Scheme != "file" || !strings.HasPrefix(u.Path, "/"))) {
 			t.Fatalf("%q: %+v", address, u)
+		}
+	}
+}
+
+func TestCredentialsInPlainTextOnlyOnLoopback(t *testing.T) {
+	for host, allowed := range map[string]bool{"localhost": true, "127.0.0.2": true, "[::1]": true, "127.example.org": false, "10.0.0.1": false} {
+		var p meta.Problems
+		(&GitSourceSpec{URL: "http://" + host + ":8080/shop.git", Credentials: "git"}).checkURL(&p, "spec.url")
+		if (len(p.List) == 0) != allowed {
+			t.Errorf("%s: problems %v, want allowed: %t", host, p.List, allowed)
 		}
 	}
 }
