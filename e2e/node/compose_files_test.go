@@ -278,7 +278,12 @@ func TestComposeOfLastRelease(t *testing.T) {
 	w.BinDir = ""
 	w.start()
 	w.ready()
-	contains(t, "apply", w.applyProject(file, ofLastRelease, "--prune", "--wait"), "keeps the image my-shop-web-ui")
+	said := w.applyProject(file, ofLastRelease, "--prune", "--wait")
+	contains(t, "apply", said, "keeps the image my-shop-web-ui")
+	contains(t, "apply", said, "restart it once: warrenctl restart service/NAME")
+	if said := w.applyProject(file, ofLastRelease); strings.Contains(said, "restart it once") {
+		t.Errorf("the second apply still advises a restart:\n%s", said)
+	}
 	check("the apply of this release")
 	if now := names("services,volumes,configs,secrets,tasks"); now != all {
 		t.Errorf("the objects were\n%s\nand are\n%s", all, now)

@@ -25,9 +25,9 @@ func afterRollback(t *testing.T, more func(*world) map[string]string) *world {
 	w.await("its services run", func(s *v1.GitSource) bool { return s.Status.Healthy == first })
 	files = more(w)
 	files["web.yaml"] = web("web:2")["web.yaml"]
-	w.repo.Commit(files)
+	second := w.repo.Commit(files)
 	w.sync()
-	w.until("the second commit is applied", func() bool { return w.image() == "web:2" })
+	w.await("the second commit is applied", func(s *v1.GitSource) bool { return s.Status.Applied == second })
 	w.runs(false)
 	w.write(func(s *v1.GitSource) { s.Spec.HealthTimeout = meta.Duration(time.Second) })
 	s := w.await("it is taken back, or cannot be", func(s *v1.GitSource) bool {

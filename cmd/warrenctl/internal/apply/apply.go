@@ -47,6 +47,7 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 		}
 		printSteps(p, plan, " (dry run)")
 		warnAboutData(p, c.Context, s, plan)
+	warnAboutOldAddresses(p, plan)
 		return nil
 	}
 	there, err := resource.VolumesAndNodes(c.Context, s, o.Prune)
