@@ -64,7 +64,8 @@ func TestDiskOfRunningTask(t *testing.T) {
 		w.setDesired(&host.Task{Name: "db-1-1"})
 		w.setDesired(&host.Task{Name: "db-1-1", CreateHostPaths: []string{"/proc/sys", "/dev/shm"}})
 		synctest.Wait()
-		if known, err := os.ReadFile(e.hostDisks().known); !strings.Contains(string(known), "/proc") || strings.Contains(string(known), "/dev") {
+		known, err := os.ReadFile(e.hostDisks().known)
+		if !strings.Contains(string(known), "/proc") || strings.Contains(string(known), "/dev") {
 			t.Errorf("remembered: %q, %v", known, err)
 		}
 	})
