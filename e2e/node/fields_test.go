@@ -151,6 +151,10 @@ dns: {searches: [example.org], options: ["ndots:2"]}`, func(s *fieldCheck) {
 		contains(s.T, "hosts", s.file("/etc/hosts"), "\n10.1.2.3\tdb.example.org\n10.0.1.1\tnode\n")
 		contains(s.T, "resolv.conf", s.file("/etc/resolv.conf"), "nameserver 10.0.1.1\nsearch warren example.org\n", " ndots:2\n")
 	}},
+	"ordinal": {"hostnameOrdinal domainname", "hostname: db\nhostnameOrdinal: true\ndomainname: example.org", func(s *fieldCheck) {
+		s.equal("host name", s.hello.Hostname, "db-0")
+		contains(s.T, "hosts", s.file("/etc/hosts"), s.task.Status.Address+"\tdb-0.example.org db-0")
+	}},
 	"servers": {"dns.nameservers", "dns: {nameservers: [192.0.2.7]}", func(s *fieldCheck) {
 		if text := s.file("/etc/resolv.conf"); !strings.HasPrefix(text, "nameserver 192.0.2.7\n") || strings.Contains(text, "warren") || strings.Count(text, "nameserver") != 1 {
 			s.Errorf("resolv.conf is %q", text)
@@ -240,6 +244,18 @@ var provenElsewhere = map[string]string{
 	"liveness":                    "TestChecks",
 	"update":                      "TestFailingVersions",
 	"nodeLoss":                    "TestNodeLoss in runtime/sim: here the only node leads and is never down",
+	"envFrom":                     "TestKubernetesFields",
+	"expandEnv":                   "TestKubernetesFields",
+	"fsGroup":                     "TestKubernetesFields",
+	"supplementalGroups":          "TestKubernetesFields",
+	"runAsGroup":                  "TestKubernetesLimits",
+	"runAsNonRoot":                "TestKubernetesLimits",
+	"publishUnready":              "TestKubernetesPeers",
+	"internal":                    "TestInternalNetwork in e2e/network",
+	"networkOf":                   "TestSharedNetwork in e2e/network",
+	"dns.forwarders":              "TestComposeReach in e2e/network",
+	"taskAliases":                 "TestComposeReach in e2e/network",
+	"nodePorts":                   "TestComposeReach in e2e/network",
 	"stopSignal":                  "TestStopSignalAndGracePeriod",
 	"stopGracePeriod":             "TestStopSignalAndGracePeriod",
 }
@@ -292,14 +308,10 @@ func TestNoFieldIsForgotten(t *testing.T) {
 // TestExampleHasEveryField checks the example that people copy from. What a cluster has to allow, or a node to have, has an example of its
 // own.
 func TestExampleHasEveryField(t *testing.T) {
-	var spec map[string]any
+	var specs []map[string]any
 	var text []byte
-	for _, file := range []string{"privileged/node-agent", "devices/serial", "examples/every-field"} {
+	for _, file := range []string{"privileged/node-agent", "devices/serial", "examples/every-field", "examples/shared-network"} {
 		docs, err := manifest.Read(nil, "../../manifests/"+file+".yaml")
-		if err != nil {
-			t.Fatal(err)
-		}
-		data, err := json.Marshal(docs[0].Object.SpecOf())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -307,18 +319,29 @@ func TestExampleHasEveryField(t *testing.T) {
 		if text = append(text, own...); err != nil {
 			t.Fatal(err)
 		}
-		if err := json.Unmarshal(data, &spec); err != nil { // besides what exists
-			t.Fatal(err)
+		for _, d := range docs {
+			data, err := json.Marshal(d.Object.SpecOf())
+			if err != nil {
+				t.Fatal(err)
+			}
+			var spec map[string]any
+			if err := json.Unmarshal(data, &spec); err != nil {
+				t.Fatal(err)
+			}
+			specs = append(specs, spec)
 		}
 	}
 	for _, path := range leaves(reflect.TypeFor[v1.ServiceSpec](), "") {
-		var at any = spec
 		parts := strings.Split(path, ".")
-		for _, part := range parts {
-			m, _ := at.(map[string]any)
-			at = m[part]
-		}
-		if at == nil || !strings.Contains(string(text), parts[len(parts)-1]+":") {
+		isSet := slices.ContainsFunc(specs, func(spec map[string]any) bool {
+			var at any = spec
+			for _, part := range parts {
+				m, _ := at.(map[string]any)
+				at = m[part]
+			}
+			return at != nil
+		})
+		if !isSet || !strings.Contains(string(text), parts[len(parts)-1]+":") {
 			t.Errorf("the example does not set %s", path)
 		}
 	}

@@ -12,9 +12,17 @@ spec:
   env: # added to the image's environment, also as a list of NAME=value
     GREETING: Every field is set here
     QUEUE_LENGTH: 100
+  envFrom: [{name: NODE, field: Node.Name}] # variables from secrets, configs and the task; none
+  expandEnv: true # replaces $(NAME) in command, args and env; false
   workingDir: /tmp # the image's
-  user: "1000:1000" # name, uid, name:group or uid:gid; the image's
+  user: "1000" # name, uid, name:group or uid:gid; the image's
+  runAsGroup: 1000 # that of the user
+  runAsNonRoot: true # rejects a task that would run as root; false
+  supplementalGroups: [20] # added to those of the user, by name or number; none
+  fsGroup: 2000 # gets the volumes that the task writes; none
   hostname: complete # the task's name
+  hostnameOrdinal: true # appends the number of the replica: complete-0; false
+  domainname: example.org # for hostname -f; none
   mode: Replicated # or Global: one task on every node
   replicas: 1
   placement: # selects nodes; any with enough resources
@@ -25,8 +33,12 @@ spec:
   nodeLoss: {after: 1m, action: Reschedule} # how long a node must be down before its tasks are replaced; at once
   ports: # open at the service's virtual IP; none
     - {port: 80, targetPort: 8080, protocol: TCP, publish: Cluster, hostPort: 8088} # more: warrenctl help networking
+  nodePorts: # ports at one address, in ranges, or with a number that the cluster chooses; none
+    - {targetPort: 8080, hostIP: 127.0.0.1}
   vip: Auto # or None: clients choose a task themselves
   aliases: [all, every_field] # more names at which tasks find the service; none
+  taskAliases: [peers] # names that resolve to the tasks, not to the virtual IP; none
+  publishUnready: true # names of tasks resolve before these are ready; false
   affinity: ClientIP # each client keeps its task; None
   networks: [default, examples] # tasks reach each other only if they share a network; default
   resources:

@@ -47,7 +47,7 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 		}
 		printSteps(p, plan, " (dry run)")
 		warnAboutData(p, c.Context, s, plan)
-	warnAboutOldAddresses(p, plan)
+		warnAboutOldAddresses(p, plan)
 		return nil
 	}
 	there, err := resource.VolumesAndNodes(c.Context, s, o.Prune)
@@ -65,6 +65,7 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	printSteps(p, plan, "")
 	rollout.PrintTrial(p, plan)
 	warnAboutData(p, c.Context, s, plan)
+	warnAboutOldAddresses(p, plan)
 	var changed []meta.Object
 	for _, step := range plan.Steps {
 		if step.Action == manifest.Configured {
