@@ -29,6 +29,22 @@ const (
 	DependsCompleted DependencyCondition = "Completed" // all of its tasks have succeeded, with restart policy OnFailure or Never
 )
 
+// ReasonNotCompleted is why a service is not Available: others wait until it is Completed, so it is not enough that its tasks run.
+const ReasonNotCompleted = "NotCompleted"
+
+// HasToComplete reports whether others wait for the completion of a service, and that is still to come.
+func HasToComplete(s *Service) bool {
+	return s.Status.Conditions.Find(ConditionAvailable).Reason == ReasonNotCompleted
+}
+
+// AwaitedUpdates says for which updates of its dependencies the new tasks of a service wait, or returns "".
+func AwaitedUpdates(s *Service) string {
+	if c := s.Status.Conditions.Find(ConditionUpdated); c.Reason == ReasonDependency {
+		return c.Message
+	}
+	return ""
+}
+
 // MaxDependencies limits the dependencies of a service.
 const MaxDependencies = 50
 
@@ -88,12 +104,10 @@ func FailedDependencies(s *Service) []string {
 	return s.Status.Dependencies.Failed
 }
 
-// Followed returns the services whose changes have an effect on the existing tasks of this one.
+// Followed returns the services whose changes have an effect on the tasks of this one, or on its updates.
 func (s *ServiceSpec) Followed() (names []string) {
 	for _, d := range s.DependsOn {
-		if d.Restart || d.Optional {
-			names = append(names, d.Service)
-		}
+		names = append(names, d.Service)
 	}
 	if s.NetworkOf != "" && !slices.Contains(names, s.NetworkOf) {
 		names = append(names, s.NetworkOf)

@@ -176,7 +176,7 @@ type ServiceImage struct {
 
 // Conditions of a Service.
 const (
-	// ConditionAvailable is True while all desired tasks are ready.
+	// ConditionAvailable is True while all desired tasks are ready or, if others wait for that, have completed.
 	ConditionAvailable = "Available"
 	// ConditionUpdated is True when all tasks have the current template.
 	ConditionUpdated = "Updated"

@@ -50,7 +50,8 @@ func (x Nodes) downOf(name string) string {
 
 // Census counts the slots of a service that are as they should be, and those that wait for a node.
 type Census struct {
-	// Running have a task with the present template that is ready or complete, and no older one beside it.
+	// Running have a task with the present template that is ready or complete, and no older one beside it. For a service that
+	// has to complete, ready is not enough.
 	Running int
 	// Away are the others that wait for a node that is down, and Node is one of these nodes.
 	Away int
@@ -73,7 +74,8 @@ func (x Nodes) Count(s *Service, tasks []*Task) (c Census) {
 			away[at], c.Node = true, max(c.Node, node)
 		}
 		others, seen := running[at]
-		runs := node == "" && t.Spec.TemplateHash == s.Status.Image.Template && (t.Status.Ready || t.Status.Phase == TaskComplete)
+		well := t.Status.Ready && !HasToComplete(s) || t.Status.Phase == TaskComplete
+		runs := node == "" && t.Spec.TemplateHash == s.Status.Image.Template && well
 		running[at] = runs && (others || !seen)
 	}
 	for at, runs := range running {

@@ -25,6 +25,7 @@ type dependencies struct {
 	trial     trial
 	dependsOn *v1.DependencyStatus // for the status
 	sharing
+	ordering
 }
 
 // servicesUsing returns the services that refer to an object.

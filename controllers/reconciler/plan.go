@@ -69,7 +69,8 @@ type planner struct {
 	tasks map[slot]*v1.Task // the task that holds each slot
 	// leaving are outdated tasks and tasks that have to move. They run until the task that holds the slot is healthy.
 	leaving   map[slot]*v1.Task
-	resolving bool // there is a task that resolves the image
+	resolving bool   // there is a task that resolves the image
+	held      string // for which updates of dependencies new tasks wait
 }
 
 // makePlan returns the next step towards the desired state.
@@ -95,7 +96,7 @@ func makePlan(w observed) plan {
 	}
 	wanted := d.wanted()
 	d.removeUnwanted(wanted)
-	if d.missing == "" {
+	if first := d.status.Count == 0 && len(wanted) > 0; d.missing == "" && !(first && d.waitsForUpdates()) {
 		for _, s := range wanted {
 			d.fill(s)
 		}
@@ -244,7 +245,7 @@ func (d *planner) retry(s slot, t *v1.Task) {
 }
 
 func (d *planner) outdated(t *v1.Task) bool {
-	return t.Spec.TemplateHash != d.hash || d.hasOtherImage(t) || d.trial.rolledBack(t) || d.predatesDependency(t)
+	return t.Spec.TemplateHash != d.hash || d.hasOtherImage(t) || d.trial.rolledBack(t) || d.predatesDependency(t) || d.failedInRollback(t)
 }
 
 // hasOtherImage reports whether a task has another digest than its service. This happens if the first task was on a node that fell silent, and the
@@ -314,7 +315,8 @@ func (d *planner) updateStatus(wanted []slot) {
 	st := &d.status
 	st.ObservedGeneration, st.Image = d.svc.Metadata.Generation, d.image
 	st.Desired, st.Tasks, st.Updated, st.Ready = len(wanted), len(d.tasks)+len(d.leaving), 0, 0
-	st.Unready, st.Completed = d.countUnready()
+	var completedBefore int
+	st.Unready, st.Completed, completedBefore = d.countUnready()
 	for s, t := range d.tasks {
 		if !d.outdated(t) && (d.leaving[s] == nil || !d.outdated(d.leaving[s])) {
 			st.Updated++
@@ -328,22 +330,32 @@ func (d *planner) updateStatus(wanted []slot) {
 		available.Status, available.Reason = meta.False, "NotReady"
 		available.Message = fmt.Sprintf("%d of %d tasks run", st.Ready, st.Desired)
 	}
+	if d.job {
+		available = jobCondition(st.Completed, st.Desired)
+	}
 	updated := meta.Condition{Type: v1.ConditionUpdated, Status: meta.True, Reason: "AllUpdated", Message: "all tasks have the current template"}
 	if st.Updated < st.Desired {
 		updated.Status, updated.Reason = meta.False, "Updating"
 		updated.Message = fmt.Sprintf("%d of %d tasks have the current template%s", st.Updated, st.Desired, d.blockedBy(wanted))
 	}
+	if d.held != "" {
+		updated.Status, updated.Reason, updated.Message = meta.False, v1.ReasonDependency, d.held
+		st.Completed += completedBefore // or tasks that replace lost ones would wait as well
+	}
 	st.Conditions = st.Conditions.With(available, d.now).With(updated, d.now)
 }
 
-// countUnready counts the running tasks that are not ready, and the tasks with the current template that have succeeded.
-func (d *planner) countUnready() (unready, completed int) {
+// countUnready counts the running tasks that are not ready, and the current and the outdated tasks that have succeeded.
+func (d *planner) countUnready() (unready, completed, outdated int) {
 	for _, t := range d.tasks {
-		if t.Status.Phase == v1.TaskComplete && !d.outdated(t) {
+		switch done := t.Status.Phase == v1.TaskComplete; {
+		case done && d.outdated(t):
+			outdated++
+		case done:
 			completed++
-		} else if t.Status.PID != 0 && !t.Status.Ready && !d.lost(t) {
+		case t.Status.PID != 0 && !t.Status.Ready && !d.lost(t):
 			unready++
 		}
 	}
-	return unready, completed
+	return unready, completed, outdated
 }

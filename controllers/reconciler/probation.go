@@ -39,7 +39,7 @@ func (u *update) describeFailure(t *v1.Task) string {
 }
 
 // passesProbation watches a complete update, and reports whether it has not failed. The probation is over when tasks have run for
-// update.monitor, and none has crashed for that long.
+// update.monitor, and none has crashed for that long. A job that others wait for also has to end.
 func (u *update) passesProbation() bool {
 	r := u.rollout
 	if !r.Probation {
@@ -61,7 +61,8 @@ func (u *update) passesProbation() bool {
 			left = max(left, pullPollInterval) // it may be about to fail
 		}
 	}
-	if r.Probation = left > 0 && monitor > 0; r.Probation {
+	works := u.job && slices.ContainsFunc(u.fresh, func(t *v1.Task) bool { return t.Status.Ready && !u.unreachable(t) })
+	if r.Probation = (left > 0 || works) && monitor > 0; r.Probation && left > 0 {
 		u.requeueAfter(left)
 	}
 	return true

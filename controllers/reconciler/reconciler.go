@@ -26,6 +26,7 @@ func (Controller) Contract() control.Contract {
 		Reads: []control.Input{
 			{Kind: "Service"},
 			{Kind: "Service", Dependents: relatedServices},
+			{Kind: "Service", Items: awaitedJobs},
 			{Kind: "Task", Items: serviceOf},
 			{Kind: "Task", Dependents: followersOfTask},
 			{Kind: "Node", Items: nodeChanged},
@@ -77,6 +78,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	tasks := slices.Clone(control.Where[v1.Task](tx, v1.ByService, name))
 	is, supply := c.wanted(tx, svc, tasks)
 	supply.checkSharing(tx, is)
+	supply.checkOrder(tx, is)
 	supply.dependsOn = dependencyStatus(tx, svc, cmp.Or(supply.history.wanted, svc.Status.Image.Template))
 	own := 1 + min(len(supply.history.all), 1) // the service, and a revision
 	w := observed{svc: is, all: tasks, nodes: control.List[v1.Node](tx), now: tx.Now(), room: tx.Room() - own, up: c.Up, dependencies: supply,

@@ -27,6 +27,9 @@ func (d *planner) newTask(s slot) *v1.Task {
 	if d.exact {
 		t.Metadata.Annotate(v1.AnnotationExactSources, "true")
 	}
+	if d.history.rolledBack() && d.svc.Spec.Restart.Policy == v1.RestartNever {
+		t.Metadata.Annotate(annotationRollback, "true")
+	}
 	t.Spec = v1.TaskSpec{
 		Service: d.svc.Metadata.Name, Slot: s.number, OnlyNode: s.node,
 		TemplateHash: d.hash, TaskTemplate: *meta.CloneOf(&d.svc.Spec.TaskTemplate),

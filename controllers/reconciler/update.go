@@ -90,7 +90,10 @@ func (u *update) run() {
 			u.pause("somebody paused it; to continue: warrenctl rollout resume service/" + u.svc.Metadata.Name)
 			return
 		}
-		most = min(most, u.canary(busy))
+		if most = min(most, u.canary(busy)); most > 0 && u.waitsForUpdates() {
+			u.replaceGivenUp(most)
+			return
+		}
 	}
 	if most <= 0 {
 		u.waitFor(need)

@@ -131,7 +131,11 @@ func (r *run) look(s *v1.Service, nodes v1.Nodes) (x service) {
 	tasks := control.Where[v1.Task](r.tx, v1.ByService, s.Metadata.Name)
 	problem, fetches := r.lookAtTasks(&x, s, tasks, nodes)
 	census := nodes.Count(s, tasks)
-	x.why = cmp.Or(problem, fmt.Sprintf("%d of %d tasks run with the new template", census.Running, st.Desired))
+	progress := fmt.Sprintf("%d of %d tasks run with the new template", census.Running, st.Desired)
+	if v1.HasToComplete(s) {
+		progress = st.Conditions.Find(v1.ConditionAvailable).Message
+	}
+	x.why = cmp.Or(problem, v1.AwaitedUpdates(s), progress)
 	switch {
 	case census.RunsWhereItCan(s) && problem == "":
 		x.state = runs

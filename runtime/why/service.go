@@ -22,6 +22,8 @@ func (s *explainer) service(svc *v1.Service) {
 		s.setCause("runs no task: %s", s.whyNoTasks(svc))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolledBack:
 		s.takenBack(svc)
+	case v1.AwaitedUpdates(svc) != "":
+		s.setCause("is not updated yet: it %s", v1.AwaitedUpdates(svc))
 	case waits != nil:
 		s.setCause("is not updated: the update waits for %s, which %s", waits.Metadata.Name, s.describeTask(waits))
 		s.addNextCommand(waits)
@@ -36,6 +38,8 @@ func (s *explainer) service(svc *v1.Service) {
 		s.setCause("is updated in part, %d of %s, and does not go on: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
 	case st.Updated < st.Desired:
 		s.setCause("is being updated: %d of %s have the new template", st.Updated, count(st.Desired, "task"))
+	case v1.HasToComplete(svc):
+		s.setCause("is still at work, and other services wait for its end: %s", st.Conditions.Find(v1.ConditionAvailable).Message)
 	default:
 		s.describeHealthy(tasks)
 	}
@@ -50,7 +54,10 @@ func (s *explainer) service(svc *v1.Service) {
 			strings.Join(paths, " and "))
 	}
 	s.addExplanations(s.key)
-	for _, t := range ill[min(len(ill), 1):min(len(ill), maxTasks)] {
+	if v1.AwaitedUpdates(svc) == "" { // the cause is about the first
+		ill = ill[min(len(ill), 1):]
+	}
+	for _, t := range ill[:min(len(ill), maxTasks-1)] {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
 	}
 	s.events(s.changes())

@@ -184,7 +184,7 @@ func (w *Waiter) isSettled(s *v1.Service) bool {
 	if !w.isObserved(s) || w.isFailing(s) || st.Rollout != nil && (st.Rollout.Phase == v1.RolledBack || st.Rollout.Failed) {
 		return false
 	}
-	if st.Ready+ended >= st.Desired && st.Updated >= st.Desired && st.Tasks <= st.Desired {
+	if st.Ready+ended >= st.Desired && st.Updated >= st.Desired && st.Tasks <= st.Desired && !v1.HasToComplete(s) {
 		return true
 	}
 	c := w.census(s)
@@ -307,8 +307,21 @@ func (w *Waiter) line(s *v1.Service) string {
 		text += ": " + c.Message
 	} else if r := st.Rollout; r != nil && r.Phase == v1.RolloutPaused {
 		text += "; paused: " + r.Message
+	} else if why := awaited(s); why != "" {
+		text += "; " + why
 	}
 	return ctl.Sanitize(text)
+}
+
+// awaited returns what a service waits for although its tasks have no problem, or "". s may be nil.
+func awaited(s *v1.Service) string {
+	switch {
+	case s == nil:
+		return ""
+	case v1.HasToComplete(s) && s.Status.Ready > 0:
+		return "it has not completed yet"
+	}
+	return v1.AwaitedUpdates(s)
 }
 
 // timeoutError lists the services that are not up to date, with the reasons given by their tasks.
@@ -333,6 +346,9 @@ func (w *Waiter) timeoutError(most ctl.Timeout) error {
 // reasons returns the reasons given by the tasks of a service, without duplicates.
 func (w *Waiter) reasons(service string) string {
 	var said []string
+	if why := awaited(w.services[meta.Key{Kind: v1.ServiceKind.Name, Name: service}]); why != "" {
+		said = append(said, why)
+	}
 	for _, name := range meta.SortedKeys(w.tasks[service]) {
 		if text := notReadyReason(w.tasks[service][name]); text != "" && !slices.Contains(said, text) {
 			said = append(said, text)
