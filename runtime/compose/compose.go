@@ -33,7 +33,7 @@ type Options struct {
 	EnvFiles []string
 	// Tree has the files. Default: those of this machine.
 	Tree Tree
-	// Strict rejects variables that are not set, instead of warning about them. It is for sources that nobody attends.
+	// Strict rejects variables that are not set and missing directories, instead of warning about them. It is for sources that nobody attends.
 	Strict bool
 	// OnInclude and OnExtend, if not nil, are called with the absolute name of each file that include or extends names.
 	OnInclude, OnExtend func(name string)
@@ -85,7 +85,7 @@ func Detect(text []byte) bool {
 func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, error) {
 	c := &converter{sources: newSources(files), volumes: map[string]*v1.Volume{}, writers: map[string]int{}, configs: map[string]*v1.Config{},
 		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{}, dirs: map[string][]string{},
-		sent: map[string][]string{}, globalWriters: map[string]int{}}
+		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict}
 	if err := c.load(ctx, files, o); err != nil {
 		return nil, err
 	}
@@ -142,6 +142,7 @@ func distinct(all []manifest.Problem) []manifest.Problem {
 type converter struct {
 	project            *types.Project
 	tree               Tree
+	strict             bool
 	sources            sources
 	warnings, problems []manifest.Problem
 	// volumes, configs and secrets are created when services use them, by name. writers counts the tasks that write a volume.

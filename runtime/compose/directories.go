@@ -58,7 +58,7 @@ func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near s
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		c.warn(here, "is the volume %s here, without the files of %s: %v; to bring them: sudo warrenctl volume import %[1]s %[2]s", name, near,
 			cause(err))
-	default:
+	case !c.reportMissing(here, m.Source, near, name):
 		c.warn(here, "is the volume %s here, since other machines do not have %s", name, near)
 	}
 	return out, true
