@@ -164,7 +164,8 @@ const maxText = 500
 
 func alert(is v1.AlertType, f finding, at time.Time) v1.Alert {
 	// One line, so that the subject of a commit cannot pose as another alert.
-	text := strings.Join(strings.FieldsFunc(f.message, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), " ")
+	text := strings.Join(strings.FieldsFunc(f.message, func(r rune) bool { return r == '\n' }), " | ")
+	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }), " ")
 	if len(text) > maxText {
 		text = text[:maxText] + " ..."
 	}

@@ -320,7 +320,7 @@ func TestBackupThatIsScheduledLaterNeedsItsPassphrase(t *testing.T) {
 
 func TestAlertIsOneLine(t *testing.T) {
 	a := alert(v1.AlertFailure, finding{message: "a\r\nrecovered\x1b[0m\u2028b" + strings.Repeat("é", maxText)}, time.Time{})
-	if !strings.HasPrefix(a.Message, "a recovered [0m bé") || !strings.HasSuffix(a.Message, "é ...") {
+	if !strings.HasPrefix(a.Message, "a | recovered [0m bé") || !strings.HasSuffix(a.Message, "é ...") {
 		t.Errorf("got %q", a.Message)
 	}
 }

@@ -187,6 +187,8 @@ func (r *run) rollBack(to v1.SetVersion) {
 	}
 	if control.IsPermanent(p.Err) || p.Err != nil && p.Runs >= quietRuns {
 		message += fmt.Sprintf("; cannot roll back to %s: %v", to.Title, p.Err)
+	} else {
+		message += r.rollbackNote(to)
 	}
 	r.report(reason, message)
 }

@@ -108,7 +108,7 @@ func (r *run) advance() {
 	case wanted.Number == 0:
 		r.correctDrift()
 	case r.blocked() != "":
-		r.report(r.blockedReason(), r.blocked())
+		r.report(r.blockedReason(), r.blocked()+r.rollbackNote(st.Applied))
 		r.correctDrift()
 	case wanted.Number == st.Applied.Number:
 		if p := r.correctDrift(); control.IsPermanent(p.Err) {
@@ -146,6 +146,17 @@ func (r *run) blocked() string {
 		return fmt.Sprintf("%s: waits for its window, which opens at %s", describe(wanted), next.Format("Mon 2006-01-02 15:04 MST"))
 	}
 	return ""
+}
+
+// rollbackNote returns the words that say that the wanted revision gives way to another one, or "". They are the same before and after the
+// rollback, since whoever waits for the revision, or is alerted, sees only one message.
+func (r *run) rollbackNote(to v1.SetVersion) string {
+	wanted := r.set.Spec.Wanted
+	f := r.status.FailureOf(wanted)
+	if f == nil || f.Reason == v1.SourceUnconfirmed || f.Version.Name != wanted.Name || to.Same(wanted) || to.Title == "" {
+		return ""
+	}
+	return "; it is rolled back to " + to.Title
 }
 
 func (r *run) blockedReason() string {

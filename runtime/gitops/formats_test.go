@@ -61,9 +61,10 @@ func TestFormerManifestIsNotPassedOver(t *testing.T) {
 	if !w.has("Service", "a") {
 		t.Fatal("its service was pruned")
 	}
-	// A file of another program may come with the commit that removes a service.
+	// A file of another program that was there before does not hold up the commit that removes a service.
+	w.takes(map[string]string{"a.yaml": services("a")["a.yaml"], "renovate.json": "{}"})
 	w.repo.Git(w.repo.Work, "rm", "-q", "a.yaml")
-	s := w.takes(map[string]string{"renovate.json": "{}"})
+	s := w.takes(nil)
 	if message := applies(s).Message; w.has("Service", "a") || !strings.Contains(message, "passed over as no manifests: renovate.json") {
 		t.Errorf("the service has stayed, or the file is not listed: %s", message)
 	}
@@ -79,6 +80,25 @@ func TestFormerManifestIsNotPassedOver(t *testing.T) {
 	w.refuses(nil, "would prune although files are passed over: b.yaml, renovate.json; would remove Service/b")
 	if w.takes(map[string]string{".warrenignore": "b.yaml\n*.json\n"}); w.has("Service", "b") {
 		t.Error("the service of an ignored file has stayed")
+	}
+}
+
+func TestRenamedAndDamagedManifest(t *testing.T) {
+	t.Parallel()
+	for _, prune := range []bool{true, false} {
+		w := newWorld(t)
+		w.repo.Commit(services("a", "b", "c"))
+		w.write(func(s *v1.GitSource) { s.Spec.Prune = prune })
+		w.takes(nil)
+		w.repo.Git(w.repo.Work, "rm", "-q", "a.yaml")
+		damaged := map[string]string{"till.yaml": "404: Not Found\n"}
+		if !prune {
+			w.takes(damaged)
+			w.write(func(s *v1.GitSource) { s.Spec.Prune = true })
+		}
+		if w.refuses(damaged, "passed over: till.yaml; would remove Service/a"); !w.has("Service", "a") {
+			t.Error("its service was pruned")
+		}
 	}
 }
 

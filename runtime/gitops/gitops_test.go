@@ -519,7 +519,9 @@ func TestTakesOverFromEarlierRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.lead()
-	w.await("the failed commit stays away", func(s *v1.GitSource) bool { return applies(s).Message == "it crashed" && s.Status.Applied == second })
+	w.await("the failed commit stays away", func(s *v1.GitSource) bool {
+		return applies(s).Message == "it crashed; it is rolled back to commit "+v1.ShortCommit(second) && s.Status.Applied == second
+	})
 	if o, _ = w.store.Get(t.Context(), svc.Key()); o.Meta().Generation != svc.Metadata.Generation {
 		t.Errorf("the service was changed to %s", w.image())
 	}

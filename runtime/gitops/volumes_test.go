@@ -2,6 +2,7 @@ package gitops
 
 import (
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,10 +21,10 @@ func webAndVolume(image string) map[string]string {
 var volumeKey = meta.Key{Kind: "Volume", Name: "db"}
 
 // fillVolume does what an agent does when a task uses the volume.
-func (w *world) fillVolume() {
+func (w *world) fillVolume(name string) {
 	w.t.Helper()
 	w.until("the volume has data", func() bool {
-		o, err := w.store.Get(w.t.Context(), volumeKey)
+		o, err := w.store.Get(w.t.Context(), meta.Key{Kind: "Volume", Name: name})
 		if err != nil {
 			return false
 		}
@@ -53,7 +54,7 @@ func TestPruneKeepsData(t *testing.T) {
 	w := newWorld(t)
 	w.repo.Commit(webAndVolume("web:1"))
 	w.write(func(s *v1.GitSource) { s.Spec.Prune = true })
-	w.fillVolume()
+	w.fillVolume("db")
 	w.repo.Git(w.repo.Work, "rm", "-q", "db.yaml")
 	w.repo.Commit(nil)
 	w.sync()
@@ -70,8 +71,28 @@ func TestRollbackKeepsData(t *testing.T) {
 	w.await("its services run", func(s *v1.GitSource) bool { return s.Status.Healthy == first })
 	w.repo.Commit(webAndVolume("web:2"))
 	w.sync()
-	w.fillVolume()
+	w.fillVolume("db")
 	w.runs(false)
 	w.write(func(s *v1.GitSource) { s.Spec.HealthTimeout = meta.Duration(time.Second) })
 	w.awaitKeptData()
+	w.await("it says so", func(s *v1.GitSource) bool {
+		return strings.HasSuffix(applies(s).Message, "; it is rolled back to commit "+v1.ShortCommit(first))
+	})
+}
+
+func TestMovedProjectKeepsItsDataUntilForced(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.followWithPrune(map[string]string{"shop/compose.yaml": "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: }\n"})
+	w.fillVolume("shop-data")
+	w.repo.Git(w.repo.Work, "mv", "shop", "store")
+	w.refuses(nil, "to begin without the data: warrenctl gitops sync site --force")
+	if !w.has("Service", "shop-db") || w.has("Volume", "store-data") {
+		t.Fatal("a part of the commit was applied")
+	}
+	w.write(func(s *v1.GitSource) { s.Metadata.Annotate(v1.AnnotationSyncAt, "now"+v1.SyncForce) })
+	w.until("the project has moved", func() bool { return w.has("Service", "store-db") })
+	w.fillVolume("store-data")
+	w.repo.Git(w.repo.Work, "mv", "store", "shop") // back to data that is there
+	w.takes(nil)
 }

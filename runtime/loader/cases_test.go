@@ -147,3 +147,43 @@ func TestRulesAboveNeedARepository(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingDirectory(t *testing.T) {
+	const reader = "services:\n  web: {image: web, volumes: ['./site:/site:ro']}\n"
+	refuses(t, tree("compose.yaml", reader), "there is no directory site")
+	holds(t, "Volume/repo-dir-site of repo\nService/repo-web web /site\n",
+		"compose.yaml", reader+"  certs: {image: certs, profiles: [renew], volumes: ['./site:/etc/certs']}")
+	sameInBundle(t, ".", holds(t, "Volume/repo-dir-site of repo\nService/repo-web web /site\n", "compose.yaml", reader, "site/.gitkeep", ""))
+
+	dir := filepath.Join(t.TempDir(), "shop")
+	if err := os.CopyFS(dir, tree("compose.yaml", reader)); err != nil {
+		t.Fatal(err)
+	}
+	r, err := loader.Load(t.Context(), loader.Options{}, dir)
+	if err != nil || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].Reason, "there is no directory site") {
+		t.Errorf("on a laptop: %v, %v", r.Warnings, err)
+	}
+}
+
+func TestSeveralSitesAtOnce(t *testing.T) {
+	const site, pod = "resources: [../../base]\n", "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: c, image: web}]}\n"
+	for name, text := range map[string]string{"base/a.yaml": service("a"), "base/k8s.yaml": pod, "base/compose.yaml": "services: {db: {image: db}}"} {
+		base := []string{name, text, "sites/north/kustomization.yaml", site}
+		holds(t, name+": is read for itself, and sites/north includes it; name one site\n", base...)
+		holds(t, name+": sites/north and sites/south both include this; name one site\n", append(base, "sites/south/kustomization.yaml", site)...)
+	}
+	holds(t, "Service/a web\nService/north-a web\n", "base/k8s.yaml", pod, "sites/north/kustomization.yaml", site+"namespace: north")
+}
+
+func TestImageThatMatchesNothing(t *testing.T) {
+	r := holds(t, "Service/a web:1\nService/shop-db db:2\n", "a.yaml", service("a"), "shop/compose.yaml", "services: {db: {image: db}}",
+		"kustomization.yaml", "resources: [a.yaml, shop]\nimages: [{name: web, newTag: '1'}, {name: db, newTag: '2'}, {name: wbe, newTag: '2'}]")
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].String(), "kustomization.yaml: images: nothing among the resources has the image wbe") {
+		t.Errorf("warnings: %v", r.Warnings)
+	}
+}
+
+func TestUnreadableValues(t *testing.T) {
+	holds(t, "b.env: file does not exist\n", "kustomization.yaml", "resources: [a.yaml]\nvalues: [a.env, b.env]", "a.env", "A=b",
+		"a.yaml", strings.Replace(service("a"), "web:1", "${B}", 1))
+}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,6 +64,9 @@ func (l *loader) kustomization(file string, values map[string]string) (y layer) 
 	k := l.parseKustomization(file)
 	if k == nil || !l.count(file) {
 		return y
+	}
+	if len(l.open) == 0 {
+		l.site = filepath.Dir(file)
 	}
 	l.open, l.out.Converted = append(l.open, at), true
 	defer func() { l.open = l.open[:len(l.open)-1] }()
@@ -183,6 +187,10 @@ func (l *loader) customize(y *layer, file string, k *kustomization) {
 	if k.Namespace != "" {
 		y.setNamespace(file, k.Namespace)
 	}
+	for i := range k.Images {
+		k.Images[i].file, k.Images[i].matched = file, new(bool)
+	}
+	l.images = append(l.images, k.Images...)
 	for _, p := range y.projects {
 		p.images = append(p.images, k.Images...)
 	}
@@ -215,6 +223,18 @@ type image struct {
 	NewName string `yaml:"newName"`
 	NewTag  string `yaml:"newTag"`
 	Digest  string `yaml:"digest"`
+
+	file    string
+	matched *bool // shared by all copies
+}
+
+// warnUnusedImages warns about items of images that have matched nothing: the site would go on with the version of its base.
+func (l *loader) warnUnusedImages() {
+	for _, i := range l.images {
+		if !*i.matched {
+			l.warn(i.file, "images: nothing among the resources has the image %s; write its name as they do, without a tag", i.Name)
+		}
+	}
 }
 
 // apply returns the reference that takes the place of another one.
@@ -226,6 +246,7 @@ func (i image) apply(ref string) string {
 	if name != i.Name {
 		return ref
 	}
+	*i.matched = true
 	version := ""
 	if i.NewTag != "" {
 		version = ":" + i.NewTag

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -82,7 +83,7 @@ func (r *Result) Objects() []meta.Object { return manifest.Objects(r.Documents) 
 // result is never nil: with an error it has no objects, but says what was visited.
 func Load(ctx context.Context, o Options, paths ...string) (*Result, error) {
 	l := &loader{Options: o, ctx: ctx, tree: newTree(o), out: &Result{}, entered: map[string]bool{}, included: map[string]bool{},
-		extended: map[string]bool{}}
+		extended: map[string]bool{}, readers: map[string][]string{}}
 	err := l.load(paths)
 	l.out.Files, l.out.Visited = l.tree.record()
 	for _, f := range l.out.Files {
@@ -113,6 +114,13 @@ type loader struct {
 	// others are the files that were found, and seem to be no manifests.
 	others []other
 	found  int // files and directories
+	// halted is set after a mistake of which all that converting could find would be a consequence.
+	halted bool
+	// readers are the sites that have read a file, by its absolute name, and site is the one that is being read. See noteReader.
+	readers map[string][]string
+	site    string
+	// images are the items of images in all kustomizations.
+	images []image
 }
 
 // layer is what a directory or a kustomization holds, before it is converted.
@@ -129,9 +137,13 @@ func (y *layer) add(more layer) {
 
 func (l *loader) load(paths []string) error {
 	all := l.arguments(paths)
-	l.convert(all)
-	l.settleOthers()
+	if !l.halted {
+		l.convert(all)
+		l.settleOthers()
+	}
 	l.checkObjects()
+	l.blameSites()
+	l.warnUnusedImages()
 	switch {
 	case l.ctx.Err() != nil:
 		return l.ctx.Err()
@@ -243,6 +255,7 @@ func (l *loader) checked(name string, data []byte, err error) *manifest.Text {
 		return &manifest.Text{Name: name, Data: data}
 	default:
 		l.out.Manifests = append(l.out.Manifests, name)
+		l.noteReader(name)
 		return &manifest.Text{Name: name, Data: data}
 	}
 	return nil
@@ -253,13 +266,20 @@ func (l *loader) readValues(values map[string]string, files []string) map[string
 	if len(files) == 0 {
 		return values
 	}
-	all, missing, err := compose.ReadEnvFiles(l.tree, values, files...)
-	if err != nil {
-		l.report(files[0], err)
-		return values
-	}
-	for _, name := range missing {
-		l.fail(strings.Join(files, ", "), 0, "$%s is not set; put a value with $ in single quotes, or write ${%[1]s:-} if it may be empty", name)
+	all := map[string]string{}
+	for _, file := range files { // one by one, so that a mistake names its file
+		known := maps.Clone(all)
+		maps.Copy(known, values)
+		more, missing, err := compose.ReadEnvFiles(l.tree, known, file)
+		if err != nil {
+			l.fail(file, 0, "%s", strings.TrimPrefix(strings.TrimPrefix(err.Error(), "env file "+file+": "), "env file "+file+" not found: "))
+			l.halted = true
+			return values
+		}
+		for _, name := range missing {
+			l.fail(file, 0, "$%s is not set; put a value with $ in single quotes, or write ${%[1]s:-} if it may be empty", name)
+		}
+		maps.Copy(all, more)
 	}
 	for name, value := range values {
 		all[name] = value

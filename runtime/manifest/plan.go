@@ -157,11 +157,13 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	}
 	var plan Plan
 	var wrong []error
-	wanted := map[meta.Key]bool{}
+	wanted, others := map[meta.Key]bool{}, otherSets{}
 	for _, want := range keepSharedVolumes(objects, there) {
 		wanted[want.Key()] = true
 		step, err := compare(want, there[want.Key()], o)
-		if err != nil {
+		if errors.Is(err, ErrOtherSet) {
+			wrong = others.add(wrong, step.From)
+		} else if err != nil {
 			wrong = append(wrong, fmt.Errorf("%s: %w", want.Key(), err))
 		} else if meta.SecretsOf(want) != nil {
 			if err := step.preview(ctx, in); err != nil {
@@ -271,10 +273,7 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	case !have.Meta().Deleted.IsZero():
 		return step, ErrDeleting
 	case set != "" && owner != "" && owner != set && (how.Inherits == nil || !how.Inherits(owner)):
-		if source, ok := strings.CutPrefix(owner, v1.GitSetPrefix); ok {
-			return step, fmt.Errorf("%w: that of gitsource %s", ErrOtherSet, source)
-		}
-		return step, fmt.Errorf("%w: %q", ErrOtherSet, owner)
+		return step, ErrOtherSet
 	case set == "":
 		set = owner
 	}

@@ -113,24 +113,11 @@ func (s Store) options(ctx context.Context, set string, v v1.SetVersion) manifes
 	if v.Force {
 		o.Guard = manifest.GuardNone
 	}
-	name, isGit := strings.CutPrefix(set, v1.GitSetPrefix)
-	o.Inherits = func(other string) bool {
-		return slices.Contains(v.Files.Projects, other) || isGit && s.isOrphaned(ctx, other)
-	}
-	if isGit {
+	o.Inherits = s.inherits(ctx, v)
+	if name, isGit := strings.CutPrefix(set, v1.GitSetPrefix); isGit {
 		o.Keeps = func(key meta.Key) bool { return key == meta.Key{Kind: v1.GitSourceKind.Name, Name: name} }
 	}
 	return o
-}
-
-// isOrphaned reports whether a set belongs to a GitSource that is gone. A source with the same objects takes them over.
-func (s Store) isOrphaned(ctx context.Context, set string) bool {
-	name, ok := strings.CutPrefix(set, v1.GitSetPrefix)
-	if !ok {
-		return false
-	}
-	_, err := s.Store.Get(ctx, meta.Key{Kind: v1.GitSourceKind.Name, Name: name})
-	return errors.Is(err, store.ErrNotFound)
 }
 
 func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta.Object) (manifest.Plan, error) {
@@ -152,7 +139,10 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 	if len(objects) == 0 {
 		return manifest.Plan{}, nil
 	}
-	return manifest.Compare(ctx, s.Admit(s.Store), objects, o)
+	if j.Back || j.Record == nil { // nothing that is new
+		return manifest.Compare(ctx, s.Admit(s.Store), objects, o)
+	}
+	return s.compare(ctx, j.Version, objects, o)
 }
 
 // note returns the operation that keeps a GitSource from changing during a commit, and records the applied revision in it for leaders of

@@ -17,7 +17,8 @@ import (
 const (
 	maxSkipped  = 20
 	maxWarnings = 5
-	maxRemark   = 300 // bytes
+	maxRemark   = 300  // bytes
+	maxDigests  = 1000 // of files that are passed over
 )
 
 // digestSize is the length of the digest of a name. A thousand names would be most of a set.
@@ -28,9 +29,15 @@ func digestOf(name string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])[:digestSize]
 }
 
+// asSkipped returns the name under which a file that is passed over has its digest among those of the manifests.
+func asSkipped(name string) string { return "\x00" + name }
+
 // describe returns what a set keeps of a listing. Notes go before its warnings.
 func describe(l manifest.Listing, notes ...string) v1.SetFiles {
 	names := slices.Concat(l.Manifests, l.Links)
+	for _, name := range l.Skipped[:min(len(l.Skipped), maxDigests)] {
+		names = append(names, asSkipped(name))
+	}
 	digests, warnings := make([]string, len(names)), make([]string, len(l.Warnings))
 	for i, name := range names {
 		digests[i] = digestOf(name)
@@ -79,13 +86,14 @@ func checkManifests(set *v1.Set, l manifest.Listing) error {
 	return lost
 }
 
-// requestOptions returns how a request would be applied. If the set knows none of the files, as after release 0.2 or when they have all
-// moved, any file that is passed over may have been a manifest.
+// requestOptions returns how a request would be applied. Any file that is passed over may be a damaged manifest, perhaps under a new name,
+// unless the applied revision has passed it over, too, and has pruned: then no object is left that could be from it.
 func (s Store) requestOptions(ctx context.Context, set *v1.Set, r Request) manifest.Options {
 	r.Version.Files.Projects = r.Files.Projects
 	o := s.options(ctx, r.Set, r.Version)
-	if !slices.ContainsFunc(slices.Concat(r.Files.Manifests, r.Files.Others), formerManifests(set)) && !r.Version.Force {
-		o.Skipped = r.Files.Skipped
+	if was := formerManifests(set); !r.Version.Force {
+		isHarmless := func(name string) bool { return set.Status.Applied.Prune && was(asSkipped(name)) }
+		o.Skipped = slices.DeleteFunc(slices.Clone(r.Files.Skipped), isHarmless)
 	}
 	return o
 }
@@ -93,8 +101,8 @@ func (s Store) requestOptions(ctx context.Context, set *v1.Set, r Request) manif
 // checkFiles refuses a request that would prune the objects of a file that is passed over.
 func (s Store) checkFiles(ctx context.Context, set *v1.Set, r Request) error {
 	o := s.requestOptions(ctx, set, r)
-	if len(o.Skipped) == 0 || !o.Prune {
-		return checkManifests(set, r.Files)
+	if err := checkManifests(set, r.Files); err != nil || len(o.Skipped) == 0 || !o.Prune {
+		return err
 	}
 	o.Guard = manifest.GuardNone
 	if _, err := manifest.Compare(ctx, s.Admit(s.Store), r.Objects, o); errors.Is(err, manifest.ErrSkipped) || IsTemporary(err) {

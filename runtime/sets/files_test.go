@@ -23,13 +23,14 @@ func TestBrokenLinkWasAManifest(t *testing.T) {
 }
 
 // The names in a bundle begin with more directories as soon as it has a file that is passed over.
-func TestMovedFilesAreUnknown(t *testing.T) {
-	set := setOf(manifest.Listing{Manifests: []string{"a.yaml", "b.yaml"}})
-	for manifests, want := range map[string][]string{"a.yaml": nil, "site/a.yaml": {"site/b.yaml"}} {
-		skipped := []string{"site/b.yaml"}
-		r := Request{Files: manifest.Listing{Manifests: []string{manifests}, Others: skipped, Skipped: skipped}}
+func TestOnlyFilesThatPruningHasSeenAreHarmless(t *testing.T) {
+	set := setOf(manifest.Listing{Manifests: []string{"a.yaml"}, Skipped: []string{"b.json"}})
+	skipped := []string{"b.json", "site/b.json"}
+	r := Request{Files: manifest.Listing{Manifests: []string{"a.yaml"}, Others: skipped, Skipped: skipped}}
+	for prune, want := range map[bool][]string{true: skipped[1:], false: skipped} {
+		set.Status.Applied.Prune = prune
 		if got := (Store{}).requestOptions(t.Context(), set, r).Skipped; !slices.Equal(got, want) {
-			t.Errorf("beside %s, %v keep it from pruning", manifests, got)
+			t.Errorf("after a revision with prune %t, %v keep it from pruning", prune, got)
 		}
 	}
 }

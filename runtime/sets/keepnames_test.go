@@ -1,23 +1,18 @@
 package sets
 
 import (
-	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/store/memstore"
 )
 
 // Manifests of Kubernetes that move from apply of release 0.2 to git, the kiosk or a bundle keep their service.
 func TestRevisionsKeepNames(t *testing.T) {
-	s := Store{Store: memstore.New(), Admit: func(s store.Store) store.Store { return store.Admit(s, v1.Kinds, time.Now) }, Now: time.Now,
-		OpenSecrets: func(context.Context, meta.Object) error { return nil }}
+	s := newStore()
 	earlier := meta.New[v1.Service]("web")
 	earlier.Spec.Image = "hello:1"
 	if _, err := manifest.Apply(t.Context(), s.Admit(s.Store), []meta.Object{earlier}, manifest.Options{}); err != nil {

@@ -43,6 +43,9 @@ func (s Store) Get(ctx context.Context, name string) (*v1.Set, error) {
 	return o.(*v1.Set), nil
 }
 
+// Revision returns the present revision of the store, which is the result of an empty commit.
+func (s Store) Revision(ctx context.Context) (store.Revision, error) { return s.Store.Commit(ctx) }
+
 // IsTemporary reports whether an error says nothing about manifests, and passes by itself.
 func IsTemporary(err error) bool {
 	return slices.ContainsFunc([]error{store.ErrUnavailable, store.ErrUnknown, store.ErrConflict, store.ErrFenced, store.ErrNoSpace,

@@ -180,8 +180,8 @@ func (s Store) Preview(ctx context.Context, r Request, emptyFiles ...string) (ma
 		return manifest.Plan{}, err
 	}
 	people, o := s.Admit(s.Store), s.requestOptions(ctx, set, r)
-	o.EmptyFiles = emptyFiles
-	plan, err := manifest.Compare(ctx, people, r.Objects, o)
+	o.EmptyFiles, r.Version.Files.Projects = emptyFiles, r.Files.Projects
+	plan, err := s.compare(ctx, r.Version, r.Objects, o)
 	if lost := checkManifests(set, r.Files); lost != nil && !errors.Is(err, manifest.ErrEmptyFile) {
 		return plan, lost
 	}

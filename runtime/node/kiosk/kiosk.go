@@ -41,14 +41,27 @@ func (d Directory) Run(ctx context.Context) error {
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	keyChanged := make(chan struct{}, 1)
-	watching.Go(func() { d.watchKey(ctx, keyChanged) })
-	f := &manifest.Follower{Dir: d.Path, Trigger: keyChanged}
+	changed := make(chan struct{}, 1)
+	watching.Go(func() { d.watchKey(ctx, changed) })
+	f := &manifest.Follower{Dir: d.Path, Trigger: changed}
 	f.Read = func(ctx context.Context) (_ manifest.Contents, err error) {
 		last, err = d.read(ctx)
 		return last, err
 	}
-	f.Apply = func(ctx context.Context, _ []meta.Object) error { return d.submit(ctx, last) }
+	stop := func() {}
+	f.Apply = func(ctx context.Context, _ []meta.Object) error {
+		stop()
+		before, err := d.Sets.Revision(ctx)
+		if err != nil {
+			return err
+		}
+		if err = d.submit(ctx, last); err != nil && !sets.IsTemporary(err) {
+			refused, cancel := context.WithCancel(ctx)
+			stop = cancel
+			watching.Go(func() { d.awaitRemedy(refused, before, changed) })
+		}
+		return err
+	}
 	f.Report = func(s manifest.Status) {
 		d.SetHealth(s.Err)
 		event := control.Event{About: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, Warning: true, Reason: "ManifestsRefused", Message: s.String()}

@@ -107,6 +107,8 @@ func prepareApply(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Object,
 	if err != nil {
 		return nil, nil, o, err
 	}
+	o.Inherits = manifest.Orphans(c.Context, s)
+	warnAbandonedVolumes(p, c.Context, s, objects, o)
 	return s, objects, o, keepFormerImages(p, c.Context, s, read.Project, objects)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
@@ -47,6 +48,18 @@ func warnAboutData(p *ctl.Program, ctx context.Context, s *client.Store, plan ma
 			if old := o.(*v1.Volume); old.Metadata.Annotations[v1.AnnotationImageVolumeOf] == step.Key.Name && old.Status.Made {
 				warnCoveredVolume(p, plan, step, old)
 			}
+		}
+	}
+}
+
+// warnAbandonedVolumes warns if a converted service gets an empty volume in place of its data. It has to look before the apply.
+func warnAbandonedVolumes(p *ctl.Program, ctx context.Context, s *client.Store, objects []meta.Object, o manifest.Options) {
+	all, _ := manifest.FindAbandoned(ctx, s, objects, o, func(x *v1.Service) bool { // the apply does not fail for want of a warning
+		return x.Metadata.Annotations[v1.AnnotationCompose] != "" || x.Metadata.Annotations[v1.AnnotationKubernetes] != ""
+	})
+	for _, a := range all {
+		if !a.OfImage || a.Service != a.Successor { // see warnCoveredVolume
+			p.Note("warning: %s", a)
 		}
 	}
 }

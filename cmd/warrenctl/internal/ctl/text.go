@@ -45,6 +45,11 @@ func Sanitize(cell string) string {
 	return cell
 }
 
+// Lines returns the lines of a message, sanitized. There is at least one.
+func Lines(message string) []string {
+	return Collect(strings.Split(strings.TrimRight(message, "\n"), "\n"), Sanitize)
+}
+
 // Plural returns a number with its noun: 1 task, 2 tasks.
 func Plural(n int, thing string) string {
 	if n == 1 {

@@ -127,5 +127,5 @@ func printConditions(p *ctl.Program, all meta.Conditions) {
 	for _, c := range all {
 		t = append(t, []string{c.Type, string(c.Status), v1.Age(c.TransitionTime, p.Now()), c.Reason, c.Message})
 	}
-	printer.Section(p, t)
+	printer.MessageSection(p, t)
 }

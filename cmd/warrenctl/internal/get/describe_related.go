@@ -133,5 +133,5 @@ func printRecentEvents(p *ctl.Program, o meta.Object, related []meta.Object) {
 		t = append(t, []string{e.Spec.Reason, v1.Age(e.Status.Last, p.Now()), strconv.Itoa(e.Status.Count),
 			ctl.RefName(e.Spec.About.Kind, e.Spec.About.Name), e.Status.Message})
 	}
-	printer.Section(p, t)
+	printer.MessageSection(p, t)
 }

@@ -91,6 +91,25 @@ func Section(p *ctl.Program, t Table) {
 	}
 }
 
+// MessageSection is like Section for a table whose last column has messages. Each of their lines gets a line of its own.
+func MessageSection(p *ctl.Program, t Table) {
+	if len(t) < 2 {
+		return
+	}
+	p.Printf("\n")
+	widths, last, indent := t.Widths(), len(t[0])-1, 0
+	for _, width := range widths[:last] {
+		indent += width + len(ColumnGap)
+	}
+	for _, row := range t {
+		lines := ctl.Lines(row[last])
+		Table{append(row[:last:last], lines[0])}.PrintAligned(p.Out, widths)
+		for _, line := range lines[1:] {
+			p.Printf("%*s%s\n", indent, "", line)
+		}
+	}
+}
+
 // TableHead returns the names of the columns of a kind.
 func TableHead(k *meta.Kind, wide bool) []string {
 	out := []string{"NAME"}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -35,6 +36,19 @@ func StateOfSource(o meta.Object, all map[meta.Key]meta.Object) (v1.SourceState,
 		return v1.StateOfKiosk(o, nodes...), true
 	}
 	return v1.SourceState{}, false
+}
+
+// Remarks returns the lines in which the condition Applied of a source lists the files that are passed over, and its warnings.
+func Remarks(applied meta.Condition) []string {
+	if applied.Status != meta.True {
+		return nil
+	}
+	lines := ctl.Lines(applied.Message)
+	if _, skipped, ok := strings.Cut(lines[0], "; "); ok {
+		lines[0] = skipped
+		return lines
+	}
+	return lines[1:]
 }
 
 // KindsToWatch returns the names of the kinds that tell the state of objects.
@@ -113,7 +127,7 @@ func (d *Deployment) title(revision string) string {
 // look takes in the present state, and reports whether the wait goes on.
 func (d *Deployment) look(p *ctl.Program, objects map[meta.Key]meta.Object) bool {
 	end := func(format string, args ...any) {
-		d.ended, d.err = true, fmt.Errorf("%s: %s", d.ref(), ctl.Sanitize(fmt.Sprintf(format, args...)))
+		d.ended, d.err = true, fmt.Errorf("%s: %s", d.ref(), strings.Join(ctl.Lines(fmt.Sprintf(format, args...)), "\n"))
 	}
 	o := objects[d.Source]
 	if o == nil || d.uid != 0 && d.uid != o.Meta().UID {
@@ -136,6 +150,9 @@ func (d *Deployment) look(p *ctl.Program, objects map[meta.Key]meta.Object) bool
 		end("%s", state.Applied.Message)
 	case state.Healthy.Status == meta.True:
 		d.ended = true
+		for _, remark := range Remarks(state.Applied) {
+			p.Note("%s", remark)
+		}
 		p.Printf("%s: %s is healthy\n", d.ref(), d.title(state.Revision))
 	case state.Applied.Status == meta.True:
 		d.Revision = state.Revision

@@ -1,0 +1,54 @@
+//go:build e2e
+
+package node
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+)
+
+// TestKioskTakesOverAndKeepsData follows the advice of two refusals: from a bundle to a kiosk's directory, and then to a renamed volume.
+func TestKioskTakesOverAndKeepsData(t *testing.T) {
+	t.Parallel()
+	const project = "name: shop\nservices: {web: {image: 'warren.io/hello:1', restart: always, command: [-rows, /data/rows], " +
+		"volumes: ['./uploads:/data']}}\n"
+	dir, kiosk, w := t.TempDir(), t.TempDir(), newTestNode(t)
+	w.start("--manifests", kiosk)
+	w.Await("the node takes images", func() bool { return w.try("image", "import", artifacts.HelloTar).code == 0 })
+	key, file := w.acceptBundles(), filepath.Join(t.TempDir(), "site.bundle")
+	write(t, filepath.Join(dir, "compose.yaml"), project)
+	w.Ctl("bundle", "create", "-f", dir, "--key", key, "--allow-missing", "-o", file)
+	w.Ctl("bundle", "apply", file)
+	first := w.awaitTask("shop-web", "runs", ready)
+	answer, err := w.hostHTTP.Post("http://"+first.Status.Address+":8080/rows", "text/plain", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer.Body.Close()
+	says := func(text string) {
+		w.Await("the kiosk says "+text, func() bool { return strings.Contains(w.Ctl("get", "sets", "-o", "wide"), text) })
+	}
+
+	write(t, filepath.Join(kiosk, "compose.yaml"), project)
+	says("warrenctl delete bundle/site")
+	w.Ctl("delete", "bundle/site")
+	w.Await("the kiosk has the service", func() bool { return w.service("shop-web").Metadata.Labels["warren.io/set"] == "manifests" })
+	w.Ctl("wait", "set/manifests", "--for", "condition=Healthy")
+	if now := w.awaitTask("shop-web", "runs", ready); now.Metadata.UID != first.Metadata.UID {
+		t.Errorf("%s was replaced by %s", first.Metadata.Name, now.Metadata.Name)
+	}
+
+	write(t, filepath.Join(kiosk, "compose.yaml"), strings.Replace(project, "uploads", "media", 1))
+	says("leaves the data in volume shop-dir-uploads behind")
+	archive := filepath.Join(t.TempDir(), "data.tar")
+	w.Ctl("volume", "export", "shop-dir-uploads", "-o", archive)
+	w.Ctl("volume", "import", "shop-dir-media", archive)
+	moved := w.awaitTask("shop-web", "has the new volume", func(x *v1.Task) bool { return ready(x) && x.Spec.Mounts[0].Volume == "shop-dir-media" })
+	if rows := w.rows(moved); rows != "1" {
+		t.Errorf("it has %s rows", rows)
+	}
+}

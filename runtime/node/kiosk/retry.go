@@ -1,0 +1,35 @@
+package kiosk
+
+import (
+	"context"
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store"
+)
+
+// awaitRemedy sends to changed when something happens after a revision of the store that may end a refusal, or change its reasons: an
+// object is deleted, or a volume is created. If the watch fails, the directory is still tried again within a minute.
+func (d Directory) awaitRemedy(ctx context.Context, after store.Revision, changed chan<- struct{}) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for b := range d.Sets.Store.Watch(ctx, after) {
+		if slices.ContainsFunc(b.Changes, isRemedy) {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+			return
+		}
+	}
+}
+
+func isRemedy(c store.Change) bool {
+	switch c.Key.Kind {
+	case v1.TaskKind.Name, v1.EventKind.Name:
+		return false
+	case v1.VolumeKind.Name:
+		return true
+	}
+	return c.Object == nil
+}

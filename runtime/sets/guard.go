@@ -1,0 +1,72 @@
+package sets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// compare compares a new revision with the cluster. Unless it is forced, it refuses one that would start a service on an empty volume in
+// place of its data: that runs well, so nothing else would notice.
+func (s Store) compare(ctx context.Context, v v1.SetVersion, objects []meta.Object, o manifest.Options) (manifest.Plan, error) {
+	plan, err := manifest.Compare(ctx, s.Admit(s.Store), objects, o)
+	if other := (*manifest.OtherSetError)(nil); errors.As(err, &other) && other.Set == v1.KioskSet {
+		err = fmt.Errorf("%w\nto take over from a kiosk's directory: run its node without --manifests, and then warrenctl delete set/%s, "+
+			"which leaves its objects running", err, v1.KioskSet)
+	}
+	if v.Force || IsTemporary(err) {
+		return plan, err
+	}
+	// The names in Warren's own manifests are written by hand, also in those that warrenctl convert has made of a Compose file.
+	derived := func(svc *v1.Service) bool {
+		a := svc.Metadata.Annotations
+		return a[v1.AnnotationKubernetes] != "" || a[v1.AnnotationCompose] != "" && len(v.Files.Projects) > 0
+	}
+	abandoned, failed := manifest.FindAbandoned(ctx, s.Store, objects, o, derived)
+	if len(abandoned) == 0 {
+		return plan, errors.Join(err, failed)
+	}
+	return plan, errors.Join(abandonedError(o.Set, abandoned), err)
+}
+
+func abandonedError(set string, all []manifest.Abandoned) error {
+	var lines, services []string
+	for _, a := range all {
+		lines, services = append(lines, a.String()), append(services, "service/"+a.Service)
+	}
+	slices.Sort(services)
+	how := "warrenctl delete " + strings.Join(slices.Compact(services), " ")
+	if name, ok := strings.CutPrefix(set, v1.GitSetPrefix); ok {
+		how = "warrenctl gitops sync " + name + " --force"
+	} else if set != v1.KioskSet {
+		how += ", and then the bundle again"
+	}
+	return fmt.Errorf("%s\nto begin without the data: %s", strings.Join(lines, "\n"), how)
+}
+
+// inherits returns the function that selects the sets whose objects a revision takes over: its Compose projects as warrenctl apply has
+// made them, and those of sources that are gone.
+func (s Store) inherits(ctx context.Context, v v1.SetVersion) func(set string) bool {
+	isOrphaned, noKiosk := manifest.Orphans(ctx, s.Store), sync.OnceValue(func() bool { return s.isKioskGone(ctx) })
+	return func(set string) bool {
+		return slices.Contains(v.Files.Projects, set) || isOrphaned(set) || set == v1.KioskSet && noKiosk()
+	}
+}
+
+// isKioskGone reports whether somebody has deleted the set of the kiosk's directory. That has no set either beside a manager of release
+// 0.2, or while it is refused.
+func (s Store) isKioskGone(ctx context.Context) bool {
+	if _, err := s.Get(ctx, v1.KioskSet); !errors.Is(err, store.ErrNotFound) {
+		return false
+	}
+	nodes, _, err := list[v1.Node](ctx, s.Store)
+	return err == nil && !slices.ContainsFunc(nodes, v1.IsOldManager) && !v1.StateOfKiosk(nil, nodes...).Failed
+}
