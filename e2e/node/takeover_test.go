@@ -47,7 +47,9 @@ func TestKioskTakesOverAndKeepsData(t *testing.T) {
 	archive := filepath.Join(t.TempDir(), "data.tar")
 	w.Ctl("volume", "export", "shop-dir-uploads", "-o", archive)
 	w.Ctl("volume", "import", "shop-dir-media", archive)
-	moved := w.awaitTask("shop-web", "has the new volume", func(x *v1.Task) bool { return ready(x) && x.Spec.Mounts[0].Volume == "shop-dir-media" })
+	moved := w.awaitTask("shop-web", "has the new volume", func(x *v1.Task) bool {
+		return ready(x) && x.Spec.Mounts[0].Volume == "shop-dir-media"
+	})
 	if rows := w.rows(moved); rows != "1" {
 		t.Errorf("it has %s rows", rows)
 	}

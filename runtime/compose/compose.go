@@ -33,7 +33,7 @@ type Options struct {
 	EnvFiles []string
 	// Tree has the files. Default: those of this machine.
 	Tree Tree
-	// Strict rejects variables that are not set and missing directories, instead of warning about them. It is for sources that nobody attends.
+	// Strict rejects variables that are not set and missing directories, instead of warning. It is for sources that nobody attends.
 	Strict bool
 	// OnInclude and OnExtend, if not nil, are called with the absolute name of each file that include or extends names.
 	OnInclude, OnExtend func(name string)

@@ -35,7 +35,8 @@ func (c *converter) reportMissing(here []string, dir, near, volume string) bool 
 	case c.strict:
 		c.refuse(here, "there is no directory %s; if it is meant to be empty, create it with a file .gitkeep", near)
 	default:
-		c.warn(here, "there is no directory %s, so the task finds the empty volume %s there; git, a bundle and a kiosk refuse this", near, volume)
+		c.warn(here, "there is no directory %s, so the task finds the empty volume %s there; git, a bundle and a kiosk refuse this",
+			near, volume)
 	}
 	return true
 }

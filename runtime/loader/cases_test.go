@@ -166,19 +166,23 @@ func TestMissingDirectory(t *testing.T) {
 }
 
 func TestSeveralSitesAtOnce(t *testing.T) {
-	const site, pod = "resources: [../../base]\n", "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: c, image: web}]}\n"
-	for name, text := range map[string]string{"base/a.yaml": service("a"), "base/k8s.yaml": pod, "base/compose.yaml": "services: {db: {image: db}}"} {
+	const site = "resources: [../../base]\n"
+	const pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: c, image: web}]}\n"
+	bases := map[string]string{"base/a.yaml": service("a"), "base/k8s.yaml": pod, "base/compose.yaml": "services: {db: {image: db}}"}
+	for name, text := range bases {
 		base := []string{name, text, "sites/north/kustomization.yaml", site}
 		holds(t, name+": is read for itself, and sites/north includes it; name one site\n", base...)
-		holds(t, name+": sites/north and sites/south both include this; name one site\n", append(base, "sites/south/kustomization.yaml", site)...)
+		holds(t, name+": sites/north and sites/south both include this; name one site\n",
+			append(base, "sites/south/kustomization.yaml", site)...)
 	}
 	holds(t, "Service/a web\nService/north-a web\n", "base/k8s.yaml", pod, "sites/north/kustomization.yaml", site+"namespace: north")
 }
 
 func TestImageThatMatchesNothing(t *testing.T) {
 	r := holds(t, "Service/a web:1\nService/shop-db db:2\n", "a.yaml", service("a"), "shop/compose.yaml", "services: {db: {image: db}}",
-		"kustomization.yaml", "resources: [a.yaml, shop]\nimages: [{name: web, newTag: '1'}, {name: db, newTag: '2'}, {name: wbe, newTag: '2'}]")
-	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].String(), "kustomization.yaml: images: nothing among the resources has the image wbe") {
+		"kustomization.yaml",
+		"resources: [a.yaml, shop]\nimages: [{name: web, newTag: '1'}, {name: db, newTag: '2'}, {name: wbe, newTag: '2'}]")
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].String(), "nothing among the resources has the image wbe") {
 		t.Errorf("warnings: %v", r.Warnings)
 	}
 }

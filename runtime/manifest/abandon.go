@@ -25,19 +25,22 @@ type Abandoned struct {
 // String says what would happen, and how to keep the data.
 func (a Abandoned) String() string {
 	text := fmt.Sprintf("service %s gets %s at %s, and leaves the data in volume %s behind; to keep the data, keep the earlier name "+
-		"(name: in a Compose file, a mounted directory, a namespace)", a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path, a.Volume)
+		"(name: in a Compose file, a mounted directory, a namespace)",
+		a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path, a.Volume)
 	switch {
 	case a.Empty == "":
 		return text
 	case a.PerSlot:
-		return text + fmt.Sprintf(", or copy each slot: warrenctl volume export %s-SLOT | warrenctl volume import %s-SLOT -", a.Volume, a.Empty)
+		return text + fmt.Sprintf(", or copy each slot: warrenctl volume export %s-SLOT | warrenctl volume import %s-SLOT -",
+			a.Volume, a.Empty)
 	}
 	return text + fmt.Sprintf(", or copy it: warrenctl volume export %s | warrenctl volume import %s -", a.Volume, a.Empty)
 }
 
 // FindAbandoned returns the volumes that applying objects would abandon in the services that derived selects. A service follows the one
 // with its name, and those of the set with its image that the objects do not contain.
-func FindAbandoned(ctx context.Context, in store.Store, objects []meta.Object, o Options, derived func(*v1.Service) bool) ([]Abandoned, error) {
+func FindAbandoned(ctx context.Context, in store.Store, objects []meta.Object, o Options,
+	derived func(*v1.Service) bool) ([]Abandoned, error) {
 	var services []*v1.Service
 	wanted, mounted := map[meta.Key]meta.Object{}, map[string]bool{}
 	for _, x := range objects {

@@ -81,7 +81,7 @@ func TestAbandonedVolumes(t *testing.T) {
 		there      meta.Object
 		want       string
 	}{
-		{"a directory", project, []string{"uploads", "media"}, nil, "volume export shop-dir-uploads | warrenctl volume import shop-dir-media -"},
+		{"a directory", project, []string{"uploads", "media"}, nil, "export shop-dir-uploads | warrenctl volume import shop-dir-media -"},
 		{"a project and a tag", project, []string{"shop", "store", ":1", ":2"}, nil, "without the data: warrenctl delete service/shop-web"},
 		{"a namespace", claims, []string{"shop", "store"}, nil, "copy each slot"},
 		{"a volume of the image", "name: shop\nservices: {db: {image: db}}", []string{"shop", "store"}, nil, "volume of-image behind"},

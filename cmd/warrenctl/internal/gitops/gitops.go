@@ -30,7 +30,8 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "status", Usage: "show the deployed commit of each repository, and problems", ArgsUsage: "[NAME...]",
 				Action: p.Action(gitopsStatus)},
 			{Name: "sync", Usage: "check the server now, and retry what was rolled back", ArgsUsage: "NAME...", Action: p.Action(gitopsSync),
-				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "allow the next commit to delete more than half of the objects, or to leave data behind"},
+				Flags: []cli.Flag{
+					&cli.BoolFlag{Name: "force", Usage: "allow the next commit to delete more than half of the objects, or to leave data behind"},
 					&cli.BoolFlag{Name: "wait", Usage: "wait until the commit that the server has now is healthy"}, ctl.TimeoutFlag(ctl.SinceProgress)},
 				Description: "With --wait, exit code 3 means that the commit cannot be fetched, was refused or has failed."},
 			{Name: "diff", Usage: "show what a repository would change in the cluster", ArgsUsage: "NAME",
