@@ -187,8 +187,15 @@ func (d *day) keepingSpec(a *app, f func()) *v1.Service {
 func (d *day) remove(a *app) {
 	if a.way.unattended {
 		d.prune(a)
-		return
+	} else {
+		d.deleteFile(a)
 	}
+	if a.way.compose && a.slots[1].volume != "" {
+		d.ctl("delete", "volume/"+a.slots[1].volume, "--wait")
+	}
+}
+
+func (d *day) deleteFile(a *app) {
 	client := d.client
 	if a.way.kubernetes {
 		client = current
@@ -198,9 +205,6 @@ func (d *day) remove(a *app) {
 		d.t.Fatal("exit code 0, but the service is still there")
 	}
 	d.awaitGone(a)
-	if a.way.compose && a.slots[1].volume != "" {
-		d.ctl("delete", "volume/"+a.slots[1].volume, "--wait")
-	}
 }
 
 // prune delivers the app's set without it.
