@@ -58,7 +58,8 @@ type SetVersion struct {
 
 // SetFiles describes the files of a revision.
 type SetFiles struct {
-	// Manifests has a short digest of the name of each manifest. The next revision is refused if one of them is no manifest any more.
+	// Manifests has a short digest of the name of each manifest, and of each file that was passed over. The next revision is
+	// refused if a manifest is none any more.
 	Manifests string `json:"manifests,omitempty"`
 	// Skipped are the first of the YAML and JSON files that are no manifests, and Warnings the first of the probable mistakes.
 	Skipped  []string `json:"skipped,omitempty"`

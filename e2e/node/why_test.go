@@ -144,7 +144,7 @@ func TestWhy(t *testing.T) {
 		w.awaitWhy("service/fine", "is healthy: all of its 2 tasks run")
 	})
 	t.Run("refused manifests", func(t *testing.T) {
-		write(t, filepath.Join(manifests, "bad.yaml"), "kind: Nonsense\n")
+		write(t, filepath.Join(manifests, "bad.yaml"), "apiVersion: warren.io/v1\nkind: Nonsense\n")
 		w.awaitWhy("node/n1", "is in trouble: manifests: ", "bad.yaml")
 	})
 	t.Run("after a kill", func(t *testing.T) { afterKill(w) })
