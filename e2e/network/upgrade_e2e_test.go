@@ -254,6 +254,11 @@ func (u *upgrade) objects(m *machine) map[string]map[string]any {
 		}
 		for _, o := range harness.Items[map[string]any](m, k.Plural) {
 			about := o["metadata"].(map[string]any)
+			if labels, ok := about["labels"].(map[string]any); ok && k == v1.TaskKind {
+				if delete(labels, v1.SetLabel); len(labels) == 0 { // tasks have it only while all managers are upgraded
+					delete(about, "labels")
+				}
+			}
 			all[k.Name+"/"+about["name"].(string)] = map[string]any{"spec": o["spec"], "labels": about["labels"], "annotations": about["annotations"], "uid": about["uid"]}
 		}
 	}

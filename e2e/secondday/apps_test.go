@@ -155,7 +155,7 @@ func (a *app) composeFile(hostDir string) string {
 	}
 	text += fmt.Sprintf(`  db:
     command: %s
-    environment: {VERSION: "%d", PASSWORD: "${PASSWORD:-none}"}
+    environment: {VERSION: "%d"}
     working_dir: /data
     ports: ["%d:8080"]
     restart: always
@@ -164,7 +164,7 @@ func (a *app) composeFile(hostDir string) string {
 	case imageVolume:
 		return text + fmt.Sprintf("    image: %s\n", volumeImage)
 	case seededVolume:
-		return text + fmt.Sprintf("    image: %s\n    volumes: [./data:/data]\n", helloImage)
+		return text + "    image: ${IMAGE}\n    volumes: [./data:/data]\n    secrets: [password]\nsecrets: {password: {file: password}}\n"
 	case hostPath:
 		return text + fmt.Sprintf("    image: %s\n    volumes: [%q]\n", helloImage, hostDir+":/data")
 	}

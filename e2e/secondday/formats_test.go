@@ -61,8 +61,9 @@ func followProject(d *day, a *app) {
 	d.ctl("create", "secret", "site-key", "--from-file", d.write("site.agekey", key.Private))
 	d.repo.Commit(map[string]string{
 		"base/data/README":             "The rows are here.\n",
-		a.name + "/password.env":       key.Encrypt(d.t, "password.env", "PASSWORD=correct horse\n"),
-		a.name + "/kustomization.yaml": "resources: [../base, mark.yaml]\nvalues: [password.env]\n",
+		"base/password":                key.Encrypt(d.t, "password", "correct horse\n"),
+		a.name + "/site.env":           "IMAGE=" + helloImage + "\n",
+		a.name + "/kustomization.yaml": "resources: [../base, mark.yaml]\nvalues: [site.env]\n",
 	})
 	commitProject(d, a)
 	d.ctl("apply", "-f", d.write("project.yaml", fmt.Sprintf("apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: %[1]s}\n"+
