@@ -146,7 +146,7 @@ var mutants = []mutant{
 	{"image copies: every manager gets what one node has", "controllers/agent/imagecopies/imagecopies.go", "SecondNode(nodes, image) == c.Node {", `SecondNode(nodes, image) != "" {`, second},
 	{"image copies: a lost node still has its images", "controllers/agent/imagecopies/imagecopies.go", "if n.Status.State != v1.NodeReady {", `if n.Status.State == "" {`, second},
 	{"image copies: a removed image stays recorded", "runtime/node/imagecopies/records.go", "if _, err = s.Commit(ctx, store.Op{Verb: store.Delete, Key: i.Key(), Guard: store.Any}); err == nil {", "if err == nil {", copies},
-	{"image copies: what no node could send is not tried again", "runtime/node/imagecopies/imagecopies.go", "\t\tclear(failed)\n", "", copies},
+	{"image copies: what no node could send is not tried again", "runtime/node/imagecopies/imagecopies.go", "\t\tclear(failed)\n", "", "ImageCopyIsTriedAgain$"},
 
 	// the way in and the way back
 	{"work: a result wakes nobody", "runtime/control/work.go", "e.schedule(j.item.controller, j.item.name)", "_ = j.item", drift},

@@ -293,6 +293,19 @@ func TestImageCopies(t *testing.T) {
 	})
 }
 
+// The only node with an image is away while the others ask for it. They get it when it is back.
+func TestImageCopyIsTriedAgain(t *testing.T) {
+	eachImageCluster(t, func(t *testing.T, w *imageCluster) {
+		w.run(t, 10*time.Second)
+		w.importImage(t, w.disks[0], "web:1")
+		w.Cut(0, 20*time.Second)
+		w.run(t, 2*time.Minute)
+		if err := w.lacking(); err != nil {
+			t.Errorf("seed %d: %v", w.Seed, err)
+		}
+	})
+}
+
 // One manager gets what only one node has, and another one when that manager is lost.
 func TestSecondImageCopy(t *testing.T) {
 	eachImageCluster(t, func(t *testing.T, w *imageCluster) {
