@@ -31,9 +31,6 @@ func (s *ServiceSpec) checkNamespace(p *meta.Problems, at string) {
 			p.Add(at+".ports"+index(i)+".publish", "has no effect with internal, where tasks cannot answer clients outside; leave one of them out")
 		}
 	}
-	if s.Internal && len(s.NodePorts) > 0 {
-		p.Add(at+".nodePorts", "have no effect with internal, where tasks cannot answer clients outside; leave one of them out")
-	}
 	if s.NetworkOf == "" {
 		return
 	}
@@ -48,7 +45,7 @@ func (s *ServiceSpec) checkNamespace(p *meta.Problems, at string) {
 		set  bool
 	}{
 		{"hostNetwork", s.HostNetwork}, {"internal", s.Internal}, {"networks", len(s.Networks) > 0}, {"ports", len(s.Ports) > 0},
-		{"extraHosts", len(s.ExtraHosts) > 0}, {"dns", s.DNS.String() != ""}, {"nodePorts", len(s.NodePorts) > 0},
+		{"extraHosts", len(s.ExtraHosts) > 0}, {"dns", s.DNS.String() != ""},
 	} {
 		if f.set {
 			p.Add(at+"."+f.name, "has no effect with networkOf; write it in service %s", s.NetworkOf)

@@ -13,6 +13,8 @@ func TestNamespaceAndGroupProblems(t *testing.T) {
 		`{"internal": true, "hostNetwork": true}`:                                                  "spec.internal",
 		`{"internal": true, "ports": [{"port": 80, "publish": "Host"}]}`:                           "spec.ports[0].publish",
 		`{"networkOf": "vpn", "networks": ["a"]}`:                                                  "spec.networks",
+		`{"internal": true, "nodePorts": [{"targetPort": 80}]}`:                                    "spec.nodePorts",
+		`{"networkOf": "vpn", "nodePorts": [{"targetPort": 80}]}`:                                  "spec.nodePorts",
 		`{"networkOf": "vpn", "internal": true}`:                                                   "spec.internal",
 		`{"networkOf": "vpn", "mode": "Global"}`:                                                   "spec.networkOf",
 		`{"supplementalGroups": [-1]}`:                                                             "spec.supplementalGroups[0]",
