@@ -32,7 +32,7 @@ type EnvSource struct {
 	Config string `json:"config,omitempty"`
 	// Key is the key that has the value. Default: each key becomes a variable.
 	Key string `json:"key,omitempty"`
-	// Field takes the value from the task: Task.Name, Task.Hostname, Task.Address, Node.Name or Node.Address.
+	// Field takes the value from the task or its node.
 	Field EnvField `json:"field,omitempty"`
 	// Prefix is put before the name of each key.
 	Prefix string `json:"prefix,omitempty"`
