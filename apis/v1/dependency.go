@@ -76,10 +76,16 @@ func (s *ServiceSpec) checkDependencies(p *meta.Problems, at string) {
 	}
 }
 
-// Dependencies implements meta.Dependent.
+// Dependencies implements meta.Dependent. Tasks also wait for the service whose network they share.
 func (s *ServiceSpec) Dependencies() (names []string, at string) {
 	for _, d := range s.DependsOn {
 		names = append(names, d.Service)
+	}
+	if s.NetworkOf != "" && !slices.Contains(names, s.NetworkOf) {
+		names = append(names, s.NetworkOf)
+	}
+	if len(s.DependsOn) == 0 && s.NetworkOf != "" {
+		return names, "spec.networkOf"
 	}
 	return names, "spec.dependsOn"
 }
@@ -102,15 +108,4 @@ func FailedDependencies(s *Service) []string {
 		return nil
 	}
 	return s.Status.Dependencies.Failed
-}
-
-// Followed returns the services whose changes have an effect on the tasks of this one, or on its updates.
-func (s *ServiceSpec) Followed() (names []string) {
-	for _, d := range s.DependsOn {
-		names = append(names, d.Service)
-	}
-	if s.NetworkOf != "" && !slices.Contains(names, s.NetworkOf) {
-		names = append(names, s.NetworkOf)
-	}
-	return names
 }

@@ -326,7 +326,8 @@ func serviceIndex(o meta.Object) (out []meta.IndexEntry) {
 	for _, n := range o.(*Service).Spec.Published() {
 		out = n.appendIndex(out)
 	}
-	for _, name := range o.(*Service).Spec.Followed() {
+	followed, _ := o.(*Service).Spec.Dependencies()
+	for _, name := range followed {
 		out = append(out, meta.IndexEntry{Index: BySource, Value: meta.Key{Kind: "Service", Name: name}.String()})
 	}
 	return out

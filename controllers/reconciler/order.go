@@ -55,8 +55,7 @@ func (s *dependencies) checkOrder(tx *control.Tx, svc *v1.Service) {
 	s.awaited = func() string {
 		var all []string
 		for _, on := range svc.Spec.DependsOn {
-			// One that shares the network of this service follows it instead.
-			if other, ok := control.Get[v1.Service](tx, on.Service); ok && other.Spec.NetworkOf != svc.Metadata.Name {
+			if other, ok := control.Get[v1.Service](tx, on.Service); ok {
 				if why := awaitedUpdate(tx, on, other, before); why != "" {
 					all = append(all, why)
 				}

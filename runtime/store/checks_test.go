@@ -65,4 +65,11 @@ func TestNoneWaitsForItself(t *testing.T) {
 		}
 	}
 	commit(t, people, put(after("db", "web")), put(after("web"))) // both at once
+
+	guest := after("guest")
+	guest.Spec.NetworkOf = "vpn" // its tasks wait until one of vpn runs
+	_, err := people.Commit(t.Context(), put(guest), put(after("vpn", "guest")))
+	if err == nil || !strings.Contains(err.Error(), "spec.networkOf: leads back to guest") {
+		t.Errorf("a service that depends on one which shares its network: %v", err)
+	}
 }
