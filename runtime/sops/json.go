@@ -9,6 +9,8 @@ import (
 	"strconv"
 
 	"go.yaml.in/yaml/v3"
+
+	"warren.io/warren/runtime/manifest"
 )
 
 // parseJSON also reads what SOPS makes of a file in none of its formats: an object with the one key data.
@@ -24,7 +26,7 @@ func parseJSON(data []byte, isJSON bool) (*file, error) {
 	}
 	f := &file{format: formatJSON, docs: []*yaml.Node{root}}
 	f.takeMetadata(root)
-	if content := field(root, "data"); !isJSON && len(root.Content) == 2 && content != nil && content.Kind == yaml.ScalarNode {
+	if content := manifest.Child(root, "data"); !isJSON && len(root.Content) == 2 && content != nil && content.Kind == yaml.ScalarNode {
 		f.format, f.encode = formatBinary, func() ([]byte, error) { return []byte(content.Value), nil }
 		return f, nil
 	}

@@ -115,7 +115,7 @@ func (f *file) decrypt(keys func() (Keys, error)) ([]byte, error) {
 func (d *Decrypter) hide(name string, f *file) {
 	isManifest := make([]bool, len(f.docs))
 	for i, doc := range f.docs {
-		isManifest[i] = field(doc, "apiVersion") != nil && field(doc, "kind") != nil && f.format != formatDotenv
+		isManifest[i] = manifest.Child(doc, "apiVersion") != nil && manifest.Child(doc, "kind") != nil && f.format != formatDotenv
 		liftComments(doc)
 		eachComment(doc, nil, func(comment *string, _ []string) {
 			*comment = "#" + strings.Repeat("\n#", strings.Count(*comment, "\n"))
