@@ -191,7 +191,15 @@ func (m remoteStore) List(ctx context.Context) ([]meta.Object, store.Revision, e
 	if errors.Is(err, store.ErrUnavailable) && ctx.Err() == nil {
 		m.uplink.ReportUseless()
 	}
+	m.uplink.checkRefusal(err)
 	return all, rev, err
+}
+
+// Commit implements store.Store.
+func (m remoteStore) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
+	rev, err := m.Store.Commit(ctx, ops...)
+	m.uplink.checkRefusal(err)
+	return rev, err
 }
 
 // retryInterval is the wait before a worker tries again to reach a manager. One that was removed waits longer: it may be forgotten somewhere for
@@ -214,6 +222,7 @@ func (u *Uplink) SendHeartbeats(ctx context.Context, intervals <-chan time.Durat
 		if errors.Is(err, client.ErrNoAnswer) || len(u.Managers()) > 1 {
 			u.drop(conn)
 		}
+		u.checkRefusal(err)
 		report(err)
 		if !errors.Is(err, store.ErrForbidden) {
 			delay.Sleep(ctx, retryInterval)
