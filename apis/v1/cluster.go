@@ -27,6 +27,9 @@ type ClusterSpec struct {
 	SuspectAfter meta.Duration `json:"suspectAfter,omitempty"`
 	// DownAfter is how long a node may be silent before its tasks are replaced on other nodes. Default 12s.
 	DownAfter meta.Duration `json:"downAfter,omitempty"`
+	// BootGrace replaces downAfter for nodes that have not been heard since all managers were off, as after a power cut. Default 2m.
+	// Since 0.2.1.
+	BootGrace *meta.Duration `json:"bootGrace,omitempty"`
 	// Authority is the desired number of the authority. A greater number than the current one starts a rotation.
 	Authority int `json:"authority,omitempty"`
 	// LeaveBehind is the number of the authority whose rotation does not wait for nodes that are Down, nor for users.
@@ -74,10 +77,24 @@ const (
 	DefaultHeartbeat    = 3 * time.Second
 	DefaultSuspectAfter = 6 * time.Second
 	DefaultDownAfter    = 12 * time.Second
+	DefaultBootGrace    = 2 * time.Minute
 
 	minHeartbeat = 100 * time.Millisecond
 	maxDownAfter = 24 * time.Hour
 )
+
+// ReasonBooting is the reason of ConditionReady for a node that has not been heard since a cold start, and still has time to boot.
+const ReasonBooting = "Booting"
+
+// EffectiveBootGrace returns how long a node may be silent after a cold start. The default is not stored: it also holds for clusters of
+// earlier releases.
+func (s *ClusterSpec) EffectiveBootGrace() time.Duration {
+	grace := DefaultBootGrace
+	if s.BootGrace != nil {
+		grace = time.Duration(*s.BootGrace)
+	}
+	return max(grace, time.Duration(s.DownAfter))
+}
 
 // Kind implements meta.Spec.
 func (*ClusterSpec) Kind() string { return "Cluster" }
@@ -118,6 +135,9 @@ func (s *ClusterSpec) Validate(p *meta.Problems, at string) {
 	}
 	if down <= suspect || down > maxDownAfter {
 		p.Add(at+".downAfter", "%s must be longer than suspectAfter, %s, and at most %s", down, suspect, maxDownAfter)
+	}
+	if g := s.BootGrace; g != nil && (*g < 0 || time.Duration(*g) > maxDownAfter) {
+		p.Add(at+".bootGrace", "%s is out of range; 0s to %s are allowed", *g, maxDownAfter)
 	}
 }
 

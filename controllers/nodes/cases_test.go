@@ -16,6 +16,7 @@ type heard struct {
 	// Of are machines that say they are a node; Unsure: some may be missing.
 	Of     map[string][]Machine `json:"of"`
 	Unsure bool                 `json:"unsure"`
+	Cold   bool                 `json:"cold"`
 }
 
 // LastHeard implements Liveness.
@@ -26,6 +27,9 @@ func (h heard) LastHeard(node string, _ int64, _ time.Time) (time.Time, bool) {
 	}
 	return controltest.Start.Add(time.Duration(at)), ok
 }
+
+// MayBeBooting implements Liveness.
+func (h heard) MayBeBooting(string) bool { return h.Cold }
 
 // Claimants implements Liveness.
 func (h heard) Claimants(node string) ([]Machine, bool) { return h.Of[node], !h.Unsure }

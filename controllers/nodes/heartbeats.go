@@ -21,6 +21,8 @@ type Heartbeats struct {
 	silence    time.Duration
 	heard      map[string]time.Time
 	firstAsked map[string]incarnation
+	// back are the nodes that have been heard since a cold start. It is nil if the term did not begin with one.
+	back map[string]bool
 }
 
 // incarnation is when a node with a UID was first asked about.
@@ -34,12 +36,29 @@ func NewHeartbeats(now time.Time, returned func(node string)) *Heartbeats {
 	return &Heartbeats{OnReturn: returned, lastUsed: now, heard: map[string]time.Time{}, firstAsked: map[string]incarnation{}}
 }
 
+// ColdStart records that this is the first leader since its machine has booted, so that the other nodes may be booting, too.
+func (b *Heartbeats) ColdStart(self string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.back = map[string]bool{self: true}
+}
+
+// MayBeBooting implements Liveness.
+func (b *Heartbeats) MayBeBooting(node string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.back != nil && !b.back[node]
+}
+
 // Beat records a heartbeat.
 func (b *Heartbeats) Beat(node string, now time.Time) {
 	b.mu.Lock()
 	b.checkPause(now)
 	last, known := b.heard[node]
 	b.heard[node] = now
+	if b.back != nil {
+		b.back[node] = true
+	}
 	matters := b.silence
 	b.mu.Unlock()
 	if b.OnReturn != nil && (!known || now.Sub(last) >= matters) {

@@ -18,6 +18,8 @@ type Liveness interface {
 	// LastHeard returns the time of the last heartbeat of a node with a UID. If there was none, it returns when the node was first
 	// asked about, and false.
 	LastHeard(node string, uid int64, now time.Time) (time.Time, bool)
+	// MayBeBooting reports whether the leader began with a cold start, and has not heard a node since.
+	MayBeBooting(node string) bool
 	// SetGracePeriod sets how long a silence has to be to matter. A change starts all grace periods over: nodes may have sent
 	// heartbeats at the old interval.
 	SetGracePeriod(silence time.Duration)
@@ -50,13 +52,12 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	times := timesOf(tx)
 	c.Liveness.SetGracePeriod(time.Duration(times.SuspectAfter))
 	last, heard := c.Liveness.LastHeard(name, n.Metadata.UID, tx.Now())
-	state, next := judge(tx.Now().Sub(last), times)
-	if !heard && worse(n.Status.State, state) {
-		state = n.Status.State // a new leader trusts the previous one until it hears the node
+	is := judge(n, tx.Now().Sub(last), heard, times)
+	if !heard && c.isBooting(n) {
+		is = judgeBooting(tx.Now().Sub(last), times)
 	}
-	if state == v1.NodeReady && n.Status.State != state && n.Status.Arch == "" {
-		state = "" // its agent has not started, and the scheduler does not know the machine yet
-	}
+	ready := n.Status.Conditions.Find(v1.ConditionReady)
+	turned := n.Status.State != is.state || is.ready.Reason == v1.ReasonBooting && (ready.Reason != is.ready.Reason || ready.Message != is.ready.Message)
 	subnet := n.Status.Subnet
 	if subnet == "" {
 		var err error
@@ -66,18 +67,19 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	twins, changed, later := c.checkDuplicates(n)
 	disk, filled := diskOf(n)
-	if next = sooner(next, later); n.Status.State == state && n.Status.Subnet == subnet && !changed && !filled && !n.Status.Conditions.Find(v1.ConditionReady).TransitionTime.After(tx.Now()) {
+	next := sooner(is.until, later)
+	if !turned && n.Status.Subnet == subnet && !changed && !filled && !ready.TransitionTime.After(tx.Now()) {
 		return control.Result{After: next}, nil
 	}
-	if n.Status.State != state && state != "" {
-		reportState(tx, n, state, times)
+	if turned && is.state != "" {
+		reportState(tx, n, is)
 	}
 	if changed {
 		reportDuplicates(tx, n, twins)
 	}
 	control.Modify(tx, n, func(n *v1.Node) {
-		n.Status.State, n.Status.Subnet = state, subnet
-		n.Status.Conditions = withoutFutureTime(n.Status.Conditions, tx.Now()).With(condition(state, times), tx.Now())
+		n.Status.State, n.Status.Subnet = is.state, subnet
+		n.Status.Conditions = withoutFutureTime(n.Status.Conditions, tx.Now()).With(is.ready, tx.Now())
 		if changed {
 			n.Status.Conditions = n.Status.Conditions.With(twins, tx.Now())
 		}
@@ -110,8 +112,27 @@ func timesOf(tx *control.Tx) v1.ClusterSpec {
 	return spec
 }
 
-// judge returns the state of a node that has been silent for a time, and when to check again.
-func judge(silent time.Duration, times v1.ClusterSpec) (v1.NodeState, time.Duration) {
+// verdict is the state of a node, with its condition Ready.
+type verdict struct {
+	state v1.NodeState
+	ready meta.Condition
+	until time.Duration // when to check again; 0 for never
+}
+
+// judge returns the verdict on a node that has been silent for a time.
+func judge(n *v1.Node, silent time.Duration, heard bool, times v1.ClusterSpec) verdict {
+	state, until := stateAfter(silent, times)
+	if !heard && worse(n.Status.State, state) {
+		state = n.Status.State // a new leader trusts the previous one until it hears the node
+	}
+	if state == v1.NodeReady && n.Status.State != state && n.Status.Arch == "" {
+		state = "" // its agent has not started, and the scheduler does not know the machine yet
+	}
+	return verdict{state, condition(state, times), until}
+}
+
+// stateAfter returns the state of a node that has been silent for a time, and when to check again.
+func stateAfter(silent time.Duration, times v1.ClusterSpec) (v1.NodeState, time.Duration) {
 	suspect, down := time.Duration(times.SuspectAfter), time.Duration(times.DownAfter)
 	switch {
 	case silent < suspect:
@@ -142,13 +163,15 @@ func condition(s v1.NodeState, times v1.ClusterSpec) meta.Condition {
 	return c
 }
 
-func reportState(tx *control.Tx, n *v1.Node, s v1.NodeState, times v1.ClusterSpec) {
-	c := condition(s, times)
-	if s == v1.NodeReady {
+func reportState(tx *control.Tx, n *v1.Node, is verdict) {
+	switch {
+	case is.state == v1.NodeReady:
 		tx.Event(n, "Ready", "node is ready")
-		return
+	case is.ready.Reason == v1.ReasonBooting:
+		tx.Event(n, is.ready.Reason, "%s", is.ready.Message)
+	default:
+		tx.Warn(n, is.ready.Reason, "%s", is.ready.Message)
 	}
-	tx.Warn(n, c.Reason, "%s", c.Message)
 }
 
 // maxNodes is the number of addresses in the mesh: the first /24 of the task network without its first and last address.

@@ -37,8 +37,12 @@ type Leadership struct {
 	peers        *peers
 	watch        *leaderWatch // nil without an address
 	leading      atomic.Bool
+	followed     atomic.Bool
 	skipHandover atomic.Bool
 }
+
+// HasFollowed reports whether Lead has seen another member lead.
+func (l *Leadership) HasFollowed() bool { return l.followed.Load() }
 
 // resignIfUnfit transfers the lead if this member cannot commit: its controllers could do nothing, and those of another member can.
 func (l *Leadership) resignIfUnfit() {
@@ -105,8 +109,10 @@ func (l *Leadership) awaitElection(ctx context.Context) error {
 		if err := errors.Join(ctx.Err(), l.err()); err != nil {
 			return err
 		}
-		if l.leads() {
+		if leader := l.server.Leader(); leader == l.server.MemberID() {
 			return nil
+		} else if leader != 0 {
+			l.followed.Store(true)
 		}
 		select {
 		case <-changed:

@@ -25,6 +25,7 @@ import (
 func (m *controlPlane) openCluster(ctx context.Context) error {
 	_, ran := os.Stat(filepath.Join(m.runDir, "containerd"))
 	booted := m.id.Cluster != "" && errors.Is(ran, fs.ErrNotExist)
+	m.leader.Booted = booted
 	s := store.Encrypt(m.store(), &m.secrets.Keyring)
 	if err := m.awaitStore(ctx); err != nil {
 		return err

@@ -122,6 +122,18 @@ func (w *Cluster) User(ops ...store.Op) error {
 	return err
 }
 
+// Configure changes the settings of the cluster like a user.
+func (w *Cluster) Configure(change func(*v1.ClusterSpec)) {
+	o, err := w.store.Get(context.Background(), meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+	if err != nil {
+		w.fail("user: %v", err)
+		return
+	}
+	c := o.Clone().(*v1.Cluster)
+	change(&c.Spec)
+	w.mustCommit(store.UpdateOp(c))
+}
+
 // Run advances the time.
 func (w *Cluster) Run(d time.Duration) error {
 	end := w.now.Add(d)

@@ -41,6 +41,16 @@ func (w *Cluster) RestartAgent(node int, down time.Duration) { w.nodes[node].sto
 // Reboot turns a node off for a time.
 func (w *Cluster) Reboot(node int, down time.Duration) { w.nodes[node].stop(down, true) }
 
+// PowerCut turns all machines off. The managers are back after d, and each node up to late after them.
+func (w *Cluster) PowerCut(d, late time.Duration) {
+	for i := range w.managers.all {
+		w.managers.Reboot(i, d)
+	}
+	for i := range w.nodes {
+		w.Reboot(i, d+w.upTo(late))
+	}
+}
+
 func (n *node) stop(down time.Duration, power bool) {
 	if n.off {
 		return

@@ -26,6 +26,7 @@ type checker struct {
 	times      v1.ClusterSpec             // for the times of silence
 	turned     map[string]time.Time       // when the state of a node last changed
 	heard      map[string]time.Time       // when any leader last heard a node
+	joined     map[string]time.Time       // when a node registered
 	names      map[string]int64           // all task names ever used, with their UIDs
 	slots      map[string]map[string]bool // the live tasks of each slot
 	nodeWanted map[string]time.Time       // when a user last changed a node
@@ -41,7 +42,7 @@ func newChecker(w *Cluster) *checker {
 	c := &checker{w: w, services: map[string]*v1.Service{}, tasks: map[string]*v1.Task{}, nodes: map[string]*v1.Node{},
 		turned: map[string]time.Time{}, heard: map[string]time.Time{}, names: map[string]int64{}, slots: map[string]map[string]bool{}, nodeWanted: map[string]time.Time{},
 		used: map[string]v1.ResourceList{}, ended: map[string]int{}, gone: map[string]time.Time{}, authors: map[meta.Key]string{},
-		changed:   map[string]time.Time{},
+		changed: map[string]time.Time{}, joined: map[string]time.Time{},
 		addresses: addresses{w: w, vips: map[string]*v1.VIP{}, given: map[string]string{}, unready: map[string]time.Time{}}}
 	c.times.Default()
 	return c
@@ -121,7 +122,7 @@ func (c *checker) node(n *v1.Node) {
 	old := c.nodes[name]
 	c.nodes[name] = n
 	if old == nil {
-		c.heard[name] = c.w.now // registration counts as a heartbeat
+		c.heard[name], c.joined[name] = c.w.now, c.w.now // registration counts as a heartbeat
 	} else {
 		c.mayChange(old, n, name)
 		if old.Spec != n.Spec || !v1.SamePlacementAttributes(old, n) {
@@ -134,6 +135,14 @@ func (c *checker) node(n *v1.Node) {
 	}
 	c.turned[name] = c.w.now
 	silent := c.w.now.Sub(c.heard[name])
+	if l := c.w.managers.leader; isBooting(n) {
+		if !l.cold || c.heard[name].After(l.began) && c.heard[name].After(c.joined[name]) {
+			c.w.fail("%s: gets time to boot after %s of silence; cold start: %t", n.Key(), silent, l.cold)
+		}
+		return
+	} else if waited := c.w.now.Sub(l.began); isBooting(old) && n.Status.State == v1.NodeDown && c.heard[name].Before(l.began) && waited < c.times.EffectiveBootGrace() {
+		c.w.fail("%s: had only %s to boot", n.Key(), waited)
+	}
 	switch n.Status.State {
 	case v1.NodeReady:
 		if unjudged := old == nil || old.Status.State == ""; unjudged {
@@ -148,6 +157,10 @@ func (c *checker) node(n *v1.Node) {
 			c.w.fail("%s: called %s after %s of silence", n.Key(), n.Status.State, silent)
 		}
 	}
+}
+
+func isBooting(n *v1.Node) bool {
+	return n != nil && n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonBooting
 }
 
 // stillReady checks leastReady and mostLive.

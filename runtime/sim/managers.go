@@ -25,6 +25,7 @@ type member struct {
 	leading     *leader // its controllers, if it is the leader or thinks so
 	follows     *leader // the leader as it knows, which gets the heartbeats that arrive here
 	down        int     // number of faults that keep it off
+	booted      bool    // it has known no leader since its machine was off
 }
 
 // electionTime is the maximum time to notice the loss of a leader and elect another one.
@@ -96,7 +97,7 @@ func (ms *managers) elect() {
 func (ms *managers) learn(m *member) {
 	ms.w.timers.set(ms.w.now.Add(ms.w.upTo(ms.w.Lag)), func() {
 		if m.hasQuorum() {
-			m.follows = ms.leader
+			m.follows, m.booted = ms.leader, m.booted && !ms.leader.canLead()
 		}
 	})
 }
@@ -176,6 +177,12 @@ func (ms *managers) KillAll(d time.Duration) {
 	for i := range ms.all {
 		ms.Kill(i, d+ms.w.upTo(5*time.Second))
 	}
+}
+
+// Reboot turns the machine of a manager off for a time.
+func (ms *managers) Reboot(i int, d time.Duration) {
+	ms.Kill(i, d)
+	ms.all[i].booted = true
 }
 
 // ReplaceLeader elects another leader although the old one is healthy. The old one only notices when it tries to commit.

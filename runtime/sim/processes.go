@@ -27,6 +27,7 @@ type leader struct {
 	manager    *member
 	heartbeats *nodes.Heartbeats
 	applied    *vip.AppliedRevisions
+	cold       bool      // its term began with a cold start
 	began      time.Time // when its term began, or when it woke from a pause so long that it starts over
 	slept      time.Time // when it was last paused
 	woke       time.Time // when it woke then
@@ -42,6 +43,9 @@ func (ms *managers) newLeader(m *member) {
 		l.engine.TakeRequests()
 		l.activate()
 	})
+	if l.cold, m.booted = m.booted, false; l.cold {
+		l.heartbeats.ColdStart(ownNode)
+	}
 	l.applied = vip.NewAppliedRevisions(func(service string) {
 		l.engine.Enqueue("vip", service)
 		l.engine.TakeRequests()
@@ -118,13 +122,16 @@ func (l *leader) heartbeat(node string, applied int64) {
 	}
 }
 
+// ownNode is the node of the leader, which runs no tasks here.
+const ownNode = "the leader's own"
+
 // beatOwn sends the heartbeats of the leader's own node while it leads.
 func (l *leader) beatOwn() {
 	if l.gone {
 		return
 	}
 	if !l.asleep {
-		l.heartbeats.Beat("the leader's own", l.clock())
+		l.heartbeats.Beat(ownNode, l.clock())
 	}
 	l.w.timers.set(l.w.now.Add(min(time.Second, time.Duration(l.w.check.times.Heartbeat))), l.beatOwn)
 }

@@ -223,6 +223,8 @@ func (w scenario) manyFaults() {
 	case 5:
 		if w.chance(200) {
 			w.managers.KillAll(2 * time.Minute)
+		} else if w.chance(500) {
+			w.PowerCut(w.upTo(10*time.Second), 40*time.Second)
 		}
 	}
 }

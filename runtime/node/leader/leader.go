@@ -41,6 +41,8 @@ type Leader struct {
 	Admit func(store.Store) store.Store
 	// WritersFrom is when the first task may become the only writer of a remote volume.
 	WritersFrom time.Time
+	// Booted is set before Run if this is the first start of warren since the machine has booted.
+	Booted bool
 	// Trace has the decisions of controllers and people.
 	Trace control.Trace
 
@@ -96,6 +98,10 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 		OnReconcile: l.Metrics.Reconciled}
 	node := func(name string) { engine.Enqueue("nodes", name) }
 	heartbeats, applied := nodes.NewHeartbeats(time.Now(), node), vip.NewAppliedRevisions(func(service string) { engine.Enqueue("vip", service) })
+	if l.Booted && !m.Etcd.Load().Leadership.HasFollowed() {
+		heartbeats.ColdStart(m.Name)
+	}
+	l.Booted = false
 	heartbeats.Machines = m.Conns.Tunnels.Machines
 	m.Conns.Tunnels.OnChange(node)
 	l.mu.Lock()

@@ -154,7 +154,8 @@ func clusterLines(s v1.ClusterSpec) [][2]string {
 	s.Default()
 	return [][2]string{{"id", s.ID}, {"allows", ctl.CommaList(s.Allow, func(a v1.Permission) string { return string(a) })},
 		{"task network", s.TaskNetwork}, {"virtual IPs", s.ServiceNetwork}, {"heartbeat", s.Heartbeat.String()},
-		{"missing heartbeats", fmt.Sprintf("suspect after %s, down after %s", s.SuspectAfter, s.DownAfter)}}
+		{"missing heartbeats", fmt.Sprintf("suspect after %s, down after %s", s.SuspectAfter, s.DownAfter)},
+		{"cold start", fmt.Sprintf("nodes have %s to boot", s.EffectiveBootGrace())}}
 }
 
 // formatReadiness returns the readiness check, if there is one.
