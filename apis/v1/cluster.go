@@ -1,6 +1,7 @@
 package v1
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -40,6 +41,42 @@ type ClusterSpec struct {
 	// Allow lists the permissions that services may use, which give them power over nodes: Privileged, HostNetwork. Default: none.
 	// Since 0.2.
 	Allow []Permission `json:"allow,omitempty"`
+	// Rebalance moves tasks without data to nodes that have too few: warrenctl help placement. A new cluster has true. A manifest
+	// without it leaves it as it is. Since 0.2.1.
+	Rebalance *bool `json:"rebalance,omitempty"`
+	// RebalanceAfter is how long a node must have been ready before tasks are moved to it. Default 5m. Since 0.2.1.
+	RebalanceAfter meta.Duration `json:"rebalanceAfter,omitempty"`
+	// KeepImageVersions is the number of versions of each repository that stay when an image is pushed to the cluster. Older ones are
+	// deleted unless they are needed. 0 keeps all; a new cluster has 10. A manifest without it leaves it as it is. Since 0.2.1.
+	KeepImageVersions *int `json:"keepImageVersions,omitempty"`
+}
+
+// NewClusterImageVersions is spec.keepImageVersions of a new cluster.
+const NewClusterImageVersions = 10
+
+// DefaultRebalanceAfter is the default of spec.rebalanceAfter.
+const DefaultRebalanceAfter = 5 * time.Minute
+
+// DefaultNew turns on what a new cluster does, and one of an earlier release must not begin to do unasked.
+func (s *ClusterSpec) DefaultNew() {
+	rebalance, versions := true, NewClusterImageVersions
+	s.Rebalance, s.KeepImageVersions = &rebalance, &versions
+}
+
+// Rebalances reports whether spec.rebalance is on.
+func (s *ClusterSpec) Rebalances() bool { return s.Rebalance != nil && *s.Rebalance }
+
+// EffectiveRebalanceAfter returns spec.rebalanceAfter or its default.
+func (s *ClusterSpec) EffectiveRebalanceAfter() time.Duration {
+	return cmp.Or(time.Duration(s.RebalanceAfter), DefaultRebalanceAfter)
+}
+
+// KeptImageVersions returns spec.keepImageVersions, or 0 if all versions stay.
+func (s *ClusterSpec) KeptImageVersions() int {
+	if s.KeepImageVersions == nil {
+		return 0
+	}
+	return *s.KeepImageVersions
 }
 
 // ClusterStatus is written by the leader.
@@ -139,6 +176,12 @@ func (s *ClusterSpec) Validate(p *meta.Problems, at string) {
 	if g := s.BootGrace; g != nil && (*g < 0 || time.Duration(*g) > maxDownAfter) {
 		p.Add(at+".bootGrace", "%s is out of range; 0s to %s are allowed", *g, maxDownAfter)
 	}
+	if after := s.EffectiveRebalanceAfter(); after < time.Second || after > maxDownAfter {
+		p.Add(at+".rebalanceAfter", "%s is out of range; 1s to %s are allowed", after, maxDownAfter)
+	}
+	if s.KeptImageVersions() < 0 {
+		p.Add(at+".keepImageVersions", "must not be negative; 0 keeps all versions")
+	}
 }
 
 func checkNetworks(p *meta.Problems, at, tasks, services string) {
@@ -169,10 +212,12 @@ func clusterFixed(old, new meta.Object, p *meta.Problems) {
 	}
 }
 
-// Prepare implements meta.Preparer. It fills in the ID, so that a manifest with the allowed permissions need not contain it.
+// Prepare implements meta.Preparer. It fills in the ID and what DefaultNew sets, so that a manifest with the allowed permissions need
+// not contain them.
 func (s *ClusterSpec) Prepare(old any, _ *meta.Problems) {
-	if was, ok := old.(*ClusterSpec); ok && s.ID == "" {
-		s.ID = was.ID
+	if was, ok := old.(*ClusterSpec); ok {
+		s.ID = cmp.Or(s.ID, was.ID)
+		s.Rebalance, s.KeepImageVersions = cmp.Or(s.Rebalance, was.Rebalance), cmp.Or(s.KeepImageVersions, was.KeepImageVersions)
 	}
 }
 

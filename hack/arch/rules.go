@@ -45,6 +45,7 @@ var layers = map[string][]string{
 	"apis/rpc":                    {"apis/meta", "apis/v1", "runtime/store", "runtime/host"}, // the wire: how requests of the store and of hosts travel
 	"runtime/durable":             {},
 	"runtime/internal/delay":      {},
+	"runtime/internal/winfs":      {},
 	"runtime/internal/retry":      {"runtime/store"},
 	"runtime/internal/listwatch":  {"apis/*", "runtime/store"},
 	"runtime/mirror":              {"runtime/durable"},
@@ -110,8 +111,8 @@ var layers = map[string][]string{
 		"runtime/store",
 	},
 	"runtime/node/leader": {
-		"apis/*", "controllers/events", "controllers/nodes", "controllers/registry", "controllers/secrets", "controllers/vip", "runtime/control",
-		"runtime/encryption", "runtime/gitops", "runtime/membership", "runtime/node/metrics", "runtime/pki", "runtime/sets", "runtime/store", "runtime/trial",
+		"apis/*", "controllers/events", "controllers/nodes", "controllers/registry", "controllers/scheduler", "controllers/secrets", "controllers/vip",
+		"runtime/control", "runtime/encryption", "runtime/gitops", "runtime/membership", "runtime/node/metrics", "runtime/pki", "runtime/sets", "runtime/store", "runtime/trial",
 		"runtime/webhook",
 	},
 	"runtime/node/bundles": {

@@ -139,6 +139,7 @@ func (m *controlPlane) cluster(ctx context.Context, s store.Store) (*v1.Cluster,
 		}
 		c := meta.New[v1.Cluster](v1.ClusterName)
 		c.Spec.ID, c.Spec.TaskNetwork, c.Spec.ServiceNetwork = rand.Text()[:16], networks.Tasks, networks.Services
+		c.Spec.DefaultNew()
 		c.SetDefaults()
 		c.Metadata.Created, c.Metadata.Generation = time.Now().UTC(), 1
 		_, err = s.Commit(ctx, store.CreateOp(c))
