@@ -18,6 +18,8 @@ type machine struct {
 		NotReady bool         `json:"notReady"`
 		Silent   []string     `json:"silent"`
 		States   []host.State `json:"states"`
+		// Addresses shows those of backends.
+		Addresses bool `json:"addresses"`
 	}
 }
 
@@ -45,6 +47,15 @@ func (m *machine) SetServices(_ context.Context, all []host.Service) error {
 		line := s.Name + " " + s.Address
 		for _, b := range s.Backends {
 			line += " " + b.Task
+			if m.see.Addresses {
+				line += "=" + b.Address
+			}
+		}
+		for _, b := range s.Peers {
+			line += " peer " + b.Address
+		}
+		for _, address := range s.Others {
+			line += " other " + address
 		}
 		seen = append(seen, line)
 	}

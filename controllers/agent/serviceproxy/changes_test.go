@@ -86,8 +86,8 @@ func TestChanges(t *testing.T) {
 		{what: "one is gone, one is new", ops: []store.Op{{Verb: store.Delete, Key: vip("c", 0).Key(), Guard: store.Any}, put(vip("f", 9, "n1"))}, want: "f -c"},
 		{what: "it fails", do: func() { l.fails = errors.New("in the test") }, ops: []store.Op{put(vip("a", 11, "n1"))}, want: "a"},
 		{what: "it works again", do: func() { l.fails = nil }, ops: []store.Op{put(vip("d", 12, "n1"))}, want: "a d"},
-		{what: "a node is silent", do: func() { l.silent = "n2" }, want: "b e"},
-		{what: "another one is", do: func() { l.silent = "n3" }, want: "b e"},
+		{what: "a node is silent", do: func() { l.silent = "n2" }, want: "e"},
+		{what: "another one is", do: func() { l.silent = "n3" }, want: "e"},
 		{what: "nothing is new", want: ""},
 		{what: "the store is listed anew", do: load, want: "all 5"},
 	} {

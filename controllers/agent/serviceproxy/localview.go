@@ -10,14 +10,25 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// localView is what the node knows before the leader: which nodes are silent, and which of its own tasks serve.
+// localView is what the node knows before the leader, or without one: which nodes are silent, and where and how its own tasks run.
 type localView struct {
-	node    string
-	silent  map[string]bool
-	serving map[string]bool // nil: unknown
+	node   string
+	silent map[string]bool
+	tasks  map[string]localTask // nil: unknown
+	// Both follow from tasks.
+	users map[string][]string     // the services whose tasks have an address
+	ready map[string][]v1.Backend // by service, sorted by name
 }
 
-func (c Controller) localView(ctx context.Context) localView {
+// localTask is a task of this node.
+type localTask struct {
+	service, address string // "": unknown
+	slot             int
+	serving          bool // its process runs and has not failed its check
+	ready            bool // the leader would list it
+}
+
+func (c Controller) localView(ctx context.Context, tx *control.Tx) localView {
 	v := localView{node: c.Node, silent: map[string]bool{}}
 	if c.Mesh != nil {
 		for _, p := range c.Mesh.Mesh().Peers {
@@ -29,34 +40,101 @@ func (c Controller) localView(ctx context.Context) localView {
 	if c.Tasks == nil {
 		return v
 	}
-	if states, err := c.Tasks.Observe(ctx); err == nil {
-		v.serving = map[string]bool{}
-		for _, s := range states {
-			if s.Phase == host.Running && s.Reason != host.ReasonNotReady {
-				v.serving[s.Name] = true
+	states, err := c.Tasks.Observe(ctx)
+	if err != nil {
+		return v
+	}
+	v.tasks, v.users, v.ready = map[string]localTask{}, map[string][]string{}, map[string][]v1.Backend{}
+	for _, s := range states {
+		if s.Within != "" {
+			continue
+		}
+		own := localTask{serving: s.Phase == host.Running && s.Reason != host.ReasonNotReady}
+		if t, ok := control.Get[v1.Task](tx, s.Name); ok {
+			own.service, own.slot = t.Spec.Service, t.Spec.Slot
+			own.ready = own.serving && isReady(t)
+		}
+		if s.Address.IsValid() {
+			own.address = s.Address.String()
+			v.users[own.address] = append(v.users[own.address], own.service)
+			if own.ready {
+				v.ready[own.service] = append(v.ready[own.service], v1.Backend{Task: s.Name, Slot: own.slot, Node: c.Node, Address: own.address})
 			}
 		}
+		v.tasks[s.Name] = own
 	}
 	return v
 }
 
-// unavailable reports whether a task cannot answer, because its node is silent, or because it is on this node and does not run.
-func (v localView) unavailable(b v1.Backend) bool {
-	return v.silent[b.Node] || v.serving != nil && b.Node == v.node && !v.serving[b.Task]
+func isReady(t *v1.Task) bool { return t.Status.Ready && t.Metadata.Deleted.IsZero() }
+
+// correct returns a VIP as it would be if the leader knew what this node knows.
+func (v localView) correct(vip *v1.VIP) v1.VIPSpec {
+	spec, service := vip.Spec, vip.Metadata.Name
+	spec.Unready, spec.Peers = v.relocate(service, spec.Unready), v.relocate(service, spec.Peers)
+	spec.Others = without(spec.Others, func(address string) bool { return v.reused(service, address) })
+	listed := v.relocate(service, spec.Backends)
+	if spec.Backends = without(listed, v.unavailable); len(spec.Backends) == 0 {
+		spec.Backends = v.ready[service]
+	}
+	if len(spec.Backends) == 0 { // they may be back before a client gives up
+		spec.Backends = listed
+	}
+	return spec
 }
 
-// affectedVIPs returns the VIPs with tasks whose availability has changed since the last run.
+// relocate gives the tasks of this node their present addresses. It removes those that have none, if another service has their old one.
+func (v localView) relocate(service string, all []v1.Backend) []v1.Backend {
+	if !slices.ContainsFunc(all, func(b v1.Backend) bool { return b.Node == v.node && b.Address != v.tasks[b.Task].address }) {
+		return all
+	}
+	out := make([]v1.Backend, 0, len(all))
+	for _, b := range all {
+		if address := v.tasks[b.Task].address; b.Node == v.node && address != "" {
+			b.Address = address
+		} else if b.Node == v.node && v.reused(service, b.Address) {
+			continue
+		}
+		out = append(out, b)
+	}
+	return out
+}
+
+// reused reports whether an address belongs to a task of this node, but to none of a service.
+func (v localView) reused(service, address string) bool {
+	users := v.users[address]
+	return len(users) > 0 && !slices.Contains(users, service) && !slices.Contains(users, "")
+}
+
+// unavailable reports whether a task cannot answer, because its node is silent, or because it is on this node and does not run.
+func (v localView) unavailable(b v1.Backend) bool {
+	return v.silent[b.Node] || v.tasks != nil && b.Node == v.node && !v.tasks[b.Task].serving
+}
+
+// affectedVIPs returns the VIPs that need other corrections than in the last run. It only looks at those with tasks on a node whose
+// view has changed.
 func (c Controller) affectedVIPs(tx *control.Tx, now localView) (names []string) {
-	was := c.State.view
+	was, suspects := c.State.view, map[string]*v1.VIP{}
 	nodes := append(missing(was.silent, now.silent), missing(now.silent, was.silent)...)
-	if !maps.Equal(was.serving, now.serving) || (was.serving == nil) != (now.serving == nil) {
+	if !maps.Equal(was.tasks, now.tasks) || (was.tasks == nil) != (now.tasks == nil) {
 		nodes = append(nodes, c.Node)
+		for _, tasks := range []map[string]localTask{was.tasks, now.tasks} { // the index has only backends
+			for _, t := range tasks {
+				if vip, ok := control.Get[v1.VIP](tx, t.service); ok {
+					suspects[t.service] = vip
+				}
+			}
+		}
 	}
 	for _, n := range nodes {
-		for _, v := range control.Where[v1.VIP](tx, v1.ByNode, n) {
-			if slices.ContainsFunc(v.Spec.Backends, func(b v1.Backend) bool { return was.unavailable(b) != now.unavailable(b) }) {
-				names = append(names, v.Metadata.Name)
-			}
+		for _, vip := range control.Where[v1.VIP](tx, v1.ByNode, n) {
+			suspects[vip.Metadata.Name] = vip
+		}
+	}
+	for name, vip := range suspects {
+		a, b := was.correct(vip), now.correct(vip)
+		if !slices.Equal(a.Backends, b.Backends) || !slices.Equal(a.Unready, b.Unready) || !slices.Equal(a.Peers, b.Peers) || !slices.Equal(a.Others, b.Others) {
+			names = append(names, name)
 		}
 	}
 	return names
@@ -72,13 +150,10 @@ func missing(a, b map[string]bool) (out []string) {
 	return out
 }
 
-// available removes unavailable tasks, unless none would be left.
-func available(all []v1.Backend, lost func(v1.Backend) bool) []v1.Backend {
-	if !slices.ContainsFunc(all, lost) {
+// without returns all but the elements that match. It copies only if there are any.
+func without[T any](all []T, match func(T) bool) []T {
+	if !slices.ContainsFunc(all, match) {
 		return all
 	}
-	if rest := slices.DeleteFunc(slices.Clone(all), lost); len(rest) > 0 {
-		return rest
-	}
-	return all
+	return slices.DeleteFunc(slices.Clone(all), match)
 }

@@ -1,5 +1,5 @@
 // Package serviceproxy configures how a machine routes connections to services. It writes nothing. When the node is disconnected, it
-// continues with the last known state.
+// continues with the last known state, and with what it knows of its own tasks.
 package serviceproxy
 
 import (
@@ -23,7 +23,7 @@ type Controller struct {
 	Node    string
 	Hosts   []host.Services  // each gets all services
 	Mesh    host.Mesh        // knows silent nodes; nil: there are none
-	Tasks   host.Tasks       // knows ended tasks at once; nil: wait for the store
+	Tasks   host.Tasks       // knows the state and address of own tasks at once; nil: wait for the store
 	Applied func(turn int64) // is called with the turn that all hosts have applied
 	// Connections to nodes that are down are closed; nil: unknown.
 	Connections host.Conntrack
@@ -35,7 +35,7 @@ type Controller struct {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "VIP"}, {Kind: "Cluster"}, {Kind: "Node", Items: c.nodeChanged}},
+		Reads: []control.Input{{Kind: "VIP"}, {Kind: "Cluster"}, {Kind: "Node", Items: c.nodeChanged}, {Kind: "Task", Items: c.taskChanged}},
 	}
 }
 
@@ -55,6 +55,15 @@ func (c Controller) nodeChanged(old, new meta.Object) []string {
 	return nil
 }
 
+// taskChanged triggers a run if a task of this node becomes ready, or is so no longer.
+func (c Controller) taskChanged(old, new meta.Object) []string {
+	ready := func(o meta.Object) bool { return o != nil && o.(*v1.Task).Spec.Node == c.Node && isReady(o.(*v1.Task)) }
+	if c.Tasks == nil || ready(old) == ready(new) {
+		return nil
+	}
+	return control.One(old, new)
+}
+
 // retryDelay is how soon a host is asked again that has no network yet.
 const retryDelay = time.Second
 
@@ -63,7 +72,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	if c.State == nil {
 		c.State = &State{}
 	}
-	view := c.localView(ctx)
+	view := c.localView(ctx, tx)
 	set, turn := c.change(tx, view)
 	var errs []error
 	for _, h := range c.Hosts {
@@ -94,8 +103,7 @@ type State struct {
 func (c Controller) change(tx *control.Tx, now localView) (set func(context.Context, host.Services) error, turn int64) {
 	var some []host.Service
 	add := func(v *v1.VIP) {
-		some = append(some, serviceOf(v))
-		some[len(some)-1].Backends = available(v.Spec.Backends, now.unavailable)
+		some = append(some, serviceOf(v.Metadata.Name, now.correct(v)))
 		turn = max(turn, v.Spec.Turn)
 	}
 	names, known := control.ChangedSince[v1.VIP](tx, c.State.mark)
@@ -121,8 +129,8 @@ func (c Controller) change(tx *control.Tx, now localView) (set func(context.Cont
 
 // serviceOf returns a service as the hosts see it: its virtual IP is in Address, also if that is only there for all ports. Such an
 // address leads each port to the same one of the tasks.
-func serviceOf(v *v1.VIP) host.Service {
-	s := host.Service{Name: v.Metadata.Name, VIPSpec: v.Spec}
+func serviceOf(name string, spec v1.VIPSpec) host.Service {
+	s := host.Service{Name: name, VIPSpec: spec}
 	if s.Address == "" && s.AllPortsAddress != "" {
 		s.Address, s.Ports = s.AllPortsAddress, slices.Clone(s.Ports)
 		for i := range s.Ports {
