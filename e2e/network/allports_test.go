@@ -69,7 +69,7 @@ func (u *upgrade) testDowngradedWorker(outside *testbed.Host) {
 	a := u.machines[1]
 	u.replace(a, u.old)
 	u.Await("the rules for all ports are gone", func() bool {
-		out, err := a.Program("nft", "list", "table", "ip", "warren-services").Output()
+		out, err := a.Program("nft", "list chains ip; list map ip warren-services slots").Output()
 		return err == nil && !strings.Contains(string(out), "all-ports") && !strings.Contains(string(out), "8002")
 	})
 	for _, port := range []string{":8001", ":8002"} {

@@ -7,7 +7,9 @@ package isolation
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -44,9 +46,8 @@ type Guard struct {
 
 // policy has everything that the rules depend on.
 type policy struct {
-	groups     map[netip.Addr]uint32 // number of the set of networks that a task or virtual IP is on
-	numbers    map[string]uint32     // of those sets, by their names with commas
-	connected  [][2]uint32           // pairs of such sets with a common network
+	members    map[netip.Addr]string // the group of each task or virtual IP
+	groups     map[string][]string   // the networks of each group, by the name of its chain
 	restricted []netip.Addr          // addresses that are not on the default network
 	network    netip.Prefix
 	services   netip.Prefix
@@ -90,7 +91,7 @@ func (g *Guard) apply() error {
 		all = append(all, g.services[name])
 	}
 	want := policyFor(append(all, g.localServices()...))
-	if len(want.groups) > 0 {
+	if len(want.members) > 0 {
 		network, ok := g.Network()
 		if !ok {
 			return host.ErrNotReady
@@ -102,7 +103,6 @@ func (g *Guard) apply() error {
 		want.network, want.services, want.mac = network.Tasks.Masked(), network.Services.Masked(), string(link.HardwareAddr)
 	}
 	if old := g.installed; old != nil {
-		want.keepNumbers(old)
 		if reflect.DeepEqual(*old, want) || want.hasRulesOf(old) && want.update(old) == nil { // it fails if somebody has changed the tables
 			g.installed = &want
 			return nil
@@ -125,29 +125,19 @@ func (g *Guard) Invalidate() {
 
 // policyFor returns the policy for services. Those that name no network need no entry.
 func policyFor(all []host.Service) policy {
-	out := policy{groups: map[netip.Addr]uint32{}, numbers: map[string]uint32{}}
-	var sets [][]string
+	out := policy{members: map[netip.Addr]string{}, groups: map[string][]string{}}
 	for _, s := range all {
 		if len(s.Networks) == 0 {
 			continue
 		}
-		names := slices.Sorted(slices.Values(s.Networks))
-		n := slices.IndexFunc(sets, func(o []string) bool { return slices.Equal(o, names) })
-		if n < 0 {
-			n, sets = len(sets), append(sets, names)
-			out.numbers[strings.Join(names, ",")] = uint32(n)
-		}
+		names := slices.Compact(slices.Sorted(slices.Values(s.Networks)))
+		sum := sha256.Sum256([]byte(strings.Join(names, ",")))
+		group := "from-" + hex.EncodeToString(sum[:12])
+		out.groups[group] = names
 		for _, a := range addressesOf(s) {
-			out.groups[a] = uint32(n)
+			out.members[a] = group
 			if !slices.Contains(names, v1.DefaultNetwork) {
 				out.restricted = append(out.restricted, a)
-			}
-		}
-	}
-	for a := range sets {
-		for b := range sets {
-			if slices.ContainsFunc(sets[a], func(n string) bool { return slices.Contains(sets[b], n) }) {
-				out.connected = append(out.connected, [2]uint32{uint32(a), uint32(b)})
 			}
 		}
 	}
@@ -180,24 +170,17 @@ func (w policy) write() error {
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)
 	}
-	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyBridge} {
-		table := &nftables.Table{Family: family, Name: TableName}
+	for _, table := range []*nftables.Table{ipTable, bridgeTable} {
 		c.AddTable(table) // so that deleting it is no error
 		c.DelTable(table)
-		if len(w.groups) == 0 {
-			continue
-		}
-		c.AddTable(table)
-		fill := w.forward
-		if family == nftables.TableFamilyBridge {
-			fill = w.redirect
-		}
-		if err := fill(c, table); err != nil {
+	}
+	if len(w.members) > 0 {
+		if err := errors.Join(w.redirect(c), w.forward(c), w.queueChanges(c, &policy{})); err != nil {
 			return err
 		}
 	}
 	err = c.Flush()
-	if len(w.groups) == 0 && errors.Is(err, unix.EOPNOTSUPP) {
+	if len(w.members) == 0 && errors.Is(err, unix.EOPNOTSUPP) {
 		return nil // the kernel has no rules for bridges, and none are needed
 	}
 	return err
@@ -211,37 +194,4 @@ func Remove() error {
 	return removeInternal()
 }
 
-func addSet(c *nftables.Conn, set *nftables.Set, all []nftables.SetElement) error {
-	if err := c.AddSet(set, nil); err != nil {
-		return fmt.Errorf("add set %s: %w", set.Name, err)
-	}
-	return nft.Change(c.SetAddElements, set, all)
-}
-
-func (w policy) members() []netip.Addr {
-	all := make([]netip.Addr, 0, len(w.groups))
-	for a := range w.groups {
-		all = append(all, a)
-	}
-	slices.SortFunc(all, netip.Addr.Compare)
-	return all
-}
-
-func keysOf(all []netip.Addr) []nftables.SetElement {
-	out := make([]nftables.SetElement, len(all))
-	for i, a := range all {
-		out[i].Key = a.AsSlice()
-	}
-	return out
-}
-
 func native(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
-
-// String is for messages of tests.
-func (w policy) String() string {
-	var b strings.Builder
-	for _, a := range w.members() {
-		fmt.Fprintf(&b, "%s:%d ", a, w.groups[a])
-	}
-	return fmt.Sprintf("%stogether %v apart %v", b.String(), w.connected, w.restricted)
-}

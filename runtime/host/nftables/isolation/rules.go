@@ -12,13 +12,47 @@ import (
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
-// Registers of four bytes each; a key with several fields uses several.
-const reg0, reg1 = unix.NFT_REG32_00, unix.NFT_REG32_01
+var (
+	ipTable     = &nftables.Table{Family: nftables.TableFamilyIPv4, Name: TableName}
+	bridgeTable = &nftables.Table{Family: nftables.TableFamilyBridge, Name: TableName}
+)
+
+// membersSet has all addresses that are in a group, groupsMap leads from each to the chain of its group, and apartSet has those that are not on
+// the default network.
+func membersSet() *nftables.Set {
+	return &nftables.Set{Table: bridgeTable, Name: "members", KeyType: nftables.TypeIPAddr}
+}
+
+func groupsMap() *nftables.Set {
+	return &nftables.Set{Table: ipTable, Name: "groups", IsMap: true, KeyType: nftables.TypeIPAddr, DataType: nftables.TypeVerdict}
+}
+
+func apartSet() *nftables.Set {
+	return &nftables.Set{Table: ipTable, Name: "apart", KeyType: nftables.TypeIPAddr}
+}
+
+// networkSet has the addresses on a network.
+func networkSet(network string) *nftables.Set {
+	return &nftables.Set{Table: ipTable, Name: "on-" + network, KeyType: nftables.TypeIPAddr}
+}
+
+// inSet matches if a set has an address of the packet.
+func inSet(offset uint32, set *nftables.Set) []expr.Any {
+	return []expr.Any{nft.Address(offset, 1), &expr.Lookup{SourceRegister: 1, SetName: set.Name}}
+}
+
+// addGroup adds the chain for packets from a group, which accepts those to its networks.
+func addGroup(c *nftables.Conn, name string, networks []string) {
+	chain := c.AddChain(&nftables.Chain{Name: name, Table: ipTable})
+	for _, n := range networks {
+		c.AddRule(&nftables.Rule{Table: ipTable, Chain: chain, Exprs: append(inSet(nft.Destination, networkSet(n)), &expr.Verdict{Kind: expr.VerdictAccept})})
+	}
+}
 
 // redirect makes packets of these tasks, which the bridge would pass from port to port, go to the machine itself.
-func (w policy) redirect(c *nftables.Conn, table *nftables.Table) error {
-	members := membersSet(table)
-	if err := addSet(c, members, keysOf(w.members())); err != nil {
+func (w policy) redirect(c *nftables.Conn) error {
+	table, members := c.AddTable(bridgeTable), membersSet()
+	if err := c.AddSet(members, nil); err != nil {
 		return err
 	}
 	chain := c.AddChain(&nftables.Chain{Name: "turn", Table: table, Type: nftables.ChainTypeFilter,
@@ -41,9 +75,9 @@ func (w policy) redirect(c *nftables.Conn, table *nftables.Table) error {
 // forward filters packets where they are forwarded, and connections to a virtual IP before they are redirected to a task: a refusal on behalf of the
 // task gets lost where packets on bridges also pass iptables. Nodes reach all tasks and all tasks reach nodes, since redirected connections have the
 // address of a node.
-func (w policy) forward(c *nftables.Conn, table *nftables.Table) error {
-	places, together, apart := placesSet(table), togetherSet(table), apartSet(table)
-	if err := errors.Join(addSet(c, places, w.places()), addSet(c, together, w.pairs()), addSet(c, apart, keysOf(w.restricted))); err != nil {
+func (w policy) forward(c *nftables.Conn) error {
+	table := c.AddTable(ipTable)
+	if err := errors.Join(c.AddSet(groupsMap(), nil), c.AddSet(apartSet(), nil)); err != nil {
 		return err
 	}
 	chain := c.AddChain(&nftables.Chain{Name: "decide", Table: table, Type: nftables.ChainTypeFilter,
@@ -52,10 +86,10 @@ func (w policy) forward(c *nftables.Conn, table *nftables.Table) error {
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest - 10)})
 	refuse := c.AddChain(&nftables.Chain{Name: "refuse", Table: table})
 	c.AddRule(&nftables.Rule{Table: table, Chain: early, Exprs: append(nft.InNetwork(nft.Destination, w.services, expr.CmpOpNeq), pass)})
-	for _, rule := range append(w.exempt(nft.Source), w.rules(places, together, apart)...) {
+	for _, rule := range append(w.exempt(nft.Source), decisions()...) {
 		c.AddRule(&nftables.Rule{Table: table, Chain: early, Exprs: rule})
 	}
-	for _, rule := range slices.Concat(w.exempt(nft.Source), w.exempt(nft.Destination), w.rules(places, together, apart)) {
+	for _, rule := range slices.Concat(w.exempt(nft.Source), w.exempt(nft.Destination), decisions()) {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule})
 	}
 	for _, rule := range nft.Refuse() {
@@ -76,14 +110,11 @@ func (w policy) exempt(offset uint32) [][]expr.Any {
 	}
 }
 
-func (w policy) rules(places, together, apart *nftables.Set) (out [][]expr.Any) {
+// decisions returns the rules for packets between tasks. Those that the chain of their group does not accept may only pass within the default network.
+func decisions() [][]expr.Any {
 	refuse := &expr.Verdict{Kind: expr.VerdictGoto, Chain: "refuse"}
-	out = append(out, []expr.Any{
-		nft.Address(nft.Source, reg0), &expr.Lookup{SourceRegister: reg0, DestRegister: reg0, IsDestRegSet: true, SetName: places.Name, SetID: places.ID},
-		nft.Address(nft.Destination, reg1), &expr.Lookup{SourceRegister: reg1, DestRegister: reg1, IsDestRegSet: true, SetName: places.Name, SetID: places.ID},
-		&expr.Lookup{SourceRegister: reg0, SetName: together.Name, SetID: together.ID}, pass})
-	for _, offset := range []uint32{nft.Source, nft.Destination} {
-		out = append(out, []expr.Any{nft.Address(offset, 1), &expr.Lookup{SourceRegister: 1, SetName: apart.Name, SetID: apart.ID}, refuse})
+	return [][]expr.Any{
+		{nft.Address(nft.Source, 1), &expr.Lookup{SourceRegister: 1, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: groupsMap().Name}},
+		append(inSet(nft.Source, apartSet()), refuse), append(inSet(nft.Destination, apartSet()), refuse),
 	}
-	return out
 }

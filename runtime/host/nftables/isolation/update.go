@@ -3,106 +3,112 @@ package isolation
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
-// keepNumbers gives the sets of networks the numbers that they have in old, and new sets numbers that old does not use.
-func (w *policy) keepNumbers(old *policy) {
-	next := uint32(0)
-	for _, n := range old.numbers {
-		next = max(next, n+1)
-	}
-	renumber := map[uint32]uint32{}
-	for names, n := range w.numbers {
-		was, ok := old.numbers[names]
-		if !ok {
-			was, next = next, next+1
-		}
-		renumber[n], w.numbers[names] = was, was
-	}
-	for a, n := range w.groups {
-		w.groups[a] = renumber[n]
-	}
-	for i, pair := range w.connected {
-		w.connected[i] = [2]uint32{renumber[pair[0]], renumber[pair[1]]}
-	}
-}
-
-// hasRulesOf reports whether two policies differ in the elements of their sets only.
+// hasRulesOf reports whether two policies differ in their groups and members only.
 func (w policy) hasRulesOf(old *policy) bool {
-	return len(w.groups) > 0 && len(old.groups) > 0 && w.network == old.network && w.services == old.services && w.mac == old.mac
+	return len(w.members) > 0 && len(old.members) > 0 && w.network == old.network && w.services == old.services && w.mac == old.mac
 }
 
-// update changes the elements that differ from old, in one transaction. Every start of a task waits for that, and the
+// update changes what differs from old, in one transaction. Every start of a task waits for that, and the
 // connections of others must not notice it.
 func (w policy) update(old *policy) error {
 	c, err := nftables.New(nft.LargeBuffers)
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)
 	}
-	ip := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: TableName}
-	bridge := &nftables.Table{Family: nftables.TableFamilyBridge, Name: TableName}
-	change := func(set *nftables.Set, was, is []nftables.SetElement) error {
-		gone := without(was, is)
-		for i := range gone {
-			gone[i].Val = nil
-		}
-		return errors.Join(nft.Change(c.SetDeleteElements, set, gone), nft.Change(c.SetAddElements, set, without(is, was)))
-	}
-	if err := errors.Join(
-		change(membersSet(bridge), keysOf(old.members()), keysOf(w.members())),
-		change(placesSet(ip), old.places(), w.places()),
-		change(togetherSet(ip), old.pairs(), w.pairs()),
-		change(apartSet(ip), keysOf(old.restricted), keysOf(w.restricted)),
-	); err != nil {
+	if err := w.queueChanges(c, old); err != nil {
 		return err
 	}
 	return c.Flush()
 }
 
-// without returns the elements of all that are not among others with the same value.
-func without(all, others []nftables.SetElement) []nftables.SetElement {
-	there := make(map[string]bool, len(others))
-	for _, e := range others {
-		there[string(e.Key)+string(e.Val)] = true
+// queueChanges adds the sets of new networks and the chains of new groups, changes the elements, and deletes what is no longer used.
+func (w policy) queueChanges(c *nftables.Conn, old *policy) (err error) {
+	change := func(set *nftables.Set, was, is []netip.Addr) {
+		err = errors.Join(err, nft.Change(c.SetDeleteElements, set, keysOf(without(was, is))), nft.Change(c.SetAddElements, set, keysOf(without(is, was))))
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(e nftables.SetElement) bool { return there[string(e.Key)+string(e.Val)] })
-}
-
-func membersSet(t *nftables.Table) *nftables.Set {
-	return &nftables.Set{Table: t, Name: "members", KeyType: nftables.TypeIPAddr}
-}
-
-func placesSet(t *nftables.Table) *nftables.Set {
-	return &nftables.Set{Table: t, Name: "places", IsMap: true, KeyType: nftables.TypeIPAddr, DataType: nftables.TypeMark}
-}
-
-func togetherSet(t *nftables.Table) *nftables.Set {
-	return &nftables.Set{Table: t, Name: "together", Concatenation: true,
-		KeyType: nftables.MustConcatSetType(nftables.TypeMark, nftables.TypeMark)}
-}
-
-func apartSet(t *nftables.Table) *nftables.Set {
-	return &nftables.Set{Table: t, Name: "apart", KeyType: nftables.TypeIPAddr}
-}
-
-func (w policy) places() []nftables.SetElement {
-	members := w.members()
-	elements := keysOf(members)
-	for i, a := range members {
-		elements[i].Val = native(w.groups[a])
+	was, is := old.networks(), w.networks()
+	for name, addresses := range is {
+		if _, ok := was[name]; !ok {
+			err = errors.Join(err, c.AddSet(networkSet(name), nil))
+		}
+		change(networkSet(name), was[name], addresses)
 	}
-	return elements
+	for name, networks := range w.groups {
+		if old.groups[name] == nil {
+			addGroup(c, name, networks)
+		}
+	}
+	change(membersSet(), slices.Collect(maps.Keys(old.members)), slices.Collect(maps.Keys(w.members)))
+	change(apartSet(), old.restricted, w.restricted)
+	joined := w.membersNotIn(old)
+	jumps := keysOf(joined)
+	for i, a := range joined {
+		jumps[i].VerdictData = &expr.Verdict{Kind: expr.VerdictJump, Chain: w.members[a]}
+	}
+	err = errors.Join(err, nft.Change(c.SetDeleteElements, groupsMap(), keysOf(old.membersNotIn(&w))), nft.Change(c.SetAddElements, groupsMap(), jumps))
+	for name := range old.groups {
+		if chain := (&nftables.Chain{Name: name, Table: ipTable}); w.groups[name] == nil {
+			c.FlushChain(chain)
+			c.DelChain(chain)
+		}
+	}
+	for name := range was {
+		if _, ok := is[name]; !ok {
+			c.DelSet(networkSet(name))
+		}
+	}
+	return err
 }
 
-func (w policy) pairs() []nftables.SetElement {
-	elements := make([]nftables.SetElement, len(w.connected))
-	for i, pair := range w.connected {
-		elements[i].Key = append(native(pair[0]), native(pair[1])...)
+// networks returns the addresses on each network of the groups.
+func (w policy) networks() map[string][]netip.Addr {
+	out := map[string][]netip.Addr{}
+	for _, names := range w.groups {
+		for _, n := range names {
+			out[n] = nil
+		}
 	}
-	return elements
+	for a, group := range w.members {
+		for _, n := range w.groups[group] {
+			out[n] = append(out[n], a)
+		}
+	}
+	return out
+}
+
+// membersNotIn returns the addresses that are not in the same group in another policy.
+func (w policy) membersNotIn(other *policy) (out []netip.Addr) {
+	for a, group := range w.members {
+		if other.members[a] != group {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// without returns the addresses of all that are not among others.
+func without(all, others []netip.Addr) []netip.Addr {
+	there := make(map[netip.Addr]bool, len(others))
+	for _, a := range others {
+		there[a] = true
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return there[a] })
+}
+
+func keysOf(all []netip.Addr) []nftables.SetElement {
+	out := make([]nftables.SetElement, len(all))
+	for i, a := range all {
+		out[i].Key = a.AsSlice()
+	}
+	return out
 }

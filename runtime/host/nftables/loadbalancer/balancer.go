@@ -135,16 +135,20 @@ func (b *Balancer) Invalidate() {
 // replace reads the state of the kernel, and replaces it by the pools of all services.
 func (b *Balancer) replace() error {
 	start := time.Now()
-	if err := b.networks.ensure(b.kernel); err != nil {
+	have, err := existingSets(b.kernel)
+	if err != nil {
 		return err
 	}
-	old, err := read(b.kernel)
+	old, err := read(b.kernel, have)
 	if err != nil {
 		return err
 	}
 	was, want := old.pools(), b.claims.winners(nil)
 	b.skipOccupied(want, was)
-	if err := replace(b.kernel, old, elementsOf(want)); err != nil {
+	if err := b.networks.install(b.kernel, have, old, elementsOf(want)); err != nil {
+		return err
+	}
+	if err := errors.Join(b.networks.setParameters(), deleteStaleSets(b.kernel, have)); err != nil {
 		return err
 	}
 	b.installed, b.stats = map[frontend]pool{}, Stats{}

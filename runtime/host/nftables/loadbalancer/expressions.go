@@ -12,10 +12,10 @@ import (
 )
 
 // The expressions of the rules. Registers hold four bytes each; a key uses several.
+//
+// Each rule is one that nft can list and load again: administrators save the whole ruleset, and one bad line would keep all of it from loading.
 const (
-	reg0, reg1, reg2, reg3 = unix.NFT_REG32_00, unix.NFT_REG32_01, unix.NFT_REG32_02, unix.NFT_REG32_03
-
-	keepPort = 0 // instead of a register
+	reg0, reg1 = unix.NFT_REG32_00, unix.NFT_REG32_01
 
 	fromAddress, toAddress = nft.Source, nft.Destination
 
@@ -37,35 +37,47 @@ func sourcePort(register uint32) expr.Any {
 	return &expr.Payload{DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}
 }
 
-// onePort loads the frontend of a packet at an address, and allPorts that for all ports of its destination.
-func onePort(address expr.Any) []expr.Any {
-	return []expr.Any{address, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg1}, port(reg2)}
-}
-
-func allPorts() []expr.Any {
-	return []expr.Any{nft.Address(toAddress, reg0), immediate(reg1, anyProtocol), immediate(reg2, 0)}
+// load loads the frontend of a packet, and returns the next free register.
+func (s *scope) load() (out []expr.Any, next uint32) {
+	if next = reg0; s.address {
+		out, next = append(out, nft.Address(toAddress, next)), next+1
+	}
+	if s.port {
+		out, next = append(out, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: next}, port(next+1)), next+2
+	}
+	return out, next
 }
 
 func immediate(register, value uint32) expr.Any {
 	return &expr.Immediate{Register: register, Data: binary.NativeEndian.AppendUint32(nil, value)}
 }
 
-func randomSlot(below uint32) expr.Any {
-	return &expr.Numgen{Register: reg3, Modulus: below, Type: unix.NFT_NG_RANDOM}
+// firstSlot, randomSlot and hashSlot load the number of a slot.
+func firstSlot() []expr.Any { return []expr.Any{immediate(reg0, 0)} }
+
+func randomSlot(below uint32) []expr.Any {
+	return []expr.Any{&expr.Numgen{Register: reg0, Modulus: below, Type: unix.NFT_NG_RANDOM}}
 }
 
 // hashSlot selects a slot by the client's address, the same one on every node.
-func hashSlot(below uint32) expr.Any {
-	return &expr.Hash{SourceRegister: reg3, DestRegister: reg3, Length: 4, Modulus: below, Seed: 1, Type: expr.HashTypeJenkins}
+func hashSlot(below uint32) []expr.Any {
+	return []expr.Any{nft.Address(fromAddress, reg0),
+		&expr.Hash{SourceRegister: reg0, DestRegister: reg0, Length: 4, Modulus: below, Seed: 1, Type: expr.HashTypeJenkins}}
 }
 
-// dnatToSlot looks the slot up and redirects the connection to its backend. If there is no element, the next rule is tried.
-// The port is taken from a register, or with keepPort left as it is.
-func dnatToSlot(portRegister uint32) []expr.Any {
-	return []expr.Any{
-		&expr.Lookup{SourceRegister: reg0, DestRegister: reg0, IsDestRegSet: true, SetName: slotMap.Name},
-		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: reg0, RegProtoMin: portRegister},
+// dnatToSlot looks the loaded slot up and redirects the connection to its backend. If there is no element, the next rule is tried.
+//
+// For nft each part of a key has to be a field of the packet, so the slot passes through one. Marks belong to the administrator. The priority
+// only selects a queue for this first packet, and the kernel sets it anew when it forwards one.
+func (s *scope) dnatToSlot() []expr.Any {
+	front, slot := s.load()
+	dnat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: reg0}
+	if s.port {
+		dnat.RegProtoMin = reg1
 	}
+	return join([]expr.Any{&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: reg0}}, front, []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: slot},
+		&expr.Lookup{SourceRegister: reg0, DestRegister: reg0, IsDestRegSet: true, SetName: s.slots.Name}, dnat})
 }
 
 // inSet matches if a set has the frontend in the registers.
@@ -77,10 +89,9 @@ func notInSet(set *nftables.Set) []expr.Any {
 	return []expr.Any{&expr.Lookup{SourceRegister: reg0, SetName: set.Name, Invert: true}}
 }
 
-// isKnownVIP matches a ping to an existing virtual IP.
-func isKnownVIP() []expr.Any {
-	return []expr.Any{nft.Address(toAddress, reg0), &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg1}, immediate(reg2, 0), immediate(reg3, 0),
-		&expr.Lookup{SourceRegister: reg0, DestRegister: reg0, IsDestRegSet: true, SetName: slotMap.Name}}
+// toAnyOf matches if a set has the destination address.
+func toAnyOf(set *nftables.Set) []expr.Any {
+	return join([]expr.Any{nft.Address(toAddress, reg0)}, inSet(set))
 }
 
 func redirect() []expr.Any { return []expr.Any{&expr.Redir{}} }

@@ -3,6 +3,7 @@ package loadbalancer
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -42,7 +43,7 @@ func regularChain(name string, rules ...[]expr.Any) chain {
 func (p networkConfig) chains() []chain {
 	nat := nftables.ChainTypeNAT
 	all := []chain{
-		regularChain("vips", join(nft.Protocol(icmp), isKnownVIP(), redirect()),
+		regularChain("vips", join(nft.Protocol(icmp), toAnyOf(pingSet), redirect()),
 			jumpToChain("ports"), jumpToChain("all-ports"), delayRefusal()),
 		regularChain("services",
 			join(nft.InNetwork(toAddress, p.Services, notEqual), toLocal(), jumpToChain("ports")), // published at one address
@@ -58,17 +59,15 @@ func (p networkConfig) chains() []chain {
 		baseChain("refusals", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, refusals()...),
 		baseChain("own-refusals", nftables.ChainTypeFilter, nftables.ChainHookInput, nftables.ChainPriorityFilter, refusals()...),
 	}
-	all = append(all, slotChains("ports", onePort(nft.Address(toAddress, reg0)), reg1)...)
-	all = append(all, slotChains("all-ports", allPorts(), keepPort)...)
 	// The machine itself answers at a published port without a task.
-	return append(all, slotChains("published", onePort(immediate(reg0, 0)), reg1)...)
+	return slices.Concat(all, onePort.chains(), allPorts.chains(), published.chains())
 }
 
 // delayRefusal drops the first packet of a connection to a virtual IP for all ports that has no task. A task may have started a moment ago,
 // and its clients with it. Their kernel tries again after a second, and is refused if there is still none.
 func delayRefusal() []expr.Any {
 	client := []expr.Any{nft.Address(fromAddress, reg0), sourcePort(reg1)}
-	return join(nft.Protocol(tcp), allPorts(), inSet(vacantSet), client, notInSet(refusedSet), addToSet(refusedSet), dropVerdict())
+	return join(nft.Protocol(tcp), toAnyOf(vacantSet), client, notInSet(refusedSet), client, addToSet(refusedSet), dropVerdict())
 }
 
 // refuseUnknown refuses connections to virtual IPs that do not exist or do not have this port. If the machine is in another network with the same
@@ -78,18 +77,18 @@ func (p networkConfig) refuseUnknown(way expr.Any) [][]expr.Any {
 	return nft.Refuse(join(nft.InNetwork(toAddress, p.Services, equal), onBridge)...)
 }
 
-// slotChains returns the chains that select a slot. Slot 0 is tried last: it exists for every frontend, even if another processor changes the number
+// chains returns the chains that select a slot. Slot 0 is tried last: it exists for every frontend, even if another processor changes the number
 // of slots and the map between the two lookups.
 //
 // The chain that uses the others comes first: a release that does not know them deletes them in this order.
-func slotChains(name string, front []expr.Any, portRegister uint32) []chain {
-	pick := func(number ...expr.Any) []expr.Any { return join(front, number, dnatToSlot(portRegister)) }
-	with := func(rules ...[]expr.Any) [][]expr.Any { return append(rules, pick(immediate(reg3, 0))) }
+func (s *scope) chains() []chain {
+	front, _ := s.load()
+	pick := func(slot []expr.Any) []expr.Any { return join(slot, s.dnatToSlot()) }
 	return []chain{
-		regularChain(name, with(join(front, inSet(stickySet), gotoChain(name+"-sticky")),
-			join(front, inSet(largeSet), gotoChain(name+"-large")), pick(randomSlot(smallTable)))...),
-		regularChain(name+"-large", with(pick(randomSlot(largeTable)))...),
-		regularChain(name+"-sticky", with(pick(nft.Address(fromAddress, reg3), hashSlot(largeTable)))...),
+		regularChain(s.name, join(front, inSet(s.sticky), gotoChain(s.name+"-sticky")), join(front, inSet(s.large), gotoChain(s.name+"-large")),
+			pick(randomSlot(smallTable)), pick(firstSlot())),
+		regularChain(s.name+"-large", pick(randomSlot(largeTable)), pick(firstSlot())),
+		regularChain(s.name+"-sticky", pick(hashSlot(largeTable)), pick(firstSlot())),
 	}
 }
 
@@ -112,7 +111,7 @@ func (p networkConfig) masqueradeRules() [][]expr.Any {
 	return [][]expr.Any{
 		join(isDNAT(), onBridge, nft.InNetwork(fromAddress, p.Subnet, equal),
 			[]expr.Any{nft.Address(toAddress, reg0), nft.Address(toAddress, reg1)}, inSet(directSet),
-			[]expr.Any{nft.Address(fromAddress, reg0)}, notInSet(directSet), returnVerdict()),
+			[]expr.Any{nft.Address(fromAddress, reg0), nft.Address(toAddress, reg1)}, notInSet(directSet), returnVerdict()),
 		join(isDNAT(), onBridge, nft.InNetwork(fromAddress, p.Subnet, equal), masquerade()),
 		join(isDNAT(), onBridge, nft.InNetwork(fromAddress, loopback, equal), masquerade()),
 		join(isDNAT(), elsewhere, nft.InNetwork(toAddress, p.Tasks, equal), nft.InNetwork(fromAddress, p.Subnet, notEqual), masquerade()),
@@ -121,11 +120,8 @@ func (p networkConfig) masqueradeRules() [][]expr.Any {
 
 var loopback, localhost = netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("127.0.0.1/32")
 
-// ensure creates the rules if necessary, and sets the kernel parameters that they need.
-func (p networkConfig) ensure(c *nftables.Conn) error {
-	if err := p.rules(c); err != nil {
-		return err
-	}
+// setParameters sets the kernel parameters that the rules need.
+func (p networkConfig) setParameters() error {
 	for path, setting := range map[string]struct{ value, why string }{
 		// Connections of this machine's programs to 127.0.0.1 may be redirected to a task, and the replies arrive from outside, as on the devices of
 		// the mesh. One of the rules prevents others from reaching 127.0.0.1 of this machine that way.
@@ -143,30 +139,26 @@ func (p networkConfig) ensure(c *nftables.Conn) error {
 	return nil
 }
 
-func (p networkConfig) rules(c *nftables.Conn) error {
+// install replaces the elements, and the rules if they differ, in one transaction.
+func (p networkConfig) install(c *nftables.Conn, have map[string]*nftables.Set, old, want elements) error {
 	if !p.Subnet.IsValid() || !p.Tasks.IsValid() || !p.Services.IsValid() {
 		return fmt.Errorf("networks of tasks %s, all tasks %s and services %s: each must be there", p.Subnet, p.Tasks, p.Services)
 	}
 	all := p.chains()
-	if !slices.ContainsFunc(all, func(want chain) bool { return !want.isInstalled(c) }) {
-		return nil
+	if !slices.ContainsFunc(all, func(x chain) bool { return !x.isInstalled(c) }) {
+		return replace(c, old, want)
 	}
 	c.AddTable(table)
-	for _, s := range append(slices.Clone(sets), refusedSet) {
-		if err := c.AddSet(s, nil); err != nil {
-			return fmt.Errorf("make set %s: %w", s.Name, err)
-		}
-	}
 	for i := range all {
 		c.AddChain(&all[i].Chain)
 		c.FlushChain(&all[i].Chain)
 	}
-	if err := deleteStaleChains(c, all); err != nil {
+	if err := errors.Join(deleteStaleChains(c, all), queueSets(c, have), queueChanges(c, nil, want)); err != nil {
 		return err
 	}
 	for i := range all {
 		for _, r := range all[i].rules {
-			c.AddRule(&nftables.Rule{Table: table, Chain: &all[i].Chain, Exprs: r, UserData: userdata.AppendString(nil, userdata.TypeComment, fingerprint(r))})
+			c.AddRule(&nftables.Rule{Table: table, Chain: &all[i].Chain, Exprs: r, UserData: userdata.AppendString(nil, fingerprintData, fingerprint(r))})
 		}
 	}
 	if err := c.Flush(); err != nil {
@@ -194,10 +186,14 @@ func deleteStaleChains(c *nftables.Conn, all []chain) error {
 func (c *chain) isInstalled(k *nftables.Conn) bool {
 	have, err := k.GetRules(table, &c.Chain)
 	return err == nil && slices.EqualFunc(have, c.rules, func(r *nftables.Rule, want []expr.Any) bool {
-		got, ok := userdata.GetString(r.UserData, userdata.TypeComment)
+		got, ok := userdata.GetString(r.UserData, fingerprintData)
 		return ok && got == fingerprint(want)
 	})
 }
+
+// fingerprintData is the type of user data with the fingerprint. It is no comment, so that nft does not save it: rules that nft has loaded are
+// replaced.
+const fingerprintData userdata.Type = 'w'
 
 // fingerprint identifies a rule, since the kernel returns rules in another form than it got them.
 func fingerprint(rule []expr.Any) string {

@@ -13,41 +13,123 @@ import (
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
-// The sets of the table. Each field of a key takes four bytes.
+var table = &nftables.Table{Family: nftables.TableFamilyIPv4, Name: TableName}
+
+// scope is a kind of frontend, by the fields of a packet that select one. Each has its own sets and chains, since nft can neither list nor
+// load a key with a constant in it.
+type scope struct {
+	name          string
+	address, port bool // port includes the protocol
+	// slots maps a frontend and a slot to a task. large and sticky have the frontends with a large table; those in sticky select the slot by
+	// the client's address.
+	slots, large, sticky *nftables.Set
+}
+
 var (
-	table = &nftables.Table{Family: nftables.TableFamilyIPv4, Name: TableName}
-	// slotMap maps address, protocol, port and slot to the address and port of a task.
-	slotMap = &nftables.Set{Table: table, Name: "slots", IsMap: true, Concatenation: true,
+	onePort, allPorts, published = newScope("ports", true, true), newScope("all-ports", true, false), newScope("published", false, true)
+	// releasedScope has all frontends of 0.1 and 0.2. No rule uses it. It keeps slot 0 of each, since those releases install their rules before
+	// their elements, and would refuse connections in between after a downgrade.
+	releasedScope = &scope{address: true, port: true, slots: &nftables.Set{Table: table, Name: "slots", IsMap: true, Concatenation: true,
 		KeyType:  nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark),
-		DataType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)}
-	// largeSet and stickySet have the frontends with a large table; those in stickySet select the slot by the client's address.
-	largeSet  = frontendSet("large")
-	stickySet = frontendSet("sticky")
-	// vacantSet has the frontends for all ports that have no backend.
-	vacantSet = frontendSet("vacant")
+		DataType: onePort.slots.DataType}}
+
+	// pingSet has the virtual IPs that have a backend, vacantSet the frontends for all ports that have none.
+	pingSet, vacantSet = newSet("pings", nftables.TypeIPAddr), newSet("vacant", nftables.TypeIPAddr)
 	// directSet has the backends of direct pools. Each address is paired with itself, because a rule cannot compare two fields of a packet.
-	directSet = &nftables.Set{Table: table, Name: "direct", Concatenation: true,
-		KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeIPAddr)}
-	sets = []*nftables.Set{slotMap, largeSet, stickySet, vacantSet, directSet}
+	directSet = newSet("direct", nftables.TypeIPAddr, nftables.TypeIPAddr)
+	sets      = slices.Concat(onePort.sets(), allPorts.sets(), published.sets(), []*nftables.Set{pingSet, vacantSet, directSet, releasedScope.slots})
 	// refusedSet has the clients, by address and port, whose connections were refused a moment ago. The kernel fills it.
 	refusedSet = &nftables.Set{Table: table, Name: "refused", Concatenation: true, Dynamic: true, HasTimeout: true, Timeout: 10 * time.Second, Size: 1 << 16,
 		KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)}
 )
 
-func frontendSet(name string) *nftables.Set {
-	return &nftables.Set{Table: table, Name: name, Concatenation: true,
-		KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetProto, nftables.TypeInetService)}
+func newScope(name string, address, port bool) *scope {
+	var key []nftables.SetDatatype
+	if address {
+		key = append(key, nftables.TypeIPAddr)
+	}
+	task := nftables.TypeIPAddr
+	if port {
+		key = append(key, nftables.TypeInetProto, nftables.TypeInetService)
+		task = nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)
+	}
+	s := &scope{name: name, address: address, port: port, large: newSet(name+"-large", key...), sticky: newSet(name+"-sticky", key...),
+		slots: newSet(name+"-slots", append(key, nftables.TypeClassID)...)}
+	s.slots.IsMap, s.slots.DataType = true, task
+	return s
+}
+
+func newSet(name string, key ...nftables.SetDatatype) *nftables.Set {
+	if len(key) == 1 {
+		return &nftables.Set{Table: table, Name: name, KeyType: key[0]}
+	}
+	return &nftables.Set{Table: table, Name: name, Concatenation: true, KeyType: nftables.MustConcatSetType(key...)}
+}
+
+func (s *scope) sets() []*nftables.Set { return []*nftables.Set{s.slots, s.large, s.sticky} }
+
+func (f frontend) scope() *scope {
+	switch {
+	case f.protocol == anyProtocol:
+		return allPorts
+	case f.address == [4]byte{}:
+		return published
+	}
+	return onePort
+}
+
+// key returns the key of a frontend. Each field takes four bytes.
+func (s *scope) key(f frontend) (key []byte) {
+	if s.address {
+		key = append(key, f.address[:]...)
+	}
+	if s.port {
+		key = append(key, f.protocol, 0, 0, 0, byte(f.port>>8), byte(f.port), 0, 0)
+	}
+	return key
+}
+
+// parse returns the frontend and the backend of a slot.
+func (s *scope) parse(key, value []byte) (f frontend, t backend, ok bool) {
+	if len(key) != len(s.key(f))+4 || len(value) != len(s.value(t)) {
+		return f, t, false
+	}
+	if t.address = [4]byte(value); s.address {
+		f.address, key = [4]byte(key), key[4:]
+	}
+	if s.port {
+		f.protocol, f.port, t.port = key[0], binary.BigEndian.Uint16(key[4:]), binary.BigEndian.Uint16(value[4:])
+	}
+	return f, t, true
+}
+
+func (s *scope) value(t backend) string {
+	if !s.port {
+		return string(t.address[:])
+	}
+	return string(append(t.address[:], byte(t.port>>8), byte(t.port), 0, 0))
 }
 
 // elements are the elements of each set, by their keys.
 type elements map[*nftables.Set]map[string]string
 
 func elementsOf(ways map[frontend]pool) elements {
-	out := elements{slotMap: {}, largeSet: {}, stickySet: {}, vacantSet: {}, directSet: {}}
+	out := elements{}
+	for _, set := range sets {
+		out[set] = map[string]string{}
+	}
 	for f, w := range ways {
-		key := f.key()
+		if f.protocol == icmp {
+			out[pingSet][string(f.address[:])] = ""
+			continue
+		}
+		s := f.scope()
+		key := slices.Clip(s.key(f))
 		for i, t := range w.assignSlots() {
-			out[slotMap][string(binary.NativeEndian.AppendUint32(slices.Clone(key), uint32(i)))] = t.value()
+			out[s.slots][string(binary.NativeEndian.AppendUint32(key, uint32(i)))] = s.value(t)
+			if i == 0 && s.port {
+				out[releasedScope.slots][string(append(releasedScope.key(f), 0, 0, 0, 0))] = s.value(t)
+			}
 		}
 		for i := 0; w.direct && i < len(w.backends); i++ {
 			out[directSet][string(bytes.Repeat(w.backends[i].address[:], 2))] = ""
@@ -57,44 +139,41 @@ func elementsOf(ways map[frontend]pool) elements {
 			out[vacantSet][string(key)] = ""
 		case w.slotCount() != largeTable:
 		case w.sticky:
-			out[stickySet][string(key)] = ""
+			out[s.sticky][string(key)] = ""
 		default:
-			out[largeSet][string(key)] = ""
+			out[s.large][string(key)] = ""
 		}
 	}
 	return out
 }
 
-// pools returns the pools that elements were created from, without the order of their backends.
+// pools returns the pools that slots were created from, without the order of their backends.
 func (e elements) pools() map[frontend]pool {
-	out, seen := map[frontend]pool{}, map[string]bool{}
-	for k, v := range e[slotMap] {
-		if id := k[:12] + v; len(k) == 16 && len(v) == 8 && !seen[id] {
-			seen[id] = true
-			f := frontend{[4]byte([]byte(k)), k[4], binary.BigEndian.Uint16([]byte(k)[8:])}
-			out[f] = pool{backends: append(out[f].backends, backend{[4]byte([]byte(v)), binary.BigEndian.Uint16([]byte(v)[4:])})}
+	type pair struct {
+		frontend
+		backend
+	}
+	out, seen := map[frontend]pool{}, map[pair]bool{}
+	for _, s := range []*scope{onePort, allPorts, published, releasedScope} {
+		for k, v := range e[s.slots] {
+			if f, t, ok := s.parse([]byte(k), []byte(v)); ok && !seen[pair{f, t}] {
+				seen[pair{f, t}] = true
+				out[f] = pool{backends: append(out[f].backends, t)}
+			}
 		}
 	}
 	return out
-}
-
-func (f frontend) key() []byte {
-	key := make([]byte, 12, 16)
-	copy(key, f.address[:])
-	key[4] = f.protocol
-	binary.BigEndian.PutUint16(key[8:], f.port)
-	return key
-}
-
-func (t backend) value() string {
-	value := make([]byte, 8)
-	copy(value, t.address[:])
-	binary.BigEndian.PutUint16(value[4:], t.port)
-	return string(value)
 }
 
 // write applies the differences in one transaction.
 func write(c *nftables.Conn, old, want elements) error {
+	if err := queueChanges(c, old, want); err != nil {
+		return err
+	}
+	return c.Flush()
+}
+
+func queueChanges(c *nftables.Conn, old, want elements) error {
 	for _, set := range sets {
 		var drop, add []nftables.SetElement
 		for k, v := range old[set] {
@@ -114,13 +193,13 @@ func write(c *nftables.Conn, old, want elements) error {
 			return err
 		}
 	}
-	return c.Flush()
+	return nil
 }
 
 // replace replaces all elements, unless they are the same already. It flushes the sets because what was read may be incomplete: the kernel may omit
 // elements while it grows a set.
 func replace(c *nftables.Conn, old, want elements) error {
-	if maps.EqualFunc(old, want, maps.Equal) {
+	if !slices.ContainsFunc(sets, func(s *nftables.Set) bool { return !maps.Equal(old[s], want[s]) }) {
 		return nil
 	}
 	for _, set := range sets {
@@ -129,13 +208,61 @@ func replace(c *nftables.Conn, old, want elements) error {
 	return write(c, nil, want)
 }
 
+// existingSets returns the sets that the table has, by name.
+func existingSets(c *nftables.Conn) (map[string]*nftables.Set, error) {
+	tables, err := c.ListTablesOfFamily(table.Family)
+	if err != nil {
+		return nil, fmt.Errorf("list tables: %w", err)
+	}
+	out := map[string]*nftables.Set{}
+	if !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }) {
+		return out, nil
+	}
+	all, err := c.GetSets(table)
+	if err != nil {
+		return nil, fmt.Errorf("list sets: %w", err)
+	}
+	for _, s := range all {
+		out[s.Name] = s
+	}
+	return out, nil
+}
+
+// queueSets creates the sets, and empties those that exist. It replaces those of another form, as nft creates them from a saved listing.
+func queueSets(c *nftables.Conn, have map[string]*nftables.Set) error {
+	for _, s := range append(slices.Clone(sets), refusedSet) {
+		if old := have[s.Name]; old != nil && (old.Concatenation != s.Concatenation || old.KeyType.GetNFTMagic() != s.KeyType.GetNFTMagic()) {
+			c.DelSet(s)
+		}
+		if err := c.AddSet(s, nil); err != nil {
+			return fmt.Errorf("make set %s: %w", s.Name, err)
+		}
+		c.FlushSet(s)
+	}
+	return nil
+}
+
+// deleteStaleSets deletes the sets of another release. That takes a transaction after the one that replaces the rules: a packet that is
+// amid the old rules must still find their elements.
+func deleteStaleSets(c *nftables.Conn, have map[string]*nftables.Set) error {
+	for name, old := range have {
+		if !old.Anonymous && name != refusedSet.Name && !slices.ContainsFunc(sets, func(s *nftables.Set) bool { return s.Name == name }) {
+			c.DelSet(old)
+		}
+	}
+	if err := c.Flush(); err != nil {
+		return fmt.Errorf("delete sets of another release: %w", err)
+	}
+	return nil
+}
+
 // read returns the elements in the kernel. It reads until the result is the same twice.
-func read(c *nftables.Conn) (elements, error) {
-	before, err := readOnce(c)
+func read(c *nftables.Conn, have map[string]*nftables.Set) (elements, error) {
+	before, err := readOnce(c, have)
 	for range 10 {
 		var now elements
 		if err == nil {
-			now, err = readOnce(c)
+			now, err = readOnce(c, have)
 		}
 		if err != nil || maps.EqualFunc(before, now, maps.Equal) {
 			return now, err
@@ -145,9 +272,12 @@ func read(c *nftables.Conn) (elements, error) {
 	return before, nil
 }
 
-func readOnce(c *nftables.Conn) (elements, error) {
+func readOnce(c *nftables.Conn, have map[string]*nftables.Set) (elements, error) {
 	out := elements{}
 	for _, set := range sets {
+		if have[set.Name] == nil {
+			continue
+		}
 		all, err := c.GetSetElements(set)
 		if err != nil {
 			return nil, fmt.Errorf("read set %s: %w", set.Name, err)
