@@ -95,11 +95,14 @@ type NodeStatus struct {
 	// HostPaths are the files and directories of the node that tasks may mount, with all below them. Since 0.2.1.
 	HostPaths []string `json:"hostPaths,omitempty"`
 
+	// Blocked is the traffic of the node that does not get through, because of its firewall or its network. Since 0.2.1.
+	Blocked []Blockage `json:"blocked,omitempty"`
+
 	// State is Ready, Suspect or Down; empty until the agent of a new node has started.
 	State NodeState `json:"state,omitempty"`
 	// Subnet is the node's part of the task network, like 10.0.1.0/24.
 	Subnet string `json:"subnet,omitempty"`
-	// Conditions: Ready, and DiskFull if a disk was ever full.
+	// Conditions: Ready, DiskFull if a disk was ever full, and Blocked if traffic ever was.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -208,6 +211,9 @@ func NodeSummary(n *Node) string {
 	}
 	if n.Status.Locked {
 		word += ",Locked"
+	}
+	if len(n.Status.Blocked) > 0 {
+		word += "," + ConditionBlocked
 	}
 	switch {
 	case n.Spec.Drain != "":
