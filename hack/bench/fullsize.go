@@ -1,5 +1,257 @@
 package main
 
-import "context"
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"time"
 
-func measureFullSize(context.Context, *bench) {}
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/fakeagents"
+	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/runtime/store"
+)
+
+// Each simulated agent adds ten services of ten replicas to a fleet.
+const servicesPerAgent, replicasPerService = 10, 10
+
+// measureFullSize deploys to a cluster of the promised size, and to one of a tenth of it for comparison. The managers are real and take no
+// tasks; the agents are simulated, and share the processors with them.
+func measureFullSize(ctx context.Context, b *bench) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // of the agents
+	small := b.startFleet(ctx, manyAgents/10)
+	perTask := small.deploy(ctx)
+	small.close()
+
+	s := b.startFleet(ctx, manyAgents)
+	b.report.add(row{Name: "processor time per task, against the small cluster", Value: s.deploy(ctx) / perTask, Unit: "x", Max: 1.5, Hard: true})
+	s.measureRequests(ctx)
+	s.measureMemory("once it runs")
+	if !b.quick {
+		s.update(ctx)
+		s.measureMemory("after the update")
+	}
+	s.loseNodes(ctx, manyAgents/10)
+	s.killLeader(ctx)
+	s.measureMemory("after it has taken over")
+	b.report.add(row{Name: "running nodes that were not Ready at some time", Value: float64(s.progress.suspected()), Unit: "nodes", Zero: true})
+}
+
+// fleet is a cluster of three managers and many simulated agents.
+type fleet struct {
+	*bench
+	bed      *testbed.Network
+	managers []*node // that run, the leader first
+	agents   *fakeagents.Group
+	services int
+	progress *progress
+}
+
+func (b *bench) startFleet(ctx context.Context, agents int) *fleet {
+	s := &fleet{bench: b, bed: b.network(), services: agents * servicesPerAgent}
+	s.managers = b.startManagers(ctx, s.bed)
+	s.findLeader(ctx)
+	for _, m := range s.managers {
+		n := get[v1.Node](ctx, m, m.host.Name)
+		n.Spec.Unschedulable = true
+		m.put(ctx, n)
+	}
+	s.agents = b.startAgents(ctx, s.bed, s.managers, agents)
+	s.progress = followProgress(ctx, s.client())
+	return s
+}
+
+// close frees the processors for the next fleet.
+func (s *fleet) close() {
+	check(s.agents.Stop())
+	for _, m := range s.managers {
+		check(m.host.Kill())
+	}
+}
+
+// client returns a manager that does not lead, and is never killed.
+func (s *fleet) client() *node { return s.managers[len(s.managers)-1] }
+
+func (s *fleet) findLeader(ctx context.Context) {
+	leader := s.client().awaitVoters(ctx, len(s.managers))
+	i := slices.IndexFunc(s.managers, func(m *node) bool { return m.host.Name == leader })
+	s.managers[0], s.managers[i] = s.managers[i], s.managers[0]
+}
+
+// cost is what some work has taken.
+type cost struct {
+	took, cpu time.Duration
+	sent      int64 // bytes to agents
+	commits   int64
+}
+
+func (c cost) String() string {
+	return fmt.Sprintf("%.1f s of the managers' processors, %.0f MB to agents, %d commits", c.cpu.Seconds(), float64(c.sent)/1e6, c.commits)
+}
+
+// costOf runs work, and also counts what the managers do afterwards, until they have settled.
+func (s *fleet) costOf(ctx context.Context, work func()) cost {
+	cpu := func() (sum time.Duration) {
+		for _, m := range s.managers {
+			sum += m.usage().cpu
+		}
+		return sum
+	}
+	revision := func() store.Revision { return must(s.client().Commit(ctx)) }
+	before := cost{cpu: cpu(), sent: s.agents.Received(), commits: revision()}
+	took := timed(work)
+	last := revision()
+	for was := int64(0); was != last && ctx.Err() == nil; last = revision() {
+		was = last
+		sleep(ctx, time.Second)
+	}
+	return cost{took, cpu() - before.cpu, s.agents.Received() - before.sent, last - before.commits}
+}
+
+func fleetService(name string, replicas, version int) *v1.Service {
+	s := service(name, replicas)
+	s.Spec.Ports = []v1.ServicePort{{Port: 80, TargetPort: 8080}}
+	s.Spec.Env = []v1.EnvVar{{Name: "VERSION", Value: strconv.Itoa(version)}}
+	return s
+}
+
+func serviceName(i int) string { return fmt.Sprintf("s%04d", i) }
+
+// apply writes all services in one commit, as warrenctl apply does.
+func (s *fleet) apply(ctx context.Context, version int) {
+	var ops []store.Op
+	for i := range s.services {
+		svc := fleetService(serviceName(i), replicasPerService, version)
+		ops = append(ops, store.Op{Verb: store.Put, Key: svc.Key(), Object: svc, Guard: store.Any})
+	}
+	must(s.client().Commit(ctx, ops...))
+}
+
+// deploy starts all services, and one more in the midst of that. It returns the managers' processor time per task, in milliseconds.
+func (s *fleet) deploy(ctx context.Context) float64 {
+	var urgent time.Duration
+	c := s.costOf(ctx, func() {
+		s.apply(ctx, 1)
+		urgent = s.addService(ctx, "urgent") // by its name, it comes last
+		s.progress.await(ctx, s.services+1, 1)
+	})
+	tasks := s.services * replicasPerService
+	perTask := milliseconds(c.cpu) / float64(tasks)
+	s.report.add(
+		row{Name: fmt.Sprintf("%d tasks on %d agents are ready", tasks, len(s.agents.Names)), Value: c.took.Seconds(), Unit: "s", Max: 60, Note: c.String()},
+		row{Name: "  managers' processor time per task", Value: perTask, Unit: "ms"},
+		row{Name: "  one more service, applied right after them, has a back end", Value: urgent.Seconds(), Unit: "s",
+			Note: fmt.Sprintf("%.0f %% of the time for all", 100*urgent.Seconds()/c.took.Seconds())})
+	return perTask
+}
+
+// addService returns how long a new service takes until it has a back end.
+func (s *fleet) addService(ctx context.Context, name string) time.Duration {
+	return timed(func() {
+		ctx, cancel := context.WithTimeout(ctx, fleetTimeout)
+		defer cancel()
+		rev := s.client().put(ctx, fleetService(name, 1, 1))
+		for b := range s.client().Only("VIP").Watch(ctx, rev) {
+			check(b.Err)
+			for _, c := range b.Changes {
+				if v, ok := c.Object.(*v1.VIP); ok && c.Key.Name == name && len(v.Spec.Backends) > 0 {
+					return
+				}
+			}
+		}
+		check(ctx.Err())
+	})
+}
+
+func (s *fleet) measureRequests(ctx context.Context) {
+	m := s.client()
+	list := func(kind string) func(int) {
+		return func(int) {
+			_, _, err := m.Only(kind).List(ctx)
+			check(err)
+		}
+	}
+	for _, r := range []struct {
+		name string
+		most float64
+		call func(i int)
+	}{
+		{"get a service", 100, func(i int) { get[v1.Service](ctx, m, serviceName(i)) }},
+		{"list the nodes", 100, list("Node")},
+		{"list the services", 100, list("Service")},
+		{"list the tasks", 0, list("Task")},
+		{"scale a service", 100, func(i int) { m.put(ctx, fleetService(serviceName(i/2), replicasPerService+1-i%2, 1)) }},
+		{"create or delete a service", 100, func(i int) {
+			if svc := fleetService("brief", 1, 1); i%2 == 0 {
+				m.create(ctx, svc)
+			} else {
+				must(m.Commit(ctx, store.Op{Verb: store.Delete, Key: svc.Key(), Guard: store.Any}))
+			}
+		}},
+	} {
+		times := repeat(s.rounds(100, 40), r.call)
+		s.report.add(row{Name: r.name + ", p95", Value: milliseconds(times.quantile(0.95)), Unit: "ms", Max: r.most, Samples: len(times),
+			Note: fmt.Sprintf("median %.1f ms", milliseconds(times.median()))})
+	}
+	s.costOf(ctx, func() { s.progress.await(ctx, s.services+1, 1) })
+}
+
+func (s *fleet) measureMemory(when string) {
+	pid := s.managers[0].pid
+	now := memory(pid)
+	s.report.add(row{Name: "memory of the leader " + when, Value: float64(now.Pss) / mib, Unit: "MiB", Max: 256,
+		Note: fmt.Sprintf("%.0f MiB of it anonymous; at most %.0f MiB resident so far", float64(now.Anonymous)/mib, float64(peakMemory(pid))/mib)})
+}
+
+func (s *fleet) update(ctx context.Context) {
+	var urgent time.Duration
+	c := s.costOf(ctx, func() {
+		s.apply(ctx, 2)
+		urgent = s.addService(ctx, "urgent-too")
+		s.progress.await(ctx, s.services, 2)
+	})
+	s.report.add(row{Name: "rolling update of all services", Value: c.took.Seconds(), Unit: "s", Note: c.String()},
+		row{Name: "  one more service, applied right after them, has a back end", Value: urgent.Seconds(), Unit: "s"})
+}
+
+func (s *fleet) loseNodes(ctx context.Context, count int) {
+	var down time.Duration
+	c := s.costOf(ctx, func() {
+		s.progress.expectDown(s.agents.Names[:count])
+		down = timed(func() {
+			for _, name := range s.agents.Kill(count) {
+				must(find(ctx, s.client(), name, func(n *v1.Node) bool { return n.Status.State == v1.NodeDown }))
+			}
+		})
+		s.progress.awaitReplaced(ctx)
+	})
+	s.report.add(row{Name: fmt.Sprintf("%d nodes are lost, until their tasks are ready elsewhere", count), Value: c.took.Seconds(), Unit: "s",
+		Note: fmt.Sprintf("%.1f s of it until they are Down; %s", down.Seconds(), c)})
+}
+
+// killLeader measures until every agent that is left runs a new task, which it can only know from the next leader.
+func (s *fleet) killLeader(ctx context.Context) {
+	dead := s.managers[0]
+	s.managers = s.managers[1:]
+	s.progress.expectDown([]string{dead.host.Name})
+	everywhere := meta.New[v1.Service]("everywhere")
+	everywhere.Spec.Image, everywhere.Spec.Mode = imageName, v1.Global
+	var committed time.Duration
+	c := s.costOf(ctx, func() {
+		committed = timed(func() {
+			check(dead.host.Kill(testbed.Warren))
+			check(await(ctx, 20*time.Millisecond, func() error {
+				_, err := s.client().Commit(ctx, store.Op{Verb: store.Put, Key: everywhere.Key(), Object: everywhere, Guard: store.Any})
+				return err
+			}))
+		})
+		must(find(ctx, s.client(), "everywhere", func(svc *v1.Service) bool { return svc.Status.Ready >= s.progress.runningAgents() }))
+	})
+	s.report.add(row{Name: "the leader is killed, until all agents run a new task", Value: c.took.Seconds(), Unit: "s",
+		Note: fmt.Sprintf("%.1f s of it until the next commit; %s", committed.Seconds(), c)})
+	must(find(ctx, s.client(), dead.host.Name, func(n *v1.Node) bool { return n.Status.State == v1.NodeDown })) // others would be Suspect by now
+	s.findLeader(ctx)
+}

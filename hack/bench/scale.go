@@ -56,7 +56,8 @@ func measureScale(ctx context.Context, b *bench) {
 	window := time.Duration(b.rounds(120, 30)) * time.Second
 	awaitQuiet(ctx, managers...)
 	idle := usageOver(ctx, managers, window)
-	b.startAgents(ctx, bed, managers)
+	b.startAgents(ctx, bed, managers, manyAgents)
+	awaitQuiet(ctx, managers...)
 	busy := usageOver(ctx, managers, window)
 	for i, m := range managers {
 		b.report.add(
@@ -68,23 +69,23 @@ func measureScale(ctx context.Context, b *bench) {
 	}
 }
 
-// startAgents starts the agents and waits until all are ready and nothing is written any more.
-func (b *bench) startAgents(ctx context.Context, bed *testbed.Network, managers []*node) {
-	token := b.token(ctx, managers[0].host, "--role", "worker", "--uses", strconv.Itoa(manyAgents))
+// startAgents starts simulated agents and waits until all are ready.
+func (b *bench) startAgents(ctx context.Context, bed *testbed.Network, managers []*node, count int) *fakeagents.Group {
+	token := b.token(ctx, managers[0].host, "--role", "worker", "--uses", strconv.Itoa(count))
 	dir := must(os.MkdirTemp("", "swarm-"))
-	defer os.RemoveAll(dir) // an agent reads its keys only once
+	b.cleanup(func() error { return os.RemoveAll(dir) })
 	var at []string
 	for _, m := range managers {
 		at = append(at, apiOf(m.host))
 	}
 	began := time.Now()
-	agents := must(fakeagents.Start(ctx, must(bed.AddHost("swarm")), dir, token, manyAgents, at...))
+	agents := must(fakeagents.Start(ctx, must(bed.AddHost("swarm")), dir, token, count, at...))
 	b.cleanup(agents.Stop)
 	for _, name := range agents.Names {
 		must(find(ctx, managers[0], name, isReady))
 	}
-	b.report.add(row{Name: fmt.Sprintf("%d agents join and are ready", manyAgents), Value: time.Since(began).Seconds(), Unit: "s", Note: "one after the other"})
-	awaitQuiet(ctx, managers...)
+	b.report.add(row{Name: fmt.Sprintf("%d agents join and are ready", count), Value: time.Since(began).Seconds(), Unit: "s", Note: "one after the other"})
+	return agents
 }
 
 // share is what a process used during a window.
