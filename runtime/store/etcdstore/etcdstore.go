@@ -1,4 +1,4 @@
-// Package etcdstore keeps resources in etcd: one key for each, one etcd transaction for each commit, one watch over all.
+// Package etcdstore keeps resources in etcd: one key for each, one etcd transaction for each commit, one watch over all, which its readers share.
 //
 // The key of Service/web is /warren/v1/Service/web, its value the resource as JSON. Uid and revision are not in the value:
 // they are etcd's create and mod revision of the key.
@@ -18,13 +18,14 @@ package etcdstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
@@ -64,6 +65,7 @@ type Store struct {
 	fence    *fence
 	local    bool
 	reported *reportedRevs
+	watches  *watchPool
 }
 
 // fence is a key and the revision that every commit requires of it.
@@ -74,7 +76,7 @@ type fence struct {
 
 // New returns a store. It does not close the client.
 func New(client *clientv3.Client, kinds meta.Kinds, options Options) *Store {
-	return &Store{client: client, kinds: kinds, options: options, reported: &reportedRevs{revs: map[string]int64{}}}
+	return &Store{client: client, kinds: kinds, options: options, reported: &reportedRevs{revs: map[string]int64{}}, watches: &watchPool{}}
 }
 
 // Fenced returns the same store, but its commits fail with store.ErrFenced unless a key has a certain revision.
@@ -190,13 +192,16 @@ func encode(o meta.Object) ([]byte, error) {
 	return meta.Encode(o)
 }
 
+// lenient accepts what the first version of encoding/json does, which takes twice the time.
+var lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+
 func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (meta.Object, error) {
 	k, ok := s.kinds.ByName(key.Kind)
 	if !ok {
 		return nil, errUnknownKind
 	}
 	o := k.New()
-	if err := json.Unmarshal(value, o); err != nil {
+	if err := json.Unmarshal(value, o, lenient); err != nil {
 		return nil, err
 	}
 	if o.Key() != key {

@@ -20,7 +20,7 @@ func (stuck) Watch(context.Context, string, ...clientv3.OpOption) clientv3.Watch
 
 // Whoever ends a node waits for those that watch its store, also where the disk was full and etcd broke.
 func TestWatchEndsWithItsContext(t *testing.T) {
-	s := etcdstore.New(&clientv3.Client{Watcher: stuck{}}, v1.Kinds, etcdstore.Options{})
+	s := etcdstore.New(&clientv3.Client{KV: etcd(t).KV, Watcher: stuck{}}, v1.Kinds, etcdstore.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	batches := s.Watch(ctx, 1)
 	cancel()
