@@ -33,6 +33,7 @@ type Nodes struct {
 	keys      map[string]string // by node; "" for the first manager, whose key only the authority has certified
 	machines  map[string]string // by node, where several machines have its key
 	addresses map[string]string // by node, the last of those that are to be managers
+	feed      *feed             // nil until a worker calls
 }
 
 // Managers returns the nodes that are to be managers, with the last HOST:PORT of each.
@@ -109,6 +110,11 @@ func keyMatches(key string, cert *x509.Certificate) bool {
 // Follow keeps n as the store is until ctx ends.
 func (n *Nodes) Follow(ctx context.Context) {
 	listwatch.Follow(ctx, n.Store, v1.NodeKind.Name, retryInterval, n.set, func() {})
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	if n.feed != nil {
+		n.feed.cancel()
+	}
 }
 
 // set takes the new state of a node, nil for one that was removed.

@@ -15,8 +15,8 @@ type policy struct {
 	kinds []string // of which it sees anything
 	// filter returns what it sees of an object: the object, a copy with less in it, or nil.
 	filter func(meta.Object) meta.Object
-	// immutable kinds are those of which an object that is hidden now always was: nothing has to be said about it.
-	immutable []string
+	// recent, if set, returns a version of an object from memory, or nil. It saves a read from a majority if a guard names that version.
+	recent func(meta.Key) meta.Object
 	// checkWrite returns why a change may not be made, or nil. old is nil at creation, new at deletion; find reads the store.
 	checkWrite func(old, new meta.Object, find func(meta.Key) (meta.Object, error)) error
 }
@@ -68,9 +68,7 @@ func (r restricted) Watch(ctx context.Context, after store.Revision) <-chan stor
 				continue
 			}
 			if c.Object != nil {
-				if c.Object = r.filter(c.Object); c.Object == nil && slices.Contains(r.immutable, c.Key.Kind) {
-					continue
-				}
+				c.Object = r.filter(c.Object)
 			}
 			out = append(out, c)
 		}
@@ -116,7 +114,7 @@ func (r restricted) check(ctx context.Context, ops []store.Op) ([]store.Op, erro
 		if !slices.Contains(r.kinds, op.Key.Kind) {
 			return nil, fmt.Errorf("%s: %w", op.Key, store.ErrForbidden)
 		}
-		old, err := find(op.Key)
+		old, err := r.replaced(ctx, op)
 		switch {
 		case err == nil:
 			out[i].Guard = old.Meta().Revision
@@ -133,6 +131,19 @@ func (r restricted) check(ctx context.Context, ops []store.Op) ([]store.Op, erro
 		}
 	}
 	return out, nil
+}
+
+// replaced returns the object that an operation replaces. The store checks the guard again, so the version that it names may come from anywhere.
+func (r restricted) replaced(ctx context.Context, op store.Op) (meta.Object, error) {
+	if r.recent != nil {
+		switch o := r.recent(op.Key); {
+		case o == nil && op.Guard == store.Absent:
+			return nil, store.ErrNotFound
+		case o != nil && op.Guard == o.Meta().Revision:
+			return o, nil
+		}
+	}
+	return r.inner.Get(ctx, op.Key)
 }
 
 func (r restricted) checkOp(op store.Op, old meta.Object, find func(meta.Key) (meta.Object, error)) error {

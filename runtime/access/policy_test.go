@@ -12,8 +12,7 @@ import (
 
 // ofN1 may see tasks of n1 and write their status.
 var ofN1 = policy{
-	kinds:     []string{"Task"},
-	immutable: []string{"Task"},
+	kinds: []string{"Task"},
 	filter: func(o meta.Object) meta.Object {
 		if belongsTo("n1", o) {
 			return o

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,35 +12,73 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-var (
-	// workerKinds are the kinds of which a worker sees anything. The values of a Secret it gets in a Delivery, if one of its tasks uses them.
-	workerKinds = []string{v1.ClusterKind.Name, v1.NodeKind.Name, v1.TaskKind.Name, v1.ServiceKind.Name, v1.VIPKind.Name, v1.EventKind.Name, v1.DeliveryKind.Name,
-		v1.VolumeKind.Name, v1.TrialKind.Name}
-	immutableKinds = []string{v1.NodeKind.Name, v1.TaskKind.Name, v1.DeliveryKind.Name} // a task gets its node once
-)
+// workerKinds are the kinds of which a worker sees anything. The values of a Secret it gets in a Delivery, if one of its tasks uses them.
+var workerKinds = []string{v1.ClusterKind.Name, v1.NodeKind.Name, v1.TaskKind.Name, v1.ServiceKind.Name, v1.VIPKind.Name, v1.EventKind.Name, v1.DeliveryKind.Name,
+	v1.VolumeKind.Name, v1.TrialKind.Name}
 
 // workerView returns the store as a worker sees and writes it. It writes its own Node and tasks, as far as the contracts of its controllers
 // allow. It sees these, how all services and other nodes are reached, and which images services need, since those are kept.
 func (n *Nodes) workerView(node string) store.Store {
-	return restricted{n.Store, policy{
-		kinds: workerKinds, immutable: immutableKinds,
+	f := n.workerFeed()
+	return workerStore{node: node, feed: f, restricted: restricted{n.Store, policy{
+		kinds: workerKinds, recent: f.get,
 		filter: func(o meta.Object) meta.Object { return visibleTo(node, o) },
 		checkWrite: func(old, new meta.Object, find func(meta.Key) (meta.Object, error)) error {
-			return n.checkWorkerWrite(node, old, new, find)
+			return n.checkWorkerWrite(node, old, new, func(k meta.Key) (meta.Object, error) {
+				if o := f.get(k); o != nil && belongsTo(node, o) { // or did a moment ago, which is enough for an event about it
+					return o, nil
+				}
+				return find(k)
+			})
 		},
-	}}
+	}}}
 }
+
+// workerFeed returns the feed, which begins with the first call of a worker, and again after it has failed.
+func (n *Nodes) workerFeed() *feed {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.feed == nil || n.feed.ended() {
+		n.feed = startFeed(n.Store)
+	}
+	return n.feed
+}
+
+// workerStore is the store of a worker, whose lists and watches come from the feed.
+type workerStore struct {
+	restricted
+	node string
+	feed *feed
+}
+
+// List implements store.Store.
+func (w workerStore) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
+	return w.feed.list(ctx, w.node)
+}
+
+// Watch implements store.Store, but leaves out commits that change nothing for the worker, and may merge others.
+func (w workerStore) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
+	out := make(chan store.Batch)
+	go func() {
+		defer close(out)
+		if err := w.feed.watch(ctx, w.node, after, out); ctx.Err() == nil {
+			select {
+			case out <- store.Batch{Err: err}:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return out
+}
+
+// Encode implements store.Encoder.
+func (w workerStore) Encode(o meta.Object) ([]byte, error) { return w.feed.encode(o) }
 
 // removedView returns the store as a removed node sees it: what it saw before disappears. It writes nothing.
 func (n *Nodes) removedView() store.Store {
 	return restricted{n.Store, policy{
-		kinds: workerKinds, immutable: immutableKinds,
-		filter: func(o meta.Object) meta.Object {
-			if o.Key().Kind == v1.ClusterKind.Name {
-				return o
-			}
-			return nil
-		},
+		kinds:  []string{v1.ClusterKind.Name},
+		filter: func(o meta.Object) meta.Object { return o },
 		checkWrite: func(_, _ meta.Object, _ func(meta.Key) (meta.Object, error)) error {
 			return errors.New("the node was removed")
 		},
@@ -144,43 +183,49 @@ func (n *Nodes) checkEvent(node string, e *v1.Event, find func(meta.Key) (meta.O
 
 // belongsTo reports whether an object is a node's own.
 func belongsTo(node string, o meta.Object) bool {
-	switch o := o.(type) {
-	case *v1.Task:
-		return o.Spec.Node == node
-	case *v1.Node:
-		return o.Metadata.Name == node
-	case *v1.Delivery:
-		return o.Spec.Node == node
-	case *v1.Volume:
-		return v1.HasCopy(o, node)
-	}
-	return false
+	_, isEvent := o.(*v1.Event)
+	return !isEvent && slices.Contains(readersOf(o), node)
 }
 
 // visibleTo returns what a worker sees of an object, nil for nothing.
 func visibleTo(node string, o meta.Object) meta.Object {
+	if slices.Contains(readersOf(o), node) {
+		return o
+	}
+	return sharedPart(o)
+}
+
+// readersOf returns the nodes that see all of an object, which may be nil.
+func readersOf(o meta.Object) []string {
+	switch o := o.(type) {
+	case *v1.Task:
+		return []string{o.Spec.Node}
+	case *v1.Node:
+		return []string{o.Metadata.Name}
+	case *v1.Delivery:
+		return []string{o.Spec.Node}
+	case *v1.Event:
+		return []string{o.Spec.Node}
+	case *v1.Volume:
+		nodes := append(meta.SortedKeys(o.Status.Move.Leftovers), o.Status.Node, o.Status.Move.To)
+		return slices.DeleteFunc(nodes, func(node string) bool { return !v1.HasCopy(o, node) })
+	}
+	return nil
+}
+
+// sharedPart returns what every worker sees of an object, nil for nothing.
+func sharedPart(o meta.Object) meta.Object {
 	switch x := o.(type) {
 	case *v1.Cluster, *v1.VIP:
 		return o
 	case *v1.Service:
 		return onlyImages(x)
+	case *v1.Node:
+		return onlyMesh(x)
 	case *v1.Trial:
 		out := meta.CloneOf(x) // without what the change touched: a task that it made knows what it ran before
 		out.Spec.Before, out.Spec.Objects, out.Status.Message = nil, nil, ""
 		return out
-	case *v1.Event:
-		if x.Spec.Node == node {
-			return o
-		}
-	case *v1.Node:
-		if x.Metadata.Name == node {
-			return o
-		}
-		return onlyMesh(x)
-	default:
-		if belongsTo(node, o) {
-			return o
-		}
 	}
 	return nil
 }

@@ -90,31 +90,6 @@ func TestWorkerSeesItsOwn(t *testing.T) {
 	}
 }
 
-func TestWorkerWatchesItsOwn(t *testing.T) {
-	mem, w := asWorker()
-	_, rev, _ := mem.List(t.Context())
-	batches := w.Watch(t.Context(), rev)
-	for _, name := range []string{"web-2-2", "web-3-3", "web-1-1"} {
-		change(t, mem, meta.Key{Kind: "Task", Name: name}, func(o *v1.Task) { o.Status.Message = "x" })
-	}
-	change(t, mem, meta.Key{Kind: "Task", Name: "web-3-3"}, func(o *v1.Task) { o.Spec.Node = "w1" })
-	change(t, mem, meta.Key{Kind: "Token", Name: "aaaaaaaa"}, func(o *v1.Token) { o.Status.Used = 1 })
-	change(t, mem, meta.Key{Kind: "Task", Name: "web-1-1"}, func(o *v1.Task) { o.Status.Message = "end" })
-	var seen []string
-	for b := range batches {
-		for _, c := range b.Changes {
-			seen = append(seen, c.Key.Name)
-			if c.Object != nil && c.Object.(*v1.Task).Status.Message == "end" {
-				if got := strings.Join(seen, " "); got != "web-1-1 web-3-3 web-1-1" {
-					t.Errorf("it saw changes of %s", got)
-				}
-				return
-			}
-		}
-	}
-	t.Error("the watch ended")
-}
-
 // change writes an object that the test changed.
 func change[R any, P meta.Ptr[R]](t *testing.T, s store.Store, key meta.Key, f func(P)) {
 	t.Helper()

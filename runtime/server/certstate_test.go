@@ -29,7 +29,11 @@ func TestRemovedNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	watch := c.worker.Watch(t.Context(), o.Meta().Revision)
+	_, rev, err := c.worker.List(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	watch := c.worker.Watch(t.Context(), rev)
 	touched := o.Clone()
 	touched.Meta().Labels = map[string]string{"seen": "yes"}
 	commit(t, c.members.mem, store.UpdateOp(touched))

@@ -91,7 +91,11 @@ func (s jsonReads) watch(w http.ResponseWriter, r *http.Request, f filter) error
 		if err := box.put(ctx, jsonLine(first), s.objects.patience); err != nil {
 			return err
 		}
-		return s.objects.follow(ctx, f.watch(), after, func(b store.Batch) error {
+		view, err := s.objects.access.View(ctx, f.kinds...)
+		if err != nil {
+			return err
+		}
+		return follow(ctx, view, f.watch(), after, func(b store.Batch) error {
 			return box.put(ctx, jsonLine(changeBatch(b)), s.objects.patience)
 		})
 	})

@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/store"
 )
@@ -19,24 +18,24 @@ func (s warrenServer) Watch(r *rpc.WatchRequest, out grpc.ServerStreamingServer[
 	if err != nil {
 		return err
 	}
+	view, err := s.access.View(out.Context(), f.kinds...)
+	if err != nil {
+		return err
+	}
 	ctx, done := s.life.with(out.Context())
 	defer done()
 	box := newSendQueue(out.Context(), watchQueue, func(m *rpc.WatchResponse, _ <-chan *rpc.WatchResponse) error { return out.Send(m) })
-	err = s.objects.follow(ctx, f.watch(), r.GetAfter(), func(b store.Batch) error {
-		return encodeBatch(b, func(m *rpc.WatchResponse) error { return box.put(ctx, m, s.objects.patience) })
+	err = follow(ctx, view, f.watch(), r.GetAfter(), func(b store.Batch) error {
+		return encodeBatch(view, b, func(m *rpc.WatchResponse) error { return box.put(ctx, m, s.objects.patience) })
 	})
 	return box.finish(out.Context(), err)
 }
 
 // follow emits what passes the filter of each commit. For commits of which nothing passes, it emits the bare revision, only the last of several in a
 // row, so that the watcher knows how far it is.
-func (s *objects) follow(ctx context.Context, c *watchFilter, after store.Revision, emit func(store.Batch) error) error {
+func follow(ctx context.Context, view store.Store, c *watchFilter, after store.Revision, emit func(store.Batch) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the store's watch when emit fails, too
-	view, err := s.access.View(ctx, c.kinds...)
-	if err != nil {
-		return err
-	}
 	commits := view.Watch(ctx, after)
 	var bare store.Batch
 	for {
@@ -94,12 +93,12 @@ func watchError(ctx context.Context) error {
 }
 
 // encodeBatch makes one message of a commit, or several of a large one.
-func encodeBatch(b store.Batch, emit func(*rpc.WatchResponse) error) error {
+func encodeBatch(from store.Store, b store.Batch, emit func(*rpc.WatchResponse) error) error {
 	m, size := &rpc.WatchResponse{Revision: b.Revision}, 0
 	for i, c := range b.Changes {
 		x := &rpc.Object{Key: rpc.ToKey(c.Key)}
 		if c.Object != nil {
-			data, err := meta.Encode(c.Object)
+			data, err := store.Encode(from, c.Object)
 			if err != nil {
 				return err
 			}

@@ -35,13 +35,26 @@ func ListRaw(ctx context.Context, s Store, kinds ...string) ([]RawObject, Revisi
 		if len(kinds) > 0 && !slices.Contains(kinds, key.Kind) {
 			continue
 		}
-		data, err := meta.Encode(o)
+		data, err := Encode(s, o)
 		if err != nil {
 			return nil, 0, err
 		}
 		out = append(out, RawObject{key, data})
 	}
 	return out, rev, nil
+}
+
+// Encoder is a store that hands the same objects to many readers, and keeps their JSON.
+type Encoder interface {
+	Encode(o meta.Object) ([]byte, error)
+}
+
+// Encode returns an object of a store as JSON, which must not be changed.
+func Encode(s Store, o meta.Object) ([]byte, error) {
+	if e, ok := s.(Encoder); ok {
+		return e.Encode(o)
+	}
+	return meta.Encode(o)
 }
 
 // Previewer is a store that can tell what an object would become if somebody wrote it, with its secrets hidden. Only the store knows

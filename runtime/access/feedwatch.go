@@ -1,0 +1,108 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/store"
+)
+
+// pacePerWorker, times the workers of a manager, is the pause after each batch to one of them. The first change after a quiet time goes out
+// at once; in a storm a manager sends at most some hundred batches a second, however many workers it has.
+const pacePerWorker = 4 * time.Millisecond
+
+// watcher is the watch of a worker. It remembers which objects have changed, not how: one that is slow misses versions in between, and
+// holds no more memory than its keys.
+type watcher struct {
+	node  string
+	dirty map[meta.Key]bool // guarded by the lock of the feed
+	wake  chan struct{}
+}
+
+func (w *watcher) notify(n notice) {
+	if !n.concerns(w.node) {
+		return
+	}
+	w.dirty[n.key] = true
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// watch sends batches until it fails. Each takes a worker from one revision of the store to a later one, with all that differs in its view.
+func (f *feed) watch(ctx context.Context, node string, after store.Revision, out chan<- store.Batch) error {
+	w := &watcher{node: node, dirty: map[meta.Key]bool{}, wake: make(chan struct{}, 1)}
+	if err := f.subscribe(ctx, w, after); err != nil {
+		return err
+	}
+	defer f.unsubscribe(w)
+	for {
+		select {
+		case <-w.wake:
+		case <-f.done:
+			return f.err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		b, workers := f.take(w)
+		if len(b.Changes) == 0 {
+			continue
+		}
+		select {
+		case out <- b:
+		case <-ctx.Done():
+		}
+		delay.Sleep(ctx, time.Duration(workers)*pacePerWorker)
+	}
+}
+
+func (f *feed) subscribe(ctx context.Context, w *watcher, after store.Revision) error {
+	f.mu.RLock()
+	behind := f.revision < after // the worker has listed at another manager
+	f.mu.RUnlock()
+	if behind {
+		if err := f.catchUp(ctx); err != nil {
+			return err
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if after < f.from || after > f.revision {
+		return store.ErrCompacted
+	}
+	for _, n := range f.log {
+		if n.revision > after {
+			w.notify(n)
+		}
+	}
+	f.watchers[w] = true
+	return nil
+}
+
+func (f *feed) unsubscribe(w *watcher) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.watchers, w)
+}
+
+// take returns the next batch of a watcher, and how many watchers there are.
+func (f *feed) take(w *watcher) (b store.Batch, watchers int) {
+	f.mu.RLock() // enough for dirty: others change it only with the whole lock
+	defer f.mu.RUnlock()
+	b = store.Batch{Revision: f.revision, Changes: make([]store.Change, 0, len(w.dirty))}
+	for _, key := range slices.SortedFunc(maps.Keys(w.dirty), compareKeys) {
+		b.Changes = append(b.Changes, store.Change{Key: key, Object: f.objects[key].seenBy(w.node)})
+	}
+	w.dirty = map[meta.Key]bool{}
+	return b, len(f.watchers)
+}
+
+func compareKeys(a, b meta.Key) int {
+	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+}
