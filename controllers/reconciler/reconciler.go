@@ -22,7 +22,7 @@ type Controller struct {
 // Contract implements control.Controller.
 func (Controller) Contract() control.Contract {
 	return control.Contract{
-		Name: "reconciler", Kind: "Service", Runs: control.OnLeader,
+		Name: "reconciler", Kind: "Service", Runs: control.OnLeader, Batch: true,
 		Reads: []control.Input{
 			{Kind: "Service"},
 			{Kind: "Service", Dependents: relatedServices},
@@ -40,7 +40,9 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
 		},
-		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Service.status", "Node.status.homes",
+		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Node.status.homes",
+			"Service.status.{observedGeneration,desired,tasks,updated,ready,unready,completed,count,image,previousImages,previousContainerImages}",
+			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions}",
 			"Revision", "Revision.spec", "Revision.status"},
 	}
 }

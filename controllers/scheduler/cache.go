@@ -66,7 +66,7 @@ type Cache struct {
 	assigned   map[string]assignment // by task
 	ports      *ports
 	placements placements
-	// written are tasks that the last run has changed. Its commit may have failed.
+	// written are tasks that the last run has changed, whose commit may have failed, or has left to the next one.
 	written []string
 	// settled is set if the last run had nothing left to do, and no node has changed since.
 	settled bool

@@ -81,12 +81,19 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 	if all = all || !s.settled; all {
 		changed = pendingTasks(tx, "")
 	}
+	if len(changed) > tx.Room() {
+		if urgent := urgentAmong(tx, changed); len(urgent) > 0 {
+			changed, all = withFirst(urgent, pendingTasks(tx, "")), true
+		}
+	}
 	var result control.Result
 	s.written, s.settled = nil, true
 	for len(changed) > 0 {
 		t, ok := control.Get[v1.Task](tx, changed[0])
 		if tx.Room() == 0 || ok && tx.Room() <= len(s.unplacedVolumes(t)) {
-			s.settled, result.After = false, 1 // the rest in the next run
+			if result.After = 1; s.settled { // else the next run looks at all tasks
+				s.written = append(s.written, changed...)
+			}
 			break
 		}
 		name := changed[0]
@@ -118,6 +125,27 @@ func pendingTasks(tx *control.Tx, after string) (names []string) {
 		}
 	}
 	return names
+}
+
+// urgentAmong returns those of some sorted tasks whose services a user has just changed.
+func urgentAmong(tx *control.Tx, sorted []string) (names []string) {
+	for _, service := range control.Urgent[v1.Service](tx) {
+		for _, t := range control.Where[v1.Task](tx, v1.ByService, service) {
+			if _, found := slices.BinarySearch(sorted, t.Metadata.Name); found && isPending(t) {
+				names = append(names, t.Metadata.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// withFirst returns the sorted names first, followed by the others of all.
+func withFirst(first, all []string) []string {
+	return slices.Concat(first, slices.DeleteFunc(all, func(name string) bool {
+		_, found := slices.BinarySearch(first, name)
+		return found
+	}))
 }
 
 func (s *Cache) assign(tx *control.Tx, t *v1.Task, places []*nodeInfo) {

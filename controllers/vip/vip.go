@@ -23,7 +23,7 @@ type Controller struct {
 // Contract implements control.Controller.
 func (Controller) Contract() control.Contract {
 	return control.Contract{
-		Name: "vip", Kind: "Service", Runs: control.OnLeader,
+		Name: "vip", Kind: "Service", Runs: control.OnLeader, Batch: true,
 		Reads: []control.Input{
 			{Kind: "Service", Items: serviceChanged},
 			{Kind: "Task", Items: taskChanged},

@@ -66,6 +66,7 @@ func (tx *Tx) Cursor() Cursor {
 func ChangedSince[R any, P meta.Ptr[R]](tx *Tx, since Cursor) (names []string, known bool) {
 	kind := meta.KindOf[R, P]()
 	tx.mustRead(kind)
+	tx.dependent = tx.dependent || tx.pending.hasKind(kind)
 	p := tx.changes
 	if p == nil || p.list != since.list {
 		return nil, false

@@ -16,7 +16,7 @@ type GarbageCollector struct{ Kinds meta.Kinds }
 
 // Contract implements Controller.
 func (c GarbageCollector) Contract() Contract {
-	contract := Contract{Name: "collector", Runs: OnLeader}
+	contract := Contract{Name: "collector", Runs: OnLeader, Batch: true}
 	for _, k := range c.Kinds {
 		contract.Reads = append(contract.Reads, Input{Kind: k.Name, Items: garbage(k)})
 	}
@@ -65,14 +65,14 @@ func (c GarbageCollector) Reconcile(_ context.Context, tx *Tx, name string) (Res
 	}
 	switch home, isHome := strings.CutPrefix(name, "on "); {
 	case name == "":
-		tx.snap.All(drop)
-		tx.snap.All(forsake)
+		tx.all(drop)
+		tx.all(forsake)
 	case isHome:
 		if kind, name, _ := strings.Cut(home, "/"); !tx.exists(meta.Key{Kind: kind, Name: name}) {
-			tx.snap.Where("", byHost, home, forsake)
+			tx.where("", byHost, home, forsake)
 		}
 	default:
-		tx.snap.Where("", byOwner, name, drop)
+		tx.where("", byOwner, name, drop)
 	}
 	if tx.Room() == 0 {
 		return Result{After: 1}, nil // the rest with the next commit
@@ -97,7 +97,7 @@ func hostOf(kinds meta.Kinds, o meta.Object) meta.Key {
 }
 
 func (tx *Tx) exists(k meta.Key) bool {
-	_, ok := tx.snap.Get(k)
+	_, ok := tx.get(k)
 	return ok
 }
 
@@ -106,7 +106,7 @@ func (tx *Tx) ownerExists(w meta.Owner) bool {
 	if w == (meta.Owner{}) {
 		return true
 	}
-	o, ok := tx.snap.Get(meta.Key{Kind: w.Kind, Name: w.Name})
+	o, ok := tx.get(meta.Key{Kind: w.Kind, Name: w.Name})
 	return ok && o.Meta().UID == w.UID
 }
 

@@ -44,6 +44,9 @@ type Contract struct {
 	Commits []string
 	// Finalizer lists the kinds whose deleted objects it keeps until it has cleaned up. The finalizer has the name of the controller.
 	Finalizer []string
+	// Batch lets the engine commit the reconciles of several items together, if none reads what another writes. It discards one that does,
+	// and runs it again later, as after a failed commit.
+	Batch bool
 	// Runs is where the controller runs.
 	Runs string
 }

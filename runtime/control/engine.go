@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,7 @@ type Engine struct {
 	failures map[item]int
 	requests requests
 	jobs     jobs
+	urgent   urgency
 	// triggers are the changes that triggered the waiting items; timers have none.
 	triggers map[item]Trigger
 }
@@ -71,6 +73,7 @@ func (e *Engine) init() {
 			e.Now = time.Now
 		}
 		e.failures, e.triggers, e.jobs.byItem = map[item]int{}, map[item]Trigger{}, map[item][]*job{}
+		e.urgent = urgency{}
 		for _, c := range e.Controllers {
 			e.runners = append(e.runners, runner{Controller: c, contract: c.Contract()})
 		}
@@ -126,6 +129,7 @@ func (e *Engine) Apply(b store.Batch) {
 	e.snap = before.With(b)
 	e.latest.Store(e.snap)
 	e.changes.add(b)
+	e.urgent.note(before, b, e.Now())
 	for _, c := range b.Changes {
 		old, _ := before.Get(c.Key)
 		e.dispatch(Trigger{c.Key, b.Revision}, old, c.Object)
@@ -136,6 +140,7 @@ func (e *Engine) dispatch(by Trigger, old, new meta.Object) {
 	if old == nil && new == nil {
 		return
 	}
+	urgent := len(e.urgent) > 0 && e.urgent.covers(cmp.Or(new, old), e.Now())
 	for i := range e.runners {
 		c := &e.runners[i].contract
 		for _, in := range c.Reads {
@@ -147,7 +152,7 @@ func (e *Engine) dispatch(by Trigger, old, new meta.Object) {
 					e.scheduleAll(i, e.snap)
 				} else {
 					e.triggered(item{i, name}, by)
-					e.schedule(i, name)
+					e.queue.insert(queuedItem{item: item{i, name}, at: e.Now(), urgent: urgent})
 				}
 			}
 		}
@@ -179,51 +184,84 @@ func (e *Engine) Snapshot() *Snapshot { return e.snap }
 // Next returns when the engine has to run next if there is no change.
 func (e *Engine) Next() (time.Time, bool) { return e.queue.next(e.held) }
 
-// Step runs a work item that is due, if there is one. After ErrFenced or an error of the context the engine has to end. After
-// ErrUnknown it has to be loaded again, since its last write may be missing in the snapshot.
+// Step runs a work item that is due, if there is one, or several if their contract has Batch. After ErrFenced or an error of the context the
+// engine has to end. After ErrUnknown it has to be loaded again, since its last write may be missing in the snapshot.
 func (e *Engine) Step(ctx context.Context) (bool, error) {
-	it, ok := e.queue.pop(e.Now(), e.held)
+	first, ok := e.queue.pop(e.Now(), e.held)
 	if !ok {
 		return false, ctx.Err()
 	}
-	p := &e.runners[it.controller]
-	start := time.Now()
-	n, res, err := e.reconcile(ctx, p, it)
-	if e.OnReconcile != nil {
-		e.OnReconcile(Outcome{p.contract.Name, it.name, n, time.Since(start), err})
+	p := &e.runners[first.controller]
+	var err error
+	for _, r := range e.commitAll(ctx, p, e.gather(ctx, p, e.reconcile(ctx, p, first, nil))) {
+		err = cmp.Or(e.finish(ctx, p, r), err)
 	}
-	if errors.Is(err, store.ErrFenced) || ctx.Err() != nil {
-		return true, errors.Join(ctx.Err(), err)
-	}
-	e.reschedule(p, it, res, err)
-	if errors.Is(err, store.ErrUnknown) {
-		return true, err
-	}
-	return true, nil
+	return true, err
 }
 
-func (e *Engine) reconcile(ctx context.Context, p *runner, it item) (int, Result, error) {
-	tx := NewTx(e.snap, &p.contract, e.Now())
-	tx.changes, tx.jobs = &e.changes, e.jobs.byItem[it]
-	res, err := reconcileSafely(ctx, p, tx, it.name)
-	if err != nil {
-		return 0, res, err
-	}
-	ops, err := tx.Ops()
-	if err != nil {
-		return 0, res, err
-	}
-	ops = append(ops, e.eventOps(tx)...)
-	if len(ops) > 0 {
-		rev, err := e.Store.Commit(ctx, ops...)
-		if err != nil {
-			return 0, res, err
+// run is a reconcile of an item.
+type run struct {
+	*queuedItem
+	tx     *Tx
+	ops    []store.Op // none if it has failed
+	result Result
+	took   time.Duration
+	err    error
+}
+
+// reconcile runs an item without a commit. pending are the writes of the batch that it may join.
+func (e *Engine) reconcile(ctx context.Context, p *runner, it *queuedItem, pending *writeSet) *run {
+	start, r := time.Now(), &run{queuedItem: it, tx: NewTx(e.snap, &p.contract, e.Now())}
+	r.tx.changes, r.tx.jobs, r.tx.urgent, r.tx.pending = &e.changes, e.jobs.byItem[it.item], e.urgent, pending
+	if r.result, r.err = reconcileSafely(ctx, p, r.tx, it.name); r.err == nil {
+		var ops []store.Op
+		if ops, r.err = r.tx.Ops(); r.err == nil {
+			r.ops = append(ops, e.eventOps(r.tx)...)
 		}
-		p.lastCommit = rev
-		e.recordDecision(tx, it, rev)
 	}
-	e.syncWork(ctx, it, tx.wanted)
-	return len(ops), res, nil
+	r.took = time.Since(start)
+	return r
+}
+
+// commit makes one commit of the writes of some reconciles.
+func (e *Engine) commit(ctx context.Context, p *runner, all []*run) error {
+	var ops []store.Op
+	for _, r := range all {
+		ops = append(ops, r.ops...)
+	}
+	start := time.Now()
+	rev, err := e.Store.Commit(ctx, ops...)
+	for _, r := range all {
+		r.took += time.Since(start)
+	}
+	if err != nil {
+		return err
+	}
+	p.lastCommit = rev
+	for _, r := range all {
+		e.recordDecision(r.tx, r.item, rev)
+	}
+	return nil
+}
+
+// finish acts on the outcome of a reconcile, and returns an error for Step.
+func (e *Engine) finish(ctx context.Context, p *runner, r *run) error {
+	outcome, err := Outcome{Controller: p.contract.Name, Item: r.name, Took: r.took, Err: r.err}, r.err
+	if err == nil {
+		outcome.Ops = len(r.ops)
+		e.syncWork(ctx, r.item, r.tx.wanted)
+	}
+	if e.OnReconcile != nil {
+		e.OnReconcile(outcome)
+	}
+	if errors.Is(err, store.ErrFenced) || ctx.Err() != nil {
+		return errors.Join(ctx.Err(), err)
+	}
+	e.reschedule(p, r.item, r.result, err)
+	if errors.Is(err, store.ErrUnknown) {
+		return err
+	}
+	return nil
 }
 
 // reconcileSafely turns a panic into an error, so that a broken controller does not stop the others.
@@ -246,7 +284,7 @@ func (e *Engine) eventOps(tx *Tx) []store.Op {
 	var ops []store.Op
 	seen := map[meta.Key]bool{}
 	for _, n := range tx.events {
-		o := e.Record(tx.snap.Get, tx.contract.Name, n, tx.now)
+		o := e.Record(tx.get, tx.contract.Name, n, tx.now)
 		if k := o.Key(); !seen[k] && len(ops) < maxEvents {
 			seen[k] = true
 			// Nobody waits for events, so they must not make a commit fail: the last writer wins.

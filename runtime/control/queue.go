@@ -12,8 +12,8 @@ type item struct {
 	name       string
 }
 
-// queue contains each item at most once, at the earliest requested time. Items of the same time are first in, first out. Each
-// controller has its own heap: neither timers nor the items of a waiting controller slow down the search for the next item. The lock
+// queue contains each item at most once, at the earliest requested time. Items of the same time are first in, first out; urgent
+// ones come before all others. Each controller has its own heap: neither timers nor the items of a waiting controller slow down the search for the next item. The lock
 // is for readers: only the engine adds and removes items.
 type queue struct {
 	mu    sync.Mutex
@@ -24,46 +24,53 @@ type queue struct {
 
 type queuedItem struct {
 	item
-	at  time.Time
-	seq int64
-	pos int
+	at     time.Time
+	urgent bool // it is due, too
+	seq    int64
+	pos    int
 }
 
 // add schedules an item, or moves it forward if it was scheduled for later.
-func (q *queue) add(it item, at time.Time) {
+func (q *queue) add(it item, at time.Time) { q.insert(queuedItem{item: it, at: at}) }
+
+// putBack returns an item that was popped to its place.
+func (q *queue) putBack(w *queuedItem) { q.insert(*w) }
+
+func (q *queue) insert(w queuedItem) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.index == nil {
 		q.index = map[item]*queuedItem{}
 	}
-	for len(q.heaps) <= it.controller {
+	for len(q.heaps) <= w.controller {
 		q.heaps = append(q.heaps, nil)
 	}
-	w, ok := q.index[it]
-	switch {
+	if w.seq == 0 {
+		q.seq++
+		w.seq = q.seq
+	}
+	switch old, ok := q.index[w.item]; {
 	case !ok:
-		q.seq++
-		w = &queuedItem{item: it, at: at, seq: q.seq}
-		q.index[it] = w
-		heap.Push(&q.heaps[it.controller], w)
-	case at.Before(w.at):
-		q.seq++
-		w.at, w.seq = at, q.seq
-		heap.Fix(&q.heaps[it.controller], w.pos)
+		added := w
+		q.index[w.item] = &added
+		heap.Push(&q.heaps[w.controller], &added)
+	case w.before(old):
+		old.at, old.urgent, old.seq = w.at, w.urgent, w.seq
+		heap.Fix(&q.heaps[w.controller], old.pos)
 	}
 }
 
 // pop removes and returns the next item that is due, ignoring controllers that are held back.
-func (q *queue) pop(now time.Time, held func(controller int) bool) (item, bool) {
+func (q *queue) pop(now time.Time, held func(controller int) bool) (*queuedItem, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	w := q.first(held)
-	if w == nil || w.at.After(now) {
-		return item{}, false
+	if w == nil || !w.due(now) {
+		return nil, false
 	}
 	heap.Pop(&q.heaps[w.controller])
 	delete(q.index, w.item)
-	return w.item, true
+	return w, true
 }
 
 // next returns when the next item is due, ignoring controllers that are held back.
@@ -86,7 +93,12 @@ func (q *queue) first(held func(controller int) bool) *queuedItem {
 
 func (q *queue) len() int { return len(q.index) }
 
+func (w *queuedItem) due(now time.Time) bool { return w.urgent || !w.at.After(now) }
+
 func (w *queuedItem) before(other *queuedItem) bool {
+	if w.urgent != other.urgent {
+		return w.urgent
+	}
 	if !w.at.Equal(other.at) {
 		return w.at.Before(other.at)
 	}
@@ -143,7 +155,7 @@ func (q *queue) backlog(now time.Time) Backlog {
 
 // due counts the items that are due at i and below. Items below are never due earlier.
 func (h itemHeap) due(i int, now time.Time) int {
-	if i >= len(h) || h[i].at.After(now) {
+	if i >= len(h) || !h[i].due(now) {
 		return 0
 	}
 	return 1 + h.due(2*i+1, now) + h.due(2*i+2, now)

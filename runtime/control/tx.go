@@ -26,6 +26,9 @@ type Tx struct {
 	explanations map[meta.Key][]string // nil: not kept
 	jobs         []*job                // the work of the item
 	wanted       []declared            // by this reconcile
+	urgent       urgency
+	pending      *writeSet // of the batch that this transaction may join
+	dependent    bool      // it has read something of pending
 	err          error
 }
 
@@ -57,7 +60,7 @@ func (tx *Tx) Revision() store.Revision { return tx.snap.Revision }
 func Get[R any, P meta.Ptr[R]](tx *Tx, name string) (P, bool) {
 	kind := meta.KindOf[R, P]()
 	tx.mustRead(kind)
-	if o, ok := tx.snap.Get(meta.Key{Kind: kind, Name: name}); ok {
+	if o, ok := tx.get(meta.Key{Kind: kind, Name: name}); ok {
 		return o.(P), true
 	}
 	return nil, false
@@ -66,15 +69,15 @@ func Get[R any, P meta.Ptr[R]](tx *Tx, name string) (P, bool) {
 // List returns all objects of a kind, sorted by name.
 func List[R any, P meta.Ptr[R]](tx *Tx) []P {
 	kind := meta.KindOf[R, P]()
-	tx.mustRead(kind)
 	var out []P
-	tx.snap.Each(kind, func(o meta.Object) bool { out = append(out, o.(P)); return true })
+	tx.Each(kind, func(o meta.Object) { out = append(out, o.(P)) })
 	return out
 }
 
 // Each calls f for all objects of a kind, sorted by name. It is for controllers that treat several kinds alike.
 func (tx *Tx) Each(kind string, f func(meta.Object)) {
 	tx.mustRead(kind)
+	tx.dependent = tx.dependent || tx.pending.hasKind(kind)
 	tx.snap.Each(kind, func(o meta.Object) bool { f(o); return true })
 }
 
@@ -83,8 +86,23 @@ func Where[R any, P meta.Ptr[R]](tx *Tx, index, value string) []P {
 	kind := meta.KindOf[R, P]()
 	tx.mustRead(kind)
 	var out []P
-	tx.snap.Where(kind, index, value, func(o meta.Object) { out = append(out, o.(P)) })
+	tx.where(kind, index, value, func(o meta.Object) { out = append(out, o.(P)) })
 	return out
+}
+
+func (tx *Tx) get(k meta.Key) (meta.Object, bool) {
+	tx.dependent = tx.dependent || tx.pending.hasKey(k)
+	return tx.snap.Get(k)
+}
+
+func (tx *Tx) where(kind, index, value string, f func(meta.Object)) {
+	tx.dependent = tx.dependent || tx.pending.hasValue(kind, index, value)
+	tx.snap.Where(kind, index, value, f)
+}
+
+func (tx *Tx) all(f func(meta.Object)) {
+	tx.dependent = tx.pending != nil
+	tx.snap.All(f)
 }
 
 // Modify applies f to a copy of o and writes the copy. Several changes of an object add up.
