@@ -25,7 +25,7 @@ const reasonUnknown = "Unknown"
 // whyUnknown returns why the state of a node's tasks is unknown, "" if it is known.
 func whyUnknown(n *v1.Node) string {
 	ready := n.Status.Conditions.Find(v1.ConditionReady)
-	if n.Status.State != v1.NodeDown && ready.Reason != v1.ReasonRecovered {
+	if n.Status.State != v1.NodeDown && ready.Reason != v1.ReasonRecovered && ready.Reason != v1.ReasonBooting {
 		return ""
 	}
 	since, _, _ := strings.Cut(ready.Message, ";")
