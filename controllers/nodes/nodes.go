@@ -67,8 +67,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	twins, changed, later := c.checkDuplicates(n)
 	disk, filled := diskOf(n)
+	blocked, blockedChanged := v1.BlockedCondition(n)
 	next := sooner(is.until, later)
-	if !turned && n.Status.Subnet == subnet && !changed && !filled && !ready.TransitionTime.After(tx.Now()) {
+	if !turned && n.Status.Subnet == subnet && !changed && !filled && !blockedChanged && !ready.TransitionTime.After(tx.Now()) {
 		return control.Result{After: next}, nil
 	}
 	if turned && is.state != "" {
@@ -85,6 +86,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		}
 		if filled {
 			n.Status.Conditions = n.Status.Conditions.With(disk, tx.Now())
+		}
+		if blockedChanged {
+			n.Status.Conditions = n.Status.Conditions.With(blocked, tx.Now())
 		}
 	})
 	return control.Result{After: next}, nil

@@ -10,6 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backups"
+	"warren.io/warren/controllers/agent/blockages"
 	"warren.io/warren/controllers/agent/imagecopies"
 	agentimages "warren.io/warren/controllers/agent/images"
 	"warren.io/warren/controllers/agent/mesh"
@@ -98,6 +99,7 @@ type Agent struct {
 	Admission    *tasks.Admission // may be nil
 	Services     []host.Services
 	Connections  host.Conntrack
+	Firewall     host.Firewall    // may be nil
 	Applied      func(turn int64) // see serviceproxy.Controller
 	Images       host.ImageRetainer
 	Copies       host.ImageCopies  // of a manager
@@ -123,6 +125,7 @@ func (a Agent) Controllers() []control.Controller {
 		mesh.Controller{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections},
+		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected},
 		agentimages.Controller{Host: a.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes},
 		snapshots.Controller{Node: node, Host: a.Snapshots},
