@@ -25,10 +25,12 @@ type TokenSpec struct {
 	Uses int `json:"uses"`
 }
 
-// TokenStatus is updated when the token is used.
+// TokenStatus is updated when the token is used, and when it expires.
 type TokenStatus struct {
 	// Used is how often it was used.
 	Used int `json:"used"`
+	// Expired is set once the token has expired. It stays so, even if a clock is set back. Since 0.2.1.
+	Expired bool `json:"expired,omitempty"`
 }
 
 // Role is the role of the holder of a certificate. It is in the certificate's organization, after RolePrefix.
@@ -86,7 +88,7 @@ func TokenState(t *Token, now time.Time) string {
 	switch {
 	case t.Status.Used >= t.Spec.Uses:
 		return "Used"
-	case !now.Before(t.Spec.Expires):
+	case t.Status.Expired || !now.Before(t.Spec.Expires):
 		return "Expired"
 	}
 	return "Valid"

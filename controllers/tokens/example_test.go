@@ -16,7 +16,7 @@ import (
 func ExampleController() {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	fresh, old := meta.New[v1.Token]("fresh"), meta.New[v1.Token]("old")
-	fresh.Spec.Expires, old.Spec.Expires = now, now.Add(-2*tokens.Retention)
+	fresh.Spec.Expires, old.Spec.Expires = now.Add(time.Hour), now.Add(-2*tokens.Retention)
 	snapshot := control.NewSnapshot(v1.Kinds, []meta.Object{fresh, old}, 1)
 
 	c := tokens.Controller{}
@@ -31,6 +31,6 @@ func ExampleController() {
 		fmt.Println(name, "again after", result.After, "operations", len(ops), err)
 	}
 	// Output:
-	// fresh again after 24h0m0s operations 0 <nil>
+	// fresh again after 1h0m0s operations 0 <nil>
 	// old again after 0s operations 1 <nil>
 }

@@ -1,4 +1,4 @@
-// Package tokens deletes expired join tokens after a while. Until then people can see what became of them.
+// Package tokens marks tokens that have expired, and deletes them after a while. Until then people can see what became of them.
 package tokens
 
 import (
@@ -13,22 +13,45 @@ import (
 const Retention = 24 * time.Hour
 
 // Controller works on one Token at a time.
-type Controller struct{}
+type Controller struct {
+	// Seen has when this leader first saw each token, by its name. A token expires when it has been known for its whole lifetime, whatever
+	// the time of day says. If Seen is nil, only that counts.
+	Seen map[string]time.Time
+}
 
 // Contract implements control.Controller.
 func (Controller) Contract() control.Contract {
-	return control.Contract{Name: "tokens", Kind: "Token", Runs: control.OnLeader, Reads: []control.Input{{Kind: "Token"}}, Writes: []string{"Token"}}
+	return control.Contract{Name: "tokens", Kind: "Token", Runs: control.OnLeader, Reads: []control.Input{{Kind: "Token"}}, Writes: []string{"Token", "Token.status.expired"}}
 }
 
 // Reconcile implements control.Controller.
-func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
 	t, ok := control.Get[v1.Token](tx, name)
 	if !ok {
+		delete(c.Seen, name)
 		return control.Result{}, nil
 	}
-	if left := t.Spec.Expires.Add(Retention).Sub(tx.Now()); left > 0 {
+	left := c.timeLeft(t, tx.Now())
+	switch {
+	case left > 0:
 		return control.Result{After: left}, nil
+	case left > -Retention:
+		control.Modify(tx, t, func(t *v1.Token) { t.Status.Expired = true })
+		return control.Result{After: left + Retention}, nil
 	}
 	tx.Delete(t)
 	return control.Result{}, nil
+}
+
+// timeLeft returns the time until a token expires, which is negative afterwards.
+func (c Controller) timeLeft(t *v1.Token, now time.Time) time.Duration {
+	left := t.Spec.Expires.Sub(now)
+	if c.Seen == nil {
+		return left
+	}
+	seen, ok := c.Seen[t.Metadata.Name]
+	if !ok {
+		seen, c.Seen[t.Metadata.Name] = now, now
+	}
+	return min(left, t.Spec.Expires.Sub(t.Metadata.Created)-now.Sub(seen))
 }

@@ -42,7 +42,7 @@ func NewUsers(ctx context.Context, s store.Store, run func(func()), closeConns f
 // role returns what the holder of a user's certificate may do, or why that is nothing.
 func (u *Users) role(ctx context.Context, cert *x509.Certificate) (v1.Role, error) {
 	name := cert.Subject.CommonName
-	if time.Now().After(cert.NotAfter) {
+	if pki.Expired(cert) {
 		return "", fmt.Errorf("%w: the certificate of %s has expired at %s\ntry: warrenctl login with a new token; an administrator makes it with warrenctl token create --user %s",
 			store.ErrForbidden, name, cert.NotAfter.UTC().Format(time.RFC3339), name)
 	}

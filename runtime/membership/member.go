@@ -251,7 +251,7 @@ func (m *Member) SaveManagers() {
 
 // RenewCertificate renews the certificate of this manager in time. The others see it with the next connection.
 func (m *Member) RenewCertificate(ctx context.Context) {
-	for m.HasPeers() && delay.Sleep(ctx, 24*time.Hour) {
+	for m.HasPeers() && delay.Sleep(ctx, time.Hour) { // the clock may be set meanwhile
 		if _, _, err := pki.OpenPeerCert(m.KeysDir(), m.Name); err != nil {
 			m.Log.Error(err, "cannot renew the certificate of this manager")
 		}

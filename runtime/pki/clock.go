@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/x509"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,20 +12,32 @@ import (
 	"warren.io/warren/runtime/durable"
 )
 
-// Clock is the clock of the machine, unless that is known to be slow: a machine without a battery boots in 1970. It is never earlier than
-// its floor, which is the latest of these: when this program was built, when this node last wrote something important, and when the
-// certificates that it has seen from the cluster's authority became valid. The zero Clock has no floor.
+// Clock is the clock of the machine, unless that is certainly slow: a machine without a battery boots in 1970. It is slow if it is before
+// the floor, which is when this program was built plus the time that this node has run. No clock contributes to the floor, so one that
+// was ahead leaves nothing in it.
+//
+// In place of a slow clock, a Clock counts on from an estimate: the last time of a clock that was not slow, or the latest that
+// certificates of the cluster have shown since. The zero Clock has no floor.
 type Clock struct {
 	Wall func() time.Time // nil for the machine's clock
 
+	uptime func() time.Duration // nil for that of the process
+
 	mu        sync.Mutex
+	buildTime time.Time // an estimate that is later by the lifetime of an authority is not believed
 	floor     time.Time
-	buildTime time.Time // a time that is later by the lifetime of an authority is not believed
-	saved     time.Time // on disk
+	estimate  time.Time
+	ticked    time.Duration        // the uptime at which floor and estimate hold
+	saved     map[string]time.Time // by path
 }
 
 // systemClock is the clock of this process.
 var systemClock = &Clock{}
+
+var processStart = time.Now()
+
+// firstRelease stands in for the floor of a program that does not know when it was built.
+var firstRelease = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Now returns the time for checking certificates.
 func Now() time.Time { return systemClock.Now() }
@@ -35,10 +48,15 @@ func SetBuildTime(t time.Time) { systemClock.setBuildTime(t) }
 func (c *Clock) setBuildTime(t time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.buildTime = t
-	if t.After(c.floor) {
-		c.floor = t
+	c.tick()
+	c.buildTime, c.floor = t, later(c.floor, t)
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
 	}
+	return b
 }
 
 func (c *Clock) wallTime() time.Time {
@@ -48,83 +66,145 @@ func (c *Clock) wallTime() time.Time {
 	return time.Now()
 }
 
-// Now returns the machine's time or the floor, whichever is later.
-func (c *Clock) Now() time.Time {
+// elapsed reads a clock that nobody can set.
+func (c *Clock) elapsed() time.Duration {
+	if c.uptime != nil {
+		return c.uptime()
+	}
+	return time.Since(processStart)
+}
+
+// tick brings floor and estimate up to date, and returns what Now and Behind return. The caller holds the lock.
+func (c *Clock) tick() (now time.Time, behind bool) {
+	passed := max(c.elapsed()-c.ticked, 0)
+	c.ticked += passed
+	if !c.floor.IsZero() {
+		c.floor = c.floor.Add(passed - passed/100) // a fast quartz must not carry it past the true time
+	}
+	if !c.estimate.IsZero() {
+		c.estimate = c.estimate.Add(passed)
+	}
+	c.estimate = later(c.estimate, c.floor)
 	wall := c.wallTime()
+	if wall.Before(later(c.floor, firstRelease)) {
+		return later(wall, c.estimate), wall.Before(c.estimate)
+	}
+	if c.believable(wall) {
+		c.estimate = wall.Round(0)
+	}
+	return wall, false
+}
+
+// Now returns the machine's time or, if that is certainly slow, the estimate.
+func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if wall.Before(c.floor) {
-		return c.floor
-	}
-	return wall
+	now, _ := c.tick()
+	return now
 }
 
 // Behind reports whether the machine's clock is certainly slow.
 func (c *Clock) Behind() bool {
-	wall := c.wallTime()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return wall.Before(c.floor)
+	_, behind := c.tick()
+	return behind
 }
 
-// raiseFloor raises the floor, within limits: one machine whose clock is far ahead must not lock out all others for ever.
-func (c *Clock) raiseFloor(t time.Time) {
+func (c *Clock) believable(t time.Time) bool {
+	return c.buildTime.IsZero() || t.Before(c.buildTime.Add(lifetime))
+}
+
+// raiseEstimate notes a time that has passed by some clock of the cluster.
+func (c *Clock) raiseEstimate(t time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if believable := c.buildTime.IsZero() || t.Before(c.buildTime.Add(lifetime)); believable && t.After(c.floor) {
-		c.floor = t
+	if c.tick(); c.believable(t) {
+		c.estimate = later(c.estimate, t)
 	}
 }
 
-// clockFile has a time in RFC 3339.
-const clockFile = "clock"
+// setEstimate takes the time from a certificate that a manager has just issued. It replaces an estimate that came from a clock that was
+// ahead.
+func (c *Clock) setEstimate(fresh *x509.Certificate) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.tick(); c.believable(fresh.NotBefore) {
+		c.estimate = fresh.NotBefore.Add(backdate)
+	}
+}
 
-// load raises the floor to the time in a file. Errors are ignored, since it is only a hint.
+// Files with a time in RFC 3339. Release 0.2 takes the estimate for a floor.
+const (
+	estimateFile = "clock"
+	floorFile    = "clock.floor"
+)
+
+// load raises floor and estimate to the times in dir. It reads each file once, since this process knows better afterwards. Errors are
+// ignored: the times are only hints.
 func (c *Clock) load(dir string) {
-	text, err := os.ReadFile(filepath.Join(dir, clockFile))
-	if err != nil {
-		return
-	}
-	if t, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text))); err == nil {
-		c.raiseFloor(t)
-		if !c.Now().Before(t) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.saved = t
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tick()
+	for name, to := range map[string]*time.Time{estimateFile: &c.estimate, floorFile: &c.floor} {
+		path := filepath.Join(dir, name)
+		if _, known := c.saved[path]; known {
+			continue
+		}
+		text, _ := os.ReadFile(path)
+		if t, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text))); err == nil && c.believable(t) {
+			*to = later(*to, t)
+			c.noteSaved(path, t)
 		}
 	}
 }
 
-// clockSaveInterval is how much later than the file the clock has to be before it is saved.
+func (c *Clock) noteSaved(path string, t time.Time) {
+	if c.saved == nil {
+		c.saved = map[string]time.Time{}
+	}
+	c.saved[path] = t
+}
+
+// clockSaveInterval is how far a time has to be from its file before it is saved.
 const clockSaveInterval = time.Hour
 
-// save saves the time together with something that was just written. It never causes a write alone.
+// save saves floor and estimate together with something that was just written. It never causes a write alone.
 func (c *Clock) save(dir string) error {
-	now := c.Now().UTC().Truncate(time.Second)
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if now.Sub(c.saved) < clockSaveInterval {
+	now, _ := c.tick()
+	floor := c.floor
+	c.mu.Unlock()
+	return errors.Join(c.saveTime(filepath.Join(dir, estimateFile), now), c.saveTime(filepath.Join(dir, floorFile), floor))
+}
+
+func (c *Clock) saveTime(path string, t time.Time) error {
+	c.mu.Lock()
+	saved := c.saved[path]
+	c.mu.Unlock()
+	if t.Sub(saved).Abs() < clockSaveInterval {
 		return nil
 	}
-	if err := durable.Write(filepath.Join(dir, clockFile), []byte(now.Format(time.RFC3339)+"\n")); err != nil {
+	if err := durable.Write(path, []byte(t.UTC().Format(time.RFC3339)+"\n")); err != nil {
 		return err
 	}
-	c.saved = now
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteSaved(path, t)
 	return nil
 }
 
-// verify checks a certificate. If it is not valid yet, the clock here is slow, since signers date back: then the certificate sets the time.
-// An expired certificate is accepted if late allows it, for the few calls that its holder can still make.
+// verify checks a certificate. One that is not valid yet is accepted: either the clock here is slow or that of the signer was ahead, and
+// its holder has to get in to renew it. An expired certificate is accepted if late allows it, for the few calls that its holder can still
+// make.
 func (c *Clock) verify(cert *x509.Certificate, o x509.VerifyOptions, late func(*x509.Certificate) bool) error {
-	if o.CurrentTime = c.Now(); o.CurrentTime.Before(cert.NotBefore) {
-		o.CurrentTime = cert.NotBefore
-	}
+	o.CurrentTime = later(c.Now(), cert.NotBefore)
 	if late != nil && o.CurrentTime.After(cert.NotAfter) && late(cert) {
 		o.CurrentTime = cert.NotAfter
 	}
 	_, err := cert.Verify(o)
 	if err == nil {
-		c.raiseFloor(cert.NotBefore)
+		c.raiseEstimate(cert.NotBefore)
 	}
 	return err
 }

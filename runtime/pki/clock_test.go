@@ -3,6 +3,7 @@ package pki
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,53 +14,90 @@ import (
 
 var dawn = time.Date(1970, 1, 1, 0, 1, 0, 0, time.UTC)
 
+// machineClock is a clock whose time of day and uptime the test sets.
+type machineClock struct {
+	*Clock
+	wall time.Time
+	up   time.Duration
+}
+
+func bootAt(wall, build time.Time) *machineClock {
+	m := &machineClock{wall: wall}
+	m.Clock = &Clock{Wall: func() time.Time { return m.wall }, uptime: func() time.Duration { return m.up }}
+	m.setBuildTime(build)
+	return m
+}
+
+func (m *machineClock) pass(d time.Duration) { m.wall, m.up = m.wall.Add(d), m.up+d }
+
+const day = 24 * time.Hour
+
 func TestClock(t *testing.T) {
-	wall, dir := dawn, t.TempDir()
-	c := &Clock{Wall: func() time.Time { return wall }}
-	is := func(what string, want time.Time) {
+	dir, build := t.TempDir(), time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)
+	c := bootAt(dawn, time.Time{})
+	is := func(what string, want time.Time, behind bool) {
 		t.Helper()
-		if got := c.Now(); !got.Equal(want) {
-			t.Errorf("%s: it is %s, want %s", what, got, want)
+		if got := c.Now(); !got.Equal(want) || c.Behind() != behind {
+			t.Errorf("%s: it is %s, behind %t; want %s, %t", what, got, c.Behind(), want, behind)
 		}
 	}
-	is("nothing known", dawn)
-	build := time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)
-	c.setBuildTime(build)
-	is("the build", build)
-	seen := build.AddDate(0, 3, 0)
-	c.raiseFloor(seen)
-	c.raiseFloor(build)
-	is("a certificate", seen)
-	c.raiseFloor(build.AddDate(11, 0, 0))
-	is("a certificate of a machine that is far ahead", seen)
-	if err := c.save(dir); err != nil {
-		t.Fatal(err)
-	}
-	if !c.Behind() {
-		t.Error("1970 is taken for right")
-	}
-	wall = seen.Add(time.Minute)
-	is("the clock was set", wall)
-	if c.Behind() {
-		t.Error("a clock that is ahead of all that is known is taken for wrong")
-	}
-	before, _ := os.ReadFile(filepath.Join(dir, clockFile))
-	if err := c.save(dir); err != nil {
-		t.Fatal(err)
-	}
-	if after, _ := os.ReadFile(filepath.Join(dir, clockFile)); string(after) != string(before) {
-		t.Error("a minute is written down")
-	}
-	c = &Clock{Wall: func() time.Time { return dawn }}
-	c.load(dir)
-	is("after a restart", seen)
-	for _, broken := range []string{"", "yesterday\n"} {
-		if err := os.WriteFile(filepath.Join(dir, clockFile), []byte(broken), 0o600); err != nil {
+	reboot := func(wall time.Time) {
+		t.Helper()
+		if err := c.save(dir); err != nil {
 			t.Fatal(err)
 		}
-		c = &Clock{Wall: func() time.Time { return dawn }}
+		c = bootAt(wall, build)
 		c.load(dir)
-		is("a damaged file", dawn)
+	}
+	is("nothing known", dawn, false)
+	c.setBuildTime(build)
+	is("the build", build, true)
+	seen := build.Add(90 * day)
+	c.raiseEstimate(seen)
+	c.raiseEstimate(build)
+	c.raiseEstimate(build.AddDate(11, 0, 0))
+	is("certificates, one of them from years ahead", seen, true)
+	c.pass(time.Hour)
+	is("time passes in 1970", seen.Add(time.Hour), true)
+	reboot(dawn)
+	is("after a restart", seen.Add(time.Hour), true)
+
+	right := seen.Add(day)
+	c.wall = right
+	is("the clock was set", right, false)
+	c.wall = dawn
+	is("it jumps to 1970", right, true)
+	reboot(right.Add(100 * day))
+	reboot(right)
+	is("it was ahead", right, false)
+	reboot(dawn)
+	is("it was ahead, then right, then lost", right, true)
+
+	reboot(right)
+	c.pass(200 * day)
+	reboot(build.Add(190 * day))
+	is("it was set back to before what the node has run", right.Add(200*day), true)
+
+	for _, broken := range []string{"", "yesterday\n", "2099-01-01T00:00:00Z\n"} {
+		for _, name := range []string{estimateFile, floorFile} {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(broken), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c = bootAt(dawn, build)
+		c.load(dir)
+		is("damaged files", build, true)
+	}
+}
+
+func TestClockIsSavedRarely(t *testing.T) {
+	dir, c := t.TempDir(), bootAt(time.Now(), time.Now().Add(-day))
+	if err := errors.Join(c.save(dir), os.RemoveAll(dir)); err != nil {
+		t.Fatal(err)
+	}
+	c.pass(time.Minute)
+	if err := c.save(dir); err != nil {
+		t.Errorf("a minute is written down: %v", err)
 	}
 }
 
@@ -83,8 +121,8 @@ func (r *reception) admitted(t *testing.T, c *Clock) *Node {
 	return n
 }
 
-// TestNodeBootsIn1970: it talks to its manager, which is younger than its program, learns the time from the manager's certificate,
-// and renews its own, of which it cannot tell the age, once.
+// TestNodeBootsIn1970: it talks to its manager, which is younger than its program, renews its certificate, of which it cannot tell
+// the age, once, and learns the time from the new one.
 func TestNodeBootsIn1970(t *testing.T) {
 	r := newReception(t)
 	server, err := ServerConfig(r.dir, "m", "127.0.0.1")
@@ -94,12 +132,9 @@ func TestNodeBootsIn1970(t *testing.T) {
 	c := &Clock{Wall: func() time.Time { return dawn }}
 	c.setBuildTime(r.at.AddDate(-1, 0, 0))
 	n := r.admitted(t, c)
-	c.floor = r.at.AddDate(-1, 0, 0)
+	c.estimate = time.Time{}
 	if err := talk(t, server, n.TLS()); err != nil {
 		t.Fatalf("a node in 1970: %v", err)
-	}
-	if ago := r.at.Sub(c.Now()); ago < backdate-time.Minute || ago > backdate+time.Minute {
-		t.Errorf("the node takes it to be %s before now", ago)
 	}
 	if n.Expired() || n.RenewIn() != 0 {
 		t.Errorf("expired %v, renewed in %s", n.Expired(), n.RenewIn())
@@ -195,14 +230,14 @@ func TestClockWasAhead(t *testing.T) {
 		}
 		return c.NotBefore
 	}
-	if since().Before(r.at) {
-		t.Error("the clock is not ahead")
+	if at := since(); at.After(r.at) {
+		t.Errorf("the clock is ahead, and the certificate is valid since %s", at)
 	}
 	wall = r.at
 	if at := since(); at.After(r.at) {
 		t.Errorf("the clock is right again, and the certificate is valid since %s", at)
 	}
-	systemClock.raiseFloor(r.at.AddDate(5, 0, 0))
+	systemClock.raiseEstimate(r.at.AddDate(5, 0, 0))
 	if err := front.Reload(); err != nil {
 		t.Fatal(err)
 	}

@@ -132,11 +132,8 @@ func (u *User) Role() v1.Role {
 // Expires returns when the certificate expires.
 func (u *User) Expires() time.Time { return u.pair.cert.NotAfter }
 
-// RenewIn returns when to renew the certificate: after half of its lifetime.
-func (u *User) RenewIn(now time.Time) time.Duration {
-	c := u.pair.cert
-	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 2).Sub(now)
-}
+// RenewIn returns when to renew the certificate: after half of its lifetime, or at once if it is not valid yet.
+func (u *User) RenewIn(now time.Time) time.Duration { return untilRenewal(u.pair.cert, now) }
 
 // CSR returns a certificate request for the user's key.
 func (u *User) CSR() ([]byte, error) { return newCSR(u.Name(), u.pair.key) }
@@ -151,7 +148,7 @@ func (u *User) Renewed(certificate []byte) (Credentials, error) {
 		return p, err
 	}
 	next, err := p.Open()
-	if err == nil && next.Expires().Before(u.Expires()) {
+	if err == nil && next.Expires().Before(u.Expires()) && !Now().Before(u.pair.cert.NotBefore) {
 		err = errors.New("the new certificate expires before the old one")
 	}
 	return p, err

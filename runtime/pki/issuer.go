@@ -150,8 +150,14 @@ func (d *Issuer) findToken(ctx context.Context, token Token) (*v1.Token, error) 
 	if !token.matches(t.Spec.Hash) {
 		return nil, tokenRefused("token %s has another secret", token.ID)
 	}
-	if !d.now().Before(t.Spec.Expires) {
+	switch now := d.now(); {
+	case !now.Before(t.Spec.Expires):
 		return nil, tokenRefused("token %s has expired at %s", token.ID, t.Spec.Expires.UTC().Format(time.RFC3339))
+	case t.Status.Expired:
+		return nil, tokenRefused("token %s has expired", token.ID)
+	case t.Metadata.Created.After(now.Add(backdate)) && !systemClock.Behind(): // it would be valid for that much longer
+		return nil, tokenRefused("token %s was created in the future, at %s, and this manager's clock says %s: one of the two clocks is wrong",
+			token.ID, t.Metadata.Created.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return t, nil
 }

@@ -112,7 +112,7 @@ func (a *JoinRequest) Save(dir string, certificate, authority []byte) error {
 	if err := (pair{cert, a.key}).save(dir, nodeFile); err != nil {
 		return err
 	}
-	a.clock.raiseFloor(cert.NotBefore)
+	a.clock.setEstimate(cert)
 	return a.clock.save(dir)
 }
 
@@ -132,12 +132,13 @@ func (c *Clock) verifyManager(believed, chain []*x509.Certificate) error {
 
 // Node has the key and the certificate of a node.
 type Node struct {
-	dir     string
-	clock   *Clock
-	mu      sync.Mutex
-	cas     []*x509.Certificate
-	pair    pair
-	renewed bool // by this process
+	dir   string
+	clock *Clock
+	mu    sync.Mutex
+	cas   []*x509.Certificate
+	pair  pair
+	// pausedUntil is the uptime before which the certificate is not due. It is zero unless this process has renewed it.
+	pausedUntil time.Duration
 }
 
 // OpenNode reads what JoinRequest.Save has written.
@@ -151,7 +152,7 @@ func OpenNode(dir string) (*Node, error) {
 		return nil, fmt.Errorf("keys in %s: %w", dir, err)
 	}
 	systemClock.load(dir)
-	systemClock.raiseFloor(p.cert.NotBefore)
+	systemClock.raiseEstimate(p.cert.NotBefore)
 	return &Node{dir: dir, cas: all, clock: systemClock, pair: p}, nil
 }
 
@@ -219,20 +220,31 @@ func (n *Node) Role() v1.Role {
 	return roleOf(n.pair.cert)
 }
 
-// RenewIn returns when to renew the certificate: after half of its lifetime. If the machine's clock is slow, nobody knows its age: it
-// counts as new if this process has renewed it, and is due otherwise.
+// disputedInterval is how often a certificate is renewed while this machine and the manager disagree about the date. Either may be wrong.
+const disputedInterval = 24 * time.Hour
+
+// RenewIn returns when to renew the certificate: after half of its lifetime, or at once if the machine's clock cannot tell its age. A
+// certificate that this process has got is not due again at once, whatever the clocks say.
 func (n *Node) RenewIn() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	c := n.pair.cert
-	half := c.NotAfter.Sub(c.NotBefore) / 2
-	if n.clock.Behind() {
-		if n.renewed {
-			return half
-		}
+	left := untilRenewal(n.pair.cert, n.clock.Now())
+	switch {
+	case n.pausedUntil > 0:
+		return max(left, n.pausedUntil-n.clock.elapsed())
+	case n.clock.Behind():
 		return 0
 	}
-	return c.NotBefore.Add(half).Sub(n.clock.Now())
+	return left
+}
+
+// untilRenewal returns the time until half of a certificate's lifetime is over. One that is not valid yet is due, since the clock of its
+// signer may have been ahead.
+func untilRenewal(c *x509.Certificate, now time.Time) time.Duration {
+	if now.Before(c.NotBefore) {
+		return 0
+	}
+	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 2).Sub(now)
 }
 
 // Expired reports whether the certificate has expired.
@@ -266,9 +278,9 @@ func (n *Node) SetCertificate(certificate []byte) error {
 		return fmt.Errorf("renew certificate of this node: %w", err)
 	}
 	n.mu.Lock()
-	n.pair.cert, n.renewed = cert, true
+	n.pair.cert, n.pausedUntil = cert, n.clock.elapsed()+disputedInterval
 	n.mu.Unlock()
-	n.clock.raiseFloor(cert.NotBefore)
+	n.clock.setEstimate(cert)
 	return n.clock.save(n.dir)
 }
 

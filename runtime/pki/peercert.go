@@ -19,7 +19,7 @@ import (
 type PeerCert struct{ Cert, Key, CA string }
 
 // OpenPeerCert returns the files in dir and the fingerprint of the key. It issues a certificate if there is none, as on the first manager,
-// or if the present one expires soon, is not a manager's, or is signed by a former authority.
+// or if the present one expires soon, is not valid yet, is not a manager's, or is signed by a former authority.
 func OpenPeerCert(dir, name string) (m PeerCert, id string, err error) {
 	m = PeerCert{Cert: filepath.Join(dir, nodeFile+".crt"), Key: filepath.Join(dir, nodeFile+".key"), CA: filepath.Join(dir, authorityFile+".crt")}
 	systemClock.load(dir)
@@ -33,7 +33,7 @@ func OpenPeerCert(dir, name string) (m PeerCert, id string, err error) {
 	if _, err := syncTrustBundle(dir); err != nil {
 		return m, "", fmt.Errorf("keys in %s: %w", dir, err)
 	}
-	if p.cert == nil || authorityReplaced(dir, p.cert) || !slices.Contains(p.cert.DNSNames, v1.ManagerName) || p.cert.NotAfter.Sub(Now()) < nodeLifetime/2 {
+	if p.cert == nil || authorityReplaced(dir, p.cert) || !slices.Contains(p.cert.DNSNames, v1.ManagerName) || untilRenewal(p.cert, Now()) <= 0 {
 		err := signPeerCert(dir, name, p)
 		if p.cert != nil && errors.Is(err, errSealed) {
 			err = nil // the old certificate is used until somebody unlocks the authority
@@ -64,7 +64,7 @@ func signPeerCert(dir, name string, p pair) error {
 	if p.cert, err = sign(ca, t, &p.key.PublicKey); err != nil {
 		return err
 	}
-	return p.save(dir, nodeFile)
+	return errors.Join(p.save(dir, nodeFile), systemClock.save(dir))
 }
 
 // nodeTemplate returns the template for the certificate of a node. That of a manager is valid as a server's, too.

@@ -75,10 +75,10 @@ func loadServerPair(dir, node string, hosts []string) (own pair, ca *x509.Certif
 			return own, nil, err
 		}
 	}
-	if own, err = issue(with, serverTemplate(node, hosts)); err != nil {
+	if own, err = issue(with, asOldAs(with.cert, serverTemplate(node, hosts))); err != nil {
 		return own, nil, fmt.Errorf("certificate for %s: %w", strings.Join(hosts, ", "), err)
 	}
-	return own, with.cert, own.save(dir, serverFile)
+	return own, with.cert, errors.Join(own.save(dir, serverFile), systemClock.save(dir))
 }
 
 // CheckAuthority returns why the authority in dir cannot sign, or nil.
@@ -181,7 +181,7 @@ func openAuthority(dir string) (pair, error) {
 func createAdmin(dir string, ca pair) error {
 	t := template("admin", v1.RoleAdmin)
 	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
-	admin, err := issue(ca, t)
+	admin, err := issue(ca, asOldAs(ca.cert, t))
 	if err != nil {
 		return err
 	}
@@ -202,8 +202,16 @@ func serverTemplate(node string, hosts []string) *x509.Certificate {
 	return t
 }
 
-// template returns a template that is valid now, also for etcd, which uses only the machine's clock: managers that have seen a time years
-// ahead, from one with a wrong clock, could otherwise not connect until then.
+// asOldAs dates a template back to the start of its authority. Such a certificate says nothing about the clock of its signer: etcd accepts
+// it if that is ahead, and nodes of 0.2 do not take their time from it.
+func asOldAs(ca, t *x509.Certificate) *x509.Certificate {
+	if ca.NotBefore.Before(t.NotBefore) {
+		t.NotBefore = ca.NotBefore
+	}
+	return t
+}
+
+// template returns a template that is valid now, also for etcd, which uses only the machine's clock.
 func template(name string, role v1.Role) *x509.Certificate {
 	now, since := Now(), systemClock.wallTime()
 	if now.Before(since) {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -113,10 +114,14 @@ func findSigner(cert *x509.Certificate, all []*x509.Certificate) *x509.Certifica
 	return nil
 }
 
+// certPool returns authorities as roots. They count from the beginning of time, since those of 0.2 are dated by a clock that may have been
+// ahead.
 func certPool(all ...*x509.Certificate) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, c := range all {
-		p.AddCert(c)
+		root := *c
+		root.NotBefore = time.Time{}
+		p.AddCert(&root)
 	}
 	return p
 }
@@ -146,6 +151,7 @@ func authorityTemplate() *x509.Certificate {
 	t := template("warren", "")
 	t.IsCA, t.BasicConstraintsValid, t.KeyUsage = true, true, x509.KeyUsageCertSign
 	t.MaxPathLenZero = true
+	t.NotBefore = time.Unix(0, 0) // etcd asks the machine's clock, and all managers may have booted in 1970
 	return t
 }
 
