@@ -69,7 +69,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 			next = min(retryDelay, time.Duration(v.Spec.Backup.Every))
 		}
 		jobs, all = append(jobs, host.BackupJob{
-			VolumeBackup: v.Spec.Backup, Data: v1.DataID(v.Metadata.Name, v.Metadata.UID), Due: due <= 0, Last: last,
+			VolumeBackup: v.Spec.Backup, Data: v1.DataID(v.Metadata.Name, v.Metadata.UID), Due: due <= 0, Last: v.Status.Backup.Time,
 			Passphrase: host.Source{Source: d.Spec.Source, Sealed: d.Spec.Sealed},
 		}), append(all, v)
 	}

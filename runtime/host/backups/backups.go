@@ -184,7 +184,7 @@ func (s *Store) receive(ctx context.Context, root *os.Root, p host.PutBackupRequ
 		return "", err
 	}
 	name := s.freeName(root, p)
-	if err := mark(root, name, p.Keep > 0); err != nil {
+	if err := s.mark(root, name, p); err != nil {
 		return "", err
 	}
 	if err := root.Rename(part, name); err != nil {

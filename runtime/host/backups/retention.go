@@ -2,10 +2,13 @@ package backups
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,18 +18,60 @@ import (
 	"warren.io/warren/runtime/volumebackup"
 )
 
-// markSuffix ends the name of an empty, hidden file beside each scheduled backup. Nothing else tells those from backups made by hand, so retention
-// also leaves those of 0.2, which made no marks.
+// markSuffix ends the name of a hidden file beside each scheduled backup. Nothing else tells those from backups made by hand, so retention also
+// leaves those of 0.2, which made no marks. A mark has the number of its backup: the times in the names may be from a wrong clock.
 const markSuffix = ".scheduled"
 
 func markName(backup string) string { return "." + backup + markSuffix }
 
 // mark records whether the backup that is about to get a name is a scheduled one.
-func mark(root *os.Root, name string, scheduled bool) error {
-	if scheduled {
-		return root.WriteFile(markName(name), nil, 0o600)
+func (s *Store) mark(root *os.Root, name string, p host.PutBackupRequest) error {
+	if p.Keep == 0 {
+		return ignoreMissing(root.Remove(markName(name))) // of a backup that a user has deleted
 	}
-	return ignoreMissing(root.Remove(markName(name))) // of a backup that a user has deleted
+	all, err := s.marked(root, p.Data)
+	if err != nil {
+		return err
+	}
+	number := 1
+	if len(all) > 0 {
+		number += all[len(all)-1].number
+	}
+	f, err := root.OpenFile(markName(name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(f, number)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// markedBackup is a scheduled backup.
+type markedBackup struct {
+	name   string
+	number int // 0 if the mark is damaged
+}
+
+// marked returns the scheduled backups of a volume in the order in which they were made. It removes marks without a backup.
+func (s *Store) marked(root *os.Root, data string) (all []markedBackup, err error) {
+	entries, err := fs.ReadDir(root.FS(), ".")
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		name := strings.TrimSuffix(strings.TrimPrefix(e.Name(), "."), markSuffix)
+		if _, ours := volumebackup.ParseFileName(name, s.Cluster, data); !ours || e.Name() != markName(name) || !e.Type().IsRegular() {
+			continue
+		}
+		if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name }) {
+			text, _ := root.ReadFile(e.Name())
+			number, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+			all = append(all, markedBackup{name, number})
+		} else if err := root.Remove(e.Name()); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortStableFunc(all, func(a, b markedBackup) int { return cmp.Compare(a.number, b.number) })
+	return all, nil
 }
 
 func ignoreMissing(err error) error {
@@ -63,30 +108,17 @@ func isOtherBackup(root *os.Root, name string, head []byte) bool {
 	return !volumebackup.IsBackup(f, has) || !bytes.Equal(has, head)
 }
 
-// prune removes the oldest scheduled backups of a volume beyond those to keep. It never removes the new one, whatever the times in the names of the
-// others.
+// prune removes the oldest scheduled backups of a volume beyond those to keep. It never removes the new one.
 func (s *Store) prune(root *os.Root, p host.PutBackupRequest) error {
-	entries, err := fs.ReadDir(root.FS(), ".")
+	all, err := s.marked(root, p.Data)
 	if err != nil {
 		return err
 	}
-	var names []string // sorted, and thus by time
-	for _, e := range entries {
-		name := strings.TrimSuffix(strings.TrimPrefix(e.Name(), "."), markSuffix)
-		if _, ours := volumebackup.ParseFileName(name, s.Cluster, p.Data); !ours || e.Name() != markName(name) || name == p.File {
-			continue
-		}
-		if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name }) {
-			names = append(names, name)
-		} else if err := root.Remove(e.Name()); err != nil { // a mark without a backup does not count
+	for all = slices.DeleteFunc(all, func(b markedBackup) bool { return b.name == p.File }); len(all) >= p.Keep; all = all[1:] {
+		if err := ignoreMissing(root.Remove(all[0].name)); err != nil {
 			return err
 		}
-	}
-	for ; len(names) >= p.Keep; names = names[1:] {
-		if err := ignoreMissing(root.Remove(names[0])); err != nil {
-			return err
-		}
-		if err := root.Remove(markName(names[0])); err != nil {
+		if err := root.Remove(markName(all[0].name)); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ func (p *Scheduler) ReconcileBackups(_ context.Context, jobs []host.BackupJob) [
 			p.jobs[j.Data] = x
 		}
 		out[i] = x.last
-		fresh := x.last.File != "" && x.last.Time.After(j.Last) // the agent is about to report it
+		fresh := x.last.File != "" && !x.last.Time.Equal(j.Last) // the agent is about to report it
 		waits := x.last.Problem != "" && time.Since(x.ended) < min(retryAfter, time.Duration(j.Every))
 		if j.Due && !x.running && !fresh && !waits {
 			x.running = true

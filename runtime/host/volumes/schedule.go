@@ -1,8 +1,10 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"warren.io/warren/runtime/host"
@@ -23,7 +25,10 @@ const snapshotRetry = 10 * time.Minute
 func (s *Snapshots) Reconcile(jobs []host.SnapshotJob, begin func(func(context.Context))) []host.SnapshotJobState {
 	out := make([]host.SnapshotJobState, len(jobs))
 	for i, j := range jobs {
-		last := s.last(j.Data)
+		last := s.lastScheduled(j.Data).Made
+		if last.After(time.Now()) { // the clock was set back
+			last = time.Time{}
+		}
 		s.mu.Lock()
 		x := s.schedules[j.Data]
 		if x == nil {
@@ -50,15 +55,21 @@ func (s *Snapshots) Reconcile(jobs []host.SnapshotJob, begin func(func(context.C
 	return out
 }
 
-// last returns the time of the newest scheduled snapshot. It ignores times in the future, since the clock may have been set back.
-func (s *Snapshots) last(id string) (at time.Time) {
-	all, _ := s.List(id)
-	for _, one := range all {
-		if one.Scheduled && one.Made.After(at) && !one.Made.After(time.Now()) {
-			at = one.Made
-		}
+// scheduled returns the scheduled snapshots of a volume in the order in which they were made.
+func (s *Snapshots) scheduled(id string) ([]snapshotRecord, error) {
+	all, err := s.records(id)
+	all = slices.DeleteFunc(all, func(n snapshotRecord) bool { return !n.Scheduled })
+	slices.SortStableFunc(all, func(a, b snapshotRecord) int { return cmp.Compare(a.Number, b.Number) })
+	return all, err
+}
+
+// lastScheduled returns the scheduled snapshot that was made last, or the zero value.
+func (s *Snapshots) lastScheduled(id string) snapshotRecord {
+	all, _ := s.scheduled(id)
+	if len(all) == 0 {
+		return snapshotRecord{}
 	}
-	return at
+	return all[len(all)-1]
 }
 
 // makeScheduled creates a snapshot, and removes the oldest ones when that is complete.
@@ -88,15 +99,9 @@ func (s *Snapshots) makeScheduled(ctx context.Context, j host.SnapshotJob, x *sc
 
 // prune removes the oldest scheduled snapshots.
 func (s *Snapshots) prune(j host.SnapshotJob) error {
-	all, err := s.List(j.Data)
-	var own []string
-	for _, one := range all {
-		if one.Scheduled {
-			own = append(own, one.Name)
-		}
-	}
-	for _, name := range own[:max(0, len(own)-j.Keep)] {
-		err = errors.Join(err, s.Remove(j.Data, name))
+	all, err := s.scheduled(j.Data)
+	for _, one := range all[:max(0, len(all)-j.Keep)] {
+		err = errors.Join(err, s.Remove(j.Data, one.Name))
 	}
 	return err
 }

@@ -59,6 +59,8 @@ type snapshotRecord struct {
 	host.Snapshot
 	// Inode is the inode of the data that a restore moves here. It shows whether an interrupted restore had exchanged the data.
 	Inode uint64 `json:"was,omitempty"`
+	// Number counts the scheduled snapshots of a volume, so that their order does not depend on the clock. Release 0.2 wrote none.
+	Number int `json:"number,omitempty"`
 }
 
 // Snapshots returns the snapshots of the volumes of k.
@@ -172,12 +174,21 @@ func (s *Snapshots) data(id string) (string, error) {
 }
 
 // List returns the snapshots of a volume, oldest first.
-func (s *Snapshots) List(id string) ([]host.Snapshot, error) {
+func (s *Snapshots) List(id string) (all []host.Snapshot, err error) {
+	records, err := s.records(id)
+	for _, n := range records {
+		all = append(all, n.Snapshot)
+	}
+	return all, err
+}
+
+// records returns the records of a volume's snapshots, by their times.
+func (s *Snapshots) records(id string) ([]snapshotRecord, error) {
 	entries, err := os.ReadDir(s.folder(id))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var all []host.Snapshot
+	var all []snapshotRecord
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), ".") {
 			continue
@@ -188,9 +199,9 @@ func (s *Snapshots) List(id string) ([]host.Snapshot, error) {
 			continue
 		}
 		n.Name = e.Name()
-		all = append(all, n.Snapshot)
+		all = append(all, n)
 	}
-	slices.SortFunc(all, func(a, b host.Snapshot) int { return cmp.Or(a.Made.Compare(b.Made), strings.Compare(a.Name, b.Name)) })
+	slices.SortFunc(all, func(a, b snapshotRecord) int { return cmp.Or(a.Made.Compare(b.Made), strings.Compare(a.Name, b.Name)) })
 	return all, err
 }
 
@@ -219,7 +230,11 @@ func (s *Snapshots) Make(ctx context.Context, id string, as host.Snapshot, progr
 	}
 	as.Size, as.Still, err = s.copy(ctx, id, from, tmp, progress)
 	if as.Made = now; err == nil {
-		err = s.publish(tmp, filepath.Join(s.folder(id), as.Name), snapshotRecord{Snapshot: as})
+		record := snapshotRecord{Snapshot: as}
+		if as.Scheduled {
+			record.Number = s.lastScheduled(id).Number + 1
+		}
+		err = s.publish(tmp, filepath.Join(s.folder(id), as.Name), record)
 	}
 	if err != nil { // the disk may need the space
 		return as, errors.Join(fmt.Errorf("snapshot %s@%s: %w", nameOf(id), as.Name, err), RemoveAll(tmp))

@@ -2,6 +2,7 @@
 package clusterbackup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -125,7 +126,10 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		s.SetHealth(nil) // there may have been a directory before
 		return nil
 	}
-	last, _ := newest(s.Dir, s.Cluster)
+	last, _ := newest(s.Dir, s.Cluster, s.Revision())
+	if last.at.After(time.Now()) { // a clock is or was wrong, so its age is unknown
+		last.at = time.Time{}
+	}
 	s.mu.Lock()
 	s.running, s.current = true, last.at
 	s.mu.Unlock()
@@ -153,7 +157,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 
 // save writes a backup if something has changed since the last one, reads it back, and removes the oldest.
 func (s *Scheduler) save(ctx context.Context) error {
-	last, err := newest(s.Dir, s.Cluster)
+	last, err := newest(s.Dir, s.Cluster, s.Revision())
 	if err != nil || last.rev == s.Revision() {
 		return err
 	}
@@ -170,7 +174,7 @@ func (s *Scheduler) save(ctx context.Context) error {
 		return err
 	}
 	s.Log.Info("backup is written", "file", path, "revision", b.Revision)
-	return prune(s.Dir, s.Cluster, s.Keep)
+	return prune(s.Dir, s.Cluster, b.Revision, s.Keep)
 }
 
 // entry is a backup in a directory, as its name describes it.
@@ -187,8 +191,9 @@ func fileName(h backup.Header) string {
 	return fmt.Sprintf("warren-%s-%s-r%d.backup", h.Cluster, h.Created.UTC().Format(timeFormat), h.Revision)
 }
 
-// list returns the backups of a cluster in a directory, oldest first, and ignores all other files.
-func list(dir, cluster string) (all []entry, err error) {
+// list returns the backups of a cluster in a directory, oldest first, and ignores all other files. Their revisions give the order, since
+// clocks may have been wrong. Those beyond the present revision come first: they are of a store that was given up.
+func list(dir, cluster string, present store.Revision) (all []entry, err error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("read --backup-dir: %w", err)
@@ -203,12 +208,15 @@ func list(dir, cluster string) (all []entry, err error) {
 			all = append(all, e)
 		}
 	}
-	slices.SortFunc(all, func(a, b entry) int { return a.at.Compare(b.at) })
+	slices.SortStableFunc(all, func(a, b entry) int { return cmp.Compare(a.rev, b.rev) })
+	if i := slices.IndexFunc(all, func(e entry) bool { return e.rev > present }); i >= 0 {
+		all = slices.Concat(all[i:], all[:i])
+	}
 	return all, nil
 }
 
-func newest(dir, cluster string) (entry, error) {
-	all, err := list(dir, cluster)
+func newest(dir, cluster string, present store.Revision) (entry, error) {
+	all, err := list(dir, cluster, present)
 	if len(all) == 0 {
 		return entry{}, err
 	}
@@ -216,8 +224,8 @@ func newest(dir, cluster string) (entry, error) {
 }
 
 // prune removes the oldest backups until no more than keep are left.
-func prune(dir, cluster string, keep int) error {
-	all, err := list(dir, cluster)
+func prune(dir, cluster string, present store.Revision, keep int) error {
+	all, err := list(dir, cluster, present)
 	for len(all) > keep && err == nil {
 		err = os.Remove(filepath.Join(dir, all[0].name))
 		all = all[1:]

@@ -26,15 +26,15 @@ func TestPrune(t *testing.T) {
 	touch(t, dir, others...)
 	var ours []string
 	for i := range 5 {
-		b := &backup.Backup{Header: backup.Header{Cluster: "C1", Created: at.AddDate(0, 0, i), Revision: int64(1000 - i)}}
+		b := &backup.Backup{Header: backup.Header{Cluster: "C1", Created: at.AddDate(0, 0, i), Revision: int64(998 + i)}}
 		ours = append(ours, fileName(b.Header))
 	}
 	touch(t, dir, ours...)
-	last, err := newest(dir, "C1")
-	if err != nil || last.name != ours[4] || last.rev != 996 || !last.at.Equal(at.AddDate(0, 0, 4)) {
+	last, err := newest(dir, "C1", 1002)
+	if err != nil || last.name != ours[4] || last.rev != 1002 || !last.at.Equal(at.AddDate(0, 0, 4)) {
 		t.Errorf("newest: %+v %v", last, err)
 	}
-	if err := prune(dir, "C1", 2); err != nil {
+	if err := prune(dir, "C1", 1002, 2); err != nil {
 		t.Fatal(err)
 	}
 	entries, _ := os.ReadDir(dir)
@@ -50,7 +50,7 @@ func TestPrune(t *testing.T) {
 	if len(left) != len(others)+2 {
 		t.Errorf("left: %v", left)
 	}
-	if _, err := newest(filepath.Join(dir, "none"), "C1"); err == nil {
+	if _, err := newest(filepath.Join(dir, "none"), "C1", 1002); err == nil {
 		t.Error("a directory that is missing")
 	}
 }

@@ -28,6 +28,8 @@ type backupFile struct {
 	reader *volumebackup.Reader // has read the header only
 	// rivals are the newest backups of the other volumes of its name from which its data is not known to descend, newest first.
 	rivals []backupFile
+	// misdated means that a wrong clock has dated it or a rival, so that either may be the newer one.
+	misdated bool
 }
 
 // restoreDirectory restores the newest backup in a directory: of one volume, or without a name of each whose data is gone. A volume
@@ -37,7 +39,7 @@ func restoreDirectory(p *ctl.Program, c *cli.Context, s *client.Store, name, dir
 	if err != nil {
 		return ctl.PassphraseError(err)
 	}
-	newest, unreadable := newestBackups(dir, passphrases)
+	newest, unreadable := newestBackups(dir, passphrases, p.Now())
 	if name != "" {
 		maps.DeleteFunc(newest, func(volume string, _ backupFile) bool { return volume != name })
 	}
@@ -60,7 +62,7 @@ func restoreDirectory(p *ctl.Program, c *cli.Context, s *client.Store, name, dir
 
 // newestBackups returns the newest backup of each volume in a directory. The error names the files that cannot be opened: any of them
 // may be newer.
-func newestBackups(dir string, passphrases []string) (map[string]backupFile, error) {
+func newestBackups(dir string, passphrases []string, now time.Time) (map[string]backupFile, error) {
 	entries, err := os.ReadDir(dir)
 	all, problems := map[string][]backupFile{}, []error{err}
 	for _, e := range entries {
@@ -80,7 +82,7 @@ func newestBackups(dir string, passphrases []string) (map[string]backupFile, err
 	}
 	newest := map[string]backupFile{}
 	for volume, files := range all {
-		newest[volume] = newestOf(files)
+		newest[volume] = newestOf(files, now)
 	}
 	return newest, errors.Join(problems...)
 }
@@ -96,7 +98,7 @@ func readBackupHeader(path string, passphrases []string) (*volumebackup.Reader, 
 
 // newestOf returns the newest of the backups of volumes with one name, with its rivals. Being newer does not make it better than those:
 // a volume that started empty on a rebuilt machine is backed up at once.
-func newestOf(files []backupFile) backupFile {
+func newestOf(files []backupFile, now time.Time) backupFile {
 	slices.SortStableFunc(files, func(a, b backupFile) int {
 		x, y := a.reader.About, b.reader.About
 		return cmp.Or(y.Created.Compare(x.Created), cmp.Compare(y.Snapshot, x.Snapshot)) // whose names have milliseconds
@@ -114,7 +116,17 @@ func newestOf(files []backupFile) backupFile {
 		}
 	}
 	newest.rivals = slices.DeleteFunc(newest.rivals, func(f backupFile) bool { return related[f.reader.About.Source()] })
+	other := slices.IndexFunc(files, func(f backupFile) bool { return f.plausible(now) != newest.plausible(now) })
+	if other >= 0 && len(newest.rivals) == 0 {
+		newest.rivals, newest.misdated = []backupFile{files[other]}, true
+	}
 	return newest
+}
+
+// plausible reports whether a backup can have been made when it says: after the first release, and not in the future.
+func (f backupFile) plausible(now time.Time) bool {
+	made := f.reader.About.Created
+	return made.Year() >= 2026 && made.Before(now.Add(24*time.Hour))
 }
 
 // rivalsError asks the user to choose between a backup and its rivals.
@@ -129,10 +141,13 @@ func rivalsError(b backupFile, cluster string, v *v1.Volume) error {
 		}
 		fmt.Fprintf(&text, "\n  %s, made %s, of %s", f.path, about.Created.UTC().Format(time.RFC3339), of)
 	}
-	name := v.Metadata.Name
-	return fmt.Errorf("volume %s was not restored: there are backups of several volumes of this name, which may not have the same data; "+
-		"the newest of each:%s\nchoose one with warrenctl volume restore %[1]s --from FILE; warrenctl volume verify FILE shows how much it holds",
-		name, text.String())
+	why := "there are backups of several volumes of this name, which may not have the same data; the newest of each"
+	if b.misdated {
+		why = "a wrong clock has dated some of its backups, so either of these may be the newest"
+	}
+	return fmt.Errorf("volume %s was not restored: %s:%s\n"+
+		"choose one with warrenctl volume restore %[1]s --from FILE; warrenctl volume verify FILE shows how much it holds",
+		v.Metadata.Name, why, text.String())
 }
 
 // restoreIfGone restores a backup unless its volume has data, and reports whether it did.

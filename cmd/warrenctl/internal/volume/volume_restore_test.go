@@ -30,7 +30,7 @@ func TestNewestBackupAndRivals(t *testing.T) {
 		"started anew":   {[]backupFile{good, file("new", "a", 9, 4)}, []string{"new", "good"}},
 		"kept and moved": {[]backupFile{good, file("kept", "a", 9, 4, "a/db-7"), file("moved", "a", 9, 5)}, []string{"moved"}},
 	} {
-		b := newestOf(c.files)
+		b := newestOf(c.files, ctltest.Noon)
 		if got := ctl.Collect(append([]backupFile{b}, b.rivals...), func(f backupFile) string { return f.path }); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
