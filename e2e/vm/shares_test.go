@@ -56,6 +56,56 @@ func row(task string) string {
 	return `timeout 10 bash -c 'exec 3<>/dev/tcp/'$(warrenctl get tasks | awk '/^` + task + `/ && / Running / {print $5}')'/8080; printf "POST /rows HTTP/1.0\r\n\r\n" >&3; grep "200 OK" <&3'`
 }
 
+// oldNAS is a server with NFS version 3 only, in a network namespace. Its /run is its own, so that the nodes have no rpcbind.
+const oldNAS = `set -e
+ip netns add nas && ip link add nas0 type veth peer name eth0 netns nas
+ip addr add 10.9.0.1/24 dev nas0 && ip link set nas0 up
+ip -n nas addr add 10.9.0.2/24 dev eth0 && ip -n nas link set eth0 up && ip -n nas link set lo up
+mkdir -p /srv/media && chmod 1777 /srv/media
+echo '/srv/media 10.9.0.0/16(rw,no_root_squash,no_subtree_check,fsid=1)' >/etc/exports
+modprobe nfsd
+ip netns exec nas sh -ec 'mount -t tmpfs run /run; mkdir /run/rpcbind; rpcbind; mount -t nfsd nfsd /proc/fs/nfsd; exportfs -ra; rpc.nfsd -N 4 2; rpc.mountd -N 4'`
+
+// TestVersion3 mounts shares of a server without NFS version 4, on a node that has nothing installed for it.
+func TestVersion3(t *testing.T) {
+	m := boot(t, Config{Name: "nfs3", Arch: "amd64"})
+	m.sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
+	m.sh(oldNAS)
+	m.sh("warren run --node-name m >warren.log 2>&1 &")
+	m.await("warrenctl image import --pin /hello.tar")
+	apply := func(name, volume, task string) {
+		m.await(`warrenctl apply -f - <<'END'
+{apiVersion: warren.io/v1, kind: Volume, metadata: {name: ` + name + `}, spec: {driver: NFS, source: "10.9.0.2:/srv/media", ` + volume + `}}
+---
+{apiVersion: warren.io/v1, kind: Service, metadata: {name: ` + name + `}, spec: {image: "warren.io/hello:1", ` + task + `}}
+END
+`)
+	}
+	write := func(name, volume string) {
+		apply(name, volume, "args: [-rows, /data/"+name+"], mounts: [{path: /data, volume: "+name+"}]")
+	}
+	write("alone", "access: SingleWriter")
+	m.await(row("alone"))
+	write("unlocked", "access: ManyWriters, options: nolock")
+	m.await(row("unlocked"))
+	m.sh("grep row /srv/media/alone && grep row /srv/media/unlocked")
+	write("pinned", "access: ManyWriters, options: vers=4.1")
+	m.await("warrenctl why service/pinned | grep 'speaks no version'")
+
+	write("several", "access: ManyWriters")
+	m.await("warrenctl why service/several | grep 'add nolock'")
+	apply("reader", "access: ManyReaders, options: noatime", "mounts: [{path: /data, volume: reader, readOnly: true}]")
+	m.await("warrenctl get tasks | grep '^reader.* Running '")
+	m.sh("systemctl start rpcbind rpc-statd")
+	m.await(row("several"))
+	m.sh("grep ' nfs .*vers=3.*local_lock=none' /proc/mounts")
+
+	// The only writer is released although its server is away, as with version 4.
+	m.sh("ip link set nas0 down")
+	m.sh("! " + row("alone"))
+	m.sh("warrenctl delete service/alone --wait --timeout 3m")
+}
+
 // TestServers lets tasks on two nodes write to real NFS and SMB servers. While these are away, tasks and nodes can be stopped, and users
 // are told; afterwards everything continues. Unused shares are unmounted, even by a warren that did not mount them.
 func TestServers(t *testing.T) {

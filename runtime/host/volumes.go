@@ -116,6 +116,8 @@ type Share struct {
 	User, Password, Domain string
 	// Exclusive means that a single task of this machine writes there, and that the kernel must not share its cache with other mounts.
 	Exclusive bool
+	// ReadOnly means that the task that asks for it only reads. Others may write to the same mount.
+	ReadOnly bool
 }
 
 // Errors of snapshots.

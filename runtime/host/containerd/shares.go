@@ -44,7 +44,7 @@ func (s *servers) leases() *leases.Table { return leases.ForDir(s.leasesDir()) }
 
 // shareOf returns what a mount of a task needs from a server.
 func (s *servers) shareOf(t host.Task, m *v1.Mount) (host.Share, error) {
-	share := host.Share{Driver: m.Share.Driver, Source: m.Share.Source, Options: m.Share.Options, Exclusive: m.Exclusive(), ID: shareID(&t, m)}
+	share := host.Share{Driver: m.Share.Driver, Source: m.Share.Source, Options: m.Share.Options, Exclusive: m.Exclusive(), ReadOnly: m.ReadOnly, ID: shareID(&t, m)}
 	if m.Share.Credentials == "" {
 		return share, nil
 	}

@@ -30,16 +30,14 @@ func (Kernel) Mount(ctx context.Context, s host.Share, dir string) error {
 	if s.Exclusive {
 		s.Options += "," + map[v1.VolumeDriver]string{v1.DriverNFS: "nosharecache", v1.DriverCIFS: "nosharesock"}[s.Driver]
 	}
-	kind, calls := "nfs", nfsCalls(s.Options, addr, local)
 	if s.Driver == v1.DriverCIFS {
-		kind, calls = "cifs", []mountCall{cifsCall(s, addr)}
+		c := cifsCall(s, addr)
+		return explain(unix.Mount(s.Source, dir, "cifs", c.flags, c.data), "cifs", s.Source)
 	}
-	for _, c := range calls { // finds the newest version that the server supports
-		if err = unix.Mount(s.Source, dir, kind, c.flags, c.data); !errors.Is(err, unix.EPROTONOSUPPORT) && !errors.Is(err, unix.EINVAL) {
-			break
-		}
-	}
-	return explain(err, kind, s.Source)
+	return nfsMount{Share: s, addr: addr, local: local,
+		mount:         func(c mountCall) error { return unix.Mount(s.Source, dir, "nfs", c.flags, c.data) },
+		hasPortmapper: func() bool { return hasPortmapper(ctx, addr) },
+	}.run()
 }
 
 // Unmount implements System.
@@ -74,8 +72,12 @@ func (Kernel) Probe(dir string) {
 }
 
 func unanswered(err error) bool {
-	return slices.ContainsFunc([]error{unix.EHOSTDOWN, unix.EHOSTUNREACH, unix.ENETUNREACH, unix.ETIMEDOUT, unix.EAGAIN, unix.ECONNABORTED, unix.ECONNREFUSED,
-		unix.ECONNRESET, unix.ENOTCONN, unix.EIO, unix.EINTR}, func(e error) bool { return errors.Is(err, e) })
+	return isAny(err, unix.EHOSTDOWN, unix.EHOSTUNREACH, unix.ENETUNREACH, unix.ETIMEDOUT, unix.EAGAIN, unix.ECONNABORTED, unix.ECONNREFUSED,
+		unix.ECONNRESET, unix.ENOTCONN, unix.EIO, unix.EINTR)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(e error) bool { return errors.Is(err, e) })
 }
 
 // resolveServer returns the address of a server, and the local address for connections to it. It sends packets only to name servers.
@@ -147,26 +149,6 @@ func BindOptions(options string) (out []string) {
 	return out
 }
 
-// nfsCalls returns the calls to try in turn, as mount.nfs does.
-func nfsCalls(options, addr, local string) (all []mountCall) {
-	c, rest := parseOptions(options)
-	versions := []string{"vers=4.2", "vers=4.1", "vers=4.0"}
-	for _, o := range rest {
-		if name, _, _ := strings.Cut(o, "="); name == "vers" || name == "nfsvers" || name == "minorversion" || strings.HasPrefix(name, "v") && !strings.Contains(o, "=") {
-			versions = []string{""}
-		}
-	}
-	for _, v := range versions {
-		with := rest
-		if v != "" {
-			with = append([]string{v}, rest...)
-		}
-		c.data = strings.Join(append(with[:len(with):len(with)], "addr="+addr, "clientaddr="+local), ",")
-		all = append(all, c)
-	}
-	return all
-}
-
 // cifsCall passes user and password to the kernel in the call itself, where nobody else sees them.
 func cifsCall(s host.Share, addr string) mountCall {
 	c, rest := parseOptions(s.Options)
@@ -182,8 +164,16 @@ func cifsCall(s host.Share, addr string) mountCall {
 	return c
 }
 
-// explain adds a hint for users to an error of the kernel.
+// explain returns the error of a mount for users.
 func explain(err error, kind, source string) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("mount %s: %w", source, describe(err, kind))
+}
+
+// describe adds a hint for users to an error of the kernel.
+func describe(err error, kind string) error {
 	what := map[error]string{
 		unix.ENODEV:          "this machine's kernel has no " + kind + "; install its modules, or try: modprobe " + kind,
 		unix.EACCES:          "the server does not let this node in, or not with this user and password",
@@ -193,11 +183,8 @@ func explain(err error, kind, source string) error {
 		unix.EPROTONOSUPPORT: "the server speaks no version that this node does",
 	}
 	var number unix.Errno
-	if err == nil || !errors.As(err, &number) {
-		return err
+	if errors.As(err, &number) && what[number] != "" {
+		return fmt.Errorf("%s (%w)", what[number], err)
 	}
-	if text := what[number]; text != "" {
-		return fmt.Errorf("mount %s: %s (%w)", source, text, err)
-	}
-	return fmt.Errorf("mount %s: %w", source, err)
+	return err
 }

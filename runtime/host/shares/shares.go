@@ -105,6 +105,11 @@ func (t *Table) Mount(ctx context.Context, s host.Share) error {
 	if err := t.wait(ctx, m, m.done); err != nil || m.err != nil {
 		return cmp.Or(err, m.err)
 	}
+	if at, _ := mountinfo.GetMounts(mountinfo.SingleEntryFilter(t.Path(s.ID))); len(at) > 0 {
+		if err := checkLocks(s, at[0].VFSOptions); err != nil {
+			return err
+		}
+	}
 	return t.wait(ctx, m, t.probe(m)) // the server may have failed since
 }
 

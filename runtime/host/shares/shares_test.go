@@ -214,16 +214,15 @@ func refused(t *testing.T) {
 }
 
 func TestOptions(t *testing.T) {
-	calls := nfsCalls("ro,noatime,_netdev,soft,timeo=50,dev,x-systemd.automount", "10.0.0.9", "10.0.0.2")
-	want := mountCall{unix.MS_RDONLY | unix.MS_NOATIME | unix.MS_NOSUID, "vers=4.1,soft,timeo=50,addr=10.0.0.9,clientaddr=10.0.0.2"}
-	if len(calls) != 3 || calls[1] != want {
-		t.Errorf("%+v", calls)
+	var got mountCall
+	err := nfsMount{Share: host.Share{Options: "ro,noatime,_netdev,soft,timeo=50,dev,x-systemd.automount"}, addr: "10.0.0.9", local: "10.0.0.2",
+		mount: func(c mountCall) error { got = c; return nil }}.run()
+	want := mountCall{unix.MS_RDONLY | unix.MS_NOATIME | unix.MS_NOSUID, "vers=4.2,soft,timeo=50,addr=10.0.0.9,clientaddr=10.0.0.2"}
+	if err != nil || got != want {
+		t.Errorf("%+v, %v", got, err)
 	}
 	if got := strings.Join(BindOptions("rw,noexec,dev"), ","); got != "nosuid,noexec" {
 		t.Errorf("tasks get it with %s", got)
-	}
-	if calls := nfsCalls("vers=3,nolock", "a", "b"); len(calls) != 1 || calls[0].data != "vers=3,nolock,addr=a,clientaddr=b" {
-		t.Errorf("%+v", calls)
 	}
 	c := cifsCall(host.Share{User: "anna", Password: "a,b", Domain: "home", Options: "vers=3.0"}, "10.0.0.9")
 	if c.data != "vers=3.0,ip=10.0.0.9,user=anna,pass=a,,b,domain=home" {
