@@ -12,10 +12,10 @@ import (
 	"fmt"
 	"path"
 	"strings"
-	"time"
 
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
@@ -142,7 +142,7 @@ func (a *Authorizer) checkNode(ctx context.Context, c Caller, g grant) error {
 	case state == duplicate && g.also&duplicateNode == 0:
 		return fmt.Errorf("%w: another machine is node %s already, as if one had a copy of the other's disk; this one is kept out and runs nothing\ntry: warren reset here, and join again", store.ErrForbidden, c.Name)
 	case state == expired && !a.isManager(c) && g.also&expiredNode == 0:
-		return fmt.Errorf("%w: the certificate of node %s expired at %s; the node can only renew it, which it does by itself", store.ErrForbidden, c.Name, c.Cert.NotAfter.UTC().Format(time.RFC3339))
+		return pki.RefuseExpired(c.Cert)
 	}
 	return nil
 }

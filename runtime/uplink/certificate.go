@@ -7,29 +7,39 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/pki"
 )
 
-// renewInterval is the wait after a failed renewal, for which there are 45 days. With an expired certificate nothing else works, so the wait is
-// short.
+// renewInterval is the wait after a failed renewal, for which there are 45 days, and how often the time of day is read, which may be set.
+// With an expired certificate nothing else works, so the wait is short.
 const renewInterval, expiredInterval = time.Hour, 2 * time.Second
 
 // KeepCertificate renews the certificate in time, until ctx ends.
 func (u *Uplink) KeepCertificate(ctx context.Context) {
 	reported := false
-	for wait := u.renewIn(); u.renewalDue(ctx, wait); wait = u.renewIn() {
-		pause := renewInterval
-		if u.identity.Expired() || u.identity.Outdated() {
-			pause = expiredInterval
+	for wait := time.Duration(0); ; {
+		asked := u.awaitRenewal(ctx, wait)
+		if ctx.Err() != nil {
+			return
 		}
-		if _, err := u.Renew(ctx); err != nil {
-			if !reported || pause == renewInterval {
-				u.log.Error(err, "cannot renew the certificate, trying again", "expires", u.identity.Expires(), "wait", pause.String())
-			}
-			reported = true
-			delay.Sleep(ctx, pause)
+		if wait = min(u.renewIn(), renewInterval); wait > 0 && !asked {
 			continue
 		}
-		reported = false
+		if _, err := u.Renew(ctx); err != nil {
+			if wait = renewInterval; asked || u.identity.Expired() || u.identity.Outdated() {
+				wait = expiredInterval
+			}
+			if !reported || wait == renewInterval {
+				u.log.Error(err, "cannot renew the certificate, trying again", "expires", u.identity.Expires(), "wait", wait.String())
+			}
+			reported = true
+			if asked {
+				delay.Sleep(ctx, wait)
+				u.renewAtOnce()
+			}
+			continue
+		}
+		reported, wait = false, 0
 		u.mu.Lock()
 		close(u.renewed)
 		u.renewed = make(chan struct{})
@@ -39,31 +49,27 @@ func (u *Uplink) KeepCertificate(ctx context.Context) {
 		u.mu.Unlock()
 		u.OnRenewed()
 		u.log.Info("certificate is renewed", "expires", u.identity.Expires())
+		delay.Sleep(ctx, expiredInterval) // managers whose clocks disagree may ask for one renewal after the other
 	}
 }
 
-// renewalDue waits until the certificate is to be renewed. It returns false if ctx ends before.
-func (u *Uplink) renewalDue(ctx context.Context, wait time.Duration) bool {
+// awaitRenewal waits for so long, or until ctx ends. It returns true as soon as a renewal is asked for.
+func (u *Uplink) awaitRenewal(ctx context.Context, wait time.Duration) (asked bool) {
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	select {
-	case <-t.C:
-		return true
 	case <-u.renewNow:
-		return ctx.Err() == nil
+		return true
+	case <-t.C:
 	case <-ctx.Done():
-		return false
 	}
+	return false
 }
 
 // RenewOutdated renews the certificate at once if another authority signs now.
 func (u *Uplink) RenewOutdated() {
-	if !u.identity.Outdated() {
-		return
-	}
-	select {
-	case u.renewNow <- struct{}{}:
-	default:
+	if u.identity.Outdated() {
+		u.renewAtOnce()
 	}
 }
 
@@ -88,5 +94,16 @@ func (u *Uplink) Renew(ctx context.Context) (client.RenewResult, error) {
 	return r, u.identity.SetCertificate(r.Certificate)
 }
 
-// checkRefusal is given the errors of calls to managers.
-func (u *Uplink) checkRefusal(err error) {}
+// checkRefusal renews the certificate at once if a manager says that it has expired: its clock counts, whatever that of this machine says.
+func (u *Uplink) checkRefusal(err error) {
+	if pki.IsRefusedAsExpired(err) {
+		u.renewAtOnce()
+	}
+}
+
+func (u *Uplink) renewAtOnce() {
+	select {
+	case u.renewNow <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,92 @@
+//go:build e2e
+
+package vm
+
+import (
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// setClock sets the clock of a machine.
+func (m *machine) setClock(to time.Time) {
+	m.t.Helper()
+	m.sh("date -s @" + strconv.FormatInt(to.Unix(), 10))
+}
+
+// restartAt starts warren again, with a new log and the clock set to a time.
+func (m *machine) restartAt(clock time.Time) {
+	m.t.Helper()
+	m.sh("timeout 60 warren stop; while pgrep -f '^[w]arren (run|join)'; do sleep 0.2; done")
+	m.setClock(clock)
+	m.sh("warren run >warren.log 2>&1 &")
+}
+
+// heals reports an error unless a command succeeds soon. The test goes on, since what follows depends on another clock.
+func (m *machine) heals(what, command string) {
+	m.t.Helper()
+	if out, err := m.Run(m.t.Context(), "cat >heals.sh <<'END'\nuntil ("+command+") >said 2>&1; do sleep 1; done\nEND\ntimeout 120 sh heals.sh || { cat said; false; }"); err != nil {
+		m.t.Errorf("%s: not so:\n%s", what, out)
+	}
+}
+
+// TestWrongClocks runs a manager, a worker and a user through clocks that are 100 days ahead, at a start and while they run, and then
+// two managers through a boot in 1970.
+func TestWrongClocks(t *testing.T) {
+	const (
+		anna   = "HOME=/root/anna warrenctl --context c "
+		login  = "HOME=/root/ben warrenctl login 192.0.2.1:7070 --user ben --token "
+		served = "warrenctl get nodes | grep '^w .* Ready' && warrenctl image list --node w"
+	)
+	ahead := func() time.Time { return time.Now().AddDate(0, 0, 100) }
+	wire := filepath.Join(t.TempDir(), "wire")
+	m := boot(t, Config{Name: "m", Arch: "amd64", Wire: wire, First: true})
+	m.wire("192.0.2.1")
+	w := boot(t, Config{Name: "w", Arch: "amd64", Wire: wire})
+	w.wire("192.0.2.2")
+	for _, x := range []*machine{m, w} {
+		x.sh("mkdir anna ben && cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
+	}
+	m.sh("warren run --node-name m --listen 192.0.2.1:7070 >warren.log 2>&1 &")
+	m.await("warrenctl token create --role worker >token")
+	w.sh("warren join 192.0.2.1:7070 --node-name w --listen 192.0.2.2:7070 --token " + m.sh("cat token") + " >warren.log 2>&1 &")
+	m.await(served)
+	m.sh(anna + "login 192.0.2.1:7070 --token $(warrenctl token create --role viewer --user anna 2>/dev/null)")
+
+	m.restartAt(ahead())
+	m.heals("the worker is served by a manager that started ahead", served)
+	m.sh("warrenctl token create --role viewer --ttl 1m >early")
+	m.restartAt(time.Now())
+	m.heals("the worker is served once the clock is right", served)
+	m.heals("the user is served once the clock is right", anna+"get nodes")
+	m.sh("warrenctl token create --role viewer --ttl 1m >token")
+	m.setClock(time.Now().Add(2 * time.Minute))
+	m.heals("a token expires", login+"$(cat token) 2>&1 | grep 'has expired'")
+	m.heals("a token from the time ahead is refused", login+"$(cat early) 2>&1 | grep -e 'has expired' -e 'in the future'")
+
+	w.await("warrenctl image import --pin /hello.tar")
+	m.setClock(ahead().AddDate(0, 0, 100))
+	m.sh("echo '" + pair + "' | warrenctl apply -f -")
+	m.heals("the worker reports to a manager whose clock jumped", "warrenctl get tasks | grep ' Running .* w '")
+	m.setClock(time.Now())
+	m.heals("the user is served after the jump back", anna+"get nodes")
+
+	w.restartAt(ahead().AddDate(1, 0, 0))
+	w.await("grep 'certificate is renewed' warren.log")
+	m.heals("a worker that is ahead is served", served)
+	if n := w.sh("grep -c 'certificate is renewed' warren.log"); n != "1" {
+		t.Errorf("a worker that is ahead has renewed its certificate %s times", n)
+	}
+
+	w.restartAt(time.Now())
+	m.await("warrenctl node promote w")
+	w.await("warrenctl token create --role worker")
+	dawn := time.Unix(100_000, 0)                  // the kernel takes no time before its boot
+	m.sh("kill -STOP $(pgrep -f '^[w]arren run')") // or it would dial with the right time
+	w.restartAt(dawn)
+	m.setClock(dawn)
+	m.sh("kill -CONT $(pgrep -f '^[w]arren run')")
+	m.restartAt(dawn)
+	m.heals("two managers in 1970 have a quorum", "warrenctl token create --role worker")
+}
