@@ -46,8 +46,9 @@ func NewVolumeConn(conn net.Conn, in *bufio.Reader) *VolumeConn {
 // SetKeepAlive makes a connection end half a minute after the other side has disappeared, but not while that only stands still, like one with a slow
 // disk.
 func SetKeepAlive(c net.Conn) {
-	if t, ok := c.(interface{ NetConn() net.Conn }); ok {
-		c = t.NetConn()
+	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // twice with a proxy that speaks TLS
+		SetKeepAlive(t.NetConn())
+		return
 	}
 	t, ok := c.(interface {
 		syscall.Conn

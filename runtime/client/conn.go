@@ -3,6 +3,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/proxy"
 )
 
 // Options of a connection. The zero value is right for the node's own socket.
@@ -35,11 +37,16 @@ type Options struct {
 	Stale func(text string)
 	// Machine is sent with each call, to tell apart nodes with copies of one disk.
 	Machine string
-	// Dial replaces how connections are opened.
+	// PingAfter is how long another machine may be silent before it is asked whether it is there; 0 means DefaultPingAfter.
+	PingAfter time.Duration
+	// Dial replaces how connections are opened. By default another machine is reached directly or, if that fails, through HTTPS_PROXY.
 	Dial func(ctx context.Context) (net.Conn, error)
 	// DialVolume does so for connections beside the calls. If only Dial is set, there are none.
 	DialVolume func(ctx context.Context) (net.Conn, error)
 }
+
+// DefaultPingAfter is the default of Options.PingAfter.
+const DefaultPingAfter = 20 * time.Second
 
 // transport carries calls over one connection, or several.
 type transport interface {
@@ -97,11 +104,15 @@ func Dial(target string, o Options) (*Store, error) {
 		c.kinds = v1.Kinds
 	}
 	dial := o.Dial
-	if dial == nil {
+	switch {
+	case dial != nil:
+	case network == "unix":
 		dial = func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, address) }
+	default:
+		dial = func(ctx context.Context) (net.Conn, error) { return proxy.FromEnvironment().Dial(ctx, address) }
 	}
 	c.Volumes.dial = o.volumeDialer(dial, address)
-	t, err := grpc.NewClient("passthrough:///"+address, append(c.options(network, dial, o.TLS), o.machineOption()...)...)
+	t, err := grpc.NewClient("passthrough:///"+address, append(c.options(network, dial, o), o.machineOption()...)...)
 	if err != nil {
 		return nil, fmt.Errorf("server %q: %w", target, err)
 	}
@@ -126,7 +137,7 @@ func (m machine) GetRequestMetadata(context.Context, ...string) (map[string]stri
 // RequireTransportSecurity implements credentials.PerRPCCredentials: it is not secret.
 func (machine) RequireTransportSecurity() bool { return false }
 
-func (c *Conn) options(network string, dial func(context.Context) (net.Conn, error), t *tls.Config) []grpc.DialOption {
+func (c *Conn) options(network string, dial func(context.Context) (net.Conn, error), o Options) []grpc.DialOption {
 	remember := func(ctx context.Context, _ string) (net.Conn, error) {
 		conn, err := dial(ctx)
 		if err != nil {
@@ -147,12 +158,12 @@ func (c *Conn) options(network string, dial func(context.Context) (net.Conn, err
 	if network == "unix" {
 		opts = append(opts, grpc.WithAuthority("localhost"))
 	} else { // a machine that disappeared sends nothing
-		opts = append(opts, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 10 * time.Second}))
+		opts = append(opts, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: cmp.Or(o.PingAfter, DefaultPingAfter), Timeout: 10 * time.Second}))
 	}
-	if t == nil {
+	if o.TLS == nil {
 		return append(opts, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	}
-	return append(opts, grpc.WithTransportCredentials(credentials.NewTLS(t)))
+	return append(opts, grpc.WithTransportCredentials(credentials.NewTLS(o.TLS)))
 }
 
 // parse returns what to connect to. Without TLS, nothing leaves this machine.
@@ -183,6 +194,10 @@ func (c *Conn) Close() error { return c.transport.Close() }
 // Target returns the target that was given to Dial.
 func (c *Conn) Target() string { return c.target }
 
+// tunnelPings come a little sooner than those of a server. One of them then serves both the server in the tunnel and the one that carries it,
+// which would each send their own.
+var tunnelPings = keepalive.ClientParameters{Time: 55 * time.Second, Timeout: time.Minute, PermitWithoutStream: true}
+
 // NewFromConn returns the API at the other end of an open connection. It works as long as the connection does.
 func NewFromConn(name string, conn net.Conn) (*Store, error) {
 	c := &Conn{target: name, kinds: v1.Kinds}
@@ -195,7 +210,7 @@ func NewFromConn(name string, conn net.Conn) (*Store, error) {
 		}
 		return conn, nil
 	}
-	t, err := grpc.NewClient("passthrough:///"+name, append(c.options("unix", dial, nil), grpc.WithIdleTimeout(0))...)
+	t, err := grpc.NewClient("passthrough:///"+name, append(c.options("unix", dial, Options{}), grpc.WithIdleTimeout(0), grpc.WithKeepaliveParams(tunnelPings))...)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/store"
 )
 
@@ -68,6 +69,10 @@ func (c *Conn) unreachable(err error) error {
 	if p := c.dialError.Load(); p != nil {
 		cause = *p
 	}
+	byProxy := ""
+	if both := (*proxy.Error)(nil); errors.As(cause, &both) {
+		cause, byProxy = both.Direct, "; "+both.Proxy.Error()
+	}
 	text := fmt.Sprintf("cannot reach warren at %s: ", c.target)
 	means, class := explainDialError(cause.Error())
 	if errors.Is(class, ErrCertificate) && strings.HasPrefix(c.target, "unix:") { // which needs no keys
@@ -90,7 +95,7 @@ func (c *Conn) unreachable(err error) error {
 	default:
 		text = fmt.Sprintf("lost the connection to warren at %s: %s", c.target, rootMessage(status.Convert(err).Message()))
 	}
-	return &unreachable{text: text, cause: cause}
+	return &unreachable{text: text + byProxy, cause: cause}
 }
 
 // ErrCertificate means that the keys of the two sides do not match.

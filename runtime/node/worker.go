@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/diskspace"
@@ -31,6 +33,7 @@ type worker struct {
 	secrets         *membership.Secrets
 	disk            *diskspace.Monitor
 	health          *healthBoard
+	meshPeers       func() []host.PeerState
 	background      func(func())
 	restart         func(cause error)
 
@@ -42,7 +45,7 @@ type worker struct {
 
 func (n *node) newWorker() *worker {
 	return &worker{log: n.Log, dataDir: n.DataDir, runDir: n.RunDir, id: &n.id, secrets: n.secrets, disk: n.disk, health: &n.health,
-		background: n.Go, restart: func(cause error) { n.restart(cause) }} // n.restart is set when the node runs
+		meshPeers: n.hosts.MeshPeers, background: n.Go, restart: func(cause error) { n.restart(cause) }} // n.restart is set when the node runs
 }
 
 // workerParts returns the parts of a worker: the agent, over the store of the managers.
@@ -101,6 +104,7 @@ func (w *worker) openUplink() error {
 		return err
 	}
 	w.uplink.OnRenewed, w.secrets.Trust.Signer, w.secrets.Trust.Renew = w.secrets.Trust.Changed, w.uplink.Signer, w.uplink.RenewOutdated
+	w.uplink.Sightings = w.sightings
 	cache := cachestore.Open(cachestore.Config{
 		Dir: w.cacheDir(), Node: w.id.Name, Cluster: w.id.Cluster, Kinds: v1.Kinds, Remote: w.uplink.Store(), ReleaseReserve: w.disk.MakeRoom,
 		MemoryOnly: []string{v1.EventKind.Name}, EraseDeleted: []string{v1.DeliveryKind.Name},
@@ -114,6 +118,17 @@ func (w *worker) openUplink() error {
 	})
 	w.cache.Store(cache)
 	return nil
+}
+
+// sightings returns the addresses from which the mesh hears managers. WireGuard follows a peer that gets another address.
+func (w *worker) sightings(ctx context.Context) (all []netip.Addr) {
+	for _, p := range w.meshPeers() { // there are none before the cache is open
+		o, err := w.cache.Load().Get(ctx, meta.Key{Kind: v1.NodeKind.Name, Name: p.Name})
+		if err == nil && o.(*v1.Node).Status.Role == v1.RoleManager && p.Endpoint.IsValid() && !p.Silent {
+			all = append(all, p.Endpoint.Addr())
+		}
+	}
+	return all
 }
 
 // cacheTimeout is how long a worker that starts waits for its managers before it uses its cache. After a power cut they start at the same time,

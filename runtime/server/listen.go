@@ -194,6 +194,9 @@ func ListenTLS(address string, c *tls.Config) (net.Listener, error) {
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if h, ok := hello.Conn.(*helloConn); ok {
 			h.http1 = slices.Contains(hello.SupportedProtos, "http/1.1")
+			if slices.Equal(hello.SupportedProtos, []string{"h2"}) { // gRPC has pings, and keepalives beside them cost bytes on an idle link
+				_ = h.SetKeepAlive(false)
+			}
 		}
 		return nil, nil // uses the configuration above
 	}

@@ -16,54 +16,75 @@ func (u *Uplink) Dial(address string) (*client.Store, error) {
 	return client.Dial(address, client.Options{TLS: u.identity.TLS(), Machine: u.machine})
 }
 
+// tunnel is a connection by which a manager calls this node.
+type tunnel struct {
+	manager   string
+	pingAfter time.Duration
+}
+
 // ServeTunnels lets every manager call this node, each over a connection of its own, since people turn to any of them.
 func (u *Uplink) ServeTunnels(ctx context.Context, serve func(net.Listener) error) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	tunnels := map[string]context.CancelFunc{}
+	open := map[tunnel]context.CancelFunc{}
 	for ctx.Err() == nil {
-		u.mu.Lock()
-		managers, moved := u.managers, u.moved
-		u.mu.Unlock()
-		for address, end := range tunnels {
-			if !slices.Contains(managers, address) {
+		wanted, changed := u.tunnels()
+		for t, end := range open {
+			if !slices.Contains(wanted, t) {
 				end()
-				delete(tunnels, address)
+				delete(open, t)
 			}
 		}
-		for _, address := range managers {
-			if tunnels[address] == nil {
+		for _, t := range wanted {
+			if open[t] == nil {
 				var inner context.Context
-				inner, tunnels[address] = context.WithCancel(ctx)
-				work.Go(func() { u.keepTunnel(inner, address, serve) })
+				inner, open[t] = context.WithCancel(ctx)
+				work.Go(func() { u.keepTunnel(inner, t, serve) })
 			}
 		}
 		select {
-		case <-moved:
+		case <-changed:
 		case <-ctx.Done():
 		}
 	}
-	for _, end := range tunnels {
+	for _, end := range open {
 		end()
 	}
 }
 
-// tunnelInterval is the wait before a manager is tried again. Most likely it is switched off.
+// tunnels returns the tunnels that this node needs until changed is closed. Where heartbeats are rare, to save bytes, so are pings.
+func (u *Uplink) tunnels() (all []tunnel, changed <-chan struct{}) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, address := range u.managers {
+		all = append(all, tunnel{address, max(client.DefaultPingAfter, 2*u.interval)})
+	}
+	return all, u.changed
+}
+
+// tunnelInterval is the wait before a manager is tried again, and grows to the interval of the heartbeats. Most likely it is switched off.
 const tunnelInterval = 3 * time.Second
 
-func (u *Uplink) keepTunnel(ctx context.Context, address string, serve func(net.Listener) error) {
-	for ctx.Err() == nil {
-		if err := u.serveTunnel(ctx, address, serve); err != nil && ctx.Err() == nil {
-			u.log.V(1).Info("a manager cannot call this node", "manager", address, "cause", err.Error())
-			delay.Sleep(ctx, tunnelInterval)
+func (u *Uplink) keepTunnel(ctx context.Context, t tunnel, serve func(net.Listener) error) {
+	for failures := 0; ctx.Err() == nil; {
+		began := time.Now()
+		if err := u.serveTunnel(ctx, t, serve); err != nil && ctx.Err() == nil {
+			u.log.V(1).Info("a manager cannot call this node", "manager", t.manager, "cause", err.Error())
+			if failures++; time.Since(began) > client.DefaultPingAfter { // it has worked
+				failures = 1
+			}
+			u.mu.Lock()
+			longest := max(tunnelInterval, u.interval)
+			u.mu.Unlock()
+			delay.Sleep(ctx, delay.Backoff(failures, tunnelInterval, longest))
 		}
 	}
 }
 
 // serveTunnel opens a new connection each time, and closes it when its certificate was replaced.
-func (u *Uplink) serveTunnel(ctx context.Context, address string, serve func(net.Listener) error) error {
+func (u *Uplink) serveTunnel(ctx context.Context, t tunnel, serve func(net.Listener) error) error {
 	renewed := u.afterRenewal()
-	s, err := u.Dial(address)
+	s, err := client.Dial(t.manager, client.Options{TLS: u.identity.TLS(), Machine: u.machine, PingAfter: t.pingAfter})
 	if err != nil {
 		return err
 	}

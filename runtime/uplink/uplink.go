@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -24,10 +26,14 @@ type Uplink struct {
 	Conn *client.Store
 	// OnRenewed is called when the certificate was renewed.
 	OnRenewed func()
+	// Sightings returns the IP addresses from which managers were heard by other means. They are tried when no known address works. They need
+	// not be right: a manager is known by its certificate.
+	Sightings func(context.Context) []netip.Addr
 
 	identity *pki.Node
 	machine  string // the ID of this one
 	save     func(managers []string) error
+	dialer   proxy.Dialer
 	log      logr.Logger
 	renewNow chan struct{} // another authority signs now
 
@@ -38,7 +44,9 @@ type Uplink struct {
 	conn      net.Conn      // the last one, to that manager
 	connected time.Time     // when it was opened
 	proved    bool          // it has carried an answer
-	moved     chan struct{} // closed when managers changes
+	failures  int           // managers that were tried since the last answer
+	interval  time.Duration // of the heartbeats
+	changed   chan struct{} // closed when managers or interval changes
 	renewed   chan struct{} // closed when the certificate was renewed
 }
 
@@ -55,10 +63,14 @@ func Open(managers []string, dir, machine string, save func([]string) error, log
 		return nil, errors.New("this node knows no manager: node.json is damaged; run warren reset and join again")
 	}
 	u := &Uplink{identity: id, machine: machine, managers: managers, saved: managers, save: save, log: log, OnRenewed: func() {},
-		renewNow: make(chan struct{}, 1), moved: make(chan struct{}), renewed: make(chan struct{})}
-	u.Conn, err = client.Dial(managers[0], client.Options{TLS: id.TLS(), Machine: machine, Dial: u.dial, DialVolume: u.dialVolume})
+		Sightings: func(context.Context) []netip.Addr { return nil }, dialer: proxy.FromEnvironment(), interval: v1.DefaultHeartbeat,
+		renewNow: make(chan struct{}, 1), changed: make(chan struct{}), renewed: make(chan struct{})}
+	u.Conn, err = client.Dial(managers[0], client.Options{TLS: id.TLS(), Machine: machine, PingAfter: pingAfter, Dial: u.dial, DialVolume: u.dialVolume})
 	return u, err
 }
+
+// pingAfter is long, so that pings add nothing to rare heartbeats, which tell whether the connection works.
+const pingAfter = 5 * time.Minute
 
 // Close closes the connection.
 func (u *Uplink) Close() error { return u.Conn.Close() }
@@ -66,8 +78,9 @@ func (u *Uplink) Close() error { return u.Conn.Close() }
 // Signer names the authority that has signed the certificate.
 func (u *Uplink) Signer() string { return u.identity.Signer() }
 
-// dialTimeout bounds the wait for one manager, so that there is time for the others. One that is switched off does not answer.
-const dialTimeout = 2 * time.Second
+// dialTimeout bounds the wait for one manager, so that there is time for the others. One that is switched off does not answer. A proxy takes
+// more round trips.
+const dialTimeout, proxyTimeout = 2 * time.Second, 4 * time.Second
 
 // dial connects to the first manager that answers, starting with the last one that did. A connection that carried no answer, as to a process that
 // is stopped, does not count.
@@ -76,23 +89,48 @@ func (u *Uplink) dial(ctx context.Context) (net.Conn, error) {
 	if u.conn != nil && !u.proved {
 		u.advance()
 	}
-	tries := len(u.managers)
+	lost := u.failures >= len(u.managers)
 	u.mu.Unlock()
+	if lost {
+		u.addSightings(u.Sightings(ctx))
+	}
 	var all error
-	for range tries {
+	for range u.Managers() {
 		c, err := u.dialOne(ctx)
 		if err == nil {
 			return c, nil
 		}
-		all = errors.Join(all, err)
+		if all = errors.Join(all, err); ctx.Err() != nil { // the next call goes on with the others
+			break
+		}
 	}
 	return nil, all
 }
 
+// addSightings adds the addresses at which managers may be now, with the ports that they had. Only one that answers is saved.
+func (u *Uplink) addSightings(seen []netip.Addr) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, ip := range seen {
+		for _, known := range u.saved {
+			_, port, _ := net.SplitHostPort(known)
+			if address := net.JoinHostPort(ip.String(), port); !slices.Contains(u.managers, address) {
+				u.managers, u.next = append(slices.Clip(u.managers), address), len(u.managers)
+				u.notify()
+				u.log.Info("no manager answers; trying an address from which one was heard", "address", address)
+			}
+		}
+	}
+}
+
 func (u *Uplink) dialOne(ctx context.Context) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	address, timeout := u.current(), dialTimeout
+	if u.dialer.Applies(address) {
+		timeout = proxyTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	c, err := u.dialVolume(ctx)
+	c, err := u.dialer.Dial(ctx, address)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err != nil {
@@ -105,14 +143,27 @@ func (u *Uplink) dialOne(ctx context.Context) (net.Conn, error) {
 
 // dialVolume connects to the manager that calls go to.
 func (u *Uplink) dialVolume(ctx context.Context) (net.Conn, error) {
+	return u.dialer.Dial(ctx, u.current())
+}
+
+// current returns the address of the manager that calls go to.
+func (u *Uplink) current() string {
 	u.mu.Lock()
-	address := u.managers[u.next%len(u.managers)]
-	u.mu.Unlock()
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
+	defer u.mu.Unlock()
+	return u.managers[u.next%len(u.managers)]
+}
+
+// notify tells the tunnels of a change. The caller holds the lock.
+func (u *Uplink) notify() {
+	close(u.changed)
+	u.changed = make(chan struct{})
 }
 
 // advance makes the next manager the one to try first. The caller holds the lock.
-func (u *Uplink) advance() { u.next, u.conn = (u.next+1)%len(u.managers), nil }
+func (u *Uplink) advance() {
+	u.next, u.conn = (u.next+1)%len(u.managers), nil
+	u.failures++
+}
 
 // Managers returns the addresses of the managers, as far as this node knows them.
 func (u *Uplink) Managers() []string {
@@ -147,10 +198,14 @@ func (u *Uplink) ReportUseless() {
 }
 
 // answered notes that a manager has answered, and the addresses of all managers if it has sent them. It returns the connection.
-func (u *Uplink) answered(managers []string) net.Conn {
+func (u *Uplink) answered(managers []string, interval time.Duration) net.Conn {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.proved = true; len(managers) > 0 {
+	if u.interval != interval {
+		u.interval = interval
+		u.notify()
+	}
+	if u.proved, u.failures = true, 0; len(managers) > 0 {
 		u.setManagers(managers)
 	}
 	return u.conn
@@ -162,8 +217,7 @@ func (u *Uplink) setManagers(managers []string) {
 		managers = append(slices.Clone(managers), here) // an address that certainly works
 	}
 	if !slices.Equal(managers, u.managers) {
-		close(u.moved)
-		u.moved = make(chan struct{})
+		u.notify()
 	}
 	u.managers, u.next = managers, slices.Index(managers, here)
 	if slices.Equal(managers, u.saved) {
@@ -213,7 +267,7 @@ func (u *Uplink) SendHeartbeats(ctx context.Context, intervals <-chan time.Durat
 		var conn net.Conn
 		renewed := u.afterRenewal()
 		err := u.Conn.Membership.Heartbeat(ctx, beats, func(managers []string) {
-			conn = u.answered(managers)
+			conn = u.answered(managers, beats.Interval)
 			report(nil)
 		})
 		if ctx.Err() != nil {

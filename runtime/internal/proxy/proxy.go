@@ -1,0 +1,166 @@
+// Package proxy opens TCP connections directly or, where that fails, through the HTTP proxy of the environment.
+//
+// The direct way comes first because HTTPS_PROXY is usually set for the internet alone, by people who have no reason to list the machines of
+// their own network in NO_PROXY.
+package proxy
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"golang.org/x/net/http/httpproxy"
+)
+
+// headStart is how long a direct connection is waited for before the proxy is asked as well. A firewall may drop it without an answer.
+const headStart = 300 * time.Millisecond
+
+// Dialer opens connections. They have no TCP keepalives, which cost bytes on an idle link: callers have their own.
+type Dialer struct {
+	config httpproxy.Config
+	direct func(ctx context.Context, network, address string) (net.Conn, error)
+	tls    *tls.Config // for an https:// proxy; nil trusts the authorities of this machine
+}
+
+// FromEnvironment returns a Dialer that follows HTTPS_PROXY and NO_PROXY.
+func FromEnvironment() Dialer {
+	return Dialer{config: *httpproxy.FromEnvironment(), direct: (&net.Dialer{KeepAlive: -1}).DialContext}
+}
+
+// Error says why both ways have failed. It never contains the user or the password of the proxy.
+type Error struct{ Direct, Proxy error }
+
+func (e *Error) Error() string { return fmt.Sprintf("%v; %v", e.Direct, e.Proxy) }
+
+// Unwrap returns the error of the direct connection.
+func (e *Error) Unwrap() error { return e.Direct }
+
+// Applies reports whether a proxy may be asked for HOST:PORT.
+func (d Dialer) Applies(address string) bool {
+	c := httpproxy.Config{HTTPSProxy: "proxy", NoProxy: d.config.NoProxy} // httpproxy would ignore an invalid URL
+	u, _ := c.ProxyFunc()(&url.URL{Scheme: "https", Host: address})
+	return u != nil && d.config.HTTPSProxy != ""
+}
+
+// Dial connects to HOST:PORT.
+func (d Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if !d.Applies(address) {
+		return d.direct(ctx, "tcp", address)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var failed Error
+	conns, directEnded, returned := make(chan net.Conn), make(chan struct{}), make(chan struct{})
+	defer close(returned)
+	offer := func(c net.Conn) {
+		select {
+		case conns <- c:
+		case <-returned:
+			if c != nil {
+				_ = c.Close()
+			}
+		}
+	}
+	go func() {
+		var c net.Conn
+		if c, failed.Direct = d.direct(ctx, "tcp", address); c == nil {
+			close(directEnded)
+		}
+		offer(c)
+	}()
+	go func() {
+		select {
+		case <-time.After(headStart):
+		case <-directEnded:
+		case <-returned:
+			return
+		}
+		var c net.Conn
+		c, failed.Proxy = d.through(ctx, address)
+		offer(c)
+	}()
+	for range 2 {
+		if c := <-conns; c != nil {
+			return c, nil
+		}
+	}
+	return nil, &failed
+}
+
+var defaultPorts = map[string]string{"http": "80", "https": "443"}
+
+// parse reads the URL of a proxy. Its error does not repeat the text, which may contain a password.
+func parse(text string) (*url.URL, error) {
+	if !strings.Contains(text, "://") {
+		text = "http://" + text
+	}
+	u, err := url.Parse(text)
+	// An @ behind the host means that the password has ended the host early, and a part of it would be taken for the port.
+	if err != nil || defaultPorts[u.Scheme] == "" || u.Hostname() == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
+		return nil, errors.New("HTTPS_PROXY is not usable: write http://HOST:PORT or https://HOST:PORT, with USER:PASSWORD@ in percent-encoding before the host if needed")
+	}
+	return u, nil
+}
+
+// through connects through the proxy.
+func (d Dialer) through(ctx context.Context, address string) (net.Conn, error) {
+	u, err := parse(d.config.HTTPSProxy)
+	if err != nil {
+		return nil, err
+	}
+	at := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPorts[u.Scheme]))
+	raw, err := d.direct(ctx, "tcp", at)
+	if err != nil {
+		return nil, fmt.Errorf("proxy %s: %w", at, err)
+	}
+	conn := raw
+	if u.Scheme == "https" {
+		config := cmp.Or(d.tls, &tls.Config{MinVersion: tls.VersionTLS12}).Clone()
+		config.ServerName = u.Hostname()
+		conn = tls.Client(raw, config)
+	}
+	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
+	if err = connect(conn, u.User, address); !stop() {
+		err = fmt.Errorf("no answer to CONNECT %s", address)
+	}
+	if err != nil {
+		_ = raw.Close()
+		return nil, fmt.Errorf("proxy %s: %w", at, err)
+	}
+	return conn, nil
+}
+
+// connect asks a proxy for a tunnel (RFC 9110, section 9.3.6). Nothing follows its answer, since the client speaks first in TLS.
+func connect(conn net.Conn, user *url.Userinfo, address string) error {
+	r := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{"User-Agent": {"warren"}}}
+	if user != nil {
+		password, _ := user.Password()
+		r.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
+	}
+	if err := r.Write(conn); err != nil {
+		return err
+	}
+	answer, err := http.ReadResponse(bufio.NewReader(conn), r) //nolint:bodyclose // it is the tunnel
+	if err != nil {
+		return fmt.Errorf("read the answer to CONNECT: %w", err)
+	}
+	hint := ""
+	switch code := answer.StatusCode; {
+	case code/100 == 2:
+		return nil
+	case code == http.StatusProxyAuthRequired, code == http.StatusUnauthorized:
+		hint = "; check USER:PASSWORD@ in HTTPS_PROXY"
+	case code == http.StatusForbidden:
+		hint = "; it has to allow this host and port, and many allow only port 443"
+	}
+	return fmt.Errorf("CONNECT %s is answered with %d %s%s", address, answer.StatusCode, http.StatusText(answer.StatusCode), hint)
+}
