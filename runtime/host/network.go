@@ -96,7 +96,7 @@ type MeshConfig struct {
 	Relay string
 	// Known is the public key of this node that the others know.
 	Known string
-	// BehindNAT means that others see this node at another address than its own, so that it has to keep its tunnels open.
+	// BehindNAT means that others see this node at another address than its own, so that it has to keep open the tunnels by which they reach it.
 	BehindNAT bool
 }
 
@@ -107,6 +107,7 @@ type MeshPeer struct {
 	Address   netip.Addr       // in the mesh
 	Subnet    netip.Prefix     // its tasks
 	Endpoints []netip.AddrPort // where it may be reached, the best first
+	BehindNAT bool             `json:",omitempty"`
 }
 
 // MeshState is the state of this node's tunnels.

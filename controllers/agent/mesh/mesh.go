@@ -90,7 +90,8 @@ func meshConfig(cluster *v1.Cluster, n *v1.Node, all []*v1.Node) (host.MeshConfi
 		if o.Metadata.Name == n.Metadata.Name || err != nil || !address.IsValid() || !ownsKey(o, all) {
 			continue
 		}
-		w.Peers = append(w.Peers, host.MeshPeer{Name: o.Metadata.Name, PublicKey: o.Status.PublicKey, Address: address, Subnet: subnet, Endpoints: endpoints(o, all)})
+		w.Peers = append(w.Peers, host.MeshPeer{Name: o.Metadata.Name, PublicKey: o.Status.PublicKey, Address: address, Subnet: subnet, Endpoints: endpoints(o, all),
+			BehindNAT: len(observedEndpoints(o, all)) > 0})
 	}
 	return w, nil
 }

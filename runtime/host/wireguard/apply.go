@@ -19,6 +19,7 @@ func (m *Mesh) apply(ctx context.Context) error {
 	if len(m.want.Peers) == 0 { // a single node needs no devices
 		clear(m.peers)
 		m.up = false
+		m.usage.close()
 		return Remove(ctx, m.config.RunDir, m.config.Instance)
 	}
 	overlap := netif.CheckOverlap(m.devices.links, m.want.Network)
@@ -47,6 +48,9 @@ func (m *Mesh) apply(ctx context.Context) error {
 		if m.prober, err = newProber(m.handleReply, m.handleProbe); err != nil {
 			return err
 		}
+	}
+	if err := m.watchUsage(); err != nil {
+		return err
 	}
 	m.up = true
 	m.watchDaemon()
@@ -78,7 +82,7 @@ func (m *Mesh) updatePeers(now time.Time) error {
 			}
 			p = &peer{key: key, relayed: relayed[w.Subnet]}
 			if old, alive := previousKey(have.Peers, w.Subnet.String()); alive && old != key {
-				p.key, p.nextKey = old, key
+				p.key, p.nextKey, p.nextKeyAt, p.confirmedAt = old, key, now, now
 			}
 			p.paths[direct].expectReply(now)
 			m.peers[w.Name] = p
@@ -86,10 +90,11 @@ func (m *Mesh) updatePeers(now time.Time) error {
 			p.addNextKey(key, now)
 		}
 		if !slices.Equal(p.want.Endpoints, w.Endpoints) {
-			p.resetTries(now)
-			p.paths[direct].expectReply(now)
+			p.resetTries()
+			p.testDirect(now)
 		}
-		p.want = w
+		p.want, p.essential = w, m.want.Relay == "" || m.want.Relay == w.Name
+		m.updateIdle(p, now)
 	}
 	for name := range m.peers {
 		if !wanted[name] {

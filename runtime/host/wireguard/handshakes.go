@@ -6,17 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/mdlayher/socket"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/device"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
 // A handshake begins with a message that has a timestamp. WireGuard ignores one that is not newer than the last, since it may be a replay. So a
 // node whose clock went back, as after a power cut, is ignored by all who remember it, and neither side is told. This file therefore reads a copy
-// of each such message and then probes the node through the tunnel. If it does not answer, its peer is removed and added again, as for each silent
+// of each such message, and if no handshake follows probes the node through the tunnel. If it does not answer, its peer is removed and added again, as for each silent
 // peer, which also resets the timestamp. A real replay causes only the probe.
 
 // probeAllInterval is the minimum time between two probes of all peers, which a message from an unknown address causes.
@@ -24,7 +26,7 @@ const probeAllInterval = 10 * time.Second
 
 // readHandshakes calls handle for the first message of each handshake that other nodes begin with a device of this one, until ctx ends.
 func readHandshakes(ctx context.Context, family, port uint16, handle func(which int, from netip.AddrPort, message []byte)) error {
-	s, err := openHandshakes(family, port)
+	s, err := openPackets(firstMessages(family, port), &unix.SockaddrLinklayer{Protocol: networkOrder(family)})
 	if err != nil {
 		return fmt.Errorf("watch handshakes: %w", err)
 	}
@@ -44,9 +46,9 @@ func readHandshakes(ctx context.Context, family, port uint16, handle func(which 
 	}
 }
 
-// openHandshakes returns a socket that gets copies of first messages only: the kernel filters out all other packets on arrival.
-func openHandshakes(family, port uint16) (*socket.Conn, error) {
-	filter, err := bpf.Assemble(firstMessages(family, port))
+// openPackets returns a socket that gets copies of the packets that a filter accepts: the kernel drops all others on arrival.
+func openPackets(program []bpf.Instruction, at *unix.SockaddrLinklayer) (*socket.Conn, error) {
+	filter, err := bpf.Assemble(program)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +56,7 @@ func openHandshakes(family, port uint16) (*socket.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(s.SetBPF(filter), s.Bind(&unix.SockaddrLinklayer{Protocol: networkOrder(family)})); err != nil {
+	if err := errors.Join(s.SetBPF(filter), s.Bind(at)); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
@@ -108,7 +110,18 @@ func parseUDP(p []byte) (from netip.AddrPort, port uint16, data []byte, ok bool)
 	return netip.AddrPortFrom(address, binary.BigEndian.Uint16(udp)), binary.BigEndian.Uint16(udp[2:]), udp[headUDP:], true
 }
 
-// handleHandshake probes the node that has begun a handshake, or all nodes if none is known at its address.
+// handshake is one that another node has begun.
+type handshake struct {
+	which int // device
+	from  netip.AddrPort
+}
+
+const (
+	handshakeTimeout = time.Second // until a handshake that is not complete counts as failed
+	maxHandshakes    = 1024        // that are waited for at a time
+)
+
+// handleHandshake notes that a node has begun a handshake.
 func (m *Mesh) handleHandshake(which int, from netip.AddrPort, message []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -117,32 +130,54 @@ func (m *Mesh) handleHandshake(which int, from netip.AddrPort, message []byte) {
 	if m.ctx.Err() != nil || !m.up || !checker.CheckMAC1(message) { // only nodes of the cluster know this node's key
 		return
 	}
-	d, err := m.devices.get(which)
-	if err != nil {
-		return
+	if h := (handshake{which, from}); m.handshakes[h].IsZero() && len(m.handshakes) < maxHandshakes {
+		m.handshakes[h] = time.Now()
 	}
-	now := time.Now()
-	if p := m.peerAt(d.Peers, from); p != nil {
-		p.handshakeSeen(which, now)
-	} else if now.Sub(m.probedAllAt) >= probeAllInterval {
-		m.probedAllAt = now
-		for _, x := range d.Peers {
+}
+
+// checkHandshakes probes the nodes whose handshakes have failed, or all nodes if none is known at the address. It reports whether others are pending.
+func (m *Mesh) checkHandshakes(now time.Time) (pending bool) {
+	var devices [2]*wgtypes.Device
+	for h, began := range m.handshakes {
+		if now.Sub(began) < handshakeTimeout {
+			continue
+		}
+		if delete(m.handshakes, h); devices[h.which] == nil {
+			d, err := m.devices.get(h.which)
+			if err != nil {
+				continue
+			}
+			devices[h.which] = d
+		}
+		suspects := devices[h.which].Peers
+		i := slices.IndexFunc(suspects, func(x wgtypes.Peer) bool { return endpointOf(x) == h.from })
+		switch {
+		case i >= 0 && suspects[i].LastHandshakeTime.After(began.Add(-handshakeTimeout)):
+			continue
+		case i >= 0:
+			suspects = suspects[i : i+1]
+		case now.Sub(m.probedAllAt) < probeAllInterval:
+			continue
+		default:
+			m.probedAllAt = now
+		}
+		for _, x := range suspects {
 			if p := m.peerByKey(x.PublicKey); p != nil {
-				p.handshakeSeen(which, now)
+				p.handshakeFailed(h.which, now)
 			}
 		}
 	}
-	m.wake.send()
+	return len(m.handshakes) > 0
 }
 
-// handshakeSeen makes the peer that has begun a handshake be probed.
-func (p *peer) handshakeSeen(which int, now time.Time) {
-	if which == relay {
-		p.calling = true
-	} else if !p.alive(direct, now) && !p.trying(now) {
-		p.resetTries(now)
+// handshakeFailed makes the peer that has begun a handshake be probed.
+func (p *peer) handshakeFailed(which int, now time.Time) {
+	if which == direct {
+		p.invite(now)
+		return
 	}
-	p.paths[which].expectReply(now)
+	p.calling = true
+	p.paths[relay].expectReply(now)
 }
 
 // resetRelayPeer recreates the peer of the relay device that begins handshakes there without success. For the direct device probePeer does it.

@@ -8,7 +8,6 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/delay"
 )
 
 const (
@@ -18,13 +17,6 @@ const (
 	noEchoTimeout = 15 * time.Second
 	// relayAfter is how long the direct path may take to reply until the relay is probed, too.
 	relayAfter = time.Second
-	// endpointTimeout is how long an endpoint is tried, and endpointRetry the wait after all were tried endpointRounds times. It doubles up to
-	// maxEndpointRetry, or up to maxSilentRetry where no other path works.
-	endpointTimeout  = 2 * time.Second
-	endpointRounds   = 3
-	endpointRetry    = 15 * time.Second
-	maxEndpointRetry = 10 * time.Minute
-	maxSilentRetry   = 15 * time.Second
 )
 
 // peerPath is the state of one device as a path to a peer.
@@ -72,6 +64,8 @@ type peer struct {
 	noEcho  bool // it is alive and does not answer echoes
 	relayed bool // the path in use
 	silent  bool
+	// essential means that no third node stands in for the tunnel: one of the two is the relay, or there is none.
+	essential bool
 
 	tried     netip.AddrPort // its endpoint in the direct device, right or wrong
 	endpoint  netip.AddrPort // where its packets came from
@@ -80,17 +74,26 @@ type peer struct {
 	traffic   traffic // on both paths, including that before this process started
 	calling   bool    // it begins handshakes with the relay device, without success yet
 
-	tries    int       // endpoints tried since it was last heard directly
-	tryUntil time.Time // end of the present try
-	nextTry  time.Time
+	nextKeyAt, confirmedAt time.Time // when nextKey became known, and when the peer was last told so
+
+	tries
+	idleness
 }
 
-// current returns the device that packets to the peer leave by.
-func (p *peer) current() int {
+// way returns the path that packets to the peer take while there are any.
+func (p *peer) way() int {
 	if p.relayed {
 		return relay
 	}
 	return direct
+}
+
+// current returns the device that the next packet to the peer leaves by.
+func (p *peer) current() int {
+	if p.idle {
+		return relay
+	}
+	return p.way()
 }
 
 func (p *peer) timeout() time.Duration {
@@ -125,37 +128,19 @@ func (p *peer) noteTraffic(which int, now time.Time) {
 	if p.paths[which].waitingFor(now) >= pathTimeout {
 		p.noEcho = true // until it answers one
 	}
+	p.noteReply(which, now)
+}
+
+// noteReply notes that the peer was heard on a path.
+func (p *peer) noteReply(which int, now time.Time) {
+	if which == direct {
+		if !p.alive(direct, now) {
+			p.active = now
+		}
+		p.tries = tries{}
+	}
 	p.paths[which].noteReply(now)
 }
-
-// scheduleTry starts the try of an endpoint, and sets the time of the next one.
-func (p *peer) scheduleTry(now time.Time) {
-	p.tries++
-	p.tryUntil = now.Add(endpointTimeout)
-	p.nextTry = p.tryUntil
-	n := max(1, len(p.want.Endpoints))
-	if p.tries%n != 0 || p.tries/n < endpointRounds {
-		return
-	}
-	longest := maxSilentRetry
-	if p.alive(relay, now) {
-		longest = maxEndpointRetry
-	}
-	p.nextTry = p.tryUntil.Add(delay.Backoff(p.tries/n-endpointRounds+1, endpointRetry, longest))
-}
-
-// tryDue reports whether the next endpoint should be tried. That resets the peer, which would lose a handshake that has just begun to succeed: the
-// other end would go on with keys that this one has forgotten.
-func (p *peer) tryDue(now time.Time) bool {
-	d := &p.paths[direct]
-	return !p.alive(direct, now) && !p.nextTry.After(now) && d.waitingFor(now) >= relayAfter && now.Sub(d.received) >= relayAfter
-}
-
-// trying reports whether an endpoint is being tried.
-func (p *peer) trying(now time.Time) bool { return now.Before(p.tryUntil) }
-
-// resetTries makes the direct path be tried again now, because something has changed.
-func (p *peer) resetTries(now time.Time) { p.tries, p.nextTry = 0, now }
 
 // endpoints returns the endpoints of the peer, those on a network of this node first.
 func (p *peer) endpoints(uplinks []uplink) []netip.AddrPort {
@@ -171,17 +156,8 @@ func (p *peer) firstEndpoint(uplinks []uplink) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// nextEndpoint returns the endpoint to try after the one in the device.
-func (p *peer) nextEndpoint(uplinks []uplink) netip.AddrPort {
-	all := p.endpoints(uplinks)
-	if len(all) == 0 {
-		return p.tried
-	}
-	return all[(slices.Index(all, p.tried)+1)%len(all)]
-}
-
 func (p *peer) state(relayName string) host.PeerState {
 	return host.PeerState{Name: p.want.Name, Endpoint: p.endpoint, Relayed: p.relayed && relayName != "" && relayName != p.want.Name, Silent: p.silent,
 		Handshake: p.handshake, Received: p.traffic.received, Sent: p.traffic.sent,
-		RTT: p.rtt, MTU: p.pmtus[p.current()].found}
+		RTT: p.rtt, MTU: p.pmtus[p.way()].found}
 }

@@ -59,47 +59,6 @@ func TestDeaf(t *testing.T) {
 	}
 }
 
-// TestTryDue: no other endpoint is tried while the peer begins a handshake.
-func TestTryDue(t *testing.T) {
-	p := &peer{}
-	p.paths[direct].expectReply(at(0))
-	for after, due := range map[time.Duration]bool{relayAfter - 1: false, relayAfter: true} {
-		if p.tryDue(at(after)) != due {
-			t.Errorf("%s after a packet without reply: %t", after, !due)
-		}
-	}
-	p.paths[direct].received = at(5 * time.Second)
-	for after, due := range map[time.Duration]bool{5*time.Second + 1: false, 6 * time.Second: true} {
-		if p.tryDue(at(after)) != due {
-			t.Errorf("%s, with a message at 5s: %t", after, !due)
-		}
-	}
-}
-
-func TestRetry(t *testing.T) {
-	p := &peer{want: host.MeshPeer{Endpoints: make([]netip.AddrPort, 2)}}
-	var waits []time.Duration
-	now := start
-	for range 16 {
-		p.scheduleTry(now)
-		waits = append(waits, p.nextTry.Sub(now))
-		now = p.nextTry
-	}
-	want := []time.Duration{2, 2, 2, 2, 2, 17, 2, 17, 2, 17}
-	for i, w := range want {
-		if waits[i] != w*time.Second {
-			t.Fatalf("waits between endpoints are %v", waits)
-		}
-	}
-	p.paths[relay].noteReply(now)
-	for range 40 {
-		p.scheduleTry(now)
-	}
-	if wait := p.nextTry.Sub(now); wait != endpointTimeout+maxEndpointRetry {
-		t.Errorf("where the relay works, the direct way is tried after %s", wait)
-	}
-}
-
 func TestOrder(t *testing.T) {
 	far, near := netip.MustParseAddrPort("198.51.100.7:40000"), netip.MustParseAddrPort("192.168.1.5:7072")
 	p := &peer{want: host.MeshPeer{Endpoints: []netip.AddrPort{far, near}}}
@@ -110,11 +69,9 @@ func TestOrder(t *testing.T) {
 	if got := p.endpoints(nil); !slices.Equal(got, []netip.AddrPort{far, near}) {
 		t.Errorf("one that is away is tried at %v", got)
 	}
-	for range 2 {
-		p.tried = p.nextEndpoint(home)
-	}
-	if p.tried != far {
-		t.Errorf("the second try is at %s", p.tried)
+	p.tried = near
+	if got := p.newRound(home, false); !slices.Equal(got, []netip.AddrPort{far, near}) {
+		t.Errorf("after a try at the first endpoint, a round is %v", got)
 	}
 }
 

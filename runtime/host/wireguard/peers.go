@@ -44,18 +44,27 @@ func (m *Mesh) configure(which int) error {
 }
 
 // directPeers returns the peers of the direct device.
-func (t topology) directPeers() (out []wgtypes.PeerConfig) {
+func (t *topology) directPeers() (out []wgtypes.PeerConfig) {
 	for _, w := range t.want.Peers {
 		if p := t.peers[w.Name]; p != nil {
-			out = append(out, t.peerConfig(p.key, udp(p.firstEndpoint(t.uplinks), direct), netip.PrefixFrom(w.Address, 32), w.Subnet))
+			out = append(out, t.directConfig(p, p.firstEndpoint(t.uplinks)))
 			out = append(out, t.nextKeyConfig(p, direct)...)
 		}
 	}
 	return out
 }
 
+// directConfig returns a peer of the direct device.
+func (t *topology) directConfig(p *peer, at netip.AddrPort) wgtypes.PeerConfig {
+	c := t.peerConfig(p.key, udp(at, direct), netip.PrefixFrom(p.want.Address, 32), p.want.Subnet)
+	if !p.keptOpen {
+		c.PersistentKeepaliveInterval = new(time.Duration)
+	}
+	return c
+}
+
 // relayPeers returns the peers of the relay device: all on the relay, and only the relay elsewhere.
-func (t topology) relayPeers() (out []wgtypes.PeerConfig) {
+func (t *topology) relayPeers() (out []wgtypes.PeerConfig) {
 	for _, w := range t.want.Peers {
 		p := t.peers[w.Name]
 		if p == nil {
@@ -74,7 +83,7 @@ func (t topology) relayPeers() (out []wgtypes.PeerConfig) {
 }
 
 // nextKeyConfig allows a peer to use its next key. Nothing is sent to that until the peer has used it.
-func (t topology) nextKeyConfig(p *peer, which int) []wgtypes.PeerConfig {
+func (t *topology) nextKeyConfig(p *peer, which int) []wgtypes.PeerConfig {
 	if p.nextKey == (wgtypes.Key{}) {
 		return nil
 	}
@@ -83,7 +92,7 @@ func (t topology) nextKeyConfig(p *peer, which int) []wgtypes.PeerConfig {
 	return []wgtypes.PeerConfig{c}
 }
 
-func (t topology) peerConfig(key wgtypes.Key, at *net.UDPAddr, allowed ...netip.Prefix) wgtypes.PeerConfig {
+func (t *topology) peerConfig(key wgtypes.Key, at *net.UDPAddr, allowed ...netip.Prefix) wgtypes.PeerConfig {
 	var interval time.Duration
 	if t.want.BehindNAT {
 		interval = keepalive
@@ -145,17 +154,7 @@ func udp(at netip.AddrPort, which int) *net.UDPAddr {
 	return net.UDPAddrFromAddrPort(netip.AddrPortFrom(at.Addr(), at.Port()+uint16(which)))
 }
 
-// peerAt returns the peer from whose endpoint a device got its last packets.
-func (t topology) peerAt(all []wgtypes.Peer, from netip.AddrPort) *peer {
-	for _, x := range all {
-		if endpointOf(x) == from {
-			return t.peerByKey(x.PublicKey)
-		}
-	}
-	return nil
-}
-
-func (t topology) peerByKey(key wgtypes.Key) *peer {
+func (t *topology) peerByKey(key wgtypes.Key) *peer {
 	for _, p := range t.peers {
 		if p.key == key {
 			return p

@@ -102,20 +102,21 @@ func (m *Mesh) switchKey() {
 // addNextKey accepts the next key of a peer beside the present one, for as long as that works.
 func (p *peer) addNextKey(next wgtypes.Key, now time.Time) {
 	if p.alive(direct, now) || p.alive(relay, now) {
-		p.nextKey = next
+		p.nextKey, p.nextKeyAt, p.confirmedAt = next, now, now
 	} else {
 		p.switchKey(next)
 	}
 }
 
-// confirmNextKey tells a peer that its next key is known here, until the peer uses it.
+// confirmNextKey tells a peer that its next key is known here, less and less often, until the peer uses it.
 func (m *Mesh) confirmNextKey(p *peer, now time.Time) {
 	switch {
-	case p.nextKey == wgtypes.Key{}:
-	case !m.detectKeySwitch(p) && (p.alive(direct, now) || p.alive(relay, now)):
-		m.probe(p, p.current(), keyReadyText, 0)
-	case p.nextKey != wgtypes.Key{}: // it may have switched unnoticed
+	case p.nextKey == wgtypes.Key{} || m.detectKeySwitch(p):
+	case !p.alive(direct, now) && !p.alive(relay, now), p.current() == relay && now.Sub(p.nextKeyAt) > 2*readyTimeout: // it may have switched unnoticed
 		m.followKeySwitch(p)
+	case now.Sub(p.confirmedAt) >= p.confirmedAt.Sub(p.nextKeyAt)/2:
+		p.confirmedAt = now
+		m.probe(p, p.current(), keyReadyText, 0)
 	}
 }
 
@@ -137,6 +138,11 @@ func (m *Mesh) awaitKeySwitch(name string) {
 		if done {
 			return
 		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.peers[name]; p != nil && p.nextKey != (wgtypes.Key{}) && p.current() == relay && m.ctx.Err() == nil { // no handshake could show it
+		m.followKeySwitch(p)
 	}
 }
 

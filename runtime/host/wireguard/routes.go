@@ -29,12 +29,12 @@ type route struct {
 }
 
 // routes returns the routes to all peers. Packets without a route of ours must not leave the node unencrypted by its default route.
-func (t topology) routes(dev [2]int, mtu int) []route {
+func (t *topology) routes(dev [2]int, mtu int) []route {
 	out := []route{{table: unix.RT_TABLE_MAIN, to: t.want.Network}}
 	for _, w := range t.want.Peers {
 		which, size := direct, 0
 		if p := t.peers[w.Name]; p != nil {
-			which, size = p.current(), p.pmtus[p.current()].route(mtu)
+			which, size = p.current(), p.pmtus[p.way()].route(mtu)
 		}
 		for _, to := range []netip.Prefix{netip.PrefixFrom(w.Address, 32), w.Subnet} {
 			out = append(out, route{unix.RT_TABLE_MAIN, to, dev[which], size})

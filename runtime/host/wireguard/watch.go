@@ -1,6 +1,7 @@
 package wireguard
 
 import (
+	"errors"
 	"net/netip"
 	"time"
 
@@ -16,7 +17,7 @@ const (
 	pollInterval     = 2 * time.Second
 	fullPollInterval = 20 * time.Second
 	probeInterval    = 500 * time.Millisecond // while a reply is expected
-	// relayProbeInterval is how often nodes behind the relay are probed while it is used, since its counters do not distinguish them.
+	// relayProbeInterval is how often a node behind the relay is probed while packets go there, since its counters do not distinguish nodes.
 	relayProbeInterval = 5 * time.Second
 )
 
@@ -25,6 +26,11 @@ const (
 	emptyMessage = 32  // keeps a tunnel open, and is not answered
 	firstMessage = 148 // of a handshake
 )
+
+// isData reports whether a number of bytes is more than a handshake and keepalives. Data is padded to a multiple of 16, and handshakes are not.
+func isData(bytes int64) bool {
+	return bytes > firstMessage+2*emptyMessage || bytes > emptyMessage && bytes%16 == 0
+}
 
 // counters are what the devices have carried.
 type counters struct {
@@ -59,22 +65,20 @@ func (m *Mesh) check(now time.Time) time.Duration {
 			m.config.Log.Error(err, "cannot restore the mesh, trying again")
 		}
 	}
+	m.unmute(now)
+	m.watchRelay(now)
+	m.takeTurn(now)
 	busy, changed := m.rotateKey(now), false
+	busy = m.checkHandshakes(now) || busy
 	for _, w := range m.want.Peers {
 		if p := m.peers[w.Name]; p != nil {
-			busy = m.probePeer(p, now) || busy
-			if p.choosePath(now) {
-				changed = true
-				m.config.Log.V(1).Info("the path to a node has changed", "node", p.want.Name, "relayed", p.relayed, "silent", p.silent)
-			}
-			measured, more := m.measurePMTU(p, now)
-			changed, busy = changed || measured, busy || more
-			m.confirmNextKey(p, now)
+			moved, waits := m.checkPeer(p, now)
+			changed, busy = changed || moved, busy || waits
 		}
 	}
 	if changed {
-		if err := m.devices.setRoutes(m.topology, m.mtu); err != nil {
-			m.config.Log.Error(err, "cannot change the routes to other nodes")
+		if err := errors.Join(m.devices.setRoutes(m.topology, m.mtu), m.configure(direct)); err != nil {
+			m.config.Log.Error(err, "cannot change the paths to other nodes")
 		}
 	}
 	m.publish()
@@ -85,6 +89,24 @@ func (m *Mesh) check(now time.Time) time.Duration {
 		return probeInterval
 	}
 	return pollInterval
+}
+
+// checkPeer reports whether the path to a peer has changed, and whether replies are outstanding.
+func (m *Mesh) checkPeer(p *peer, now time.Time) (changed, busy bool) {
+	silent := p.silent
+	if changed = p.choosePath(now); changed {
+		m.config.Log.V(1).Info("the path to a node has changed", "node", p.want.Name, "relayed", p.relayed, "silent", p.silent)
+	}
+	if silent != p.silent {
+		m.noteSilence(p, now)
+		m.wake.send()
+	}
+	changed = m.updateIdle(p, now) || changed
+	busy = m.probePeer(p, now)
+	m.testRelay(p, now)
+	measured, waits := m.measurePMTU(p, now)
+	m.confirmNextKey(p, now)
+	return changed || measured, busy || waits
 }
 
 // readCounters reads what each peer has sent and received, if the devices have carried anything. It returns false if the devices do not exist.
@@ -114,9 +136,6 @@ func (m *Mesh) readCounters(now time.Time) bool {
 			continue
 		}
 		m.updateTraffic(which, d.Peers, carried > 0, now)
-		if which == relay && carried > uint64(m.probePackets.Swap(0)) {
-			m.expectRelayed(now)
-		}
 	}
 	return true
 }
@@ -147,15 +166,20 @@ func (m *Mesh) updateTraffic(which int, all []wgtypes.Peer, data bool, now time.
 		if moved.received > 0 {
 			w.received = now
 		}
-		p.pmtus[which].sent += moved.sent
+		if data && isData(moved.sent) {
+			p.pmtus[which].sent += moved.sent
+		}
 		if which == direct {
 			p.locate(x)
+			if data && isData(moved.received) || data && isData(moved.sent) && !p.idle {
+				p.active = now
+			}
 		}
 		switch {
 		case first:
 			w.expectReply(now)
 		case moved.received > 0 && moved.received%firstMessage != 0:
-			if p.noteTraffic(which, now); p.noEcho {
+			if p.noteTraffic(which, now); p.noEcho && isData(moved.received) {
 				m.probe(p, which, pingText, 0) // perhaps it answers echoes now
 			}
 		case data && moved.sent > emptyMessage || moved.sent%emptyMessage != 0:
@@ -175,40 +199,22 @@ func (p *peer) locate(x wgtypes.Peer) {
 	}
 }
 
-// expectRelayed expects replies from the nodes behind the relay, which is in use.
-func (t topology) expectRelayed(now time.Time) {
-	for name, p := range t.peers {
-		if !p.relayed || t.want.Relay == "" {
-			continue
-		}
-		p.pmtus[relay].sent += minTraffic // perhaps it was to this node
-		if w := &p.paths[relay]; name != t.want.Relay && now.Sub(w.answered) > relayProbeInterval {
-			w.expectReply(now)
-		}
-	}
-}
-
 // probePeer probes a peer again whose reply is outstanding, and tries other endpoints of one that is not reached directly.
 func (m *Mesh) probePeer(p *peer, now time.Time) (busy bool) {
 	d, r := &p.paths[direct], &p.paths[relay]
-	if p.tryDue(now) {
-		p.tried = p.nextEndpoint(m.uplinks) // WireGuard would wait 5 s between two first messages, but not with a new peer
-		m.resetPeer(p, direct, m.peerConfig(p.key, udp(p.tried, direct), netip.PrefixFrom(p.want.Address, 32), p.want.Subnet))
-		m.probe(p, relay, tryDirectText, 0) // many routers accept packets only from where something was sent to, so the peer has to try as well
-		p.scheduleTry(now)
-	}
+	m.tryDirect(p, now)
 	if p.calling = p.calling && !r.asked.IsZero(); p.calling && r.waitingFor(now) >= pathTimeout {
 		m.resetRelayPeer(p)
 	}
 	waiting := d.waitingFor(now)
 	switch {
-	case waiting >= relayAfter && (waiting < p.timeout() || p.trying(now)) && now.Sub(r.answered) > relayAfter:
+	case waiting >= relayAfter && waiting < p.timeout() && now.Sub(r.answered) > relayAfter:
 		r.expectReply(now)
 	case d.asked.IsZero() && !p.relayed && !p.calling:
 		r.asked = time.Time{} // no longer needed
 	}
 	for which := range p.paths {
-		if w := &p.paths[which]; !w.asked.IsZero() && (w.waitingFor(now) < p.timeout() || p.trying(now)) {
+		if w := &p.paths[which]; !w.asked.IsZero() && (w.waitingFor(now) < p.timeout() || which == direct && p.trying(now)) {
 			m.probe(p, which, pingText, 0)
 			busy = true
 		}
@@ -228,9 +234,9 @@ func (m *Mesh) resetPeer(p *peer, which int, c wgtypes.PeerConfig) {
 
 // measurePMTU probes how large packets on the current path may be. It reports whether that has changed, and whether replies are outstanding.
 func (m *Mesh) measurePMTU(p *peer, now time.Time) (changed, waits bool) {
-	which := p.current()
+	which := p.way()
 	s := &p.pmtus[which]
-	if !p.alive(which, now) || p.noEcho || !s.due(now) {
+	if !p.alive(which, now) || p.idle || p.noEcho || !s.due(now) {
 		return false, false
 	}
 	was, first := s.found, p
@@ -245,7 +251,6 @@ func (m *Mesh) measurePMTU(p *peer, now time.Time) (changed, waits bool) {
 
 // probe sends a probe by a device.
 func (m *Mesh) probe(p *peer, which int, text string, size int) {
-	m.probePackets.Add(2)
 	l, err := m.devices.links.LinkByName(m.devices.name(which))
 	if err == nil {
 		err = m.prober.send(probe{peer: p.want.Name, which: which, size: size}, l.Attrs().Index, m.want.Address, p.want.Address, text)
@@ -271,13 +276,11 @@ func (m *Mesh) handleReply(a probeReply) {
 	now := time.Now()
 	first := !p.alive(a.which, now)
 	p.noEcho = false
-	p.paths[a.which].noteReply(now)
-	if a.which == p.current() || first {
+	p.noteReply(a.which, now)
+	if a.which == direct || !p.alive(direct, now) {
 		p.rtt = a.rtt
 	}
-	if a.which == direct {
-		p.tries = 0
-	}
+	p.relayWorks = p.relayWorks || a.which == relay && !m.relayLost
 	if first {
 		m.wake.send()
 	}
@@ -285,7 +288,6 @@ func (m *Mesh) handleReply(a probeReply) {
 
 // handleProbe handles a probe by another node, which the kernel has answered already.
 func (m *Mesh) handleProbe(by netip.Addr, text string, link int) {
-	m.probePackets.Add(2)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.ctx.Err() != nil || !m.up {
@@ -303,12 +305,14 @@ func (m *Mesh) handleProbe(by netip.Addr, text string, link int) {
 			m.wake.send()
 		case text == keySwitchText:
 			m.work.Go(func() { m.awaitKeySwitch(name) })
-		case text == tryDirectText && !p.alive(direct, now) && !p.trying(now): // it tries to reach this node directly
-			p.resetTries(now)
-			p.paths[direct].expectReply(now)
+		case text == tryDirectText && !p.alive(direct, now):
+			p.invite(now)
 			m.wake.send()
 		case relayed && !p.relayed: // the other end doubts the direct path, so test it
-			p.paths[direct].expectReply(now)
+			p.testDirect(now)
+			m.wake.send()
+		case !relayed && !p.alive(direct, now): // the other end has found a direct path
+			m.probe(p, direct, pingText, 0)
 			m.wake.send()
 		}
 	}

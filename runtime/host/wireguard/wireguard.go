@@ -43,6 +43,8 @@ type Config struct {
 	OnChange  func()           // called when Mesh returns something that others should know
 	OnEvent   func(host.Event) // may be nil
 	Log       logr.Logger
+	// Disconnected reports whether the node has lost its managers, one of which is the relay. It may be nil.
+	Disconnected func() bool
 }
 
 // Mesh is this node's end of all tunnels. It is safe for concurrent use.
@@ -65,8 +67,11 @@ type Mesh struct {
 	mtu          int               // of the devices
 	up           bool              // the devices exist
 	waiting      bool              // for the daemon to exit
-	probedAllAt  time.Time         // because of a handshake from an unknown address
-	probePackets atomic.Int64      // packets on the devices since the last look that were only probes and replies
+	usage        usage
+	handshakes   map[handshake]time.Time // that others have begun, and when
+	probedAllAt  time.Time               // because of a handshake from an unknown address
+	disconnected bool                    // at the last look
+	relayAt      netip.Addr              // where the direct device last found the relay
 }
 
 // topology is what the configuration of the devices follows from.
@@ -74,6 +79,9 @@ type topology struct {
 	want    *host.MeshConfig // nil until SetMesh is called
 	peers   map[string]*peer // by name
 	uplinks []uplink
+
+	relayLost bool      // it is silent, or there is none
+	lastTurn  time.Time // of a silent peer
 }
 
 // Open reads the node's key, or creates it, and finds out where others can reach the node. Tunnels are created once there are other nodes.
@@ -84,10 +92,14 @@ func Open(c Config) (*Mesh, error) {
 	if c.OnChange == nil {
 		c.OnChange = func() {}
 	}
+	if c.Disconnected == nil {
+		c.Disconnected = func() bool { return false }
+	}
 	if err := daemon.KillOrphans(context.Background(), c.RunDir, ProcessName); err != nil {
 		return nil, fmt.Errorf("open mesh: %w", err)
 	}
-	m := &Mesh{config: c, wake: make(wakeup, 1), topology: topology{peers: map[string]*peer{}}, invalidKeys: map[string]string{}}
+	m := &Mesh{config: c, wake: make(wakeup, 1), topology: topology{peers: map[string]*peer{}}, invalidKeys: map[string]string{},
+		handshakes: map[handshake]time.Time{}}
 	var err error
 	if m.rotation.keys, err = openKeys(filepath.Join(c.DataDir, keyFile)); err != nil {
 		return nil, fmt.Errorf("open mesh: %w", err)
@@ -123,6 +135,7 @@ func (m *Mesh) Close() {
 	if m.prober != nil {
 		m.prober.close()
 	}
+	m.usage.close()
 	m.devices.close()
 }
 
@@ -140,6 +153,10 @@ func (m *Mesh) SetMesh(ctx context.Context, want host.MeshConfig) error {
 		for _, p := range m.peers {
 			p.pmtus = [2]pmtu{} // another path may have a smaller MTU
 		}
+	}
+	if old != nil && old.Relay != want.Relay {
+		m.forgetRelay()
+		m.retrySilent()
 	}
 	err := m.apply(ctx)
 	m.publish()
@@ -214,9 +231,9 @@ func (m *Mesh) updateAddresses() {
 	}
 	now := time.Now()
 	for _, p := range m.peers {
-		for which := range p.paths {
-			p.paths[which].expectReply(now)
-		}
+		p.resetTries()
+		p.testDirect(now)
+		p.paths[relay].expectReply(now)
 	}
 	m.wake.send()
 }

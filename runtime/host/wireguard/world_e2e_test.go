@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,7 +50,8 @@ func TestMain(m *testing.M) {
 // serveMesh reads configurations line by line, and replies with an error or the state. An empty line only asks for the state.
 func serveMesh(data, run, instance string) int {
 	log := funcr.New(func(prefix, args string) { fmt.Fprintln(os.Stderr, time.Now().Format("05.000"), prefix, args) }, funcr.Options{Verbosity: 1})
-	m, err := Open(Config{DataDir: data, RunDir: run, Instance: instance, Log: log, KeyAge: keyAge()})
+	var disconnected atomic.Bool
+	m, err := Open(Config{DataDir: data, RunDir: run, Instance: instance, Log: log, KeyAge: keyAge(), Disconnected: disconnected.Load})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -63,6 +65,8 @@ func serveMesh(data, run, instance string) int {
 		var want host.MeshConfig
 		switch line = strings.TrimSpace(line); line {
 		case "":
+		case "disconnected":
+			disconnected.Store(true)
 		default:
 			if err = json.Unmarshal([]byte(line), &want); err == nil {
 				err = m.SetMesh(context.Background(), want)
@@ -239,7 +243,7 @@ func (w *world) wish(n *node, all []*node) string {
 	for _, o := range all {
 		if o != n {
 			want.Peers = append(want.Peers, host.MeshPeer{Name: o.Name, PublicKey: o.state.PublicKey, Address: o.address(), Subnet: o.subnet(),
-				Endpoints: slices.Concat(o.sighted, o.state.Endpoints)})
+				Endpoints: slices.Concat(o.sighted, o.state.Endpoints), BehindNAT: o.nat})
 		}
 	}
 	if w.relay != n.Name {
