@@ -76,7 +76,7 @@ func TestThroughProxy(t *testing.T) {
 		t.Fatalf("%v %s", err, out)
 	}
 	through := func(password string) []string {
-		return []string{"HTTPS_PROXY=http://anna:" + password + "@" + at + ":3128", "NO_PROXY=", "no_proxy=", "HOME=" + t.TempDir(), "XDG_CONFIG_HOME="}
+		return []string{"HTTPS_PROXY=http://anna:" + password + "@" + at + ":3128", "NO_PROXY=", "no_proxy="}
 	}
 	m.StartManager()
 	m.AwaitNodes(v1.NodeReady, "m")
@@ -102,9 +102,9 @@ func TestThroughProxy(t *testing.T) {
 		m.Ctl("volume", "move", "db", "--to", to)
 		m.awaitTasks(1, to)
 	}
-	w.Ctl("login", m.APIAddress(), "--token", strings.TrimSpace(m.Ctl("token", "create", "--user", "anna", "--role", "viewer")))
-	w.Env = append(w.Env, "WARREN_SERVER=")
-	if out := w.Ctl("get", "nodes"); !strings.Contains(out, "near") { // a worker itself shows only its own node
+	context := []string{"--config", filepath.Join(t.TempDir(), "config.yaml"), "--context", "far"}
+	w.Ctl(append(context, "login", m.APIAddress(), "--token", strings.TrimSpace(m.Ctl("token", "create", "--user", "anna", "--role", "viewer")))...)
+	if out := w.Ctl(append(context, "get", "nodes")...); !strings.Contains(out, "near") { // a worker itself shows only its own node
 		t.Errorf("warrenctl through the proxy:\n%s", out)
 	}
 	if log := w.Log() + near.Log(); strings.Contains(log, "pa55") {

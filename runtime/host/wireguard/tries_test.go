@@ -91,7 +91,7 @@ func TestTurns(t *testing.T) {
 			p.silent, top.peers[fmt.Sprint(i)] = true, p
 		}
 		tries := map[*peer]int{}
-		for d := time.Duration(0); d < day+time.Hour; d += pollInterval {
+		for d := time.Duration(0); d < day+time.Hour; d += firstRetry {
 			top.takeTurn(at(d))
 			for _, p := range top.peers {
 				if tried, _ := p.try(at(d)); tried && d >= time.Hour {
