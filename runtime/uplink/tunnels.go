@@ -84,7 +84,8 @@ func (u *Uplink) keepTunnel(ctx context.Context, t tunnel, serve func(net.Listen
 // serveTunnel opens a new connection each time, and closes it when its certificate was replaced.
 func (u *Uplink) serveTunnel(ctx context.Context, t tunnel, serve func(net.Listener) error) error {
 	renewed := u.afterRenewal()
-	s, err := client.Dial(t.manager, client.Options{TLS: u.identity.TLS(), Machine: u.machine, PingAfter: t.pingAfter})
+	dial := func(ctx context.Context) (net.Conn, error) { return u.dialer.Dial(ctx, t.manager) }
+	s, err := client.Dial(t.manager, client.Options{TLS: u.identity.TLS(), Machine: u.machine, PingAfter: t.pingAfter, Dial: dial})
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func Open(managers []string, dir, machine string, save func([]string) error, log
 		return nil, errors.New("this node knows no manager: node.json is damaged; run warren reset and join again")
 	}
 	u := &Uplink{identity: id, machine: machine, managers: managers, saved: managers, save: save, log: log, OnRenewed: func() {},
-		Sightings: func(context.Context) []netip.Addr { return nil }, dialer: proxy.FromEnvironment(), interval: v1.DefaultHeartbeat,
+		Sightings: func(context.Context) []netip.Addr { return nil }, dialer: proxy.FromEnvironment().WithoutKeepAlive(), interval: v1.DefaultHeartbeat,
 		renewNow: make(chan struct{}, 1), changed: make(chan struct{}), renewed: make(chan struct{})}
 	u.Conn, err = client.Dial(managers[0], client.Options{TLS: id.TLS(), Machine: machine, PingAfter: pingAfter, Dial: u.dial, DialVolume: u.dialVolume})
 	return u, err

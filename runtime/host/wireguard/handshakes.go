@@ -132,6 +132,9 @@ func (m *Mesh) handleHandshake(which int, from netip.AddrPort, message []byte) {
 	}
 	if h := (handshake{which, from}); m.handshakes[h].IsZero() && len(m.handshakes) < maxHandshakes {
 		m.handshakes[h] = time.Now()
+		if len(m.handshakes) == 1 {
+			m.wake.send()
+		}
 	}
 }
 

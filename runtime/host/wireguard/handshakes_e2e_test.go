@@ -16,7 +16,6 @@ import (
 	"golang.org/x/crypto/blake2s"
 	"golang.org/x/crypto/chacha20poly1305"
 	"golang.zx2c4.com/wireguard/device"
-	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
@@ -79,20 +78,8 @@ func TestClockBehind(t *testing.T) {
 // moved returns how much a node has received and sent by its direct device.
 func (n *node) moved() (bytes int64) {
 	n.w.t.Helper()
-	err := n.Do(func() error {
-		c, err := wgctrl.New()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		d, err := c.Device(deviceName(n.Instance, direct))
-		if err == nil && len(d.Peers) == 1 {
-			bytes = d.Peers[0].ReceiveBytes + d.Peers[0].TransmitBytes
-		}
-		return err
-	})
-	if err != nil {
-		n.w.t.Fatal(err)
+	for _, x := range n.device(direct).Peers {
+		bytes += x.ReceiveBytes + x.TransmitBytes
 	}
 	return bytes
 }

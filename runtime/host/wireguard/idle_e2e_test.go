@@ -3,11 +3,13 @@
 package wireguard
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.zx2c4.com/wireguard/wgctrl"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"warren.io/warren/e2e/testbed"
 )
@@ -58,27 +60,44 @@ func TestIdleTunnels(t *testing.T) {
 // keptOpen returns the number of direct tunnels through which a node sends keepalives.
 func (n *node) keptOpen() (count int) {
 	n.w.t.Helper()
+	for _, x := range n.device(direct).Peers {
+		if x.PersistentKeepaliveInterval > 0 {
+			count++
+		}
+	}
+	return count
+}
+
+func (n *node) device(which int) (d *wgtypes.Device) {
+	n.w.t.Helper()
 	err := n.Do(func() error {
 		c, err := wgctrl.New()
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		d, err := c.Device(deviceName(n.Instance, direct))
-		if err != nil {
-			return err
-		}
-		for _, x := range d.Peers {
-			if x.PersistentKeepaliveInterval > 0 {
-				count++
-			}
-		}
-		return nil
+		d, err = c.Device(deviceName(n.Instance, which))
+		return err
 	})
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	return count
+	return d
+}
+
+// TestBothMove: a node and the relay get new addresses at once, and find each other with both devices although nobody tells them.
+func TestBothMove(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	m, a := w.node("m"), w.node("a")
+	w.relay = "m"
+	w.tell()
+	w.until("a reaches m", time.Minute, func() bool { return a.ping(m, 1, 0) == 0 })
+	if err := errors.Join(m.ChangeAddress(), a.ChangeAddress()); err != nil {
+		t.Fatal(err)
+	}
+	knows := func(n, other *node) bool { return endpointOf(n.device(relay).Peers[0]).Addr() == other.Address.Addr() }
+	w.until("they find each other", 2*time.Minute, func() bool { return a.ping(m, 1, 0) == 0 && knows(a, m) && knows(m, a) })
 }
 
 // TestRelayedRotate: a relayed node that has replaced its key is reached directly when a router allows it.

@@ -35,7 +35,7 @@ type rotation struct {
 func (m *Mesh) rotateKey(now time.Time) bool {
 	r := &m.rotation
 	if len(r.keys.all) == 1 {
-		if age := now.Sub(r.keys.made); m.config.KeyAge > 0 && age > m.config.KeyAge {
+		if age := now.Sub(r.keys.made).Abs(); m.config.KeyAge > 0 && age > m.config.KeyAge { // a time in the future is from a wrong clock
 			m.announceKey()
 		}
 		return false

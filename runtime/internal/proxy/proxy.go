@@ -24,7 +24,7 @@ import (
 // headStart is how long a direct connection is waited for before the proxy is asked as well. A firewall may drop it without an answer.
 const headStart = 300 * time.Millisecond
 
-// Dialer opens connections. They have no TCP keepalives, which cost bytes on an idle link: callers have their own.
+// Dialer opens connections.
 type Dialer struct {
 	config httpproxy.Config
 	direct func(ctx context.Context, network, address string) (net.Conn, error)
@@ -33,7 +33,13 @@ type Dialer struct {
 
 // FromEnvironment returns a Dialer that follows HTTPS_PROXY and NO_PROXY.
 func FromEnvironment() Dialer {
-	return Dialer{config: *httpproxy.FromEnvironment(), direct: (&net.Dialer{KeepAlive: -1}).DialContext}
+	return Dialer{config: *httpproxy.FromEnvironment(), direct: new(net.Dialer).DialContext}
+}
+
+// WithoutKeepAlive returns a Dialer whose connections send no TCP keepalives, which cost bytes on an idle link.
+func (d Dialer) WithoutKeepAlive() Dialer {
+	d.direct = (&net.Dialer{KeepAlive: -1}).DialContext
+	return d
 }
 
 // Error says why both ways have failed. It never contains the user or the password of the proxy.
