@@ -84,7 +84,7 @@ const (
 	Keep       LossAction = "Keep"       // the task waits for the node, until the node is removed or drained
 )
 
-// ServiceStatus is written by the reconciler.
+// ServiceStatus is written by the reconciler, and Rebalance by the balancer.
 type ServiceStatus struct {
 	// ObservedGeneration is the generation of the spec that this status is about.
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
@@ -118,6 +118,8 @@ type ServiceStatus struct {
 	ImageVolumes []string `json:"imageVolumes,omitempty"`
 	// Dependencies is about the entries of spec.dependsOn that have restart or optional. Since 0.2.1.
 	Dependencies *DependencyStatus `json:"dependencies,omitempty"`
+	// Rebalance is the task that moves to a node with fewer tasks, and the moves that have failed. Since 0.2.1.
+	Rebalance *Rebalance `json:"rebalance,omitempty"`
 	// Conditions: Available while all tasks are ready, Updated when all have the current template.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
@@ -325,6 +327,9 @@ func serviceIndex(o meta.Object) (out []meta.IndexEntry) {
 	}
 	for _, n := range o.(*Service).Spec.Published() {
 		out = n.appendIndex(out)
+	}
+	if task, _ := MovingTask(o.(*Service)); task != "" {
+		out = append(out, meta.IndexEntry{Index: ByMoving})
 	}
 	followed, _ := o.(*Service).Spec.Dependencies()
 	for _, name := range followed {

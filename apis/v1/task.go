@@ -147,7 +147,7 @@ func TriedNodes(t *Task) []string {
 	return nil
 }
 
-// AnnotationFollowsOn on a Task is the node of its predecessor, which has to stop first.
+// AnnotationFollowsOn on a Task is the only node that it may get. If its predecessor is there, that has to stop first.
 const AnnotationFollowsOn = "warren.io/follows-on"
 
 // Reasons in the status of a task, in addition to those of the host.

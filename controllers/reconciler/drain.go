@@ -50,6 +50,9 @@ func (d *planner) move(s slot, t *v1.Task) {
 func (d *planner) assignSlot(s slot, all []*v1.Task) {
 	slices.SortFunc(all, func(a, b *v1.Task) int { return int(countOf(b) - countOf(a)) })
 	newest := all[0]
+	if len(all) == 2 && d.followMove(s, all[1], newest) {
+		return
+	}
 	d.tasks[s] = newest
 	for i, t := range all[1:] {
 		switch {

@@ -70,6 +70,7 @@ type planner struct {
 	// leaving are outdated tasks and tasks that have to move. They run until the task that holds the slot is healthy.
 	leaving   map[slot]*v1.Task
 	resolving bool   // there is a task that resolves the image
+	moving    bool   // the task that the balancer moves has a successor
 	held      string // for which updates of dependencies new tasks wait
 }
 
@@ -206,6 +207,8 @@ func (d *planner) fill(s slot) {
 		d.move(s, t)
 	case d.cannotPull(s, t):
 		d.retryOnOtherNode(s, t)
+	case !d.moving && d.leaving[s] == nil && d.destination(t) != "":
+		d.startMove(s, t)
 	}
 }
 

@@ -51,6 +51,8 @@ type Leader struct {
 	Keys     authority.Keys
 	DataKeys datakey.Keys
 	Secrets  secrets.Controller // how secrets are encrypted for nodes
+	// Balancer is the empty memory of the balancer, for those who explain its decisions. It may be nil.
+	Balancer *scheduler.BalancerMemory
 	// Sets, Repositories and RollBackTrial do the slow work of deployments.
 	Sets          sets.Applier
 	Repositories  gitops.Repositories
@@ -66,6 +68,7 @@ func (l Leader) Controllers() []control.Controller {
 	return []control.Controller{
 		reconciler.Controller{Up: reconciler.NewUptimes()},
 		scheduler.Controller{Cache: &scheduler.Cache{}},
+		scheduler.Balancer{Memory: cmp.Or(l.Balancer, &scheduler.BalancerMemory{})},
 		nodes.Controller{Liveness: l.Liveness},
 		vip.Controller{Applied: l.Applied},
 		events.Controller{},

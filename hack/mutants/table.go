@@ -123,6 +123,25 @@ var mutants = []mutant{
 		`t.Spec.Node != "" && (n == nil || n.Status.State != v1.NodeReady)`, flapping},
 	{"nodes: a new leader calls the silent ready", "controllers/nodes/nodes.go", "if !heard && worse(", "if heard && worse(", seeds},
 
+	// cold starts
+	{"cold start: nodes get no time to boot", "controllers/nodes/nodes.go", "if !heard && c.isBooting(n) {", "if !heard && c.isBooting(n) && false {", "ColdStart$"},
+	{"cold start: the next leader does not wait", "controllers/nodes/coldstart.go", "return reason == v1.ReasonBooting || c.", "return c.", "ColdStart$"},
+	{"cold start: every leader has one", "controllers/nodes/heartbeats.go", "return b.back != nil && !b.back[node]", "return !b.back[node]", "WarmStart$"},
+
+	// rebalancing
+	{"rebalance: the task goes before its successor is healthy", "controllers/reconciler/rebalance.go", " || !next.Status.Ready || next.Status.Restarts > 0 {", " {", "Rebalance$"},
+	{"rebalance: the successor need not stay ready", "controllers/reconciler/rebalance.go", "max(d.svc.Spec.MinHealthyTime(), v1.DefaultHealthyTime)", "d.svc.Spec.MinHealthyTime()", "RebalanceFails$"},
+	{"rebalance: the successor goes to any node", "controllers/reconciler/rebalance.go", "next.Annotate(v1.AnnotationFollowsOn, to)", `next.Annotate(v1.AnnotationFollowsOn, "")`, "RebalanceOff$"},
+	{"rebalance: the setting is ignored", "controllers/scheduler/balancer.go", "on: cluster.Spec.Rebalances(),", "on: true,", "RebalanceOff$"},
+	{"rebalance: each change of a status is looked at", "controllers/scheduler/balancer.go", "if b.Memory.waiting || upsets", "if b.Memory != nil || upsets", "RebalanceCostsNothing$"},
+	{"rebalance: a difference of one is too much", "controllers/scheduler/balancer_plan.go", "return from.tasks-to.tasks >= 2 &&", "return from.tasks-to.tasks >= 1 &&", "RebalanceEnds$"},
+	{"rebalance: a node gets tasks at once", "controllers/scheduler/balancer_plan.go", "if wait := p.untilStable(m.to); wait > 0 {", "if wait := p.untilStable(m.to); wait < 0 {", "RebalanceSingles$"},
+	{"rebalance: the node need not fit", "controllers/scheduler/balancer_plan.go", "refusedBy(successorOf(x.svc, t), to) < 0 && ", "", "RebalancePlacement$"},
+	{"rebalance: a node is tried for ever", "controllers/scheduler/balancer_plan.go", "if f.Attempts >= maxAttempts {", "if f.Attempts < 0 {", "RebalanceFails$"},
+	{"rebalance: a flapping node is like any other", "controllers/scheduler/balancer_memory.go", "is.outages = was.outages + 1", "is.outages = 1", "RebalanceFlapping$"},
+	{"rebalance: tasks with data move", "controllers/scheduler/balancer_rules.go", "case hasData(t):", "case hasData(t) && false:", "RebalanceLeavesAlone$"},
+	{"rebalance: tasks move while a change is judged", "controllers/scheduler/balancer_rules.go", `if why := r.whyJudged(svc); why != "" {`, `if why := r.whyJudged(svc); why == "x" {`, "RebalanceWaitsForSet$"},
+
 	// the agent
 	{"agent: starts healthy tasks again", "controllers/agent/tasks/decide.go", "\td.setPhase(v1.TaskRunning)\n",
 		"\td.setPhase(v1.TaskRunning)\n\td.want.Attempt += s.PID\n", seeds},

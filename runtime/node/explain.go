@@ -60,7 +60,7 @@ func (e explainer) explain(ctx context.Context, key meta.Key) ([]string, error) 
 	in.ImageSource = imageSources{hosts: e.hosts, ctx: ctx, snap: in.Snapshot, pulls: map[string][]host.Pull{}}.of
 	if e.id.IsWorker() {
 		in.Explanations = map[meta.Key][]string{} // others decide
-	} else if in.Explanations, err = askControllers(ctx, in.Snapshot, in.Now, key); err != nil {
+	} else if in.Explanations, err = e.askControllers(ctx, in.Snapshot, in.Now, key); err != nil {
 		return nil, err
 	}
 	a, known := why.Explain(in, key)
@@ -89,7 +89,7 @@ func (e explainer) askLeader(ctx context.Context, key meta.Key) ([]string, error
 }
 
 // askControllers runs the controllers that decide about an object, without effect, for their explanations.
-func askControllers(ctx context.Context, snap *control.Snapshot, now time.Time, key meta.Key) (map[meta.Key][]string, error) {
+func (e explainer) askControllers(ctx context.Context, snap *control.Snapshot, now time.Time, key meta.Key) (map[meta.Key][]string, error) {
 	out, err := control.Explain(ctx, scheduler.Controller{}, snap, now, "")
 	if err != nil || key.Kind == v1.NodeKind.Name {
 		return out, err
@@ -98,11 +98,17 @@ func askControllers(ctx context.Context, snap *control.Snapshot, now time.Time, 
 	if o, ok := snap.Get(key); ok && key.Kind == v1.TaskKind.Name {
 		service = o.(*v1.Task).Spec.Service
 	}
-	more, err := control.Explain(ctx, reconciler.Controller{}, snap, now, service)
-	for k, lines := range more {
-		out[k] = append(out[k], lines...)
+	add := func(c control.Controller, item string) error {
+		more, err := control.Explain(ctx, c, snap, now, item)
+		for k, lines := range more {
+			out[k] = append(out[k], lines...)
+		}
+		return err
 	}
-	return out, err
+	if err := add(reconciler.Controller{}, service); err != nil {
+		return nil, err
+	}
+	return out, add(e.leader.Balancer(), "")
 }
 
 // lastLogLines returns the end of a task's log, if there is one.

@@ -35,6 +35,8 @@ type Config struct {
 	FollowerLag time.Duration
 	// Capacity of each node. The zero value is more than any test needs.
 	Capacity v1.ResourceList
+	// RebalanceAfter turns rebalancing on, unless it is 0.
+	RebalanceAfter time.Duration
 	// SkipChecks disables expensive checks, for large clusters.
 	SkipChecks bool
 }
@@ -76,9 +78,14 @@ func New(c Config) *Cluster {
 		byName: map[string]*node{}, pushes: images{}}
 	cluster := meta.New[v1.Cluster](v1.ClusterName)
 	cluster.Spec.ID = clusterID
+	if c.RebalanceAfter > 0 {
+		cluster.Spec.DefaultNew()
+		cluster.Spec.RebalanceAfter = meta.Duration(c.RebalanceAfter)
+	}
 	cluster.SetDefaults()
 	w.store, w.sent = memstore.New(cluster), 1
 	w.check = newChecker(w)
+	w.check.times = cluster.Spec
 	w.managers.w = w
 	w.managers.start()
 	for i := range c.Nodes {

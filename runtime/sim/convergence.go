@@ -131,6 +131,9 @@ func (c *convergence) checkService(s *v1.Service, n *census) error {
 		return fmt.Errorf("%s: wants %d tasks, has %+v; its status says %d tasks, %d ready, %d updated, generation %d of %d",
 			s.Key(), want, *n, st.Tasks, st.Ready, st.Updated, st.ObservedGeneration, s.Metadata.Generation)
 	}
+	if task, _ := v1.MovingTask(s); task != "" {
+		return fmt.Errorf("%s: %s is still moving", s.Key(), task)
+	}
 	if c.updating(s) && !held {
 		return fmt.Errorf("%s: its update is not over", s.Key())
 	}

@@ -36,6 +36,7 @@ type checker struct {
 	authors    map[meta.Key]string        // which controller wrote an object last, if it got the answer
 	changed    map[string]time.Time       // when a user last changed a service
 	addresses
+	moves
 }
 
 func newChecker(w *Cluster) *checker {
@@ -44,7 +45,7 @@ func newChecker(w *Cluster) *checker {
 		used: map[string]v1.ResourceList{}, ended: map[string]int{}, gone: map[string]time.Time{}, authors: map[meta.Key]string{},
 		changed: map[string]time.Time{}, joined: map[string]time.Time{},
 		addresses: addresses{w: w, vips: map[string]*v1.VIP{}, given: map[string]string{}, unready: map[string]time.Time{}}}
-	c.times.Default()
+	c.movedFrom = map[string]string{}
 	return c
 }
 
@@ -73,7 +74,7 @@ func (c *checker) commit(b store.Batch) {
 		case *v1.Service:
 			c.service(o)
 		case *v1.Cluster:
-			c.times = o.Spec
+			c.times, c.configured = o.Spec, c.w.now
 		case nil:
 			if ch.Key.Kind == "Node" {
 				c.mayRemove(ch.Key)
@@ -108,6 +109,7 @@ func (c *checker) service(s *v1.Service) {
 		return
 	}
 	c.mayChange(old, s, "")
+	c.rebalance(old, s)
 	if s.Status.Count < old.Status.Count {
 		c.w.fail("%s: count went back from %d to %d", s.Key(), old.Status.Count, s.Status.Count)
 	}
@@ -221,6 +223,7 @@ func (c *checker) part(old, t *v1.Task) {
 		return
 	}
 	c.gone[fake.Incarnation(old.Metadata.Name, old.Metadata.UID)] = c.w.now
+	c.handsOver(old)
 }
 
 // known reports whether the leader can know a commit of a given time. A leader that was paused first has to catch up.

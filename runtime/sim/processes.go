@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/controllers/registry"
+	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/controllers/secrets"
 	"warren.io/warren/controllers/vip"
 	"warren.io/warren/runtime/control"
@@ -27,6 +28,7 @@ type leader struct {
 	manager    *member
 	heartbeats *nodes.Heartbeats
 	applied    *vip.AppliedRevisions
+	balancer   *scheduler.BalancerMemory
 	cold       bool      // its term began with a cold start
 	began      time.Time // when its term began, or when it woke from a pause so long that it starts over
 	slept      time.Time // when it was last paused
@@ -53,6 +55,8 @@ func (ms *managers) newLeader(m *member) {
 	})
 	l.make = func() []control.Controller {
 		all := registry.Leader{Liveness: l.heartbeats, Applied: l.applied, Members: noMembers{}, Secrets: secrets.Controller{Seal: sealed}}
+		l.balancer = &scheduler.BalancerMemory{}
+		all.Balancer = l.balancer
 		l.addDeployments(&all)
 		all.Webhooks = sender{&l.process}
 		return all.Controllers()

@@ -20,6 +20,9 @@ func Random(seed uint64) *Cluster {
 	if seed%7 == 0 { // a clock in 1970
 		c.Skew, c.ManagerSkew = 24*time.Hour, 24*time.Hour
 	}
+	if seed%2 == 0 {
+		c.RebalanceAfter = 2 * time.Second // so that moves meet the faults
+	}
 	return New(c)
 }
 

@@ -94,6 +94,9 @@ func silent(w *Cluster) error {
 	if err := w.Run(rest); err != nil {
 		return err
 	}
+	if err := untilBalanced(w); err != nil {
+		return err
+	}
 	idle := time.Hour
 	if w.Seed%10 != 0 {
 		idle = 5 * time.Minute // the hour costs more than the three minutes before

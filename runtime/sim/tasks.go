@@ -40,6 +40,7 @@ func (c *checker) created(t *v1.Task) {
 		c.w.fail("%s: its name was used before", t.Key())
 	}
 	c.names[n] = t.Metadata.UID
+	delete(c.movedFrom, n)
 	if live(t) {
 		c.checkSlot(t)
 	}
@@ -170,7 +171,7 @@ func (c *checker) leave(t *v1.Task) {
 func (c *checker) checkSlot(t *v1.Task) {
 	k := slotKey(t)
 	for _, name := range meta.SortedKeys(c.slots[k]) {
-		if other := c.tasks[name]; name != t.Metadata.Name && (len(c.slots[k]) > 2 || !c.drained(other.Spec.Node) && !c.surpassed(other, t) && !c.misplaced(other)) {
+		if other := c.tasks[name]; name != t.Metadata.Name && (len(c.slots[k]) > 2 || !c.drained(other.Spec.Node) && !c.surpassed(other, t) && !c.misplaced(other) && !c.isMoving(other, t)) {
 			c.w.fail("slot %s is held by %s and %s", k, name, t.Metadata.Name)
 		}
 	}

@@ -2,6 +2,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"warren.io/warren/controllers/events"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/controllers/registry"
+	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/controllers/secrets"
 	"warren.io/warren/controllers/vip"
 	"warren.io/warren/runtime/control"
@@ -46,7 +48,8 @@ type Leader struct {
 	// Trace has the decisions of controllers and people.
 	Trace control.Trace
 
-	leading atomic.Bool
+	leading  atomic.Bool
+	balancer atomic.Pointer[scheduler.BalancerMemory] // of the current term
 
 	mu         sync.Mutex
 	heartbeats *nodes.Heartbeats
@@ -55,6 +58,11 @@ type Leader struct {
 
 // IsLeader reports whether this manager leads.
 func (l *Leader) IsLeader() bool { return l.leading.Load() }
+
+// Balancer returns the balancer with what it remembers in this term, for control.Explain.
+func (l *Leader) Balancer() control.Controller {
+	return scheduler.Balancer{Memory: cmp.Or(l.balancer.Load(), &scheduler.BalancerMemory{})}
+}
 
 // RecordHeartbeat takes the heartbeat of a node, with the VIP revision that it has applied.
 func (l *Leader) RecordHeartbeat(node string, applied int64) {
@@ -110,7 +118,9 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	all := registry.Leader{Node: m.Name, Liveness: heartbeats, Applied: applied, Members: &membership.Remover{Member: m.Member, Context: ctx},
 		DataKeys: &membership.DataKeys{Secrets: m.Secrets, Store: s, Kinds: v1.Kinds}, Keys: pki.Rotation{Ring: keyring},
 		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom,
-		Webhooks: webhook.Sender{}}
+		Webhooks: webhook.Sender{}, Balancer: &scheduler.BalancerMemory{}}
+	l.balancer.Store(all.Balancer)
+	defer l.balancer.Store(nil)
 	l.addDeployments(&all, engine.Store)
 	engine.Controllers = all.Controllers()
 	defer l.Metrics.Engines.Add(engine)()

@@ -30,6 +30,8 @@ var (
 	nodesDesc   = desc("warren_nodes", "Nodes of the cluster; counted by the leader.", "ready")
 	tasksDesc   = desc("warren_tasks", "Tasks of the cluster; counted by the leader.", "phase", "ready")
 	servedDesc  = desc("warren_services", "Services of the cluster; counted by the leader.", "available")
+	movingDesc  = desc("warren_rebalance_moving_tasks", "Tasks that are moving to a node with fewer tasks; counted by the leader.")
+	unmovedDesc = desc("warren_rebalance_failed_moves", "Moves of the current templates that have failed, unless a later one to that node has not.")
 	sourcesDesc = desc("warren_gitsources", "Git repositories that the cluster follows; counted by the leader.", "applied")
 )
 
@@ -58,7 +60,7 @@ func (e *engines) Add(engine *control.Engine) (remove func()) {
 
 // Describe implements prometheus.Collector.
 func (e *engines) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range append([]*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, sourcesDesc}, sourceDescs...) {
+	for _, d := range append([]*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, movingDesc, unmovedDesc, sourcesDesc}, sourceDescs...) {
 		out <- d
 	}
 }
@@ -87,12 +89,19 @@ func collectCluster(s *control.Snapshot, out chan<- prometheus.Metric) {
 		ready bool
 	}
 	tasks := map[state]int{{v1.TaskRunning, true}: 0, {v1.TaskRunning, false}: 0, {v1.TaskPending, false}: 0, {v1.TaskFailed, false}: 0}
+	moving, failed := 0, 0
 	s.All(func(o meta.Object) {
 		switch o := o.(type) {
 		case *v1.Node:
 			nodes[o.Status.Conditions.Find(v1.ConditionReady).Status == meta.True]++
 		case *v1.Service:
 			services[o.Status.Conditions.Find(v1.ConditionAvailable).Status == meta.True]++
+			if task, _ := v1.MovingTask(o); task != "" {
+				moving++
+			}
+			for _, f := range v1.FailedMoves(o) {
+				failed += f.Attempts
+			}
 		case *v1.GitSource:
 			sources[o.Status.Conditions.Find(v1.ConditionApplied).Status == meta.True]++
 		case *v1.Task:
@@ -108,6 +117,8 @@ func collectCluster(s *control.Snapshot, out chan<- prometheus.Metric) {
 		out <- gauge(servedDesc, float64(services[yes]), strconv.FormatBool(yes))
 		out <- gauge(sourcesDesc, float64(sources[yes]), strconv.FormatBool(yes))
 	}
+	out <- gauge(movingDesc, float64(moving))
+	out <- gauge(unmovedDesc, float64(failed))
 	for t, n := range tasks {
 		out <- gauge(tasksDesc, float64(n), string(t.phase), strconv.FormatBool(t.ready))
 	}

@@ -152,10 +152,14 @@ func formatRestart(r *v1.Restart) string {
 
 func clusterLines(s v1.ClusterSpec) [][2]string {
 	s.Default()
+	rebalance := "off"
+	if s.Rebalances() {
+		rebalance = fmt.Sprintf("to nodes that have been ready for %s", s.EffectiveRebalanceAfter())
+	}
 	return [][2]string{{"id", s.ID}, {"allows", ctl.CommaList(s.Allow, func(a v1.Permission) string { return string(a) })},
 		{"task network", s.TaskNetwork}, {"virtual IPs", s.ServiceNetwork}, {"heartbeat", s.Heartbeat.String()},
 		{"missing heartbeats", fmt.Sprintf("suspect after %s, down after %s", s.SuspectAfter, s.DownAfter)},
-		{"cold start", fmt.Sprintf("nodes have %s to boot", s.EffectiveBootGrace())}}
+		{"cold start", fmt.Sprintf("nodes have %s to boot", s.EffectiveBootGrace())}, {"rebalance", rebalance}}
 }
 
 // formatReadiness returns the readiness check, if there is one.
