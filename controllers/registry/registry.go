@@ -84,7 +84,7 @@ func (l Leader) Controllers() []control.Controller {
 		trials.Controller{RollBack: l.RollBackTrial, Ends: map[string]time.Time{}},
 		writers.Controller{Expiring: &writers.ExpiringLeases{}, From: l.WritersFrom},
 		control.GarbageCollector{Kinds: v1.Kinds},
-		tokens.Controller{},
+		tokens.Controller{Seen: map[string]time.Time{}},
 		managers.Controller{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
 		datakey.Controller{Keys: l.DataKeys, Kinds: v1.Kinds},
