@@ -279,6 +279,9 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	}
 	setLabel(o, set)
 	updateOf(o, have)
+	if c, ok := o.(*v1.Cluster); ok { // what the store will keep is no change
+		c.Spec.Prepare(have.SpecOf(), nil)
+	}
 	step.changes()
 	step.op = store.UpdateOp(o)
 	return step, nil
