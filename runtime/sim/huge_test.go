@@ -2,8 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"math"
+	"net/netip"
 	"os"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -17,13 +21,15 @@ import (
 )
 
 // TestHuge measures the leader of a cluster of NODES nodes with 100 tasks each, in services of 10 replicas with a port: the start, the loss of a
-// tenth of the nodes, and the first minutes of rebalancing after their return.
+// tenth of the nodes, and the first minute of rebalancing after their return.
 func TestHuge(t *testing.T) {
 	nodes, err := strconv.Atoi(os.Getenv("NODES"))
 	if err != nil {
 		t.Skip("on request: NODES=1000 go test ./runtime/sim -run TestHuge -v -timeout 0")
 	}
-	w := hugeCluster(t, nodes)
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	agents := newStubs(t, nodes)
+	w := agents.w
 	reconciles := map[string]int{}
 	leader := w.managers.leader
 	leader.engine.OnReconcile = func(o control.Outcome) { leader.done(o); reconciles[o.Controller]++ }
@@ -59,51 +65,89 @@ func TestHuge(t *testing.T) {
 	phase("a minute at rest", func() { advance(t, w, time.Minute) })
 	phase("a tenth of the nodes is lost", func() {
 		for i := range nodes / 10 {
-			w.Cut(10*i+1, time.Minute)
+			agents.cut[agents.names[10*i]] = true
 		}
 		advance(t, w, 20*time.Second)
 		allReady()
 	})
-	phase("they return", func() { advance(t, w, time.Minute) })
-	phase("they get tasks", func() { advance(t, w, 2*time.Minute) })
+	phase("they return", func() { clear(agents.cut); advance(t, w, 25*time.Second) })
+	phase("they get tasks", func() { advance(t, w, time.Minute) })
 	t.Logf("%d tasks have moved", w.check.movesDone)
 }
 
-// hugeCluster returns a cluster that takes two shortcuts. Its nodes have their subnets already, since the mesh has addresses for 254
-// only. And they see nothing but their own tasks: a thousand copies of all VIPs do not fit into one process.
-func hugeCluster(t *testing.T, nodes int) *Cluster {
+// stubs stand in for agents: a thousand copies of all VIPs do not fit into one process. They send heartbeats, and report their new tasks
+// as ready three times a second. Their subnets are given, since the mesh has addresses for 254 nodes only.
+type stubs struct {
+	t     *testing.T
+	w     *Cluster
+	names []string
+	cut   map[string]bool
+	hosts map[string]netip.Addr // the last address of each node
+	seen  store.Revision
+}
+
+func newStubs(t *testing.T, nodes int) *stubs {
 	t.Helper()
-	w := New(Config{Seed: 1, Lag: 50 * time.Millisecond, StepTime: 300 * time.Millisecond, SkipChecks: true, RebalanceAfter: time.Minute})
+	w := New(Config{Seed: 1, Lag: 50 * time.Millisecond, SkipChecks: true, RebalanceAfter: 30 * time.Second})
+	s := &stubs{t: t, w: w, cut: map[string]bool{}, hosts: map[string]netip.Addr{}}
 	o, err := w.store.Get(t.Context(), meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
 	must(t, err)
 	cluster := o.Clone().(*v1.Cluster)
 	cluster.Spec.TaskNetwork, cluster.Spec.ServiceNetwork = "10.0.0.0/8", "172.16.0.0/16"
-	_, err = w.store.Commit(t.Context(), store.UpdateOp(cluster))
-	must(t, err)
+	s.commit(store.UpdateOp(cluster))
 	for i := 1; i <= nodes; i++ {
 		n := meta.New[v1.Node](fmt.Sprintf("n%04d", i))
-		n.Status.Subnet = fmt.Sprintf("10.%d.%d.0/24", i/256, i%256)
-		_, err = w.store.Commit(t.Context(), store.CreateOp(n))
-		must(t, err)
-		w.publish()
-		w.newNode(n.Metadata.Name)
-		w.nodes[i-1].visible = onlyOwn(n.Metadata.Name)
+		subnet := netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/24", i/256, i%256))
+		n.Status = v1.NodeStatus{OS: "linux", Arch: "amd64", Version: meta.Release, Role: v1.RoleWorker, Subnet: subnet.String()}
+		s.names, s.hosts[n.Metadata.Name] = append(s.names, n.Metadata.Name), subnet.Addr().Next()
+		s.commit(store.CreateOp(n))
 	}
-	return w
+	s.seen = w.Revision()
+	s.beat()
+	s.report()
+	return s
 }
 
-func onlyOwn(node string) func(meta.Object) bool {
-	return func(o meta.Object) bool {
-		switch o := o.(type) {
-		case *v1.Task:
-			return o.Spec.Node == node
-		case *v1.Node:
-			return o.Metadata.Name == node
-		case *v1.Cluster:
-			return true
+func (s *stubs) commit(ops ...store.Op) {
+	s.w.check.writer = nil
+	_, err := s.w.store.Commit(s.t.Context(), ops...)
+	must(s.t, err)
+	s.w.publish()
+}
+
+func (s *stubs) beat() {
+	for _, name := range s.names {
+		if !s.cut[name] {
+			s.w.managers.leader.heartbeat(name, math.MaxInt32)
 		}
-		return false
 	}
+	s.w.timers.set(s.w.now.Add(v1.DefaultHeartbeat), s.beat)
+}
+
+func (s *stubs) report() {
+	reports := map[string][]store.Op{}
+	if s.seen != s.w.Revision() {
+		for _, t := range s.w.check.tasks {
+			if node := t.Spec.Node; node != "" && !t.Status.Ready && !s.cut[node] {
+				reports[node] = append(reports[node], store.UpdateOp(t))
+			}
+		}
+	}
+	s.seen = s.w.Revision()
+	for _, node := range meta.SortedKeys(reports) {
+		slices.SortFunc(reports[node], func(a, b store.Op) int { return strings.Compare(a.Key.Name, b.Key.Name) })
+		for ops := range slices.Chunk(reports[node], 20) {
+			for i := range ops {
+				t := ops[i].Object.Clone().(*v1.Task)
+				s.hosts[node] = s.hosts[node].Next()
+				t.Status = v1.TaskStatus{Phase: v1.TaskRunning, Ready: true, PID: 1, StartedAt: s.w.now, Address: s.hosts[node].String(),
+					ImageDigest: s.w.pushes.resolve(t.Spec.Image)}
+				ops[i].Object = t
+			}
+			s.commit(ops...)
+		}
+	}
+	s.w.timers.set(s.w.now.Add(time.Second/3), s.report)
 }
 
 // servingTasks counts the ready tasks on nodes that are ready.
