@@ -2,8 +2,9 @@
 package events
 
 import (
+	"cmp"
 	"context"
-	"sort"
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -62,6 +63,8 @@ func surplus(all []*v1.Event, most int) []*v1.Event {
 	if len(all) <= v1.MaxEvents {
 		return nil
 	}
-	sort.SliceStable(all, func(i, j int) bool { return all[i].Status.Last.Before(all[j].Status.Last) })
+	slices.SortStableFunc(all, func(a, b *v1.Event) int { // their times may be from wrong clocks
+		return cmp.Or(cmp.Compare(a.Metadata.Revision, b.Metadata.Revision), a.Status.Last.Compare(b.Status.Last))
+	})
 	return all[:min(len(all)-v1.MaxEvents+batch, most)]
 }

@@ -82,3 +82,19 @@ func TestRecordCountsOn(t *testing.T) {
 		t.Errorf("%+v", e.Spec)
 	}
 }
+
+// The newest event stays, although all others are dated later.
+func TestTrimAfterClockWentBack(t *testing.T) {
+	all := table(v1.MaxEvents + 1)
+	for i, e := range all {
+		e.Meta().Revision = int64(i + 1)
+	}
+	newest := all[len(all)-1].(*v1.Event)
+	newest.Status.Last = controltest.Start.AddDate(0, 0, -100)
+	ops, _ := trim(t, all)
+	for _, op := range ops {
+		if op.Key == newest.Key() {
+			t.Error("the newest event is dropped")
+		}
+	}
+}
