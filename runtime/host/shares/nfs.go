@@ -91,7 +91,7 @@ func checkLocks(s host.Share, mounted string) error {
 	if s.ReadOnly || s.Exclusive || choosesVersion(s.Options) || choosesLocks(s.Options) || !hasOption(mounted, "nolock") {
 		return nil
 	}
-	return fmt.Errorf("mount %s: %w", s.Source, errNoLocks)
+	return fmt.Errorf("mount %s: %w; for locks, first stop all tasks that use it here, since a reader has mounted it without", s.Source, errNoLocks)
 }
 
 func choosesVersion(options string) bool {
