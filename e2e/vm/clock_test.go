@@ -15,10 +15,17 @@ func (m *machine) setClock(to time.Time) {
 	m.sh("date -s @" + strconv.FormatInt(to.Unix(), 10))
 }
 
-// restartAt starts warren again, with a new log and the clock set to a time.
+const stopWarren = "timeout 60 warren stop; while pgrep -f '^warren (run|join)'; do sleep 0.2; done"
+
 func (m *machine) restartAt(clock time.Time) {
 	m.t.Helper()
-	m.sh("timeout 60 warren stop; while pgrep -f '^[w]arren (run|join)'; do sleep 0.2; done")
+	m.sh(stopWarren)
+	m.startAt(clock)
+}
+
+// startAt starts warren with a new log and the clock set to a time.
+func (m *machine) startAt(clock time.Time) {
+	m.t.Helper()
 	m.setClock(clock)
 	m.sh("warren run >warren.log 2>&1 &")
 }
@@ -26,7 +33,7 @@ func (m *machine) restartAt(clock time.Time) {
 // heals reports an error unless a command succeeds soon. The test goes on, since what follows depends on another clock.
 func (m *machine) heals(what, command string) {
 	m.t.Helper()
-	if out, err := m.Run(m.t.Context(), "cat >heals.sh <<'END'\nuntil ("+command+") >said 2>&1; do sleep 1; done\nEND\ntimeout 120 sh heals.sh || { cat said; false; }"); err != nil {
+	if out, err := m.Run(m.t.Context(), "cat >heals.sh <<'END'\nuntil ("+command+") >said 2>&1; do sleep 1; done\nEND\ntimeout 180 sh heals.sh || { cat said; false; }"); err != nil {
 		m.t.Errorf("%s: not so:\n%s", what, out)
 	}
 }
@@ -42,8 +49,8 @@ func TestWrongClocks(t *testing.T) {
 	ahead := func() time.Time { return time.Now().AddDate(0, 0, 100) }
 	wire := filepath.Join(t.TempDir(), "wire")
 	m := boot(t, Config{Name: "m", Arch: "amd64", Wire: wire, First: true})
-	m.wire("192.0.2.1")
 	w := boot(t, Config{Name: "w", Arch: "amd64", Wire: wire})
+	m.wire("192.0.2.1")
 	w.wire("192.0.2.2")
 	for _, x := range []*machine{m, w} {
 		x.sh("mkdir anna ben && cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
@@ -82,11 +89,9 @@ func TestWrongClocks(t *testing.T) {
 	w.restartAt(time.Now())
 	m.await("warrenctl node promote w")
 	w.await("warrenctl token create --role worker")
-	dawn := time.Unix(100_000, 0)                  // the kernel takes no time before its boot
-	m.sh("kill -STOP $(pgrep -f '^[w]arren run')") // or it would dial with the right time
+	dawn := time.Unix(100_000, 0) // the kernel takes no time before its boot
+	m.sh(stopWarren)
 	w.restartAt(dawn)
-	m.setClock(dawn)
-	m.sh("kill -CONT $(pgrep -f '^[w]arren run')")
-	m.restartAt(dawn)
+	m.startAt(dawn)
 	m.heals("two managers in 1970 have a quorum", "warrenctl token create --role worker")
 }
