@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
+	"warren.io/warren/runtime/host/firewall"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/nodeaddr"
 	"warren.io/warren/runtime/server"
@@ -47,7 +48,7 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 	options.Registry.Peers, options.Registry.Elsewhere = n.hosts.ImagePeers.Find, n.resolveElsewhere
 	data := n.newVolumeData()
 	return agent.Config{
-		Options: options, Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, KeysDir: n.id.KeysDir(),
+		Options: options, Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, KeysDir: n.id.KeysDir(), APIPort: firewall.PublicPort(n.Listen),
 		Controllers: registry.Agent{
 			Cluster: n.id.Cluster,
 			Node: agentnode.Controller{Node: n.id.Name, Role: n.id.Role(), Address: n.Advertise, SetHeartbeat: n.heartbeat.setInterval,

@@ -9,7 +9,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/go-logr/logr"
 	"github.com/vishvananda/netlink"
 
 	"warren.io/warren/runtime/host"
@@ -67,17 +66,13 @@ func (n *Network) configure(c host.NetworkConfig) error {
 	if err := n.ensureServiceRoute(bridge, c); err != nil {
 		return err
 	}
-	blockers, err := nftables.Egress{Subnet: c.Subnet, Bridge: Bridge, Tunnels: netif.TunnelPrefixes}.Apply()
-	if err != nil {
+	if err := (nftables.Egress{Subnet: c.Subnet, Bridge: Bridge, Tunnels: netif.TunnelPrefixes}).Apply(); err != nil {
 		return err
 	}
-	warnBlockers(n.config.Log, &n.blockedForward, "forwarded packets; tasks reach nothing outside unless it accepts "+Bridge, blockers)
 	if n.dns.config.StartDNS != nil {
-		blockers, err := nftables.AcceptDNS(Bridge)
-		if err != nil {
+		if err := nftables.AcceptDNS(Bridge); err != nil {
 			return err
 		}
-		warnBlockers(n.config.Log, &n.blockedDNS, "what comes to this machine; tasks find no names unless it accepts DNS from "+Bridge, blockers)
 	}
 	return n.dns.write(gateway(c.Subnet))
 }
@@ -199,15 +194,6 @@ func (n *Network) ensureServiceRoute(bridge netlink.Link, c host.NetworkConfig) 
 		return fmt.Errorf("set route to services %s: %w", c.Services, err)
 	}
 	return nil
-}
-
-// warnBlockers logs which chains of other programs drop packets by default, once for each change.
-func warnBlockers(log logr.Logger, last *string, what string, blockers []string) {
-	if text := strings.Join(blockers, " "); text != *last {
-		if *last = text; text != "" {
-			log.Info("a firewall drops by default "+what, "chains", text)
-		}
-	}
 }
 
 func enableForwarding() error {

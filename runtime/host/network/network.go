@@ -52,8 +52,6 @@ type Network struct {
 	configured  chan struct{}         // closed by the first Configure
 	firstTry    sync.Once
 	dns         taskDNS
-	// blockedForward and blockedDNS are the firewalls that were last warned about, so that there is one warning for each.
-	blockedForward, blockedDNS string
 }
 
 // Open reads the attachments that exist on the machine. It changes nothing, but removes links of ours that belong to no id.

@@ -599,7 +599,7 @@ func TestServicesComeBack(t *testing.T) {
 		told, marked := make(chan bool, 1000), make(chan bool, 1000)
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		go func() { ended <- nft.Watch(ctx, func() { told <- true }, func() { marked <- true }) }()
+		go func() { ended <- nft.Watch(ctx, func() { told <- true }, func() { marked <- true }, func() {}) }()
 		for _, command := range []string{"flush map ip warren-services ports-slots", "flush chain ip warren-services vips", "flush ruleset"} {
 			until(t, func() bool { // the first one may come before anybody listens
 				if out, err := exec.Command("nft", "add table warren-services; "+command).CombinedOutput(); err != nil {

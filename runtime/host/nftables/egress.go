@@ -35,21 +35,19 @@ type Egress struct {
 }
 
 // Apply sets the rules: packets of the subnet that leave by any link but the bridge or a tunnel get the address of that link, and forwarding from and
-// to the bridge is accepted where iptables drops by default. It returns the names of other forward chains that drop by default; they belong to the
-// administrator, and are left alone.
-func (e Egress) Apply() (blockers []string, err error) {
+// to the bridge is accepted where iptables drops by default.
+func (e Egress) Apply() error {
 	c, err := nftables.New()
 	if err != nil {
-		return nil, fmt.Errorf("open nftables: %w", err)
+		return fmt.Errorf("open nftables: %w", err)
 	}
 	if err := e.setMasquerade(c); err != nil {
-		return nil, fmt.Errorf("set outbound NAT for %s: %w", e.Subnet, err)
+		return fmt.Errorf("set outbound NAT for %s: %w", e.Subnet, err)
 	}
-	blockers, err = acceptForward(c, e.Bridge)
-	if err != nil {
-		return nil, fmt.Errorf("accept forwarding of %s: %w", e.Bridge, err)
+	if err := acceptForward(c, e.Bridge); err != nil {
+		return fmt.Errorf("accept forwarding of %s: %w", e.Bridge, err)
 	}
-	return blockers, nil
+	return nil
 }
 
 func (e Egress) setMasquerade(c *nftables.Conn) error {
@@ -60,7 +58,7 @@ func (e Egress) setMasquerade(c *nftables.Conn) error {
 	chain := &nftables.Chain{Name: egressChain, Table: table, Type: nftables.ChainTypeNAT,
 		Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource}
 	comment := fmt.Sprintf("outbound %s not on %s nor %s", e.Subnet.Masked(), e.Bridge, strings.Join(e.Tunnels, ", "))
-	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == 1 && hasComment(rules[0], comment) {
+	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == 1 && commentOf(rules[0]) == comment {
 		return nil
 	}
 	c.AddTable(table)
@@ -104,9 +102,4 @@ func Remove() error {
 		return fmt.Errorf("delete table %s: %w", TableName, err)
 	}
 	return nil
-}
-
-func hasComment(r *nftables.Rule, want string) bool {
-	got, ok := userdata.GetString(r.UserData, userdata.TypeComment)
-	return ok && got == want
 }

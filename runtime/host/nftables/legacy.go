@@ -39,37 +39,40 @@ func findLegacy() (program legacy, used bool) {
 	return "", true
 }
 
-// rule is one of our rules, as arguments, with the comment that identifies it.
-type rule struct {
-	comment string
-	match   []string
-}
-
-// acceptLegacy inserts rules at the top of a chain if that drops by default. It returns the chain if it cannot be read.
-func acceptLegacy(chain string, rules ...rule) (blockers []string, err error) {
+// LegacyRules returns the filter table of the legacy iptables as iptables-save writes it, or nothing if it is not in use.
+func LegacyRules() ([]string, error) {
 	program, used := findLegacy()
 	switch {
 	case !used:
 		return nil, nil
 	case program == "":
-		return []string{"iptables-legacy/" + chain}, nil
+		return nil, errors.New("iptables-legacy is not installed")
+	}
+	return program.list()
+}
+
+// acceptLegacy inserts rules at the top of a chain if that drops by default.
+func acceptLegacy(chain string, rules []rule) error {
+	program, _ := findLegacy()
+	if program == "" {
+		return nil
 	}
 	have, err := program.list()
-	if err != nil || !drops(have, chain) {
-		return nil, err
+	if err != nil || !OpensLegacy(have, chain) {
+		return err
 	}
 	for _, r := range rules {
+		args, comment := r.arguments()
 		if slices.ContainsFunc(have, func(line string) bool {
-			return strings.Contains(line, `"`+r.comment+`"`) && strings.HasPrefix(line, "-A "+chain+" ")
+			return strings.Contains(line, `"`+comment+`"`) && strings.HasPrefix(line, "-A "+chain+" ")
 		}) {
 			continue
 		}
-		args := slices.Concat([]string{"-I", chain}, r.match, []string{"-m", "comment", "--comment", r.comment, "-j", "ACCEPT"})
-		if _, err := program.run("", args...); err != nil {
-			return nil, err
+		if _, err := program.run("", append([]string{"-I", chain}, args...)...); err != nil {
+			return err
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 // list returns the filter table as written by iptables-save, which does not take the lock, and so does not trigger WatchLegacy.
@@ -93,8 +96,8 @@ func (l legacy) run(suffix string, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// drops reports whether a chain drops or rejects what no rule accepts, by its policy or by a rule for all packets.
-func drops(lines []string, chain string) bool {
+// OpensLegacy is Opens for LegacyRules: it reports whether a chain drops or rejects what no rule accepts, by its policy or by a rule for all packets.
+func OpensLegacy(lines []string, chain string) bool {
 	return slices.ContainsFunc(lines, func(line string) bool {
 		return strings.HasPrefix(line, ":"+chain+" DROP") || line == "-A "+chain+" -j DROP" || strings.HasPrefix(line, "-A "+chain+" -j REJECT")
 	})
@@ -108,12 +111,12 @@ func removeLegacy() error {
 	}
 	have, err := program.list()
 	for _, line := range have {
-		before, rest, ours := strings.Cut(line, ` --comment "`+forwardComment+": ")
+		before, rest, ours := strings.Cut(line, ` --comment "`+CommentPrefix)
 		comment, after, _ := strings.Cut(rest, `"`)
 		if !ours || !strings.HasPrefix(before, "-A ") {
 			continue
 		}
-		args := slices.Concat([]string{"-D"}, strings.Fields(before)[1:], []string{"--comment", forwardComment + ": " + comment}, strings.Fields(after))
+		args := slices.Concat([]string{"-D"}, strings.Fields(before)[1:], []string{"--comment", CommentPrefix + comment}, strings.Fields(after))
 		_, err2 := program.run("", args...)
 		err = errors.Join(err, err2)
 	}

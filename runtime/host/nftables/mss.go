@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
@@ -20,7 +21,7 @@ type Tunnels []string
 
 // Apply limits the segment size of TCP connections that are forwarded into the tunnels, in case routers do not report packets that are too large. It
 // also accepts forwarding from and to the tunnels where iptables drops by default: from clients outside to tasks of other nodes, and between nodes
-// that this one relays.
+// that this one relays. Of what comes to this machine through them it accepts requests for images, and ICMP, by which nodes test their paths.
 func (t Tunnels) Apply() error {
 	c, err := nftables.New()
 	if err != nil {
@@ -30,8 +31,12 @@ func (t Tunnels) Apply() error {
 		return fmt.Errorf("set segment size: %w", err)
 	}
 	for _, link := range t {
-		if _, err := acceptForward(c, link); err != nil {
+		if err := acceptForward(c, link); err != nil {
 			return fmt.Errorf("accept forwarding of %s: %w", link, err)
+		}
+		comment := "nodes on " + link
+		if err := accept(c, "INPUT", rule{comment, link, false, "tcp", host.ImagePort}, rule{comment, link, false, "icmp", 0}); err != nil {
+			return fmt.Errorf("accept nodes on %s: %w", link, err)
 		}
 	}
 	return nil
@@ -42,7 +47,7 @@ func (t Tunnels) setMSS(c *nftables.Conn) error {
 	chain := &nftables.Chain{Name: mssChain, Table: table, Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityMangle}
 	comment := "into " + strings.Join(t, ", ")
-	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == len(t) && (len(rules) == 0 || hasComment(rules[0], comment)) {
+	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == len(t) && (len(rules) == 0 || commentOf(rules[0]) == comment) {
 		return nil
 	}
 	c.AddTable(table)

@@ -18,9 +18,9 @@ const (
 )
 
 // Watch calls changed whenever another program has changed one of Warren's tables: a firewall that reloads its rules often removes all others. It
-// calls gates when an iptables chain that packets of tasks must pass may drop them from now on. It returns when ctx ends. Lost messages count as a
-// change.
-func Watch(ctx context.Context, changed, gates func()) error {
+// calls gates when an iptables chain that packets of tasks must pass may drop them from now on. It calls rules after any change by another program. It returns
+// when ctx ends. Lost messages count as a change.
+func Watch(ctx context.Context, changed, gates, rules func()) error {
 	own, err := os.ReadFile("/proc/self/comm")
 	if err != nil {
 		return fmt.Errorf("watch nftables: %w", err)
@@ -38,6 +38,7 @@ func Watch(ctx context.Context, changed, gates func()) error {
 		if err != nil {
 			if ctx.Err() == nil {
 				changed()
+				rules()
 			}
 			continue
 		}
@@ -53,6 +54,9 @@ func Watch(ctx context.Context, changed, gates func()) error {
 				changed()
 			case gate && byOthers:
 				gates()
+			}
+			if byOthers {
+				rules()
 			}
 			ours, gate = false, false
 		}

@@ -14,6 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/blockages"
 	"warren.io/warren/controllers/agent/mesh"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/serviceproxy"
@@ -58,6 +59,7 @@ type MeshOptions struct {
 type Config struct {
 	Options
 	Version, DataDir, RunDir, KeysDir string
+	APIPort                           int // at which it listens for other machines, or 0
 
 	// Controllers has what the controllers need from the rest of the node. The agent adds the machine.
 	Controllers registry.Agent
@@ -128,7 +130,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.Registry.Link = imageregistry.NewLink(a.Registry.Rate, a.Registry.Window, node)
 	tunnels, err := wireguard.Open(wireguard.Config{
 		DataDir: a.DataDir, RunDir: a.RunDir, Instance: containerd.InstanceOf(a.DataDir), Port: a.Mesh.Port, Endpoints: a.Mesh.Endpoints, KeyAge: a.Mesh.KeyAge,
-		OnChange: a.enqueue(mesh.Name, serviceproxy.Name), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
+		OnChange: a.enqueue(mesh.Name, serviceproxy.Name, blockages.Name), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
 	})
 	if err != nil {
 		return err

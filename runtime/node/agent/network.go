@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"warren.io/warren/controllers/agent/blockages"
 	"warren.io/warren/controllers/agent/mesh"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/serviceproxy"
@@ -13,6 +14,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/dns"
+	"warren.io/warren/runtime/host/firewall"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/nftables"
@@ -88,10 +90,15 @@ func (a *Agent) openServices(ctx context.Context) {
 		links()
 		services()
 	}
+	filters := firewall.NewMonitor(firewall.Node{Bridge: network.Bridge, Instance: containerd.InstanceOf(a.DataDir), MeshPort: a.Mesh.Port, APIPort: a.APIPort},
+		a.Log.WithName("firewall"), a.enqueue(blockages.Name))
+	a.Controllers.Firewall = filters
+	a.work.Go(func() { filters.Run(ctx) })
 	a.work.Go(func() { a.checkKernel(ctx) })
 	for what, watch := range map[string]func() error{
-		"packet rules":   func() error { return nftables.Watch(ctx, repair, links) },
-		"iptables rules": func() error { return nftables.WatchLegacy(ctx, links) },
+		"packet rules":   func() error { return nftables.Watch(ctx, repair, links, filters.Changed) },
+		"iptables rules": func() error { return nftables.WatchLegacy(ctx, func() { links(); filters.Changed() }) },
+		"addresses":      func() error { return netif.WatchAddresses(ctx, false, filters.Changed) },
 		"links":          func() error { return netif.WatchRemovals(ctx, links) },
 	} {
 		a.work.Go(func() {

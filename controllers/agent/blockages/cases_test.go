@@ -1,0 +1,43 @@
+package blockages
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/control/controltest"
+	"warren.io/warren/runtime/host"
+)
+
+// machine is a host as a case describes it.
+type machine struct {
+	Drops        []v1.Blockage `json:"drops"`
+	Heard        []string      `json:"heard"`
+	Silent       []string      `json:"silent"` // since the start
+	Disconnected bool          `json:"disconnected"`
+}
+
+// Blocked implements host.Firewall.
+func (m *machine) Blocked(host.Needs) ([]v1.Blockage, error) { return m.Drops, nil }
+
+// SetMesh implements host.Mesh.
+func (m *machine) SetMesh(context.Context, host.MeshConfig) error { return nil }
+
+// Mesh implements host.Mesh.
+func (m *machine) Mesh() (s host.MeshState) {
+	for _, name := range slices.Concat(m.Heard, m.Silent) {
+		s.Peers = append(s.Peers, host.PeerState{Name: name, Handshake: time.Unix(1, 0), Silent: slices.Contains(m.Silent, name)})
+	}
+	return s
+}
+
+func TestCases(t *testing.T) {
+	controltest.Run(t, func(t *testing.T, c *controltest.Case) control.Controller {
+		m := &machine{}
+		c.Decode(t, "host", m)
+		return &Controller{Node: "n1", Firewall: m, Mesh: m, Disconnected: func() bool { return m.Disconnected }, silentSince: controltest.Start}
+	})
+}

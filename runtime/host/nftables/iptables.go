@@ -1,0 +1,208 @@
+package nftables
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+	"github.com/google/nftables/xt"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host/nftables/nft"
+)
+
+// Docker, ufw and other programs make the chains FORWARD and INPUT of iptables drop by default, which would cut off our tasks. Accept rules in our
+// own table cannot help, because a packet must pass every chain of the hook. So ours go to the top of those two, as Docker's own do. Each is for
+// one of our links. Other chains belong to the administrator; package firewall reports what they drop.
+
+// CommentPrefix begins the comments of our rules in chains of iptables.
+const CommentPrefix = "warren: "
+
+// rule accepts packets that arrive by a link, or leave by it.
+type rule struct {
+	comment  string // identifies it, with the protocol
+	link     string
+	leaving  bool
+	protocol string // tcp, udp or icmp; "": any
+	port     uint16 // of the destination; 0: any
+}
+
+// acceptForward accepts what is forwarded from and to a link.
+func acceptForward(c *nftables.Conn, link string) error {
+	return accept(c, "FORWARD", rule{comment: "from " + link, link: link}, rule{comment: "to " + link, link: link, leaving: true})
+}
+
+// AcceptDNS accepts the DNS queries of the tasks on a bridge, and nothing else, if iptables' INPUT chain drops by default.
+func AcceptDNS(bridge string) error {
+	c, err := nftables.New()
+	if err != nil {
+		return fmt.Errorf("open nftables: %w", err)
+	}
+	comment := "names for " + bridge
+	if err := accept(c, "INPUT", rule{comment, bridge, false, "udp", 53}, rule{comment, bridge, false, "tcp", 53}); err != nil {
+		return fmt.Errorf("accept DNS from %s: %w", bridge, err)
+	}
+	return nil
+}
+
+// accept adds rules to a chain of both kinds of iptables, if that drops by default.
+func accept(c *nftables.Conn, name string, rules ...rule) error {
+	chains, err := c.ListChainsOfTableFamily(nftables.TableFamilyIPv4)
+	if err != nil {
+		return fmt.Errorf("list chains: %w", err)
+	}
+	for _, chain := range chains {
+		if chain.Name == name && Opens(c, chain) {
+			if err := insert(c, chain, rules); err != nil {
+				return err
+			}
+		}
+	}
+	return acceptLegacy(name, rules)
+}
+
+// Opens reports whether Warren adds its rules to a chain: it is one of iptables, and drops by its policy or by a rule for all packets.
+func Opens(c *nftables.Conn, chain *nftables.Chain) bool {
+	return isIptables(chain) && chain.Hooknum != nil && (chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop || dropsAll(c, chain))
+}
+
+// insert inserts the rules if they are not there.
+func insert(c *nftables.Conn, chain *nftables.Chain, rules []rule) error {
+	have, err := c.GetRules(chain.Table, chain)
+	if err != nil {
+		return fmt.Errorf("read chain %s: %w", chain.Name, err)
+	}
+	have = slices.DeleteFunc(have, func(old *nftables.Rule) bool {
+		return !slices.ContainsFunc(rules, func(r rule) bool { return commentOf(old) == CommentPrefix+r.comment })
+	})
+	if len(have) == len(rules) {
+		return nil
+	}
+	if err := deleteOurs(c, have); err != nil {
+		return err
+	}
+	for _, r := range rules {
+		c.InsertRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: r.expressions(),
+			UserData: userdata.AppendString(nil, userdata.TypeComment, CommentPrefix+r.comment)})
+	}
+	return c.Flush()
+}
+
+// expressions are as iptables writes them, since older versions cannot list any other form, nor a rule without a counter.
+func (r rule) expressions() []expr.Any {
+	out := nft.Interface(expr.MetaKeyIIFNAME, r.link, expr.CmpOpEq)
+	if r.leaving {
+		out = nft.Interface(expr.MetaKeyOIFNAME, r.link, expr.CmpOpEq)
+	}
+	if number, ok := map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP, "icmp": unix.IPPROTO_ICMP}[r.protocol]; ok {
+		out = append(out, &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 9, Len: 1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{number}})
+	}
+	switch from, to := [2]uint16{0, 65535}, [2]uint16{r.port, r.port}; r.protocol {
+	case "tcp":
+		out = append(out, &expr.Match{Name: "tcp", Info: &xt.Tcp{SrcPorts: from, DstPorts: to}})
+	case "udp":
+		out = append(out, &expr.Match{Name: "udp", Info: &xt.Udp{SrcPorts: from, DstPorts: to}})
+	}
+	return append(out, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept})
+}
+
+// arguments returns the rule for the legacy iptables, and its comment there.
+func (r rule) arguments() (args []string, comment string) {
+	args, comment = []string{"-i", r.link}, CommentPrefix+r.comment
+	if r.leaving {
+		args[0] = "-o"
+	}
+	if r.protocol != "" {
+		args, comment = append(args, "-p", r.protocol), comment+", "+r.protocol
+	}
+	if r.port != 0 {
+		args = append(args, "--dport", strconv.Itoa(int(r.port)))
+	}
+	return append(args, "-m", "comment", "--comment", comment, "-j", "ACCEPT"), comment
+}
+
+// commentOf returns the comment of a rule. It has become a match if iptables-restore has loaded the rule.
+func commentOf(r *nftables.Rule) string {
+	for _, e := range r.Exprs {
+		if m, ok := e.(*expr.Match); ok {
+			if comment, ok := m.Info.(*xt.Comment); ok {
+				return string(*comment)
+			}
+		}
+	}
+	comment, _ := userdata.GetString(r.UserData, userdata.TypeComment)
+	return comment
+}
+
+// removeForward deletes our rules from the chains of iptables, whatever their policy is now.
+func removeForward(c *nftables.Conn) error {
+	chains, err := c.ListChainsOfTableFamily(nftables.TableFamilyIPv4)
+	if err != nil {
+		return fmt.Errorf("list chains: %w", err)
+	}
+	for _, chain := range chains {
+		if !isIptables(chain) {
+			continue
+		}
+		have, err := c.GetRules(chain.Table, chain)
+		if err != nil {
+			return fmt.Errorf("read chain %s: %w", chain.Name, err)
+		}
+		if err := deleteOurs(c, have); err != nil {
+			return err
+		}
+	}
+	return c.Flush()
+}
+
+// deleteOurs queues the deletion of our rules; the caller flushes.
+func deleteOurs(c *nftables.Conn, rules []*nftables.Rule) error {
+	for _, r := range rules {
+		if !strings.HasPrefix(commentOf(r), CommentPrefix) {
+			continue
+		}
+		if err := c.DelRule(r); err != nil {
+			return fmt.Errorf("delete rule %d of chain %s: %w", r.Handle, r.Chain.Name, err)
+		}
+	}
+	return nil
+}
+
+// dropsAll reports whether a chain has a rule that drops or rejects all packets that reach it.
+func dropsAll(c *nftables.Conn, chain *nftables.Chain) bool {
+	rules, err := c.GetRules(chain.Table, chain)
+	return err == nil && slices.ContainsFunc(rules, func(r *nftables.Rule) bool {
+		for _, e := range r.Exprs {
+			switch e := e.(type) {
+			case *expr.Counter:
+			case *expr.Verdict:
+				return e.Kind == expr.VerdictDrop
+			case *expr.Target:
+				return e.Name == "REJECT"
+			default:
+				return false
+			}
+		}
+		return false
+	})
+}
+
+func isIptables(c *nftables.Chain) bool {
+	return c.Table.Family == nftables.TableFamilyIPv4 && c.Table.Name == "filter" && (c.Name == "FORWARD" || c.Name == "INPUT")
+}
+
+// OwnComments returns the comments of our rules in a chain, as far as it can be read.
+func OwnComments(c *nftables.Conn, chain *nftables.Chain) (out []string) {
+	rules, _ := c.GetRules(chain.Table, chain)
+	for _, r := range rules {
+		if comment := commentOf(r); strings.HasPrefix(comment, CommentPrefix) {
+			out = append(out, comment)
+		}
+	}
+	return out
+}
