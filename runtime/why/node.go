@@ -12,6 +12,7 @@ func (s *explainer) node(n *v1.Node) {
 	if n.Status.State == v1.NodeReady { // otherwise all tasks have the same reason
 		ill = s.notReady(tasks)
 	}
+	untold := ill[min(len(ill), 1):]
 	switch here := s.Node == n.Metadata.Name; {
 	case here && len(s.Problems) > 0:
 		s.setCause("is in trouble: %s", s.Problems[0])
@@ -27,6 +28,9 @@ func (s *explainer) node(n *v1.Node) {
 	case n.Status.DiskFull != "":
 		s.setCause("is ready, but a disk is full: %s", n.Status.DiskFull)
 		s.addCommand("warrenctl help troubleshooting   # a disk is full")
+	case len(n.Status.Blocked) > 0 && n.Spec.Drain == "":
+		s.setCause("is ready, but %s", n.Status.Blocked[0].Message)
+		untold = ill
 	case n.Spec.Drain != "" && len(tasks) > 0:
 		s.setCause("is drained: %s still run there", count(len(tasks), "task"))
 		for _, t := range tasks {
@@ -45,10 +49,11 @@ func (s *explainer) node(n *v1.Node) {
 	default:
 		s.setCause("is ready: %s, and all of its %s run", readyMessage(n), count(len(tasks), "task"))
 	}
+	s.addBlockages(n)
 	if s.Node == n.Metadata.Name {
 		s.More = append(s.More, s.Warnings...)
 	}
-	for _, t := range ill[min(len(ill), 1):min(len(ill), maxTasks)] {
+	for _, t := range untold[:min(len(untold), maxTasks-1)] {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
 	}
 	s.events(false)

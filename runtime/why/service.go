@@ -12,7 +12,7 @@ import (
 func (s *explainer) service(svc *v1.Service) {
 	st := &svc.Status
 	tasks := s.tasks(v1.ByService, svc.Metadata.Name)
-	ill := s.notReady(tasks)
+	ill, blocked := s.notReady(tasks), s.blockagesOf(svc, tasks)
 	switch waits := s.updateBlocker(ill); {
 	case !svc.Metadata.Deleted.IsZero():
 		s.setCause("is being deleted since %s", v1.Age(svc.Metadata.Deleted, s.Now))
@@ -27,6 +27,10 @@ func (s *explainer) service(svc *v1.Service) {
 	case waits != nil:
 		s.setCause("is not updated: the update waits for %s, which %s", waits.Metadata.Name, s.describeTask(waits))
 		s.addNextCommand(waits)
+	case slices.ContainsFunc(ill, s.booting):
+		t := ill[slices.IndexFunc(ill, s.booting)]
+		s.setCause("waits for nodes to boot: %s %s", t.Metadata.Name, s.describeTask(t))
+		s.addCommand("warrenctl get nodes")
 	case len(ill) > 0:
 		s.setCause("has %d of %s ready: %s %s%s", st.Ready, count(st.Desired, "task"), ill[0].Metadata.Name, s.describeTask(ill[0]), others(len(ill)-1))
 		s.addNextCommand(ill[0])
@@ -41,8 +45,9 @@ func (s *explainer) service(svc *v1.Service) {
 	case v1.HasToComplete(svc):
 		s.setCause("is still at work, and other services wait for its end: %s", st.Conditions.Find(v1.ConditionAvailable).Message)
 	default:
-		s.describeHealthy(tasks)
+		s.describeHealthy(tasks, blocked)
 	}
+	s.addServiceBlockages(blocked)
 	if restored := svc.Metadata.Annotations[v1.AnnotationRestoredSources]; restored != "" && s.hasEarlierSources(svc) {
 		s.addDetail("an undo has given it earlier versions of Secrets or Configs, until it is applied again: %s", restored)
 	}
@@ -127,7 +132,7 @@ func (v *Input) whyNoTasks(svc *v1.Service) string {
 }
 
 // describeHealthy describes a service whose tasks are all ready, which may be so only between two crashes.
-func (s *explainer) describeHealthy(tasks []*v1.Task) {
+func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []nodeBlockage) {
 	ended := 0
 	var troubled []*v1.Task
 	var named *v1.Task // in the cause
@@ -143,6 +148,8 @@ func (s *explainer) describeHealthy(tasks []*v1.Task) {
 		s.setCause("keeps restarting: %s %s", t.Metadata.Name, s.describeTask(t))
 		s.addNextCommand(t)
 		named = t
+	case len(blocked) > 0 && blocked[0].severity() > 0:
+		s.setCause("runs, but on node %s %s", blocked[0].node, blocked[0].Message)
 	case len(troubled) > 0:
 		named = troubled[0]
 		s.setCause("runs, but not as it should: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
@@ -199,7 +206,7 @@ func (v *Input) tasks(index, value string) []*v1.Task {
 func (v *Input) notReady(tasks []*v1.Task) []*v1.Task {
 	var out []*v1.Task
 	for _, t := range tasks {
-		if (!t.Status.Ready || v.lost(t)) && t.Status.Phase != v1.TaskComplete {
+		if (!t.Status.Ready || v.lost(t) || v.booting(t)) && t.Status.Phase != v1.TaskComplete {
 			out = append(out, t)
 		}
 	}
@@ -211,6 +218,12 @@ func (v *Input) notReady(tasks []*v1.Task) []*v1.Task {
 func (v *Input) lost(t *v1.Task) bool {
 	n := v.nodeOf(t)
 	return t.Spec.Node != "" && (n == nil || n.Status.State == v1.NodeDown)
+}
+
+// booting reports whether a task's node has not been heard since a cold start, so that its status is outdated.
+func (v *Input) booting(t *v1.Task) bool {
+	n := v.nodeOf(t)
+	return n != nil && n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonBooting
 }
 
 // weight is how much information a task has about a problem.

@@ -1,0 +1,80 @@
+package why
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+)
+
+// addBlockages adds the blockages of a node that are not the cause, and the remedies of all.
+func (s *explainer) addBlockages(n *v1.Node) {
+	for i, b := range n.Status.Blocked {
+		if i > 0 || !s.isCause(b) {
+			s.addDetail("%s", b.Message)
+		}
+		if !slices.Contains(s.Try, b.Remedy) && b.Remedy != "" {
+			s.addCommand("%s", b.Remedy)
+		}
+	}
+}
+
+// nodeBlockage is a blockage on a node.
+type nodeBlockage struct {
+	v1.Blockage
+	node string
+}
+
+// blockagesOf returns the blockages that concern a service, the worst first: those on the nodes of its tasks, and on others that publish its ports.
+func (v *Input) blockagesOf(svc *v1.Service, tasks []*v1.Task) (out []nodeBlockage) {
+	everywhere := slices.ContainsFunc(svc.Spec.Published(), func(p v1.NodePort) bool { return p.Publish != v1.PublishHost })
+	v.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
+		n := o.(*v1.Node)
+		if len(n.Status.Blocked) == 0 || n.Status.State == v1.NodeDown {
+			return true
+		}
+		here := slices.DeleteFunc(slices.Clone(tasks), func(t *v1.Task) bool { return t.Spec.Node != n.Metadata.Name || t.Status.Phase == v1.TaskComplete })
+		for _, b := range n.Status.Blocked {
+			var concerns bool
+			switch b.Traffic {
+			case v1.TrafficTasks, v1.TrafficTunnels:
+				concerns = len(here) > 0 || everywhere && len(tasks) > 0
+			case v1.TrafficNames, v1.TrafficOutbound:
+				concerns = len(here) > 0
+			case v1.TrafficImages: // any node may be the one that has the image
+				concerns = slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.Status.Reason == host.ReasonImagePull })
+			case v1.TrafficAPI:
+			}
+			if concerns {
+				out = append(out, nodeBlockage{b, n.Metadata.Name})
+			}
+		}
+		return true
+	})
+	slices.SortStableFunc(out, func(a, b nodeBlockage) int {
+		return cmp.Or(cmp.Compare(b.severity(), a.severity()), cmp.Compare(a.node, b.node))
+	})
+	return out
+}
+
+// severity is 0 for what many services do without.
+func (b nodeBlockage) severity() int {
+	return map[v1.Traffic]int{v1.TrafficTasks: 3, v1.TrafficTunnels: 2, v1.TrafficNames: 1}[b.Traffic]
+}
+
+// addServiceBlockages adds the first few blockages of a service, and where to learn the remedy.
+func (s *explainer) addServiceBlockages(all []nodeBlockage) {
+	for i, b := range all[:min(len(all), maxTasks)] {
+		if i > 0 || !s.isCause(b.Blockage) {
+			s.addDetail("on node %s %s", b.node, b.Message)
+		}
+	}
+	if len(all) > 0 {
+		s.addCommand("warrenctl why node/%s   # has the remedy", all[0].node)
+	}
+}
+
+func (s *explainer) isCause(b v1.Blockage) bool { return strings.HasSuffix(s.Cause, b.Message) }
