@@ -23,7 +23,14 @@ type Support struct {
 }
 
 // ReadSupport looks at the machine whose files are below root.
-func ReadSupport(root string) Support {
+func ReadSupport(root string) Support { return readSupport(root, enable) }
+
+// Inspect is ReadSupport without any change to the machine: it assumes that a controller can be enabled.
+func Inspect(root string) Support {
+	return readSupport(root, func(_, _ string) bool { return true })
+}
+
+func readSupport(root string, enable func(top, controller string) bool) Support {
 	has := func(path ...string) bool {
 		_, err := os.Stat(filepath.Join(append([]string{root}, path...)...))
 		return err == nil
@@ -39,7 +46,7 @@ func ReadSupport(root string) Support {
 	all, _ := parseHierarchies(strings.NewReader(string(text)))
 	for _, h := range all {
 		if h.unified && h.dir == Mountpoint {
-			s.readUnified(filepath.Join(root, h.dir))
+			s.readUnified(filepath.Join(root, h.dir), enable)
 			return s
 		}
 		if h.unified {
@@ -55,7 +62,7 @@ func ReadSupport(root string) Support {
 	return s
 }
 
-func (s *Support) readUnified(top string) {
+func (s *Support) readUnified(top string, enable func(top, controller string) bool) {
 	list, _ := os.ReadFile(filepath.Join(top, "cgroup.controllers"))
 	has := func(name string) bool { return slices.Contains(strings.Fields(string(list)), name) }
 	below := func(file string) bool { // the top has none of these files

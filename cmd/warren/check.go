@@ -1,0 +1,57 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/runtime/check"
+	"warren.io/warren/runtime/node/nodeaddr"
+)
+
+func checkCommand() *cli.Command {
+	output := &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "text", Usage: "text or json"}
+	return &cli.Command{Name: "check", Usage: "examine whether this machine can be a node, and say how to mend it", ArgsUsage: "[HOST:PORT] [FLAGS]",
+		Flags: slices.Concat([]cli.Flag{output}, runFlags(), networkFlags()),
+		Description: "It examines kernel, control groups, disk, clock, ports and firewall, and the paths to managers and other nodes, and changes\n" +
+			"nothing. Before joining, give it the HOST:PORT of a manager. It takes the flags and the configuration file of warren run.\n" +
+			"The exit code is 1 if a check has failed, and 0 if there are at most warnings.",
+		Action: runCheck}
+}
+
+func runCheck(c *cli.Context) error {
+	cfg, err := readConfig(c)
+	format := c.String("output")
+	switch {
+	case err != nil:
+		return err
+	case c.Args().Len() > 1 || c.Args().Present() && nodeaddr.Host(c.Args().First()) == "":
+		return usagef("write: warren check, or with the address of a manager: warren check HOST:PORT")
+	case format != "text" && format != "json":
+		return usagef("--output %q: use text or json", format)
+	case os.Geteuid() != 0:
+		return errors.New("check: only root can read the firewall and try the kernel; try: sudo warren check")
+	}
+	seconds, _ := strconv.ParseInt(built, 10, 64)
+	report := check.Run(c.Context, check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,
+		MeshPort: cfg.Mesh.Port, Containerd: cfg.Containerd, TaskNetwork: cfg.Networks.Tasks, ServiceNetwork: cfg.Networks.Services,
+		Manager: c.Args().First(), Managers: cfg.Managers, Built: time.Unix(seconds, 0)})
+	if format == "json" {
+		out := json.NewEncoder(c.App.Writer)
+		out.SetIndent("", "  ")
+		out.SetEscapeHTML(false)
+		err = out.Encode(report)
+	} else {
+		_, err = fmt.Fprint(c.App.Writer, report)
+	}
+	if err == nil && !report.OK {
+		err = errors.New("check: at least one check has failed")
+	}
+	return err
+}

@@ -1,0 +1,159 @@
+package check
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/nftables/loadbalancer"
+)
+
+const otherKernel = "install the kernel modules of your distribution, and reboot if the kernel was upgraded since the machine started"
+
+// kernel tries each feature, in a namespace that nobody else sees. The kernel may load modules for that.
+func (e *examination) kernel() (out []Finding) {
+	add := func(l netlink.Link, name string) error {
+		l.Attrs().Name = name
+		return netlink.LinkAdd(l)
+	}
+	err := netns.Scratch(func() {
+		if err := add(&netlink.Bridge{}, "bridge"); err != nil {
+			out = append(out, failed("tasks need the module bridge: %v", err).try(otherKernel))
+		}
+		if err := add(&netlink.Veth{PeerName: "peer"}, "veth"); err != nil {
+			out = append(out, failed("tasks need the module veth: %v", err).try(otherKernel))
+		}
+		if err := loadbalancer.CheckKernel(); err != nil {
+			out = append(out, failed("%v", err).try(otherKernel))
+		} else if err := tryBridgeRules(); err != nil {
+			out = append(out, warning("named networks and Compose projects need NF_TABLES_BRIDGE: %v", err).try(otherKernel))
+		}
+		if add(&netlink.Wireguard{}, "wg") != nil && !opens("/dev/net/tun") {
+			out = append(out, warning("tunnels to other nodes need the module wireguard or tun").try(otherKernel).failedIf(e.inCluster()))
+		}
+	})
+	if err != nil {
+		out = append(out, failed("tasks need network namespaces: %v", err).try("run warren on the machine itself, or in a privileged container"))
+	}
+	if fd, err := unix.Fsopen("overlay", unix.FSOPEN_CLOEXEC); err == nil {
+		_ = unix.Close(fd)
+	} else if errors.Is(err, unix.ENODEV) {
+		out = append(out, failed("images need the module overlay").try(otherKernel))
+	}
+	return or(out, ok("Linux %s has all that a node needs", host.LocalMachine{}.Facts().Kernel))
+}
+
+func tryBridgeRules() error {
+	c, err := nftables.New()
+	if err != nil {
+		return err
+	}
+	c.AddChain(&nftables.Chain{Name: "try", Table: c.AddTable(&nftables.Table{Family: nftables.TableFamilyBridge, Name: "try"}),
+		Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityFilter})
+	return c.Flush()
+}
+
+func opens(path string) bool {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	return err == nil && f.Close() == nil
+}
+
+// controlGroups examines the machine whose files are below root.
+func controlGroups(root string) (out []Finding) {
+	s := cgroups.Inspect(root)
+	if !s.Unified && !s.Memory && !s.CPU && !s.PIDs {
+		return []Finding{failed("no control groups are mounted at %s", cgroups.Mountpoint).try("mount -t cgroup2 none %s", cgroups.Mountpoint)}
+	}
+	if !s.Memory {
+		out = append(out, warning("limits of memory have no effect").try("%s", s.NoMemory()))
+	} else if !s.Swap {
+		out = append(out, warning("tasks at their memory limit may swap").try("add swapaccount=1 to the kernel's command line"))
+	}
+	for _, text := range s.Ignored(v1.Resources{Limits: v1.Limits{ResourceList: v1.ResourceList{CPU: 1, Pids: 1}}}) {
+		out = append(out, warning("%s", text).try("use the kernel of your distribution, if tasks need this limit"))
+	}
+	return or(out, ok("memory, processor time and processes can be limited"))
+}
+
+// Less than minFree counts as a full disk. Less than littleFree takes few images.
+const minFree, littleFree = 48 << 20, 1 << 30
+
+// disk examines the file system of the data directory, which need not exist yet.
+func disk(dir string, hasContainers bool) []Finding {
+	var stat unix.Statfs_t
+	err := unix.Statfs(dir, &stat)
+	for at := dir; errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at); err = unix.Statfs(at, &stat) {
+		at = filepath.Dir(at)
+	}
+	if err != nil {
+		return []Finding{failed("%s: %v", dir, err).try(otherDisk)}
+	}
+	return judgeDisk(dir, &stat, hasContainers)
+}
+
+const otherDisk = "set --data-dir to a directory on a local disk with ext4, XFS or Btrfs"
+
+func judgeDisk(dir string, stat *unix.Statfs_t, hasContainers bool) (out []Finding) {
+	noLayers := map[uint32]string{unix.OVERLAYFS_SUPER_MAGIC: "overlayfs", unix.NFS_SUPER_MAGIC: "NFS", unix.SMB2_SUPER_MAGIC: "SMB", unix.CIFS_SUPER_MAGIC: "SMB",
+		unix.MSDOS_SUPER_MAGIC: "FAT", unix.EXFAT_SUPER_MAGIC: "exFAT"}
+	switch kind := uint32(stat.Type); {
+	case stat.Flags&unix.ST_RDONLY != 0:
+		return []Finding{failed("%s is on a read-only file system", dir).try(otherDisk)}
+	case stat.Flags&unix.ST_NOEXEC != 0 && hasContainers:
+		out = append(out, failed("%s is mounted with noexec, and warren runs programs from there", dir).try("mount it without noexec, or "+otherDisk))
+	case noLayers[kind] != "" && hasContainers:
+		out = append(out, failed("%s is on %s, which cannot hold the files of tasks", dir, noLayers[kind]).try(otherDisk))
+	case kind == unix.TMPFS_MAGIC || kind == unix.RAMFS_MAGIC:
+		out = append(out, warning("%s is in memory: the node and its volumes are lost at a reboot", dir).try(otherDisk))
+	}
+	free := meta.Bytes(int64(stat.Bavail) * stat.Bsize)
+	switch {
+	case stat.Blocks > 0 && free < littleFree:
+		out = append(out, warning("only %s are free at %s", v1.Size(free), dir).try("make room, or set --data-dir to a larger disk").failedIf(free < minFree))
+	case stat.Files > 0 && stat.Ffree == 0:
+		out = append(out, failed("no inodes are free at %s", dir).try("delete small files there, or set --data-dir to another disk"))
+	}
+	return or(out, ok("%s are free at %s", v1.Size(free), dir))
+}
+
+// maxSkew is how far the clocks of two nodes may differ unnoticed.
+const maxSkew = time.Minute
+
+// clock examines the time, given how far the clocks of managers are ahead.
+func clock(now, built time.Time, synchronized bool, ahead map[string]time.Duration) (out []Finding) {
+	const remedy = "timedatectl set-ntp true; without a time server: date -s TIME && hwclock -w"
+	if now.Before(built.Add(-24 * time.Hour)) {
+		out = append(out, failed("it is %s here, before this program was built", now.UTC().Format(time.RFC3339)).try(remedy))
+	}
+	for _, manager := range meta.SortedKeys(ahead) {
+		if skew := ahead[manager]; skew.Abs() > maxSkew {
+			relation := map[bool]string{true: "behind", false: "ahead of"}[skew > 0]
+			out = append(out, warning("it is %s %s that of the manager %s", skew.Abs().Round(time.Second), relation, manager).try("where it is wrong: "+remedy))
+		}
+	}
+	switch {
+	case len(out) > 0:
+		return out
+	case len(ahead) > 0:
+		return []Finding{ok("it agrees with the managers")}
+	case !synchronized:
+		return []Finding{warning("no time server keeps it right; it is %s here", now.UTC().Format(time.RFC3339)).try(remedy)}
+	}
+	return []Finding{ok("a time server keeps it right")}
+}
+
+func isSynchronized() bool {
+	state, err := unix.Adjtimex(&unix.Timex{}) // without modes it only reads
+	return err == nil && state != unix.TIME_ERROR
+}

@@ -1,0 +1,139 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd"
+	"warren.io/warren/runtime/host/firewall"
+	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network"
+	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/node/nodeaddr"
+)
+
+func (e *examination) apiPort() int { return firewall.PublicPort(e.Listen) }
+
+// tunnel returns the name of the link that has all other nodes as peers.
+func (e *examination) tunnel() string {
+	return netif.TunnelPrefixes[0] + containerd.InstanceOf(e.DataDir)
+}
+
+// ports finds other programs on the ports of a node, by binding each for a moment.
+func (e *examination) ports() (out []Finding) {
+	inUse := func(protocol, address, otherwise string) Finding {
+		_, port, _ := net.SplitHostPort(address)
+		return warning("another program uses %s port %s", strings.ToUpper(protocol), port).
+			try("ss -lnp --%s sport = :%s   # stop that program, or %s", protocol, port, otherwise)
+	}
+	// Only a server that listens at all addresses has the port at this one.
+	if errors.Is(bind("udp", "127.0.7.72:53"), syscall.EADDRINUSE) {
+		f := inUse("udp", ":53", "make it listen at single addresses")
+		f.Message += " at all addresses, so tasks cannot resolve the names of services"
+		out = append(out, f)
+	}
+	if e.running != nil {
+		return or(out, ok("the node has its ports"))
+	}
+	for _, flag := range [][2]string{{"--listen", e.currentListen()}, {"--metrics-listen", e.MetricsListen}} {
+		name, address := flag[0], flag[1]
+		if address == "" {
+			continue
+		}
+		if err := bind("tcp", address); errors.Is(err, syscall.EADDRINUSE) {
+			out = append(out, inUse("tcp", address, "change "+name).failedIf(true))
+		} else if err != nil {
+			out = append(out, failed("%s %s: %v", name, address, err).try("ip -brief address   # use one of these, or leave the host out, as in :7070"))
+		}
+	}
+	if _, err := net.InterfaceByName(e.tunnel()); err != nil { // tunnels outlive the node
+		for _, port := range []int{e.MeshPort, e.MeshPort + 1} {
+			if address := ":" + strconv.Itoa(port); errors.Is(bind("udp", address), syscall.EADDRINUSE) {
+				out = append(out, inUse("udp", address, "change --mesh-port").failedIf(e.inCluster()))
+			}
+		}
+	}
+	return or(out, ok("those of a node are free"))
+}
+
+// currentListen returns where the node would listen now: it follows its link to a new address.
+func (e *examination) currentListen() string {
+	if own, err := netif.Uplinks(); err == nil && nodeaddr.Fixed(e.Listen).IsValid() {
+		if address, _ := nodeaddr.Current(e.Listen, e.identity.Link, own); address != "" {
+			return address
+		}
+	}
+	return e.Listen
+}
+
+func bind(protocol, address string) error {
+	if protocol == "udp" {
+		c, err := new(net.ListenConfig).ListenPacket(context.Background(), protocol, address)
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	}
+	l, err := new(net.ListenConfig).Listen(context.Background(), protocol, address)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// networks finds addresses of this machine in the networks of the cluster.
+func (e *examination) networks() (out []Finding) {
+	tasks, services, known := e.clusterNetworks()
+	if !known && e.identity.Cluster == "" && e.Manager == "" {
+		return []Finding{skipped("a new cluster chooses networks that this machine does not use")}
+	}
+	for _, p := range []netip.Prefix{tasks, services} {
+		switch err := wireguard.CheckNetwork(p); {
+		case err != nil && known:
+			out = append(out, failed("%v", err).try("give this machine an address outside of %s and %s", tasks, services))
+		case err != nil:
+			out = append(out, warning("the cluster may use the default networks, and %v", err).
+				try("warrenctl get cluster warren -o yaml   # on a manager; check again with its --task-network and --service-network"))
+		}
+	}
+	return or(out, ok("this machine has no address in %s or %s", tasks, services))
+}
+
+func (e *examination) firewall() (out []Finding) {
+	tasks, _, known := e.clusterNetworks()
+	first := tasks.Masked().Addr().As4()
+	first[2]++
+	needs := host.Needs{Tasks: tasks, Subnet: netip.PrefixFrom(netip.AddrFrom4(first), 24), Peers: e.inCluster()}
+	if e.running != nil && e.running.subnet.IsValid() {
+		needs.Subnet = e.running.subnet
+	}
+	blocked, err := firewall.Examine(firewall.Node{Needs: needs, Bridge: network.Bridge, Instance: containerd.InstanceOf(e.DataDir),
+		MeshPort: e.MeshPort, APIPort: e.apiPort()})
+	if errors.Is(err, firewall.ErrLegacy) {
+		out = append(out, warning("%v", err).try("install the package iptables, with which warren also opens its own links there"))
+	} else if err != nil {
+		out = append(out, failed("%v", err).try(otherKernel))
+	}
+	for _, b := range blocked {
+		f := warning("%s", b.Message).try("%s", b.Remedy)
+		if !known && strings.Contains(b.Remedy, tasks.String()) {
+			f.Remedy += fmt.Sprintf("   # if the cluster has the task network %s", tasks)
+		}
+		// Tunnels that a worker opens itself still work, and tasks may be kept from other networks on purpose.
+		tolerable := []v1.Traffic{v1.TrafficOutbound}
+		if e.apiPort() == 0 {
+			tolerable = append(tolerable, v1.TrafficTunnels)
+		}
+		out = append(out, f.failedIf(!slices.Contains(tolerable, b.Traffic)))
+	}
+	return or(out, ok("no rule is known to drop traffic that the node needs"))
+}
