@@ -23,7 +23,6 @@ import (
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/debuginfo"
-	"warren.io/warren/runtime/node/nodeaddr"
 )
 
 func dirFlags() []cli.Flag {
@@ -59,11 +58,11 @@ func runFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "allow-host-path", Usage: "allow tasks to mount this `PATH` of the host and everything below it"},
 		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH` for exclusive use, like serial=/dev/ttyUSB0; PATH may be a pattern"},
 		&cli.StringFlag{Name: "containerd", Usage: "use the containerd at this `SOCKET` instead of the built-in one"},
-		&cli.StringFlag{Name: "listen", Usage: "also serve the API on `HOST:PORT`, to holders of the keys in DATA_DIR/keys"},
+		&cli.StringFlag{Name: "listen", Usage: "also serve the API on `HOST:PORT`, or on a port of all addresses, to holders of the keys in DATA_DIR/keys"},
 		&cli.StringFlag{Name: "advertise", Usage: "`HOST:PORT` at which other machines reach --listen, if it is behind NAT (default: detected)"},
 		&cli.StringSliceFlag{Name: "managers", Usage: "additional manager address `HOST:PORT` to try, for when all managers have moved"},
 		&cli.StringFlag{Name: "unlock-key-file", EnvVars: []string{"WARREN_UNLOCK_KEY_FILE"}, Usage: "`FILE` with the unlock key of the cluster (default: DATA_DIR/keys/unlock.key, made at the first start)"},
-		&cli.StringFlag{Name: "metrics-listen", Usage: "also serve /healthz, /readyz and /metrics on this loopback `HOST:PORT`"},
+		&cli.StringFlag{Name: "metrics-listen", Usage: "also serve /healthz, /readyz and /metrics on this loopback `HOST:PORT`, or on a port of 127.0.0.1"},
 		&cli.BoolFlag{Name: "pprof", Usage: "serve profiles of this process at /debug/pprof/, on its own socket only"},
 		&cli.StringFlag{Name: "log-format", Value: "text", Usage: "text or json"},
 		&cli.StringFlag{Name: "log-level", Value: "info", Usage: "debug, info, warn or error"},
@@ -72,18 +71,9 @@ func runFlags() []cli.Flag {
 
 func readConfig(c *cli.Context) (node.Config, error) {
 	cfg := node.Config{ManifestsDir: c.String("manifests"), BundlesDir: c.String("bundles"), ImagesDir: c.String("images"), NodeName: c.String("node-name"),
-		MetricsListen: c.String("metrics-listen"), AdvertiseFlag: c.String("advertise"), UnlockKeyFile: c.String("unlock-key-file"), Pprof: c.Bool("pprof"),
-		Managers: c.StringSlice("managers"), LogBuffer: &debuginfo.LogBuffer{}}
+		UnlockKeyFile: c.String("unlock-key-file"), Pprof: c.Bool("pprof"), LogBuffer: &debuginfo.LogBuffer{}}
 	cfg.Containerd = c.String("containerd")
 	var err error
-	if cfg.Listen, cfg.Advertise, err = nodeaddr.Parse(c.String("listen"), cfg.AdvertiseFlag); err != nil {
-		return cfg, node.UsageError{Err: err}
-	}
-	for _, m := range cfg.Managers {
-		if nodeaddr.Host(m) == "" {
-			return cfg, usagef("--managers %q: write HOST:PORT", m)
-		}
-	}
 	for _, p := range c.StringSlice("allow-host-path") {
 		if !filepath.IsAbs(p) {
 			return cfg, usagef("--allow-host-path %q: write an absolute path", p)
@@ -98,6 +88,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 			cfg.Log, err = newLog(c, io.MultiWriter(cfg.LogBuffer, logFile{os.Stderr}))
 			return err
 		},
+		func() error { return readAddresses(c, &cfg) },
 		func() error { return readManifestsPolicy(c, &cfg) },
 		func() (err error) { cfg.Devices, err = readDevices(c); return err },
 		func() (err error) { cfg.Registry, err = readRegistry(c); return err },
