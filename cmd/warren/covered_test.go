@@ -41,6 +41,12 @@ var proven = map[string]string{
 	"recover --stop-unknown":       "e2e/node/backup_test.go:TestRecoverInPlace",
 	"recover --alone":              "e2e/cluster/five_e2e_test.go:alonefrom",
 	"stop --tasks":                 "e2e/node/stop_test.go:TestStopTasks",
+	"stop --all":                   "e2e/node/stopall_test.go:TestStopAll",
+	"stop --containerd":            "e2e/node/containerd_test.go:TestContainerdOfSomebodyElse",
+	"wait":                         "e2e/node/wait_test.go:TestWaitForTheNode",
+	"wait --timeout":               "e2e/node/wait_test.go:TestWaitForTheNode",
+	"wait --data-dir":              "e2e/node/stop_test.go:dirFlags",
+	"wait --run-dir":               "e2e/node/stop_test.go:dirFlags",
 	"reset --containerd":           "e2e/node/containerd_test.go:TestContainerdOfSomebodyElse",
 	"run --unlock-key-file":        "e2e/cluster/sealed_e2e_test.go:TestSealedAuthority",
 	"run --managers":               "e2e/cluster/renumbered_e2e_test.go:TestAllAddressesChange",
@@ -50,6 +56,9 @@ var proven = map[string]string{
 	"run --mesh-endpoint":          "e2e/network/mesh_e2e_test.go:TestMesh",
 	"run --task-network":           "e2e/network/mesh_e2e_test.go:TestNetworks",
 	"run --service-network":        "e2e/network/mesh_e2e_test.go:TestNetworks",
+	"check":                        "e2e/network/firewall_e2e_test.go:TestFirewalls",
+	"check --output":               "e2e/network/firewall_e2e_test.go:TestFirewalls",
+	"check --o":                    "e2e/network/firewall_e2e_test.go:TestFirewalls",
 	"join":                         "e2e/cluster/cluster_e2e_test.go:TestWorkers",
 	"join --no-run":                "e2e/cluster/join_e2e_test.go:TestJoinOnly",
 	"join --token":                 "e2e/cluster/join_e2e_test.go:TestRefusedJoins",
@@ -66,8 +75,8 @@ func TestEveryVerbAndFlagIsProven(t *testing.T) {
 		for _, f := range c.Flags {
 			for _, n := range f.Names() {
 				name := c.Name + " --" + n
-				if c.Name == "join" && proven[name] == "" {
-					name = "run --" + n // join goes on as run does, with what it was given
+				if (c.Name == "join" || c.Name == "check") && proven[name] == "" {
+					name = "run --" + n // join goes on as run does, with what it was given; check examines the machine for it
 				}
 				file, function, _ := strings.Cut(proven[name], ":")
 				text, err := os.ReadFile(filepath.Join("../..", file))

@@ -15,13 +15,18 @@ import (
 
 func stopCommand() *cli.Command {
 	return &cli.Command{Name: "stop", Usage: "stop warren on this machine; its tasks keep running", Flags: append(dirFlags(),
-		&cli.BoolFlag{Name: "tasks", Usage: "stop the tasks, too; they start again with warren"}),
+		&cli.BoolFlag{Name: "tasks", Usage: "stop the tasks, too; they start again with warren"},
+		&cli.BoolFlag{Name: "all", Usage: "like --tasks, and also remove the node's network links and packet rules; data stays"},
+		&cli.StringFlag{Name: "containerd", Usage: "the `SOCKET` that run was started with"}),
 		Action: func(c *cli.Context) error {
 			data, run, err := dirs(c)
 			if err != nil {
 				return err
 			}
-			return node.Stop(c.Context, data, run, c.Bool("tasks"))
+			if c.Bool("all") {
+				return node.StopAll(c.Context, data, run, c.String("containerd"))
+			}
+			return node.Stop(c.Context, data, run, c.String("containerd"), c.Bool("tasks"))
 		}}
 }
 

@@ -37,6 +37,15 @@ func TestContainerdOfSomebodyElse(t *testing.T) {
 	if r := w.run("", artifacts.Warren, append(w.dirFlags(), "reset")...); r.code == 0 {
 		t.Errorf("flags before the verb: %+v", r)
 	}
+	if r := w.run("", artifacts.Warren, "stop", "--tasks", "--containerd", socket); r.code != 0 {
+		t.Errorf("stop: %+v", r)
+	}
+	w.awaitNoOrphans()
+	owner.checkAlive(theirs)
+	w.start("--containerd", socket)
+	w.ready()
+	w.awaitTask("ours", "runs again", ready)
+	w.terminate()
 	r := w.run("", artifacts.Warren, "reset", "--yes", "--containerd", socket)
 	if r.code != 0 || !strings.HasPrefix(r.err, "removed the node in ") {
 		t.Fatalf("reset: %+v", r)

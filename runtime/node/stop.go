@@ -27,8 +27,8 @@ import (
 
 var clusterKey = meta.Key{Kind: "Cluster", Name: v1.ClusterName}
 
-// Stop stops the node on this machine, with its tasks if tasks is set, and waits for it.
-func Stop(ctx context.Context, data, run string, tasks bool) error {
+// Stop stops the node on this machine, with its tasks if tasks is set, and waits for it. socket is that of a containerd that is not its own.
+func Stop(ctx context.Context, data, run, socket string, tasks bool) error {
 	s, err := client.Dial("unix://"+filepath.Join(run, server.SocketName), client.Options{})
 	if err != nil {
 		return err
@@ -45,23 +45,39 @@ func Stop(ctx context.Context, data, run string, tasks bool) error {
 	if err := awaitUnlock(ctx, filepath.Join(run, membership.LockFile)); err != nil || !tasksLeft {
 		return err
 	}
-	return stopTasks(ctx, data, run)
+	return stopTasks(ctx, data, run, socket, func(h *containerd.Host, _ *network.Network) error {
+		return errors.Join(h.StopAll(ctx), h.Close())
+	})
+}
+
+// StopAll stops the node and its tasks, and removes what they have in the kernel, as a reboot would. The data directory stays.
+func StopAll(ctx context.Context, data, run, socket string) error {
+	if err := checkNode(data, run); err != nil {
+		return fmt.Errorf("stop: %w", err)
+	}
+	if err := Stop(ctx, data, run, socket, true); err != nil {
+		return err
+	}
+	instance := containerd.InstanceOf(data)
+	// The unit goes first: stopping it runs warren stop --tasks, which needs the lock and opens the host again.
+	return errors.Join(systemd.TasksUnit(instance, logr.Discard()).Remove(ctx),
+		stopTasks(ctx, data, run, socket, func(h *containerd.Host, net *network.Network) error {
+			return errors.Join(h.Release(ctx), wireguard.Remove(ctx, run, instance), net.Teardown(ctx))
+		}))
 }
 
 // stopTasks stops the tasks of a node that does not run, or that could not open its store and so not stop them. They may be the cause: what they
 // have written may fill the disk.
-func stopTasks(ctx context.Context, data, run string) error {
+func stopTasks(ctx context.Context, data, run, socket string, stop func(*containerd.Host, *network.Network) error) error {
 	lock, err := membership.LockDir(data, 0o700)
 	if err != nil {
 		return fmt.Errorf("stop tasks: %w", err)
 	}
 	defer lock.Close()
-	if _, err := os.Stat(filepath.Join(data, "containerd")); err != nil {
-		return fmt.Errorf("stop tasks: warren has stopped, its tasks go on in a containerd that is not its own")
+	if _, err := os.Stat(filepath.Join(data, "containerd")); err != nil && socket == "" {
+		return fmt.Errorf("stop tasks: warren has stopped, its tasks go on in a containerd that is not its own; try: --containerd SOCKET")
 	}
-	return errors.Join(withTasks(ctx, data, run, "", func(h *containerd.Host, _ *network.Network) error {
-		return errors.Join(h.StopAll(ctx), h.Close())
-	}), daemon.StopAll(ctx, run))
+	return errors.Join(withTasks(ctx, data, run, socket, stop), daemon.StopAll(ctx, run))
 }
 
 // awaitUnlock waits until a process releases a lock, which it does last of all, however it ends.

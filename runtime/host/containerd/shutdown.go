@@ -82,6 +82,15 @@ func (h *Host) wait(ctx context.Context, done func() bool) error {
 	}
 }
 
+// Release stops all tasks and removes what the host has in the kernel: mounts of shares, control groups and the AppArmor profile. Images, logs
+// and volumes stay. It closes the host.
+func (h *Host) Release(ctx context.Context) error {
+	if err := h.StopAll(ctx); err != nil {
+		return errors.Join(err, h.Close())
+	}
+	return errors.Join(h.shareTable().Close(), h.Close(), h.groups.RemoveAll(), h.appArmor.Unload())
+}
+
 // Reset removes every trace of this node's containers: tasks, without a grace period, images, root file systems, logs, programs, control groups and
 // directories. It closes the host.
 func (h *Host) Reset(ctx context.Context) error {

@@ -109,7 +109,8 @@ func (u *Unit) start(ctx context.Context, bus *dbus.Conn, command []string) erro
 	stop := dbus.PropExecStart(escapeArgs(command), false)
 	stop.Name = "ExecStop"
 	started := make(chan string, 1)
-	if _, err := bus.StartTransientUnitContext(ctx, u.name, "fail", []dbus.Property{
+	// The unit is ordered after warren's own, whose start is waiting for this call: the job must not wait for that in turn.
+	if _, err := bus.StartTransientUnitContext(ctx, u.name, "ignore-dependencies", []dbus.Property{
 		dbus.PropDescription("Tasks of " + own),
 		dbus.PropType("oneshot"), dbus.PropRemainAfterExit(true),
 		dbus.PropExecStart([]string{self, "--version"}, false), // it has to start something
