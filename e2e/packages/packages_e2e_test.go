@@ -22,32 +22,126 @@ const running = `[ "$(warrenctl get tasks | grep -c ' Running ')" = 3 ]
 // processes prints the process IDs of the demo's web servers.
 const processes = `warrenctl get tasks -l app=hello -o 'jsonpath={.items[*].status.pid}'`
 
-// build makes a package of this version for Debian and returns its path.
-func build(t *testing.T, version string) string {
+// build makes a package of this version in a format, and returns its path.
+func build(t *testing.T, format, version string) string { return buildIn(t, "../..", format, version) }
+
+// buildIn is like build, for the source in a directory.
+func buildIn(t *testing.T, source, format, version string) string {
 	t.Helper()
-	c := exec.Command("../../hack/package/build", runtime.GOARCH)
-	c.Env = append(os.Environ(), "FORMATS=deb", "VERSION="+version)
-	if out, err := c.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	c := exec.Command(filepath.Join(source, "hack/package/build"), runtime.GOARCH)
+	c.Env, c.Stderr = append(os.Environ(), "FORMATS="+format, "VERSION="+version), t.Output()
+	out, err := c.Output()
+	if err != nil {
+		t.Fatal(err)
 	}
-	return "../../bin/packages/warren_" + version + "_" + runtime.GOARCH + ".deb"
+	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
+	path := filepath.Join(source, lines[len(lines)-1])
+	t.Cleanup(func() { _ = os.Remove(path) }) // the help installs whatever is there
+	return path
 }
 
 // TestPackage is the life of a package on a new Debian: installed, upgraded, removed and purged, there and on a node that was set up by hand.
 func TestPackage(t *testing.T) {
 	m := newMachine(t)
-	m.bring(build(t, "0.2.1+test1"), "first.deb")
-	m.bring(build(t, "0.2.1+test2"), "second.deb")
-	if t.Run("clean", func(t *testing.T) { clean(&machine{t, m.root, m.init}) }) {
-		t.Run("released", func(t *testing.T) { released(&machine{t, m.root, m.init}) })
+	m.bring(build(t, "deb", "0.2.1+test1"), "first.deb")
+	m.bring(build(t, "deb", "0.2.1+test2"), "second.deb")
+	for _, step := range []struct {
+		name string
+		run  func(*machine)
+	}{{"clean", clean}, {"starts", starts}, {"stopped", removedWhileStopped}, {"previous", previous}, {"rpm", rpm}, {"released", released}} {
+		if !t.Run(step.name, func(t *testing.T) { step.run(&machine{t, m.root, m.init}) }) {
+			return
+		}
 	}
+}
+
+// demo starts the demo stack as the help says. It does not try again: the node answers once its unit has started.
+func (m *machine) demo() {
+	m.t.Helper()
+	m.sh("warrenctl image import /usr/share/warren/hello.tar && warrenctl apply -f /usr/share/warren/hello.yaml")
+	m.await(running)
+}
+
+// starts checks that a node with a problem holds up neither systemd nor apt, and is not killed for it.
+func starts(m *machine) {
+	m.sh("apt-get install -y ./first.deb && systemctl stop warren")
+	m.sh(`cp /etc/warren/config.yaml good.yaml && echo 'log-level: loud' >>/etc/warren/config.yaml
+		if systemctl start warren; then exit 1; fi
+		cp good.yaml /etc/warren/config.yaml && systemctl stop warren`)
+	m.sh(`mv /var/lib/warren/etcd etcd && touch /var/lib/warren/etcd && systemctl start warren
+		journalctl -u warren -o cat | grep 'has not started yet.*store'
+		pid=$(systemctl show -P MainPID warren)
+		rm /var/lib/warren/etcd && mv etcd /var/lib/warren/etcd && warren wait --timeout 3m
+		[ "$(systemctl show -P MainPID warren)" = $pid ]`)
+	m.sh("apt-get purge -y warren")
+	m.stopped()
+}
+
+// removedWhileStopped purges a node that does not run, has a mistake in its settings, and shares a disk with other files.
+func removedWhileStopped(m *machine) {
+	m.sh("mkdir -p /disk/photos /var/lib/warren && mount --bind /disk /var/lib/warren && apt-get install -y ./first.deb")
+	m.demo()
+	m.sh("systemctl stop warren && echo 'lisen: 7070' >>/etc/warren/config.yaml && apt-get purge -y warren")
+	m.stopped()
+	if left := m.sh("umount /var/lib/warren && rmdir /var/lib/warren && ls -A /disk"); left != "photos" {
+		m.t.Errorf("the disk has %q, want only the user's files", left)
+	}
+}
+
+// previous goes from the package of 0.2 to this one and back, with edited settings. No question is asked, and no task notices.
+func previous(m *machine) {
+	dir, err := exec.Command("../../hack/released-build", "0.2").Output()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	source := filepath.Dir(strings.TrimSpace(string(dir)))
+	if out, err := exec.Command("cp", "-r", "../../.build/hello.tar", "../../.build/nfpm", filepath.Join(source, ".build")).CombinedOutput(); err != nil {
+		m.t.Fatalf("%v\n%s", err, out)
+	}
+	m.bring(buildIn(m.t, source, "deb", "0.2.0"), "previous.deb")
+	m.sh("apt-get install -y ./previous.deb && echo 'log-format: json' >>/etc/warren/config.yaml")
+	m.await("warrenctl image import /usr/share/warren/hello.tar")
+	m.demo()
+	before := m.sh(processes)
+	for _, change := range []string{
+		"apt-get install -y ./first.deb",
+		"dpkg-deb -x previous.deb old && mv old/usr/bin/warren /usr/bin/warren && systemctl restart warren", // under the new unit
+		"apt-get install -y --allow-downgrades ./previous.deb",
+		"apt-get install -y ./second.deb",
+	} {
+		m.sh(change + " && grep '^log-format: json' /etc/warren/config.yaml && systemctl is-active warren")
+		m.await(running)
+		if now := m.sh(processes); now != before {
+			m.t.Errorf("%s: tasks have the processes %s, and had %s", change, now, before)
+		}
+	}
+	m.sh("apt-get purge -y warren && [ ! -e /etc/warren ]")
+	m.stopped()
+
+	// The way back from a new installation, as the help has it.
+	m.sh(`apt-get install -y ./first.deb && echo 'log-format: json' >>/etc/warren/config.yaml
+		apt-get install -y --allow-downgrades -o Dpkg::Options::=--force-confold ./previous.deb && grep '^log-format: json' /etc/warren/config.yaml
+		apt-get install -y ./first.deb && apt-get purge -y warren && rm -rf /etc/warren`)
+	m.stopped()
+}
+
+// rpm installs, upgrades and removes the .rpm.
+func rpm(m *machine) {
+	m.bring(build(m.t, "rpm", "0.2.1+test1"), "first.rpm")
+	m.sh("rpm -i --nodeps first.rpm && echo 'listen: 127.0.0.1:7070' >>/etc/warren/config.yaml && systemctl enable --now warren")
+	m.demo()
+	m.sh(`rpm -U --nodeps --force first.rpm && grep ^listen /etc/warren/config.yaml
+		systemctl stop warren && rpm -e --nodeps warren && [ -e /var/lib/warren/node.json ]`)
+	m.stopped()
+	m.sh("rm -rf /var/lib/warren /run/warren /etc/warren")
 }
 
 func clean(m *machine) {
 	m.sh("apt-get install -y ./first.deb")
-	m.await("warrenctl image import /usr/share/warren/hello.tar")
-	m.sh("warrenctl apply -f /usr/share/warren/hello.yaml")
-	m.await(running)
+	m.demo()
+	m.sh(`useradd -G warren ann && runuser -u ann -- warrenctl get nodes
+		for dir in $(sed -nE 's/^#(manifests|images|backup-dir): //p' /etc/warren/config.yaml); do [ -d $dir ]; done
+		! journalctl -u warren -o cat | grep 'no unit for tasks'`)
 	m.sh(`warren --version && warrenctl --version
 		systemd-analyze verify --man=no /usr/lib/systemd/system/warren.service
 		bash -n /usr/share/bash-completion/completions/warrenctl`)
@@ -119,13 +213,16 @@ func (m *machine) purged() {
 		grep /var/lib/warren/volumes/kept purge.log && grep /etc/warren/manifests purge.log && grep backup-passphrase purge.log`)
 	m.sh("apt-get install -y ./second.deb && systemctl enable --now warren")
 	m.await(running)
-	m.sh("apt-get purge -y warren && [ ! -e /var/lib/warren ] && [ ! -e /etc/warren ]")
+	m.sh("apt-get purge -y warren && [ ! -e /var/lib/warren ] && [ ! -e /etc/warren ] && [ ! -e /run/warren ]")
 	m.stopped()
 }
 
 func (m *machine) stopped() {
 	m.t.Helper()
 	m.await("! ps -eo comm= | grep -E 'hello|shim|warren'") // the last shim ends a moment later
+	if left := m.sh("{ ip -o link; nft list tables; systemctl list-units --plain 'warren-tasks-*'; } | grep warren || true"); left != "" {
+		m.t.Errorf("left on the machine:\n%s", left)
+	}
 	if state := m.sh("systemctl is-system-running || systemctl --failed"); state != "running" {
 		m.t.Errorf("the system is %s", state)
 	}

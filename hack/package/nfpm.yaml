@@ -3,15 +3,20 @@ arch: ${GOARCH}
 version: ${VERSION}
 version_schema: none
 section: admin
-maintainer: Warren <warren@localhost>
+maintainer: ${MAINTAINER}
 description: |
   Runs containers on a few machines at the edge.
-  One program holds the cluster's state, the container runtime and the controllers.
+  One program holds the cluster's state, the container runtime and the
+  controllers.
 license: Apache-2.0
 contents:
   - {src: "${STAGE}/usr", dst: /usr, type: tree, expand: true}
-  - {src: "${STAGE}/etc/warren/config.yaml", dst: /etc/warren/config.yaml, type: config|noreplace, expand: true}
+  # rpm keeps an edited file without asking, and would put it aside if a new version did not list it. For the .deb see setup.
+  - {src: hack/package/config.yaml, dst: /etc/warren/config.yaml, type: config|noreplace, packager: rpm, file_info: {mode: 0644}}
+  - {src: hack/package/lintian-overrides, dst: /usr/share/lintian/overrides/warren, packager: deb, file_info: {mode: 0644}}
   - {dst: /etc/warren/manifests, type: dir}
+overrides:
+  deb: {depends: [passwd]}
 scripts:
   postinstall: hack/package/postinstall
   preremove: hack/package/preremove

@@ -8,14 +8,18 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
 
 // postremove creates files, or directories if they end in a slash, runs the script, and returns the root and the output.
 func postremove(t *testing.T, action string, files ...string) (root, output string) {
-	root, bin := t.TempDir(), t.TempDir()
+	return postremoveAfter(t, "", action, files...)
+}
+
+// postremoveAfter is like postremove. It first runs mount commands in the root directory, in a namespace of their own.
+func postremoveAfter(t *testing.T, mounts, action string, files ...string) (root, output string) {
+	root, bin := filepath.Join(t.TempDir(), "a root"), t.TempDir()
 	var err error
 	for _, stub := range []string{"deb-systemd-helper", "systemctl"} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(bin, stub), []byte("#!/bin/sh\n"), 0o700))
@@ -30,6 +34,9 @@ func postremove(t *testing.T, action string, files ...string) (root, output stri
 		t.Fatal(err)
 	}
 	c := exec.Command("sh", "postremove", action)
+	if mounts != "" {
+		c = exec.Command("unshare", "--mount", "sh", "-ec", `(cd "$DPKG_ROOT" && `+mounts+`) && exec sh postremove `+action)
+	}
 	c.Env = []string{"DPKG_ROOT=" + root, "PATH=" + bin + ":" + os.Getenv("PATH")}
 	out, err := c.CombinedOutput()
 	if err != nil {
@@ -46,15 +53,16 @@ func TestRemovalKeepsData(t *testing.T) {
 		"var/lib/warren/volumes/backups/db.volume":     "var/lib/warren/volumes/backups",
 		"var/lib/warren/backups/warren-c1-1-r1.backup": "var/lib/warren/backups/warren-c1-1-r1.backup",
 		"etc/warren/manifests/web.yaml":                "etc/warren/manifests",
+		"var/backups/warren/warren-c1-1-r1.backup":     "var/backups/warren/warren-c1-1-r1.backup",
 		"etc/warren/backup-passphrase":                 "etc/warren/backup-passphrase",
 	} {
 		for _, action := range []string{"purge", "0"} {
 			root, out := postremove(t, action, file, store)
-			if _, err := os.Stat(filepath.Join(root, file)); err != nil || !slices.Contains(strings.Fields(out), filepath.Join(root, named)) {
+			if _, err := os.Stat(filepath.Join(root, file)); err != nil || !strings.Contains(out, filepath.Join(root, named)+"\n") {
 				t.Errorf("%s with %s: %v\n%s", action, file, err, out)
 			}
 			_, err := os.Stat(filepath.Join(root, store))
-			if stays := action == "0" || strings.HasPrefix(file, "var/"); stays != (err == nil) {
+			if stays := action == "0" || strings.HasPrefix(file, "var/lib/warren/"); stays != (err == nil) {
 				t.Errorf("%s with %s: the store should stay: %t; %v", action, file, stays, err)
 			}
 		}
@@ -62,10 +70,32 @@ func TestRemovalKeepsData(t *testing.T) {
 }
 
 func TestPurgeWithoutData(t *testing.T) {
-	root, out := postremove(t, "purge", "var/lib/warren/node.json", "var/lib/warren/volumes/kept/", "etc/warren/manifests/")
-	for _, dir := range []string{"var/lib/warren", "etc/warren"} {
+	root, out := postremove(t, "purge", "var/lib/warren/node.json", "var/lib/warren/volumes/kept/", "etc/warren/manifests/",
+		"etc/warren/config.yaml", "var/backups/warren/", "var/lib/warren-images/", "run/warren/lock")
+	for _, dir := range []string{"var/lib/warren", "etc/warren", "var/backups/warren", "var/lib/warren-images", "run/warren"} {
 		if _, err := os.Stat(filepath.Join(root, dir)); !errors.Is(err, os.ErrNotExist) || out != "" {
 			t.Errorf("%s: %v\n%s", dir, err, out)
+		}
+	}
+}
+
+// TestPurgeWithMounts succeeds, and deletes nothing of the user's through a mount.
+func TestPurgeWithMounts(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("mounting needs root")
+	}
+	for _, c := range []struct{ mounts, stays, goes, named string }{
+		{"mount --bind disk var/lib/warren", "disk/photos/cat", "disk/keys", "var/lib/warren,"},
+		{"mount --bind disk var/lib/warren/logs", "disk/keys/node.key", "etc/warren", "var/lib/warren/logs\n"},
+		{"mount --bind disk run/warren/shares", "disk/photos/cat", "var/lib/warren", ""},
+		{"rm -r var/lib/warren && ln -s ../../disk var/lib/warren", "disk/photos/cat", "disk/keys", "var/lib/warren,"},
+	} {
+		root, out := postremoveAfter(t, c.mounts, "purge", "disk/photos/cat", "disk/keys/node.key", "var/lib/warren/logs/", "run/warren/shares/",
+			"etc/warren/config.yaml")
+		_, stays := os.Stat(filepath.Join(root, c.stays))
+		_, goes := os.Stat(filepath.Join(root, c.goes))
+		if stays != nil || goes == nil || !strings.Contains(out, c.named) {
+			t.Errorf("%s: %s should stay (%v), and %s go (%v)\n%s", c.mounts, c.stays, stays, c.goes, goes, out)
 		}
 	}
 }
