@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/winfs"
 )
 
 // archiveKey is the key of an archive in its Secret. It is never a Config: a directory may have keys and passwords of any mode.
@@ -139,7 +140,7 @@ func (p *packer) addLink(source, name string, dir fs.FileInfo) error {
 }
 
 func (p *packer) write(h *tar.Header, info fs.FileInfo, data []byte) error {
-	h.Mode = int64(info.Mode().Perm())
+	h.Mode = int64(winfs.Mode(info.Mode()).Perm())
 	for bit, octal := range map[fs.FileMode]int64{fs.ModeSticky: 0o1000, fs.ModeSetgid: 0o2000} {
 		if info.IsDir() && info.Mode()&bit != 0 {
 			h.Mode |= octal

@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/winfs"
 )
 
 // dockerSockets are the sockets of container engines.
@@ -25,6 +26,7 @@ var timezoneFiles = []string{"/etc/localtime", "/etc/timezone"}
 // and a directory that they write becomes a volume. Other paths are those of the node.
 func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Mount) (v1.Mount, bool) {
 	near, err := filepath.Rel(c.project.WorkingDir, m.Source)
+	near = filepath.ToSlash(near)
 	inside := err == nil && (filepath.IsLocal(near) || c.sources.writes(near))
 	info, err := c.tree.Stat(m.Source)
 	missing := errors.Is(err, fs.ErrNotExist)
@@ -92,7 +94,7 @@ func (c *converter) secretFile(here []string, out v1.Mount, file string, info fs
 		c.refuse(here, "is not a file of at most %s: %v", meta.Bytes(v1.MaxData), cause(err))
 		return out, false
 	}
-	out.Secret, out.Config, out.Mode = out.Config, "", fmt.Sprintf("%04o", info.Mode().Perm())
+	out.Secret, out.Config, out.Mode = out.Config, "", fmt.Sprintf("%04o", winfs.Mode(info.Mode()).Perm())
 	if uid, gid, ok := owner(info); ok {
 		out.UID, out.GID = &uid, &gid
 	}

@@ -19,11 +19,11 @@ var Signals = map[os.Signal]string{os.Interrupt: "SIGINT", windows.SIGTERM: "SIG
 
 // Edit returns the command that opens a file in an editor, which may be written with flags.
 func Edit(editor, file string) *exec.Cmd {
-	words := append(strings.Fields(editor), file)
-	if _, err := os.Stat(editor); err == nil { // a path with spaces
-		words = []string{editor, file}
+	words, err := windows.DecomposeCommandLine(strings.TrimSpace(editor))
+	if _, missing := exec.LookPath(editor); missing == nil || err != nil || len(words) == 0 { // a path with spaces and without quotes
+		words = []string{editor}
 	}
-	return exec.Command(words[0], words[1:]...)
+	return exec.Command(words[0], append(words[1:], file)...)
 }
 
 // Lock waits until nobody else has locked the directory, by a file in it. Closing the result unlocks it.

@@ -172,7 +172,11 @@ func (x *bundleBuilder) open(ctx context.Context, f bundle.File) (io.ReadCloser,
 // SigningKey reads a private key and prompts for its passphrase. For a public key it uses ssh-agent.
 func SigningKey(p *ctl.Program, path string) (ssh.Signer, error) {
 	if path == "" {
-		path = filepath.Join(p.Getenv("HOME"), ".ssh", "id_ed25519")
+		home, err := p.HomeDir()
+		if err != nil {
+			return nil, ctl.WithHint(err, "--key FILE")
+		}
+		path = filepath.Join(home, ".ssh", "id_ed25519")
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io"
 	"os"
+	"runtime"
 	"strings"
+	"unicode"
 
 	"github.com/urfave/cli/v2"
 )
@@ -59,10 +61,17 @@ func Pipe(send func(io.Writer) error, receive func(io.Reader) error) error {
 // errReceiverDone closes the sending end of a pipe when the reader has finished.
 var errReceiverDone = errors.New("the receiver has finished")
 
-// SplitTaskPath splits TASK:PATH. Names that begin with a dot or a slash are local.
+// SplitTaskPath splits TASK:PATH. Names that begin with a dot or a slash are local, and so are the paths of Windows.
 func SplitTaskPath(word string) (task, name string, ok bool) {
+	return splitTaskPath(word, runtime.GOOS == "windows")
+}
+
+func splitTaskPath(word string, hasDrives bool) (task, name string, ok bool) {
 	task, name, ok = strings.Cut(word, ":")
 	if !ok || task == "" || strings.HasPrefix(task, ".") || strings.HasPrefix(task, "/") {
+		return "", "", false
+	}
+	if hasDrives && (len(task) == 1 && unicode.IsLetter(rune(task[0])) || strings.Contains(task, `\`)) {
 		return "", "", false
 	}
 	return task, name, true

@@ -201,15 +201,13 @@ func (b *reportArchive) finish(leftOut []string) error {
 		text += "  " + l + "\n"
 	}
 	b.put("README.txt", []byte(text))
-	err := errors.Join(b.err, b.tar.Close(), b.gz.Close(), b.file.Sync())
+	err := errors.Join(b.err, b.tar.Close(), b.gz.Close(), b.file.Sync(), b.file.Close()) // Windows does not rename an open file
 	if err == nil {
 		err = os.Rename(b.file.Name(), b.path)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		b.file = nil
 	}
-	err = b.file.Close()
-	b.file = nil
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -67,20 +68,38 @@ func copyFromTask(p *ctl.Program, c *cli.Context, s *client.Store, task, name, l
 	if local == ctl.Stdio {
 		return copyToStdout(p, c, s, task, name, base)
 	}
-	dir, file, err := treetar.Target(local, base, ctl.IsDir)
+	if drive := filepath.VolumeName(local); drive != "" && !filepath.IsAbs(local) { // C:name is relative to that drive's directory
+		abs, err := filepath.Abs(local)
+		if err != nil {
+			return err
+		}
+		local = abs
+	}
+	dir, file, err := treetar.Target(filepath.ToSlash(local), base, ctl.IsDir)
 	if err != nil {
 		return err
+	}
+	o, unfit := treetar.Options{Skipped: func(name string) { p.Note("skipped %s: not a file, directory or link", path.Join(base, name)) }}, 0
+	if runtime.GOOS == "windows" {
+		if err := treetar.CheckWindowsName(file); err != nil {
+			return ctl.WithHint(fmt.Errorf("%s: %w", file, err), "another name as the target")
+		}
+		o.Unfit = func(name string, reason error) {
+			unfit++
+			p.Note("not copied: %s: %v", path.Join(base, name), reason)
+		}
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = root.Close() }()
-	return ctl.Pipe(func(to io.Writer) error { return s.Host.ReadFiles(c.Context, task, name, to) }, func(from io.Reader) error {
-		return treetar.Unpack(root, file, from, treetar.Options{Skipped: func(name string) {
-			p.Note("skipped %s: not a file, directory or link", path.Join(base, name))
-		}})
-	})
+	err = ctl.Pipe(func(to io.Writer) error { return s.Host.ReadFiles(c.Context, task, name, to) },
+		func(from io.Reader) error { return treetar.Unpack(root, file, from, o) })
+	if err == nil && unfit > 0 {
+		return ctl.WithHint(fmt.Errorf("the copy lacks %s", ctl.Plural(unfit, "name")), "warrenctl cp %s:%s - > FILE.tar, which keeps all", task, name)
+	}
+	return err
 }
 
 func copyToTask(p *ctl.Program, c *cli.Context, s *client.Store, task, local, name string) error {
@@ -88,7 +107,7 @@ func copyToTask(p *ctl.Program, c *cli.Context, s *client.Store, task, local, na
 		return ctl.Pipe(func(to io.Writer) error { return normalizeTar(p, p.In, to) },
 			func(from io.Reader) error { return s.Host.WriteFiles(c.Context, task, name, ".", from) })
 	}
-	contents := strings.HasSuffix(local, "/.")
+	contents := strings.HasSuffix(filepath.ToSlash(local), "/.")
 	local = filepath.Clean(local)
 	abs, err := filepath.Abs(local)
 	if err != nil {
@@ -155,7 +174,7 @@ func normalizeTar(p *ctl.Program, from io.Reader, to io.Writer) error {
 	}
 	err := eachHeader(in, func(h *tar.Header) error {
 		h.Name = path.Clean(strings.TrimLeft(h.Name, "/"))
-		if !filepath.IsLocal(h.Name) {
+		if strings.HasPrefix(h.Name+"/", "../") { // by the rules of the task, not of this machine
 			return fmt.Errorf("%s is outside of the archive", h.Name)
 		}
 		switch h.Typeflag {

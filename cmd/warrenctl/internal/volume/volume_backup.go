@@ -221,7 +221,7 @@ func (w *volumeBackup) writeLocal(ctx context.Context) (string, error) {
 	if !end {
 		if err := w.fetch(ctx, f, at, wish); errors.Is(err, host.ErrNoFile) && wish.Snapshot != "" {
 			w.p.Note("the snapshot of %s no longer exists; starting over", part)
-			if w.startOver, w.snapshot = true, ""; f.Truncate(0) == nil {
+			if w.startOver, w.snapshot = true, ""; errors.Join(f.Truncate(0), f.Close()) == nil {
 				return w.writeLocal(ctx)
 			}
 			return "", err
@@ -236,6 +236,9 @@ func (w *volumeBackup) writeLocal(ctx context.Context) (string, error) {
 		if ctx.Err() == nil {
 			err = errors.Join(fmt.Errorf("the backup could not be restored: it %w", err), f.Close(), os.Remove(part))
 		}
+		return "", err
+	}
+	if err := f.Close(); err != nil { // Windows does not rename an open file
 		return "", err
 	}
 	if err := errors.Join(os.Rename(part, file), durable.SyncDir(filepath.Dir(file))); err != nil {

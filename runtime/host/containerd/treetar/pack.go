@@ -14,6 +14,9 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
+
+	"warren.io/warren/runtime/internal/winfs"
 )
 
 // Pack writes the file or tree with a name in root.
@@ -81,10 +84,11 @@ func ignoreGone(as string, err error) error {
 }
 
 func (p *packer) header(info fs.FileInfo, as, link string, size int64) error {
-	h, err := tar.FileInfoHeader(info, link)
+	h, err := tar.FileInfoHeader(info, filepath.ToSlash(link))
 	if err != nil {
 		return err
 	}
+	h.Mode = int64(winfs.Mode(fs.FileMode(h.Mode)))
 	h.Name, h.Size, h.Uname, h.Gname, h.Format = as, size, "", "", tar.FormatPAX
 	return p.tar.WriteHeader(h)
 }

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"warren.io/warren/runtime/internal/winfs"
 )
 
 // Options are for Unpack.
@@ -21,6 +23,9 @@ type Options struct {
 	UID, GID int
 	// Skipped, if set, is called for what cannot be made, like devices.
 	Skipped func(name string)
+	// Unfit is set to unpack on Windows. It is called for what is left out there: a file or directory whose name is forbidden or would
+	// replace another, and a link that the user may not make.
+	Unfit func(name string, reason error)
 }
 
 // ErrTypeMismatch means that a directory would replace a file, or the other way round.
@@ -28,7 +33,7 @@ var ErrTypeMismatch = errors.New("a file and a directory cannot replace each oth
 
 // Unpack unpacks an archive of Pack into root under a name. Existing files are replaced. Existing directories stay, with their other files.
 func Unpack(root *os.Root, name string, from io.Reader, o Options) error {
-	u := &unpacker{root: root, name: name, o: o}
+	u := &unpacker{root: root, name: name, o: o, names: winfs.Names{}}
 	defer u.leave()
 	for in := tar.NewReader(from); ; {
 		h, err := in.Next()
@@ -51,6 +56,9 @@ type unpacker struct {
 	any     bool
 	entered bool
 	folders []folder // mode and time are set when everything in it was made
+
+	names winfs.Names
+	unfit string // the last name that was left out; what is below a directory follows it
 }
 
 type folder struct {
@@ -61,6 +69,9 @@ type folder struct {
 
 func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	rest := path.Clean(h.Name)
+	if u.isUnfit(rest) {
+		return nil
+	}
 	if !filepath.IsLocal(rest) || rest != "." && !u.any {
 		return fmt.Errorf("unpack %q: the archive is not one of these", h.Name)
 	}
@@ -76,13 +87,37 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	case tar.TypeReg:
 		return u.file(name, mode, h.ModTime, body)
 	case tar.TypeSymlink:
-		return u.link(name, h.Linkname)
+		err := u.link(name, h.Linkname)
+		if err != nil && u.o.Unfit != nil {
+			u.o.Unfit(rest, err)
+			return nil
+		}
+		return err
 	}
 	if u.o.Skipped != nil {
 		u.o.Skipped(rest)
 	}
 	return nil
 }
+
+// isUnfit reports whether an entry is left out because of Windows.
+func (u *unpacker) isUnfit(name string) bool {
+	if u.o.Unfit == nil || name == "." {
+		return false
+	}
+	if u.unfit != "" && strings.HasPrefix(name, u.unfit+"/") {
+		return true
+	}
+	err := u.names.Add(name)
+	if err != nil {
+		u.unfit = name
+		u.o.Unfit(name, err)
+	}
+	return err != nil
+}
+
+// CheckWindowsName returns an error if Windows does not allow a name for a file.
+func CheckWindowsName(name string) error { return winfs.Names{}.Add(name) }
 
 // enter opens the directory that is being unpacked, so that nothing leads out of it.
 func (u *unpacker) enter() error {
