@@ -79,7 +79,7 @@ func newMachine(t *testing.T) *machine {
 	return m
 }
 
-// run runs a shell script on the machine.
+// run runs a shell script on the machine. It ends at a line that fails, unless that has && or !.
 func (m *machine) run(script string) (string, error) {
 	c := exec.Command("nsenter", "--target="+m.init, "--all", "env", "-i", "HOME=/root", "DEBIAN_FRONTEND=noninteractive",
 		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "sh", "-euc", "cd /root\n"+script)

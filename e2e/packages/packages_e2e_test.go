@@ -65,13 +65,19 @@ func (m *machine) demo() {
 // starts checks that a node with a problem holds up neither systemd nor apt, and is not killed for it.
 func starts(m *machine) {
 	m.sh("apt-get install -y ./first.deb && systemctl stop warren")
-	m.sh(`cp /etc/warren/config.yaml good.yaml && echo 'log-level: loud' >>/etc/warren/config.yaml
+	m.sh(`cp /etc/warren/config.yaml good.yaml
+		echo 'log-level: loud' >>/etc/warren/config.yaml
 		if systemctl start warren; then exit 1; fi
-		cp good.yaml /etc/warren/config.yaml && systemctl stop warren`)
-	m.sh(`mv /var/lib/warren/etcd etcd && touch /var/lib/warren/etcd && systemctl start warren
+		cp good.yaml /etc/warren/config.yaml
+		systemctl stop warren`)
+	m.sh(`mv /var/lib/warren/etcd etcd
+		touch /var/lib/warren/etcd
+		systemctl start warren
 		journalctl -u warren -o cat | grep 'has not started yet.*store'
 		pid=$(systemctl show -P MainPID warren)
-		rm /var/lib/warren/etcd && mv etcd /var/lib/warren/etcd && warren wait --timeout 3m
+		rm /var/lib/warren/etcd
+		mv etcd /var/lib/warren/etcd
+		warren wait --timeout 3m
 		[ "$(systemctl show -P MainPID warren)" = $pid ]`)
 	m.sh("apt-get purge -y warren")
 	m.stopped()
@@ -119,9 +125,13 @@ func previous(m *machine) {
 	m.stopped()
 
 	// The way back from a new installation, as the help has it.
-	m.sh(`apt-get install -y ./first.deb && echo 'log-format: json' >>/etc/warren/config.yaml
-		apt-get install -y --allow-downgrades -o Dpkg::Options::=--force-confold ./previous.deb && grep '^log-format: json' /etc/warren/config.yaml
-		apt-get install -y ./first.deb && apt-get purge -y warren && rm -rf /etc/warren`)
+	m.sh(`apt-get install -y ./first.deb
+		echo 'log-format: json' >>/etc/warren/config.yaml
+		apt-get install -y --allow-downgrades -o Dpkg::Options::=--force-confold ./previous.deb
+		grep '^log-format: json' /etc/warren/config.yaml
+		apt-get install -y ./first.deb
+		apt-get purge -y warren
+		rm -rf /etc/warren`)
 	m.stopped()
 }
 
@@ -130,8 +140,11 @@ func rpm(m *machine) {
 	m.bring(build(m.t, "rpm", "0.2.1+test1"), "first.rpm")
 	m.sh("rpm -i --nodeps first.rpm && echo 'listen: 127.0.0.1:7070' >>/etc/warren/config.yaml && systemctl enable --now warren")
 	m.demo()
-	m.sh(`rpm -U --nodeps --force first.rpm && grep ^listen /etc/warren/config.yaml
-		systemctl stop warren && rpm -e --nodeps warren && [ -e /var/lib/warren/node.json ]`)
+	m.sh(`rpm -U --nodeps --force first.rpm
+		grep ^listen /etc/warren/config.yaml
+		systemctl stop warren
+		rpm -e --nodeps warren
+		[ -e /var/lib/warren/node.json ]`)
 	m.stopped()
 	m.sh("rm -rf /var/lib/warren /run/warren /etc/warren")
 }
@@ -139,7 +152,8 @@ func rpm(m *machine) {
 func clean(m *machine) {
 	m.sh("apt-get install -y ./first.deb")
 	m.demo()
-	m.sh(`useradd -G warren ann && runuser -u ann -- warrenctl get nodes
+	m.sh(`useradd -G warren ann
+		runuser -u ann -- warrenctl get nodes
 		for dir in $(sed -nE 's/^#(manifests|images|backup-dir): //p' /etc/warren/config.yaml); do [ -d $dir ]; done
 		! journalctl -u warren -o cat | grep 'no unit for tasks'`)
 	m.sh(`warren --version && warrenctl --version
