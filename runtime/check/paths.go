@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/proxy"
 	"warren.io/warren/runtime/server"
 )
 
@@ -125,7 +126,7 @@ var errNoManager = errors.New("something answers that is no manager")
 func greet(ctx context.Context, address string) greeting {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := proxy.FromEnvironment().Dial(ctx, address)
 	if err != nil {
 		return greeting{err: err}
 	}

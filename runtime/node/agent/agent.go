@@ -131,6 +131,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	tunnels, err := wireguard.Open(wireguard.Config{
 		DataDir: a.DataDir, RunDir: a.RunDir, Instance: containerd.InstanceOf(a.DataDir), Port: a.Mesh.Port, Endpoints: a.Mesh.Endpoints, KeyAge: a.Mesh.KeyAge,
 		OnChange: a.enqueue(mesh.Name, serviceproxy.Name, blockages.Name), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
+		Disconnected: c.Disconnected,
 	})
 	if err != nil {
 		return err
