@@ -37,7 +37,8 @@ func (d *planner) followMove(s slot, t, next *v1.Task) bool {
 		return true
 	}
 	d.moving = true
-	if n := d.named[to]; n == nil || n.Status.State != v1.NodeReady || d.mustMove(next) || !next.Status.Ready || next.Status.Restarts > 0 {
+	n, st := d.named[to], &next.Status
+	if n == nil || n.Status.State != v1.NodeReady || d.mustMove(next) || !st.Ready || st.Restarts > 0 || len(st.Unmounted) > 0 {
 		return true // the balancer decides how long to wait
 	}
 	if wait := d.untilHealthy(next, max(d.svc.Spec.MinHealthyTime(), v1.DefaultHealthyTime)); wait > 0 {

@@ -129,7 +129,7 @@ var mutants = []mutant{
 	{"cold start: every leader has one", "controllers/nodes/heartbeats.go", "return b.back != nil && !b.back[node]", "return !b.back[node]", "WarmStart$"},
 
 	// rebalancing
-	{"rebalance: the task goes before its successor is healthy", "controllers/reconciler/rebalance.go", " || !next.Status.Ready || next.Status.Restarts > 0 {", " {", "Rebalance$"},
+	{"rebalance: the task goes before its successor is healthy", "controllers/reconciler/rebalance.go", " || !st.Ready || st.Restarts > 0", "", "Rebalance$"},
 	{"rebalance: the successor need not stay ready", "controllers/reconciler/rebalance.go", "max(d.svc.Spec.MinHealthyTime(), v1.DefaultHealthyTime)", "d.svc.Spec.MinHealthyTime()", "RebalanceFails$"},
 	{"rebalance: the successor goes to any node", "controllers/reconciler/rebalance.go", "next.Annotate(v1.AnnotationFollowsOn, to)", `next.Annotate(v1.AnnotationFollowsOn, "")`, "RebalanceOff$"},
 	{"rebalance: the setting is ignored", "controllers/scheduler/balancer.go", "on: cluster.Spec.Rebalances(),", "on: true,", "RebalanceOff$"},

@@ -171,6 +171,7 @@ func TestRebalancePlacement(t *testing.T) {
 		}, []int{2, 2, 4}},
 		"cordoned destination": {func(w *Cluster, _ *v1.Service) { w.setNodeSpec(1, v1.NodeSpec{Unschedulable: true}) }, []int{4, 0, 4}},
 		"cordoned source":      {func(w *Cluster, _ *v1.Service) { w.setNodeSpec(0, v1.NodeSpec{Unschedulable: true}) }, []int{8, 0, 0}},
+		"earlier release":      {func(w *Cluster, _ *v1.Service) { w.nodes[1].machine.Info.Version = "0.2"; w.RestartAgent(1, 0) }, []int{4, 0, 4}},
 		"no room": {func(w *Cluster, _ *v1.Service) {
 			put(t, w, Service("large", "hello:1", 1, func(s *v1.Service) {
 				s.Spec.Placement.Constraints, s.Spec.Resources.Reservations.CPU = []string{"node.name == n002"}, w.nodes[1].machine.Info.Capacity.CPU
@@ -195,7 +196,7 @@ func TestRebalancePlacement(t *testing.T) {
 // A successor that fails takes nothing from the service, also after an update, and its node is given up in the end.
 func TestRebalanceFails(t *testing.T) {
 	for name, fate := range map[string]fake.Behavior{"no image": {NoImage: true}, "rejected": {Rejected: true}, "does not start": {StartFails: true},
-		"never ready": {Unready: true}, "crashes": {Lives: 8 * time.Second, ExitCode: 1}} {
+		"never ready": {Unready: true}, "has data": {ImageVolume: true}, "crashes": {Lives: 8 * time.Second, ExitCode: 1}} {
 		t.Run(name, func(t *testing.T) {
 			checked := func(s *v1.Service) {
 				monitor, deadline := meta.Duration(10*time.Second), meta.Duration(time.Minute)

@@ -13,12 +13,13 @@ import (
 
 // Behavior is what happens to a task on this machine. The zero value is a task without problems.
 type Behavior struct {
-	NoImage    bool          // its image cannot be pulled
-	Rejected   bool          // it can never run
-	StartFails bool          // its process cannot be started
-	Unready    bool          // it never passes its readiness check, if it has one
-	Lives      time.Duration // how long each of its processes runs; 0 means forever
-	ExitCode   int           // of those that exit
+	NoImage     bool          // its image cannot be pulled
+	Rejected    bool          // it can never run
+	StartFails  bool          // its process cannot be started
+	Unready     bool          // it never passes its readiness check, if it has one
+	ImageVolume bool          // its image declares a volume at which nothing is mounted
+	Lives       time.Duration // how long each of its processes runs; 0 means forever
+	ExitCode    int           // of those that exit
 }
 
 const (
@@ -63,6 +64,9 @@ func (m *Machine) start(w *host.Task) {
 	}
 	if m.Behavior != nil {
 		b.behavior = m.Behavior(*w)
+	}
+	if b.behavior.ImageVolume {
+		b.Unmounted = []string{"/data"}
 	}
 	m.containers[w.Name], m.names = b, nil
 	b.nextStep = m.after(0)
