@@ -213,7 +213,7 @@ func (m *Member) etcd() (*etcd.Server, error) {
 
 func (m *Member) managerAddresses() (out []string) {
 	for _, x := range m.KnownMembers() {
-		if !x.Learner {
+		if !x.Learner && strings.HasPrefix(x.URL, "https://") { // a manager that cannot tell its address has a placeholder
 			out = append(out, addressOf(x))
 		}
 	}
