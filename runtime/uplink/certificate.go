@@ -40,6 +40,10 @@ func (u *Uplink) KeepCertificate(ctx context.Context) {
 			continue
 		}
 		reported, wait = false, 0
+		select {
+		case <-u.renewNow: // that was about the old certificate
+		default:
+		}
 		u.mu.Lock()
 		close(u.renewed)
 		u.renewed = make(chan struct{})
