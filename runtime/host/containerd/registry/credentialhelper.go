@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/user"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -64,7 +65,7 @@ func runHelper(path, registry string) ([]byte, error) {
 	defer cancel()
 	var out bytes.Buffer
 	cmd := exec.CommandContext(ctx, path, "get")
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + homeDir()}
+	cmd.Env = helperEnv()
 	cmd.Stdin, cmd.Stdout = strings.NewReader(registry), &bounded{&out, helperOutput}
 	cmd.WaitDelay = time.Second // a child process of the helper may hold the output open
 	err := cmd.Run()
@@ -75,6 +76,31 @@ func runHelper(path, registry string) ([]byte, error) {
 		err = nil
 	}
 	return out.Bytes(), err
+}
+
+// The variables of warren that a helper gets. The others may hold secrets that are none of its business, such as a token to join.
+var (
+	helperVariables = []string{
+		"PATH", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME", "DOCKER_CONFIG",
+		"HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy",
+		"SSL_CERT_FILE", "SSL_CERT_DIR", "REQUESTS_CA_BUNDLE", // for a proxy that inspects TLS
+	}
+	helperPrefixes = []string{
+		"DOCKER_CREDENTIAL_",           // settings of the helpers themselves
+		"AWS_",                         // ecr-login
+		"GOOGLE_", "GCE_", "CLOUDSDK_", // gcr, gcloud
+		"AZURE_", "MSI_", "IDENTITY_", // acr-env, and managed identities
+		"ALIBABA_CLOUD_", "OCI_CLI_",
+	}
+)
+
+// helperEnv returns the environment of a helper.
+func helperEnv() []string {
+	env := slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return !slices.Contains(helperVariables, name) && !slices.ContainsFunc(helperPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
+	})
+	return append(env, "HOME="+homeDir())
 }
 
 // homeDir returns where helpers keep their settings and logins. systemd gives services no HOME.

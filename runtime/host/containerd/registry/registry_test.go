@@ -120,6 +120,23 @@ func TestHelpersHaveAHome(t *testing.T) {
 	}
 }
 
+// A helper reaches its cloud as warren reaches a registry, and learns none of warren's other secrets.
+func TestHelperEnvironment(t *testing.T) {
+	helper(t, "env", `read -r name; printf '{"Username":"ann","Secret":"is %s"}' "$(printenv "$name")"`)
+	for name, passed := range map[string]bool{
+		"HTTPS_PROXY": true, "https_proxy": true, "NO_PROXY": true, "SSL_CERT_FILE": true, "AWS_PROFILE": true, "AWS_SECRET_ACCESS_KEY": true,
+		"GOOGLE_APPLICATION_CREDENTIALS": true, "CLOUDSDK_CONFIG": true, "DOCKER_CREDENTIAL_GCR_STORE": true, "AZURE_CLIENT_SECRET": true,
+		"WARREN_TOKEN": false, "NOTIFY_SOCKET": false, "MY_AWS_KEY": false,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, "set")
+			if _, secret, _, err := ask("env", name); err != nil || (secret == "is set") != passed {
+				t.Errorf("the variable %s; %v", secret, err)
+			}
+		})
+	}
+}
+
 // bodies is a registry whose content is made by a function.
 type bodies func(ctx context.Context) io.ReadCloser
 
