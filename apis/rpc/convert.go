@@ -178,14 +178,34 @@ func (m *Pull) Host() host.Pull {
 // ToPullRequest returns a request for an image.
 func ToPullRequest(r host.PullRequest) *PullImageRequest {
 	return &PullImageRequest{Image: utf8(r.Image), Digest: utf8(r.Digest), Registry: r.Registry,
-		Source: &ImageSource{Image: utf8(r.Source.Image), Addresses: r.Source.Addresses, Permit: r.Source.Permit}}
+		Source: &ImageSource{Image: utf8(r.Source.Image), Addresses: r.Source.Addresses, Permit: r.Source.Permit, Peers: ToImagePeers(r.Source.Peers)}}
 }
 
 // Host is the inverse of ToPullRequest.
 func (r *PullImageRequest) Host() host.PullRequest {
 	s := r.GetSource()
 	return host.PullRequest{Image: r.GetImage(), Digest: r.GetDigest(), Registry: r.GetRegistry(),
-		Source: host.ImageSource{Image: s.GetImage(), Addresses: s.GetAddresses(), Permit: s.GetPermit()}}
+		Source: host.ImageSource{Image: s.GetImage(), Addresses: s.GetAddresses(), Permit: s.GetPermit(), Peers: fromImagePeers(s.GetPeers())}}
+}
+
+// Source returns where to get the image that was located.
+func (r *LocateImageResponse) Source(image string) host.ImageSource {
+	return host.ImageSource{Image: image, Addresses: r.GetAddresses(), Permit: r.GetPermit(), Peers: fromImagePeers(r.GetPeers())}
+}
+
+// ToImagePeers converts routes to nodes.
+func ToImagePeers(all []host.ImagePeer) (out []*ImagePeer) {
+	for _, p := range all {
+		out = append(out, &ImagePeer{Node: p.Node, Address: p.Address, Rank: ImagePeer_Rank(p.Rank)})
+	}
+	return out
+}
+
+func fromImagePeers(all []*ImagePeer) (out []host.ImagePeer) {
+	for _, p := range all {
+		out = append(out, host.ImagePeer{Node: p.GetNode(), Address: p.GetAddress(), Rank: host.PeerRank(p.GetRank())})
+	}
+	return out
 }
 
 // Host is the inverse of ToPulls.

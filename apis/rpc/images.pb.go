@@ -251,7 +251,9 @@ type LocateImageResponse struct {
 	// The addresses in the mesh of nodes that have the image, the best first.
 	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// What the caller shows to these nodes.
-	Permit        string `protobuf:"bytes,2,opt,name=permit,proto3" json:"permit,omitempty"`
+	Permit string `protobuf:"bytes,2,opt,name=permit,proto3" json:"permit,omitempty"`
+	// Replaces addresses. Since 0.2.1.
+	Peers         []*ImagePeer `protobuf:"bytes,3,rep,name=peers,proto3" json:"peers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,11 +302,18 @@ func (x *LocateImageResponse) GetPermit() string {
 	return ""
 }
 
+func (x *LocateImageResponse) GetPeers() []*ImagePeer {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
+}
+
 var File_images_proto protoreflect.FileDescriptor
 
 const file_images_proto_rawDesc = "" +
 	"\n" +
-	"\fimages.proto\x12\twarren.v1\"+\n" +
+	"\fimages.proto\x12\twarren.v1\x1a\rcluster.proto\x1a\fwarren.proto\"+\n" +
 	"\x13ResolveImageRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\".\n" +
 	"\x14ResolveImageResponse\x12\x16\n" +
@@ -314,12 +323,14 @@ const file_images_proto_rawDesc = "" +
 	"\x18ResolveElsewhereResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"*\n" +
 	"\x12LocateImageRequest\x12\x14\n" +
-	"\x05image\x18\x01 \x01(\tR\x05image\"K\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\"w\n" +
 	"\x13LocateImageResponse\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06permit\x18\x02 \x01(\tR\x06permit2Q\n" +
+	"\x06permit\x18\x02 \x01(\tR\x06permit\x12*\n" +
+	"\x05peers\x18\x03 \x03(\v2\x14.warren.v1.ImagePeerR\x05peers2\x8e\x01\n" +
 	"\x06Images\x12G\n" +
-	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse2\xb4\x01\n" +
+	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse\x12;\n" +
+	"\aConnect\x12\x15.warren.v1.ReachPiece\x1a\x15.warren.v1.ReachPiece(\x010\x012\xb4\x01\n" +
 	"\x04Tags\x12O\n" +
 	"\fResolveImage\x12\x1e.warren.v1.ResolveImageRequest\x1a\x1f.warren.v1.ResolveImageResponse\x12[\n" +
 	"\x10ResolveElsewhere\x12\".warren.v1.ResolveElsewhereRequest\x1a#.warren.v1.ResolveElsewhereResponseB\x1fZ\x1dwarren.io/warren/apis/rpc;rpcb\x06proto3"
@@ -344,19 +355,24 @@ var file_images_proto_goTypes = []any{
 	(*ResolveElsewhereResponse)(nil), // 3: warren.v1.ResolveElsewhereResponse
 	(*LocateImageRequest)(nil),       // 4: warren.v1.LocateImageRequest
 	(*LocateImageResponse)(nil),      // 5: warren.v1.LocateImageResponse
+	(*ImagePeer)(nil),                // 6: warren.v1.ImagePeer
+	(*ReachPiece)(nil),               // 7: warren.v1.ReachPiece
 }
 var file_images_proto_depIdxs = []int32{
-	4, // 0: warren.v1.Images.Locate:input_type -> warren.v1.LocateImageRequest
-	0, // 1: warren.v1.Tags.ResolveImage:input_type -> warren.v1.ResolveImageRequest
-	2, // 2: warren.v1.Tags.ResolveElsewhere:input_type -> warren.v1.ResolveElsewhereRequest
-	5, // 3: warren.v1.Images.Locate:output_type -> warren.v1.LocateImageResponse
-	1, // 4: warren.v1.Tags.ResolveImage:output_type -> warren.v1.ResolveImageResponse
-	3, // 5: warren.v1.Tags.ResolveElsewhere:output_type -> warren.v1.ResolveElsewhereResponse
-	3, // [3:6] is the sub-list for method output_type
-	0, // [0:3] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	6, // 0: warren.v1.LocateImageResponse.peers:type_name -> warren.v1.ImagePeer
+	4, // 1: warren.v1.Images.Locate:input_type -> warren.v1.LocateImageRequest
+	7, // 2: warren.v1.Images.Connect:input_type -> warren.v1.ReachPiece
+	0, // 3: warren.v1.Tags.ResolveImage:input_type -> warren.v1.ResolveImageRequest
+	2, // 4: warren.v1.Tags.ResolveElsewhere:input_type -> warren.v1.ResolveElsewhereRequest
+	5, // 5: warren.v1.Images.Locate:output_type -> warren.v1.LocateImageResponse
+	7, // 6: warren.v1.Images.Connect:output_type -> warren.v1.ReachPiece
+	1, // 7: warren.v1.Tags.ResolveImage:output_type -> warren.v1.ResolveImageResponse
+	3, // 8: warren.v1.Tags.ResolveElsewhere:output_type -> warren.v1.ResolveElsewhereResponse
+	5, // [5:9] is the sub-list for method output_type
+	1, // [1:5] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_images_proto_init() }
@@ -364,6 +380,8 @@ func file_images_proto_init() {
 	if File_images_proto != nil {
 		return
 	}
+	file_cluster_proto_init()
+	file_warren_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

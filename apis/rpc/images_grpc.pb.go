@@ -21,7 +21,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Images_Locate_FullMethodName = "/warren.v1.Images/Locate"
+	Images_Locate_FullMethodName  = "/warren.v1.Images/Locate"
+	Images_Connect_FullMethodName = "/warren.v1.Images/Connect"
 )
 
 // ImagesClient is the client API for Images service.
@@ -32,6 +33,9 @@ const (
 type ImagesClient interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(ctx context.Context, in *LocateImageRequest, opts ...grpc.CallOption) (*LocateImageResponse, error)
+	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
+	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open. Since 0.2.1.
+	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReachPiece, ReachPiece], error)
 }
 
 type imagesClient struct {
@@ -52,6 +56,19 @@ func (c *imagesClient) Locate(ctx context.Context, in *LocateImageRequest, opts 
 	return out, nil
 }
 
+func (c *imagesClient) Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReachPiece, ReachPiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Images_ServiceDesc.Streams[0], Images_Connect_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReachPiece, ReachPiece]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Images_ConnectClient = grpc.BidiStreamingClient[ReachPiece, ReachPiece]
+
 // ImagesServer is the server API for Images service.
 // All implementations must embed UnimplementedImagesServer
 // for forward compatibility.
@@ -60,6 +77,9 @@ func (c *imagesClient) Locate(ctx context.Context, in *LocateImageRequest, opts 
 type ImagesServer interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error)
+	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
+	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open. Since 0.2.1.
+	Connect(grpc.BidiStreamingServer[ReachPiece, ReachPiece]) error
 	mustEmbedUnimplementedImagesServer()
 }
 
@@ -72,6 +92,9 @@ type UnimplementedImagesServer struct{}
 
 func (UnimplementedImagesServer) Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Locate not implemented")
+}
+func (UnimplementedImagesServer) Connect(grpc.BidiStreamingServer[ReachPiece, ReachPiece]) error {
+	return status.Error(codes.Unimplemented, "method Connect not implemented")
 }
 func (UnimplementedImagesServer) mustEmbedUnimplementedImagesServer() {}
 func (UnimplementedImagesServer) testEmbeddedByValue()                {}
@@ -112,6 +135,13 @@ func _Images_Locate_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Images_Connect_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(ImagesServer).Connect(&grpc.GenericServerStream[ReachPiece, ReachPiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Images_ConnectServer = grpc.BidiStreamingServer[ReachPiece, ReachPiece]
+
 // Images_ServiceDesc is the grpc.ServiceDesc for Images service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -124,7 +154,14 @@ var Images_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Images_Locate_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Connect",
+			Handler:       _Images_Connect_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+	},
 	Metadata: "images.proto",
 }
 

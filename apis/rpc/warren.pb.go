@@ -72,6 +72,55 @@ func (Verb) EnumDescriptor() ([]byte, []int) {
 	return file_warren_proto_rawDescGZIP(), []int{0}
 }
 
+type ImagePeer_Rank int32
+
+const (
+	ImagePeer_ORDINARY    ImagePeer_Rank = 0 // asked before the registry
+	ImagePeer_PREFERRED   ImagePeer_Rank = 1 // asked first and waited for, since it saves a transfer over the site's link
+	ImagePeer_LAST_RESORT ImagePeer_Rank = 2 // asked after the registry, since the image would leave a site over its link
+)
+
+// Enum value maps for ImagePeer_Rank.
+var (
+	ImagePeer_Rank_name = map[int32]string{
+		0: "ORDINARY",
+		1: "PREFERRED",
+		2: "LAST_RESORT",
+	}
+	ImagePeer_Rank_value = map[string]int32{
+		"ORDINARY":    0,
+		"PREFERRED":   1,
+		"LAST_RESORT": 2,
+	}
+)
+
+func (x ImagePeer_Rank) Enum() *ImagePeer_Rank {
+	p := new(ImagePeer_Rank)
+	*p = x
+	return p
+}
+
+func (x ImagePeer_Rank) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ImagePeer_Rank) Descriptor() protoreflect.EnumDescriptor {
+	return file_warren_proto_enumTypes[1].Descriptor()
+}
+
+func (ImagePeer_Rank) Type() protoreflect.EnumType {
+	return &file_warren_proto_enumTypes[1]
+}
+
+func (x ImagePeer_Rank) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ImagePeer_Rank.Descriptor instead.
+func (ImagePeer_Rank) EnumDescriptor() ([]byte, []int) {
+	return file_warren_proto_rawDescGZIP(), []int{30, 0}
+}
+
 type Key struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -1585,6 +1634,7 @@ type ImageSource struct {
 	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`         // that the permit is for
 	Addresses     []string               `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"` // in the mesh, of nodes that have it
 	Permit        string                 `protobuf:"bytes,3,opt,name=permit,proto3" json:"permit,omitempty"`
+	Peers         []*ImagePeer           `protobuf:"bytes,4,rep,name=peers,proto3" json:"peers,omitempty"` // replaces addresses. Since 0.2.1.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1640,6 +1690,74 @@ func (x *ImageSource) GetPermit() string {
 	return ""
 }
 
+func (x *ImageSource) GetPeers() []*ImagePeer {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
+}
+
+// ImagePeer is a route to a node that has an image, or is fetching it. Since 0.2.1.
+type ImagePeer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // in the mesh; empty for the route through Images.Connect
+	Rank          ImagePeer_Rank         `protobuf:"varint,3,opt,name=rank,proto3,enum=warren.v1.ImagePeer_Rank" json:"rank,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagePeer) Reset() {
+	*x = ImagePeer{}
+	mi := &file_warren_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagePeer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagePeer) ProtoMessage() {}
+
+func (x *ImagePeer) ProtoReflect() protoreflect.Message {
+	mi := &file_warren_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagePeer.ProtoReflect.Descriptor instead.
+func (*ImagePeer) Descriptor() ([]byte, []int) {
+	return file_warren_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ImagePeer) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ImagePeer) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ImagePeer) GetRank() ImagePeer_Rank {
+	if x != nil {
+		return x.Rank
+	}
+	return ImagePeer_ORDINARY
+}
+
 type PullImageResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Progress      *Pull                  `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
@@ -1650,7 +1768,7 @@ type PullImageResponse struct {
 
 func (x *PullImageResponse) Reset() {
 	*x = PullImageResponse{}
-	mi := &file_warren_proto_msgTypes[30]
+	mi := &file_warren_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1780,7 @@ func (x *PullImageResponse) String() string {
 func (*PullImageResponse) ProtoMessage() {}
 
 func (x *PullImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[30]
+	mi := &file_warren_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1793,7 @@ func (x *PullImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullImageResponse.ProtoReflect.Descriptor instead.
 func (*PullImageResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{30}
+	return file_warren_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PullImageResponse) GetProgress() *Pull {
@@ -1705,7 +1823,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_warren_proto_msgTypes[31]
+	mi := &file_warren_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1835,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[31]
+	mi := &file_warren_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1848,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{31}
+	return file_warren_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -1783,7 +1901,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_warren_proto_msgTypes[32]
+	mi := &file_warren_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1913,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[32]
+	mi := &file_warren_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1926,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{32}
+	return file_warren_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExecStart) GetTask() string {
@@ -1874,7 +1992,7 @@ type ExecAs struct {
 
 func (x *ExecAs) Reset() {
 	*x = ExecAs{}
-	mi := &file_warren_proto_msgTypes[33]
+	mi := &file_warren_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2004,7 @@ func (x *ExecAs) String() string {
 func (*ExecAs) ProtoMessage() {}
 
 func (x *ExecAs) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[33]
+	mi := &file_warren_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2017,7 @@ func (x *ExecAs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecAs.ProtoReflect.Descriptor instead.
 func (*ExecAs) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{33}
+	return file_warren_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExecAs) GetArgs() []string {
@@ -1940,7 +2058,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_warren_proto_msgTypes[34]
+	mi := &file_warren_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2070,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[34]
+	mi := &file_warren_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2083,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{34}
+	return file_warren_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TerminalSize) GetWidth() uint32 {
@@ -1996,7 +2114,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_warren_proto_msgTypes[35]
+	mi := &file_warren_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2008,7 +2126,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[35]
+	mi := &file_warren_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2021,7 +2139,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{35}
+	return file_warren_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -2069,7 +2187,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_warren_proto_msgTypes[36]
+	mi := &file_warren_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2199,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[36]
+	mi := &file_warren_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2212,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{36}
+	return file_warren_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ForwardRequest) GetStart() *ForwardStart {
@@ -2121,7 +2239,7 @@ type ForwardStart struct {
 
 func (x *ForwardStart) Reset() {
 	*x = ForwardStart{}
-	mi := &file_warren_proto_msgTypes[37]
+	mi := &file_warren_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2251,7 @@ func (x *ForwardStart) String() string {
 func (*ForwardStart) ProtoMessage() {}
 
 func (x *ForwardStart) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[37]
+	mi := &file_warren_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2264,7 @@ func (x *ForwardStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardStart.ProtoReflect.Descriptor instead.
 func (*ForwardStart) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{37}
+	return file_warren_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ForwardStart) GetTask() string {
@@ -2173,7 +2291,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_warren_proto_msgTypes[38]
+	mi := &file_warren_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2303,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[38]
+	mi := &file_warren_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2316,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{38}
+	return file_warren_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -2225,7 +2343,7 @@ type ReadFilesRequest struct {
 
 func (x *ReadFilesRequest) Reset() {
 	*x = ReadFilesRequest{}
-	mi := &file_warren_proto_msgTypes[39]
+	mi := &file_warren_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2355,7 @@ func (x *ReadFilesRequest) String() string {
 func (*ReadFilesRequest) ProtoMessage() {}
 
 func (x *ReadFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[39]
+	mi := &file_warren_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2368,7 @@ func (x *ReadFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFilesRequest.ProtoReflect.Descriptor instead.
 func (*ReadFilesRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{39}
+	return file_warren_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadFilesRequest) GetTask() string {
@@ -2276,7 +2394,7 @@ type ReadFilesResponse struct {
 
 func (x *ReadFilesResponse) Reset() {
 	*x = ReadFilesResponse{}
-	mi := &file_warren_proto_msgTypes[40]
+	mi := &file_warren_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2406,7 @@ func (x *ReadFilesResponse) String() string {
 func (*ReadFilesResponse) ProtoMessage() {}
 
 func (x *ReadFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[40]
+	mi := &file_warren_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2419,7 @@ func (x *ReadFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFilesResponse.ProtoReflect.Descriptor instead.
 func (*ReadFilesResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{40}
+	return file_warren_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReadFilesResponse) GetData() []byte {
@@ -2321,7 +2439,7 @@ type WriteFilesRequest struct {
 
 func (x *WriteFilesRequest) Reset() {
 	*x = WriteFilesRequest{}
-	mi := &file_warren_proto_msgTypes[41]
+	mi := &file_warren_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2451,7 @@ func (x *WriteFilesRequest) String() string {
 func (*WriteFilesRequest) ProtoMessage() {}
 
 func (x *WriteFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[41]
+	mi := &file_warren_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2464,7 @@ func (x *WriteFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFilesRequest.ProtoReflect.Descriptor instead.
 func (*WriteFilesRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{41}
+	return file_warren_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WriteFilesRequest) GetStart() *WriteFilesStart {
@@ -2375,7 +2493,7 @@ type WriteFilesStart struct {
 
 func (x *WriteFilesStart) Reset() {
 	*x = WriteFilesStart{}
-	mi := &file_warren_proto_msgTypes[42]
+	mi := &file_warren_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2505,7 @@ func (x *WriteFilesStart) String() string {
 func (*WriteFilesStart) ProtoMessage() {}
 
 func (x *WriteFilesStart) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[42]
+	mi := &file_warren_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2518,7 @@ func (x *WriteFilesStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFilesStart.ProtoReflect.Descriptor instead.
 func (*WriteFilesStart) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{42}
+	return file_warren_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WriteFilesStart) GetTask() string {
@@ -2432,7 +2550,7 @@ type WriteFilesResponse struct {
 
 func (x *WriteFilesResponse) Reset() {
 	*x = WriteFilesResponse{}
-	mi := &file_warren_proto_msgTypes[43]
+	mi := &file_warren_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2562,7 @@ func (x *WriteFilesResponse) String() string {
 func (*WriteFilesResponse) ProtoMessage() {}
 
 func (x *WriteFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[43]
+	mi := &file_warren_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2575,7 @@ func (x *WriteFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFilesResponse.ProtoReflect.Descriptor instead.
 func (*WriteFilesResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{43}
+	return file_warren_proto_rawDescGZIP(), []int{44}
 }
 
 type UsageRequest struct {
@@ -2468,7 +2586,7 @@ type UsageRequest struct {
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_warren_proto_msgTypes[44]
+	mi := &file_warren_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2598,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[44]
+	mi := &file_warren_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2611,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{44}
+	return file_warren_proto_rawDescGZIP(), []int{45}
 }
 
 // Counters are totals since the start of the machine or the task.
@@ -2513,7 +2631,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_warren_proto_msgTypes[45]
+	mi := &file_warren_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2643,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[45]
+	mi := &file_warren_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2656,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{45}
+	return file_warren_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Counters) GetCpuNanos() int64 {
@@ -2613,7 +2731,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_warren_proto_msgTypes[46]
+	mi := &file_warren_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2625,7 +2743,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[46]
+	mi := &file_warren_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2638,7 +2756,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{46}
+	return file_warren_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UsageResponse) GetNode() string {
@@ -2715,7 +2833,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_warren_proto_msgTypes[47]
+	mi := &file_warren_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2845,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[47]
+	mi := &file_warren_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2858,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{47}
+	return file_warren_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Peer) GetName() string {
@@ -2818,7 +2936,7 @@ type TaskUsage struct {
 
 func (x *TaskUsage) Reset() {
 	*x = TaskUsage{}
-	mi := &file_warren_proto_msgTypes[48]
+	mi := &file_warren_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2948,7 @@ func (x *TaskUsage) String() string {
 func (*TaskUsage) ProtoMessage() {}
 
 func (x *TaskUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[48]
+	mi := &file_warren_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2961,7 @@ func (x *TaskUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskUsage.ProtoReflect.Descriptor instead.
 func (*TaskUsage) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{48}
+	return file_warren_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TaskUsage) GetName() string {
@@ -2882,7 +3000,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_warren_proto_msgTypes[49]
+	mi := &file_warren_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3012,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[49]
+	mi := &file_warren_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3025,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{49}
+	return file_warren_proto_rawDescGZIP(), []int{50}
 }
 
 type InfoResponse struct {
@@ -2924,7 +3042,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_warren_proto_msgTypes[50]
+	mi := &file_warren_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3054,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[50]
+	mi := &file_warren_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3067,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{50}
+	return file_warren_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -3005,7 +3123,7 @@ type ReadyCheck struct {
 
 func (x *ReadyCheck) Reset() {
 	*x = ReadyCheck{}
-	mi := &file_warren_proto_msgTypes[51]
+	mi := &file_warren_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3017,7 +3135,7 @@ func (x *ReadyCheck) String() string {
 func (*ReadyCheck) ProtoMessage() {}
 
 func (x *ReadyCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[51]
+	mi := &file_warren_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3030,7 +3148,7 @@ func (x *ReadyCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadyCheck.ProtoReflect.Descriptor instead.
 func (*ReadyCheck) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{51}
+	return file_warren_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReadyCheck) GetName() string {
@@ -3062,7 +3180,7 @@ type GraphRequest struct {
 
 func (x *GraphRequest) Reset() {
 	*x = GraphRequest{}
-	mi := &file_warren_proto_msgTypes[52]
+	mi := &file_warren_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3192,7 @@ func (x *GraphRequest) String() string {
 func (*GraphRequest) ProtoMessage() {}
 
 func (x *GraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[52]
+	mi := &file_warren_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3205,7 @@ func (x *GraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphRequest.ProtoReflect.Descriptor instead.
 func (*GraphRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{52}
+	return file_warren_proto_rawDescGZIP(), []int{53}
 }
 
 type GraphResponse struct {
@@ -3099,7 +3217,7 @@ type GraphResponse struct {
 
 func (x *GraphResponse) Reset() {
 	*x = GraphResponse{}
-	mi := &file_warren_proto_msgTypes[53]
+	mi := &file_warren_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3229,7 @@ func (x *GraphResponse) String() string {
 func (*GraphResponse) ProtoMessage() {}
 
 func (x *GraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[53]
+	mi := &file_warren_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3242,7 @@ func (x *GraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphResponse.ProtoReflect.Descriptor instead.
 func (*GraphResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{53}
+	return file_warren_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GraphResponse) GetLines() []string {
@@ -3143,7 +3261,7 @@ type WhyRequest struct {
 
 func (x *WhyRequest) Reset() {
 	*x = WhyRequest{}
-	mi := &file_warren_proto_msgTypes[54]
+	mi := &file_warren_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3273,7 @@ func (x *WhyRequest) String() string {
 func (*WhyRequest) ProtoMessage() {}
 
 func (x *WhyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[54]
+	mi := &file_warren_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3286,7 @@ func (x *WhyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhyRequest.ProtoReflect.Descriptor instead.
 func (*WhyRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{54}
+	return file_warren_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WhyRequest) GetKey() *Key {
@@ -3188,7 +3306,7 @@ type WhyResponse struct {
 
 func (x *WhyResponse) Reset() {
 	*x = WhyResponse{}
-	mi := &file_warren_proto_msgTypes[55]
+	mi := &file_warren_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3318,7 @@ func (x *WhyResponse) String() string {
 func (*WhyResponse) ProtoMessage() {}
 
 func (x *WhyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[55]
+	mi := &file_warren_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3331,7 @@ func (x *WhyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhyResponse.ProtoReflect.Descriptor instead.
 func (*WhyResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{55}
+	return file_warren_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WhyResponse) GetLines() []string {
@@ -3232,7 +3350,7 @@ type StopRequest struct {
 
 func (x *StopRequest) Reset() {
 	*x = StopRequest{}
-	mi := &file_warren_proto_msgTypes[56]
+	mi := &file_warren_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3362,7 @@ func (x *StopRequest) String() string {
 func (*StopRequest) ProtoMessage() {}
 
 func (x *StopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[56]
+	mi := &file_warren_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3375,7 @@ func (x *StopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRequest.ProtoReflect.Descriptor instead.
 func (*StopRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{56}
+	return file_warren_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *StopRequest) GetTasks() bool {
@@ -3275,7 +3393,7 @@ type StopResponse struct {
 
 func (x *StopResponse) Reset() {
 	*x = StopResponse{}
-	mi := &file_warren_proto_msgTypes[57]
+	mi := &file_warren_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3287,7 +3405,7 @@ func (x *StopResponse) String() string {
 func (*StopResponse) ProtoMessage() {}
 
 func (x *StopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[57]
+	mi := &file_warren_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3300,7 +3418,7 @@ func (x *StopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopResponse.ProtoReflect.Descriptor instead.
 func (*StopResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{57}
+	return file_warren_proto_rawDescGZIP(), []int{58}
 }
 
 // ErrorDetail lets the other side rebuild an error with its identity, not only its text.
@@ -3316,7 +3434,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_warren_proto_msgTypes[58]
+	mi := &file_warren_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3446,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[58]
+	mi := &file_warren_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3459,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{58}
+	return file_warren_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ErrorDetail) GetText() string {
@@ -3383,7 +3501,7 @@ type InvalidObject struct {
 
 func (x *InvalidObject) Reset() {
 	*x = InvalidObject{}
-	mi := &file_warren_proto_msgTypes[59]
+	mi := &file_warren_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3513,7 @@ func (x *InvalidObject) String() string {
 func (*InvalidObject) ProtoMessage() {}
 
 func (x *InvalidObject) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[59]
+	mi := &file_warren_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3526,7 @@ func (x *InvalidObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidObject.ProtoReflect.Descriptor instead.
 func (*InvalidObject) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{59}
+	return file_warren_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *InvalidObject) GetKey() *Key {
@@ -3436,7 +3554,7 @@ type Conflict struct {
 
 func (x *Conflict) Reset() {
 	*x = Conflict{}
-	mi := &file_warren_proto_msgTypes[60]
+	mi := &file_warren_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3566,7 @@ func (x *Conflict) String() string {
 func (*Conflict) ProtoMessage() {}
 
 func (x *Conflict) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[60]
+	mi := &file_warren_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3579,7 @@ func (x *Conflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
 func (*Conflict) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{60}
+	return file_warren_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Conflict) GetKey() *Key {
@@ -3495,7 +3613,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_warren_proto_msgTypes[61]
+	mi := &file_warren_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3625,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[61]
+	mi := &file_warren_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3638,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{61}
+	return file_warren_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Problem) GetPath() string {
@@ -3545,7 +3663,7 @@ type WatchPullsRequest struct {
 
 func (x *WatchPullsRequest) Reset() {
 	*x = WatchPullsRequest{}
-	mi := &file_warren_proto_msgTypes[62]
+	mi := &file_warren_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3557,7 +3675,7 @@ func (x *WatchPullsRequest) String() string {
 func (*WatchPullsRequest) ProtoMessage() {}
 
 func (x *WatchPullsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[62]
+	mi := &file_warren_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3570,7 +3688,7 @@ func (x *WatchPullsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchPullsRequest.ProtoReflect.Descriptor instead.
 func (*WatchPullsRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{62}
+	return file_warren_proto_rawDescGZIP(), []int{63}
 }
 
 // WatchPullsResponse has all current pulls.
@@ -3583,7 +3701,7 @@ type WatchPullsResponse struct {
 
 func (x *WatchPullsResponse) Reset() {
 	*x = WatchPullsResponse{}
-	mi := &file_warren_proto_msgTypes[63]
+	mi := &file_warren_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3713,7 @@ func (x *WatchPullsResponse) String() string {
 func (*WatchPullsResponse) ProtoMessage() {}
 
 func (x *WatchPullsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[63]
+	mi := &file_warren_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3726,7 @@ func (x *WatchPullsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchPullsResponse.ProtoReflect.Descriptor instead.
 func (*WatchPullsResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{63}
+	return file_warren_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WatchPullsResponse) GetPulls() []*Pull {
@@ -3634,7 +3752,7 @@ type Pull struct {
 
 func (x *Pull) Reset() {
 	*x = Pull{}
-	mi := &file_warren_proto_msgTypes[64]
+	mi := &file_warren_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3764,7 @@ func (x *Pull) String() string {
 func (*Pull) ProtoMessage() {}
 
 func (x *Pull) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[64]
+	mi := &file_warren_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3777,7 @@ func (x *Pull) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pull.ProtoReflect.Descriptor instead.
 func (*Pull) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{64}
+	return file_warren_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Pull) GetName() string {
@@ -3719,7 +3837,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_warren_proto_msgTypes[65]
+	mi := &file_warren_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +3849,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[65]
+	mi := &file_warren_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +3862,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{65}
+	return file_warren_proto_rawDescGZIP(), []int{66}
 }
 
 type BackupResponse struct {
@@ -3756,7 +3874,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_warren_proto_msgTypes[66]
+	mi := &file_warren_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3886,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_warren_proto_msgTypes[66]
+	mi := &file_warren_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3899,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_warren_proto_rawDescGZIP(), []int{66}
+	return file_warren_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BackupResponse) GetData() []byte {
@@ -3883,11 +4001,20 @@ const file_warren_proto_rawDesc = "" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12.\n" +
 	"\x06source\x18\x03 \x01(\v2\x16.warren.v1.ImageSourceR\x06source\x12\x1a\n" +
-	"\bregistry\x18\x04 \x01(\bR\bregistry\"Y\n" +
+	"\bregistry\x18\x04 \x01(\bR\bregistry\"\x85\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06permit\x18\x03 \x01(\tR\x06permit\"h\n" +
+	"\x06permit\x18\x03 \x01(\tR\x06permit\x12*\n" +
+	"\x05peers\x18\x04 \x03(\v2\x14.warren.v1.ImagePeerR\x05peers\"\x9e\x01\n" +
+	"\tImagePeer\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12-\n" +
+	"\x04rank\x18\x03 \x01(\x0e2\x19.warren.v1.ImagePeer.RankR\x04rank\"4\n" +
+	"\x04Rank\x12\f\n" +
+	"\bORDINARY\x10\x00\x12\r\n" +
+	"\tPREFERRED\x10\x01\x12\x0f\n" +
+	"\vLAST_RESORT\x10\x02\"h\n" +
 	"\x11PullImageResponse\x12+\n" +
 	"\bprogress\x18\x01 \x01(\v2\x0f.warren.v1.PullR\bprogress\x12&\n" +
 	"\x05image\x18\x02 \x01(\v2\x10.warren.v1.ImageR\x05image\"\xa6\x01\n" +
@@ -4074,166 +4201,170 @@ func file_warren_proto_rawDescGZIP() []byte {
 	return file_warren_proto_rawDescData
 }
 
-var file_warren_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_warren_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_warren_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_warren_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_warren_proto_goTypes = []any{
 	(Verb)(0),                   // 0: warren.v1.Verb
-	(*Key)(nil),                 // 1: warren.v1.Key
-	(*Object)(nil),              // 2: warren.v1.Object
-	(*Filter)(nil),              // 3: warren.v1.Filter
-	(*GetRequest)(nil),          // 4: warren.v1.GetRequest
-	(*GetResponse)(nil),         // 5: warren.v1.GetResponse
-	(*ListRequest)(nil),         // 6: warren.v1.ListRequest
-	(*ListResponse)(nil),        // 7: warren.v1.ListResponse
-	(*WatchRequest)(nil),        // 8: warren.v1.WatchRequest
-	(*WatchResponse)(nil),       // 9: warren.v1.WatchResponse
-	(*Op)(nil),                  // 10: warren.v1.Op
-	(*CommitRequest)(nil),       // 11: warren.v1.CommitRequest
-	(*CommitResponse)(nil),      // 12: warren.v1.CommitResponse
-	(*PreviewRequest)(nil),      // 13: warren.v1.PreviewRequest
-	(*PreviewResponse)(nil),     // 14: warren.v1.PreviewResponse
-	(*LogsRequest)(nil),         // 15: warren.v1.LogsRequest
-	(*LogsResponse)(nil),        // 16: warren.v1.LogsResponse
-	(*LogLine)(nil),             // 17: warren.v1.LogLine
-	(*Image)(nil),               // 18: warren.v1.Image
-	(*ImportImageRequest)(nil),  // 19: warren.v1.ImportImageRequest
-	(*ImportImageResponse)(nil), // 20: warren.v1.ImportImageResponse
-	(*ListImagesRequest)(nil),   // 21: warren.v1.ListImagesRequest
-	(*ListImagesResponse)(nil),  // 22: warren.v1.ListImagesResponse
-	(*RemoveImageRequest)(nil),  // 23: warren.v1.RemoveImageRequest
-	(*RemoveImageResponse)(nil), // 24: warren.v1.RemoveImageResponse
-	(*PinImageRequest)(nil),     // 25: warren.v1.PinImageRequest
-	(*PinImageResponse)(nil),    // 26: warren.v1.PinImageResponse
-	(*TagImageRequest)(nil),     // 27: warren.v1.TagImageRequest
-	(*TagImageResponse)(nil),    // 28: warren.v1.TagImageResponse
-	(*PullImageRequest)(nil),    // 29: warren.v1.PullImageRequest
-	(*ImageSource)(nil),         // 30: warren.v1.ImageSource
-	(*PullImageResponse)(nil),   // 31: warren.v1.PullImageResponse
-	(*ExecRequest)(nil),         // 32: warren.v1.ExecRequest
-	(*ExecStart)(nil),           // 33: warren.v1.ExecStart
-	(*ExecAs)(nil),              // 34: warren.v1.ExecAs
-	(*TerminalSize)(nil),        // 35: warren.v1.TerminalSize
-	(*ExecResponse)(nil),        // 36: warren.v1.ExecResponse
-	(*ForwardRequest)(nil),      // 37: warren.v1.ForwardRequest
-	(*ForwardStart)(nil),        // 38: warren.v1.ForwardStart
-	(*ForwardResponse)(nil),     // 39: warren.v1.ForwardResponse
-	(*ReadFilesRequest)(nil),    // 40: warren.v1.ReadFilesRequest
-	(*ReadFilesResponse)(nil),   // 41: warren.v1.ReadFilesResponse
-	(*WriteFilesRequest)(nil),   // 42: warren.v1.WriteFilesRequest
-	(*WriteFilesStart)(nil),     // 43: warren.v1.WriteFilesStart
-	(*WriteFilesResponse)(nil),  // 44: warren.v1.WriteFilesResponse
-	(*UsageRequest)(nil),        // 45: warren.v1.UsageRequest
-	(*Counters)(nil),            // 46: warren.v1.Counters
-	(*UsageResponse)(nil),       // 47: warren.v1.UsageResponse
-	(*Peer)(nil),                // 48: warren.v1.Peer
-	(*TaskUsage)(nil),           // 49: warren.v1.TaskUsage
-	(*InfoRequest)(nil),         // 50: warren.v1.InfoRequest
-	(*InfoResponse)(nil),        // 51: warren.v1.InfoResponse
-	(*ReadyCheck)(nil),          // 52: warren.v1.ReadyCheck
-	(*GraphRequest)(nil),        // 53: warren.v1.GraphRequest
-	(*GraphResponse)(nil),       // 54: warren.v1.GraphResponse
-	(*WhyRequest)(nil),          // 55: warren.v1.WhyRequest
-	(*WhyResponse)(nil),         // 56: warren.v1.WhyResponse
-	(*StopRequest)(nil),         // 57: warren.v1.StopRequest
-	(*StopResponse)(nil),        // 58: warren.v1.StopResponse
-	(*ErrorDetail)(nil),         // 59: warren.v1.ErrorDetail
-	(*InvalidObject)(nil),       // 60: warren.v1.InvalidObject
-	(*Conflict)(nil),            // 61: warren.v1.Conflict
-	(*Problem)(nil),             // 62: warren.v1.Problem
-	(*WatchPullsRequest)(nil),   // 63: warren.v1.WatchPullsRequest
-	(*WatchPullsResponse)(nil),  // 64: warren.v1.WatchPullsResponse
-	(*Pull)(nil),                // 65: warren.v1.Pull
-	(*BackupRequest)(nil),       // 66: warren.v1.BackupRequest
-	(*BackupResponse)(nil),      // 67: warren.v1.BackupResponse
+	(ImagePeer_Rank)(0),         // 1: warren.v1.ImagePeer.Rank
+	(*Key)(nil),                 // 2: warren.v1.Key
+	(*Object)(nil),              // 3: warren.v1.Object
+	(*Filter)(nil),              // 4: warren.v1.Filter
+	(*GetRequest)(nil),          // 5: warren.v1.GetRequest
+	(*GetResponse)(nil),         // 6: warren.v1.GetResponse
+	(*ListRequest)(nil),         // 7: warren.v1.ListRequest
+	(*ListResponse)(nil),        // 8: warren.v1.ListResponse
+	(*WatchRequest)(nil),        // 9: warren.v1.WatchRequest
+	(*WatchResponse)(nil),       // 10: warren.v1.WatchResponse
+	(*Op)(nil),                  // 11: warren.v1.Op
+	(*CommitRequest)(nil),       // 12: warren.v1.CommitRequest
+	(*CommitResponse)(nil),      // 13: warren.v1.CommitResponse
+	(*PreviewRequest)(nil),      // 14: warren.v1.PreviewRequest
+	(*PreviewResponse)(nil),     // 15: warren.v1.PreviewResponse
+	(*LogsRequest)(nil),         // 16: warren.v1.LogsRequest
+	(*LogsResponse)(nil),        // 17: warren.v1.LogsResponse
+	(*LogLine)(nil),             // 18: warren.v1.LogLine
+	(*Image)(nil),               // 19: warren.v1.Image
+	(*ImportImageRequest)(nil),  // 20: warren.v1.ImportImageRequest
+	(*ImportImageResponse)(nil), // 21: warren.v1.ImportImageResponse
+	(*ListImagesRequest)(nil),   // 22: warren.v1.ListImagesRequest
+	(*ListImagesResponse)(nil),  // 23: warren.v1.ListImagesResponse
+	(*RemoveImageRequest)(nil),  // 24: warren.v1.RemoveImageRequest
+	(*RemoveImageResponse)(nil), // 25: warren.v1.RemoveImageResponse
+	(*PinImageRequest)(nil),     // 26: warren.v1.PinImageRequest
+	(*PinImageResponse)(nil),    // 27: warren.v1.PinImageResponse
+	(*TagImageRequest)(nil),     // 28: warren.v1.TagImageRequest
+	(*TagImageResponse)(nil),    // 29: warren.v1.TagImageResponse
+	(*PullImageRequest)(nil),    // 30: warren.v1.PullImageRequest
+	(*ImageSource)(nil),         // 31: warren.v1.ImageSource
+	(*ImagePeer)(nil),           // 32: warren.v1.ImagePeer
+	(*PullImageResponse)(nil),   // 33: warren.v1.PullImageResponse
+	(*ExecRequest)(nil),         // 34: warren.v1.ExecRequest
+	(*ExecStart)(nil),           // 35: warren.v1.ExecStart
+	(*ExecAs)(nil),              // 36: warren.v1.ExecAs
+	(*TerminalSize)(nil),        // 37: warren.v1.TerminalSize
+	(*ExecResponse)(nil),        // 38: warren.v1.ExecResponse
+	(*ForwardRequest)(nil),      // 39: warren.v1.ForwardRequest
+	(*ForwardStart)(nil),        // 40: warren.v1.ForwardStart
+	(*ForwardResponse)(nil),     // 41: warren.v1.ForwardResponse
+	(*ReadFilesRequest)(nil),    // 42: warren.v1.ReadFilesRequest
+	(*ReadFilesResponse)(nil),   // 43: warren.v1.ReadFilesResponse
+	(*WriteFilesRequest)(nil),   // 44: warren.v1.WriteFilesRequest
+	(*WriteFilesStart)(nil),     // 45: warren.v1.WriteFilesStart
+	(*WriteFilesResponse)(nil),  // 46: warren.v1.WriteFilesResponse
+	(*UsageRequest)(nil),        // 47: warren.v1.UsageRequest
+	(*Counters)(nil),            // 48: warren.v1.Counters
+	(*UsageResponse)(nil),       // 49: warren.v1.UsageResponse
+	(*Peer)(nil),                // 50: warren.v1.Peer
+	(*TaskUsage)(nil),           // 51: warren.v1.TaskUsage
+	(*InfoRequest)(nil),         // 52: warren.v1.InfoRequest
+	(*InfoResponse)(nil),        // 53: warren.v1.InfoResponse
+	(*ReadyCheck)(nil),          // 54: warren.v1.ReadyCheck
+	(*GraphRequest)(nil),        // 55: warren.v1.GraphRequest
+	(*GraphResponse)(nil),       // 56: warren.v1.GraphResponse
+	(*WhyRequest)(nil),          // 57: warren.v1.WhyRequest
+	(*WhyResponse)(nil),         // 58: warren.v1.WhyResponse
+	(*StopRequest)(nil),         // 59: warren.v1.StopRequest
+	(*StopResponse)(nil),        // 60: warren.v1.StopResponse
+	(*ErrorDetail)(nil),         // 61: warren.v1.ErrorDetail
+	(*InvalidObject)(nil),       // 62: warren.v1.InvalidObject
+	(*Conflict)(nil),            // 63: warren.v1.Conflict
+	(*Problem)(nil),             // 64: warren.v1.Problem
+	(*WatchPullsRequest)(nil),   // 65: warren.v1.WatchPullsRequest
+	(*WatchPullsResponse)(nil),  // 66: warren.v1.WatchPullsResponse
+	(*Pull)(nil),                // 67: warren.v1.Pull
+	(*BackupRequest)(nil),       // 68: warren.v1.BackupRequest
+	(*BackupResponse)(nil),      // 69: warren.v1.BackupResponse
 }
 var file_warren_proto_depIdxs = []int32{
-	1,  // 0: warren.v1.Object.key:type_name -> warren.v1.Key
-	1,  // 1: warren.v1.GetRequest.key:type_name -> warren.v1.Key
-	2,  // 2: warren.v1.GetResponse.object:type_name -> warren.v1.Object
-	3,  // 3: warren.v1.ListRequest.filter:type_name -> warren.v1.Filter
-	2,  // 4: warren.v1.ListResponse.objects:type_name -> warren.v1.Object
-	3,  // 5: warren.v1.WatchRequest.filter:type_name -> warren.v1.Filter
-	2,  // 6: warren.v1.WatchResponse.changes:type_name -> warren.v1.Object
+	2,  // 0: warren.v1.Object.key:type_name -> warren.v1.Key
+	2,  // 1: warren.v1.GetRequest.key:type_name -> warren.v1.Key
+	3,  // 2: warren.v1.GetResponse.object:type_name -> warren.v1.Object
+	4,  // 3: warren.v1.ListRequest.filter:type_name -> warren.v1.Filter
+	3,  // 4: warren.v1.ListResponse.objects:type_name -> warren.v1.Object
+	4,  // 5: warren.v1.WatchRequest.filter:type_name -> warren.v1.Filter
+	3,  // 6: warren.v1.WatchResponse.changes:type_name -> warren.v1.Object
 	0,  // 7: warren.v1.Op.verb:type_name -> warren.v1.Verb
-	1,  // 8: warren.v1.Op.key:type_name -> warren.v1.Key
-	10, // 9: warren.v1.CommitRequest.ops:type_name -> warren.v1.Op
-	2,  // 10: warren.v1.PreviewRequest.object:type_name -> warren.v1.Object
-	2,  // 11: warren.v1.PreviewResponse.object:type_name -> warren.v1.Object
-	17, // 12: warren.v1.LogsResponse.lines:type_name -> warren.v1.LogLine
-	18, // 13: warren.v1.ImportImageResponse.images:type_name -> warren.v1.Image
-	18, // 14: warren.v1.ListImagesResponse.images:type_name -> warren.v1.Image
-	30, // 15: warren.v1.PullImageRequest.source:type_name -> warren.v1.ImageSource
-	65, // 16: warren.v1.PullImageResponse.progress:type_name -> warren.v1.Pull
-	18, // 17: warren.v1.PullImageResponse.image:type_name -> warren.v1.Image
-	33, // 18: warren.v1.ExecRequest.start:type_name -> warren.v1.ExecStart
-	35, // 19: warren.v1.ExecRequest.size:type_name -> warren.v1.TerminalSize
-	35, // 20: warren.v1.ExecStart.size:type_name -> warren.v1.TerminalSize
-	34, // 21: warren.v1.ExecStart.as:type_name -> warren.v1.ExecAs
-	38, // 22: warren.v1.ForwardRequest.start:type_name -> warren.v1.ForwardStart
-	43, // 23: warren.v1.WriteFilesRequest.start:type_name -> warren.v1.WriteFilesStart
-	46, // 24: warren.v1.UsageResponse.total:type_name -> warren.v1.Counters
-	49, // 25: warren.v1.UsageResponse.tasks:type_name -> warren.v1.TaskUsage
-	48, // 26: warren.v1.UsageResponse.peers:type_name -> warren.v1.Peer
-	46, // 27: warren.v1.TaskUsage.counters:type_name -> warren.v1.Counters
-	52, // 28: warren.v1.InfoResponse.ready:type_name -> warren.v1.ReadyCheck
-	1,  // 29: warren.v1.WhyRequest.key:type_name -> warren.v1.Key
-	61, // 30: warren.v1.ErrorDetail.conflict:type_name -> warren.v1.Conflict
-	60, // 31: warren.v1.ErrorDetail.invalid:type_name -> warren.v1.InvalidObject
-	1,  // 32: warren.v1.InvalidObject.key:type_name -> warren.v1.Key
-	62, // 33: warren.v1.InvalidObject.problems:type_name -> warren.v1.Problem
-	1,  // 34: warren.v1.Conflict.key:type_name -> warren.v1.Key
-	65, // 35: warren.v1.WatchPullsResponse.pulls:type_name -> warren.v1.Pull
-	4,  // 36: warren.v1.Warren.Get:input_type -> warren.v1.GetRequest
-	6,  // 37: warren.v1.Warren.List:input_type -> warren.v1.ListRequest
-	8,  // 38: warren.v1.Warren.Watch:input_type -> warren.v1.WatchRequest
-	11, // 39: warren.v1.Warren.Commit:input_type -> warren.v1.CommitRequest
-	13, // 40: warren.v1.Warren.Preview:input_type -> warren.v1.PreviewRequest
-	15, // 41: warren.v1.Warren.Logs:input_type -> warren.v1.LogsRequest
-	19, // 42: warren.v1.Warren.ImportImage:input_type -> warren.v1.ImportImageRequest
-	21, // 43: warren.v1.Warren.ListImages:input_type -> warren.v1.ListImagesRequest
-	23, // 44: warren.v1.Warren.RemoveImage:input_type -> warren.v1.RemoveImageRequest
-	25, // 45: warren.v1.Warren.PinImage:input_type -> warren.v1.PinImageRequest
-	27, // 46: warren.v1.Warren.TagImage:input_type -> warren.v1.TagImageRequest
-	29, // 47: warren.v1.Warren.PullImage:input_type -> warren.v1.PullImageRequest
-	63, // 48: warren.v1.Warren.WatchPulls:input_type -> warren.v1.WatchPullsRequest
-	32, // 49: warren.v1.Warren.Exec:input_type -> warren.v1.ExecRequest
-	37, // 50: warren.v1.Warren.Forward:input_type -> warren.v1.ForwardRequest
-	40, // 51: warren.v1.Warren.ReadFiles:input_type -> warren.v1.ReadFilesRequest
-	42, // 52: warren.v1.Warren.WriteFiles:input_type -> warren.v1.WriteFilesRequest
-	45, // 53: warren.v1.Warren.Usage:input_type -> warren.v1.UsageRequest
-	50, // 54: warren.v1.Warren.Info:input_type -> warren.v1.InfoRequest
-	53, // 55: warren.v1.Warren.Graph:input_type -> warren.v1.GraphRequest
-	55, // 56: warren.v1.Warren.Why:input_type -> warren.v1.WhyRequest
-	57, // 57: warren.v1.Warren.Stop:input_type -> warren.v1.StopRequest
-	66, // 58: warren.v1.Warren.Backup:input_type -> warren.v1.BackupRequest
-	5,  // 59: warren.v1.Warren.Get:output_type -> warren.v1.GetResponse
-	7,  // 60: warren.v1.Warren.List:output_type -> warren.v1.ListResponse
-	9,  // 61: warren.v1.Warren.Watch:output_type -> warren.v1.WatchResponse
-	12, // 62: warren.v1.Warren.Commit:output_type -> warren.v1.CommitResponse
-	14, // 63: warren.v1.Warren.Preview:output_type -> warren.v1.PreviewResponse
-	16, // 64: warren.v1.Warren.Logs:output_type -> warren.v1.LogsResponse
-	20, // 65: warren.v1.Warren.ImportImage:output_type -> warren.v1.ImportImageResponse
-	22, // 66: warren.v1.Warren.ListImages:output_type -> warren.v1.ListImagesResponse
-	24, // 67: warren.v1.Warren.RemoveImage:output_type -> warren.v1.RemoveImageResponse
-	26, // 68: warren.v1.Warren.PinImage:output_type -> warren.v1.PinImageResponse
-	28, // 69: warren.v1.Warren.TagImage:output_type -> warren.v1.TagImageResponse
-	31, // 70: warren.v1.Warren.PullImage:output_type -> warren.v1.PullImageResponse
-	64, // 71: warren.v1.Warren.WatchPulls:output_type -> warren.v1.WatchPullsResponse
-	36, // 72: warren.v1.Warren.Exec:output_type -> warren.v1.ExecResponse
-	39, // 73: warren.v1.Warren.Forward:output_type -> warren.v1.ForwardResponse
-	41, // 74: warren.v1.Warren.ReadFiles:output_type -> warren.v1.ReadFilesResponse
-	44, // 75: warren.v1.Warren.WriteFiles:output_type -> warren.v1.WriteFilesResponse
-	47, // 76: warren.v1.Warren.Usage:output_type -> warren.v1.UsageResponse
-	51, // 77: warren.v1.Warren.Info:output_type -> warren.v1.InfoResponse
-	54, // 78: warren.v1.Warren.Graph:output_type -> warren.v1.GraphResponse
-	56, // 79: warren.v1.Warren.Why:output_type -> warren.v1.WhyResponse
-	58, // 80: warren.v1.Warren.Stop:output_type -> warren.v1.StopResponse
-	67, // 81: warren.v1.Warren.Backup:output_type -> warren.v1.BackupResponse
-	59, // [59:82] is the sub-list for method output_type
-	36, // [36:59] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	2,  // 8: warren.v1.Op.key:type_name -> warren.v1.Key
+	11, // 9: warren.v1.CommitRequest.ops:type_name -> warren.v1.Op
+	3,  // 10: warren.v1.PreviewRequest.object:type_name -> warren.v1.Object
+	3,  // 11: warren.v1.PreviewResponse.object:type_name -> warren.v1.Object
+	18, // 12: warren.v1.LogsResponse.lines:type_name -> warren.v1.LogLine
+	19, // 13: warren.v1.ImportImageResponse.images:type_name -> warren.v1.Image
+	19, // 14: warren.v1.ListImagesResponse.images:type_name -> warren.v1.Image
+	31, // 15: warren.v1.PullImageRequest.source:type_name -> warren.v1.ImageSource
+	32, // 16: warren.v1.ImageSource.peers:type_name -> warren.v1.ImagePeer
+	1,  // 17: warren.v1.ImagePeer.rank:type_name -> warren.v1.ImagePeer.Rank
+	67, // 18: warren.v1.PullImageResponse.progress:type_name -> warren.v1.Pull
+	19, // 19: warren.v1.PullImageResponse.image:type_name -> warren.v1.Image
+	35, // 20: warren.v1.ExecRequest.start:type_name -> warren.v1.ExecStart
+	37, // 21: warren.v1.ExecRequest.size:type_name -> warren.v1.TerminalSize
+	37, // 22: warren.v1.ExecStart.size:type_name -> warren.v1.TerminalSize
+	36, // 23: warren.v1.ExecStart.as:type_name -> warren.v1.ExecAs
+	40, // 24: warren.v1.ForwardRequest.start:type_name -> warren.v1.ForwardStart
+	45, // 25: warren.v1.WriteFilesRequest.start:type_name -> warren.v1.WriteFilesStart
+	48, // 26: warren.v1.UsageResponse.total:type_name -> warren.v1.Counters
+	51, // 27: warren.v1.UsageResponse.tasks:type_name -> warren.v1.TaskUsage
+	50, // 28: warren.v1.UsageResponse.peers:type_name -> warren.v1.Peer
+	48, // 29: warren.v1.TaskUsage.counters:type_name -> warren.v1.Counters
+	54, // 30: warren.v1.InfoResponse.ready:type_name -> warren.v1.ReadyCheck
+	2,  // 31: warren.v1.WhyRequest.key:type_name -> warren.v1.Key
+	63, // 32: warren.v1.ErrorDetail.conflict:type_name -> warren.v1.Conflict
+	62, // 33: warren.v1.ErrorDetail.invalid:type_name -> warren.v1.InvalidObject
+	2,  // 34: warren.v1.InvalidObject.key:type_name -> warren.v1.Key
+	64, // 35: warren.v1.InvalidObject.problems:type_name -> warren.v1.Problem
+	2,  // 36: warren.v1.Conflict.key:type_name -> warren.v1.Key
+	67, // 37: warren.v1.WatchPullsResponse.pulls:type_name -> warren.v1.Pull
+	5,  // 38: warren.v1.Warren.Get:input_type -> warren.v1.GetRequest
+	7,  // 39: warren.v1.Warren.List:input_type -> warren.v1.ListRequest
+	9,  // 40: warren.v1.Warren.Watch:input_type -> warren.v1.WatchRequest
+	12, // 41: warren.v1.Warren.Commit:input_type -> warren.v1.CommitRequest
+	14, // 42: warren.v1.Warren.Preview:input_type -> warren.v1.PreviewRequest
+	16, // 43: warren.v1.Warren.Logs:input_type -> warren.v1.LogsRequest
+	20, // 44: warren.v1.Warren.ImportImage:input_type -> warren.v1.ImportImageRequest
+	22, // 45: warren.v1.Warren.ListImages:input_type -> warren.v1.ListImagesRequest
+	24, // 46: warren.v1.Warren.RemoveImage:input_type -> warren.v1.RemoveImageRequest
+	26, // 47: warren.v1.Warren.PinImage:input_type -> warren.v1.PinImageRequest
+	28, // 48: warren.v1.Warren.TagImage:input_type -> warren.v1.TagImageRequest
+	30, // 49: warren.v1.Warren.PullImage:input_type -> warren.v1.PullImageRequest
+	65, // 50: warren.v1.Warren.WatchPulls:input_type -> warren.v1.WatchPullsRequest
+	34, // 51: warren.v1.Warren.Exec:input_type -> warren.v1.ExecRequest
+	39, // 52: warren.v1.Warren.Forward:input_type -> warren.v1.ForwardRequest
+	42, // 53: warren.v1.Warren.ReadFiles:input_type -> warren.v1.ReadFilesRequest
+	44, // 54: warren.v1.Warren.WriteFiles:input_type -> warren.v1.WriteFilesRequest
+	47, // 55: warren.v1.Warren.Usage:input_type -> warren.v1.UsageRequest
+	52, // 56: warren.v1.Warren.Info:input_type -> warren.v1.InfoRequest
+	55, // 57: warren.v1.Warren.Graph:input_type -> warren.v1.GraphRequest
+	57, // 58: warren.v1.Warren.Why:input_type -> warren.v1.WhyRequest
+	59, // 59: warren.v1.Warren.Stop:input_type -> warren.v1.StopRequest
+	68, // 60: warren.v1.Warren.Backup:input_type -> warren.v1.BackupRequest
+	6,  // 61: warren.v1.Warren.Get:output_type -> warren.v1.GetResponse
+	8,  // 62: warren.v1.Warren.List:output_type -> warren.v1.ListResponse
+	10, // 63: warren.v1.Warren.Watch:output_type -> warren.v1.WatchResponse
+	13, // 64: warren.v1.Warren.Commit:output_type -> warren.v1.CommitResponse
+	15, // 65: warren.v1.Warren.Preview:output_type -> warren.v1.PreviewResponse
+	17, // 66: warren.v1.Warren.Logs:output_type -> warren.v1.LogsResponse
+	21, // 67: warren.v1.Warren.ImportImage:output_type -> warren.v1.ImportImageResponse
+	23, // 68: warren.v1.Warren.ListImages:output_type -> warren.v1.ListImagesResponse
+	25, // 69: warren.v1.Warren.RemoveImage:output_type -> warren.v1.RemoveImageResponse
+	27, // 70: warren.v1.Warren.PinImage:output_type -> warren.v1.PinImageResponse
+	29, // 71: warren.v1.Warren.TagImage:output_type -> warren.v1.TagImageResponse
+	33, // 72: warren.v1.Warren.PullImage:output_type -> warren.v1.PullImageResponse
+	66, // 73: warren.v1.Warren.WatchPulls:output_type -> warren.v1.WatchPullsResponse
+	38, // 74: warren.v1.Warren.Exec:output_type -> warren.v1.ExecResponse
+	41, // 75: warren.v1.Warren.Forward:output_type -> warren.v1.ForwardResponse
+	43, // 76: warren.v1.Warren.ReadFiles:output_type -> warren.v1.ReadFilesResponse
+	46, // 77: warren.v1.Warren.WriteFiles:output_type -> warren.v1.WriteFilesResponse
+	49, // 78: warren.v1.Warren.Usage:output_type -> warren.v1.UsageResponse
+	53, // 79: warren.v1.Warren.Info:output_type -> warren.v1.InfoResponse
+	56, // 80: warren.v1.Warren.Graph:output_type -> warren.v1.GraphResponse
+	58, // 81: warren.v1.Warren.Why:output_type -> warren.v1.WhyResponse
+	60, // 82: warren.v1.Warren.Stop:output_type -> warren.v1.StopResponse
+	69, // 83: warren.v1.Warren.Backup:output_type -> warren.v1.BackupResponse
+	61, // [61:84] is the sub-list for method output_type
+	38, // [38:61] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_warren_proto_init() }
@@ -4246,8 +4377,8 @@ func file_warren_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_warren_proto_rawDesc), len(file_warren_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   67,
+			NumEnums:      2,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net"
 
 	"warren.io/warren/apis/rpc"
 )
@@ -16,4 +17,23 @@ func (c *Conn) LocateImage(ctx context.Context, image string) (*rpc.LocateImageR
 func (c *Conn) ResolveElsewhere(ctx context.Context, image string) (string, error) {
 	r, err := rpc.NewTagsClient(c.transport).ResolveElsewhere(ctx, &rpc.ResolveElsewhereRequest{Image: image})
 	return r.GetDigest(), c.explain(ctx, err)
+}
+
+// DialImages connects to the image server of a node, "" for the one that is asked. ctx limits only the wait for the connection, which has no
+// deadlines.
+func (c *Conn) DialImages(ctx context.Context, node string) (net.Conn, error) {
+	call, cancel := context.WithCancel(context.Background())
+	defer context.AfterFunc(ctx, cancel)()
+	if node != "" {
+		call = WithNode(call, node)
+	}
+	stream, err := rpc.NewImagesClient(c.transport).Connect(call)
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	if err != nil {
+		cancel()
+		return nil, c.explain(ctx, err)
+	}
+	return rpc.NewStreamConn(c.target, stream.Recv, stream.Send, cancel), nil
 }

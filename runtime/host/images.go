@@ -46,10 +46,28 @@ type PullRequest struct {
 
 // ImageSource is where to get an image.
 type ImageSource struct {
-	Image     string   // that the permit is for
-	Addresses []string // in the mesh, of nodes that have it
+	Image     string      // that the permit is for
+	Peers     []ImagePeer // the best first
+	Addresses []string    // in the mesh, of nodes that have it; release 0.2 knows only these
 	Permit    string
 }
+
+// ImagePeer is a route to a node that has an image, or is fetching it.
+type ImagePeer struct {
+	Node    string
+	Address string // in the mesh; empty for the route through a manager's port
+	Rank    PeerRank
+}
+
+// PeerRank says when a node is asked for an image.
+type PeerRank int32
+
+// The values of PeerRank, with the numbers that they have in the API.
+const (
+	PeerOrdinary   PeerRank = iota // before the registry
+	PeerPreferred                  // first, and it is waited for: it saves a transfer over the site's link
+	PeerLastResort                 // after the registry: the image would leave a site over its link
+)
 
 // Image is a named image on this node.
 type Image struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"time"
 
 	"warren.io/warren/apis/rpc"
@@ -11,12 +12,21 @@ import (
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/node/imagecopies"
 	"warren.io/warren/runtime/node/imagepeers"
+	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
 
 // newImagePeers returns this node's part in passing images from node to node.
 func (n *node) newImagePeers() *imagepeers.Peers {
-	return &imagepeers.Peers{KeysDir: n.id.KeysDir(), Log: n.Log.WithName("images"),
+	return &imagepeers.Peers{KeysDir: n.id.KeysDir(), Log: n.Log.WithName("images"), OnEvent: n.hostEvent, Relay: n.relayImages,
+		IssueKeys: func() error {
+			if n.id.IsWorker() || n.member.HasPeers() {
+				return nil
+			}
+			// Without an address for other managers, nothing else needs the certificate of a node.
+			_, _, err := pki.OpenPeerCert(n.id.KeysDir(), n.id.Name)
+			return err
+		},
 		Images: func() (host.ImageReader, error) {
 			h, err := n.hosts.Local()
 			if err != nil {
@@ -33,6 +43,14 @@ func (n *node) newImagePeers() *imagepeers.Peers {
 			}
 			return n.hosts.WithImage(ctx, n.id.Name, image)
 		}}
+}
+
+// relayImages connects to the image server of another node through a manager.
+func (n *node) relayImages(ctx context.Context, to string) (net.Conn, error) {
+	if n.id.IsWorker() {
+		return n.worker.uplink.DialImages(ctx, to)
+	}
+	return n.hosts.DialImages(ctx, to)
 }
 
 // elsewhereTimeout is longer than a manager waits for other nodes.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -32,33 +31,23 @@ func (s imageSources) of(t *v1.Task) (from why.ImageSource, known bool) {
 	if err != nil {
 		return from, false
 	}
-	for _, address := range found.GetAddresses() {
-		n := s.nodeAt(address)
-		switch {
-		case n == nil:
-		case v1.HasImage(n, t) || slices.Contains(n.Status.Images, image):
-			from.Nodes = append(from.Nodes, n.Metadata.Name)
-		default:
-			from.Fetcher, from.FetcherProgress = n.Metadata.Name, s.progress(n.Metadata.Name, t)
+	for _, p := range found.Source(image).Peers {
+		o, _ := s.snap.Get(meta.Key{Kind: v1.NodeKind.Name, Name: p.Node})
+		n, _ := o.(*v1.Node)
+		switch has := n != nil && (v1.HasImage(n, t) || slices.Contains(n.Status.Images, image)); {
+		case n == nil || p.Address == "":
+		case has && p.Rank == host.PeerLastResort:
+			from.Remote = append(from.Remote, p.Node)
+		case has:
+			from.Nodes = append(from.Nodes, p.Node)
+		case p.Rank != host.PeerLastResort:
+			from.Fetcher, from.FetcherProgress = p.Node, s.progress(p.Node, t)
 		}
 	}
+	slices.Sort(from.Remote)
 	slices.Sort(from.Nodes)
 	from.Progress = s.progress(t.Spec.Node, t)
 	return from, true
-}
-
-// nodeAt returns the node with an address in the mesh.
-func (s imageSources) nodeAt(address string) (found *v1.Node) {
-	at, _, _ := net.SplitHostPort(address)
-	network := ""
-	s.snap.Each(v1.ClusterKind.Name, func(o meta.Object) bool { network = o.(*v1.Cluster).Spec.TaskNetwork; return true })
-	s.snap.Each(v1.NodeKind.Name, func(o meta.Object) bool {
-		if n := o.(*v1.Node); v1.MeshAddress(network, n.Status.Subnet).String() == at {
-			found = n
-		}
-		return found == nil
-	})
-	return found
 }
 
 // pullsTimeout is how long a node may take to say what it is pulling.

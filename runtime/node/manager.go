@@ -72,7 +72,7 @@ func (n *node) newControlPlane() *controlPlane {
 	}
 	m.audit.Log, m.audit.Others = n.Log, m.others
 	m.copies.Log, m.copies.DiskFull, m.copies.OnEvent = n.Log.WithName("images"), n.disk.Full, n.events.enqueue
-	m.copies.Images = func() (host.Images, error) { return n.hosts.Local() }
+	m.copies.Images, m.copies.Source = n.hosts.LocalImages, n.hosts.CopySource
 	m.backups = clusterbackup.Scheduler{Config: n.Backups, Log: n.Log, Backup: m.backup, Record: n.events.as("backup"),
 		SetHealth: m.conditions.setBackedUp}
 	return m

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"io"
 
 	"google.golang.org/grpc"
 
@@ -26,6 +27,30 @@ func (s imagesServer) Locate(ctx context.Context, r *rpc.LocateImageRequest) (*r
 		return nil, err
 	}
 	return s.config.Hosts.WithImage(ctx, access.CallerOf(ctx).Name, r.GetImage())
+}
+
+// Connect implements the API.
+func (s imagesServer) Connect(stream grpc.BidiStreamingServer[rpc.ReachPiece, rpc.ReachPiece]) error {
+	if s.config.Hosts == nil {
+		return notServed("images of other nodes")
+	}
+	ctx, done := s.life.with(stream.Context())
+	defer done()
+	server, err := s.config.Hosts.DialImages(ctx, TargetNode(ctx))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	if err := stream.Send(&rpc.ReachPiece{}); err != nil {
+		return err
+	}
+	caller := rpc.NewStreamConn(access.CallerOf(ctx).Name, stream.Recv, stream.Send, done)
+	go func() {
+		_, _ = io.Copy(server, caller)
+		done()
+	}()
+	_, _ = io.Copy(caller, server) // the two ends tell a cut from an end
+	return nil
 }
 
 // tagsServer implements the Tags service.
@@ -57,7 +82,7 @@ func (s tagsServer) ResolveImage(ctx context.Context, r *rpc.ResolveImageRequest
 }
 
 // PullImage implements the API.
-func (s warrenServer) PullImage(r *rpc.PullImageRequest, out grpc.ServerStreamingServer[rpc.PullImageResponse]) error {
+func (s warrenServer) PullImage(r *rpc.PullImageRequest, out grpc.ServerStreamingServer[rpc.PullImageResponse]) (err error) {
 	h, err := s.machines.ofNode(out.Context(), "images")
 	if err != nil {
 		return err
@@ -70,11 +95,13 @@ func (s warrenServer) PullImage(r *rpc.PullImageRequest, out grpc.ServerStreamin
 	}
 	if node := TargetNode(ctx); node != "" {
 		image := cmp.Or(want.Digest, want.Image)
-		found, err := s.machines.WithImage(ctx, node, image)
-		if err != nil {
+		ended := s.machines.AnnouncePull(node, image)
+		defer func() { ended(err == nil) }()
+		var found *rpc.LocateImageResponse
+		if found, err = s.machines.WithImage(ctx, node, image); err != nil {
 			return err
 		}
-		want.Source = host.ImageSource{Image: image, Addresses: found.GetAddresses(), Permit: found.GetPermit()}
+		want.Source = found.Source(image)
 	}
 	image, err := h.PullImage(ctx, want, func(p host.Pull) error { return out.Send(&rpc.PullImageResponse{Progress: rpc.ToPull(p)}) })
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 
 	"google.golang.org/grpc"
 
@@ -32,6 +33,10 @@ type Hosts interface {
 	OfVolume(ctx context.Context, volume, node string) (context.Context, host.Snapshots, string, error)
 	// WithImage returns where another node gets an image.
 	WithImage(ctx context.Context, node, image string) (*rpc.LocateImageResponse, error)
+	// AnnouncePull notes that a node is told to fetch an image, so that others at its site get it from there. The caller reports the end.
+	AnnouncePull(node, image string) (done func(fetched bool))
+	// DialImages connects to the image server of a node, "" for the one that is asked, without the mesh.
+	DialImages(ctx context.Context, node string) (net.Conn, error)
 	// ResolveElsewhere returns what nodes other than one hear from the registry about a tag, or "".
 	ResolveElsewhere(ctx context.Context, node, image string) (string, error)
 	// ImageRegistry returns the images of the node that is asked.

@@ -1,6 +1,7 @@
 package why
 
 import (
+	"slices"
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
@@ -10,7 +11,9 @@ import (
 type ImageSource struct {
 	// Nodes have the image. A task that was given no digest turns to them only if the registry does not answer.
 	Nodes []string
-	// Fetcher is the node that fetches it from the registry for the others, and FetcherProgress how far it is.
+	// Remote are nodes at other sites that have it. They are asked after the registry.
+	Remote []string
+	// Fetcher is the node that fetches it for the others, and FetcherProgress how far it is.
 	Fetcher, FetcherProgress string
 	// Progress is how far the node of the task is.
 	Progress string
@@ -28,7 +31,11 @@ func (s *explainer) describeImageSource(t *v1.Task) string {
 	text, nodes := " from the registry", "node "+strings.Join(from.Nodes, " or ")
 	switch pinned := t.Spec.ImageDigest != "" || v1.ImageDigest(t.Spec.Image) != ""; {
 	case from.Fetcher != "":
-		text = " from node " + from.Fetcher + ", which gets it from the registry for all"
+		origin := "the registry"
+		if len(from.Nodes) > 0 {
+			origin = nodes
+		}
+		text = " from node " + from.Fetcher + ", which gets it from " + origin + " for all"
 		if from.FetcherProgress != "" {
 			text += " (" + from.FetcherProgress + ")"
 		}
@@ -51,8 +58,8 @@ func (s *explainer) addMissingImage(t *v1.Task) {
 	from, known := s.ImageSource(t)
 	switch {
 	case !known || from.Fetcher != "":
-	case len(from.Nodes) > 0:
-		s.addDetail("node %s has it", strings.Join(from.Nodes, " and "))
+	case len(from.Nodes)+len(from.Remote) > 0:
+		s.addDetail("node %s has it", strings.Join(slices.Concat(from.Nodes, from.Remote), " and "))
 	default:
 		s.addDetail("no other node has it either")
 		s.addCommand("warrenctl image import FILE.tar   # one node passes it on to the others")

@@ -2,6 +2,7 @@ package fake
 
 import (
 	"context"
+	"net"
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
@@ -30,6 +31,12 @@ func (a API) OfTask(context.Context, string) (host.API, error) { return a, nil }
 func (API) WithImage(context.Context, string, string) (*rpc.LocateImageResponse, error) {
 	return &rpc.LocateImageResponse{}, nil
 }
+
+// AnnouncePull implements server.Hosts.
+func (API) AnnouncePull(string, string) func(bool) { return func(bool) {} }
+
+// DialImages returns that the machine serves no images.
+func (API) DialImages(context.Context, string) (net.Conn, error) { return nil, host.ErrNotReady }
 
 // ResolveElsewhere returns that no other node reaches a registry.
 func (API) ResolveElsewhere(context.Context, string, string) (string, error) { return "", nil }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
@@ -33,10 +32,14 @@ type Hosts struct {
 	CheckManager func() error
 	// Dial returns the API of another node.
 	Dial func(node string) (*client.Store, error)
+	// CallsFrom returns the IP address from which a node is connected to this manager, or "". It may be nil.
+	CallsFrom func(node string) string
 	// ImagePeers passes images from node to node.
 	ImagePeers *imagepeers.Peers
 	// ImageRecords has what people do with images.
 	ImageRecords *imagecopies.Records
+
+	pulls imagepeers.Pulls // that this manager has ordered
 
 	mu      sync.Mutex
 	local   *local
@@ -129,6 +132,9 @@ func (h *Hosts) Local() (*containerd.Host, error) {
 	return l.Host, nil
 }
 
+// LocalImages returns the images of this machine. What is done with them is not recorded.
+func (h *Hosts) LocalImages() (host.Images, error) { return h.here() }
+
 // Usage implements host.Meter for this machine.
 func (h *Hosts) Usage(ctx context.Context) (host.Usage, error) {
 	l, err := h.here()
@@ -181,14 +187,6 @@ func (h *Hosts) OfTask(ctx context.Context, task string) (host.API, error) {
 		}
 	}
 	return h.here()
-}
-
-// WithImage returns where another node gets an image. Only managers know.
-func (h *Hosts) WithImage(ctx context.Context, node, image string) (*rpc.LocateImageResponse, error) {
-	if err := h.CheckManager(); err != nil {
-		return nil, err
-	}
-	return imagepeers.Directory{Store: h.Store, Peers: h.ImagePeers}.Locate(ctx, node, image)
 }
 
 // leftover and the ID of data, as in data/db-17, is how a manager asks a node for snapshots of data that has moved away: the node does not know

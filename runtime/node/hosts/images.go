@@ -1,13 +1,88 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
+	"net"
 	"slices"
 	"time"
 
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/node/imagepeers"
 	"warren.io/warren/runtime/store"
 )
+
+// WithImage returns where another node gets an image. Only managers know.
+func (h *Hosts) WithImage(ctx context.Context, node, image string) (*rpc.LocateImageResponse, error) {
+	if err := h.CheckManager(); err != nil {
+		return nil, err
+	}
+	return imagepeers.Directory{Store: h.Store, Peers: h.ImagePeers, Pulls: &h.pulls, CallsFrom: h.CallsFrom}.Locate(ctx, node, image)
+}
+
+// AnnouncePull implements server.Hosts.
+func (h *Hosts) AnnouncePull(node, image string) (done func(fetched bool)) {
+	return h.pulls.Add(node, image)
+}
+
+// DialImages implements server.Hosts.
+func (h *Hosts) DialImages(ctx context.Context, node string) (net.Conn, error) {
+	if node == "" || node == h.Self() {
+		return h.ImagePeers.Accept()
+	}
+	if err := h.CheckManager(); err != nil {
+		return nil, err
+	}
+	api, err := h.Dial(node)
+	if err != nil {
+		return nil, err
+	}
+	return api.DialImages(ctx, "")
+}
+
+// CopySource returns from where this manager copies an image, or the zero value if it may ask any node. skip is set if only nodes at other
+// sites have the image, and have pulled it from a registry: it has crossed their link already, and is not lost with them.
+func (h *Hosts) CopySource(ctx context.Context, w host.ImageCopy) (from host.ImageSource, skip bool, err error) {
+	if w.Pinned {
+		return from, false, nil
+	}
+	image := cmp.Or(w.Digest, v1.ImageDigest(w.Image), v1.FullImageName(w.Image))
+	found, err := h.WithImage(ctx, h.Self(), image)
+	if err != nil {
+		return from, false, err
+	}
+	// The answer is passed on even if it is empty, or the pull could find a node at another site a moment later.
+	from = found.Source(image)
+	if slices.ContainsFunc(from.Peers, func(p host.ImagePeer) bool { return p.Rank != host.PeerLastResort }) {
+		return host.ImageSource{}, false, nil
+	}
+	for _, p := range from.Peers {
+		if p.Address == "" {
+			continue // each node has a route in the mesh, too
+		}
+		node, err := h.dial(p.Node)
+		if err != nil {
+			return from, false, err
+		}
+		all, err := node.ListImages(ctx)
+		if err != nil {
+			return from, false, err
+		}
+		if pulledFromRegistry(all, image) {
+			return from, true, nil
+		}
+	}
+	return from, false, nil
+}
+
+// pulledFromRegistry reports whether a node has pulled an image, given by full name or digest, from a registry.
+func pulledFromRegistry(all []host.Image, image string) bool {
+	return slices.ContainsFunc(all, func(i host.Image) bool {
+		return (i.Digest == image || i.Name == image) && i.Source == host.FromRegistry
+	})
+}
 
 const (
 	// maxResolvers limits the requests that one tag causes at a registry.

@@ -21,6 +21,8 @@ const retryAfter = time.Minute
 type Copies struct {
 	// Images returns the images of this machine.
 	Images func() (host.Images, error)
+	// Source returns from where to fetch an image, or that it needs no copy. It may be nil.
+	Source func(context.Context, host.ImageCopy) (from host.ImageSource, skip bool, err error)
 	// DiskFull returns which disk is full, or "".
 	DiskFull func() string
 	Log      logr.Logger
@@ -162,6 +164,17 @@ func (c *Copies) keep(ctx context.Context, w host.ImageCopy) error {
 		return fmt.Errorf("copy %s: %s", w.Image, full)
 	}
 	c.waiting = false
-	_, err = h.PullImage(ctx, host.PullRequest{Image: w.Image, Digest: w.Digest, AllPlatforms: true}, func(host.Pull) error { return nil })
+	r := host.PullRequest{Image: w.Image, Digest: w.Digest, AllPlatforms: true}
+	if c.Source != nil {
+		var skip bool
+		if r.Source, skip, err = c.Source(ctx, w); err != nil {
+			return err
+		}
+		if skip {
+			c.Log.Info("not copying an image from another site, since it came from a registry", "image", w.Image)
+			return nil
+		}
+	}
+	_, err = h.PullImage(ctx, r, func(host.Pull) error { return nil })
 	return err
 }

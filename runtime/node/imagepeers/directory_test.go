@@ -45,7 +45,7 @@ func TestWhoFetches(t *testing.T) {
 		create(task)
 	}
 	for node, want := range map[string][]string{"big": nil, "big2": {"10.0.0.2:7073"}, "small": nil, "small2": {"10.0.0.4:7073"}} {
-		found, err := Directory{s, p}.Locate(t.Context(), node, digest)
+		found, err := Directory{Store: s, Peers: p}.Locate(t.Context(), node, digest)
 		if err != nil || !slices.Equal(found.GetAddresses(), want) {
 			t.Errorf("%s is sent to %q, want %q; %v", node, found.GetAddresses(), want, err)
 		}
@@ -78,7 +78,7 @@ func TestWhoHasVariants(t *testing.T) {
 		create(n)
 	}
 	for node, want := range map[string][]string{"arm10": {"10.0.0.9:7073", "10.0.0.1:7073", "10.0.0.2:7073"}, "m2": {"10.0.0.1:7073"}} {
-		found, err := Directory{s, p}.Locate(t.Context(), node, digest)
+		found, err := Directory{Store: s, Peers: p}.Locate(t.Context(), node, digest)
 		got := found.GetAddresses()[:len(want)]
 		if slices.Sort(got[min(1, len(got)):]); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s is sent to %q, want %q first; %v", node, found.GetAddresses(), want, err)

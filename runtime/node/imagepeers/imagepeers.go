@@ -10,6 +10,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net"
@@ -58,11 +59,18 @@ type Peers struct {
 	Locate func(ctx context.Context, image string) (*rpc.LocateImageResponse, error)
 	// Images returns the images of this node.
 	Images func() (host.ImageReader, error)
-	Log    logr.Logger
+	// IssueKeys, if set, is called before the keys are used. It creates or renews them where nothing else does.
+	IssueKeys func() error
+	// Relay, if set, connects to the image server of a node through a manager. The connection needs no deadlines.
+	Relay   func(ctx context.Context, node string) (net.Conn, error)
+	OnEvent func(host.Event) // needed with Relay
+	Log     logr.Logger
 
-	keysMu sync.Mutex
-	node   *pki.Node // once there are keys
-	client *http.Client
+	keysMu  sync.Mutex
+	node    *pki.Node // once there are keys
+	clients clients
+
+	relayed sync.Map // the names of nodes about which there was an event
 
 	mu     sync.Mutex
 	at     netip.Addr
@@ -71,32 +79,47 @@ type Peers struct {
 	closed bool
 }
 
-// keys returns the keys of this node, which a new manager gets late, and a client that uses them.
-func (p *Peers) keys() (*pki.Node, *http.Client, error) {
+// clients reach other nodes in the mesh, by address, and through a manager, by name.
+type clients struct{ direct, relayed *http.Client }
+
+// keys returns the keys of this node, which a new manager gets late, and clients that use them.
+func (p *Peers) keys() (*pki.Node, clients, error) {
 	p.keysMu.Lock()
 	defer p.keysMu.Unlock()
+	if p.IssueKeys != nil {
+		if err := p.IssueKeys(); err != nil {
+			return nil, clients{}, err
+		}
+	}
 	if p.node != nil {
-		return p.node, p.client, nil
+		return p.node, p.clients, nil
 	}
 	node, err := pki.OpenNode(p.KeysDir)
 	if err != nil {
-		return nil, nil, err
+		return nil, clients{}, err
 	}
-	p.node, p.client = node, newClient(node)
-	return p.node, p.client, nil
+	p.node, p.clients = node, clients{newClient(node, dialMesh, dialTimeout), newClient(node, p.dialRelayed, relayTimeout)}
+	return p.node, p.clients, nil
 }
 
-func newClient(node *pki.Node) *http.Client {
-	dialer := &net.Dialer{Timeout: dialTimeout}
+func dialMesh(ctx context.Context, address string) (net.Conn, error) {
+	c, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", registry.ErrPeerUnreachable, err)
+	}
+	return c, nil
+}
+
+func newClient(node *pki.Node, dial func(ctx context.Context, address string) (net.Conn, error), handshake time.Duration) *http.Client {
 	return &http.Client{Transport: patient{&http.Transport{
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := dialer.DialContext(ctx, network, address)
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+			c, err := dial(ctx, address)
 			if err != nil {
 				return nil, err
 			}
 			return newConn(c), nil
 		},
-		TLSClientConfig: node.PeerTLS(), TLSHandshakeTimeout: dialTimeout, IdleConnTimeout: idleTimeout, DisableCompression: true,
+		TLSClientConfig: node.PeerTLS(), TLSHandshakeTimeout: handshake, IdleConnTimeout: idleTimeout, DisableCompression: true,
 	}}}
 }
 
@@ -133,13 +156,21 @@ func (p patient) RoundTrip(r *http.Request) (*http.Response, error) {
 	for {
 		answer, err := p.Transport.RoundTrip(r)
 		if err != nil && r.Context().Err() == nil {
-			err = errors.New(err.Error()) // containerd would repeat a timeout four times, while the registry can be asked
+			err = finalError{err}
 		}
 		if err != nil || answer.StatusCode != http.StatusServiceUnavailable || answer.Header.Get("Retry-After") == "" {
 			return answer, err
 		}
 		_ = answer.Body.Close()
 	}
+}
+
+// finalError hides that an error is a timeout: containerd would repeat the request four times, while others can be asked.
+type finalError struct{ error }
+
+// Is supports errors.Is.
+func (e finalError) Is(target error) bool {
+	return target == registry.ErrPeerUnreachable && errors.Is(e.error, target) //nolint:errorlint // target is compared, not an error that happened
 }
 
 type sourceKey struct{}
@@ -154,7 +185,7 @@ func WithSource(ctx context.Context, from host.ImageSource) context.Context {
 
 // Find returns nodes that have an image, for registry.Config.
 func (p *Peers) Find(ctx context.Context, image string) (all []registry.Peer) {
-	_, client, err := p.keys()
+	_, clients, err := p.keys()
 	if err != nil {
 		return nil
 	}
@@ -165,10 +196,23 @@ func (p *Peers) Find(ctx context.Context, image string) (all []registry.Peer) {
 			p.Log.V(1).Info("cannot find out which nodes have an image", "image", image, "cause", err.Error())
 			return nil
 		}
-		from = host.ImageSource{Image: image, Addresses: found.GetAddresses(), Permit: found.GetPermit()}
+		from = found.Source(image)
 	}
-	for _, address := range from.Addresses {
-		all = append(all, registry.Peer{Address: address, Client: client, Header: http.Header{permitHeader: {from.Permit}, imageHeader: {from.Image}}})
+	if len(from.Peers) == 0 { // the manager may run release 0.2
+		for _, address := range from.Addresses {
+			from.Peers = append(from.Peers, host.ImagePeer{Address: address})
+		}
+	}
+	for _, route := range from.Peers {
+		peer := registry.Peer{ImagePeer: route, Client: clients.direct, Header: http.Header{permitHeader: {from.Permit}, imageHeader: {from.Image}}}
+		switch {
+		case route.Address != "":
+		case p.Relay == nil:
+			continue
+		default:
+			peer.Address, peer.Client = net.JoinHostPort(route.Node, strconv.Itoa(Port)), clients.relayed
+		}
+		all = append(all, peer)
 	}
 	return all
 }

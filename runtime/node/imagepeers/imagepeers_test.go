@@ -115,7 +115,7 @@ func TestServe(t *testing.T) {
 			t.Errorf("%s: %v", x.path, header)
 		}
 	}
-	stolen := registry.Peer{Address: byDigest.Address, Client: byDigest.Client, Header: http.Header{permitHeader: byName.Header[permitHeader], imageHeader: {digest}}}
+	stolen := registry.Peer{ImagePeer: byDigest.ImagePeer, Client: byDigest.Client, Header: http.Header{permitHeader: byName.Header[permitHeader], imageHeader: {digest}}}
 	if code, _, _ := get(t, stolen, "/v2/library/web/manifests/"+digest, ""); code != http.StatusForbidden {
 		t.Errorf("the permit for another image: %d", code)
 	}
@@ -154,7 +154,7 @@ func TestLocate(t *testing.T) {
 		{"a", "docker.io/library/web:1", nil},
 		{"c", "sha256:unknown", nil},
 	} {
-		found, err := Directory{s, p}.Locate(t.Context(), x.node, x.image)
+		found, err := Directory{Store: s, Peers: p}.Locate(t.Context(), x.node, x.image)
 		if err != nil {
 			t.Fatal(err)
 		}

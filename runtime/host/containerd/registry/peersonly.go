@@ -27,7 +27,10 @@ type peerResolver struct{ *resolver }
 
 // Resolve implements remotes.Resolver.
 func (r peerResolver) Resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
-	name, target, err := r.resolveByPeers(ctx, ref, cmp.Or(ociarchive.PinnedDigest(ref, ""), ref))
+	name, target, err := r.resolveByPeers(ctx, ref, cmp.Or(ociarchive.PinnedDigest(ref, ""), ref), allRanks)
+	if err != nil && len(r.unreachable) > 0 {
+		err = r.unreachableError()
+	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrNoPeer, err)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"warren.io/warren/runtime/host"
 )
 
 // shared is an image that another node and a registry have.
@@ -42,7 +44,7 @@ func newShared(t *testing.T) *shared {
 	t.Cleanup(peer.Close)
 	x.ref = strings.TrimPrefix(outside.URL, "http://") + "/web@" + digest.FromString(sharedManifest).String()
 	x.Source = newSource(t, Config{Peers: func(context.Context, string) []Peer {
-		return x.peers([]Peer{{Address: peer.Listener.Addr().String(), Client: peer.Client()}})
+		return x.peers([]Peer{{ImagePeer: host.ImagePeer{Address: peer.Listener.Addr().String()}, Client: peer.Client()}})
 	}})
 	return x
 }
@@ -111,7 +113,7 @@ func TestAnotherNode(t *testing.T) {
 	gone := false
 	x.peers = func(all []Peer) []Peer {
 		if gone {
-			return []Peer{{Address: second.Listener.Addr().String(), Client: second.Client()}}
+			return []Peer{{ImagePeer: host.ImagePeer{Address: second.Listener.Addr().String()}, Client: second.Client()}}
 		}
 		return all
 	}
@@ -142,7 +144,7 @@ func TestNotReachableYet(t *testing.T) {
 	asked := 0
 	x.peers = func(all []Peer) []Peer {
 		if asked++; asked < 3 {
-			return []Peer{{Address: closed.Listener.Addr().String(), Client: all[0].Client}}
+			return []Peer{{ImagePeer: host.ImagePeer{Address: closed.Listener.Addr().String()}, Client: all[0].Client}}
 		}
 		return all
 	}
