@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
 )
@@ -216,4 +218,36 @@ func TestManagerWithTwoAddresses(t *testing.T) {
 	m.AwaitNodes(v1.NodeReady, "w")
 	m.Apply(strings.Replace(web, "replicas: 3", "mode: Global", 1))
 	m.awaitTasks(2, "m", "w")
+}
+
+// TestImagePortIsBlocked: a firewall drops TCP 7073 in the mesh, and the node with the image runs release 0.2, to which a manager cannot carry
+// the connection. why names that node and the port before the registry.
+func TestImagePortIsBlocked(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m, old := c.machine("m"), c.machine("old")
+	released, err := exec.Command("../../hack/released-build", "0.2").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	old.BinDir = strings.TrimSpace(string(released))
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m")
+	old.Join(m)
+	m.AwaitNodes(v1.NodeReady, "old")
+	old.nft("table ip closed { chain in { type filter hook input priority 0; tcp dport 7073 drop; }; }\n")
+	const image = "127.0.0.1:1/shop/web:1" // nothing listens there
+	m.Await("the image is imported", func() bool {
+		_, _, err := m.Try("image", "import", artifacts.HelloTar, "--name", image, "--node", "old")
+		return err == nil
+	})
+	m.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: %q, placement: {constraints: [node.name == m]}}\n", image))
+	var why string
+	m.Await("the pull fails", func() bool {
+		why, _, _ = m.Try("why", "service/web")
+		return strings.Contains(why, "cannot be fetched")
+	})
+	if !strings.Contains(why, "cannot be fetched: no connection inside the mesh to node old at ") || !strings.Contains(why, ":7073 (TCP)") {
+		t.Errorf("why does not name the node and the port:\n%s", why)
+	}
 }

@@ -11,6 +11,7 @@ import (
 var (
 	ErrDigest          = errors.New("the content does not have this digest")
 	ErrInvalidManifest = errors.New("this is not the manifest of a container image")
+	ErrImageNeeded     = errors.New("the image is needed")
 )
 
 // MaxManifest is the size of a manifest, index or configuration of an image that a client may push.
@@ -27,6 +28,8 @@ type ImageRegistry interface {
 	OpenBlob(ctx context.Context, digest string) (SizedReaderAt, error)
 	// HoldBlob keeps content that is here for an image that is being pushed.
 	HoldBlob(ctx context.Context, repository, digest string) error
+	// ReleaseImage ends the hold that recent pushes have on an image, so that its space is free as soon as it is removed.
+	ReleaseImage(ctx context.Context, digest string)
 	// OpenUpload begins an upload, or continues the one with an ID. It waits for the end of another request for the same upload.
 	OpenUpload(ctx context.Context, repository, id string) (Upload, error)
 	// PutManifest stores a manifest or index, or returns ErrInvalidManifest. All its parts must be here, or else the error is a MissingPartError. It
@@ -51,6 +54,7 @@ type PushedManifest struct {
 	Repository string
 	Tag        string // may be empty for a part of an index
 	Server     string // HOST:PORT as the client calls this node; the image gets a second name that begins with it
+	AliasOf    string // if Repository begins with the address of this node: what follows
 	MediaType  string
 	Data       []byte
 }

@@ -7,7 +7,9 @@ import (
 	"net"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/node/imagecopies"
@@ -82,6 +84,19 @@ func (n *node) newImageRecords() *imagecopies.Records {
 		}
 		return n.store
 	}}
+}
+
+// newRepositories returns how this node takes pushes and deletions from clients of registries.
+func (n *node) newRepositories() *imagecopies.Repositories {
+	return &imagecopies.Repositories{Records: n.hosts.ImageRecords, Images: n.hosts.ImagesOf, Spare: n.disk.Spare, OnEvent: n.events.enqueue,
+		Release: func(ctx context.Context, digest string) {
+			if h, err := n.hosts.Local(); err == nil {
+				h.ImageRegistry().ReleaseImage(ctx, digest)
+			}
+		},
+		SetObjects: func(ctx context.Context, set *v1.Set) ([]meta.Object, error) {
+			return n.controlPlane.sets().KeptObjects(ctx, set)
+		}}
 }
 
 // importingHost records the images that come in archives.

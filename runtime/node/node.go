@@ -130,6 +130,7 @@ func newNode(cfg Config) *node {
 	n.service.Redirect, n.service.Autolock.OnChange = n.worker.askManager, n.controlPlane.audit.Append
 	n.hosts.Store, n.hosts.Dial, n.hosts.Self, n.hosts.CheckManager = n.apiStore, n.service.Conns.DialNode, func() string { return n.id.Name }, n.checkManager
 	n.hosts.ImagePeers, n.hosts.ImageRecords, n.hosts.CallsFrom = n.newImagePeers(), n.newImageRecords(), n.service.Conns.Tunnels.CallsFrom
+	n.hosts.Repositories = n.newRepositories()
 	n.metrics.Registry.MustRegister(metrics.BackupAge(n.controlPlane.backups.Current))
 
 	n.health.set("store", errors.New("is starting"))

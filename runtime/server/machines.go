@@ -41,6 +41,8 @@ type Hosts interface {
 	ResolveElsewhere(ctx context.Context, node, image string) (string, error)
 	// ImageRegistry returns the images of the node that is asked.
 	ImageRegistry() (host.ImageRegistry, error)
+	// DeleteImage removes a tag from a repository, or with a digest all tags that have it, on all managers.
+	DeleteImage(ctx context.Context, repository, reference string) error
 }
 
 // machines finds the same, if there are any.

@@ -21,7 +21,7 @@ func (s *Server) serveImages(h http.Handler) http.Handler {
 	}
 	silent := *s.access
 	silent.OnDenied = func(access.Caller, error) {}
-	images := &distribution.Handler{Images: s.config.Hosts.ImageRegistry, MayPush: func(r *http.Request) bool {
+	images := &distribution.Handler{Images: s.config.Hosts.ImageRegistry, Delete: s.config.Hosts.DeleteImage, MayPush: func(r *http.Request) bool {
 		return silent.Authorize(r.Context(), access.CallerOf(r.Context()), rpc.Warren_ImportImage_FullMethodName) == nil
 	}}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -36,7 +36,10 @@ func (s *Server) serveImages(h http.Handler) http.Handler {
 			return
 		}
 		method := rpc.Warren_ListImages_FullMethodName
-		if distribution.Writes(r) {
+		switch {
+		case distribution.Deletes(r):
+			method = rpc.Warren_RemoveImage_FullMethodName
+		case distribution.Writes(r):
 			method = rpc.Warren_ImportImage_FullMethodName
 		}
 		if err := s.access.Authorize(r.Context(), c, method); err != nil {

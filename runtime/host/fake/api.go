@@ -49,6 +49,11 @@ func (a API) ImageRegistry() (host.ImageRegistry, error) {
 	return a.Registry, nil
 }
 
+// DeleteImage implements server.Hosts.
+func (a API) DeleteImage(ctx context.Context, repository, reference string) error {
+	return a.Registry.Delete(ctx, repository, reference)
+}
+
 // OfVolume implements server.Hosts.
 func (a API) OfVolume(ctx context.Context, volume, _ string) (context.Context, host.Snapshots, string, error) {
 	return ctx, a, volume, nil

@@ -66,6 +66,15 @@ func (r *Registry) TaggedDigest(_ context.Context, repository, tag string) (stri
 	return "", host.ErrNotFound
 }
 
+// Delete removes a tag.
+func (r *Registry) Delete(ctx context.Context, repository, tag string) error {
+	_, err := r.TaggedDigest(ctx, repository, tag)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.Tags, repository+":"+tag)
+	return err
+}
+
 // OpenBlob implements host.ImageRegistry.
 func (r *Registry) OpenBlob(_ context.Context, digest string) (host.SizedReaderAt, error) {
 	r.mu.Lock()
@@ -86,6 +95,9 @@ func (r *Registry) HoldBlob(ctx context.Context, repository, digest string) erro
 	}
 	return err
 }
+
+// ReleaseImage implements host.ImageRegistry.
+func (*Registry) ReleaseImage(context.Context, string) {}
 
 // PutManifest implements host.ImageRegistry.
 func (r *Registry) PutManifest(_ context.Context, m host.PushedManifest) ([]host.Image, error) {

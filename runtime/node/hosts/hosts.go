@@ -38,6 +38,8 @@ type Hosts struct {
 	ImagePeers *imagepeers.Peers
 	// ImageRecords has what people do with images.
 	ImageRecords *imagecopies.Records
+	// Repositories has what clients of registries do with them.
+	Repositories *imagecopies.Repositories
 
 	pulls imagepeers.Pulls // that this manager has ordered
 
@@ -134,6 +136,11 @@ func (h *Hosts) Local() (*containerd.Host, error) {
 
 // LocalImages returns the images of this machine. What is done with them is not recorded.
 func (h *Hosts) LocalImages() (host.Images, error) { return h.here() }
+
+// ImagesOf is like LocalImages, for any node.
+func (h *Hosts) ImagesOf(ctx context.Context, node string) (host.Images, error) {
+	return h.ofNode(ctx, node)
+}
 
 // Usage implements host.Meter for this machine.
 func (h *Hosts) Usage(ctx context.Context) (host.Usage, error) {

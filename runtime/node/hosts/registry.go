@@ -1,6 +1,10 @@
 package hosts
 
-import "warren.io/warren/runtime/host"
+import (
+	"context"
+
+	"warren.io/warren/runtime/host"
+)
 
 // ImageRegistry implements server.Hosts.
 func (h *Hosts) ImageRegistry() (host.ImageRegistry, error) {
@@ -8,5 +12,10 @@ func (h *Hosts) ImageRegistry() (host.ImageRegistry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.ImageRecords.RecordedPushes(l.ImageRegistry()), nil
+	return h.Repositories.Registry(l.ImageRegistry()), nil
+}
+
+// DeleteImage implements server.Hosts.
+func (h *Hosts) DeleteImage(ctx context.Context, repository, reference string) error {
+	return h.Repositories.Delete(ctx, repository, reference)
 }

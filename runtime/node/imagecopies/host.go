@@ -79,22 +79,3 @@ func (h recorded) find(ctx context.Context, ref string) (found []host.Image) {
 	}
 	return found
 }
-
-// RecordedPushes returns a registry that records what people push to it.
-func (r *Records) RecordedPushes(to host.ImageRegistry) host.ImageRegistry {
-	return recordedPushes{to, r}
-}
-
-type recordedPushes struct {
-	host.ImageRegistry
-	records *Records
-}
-
-// PutManifest implements host.ImageRegistry.
-func (p recordedPushes) PutManifest(ctx context.Context, m host.PushedManifest) ([]host.Image, error) {
-	images, err := p.ImageRegistry.PutManifest(ctx, m)
-	if err == nil && m.Tag != "" {
-		p.records.Imported(ctx, images)
-	}
-	return images, err
-}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -27,15 +28,30 @@ type Records struct {
 
 // Imported records images that were imported or named here: all managers get them. The images are here even if that fails.
 func (r *Records) Imported(ctx context.Context, images []host.Image) {
-	r.each(ctx, images, func(s *v1.ImageCopySpec, i host.Image) {
-		s.Digest, s.Imported, s.Pulled, s.Pinned = i.Digest, true, false, i.Pinned
+	r.each(ctx, images, func(c *v1.ImageCopy, i host.Image) {
+		setImported(&c.Spec, i)
+		delete(c.Metadata.Annotations, annotationPushed)
+		delete(c.Metadata.Annotations, annotationPushedAt)
 	})
+}
+
+// pushed records images as the newest version of a repository, even if they were pushed before. It reports whether that has succeeded.
+func (r *Records) pushed(ctx context.Context, repository string, images []host.Image) bool {
+	return r.each(ctx, images, func(c *v1.ImageCopy, i host.Image) {
+		setImported(&c.Spec, i)
+		c.Metadata.Annotate(annotationPushed, repository)
+		c.Metadata.Annotate(annotationPushedAt, time.Now().UTC().Format(time.RFC3339Nano))
+	})
+}
+
+func setImported(s *v1.ImageCopySpec, i host.Image) {
+	s.Digest, s.Imported, s.Pulled, s.Pinned = i.Digest, true, false, i.Pinned
 }
 
 // Pulled records an image that somebody has fetched from its registry. One that was imported meanwhile keeps the name.
 func (r *Records) Pulled(ctx context.Context, image host.Image) {
-	r.each(ctx, []host.Image{image}, func(s *v1.ImageCopySpec, i host.Image) {
-		if !s.Imported {
+	r.each(ctx, []host.Image{image}, func(c *v1.ImageCopy, i host.Image) {
+		if s := &c.Spec; !s.Imported {
 			s.Digest, s.Pulled = i.Digest, true
 		}
 	})
@@ -59,45 +75,49 @@ func (r *Records) checkPull(ctx context.Context, image string) error {
 
 // Pinned records images that were pinned, or are no longer.
 func (r *Records) Pinned(ctx context.Context, images []host.Image) {
-	r.each(ctx, images, func(s *v1.ImageCopySpec, i host.Image) {
+	r.each(ctx, images, func(c *v1.ImageCopy, i host.Image) {
+		s := &c.Spec
 		if s.Pinned = i.Pinned; !s.Imported && !s.Pulled { // else the tag on that node may be stale
 			s.Digest = i.Digest
 		}
 	})
 }
 
-func (r *Records) each(ctx context.Context, images []host.Image, change func(*v1.ImageCopySpec, host.Image)) {
+func (r *Records) each(ctx context.Context, images []host.Image, change func(*v1.ImageCopy, host.Image)) (recorded bool) {
 	s := r.Store()
 	if s == nil {
-		return
+		return false
 	}
+	recorded = true
 	for _, i := range images {
-		if err := r.change(ctx, s, i.Name, func(spec *v1.ImageCopySpec) { change(spec, i) }); err != nil {
+		if err := r.change(ctx, s, i.Name, func(c *v1.ImageCopy) { change(c, i) }); err != nil {
 			r.Log.Info("other managers get no copy of an image", "image", i.Name, "cause", err.Error())
+			recorded = false
 		}
 	}
+	return recorded
 }
 
 // change changes the record of an image, which ends when there is no reason for it.
-func (r *Records) change(ctx context.Context, s store.Store, name string, change func(*v1.ImageCopySpec)) error {
+func (r *Records) change(ctx context.Context, s store.Store, name string, change func(*v1.ImageCopy)) error {
 	return retry.OnConflict(retry.Forever, func() error {
 		key := v1.ImageCopyKey(name)
-		record, old := meta.New[v1.ImageCopy](key.Name), v1.ImageCopySpec{}
+		record, old := meta.New[v1.ImageCopy](key.Name), &v1.ImageCopy{}
 		found, err := s.Get(ctx, key)
 		switch {
 		case err == nil:
-			record = meta.CloneOf(found.(*v1.ImageCopy))
-			old = record.Spec
+			old = found.(*v1.ImageCopy)
+			record = meta.CloneOf(old)
 		case !errors.Is(err, store.ErrNotFound):
 			return err
 		default:
 			record.Metadata.Created = time.Now().UTC()
 		}
 		record.Spec.Name = name
-		change(&record.Spec)
+		change(record)
 		op := store.UpdateOp(record) // Absent for a new one
 		switch keep := record.Spec.Imported || record.Spec.Pulled || record.Spec.Pinned; {
-		case record.Spec == old, !keep && op.Guard == store.Absent:
+		case record.Spec == old.Spec && maps.Equal(record.Metadata.Annotations, old.Metadata.Annotations), !keep && op.Guard == store.Absent:
 			return nil
 		case !keep:
 			op = store.DeleteOp(record)
@@ -119,7 +139,7 @@ func (r *Records) Remove(ctx context.Context, image string) (restore func()) {
 	})
 	return func() {
 		for _, i := range gone {
-			_ = r.change(context.WithoutCancel(ctx), r.Store(), i.Spec.Name, func(s *v1.ImageCopySpec) { *s = i.Spec })
+			_ = r.change(context.WithoutCancel(ctx), r.Store(), i.Spec.Name, func(c *v1.ImageCopy) { c.Spec, c.Metadata.Annotations = i.Spec, i.Metadata.Annotations })
 		}
 	}
 }
@@ -144,4 +164,14 @@ func (r *Records) remove(ctx context.Context, which func(*v1.ImageCopy) bool) (g
 		r.Log.Info("an image was removed, but managers may bring it back", "cause", err.Error())
 	}
 	return gone
+}
+
+// end deletes records, unless any of them has changed since it was read.
+func end(ctx context.Context, s store.Store, records []*v1.ImageCopy) error {
+	var ops []store.Op
+	for _, c := range records {
+		ops = append(ops, store.DeleteOp(c))
+	}
+	_, err := s.Commit(ctx, ops...)
+	return err
 }

@@ -121,6 +121,27 @@ func TestServe(t *testing.T) {
 	}
 }
 
+// TestRelayed: through a manager, too, a node gets only what its permit is for.
+func TestRelayed(t *testing.T) {
+	p := newPeers(t)
+	var events []host.Event
+	p.Relay = func(context.Context, string) (net.Conn, error) { return p.Accept() }
+	p.OnEvent = func(e host.Event) { events = append(events, e) }
+	found, err := p.Locate(t.Context(), digest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for image, want := range map[string]int{digest: http.StatusOK, "docker.io/library/web:1": http.StatusForbidden} {
+		from := host.ImageSource{Image: image, Permit: found.GetPermit(), Peers: []host.ImagePeer{{Node: "m"}}}
+		if code, _, _ := get(t, p.Find(WithSource(t.Context(), from), image)[0], "/v2/library/web/blobs/sha256:layer", ""); code != want {
+			t.Errorf("%s: %d, want %d", image, code, want)
+		}
+	}
+	if len(events) != 1 || !strings.Contains(events[0].Message, "node m did not answer on TCP port 7073") {
+		t.Errorf("events: %v", events)
+	}
+}
+
 func TestLocate(t *testing.T) {
 	p, s := newPeers(t), memstore.New()
 	cluster := meta.New[v1.Cluster](v1.ClusterName)

@@ -27,6 +27,8 @@ import (
 type Handler struct {
 	// Images returns the images of this node.
 	Images func() (host.ImageRegistry, error)
+	// Delete removes a tag from a repository, or with a digest all tags that have it.
+	Delete func(ctx context.Context, repository, reference string) error
 	// MayPush reports whether the one who makes a request may push, too. Nil: nobody who only reads.
 	MayPush func(*http.Request) bool
 
@@ -38,6 +40,11 @@ const Silence = time.Minute
 
 // Writes reports whether a request changes anything.
 func Writes(r *http.Request) bool { return r.Method != http.MethodGet && r.Method != http.MethodHead }
+
+// Deletes reports whether a request deletes an image.
+func Deletes(r *http.Request) bool {
+	return r.Method == http.MethodDelete && parsePath(r.URL.Path).kind == manifests
+}
 
 // request is one request with its answer.
 type request struct {
@@ -78,8 +85,10 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, about resource) 
 		return q.serveUpload()
 	case about.kind == manifests && r.Method == http.MethodPut:
 		return q.putManifest()
+	case about.kind == manifests && r.Method == http.MethodDelete:
+		return q.deleteManifest()
 	case Writes(r):
-		return &fault{http.StatusMethodNotAllowed, "UNSUPPORTED", "to remove an image: warrenctl image rm NAME"}
+		return &fault{http.StatusMethodNotAllowed, "UNSUPPORTED", "to remove an image, delete its manifest; its blobs go with it"}
 	case about.kind == manifests:
 		return q.getManifest()
 	case about.kind == blobs:
@@ -137,7 +146,8 @@ func (q request) getManifest() error {
 		return notFound("MANIFEST_UNKNOWN", "%s is no manifest", digest)
 	}
 	if q.Method == http.MethodHead && digest != q.reference {
-		q.nameFound(digest, host.PushedManifest{Repository: q.Host + "/" + q.repository, Tag: q.reference, MediaType: mediaType, Data: data})
+		q.nameFound(digest, host.PushedManifest{Repository: q.Host + "/" + q.repository, AliasOf: q.repository, Tag: q.reference,
+			MediaType: mediaType, Data: data})
 	}
 	q.send(mediaType, digest, bytes.NewReader(data))
 	return nil
@@ -204,6 +214,17 @@ func (q request) store(m host.PushedManifest) error {
 	defer cancel()
 	_, err := q.images.PutManifest(ctx, m)
 	return err
+}
+
+// deleteManifest goes on when the client has gone, so that no manager is left out.
+func (q request) deleteManifest() error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.Context()), 5*Silence)
+	defer cancel()
+	if err := q.Delete(ctx, q.repository, q.reference); err != nil {
+		return err
+	}
+	q.w.WriteHeader(http.StatusAccepted)
+	return nil
 }
 
 // nameFound gives an image the name by which the client calls it, with the address of this node, as a push would: docker does not push a manifest that it finds

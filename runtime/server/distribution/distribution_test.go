@@ -32,7 +32,7 @@ type client struct {
 
 func serve(t *testing.T) client {
 	images := fake.NewRegistry()
-	s := httptest.NewServer(&Handler{Images: func() (host.ImageRegistry, error) { return images, nil }})
+	s := httptest.NewServer(&Handler{Images: func() (host.ImageRegistry, error) { return images, nil }, Delete: images.Delete})
 	t.Cleanup(s.Close)
 	return client{t, images, s.URL}
 }
@@ -172,7 +172,8 @@ func TestManifests(t *testing.T) {
 	c.do("PUT", "/v2/shop/web/manifests/2", strings.Repeat(" ", host.MaxManifest)+m, 413, "SIZE_INVALID")
 	c.do("GET", "/v2/shop/web/manifests/2", "", 404, "MANIFEST_UNKNOWN")
 	c.do("GET", "/v2/shop/web/manifests/"+digestOf([]byte("layer")), "", 404, "MANIFEST_UNKNOWN")
-	c.do("DELETE", "/v2/shop/web/manifests/1", "", 405, "UNSUPPORTED")
+	c.do("DELETE", "/v2/shop/web/blobs/"+digestOf([]byte("{}")), "", 405, "UNSUPPORTED")
+	c.do("DELETE", "/v2/shop/web/manifests/none", "", 404, "MANIFEST_UNKNOWN")
 }
 
 func TestLists(t *testing.T) {

@@ -57,6 +57,8 @@ func faultOf(err error, about kind) *fault {
 		return invalid("DIGEST_INVALID", "%v", err)
 	case errors.Is(err, host.ErrInvalidManifest):
 		return invalid("MANIFEST_INVALID", "%v", err)
+	case errors.Is(err, host.ErrImageNeeded):
+		return &fault{http.StatusConflict, "DENIED", err.Error()}
 	case errors.Is(err, host.ErrNotFound):
 		return notFound(about.notHere(), "%v", err)
 	case errors.Is(err, syscall.ENOSPC):

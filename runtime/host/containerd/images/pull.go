@@ -263,9 +263,11 @@ func (p *puller) explainMissing(ctx context.Context, ref, pinned string, creds r
 
 // explainPull finds out whether a pull failed because the image was not made for this machine.
 func (p *puller) explainPull(ctx context.Context, resolver remotes.Resolver, name string, cause error) error {
+	if blocked := (registry.BlockedError{}); errors.As(cause, &blocked) {
+		return blocked // containerd's text before it names the registry
+	}
 	cause = fmt.Errorf("pull %s: %w", name, explainFull(cause))
-	if ctx.Err() != nil || errors.As(cause, new(*url.Error)) || errors.Is(cause, registry.ErrNoAnswer) || errors.Is(cause, registry.ErrPeerUnreachable) ||
-		errors.As(cause, new(registry.ClosedError)) {
+	if ctx.Err() != nil || errors.As(cause, new(*url.Error)) || errors.Is(cause, registry.ErrNoAnswer) || errors.As(cause, new(registry.ClosedError)) {
 		return cause
 	}
 	_, target, err := resolver.Resolve(ctx, name)

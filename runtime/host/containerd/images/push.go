@@ -126,6 +126,26 @@ func (p *pushes) tidy(ctx context.Context, lease leases.Lease, named map[string]
 	return errors.Join(errUnnamed, err)
 }
 
+// ReleaseImage implements host.ImageRegistry. Parts that a client has found since the image got its name stay, for the image that it names next.
+func (p *pushes) ReleaseImage(ctx context.Context, sum string) {
+	ctx = p.scoped(ctx)
+	found, err := p.named(ctx, sum)
+	if err != nil {
+		return
+	}
+	img := found[0]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for repository := range p.current {
+		lease := pullLease(pushPrefix + repository)
+		_ = p.walk(ctx, img.Target, func(d ocispec.Descriptor, info content.Info) { // or they go when the repository is quiet
+			if d.Digest == img.Target.Digest || !info.UpdatedAt.After(img.UpdatedAt) {
+				_ = p.client.LeasesService().DeleteResource(ctx, lease, leases.Resource{ID: d.Digest.String(), Type: contentResource})
+			}
+		})
+	}
+}
+
 // mark notes what an image consists of.
 func (p *pushes) mark(ctx context.Context, target ocispec.Descriptor, named map[string]bool) error {
 	return p.walk(ctx, target, func(d ocispec.Descriptor, _ content.Info) { named[d.Digest.String()] = true })

@@ -30,6 +30,15 @@ type Peer struct {
 // ErrPeerUnreachable means that another node takes no connection in the mesh.
 var ErrPeerUnreachable = errors.New("no connection inside the mesh")
 
+// BlockedError says that an image was not found because nodes that have it cannot be reached. It names them.
+type BlockedError struct{ Err error }
+
+// Error implements error.
+func (e BlockedError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e BlockedError) Unwrap() error { return e.Err }
+
 // The ranks of peers, in the order in which they are asked.
 var (
 	beforeRegistry = []host.PeerRank{host.PeerPreferred, host.PeerOrdinary}

@@ -29,7 +29,7 @@ type peerResolver struct{ *resolver }
 func (r peerResolver) Resolve(ctx context.Context, ref string) (string, ocispec.Descriptor, error) {
 	name, target, err := r.resolveByPeers(ctx, ref, cmp.Or(ociarchive.PinnedDigest(ref, ""), ref), allRanks)
 	if err != nil && len(r.unreachable) > 0 {
-		err = r.unreachableError()
+		err = BlockedError{r.unreachableError()}
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrNoPeer, err)

@@ -47,7 +47,7 @@ func (r *resolver) Resolve(ctx context.Context, ref string) (string, ocispec.Des
 		return name, target, nil
 	}
 	if len(r.unreachable) > 0 {
-		err = fmt.Errorf("%w; the registry was tried instead: %w", r.unreachableError(), err)
+		err = BlockedError{fmt.Errorf("%w; the registry was tried instead: %w", r.unreachableError(), err)}
 	}
 	return name, target, err
 }

@@ -153,6 +153,36 @@ func TestNotReachableYet(t *testing.T) {
 	}
 }
 
+// TestLastResort: a node at another site is asked only if the registry fails.
+func TestLastResort(t *testing.T) {
+	x := newShared(t)
+	x.peers = func(all []Peer) []Peer { all[0].Rank = host.PeerLastResort; return all }
+	x.peer = func(http.ResponseWriter, *http.Request) { t.Error("the node was asked") }
+	if err := x.fetch(t.Context()); err != nil {
+		t.Error(err)
+	}
+	x.peer, x.registrar = x.serve, http.NotFound
+	if err := x.fetch(t.Context()); err != nil {
+		t.Errorf("without the registry: %v", err)
+	}
+}
+
+// TestPreferredNodeIsWaitedFor: the node that fetches for a site has not heard of its task yet.
+func TestPreferredNodeIsWaitedFor(t *testing.T) {
+	x := newShared(t)
+	asked := 0
+	x.peers = func(all []Peer) []Peer {
+		if x.peer, asked = x.serve, asked+1; asked == 1 {
+			x.peer = http.NotFound
+		}
+		all[0].Rank = host.PeerPreferred
+		return all
+	}
+	if err := x.fetch(t.Context()); err != nil || len(x.fromRegistry) != 0 {
+		t.Errorf("%v; the registry was asked for %q", err, x.fromRegistry)
+	}
+}
+
 // TestWaitForANode that itself gets the layer over a slow link.
 func TestWaitForANode(t *testing.T) {
 	x := newShared(t)

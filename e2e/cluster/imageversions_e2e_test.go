@@ -1,0 +1,73 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// TestOldVersionsMakeRoom has a CI job push more than the disk of a manager holds, and then delete images with skopeo.
+func TestOldVersionsMakeRoom(t *testing.T) {
+	t.Parallel()
+	installClients(t)
+	c := newCluster(t)
+	m := c.machine("m")
+	if err := os.MkdirAll(m.DataDir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount("tmpfs", m.DataDir, "tmpfs", 0, "size=1g"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(m.DataDir, unix.MNT_DETACH) })
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m")
+	ci, viewer, at := m.developer("ci", v1.RoleOperator), m.developer("anna", v1.RoleViewer), "docker://"+m.APIAddress()+"/shop/web"
+	random := rand.New(rand.NewPCG(1, 0))
+	push := func(version int) {
+		archive, _ := largeImage(t, random, 40<<20)
+		ci.must("skopeo", "copy", "--dest-compress-level", "1", "docker-archive:"+archive, fmt.Sprint(at, ":", version))
+	}
+	tags := func() string { return strings.Join(strings.Fields(ci.must("skopeo", "list-tags", at)), "") }
+	push(1)
+	m.Apply("apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\nspec: {image: shop/web:1}\n")
+	m.awaitTasks(1, "m")
+
+	var disk unix.Statfs_t
+	err := unix.Statfs(m.DataDir, &disk)
+	if err == nil { // room for two more
+		err = unix.Mount("", m.DataDir, "", unix.MS_REMOUNT, fmt.Sprint("size=", int64(disk.Blocks-disk.Bfree)*disk.Bsize+115<<20))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for version := 2; version <= 8; version++ {
+		push(version)
+	}
+	if got := tags(); !strings.Contains(got, `["1",`) || strings.Contains(got, `"2"`) || !strings.Contains(got, `"7","8"]`) {
+		t.Errorf("want the version that runs and the newest ones: %s", got)
+	}
+
+	viewer.refused("requires the role operator", "skopeo", "delete", at+":8")
+	ci.refused("needed by Service/web", "skopeo", "delete", at+":1")
+	digest := ci.send("HEAD", "/v2/shop/web/manifests/8", nil, 200).Get("Docker-Content-Digest")
+	ci.must("skopeo", "delete", at+":8") // by digest
+	ci.send("DELETE", "/v2/shop/web/manifests/7", nil, 202)
+	for _, gone := range []string{"7", "8", digest} {
+		ci.send("GET", "/v2/shop/web/manifests/"+gone, nil, 404)
+		ci.send("DELETE", "/v2/shop/web/manifests/"+gone, nil, 404)
+	}
+
+	m.Apply("apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {keepImageVersions: 1}\n")
+	push(9)
+	if got := tags(); !strings.Contains(got, `["1","9"]`) {
+		t.Errorf("with keepImageVersions 1: %s", got)
+	}
+}
