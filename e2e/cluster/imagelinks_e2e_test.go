@@ -10,7 +10,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -200,6 +202,35 @@ func TestImagesWithoutUDP(t *testing.T) {
 	s.workers[0].Ctl("image", "import", "--name", "shop/only:1", s.newImage())
 	s.run("only", "shop/only:1", "placement: {constraints: [node.name == a]}", 1)
 	s.Await("the manager has a copy", func() bool { return m.hasImageOf("m", "only") })
+}
+
+// TestImageThroughProxy: a worker whose only way out is HTTPS_PROXY gets an image that only its manager has.
+func TestImageThroughProxy(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("tinyproxy"); err != nil && os.Getenv("CI") != "true" {
+		t.Skip(err)
+	}
+	c := newCluster(t)
+	m, gate, w := c.machine("m"), c.machine("gate"), c.machine("w")
+	config := filepath.Join(t.TempDir(), "tinyproxy.conf")
+	if err := os.WriteFile(config, []byte("Port 3128\nTimeout 600\nConnectPort 7070\nLogLevel Critical\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	proxy := gate.Program("tinyproxy", "-d", "-c", config)
+	if err := proxy.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = proxy.Process.Kill(); _ = proxy.Wait() })
+	at := gate.Address.Addr().String()
+	w.nft("table ip closed { chain out { type filter hook output priority 0; oifname \"eth0\" ip daddr != " + at + " drop; }; }\n")
+	w.Env = []string{"HTTPS_PROXY=http://" + at + ":3128", "NO_PROXY=", "no_proxy="}
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m")
+	m.ImportImage(m)
+	w.Join(m)
+	m.AwaitNodes(v1.NodeReady, "w")
+	m.Apply(strings.Replace(web, "replicas: 3", "mode: Global", 1))
+	m.awaitTasks(2, "m", "w")
 }
 
 // TestManagerWithTwoAddresses has no default route, so it cannot tell at which address other managers would reach it. Its images are shared all

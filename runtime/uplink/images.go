@@ -9,10 +9,7 @@ import (
 // DialImages connects to the image server of a node through the manager that calls go to. It opens a connection of its own, since
 // heartbeats would wait behind a layer on a slow link.
 func (u *Uplink) DialImages(ctx context.Context, node string) (net.Conn, error) {
-	u.mu.Lock()
-	address := u.managers[u.next%len(u.managers)]
-	u.mu.Unlock()
-	api, err := u.Dial(address)
+	api, err := u.Dial(u.current())
 	if err != nil {
 		return nil, err
 	}
