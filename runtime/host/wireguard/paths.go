@@ -22,6 +22,7 @@ const (
 // peerPath is the state of one device as a path to a peer.
 type peerPath struct {
 	asked    time.Time // when a reply was first expected; zero if none is
+	probed   time.Time // when the last probe for that reply was sent
 	answered time.Time // when the peer was last heard on this path
 	last     traffic   // counters of the device at the last look
 	seen     bool      // there was a last look
@@ -39,7 +40,9 @@ func (w *peerPath) expectReply(now time.Time) {
 	}
 }
 
-func (w *peerPath) noteReply(now time.Time) { w.asked, w.answered = time.Time{}, now }
+func (w *peerPath) noteReply(now time.Time) {
+	w.asked, w.probed, w.answered = time.Time{}, time.Time{}, now
+}
 
 func (w *peerPath) waitingFor(now time.Time) time.Duration {
 	if w.asked.IsZero() {

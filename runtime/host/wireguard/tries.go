@@ -13,6 +13,8 @@ import (
 
 const (
 	endpointTimeout = 2 * time.Second // how long an endpoint is tried
+	// maxTryTime is how much of a look goes to tries. Replies wait meanwhile; on a slow machine they would seem lost, and cause more tries.
+	maxTryTime = 200 * time.Millisecond
 	// firstRounds follow each other at once. Then the wait is firstRetry, and doubles up to maxRetry.
 	firstRounds = 3
 	firstRetry  = 15 * time.Second
@@ -102,8 +104,10 @@ func (p *peer) newRound(uplinks []uplink, search bool) []netip.AddrPort {
 
 // tryDirect tries the next endpoint of a peer that is not reached directly, or ends the last try.
 func (m *Mesh) tryDirect(p *peer, now time.Time) {
+	began := time.Now()
+	defer func() { m.tryTime += time.Since(began) }()
 	switch {
-	case !p.mayReset(now):
+	case !p.mayReset(now) || m.tryTime > maxTryTime:
 	case p.roundDue(now):
 		// If the relay is silent, all machines may have got new addresses, and nobody can tell this node of them.
 		at, ask := p.startTry(now, m.uplinks, p.silent && p.want.Name == m.want.Relay)
@@ -145,9 +149,11 @@ func (t *topology) retrySilent() {
 
 // noteSilence is called when a peer has fallen silent, or is heard again. The cause may concern others.
 func (t *topology) noteSilence(p *peer, now time.Time) {
-	if p.resetTries(); p.silent {
+	if p.silent {
+		p.resetTries()
 		t.checkRelay(now)
-	} else {
-		t.retrySilent()
+		return
 	}
+	p.once = p.relayed
+	t.retrySilent()
 }

@@ -65,6 +65,7 @@ func (m *Mesh) check(now time.Time) time.Duration {
 			m.config.Log.Error(err, "cannot restore the mesh, trying again")
 		}
 	}
+	m.tryTime = 0
 	m.unmute(now)
 	m.watchRelay(now)
 	m.takeTurn(now)
@@ -215,8 +216,10 @@ func (m *Mesh) probePeer(p *peer, now time.Time) (busy bool) {
 	}
 	for which := range p.paths {
 		if w := &p.paths[which]; !w.asked.IsZero() && (w.waitingFor(now) < p.timeout() || which == direct && p.trying(now)) {
-			m.probe(p, which, pingText, 0)
-			busy = true
+			if busy = true; now.Sub(w.probed) >= probeInterval { // each reply of another peer may cause a look
+				w.probed = now
+				m.probe(p, which, pingText, 0)
+			}
 		}
 	}
 	return busy
@@ -229,7 +232,7 @@ func (m *Mesh) resetPeer(p *peer, which int, c wgtypes.PeerConfig) {
 			m.config.Log.Error(err, "cannot try a node at its endpoint", "node", p.want.Name, "endpoint", c.Endpoint.String())
 		}
 	}
-	p.paths[which].last = traffic{}
+	p.paths[which].last, p.paths[which].probed = traffic{}, time.Time{}
 }
 
 // measurePMTU probes how large packets on the current path may be. It reports whether that has changed, and whether replies are outstanding.

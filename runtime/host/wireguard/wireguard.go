@@ -70,6 +70,7 @@ type Mesh struct {
 	usage        usage
 	handshakes   map[handshake]time.Time // that others have begun, and when
 	probedAllAt  time.Time               // because of a handshake from an unknown address
+	tryTime      time.Duration           // spent on tries in this look
 	disconnected bool                    // at the last look
 	relayAt      netip.Addr              // where the direct device last found the relay
 }
