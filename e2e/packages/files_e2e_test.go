@@ -13,15 +13,15 @@ import (
 
 // TestPackageFiles examines the packages without installing them.
 func TestPackageFiles(t *testing.T) {
-	const version = "0.2.1+files"
-	deb, rpm, tar := build(t, "deb", version), build(t, "rpm", version), build(t, "tar.gz", version)
+	files := buildIn(t, "../..", "0.2.1+files", "deb", "rpm", "tar.gz")
+	deb, tar := files[0], files[2]
 
 	t.Run("names", func(t *testing.T) {
 		help, err := os.ReadFile("../../cmd/warrenctl/help/install.md")
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, file := range []string{deb, rpm, tar} {
+		for _, file := range files {
 			pattern := regexp.MustCompile(`warren[-_]\*[.a-z]*\` + filepath.Ext(file)).Find(help)
 			if ok, _ := filepath.Match(string(pattern), filepath.Base(file)); !ok {
 				t.Errorf("the help says %q, the file is %s", pattern, filepath.Base(file))
@@ -30,8 +30,10 @@ func TestPackageFiles(t *testing.T) {
 	})
 
 	t.Run("lintian", func(t *testing.T) {
-		if out, err := exec.Command("lintian", "--allow-root", "--fail-on=error", deb).CombinedOutput(); err != nil {
-			t.Errorf("%v\n%s", err, out)
+		c := exec.Command("lintian", "--allow-root", "--fail-on=error", deb)
+		c.Stdout, c.Stderr = t.Output(), t.Output()
+		if err := c.Run(); err != nil {
+			t.Error(err)
 		}
 	})
 

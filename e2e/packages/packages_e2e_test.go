@@ -23,21 +23,24 @@ const running = `[ "$(warrenctl get tasks | grep -c ' Running ')" = 3 ]
 const processes = `warrenctl get tasks -l app=hello -o 'jsonpath={.items[*].status.pid}'`
 
 // build makes a package of this version in a format, and returns its path.
-func build(t *testing.T, format, version string) string { return buildIn(t, "../..", format, version) }
+func build(t *testing.T, format, version string) string { return buildIn(t, "../..", version, format)[0] }
 
-// buildIn is like build, for the source in a directory.
-func buildIn(t *testing.T, source, format, version string) string {
+// buildIn is like build, for the source in a directory and several formats.
+func buildIn(t *testing.T, source, version string, formats ...string) (paths []string) {
 	t.Helper()
 	c := exec.Command(filepath.Join(source, "hack/package/build"), runtime.GOARCH)
-	c.Env, c.Stderr = append(os.Environ(), "FORMATS="+format, "VERSION="+version), t.Output()
+	c.Env, c.Stderr = append(os.Environ(), "FORMATS="+strings.Join(formats, " "), "VERSION="+version), t.Output()
 	out, err := c.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
-	path := filepath.Join(source, lines[len(lines)-1])
-	t.Cleanup(func() { _ = os.Remove(path) }) // the help installs whatever is there
-	return path
+	for _, line := range lines[len(lines)-len(formats):] {
+		path := filepath.Join(source, line)
+		t.Cleanup(func() { _ = os.Remove(path) }) // the help installs whatever is there
+		paths = append(paths, path)
+	}
+	return paths
 }
 
 // TestPackage is the life of a package on a new Debian: installed, upgraded, removed and purged, there and on a node that was set up by hand.
@@ -104,7 +107,7 @@ func previous(m *machine) {
 	if out, err := exec.Command("cp", "-r", "../../.build/hello.tar", "../../.build/nfpm", filepath.Join(source, ".build")).CombinedOutput(); err != nil {
 		m.t.Fatalf("%v\n%s", err, out)
 	}
-	m.bring(buildIn(m.t, source, "deb", "0.2.0"), "previous.deb")
+	m.bring(buildIn(m.t, source, "0.2.0", "deb")[0], "previous.deb")
 	m.sh("apt-get install -y ./previous.deb && echo 'log-format: json' >>/etc/warren/config.yaml")
 	m.await("warrenctl image import /usr/share/warren/hello.tar")
 	m.demo()
