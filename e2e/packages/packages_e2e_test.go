@@ -23,7 +23,9 @@ const running = `[ "$(warrenctl get tasks | grep -c ' Running ')" = 3 ]
 const processes = `warrenctl get tasks -l app=hello -o 'jsonpath={.items[*].status.pid}'`
 
 // build makes a package of this version in a format, and returns its path.
-func build(t *testing.T, format, version string) string { return buildIn(t, "../..", version, format)[0] }
+func build(t *testing.T, format, version string) string {
+	return buildIn(t, "../..", version, format)[0]
+}
 
 // buildIn is like build, for the source in a directory and several formats.
 func buildIn(t *testing.T, source, version string, formats ...string) (paths []string) {
