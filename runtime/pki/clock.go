@@ -99,8 +99,28 @@ func (c *Clock) tick() (now time.Time, behind bool) {
 func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, _ := c.tick()
+	now, behind := c.tick()
+	if !behind {
+		c.correctSaved(now)
+	}
 	return now
+}
+
+// correctSaved replaces an estimate that was saved while the clock was ahead, or the next boot in 1970 would count on from there. It tries
+// once. The caller holds the lock.
+func (c *Clock) correctSaved(now time.Time) {
+	for path, saved := range c.saved {
+		if saved.Sub(now) >= clockSaveInterval && filepath.Base(path) == estimateFile {
+			c.saved[path] = now
+			if writeTime(path, now) != nil {
+				c.saved[path] = time.Time{} // the next save does it
+			}
+		}
+	}
+}
+
+func writeTime(path string, t time.Time) error {
+	return durable.Write(path, []byte(t.UTC().Format(time.RFC3339)+"\n"))
 }
 
 // Behind reports whether the machine's clock is certainly slow.
@@ -169,7 +189,7 @@ func (c *Clock) noteSaved(path string, t time.Time) {
 // clockSaveInterval is how far a time has to be from its file before it is saved.
 const clockSaveInterval = time.Hour
 
-// save saves floor and estimate together with something that was just written. It never causes a write alone.
+// save saves floor and estimate together with something that was just written.
 func (c *Clock) save(dir string) error {
 	c.mu.Lock()
 	now, _ := c.tick()
@@ -185,7 +205,7 @@ func (c *Clock) saveTime(path string, t time.Time) error {
 	if t.Sub(saved).Abs() < clockSaveInterval {
 		return nil
 	}
-	if err := durable.Write(path, []byte(t.UTC().Format(time.RFC3339)+"\n")); err != nil {
+	if err := writeTime(path, t); err != nil {
 		return err
 	}
 	c.mu.Lock()

@@ -73,6 +73,14 @@ func TestClock(t *testing.T) {
 	reboot(dawn)
 	is("it was ahead, then right, then lost", right, true)
 
+	reboot(right.Add(100 * day))
+	reboot(right.Add(100 * day))
+	c.wall = right
+	is("it was corrected while the node ran", right, false)
+	c = bootAt(dawn, build) // a power cut saves nothing
+	c.load(dir)
+	is("it was corrected, then lost", right, true)
+
 	reboot(right)
 	c.pass(200 * day)
 	reboot(build.Add(190 * day))
