@@ -28,7 +28,7 @@ type backupFile struct {
 	reader *volumebackup.Reader // has read the header only
 	// rivals are the newest backups of the other volumes of its name from which its data is not known to descend, newest first.
 	rivals []backupFile
-	// misdated means that a wrong clock has dated it or a rival, so that either may be the newer one.
+	// misdated means that a wrong clock has dated some backups of its name. Then all others are its rivals.
 	misdated bool
 }
 
@@ -39,7 +39,7 @@ func restoreDirectory(p *ctl.Program, c *cli.Context, s *client.Store, name, dir
 	if err != nil {
 		return ctl.PassphraseError(err)
 	}
-	newest, unreadable := newestBackups(dir, passphrases, p.Now())
+	newest, unreadable := newestBackups(dir, passphrases, time.Now())
 	if name != "" {
 		maps.DeleteFunc(newest, func(volume string, _ backupFile) bool { return volume != name })
 	}
@@ -116,17 +116,18 @@ func newestOf(files []backupFile, now time.Time) backupFile {
 		}
 	}
 	newest.rivals = slices.DeleteFunc(newest.rivals, func(f backupFile) bool { return related[f.reader.About.Source()] })
-	other := slices.IndexFunc(files, func(f backupFile) bool { return f.plausible(now) != newest.plausible(now) })
-	if other >= 0 && len(newest.rivals) == 0 {
-		newest.rivals, newest.misdated = []backupFile{files[other]}, true
+	if len(files) > 1 && slices.ContainsFunc(files, func(f backupFile) bool { return !f.plausible(now) }) {
+		newest.rivals, newest.misdated = files[1:], true
 	}
 	return newest
 }
 
-// plausible reports whether a backup can have been made when it says: after the first release, and not in the future.
+// plausible reports whether a backup can have been made when it says: after the first release, and not in the future, if this
+// machine knows when that is.
 func (f backupFile) plausible(now time.Time) bool {
 	made := f.reader.About.Created
-	return made.Year() >= 2026 && made.Before(now.Add(24*time.Hour))
+	const firstRelease = 2026
+	return made.Year() >= firstRelease && (now.Year() < firstRelease || made.Before(now.Add(24*time.Hour)))
 }
 
 // rivalsError asks the user to choose between a backup and its rivals.
@@ -143,7 +144,7 @@ func rivalsError(b backupFile, cluster string, v *v1.Volume) error {
 	}
 	why := "there are backups of several volumes of this name, which may not have the same data; the newest of each"
 	if b.misdated {
-		why = "a wrong clock has dated some of its backups, so either of these may be the newest"
+		why = "a wrong clock has dated some of its backups, so any of these may be the newest"
 	}
 	return fmt.Errorf("volume %s was not restored: %s:%s\n"+
 		"choose one with warrenctl volume restore %[1]s --from FILE; warrenctl volume verify FILE shows how much it holds",

@@ -22,6 +22,8 @@ func TestMisdatedBackups(t *testing.T) {
 		"right clocks":            {now, []time.Time{yesterday, now}, false},
 		"one from ahead":          {now, []time.Time{now.AddDate(0, 0, 100), yesterday}, true},
 		"one from 1970":           {now, []time.Time{yesterday, dawn}, true},
+		"all from 1970":           {now, []time.Time{dawn.AddDate(0, 0, 20), dawn}, true},
+		"the only one":            {now, []time.Time{dawn}, false},
 		"this machine is in 1970": {dawn, []time.Time{yesterday, now}, false},
 	} {
 		var files []backupFile
