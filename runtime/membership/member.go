@@ -213,7 +213,7 @@ func (m *Member) etcd() (*etcd.Server, error) {
 
 func (m *Member) managerAddresses() (out []string) {
 	for _, x := range m.KnownMembers() {
-		if !x.Learner && strings.HasPrefix(x.URL, "https://") { // a manager that cannot tell its address has a placeholder
+		if !x.Learner && strings.HasPrefix(x.URL, "https://") { // nothing listens at the URL of a manager that cannot tell its address
 			out = append(out, addressOf(x))
 		}
 	}
