@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strconv"
 	"strings"
 	"time"
 
@@ -37,10 +38,33 @@ func (r *Records) Imported(ctx context.Context, images []host.Image) {
 
 // pushed records images as the newest version of a repository, even if they were pushed before. It reports whether that has succeeded.
 func (r *Records) pushed(ctx context.Context, repository string, images []host.Image) bool {
+	s := r.Store()
+	if s == nil {
+		return false
+	}
+	revision, err := s.Commit(ctx) // the present one
+	if err != nil {
+		r.Imported(ctx, images)
+		return false
+	}
 	return r.each(ctx, images, func(c *v1.ImageCopy, i host.Image) {
 		setImported(&c.Spec, i)
 		c.Metadata.Annotate(annotationPushed, repository)
-		c.Metadata.Annotate(annotationPushedAt, time.Now().UTC().Format(time.RFC3339Nano))
+		c.Metadata.Annotate(annotationPushedAt, strconv.FormatInt(revision, 10))
+	})
+}
+
+// aliased records second names of an image. They are a version only if the first name is, and no newer than that.
+func (r *Records) aliased(ctx context.Context, first string, images []host.Image) {
+	var annotations map[string]string
+	if s := r.Store(); s != nil {
+		if o, err := s.Get(ctx, v1.ImageCopyKey(first)); err == nil {
+			annotations = o.Meta().Annotations
+		}
+	}
+	r.each(ctx, images, func(c *v1.ImageCopy, i host.Image) {
+		setImported(&c.Spec, i)
+		c.Metadata.Annotations = maps.Clone(annotations)
 	})
 }
 

@@ -81,8 +81,12 @@ func (r *repositories) create(o meta.Object) {
 
 // PutManifest implements host.ImageRegistry. The digest is the data.
 func (r *repositories) PutManifest(_ context.Context, m host.PushedManifest) (named []host.Image, _ error) {
-	for _, name := range []string{v1.FullImageName(m.Repository + ":" + m.Tag), m.Server + "/" + m.Repository + ":" + m.Tag} {
-		named = append(named, host.Image{Name: name, Digest: string(m.Data)})
+	names := []string{v1.FullImageName(m.Repository + ":" + m.Tag)}
+	if m.Server != "" {
+		names = append(names, m.Server+"/"+m.Repository+":"+m.Tag)
+	}
+	for _, name := range names {
+		named = append(named, host.Image{Name: name, Digest: string(m.Data), Size: 1})
 		for _, d := range r.disks {
 			_ = d.RemoveImage(r.t.Context(), name)
 			d.all = append(d.all, named[len(named)-1])
@@ -148,6 +152,28 @@ func TestLastVersionsStay(t *testing.T) {
 	r.check("db:0 web:2 web:3 web:latest")
 	r.push("web:2", "web:4") // what is pushed again is new
 	r.check("db:0 web:2 web:4 web:latest")
+}
+
+// Neither a pin nor a pull, which may give an image its second name, makes a version new.
+func TestOnlyPushesOrderVersions(t *testing.T) {
+	r := newRepositories(t, 3)
+	r.push("web:1", "web:2", "web:3")
+	for _, pinned := range []bool{true, false} {
+		r.Records.Pinned(t.Context(), []host.Image{{Name: "docker.io/library/web:1", Pinned: pinned}})
+	}
+	pull := func(tag string) {
+		m := host.PushedManifest{Repository: "192.0.2.1:7070/web", AliasOf: "web", Tag: tag, Data: []byte("sha256:" + tag)}
+		if _, err := r.Registry(r).PutManifest(t.Context(), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pull("1")
+	imported, _ := r.PutManifest(t.Context(), host.PushedManifest{Repository: "web", Tag: "0", Data: []byte("sha256:0")})
+	r.Records.Imported(t.Context(), imported)
+	pull("0")
+	r.check("web:0 web:1 web:2 web:3")
+	r.push("web:4")
+	r.check("web:0 web:2 web:3 web:4")
 }
 
 // An upgraded cluster keeps all versions. Once it has the setting, what was imported or pushed to release 0.2 still stays.
@@ -252,7 +278,12 @@ func TestPushMakesRoom(t *testing.T) {
 	for _, x := range []struct {
 		keep, room int // in images
 		left       string
-	}{{10, 3, "db:0 web:2 web:3"}, {10, 0, "db:0 web:3"}, {0, 0, "db:0 web:1 web:2 web:3"}} {
+	}{
+		{10, 3, "db:0 web:2 web:3"},
+		{10, 2, "db:0 web:3"},
+		{10, 1, "db:0 web:1 web:2 web:3"}, // all old ones together are too small
+		{0, 3, "db:0 web:1 web:2 web:3"},
+	} {
 		r := newRepositories(t, x.keep)
 		r.push("db:0", "web:1", "web:2", "web:3")
 		r.Spare = func() int64 { return int64(x.room-len(r.disks["m1"].all)/2) + 1 }
@@ -265,4 +296,21 @@ func TestPushMakesRoom(t *testing.T) {
 		}
 		r.check(x.left)
 	}
+}
+
+// Versions are not deleted for space if this manager does not have them, nor further ones when that has freed nothing.
+func TestPushSparesWhatDoesNotHelp(t *testing.T) {
+	r := newRepositories(t, 10)
+	r.push("web:1", "web:2", "web:3", "web:4")
+	had := slices.Clone(r.disks["m1"].all[:2])
+	r.disks["m1"].all, r.Spare = r.disks["m1"].all[2:], func() int64 { return 0 }
+	u, err := r.Registry(r).OpenUpload(t.Context(), "shop", "")
+	if err == nil {
+		_, err = u.Write([]byte{0})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.disks["m1"].all = append(r.disks["m1"].all, had...)
+	r.check("web:1 web:3 web:4")
 }

@@ -6,17 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/store"
 )
 
 // annotationPushed on an ImageCopy has the repository to which the image was pushed. Only such images count as versions, so none that was
 // imported, or pushed to an earlier release, is ever deleted as an old one. A field would be refused beside a manager of 0.2.
-// annotationPushedAt has the time, so that each push changes the record.
+// annotationPushedAt has the revision of the store at the last push: a pin changes that of the record, too.
 const annotationPushed, annotationPushedAt = "images.warren.io/pushed", "images.warren.io/pushed-at"
 
 // ReasonVersionsRemoved is the reason of the event that old versions of images were deleted.
@@ -31,7 +33,11 @@ type version struct {
 
 // versionsOf returns all versions, the oldest first. Revisions of the store say which that is, so no clocks are compared.
 func versionsOf(records []*v1.ImageCopy) (all []*version) {
-	records = slices.SortedFunc(slices.Values(records), func(a, b *v1.ImageCopy) int { return cmp.Compare(b.Metadata.Revision, a.Metadata.Revision) })
+	pushedAt := func(c *v1.ImageCopy) int64 {
+		revision, _ := strconv.ParseInt(c.Metadata.Annotations[annotationPushedAt], 10, 64)
+		return revision
+	}
+	records = slices.SortedFunc(slices.Values(records), func(a, b *v1.ImageCopy) int { return cmp.Compare(pushedAt(b), pushedAt(a)) })
 	found, counts := map[[2]string]*version{}, map[string]int{}
 	for _, c := range records {
 		repository := c.Metadata.Annotations[annotationPushed]
@@ -50,10 +56,24 @@ func versionsOf(records []*v1.ImageCopy) (all []*version) {
 	return all
 }
 
-// prune deletes, oldest first, the versions that nobody needs and for which due returns true. due is also given the number of versions to keep;
-// if that is 0, nothing is deleted. A failure only delays this until the next push. The caller holds the lock.
-func (r *Repositories) prune(ctx context.Context, why string, due func(v *version, keep int) bool) {
-	removed, err := r.removeVersions(ctx, due)
+// sweep is one occasion to delete old versions.
+type sweep struct {
+	*Repositories
+	store    store.Store
+	managers []listing  // one that does not answer keeps its copies until it needs the space
+	old      []*version // that nobody needs, the oldest first
+	removed  []string
+}
+
+// prune offers to act the versions for which due returns true and that nobody needs. due is also given the number of versions to keep; if that is 0,
+// nothing is deleted. A failure only delays this until the next push. The caller holds the lock.
+func (r *Repositories) prune(ctx context.Context, why string, due func(v *version, keep int) bool, act func(*sweep) error) {
+	w := &sweep{Repositories: r, store: r.Records.Store()}
+	err := w.find(ctx, due)
+	if err == nil {
+		err = act(w)
+	}
+	removed := w.removed
 	if len(removed) > 0 {
 		r.Records.Log.Info("removed old versions of images", "images", removed, "cause", why)
 		if more := len(removed) - 5; more > 0 {
@@ -66,44 +86,87 @@ func (r *Repositories) prune(ctx context.Context, why string, due func(v *versio
 	}
 }
 
-func (r *Repositories) removeVersions(ctx context.Context, due func(v *version, keep int) bool) (removed []string, _ error) {
-	s := r.Records.Store()
-	if s == nil {
-		return nil, nil
+func (w *sweep) find(ctx context.Context, due func(v *version, keep int) bool) error {
+	if w.store == nil {
+		return nil
 	}
-	cluster, err := s.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+	cluster, err := w.store.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	keep := cluster.(*v1.Cluster).Spec.KeptImageVersions()
-	records, err := list[*v1.ImageCopy](ctx, s, v1.ImageCopyKind)
+	records, err := list[*v1.ImageCopy](ctx, w.store, v1.ImageCopyKind)
 	old := slices.DeleteFunc(versionsOf(records), func(v *version) bool { return v.newer == 0 || !due(v, keep) })
 	if err != nil || keep == 0 || len(old) == 0 {
-		return nil, err
+		return err
 	}
-	managers, err := r.managers(ctx, s) // one that does not answer keeps its copies until it needs the space
+	if w.managers, err = w.Repositories.managers(ctx, w.store); err != nil {
+		return err
+	}
+	needed, err := w.users(ctx, w.store)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	needed, err := r.users(ctx, s)
-	if err != nil {
-		return nil, err
+	w.old = slices.DeleteFunc(old, func(v *version) bool {
+		return slices.ContainsFunc(v.records, func(c *v1.ImageCopy) bool { return needed.of(c.Spec.Name, c.Spec.Digest) != "" })
+	})
+	return nil
+}
+
+func (w *sweep) removeVersion(ctx context.Context, v *version) error {
+	doomed := recordedImages(v.records)
+	if err := w.remove(ctx, w.store, doomed, v.records, w.managers); err != nil {
+		return err
 	}
-	for _, v := range old {
-		doomed := recordedImages(v.records)
-		if !due(v, keep) || slices.ContainsFunc(doomed, func(i host.Image) bool { return needed.of(i.Name, i.Digest) != "" }) {
-			continue
+	for _, i := range doomed {
+		if repositoryOf(i.Name) == v.repository {
+			w.removed = append(w.removed, v1.ImageName(i.Name))
 		}
-		if err := r.remove(ctx, s, doomed, v.records, managers); err != nil {
-			return removed, err
+	}
+	return nil
+}
+
+func (w *sweep) removeAll(ctx context.Context) error {
+	for _, v := range w.old {
+		if err := w.removeVersion(ctx, v); err != nil {
+			return err
 		}
-		for _, i := range doomed {
-			if repositoryOf(i.Name) == v.repository {
-				removed = append(removed, v1.ImageName(i.Name))
+	}
+	return nil
+}
+
+// makeRoom deletes versions that this manager has until its disk can take some bytes. It spares them where that would not help, since
+// something else fills the disk.
+func (w *sweep) makeRoom(ctx context.Context, bytes int64) error {
+	sizes := map[string]int64{} // by digest
+	for _, m := range w.managers {
+		for _, i := range m.images {
+			if m.name == w.Records.Node() {
+				sizes[i.Digest] = i.Size
 			}
 		}
 	}
-	return removed, nil
+	here := slices.DeleteFunc(w.old, func(v *version) bool { return sizes[v.records[0].Spec.Digest] == 0 })
+	spare, atMost := w.Spare(), int64(0)
+	for _, v := range here {
+		atMost += sizes[v.records[0].Spec.Digest]
+	}
+	if spare+atMost < bytes {
+		return nil
+	}
+	for _, v := range here {
+		if spare >= bytes {
+			break
+		}
+		if err := w.removeVersion(ctx, v); err != nil {
+			return err
+		}
+		before := spare
+		if spare = w.Spare(); spare <= before {
+			break
+		}
+	}
+	return nil
 }
 
 // Registry returns the registry of this manager, with pushes that are recorded and that displace old versions.
@@ -125,11 +188,15 @@ func (p pushes) PutManifest(ctx context.Context, m host.PushedManifest) ([]host.
 	if err != nil {
 		return nil, err
 	}
-	repository := repositoryOf(cmp.Or(m.AliasOf, m.Repository))
+	if m.AliasOf != "" { // the client may only be pulling
+		p.all.Records.aliased(ctx, v1.FullImageName(m.AliasOf+":"+m.Tag), images)
+		return images, nil
+	}
+	repository := repositoryOf(m.Repository)
 	if p.all.Records.pushed(ctx, repository, images) {
 		p.all.prune(ctx, "there are more versions than keepImageVersions of the cluster", func(v *version, keep int) bool {
 			return v.repository == repository && v.newer >= keep
-		})
+		}, func(w *sweep) error { return w.removeAll(ctx) })
 	}
 	return images, nil
 }
@@ -156,7 +223,8 @@ func (u *upload) Write(b []byte) (int, error) {
 	lacksRoom := func() bool { return u.all.Spare() < int64(len(b)) }
 	if !u.exhausted && lacksRoom() {
 		u.all.mu.Lock()
-		u.all.prune(u.ctx, "a push needs the space", func(*version, int) bool { return lacksRoom() })
+		u.all.prune(u.ctx, "a push needs the space", func(*version, int) bool { return true },
+			func(w *sweep) error { return w.makeRoom(u.ctx, int64(len(b))) })
 		u.all.mu.Unlock()
 		u.exhausted = lacksRoom()
 	}

@@ -163,10 +163,10 @@ func (q *query) holders() (near, open, remote []*v1.Node) {
 }
 
 // usefulness ranks nodes that have an image. Managers keep copies for all machines, and want them; workers may have the image for themselves
-// only, and a worker at another site is not to send what a manager can.
+// only. Across the link of a site a manager comes first: it is reached even without the mesh, and a worker is not to upload what it can send.
 func (q *query) usefulness(n *v1.Node) int {
 	switch {
-	case isManager(n) && (isManager(q.asker) || q.isRemote(n)):
+	case isManager(n) && (isManager(q.asker) || q.sites[n.Metadata.Name] != q.sites[q.asker.Metadata.Name]):
 		return 3
 	case n.Status.Arch == q.asker.Status.Arch:
 		return 2

@@ -30,7 +30,7 @@ import (
 )
 
 // Port is the TCP port of each node in the mesh.
-const Port = 7073
+const Port = host.ImagePort
 
 // Headers of a request: the permit, and the image that it is for.
 const (

@@ -46,8 +46,8 @@ var (
 	allRanks       = slices.Concat(beforeRegistry, afterRegistry)
 )
 
-// peersPatience is how long the nodes of one rank may take to say what they have. One that is about to fetch the image itself answers when its
-// source has. peersRetry is the wait until they are asked again.
+// peersPatience is how long a node may take to say what it has, and how long those of one rank are asked again. One that is about to fetch the
+// image itself answers when its source has. peersRetry is the wait until they are asked again.
 const (
 	peersPatience = 10 * time.Second
 	peersRetry    = 500 * time.Millisecond
@@ -97,7 +97,7 @@ func (r *resolver) awaitPeers(ctx context.Context, ref string, rank host.PeerRan
 	limited, cancel := context.WithTimeout(ctx, peersPatience)
 	defer cancel()
 	for {
-		f, err := r.askPeers(limited, ref, rank, *peers)
+		f, err := r.askPeers(ctx, ref, rank, *peers)
 		expected := rank == host.PeerPreferred && strings.HasPrefix(r.image, "sha256:") && !errors.Is(err, errNoneOfRank)
 		if err == nil || !expected && !errors.As(err, new(*url.Error)) || !delay.Sleep(limited, peersRetry) {
 			return f, err
@@ -117,7 +117,9 @@ func (r *resolver) askPeers(ctx context.Context, ref string, rank host.PeerRank,
 			continue
 		}
 		var err error
-		f.name, f.target, err = docker.NewResolver(docker.ResolverOptions{Hosts: fixed([]docker.RegistryHost{p.host()})}).Resolve(ctx, ref)
+		limited, cancel := context.WithTimeout(ctx, peersPatience) // for each: the only route that works may be the last one
+		f.name, f.target, err = docker.NewResolver(docker.ResolverOptions{Hosts: fixed([]docker.RegistryHost{p.host()})}).Resolve(limited, ref)
+		cancel()
 		if err == nil {
 			for _, next := range peers[i:] {
 				if next.Rank == rank || next.Rank == host.PeerOrdinary {

@@ -183,6 +183,20 @@ func TestPreferredNodeIsWaitedFor(t *testing.T) {
 	}
 }
 
+// TestLastRouteGetsItsTime: the routes before it use up all the time for which a rank is repeated.
+func TestLastRouteGetsItsTime(t *testing.T) {
+	t.Parallel()
+	x := newShared(t)
+	silent := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	t.Cleanup(silent.Close)
+	x.peers = func(all []Peer) []Peer {
+		return append([]Peer{{ImagePeer: host.ImagePeer{Address: silent.Listener.Addr().String()}, Client: silent.Client()}}, all...)
+	}
+	if _, _, err := x.PeerResolver().Resolve(t.Context(), x.ref); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestWaitForANode that itself gets the layer over a slow link.
 func TestWaitForANode(t *testing.T) {
 	x := newShared(t)
