@@ -12,6 +12,16 @@ func CloneOf[T any](v *T) *T {
 	return out
 }
 
+// WithRevision returns a copy of an object with another UID and revision. All else is shared with the original, and must not be changed.
+func WithRevision(o Object, uid, revision int64) Object {
+	from := reflect.ValueOf(o).Elem()
+	to := reflect.New(from.Type())
+	to.Elem().Set(from)
+	out := to.Interface().(Object)
+	out.Meta().UID, out.Meta().Revision = uid, revision
+	return out
+}
+
 func copyInto(dst, src reflect.Value) {
 	dst.Set(src)
 	deepen(dst, src)

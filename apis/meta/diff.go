@@ -2,6 +2,7 @@ package meta
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,6 +16,14 @@ func Diff(a, b Object) []string {
 		return []string{"kind"}
 	}
 	return diff(va.Elem(), vb.Elem())
+}
+
+// EqualExcept reports whether Diff finds nothing but the given paths. It stops at the first other difference.
+func EqualExcept(a, b Object, paths ...string) bool {
+	va, vb := reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem()
+	return va.Type() == vb.Type() && !slices.ContainsFunc(leavesOf(va.Type()), func(l leaf) bool {
+		return !equalValues(va.FieldByIndex(l.index), vb.FieldByIndex(l.index)) && !slices.Contains(paths, l.path)
+	})
 }
 
 // leaf is a field that is compared as a whole.

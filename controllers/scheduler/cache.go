@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
@@ -13,6 +14,7 @@ import (
 type nodeInfo struct {
 	name       string
 	node       *v1.Node // nil: the node is gone, and its tasks are not yet
+	release    string   // of node
 	used       v1.ResourceList
 	tasks      int
 	volumes    volumes
@@ -144,7 +146,9 @@ func (s *Cache) list(tx *control.Tx) (out []*nodeInfo) {
 	there := map[string]bool{}
 	for _, n := range control.List[v1.Node](tx) {
 		p := s.node(n.Metadata.Name)
-		s.settled, p.node, there[p.name] = s.settled && p.node == n, n, true
+		if there[p.name] = true; p.node != n {
+			s.settled, p.node, p.release = false, n, meta.ReleaseOf(n.Status.Version)
+		}
 		p.volumes = s.volumes
 		out = append(out, p)
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -73,12 +72,11 @@ func hasPlatform(t *v1.Task, p *nodeInfo) bool {
 
 // supportsSpec rejects nodes that would ignore a part of the task's spec.
 func supportsSpec(t *v1.Task, p *nodeInfo) bool {
-	return len(v1.UnsupportedFields(t, meta.ReleaseOf(p.node.Status.Version))) == 0
+	return len(v1.UnsupportedFields(t, p.release)) == 0
 }
 
 func unsupportedSpec(t *v1.Task, p *nodeInfo) string {
-	release := meta.ReleaseOf(p.node.Status.Version)
-	return "runs release " + release + ", which does not know " + strings.Join(v1.UnsupportedFields(t, release), ", ")
+	return "runs release " + p.release + ", which does not know " + strings.Join(v1.UnsupportedFields(t, p.release), ", ")
 }
 
 func hasCPU(t *v1.Task, p *nodeInfo) bool    { return fits(reservations(t).CPU, p.free().CPU) }
@@ -93,14 +91,15 @@ func fits[N ~int64](want, free N) bool { return want == 0 || want <= free }
 func choose(t *v1.Task, places []*nodeInfo) (best *nodeInfo, refused []int) {
 	refused = make([]int, len(filters))
 	var heir *nodeInfo
+	var top ranks
 	for _, p := range places {
 		if i := refusedBy(t, p); i >= 0 {
 			refused[i]++
 			if heir == nil && fitsAfterPredecessor(t, p) {
 				heir = p
 			}
-		} else if best == nil || better(t, p, best) {
-			best = p
+		} else if best == nil || better(t, p, best, &top) {
+			best, top = p, ranksOf(t, p)
 		}
 	}
 	if best == nil {

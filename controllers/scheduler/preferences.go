@@ -10,7 +10,7 @@ import (
 
 // preferences rank the nodes that fit, the most significant first. A lower rank is better. If all are equal, the first node by name is
 // chosen.
-var preferences = []struct {
+var preferences = [...]struct {
 	rank func(*v1.Task, *nodeInfo) int
 	best string // why the node was chosen
 }{
@@ -23,10 +23,20 @@ var preferences = []struct {
 	{func(_ *v1.Task, p *nodeInfo) int { return p.tasks }, "had the fewest tasks"},
 }
 
-// better reports whether a is a better node for a task than b.
-func better(t *v1.Task, a, b *nodeInfo) bool {
-	for _, x := range preferences {
-		if d := x.rank(t, a) - x.rank(t, b); d != 0 {
+// ranks are those of a node, by preference.
+type ranks [len(preferences)]int
+
+func ranksOf(t *v1.Task, p *nodeInfo) (r ranks) {
+	for i, x := range &preferences {
+		r[i] = x.rank(t, p)
+	}
+	return r
+}
+
+// better reports whether a is a better node for a task than b, whose ranks are known.
+func better(t *v1.Task, a, b *nodeInfo, ofB *ranks) bool {
+	for i, x := range &preferences {
+		if d := x.rank(t, a) - ofB[i]; d != 0 {
 			return d < 0
 		}
 	}

@@ -123,7 +123,7 @@ func (a *agent) controllers(engine *control.Engine, pace chan time.Duration, tur
 		mesh.Controller{Node: a.name, Role: v1.RoleWorker, Mesh: machine},
 		&tasks.Controller{Node: a.name, Host: instant{machine}},
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: a.name, Hosts: []host.Services{noRules{}}, Applied: latest(turns)},
-		images.Controller{Host: machine},
+		images.Controller{Host: machine, State: &images.State{}},
 	}
 }
 

@@ -183,7 +183,7 @@ func sameButVersion(a, b meta.Object) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return !slices.ContainsFunc(meta.Diff(a, b), func(path string) bool { return path != "metadata.revision" && path != "metadata.generation" })
+	return meta.EqualExcept(a, b, "metadata.revision", "metadata.generation")
 }
 
 // await waits until the feed has reached a revision.

@@ -55,6 +55,7 @@ func (a *admitted) Commit(ctx context.Context, ops ...Op) (Revision, error) {
 		return 0, fmt.Errorf("commit of %d objects: %w: at most %d in one commit", len(ops), ErrTooLarge, MaxUserOps)
 	}
 	for try := 0; ; try++ {
+		ctx := WithBarrier(ctx) // a commit of a thousand objects reads several thousand
 		admitted, err := a.admitAll(ctx, ops)
 		if err != nil {
 			return 0, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"warren.io/warren/apis/meta"
 )
@@ -55,6 +56,25 @@ func Encode(s Store, o meta.Object) ([]byte, error) {
 		return e.Encode(o)
 	}
 	return meta.Encode(o)
+}
+
+// Barrier remembers that a read has shown the local member of a replicated store to be up to date.
+type Barrier struct{ Passed atomic.Bool }
+
+type barrierKey struct{}
+
+// WithBarrier returns a context for the reads of one request. Once one of them has been confirmed by a majority, a store may answer the
+// others locally: they still see all that was committed before the request began.
+func WithBarrier(ctx context.Context) context.Context {
+	return context.WithValue(ctx, barrierKey{}, &Barrier{})
+}
+
+// BarrierOf returns the barrier of a context. Without WithBarrier each call returns a new one.
+func BarrierOf(ctx context.Context) *Barrier {
+	if b, ok := ctx.Value(barrierKey{}).(*Barrier); ok {
+		return b
+	}
+	return &Barrier{}
 }
 
 // Previewer is a store that can tell what an object would become if somebody wrote it, with its secrets hidden. Only the store knows

@@ -2,12 +2,16 @@ package images
 
 import (
 	"context"
+	"strings"
 	"testing"
+
+	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/control/controltest"
+	"warren.io/warren/runtime/store"
 )
 
 // keeper notes what it is told.
@@ -47,5 +51,35 @@ func TestImagesChanged(t *testing.T) {
 	}
 	if len(serviceChanged(nil, a)) != 1 || len(serviceChanged(a, nil)) != 1 {
 		t.Error("a service that comes or goes counts")
+	}
+}
+
+// recorder keeps each list that it is told.
+type recorder struct{ told []string }
+
+// Protect implements host.ImageRetainer.
+func (r *recorder) Protect(_ context.Context, images []string) error {
+	r.told = append(r.told, strings.Join(images, " "))
+	return nil
+}
+
+// An image is kept for as long as any service needs it, and the host hears only of changes.
+func TestStateFollows(t *testing.T) {
+	r := &recorder{}
+	engine := &control.Engine{Kinds: v1.Kinds, Log: logr.Discard(), Controllers: []control.Controller{Controller{Host: r, State: &State{}}}}
+	engine.Load(nil, 1)
+	for i, c := range []struct{ service, image string }{{"a", "x"}, {"b", "x"}, {"c", "y"}, {"a", ""}, {"b", "z"}, {"c", ""}} {
+		s := meta.New[v1.Service](c.service)
+		change := store.Change{Key: s.Key()}
+		if s.Spec.Image = c.image; c.image != "" {
+			change.Object = s
+		}
+		engine.Apply(store.Batch{Revision: int64(i + 2), Changes: []store.Change{change}})
+		if _, err := engine.Step(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, want := strings.Join(r.told, ", "), "x, x y, y z, z"; got != want {
+		t.Errorf("the host was told %q, want %q", got, want)
 	}
 }

@@ -3,6 +3,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -18,7 +19,8 @@ const Name = "agent/images"
 
 // Controller works on all images at once.
 type Controller struct {
-	Host host.ImageRetainer
+	Host  host.ImageRetainer
+	State *State // nil: each run starts from scratch
 }
 
 // Contract implements control.Controller.
@@ -39,17 +41,63 @@ func serviceChanged(old, new meta.Object) []string {
 
 // Reconcile implements control.Controller.
 func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (control.Result, error) {
-	all := []string{}
-	for _, s := range control.List[v1.Service](tx) {
-		all = append(all, imagesOf(s)...)
+	s := cmp.Or(c.State, &State{})
+	services, known := control.ChangedSince[v1.Service](tx, s.cursor)
+	copies, knownToo := control.ChangedSince[v1.ImageCopy](tx, s.cursor)
+	if !known || !knownToo {
+		*s = State{of: map[meta.Key][]string{}, users: map[string]int{}}
+		services, copies = namesOf(tx, v1.ServiceKind.Name), namesOf(tx, v1.ImageCopyKind.Name)
 	}
-	for _, i := range control.List[v1.ImageCopy](tx) {
-		if i.Spec.Pinned {
-			all = append(all, i.Spec.Digest)
+	for _, name := range services {
+		var images []string
+		if svc, ok := control.Get[v1.Service](tx, name); ok {
+			images = imagesOf(svc)
+		}
+		s.set(meta.Key{Kind: v1.ServiceKind.Name, Name: name}, images)
+	}
+	for _, name := range copies {
+		var images []string
+		if i, ok := control.Get[v1.ImageCopy](tx, name); ok && i.Spec.Pinned {
+			images = []string{i.Spec.Digest}
+		}
+		s.set(meta.Key{Kind: v1.ImageCopyKind.Name, Name: name}, images)
+	}
+	if s.cursor = tx.Cursor(); s.told {
+		return control.Result{}, nil
+	}
+	err := c.Host.Protect(ctx, append([]string{}, meta.SortedKeys(s.users)...))
+	s.told = err == nil
+	return control.Result{}, err
+}
+
+func namesOf(tx *control.Tx, kind string) (names []string) {
+	tx.Each(kind, func(o meta.Object) { names = append(names, o.Key().Name) })
+	return names
+}
+
+// State remembers who needs which image, so that a run looks only at changes. The zero value is empty.
+type State struct {
+	cursor control.Cursor
+	of     map[meta.Key][]string
+	users  map[string]int // by image
+	told   bool           // the host has the images of users
+}
+
+func (s *State) set(user meta.Key, images []string) {
+	for _, image := range images {
+		if s.users[image]++; s.users[image] == 1 {
+			s.told = false
 		}
 	}
-	slices.Sort(all)
-	return control.Result{}, c.Host.Protect(ctx, slices.Compact(all))
+	for _, image := range s.of[user] {
+		if s.users[image]--; s.users[image] == 0 {
+			delete(s.users, image)
+			s.told = false
+		}
+	}
+	if s.of[user] = images; len(images) == 0 {
+		delete(s.of, user)
+	}
 }
 
 // imagesOf returns the images of a service: by name until the name is resolved, and by digest, including earlier ones.

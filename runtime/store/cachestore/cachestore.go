@@ -76,13 +76,14 @@ func Open(c Config) *Store {
 	// Revisions have to be higher than those of earlier processes, so that watchers do not take new ones for old.
 	rev := time.Now().UnixMilli()
 	o := &objects{History: store.NewHistory(rev, history), kinds: c.Kinds, disk: &saver{config: c, file: file, seen: file.seen, dirty: map[meta.Key]*entry{}, wake: make(chan struct{}, 1)},
-		rev: rev, seen: file.seen, entries: map[meta.Key]*entry{}, deletedAt: map[meta.Key]store.Revision{}, unsent: make(chan struct{}, 1)}
+		rev: rev, seen: file.seen, entries: map[meta.Key]*entry{}, pending: map[meta.Key]*entry{},
+		deletedAt: map[meta.Key]store.Revision{}, unsent: make(chan struct{}, 1)}
 	for key, r := range file.records {
 		if e, err := c.newEntry(key, r); err != nil {
 			c.Log.Error(err, "skipping unreadable objects in the journal", "object", key.String())
 		} else {
-			o.entries[key] = e
 			o.setView(e, e.mergedOrBase(c.Kinds, key))
+			o.put(key, e)
 		}
 	}
 	s := &Store{config: c, loaded: len(o.entries) > 0, objects: o, reports: &reporter{config: c, objects: o}, disconnectedSince: file.at, ready: make(chan struct{})}
@@ -119,15 +120,10 @@ func (s *Store) Health() error {
 }
 
 // Unreported returns how many objects have changes that the managers do not have yet.
-func (s *Store) Unreported() (n int) {
+func (s *Store) Unreported() int {
 	s.objects.mu.Lock()
 	defer s.objects.mu.Unlock()
-	for _, e := range s.objects.entries {
-		if e.pending() {
-			n++
-		}
-	}
-	return n
+	return len(s.objects.pending)
 }
 
 var errNotSynced = fmt.Errorf("%w: no manager has answered yet", store.ErrUnavailable)

@@ -394,7 +394,7 @@ func (r *rig) randomly(rnd *rand.Rand, i int) {
 func (r *rig) agree(s store.Store) bool {
 	a, _, _ := s.List(r.Context())
 	b, _, _ := r.managers.Store.List(r.Context())
-	return slices.EqualFunc(a, b, func(x, y meta.Object) bool { return x.Key() == y.Key() && equalButRevision(x, y) })
+	return slices.EqualFunc(a, b, func(x, y meta.Object) bool { return x.Key() == y.Key() && meta.EqualExcept(x, y, "metadata.revision") })
 }
 
 // TestCopiedDisk: two machines that are the same node do not write over each other for ever.

@@ -96,11 +96,9 @@ func (o *objects) set(key meta.Key, e *entry, view meta.Object) []store.Change {
 		was = old.view
 	}
 	if e.base == nil && !e.deleted && view == nil {
-		delete(o.entries, key)
 		e = nil
-	} else {
-		o.entries[key] = e
 	}
+	o.put(key, e)
 	o.disk.add(key, e, o.seen)
 	switch {
 	case was == nil && view == nil:
@@ -108,7 +106,7 @@ func (o *objects) set(key meta.Key, e *entry, view meta.Object) []store.Change {
 			e.view = nil
 		}
 		return nil
-	case was != nil && view != nil && equalButRevision(was, view):
+	case was != nil && view != nil && meta.EqualExcept(was, view, "metadata.revision"):
 		e.view = was
 		return nil
 	case view == nil:
@@ -119,11 +117,6 @@ func (o *objects) set(key meta.Key, e *entry, view meta.Object) []store.Change {
 	}
 	o.setView(e, view)
 	return []store.Change{{Key: key, Object: e.view}}
-}
-
-// equalButRevision reports whether two objects differ in their revision at most.
-func equalButRevision(a, b meta.Object) bool {
-	return !slices.ContainsFunc(meta.Diff(a, b), func(path string) bool { return path != "metadata.revision" })
 }
 
 // publishIfAny publishes changes. If there are none it releases the revision and returns false.

@@ -20,14 +20,24 @@ type objects struct {
 	rev       store.Revision // of this copy, unrelated to the managers' revision
 	seen      store.Revision // the managers' latest revision
 	entries   map[meta.Key]*entry
+	pending   map[meta.Key]*entry         // those with changes that the managers do not have yet
 	deletedAt map[meta.Key]store.Revision // objects that this node has deleted, until the watch shows it
+}
+
+// put replaces an entry, or removes it if e is nil.
+func (o *objects) put(key meta.Key, e *entry) {
+	if o.entries[key] = e; e == nil {
+		delete(o.entries, key)
+	}
+	if o.pending[key] = e; e == nil || !e.pending() {
+		delete(o.pending, key)
+	}
 }
 
 // setView sets the object that this node sees, with the present revision.
 func (o *objects) setView(e *entry, x meta.Object) {
 	if e.view = x; x != nil {
-		e.view = x.Clone()
-		e.view.Meta().Revision = o.rev
+		e.view = meta.WithRevision(x, x.Meta().UID, o.rev)
 	}
 }
 

@@ -52,9 +52,8 @@ func (r *reporter) run(ctx context.Context) error {
 func (r *reporter) due(now time.Time) (keys []meta.Key, wait time.Duration) {
 	r.objects.mu.Lock()
 	defer r.objects.mu.Unlock()
-	for key, e := range r.objects.entries {
+	for key, e := range r.objects.pending {
 		switch left := r.retryAfter(key, e).Sub(now); {
-		case !e.pending():
 		case left <= 0:
 			keys = append(keys, key)
 		case wait == 0 || left < wait:

@@ -185,12 +185,7 @@ func keyOf(path string) (meta.Key, bool) {
 }
 
 // encode returns an object without the metadata that etcd keeps itself.
-func encode(o meta.Object) ([]byte, error) {
-	o = o.Clone()
-	m := o.Meta()
-	m.UID, m.Revision = 0, 0
-	return meta.Encode(o)
-}
+func encode(o meta.Object) ([]byte, error) { return meta.Encode(meta.WithRevision(o, 0, 0)) }
 
 // lenient accepts what the first version of encoding/json does, which takes twice the time.
 var lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))

@@ -22,9 +22,10 @@ func (s *Store) awaitLeader(ctx context.Context) (context.Context, func(), error
 	return s.options.AwaitLeader(ctx)
 }
 
-// fetch reads from a majority, or in a local store from this member.
+// fetch reads from a majority, or from this member in a local store and behind a barrier.
 func (s *Store) fetch(ctx context.Context, key string, how ...clientv3.OpOption) (*clientv3.GetResponse, error) {
-	if s.local {
+	barrier := store.BarrierOf(ctx)
+	if s.local || barrier.Passed.Load() {
 		resp, err := s.client.Get(ctx, key, append(how, clientv3.WithSerializable())...)
 		if err != nil {
 			return nil, readError(err)
@@ -33,6 +34,9 @@ func (s *Store) fetch(ctx context.Context, key string, how ...clientv3.OpOption)
 	}
 	for attempt := 1; ; attempt++ {
 		resp, err := s.fetchOnce(ctx, key, how...)
+		if err == nil {
+			barrier.Passed.Store(true)
+		}
 		if err == nil || attempt == readAttempts || !errors.Is(err, rpctypes.ErrLeaderChanged) {
 			return resp, err
 		}

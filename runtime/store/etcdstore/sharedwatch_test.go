@@ -1,9 +1,11 @@
 package etcdstore_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -45,5 +47,26 @@ func TestReadersShareOneWatch(t *testing.T) {
 	}
 	if rev := write(many); next(quick, rev) != next(slow, rev) {
 		t.Error("each reader has decoded the commit")
+	}
+}
+
+func TestOneRequestAsksTheMajorityOnce(t *testing.T) {
+	asked := 0
+	s := etcdstore.New(etcd(t), v1.Kinds, etcdstore.Options{AwaitLeader: func(ctx context.Context) (context.Context, func(), error) {
+		asked++
+		return ctx, func() {}, nil
+	}})
+	var ops []store.Op
+	for i := range 50 {
+		c := meta.New[v1.Service](fmt.Sprint("s", i))
+		c.Spec.Image = "hello:1"
+		ops = append(ops, store.CreateOp(c))
+	}
+	if _, err := s.Commit(t.Context(), store.CreateOp(meta.New[v1.Cluster](v1.ClusterName))); err != nil {
+		t.Fatal(err)
+	}
+	asked = 0
+	if _, err := store.Admit(s, v1.Kinds, time.Now).Commit(t.Context(), ops...); err != nil || asked > 2 {
+		t.Errorf("%d calls that need a majority, want one read and the commit: %v", asked, err)
 	}
 }
