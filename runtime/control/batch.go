@@ -27,7 +27,8 @@ func (e *Engine) gather(ctx context.Context, p *runner, first *run) []*run {
 			break
 		}
 		r := e.reconcile(ctx, p, next, &written)
-		if r.tx.dependent || slices.ContainsFunc(r.ops, func(op store.Op) bool { return written.keys[op.Key] }) {
+		full := len(written.keys)+len(r.ops) > store.MaxOps+maxEvents // the limit of a single reconcile
+		if full || r.tx.dependent || slices.ContainsFunc(r.ops, func(op store.Op) bool { return written.keys[op.Key] }) {
 			e.queue.putBack(next)
 			break
 		}

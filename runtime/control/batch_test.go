@@ -152,3 +152,14 @@ func TestSmallChangeOvertakesLargeOne(t *testing.T) {
 		t.Errorf("later it runs after %d others, want 50", i)
 	}
 }
+
+func TestUrgentItemsLeaveTurnsToOthers(t *testing.T) {
+	idle := func(*Tx, string) (Result, error) { return Result{}, nil }
+	r := newRig(t, nil, labeler(idle), actor{Contract{Name: "other"}, idle})
+	for _, s := range services(5) {
+		r.commit(store.CreateOp(s))
+	}
+	if i := slices.IndexFunc(r.rest(), func(o Outcome) bool { return o.Controller == "other" }); i != 1 {
+		t.Errorf("it runs after %d urgent items, want 1", i)
+	}
+}

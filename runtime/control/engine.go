@@ -37,16 +37,17 @@ type Engine struct {
 	// Go, if set, runs Work in place of a new goroutine. It must not call do before it returns. TakeRequests takes the result.
 	Go func(do func())
 
-	once     sync.Once
-	snap     *Snapshot
-	latest   atomic.Pointer[Snapshot] // snap, for other goroutines
-	changes  changelog                // that led to snap
-	queue    queue
-	runners  []runner
-	failures map[item]int
-	requests requests
-	jobs     jobs
-	urgent   urgency
+	once      sync.Once
+	snap      *Snapshot
+	latest    atomic.Pointer[Snapshot] // snap, for other goroutines
+	changes   changelog                // that led to snap
+	queue     queue
+	runners   []runner
+	failures  map[item]int
+	requests  requests
+	jobs      jobs
+	urgent    urgency
+	wasUrgent bool // the last item
 	// triggers are the changes that triggered the waiting items; timers have none.
 	triggers map[item]Trigger
 }
@@ -187,7 +188,7 @@ func (e *Engine) Next() (time.Time, bool) { return e.queue.next(e.held) }
 // Step runs a work item that is due, if there is one, or several if their contract has Batch. After ErrFenced or an error of the context the
 // engine has to end. After ErrUnknown it has to be loaded again, since its last write may be missing in the snapshot.
 func (e *Engine) Step(ctx context.Context) (bool, error) {
-	first, ok := e.queue.pop(e.Now(), e.held)
+	first, ok := e.pop()
 	if !ok {
 		return false, ctx.Err()
 	}
@@ -197,6 +198,19 @@ func (e *Engine) Step(ctx context.Context) (bool, error) {
 		err = cmp.Or(e.finish(ctx, p, r), err)
 	}
 	return true, err
+}
+
+// pop returns the next item. After an urgent one, a controller without such items has its turn: else the loss of a node could wait for as long as
+// a user's change keeps others busy.
+func (e *Engine) pop() (w *queuedItem, ok bool) {
+	if e.wasUrgent {
+		w, ok = e.queue.pop(e.Now(), func(i int) bool { return e.held(i) || e.queue.hasUrgent(i) })
+	}
+	if !ok {
+		w, ok = e.queue.pop(e.Now(), e.held)
+	}
+	e.wasUrgent = ok && w.urgent
+	return w, ok
 }
 
 // run is a reconcile of an item.

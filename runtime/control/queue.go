@@ -91,6 +91,9 @@ func (q *queue) first(held func(controller int) bool) *queuedItem {
 	return first
 }
 
+// hasUrgent reports whether a controller that has items has an urgent one.
+func (q *queue) hasUrgent(controller int) bool { return q.heaps[controller][0].urgent }
+
 func (q *queue) len() int { return len(q.index) }
 
 func (w *queuedItem) due(now time.Time) bool { return w.urgent || !w.at.After(now) }
