@@ -6,7 +6,7 @@
 #node-name: shop-1
 
 # Other machines join, and laptops log in, at this address. A port alone listens at all addresses.
-#listen: 7070
+#listen: :7070
 
 # Where other machines reach it, if that is not detected: behind NAT, or with several addresses.
 #advertise: 192.0.2.1:7070
@@ -67,8 +67,8 @@
 #task-network: 10.0.0.0/16
 #service-network: 10.1.0.0/16
 
-# Serve /healthz, /readyz and /metrics on this port of 127.0.0.1, and profiles on the node's socket.
-#metrics-listen: 9100
+# Serve /healthz, /readyz and /metrics at this address, and profiles on the node's socket.
+#metrics-listen: 127.0.0.1:9100
 #pprof: true
 
 #log-format: json

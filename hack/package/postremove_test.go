@@ -86,12 +86,14 @@ func TestPurgeWithMounts(t *testing.T) {
 	}
 	for _, c := range []struct{ mounts, stays, goes, named string }{
 		{"mount --bind disk var/lib/warren", "disk/photos/cat", "disk/keys", "var/lib/warren,"},
+		{"mount --bind disk var/lib/warren", "disk/git/project", "disk/node.json", "var/lib/warren,"}, // a worker has no repositories
+		{"rm disk/node.json && mount --bind disk var/lib/warren", "disk/keys/node.key", "etc/warren", "var/lib/warren,"},
 		{"mount --bind disk var/lib/warren/logs", "disk/keys/node.key", "etc/warren", "var/lib/warren/logs\n"},
 		{"mount --bind disk run/warren/shares", "disk/photos/cat", "var/lib/warren", ""},
 		{"rm -r var/lib/warren && ln -s ../../disk var/lib/warren", "disk/photos/cat", "disk/keys", "var/lib/warren,"},
 	} {
 		root, out := postremoveAfter(t, c.mounts, "purge", "disk/photos/cat", "disk/keys/node.key", "var/lib/warren/logs/", "run/warren/shares/",
-			"etc/warren/config.yaml")
+			"disk/node.json", "disk/git/project", "etc/warren/config.yaml")
 		_, stays := os.Stat(filepath.Join(root, c.stays))
 		_, goes := os.Stat(filepath.Join(root, c.goes))
 		if stays != nil || goes == nil || !strings.Contains(out, c.named) {
