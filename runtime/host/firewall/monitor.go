@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -57,9 +58,12 @@ func (m *Monitor) Changed() {
 // settle is how long a firewall gets to finish what it changes step by step.
 const settle = 2 * time.Second
 
+// maxRetries is how often a firewall that cannot be read is tried again.
+const maxRetries = 5
+
 // Run works until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
-	var failure string
+	failure, retries := "", 0
 	for {
 		select {
 		case <-ctx.Done():
@@ -80,6 +84,12 @@ func (m *Monitor) Run(ctx context.Context) {
 			failure = err.Error()
 			m.log.Error(err, "cannot examine the firewall")
 		}
+		if err != nil && !errors.Is(err, ErrLegacy) && retries < maxRetries { // as in the middle of a reload; what was found stays
+			retries++
+			m.Changed()
+			continue
+		}
+		retries = 0
 		m.record(n.Needs, blocked)
 	}
 }
