@@ -7,7 +7,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host"
 )
 
 // addBlockages adds the blockages of a node that are not the cause, and the remedies of all.
@@ -45,7 +44,7 @@ func (v *Input) blockagesOf(svc *v1.Service, tasks []*v1.Task) (out []nodeBlocka
 			case v1.TrafficNames, v1.TrafficOutbound:
 				concerns = len(here) > 0
 			case v1.TrafficImages: // any node may be the one that has the image
-				concerns = slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.Status.Reason == host.ReasonImagePull })
+				concerns = slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonImagePull })
 			case v1.TrafficAPI:
 			}
 			if concerns {
