@@ -9,18 +9,17 @@ import (
 )
 
 // isBooting reports whether a node that is not heard gets time to boot. The first leader after a cold start says so in the node's
-// condition, so that its successors wait, too.
-func (c Controller) isBooting(n *v1.Node) bool {
+// condition, so that its successors wait, too. It does not before the node is overdue: perhaps only the managers were off.
+func (c Controller) isBooting(n *v1.Node, overdue bool) bool {
 	switch reason := n.Status.Conditions.Find(v1.ConditionReady).Reason; {
 	case n.Status.State != v1.NodeReady && n.Status.State != v1.NodeSuspect, reason == v1.ReasonRecovered:
 		return false
 	default:
-		return reason == v1.ReasonBooting || c.Liveness.MayBeBooting(n.Metadata.Name)
+		return reason == v1.ReasonBooting || overdue && c.Liveness.MayBeBooting(n.Metadata.Name)
 	}
 }
 
-// judgeBooting returns the verdict on a node that has had some time to boot. It is Suspect from the start: the store says that its tasks
-// are ready, but that is from before the power cut.
+// judgeBooting returns the verdict on a node that has had some time to boot.
 func judgeBooting(waited time.Duration, times v1.ClusterSpec) verdict {
 	grace := times.EffectiveBootGrace()
 	if waited >= grace {

@@ -53,7 +53,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	c.Liveness.SetGracePeriod(time.Duration(times.SuspectAfter))
 	last, heard := c.Liveness.LastHeard(name, n.Metadata.UID, tx.Now())
 	is := judge(n, tx.Now().Sub(last), heard, times)
-	if !heard && c.isBooting(n) {
+	if !heard && c.isBooting(n, tx.Now().Sub(last) >= time.Duration(times.SuspectAfter)) {
 		is = judgeBooting(tx.Now().Sub(last), times)
 	}
 	ready := n.Status.Conditions.Find(v1.ConditionReady)

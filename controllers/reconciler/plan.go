@@ -218,6 +218,12 @@ func (w *observed) lost(t *v1.Task) bool {
 	return t.Spec.Node != "" && (n == nil || n.Status.State == v1.NodeDown)
 }
 
+// booting reports whether the node of a task is not back after a cold start, so that the status of the task is outdated.
+func (w *observed) booting(t *v1.Task) bool {
+	n := w.named[t.Spec.Node]
+	return n != nil && n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonBooting
+}
+
 // retry replaces a task that its agent has given up, with the longest delay of its restart policy. A task whose node did not support
 // the platform of the image is replaced at once, since the platforms are known now.
 func (d *planner) retry(s slot, t *v1.Task) {
@@ -356,7 +362,7 @@ func (d *planner) countUnready() (unready, completed, outdated int) {
 			outdated++
 		case done:
 			completed++
-		case t.Status.PID != 0 && !t.Status.Ready && !d.lost(t):
+		case t.Status.PID != 0 && !t.Status.Ready && !d.lost(t) && !d.booting(t):
 			unready++
 		}
 	}

@@ -124,8 +124,8 @@ var mutants = []mutant{
 	{"nodes: a new leader calls the silent ready", "controllers/nodes/nodes.go", "if !heard && worse(", "if heard && worse(", seeds},
 
 	// cold starts
-	{"cold start: nodes get no time to boot", "controllers/nodes/nodes.go", "if !heard && c.isBooting(n) {", "if !heard && c.isBooting(n) && false {", "ColdStart$"},
-	{"cold start: the next leader does not wait", "controllers/nodes/coldstart.go", "return reason == v1.ReasonBooting || c.", "return c.", "ColdStart$"},
+	{"cold start: nodes get no time to boot", "controllers/nodes/nodes.go", "if !heard && c.isBooting(", "if !heard && false && c.isBooting(", "ColdStart$"},
+	{"cold start: the next leader does not wait", "controllers/nodes/coldstart.go", "return reason == v1.ReasonBooting || overdue", "return overdue", "ColdStart$"},
 	{"cold start: every leader has one", "controllers/nodes/heartbeats.go", "return b.back != nil && !b.back[node]", "return !b.back[node]", "WarmStart$"},
 
 	// rebalancing

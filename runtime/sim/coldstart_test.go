@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
 )
 
 func withPort(s *v1.Service) { s.Spec.Ports = []v1.ServicePort{{Port: 80}} }
@@ -55,13 +56,13 @@ func TestColdStart(t *testing.T) {
 		w := twoEach(t, Config{Seed: seed, Managers: 1 + 2*int(seed%2)})
 		names := meta.SortedKeys(w.check.tasks)
 		powerCut(w, 30*time.Second, 90*time.Second)
-		advance(t, w, 13*time.Second)
+		advance(t, w, 19*time.Second)
 		for _, b := range w.check.vips["web"].Spec.Backends {
 			if b.Node != "n001" && w.check.nodes["n001"].Status.State == v1.NodeReady {
 				t.Fatalf("seed %d: requests go to %s, which is not back", seed, b.Node)
 			}
 		}
-		advance(t, w, 20*time.Second)
+		advance(t, w, 14*time.Second)
 		w.managers.ReplaceLeader()
 		advance(t, w, 80*time.Second)
 		settle(t, w, time.Minute)
@@ -82,6 +83,41 @@ func TestColdStartEnds(t *testing.T) {
 	wantTasks(t, w, 4, 0, 2)
 	advance(t, w, 40*time.Second)
 	wantTasks(t, w, 6, 0, 0)
+}
+
+// Workers that have run all the time stay in the virtual IP when the only manager is back.
+func TestManagerReboots(t *testing.T) {
+	w := twoEach(t, Config{Seed: 1})
+	before := w.check.vips["web"].Spec.Turn
+	w.managers.Reboot(0, 30*time.Second)
+	w.Cut(2, 34*time.Second) // it takes its time to connect again
+	if advance(t, w, time.Minute); w.check.vips["web"].Spec.Turn != before {
+		t.Error("the backends have changed")
+	}
+}
+
+// After a power cut a task waits for its dependency on a node that boots late, and is heard before it can report.
+func TestColdStartKeepsOrder(t *testing.T) {
+	w := New(Config{Seed: 1, Nodes: 3, Lag: 50 * time.Millisecond, StepTime: 2 * time.Second})
+	on := func(node string, needs ...v1.Dependency) func(*v1.Service) {
+		return func(s *v1.Service) {
+			s.Spec.Placement.Constraints, s.Spec.DependsOn = []string{"node.name == " + node}, needs
+		}
+	}
+	put(t, w, Service("db", "hello:1", 1, on("n002")))
+	put(t, w, Service("web", "hello:1", 1, on("n001", v1.Dependency{Service: "db"})))
+	settle(t, w, time.Minute)
+	w.Reboot(1, 70*time.Second)
+	w.PowerCut(10*time.Second, 0)
+	w.nodes[0].machine.OnStart = func(host.Task) {
+		if db := w.nodes[1]; db.off || len(db.machine.Running()) == 0 {
+			w.fail("web starts before db")
+		}
+	}
+	advance(t, w, 90*time.Second)
+	if len(w.nodes[0].machine.Running()) != 1 {
+		t.Error("web does not start")
+	}
 }
 
 // Failover takes no longer after anything but a cold start.

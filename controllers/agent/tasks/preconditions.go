@@ -16,7 +16,7 @@ import (
 // vipChanged triggers a run if a VIP is gone, since then nobody needs the tasks of its service, or if other nodes start or stop to
 // serve it, for which tasks here may wait, or if its networks change.
 func (c *Controller) vipChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && !slices.Equal(old.(*v1.VIP).Spec.Networks, new.(*v1.VIP).Spec.Networks) {
+	if len(c.suspects) > 0 || old != nil && new != nil && !slices.Equal(old.(*v1.VIP).Spec.Networks, new.(*v1.VIP).Spec.Networks) {
 		return control.One(old, new)
 	}
 	if new != nil && (old != nil && c.servedElsewhere(old.(*v1.VIP)) == c.servedElsewhere(new.(*v1.VIP)) || old == nil && !c.servedElsewhere(new.(*v1.VIP))) {
@@ -69,6 +69,7 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 	if !ok || len(svc.Spec.DependsOn) == 0 {
 		return
 	}
+	doubt := c.suspects.clear(tx)
 	var old time.Duration // how long the stored state of other nodes may be from before the outage
 	if cluster, ok := control.Get[v1.Cluster](tx, v1.ClusterName); ok && !first {
 		old = max(0, time.Duration(cluster.Spec.DownAfter)-tx.Now().Sub(c.started))
@@ -86,7 +87,7 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 			why = fmt.Sprintf("waits for service %s, which does not exist", on.Service)
 		}
 		d.hold(s, v1.ReasonDependency, why)
-		d.after = sooner(d.after, old)
+		d.after = sooner(d.after, sooner(old, doubt))
 		return
 	}
 	if d.want.Attempt > attemptOf(s) {
@@ -114,7 +115,7 @@ func (c *Controller) dependencyMet(tx *control.Tx, on v1.Dependency, s *v1.Servi
 	if onlyHere {
 		return false
 	}
-	if v, ok := control.Get[v1.VIP](tx, on.Service); ok && c.servedElsewhere(v) {
+	if v, ok := control.Get[v1.VIP](tx, on.Service); ok && c.reliablyServed(tx, v) {
 		return true
 	}
 	return on.Condition == v1.DependsStarted && !here && startedElsewhere(s)

@@ -33,13 +33,14 @@ type Controller struct {
 	// time may be by another one.
 	draining map[string]time.Time
 	started  time.Time // when this controller first ran
+	suspects suspects
 }
 
 // Contract implements control.Controller.
 func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Cluster"}, {Kind: "VIP", Items: c.vipChanged}, {Kind: "Node", Items: control.NoItems},
+		Reads: []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Cluster"}, {Kind: "VIP", Items: c.vipChanged}, {Kind: "Node", Items: c.nodeChanged},
 			{Kind: "Service", Items: serviceChanged},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Items: volumeChanged}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
@@ -71,6 +72,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	if now := tx.Now(); c.started.IsZero() || now.Before(c.started) {
 		c.started = now
 	}
+	c.suspects.clear(tx)
 	given := control.Where[v1.Task](tx, v1.ByNode, c.Node)
 	all := c.effectiveTasks(tx, given, seen)
 	delivered := control.Where[v1.Delivery](tx, v1.ByNode, c.Node)
