@@ -13,7 +13,8 @@ import (
 
 // Dial returns the API of one manager.
 func (u *Uplink) Dial(address string) (*client.Store, error) {
-	return client.Dial(address, client.Options{TLS: u.identity.TLS(), Machine: u.machine})
+	dial := func(ctx context.Context) (net.Conn, error) { return u.dialBeside(ctx, address) }
+	return client.Dial(address, client.Options{TLS: u.identity.TLS(), Machine: u.machine, Dial: dial, DialVolume: dial})
 }
 
 // tunnel is a connection by which a manager calls this node.
@@ -84,7 +85,7 @@ func (u *Uplink) keepTunnel(ctx context.Context, t tunnel, serve func(net.Listen
 // serveTunnel opens a new connection each time, and closes it when its certificate was replaced.
 func (u *Uplink) serveTunnel(ctx context.Context, t tunnel, serve func(net.Listener) error) error {
 	renewed := u.afterRenewal()
-	dial := func(ctx context.Context) (net.Conn, error) { return u.dialer.Dial(ctx, t.manager) }
+	dial := func(ctx context.Context) (net.Conn, error) { return u.dialBeside(ctx, t.manager) }
 	s, err := client.Dial(t.manager, client.Options{TLS: u.identity.TLS(), Machine: u.machine, PingAfter: t.pingAfter, Dial: dial})
 	if err != nil {
 		return err

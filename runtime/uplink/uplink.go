@@ -37,17 +37,18 @@ type Uplink struct {
 	log      logr.Logger
 	renewNow chan struct{} // another authority signs now
 
-	mu        sync.Mutex
-	managers  []string
-	saved     []string
-	next      int           // index of the manager to try first
-	conn      net.Conn      // the last one, to that manager
-	connected time.Time     // when it was opened
-	proved    bool          // it has carried an answer
-	failures  int           // managers that were tried since the last answer
-	interval  time.Duration // of the heartbeats
-	changed   chan struct{} // closed when managers or interval changes
-	renewed   chan struct{} // closed when the certificate was renewed
+	mu         sync.Mutex
+	managers   []string
+	saved      []string
+	next       int           // index of the manager to try first
+	conn       net.Conn      // the last one, to that manager
+	connected  time.Time     // when it was opened
+	proved     bool          // it has carried an answer
+	way, avoid proxy.Way     // that of conn, and of an earlier one that carried no answer
+	failures   int           // managers that were tried since the last answer
+	interval   time.Duration // of the heartbeats
+	changed    chan struct{} // closed when managers or interval changes
+	renewed    chan struct{} // closed when the certificate was renewed
 }
 
 // Open returns an uplink with the keys in dir. It connects when it is used. save keeps the addresses of the managers when they change.
@@ -88,6 +89,9 @@ func (u *Uplink) dial(ctx context.Context) (net.Conn, error) {
 	u.mu.Lock()
 	if u.conn != nil && !u.proved {
 		u.advance()
+	}
+	if u.proved { // whatever made this node avoid a way may be gone
+		u.avoid = 0
 	}
 	lost := u.failures >= len(u.managers)
 	u.mu.Unlock()
@@ -130,20 +134,32 @@ func (u *Uplink) dialOne(ctx context.Context) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	c, err := u.dialer.Dial(ctx, address)
+	c, way, err := u.dialer.DialAvoiding(ctx, address, u.avoided())
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err != nil {
 		u.advance()
 		return nil, err
 	}
-	u.conn, u.connected, u.proved = c, time.Now(), false
+	u.conn, u.connected, u.proved, u.way = c, time.Now(), false, way
 	return c, nil
 }
 
 // dialVolume connects to the manager that calls go to.
 func (u *Uplink) dialVolume(ctx context.Context) (net.Conn, error) {
-	return u.dialer.Dial(ctx, u.current())
+	return u.dialBeside(ctx, u.current())
+}
+
+// dialBeside opens a further connection, by the way that works for calls.
+func (u *Uplink) dialBeside(ctx context.Context, address string) (net.Conn, error) {
+	c, _, err := u.dialer.DialAvoiding(ctx, address, u.avoided())
+	return c, err
+}
+
+func (u *Uplink) avoided() proxy.Way {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.avoid
 }
 
 // current returns the address of the manager that calls go to.
@@ -161,6 +177,9 @@ func (u *Uplink) notify() {
 
 // advance makes the next manager the one to try first. The caller holds the lock.
 func (u *Uplink) advance() {
+	if u.conn != nil && !u.proved && u.failures > 0 { // a single failure is no reason to leave the direct way
+		u.avoid = u.way
+	}
 	u.next, u.conn = (u.next+1)%len(u.managers), nil
 	u.failures++
 }

@@ -22,7 +22,17 @@ import (
 )
 
 // headStart is how long a direct connection is waited for before the proxy is asked as well. A firewall may drop it without an answer.
-const headStart = 300 * time.Millisecond
+// A way that has led to nothing useful waits for longHeadStart.
+const headStart, longHeadStart = 300 * time.Millisecond, 2 * time.Second
+
+// Way is how a connection was made. The zero value is none.
+type Way int
+
+// The two ways.
+const (
+	Direct Way = iota + 1
+	Proxied
+)
 
 // Dialer opens connections.
 type Dialer struct {
@@ -59,47 +69,66 @@ func (d Dialer) Applies(address string) bool {
 
 // Dial connects to HOST:PORT.
 func (d Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
+	c, _, err := d.DialAvoiding(ctx, address, 0)
+	return c, err
+}
+
+// DialAvoiding is like Dial, but takes one way only if the other fails. Firewalls and proxies may accept a connection and then block what it carries.
+func (d Dialer) DialAvoiding(ctx context.Context, address string, avoid Way) (net.Conn, Way, error) {
 	if !d.Applies(address) {
-		return d.direct(ctx, "tcp", address)
+		c, err := d.direct(ctx, "tcp", address)
+		return c, Direct, err
+	}
+	first, second, wait := Direct, Proxied, longHeadStart
+	switch avoid {
+	case Direct:
+		first, second = second, first
+	case Proxied:
+	default:
+		wait = headStart
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var failed Error
-	conns, directEnded, returned := make(chan net.Conn), make(chan struct{}), make(chan struct{})
+	type result struct {
+		conn net.Conn
+		way  Way
+		err  error
+	}
+	results, returned := make(chan result), make(chan struct{})
 	defer close(returned)
-	offer := func(c net.Conn) {
+	try := func(way Way) {
+		r := result{way: way}
+		if way == Direct {
+			r.conn, r.err = d.direct(ctx, "tcp", address)
+		} else {
+			r.conn, r.err = d.through(ctx, address)
+		}
 		select {
-		case conns <- c:
+		case results <- r:
 		case <-returned:
-			if c != nil {
-				_ = c.Close()
+			if r.err == nil {
+				_ = r.conn.Close()
 			}
 		}
 	}
-	go func() {
-		var c net.Conn
-		if c, failed.Direct = d.direct(ctx, "tcp", address); c == nil {
-			close(directEnded)
-		}
-		offer(c)
-	}()
-	go func() {
+	go try(first)
+	late := time.NewTimer(wait)
+	defer late.Stop()
+	failed := map[Way]error{}
+	for due := late.C; len(failed) < 2; {
 		select {
-		case <-time.After(headStart):
-		case <-directEnded:
-		case <-returned:
-			return
-		}
-		var c net.Conn
-		c, failed.Proxy = d.through(ctx, address)
-		offer(c)
-	}()
-	for range 2 {
-		if c := <-conns; c != nil {
-			return c, nil
+		case <-due:
+			due = nil
+			go try(second)
+		case r := <-results:
+			if r.err == nil {
+				return r.conn, r.way, nil
+			}
+			failed[r.way] = r.err
+			late.Reset(0)
 		}
 	}
-	return nil, &failed
+	return nil, 0, &Error{failed[Direct], failed[Proxied]}
 }
 
 var defaultPorts = map[string]string{"http": "80", "https": "443"}

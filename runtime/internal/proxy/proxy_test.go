@@ -85,6 +85,28 @@ func TestDirectFirst(t *testing.T) {
 	}
 }
 
+// TestAvoiding: a way that connects but is to be avoided is taken only if the other fails.
+func TestAvoiding(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(echo))
+	defer s.Close()
+	at := s.Listener.Addr().String()
+	accepted := func(context.Context) (net.Conn, error) { c, _ := net.Pipe(); return c, nil }
+	for _, c := range []struct {
+		proxy       string
+		direct      func(context.Context) (net.Conn, error)
+		avoid, want Way
+	}{
+		{"anna:s3cr%2Ft@" + at, accepted, Direct, Proxied}, {at, accepted, Direct, Direct},
+		{"anna:s3cr%2Ft@" + at, accepted, Proxied, Direct}, {"anna:s3cr%2Ft@" + at, refused, Proxied, Proxied},
+	} {
+		conn, way, err := network(c.proxy, "", c.direct).DialAvoiding(t.Context(), manager, c.avoid)
+		if err != nil || way != c.want {
+			t.Fatalf("%s, avoiding way %d: way %d, %v", c.proxy, c.avoid, way, err)
+		}
+		conn.Close()
+	}
+}
+
 func TestNoProxy(t *testing.T) {
 	var asked atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked.Add(1) }))
