@@ -21,9 +21,15 @@ func Diff(a, b Object) []string {
 // EqualExcept reports whether Diff finds nothing but the given paths. It stops at the first other difference.
 func EqualExcept(a, b Object, paths ...string) bool {
 	va, vb := reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem()
-	return va.Type() == vb.Type() && !slices.ContainsFunc(leavesOf(va.Type()), func(l leaf) bool {
-		return !equalValues(va.FieldByIndex(l.index), vb.FieldByIndex(l.index)) && !slices.Contains(paths, l.path)
-	})
+	if va.Type() != vb.Type() {
+		return false
+	}
+	for _, l := range slices.Backward(leavesOf(va.Type())) { // most changes are in the status, which comes last
+		if !equalValues(va.FieldByIndex(l.index), vb.FieldByIndex(l.index)) && !slices.Contains(paths, l.path) {
+			return false
+		}
+	}
+	return true
 }
 
 // leaf is a field that is compared as a whole.

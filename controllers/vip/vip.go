@@ -18,6 +18,7 @@ import (
 // Controller works on one Service at a time, and only looks at its tasks.
 type Controller struct {
 	Applied NodeProgress // which turns the nodes have applied
+	Pacer   *Pacer
 }
 
 // Contract implements control.Controller.
@@ -111,6 +112,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	if there && reflect.DeepEqual(want, had) {
 		return control.Result{After: cmp.Or(c.announce(tx, vip), c.release(tx, vip), retry)}, nil
+	}
+	if wait := c.Pacer.delay(tx, svc, tasks, had, want); wait > 0 {
+		return control.Result{After: min(wait, cmp.Or(c.announce(tx, vip), c.release(tx, vip), wait))}, nil
 	}
 	want.Turn = int64(tx.Revision()) // it grows, since each commit is based on a snapshot with the previous one
 	if there {

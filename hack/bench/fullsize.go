@@ -21,7 +21,7 @@ const servicesPerAgent, replicasPerService = 10, 10
 // measureFullSize deploys to a cluster of the promised size, and to one of a tenth of it for comparison. The managers are real and take no
 // tasks; the agents are simulated, and share the processors with them.
 func measureFullSize(ctx context.Context, b *bench) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // of the agents
+	defer debug.SetGCPercent(debug.SetGCPercent(200)) // of the agents
 	small := b.startFleet(ctx, manyAgents/10)
 	perTask := small.deploy(ctx)
 	small.close()

@@ -257,7 +257,8 @@ func onlyImages(s *v1.Service) *v1.Service {
 		out.Status.Dependencies = &v1.DependencyStatus{Failed: failed}
 	}
 	out.Spec.InitContainers, out.Spec.Sidecars = onlyNames(s.Spec.InitContainers), onlyNames(s.Spec.Sidecars)
-	out.Status.Image, out.Status.PreviousImages, out.Status.PreviousContainerImages = s.Status.Image, s.Status.PreviousImages, s.Status.PreviousContainerImages
+	out.Status.Image.Digest, out.Status.Image.Containers = s.Status.Image.Digest, s.Status.Image.Containers
+	out.Status.PreviousImages, out.Status.PreviousContainerImages = s.Status.PreviousImages, s.Status.PreviousContainerImages
 	out.Status.Desired, out.Status.Unready, out.Status.Completed = s.Status.Desired, s.Status.Unready, s.Status.Completed
 	return out
 }

@@ -54,12 +54,13 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 	for _, i := range control.List[v1.ImageCopy](tx) {
 		want = append(want, host.ImageCopy{Image: i.Spec.Name, Digest: i.Spec.Digest, Pinned: i.Spec.Pinned})
 	}
-	nodes := control.List[v1.Node](tx)
+	nodes, seen := control.List[v1.Node](tx), map[string]bool{}
 	for _, s := range control.List[v1.Service](tx) {
 		for _, image := range neededBy(s) {
-			if SecondNode(nodes, image) == c.Node {
+			if !seen[image] && SecondNode(nodes, image) == c.Node {
 				want = append(want, host.ImageCopy{Image: image})
 			}
+			seen[image] = true
 		}
 	}
 	slices.SortFunc(want, func(a, b host.ImageCopy) int {
@@ -84,18 +85,21 @@ func neededBy(s *v1.Service) []string {
 // SecondNode returns the manager that has to get a copy of an image, or "" if two nodes have it, or none. All managers choose the same one, since it
 // follows from the nodes alone. Workers get only what their tasks name.
 func SecondNode(nodes []*v1.Node, image string) (name string) {
-	have, most := 0, uint64(0)
+	have, most, listed := 0, uint64(0), cmp.Or(v1.ImageDigest(image), v1.ImageName(image))
 	for _, n := range nodes {
 		if n.Status.State != v1.NodeReady {
 			continue
 		}
-		if _, has := slices.BinarySearch(n.Status.Images, cmp.Or(v1.ImageDigest(image), v1.ImageName(image))); has {
+		if _, has := slices.BinarySearch(n.Status.Images, listed); has {
 			have++
+			continue
+		}
+		if n.Status.Role != v1.RoleManager || n.Status.DiskFull != "" {
 			continue
 		}
 		h := fnv.New64a()
 		_, _ = h.Write([]byte(image + "\n" + n.Metadata.Name))
-		if sum := h.Sum64(); n.Status.Role == v1.RoleManager && n.Status.DiskFull == "" && sum >= most {
+		if sum := h.Sum64(); sum >= most {
 			name, most = n.Metadata.Name, sum
 		}
 	}
