@@ -111,7 +111,7 @@ var newerStatusFields = sync.OnceValue(func() map[string]meta.NewerFields {
 
 // KnowsAllFields reports whether a release knows all the fields of a kind that KeepUnsupported would keep.
 func KnowsAllFields(release, kind string) bool {
-	return newerFields()[kind].KnownTo(release) && newerStatusFields()[kind].KnownTo(release)
+	return release == meta.Release || newerFields()[kind].KnownTo(release) && newerStatusFields()[kind].KnownTo(release)
 }
 
 // KeepUnsupported adds the fields that a release does not know to an object that it has written in place of old.

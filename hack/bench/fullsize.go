@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/fakeagents"
 	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
 
@@ -22,6 +24,8 @@ const servicesPerAgent, replicasPerService = 10, 10
 // tasks; the agents are simulated, and share the processors with them.
 func measureFullSize(ctx context.Context, b *bench) {
 	defer debug.SetGCPercent(debug.SetGCPercent(200)) // of the agents
+	// With as many threads as processors, a heartbeat would wait for seconds behind the goroutines of all other agents.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(16, runtime.NumCPU())))
 	small := b.startFleet(ctx, manyAgents/10)
 	perTask := small.deploy(ctx)
 	small.close()
@@ -86,10 +90,12 @@ type cost struct {
 	took, cpu time.Duration
 	sent      int64 // bytes to agents
 	commits   int64
+	suspects  int
 }
 
 func (c cost) String() string {
-	return fmt.Sprintf("%.1f s of the managers' processors, %.0f MB to agents, %d commits", c.cpu.Seconds(), float64(c.sent)/1e6, c.commits)
+	return fmt.Sprintf("%.1f s of the managers' processors, %.0f MB to agents, %d commits, %d nodes falsely Suspect", c.cpu.Seconds(), float64(c.sent)/1e6,
+		c.commits, c.suspects)
 }
 
 // costOf runs work, and also counts what the managers do afterwards, until they have settled.
@@ -101,14 +107,14 @@ func (s *fleet) costOf(ctx context.Context, work func()) cost {
 		return sum
 	}
 	revision := func() store.Revision { return must(s.client().Commit(ctx)) }
-	before := cost{cpu: cpu(), sent: s.agents.Received(), commits: revision()}
+	before := cost{cpu: cpu(), sent: s.agents.Received(), commits: revision(), suspects: s.progress.suspected()}
 	took := timed(work)
 	last := revision()
 	for was := int64(0); was != last && ctx.Err() == nil; last = revision() {
 		was = last
 		sleep(ctx, time.Second)
 	}
-	return cost{took, cpu() - before.cpu, s.agents.Received() - before.sent, last - before.commits}
+	return cost{took, cpu() - before.cpu, s.agents.Received() - before.sent, last - before.commits, s.progress.suspected() - before.suspects}
 }
 
 func fleetService(name string, replicas, version int) *v1.Service {
@@ -132,10 +138,10 @@ func (s *fleet) apply(ctx context.Context, version int) {
 
 // deploy starts all services, and one more in the midst of that. It returns the managers' processor time per task, in milliseconds.
 func (s *fleet) deploy(ctx context.Context) float64 {
-	var urgent time.Duration
+	var assigned, urgent time.Duration
 	c := s.costOf(ctx, func() {
 		s.apply(ctx, 1)
-		urgent = s.addService(ctx, "urgent") // by its name, it comes last
+		assigned, urgent = s.addService(ctx, "urgent") // by its name, it comes last
 		s.progress.await(ctx, s.services+1, 1)
 	})
 	tasks := s.services * replicasPerService
@@ -144,26 +150,27 @@ func (s *fleet) deploy(ctx context.Context) float64 {
 		row{Name: fmt.Sprintf("%d tasks on %d agents are ready", tasks, len(s.agents.Names)), Value: c.took.Seconds(), Unit: "s", Max: 60, Note: c.String()},
 		row{Name: "  managers' processor time per task", Value: perTask, Unit: "ms"},
 		row{Name: "  one more service, applied right after them, has a back end", Value: urgent.Seconds(), Unit: "s",
-			Note: fmt.Sprintf("%.0f %% of the time for all", 100*urgent.Seconds()/c.took.Seconds())})
+			Note: fmt.Sprintf("its task has a node after %.2f s", assigned.Seconds())})
 	return perTask
 }
 
-// addService returns how long a new service takes until it has a back end.
-func (s *fleet) addService(ctx context.Context, name string) time.Duration {
-	return timed(func() {
-		ctx, cancel := context.WithTimeout(ctx, fleetTimeout)
-		defer cancel()
-		rev := s.client().put(ctx, fleetService(name, 1, 1))
-		for b := range s.client().Only("VIP").Watch(ctx, rev) {
-			check(b.Err)
-			for _, c := range b.Changes {
-				if v, ok := c.Object.(*v1.VIP); ok && c.Key.Name == name && len(v.Spec.Backends) > 0 {
-					return
-				}
+// addService returns how long a new service takes until its task has a node, and until it has a back end.
+func (s *fleet) addService(ctx context.Context, name string) (assigned, served time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, fleetTimeout)
+	defer cancel()
+	began := time.Now()
+	rev := s.client().put(ctx, fleetService(name, 1, 1))
+	await := func(kind, name string, done func(meta.Object) bool) time.Duration {
+		for b := range s.client().Filter(client.Filter{Kinds: []string{kind}, Name: name}).Watch(ctx, rev) {
+			if check(b.Err); len(b.Changes) > 0 && done(b.Changes[0].Object) {
+				break
 			}
 		}
 		check(ctx.Err())
-	})
+		return time.Since(began)
+	}
+	assigned = await("Task", name+"-1-1", func(o meta.Object) bool { return o.(*v1.Task).Spec.Node != "" })
+	return assigned, await("VIP", name, func(o meta.Object) bool { return len(o.(*v1.VIP).Spec.Backends) > 0 })
 }
 
 func (s *fleet) measureRequests(ctx context.Context) {
@@ -207,14 +214,15 @@ func (s *fleet) measureMemory(when string) {
 }
 
 func (s *fleet) update(ctx context.Context) {
-	var urgent time.Duration
+	var assigned, urgent time.Duration
 	c := s.costOf(ctx, func() {
 		s.apply(ctx, 2)
-		urgent = s.addService(ctx, "urgent-too")
+		assigned, urgent = s.addService(ctx, "urgent-too")
 		s.progress.await(ctx, s.services, 2)
 	})
 	s.report.add(row{Name: "rolling update of all services", Value: c.took.Seconds(), Unit: "s", Note: c.String()},
-		row{Name: "  one more service, applied right after them, has a back end", Value: urgent.Seconds(), Unit: "s"})
+		row{Name: "  one more service, applied right after them, has a back end", Value: urgent.Seconds(), Unit: "s",
+			Note: fmt.Sprintf("its task has a node after %.2f s", assigned.Seconds())})
 }
 
 func (s *fleet) loseNodes(ctx context.Context, count int) {

@@ -13,8 +13,9 @@ import (
 )
 
 // pacePerWorker, times the workers of a manager, is the pause after each batch to one of them. The first change after a quiet time goes out
-// at once; in a storm a manager sends at most some hundred batches a second, however many workers it has.
-const pacePerWorker = 4 * time.Millisecond
+// at once; in a storm a manager sends some hundred batches a second at most. maxPause is well below the 3 s for which
+// tasks wait until all nodes know of their start or stop.
+const pacePerWorker, maxPause = 10 * time.Millisecond, 400 * time.Millisecond
 
 // watcher is the watch of a worker. It remembers which objects have changed, not how: one that is slow misses versions in between, and
 // holds no more memory than its keys.
@@ -58,7 +59,7 @@ func (f *feed) watch(ctx context.Context, node string, after store.Revision, out
 		case out <- b:
 		case <-ctx.Done():
 		}
-		delay.Sleep(ctx, time.Duration(workers)*pacePerWorker)
+		delay.Sleep(ctx, min(time.Duration(workers)*pacePerWorker, maxPause))
 	}
 }
 

@@ -163,3 +163,11 @@ func TestUrgentItemsLeaveTurnsToOthers(t *testing.T) {
 		t.Errorf("it runs after %d urgent items, want 1", i)
 	}
 }
+
+func TestBacklogLeavesTurnsToOthers(t *testing.T) {
+	r := newRig(t, services(50), batched(func(*Tx, *v1.Service) {}), actor{Contract{Name: "other"}, func(*Tx, string) (Result, error) { return Result{}, nil }})
+	r.now = r.now.Add(time.Second)
+	if i := slices.IndexFunc(r.rest(), func(o Outcome) bool { return o.Controller == "other" }); i != 1 {
+		t.Errorf("it runs after %d items of the backlog, want 1", i)
+	}
+}

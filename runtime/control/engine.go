@@ -37,17 +37,17 @@ type Engine struct {
 	// Go, if set, runs Work in place of a new goroutine. It must not call do before it returns. TakeRequests takes the result.
 	Go func(do func())
 
-	once      sync.Once
-	snap      *Snapshot
-	latest    atomic.Pointer[Snapshot] // snap, for other goroutines
-	changes   changelog                // that led to snap
-	queue     queue
-	runners   []runner
-	failures  map[item]int
-	requests  requests
-	jobs      jobs
-	urgent    urgency
-	wasUrgent bool // the last item
+	once     sync.Once
+	snap     *Snapshot
+	latest   atomic.Pointer[Snapshot] // snap, for other goroutines
+	changes  changelog                // that led to snap
+	queue    queue
+	runners  []runner
+	failures map[item]int
+	requests requests
+	jobs     jobs
+	urgent   urgency
+	yields   func(controller int) bool // those that let others go first in the next step; may be nil
 	// triggers are the changes that triggered the waiting items; timers have none.
 	triggers map[item]Trigger
 }
@@ -200,18 +200,30 @@ func (e *Engine) Step(ctx context.Context) (bool, error) {
 	return true, err
 }
 
-// pop returns the next item. After an urgent one, a controller without such items has its turn: else the loss of a node could wait for as long as
-// a user's change keeps others busy.
+// overdue is how long an item has waited if its controller has a backlog.
+const overdue = 100 * time.Millisecond
+
+// pop returns the next item. After one that was urgent, or part of the backlog of a controller with Batch, another kind of controller has its
+// turn: else the loss of a node would not be noticed for as long as a thousand services keep others busy.
 func (e *Engine) pop() (w *queuedItem, ok bool) {
-	if e.wasUrgent {
-		w, ok = e.queue.pop(e.Now(), func(i int) bool { return e.held(i) || e.queue.hasUrgent(i) })
+	now, skip := e.Now(), e.yields
+	if skip != nil {
+		w, ok = e.queue.pop(now, func(i int) bool { return e.held(i) || skip(i) })
 	}
 	if !ok {
-		w, ok = e.queue.pop(e.Now(), e.held)
+		w, ok = e.queue.pop(now, e.held)
 	}
-	e.wasUrgent = ok && w.urgent
+	switch e.yields = nil; {
+	case !ok:
+	case w.urgent:
+		e.yields = e.queue.hasUrgent
+	case e.batches(w.controller) && now.Sub(w.at) > overdue:
+		e.yields = e.batches
+	}
 	return w, ok
 }
+
+func (e *Engine) batches(controller int) bool { return e.runners[controller].contract.Batch }
 
 // run is a reconcile of an item.
 type run struct {

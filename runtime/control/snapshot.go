@@ -20,7 +20,7 @@ type Snapshot struct {
 // entry is an index entry. Entries are sorted by kind, index, value and name.
 type entry struct {
 	kind, index, value, name string
-	object                   meta.Object
+	object                   meta.Object // nil in the entries of an object that has many
 }
 
 func entryLess(a, b entry) bool {
@@ -71,36 +71,48 @@ func (s *Snapshot) With(b store.Batch) *Snapshot {
 func (s *Snapshot) put(o meta.Object) {
 	old, had := s.objects.ReplaceOrInsert(o)
 	entries := s.entries(o)
+	var before []entry
 	if had {
-		s.unindex(old, entries)
+		before = s.entries(old)
+		s.unindex(before, entries)
 	}
 	for _, e := range entries {
-		s.index.ReplaceOrInsert(e)
+		if e.object != nil || !slices.Contains(before, e) {
+			s.index.ReplaceOrInsert(e)
+		}
 	}
 }
 
 func (s *Snapshot) drop(k meta.Key) {
 	if old, had := s.objects.Delete(meta.SearchKey(k)); had {
-		s.unindex(old, nil)
+		s.unindex(s.entries(old), nil)
 	}
 }
 
-// unindex removes the index entries of an object, except for those that will be replaced.
-func (s *Snapshot) unindex(o meta.Object, replaced []entry) {
-	for _, e := range s.entries(o) {
-		if !slices.ContainsFunc(replaced, func(r entry) bool { return !entryLess(e, r) && !entryLess(r, e) }) {
+// unindex removes index entries, except for those that will be replaced.
+func (s *Snapshot) unindex(entries, replaced []entry) {
+	for _, e := range entries {
+		if !slices.ContainsFunc(replaced, func(r entry) bool { return r.value == e.value && r.index == e.index }) {
 			s.index.Delete(e)
 		}
 	}
 }
+
+// maxDirect is how many entries of an object may point to it. Each has to be replaced when it changes, so beyond that a read looks it up instead.
+const maxDirect = 4
 
 func (s *Snapshot) entries(o meta.Object) []entry {
 	key := o.Key()
 	var out []entry
 	k, known := s.kinds.ByName(key.Kind)
 	if known && k.Index != nil {
-		for _, e := range k.Index(o) {
-			out = append(out, entry{key.Kind, e.Index, e.Value, key.Name, o})
+		all, direct := k.Index(o), o
+		if len(all) > maxDirect {
+			direct = nil
+		}
+		out = make([]entry, 0, len(all)+1)
+		for _, e := range all {
+			out = append(out, entry{key.Kind, e.Index, e.Value, key.Name, direct})
 		}
 	}
 	if known && k.HostedOn != nil && terminating(o) {
@@ -133,6 +145,9 @@ func (s *Snapshot) Where(kind, index, value string, f func(meta.Object)) {
 	s.index.AscendGreaterOrEqual(from, func(e entry) bool {
 		if e.kind != kind || e.index != index || e.value != value {
 			return false
+		}
+		if e.object == nil {
+			e.object, _ = s.Get(meta.Key{Kind: kind, Name: e.name})
 		}
 		f(e.object)
 		return true
