@@ -69,10 +69,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		return control.Result{}, err
 	}
 	states := seen
-	if now := tx.Now(); c.started.IsZero() || now.Before(c.started) {
-		c.started = now
-	}
-	c.suspects.clear(tx)
+	c.begin(tx)
 	given := control.Where[v1.Task](tx, v1.ByNode, c.Node)
 	all := c.effectiveTasks(tx, given, seen)
 	delivered := control.Where[v1.Delivery](tx, v1.ByNode, c.Node)
@@ -120,6 +117,14 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		return control.Result{}, err
 	}
 	return control.Result{After: sooner(after, c.untilTrialEnds(tx))}, nil
+}
+
+// begin updates what the controller remembers from earlier runs.
+func (c *Controller) begin(tx *control.Tx) {
+	if now := tx.Now(); c.started.IsZero() || now.Before(c.started) {
+		c.started = now
+	}
+	c.suspects.clear(tx)
 }
 
 // sidecarInputs returns the secrets, configs and volumes of a stopping task for its sidecars, which continue meanwhile.
