@@ -12,24 +12,27 @@ import (
 
 // nodeInfo is a node with its active tasks.
 type nodeInfo struct {
-	name       string
-	node       *v1.Node // nil: the node is gone, and its tasks are not yet
-	release    string   // of node
-	used       v1.ResourceList
-	tasks      int
-	volumes    volumes
-	services   map[string][]*v1.Task // by service, sorted by name
-	ports      *ports                // that tasks claim on their node
-	placements placements
-	spreadRank int      // see rankSpread
-	leaving    *v1.Task // a task that is treated as gone
+	name                 string
+	node                 *v1.Node // nil: the node is gone, and its tasks are not yet
+	release              string   // of node
+	used                 v1.ResourceList
+	tasks                int
+	addressed, addresses int // tasks that need an address, and how many there are for them
+	volumes              volumes
+	services             map[string][]*v1.Task // by service, sorted by name
+	ports                *ports                // that tasks claim on their node
+	placements           placements
+	spreadRank           int      // see rankSpread
+	leaving              *v1.Task // a task that is treated as gone
 }
 
 func byName(t *v1.Task, name string) int { return strings.Compare(t.Metadata.Name, name) }
 
 func (p *nodeInfo) add(t *v1.Task) {
 	p.used = p.used.Plus(t.Spec.Resources.Reservations)
-	p.tasks++
+	if p.tasks++; needsAddress(t) {
+		p.addressed++
+	}
 	all := p.services[t.Spec.Service]
 	i, _ := slices.BinarySearchFunc(all, t.Metadata.Name, byName)
 	p.services[t.Spec.Service] = slices.Insert(all, i, t)
@@ -37,7 +40,9 @@ func (p *nodeInfo) add(t *v1.Task) {
 
 func (p *nodeInfo) remove(t *v1.Task) {
 	p.used = p.used.Minus(t.Spec.Resources.Reservations)
-	p.tasks--
+	if p.tasks--; needsAddress(t) {
+		p.addressed--
+	}
 	all := p.services[t.Spec.Service]
 	i, _ := slices.BinarySearchFunc(all, t.Metadata.Name, byName)
 	if all = slices.Delete(all, i, i+1); len(all) == 0 {
@@ -147,7 +152,7 @@ func (s *Cache) list(tx *control.Tx) (out []*nodeInfo) {
 	for _, n := range control.List[v1.Node](tx) {
 		p := s.node(n.Metadata.Name)
 		if there[p.name] = true; p.node != n {
-			s.settled, p.node, p.release = false, n, meta.ReleaseOf(n.Status.Version)
+			s.settled, p.node, p.release, p.addresses = false, n, meta.ReleaseOf(n.Status.Version), addressesIn(n.Status.Subnet)
 		}
 		p.volumes = s.volumes
 		out = append(out, p)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
@@ -41,6 +42,9 @@ var filters = []filter{
 	}},
 	{"pids", hasPids, "1 node lacks pids", "%d nodes lack pids", func(t *v1.Task, p *nodeInfo) string {
 		return lacks("pids", reservations(t).Pids, p.free().Pids, p.node.Status.Capacity.Pids)
+	}},
+	{"address", hasAddress, "1 node has no address left for a task", "%d nodes have no address left for a task", func(_ *v1.Task, p *nodeInfo) string {
+		return fmt.Sprintf("has %d tasks, and its subnet %s no address for more", p.tasks, p.node.Status.Subnet)
 	}},
 }
 
@@ -82,6 +86,23 @@ func unsupportedSpec(t *v1.Task, p *nodeInfo) string {
 func hasCPU(t *v1.Task, p *nodeInfo) bool    { return fits(reservations(t).CPU, p.free().CPU) }
 func hasMemory(t *v1.Task, p *nodeInfo) bool { return fits(reservations(t).Memory, p.free().Memory) }
 func hasPids(t *v1.Task, p *nodeInfo) bool   { return fits(reservations(t).Pids, p.free().Pids) }
+
+// hasAddress reports whether the subnet of a node has room for a task that needs an address.
+func hasAddress(t *v1.Task, p *nodeInfo) bool {
+	return p.addresses == 0 || p.addressed < p.addresses || p.leaving != nil && needsAddress(p.leaving) || !needsAddress(t)
+}
+
+func needsAddress(t *v1.Task) bool { return !t.Spec.HostNetwork && t.Spec.NetworkOf == "" }
+
+// addressesIn returns how many tasks a subnet has addresses for, or 0 if it is unknown. The node has one itself.
+func addressesIn(subnet string) int {
+	_, length, _ := strings.Cut(subnet, "/")
+	bits, err := strconv.Atoi(length)
+	if err != nil || bits < 8 || bits > 30 {
+		return 0
+	}
+	return 1<<(32-bits) - 3
+}
 
 // fits reports whether a resource suffices. A task without a reservation fits anywhere, even on an overcommitted node.
 func fits[N ~int64](want, free N) bool { return want == 0 || want <= free }

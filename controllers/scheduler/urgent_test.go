@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,5 +75,33 @@ func TestBacklog(t *testing.T) {
 		if n := waiting("many"); n != 0 {
 			t.Errorf("node %s: %d tasks were forgotten", state, n)
 		}
+	}
+}
+
+func TestNodeGetsNoMoreTasksThanAddresses(t *testing.T) {
+	node := meta.New[v1.Node]("n1")
+	node.Status.State, node.Status.Subnet, node.Status.Version = v1.NodeReady, "10.0.1.0/24", meta.Release
+	all := []meta.Object{node}
+	for i := range 255 {
+		task := meta.New[v1.Task](fmt.Sprintf("web-%03d", i))
+		task.Spec.Service, task.Spec.Slot, task.Spec.HostNetwork = "web", i+1, i == 254
+		if i < 252 {
+			task.Spec.Node = "n1"
+		}
+		all = append(all, task)
+	}
+	contract := Controller{}.Contract()
+	tx := control.NewTx(control.NewSnapshot(v1.Kinds, all, 1), &contract, time.Unix(0, 0))
+	if _, err := (Controller{}).Reconcile(t.Context(), tx, ""); err != nil {
+		t.Fatal(err)
+	}
+	ops, err := tx.Ops()
+	var got []string
+	for _, op := range ops {
+		task := op.Object.(*v1.Task)
+		got = append(got, task.Spec.Node+fmt.Sprint(task.Status.Pending))
+	}
+	if err != nil || len(got) != 3 || got[0] != "n1[]" || !strings.Contains(got[1], "no address left") || got[2] != "n1[]" {
+		t.Errorf("%q, %v", got, err)
 	}
 }
