@@ -346,7 +346,7 @@ func TestCredentialHelper(t *testing.T) {
 	dir := t.TempDir()
 	file, seen := filepath.Join(dir, "config.json"), filepath.Join(dir, "seen")
 	write(t, file, `{"credHelpers": {"`+registryAddress+`": "vault"}}`)
-	w.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "AWS_SECRET=not-for-helpers"}
+	w.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "AWS_PROFILE=shops", "DB_PASSWORD=not-for-helpers"}
 	w.start("--registry-credentials", file)
 	w.ready()
 	w.Apply(service("web", imageLine("hello:1")))
@@ -364,7 +364,8 @@ func TestCredentialHelper(t *testing.T) {
 	}
 	w.awaitTask("web", "runs", ready)
 	said, err := os.ReadFile(seen)
-	if err != nil || !strings.HasPrefix(string(said), "get "+registryAddress+"\n") || strings.Contains(string(said), "AWS") {
+	if err != nil || !strings.HasPrefix(string(said), "get "+registryAddress+"\n") || strings.Contains(string(said), "not-for-helpers") ||
+		!strings.Contains(string(said), "AWS_PROFILE=shops") {
 		t.Errorf("the helper saw %q (%v)", said, err)
 	}
 	log, err := os.ReadFile(w.LogFile)
