@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/registry/registrytest"
 )
@@ -433,9 +434,13 @@ func TestPullIsShown(t *testing.T) {
 	const name = registryAddress + "/hello:show"
 	revision := int64(0)
 	w.Await("it comes, and all else about the service is written", func() bool {
+		all := harness.Items[v1.Service](w, "services")
+		if len(all) == 0 || all[0].Status.Image.Digest == "" || s.count.Sent(digest) <= 1<<20 { // the digest comes by way of the task
+			return false
+		}
 		before := revision
 		revision = w.revision()
-		return revision == before && s.count.Sent(digest) > 1<<20
+		return revision == before
 	})
 	var pull host.Pull
 	w.Await("half of it is here", func() bool {
