@@ -55,7 +55,12 @@ func TestHuge(t *testing.T) {
 			}
 		}
 	}
-	phase("nodes join", func() { advance(t, w, 5*time.Second) })
+	phase("nodes join", func() { // all of them, since each that joins later has all services reconciled
+		joining := func(name string) bool { return w.check.nodes[name].Status.State != v1.NodeReady }
+		for slices.ContainsFunc(agents.names, joining) {
+			advance(t, w, time.Second)
+		}
+	})
 	phase("tasks start", func() {
 		for i := range 10 * nodes {
 			put(t, w, Service(fmt.Sprint("s", i), "hello:1", 10, withPort))
