@@ -327,9 +327,11 @@ const file_images_proto_rawDesc = "" +
 	"\x13LocateImageResponse\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06permit\x18\x02 \x01(\tR\x06permit\x12*\n" +
-	"\x05peers\x18\x03 \x03(\v2\x14.warren.v1.ImagePeerR\x05peers2\x8e\x01\n" +
+	"\x05peers\x18\x03 \x03(\v2\x14.warren.v1.ImagePeerR\x05peers2Q\n" +
 	"\x06Images\x12G\n" +
-	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse\x12;\n" +
+	"\x06Locate\x12\x1d.warren.v1.LocateImageRequest\x1a\x1e.warren.v1.LocateImageResponse2I\n" +
+	"\n" +
+	"ImageRelay\x12;\n" +
 	"\aConnect\x12\x15.warren.v1.ReachPiece\x1a\x15.warren.v1.ReachPiece(\x010\x012\xb4\x01\n" +
 	"\x04Tags\x12O\n" +
 	"\fResolveImage\x12\x1e.warren.v1.ResolveImageRequest\x1a\x1f.warren.v1.ResolveImageResponse\x12[\n" +
@@ -361,11 +363,11 @@ var file_images_proto_goTypes = []any{
 var file_images_proto_depIdxs = []int32{
 	6, // 0: warren.v1.LocateImageResponse.peers:type_name -> warren.v1.ImagePeer
 	4, // 1: warren.v1.Images.Locate:input_type -> warren.v1.LocateImageRequest
-	7, // 2: warren.v1.Images.Connect:input_type -> warren.v1.ReachPiece
+	7, // 2: warren.v1.ImageRelay.Connect:input_type -> warren.v1.ReachPiece
 	0, // 3: warren.v1.Tags.ResolveImage:input_type -> warren.v1.ResolveImageRequest
 	2, // 4: warren.v1.Tags.ResolveElsewhere:input_type -> warren.v1.ResolveElsewhereRequest
 	5, // 5: warren.v1.Images.Locate:output_type -> warren.v1.LocateImageResponse
-	7, // 6: warren.v1.Images.Connect:output_type -> warren.v1.ReachPiece
+	7, // 6: warren.v1.ImageRelay.Connect:output_type -> warren.v1.ReachPiece
 	1, // 7: warren.v1.Tags.ResolveImage:output_type -> warren.v1.ResolveImageResponse
 	3, // 8: warren.v1.Tags.ResolveElsewhere:output_type -> warren.v1.ResolveElsewhereResponse
 	5, // [5:9] is the sub-list for method output_type
@@ -390,7 +392,7 @@ func file_images_proto_init() {
 			NumEnums:      0,
 			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_images_proto_goTypes,
 		DependencyIndexes: file_images_proto_depIdxs,

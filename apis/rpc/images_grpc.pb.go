@@ -21,8 +21,7 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Images_Locate_FullMethodName  = "/warren.v1.Images/Locate"
-	Images_Connect_FullMethodName = "/warren.v1.Images/Connect"
+	Images_Locate_FullMethodName = "/warren.v1.Images/Locate"
 )
 
 // ImagesClient is the client API for Images service.
@@ -33,9 +32,6 @@ const (
 type ImagesClient interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(ctx context.Context, in *LocateImageRequest, opts ...grpc.CallOption) (*LocateImageResponse, error)
-	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
-	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open. Since 0.2.1.
-	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReachPiece, ReachPiece], error)
 }
 
 type imagesClient struct {
@@ -56,19 +52,6 @@ func (c *imagesClient) Locate(ctx context.Context, in *LocateImageRequest, opts 
 	return out, nil
 }
 
-func (c *imagesClient) Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReachPiece, ReachPiece], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Images_ServiceDesc.Streams[0], Images_Connect_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[ReachPiece, ReachPiece]{ClientStream: stream}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Images_ConnectClient = grpc.BidiStreamingClient[ReachPiece, ReachPiece]
-
 // ImagesServer is the server API for Images service.
 // All implementations must embed UnimplementedImagesServer
 // for forward compatibility.
@@ -77,9 +60,6 @@ type Images_ConnectClient = grpc.BidiStreamingClient[ReachPiece, ReachPiece]
 type ImagesServer interface {
 	// Locate finds other nodes that have an image. A worker may ask for the images of its tasks.
 	Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error)
-	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
-	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open. Since 0.2.1.
-	Connect(grpc.BidiStreamingServer[ReachPiece, ReachPiece]) error
 	mustEmbedUnimplementedImagesServer()
 }
 
@@ -92,9 +72,6 @@ type UnimplementedImagesServer struct{}
 
 func (UnimplementedImagesServer) Locate(context.Context, *LocateImageRequest) (*LocateImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Locate not implemented")
-}
-func (UnimplementedImagesServer) Connect(grpc.BidiStreamingServer[ReachPiece, ReachPiece]) error {
-	return status.Error(codes.Unimplemented, "method Connect not implemented")
 }
 func (UnimplementedImagesServer) mustEmbedUnimplementedImagesServer() {}
 func (UnimplementedImagesServer) testEmbeddedByValue()                {}
@@ -135,13 +112,6 @@ func _Images_Locate_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Images_Connect_Handler(srv interface{}, stream grpc.ServerStream) error {
-	return srv.(ImagesServer).Connect(&grpc.GenericServerStream[ReachPiece, ReachPiece]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Images_ConnectServer = grpc.BidiStreamingServer[ReachPiece, ReachPiece]
-
 // Images_ServiceDesc is the grpc.ServiceDesc for Images service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -154,10 +124,107 @@ var Images_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Images_Locate_Handler,
 		},
 	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "images.proto",
+}
+
+const (
+	ImageRelay_Connect_FullMethodName = "/warren.v1.ImageRelay/Connect"
+)
+
+// ImageRelayClient is the client API for ImageRelay service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ImageRelay is for nodes only. Since 0.2.1.
+type ImageRelayClient interface {
+	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
+	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open.
+	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReachPiece, ReachPiece], error)
+}
+
+type imageRelayClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewImageRelayClient(cc grpc.ClientConnInterface) ImageRelayClient {
+	return &imageRelayClient{cc}
+}
+
+func (c *imageRelayClient) Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReachPiece, ReachPiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ImageRelay_ServiceDesc.Streams[0], ImageRelay_Connect_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReachPiece, ReachPiece]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageRelay_ConnectClient = grpc.BidiStreamingClient[ReachPiece, ReachPiece]
+
+// ImageRelayServer is the server API for ImageRelay service.
+// All implementations must embed UnimplementedImageRelayServer
+// for forward compatibility.
+//
+// ImageRelay is for nodes only. Since 0.2.1.
+type ImageRelayServer interface {
+	// Connect carries a connection to the image server of the node that the call is for, where the mesh does not reach it. The two nodes
+	// use TLS and permits as in the mesh. The first answer is empty, and says that the connection is open.
+	Connect(grpc.BidiStreamingServer[ReachPiece, ReachPiece]) error
+	mustEmbedUnimplementedImageRelayServer()
+}
+
+// UnimplementedImageRelayServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedImageRelayServer struct{}
+
+func (UnimplementedImageRelayServer) Connect(grpc.BidiStreamingServer[ReachPiece, ReachPiece]) error {
+	return status.Error(codes.Unimplemented, "method Connect not implemented")
+}
+func (UnimplementedImageRelayServer) mustEmbedUnimplementedImageRelayServer() {}
+func (UnimplementedImageRelayServer) testEmbeddedByValue()                    {}
+
+// UnsafeImageRelayServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ImageRelayServer will
+// result in compilation errors.
+type UnsafeImageRelayServer interface {
+	mustEmbedUnimplementedImageRelayServer()
+}
+
+func RegisterImageRelayServer(s grpc.ServiceRegistrar, srv ImageRelayServer) {
+	// If the following call panics, it indicates UnimplementedImageRelayServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&ImageRelay_ServiceDesc, srv)
+}
+
+func _ImageRelay_Connect_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(ImageRelayServer).Connect(&grpc.GenericServerStream[ReachPiece, ReachPiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageRelay_ConnectServer = grpc.BidiStreamingServer[ReachPiece, ReachPiece]
+
+// ImageRelay_ServiceDesc is the grpc.ServiceDesc for ImageRelay service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var ImageRelay_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "warren.v1.ImageRelay",
+	HandlerType: (*ImageRelayServer)(nil),
+	Methods:     []grpc.MethodDesc{},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Connect",
-			Handler:       _Images_Connect_Handler,
+			Handler:       _ImageRelay_Connect_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

@@ -1701,7 +1701,7 @@ func (x *ImageSource) GetPeers() []*ImagePeer {
 type ImagePeer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // in the mesh; empty for the route through Images.Connect
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"` // in the mesh; empty for the route through ImageRelay.Connect
 	Rank          ImagePeer_Rank         `protobuf:"varint,3,opt,name=rank,proto3,enum=warren.v1.ImagePeer_Rank" json:"rank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

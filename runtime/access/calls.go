@@ -95,7 +95,7 @@ var calls = map[string]grant{
 
 	// Between nodes.
 	rpc.Images_Locate_FullMethodName:         {"", worker},           // images of its tasks
-	rpc.Images_Connect_FullMethodName:        {v1.RoleAdmin, worker}, // the other end wants a node's certificate and a permit
+	rpc.ImageRelay_Connect_FullMethodName:    {v1.RoleAdmin, worker}, // the other end wants a node's certificate and a permit
 	rpc.Tags_ResolveElsewhere_FullMethodName: {"", worker},           // images of its tasks
 	rpc.Membership_Heartbeat_FullMethodName:  {"", worker},
 	rpc.Membership_Reach_FullMethodName:      {"", worker | duplicateNode}, // by which a duplicate is seen to be still there

@@ -27,7 +27,7 @@ func (c *Conn) DialImages(ctx context.Context, node string) (net.Conn, error) {
 	if node != "" {
 		call = WithNode(call, node)
 	}
-	stream, err := rpc.NewImagesClient(c.transport).Connect(call)
+	stream, err := rpc.NewImageRelayClient(c.transport).Connect(call)
 	if err == nil {
 		_, err = stream.Recv()
 	}

@@ -49,6 +49,7 @@ func newGRPC(s *Server) *grpc.Server {
 	rpc.RegisterMovesServer(g, s.moves)
 	rpc.RegisterBundlesServer(g, bundlesServer{Server: s})
 	rpc.RegisterImagesServer(g, imagesServer{Server: s})
+	rpc.RegisterImageRelayServer(g, imageRelayServer{Server: s})
 	rpc.RegisterTagsServer(g, tagsServer{Server: s})
 	healthpb.RegisterHealthServer(g, healthServer{ready: s.health})
 	reflection.Register(g)

@@ -29,8 +29,14 @@ func (s imagesServer) Locate(ctx context.Context, r *rpc.LocateImageRequest) (*r
 	return s.config.Hosts.WithImage(ctx, access.CallerOf(ctx).Name, r.GetImage())
 }
 
+// imageRelayServer implements the ImageRelay service.
+type imageRelayServer struct {
+	rpc.UnimplementedImageRelayServer
+	*Server
+}
+
 // Connect implements the API.
-func (s imagesServer) Connect(stream grpc.BidiStreamingServer[rpc.ReachPiece, rpc.ReachPiece]) error {
+func (s imageRelayServer) Connect(stream grpc.BidiStreamingServer[rpc.ReachPiece, rpc.ReachPiece]) error {
 	if s.config.Hosts == nil {
 		return notServed("images of other nodes")
 	}
