@@ -203,7 +203,8 @@ func TestTooLargeDoesNotStick(t *testing.T) {
 	for try := range 2 {
 		before := s.link.Bytes.Load()
 		_, err := s.cache.Fetch(t.Context(), s.from)
-		if cost := s.link.Bytes.Load() - before; !errors.Is(err, errTooLarge) || try > 0 && cost > pollBudget {
+		// What was on its way when the first download was cut off is counted with the second try.
+		if cost := s.link.Bytes.Load() - before; !errors.Is(err, errTooLarge) || try > 0 && cost > maxFetched/16 {
 			t.Fatalf("%v after %d bytes", err, cost)
 		}
 	}
