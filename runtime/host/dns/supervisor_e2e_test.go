@@ -133,7 +133,7 @@ func TestPortIsTaken(t *testing.T) {
 
 // TestSocketsStay: a later warren gets the sockets of a process that has run for long, and one that has opened its own keeps running.
 func TestSocketsStay(t *testing.T) {
-	at, run := netip.MustParseAddr("127.0.0.155"), t.TempDir()
+	at, run := netip.MustParseAddr("127.0.0.165"), t.TempDir()
 	t.Cleanup(func() { _ = daemon.StopAll(context.Background(), run) })
 	p := daemon.Program{Name: ProcessName, RunDir: run, Args: []string{run, at.String()}, Version: "1 " + at.String()}
 	if _, err := p.Ensure(t.Context()); err != nil {
