@@ -453,7 +453,8 @@ func TestPullIsShown(t *testing.T) {
 		return pull.Total-pull.Done == size-size/2
 	})
 	if now := w.revision(); now != revision {
-		t.Errorf("the store went from revision %d to %d by what only memory should know", revision, now)
+		t.Errorf("the store went from revision %d to %d by what only memory should know:\n%s", revision, now,
+			w.Ctl("get", "nodes,services,tasks,vips,events", "-o", "yaml"))
 	}
 	status := fmt.Sprintf("Pulling %d%% %s/%s", 100*pull.Done/pull.Total, v1.Size(meta.Bytes(pull.Done)), v1.Size(meta.Bytes(pull.Total)))
 	contains(t, "images", w.Ctl("get", "images"), name, status)
