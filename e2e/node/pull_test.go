@@ -452,7 +452,9 @@ func TestPullIsShown(t *testing.T) {
 		pull = *list.Items[0].Pull
 		return pull.Total-pull.Done == size-size/2
 	})
-	if now := w.revision(); now != revision {
+	// The node reports once which authority it trusts, at a time of its own.
+	now, node := w.revision(), harness.Items[v1.Node](w, "nodes")[0]
+	if now != revision && (now != revision+1 || node.Metadata.Revision != now || node.Status.Trusts == "") {
 		t.Errorf("the store went from revision %d to %d by what only memory should know:\n%s", revision, now,
 			w.Ctl("get", "nodes,services,tasks,vips,events", "-o", "yaml"))
 	}
