@@ -4,12 +4,15 @@ import (
 	"embed"
 	"fmt"
 	"io/fs"
+	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/markdown"
 )
 
 //go:embed help/*.md
@@ -24,7 +27,7 @@ func helpCommand(p *ctl.Program) *cli.Command {
 				return printUsage(p, c.App, &commandLine{})
 			}
 			verb := c.App.Command(word)
-			text, guide := Topic(word)
+			source, guide := topicSource(word)
 			switch {
 			case verb != nil && len(verb.Subcommands) > 0 && c.Args().Len() > 1:
 				l, err := parseArgs(c.App, []string{word, c.Args().Get(1), "--help"})
@@ -33,7 +36,7 @@ func helpCommand(p *ctl.Program) *cli.Command {
 				}
 				return printUsage(p, c.App, l)
 			case verb != nil && guide: // such as cluster
-				p.Printf("%s\n", text)
+				p.Printf("%s\n", markdown.Render(source, topicStyle(p)))
 				return printUsage(p, c.App, &commandLine{command: verb})
 			case verb != nil:
 				return printUsage(p, c.App, &commandLine{command: verb})
@@ -44,8 +47,8 @@ func helpCommand(p *ctl.Program) *cli.Command {
 }
 
 func printTopic(p *ctl.Program, app *cli.App, name string) error {
-	if text, ok := Topic(name); ok {
-		p.Printf("%s", text)
+	if source, ok := topicSource(name); ok {
+		p.Printf("%s", markdown.Render(source, topicStyle(p)))
 		return nil
 	}
 	if l, err := parseArgs(app, []string{name, "--help"}); err == nil && l.command != nil { // an alias
@@ -58,10 +61,39 @@ func printTopic(p *ctl.Program, app *cli.App, name string) error {
 	return ctl.Usagef("no help on %q; topics and verbs: %s", name, strings.Join(all, ", "))
 }
 
-// Topic returns the text of a help topic.
+// topicWidth is the width of a topic in a pipe, and its greatest width on a terminal.
+const topicWidth = 100
+
+// topicStyle returns the layout that suits the program's output.
+func topicStyle(p *ctl.Program) markdown.Style {
+	style := markdown.Style{Width: topicWidth}
+	if file, ok := ctl.UnwrapOutput(p.Out).(*os.File); ok && ctl.IsTerminal(file) {
+		style.Bold = p.Getenv("NO_COLOR") == "" && p.Getenv("TERM") != "dumb"
+		if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 { // a serial console reports 0
+			style.Width = min(width, topicWidth)
+		}
+	}
+	return style
+}
+
+// Topic returns the text of a help topic, as warrenctl prints it into a pipe.
 func Topic(name string) (string, bool) {
-	text, err := topics.ReadFile("help/" + name + ".md")
-	return string(text), err == nil
+	source, ok := topicSource(name)
+	if !ok {
+		return "", false
+	}
+	return markdown.Render(source, markdown.Style{Width: topicWidth}), true
+}
+
+// topicSource returns the Markdown of a help topic.
+func topicSource(name string) ([]byte, bool) {
+	source, err := topics.ReadFile("help/" + name + ".md")
+	return source, err == nil
+}
+
+func topicTitle(name string) string {
+	source, _ := topicSource(name)
+	return markdown.Title(source)
 }
 
 func topicNames() []string {
@@ -77,8 +109,8 @@ USAGE  warrenctl VERB [KIND[/NAME]] [FLAGS]
 
 {{template "verbs" .App.Commands}}
 TOPICS (warrenctl help TOPIC)
-  {{join topics ", "}}
-` + commonHelp
+{{range topics}}  {{printf "%-14s %s" . (title .)}}
+{{end}}` + commonHelp
 	commandHelp = `warrenctl {{.Name}}: {{.Command.Usage}}
 
 USAGE  warrenctl {{.Name}} {{.Command.ArgsUsage}}
@@ -117,10 +149,10 @@ func printUsage(p *ctl.Program, app *cli.App, l *commandLine) error {
 	case l.subcommand != nil:
 		page.Command, page.Name = l.subcommand, l.command.Name+" "+l.subcommand.Name
 	default:
-		_, guide := Topic(l.command.Name)
+		_, guide := topicSource(l.command.Name)
 		page.Command, page.Name, page.SeeTopic = l.command, l.command.Name, guide && l.help
 	}
-	cli.HelpPrinterCustom(p.Out, template, page, map[string]any{"topics": topicNames, "flag": describeFlag})
+	cli.HelpPrinterCustom(p.Out, template, page, map[string]any{"topics": topicNames, "title": topicTitle, "flag": describeFlag})
 	return nil
 }
 

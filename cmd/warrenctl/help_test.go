@@ -27,19 +27,40 @@ import (
 // file or a remark.
 func commandsIn(text string) []string {
 	var out []string
-	for line := range strings.Lines(text) {
+	for _, line := range joinCodeSpans(text) {
 		for _, part := range strings.Split(line, "warrenctl ")[1:] {
 			if i := strings.IndexAny(part, "`\n|>;)"); i >= 0 {
 				part = part[:i]
 			}
 			part, _, _ = strings.Cut(part, "   ")
-			verb, _, _ := strings.Cut(strings.TrimRight(part, ",. "), " ")
+			part, _, _ = strings.Cut(part, "  #")
+			part = strings.TrimRight(part, `,. \`)
+			verb, _, _ := strings.Cut(part, " ")
 			if slices.Contains(commandNames(newApp(&ctl.Program{}).Commands), verb) || aliases[verb] != "" {
-				out = append(out, strings.TrimRight(part, ",. "))
+				out = append(out, part)
 			}
 		}
 	}
 	return out
+}
+
+// joinCodeSpans returns the lines of Markdown. Where a code span continues on the next line, the two are one.
+func joinCodeSpans(text string) []string {
+	var lines []string
+	fenced, open := false, false
+	for line := range strings.SplitSeq(text, "\n") {
+		switch {
+		case strings.HasPrefix(strings.TrimSpace(line), "```"):
+			fenced = !fenced
+			continue
+		case open:
+			lines[len(lines)-1] += " " + strings.TrimSpace(line)
+		default:
+			lines = append(lines, line)
+		}
+		open = !fenced && strings.Count(lines[len(lines)-1], "`")%2 == 1
+	}
+	return lines
 }
 
 // The commands of every help topic, in their order, do what the topic says on a cluster whose controllers work at once.
@@ -82,9 +103,9 @@ func TestHelpRuns(t *testing.T) {
 // inProgress are the flags of commands that end only when they are interrupted.
 var goesOn = []string{"-w", "--watch", "--follow", "drain", "rotate-ca"}
 
-// movesData matches the commands that need a real node, a registry or a leader. They are only parsed here; e2e runs them.
+// movesData matches the commands that need a real node, a registry, a leader or a browser. They are only parsed here; e2e runs them.
 var movesData = regexp.MustCompile(`^volume (import|export|adopt|reset|rm --kept) | backups[/ ]| --pull|^image pull |^notification test |^why (notification|gitsource)/|` +
-	`^(gitops sync|bundle apply) .*--wait|^wait gitsource/|^certificate |^(why|describe) certificate/|^delete issuer/`)
+	`^(gitops sync|bundle apply) .*--wait|^wait gitsource/|^certificate |^(why|describe) certificate/|^delete issuer/|(^|--context \S+ )ui( |$)`)
 
 // helps runs one command of a help text with the names of the demo cluster in it.
 func helps(ts *testscript.TestScript, _ bool, args []string) {
@@ -204,8 +225,9 @@ func removeTasks(ctx context.Context, mem *memstore.Store, which func(*v1.Task) 
 }
 
 func TestCommandsIn(t *testing.T) {
-	got := commandsIn("  warrenctl get all     # remark\n  docker save x | warrenctl image import -\nwarrenctl talks. See `warrenctl logs NAME`.\n  warrenctl schema > x\nwarrenctl help a, warrenctl help b\n")
-	want := []string{"get all", "image import -", "logs NAME", "schema", "help a", "help b"}
+	got := commandsIn("  warrenctl get all     # remark\n  docker save x | warrenctl image import -\nwarrenctl talks. See `warrenctl logs NAME`.\n  warrenctl schema > x\nwarrenctl help a, warrenctl help b\n" +
+		"```sh\nwarrenctl top  # a ` remark\n```\nRun `warrenctl get\n  nodes` now.\n| `warrenctl events \\| less` | a cell |\n")
+	want := []string{"get all", "image import -", "logs NAME", "schema", "help a", "help b", "top", "get nodes", "events"}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %q", got)
 	}

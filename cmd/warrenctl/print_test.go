@@ -68,11 +68,6 @@ func TestHelpIsTrue(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for line := range strings.Lines(string(text)) {
-			if len(line) > 125 {
-				t.Errorf("help %s: too wide: %s", name, line)
-			}
-		}
 		for _, c := range commandsIn(string(text)) {
 			if _, err := parseArgs(newApp(&ctl.Program{}), strings.Fields(c)); err != nil {
 				t.Errorf("help %s: warrenctl %s: %v", name, c, err)

@@ -382,7 +382,7 @@ func TestManifestsInHelpAndExamples(t *testing.T) {
 	}
 }
 
-// manifestIn cuts the indented manifest out of a text.
+// manifestIn cuts the first manifest out of a help topic.
 func manifestIn(text string) string {
 	var out strings.Builder
 	indent := -1
@@ -391,7 +391,7 @@ func manifestIn(text string) string {
 		switch {
 		case at >= 0:
 			indent = at
-		case indent >= 0 && len(strings.TrimSpace(line)) == 0:
+		case indent >= 0 && (strings.TrimSpace(line) == "" || strings.TrimSpace(line) == "```"):
 			return out.String()
 		}
 		if indent >= 0 {

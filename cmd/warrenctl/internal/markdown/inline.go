@@ -1,0 +1,106 @@
+package markdown
+
+import (
+	"path"
+	"strings"
+
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/util"
+)
+
+// topicDir is where the topics are in the repository. Their relative links start there.
+const topicDir = "cmd/warrenctl/help"
+
+// emphasis is what inline text inherits from the nodes around it.
+type emphasis struct {
+	strong bool
+	upper  bool // in capitals, apart from code
+	bare   bool // code has no backquotes
+}
+
+// inline returns the text of a node's children.
+func (r renderer) inline(parent ast.Node, e emphasis) phrase {
+	var out phrase
+	for n := parent.FirstChild(); n != nil; n = n.NextSibling() {
+		switch n := n.(type) {
+		case *ast.Text:
+			out = append(out, e.prose(r.prose(n))...)
+		case *ast.CodeSpan:
+			out = append(out, e.code(r.code(n))...)
+		case *ast.Emphasis:
+			inner := e
+			inner.strong = true
+			out = append(out, r.inline(n, inner)...)
+		case *ast.Link:
+			out = append(out, r.link(n, e)...)
+		case *ast.AutoLink:
+			out = append(out, e.literal(string(n.Label(r.source)))...)
+		case *ast.RawHTML:
+			out = append(out, e.literal(string(n.Segments.Value(r.source)))...)
+		default:
+			out = append(out, r.inline(n, e)...)
+		}
+	}
+	return out
+}
+
+func (r renderer) prose(n *ast.Text) string {
+	text := string(util.UnescapePunctuations(n.Value(r.source)))
+	if n.SoftLineBreak() || n.HardLineBreak() {
+		text += " "
+	}
+	return text
+}
+
+func (r renderer) code(span *ast.CodeSpan) string {
+	var code strings.Builder
+	for n := span.FirstChild(); n != nil; n = n.NextSibling() {
+		if text, ok := n.(*ast.Text); ok {
+			code.Write(text.Value(r.source))
+		}
+	}
+	return strings.ReplaceAll(code.String(), "\n", " ")
+}
+
+// link returns the text of a link and how to follow it from a terminal: the command that shows a topic, a URL, or a path in the
+// repository. A text that only repeats the target is left out.
+func (r renderer) link(n *ast.Link, e emphasis) phrase {
+	target := string(n.Destination)
+	file, _, _ := strings.Cut(target, "#")
+	topic, isPage := strings.CutSuffix(file, ".md")
+	label := r.inline(n, emphasis{bare: true}).String()
+	switch {
+	case file == "":
+		return r.inline(n, e)
+	case strings.Contains(target, "://"):
+	case isPage && !strings.Contains(topic, "/"):
+		if target = "warrenctl help " + topic; label == topic {
+			label = target
+		}
+	default:
+		target = path.Join(topicDir, file)
+	}
+	if label == target {
+		return e.literal(target)
+	}
+	return append(append(r.inline(n, e), e.prose(" ")...), e.literal("("+target+")")...)
+}
+
+func (e emphasis) prose(text string) phrase {
+	if e.upper {
+		text = strings.ToUpper(text)
+	}
+	return newPhrase(text, char{strong: e.strong})
+}
+
+// code keeps its backquotes, without which a command could not be told from the sentence around it.
+func (e emphasis) code(text string) phrase {
+	if !e.bare {
+		text = "`" + text + "`"
+	}
+	return e.literal(text)
+}
+
+func (e emphasis) literal(text string) phrase {
+	return newPhrase(text, char{strong: e.strong, joined: true})
+}

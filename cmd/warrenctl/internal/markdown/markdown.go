@@ -1,0 +1,113 @@
+// Package markdown renders the Markdown of the help topics as text for a terminal.
+package markdown
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	tableast "github.com/yuin/goldmark/extension/ast"
+	"github.com/yuin/goldmark/parser"
+	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/util"
+)
+
+// Style says how text is laid out.
+type Style struct {
+	// Width is the number of columns. Only code blocks and single words may be wider.
+	Width int
+	// Bold allows escape sequences for headings and strong text.
+	Bold bool
+}
+
+// indent sets code blocks and tables off from the text.
+const indent = "  "
+
+// Render returns a page as text.
+func Render(source []byte, style Style) string {
+	r := renderer{source: source, bold: style.Bold}
+	return strings.Join(r.blocks(parse(source), style.Width), "\n") + "\n"
+}
+
+// Title returns the heading in the first line of a page.
+func Title(source []byte) string {
+	first, _, _ := strings.Cut(string(source), "\n")
+	return strings.ReplaceAll(strings.TrimPrefix(first, "# "), "`", "")
+}
+
+// parse reads CommonMark with tables. It does without goldmark.New, which would link the HTML renderer.
+func parse(source []byte) ast.Node {
+	return parser.NewParser(
+		parser.WithBlockParsers(parser.DefaultBlockParsers()...),
+		parser.WithInlineParsers(parser.DefaultInlineParsers()...),
+		parser.WithParagraphTransformers(append(parser.DefaultParagraphTransformers(),
+			util.Prioritized(extension.NewTableParagraphTransformer(), 200))...),
+		parser.WithASTTransformers(util.Prioritized(extension.NewTableASTTransformer(), 0)),
+	).Parse(text.NewReader(source))
+}
+
+type renderer struct {
+	source []byte
+	bold   bool
+}
+
+// blocks returns the lines of a node's children. Blank lines separate them, except in the items of a tight list.
+func (r renderer) blocks(parent ast.Node, width int) []string {
+	list, inList := parent.Parent().(*ast.List)
+	var lines []string
+	for n := parent.FirstChild(); n != nil; n = n.NextSibling() {
+		block := r.block(n, width)
+		if len(lines) > 0 && len(block) > 0 && !(inList && list.IsTight) {
+			lines = append(lines, "")
+		}
+		lines = append(lines, block...)
+	}
+	return lines
+}
+
+func (r renderer) block(n ast.Node, width int) []string {
+	switch n := n.(type) {
+	case *ast.Heading:
+		if n.Level > 2 {
+			return r.wrap(append(r.inline(n, emphasis{strong: true}), char{r: ':', strong: true}), width)
+		}
+		return r.wrap(r.inline(n, emphasis{strong: true, upper: true}), width)
+	case *ast.Paragraph, *ast.TextBlock:
+		return r.wrap(r.inline(n, emphasis{}), width)
+	case *ast.List:
+		return r.list(n, width)
+	case *tableast.Table:
+		return hang(indent, indent, r.table(n, width-len(indent)))
+	case *ast.FencedCodeBlock, *ast.CodeBlock, *ast.HTMLBlock:
+		return hang(indent, indent, strings.Split(strings.TrimSuffix(string(n.Lines().Value(r.source)), "\n"), "\n"))
+	}
+	return r.blocks(n, width)
+}
+
+func (r renderer) list(list *ast.List, width int) []string {
+	var lines []string
+	number, digits := list.Start, len(fmt.Sprint(list.Start+list.ChildCount()-1))
+	for item := list.FirstChild(); item != nil; item = item.NextSibling() {
+		marker := "- "
+		if list.IsOrdered() {
+			marker = fmt.Sprintf("%*d. ", digits, number)
+			number++
+		}
+		if len(lines) > 0 && !list.IsTight {
+			lines = append(lines, "")
+		}
+		lines = append(lines, hang(marker, strings.Repeat(" ", len(marker)), r.blocks(item, width-len(marker)))...)
+	}
+	return lines
+}
+
+// hang puts first before the first line, and rest before the others.
+func hang(first, rest string, lines []string) []string {
+	out := make([]string, len(lines))
+	for i, line := range lines {
+		out[i] = strings.TrimRight(first+line, " ")
+		first = rest
+	}
+	return out
+}
