@@ -12,14 +12,15 @@ const (
 	Unknown ConditionStatus = "Unknown"
 )
 
-// Condition is one observed fact about a resource, for people to read and for programs to wait for.
+// Condition is one observed fact about an object, which users can read and programs can wait for.
 type Condition struct {
 	// Type is what the condition is about, such as Available.
 	Type string `json:"type"`
 	// Status is True, False or Unknown.
 	Status ConditionStatus `json:"status"`
-	// Reason is one word for programs, Message a sentence for people.
-	Reason  string `json:"reason,omitempty"`
+	// Reason is a machine-readable word for the cause.
+	Reason string `json:"reason,omitempty"`
+	// Message is a human-readable explanation.
 	Message string `json:"message,omitempty"`
 	// TransitionTime is when Status last changed.
 	TransitionTime time.Time `json:"transitionTime,omitzero"`

@@ -3,8 +3,10 @@ package meta
 import (
 	"encoding/json"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -43,6 +45,18 @@ func (f *Field) Field(name string) *Field {
 		}
 	}
 	return nil
+}
+
+// statedDefault finds a default in the comment of a field, if it begins with a value: "Default 10m.", "Default Auto: a task ...".
+var statedDefault = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\bDefault:? ([0-9A-Z/].*?)[.:](?: |$)`) })
+
+// EffectiveDefault returns the default of the field, or "". Unlike Default it includes those that are not stored in the object but
+// applied where it is used, like those below spec.update, which only the comment has.
+func (f *Field) EffectiveDefault() string {
+	if m := statedDefault().FindStringSubmatch(f.Doc); m != nil && f.Default == "" && f.Item == nil && len(f.Fields) == 0 {
+		return m[1]
+	}
+	return f.Default
 }
 
 // TypeSchema describes a type with its own JSON form: its name for people, and its JSON Schema.

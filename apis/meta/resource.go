@@ -22,31 +22,31 @@ type Resource[S, T any] struct {
 type TypeMeta struct {
 	// APIVersion is warren.io/v1 in this release.
 	APIVersion string `json:"apiVersion"`
-	// Kind is what the document describes.
+	// Kind is the kind of object that the document describes, such as Service.
 	Kind string `json:"kind"`
 }
 
-// Metadata has the fields that all kinds share.
+// Metadata holds the fields that all kinds share.
 type Metadata struct {
-	// Name is unique among the resources of a kind: lower-case letters, digits, '-' and '.'.
+	// Name is unique among the objects of a kind. It consists of lower-case letters, digits, '-' and '.'.
 	Name string `json:"name"`
-	// Labels are used to select resources: app=shop.
+	// Labels are key-value pairs by which objects are selected, such as app=shop.
 	Labels map[string]string `json:"labels,omitempty"`
-	// Annotations are notes in any text. Resources are not selected by them.
+	// Annotations are key-value pairs with arbitrary text. Objects cannot be selected by them.
 	Annotations map[string]string `json:"annotations,omitempty"`
-	// UID is the store's revision at which the resource was created. It is unique in the life of a cluster. Set by the store.
+	// UID is the store revision at which the object was created. It is unique for the life of the cluster. Set by the store.
 	UID int64 `json:"uid,omitempty"`
-	// Revision is the store's revision of the last change. Set by the store.
+	// Revision is the store revision of the object's last change. Set by the store.
 	Revision int64 `json:"revision,omitempty"`
-	// Generation counts changes of the spec. Set by the engine and the API.
+	// Generation is incremented by each change of the spec. Set by the engine and the API.
 	Generation int64 `json:"generation,omitempty"`
-	// Created is when the resource was created.
+	// Created is when the object was created.
 	Created time.Time `json:"created,omitzero"`
-	// Deleted is when somebody asked to delete the resource. It stays until its finalizers are removed.
+	// Deleted is when deletion was requested. The object remains until its finalizers are removed.
 	Deleted time.Time `json:"deleted,omitzero"`
-	// Finalizers name who has to clean up before the resource is removed.
+	// Finalizers name the controllers that must clean up before the object is removed.
 	Finalizers []string `json:"finalizers,omitempty"`
-	// Owner is the resource that this one belongs to. When its owner is gone, it is removed, too.
+	// Owner is the object that this one belongs to. An object is removed when its owner is gone.
 	Owner Owner `json:"owner,omitzero"`
 }
 

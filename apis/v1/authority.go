@@ -20,7 +20,7 @@ const AuthorityName = "cluster"
 
 // AuthoritySpec is written by the managers.
 type AuthoritySpec struct {
-	// Certificate, in PEM, signs the certificates of nodes and people.
+	// Certificate is the CA certificate, in PEM, that signs the certificates of nodes and users.
 	Certificate string `json:"certificate"`
 	// Key is the private key of Certificate. It is stored encrypted, and not shown.
 	Key meta.Secret `json:"key,omitzero"`
@@ -40,7 +40,7 @@ type AuthoritySpec struct {
 	DataKeyNumber int `json:"dataKeyNumber,omitempty"`
 	// FormerKeys decrypt secrets that were encrypted with earlier data keys. They are stored encrypted, and not shown. Since 0.2.
 	FormerKeys meta.Secret `json:"formerKeys,omitzero"`
-	// Autolock makes managers start locked: the unlock key is not on their disks, and people have to enter it. Since 0.2.
+	// Autolock makes managers start locked: the unlock key is not on their disks, and an administrator must enter it. Since 0.2.
 	Autolock bool `json:"autolock,omitempty"`
 }
 

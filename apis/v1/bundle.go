@@ -9,20 +9,20 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Bundle says which bundles of this name the cluster accepts, and which one it has. A bundle brings manifests and images in one signed
-// file to sites without a network. Since 0.2.
+// Bundle defines which bundles of this name the cluster accepts, and records the current one. A bundle is one signed file that carries
+// manifests and images to a site without a network connection. Since 0.2.
 type Bundle = meta.Resource[BundleSpec, BundleStatus]
 
 // BundleSpec says who may sign the bundles, and what happens to one that fails.
 type BundleSpec struct {
-	// Verify are the public SSH keys of the signers, like ssh-ed25519 AAAA... anna.
+	// Verify are the public SSH keys that may sign the bundle, such as ssh-ed25519 AAAA... anna.
 	Verify []string `json:"verify"`
-	// HealthTimeout is how long the services that a bundle changes may take until all of them run. Default 10m. Since 0.2.1.
+	// HealthTimeout is how long to wait until all services that a bundle changes are running. Default 10m. Since 0.2.1.
 	HealthTimeout meta.Duration `json:"healthTimeout,omitempty"`
-	// OnFailure is Rollback or Hold: what happens to a bundle whose services fail, or do not run in time. Default Rollback, to the last
-	// bundle whose services ran well. Since 0.2.1.
+	// OnFailure is what happens if the services of a bundle fail or do not start in time: Rollback or Hold. Default Rollback, to the last bundle
+	// whose services were healthy. Since 0.2.1.
 	OnFailure SourceFailure `json:"onFailure,omitempty"`
-	// Decryption has the key for files that SOPS has encrypted. Without it they are refused. Since 0.2.1.
+	// Decryption names the key for files encrypted with SOPS. Without it, such files are rejected. Since 0.2.1.
 	Decryption Decryption `json:"decryption,omitzero"`
 }
 
@@ -39,7 +39,7 @@ type BundleStatus struct {
 	Applied time.Time `json:"applied,omitzero"`
 	// Objects is the number of objects in the current bundle.
 	Objects int `json:"objects,omitempty"`
-	// Conditions: Applied is False if the last bundle was refused or has failed, Healthy is True when its services run.
+	// Conditions: "Applied" is False if the last bundle was rejected or has failed. Healthy is True when its services are running.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 

@@ -9,15 +9,15 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Certificate is the certificate of one host from one issuer. The leader creates it for the Ingresses that ask for it, renews it while one
-// does, and deletes it when it is of no more use. Since 0.2.1.
+// Certificate is the certificate of one host from one issuer. The leader creates it for the Ingresses that request it, renews it as long as
+// one does, and deletes it when it is no longer of use. Since 0.2.1.
 type Certificate = meta.Resource[CertificateSpec, CertificateStatus]
 
 // CertificateSpec is written by the leader.
 type CertificateSpec struct {
 	// Host is a name, a wildcard or an IP address.
 	Host string `json:"host"`
-	// Issuer is ACME or Internal.
+	// Issuer is "ACME" or "Internal".
 	Issuer IssuerType `json:"issuer"`
 	// ACME has the settings of the first Ingress that asks for the certificate.
 	ACME ACME `json:"acme,omitzero"`

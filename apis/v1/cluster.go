@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Cluster has the settings of the whole cluster. There is one; its name is always "warren".
+// Cluster holds the settings of the whole cluster. There is exactly one, named "warren".
 type Cluster = meta.Resource[ClusterSpec, ClusterStatus]
 
 // ClusterName is the name of the one Cluster.
@@ -16,7 +16,7 @@ const ClusterName = "warren"
 
 // ClusterSpec is created with the cluster. The ID and the networks are immutable.
 type ClusterSpec struct {
-	// ID identifies the cluster: an agent only obeys the cluster that it belongs to.
+	// ID identifies the cluster. An agent only accepts instructions from the cluster that it belongs to.
 	ID string `json:"id"`
 	// TaskNetwork is the network of all tasks. Each node gets a /24 of it. Default 10.0.0.0/16.
 	TaskNetwork string `json:"taskNetwork,omitempty"`
@@ -24,33 +24,32 @@ type ClusterSpec struct {
 	ServiceNetwork string `json:"serviceNetwork,omitempty"`
 	// Heartbeat is the interval between the heartbeats of a node. Default 3s.
 	Heartbeat meta.Duration `json:"heartbeat,omitempty"`
-	// SuspectAfter is how long a node may be silent before it gets no new tasks, at least twice the heartbeat. Default 6s.
+	// SuspectAfter is how long a node may miss heartbeats before it gets no new tasks. It must be at least twice the heartbeat. Default 6s.
 	SuspectAfter meta.Duration `json:"suspectAfter,omitempty"`
-	// DownAfter is how long a node may be silent before its tasks are replaced on other nodes. Default 12s.
+	// DownAfter is how long a node may miss heartbeats before its tasks are replaced on other nodes. Default 12s.
 	DownAfter meta.Duration `json:"downAfter,omitempty"`
-	// BootGrace replaces downAfter for nodes that have not been heard since all managers were off, as after a power cut. Default 2m.
+	// BootGrace applies instead of DownAfter to nodes that have sent no heartbeat since all managers were off, as after a power cut. Default 2m.
 	// Since 0.2.1.
 	BootGrace *meta.Duration `json:"bootGrace,omitempty"`
-	// Authority is the desired number of the authority. A greater number than the current one starts a rotation.
+	// Authority is the desired number of the cluster's certificate authority. Raising it above the current number starts a rotation.
 	Authority int `json:"authority,omitempty"`
-	// LeaveBehind is the number of the authority whose rotation does not wait for nodes that are Down, nor for users.
+	// LeaveBehind is the number of a certificate authority whose rotation proceeds without waiting for users, or for nodes that are Down.
 	LeaveBehind int `json:"leaveBehind,omitempty"`
-	// DataKey is the desired number of the key that encrypts all secrets. A greater number than the current one creates a new key.
-	// Since 0.2.
+	// DataKey is the desired number of the key that encrypts all secrets. Raising it above the current number creates a new key. Since 0.2.
 	DataKey int `json:"dataKey,omitempty"`
-	// Allow lists the permissions that services may use, which give them power over nodes: Privileged, HostNetwork. Default: none.
+	// Allow lists the permissions that services may use: Privileged, HostNetwork. Each gives a service power over its nodes. Default: none.
 	// Since 0.2.
 	Allow []Permission `json:"allow,omitempty"`
-	// ACMEDirectories lists the ACME servers that Ingresses may name besides Let's Encrypt, by the URL of their directory. The leader
-	// connects to them. Default: none. Since 0.2.1.
+	// ACMEDirectories lists the directory URLs of the ACME servers that Ingresses may use besides Let's Encrypt. The leader connects to them.
+	// Default: none. Since 0.2.1.
 	ACMEDirectories []string `json:"acmeDirectories,omitempty"`
-	// Rebalance moves tasks without data to nodes that have too few: warrenctl help placement. A new cluster has true. A manifest
-	// without it leaves it as it is. Since 0.2.1.
+	// Rebalance moves tasks that have no data to nodes that run too few tasks; see warrenctl help placement. It is true in a new cluster. A
+	// manifest that omits it keeps the current value. Since 0.2.1.
 	Rebalance *bool `json:"rebalance,omitempty"`
 	// RebalanceAfter is how long a node must have been ready before tasks are moved to it. Default 5m. Since 0.2.1.
 	RebalanceAfter meta.Duration `json:"rebalanceAfter,omitempty"`
-	// KeepImageVersions is the number of versions of each repository that stay when an image is pushed to the cluster. Older ones are
-	// deleted unless they are needed. 0 keeps all; a new cluster has 10. A manifest without it leaves it as it is. Since 0.2.1.
+	// KeepImageVersions is the number of versions of each repository that are kept when an image is pushed to the cluster. Older versions are
+	// deleted unless they are needed. 0 keeps all; a new cluster has 10. A manifest that omits it keeps the current value. Since 0.2.1.
 	KeepImageVersions *int `json:"keepImageVersions,omitempty"`
 }
 
@@ -90,7 +89,7 @@ type ClusterStatus struct {
 	Rotation RotationPhase `json:"rotation,omitempty"`
 	// Waiting lists what the rotation waits for.
 	Waiting []string `json:"waiting,omitempty"`
-	// Turn is the manager that may restart now to trust what Authorities lists. Managers do that one at a time.
+	// Turn is the manager that may restart now in order to trust the certificates in Authorities. Managers restart one at a time.
 	Turn string `json:"turn,omitempty"`
 	// DataKey is the number of the key that encrypts all secrets. Since 0.2.
 	DataKey int `json:"dataKey,omitempty"`

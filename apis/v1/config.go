@@ -7,16 +7,17 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Config holds files for services that are not secret. Since 0.2.
+// Config holds configuration files for services. Its content is not secret. Since 0.2.
 type Config = meta.Resource[ConfigSpec, ConfigStatus]
 
 // ConfigSpec is written by users.
 type ConfigSpec struct {
-	// Data are files as text, by name.
+	// Data maps file names to their content as text.
 	Data map[string]string `json:"data,omitempty"`
-	// BinaryData are files in base64, by name.
+	// BinaryData maps file names to their content in base64.
 	BinaryData map[string]Blob `json:"binaryData,omitempty"`
-	// Files are files beside the manifest, as PATH, KEY=PATH or DIRECTORY. They become data when the manifest is read. Since 0.2.1.
+	// Files lists files next to the manifest, each as PATH, KEY=PATH or DIRECTORY. Their content becomes Data when the manifest is read.
+	// Since 0.2.1.
 	Files []string `json:"files,omitempty"`
 }
 

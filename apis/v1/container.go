@@ -11,35 +11,42 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Container is an init container or a sidecar of a task. It runs on the same node and in the same network, so that the containers of a
-// task reach each other at localhost. To see its logs: warrenctl logs TASK -c NAME. Since 0.2.
+// Container is an init container or a sidecar of a task. It runs on the same node and in the same network namespace, so the containers of a
+// task reach each other at localhost. To see its logs, run warrenctl logs TASK -c NAME. Since 0.2.
 type Container struct {
 	// Name identifies the container within the task.
 	Name string `json:"name"`
-	// Image is a reference like that of the service. Default: the image of the service.
+	// Image is an image reference, written like the service's. Default: the image of the service.
 	Image string `json:"image,omitempty"`
-	// Command replaces the entry point of the image, Args its command.
+	// Command replaces the entrypoint of the image.
 	Command []string `json:"command,omitempty"`
-	Args    []string `json:"args,omitempty"`
-	// Env, WorkingDir and User are like those of the service. They are not inherited from it.
-	Env        Env    `json:"env,omitempty"`
+	// Args replaces the command (CMD) of the image.
+	Args []string `json:"args,omitempty"`
+	// Env sets environment variables, like the same field of the service. It is not inherited from the service.
+	Env Env `json:"env,omitempty"`
+	// WorkingDir is the working directory. It is not inherited from the service.
 	WorkingDir string `json:"workingDir,omitempty"`
-	User       string `json:"user,omitempty"`
-	// EnvFrom and ExpandEnv are like those of the service, and not inherited either. Since 0.2.1.
-	EnvFrom   []EnvSource `json:"envFrom,omitempty"`
-	ExpandEnv bool        `json:"expandEnv,omitempty"`
-	// RunAsGroup and RunAsNonRoot are like those of the service, and not inherited either. Since 0.2.1.
-	RunAsGroup   *int64 `json:"runAsGroup,omitempty"`
-	RunAsNonRoot bool   `json:"runAsNonRoot,omitempty"`
-	// Limits are the most that the container may use of each resource. What it needs is part of the reservations of the service.
+	// User is the user of the process, written like the service's. It is not inherited from the service.
+	User string `json:"user,omitempty"`
+	// EnvFrom takes variables from Secrets, Configs and the task, like the same field of the service. It is not inherited from the service.
+	// Since 0.2.1.
+	EnvFrom []EnvSource `json:"envFrom,omitempty"`
+	// ExpandEnv expands $(NAME), like the same field of the service. It is not inherited from the service. Since 0.2.1.
+	ExpandEnv bool `json:"expandEnv,omitempty"`
+	// RunAsGroup is the numeric primary group. It is not inherited from the service. Since 0.2.1.
+	RunAsGroup *int64 `json:"runAsGroup,omitempty"`
+	// RunAsNonRoot refuses to run the container as root. It is not inherited from the service. Since 0.2.1.
+	RunAsNonRoot bool `json:"runAsNonRoot,omitempty"`
+	// Limits are the most that the container may use of each resource. It has no reservations of its own: include its needs in those of the
+	// service.
 	Limits Limits `json:"limits,omitzero"`
-	// Mounts are those of the container. Containers share files by mounting the same volume or emptyDir.
+	// Mounts are the mounts of this container. Containers share files by mounting the same volume or emptyDir.
 	Mounts []Mount `json:"mounts,omitempty"`
-	// ReadOnlyRootFilesystem allows writing to mounts only.
+	// ReadOnlyRootFilesystem makes the root file system read-only, so the container can only write to mounts.
 	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty"`
-	// Capabilities are those of the programs in the container. Default: the usual ones, without those that the service drops.
+	// Capabilities are the Linux capabilities of the container. Default: the usual set, minus those that the service drops.
 	Capabilities Capabilities `json:"capabilities,omitzero"`
-	// Devices are for the exclusive use of the container. The devices of an init container are released when it has ended.
+	// Devices requests devices for the exclusive use of the container. The devices of an init container are released when it exits.
 	Devices []DeviceRequest `json:"devices,omitempty"`
 	// TTY allocates a terminal.
 	TTY bool `json:"tty,omitempty"`
@@ -47,7 +54,7 @@ type Container struct {
 
 // PreStop runs before a task gets its stop signal. Since 0.2.
 type PreStop struct {
-	// Exec runs a command in the task. Its time counts towards stopGracePeriod.
+	// Exec runs a command in the task. The time that it takes counts towards stopGracePeriod.
 	Exec *ExecCheck `json:"exec"`
 }
 

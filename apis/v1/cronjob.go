@@ -10,24 +10,24 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// CronJob starts jobs on a schedule. Since 0.2.1.
+// CronJob starts Jobs on a schedule. Since 0.2.1.
 type CronJob = meta.Resource[CronJobSpec, CronJobStatus]
 
 // CronJobSpec says which job runs when.
 type CronJobSpec struct {
-	// Schedule is minute, hour, day of the month, month and day of the week as in crontab, like "30 2 * * 1-5", or one of @hourly, @daily,
-	// @weekly, @monthly and @yearly, or an interval like "@every 90s".
+	// Schedule is a crontab line of minute, hour, day of the month, month and day of the week, such as "30 2 * * 1-5". It may also be @hourly,
+	// @daily, @weekly, @monthly, @yearly, or an interval such as "@every 90s".
 	Schedule string `json:"schedule"`
-	// TimeZone is the zone of the schedule, like Europe/Berlin. Default UTC.
+	// TimeZone is the time zone of the schedule, such as Europe/Berlin. Default UTC.
 	TimeZone string `json:"timeZone,omitempty"`
-	// Node binds the runs to a node, which starts them by itself, also while it is cut off. Default: the leader starts them, on any node.
+	// Node binds the runs to one node, which starts them itself, even while it is disconnected. Default: the leader starts them, on any node.
 	Node string `json:"node,omitempty"`
-	// ConcurrencyPolicy says what happens if the previous job still runs: Allow starts another, up to 10; Forbid skips the run; Replace
+	// ConcurrencyPolicy is what happens if the previous job is still running: Allow starts another, up to 10; Forbid skips the run; Replace
 	// deletes the previous job. Default Allow.
 	ConcurrencyPolicy ConcurrencyPolicy `json:"concurrencyPolicy,omitempty"`
-	// Suspend starts no more jobs. Those that run go on.
+	// Suspend stops the creation of new jobs. Running jobs continue.
 	Suspend bool `json:"suspend,omitempty"`
-	// StartingDeadlineSeconds is how late a run may still start, as after a power cut. Default: the latest missed run always starts.
+	// StartingDeadlineSeconds is how late a run may still start, for example after a power cut. Default: the latest missed run always starts.
 	StartingDeadlineSeconds *int64 `json:"startingDeadlineSeconds,omitempty"`
 	// SuccessfulJobsHistoryLimit is the number of successful jobs that are kept, with their logs. Default 3.
 	SuccessfulJobsHistoryLimit *int `json:"successfulJobsHistoryLimit,omitempty"`
@@ -60,8 +60,8 @@ type CronJobStatus struct {
 	Binding CronBinding `json:"binding,omitzero"`
 	// Report is what that node has done.
 	Report CronReport `json:"report,omitzero"`
-	// Conditions: Ready is False while runs cannot be started, or the node lacks something that they need. It is Unknown while the node
-	// is not heard.
+	// Conditions: Ready is False while runs cannot be started, or the node lacks something that they need. It is Unknown while the node is
+	// unreachable.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 

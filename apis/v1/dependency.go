@@ -6,16 +6,16 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Dependency is a service that has to be there before the tasks of another one start: for the first time, and after their machine was
-// off. If it ends later, nothing is stopped. Since 0.2.
+// Dependency is a service that must be up before the tasks of another service start, both the first time and after their machine was off. If
+// the dependency goes down later, no task is stopped. Since 0.2.
 type Dependency struct {
 	// Service is the name of the other service.
 	Service string `json:"service"`
-	// Condition is Started, Ready or Completed. Default Ready.
+	// Condition is the state of the other service to wait for: Started, Ready or Completed. Default Ready.
 	Condition DependencyCondition `json:"condition,omitempty"`
-	// Restart replaces the tasks each time that an update or a restart of the other service is complete. Since 0.2.1.
+	// Restart replaces the tasks whenever an update or a restart of the other service completes. Since 0.2.1.
 	Restart bool `json:"restart,omitempty"`
-	// Optional lets tasks start if the other service does not exist, has no replicas, or has failed. Since 0.2.1.
+	// Optional lets tasks start even if the other service does not exist, has no replicas, or has failed. Since 0.2.1.
 	Optional bool `json:"optional,omitempty"`
 }
 

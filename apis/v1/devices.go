@@ -10,8 +10,8 @@ import (
 
 // DeviceRequest requests devices of the node for the exclusive use of a task.
 type DeviceRequest struct {
-	// Class is a class that warren run --device declares on nodes, or a kind of CDI like nvidia.com/gpu. With =NAME it is a single
-	// device of CDI.
+	// Class is a device class that nodes declare with warren run --device, or a CDI kind such as nvidia.com/gpu. Append =NAME to a CDI kind to
+	// request one specific device.
 	Class string `json:"class"`
 	// Count is the number of devices. Default 1.
 	Count int `json:"count,omitempty"`

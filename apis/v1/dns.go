@@ -20,14 +20,15 @@ const HostGateway = "host-gateway"
 
 // DNS configures how a task resolves names.
 type DNS struct {
-	// Nameservers are up to 3 addresses of servers that are asked instead of the node. They do not know the names of services and tasks.
+	// Nameservers are the addresses of up to 3 DNS servers that the task queries instead of its node. These servers do not know the names of
+	// services and tasks.
 	Nameservers []string `json:"nameservers,omitempty"`
-	// Forwarders are the servers that the node asks for names outside of the cluster, instead of its own. A loopback address means the
-	// task itself. Since 0.2.1.
+	// Forwarders are the DNS servers to which the node forwards queries for names outside the cluster, instead of its own servers. A loopback
+	// address means the task itself. Since 0.2.1.
 	Forwarders []string `json:"forwarders,omitempty"`
 	// Searches replace the search domains of the node.
 	Searches []string `json:"searches,omitempty"`
-	// Options are options of resolv.conf, like ndots:2.
+	// Options are options for resolv.conf, such as ndots:2.
 	Options []string `json:"options,omitempty"`
 }
 

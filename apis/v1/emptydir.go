@@ -4,9 +4,9 @@ import "warren.io/warren/apis/meta"
 
 // EmptyDir is a directory of a task on the disk of its node. Since 0.2.1.
 type EmptyDir struct {
-	// Name identifies it within the task: containers that use the same name share the directory.
+	// Name identifies the directory within the task. Containers that use the same name share the directory.
 	Name string `json:"name"`
-	// Size limits it, like 500Mi. A task that exceeds it is stopped and replaced. Default: no limit.
+	// Size is the size limit, such as 500Mi. A task that exceeds it is stopped and replaced. Default: no limit.
 	Size meta.Bytes `json:"size,omitempty"`
 }
 

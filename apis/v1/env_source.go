@@ -7,7 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// EnvField is something about a task that is only known on its node.
+// EnvField is a property of a task that is only known on its node.
 type EnvField string
 
 // The values of EnvField.
@@ -25,16 +25,17 @@ var envFieldNames = []string{
 
 // EnvSource is a Secret or Config whose keys become variables, or the source of a single variable. Since 0.2.1.
 type EnvSource struct {
-	// Name is that of the single variable. It needs key or field.
+	// Name is the name of a single variable to set. It requires Key or Field.
 	Name string `json:"name,omitempty"`
-	// Secret or Config is the name of the object. Exactly one of them and field is set.
+	// Secret is the name of a Secret to read. Exactly one of Secret, Config and Field must be set.
 	Secret string `json:"secret,omitempty"`
+	// Config is the name of a Config to read.
 	Config string `json:"config,omitempty"`
-	// Key is the key that has the value. Default: each key becomes a variable.
+	// Key is the key that holds the value of the single variable. Default: each key becomes a variable.
 	Key string `json:"key,omitempty"`
 	// Field takes the value from the task or its node.
 	Field EnvField `json:"field,omitempty"`
-	// Prefix is put before the name of each key.
+	// Prefix is prepended to each key to form the name of its variable.
 	Prefix string `json:"prefix,omitempty"`
 	// Optional lets tasks start without the variables while the object or its key does not exist.
 	Optional bool `json:"optional,omitempty"`

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Event tells people what happened to a resource. No program waits for events, and the oldest are dropped.
+// Event tells users what happened to an object. No controller depends on events, and the oldest are dropped.
 type Event = meta.Resource[EventSpec, EventStatus]
 
 // EventSpec says what happened.
@@ -19,7 +19,7 @@ type EventSpec struct {
 	About meta.Key `json:"about"`
 	// Type is Normal or Warning.
 	Type EventType `json:"type"`
-	// Reason is a word for programs.
+	// Reason is a machine-readable word for what happened.
 	Reason string `json:"reason"`
 	// Source is the controller that reported the event.
 	Source string `json:"source,omitempty"`
@@ -33,7 +33,7 @@ type EventStatus struct {
 	Count int       `json:"count"`
 	First time.Time `json:"first,omitzero"`
 	Last  time.Time `json:"last,omitzero"`
-	// Message is a sentence for people, from the last time.
+	// Message is the human-readable message of the last occurrence.
 	Message string `json:"message"`
 }
 

@@ -10,16 +10,16 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// FloatingAddress is an address of the local network that one healthy node holds. Since 0.2.1.
+// FloatingAddress is an IP address of the local network that is held by one healthy node at a time. Since 0.2.1.
 type FloatingAddress = meta.Resource[FloatingAddressSpec, FloatingAddressStatus]
 
 // FloatingAddressSpec says which address floats, and among which nodes.
 type FloatingAddressSpec struct {
 	// Address is an unused IPv4 address of the nodes' network, like 192.168.1.50.
 	Address string `json:"address"`
-	// Nodes selects the nodes that may hold the address. Default: all that are on its network.
+	// Nodes selects the nodes that may hold the address. Default: all nodes on its network.
 	Nodes NodeSelector `json:"nodes,omitzero"`
-	// Service makes the address go to a node with a ready task of this service, as a port with publish: Host needs.
+	// Service keeps the address on a node that has a ready task of this service. A port with publish: Host needs that.
 	Service string `json:"service,omitempty"`
 }
 
@@ -31,7 +31,7 @@ type FloatingAddressStatus struct {
 	Node string `json:"node,omitempty"`
 	// Standby are the healthy nodes that would take it over.
 	Standby []string `json:"standby,omitempty"`
-	// Conditions: Ready is True while exactly one node holds the address, and that is healthy.
+	// Conditions: Ready is True while exactly one node holds the address and that node is healthy.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 

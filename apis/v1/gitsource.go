@@ -17,42 +17,42 @@ type GitSource = meta.Resource[GitSourceSpec, GitSourceStatus]
 
 // GitSourceSpec says what to follow, and how.
 type GitSourceSpec struct {
-	// URL of the repository, like https://git.example.org/site.git, git@git.example.org:site.git, or file:///srv/site.git on each
-	// manager.
+	// URL is the address of the repository, such as https://git.example.org/site.git, git@git.example.org:site.git, or file:///srv/site.git, which
+	// must exist on each manager.
 	URL string `json:"url"`
-	// Ref is a branch, a tag, a commit, or a range of versions like >=1.2 <2, which selects the tag with the greatest version.
-	// Default: the default branch of the repository.
+	// Ref is a branch, a tag, a commit, or a version range such as ">=1.2 <2", which selects the tag with the highest matching version. Default:
+	// the default branch of the repository.
 	Ref string `json:"ref,omitempty"`
-	// Path is the directory with the manifests, including its subdirectories. Default: the top directory.
+	// Path is the directory that holds the manifests. Its subdirectories are read too. Default: the root of the repository.
 	Path string `json:"path,omitempty"`
-	// Interval is how often the repository is checked, and manual changes to its objects are reverted. Default 1m.
+	// Interval is how often the repository is polled and manual changes to its objects are reverted. Default 1m.
 	Interval meta.Duration `json:"interval,omitempty"`
 	// Prune deletes objects that an earlier commit contained and the current one does not.
 	Prune bool `json:"prune,omitempty"`
-	// Suspend stops following the repository. Existing objects stay.
+	// Suspend stops following the repository. Existing objects remain.
 	Suspend bool `json:"suspend,omitempty"`
-	// Credentials is the name of a Secret with the keys username and password (or token), and ca for a server with its own authority;
-	// for SSH ssh-privatekey and known_hosts; and webhook for servers that announce pushes.
+	// Credentials is the name of a Secret. For HTTPS its keys are username and password (or token), and ca for a server with a private certificate
+	// authority. For SSH they are ssh-privatekey and known_hosts. The key webhook is for servers that announce pushes.
 	Credentials string `json:"credentials,omitempty"`
-	// Verify are public keys, either SSH keys or the output of gpg --armor --export. Only commits that were signed with one of them
-	// are applied, or whose tag was.
+	// Verify are public keys: SSH keys, or the output of gpg --armor --export. If set, a commit is only applied if it or its tag was signed with
+	// one of them.
 	Verify []string `json:"verify,omitempty"`
-	// Windows are the times at which changes are applied. Outside of them changes wait. Default: always.
+	// Windows are the times at which changes may be applied. At other times, changes wait for the next window. Default: always.
 	Windows []Window `json:"windows,omitempty"`
 	// TimeZone is the time zone of windows, like Europe/Berlin. Default: UTC.
 	TimeZone string `json:"timeZone,omitempty"`
-	// Substitute are Configs whose values replace ${KEY} in the manifests. Later ones take precedence.
+	// Substitute names Configs whose values replace ${KEY} in the manifests. Later Configs take precedence.
 	Substitute []string `json:"substitute,omitempty"`
-	// HealthTimeout is how long the services that a commit changes may take until all of them run. Time to fetch images and pauses of
-	// updates do not count. Default 10m.
+	// HealthTimeout is how long to wait until all services that a commit changes are running. Time spent fetching images and in pauses of updates
+	// does not count. Default 10m.
 	HealthTimeout meta.Duration `json:"healthTimeout,omitempty"`
-	// OnFailure is Rollback or Hold: what happens to a commit whose services fail, or do not run in time. Default Rollback, to the
-	// last commit whose services ran well.
+	// OnFailure is what happens if the services of a commit fail or do not start in time: Rollback or Hold. Default Rollback, to the last commit
+	// whose services were healthy.
 	OnFailure SourceFailure `json:"onFailure,omitempty"`
-	// Confirm is the time within which somebody has to run warrenctl confirm. Otherwise the last good commit is restored. Default: no
-	// confirmation.
+	// Confirm is the time within which a user must run warrenctl confirm. Otherwise the last good commit is restored. Default: no confirmation is
+	// needed.
 	Confirm meta.Duration `json:"confirm,omitempty"`
-	// Decryption has the key for files that SOPS has encrypted. Without it they are refused. Since 0.2.1.
+	// Decryption names the key for files encrypted with SOPS. Without it, such files are rejected. Since 0.2.1.
 	Decryption Decryption `json:"decryption,omitzero"`
 }
 
@@ -95,7 +95,7 @@ type GitSourceStatus struct {
 	// Compared is the last request to compare the repository with the cluster, Changes its result.
 	Compared string   `json:"compared,omitempty"`
 	Changes  []string `json:"changes,omitempty"`
-	// Conditions: Applied while the cluster matches the repository, Healthy when its services have run for a while.
+	// Conditions: "Applied" while the cluster matches the repository, "Healthy" when its services have run for a while.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -252,9 +252,10 @@ func ShortCommit(hash string) string { return hash[:min(len(hash), 12)] }
 type Window struct {
 	// Days are the days on which the window begins, like [Sat, Sun] or [Mon-Fri]. Default: all. Since 0.2.
 	Days []string `json:"days,omitempty"`
-	// From and To are times of the day, like 22:00. If To is earlier than From, the window ends on the next day. Since 0.2.
+	// From is the time of day at which the window begins, such as 22:00. Since 0.2.
 	From string `json:"from"`
-	To   string `json:"to"`
+	// To is the time of day at which the window ends. If it is earlier than From, the window ends on the next day. Since 0.2.
+	To string `json:"to"`
 }
 
 var weekdays = []string{"Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"}

@@ -8,13 +8,13 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// PullPolicy says when the registry is asked what a tag means. Without one it is asked for each new template. An image that was pushed
-// to the cluster or imported wins with every policy.
+// PullPolicy says when the registry is asked to resolve a tag. Without a policy, the tag is resolved for each new template. An image that was
+// pushed to the cluster or imported takes precedence under every policy.
 type PullPolicy string
 
 // The values of PullPolicy.
 const (
-	PullAlways       PullPolicy = "Always"       // each apply asks, too
+	PullAlways       PullPolicy = "Always"       // each apply resolves the tag, too
 	PullIfNotPresent PullPolicy = "IfNotPresent" // only if no node has the image
 	PullNever        PullPolicy = "Never"
 )

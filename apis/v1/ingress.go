@@ -19,12 +19,12 @@ type Ingress = meta.Resource[IngressSpec, IngressStatus]
 
 // IngressSpec says which requests go to which service, and on which nodes.
 type IngressSpec struct {
-	// Rules are the routes. A request takes the rule with the most specific host, and then with the longest path.
+	// Rules are the routes. A request matches the rule with the most specific host and, among those, the longest path.
 	Rules []IngressRule `json:"rules"`
-	// TLS says where the certificates of hosts come from. Default: none, and the hosts are served by HTTP only.
+	// TLS configures where the certificates of hosts come from. Default: none, and the hosts are served over HTTP only.
 	TLS []IngressTLS `json:"tls,omitempty"`
-	// AllowHTTP also serves the rules by HTTP if their host has TLS, here or in another Ingress. Default: such requests are redirected to
-	// HTTPS.
+	// AllowHTTP serves the rules over plain HTTP too, even if their host has a certificate in this or another Ingress. Default: such requests are
+	// redirected to HTTPS.
 	AllowHTTP bool `json:"allowHTTP,omitempty"`
 	// Nodes selects the nodes that serve the rules. Default: all.
 	Nodes NodeSelector `json:"nodes,omitzero"`
@@ -32,17 +32,18 @@ type IngressSpec struct {
 
 // IngressRule routes the requests for a host and a path to a port of a service.
 type IngressRule struct {
-	// Host is a name like shop.example.org, or *.example.org for one more label. Default: any host that no other rule names.
+	// Host is a name such as shop.example.org, or a wildcard such as *.example.org, which matches one additional label. Default: any host that no
+	// other rule names.
 	Host string `json:"host,omitempty"`
-	// Path is matched segment by segment: /api matches /api and /api/orders, but not /apis. Default /.
+	// Path is the URL path, matched segment by segment: /api matches /api and /api/orders, but not /apis. Default /.
 	Path string `json:"path,omitempty"`
-	// PathType is Prefix or Exact. Default Prefix.
+	// PathType is how the path is matched: Prefix or Exact. Default Prefix.
 	PathType PathType `json:"pathType,omitempty"`
 	// Service is the name of the service whose ready tasks get the requests.
 	Service string `json:"service"`
 	// Port is one of the ports of the service. Default: its only TCP port.
 	Port int `json:"port,omitempty"`
-	// Protocol is how tasks are spoken to: HTTP, or H2C for HTTP/2 without TLS. Default HTTP, with H2C for gRPC requests.
+	// Protocol is the protocol between the ingress and the tasks: HTTP, or H2C for HTTP/2 without TLS. Default HTTP, with H2C for gRPC requests.
 	Protocol BackendProtocol `json:"protocol,omitempty"`
 }
 
@@ -55,7 +56,7 @@ const (
 	PathExact  PathType = "Exact"
 )
 
-// BackendProtocol is how the ingress speaks to tasks.
+// BackendProtocol is the protocol between the ingress and tasks.
 type BackendProtocol string
 
 // The values of BackendProtocol.

@@ -12,26 +12,26 @@ import (
 
 // IngressTLS says where the certificate of some hosts comes from: a Secret or an issuer.
 type IngressTLS struct {
-	// Hosts are names or IP addresses that the rules match, or wildcards over hosts of the rules. Default: the hosts of all rules that
+	// Hosts are host names or IP addresses that the rules match, or wildcards that cover hosts of the rules. Default: the hosts of all rules that
 	// no other entry covers.
 	Hosts []string `json:"hosts,omitempty"`
 	// Secret is the name of a Secret with the keys tls.crt and tls.key.
 	Secret string `json:"secret,omitempty"`
-	// Issuer is ACME, or Internal for the cluster's own authority. The cluster gets a certificate for each host and renews it.
+	// Issuer is "ACME", or "Internal" for the cluster's own certificate authority. The cluster obtains a certificate for each host and renews it.
 	Issuer IssuerType `json:"issuer,omitempty"`
-	// ACME configures the issuer ACME.
+	// ACME configures the issuer "ACME".
 	ACME ACME `json:"acme,omitzero"`
 }
 
-// ACME says where certificates are ordered. Ordering one accepts the terms of service of the server.
+// ACME configures where certificates are ordered. Ordering a certificate accepts the server's terms of service.
 type ACME struct {
-	// Directory is the URL of the server's directory. Default: that of Let's Encrypt. Those of other servers have to be listed in
-	// spec.acmeDirectories of the Cluster.
+	// Directory is the URL of the server's directory. Default: that of Let's Encrypt. Any other server must be listed in spec.acmeDirectories of
+	// the Cluster.
 	Directory string `json:"directory,omitempty"`
-	// Email is the contact of the account.
+	// Email is the contact address of the ACME account.
 	Email string `json:"email,omitempty"`
-	// Secret is the name of a Secret with the key ca for a server with its own authority, or the keys eab-kid and eab-hmac-key for an
-	// external account binding, or all three.
+	// Secret is the name of a Secret with the key ca, for a server with a private certificate authority, or the keys eab-kid and eab-hmac-key, for
+	// an external account binding, or all three.
 	Secret string `json:"secret,omitempty"`
 }
 

@@ -9,8 +9,8 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Issuer has the key with which the cluster gets certificates for Ingresses: that of its own authority, or of its account at an ACME
-// server. The leader creates it on first use, and it stays until an administrator deletes it. Since 0.2.1.
+// Issuer holds the key with which the cluster obtains certificates for Ingresses: the key of its own certificate authority, or of its account
+// at an ACME server. The leader creates it on first use, and it remains until an administrator deletes it. Since 0.2.1.
 type Issuer = meta.Resource[IssuerSpec, IssuerStatus]
 
 // IssuerSpec is immutable.
@@ -30,7 +30,7 @@ type IssuerSpec struct {
 // IssuerStatus is empty in this release.
 type IssuerStatus struct{}
 
-// IssuerType is who signs a certificate.
+// IssuerType says who signs a certificate.
 type IssuerType string
 
 // The values of IssuerType.

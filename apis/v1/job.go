@@ -10,31 +10,32 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Job runs tasks until a number of them have succeeded. Since 0.2.1.
+// Job runs tasks until a given number of them have succeeded. Since 0.2.1.
 type Job = meta.Resource[JobSpec, JobStatus]
 
 // JobSpec says what a job runs, and when it has succeeded or failed. The template, networks and completions cannot be changed.
 type JobSpec struct {
 	TaskTemplate
-	// Completions is the number of tasks that have to succeed. Default: no task is started after the first success, and the job is
-	// complete when all have ended.
+	// Completions is the number of tasks that must succeed. Default: no task is started after the first success, and the job is complete when all
+	// its tasks have ended.
 	Completions *int `json:"completions,omitempty"`
 	// Parallelism is the number of tasks that run at the same time. Default 1.
 	Parallelism *int `json:"parallelism,omitempty"`
 	// BackoffLimit is the number of retries after which the job fails. Default 6.
 	BackoffLimit *int `json:"backoffLimit,omitempty"`
-	// ActiveDeadlineSeconds limits the time from the start of the job. After it the tasks are stopped, and the job has failed. Default: none.
+	// ActiveDeadlineSeconds limits how long the job may run, counted from its start. When the time is up, the tasks are stopped and the job fails.
+	// Default: no limit.
 	ActiveDeadlineSeconds int64 `json:"activeDeadlineSeconds,omitempty"`
-	// TTLSecondsAfterFinished is how long a finished job is kept. Default: until it is deleted. A job of a set loses only its tasks and
-	// logs, so that the set does not run it again.
+	// TTLSecondsAfterFinished is how long a finished job is kept. Default: until it is deleted. If the job belongs to a set, only its tasks and
+	// logs are deleted, so that the set does not run it again.
 	TTLSecondsAfterFinished *int64 `json:"ttlSecondsAfterFinished,omitempty"`
-	// Suspend stops the tasks of the job, and starts none.
+	// Suspend stops the tasks of the job and starts no new ones.
 	Suspend bool `json:"suspend,omitempty"`
-	// Placement says on which nodes the tasks run. Default: on any.
+	// Placement restricts the nodes on which the tasks run. Default: any node.
 	Placement Placement `json:"placement,omitzero"`
-	// NodeLoss says what happens to a task on a node that is down. Default: it counts as failed after 5m, unless it can run nowhere else.
+	// NodeLoss configures what happens to a task whose node is down. Default: it counts as failed after 5m, unless it can run on no other node.
 	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
-	// Networks are the networks of the tasks. Default: the network default.
+	// Networks are the networks that the tasks join. Default: the network named default.
 	Networks []string `json:"networks,omitempty"`
 }
 
@@ -60,8 +61,8 @@ type JobStatus struct {
 	// StartTime is when the job began or was last resumed, CompletionTime when it succeeded.
 	StartTime      time.Time `json:"startTime,omitzero"`
 	CompletionTime time.Time `json:"completionTime,omitzero"`
-	// Conditions: Complete or Failed is True when the job has finished, FailureTarget while the tasks of a failing job stop, Suspended
-	// while it is suspended, and Blocked while it cannot create a task.
+	// Conditions: Complete or "Failed" is True when the job has finished, FailureTarget while the tasks of a failing job stop, Suspended while it
+	// is suspended, and Blocked while it cannot create a task.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 

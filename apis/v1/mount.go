@@ -8,9 +8,9 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Mount adds files to the file system of a task. Exactly one of Volume, Secret, Config, Tmpfs, EmptyDir and HostPath is set.
+// Mount adds files to the file system of a task. Exactly one of volume, secret, config, tmpfs, emptyDir and hostPath must be set.
 type Mount struct {
-	// Path is where to mount it, an absolute path. It hides what the image has there. Default for a secret: /run/secrets/NAME.
+	// Path is the absolute path of the mount in the container. It hides what the image has there. Default for a Secret: /run/secrets/NAME.
 	Path string `json:"path,omitempty"`
 	// Volume is the name of a Volume. A new volume is filled with what the image has at the path.
 	Volume string `json:"volume,omitempty"`
@@ -18,44 +18,45 @@ type Mount struct {
 	Secret string `json:"secret,omitempty"`
 	// Config is the name of a Config. Each of its keys becomes a file.
 	Config string `json:"config,omitempty"`
-	// Tmpfs is an empty directory in memory that is removed with the task.
+	// Tmpfs mounts an empty directory in memory, which is removed with the task.
 	Tmpfs *Tmpfs `json:"tmpfs,omitempty"`
-	// EmptyDir is an empty directory on disk. It outlasts restarts of the containers, and is removed with the task. Since 0.2.1.
+	// EmptyDir mounts an empty directory on disk. It survives restarts of the containers, and is removed with the task. Since 0.2.1.
 	EmptyDir *EmptyDir `json:"emptyDir,omitempty"`
-	// HostPath is a file or directory of the node. The node has to allow it: warren run --allow-host-path. What the node unmounts
-	// below it disappears from the task, too, unless it is readOnly.
+	// HostPath is a file or directory of the node. The node must allow it with warren run --allow-host-path. A file system that the node unmounts
+	// below this path disappears from the task too, unless the mount is ReadOnly.
 	HostPath string `json:"hostPath,omitempty"`
-	// Key mounts a single key of the Secret or Config. Path is the file.
+	// Key mounts a single key of a Secret or a Config as the file at Path.
 	Key string `json:"key,omitempty"`
-	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while key does not. Since 0.2.1.
+	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while Key does not exist. Since 0.2.1.
 	Optional bool `json:"optional,omitempty"`
-	// ReadOnly prevents the task from writing there. Secrets and Configs are always read-only.
+	// ReadOnly prevents the task from writing to the mount. Secrets and Configs are always read-only.
 	ReadOnly bool `json:"readOnly,omitempty"`
-	// UID and GID are the numeric owner and group of the files. Default: those of the task.
+	// UID is the numeric owner of the files. Default: the user of the task.
 	UID *int64 `json:"uid,omitempty"`
+	// GID is the numeric group of the files. Default: the group of the task.
 	GID *int64 `json:"gid,omitempty"`
-	// Mode are the permissions of the files, in octal like "0440". Default: 0400 for a Secret, 0444 for a Config, 1777 for a tmpfs.
+	// Mode is the permissions of the files, in octal, such as "0440". Default: 0400 for a Secret, 0444 for a Config, 1777 for a tmpfs.
 	Mode string `json:"mode,omitempty"`
-	// OnChange is Restart, Signal or None: what happens when the Secret or Config changes. Default Restart.
+	// OnChange is what happens when the Secret or Config changes: "Restart", "Signal" or "None". Default Restart.
 	OnChange OnChange `json:"onChange,omitempty"`
-	// Signal is sent to the first process of the task with onChange Signal. Default SIGHUP.
+	// Signal is the signal that the first process of the task gets if OnChange is "Signal". Default SIGHUP.
 	Signal string `json:"signal,omitempty"`
 	// Template replaces {{ .Node.Name }}, {{ .Task.Name }}, {{ .Task.Slot }} and {{ .Service.Name }} in the files of a Config.
 	Template bool `json:"template,omitempty"`
 	// Share is the remote directory of a volume on a server. Warren sets it in tasks; it is ignored in a Service. Since 0.2.
 	Share *Share `json:"share,omitempty"`
-	// Extract mounts a file or directory of the archive that key holds, or with "." all of it. The archive is a tar file compressed by
-	// gzip, with at most 32Mi in 10,000 entries, which keep their modes and numeric owners. Since 0.2.1.
+	// Extract mounts one file or directory of the archive that is stored under Key, or the whole archive if it is ".". The archive is a
+	// gzip-compressed tar file with at most 32Mi in 10,000 entries. The entries keep their modes and numeric owners. Since 0.2.1.
 	Extract string `json:"extract,omitempty"`
-	// Seed fills a new local volume, instead of the image. It never changes a volume that has data. Since 0.2.1.
+	// Seed fills a new local volume from an archive instead of from the image. It never changes a volume that has data. Since 0.2.1.
 	Seed VolumeSeed `json:"seed,omitzero"`
-	// NoCopy leaves a new volume empty, whatever the image has at the path. Since 0.2.1.
+	// NoCopy leaves a new volume empty instead of filling it with what the image has at the path. Since 0.2.1.
 	NoCopy bool `json:"noCopy,omitempty"`
 }
 
 // Tmpfs is a file system in memory. Its files count towards the memory of the task.
 type Tmpfs struct {
-	// Size limits it, like 64Mi. Default: half of the machine's memory, or the limit of the task.
+	// Size is the size limit, such as 64Mi. Default: half of the machine's memory, or the memory limit of the task.
 	Size meta.Bytes `json:"size,omitempty"`
 }
 

@@ -6,11 +6,11 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// VolumeSeed refers to the first content of a volume: an archive in a Secret, like that of extract. Since 0.2.1.
+// VolumeSeed refers to the initial content of a volume: an archive in a Secret, in the same format as for extract. Since 0.2.1.
 type VolumeSeed struct {
-	// Secret is the name of the Secret. Since 0.2.1.
+	// Secret is the name of a Secret that holds the archive. Since 0.2.1.
 	Secret string `json:"secret,omitempty"`
-	// Key of the archive in the Secret. Since 0.2.1.
+	// Key is the key under which the archive is stored. Since 0.2.1.
 	Key string `json:"key,omitempty"`
 }
 

@@ -12,11 +12,11 @@ import (
 // Node is a machine that runs tasks.
 type Node = meta.Resource[NodeSpec, NodeStatus]
 
-// NodeSpec is the desired state of a node. What the node is stands in its status.
+// NodeSpec is the desired state of a node. The facts about the machine are in its status.
 type NodeSpec struct {
-	// Unschedulable nodes get no new tasks. Existing tasks stay.
+	// Unschedulable keeps new tasks off the node. Existing tasks stay.
 	Unschedulable bool `json:"unschedulable,omitempty"`
-	// Drain moves the tasks away from an unschedulable node: Gentle or Force. Default: they stay.
+	// Drain moves the tasks off an unschedulable node: Gentle or Force. Default: the tasks stay.
 	Drain DrainMode `json:"drain,omitempty"`
 	// Role is the desired role of the node: manager or worker. Default: the role with which it joined.
 	Role Role `json:"role,omitempty"`
@@ -36,10 +36,12 @@ type NodeStatus struct {
 	// OS and Arch are named as in Go: linux, amd64.
 	OS   string `json:"os,omitempty"`
 	Arch string `json:"arch,omitempty"`
-	// Hostname, Kernel and Version (of Warren) are for people.
+	// Hostname is the host name of the machine.
 	Hostname string `json:"hostname,omitempty"`
-	Kernel   string `json:"kernel,omitempty"`
-	Version  string `json:"version,omitempty"`
+	// Kernel is the version of the kernel.
+	Kernel string `json:"kernel,omitempty"`
+	// Version is the version of Warren.
+	Version string `json:"version,omitempty"`
 	// Role is the current role: manager or worker.
 	Role Role `json:"role,omitempty"`
 	// Address is the HOST:PORT at which other nodes reach this one, if it listens.
@@ -82,7 +84,7 @@ type NodeStatus struct {
 	// else. Since 0.2.
 	Locked bool `json:"locked,omitempty"`
 
-	// DiskFull says which disk of the node is full; empty while there is room. Since 0.2.
+	// DiskFull says which disk of the node is full. It is empty while there is room. Since 0.2.
 	DiskFull string `json:"diskFull,omitempty"`
 
 	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
@@ -95,7 +97,7 @@ type NodeStatus struct {
 	// HostPaths are the files and directories of the node that tasks may mount, with all below them. Since 0.2.1.
 	HostPaths []string `json:"hostPaths,omitempty"`
 
-	// Blocked is the traffic of the node that does not get through, because of its firewall or its network. Since 0.2.1.
+	// Blocked lists the traffic of the node that its firewall or its network blocks. Since 0.2.1.
 	Blocked []Blockage `json:"blocked,omitempty"`
 
 	// Ingress is what the node serves of the Ingresses that select it. Since 0.2.1.
@@ -107,7 +109,7 @@ type NodeStatus struct {
 	State NodeState `json:"state,omitempty"`
 	// Subnet is the node's part of the task network, like 10.0.1.0/24.
 	Subnet string `json:"subnet,omitempty"`
-	// Conditions: Ready, DiskFull if a disk was ever full, and Blocked if traffic ever was.
+	// Conditions: Ready, "DiskFull" if a disk has ever been full, and "Blocked" if traffic has ever been blocked.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -137,8 +139,8 @@ type NodeState string
 // The states of a node.
 const (
 	NodeReady   NodeState = "Ready"
-	NodeSuspect NodeState = "Suspect" // silent for a while: gets no new tasks
-	NodeDown    NodeState = "Down"    // silent for longer: its tasks are replaced on other nodes
+	NodeSuspect NodeState = "Suspect" // has missed heartbeats for a while: gets no new tasks
+	NodeDown    NodeState = "Down"    // has missed them for longer: its tasks are replaced on other nodes
 )
 
 // ConditionReady of a Node is True while its agent sends heartbeats.

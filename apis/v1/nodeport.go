@@ -10,20 +10,21 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// NodePort publishes a port or a range of ports on nodes. These are not fields of ServicePort, because release 0.2 would ignore the
-// address there and open the port at all of them. Since 0.2.1.
+// NodePort publishes a port or a range of ports on nodes. It is separate from ServicePort because release 0.2 would ignore an address there
+// and open the port on all addresses. Since 0.2.1.
 type NodePort struct {
 	// TargetPort is the port on which the tasks listen.
 	TargetPort int `json:"targetPort"`
 	// HostPort is the port on the nodes. Default: the cluster chooses one from 30000 to 32767, and keeps it for the life of the service.
 	HostPort int `json:"hostPort,omitempty"`
-	// HostIP is the only address at which the port is open, on the nodes that have it, like 127.0.0.1. Default: all addresses.
+	// HostIP opens the port on this address only, such as 127.0.0.1, on the nodes that have the address. Default: all addresses.
 	HostIP string `json:"hostIP,omitempty"`
-	// Count is the number of consecutive ports, from hostPort and targetPort on. Default 1.
+	// Count is the number of consecutive ports, starting at HostPort and TargetPort. Default 1.
 	Count int `json:"count,omitempty"`
 	// Protocol is TCP or UDP. Default TCP.
 	Protocol Protocol `json:"protocol,omitempty"`
-	// Publish is Cluster: on every node, for any task; or Host: on the nodes with a task, for that task. Default Cluster.
+	// Publish is where the port is open. Cluster opens it on every node and forwards to any task. Host opens it on each node that runs a task and
+	// forwards to that task. Default Cluster.
 	Publish PublishMode `json:"publish,omitempty"`
 }
 

@@ -4,7 +4,8 @@ import "warren.io/warren/apis/meta"
 
 // NodeSelector selects nodes by their labels and attributes.
 type NodeSelector struct {
-	// Constraints must all match a node, like node.labels.edge == true. They are written as those of a service: warrenctl help placement.
+	// Constraints are expressions that a node must all match, such as node.labels.edge == true. The syntax is that of a service's constraints; see
+	// warrenctl help placement.
 	Constraints []string `json:"constraints,omitempty"`
 }
 

@@ -20,17 +20,18 @@ type Notification = meta.Resource[NotificationSpec, NotificationStatus]
 type NotificationSpec struct {
 	// Site names this cluster in messages, like shop-12.
 	Site string `json:"site"`
-	// URL of the webhook, like https://ops.example.org/hooks/warren. Every user can read it, so one that has to stay secret, like
-	// Slack's, belongs in the Secret instead.
+	// URL is the address of the webhook, such as https://ops.example.org/hooks/warren. Every user can read it, so put a URL that must stay secret,
+	// like Slack's, into the Secret instead.
 	URL string `json:"url,omitempty"`
-	// Secret is the name of a Secret with any of the keys url, key to sign messages, and ca for a server with its own authority.
+	// Secret is the name of a Secret with any of these keys: url; key, to sign messages; and ca, for a server with a private certificate
+	// authority.
 	Secret string `json:"secret,omitempty"`
 	// Format is JSON or Slack. Default JSON, which follows Standard Webhooks.
 	Format NotificationFormat `json:"format,omitempty"`
-	// Topics are any of Source, Rollout, Node, Backup, Disk, Certificate and Job. Default: all.
+	// Topics are the classes of failures to report: any of Source, Rollout, Node, Backup, Disk, Certificate and Job. Default: all.
 	Topics []Topic `json:"topics,omitempty"`
-	// Delay is how long a failure or a recovery has to last before it is posted. What happens meanwhile goes into the same message.
-	// Default 30s.
+	// Delay is how long a failure or a recovery must last before it is posted. Whatever happens in that time goes into the same message. Default
+	// 30s.
 	Delay meta.Duration `json:"delay,omitempty"`
 }
 
@@ -40,7 +41,7 @@ type NotificationFormat string
 // The values of NotificationFormat.
 const (
 	FormatJSON  NotificationFormat = "JSON"
-	FormatSlack NotificationFormat = "Slack" // of incoming webhooks
+	FormatSlack NotificationFormat = "Slack" // the format of Slack's incoming webhooks
 )
 
 // Topic is a class of failures.

@@ -9,15 +9,15 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Placement says on which nodes the tasks of a service run.
+// Placement restricts the nodes on which the tasks of a service run.
 type Placement struct {
-	// Constraints must all match a node, like node.labels.zone == roof, node.role != manager, node.arch in (amd64, arm64) and
-	// node.labels.gpu exists. More: warrenctl help placement.
+	// Constraints are expressions that a node must all match, such as node.labels.zone == roof, node.role != manager, node.arch in (amd64, arm64)
+	// or node.labels.gpu exists. See warrenctl help placement.
 	Constraints []string `json:"constraints,omitempty"`
-	// Spread are labels of nodes, like node.labels.zone. The tasks are spread evenly over the values of the first label, and within
-	// each over those of the next.
+	// Spread lists node labels, such as node.labels.zone. The tasks are spread evenly over the values of the first label and, within each value,
+	// over the values of the next.
 	Spread []string `json:"spread,omitempty"`
-	// MaxPerNode limits the tasks of the service on a node. Successors of existing tasks do not count. 0: no limit.
+	// MaxPerNode limits the number of the service's tasks on one node. Successors of existing tasks do not count. 0 means no limit.
 	MaxPerNode int `json:"maxPerNode,omitempty"`
 }
 

@@ -9,26 +9,26 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Readiness is a check of a task. The task's node runs it, even when it is disconnected. Exactly one of HTTP, TCP, GRPC, Exec and
-// Image is set.
+// Readiness is a health check of a task. The task's node runs it, even while disconnected. Exactly one of http, tcp, grpc, exec and image must
+// be set.
 type Readiness struct {
-	// HTTP requests a page. Status codes from 200 to 399 pass.
+	// HTTP sends a GET request. Status codes from 200 to 399 pass.
 	HTTP *HTTPCheck `json:"http,omitempty"`
 	// TCP opens a connection and closes it.
 	TCP *TCPCheck `json:"tcp,omitempty"`
-	// GRPC uses the health checking protocol of gRPC. The status SERVING passes. Since 0.2.
+	// GRPC uses the gRPC health checking protocol. The status SERVING passes. Since 0.2.
 	GRPC *GRPCCheck `json:"grpc,omitempty"`
 	// Exec runs a command in the task. Exit code 0 passes. Since 0.2.
 	Exec *ExecCheck `json:"exec,omitempty"`
-	// Image runs the HEALTHCHECK of the image, with its times unless others are set here. Since 0.2.
+	// Image runs the HEALTHCHECK of the image, with the image's timing except where it is set here. Since 0.2.
 	Image bool `json:"image,omitempty"`
 	// Interval is the time between two checks. Checks are more frequent until the first one passes. Default 5s.
 	Interval *meta.Duration `json:"interval,omitempty"`
-	// Timeout is the time for one check. Default 2s.
+	// Timeout is how long one check may take. Default 2s.
 	Timeout *meta.Duration `json:"timeout,omitempty"`
-	// Retries is how many checks in a row have to fail before a healthy task counts as failing. Default 3.
+	// Retries is how many checks in a row must fail before a healthy task counts as failing. Default 3.
 	Retries int `json:"retries,omitempty"`
-	// StartPeriod is how long after its start failures of a task do not count. Default 30s, and 5m for startup.
+	// StartPeriod is the time after the start of a task during which failed checks do not count. Default 30s, and 5m for startup.
 	StartPeriod *meta.Duration `json:"startPeriod,omitempty"`
 }
 
@@ -36,9 +36,9 @@ type Readiness struct {
 type HTTPCheck struct {
 	// Path is the requested path. Default /.
 	Path string `json:"path,omitempty"`
-	// Port of the task, 1 to 65535.
+	// Port is the port of the task, 1 to 65535.
 	Port int `json:"port"`
-	// Headers are sent with the request, like Host: shop.example.org. Since 0.2.1.
+	// Headers are additional request headers, such as Host: shop.example.org. Since 0.2.1.
 	Headers *HTTPHeaders `json:"headers,omitempty"`
 	// TLS uses HTTPS. The certificate is not verified. Since 0.2.1.
 	TLS bool `json:"tls,omitempty"`
@@ -67,13 +67,13 @@ func (h *HTTPHeaders) validate(p *meta.Problems, at string) {
 
 // TCPCheck is a connection.
 type TCPCheck struct {
-	// Port of the task, 1 to 65535.
+	// Port is the port of the task, 1 to 65535.
 	Port int `json:"port"`
 }
 
 // GRPCCheck calls grpc.health.v1.Health/Check.
 type GRPCCheck struct {
-	// Port of the task, 1 to 65535.
+	// Port is the port of the task, 1 to 65535.
 	Port int `json:"port"`
 	// Service is the name of the gRPC service to check. Default: the whole server.
 	Service string `json:"service,omitempty"`
@@ -81,7 +81,7 @@ type GRPCCheck struct {
 
 // ExecCheck is a command.
 type ExecCheck struct {
-	// Command is the program and its arguments. For a shell, name it: [sh, -c, "test -e /ready"].
+	// Command is the program and its arguments. No shell is involved unless you name one: [sh, -c, "test -e /ready"].
 	Command []string `json:"command"`
 }
 

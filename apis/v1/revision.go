@@ -27,7 +27,7 @@ type RevisionSpec struct {
 	Hash string `json:"hash"`
 	// Cause says who made the change, and what it was, if known.
 	Cause string `json:"cause,omitempty"`
-	// RestartedAt is when somebody had last requested a restart.
+	// RestartedAt is when a user last requested a restart.
 	RestartedAt string `json:"restartedAt,omitempty"`
 	// Sources are the Secrets and Configs that the tasks used, with versions for those whose change replaces tasks.
 	Sources []Source `json:"sources,omitempty"`

@@ -14,13 +14,13 @@ import (
 // Secret holds passwords, keys and tokens that services need. Since 0.2.
 type Secret = meta.Resource[SecretSpec, SecretStatus]
 
-// SecretSpec is written by users, who cannot read the values again.
+// SecretSpec is written by users, who cannot read the values back.
 type SecretSpec struct {
-	// StringData are values as text, by key. They are write-only.
+	// StringData maps keys to values as text. The values are write-only.
 	StringData WriteOnlyTexts `json:"stringData,omitzero"`
-	// Data are values in base64, by key. They are write-only.
+	// Data maps keys to values in base64. The values are write-only.
 	Data WriteOnlyBlobs `json:"data,omitzero"`
-	// Keys list the existing values. A key without a new value keeps its value; a key that is left out is removed.
+	// Keys lists the existing keys. A listed key without a new value keeps its value. A key that is left out is removed.
 	Keys []DataKey `json:"keys,omitempty"`
 	// Content holds all values. It is stored encrypted, and not shown.
 	Content meta.Secret `json:"content,omitzero"`
@@ -28,9 +28,10 @@ type SecretSpec struct {
 
 // DataKey describes a value of a Secret without revealing it.
 type DataKey struct {
-	// Name is the key, Size the number of bytes.
+	// Name is the key.
 	Name string `json:"name"`
-	Size int    `json:"size,omitempty"`
+	// Size is the length of the value in bytes.
+	Size int `json:"size,omitempty"`
 	// Digest changes with the value. It reveals nothing else about it.
 	Digest string `json:"digest,omitempty"`
 }

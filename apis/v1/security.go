@@ -13,9 +13,9 @@ import (
 
 // Capabilities are the Linux capabilities of the programs in a task, with or without the prefix CAP_.
 type Capabilities struct {
-	// Add capabilities to the default ones, like NET_ADMIN, or ALL.
+	// Add lists capabilities to add to the default set, such as NET_ADMIN, or ALL.
 	Add []string `json:"add,omitempty"`
-	// Drop capabilities before any are added. ALL leaves only those in add.
+	// Drop lists capabilities to remove before any are added. ALL leaves only those in Add.
 	Drop []string `json:"drop,omitempty"`
 }
 
@@ -72,7 +72,7 @@ func (c Capabilities) validate(p *meta.Problems, at string) {
 // Sysctls are settings of the kernel by name, like net.core.somaxconn.
 type Sysctls map[string]Sysctl
 
-// Sysctl is a number, or several in a text.
+// Sysctl is a number, or a string of several numbers.
 type Sysctl string
 
 // UnmarshalJSON accepts numbers, too.
@@ -122,10 +122,11 @@ func (t *TaskTemplate) checkOptions(p *meta.Problems, at string) {
 // Ulimits are limits by name, like those of ulimit in a shell.
 type Ulimits map[string]Ulimit
 
-// Ulimit is a limit for each process. A single number sets Soft and Hard; -1 means unlimited.
+// Ulimit is a limit for each process. A single number sets both soft and hard; -1 means unlimited.
 type Ulimit struct {
-	// Soft is the effective limit, Hard the value up to which a process may raise it.
+	// Soft is the effective limit.
 	Soft int64 `json:"soft"`
+	// Hard is the value up to which a process may raise the soft limit.
 	Hard int64 `json:"hard"`
 }
 

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Service runs a container image a number of times.
+// Service keeps a number of tasks running, each a container from the same image.
 type Service = meta.Resource[ServiceSpec, ServiceStatus]
 
 // ServiceMode determines the number of tasks.
@@ -29,31 +29,33 @@ type ServiceSpec struct {
 	Replicas *int `json:"replicas,omitempty"`
 	// Mode is Replicated or Global. Default Replicated.
 	Mode ServiceMode `json:"mode,omitempty"`
-	// Placement says on which nodes the tasks run. Default: on any. Since 0.2.
+	// Placement restricts the nodes on which the tasks run. Default: any node. Since 0.2.
 	Placement Placement `json:"placement,omitzero"`
-	// NodeLoss says what happens to tasks on a node that is down. Default: they are replaced at once.
+	// NodeLoss configures what happens to tasks whose node is down. Default: they are replaced at once.
 	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
-	// Update says how tasks are replaced after a change of the service. Since 0.2.
+	// Update configures how tasks are replaced after a change of the service. Since 0.2.
 	Update *Update `json:"update,omitempty"`
-	// DependsOn are services that have to be there before the tasks of this one start. Changing it restarts no tasks. Since 0.2.
+	// DependsOn lists services that must be up before the tasks of this service start. Changing it restarts no tasks. Since 0.2.
 	DependsOn []Dependency `json:"dependsOn,omitempty"`
-	// Ports are the ports of the service, at its name and its virtual IP. Changing them restarts no tasks.
+	// Ports are the ports at which the service is reached by its name and its virtual IP. Changing them restarts no tasks.
 	Ports []ServicePort `json:"ports,omitempty"`
-	// Aliases are more names at which tasks find the service. Services go before aliases. Changing them restarts no tasks. Since 0.2.
+	// Aliases are additional DNS names of the service. The name of a service takes precedence over an alias. Changing them restarts no tasks.
+	// Since 0.2.
 	Aliases []string `json:"aliases,omitempty"`
-	// TaskAliases are more names that resolve to the ready tasks, not to the virtual IP. Changing them restarts no tasks. Since 0.2.1.
+	// TaskAliases are additional DNS names that resolve to the ready tasks instead of the virtual IP. Changing them restarts no tasks.
+	// Since 0.2.1.
 	TaskAliases []string `json:"taskAliases,omitempty"`
-	// PublishUnready makes the names of tasks resolve before they are ready, so that they can find each other. The virtual IP still leads
-	// to ready tasks only. Changing it restarts no tasks. Since 0.2.1.
+	// PublishUnready makes the DNS names of tasks resolve before the tasks are ready, so that they can find each other. The virtual IP still
+	// routes to ready tasks only. Changing it restarts no tasks. Since 0.2.1.
 	PublishUnready bool `json:"publishUnready,omitempty"`
-	// NodePorts publish ports at one address, in ranges, or with numbers that the cluster chooses. Changing them restarts no tasks.
+	// NodePorts publishes ports on a single address, as ranges, or with numbers that the cluster chooses. Changing them restarts no tasks.
 	// Since 0.2.1.
 	NodePorts []NodePort `json:"nodePorts,omitempty"`
 	// VIP is Auto or None. Default Auto: a service with ports keeps a virtual IP for its whole life.
 	VIP VIPMode `json:"vip,omitempty"`
 	// Affinity is None or ClientIP. Default None: each connection goes to any ready task.
 	Affinity Affinity `json:"affinity,omitempty"`
-	// Networks are the networks of the tasks. Only tasks that share a network reach each other. Default: the network default.
+	// Networks are the networks that the tasks join. Only tasks that share a network reach each other. Default: the network named default.
 	Networks []string `json:"networks,omitempty"`
 }
 
@@ -69,7 +71,7 @@ const (
 
 // NodeLoss says what happens to tasks on a node that is down. Tasks of global services always wait for their node.
 type NodeLoss struct {
-	// After is how long the node must have been down before tasks are replaced, in addition to the cluster's downAfter. Default 0s.
+	// After is how long the node must have been down before its tasks are replaced, in addition to the cluster's downAfter. Default 0s.
 	After meta.Duration `json:"after,omitempty"`
 	// Action is Reschedule or Keep. Default Reschedule.
 	Action LossAction `json:"action,omitempty"`
@@ -102,8 +104,8 @@ type ServiceStatus struct {
 	Count int64 `json:"count,omitempty"`
 	// Image is what spec.image resolved to for the current template.
 	Image ServiceImage `json:"image,omitzero"`
-	// PreviousImages are the digests of the images of earlier templates, the latest first, at most 2. Nodes keep them, so that a
-	// rollback needs no registry.
+	// PreviousImages are the image digests of at most 2 earlier templates, the latest first. The nodes keep these images, so a rollback needs no
+	// registry.
 	PreviousImages []string `json:"previousImages,omitempty"`
 	// PreviousContainerImages are the images of the init containers and sidecars of earlier templates, for the same reason. Since 0.2.
 	PreviousContainerImages []string `json:"previousContainerImages,omitempty"`
@@ -120,7 +122,7 @@ type ServiceStatus struct {
 	Dependencies *DependencyStatus `json:"dependencies,omitempty"`
 	// Rebalance is the task that moves to a node with fewer tasks, and the moves that have failed. Since 0.2.1.
 	Rebalance *Rebalance `json:"rebalance,omitempty"`
-	// Conditions: Available while all tasks are ready, Updated when all have the current template.
+	// Conditions: Available while all tasks are ready, "Updated" when all have the current template.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -154,7 +156,7 @@ type RolloutPhase string
 // The phases of a rollout.
 const (
 	RolloutProgressing RolloutPhase = "Progressing"
-	RolloutPaused      RolloutPhase = "Paused" // by somebody, at a step, or because it failed
+	RolloutPaused      RolloutPhase = "Paused" // by a user, at a step, or because it failed
 	RolloutComplete    RolloutPhase = "Complete"
 	RolledBack         RolloutPhase = "RolledBack"
 )

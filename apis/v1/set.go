@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Set is what a git repository, a bundle or a kiosk's directory wants the cluster to have, and how far that has come. It has the name in
-// the label warren.io/set of its objects. Deleting it deletes none of them, but forgets the revision to return to. Since 0.2.1.
+// Set is the desired state from a git repository, a bundle or a kiosk directory, and the progress of applying it. Its objects carry its name
+// in the label warren.io/set. Deleting a Set deletes none of them, but discards the revision to roll back to. Since 0.2.1.
 type Set = meta.Resource[SetSpec, SetStatus]
 
 // SetSpec is written by the source of the set.
@@ -108,7 +108,7 @@ type SetStatus struct {
 	Previous *SetVersion `json:"previous,omitempty"`
 	// Failed are revisions that have failed, the latest first. They are only applied again on request.
 	Failed []SetFailure `json:"failed,omitempty"`
-	// Conditions: Applied while the cluster has the wanted revision, Healthy when the services that it has changed run.
+	// Conditions: "Applied" while the cluster has the wanted revision, Healthy when the services that it has changed are running.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 

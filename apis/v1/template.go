@@ -13,118 +13,120 @@ import (
 
 // TaskTemplate describes the tasks of a service. The Service has one, and each task a copy.
 type TaskTemplate struct {
-	// Image is a reference like registry.example.org/web:1.2 or web@sha256:...
+	// Image is an image reference, such as registry.example.org/web:1.2 or web@sha256:...
 	Image string `json:"image"`
 	// ImageCredentials is the name of a Secret with a login for the registry of the image. Since 0.2.
 	ImageCredentials string `json:"imageCredentials,omitempty"`
-	// Command replaces the entry point of the image, Args its command.
+	// Command replaces the entrypoint of the image.
 	Command []string `json:"command,omitempty"`
-	Args    []string `json:"args,omitempty"`
-	// Env is added to the environment of the image. It is written as a map, or as a list of NAME=value or {name, value}. {secret, key}
-	// takes the value from a Secret.
+	// Args replaces the command (CMD) of the image.
+	Args []string `json:"args,omitempty"`
+	// Env adds variables to the environment of the image. Write a map, or a list of NAME=value or {name, value}. {secret, key} takes the value
+	// from a Secret.
 	Env Env `json:"env,omitempty"`
-	// EnvFrom takes variables from Secrets, Configs and the task itself. Later entries win, and env wins over all of them. Since 0.2.1.
+	// EnvFrom takes variables from Secrets, Configs and the task itself. Later entries override earlier ones, and Env overrides them all.
+	// Since 0.2.1.
 	EnvFrom []EnvSource `json:"envFrom,omitempty"`
-	// ExpandEnv replaces $(NAME) in command, args and the values of env by a variable of envFrom or an earlier one of env, when the task
-	// starts. $$ stands for $. An unknown name stays as it is written. Since 0.2.1.
+	// ExpandEnv expands $(NAME) in Command, Args and the values of Env when the task starts. NAME is a variable from EnvFrom or an earlier one in
+	// Env. $$ stands for $. An unknown name is left as written. Since 0.2.1.
 	ExpandEnv bool `json:"expandEnv,omitempty"`
 	// WorkingDir is the working directory, an absolute path. Default: that of the image.
 	WorkingDir string `json:"workingDir,omitempty"`
 	// User is "user", "uid", "user:group" or "uid:gid". Names are looked up in the image.
 	User string `json:"user,omitempty"`
-	// RunAsGroup is the numeric primary group, instead of that of the user. Since 0.2.1.
+	// RunAsGroup is the numeric primary group, which replaces that of the user. Since 0.2.1.
 	RunAsGroup *int64 `json:"runAsGroup,omitempty"`
-	// RunAsNonRoot rejects a task whose user, or else that of its image, is root. Since 0.2.1.
+	// RunAsNonRoot rejects a task that would run as root, whether by User or by its image. Since 0.2.1.
 	RunAsNonRoot bool `json:"runAsNonRoot,omitempty"`
-	// FSGroup is an additional group of all containers. The volumes on the node that they write, and their emptyDirs, are handed to that
-	// group, unless their top directory already is. Since 0.2.1.
+	// FSGroup is an additional group of all containers. The local volumes that they write, and their emptyDirs, are changed to that group, unless
+	// the top directory already belongs to it. Since 0.2.1.
 	FSGroup *int64 `json:"fsGroup,omitempty"`
-	// SupplementalGroups are added to the groups of the user, by name or number. Names are looked up in the image. Init containers and
-	// sidecars get those that are numbers. Since 0.2.1.
+	// SupplementalGroups are additional groups of the user, by name or number. Names are looked up in the image. Only the numeric ones apply to
+	// init containers and sidecars. Since 0.2.1.
 	SupplementalGroups []Group `json:"supplementalGroups,omitempty"`
 	// Hostname is the host name inside the container. Default: the name of the task.
 	Hostname string `json:"hostname,omitempty"`
 	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1. Since 0.2.1.
 	HostnameOrdinal bool `json:"hostnameOrdinal,omitempty"`
-	// Domainname follows the host name in the full name of the task, which hostname -f prints. Since 0.2.1.
+	// Domainname is the domain that follows the host name in the task's fully qualified name, which hostname -f prints. Since 0.2.1.
 	Domainname string `json:"domainname,omitempty"`
 	// Resources are the limits and reservations.
 	Resources Resources `json:"resources,omitzero"`
-	// Restart says what happens when the process ends.
+	// Restart configures what happens when the process exits.
 	Restart Restart `json:"restart,omitzero"`
-	// Readiness checks whether a task can take requests. Default: a task is ready while its process runs.
+	// Readiness is a check of whether a task can take requests. Default: a task is ready while its process runs.
 	Readiness *Readiness `json:"readiness,omitempty"`
-	// Startup is a check that has to pass once before the other checks begin. A task that has not passed it by the end of its
-	// startPeriod is restarted as after a failure. Since 0.2.
+	// Startup is a check that must pass once before the other checks begin. A task that has not passed it by the end of its startPeriod is
+	// restarted as if it had crashed. Since 0.2.
 	Startup *Readiness `json:"startup,omitempty"`
-	// Liveness is a check whose failure restarts the task as after a failure. Since 0.2.
+	// Liveness is a check whose failure restarts the task as if it had crashed. Since 0.2.
 	Liveness *Readiness `json:"liveness,omitempty"`
-	// StopSignal asks the process to end, like SIGTERM. Default: that of the image, else SIGTERM.
+	// StopSignal is the signal that asks the process to exit, such as SIGTERM. Default: that of the image, else SIGTERM.
 	StopSignal string `json:"stopSignal,omitempty"`
-	// StopGracePeriod is the time until the process is killed. Default 10s.
+	// StopGracePeriod is how long the process has to exit before it is killed. Default 10s.
 	StopGracePeriod *meta.Duration `json:"stopGracePeriod,omitempty"`
 	// ReadOnlyRootFilesystem allows writing only to /dev, /proc and mounts.
 	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty"`
 	// AllowPrivilegeEscalation lets programs like sudo, su and ping gain privileges that the user of the task does not have. Since
 	// 0.2.
 	AllowPrivilegeEscalation bool `json:"allowPrivilegeEscalation,omitempty"`
-	// Mounts add volumes, secrets, configs, memory and files of the node to the file system of the task. Since 0.2.
+	// Mounts adds volumes, secrets, configs, memory and files of the node to the file system of the task. Since 0.2.
 	Mounts []Mount `json:"mounts,omitempty"`
-	// Init runs a small init process as the parent of the program, which forwards signals and reaps zombies. Since 0.2.
+	// Init runs a small init process as the parent of the program. It forwards signals and reaps zombies. Since 0.2.
 	Init bool `json:"init,omitempty"`
 	// ShmSize is the size of /dev/shm. Databases need more than the default of 64Mi. Since 0.2.
 	ShmSize meta.Bytes `json:"shmSize,omitempty"`
-	// Ulimits limit what each process may use, like nofile: 65536 or nproc: {soft: 100, hard: 200}. Default: 524288 open files, and no
-	// core files of tasks with secrets. Since 0.2.
+	// Ulimits limits what each process may use, such as nofile: 65536 or nproc: {soft: 100, hard: 200}. Default: 524288 open files, and no core
+	// files for tasks with secrets. Since 0.2.
 	Ulimits Ulimits `json:"ulimits,omitempty"`
-	// PreStop runs before the task gets its stop signal, when it gets no more connections. Since 0.2.
+	// PreStop runs after the task has stopped getting new connections, and before it gets its stop signal. Since 0.2.
 	PreStop *PreStop `json:"preStop,omitempty"`
-	// InitContainers run to completion, one after the other, before the task starts: the first time, and again after its machine was
-	// off. A failed one is restarted like the task. Since 0.2.
+	// InitContainers are containers that run to completion, one after the other, before the task starts: the first time, and again after its
+	// machine was off. A failed one is restarted like the task. Since 0.2.
 	InitContainers []Container `json:"initContainers,omitempty"`
-	// Sidecars start before the task, and stop after it. The task is ready only while all of them run. Since 0.2.
+	// Sidecars are containers that start before the task and stop after it. The task is ready only while all of them run. Since 0.2.
 	Sidecars []Container `json:"sidecars,omitempty"`
 	// Capabilities are the Linux capabilities of the programs. Default: those of Docker. Since 0.2.
 	Capabilities Capabilities `json:"capabilities,omitzero"`
-	// Privileged gives the task all rights of root on its node, and all devices. The cluster has to allow it: warrenctl help devices.
-	// Since 0.2.
+	// Privileged gives the task all rights of root on its node, and all devices. The cluster must allow it; see warrenctl help devices. Since 0.2.
 	Privileged bool `json:"privileged,omitempty"`
-	// HostNetwork runs the task in the network of its node. The cluster has to allow it: warrenctl help devices. Since 0.2.
+	// HostNetwork runs the task in the network namespace of its node. The cluster must allow it; see warrenctl help devices. Since 0.2.
 	HostNetwork bool `json:"hostNetwork,omitempty"`
-	// Internal leaves the task no way out of the cluster: it reaches tasks, services and nodes only. Since 0.2.1.
+	// Internal blocks the task's traffic out of the cluster: it can only reach tasks, services and nodes. Since 0.2.1.
 	Internal bool `json:"internal,omitempty"`
-	// NetworkOf is a service in whose first task's network namespace the tasks run, on the same node. They are replaced when that task
-	// is. Since 0.2.1.
+	// NetworkOf is the name of another service. The tasks run in the network namespace of that service's first task, on the same node, and are
+	// replaced whenever that task is. Since 0.2.1.
 	NetworkOf string `json:"networkOf,omitempty"`
-	// Devices of the node for the exclusive use of the task, like [{class: serial}]. Since 0.2.
+	// Devices requests devices of the node for the exclusive use of the task, such as [{class: serial}]. Since 0.2.
 	Devices []DeviceRequest `json:"devices,omitempty"`
-	// Sysctls are settings of the kernel for the task only, like net.core.somaxconn: 1024. Since 0.2.
+	// Sysctls are kernel settings for this task only, such as net.core.somaxconn: 1024. Since 0.2.
 	Sysctls Sysctls `json:"sysctls,omitempty"`
-	// ExtraHosts are additional names with their addresses. host-gateway stands for the node. Since 0.2.
+	// ExtraHosts are additional entries of /etc/hosts, as a list of NAME:ADDRESS or a map. The address host-gateway stands for the node.
+	// Since 0.2.
 	ExtraHosts ExtraHosts `json:"extraHosts,omitempty"`
-	// DNS configures how the task resolves names. Default: by its node, which knows services and tasks. Since 0.2.
+	// DNS configures how the task resolves names. Default: through its node, which knows the names of services and tasks. Since 0.2.
 	DNS DNS `json:"dns,omitzero"`
-	// TTY allocates a terminal, which some programs need for colours or questions. Since 0.2.
+	// TTY allocates a terminal, which some programs need for colours or prompts. Since 0.2.
 	TTY bool `json:"tty,omitempty"`
-	// Stdin keeps the standard input open, without any data. Some programs end when it is closed. Since 0.2.
+	// Stdin keeps standard input open, without any data. Some programs exit when it is closed. Since 0.2.
 	Stdin bool `json:"stdin,omitempty"`
-	// Labels are added to the tasks and their containers.
+	// Labels are labels to add to the tasks and their containers.
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
 // Resources are the limits and reservations of a container.
 type Resources struct {
-	// Limits are enforced. Zero means no limit.
+	// Limits are the most that the task may use. Zero means no limit.
 	Limits Limits `json:"limits,omitzero"`
-	// Reservations are what the scheduler counts. For CPU they are also the weight under contention.
+	// Reservations are the amounts that the scheduler sets aside on a node. The CPU reservation is also the task's weight under contention.
 	Reservations ResourceList `json:"reservations,omitzero"`
 }
 
 // Limits are the most that a container may use of each resource.
 type Limits struct {
 	ResourceList
-	// Disk limits the files and logs of the task, like 500Mi. Volumes and memory do not count. A task that exceeds it is restarted as
-	// after a failure, without those files. Since 0.2.
+	// Disk limits the files and logs of the task, such as 500Mi. Volumes and memory do not count. A task that exceeds it loses those files and is
+	// restarted as if it had crashed. Since 0.2.
 	Disk meta.Bytes `json:"disk,omitempty"`
 }
 
@@ -162,23 +164,26 @@ const (
 type Restart struct {
 	// Policy is Always, OnFailure (exit code other than 0) or Never. Default Always.
 	Policy RestartPolicy `json:"policy,omitempty"`
-	// Delay before the first restart; it doubles with each failure in a row up to MaxDelay. Defaults 1s and 1m.
-	Delay    *meta.Duration `json:"delay,omitempty"`
+	// Delay is the wait before the first restart. It doubles with each consecutive failure, up to MaxDelay. Default 1s.
+	Delay *meta.Duration `json:"delay,omitempty"`
+	// MaxDelay is the longest wait before a restart. Default 1m.
 	MaxDelay *meta.Duration `json:"maxDelay,omitempty"`
-	// MaxAttempts is how many restarts in a row may fail before the task is given up. 0: no limit.
+	// MaxAttempts is how many restarts in a row may fail before Warren gives up on the task. 0 means no limit.
 	MaxAttempts int `json:"maxAttempts,omitempty"`
-	// Window is how long a process has to run to count as healthy, which resets the number of failures. Default 10s.
+	// Window is how long a process must run to count as healthy, which resets the number of failures. Default 10s.
 	Window *meta.Duration `json:"window,omitempty"`
 }
 
 // EnvVar is an environment variable.
 type EnvVar struct {
-	// Name and Value are those of the variable.
-	Name  string `json:"name"`
+	// Name is the name of the variable.
+	Name string `json:"name"`
+	// Value is the value of the variable.
 	Value string `json:"value"`
-	// Secret is the name of the Secret that has the value, and Key the key in it. Since 0.2.
+	// Secret is the name of a Secret that holds the value. Since 0.2.
 	Secret string `json:"secret,omitempty"`
-	Key    string `json:"key,omitempty"`
+	// Key is the key under which the value is stored. Since 0.2.
+	Key string `json:"key,omitempty"`
 }
 
 // Env is a list of variables with unique names, in the written order; a map is sorted by name.

@@ -8,20 +8,20 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Token lets machines join and people log in. Its name is not secret. Only a hash of the secret is stored.
+// Token lets machines join and users log in. Its name is not secret. Only a hash of the secret is stored.
 type Token = meta.Resource[TokenSpec, TokenStatus]
 
 // TokenSpec is immutable.
 type TokenSpec struct {
-	// Role is the role of a machine, worker or manager, or of a person, viewer, operator or admin.
+	// Role is the role that the token grants: worker or manager for a machine; viewer, operator or admin for a user.
 	Role Role `json:"role"`
-	// User is the name of the person who can log in with it. Default: people choose a new name.
+	// User is the name of the user who can log in with the token. Default: whoever logs in chooses a new name.
 	User string `json:"user,omitempty"`
 	// Hash is the SHA-256 of the secret, in hex.
 	Hash string `json:"hash"`
 	// Expires is when the token expires.
 	Expires time.Time `json:"expires"`
-	// Uses is how many machines can join, or people log in with it.
+	// Uses is how many machines can join, or users log in, with the token.
 	Uses int `json:"uses"`
 }
 

@@ -14,7 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// Trial is a change that is rolled back unless somebody confirms it in time: by the leader, and by each node that the change has
+// Trial is a change that is rolled back unless a user confirms it in time. The leader rolls it back, and so does each node that the change has
 // disconnected. Since 0.2.
 type Trial = meta.Resource[TrialSpec, TrialStatus]
 
@@ -26,7 +26,7 @@ type TrialSpec struct {
 	Before []TrialObject `json:"before,omitempty"`
 	// Objects are the states before and after the change, as a list of {was, is} in JSON, compressed with gzip.
 	Objects Blob `json:"objects,omitempty"`
-	// Decision is Keep or Undo once somebody has decided. The leader sets Undone when it has rolled back the change.
+	// Decision is Keep or Undo once a user has decided. The leader sets Undone when it has rolled back the change.
 	Decision TrialDecision `json:"decision,omitempty"`
 }
 
@@ -42,7 +42,7 @@ type TrialObject struct {
 	Is  string `json:"is,omitempty"`
 }
 
-// TrialDecision is what somebody has decided about a change.
+// TrialDecision is what a user has decided about a change.
 type TrialDecision string
 
 // The values of TrialDecision.

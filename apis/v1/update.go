@@ -15,31 +15,31 @@ type Update struct {
 	Parallelism int `json:"parallelism,omitempty"`
 	// Delay is the time between two replacements. Default 0s.
 	Delay meta.Duration `json:"delay,omitempty"`
-	// Order is Auto, StartFirst or StopFirst. Default Auto: a task runs until its successor is healthy, unless there is no room for
-	// both, or one of them can write a volume or a host path, uses devices, or is in the network of its node.
+	// Order is Auto, StartFirst or StopFirst. Default Auto: a task runs until its successor is healthy. It stops first if there is no room for
+	// both, or if either of them can write a volume or a host path, uses devices, or uses the host network.
 	Order UpdateOrder `json:"order,omitempty"`
-	// MinHealthyTime is how long a new task has to be ready before its predecessor is stopped and the next task is replaced. Default:
-	// 10s, or 500ms with a readiness check.
+	// MinHealthyTime is how long a new task must be ready before its predecessor is stopped and the next task is replaced. Default: 10s, or 500ms
+	// with a readiness check.
 	MinHealthyTime *meta.Duration `json:"minHealthyTime,omitempty"`
-	// ProgressDeadline is how long an update may go on without progress, which is another ready task or another completed init
-	// container, before it has failed. Time to pull images does not count. Default 10m.
+	// ProgressDeadline is how long an update may go without progress before it fails. Progress is another ready task or another completed init
+	// container. Time spent pulling images does not count. Default 10m.
 	ProgressDeadline *meta.Duration `json:"progressDeadline,omitempty"`
-	// Monitor is how long a revision stays on probation after its update. It has failed if one of its tasks fails 5 times in a row, or
+	// Monitor is how long a revision stays on probation after its update. The revision fails if one of its tasks fails 5 times in a row, or
 	// crashes 3 times with less than this time in between. Default 5m; 0s turns it off. Since 0.2.1.
 	Monitor *meta.Duration `json:"monitor,omitempty"`
-	// FailureAction is Rollback, Pause or Continue. Default: Rollback if the service has a check, else Pause.
+	// FailureAction is what happens when an update fails: Rollback, Pause or Continue. Default: Rollback if the service has a check, else Pause.
 	FailureAction FailureAction `json:"failureAction,omitempty"`
 	// MaxFailureRatio is the fraction of tasks that may fail, from 0 to 1. Default 0.
 	MaxFailureRatio float64 `json:"maxFailureRatio,omitempty"`
-	// Steps of the strategy Canary, in order. After the last one all tasks are replaced.
+	// Steps are the steps of the Canary strategy, in order. After the last step, all tasks are replaced.
 	Steps []UpdateStep `json:"steps,omitempty"`
-	// Standby is how long the strategy BlueGreen keeps the old tasks after the new ones have taken over. Default 1m.
+	// Standby is how long the BlueGreen strategy keeps the old tasks after the new ones have taken over. Default 1m.
 	Standby *meta.Duration `json:"standby,omitempty"`
 }
 
 // UpdateStep is a step of a canary.
 type UpdateStep struct {
-	// Percent of the tasks that have the new template in this step: 1 to 99.
+	// Percent is the percentage of tasks that have the new template in this step, 1 to 99.
 	Percent int `json:"percent"`
 	// Pause is the length of the step. Default: until warrenctl rollout promote.
 	Pause *meta.Duration `json:"pause,omitempty"`

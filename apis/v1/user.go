@@ -7,20 +7,20 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// User is a person who has logged in. Deleting it revokes access at once.
+// User is a user who has logged in. Deleting it revokes access at once.
 type User = meta.Resource[UserSpec, UserStatus]
 
-// UserSpec is set when the person logs in. Administrators can change the role later.
+// UserSpec is set when the user logs in. Administrators can change the role later.
 type UserSpec struct {
 	// Role is viewer, operator or admin.
 	Role Role `json:"role"`
 }
 
-// UserStatus is written when the person logs in.
+// UserStatus is written when the user logs in.
 type UserStatus struct {
-	// Identity is the SHA-256 of the person's public key, in hex.
+	// Identity is the SHA-256 of the user's public key, in hex.
 	Identity string `json:"identity,omitempty"`
-	// LoggedIn is when the person last logged in.
+	// LoggedIn is when the user last logged in.
 	LoggedIn time.Time `json:"loggedIn,omitzero"`
 	// Signer is the fingerprint of the authority that signed the newest certificate; empty if unknown.
 	Signer string `json:"signer,omitempty"`

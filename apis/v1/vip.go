@@ -84,14 +84,14 @@ func (*VIPSpec) Validate(*meta.Problems, string) {}
 
 // ServicePort is a port of a service.
 type ServicePort struct {
-	// Port at the service's virtual IP, 1 to 65535.
+	// Port is the port at the service's virtual IP, 1 to 65535.
 	Port int `json:"port"`
 	// TargetPort is the port on which the tasks listen. Default: the same as port.
 	TargetPort int `json:"targetPort,omitempty"`
 	// Protocol is TCP or UDP. Default TCP.
 	Protocol Protocol `json:"protocol,omitempty"`
-	// Publish also opens a port on nodes: Host on the nodes with a task, for that task; Cluster on every node, for any task. Default:
-	// none.
+	// Publish also opens a port on nodes. Host opens it on each node that runs a task and forwards to that task. Cluster opens it on every node
+	// and forwards to any task. Default: none.
 	Publish PublishMode `json:"publish,omitempty"`
 	// HostPort is the port on the nodes. Default: the same as port.
 	HostPort int `json:"hostPort,omitempty"`

@@ -22,24 +22,24 @@ type VolumeSpec struct {
 	// Access is SingleWriter, ManyWriters or ManyReaders. Default SingleWriter: one task at a time writes the volume, and a new task
 	// starts when the old one has stopped. With ManyReaders all mounts are readOnly.
 	Access VolumeAccess `json:"access,omitempty"`
-	// Retain is Keep or Delete: what happens to the data when the Volume is deleted. Default Keep: it stays on its node, and a new
-	// volume of the same name gets it back.
+	// Retain is what happens to the data when the Volume is deleted: Keep or Delete. Default Keep: the data stays on its node, and a new volume of
+	// the same name gets it back.
 	Retain VolumeRetain `json:"retain,omitempty"`
 	// Size is the maximum size of the data, like 10Gi. It is enforced if the disk supports project quotas, and only reported
 	// otherwise. Default: no limit.
 	Size meta.Bytes `json:"size,omitempty"`
-	// Node is where the data should be. Data on another node is moved there. Default: it stays where it is.
+	// Node is the node that should hold the data. Data on another node is moved there. Default: the data stays where it is.
 	Node string `json:"node,omitempty"`
-	// Adopt takes over the data of a deleted volume. The deletion has reported its name, like db-17. It needs node.
+	// Adopt takes over the data of a deleted volume, by the name that the deletion reported, such as db-17. It requires Node.
 	Adopt string `json:"adopt,omitempty"`
 	// PerSlot gives each replica of a service its own volume, called NAME-SLOT, or NAME-NODE in a global service. These volumes are
 	// created on demand, with the settings of this one.
 	PerSlot bool `json:"perSlot,omitempty"`
-	// SlotOf is the volume with perSlot that this one belongs to. Set it to create the volume of a slot with adopted data.
+	// SlotOf is the PerSlot volume that this volume belongs to. Set it to create the volume of a slot with adopted data.
 	SlotOf string `json:"slotOf,omitempty"`
-	// Snapshots says how often to take snapshots, and how many to keep. Since 0.2.
+	// Snapshots configures how often to take snapshots, and how many to keep. Since 0.2.
 	Snapshots VolumeSnapshots `json:"snapshots,omitzero"`
-	// Backup says how often to back up the volume, and where to. Since 0.2.
+	// Backup configures how often to back up the volume, and where to. Since 0.2.
 	Backup VolumeBackup `json:"backup,omitzero"`
 	// Source is the directory on the server: server:/path for NFS, //server/share for CIFS. Since 0.2.
 	Source string `json:"source,omitempty"`

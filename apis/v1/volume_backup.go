@@ -13,19 +13,19 @@ type VolumeBackup struct {
 	Every meta.Duration `json:"every,omitempty"`
 	// Keep is the number of backups to keep. The oldest is removed when a new one is complete. Default 7. Since 0.2.
 	Keep int `json:"keep,omitempty"`
-	// Directory for the backups on the volume's node, which has to allow it: warren run --allow-host-path. Since 0.2.
+	// Directory is the directory for the backups on the volume's node. The node must allow it with warren run --allow-host-path. Since 0.2.
 	Directory string `json:"directory,omitempty"`
-	// Node that stores the backups, instead of a directory. Since 0.2.
+	// Node is a node that stores the backups, instead of a directory. Since 0.2.
 	Node string `json:"node,omitempty"`
-	// Passphrase that encrypts the backups. Since 0.2.
+	// Passphrase refers to the passphrase that encrypts the backups. Since 0.2.
 	Passphrase BackupPassphrase `json:"passphrase,omitzero"`
 }
 
 // BackupPassphrase refers to a passphrase in a Secret. Since 0.2.
 type BackupPassphrase struct {
-	// Secret is the name of the Secret. Since 0.2.
+	// Secret is the name of a Secret that holds the passphrase. Since 0.2.
 	Secret string `json:"secret,omitempty"`
-	// Key of the passphrase in the Secret. Since 0.2.
+	// Key is the key under which the passphrase is stored. Since 0.2.
 	Key string `json:"key,omitempty"`
 }
 

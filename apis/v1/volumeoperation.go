@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// VolumeOperation is a request to do something once with the data of a volume. The verbs of `warrenctl volume` create it, so that they
-// never change a spec that a manifest owns. It is deleted a day after it has ended. Since 0.2.1.
+// VolumeOperation is a one-time operation on the data of a volume. The warrenctl volume verbs create it, so that they never change a spec that
+// a manifest owns. It is deleted a day after it has ended. Since 0.2.1.
 type VolumeOperation = meta.Resource[VolumeOperationSpec, VolumeOperationStatus]
 
 // VolumeOperationSpec is written by whoever asks for the operation.

@@ -2,7 +2,6 @@ package get
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -73,7 +72,7 @@ func unknownFieldError(name string, f *meta.Field, part string) error {
 
 func printField(p *ctl.Program, name string, f *meta.Field, recursive bool) {
 	p.Printf("%s\n", name)
-	printer.Facts(p, "  ", [][2]string{{"type", f.Type}, {"default", defaultOf(f)}, {"needed", requiredText(f)}, {"since", f.Since}}...)
+	printer.Facts(p, "  ", [][2]string{{"type", f.Type}, {"default", f.EffectiveDefault()}, {"needed", requiredText(f)}, {"since", f.Since}}...)
 	if f.Doc != "" {
 		p.Printf("\n%s", wrapText(f.Doc, "  "))
 	}
@@ -82,18 +81,6 @@ func printField(p *ctl.Program, name string, f *meta.Field, recursive bool) {
 		f = f.Item
 	}
 	printer.Section(p, fieldRows(printer.Table{{"FIELD", "TYPE", "DEFAULT", "ABOUT"}}, f, "", recursive))
-}
-
-// statedDefault finds a default in the comment of a field, if it begins with a value: "Default 10m.", "Default Auto: a task ...".
-var statedDefault = regexp.MustCompile(`\bDefault:? ([0-9A-Z/].*?)[.:](?: |$)`)
-
-// defaultOf returns the default of a field. Some are not stored in the object but applied where it is used, like those below
-// spec.update, and only the comment has them.
-func defaultOf(f *meta.Field) string {
-	if m := statedDefault.FindStringSubmatch(f.Doc); m != nil && f.Default == "" && f.Item == nil && len(f.Fields) == 0 {
-		return m[1]
-	}
-	return f.Default
 }
 
 func requiredText(f *meta.Field) string {
@@ -121,7 +108,7 @@ func fieldRows(t printer.Table, f *meta.Field, indent string, recursive bool) pr
 		if x.Required && !x.System {
 			name += "*"
 		}
-		t = append(t, []string{indent + name, x.Type, defaultOf(x), firstSentence(x.Doc)})
+		t = append(t, []string{indent + name, x.Type, x.EffectiveDefault(), firstSentence(x.Doc)})
 		inner := x
 		for inner.Item != nil {
 			inner = inner.Item
