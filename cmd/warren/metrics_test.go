@@ -14,7 +14,7 @@ import (
 
 var (
 	describedName = regexp.MustCompile(`fqName: "([a-zA-Z0-9_]+)"`)
-	metricInText  = regexp.MustCompile(`(?m)^  ((?:warren|etcd|process|go)_[a-z0-9_]+)(?:\{([a-z_,]+)\})?  `)
+	metricInText  = regexp.MustCompile(`(?m)^  ((?:warren|etcd|process|go)_[a-z0-9_]+)(?:\{([a-z_,]+)\})?(?:  |$)`)
 	labelsOf      = regexp.MustCompile(`variableLabels: \{([a-z_,]*)\}`)
 )
 

@@ -109,7 +109,11 @@ func TestMetrics(t *testing.T) {
 	if limit := s["warren_task_memory_limit_bytes"+busy]; limit != 64<<20 {
 		t.Errorf("the limit of busy is %v", limit)
 	}
-	for _, found := range regexp.MustCompile(`(?m)^  ((?:warren|etcd|process|go)_[a-z0-9_]+)(?:\{[a-z,]+\})?  `).FindAllStringSubmatch(w.Ctl("help", "metrics"), -1) {
+	listed := regexp.MustCompile(`(?m)^  ((?:warren|etcd|process|go)_[a-z0-9_]+)(?:\{[a-z,]+\})?(?:  |$)`).FindAllStringSubmatch(w.Ctl("help", "metrics"), -1)
+	if len(listed) == 0 {
+		t.Error("the help lists no metrics")
+	}
+	for _, found := range listed {
 		if !s.has(found[1]) {
 			t.Errorf("the help tells of %s, which is not there", found[1])
 		}

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -57,7 +56,7 @@ func kiosk(t *testing.T, c Config) *machine {
 	t.Helper()
 	m := boot(t, c)
 	m.sh("tar -xf /dev/vdb")
-	m.sh(guide(t, "ON A MACHINE WITH SYSTEMD"))
+	m.sh(guide(t, "On a machine with systemd"))
 	m.sh("cp manifests/kiosk/hello.yaml /etc/warren/manifests/")
 	m.await("warrenctl image import hello.tar")
 	m.await(running)
@@ -71,8 +70,9 @@ func guide(t *testing.T, chapter string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, after, _ := strings.Cut(string(text), chapter+"\n")
-	commands := regexp.MustCompile(`(?m)^  \S.*\n(  .*\n)*`).FindString(after)
+	_, after, _ := strings.Cut(string(text), "## "+chapter+"\n")
+	_, after, _ = strings.Cut(after, "```sh\n")
+	commands, _, _ := strings.Cut(after, "```")
 	if !strings.Contains(commands, "systemctl") {
 		t.Fatalf("%s has no commands: %q", chapter, commands)
 	}

@@ -24,7 +24,7 @@ func tunnel(m *machine) {
 	w.sh("systemd-run --unit join -p KillMode=process -p Restart=on-failure $PWD/bin/warren join 192.0.2.1:7070 --token " + m.sh("cat token"))
 	m.await("warrenctl get nodes | grep '^w .*Ready'")
 	w.sh("systemctl stop join")
-	w.sh(guide(m.t, "ON A MACHINE WITH SYSTEMD"))
+	w.sh(guide(m.t, "On a machine with systemd"))
 	w.await("warrenctl image import hello.tar")
 
 	m.sh("echo '" + pair + "' | warrenctl apply -f -")

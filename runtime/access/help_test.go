@@ -30,7 +30,7 @@ func TestHelpHasTheRolesOfKinds(t *testing.T) {
 			r.Delete = "-"
 		}
 		row := []string{k.Name, string(r.Read), string(r.Write), string(r.Delete)}
-		if !regexp.MustCompile(`(?m)^  ` + strings.Join(row, " +") + `( |$)`).MatchString(help) {
+		if !strings.Contains(help, "\n| "+strings.Join(row, " | ")+" |") {
 			t.Errorf("warrenctl help users lacks the row %q", row)
 		}
 	}
@@ -38,8 +38,8 @@ func TestHelpHasTheRolesOfKinds(t *testing.T) {
 
 func TestHelpHasTheRolesOfCommands(t *testing.T) {
 	may := map[v1.Role]string{}
-	for _, m := range regexp.MustCompile(`(?m)^  (\w+) +can (.*\n(?:   .*\n)*)`).FindAllStringSubmatch(helpUsers(t), -1) {
-		may[v1.Role(m[1])] = strings.Join(strings.Fields(m[2]), " ")
+	for _, m := range regexp.MustCompile(`(?m)^- \*\*(\w+)\*\* can (.*\n(?:  .*\n)*)`).FindAllStringSubmatch(helpUsers(t), -1) {
+		may[v1.Role(m[1])] = strings.Join(strings.Fields(strings.ReplaceAll(m[2], "`", "")), " ")
 	}
 	for method, command := range map[string]string{
 		rpc.Warren_Logs_FullMethodName:             "logs",
