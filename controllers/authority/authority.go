@@ -1,6 +1,6 @@
-// Package authority rotates the certificate authority of the cluster without interruption. All managers trust the new one before it
-// signs anything, and the old one stays trusted until no certificate of it is in use. Each step is a single commit and depends only on
-// the store, so a crash at any time does no harm.
+// Package authority rotates the certificate authority of the cluster without interruption. All managers trust the new authority
+// before it signs anything, and the old authority stays trusted until none of its certificates is in use. Each step is a single
+// commit and depends only on the store, so a crash at any time is safe.
 package authority
 
 import (

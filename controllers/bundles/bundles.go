@@ -1,4 +1,4 @@
-// Package bundles reports in each Bundle what has become of the revisions of its set. A bundle counts as applied only when its objects are.
+// Package bundles reports the state of each Bundle's set in the Bundle's status. A bundle counts as applied only once its objects are applied.
 package bundles
 
 import (

@@ -1,5 +1,5 @@
-// Package cronjobs starts the jobs of CronJobs on schedule. One that is bound to a node it hands over to that node, and creates the Jobs
-// and Tasks that show what the node reports.
+// Package cronjobs starts the jobs of CronJobs on schedule. If a CronJob is bound to a node, that node starts the runs instead, and
+// this package creates the Jobs and Tasks that mirror the node's reports.
 package cronjobs
 
 import (

@@ -1,4 +1,4 @@
-// Package floating sums up what the nodes report about floating addresses. It decides nothing: the nodes do that on their network.
+// Package floating summarizes the nodes' reports about floating addresses. It makes no decisions: the nodes elect the holder on their network.
 package floating
 
 import (

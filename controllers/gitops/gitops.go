@@ -1,4 +1,4 @@
-// Package gitops fetches the repositories of GitSources, submits their commits as revisions of sets, and reports what has become of them.
+// Package gitops fetches the repositories of GitSources, submits their commits as revisions of sets, and reports the results.
 package gitops
 
 import (

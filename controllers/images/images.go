@@ -1,5 +1,5 @@
-// Package images keeps the ImageCopy of a tag up to date. It is what the tag means in the cluster if no registry is asked or answers, so
-// a stale one would take a service back to older content.
+// Package images keeps the ImageCopy of a tag up to date. Its digest is used for the tag when no registry is asked or none answers,
+// so a stale ImageCopy would take a service back to older content.
 package images
 
 import (

@@ -1,5 +1,5 @@
-// Package managers removes nodes from the members of the store that should not be managers any more, or that are gone. New managers
-// join by themselves.
+// Package managers removes the store's members whose nodes should no longer be managers, or no longer exist. It adds no members: new
+// managers join by themselves.
 package managers
 
 import (

@@ -1,4 +1,4 @@
-// Package nodes decides which nodes are alive, and gives each its part of the task network.
+// Package nodes decides which nodes are alive, and assigns each node its subnet of the task network.
 package nodes
 
 import (

@@ -1,5 +1,5 @@
-// Package reconciler creates and removes the tasks of each service, so that there are as many as wanted, in stable slots, with the
-// current template.
+// Package reconciler creates and removes the tasks of each service, so that the desired number of tasks run the current template,
+// each in a stable slot.
 package reconciler
 
 import (

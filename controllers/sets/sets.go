@@ -1,8 +1,8 @@
-// Package sets applies the revisions of sets, watches the services that they change, and takes back those that fail. Git repositories,
-// bundles and the kiosk directory only submit revisions, so all of them have the same way in and the same way back.
+// Package sets applies the revisions of sets, watches the services that they change, and rolls back revisions that fail. Git
+// repositories, bundles and the kiosk directory only submit revisions, so all of them are applied and rolled back in the same way.
 //
-// A set writes any kind, through the admission for users, which may refuse it. So applying is slow work. Each run of it is one commit, and
-// that includes the status of the set: progress is never anywhere but in the store.
+// A set can write any kind. Its writes go through the same admission as those of users and may be rejected, so applying is slow
+// work. Each run makes one commit, which includes the status of the set, so all progress is recorded in the store.
 package sets
 
 import (

@@ -1,5 +1,5 @@
-// Package slots keeps the volumes of slots in line with the volume with perSlot that they belong to. The reconciler creates them,
-// together with their tasks.
+// Package slots keeps each per-slot volume in sync with its template, the volume that has perSlot set. The reconciler creates the
+// per-slot volumes, together with their tasks.
 package slots
 
 import (

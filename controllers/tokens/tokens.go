@@ -1,4 +1,4 @@
-// Package tokens marks tokens that have expired, and deletes them after a while. Until then people can see what became of them.
+// Package tokens marks expired tokens, and deletes them after a while. Until then, users can see that they have expired.
 package tokens
 
 import (

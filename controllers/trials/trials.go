@@ -1,4 +1,4 @@
-// Package trials ends changes on trial: as somebody has decided, or by rolling them back when their time is over.
+// Package trials ends changes on trial. It carries out the decision to confirm or roll back a change, and rolls back on timeout.
 package trials
 
 import (

@@ -1,8 +1,8 @@
-// Package volumes carries out operations on the data of volumes, and gives a new volume the data that an earlier one of its name has left.
+// Package volumes carries out operations on the data of volumes, and gives a new volume the kept data of an earlier volume with the same name.
 //
-// Work that excludes tasks is a step in the volume's status: the reconciler stops the tasks, the scheduler gives the volume to the node
-// of the step, and that node does the work and reports the result. A step that changes data is never withdrawn, because a node that is
-// cut off may be in the middle of it. The scheduler takes the turns of a move, since it decides where volumes are.
+// Work during which no task may use the volume is a step in its status: the reconciler stops the tasks, the scheduler assigns the volume to
+// the step's node, and that node does the work and reports the result. A step that changes data is never withdrawn, because a disconnected
+// node may be in the middle of it. Moves are driven by the scheduler, since it decides where volumes are.
 package volumes
 
 import (

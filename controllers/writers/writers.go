@@ -1,6 +1,6 @@
-// Package writers ensures that only one task at a time writes a remote volume with a single writer: the one that holds the finalizer
-// of this controller. The next task gets it when nothing of the previous one runs any more, because its node says so, or because the
-// node is down and the lease has expired.
+// Package writers ensures that only one task at a time writes to a single-writer remote volume: the task that holds this
+// controller's finalizer. The next task gets the finalizer once the previous task has certainly stopped: either its node reports
+// that, or the node is down and the lease has expired.
 package writers
 
 import (

@@ -1,4 +1,4 @@
-// Package backups has the host back up the volumes of a node when backups are due, and reports the results.
+// Package backups tells the host to back up the node's volumes when their backups are due, and reports the results.
 package backups
 
 import (

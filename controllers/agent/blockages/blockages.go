@@ -1,5 +1,5 @@
-// Package blockages reports the traffic of a node that does not get through: what the firewall of its machine drops, and UDP that gets lost on the
-// way to other nodes.
+// Package blockages reports network traffic of a node that is blocked: packets that the machine's firewall drops, and UDP packets
+// that are lost on the way to other nodes.
 package blockages
 
 import (

@@ -1,5 +1,5 @@
-// Package floating makes a node a candidate for the floating addresses that select it, and reports what it does for them. Which candidate
-// holds an address is decided on the local network, so that it takes no manager.
+// Package floating makes a node a candidate for the floating addresses that select it, and reports its state for each. The
+// candidates elect the holder on the local network, so failover needs no manager.
 package floating
 
 import (

@@ -1,5 +1,5 @@
-// Package imagecopies tells a manager of which images it has to keep copies, so that none is lost with a node: of all that people have imported or
-// pinned, and of those that a running service or a CronJob needs and only one node has.
+// Package imagecopies tells a manager which images it must keep copies of, so that no image is lost with a node: those that users
+// have imported or pinned, and those that a running service or a CronJob needs and only one node has.
 package imagecopies
 
 import (

@@ -1,5 +1,5 @@
 // Package images tells a node which images it must keep even if its disk is nearly full: those of services and their earlier
-// revisions, those of jobs, and on a manager those that people have pinned.
+// revisions, those of jobs and, on a manager, those that users have pinned.
 package images
 
 import (

@@ -1,4 +1,4 @@
-// Package mesh connects a node with the others: it publishes how to reach the node, and tells its host how to reach the others.
+// Package mesh connects a node to the other nodes: it publishes the node's own endpoints, and configures the host with those of its peers.
 package mesh
 
 import (

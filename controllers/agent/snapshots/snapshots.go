@@ -1,5 +1,5 @@
-// Package snapshots has the host take snapshots of the volumes of a node when they are due, and reports failures. It writes nothing
-// else: the node itself knows its snapshots.
+// Package snapshots tells the host to take snapshots of the node's volumes when they are due, and reports failures. It writes
+// nothing else to the store: only the node keeps track of its snapshots.
 package snapshots
 
 import (

@@ -1,5 +1,5 @@
-// Package volumes reports the state of the volumes and the kept data on a node, carries out steps, and has the data of deleted volumes
-// kept or removed.
+// Package volumes reports the state of a node's volumes and kept data, and carries out steps such as a restore. When a volume is
+// deleted, it tells the host to keep or remove the data.
 package volumes
 
 import (

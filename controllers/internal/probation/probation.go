@@ -1,5 +1,5 @@
-// Package probation tells whether the tasks of a change keep failing. The reconciler judges the revision of a service by it, and
-// controllers/sets that of a set.
+// Package probation decides whether the tasks of a change keep failing. The reconciler uses it to judge the revision of a service,
+// and controllers/sets to judge the revision of a set.
 package probation
 
 import (
