@@ -3,6 +3,7 @@ package warrenctl
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/markdown"
 )
 
 // inTerminal is set in scripts whose commands are typed in a terminal.
@@ -43,18 +45,59 @@ func TestArchiveForATerminal(t *testing.T) {
 	testscript.Run(t, p)
 }
 
+// A topic takes the width of a terminal up to a limit, and is bold only there.
+func TestTopicStyle(t *testing.T) {
+	master, tty, err := openTerminal()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer master.Close()
+	defer tty.Close()
+	for _, c := range []struct {
+		out     io.Writer
+		columns uint16
+		env     map[string]string
+		want    markdown.Style
+	}{
+		{tty, 72, nil, markdown.Style{Width: 72, Bold: true}},
+		{tty, 200, nil, markdown.Style{Width: 100, Bold: true}},
+		{tty, 0, nil, markdown.Style{Width: 100, Bold: true}},
+		{tty, 72, map[string]string{"NO_COLOR": "1"}, markdown.Style{Width: 72}},
+		{tty, 72, map[string]string{"TERM": "dumb"}, markdown.Style{Width: 72}},
+		{io.Discard, 72, nil, markdown.Style{Width: 100}},
+	} {
+		if err := unix.IoctlSetWinsize(int(tty.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Col: c.columns}); err != nil {
+			t.Fatal(err)
+		}
+		p := &ctl.Program{Out: c.out, Getenv: func(name string) string { return c.env[name] }}
+		p.GuardOutput()
+		if got := topicStyle(p); got != c.want {
+			t.Errorf("%T with %d columns and %v: got %+v, want %+v", c.out, c.columns, c.env, got, c.want)
+		}
+	}
+}
+
+// openTerminal returns both ends of a new pseudo-terminal.
+func openTerminal() (master, tty *os.File, err error) {
+	master, err = os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	n, err := unix.IoctlGetUint32(int(master.Fd()), unix.TIOCGPTN)
+	if err := errors.Join(err, unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0)); err != nil {
+		return nil, nil, err
+	}
+	tty, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
+	return master, tty, err
+}
+
 // hungUp is what is written to a terminal at last.
 const hungUp = "\x00"
 
 // sitDown gives a warrenctl a terminal for its errors, and its input and output too if they go nowhere else. What is shown there is
 // written to a buffer; all of it when end returns.
 func sitDown(p *ctl.Program, ts *testscript.TestScript, to io.Writer, in, out bool) (end func()) {
-	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	ts.Check(err)
-	n, err := unix.IoctlGetUint32(int(master.Fd()), unix.TIOCGPTN)
-	ts.Check(err)
-	ts.Check(unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0))
-	tty, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
+	master, tty, err := openTerminal()
 	ts.Check(err)
 	if in {
 		p.In = tty

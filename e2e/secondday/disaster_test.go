@@ -97,11 +97,12 @@ func TestDisasterSteps(t *testing.T) {
 func disasterSteps(t *testing.T, help string) (before, after []string) {
 	_, section, _ := strings.Cut(help, "\nA WHOLE SITE\n")
 	section = regexp.MustCompile(`(?m)^[A-Z ]+$`).Split(section, 2)[0]
-	blocks := regexp.MustCompile(`(?m)(^  \S.*\n)+`).FindAllString(section, -1)
+	const indent = "     " // of code in a numbered list
+	blocks := regexp.MustCompile(`(?m)(^`+indent+`\S.*\n)+`).FindAllString(section, -1)
 	if len(blocks) != 2 {
 		t.Fatalf("help backup, A WHOLE SITE: want commands for before and for after the loss, got %q", blocks)
 	}
-	lines := func(block string) []string { return strings.Split(strings.TrimSpace(block), "\n  ") }
+	lines := func(block string) []string { return strings.Split(strings.TrimSpace(block), "\n"+indent) }
 	return lines(blocks[0]), lines(blocks[1])
 }
 

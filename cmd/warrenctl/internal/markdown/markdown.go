@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/yuin/goldmark"
 	"github.com/yuin/goldmark/ast"
 	"github.com/yuin/goldmark/extension"
 	tableast "github.com/yuin/goldmark/extension/ast"
-	"github.com/yuin/goldmark/parser"
 	"github.com/yuin/goldmark/text"
-	"github.com/yuin/goldmark/util"
 )
 
 // Style says how text is laid out.
@@ -36,15 +35,9 @@ func Title(source []byte) string {
 	return strings.ReplaceAll(strings.TrimPrefix(first, "# "), "`", "")
 }
 
-// parse reads CommonMark with tables. It does without goldmark.New, which would link the HTML renderer.
+// parse reads CommonMark with tables.
 func parse(source []byte) ast.Node {
-	return parser.NewParser(
-		parser.WithBlockParsers(parser.DefaultBlockParsers()...),
-		parser.WithInlineParsers(parser.DefaultInlineParsers()...),
-		parser.WithParagraphTransformers(append(parser.DefaultParagraphTransformers(),
-			util.Prioritized(extension.NewTableParagraphTransformer(), 200))...),
-		parser.WithASTTransformers(util.Prioritized(extension.NewTableASTTransformer(), 0)),
-	).Parse(text.NewReader(source))
+	return goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
 }
 
 type renderer struct {
