@@ -1,9 +1,9 @@
-# A program that uses a device. It is Pending until a node offers one:
+# A program that uses a device. Its task is Pending until a node offers a device of that class:
 #   warren run --device serial=/dev/ttyUSB0
-# More: warrenctl help devices
+# See: warrenctl help devices
 apiVersion: warren.io/v1
 kind: Service
 metadata: {name: meter-reader}
 spec:
   image: warren.io/hello:1
-  devices: [{class: serial, count: 1}] # exclusive, at the same path as on the node and in WARREN_DEVICE_SERIAL; none
+  devices: [{class: serial, count: 1}] # for this task alone, at the same path as on the node; WARREN_DEVICE_SERIAL holds the path

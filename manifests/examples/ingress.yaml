@@ -1,4 +1,4 @@
-# A service behind the ingress of every node. Try: curl -H 'Host: welcome.example.org' http://localhost/
+# A service that every node serves on port 80 under a host name. Try: curl -H 'Host: welcome.example.org' http://localhost/
 apiVersion: warren.io/v1
 kind: Service
 metadata:
@@ -16,5 +16,5 @@ metadata:
 spec:
   rules:
   - {host: welcome.example.org, service: welcome}
-  # tls: [{secret: welcome}] # with tls.crt and tls.key; or an issuer: warrenctl help certificates
-  # nodes: {constraints: [node.labels.edge == true]}
+  # tls: [{secret: welcome}] # HTTPS with a Secret that has tls.crt and tls.key; for issuers see: warrenctl help certificates
+  # nodes: {constraints: [node.labels.edge == true]} # serve the rules on these nodes only

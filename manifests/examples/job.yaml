@@ -1,4 +1,4 @@
-# Runs three tasks, two at a time, until each has exited with 0. More: warrenctl help jobs
+# Runs three tasks, two at a time, until each has exited with code 0. See: warrenctl help jobs
 apiVersion: warren.io/v1
 kind: Job
 metadata:

@@ -1,4 +1,4 @@
-# A service with tight limits on CPU, memory and processes, given up after five consecutive failures.
+# A service with tight limits on CPU, memory and processes. Warren gives up on a task after five failed restarts in a row.
 apiVersion: warren.io/v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# Three services of one application, which share a label: warrenctl get services -l app=shop
+# Three services of one application. They share a label, so you can select them together: warrenctl get services -l app=shop
 apiVersion: warren.io/v1
 kind: Service
 metadata:

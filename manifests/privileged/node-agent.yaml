@@ -1,4 +1,4 @@
-# An agent with access to the whole node, as monitoring and drivers need. The cluster must allow that first, or apply refuses it:
+# An agent with access to the whole node, as monitoring tools and drivers need. apply rejects it unless the cluster allows that:
 #   warrenctl edit cluster    # and add to its spec: allow: [Privileged, HostNetwork]
 apiVersion: warren.io/v1
 kind: Service
@@ -6,5 +6,5 @@ metadata: {name: node-agent}
 spec:
   image: warren.io/hello:1
   mode: Global
-  privileged: true # everything that root may do on the node, and all of its devices; false
-  hostNetwork: true # listens on the node's own ports; false
+  privileged: true # all rights of root on the node, and all of its devices. Default: false
+  hostNetwork: true # listens on the node's own ports. Default: false

@@ -1,7 +1,7 @@
-# A notebook on the web: nginx in front of a small program, and PostgreSQL with its data on a volume. The database's password is in no
-# manifest. What needs it waits until you create it:
+# A notebook on the web: nginx in front of a small program, and PostgreSQL with its data on a volume. The database password is not in
+# any manifest. The services that need it wait until you create the Secret:
 #   head -c 24 /dev/urandom | base64 -w0 | warrenctl create secret notes-db --from-file password=-
-# hack/notes-image builds the image of all three from Debian's packages:
+# All three services use one image. Build it from Debian's packages with hack/notes-image, then import it:
 #   warrenctl image import .build/notes.tar
 apiVersion: warren.io/v1
 kind: Volume
@@ -106,6 +106,6 @@ spec:
   user: www-data
   command: [nginx, -c, /etc/notes/nginx.conf, -g, daemon off;]
   mounts:
-    - {path: /etc/notes, config: notes-web, onChange: Signal} # nginx reads it again on SIGHUP
+    - {path: /etc/notes, config: notes-web, onChange: Signal} # nginx reloads its configuration on SIGHUP
   ports: [{port: 80, targetPort: 8080, publish: Cluster, hostPort: 8070}]
   readiness: {tcp: {port: 8080}}

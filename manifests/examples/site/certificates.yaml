@@ -1,4 +1,5 @@
-# HTTPS with certificates that the cluster gets and renews: warrenctl help certificates
+# HTTPS with certificates that the cluster obtains and renews. Replace the host names with your own.
+# See: warrenctl help certificates
 apiVersion: warren.io/v1
 kind: Service
 metadata:
@@ -17,9 +18,10 @@ spec:
     - {host: counter.example.org, service: counter}
     - {host: "*.counter.lan", service: counter}
   tls:
-    # From Let's Encrypt, for a public name of your own. This accepts its terms of service.
+    # From Let's Encrypt, for a public name that you own. This accepts its terms of service.
     - issuer: ACME
       hosts: [counter.example.org]
       acme: {email: ops@example.org}
-    # From the cluster's own authority. Clients have to trust what `warrenctl certificate authority` prints.
+    # From the cluster's own certificate authority, for all other hosts. Clients must trust the certificate that
+    # `warrenctl certificate authority` prints.
     - issuer: Internal

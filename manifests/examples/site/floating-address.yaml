@@ -1,4 +1,5 @@
-# One address for the tills, whichever node is alive. Choose an unused address of your network, outside the range of its DHCP server.
+# An IP address that is always held by a healthy node, so clients on the LAN need to know only this one.
+# Choose an unused address of your network, outside the range of its DHCP server. See: warrenctl help floating
 apiVersion: warren.io/v1
 kind: FloatingAddress
 metadata:

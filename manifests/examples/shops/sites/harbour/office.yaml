@@ -1,4 +1,4 @@
-# It has one node and makes no backups.
+# A patch of the Notification: this shop has one node and makes no backups, so it reports fewer topics.
 apiVersion: warren.io/v1
 kind: Notification
 metadata: {name: office}

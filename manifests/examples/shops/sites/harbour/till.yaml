@@ -1,4 +1,4 @@
-# The harbour is open at night.
+# A patch of the Compose project: the harbour shop is open around the clock.
 services:
   till:
     environment:
