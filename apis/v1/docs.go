@@ -9,8 +9,8 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-//go:generate go run ../../hack/gen-fielddocs ../.. fields.txt
-
+// fields has the comments on kinds and fields, as generate.go collects them.
+//
 //go:embed fields.txt
 var fields string
 
