@@ -73,6 +73,9 @@ func TestHelpRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 		script := "put cluster.json settings.json authority.json\nmkdir manifests\ncp stack.yaml manifests/stack.yaml\nsettles\nfar\ninvites operator anna\nenv WARREN_CONFIG=$WORK/config.yaml HOME=$WORK/home\n"
+		if topic == "fields" { // the descriptions of fields name verbs without their arguments
+			text = text[:strings.Index(string(text), "\n## ")]
+		}
 		if topic == "backup" {
 			script += "put volume.json\n"
 		}

@@ -94,7 +94,7 @@ func nodeProblem(n ast.Node, source []byte) string {
 		}
 		return tooWide(n, source, 125)
 	case *ast.FencedCodeBlock:
-		if language := string(n.Language(source)); !slices.Contains([]string{"sh", "console", "yaml", "json", "text", "ini"}, language) {
+		if language := string(n.Language(source)); !slices.Contains([]string{"sh", "console", "yaml", "json", "text", "ini", "go"}, language) {
 			return fmt.Sprintf("a code block in the language %q", language)
 		}
 		return tooWide(n, source, 116)
