@@ -44,7 +44,7 @@ func ParseSelector(text string) (Selector, error) {
 	for _, part := range splitRequirements(text) {
 		d, ok := ParseRequirement(part)
 		if !ok {
-			return nil, fmt.Errorf("label selector: %q is not understood; write key=value, key!=value, key in (a,b), key notin (a,b), key or !key, joined by commas", part)
+			return nil, fmt.Errorf("label selector: cannot parse %q; write key=value, key!=value, key in (a,b), key notin (a,b), key or !key, joined by commas", part)
 		}
 		out = append(out, d)
 	}

@@ -91,7 +91,7 @@ func (s *strictDecoder) kind(ks Kinds, fields map[string]json.RawMessage) *Kind 
 		return nil
 	}
 	if json.Unmarshal(raw, &name) != nil {
-		s.add("kind", "is %s; a text is expected", describeValue(raw))
+		s.add("kind", "is %s; a string is expected", describeValue(raw))
 		return nil
 	}
 	if k, ok := ks.ByName(name); ok {
@@ -254,7 +254,7 @@ func (s *strictDecoder) list(raw json.RawMessage, v reflect.Value, path string) 
 }
 
 func (s *strictDecoder) scalar(raw json.RawMessage, v reflect.Value, path string) {
-	want, fits := "a text", raw[0] == '"'
+	want, fits := "a string", raw[0] == '"'
 	switch v.Kind() {
 	case reflect.Bool:
 		if value, ok := booleans[strings.ToLower(string(bytes.Trim(raw, `"`)))]; ok && raw[0] == '"' && s.plain(path) {

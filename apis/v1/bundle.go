@@ -55,7 +55,7 @@ func (*BundleSpec) Default() {}
 // CheckName implements meta.NameChecker.
 func (*BundleSpec) CheckName(name string) string {
 	if len(name) > maxBundleName {
-		return fmt.Sprintf("is %d characters long; that of a bundle has at most %d", len(name), maxBundleName)
+		return fmt.Sprintf("is %d characters long; the name of a bundle may have at most %d", len(name), maxBundleName)
 	}
 	return ""
 }

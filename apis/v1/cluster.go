@@ -173,7 +173,7 @@ func (s *ClusterSpec) Validate(p *meta.Problems, at string) {
 		p.Add(at+".heartbeat", "%s is too short; at least %s", heartbeat, minHeartbeat)
 	}
 	if suspect < 2*heartbeat {
-		p.Add(at+".suspectAfter", "%s is too short: a single lost heartbeat is not silence; at least twice the heartbeat, %s", suspect, 2*heartbeat)
+		p.Add(at+".suspectAfter", "%s is too short: a single lost heartbeat is not an outage; use at least twice the heartbeat, %s", suspect, 2*heartbeat)
 	}
 	if down <= suspect || down > maxDownAfter {
 		p.Add(at+".downAfter", "%s must be longer than suspectAfter, %s, and at most %s", down, suspect, maxDownAfter)

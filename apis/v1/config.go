@@ -43,7 +43,7 @@ func (s *ConfigSpec) Validate(p *meta.Problems, at string) {
 		c.add(at+".binaryData", key, len(s.BinaryData[key]))
 	}
 	if len(s.Files) > 0 {
-		p.Add(at+".files", "are read only where the manifest lies beside them, as with warrenctl apply -f FILE; put their content into data")
+		p.Add(at+".files", "are read only when the manifest is a file next to them, as with warrenctl apply -f FILE; put their content into data")
 	}
 	c.total(at)
 }

@@ -189,7 +189,7 @@ func (t *TaskTemplate) checkContainers(p *meta.Problems, at string) {
 			}
 			seen[c.Name] = here
 			if c.Image == "" && len(c.Command)+len(c.Args) == 0 {
-				p.Add(here, "needs an image or a command: it would be the task itself once more")
+				p.Add(here, "needs an image or a command: otherwise it would duplicate the main container")
 				continue
 			}
 			own := t.ContainerTemplate(c)

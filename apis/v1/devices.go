@@ -45,7 +45,7 @@ func (t *TaskTemplate) checkDevices(p *meta.Problems, at string) {
 		if r.Count < 0 || r.Count > MaxDevices {
 			p.Add(here+".count", "%d is out of range; 1 to %d are allowed", r.Count, MaxDevices)
 		} else if strings.Contains(r.Class, "=") && r.Count > 1 {
-			p.Add(here+".count", "%d is too many: there is one %s", r.Count, r.Class)
+			p.Add(here+".count", "%d is too many: there is only one %s", r.Count, r.Class)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (ExtraHosts) TypeSchema() meta.TypeSchema {
 
 func (h ExtraHosts) validate(p *meta.Problems, at string) {
 	if len(h) > MaxExtraHosts {
-		p.Add(at, "are %d; at most %d are allowed", len(h), MaxExtraHosts)
+		p.Add(at, "has %d entries; at most %d are allowed", len(h), MaxExtraHosts)
 	}
 	for i, line := range h {
 		name, address, ok := strings.Cut(line, ":")
@@ -100,11 +100,11 @@ func (h ExtraHosts) validate(p *meta.Problems, at string) {
 
 func (d *DNS) validate(p *meta.Problems, at string) {
 	if len(d.Nameservers) > MaxNameservers {
-		p.Add(at+".nameservers", "are %d; programs ask the first %d only", len(d.Nameservers), MaxNameservers)
+		p.Add(at+".nameservers", "has %d entries; programs use only the first %d", len(d.Nameservers), MaxNameservers)
 	}
 	d.checkForwarders(p, at+".forwarders")
 	if len(d.Searches) > MaxSearches {
-		p.Add(at+".searches", "are %d; at most %d are allowed", len(d.Searches), MaxSearches)
+		p.Add(at+".searches", "has %d entries; at most %d are allowed", len(d.Searches), MaxSearches)
 	}
 	for i, text := range d.Nameservers {
 		if a, err := netip.ParseAddr(text); err != nil || !a.Is4() {

@@ -144,7 +144,7 @@ func (*ServiceSpec) FieldHints() map[string]string {
 		"scale": "replicas", "expose": "ports", "links": "dependsOn", "strategy": "update.strategy", "minReadySeconds": "update.minHealthyTime",
 		"progressDeadlineSeconds": "update.progressDeadline", "update_config": "update",
 		"revisionHistoryLimit": "ten revisions are kept; leave it out",
-		"selector":             "a service knows its tasks without one; leave it out",
+		"selector":             "a service finds its tasks without one; leave it out",
 		"containers":           "the fields of the first container belong directly in spec; others are sidecars",
 		"template":             "its fields belong directly in spec",
 		"deploy":               "its fields belong directly in spec: replicas, resources, update, placement",
@@ -163,7 +163,7 @@ func (*Container) FieldHints() map[string]string {
 		all[name] = "it follows the service; leave it out"
 	}
 	for _, name := range []string{"readiness", "liveness", "startup", "readinessProbe", "livenessProbe", "startupProbe", "healthcheck"} {
-		all[name] = "checks are those of the service; a command in one reaches this container at localhost"
+		all[name] = "checks belong to the service; the command of a check reaches this container at localhost"
 	}
 	return all
 }
@@ -174,7 +174,7 @@ func (*Dependency) FieldHints() map[string]string { return map[string]string{"na
 // FieldHints implements meta.FieldHinter.
 func (*DeviceRequest) FieldHints() map[string]string {
 	return map[string]string{"name": "class", "path": "class",
-		"": "a node gives its devices to tasks by a class: warrenctl help devices"}
+		"": "a node assigns devices to tasks by class: warrenctl help devices"}
 }
 
 // FieldHints implements meta.FieldHinter.
@@ -200,7 +200,7 @@ func (*Mount) FieldHints() map[string]string {
 func (*ServicePort) FieldHints() map[string]string {
 	return map[string]string{"containerPort": "targetPort", "target": "targetPort", "nodePort": "hostPort", "published": "hostPort",
 		"name": "ports have numbers only; leave it out",
-		"":     "write {port: 80, targetPort: 8080}, and with publish: Cluster it is open on every node"}
+		"":     "write {port: 80, targetPort: 8080}, and add publish: Cluster to open it on every node"}
 }
 
 const ipv4Pattern = `[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+`

@@ -38,7 +38,7 @@ func (e *Env) fromMap(data []byte) error {
 		if m[name][0] == '{' {
 			v, err = envFields(m[name], `text, or {secret: NAME, key: KEY}`)
 			if err == nil && v.Name != "" {
-				err = errors.New("has a name already; leave name out")
+				err = errors.New("already has a name; leave name out")
 			}
 		} else {
 			v.Value, err = scalar(m[name])
@@ -193,7 +193,7 @@ func (v EnvVar) checkSecret(p *meta.Problems, at string) {
 	case v.Value != "":
 		p.Add(at+".value", "of %s is given along with a secret; write one of them", v.Name)
 	case v.Key == "":
-		p.Add(at+".key", "of %s is missing: which value of secret %s it is", v.Name, v.Secret)
+		p.Add(at+".key", "of %s is missing: it selects a value of secret %s", v.Name, v.Secret)
 	default:
 		if why := meta.CheckName(v.Secret); why != "" {
 			p.Add(at+".secret", "%s", why)

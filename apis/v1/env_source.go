@@ -138,7 +138,7 @@ func (s EnvSource) validate(p *meta.Problems, at string) {
 	case referred && meta.CheckName(from.Name) != "":
 		p.Add(at+"."+strings.ToLower(from.Kind), "%s", meta.CheckName(from.Name))
 	case single != (s.Name != "") || single && s.Prefix != "":
-		p.Add(at, "needs a name along with key or field, or else a prefix at most")
+		p.Add(at, "needs a name along with key or field, or else only an optional prefix")
 	case s.Name+s.Prefix != "" && !envName().MatchString(s.Name+s.Prefix):
 		p.Add(at, "%q is not a valid variable name; use letters, digits and '_', not beginning with a digit", s.Name+s.Prefix)
 	case s.Key != "":

@@ -158,7 +158,7 @@ func (*GitSourceSpec) Kind() string { return "GitSource" }
 // CheckName implements meta.NameChecker: the name is part of a label of the objects.
 func (*GitSourceSpec) CheckName(name string) string {
 	if len(name) > maxGitName {
-		return fmt.Sprintf("is %d characters long; that of a repository has at most %d", len(name), maxGitName)
+		return fmt.Sprintf("is %d characters long; the name of a repository may have at most %d", len(name), maxGitName)
 	}
 	return ""
 }

@@ -22,7 +22,7 @@ type GitURL struct {
 	Path string
 }
 
-var errGitLogin = errors.New("has a login, which everybody could read; put it into a Secret, and name that in credentials")
+var errGitLogin = errors.New("contains a login, which every user could read; put the login into a Secret, and name that Secret in credentials")
 
 var (
 	// scpForm matches [USER@]HOST:PATH, which git treats as SSH. Brackets enclose an IPv6 address, or a host with its user or port.

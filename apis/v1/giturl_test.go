@@ -34,7 +34,7 @@ func TestParseGitURL(t *testing.T) {
 		}
 	}
 	for want, addresses := range map[string][]string{
-		"has a login": {"https://anna:hidden@example.org/a", "ssh://anna:hidden@example.org/a", "anna:hidden@example.org:a",
+		"contains a login": {"https://anna:hidden@example.org/a", "ssh://anna:hidden@example.org/a", "anna:hidden@example.org:a",
 			"https://ghp_hidden@github.com/a"},
 		"not a supported address": {"a.git", "./a:b", "example.org/a", "https:/example.org/a", "https:///a", "ftp://anna@example.org/a",
 			"ext::sh", "-oProxyCommand=x:a", "example.org:-a", "file://example.org/a", "https://example.org:99999/a",

@@ -54,7 +54,7 @@ func TestEnvOfSecrets(t *testing.T) {
 	for env, want := range map[string]string{
 		`{"PASSWORD":{"secret":"db","key":"password"}}`:                                     "",
 		`[{"name":"PASSWORD","secret":"db","key":"password"}]`:                              "",
-		`{"PASSWORD":{"secret":"db"}}`:                                                      "spec.env[0].key: of PASSWORD is missing: which value of secret db it is",
+		`{"PASSWORD":{"secret":"db"}}`:                                                      "spec.env[0].key: of PASSWORD is missing: it selects a value of secret db",
 		`{"PASSWORD":{"key":"password"}}`:                                                   "spec.env[0].secret: of PASSWORD is missing: the name of the Secret that has the key password",
 		`[{"name":"PASSWORD","value":"x","secret":"db","key":"password"}]`:                  "spec.env[0].value: of PASSWORD is given along with a secret; write one of them",
 		`{"PASSWORD":{"secret":"DB","key":"password"}}`:                                     "spec.env[0].secret: " + meta.CheckName("DB"),

@@ -97,7 +97,7 @@ func (s *IngressSpec) Validate(p *meta.Problems, at string) {
 		here := at + ".rules" + index(i)
 		r.check(p, here)
 		if j, twice := first[r.Route()]; twice {
-			p.Add(here, "%s is in rules[%d], too; leave out one of them", r.Route(), j)
+			p.Add(here, "%s is also in rules[%d]; leave out one of them", r.Route(), j)
 		} else {
 			first[r.Route()] = i
 		}
@@ -116,7 +116,7 @@ func (r IngressRule) check(p *meta.Problems, at string) {
 	case !strings.HasPrefix(r.Path, "/"):
 		p.Add(at+".path", "%q must begin with /", r.Path)
 	case strings.ContainsAny(r.Path, `*?#%\`) || strings.ContainsFunc(r.Path, unicode.IsControl):
-		p.Add(at+".path", "%q is not a plain path; patterns, queries and escapes are not supported, and /api also matches all below it", r.Path)
+		p.Add(at+".path", "%q is not a plain path; patterns, queries and escapes are not supported, and /api also matches everything below it", r.Path)
 	case strings.Contains(r.Path, "//") || strings.Contains(r.Path+"/", "/./") || strings.Contains(r.Path+"/", "/../"):
 		p.Add(at+".path", "%q has an empty segment, . or ..; write %s", r.Path, path.Clean(r.Path))
 	}

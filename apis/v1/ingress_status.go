@@ -65,7 +65,7 @@ func IngressReady(i *Ingress) meta.Condition {
 	return i.Status.Conditions.Find(ConditionReady)
 }
 
-var ingressUnseen = meta.Condition{Type: ConditionReady, Status: meta.False, Reason: IngressPending, Message: "the leader has not seen its latest change yet"}
+var ingressUnseen = meta.Condition{Type: ConditionReady, Status: meta.False, Reason: IngressPending, Message: "the leader has not processed the latest change yet"}
 
 // IngressReadyWith is like IngressReady, but also Pending while the status is about earlier Secrets. get returns an object, or nil.
 func IngressReadyWith(i *Ingress, get func(meta.Key) meta.Object) meta.Condition {

@@ -227,7 +227,7 @@ func (t IngressTLS) checkIssuable(host string) string {
 	case strings.HasPrefix(host, "*."):
 		return "ACME cannot validate the wildcard " + host + " by HTTP; list the names in hosts" + instead
 	case isIPHost(host):
-		return "ACME is for names, and " + host + " is an IP address" + instead
+		return "ACME only supports host names, and " + host + " is an IP address" + instead
 	}
 	return ""
 }

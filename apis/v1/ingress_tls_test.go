@@ -25,7 +25,7 @@ func TestTLSProblems(t *testing.T) {
 		{"a.org", `{}`, "spec.tls[0]: needs either secret or issuer"},
 		{"a.org", `{"issuer":"acme"}`, `spec.tls[0].issuer: "acme" is not allowed; did you mean "ACME"?`},
 		{"*.a.org", `{"issuer":"ACME"}`, "spec.tls[0]: ACME cannot validate the wildcard *.a.org"},
-		{"", `{"issuer":"ACME","hosts":["192.0.2.1"]}`, "spec.tls[0].hosts[0]: ACME is for names"},
+		{"", `{"issuer":"ACME","hosts":["192.0.2.1"]}`, "spec.tls[0].hosts[0]: ACME only supports host names"},
 		{"a.org,", `{"issuer":"Internal"}`, "spec.tls[0]: a rule has no host"},
 		{"a.org", `{"secret":"a","hosts":["b.org"]}`, "spec.tls[0].hosts[0]: no rule is for b.org"},
 		{"", `{"secret":"a","hosts":["A.org:443"]}`, "spec.tls[0].hosts[0]: is not a valid host"},

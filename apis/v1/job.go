@@ -199,7 +199,7 @@ func (s *JobSpec) Validate(p *meta.Problems, at string) {
 		p.Add(at+".restart.maxAttempts", "has no effect in a job; use backoffLimit")
 	}
 	if s.HostnameOrdinal {
-		p.Add(at+".hostnameOrdinal", "has no effect in a job, whose tasks are no replicas; leave it out")
+		p.Add(at+".hostnameOrdinal", "has no effect in a job, whose tasks are not replicas; leave it out")
 	}
 	if s.NetworkOf != "" {
 		p.Add(at+".networkOf", "is not supported in a job; reach service %s by its name", s.NetworkOf)

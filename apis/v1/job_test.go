@@ -47,7 +47,7 @@ func TestJobChanges(t *testing.T) {
 func TestJobNeedsPermissions(t *testing.T) {
 	var p meta.Problems
 	j, _ := decodeJob(`,"privileged":true`)
-	if JobKind.CheckPermissions(nil, j, func(meta.Key) meta.Object { return nil }, &p); !strings.HasPrefix(p.Error(), "spec.privileged: gives power") {
+	if JobKind.CheckPermissions(nil, j, func(meta.Key) meta.Object { return nil }, &p); !strings.HasPrefix(p.Error(), "spec.privileged: grants control") {
 		t.Errorf("got %q", p.Error())
 	}
 }

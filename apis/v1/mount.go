@@ -211,7 +211,7 @@ func (t *TaskTemplate) checkMounts(p *meta.Problems, at string) {
 		case m.Path == "" && m.Secret == "":
 			p.Add(here+".path", "is required, e.g. /etc/myapp")
 		case m.Path != "" && !path.IsAbs(m.Path) || strings.ContainsRune(m.Path, 0):
-			p.Add(here+".path", "%q is not absolute; it begins with '/'", m.Path)
+			p.Add(here+".path", "%q is not absolute; it must begin with '/'", m.Path)
 		case isReserved(target):
 			p.Add(here+".path", "%s cannot be mounted over; choose another path", target)
 		case twice:
@@ -286,12 +286,12 @@ func (m *Mount) checkFiles(p *meta.Problems, at string) {
 		checkMemorySize(p, at+".tmpfs.size", m.Tmpfs.Size)
 	}
 	if m.HostPath != "" && !path.IsAbs(m.HostPath) {
-		p.Add(at+".hostPath", "%q is not absolute; it begins with '/'", m.HostPath)
+		p.Add(at+".hostPath", "%q is not absolute; it must begin with '/'", m.HostPath)
 	}
 }
 
 func checkMemorySize(p *meta.Problems, at string, size meta.Bytes) {
 	if size != 0 && size < MinTmpfs {
-		p.Add(at, "%d bytes are too small; at least %s are needed. Write the unit, like %dMi", int64(size), MinTmpfs, int64(size))
+		p.Add(at, "%d bytes is too small; at least %s are needed. Write the unit, like %dMi", int64(size), MinTmpfs, int64(size))
 	}
 }

@@ -29,7 +29,7 @@ func (s *ServiceSpec) checkOwnNames(p *meta.Problems, at string) {
 	validateAliases(p, at+".taskAliases", s.TaskAliases)
 	for i, a := range s.TaskAliases {
 		if slices.Contains(s.Aliases, a) {
-			p.Add(at+".taskAliases"+index(i), "%q is one of the aliases, too; leave out one of them", a)
+			p.Add(at+".taskAliases"+index(i), "%q is also an alias; leave out one of them", a)
 		}
 	}
 	if s.HostNetwork && len(s.DNS.Forwarders) > 0 {
@@ -39,10 +39,10 @@ func (s *ServiceSpec) checkOwnNames(p *meta.Problems, at string) {
 
 func (d *DNS) checkForwarders(p *meta.Problems, at string) {
 	if len(d.Forwarders) > MaxForwarders {
-		p.Add(at, "are %d; at most %d are allowed", len(d.Forwarders), MaxForwarders)
+		p.Add(at, "has %d entries; at most %d are allowed", len(d.Forwarders), MaxForwarders)
 	}
 	if len(d.Forwarders) > 0 && len(d.Nameservers) > 0 {
-		p.Add(at, "have no effect with nameservers, which tasks ask instead of their node; leave out one of them")
+		p.Add(at, "have no effect with nameservers, which tasks query instead of their node; leave out one of them")
 	}
 	for i, text := range d.Forwarders {
 		if a, err := netip.ParseAddr(text); err != nil || a.IsUnspecified() || a.IsMulticast() || a.Zone() != "" {

@@ -192,7 +192,7 @@ func (s *NodeSpec) Validate(p *meta.Problems, at string) {
 // nodeRemovable refuses to delete a live node, unless somebody has drained it by force: its tasks would go on.
 func nodeRemovable(o meta.Object) string {
 	if n := o.(*Node); n.Status.State != NodeDown && n.Spec.Drain != DrainForce {
-		return "the node is not Down; one that lives is removed only while it is drained by force"
+		return "the node is not Down; a running node can be removed only while it is drained by force"
 	}
 	return ""
 }

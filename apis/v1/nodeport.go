@@ -69,9 +69,9 @@ func (n *NodePort) validate(p *meta.Problems, at string) {
 	case n.Count < 1 || n.Count > MaxNodePortCount:
 		p.Add(at+".count", "%d is out of range; 1 to %d are allowed", n.Count, MaxNodePortCount)
 	case n.HostPort == 0 && n.Count > MaxChosenCount:
-		p.Add(at+".count", "%d are too many for the cluster to choose; write a hostPort, or at most %d", n.Count, MaxChosenCount)
+		p.Add(at+".count", "%d ports are too many for the cluster to choose; write a hostPort, or at most %d", n.Count, MaxChosenCount)
 	case first <= 65535 && first+n.Count-1 > 65535:
-		p.Add(at+".count", "%d ports from %d on end after 65535", n.Count, first)
+		p.Add(at+".count", "%d ports starting at %d would exceed port 65535", n.Count, first)
 	}
 	if a, err := netip.ParseAddr(n.HostIP); n.HostIP != "" && (err != nil || !a.Is4() || a.IsUnspecified() || a.IsMulticast()) {
 		p.Add(at+".hostIP", "%q is not an IPv4 address of a machine; write one like 127.0.0.1, or leave it out for all addresses", n.HostIP)
@@ -142,7 +142,7 @@ func (s *ServiceSpec) checkNodePorts(p *meta.Problems, at string) {
 		total += n.Count
 	}
 	if total > MaxNodePortCount {
-		p.Add(at, "are %d ports together; at most %d are allowed", total, MaxNodePortCount)
+		p.Add(at, "add up to %d ports; at most %d are allowed", total, MaxNodePortCount)
 	}
 }
 

@@ -173,7 +173,7 @@ func (s *NotificationSpec) Validate(p *meta.Problems, at string) {
 	case err != nil:
 		p.Add(at+".url", "%v", err)
 	case u.User != nil:
-		p.Add(at+".url", "has a login, which everybody could read; put it into the key url of a Secret, and name that in secret")
+		p.Add(at+".url", "contains a login, which every user could read; put the address into the key url of a Secret, and name that Secret in secret")
 	}
 	if why := meta.CheckName(s.Secret); s.Secret != "" && why != "" {
 		p.Add(at+".secret", "is not the name of a Secret") // it may be the secret itself

@@ -111,7 +111,7 @@ func parseConstraint(text string) (constraint, string) {
 	case !ok:
 		return r, fmt.Sprintf("%q is not a valid constraint; write it like node.labels.zone == roof, with ==, !=, in (a, b), notin (a, b), exists or !exists", text)
 	case slices.Contains(d.Values, ""):
-		return r, fmt.Sprintf("%q names no value to compare with; to ask whether there is one, write %s exists", text, d.Key)
+		return r, fmt.Sprintf("%q names no value to compare with; to test for presence, write %s exists", text, d.Key)
 	}
 	if why := checkNodeAttribute(d.Key); why != "" {
 		return r, why

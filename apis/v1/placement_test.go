@@ -52,7 +52,7 @@ func TestPlacementProblems(t *testing.T) {
 		`{"constraints":["role == manager"]}`:              `spec.placement.constraints[0]: "role" is unknown; did you mean "node.role"` + known,
 		`{"constraints":["node.role == Manager"]}`:         `spec.placement.constraints[0]: node.role: "Manager" is not allowed; did you mean "manager"?`,
 		`{"constraints":["node.arch == amd46"]}`:           `spec.placement.constraints[0]: node.arch: "amd46" is not allowed; did you mean "amd64"?`,
-		`{"constraints":["node.labels.zone = "]}`:          `spec.placement.constraints[0]: "node.labels.zone = " names no value to compare with; to ask whether there is one, write node.labels.zone exists`,
+		`{"constraints":["node.labels.zone = "]}`:          `spec.placement.constraints[0]: "node.labels.zone = " names no value to compare with; to test for presence, write node.labels.zone exists`,
 		`{"constraints":["node.labels.zone > 3"]}`:         `spec.placement.constraints[0]: "node.labels.zone > 3"` + form,
 		`{"constraints":["node.arch in (amd64","arm64)"]}`: `spec.placement.constraints[0]: "node.arch in (amd64" was cut at a comma; write all of it in quotes: "node.arch in (amd64, arm64)"; spec.placement.constraints[1]: "arm64)" was cut at a comma; write all of it in quotes: "node.arch in (amd64, arm64)"`,
 		`{"constraints":"node.role == manager"}`:           `spec.placement.constraints: is the text "node.role == manager"; a list is expected, like ["node.role == manager"]`,

@@ -153,7 +153,7 @@ func (r *Readiness) Validate(p *meta.Problems, at string) {
 		checkPort(p, at+".http.port", r.HTTP.Port)
 		r.HTTP.Headers.validate(p, at+".http.headers")
 		if !strings.HasPrefix(r.HTTP.Path, "/") || strings.ContainsAny(r.HTTP.Path, " \r\n\x00") {
-			p.Add(at+".http.path", "%q is not a valid path; it begins with '/' and has no spaces", r.HTTP.Path)
+			p.Add(at+".http.path", "%q is not a valid path; it must begin with '/' and contain no spaces", r.HTTP.Path)
 		} else if len(r.HTTP.Path) > MaxCheckPath {
 			p.Add(at+".http.path", "is %d characters long; at most %d are allowed", len(r.HTTP.Path), MaxCheckPath)
 		}

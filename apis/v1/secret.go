@@ -99,7 +99,7 @@ type dataCheck struct {
 func (c *dataCheck) add(at, key string, size int) {
 	checkDataKey(c.p, at+"."+key, key)
 	if first, twice := c.seen[key]; twice {
-		c.p.Add(at+"."+key, "stands in %s, too; write it only once", first)
+		c.p.Add(at+"."+key, "is also in %s; write it only once", first)
 	}
 	c.seen[key] = at[strings.LastIndexByte(at, '.')+1:]
 	c.size += len(key) + size
@@ -110,7 +110,7 @@ func (c *dataCheck) total(at string) {
 		c.p.Add(at, "has %d keys; at most %d are allowed", n, MaxKeys)
 	}
 	if c.size > MaxData {
-		c.p.Add(at, "has %d bytes in all; at most %d are allowed", c.size, MaxData)
+		c.p.Add(at, "has %d bytes in total; at most %d are allowed", c.size, MaxData)
 	}
 }
 
@@ -150,11 +150,11 @@ func (s *SecretSpec) Prepare(old any, p *meta.Problems) {
 		case there:
 			values[k.Name] = value
 		case unreadable:
-			p.Add(at, "the value of %s cannot be read now, so it cannot be kept; write it again into stringData, or see what keeps the cluster's secrets closed: warrenctl debug", k.Name)
+			p.Add(at, "the value of %s cannot be read now, so it cannot be kept; write it again into stringData, or see why the cluster's secrets cannot be decrypted: warrenctl debug", k.Name)
 		case was == nil:
 			p.Add(at, "%s has no value, and the secret is new; write stringData: {%s: ...}, or see warrenctl help secrets", k.Name, k.Name)
 		default:
-			p.Add(at, "%s has no value, and there is none yet; write stringData: {%s: ...}", k.Name, k.Name)
+			p.Add(at, "%s has no value, and none is stored yet; write stringData: {%s: ...}", k.Name, k.Name)
 		}
 	}
 	s.StringData, s.Data = WriteOnlyTexts{}, WriteOnlyBlobs{}

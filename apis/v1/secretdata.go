@@ -49,7 +49,7 @@ func (c *Content) Encode() []byte {
 func DecodeContent(text []byte) (*Content, error) {
 	c := &Content{}
 	if err := json.Unmarshal(text, c); err != nil || len(c.MAC) == 0 { // the error may quote a secret
-		return nil, errors.New("it is not the content of a secret")
+		return nil, errors.New("not the content of a secret")
 	}
 	return c, nil
 }
@@ -105,7 +105,7 @@ func (v Values) Encode() []byte {
 func DecodeValues(text []byte) (Values, error) {
 	var v Values
 	if json.Unmarshal(text, &v) != nil { // the error may quote a secret
-		return nil, errors.New("it is not the content of a delivery")
+		return nil, errors.New("not the content of a delivery")
 	}
 	return v, nil
 }
@@ -175,7 +175,7 @@ func (b WriteOnlyBlobs) MarshalJSON() ([]byte, error) { return json.Marshal(b.Va
 func (t *WriteOnlyTexts) UnmarshalJSON(data []byte) (err error) {
 	t.Values, err = parseKeyed(data, func(raw json.RawMessage) (text string, err error) {
 		if raw[0] != '"' || json.Unmarshal(raw, &text) != nil {
-			err = errors.New("is not a text; write it in quotes")
+			err = errors.New("is not a string; write it in quotes")
 		}
 		return text, err
 	})
@@ -212,7 +212,7 @@ func parseKeyed[T any](data []byte, read func(json.RawMessage) (T, error)) (map[
 func (b *Blob) UnmarshalJSON(data []byte) error {
 	var text string
 	if json.Unmarshal(data, &text) != nil {
-		return errors.New("is not a text; write base64, in quotes if it is all digits")
+		return errors.New("is not a string; write base64, in quotes if it is all digits")
 	}
 	blob, err := base64.RawStdEncoding.DecodeString(string(bytes.TrimRight(bytes.Join(bytes.Fields([]byte(text)), nil), "=")))
 	if err != nil {

@@ -100,9 +100,9 @@ func (s Sysctls) validate(p *meta.Problems, at string) {
 		case !sysctlForm().MatchString(name):
 			p.Add(here, "%q is not a valid name of a setting; write it like net.core.somaxconn", name)
 		case !ownSysctls().MatchString(name):
-			p.Add(here, "is a setting of the whole node; a task has its own of net.*, fs.mqueue.*, kernel.shm*, kernel.msg* and kernel.sem")
+			p.Add(here, "applies to the whole node; a task can set only net.*, fs.mqueue.*, kernel.shm*, kernel.msg* and kernel.sem")
 		case strings.TrimSpace(value) == "" || strings.ContainsAny(value, "\n\x00"):
-			p.Add(here, "has no value; write a number, or several in one text")
+			p.Add(here, "has no value; write a number, or several in one string")
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (s Sysctls) validate(p *meta.Problems, at string) {
 // checkOptions checks the fields about devices, the kernel and the network.
 func (t *TaskTemplate) checkOptions(p *meta.Problems, at string) {
 	if t.Privileged && len(t.Capabilities.Add)+len(t.Capabilities.Drop) > 0 {
-		p.Add(at+".capabilities", "have no effect with privileged, which gives all of them; leave them out")
+		p.Add(at+".capabilities", "have no effect with privileged, which grants all of them; leave them out")
 	}
 	t.Capabilities.validate(p, at+".capabilities")
 	t.checkDevices(p, at+".devices")
@@ -182,9 +182,9 @@ func (u Ulimits) validate(p *meta.Problems, at string) {
 		case l.Soft < Unlimited || l.Hard < Unlimited:
 			p.Add(here, "is negative; write a number from 0, or -1 for no limit")
 		case l.Hard != Unlimited && (l.Soft == Unlimited || l.Soft > l.Hard):
-			p.Add(here, "has a soft limit of %s above the hard one of %d", formatUlimit(l.Soft), l.Hard)
+			p.Add(here, "has a soft limit of %s above the hard limit of %d", formatUlimit(l.Soft), l.Hard)
 		case name == "nofile" && l.Hard == Unlimited:
-			p.Add(here, "cannot be unlimited; the kernel allows 1048576, unless fs.nr_open of the node says another number")
+			p.Add(here, "cannot be unlimited; the kernel allows 1048576, unless fs.nr_open of the node is set differently")
 		}
 	}
 }

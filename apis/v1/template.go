@@ -254,7 +254,7 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	validateEnvFrom(p, at+".envFrom", t.EnvFrom)
 	t.checkIdentity(p, at)
 	if t.WorkingDir != "" && (!path.IsAbs(t.WorkingDir) || strings.ContainsRune(t.WorkingDir, 0)) {
-		p.Add(at+".workingDir", "%q is not absolute; it begins with '/'", t.WorkingDir)
+		p.Add(at+".workingDir", "%q is not absolute; it must begin with '/'", t.WorkingDir)
 	}
 	if t.User != "" && !userForm().MatchString(t.User) {
 		p.Add(at+".user", "%q is not a valid user; write name, uid, name:group or uid:gid", t.User)
@@ -292,7 +292,7 @@ func checkWords(p *meta.Problems, at string, words []string) {
 		}
 	}
 	if strings.HasSuffix(at, "command") && len(words) > 0 && words[0] == "" {
-		p.Add(at+"[0]", "is empty; it names the program to run")
+		p.Add(at+"[0]", "is empty; it must name the program to run")
 	}
 }
 
@@ -327,7 +327,7 @@ func (r *Restart) validate(p *meta.Problems, at string) {
 		p.Add(at+".policy", "%s", notAllowed(string(r.Policy), policies))
 	}
 	if r.MaxAttempts < 0 {
-		p.Add(at+".maxAttempts", "%d is negative; write 0 for any number, or how many failures in a row are allowed", r.MaxAttempts)
+		p.Add(at+".maxAttempts", "%d is negative; write 0 for no limit, or the number of consecutive failures to allow", r.MaxAttempts)
 	}
 	if r.Delay != nil && r.MaxDelay != nil && *r.Delay > *r.MaxDelay {
 		p.Add(at+".maxDelay", "%s is below delay (%s)", *r.MaxDelay, *r.Delay)

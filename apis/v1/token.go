@@ -72,11 +72,11 @@ func (s *TokenSpec) Validate(p *meta.Problems, at string) {
 	switch why := meta.CheckName(s.User); {
 	case s.User == "":
 	case !s.Role.IsUserRole():
-		p.Add(at+".user", "is for people, and a %s is a machine", s.Role)
+		p.Add(at+".user", "is for users, and a %s is a machine", s.Role)
 	case why != "":
 		p.Add(at+".user", "%s", why)
 	case s.User == AdminName:
-		p.Add(at+".user", "%q is the name of the key that the first manager made; choose another", AdminName)
+		p.Add(at+".user", "%q is the name of the key that the first manager created; choose another", AdminName)
 	}
 	if s.Uses < 1 || s.Uses > MaxTokenUses {
 		p.Add(at+".uses", "must be 1 to %d, not %d", MaxTokenUses, s.Uses)

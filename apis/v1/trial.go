@@ -104,9 +104,9 @@ func (s *TrialSpec) Validate(p *meta.Problems, at string) {
 		case !slices.Contains(Triable, b.Kind):
 			p.Add(here+".kind", "%s", notAllowed(b.Kind, Triable))
 		case b.New != (c.Was == nil) || c.Was == nil && c.Is == nil:
-			p.Add(here, "objects has to say what it was, unless it is new, and what it is")
+			p.Add(here, "objects must record the previous state, unless the object is new, and the new state")
 		case b.Kind == NodeKind.Name && (c.Was == nil || c.Is == nil):
-			p.Add(here, "nodes come by joining, and go by warrenctl node rm")
+			p.Add(here, "nodes are added by joining, and removed with warrenctl node rm")
 		}
 	}
 }
@@ -198,19 +198,19 @@ func (s *TrialSpec) Changes() (map[meta.Key]TrialChange, error) {
 func trialFixed(old, new meta.Object, p *meta.Problems) {
 	was, is := old.(*Trial), new.(*Trial)
 	if !slices.Equal(was.Spec.Before, is.Spec.Before) || !bytes.Equal(was.Spec.Objects, is.Spec.Objects) || was.Spec.Within != is.Spec.Within {
-		p.Add("spec", "of a change that is made already stays as it is, but for its decision")
+		p.Add("spec", "cannot be modified once the change is applied, except for its decision")
 	}
 	d := is.Spec.Decision
 	if was.Spec.Decision == d || was.Spec.Decision == "" && was.Status.Phase == "" || was.Spec.Decision == TrialUndo && d == TrialUndone {
 		return
 	}
-	p.Add("spec.decision", "is made already: the change is %s", map[TrialDecision]string{TrialKeep: "kept", TrialUndo: "taken back", TrialUndone: "taken back"}[was.Spec.Decision])
+	p.Add("spec.decision", "is already made: the change is %s", map[TrialDecision]string{TrialKeep: "kept", TrialUndo: "rolled back", TrialUndone: "rolled back"}[was.Spec.Decision])
 }
 
 // trialRemovable refuses to delete a pending trial: nobody would roll back the change.
 func trialRemovable(o meta.Object) string {
 	if t := o.(*Trial); t.Status.Phase == "" {
-		return "the change waits to be confirmed: warrenctl confirm " + t.Metadata.Name + ", or warrenctl confirm --undo " + t.Metadata.Name
+		return "the change is waiting for confirmation: warrenctl confirm " + t.Metadata.Name + ", or warrenctl confirm --undo " + t.Metadata.Name
 	}
 	return ""
 }

@@ -199,12 +199,12 @@ func (s *ServiceSpec) checkUpdateOptions(p *meta.Problems, at string) {
 	u := s.EffectiveUpdate()
 	need := time.Duration(u.Delay) + s.MinHealthyTime()
 	if deadline := time.Duration(*u.ProgressDeadline); need >= deadline && s.Update.MinHealthyTime != nil {
-		p.Add(at+".minHealthyTime", "with delay it is %s, and progressDeadline %s: no update could end in time; make that longer", meta.Duration(need), *u.ProgressDeadline)
+		p.Add(at+".minHealthyTime", "with delay it is %s, and progressDeadline %s: no update could finish in time; increase progressDeadline", meta.Duration(need), *u.ProgressDeadline)
 	} else if need >= deadline {
-		p.Add(at+".progressDeadline", "%s is too short: a new task counts when it has been ready for %s", *u.ProgressDeadline, meta.Duration(need))
+		p.Add(at+".progressDeadline", "%s is too short: a new task counts only after it has been ready for %s", *u.ProgressDeadline, meta.Duration(need))
 	}
 	if s.Update.Order == StartFirst && s.exclusiveField() != "" {
-		p.Add(at+".order", "StartFirst has two tasks run at the same time, and with %s they would be in each other's way; leave it out", s.exclusiveField())
+		p.Add(at+".order", "StartFirst runs two tasks at the same time, and with %s they would conflict; leave it out", s.exclusiveField())
 	}
 	if u.Strategy != BlueGreen {
 		if s.Update.Standby != nil {
@@ -214,11 +214,11 @@ func (s *ServiceSpec) checkUpdateOptions(p *meta.Problems, at string) {
 	}
 	switch {
 	case s.Update.Order != StopFirst && s.exclusiveField() != "":
-		p.Add(at+".strategy", "BlueGreen starts all new tasks beside the older ones, and with %s they would be in each other's way", s.exclusiveField())
+		p.Add(at+".strategy", "BlueGreen starts all new tasks alongside the old ones, and with %s they would conflict", s.exclusiveField())
 	case u.Order == StopFirst:
-		p.Add(at+".order", "strategy BlueGreen starts all new tasks beside the older ones; leave it out")
+		p.Add(at+".order", "strategy BlueGreen starts all new tasks alongside the old ones; leave it out")
 	case len(s.Ports)+len(s.NodePorts) == 0:
-		p.Add(at+".strategy", "BlueGreen leads connections from the older tasks to the new ones, and the service has no ports")
+		p.Add(at+".strategy", "BlueGreen switches connections from the old tasks to the new ones, but the service has no ports")
 	}
 }
 
@@ -229,7 +229,7 @@ func (u *Update) checkSteps(p *meta.Problems, at string) {
 	case u.Strategy != Canary && len(u.Steps) > 0:
 		p.Add(at, "only have an effect with strategy Canary; leave them out")
 	case len(u.Steps) > MaxUpdateSteps:
-		p.Add(at, "are %d; at most %d are allowed", len(u.Steps), MaxUpdateSteps)
+		p.Add(at, "has %d entries; at most %d are allowed", len(u.Steps), MaxUpdateSteps)
 	}
 	before := 0
 	for i, step := range u.Steps {

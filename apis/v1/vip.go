@@ -152,7 +152,7 @@ func validateAliases(p *meta.Problems, at string, all []string) {
 		here := fmt.Sprintf("%s[%d]", at, i)
 		switch {
 		case !IsAlias(a):
-			p.Add(here, "%q is no alias; use up to 63 lower-case letters, digits, '-', '_' and '.', and begin and end with a letter or digit", a)
+			p.Add(here, "%q is not a valid alias; use up to 63 lower-case letters, digits, '-', '_' and '.', and begin and end with a letter or digit", a)
 		case slices.Contains(all[:i], a):
 			p.Add(here, "%q is listed twice", a)
 		}

@@ -138,13 +138,13 @@ func (s *VolumeSpec) Validate(p *meta.Problems, at string) {
 	s.Backup.validate(p, at+".backup")
 	s.checkRemote(p, at)
 	if s.Size < 0 {
-		p.Add(at+".size", "%d is below zero", int64(s.Size))
+		p.Add(at+".size", "%d is negative", int64(s.Size))
 	}
 	switch {
 	case s.Adopt != "" && !dataIDPattern().MatchString(s.Adopt):
 		p.Add(at+".adopt", "%q is not the data of a deleted volume, which has a name like db-17", s.Adopt)
 	case s.Adopt != "" && s.Node == "":
-		p.Add(at+".node", "is required with adopt: the node where the data lies")
+		p.Add(at+".node", "is required with adopt: the node that holds the data")
 	}
 }
 
@@ -156,14 +156,14 @@ func volumeFixed(was, is meta.Object, p *meta.Problems) {
 	old, now := was.(*Volume), is.(*Volume)
 	at := old.Status.Node
 	if old.Status.Made && now.Spec.Adopt != old.Spec.Adopt && now.Spec.Adopt != "" {
-		p.Add("spec.adopt", "the volume has data already; to replace it: warrenctl volume adopt %s %s", now.Metadata.Name, now.Spec.Adopt)
+		p.Add("spec.adopt", "the volume already has data; to replace it: warrenctl volume adopt %s %s", now.Metadata.Name, now.Spec.Adopt)
 	}
 	slotsFixed(old, now, p)
 	if old.Spec.Driver != now.Spec.Driver {
-		p.Add("spec.driver", "stays %s; make another volume", old.Spec.Driver)
+		p.Add("spec.driver", "cannot be changed from %s; create another volume", old.Spec.Driver)
 	}
 	if now.Spec.Remote() && old.Spec.Access == ManyWriters && now.Spec.Access == SingleWriter {
-		p.Add("spec.access", "many tasks may write it already, so it stays ManyWriters; for a single writer delete the volume with its services, and create it again")
+		p.Add("spec.access", "many tasks may already be writing to it, so it stays ManyWriters; for a single writer delete the volume with its services, and create it again")
 	}
 	if at == "" || accessCompatible(old.Spec.Access, now.Spec.Access) {
 		return
@@ -177,9 +177,9 @@ func volumeFixed(was, is meta.Object, p *meta.Problems) {
 		many = "a task"
 	}
 	if now.Spec.Access == ManyReaders {
-		other = "so that nobody writes it"
+		other = "to make it read-only"
 	}
-	p.Add("spec.access", "%s may write it already, so it stays %s; %s delete the volume with its services, and create it again%s", many, old.Spec.Access, other, anew)
+	p.Add("spec.access", "%s may already be writing to it, so it stays %s; %s delete the volume with its services, and create it again%s", many, old.Spec.Access, other, anew)
 }
 
 // accessCompatible reports whether the current users of a volume may continue after a change of its access.
@@ -323,14 +323,14 @@ func (s *VolumeSpec) checkSlots(p *meta.Problems, at string) {
 // slotsFixed refuses changes of perSlot and slotOf.
 func slotsFixed(old, now *Volume, p *meta.Problems) {
 	if old.Spec.PerSlot != now.Spec.PerSlot {
-		p.Add("spec.perSlot", "stays as it is; delete the volume with its services, and create it again")
+		p.Add("spec.perSlot", "cannot be changed; delete the volume with its services, and create it again")
 	}
 	switch was := old.Spec.SlotOf; {
 	case was == now.Spec.SlotOf, was == "" && old.Metadata.Annotations[AnnotationRestored] != "":
 	case was != "":
-		p.Add("spec.slotOf", "it is one of the volumes that %s has for each slot, and stays so; use another name for another volume", was)
+		p.Add("spec.slotOf", "it is one of the per-slot volumes of %s, which cannot be changed; use a different name for a new volume", was)
 	default:
-		p.Add("spec.slotOf", "it is a volume of its own, and stays so; make another one")
+		p.Add("spec.slotOf", "it is a standalone volume, which cannot be changed; create another one")
 	}
 }
 

@@ -64,13 +64,13 @@ func (b VolumeBackup) validate(p *meta.Problems, at string) {
 		p.Add(at+".every", "is required, and at least 1s; like 24h")
 	}
 	if b.Keep < 0 {
-		p.Add(at+".keep", "%d: at least 1", b.Keep)
+		p.Add(at+".keep", "%d: must be at least 1", b.Keep)
 	}
 	switch {
 	case b.Directory == "" && b.Node == "":
 		p.Add(at, "directory or node is required: where the backups go")
 	case b.Directory != "" && b.Node != "":
-		p.Add(at, "has a directory and a node; write one of them")
+		p.Add(at, "has both a directory and a node; write one of them")
 	case b.Directory != "" && (!path.IsAbs(b.Directory) || path.Clean(b.Directory) != b.Directory):
 		p.Add(at+".directory", "%q is not an absolute path without . and ..", b.Directory)
 	case b.Node != "" && meta.CheckName(b.Node) != "":
@@ -106,6 +106,6 @@ func (s VolumeSnapshots) validate(p *meta.Problems, at string) {
 		p.Add(at+".every", "is required, and at least 1m; like 6h")
 	}
 	if s.Keep < 1 || s.Keep > 1000 {
-		p.Add(at+".keep", "%d: from 1 to 1000", s.Keep)
+		p.Add(at+".keep", "%d: must be from 1 to 1000", s.Keep)
 	}
 }

@@ -86,11 +86,11 @@ func (s *VolumeSpec) checkRemote(p *meta.Problems, at string) {
 		set   bool
 		why   string
 	}{
-		{"node", s.Node != "", "no node has the data, and all can use it"},
+		{"node", s.Node != "", "no node holds the data, and every node can use it"},
 		{"adopt", s.Adopt != "", "no node has the data; source and path say where it is"},
 		{"size", s.Size != 0, "the server decides how much it holds"},
-		{"retain", s.Retain == RetainDelete, "what is on a server stays there"},
-		{"snapshots", s.Snapshots != VolumeSnapshots{}, "only the server can make them"},
+		{"retain", s.Retain == RetainDelete, "data on a server is never deleted"},
+		{"snapshots", s.Snapshots != VolumeSnapshots{}, "only the server can create them"},
 		{"backup", s.Backup != VolumeBackup{}, "back up the server instead"},
 	} {
 		if x.set {
@@ -98,7 +98,7 @@ func (s *VolumeSpec) checkRemote(p *meta.Problems, at string) {
 		}
 	}
 	if form := map[VolumeDriver]string{DriverNFS: "server:/path", DriverCIFS: "//server/share"}[s.Driver]; ServerOf(s.Driver, s.Source) == "" {
-		p.Add(at+".source", "%q is not where a server has data; write %s", s.Source, form)
+		p.Add(at+".source", "%q is not a valid location on a server; write %s", s.Source, form)
 	}
 	if clean := path.Clean("/" + s.Path); s.Path != "" && strings.Trim(s.Path, "/") != clean[1:] {
 		p.Add(at+".path", "%q is not a valid path below the source; write it without '.' and '..'", s.Path)

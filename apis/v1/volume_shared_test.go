@@ -29,7 +29,7 @@ func TestSharedFields(t *testing.T) {
 		{func(*VolumeSpec) {}, ""},
 		{func(s *VolumeSpec) { s.Path, s.Options = "films/new", "noatime,vers=4.1" }, ""},
 		{func(s *VolumeSpec) { s.Driver, s.Source, s.Credentials = DriverCIFS, "//nas/media", "nas" }, ""},
-		{func(s *VolumeSpec) { s.Source = "//nas/media" }, `spec.source: "//nas/media" is not where a server has data; write server:/path`},
+		{func(s *VolumeSpec) { s.Source = "//nas/media" }, `spec.source: "//nas/media" is not a valid location on a server; write server:/path`},
 		{func(s *VolumeSpec) { s.Path = "../etc" }, "spec.path: "},
 		{func(s *VolumeSpec) { s.Credentials = "nas" }, "spec.credentials: only has an effect with driver CIFS"},
 		{func(s *VolumeSpec) { s.Options = "vers=3.0,password=x" }, "spec.options: password would not be secret here"},

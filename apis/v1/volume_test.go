@@ -10,7 +10,7 @@ import (
 func TestVolumeFields(t *testing.T) {
 	for want, change := range map[string]func(*VolumeSpec){
 		"": func(s *VolumeSpec) { s.Node, s.Adopt = "n1", "my-db.2-17" },
-		"spec.node: is required with adopt: the node where the data lies": func(s *VolumeSpec) { s.Adopt = "db-17" },
+		"spec.node: is required with adopt: the node that holds the data": func(s *VolumeSpec) { s.Adopt = "db-17" },
 		`spec.adopt: "../db-17" is not the data of a deleted volume, which has a name like db-17`: func(s *VolumeSpec) {
 			s.Node, s.Adopt = "n1", "../db-17"
 		},

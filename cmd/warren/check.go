@@ -17,7 +17,7 @@ import (
 
 func checkCommand() *cli.Command {
 	output := &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "text", Usage: "text or json"}
-	return &cli.Command{Name: "check", Usage: "examine whether this machine can be a node, and say how to mend it", ArgsUsage: "[HOST:PORT] [FLAGS]",
+	return &cli.Command{Name: "check", Usage: "check whether this machine can be a node, and suggest fixes", ArgsUsage: "[HOST:PORT] [FLAGS]",
 		Flags: slices.Concat([]cli.Flag{output}, runFlags(), networkFlags()),
 		Description: "It examines kernel, control groups, disk, clock, ports and firewall, and the paths to managers and other nodes, and changes\n" +
 			"nothing. Before joining, give it the HOST:PORT of a manager. It takes the flags and the configuration file of warren run.\n" +
@@ -32,11 +32,11 @@ func runCheck(c *cli.Context) error {
 	case err != nil:
 		return err
 	case c.Args().Len() > 1 || c.Args().Present() && nodeaddr.Host(c.Args().First()) == "":
-		return usagef("write: warren check, or with the address of a manager: warren check HOST:PORT")
+		return usagef("usage: warren check, or with the address of a manager: warren check HOST:PORT")
 	case format != "text" && format != "json":
 		return usagef("--output %q: use text or json", format)
 	case os.Geteuid() != 0:
-		return errors.New("check: only root can read the firewall and try the kernel; try: sudo warren check")
+		return errors.New("check: only root can read the firewall and test the kernel; try: sudo warren check")
 	}
 	seconds, _ := strconv.ParseInt(built, 10, 64)
 	report := check.Run(c.Context, check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,

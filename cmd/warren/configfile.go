@@ -103,7 +103,7 @@ func applyConfig(c *cli.Context, settings []*yaml.Node) (map[string]int, error) 
 			if near := meta.Suggest(name, known); near != "" {
 				hint = fmt.Sprintf("did you mean %q?", near)
 			}
-			return nil, fmt.Errorf(":%d: %q is no flag of warren run; %s", key.Line, name, hint)
+			return nil, fmt.Errorf(":%d: %q is not a flag of warren run; %s", key.Line, name, hint)
 		}
 		if seen[name] {
 			return nil, fmt.Errorf(":%d: %s is listed twice", key.Line, name)
@@ -181,7 +181,7 @@ func setFlag(c *cli.Context, name, text string) error {
 		}
 	case *cli.DurationFlag:
 		if _, err := time.ParseDuration(text); err != nil {
-			return fmt.Errorf("%q: write a time with the units s, m or h, like 90s or 24h", text)
+			return fmt.Errorf("%q: write a duration with the units s, m or h, like 90s or 24h", text)
 		}
 		return c.Set(name, text)
 	default:

@@ -69,14 +69,14 @@ func tryWith(t *testing.T, text string, got **cli.Context, args ...string) error
 
 func TestConfigFileErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"\nlisten: :7070\nlisen: :7071":     `:3: "lisen" is no flag of warren run; did you mean "listen"?`,
-		"token: abc":                        `:1: "token" is no flag of warren run`,
+		"\nlisten: :7070\nlisen: :7071":     `:3: "lisen" is not a flag of warren run; did you mean "listen"?`,
+		"token: abc":                        `:1: "token" is not a flag of warren run`,
 		"listen: [a, b]":                    ":1: listen: write one value",
 		"listen:":                           ":1: listen: has no value",
 		"device: [{serial: /dev/ttyUSB0}]":  ":1: device: write a list of values",
 		"mesh-port: many":                   `:1: mesh-port: "many": write a whole number`,
 		"image-gc-high: 85%":                `:1: image-gc-high: "85%": write a whole number`,
-		"backup-every: 3600":                `:1: backup-every: "3600": write a time with the units`,
+		"backup-every: 3600":                `:1: backup-every: "3600": write a duration with the units`,
 		"pprof: maybe":                      `:1: pprof: "maybe": write true or false`,
 		"manifests: false":                  ":1: manifests: write a value, not false",
 		"listen: [::]:7070":                 `quotes around values like "[::]:7070"`,

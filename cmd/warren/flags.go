@@ -36,13 +36,13 @@ func dirFlags() []cli.Flag {
 // dirs returns the directories that a command works in. Every command calls it, so it also refuses arguments that the command does not take.
 func dirs(c *cli.Context) (data, run string, err error) {
 	if c.Args().Present() && c.Command.ArgsUsage == "" {
-		return "", "", usagef("%s takes no arguments, only flags; %q is one", c.Command.Name, c.Args().First())
+		return "", "", usagef("%s takes no arguments, only flags; got %q", c.Command.Name, c.Args().First())
 	}
 	if data, err = filepath.Abs(c.String("data-dir")); err == nil {
 		run, err = filepath.Abs(c.String("run-dir"))
 	}
 	if err == nil && (data == run || data == "/" || run == "/") {
-		err = usagef("--data-dir %s and --run-dir %s: two folders of their own are needed", data, run)
+		err = usagef("--data-dir %s and --run-dir %s: must be two separate, dedicated directories", data, run)
 	}
 	return data, run, err
 }
@@ -51,18 +51,18 @@ func dirs(c *cli.Context) (data, run string, err error) {
 func runFlags() []cli.Flag {
 	return append(slices.Concat(dirFlags(), pullFlags(), imageFlags(), backupFlags(), meshFlags(), ingressFlags()),
 		&cli.StringFlag{Name: "node-name", Usage: "name of this node, fixed at its first start (default: the host name)"},
-		&cli.StringFlag{Name: "manifests", Usage: "apply the manifests in this `DIR` at the start and whenever they change"},
+		&cli.StringFlag{Name: "manifests", Usage: "apply the manifests in this `DIR` at startup and whenever they change"},
 		&cli.StringFlag{Name: "manifests-on-failure", Usage: "`ACTION` for manifests whose services fail: Rollback (default) or Hold"},
-		&cli.DurationFlag{Name: "manifests-health-timeout", Usage: "`TIME` in which the services that manifests change have to run", DefaultText: "10m"},
-		&cli.StringFlag{Name: "manifests-decryption", Usage: "`SECRET` with the age key for manifests that SOPS has encrypted"},
-		&cli.StringFlag{Name: "bundles", Usage: "apply the signed bundles that appear in this `DIR`, in its folders, or on a stick that is mounted there"},
+		&cli.DurationFlag{Name: "manifests-health-timeout", Usage: "`TIME` in which the services changed by the manifests must be running", DefaultText: "10m"},
+		&cli.StringFlag{Name: "manifests-decryption", Usage: "`SECRET` with the age key for manifests encrypted with SOPS"},
+		&cli.StringFlag{Name: "bundles", Usage: "apply the signed bundles that appear in this `DIR`, in its subdirectories, or on a USB drive mounted there"},
 		&cli.StringSliceFlag{Name: "allow-host-path", Usage: "allow tasks to mount this `PATH` of the host and everything below it"},
 		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH` for exclusive use, like serial=/dev/ttyUSB0; PATH may be a pattern"},
 		&cli.StringFlag{Name: "containerd", Usage: "use the containerd at this `SOCKET` instead of the built-in one"},
 		&cli.StringFlag{Name: "listen", Usage: "also serve the API on `HOST:PORT`, or on a port of all addresses, to holders of the keys in DATA_DIR/keys"},
 		&cli.StringFlag{Name: "advertise", Usage: "`HOST:PORT` at which other machines reach --listen, if it is behind NAT (default: detected)"},
 		&cli.StringSliceFlag{Name: "managers", Usage: "additional manager address `HOST:PORT` to try, for when all managers have moved"},
-		&cli.StringFlag{Name: "unlock-key-file", EnvVars: []string{"WARREN_UNLOCK_KEY_FILE"}, Usage: "`FILE` with the unlock key of the cluster (default: DATA_DIR/keys/unlock.key, made at the first start)"},
+		&cli.StringFlag{Name: "unlock-key-file", EnvVars: []string{"WARREN_UNLOCK_KEY_FILE"}, Usage: "`FILE` with the unlock key of the cluster (default: DATA_DIR/keys/unlock.key, created at the first start)"},
 		&cli.StringFlag{Name: "metrics-listen", Usage: "also serve /healthz, /readyz and /metrics on this loopback `HOST:PORT`, or on a port of 127.0.0.1"},
 		&cli.BoolFlag{Name: "pprof", Usage: "serve profiles of this process at /debug/pprof/, on its own socket only"},
 		&cli.StringFlag{Name: "log-format", Value: "text", Usage: "text or json"},
@@ -146,11 +146,11 @@ func readDevices(c *cli.Context) (*devices.Pool, error) {
 func pullFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "registry-credentials", Usage: "`FILE` with logins for registries, in the format of Docker's config.json: auths, credHelpers, credsStore"},
-		&cli.StringSliceFlag{Name: "registry-mirror", Usage: "`REGISTRY=URL` of a mirror to ask before a registry, like docker.io=https://mirror.example:5000; may be repeated"},
+		&cli.StringSliceFlag{Name: "registry-mirror", Usage: "`REGISTRY=URL` of a mirror to try before a registry, like docker.io=https://mirror.example:5000; may be repeated"},
 		&cli.StringFlag{Name: "registry-ca", Usage: "PEM `FILE` with certificate authorities to trust for registries, besides the system's"},
-		&cli.IntFlag{Name: "pull-parallel", Value: registry.DefaultParallel, Usage: "pull at most `N` layers at once, over all images"},
-		&cli.StringFlag{Name: "pull-rate", Usage: "pull at most this many `BYTES` a second, over all images, like 2Mi; nodes share it (default: no limit)"},
-		&cli.StringFlag{Name: "pull-window", Usage: "use registries only in these `TIMES` of the day, like \"01:00-05:00,22:00-23:00 Europe/Berlin\" (default: always)"},
+		&cli.IntFlag{Name: "pull-parallel", Value: registry.DefaultParallel, Usage: "pull at most `N` layers at once, across all images"},
+		&cli.StringFlag{Name: "pull-rate", Usage: "pull at most this many `BYTES` per second, across all images, like 2Mi; nodes share it (default: no limit)"},
+		&cli.StringFlag{Name: "pull-window", Usage: "use registries only at these `TIMES` of day, like \"01:00-05:00,22:00-23:00 Europe/Berlin\" (default: always)"},
 	}
 }
 
@@ -194,7 +194,7 @@ func imageFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "images", Usage: "import the image archives in this `DIR` before the manifests are applied, and new ones as they appear"},
 		&cli.IntFlag{Name: "image-gc-high", Value: 85, Usage: "remove unused images when more than this `PERCENT` of the disk is in use; 100: never"},
-		&cli.IntFlag{Name: "image-gc-low", Value: 75, Usage: "and stop when no more than this `PERCENT` is in use"},
+		&cli.IntFlag{Name: "image-gc-low", Value: 75, Usage: "stop removing images when no more than this `PERCENT` of the disk is in use"},
 		&cli.DurationFlag{Name: "image-gc-min-age", Value: 10 * time.Minute, Usage: "keep an image for this `TIME` after it arrived or was last used"},
 	}
 }
@@ -215,9 +215,9 @@ func readImageGC(c *cli.Context) (images.GC, error) {
 func backupFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "backup-dir", Usage: "write encrypted backups of the cluster to this `DIR` when something has changed"},
-		&cli.DurationFlag{Name: "backup-every", Value: 24 * time.Hour, Usage: "how often to check for changes"},
+		&cli.DurationFlag{Name: "backup-every", Value: 24 * time.Hour, Usage: "how often to check for changes to back up"},
 		&cli.IntFlag{Name: "backup-keep", Value: 7, Usage: "how many backups to keep"},
-		&cli.StringFlag{Name: "backup-passphrase-file", Usage: "`FILE` whose first line encrypts them"},
+		&cli.StringFlag{Name: "backup-passphrase-file", Usage: "`FILE` whose first line is the passphrase for the backups"},
 	}
 }
 
@@ -225,10 +225,10 @@ func readBackups(c *cli.Context) (clusterbackup.Config, error) {
 	b := clusterbackup.Config{Dir: c.String("backup-dir"), PassphraseFile: c.String("backup-passphrase-file"), Interval: c.Duration("backup-every"), Keep: c.Int("backup-keep")}
 	switch {
 	case b.Dir == "" && b.PassphraseFile != "":
-		return b, usagef("--backup-passphrase-file: needs --backup-dir DIR, too")
+		return b, usagef("--backup-passphrase-file: requires --backup-dir DIR")
 	case b.Dir == "":
 	case b.PassphraseFile == "":
-		return b, usagef("--backup-dir: needs --backup-passphrase-file FILE, too")
+		return b, usagef("--backup-dir: requires --backup-passphrase-file FILE")
 	case b.Interval < time.Second:
 		return b, usagef("--backup-every %s: must be at least 1s", b.Interval)
 	case b.Keep < 1:
@@ -239,7 +239,7 @@ func readBackups(c *cli.Context) (clusterbackup.Config, error) {
 
 func meshFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.IntFlag{Name: "mesh-port", Value: wireguard.DefaultPort, Usage: "UDP `PORT` of the encrypted tunnels to other nodes, which also use the next one"},
+		&cli.IntFlag{Name: "mesh-port", Value: wireguard.DefaultPort, Usage: "UDP `PORT` of the encrypted tunnels to other nodes, which also use the next port"},
 		&cli.DurationFlag{Name: "mesh-key-age", Value: 30 * 24 * time.Hour, Usage: "replace the node's key for the mesh when it is older than this; 0: never"},
 		&cli.StringSliceFlag{Name: "mesh-endpoint", Usage: "`IP:PORT` at which other nodes reach --mesh-port, if a router forwards it; may be repeated"},
 	}
@@ -266,7 +266,7 @@ func ingressFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.IntFlag{Name: "ingress-http-port", Value: 80, Usage: "TCP `PORT` for HTTP while an Ingress selects this node; 0: none"},
 		&cli.IntFlag{Name: "ingress-https-port", Value: 443, Usage: "TCP `PORT` for HTTPS while such an Ingress has a certificate; 0: none"},
-		&cli.StringFlag{Name: "ingress-address", Usage: "the only `IP` at which these ports are open (default: all addresses)"},
+		&cli.StringFlag{Name: "ingress-address", Usage: "the only `IP` on which the ingress listens (default: all addresses)"},
 	}
 }
 

@@ -12,11 +12,11 @@ import (
 
 func runCommand() *cli.Command {
 	return &cli.Command{Name: "run", Usage: "run this machine as a node, in the foreground", Flags: append(runFlags(), networkFlags()...),
-		Description: "Tasks keep running when warren stops, and it takes them over when it starts again.",
+		Description: "Tasks keep running when warren stops, and it adopts them when it starts again.",
 		Action: func(c *cli.Context) error {
 			cfg, err := readConfig(c)
 			if c.Args().Present() {
-				err = usagef("run takes no arguments, only flags; %q is one", c.Args().First())
+				err = usagef("run takes no arguments, only flags; got %q", c.Args().First())
 			}
 			if err != nil {
 				return err
@@ -36,7 +36,7 @@ func joinCommand() *cli.Command {
 				return err
 			}
 			if c.Args().Len() != 1 || c.String("token") == "" {
-				return usagef("write: warren join HOST:PORT --token TOKEN")
+				return usagef("usage: warren join HOST:PORT --token TOKEN")
 			}
 			if err := node.Join(c.Context, cfg, c.Args().First(), c.String("token")); err != nil {
 				return fmt.Errorf("join: %w", err)

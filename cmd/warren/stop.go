@@ -16,8 +16,8 @@ import (
 func stopCommand() *cli.Command {
 	return &cli.Command{Name: "stop", Usage: "stop warren on this machine; its tasks keep running", Flags: append(dirFlags(),
 		&cli.BoolFlag{Name: "tasks", Usage: "stop the tasks, too; they start again with warren"},
-		&cli.BoolFlag{Name: "all", Usage: "like --tasks, and also remove the node's network links and packet rules; data stays"},
-		&cli.StringFlag{Name: "containerd", Usage: "the `SOCKET` that run was started with"}),
+		&cli.BoolFlag{Name: "all", Usage: "like --tasks, and also remove the node's network links and packet rules; data is kept"},
+		&cli.StringFlag{Name: "containerd", Usage: "the `SOCKET` that warren run was started with"}),
 		Action: func(c *cli.Context) error {
 			data, run, err := dirs(c)
 			if err != nil {
@@ -32,7 +32,7 @@ func stopCommand() *cli.Command {
 
 func resetCommand() *cli.Command {
 	return &cli.Command{Name: "reset", Usage: "remove every trace of this node: tasks, images, state, keys", Flags: append(dirFlags(),
-		&cli.StringFlag{Name: "containerd", Usage: "the `SOCKET` that run was started with"},
+		&cli.StringFlag{Name: "containerd", Usage: "the `SOCKET` that warren run was started with"},
 		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation"}, &cli.BoolFlag{Name: "yes-lose-volumes", Usage: "also remove the data of volumes"}),
 		Action: func(c *cli.Context) error {
 			data, run, err := dirs(c)
@@ -43,14 +43,14 @@ func resetCommand() *cli.Command {
 				return fmt.Errorf("reset: %w", err)
 			}
 			if !c.Bool("yes") && !confirmed(data) {
-				return fmt.Errorf("reset: not confirmed, nothing was removed; --yes skips the question")
+				return fmt.Errorf("reset: not confirmed, nothing was removed; --yes skips the prompt")
 			}
 			return node.Reset(c.Context, data, run, c.String("containerd"))
 		}}
 }
 
 func confirmed(data string) bool {
-	fmt.Fprintf(os.Stderr, "This removes all tasks, images and state of the node in %s. Type yes to go on: ", data)
+	fmt.Fprintf(os.Stderr, "This removes all tasks, images and state of the node in %s. Type yes to continue: ", data)
 	line, err := bufio.NewReader(os.Stdin).ReadString('\n')
 	return err == nil && strings.TrimSpace(line) == "yes"
 }
@@ -61,5 +61,5 @@ func checkVolumes(data string, lose bool) error {
 	if lose || len(kept) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the data of these volumes would be lost:\n  %s\ncopy what you need; with --yes-lose-volumes they are removed, too", strings.Join(kept, "\n  "))
+	return fmt.Errorf("the data of these volumes would be lost:\n  %s\ncopy what you need; --yes-lose-volumes removes them as well", strings.Join(kept, "\n  "))
 }

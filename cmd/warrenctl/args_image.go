@@ -31,7 +31,7 @@ func (l *commandLine) addImageArgs(rest []string) error {
 		rest = rest[1:]
 	} else if slices.ContainsFunc(beforeDashes(rest), isFlagNamed("dry-run")) { // somebody who means ours must not start a container
 		return ctl.WithHint(ctl.Usagef("--dry-run is after the image, where it would be an argument of the container"),
-			"write it before %s; or, if the container is meant, write -- after %[1]s", l.positional[0])
+			"write it before %s; or, to pass it to the container, write -- after %[1]s", l.positional[0])
 	}
 	l.positional = append(l.positional, rest...)
 	return nil

@@ -134,7 +134,7 @@ func (s *someBundles) ApplyBundle(ctx context.Context, from io.Reader) (out serv
 		r.Images[0].Layers = append(r.Images[0].Layers, "sha256:"+f.SHA256)
 	}
 	if s.last == "" {
-		out.Notes = []string{"node n2 has not got the images: it is Down"}
+		out.Notes = []string{"node n2 has not received the images: it is Down"}
 	}
 	s.last = b.Digest
 	cert, key, err := pki.NewSigningKey(filepath.Join(s.dir, "keys-of-n1"), "n1")

@@ -157,7 +157,7 @@ func TestEditAmongOthers(t *testing.T) {
 		case !other && (code != ctl.CodeOK || image != "a:2"):
 			t.Errorf("exit code %d, image %s: %s", code, image, &n.err)
 		case other && (code != ctl.CodeFailed || image != "a:1" ||
-			!strings.Contains(n.err.String(), "service/web was changed by somebody else meanwhile")):
+			!strings.Contains(n.err.String(), "service/web was changed by someone else in the meantime")):
 			t.Errorf("exit code %d, image %s: %s", code, image, &n.err)
 		}
 		_, _ = os.Remove(open), os.Remove(goOn)

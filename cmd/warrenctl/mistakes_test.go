@@ -288,8 +288,8 @@ func TestEveryVerbWithoutANode(t *testing.T) {
 		words  string
 	}{
 		"no socket":            {nowhere, ctl.CodeFailed, "there is no such socket"},
-		"nobody at the socket": {"unix://" + dead, ctl.CodeFailed, "nobody listens there"},
-		"nobody at the port":   {"127.0.0.1:1", ctl.CodeFailed, "nobody listens there"},
+		"nobody at the socket": {"unix://" + dead, ctl.CodeFailed, "nothing is listening there"},
+		"nobody at the port":   {"127.0.0.1:1", ctl.CodeFailed, "nothing is listening there"},
 		"no folder":            {"unix://" + dead + "/x/y", ctl.CodeFailed, "cannot reach warren"},
 		"elsewhere":            {"node.example.org:7070", ctl.CodeUsage, "needs a certificate"},
 		"no address":           {"nonsense", ctl.CodeUsage, "write unix:///PATH or HOST:PORT"},

@@ -109,8 +109,8 @@ func TestSchemaAcceptsWhatGetPrints(t *testing.T) {
 // beyond are the reasons of the strict decoder that a schema cannot give: rules between fields, between entries of a list,
 // amounts in different units, and what is wrong with the text and not with what it says.
 var beyond = []string{"is not valid YAML", "is given twice", "is set twice", "is above the limit", "is below", "has no effect with mode Global", "have no effect with privileged", "with hostNetwork", "is too small",
-	"is too long", "is too large", "the tag", "merge", "zero byte", "a key is no text", "it names the program to run", "nested", "is out of range; 0", "are allowed here",
-	"no update could end in time", "a new task counts when", "StartFirst has two tasks", "strategy BlueGreen", "BlueGreen leads", "strategy Canary"}
+	"is too long", "is too large", "the tag", "merge", "zero byte", "a key is not a string", "it must name the program to run", "nested", "is out of range; 0", "are allowed here",
+	"no update could finish in time", "a new task counts only after", "StartFirst runs two tasks", "strategy BlueGreen", "BlueGreen switches", "strategy Canary"}
 
 // spelled are those that another reader of YAML takes for a number or a boolean, and amounts whose size no pattern can know.
 var spelled = []string{"0x10", "1_000", "0.0001", "1e3", "0.3Ki", "99999999Ti", "1.0", "10000000h", "readOnlyRootFilesystem: yes", "readOnlyRootFilesystem: True"}

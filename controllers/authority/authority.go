@@ -138,14 +138,14 @@ func (c Controller) advance(tx *control.Tx, s step, a *v1.Authority, cluster *v1
 			return nil, err
 		}
 		x.Number = cluster.Spec.Authority
-		tx.Event(a, "Introduced", "authority %d is to be believed", x.Number)
+		tx.Event(a, "Introduced", "authority %d is now trusted", x.Number)
 	case renew:
 		x.Certificate, x.Former, x.Next = x.Next, x.Certificate, ""
 		x.Key, x.NextKey = meta.Secret{Plain: x.NextKey.Plain}, meta.Secret{}
-		tx.Event(a, "Switched", "authority %d signs certificates now", x.Number)
+		tx.Event(a, "Switched", "authority %d now signs certificates", x.Number)
 	case forget:
 		x.Former, x.Endorsement = "", ""
-		tx.Event(a, "Replaced", "only authority %d is believed now", x.Number)
+		tx.Event(a, "Replaced", "only authority %d is trusted now", x.Number)
 	}
 	return next, nil
 }

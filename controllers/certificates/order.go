@@ -54,7 +54,7 @@ func (r *renewal) order() {
 			return
 		}
 		if err := r.accept(chain, order.Key); err != nil {
-			r.backOff(&Refusal{Message: "the ACME server has sent a certificate that cannot be used: " + err.Error()})
+			r.backOff(&Refusal{Message: "the ACME server sent an unusable certificate: " + err.Error()})
 		}
 	default:
 		if order, done := attempt(r, key, func(ctx context.Context) (Order, error) { return r.ACME.Order(ctx, account, host) }); done {
@@ -134,7 +134,7 @@ func isPrivate(host string) bool {
 func (r *renewal) account() (a Account, settings string, err error) {
 	acme := r.spec.ACME
 	if (acme.Directory == v1.LetsEncrypt || acme.Directory == v1.LetsEncryptStaging) && isPrivate(r.spec.Host) {
-		return a, "", fmt.Errorf("%s is no public name, so Let's Encrypt cannot validate it; use a name of your own domain, or the issuer Internal", r.spec.Host)
+		return a, "", fmt.Errorf("%s is not a public name, so Let's Encrypt cannot validate it; use a name of your own domain, or the issuer Internal", r.spec.Host)
 	}
 	a = Account{Directory: acme.Directory, Email: acme.Email, Key: r.issuer.Spec.Key.Plain}
 	settings = fmt.Sprint(r.of.Metadata.UID, " ", r.issuer.Spec.Thumbprint, " ", acme)
@@ -161,7 +161,7 @@ func (a *Account) read(values v1.Values) (err error) {
 	encoded := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(strings.TrimSpace(string(values["eab-hmac-key"])))
 	switch a.BindingKey, err = base64.RawURLEncoding.DecodeString(encoded); {
 	case err != nil:
-		return errors.New("eab-hmac-key is not in base64, as the operator of the ACME server gives it out")
+		return errors.New("eab-hmac-key is not in base64, the form in which the operator of the ACME server provides it")
 	case (a.BindingID == "") != (len(a.BindingKey) == 0):
 		return errors.New("it needs both eab-kid and eab-hmac-key, or neither")
 	case len(a.CA) > 0 && !x509.NewCertPool().AppendCertsFromPEM(a.CA):

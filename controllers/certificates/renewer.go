@@ -233,7 +233,7 @@ func (r *renewal) setReady() {
 	case issued.Serial == "":
 		is.Reason, is.Message = "NotIssued", "there is no certificate yet"
 	case !r.now.Before(issued.NotAfter):
-		is.Reason, is.Message = "Expired", fmt.Sprintf("it has expired at %s", issued.NotAfter.Format(time.RFC3339))
+		is.Reason, is.Message = "Expired", fmt.Sprintf("it expired at %s", issued.NotAfter.Format(time.RFC3339))
 	default:
 		is.Status, is.Reason, is.Message = meta.True, "Issued", fmt.Sprintf("it is valid until %s", issued.NotAfter.Format(time.RFC3339))
 	}

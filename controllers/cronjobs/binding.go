@@ -133,12 +133,12 @@ func (p *pass) supplyNode() meta.Condition {
 	case problem != "":
 		return notReady("Blocked", "%s", problem)
 	case report.Turn != b.Turn || report.Generation != c.Metadata.Generation:
-		return notReady("Preparing", "node %s has not confirmed the latest change; until it hears of it, it goes on as before", b.Node)
+		return notReady("Preparing", "node %s has not confirmed the latest change; until the change reaches it, it continues as before", b.Node)
 	case report.Problem != "":
 		return notReady("NodeNotPrepared", "node %s: %s", b.Node, report.Problem)
 	case n.Status.State != v1.NodeReady:
 		return meta.Condition{Status: meta.Unknown, Reason: "NodeNotHeard",
-			Message: "node " + b.Node + " is not heard; if it is only cut off, it goes on and reports its runs later"}
+			Message: "node " + b.Node + " is not responding; if it is only disconnected, it keeps running jobs and reports them later"}
 	}
 	return scheduled("node " + b.Node)
 }

@@ -48,7 +48,7 @@ func (c Jobs) Reconcile(ctx context.Context, tx *control.Tx, name string) (contr
 // show creates the tasks of a run that are new, and copies its status. The tasks have no Secrets, and are on the node that reports them:
 // a report gains a node nothing.
 func show(tx *control.Tx, j *v1.Job, node string, r v1.ReportedRun) control.Result {
-	tx.Explain(j, "node %s runs it by itself; this is what it has last reported", node)
+	tx.Explain(j, "node %s runs it on its own; this is its last report", node)
 	count := j.Status.Count
 	for _, reported := range r.Tasks {
 		if _, exists := control.Get[v1.Task](tx, v1.JobTaskName(j.Metadata.Name, reported.Slot)); exists || reported.Slot <= count {
@@ -68,7 +68,7 @@ func show(tx *control.Tx, j *v1.Job, node string, r v1.ReportedRun) control.Resu
 		t.Metadata.Finalizers, t.Spec.Node = nil, node
 		t.Metadata.Annotate(v1.AnnotationRunUID, strconv.FormatInt(v1.RunUID(r.Scheduled, reported.Slot), 10))
 		t.Status = v1.TaskStatus{Phase: reported.Phase, Reason: reported.Reason, ExitCode: reported.ExitCode}
-		tx.Reason(t, j, "node %s has started it by itself", node)
+		tx.Reason(t, j, "node %s started it on its own", node)
 		tx.Create(t)
 		count = reported.Slot
 	}

@@ -151,7 +151,7 @@ func (s *reports) severalHolders() (string, meta.Condition) {
 	if s.was.Reason != reasonSeveralHolders || !slices.Contains(names, node) {
 		node = names[slices.IndexFunc(names, func(name string) bool { return name != node })]
 	}
-	return node, condition(meta.Unknown, reasonSeveralHolders, "nodes %s report that they hold it: it has just moved, or they do not hear each other",
+	return node, condition(meta.Unknown, reasonSeveralHolders, "nodes %s report that they hold it: it has just moved, or they cannot reach each other",
 		strings.Join(names, " and "))
 }
 

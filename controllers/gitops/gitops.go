@@ -26,7 +26,7 @@ type Repositories interface {
 }
 
 // ErrRetry marks an error that says nothing about a repository.
-var ErrRetry = errors.New("the store did not take it")
+var ErrRetry = errors.New("the store did not accept it")
 
 // Fetched is the present commit of a repository.
 type Fetched struct {

@@ -64,7 +64,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 		}
 	}
 	if digest != record.Spec.Digest {
-		tx.Reason(record, nil, "the registry has other content for %s now", record.Spec.Name)
+		tx.Reason(record, nil, "the registry now has different content for %s", record.Spec.Name)
 		control.Modify(tx, record, func(i *v1.ImageCopy) { i.Spec.Digest = digest })
 	}
 	return control.Result{}, nil

@@ -165,7 +165,7 @@ func parse(values v1.Values) (*x509.Certificate, error) {
 	}
 	pair, err := tls.X509KeyPair(values[v1.TLSCert], values[v1.TLSKey])
 	if err != nil {
-		return nil, fmt.Errorf("%s and %s are no certificate with its key in PEM: %s", v1.TLSCert, v1.TLSKey, strings.TrimPrefix(err.Error(), "tls: "))
+		return nil, fmt.Errorf("%s and %s are not a PEM certificate and its key: %s", v1.TLSCert, v1.TLSKey, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 	return pair.Leaf, nil
 }

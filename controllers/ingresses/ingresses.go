@@ -137,7 +137,7 @@ func record(tx *control.Tx, ing *v1.Ingress, is meta.Condition) {
 	case isFault(is) && (was.Reason != is.Reason || was.Message != is.Message):
 		tx.Warn(ing, is.Reason, "%s", is.Message)
 	case isFault(was) && !isFault(is):
-		tx.Event(ing, "Resolved", "no longer so: %s", was.Message)
+		tx.Event(ing, "Resolved", "resolved: %s", was.Message)
 	}
 }
 

@@ -24,8 +24,8 @@ func judgeBooting(waited time.Duration, times v1.ClusterSpec) verdict {
 	grace := times.EffectiveBootGrace()
 	if waited >= grace {
 		return verdict{state: v1.NodeDown, ready: meta.Condition{Type: v1.ConditionReady, Status: meta.False, Reason: "Down",
-			Message: fmt.Sprintf("not heard for %s since a cold start; its tasks are replaced elsewhere", grace)}}
+			Message: fmt.Sprintf("no heartbeat for %s since a cold start; its tasks are replaced elsewhere", grace)}}
 	}
 	return verdict{state: v1.NodeSuspect, until: grace - max(waited, 0), ready: meta.Condition{Type: v1.ConditionReady, Status: meta.Unknown,
-		Reason: v1.ReasonBooting, Message: fmt.Sprintf("not heard since a cold start; it has %s to boot before its tasks are replaced (bootGrace)", grace)}}
+		Reason: v1.ReasonBooting, Message: fmt.Sprintf("no heartbeat since a cold start; it has %s to boot before its tasks are replaced (bootGrace)", grace)}}
 }

@@ -31,7 +31,7 @@ func (c Controller) checkDuplicates(n *v1.Node) (is meta.Condition, changed bool
 	case len(all) < 2 && !sure:
 		return is, false, lookAgain
 	case len(all) < 2:
-		return meta.Condition{Type: v1.ConditionDuplicated, Status: meta.False, Reason: "Alone", Message: "one machine is this node"}, true, 0
+		return meta.Condition{Type: v1.ConditionDuplicated, Status: meta.False, Reason: "Alone", Message: "only one machine claims to be this node"}, true, 0
 	}
 	at := max(slices.IndexFunc(all, func(m Machine) bool { return m.ID == only }), 0)
 	var others []string
@@ -41,7 +41,7 @@ func (c Controller) checkDuplicates(n *v1.Node) (is meta.Condition, changed bool
 		}
 	}
 	is = meta.Condition{Type: v1.ConditionDuplicated, Status: meta.True, Reason: all[at].ID,
-		Message: fmt.Sprintf("%d machines say that they are this node: the one at %s is it, the one at %s is kept out; was its disk copied?",
+		Message: fmt.Sprintf("%d machines claim to be this node: the one at %s is accepted, the one at %s is rejected; was its disk copied?",
 			len(all), all[at].Address, strings.Join(others, " and at "))}
 	was := n.Status.Conditions.Find(v1.ConditionDuplicated)
 	return is, was.Status != meta.True || was.Reason != is.Reason || was.Message != is.Message, 0

@@ -153,16 +153,16 @@ func worse(a, b v1.NodeState) bool {
 }
 
 func condition(s v1.NodeState, times v1.ClusterSpec) meta.Condition {
-	c := meta.Condition{Type: v1.ConditionReady, Status: meta.True, Reason: "Heard", Message: "the agent is heard"}
+	c := meta.Condition{Type: v1.ConditionReady, Status: meta.True, Reason: "Heard", Message: "the agent is sending heartbeats"}
 	switch s {
 	case "":
 		c.Status, c.Reason, c.Message = meta.False, "Starting", "its agent has not started yet"
 	case v1.NodeSuspect:
 		c.Status, c.Reason = meta.Unknown, "Silent"
-		c.Message = fmt.Sprintf("not heard for %s; gets no new tasks", time.Duration(times.SuspectAfter))
+		c.Message = fmt.Sprintf("no heartbeat for %s; gets no new tasks", time.Duration(times.SuspectAfter))
 	case v1.NodeDown:
 		c.Status, c.Reason = meta.False, "Down"
-		c.Message = fmt.Sprintf("not heard for %s; its tasks are replaced elsewhere", time.Duration(times.DownAfter))
+		c.Message = fmt.Sprintf("no heartbeat for %s; its tasks are replaced elsewhere", time.Duration(times.DownAfter))
 	}
 	return c
 }

@@ -173,7 +173,7 @@ func signingKey(text []byte) (key []byte, err error) {
 	key = bytes.TrimSpace(text)
 	if encoded, ok := strings.CutPrefix(string(key), "whsec_"); ok {
 		if key, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "=")); err != nil {
-			return nil, errors.New("key begins with whsec_, but does not go on in base64")
+			return nil, errors.New("key begins with whsec_, but the rest is not base64")
 		}
 	}
 	if len(key) == 0 {

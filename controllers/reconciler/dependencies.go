@@ -179,10 +179,10 @@ func (w *observed) template() string {
 
 // reportMissing reports what prevents new tasks, instead of the progress of the update. The first time it is also an event.
 func (d *planner) reportMissing() {
-	d.explain(nil, "no task can be made: %s", d.missing)
+	d.explain(nil, "no task can be created: %s", d.missing)
 	was := d.svc.Status.Conditions
 	if was.Find(v1.ConditionUpdated).Message != d.missing {
-		d.event(true, v1.ReasonSourceMissing, "no task can be made: %s", d.missing)
+		d.event(true, v1.ReasonSourceMissing, "no task can be created: %s", d.missing)
 	}
 	st := &d.status
 	st.Updated = 0

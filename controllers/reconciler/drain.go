@@ -87,7 +87,7 @@ func (d *planner) keepMoving(s slot, t, newest *v1.Task) {
 	case d.keepsApart(t):
 		d.explain(t, "%s; it stops when a node can take its successor %s", why, newest.Metadata.Name)
 	default:
-		d.explain(t, "%s; it goes when its successor %s is ready", why, newest.Metadata.Name)
+		d.explain(t, "%s; it stops when its successor %s is ready", why, newest.Metadata.Name)
 	}
 	d.leaving[s] = t
 }
@@ -108,7 +108,7 @@ func (d *planner) undone(t, newest *v1.Task) cause {
 	case d.outdated(newest):
 		return asked("service %s has the template of %s again", d.svc.Metadata.Name, t.Metadata.Name)
 	}
-	return asked("%s need not leave node %s any more", t.Metadata.Name, t.Spec.Node)
+	return asked("%s no longer needs to leave node %s", t.Metadata.Name, t.Spec.Node)
 }
 
 // started reports whether the successor of a task is healthy or complete. If it may be soon, it requests another run. A successor with

@@ -110,7 +110,7 @@ func (d *planner) dropStranded() {
 		case t.Spec.NetworkTask != "" && !d.exists(t.Spec.NetworkTask):
 			why = happened("%s, whose network it shared, is gone", t.Spec.NetworkTask)
 		case t.Spec.NetworkTask == "" && t.Spec.Node == "" && pinned != "" && pinned != d.sharedNode(s):
-			why = happened("it need not run on node %s any more", pinned)
+			why = happened("it no longer needs to run on node %s", pinned)
 		default:
 			continue
 		}

@@ -86,7 +86,7 @@ func awaitedUpdate(tx *control.Tx, on v1.Dependency, s *v1.Service, before strin
 	case s.Status.Desired == 0, r == nil && !hasOld, on.Optional && (failed || hasFailed(tx, fresh, on.Condition)):
 		return ""
 	case failed && strings.Contains(before, subject+","):
-		return subject + ", which has failed; mend that, or restart this service to go on without it"
+		return subject + ", which has failed; fix that, or restart this service to continue without it"
 	case failed && r.Phase == v1.RolledBack && hasOld:
 		return fmt.Sprintf("waits until service %s is rolled back", on.Service)
 	case failed, r != nil && updateMeets(on.Condition, s, fresh):

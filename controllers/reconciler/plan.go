@@ -295,7 +295,7 @@ func (d *planner) make(s slot, why cause) bool {
 	}
 	volumes = slices.Concat(volumes, d.ownVolumes(s), d.newAnonymousVolumes(s))
 	if d.room <= len(volumes) || d.image.Digest == "" && d.resolving {
-		d.explain(nil, "the other tasks wait for the first one, which finds out what the image is")
+		d.explain(nil, "the other tasks wait for the first one, which resolves the image")
 		return false
 	}
 	d.room -= 1 + len(volumes)

@@ -33,7 +33,7 @@ func (d *planner) followMove(s slot, t, next *v1.Task) bool {
 	d.tasks[s] = t
 	to := d.destination(t)
 	if to == "" || to != next.Metadata.Annotations[v1.AnnotationFollowsOn] {
-		d.drop(next, happened("the move of %s was called off", t.Metadata.Name))
+		d.drop(next, happened("the move of %s was canceled", t.Metadata.Name))
 		return true
 	}
 	d.moving = true

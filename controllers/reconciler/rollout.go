@@ -112,7 +112,7 @@ func (u *update) failure() string {
 	}
 	why := fmt.Sprintf("no further task became ready within %s: %s", *u.how.ProgressDeadline, u.describeFailure(last))
 	if last.Status.Reason == v1.ReasonInitializing {
-		why += "; one that needs more time gets it by update.progressDeadline"
+		why += "; if tasks need more time, raise update.progressDeadline"
 	}
 	return why
 }
@@ -130,7 +130,7 @@ func (u *update) rollBack(why string) bool {
 		return false
 	}
 	u.rollout.Phase, u.rollout.To, u.rollout.Message = v1.RolledBack, to.Spec.Number, why
-	u.event(true, string(v1.RolledBack), "revision %d is taken back, and revision %d runs again: %s", u.rollout.Revision, u.rollout.To, why)
+	u.event(true, string(v1.RolledBack), "revision %d is rolled back, and revision %d runs again: %s", u.rollout.Revision, u.rollout.To, why)
 	u.after = 1
 	return true
 }
@@ -224,7 +224,7 @@ func (u *update) waitFor(need time.Duration) {
 	}
 	for _, t := range u.fresh {
 		if u.untilHealthy(t, need) > 0 {
-			u.explain(nil, "the update goes on when %s has been ready for %s; %s still to be replaced", t.Metadata.Name, need, count(len(u.next), "task"))
+			u.explain(nil, "the update continues when %s has been ready for %s; %s still to be replaced", t.Metadata.Name, need, count(len(u.next), "task"))
 			return
 		}
 	}
@@ -233,7 +233,7 @@ func (u *update) waitFor(need time.Duration) {
 // rolledBackCondition is the condition of a service that runs an earlier revision.
 func rolledBackCondition(r *v1.Rollout) meta.Condition {
 	return meta.Condition{Type: v1.ConditionUpdated, Status: meta.False, Reason: string(v1.RolledBack),
-		Message: fmt.Sprintf("revision %d was taken back, and revision %d runs: %s", r.Revision, r.To, r.Message)}
+		Message: fmt.Sprintf("revision %d was rolled back, and revision %d runs: %s", r.Revision, r.To, r.Message)}
 }
 
 // finishRollout reports a rollback in the status, and marks the revision as good or failed.

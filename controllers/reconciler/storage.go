@@ -141,7 +141,7 @@ func (d *planner) waitsAtHome(s slot, t *v1.Task) bool {
 	if d.home(s) != t.Spec.Node || d.named[t.Spec.Node] == nil {
 		return false
 	}
-	d.explain(t, "node %s is down, and has the host path that the task writes; it goes on there when the node is back", t.Spec.Node)
+	d.explain(t, "node %s is down, and has the host path that the task writes; it resumes there when the node is back", t.Spec.Node)
 	return true
 }
 

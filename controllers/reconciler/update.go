@@ -87,7 +87,7 @@ func (u *update) run() {
 	most := u.how.Parallelism - busy
 	if forward {
 		if u.paused() {
-			u.pause("somebody paused it; to continue: warrenctl rollout resume service/" + u.svc.Metadata.Name)
+			u.pause("a user paused it; to continue: warrenctl rollout resume service/" + u.svc.Metadata.Name)
 			return
 		}
 		if most = min(most, u.canary(busy)); most > 0 && u.waitsForUpdates() {
@@ -111,7 +111,7 @@ func (u *update) orphaned() bool {
 		s := slotOf(t)
 		old, on := u.leaving[s], t.Metadata.Annotations[v1.AnnotationFollowsOn]
 		if on != "" && on != u.home(s) && t.Spec.Node == "" && (old == nil || u.mustMove(old) || u.dataElsewhere(t, on)) {
-			u.replace(s, happened("the task that it was to follow does not stay on its node"))
+			u.replace(s, happened("the task that it was meant to replace does not stay on its node"))
 			return true
 		}
 	}
@@ -196,7 +196,7 @@ func (d *planner) keepOutdated(s slot, t, newest *v1.Task) {
 	case !waits && d.keepsApart(t):
 		d.explain(t, "the template of service %s changed; it stops when its successor %s can start", name, newest.Metadata.Name)
 	case !waits:
-		d.explain(t, "the template of service %s changed; it goes when its successor %s is ready and stays so for %s", name, newest.Metadata.Name,
+		d.explain(t, "the template of service %s changed; it stops when its successor %s is ready and stays so for %s", name, newest.Metadata.Name,
 			d.svc.Spec.MinHealthyTime())
 	case d.writesFirst(t) || sharesImageVolume(t, newest):
 		d.drop(t, asked("the template of service %s changed, and %s can write its volume only when it has stopped", name, newest.Metadata.Name))
@@ -208,7 +208,7 @@ func (d *planner) keepOutdated(s slot, t, newest *v1.Task) {
 		d.drop(t, asked("the template of service %s changed, and %s starts only when it has stopped: %s", name, newest.Metadata.Name, oneWriter))
 		return
 	case how.Order == v1.StartFirst || how.Strategy == v1.BlueGreen:
-		d.explain(t, "its successor %s has no room beside it, and the service says that it is not to stop first", newest.Metadata.Name)
+		d.explain(t, "its successor %s does not fit alongside it, and the service forbids stopping it first", newest.Metadata.Name)
 	default:
 		d.drop(t, asked("the template of service %s changed, and there is no room for %s beside it", name, newest.Metadata.Name))
 		return

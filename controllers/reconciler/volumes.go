@@ -22,7 +22,7 @@ func (s *dependencies) checkVolumes(tx *control.Tx, svc *v1.Service) {
 		case !v.Metadata.Deleted.IsZero():
 			s.setMissing("volume %s is being deleted", name)
 		case writes[name] && v.Spec.Access == v1.ManyReaders:
-			s.setMissing("volume %s has access ManyReaders, so nobody writes it; write readOnly: true at its mount", name)
+			s.setMissing("volume %s has access ManyReaders, so it is read-only; write readOnly: true at its mount", name)
 		case v.Spec.Remote() && seeds(&svc.Spec.TaskTemplate, name):
 			s.setMissing("volume %s is on a server, and only local volumes are filled; leave out seed at its mount", name)
 		case v.Spec.PerSlot || v.Spec.Remote():
@@ -48,7 +48,7 @@ func (d *planner) waitsForData(t *v1.Task) bool {
 	if len(names) == 0 || d.named[t.Spec.Node] == nil || d.displaced(t) != "" {
 		return false
 	}
-	d.explain(t, "node %s is down, and has volume %s; the task goes on there when the node is back", t.Spec.Node, strings.Join(names, " and "))
+	d.explain(t, "node %s is down, and has volume %s; the task resumes there when the node is back", t.Spec.Node, strings.Join(names, " and "))
 	return true
 }
 
@@ -150,7 +150,7 @@ func (s *dependencies) checkSlotVolumes(tx *control.Tx, svc *v1.Service, pattern
 			s.setMissing("volume %s has perSlot, and the name of the one called %s %s; use a shorter name", pattern.Metadata.Name, name, why)
 		case !ok:
 		case v.Spec.SlotOf != pattern.Metadata.Name:
-			s.setMissing("volume %s has perSlot, and volume %s, which is there, is none of those made for it; delete or rename either", pattern.Metadata.Name, name)
+			s.setMissing("volume %s has perSlot, and volume %s, which already exists, is not one of its per-slot volumes; delete or rename either", pattern.Metadata.Name, name)
 		case !v.Metadata.Deleted.IsZero():
 			s.setMissing("volume %s is being deleted", name)
 		default:

@@ -45,7 +45,7 @@ func otherPlatform(t *v1.Task, p *nodeInfo) string {
 }
 
 func lacks(what string, asked, free, all any) string {
-	return fmt.Sprintf("lacks %s: %v is asked for, %v of %v is free", what, asked, free, all)
+	return fmt.Sprintf("lacks %s: %v is requested, %v of %v is free", what, asked, free, all)
 }
 
 // size formats a size, which is negative on an overcommitted node.

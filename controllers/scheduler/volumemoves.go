@@ -130,7 +130,7 @@ func nextMove(v *v1.Volume, wanted string, state func(string) v1.NodeState) (at 
 	case m.Phase == v1.MoveStopping && (m.Near != m.Turn || state(to) == v1.NodeDown || state(to) == ""):
 		newTurn(&m)
 		m.Phase = v1.MoveCopying
-		return at, m, moveEvent{reason: "MoveDelayed", text: "node " + to + " cannot get the rest of its data now; tasks go on on node " + at, warning: true}
+		return at, m, moveEvent{reason: "MoveDelayed", text: "node " + to + " cannot get the rest of its data now; tasks keep running on node " + at, warning: true}
 	case m.Phase != v1.MoveStopping && m.Still >= m.Turn && m.Still > 0: // the store was restored from a backup
 		newTurn(&m)
 		return at, m, moveEvent{silent: true}

@@ -87,7 +87,7 @@ func (p *nodeInfo) volumeProblem(t *v1.Task) string {
 		case v.node != "" && v.node != p.name:
 			return fmt.Sprintf("does not have volume %s, which is on node %s", name, v.node)
 		case p.writer(t, name) != "":
-			return fmt.Sprintf("has task %s, which writes volume %s: one task at a time may", p.writer(t, name), name)
+			return fmt.Sprintf("has task %s, which writes volume %s: only one task at a time may", p.writer(t, name), name)
 		}
 	}
 	return ""

@@ -191,7 +191,7 @@ func (r *run) report(reason, message string) {
 // remarks returns what people should know about the files of a revision.
 func remarks(f v1.SetFiles) (text string) {
 	if len(f.Skipped) > 0 {
-		text = "; passed over as no manifests: " + strings.Join(f.Skipped, ", ")
+		text = "; skipped files that are not manifests: " + strings.Join(f.Skipped, ", ")
 	}
 	for _, w := range f.Warnings {
 		text += "\nwarning: " + w
@@ -231,11 +231,11 @@ func (r *run) followTrial() bool {
 		r.report(v1.SourceUnconfirmed, fmt.Sprintf("%s: waits until %s is confirmed: warrenctl confirm %s", describe(wanted), st.Applied.Title, st.Trial))
 		return false
 	case ok && t.Status.Phase == "":
-		r.report(v1.SourceUnconfirmed, fmt.Sprintf("%s: runs, and is taken back in %s unless it is confirmed: warrenctl confirm %s",
+		r.report(v1.SourceUnconfirmed, fmt.Sprintf("%s: runs, and will be rolled back in %s unless it is confirmed: warrenctl confirm %s",
 			describe(st.Applied), t.Spec.Within, st.Trial))
 		return false
 	case ok && t.Status.Phase == v1.TrialTakenBack:
-		r.fail(v1.SourceUnconfirmed, fmt.Sprintf("%s: taken back: %s", st.Applied.Title, t.Status.Message))
+		r.fail(v1.SourceUnconfirmed, fmt.Sprintf("%s: rolled back: %s", st.Applied.Title, t.Status.Message))
 	default:
 		st.Previous, st.AppliedAt = nil, r.tx.Now()
 	}

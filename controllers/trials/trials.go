@@ -54,16 +54,16 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if p.Done() && t.Spec.Decision == v1.TrialUndone {
 		end(tx, t, v1.TrialTakenBack, p.Value)
 	} else if p.Err != nil {
-		tx.Explain(t, "it cannot be taken back yet: %v", p.Err)
+		tx.Explain(t, "it cannot be rolled back yet: %v", p.Err)
 	}
 	return control.Result{}, nil
 }
 
 func (c Controller) rollBack(ctx context.Context, t *v1.Trial) (string, error) {
-	why := "nobody has confirmed it within " + t.Spec.Within.String()
+	why := "nobody confirmed it within " + t.Spec.Within.String()
 	switch t.Spec.Decision {
 	case v1.TrialUndone:
-		return "it was taken back", nil // by another leader
+		return "it was rolled back", nil // by another leader
 	case v1.TrialUndo:
 		why = "rolled back on request"
 	}

@@ -100,7 +100,7 @@ func TestAutolock(t *testing.T) {
 	if _, errs, err := a.Try("token", "create", "--role", "worker"); err == nil || !strings.Contains(errs, "warrenctl cluster unlock") {
 		t.Errorf("a locked manager makes a token: %v %s", err, errs)
 	}
-	if _, errs, err := a.unlock(strings.Repeat("A", 52)); err == nil || !strings.Contains(errs, "not the one of this cluster") || !b.isLocked("a") {
+	if _, errs, err := a.unlock(strings.Repeat("A", 52)); err == nil || !strings.Contains(errs, "not belong to this cluster") || !b.isLocked("a") {
 		t.Errorf("a wrong key: %v %s", err, errs)
 	}
 
@@ -261,7 +261,7 @@ func TestAutolockKiosk(t *testing.T) {
 	c.checkUntouched("locked", before, m.awaitTasks(3, "m"))
 	put(strings.Replace(guarded, "replicas: 3", "replicas: 2", 1))
 	c.Await("the log says what the directory waits for", func() bool {
-		return m.hasLogged("manifests are not applied") && m.hasLogged("warrenctl cluster unlock")
+		return m.hasLogged("manifests were not applied") && m.hasLogged("warrenctl cluster unlock")
 	})
 	if _, errs, err := m.unlock(key); err != nil {
 		t.Fatalf("%v %s", err, errs)

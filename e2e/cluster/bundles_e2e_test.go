@@ -34,7 +34,7 @@ func TestBundleForAllNodes(t *testing.T) {
 		t.Errorf("at a worker: %s", errs)
 	}
 	_, errs, err := m.Try("bundle", "apply", at("site.bundle"))
-	if err != nil || !strings.Contains(errs, "node b has not got the images: it is Down") || strings.Contains(errs, "node a") {
+	if err != nil || !strings.Contains(errs, "node b has not received the images: it is Down") || strings.Contains(errs, "node a") {
 		t.Fatalf("apply: %v, %s", err, errs)
 	}
 	c.Await("it runs on the others", func() bool { return len(tasksOn(m.readyTasks(), "m")) == 1 && len(tasksOn(m.readyTasks(), "a")) == 1 })

@@ -48,6 +48,6 @@ func TestClockWasAhead(t *testing.T) {
 
 	m.expireCertificate(w)
 	m.restart(nil)
-	c.Await("the worker renews its certificate", func() bool { return w.hasLogged("certificate is renewed") })
+	c.Await("the worker renews its certificate", func() bool { return w.hasLogged("certificate renewed") })
 	c.Await("the worker gets in again", func() bool { return c.works(m, w) })
 }

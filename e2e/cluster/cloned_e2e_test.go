@@ -44,9 +44,9 @@ func TestClonedWorker(t *testing.T) {
 	c.Await("the worker can be asked", func() bool { return a.hasLogsOf(m, before) })
 	b.Start("run")
 	c.Await("the managers see two machines", func() bool { return strings.Contains(m.Ctl("get", "nodes"), "Ready,Duplicated") })
-	c.Await("the copy runs nothing", func() bool { return b.hasLogged("this one is kept out") && b.countTasks() == 0 })
+	c.Await("the copy runs nothing", func() bool { return b.hasLogged("this one is rejected") && b.countTasks() == 0 })
 	for _, say := range [][]string{{"why", "node/a"}, {"events"}} {
-		if out := m.Ctl(say...); !strings.Contains(out, a.Address.Addr().String()+" is it") || !strings.Contains(out, b.Address.Addr().String()+" is kept out") {
+		if out := m.Ctl(say...); !strings.Contains(out, a.Address.Addr().String()+" is accepted") || !strings.Contains(out, b.Address.Addr().String()+" is rejected") {
 			t.Errorf("warrenctl %s: %s", strings.Join(say, " "), out)
 		}
 	}
@@ -93,7 +93,7 @@ func TestClonedManager(t *testing.T) {
 	m3.Start("run")
 	c.awaitQuorum(m1, m1, m2, m3)
 	x.Start("run")
-	c.Await("the copy hears that there is another one", func() bool { return x.hasLogged("another machine is this manager") })
+	c.Await("the copy hears that there is another one", func() bool { return x.hasLogged("another machine claims to be this manager") })
 	if out, err := x.Warren("stop").CombinedOutput(); err != nil {
 		t.Fatalf("stop the copy: %v %s", err, out)
 	}
@@ -111,7 +111,7 @@ func TestClonedManager(t *testing.T) {
 		return slices.ContainsFunc(m1.managers(), func(s client.MemberStatus) bool { return s.Name == "m3" && s.Reachable && s.Address == x.APIAddress() })
 	})
 	m3.Start("run")
-	c.Await("the other one yields", func() bool { return m3.hasLogged("another machine is this manager") && m3.countTasks() == 0 })
+	c.Await("the other one yields", func() bool { return m3.hasLogged("another machine claims to be this manager") && m3.countTasks() == 0 })
 	m1.awaitTasks(3, "m1", "m2", "m3")
 	if out, err := m3.Warren("stop").CombinedOutput(); err != nil {
 		t.Fatalf("stop the other one: %v %s", err, out)

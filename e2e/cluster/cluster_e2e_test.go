@@ -92,7 +92,7 @@ func TestNodesGo(t *testing.T) {
 	m.Ctl("node", "rm", "a", "--force")
 	c.Await("the removed worker hears that it is not wanted", func() bool {
 		data, _ := os.ReadFile(a.LogFile)
-		return strings.Contains(string(data), "to come back: warren reset there")
+		return strings.Contains(string(data), "to rejoin: run warren reset there")
 	})
 	if nodes := harness.Items[v1.Node](m, "nodes"); len(nodes) != 1 {
 		t.Errorf("%d nodes after one of two was removed", len(nodes))

@@ -102,7 +102,7 @@ func (c *cluster) testCronJobs(m, a *machine) {
 	alone = append(alone, a.awaitFinishedRun(time.Now()))
 	c.Await("the cluster knows that it does not know", func() bool {
 		out, _, _ := m.Try("why", "cronjob/fails")
-		return strings.Contains(out, "node a is not heard")
+		return strings.Contains(out, "node a is not responding")
 	})
 	if err := a.Heal(); err != nil {
 		c.T.Fatal(err)

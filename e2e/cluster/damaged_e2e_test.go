@@ -71,7 +71,7 @@ func TestDamagedFiles(t *testing.T) {
 		}
 	}
 	w.damage(damages[0].do, "keys/node.key")
-	c.Await("the way out is said", func() bool { return w.hasLogged("warrenctl node rm at a manager") })
+	c.Await("the way out is said", func() bool { return w.hasLogged("warrenctl node rm on a manager") })
 	c.killWarren(w)
 	if out, err := w.Warren("reset", "--yes").CombinedOutput(); err != nil {
 		t.Fatalf("reset: %v %s", err, out)

@@ -36,8 +36,8 @@ func TestDamagedStore(t *testing.T) {
 		says       string
 		recover    []string
 	}{
-		{"first page of the log zeroed", "wal/*.wal", damages[2].do, "recover --alone, which takes what can be read", []string{"--alone"}},
-		{"log emptied", "wal/*.wal", damages[0].do, "recover --alone, which takes what can be read", []string{"--alone"}},
+		{"first page of the log zeroed", "wal/*.wal", damages[2].do, "recover --alone, which salvages what can be read", []string{"--alone"}},
+		{"log emptied", "wal/*.wal", damages[0].do, "recover --alone, which salvages what can be read", []string{"--alone"}},
 		{"database emptied", "snap/db", damages[0].do, "try: warren stop, and warren recover --from BACKUP --force",
 			[]string{"--from", file, "--passphrase-file", phrase, "--force"}},
 	} {

@@ -103,7 +103,7 @@ func (c *cluster) alonefrom(m *machine, gone []*machine, task []v1.Task) {
 		return strings.Contains(m.Ctl("get", "service/web", "-o", "jsonpath={.metadata.labels.last}"), "word")
 	})
 	c.killWarren(m)
-	if out, err := m.Warren("recover", "--alone").CombinedOutput(); err == nil || !strings.Contains(string(out), "go on without this one") {
+	if out, err := m.Warren("recover", "--alone").CombinedOutput(); err == nil || !strings.Contains(string(out), "are running without this one") {
 		c.T.Errorf("recover --alone while the others go on: %v %s", err, out)
 	}
 	c.killWarren(gone...)

@@ -95,7 +95,7 @@ func TestSwitchedOffForLong(t *testing.T) {
 	}
 	m.expireCertificate(a)
 	a.Start("run")
-	c.Await("the worker renews its certificate", func() bool { return a.hasLogged("certificate is renewed") })
+	c.Await("the worker renews its certificate", func() bool { return a.hasLogged("certificate renewed") })
 	m.AwaitNodes(v1.NodeReady, "a")
 	c.Await("the worker is asked by the manager", func() bool {
 		_, _, err := m.Try("image", "list", "--node", "a")

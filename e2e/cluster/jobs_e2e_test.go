@@ -83,7 +83,7 @@ func TestJobs(t *testing.T) {
 	// The program exits with 0 at the stop signal, which is no success.
 	m.Ctl("wait", "task/late.1", "task/cut.1", "--for", "condition=Ready")
 	m.Apply(jobOn("w", "late", `args: [-lines, "1"], activeDeadlineSeconds: 1`))
-	want(3, "", "wait job/late --for condition=Complete", "has not finished within 1s")
+	want(3, "", "wait job/late --for condition=Complete", "did not finish within 1s")
 	want(0, "", "logs job/late", "line 1")
 	if _, body := m.Get("/metrics"); !strings.Contains(body, `warren_job_failed{job_name="late",reason="DeadlineExceeded"} 1`) {
 		t.Error("the metrics do not name the failed job")

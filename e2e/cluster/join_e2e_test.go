@@ -38,10 +38,10 @@ func TestRefusedJoins(t *testing.T) {
 	silent := listenSilently(t, w)
 	for what, x := range map[string]struct{ address, token, name, says, next string }{
 		"no token":          {m.APIAddress(), "nonsense", "w", "not a join token", "warrenctl token create"},
-		"wrong secret":      {m.APIAddress(), wrong, "w", "has another secret", "warrenctl token create"},
+		"wrong secret":      {m.APIAddress(), wrong, "w", "has the wrong secret", "warrenctl token create"},
 		"revoked":           {m.APIAddress(), revoked, "w", "was revoked", "warrenctl token create"},
-		"another cluster":   {m.APIAddress(), token(other), "w", "another cluster", "the address and a token of the same cluster"},
-		"nobody there":      {m.Address.Addr().String() + ":7071", good, "w", "nobody listens there", "--listen"},
+		"another cluster":   {m.APIAddress(), token(other), "w", "a different cluster", "the address and a token of the same cluster"},
+		"nobody there":      {m.Address.Addr().String() + ":7071", good, "w", "nothing is listening there", "--listen"},
 		"what is no warren": {silent, good, "w", "", "--listen"},
 		"taken":             {m.APIAddress(), good, "m", `the node name "m" is taken`, "--node-name"},
 		"a bad name":        {m.APIAddress(), good, "-", "--node-name", ""},
@@ -69,11 +69,11 @@ func (w *machine) testUsedToken(m *machine) {
 	once := strings.TrimSpace(m.Ctl("token", "create", "--role", "worker"))
 	w.Start("join", m.APIAddress(), "--token", once, "--node-name", "w")
 	m.AwaitNodes(v1.NodeReady, "w")
-	if errs := w.refusedJoin(m.APIAddress(), once, "x"); !strings.Contains(errs, "there is a node in") || !strings.Contains(errs, "try: warren run") {
+	if errs := w.refusedJoin(m.APIAddress(), once, "x"); !strings.Contains(errs, "there is already a node in") || !strings.Contains(errs, "try: warren run") {
 		t.Errorf("joining twice: %s", errs)
 	}
 	second := w.c.machine("s")
-	if errs := second.refusedJoin(m.APIAddress(), once, "s"); !strings.Contains(errs, "was used already") {
+	if errs := second.refusedJoin(m.APIAddress(), once, "s"); !strings.Contains(errs, "has already been used") {
 		t.Errorf("a token used twice: %s", errs)
 	}
 	if out := m.Ctl("token", "list"); !strings.Contains(out, "Used") {

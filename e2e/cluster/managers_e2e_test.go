@@ -187,7 +187,7 @@ func (c *cluster) testMinority(_ []v1.Task, all ...*machine) {
 	})
 	began := time.Now()
 	out, errs, err := alone.Try("get", "tasks")
-	if err != nil || !strings.Contains(out, "web-1-1") || !strings.Contains(errs, "warning: "+alone.Name+" answers alone, as of") {
+	if err != nil || !strings.Contains(out, "web-1-1") || !strings.Contains(errs, "warning: "+alone.Name+" is answering from its own copy, as of") {
 		c.T.Errorf("a manager alone says %q %q %v", out, errs, err)
 	}
 	c.T.Logf("the minority answered in %s", time.Since(began).Round(time.Millisecond))

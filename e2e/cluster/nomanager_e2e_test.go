@@ -36,7 +36,7 @@ func TestAlone(t *testing.T) {
 	c.testTaskCrash(a, 1)
 	c.Await("the worker says how old its answers are", func() bool {
 		out, errs, err := a.Try("get", "tasks")
-		return err == nil && strings.Contains(out, tasksOn(before, "a")[0].Metadata.Name) && strings.Contains(errs, "warning: a answers alone, as of ")
+		return err == nil && strings.Contains(out, tasksOn(before, "a")[0].Metadata.Name) && strings.Contains(errs, "warning: a is answering from its own copy, as of ")
 	})
 	c.testRestart(a)
 	c.testTaskCrash(a, 2)

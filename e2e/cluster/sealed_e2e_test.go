@@ -100,7 +100,7 @@ func (m *machine) testWrongUnlockKey(before []v1.Task) {
 	m.AwaitNodes(v1.NodeReady, "m", "a")
 	m.Await("there is no token with a wrong unlock key", func() bool {
 		_, errs, err := m.Try("token", "create", "--role", "worker")
-		return err != nil && strings.Contains(errs, "the unlock key is not the one of this cluster")
+		return err != nil && strings.Contains(errs, "the unlock key does not belong to this cluster")
 	})
 	m.c.checkUntouched("a wrong unlock key", before, m.awaitTasks(2, "m", "a"))
 	m.Await("an administrator with keys is served", func() bool {

@@ -70,7 +70,7 @@ func (n *node) checkLog(t *testing.T) {
 		t.Error(err)
 	}
 	for line := range bytes.Lines(log) {
-		if bytes.Contains(line, []byte("have been rebuilt")) || bytes.Contains(line, []byte("two attachments have one address")) {
+		if bytes.Contains(line, []byte("have been rebuilt")) || bytes.Contains(line, []byte("two attachments have the same address")) {
 			t.Errorf("after kill -9: %s", line)
 		}
 	}

@@ -45,7 +45,7 @@ func TestAudit(t *testing.T) {
 	w.ready()
 	w.Ctl("delete", "service/web")
 	w.Await("the loss is counted", func() bool { return strings.Contains(w.api("/metrics").body, "\nwarren_audit_lost_total 1\n") })
-	w.awaitLog("audit log cannot be written")
+	w.awaitLog("cannot write the audit log")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func TestBundles(t *testing.T) {
 	create("one.bundle", "1")
 	contains(t, "verify", w.Ctl("bundle", "verify", at("one.bundle"), "--signers", at("key.pub")), "signed by", "anna (SHA256:", "warren.io/shop:1", "service/shop")
 
-	if r := w.try("bundle", "apply", at("one.bundle")); r.code != 1 || !strings.Contains(r.err, `takes no bundles called "site"`) {
+	if r := w.try("bundle", "apply", at("one.bundle")); r.code != 1 || !strings.Contains(r.err, `accepts no bundles called "site"`) {
 		t.Errorf("nobody has allowed it: %+v", r)
 	}
 	w.Apply("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: site}\nspec: {verify: [\"" + strings.TrimSpace(string(public)) + "\"]}\n")
@@ -84,7 +84,7 @@ func TestBundles(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, at("half.bundle"), string(whole[:len(whole)*2/3]))
-	if r := w.try("bundle", "apply", at("half.bundle")); r.code != 1 || !strings.Contains(r.err, "ends too early") {
+	if r := w.try("bundle", "apply", at("half.bundle")); r.code != 1 || !strings.Contains(r.err, "is truncated") {
 		t.Errorf("half of it: %+v", r)
 	}
 	slow, fast, err := os.Pipe()
@@ -137,7 +137,7 @@ func TestBundles(t *testing.T) {
 	w.awaitTask("shop", "runs the second", func(task *v1.Task) bool { return ready(task) && strings.HasSuffix(task.Spec.Image, ":2") })
 	w.Await("the receipt is on the stick", func() bool { _, err := os.Stat(filepath.Join(stick, "two.receipt")); return err == nil })
 	numberTwo := status().Number
-	if r := w.try("bundle", "apply", at("one.bundle")); r.code != 1 || !strings.Contains(r.err, "only newer ones are taken") {
+	if r := w.try("bundle", "apply", at("one.bundle")); r.code != 1 || !strings.Contains(r.err, "only newer ones are accepted") {
 		t.Errorf("the first after the second: %+v", r)
 	}
 

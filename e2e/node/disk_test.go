@@ -167,7 +167,7 @@ func TestDiskFull(t *testing.T) {
 	w.terminate()
 	w.start()
 	w.awaitStoreCheck("MiB are free at")
-	w.awaitLog("level=ERROR", "store cannot start, trying again; tasks go on", "MiB are free at")
+	w.awaitLog("level=ERROR", "store cannot start, trying again; tasks keep running", "MiB are free at")
 	w.checkAlive(kept)
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
@@ -225,7 +225,7 @@ func TestUnwritableAtStart(t *testing.T) {
 	w.readOnly(true)
 	w.start()
 	w.awaitStoreCheck("read-only file system")
-	w.awaitLog("level=ERROR", "read-only file system", "tasks go on")
+	w.awaitLog("level=ERROR", "read-only file system", "tasks keep running")
 	if r := w.try("get", "nodes"); r.code != 1 || !strings.Contains(r.err, "read-only file system") {
 		t.Errorf("get: %+v", r)
 	}
@@ -281,8 +281,8 @@ func TestForeignStore(t *testing.T) {
 	stay := func(words ...string) {
 		t.Helper()
 		w.start()
-		w.awaitStoreCheck(append(words, "store belongs to another cluster", "bring", "or run warren reset")...)
-		w.awaitLog("level=ERROR", "node stays out; tasks go on", words[0])
+		w.awaitStoreCheck(append(words, "store belongs to another cluster", "restore", "or run warren reset")...)
+		w.awaitLog("level=ERROR", "node is not admitted to the cluster; tasks keep running", words[0])
 		for _, task := range kept {
 			w.checkAlive(task)
 		}
@@ -305,7 +305,7 @@ func TestForeignStore(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(store), os.Rename(filepath.Join(other.Host.DataDir, "etcd"), store)); err != nil {
 		t.Fatal(err)
 	}
-	stay("is of ")
+	stay("/etcd belongs to ")
 
 	if err := errors.Join(os.RemoveAll(store), os.Rename(away, store)); err != nil {
 		t.Fatal(err)
@@ -335,7 +335,7 @@ func TestDataDirectoryGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.start()
-	w.awaitStoreCheck("tasks of an earlier node run below "+w.RunDir, "bring back what was there, or run warren reset")
+	w.awaitStoreCheck("tasks of an earlier node are running under "+w.RunDir, "restore its previous content, or run warren reset")
 	w.checkAlive(kept)
 	if r := w.run("", artifacts.Warren, "stop"); r.code != 0 {
 		t.Errorf("stop of a node that stays out: %+v", r)
@@ -353,7 +353,7 @@ func TestDataDirectoryGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.start()
-	w.awaitStoreCheck("tasks of an earlier node run below")
+	w.awaitStoreCheck("tasks of an earlier node are running under")
 	w.terminate()
 	w.checkAlive(kept)
 	if r := w.run("", artifacts.Warren, "reset", "--yes"); r.code != 0 {

@@ -28,7 +28,7 @@ func checkDiskLimit(s *fieldCheck) {
 			s.Errorf("%s is there after the next start: %v", file, err)
 		}
 	}
-	contains(s.T, "why", s.w.Ctl("why", "task/"+name), "it was stopped for having more on disk than its limit of 8Mi")
+	contains(s.T, "why", s.w.Ctl("why", "task/"+name), "it was stopped for exceeding its disk limit of 8Mi")
 	s.w.Await("an event tells it", func() bool {
 		return strings.Contains(s.w.Ctl("events", "--for", "task/"+name), "its own files and logs take up more than its limit of 8Mi")
 	})

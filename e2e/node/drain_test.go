@@ -23,7 +23,7 @@ func TestDrainTheOnlyNode(t *testing.T) {
 		if r.code != 4 {
 			t.Fatalf("drain of the only node: %+v", r)
 		}
-		return strings.Contains(r.err, before.Metadata.Name+" waits for its successor") && strings.Contains(r.err, "1 node is cordoned")
+		return strings.Contains(r.err, before.Metadata.Name+" is waiting for its successor") && strings.Contains(r.err, "1 node is cordoned")
 	})
 	w.checkAlive(before)
 	w.Await("the global service leaves", func() bool { return len(w.tasks("all")) == 0 })

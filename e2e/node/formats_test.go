@@ -84,7 +84,7 @@ func (w *testNode) checkWayIn(way wayIn) {
 	if r := w.try("diff", "-f", way.dir, "--set", way.set, "--prune"); r.code != 0 {
 		t.Errorf("a laptop makes other objects of the files: %+v", r)
 	}
-	contains(t, "the set", w.Ctl("get", "sets", "-o", "yaml"), "passed over as no manifests: base/renovate.json")
+	contains(t, "the set", w.Ctl("get", "sets", "-o", "yaml"), "skipped files that are not manifests: base/renovate.json")
 	answer, err := w.hostHTTP.Post("http://"+web.Status.Address+":8080/rows", "text/plain", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func (w *testNode) checkWayIn(way wayIn) {
 
 	write(t, filepath.Join(way.dir, "base/k8s/service.yaml"), "404: Not Found\n")
 	way.bring()
-	w.Await("the damaged file is refused", func() bool { return strings.Contains(way.refusal(), "service.yaml: was a manifest") })
+	w.Await("the damaged file is refused", func() bool { return strings.Contains(way.refusal(), "service.yaml: is no longer a manifest") })
 	if len(w.service("api").Spec.Ports) != 1 {
 		t.Error("the port of the damaged file is gone")
 	}

@@ -145,7 +145,7 @@ func TestKioskKeeps(t *testing.T) {
 	}
 	write(t, a, good)
 	w.awaitManifestsOK()
-	w.awaitLog("level=ERROR", "manifests are not applied, the last good state stays", "a.yaml:9: Service/alpha: spec.replcias")
+	w.awaitLog("level=ERROR", "manifests were not applied; keeping the last good state", "a.yaml:9: Service/alpha: spec.replcias")
 	for i, name := range []string{"alpha", "beta", "byhand"} {
 		if task := w.awaitTask(name, "runs", ready); task.Metadata.Name != before[i] {
 			t.Errorf("%s was replaced by %s", before[i], task.Metadata.Name)

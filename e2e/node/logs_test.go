@@ -147,7 +147,7 @@ func TestSlowFollower(t *testing.T) {
 	}()
 	select {
 	case line := <-said:
-		contains(t, "notice", line, "quick-1-1", "did not keep up", "lines may be missing")
+		contains(t, "notice", line, "quick-1-1", "fell behind", "lines may be missing")
 	case <-time.After(harness.Timeout):
 		t.Error("no word of missing lines")
 	}

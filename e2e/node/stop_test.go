@@ -121,7 +121,7 @@ func TestReset(t *testing.T) {
 	w.terminate()
 	for _, answer := range []string{"", "no\n", "y\n"} {
 		r := w.run(answer, artifacts.Warren, reset...)
-		if r.code != 1 || !strings.Contains(r.err, "Type yes to go on") || !strings.Contains(r.err, "nothing was removed") {
+		if r.code != 1 || !strings.Contains(r.err, "Type yes to continue") || !strings.Contains(r.err, "nothing was removed") {
 			t.Errorf("reset after %q: %+v", answer, r)
 		}
 	}

@@ -98,7 +98,7 @@ func TestVerbs(t *testing.T) {
 	checkResult(t, "removing an image in use", w.try("image", "rm", "warren.io/hello:1"), 1, "", "uses it")
 	checkResult(t, "removing none", w.try("image", "rm", "warren.io/none:1"), 1, "", "not found")
 	checkResult(t, "importing what is no image", w.try("image", "import", one), 1, "", "not an image archive")
-	checkResult(t, "importing half a copy", w.try("image", "import", partialFile(t, artifacts.HelloTar)), 1, "", "the archive ends too early")
+	checkResult(t, "importing half a copy", w.try("image", "import", partialFile(t, artifacts.HelloTar)), 1, "", "the archive is truncated;")
 
 	// delete
 	checkResult(t, "delete", w.try("delete", "service/one", "service/none"), 1, "", "not found")

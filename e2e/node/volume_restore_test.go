@@ -111,7 +111,7 @@ func TestRestoreSiteAfterEmptyStart(t *testing.T) {
 	w.Await("the backup is older than a second", func() bool { return time.Since(made) > time.Second })
 	w.Ctl("scale", "service/db=1")
 	w.awaitCount("db", "0")
-	if r := w.try("volume", "restore", "--from", dir, "--passphrase-file", pass); r.code != 1 || !strings.Contains(r.err, "it has started empty") {
+	if r := w.try("volume", "restore", "--from", dir, "--passphrase-file", pass); r.code != 1 || !strings.Contains(r.err, "it started empty") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -177,7 +177,7 @@ func TestBackupWithoutRoom(t *testing.T) {
 	_, _ = rand.Read(noise) // never fails
 	write(t, w.dataDirOf("db")+"/large", string(noise))
 	backup := []string{"volume", "backup", "db", "-o", file, "--passphrase-file", pass}
-	if r := w.try(backup...); r.code != 1 || !strings.Contains(r.err, "no room") || !strings.Contains(r.err, "--stop-tasks") {
+	if r := w.try(backup...); r.code != 1 || !strings.Contains(r.err, "not enough space") || !strings.Contains(r.err, "--stop-tasks") {
 		t.Errorf("while a task writes: %+v", r)
 	}
 	w.Ctl(append(backup, "--stop-tasks")...)

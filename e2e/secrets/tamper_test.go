@@ -238,7 +238,7 @@ func (c *cluster) testKeyLost(m, a *machine) {
 	a.Start("run")
 	c.Await("a worker that is alone says that its key is another one", func() bool {
 		out, _, _ := a.Try("get", "tasks", "-o", "yaml")
-		return strings.Contains(out, "open Secret/left: it is sealed for another key; it comes anew from the managers")
+		return strings.Contains(out, "open Secret/left: it is sealed for another key; the managers will deliver it again")
 	})
 	m.Start("run")
 	m.AwaitNodes(v1.NodeReady, "m", "a")

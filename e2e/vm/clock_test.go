@@ -69,8 +69,8 @@ func TestWrongClocks(t *testing.T) {
 	m.heals("the user is served once the clock is right", anna+"get nodes")
 	m.sh("warrenctl token create --role viewer --ttl 1m >token")
 	m.setClock(time.Now().Add(2 * time.Minute))
-	m.heals("a token expires", login+"$(cat token) 2>&1 | grep 'has expired'")
-	m.heals("a token from the time ahead is refused", login+"$(cat early) 2>&1 | grep -e 'has expired' -e 'in the future'")
+	m.heals("a token expires", login+"$(cat token) 2>&1 | grep 'expired'")
+	m.heals("a token from the time ahead is refused", login+"$(cat early) 2>&1 | grep -e 'expired' -e 'in the future'")
 
 	w.await("warrenctl image import --pin /hello.tar")
 	m.setClock(ahead().AddDate(0, 0, 100))
@@ -80,9 +80,9 @@ func TestWrongClocks(t *testing.T) {
 	m.heals("the user is served after the jump back", anna+"get nodes")
 
 	w.restartAt(ahead().AddDate(1, 0, 0))
-	w.await("grep 'certificate is renewed' warren.log")
+	w.await("grep 'certificate renewed' warren.log")
 	m.heals("a worker that is ahead is served", served)
-	if n := w.sh("grep -c 'certificate is renewed' warren.log"); n != "1" {
+	if n := w.sh("grep -c 'certificate renewed' warren.log"); n != "1" {
 		t.Errorf("a worker that is ahead has renewed its certificate %s times", n)
 	}
 

@@ -90,7 +90,7 @@ END
 	m.await(row("unlocked"))
 	m.sh("grep row /srv/media/alone && grep row /srv/media/unlocked")
 	write("pinned", "access: ManyWriters, options: vers=4.1")
-	m.await("warrenctl why service/pinned | grep 'speaks no version'")
+	m.await("warrenctl why service/pinned | grep 'no protocol version in common'")
 
 	write("several", "access: ManyWriters")
 	m.await("warrenctl why service/several | grep 'add nolock'")

@@ -62,7 +62,7 @@ func (c Caller) forbidden(what string, role v1.Role) error {
 	case c.Role == "":
 		return fmt.Errorf("%w: %s needs a certificate", store.ErrForbidden, what)
 	case role == "" || !c.Role.IsUserRole():
-		return fmt.Errorf("%w: %s is not for %s %s", store.ErrForbidden, what, c.Role, c.Name)
+		return fmt.Errorf("%w: %s is not allowed for %s %s", store.ErrForbidden, what, c.Role, c.Name)
 	}
 	return fmt.Errorf("%w: %s requires the role %s, but %s has the role %s\ntry: ask an administrator for warrenctl user set-role %s %s",
 		store.ErrForbidden, what, role, c.Name, c.Role, c.Name, role)
@@ -138,9 +138,9 @@ func (a *Authorizer) checkNode(ctx context.Context, c Caller, g grant) error {
 	case err != nil:
 		return err
 	case state == removed && (a.isManager(c) || g.also&removedNode == 0):
-		return fmt.Errorf("%w: node %s was removed from this cluster, or its name was given to another machine; to come back: warren reset there, and join again", store.ErrForbidden, c.Name)
+		return fmt.Errorf("%w: node %s was removed from this cluster, or its name was given to another machine; to rejoin: run warren reset there, and join again", store.ErrForbidden, c.Name)
 	case state == duplicate && g.also&duplicateNode == 0:
-		return fmt.Errorf("%w: another machine is node %s already, as if one had a copy of the other's disk; this one is kept out and runs nothing\ntry: warren reset here, and join again", store.ErrForbidden, c.Name)
+		return fmt.Errorf("%w: another machine is already node %s, perhaps because a disk was cloned; this one is rejected and runs nothing\ntry: warren reset here, and join again", store.ErrForbidden, c.Name)
 	case state == expired && !a.isManager(c) && g.also&expiredNode == 0:
 		return pki.RefuseExpired(c.Cert)
 	}

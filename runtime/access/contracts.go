@@ -32,17 +32,17 @@ func checkContracts(all []control.Contract, old, new meta.Object) error {
 		kind := new.Key().Kind
 		k, known := v1.Kinds.ByName(kind)
 		if !known || !mayCreate(kind) {
-			return errors.New("no agent creates it")
+			return errors.New("agents may not create it")
 		}
 		for _, path := range meta.Diff(k.New(), new) {
 			if !slices.Contains(createdFields, path) && !mayChange(kind, path) {
-				return fmt.Errorf("no agent sets %s", path)
+				return fmt.Errorf("agents may not set %s", path)
 			}
 		}
 	case new == nil: // which is also how the last finalizer goes
 		kind, m := old.Key().Kind, old.Meta()
 		if (m.Deleted.IsZero() || len(m.Finalizers) == 0 || !ownFinalizers(kind, m.Finalizers, nil)) && !mayCreate(kind) {
-			return errors.New("no agent deletes it")
+			return errors.New("agents may not delete it")
 		}
 	default:
 		kind := new.Key().Kind
@@ -51,7 +51,7 @@ func checkContracts(all []control.Contract, old, new meta.Object) error {
 				continue
 			}
 			if !mayChange(kind, path) {
-				return fmt.Errorf("no agent changes %s", path)
+				return fmt.Errorf("agents may not change %s", path)
 			}
 		}
 	}

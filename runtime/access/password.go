@@ -24,9 +24,9 @@ func (a *Authorizer) PasswordCaller(ctx context.Context, name, password string, 
 	case c.err != nil:
 		return Caller{}, c.err
 	case !c.Role.IsUserRole():
-		return Caller{}, fmt.Errorf("%w: passwords are for people", store.ErrForbidden)
+		return Caller{}, fmt.Errorf("%w: passwords are for users", store.ErrForbidden)
 	case name != cert.Subject.CommonName:
-		return Caller{}, fmt.Errorf("%w: this password is not that of %.100q", store.ErrForbidden, name)
+		return Caller{}, fmt.Errorf("%w: this password does not belong to %.100q", store.ErrForbidden, name)
 	}
 	return c, nil
 }

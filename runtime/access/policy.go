@@ -157,7 +157,7 @@ func (r restricted) checkOp(op store.Op, old meta.Object, find func(meta.Key) (m
 	case op.Verb == store.Delete:
 		op.Object = nil
 	case op.Object == nil || op.Object.Key() != op.Key:
-		return fmt.Errorf("write %s: %w: the object has another name or kind", op.Key, store.ErrForbidden)
+		return fmt.Errorf("write %s: %w: the object has a different name or kind", op.Key, store.ErrForbidden)
 	}
 	if err := r.checkWrite(old, op.Object, find); err != nil {
 		return fmt.Errorf("write %s: %w: %w", op.Key, store.ErrForbidden, err)

@@ -43,7 +43,7 @@ func NewUsers(ctx context.Context, s store.Store, run func(func()), closeConns f
 func (u *Users) role(ctx context.Context, cert *x509.Certificate) (v1.Role, error) {
 	name := cert.Subject.CommonName
 	if pki.Expired(cert) {
-		return "", fmt.Errorf("%w: the certificate of %s has expired at %s\ntry: warrenctl login with a new token; an administrator makes it with warrenctl token create --user %s",
+		return "", fmt.Errorf("%w: the certificate of %s expired at %s\ntry: warrenctl login with a new token; an administrator creates one with warrenctl token create --user %s",
 			store.ErrForbidden, name, cert.NotAfter.UTC().Format(time.RFC3339), name)
 	}
 	user, err := u.find(ctx, name)
@@ -64,7 +64,7 @@ func (u *Users) role(ctx context.Context, cert *x509.Certificate) (v1.Role, erro
 	case user == nil:
 		return "", fmt.Errorf("%w: %s is no longer a user of this cluster\ntry: warrenctl login with a token from an administrator", store.ErrForbidden, name)
 	case !hasKeyOf(cert, user):
-		return "", fmt.Errorf("%w: %s has logged in with another key since\ntry: warrenctl login with a token from an administrator", store.ErrForbidden, name)
+		return "", fmt.Errorf("%w: %s has since logged in with another key\ntry: warrenctl login with a token from an administrator", store.ErrForbidden, name)
 	}
 	return user.Spec.Role, nil
 }

@@ -124,7 +124,7 @@ func (n *Nodes) checkWorkerWrite(node string, old, new meta.Object, find func(me
 	return checkContracts(n.Contracts, old, new)
 }
 
-var errNodeLife = errors.New("a worker's node is created by joining and removed at a manager; to come back: warren reset there, and join again")
+var errNodeLife = errors.New("a worker's node is created by joining and removed on a manager; to rejoin: run warren reset there, and join again")
 
 // checkNodeStatus keeps a worker from claiming to be a manager: other nodes send through managers what they cannot send directly, and trust what
 // managers say about where nodes are.

@@ -15,7 +15,7 @@ import (
 func stated(name string, state v1.NodeState) *v1.Node {
 	n := meta.New[v1.Node](name)
 	n.Status.State = state
-	n.Status.Conditions = meta.Conditions{{Type: v1.ConditionReady, Message: "not heard for 12s; its tasks are replaced elsewhere"}}
+	n.Status.Conditions = meta.Conditions{{Type: v1.ConditionReady, Message: "no heartbeat for 12s; its tasks are replaced elsewhere"}}
 	return n
 }
 
@@ -69,7 +69,7 @@ func TestTasksOfLostNodes(t *testing.T) {
 	}
 	o, _ := s.Get(t.Context(), meta.Key{Kind: "Task", Name: "a"})
 	if a := o.(*v1.Task); a.Status.Ready || a.Status.Phase != v1.TaskRunning || a.Status.PID != 7 ||
-		v1.TaskProblem(a) != "node down is Down: not heard for 12s; the task was Running then" {
+		v1.TaskProblem(a) != "node down is Down: no heartbeat for 12s; the task was Running then" {
 		t.Errorf("%+v", a.Status)
 	}
 	if stored, _ := inner.Get(t.Context(), o.Key()); !stored.(*v1.Task).Status.Ready {

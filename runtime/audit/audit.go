@@ -149,7 +149,7 @@ func (l *Log) noteError(err error) {
 	}
 	if !l.failing {
 		l.failing = true
-		l.log.Error(err, "audit log cannot be written; changes go on and are not in it", "dir", l.dir)
+		l.log.Error(err, "cannot write the audit log; changes continue but are not recorded", "dir", l.dir)
 	}
 	if l.file != nil {
 		_ = l.file.Close()

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrTooSlow ends a follower that is too slow.
-var ErrTooSlow = errors.New("too slow to follow; ask again")
+var ErrTooSlow = errors.New("the reader fell behind; retry the request")
 
 // Query selects entries.
 type Query struct {

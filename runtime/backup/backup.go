@@ -100,7 +100,7 @@ func Read(r io.Reader) (*Backup, error) {
 	ended := false
 	for lines.Scan() {
 		if ended {
-			return nil, errors.New("read backup: something follows its end")
+			return nil, errors.New("read backup: unexpected data after its end")
 		}
 		var err error
 		if ended, err = b.readLine(lines.Bytes()); err != nil {
@@ -127,7 +127,7 @@ func (b *Backup) readLine(text []byte) (ended bool, err error) {
 	switch {
 	case l.End != nil:
 		if *l.End != (end{len(b.Files), len(b.Objects)}) {
-			return false, fmt.Errorf("it has %d keys and %d resources, and says that it had %d and %d", len(b.Files), len(b.Objects), l.End.Files, l.End.Objects)
+			return false, fmt.Errorf("it has %d keys and %d resources, but its trailer lists %d and %d", len(b.Files), len(b.Objects), l.End.Files, l.End.Objects)
 		}
 		return true, nil
 	case l.Object != nil:
@@ -141,7 +141,7 @@ func (b *Backup) readLine(text []byte) (ended bool, err error) {
 		b.Objects = append(b.Objects, store.RawObject{Key: meta.Key{Kind: head.Kind, Name: head.Metadata.Name}, JSON: bytes.Clone(l.Object)})
 		return false, nil
 	case !IsKeyFile(l.Name) || len(l.Data) > maxFile || len(b.Files) == maxFiles:
-		return false, fmt.Errorf("%.80q with %d bytes is no key of a cluster", l.Name, len(l.Data))
+		return false, fmt.Errorf("%.80q with %d bytes is not a cluster key", l.Name, len(l.Data))
 	}
 	b.Files = append(b.Files, File{l.Name, l.Data})
 	return false, nil
@@ -203,9 +203,9 @@ func (b *Backup) check(o meta.Object, seen map[meta.Key]bool) error {
 	case seen[o.Key()]:
 		return errors.New("is listed twice")
 	case m.UID <= 0 || m.Revision < m.UID || m.Revision > b.Revision:
-		return fmt.Errorf("uid %d and revision %d are none of a backup at revision %d", m.UID, m.Revision, b.Revision)
+		return fmt.Errorf("uid %d and revision %d are not valid in a backup at revision %d", m.UID, m.Revision, b.Revision)
 	case is && cluster.Spec.ID != b.Cluster:
-		return fmt.Errorf("is of cluster %s, the backup of %s", cluster.Spec.ID, b.Cluster)
+		return fmt.Errorf("belongs to cluster %s, but the backup belongs to %s", cluster.Spec.ID, b.Cluster)
 	}
 	seen[o.Key()] = true
 	return nil

@@ -98,11 +98,11 @@ func TestReadRefuses(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"nothing":        {"", "it is empty"},
 		"no end":         {strings.Join(lines[:4], ""), "its end is missing"},
-		"a line is lost": {lines[0] + lines[1] + strings.Join(lines[3:], ""), "says that it had"},
-		"more":           {whole + "{}\n", "follows its end"},
+		"a line is lost": {lines[0] + lines[1] + strings.Join(lines[3:], ""), "but its trailer lists"},
+		"more":           {whole + "{}\n", "unexpected data after its end"},
 		"newer":          {strings.Replace(whole, `"format":1`, `"format":2`, 1), "format 2"},
-		"a path":         {strings.Replace(whole, "ca.key", "../ca.key", 1), "no key of a cluster"},
-		"a node's key":   {strings.Replace(whole, "ca.key", "node.key", 1), "no key of a cluster"},
+		"a path":         {strings.Replace(whole, "ca.key", "../ca.key", 1), "not a cluster key"},
+		"a node's key":   {strings.Replace(whole, "ca.key", "node.key", 1), "not a cluster key"},
 		"no JSON":        {lines[0] + "x\n", "invalid"},
 	} {
 		if _, err := Read(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -116,10 +116,10 @@ func TestDecode(t *testing.T) {
 		t.Errorf("%v %v", all, err)
 	}
 	for want, change := range map[string]func(*Backup){
-		"it has no Cluster": func(b *Backup) { b.Objects = b.Objects[1:] },
-		"is listed twice":   func(b *Backup) { b.Objects = append(b.Objects, b.Objects[1]) },
-		"of cluster C1":     func(b *Backup) { b.Cluster = "C2" },
-		"revision 40 are":   func(b *Backup) { b.Revision = 39 },
+		"it has no Cluster":     func(b *Backup) { b.Objects = b.Objects[1:] },
+		"is listed twice":       func(b *Backup) { b.Objects = append(b.Objects, b.Objects[1]) },
+		"belongs to cluster C1": func(b *Backup) { b.Cluster = "C2" },
+		"revision 40 are":       func(b *Backup) { b.Revision = 39 },
 		"unknown field": func(b *Backup) {
 			b.Objects[1].JSON = bytes.Replace(b.Objects[1].JSON, []byte(`"image"`), []byte(`"imago"`), 1)
 		},

@@ -17,7 +17,7 @@ const tempPrefix, tempSuffix = ".warren-backup-", ".unfinished"
 // Save writes a backup to a file that only its owner can read. The file gets its name only after Open has accepted it.
 func (b *Backup) Save(path, passphrase string) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return fmt.Errorf("write backup: %s is a folder; name a file in it", path)
+		return fmt.Errorf("write backup: %s is a directory; name a file in it", path)
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), tempPrefix+"*"+tempSuffix) // mode 0600
 	if err != nil {

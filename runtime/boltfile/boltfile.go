@@ -123,13 +123,13 @@ func (f *file) page(id uint64, kinds uint16) []byte {
 	_, err := f.ReadAt(head, int64(id)*f.pageSize)
 	kind, more := order.Uint16(head[8:]), uint64(order.Uint32(head[12:]))
 	if err != nil || id < 2 || id+more >= f.pages || order.Uint64(head) != id || kind&kinds == 0 || kind&(kind-1) != 0 {
-		f.fail("page %d is no page of its kind", id)
+		f.fail("page %d has the wrong type", id)
 		return nil
 	}
 	data := make([]byte, int64(more+1)*f.pageSize)
 	if n, err := f.ReadAt(data, int64(id)*f.pageSize); err != nil {
 		clear(data[n:])
-		f.fail("page %d ends too early", id)
+		f.fail("page %d is truncated", id)
 	}
 	return data
 }

@@ -35,7 +35,7 @@ func Revert(path, bucket string, will func(entries map[string][]byte) bool) erro
 		was.checkFreelist()
 	}
 	if was.damage == nil && !will(entries) {
-		was.fail("it lacks more than the last commit")
+		was.fail("more than the last commit is missing")
 	}
 	if was.damage != nil {
 		return fmt.Errorf("before its last commit, too: %w", was.damage)

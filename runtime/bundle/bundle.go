@@ -89,7 +89,7 @@ var (
 	// ErrNotBundle means that the file is not a bundle.
 	ErrNotBundle = errors.New("is not a bundle")
 	// ErrTruncated means that the file ends too early.
-	ErrTruncated = errors.New("the bundle ends too early: it was not copied completely")
+	ErrTruncated = errors.New("the bundle is truncated: it was not copied completely")
 	// ErrModified means that the content does not match the signature.
 	ErrModified = errors.New("the bundle was changed after it was signed, or is damaged")
 )
@@ -108,7 +108,7 @@ func (x *Index) Size() (n int64) {
 // check checks the format of an index.
 func (x *Index) check() error {
 	if x.Format > format {
-		return fmt.Errorf("the bundle has format %d, and this warren knows formats up to %d: it is older than the one that made the bundle", x.Format, format)
+		return fmt.Errorf("the bundle has format %d, and this warren supports formats up to %d: it is older than the one that made the bundle", x.Format, format)
 	}
 	if x.Format < 1 || x.Number < 1 || meta.CheckName(x.Name) != "" {
 		return fmt.Errorf("%w: its index has no format, name or number", ErrNotBundle)
@@ -122,7 +122,7 @@ func (x *Index) check() error {
 	}
 	for _, f := range x.There {
 		if !isDigest(f.SHA256) || f.Name != Blobs+f.SHA256 {
-			return fmt.Errorf("%w: its index has a layer %q that has no such name", ErrNotBundle, f.Name)
+			return fmt.Errorf("%w: its index has a layer %q with an invalid name", ErrNotBundle, f.Name)
 		}
 	}
 	return nil

@@ -126,7 +126,7 @@ const trailer, maxTrailer = 1024, 1 << 20
 func (b *Reader) end(at int64, err error) error {
 	switch {
 	case err == nil:
-		return fmt.Errorf("%w: there is more in it than was signed", ErrModified)
+		return fmt.Errorf("%w: it contains unsigned content", ErrModified)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return ErrTruncated
 	case !errors.Is(err, io.EOF):
@@ -139,7 +139,7 @@ func (b *Reader) end(at int64, err error) error {
 		n, err := b.from.Read(rest)
 		for _, c := range rest[:n] {
 			if c != 0 {
-				return fmt.Errorf("%w: something was written behind its end", ErrModified)
+				return fmt.Errorf("%w: unexpected data after its end", ErrModified)
 			}
 		}
 		if errors.Is(err, io.EOF) {
@@ -149,7 +149,7 @@ func (b *Reader) end(at int64, err error) error {
 			return fmt.Errorf("read the bundle: %w", err)
 		}
 	}
-	return fmt.Errorf("%w: its end does not end", ErrModified)
+	return fmt.Errorf("%w: too much padding at its end", ErrModified)
 }
 
 // content is the content of a file. Its digest is checked at the end.
@@ -168,7 +168,7 @@ func (c *content) Read(p []byte) (int, error) {
 	n, err := c.from.Read(p)
 	_, _ = c.sum.Write(p[:n])
 	if errors.Is(err, io.EOF) && hex.EncodeToString(c.sum.Sum(nil)) != c.file.SHA256 {
-		err = fmt.Errorf("%w: %s has another content", ErrModified, c.file.Name)
+		err = fmt.Errorf("%w: %s: digest mismatch", ErrModified, c.file.Name)
 	}
 	c.err = cut(err)
 	return n, c.err

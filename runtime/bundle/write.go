@@ -74,7 +74,7 @@ func (w *writer) file(f File, open func(File) (io.ReadCloser, error)) error {
 	}
 	n, err := io.Copy(w, in)
 	if err == nil && n != f.Size {
-		err = fmt.Errorf("it has %d bytes and not %d: somebody changes it", n, f.Size)
+		err = fmt.Errorf("it has %d bytes instead of %d: it changed while being read", n, f.Size)
 	}
 	return err
 }

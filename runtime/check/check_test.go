@@ -58,8 +58,8 @@ func TestDisk(t *testing.T) {
 func TestClock(t *testing.T) {
 	built := time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)
 	expect(t, clock(built, built, true, nil), "ok time server")
-	expect(t, clock(built, built, false, nil), "warning no time server")
-	expect(t, clock(time.Unix(0, 0), built, false, nil), "failed before this program was built")
+	expect(t, clock(built, built, false, nil), "warning it is not synchronized with a time server")
+	expect(t, clock(time.Unix(0, 0), built, false, nil), "failed earlier than the build date")
 	expect(t, clock(built, built, false, map[string]time.Duration{"m:7070": time.Second}), "ok agrees")
 	expect(t, clock(built, built, true, map[string]time.Duration{"a:7070": time.Hour, "b:7070": -time.Hour}),
 		"warning 1h0m0s behind that of the manager a:7070", "warning 1h0m0s ahead of that of the manager b:7070")
@@ -91,7 +91,7 @@ func TestOthersAtAddresses(t *testing.T) {
 		address := s.Listener.Addr().String()
 		e := &examination{Config: Config{Manager: address, Listen: address}}
 		got, _ := e.managers(t.Context())
-		expect(t, got, "failed no manager")
+		expect(t, got, "failed other than a manager")
 		_, port, _ := net.SplitHostPort(address)
 		if got := e.ports(); !slices.ContainsFunc(got, func(f Finding) bool { return f.Result == Failed && strings.Contains(f.Message, "TCP port "+port) }) {
 			t.Errorf("a port in use: %+v", got)

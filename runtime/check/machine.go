@@ -51,7 +51,7 @@ func (e *examination) kernel() (out []Finding) {
 	} else if errors.Is(err, unix.ENODEV) {
 		out = append(out, failed("images need the module overlay").try(otherKernel))
 	}
-	return or(out, ok("Linux %s has all that a node needs", host.LocalMachine{}.Facts().Kernel))
+	return or(out, ok("Linux %s has everything that a node needs", host.LocalMachine{}.Facts().Kernel))
 }
 
 func tryBridgeRules() error {
@@ -76,7 +76,7 @@ func controlGroups(root string) (out []Finding) {
 		return []Finding{failed("no control groups are mounted at %s", cgroups.Mountpoint).try("mount -t cgroup2 none %s", cgroups.Mountpoint)}
 	}
 	if !s.Memory {
-		out = append(out, warning("limits of memory have no effect").try("%s", s.NoMemory()))
+		out = append(out, warning("memory limits have no effect").try("%s", s.NoMemory()))
 	} else if !s.Swap {
 		out = append(out, warning("tasks at their memory limit may swap").try("add swapaccount=1 to the kernel's command line"))
 	}
@@ -120,7 +120,7 @@ func judgeDisk(dir string, stat *unix.Statfs_t, hasContainers bool) (out []Findi
 	free := meta.Bytes(int64(stat.Bavail) * stat.Bsize)
 	switch {
 	case stat.Blocks > 0 && free < littleFree:
-		out = append(out, warning("only %s are free at %s", v1.Size(free), dir).try("make room, or set --data-dir to a larger disk").failedIf(free < minFree))
+		out = append(out, warning("only %s are free at %s", v1.Size(free), dir).try("free up space, or set --data-dir to a larger disk").failedIf(free < minFree))
 	case stat.Files > 0 && stat.Ffree == 0:
 		out = append(out, failed("no inodes are free at %s", dir).try("delete small files there, or set --data-dir to another disk"))
 	}
@@ -134,7 +134,7 @@ const maxSkew = time.Minute
 func clock(now, built time.Time, synchronized bool, ahead map[string]time.Duration) (out []Finding) {
 	const remedy = "timedatectl set-ntp true; without a time server: date -s TIME && hwclock -w"
 	if now.Before(built.Add(-24 * time.Hour)) {
-		out = append(out, failed("it is %s here, before this program was built", now.UTC().Format(time.RFC3339)).try(remedy))
+		out = append(out, failed("it is %s here, earlier than the build date of this program", now.UTC().Format(time.RFC3339)).try(remedy))
 	}
 	for _, manager := range meta.SortedKeys(ahead) {
 		if skew := ahead[manager]; skew.Abs() > maxSkew {
@@ -148,9 +148,9 @@ func clock(now, built time.Time, synchronized bool, ahead map[string]time.Durati
 	case len(ahead) > 0:
 		return []Finding{ok("it agrees with the managers")}
 	case !synchronized:
-		return []Finding{warning("no time server keeps it right; it is %s here", now.UTC().Format(time.RFC3339)).try(remedy)}
+		return []Finding{warning("it is not synchronized with a time server; it is %s here", now.UTC().Format(time.RFC3339)).try(remedy)}
 	}
-	return []Finding{ok("a time server keeps it right")}
+	return []Finding{ok("it is synchronized with a time server")}
 }
 
 func isSynchronized() bool {

@@ -37,12 +37,12 @@ func (e *examination) ports() (out []Finding) {
 	}
 	// Only a server that listens at all addresses has the port at this one.
 	if errors.Is(bind("udp", "127.0.7.72:53"), syscall.EADDRINUSE) {
-		f := inUse("udp", ":53", "make it listen at single addresses")
-		f.Message += " at all addresses, so tasks cannot resolve the names of services"
+		f := inUse("udp", ":53", "make it listen on specific addresses")
+		f.Message += " on all addresses, so tasks cannot resolve the names of services"
 		out = append(out, f)
 	}
 	if e.running != nil {
-		return or(out, ok("the node has its ports"))
+		return or(out, ok("the node is listening on its ports"))
 	}
 	for _, flag := range [][2]string{{"--listen", e.currentListen()}, {"--metrics-listen", e.MetricsListen}} {
 		name, address := flag[0], flag[1]
@@ -62,7 +62,7 @@ func (e *examination) ports() (out []Finding) {
 			}
 		}
 	}
-	return or(out, ok("those of a node are free"))
+	return or(out, ok("the ports that a node needs are free"))
 }
 
 // currentListen returns where the node would listen now: it follows its link to a new address.

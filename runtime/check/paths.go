@@ -96,7 +96,7 @@ func (e *examination) managers(ctx context.Context) (out []Finding, ahead map[st
 	answers := inParallel(all, func(address string) greeting { return greet(ctx, address) })
 	none := !slices.ContainsFunc(answers, func(g greeting) bool { return g.err == nil })
 	for i, g := range answers {
-		address, remedy := all[i], "warren check   # on the manager; if that finds nothing, allow this TCP port in the network between"
+		address, remedy := all[i], "warren check   # on the manager; if that finds nothing, allow this TCP port in the network between them"
 		switch {
 		case g.err == nil:
 			out, ahead[address] = append(out, ok("%s answers", address)), g.ahead
@@ -111,9 +111,9 @@ func (e *examination) managers(ctx context.Context) (out []Finding, ahead map[st
 		out = append(out, warning("%s: %v", address, g.err).try("%s", remedy).failedIf(none || address == e.Manager))
 	}
 	if e.identity.Cluster == "" {
-		return or(out, skipped("to test the way to one: warren check HOST:PORT")), ahead
+		return or(out, skipped("to test the connection to a manager: warren check HOST:PORT")), ahead
 	}
-	return or(out, skipped("the node knows no other")), ahead
+	return or(out, skipped("the node knows of no other nodes")), ahead
 }
 
 // greeting is the answer of a manager.
@@ -122,7 +122,7 @@ type greeting struct {
 	err   error
 }
 
-var errNoManager = errors.New("something answers that is no manager")
+var errNoManager = errors.New("something other than a manager answers")
 
 // greet asks a manager for the time, on the way that a node takes. It cannot verify who answers, and sends nothing that would need that.
 func greet(ctx context.Context, address string) greeting {
@@ -176,7 +176,7 @@ func (e *examination) peers(ctx context.Context) []Finding {
 		usage, err = s.Host.Usage(ctx)
 		return err
 	}); err != nil {
-		return []Finding{warning("the node does not tell its paths: %v", err).try("warrenctl why node/%s", n.info.Node)}
+		return []Finding{warning("the node does not report its paths: %v", err).try("warrenctl why node/%s", n.info.Node)}
 	}
 	return e.judgePeers(usage.Peers, unanswered)
 }
@@ -221,14 +221,14 @@ func (e *examination) judgePeers(peers []host.PeerState, unanswered []string) (o
 			message += ", or nothing runs there"
 		}
 		out = append(out, warning("%s", message).failedIf(ready || e.identity.IsWorker() && len(silent) == len(peers)).
-			try("warren check   # there, too; if it finds no rule, allow UDP ports %d and %d in the network between", e.MeshPort, e.MeshPort+1))
+			try("warren check   # there, too; if it finds no rule, allow UDP ports %d and %d in the network between them", e.MeshPort, e.MeshPort+1))
 	}
 	if len(unanswered) > len(silent) {
 		out = append(out, warning("no images can come from %s: TCP port %d does not answer inside the tunnel", strings.Join(unanswered, ", "), host.ImagePort).
 			try("warren check   # there; the node with the subnet 10.0.N.0/24 has the address 10.0.0.N"))
 	}
 	if len(relayed) > 0 {
-		out = append(out, ok("reached through a manager, for want of a direct path: %s", strings.Join(relayed, ", ")))
+		out = append(out, ok("reached through a manager, since there is no direct path: %s", strings.Join(relayed, ", ")))
 	}
 	return or(out, ok("all other nodes answer through the tunnels"))
 }

@@ -203,7 +203,7 @@ func NewFromConn(name string, conn net.Conn) (*Store, error) {
 	c := &Conn{target: name, kinds: v1.Kinds}
 	var once sync.Once
 	dial := func(context.Context) (net.Conn, error) {
-		err := fmt.Errorf("the connection to %s has ended: %w", name, ErrUnavailable)
+		err := fmt.Errorf("the connection to %s was closed: %w", name, ErrUnavailable)
 		once.Do(func() { err = nil })
 		if err != nil {
 			return nil, err

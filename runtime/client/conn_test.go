@@ -41,9 +41,9 @@ func TestUnreachableSaysWhy(t *testing.T) {
 		is     error
 	}{
 		{"unix://" + dir + "/none.sock", client.Options{}, "is it running? there is no such socket", fs.ErrNotExist},
-		{"unix://" + stale, client.Options{}, "is it running? nobody listens there", syscall.ECONNREFUSED},
+		{"unix://" + stale, client.Options{}, "is it running? nothing is listening there", syscall.ECONNREFUSED},
 		{"unix:///denied", client.Options{Dial: denied}, "permission denied; run this as root or as a member of the group warren", fs.ErrPermission},
-		{"127.0.0.1:1", client.Options{}, "is it running? nobody listens there", syscall.ECONNREFUSED},
+		{"127.0.0.1:1", client.Options{}, "is it running? nothing is listening there", syscall.ECONNREFUSED},
 	}
 	for _, x := range tests {
 		s := dial(t, x.target, x.o)

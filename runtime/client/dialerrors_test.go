@@ -15,7 +15,7 @@ func TestReason(t *testing.T) {
 		`error reading server preface: EOF`: {"it closed the connection at once; does it require keys?", ErrCertificate},
 		`error reading server preface: read tcp 127.0.0.1:1->127.0.0.1:2: read: connection reset by peer`:                        {"it closed the connection at once; does it require keys?", ErrCertificate},
 		`error reading server preface: remote error: tls: unknown certificate authority`:                                         {"it does not accept the keys", ErrCertificate},
-		`tls: failed to verify certificate: x509: certificate signed by unknown authority`:                                       {"its certificate is from another cluster than the keys", ErrCertificate},
+		`tls: failed to verify certificate: x509: certificate signed by unknown authority`:                                       {"its certificate is from a different cluster than the keys", ErrCertificate},
 		`tls: failed to verify certificate: x509: certificate is valid for 127.0.0.1, ::1, not 10.0.0.9`:                         {"its certificate is not for this name or address", ErrCertificate},
 		`tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current time 1970 is before 2026`: {"its certificate is not valid at this time; is the clock right on both sides?", ErrCertificate},
 		`tls: first record does not look like a TLS handshake`:                                                                   {"it does not use keys; is it another program, or the metrics port?", nil},
@@ -36,7 +36,7 @@ func TestReason(t *testing.T) {
 // An error while writing to the socket of a node that was killed does not mean that the node wants keys.
 func TestKilledAtItsSocket(t *testing.T) {
 	err := (&Conn{target: "unix:///run/warren/warren.sock"}).unreachable(errors.New("transport: write unix @->/run/warren/warren.sock: write: broken pipe"))
-	if want := "lost the connection to warren at unix:///run/warren/warren.sock: it has ended"; err.Error() != want || errors.Is(err, ErrCertificate) || !errors.Is(err, ErrUnavailable) {
+	if want := "lost the connection to warren at unix:///run/warren/warren.sock: the process has exited"; err.Error() != want || errors.Is(err, ErrCertificate) || !errors.Is(err, ErrUnavailable) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -76,7 +76,7 @@ func (c *Conn) unreachable(err error) error {
 	text := fmt.Sprintf("cannot reach warren at %s: ", c.target)
 	means, class := explainDialError(cause.Error())
 	if errors.Is(class, ErrCertificate) && strings.HasPrefix(c.target, "unix:") { // which needs no keys
-		return &unreachable{text: fmt.Sprintf("lost the connection to warren at %s: it has ended", c.target), cause: err}
+		return &unreachable{text: fmt.Sprintf("lost the connection to warren at %s: the process has exited", c.target), cause: err}
 	}
 	if class != nil {
 		cause = errors.Join(class, cause)
@@ -85,7 +85,7 @@ func (c *Conn) unreachable(err error) error {
 	case errors.Is(cause, fs.ErrNotExist), errors.Is(cause, syscall.ENOTDIR):
 		text += "is it running? there is no such socket"
 	case errors.Is(cause, syscall.ECONNREFUSED):
-		text += "is it running? nobody listens there"
+		text += "is it running? nothing is listening there"
 	case errors.Is(cause, fs.ErrPermission):
 		text += "permission denied; run this as root or as a member of the group warren"
 	case means != "":
@@ -109,9 +109,9 @@ var dialErrors = []struct {
 	says, means string
 	class       error // may be nil
 }{
-	{"it is not of the cluster that the token", "it is from another cluster than the token or the keys", ErrCertificate},
+	{"it is not of the cluster that the token", "it belongs to a different cluster than the token or the keys", ErrCertificate},
 	{"it is no manager", "it is not a manager", ErrCertificate},
-	{"signed by unknown authority", "its certificate is from another cluster than the keys", ErrCertificate},
+	{"signed by unknown authority", "its certificate is from a different cluster than the keys", ErrCertificate},
 	{"certificate has expired or is not yet valid", "its certificate is not valid at this time; is the clock right on both sides?", ErrCertificate},
 	{"certificate is valid for", "its certificate is not for this name or address", ErrCertificate},
 	{"certificate is not valid for any names", "its certificate is not for this name or address", ErrCertificate},
@@ -122,7 +122,7 @@ var dialErrors = []struct {
 	{"broken pipe", "it closed the connection at once; does it require keys?", ErrCertificate},
 	{"connection reset by peer", "it closed the connection at once; does it require keys?", ErrCertificate},
 	{"server preface: EOF", "it closed the connection at once; does it require keys?", ErrCertificate},
-	{"server preface: http2", "what answers there is not warren", nil},
+	{"server preface: http2", "the server at that address is not warren", nil},
 	{"network is unreachable", "no route to that address from here", nil},
 	{"no route to host", "no route to that address from here", nil},
 	{"no such host", "no host has that name", nil},

@@ -53,7 +53,7 @@ func (h Host) Exec(ctx context.Context, task string, cmd host.Command) (int, err
 }
 
 // errOldExec is for nodes before release 0.2, which do not see the command.
-var errOldExec = errors.New("warren on that node is too old for a user, variables or a directory of a command's own; without them it runs as the task does")
+var errOldExec = errors.New("warren on that node is too old to set the user, variables or directory of a command; without them, it runs like the task")
 
 // localError is an error of this side: output that cannot be written.
 type localError struct{ error }

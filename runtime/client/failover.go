@@ -162,7 +162,7 @@ func (s *failover) allUnreachable(ctx context.Context, order []int) error {
 		m := s.members[i]
 		_, err := m.Membership.api.Whoami(ctx, &rpc.WhoamiRequest{}) // fails at once, with the reason
 		if err == nil {
-			err = status.Error(codes.Unavailable, "it was away just now")
+			err = status.Error(codes.Unavailable, "it was unreachable a moment ago")
 		}
 		said := m.explain(ctx, err)
 		lines, causes = append(lines, said.Error()), append(causes, said)

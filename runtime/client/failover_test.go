@@ -170,7 +170,7 @@ func TestNobody(t *testing.T) {
 	e4 := (<-s.Watch(t.Context(), 1)).Err
 	for i, err := range []error{e1, e2, e3, e4} {
 		if !errors.Is(err, client.ErrUnavailable) || errors.Is(err, store.ErrUnknown) ||
-			err.Error() != "cannot reach warren at 127.0.0.1:1: is it running? nobody listens there\ncannot reach warren at unix:///nowhere/warren.sock: is it running? there is no such socket" {
+			err.Error() != "cannot reach warren at 127.0.0.1:1: is it running? nothing is listening there\ncannot reach warren at unix:///nowhere/warren.sock: is it running? there is no such socket" {
 			t.Errorf("call %d: %v", i, err)
 		}
 	}

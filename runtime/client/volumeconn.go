@@ -59,7 +59,7 @@ const volumeDialTimeout = 10 * time.Second
 // open opens a connection for the data of a volume. It ends with ctx, or when it is closed.
 func (v Volumes) open(ctx context.Context, path, name string) (*volumeConn, error) {
 	if v.dial == nil {
-		return nil, errors.New("no connections beside the calls")
+		return nil, errors.New("this client cannot open separate data connections")
 	}
 	soon, cancel := context.WithTimeout(ctx, volumeDialTimeout)
 	defer cancel()

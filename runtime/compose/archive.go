@@ -20,7 +20,7 @@ import (
 const archiveKey = "files.tar.gz"
 
 // errTooLarge states the limits of an archive.
-var errTooLarge = fmt.Errorf("is too large: at most %s when compressed, %s when not, and %d files and folders come along",
+var errTooLarge = fmt.Errorf("is too large: at most %s when compressed, %s when not, and %d files and directories can be included",
 	meta.Bytes(v1.MaxData), meta.Bytes(v1.MaxArchiveBytes), v1.MaxArchiveEntries)
 
 // LinkTree is a Tree that knows more than files. Its symbolic links stay links in a mounted directory; those of other trees are followed.
@@ -92,7 +92,7 @@ func (p *packer) add(source, name string) error {
 	case info.IsDir():
 		return p.addDir(source, name, info)
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("cannot come along: %s is no file, folder or link", name)
+		return fmt.Errorf("cannot be included: %s is not a file, directory or link", name)
 	case info.Size() > v1.MaxArchiveBytes-p.size:
 		return errTooLarge
 	}
@@ -160,5 +160,5 @@ func (p *packer) write(h *tar.Header, info fs.FileInfo, data []byte) error {
 }
 
 func unreadable(name string, err error) error {
-	return fmt.Errorf("cannot come along: %s: %w", name, cause(err))
+	return fmt.Errorf("cannot be included: %s: %w", name, cause(err))
 }

@@ -76,7 +76,7 @@ func (c *converter) sendDirectory(here []string, m types.ServiceVolumeConfig, ne
 	}
 	out.Secret, out.Key, out.Extract = c.scoped("dir-"+near), archiveKey, "."
 	if !m.ReadOnly {
-		c.warn(here, "comes along as the secret %s, which the task can only read; if it writes there, name a volume in its place", out.Secret)
+		c.warn(here, "is included as the secret %s, which the task can only read; if it writes there, name a volume in its place", out.Secret)
 	}
 	// Among mere files a link stands for its file, as it does in a Config.
 	return out, c.archive(here, out.Secret, near, func() ([]byte, error) { return pack(c.tree, m.Source, ".", files == nil) })
@@ -128,12 +128,12 @@ func (c *converter) checkNestedDirs() {
 		}
 		for _, dir := range meta.SortedKeys(c.dirs) {
 			if inside(dir) {
-				c.refuse(c.dirs[dir], "%s lies in %s, and each would be a volume of its own; name one volume, and mount it in both places", dir, top)
+				c.refuse(c.dirs[dir], "%s is inside %s, and each would be a volume of its own; name one volume, and mount it in both places", dir, top)
 			}
 		}
 		for _, dir := range meta.SortedKeys(c.sent) {
 			if inside(dir) {
-				c.warn(c.sent[dir], "%s comes along as it is here, and does not show what tasks write in %s", dir, top)
+				c.warn(c.sent[dir], "%s is included as it is now, and does not show what tasks write in %s", dir, top)
 			}
 		}
 	}

@@ -79,7 +79,7 @@ func raw(r io.Reader, file string, into map[string]string, lookup func(string) (
 		switch {
 		case text == "" || text[0] == '#':
 		case name == "" || strings.ContainsAny(name, " \t"):
-			return fmt.Errorf("%s:%d: %q is not a valid name of a variable", file, n, name)
+			return fmt.Errorf("%s:%d: %q is not a valid variable name", file, n, name)
 		case found:
 			into[name] = value
 		default:

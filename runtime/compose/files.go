@@ -32,17 +32,17 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case slices.Contains(dockerSockets, m.Source):
-		c.refuse(here, "there is no Docker here that it could speak to")
+		c.refuse(here, "there is no Docker daemon for it to talk to")
 		return out, false
 	case slices.Contains(timezoneFiles, m.Source):
 		if err != nil {
-			c.warn(here, "is left out, since it is not there; set TZ in environment")
+			c.warn(here, "is left out, since it does not exist; set TZ in environment")
 			return out, false
 		}
 		near = filepath.Base(m.Source)
 	case !inside:
 		out.HostPath = m.Source
-		c.warn(here, "%s is that of the node where the task runs, which has to allow it: warren run --allow-host-path %s", m.Source, m.Source)
+		c.warn(here, "%s is a path on the node where the task runs, which has to allow it: warren run --allow-host-path %s", m.Source, m.Source)
 		return out, true
 	case missing && filepath.Ext(near) != "" && filepath.Ext(near) == filepath.Ext(m.Target):
 		c.refuse(here, "there is no file %s", near)
@@ -73,7 +73,7 @@ func (c *converter) bindFile(here []string, m types.ServiceVolumeConfig, near st
 		kind = "secret"
 	}
 	if !m.ReadOnly {
-		c.warn(here, "comes along as the %s %s, which the task can only read", kind, name)
+		c.warn(here, "is included as the %s %s, which the task can only read", kind, name)
 	}
 	if large {
 		out.Secret, out.Key, out.Extract = name, archiveKey, key
@@ -121,7 +121,7 @@ func (c *converter) addFiles(here []string, out *v1.Mount, files ...string) bool
 			return false
 		}
 		if size += info.Size(); size > v1.MaxData || !info.Mode().IsRegular() {
-			c.refuse(here, "only files of %s in all come along; name a volume in its place, and copy them: warrenctl cp", meta.Bytes(v1.MaxData))
+			c.refuse(here, "at most %s of files can be included; name a volume in its place, and copy them: warrenctl cp", meta.Bytes(v1.MaxData))
 			return false
 		}
 		if info.Mode()&0o111 != 0 {
@@ -187,7 +187,7 @@ func (c *converter) secret(f types.FileObjectConfig, here []string, out *v1.Moun
 func (c *converter) content(f types.FileObjectConfig, here []string, key string) (data []byte, ok bool) {
 	switch {
 	case bool(f.External):
-		c.warn(here, "has to be there, with the key %s: warrenctl create %s %s --from-file %s=PATH", key, strings.TrimSuffix(here[0], "s"),
+		c.warn(here, "must exist, with the key %s: warrenctl create %s %s --from-file %s=PATH", key, strings.TrimSuffix(here[0], "s"),
 			truncateName(label(f.Name)), key)
 		return nil, false
 	case f.File == "":

@@ -32,7 +32,7 @@ func isFalse(b *bool) bool { return b != nil && !*b }
 func (c *serviceConverter) ignoredKeys() {
 	s, here := c.in, at("services", c.in.Name)
 	health := cmp.Or(s.HealthCheck, &types.HealthCheckConfig{})
-	const byClock = "tags are not pulled by the clock: warrenctl help images"
+	const byClock = "tags are not pulled on a schedule: warrenctl help images"
 	c.warnIgnored(here, []ignored{
 		{"attach", s.Attach != nil, "apply shows no logs: warrenctl logs"},
 		{"develop", s.Develop != nil, "nothing watches files here"},
@@ -45,8 +45,8 @@ func (c *serviceConverter) ignoredKeys() {
 	})
 	for _, p := range s.Ports {
 		c.warnIgnored(append(here, "ports", strconv.Itoa(int(p.Target))), []ignored{
-			{"name", p.Name != "", "nobody reads it here"},
-			{"app_protocol", p.AppProtocol != "", "nobody reads it here"},
+			{"name", p.Name != "", "nothing reads it here"},
+			{"app_protocol", p.AppProtocol != "", "nothing reads it here"},
 		})
 	}
 	for _, d := range s.Devices {
@@ -74,14 +74,14 @@ func (c *serviceConverter) ignoredMountKeys(m types.ServiceVolumeConfig) {
 }
 
 func (c *serviceConverter) ignoredNetworkKeys(name string) {
-	const single = "a task has one interface, whatever its networks"
+	const single = "a task has one interface, regardless of its networks"
 	if n := c.in.Networks[name]; n != nil {
 		c.warnIgnored(at("services", c.in.Name, "networks", name), []ignored{
 			{"driver_opts", len(n.DriverOpts) > 0, "they are for Docker's networks"},
 			{"gw_priority", n.GatewayPriority != 0, single},
 			{"interface_name", n.InterfaceName != "", single},
 			{"priority", n.Priority != 0, single},
-			{"link_local_ips", len(n.LinkLocalIPs) > 0, "addresses are those of the cluster"},
+			{"link_local_ips", len(n.LinkLocalIPs) > 0, "the cluster assigns the addresses"},
 			{"use_service_name_alias", isFalse(n.UseServiceNameAlias), "the project always finds a service by its name"},
 		})
 	}
@@ -90,8 +90,8 @@ func (c *serviceConverter) ignoredNetworkKeys(name string) {
 		{"driver", !slices.Contains([]string{"", "bridge", "overlay", "macvlan", "ipvlan"}, n.Driver), "all networks are Warren's own"},
 		{"attachable", n.Attachable, "any service may name a network"},
 		{"labels", len(n.Labels) > 0, "a network is only a name here"},
-		{"enable_ipv4", isFalse(n.EnableIPv4), "tasks speak IPv4"},
-		{"enable_ipv6", n.EnableIPv6 != nil && *n.EnableIPv6, "tasks speak IPv4"},
+		{"enable_ipv4", isFalse(n.EnableIPv4), "tasks only use IPv4"},
+		{"enable_ipv6", n.EnableIPv6 != nil && *n.EnableIPv6, "tasks only use IPv4"},
 	})
 }
 
@@ -102,7 +102,7 @@ func (c *converter) annotate(m *meta.Metadata, here []string, labels types.Label
 		if meta.CheckLabels(&wrong, "", map[string]string{name: ""}); wrong.Err() == nil {
 			m.Annotate(name, labels[name])
 		} else {
-			c.warn(slices.Concat(here, at(name)), "is left out: it is no name for an annotation")
+			c.warn(slices.Concat(here, at(name)), "is left out: it is not a valid annotation name")
 		}
 	}
 }

@@ -56,7 +56,7 @@ func checkLoop(file string, top *yaml.Node) error {
 	if n == nil {
 		return nil
 	}
-	p := manifest.Problem{File: file, Line: n.Line, Problem: meta.Problem{Reason: "*" + n.Value + " stands in itself"}}
+	p := manifest.Problem{File: file, Line: n.Line, Problem: meta.Problem{Reason: "*" + n.Value + " refers to itself"}}
 	return &manifest.Problems{List: []manifest.Problem{p}}
 }
 
@@ -200,7 +200,7 @@ func (c *converter) notes(all []string) {
 		p := manifest.Problem{File: c.sources[0].Name, Problem: meta.Problem{Reason: text}}
 		if found := unset.FindStringSubmatch(text); found != nil {
 			p.File, p.Line = c.sources.text("${"+found[1], "$"+found[1])
-			p.Reason = "$" + found[1] + " is not set, so there is nothing in its place; set it in the environment or in .env"
+			p.Reason = "$" + found[1] + " is not set, so it is replaced by an empty string; set it in the environment or in .env"
 			c.unset = append(c.unset, p)
 		}
 		c.warnings = append(c.warnings, p)

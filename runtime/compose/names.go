@@ -83,7 +83,7 @@ func (c *serviceConverter) aliasLongName() {
 func (c *converter) claimName(here []string, kind, name, origin string) {
 	key := kind + " " + name
 	if was := c.origins[key]; was != "" && was != origin {
-		c.refuse(here, "%s and %s would both be the %s %s; '_', '/' and capitals become '-' and small letters", was, origin, kind, name)
+		c.refuse(here, "%s and %s would both be the %s %s; '_', '/' and capitals become '-' and lower-case letters", was, origin, kind, name)
 	}
 	c.origins[key] = origin
 }
@@ -94,7 +94,7 @@ func (c *converter) checkDuplicates(services []meta.Object) {
 	for _, o := range services {
 		name := o.Key().Name
 		if seen[name] {
-			c.refuse(at("services"), "two services would be called %s; '_' and capitals become '-' and small letters", name)
+			c.refuse(at("services"), "two services would be called %s; '_' and capitals become '-' and lower-case letters", name)
 		}
 		seen[name] = true
 	}

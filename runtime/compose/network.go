@@ -30,7 +30,7 @@ func (c *serviceConverter) network() {
 		c.spec.Networks = []string{c.name("default")}
 	case "":
 	case "none":
-		c.refuse(here, "has no equivalent here, and cannot be left out: tasks reach the world outside")
+		c.refuse(here, "has no equivalent here, and cannot be left out: tasks can reach outside networks")
 	default:
 		c.refuse(here, "has no equivalent here, and cannot be left out: to share the network of a service, write service:NAME")
 	}
@@ -42,7 +42,7 @@ func (c *serviceConverter) network() {
 			c.warn(at("networks", name), "needs the cluster's permission: warrenctl help devices")
 			return
 		case n.Driver == "macvlan" || n.Driver == "ipvlan":
-			c.warn(at("networks", name, "driver"), "tasks have no addresses of the network outside; write ports, or network_mode: host")
+			c.warn(at("networks", name, "driver"), "tasks have no addresses on the outside network; write ports, or network_mode: host")
 		}
 		c.spec.Networks = append(c.spec.Networks, truncateName(label(n.Name)))
 	}

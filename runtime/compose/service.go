@@ -47,7 +47,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 		set(&x.Ulimits, name, v1.Ulimit{Soft: int64(cmp.Or(u.Soft, u.Single)), Hard: int64(cmp.Or(u.Hard, u.Single))})
 	}
 	if policy, _, _ := strings.Cut(s.Restart, ":"); !slices.Contains(policies, policy) {
-		c.refuse(at("services", s.Name, "restart"), "%q is none of no, always, on-failure and unless-stopped", s.Restart)
+		c.refuse(at("services", s.Name, "restart"), "%q is not one of no, always, on-failure or unless-stopped", s.Restart)
 	}
 	x.Restart = restart(s)
 	x.Readiness = c.health()
@@ -274,7 +274,7 @@ func (c *serviceConverter) security() {
 		}
 	}
 	if c.in.Runtime != "" && !slices.Contains([]string{"runc", "nvidia", "io.containerd.runc.v2"}, c.in.Runtime) {
-		c.refuse(at("services", c.in.Name, "runtime"), "%s is not there; tasks are run by runc", c.in.Runtime)
+		c.refuse(at("services", c.in.Name, "runtime"), "%s is not available here; tasks are run by runc", c.in.Runtime)
 	}
 	if c.in.Privileged {
 		c.warn(at("services", c.in.Name, "privileged"), "needs the cluster's permission: warrenctl help devices")
@@ -315,7 +315,7 @@ func (c *serviceConverter) devices() {
 			c.spec.Devices = append(c.spec.Devices, v1.DeviceRequest{Class: one})
 		}
 		if d.Count < 0 {
-			c.warn(at("services", c.in.Name, "gpus"), "all of them are no number; the task has one")
+			c.warn(at("services", c.in.Name, "gpus"), "all is not supported as a count; the task gets one")
 		}
 		if len(d.IDs) == 0 {
 			c.spec.Devices = append(c.spec.Devices, v1.DeviceRequest{Class: class, Count: max(int(d.Count), 0)})

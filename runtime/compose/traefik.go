@@ -202,7 +202,7 @@ func (t *traefik) router(name string, options traefikLabels) {
 		m.path = cmp.Or(m.path, "/")
 		other, twice := t.routes[m]
 		if twice && (other.port != r.port || other.protocol != r.protocol) {
-			t.refuse(rule.here, "another router leads %s%s to another port", m.host, m.path)
+			t.refuse(rule.here, "another router routes %s%s to another port", m.host, m.path)
 		}
 		t.routes[m] = route{r.port, r.protocol, r.plain || other.plain, cmp.Or(r.issuer, other.issuer)}
 	}
@@ -224,7 +224,7 @@ func (t *traefik) schemes(options traefikLabels) (r route) {
 		case "websecure", "web-secure", "https":
 			secure = true
 		default:
-			t.refuse(entry.here, "%s may be a port that only some can reach; here there are web and websecure, or http and https", name)
+			t.refuse(entry.here, "%s may be a port with restricted access; here there are web and websecure, or http and https", name)
 		}
 	}
 	switch r.plain = r.plain && !onlySecure; {

@@ -67,7 +67,7 @@ func TestTraefik(t *testing.T) {
 		{host + "; R.a.middlewares[0]=login", "refused", open},
 		{host + "; R.a.tls.options=mutual", "refused", open},
 		{host + "; traefik.frontend.auth.basic=a:b", "refused", open},
-		{host + "; R.a.entrypoints=lan", "refused", "only some can reach"},
+		{host + "; R.a.entrypoints=lan", "refused", "with restricted access"},
 		{host + "; R.a.service=api@internal", "refused", "not api@internal"},
 		{"R.a.rule=Host('a.org') && ClientIP('192.0.2.1')", "refused", "ClientIP has no equivalent"},
 		{"R.a.rule=Host('a.org') && !PathPrefix('/admin')", "refused", "joined by && and ||"},

@@ -67,7 +67,7 @@ func matches(e ast.Expr) ([]match, error) {
 		case e.Op == token.LAND && len(x)*len(y) <= maxMatches:
 			return both(x, y)
 		case e.Op == token.LOR || e.Op == token.LAND:
-			return nil, fmt.Errorf("stands for more than %d routes", maxMatches)
+			return nil, fmt.Errorf("expands to more than %d routes", maxMatches)
 		}
 	}
 	return nil, errMatcher

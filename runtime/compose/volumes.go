@@ -42,7 +42,7 @@ func (c *serviceConverter) named(m types.ServiceVolumeConfig, out v1.Mount) (v1.
 		return out, true
 	}
 	if v.Driver != "" && v.Driver != "local" {
-		c.refuse(append(here, "driver"), "%s is not there; there are local, and with driver_opts nfs and cifs: warrenctl help storage", v.Driver)
+		c.refuse(append(here, "driver"), "%s is not available here; the drivers are local, and with driver_opts nfs and cifs: warrenctl help storage", v.Driver)
 		return out, false
 	}
 	kind, device, options := v.DriverOpts["type"], v.DriverOpts["device"], splitOptions(v.DriverOpts["o"])
@@ -141,7 +141,7 @@ func (c *converter) server(here []string, name, kind, device string, options []s
 	var rest []string
 	for i, o := range options {
 		if i > 0 && isPassword(options[i-1]) && !isCIFSOption(o) { // the rest of the password, which everybody could read in the Volume
-			c.refuse(here, "what follows the password is no mount option; write a comma in a password twice, as for Docker")
+			c.refuse(here, "what follows the password is not a mount option; write a comma in a password twice, as for Docker")
 			return
 		}
 		switch key, value, _ := strings.Cut(o, "="); key {

@@ -189,7 +189,7 @@ func checkKinds(kinds meta.Kinds, c Contract) error {
 			return fmt.Errorf("contract of %s: writes %s but does not read %s", c.Name, path, name)
 		}
 		if kind, _ := kinds.ByName(name); part && !hasField(kind, rest) {
-			return fmt.Errorf("contract of %s: writes %s, which is no field", c.Name, path)
+			return fmt.Errorf("contract of %s: writes %s, which is not a field", c.Name, path)
 		}
 	}
 	return nil

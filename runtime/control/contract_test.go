@@ -37,7 +37,7 @@ func TestCheckContracts(t *testing.T) {
 		{"works on what it does not read", []Contract{{Name: "a", Kind: "Node", Reads: reads("Task")}}, "works on Node but does not read it"},
 		{"writes what it does not read", []Contract{{Name: "a", Reads: reads("Task"), Writes: []string{"Node.status.state"}}}, "does not read Node"},
 		{"finalizes what it does not read", []Contract{{Name: "a", Reads: reads("Task"), Finalizer: []string{"Node"}}}, "finalizes Node"},
-		{"no such field", []Contract{{Name: "a", Reads: reads("Task"), Writes: []string{"Task.status.{phase,reddy}"}}}, "Task.status.reddy, which is no field"},
+		{"no such field", []Contract{{Name: "a", Reads: reads("Task"), Writes: []string{"Task.status.{phase,reddy}"}}}, "Task.status.reddy, which is not a field"},
 		{"a field of an embedded struct", []Contract{{Name: "a", Reads: reads("Service"), Writes: []string{"Service.spec.restart.delay"}}}, ""},
 	} {
 		err := CheckContracts(v1.Kinds, c.all)

@@ -35,7 +35,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		case ctx.Err() != nil || errors.Is(err, store.ErrCompacted):
 			continue
 		}
-		e.Log.Error(err, "view of the store is lost, listing again", "engine", e.Name)
+		e.Log.Error(err, "lost the watch on the store; listing again", "engine", e.Name)
 		failed++
 		wait = backoff(item{name: e.Name}, min(failed+2, 11))
 	}

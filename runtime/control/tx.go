@@ -169,7 +169,7 @@ func (tx *Tx) note(about meta.Object, warning bool, reason, format string, args 
 
 func (tx *Tx) put(k meta.Key, w *write) {
 	if _, twice := tx.writes[k]; twice {
-		tx.fail("writes %s twice in ways that do not add up", k)
+		tx.fail("writes %s twice in conflicting ways", k)
 		return
 	}
 	if len(tx.order) == store.MaxOps {

@@ -246,6 +246,6 @@ func (e *Engine) stopWork() {
 	done, cancel := context.WithCancel(context.Background())
 	go func() { e.jobs.running.Wait(); cancel() }()
 	if delay.Sleep(done, stopTimeout); done.Err() == nil {
-		e.Log.Info("some work does not end, and is left behind", "engine", e.Name)
+		e.Log.Info("some work did not stop and is abandoned", "engine", e.Name)
 	}
 }

@@ -27,8 +27,8 @@ import (
 var (
 	ErrNotSealed       = errors.New("is not sealed by warren")
 	ErrWrongPassphrase = errors.New("the passphrase is wrong, or the first bytes are damaged")
-	ErrDamaged         = errors.New("is damaged: it is not what was written")
-	ErrTruncated       = errors.New("is cut off: its end is missing")
+	ErrDamaged         = errors.New("is damaged: its content has changed since it was written")
+	ErrTruncated       = errors.New("is truncated: its end is missing")
 )
 
 const (

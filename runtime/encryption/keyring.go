@@ -21,7 +21,7 @@ import (
 // Errors of sealing and opening secrets. Use errors.Is.
 var (
 	ErrLocked         = errors.New("the secrets of the cluster are locked")
-	ErrWrongUnlockKey = errors.New("the unlock key is not the one of this cluster")
+	ErrWrongUnlockKey = errors.New("the unlock key does not belong to this cluster")
 )
 
 const (

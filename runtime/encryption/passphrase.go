@@ -124,7 +124,7 @@ func promptPassphrase(twice bool) (string, error) {
 	if err != nil || !twice {
 		return p, err
 	}
-	again, err := Prompt(os.Stdin, "Once more: ")
+	again, err := Prompt(os.Stdin, "Repeat passphrase: ")
 	if err == nil && again != p {
 		err = errors.New("the two passphrases differ")
 	}

@@ -111,11 +111,11 @@ func (d *dataDir) markFirstStart(j *JoinInfo) error {
 	if old, err := os.ReadFile(path); err == nil {
 		switch {
 		case j == nil && strings.HasPrefix(string(old), joiningPrefix):
-			return fmt.Errorf("it has not finished joining the others: %w", ErrJoinExpired)
+			return fmt.Errorf("it has not finished joining the other managers: %w", ErrJoinExpired)
 		case string(old) == mark && j != nil && !d.isNew(): // the others expect this member to have what it has acknowledged
 			return ErrJoinExpired
 		}
-		d.Log.Info("The first start was not finished; beginning again")
+		d.Log.Info("The first start did not finish; starting over")
 		if err := os.RemoveAll(filepath.Join(d.DataDir, "member")); err != nil {
 			return err
 		}

@@ -129,7 +129,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 		srv, err = startOnce(ctx, config)
 	}
 	if config.SoleMember && errors.Is(err, ErrCorrupt) && rebuildFromLog(config.DataDir) == nil {
-		config.Log.Error(err, "Rebuilding the database from the log, which has all of it")
+		config.Log.Error(err, "Rebuilding the database from the log, which is complete")
 		srv, err = startOnce(ctx, config)
 	}
 	for torn := (truncatedLogError{}); errors.As(err, &torn); {

@@ -236,7 +236,7 @@ func (l *Leadership) Resign() {
 		return
 	}
 	if err := l.peers.handOver(context.Background(), others); err != nil {
-		l.log.Info("Cannot transfer the lead", "cause", err.Error())
+		l.log.Info("Cannot transfer leadership", "cause", err.Error())
 	}
 }
 

@@ -163,7 +163,7 @@ func (w *leaderWatch) checkQuorum() {
 	}
 	w.refusal = why
 	if why != nil {
-		w.log.Info("Nothing can be committed", "reason", why.Error())
+		w.log.Info("The store cannot accept commits", "reason", why.Error())
 		w.nextTerm(why, nil)
 	}
 }

@@ -128,16 +128,16 @@ func (m *maintenance) reclaimSpace(ctx context.Context) error {
 	}
 	m.defragmentPeers(ctx, rev)
 	if err := m.defragment(); err != nil {
-		return fmt.Errorf("make room: %w", err)
+		return fmt.Errorf("reclaim space: %w", err)
 	}
 	used := m.server.Backend().SizeInUse() // before the defragmentation, this counted what was just freed
 	if used > m.config.Quota*3/4 {
-		return fmt.Errorf("make room: %w: %d of %d MiB are in use; delete what is not needed", store.ErrNoSpace, used>>20, m.config.Quota>>20)
+		return fmt.Errorf("reclaim space: %w: %d of %d MiB are in use; delete what is not needed", store.ErrNoSpace, used>>20, m.config.Quota>>20)
 	}
 	if _, err := m.client.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
-		return fmt.Errorf("make room: end the alarm: %w", err)
+		return fmt.Errorf("reclaim space: clear the alarm: %w", err)
 	}
-	m.log.Info("Made room in the store", "used", used, "size", m.server.Backend().Size())
+	m.log.Info("Reclaimed space in the store", "used", used, "size", m.server.Backend().Size())
 	return nil
 }
 
@@ -191,7 +191,7 @@ func (m *maintenance) defragment() error {
 func (m *maintenance) defragmentPeers(ctx context.Context, rev store.Revision) {
 	for _, peer := range m.peers.others() {
 		if err := m.defragmentPeer(ctx, peer, rev); err != nil {
-			m.log.Info("Another manager could not make room", "name", peer.Name, "cause", err.Error())
+			m.log.Info("Another manager could not reclaim space", "name", peer.Name, "cause", err.Error())
 		}
 	}
 }

@@ -209,7 +209,7 @@ func (ms *Members) becomeVoter(ctx context.Context) {
 			return ms.server.PromoteMember(ctx, uint64(me.ID))
 		})
 		if err == nil {
-			ms.log.Info("This manager votes now")
+			ms.log.Info("This manager is now a voter")
 			return
 		}
 		ms.log.V(1).Info("Not a voter yet", "reason", err.Error())
@@ -224,7 +224,7 @@ func (ms *Members) publishAddress(ctx context.Context) {
 		if err == nil || ms.self() == nil {
 			return
 		}
-		ms.log.Error(err, "Cannot tell the other managers the address of this one")
+		ms.log.Error(err, "Cannot send the address of this manager to the others")
 		ms.sleep(ctx, time.Second)
 	}
 }

@@ -181,7 +181,7 @@ func (p *peers) proxyWarnings() (out []string) {
 			continue
 		}
 		if proxy, err := http.ProxyFromEnvironment(req); err == nil && proxy != nil {
-			out = append(out, fmt.Sprintf("manager %s is called through the proxy %s; name %s in NO_PROXY", m.Name, proxy.Redacted(), req.URL.Hostname()))
+			out = append(out, fmt.Sprintf("manager %s is reached through the proxy %s; add %s to NO_PROXY", m.Name, proxy.Redacted(), req.URL.Hostname()))
 		}
 	}
 	return out

@@ -111,7 +111,7 @@ func (st *startup) runAlone(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(startTimeout):
-		return errors.New("it does not start")
+		return errors.New("it fails to start")
 	}
 	st.openStore(etcdstore.Options{})
 	return nil

@@ -52,7 +52,7 @@ func alignIndex(dir string, start, end uint64) error {
 	err = db.Update(func(tx *bolt.Tx) error {
 		about, key := tx.Bucket([]byte("meta")), []byte("consistent_index")
 		if about == nil || len(about.Get(key)) != 8 {
-			return errors.New("the database does not say up to which entry it is applied")
+			return errors.New("the database does not record its last applied entry")
 		}
 		switch has := binary.BigEndian.Uint64(about.Get(key)); {
 		case has < start:

@@ -66,7 +66,7 @@ func TestSHA256IsRefused(t *testing.T) {
 	repo.Commit(manifest(0))
 	for _, from := range []Source{newSite(t, repo.Backend).from, newSite(t, oldProtocol(repo.Backend)).from, {URL: repo.Work}} {
 		_, err := (&Cache{Dir: t.TempDir()}).Fetch(t.Context(), from)
-		if err == nil || !strings.Contains(err.Error(), "has hashes of the kind sha256") {
+		if err == nil || !strings.Contains(err.Error(), "uses sha256") {
 			t.Errorf("%s: %v", from.URL, err)
 		}
 	}

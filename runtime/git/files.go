@@ -23,7 +23,7 @@ var (
 	// ErrSubmodule is returned for whatever is in a submodule. The submodule itself looks like a directory.
 	ErrSubmodule = errors.New("is a submodule, which is not fetched; put its files there, or leave it out")
 	// ErrOutside is returned when a link is followed that is absolute, or leads above the top directory.
-	ErrOutside = errors.New("is a link that leads out of the repository")
+	ErrOutside = errors.New("is a link that points outside the repository")
 	// ErrTooLarge is returned when a large file is opened.
 	ErrTooLarge = fmt.Errorf("is larger than %d MiB", maxFile>>20)
 )

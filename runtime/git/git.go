@@ -113,7 +113,7 @@ func (s Source) resolve(repo repository) (Commit, error) {
 	}
 	c, err := s.load(repo, h)
 	if plumbing.IsHash(s.Ref) && c.Hash != "" && h != plumbing.NewHash(s.Ref) && !strings.EqualFold(c.Hash, s.Ref) {
-		return Commit{}, fmt.Errorf("%s lists a tag for commit %s that leads to another one", s.URL, s.Ref)
+		return Commit{}, fmt.Errorf("%s lists a tag for commit %s that points to a different commit", s.URL, s.Ref)
 	}
 	c.Version = version
 	return c, err

@@ -97,7 +97,7 @@ func TestFetchFails(t *testing.T) {
 	fails("empty", good, "has no commits yet")
 	s.Commit(map[string]string{"a.yaml": "x"})
 	fails("branch", Source{URL: s.URL, Username: "anna", Password: "secret", Ref: "none"}, "has no such branch, tag or commit: none")
-	fails("no login", Source{URL: s.URL}, "write credentials")
+	fails("no login", Source{URL: s.URL}, "set credentials")
 	fails("bad login", Source{URL: s.URL, Username: "anna", Password: "x"}, "refuses the login")
 	fails("repository", Source{URL: s.URL + "x", Username: "anna", Password: "secret"}, "no such repository")
 	ended, cancel := context.WithCancel(t.Context())

@@ -115,7 +115,7 @@ func (t *httpTransport) greet(read func(*packets) error) error {
 	moved := *answer.Request.URL
 	dir, ok := strings.CutSuffix(moved.Path, refsPath)
 	if !ok || !strings.HasPrefix(answer.Header.Get("Content-Type"), "application/x-git-upload-pack-advertisement") {
-		return fmt.Errorf("%w; it may be a page to log in, or serve plain files without git http-backend", errNotGit)
+		return fmt.Errorf("%w; it may be a login page, or serve plain files without git http-backend", errNotGit)
 	}
 	moved.Path, moved.RawPath, moved.RawQuery = dir, strings.TrimSuffix(moved.RawPath, refsPath), ""
 	if t.base = &moved; answer.Request.Header.Get("Authorization") == "" {
@@ -178,7 +178,7 @@ func (t *httpTransport) do(method string, at *url.URL, body []byte) (*http.Respo
 	to := answer.Request.URL
 	dir, isGit := strings.CutSuffix(to.EscapedPath(), refsPath) // and not a page to log in
 	if isGit && answer.StatusCode == http.StatusUnauthorized && !isSameServer(at, to) {
-		return nil, fmt.Errorf("it has moved to %s, which wants a login; credentials are only sent to the server in url",
+		return nil, fmt.Errorf("it has moved to %s, which requires a login; credentials are only sent to the server in url",
 			cleanText(to.Scheme+"://"+to.Host+dir))
 	}
 	switch answer.StatusCode {

@@ -34,7 +34,7 @@ func openLocal(dir string, s Source) (*local, error) {
 	if info, err := top.Stat(".git"); err == nil && info.IsDir() {
 		top = osfs.New(path.Join(dir, ".git"))
 	} else if err == nil {
-		return nil, s.explain(errors.New("is a further work tree of a repository; write the directory of that"))
+		return nil, s.explain(errors.New("is a linked worktree; write the directory of the main repository"))
 	}
 	if _, err := top.Stat("HEAD"); err != nil {
 		return nil, s.explain(errNoRepository)
@@ -49,7 +49,7 @@ func openLocal(dir string, s Source) (*local, error) {
 
 func checkFormat(hash string) error {
 	if hash != "" && hash != "sha1" {
-		return fmt.Errorf("has hashes of the kind %s, which cannot be read yet", cleanText(hash))
+		return fmt.Errorf("uses %s hashes, which are not supported yet", cleanText(hash))
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (l *local) choose(h plumbing.Hash) error {
 func (l *local) object(h plumbing.Hash, _ func() []plumbing.Hash) (o plumbing.EncodedObject, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("%s: read object %s: %v; git fsck there tells more", l.source.URL, h, err)
+			err = fmt.Errorf("%s: read object %s: %v; run git fsck there for details", l.source.URL, h, err)
 		}
 	}()
 	if size, err := l.storage.EncodedObjectSize(h); err != nil || size > maxFile {

@@ -16,7 +16,7 @@ const (
 	delimPacket = "0001"
 )
 
-var errNotGit = errors.New("the server does not answer as a git server does")
+var errNotGit = errors.New("the server does not speak the git protocol")
 
 // refusal is what a server says when it does not carry out a request.
 type refusal string
@@ -97,7 +97,7 @@ const (
 // maxChatter limits what an answer has besides its pack, such as progress reports, in bytes.
 const maxChatter = 16 << 20
 
-var errChatter = fmt.Errorf("the server has sent more than %d MiB of messages in place of the commit", maxChatter>>20)
+var errChatter = fmt.Errorf("the server sent more than %d MiB of messages instead of the commit", maxChatter>>20)
 
 // pack skips what precedes the pack in the answer to a fetch, and returns the pack. A client that has said done needs none of that.
 func (p *packets) pack() (io.Reader, error) {

@@ -38,7 +38,7 @@ func TestLoginStaysWithItsServer(t *testing.T) {
 			s.expect(manifest(0))
 			private.Store(true)
 			_, err := s.cache.Fetch(t.Context(), s.from)
-			if want := port + "/work/.git, which wants a login"; err == nil || !strings.Contains(err.Error(), want) {
+			if want := port + "/work/.git, which requires a login"; err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v", to, err)
 			}
 		}

@@ -36,7 +36,7 @@ func (s Source) find(repo repository) (h plumbing.Hash, version string, err erro
 			return h, "", err
 		}
 		if version = newest(refs, among, s.Ref); version == "" {
-			return h, "", fmt.Errorf("%s %w: no tag is a version of the range %s", s.URL, ErrNoRef, s.Ref)
+			return h, "", fmt.Errorf("%s %w: no tag matches the version range %s", s.URL, ErrNoRef, s.Ref)
 		}
 		h = refs[tagPrefix+version]
 	}
@@ -65,7 +65,7 @@ func (s Source) findName(repo repository) (h plumbing.Hash, err error) {
 	case len(refs) == 0:
 		return h, fmt.Errorf("%s has no commits yet", s.URL)
 	case s.Ref == "":
-		return h, fmt.Errorf("%s %w as its HEAD says; write one as ref, like main", s.URL, ErrNoRef)
+		return h, fmt.Errorf("%s %w as named by its HEAD; set ref to a branch, like main", s.URL, ErrNoRef)
 	}
 	return h, fmt.Errorf("%s %w: %s", s.URL, ErrNoRef, s.Ref)
 }

@@ -56,7 +56,7 @@ func (e *BusyError) Error() string {
 }
 
 var (
-	errNoRepository = errors.New("there is no such repository, or the login may not see it")
+	errNoRepository = errors.New("there is no such repository, or the login has no access to it")
 	errLogin        = errors.New("refuses the login")
 )
 
@@ -112,9 +112,9 @@ func (s Source) explain(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, errLogin) && s.Password == "":
-		return fmt.Errorf("%s wants a login, or does not exist; write credentials", s.URL)
+		return fmt.Errorf("%s requires a login, or does not exist; set credentials", s.URL)
 	case errors.Is(err, errLogin):
-		return fmt.Errorf("%s refuses the login; its password or token may be wrong or too old", s.URL)
+		return fmt.Errorf("%s refuses the login; its password or token may be wrong or expired", s.URL)
 	case errors.Is(err, errNoRepository), errors.As(err, new(credentialsError)):
 		return fmt.Errorf("%s: %w", s.URL, err)
 	}

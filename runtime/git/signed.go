@@ -113,9 +113,9 @@ func (s Source) pgpSigner(sign, payload string) (string, error) {
 	who, err := openpgp.CheckArmoredDetachedSignature(keys, strings.NewReader(payload), strings.NewReader(sign), nil)
 	switch {
 	case errors.Is(err, pgperrors.ErrUnknownIssuer):
-		return "", errors.New("the OpenPGP key by which it was signed is not among them")
+		return "", errors.New("the OpenPGP key that signed it is not among them")
 	case err != nil:
-		return "", fmt.Errorf("its OpenPGP signature does not count: %w", err)
+		return "", fmt.Errorf("its OpenPGP signature is not valid: %w", err)
 	}
 	if id := who.PrimaryIdentity(); id != nil {
 		return cleanText(id.Name), nil

@@ -30,12 +30,12 @@ func TestSSH(t *testing.T) {
 	other := s.ServeSSH(t)
 	for want, change := range map[string]func(*Source){
 		"ssh-keyscan 127.0.0.1": func(s *Source) { s.KnownHosts = nil },
-		"has no key of this server": func(s *Source) {
+		"has no key for this server": func(s *Source) {
 			s.KnownHosts = []byte(strings.Replace(server.KnownHosts, "127.0.0.1", "127.0.0.2", 1))
 		},
-		"shows another key":                     func(s *Source) { s.URL, s.KnownHosts = server.URL, []byte(mixed(server, other)) },
+		"differs from known_hosts":              func(s *Source) { s.URL, s.KnownHosts = server.URL, []byte(mixed(server, other)) },
 		"refuses the login":                     func(s *Source) { s.Identity = []byte(other.Identity) },
-		"passphrase; put that beside it":        func(s *Source) { s.Password = "" },
+		"passphrase; add it":                    func(s *Source) { s.Password = "" },
 		"or the passphrase is wrong":            func(s *Source) { s.Password = "wrong" },
 		"need a private key, as ssh-privatekey": func(s *Source) { s.Identity, s.Password = nil, "" },
 		"no such repository":                    func(s *Source) { s.URL += "x" },
@@ -99,7 +99,7 @@ func TestDirectory(t *testing.T) {
 		t.Error("the history was copied")
 	}
 	s.Git(s.Work, "symbolic-ref", "HEAD", "refs/heads/master")
-	if _, err := c.Fetch(t.Context(), Source{URL: "file://" + s.Work}); err == nil || !strings.Contains(err.Error(), "write one as ref") {
+	if _, err := c.Fetch(t.Context(), Source{URL: "file://" + s.Work}); err == nil || !strings.Contains(err.Error(), "set ref") {
 		t.Error(err)
 	}
 	if _, err := c.Fetch(t.Context(), Source{URL: "file://" + t.TempDir()}); err == nil || !strings.Contains(err.Error(), "no such repository") {
@@ -128,7 +128,7 @@ func TestVersions(t *testing.T) {
 		}
 	}
 	from.Ref = ">=3"
-	if _, err := c.Fetch(t.Context(), from); err == nil || !strings.Contains(err.Error(), "no tag is a version of the range >=3") {
+	if _, err := c.Fetch(t.Context(), from); err == nil || !strings.Contains(err.Error(), "no tag matches the version range >=3") {
 		t.Error(err)
 	}
 }
@@ -158,13 +158,13 @@ func TestSigned(t *testing.T) {
 	signing(anna, "commit", "-q", "--allow-empty", "-S", "-m", "hers")
 	check("hers", "main", "anna", "")
 	signing(berta, "commit", "-q", "--allow-empty", "-S", "-m", "of another one")
-	check("of another one", "main", "", "is not a trusted one")
+	check("of another one", "main", "", "is not trusted")
 	signing(anna, "tag", "-s", "-m", "fine", "v1")
 	check("the tag is hers", "v1", "anna", "")
-	check("the branch still is not", "main", "", "is not a trusted one") // though its commit is there
+	check("the branch still is not", "main", "", "is not trusted") // though its commit is there
 	signing(berta, "commit", "-q", "--allow-empty", "-S", "-m", "another")
 	signing(berta, "tag", "-s", "-m", "fine", "v2")
-	check("both of another one", "v2", "", "is not a trusted one")
+	check("both of another one", "v2", "", "is not trusted")
 
 	// By OpenPGP, as gpg does it.
 	raw := s.Git(s.Work, "cat-file", "commit", "HEAD")
@@ -189,7 +189,7 @@ func TestSigned(t *testing.T) {
 	commit(message)
 	check("OpenPGP", "main", "Carla", "")
 	commit(message + "x")
-	check("OpenPGP, changed", "main", "", "does not count")
+	check("OpenPGP, changed", "main", "", "signature is not valid")
 	from.Signers = from.Signers[1:]
 	commit(message)
 	check("OpenPGP of another one", "main", "", "is not among them")

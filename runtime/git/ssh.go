@@ -21,7 +21,7 @@ import (
 func newSSH(ctx context.Context, s Source, at v1.GitURL) (*stream, error) {
 	if len(s.KnownHosts) == 0 {
 		return nil, credentialsError(fmt.Sprintf("the credentials need the server's key, as known_hosts: ssh-keyscan %s prints it; "+
-			"compare it with what its administrators say", at.Host))
+			"compare it with the key that its administrators publish", at.Host))
 	}
 	known, err := knownServers(s.KnownHosts)
 	if err != nil {
@@ -95,7 +95,7 @@ func (s Source) sshLogin() (ssh.AuthMethod, error) {
 	key, err := ssh.ParsePrivateKey(s.Identity)
 	if missing := new(ssh.PassphraseMissingError); errors.As(err, &missing) {
 		if s.Password == "" {
-			return nil, credentialsError("ssh-privatekey in the credentials has a passphrase; put that beside it, as password")
+			return nil, credentialsError("ssh-privatekey in the credentials has a passphrase; add it under the key password")
 		}
 		key, err = ssh.ParsePrivateKeyWithPassphrase(s.Identity, []byte(s.Password))
 	}
@@ -129,11 +129,11 @@ func explainSSH(err error) string {
 	text := err.Error()
 	switch {
 	case knownhosts.IsHostKeyChanged(err):
-		return "the server shows another key than known_hosts in the credentials has: somebody may be in between, or the server got a new one"
+		return "the host key of the server differs from known_hosts in the credentials: the connection may be intercepted, or the key was replaced"
 	case knownhosts.IsHostUnknown(err), strings.Contains(text, "knownhosts: key is unknown"):
-		return "known_hosts in the credentials has no key of this server"
+		return "known_hosts in the credentials has no key for this server"
 	case strings.Contains(text, "knownhosts: key mismatch"):
-		return "the server shows another key than known_hosts in the credentials has: somebody may be in between, or the server got a new one"
+		return "the host key of the server differs from known_hosts in the credentials: the connection may be intercepted, or the key was replaced"
 	case strings.Contains(text, "ssh: unable to authenticate"):
 		return "the server refuses the login; give it the public key that belongs to the private one"
 	}

@@ -70,7 +70,7 @@ func TestOwnSourceIsTriedFirst(t *testing.T) {
 	for _, c := range []struct{ spec, secret, want string }{
 		{good, "stringData: {token: two}", "refuses the login"},
 		{good, "stringData: {tokn: one}", "has the keys tokn"},
-		{"url: '" + address + "'", same, "wants a login"},
+		{"url: '" + address + "'", same, "requires a login"},
 		{"url: '" + address + "', credentials: other", same, "credentials: secret other"},
 		{"url: '" + address + "x', credentials: login", same, "no such repository"},
 		{"url: 'file:///elsewhere'", same, "not this one"},

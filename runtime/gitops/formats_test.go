@@ -56,7 +56,7 @@ func TestFormerManifestIsNotPassedOver(t *testing.T) {
 	w := newWorld(t)
 	w.followWithPrune(services("a", "b", "c", "d"))
 	for _, text := range []string{"404: Not Found\n", "<html></html>\n", ""} {
-		w.refuses(map[string]string{"a.yaml": text}, "a.yaml: was a manifest, and is none any more")
+		w.refuses(map[string]string{"a.yaml": text}, "a.yaml: is no longer a manifest")
 	}
 	if !w.has("Service", "a") {
 		t.Fatal("its service was pruned")
@@ -65,7 +65,7 @@ func TestFormerManifestIsNotPassedOver(t *testing.T) {
 	w.takes(map[string]string{"a.yaml": services("a")["a.yaml"], "renovate.json": "{}"})
 	w.repo.Git(w.repo.Work, "rm", "-q", "a.yaml")
 	s := w.takes(nil)
-	if message := applies(s).Message; w.has("Service", "a") || !strings.Contains(message, "passed over as no manifests: renovate.json") {
+	if message := applies(s).Message; w.has("Service", "a") || !strings.Contains(message, "skipped files that are not manifests: renovate.json") {
 		t.Errorf("the service has stayed, or the file is not listed: %s", message)
 	}
 
@@ -77,7 +77,7 @@ func TestFormerManifestIsNotPassedOver(t *testing.T) {
 	}
 	w.repo.Commit(map[string]string{"b.yaml": "404: Not Found\n"})
 	w.lead()
-	w.refuses(nil, "would prune although files are passed over: b.yaml, renovate.json; would remove Service/b")
+	w.refuses(nil, "would prune although files are skipped: b.yaml, renovate.json; would remove Service/b")
 	if w.takes(map[string]string{".warrenignore": "b.yaml\n*.json\n"}); w.has("Service", "b") {
 		t.Error("the service of an ignored file has stayed")
 	}
@@ -96,7 +96,7 @@ func TestRenamedAndDamagedManifest(t *testing.T) {
 			w.takes(damaged)
 			w.write(func(s *v1.GitSource) { s.Spec.Prune = true })
 		}
-		if w.refuses(damaged, "passed over: till.yaml; would remove Service/a"); !w.has("Service", "a") {
+		if w.refuses(damaged, "skipped: till.yaml; would remove Service/a"); !w.has("Service", "a") {
 			t.Error("its service was pruned")
 		}
 	}

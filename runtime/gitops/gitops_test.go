@@ -572,7 +572,7 @@ func TestInheritedTrial(t *testing.T) {
 	})
 	w.decide(trial, v1.TrialUndo)
 	w.await("it stays taken back", func(s *v1.GitSource) bool {
-		return failed(s) == second && s.Status.Applied == first && strings.Contains(applies(s).Message, "taken back: ")
+		return failed(s) == second && s.Status.Applied == first && strings.Contains(applies(s).Message, "rolled back: ")
 	})
 	if w.image() != "web:1" {
 		t.Errorf("the image is %s", w.image())

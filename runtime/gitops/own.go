@@ -50,7 +50,7 @@ func (r *Repositories) try(ctx context.Context, c *localCopy, s, to *v1.GitSourc
 			if commit.Hash != "" {
 				err = fmt.Errorf("commit %s %w", v1.ShortCommit(commit.Hash), err)
 			}
-			return fmt.Errorf("with the settings and credentials of this commit no further one could be fetched: %w", err)
+			return fmt.Errorf("with the settings and credentials of this commit no later commit could be fetched: %w", err)
 		}
 		defer commit.Files.Close()
 	}

@@ -121,7 +121,7 @@ func (r *Repositories) checkOldLeader(ctx context.Context, read *loader.Result) 
 	}
 	supported, err := r.Sets.IsSupported(ctx)
 	if err == nil && !supported {
-		err = fmt.Errorf("%s: a manager runs release 0.2, which would overlook this link; give it a name without a dot, or upgrade", read.Misread)
+		err = fmt.Errorf("%s: a manager runs release 0.2, which would ignore this link; give it a name without a dot, or upgrade", read.Misread)
 	}
 	return err
 }

@@ -44,7 +44,7 @@ func HandleWebhook(ctx context.Context, in, people store.Store, name string, hea
 		return errNoHook
 	}
 	if !sentBy(secret, header, body) {
-		return fmt.Errorf("%w: the signature is not that of the key webhook in the source's credentials", store.ErrForbidden)
+		return fmt.Errorf("%w: the signature does not match the key webhook in the source's credentials", store.ErrForbidden)
 	}
 	ctx = store.WithAuthor(ctx, "webhook")
 	return retry.OnConflict(webhookAttempts, func() error {

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrNotReady is returned until the host has examined the machine once: nobody may act on what it does not know yet.
-var ErrNotReady = errors.New("host is still looking at what runs on this machine")
+var ErrNotReady = errors.New("host is still discovering what runs on this machine")
 
 // ErrNotFound is returned for an image or log that this host does not have.
 var ErrNotFound = errors.New("not found on this host")

@@ -30,7 +30,7 @@ type Images interface {
 }
 
 // ErrImported means that the image of a registry would replace one that may exist nowhere else.
-var ErrImported = errors.New("an image was pushed to the cluster or imported under that name, and goes before that of the registry")
+var ErrImported = errors.New("an image was pushed to the cluster or imported under that name, and takes precedence over the one in the registry")
 
 // PullRequest says which image to fetch from other nodes.
 type PullRequest struct {

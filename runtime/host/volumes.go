@@ -122,9 +122,9 @@ type Share struct {
 
 // Errors of snapshots.
 var (
-	ErrExists      = errors.New("there is a snapshot of this name already")
+	ErrExists      = errors.New("a snapshot with this name already exists")
 	ErrInvalidName = errors.New("invalid name")
-	ErrNoSpace     = errors.New("there is no room for it")
+	ErrNoSpace     = errors.New("not enough space")
 	ErrNotPossible = errors.New("not possible")
 )
 

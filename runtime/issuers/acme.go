@@ -80,7 +80,7 @@ func (x *ACME) Order(ctx context.Context, a certificates.Account, host string) (
 			return err
 		}
 		if o.URL = order.URI; o.URL == "" || len(o.URL) > maxMessage {
-			return &certificates.Refusal{Message: "the ACME server has not said where the order is"}
+			return &certificates.Refusal{Message: "the ACME server did not return the URL of the order"}
 		}
 		return nil
 	})

@@ -172,9 +172,9 @@ func TestAnswersOfServers(t *testing.T) {
 		{429, "999999999", "", "429", &certificates.Refusal{Busy: true, RetryAfter: 7 * 24 * time.Hour}},
 		{503, "60", "", "503", &certificates.Refusal{Busy: true, RetryAfter: time.Minute}},
 		{404, "", "<html>", "refuses: 404 Not Found", &certificates.Refusal{}},
-		{502, "", "<html>", "fails: 502 Bad Gateway", nil},
+		{502, "", "<html>", "failed: 502 Bad Gateway", nil},
 		{200, "", "<html>", "no valid answer", nil},
-		{200, "", `{"newOrder":"http://127.0.0.1:1/o","newNonce":"http://127.0.0.1:1/n"}`, "not one of HTTPS", nil},
+		{200, "", `{"newOrder":"http://127.0.0.1:1/o","newNonce":"http://127.0.0.1:1/n"}`, "not an HTTPS URL", nil},
 	} {
 		var requests atomic.Int32
 		s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

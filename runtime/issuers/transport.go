@@ -47,7 +47,7 @@ type bounded struct{ *http.Transport }
 // RoundTrip implements http.RoundTripper.
 func (t bounded) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Scheme != "https" {
-		return nil, errors.New("the address is not one of HTTPS")
+		return nil, errors.New("the address is not an HTTPS URL")
 	}
 	answer, err := t.Transport.RoundTrip(r)
 	if err == nil {
@@ -105,7 +105,7 @@ func classifyProblem(p *acme.Error) error {
 		return &certificates.Refusal{Message: "the ACME server asks to wait: " + detail(p), Busy: true, RetryAfter: wait}
 	// Neither a nonce nor a state that has changed since it was read is a verdict on the order, whose certificate may be issued by now.
 	case p.StatusCode >= http.StatusInternalServerError || isProblem(p, "badNonce") || isProblem(p, "orderNotReady"):
-		return errors.New("the ACME server fails: " + detail(p))
+		return errors.New("the ACME server failed: " + detail(p))
 	}
 	return &certificates.Refusal{Message: "the ACME server refuses: " + detail(p), RetryAfter: wait}
 }

@@ -100,7 +100,7 @@ const (
 // resolveAliases replaces aliases and merge keys by what they stand for, so that nothing else has to know them.
 func resolveAliases(n *yaml.Node, depth int, budget *int) error {
 	if *budget--; *budget < 0 || depth > maxDepth {
-		return fmt.Errorf("line %d: is too large or nested too deeply, with all that its aliases stand for", n.Line)
+		return fmt.Errorf("line %d: is too large or nested too deeply, once its aliases are expanded", n.Line)
 	}
 	for i, child := range n.Content {
 		if child.Kind == yaml.AliasNode {

@@ -32,7 +32,7 @@ func (k *keeper) recognize(services []*v1.Service) {
 		}
 		from := fits[name][0]
 		if k.claimed[name] = from.namespace; from.namespace != defaultNamespace {
-			k.notes = append(k.notes, fmt.Sprintf("service/%s is %s as release 0.2 has applied it, and keeps its name", name, from))
+			k.notes = append(k.notes, fmt.Sprintf("service/%s is %s as release 0.2 applied it, and keeps its name", name, from))
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (c *converter) environment(w *workload, out *v1.Container, resources v1.Res
 	readFirst(n, path, "env", c.each(func(_ int, n *yaml.Node, path string) { s.env(w, resources, n, path) }))
 	command, args := s.expandAll(out.Command, n, path+".command"), s.expandAll(out.Args, n, path+".args")
 	if s.expanded > maxExpanded {
-		c.refuse(n, path, "its references to variables stand for more than %d bytes", maxExpanded)
+		c.refuse(n, path, "its references to variables expand to more than %d bytes", maxExpanded)
 	}
 	if out.ExpandEnv = s.onNode; !s.onNode {
 		out.Command, out.Args = command, args

@@ -49,7 +49,7 @@ func (c *converter) read(n *yaml.Node, path string, known fields) {
 		case do != nil:
 			do(value, here)
 		case isEmpty(value):
-			c.warn(name, here, "has no equivalent here, and is ignored because it asks for nothing")
+			c.warn(name, here, "has no equivalent here, and is ignored because it requests nothing")
 		default:
 			c.refuse(name, here, "has no equivalent here; leave it out if nothing depends on it")
 		}
@@ -154,7 +154,7 @@ func (c *converter) each(do func(i int, n *yaml.Node, path string)) handler {
 func into[T any](c *converter, to *T) handler {
 	return func(n *yaml.Node, path string) {
 		if err := n.Decode(to); err != nil {
-			c.refuse(n, path, "is of another type than it has to be")
+			c.refuse(n, path, "has the wrong type")
 		}
 	}
 }

@@ -127,7 +127,7 @@ func TestSecurityAndVolumes(t *testing.T) {
 		{mounted("secret: {secretName: s, defaultMode: 256, optional: true}", ""), "kept", "optional:true,uid:0,gid:0,mode:0400"},
 		{mounted("secret: {secretName: s, defaultMode: 644}", ""), "refused", "write it in octal"},
 		{mounted("configMap: {name: s, items: [{key: k, path: a/b}]}", "subPath: a/b"), "kept", "mounts:[{path:/v,config:s,key:k"},
-		{mounted("configMap: {name: s, items: [{key: k, path: ../b}]}", ""), "refused", "leads out of the volume"},
+		{mounted("configMap: {name: s, items: [{key: k, path: ../b}]}", ""), "refused", "points outside the volume"},
 		{mounted("emptyDir: {medium: Memory, sizeLimit: 1Mi}", ""), "kept", "tmpfs:{size:1Mi}"},
 		{mounted("emptyDir: {}", "subPath: tmp"), "kept", "emptyDir:{name:v-"},
 		{mounted("hostPath: {path: /a}", "subPath: b"), "kept", "hostPath:/a/b"},
@@ -165,8 +165,8 @@ func TestWorkloadsAndServices(t *testing.T) {
 			"ports:[{port:80,publish:Cluster}],aliases:[outside]"},
 		{web("", "") + frontend("web", "clusterIP: None") + frontend("read", "ports: [{port: 80}]"), "kept", "taskAliases:[web]"},
 		{web("", "") + frontend("a", "ports: [{port: 80}]") + frontend("b", "ports: [{port: 80, targetPort: 81}]"), "refused",
-			"another targetPort"},
-		{workload("Deployment", "prod", "web", "", "", "") + frontend("web", ""), "refused", "leads to 0 workloads"},
+			"a different targetPort"},
+		{workload("Deployment", "prod", "web", "", "", "") + frontend("web", ""), "refused", "selects 0 workloads"},
 		{workload("Deployment", "prod", "web", "", "", "env: ["+password+"],"), "kept", "secret:prod-login,key:P}],dns:{searches:[prod.warren]}"},
 		{workload("Deployment", "a-b", "c", "", "", "") + workload("Deployment", "a", "b-c", "", "", ""), "refused", "rename one of them"},
 		{workload("Deployment", "prod", strings.Repeat("x", 38), "", "", ""), "kept", "aliases:[" + strings.Repeat("x", 38) + ".prod]"},
@@ -182,7 +182,7 @@ func TestExpansionIsLimited(t *testing.T) {
 	}
 	check(t, []conversion{
 		{aliases, "refused", "is too large"}, {"a: &a [*a]", "refused", "nested too deeply"},
-		{web("", "env: ["+variables+"],"), "refused", "stand for more than"},
+		{web("", "env: ["+variables+"],"), "refused", "expand to more than"},
 	})
 }
 

@@ -59,7 +59,7 @@ func (c *converter) ingressClass(n *yaml.Node, path string) {
 	if oneOf(usualClasses...)(n) || n.Value == "warren" {
 		c.ignored(oneClass, "warren")(n, path)
 	} else {
-		c.refuse(n, path, "%q may be a class that only some can reach, but %s; if that is right, write warren", n.Value, oneClass)
+		c.refuse(n, path, "%q may be a class with restricted access, but %s; if that is right, write warren", n.Value, oneClass)
 	}
 }
 

@@ -291,7 +291,7 @@ func (k *keeper) checkKeptData(o meta.Object) {
 
 func (k *keeper) checkNamespace(o, there meta.Object) {
 	if from, other := originOf(o), k.namespaceOf(there); other != "" && other != from.namespace {
-		k.refusals = append(k.refusals, fmt.Errorf("%s would replace %s, which is of the namespace %s; rename one of them, or: %s",
+		k.refusals = append(k.refusals, fmt.Errorf("%s would replace %s, which is in the namespace %s; rename one of them, or: %s",
 			from, refName(there), other, markAs(there, from.namespace)))
 	}
 }
@@ -323,7 +323,7 @@ func (k *keeper) checkReference(user meta.Object, key meta.Key) {
 		return
 	}
 	if other := k.namespaceOf(o); other != "" && other != from.namespace {
-		k.refusals = append(k.refusals, fmt.Errorf("%s would use %s, which is of the namespace %s; rename one of them, or: %s",
+		k.refusals = append(k.refusals, fmt.Errorf("%s would use %s, which is in the namespace %s; rename one of them, or: %s",
 			from, refName(o), other, markAs(o, from.namespace)))
 	}
 }
@@ -342,8 +342,8 @@ func (k *keeper) checkUnique(all []meta.Object) {
 // ask refuses an object until the user has said whether one of the cluster is the same.
 func (k *keeper) ask(o, earlier meta.Object) {
 	from := originOf(o)
-	k.refusals = append(k.refusals, fmt.Errorf("%s may be %s as release 0.2 has applied it, without its namespace. If it is: %s. "+
-		"If not, name the namespace that it is of, as in: %s",
+	k.refusals = append(k.refusals, fmt.Errorf("%s may be %s as release 0.2 applied it, without its namespace. If it is: %s. "+
+		"If not, name the namespace that it belongs to, as in: %s",
 		refName(earlier), from, markAs(earlier, from.namespace), markAs(earlier, defaultNamespace)))
 }
 

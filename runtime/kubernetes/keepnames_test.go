@@ -111,7 +111,7 @@ func TestNamespacesStayApart(t *testing.T) {
 	c.expect(database("staging", "a", ""), staging)
 	c.expect(database("staging", "b", "args: [x],"), staging)
 	c.expect(workload("Deployment", "default", "staging-db", "", "", ""),
-		"would replace service/staging-db, which is of the namespace staging")
+		"would replace service/staging-db, which is in the namespace staging")
 }
 
 func TestEarlierObjectsKeepTheirNames(t *testing.T) {
@@ -124,7 +124,7 @@ func TestEarlierObjectsKeepTheirNames(t *testing.T) {
 	c.expect(claim("prod"), "data")
 	c.expect(workload("Deployment", "prod", "web", "", "", "env: ["+password+"],"), "prod-web+login")
 	c.expect(database("staging", "c", "args: [x],"), staging)
-	c.expect(database("default", "a", ""), "would replace volume/data, which is of the namespace prod")
+	c.expect(database("default", "a", ""), "would replace volume/data, which is in the namespace prod")
 }
 
 func TestUserSaysWhoseObjectsAre(t *testing.T) {
@@ -197,7 +197,7 @@ func TestDataOfOthersIsNotTaken(t *testing.T) {
 
 	c.expect(claim("a-b"), "a-b-data")
 	c.expect(workload("Deployment", "a", "db", "", "volumes: [{name: v, persistentVolumeClaim: {claimName: b-data}}],",
-		"volumeMounts: [{name: v, mountPath: /v}],"), "would use volume/a-b-data, which is of the namespace a-b")
+		"volumeMounts: [{name: v, mountPath: /v}],"), "would use volume/a-b-data, which is in the namespace a-b")
 }
 
 func TestServiceSelectsAnotherWorkload(t *testing.T) {

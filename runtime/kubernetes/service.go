@@ -87,7 +87,7 @@ func (c *converter) selected(spec *yaml.Node) *workload {
 	}
 	found = slices.DeleteFunc(slices.Clone(found), func(w *workload) bool { return !selects(selector, w.labels) })
 	if len(found) != 1 {
-		c.refuse(c.at.node, "spec.selector", "leads to %d workloads in these files; a Service here has one: warrenctl help kubectl", len(found))
+		c.refuse(c.at.node, "spec.selector", "selects %d workloads in these files; a Service here has one: warrenctl help kubectl", len(found))
 		return nil
 	}
 	return found[0]
@@ -174,7 +174,7 @@ func (c *converter) publishUnready(w *workload) {
 	for _, f := range w.frontends {
 		switch c.at = f.document; {
 		case f.unready && !f.headless:
-			c.warn(f.node, path, "only applies to the names of tasks here; the virtual IP leads to those that are ready")
+			c.warn(f.node, path, "only applies to the names of tasks here; the virtual IP routes to those that are ready")
 		case x.PublishUnready && !f.unready && f.headless:
 			c.warn(f.node, path, "is set in another Service of this workload, and applies to this one, too")
 		}
@@ -195,7 +195,7 @@ func (c *converter) addPorts(x *v1.ServiceSpec, f frontend) {
 			x.Ports = append(x.Ports, p)
 		case f.headless: // its clients connect to the tasks themselves
 		case cmp.Or(x.Ports[i].TargetPort, p.Port) != target:
-			c.refuse(f.node, "spec.ports", "port %d leads to another targetPort in another Service of this workload; "+
+			c.refuse(f.node, "spec.ports", "port %d maps to a different targetPort in another Service of this workload; "+
 				"they have the same virtual IP here", p.Port)
 		case p.Publish == "":
 		case x.Ports[i].Publish == "":

@@ -7,6 +7,6 @@ func TestPublishNotReadyAddresses(t *testing.T) {
 	check(t, []conversion{
 		{web("", "") + peers + clients, "kept", "taskAliases:[peers],publishUnready:true"},
 		{web("", "") + peers + frontend("ready", "clusterIP: None"), "warned", "applies to this one, too"},
-		{web("", "") + frontend("web", "ports: [{port: 80}], publishNotReadyAddresses: true"), "warned", "leads to those that are ready"},
+		{web("", "") + frontend("web", "ports: [{port: 80}], publishNotReadyAddresses: true"), "warned", "routes to those that are ready"},
 	})
 }

@@ -45,7 +45,7 @@ func (c *converter) volume(w *workload, n *yaml.Node, path string) {
 		"configMap":             source(c.files(w, v, "name", &v.Config)),
 		"secret":                source(c.files(w, v, "secretName", &v.Secret)),
 		"persistentVolumeClaim": source(c.nested(fields{"claimName": c.reference(&v.Volume), "readOnly": into(c, &v.ReadOnly)})),
-		"hostPath":              source(c.nested(fields{"path": into(c, &v.HostPath), "type": c.ignored("what is there is mounted")})),
+		"hostPath":              source(c.nested(fields{"path": into(c, &v.HostPath), "type": c.ignored("whatever exists at the path is mounted")})),
 		"emptyDir":              source(c.nested(fields{"medium": choice(c, &medium, "Memory"), "sizeLimit": quantity(c, &size)})),
 	})
 	switch {
@@ -100,7 +100,7 @@ func (c *converter) relativePath(to *string) handler {
 	return c.unless(oneOf(), func(n *yaml.Node, at string) {
 		into(c, to)(n, at)
 		if path.IsAbs(*to) || slices.Contains(strings.Split(*to, "/"), "..") {
-			c.refuse(n, at, "%q leads out of the volume", *to)
+			c.refuse(n, at, "%q points outside the volume", *to)
 		}
 		*to = path.Clean(*to)
 	})

@@ -171,7 +171,7 @@ func TestSeveralSitesAtOnce(t *testing.T) {
 	bases := map[string]string{"base/a.yaml": service("a"), "base/k8s.yaml": pod, "base/compose.yaml": "services: {db: {image: db}}"}
 	for name, text := range bases {
 		base := []string{name, text, "sites/north/kustomization.yaml", site}
-		holds(t, name+": is read for itself, and sites/north includes it; name one site\n", base...)
+		holds(t, name+": is read on its own, and sites/north also includes it; name one site\n", base...)
 		holds(t, name+": sites/north and sites/south both include this; name one site\n",
 			append(base, "sites/south/kustomization.yaml", site)...)
 	}

@@ -114,7 +114,7 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 	case behavior != "merge" && behavior != "replace":
 		return fmt.Errorf("behavior: %q is not allowed; write create, merge or replace", behavior)
 	case i < 0:
-		return errors.New("behavior: no generator of a base has made it; to change a manifest, write a patch")
+		return errors.New("behavior: no generator of a base created it; to change a manifest, write a patch")
 	case behavior == "merge":
 		maps.Copy(y.generated[i].values, values)
 	default:

@@ -157,7 +157,7 @@ func (l *loader) load(paths []string) error {
 	}
 	err := fmt.Errorf("%s: %w", l.describe(paths), manifest.ErrEmpty)
 	if len(l.out.Skipped) > 0 {
-		err = fmt.Errorf("%w; these are no manifests: %s", err, manifest.Enumerate(l.out.Skipped))
+		err = fmt.Errorf("%w; these are not manifests: %s", err, manifest.Enumerate(l.out.Skipped))
 	}
 	return err
 }

@@ -153,7 +153,7 @@ func TestNodeReadsOnlyTheTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("OF_THE_NODE", "1")
-	const out, web = "leads out of the given files", "services: {web: {image: web, "
+	const out, web = "points outside the given files", "services: {web: {image: web, "
 	up := "../../../.." + env
 	for text, want := range map[string]string{
 		web + "env_file: " + env + "}}":                                         out,
@@ -202,11 +202,11 @@ func TestDamageIsNoReasonToPassOver(t *testing.T) {
 		whole[strings.Index(whole, "meta"):]:    "kind",
 		"kind: Service\n":                       "apiVersion",
 		"apiVersion: warren.io/v1\n":            "kind",
-		"a: [\n":                                "if it is no manifest, name it in .warrenignore",
+		"a: [\n":                                "if it is not a manifest, name it in .warrenignore",
 		whole + "---\nscrape_configs: []\n":     "b.yaml:6",
 		whole + strings.Repeat("# x\n", 300000): "is larger than 1Mi",
 		"-> gone.yaml":                          "b.yaml: file does not exist",
-		"-> b.yaml":                             "too many links",
+		"-> b.yaml":                             "too many levels of symbolic links",
 	} {
 		refuses(t, tree("a.yaml", service("a"), "b.yaml", text), want)
 	}
@@ -218,7 +218,7 @@ func TestDamageIsNoReasonToPassOver(t *testing.T) {
 	refuses(t, tree("a/compose.yaml", "include: [../b/compose.yaml]", "b/compose.yaml", "include: [../a/compose.yaml]",
 		"c.yaml", service("c")), "includes or extends itself")
 	refuses(t, tree("a/shop/compose.yaml", "services: {a: {image: a}}", "b/shop/compose.yaml", "services: {b: {image: b}}"), "and so is")
-	refuses(t, tree("renovate.json", "{}"), "holds no objects; these are no manifests: renovate.json")
+	refuses(t, tree("renovate.json", "{}"), "holds no objects; these are not manifests: renovate.json")
 }
 
 func TestKustomizationMistakes(t *testing.T) {

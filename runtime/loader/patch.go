@@ -124,7 +124,7 @@ func (y *layer) patch(file string, to target, patch *yaml.Node) error {
 			}
 			return merge(doc, own, ""), true
 		default:
-			err = errors.New("a patch is a part of a manifest, or a list of operations")
+			err = errors.New("a patch must be a fragment of a manifest, or a list of operations")
 		}
 		return doc, true
 	})

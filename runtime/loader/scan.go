@@ -271,7 +271,7 @@ func (l *loader) explain(name string) {
 	}
 	_, err = manifest.Reader{}.Parse(*t)
 	if all := (*manifest.Problems)(nil); errors.As(err, &all) && !manifestWords().Match(data) {
-		all.List[len(all.List)-1].Reason += "; if it is no manifest, name it in " + IgnoreFile
+		all.List[len(all.List)-1].Reason += "; if it is not a manifest, name it in " + IgnoreFile
 	}
 	l.report(name, cmp.Or(err, errors.New("is unreadable")))
 }

@@ -30,7 +30,7 @@ func (l *loader) blameSites() {
 		l.problems = manifest.Problems{}
 		switch sites := slices.DeleteFunc(readers, func(site string) bool { return site == "" }); len(sites) {
 		case 1:
-			l.fail(p.File, 0, "is read for itself, and %s includes it; name one site", sites[0])
+			l.fail(p.File, 0, "is read on its own, and %s also includes it; name one site", sites[0])
 		case 2:
 			l.fail(p.File, 0, "%s and %s both include this; name one site", sites[0], sites[1])
 		default:

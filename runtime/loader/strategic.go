@@ -19,7 +19,7 @@ func StrategicMerge(doc, patch []byte) ([]byte, error) {
 			return nil, err
 		}
 		if len(n.Content) == 0 || n.Content[0].Kind != yaml.MappingNode {
-			return nil, errors.New("a patch is a part of a manifest")
+			return nil, errors.New("a patch must be a fragment of a manifest")
 		}
 		var err error
 		if nodes[i], err = manifest.Expand(n.Content[0]); err != nil {

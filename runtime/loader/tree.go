@@ -27,7 +27,7 @@ const (
 )
 
 var (
-	errOutside  = errors.New("leads out of the given files")
+	errOutside  = errors.New("points outside the given files")
 	errTooLarge = fmt.Errorf("is larger than %s", meta.Bytes(maxFile))
 )
 
@@ -110,7 +110,7 @@ func (t *tree) real(name string) (string, error) {
 		case err != nil:
 			return "", err
 		case links > maxLinks:
-			return "", errors.New("leads through too many links")
+			return "", errors.New("has too many levels of symbolic links")
 		case path.IsAbs(target):
 			return "", errOutside
 		}

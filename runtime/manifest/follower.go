@@ -36,7 +36,7 @@ func (s Status) String() string {
 			text = s.Dir + ": 1 object applied"
 		}
 		if len(s.Skipped) > 0 {
-			text += "; passed over as no manifests: " + Enumerate(s.Skipped)
+			text += "; skipped files that are not manifests: " + Enumerate(s.Skipped)
 		}
 		for _, w := range s.Warnings {
 			text += "; " + w.String()

@@ -172,7 +172,7 @@ func TestFollowKeepsWhatAnEmptyFileHeld(t *testing.T) {
 	k := follow(t, memstore.New())
 	k.expect("3 objects applied", "api=a:1 db=a:1 web=a:1")
 	write(t, "m/web.yaml", "")
-	k.expect("empty as after a copy that broke off: m/later.yaml, m/web.yaml; would remove Service/web", "api=a:1 db=a:1 web=a:1")
+	k.expect("empty, as after an interrupted copy: m/later.yaml, m/web.yaml; would remove Service/web", "api=a:1 db=a:1 web=a:1")
 	write(t, "m/web.yaml", web)
 	k.expect("3 objects applied", "api=a:1 db=a:1 web=a:1")
 	write(t, "m/web.yaml", "# switched off\n")

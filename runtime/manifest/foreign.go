@@ -19,7 +19,7 @@ var (
 // Messages about files of other programs.
 const (
 	ofKustomize = "is for kustomize: kubectl kustomize DIR | warrenctl apply -f -"
-	ofNomad     = "is a job of Nomad: each of its tasks is a Service here, the count of its group the replicas: warrenctl help services"
+	ofNomad     = "is a Nomad job: each of its tasks is a Service here, the count of its group the replicas: warrenctl help services"
 )
 
 // nomadJob matches the beginning of a job in HCL.
@@ -42,7 +42,7 @@ func foreignFormat(n *yaml.Node) (at *yaml.Node, why string) {
 	}
 	if kind == nil {
 		if v := version.Value; (v == "v1" || v == "v2") && Child(n, "name") != nil && Child(n, "version") != nil {
-			return n, "is of a chart of Helm: helm template DIR | warrenctl apply -f -"
+			return n, "is part of a Helm chart: helm template DIR | warrenctl apply -f -"
 		}
 		return nil, ""
 	}
@@ -99,7 +99,7 @@ func (r *reader) warnVariables(file string, before int, o meta.Object, n *yaml.N
 			return
 		}
 		r.Warn(Problem{File: file, Line: min(before+text.Line, r.last), Object: nameOf(o), Problem: meta.Problem{Path: path,
-			Reason: found + " is taken as it stands; to fill in variables first: envsubst < FILE | warrenctl apply -f -"}})
+			Reason: found + " is used literally; to substitute variables first: envsubst < FILE | warrenctl apply -f -"}})
 	})
 }
 

@@ -118,21 +118,21 @@ func TestWhatPeopleBring(t *testing.T) {
 			"stdin:2: kind: a Service of Kubernetes is a part of the Service here, its ports: warrenctl help kubectl"},
 		{"apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\nresources: [web.yaml]\n", "stdin:2: is for kustomize: kubectl kustomize DIR | warrenctl apply -f -"},
 		{"resources: [web.yaml]\nnamePrefix: a-\n", "stdin:1: is for kustomize: kubectl kustomize DIR | warrenctl apply -f -"},
-		{"apiVersion: v2\nname: web\nversion: 0.1.0\n", "stdin:1: is of a chart of Helm: helm template DIR | warrenctl apply -f -"},
+		{"apiVersion: v2\nname: web\nversion: 0.1.0\n", "stdin:1: is part of a Helm chart: helm template DIR | warrenctl apply -f -"},
 		{"# a job\njob \"web\" {\n  group \"web\" {\n    count = 2\n  }\n}\n",
-			"stdin:2: is a job of Nomad: each of its tasks is a Service here, the count of its group the replicas: warrenctl help services"},
-		{`{"Job": {"ID": "web", "TaskGroups": []}}`, "stdin:1: is a job of Nomad: each of its tasks is a Service here, the count of its group the replicas: warrenctl help services"},
+			"stdin:2: is a Nomad job: each of its tasks is a Service here, the count of its group the replicas: warrenctl help services"},
+		{`{"Job": {"ID": "web", "TaskGroups": []}}`, "stdin:1: is a Nomad job: each of its tasks is a Service here, the count of its group the replicas: warrenctl help services"},
 		{strings.Replace(web, "warren.io/v1", "v1", 1), `stdin:1: Service/web: apiVersion: is "v1"; warren.io/v1 is expected`},
 		{strings.Replace(web, "web", "{{ .Release.Name }}-web", 1) + "  {{- if .Values.replicas }}\n  replicas: {{ .Values.replicas }}\n  {{- end }}\n",
-			"stdin:4: {{ .Release.Name }} is of a template: fill it in first, as with helm template CHART | warrenctl apply -f -"},
-		{strings.Replace(web, "a:1", `"{{ image }}"`, 1), "stdin:6: {{ image }} is of a template: fill it in first, as with helm template CHART | warrenctl apply -f -"},
+			"stdin:4: {{ .Release.Name }} is template syntax: render the template first, as with helm template CHART | warrenctl apply -f -"},
+		{strings.Replace(web, "a:1", `"{{ image }}"`, 1), "stdin:6: {{ image }} is template syntax: render the template first, as with helm template CHART | warrenctl apply -f -"},
 		{web + "  env:\n     A: b\n    C: d\n", "stdin:9: is not valid YAML: no line above has the same indentation"},
 		{web + "  env:\n    CONF: |\n      server {\n      \tlisten 80;\n      }\n    NAME bob\n", "stdin:12: is not valid YAML: could not find expected ':'"},
 		{"{\n\t\"apiVersion\": \"warren.io/v1\",\n\t\"kind\": \"Service\"\n\t\"metadata\": {}\n}\n", "stdin:4: is not valid JSON: a ',' is missing before '\"'"},
 		{"{\n\t\"args\": [\"a\" \"b\"]\n}\n", "stdin:2: is not valid JSON: a ',' is missing before '\"'"},
 		{"```yaml\n" + web + "```\n", "stdin:1: is not valid YAML: ``` belongs to the page that this was copied from; leave the line out"},
 		{strings.Replace(web, "kind: ", "kind:\u00a0", 1), "stdin:2: is not valid YAML: there is a no-break or other special space, as in texts copied from web pages; type a normal one"},
-		{"{\"a\": {\n\n", "stdin:1: is not valid JSON: it ends too early; a bracket or a quote is not closed"},
+		{"{\"a\": {\n\n", "stdin:1: is not valid JSON: unexpected end of file; a bracket or a quote is not closed"},
 	} {
 		if got := problemsOf(t, c.in); got != c.want {
 			t.Errorf("%s\n got %s\nwant %s", c.in, got, c.want)
@@ -148,7 +148,7 @@ func TestWarnings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const literally = " is taken as it stands; to fill in variables first: envsubst < FILE | warrenctl apply -f -"
+	const literally = " is used literally; to substitute variables first: envsubst < FILE | warrenctl apply -f -"
 	want := []string{"d/a.yaml:7: Service/web: spec.workingDir: ${DIR}" + literally, "d/a.yaml:8: Service/web: spec.args[1]: ${NAME:-x}" + literally,
 		"d/a.yaml:9: Service/web: spec.env.A: ${B}" + literally, "d/b.YAML.txt: is left out: its name ends in .txt, which Windows may not show"}
 	if !slices.Equal(got, want) || keys(docs) != "Service/web at d/a.yaml:1, Service/api at d/c.yaml:1" {

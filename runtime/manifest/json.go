@@ -127,7 +127,7 @@ func (w *writer) entries(n *yaml.Node, depth int) []entry {
 		key, value := resolve(n.Content[i]), n.Content[i+1]
 		switch {
 		case key.Kind != yaml.ScalarNode || key.ShortTag() == "!!null":
-			w.fail(n.Content[i], "a key is no text")
+			w.fail(n.Content[i], "a key is not a string")
 		case key.ShortTag() == "!!merge":
 			merged = append(merged, value)
 		default:

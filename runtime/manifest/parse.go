@@ -103,7 +103,7 @@ func (r *reader) part(file string, p part) {
 	}
 	if line, found := findTemplate(p.text); found != "" && len(r.problems.List) > len(before.List) && !isSecretOrConfig.Match(p.text) {
 		r.problems = before // they are consequences
-		r.fail(file, p.before+line, "%s is of a template: fill it in first, as with helm template CHART | warrenctl apply -f -", found)
+		r.fail(file, p.before+line, "%s is template syntax: render the template first, as with helm template CHART | warrenctl apply -f -", found)
 	}
 }
 
@@ -220,7 +220,7 @@ func (r *reader) take(file string, line int, o meta.Object, problems *meta.Probl
 	if o != nil {
 		name = nameOf(o)
 		if k, ok := kinds.ByName(o.Key().Kind); ok && !k.UserWritable() && problems.Err() == nil {
-			problems.Add("kind", "%s are made by the cluster itself, not written in manifests", k.Plural)
+			problems.Add("kind", "%s are created by the cluster itself, not written in manifests", k.Plural)
 		}
 	}
 	if problems.Err() == nil {
@@ -260,7 +260,7 @@ func (r *reader) substitute(file string, before int, n *yaml.Node) (ok bool) {
 			case known:
 				return value
 			}
-			r.fail(file, min(before+text.Line, r.last), "%s: nothing says what %s is; write $%s for these very characters", path, found, found)
+			r.fail(file, min(before+text.Line, r.last), "%s: %s is not defined; write $%s for the literal text", path, found, found)
 			ok = false
 			return found
 		})

@@ -17,11 +17,11 @@ var ErrPruneTooMuch = errors.New("would remove more than half of the set")
 
 // ErrEmptyFile means that pruning would remove something while a file is empty, as after a power cut or an interrupted copy: the
 // missing objects may have been in there. Nothing was changed.
-var ErrEmptyFile = errors.New("empty as after a copy that broke off")
+var ErrEmptyFile = errors.New("empty, as after an interrupted copy")
 
 // ErrSkipped means that pruning would remove something while files are passed over: the missing objects may have been in there, before a
 // bad merge or a failed download. Nothing was changed.
-var ErrSkipped = errors.New("would prune although files are passed over")
+var ErrSkipped = errors.New("would prune although files are skipped")
 
 // AnnotationProject names the Compose project in a directory that a Volume belongs to. As with docker compose, pruning keeps such a volume
 // even when the project is gone.
@@ -80,7 +80,7 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 		return nil, fmt.Errorf("%w: %s; would remove %s: write the file again, or remove it, too", ErrEmptyFile, strings.Join(o.EmptyFiles, ", "), names(steps))
 	}
 	if len(steps) > 0 && len(o.Skipped) > 0 {
-		return nil, fmt.Errorf("%w: %s; would remove %s: if they are no manifests, name them in .warrenignore", ErrSkipped,
+		return nil, fmt.Errorf("%w: %s; would remove %s: if they are not manifests, name them in .warrenignore", ErrSkipped,
 			Enumerate(o.Skipped), names(steps))
 	}
 	return steps, nil

@@ -79,7 +79,7 @@ func TestReadProblems(t *testing.T) {
 		{"each document", "a: [\n---\n" + web + "  replicas: x\n---\n}\n", "stdin:1: is not valid YAML: did not find expected node content\n" +
 			"stdin:9: Service/web: spec.replicas: is the text \"x\"; a whole number is expected\nstdin:11: is not valid YAML: did not find expected node content"},
 		{"twice", web + "---\n" + web, "stdin:8: Service/web: is given twice; the first is in stdin:1"},
-		{"derived kind", "apiVersion: warren.io/v1\nkind: Task\nmetadata: {name: a}\nspec: {image: a, service: b}\n", "stdin:2: Task/a: kind: tasks are made by the cluster itself, not written in manifests"},
+		{"derived kind", "apiVersion: warren.io/v1\nkind: Task\nmetadata: {name: a}\nspec: {image: a, service: b}\n", "stdin:2: Task/a: kind: tasks are created by the cluster itself, not written in manifests"},
 		{"not UTF-8", web + "  user: \xff\n", "stdin:7: is not UTF-8; save the file as UTF-8"},
 		{"zero bytes", web + "\x00\x00", "stdin:7: has zero bytes, as after a power cut; write the file again, as UTF-8"},
 		{"control character", web + "  user: \x01\n", "stdin:1: is not valid YAML: control characters are not allowed"},

@@ -17,9 +17,9 @@ const secretHead = "apiVersion: warren.io/v1\nkind: Secret\nmetadata: {name: db}
 // What is wrong with a secret is told without it.
 func TestProblemsOfSecrets(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
-		{"  stringData: {a: *hunter2}\n", "stdin:5: is not valid YAML: a text that begins with '*' needs quotes"},
-		{"  stringData: {a: !hunter2 x}\n", "stdin:5: a text that begins with '!' needs quotes"},
-		{"  stringData: {a: 4242}\n", "stdin:5: Secret/db: spec.stringData.a: is not a text; write it in quotes"},
+		{"  stringData: {a: *hunter2}\n", "stdin:5: is not valid YAML: a string that begins with '*' needs quotes"},
+		{"  stringData: {a: !hunter2 x}\n", "stdin:5: a string that begins with '!' needs quotes"},
+		{"  stringData: {a: 4242}\n", "stdin:5: Secret/db: spec.stringData.a: is not a string; write it in quotes"},
 		{"  stringData: hunter2\n", "stdin:5: Secret/db: spec.stringData: is not a map; write KEY: VALUE"},
 		{"  stringData: {a: '{{ .hunter2 }}', b c: ''}\n", `stdin:5: Secret/db: spec.stringData.b c: "b c" is not a valid key; use letters, digits, '-', '_' and '.', at most 253, not beginning with '..'`},
 		{"  data: {a: hunter2!}\n", "stdin:5: Secret/db: spec.data.a: is not valid base64; write plain text into the field for it instead"},

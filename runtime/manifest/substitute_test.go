@@ -39,7 +39,7 @@ spec:
 	}
 	delete(values, "VERSION")
 	if _, err := (Reader{Stdin: strings.NewReader(text), Values: values}).Read("-"); err == nil ||
-		err.Error() != "stdin:5: spec.image: nothing says what ${VERSION} is; write $${VERSION} for these very characters" {
+		err.Error() != "stdin:5: spec.image: ${VERSION} is not defined; write $${VERSION} for the literal text" {
 		t.Error(err)
 	}
 	without := strings.NewReplacer("${REPLICAS}\n  command", "2\n  command", ":${VERSION}", "").Replace(text)

@@ -60,7 +60,7 @@ func explain(text []byte, err error) (int, string) {
 	}
 	tab := tabbed(text, line)
 	if strings.Contains(reason, "tab character") || tab == line && strings.Contains(reason, "cannot start any token") {
-		return max(tab, line), "a tab is used to indent; YAML allows spaces only"
+		return max(tab, line), "a tab is used for indentation; YAML allows spaces only"
 	}
 	if n, what := pasted(text, line); what != "" {
 		return n, what
@@ -124,7 +124,7 @@ func explainJSON(text []byte) (int, string) {
 		err = dec.Decode(&v)
 	}
 	if !errors.As(err, &wrong) {
-		return bytes.Count(bytes.TrimSpace(text), []byte("\n")) + 1, "it ends too early; a bracket or a quote is not closed"
+		return bytes.Count(bytes.TrimSpace(text), []byte("\n")) + 1, "unexpected end of file; a bracket or a quote is not closed"
 	}
 	line := bytes.Count(text[:min(int(wrong.Offset), len(text))], []byte("\n")) + 1
 	reason := wrong.Error()
@@ -144,9 +144,9 @@ func redactReason(text []byte, reason string) string {
 	switch {
 	case !isSecretOrConfig.Match(text):
 	case strings.HasPrefix(reason, "unknown anchor "):
-		return "a text that begins with '*' needs quotes"
+		return "a string that begins with '*' needs quotes"
 	case strings.HasPrefix(reason, "the tag !") && !strings.HasPrefix(reason, "the tag !!"):
-		return "a text that begins with '!' needs quotes"
+		return "a string that begins with '!' needs quotes"
 	}
 	return reason
 }

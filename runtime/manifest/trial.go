@@ -15,10 +15,10 @@ import (
 )
 
 // ErrNotTriable means that a change cannot be rolled back, so that it cannot wait for a confirmation. Use errors.Is.
-var ErrNotTriable = errors.New("cannot be taken back, so it cannot wait for somebody to confirm it")
+var ErrNotTriable = errors.New("cannot be rolled back, so it cannot wait for confirmation")
 
 // ErrUnconfirmed means that an object is part of a pending trial. Use errors.Is.
-var ErrUnconfirmed = errors.New("waits to be confirmed")
+var ErrUnconfirmed = errors.New("is waiting to be confirmed")
 
 // trialOf returns the trial that can roll back a plan, or nil if it changes nothing.
 func trialOf(ctx context.Context, in store.Store, plan Plan, o Options) (*v1.Trial, error) {
@@ -106,7 +106,7 @@ func checkFree(ctx context.Context, in store.Store, t *v1.Trial) error {
 		}
 		for i := range other.Spec.Before {
 			if key := other.Spec.Before[i].Key(); slices.ContainsFunc(t.Spec.Before, func(b v1.TrialObject) bool { return b.Key() == key }) {
-				return fmt.Errorf("%s %w, or to be taken back: warrenctl confirm %s, or warrenctl confirm --undo %s", key, ErrUnconfirmed, other.Metadata.Name, other.Metadata.Name)
+				return fmt.Errorf("%s %w, or to be rolled back: warrenctl confirm %s, or warrenctl confirm --undo %s", key, ErrUnconfirmed, other.Metadata.Name, other.Metadata.Name)
 			}
 		}
 	}

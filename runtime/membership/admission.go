@@ -22,7 +22,7 @@ func (a *Admission) issuer() (*pki.Issuer, error) {
 		return nil, a.Redirect()
 	}
 	if a.Listen == "" {
-		return nil, fmt.Errorf("%w: no machine can join node %s, which is reached on its own socket only\ntry: warren run with --listen HOST:PORT there", store.ErrForbidden, a.Name)
+		return nil, fmt.Errorf("%w: no machine can join node %s, which listens only on its local socket\ntry: warren run with --listen HOST:PORT there", store.ErrForbidden, a.Name)
 	}
 	return pki.OpenIssuer(a.KeysDir(), a.audited, pki.Now)
 }

@@ -60,7 +60,7 @@ func (d *DataKeys) prepareKey(ctx context.Context, number int) error {
 		err = s.sync(ctx, d.Store)
 	}
 	if err != nil {
-		return fmt.Errorf("make a new data key: %w", err)
+		return fmt.Errorf("create a new data key: %w", err)
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (d *DataKeys) reencrypt(ctx context.Context, o meta.Object) error {
 	o = store.Decrypt(o, &s.Keyring).Clone()
 	for field, x := range meta.SecretsOf(o) {
 		if x.Sealed != "" && x.Plain == nil {
-			s.Log.Info("cannot open a secret; leaving it as it is", "object", o.Key().String(), "field", field)
+			s.Log.Info("cannot decrypt a secret; leaving it as it is", "object", o.Key().String(), "field", field)
 			continue
 		}
 		x.Sealed = ""
@@ -111,7 +111,7 @@ func (d *DataKeys) reencrypt(ctx context.Context, o meta.Object) error {
 		return nil
 	}
 	if _, err := store.Encrypt(d.Store, &s.Keyring).Commit(ctx, store.UpdateOp(o)); err != nil {
-		return fmt.Errorf("encrypt %s again: %w", o.Key(), err)
+		return fmt.Errorf("re-encrypt %s: %w", o.Key(), err)
 	}
 	return nil
 }

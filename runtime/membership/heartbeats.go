@@ -60,7 +60,7 @@ func (h *Heartbeats) RecordHeartbeat(node string, applied int64) {
 // RecordRelayed implements server.Membership.
 func (h *Heartbeats) RecordRelayed(applied map[string]int64) error {
 	if !h.IsLeader() {
-		return fmt.Errorf("%w: %s does not lead", store.ErrUnavailable, h.conns.Name)
+		return fmt.Errorf("%w: %s is not the leader", store.ErrUnavailable, h.conns.Name)
 	}
 	for node, revision := range applied {
 		h.OnHeartbeat(node, revision)
@@ -87,7 +87,7 @@ func (h *Heartbeats) Relay(ctx context.Context) {
 		clear(h.pending)
 		h.mu.Unlock()
 		if err := h.send(ctx, applied); err != nil && ctx.Err() == nil {
-			h.conns.Log.V(1).Info("cannot pass heartbeats on to the leader", "cause", err.Error())
+			h.conns.Log.V(1).Info("cannot forward heartbeats to the leader", "cause", err.Error())
 		}
 	}
 }

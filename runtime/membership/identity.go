@@ -113,7 +113,7 @@ func loadIdentity(dir, name string) (Identity, error) {
 	case err != nil:
 		return id, err
 	case name != "" && name != id.Name:
-		return id, fmt.Errorf("--node-name %s: this node is called %s since its first start; leave the flag out, or use another --data-dir", name, id.Name)
+		return id, fmt.Errorf("--node-name %s: this node has been named %s since its first start; leave the flag out, or use another --data-dir", name, id.Name)
 	}
 	for _, file := range []string{IdentityFile, identityCopy} {
 		if saved, err := readFile(filepath.Join(dir, file)); err != nil || !reflect.DeepEqual(saved, id) {

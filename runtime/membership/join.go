@@ -58,7 +58,7 @@ func checkNoNode(dir string) error {
 		return nil
 	}
 	id, err := ReadIdentity(dir)
-	return fmt.Errorf("there is a node in %s already: %s\ntry: warren run, to go on with it; or warren reset, to remove it first", dir, cmp.Or(id.Name, fmt.Sprint(err)))
+	return fmt.Errorf("there is already a node in %s: %s\ntry: warren run, to keep using it; or warren reset, to remove it first", dir, cmp.Or(id.Name, fmt.Sprint(err)))
 }
 
 // join reports whether the managers may have admitted the machine. Then another attempt needs the key that they know.

@@ -106,7 +106,7 @@ func (m *Member) start(ctx context.Context, c etcd.Config) (*etcd.Server, error)
 	}
 	added, err := m.addSelf(ctx, client.AddMemberParams{Replace: true}) // a member of this name has lost its data
 	if errors.Is(err, store.ErrForbidden) {
-		m.Log.Error(err, "this node is no longer to be a manager; continuing as a worker", "managers", id.Managers)
+		m.Log.Error(err, "this node is being demoted; continuing as a worker", "managers", id.Managers)
 		return nil, m.becomeWorker()
 	}
 	if err != nil {
@@ -185,7 +185,7 @@ func (m *Member) AnnounceAddress(ctx context.Context) {
 			s.StopWith(etcd.ErrRecovered)
 			return
 		case err != nil && ctx.Err() == nil:
-			m.Log.V(1).Info("cannot tell the other managers the address of this one", "cause", err.Error())
+			m.Log.V(1).Info("cannot send the address of this manager to the others", "cause", err.Error())
 		}
 	}
 }

@@ -19,7 +19,7 @@ func asRecovered(all []meta.Object, now time.Time) []meta.Object {
 				x = meta.CloneOf(x)
 				x.Status.State = v1.NodeSuspect
 				x.Status.Conditions = x.Status.Conditions.With(meta.Condition{Type: v1.ConditionReady, Status: meta.Unknown,
-					Reason: v1.ReasonRecovered, Message: "not heard since the cluster was recovered"}, now.UTC())
+					Reason: v1.ReasonRecovered, Message: "no heartbeat since the cluster was recovered"}, now.UTC())
 				o = x
 			}
 		case *v1.Job:

@@ -103,7 +103,7 @@ func (r Recovery) check(ctx context.Context) error {
 	case err != nil:
 		return err
 	case len(id.Managers) > 0:
-		return fmt.Errorf("node %s is one of several managers: %s; while most of them live, nothing has to be recovered: warren run\n"+
+		return fmt.Errorf("node %s is one of several managers: %s; while a majority of them is running, nothing has to be recovered: warren run\n"+
 			"try: warren recover --alone, only if the others are lost for good", id.Name, strings.Join(id.Managers, ", "))
 	case !etcd.Exists(r.etcdDir()):
 		return fmt.Errorf("there is no store in %s; try: warren recover --from BACKUP", r.etcdDir())
@@ -119,7 +119,7 @@ func (r Recovery) check(ctx context.Context) error {
 		}
 	}
 	if err == nil {
-		fmt.Printf("the store of node %s is well: %d resources at revision %d; it is the only member, nothing has to be recovered\n", id.Name, len(all), rev)
+		fmt.Printf("the store of node %s is healthy: %d resources at revision %d; it is the only member, nothing has to be recovered\n", id.Name, len(all), rev)
 	}
 	return errors.Join(err, m.Close())
 }
@@ -148,11 +148,11 @@ func recoveryHint(ctx context.Context, c etcd.Config, id Identity) string {
 	}
 	switch {
 	case errors.Is(err, store.ErrNoSpace):
-		return "make room for a copy of " + c.DataDir + ", then warren recover --alone, which takes what can be read, or warren recover --from BACKUP --force"
+		return "make room for a copy of " + c.DataDir + ", then warren recover --alone, which salvages what can be read, or warren recover --from BACKUP --force"
 	case err != nil:
-		return "warren recover --from BACKUP --force; nothing can be read of what is there. Without a backup: warren reset, and begin anew"
+		return "warren recover --from BACKUP --force; the existing data is unreadable. Without a backup: warren reset, and start over"
 	}
-	return "warren recover --alone, which takes what can be read, or warren recover --from BACKUP --force"
+	return "warren recover --alone, which salvages what can be read, or warren recover --from BACKUP --force"
 }
 
 // lostTimeout is how long another manager may take to answer before it counts as lost.
@@ -172,7 +172,7 @@ func (r Recovery) checkOthersLost(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, lostTimeout)
 		_, err := listManagers(ctx, address, as, true)
 		if cancel(); err == nil {
-			return fmt.Errorf("the manager at %s and others go on without this one, and nothing is lost\ntry: warren run, to join them again; or --force, to leave all that they have", address)
+			return fmt.Errorf("the manager at %s and others are running without this one, and nothing is lost\ntry: warren run, to join them again; or --force, to abandon their state", address)
 		}
 	}
 	return nil
@@ -210,7 +210,7 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 		return err
 	}
 	fmt.Printf("node %s is the only manager of cluster %s: %d resources; its store begins at revision %d\n", id.Name, id.Cluster, len(all), id.Epoch)
-	fmt.Fprintf(os.Stderr, "the store from before is kept in %s; remove it when all is well\nmanagers that come back join this one by themselves; remove those that do not: warrenctl node rm\nnow: warren run\n", old)
+	fmt.Fprintf(os.Stderr, "the previous store is kept in %s; remove it when all is well\nmanagers that come back join this one automatically; remove those that do not: warrenctl node rm\nnow: warren run\n", old)
 	return nil
 }
 
@@ -246,7 +246,7 @@ func (r Recovery) checkEmpty() error {
 		}
 	}
 	if left, _ := os.ReadDir(filepath.Join(r.RunDir, "tasks")); len(left) > 0 {
-		return fmt.Errorf("tasks run below %s whose data directory is not %s; recover into theirs with --force, or restart the machine", r.RunDir, r.DataDir)
+		return fmt.Errorf("tasks are running under %s whose data directory is not %s; recover into theirs with --force, or restart the machine", r.RunDir, r.DataDir)
 	}
 	return nil
 }
@@ -286,10 +286,10 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	fmt.Printf("node %s of cluster %s is recovered: %d resources of %s; its store begins at revision %d\n",
 		id.Name, id.Cluster, len(all), b.Created.UTC().Format(time.RFC3339), id.Epoch)
 	if old != "" {
-		fmt.Fprintf(os.Stderr, "the store from before is kept in %s; remove it when all is well\n", old)
+		fmt.Fprintf(os.Stderr, "the previous store is kept in %s; remove it when all is well\n", old)
 	}
 	if slices.ContainsFunc(all, isJobOfASet) {
-		fmt.Fprintln(os.Stderr, "warning: jobs that are younger than the backup run again as soon as their repository, bundle or directory is "+
+		fmt.Fprintln(os.Stderr, "warning: jobs that are newer than the backup run again as soon as their repository, bundle or directory is "+
 			"applied; take them out of it first")
 	}
 	fmt.Fprintln(os.Stderr, "now: warren run")

@@ -131,7 +131,7 @@ func TestRecoverySparesWhatIsThere(t *testing.T) {
 		t.Error(err)
 	}
 	touch(t, run, "tasks/web-1-1")
-	if err := r.checkEmpty(); err == nil || !strings.Contains(err.Error(), "tasks run below") {
+	if err := r.checkEmpty(); err == nil || !strings.Contains(err.Error(), "tasks are running under") {
 		t.Error(err)
 	}
 	touch(t, data, "etcd/member/x")

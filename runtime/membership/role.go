@@ -77,14 +77,14 @@ func (m *Member) joinRecovered() error {
 func (m *Member) removed(ctx context.Context, err error) error {
 	managers := m.Identity().Managers
 	if len(managers) == 0 {
-		return fmt.Errorf("%w, and it knows no other; run warren reset", err)
+		return fmt.Errorf("%w, and it knows no other manager; run warren reset", err)
 	}
 	successor, err := m.findSuccessor(ctx, managers)
 	switch {
 	case err != nil:
 		return err
 	case successor != nil && successor.Reachable:
-		m.Log.Info("another machine is this manager, as if it had a copy of this disk; stopping the tasks here, and waiting until it is gone, or warren reset here", "address", successor.Address)
+		m.Log.Info("another machine claims to be this manager, perhaps with a clone of this disk; stopping the tasks here, and waiting until it is gone, or warren reset here", "address", successor.Address)
 		m.StopTasks(ctx)
 		delay.Sleep(ctx, callTimeout)
 		return ErrRestart
@@ -109,7 +109,7 @@ func (m *Member) findSuccessor(ctx context.Context, managers []string) (*client.
 				cancel()
 				return m.findSelf(a.all), nil
 			}
-			m.Log.Info("this manager seems to be removed; asking the others", "cause", a.err.Error())
+			m.Log.Info("this manager seems to have been removed; asking the others", "cause", a.err.Error())
 		}
 		cancel()
 	}
@@ -141,10 +141,10 @@ func (m *Member) findSelf(all []client.MemberStatus) *client.MemberStatus {
 }
 
 // ErrDuplicate means that another machine is this manager already.
-var ErrDuplicate = errors.New("another machine is this manager, as if one had a copy of the other's disk")
+var ErrDuplicate = errors.New("another machine claims to be this manager, perhaps because a disk was cloned")
 
 func duplicateAt(name, address string) error {
-	return fmt.Errorf("%w: %s is at %s\ntry: warren reset on one of them, and join anew", ErrDuplicate, name, address)
+	return fmt.Errorf("%w: %s is at %s\ntry: warren reset on one of them, and join again", ErrDuplicate, name, address)
 }
 
 // duplicateTimeout is how long the other managers may take to say whether this one is elsewhere. While they are off, nobody can.

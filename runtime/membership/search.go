@@ -88,7 +88,7 @@ func (s *Service) compareStores(ctx context.Context, address string) error {
 	case own.Older(theirs):
 		return s.moveTo(address)
 	case theirs.Older(own):
-		s.Log.Info("a manager has an older store than this one; telling it to come here", "address", address)
+		s.Log.Info("a manager has an older store than this one; telling it to rejoin this one", "address", address)
 		if err := other.Membership.Yield(ctx, s.Advertise, own); err != nil {
 			return err
 		}

@@ -80,7 +80,7 @@ func (s *Secrets) noteLock(err error) {
 	}
 	s.SetHealth("authority", err)
 	if locked {
-		s.Log.Info("this manager is locked: until it has the unlock key, it opens no secrets and signs no certificates; all else goes on", "now", "warrenctl cluster unlock")
+		s.Log.Info("this manager is locked: until it has the unlock key, it decrypts no secrets and signs no certificates; everything else keeps working", "now", "warrenctl cluster unlock")
 	} else {
 		s.Log.Info("this manager is unlocked")
 	}
@@ -221,7 +221,7 @@ func (s *Secrets) Check(ctx context.Context) {
 
 func (s *Secrets) reportUnusable(err error) {
 	s.SetHealth("authority", err)
-	s.Log.Error(err, "cannot use the authority's key: no machine can join and no certificate is renewed; all else goes on")
+	s.Log.Error(err, "cannot use the authority's key: no machine can join and no certificate is renewed; everything else keeps working")
 }
 
 // Run seals the authority's key into the store, or opens the one that is there, and repeats what fails. Without a quorum it waits, and the copy of
@@ -252,7 +252,7 @@ func (s *Secrets) Run(ctx context.Context) {
 			s.SetHealth("authority", fmt.Errorf("is not sealed yet, trying again: %w", err))
 			if !reported {
 				reported = true
-				s.Log.Error(err, "cannot seal the authority's key yet, and write no secret; trying again")
+				s.Log.Error(err, "cannot seal the authority's key yet, so no secret can be written; trying again")
 			}
 		}
 	}

@@ -73,7 +73,7 @@ const leaderTimeout = 5 * time.Second
 func (s *Service) Addresses() ([]string, error) {
 	if m := s.Etcd.Load(); m != nil {
 		if age := m.Leadership.LeaderlessFor(); age > leaderTimeout {
-			return nil, fmt.Errorf("%w: manager %s has heard no leader for %s", store.ErrUnavailable, s.Name, age.Round(time.Second))
+			return nil, fmt.Errorf("%w: manager %s has not heard from a leader for %s", store.ErrUnavailable, s.Name, age.Round(time.Second))
 		}
 	}
 	return s.managerAddresses(), nil
@@ -93,7 +93,7 @@ func (s *Service) AddMember(ctx context.Context, name string, p server.AddMember
 	case err != nil:
 		return none, err
 	case o.(*v1.Node).Spec.Role == v1.RoleWorker:
-		return none, fmt.Errorf("%w: node %s is to be a worker", store.ErrForbidden, name)
+		return none, fmt.Errorf("%w: node %s is being demoted to a worker", store.ErrForbidden, name)
 	case p.Moved:
 		return none, m.Members.UpdateAddress(ctx, name, p.Address)
 	}

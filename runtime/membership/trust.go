@@ -93,7 +93,7 @@ func (t *Trust) Follow(ctx context.Context) {
 				if err == nil || ctx.Err() != nil {
 					break
 				}
-				t.Log.Error(err, "cannot take over the authorities of the cluster yet, trying again")
+				t.Log.Error(err, "cannot load the authorities of the cluster yet, trying again")
 				if delay.Sleep(ctx, retryInterval); len(t.status) > 0 {
 					break
 				}
@@ -167,7 +167,7 @@ func (t *Trust) OpenServerTLS(ctx context.Context) (*pki.ServerTLS, error) {
 		case errors.Is(err, pki.ErrLocked):
 		case durable.IsDiskError(err):
 			if !full {
-				t.Log.Error(err, "cannot write the keys of this manager yet, trying again; tasks go on")
+				t.Log.Error(err, "cannot write the keys of this manager yet, trying again; tasks keep running")
 			}
 			full = true
 			t.SetHealth("listen", err)

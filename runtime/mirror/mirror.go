@@ -143,7 +143,7 @@ func (p *pass) begin(from string) error {
 	}
 	var fs unix.Statfs_t
 	if err := unix.Statfs(from, &fs); err != nil {
-		return fmt.Errorf("look at %s: %w", from, err)
+		return fmt.Errorf("inspect %s: %w", from, err)
 	}
 	p.hasChangeTimes = fs.Type != unix.TMPFS_MAGIC // pages in memory are never written back
 	if p.unmapped {

@@ -34,7 +34,7 @@ type remoteInfo struct {
 var ErrGone = errors.New("it is gone")
 
 // errReplaced is returned if the name belongs to another file now.
-var errReplaced = errors.New("it was replaced meanwhile")
+var errReplaced = errors.New("it was replaced in the meantime")
 
 func asGone(err error) error {
 	if errors.Is(err, unix.ENOENT) {

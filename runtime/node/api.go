@@ -96,7 +96,7 @@ func (a *api) part() part {
 
 func (a *api) serve(l net.Listener) {
 	if err := a.Serve(l); !errors.Is(err, server.ErrClosed) {
-		a.log.Error(err, "api ended", "address", l.Addr().String())
+		a.log.Error(err, "API server stopped", "address", l.Addr().String())
 	}
 }
 
@@ -120,7 +120,7 @@ func (a *api) listen(ctx context.Context) error {
 		return nil
 	}
 	if err = try(); errors.Is(err, syscall.EADDRNOTAVAIL) && a.id.Cluster != "" { // a machine may start before its links have their addresses
-		a.log.Error(err, "this machine does not have the address of --listen yet; waiting for it, tasks go on")
+		a.log.Error(err, "this machine does not have the address of --listen yet; waiting for it, tasks keep running")
 		a.health.set("listen", err)
 		a.background(func() {
 			for err != nil && delay.Sleep(ctx, retryInterval) {
@@ -148,7 +148,7 @@ func (a *api) serveMetrics() error {
 	}
 	go func() {
 		h := &http.Server{Handler: a.HealthHandler(), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10}
-		a.log.Error(h.Serve(l), "metrics port ended")
+		a.log.Error(h.Serve(l), "metrics server stopped")
 	}()
 	return nil
 }

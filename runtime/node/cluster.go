@@ -46,11 +46,11 @@ func (m *controlPlane) openCluster(ctx context.Context) error {
 			}
 		}
 	case m.id.Cluster != id:
-		return m.refuse(ctx, fmt.Errorf("%w: node %s belongs to %s, the store in %s/etcd is of %s; bring the right one back, or run warren reset",
+		return m.refuse(ctx, fmt.Errorf("%w: node %s belongs to %s, the store in %s/etcd belongs to %s; restore the right one, or run warren reset",
 			membership.ErrWrongCluster, m.id.Name, m.id.Cluster, m.dataDir, id))
 	}
 	if rev, epoch := m.etcd().Health().Revision, m.id.Identity().Epoch; rev < epoch {
-		return m.refuse(ctx, fmt.Errorf("%w: node %s was recovered at revision %d, the store in %s/etcd is from before that, at %d; bring the right one back, or recover again",
+		return m.refuse(ctx, fmt.Errorf("%w: node %s was recovered at revision %d, the store in %s/etcd is from before that, at %d; restore the right one, or recover again",
 			membership.ErrWrongCluster, m.id.Name, epoch, m.dataDir, rev))
 	}
 	// Without a majority a worker asks another manager: it must not get an old answer.
@@ -123,11 +123,11 @@ func (m *controlPlane) cluster(ctx context.Context, s store.Store) (*v1.Cluster,
 		case !errors.Is(err, store.ErrNotFound):
 			return nil, err
 		case m.id.Cluster != "":
-			return nil, m.refuse(ctx, fmt.Errorf("%w: node %s belongs to %s, the store in %s/etcd is empty; bring it back, or warren stop and warren recover --from BACKUP --force, or run warren reset",
+			return nil, m.refuse(ctx, fmt.Errorf("%w: node %s belongs to %s, the store in %s/etcd is empty; restore it, or warren stop and warren recover --from BACKUP --force, or run warren reset",
 				membership.ErrWrongCluster, m.id.Name, m.id.Cluster, m.dataDir))
 		}
 		if left, _ := os.ReadDir(filepath.Join(m.runDir, "tasks")); len(left) > 0 {
-			return nil, m.refuse(ctx, fmt.Errorf("%w: tasks of an earlier node run below %s, but %s is new; bring back what was there, or run warren reset",
+			return nil, m.refuse(ctx, fmt.Errorf("%w: tasks of an earlier node are running under %s, but %s is new; restore its previous content, or run warren reset",
 				membership.ErrWrongCluster, m.runDir, m.dataDir))
 		}
 		if m.networks.Tasks == "" || m.networks.Services == "" {

@@ -47,7 +47,7 @@ func (r *eventRecorder) record(ctx context.Context, source string, e control.Eve
 	o := r.newEvent(find, source, e, time.Now().UTC())
 	_, err := r.store.Commit(ctx, store.Op{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any})
 	if err != nil && ctx.Err() == nil {
-		r.log.Error(err, "event is lost", "reason", e.Reason)
+		r.log.Error(err, "an event was dropped", "reason", e.Reason)
 	}
 }
 

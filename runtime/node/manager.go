@@ -154,7 +154,7 @@ func (m *controlPlane) delayWriters(ctx context.Context) {
 			return
 		}
 		if err := m.id.Update(func(id *membership.Identity) { id.Leases = 0 }); err != nil {
-			m.log.Error(err, "cannot save that the leases from before the recovery are over; the next start waits for them again")
+			m.log.Error(err, "cannot record that the leases from before the recovery have expired; the next start waits for them again")
 		}
 	})
 }

@@ -37,11 +37,11 @@ func Join(ctx context.Context, cfg Config, manager, text string) error {
 		return errors.New("must be root to run containers\ntry: sudo warren join ...")
 	}
 	if _, _, err := net.SplitHostPort(manager); err != nil {
-		return UsageError{fmt.Errorf("%q is no HOST:PORT", manager)}
+		return UsageError{fmt.Errorf("%q is not HOST:PORT", manager)}
 	}
 	token, err := pki.ParseToken(text)
 	if err != nil {
-		return fmt.Errorf("%w\ntry: warrenctl token create --role worker, at a manager", err)
+		return fmt.Errorf("%w\ntry: warrenctl token create --role worker, on a manager", err)
 	}
 	address, _ := nodeaddr.Detect(cfg.Listen, cfg.Advertise, []string{manager}) // the manager says if it needs one
 	j := membership.Joiner{DataDir: cfg.DataDir, Name: cfg.NodeName, Listen: cfg.Listen, Advertise: cfg.AdvertiseFlag, Address: address, Log: cfg.Log}
@@ -84,7 +84,7 @@ func (n *node) stopTasksHere(ctx context.Context) (bool, error) {
 		return true, err
 	}
 	defer lock.Close()
-	n.Log.Info("another machine is this manager and runs its tasks; stopping them here")
+	n.Log.Info("another machine claims to be this manager and runs its tasks; stopping them here")
 	return true, withTasks(ctx, n.DataDir, n.RunDir, n.Containerd, func(h *containerd.Host, _ *network.Network) error {
 		return errors.Join(h.StopAll(ctx), h.Close())
 	})
@@ -100,7 +100,7 @@ func (n *node) checkManager() error {
 
 // refuse reports why this node cannot take part, and returns when it ends.
 func (n *node) refuse(ctx context.Context, reason error) error {
-	n.Log.Error(reason, "node stays out; tasks go on")
+	n.Log.Error(reason, "node is not admitted to the cluster; tasks keep running")
 	n.health.set("store", reason)
 	n.apiStore.SetReason(reason.Error())
 	s := n.member.Etcd.Load()

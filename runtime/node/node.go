@@ -87,7 +87,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	err = n.runParts(ctx)
-	n.Log.Info("stopping; tasks go on")
+	n.Log.Info("stopping; tasks keep running")
 	timeout := 10 * time.Second
 	if errors.Is(context.Cause(ctx), errRestart) {
 		err = errRestart      // other errors only say what it has cut short
@@ -225,7 +225,7 @@ func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
 			}
 		}
 		wait := delay.Backoff(failures, time.Second, 30*time.Second)
-		n.Log.Error(err, "store cannot start, trying again; tasks go on", "dir", n.DataDir, "wait", wait.String())
+		n.Log.Error(err, "store cannot start, trying again; tasks keep running", "dir", n.DataDir, "wait", wait.String())
 		n.health.set("store", err)
 		n.apiStore.SetReason(err.Error())
 		if !delay.Sleep(ctx, wait) {
@@ -265,7 +265,7 @@ const restartedVariable = "WARREN_STARTED_ANEW"
 
 // reexec replaces this process: a broken etcd can be opened only by another one.
 func (n *node) reexec(why error) error {
-	n.Log.Info("restarting this process; tasks go on", "cause", why.Error())
+	n.Log.Info("restarting this process; tasks keep running", "cause", why.Error())
 	self, err := os.Executable()
 	if err == nil {
 		err = syscall.Exec(self, os.Args, append(os.Environ(), append(n.api.socket.environment(), restartedVariable+"=1")...))

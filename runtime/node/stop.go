@@ -76,7 +76,7 @@ func stopTasks(ctx context.Context, data, run, socket string, stop func(*contain
 	}
 	defer lock.Close()
 	if _, err := os.Stat(filepath.Join(data, "containerd")); err != nil && socket == "" {
-		return fmt.Errorf("stop tasks: warren has stopped, its tasks go on in a containerd that is not its own; try: --containerd SOCKET")
+		return fmt.Errorf("stop tasks: warren has stopped, its tasks keep running in an external containerd; try: --containerd SOCKET")
 	}
 	return errors.Join(withTasks(ctx, data, run, socket, stop), daemon.StopAll(ctx, run))
 }
@@ -136,7 +136,7 @@ func withTasks(ctx context.Context, data, run, socket string, work func(*contain
 	log := logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	id, err := membership.ReadIdentity(data)
 	if err != nil {
-		log.Error(err, "cannot read the identity of this node, continuing without")
+		log.Error(err, "cannot read the identity of this node, continuing without it")
 	}
 	if err := floating.Remove(containerd.InstanceOf(data)); err != nil {
 		log.Error(err, "cannot remove floating addresses; they stay until they expire")
@@ -170,7 +170,7 @@ func checkNode(data, run string) error {
 		_, err = os.Stat(filepath.Join(run, runMark))
 	}
 	if err != nil {
-		return fmt.Errorf("%s is no run directory of a node (%w)", run, err)
+		return fmt.Errorf("%s is not the run directory of a node (%w)", run, err)
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func (s *supervisor) keepRunning(ctx context.Context, p part) {
 		if err == nil || ctx.Err() != nil || errors.Is(err, etcd.ErrClosed) {
 			return
 		}
-		s.log.Error(err, "a part of this node has failed, starting it again", "part", p.name, "wait", restartWait.String())
+		s.log.Error(err, "a component of this node failed; restarting it", "part", p.name, "wait", restartWait.String())
 		s.health.set(p.name, err)
 		if !delay.Sleep(ctx, restartWait) {
 			return
@@ -109,7 +109,7 @@ func (s *supervisor) stopParts(ctx context.Context, cancel func()) {
 
 func (s *supervisor) logFailure(part string, err error) {
 	if err != nil {
-		s.log.Error(err, "could not be ended cleanly", "part", part)
+		s.log.Error(err, "could not be stopped cleanly", "part", part)
 	}
 }
 

@@ -65,7 +65,7 @@ func (d volumeData) SendVolume(ctx context.Context, volume string, conn io.ReadW
 // PushVolume implements server.VolumeData. A worker sends its own data over a connection that it opens.
 func (d volumeData) PushVolume(ctx context.Context, volume, manager, token string) error {
 	if !d.id.IsWorker() {
-		return fmt.Errorf("node %s is a manager, which is fetched from: %w", d.id.Name, store.ErrNotFound)
+		return fmt.Errorf("node %s is a manager, so other nodes fetch from it: %w", d.id.Name, store.ErrNotFound)
 	}
 	to, err := d.worker.uplink.Dial(manager)
 	if err != nil {
@@ -92,7 +92,7 @@ func (d volumeData) fetch(ctx context.Context, volume string) (io.ReadWriteClose
 	}
 	node := o.(*v1.Volume).Status.Node
 	if node == d.id.Name {
-		return nil, fmt.Errorf("volume %s is on this node already", volume)
+		return nil, fmt.Errorf("volume %s is already on this node", volume)
 	}
 	return d.fetchFrom(ctx, volume, node)
 }

@@ -172,9 +172,9 @@ func (w *worker) reportUplink() func(error) {
 		w.health.set("store", err)
 		switch {
 		case err == nil && !up:
-			w.log.Info("managers hear this node")
+			w.log.Info("managers are receiving heartbeats from this node")
 		case err != nil && (up || !logged):
-			w.log.Error(err, "managers do not hear this node; its tasks go on")
+			w.log.Error(err, "managers are not receiving heartbeats from this node; its tasks keep running")
 		}
 		up, logged = err == nil, true
 	}
@@ -211,7 +211,7 @@ func (w *worker) promote(ctx context.Context) error {
 	if err != nil || r.Role != string(v1.RoleManager) {
 		return err
 	}
-	w.log.Info("this node becomes a manager", "address", w.id.Advertise)
+	w.log.Info("this node is becoming a manager", "address", w.id.Advertise)
 	if err := w.id.Promote(r.Authority); err != nil {
 		return err
 	}
@@ -221,7 +221,7 @@ func (w *worker) promote(ctx context.Context) error {
 
 // askManager is the error for people who ask a worker for what managers do.
 func (w *worker) askManager() error {
-	return fmt.Errorf("%w: node %s is a worker; what it does is decided at the managers\ntry: the same with --server %s and --keys DIR, or on that machine",
+	return fmt.Errorf("%w: node %s is a worker; only managers can do this\ntry: the same command with --server %s and --keys DIR, or on that machine",
 		store.ErrForbidden, w.id.Name, strings.Join(w.id.Identity().Managers, " or "))
 }
 
@@ -248,7 +248,7 @@ type staleStore struct {
 	node string
 }
 
-var errDisconnected = errors.New("no manager is heard")
+var errDisconnected = errors.New("no manager is reachable")
 
 func (s staleStore) report(ctx context.Context) {
 	if since := s.DisconnectedSince(); !since.IsZero() {

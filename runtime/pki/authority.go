@@ -60,7 +60,7 @@ func SetUnlockKey(dir, text string) error {
 }
 
 // unlockHint says what to do if the unlock key is lost.
-const unlockHint = "bring it back, or warren run --unlock-key-file FILE, or warren recover --from BACKUP --force, which has it"
+const unlockHint = "restore it, or warren run --unlock-key-file FILE, or warren recover --from BACKUP --force, which has it"
 
 // readUnlockKey returns the unlock key that was given, or the one in the file, or fs.ErrNotExist.
 func unlockKey(dir string) (string, error) {

@@ -18,7 +18,7 @@ import (
 )
 
 // ErrLocked means that managers start locked, and that this process does not have the unlock key.
-var ErrLocked = errors.New("this manager is locked; tasks go on; now: warrenctl cluster unlock")
+var ErrLocked = errors.New("this manager is locked; tasks keep running; now: warrenctl cluster unlock")
 
 // unlockKeysFor returns the keys that may open an Authority, the most likely one first. If managers start locked, a key on disk is from
 // before that.

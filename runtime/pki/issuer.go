@@ -86,7 +86,7 @@ func (d *Issuer) Join(ctx context.Context, text, name, address string, csr []byt
 }
 
 func tokenRefused(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format+"\ntry: a new one, by warrenctl token create at a manager", append([]any{store.ErrForbidden}, args...)...)
+	return fmt.Errorf("%w: "+format+"\ntry: a new one from warrenctl token create on a manager", append([]any{store.ErrForbidden}, args...)...)
 }
 
 // admitNode checks the token and the name, and records both.
@@ -96,10 +96,10 @@ func (d *Issuer) admitNode(ctx context.Context, token Token, name, address strin
 		return "", err
 	}
 	if t.Spec.Role.IsUserRole() {
-		return "", fmt.Errorf("%w: token %s is for a person, not for a machine\ntry: warrenctl login HOST:PORT --token TOKEN", store.ErrForbidden, token.ID)
+		return "", fmt.Errorf("%w: token %s is for a user, not for a machine\ntry: warrenctl login HOST:PORT --token TOKEN", store.ErrForbidden, token.ID)
 	}
 	if t.Spec.Role == v1.RoleManager && address == "" {
-		return "", fmt.Errorf("%w: a manager needs an address at which the others reach it\ntry: the same with --listen HOST:PORT", store.ErrForbidden)
+		return "", fmt.Errorf("%w: a manager needs an address at which the others reach it\ntry: the same command with --listen HOST:PORT", store.ErrForbidden)
 	}
 	id, err := keyFingerprint(key)
 	if err != nil {
@@ -110,7 +110,7 @@ func (d *Issuer) admitNode(ctx context.Context, token Token, name, address strin
 	case err == nil && o.(*v1.Node).Status.Identity == id:
 		return t.Spec.Role, nil
 	case err == nil:
-		return "", fmt.Errorf("%w: the node name %q is taken in this cluster\ntry: the same with --node-name and another name; or, if that machine is gone for good, first warrenctl node rm %s at a manager", store.ErrForbidden, name, name)
+		return "", fmt.Errorf("%w: the node name %q is taken in this cluster\ntry: the same command with --node-name and another name; or, if that machine is gone for good, first warrenctl node rm %s on a manager", store.ErrForbidden, name, name)
 	case !errors.Is(err, store.ErrNotFound):
 		return "", err
 	}
@@ -128,7 +128,7 @@ func (d *Issuer) admitNode(ctx context.Context, token Token, name, address strin
 // countUse returns the token with one more use.
 func countUse(t *v1.Token) (*v1.Token, error) {
 	if t.Status.Used >= t.Spec.Uses {
-		return nil, tokenRefused("token %s was used already, %d of %d times", t.Metadata.Name, t.Status.Used, t.Spec.Uses)
+		return nil, tokenRefused("token %s has already been used %d of %d times", t.Metadata.Name, t.Status.Used, t.Spec.Uses)
 	}
 	used := t.Clone().(*v1.Token)
 	used.Status.Used++
@@ -137,22 +137,22 @@ func countUse(t *v1.Token) (*v1.Token, error) {
 
 func (d *Issuer) findToken(ctx context.Context, token Token) (*v1.Token, error) {
 	if believed, err := readTrustBundle(d.dir); err != nil || !slices.Contains(v1.Fingerprints(encodeCerts(believed)), token.Pin) {
-		return nil, tokenRefused("the token is of another cluster, or of an authority that was replaced")
+		return nil, tokenRefused("the token belongs to another cluster, or to an authority that was replaced")
 	}
 	o, err := d.store.Get(ctx, meta.Key{Kind: v1.TokenKind.Name, Name: token.ID})
 	if errors.Is(err, store.ErrNotFound) {
-		return nil, tokenRefused("token %s does not exist: it was revoked, or has expired long ago", token.ID)
+		return nil, tokenRefused("token %s does not exist: it was revoked, or expired long ago", token.ID)
 	}
 	if err != nil {
 		return nil, err
 	}
 	t := o.(*v1.Token)
 	if !token.matches(t.Spec.Hash) {
-		return nil, tokenRefused("token %s has another secret", token.ID)
+		return nil, tokenRefused("token %s has the wrong secret", token.ID)
 	}
 	switch now := d.now(); {
 	case !now.Before(t.Spec.Expires):
-		return nil, tokenRefused("token %s has expired at %s", token.ID, t.Spec.Expires.UTC().Format(time.RFC3339))
+		return nil, tokenRefused("token %s expired at %s", token.ID, t.Spec.Expires.UTC().Format(time.RFC3339))
 	case t.Status.Expired:
 		return nil, tokenRefused("token %s has expired", token.ID)
 	case t.Metadata.Created.After(now.Add(backdate)) && !systemClock.Behind(): // it would be valid for that much longer

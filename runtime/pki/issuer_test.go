@@ -115,11 +115,11 @@ func TestRefusedTokens(t *testing.T) {
 	}
 	for what, x := range map[string]struct{ token, name, says string }{
 		"no token":        {"x", "w2", "not a join token"},
-		"wrong secret":    {strings.Join([]string{parts[0], parts[1], parts[2], strings.Repeat("a", 26)}, "."), "w2", "another secret"},
+		"wrong secret":    {strings.Join([]string{parts[0], parts[1], parts[2], strings.Repeat("a", 26)}, "."), "w2", "the wrong secret"},
 		"unknown":         {strings.Join([]string{parts[0], parts[1], "aaaaaaaa", parts[3]}, "."), "w2", "does not exist"},
 		"another cluster": {strings.Join([]string{parts[0], strings.Repeat("a", 26), parts[2], parts[3]}, "."), "w2", "another cluster"},
-		"expired":         {old, "w2", "has expired"},
-		"used":            {used, "w2", "used already"},
+		"expired":         {old, "w2", "expired at"},
+		"used":            {used, "w2", "already been used"},
 		"name is taken":   {good, "w1", "is taken"},
 		"bad name":        {good, "W/1", "node name"},
 	} {

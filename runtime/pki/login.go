@@ -58,7 +58,7 @@ func (d *Issuer) admitUser(ctx context.Context, token Token, name string, key *e
 	case err == nil && old.Status.Identity == id:
 		return old, nil
 	case err == nil && t.Spec.User == "":
-		return nil, fmt.Errorf("%w: there is a user %q in this cluster\ntry: --user and another name; or a token for that one, by warrenctl token create --user %s", store.ErrForbidden, name, name)
+		return nil, fmt.Errorf("%w: there is already a user %q in this cluster\ntry: --user and another name; or a token for that user, from warrenctl token create --user %s", store.ErrForbidden, name, name)
 	}
 	used, err := countUse(t)
 	if err != nil {
@@ -82,15 +82,15 @@ func (d *Issuer) admitUser(ctx context.Context, token Token, name string, key *e
 func loginName(t *v1.Token, name string) (string, error) {
 	switch {
 	case !t.Spec.Role.IsUserRole():
-		return "", fmt.Errorf("%w: token %s is for a machine that joins as %s, not for a person\ntry: warrenctl token create --role viewer", store.ErrForbidden, t.Metadata.Name, t.Spec.Role)
+		return "", fmt.Errorf("%w: token %s is for a machine that joins as %s, not for a user\ntry: warrenctl token create --role viewer", store.ErrForbidden, t.Metadata.Name, t.Spec.Role)
 	case t.Spec.User != "" && name != "" && name != t.Spec.User:
-		return "", fmt.Errorf("%w: token %s is for the user %q\ntry: the same without --user", store.ErrForbidden, t.Metadata.Name, t.Spec.User)
+		return "", fmt.Errorf("%w: token %s is for the user %q\ntry: the same command without --user", store.ErrForbidden, t.Metadata.Name, t.Spec.User)
 	case t.Spec.User != "":
 		return t.Spec.User, nil
 	case name == "":
-		return "", fmt.Errorf("%w: token %s does not say who you are\ntry: the same with --user NAME", store.ErrForbidden, t.Metadata.Name)
+		return "", fmt.Errorf("%w: token %s does not name a user\ntry: the same command with --user NAME", store.ErrForbidden, t.Metadata.Name)
 	case name == v1.AdminName:
-		return "", fmt.Errorf("%w: %q is reserved for the key that the first manager made\ntry: --user with another name", store.ErrForbidden, name)
+		return "", fmt.Errorf("%w: %q is reserved for the key that the first manager created\ntry: --user with another name", store.ErrForbidden, name)
 	}
 	if why := meta.CheckName(name); why != "" {
 		return "", fmt.Errorf("%w: the user's name %s", store.ErrForbidden, why)
@@ -120,7 +120,7 @@ func (d *Issuer) RenewUser(ctx context.Context, name string, csr []byte) ([]byte
 		return nil, err
 	}
 	if id, err := keyFingerprint(key); err != nil || u.Status.Identity != id {
-		return nil, fmt.Errorf("%w: renew certificate of user %s: the key is not the one of the login", store.ErrForbidden, name)
+		return nil, fmt.Errorf("%w: renew certificate of user %s: the key is not the one used to log in", store.ErrForbidden, name)
 	}
 	cert, err := d.signCertificate(name, u.Spec.Role, key)
 	if err != nil {

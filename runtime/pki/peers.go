@@ -24,7 +24,7 @@ func (n *Node) PeerTLS() *tls.Config {
 // verifyNode fails unless a certificate was made for a node of this cluster.
 func (n *Node) verifyNode(cert *x509.Certificate) error {
 	if !isNodeCert(cert) {
-		return errors.New("it is no node")
+		return errors.New("peer certificate does not belong to a node")
 	}
 	n.reload()
 	n.mu.Lock()
@@ -34,7 +34,7 @@ func (n *Node) verifyNode(cert *x509.Certificate) error {
 }
 
 // errPermit is the error for a permit that does not allow what it is shown for.
-var errPermit = errors.New("the permit is not from a manager, or for something else")
+var errPermit = errors.New("the permit is not from a manager, or is for another purpose")
 
 // SignPermit returns a manager's permit, as text, for a node to get something from any other node. That one cannot know what the first may have, and
 // need not ask. A permit has no end of its own: it is worthless without the node's certificate.

@@ -149,7 +149,7 @@ func checkAdminCert(admin *x509.Certificate, all []*x509.Certificate) error {
 		return fmt.Errorf("%s.crt was not issued by the authority in %s.crt", adminFile, authorityFile)
 	}
 	if Expired(admin) {
-		return fmt.Errorf("%s.crt has expired at %s", adminFile, admin.NotAfter.UTC().Format(time.RFC3339))
+		return fmt.Errorf("%s.crt expired at %s", adminFile, admin.NotAfter.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

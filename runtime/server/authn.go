@@ -122,7 +122,7 @@ func (p peerRoute) serve(h http.Handler) http.Handler {
 				state.VerifiedChains = [][]*x509.Certificate{certs} // the listener has verified it
 			}
 			if n := p.nodes; n != nil && n.KeyMismatch(certs[0]) {
-				err := fmt.Errorf("%w: %s has another key since it was removed and joined again", store.ErrForbidden, certs[0].Subject.CommonName)
+				err := fmt.Errorf("%w: %s has a different key because it was removed and rejoined", store.ErrForbidden, certs[0].Subject.CommonName)
 				p.refusals.denied(access.Caller{Address: r.RemoteAddr}, err)
 				writeError(w, err)
 				return
@@ -133,7 +133,7 @@ func (p peerRoute) serve(h http.Handler) http.Handler {
 			peers.ServeHTTP(w, r)
 			return
 		}
-		writeError(w, fmt.Errorf("%w: the store is not there yet", store.ErrUnavailable))
+		writeError(w, fmt.Errorf("%w: the store is not open yet", store.ErrUnavailable))
 	})
 }
 

@@ -256,7 +256,7 @@ func TestExpiredUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = b.as(t, u.TLS()).Info(t.Context())
-	if !errors.Is(err, client.ErrCertificate) && !(errors.Is(err, store.ErrForbidden) && strings.Contains(err.Error(), "has expired at")) {
+	if !errors.Is(err, client.ErrCertificate) && !(errors.Is(err, store.ErrForbidden) && strings.Contains(err.Error(), "expired at")) {
 		t.Errorf("an expired certificate: %v", err)
 	}
 	b.works(t, "after an expired certificate")

@@ -152,7 +152,7 @@ func (s interceptors) intercept(ctx context.Context, method string, trailer func
 // endOf returns the error with which a call ends: errStopping if it was cut off by Shutdown.
 func (s interceptors) endOf(err error, request string) error {
 	if errors.Is(err, errSlow) {
-		s.log.Info("cut off a watcher that did not keep up", "request", request)
+		s.log.Info("disconnected a watcher that fell behind", "request", request)
 	}
 	if s.life.stopping.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)) {
 		return errStopping

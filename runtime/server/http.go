@@ -206,7 +206,7 @@ func (s jsonReads) get(w http.ResponseWriter, r *http.Request) error {
 func onlyParams(r *http.Request, known []string) error {
 	for _, name := range meta.SortedKeys(r.URL.Query()) {
 		if !slices.Contains(known, name) {
-			return rpc.Invalid("unknown parameter %q; there are: %s", name, strings.Join(known, ", "))
+			return rpc.Invalid("unknown parameter %q; the parameters are: %s", name, strings.Join(known, ", "))
 		}
 	}
 	return nil

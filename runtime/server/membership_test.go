@@ -281,7 +281,7 @@ func TestWorkerCallsOnlyWhatItNeeds(t *testing.T) {
 		if forAWorker[what] {
 			continue
 		}
-		if err := call(); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "not for worker w1") {
+		if err := call(); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "not allowed for worker w1") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -244,7 +244,7 @@ const (
 	maxAnonymous = 256  // connections with TLS and without a certificate
 )
 
-var errTooManyConns = errors.New("too many connections without a certificate at once")
+var errTooManyConns = errors.New("too many concurrent connections without a certificate")
 
 // evictIdle closes one of the waiting connections if there are too many: any one, so that whoever floods the port mostly hits itself, while others
 // get through if they send something soon. The caller holds the lock.

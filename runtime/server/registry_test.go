@@ -74,7 +74,7 @@ func TestPasswords(t *testing.T) {
 		{"GET", "/v2/_catalog", "anna", seen, 200, ""},
 		{"POST", upload, "anna", seen, 403, "requires the role operator, but anna has the role viewer"},
 		{"POST", upload, "otto", pushed, 202, ""},
-		{"POST", upload, "otto", seen, 401, "not that of"},
+		{"POST", upload, "otto", seen, 401, "not belong to"},
 		{"POST", upload, "otto", "secret-" + pushed, 401, "wrong password"},
 		{"POST", upload, "otto", pushed[:len(pushed)-9] + "AAAAAAAAA", 401, "wrong password"},
 		{"POST", upload, "otto", "", 401, "warrenctl login --docker"},

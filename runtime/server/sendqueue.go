@@ -10,7 +10,7 @@ import (
 )
 
 // errSlow ends a stream whose reader does not keep up. It counts as compacted, so that the reader lists again.
-var errSlow = fmt.Errorf("the watch did not keep up and was cut off, list again: %w", store.ErrCompacted)
+var errSlow = fmt.Errorf("the watch fell behind and was closed; list again: %w", store.ErrCompacted)
 
 // flushTimeout is how long a stream that failed may take to send what is left.
 const flushTimeout = time.Second

@@ -372,7 +372,7 @@ func TestSecondLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, says := range map[string]string{"anna": "there is a user", "admin": "the first manager", "": "does not say who you are", "A b": "the user's name"} {
+	for name, says := range map[string]string{"anna": "there is already a user", "admin": "the first manager", "": "does not name a user", "A b": "the user's name"} {
 		if _, err := c.tryLogin(t, made.Text, name); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v", name, err)
 		}
@@ -380,13 +380,13 @@ func TestSecondLogin(t *testing.T) {
 	if _, err := c.tryLogin(t, c.token, "bert"); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "for a machine") {
 		t.Errorf("a machine's token: %v", err)
 	}
-	if _, err := c.as(t, c.nobody(t)).Membership.Join(t.Context(), client.JoinParams{Token: made.Text, Name: "m2", CSR: csrOf(t, "m2", made.Text)}); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "for a person") {
+	if _, err := c.as(t, c.nobody(t)).Membership.Join(t.Context(), client.JoinParams{Token: made.Text, Name: "m2", CSR: csrOf(t, "m2", made.Text)}); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "for a user") {
 		t.Errorf("a person's token: %v", err)
 	}
 	if _, err := c.tryLogin(t, made.Text, "bert"); err != nil {
 		t.Errorf("refusals used up the token: %v", err)
 	}
-	if _, err := c.tryLogin(t, made.Text, "carl"); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "was used already") {
+	if _, err := c.tryLogin(t, made.Text, "carl"); !errors.Is(err, store.ErrForbidden) || !strings.Contains(err.Error(), "has already been used") {
 		t.Errorf("a token twice: %v", err)
 	}
 }

@@ -193,7 +193,7 @@ func (v volumeBackupsServer) checkPut(ctx context.Context, p host.PutBackupReque
 	}
 	volume, is := o.(*v1.Volume)
 	if err != nil || !is || volume.Status.Node != who.Name || v1.DataID(name, volume.Metadata.UID) != p.Data || len(p.Key) > 0 || p.Directory != "" {
-		return fmt.Errorf("%w: worker %s puts backups of its own volumes where another node keeps them, and nothing else", store.ErrForbidden, who.Name)
+		return fmt.Errorf("%w: worker %s may only store backups of its own volumes on another node", store.ErrForbidden, who.Name)
 	}
 	return nil
 }
@@ -297,7 +297,7 @@ func (m *movesServer) checkFetch(ctx context.Context, volume string) error {
 		return err
 	}
 	if v, ok := o.(*v1.Volume); !ok || v.Status.Move.To != who.Name {
-		err := fmt.Errorf("%w: volume %s does not move to node %s", store.ErrForbidden, volume, who.Name)
+		err := fmt.Errorf("%w: volume %s is not moving to node %s", store.ErrForbidden, volume, who.Name)
 		m.refusals.denied(who, err)
 		return err
 	}

@@ -165,7 +165,7 @@ func TestSlowWatcherIsCutOff(t *testing.T) {
 	for ; err == nil; n++ {
 		_, err = stuck.Recv()
 	}
-	if back, ours := rpc.FromStatus(err); !ours || !errors.Is(back, store.ErrCompacted) || !strings.Contains(back.Error(), "did not keep up") {
+	if back, ours := rpc.FromStatus(err); !ours || !errors.Is(back, store.ErrCompacted) || !strings.Contains(back.Error(), "fell behind") {
 		t.Fatalf("after %d messages: %v", n, err)
 	}
 	if n > 2*watchQueue {

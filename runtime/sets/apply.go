@@ -17,7 +17,7 @@ import (
 )
 
 // errVoid is the result of a job whose set has changed. The controller replaces the job when it sees that.
-var errVoid = errors.New("the set has changed meanwhile")
+var errVoid = errors.New("the set has changed in the meantime")
 
 // Annotations of the trials of a repository: their revision, and the previous one.
 const (
@@ -63,7 +63,7 @@ func (s Store) commit(ctx context.Context, j sets.Job, objects []meta.Object) er
 	}
 	c, whole := sets.Commit{Revision: rev, Released: released(plan)}, plan
 	if plan, c.More = plan.Batch(); plan.Trial != nil && c.More {
-		return fmt.Errorf("%w: a change that waits for a confirmation has at most %d objects", store.ErrTooLarge, store.MaxUserOps)
+		return fmt.Errorf("%w: a change that waits for a confirmation may have at most %d objects", store.ErrTooLarge, store.MaxUserOps)
 	} else if plan.Trial != nil {
 		c.Trial = plan.Trial.Metadata.Name
 	}

@@ -77,7 +77,7 @@ func checkManifests(set *v1.Set, l manifest.Listing) error {
 	lost := &manifest.Problems{}
 	for _, name := range l.Others {
 		if p := (manifest.Problem{File: name}); was(name) && len(lost.List) < manifest.MaxShown {
-			p.Reason = "was a manifest, and is none any more; restore it, delete it, or name it in .warrenignore"
+			p.Reason = "is no longer a manifest; restore it, delete it, or name it in .warrenignore"
 			lost.List = append(lost.List, p)
 		}
 	}

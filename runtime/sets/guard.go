@@ -47,7 +47,7 @@ func abandonedError(set string, all []manifest.Abandoned) error {
 	if name, ok := strings.CutPrefix(set, v1.GitSetPrefix); ok {
 		how = "warrenctl gitops sync " + name + " --force"
 	} else if set != v1.KioskSet {
-		how += ", and then the bundle again"
+		how += ", and then apply the bundle again"
 	}
 	return fmt.Errorf("%s\nto begin without the data: %s", strings.Join(lines, "\n"), how)
 }

@@ -30,11 +30,11 @@ func (k Key) String() string {
 // Errors of Verify. Use errors.Is.
 var (
 	// ErrUntrusted means that none of the given keys has made the signature.
-	ErrUntrusted = errors.New("is not a trusted one")
+	ErrUntrusted = errors.New("is not trusted")
 	// ErrMismatch means that another message was signed.
-	ErrMismatch = errors.New("the signature is of another content")
+	ErrMismatch = errors.New("the signature does not match the content")
 	// ErrUnreadable means that there is no signature, or only part of one.
-	ErrUnreadable = errors.New("no signature as ssh-keygen makes them")
+	ErrUnreadable = errors.New("not a signature in the format of ssh-keygen")
 )
 
 // minRSA is the minimum length of an RSA key in bits, as in OpenSSH.
@@ -74,11 +74,11 @@ func parseKey(line string) (Key, error) {
 	case len(options) > 0:
 		return Key{}, fmt.Errorf("%s: options before a key have no meaning here; write the key alone", strings.Join(options, ","))
 	case !slices.Contains(kinds, public.Type()):
-		return Key{}, fmt.Errorf("a key of type %s is not taken; make one by ssh-keygen -t ed25519", public.Type())
+		return Key{}, fmt.Errorf("a key of type %s is not accepted; create one with ssh-keygen -t ed25519", public.Type())
 	}
 	if c, ok := public.(ssh.CryptoPublicKey); ok {
 		if r, ok := c.CryptoPublicKey().(*rsa.PublicKey); ok && r.N.BitLen() < minRSA {
-			return Key{}, fmt.Errorf("an RSA key of %d bits is not taken, only of %d and more", r.N.BitLen(), minRSA)
+			return Key{}, fmt.Errorf("an RSA key of %d bits is not accepted; the minimum is %d", r.N.BitLen(), minRSA)
 		}
 	}
 	return Key{PublicKey: public, Comment: strings.TrimSpace(comment)}, nil
@@ -101,7 +101,7 @@ func Verify(message, armored []byte, namespace string, keys []Key) (Key, error) 
 	}
 	i := slices.IndexFunc(keys, func(k Key) bool { return bytes.Equal(k.Marshal(), s.PublicKey.Marshal()) })
 	if i < 0 {
-		return Key{}, fmt.Errorf("the key %s, by which this was signed, %w", ssh.FingerprintSHA256(s.PublicKey), ErrUntrusted)
+		return Key{}, fmt.Errorf("the key %s, which signed this, %w", ssh.FingerprintSHA256(s.PublicKey), ErrUntrusted)
 	}
 	if s.Namespace != namespace {
 		return Key{}, fmt.Errorf("signed by %s for %q, not for %q (ssh-keygen -Y sign -n %s)", keys[i], s.Namespace, namespace, namespace)

@@ -43,7 +43,7 @@ func TestInitContainersHaveTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := w.check.services["web"].Status.Rollout
-		if r == nil || r.Phase != c.phase || strings.Contains(r.Message, "init container i0; one that needs more time") != (c.phase == v1.RolledBack) {
+		if r == nil || r.Phase != c.phase || strings.Contains(r.Message, "init container i0; if tasks need more time") != (c.phase == v1.RolledBack) {
 			t.Errorf("init containers that take %s each: %+v", c.lives, r)
 		}
 	}

@@ -159,7 +159,7 @@ func TestHungIngressDoesNotStallUpdates(t *testing.T) {
 	f.nodes[1].proxy.hung = true
 	f.web("hello:2", 3)
 	settle(t, f.Cluster, 2*time.Minute)
-	f.becomes("shop", v1.IngressNodeError, "node n002: the ingress process has not taken its configuration")
+	f.becomes("shop", v1.IngressNodeError, "node n002: the ingress process has not loaded its configuration")
 	f.nodes[1].proxy.hung = false
 	f.nodes[1].proxy.apply()
 	f.becomes("shop", v1.IngressServing, "")
@@ -269,7 +269,7 @@ func TestIngressCertificates(t *testing.T) {
 	f.becomes("shop", v1.IngressServing, "")
 	changes(func() { f.certificate("a", time.Hour, "*.test") }, true, v1.IngressServing, "")
 	changes(func() { f.certificate("a", time.Hour, "other.test") }, false, v1.IngressCertificateInvalid, "not valid for shop.test, but for other.test; the previous")
-	changes(func() { f.apply("Secret", "a", "{stringData: {tls.crt: x, tls.key: x}}") }, false, v1.IngressCertificateInvalid, "no certificate with its key")
+	changes(func() { f.apply("Secret", "a", "{stringData: {tls.crt: x, tls.key: x}}") }, false, v1.IngressCertificateInvalid, "not a PEM certificate and its key")
 	changes(func() { f.certificate("a", -time.Second, "shop.test") }, false, v1.IngressCertificateExpired, "expired at")
 	changes(func() { use("b") }, false, v1.IngressCertificateMissing, "the previous certificate is served")
 	changes(func() { f.certificate("b", 2*time.Minute, "shop.test") }, true, v1.IngressServing, "")

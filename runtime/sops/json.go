@@ -22,7 +22,7 @@ func parseJSON(data []byte, isJSON bool) (*file, error) {
 		return nil, err
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("there is text after its end")
+		return nil, errors.New("unexpected text after its end")
 	}
 	f := &file{format: formatJSON, docs: []*yaml.Node{root}}
 	f.takeMetadata(root)

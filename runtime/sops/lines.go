@@ -103,7 +103,7 @@ func parseINI(data []byte) (*file, error) {
 			first := i
 			for strings.HasPrefix(value, `"""`) && !strings.HasSuffix(input[i], `"""`) || i == first && value == `"""` {
 				if i++; i == len(input) {
-					return nil, fmt.Errorf("the value in line %d has no end", first+1)
+					return nil, fmt.Errorf("the value in line %d is not terminated", first+1)
 				}
 			}
 			value = unquoteINI(strings.Join(append([]string{value}, input[first+1:i+1]...), "\n"))

@@ -62,7 +62,7 @@ func (s *sealed) open(key cipher.Block, place string) (string, bool) {
 func placeOf(path []string) string { return strings.Join(path, ":") + ":" }
 
 func changed(what string) error {
-	return fmt.Errorf("it was changed after SOPS had encrypted it: %s; restore it, and make changes with sops edit", what)
+	return fmt.Errorf("it was changed after SOPS encrypted it: %s; restore it, and make changes with sops edit", what)
 }
 
 // open decrypts the values of a file, and checks its MAC. It returns the data key.

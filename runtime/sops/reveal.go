@@ -30,7 +30,7 @@ func (d *Decrypter) revealAll(docs []manifest.Document) ([]manifest.Document, ma
 	for _, doc := range docs {
 		added, err := d.reveal(doc.Object)
 		if added != nil && taken[added.Key()] {
-			err = fmt.Errorf("its encrypted variables go to %s, which is in the manifests already; rename that", added.Key())
+			err = fmt.Errorf("its encrypted variables go to %s, which is already in the manifests; rename that", added.Key())
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %s: %w", place(doc), doc.Object.Key(), err))

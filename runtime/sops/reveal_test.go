@@ -87,7 +87,7 @@ func TestValuesGoNowhereElse(t *testing.T) {
 		{manifestOf("Secret", "{data: {a: hunter2}}"), "data", "is not valid base64"},
 		{strings.Replace(manifestOf("Secret", "{}"), "labels", "annotations", 1), "annotations", "metadata.annotations.app would show"},
 		{manifestOf("Service", "{image: db, env: {A: hunter2}}") + "---\n" + strings.Replace(manifestOf("Secret", "{}"), "db", "db.sops", 1),
-			"env", "is in the manifests already"},
+			"env", "is already in the manifests"},
 	} {
 		_, err := read(NewDecrypter(keysOf(key)), key.Encrypt(t, "site.yaml", c.content, "--encrypted-regex", "^"+c.field+"$"))
 		wantError(t, err, c.want)

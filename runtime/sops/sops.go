@@ -78,7 +78,7 @@ func parse(name string, data []byte) (*file, error) {
 		return f, nil
 	case slices.ContainsFunc(f.values, func(v *value) bool { return v.sealed != nil }):
 		return nil, errors.New("it has values that SOPS has encrypted, but not the section sops with their key; " +
-			"is it cut off, or were they copied from another file?")
+			"is it truncated, or were they copied from another file?")
 	}
 	return nil, nil // it only quotes an encrypted file
 }

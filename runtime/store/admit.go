@@ -147,7 +147,7 @@ func (a *admitted) admitPut(kind *meta.Kind, op Op, old meta.Object) (Op, error)
 		return op, fmt.Errorf("write %s: %w: only the system creates this kind; you can change existing objects", op.Key, ErrForbidden)
 	}
 	if op.Object == nil || op.Object.Key() != op.Key {
-		return op, fmt.Errorf("write %s: %w: the object has another name or kind", op.Key, ErrForbidden)
+		return op, fmt.Errorf("write %s: %w: the object has a different name or kind", op.Key, ErrForbidden)
 	}
 	o := op.Object.Clone()
 	o.SetDefaults()

@@ -125,7 +125,7 @@ func TestAdmitRefuses(t *testing.T) {
 		{"another name", store.Op{Verb: store.Put, Key: other, Object: service("web", "hello:1"), Guard: store.Any}, store.ErrForbidden, "Service/other"},
 		{"no object", store.Op{Verb: store.Put, Key: other, Guard: store.Any}, store.ErrForbidden, "Service/other"},
 		{"too much", put(big), store.ErrTooLarge, "bytes"},
-		{"what exists", store.CreateOp(service("there", "hello:1")), store.ErrConflict, "exists already"},
+		{"what exists", store.CreateOp(service("there", "hello:1")), store.ErrConflict, "already exists"},
 		{"a change of what is gone", store.Op{Verb: store.Put, Key: service("gone", "").Key(), Object: service("gone", "hello:1"), Guard: 7}, store.ErrConflict, "is gone"},
 	} {
 		in, mem := door(node, service("there", "hello:1"))

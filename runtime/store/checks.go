@@ -57,7 +57,7 @@ func (a *admitted) checkReferences(ctx context.Context, ops []Op, old map[meta.K
 	for _, op := range ops {
 		if by := users[op.Key]; len(by) > 0 {
 			slices.Sort(by)
-			return fmt.Errorf("delete %s: %w: it is used by %s; take it out there first, or delete all of them at once", op.Key, ErrForbidden, strings.Join(by, ", "))
+			return fmt.Errorf("delete %s: %w: it is used by %s; remove that reference first, or delete all of them at once", op.Key, ErrForbidden, strings.Join(by, ", "))
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ func (a *admitted) checkCycles(ctx context.Context, ops []Op) error {
 		}
 		e := &InvalidError{Key: op.Key}
 		_, at := dependencies(op.Object)
-		e.Add(at, "leads back to %s: %s; none of them would start, so leave it out in one of them", op.Key.Name, strings.Join(round, ", "))
+		e.Add(at, "forms a cycle with %s: %s; none of them would start, so leave it out in one of them", op.Key.Name, strings.Join(round, ", "))
 		return e
 	}
 	return nil

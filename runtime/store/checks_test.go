@@ -33,7 +33,7 @@ func TestPermissions(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	refused("spec.privileged: gives power over nodes, which this cluster does not allow; an administrator can: "+
+	refused("spec.privileged: grants control over nodes, which this cluster does not allow; an administrator can: "+
 		"warrenctl edit cluster, and add allow: [Privileged] to its spec", put(s))
 	refused("spec.hostNetwork: ", allow(v1.AllowPrivileged), put(s))
 	commit(t, in, put(s), allow(v1.AllowHostNetwork, v1.AllowPrivileged))
@@ -60,7 +60,7 @@ func TestNoneWaitsForItself(t *testing.T) {
 	commit(t, people, put(after("web", "api", "cache")), put(after("api", "db")), put(after("db")))
 	for name, s := range map[string]*v1.Service{"db: api, web, ": after("db", "web"), "db: ": after("db", "db")} {
 		_, err := people.Commit(t.Context(), put(s))
-		if invalid := new(store.InvalidError); !errors.As(err, &invalid) || !strings.Contains(err.Error(), "spec.dependsOn: leads back to db: db, ") {
+		if invalid := new(store.InvalidError); !errors.As(err, &invalid) || !strings.Contains(err.Error(), "spec.dependsOn: forms a cycle with db: db, ") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestNoneWaitsForItself(t *testing.T) {
 	guest := after("guest")
 	guest.Spec.NetworkOf = "vpn" // its tasks wait until one of vpn runs
 	_, err := people.Commit(t.Context(), put(guest), put(after("vpn", "guest")))
-	if err == nil || !strings.Contains(err.Error(), "spec.networkOf: leads back to guest") {
+	if err == nil || !strings.Contains(err.Error(), "spec.networkOf: forms a cycle with guest") {
 		t.Errorf("a service that depends on one which shares its network: %v", err)
 	}
 }

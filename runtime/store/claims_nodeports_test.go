@@ -31,7 +31,7 @@ func TestNodePortsAreAdmitted(t *testing.T) {
 		"TCP port 30001 of the nodes is taken by VIP/auto":      opening("x", v1.NodePort{HostPort: 30001}),
 		"1-5 is also published as 127.0.0.1:5": opening("x", v1.NodePort{HostPort: 1, Count: 5},
 			v1.NodePort{HostPort: 5, HostIP: "127.0.0.1"}),
-		"end after 65535":                    opening("x", v1.NodePort{HostPort: 65535, Count: 2}),
+		"would exceed port 65535":            opening("x", v1.NodePort{HostPort: 65535, Count: 2}),
 		"too many for the cluster to choose": opening("x", v1.NodePort{Count: 1001}),
 		`"::1" is not an IPv4 address`:       opening("x", v1.NodePort{HostIP: "::1"}),
 	} {

@@ -18,7 +18,7 @@ type Stale struct {
 
 // String describes it for people.
 func (s Stale) String() string {
-	return fmt.Sprintf("%s answers alone, as of %s ago: %v", s.Node, s.Age.Round(time.Second), s.Reason)
+	return fmt.Sprintf("%s is answering from its own copy, as of %s ago: %v", s.Node, s.Age.Round(time.Second), s.Reason)
 }
 
 type staleKey struct{}

@@ -101,7 +101,7 @@ const (
 // CheckCommitSize fails if a commit is too large.
 func CheckCommitSize(objects, bytes int) error {
 	if bytes > MaxCommit {
-		return fmt.Errorf("%d objects: %w: %d bytes together; at most %d are allowed in one commit", objects, ErrTooLarge, bytes, MaxCommit)
+		return fmt.Errorf("%d objects: %w: %d bytes in total; at most %d are allowed in one commit", objects, ErrTooLarge, bytes, MaxCommit)
 	}
 	return nil
 }
@@ -127,11 +127,11 @@ type ConflictError struct {
 func (e *ConflictError) Error() string {
 	switch {
 	case e.Want == Absent:
-		return fmt.Sprintf("%s exists already", e.Key)
+		return fmt.Sprintf("%s already exists", e.Key)
 	case e.Have == Absent:
 		return fmt.Sprintf("%s is gone", e.Key)
 	}
-	return fmt.Sprintf("%s was changed by somebody else meanwhile", e.Key)
+	return fmt.Sprintf("%s was changed by someone else in the meantime", e.Key)
 }
 
 // Is makes errors.Is(err, ErrConflict) true.

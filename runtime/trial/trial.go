@@ -15,7 +15,7 @@ import (
 )
 
 // errDecided means that somebody has decided about the change during the rollback.
-var errDecided = errors.New("somebody has decided about the change meanwhile")
+var errDecided = errors.New("the change was confirmed or undone in the meantime")
 
 // RollBack restores the objects of a change, and records that in the trial in the same commit. It returns what it did. Later changes
 // by others stay.
@@ -71,9 +71,9 @@ func oneByOne(ctx context.Context, in store.Store, ops []store.Op, stays []strin
 }
 
 func words(done int, stays []string) string {
-	text := fmt.Sprintf("%d objects are as they were", done)
+	text := fmt.Sprintf("%d objects were restored", done)
 	if done == 1 {
-		text = "1 object is as it was"
+		text = "1 object was restored"
 	}
 	if len(stays) > 0 {
 		text += "; left alone: " + strings.Join(stays, ", ")
@@ -104,7 +104,7 @@ func plan(ctx context.Context, in store.Store, t *v1.Trial) (ops []store.Op, sta
 		case now == nil:
 			ops = append(ops, store.CreateOp(c.Was))
 		case c.Is == nil || !now.Meta().Deleted.IsZero():
-			stays = append(stays, name+", which was made or deleted since")
+			stays = append(stays, name+", which was created or deleted since")
 		case c.Was == nil && meta.SpecChanged(c.Is, now):
 			stays = append(stays, name+", which was changed since")
 		case c.Was == nil:

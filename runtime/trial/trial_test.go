@@ -143,7 +143,7 @@ func TestTakeBackNothing(t *testing.T) {
 	x := apply("a:2", time.Hour)
 	apply("a:3", 0)
 	text, err := RollBack(t.Context(), people, x)
-	if err != nil || images(t, people) != "a=a:3" || text != "0 objects are as they were; left alone: service/a, which was changed since" {
+	if err != nil || images(t, people) != "a=a:3" || text != "0 objects were restored; left alone: service/a, which was changed since" {
 		t.Errorf("%s, %v; there are %s", text, err, images(t, people))
 	}
 }

@@ -52,7 +52,7 @@ func (u *Uplink) KeepCertificate(ctx context.Context) {
 		}
 		u.mu.Unlock()
 		u.OnRenewed()
-		u.log.Info("certificate is renewed", "expires", u.identity.Expires())
+		u.log.Info("certificate renewed", "expires", u.identity.Expires())
 		delay.Sleep(ctx, expiredInterval) // managers whose clocks disagree may ask for one renewal after the other
 	}
 }

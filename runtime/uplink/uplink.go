@@ -55,7 +55,7 @@ type Uplink struct {
 func Open(managers []string, dir, machine string, save func([]string) error, log logr.Logger) (*Uplink, error) {
 	id, err := pki.OpenNode(dir)
 	if err != nil { // the tasks of the node start all the same
-		log.Error(err, "the keys of this node are damaged, so it runs without managers; restore them and restart warren, or run warrenctl node rm at a manager, and here warren reset and warren join")
+		log.Error(err, "the keys of this node are damaged, so it runs without managers; restore them and restart warren, or run warrenctl node rm on a manager, then warren reset and warren join here")
 		if id, err = pki.NewUntrustedNode("unknown"); err != nil {
 			return nil, err
 		}
@@ -121,7 +121,7 @@ func (u *Uplink) addSightings(seen []netip.Addr) {
 			if address := net.JoinHostPort(ip.String(), port); !slices.Contains(u.managers, address) {
 				u.managers, u.next = append(slices.Clip(u.managers), address), len(u.managers)
 				u.notify()
-				u.log.Info("no manager answers; trying an address from which one was heard", "address", address)
+				u.log.Info("no manager answers; trying an address where a manager was last seen", "address", address)
 			}
 		}
 	}

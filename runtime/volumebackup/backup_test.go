@@ -267,8 +267,8 @@ func TestDamage(t *testing.T) {
 	}
 	n := len(frames) - 1
 	for want, order := range map[string][]int{
-		"block 2 lies where block 1 belongs": {0, 2, 1, 3, 4, 5}, "block 1 lies where block 2": {0, 1, 1, 2, 3, 4, 5}, "block 3 lies where block 2": {0, 1, 3, 4, 5},
-		"something follows": append(all(n+1), n), "end is missing (block": all(n),
+		"block 2 is where block 1 belongs": {0, 2, 1, 3, 4, 5}, "block 1 is where block 2": {0, 1, 1, 2, 3, 4, 5}, "block 3 is where block 2": {0, 1, 3, 4, 5},
+		"unexpected data after": append(all(n+1), n), "end is missing (block": all(n),
 	} {
 		if err := verify(join(order...)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("blocks %v: %v, want %q", order, err, want)

@@ -130,7 +130,7 @@ func (f *frame) readHead(r io.Reader) (uint32, error) {
 		return 0, f.damaged(encryption.ErrDamaged)
 	}
 	if n&(plainBit-1) != f.number {
-		return 0, fmt.Errorf("%w: block %d lies where block %d belongs, at byte %d", encryption.ErrDamaged, n&(plainBit-1), f.number, f.at)
+		return 0, fmt.Errorf("%w: block %d is where block %d belongs, at byte %d", encryption.ErrDamaged, n&(plainBit-1), f.number, f.at)
 	}
 	f.last, f.plain, f.sum = n&lastBit != 0, n&plainBit != 0, binary.BigEndian.Uint32(head[8:])
 	return size, nil

@@ -72,7 +72,7 @@ func (p *treePacker) end(e *mirror.Entry) error {
 // failed adds the path to an error. A missing file is an error here, although Walk would skip it.
 func (p *treePacker) failed(e *mirror.Entry, err error) error {
 	if errors.Is(err, mirror.ErrGone) {
-		err = errors.New("it is gone: somebody changes the tree")
+		err = errors.New("it is gone: the directory changed while being read")
 	}
 	return fmt.Errorf("read %s: %w", filepath.Join(p.top, e.Path), err)
 }

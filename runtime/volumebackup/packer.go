@@ -69,7 +69,7 @@ func (p *packer) extent(r io.ReaderAt, name string, from, to int64) error {
 		b = b[:at+n] // within its capacity
 		if p.wanted() {
 			if got, err := r.ReadAt(b[at:], from-start); got < n {
-				return errors.Join(fmt.Errorf("it ended at byte %d of %d: somebody changes it", from+int64(got), to), ignoreEOF(err))
+				return errors.Join(fmt.Errorf("it ended at byte %d of %d: it changed while being read", from+int64(got), to), ignoreEOF(err))
 			}
 		}
 		p.block, from = b, from+int64(n)

@@ -125,7 +125,7 @@ func (r *Reader) checkEOF() error {
 	var b [1]byte
 	switch _, err := io.ReadFull(r.from, b[:]); {
 	case err == nil:
-		return fmt.Errorf("%w: something follows its end, at byte %d", encryption.ErrDamaged, r.at)
+		return fmt.Errorf("%w: unexpected data after its end, at byte %d", encryption.ErrDamaged, r.at)
 	case errors.Is(err, io.EOF):
 		return nil
 	default:
@@ -148,7 +148,7 @@ func (t *Totals) apply(m *backupBlock, to sink) error {
 		return m.damaged(fmt.Errorf("%w: its end: %w", encryption.ErrDamaged, err))
 	}
 	if *t != want {
-		return fmt.Errorf("%w: it has %d files with %d bytes, and says that it had %d with %d", encryption.ErrDamaged, t.Entries, t.Bytes, want.Entries, want.Bytes)
+		return fmt.Errorf("%w: it has %d files with %d bytes, but its trailer lists %d with %d", encryption.ErrDamaged, t.Entries, t.Bytes, want.Entries, want.Bytes)
 	}
 	return nil
 }

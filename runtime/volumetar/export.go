@@ -27,7 +27,7 @@ func ToTar(ctx context.Context, w io.Writer, r *volumebackup.Reader, tempDir str
 	ex := &exporter{ctx: ctx, to: tar.NewWriter(out), tempDir: tempDir, owners: map[string]owner{}}
 	t, err := r.Walk(ctx, ex)
 	if err == nil && ex.path != "" {
-		err = fmt.Errorf("%.200q has no end", ex.path)
+		err = fmt.Errorf("%.200q is incomplete", ex.path)
 	}
 	if err = errors.Join(err, ex.reset()); err == nil {
 		err = errors.Join(ex.to.Close(), out.Flush())

@@ -136,7 +136,7 @@ func newImporter(ctx context.Context, to volumebackup.Sink, created time.Time) *
 // cleanName returns the path in the volume.
 func cleanName(name string) (string, error) {
 	if path.IsAbs(name) || slices.Contains(strings.Split(name, "/"), "..") {
-		return "", errors.New("the path leads out of the volume")
+		return "", errors.New("the path points outside the volume")
 	}
 	return path.Clean("/" + name)[1:], nil
 }

@@ -214,8 +214,8 @@ func TestRefused(t *testing.T) {
 		want    string
 		archive []byte
 	}{
-		{"leads out", archiveOf(t, "a/../../x=1")},
-		{"leads out", archiveOf(t, "/x=1")},
+		{"points outside", archiveOf(t, "a/../../x=1")},
+		{"points outside", archiveOf(t, "/x=1")},
 		{"is not a directory", archiveOf(t, "a>..", "a/x=1")},
 		{"not an earlier file", archiveOf(t, "a:../x")},
 		{"a directory has the same name", archiveOf(t, "a/", "a>b")},

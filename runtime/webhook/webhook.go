@@ -152,5 +152,5 @@ func describe(err error) error {
 	case errors.As(err, &errno):
 		return fmt.Errorf("cannot reach %s: %w", who, errno)
 	}
-	return fmt.Errorf("the connection to %s has ended without a valid answer", who)
+	return fmt.Errorf("the connection to %s was closed without a valid answer", who)
 }

@@ -145,7 +145,7 @@ func TestErrorsHaveNoAddress(t *testing.T) {
 		}
 	}
 	for code, want := range map[string]string{
-		"0":   "the connection to the webhook has ended without a valid answer",
+		"0":   "the connection to the webhook was closed without a valid answer",
 		"302": "the webhook rejects the message: 302 Found; redirects are not followed",
 		"400": "the webhook rejects the message: 400 Bad Request",
 		"403": "the webhook rejects the message: 403 Forbidden",

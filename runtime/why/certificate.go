@@ -15,23 +15,23 @@ func (s *explainer) certificate(c *v1.Certificate) {
 	}
 	switch {
 	case issuing.Status == "":
-		s.setCause("%s: the leader has not looked at it", what)
+		s.setCause("%s: the leader has not processed it", what)
 	case issuing.Status == meta.True:
 		s.setCause("%s: %s", what, issuing.Message)
 	case len(st.Ingresses) == 0:
 		s.setCause("is not renewed: no Ingress asks for it; it is kept in case one does again")
 	case !renewAt.After(s.Now) || st.Request != c.Metadata.Annotations[v1.AnnotationRenewAt]:
-		s.setCause("is due, and the leader has not begun to renew it; one that is locked cannot")
+		s.setCause("is due, but the leader has not started to renew it; a locked leader cannot renew certificates")
 		s.addCommand("warrenctl cluster unlock")
 	default:
-		s.setCause("is valid, and is renewed %s", v1.Until(renewAt, s.Now))
+		s.setCause("is valid, and will be renewed %s", v1.Until(renewAt, s.Now))
 	}
 	if st.Issued.Serial != "" {
-		s.addDetail("the certificate of %s was signed by %s, and ends %s", c.Spec.Host, st.Issued.Signer, v1.Until(st.Issued.NotAfter, s.Now))
+		s.addDetail("the certificate of %s was signed by %s, and expires %s", c.Spec.Host, st.Issued.Signer, v1.Until(st.Issued.NotAfter, s.Now))
 	}
 	if f := st.Failure; f.Reason != "" && len(st.Ingresses) > 0 {
 		if f.Message != issuing.Message {
-			s.addDetail("the last attempt has failed %s: %s", s.ago(f.Time), f.Message)
+			s.addDetail("the last attempt failed %s: %s", s.ago(f.Time), f.Message)
 		}
 		if f.RetryAt.After(s.Now) {
 			s.addDetail("the next attempt is %s, after %s", v1.Until(f.RetryAt, s.Now), count(f.Refusals, "refusal"))

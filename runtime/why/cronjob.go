@@ -12,7 +12,7 @@ func (s *explainer) cronJob(c *v1.CronJob) {
 	st, zone := &c.Status, c.Spec.TimeZone
 	switch ready := st.Conditions.Find(v1.ConditionReady); {
 	case ready.Status == "" || st.ObservedGeneration < c.Metadata.Generation:
-		s.setCause("has not been looked at with its latest settings yet")
+		s.setCause("has not been processed with its latest settings yet")
 	case ready.Status != meta.True:
 		s.setCause("is not ready for %s: %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	case c.Spec.Suspend:
@@ -43,10 +43,10 @@ func (s *explainer) lastRun(c *v1.CronJob) {
 	job := v1.RunName(c.Metadata.Name, at)
 	o, ok := s.Snapshot.Get(meta.Key{Kind: v1.JobKind.Name, Name: job})
 	if !ok {
-		s.addDetail("the last run was that of %s", v1.FormatRunTime(at, c.Spec.TimeZone))
+		s.addDetail("the last run was scheduled for %s", v1.FormatRunTime(at, c.Spec.TimeZone))
 		return
 	}
-	s.addDetail("the last run was that of %s: job %s is %s", v1.FormatRunTime(at, c.Spec.TimeZone), job, v1.JobSummary(o.(*v1.Job)))
+	s.addDetail("the last run was scheduled for %s: job %s is %s", v1.FormatRunTime(at, c.Spec.TimeZone), job, v1.JobSummary(o.(*v1.Job)))
 	s.addCommand("warrenctl why job/%s", job)
 	s.addCommand("warrenctl logs job/%s", job)
 }

@@ -21,8 +21,8 @@ func TestCronJob(t *testing.T) {
 	}
 	is(meta.True, "node n1 starts its runs")
 	r.says("CronJob", "export", "cronjob/export runs next in 13h, at 2026-11-02 02:30:00 CET: node n1 starts its runs",
-		"the last run was that of 2025-07-04 02:30:00 CEST",
+		"the last run was scheduled for 2025-07-04 02:30:00 CEST",
 		"missed 3 runs from 2025-07-01 02:30:00 CEST to 2025-07-03 02:30:00 CEST: nothing could start jobs")
-	is(meta.Unknown, "node n1 is not heard")
-	r.says("CronJob", "export", "cronjob/export is not ready for 0s: node n1 is not heard", "try: warrenctl why node/n1")
+	is(meta.Unknown, "node n1 is not responding")
+	r.says("CronJob", "export", "cronjob/export is not ready for 0s: node n1 is not responding", "try: warrenctl why node/n1")
 }

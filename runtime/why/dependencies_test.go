@@ -33,16 +33,16 @@ func TestWaitsForServices(t *testing.T) {
 	})
 	waits("db-1-1", "waits until service migrate is completed")
 	waits("web-1-1", "waits until service db is ready")
-	const failed = "that has failed for good, until somebody changes or restarts service migrate: migrate-1-1 was given up 0s ago: exited with code 1; spec.restart.policy is Never"
+	const failed = "that has failed permanently, until a user changes or restarts service migrate: migrate-1-1 was given up 0s ago: exited with code 1; spec.restart.policy is Never"
 	r.says("Task", "db-1-1", "task/db-1-1 does not run yet: it waits until service migrate is completed; "+failed, "try: warrenctl why service/migrate")
 	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: it waits until service db is ready; db-1-1 does not run yet: it waits until service migrate is completed; "+failed,
 		"try: warrenctl why service/db")
 
 	r.other("migrate", func(s *v1.Service) {})
 	r.says("Task", "db-1-1", "task/db-1-1 does not run yet: it waits until service migrate is completed; "+
-		"that will never be, since its tasks are always started again: give it restart: {policy: OnFailure}")
+		"that will never happen, since its tasks are always restarted: give it restart: {policy: OnFailure}")
 	r.other("db", func(s *v1.Service) { s.Spec.Replicas = new(0) })
-	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: it waits until service db is ready; that runs no task: spec.replicas is 0")
+	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: it waits until service db is ready; that service runs no task: spec.replicas is 0")
 }
 
 // What another container of a task has to say is in its own log.
@@ -78,6 +78,6 @@ func TestTakenBackWithConfigs(t *testing.T) {
 	r.as("user root", store.Op{Verb: store.Put, Key: page.Key(), Object: again, Guard: store.Any},
 		r.web(func(s *v1.Service) { s.Spec.Command = []string{"/nonsense"} }))
 	r.status("web-1-2", func(s *v1.TaskStatus) { s.Phase, s.Failures, s.Message = v1.TaskRunning, 5, "exited with code 3" })
-	r.says("Service", "web", "service/web runs revision 1 again, since revision 2 failed: web-1-2 fails again and again: exited with code 3",
-		"its tasks have config/page as in revision 1, not the present content")
+	r.says("Service", "web", "service/web runs revision 1 again, since revision 2 failed: web-1-2 keeps failing: exited with code 3",
+		"its tasks have config/page as in revision 1, not the current content")
 }

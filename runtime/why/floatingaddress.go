@@ -11,7 +11,7 @@ const maxCandidates = 10
 func (s *explainer) floatingAddress(a *v1.FloatingAddress) {
 	switch ready := a.Status.Conditions.Find(v1.ConditionReady); {
 	case ready.Status == "" || a.Status.ObservedGeneration < a.Metadata.Generation:
-		s.setCause("has not been looked at with its latest settings yet")
+		s.setCause("has not been processed with its latest settings yet")
 	case ready.Status != meta.True:
 		s.setCause("is not ready for %s: %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	case len(a.Status.Standby) == 0:

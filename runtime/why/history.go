@@ -53,7 +53,7 @@ func (v *Input) successorReason(gone control.Effect) string {
 	for _, d := range v.Decisions {
 		for _, x := range d.Effects {
 			if x.Verb == control.Created && gone.Verb == control.Deleted && strings.HasPrefix(gone.Reason, x.Key.Name+" ") {
-				return ", which was made because " + x.Reason
+				return ", which was created because " + x.Reason
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func (s *explainer) gone() bool {
 		return false
 	}
 	e := about[len(about)-1]
-	s.setCause("is gone; the last that is known, %s: %s: %s", s.ago(e.Status.Last), e.Spec.Reason, e.Status.Message)
+	s.setCause("is gone; its last known event, %s: %s: %s", s.ago(e.Status.Last), e.Spec.Reason, e.Status.Message)
 	return true
 }
 
@@ -109,10 +109,10 @@ func (s *explainer) removed(d control.Decision, deed control.Effect) {
 	}
 	s.setCause("%s %s because %s", verb, s.ago(d.At), reason)
 	if d.Seen != 0 {
-		s.addDetail("%s decided it on revision %d and committed it as revision %d", d.Source, d.Seen, d.Revision)
+		s.addDetail("%s decided this at revision %d and committed it as revision %d", d.Source, d.Seen, d.Revision)
 	}
 	if d.Trigger.Key.Name != "" {
-		s.addDetail("it looked because %s changed at revision %d", name(d.Trigger.Key), d.Trigger.Revision)
+		s.addDetail("it was triggered because %s changed at revision %d", name(d.Trigger.Key), d.Trigger.Revision)
 	}
 	s.events(false)
 }

@@ -19,7 +19,7 @@ func (s *explainer) job(j *v1.Job) {
 	}
 	switch ill, target := s.notReady(open), st.Conditions.Find(v1.ConditionFailureTarget); {
 	case !j.Metadata.Deleted.IsZero():
-		s.setCause("is being deleted since %s", v1.Age(j.Metadata.Deleted, s.Now))
+		s.setCause("has been pending deletion for %s", v1.Age(j.Metadata.Deleted, s.Now))
 	case result.Type == v1.ConditionComplete:
 		s.setCause("completed %s: %s", s.ago(result.TransitionTime), result.Message)
 		failed = nil
@@ -27,9 +27,9 @@ func (s *explainer) job(j *v1.Job) {
 		s.setCause("failed %s: %s", s.ago(result.TransitionTime), result.Message)
 		s.addDetail("it does not run again, unless it is deleted and applied again")
 	case st.ObservedGeneration < j.Metadata.Generation:
-		s.setCause("was changed and its controller has not come to it yet: is there a leader? (warrenctl get nodes)")
+		s.setCause("was changed and its controller has not processed it yet: is there a leader? (warrenctl get nodes)")
 	case target.Status == meta.True:
-		s.setCause("fails when its tasks have stopped: %s", target.Message)
+		s.setCause("will fail once its tasks have stopped: %s", target.Message)
 	case j.Spec.Suspend:
 		s.setCause("is suspended: spec.suspend is true")
 	case st.Conditions.Find(v1.ConditionJobBlocked).Status == meta.True:
@@ -37,7 +37,7 @@ func (s *explainer) job(j *v1.Job) {
 	case len(ill) > 0:
 		s.setCause("has %d of %s: %s %s%s", st.Succeeded, count(j.Spec.Wanted(), "completion"), ill[0].Metadata.Name, s.describeTask(ill[0]), others(len(ill)-1))
 		if strings.Contains(s.describeTask(ill[0]), "which writes volume") {
-			s.addDetail("a service does not make way for a job: scale it to 0, or mount the volume with readOnly: true if the job only reads")
+			s.addDetail("a service does not yield to a job: scale it to 0, or mount the volume with readOnly: true if the job only reads")
 		}
 		s.addNextCommand(ill[0])
 	case len(open) > 0:
@@ -46,7 +46,7 @@ func (s *explainer) job(j *v1.Job) {
 	case *j.Spec.Parallelism == 0:
 		s.setCause("runs no task: spec.parallelism is 0")
 	default:
-		s.setCause("waits to retry after %s; spec.backoffLimit is %d", count(st.Failed, "failed attempt"), *j.Spec.BackoffLimit)
+		s.setCause("is waiting to retry after %s; spec.backoffLimit is %d", count(st.Failed, "failed attempt"), *j.Spec.BackoffLimit)
 	}
 	if failed != nil {
 		s.addDetail("%s %s", failed.Metadata.Name, s.describeTask(failed))

@@ -18,7 +18,7 @@ func (s *explainer) node(n *v1.Node) {
 		s.setCause("is in trouble: %s", s.Problems[0])
 		s.More = append(s.More, s.Problems[1:]...)
 	case n.Status.State == "":
-		s.setCause("has not been judged by the leader yet")
+		s.setCause("has not been assessed by the leader yet")
 	case n.Status.State != v1.NodeReady:
 		s.setCause("is %s: %s", strings.ToLower(string(n.Status.State)), readyMessage(n))
 		s.addCommand("systemctl status warren   # on the node")

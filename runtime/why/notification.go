@@ -14,7 +14,7 @@ func (s *explainer) notification(n *v1.Notification) {
 	case ready.Status == "" || st.ObservedGeneration < n.Metadata.Generation:
 		s.setCause("has not been tried with its latest settings yet")
 	case ready.Status == meta.False:
-		s.setCause("cannot post for %s: %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
+		s.setCause("has been unable to post for %s: %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	default:
 		s.setCause("is ready: %s", ready.Message)
 	}
@@ -28,9 +28,9 @@ func (s *explainer) notification(n *v1.Notification) {
 	for _, x := range failing[:min(len(failing), maxIncidents)] {
 		flaps := ""
 		if x.Relapses > 0 {
-			flaps = "; it flaps, so its recovery is posted later"
+			flaps = "; it is flapping, so its recovery is posted later"
 		}
-		s.addDetail("%s counts as failing since %s: %s%s", name(x.About), s.ago(x.Began), x.Reason, flaps)
+		s.addDetail("%s has been failing since %s: %s%s", name(x.About), s.ago(x.Began), x.Reason, flaps)
 	}
 	if more := len(failing) - maxIncidents; more > 0 {
 		s.addDetail("and %d more", more)

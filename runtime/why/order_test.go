@@ -84,7 +84,7 @@ func TestUpdatesInOrder(t *testing.T) {
 	s.run("db-1-2")
 	s.run("migrate-1-2")
 	s.has("db-1-2", "migrate-1-2", "web-1-1")
-	s.says("Service", "migrate", "service/migrate is still at work, and other services wait for its end: 0 of 1 tasks have completed")
+	s.says("Service", "migrate", "service/migrate is still running, and other services are waiting for it to complete: 0 of 1 tasks have completed")
 	s.ends("migrate-1-2", v1.TaskComplete)
 	s.has("db-1-2", "migrate-1-2", "web-1-1", "web-1-2")
 }
@@ -101,7 +101,7 @@ func TestMigrationFailsLate(t *testing.T) {
 	s.settle()
 	s.ends("migrate-1-3", v1.TaskFailed)
 	s.has("db-1-2", "migrate-1-4", "web-1-1")
-	s.says("Service", "web", waitsForMigrate+", which has failed; mend that, or restart this service to go on without it")
+	s.says("Service", "web", waitsForMigrate+", which has failed; fix that, or restart this service to continue without it")
 
 	// The earlier migration fails against the new database, and gets another try when all is taken back.
 	s.ends("migrate-1-4", v1.TaskFailed)
@@ -118,7 +118,7 @@ func TestChangeAfterFailedDependency(t *testing.T) {
 	s.apply("2", "2", "1")
 	s.ends("db-1-2", v1.TaskFailed)
 	s.has("db-1-1", "migrate-1-1", "web-1-1")
-	s.says("Service", "migrate", waitsForDB+", which has failed; mend that, or restart this service to go on without it")
+	s.says("Service", "migrate", waitsForDB+", which has failed; fix that, or restart this service to continue without it")
 	s.apply("2", "3", "1")
 	s.has("db-1-1", "migrate-1-2", "web-1-1")
 }
@@ -141,7 +141,7 @@ func TestRepairDuringPausedDependency(t *testing.T) {
 	s.db = func(x *v1.Service) { x.Metadata.Annotate(v1.AnnotationPaused, "true") }
 	s.apply("2", "2", "2")
 	s.has("db-1-1", "migrate-1-1", "web-1-1")
-	s.says("Service", "migrate", waitsForDB+", which is paused: somebody paused it; to continue: warrenctl rollout resume service/db")
+	s.says("Service", "migrate", waitsForDB+", which is paused: a user paused it; to continue: warrenctl rollout resume service/db")
 	s.ends("web-1-1", v1.TaskFailed)
 	s.has("db-1-1", "migrate-1-1", "web-1-2")
 	if o, err := s.mem.Get(t.Context(), serviceKey("migrate")); err != nil || o.(*v1.Service).Status.Completed != 1 {

@@ -163,7 +163,7 @@ func fieldsOf(changes []manifest.FieldChange) string {
 func fieldWords(c manifest.FieldChange) string {
 	switch {
 	case strings.HasSuffix(c.Path, "."+v1.AnnotationRestartedAt):
-		return "restart asked for"
+		return "restart requested"
 	case strings.HasPrefix(c.Path, "spec.env") || strings.HasPrefix(c.Path, "spec.data.") || strings.HasPrefix(c.Path, "spec.binaryData.") || len(c.From) > maxValue || len(c.To) > maxValue:
 		return c.Path + " changed"
 	case c.From == "":

@@ -27,7 +27,7 @@ func (r *rig) restarted(task string, restarts, failures int, reason string) {
 }
 
 func TestKeepsRestarting(t *testing.T) {
-	const killed = "service/web keeps restarting: web-2-2 runs on node n1 since 0s, after 4 restarts: its process was killed by signal 9"
+	const killed = "service/web keeps restarting: web-2-2 has been running on node n1 for 0s, after 4 restarts: its process was killed by signal 9"
 	t.Run("failures in a row", func(t *testing.T) {
 		r := restartRig(t, 24*time.Hour)
 		r.restarted("web-2-2", 4, 4, "")
@@ -51,7 +51,7 @@ func TestKeepsRestarting(t *testing.T) {
 		r := restartRig(t, 24*time.Hour)
 		r.restarted("web-1-1", 1, 0, "")
 		r.restarted("web-2-2", 4, 2, "")
-		r.says("Service", "web", killed, "web-1-1 runs")
+		r.says("Service", "web", killed, "web-1-1 has been running")
 	})
 }
 

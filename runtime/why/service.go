@@ -15,9 +15,9 @@ func (s *explainer) service(svc *v1.Service) {
 	ill, blocked := s.notReady(tasks), s.blockagesOf(svc, tasks)
 	switch waits := s.updateBlocker(ill); {
 	case !svc.Metadata.Deleted.IsZero():
-		s.setCause("is being deleted since %s", v1.Age(svc.Metadata.Deleted, s.Now))
+		s.setCause("has been pending deletion for %s", v1.Age(svc.Metadata.Deleted, s.Now))
 	case st.ObservedGeneration < svc.Metadata.Generation:
-		s.setCause("was changed and the reconciler has not come to it yet: is there a leader? (warrenctl get nodes)")
+		s.setCause("was changed and the reconciler has not processed it yet: is there a leader? (warrenctl get nodes)")
 	case st.Desired == 0:
 		s.setCause("runs no task: %s", s.whyNoTasks(svc))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolledBack:
@@ -29,30 +29,30 @@ func (s *explainer) service(svc *v1.Service) {
 		s.addNextCommand(waits)
 	case slices.ContainsFunc(ill, s.booting):
 		t := ill[slices.IndexFunc(ill, s.booting)]
-		s.setCause("waits for nodes to boot: %s %s", t.Metadata.Name, s.describeTask(t))
+		s.setCause("is waiting for nodes to boot: %s %s", t.Metadata.Name, s.describeTask(t))
 		s.addCommand("warrenctl get nodes")
 	case len(ill) > 0:
 		s.setCause("has %d of %s ready: %s %s%s", st.Ready, count(st.Desired, "task"), ill[0].Metadata.Name, s.describeTask(ill[0]), others(len(ill)-1))
 		s.addNextCommand(ill[0])
 	case len(tasks) < st.Desired && st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonSourceMissing:
-		s.setCause("has %d of %s ready, and the others cannot be made: %s", st.Ready, count(st.Desired, "task"), st.Conditions.Find(v1.ConditionUpdated).Message)
+		s.setCause("has %d of %s ready, and the others cannot be created: %s", st.Ready, count(st.Desired, "task"), st.Conditions.Find(v1.ConditionUpdated).Message)
 	case len(tasks) < st.Desired:
-		s.setCause("has %d of %s ready, and the others are not made yet", st.Ready, count(st.Desired, "task"))
+		s.setCause("has %d of %s ready, and the others have not been created yet", st.Ready, count(st.Desired, "task"))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolloutPaused:
-		s.setCause("is updated in part, %d of %s, and does not go on: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
+		s.setCause("is partly updated, %d of %s, and is paused: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
 	case st.Updated < st.Desired:
 		s.setCause("is being updated: %d of %s have the new template", st.Updated, count(st.Desired, "task"))
 	case v1.HasToComplete(svc):
-		s.setCause("is still at work, and other services wait for its end: %s", st.Conditions.Find(v1.ConditionAvailable).Message)
+		s.setCause("is still running, and other services are waiting for it to complete: %s", st.Conditions.Find(v1.ConditionAvailable).Message)
 	default:
 		s.describeHealthy(tasks, blocked)
 	}
 	s.addServiceBlockages(blocked)
 	if restored := svc.Metadata.Annotations[v1.AnnotationRestoredSources]; restored != "" && s.hasEarlierSources(svc) {
-		s.addDetail("an undo has given it earlier versions of Secrets or Configs, until it is applied again: %s", restored)
+		s.addDetail("an undo restored earlier versions of Secrets or Configs, until it is applied again: %s", restored)
 	}
 	if r := st.Rollout; r != nil && r.Probation {
-		s.addDetail("revision %d is on probation for %s: repeated crashes fail it", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
+		s.addDetail("revision %d is on probation for %s: it fails if its tasks crash repeatedly", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
 	}
 	if paths := v1.UnmountedPaths(tasks...); len(paths) > 0 {
 		s.addDetail("nothing is mounted at %s, which its image declares as a volume; what is written there is lost at each restart",
@@ -85,9 +85,9 @@ func (s *explainer) takenBack(svc *v1.Service) {
 		if changed := back.Spec.ChangedSince(s.object); len(changed) == 0 {
 			return
 		} else if s.hasEarlierSources(svc) {
-			s.addDetail("its tasks have %s as in revision %d, not the present content", strings.Join(changed, ", "), r.To)
+			s.addDetail("its tasks have %s as in revision %d, not the current content", strings.Join(changed, ", "), r.To)
 		} else {
-			s.addDetail("revision %d had other versions of %s, which were not kept; its tasks have the present content", r.To, strings.Join(changed, ", "))
+			s.addDetail("revision %d had other versions of %s, which were not kept; its tasks have the current content", r.To, strings.Join(changed, ", "))
 		}
 	})
 }
@@ -152,13 +152,13 @@ func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []nodeBlockage) {
 		s.setCause("runs, but on node %s %s", blocked[0].node, blocked[0].Message)
 	case len(troubled) > 0:
 		named = troubled[0]
-		s.setCause("runs, but not as it should: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
+		s.setCause("is running, but has problems: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
 	case ended == 0:
 		s.setCause("is healthy: all of its %s run", count(len(tasks), "task"))
 	case ended == len(tasks):
-		s.setCause("has done its work: all of its %s have ended as they should", count(ended, "task"))
+		s.setCause("has completed: all of its %s have finished successfully", count(ended, "task"))
 	default:
-		s.setCause("is healthy: of its %s %d run and %d have ended as they should", count(len(tasks), "task"), len(tasks)-ended, ended)
+		s.setCause("is healthy: of its %s %d run and %d have finished successfully", count(len(tasks), "task"), len(tasks)-ended, ended)
 	}
 	for _, t := range tasks {
 		if t != named && (t.Status.Restarts > 0 || slices.Contains(troubled, t)) && len(s.More) < maxTasks {

@@ -79,10 +79,10 @@ func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retr
 	case is.Status != meta.True:
 		s.setProblem("is not done yet", is.Message)
 	case state.Healthy.Status == meta.True:
-		s.setCause("has applied %s, and its services have started well", title)
+		s.setCause("has applied %s, and its services have started successfully", title)
 		return
 	default:
-		s.setCause("has applied %s, which is not healthy yet: %s", title, cmp.Or(state.Healthy.Message, "it is not judged yet"))
+		s.setCause("has applied %s, which is not healthy yet: %s", title, cmp.Or(state.Healthy.Message, "its health is not known yet"))
 	}
 	if state.Applied.Status != meta.True {
 		s.addRunning(set)
@@ -94,7 +94,7 @@ func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retr
 		}
 	}
 	if state.Failed && retry != "" {
-		s.addCommand("%s   # when the cause is gone", retry)
+		s.addCommand("%s   # once the cause is fixed", retry)
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *explainer) addRunning(set *v1.Set) {
 	}
 	st := &set.Status
 	s.addDetail("the cluster has %s, applied %s: %s", st.Applied.About(), s.ago(st.AppliedAt),
-		cmp.Or(st.Conditions.Find(v1.ConditionHealthy).Message, "it is not judged yet"))
+		cmp.Or(st.Conditions.Find(v1.ConditionHealthy).Message, "its health is not known yet"))
 }
 
 // serviceNamedIn returns the service that a verdict of a set blames, or "".

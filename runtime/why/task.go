@@ -40,7 +40,7 @@ func (s *explainer) describeTask(t *v1.Task) string {
 	case !t.Metadata.Deleted.IsZero():
 		return s.describeStopping(t)
 	case st.Phase == v1.TaskComplete:
-		return fmt.Sprintf("has ended as it should, %s, %s", exitWords(t), s.ago(st.FinishedAt))
+		return fmt.Sprintf("has finished successfully, %s, %s", exitWords(t), s.ago(st.FinishedAt))
 	case st.Phase == v1.TaskFailed:
 		return fmt.Sprintf("was given up %s: %s%s", s.ago(st.FinishedAt), st.Message, policyWords(t))
 	case st.Phase == v1.TaskRejected:
@@ -67,12 +67,12 @@ func dataWords(t *v1.Task) string {
 }
 
 func (s *explainer) describeStopping(t *v1.Task) string {
-	text := fmt.Sprintf("is being removed since %s", v1.Age(t.Metadata.Deleted, s.Now))
+	text := fmt.Sprintf("has been terminating for %s", v1.Age(t.Metadata.Deleted, s.Now))
 	if d, deed, ok := s.last(s.key, control.Deleted); ok {
 		text += ": " + s.reason(d, deed)
 	}
 	if g := t.Spec.StopGracePeriod; g != nil && t.Status.PID != 0 {
-		text += fmt.Sprintf("; its process on node %s has %s to end", t.Spec.Node, g)
+		text += fmt.Sprintf("; its process on node %s has %s to exit", t.Spec.Node, g)
 	}
 	return text
 }
@@ -85,7 +85,7 @@ func (v *Input) describePending(t *v1.Task) string {
 	case len(words) == 1 && (len(t.Spec.Volumes()) == 0 || len(t.Status.Pending) == 0): // otherwise Pending says where the data is
 		return "is pending: no node fits: " + words[0]
 	case len(t.Status.Pending) == 0:
-		return "is pending: the scheduler has not come to it yet"
+		return "is pending: the scheduler has not processed it yet"
 	}
 	var reasons []string
 	for _, r := range t.Status.Pending {
@@ -95,7 +95,7 @@ func (v *Input) describePending(t *v1.Task) string {
 }
 
 func (v *Input) describeRunning(t *v1.Task) string {
-	text := fmt.Sprintf("runs on node %s since %s", t.Spec.Node, v1.Age(t.Status.StartedAt, v.Now))
+	text := fmt.Sprintf("has been running on node %s for %s", t.Spec.Node, v1.Age(t.Status.StartedAt, v.Now))
 	if t.Status.Restarts > 0 {
 		text += fmt.Sprintf(", after %s: %s", count(t.Status.Restarts, "restart"), exitWords(t))
 	}
@@ -144,7 +144,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	case st.Reason == v1.ReasonPrepared && strings.HasPrefix(st.Message, "waits until "): // for a volume
 		return fmt.Sprintf("does not run yet: node %s has its image, and it %s", t.Spec.Node, st.Message)
 	case st.Reason == v1.ReasonPrepared:
-		return fmt.Sprintf("does not run yet: node %s has its image, and room for it when the task before it is gone", t.Spec.Node)
+		return fmt.Sprintf("does not run yet: node %s has its image, and will have room for it once the previous task is gone", t.Spec.Node)
 	case st.PID != 0 && (st.Reason == v1.ReasonStarting || st.Reason == v1.ReasonNotReady):
 		return s.describeUnready(t)
 	case st.Reason == v1.ReasonSidecar:
@@ -152,7 +152,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	case st.Reason == v1.ReasonInitializing || st.Reason == v1.ReasonDependency:
 		return "does not run yet: it " + st.Message + s.describeDependency(t)
 	case st.Phase == "" || st.Phase == v1.TaskPending:
-		return fmt.Sprintf("is given to node %s, whose agent has not taken it yet", t.Spec.Node)
+		return fmt.Sprintf("is assigned to node %s, whose agent has not picked it up yet", t.Spec.Node)
 	case st.Failures > 0:
 		text := "does not run: " + asClause(st.Message) + inARow(st.Failures)
 		if full := s.fullDisk(t); full != "" {
@@ -160,14 +160,14 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 		}
 		return text
 	case st.Phase == v1.TaskPreparing && st.Message != "" && st.Reason == "":
-		return fmt.Sprintf("does not run yet: its image %s is fetched again%s; before, it could not be: %s", t.Spec.Image, s.describeImageSource(t),
+		return fmt.Sprintf("does not run yet: its image %s is being fetched again%s; the last attempt failed: %s", t.Spec.Image, s.describeImageSource(t),
 			strings.TrimPrefix(st.Message, "pull "+t.Spec.Image+": "))
 	case st.Message != "":
 		return "does not run: " + asClause(st.Message)
 	case st.Phase == v1.TaskPreparing:
-		return fmt.Sprintf("does not run yet: its image %s is fetched%s", t.Spec.Image, s.describeImageSource(t))
+		return fmt.Sprintf("does not run yet: its image %s is being fetched%s", t.Spec.Image, s.describeImageSource(t))
 	}
-	return fmt.Sprintf("does not run yet: it is started on node %s", t.Spec.Node)
+	return fmt.Sprintf("does not run yet: it is starting on node %s", t.Spec.Node)
 }
 
 // aboutContainer reports whether a message is about an init container or a sidecar.
@@ -190,9 +190,9 @@ func asClause(message string) string {
 func (v *Input) describeUnready(t *v1.Task) string {
 	st := &t.Status
 	if st.Reason == v1.ReasonNotReady {
-		return fmt.Sprintf("runs on node %s since %s and gets no connections, because it is not ready: %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
+		return fmt.Sprintf("has been running on node %s for %s and gets no connections, because it is not ready: %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
 	}
-	return fmt.Sprintf("runs on node %s since %s, and its readiness check %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
+	return fmt.Sprintf("has been running on node %s for %s, and its readiness check %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
 }
 
 func inARow(failures int) string {
@@ -211,7 +211,7 @@ func exitWords(t *v1.Task) string {
 	case st.ExitReason == oomKilled:
 		return "it was killed because the machine ran out of memory"
 	case st.ExitReason == diskLimit:
-		return fmt.Sprintf("it was stopped for having more on disk than its limit of %s", v1.Size(t.Spec.Resources.Limits.Disk))
+		return fmt.Sprintf("it was stopped for exceeding its disk limit of %s", v1.Size(t.Spec.Resources.Limits.Disk))
 	case st.ExitReason == lost:
 		return "it was lost when the machine or its shim went down"
 	case st.ExitCode == nil:
@@ -242,7 +242,7 @@ func readyMessage(n *v1.Node) string {
 			return c.Message
 		}
 	}
-	return "nothing is known of it"
+	return "nothing is known about it"
 }
 
 // addLogLines adds the last log lines of a task with a problem.
@@ -262,10 +262,10 @@ func (s *explainer) addLogLines(t *v1.Task) {
 // addOrigin adds why the task was created, and why it is on its node.
 func (s *explainer) addOrigin(t *v1.Task) {
 	if d, deed, ok := s.last(s.key, control.Created); ok {
-		s.addDetail("it was made %s because %s", s.ago(d.At), s.reason(d, deed))
+		s.addDetail("it was created %s because %s", s.ago(d.At), s.reason(d, deed))
 	}
 	if d, deed, ok := s.last(s.key, control.Changed); ok && t.Spec.Node != "" {
-		s.addDetail("%s gave it to node %s: %s", d.Source, t.Spec.Node, deed.Reason)
+		s.addDetail("%s assigned it to node %s: %s", d.Source, t.Spec.Node, deed.Reason)
 	}
 }
 
@@ -323,10 +323,10 @@ func (s *explainer) describeDependency(t *v1.Task) string {
 		return ""
 	}
 	if on.Condition == v1.DependsCompleted && svc.Spec.Restart.Policy == v1.RestartAlways {
-		return "; that will never be, since its tasks are always started again: give it restart: {policy: OnFailure}"
+		return "; that will never happen, since its tasks are always restarted: give it restart: {policy: OnFailure}"
 	}
 	if svc.Status.Desired == 0 && svc.Status.ObservedGeneration == svc.Metadata.Generation {
-		return "; that runs no task: " + s.whyNoTasks(svc)
+		return "; that service runs no task: " + s.whyNoTasks(svc)
 	}
 	ill := s.notReady(s.tasks(v1.ByService, on.Service))
 	if len(ill) == 0 {
@@ -336,7 +336,7 @@ func (s *explainer) describeDependency(t *v1.Task) string {
 	defer func() { s.depth-- }()
 	how := ill[0].Metadata.Name + " " + s.describeTask(ill[0])
 	if ill[0].Status.Phase == v1.TaskFailed && ill[0].Spec.Restart.Policy == v1.RestartNever {
-		return fmt.Sprintf("; that has failed for good, until somebody changes or restarts service %s: %s", on.Service, how)
+		return fmt.Sprintf("; that has failed permanently, until a user changes or restarts service %s: %s", on.Service, how)
 	}
 	return "; " + how
 }

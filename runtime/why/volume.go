@@ -22,24 +22,24 @@ func (s *explainer) volume(v *v1.Volume) {
 	case waits != "":
 		s.setCause("%s", waits)
 	case at == "":
-		s.setCause("has no data yet: it is made when the first task that mounts it starts")
+		s.setCause("has no data yet: it is created when the first task that mounts it starts")
 	case node == nil:
 		s.setCause("was on node %s, which is gone", at)
 	case node.Status.State != v1.NodeReady:
 		s.setCause("is on node %s, which is not Ready: %s", at, readyMessage(node))
 	case !v.Metadata.Deleted.IsZero():
-		s.setCause("is being deleted since %s", v1.Age(v.Metadata.Deleted, s.Now))
+		s.setCause("has been pending deletion for %s", v1.Age(v.Metadata.Deleted, s.Now))
 	case ready.Status == meta.False:
 		s.setCause("cannot be used on node %s: %s", at, ready.Message)
 	case v.Status.Move.To != "":
 		s.setCause("is moving from node %s to %s", at, v.Status.Move.To)
 	case !v.Status.Made:
-		s.setCause("has no data yet: node %s makes it when the first task that mounts it starts", at)
+		s.setCause("has no data yet: node %s creates it when the first task that mounts it starts", at)
 	default:
 		s.setCause("has its data on node %s", at)
 	}
 	if c := v.Status.Backup.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False {
-		s.addDetail("its scheduled backup fails: %s", c.Message)
+		s.addDetail("its scheduled backup is failing: %s", c.Message)
 	}
 	s.addRestore(v)
 	s.events(false)
@@ -71,7 +71,7 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 	s.addKept(v)
 	file, made := s.newestBackup(v)
 	if file == "" {
-		s.addDetail("the cluster knows no backup of volume %s", name)
+		s.addDetail("the cluster knows of no backup of volume %s", name)
 	} else {
 		s.addDetail("the newest backup of volume %s that the cluster knows is %s, made %s", name, file, s.ago(made))
 	}
@@ -84,7 +84,7 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 func (s *explainer) addKept(v *v1.Volume) {
 	name := v.Metadata.Name
 	for _, c := range v1.IndexKept(objectsOf[v1.Node](&s.Input), objectsOf[v1.Volume](&s.Input))[name] {
-		s.addDetail("there is data of a volume %s that no volume uses, and it may be newer than any backup: %s", name, c.Place())
+		s.addDetail("a former volume %s has left unused data, which may be newer than any backup: %s", name, c.Place())
 		s.addCommand("warrenctl volume adopt %s %s --node %s", name, c.ID, c.Node.Metadata.Name)
 	}
 }

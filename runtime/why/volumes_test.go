@@ -34,14 +34,14 @@ func TestVolumes(t *testing.T) {
 	r := newRig(t)
 	r.current("n1", v1.NodeReady)
 	r.as("user root", r.web(mounts))
-	r.says("Service", "web", "service/web has 0 of 1 task ready, and the others cannot be made: volume db does not exist; create it: warrenctl create volume db")
+	r.says("Service", "web", "service/web has 0 of 1 task ready, and the others cannot be created: volume db does not exist; create it: warrenctl create volume db")
 	r.volume("")
 	r.run("web-1-1")
 	r.current("n2", v1.NodeReady)
 	r.current("n1", v1.NodeDown)
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is on node n1, which is down: not heard for 15s; its data is there, in volume db")
-	r.says("Task", "web-1-1", "task/web-1-1 is on node n1, which is down: not heard for 15s; its data is there, in volume db",
-		"node n1 is down, and has volume db; the task goes on there when the node is back")
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is on node n1, which is down: no heartbeat for 15s; its data is there, in volume db")
+	r.says("Task", "web-1-1", "task/web-1-1 is on node n1, which is down: no heartbeat for 15s; its data is there, in volume db",
+		"node n1 is down, and has volume db; the task resumes there when the node is back")
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Command = []string{"/other"} }))
 	r.says("Task", "web-1-2", "task/web-1-2 is pending: no node fits: volume db is on node n1, which is down", "try: warrenctl help storage")
 }

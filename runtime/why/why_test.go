@@ -51,7 +51,7 @@ func (r *rig) put(o meta.Object) {
 func (r *rig) node(name string, state v1.NodeState) {
 	n := meta.New[v1.Node](name)
 	n.Status = v1.NodeStatus{OS: "linux", Arch: "amd64", State: state, Version: meta.Release, Capacity: v1.ResourceList{CPU: 2000, Memory: 1 << 30, Pids: 1000}}
-	n.Status.Conditions = n.Status.Conditions.With(meta.Condition{Type: v1.ConditionReady, Status: meta.False, Message: "not heard for 15s"}, r.now)
+	n.Status.Conditions = n.Status.Conditions.With(meta.Condition{Type: v1.ConditionReady, Status: meta.False, Message: "no heartbeat for 15s"}, r.now)
 	r.put(n)
 }
 
@@ -165,9 +165,9 @@ func (r *rig) says(kind, name, first string, rest ...string) {
 func TestPending(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Resources.Reservations.Memory = 8 << 30 }))
-	r.says("Task", "web-1-1", "task/web-1-1 is pending: no node fits: node n1 lacks memory: 8Gi is asked for, 1Gi of 1Gi is free",
-		"it was made 0s ago because service web wants 1 replica, and slot 1 was empty; user root created service/web 0s ago (revision")
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is pending: no node fits: node n1 lacks memory: 8Gi is asked for, 1Gi of 1Gi is free")
+	r.says("Task", "web-1-1", "task/web-1-1 is pending: no node fits: node n1 lacks memory: 8Gi is requested, 1Gi of 1Gi is free",
+		"it was created 0s ago because service web wants 1 replica, and slot 1 was empty; user root created service/web 0s ago (revision")
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is pending: no node fits: node n1 lacks memory: 8Gi is requested, 1Gi of 1Gi is free")
 	r.node("n2", v1.NodeDown)
 	r.says("Task", "web-1-1", "task/web-1-1 is pending: no node fits: 1 node is not ready, 1 node lacks memory", "node n2 is down")
 }
@@ -179,9 +179,9 @@ func TestScaledDown(t *testing.T) {
 	r.says("Service", "web", "service/web is healthy: all of its 2 tasks run")
 	r.as("key anna", r.web(replicas(1)))
 	r.says("Task", "web-2-2", "task/web-2-2 was removed 0s ago because service web wants 1 replica; key anna changed service/web: spec.replicas 2 -> 1 0s ago (revision 10)",
-		"reconciler decided it on revision 10 and committed it as revision 11")
+		"reconciler decided this at revision 10 and committed it as revision 11")
 	r.trace = &control.Trace{} // as after a restart
-	r.says("Task", "web-2-2", "task/web-2-2 is gone; the last that is known, 0s ago: ScaledDown: removed web-2-2: service web wants 1 replica")
+	r.says("Task", "web-2-2", "task/web-2-2 is gone; its last known event, 0s ago: ScaledDown: removed web-2-2: service web wants 1 replica")
 	r.says("Task", "web-9-9", "nothing is known")
 }
 
@@ -209,7 +209,7 @@ func TestUpdateWaits(t *testing.T) {
 		"2 tasks still to be replaced", "user root changed service/web: spec.command set to [\"/nonsense\"]", "try: warrenctl logs web-1-3")
 	r.status("web-1-3", func(s *v1.TaskStatus) { s.Failures, s.Message = 1, "killed for using more memory than its limit" })
 	r.says("Task", "web-1-3", "task/web-1-3 does not run: it was killed for using more memory than its limit")
-	r.says("Task", "web-1-1", "task/web-1-1 runs on node n1 since 2m", "it goes when its successor web-1-3 is ready and stays so for 10s")
+	r.says("Task", "web-1-1", "task/web-1-1 has been running on node n1 for 2m", "it stops when its successor web-1-3 is ready and stays so for 10s")
 	r.status("web-1-3", func(s *v1.TaskStatus) { s.Failures, s.Reason, s.Message = 0, "", "" })
 	r.run("web-1-3")
 	r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-3 0s ago because the template of service web changed; "+
@@ -220,14 +220,14 @@ func TestImageIsTriedAgain(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Image = "hello:1" }))
 	r.status("web-1-1", func(s *v1.TaskStatus) { s.Phase = v1.TaskPreparing })
-	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: its image hello:1 is fetched")
+	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: its image hello:1 is being fetched")
 	r.status("web-1-1", func(s *v1.TaskStatus) { s.Message = "pull hello:1: no such host" })
-	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: its image hello:1 is fetched again; before, it could not be: no such host")
+	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: its image hello:1 is being fetched again; the last attempt failed: no such host")
 }
 
 func TestImageSource(t *testing.T) {
 	r := newRig(t)
-	const fetched = "task/web-1-1 does not run yet: its image hello:1 is fetched"
+	const fetched = "task/web-1-1 does not run yet: its image hello:1 is being fetched"
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Image = "hello:1" }))
 	r.status("web-1-1", func(s *v1.TaskStatus) { s.Phase = v1.TaskPreparing })
 	r.image = &ImageSource{Progress: "42% 12Mi/30Mi 3Mi/s"}
@@ -244,7 +244,7 @@ func TestImageSource(t *testing.T) {
 	r.says("Task", "web-1-1", failed, "node a has it")
 	r.as("user root", r.web(func(*v1.Service) {})) // with a digest
 	r.status("web-1-2", func(s *v1.TaskStatus) { s.Phase = v1.TaskPreparing })
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-2 does not run yet: its image hello:1@sha256:"+strings.Repeat("a", 64)+" is fetched from node a")
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-2 does not run yet: its image hello:1@sha256:"+strings.Repeat("a", 64)+" is being fetched from node a")
 }
 
 func TestNodeDown(t *testing.T) {
@@ -252,8 +252,8 @@ func TestNodeDown(t *testing.T) {
 	r.as("user root", r.web(replicas(1)))
 	r.run("web-1-1")
 	r.node("n1", v1.NodeDown)
-	r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 0s ago because node n1, where it ran, is down", "reconciler decided it")
-	r.says("Node", "n1", "node/n1 is down: not heard for 15s")
+	r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 0s ago because node n1, where it ran, is down", "reconciler decided this at")
+	r.says("Node", "n1", "node/n1 is down: no heartbeat for 15s")
 }
 
 // What a task said last does not count when its node is down.
@@ -262,7 +262,7 @@ func TestKeptOnNodeDown(t *testing.T) {
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.NodeLoss = &v1.NodeLoss{Action: v1.Keep} }))
 	r.run("web-1-1")
 	r.node("n1", v1.NodeDown)
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is on node n1, which is down: not heard for 15s", "try: warrenctl why node/n1")
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is on node n1, which is down: no heartbeat for 15s", "try: warrenctl why node/n1")
 }
 
 // What a machine says of a task that runs is no secret, though its status shows nothing of it; what it said before the last start is over.
@@ -270,11 +270,11 @@ func TestTroubleOfATaskThatRuns(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(replicas(2)))
 	r.run("web-1-1", "web-2-2")
-	const killed = "a process of it was killed for using more memory than its limit of 64Mi"
+	const killed = "one of its processes was killed for using more memory than its limit of 64Mi"
 	spec := v1.EventSpec{About: taskKey("web-2-2"), Type: v1.EventWarning, Reason: "OOMKilled", Source: "machine", Node: "n1"}
 	r.put(spec.Repeat(nil, killed, r.now))
-	r.says("Service", "web", "service/web runs, but not as it should: web-2-2 runs on node n1 since 60s, but "+killed)
-	r.says("Task", "web-2-2", "task/web-2-2 runs on node n1 since 60s, but "+killed)
+	r.says("Service", "web", "service/web is running, but has problems: web-2-2 has been running on node n1 for 60s, but "+killed)
+	r.says("Task", "web-2-2", "task/web-2-2 has been running on node n1 for 60s, but "+killed)
 	r.now = r.now.Add(time.Minute)
 	r.run("web-2-2")
 	r.says("Service", "web", "service/web is healthy: all of its 2 tasks run")
@@ -300,10 +300,10 @@ func TestDone(t *testing.T) {
 	r.status("web-1-1", func(s *v1.TaskStatus) {
 		s.Phase, s.Ready, s.ExitCode, s.FinishedAt = v1.TaskComplete, false, &code, r.now
 	})
-	r.says("Service", "web", "service/web is healthy: of its 2 tasks 1 run and 1 have ended as they should")
-	r.says("Task", "web-1-1", "task/web-1-1 has ended as it should, its process exited with code 0, 0s ago")
+	r.says("Service", "web", "service/web is healthy: of its 2 tasks 1 run and 1 have finished successfully")
+	r.says("Task", "web-1-1", "task/web-1-1 has finished successfully, its process exited with code 0, 0s ago")
 	r.status("web-2-2", func(s *v1.TaskStatus) { s.Phase, s.Ready, s.ExitCode = v1.TaskComplete, false, &code })
-	r.says("Service", "web", "service/web has done its work: all of its 2 tasks have ended as they should")
+	r.says("Service", "web", "service/web has completed: all of its 2 tasks have finished successfully")
 }
 
 // The values of variables are nobody's business, and long ones no sentence.

@@ -40,7 +40,7 @@ type Context struct {
 }
 
 // ErrNotFound means that no context has the name.
-var ErrNotFound = errors.New("there is no such context")
+var ErrNotFound = errors.New("no such context")
 
 // Parse parses a file strictly.
 func Parse(data []byte) (Config, error) {
@@ -78,7 +78,7 @@ func Parse(data []byte) (Config, error) {
 func CheckName(name string) error {
 	bad := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '\'' || r == '"' }
 	if name == "" || len(name) > 253 || name[0] == '-' || strings.ContainsFunc(name, bad) {
-		return fmt.Errorf("%q is no name for a context: 1 to 253 characters without spaces and quotes, not beginning with -", name)
+		return fmt.Errorf("%q is not a valid context name: use 1 to 253 characters without spaces and quotes, not beginning with -", name)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func TestChange(t *testing.T) {
 func TestParse(t *testing.T) {
 	for text, says := range map[string]string{
 		"contexts: [{name: a, servers: ['h:1']}, {name: a, servers: ['h:1']}]": "twice",
-		"contexts: [{name: '', servers: ['h:1']}]":                             "no name for a context",
+		"contexts: [{name: '', servers: ['h:1']}]":                             "not a valid context name",
 		"contexts: [{name: a}]":                                                "no servers",
 		"contexts: [{name: a, servers: [h]}]":                                  "HOST:PORT",
 		"context: []":                                                          "unknown field",

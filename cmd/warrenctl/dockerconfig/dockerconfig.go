@@ -127,7 +127,7 @@ func writeAuth(path string, l Login) error {
 	entry := map[string]string{}
 	if store != "" {
 		if err := storeWith(store, l); err != nil {
-			return fmt.Errorf("%s names the program %s for logins: %w", path, helperPrefix+store, err)
+			return fmt.Errorf("%s names the credential helper %s: %w", path, helperPrefix+store, err)
 		}
 		// Docker asks the program of credsStore, too, but skopeo, buildah and podman ask only those of credHelpers.
 		if err := setEntry(all, "credHelpers", helpers, l.Server, store); err != nil {
@@ -187,7 +187,7 @@ func storeWith(helper string, l Login) error {
 	out, err := cmd.CombinedOutput()
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
-		return errors.New("install it, or take it out of the file")
+		return errors.New("install it, or remove it from the file")
 	case err != nil:
 		return fmt.Errorf("%w: %.200s", err, bytes.TrimSpace(out))
 	}

@@ -81,7 +81,7 @@ func ParsePath(text string) (*Path, error) {
 	r := &reader{text: plain}
 	p, err := r.path()
 	if err == nil && r.at < len(r.text) {
-		err = r.fail("%q is too much", r.text[r.at:])
+		err = r.fail("unexpected %q", r.text[r.at:])
 	}
 	if err == nil && len(p.steps) == 0 {
 		err = r.fail("a path is expected, like .metadata.name")

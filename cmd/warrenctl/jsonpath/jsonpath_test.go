@@ -64,26 +64,26 @@ func TestMistakes(t *testing.T) {
 		"{":                    "a path is expected after {",
 		"{}":                   "a path is expected after {",
 		"{.a":                  "a } is missing",
-		"{.a b}":               `"b}" is not understood`,
-		"{.a[}":                "is not understood; write [*]",
-		"{.a[x]}":              "[x] is not understood",
-		"{.a[1:2:3]}":          "is not understood",
-		"{.a['x]}":             "does not end",
+		"{.a b}":               `cannot parse "b}"`,
+		"{.a[}":                "cannot parse [}; write [*]",
+		"{.a[x]}":              "cannot parse [x]",
+		"{.a[1:2:3]}":          "cannot parse",
+		"{.a['x]}":             "is not closed",
 		"{.a[*}":               "a ] is missing",
-		"{.a[?(@.x=)]}":        "in a filter is not understood",
-		"{.a[?(x==1)]}":        `"x" in a filter is not understood`,
-		"{.a[?(@.x==1 && 2)]}": `"&& 2)]}" in a filter is not understood`,
+		"{.a[?(@.x=)]}":        "in a filter",
+		"{.a[?(x==1)]}":        `cannot parse "x" in a filter`,
+		"{.a[?(@.x==1 && 2)]}": `cannot parse "&& 2)]}" in a filter`,
 		"{range .a}":           "{range} without {end}",
 		"{end}":                "{end} without {range}",
-		"{.a..}":               "the name of a field is expected",
-		`{"a\q"}`:              "is not a text in quotes",
+		"{.a..}":               "expected a field name",
+		`{"a\q"}`:              "is not a quoted string",
 	} {
 		_, err := Parse(in)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", in, err, want)
 		}
 	}
-	for in, want := range map[string]string{"": "a path is expected", ".": "a path is expected", "a b": `" b" is too much`} {
+	for in, want := range map[string]string{"": "a path is expected", ".": "a path is expected", "a b": `unexpected " b"`} {
 		if _, err := ParsePath(in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("path %q: got %v, want %s", in, err, want)
 		}

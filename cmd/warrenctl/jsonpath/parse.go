@@ -25,7 +25,7 @@ func (r *reader) fail(format string, args ...any) error {
 // parts parses up to the end of the text or to {end}, which it consumes.
 func (r *reader) parts() (out []part, ended bool, err error) {
 	if r.depth++; r.depth > maxDepth {
-		return nil, false, r.fail("more than %d ranges in each other", maxDepth)
+		return nil, false, r.fail("more than %d nested ranges", maxDepth)
 	}
 	defer func() { r.depth-- }()
 	for r.at < len(r.text) {
@@ -83,7 +83,7 @@ func (r *reader) closing() error {
 		if r.at == len(r.text) {
 			return r.fail("a } is missing")
 		}
-		return r.fail("%q is not understood; a path looks like .spec.node, .items[*] or ['a.b']", r.rest())
+		return r.fail("cannot parse %q; a path looks like .spec.node, .items[*] or ['a.b']", r.rest())
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (r *reader) name() (string, error) {
 		r.at++
 	}
 	if b.Len() == 0 {
-		return "", r.fail("the name of a field is expected at %q", r.rest())
+		return "", r.fail("expected a field name at %q", r.rest())
 	}
 	return b.String(), nil
 }
@@ -218,7 +218,7 @@ func (r *reader) quotedList() ([]string, error) {
 // quoted parses "text" with the escapes of JSON, or 'text'.
 func (r *reader) quoted() (string, error) {
 	if r.at == len(r.text) || r.text[r.at] != '"' && r.text[r.at] != '\'' {
-		return "", r.fail("a text in quotes is expected at %q", r.rest())
+		return "", r.fail("expected a quoted string at %q", r.rest())
 	}
 	quote, from := r.text[r.at], r.at
 	for r.at++; r.at < len(r.text) && r.text[r.at] != quote; r.at++ {
@@ -227,7 +227,7 @@ func (r *reader) quoted() (string, error) {
 		}
 	}
 	if r.at >= len(r.text) {
-		return "", r.fail("the quote at %q does not end", r.text[from:])
+		return "", r.fail("the quote at %q is not closed", r.text[from:])
 	}
 	r.at++
 	inner := r.text[from+1 : r.at-1]
@@ -236,7 +236,7 @@ func (r *reader) quoted() (string, error) {
 	}
 	var out string
 	if json.Unmarshal([]byte(`"`+inner+`"`), &out) != nil {
-		return "", r.fail("%s is not a text in quotes", r.text[from:r.at])
+		return "", r.fail("%s is not a quoted string", r.text[from:r.at])
 	}
 	return out, nil
 }
@@ -246,7 +246,7 @@ func (r *reader) slice() (*slice, error) {
 	inner, _, ok := strings.Cut(r.text[r.at:], "]")
 	parts := strings.Split(strings.TrimSpace(inner), ":")
 	if !ok || len(parts) > 2 {
-		return nil, r.fail("[%s is not understood; write [*], [0], [-1], [1:3], ['name'] or [?(@.a==\"b\")]", r.rest())
+		return nil, r.fail("cannot parse [%s; write [*], [0], [-1], [1:3], ['name'] or [?(@.a==\"b\")]", r.rest())
 	}
 	bounds := make([]*int, 2)
 	for i, text := range parts {
@@ -255,7 +255,7 @@ func (r *reader) slice() (*slice, error) {
 		}
 		n, err := strconv.Atoi(text)
 		if err != nil {
-			return nil, r.fail("[%s] is not understood; write [*], [0], [-1], [1:3], ['name'] or [?(@.a==\"b\")]", inner)
+			return nil, r.fail("cannot parse [%s]; write [*], [0], [-1], [1:3], ['name'] or [?(@.a==\"b\")]", inner)
 		}
 		bounds[i] = &n
 	}
@@ -268,7 +268,7 @@ var operators = []string{"==", "!=", "<=", ">=", "<", ">"}
 // filter parses a comparison up to its closing parenthesis.
 func (r *reader) filter() (*filter, error) {
 	if r.depth++; r.depth > maxDepth {
-		return nil, r.fail("more than %d filters in each other", maxDepth)
+		return nil, r.fail("more than %d nested filters", maxDepth)
 	}
 	defer func() { r.depth-- }()
 	f := &filter{}
@@ -284,7 +284,7 @@ func (r *reader) filter() (*filter, error) {
 		}
 	}
 	if r.blanks(); !r.take(")") {
-		return nil, r.fail("%q in a filter is not understood; write ?(@.a==\"b\") with one of %s", r.rest(), strings.Join(operators, " "))
+		return nil, r.fail("cannot parse %q in a filter; write ?(@.a==\"b\") with one of %s", r.rest(), strings.Join(operators, " "))
 	}
 	return f, nil
 }
@@ -305,7 +305,7 @@ func (r *reader) operand() (o operand, err error) {
 		dec := json.NewDecoder(strings.NewReader(word))
 		dec.UseNumber()
 		if dec.Decode(&o.value) != nil {
-			return o, r.fail("%q in a filter is not understood; write @.field, \"text\", a number, true or false", word)
+			return o, r.fail("cannot parse %q in a filter; write @.field, \"text\", a number, true or false", word)
 		}
 		r.at += len(word)
 	}

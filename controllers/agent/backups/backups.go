@@ -102,7 +102,7 @@ func report(tx *control.Tx, v *v1.Volume, s host.BackupState) {
 		return
 	}
 	is := v.Status.Backup
-	backedUp := meta.Condition{Type: v1.ConditionBackedUp, Status: meta.True, Reason: "BackedUp", Message: "the last backup is whole"}
+	backedUp := meta.Condition{Type: v1.ConditionBackedUp, Status: meta.True, Reason: "BackedUp", Message: "the last backup is complete"}
 	if s.Problem != "" {
 		backedUp.Status, backedUp.Reason, backedUp.Message = meta.False, "BackupFailed", s.Problem
 		if before := is.Conditions.Find(v1.ConditionBackedUp); before.Status != meta.False || before.Message != s.Problem {

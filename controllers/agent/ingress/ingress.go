@@ -147,7 +147,7 @@ func (c *Controller) problem(taken string, state host.IngressState) string {
 	case taken != "":
 		return taken
 	case state.Error == "" && c.stuck:
-		return fmt.Sprintf("the ingress process has not taken its configuration within %s", maxHold)
+		return fmt.Sprintf("the ingress process has not loaded its configuration within %s", maxHold)
 	}
 	return state.Error
 }

@@ -115,7 +115,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (res
 			p.problem = err.Error()
 		}
 		if err := c.save(name, p.entry); err != nil {
-			p.problem = "cannot record runs, and so starts none: " + err.Error()
+			p.problem = "cannot record runs, so none are started: " + err.Error()
 			p.wakeIn(saveRetry)
 		}
 		c.note(name, p)

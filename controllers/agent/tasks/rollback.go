@@ -127,8 +127,8 @@ func (d *decision) reportRollback(given, t *v1.Task) {
 		return
 	}
 	st.Reason = v1.ReasonTakenBack
-	if st.Message = "nobody has confirmed trial " + given.Spec.Earlier.Trial + " in time: it runs as it did before"; given.Spec.Earlier.Template == nil {
+	if st.Message = "nobody confirmed trial " + given.Spec.Earlier.Trial + " in time: it runs as it did before"; given.Spec.Earlier.Template == nil {
 		st.Ready, st.PID = false, 0
-		st.Message = "nobody has confirmed trial " + given.Spec.Earlier.Trial + " in time, and before it there was no such task"
+		st.Message = "nobody confirmed trial " + given.Spec.Earlier.Trial + " in time, and before it there was no such task"
 	}
 }

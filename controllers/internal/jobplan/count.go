@@ -54,7 +54,7 @@ func (p *planner) countTask(t *v1.Task) bool {
 	case t.Status.Phase.Terminal():
 		p.fail(failures, name+" "+cmp.Or(t.Status.Message, t.Status.Reason))
 	default:
-		p.fail(failures, name+" "+cmp.Or(lost, "was deleted before it had ended"))
+		p.fail(failures, name+" "+cmp.Or(lost, "was deleted before it finished"))
 	}
 	return true
 }
@@ -111,7 +111,7 @@ func (p *planner) lost(t *v1.Task) string {
 		p.note("%s waits for node %s, which is down; to give it up: warrenctl delete task %s", t.Metadata.Name, t.Spec.Node, t.Metadata.Name)
 		return ""
 	case p.wakeAt(at):
-		p.note("%s is given up in %s unless node %s is back", t.Metadata.Name, at.Sub(p.Now).Round(time.Second), t.Spec.Node)
+		p.note("%s will be abandoned in %s unless node %s is back", t.Metadata.Name, at.Sub(p.Now).Round(time.Second), t.Spec.Node)
 		return ""
 	}
 	return fmt.Sprintf("was lost with node %s, which is down", t.Spec.Node)

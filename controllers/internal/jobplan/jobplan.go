@@ -76,7 +76,7 @@ func Decide(in Input) Plan {
 	p.Status = *meta.CloneOf(&in.Job.Status)
 	p.Status.ObservedGeneration = in.Job.Metadata.Generation
 	if p.Status.Held = p.Status.Held && in.Job.Metadata.Annotations[v1.AnnotationJobResume] != "true"; p.Status.Held {
-		p.Blocked = fmt.Sprintf("the cluster was restored from a backup, after which the job may have done its work; to go on: "+
+		p.Blocked = fmt.Sprintf("the cluster was restored from a backup, after which the job may have done its work; to continue: "+
 			"warrenctl annotate job/%s %s=true", in.Job.Metadata.Name, v1.AnnotationJobResume)
 	}
 	for _, t := range in.Tasks {
@@ -157,7 +157,7 @@ func (p *planner) checkLimits() {
 	if p.wakeAt(p.Status.StartTime.Add(limit)) {
 		return
 	}
-	message := fmt.Sprintf("it has not finished within %s", limit)
+	message := fmt.Sprintf("it did not finish within %s", limit)
 	if i := slices.IndexFunc(p.open, func(t *v1.Task) bool { return v1.TaskProblem(t) != "" }); i >= 0 {
 		message += fmt.Sprintf("; %s: %s", p.open[i].Metadata.Name, v1.TaskProblem(p.open[i]))
 	} else if p.Blocked != "" {
@@ -289,7 +289,7 @@ func (p *planner) tidy() {
 		switch {
 		case !t.Metadata.Deleted.IsZero():
 		case !t.Status.Phase.Terminal():
-			why = "its job has given it up"
+			why = "its job abandoned it"
 		case expired:
 			why = "ttlSecondsAfterFinished of its job has passed"
 		case kept[succeeded] == 0:

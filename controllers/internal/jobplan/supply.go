@@ -93,7 +93,7 @@ func (s *Supplies) findVolumes(tx *control.Tx, t *v1.TaskTemplate) {
 		case v.Spec.PerSlot:
 			s.miss("volume %s has perSlot, and a job has no slots; mount the volume of a slot, such as %s-1", m.Volume, m.Volume)
 		case !m.ReadOnly && v.Spec.Access == v1.ManyReaders:
-			s.miss("volume %s has access ManyReaders, so nobody writes it; write readOnly: true at its mount", m.Volume)
+			s.miss("volume %s has access ManyReaders, so it is read-only; write readOnly: true at its mount", m.Volume)
 		case v.Spec.Remote() && m.Seed.Secret != "":
 			s.miss("volume %s is on a server, and only local volumes are filled; leave out seed at its mount", m.Volume)
 		case v.Spec.Remote():

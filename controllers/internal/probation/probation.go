@@ -107,7 +107,7 @@ func Describe(t *v1.Task, crashes int) string {
 	case t.Status.Ready:
 		return "has been restarted after a failure"
 	case t.Status.Failures > 1:
-		return "fails again and again: " + why
+		return "keeps failing: " + why
 	}
 	return "is not ready: " + why
 }

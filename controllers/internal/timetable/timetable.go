@@ -81,7 +81,7 @@ func Decide(in Input) (Decision, error) {
 		d.After = min(wanted.Next(r.Cursor).Sub(in.Now), recheck)
 	}
 	if r.Cursor.Sub(in.Now) > maxSkew && !spec.Suspend {
-		d.Clock = fmt.Sprintf("the clock went back, and the runs up to %s were dealt with before", v1.FormatRunTime(r.Cursor, r.TimeZone))
+		d.Clock = fmt.Sprintf("the clock went back, and the runs up to %s were already handled", v1.FormatRunTime(r.Cursor, r.TimeZone))
 	}
 	return d.Decision, nil
 }

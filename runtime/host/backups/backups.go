@@ -72,7 +72,7 @@ func (s *Store) openDir(dir string) (*os.Root, string, error) {
 		}
 		return root, dir, err
 	}
-	return nil, "", fmt.Errorf("node %s does not allow backups in %s; it would if warren run had --allow-host-path %s there", s.Node, dir, dir)
+	return nil, "", fmt.Errorf("node %s does not allow backups in %s; add --allow-host-path %s to warren run there", s.Node, dir, dir)
 }
 
 // ReadBackup implements host.VolumeBackups.

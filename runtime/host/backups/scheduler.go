@@ -125,7 +125,7 @@ func (p *Scheduler) backUp(ctx context.Context, j host.BackupJob, x *job) (s hos
 	}
 	x.blocks = nil
 	if err := p.removeSnapshot(ctx, j.Data, x.snapshot); err != nil { // the backup is complete; the next one tries again
-		p.Log.Error(err, "cannot remove the snapshot that a backup was made from", "volume", j.Data)
+		p.Log.Error(err, "cannot remove the snapshot used for a backup", "volume", j.Data)
 	}
 	return s, nil
 }

@@ -20,7 +20,7 @@ import (
 var embeddedAssets embed.FS
 
 // errNoAssets is the error of a binary that was built without hack/build-assets.
-var errNoAssets = errors.New("this binary carries no shim and runc: build it with hack/build-assets")
+var errNoAssets = errors.New("this binary does not include the shim and runc: build it with hack/build-assets")
 
 // programs are the paths of the executables that tasks need.
 type programs struct {

@@ -90,7 +90,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	}
 	rootfs, err := c.makeRootFS(ctx, img)
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("make root file system: %w", err)
+		return nil, nil, nil, fmt.Errorf("create root file system: %w", err)
 	}
 	usr, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
 	if err == nil {
@@ -229,7 +229,7 @@ func (c *container) putContainer(ctx context.Context, want host.Task, image stri
 		}
 	}
 	if _, err = store.Create(ctx, next); err != nil {
-		return fmt.Errorf("make container: %w", err)
+		return fmt.Errorf("create container: %w", err)
 	}
 	return nil
 }
@@ -327,7 +327,7 @@ func startError(err error) error {
 	}
 	if _, kind, found := strings.Cut(text, "error setting rlimit type "); found && strings.HasSuffix(kind, ": operation not permitted") {
 		number, _ := strconv.Atoi(strings.TrimSuffix(kind, ": operation not permitted"))
-		return fmt.Errorf("%w: ulimits.%s is more than this node may give: warren itself has less there, or the kernel allows less (sysctl fs.nr_open)",
+		return fmt.Errorf("%w: ulimits.%s exceeds what this node can grant: warren itself has a lower limit there, or the kernel allows less (sysctl fs.nr_open)",
 			errInvalid, rlimitNames[number%len(rlimitNames)])
 	}
 	return fmt.Errorf("start container: %s", text)
@@ -341,11 +341,11 @@ func (e *env) prepareFiles(t host.Task) error {
 	}
 	for _, dir := range []string{p.taskLogs(t.Name), p.taskFiles(t.Name)} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return fmt.Errorf("make directory: %w", err)
+			return fmt.Errorf("create directory: %w", err)
 		}
 	}
 	if err := os.WriteFile(p.marker(t.Name), nil, 0o600); err != nil {
-		return fmt.Errorf("make marker: %w", err)
+		return fmt.Errorf("create marker: %w", err)
 	}
 	return nil
 }

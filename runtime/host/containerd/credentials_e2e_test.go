@@ -22,7 +22,7 @@ func TestImageCredentials(t *testing.T) {
 	}
 	w.set(none, with)
 	w.await("one is refused, and the other waits for its Secret", func(all []host.State) bool {
-		return len(all) == 2 && refused(all[0]) && all[1].Reason == "" && strings.Contains(all[1].Message, "has not come to node")
+		return len(all) == 2 && refused(all[0]) && all[1].Reason == "" && strings.Contains(all[1].Message, "has not reached node")
 	})
 	with.Sources = []host.Source{delivered("Secret", "registry", 1, "username", "joe")}
 	w.set(none, with)

@@ -41,7 +41,7 @@ func (e *env) mountEmptyDirs(made *taskMounts, t host.Task) error {
 		}
 		dir := filepath.Join(e.paths.emptyDirsOf(t), m.EmptyDir.Name)
 		if err := e.makeEmptyDir(dir, m.EmptyDir.Size); err != nil {
-			return fmt.Errorf("make emptyDir %s: %w", m.EmptyDir.Name, err)
+			return fmt.Errorf("create emptyDir %s: %w", m.EmptyDir.Name, err)
 		}
 		made.list = append(made.list, runtimespec.Bind(filepath.Join(dir, emptyDirFiles), m.Target(), runtimespec.Access(m.ReadOnly)))
 	}

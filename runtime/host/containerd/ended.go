@@ -29,7 +29,7 @@ func (w *worker) end(want *host.Task) bool {
 		return w.waitForEvent()
 	default:
 		if err := w.release(); err != nil {
-			w.h.log.Error(err, "cannot release what an ended task holds, will try again", "task", w.name)
+			w.h.log.Error(err, "cannot release the resources of a finished task, will try again", "task", w.name)
 			w.backOff()
 			return true
 		}

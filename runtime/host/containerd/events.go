@@ -44,7 +44,7 @@ func (e *env) subscribe(ctx context.Context, filter string, started func(), each
 					each(event.Event)
 				}
 			case err := <-failed: // an existing containerd may be restarting
-				e.log.V(1).Info("lost the events of containerd", "filter", filter, "cause", fmt.Sprint(err))
+				e.log.V(1).Info("lost the event stream of containerd", "filter", filter, "cause", fmt.Sprint(err))
 				open = false
 			}
 		}

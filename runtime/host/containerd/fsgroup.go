@@ -27,7 +27,7 @@ func applyFSGroup(t *v1.TaskTemplate, made []specs.Mount, done string) error {
 		}
 		at := slices.IndexFunc(made, func(x specs.Mount) bool { return x.Destination == m.Target() })
 		if err := handOnce(made[at].Source, int(*t.FSGroup), done); err != nil {
-			return fmt.Errorf("hand %s to fsGroup %d: %w", m.Target(), *t.FSGroup, err)
+			return fmt.Errorf("change the group of %s to fsGroup %d: %w", m.Target(), *t.FSGroup, err)
 		}
 	}
 	return nil

@@ -215,7 +215,7 @@ func (h *Host) start(ctx context.Context) error {
 		}
 	} else {
 		if err := h.paths.finishRemovals(h.namespace); err != nil {
-			return fmt.Errorf("remove what a killed containerd left: %w", err)
+			return fmt.Errorf("clean up after a killed containerd: %w", err)
 		}
 		if err := h.repairDatabases(ctx); err != nil {
 			return err

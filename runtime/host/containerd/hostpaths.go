@@ -109,7 +109,7 @@ func resolveExisting(name string) string {
 // create makes the directory rest below top, with its parents. It never makes top, and follows no link out of it.
 func (d hostDisks) create(top, rest string) error {
 	if _, err := os.Stat(top); err != nil {
-		return fmt.Errorf("%s, which the node allows, is not there; create it, or mount its disk", top)
+		return fmt.Errorf("%s, which the node allows, does not exist; create it, or mount its disk", top)
 	}
 	switch point, err := d.unmounted(resolveExisting(path.Join(top, rest))); {
 	case err != nil:

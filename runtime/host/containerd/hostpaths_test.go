@@ -23,8 +23,8 @@ func TestCreateHostPath(t *testing.T) {
 	}
 	e := &env{cfg: Config{NodeName: "n1", DataDir: data, HostPaths: []string{in("srv"), in("gone")}}}
 	for name, want := range map[string]string{
-		"srv/a/b": "", "srv/far/new": "leads out of", "srv/dangling/x": "leads out of", "other/new": "does not allow",
-		"gone": "is not there", "gone/a": "is not there", "srv/disk/db": "is not mounted", "srv/near/db": "is not mounted",
+		"srv/a/b": "", "srv/far/new": "points outside", "srv/dangling/x": "points outside", "other/new": "does not allow",
+		"gone": "does not exist", "gone/a": "does not exist", "srv/disk/db": "is not mounted", "srv/near/db": "is not mounted",
 	} {
 		f, err := e.openOrCreateHostPath(in(name))
 		if err == nil {

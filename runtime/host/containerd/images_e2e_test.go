@@ -217,7 +217,7 @@ func TestLoginPage(t *testing.T) {
 	a := task("a", "sleep")
 	a.Template.Image = strings.TrimPrefix(proxy.URL, "http://") + "/app:1"
 	w.set(a)
-	w.await("what answers", func(s []host.State) bool { return len(s) == 1 && strings.Contains(s[0].Message, "login page") })
+	w.await("what answers", func(s []host.State) bool { return len(s) == 1 && strings.Contains(s[0].Message, "captive portal") })
 	if list, err := w.host.ListImages(bg()); err != nil || slices.ContainsFunc(list, func(i host.Image) bool { return strings.HasSuffix(i.Name, "/app:1") }) {
 		t.Errorf("%+v %v", list, err)
 	}

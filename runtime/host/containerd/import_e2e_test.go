@@ -122,7 +122,7 @@ func TestImportForms(t *testing.T) {
 			t.Errorf("%s: %+v %v", form, got, err)
 		}
 	}
-	if _, err := w.host.ImportImage(bg(), bytes.NewReader(plain[:len(plain)/2]), host.ImportOptions{}); err == nil || !strings.Contains(err.Error(), "ends too early") {
+	if _, err := w.host.ImportImage(bg(), bytes.NewReader(plain[:len(plain)/2]), host.ImportOptions{}); err == nil || !strings.Contains(err.Error(), "is truncated") {
 		t.Error(err)
 	}
 	if left, err := os.ReadDir(filepath.Join(w.data, "containerd/io.containerd.content.v1.content/ingest")); err != nil || len(left) > 0 {

@@ -130,7 +130,7 @@ func TestUlimits(t *testing.T) {
 			t.Errorf("%s lacks %s", got, want)
 		}
 	}
-	if s := w.awaitPhase("c", host.Rejected); !strings.Contains(s.Message, "ulimits.nofile is more than this node may give") {
+	if s := w.awaitPhase("c", host.Rejected); !strings.Contains(s.Message, "ulimits.nofile exceeds what this node can grant") {
 		t.Error(s.Message)
 	}
 }

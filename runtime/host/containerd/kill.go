@@ -151,7 +151,7 @@ func (s shims) removeGroup(task string) error {
 	}
 	group := s.groups.Group(task)
 	if blockedOnServer(group) {
-		s.log.Info("killed processes of a removed task wait for a file server", "task", task)
+		s.log.Info("killed processes of a removed task are blocked on a file server", "task", task)
 		return nil
 	}
 	return errors.Join(cgroups.Kill(group), s.groups.Remove(task))

@@ -76,7 +76,7 @@ func (l *limits) LimitWarnings() []string {
 	if l.support.Memory {
 		return nil
 	}
-	return []string{"limits of memory have no effect: " + l.support.NoMemory()}
+	return []string{"memory limits have no effect: " + l.support.NoMemory()}
 }
 
 // oomExitWindow is how long after the kernel has killed a process for lack of memory the task may end because of that. Earlier kills have nothing to do
@@ -124,11 +124,11 @@ func (c *container) reportOOMKills() {
 	if n == 0 {
 		return
 	}
-	what := "a process of it was killed"
+	what := "one of its processes was killed"
 	if n > 1 {
-		what = fmt.Sprintf("%d processes of it were killed", n)
+		what = fmt.Sprintf("%d of its processes were killed", n)
 	}
-	c.h.log.Info("a task lacks memory", "task", c.name, "killed", n)
+	c.h.log.Info("a task ran out of memory", "task", c.name, "killed", n)
 	c.h.emit(host.Event{Task: c.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + c.h.oomCause(c.name)})
 }
 

@@ -88,6 +88,6 @@ func (l taskLogs) beginAttempt(task string, attempt int) {
 		err = os.Rename(file+".new", file)
 	}
 	if err != nil {
-		l.log.Error(err, "cannot note the start of an attempt in its log", "task", task)
+		l.log.Error(err, "cannot record the start of an attempt in its log", "task", task)
 	}
 }

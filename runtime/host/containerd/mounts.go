@@ -109,13 +109,13 @@ func (e *env) openHostPath(name string) (*os.File, error) {
 		case errors.Is(err, fs.ErrNotExist):
 			return nil, fmt.Errorf("hostPath %s %w on node %s", name, errNoHostPath, e.cfg.NodeName)
 		case errors.Is(err, unix.EXDEV):
-			return nil, fmt.Errorf("%w: a link in hostPath %s leads out of %s, which is what node %s allows", errInvalid, name, allowed, e.cfg.NodeName)
+			return nil, fmt.Errorf("%w: a link in hostPath %s points outside %s, which is what node %s allows", errInvalid, name, allowed, e.cfg.NodeName)
 		case err != nil:
 			return nil, fmt.Errorf("open hostPath %s: %w", name, err)
 		}
 		return os.NewFile(uintptr(fd), name), nil
 	}
-	return nil, fmt.Errorf("%w: node %s does not allow hostPath %s; it would if warren run had --allow-host-path %s there", errInvalid, e.cfg.NodeName, name, name)
+	return nil, fmt.Errorf("%w: node %s does not allow hostPath %s; add --allow-host-path %s to warren run there", errInvalid, e.cfg.NodeName, name, name)
 }
 
 // openBelow opens a path without leaving top. The operator of this machine has chosen top, but not what is in it.
@@ -150,7 +150,7 @@ func (f hostFile) verify(tasks taskexec.Tasks, s host.State) error {
 	err = unix.Fstat(fd, &got)
 	_ = unix.Close(fd)
 	if err != nil || got.Dev != want.Dev || got.Ino != want.Ino {
-		return fmt.Errorf("hostPath %s became another file while it was mounted", f.Name())
+		return fmt.Errorf("hostPath %s was replaced while it was being mounted", f.Name())
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func TestSysctls(t *testing.T) {
 	if s := w.awaitPhase("b", host.Rejected); !strings.Contains(s.Message, "has net.core.netdev_max_backlog for the whole node only") {
 		t.Error(s.Message)
 	}
-	if s := w.awaitPhase("c", host.Rejected); !strings.Contains(s.Message, "does not take this value of net.core.somaxconn") {
+	if s := w.awaitPhase("c", host.Rejected); !strings.Contains(s.Message, "does not accept this value of net.core.somaxconn") {
 		t.Error(s.Message)
 	}
 }

@@ -48,7 +48,7 @@ func newPaths(cfg Config) (paths, error) {
 func (p paths) make() error {
 	for _, dir := range []string{p.bin, p.logs, p.tasks, filepath.Dir(p.socket), p.shimSockets, p.tempMounts} {
 		if err := os.MkdirAll(dir, 0o711); err != nil {
-			return fmt.Errorf("make directory: %w", err)
+			return fmt.Errorf("create directory: %w", err)
 		}
 	}
 	return nil

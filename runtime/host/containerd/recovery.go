@@ -27,7 +27,7 @@ func (h *Host) repairDatabases(ctx context.Context) error {
 	}
 	h.log.Info("containerd's databases were damaged and have been rebuilt", "cause", found)
 	h.emit(host.Event{Warning: true, Reason: host.ReasonDatabaseRepaired,
-		Message: found + "It was rebuilt from the images and tasks that are there. Has the disk failed, or the power? See the kernel's log: journalctl -k"})
+		Message: found + "It was rebuilt from the images and tasks that are there. The disk or the power may have failed. See the kernel's log: journalctl -k"})
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (h *Host) reconcileRecords(ctx context.Context, all []containers.Container)
 		case there && (err != nil || broken != nil || sameAttempt(labels, rec)):
 			continue
 		case err != nil || broken != nil:
-			h.log.Info("ending a task without a record", "task", id)
+			h.log.Info("stopping a task that has no record", "task", id)
 			errs = append(errs, h.shims.forceRemove(id))
 			continue
 		case there:

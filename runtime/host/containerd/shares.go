@@ -80,7 +80,7 @@ func shareID(t *host.Task, m *v1.Mount) string {
 }
 
 // errSuperseded ends an attempt without a report: the desired state has changed.
-var errSuperseded = errors.New("is not wanted any more as it was")
+var errSuperseded = errors.New("is no longer needed with its previous settings")
 
 // mountShares returns when all shares of a task are mounted. It keeps trying, and publishes why, until the desired state changes: a server that boots
 // more slowly than this machine is no failure of the task.
@@ -172,9 +172,9 @@ func (s *servers) watchShares() {
 	for {
 		silent, back := s.shareTable().Prune(s.usesShare)
 		for _, share := range silent {
-			effect := "what reads or writes there waits for it"
+			effect := "reads and writes on it block until it answers"
 			if strings.HasPrefix(share.Source, "//") { // a client of SMB gives up after a while, unless it is told not to
-				effect = "what reads or writes there gets errors, and may lose what it wrote last"
+				effect = "reads and writes on it fail, and the latest writes may be lost"
 			}
 			s.emitForShare(share, true, host.ReasonServerSilent, fmt.Sprintf("%s did not answer for %s; %s", share.Source, shareCheckInterval, effect))
 		}
@@ -252,7 +252,7 @@ func (c *container) leaseExpired(e exitStatus) bool {
 		return false
 	}
 	c.h.emit(host.Event{Task: c.name, Warning: true, Reason: host.ReasonUnconfirmed, Message: fmt.Sprintf(
-		"was stopped, since no manager confirmed for %s that it may go on; it writes alone what a server has, and another node may start it", l.For)})
+		"was stopped, since no manager confirmed for %s that it may continue; it is the single writer of a volume on a server, and another node may start it", l.For)})
 	return true
 }
 

@@ -111,7 +111,7 @@ func TestLease(t *testing.T) {
 	w.until("it ends by itself", func() bool { return unix.Kill(pid, 0) != nil })
 	w.open()
 	w.set(db)
-	if s := w.awaitPhase("db", host.Exited); s.Reason != host.ReasonLost || s.Message != "no manager confirmed any more that it may write" {
+	if s := w.awaitPhase("db", host.Exited); s.Reason != host.ReasonLost || s.Message != "managers no longer confirmed that it may write" {
 		t.Errorf("%+v", s)
 	}
 	defer keep()()

@@ -53,7 +53,7 @@ func (w *worker) recordExit(e exitStatus) {
 	} else if w.newOOMKills() > 0 {
 		w.rec.oomKilled, w.rec.reason, w.rec.message = true, host.ReasonOOMKilled, "killed "+w.h.oomCause(w.name)
 	} else if w.leaseExpired(e) {
-		w.rec.reason, w.rec.message = host.ReasonLost, "no manager confirmed any more that it may write"
+		w.rec.reason, w.rec.message = host.ReasonLost, "managers no longer confirmed that it may write"
 	}
 	w.complete()
 }
@@ -64,7 +64,7 @@ func (w *worker) complete() {
 	w.cancelProbes()
 	w.measureExit()
 	if err := w.h.unmountExclusive(w.name); err != nil { // the leader may take an ended attempt for the last one
-		w.h.log.Error(err, "a task has ended, and its file server does not have everything that it wrote", "task", w.name)
+		w.h.log.Error(err, "a task has exited, and some of its writes have not reached its file server", "task", w.name)
 	}
 	w.storeResult(nil)
 	w.publish(w.rec.state(w.name, w.rec.result))
@@ -97,7 +97,7 @@ func (w *worker) handleLostShim(cause error) {
 func (w *worker) markLost(cause error) {
 	w.h.log.Info("lost a task", "task", w.name, "cause", cause.Error())
 	if err := w.h.shims.forceRemove(w.name); err != nil {
-		w.h.log.Error(err, "cannot remove what a lost task has left", "task", w.name)
+		w.h.log.Error(err, "cannot clean up after a lost task", "task", w.name)
 	}
 	w.rec.outcome = outcome{result: host.Exited, reason: host.ReasonLost, message: "its shim ended", exitCode: 128 + int(syscall.SIGKILL),
 		started: w.rec.started, exited: time.Now()}
@@ -157,7 +157,7 @@ func (w *worker) stop() bool {
 	}
 	w.exit = nil
 	if err := w.h.shims.forceRemove(w.name); err != nil {
-		w.h.log.Error(err, "cannot end a process, will try again", "task", w.name)
+		w.h.log.Error(err, "cannot kill a process, will try again", "task", w.name)
 		w.awaitExit()
 		return false
 	}
@@ -187,7 +187,7 @@ func (c *container) reportKilled(deaf bool) {
 	if c.rec.grace <= 0 {
 		return
 	}
-	text := fmt.Sprintf("did not end within %s of %s and was killed", c.rec.grace, c.rec.signal)
+	text := fmt.Sprintf("did not exit within %s of %s and was killed", c.rec.grace, c.rec.signal)
 	if deaf {
 		text += "; its first process has no handler for that signal, without which the kernel does not deliver it"
 	}

@@ -35,7 +35,7 @@ func (c *container) preStop(grace *time.Timer) *exitStatus {
 	case <-c.h.ctx.Done():
 	case <-c.h.shutdown.now:
 	case <-grace.C:
-		problem = fmt.Sprintf("had not ended after %s, the whole stopGracePeriod, and was killed", c.rec.grace)
+		problem = fmt.Sprintf("had not exited after %s, the whole stopGracePeriod, and was killed", c.rec.grace)
 		grace.Reset(minGrace)
 	}
 	if problem != "" && c.h.ctx.Err() == nil {

@@ -56,7 +56,7 @@ func (h *Host) sweep() {
 		h.orphans.once.Do(func() { errs = append(errs, h.daemon.CollectOrphans(ctx)) })
 	}
 	if len(removed) > 0 {
-		h.log.Info("removed what no task owned", "count", len(removed), "what", removed)
+		h.log.Info("removed leftovers that no task owned", "count", len(removed), "what", removed)
 	}
 	if err := errors.Join(errs...); err != nil {
 		h.log.Error(err, "cannot remove everything that no task owns")

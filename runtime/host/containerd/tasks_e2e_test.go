@@ -70,7 +70,7 @@ func TestChildOutOfMemory(t *testing.T) {
 	w.set(a)
 	s := w.awaitPhase("a", host.Running)
 	w.until("people are told", func() bool { return len(w.events.of(host.ReasonOOMKilled)) > 0 })
-	if got := w.events.of(host.ReasonOOMKilled); len(got) != 1 || got[0] != "a process of it was killed for using more memory than its limit of 32Mi" {
+	if got := w.events.of(host.ReasonOOMKilled); len(got) != 1 || got[0] != "one of its processes was killed for using more memory than its limit of 32Mi" {
 		t.Errorf("told %q", got)
 	}
 	w.close()
@@ -122,8 +122,8 @@ func TestStopSignalAndGrace(t *testing.T) {
 	}
 	told := w.events.of(host.ReasonKilled)
 	slices.Sort(told)
-	if len(told) != 2 || !strings.HasPrefix(told[0], "did not end within 200ms of SIGTERM and was killed; its first process has no handler") ||
-		told[1] != "did not end within 300ms of SIGTERM and was killed" {
+	if len(told) != 2 || !strings.HasPrefix(told[0], "did not exit within 200ms of SIGTERM and was killed; its first process has no handler") ||
+		told[1] != "did not exit within 300ms of SIGTERM and was killed" {
 		t.Errorf("told %q", told)
 	}
 	<-follow

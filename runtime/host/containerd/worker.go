@@ -184,7 +184,7 @@ func (w *worker) cleanUp() bool {
 		err = w.removeAttempt()
 	}
 	if err != nil {
-		w.h.log.Error(err, "cannot remove what an ended attempt has left, will try again", "task", w.name)
+		w.h.log.Error(err, "cannot clean up after a finished attempt, will try again", "task", w.name)
 		w.backOff()
 		return false
 	}

@@ -77,7 +77,7 @@ func (p Program) Ensure(ctx context.Context) (started bool, err error) {
 			return started, err
 		}
 		if err == nil && started {
-			err = errors.Join(errors.New("it exited at once"+p.logTail()), lock.Close())
+			err = errors.Join(errors.New("it exited immediately"+p.logTail()), lock.Close())
 		}
 		if err != nil {
 			return false, fmt.Errorf("start warren %s: %w", p.Name, err)
@@ -281,7 +281,7 @@ func KillOrphans(ctx context.Context, runDir, name string) error {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 		if !delay.Sleep(ctx, pollInterval) {
-			return fmt.Errorf("end earlier processes of warren: %w", ctx.Err())
+			return fmt.Errorf("stop earlier warren processes: %w", ctx.Err())
 		}
 	}
 	return nil

@@ -187,7 +187,7 @@ func exchange(ctx context.Context, key flightKey, to netip.AddrPort) *dns.Msg {
 func check(asked, answer *dns.Msg) error {
 	if !answer.Response || len(answer.Question) != 1 || answer.Question[0].Qtype != asked.Question[0].Qtype ||
 		!strings.EqualFold(answer.Question[0].Name, asked.Question[0].Name) {
-		return errors.New("not an answer to this question")
+		return errors.New("response does not match the query")
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func Listen(ctx context.Context, at netip.Addr) (sockets []int, err error) {
 		fd, err := dupFD(c)
 		if err != nil {
 			CloseSockets(sockets)
-			return nil, fmt.Errorf("listen at %s: %w", address, err)
+			return nil, fmt.Errorf("listen on %s: %w", address, err)
 		}
 		sockets = append(sockets, fd)
 	}
@@ -43,7 +43,7 @@ func Listen(ctx context.Context, at netip.Addr) (sockets []int, err error) {
 
 func explainInUse(err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("%w: another DNS server on this machine listens at all of its addresses; let it listen only where it must", err)
+		return fmt.Errorf("%w: another DNS server on this machine listens on all addresses; restrict it to the addresses that it needs", err)
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func areSockets(files []int) bool {
 // NewServer returns a Server with the two sockets that another process has opened.
 func NewServer(files []*os.File) (*Server, error) {
 	if len(files) != 2 {
-		return nil, fmt.Errorf("names need two sockets, not %d", len(files))
+		return nil, fmt.Errorf("the DNS server needs two sockets, not %d", len(files))
 	}
 	packets, err := net.FilePacketConn(files[0])
 	if err != nil {
@@ -101,7 +101,7 @@ func NewServer(files []*os.File) (*Server, error) {
 	udp, isUDP := packets.(*net.UDPConn)
 	tcp, isTCP := listener.(*net.TCPListener)
 	if !isUDP || !isTCP {
-		return nil, errors.Join(errors.New("names need one socket for UDP and one for TCP"), packets.Close(), listener.Close())
+		return nil, errors.Join(errors.New("the DNS server needs one socket for UDP and one for TCP"), packets.Close(), listener.Close())
 	}
 	return &Server{UDP: udp, TCP: tcp}, nil
 }

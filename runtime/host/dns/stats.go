@@ -58,7 +58,7 @@ func ReadStats(ctx context.Context, at netip.AddrPort) (Stats, error) {
 		err = errors.New("another program answers there")
 	}
 	if err != nil {
-		return out, fmt.Errorf("ask for names at %s: %w", at, err)
+		return out, fmt.Errorf("query the DNS server at %s: %w", at, err)
 	}
 	for _, rr := range answer.Answer {
 		if txt, ok := rr.(*dns.TXT); ok && len(txt.Txt) == 1 {

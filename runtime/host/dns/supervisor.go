@@ -62,7 +62,7 @@ func (k *Supervisor) open(ctx context.Context) error {
 		return nil
 	}
 	if err == nil && !areSockets(sockets) { // it has opened its sockets itself, since it inherited none
-		err = errors.New("it inherited none")
+		err = errors.New("it inherited no sockets")
 	}
 	CloseSockets(sockets)
 	if err != nil && daemon.Running(k.RunDir, ProcessName) {
@@ -80,7 +80,7 @@ func (k *Supervisor) open(ctx context.Context) error {
 }
 
 // errExited is returned when the process was killed or has failed.
-var errExited = errors.New("warren dns has ended")
+var errExited = errors.New("warren dns has exited")
 
 // Run keeps the process running until ctx ends. The process outlives that.
 func (k *Supervisor) Run(ctx context.Context) {
@@ -94,11 +94,11 @@ func (k *Supervisor) Run(ctx context.Context) {
 			failed = 0
 		}
 		if failed++; failed <= maxImmediateRestarts && errors.Is(err, errExited) {
-			k.Log.Info("warren dns has ended, starting it again; questions wait for it")
+			k.Log.Info("warren dns has exited; restarting it while queries wait")
 			continue
 		}
 		wait := delay.Backoff(failed, 2*time.Second, time.Minute)
-		k.Log.Error(err, "names of services are not answered, trying again; meanwhile tasks ask the servers of the host", "wait", wait.String())
+		k.Log.Error(err, "cannot serve the names of services; retrying while tasks use the DNS servers of the host", "wait", wait.String())
 		k.setError(err)
 		delay.Sleep(ctx, wait)
 	}

@@ -63,7 +63,7 @@ func (m *machine) hasMAC(mac election.MAC) bool {
 // linkFor returns the link for an address: the one that has it, or else the first that can.
 func (m *machine) linkFor(address netip.Addr) (found uplink, err error) {
 	if slices.ContainsFunc(m.own, func(a netlink.Addr) bool { return addressOf(a) == address }) {
-		return found, fmt.Errorf("the machine has %s already, from another source", address)
+		return found, fmt.Errorf("the machine already has %s, from another source", address)
 	}
 	for _, l := range m.links {
 		at := l.Attrs()

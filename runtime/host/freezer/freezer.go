@@ -24,7 +24,7 @@ const Command = "thaw"
 const MaxFreeze = time.Minute
 
 // ErrThawed is returned if processes were thawed before the work was done.
-var ErrThawed = errors.New("processes went on before it was done")
+var ErrThawed = errors.New("tasks were thawed before the operation finished")
 
 // control is the kernel's interface for freezing a group.
 type control struct {
@@ -164,7 +164,7 @@ func startGuard(ctx context.Context, dirs []string) (end func(), err error) {
 	defer stop()
 	if _, err := bufio.NewReader(ready).ReadString('\n'); err != nil {
 		end()
-		return nil, fmt.Errorf("start warren %s: it exited at once", Command)
+		return nil, fmt.Errorf("start warren %s: it exited immediately", Command)
 	}
 	return end, nil
 }

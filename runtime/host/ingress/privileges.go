@@ -26,7 +26,7 @@ func dropPrivileges(emptyDir string) error {
 		}
 		for _, step := range steps {
 			if err := step(); err != nil {
-				return fmt.Errorf("give up root: %w", err)
+				return fmt.Errorf("drop root privileges: %w", err)
 			}
 		}
 	}
@@ -35,7 +35,7 @@ func dropPrivileges(emptyDir string) error {
 		return fmt.Errorf("set no_new_privs: %w", errno)
 	}
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("forbid core dumps: %w", err)
+		return fmt.Errorf("disable core dumps: %w", err)
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (s sockets) open(ctx context.Context, address netip.Addr, at endpoint) erro
 	defer l.Close()
 	fd, err := dup(l.(*net.TCPListener))
 	if err != nil {
-		return fmt.Errorf("listen at port %d: %w", at.Port, err)
+		return fmt.Errorf("listen on port %d: %w", at.Port, err)
 	}
 	s[at] = fd
 	return nil

@@ -146,7 +146,7 @@ func (r *runner) failed(err error) {
 		r.sockets.close()
 		return
 	}
-	r.Log.Info("starting warren ingress again; connections wait for it", "cause", err.Error())
+	r.Log.Info("restarting warren ingress while connections wait", "cause", err.Error())
 }
 
 func (r *runner) pausing() bool {

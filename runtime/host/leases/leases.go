@@ -92,7 +92,7 @@ func (t *Table) renew(ctx context.Context, container string, l Lease, begins boo
 	ask := t.confirm
 	t.mu.Unlock()
 	if ask == nil {
-		return errors.New("cannot ask any manager yet")
+		return errors.New("cannot contact any manager yet")
 	}
 	if err := ask(ctx, l.Task, l.UID, begins); err != nil {
 		return err

@@ -63,7 +63,7 @@ func (w *ExclusiveMount) Close() {
 }
 
 // ErrUnflushed means that writes may still be on their way to the server.
-var ErrUnflushed = errors.New("what was written last may still reach the server")
+var ErrUnflushed = errors.New("the latest writes may still reach the server")
 
 // Flush returns when the server has received what was written, or will receive no more of it, so that another node may write next. The function ended
 // reports whether the writers have exited. After patience, whatever waits for the server is aborted, repeatedly, since a process that was killed in

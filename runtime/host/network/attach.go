@@ -237,7 +237,7 @@ func ensureDefaultRoute(h *netlink.Handle, inner netlink.Link, gw netip.Addr) er
 		}
 	}
 	if err := h.RouteReplace(&netlink.Route{LinkIndex: inner.Attrs().Index, Gw: gw.AsSlice()}); err != nil {
-		return fmt.Errorf("set default route by %s: %w", gw, err)
+		return fmt.Errorf("set default route via %s: %w", gw, err)
 	}
 	return nil
 }

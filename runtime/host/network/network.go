@@ -102,7 +102,7 @@ func (n *Network) recover() error {
 		if err != nil {
 			n.config.Log.Error(err, "cannot read an attachment", "id", id)
 		} else if p.IsValid() && !n.addresses.adopt(id, p) {
-			n.config.Log.Info("two attachments have one address", "id", id, "address", p.String())
+			n.config.Log.Info("two attachments have the same address", "id", id, "address", p.String())
 		}
 	}
 	links, err := netif.List(n.links.LinkList)

@@ -111,7 +111,7 @@ func (d *taskDNS) write(bridge netip.Addr) error {
 		err = errDNSBlocked
 	}
 	if err != nil {
-		d.config.Log.Error(err, "tasks cannot resolve names of services, only others", "address", bridge.String())
+		d.config.Log.Error(err, "tasks can resolve external names, but not the names of services", "address", bridge.String())
 	} else {
 		content = serviceResolvConf(bridge, content)
 	}
@@ -198,7 +198,7 @@ func writeInPlace(path string, content []byte) error {
 	return f.Truncate(int64(len(content)))
 }
 
-var errDNSBlocked = errors.New("a firewall of this machine keeps tasks from asking it for names: let it accept DNS, port 53, from " + Bridge +
+var errDNSBlocked = errors.New("a firewall of this machine blocks the DNS queries of tasks: allow DNS, port 53, from " + Bridge +
 	"; `warrenctl help networking` says how with firewalld")
 
 const (

@@ -64,7 +64,7 @@ func checkMounted(dir int) error {
 	var s unix.Statx_t
 	err := unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, 0, &s)
 	if err == nil && s.Attributes_mask&unix.STATX_ATTR_MOUNT_ROOT != 0 && s.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 {
-		return errors.New("somebody has unmounted it")
+		return errors.New("it was unmounted outside of warren")
 	}
 	return nil // kernels before 5.8 do not report it
 }
@@ -77,7 +77,7 @@ func makeBelow(top, path string, uid, gid int) error {
 		err = unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
 	}
 	if errors.Is(err, unix.ENOSYS) {
-		return errors.New("it is not there; make it on the server, since this kernel is too old for that")
+		return errors.New("it does not exist; create it on the server, since this kernel is too old for that")
 	} else if err != nil {
 		return err
 	}

@@ -176,11 +176,11 @@ func explain(err error, kind, source string) error {
 func describe(err error, kind string) error {
 	what := map[error]string{
 		unix.ENODEV:          "this machine's kernel has no " + kind + "; install its modules, or try: modprobe " + kind,
-		unix.EACCES:          "the server does not let this node in, or not with this user and password",
-		unix.EPERM:           "the server does not let this node in",
-		unix.ENOENT:          "the server has nothing of that name",
-		unix.EINVAL:          "the kernel does not take these options",
-		unix.EPROTONOSUPPORT: "the server speaks no version that this node does",
+		unix.EACCES:          "the server denies access to this node, or to this user and password",
+		unix.EPERM:           "the server denies access to this node",
+		unix.ENOENT:          "the server has no share of that name",
+		unix.EINVAL:          "the kernel does not accept these options",
+		unix.EPROTONOSUPPORT: "the server and this node have no protocol version in common",
 	}
 	var number unix.Errno
 	if errors.As(err, &number) && what[number] != "" {

@@ -49,7 +49,7 @@ func (m nfsMount) run() (err error) {
 }
 
 // errNoLocks is the error for a share with version 3 that several nodes may write, on a machine that cannot lock files at the server.
-var errNoLocks = errors.New("the server has it only with NFS version 3, whose file locks need rpcbind and rpc.statd on this node; " +
+var errNoLocks = errors.New("the server offers it only with NFS version 3, whose file locks need rpcbind and rpc.statd on this node; " +
 	"start them, or add nolock to the volume's options if tasks on different nodes do not rely on locks")
 
 // tryVersion3 mounts with version 3, where locks are a protocol of their own that needs daemons on this machine. It keeps locks local only
@@ -91,7 +91,7 @@ func checkLocks(s host.Share, mounted string) error {
 	if s.ReadOnly || s.Exclusive || choosesVersion(s.Options) || choosesLocks(s.Options) || !hasOption(mounted, "nolock") {
 		return nil
 	}
-	return fmt.Errorf("mount %s: %w; for locks, first stop all tasks that use it here, since a reader has mounted it without", s.Source, errNoLocks)
+	return fmt.Errorf("mount %s: %w; for locks, first stop all tasks that use it here, since a reader mounted it without locks", s.Source, errNoLocks)
 }
 
 func choosesVersion(options string) bool {

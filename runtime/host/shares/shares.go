@@ -166,7 +166,7 @@ func (t *Table) begin(ctx context.Context, s host.Share) (*mountState, error) {
 func (t *Table) openExclusive(id string) *leases.ExclusiveMount {
 	var told sync.Once
 	return leases.OpenMount(t.Path(id), t.system.Sync, func(at string) {
-		told.Do(func() { t.log.Info("a server does not answer; giving up the last writes of a task", "mount", at) })
+		told.Do(func() { t.log.Info("a server does not answer; abandoning the last writes of a task", "mount", at) })
 		t.system.Abort(at)
 	})
 }

@@ -99,7 +99,7 @@ func (k *Store) check(top string) error {
 	case err != nil || own == a.OwnDisk:
 		return err
 	case a.OwnDisk:
-		return fmt.Errorf("%w: %s was a disk of its own, which is not mounted; mount it, or, if the data has moved here, take ownDisk out of %s", ErrLost, data, path)
+		return fmt.Errorf("%w: %s was a disk of its own, which is not mounted; mount it, or, if the data has moved here, remove ownDisk from %s", ErrLost, data, path)
 	}
 	a.OwnDisk = true
 	if err := writeMark(top, a); err != nil { // the data is there all the same
@@ -112,7 +112,7 @@ func (k *Store) check(top string) error {
 func onOtherDisk(a, b string) (bool, error) {
 	var x, y unix.Stat_t
 	if err := errors.Join(unix.Stat(a, &x), unix.Stat(b, &y)); err != nil {
-		return false, fmt.Errorf("look at %s: %w", b, err)
+		return false, fmt.Errorf("inspect %s: %w", b, err)
 	}
 	return x.Dev != y.Dev, nil
 }

@@ -292,7 +292,7 @@ func (k *Store) prepareCopy(v host.Volume, top string) error {
 	left := filepath.Join(k.dir, v.ID())
 	if _, err := os.Lstat(left); err == nil {
 		if arrivalTurn(left) >= v.Turn {
-			return fmt.Errorf("volume %s is here since turn %d, and is asked for in turn %d", v.Name, arrivalTurn(left), v.Turn)
+			return fmt.Errorf("volume %s has been here since turn %d, but is requested for turn %d", v.Name, arrivalTurn(left), v.Turn)
 		}
 		if err := errors.Join(RemoveAll(top), rename(left, top)); err != nil {
 			return err

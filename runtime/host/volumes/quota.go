@@ -38,7 +38,7 @@ const (
 )
 
 // errNotPermitted is returned if the file system has quotas, and the kernel does not let this process set any.
-var errNotPermitted = errors.New("the disk has quotas, which warren may not set here: it lacks CAP_SYS_ADMIN, as in a container without privileges")
+var errNotPermitted = errors.New("the disk has quotas, which warren is not permitted to set here: it lacks CAP_SYS_ADMIN, as in an unprivileged container")
 
 // assignProject calls the function assignProject. Without permission the size is only monitored.
 func (k *Store) assignProject(dir string) error {

@@ -37,7 +37,7 @@ func (s *Snapshots) Restore(ctx context.Context, id, name string, progress func(
 		return aside, err
 	}
 	if own, err := onOtherDisk(s.folder(id), data); err != nil || own {
-		return aside, errors.Join(err, fmt.Errorf("%w: %s is a disk of its own, and data cannot change places with that; stop the service and copy it: %s",
+		return aside, errors.Join(err, fmt.Errorf("%w: %s is a separate disk, so its data cannot be swapped; stop the service and copy it: %s",
 			host.ErrNotPossible, data, filepath.Join(from, contentDir)))
 	}
 	now := time.Now().UTC().Truncate(time.Second)
@@ -108,7 +108,7 @@ func (s *Snapshots) swap(ctx context.Context, id, from, tmp, data string, aside 
 		return err
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, copied, unix.AT_FDCWD, data, unix.RENAME_EXCHANGE); err != nil {
-		return fmt.Errorf("put the data in its place: %w", err)
+		return fmt.Errorf("move the data into place: %w", err)
 	}
 	err := errors.Join(durable.SyncDir(filepath.Dir(data)), durable.SyncDir(tmp), clearLimit(copied))
 	if err == nil {

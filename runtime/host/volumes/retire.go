@@ -56,7 +56,7 @@ func (k *Store) retire(v host.Volume) (string, error) {
 			return "", err
 		}
 		if err := rename(from, to); err != nil {
-			return "", fmt.Errorf("put the data out of use: %w", err)
+			return "", fmt.Errorf("retire the data: %w", err)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return "", err

@@ -74,7 +74,7 @@ func (k *Store) Snapshots(tasks Tasks) *Snapshots {
 	}()
 	for _, id := range idsIn(filepath.Join(k.dir, snapshotsDir)) {
 		if err := s.recoverInterrupted(id); err != nil {
-			k.log.Error(err, "cannot remove what an interrupted snapshot has left", "volume", id)
+			k.log.Error(err, "cannot clean up after an interrupted snapshot", "volume", id)
 		}
 	}
 	return s
@@ -134,7 +134,7 @@ func (s *Snapshots) lock(id string) (end func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.busy[id] {
-		return nil, fmt.Errorf("%w: another snapshot or restore of volume %s is going on", host.ErrNotReady, nameOf(id))
+		return nil, fmt.Errorf("%w: another snapshot or restore of volume %s is in progress", host.ErrNotReady, nameOf(id))
 	}
 	s.busy[id] = true
 	return func() { s.unlock(id) }, nil

@@ -70,13 +70,13 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 	if old.Step == v.Step.Turn {
 		return old.Replaced, nil
 	} else if old.Step > v.Step.Turn { // this node has an old view of the cluster, or the data is from another cluster
-		return "", fmt.Errorf("a later step has put the data in place; if it comes from another cluster, take step out of %s", filepath.Join(top, markFile))
+		return "", fmt.Errorf("a later step has put the data in place; if it comes from another cluster, remove step from %s", filepath.Join(top, markFile))
 	}
 	if v.Step.Data == id && !mayExist(filepath.Join(k.dir, keptDir, id)) {
 		return "", k.reclaim(v, top)
 	}
 	if _, err := os.Lstat(top); err == nil && v.Step.Action == v1.ActionAdopt {
-		return "", fmt.Errorf("volume %s has got data of its own meanwhile", v.Name)
+		return "", fmt.Errorf("volume %s has received its own data in the meantime", v.Name)
 	}
 	from, err := s.incomingData(v)
 	if err != nil {
@@ -145,7 +145,7 @@ func (s *Snapshots) release(top string) (hasData bool, err error) {
 		return false, nil
 	}
 	if own, err := onOtherDisk(s.store.dir, data); err != nil || own {
-		return false, errors.Join(err, fmt.Errorf("%w: %s is a disk of its own, which cannot be renamed; unmount it first", host.ErrNotPossible, data))
+		return false, errors.Join(err, fmt.Errorf("%w: %s is a separate disk, which cannot be renamed; unmount it first", host.ErrNotPossible, data))
 	}
 	return true, s.tasks.Stop(context.Background(), data)
 }

@@ -70,7 +70,7 @@ func TestFailedStepChangesNothing(t *testing.T) {
 	stage(t, dir, "a-2", "second")
 	for want, step := range map[string]v1.VolumeStep{
 		"no kept data a-3; there is: a-2": {Turn: 2, Action: v1.ActionReplace, Data: "a-3"},
-		"has got data of its own":         {Turn: 3, Action: v1.ActionAdopt, Data: "a-2"},
+		"has received its own":            {Turn: 3, Action: v1.ActionAdopt, Data: "a-2"},
 	} {
 		if _, r := takeStep(t, dir, step); !strings.Contains(r.Error, want) || staged(dir) != "first" {
 			t.Errorf("got %+v and the data %q, want %q", r, staged(dir), want)

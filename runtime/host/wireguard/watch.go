@@ -229,7 +229,7 @@ func (m *Mesh) probePeer(p *peer, now time.Time) (busy bool) {
 func (m *Mesh) resetPeer(p *peer, which int, c wgtypes.PeerConfig) {
 	for _, step := range []wgtypes.PeerConfig{{PublicKey: p.key, Remove: true}, c} {
 		if err := m.devices.configure(which, wgtypes.Config{Peers: []wgtypes.PeerConfig{step}}); err != nil {
-			m.config.Log.Error(err, "cannot try a node at its endpoint", "node", p.want.Name, "endpoint", c.Endpoint.String())
+			m.config.Log.Error(err, "cannot probe a node at its endpoint", "node", p.want.Name, "endpoint", c.Endpoint.String())
 		}
 	}
 	p.paths[which].last, p.paths[which].probed = traffic{}, time.Time{}

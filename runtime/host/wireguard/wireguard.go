@@ -114,7 +114,7 @@ func Open(c Config) (*Mesh, error) {
 	m.work.Go(m.run)
 	m.work.Go(func() {
 		if err := netif.WatchAddresses(m.ctx, false, m.updateAddresses); err != nil {
-			c.Log.Error(err, "changes of addresses are not noticed")
+			c.Log.Error(err, "address changes will not be detected")
 		}
 	})
 	for _, family := range []uint16{unix.ETH_P_IP, unix.ETH_P_IPV6} {

@@ -197,5 +197,5 @@ func connect(conn net.Conn, user *url.Userinfo, address string) error {
 	case code == http.StatusForbidden:
 		hint = "; it has to allow this host and port, and many allow only port 443"
 	}
-	return fmt.Errorf("CONNECT %s is answered with %d %s%s", address, answer.StatusCode, http.StatusText(answer.StatusCode), hint)
+	return fmt.Errorf("CONNECT %s was answered with %d %s%s", address, answer.StatusCode, http.StatusText(answer.StatusCode), hint)
 }

@@ -124,7 +124,7 @@ func TestErrors(t *testing.T) {
 	defer untrusted.Close()
 	at := s.Listener.Addr().String()
 	for _, c := range []struct{ proxy, address, want string }{
-		{"http://anna:s3cr@" + at, manager, "proxy " + at + ": CONNECT manager.test:7070 is answered with 407 Proxy Authentication Required; check USER:PASSWORD@"},
+		{"http://anna:s3cr@" + at, manager, "proxy " + at + ": CONNECT manager.test:7070 was answered with 407 Proxy Authentication Required; check USER:PASSWORD@"},
 		{"http://anna:s3cr%2Ft@" + at, "manager.test:22", "403 Forbidden; it has to allow this host and port"},
 		{"https://anna:s3cr%2Ft@" + untrusted.Listener.Addr().String(), manager, "certificate signed by unknown authority"},
 		{"http://anna:s3cr/t@" + at, manager, "HTTPS_PROXY is not usable"},

@@ -35,7 +35,7 @@ func (a *Agent) openNetwork(ctx context.Context) (err error) {
 		err = unit.Start(ctx, self, "stop", "--tasks", "--data-dir", a.DataDir, "--run-dir", a.RunDir)
 	}
 	if err != nil {
-		a.Log.Error(err, "systemd has no unit for tasks; they run, but will not be stopped in order when this machine shuts down")
+		a.Log.Error(err, "systemd has no unit for tasks; they run, but will not be stopped cleanly when this machine shuts down")
 	}
 	names := &dns.Supervisor{RunDir: a.RunDir, Version: a.Version, Log: a.Log.WithName("dns"), OnRunning: unit.Adopt, OnChange: func() {
 		if err := a.network.UpdateResolvConf(); err != nil {
@@ -119,8 +119,8 @@ func (a *Agent) checkKernel(ctx context.Context) {
 	if err == nil {
 		return
 	}
-	a.Log.Error(err, "services are not reached on this machine")
-	a.OnEvent(host.Event{Warning: true, Reason: loadbalancer.ReasonKernelLacks, Message: "services are not reached here: " + err.Error()})
+	a.Log.Error(err, "services are unreachable from this machine")
+	a.OnEvent(host.Event{Warning: true, Reason: loadbalancer.ReasonKernelLacks, Message: "services are unreachable from this node: " + err.Error()})
 	for err != nil {
 		a.SetHealth("services", err)
 		if !delay.Sleep(ctx, kernelInterval) {

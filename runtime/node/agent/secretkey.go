@@ -40,7 +40,7 @@ func (a *Agent) openSecretKey(ctx context.Context) {
 func (a *Agent) decrypt(s host.Source) (map[string][]byte, error) {
 	plain, err := a.secretKey.Open(s.Sealed, s.AssociatedData(a.Controllers.Node.Node))
 	if err != nil {
-		return nil, fmt.Errorf("%w; it comes anew from the managers", err)
+		return nil, fmt.Errorf("%w; the managers will deliver it again", err)
 	}
 	return v1.DecodeValues(plain)
 }

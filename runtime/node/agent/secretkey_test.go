@@ -32,7 +32,7 @@ func TestDecrypt(t *testing.T) {
 		t.Errorf("%q %v", got, err)
 	}
 	s.Version++
-	if got, err := n.decrypt(s); err == nil || !strings.Contains(err.Error(), "is damaged: it is not what was written; it comes anew from the managers") {
+	if got, err := n.decrypt(s); err == nil || !strings.Contains(err.Error(), "is damaged: its content has changed since it was written; the managers will deliver it again") {
 		t.Errorf("as another version: %q %v", got, err)
 	}
 }

@@ -27,7 +27,7 @@ func (a *Agent) openVolumes(ctx context.Context) {
 	a.Metrics.Registry.MustRegister(metrics.VolumeBackupFailures(scheduler.Failures))
 	a.work.Go(func() {
 		if err := own.CleanUp(ctx, func(data string) bool { return a.mayHaveBackups(ctx, data) }); err != nil {
-			a.Log.Error(err, "cannot remove what backups of volumes have left")
+			a.Log.Error(err, "cannot remove the leftovers of volume backups")
 		}
 	})
 }

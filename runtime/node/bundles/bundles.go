@@ -42,7 +42,7 @@ type Applier struct {
 }
 
 // errOutdated is part of the error for bundles older than the one that the cluster has.
-var errOutdated = errors.New("only newer ones are taken")
+var errOutdated = errors.New("only newer ones are accepted")
 
 // Apply applies a bundle. Until all of it has been read and verified nothing changes but unused content in the image store; then its
 // manifests are submitted, and it waits until the cluster has them. One that has failed is tried again.
@@ -109,7 +109,7 @@ func (x *operation) open(ctx context.Context, from io.Reader) (*bundle.Reader, e
 func (x *operation) signers(ctx context.Context, name string) ([]signature.Key, error) {
 	o, err := x.Store.Get(ctx, meta.Key{Kind: v1.BundleKind.Name, Name: name})
 	if errors.Is(err, store.ErrNotFound) {
-		return nil, fmt.Errorf("%w: this cluster takes no bundles called %q\ntry: warrenctl get bundles for the names that it takes, and bundle create --name; "+
+		return nil, fmt.Errorf("%w: this cluster accepts no bundles called %q\ntry: warrenctl get bundles for the names that it accepts, and bundle create --name; "+
 			"warrenctl help bundles says how an administrator allows others", store.ErrForbidden, name)
 	}
 	if err != nil {
@@ -156,7 +156,7 @@ func (x *operation) reject(ctx context.Context, wrong error) {
 		return
 	}
 	text, _, _ := strings.Cut(wrong.Error(), "\ntry: ")
-	x.Log.Error(errors.New(text), "a bundle is refused; the cluster stays as it is", "name", x.source.Metadata.Name)
+	x.Log.Error(errors.New(text), "a bundle was refused; the cluster stays as it is", "name", x.source.Metadata.Name)
 	if o, err := x.Store.Get(ctx, x.source.Key()); err == nil {
 		now := o.Clone().(*v1.Bundle)
 		now.Status.Conditions = now.Status.Conditions.With(meta.Condition{Type: v1.ConditionApplied, Status: meta.False, Reason: "Refused", Message: text}, time.Now().UTC())

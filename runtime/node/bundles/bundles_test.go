@@ -168,7 +168,7 @@ func TestBundleIsTakenOnce(t *testing.T) {
 
 	for _, older := range []int64{4, 5} {
 		_, err = x.bring(older, nil, serviceText("web", "evil:1"))
-		refused("only newer ones are taken", err)
+		refused("only newer ones are accepted", err)
 	}
 	_, err = x.bring(6, func(i *bundle.Index) { i.Cluster = "xyz" }, web)
 	refused("is for cluster xyz, and this is abc", err)
@@ -176,11 +176,11 @@ func TestBundleIsTakenOnce(t *testing.T) {
 	_, err = x.bring(6, nil, serviceText("web", "a:2"), strings.Replace(db, "image", "imag", 1))
 	refused("b.yaml:4: Service/db: spec.imag: unknown field", err)
 	_, err = x.bring(6, nil, serviceText("web", "a:2"), strings.Replace(db, "{image", "{privileged: true, image", 1))
-	refused("gives power over nodes", err)
+	refused("grants control over nodes", err)
 	_, err = x.bring(6, nil, serviceText("other", "a:2"))
 	refused("would remove more than half", err)
 	_, err = x.bring(6, func(i *bundle.Index) { i.Name = "shop" }, web)
-	refused(`takes no bundles called "shop"`, err)
+	refused(`accepts no bundles called "shop"`, err)
 	x.has(5, "Refused", "db=a:1", "web=a:1")
 
 	if _, err = x.bring(6, nil, serviceText("web", "a:2")); err != nil {
@@ -208,11 +208,11 @@ func TestBundleBringsNewKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.has(5, "Applied", "web=a:1")
-	if _, err := x.bring(6, nil, web); err == nil || !strings.Contains(err.Error(), "is not a trusted one") {
+	if _, err := x.bring(6, nil, web); err == nil || !strings.Contains(err.Error(), "is not trusted") {
 		t.Errorf("by the old key: %v", err)
 	}
 	x.key = y.key
-	if _, err := x.bring(6, nil, web); err == nil || !strings.Contains(err.Error(), "without which the cluster takes no other one") {
+	if _, err := x.bring(6, nil, web); err == nil || !strings.Contains(err.Error(), "without which the cluster accepts no further bundles") {
 		t.Errorf("without the keys: %v", err)
 	}
 	if _, err := x.bring(6, nil, web, keys(y, newSite(t))); err != nil {
@@ -267,7 +267,7 @@ func TestBundleAmongOthers(t *testing.T) {
 		_, err = x.mem.Commit(t.Context(), store.UpdateOp(now))
 		return err
 	}
-	if _, err := x.bring(11, nil, serviceText("web", "a:12")); err == nil || !strings.Contains(err.Error(), "was changed meanwhile") {
+	if _, err := x.bring(11, nil, serviceText("web", "a:12")); err == nil || !strings.Contains(err.Error(), "was changed in the meantime") {
 		t.Errorf("anna may not sign any more: %v", err)
 	}
 	x.has(10, "Refused", "web=a:11")

@@ -204,7 +204,7 @@ func (d *Dir) fail(ctx context.Context, f file, err error, recorded bool) time.D
 		d.Log.Info("a bundle is left alone", "file", f.path, "cause", text)
 		return 0
 	}
-	d.Log.Error(err, "a bundle is refused", "file", f.path)
+	d.Log.Error(err, "a bundle was refused", "file", f.path)
 	if !recorded {
 		d.Record(ctx, control.Event{About: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, Warning: true, Reason: "BundleRefused", Message: f.path + ": " + text})
 	}

@@ -33,7 +33,7 @@ func (x *operation) importImages(ctx context.Context) error {
 		return err
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("the bundle leaves out %d layers that the receipt named, and node %s does not have them any more\ntry: a whole one, by warrenctl bundle create without --receipt",
+		return fmt.Errorf("the bundle leaves out %d layers that the receipt named, and node %s does not have them any more\ntry: a full bundle, from warrenctl bundle create without --receipt",
 			len(missing), x.Node)
 	}
 	if !found {
@@ -109,7 +109,7 @@ const copyTimeout = 30 * time.Minute
 func (x *operation) copyToAll(ctx context.Context, h host.ContentStore, images []host.Image) {
 	all, _, err := x.Store.List(ctx)
 	if err != nil {
-		x.out.Notes = append(x.out.Notes, "the other nodes have not got the images: "+err.Error())
+		x.out.Notes = append(x.out.Notes, "the other nodes have not received the images: "+err.Error())
 		return
 	}
 	var mu sync.Mutex
@@ -127,7 +127,7 @@ func (x *operation) copyToAll(ctx context.Context, h host.ContentStore, images [
 			if err != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				x.out.Notes = append(x.out.Notes, fmt.Sprintf("node %s has not got the images: %v; when it can: warrenctl image import --node %s FILE", n.Metadata.Name, err, n.Metadata.Name))
+				x.out.Notes = append(x.out.Notes, fmt.Sprintf("node %s has not received the images: %v; when it can: warrenctl image import --node %s FILE", n.Metadata.Name, err, n.Metadata.Name))
 			}
 		})
 	}

@@ -64,7 +64,7 @@ func (x *operation) version(number int64, signer string, objects int) v1.SetVers
 // submitted means that the set has the bundle already, as the revision with this number.
 type submitted int64
 
-func (submitted) Error() string { return "the bundle has been submitted already" }
+func (submitted) Error() string { return "the bundle has already been submitted" }
 
 // checkSet refuses the bundle if another manager has submitted a newer one, which the status of the Bundle may not show yet.
 func (x *operation) checkSet(ctx context.Context, set *v1.Set) ([]store.Op, error) {
@@ -91,14 +91,14 @@ func (x *operation) preview(ctx context.Context, objects []meta.Object) error {
 	}
 	plan, err := x.Sets.Preview(ctx, x.request(ctx, objects))
 	if errors.Is(err, manifest.ErrPruneTooMuch) && x.in.Tree != nil { // unpacked in another directory, a project would have other names
-		return fmt.Errorf("%w\ntry: if that is intended, warrenctl delete those objects, and then the bundle again", err)
+		return fmt.Errorf("%w\ntry: if that is intended, warrenctl delete those objects, and then apply the bundle again", err)
 	} else if errors.Is(err, manifest.ErrPruneTooMuch) {
-		return fmt.Errorf("%w\ntry: if that is intended, tar -xf FILE manifests, warrenctl apply -R -f manifests --set %s --prune --force, and then the bundle again", err, x.set())
+		return fmt.Errorf("%w\ntry: if that is intended, tar -xf FILE manifests, warrenctl apply -R -f manifests --set %s --prune --force, and then apply the bundle again", err, x.set())
 	}
 	x.out.Steps = nil
 	for _, s := range plan.Steps {
 		if s.Key == x.source.Key() && s.Action == manifest.Deleted {
-			return fmt.Errorf("%w: the bundle would delete %s, without which the cluster takes no other one; put that into the manifests again", store.ErrForbidden, s.Key)
+			return fmt.Errorf("%w: the bundle would delete %s, without which the cluster accepts no further bundles; add it back to the manifests", store.ErrForbidden, s.Key)
 		}
 		x.out.Steps = append(x.out.Steps, fmt.Sprintf("%s/%s %s", strings.ToLower(s.Key.Kind), s.Key.Name, s.Action))
 	}
@@ -149,7 +149,7 @@ func (x *operation) await(ctx context.Context, r sets.Request) error {
 		err = sets.Until(ctx, x.Store, x.source.Key(), func(o meta.Object) bool { return o.(*v1.Bundle).Status.Number >= x.in.Number })
 	}
 	if err != nil {
-		return fmt.Errorf("the cluster has taken the bundle, but has not applied it yet: %w\ntry: warrenctl describe bundle/%s", err, x.in.Name)
+		return fmt.Errorf("the cluster has accepted the bundle, but has not applied it yet: %w\ntry: warrenctl describe bundle/%s", err, x.in.Name)
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (x *operation) unchangedSource(ctx context.Context) (*v1.Bundle, error) {
 	}
 	now := o.(*v1.Bundle)
 	if now.Metadata.Generation != x.source.Metadata.Generation || now.Metadata.UID != x.source.Metadata.UID {
-		return nil, fmt.Errorf("%s was changed meanwhile; apply the bundle again", now.Key())
+		return nil, fmt.Errorf("%s was changed in the meantime; apply the bundle again", now.Key())
 	}
 	if now.Status.Digest == x.in.Digest {
 		return now, nil
@@ -181,7 +181,7 @@ func (x *operation) recordApplied(ctx context.Context, v v1.SetVersion, objects 
 		if now.Status.Number >= x.in.Number {
 			return nil // by another manager, or by a commit whose answer was lost
 		}
-		applied := meta.Condition{Type: v1.ConditionApplied, Status: meta.True, Reason: v1.SourceApplied, Message: "the cluster has what the bundle has"}
+		applied := meta.Condition{Type: v1.ConditionApplied, Status: meta.True, Reason: v1.SourceApplied, Message: "the cluster already matches the bundle"}
 		now.Status = v1.BundleStatus{Number: x.in.Number, Digest: v.Digest, Signer: v.Signer, Made: v.Made, Applied: at, Objects: objects,
 			Conditions: now.Status.Conditions.With(applied, at)}
 		if _, err = x.Store.Commit(ctx, store.UpdateOp(now)); err == nil {

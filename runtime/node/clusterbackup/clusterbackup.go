@@ -37,7 +37,7 @@ func New(ctx context.Context, s store.Store, keysDir string, h backup.Header) (*
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 	if _, err := b.Decode(v1.Kinds); err != nil {
-		return nil, fmt.Errorf("backup: cannot read it again: %w", err)
+		return nil, fmt.Errorf("backup: cannot read it back: %w", err)
 	}
 	return b, nil
 }
@@ -173,7 +173,7 @@ func (s *Scheduler) save(ctx context.Context) error {
 	if err := errors.Join(backup.RemoveUnfinished(s.Dir), b.Save(path, passphrase)); err != nil {
 		return err
 	}
-	s.Log.Info("backup is written", "file", path, "revision", b.Revision)
+	s.Log.Info("backup written", "file", path, "revision", b.Revision)
 	return prune(s.Dir, s.Cluster, b.Revision, s.Keep)
 }
 

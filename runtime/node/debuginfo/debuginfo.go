@@ -60,7 +60,7 @@ func (r *Reporter) Report(ctx context.Context, emit func(server.Report) error) e
 		err := part.write(ctx, &b)
 		if b.Len() > maxReport {
 			b.Truncate(maxReport)
-			err = errors.Join(err, fmt.Errorf("cut off after %d bytes", maxReport))
+			err = errors.Join(err, fmt.Errorf("truncated after %d bytes", maxReport))
 		}
 		out := server.Report{Name: part.name, Data: b.Bytes()}
 		if err != nil {

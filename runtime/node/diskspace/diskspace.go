@@ -74,7 +74,7 @@ func free(dir string) int64 {
 func (m *Monitor) Run(ctx context.Context) error {
 	for first := true; ; first = false {
 		if err := m.reserve.Fill(4 * minFree); err != nil && first {
-			m.Log.Error(err, "there is no reserve for a time when the disk is full")
+			m.Log.Error(err, "no disk space is reserved for when the disk fills up")
 		}
 		if now := strings.Join(slices.DeleteFunc(append([]string{m.Check()}, m.volumes()...), func(s string) bool { return s == "" }), "; "); now != m.Full() {
 			m.full.Store(now)

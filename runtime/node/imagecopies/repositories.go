@@ -66,7 +66,7 @@ func (r *Repositories) Delete(ctx context.Context, repository, reference string)
 	}
 	for _, i := range doomed {
 		if who := needed.of(i.Name, i.Digest); who != "" {
-			return fmt.Errorf("%s: %w by %s; to delete it all the same: warrenctl image rm --all %[1]s", v1.ImageName(i.Name), host.ErrImageNeeded, who)
+			return fmt.Errorf("%s: %w by %s; to delete it anyway: warrenctl image rm --all %[1]s", v1.ImageName(i.Name), host.ErrImageNeeded, who)
 		}
 	}
 	return r.remove(ctx, s, doomed, records, managers)

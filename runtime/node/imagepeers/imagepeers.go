@@ -283,14 +283,14 @@ func (p *Peers) Close() {
 func (p *Peers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	code, err := p.serve(w, r)
 	if err != nil {
-		p.Log.V(1).Info("another node asked in vain for an image", "address", r.RemoteAddr, "path", r.URL.Path, "cause", err.Error())
+		p.Log.V(1).Info("another node requested an image that is not available here", "address", r.RemoteAddr, "path", r.URL.Path, "cause", err.Error())
 		w.WriteHeader(code)
 	}
 }
 
 func (p *Peers) serve(w http.ResponseWriter, r *http.Request) (int, error) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		return http.StatusMethodNotAllowed, errors.New("other nodes only read")
+		return http.StatusMethodNotAllowed, errors.New("other nodes have read-only access")
 	}
 	node, _, err := p.keys()
 	if err != nil {

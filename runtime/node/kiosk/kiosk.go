@@ -66,13 +66,13 @@ func (d Directory) Run(ctx context.Context) error {
 		d.SetHealth(s.Err)
 		event := control.Event{About: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, Warning: true, Reason: "ManifestsRefused", Message: s.String()}
 		if s.Err == nil {
-			d.Log.Info("manifests are good", "status", s.String())
+			d.Log.Info("manifests are valid", "status", s.String())
 			if len(s.Warnings) == 0 {
 				return
 			}
 			event.Reason = "ManifestsDoubtful"
 		} else {
-			d.Log.Error(s.Err, "manifests are not applied, the last good state stays", "dir", s.Dir)
+			d.Log.Error(s.Err, "manifests were not applied; keeping the last good state", "dir", s.Dir)
 		}
 		d.Record(ctx, event)
 	}

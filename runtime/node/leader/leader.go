@@ -162,5 +162,5 @@ func (l *Leader) mayRead(dir string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("manager %s does not allow %s to be read; it would if warren run had --allow-host-path %s there, and on the other managers", l.Membership.Name, dir, dir)
+	return fmt.Errorf("manager %s does not allow %s to be read; add --allow-host-path %s to warren run there, and on the other managers", l.Membership.Name, dir, dir)
 }

@@ -21,7 +21,7 @@ import (
 func Parse(listen, advertise string) (string, string, error) {
 	if listen == "" {
 		if advertise != "" {
-			return "", "", fmt.Errorf("--advertise %s: needs --listen HOST:PORT, too", advertise)
+			return "", "", fmt.Errorf("--advertise %s: requires --listen HOST:PORT", advertise)
 		}
 		return "", "", nil
 	}

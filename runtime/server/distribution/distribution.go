@@ -143,7 +143,7 @@ func (q request) getManifest() error {
 	}
 	mediaType := mediaTypeOf(data)
 	if mediaType == "" {
-		return notFound("MANIFEST_UNKNOWN", "%s is no manifest", digest)
+		return notFound("MANIFEST_UNKNOWN", "%s is not a manifest", digest)
 	}
 	if q.Method == http.MethodHead && digest != q.reference {
 		q.nameFound(digest, host.PushedManifest{Repository: q.Host + "/" + q.repository, AliasOf: q.repository, Tag: q.reference,
@@ -186,7 +186,7 @@ func (q request) putManifest() error {
 	mediaType, _, _ := strings.Cut(q.Header.Get("Content-Type"), ";")
 	mediaType = strings.ToLower(strings.TrimSpace(mediaType))
 	if own := mediaTypeOf(data); own == "" {
-		return invalid("MANIFEST_INVALID", "this is no manifest")
+		return invalid("MANIFEST_INVALID", "this is not a manifest")
 	} else if mediaType == "" {
 		mediaType = own
 	}

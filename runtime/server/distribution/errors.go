@@ -52,7 +52,7 @@ func faultOf(err error, about kind) *fault {
 	case errors.As(err, &missing):
 		return notFound("MANIFEST_BLOB_UNKNOWN", "%v", err)
 	case errors.As(err, &tooLarge):
-		return &fault{http.StatusRequestEntityTooLarge, "SIZE_INVALID", fmt.Sprintf("a manifest may have %d bytes", tooLarge.Limit)}
+		return &fault{http.StatusRequestEntityTooLarge, "SIZE_INVALID", fmt.Sprintf("a manifest may have at most %d bytes", tooLarge.Limit)}
 	case errors.Is(err, host.ErrDigest):
 		return invalid("DIGEST_INVALID", "%v", err)
 	case errors.Is(err, host.ErrInvalidManifest):

@@ -74,16 +74,16 @@ const maxName = 255
 func (r resource) check() *fault {
 	switch {
 	case r.kind > catalog && (len(r.repository) > maxName || !repositoryForm.MatchString(r.repository)):
-		return invalid("NAME_INVALID", "%.300q is no name of a repository; write small letters, digits and single separators between them", r.repository)
+		return invalid("NAME_INVALID", "%.300q is not a valid repository name; use lower-case letters, digits and single separators between them", r.repository)
 	case r.repository == "sha256":
 		return invalid("NAME_INVALID", "a repository cannot be called sha256: with a tag that would be a digest")
 	case r.kind == uploads && !uploadForm.MatchString(r.reference):
 		return notFound("BLOB_UPLOAD_UNKNOWN", "there is no such upload")
 	case r.kind == blobs && !digestForm.MatchString(r.reference),
 		r.kind == manifests && strings.Contains(r.reference, ":") && !digestForm.MatchString(r.reference):
-		return invalid("DIGEST_INVALID", "%.200q is no digest; write sha256: and 64 digits", r.reference)
+		return invalid("DIGEST_INVALID", "%.200q is not a digest; write sha256: and 64 digits", r.reference)
 	case r.kind == manifests && !strings.Contains(r.reference, ":") && !tagForm.MatchString(r.reference):
-		return invalid("TAG_INVALID", "%.200q is no tag", r.reference)
+		return invalid("TAG_INVALID", "%.200q is not a valid tag", r.reference)
 	}
 	return nil
 }

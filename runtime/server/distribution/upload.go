@@ -15,7 +15,7 @@ import (
 func (q request) serveUpload() error {
 	digest := q.URL.Query().Get("digest")
 	if digest != "" && !digestForm.MatchString(digest) {
-		return invalid("DIGEST_INVALID", "%.200q is no digest; write sha256: and 64 digits", digest)
+		return invalid("DIGEST_INVALID", "%.200q is not a digest; write sha256: and 64 digits", digest)
 	}
 	switch begins := q.reference == ""; {
 	case begins != (q.Method == http.MethodPost):

@@ -70,7 +70,7 @@ type Store struct {
 func Open(c Config) *Store {
 	file := openFile(onDisk(c.Dir), header{Format: formatVersion, Node: c.Node, Cluster: c.Cluster})
 	if file.damage != nil {
-		c.Log.Error(file.damage, "journal is damaged; its good part is used", "dir", c.Dir)
+		c.Log.Error(file.damage, "journal is damaged; using its intact part", "dir", c.Dir)
 	}
 	file.eraseDeleted = c.EraseDeleted
 	// Revisions have to be higher than those of earlier processes, so that watchers do not take new ones for old.

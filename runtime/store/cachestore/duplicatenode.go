@@ -15,7 +15,7 @@ const (
 	ownReportPause  = time.Minute
 )
 
-var errDuplicateNode = errors.New("the description of this node keeps changing: does another machine have a copy of its disk? Run warren reset on one of them, and let it join again")
+var errDuplicateNode = errors.New("the description of this node keeps changing: does another machine have a copy of its disk? Run warren reset on one of them, and join it again")
 
 // reportLimiter counts what a node reports about itself.
 type reportLimiter struct {

@@ -94,7 +94,7 @@ func (d *saver) save() error {
 	began := time.Now()
 	n, err := d.file.write(now, seen, began)
 	if n > 0 && err == nil {
-		d.config.Log.V(1).Info("journal is written", "objects", len(now), "bytes", n, "took", time.Since(began).String())
+		d.config.Log.V(1).Info("journal written", "objects", len(now), "bytes", n, "took", time.Since(began).String())
 	}
 	return err
 }

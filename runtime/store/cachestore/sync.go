@@ -53,7 +53,7 @@ func (s *Store) logDisconnect(ctx context.Context, held bool, err error) {
 	defer s.mu.Unlock()
 	strange := errors.Is(err, ErrWrongCluster) || errors.Is(err, errOutdated)
 	if held || strange && (s.rejected == nil || s.rejected.Error() != err.Error()) {
-		s.config.Log.Error(err, "lost the managers; continuing with what this node knows")
+		s.config.Log.Error(err, "lost the connection to the managers; continuing with the cached state")
 	}
 	if s.rejected = nil; strange {
 		s.rejected = err
@@ -129,7 +129,7 @@ func (s *Store) connected(rev store.Revision, objects int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.disconnectedSince.IsZero() {
-		s.config.Log.Info("managers are seen", "revision", rev, "objects", objects)
+		s.config.Log.Info("connected to the managers", "revision", rev, "objects", objects)
 	}
 	s.disconnectedSince, s.rejected = time.Time{}, nil
 }

@@ -36,6 +36,6 @@ func Example() {
 	// Output:
 	// created: <nil>
 	// updated: <nil>
-	// deleted: Service/web was changed by somebody else meanwhile true
+	// deleted: Service/web was changed by someone else in the meantime true
 	// watched: nginx:1.28
 }

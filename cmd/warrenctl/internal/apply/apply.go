@@ -32,7 +32,7 @@ func Command(p *ctl.Program) *cli.Command {
 			&cli.BoolFlag{Name: "dry-run", Usage: "show what would happen without changing anything"},
 			&cli.BoolFlag{Name: "wait", Usage: "wait until services are up to date, jobs are complete, Ingresses, addresses and CronJobs are ready, and pruned objects are gone"},
 			ctl.TimeoutFlag(ctl.SinceProgress), pullFlag(),
-			&cli.BoolFlag{Name: "force", Usage: "prune even if that deletes more than half of the set, or files are passed over"},
+			&cli.BoolFlag{Name: "force", Usage: "prune even if that deletes more than half of the set, or files are skipped"},
 			&cli.DurationFlag{Name: "confirm", Usage: "undo the change after `TIME`, such as 10m, unless it is confirmed with warrenctl confirm"},
 		}, setFlags(), ctl.ComposeFlags()),
 		Action: p.Action(runApply),

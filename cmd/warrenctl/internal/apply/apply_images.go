@@ -21,7 +21,7 @@ import (
 )
 
 func pullFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "pull", Usage: "ask the registries what the tags mean now, and restart services that run other content"}
+	return &cli.BoolFlag{Name: "pull", Usage: "resolve the tags again at their registries, and restart services whose image has changed"}
 }
 
 // checkPullFlag refuses what apply cannot keep: a restart is a commit of its own, which a trial would not take back.
@@ -162,5 +162,5 @@ func (a *appliedImages) awaitRestart(ctx context.Context, before map[meta.Key]st
 	if errors.Is(err, resource.ErrDone) {
 		return nil
 	}
-	return ctl.WithHint(fmt.Errorf("the restart has not begun: %w", cmp.Or(err, ctx.Err())), "warrenctl get services")
+	return ctl.WithHint(fmt.Errorf("the restart has not started: %w", cmp.Or(err, ctx.Err())), "warrenctl get services")
 }

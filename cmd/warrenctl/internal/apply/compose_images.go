@@ -32,7 +32,7 @@ func keepFormerImages(p *ctl.Program, ctx context.Context, s *client.Store, proj
 			continue
 		}
 		svc.Spec.Image = former
-		p.Note("warning: service %s keeps the image %s until the cluster has %s, as docker compose calls it", svc.Metadata.Name, former, now)
+		p.Note("warning: service %s keeps the image %s until the cluster has %s, the name that docker compose gives it", svc.Metadata.Name, former, now)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func ConvertCommand(p *ctl.Program) *cli.Command {
 			}
 			read, err := ctl.Load(p, c)
 			if err == nil && !read.Converted {
-				err = ctl.Usagef("these are Warren manifests already; convert reads Compose files and Kubernetes manifests")
+				err = ctl.Usagef("these are already Warren manifests; convert reads Compose files and Kubernetes manifests")
 			}
 			if err != nil {
 				return err

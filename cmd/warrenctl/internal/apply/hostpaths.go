@@ -72,7 +72,7 @@ func hostPathWarning(wanted []string, nodes []*v1.Node) string {
 	if slices.ContainsFunc(nodes, func(n *v1.Node) bool { return !v1.KnowsSteps(n) }) {
 		text = "tasks start only on a node that allows these host paths, which cannot be checked before all nodes are upgraded: "
 	}
-	return text + strings.Join(refused, ", ") + "\nto allow them, " + ctl.When(len(nodes) > 1, "add them to what a node allows already: ") +
+	return text + strings.Join(refused, ", ") + "\nto allow them, " + ctl.When(len(nodes) > 1, "add them to the paths that a node already allows: ") +
 		"write this line into /etc/warren/config.yaml on the node, and restart warren there:\n  allow-host-path: [" + strings.Join(line, ", ") + "]"
 }
 

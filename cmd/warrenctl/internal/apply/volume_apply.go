@@ -65,7 +65,7 @@ func warnAbandonedVolumes(p *ctl.Program, ctx context.Context, s *client.Store, 
 }
 
 func warnRemovedSchedules(p *ctl.Program, from, to *v1.Volume) {
-	const text = "warning: volume %s loses its schedule of %s, since the files have no spec.%s; to keep it, write it into a manifest " +
+	const text = "warning: volume %s loses its schedule of %s, since the files have no spec.%s; to keep it, add it to a manifest " +
 		"(for a Compose file: warrenctl convert)"
 	if from.Spec.Backup.Every > 0 && to.Spec.Backup.Every == 0 {
 		p.Note(text, to.Metadata.Name, fmt.Sprintf("backups every %s", from.Spec.Backup.Every), "backup")
@@ -96,7 +96,7 @@ func warnCoveredVolume(p *ctl.Program, plan manifest.Plan, step manifest.Step, o
 		how = fmt.Sprintf("mkdir -p %[1]s && warrenctl volume export %s | sudo tar -xp --numeric-owner -C %[1]s && "+
 			"sudo warrenctl volume import %[3]s %[3]s", path.Join(m.Volume, below), name, m.Volume)
 	}
-	p.Note("warning: service %s has kept %s in volume %s, and now gets volume %s there, which does not get that data by itself; "+
+	p.Note("warning: service %s stored %s in volume %s, and now gets volume %s there, and the data is not copied automatically; "+
 		"to copy it over: %s",
 		step.Key.Name, dir, name, m.Volume, how)
 }

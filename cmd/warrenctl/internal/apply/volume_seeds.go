@@ -19,8 +19,8 @@ func warnUnusedSeeds(p *ctl.Program, plan manifest.Plan, volumes []meta.Object) 
 		})
 		if hasData && !warned[m.Volume] {
 			warned[m.Volume] = true
-			p.Note("warning: volume %s has data, so the new files do not reach it; warrenctl cp adds files, and warrenctl volume reset %[1]s "+
-				"starts again with these", m.Volume)
+			p.Note("warning: volume %s already has data, so the new files are not copied into it; warrenctl cp adds files, and warrenctl volume reset %[1]s "+
+				"starts over with the new files", m.Volume)
 		}
 	}
 }

@@ -25,11 +25,11 @@ func LoginCommand(p *ctl.Program) *cli.Command {
 		Description: "HOST:PORT is the address of a manager. Your key is created on this machine and never leaves it. The login is stored as a context\n" +
 			"and becomes the current one. Its name is set by --context (default: the host name).\n\n" +
 			"With --docker, docker, skopeo, buildah and podman can push images to the cluster and pull them (see: warrenctl help images). Without\n" +
-			"--token they use the login that you have.",
+			"--token they use your existing login.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "token", Usage: "the token, printed by warrenctl token create", EnvVars: []string{"WARREN_TOKEN"}},
 			&cli.StringFlag{Name: "user", Usage: "your user name, if the token does not include one"},
-			&cli.BoolFlag{Name: "docker", Usage: "log in docker and similar programs, too"},
+			&cli.BoolFlag{Name: "docker", Usage: "also log in docker and similar programs"},
 			&cli.BoolFlag{Name: "print", Usage: "with --docker: only print the password, for docker login --password-stdin"},
 		},
 		Action: p.Action(runLogin),

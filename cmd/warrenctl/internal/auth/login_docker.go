@@ -41,7 +41,7 @@ func runDockerLogin(p *ctl.Program, c *cli.Context, a ctl.ClientFlags) error {
 		return err
 	}
 	if t.Options.TLS == nil {
-		return ctl.WithHint(ctl.Usagef("docker needs a user, and nobody is logged in to a cluster here"),
+		return ctl.WithHint(ctl.Usagef("docker needs a user, and you are not logged in to a cluster here"),
 			"warrenctl login HOST:PORT --token TOKEN --docker; or on a manager: sudo warrenctl --keys DATA_DIR/keys login --docker HOST:PORT")
 	}
 	if t.User != nil && t.User.RenewIn(time.Now()) <= 0 { // the password ends with the certificate
@@ -97,7 +97,7 @@ func writeDockerLogin(p *ctl.Program, l dockerconfig.Login, until time.Time) err
 	if place.OS == "linux" && place.System == "" {
 		p.Printf("docker's daemon needs the certificate, too: sudo install -D %s /etc/docker/certs.d/%s/ca.crt\n", files[len(files)-1], l.Server)
 	}
-	p.Printf("what is pushed to %s/shop/web:1 is in manifests: image: shop/web:1\n", l.Server)
+	p.Printf("an image pushed to %s/shop/web:1 is written in manifests as: image: shop/web:1\n", l.Server)
 	return nil
 }
 
@@ -146,5 +146,5 @@ func tryRegistry(ctx context.Context, l dockerconfig.Login) error {
 	if json.Unmarshal([]byte(body), &text) == nil && len(text.Errors) > 0 {
 		return errors.New(strings.TrimSpace(text.Errors[0].Message))
 	}
-	return fmt.Errorf("it answers %q; is it an older release?", status)
+	return fmt.Errorf("the server answered %q; is it an older release?", status)
 }

@@ -24,10 +24,10 @@ func TokenCommand(p *ctl.Program) *cli.Command {
 		Name: "token", Usage: "create, list and revoke tokens with which machines join and users log in", ArgsUsage: "create|list|revoke ...",
 		Subcommands: []*cli.Command{
 			{Name: "create", Usage: "create a token and print it once", Action: p.Action(createToken), Flags: []cli.Flag{
-				&cli.StringFlag{Name: "role", Usage: "role of the machine, worker or manager; or of the user, viewer, operator or admin (default: the present role of --user)"},
+				&cli.StringFlag{Name: "role", Usage: "role of the machine, worker or manager; or of the user, viewer, operator or admin (default: the current role of --user)"},
 				&cli.StringFlag{Name: "user", Usage: "user who logs in with the token; an existing user gets a new key (default: a new user, who chooses a name)"},
 				&cli.DurationFlag{Name: "ttl", Value: 24 * time.Hour, Usage: "how long the token is valid"},
-				&cli.IntFlag{Name: "uses", Value: 1, Usage: "how often it can be used"},
+				&cli.IntFlag{Name: "uses", Value: 1, Usage: "how many times it can be used"},
 			}},
 			{Name: "list", Aliases: []string{"ls"}, Usage: "list tokens, including recently used and expired ones",
 				Action: get.ListAction(p, v1.TokenKind)},
@@ -46,7 +46,7 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 			"warrenctl token create --role worker")
 	}
 	if user != "" && role != "" && !role.IsUserRole() {
-		return ctl.Usagef("--user needs the role of a user, and %s is for machines", role)
+		return ctl.Usagef("--user needs a user role, and %s is for machines", role)
 	}
 	s, err := p.Client(c)
 	if err != nil {

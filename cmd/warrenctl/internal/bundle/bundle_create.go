@@ -34,11 +34,11 @@ import (
 func createBundleFlags() []cli.Flag {
 	return append(slices.Concat(ctl.FileFlags(), ctl.ComposeFlags()),
 		&cli.StringFlag{Name: "set", Usage: "for Compose files: name of the project (default: from the files or their directory)"},
-		&cli.StringSliceFlag{Name: "image", Usage: "include the images of this archive or OCI layout, or the image with this `NAME` from the node; can be repeated"},
+		&cli.StringSliceFlag{Name: "image", Usage: "include the images in this archive or OCI layout, or the image with this `NAME` from the node; can be repeated"},
 		&cli.StringFlag{Name: "key", Usage: "sign with the private SSH key in this `FILE`, or with the key of FILE.pub in ssh-agent (default: ~/.ssh/id_ed25519)"},
 		&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: NAME" + bundle.Extension + " here)"},
 		&cli.StringFlag{Name: "name", Usage: "name of the bundle in the cluster (default: name of the output file or of the input)"},
-		&cli.Int64Flag{Name: "number", Value: -1, Usage: "the cluster accepts only increasing numbers (default: the time, as digits)"},
+		&cli.Int64Flag{Name: "number", Value: -1, Usage: "sequence number of the bundle; the cluster accepts only increasing numbers (default: the time, as digits)"},
 		&cli.StringFlag{Name: "cluster", Usage: "only the cluster with this `ID` accepts the bundle"},
 		&cli.BoolFlag{Name: "prune", Usage: "delete objects of the previous bundle that are not in this one"},
 		&cli.StringFlag{Name: "receipt", Usage: "omit what the site has according to this `FILE`, the receipt for the previous bundle"},

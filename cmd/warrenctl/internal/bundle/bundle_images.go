@@ -98,7 +98,7 @@ func (x *bundleBuilder) addImage(c *cli.Context, word string, there map[string]b
 		return ctl.WithHint(fmt.Errorf("--image %s: the archive %w", word, err), "--image NAME:TAG=%s", file)
 	}
 	if err != nil && strings.Contains(err.Error(), io.ErrUnexpectedEOF.Error()) { // not all code there wraps it
-		err = fmt.Errorf("the archive ends too early, it was not copied completely: %w", err)
+		err = fmt.Errorf("the archive is truncated; it was not copied completely: %w", err)
 	}
 	if err != nil {
 		return image.ArchiveError("--image "+word, size, err)

@@ -23,7 +23,7 @@ func Command(p *ctl.Program) *cli.Command {
 		Name: "certificate", Usage: "renew a certificate of an Ingress, or print the internal authority", ArgsUsage: "renew HOST|NAME | authority",
 		Description: "Ingresses ask for certificates in spec.tls: warrenctl help certificates",
 		Subcommands: []*cli.Command{
-			{Name: "renew", Usage: "get a new certificate now, and wait for it", ArgsUsage: "HOST|NAME", Action: p.Action(renew),
+			{Name: "renew", Usage: "request a new certificate now, and wait for it", ArgsUsage: "HOST|NAME", Action: p.Action(renew),
 				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the certificate")}},
 			{Name: "authority", Usage: "print the certificate of the issuer Internal, which clients have to trust", Action: p.Action(authority)},
 		},
@@ -40,7 +40,7 @@ func authority(p *ctl.Program, c *cli.Context) error {
 	}
 	o, err := s.Get(c.Context, meta.Key{Kind: v1.IssuerKind.Name, Name: v1.InternalIssuerName})
 	if errors.Is(err, store.ErrNotFound) {
-		return ctl.WithHint(errors.New("there is no internal authority yet; it is made for the first Ingress with issuer: Internal"),
+		return ctl.WithHint(errors.New("there is no internal authority yet; it is created for the first Ingress with issuer: Internal"),
 			"warrenctl help certificates")
 	}
 	if err != nil {
@@ -71,7 +71,7 @@ func choose(all []meta.Object, word string) (*v1.Certificate, error) {
 		return nil, ctl.Usagef("%s has several certificates; name one of %s", word,
 			ctl.CommaList(used, func(c *v1.Certificate) string { return c.Metadata.Name }))
 	case unused:
-		return nil, fmt.Errorf("no Ingress asks for the certificate of %s, so it cannot be renewed", word)
+		return nil, fmt.Errorf("no Ingress requests the certificate of %s, so it cannot be renewed", word)
 	}
 	return nil, ctl.WithHint(fmt.Errorf("the cluster issues no certificate for %q; one from a Secret is renewed by changing the Secret", word),
 		"warrenctl get certificates")
@@ -117,14 +117,14 @@ func renew(p *ctl.Program, c *cli.Context) error {
 	})
 	switch ref := ctl.RefName(key.Kind, key.Name); {
 	case ctl.TimedOut(c.Context, timed, err):
-		return ctl.WithHint(&ctl.ExitError{Err: fmt.Errorf("%s %s: not renewed yet; the request stays", ref, most), Code: ctl.CodeTimeout},
+		return ctl.WithHint(&ctl.ExitError{Err: fmt.Errorf("%s %s: not renewed yet; the request remains pending", ref, most), Code: ctl.CodeTimeout},
 			"warrenctl why %s", ref)
 	case !errors.Is(err, resource.ErrDone):
 		return err
 	case cert == nil:
 		return fmt.Errorf("%s was deleted", ref)
 	case cert.Status.Requested:
-		return ctl.WithHint(fmt.Errorf("%s: %s; the cluster goes on trying", ref, ctl.Sanitize(cert.Status.Failure.Message)), "warrenctl why %s", ref)
+		return ctl.WithHint(fmt.Errorf("%s: %s; the cluster keeps retrying", ref, ctl.Sanitize(cert.Status.Failure.Message)), "warrenctl why %s", ref)
 	default:
 		p.Printf("%s renewed, valid until %s\n", ref, cert.Status.Issued.NotAfter.Format(time.DateOnly))
 		return nil

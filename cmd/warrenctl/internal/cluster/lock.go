@@ -23,7 +23,7 @@ func lockCommands(p *ctl.Program) []*cli.Command {
 	quiet := &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the key"}
 	return []*cli.Command{
 		{Name: "update", Usage: "turn locking of managers at startup on or off", Action: p.Action(updateCluster),
-			Description: "A locked manager cannot read secrets or sign certificates until somebody enters the unlock key; tasks keep running. The\n" +
+			Description: "A locked manager cannot read secrets or sign certificates until the unlock key is entered; tasks keep running. The\n" +
 				"key is printed on stdout before it takes effect. Do not keep it on the managers' disks; without it secrets are lost.",
 			Flags: []cli.Flag{&cli.BoolFlag{Name: "autolock", Usage: "lock managers at startup; with =false they start unattended"}, quiet}},
 		{Name: UnlockVerb, Usage: "unlock managers with the unlock key", Action: p.Action(unlockCluster),
@@ -134,7 +134,7 @@ func unlockCluster(p *ctl.Program, c *cli.Context) error {
 	}
 	if locked > 0 {
 		return ctl.WithHint(fmt.Errorf("%d of %d managers did not get the key", locked, len(all)),
-			"the same command again when they can be reached")
+			"the same command again when they are reachable")
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func NodeCommand(p *ctl.Program) *cli.Command {
 				Action: nodeAction(p, "uncordoned", func(s *v1.NodeSpec) { s.Unschedulable, s.Drain = false, "" })},
 			{Name: "drain", Usage: "cordon a node and replace its tasks on other nodes", ArgsUsage: "NAME", Action: p.Action(drainNode),
 				Description: "A task stops when its successor on another node is ready, one at a time in each service. Tasks of global services stop.\n" +
-					"A running task of a job is waited for; with --force it is stopped, and counts as failed.\n" +
+					"The drain waits for the running task of a job; with --force it is stopped, and counts as failed.\n" +
 					"The cluster continues the drain when this command ends, until warrenctl node uncordon NAME.",
 				Flags: []cli.Flag{ctl.TimeoutFlag(ctl.SinceProgress),
 					&cli.BoolFlag{Name: "force", Usage: "stop all tasks at once, even if they fit on no other node"}}},
@@ -38,7 +38,7 @@ func NodeCommand(p *ctl.Program) *cli.Command {
 				Description: "The worker must run with --listen. It becomes a manager within seconds; its tasks keep running."},
 			{Name: "demote", Usage: "demote managers to workers", ArgsUsage: "NAME...", Action: p.Action(setNodeRoles),
 				Description: "This is refused if the remaining reachable managers would not be a majority. Tasks keep running."},
-			{Name: "rm", Aliases: []string{"remove"}, Usage: "remove nodes for good", ArgsUsage: "NAME...", Action: p.Action(removeNodes),
+			{Name: "rm", Aliases: []string{"remove"}, Usage: "remove nodes permanently", ArgsUsage: "NAME...", Action: p.Action(removeNodes),
 				Description: "The tasks of a node that is Down are replaced elsewhere, including those that wait for it. If the node is still alive, it\n" +
 					"stops its tasks and registers again.",
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove nodes that are not Down, after stopping their tasks"},
@@ -225,9 +225,9 @@ func (d *drainWatcher) update(key meta.Key, o meta.Object) {
 func (d *drainWatcher) report() error {
 	switch {
 	case d.object == nil:
-		return &ctl.ExitError{Err: fmt.Errorf("node %q was deleted meanwhile", d.name), Code: ctl.CodeNegative}
+		return &ctl.ExitError{Err: fmt.Errorf("node %q was deleted in the meantime", d.name), Code: ctl.CodeNegative}
 	case d.object.Spec.Drain == "":
-		return &ctl.ExitError{Err: fmt.Errorf("somebody else ended the drain of node %q", d.name), Code: ctl.CodeNegative}
+		return &ctl.ExitError{Err: fmt.Errorf("another user ended the drain of node %q", d.name), Code: ctl.CodeNegative}
 	}
 	left := d.remaining()
 	if len(left) == 0 {
@@ -269,11 +269,11 @@ func (d *drainWatcher) remaining() []string {
 		case !t.Metadata.Deleted.IsZero() || t.Spec.Stop != "":
 			stop = append(stop, name+" stops")
 		case t.Spec.Job != "":
-			wait = append(wait, fmt.Sprintf("%s of job/%s runs to its end", name, t.Spec.Job))
+			wait = append(wait, fmt.Sprintf("%s of job/%s is running to completion", name, t.Spec.Job))
 		case next != nil:
-			wait = append(wait, fmt.Sprintf("%s waits for its successor %s, which is %s", name, next.Metadata.Name, resource.TaskState(next)))
+			wait = append(wait, fmt.Sprintf("%s is waiting for its successor %s, which is %s", name, next.Metadata.Name, resource.TaskState(next)))
 		default:
-			turn = append(turn, name+" waits for its turn")
+			turn = append(turn, name+" is waiting for its turn")
 		}
 	}
 	return slices.Concat(wait, stop, turn)

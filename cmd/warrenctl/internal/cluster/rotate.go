@@ -97,7 +97,7 @@ func (r *rotationWatcher) report() error {
 // rotationStatus returns the progress of a rotation, or "".
 func rotationStatus(c *v1.Cluster) string {
 	line := map[v1.RotationPhase]string{
-		v1.RotationIntroduce: "introduce: all managers learn to trust the new authority",
+		v1.RotationIntroduce: "introduce: all managers start to trust the new authority",
 		v1.RotationRenew:     "renew: the new authority signs, and nodes and users get new certificates",
 		v1.RotationForget:    "forget: managers restart without the old authority, which is no longer trusted",
 	}[c.Status.Rotation]

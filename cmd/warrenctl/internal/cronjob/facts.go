@@ -35,7 +35,7 @@ func Facts(p *ctl.Program, c *v1.CronJob) [][2]string {
 		{"next run", next}, {"last run", at(st.LastScheduleTime)}, {"last success", at(st.LastSuccessfulTime)}, {"active", strings.Join(st.Active, ", ")},
 	}...)
 	if st.MissedTotal > 0 {
-		lines = append(lines, [2]string{"missed in all", fmt.Sprint(st.MissedTotal)})
+		lines = append(lines, [2]string{"total missed", fmt.Sprint(st.MissedTotal)})
 	}
 	for _, m := range st.Missed {
 		lines = append(lines, [2]string{"missed", m.Describe(spec.TimeZone)})

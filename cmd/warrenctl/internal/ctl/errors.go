@@ -118,7 +118,7 @@ func hintFor(err error) string {
 	case errors.Is(err, store.ErrNoSpace) && strings.Contains(err.Error(), "free at"):
 		return "warrenctl help troubleshooting: a disk is full"
 	case errors.Is(err, store.ErrConflict):
-		return "the same command again: somebody else changed the object meanwhile"
+		return "the same command again: the object was changed in the meantime"
 	}
 	return ""
 }

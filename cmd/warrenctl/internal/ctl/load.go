@@ -61,6 +61,6 @@ func PrintRemarks(p *Program, l manifest.Listing) {
 		p.Note("warning: %s", w)
 	}
 	if len(l.Skipped) > 0 {
-		p.Note("passed over as no manifests: %s", strings.Join(l.Skipped, ", "))
+		p.Note("skipped files that are not manifests: %s", strings.Join(l.Skipped, ", "))
 	}
 }

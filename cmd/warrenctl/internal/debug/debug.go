@@ -192,7 +192,7 @@ func (b *reportArchive) finish(leftOut []string) error {
 	if len(b.errors) > 0 {
 		b.put("errors.txt", []byte(strings.Join(b.errors, "\n")+"\n"))
 	}
-	text := "A report on a Warren node by warrenctl debug bundle, " + b.now.UTC().Format(time.RFC3339) + ".\n\nIn it, in bytes:\n"
+	text := "A report on a Warren node by warrenctl debug bundle, " + b.now.UTC().Format(time.RFC3339) + ".\n\nContents, with sizes in bytes:\n"
 	for _, e := range b.entries {
 		text += fmt.Sprintf("  %s %d\n", e.name, e.size)
 	}

@@ -106,7 +106,7 @@ func createObject(p *ctl.Program, c *cli.Context, o meta.Object, hint string) (d
 	}
 	if !c.Bool("overwrite") {
 		if _, err := s.Commit(c.Context, store.CreateOp(o)); errors.Is(err, store.ErrConflict) {
-			return "", ctl.WithHint(fmt.Errorf("%s exists already", ctl.RefName(o.Key().Kind, o.Key().Name)), "%s", hint)
+			return "", ctl.WithHint(fmt.Errorf("%s already exists", ctl.RefName(o.Key().Kind, o.Key().Name)), "%s", hint)
 		} else if err != nil {
 			return "", err
 		}
@@ -160,7 +160,7 @@ type dataValues struct {
 
 func (g *dataValues) add(key string, value []byte, from string) error {
 	if _, twice := g.values[key]; twice {
-		return ctl.Usagef("%s: there already is a value for %s", from, key)
+		return ctl.Usagef("%s: there is already a value for %s", from, key)
 	}
 	g.values[key] = value
 	return nil

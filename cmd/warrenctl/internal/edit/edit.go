@@ -129,7 +129,7 @@ func saveEdited(p *ctl.Program, ctx context.Context, s store.Store, was meta.Obj
 	text := docs[0].Object
 	return resource.Modify(p, ctx, s, []meta.Key{was.Key()}, func(o meta.Object) (string, error) {
 		if !resource.Unchanged(was, o) {
-			return "", fmt.Errorf("%s was changed by somebody else meanwhile", ctl.RefName(was.Key().Kind, was.Meta().Name))
+			return "", fmt.Errorf("%s was changed by someone else in the meantime", ctl.RefName(was.Key().Kind, was.Meta().Name))
 		}
 		o.Meta().Labels, o.Meta().Annotations = text.Meta().Labels, text.Meta().Annotations
 		meta.CopySpec(o, text)

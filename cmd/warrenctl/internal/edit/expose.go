@@ -30,9 +30,9 @@ func ExposeCommand(p *ctl.Program) *cli.Command {
 			&cli.IntFlag{Name: "port", Value: -1, Usage: "`PORT` at the name of the service"},
 			&cli.IntFlag{Name: "target-port", Value: -1, Usage: "`PORT` on which the tasks listen (default: the same)"},
 			&cli.StringFlag{Name: "protocol", Usage: "TCP or UDP (default: TCP)"},
-			&cli.StringFlag{Name: "type", Usage: "ClusterIP: only for tasks; LoadBalancer: on every node, too; NodePort: there, with a number that the cluster chooses"},
-			&cli.StringFlag{Name: "name", Usage: "one more `NAME` at which tasks find the service"},
-			&cli.StringFlag{Name: "session-affinity", Usage: "None, or ClientIP to keep each client at one task"},
+			&cli.StringFlag{Name: "type", Usage: "ClusterIP: only for tasks; LoadBalancer: also on every node; NodePort: the same, with a port number that the cluster chooses"},
+			&cli.StringFlag{Name: "name", Usage: "additional `NAME` by which tasks find the service"},
+			&cli.StringFlag{Name: "session-affinity", Usage: "None, or ClientIP to keep each client on one task"},
 		}, write.Flags()...),
 		Action: p.Action(runExpose),
 	}
@@ -53,7 +53,7 @@ func runExpose(p *ctl.Program, c *cli.Context) error {
 	}
 	err = changeSelection(p, c, x, "exposed", func(o meta.Object) error { return expose(c, o.(*v1.Service)) })
 	if err == nil && c.String("type") == nodePort && !c.Bool("dry-run") && !c.Bool(write.ServerDryRun) {
-		p.Note("to see the number on the nodes: warrenctl describe service/%s", x.Keys[0].Name)
+		p.Note("to see the node port: warrenctl describe service/%s", x.Keys[0].Name)
 	}
 	return err
 }

@@ -93,7 +93,7 @@ func applyMetadataChanges(to *map[string]string, marks []metadataChange, name st
 			delete(*to, m.key)
 			continue
 		case there && was != m.value && !overwrite:
-			return ctl.WithHint(fmt.Errorf("%s has %s=%s already", name, m.key, was), "--overwrite")
+			return ctl.WithHint(fmt.Errorf("%s already has %s=%s", name, m.key, was), "--overwrite")
 		case *to == nil:
 			*to = map[string]string{}
 		}

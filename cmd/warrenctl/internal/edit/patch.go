@@ -113,7 +113,7 @@ func readPatch(p *ctl.Program, c *cli.Context) (*patch, error) {
 	case x.kind == jsonPatch:
 		return nil, ctl.Usagef(`a json patch is a list, like [{"op": "replace", "path": "/spec/replicas", "value": 3}]`)
 	case first != '{':
-		return nil, ctl.WithHint(ctl.Usagef("a %s patch is a part of a manifest", x.kind), "--type json for a list of operations")
+		return nil, ctl.WithHint(ctl.Usagef("a %s patch must be a fragment of a manifest", x.kind), "--type json for a list of operations")
 	}
 	_ = json.Unmarshal(x.text, &x.parts) // wrong types are reported with their place later
 	switch spec := x.parts.Spec; {
@@ -121,7 +121,7 @@ func readPatch(p *ctl.Program, c *cli.Context) (*patch, error) {
 		return nil, ctl.WithHint(ctl.Usagef("there is no spec.template; the fields of the tasks are directly in spec"),
 			"warrenctl set image, warrenctl set env, or warrenctl explain service.spec")
 	case x.kind == mergePatch && bytes.HasPrefix(spec.Env, []byte("{")):
-		return nil, ctl.WithHint(ctl.Usagef("spec.env is a list, so a merge patch would remove all other variables"), "the same without --type")
+		return nil, ctl.WithHint(ctl.Usagef("spec.env is a list, so a merge patch would remove all other variables"), "the same command without --type")
 	}
 	return x, nil
 }

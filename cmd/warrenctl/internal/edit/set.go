@@ -24,10 +24,10 @@ func SetCommand(p *ctl.Program) *cli.Command {
 		Subcommands: []*cli.Command{
 			{Name: "image", Usage: "change images", ArgsUsage: names + " CONTAINER=IMAGE...", Action: p.Action(runSetImage),
 				Description: "CONTAINER is a sidecar, an init container, or * for all. The main container has the name of the object or of its image;\n" +
-					"where there are no others, any name means it.",
+					"if it is the only container, any name selects it.",
 				Flags: append(resource.SelectionFlags(), write.Flags()...)},
 			{Name: "env", Usage: "set, remove or list variables", ArgsUsage: names + " NAME=VALUE... NAME-...", Action: p.Action(runSetEnv),
-				Description: "NAME- removes a variable. Everybody who can read the object sees its values, so take passwords from a secret with --from.",
+				Description: "NAME- removes a variable. Anyone who can read the object sees its values, so take passwords from a secret with --from.",
 				Flags:       slices.Concat(resource.SelectionFlags(), envFlags(), write.Flags())},
 		},
 	}
@@ -44,7 +44,7 @@ func workloadSelection(c *cli.Context, names []string, example string) (*resourc
 	}
 	for _, k := range x.Kinds() {
 		if v1.TemplateOf(k.New()) == nil {
-			return nil, ctl.WithHint(ctl.Usagef("%s have no template of tasks; use a service or a cronjob", k.Plural), "%s", example)
+			return nil, ctl.WithHint(ctl.Usagef("%s have no task template; use a service or a cronjob", k.Plural), "%s", example)
 		}
 	}
 	return x, nil

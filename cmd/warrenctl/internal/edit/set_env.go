@@ -21,9 +21,9 @@ const envExample = "warrenctl set env service/web NAME=VALUE"
 func envFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, KeepSpace: true, Usage: "set `NAME=VALUE`; - reads such lines from stdin"},
-		&cli.StringFlag{Name: "from", Usage: "refer to each key of `secret/NAME` or config/NAME, by its name in capitals"},
+		&cli.StringFlag{Name: "from", Usage: "refer to each key of `secret/NAME` or config/NAME, by its name in upper case"},
 		&cli.StringSliceFlag{Name: "keys", Usage: "with --from, only these `KEYS`, separated by commas"},
-		&cli.StringFlag{Name: "prefix", Usage: "put this `TEXT` before the names"},
+		&cli.StringFlag{Name: "prefix", Usage: "prefix the names with this `TEXT`"},
 		&cli.StringFlag{Name: "containers", Aliases: []string{"c"}, Value: "*", Usage: "change only the container with this `NAME`"},
 		&cli.BoolFlag{Name: "overwrite", Value: true, Usage: "replace existing values, unless it is --overwrite=false"},
 		&cli.BoolFlag{Name: "list", Usage: "print the variables, without the values of secrets"},
@@ -66,7 +66,7 @@ func runSetEnv(p *ctl.Program, c *cli.Context) error {
 		for _, one := range all {
 			for _, change := range changes {
 				if !change.apply(one, c.Bool("overwrite")) {
-					return fmt.Errorf("%s has %s already, and --overwrite is false", ctl.RefName(o.Key().Kind, o.Key().Name), change.plain.Name)
+					return fmt.Errorf("%s already has %s, and --overwrite is false", ctl.RefName(o.Key().Kind, o.Key().Name), change.plain.Name)
 				}
 			}
 		}

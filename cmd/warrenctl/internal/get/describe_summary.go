@@ -129,7 +129,7 @@ func templateLines(t *v1.TaskTemplate) [][2]string {
 		{"limits", formatLimits(t.Resources.Limits)}, {"reserved", formatResources(t.Resources.Reservations)},
 		{"restart", formatRestart(&t.Restart)}, {"stop", stop}, {"root", ctl.When(t.ReadOnlyRootFilesystem, "read-only")},
 		{"escalation", ctl.When(t.AllowPrivilegeEscalation, "allowed")},
-		{"init", ctl.When(t.Init, "with a small first process")}, {"shared memory", sizeOrEmpty(t.ShmSize)},
+		{"init", ctl.When(t.Init, "with an init process")}, {"shared memory", sizeOrEmpty(t.ShmSize)},
 		{"ulimits", formatUlimits(t.Ulimits)},
 	}, append(optionLines(t), mountLines(t.Mounts)...)...)
 }

@@ -19,7 +19,7 @@ func ExplainCommand(p *ctl.Program) *cli.Command {
 		Name: "explain", Usage: "describe a kind or a field", ArgsUsage: "KIND[.FIELD...]",
 		Description: "This needs no node: it describes the fields that this warrenctl knows. Programs can use warrenctl schema.\n" +
 			"Fields with a star are required.",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "include all fields below"}},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: "include all nested fields"}},
 		Action: func(c *cli.Context) error {
 			if c.Args().Len() != 1 {
 				return ctl.WithHint(ctl.Usagef("missing kind or field"), "warrenctl explain service.spec")

@@ -17,7 +17,7 @@ import (
 // WhyCommand returns the verb why.
 func WhyCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "why", Usage: "explain the state of a task, service, job, ingress, node, volume, source and the like", ArgsUsage: "KIND/NAME",
+		Name: "why", Usage: "explain the state of a task, service, job, ingress, node, volume, source or other resource", ArgsUsage: "KIND/NAME",
 		Description: "The first line is the cause. Deleted tasks and services are also explained: completely since warren was started, and briefly as\n" +
 			"long as there are events. A NAME alone works, too.\n" +
 			"KIND is task, service, node, volume, gitsource, bundle, set or notification. The directory of --manifests is set/manifests.",

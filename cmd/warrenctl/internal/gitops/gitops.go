@@ -31,17 +31,17 @@ func Command(p *ctl.Program) *cli.Command {
 				Action: p.Action(gitopsStatus)},
 			{Name: "sync", Usage: "check the server now, and retry what was rolled back", ArgsUsage: "NAME...", Action: p.Action(gitopsSync),
 				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "force", Usage: "allow the next commit to delete more than half of the objects, or to leave data behind"},
-					&cli.BoolFlag{Name: "wait", Usage: "wait until the commit that the server has now is healthy"}, ctl.TimeoutFlag(ctl.SinceProgress)},
+					&cli.BoolFlag{Name: "force", Usage: "allow the next commit to delete more than half of the objects, or to abandon data"},
+					&cli.BoolFlag{Name: "wait", Usage: "wait until the latest commit on the server is healthy"}, ctl.TimeoutFlag(ctl.SinceProgress)},
 				Description: "With --wait, exit code 3 means that the commit cannot be fetched, was refused or has failed."},
 			{Name: "diff", Usage: "show what a repository would change in the cluster", ArgsUsage: "NAME",
 				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the result")}, Action: p.Action(gitopsDiff),
 				Description: "Exit code 3 means that there are changes, 0 that there are none. This also works while the source is suspended."},
-			steer("suspend", "stop following for now", func(s *v1.GitSource) (string, error) {
+			steer("suspend", "stop following a repository for now", func(s *v1.GitSource) (string, error) {
 				s.Metadata.Annotate(v1.AnnotationSuspended, "true")
 				return "suspended", nil
 			}),
-			steer("resume", "follow again", func(s *v1.GitSource) (string, error) {
+			steer("resume", "resume following a repository", func(s *v1.GitSource) (string, error) {
 				s.Metadata.Annotate(v1.AnnotationSuspended, "")
 				s.Spec.Suspend = false
 				return "resumed", nil

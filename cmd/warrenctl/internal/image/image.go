@@ -29,7 +29,7 @@ func Command(p *ctl.Program) *cli.Command {
 		Subcommands: []*cli.Command{
 			{Name: "import", Usage: "import images from OCI or docker archives", ArgsUsage: "FILE|DIR|-...", Action: p.Connected(importImages),
 				Description: "Archives can be compressed (gzip, zstd, xz, bzip2). An OCI layout can also be a directory.",
-				Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "bring them to every node at once, not only when tasks need them"},
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "copy them to every node immediately, not only when tasks need them"},
 					&cli.BoolFlag{Name: "pin", Usage: "never delete them when the disk fills up"},
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the image, if the archive has only one, instead of the name in the archive"},
 					ctl.NodeFlag()}},

@@ -47,8 +47,8 @@ func newImageCopies(p *ctl.Program, ctx context.Context, s *client.Store, o host
 	c := &imageCopies{p: p, ctx: ctx, s: s, options: o, first: here.Node, failed: map[string]bool{}, lines: printer.LiveLines{Program: p}}
 	for _, n := range nodes {
 		if n.node == here.Node && n.role == v1.RoleWorker {
-			return nil, ctl.WithHint(ctl.Usagef("node %s is a worker, which does not reach all others", n.node),
-				"the same on a manager, or with --server MANAGER:7070 and --keys DIR")
+			return nil, ctl.WithHint(ctl.Usagef("node %s is a worker, which cannot reach all other nodes", n.node),
+				"the same command on a manager, or with --server MANAGER:7070 and --keys DIR")
 		}
 		if n.node != here.Node {
 			c.others = append(c.others, n)

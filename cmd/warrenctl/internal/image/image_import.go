@@ -88,7 +88,7 @@ func OpenArchive(p *ctl.Program, ctx context.Context, name string) (in io.ReadCl
 	case errors.Is(err, fs.ErrNotExist) && strings.Contains(name, "://"):
 		return nil, 0, ctl.WithHint(err, "curl -fL %s | warrenctl image import -", name)
 	case errors.Is(err, fs.ErrNotExist) && !strings.Contains(name, ".tar"):
-		return nil, 0, ctl.WithHint(err, "docker save IMAGE | warrenctl image import -; nodes pull the images of services by themselves")
+		return nil, 0, ctl.WithHint(err, "docker save IMAGE | warrenctl image import -; nodes pull the images of services automatically")
 	case err != nil:
 		return nil, 0, err
 	}
@@ -115,7 +115,7 @@ func checkImageDir(name string) error {
 		return ctl.WithHint(fmt.Errorf("%s does not contain an image: it has no index.json", name), "skopeo copy docker://IMAGE oci:%s", name)
 	case bytes.HasPrefix(bytes.TrimSpace(manifest), []byte("{")):
 		name = filepath.Clean(name)
-		return ctl.WithHint(fmt.Errorf("%s is in the format dir of skopeo, not an OCI layout", name), "skopeo copy dir:%s oci:%s-oci:NAME:TAG",
+		return ctl.WithHint(fmt.Errorf("%s is in the dir format of skopeo, not an OCI layout", name), "skopeo copy dir:%s oci:%s-oci:NAME:TAG",
 			name, name)
 	}
 	return nil

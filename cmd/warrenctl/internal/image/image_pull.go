@@ -19,9 +19,9 @@ import (
 
 func imagePullCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "pull", Usage: "fetch what tags mean in their registries now", ArgsUsage: "NAME...", Action: p.Connected(pullImages),
-		Description: "One node downloads the image, and the others get it from there. Services keep their content until they are restarted.",
-		Flags:       []cli.Flag{&cli.StringFlag{Name: "node", Usage: "name of the node (default: the first that reaches the registry)"}},
+		Name: "pull", Usage: "pull the images that tags currently point to", ArgsUsage: "NAME...", Action: p.Connected(pullImages),
+		Description: "One node downloads the image, and the others get it from there. Services keep their image until they are restarted.",
+		Flags:       []cli.Flag{&cli.StringFlag{Name: "node", Usage: "name of the node (default: the first that can reach the registry)"}},
 	}
 }
 

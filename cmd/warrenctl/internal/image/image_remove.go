@@ -87,7 +87,7 @@ func removeFromAll(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	fail := func(node string, err error) {
 		failed[node] = true
 		cause, _, _ := strings.Cut(err.Error(), "\n")
-		p.Note("node %s keeps what it has: %s", node, cause)
+		p.Note("node %s keeps its images: %s", node, cause)
 	}
 	for _, n := range nodes {
 		if n.err != nil {

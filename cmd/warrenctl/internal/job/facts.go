@@ -30,7 +30,7 @@ func Facts(p *ctl.Program, j *v1.Job) [][2]string {
 		out = append(out, [2]string{"deadline", seconds(s.ActiveDeadlineSeconds) + " after its start"})
 	}
 	if ttl := s.TTLSecondsAfterFinished; ttl != nil {
-		out = append(out, [2]string{"kept for", seconds(*ttl) + " after it has finished"})
+		out = append(out, [2]string{"kept for", seconds(*ttl) + " after it finishes"})
 	}
 	return append(out, [2]string{"image", s.Image}, [2]string{"networks", strings.Join(s.Networks, ", ")})
 }

@@ -40,7 +40,7 @@ func Wait(ctx context.Context, p *ctl.Program, s *client.Store, plan manifest.Pl
 	w := &waiter{p: p, succeeded: map[string]int{}}
 	for _, step := range plan.Steps {
 		if j, ok := step.To.(*v1.Job); ok && j.Spec.Suspend && !j.Status.Finished() {
-			p.Note("job/%s is suspended, and is not waited for", step.Key.Name)
+			p.Note("job/%s is suspended, so the command does not wait for it", step.Key.Name)
 		} else if ok {
 			w.succeeded[step.Key.Name] = 0
 		}
@@ -61,7 +61,7 @@ func Wait(ctx context.Context, p *ctl.Program, s *client.Store, plan manifest.Pl
 		return most, nil
 	case ctl.TimedOut(ctx, timed, err):
 		key := meta.Key{Kind: v1.JobKind.Name, Name: meta.SortedKeys(w.succeeded)[0]}
-		return most, &ctl.ExitError{Err: fmt.Errorf("job/%s is not complete %s; it goes on", key.Name, most), Code: ctl.CodeTimeout, Hint: resource.WhyHint(key)}
+		return most, &ctl.ExitError{Err: fmt.Errorf("job/%s is not complete %s; it keeps running", key.Name, most), Code: ctl.CodeTimeout, Hint: resource.WhyHint(key)}
 	}
 	return most, err
 }

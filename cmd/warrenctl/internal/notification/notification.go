@@ -19,7 +19,7 @@ import (
 // Command returns the verb notification.
 func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "notification", Usage: "test the webhooks that hear of failures", ArgsUsage: "test NAME",
+		Name: "notification", Usage: "test the webhooks that are notified of failures", ArgsUsage: "test NAME",
 		Description: "Webhooks are resources of kind Notification: warrenctl help notifications",
 		Subcommands: []*cli.Command{
 			{Name: "test", Usage: "have the leader post a test message, and show the answer", ArgsUsage: "NAME", Action: p.Action(test),
@@ -72,7 +72,7 @@ func test(p *ctl.Program, c *cli.Context) error {
 	case n.Status.TestError != "":
 		return ctl.WithHint(fmt.Errorf("%s: %s", ref, ctl.Sanitize(n.Status.TestError)), "warrenctl help notifications")
 	}
-	p.Printf("%s: the webhook has accepted the test message\n", ref)
+	p.Printf("%s: the webhook accepted the test message\n", ref)
 	return nil
 }
 

@@ -31,7 +31,7 @@ func KindOf(word string) (*meta.Kind, error) {
 	case slices.Contains([]string{"ns", "namespace", "namespaces"}, word):
 		return nil, ctl.WithHint(ctl.Usagef("there are no namespaces; names are unique in the cluster"), "warrenctl get all")
 	case isImageKind(word):
-		return nil, ctl.WithHint(ctl.Usagef("images are no resources; only get and image read and change them"),
+		return nil, ctl.WithHint(ctl.Usagef("images are not resources; only get and image read and change them"),
 			"warrenctl get images NAME -o yaml, or warrenctl image rm NAME")
 	}
 	return nil, ctl.Usagef("%v", err)

@@ -15,7 +15,7 @@ import (
 type Readiness func(o meta.Object, all map[meta.Key]meta.Object) (ready meta.Condition, lasting bool)
 
 // Unobserved is the condition Ready of an object whose status is about an earlier spec.
-var Unobserved = meta.Condition{Status: meta.Unknown, Message: "the leader has not looked at it yet"}
+var Unobserved = meta.Condition{Status: meta.Unknown, Message: "the leader has not processed it yet"}
 
 // WaitReady waits until objects are ready, one after the other. It fails at once for one that will not be.
 func WaitReady(ctx context.Context, p *ctl.Program, s *client.Store, keys []meta.Key, most time.Duration, readiness Readiness) error {
@@ -47,7 +47,7 @@ func WaitReady(ctx context.Context, p *ctl.Program, s *client.Store, keys []meta
 	case errors.Is(err, ErrDone):
 		return nil
 	case ctl.TimedOut(ctx, timed, err):
-		return &ctl.ExitError{Err: fmt.Errorf("%s is not ready in time: %s", name(), state), Code: ctl.CodeTimeout, Hint: WhyHint(keys[0])}
+		return &ctl.ExitError{Err: fmt.Errorf("%s did not become ready in time: %s", name(), state), Code: ctl.CodeTimeout, Hint: WhyHint(keys[0])}
 	}
 	return err
 }

@@ -21,7 +21,7 @@ func SetLabel(o meta.Object) string { return o.Meta().Labels[manifest.SetLabel] 
 // SetName returns the name of the applied file or directory, without its extension.
 func SetName(files []string) (string, error) {
 	if len(files) != 1 || files[0] == "-" {
-		return "", ctl.WithHint(ctl.Usagef("the set needs a name, since it cannot be taken from a single file or directory"), "--set NAME")
+		return "", ctl.WithHint(ctl.Usagef("the set needs a name, since it cannot be derived from a single file or directory"), "--set NAME")
 	}
 	path, err := filepath.Abs(files[0])
 	if err != nil {

@@ -156,7 +156,7 @@ func (d *Deployment) look(p *ctl.Program, objects map[meta.Key]meta.Object) bool
 		p.Printf("%s: %s is healthy\n", d.ref(), d.title(state.Revision))
 	case state.Applied.Status == meta.True:
 		d.Revision = state.Revision
-		d.progress = ctl.Sanitize(d.title(d.Revision) + " is applied; " + cmp.Or(state.Healthy.Message, "its services are not judged yet"))
+		d.progress = ctl.Sanitize(d.title(d.Revision) + " is applied; " + cmp.Or(state.Healthy.Message, "the health of its services is not known yet"))
 	default:
 		d.Revision, d.progress = state.Revision, ctl.Sanitize(state.Applied.Message)
 	}

@@ -17,7 +17,7 @@ import (
 func ConfirmCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "confirm", Usage: "confirm a change that was applied with --confirm", ArgsUsage: "[NAME...]",
-		Description: "Without a name, this confirms the only open change. Unconfirmed changes are undone: warrenctl help updates",
+		Description: "Without a name, this confirms the only pending change. Unconfirmed changes are undone: warrenctl help updates",
 		Flags:       []cli.Flag{&cli.BoolFlag{Name: "undo", Usage: "undo the change now"}},
 		Action: func(c *cli.Context) error {
 			s, err := p.Client(c)
@@ -44,7 +44,7 @@ func ConfirmCommand(p *ctl.Program) *cli.Command {
 			return resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
 				t := o.(*v1.Trial)
 				if t.Status.Phase != "" {
-					return "", &ctl.ExitError{Err: fmt.Errorf("trial/%s is over: %s", t.Metadata.Name, t.Status.Message), Code: ctl.CodeNegative}
+					return "", &ctl.ExitError{Err: fmt.Errorf("trial/%s has ended: %s", t.Metadata.Name, t.Status.Message), Code: ctl.CodeNegative}
 				}
 				t.Spec.Decision = decision
 				return word, nil
@@ -67,7 +67,7 @@ func onlyOpenTrial(all []meta.Object) ([]meta.Key, error) {
 	case 1:
 		return open, nil
 	}
-	return nil, ctl.Usagef("several changes are open: %s", ctl.CommaList(open, func(key meta.Key) string { return key.Name }))
+	return nil, ctl.Usagef("several changes are unconfirmed: %s", ctl.CommaList(open, func(key meta.Key) string { return key.Name }))
 }
 
 // PrintTrial says how to keep the change.

@@ -83,7 +83,7 @@ func (e *expectation) superseded(s *v1.Service, observed bool) error {
 		return nil
 	}
 	name := ctl.RefName(s.Kind, s.Metadata.Name)
-	return &ctl.ExitError{Err: fmt.Errorf("%s: this revision was superseded: somebody else has changed %s meanwhile", name, by),
+	return &ctl.ExitError{Err: fmt.Errorf("%s: this revision was superseded: another user changed %s in the meantime", name, by),
 		Code: ctl.CodeNegative,
 		Hint: "warrenctl rollout status " + name}
 }

@@ -32,16 +32,16 @@ func TestWaitIsAboutItsOwnChange(t *testing.T) {
 	}{
 		"not seen yet":   {seen(5), "<nil>"},
 		"seen":           {seen(6), resource.ErrDone.Error()},
-		"another config": {seen(7), "superseded: somebody else has changed config/web"},
+		"another config": {seen(7), "superseded: another user changed config/web"},
 		"another image": {func(s *v1.Service) {
 			seen(6)(s)
 			s.Spec.Image, s.Metadata.Generation = "web:2", 2
-		}, "superseded: somebody else has changed it"},
+		}, "superseded: another user changed it"},
 		"scaled": {func(s *v1.Service) { seen(6)(s); s.Metadata.Generation, s.Status.ObservedGeneration = 2, 2 }, resource.ErrDone.Error()},
 		"failed": {func(s *v1.Service) {
 			seen(6)(s)
 			s.Status.Rollout = &v1.Rollout{Phase: v1.RolloutPaused, Failed: true, Message: "it crashes"}
-		}, "has failed: it crashes"},
+		}, "service/web failed: it crashes"},
 		"not seen by 0.2": {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(old)) }, "<nil>"},
 		"seen by 0.2":     {func(s *v1.Service) { s.Status.Image.Template = v1.TemplateHash(s, v1.DigestOf(changed)) }, resource.ErrDone.Error()},
 	} {

@@ -66,7 +66,7 @@ func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func
 	case changed == "":
 		return "", nil
 	case !withSources && before != v1.TemplateHash(svc) && !rolledBack:
-		return fmt.Sprintf("revision %d used other versions of %s; their present content stays, unless you add --with-sources", r.Spec.Number, changed), nil
+		return fmt.Sprintf("revision %d used other versions of %s; their current content is kept, unless you add --with-sources", r.Spec.Number, changed), nil
 	}
 	var parts []string
 	for _, source := range r.Spec.Sources {
@@ -79,7 +79,7 @@ func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func
 			if withSources || before == v1.TemplateHash(svc) {
 				return "", ctl.WithHint(errors.New(lost), "apply its earlier content")
 			}
-			return lost + "; the present content stays", nil
+			return lost + "; the current content is kept", nil
 		}
 		parts = append(parts, v1.FormatRestored(source, now))
 	}

@@ -212,7 +212,7 @@ func (w *Waiter) failure(s *v1.Service) error {
 		return &ctl.ExitError{Err: err, Code: ctl.CodeNegative, Hint: "warrenctl why " + ctl.RefName(s.Kind, s.Metadata.Name)}
 	}
 	if r := s.Status.Rollout; r != nil && r.Failed {
-		err := fmt.Errorf("the update of %s has failed: %s", ctl.RefName(s.Kind, s.Metadata.Name), ctl.Sanitize(r.Message))
+		err := fmt.Errorf("the update of %s failed: %s", ctl.RefName(s.Kind, s.Metadata.Name), ctl.Sanitize(r.Message))
 		return &ctl.ExitError{Err: err, Code: ctl.CodeNegative, Hint: "warrenctl why " + ctl.RefName(s.Kind, s.Metadata.Name)}
 	}
 	tasks := w.tasks[s.Metadata.Name]

@@ -29,7 +29,7 @@ func WaitCommand(p *ctl.Program) *cli.Command {
 			"  delete                       until they are deleted\n  jsonpath={PATH}[=VALUE]      such as jsonpath={.status.ready}=3; without a value: until the field is set\n" +
 			"A gitsource, bundle or set is Applied, and then Healthy, only if its newest commit or bundle is: not after a rollback.\n" +
 			"Exit code 0 means that all objects meet the condition, 4 a timeout, 3 that one of them was deleted, that a job has finished\n" +
-			"in another way or, with --timeout 0, that the condition is not met now.",
+			"with another result or, with --timeout 0, that the condition is not met now.",
 		Flags: append(resource.SelectionFlags(),
 			&cli.StringFlag{Name: "for", Usage: "condition=TYPE[=STATUS], delete or jsonpath={PATH}[=VALUE]"}, ctl.TimeoutFlag(ctl.SinceProgress)),
 		Action: func(c *cli.Context) error {

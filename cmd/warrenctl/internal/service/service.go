@@ -33,7 +33,7 @@ func Command(p *ctl.Program) *cli.Command {
 				Description: "In the second form all words after the image are arguments of its entry point.\n" + waitHelp, Action: p.Action(runCreate),
 				Flags: slices.Concat([]cli.Flag{&cli.StringFlag{Name: "name", Usage: "`NAME` of the service"}}, taskflags.Create.Flags(), commonFlags())},
 			{Name: "update", Usage: "change a service", ArgsUsage: "NAME FLAGS", Action: p.Action(runUpdate),
-				Description: "Only what the flags name changes. --image with the tag that runs replaces the tasks if the tag has new content.\n" + waitHelp,
+				Description: "Only the settings named by flags change. --image with the current tag replaces the tasks if the tag has new content.\n" + waitHelp,
 				Flags: slices.Concat([]cli.Flag{&cli.BoolFlag{Name: "force", Usage: "replace the tasks even if nothing has changed"}},
 					taskflags.Update.Flags(), commonFlags())},
 			get.ServiceTasksCommand(p),

@@ -37,7 +37,7 @@ func addMount(t target, s string) error {
 	case f["tmpfs-size"] != "":
 		return errors.New("tmpfs-size needs type=tmpfs")
 	case f["source"] == "":
-		return fmt.Errorf("%q has no source; volumes have names here", s)
+		return fmt.Errorf("%q has no source; volumes must be named", s)
 	case kind == "bind":
 		m.HostPath = f["source"]
 	default:

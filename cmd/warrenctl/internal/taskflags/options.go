@@ -29,7 +29,7 @@ func taskOptions() []option {
 		{names: "volume v", verbs: Run, usage: "mount `VOLUME:PATH[:ro]`, or /DIRECTORY:PATH[:ro] of the node", add: addVolume},
 		sourceOption("secret", func(m *v1.Mount) *string { return &m.Secret }, v1.SecretsDir),
 		sourceOption("config", func(m *v1.Mount) *string { return &m.Config }, "/"),
-		{names: "network", verbs: all, usage: "join this `NETWORK`; host is that of the node", add: addNetwork, removes: "the `NETWORK`", remove: removeNetwork},
+		{names: "network", verbs: all, usage: "join this `NETWORK`; host is the network of the node", add: addNetwork, removes: "the `NETWORK`", remove: removeNetwork},
 		list(option{names: "constraint", verbs: all, usage: "run only on nodes that meet a `CONSTRAINT` like node.labels.zone==roof", removes: "the `CONSTRAINT`"},
 			func(t target) *[]string { return &t.Placement.Constraints }),
 		pairs(option{names: "label l", verbs: all, usage: "set the label `KEY=VALUE`", removes: "the label `KEY`"},
@@ -39,7 +39,7 @@ func taskOptions() []option {
 		list(option{names: "group", verbs: services, usage: "add the user to this `GROUP`", removes: "the `GROUP`"},
 			func(t target) *[]v1.Group { return &t.SupplementalGroups }),
 		{names: "host", verbs: services, usage: "add `NAME:ADDRESS` to /etc/hosts", add: addHost, removes: "`NAME[:ADDRESS]` from /etc/hosts", remove: removeHost},
-		list(option{names: "dns", verbs: services, usage: "ask the server at `ADDRESS` for names outside of the cluster", removes: "the DNS server at `ADDRESS`"},
+		list(option{names: "dns", verbs: services, usage: "use the DNS server at `ADDRESS` for names outside the cluster", removes: "the DNS server at `ADDRESS`"},
 			func(t target) *[]string { return &t.DNS.Forwarders }),
 		pairs(option{names: "sysctl", verbs: services, usage: "set `NAME=VALUE` in the kernel, for the tasks only", removes: "the sysctl `NAME`"},
 			func(t target) *v1.Sysctls { return &t.Sysctls }),
@@ -49,12 +49,12 @@ func taskOptions() []option {
 		{names: "cap-drop", verbs: all, usage: "drop a Linux `CAPABILITY`", add: func(t target, name string) error {
 			return moveCapability(name, &t.Capabilities.Add, &t.Capabilities.Drop)
 		}},
-		{names: "privileged", verbs: Run, usage: "give it all rights of root on its node, if the cluster allows that", toggle: func(t target, on bool) { t.Privileged = on }},
+		{names: "privileged", verbs: Run, usage: "grant full root privileges on its node, if the cluster allows that", toggle: func(t target, on bool) { t.Privileged = on }},
 		{names: "read-only", verbs: all, usage: "make the root file system read-only", toggle: func(t target, on bool) { t.ReadOnlyRootFilesystem = on }},
 		{names: "init", verbs: all, usage: "run an init process that forwards signals and reaps zombies", toggle: func(t target, on bool) { t.Init = on }},
 		{names: "tty t", verbs: all, usage: "allocate a terminal", toggle: func(t target, on bool) { t.TTY = on }},
 		{names: "stop-signal", verbs: services, usage: "`SIGNAL` that stops a task", set: field(func(t target) *string { return &t.StopSignal }, signal)},
-		{names: "stop-grace-period", verbs: services, usage: "`TIME` until a task that is stopped is killed",
+		{names: "stop-grace-period", verbs: services, usage: "`TIME` to wait for a task to stop before killing it",
 			set: field(func(t target) **meta.Duration { return &t.StopGracePeriod }, pointer(meta.ParseDuration))},
 		{names: "image-credentials", verbs: all, usage: "`SECRET` with a login for the registry", set: field(func(t target) *string { return &t.ImageCredentials }, text)},
 	}
@@ -70,9 +70,9 @@ func limitOptions() []option {
 		{names: "memory m", verbs: Run, usage: "limit it to this `SIZE` of memory, such as 64m", set: memory},
 		{names: "limit-pids", verbs: services, usage: "limit each task to this `NUMBER` of processes",
 			set: field(func(t target) *int64 { return &t.Resources.Limits.Pids }, number[int64])},
-		{names: "reserve-cpu", verbs: services, usage: "keep this many `CORES` free for each task",
+		{names: "reserve-cpu", verbs: services, usage: "reserve this many `CORES` for each task",
 			set: field(func(t target) *meta.CPU { return &t.Resources.Reservations.CPU }, meta.ParseCPU)},
-		{names: "reserve-memory", verbs: services, usage: "keep this `SIZE` of memory free for each task",
+		{names: "reserve-memory", verbs: services, usage: "reserve this `SIZE` of memory for each task",
 			set: field(func(t target) *meta.Bytes { return &t.Resources.Reservations.Memory }, size)},
 		{names: "ulimit", verbs: services, usage: "limit each process by `NAME=SOFT[:HARD]`", add: addUlimit, removes: "the ulimit `NAME`",
 			remove: func(t target, name string) error { delete(t.Ulimits, name); return nil }},
@@ -85,17 +85,17 @@ func serviceOptions() []option {
 	return []option{
 		{names: "replicas", verbs: services, usage: "`NUMBER` of tasks", set: field(func(t target) **int { return &t.Replicas }, pointer(number[int]))},
 		{names: "mode", verbs: Create, usage: "replicated, or global for one task on every node", set: field(func(t target) *v1.ServiceMode { return &t.Mode }, oneOf(modes))},
-		{names: "publish p", verbs: services, usage: "open `[ADDRESS:][PORT:]TARGET[/udp]` on every node, or published=PORT,target=PORT[,protocol=udp][,mode=host]",
-			add: addPort, removes: "what is published for the `TARGET[/udp]` port", remove: removePort},
+		{names: "publish p", verbs: services, usage: "publish `[ADDRESS:][PORT:]TARGET[/udp]` on every node, or published=PORT,target=PORT[,protocol=udp][,mode=host]",
+			add: addPort, removes: "the published `TARGET[/udp]` port", remove: removePort},
 		{names: "endpoint-mode", verbs: services, usage: "vip, or dnsrr for a name that resolves to the tasks", set: setEndpointMode},
 		{names: "placement-pref", verbs: services, usage: "spread the tasks by `spread=node.labels.KEY`", add: spread(true), removes: "the preference `spread=node.labels.KEY`", remove: spread(false)},
 		{names: "replicas-max-per-node", verbs: services, usage: "at most this `NUMBER` of tasks on a node", set: field(func(t target) *int { return &t.Placement.MaxPerNode }, number[int])},
 		{names: "restart-condition", verbs: services, usage: "restart after any exit, on-failure, or none",
 			set: field(func(t target) *v1.RestartPolicy { return &t.Restart.Policy }, oneOf(conditions))},
 		{names: "restart-delay", verbs: services, usage: "`TIME` before the first restart", set: setRestartDelay},
-		{names: "restart-max-attempts", verbs: services, usage: "give a task up after this `NUMBER` of failed restarts in a row",
+		{names: "restart-max-attempts", verbs: services, usage: "give up on a task after this `NUMBER` of consecutive failed restarts",
 			set: field(func(t target) *int { return &t.Restart.MaxAttempts }, number[int])},
-		{names: "restart-window", verbs: services, usage: "`TIME` after which a restart has succeeded",
+		{names: "restart-window", verbs: services, usage: "`TIME` after which a restart counts as successful",
 			set: field(func(t target) **meta.Duration { return &t.Restart.Window }, pointer(meta.ParseDuration))},
 	}
 }
@@ -121,12 +121,12 @@ func healthOptions() []option {
 	return []option{
 		{names: "health-cmd", verbs: services, usage: "a task is ready while this shell `COMMAND` succeeds", set: setHealthCommand},
 		{names: "health-interval", verbs: services, usage: "`TIME` between checks", set: field(func(t target) **meta.Duration { return &t.check().Interval }, duration)},
-		{names: "health-timeout", verbs: services, usage: "`TIME` for one check", set: field(func(t target) **meta.Duration { return &t.check().Timeout }, duration)},
+		{names: "health-timeout", verbs: services, usage: "maximum `TIME` for one check", set: field(func(t target) **meta.Duration { return &t.check().Timeout }, duration)},
 		{names: "health-start-period", verbs: services, usage: "`TIME` after the start in which failures do not count",
 			set: field(func(t target) **meta.Duration { return &t.check().StartPeriod }, duration)},
 		{names: "health-retries", verbs: services, usage: "`NUMBER` of failures in a row after which a task is not ready",
 			set: field(func(t target) *int { return &t.check().Retries }, number[int])},
-		{names: "no-healthcheck", verbs: services, usage: "have no readiness check", toggle: func(t target, on bool) {
+		{names: "no-healthcheck", verbs: services, usage: "disable the readiness check", toggle: func(t target, on bool) {
 			if on {
 				t.Readiness = nil
 			}

@@ -127,7 +127,7 @@ func removePort(t target, s string) error {
 	}
 	t.NodePorts = without(t.NodePorts, func(o v1.NodePort) bool { return matches(o.TargetPort, o.HostPort, o.Protocol) })
 	if !found && meant != 0 {
-		return fmt.Errorf("%d is the number on the nodes; write the port of the tasks, %d, or %[1]d:%[2]d", n.TargetPort, meant)
+		return fmt.Errorf("%d is the node port; write the port of the tasks, %d, or %[1]d:%[2]d", n.TargetPort, meant)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func text(s string) (string, error) { return s, nil }
 func number[T int | int64](s string) (T, error) {
 	n, err := strconv.ParseInt(s, 10, 32)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("%q is not a number from 0", s)
+		return 0, fmt.Errorf("%q is not a non-negative number", s)
 	}
 	return T(n), nil
 }

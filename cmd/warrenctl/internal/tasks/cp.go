@@ -97,7 +97,7 @@ func copyFromTask(p *ctl.Program, c *cli.Context, s *client.Store, task, name, l
 	err = ctl.Pipe(func(to io.Writer) error { return s.Host.ReadFiles(c.Context, task, name, to) },
 		func(from io.Reader) error { return treetar.Unpack(root, file, from, o) })
 	if err == nil && unfit > 0 {
-		return ctl.WithHint(fmt.Errorf("the copy lacks %s", ctl.Plural(unfit, "name")), "warrenctl cp %s:%s - > FILE.tar, which keeps all", task, name)
+		return ctl.WithHint(fmt.Errorf("the copy is missing %s", ctl.Plural(unfit, "name")), "warrenctl cp %s:%s - > FILE.tar, which preserves everything", task, name)
 	}
 	return err
 }

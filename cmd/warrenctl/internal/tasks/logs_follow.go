@@ -87,7 +87,7 @@ func (f *followers) take(o meta.Object) {
 			live, f.reading[name] = context.WithCancel(f.ctx)
 		}
 		if t.Spec.Job != "" && t.Spec.Slot > 1 && !f.out.prefix && f.jobs[t.Spec.Job] {
-			f.p.Note("job/%s goes on with task %s", t.Spec.Job, name)
+			f.p.Note("job/%s continues with task %s", t.Spec.Job, name)
 		}
 		f.running.Go(func() {
 			if err := f.followTask(f.ctx, live, name); err != nil {

@@ -121,7 +121,7 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete a snapshot, kept data, or a volume that no service uses",
 				ArgsUsage: "VOLUME@SNAPSHOT|VOLUME... | --kept DATA...", Action: p.Action(removeVolumes),
 				Description: "The data of a deleted volume is kept on its node unless the volume has retain: Delete, as with warrenctl delete volume/NAME.",
-				Flags:       []cli.Flag{snapshotNodeFlag(), &cli.BoolFlag{Name: "kept", Usage: "delete kept data, such as db-17, with its snapshots, for good"}}},
+				Flags:       []cli.Flag{snapshotNodeFlag(), &cli.BoolFlag{Name: "kept", Usage: "delete kept data, such as db-17, with its snapshots, permanently"}}},
 		},
 	}
 }

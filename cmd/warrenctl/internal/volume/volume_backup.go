@@ -114,13 +114,13 @@ func (w *volumeBackup) write(ctx context.Context) (where string, err error) {
 }
 
 func stopTasksFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "stop-tasks", Usage: "stop the tasks that use the volume meanwhile, so that its disk needs no room for a snapshot"}
+	return &cli.BoolFlag{Name: "stop-tasks", Usage: "stop the tasks that use the volume during the backup, so that its disk needs no space for a snapshot"}
 }
 
 // withStopHint offers to stop the tasks if there is no room for a snapshot.
 func withStopHint(c *cli.Context, err error) error {
 	if errors.Is(err, host.ErrNoSpace) && !c.Bool("stop-tasks") {
-		return ctl.WithHint(err, "the same with --stop-tasks, which needs no snapshot; the tasks start again afterwards")
+		return ctl.WithHint(err, "the same command with --stop-tasks, which needs no snapshot; the tasks start again afterwards")
 	}
 	return err
 }

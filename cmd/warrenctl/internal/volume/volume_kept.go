@@ -18,7 +18,7 @@ import (
 func volumeKeptCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "kept", Usage: "list the data on the nodes that no volume uses", Action: p.Action(listKept),
-		Description: "A new volume of the same name gets the data of a deleted one back. Stray data, which a recovery has left without its volume,\n" +
+		Description: "A new volume of the same name gets back the data of a deleted one. Stray data, which a recovery left without its volume,\n" +
 			"has to be adopted. To delete any of it: warrenctl volume rm --kept DATA.",
 		Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json, yaml or name"}},
 	}
@@ -26,7 +26,7 @@ func volumeKeptCommand(p *ctl.Program) *cli.Command {
 
 func volumeAdoptCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "adopt", Usage: "give kept data to a volume; its present data becomes a snapshot", ArgsUsage: "VOLUME DATA",
+		Name: "adopt", Usage: "assign kept data to a volume; its current data becomes a snapshot", ArgsUsage: "VOLUME DATA",
 		Action:      p.Action(adoptKept),
 		Description: "DATA is a name that warrenctl volume kept lists. The volume is created if it does not exist.",
 		Flags: []cli.Flag{&cli.StringFlag{Name: "node", Usage: "`NAME` of the node, if several keep data of this name"},
@@ -36,7 +36,7 @@ func volumeAdoptCommand(p *ctl.Program) *cli.Command {
 
 func volumeResetCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "reset", Usage: "start a volume empty; its present data becomes a snapshot", ArgsUsage: "VOLUME", Action: p.Action(resetVolume),
+		Name: "reset", Usage: "start a volume empty; its current data becomes a snapshot", ArgsUsage: "VOLUME", Action: p.Action(resetVolume),
 		Description: "Tasks that use the volume are stopped, and then started as with a new volume. This also works when the data is lost, or\n" +
 			"when the volume waits for kept data, which then stays where it is.",
 		Flags: []cli.Flag{dataNodeFlag(), ctl.TimeoutFlag(untilReplaced)},
@@ -80,7 +80,7 @@ func (x Site) findKept(id, node string) ([]keptRow, error) {
 	case len(data)+len(snapshots) == 0:
 		return nil, ctl.WithHint(fmt.Errorf("kept data %q: %w", id, store.ErrNotFound), "warrenctl volume kept")
 	case len(data) > 1:
-		return nil, ctl.Usagef("the nodes %s keep data %s; choose one with --node", ctl.CommaList(data, func(k keptRow) string { return k.Node }),
+		return nil, ctl.Usagef("nodes %s all have kept data %s; choose one with --node", ctl.CommaList(data, func(k keptRow) string { return k.Node }),
 			id)
 	}
 	return append(data, snapshots...), nil

@@ -25,7 +25,7 @@ func volumeMoveCommand(p *ctl.Program) *cli.Command {
 			"Snapshots stay on their node. The spec of the volume changes only if it names a node.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "`NODE` to move the data to"},
-			&cli.BoolFlag{Name: "no-wait", Usage: "return at once"},
+			&cli.BoolFlag{Name: "no-wait", Usage: "return immediately"},
 			ctl.TimeoutFlag(ctl.SinceProgress),
 		},
 		Action: p.Action(moveVolume),
@@ -122,7 +122,7 @@ func (m *moveWatcher) run(ctx context.Context, s *client.Store, most ctl.Timeout
 		}
 	}, func() error {
 		if v == nil {
-			return &ctl.ExitError{Err: fmt.Errorf("volume %q was deleted meanwhile", m.volume), Code: ctl.CodeNegative}
+			return &ctl.ExitError{Err: fmt.Errorf("volume %q was deleted in the meantime", m.volume), Code: ctl.CodeNegative}
 		}
 		return m.report(v)
 	})
@@ -159,10 +159,10 @@ func (m *moveWatcher) noteSnapshots(ctx context.Context, s *client.Store) {
 func (m *moveWatcher) report(v *v1.Volume) error {
 	switch {
 	case m.operation != nil && m.operation.Status.Phase == v1.OperationFailed:
-		return &ctl.ExitError{Err: fmt.Errorf("volume %q does not move to node %s: %s", m.volume, m.to, m.operation.Status.Message),
+		return &ctl.ExitError{Err: fmt.Errorf("volume %q cannot move to node %s: %s", m.volume, m.to, m.operation.Status.Message),
 			Code: ctl.CodeNegative}
 	case m.operation == nil && v.Spec.Node != m.to:
-		return &ctl.ExitError{Err: fmt.Errorf("somebody else is moving volume %q to another node: %s", m.volume, v.Spec.Node),
+		return &ctl.ExitError{Err: fmt.Errorf("another user is moving volume %q to another node: %s", m.volume, v.Spec.Node),
 			Code: ctl.CodeNegative}
 	case v.Status.Node == m.to && v.Status.Move.To == "":
 		return resource.ErrDone

@@ -89,7 +89,7 @@ func (o *operation) await(ctx context.Context, done func(v1.VolumeOperationStatu
 	}, func() error {
 		switch {
 		case deleted:
-			return fmt.Errorf("%s was deleted meanwhile", o.ref())
+			return fmt.Errorf("%s was deleted in the meantime", o.ref())
 		case o.Status.Phase == v1.OperationFailed:
 			return errors.New(o.Status.Message)
 		case done(o.Status):
@@ -118,7 +118,7 @@ func replaceData(p *ctl.Program, ctx context.Context, s *client.Store, most ctl.
 	defer cancel()
 	switch err := op.await(timed, hasSucceeded); {
 	case ctl.TimedOut(ctx, timed, err):
-		return &ctl.ExitError{Err: fmt.Errorf("%s has not ended %s; it continues", op.ref(), most), Code: ctl.CodeTimeout,
+		return &ctl.ExitError{Err: fmt.Errorf("%s has not finished %s; it continues", op.ref(), most), Code: ctl.CodeTimeout,
 			Hint: "warrenctl why volume/" + spec.Volume}
 	case ctx.Err() != nil:
 		p.Note("the operation continues: warrenctl get %s", op.ref())

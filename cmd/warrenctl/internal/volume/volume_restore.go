@@ -27,11 +27,11 @@ import (
 
 func volumeRestoreCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "restore", Usage: "restore the data from a snapshot or backup; the present data becomes a snapshot, too",
+		Name: "restore", Usage: "restore the data from a snapshot or backup; the current data becomes a snapshot",
 		ArgsUsage: "VOLUME SNAPSHOT | VOLUME --from FILE|DIR | --from DIR",
 		Description: "Tasks that use the volume are stopped and then started with the restored data. A backup can also be restored when the data is\n" +
-			"lost, when its node was removed, and into a new volume. Of a directory the newest backup is taken; without a VOLUME, that\n" +
-			"of each volume whose data is gone. If it has backups of unrelated volumes of one name, you have to name the file.",
+			"lost, when its node was removed, and into a new volume. From a directory the newest backup is used; without a VOLUME, that\n" +
+			"of each volume whose data is gone. If it has backups of unrelated volumes with the same name, you have to name the file.",
 		Action: p.Action(restoreVolume),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "from", Usage: "restore this backup `FILE`, on this machine or as NODE:FILE, or from a directory of backups"},
@@ -94,7 +94,7 @@ func restoreVolume(p *ctl.Program, c *cli.Context) error {
 // missingVolumeError explains why a restore needs a volume: its source is no directory on this machine.
 func missingVolumeError(from string) error {
 	if node, file, away := ctl.SplitTaskPath(from); away && strings.HasPrefix(file, "/") {
-		return ctl.WithHint(ctl.Usagef("a directory of backups has to be on this machine; from node %s, one file at a time is restored", node),
+		return ctl.WithHint(ctl.Usagef("a directory of backups has to be on this machine; from node %s, only one file at a time can be restored", node),
 			"on that node: warrenctl volume restore --from %s; or here: warrenctl volume restore VOLUME --from %s:FILE", file, node)
 	}
 	if _, err := os.Stat(from); err != nil {
@@ -210,7 +210,7 @@ func restoreVolumeBackup(p *ctl.Program, c *cli.Context, s *client.Store, t targ
 			p.Note("warning: %s is a backup from another cluster, and replaces the data of volume %s", from, name)
 		}
 	} else if kept := v1.IndexKept(t.site.nodes, t.site.volumes)[name]; len(kept) > 0 {
-		p.Note("warning: there is data of a volume %s that may be newer than the backup: %s; warrenctl volume adopt %[1]s DATA takes it over",
+		p.Note("warning: a former volume %s has left data that may be newer than the backup: %s; warrenctl volume adopt %[1]s DATA takes it over",
 			name, ctl.CommaList(kept, v1.KeptCopy.Place))
 	}
 	if t.site.checkRelease(t.node) != nil {

@@ -75,7 +75,7 @@ func newestBackups(dir string, passphrases []string, now time.Time) (map[string]
 			continue
 		}
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s was left out: %w", path, err))
+			problems = append(problems, fmt.Errorf("%s was skipped: %w", path, err))
 			continue
 		}
 		all[r.About.Volume] = append(all[r.About.Volume], backupFile{path: path, reader: r})
@@ -134,7 +134,7 @@ func (f backupFile) plausible(now time.Time) bool {
 func rivalsError(b backupFile, cluster string, v *v1.Volume) error {
 	var text strings.Builder
 	for _, f := range append([]backupFile{b}, b.rivals...) {
-		about, of := f.reader.About, "the present volume"
+		about, of := f.reader.About, "the current volume"
 		if about.Cluster != cluster {
 			of = "cluster " + about.Cluster
 		} else if about.UID != v.Metadata.UID {
@@ -144,7 +144,7 @@ func rivalsError(b backupFile, cluster string, v *v1.Volume) error {
 	}
 	why := "there are backups of several volumes of this name, which may not have the same data; the newest of each"
 	if b.misdated {
-		why = "a wrong clock has dated some of its backups, so any of these may be the newest"
+		why = "some of its backups were dated by a wrong clock, so any of these may be the newest"
 	}
 	return fmt.Errorf("volume %s was not restored: %s:%s\n"+
 		"choose one with warrenctl volume restore %[1]s --from FILE; warrenctl volume verify FILE shows how much it holds",
@@ -188,7 +188,7 @@ func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, b backupFile
 		err = restoreVolumeBackup(p, c, s, t, f, b.reader, b.path)
 		return err == nil, err
 	case has.StartedEmpty.After(about.Created):
-		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: it has started empty after %s was made", about.Volume, b.path), "%s",
+		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: it started empty after %s was made", about.Volume, b.path), "%s",
 			byName)
 	case t.volume.Metadata.UID != about.UID || cluster != about.Cluster:
 		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: it has data, but not necessarily that of %s", about.Volume, b.path),
@@ -249,8 +249,8 @@ type unusedDataError struct {
 
 // Error implements error.
 func (e unusedDataError) Error() string {
-	return fmt.Sprintf("there is data of a volume %s that may be newer than any backup: %s; warrenctl volume adopt %[1]s DATA takes it over, "+
-		"and warrenctl volume restore %[1]s --from FILE restores a backup all the same", e.volume, strings.Join(e.places, ", "))
+	return fmt.Sprintf("a former volume %s has left data that may be newer than any backup: %s; warrenctl volume adopt %[1]s DATA takes it over, "+
+		"and warrenctl volume restore %[1]s --from FILE restores a backup anyway", e.volume, strings.Join(e.places, ", "))
 }
 
 // checkNoneLeftOut returns an error for each volume whose data is gone and of which the directory has no backup.
@@ -268,7 +268,7 @@ func checkNoneLeftOut(p *ctl.Program, c *cli.Context, s *client.Store, dir strin
 		if errors.As(unknown, &unusedDataError{}) {
 			err = errors.Join(err, restoreError(name, unknown))
 		} else if unknown != nil {
-			p.Note("warning: %s has no backup of volume %s, whose node does not say whether it has the data: %v", dir, name, unknown)
+			p.Note("warning: %s has no backup of volume %s, whose node does not report whether it has the data: %v", dir, name, unknown)
 		} else if !has.Exists {
 			err = errors.Join(err, fmt.Errorf("the data of volume %s is gone, and %s has no backup of it; warrenctl volume reset %[1]s starts it empty", name, dir))
 		}

@@ -58,7 +58,7 @@ func adoptData(p *ctl.Program, ctx context.Context, s *client.Store, v *v1.Volum
 	return resource.Modify(p, ctx, s, []meta.Key{key}, func(o meta.Object) (string, error) {
 		v := o.(*v1.Volume)
 		if v.Status.Made {
-			return "", fmt.Errorf("volume %s has got data meanwhile", key.Name)
+			return "", fmt.Errorf("volume %s has received data in the meantime", key.Name)
 		}
 		v.Spec.Node, v.Spec.Adopt = node, data
 		return "has the data of the backup", nil

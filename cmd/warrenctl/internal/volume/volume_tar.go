@@ -31,10 +31,10 @@ import (
 
 func volumeImportCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "import", Usage: "replace the data by a directory or a tar archive; the present data becomes a snapshot", ArgsUsage: "VOLUME DIR|TAR|-",
-		Description: "Owners, modes, links and extended attributes are kept. When all has arrived, the tasks that use the volume are stopped and\n" +
+		Name: "import", Usage: "replace the data with a directory or a tar archive; the current data becomes a snapshot", ArgsUsage: "VOLUME DIR|TAR|-",
+		Description: "Owners, modes, links and extended attributes are kept. When everything has arrived, the tasks that use the volume are stopped and\n" +
 			"started with the new data. Nothing may write to DIR meanwhile. The volume is created if it does not exist.\n" +
-			"If an archive does not list its top directory, that keeps its owner and mode; in a new volume it gets the owner of the files.",
+			"If an archive does not list its top directory, that directory keeps its owner and mode; in a new volume it gets the owner of the files.",
 		Flags:  []cli.Flag{dataNodeFlag(), ctl.TimeoutFlag(untilReplaced)},
 		Action: p.Action(importVolume),
 	}
@@ -149,7 +149,7 @@ func exportVolume(p *ctl.Program, c *cli.Context) error {
 	case more != "":
 		return ctl.WithHint(ctl.Usagef("unexpected argument %q", more), "warrenctl volume export %s -o FILE", name)
 	case file == "-" && p.OutIsTerminal():
-		return ctl.WithHint(ctl.Usagef("a tar archive is not for a terminal"), "warrenctl volume export %s -o %[1]s.tar", name)
+		return ctl.WithHint(ctl.Usagef("cannot write a tar archive to a terminal"), "warrenctl volume export %s -o %[1]s.tar", name)
 	case ctl.IsDir(file):
 		return ctl.Usagef("%s is a directory; name a file in it", file)
 	case slices.Contains([]string{".xz", ".txz", ".bz2", ".tbz2", ".zip"}, filepath.Ext(file)):

@@ -69,7 +69,7 @@ func (w *Writer) Create(o meta.Object, hint string) error {
 	if w.DryRun && !w.askServer {
 		volumes := newVolumes(w.plan.Steps)
 		if w.plan.Steps = append(creations(volumes), w.plan.Steps...); len(volumes) > 0 {
-			w.p.Note("note: this takes %s to be new, and apply would reset the settings of a volume that exists; --dry-run=server checks that",
+			w.p.Note("note: this assumes that %s is new, and apply would reset the settings of an existing volume; --dry-run=server checks that",
 				ctl.CommaList(volumes, refOf))
 		}
 		return w.print("")
@@ -78,7 +78,7 @@ func (w *Writer) Create(o meta.Object, hint string) error {
 	if err != nil {
 		return err
 	}
-	exists := ctl.WithHint(fmt.Errorf("%s exists already", refOf(o)), "%s", hint)
+	exists := ctl.WithHint(fmt.Errorf("%s already exists", refOf(o)), "%s", hint)
 	if _, err := s.Get(w.c.Context, o.Key()); err == nil {
 		return exists
 	}

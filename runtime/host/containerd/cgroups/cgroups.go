@@ -119,7 +119,7 @@ func Kill(group string) error {
 		}
 		time.Sleep(20 * time.Millisecond) //nolint:forbidigo // processes that are not our children cannot be waited for
 	}
-	return fmt.Errorf("kill processes of %s: some are still there", group)
+	return fmt.Errorf("kill processes of %s: some are still running", group)
 }
 
 // Remove deletes a group and those below it. None may have a process.

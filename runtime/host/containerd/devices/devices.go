@@ -186,7 +186,7 @@ func (p *Pool) Allocate(task string, wants []v1.DeviceRequest, named ...string) 
 		if left > 0 && left <= len(others) {
 			return nil, fmt.Errorf("no device %s is free: taken by task %s", want.Class, strings.Join(others, ", "))
 		} else if left > 0 {
-			return nil, fmt.Errorf("this machine has %d devices %s, and %d are asked for", want.Number()-left+len(others), want.Class, want.Number())
+			return nil, fmt.Errorf("this machine has %d devices %s, and %d are requested", want.Number()-left+len(others), want.Class, want.Number())
 		}
 	}
 	p.hold(task, taken)

@@ -62,7 +62,7 @@ func TestTake(t *testing.T) {
 	serial, gpu := v1.DeviceRequest{Class: "serial"}, v1.DeviceRequest{Class: "example.org/gpu"}
 	take("a", "example.org/gpu=1 /dev/full", serial, v1.DeviceRequest{Class: "example.org/gpu=1"})
 	take("b", "no device serial is free: taken by task a", v1.DeviceRequest{Class: "serial", Count: 2})
-	take("b", "this machine has 2 devices serial, and 3 are asked for", v1.DeviceRequest{Class: "serial", Count: 3})
+	take("b", "this machine has 2 devices serial, and 3 are requested", v1.DeviceRequest{Class: "serial", Count: 3})
 	take("b", "/dev/random example.org/gpu=0", serial, gpu)
 	p.Release("a")
 	p = &Pool{SpecDirs: p.SpecDirs, Declared: p.Declared}

@@ -67,7 +67,7 @@ func start(ctx context.Context, c Config) (*Daemon, error) {
 		c.Log.Error(err, "cannot remove temporary mounts of an earlier run")
 	}
 	if err := removePartialIngests(c.Root); err != nil {
-		c.Log.Error(err, "cannot remove content that an earlier run had begun to write")
+		c.Log.Error(err, "cannot remove partial content left by an earlier run")
 	}
 	startMutex.Lock()
 	defer startMutex.Unlock()

@@ -216,7 +216,7 @@ type diskUsage struct{ used, total uint64 }
 func readDiskUsage(dir string) (diskUsage, error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
-		return diskUsage{}, fmt.Errorf("read how full %s is: %w", dir, err)
+		return diskUsage{}, fmt.Errorf("read disk usage of %s: %w", dir, err)
 	}
 	block, used := uint64(st.Bsize), st.Blocks-st.Bfree
 	return diskUsage{used * block, (used + st.Bavail) * block}, nil

@@ -84,7 +84,7 @@ func New(ctx context.Context, cfg Config) *Store {
 	s.pushes = &pushes{Store: s, current: map[string]*push{}, uploads: map[string]*upload{}}
 	s.onUse, s.pulls.onFailed = s.gc.trigger, s.gc.trigger
 	if err := s.pulls.partials.adopt(ctx); err != nil {
-		cfg.Log.Error(err, "cannot look at what unfinished pulls have left")
+		cfg.Log.Error(err, "cannot inspect the leftovers of unfinished pulls")
 	}
 	return s
 }

@@ -54,7 +54,7 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 	case errors.Is(err, images.ErrEmptyWalk):
 		return nil, fmt.Errorf("the archive has no variant for %s", platforms.DefaultString())
 	case err != nil && strings.Contains(err.Error(), io.ErrUnexpectedEOF.Error()): // not all code there wraps it
-		return nil, fmt.Errorf("the archive ends too early, it was not copied completely: %w", err)
+		return nil, fmt.Errorf("the archive is truncated; it was not copied completely: %w", err)
 	case err != nil && strings.Contains(err.Error(), "wrong diff id"): // of containerd, which has no type for it
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	case err != nil:

@@ -27,7 +27,7 @@ type incoming struct {
 // growthTimeout is how long a reader waits for more before its request ends, so that a node that hangs is told from a slow registry.
 const growthTimeout = 20 * time.Second
 
-var errNoGrowth = errors.New("no more of it has come")
+var errNoGrowth = errors.New("no more data arrived")
 
 // openIncoming opens content that is being fetched if there is more than the first bytes of it, or returns nil.
 func (s reader) openIncoming(ctx context.Context, pull *registry.Pull, part ocispec.Descriptor, first int64) *incoming {

@@ -70,7 +70,7 @@ func (s *Store) pullFromPeers(ctx context.Context, name, ref string, was images.
 		return img, err
 	}
 	if now, err := s.client.ImageService().Get(ctx, name); err == nil && now.Target.Digest != was.Target.Digest && now.Target.Digest != img.Target.Digest {
-		return img, fmt.Errorf("pull %s: another image got that name meanwhile", name)
+		return img, fmt.Errorf("pull %s: another image took that name in the meantime", name)
 	}
 	return s.rename(ctx, img, name, pulled)
 }

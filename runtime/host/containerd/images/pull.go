@@ -243,7 +243,9 @@ type MovedTagError struct {
 }
 
 // Error implements error.
-func (e MovedTagError) Error() string { return fmt.Sprintf("%v; the tag means %s now", e.Err, e.Now) }
+func (e MovedTagError) Error() string {
+	return fmt.Sprintf("%v; the tag now points to %s", e.Err, e.Now)
+}
 
 // Unwrap returns the cause.
 func (e MovedTagError) Unwrap() error { return e.Err }
@@ -321,7 +323,7 @@ func (p *puller) trackProgress(inner images.Handler, progress *registry.Pull) im
 	return images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		progress.Need(d, func() int64 { return p.presentBytes(ctx, d) })
 		if t, _ := progress.Target(); t.Digest == d.Digest && !images.IsIndexType(d.MediaType) && !images.IsManifestType(d.MediaType) {
-			return nil, fmt.Errorf("unexpected media type %s: no registry answers, but a proxy or a login page", d.MediaType)
+			return nil, fmt.Errorf("unexpected media type %s: a proxy or captive portal answered instead of the registry", d.MediaType)
 		}
 		children, err := p.fetchBlob(ctx, inner, d, progress)
 		if err != nil {

@@ -59,7 +59,7 @@ func (s *Store) repairAll(report bool) (complete bool, closed registry.ClosedErr
 		errors.As(err, &closed)
 		if err == nil {
 			s.cfg.Log.Info("repaired an image", "image", img.Name)
-			s.cfg.OnEvent(host.Event{Reason: host.ReasonImageRepaired, Message: fmt.Sprintf("image %s was damaged; what it lacked was fetched", img.Name)})
+			s.cfg.OnEvent(host.Event{Reason: host.ReasonImageRepaired, Message: fmt.Sprintf("image %s was damaged; the missing parts were fetched", img.Name)})
 			continue
 		}
 		incomplete = append(incomplete, img.Name)

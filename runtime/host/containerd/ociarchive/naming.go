@@ -77,7 +77,7 @@ func TaggedName(name, tag string) (string, error) {
 		return "", nameError{fmt.Sprintf("name %q: %v", name, err)}
 	}
 	if _, pinned := named.(reference.Digested); pinned || strings.HasPrefix(name, "sha256:") {
-		return "", nameError{fmt.Sprintf("name %q: a digest follows from the content; write REPOSITORY:TAG", name)}
+		return "", nameError{fmt.Sprintf("name %q: a digest is derived from the content; write REPOSITORY:TAG", name)}
 	}
 	return reference.TagNameOnly(named).String(), nil
 }

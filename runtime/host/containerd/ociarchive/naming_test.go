@@ -44,7 +44,7 @@ func TestNamesOfArchives(t *testing.T) {
 		"two machines":       {[]ocispec.Descriptor{{Digest: one, Platform: &here}, {Digest: two, Platform: &away}}, "x", "docker.io/library/x:latest"},
 		"two machines, none": {[]ocispec.Descriptor{{Digest: one, Platform: &here}, {Digest: two, Platform: &away}}, "", one.String()},
 		"signature":          {[]ocispec.Descriptor{full, about}, "x", "docker.io/library/x:latest"},
-		"digest as a name":   {[]ocispec.Descriptor{full}, "x@" + one.String(), "a digest follows from the content"},
+		"digest as a name":   {[]ocispec.Descriptor{full}, "x@" + one.String(), "a digest is derived from the content"},
 		"bad name":           {[]ocispec.Descriptor{full}, "Shop/Web", "must be lowercase"},
 		"nothing":            {nil, "", "the archive has no image"},
 	} {

@@ -47,7 +47,7 @@ type Task struct {
 }
 
 // ErrUnsure means that a check could not be run.
-var ErrUnsure = errors.New("the check could not be made")
+var ErrUnsure = errors.New("the check could not be run")
 
 // ask runs one check and returns the problem, "" if there is none. Equal problems have equal texts. sure is false if the check could not be run.
 func (t Task) ask(ctx context.Context, c v1.Readiness) (problem string, sure bool) {
@@ -114,7 +114,7 @@ func call(ctx context.Context, c v1.Readiness, address netip.Addr) string {
 	case codes.Unimplemented:
 		return "the server does not answer grpc.health.v1.Health"
 	case codes.NotFound:
-		return fmt.Sprintf("the server knows no service %q", c.GRPC.Service)
+		return fmt.Sprintf("the server does not know the service %q", c.GRPC.Service)
 	}
 	return words(errors.New(status.Convert(err).Message()), c)
 }

@@ -34,7 +34,7 @@ func TestGRPC(t *testing.T) {
 	state.SetServingStatus("db", grpc_health_v1.HealthCheckResponse_NOT_SERVING)
 	port := l.Addr().(*net.TCPAddr).Port
 	task := Task{Address: netip.MustParseAddr("127.0.0.1")}
-	for service, want := range map[string]string{"": "", "db": ": NOT_SERVING", "no": `: the server knows no service "no"`} {
+	for service, want := range map[string]string{"": "", "db": ": NOT_SERVING", "no": `: the server does not know the service "no"`} {
 		c := quick(v1.Readiness{GRPC: &v1.GRPCCheck{Port: port, Service: service}, Timeout: new(meta.Duration(time.Minute))})
 		if want != "" {
 			want = c.Description() + want

@@ -44,7 +44,7 @@ func ask(name, registry string) (user, secret string, known bool, err error) {
 	}
 	var answer struct{ Username, Secret string }
 	if json.Unmarshal(out, &answer) != nil || answer.Secret == "" {
-		return "", "", false, fmt.Errorf("read registry credentials: %s get for %s: the answer is no login", program, registry)
+		return "", "", false, fmt.Errorf("read registry credentials: %s get for %s: the output is not a login", program, registry)
 	}
 	if answer.Username == "<token>" {
 		answer.Username = ""

@@ -116,7 +116,7 @@ func (s *stream) Read(p []byte) (int, error) {
 	switch {
 	case err == nil || err == io.EOF: //nolint:errorlint // a wrapped one is that of a connection
 	case errors.Is(context.Cause(s.ctx), errStalled):
-		err = fmt.Errorf("%w: nothing came for %s", errStalled, s.source.stall)
+		err = fmt.Errorf("%w: no data received for %s", errStalled, s.source.stall)
 	case s.ctx.Err() != nil:
 	case s.at > s.gone && s.reopen() == nil:
 		err = nil
@@ -160,7 +160,7 @@ func (s *stream) switchPeer() bool {
 	return err == nil
 }
 
-var errNoRest = errors.New("fetch: the registry's answer cannot be continued")
+var errNoRest = errors.New("fetch: the download from the registry cannot be resumed")
 
 // Seek implements io.Seeker.
 func (s *stream) Seek(offset int64, whence int) (int64, error) {

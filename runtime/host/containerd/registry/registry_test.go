@@ -94,7 +94,7 @@ func TestHelpers(t *testing.T) {
 		}
 	}
 	for at, want := range map[string]string{
-		"bad.example": "docker-credential-bad get for bad.example: exit status 3", "odd.example": "the answer is no login",
+		"bad.example": "docker-credential-bad get for bad.example: exit status 3", "odd.example": "the output is not a login",
 		"none.example": "the helper docker-credential-missing for none.example is not installed in PATH", "evil.example": "not the name of a credential helper",
 	} {
 		_, _, err := readLogin(file, at)

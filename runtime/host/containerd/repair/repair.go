@@ -59,7 +59,7 @@ func (s Store) Databases(ctx context.Context) (found string, err error) {
 		}
 	}
 	if err := s.rebuild(namespaces.WithNamespace(ctx, s.Namespace), layers == ""); err != nil {
-		return "", fmt.Errorf("make %s anew: %w", s.records(), err)
+		return "", fmt.Errorf("recreate %s: %w", s.records(), err)
 	}
 	if layers != "" { // images are unpacked again; the database goes last, since its absence means that this is done
 		err := os.RemoveAll(filepath.Join(s.snapshotter(), "snapshots"))

@@ -59,7 +59,7 @@ func sortMounts(all []specs.Mount, secrets string) ([]specs.Mount, error) {
 			continue
 		}
 		if err := makeMountPoint(all[outer].Source, strings.TrimPrefix(m.Destination, all[outer].Destination+"/"), m); err != nil {
-			return nil, fmt.Errorf("make mount point %s: %w", m.Destination, err)
+			return nil, fmt.Errorf("create mount point %s: %w", m.Destination, err)
 		}
 	}
 	return all, nil

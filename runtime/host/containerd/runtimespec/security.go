@@ -57,7 +57,7 @@ func capabilities(c *specs.LinuxCapabilities, want v1.Capabilities) error {
 	all := want.Of(c.Bounding, own)
 	for _, name := range all {
 		if !slices.Contains(own, name) {
-			return fmt.Errorf("%w: capabilities: this node cannot give %s, which warren itself lacks there", errInvalid, name)
+			return fmt.Errorf("%w: capabilities: this node cannot grant %s, which warren itself lacks there", errInvalid, name)
 		}
 	}
 	*c = specs.LinuxCapabilities{Bounding: all, Effective: all, Permitted: all}
@@ -103,7 +103,7 @@ func SysctlError(text string) error {
 	case strings.HasSuffix(cause, "no such file or directory"), strings.HasSuffix(cause, "permission denied"):
 		return fmt.Errorf("%w: sysctls: the kernel of this node has %s for the whole node only, or not at all, so a task cannot set it", errInvalid, name)
 	case strings.HasSuffix(cause, "invalid argument"):
-		return fmt.Errorf("%w: sysctls: the kernel does not take this value of %s", errInvalid, name)
+		return fmt.Errorf("%w: sysctls: the kernel does not accept this value of %s", errInvalid, name)
 	}
 	return nil
 }

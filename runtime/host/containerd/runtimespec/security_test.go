@@ -34,7 +34,7 @@ func TestSysctlErrors(t *testing.T) {
 		"exec failed: x": "",
 		"container init: open sysctl net.core.rmem_max file: unsafe procfs detected: openat2 fsmount:fscontext:proc/./sys/net/core/rmem_max: no such file or directory": "invalid task: " +
 			"sysctls: the kernel of this node has net.core.rmem_max for the whole node only, or not at all, so a task cannot set it",
-		`failed to write sysctl net.core.somaxconn = "many": write fsmount:fscontext:proc/./sys/net/core/somaxconn: invalid argument`: "invalid task: sysctls: the kernel does not take this value of net.core.somaxconn",
+		`failed to write sysctl net.core.somaxconn = "many": write fsmount:fscontext:proc/./sys/net/core/somaxconn: invalid argument`: "invalid task: sysctls: the kernel does not accept this value of net.core.somaxconn",
 	} {
 		err := SysctlError(text)
 		if got := ""; err != nil {

@@ -58,7 +58,7 @@ func Build(in Input) (*specs.Spec, error) {
 	ctx := namespaces.WithNamespace(context.Background(), "warren")
 	s, err := oci.GenerateSpec(ctx, nil, &containers.Container{ID: in.Task.Name})
 	if err != nil {
-		return nil, fmt.Errorf("make default specification: %w", err)
+		return nil, fmt.Errorf("create default specification: %w", err)
 	}
 	s.Process.Args = append(initArgs(in), args...)
 	s.Process.Cwd = cwd
@@ -102,7 +102,7 @@ func arguments(t v1.TaskTemplate, image ocispec.ImageConfig) ([]string, error) {
 	}
 	all := slices.Concat(command, args)
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: neither the task nor its image says what to run; set command", errInvalid)
+		return nil, fmt.Errorf("%w: neither the task nor its image specifies a command; set command", errInvalid)
 	}
 	return all, nil
 }

@@ -49,7 +49,7 @@ func (o *output) prepare(uri string) error {
 	}
 	if strings.Contains(uri, "stdin=open") {
 		if p.inR, o.stdin, err = os.Pipe(); err != nil {
-			return fmt.Errorf("make input pipe: %w", err)
+			return fmt.Errorf("create input pipe: %w", err)
 		}
 	}
 	drained := make(chan struct{})
@@ -79,12 +79,12 @@ func openLog(uri string) (*tasklog.Log, error) {
 func newPipes() (*pipes, error) {
 	outR, outW, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("make output pipe: %w", err)
+		return nil, fmt.Errorf("create output pipe: %w", err)
 	}
 	errR, errW, err := os.Pipe()
 	if err != nil {
 		_, _ = outR.Close(), outW.Close()
-		return nil, fmt.Errorf("make output pipe: %w", err)
+		return nil, fmt.Errorf("create output pipe: %w", err)
 	}
 	return &pipes{outR: outR, outW: outW, errR: errR, errW: errW}, nil
 }

@@ -17,7 +17,7 @@ func (o *output) terminal(uri, path string) (cancel func(), err error) {
 	}
 	_ = os.Remove(path) // of an interrupted attempt
 	if err := unix.Mkfifo(path, 0o600); err != nil {
-		return nil, fmt.Errorf("make pipe for terminal: %w", err)
+		return nil, fmt.Errorf("create pipe for terminal: %w", err)
 	}
 	drained := make(chan struct{})
 	o.mu.Lock()

@@ -92,7 +92,7 @@ func (u *unpacker) unpack(archive []byte) error {
 		case len(name) > maxPath:
 			return fmt.Errorf("%w: a path in the archive has more than %d bytes", errInvalid, maxPath)
 		case !fs.ValidPath(name):
-			return fmt.Errorf("%w: %q leads out of the archive", errInvalid, h.Name)
+			return fmt.Errorf("%w: %q points outside the archive", errInvalid, h.Name)
 		}
 		for p := name; p != "." && !paths[p]; p = path.Dir(p) { // directories without an entry take room, too
 			paths[p] = true
@@ -142,7 +142,7 @@ func (u *unpacker) write(name string, h *tar.Header, data []byte) error {
 	case tar.TypeReg:
 		err, mode = u.root.WriteFile(name, data, 0o600), mode.Perm()
 	default:
-		err = fmt.Errorf("%w: %q in the archive is no file, directory or symbolic link", errInvalid, h.Name)
+		err = fmt.Errorf("%w: %q in the archive is not a file, directory or symbolic link", errInvalid, h.Name)
 	}
 	if err != nil {
 		return err

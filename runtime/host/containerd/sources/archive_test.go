@@ -84,11 +84,11 @@ func TestBadArchives(t *testing.T) {
 		from, want string
 	}{
 		{[]byte("text"), ".", "not a tar file"},
-		{archiveOf(t, tar.Header{Name: "../a"}), ".", "leads out"},
+		{archiveOf(t, tar.Header{Name: "../a"}), ".", "points outside"},
 		{archiveOf(t, link, tar.Header{Name: "link/a"}), ".", "escapes"},
 		{archiveOf(t, link), "link", "no file or directory link"},
 		{archiveOf(t, link), "other", "no file or directory other"},
-		{archiveOf(t, tar.Header{Name: "pipe", Typeflag: tar.TypeFifo}), ".", "is no file"},
+		{archiveOf(t, tar.Header{Name: "pipe", Typeflag: tar.TypeFifo}), ".", "is not a file"},
 		{archiveOf(t, tar.Header{Name: "large", Size: v1.MaxArchiveBytes + 1}), ".", "more than 32Mi"},
 		{archiveOf(t, tar.Header{Name: strings.Repeat("a/", 2048) + "a"}), "other", "more than 4095 bytes"},
 		{archiveOf(t, deep...), "other", "10000 entries"},

@@ -81,7 +81,7 @@ func TestFilesAreReplacedAtOnce(t *testing.T) {
 func TestSecretsOfATask(t *testing.T) {
 	s := Store{Node: "n1", Decrypt: func(host.Source) (map[string][]byte, error) { return nil, errors.New("sealed for another node") }}
 	_, err := s.Read(host.Task{}, SecretKey("db"))
-	if err == nil || err.Error() != "Secret/db has not come to node n1 yet" {
+	if err == nil || err.Error() != "Secret/db has not reached node n1 yet" {
 		t.Error(err)
 	}
 	_, err = valueOf(map[string][]byte{"b": nil, "a": nil}, SecretKey("db"), "c")

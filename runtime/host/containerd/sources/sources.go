@@ -48,7 +48,7 @@ func (s Store) Read(t host.Task, key meta.Key) (map[string][]byte, error) {
 		}
 		return all, nil
 	}
-	return nil, fmt.Errorf("%s has not come to node %s yet", key, s.Node)
+	return nil, fmt.Errorf("%s has not reached node %s yet", key, s.Node)
 }
 
 // Write writes all sources of a task, and returns how the task mounts them.
@@ -61,7 +61,7 @@ func (s Store) Write(t host.Task, usr specs.User) (mounts []specs.Mount, err err
 	}
 	dir := s.Path(t.Name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make directory: %w", err)
+		return nil, fmt.Errorf("create directory: %w", err)
 	}
 	if err := mountRAM(dir, unix.Mount); err != nil {
 		return nil, fmt.Errorf("mount memory for secrets and configs: %w", err)

@@ -24,7 +24,7 @@ func expandTemplate(text []byte, t host.Task, node string) ([]byte, error) {
 	for _, at := range templateField.FindAllSubmatchIndex(text, -1) {
 		line := 1 + bytes.Count(text[:at[0]], []byte("\n"))
 		if at[2] < 0 {
-			return nil, fmt.Errorf("line %d: {{ has no }} after it", line)
+			return nil, fmt.Errorf("line %d: {{ has no closing }}", line)
 		}
 		name := string(text[at[2]:at[3]])
 		value, known := fields[name]

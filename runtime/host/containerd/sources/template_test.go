@@ -17,7 +17,7 @@ func TestConfigTemplates(t *testing.T) {
 		"a\n{{ .Node.IP }}":  "line 2: {{ .Node.IP }} is not known; there are .Node.Name, .Service.Name, .Task.Name, .Task.Slot",
 		"{{ len .Task }}":    "line 1: {{ len .Task }} is not known",
 		"{{}}":               "line 1: {{  }} is not known",
-		"{{ .Task.Slot\n}}":  "line 1: {{ has no }} after it",
+		"{{ .Task.Slot\n}}":  "line 1: {{ has no closing }}",
 	} {
 		got, err := expandTemplate([]byte(text), task, "n1")
 		if err != nil {

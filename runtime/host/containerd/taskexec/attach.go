@@ -38,7 +38,7 @@ func (t Tasks) attach(ctx context.Context, task string, pid int, c host.Command)
 	if errors.Is(err, fs.ErrExist) {
 		return 0, errors.New("another client is attached")
 	} else if err != nil {
-		return 0, fmt.Errorf("make directory: %w", err)
+		return 0, fmt.Errorf("create directory: %w", err)
 	}
 	if err := e.start(ctx); err != nil {
 		e.removeDir()

@@ -83,7 +83,7 @@ func (t Tasks) start(ctx context.Context, task string, c host.Command) (*executi
 	e := &execution{tasks: t, task: task, id: "exec-" + hex.EncodeToString(id), command: c, started: make(chan struct{})}
 	e.dir = filepath.Join(t.Dir, task, e.id)
 	if err := os.MkdirAll(e.dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make directory: %w", err)
+		return nil, fmt.Errorf("create directory: %w", err)
 	}
 	if err := e.start(ctx); err != nil {
 		e.removeDir()
@@ -117,7 +117,7 @@ func (e *execution) start(ctx context.Context) error {
 	process := execSpec(spec.Process, e.command)
 	if e.id == attachID {
 		if process.Args = runtimespec.AwaitedArgs(spec.Process.Args); process.Args == nil {
-			return errors.New("it does not wait for a client")
+			return errors.New("it is not waiting for a client")
 		}
 	}
 	task, err := container.Task(step, nil)
@@ -134,7 +134,7 @@ func (e *execution) start(ctx context.Context) error {
 		return execError(err, e.command.Args[0])
 	}
 	if e.process, err = task.Exec(step, e.id, process, cio.NewCreator(e.streams()...)); err != nil {
-		return fmt.Errorf("make process: %w", err)
+		return fmt.Errorf("create process: %w", err)
 	}
 	if e.ended, err = e.process.Wait(e.tasks.Context); err == nil {
 		err = e.process.Start(step)
@@ -289,7 +289,7 @@ func (t Tasks) KillStale(dirs []string) {
 	for _, dir := range dirs {
 		e := execution{tasks: t, task: filepath.Base(filepath.Dir(dir)), id: filepath.Base(dir), dir: dir}
 		if err := e.killStale(); err != nil {
-			t.Log.Error(err, "cannot end a command of an earlier run", "dir", dir)
+			t.Log.Error(err, "cannot stop a command left by an earlier run", "dir", dir)
 		}
 		e.removeDir()
 	}

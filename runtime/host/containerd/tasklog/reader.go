@@ -30,7 +30,7 @@ func (o Options) has(at time.Time) bool {
 const Notice = "notice"
 
 // missing is emitted where files were deleted before they could be read, since the reader was slower than the writer for a long time.
-const missing = "the reader did not keep up with what the task writes: lines may be missing here"
+const missing = "the reader fell behind the output of the task: lines may be missing here"
 
 // Read calls emit for each line in dir, oldest first, until the end, or with Follow until ctx ends or dir is removed. While files are rotated it
 // reads no line twice and misses none, unless a file is deleted before it could be read.

@@ -73,7 +73,7 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 		return nil
 	}
 	if !filepath.IsLocal(rest) || rest != "." && !u.any {
-		return fmt.Errorf("unpack %q: the archive is not one of these", h.Name)
+		return fmt.Errorf("unpack %q: unexpected entry in the archive", h.Name)
 	}
 	u.any = true
 	name := path.Join(u.name, rest)
@@ -257,7 +257,7 @@ func Target(dst, base string, isDir func(string) bool) (dir, name string, err er
 		dir = "."
 	}
 	if name == "" || name == "." || name == ".." || name == "/" || strings.Contains(name, "/") {
-		return "", "", fmt.Errorf("%q is no name for a file", name)
+		return "", "", fmt.Errorf("%q is not a valid file name", name)
 	}
 	return dir, name, nil
 }

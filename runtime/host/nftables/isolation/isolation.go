@@ -98,7 +98,7 @@ func (g *Guard) apply() error {
 		}
 		link, err := net.InterfaceByName(g.Bridge)
 		if err != nil {
-			return fmt.Errorf("keep networks apart: find bridge %s: %w", g.Bridge, err)
+			return fmt.Errorf("isolate networks: find bridge %s: %w", g.Bridge, err)
 		}
 		want.network, want.services, want.mac = network.Tasks.Masked(), network.Services.Masked(), string(link.HardwareAddr)
 	}
@@ -110,7 +110,7 @@ func (g *Guard) apply() error {
 	}
 	if err := want.write(); err != nil {
 		g.installed = nil
-		return fmt.Errorf("keep networks apart: %w", err)
+		return fmt.Errorf("isolate networks: %w", err)
 	}
 	g.installed = &want
 	return nil

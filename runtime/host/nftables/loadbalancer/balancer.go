@@ -101,7 +101,7 @@ func (b *Balancer) apply(touched map[frontend]bool) error {
 		err = b.applyOnce(nil)
 	}
 	if err != nil {
-		return fmt.Errorf("lead connections to services: %w", err)
+		return fmt.Errorf("route connections to services: %w", err)
 	}
 	return nil
 }

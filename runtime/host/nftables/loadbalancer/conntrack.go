@@ -68,7 +68,7 @@ func (b *Balancer) SetDownNetworks(down []netip.Prefix) {
 
 func (b *Balancer) deleteFlows(what netlink.CustomConntrackFilter, otherwise string) {
 	if _, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, what); err != nil {
-		b.Log.Error(err, "cannot forget connections: "+otherwise)
+		b.Log.Error(err, "cannot delete conntrack entries: "+otherwise)
 	}
 }
 

@@ -125,7 +125,7 @@ func (p networkConfig) setParameters() error {
 	for path, setting := range map[string]struct{ value, why string }{
 		// Connections of this machine's programs to 127.0.0.1 may be redirected to a task, and the replies arrive from outside, as on the devices of
 		// the mesh. One of the rules prevents others from reaching 127.0.0.1 of this machine that way.
-		"ipv4/conf/" + p.Bridge + "/route_localnet": {"1", "lead connections to 127.0.0.1"},
+		"ipv4/conf/" + p.Bridge + "/route_localnet": {"1", "route connections to 127.0.0.1"},
 		// Segments that are late or far ahead still belong to their connection. Otherwise their addresses would not be translated back, and the
 		// receiver would reset the connection: rare, and hard to diagnose.
 		"netfilter/nf_conntrack_tcp_be_liberal": {"1", "keep connections with late segments"},
@@ -142,7 +142,7 @@ func (p networkConfig) setParameters() error {
 // install replaces the elements, and the rules if they differ, in one transaction.
 func (p networkConfig) install(c *nftables.Conn, have map[string]*nftables.Set, old, want elements) error {
 	if !p.Subnet.IsValid() || !p.Tasks.IsValid() || !p.Services.IsValid() {
-		return fmt.Errorf("networks of tasks %s, all tasks %s and services %s: each must be there", p.Subnet, p.Tasks, p.Services)
+		return fmt.Errorf("networks of tasks %s, all tasks %s and services %s: all are required", p.Subnet, p.Tasks, p.Services)
 	}
 	all := p.chains()
 	if !slices.ContainsFunc(all, func(x chain) bool { return !x.isInstalled(c) }) {
@@ -162,7 +162,7 @@ func (p networkConfig) install(c *nftables.Conn, have map[string]*nftables.Set, 
 		}
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("make rules: %w", err)
+		return fmt.Errorf("build rules: %w", err)
 	}
 	return nil
 }

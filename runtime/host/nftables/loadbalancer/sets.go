@@ -235,7 +235,7 @@ func queueSets(c *nftables.Conn, have map[string]*nftables.Set) error {
 			c.DelSet(s)
 		}
 		if err := c.AddSet(s, nil); err != nil {
-			return fmt.Errorf("make set %s: %w", s.Name, err)
+			return fmt.Errorf("create set %s: %w", s.Name, err)
 		}
 		c.FlushSet(s)
 	}

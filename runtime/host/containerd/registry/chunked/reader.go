@@ -9,7 +9,7 @@ import (
 )
 
 // ErrNoRanges means that a registry sends content only from some point to its end.
-var ErrNoRanges = errors.New("the registry does not send parts of a layer")
+var ErrNoRanges = errors.New("the registry does not support partial downloads of a layer")
 
 // Reader reads a layer. What other layers have comes from them, the rest from the registry. Whoever reads has to check the digest: tables of contents
 // can be wrong.
