@@ -12,10 +12,13 @@ const maxServices = 3
 
 func (s *explainer) ingress(x *v1.Ingress) {
 	ready := v1.IngressReady(x)
-	if ready.Status == meta.True {
-		s.setCause("is ready: %s", ready.Message)
-	} else {
+	switch {
+	case ready.Status != meta.True:
 		s.setCause("is not ready: %s", ready.Message)
+	case s.expiring(x) != "":
+		s.setCause("is ready, but %s", s.expiring(x))
+	default:
+		s.setCause("is ready: %s", ready.Message)
 	}
 	s.ingressNodes(x, ready)
 	for _, service := range x.Spec.Services() {

@@ -1,13 +1,14 @@
 package why
 
 import (
+	"slices"
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
 )
 
 func (s *explainer) node(n *v1.Node) {
-	tasks := s.tasks(v1.ByNode, n.Metadata.Name)
+	tasks := s.tasksOn(n)
 	var ill []*v1.Task
 	if n.Status.State == v1.NodeReady { // otherwise all tasks have the same reason
 		ill = s.notReady(tasks)
@@ -31,8 +32,11 @@ func (s *explainer) node(n *v1.Node) {
 	case len(n.Status.Blocked) > 0 && n.Spec.Drain == "":
 		s.setCause("is ready, but %s", n.Status.Blocked[0].Message)
 		untold = ill
+	case managerTrouble(n) != "" && n.Spec.Drain == "":
+		s.setCause("is ready, but %s", managerTrouble(n))
+		untold = ill
 	case n.Spec.Drain != "" && len(tasks) > 0:
-		s.setCause("is drained: %s still run there", count(len(tasks), "task"))
+		s.setCause("is being drained, and still has %s", count(len(tasks), "task"))
 		for _, t := range tasks {
 			s.addExplanations(t.Key())
 		}
@@ -41,13 +45,13 @@ func (s *explainer) node(n *v1.Node) {
 		s.setCause("is drained: nothing runs there, and it gets no new tasks")
 		s.addCommand("warrenctl node uncordon %s", n.Metadata.Name)
 	case n.Spec.Unschedulable:
-		s.setCause("is cordoned: it gets no new tasks; %s run there", count(len(tasks), "task"))
+		s.setCause("is cordoned: it gets no new tasks, and still has %s", count(len(tasks), "task"))
 		s.addCommand("warrenctl node uncordon %s", n.Metadata.Name)
 	case len(ill) > 0:
-		s.setCause("is ready, but %d of its %s do not run: %s %s", len(ill), count(len(tasks), "task"), ill[0].Metadata.Name, s.describeTask(ill[0]))
+		s.setCause("is ready, but has %d of %s ready: %s %s", len(tasks)-len(ill), count(len(tasks), "task"), ill[0].Metadata.Name, s.describeTask(ill[0]))
 		s.addNextCommand(ill[0])
 	default:
-		s.setCause("is ready: %s, and all of its %s run", readyMessage(n), count(len(tasks), "task"))
+		s.setCause("is ready: %s, and it runs %s", readyMessage(n), count(len(tasks), "task"))
 	}
 	s.addBlockages(n)
 	if s.Node == n.Metadata.Name {
@@ -57,4 +61,11 @@ func (s *explainer) node(n *v1.Node) {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
 	}
 	s.events(false)
+}
+
+// tasksOn returns the tasks of a node without those that are kept only for their results and logs.
+func (v *Input) tasksOn(n *v1.Node) []*v1.Task {
+	return slices.DeleteFunc(v.tasks(v1.ByNode, n.Metadata.Name), func(t *v1.Task) bool {
+		return t.Status.Phase == v1.TaskComplete || t.Spec.Job != "" && t.Status.Phase.Terminal()
+	})
 }

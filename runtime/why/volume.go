@@ -35,10 +35,12 @@ func (s *explainer) volume(v *v1.Volume) {
 		s.setCause("is moving from node %s to %s", at, v.Status.Move.To)
 	case !v.Status.Made:
 		s.setCause("has no data yet: node %s creates it when the first task that mounts it starts", at)
+	case s.volumeTrouble(v) != "":
+		s.setCause("has its data on node %s, but %s", at, s.volumeTrouble(v))
 	default:
 		s.setCause("has its data on node %s", at)
 	}
-	if c := v.Status.Backup.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False {
+	if c := v.Status.Backup.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && !strings.Contains(s.Cause, c.Message) {
 		s.addDetail("its scheduled backup is failing: %s", c.Message)
 	}
 	s.addRestore(v)

@@ -1,0 +1,96 @@
+package why
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// site parses lines of the form KIND/NAME JSON, where NOW is noon, OLD an hour before, and FUTURE a year after. Node n1 is ready unless a line
+// says otherwise.
+func site(t *testing.T, lines string) Input {
+	t.Helper()
+	now := time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
+	times := strings.NewReplacer("NOW", `"2026-11-01T12:00:00Z"`, "OLD", `"2026-11-01T11:00:00Z"`, "FUTURE", `"2027-11-01T12:00:00Z"`)
+	var objects []meta.Object
+	for line := range strings.Lines(`Node/n1 "status": {"state": "Ready"}` + "\n" + strings.TrimSpace(lines)) {
+		ref, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		kind, name, _ := strings.Cut(ref, "/")
+		o, err := v1.Kinds.Decode(fmt.Appendf(nil, `{"apiVersion": "warren.io/v1", "kind": %q, "metadata": {"name": %q}, %s}`, kind, name, times.Replace(rest)))
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		o.SetDefaults()
+		o.Meta().Created, o.Meta().UID = now.Add(-5*time.Minute), int64(len(objects))
+		if cron, _, ok := strings.Cut(name, "-run"); ok {
+			o.Meta().Labels = map[string]string{v1.CronJobLabel: cron}
+		}
+		objects = append(objects, o)
+	}
+	return Input{Snapshot: control.NewSnapshot(v1.Kinds, objects, 1), Now: now}
+}
+
+func TestFindings(t *testing.T) {
+	const (
+		web      = `Service/web "status": {"desired": 2, "updated": 2}` + "\n"
+		task     = `"spec": {"service": "web", "node": "n1"}, "status": `
+		ready    = `Task/web-1-1 ` + task + `{"phase": "Running", "ready": true}` + "\n"
+		failed   = `"status": {"conditions": [{"type": "Failed", "status": "True", "message": "it exited with code 1"}]}` + "\n"
+		complete = `"status": {"conditions": [{"type": "Complete", "status": "True"}]}` + "\n"
+		volume   = `Volume/db "spec": {"backup": {"every": "10m"}}, "status": {"node": "n1", "made": true, "backup": `
+	)
+	for name, c := range map[string]struct{ objects, want, cause string }{
+		"all ready":    {objects: web + ready + `Task/web-2-2 ` + task + `{"phase": "Running", "ready": true}`},
+		"one starts":   {web + ready + `Task/web-2-2 ` + task + `{"phase": "Preparing"}`, "Service/web Progressing", "web-2-2"},
+		"one crashes":  {web + ready + `Task/web-2-2 ` + task + `{"phase": "Running", "failures": 1, "message": "exited with code 3"}`, "Service/web Degraded", "code 3"},
+		"no image":     {web + `Task/web-2-2 ` + task + `{"phase": "Preparing", "reason": "ImagePull", "message": "denied"}`, "Service/web Failing", "denied"},
+		"pull retried": {web + `Task/web-2-2 ` + task + `{"phase": "Preparing", "message": "denied"}`, "Service/web Failing", "denied"},
+		"no node fits": {web + `Task/web-2-2 "spec": {"service": "web"}, "status": {"pending": [{"message": "1 node lacks memory"}]}`, "Service/web Failing", "lacks memory"},
+		"between two crashes": {web + ready + `Task/web-2-2 ` + task + `{"phase": "Running", "ready": true, "restarts": 9, "startedAt": NOW}`,
+			"Service/web Degraded", "keeps restarting"},
+		"a node is down, whose tasks last said that they are ready": {web + ready + `Node/n1 "status": {"state": "Down"}`, "Node/n1 Failing, Service/web Failing", "is down"},
+		"rolled back": {`Service/web "status": {"desired": 1, "updated": 1, "rollout": {"phase": "RolledBack", "revision": 2, "to": 1}}` + "\n" + ready,
+			"Service/web Degraded", "revision 2"},
+		"scaled to zero":         {objects: `Service/web "spec": {"replicas": 0}`},
+		"global without a node":  {`Service/web "spec": {"mode": "Global", "placement": {"constraints": ["node.name == x"]}}`, "Service/web Degraded", "node.name == x"},
+		"locked":                 {`Node/n1 "status": {"state": "Ready", "locked": true}`, "Node/n1 Degraded", "cluster unlock"},
+		"backup of the cluster":  {`Node/n1 "status": {"state": "Ready", "conditions": [{"type": "BackedUp", "status": "False", "message": "no room"}]}`, "Node/n1 Degraded", "no room"},
+		"drained but for a job":  {`Node/n1 "spec": {"unschedulable": true, "drain": "Gentle"}, "status": {"state": "Ready"}` + "\n" + `Task/j.1 "spec": {"job": "j", "node": "n1"}, "status": {"phase": "Failed"}`, "Node/n1 Paused", "nothing runs there"},
+		"recent backup":          {objects: volume + `{"time": NOW}}`},
+		"overdue backup":         {volume + `{"time": OLD}}`, "Volume/db Degraded", "was 60m ago, and one is due every 10m"},
+		"failed backup":          {volume + `{"conditions": [{"type": "BackedUp", "status": "False", "message": "no room"}]}}`, "Volume/db Degraded", "no room"},
+		"node of a volume gone":  {`Volume/db "status": {"node": "n2"}`, "Volume/db Failing", "n2"},
+		"failed job":             {`Job/once ` + failed, "Job/once Failing", "code 1"},
+		"a later run succeeded":  {objects: `Job/c-run1 ` + failed + `Job/c-run2 ` + complete},
+		"the last run failed":    {`Job/c-run1 ` + failed + `Job/c-run2 ` + failed, "Job/c-run2 Failing", "code 1"},
+		"suspended source":       {`GitSource/g "spec": {"suspend": true}`, "GitSource/g Paused", "suspended"},
+		"unreachable source":     {`GitSource/g "status": {"conditions": [{"type": "Applied", "status": "False", "reason": "Unreachable", "message": "no route"}]}`, "GitSource/g Failing", "no route"},
+		"just changed":           {`FloatingAddress/a "status": {"conditions": [{"type": "Ready", "status": "False", "transitionTime": NOW}]}`, "FloatingAddress/a Progressing", "not ready"},
+		"a clock that ran ahead": {`FloatingAddress/a "status": {"conditions": [{"type": "Ready", "status": "False", "transitionTime": FUTURE}]}`, "FloatingAddress/a Failing", "not ready"},
+		"expiring secret": {`Ingress/i "status": {"conditions": [{"type": "Ready", "status": "True"}], "certificates": [{"source": {"kind": "Secret", "name": "s"}, "notAfter": NOW}]}`,
+			"Ingress/i Degraded", "secret s is valid only until 2026-11-01"},
+		"the worst first": {`Node/n1 "spec": {"unschedulable": true}, "status": {"state": "Ready"}` + "\n" + `Job/once ` + failed, "Job/once Failing, Node/n1 Paused", "code 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in := site(t, c.objects)
+			all := Findings(in)
+			var got []string
+			for _, f := range all {
+				got = append(got, fmt.Sprint(f.Key, " ", f.Health))
+			}
+			if strings.Join(got, ", ") != c.want {
+				t.Fatalf("got %q, want %q", got, c.want)
+			}
+			if len(all) > 0 {
+				if a, _ := Explain(in, all[0].Key); !strings.Contains(a.Cause, c.cause) {
+					t.Errorf("the cause is %q, want %q in it", a.Cause, c.cause)
+				}
+			}
+		})
+	}
+}
