@@ -30,6 +30,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/service"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
+	"warren.io/warren/cmd/warrenctl/internal/ui"
 	"warren.io/warren/cmd/warrenctl/internal/volume"
 	"warren.io/warren/runtime/store"
 )
@@ -92,7 +93,7 @@ func newApp(p *ctl.Program) *cli.App {
 		Flags:                     ctl.GlobalFlags(),
 		Commands: []*cli.Command{
 			apply.Command(p), apply.DiffCommand(p), apply.ConvertCommand(p),
-			get.Command(p), get.DescribeCommand(p), get.WhyCommand(p),
+			get.Command(p), get.DescribeCommand(p), get.WhyCommand(p), ui.Command(p, execute),
 			edit.CreateCommand(p), edit.DeleteCommand(p), edit.Command(p), edit.LabelCommand(p), edit.AnnotateCommand(p), edit.ScaleCommand(p),
 			service.Command(p), oneoff.Command(p), edit.SetCommand(p), edit.PatchCommand(p), edit.ExposeCommand(p), edit.SecretCommand(p),
 			rollout.RestartCommand(p), rollout.Command(p), rollout.ConfirmCommand(p), gitops.Command(p), rollout.WaitCommand(p),

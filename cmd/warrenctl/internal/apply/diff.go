@@ -68,12 +68,12 @@ func printChanges(p *ctl.Program, plan manifest.Plan, there []meta.Object) {
 				lines = append(lines, [2]string{f.Path, ctl.OrDash(f.From) + " -> " + ctl.OrDash(f.To)})
 			}
 		}
-		printer.Facts(p, "    ", append(lines, consequences(s, there)...)...)
+		printer.Facts(p, "    ", append(lines, Consequences(s, there)...)...)
 	}
 }
 
-// consequences returns which tasks a step stops or replaces.
-func consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
+// Consequences returns which tasks a step stops or replaces.
+func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 	if v, ok := s.From.(*v1.Volume); ok && s.Action == manifest.Deleted {
 		for _, word := range resource.DeletedDataNotes(v, there) {
 			out = append(out, [2]string{"data", word})

@@ -146,7 +146,7 @@ func drainNode(p *ctl.Program, c *cli.Context) error {
 			spec.Drain = v1.DrainForce
 		}
 	})
-	if err != nil {
+	if err != nil || p.DryRun {
 		return err
 	}
 	return newDrainWatcher(p, keys[0].Name).run(c.Context, s, ctl.TimeoutOf(c))

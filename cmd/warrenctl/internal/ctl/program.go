@@ -44,6 +44,12 @@ type Program struct {
 	Pulls []host.Pull
 	// Peers are the connections between nodes, for describe and get.
 	Peers []host.PeerState
+	// Embedded is true if the verb runs inside warrenctl ui, whose process it shares.
+	Embedded bool
+	// Review, if not nil, sees each change of resource.Modify before it is committed, with the words that report it. An error refuses it.
+	Review func(was, now meta.Object, done string) error
+	// DryRun makes resource.Modify have its changes checked by the cluster, but not stored.
+	DryRun bool
 	// output is Out after GuardOutput.
 	output *terminalWriter
 }

@@ -88,10 +88,7 @@ func describeKeys(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.K
 // printDescription prints the spec and status of an object, then tables of related objects.
 func printDescription(p *ctl.Program, o meta.Object, related []meta.Object) {
 	p.Printf("%s %s\n", o.Key().Kind, o.Meta().Name)
-	own := append(append(summaryLines(p, o), bundle.Facts(p, o)...), [2]string{"pull", image.PullLine(p, o)},
-		[2]string{"placement", formatPlacement(o)})
-	first := min(1, len(own)) // the state first, then the owner
-	printer.Facts(p, "  ", slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:])...)
+	printer.Facts(p, "  ", Facts(p, o, related)...)
 	printConditions(p, resource.ConditionsOf(o))
 	if n, ok := o.(*v1.Node); ok {
 		printNodeResources(p, n, related)
@@ -99,6 +96,14 @@ func printDescription(p *ctl.Program, o meta.Object, related []meta.Object) {
 	}
 	printTasks(p, o, related)
 	printRecentEvents(p, o, related)
+}
+
+// Facts returns the names and values with which describe begins. Values may be empty.
+func Facts(p *ctl.Program, o meta.Object, related []meta.Object) [][2]string {
+	own := append(append(summaryLines(p, o), bundle.Facts(p, o)...), [2]string{"pull", image.PullLine(p, o)},
+		[2]string{"placement", formatPlacement(o)})
+	first := min(1, len(own)) // the state first, then the owner
+	return slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:])
 }
 
 func commonLines(p *ctl.Program, o meta.Object) [][2]string {

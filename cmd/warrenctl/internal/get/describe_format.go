@@ -245,8 +245,8 @@ func formatBackends(all []v1.Backend) string {
 	return strings.Join(out, ", ")
 }
 
-// peerColumns are the columns about the connection between two nodes.
-var peerColumns = []string{"WAY", "ENDPOINT", "HANDSHAKE", "RECEIVED", "SENT", "RTT", "MTU"}
+// PeerColumns are the columns about the connection between two nodes.
+var PeerColumns = []string{"WAY", "ENDPOINT", "HANDSHAKE", "RECEIVED", "SENT", "RTT", "MTU"}
 
 // fetchPeers asks a node, or with "" the connected one, how it reaches the others. It returns nothing if that fails.
 func fetchPeers(ctx context.Context, s *client.Store, node string) []host.PeerState {
@@ -262,7 +262,8 @@ func fetchPeers(ctx context.Context, s *client.Store, node string) []host.PeerSt
 	return u.Peers
 }
 
-func peerCells(p host.PeerState, now time.Time) []string {
+// PeerCells returns the values of PeerColumns.
+func PeerCells(p host.PeerState, now time.Time) []string {
 	way := "direct"
 	switch {
 	case p.Silent:
@@ -285,9 +286,9 @@ func peerCells(p host.PeerState, now time.Time) []string {
 
 // printPeers prints how a node reaches the others.
 func printPeers(p *ctl.Program) {
-	t := printer.Table{append([]string{"PEER"}, peerColumns...)}
+	t := printer.Table{append([]string{"PEER"}, PeerColumns...)}
 	for _, x := range p.Peers {
-		t = append(t, append([]string{x.Name}, peerCells(x, p.Now())...))
+		t = append(t, append([]string{x.Name}, PeerCells(x, p.Now())...))
 	}
 	printer.Section(p, t)
 }
@@ -301,11 +302,11 @@ func addPeerColumns(p *ctl.Program, t printer.Table, prefix string) printer.Tabl
 	for _, x := range p.Peers {
 		byName[prefix+x.Name] = x
 	}
-	t[0] = append(t[0], peerColumns...)
+	t[0] = append(t[0], PeerColumns...)
 	for i, line := range t[1:] {
-		cells := make([]string, len(peerColumns))
+		cells := make([]string, len(PeerColumns))
 		if x, ok := byName[line[0]]; ok {
-			cells = peerCells(x, p.Now())
+			cells = PeerCells(x, p.Now())
 		}
 		t[i+1] = append(line, cells...)
 	}

@@ -133,7 +133,7 @@ func aboutVolumeServer(o meta.Object, e *v1.Event, related []meta.Object) bool {
 
 // printRecentEvents prints the last events about an object, for a service also those about its tasks, including deleted ones.
 func printRecentEvents(p *ctl.Program, o meta.Object, related []meta.Object) {
-	wants := eventsAbout(o.Key(), resource.OfKind(v1.ServiceKind, related))
+	wants := EventsAbout(o.Key(), resource.OfKind(v1.ServiceKind, related))
 	var events []meta.Object
 	for _, e := range printer.SortedByKind(v1.EventKind, resource.OfKind(v1.EventKind, related)) {
 		if wants(e) || aboutVolumeServer(o, e.(*v1.Event), related) {

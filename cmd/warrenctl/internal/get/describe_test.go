@@ -44,7 +44,7 @@ func TestPeerCells(t *testing.T) {
 		{host.PeerState{Name: "n3", Relayed: true}, []string{"relayed", "", "", "0B", "0B", "", ""}},
 		{host.PeerState{Name: "n4", Relayed: true, Silent: true}, []string{"silent", "", "", "0B", "0B", "", ""}},
 	} {
-		if got := peerCells(c.peer, now); !slices.Equal(got, c.want) {
+		if got := PeerCells(c.peer, now); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.peer.Name, got, c.want)
 		}
 	}

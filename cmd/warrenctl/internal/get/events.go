@@ -51,14 +51,14 @@ func eventFilter(ctx context.Context, s *client.Store, about meta.Key) (func(met
 		return func(meta.Object) bool { return true }, nil
 	}
 	if about.Kind != v1.ServiceKind.Name {
-		return eventsAbout(about, nil), nil
+		return EventsAbout(about, nil), nil
 	}
 	services, _, err := s.Only(v1.ServiceKind.Name).List(ctx)
-	return eventsAbout(about, services), err
+	return EventsAbout(about, services), err
 }
 
-// eventsAbout is eventFilter for a given list of services.
-func eventsAbout(about meta.Key, services []meta.Object) func(meta.Object) bool {
+// EventsAbout selects the events about an object, and about the tasks of a service or job. services are all of the cluster.
+func EventsAbout(about meta.Key, services []meta.Object) func(meta.Object) bool {
 	names := []string{about.Name}
 	for _, s := range services {
 		names = append(names, s.Meta().Name)

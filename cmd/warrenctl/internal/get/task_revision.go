@@ -107,6 +107,12 @@ func (x rolloutIndex) row(t *v1.Task, prefix string, wide bool, now time.Time) [
 	return row
 }
 
+// RevisionsAndRoles returns a function that tells the revision of a task and its role in a rollout, given services and revisions.
+func RevisionsAndRoles(objects []meta.Object) func(*v1.Task) (revision, role string) {
+	x := newRolloutIndex(objects)
+	return func(t *v1.Task) (string, string) { return x.revision(t), x.role(t) }
+}
+
 // describe returns the revision and the role of a task for people.
 func (x rolloutIndex) describe(t *v1.Task) [][2]string {
 	role := map[string]string{

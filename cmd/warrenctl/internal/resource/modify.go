@@ -16,12 +16,38 @@ const maxAttempts = 8
 // Modify changes objects in one commit, all or none, and prints what was done to each. change modifies a copy and returns that
 // text. It is called again if somebody else has changed an object meanwhile.
 func Modify(p *ctl.Program, ctx context.Context, s store.Store, keys []meta.Key, change func(meta.Object) (string, error)) error {
-	text, changed, err := ModifySilently(ctx, s, keys, change)
+	if p.DryRun {
+		s = dryRun{s}
+	}
+	text, changed, err := ModifySilently(ctx, s, keys, func(o meta.Object) (string, error) {
+		if p.Review == nil {
+			return change(o)
+		}
+		was := o.Clone()
+		done, err := change(o)
+		if err != nil {
+			return "", err
+		}
+		return done, p.Review(was, o, done)
+	})
 	if err == nil {
 		p.Printf("%s", text)
 		WarnGitManaged(p, ctx, s, changed)
 	}
 	return err
+}
+
+// dryRun is a store that checks rights and validity where another one commits.
+type dryRun struct{ store.Store }
+
+// Commit implements store.Store.
+func (s dryRun) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
+	for _, op := range ops {
+		if _, err := store.Preview(ctx, s.Store, op.Object); err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
 }
 
 // ModifySilently returns the text and the objects whose spec was changed.

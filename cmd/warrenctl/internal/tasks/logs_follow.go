@@ -25,7 +25,9 @@ const followMemory = 100 << 20
 func (l *logs) follow(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	debug.SetMemoryLimit(followMemory)
+	if !l.p.Embedded {
+		debug.SetMemoryLimit(followMemory)
+	}
 	l.out.prefix = l.isPrefixed()
 	f := &followers{logs: l, ctx: ctx, fail: cancel, reading: map[string]context.CancelFunc{}}
 	begin, running := f.take, &f.running

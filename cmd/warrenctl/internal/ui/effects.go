@@ -1,0 +1,90 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/apply"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/manifest"
+)
+
+// effects returns what a change does, as warrenctl diff shows it. The snapshot may be nil.
+func effects(snapshot *control.Snapshot, was, now meta.Object, done string) [][2]string {
+	name := ctl.RefName(was.Key().Kind, was.Key().Name)
+	if resource.Unchanged(was, now) {
+		return [][2]string{{name, "unchanged"}}
+	}
+	var out [][2]string
+	for _, f := range manifest.Changes(was, now) {
+		if !strings.HasPrefix(f.Path, "metadata.annotations.") { // those carry the request
+			out = append(out, [2]string{f.Path, ctl.OrDash(f.From) + " → " + ctl.OrDash(f.To)})
+		}
+	}
+	switch x := now.(type) {
+	case *v1.Service:
+		if strings.ContainsAny(done, "0123456789") && !strings.HasPrefix(done, "scaled") { // it names the revision or the step
+			out = append([][2]string{{name, done}}, out...)
+		}
+		if snapshot != nil {
+			var there []meta.Object
+			snapshot.All(func(o meta.Object) { there = append(there, o) })
+			out = append(out, apply.Consequences(manifest.Step{Key: x.Key(), Action: manifest.Configured, From: was, To: now}, there)...)
+		}
+	case *v1.Node:
+		if snapshot != nil && x.Spec.Drain != "" {
+			out = append(out, drainEffects(snapshot, x.Metadata.Name)...)
+		}
+	case *v1.GitSource:
+		out = append(out, [2]string{"fetches", x.Spec.URL + " " + x.Spec.Ref}, [2]string{"runs now", cmp.Or(v1.ShortCommit(x.Status.Applied), "nothing")})
+	}
+	return ctl.Collect(out, func(e [2]string) [2]string { return [2]string{ctl.EscapeAll(e[0]), ctl.EscapeAll(e[1])} })
+}
+
+// drainEffects sorts the tasks of a node by what a drain does to them.
+func drainEffects(snapshot *control.Snapshot, node string) (out [][2]string) {
+	targets := 0
+	snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
+		if n := o.(*v1.Node); n.Metadata.Name != node && n.Status.State == v1.NodeReady && !n.Spec.Unschedulable {
+			targets++
+		}
+		return true
+	})
+	tasks := map[string][]string{}
+	snapshot.Where(v1.TaskKind.Name, v1.ByNode, node, func(o meta.Object) {
+		t, effect := o.(*v1.Task), "moves"
+		switch volume := localVolume(snapshot, t); {
+		case t.Status.Phase.Terminal() || !t.Metadata.Deleted.IsZero():
+			return
+		case t.Spec.Job != "":
+			effect = "waits for"
+		case t.Spec.OnlyNode != "":
+			effect = "stops"
+		case volume != "":
+			tasks["cannot move"] = append(tasks["cannot move"], fmt.Sprintf("%s (volume %s is here)", t.Metadata.Name, volume))
+			return
+		case targets == 0:
+			effect = "finds no other node for"
+		}
+		tasks[effect] = append(tasks[effect], t.Metadata.Name)
+	})
+	for _, effect := range meta.SortedKeys(tasks) {
+		out = append(out, [2]string{effect, strings.Join(tasks[effect], ", ")})
+	}
+	return out
+}
+
+// localVolume returns a volume of a task whose data is on its node, or "".
+func localVolume(snapshot *control.Snapshot, t *v1.Task) string {
+	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
+		if o, ok := snapshot.Get(meta.Key{Kind: v1.VolumeKind.Name, Name: name}); ok && o.(*v1.Volume).Status.Node == t.Spec.Node {
+			return name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,199 @@
+package pages
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/get"
+	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/runtime/why"
+)
+
+const (
+	// maxEvents limits the events on the page of an object.
+	maxEvents = 15
+	// maxFollowed is the number of tasks whose logs a page follows, and tailLines that of the earlier lines that it gets of all together.
+	maxFollowed = 50
+	tailLines   = 300
+)
+
+// object fills the page of one object.
+func (v *view) object(p *page, key meta.Key) {
+	p.Title = key.Name
+	services := v.all(v1.ServiceKind)
+	about := get.EventsAbout(key, services)
+	events := v.eventsSection(slices.DeleteFunc(v.all(v1.EventKind), func(e meta.Object) bool {
+		return !strings.HasPrefix(e.(*v1.Event).Spec.About.Name, key.Name) || !about(e) // the first is cheap, and decides for most
+	}), maxEvents)
+	o, exists := v.in.Snapshot.Get(key)
+	if !exists {
+		p.Sections = []section{{ID: "missing", Empty: fmt.Sprintf("There is no %s. If it is created, it appears here.", ctl.RefName(key.Kind, key.Name))}, events}
+		if i := slices.IndexFunc(v.findings, func(f why.Finding) bool { return f.Key == key }); i >= 0 { // a refused directory
+			p.Sections[0] = section{ID: "why", Findings: []finding{v.finding(v.findings[i], v.site.Why(v.in, key))}}
+		}
+		return
+	}
+	p.Health = v.health(o)
+	answer := why.Answer{Cause: site.Explain(v.in, key).Cause}
+	if *p.Health != why.Healthy {
+		answer = v.site.Why(v.in, key)
+	}
+	own := v.finding(why.Finding{Key: key, Health: *p.Health}, answer)
+	own.Subject.URL = ""
+	p.Buttons = v.buttons(o)
+	p.Sections = slices.Concat([]section{{ID: "why", Findings: []finding{own}}}, v.details(o))
+	events.Half = true
+	p.Sections = append(p.Sections, section{ID: "facts", Title: "Details", Half: true, Facts: v.facts(o)}, events)
+}
+
+// details returns the sections that are particular to a kind.
+func (v *view) details(o meta.Object) []section {
+	name := o.Meta().Name
+	switch x := o.(type) {
+	case *v1.Service:
+		return v.serviceSections(x)
+	case *v1.Task:
+		return []section{v.usageSection(o.Key(), []meta.Object{o}), v.logsSection(o.Key(), 1)}
+	case *v1.Node:
+		tasks := slices.DeleteFunc(v.where(v1.TaskKind, v1.ByNode, name), hasEnded)
+		return append([]section{v.plotsSection(o.Key(), []string{name}), v.tasksSection(tasks, v.all(v1.ServiceKind, v1.RevisionKind), "NODE")}, v.peersSection(x)...)
+	case *v1.Job:
+		tasks := v.where(v1.TaskKind, v1.ByService, v1.JobService(name))
+		return []section{v.tasksSection(tasks, nil, "ADDRESS"), v.logsSection(o.Key(), len(tasks))}
+	case *v1.CronJob:
+		jobs := slices.DeleteFunc(v.all(v1.JobKind), func(j meta.Object) bool { return j.Meta().Labels[v1.CronJobLabel] != name })
+		slices.Reverse(jobs)
+		return []section{{ID: "jobs", Title: "Runs", Table: v.fullTable(v1.JobKind, jobs), Empty: "No run is kept."}}
+	case *v1.GitSource:
+		return []section{v.versionsSection("Commits", v1.GitSetPrefix+name)}
+	case *v1.Bundle:
+		return []section{v.versionsSection("Bundles", v1.BundleSetPrefix+name)}
+	case *v1.Set:
+		return []section{v.versionsSection("Revisions", name)}
+	case *v1.Ingress:
+		return v.ingressSections(x)
+	}
+	return nil
+}
+
+// buttons returns the actions that apply to an object now, if the user's role allows them.
+func (v *view) buttons(o meta.Object) (out []button) {
+	add := func(applies bool, label, action string, number int) {
+		if applies && v.mayChange(o) {
+			out = append(out, button{label, v.site.Name, action, o.Meta().Name, number})
+		}
+	}
+	switch x := o.(type) {
+	case *v1.Service:
+		r := x.Status.Rollout
+		active := r != nil && (r.Phase == v1.RolloutProgressing || r.Phase == v1.RolloutPaused)
+		add(active && r.Step < len(x.Spec.EffectiveUpdate().Steps), "Promote", "promote", 0)
+		if x.Spec.Mode != v1.Global && x.Spec.Replicas != nil {
+			add(true, "Scale", "scale", *x.Spec.Replicas)
+		}
+		add(true, "Restart", "restart", 0)
+		add(len(v.where(v1.RevisionKind, v1.ByService, x.Metadata.Name)) > 1, "Undo", "undo", 0)
+	case *v1.Node:
+		add(x.Spec.Drain == "", "Drain", "drain", 0)
+		add(x.Spec.Unschedulable, "Uncordon", "uncordon", 0)
+	case *v1.GitSource:
+		add(!v1.IsSuspended(x), "Sync", "sync", 0)
+	}
+	return out
+}
+
+func (v *view) mayChange(o meta.Object) bool {
+	return v.state.MayWrite(o.Key().Kind) && v.state.Stale == "" && !v.state.OnWorker() && o.Meta().Deleted.IsZero()
+}
+
+// facts returns the lines of warrenctl describe.
+func (v *view) facts(o meta.Object) [][2]string {
+	var related []meta.Object
+	var own [][2]string
+	switch x := o.(type) {
+	case *v1.Service:
+		related = append(v.where(v1.TaskKind, v1.ByService, x.Metadata.Name), v.all(v1.VIPKind)...)
+	case *v1.Task:
+		related = append(v.where(v1.RevisionKind, v1.ByService, x.Spec.Service), v.all(v1.ServiceKind, v1.NodeKind)...)
+	case *v1.Volume:
+		related = v.all(v1.NodeKind, v1.ServiceKind, v1.JobKind, v1.CronJobKind, v1.TaskKind, v1.VolumeKind)
+		own = [][2]string{{"last good backup", v.lastBackup(x)}}
+	case *v1.GitSource:
+		own = [][2]string{{"repository", x.Spec.URL}, {"ref", x.Spec.Ref}, {"path", x.Spec.Path}, {"version", x.Status.Version}, {"signed by", x.Status.Signer},
+			{"objects", ctl.CountOrEmpty(int64(x.Status.Objects))}}
+	}
+	p := &ctl.Program{Now: func() time.Time { return v.in.Now }}
+	return slices.DeleteFunc(append(own, get.Facts(p, o, related)...), func(f [2]string) bool { return f[1] == "" })
+}
+
+func (v *view) logsSection(of meta.Key, tasks int) section {
+	s := section{ID: "logs", Title: "Logs"}
+	if tasks > maxFollowed {
+		s.Empty = fmt.Sprintf("The page follows at most %d tasks. Open one of them, or run: warrenctl logs -f %s", maxFollowed, ctl.RefName(of.Kind, of.Name))
+	} else {
+		s.Logs = &logs{Site: v.site.Name, Of: ctl.RefName(of.Kind, of.Name), Tail: tailLines / max(tasks, 1)}
+	}
+	return s
+}
+
+// versionsSection lists the revisions that a set remembers: the wanted, the applied, the last good and the failed ones.
+func (v *view) versionsSection(title, name string) section {
+	t := &table{Head: []string{"Revision", "State", "Subject", "Author", "Created", "Why"}}
+	s := section{ID: "commits", Title: title, Table: t, Empty: "Nothing has been received yet."}
+	set, _ := v.get(v1.SetKind, name).(*v1.Set)
+	if set == nil {
+		return s
+	}
+	all := slices.DeleteFunc(v1.SetVersions(set), func(x v1.SetVersion) bool { return x.Number == 0 })
+	slices.SortStableFunc(all, func(a, b v1.SetVersion) int { return cmp.Compare(b.Number, a.Number) })
+	for _, x := range slices.CompactFunc(all, func(a, b v1.SetVersion) bool { return a.Number == b.Number }) {
+		st, health, cause := &set.Status, why.Paused, ""
+		var states []string
+		if x.Number == set.Spec.Wanted.Number && x.Number != st.Applied.Number {
+			states, health = append(states, "wanted"), why.Progressing
+		}
+		if x.Number == st.Applied.Number {
+			states, health = append(states, "applied "+v.ago(st.AppliedAt)), why.Progressing
+			if st.Conditions.Find(v1.ConditionHealthy).Status == meta.True {
+				health = why.Healthy
+			}
+		}
+		if x.Number == st.Good.Number {
+			states, health = append(states, "last good"), why.Healthy
+		}
+		if i := slices.IndexFunc(st.Failed, func(f v1.SetFailure) bool { return f.Version.Number == x.Number }); i >= 0 {
+			states, health, cause = append(states, "failed"), why.Failing, st.Failed[i].Message
+		}
+		t.Rows = append(t.Rows, row{Key: fmt.Sprint(x.Number), Health: &health, Cells: []cell{{Text: cmp.Or(x.Title, x.Name), Class: "text"},
+			{Text: cmp.Or(strings.Join(states, ", "), "replaced"), Class: "text"}, {Text: x.Subject, Class: "text"}, {Text: x.Author},
+			{Text: ctl.When(!x.Made.IsZero(), v.ago(x.Made))}, {Text: cause, Class: "text"}}})
+	}
+	t.dropEmpty().hideMinor()
+	return s
+}
+
+func (v *view) ingressSections(x *v1.Ingress) []section {
+	routes := &table{Head: []string{"Route", "Service", "Ready"}}
+	for _, r := range x.Spec.Rules {
+		health, ready := new(why.Failing), "does not exist"
+		if svc, ok := v.get(v1.ServiceKind, r.Service).(*v1.Service); ok {
+			health, ready = v.health(svc), fmt.Sprintf("%d/%d", svc.Status.Ready, svc.Status.Desired)
+		}
+		routes.Rows = append(routes.Rows, row{Key: r.Route(), Health: health,
+			Cells: []cell{{Text: r.Route(), Class: "text"}, {Text: r.Service, URL: v.urlOf(v1.ServiceKind.Name, r.Service)}, {Text: ready}}})
+	}
+	served := &table{Head: []string{"Hosts", "From", "Expires"}}
+	for _, c := range x.Status.Certificates {
+		from := ctl.RefName(c.Source.Kind, c.Source.Name)
+		served.Rows = append(served.Rows, row{Key: from, Cells: []cell{{Text: cmp.Or(strings.Join(c.Hosts, ", "), "*"), Class: "text"},
+			{Text: from, URL: v.urlOf(c.Source.Kind, c.Source.Name)}, {Text: v1.Until(c.NotAfter, v.in.Now)}}})
+	}
+	return []section{{ID: "routes", Title: "Routes", Half: true, Table: routes},
+		{ID: "certificates", Title: "Certificates", Half: true, Table: served, Empty: "It serves no certificate."}}
+}

@@ -1,0 +1,225 @@
+package pages
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/runtime/why"
+)
+
+const (
+	// maxFindings limits the answers on the overview, and shortList the rows of its tables.
+	maxFindings = 20
+	shortList   = 8
+)
+
+// problems splits the findings into those that need attention, and the others.
+func (v *view) problems() (problems, changes []why.Finding) {
+	i := slices.IndexFunc(v.findings, func(f why.Finding) bool { return f.Health < why.Degraded })
+	if i < 0 {
+		return v.findings, nil
+	}
+	return v.findings[:i], v.findings[i:]
+}
+
+// verdict never calls a cluster healthy of which it sees an old state or only a part.
+func (v *view) verdict() *verdict {
+	problems, changes := v.problems()
+	count := ctl.Plural(len(problems), "problem")
+	switch {
+	case v.state.Stale != "":
+		return &verdict{"unknown", "Health unknown", "The last known state had " + count + "."}
+	case len(problems) > 0:
+		return &verdict{strings.ToLower(problems[0].Health.String()), count, ""}
+	case v.state.OnWorker():
+		return &verdict{"unknown", "Health unknown", "A worker does not know the services."}
+	case len(changes) > 0:
+		return &verdict{"healthy", "Nothing is wrong", fmt.Sprintf("%d in progress or paused.", len(changes))}
+	}
+	return &verdict{"healthy", "Nothing is wrong", ""}
+}
+
+func (v *view) overview() (out []section) {
+	problems, changes := v.problems()
+	if len(problems) > 0 {
+		out = append(out, v.findingsSection("problems", "", problems))
+	}
+	if progress := v.findingsSection("changes", "In progress or paused", changes); len(changes)+len(v.trials()) > 0 {
+		progress.Findings = append(v.trials(), progress.Findings...)
+		out = append(out, progress)
+	}
+	out = append(out, section{ID: "counts", Tiles: v.tiles()})
+	for _, l := range []list{lists[1], lists[3]} {
+		objects := v.all(l.kinds[0])
+		out = append(out, section{ID: l.path, Title: l.title, Half: true, More: link{fmt.Sprintf("All %d", len(objects)), v.url(l.path)},
+			Table: v.briefTable(l.kinds[0], objects[:min(len(objects), shortList)]), Empty: "None yet. To start one: warrenctl help start"})
+	}
+	return append(out, v.eventsSection(v.all(v1.EventKind), shortList))
+}
+
+func (v *view) findingsSection(id, title string, all []why.Finding) section {
+	s := section{ID: id, Title: title}
+	for i, f := range all[:min(len(all), maxFindings)] {
+		switch {
+		case f.Health < why.Degraded:
+			s.Findings = append(s.Findings, v.finding(f, why.Answer{Cause: site.Explain(v.in, f.Key).Cause}))
+		case i < site.MaxQueries:
+			s.Findings = append(s.Findings, v.finding(f, v.site.Why(v.in, f.Key)))
+		default:
+			s.Findings = append(s.Findings, v.finding(f, site.Explain(v.in, f.Key)))
+		}
+	}
+	if more := len(all) - maxFindings; more > 0 {
+		s.Note = fmt.Sprintf("And %d more. In each list, filter by failing or degraded to see them.", more)
+	}
+	return s
+}
+
+func (v *view) finding(f why.Finding, a why.Answer) finding {
+	name := ctl.RefName(f.Key.Kind, f.Key.Name)
+	more := slices.DeleteFunc(slices.Clone(a.More), func(line string) bool { // those that only repeat the cause
+		_, reason, _ := strings.Cut(line, ": ")
+		return reason != "" && strings.HasSuffix(a.Cause, ": "+reason) && !strings.Contains(line, " ago")
+	})
+	return finding{Health: f.Health, Subject: link{name, v.urlOf(f.Key.Kind, f.Key.Name)}, Cause: strings.TrimPrefix(a.Cause, name+" "), More: more, Try: a.Try}
+}
+
+// trials returns the changes that are undone unless they are confirmed.
+func (v *view) trials() (out []finding) {
+	for _, o := range v.all(v1.TrialKind) {
+		if t := o.(*v1.Trial); v1.TrialPending(t) {
+			left := meta.Duration(v1.TrialTimeLeft(t, v.in.Now).Round(time.Second))
+			out = append(out, finding{Health: why.Progressing, Subject: link{Text: "trial/" + t.Metadata.Name},
+				Cause: fmt.Sprintf("is rolled back in %s unless it is confirmed", left), Try: []string{"warrenctl confirm " + t.Metadata.Name}})
+		}
+	}
+	return out
+}
+
+// tiles counts what the cluster has. Kinds that it does not use are left out.
+func (v *view) tiles() (out []tile) {
+	for _, l := range lists[1 : len(lists)-1] {
+		t, good := tile{link: link{l.title, v.url(l.path)}, Detail: "no problems"}, 0
+		if l.path == "ingresses" {
+			l.kinds = l.kinds[:1] // an Ingress is not ready without its certificates
+		}
+		objects := v.listed(l)
+		switch l.path {
+		case "tasks":
+			objects = slices.DeleteFunc(objects, func(o meta.Object) bool { return hasEnded(o) || !o.Meta().Deleted.IsZero() })
+			good, t.Detail = v.readyTasks(objects), "ready"
+		default:
+			good = len(objects)
+			for _, f := range v.findings {
+				if f.Health >= why.Degraded && slices.ContainsFunc(l.kinds, func(k *meta.Kind) bool { return k.Name == f.Key.Kind }) {
+					good, t.Health = max(good-1, 0), max(t.Health, f.Health)
+					t.Detail = ctl.Plural(len(objects)-good, "problem")
+				}
+			}
+		}
+		if t.Value = fmt.Sprintf("%d/%d", good, len(objects)); len(objects) > 0 || l.path == "services" {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// hasEnded reports whether a task is kept only for its result and its logs.
+func hasEnded(task meta.Object) bool {
+	t := task.(*v1.Task)
+	return t.Status.Phase == v1.TaskComplete || t.Spec.Job != "" && t.Status.Phase.Terminal()
+}
+
+// readyTasks does not count the tasks of a node that is down, whose status is the last that it has reported.
+func (v *view) readyTasks(tasks []meta.Object) (ready int) {
+	up := map[string]bool{}
+	for _, o := range v.all(v1.NodeKind) {
+		up[o.Meta().Name] = o.(*v1.Node).Status.State != v1.NodeDown
+	}
+	for _, o := range tasks {
+		if t := o.(*v1.Task); t.Status.Ready && up[t.Spec.Node] {
+			ready++
+		}
+	}
+	return ready
+}
+
+// sitesPage has a row for each site.
+func (r Route) sitesPage(now time.Time) *page {
+	t := &table{Head: []string{"Site", "Health", "Reachable", "Commit", "Nodes", "Services", "Role", "Why"}}
+	troubled, connecting := 0, 0
+	for _, s := range r.sites {
+		v := newView(r, s, now)
+		x := v.siteRow()
+		if t.Rows = append(t.Rows, x); x.Health == nil {
+			connecting++
+		} else if *x.Health >= why.Degraded {
+			troubled++
+		}
+	}
+	p := &page{Title: "Sites", Home: "/", ManySites: true, Sections: []section{{ID: "sites", Table: t}},
+		Verdict: &verdict{"healthy", "Nothing is wrong", ctl.Plural(len(r.sites), "site") + "."}}
+	switch {
+	case troubled > 0:
+		p.Verdict = &verdict{"degraded", fmt.Sprintf("Problems at %d of %s", troubled, ctl.Plural(len(r.sites), "site")), ""}
+	case connecting > 0:
+		p.Verdict = &verdict{"unknown", "Connecting to " + ctl.Plural(connecting, "site") + "…", ""}
+	}
+	if r.unknown != "" {
+		p.Notices = []notice{{fmt.Sprintf("There is no site %q.", r.unknown), "These are the contexts that warrenctl ui was started with."}}
+	}
+	return p
+}
+
+func (v *view) siteRow() row {
+	x := row{Key: v.site.Name}
+	health, reachable, cause := "Unknown", "connecting…", ""
+	commit, nodes, services := "", "", ""
+	if v.state.Snapshot != nil {
+		problems, _ := v.problems()
+		x.Health, health, reachable, commit = new(why.Healthy), "Healthy", "yes", v.commits()
+		if len(problems) > 0 {
+			x.Health, health, cause = &problems[0].Health, ctl.Plural(len(problems), "problem"), site.Explain(v.in, problems[0].Key).Cause
+		}
+		all := v.all(v1.NodeKind)
+		total := len(all)
+		ready := slices.DeleteFunc(all, func(o meta.Object) bool { return o.(*v1.Node).Status.State != v1.NodeReady })
+		nodes, services = fmt.Sprintf("%d/%d", len(ready), total), strconv.Itoa(len(v.all(v1.ServiceKind)))
+	}
+	if s := v.state; s.Stale != "" || s.OnWorker() {
+		x.Health, health = new(why.Failing), "Unknown"
+		cause, _, _ = strings.Cut(cmp.Or(s.Stale, "this is a worker, which knows only its own tasks"), "\n")
+		if reachable = "yes"; !s.Reachable {
+			reachable = "no" + ctl.When(!s.Seen.IsZero(), "; seen "+v.ago(s.Seen))
+		}
+	}
+	x.Cells = []cell{{Text: v.site.Name, URL: v.url("")}, {Text: health}, {Text: reachable}, {Text: commit, Class: "text"}, {Text: nodes, Class: "minor"},
+		{Text: services, Class: "minor"}, {Text: v.state.User.Role, Class: "minor"}, {Text: cause, Class: "text minor"}}
+	return x
+}
+
+// commits returns what the site runs of each of its repositories and bundles.
+func (v *view) commits() string {
+	var out []string
+	for _, o := range v.all(v1.GitSourceKind, v1.BundleKind) {
+		switch x := o.(type) {
+		case *v1.GitSource:
+			if st := &x.Status; st.Applied != "" {
+				out = append(out, v1.ShortCommit(st.Applied)+" "+st.Subject)
+			}
+		case *v1.Bundle:
+			if x.Status.Number != 0 {
+				out = append(out, fmt.Sprintf("bundle %d", x.Status.Number))
+			}
+		}
+	}
+	return strings.Join(out, "\n")
+}

@@ -1,0 +1,143 @@
+package pages
+
+import (
+	"fmt"
+	"html"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
+	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
+	"warren.io/warren/runtime/server"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
+)
+
+// open returns a function that renders the pages of a site with these objects.
+func open(t *testing.T, name string, objects ...meta.Object) func(address string) string {
+	mem := memstore.New()
+	for _, o := range objects {
+		if _, err := mem.Commit(t.Context(), store.Op{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := site.New(t.Context(), &ctl.Program{Getenv: os.Getenv}, name, sitetest.Serve(t, server.Config{Store: mem}), func() {})
+	s.Use()
+	sitetest.Await(t, "the first list", func() bool { return s.State().Snapshot != nil })
+	return func(address string) string {
+		u, err := url.ParseRequestURI(address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		frame := ParseRoute(u, []*site.Site{s}).Render(ctltest.Noon)
+		if !strings.HasPrefix(frame.HTML, "<header>") {
+			t.Fatalf("%s: %s", address, frame.HTML)
+		}
+		return frame.HTML
+	}
+}
+
+var (
+	tags  = regexp.MustCompile(`(\s|<[^>]*>)+`)
+	hrefs = regexp.MustCompile(`href="(/[^"]*)"`)
+)
+
+func textOf(page string) string { return html.UnescapeString(tags.ReplaceAllString(page, " ")) }
+
+// Each kind has an object with nothing but defaults and markup, as before its controller has seen it. All pages that links lead to render.
+func TestEveryLinkHasAPage(t *testing.T) {
+	const markup = "<x-markup a=\"b\">\u202e"
+	var objects []meta.Object
+	for _, l := range lists {
+		for _, k := range l.kinds {
+			o := k.New()
+			o.Meta().Name, o.Meta().Labels = "x", map[string]string{"a": markup}
+			o.SetDefaults()
+			objects = append(objects, o)
+		}
+	}
+	render := open(t, "a/b?"+markup, objects...)
+	seen := map[string]bool{"/": true}
+	for next := []string{"/"}; len(next) > 0; next = next[1:] {
+		page := render(next[0])
+		if strings.Contains(page, "<x-markup") || strings.Contains(page, "\u202e") || strings.Contains(page, "There is no") {
+			t.Errorf("%s: %s", next[0], page)
+		}
+		for _, m := range hrefs.FindAllStringSubmatch(page, -1) {
+			if address := html.UnescapeString(m[1]); !seen[address] {
+				seen[address], next = true, append(next, address)
+			}
+		}
+	}
+	if want := 1 + len(lists) + len(objects); len(seen) != want {
+		t.Errorf("found %d pages, want %d: %v", len(seen), want, meta.SortedKeys(seen))
+	}
+}
+
+func TestLargeCluster(t *testing.T) {
+	var objects []meta.Object
+	for i := range 250 {
+		svc := ctltest.Service(fmt.Sprintf("s%03d", i), 1, 1, 1, 1)
+		svc.Metadata.Labels = map[string]string{"half": fmt.Sprint(i % 2)}
+		node := meta.New[v1.Node](fmt.Sprint("n", i%20))
+		node.Status.State = v1.NodeReady
+		task := ctltest.Task(svc.Metadata.Name+"-1-1", svc.Metadata.Name, true)
+		if task.Spec.Node = node.Metadata.Name; i >= 220 {
+			task.Status.Ready, task.Status.Failures = false, 1
+		}
+		objects = append(objects, svc, node, task)
+	}
+	many := ctltest.Service("zmany", 1, 1, 130, 130)
+	for i := range 130 {
+		task := ctltest.Task(fmt.Sprint("zmany-", i), "zmany", true)
+		task.Spec.Node = "n0"
+		objects = append(objects, task)
+	}
+	render := open(t, "north", append(objects, many)...)
+	for address, want := range map[string]string{
+		"/":                               `30 problems service/s220 .* service/s239 .* And 10 more.* Services 221/251 30 problems Tasks 350/380 ready`,
+		"/north/services":                 `1–100 of 251 Next Name .* s099 1/1 1 - a:1 0s $`,
+		"/north/services?page=99":         `201–251 of 251 Previous Name [A-Za-z ]* s200 `,
+		"/north/services?q=FAILING":       `30 of 251 Name [A-Za-z ]* s220 `,
+		"/north/services?q=half%3D1+s24":  `5 of 251 Name [A-Za-z ]* s241 `,
+		"/north/services?q=none":          `0 of 251 Nothing matches`,
+		"/north/services/zmany":           `\+10 130/130 ready .* follows at most 50 tasks`,
+		"/north/services/gone":            `There is no service/gone`,
+		"/north/nodes":                    `n0 Ready .* \+83 143 tasks .* Tunnels No tunnel is known`,
+		"/north/secrets/db":               `There is no page`,
+		"/south/":                         `There is no site "south"`,
+		"/north/volumes":                  `None yet. See: warrenctl help storage`,
+		"/north/services?q=s0&page=-1000": `100 of 251 Name [A-Za-z ]* s000 `,
+	} {
+		if got := textOf(render(address)); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("%s does not show %s:\n%.2000s", address, want, got)
+		}
+	}
+}
+
+func TestChangeOnTrialIsOnTheFirstScreen(t *testing.T) {
+	trial := meta.New[v1.Trial]("t1")
+	trial.Metadata.Created, trial.Spec.Within = ctltest.Noon, meta.Duration(time.Minute)
+	if got := textOf(open(t, "north", trial)("/")); !strings.Contains(got, "trial/t1 is rolled back in 1m unless it is confirmed") {
+		t.Error(got)
+	}
+}
+
+func TestChartLeavesGapsOpen(t *testing.T) {
+	var points []site.Point
+	for _, p := range [][2]int64{{0, 1}, {2, 2}, {30, 3}} {
+		points = append(points, site.Point{Time: ctltest.Noon.Add(time.Duration(p[0]) * time.Second), Memory: p[1]})
+	}
+	got := chart(points, 6*time.Second, 1, func(p site.Point) float64 { return float64(p.Memory) }, func(v float64) string { return fmt.Sprint(v) })
+	if got.Line != "M0.0 60.0L20.0 40.0h0M300.0 20.0h0" || got.Top != "4" || got.Value != "3" || got.Span != "30s ago" {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -1,0 +1,170 @@
+package pages
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/get"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/why"
+)
+
+// rollout shows the tasks of a service by revision.
+type rollout struct {
+	Phase, Text string
+	Health      why.Health
+	Done, Total int
+	Lanes       []lane
+}
+
+type lane struct {
+	Label, Count string
+	Tasks        []square
+	More         int
+}
+
+// square is a task as a small coloured link.
+type square struct {
+	link
+	Health why.Health
+}
+
+// maxSquares limits the squares of a lane or a node.
+const maxSquares = 120
+
+type revision struct {
+	Number            int64
+	Runs              bool
+	Health            why.Health
+	State, Age, Cause string
+	Failure           string
+	Changes           []manifest.FieldChange
+	// Note is shown in place of changes.
+	Note string
+	Undo *button
+}
+
+func (v *view) serviceSections(svc *v1.Service) []section {
+	tasks := v.where(v1.TaskKind, v1.ByService, svc.Metadata.Name)
+	revisions := slices.DeleteFunc(v.where(v1.RevisionKind, v1.ByService, svc.Metadata.Name), func(r meta.Object) bool {
+		return r.Meta().Owner.UID != svc.Metadata.UID // of an earlier service with this name
+	})
+	related := append([]meta.Object{svc}, revisions...)
+	list := v.tasksSection(tasks, related, "")
+	usage := v.usageSection(svc.Key(), tasks)
+	usage.Half = true
+	return []section{{ID: "rollout", Title: "Rollout", Half: true, Rollout: v.rollout(svc, tasks, related)}, usage, list,
+		{ID: "revisions", Title: "Revisions", Revisions: v.revisions(svc, revisions), Empty: "This is the first revision."}, v.logsSection(svc.Key(), len(tasks))}
+}
+
+func (v *view) rollout(svc *v1.Service, tasks, related []meta.Object) *rollout {
+	update, r := svc.Spec.EffectiveUpdate(), svc.Status.Rollout
+	out := &rollout{Phase: "No update yet", Total: svc.Status.Desired}
+	template := svc.Status.Image.Template
+	if r != nil {
+		out.Phase, out.Text = string(r.Phase), fmt.Sprintf("%s update to revision %d", update.Strategy, r.Revision)
+		out.Health = map[v1.RolloutPhase]why.Health{v1.RolloutProgressing: why.Progressing, v1.RolloutPaused: why.Paused, v1.RolledBack: why.Degraded}[r.Phase]
+		if r.Failed {
+			out.Health = why.Degraded
+		}
+		if r.Step < len(update.Steps) && r.Phase != v1.RolloutComplete && r.Phase != v1.RolledBack {
+			out.Text += fmt.Sprintf(", step %d of %d (%d%%)", r.Step+1, len(update.Steps), update.Steps[r.Step].Percent)
+		}
+		out.Text += ctl.When(r.Probation, ", on probation")
+	}
+	of, byRevision := get.RevisionsAndRoles(related), map[string][]meta.Object{}
+	for _, o := range tasks {
+		t := o.(*v1.Task)
+		number, _ := of(t)
+		byRevision[number] = append(byRevision[number], t)
+		if t.Spec.TemplateHash == template && t.Metadata.Deleted.IsZero() && (t.Status.Phase == v1.TaskComplete || t.Status.Ready && *v.health(t) != why.Failing) {
+			out.Done++
+		}
+	}
+	numbers := meta.SortedKeys(byRevision)
+	slices.SortFunc(numbers, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(b, a)) })
+	for _, number := range numbers {
+		l := lane{Label: "Revision " + number, Count: fmt.Sprintf("%d/%d ready", v.readyTasks(byRevision[number]), len(byRevision[number]))}
+		if number == "" {
+			l.Label = "Earlier"
+		}
+		l.Tasks, l.More = v.squares(byRevision[number], maxSquares)
+		out.Lanes = append(out.Lanes, l)
+	}
+	out.Done = min(out.Done, out.Total)
+	return out
+}
+
+// squares returns at most so many tasks, and the number of the others. Of too many it returns those with the worst health.
+func (v *view) squares(tasks []meta.Object, most int) (out []square, more int) {
+	for _, o := range tasks {
+		out = append(out, square{link{Text: o.Meta().Name}, *v.health(o)})
+	}
+	if len(out) > most {
+		slices.SortStableFunc(out, func(a, b square) int { return int(b.Health - a.Health) })
+		out, more = out[:most], len(out)-most
+	}
+	for i := range out {
+		out[i].URL = v.urlOf(v1.TaskKind.Name, out[i].Text)
+	}
+	return out, more
+}
+
+// revisions returns the revisions of a service, the newest first, each with its difference from the one before.
+func (v *view) revisions(svc *v1.Service, objects []meta.Object) (out []revision) {
+	all := ctl.Collect(objects, func(o meta.Object) *v1.Revision { return o.(*v1.Revision) })
+	slices.SortFunc(all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
+	for i, r := range all {
+		x := revision{Number: r.Spec.Number, Runs: r.Spec.Hash == svc.Status.Image.Template, Age: v.ago(r.Metadata.Created), Cause: r.Spec.Cause,
+			Failure: r.Status.Failure, State: "new", Health: why.Progressing, Note: "The oldest revision that is kept: " + r.Spec.Template.Image}
+		if x.Number == 1 { // it is recorded only when there is a second one
+			x.Age = v.ago(svc.Metadata.Created)
+		}
+		switch {
+		case r.Status.Failure != "":
+			x.State, x.Health = "rolled back", why.Failing
+		case r.Status.Good:
+			x.State, x.Health = "good", why.Healthy
+		case !x.Runs:
+			x.State, x.Health = "replaced", why.Paused
+		}
+		if i+1 < len(all) {
+			x.Changes, x.Note = differences(all[i+1], r), fmt.Sprintf("The same template as revision %d.", all[i+1].Spec.Number)
+		}
+		if !x.Runs && v.mayChange(svc) {
+			x.Undo = &button{"Return to this", v.site.Name, "undo", svc.Metadata.Name, int(x.Number)}
+		}
+		out = append(out, x)
+	}
+	return out
+}
+
+// differences returns the fields in which two revisions differ. Of Secrets and Configs it has only the versions.
+func differences(from, to *v1.Revision) []manifest.FieldChange {
+	service := func(r *v1.Revision) *v1.Service {
+		s := meta.New[v1.Service](r.Spec.Service)
+		s.Spec.TaskTemplate = r.Spec.Template
+		return s
+	}
+	out := manifest.Changes(service(from), service(to))
+	add := func(path, was, is string) {
+		if was != is {
+			out = append(out, manifest.FieldChange{Path: path, From: was, To: is})
+		}
+	}
+	if was, is := from.Status.Image.Digest, to.Status.Image.Digest; was != "" && is != "" && from.Spec.Template.Image == to.Spec.Template.Image {
+		add("image digest", was, is)
+	}
+	for _, is := range to.Spec.Sources {
+		if i := slices.IndexFunc(from.Spec.Sources, func(was v1.Source) bool { return was.Key() == is.Key() }); i >= 0 {
+			add(ctl.RefName(is.Kind, is.Name), fmt.Sprint("version ", from.Spec.Sources[i].Version), fmt.Sprint("version ", is.Version))
+		}
+	}
+	add("restarted at", from.Spec.RestartedAt, to.Spec.RestartedAt)
+	return out
+}

@@ -1,0 +1,168 @@
+// Package site keeps a live copy of one cluster for the pages of warrenctl ui. It is connected only while a page shows the cluster.
+package site
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
+)
+
+// linger is how long a site stays connected after its last page, so that the next page needs no new list.
+const linger = time.Minute
+
+// Site is a cluster with the user's login for it. Its methods are safe for concurrent use.
+type Site struct {
+	// Name is that of the context, or Local.
+	Name string
+	// Flags say where to connect. They name a context or a server, so that a change of the current context does not redirect them.
+	Flags ctl.ClientFlags
+
+	life    context.Context
+	program *ctl.Program
+	changed func()
+
+	mu       sync.Mutex
+	state    State
+	users    int
+	stop     context.CancelFunc // nil while it is not followed
+	idle     *time.Timer
+	session  *session // nil without a connection
+	findings cachedFindings
+	answers  map[meta.Key]*answer
+	meters   map[string]*meter
+	plots    map[meta.Key][]Point
+}
+
+// Local is the name of the site that has no context.
+const Local = "local"
+
+// New returns a site that can be used until ctx ends. It calls changed after each change of its State.
+func New(ctx context.Context, p *ctl.Program, name string, flags ctl.ClientFlags, changed func()) *Site {
+	return &Site{Name: name, Flags: flags, life: ctx, program: p, changed: changed,
+		answers: map[meta.Key]*answer{}, meters: map[string]*meter{}, plots: map[meta.Key][]Point{}}
+}
+
+// State is what is known of a site.
+type State struct {
+	// Snapshot is nil until the cluster has answered.
+	Snapshot *control.Snapshot
+	// Stale says why the snapshot may be out of date, and is empty while it is current. Seen is when it last was.
+	Stale string
+	Seen  time.Time
+	// Reachable is true while a node answers, if only with its own outdated copy.
+	Reachable bool
+	User      client.Identity
+	// Info is about the node that answers.
+	Info client.Info
+}
+
+// MayWrite reports whether the user's role may change objects of a kind. The cluster enforces that, whatever a page offers.
+func (s State) MayWrite(kind string) bool {
+	return v1.Role(s.User.Role).AtLeast(access.RolesFor(kind).Write)
+}
+
+// OnWorker reports whether the snapshot is that of a worker, which knows only its own part of the cluster.
+func (s State) OnWorker() bool {
+	if s.Snapshot == nil {
+		return false
+	}
+	o, ok := s.Snapshot.Get(meta.Key{Kind: v1.NodeKind.Name, Name: s.Info.Node})
+	return ok && o.(*v1.Node).Status.Role == v1.RoleWorker
+}
+
+// Input returns what the answers of why are based on.
+func (s State) Input(now time.Time) why.Input {
+	in := why.Input{Snapshot: s.Snapshot, Now: now, Node: s.Info.Node}
+	for _, c := range s.Info.Ready {
+		if text := c.Name + ": " + c.Message; !c.OK {
+			in.Problems = append(in.Problems, text)
+		} else if c.Message != "" {
+			in.Warnings = append(in.Warnings, text)
+		}
+	}
+	return in
+}
+
+// State returns the present state.
+func (s *Site) State() State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state
+}
+
+// Use follows the cluster until release is called.
+func (s *Site) Use() (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.users++; s.idle != nil {
+		s.idle.Stop()
+	}
+	if s.stop == nil {
+		var ctx context.Context
+		ctx, s.stop = context.WithCancel(s.life)
+		go s.follow(ctx)
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.users--; s.users == 0 {
+			s.idle = time.AfterFunc(linger, s.disconnect)
+		}
+	}
+}
+
+// disconnect forgets the cluster, so that no later page mistakes an old snapshot for a current one.
+func (s *Site) disconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.users > 0 || s.stop == nil {
+		return
+	}
+	s.stop()
+	s.stop, s.session, s.state, s.findings = nil, nil, State{}, cachedFindings{}
+	clear(s.answers)
+	clear(s.meters)
+	clear(s.plots)
+}
+
+// update runs change under the lock, unless ctx has ended.
+func (s *Site) update(ctx context.Context, change func()) {
+	s.mu.Lock()
+	if ctx.Err() == nil {
+		change()
+	}
+	s.mu.Unlock()
+	s.changed()
+}
+
+type cachedFindings struct {
+	of  *control.Snapshot
+	at  time.Time
+	all []why.Finding
+}
+
+// findingsAge is how long findings are kept while nothing changes. They depend on the time, but not on each second.
+const findingsAge = 5 * time.Second
+
+// Findings is why.Findings, computed once for all pages.
+func (s *Site) Findings(in why.Input) []why.Finding {
+	s.mu.Lock()
+	known := s.findings
+	s.mu.Unlock()
+	if known.of == in.Snapshot && in.Now.Sub(known.at) < findingsAge {
+		return known.all
+	}
+	all := why.Findings(in)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.findings = cachedFindings{in.Snapshot, in.Now, all}
+	return all
+}

@@ -1,0 +1,144 @@
+// Package ui has the verb ui: a web server on loopback that shows clusters with the user's own login. hack/design/ui.md has the design.
+package ui
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/contexts"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+)
+
+// defaultPort is fixed so that bookmarks work in the next run.
+const defaultPort = 7080
+
+// Execute runs a command line of warrenctl and returns its exit code.
+type Execute func(p *ctl.Program, ctx context.Context, args []string) int
+
+// Command returns the verb ui. The page runs other verbs with execute.
+func Command(p *ctl.Program, execute Execute) *cli.Command {
+	return &cli.Command{
+		Name: "ui", Usage: "show your clusters as a live page in the browser",
+		Description: "The page has your own login and role. It listens on 127.0.0.1 until you press Ctrl-C, and needs the token in the printed address.\n" +
+			"It shows all contexts, unless --context or --server names one cluster.",
+		Flags: []cli.Flag{
+			&cli.IntFlag{Name: "port", Value: defaultPort, Usage: "`PORT` on 127.0.0.1, or 0 for any; if the default is in use, a free one is taken"},
+			&cli.BoolFlag{Name: "no-browser", Usage: "only print the address"},
+		},
+		Action: func(c *cli.Context) error { return serve(p, c, execute) },
+	}
+}
+
+func serve(p *ctl.Program, c *cli.Context, execute Execute) error {
+	if c.Args().Present() {
+		return ctl.Usagef("unexpected argument %q; ui takes none", c.Args().First())
+	}
+	ctx, cancel := context.WithCancel(c.Context)
+	defer cancel()
+	s := newServer(p, execute)
+	err := eachSite(p, p.ReadClientFlags(c), func(name string, flags ctl.ClientFlags) {
+		s.sites = append(s.sites, site.New(ctx, p, name, flags, s.changes.notify))
+	})
+	if err != nil {
+		return err
+	}
+	l, err := listen(p, c.Int("port"), c.IsSet("port"))
+	if err != nil {
+		return err
+	}
+	base := "http://" + l.Addr().String() + "/"
+	p.Printf("%s#token=%s\n", base, s.guard.token)
+	p.Note("Open this address in a browser. Anyone on this machine who has it acts with your role, until you press Ctrl-C.")
+	if !c.Bool("no-browser") {
+		// Other users can read the arguments of a process, so the browser gets a code that works once.
+		openBrowser(p, base+"#code="+s.guard.newCode())
+	}
+	web := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
+	defer context.AfterFunc(ctx, func() { _ = web.Close() })()
+	if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// eachSite calls add for the cluster that the flags name, or else for all contexts, the current one first.
+func eachSite(p *ctl.Program, flags ctl.ClientFlags, add func(name string, flags ctl.ClientFlags)) error {
+	if flags.Context != "" || flags.Server != "" || flags.Keys != "" {
+		if _, err := p.ResolveEndpoint(flags); err != nil {
+			return err
+		}
+		add(cmp.Or(flags.Context, site.Local), flags)
+		return nil
+	}
+	var config contexts.Config
+	if path, err := p.ConfigPath(flags); err == nil { // without a home directory there are no logins
+		if config, err = contexts.Load(path); err != nil {
+			return err
+		}
+	}
+	names := ctl.Collect(config.Contexts, func(x contexts.Context) string { return x.Name })
+	slices.Sort(names)
+	if i := slices.Index(names, config.Current); i >= 0 {
+		names = slices.Insert(slices.Delete(names, i, i+1), 0, config.Current)
+	}
+	_, noNode := os.Stat(strings.TrimPrefix(ctl.DefaultServer, "unix://"))
+	if len(names) == 0 || config.Current == "" && noNode == nil && !slices.Contains(names, site.Local) {
+		add(site.Local, ctl.ClientFlags{Server: ctl.DefaultServer})
+	}
+	for _, name := range names {
+		add(name, ctl.ClientFlags{Context: name, Config: flags.Config})
+	}
+	return nil
+}
+
+func listen(p *ctl.Program, port int, chosen bool) (net.Listener, error) {
+	if port < 0 || port > 65535 {
+		return nil, ctl.Usagef("--port %d: use a number from 1 to 65535, or 0 for any free port", port)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
+	switch {
+	case err == nil:
+		return l, nil
+	case chosen:
+		return nil, ctl.WithHint(fmt.Errorf("--port %d: %w", port, err), "another port, or --port 0 for any")
+	}
+	p.Note("port %d is in use; taking another", port)
+	return net.Listen("tcp", "127.0.0.1:0")
+}
+
+// openBrowser starts the user's browser, if the machine has a screen.
+func openBrowser(p *ctl.Program, address string) {
+	var command []string
+	switch {
+	case strings.TrimSpace(p.Getenv("BROWSER")) != "":
+		command = strings.Fields(p.Getenv("BROWSER"))
+	case runtime.GOOS == "darwin":
+		command = []string{"open"}
+	case runtime.GOOS == "windows":
+		command = []string{"rundll32", "url.dll,FileProtocolHandler"}
+	case p.Getenv("DISPLAY") != "" || p.Getenv("WAYLAND_DISPLAY") != "":
+		command = []string{"xdg-open"}
+	default:
+		return
+	}
+	browser := exec.Command(command[0], append(command[1:], address)...)
+	if err := browser.Start(); err != nil {
+		p.Note("cannot open a browser: %v", err)
+		return
+	}
+	go func() { _ = browser.Wait() }()
+}
