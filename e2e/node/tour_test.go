@@ -23,6 +23,8 @@ func TestTour(t *testing.T) {
 	steps := tourSteps(t)
 	d := startDemo(t)
 	pid := d.awaitOutput(`kill -9 (\d+)`)[1]
+	page := d.awaitOutput(`(http://127\.0\.0\.1:\d+)/#token=(\w+)`)
+	d.follow("curl -sN -H 'Authorization: Bearer "+page[2]+"' '"+page[1]+"/-/page?url=/' | grep -m1 -o /local/services/hello | head -1", "/local/services/hello")
 	for _, step := range steps {
 		d.follow(strings.ReplaceAll(step.command, "PID", pid), step.output)
 	}
