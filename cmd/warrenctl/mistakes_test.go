@@ -78,6 +78,7 @@ var right = map[string]struct {
 	"events":                 {"", true},
 	"audit":                  {"", true},
 	"why":                    {"service/web", true},
+	"ui":                     {"--port 0 --no-browser", false}, // it waits for a node, and says so on its page
 	"graph":                  {"", true},
 	"image import":           {"FILE", true},
 	"image list":             {"", true},

@@ -258,7 +258,7 @@ func (s *shop) drains() {
 func (s *shop) fitsPhonesAndKeyboards() {
 	s.press("gs")
 	s.sees("#services", "db .* prices .* web ")
-	s.press("/pri")
+	s.press("/" + kb.Backspace + "pri") // unlike a keyboard, chromedp types the slash although the page has taken the key
 	s.holds("document.querySelectorAll('#services tbody tr').length === 1 && location.search === '?q=pri' && document.activeElement.name === 'q'")
 	s.press(kb.Enter + "j" + kb.Enter)
 	s.sees("h1", "Services / prices")

@@ -44,9 +44,6 @@ func Command(p *ctl.Program, execute Execute) *cli.Command {
 }
 
 func serve(p *ctl.Program, c *cli.Context, execute Execute) error {
-	if c.Args().Present() {
-		return ctl.Usagef("unexpected argument %q; ui takes none", c.Args().First())
-	}
 	ctx, cancel := context.WithCancel(c.Context)
 	defer cancel()
 	s := newServer(p, execute)
@@ -78,9 +75,10 @@ func serve(p *ctl.Program, c *cli.Context, execute Execute) error {
 // eachSite calls add for the cluster that the flags name, or else for all contexts, the current one first.
 func eachSite(p *ctl.Program, flags ctl.ClientFlags, add func(name string, flags ctl.ClientFlags)) error {
 	if flags.Context != "" || flags.Server != "" || flags.Keys != "" {
-		if _, err := p.ResolveEndpoint(flags); err != nil {
+		if _, err := p.Dial(flags); err != nil { // this checks the flags, and does not wait for the node
 			return err
 		}
+		p.AwaitRenewal()
 		add(cmp.Or(flags.Context, site.Local), flags)
 		return nil
 	}
