@@ -78,5 +78,9 @@ func (u *UI) Stop() error {
 	if u.Cmd.ProcessState != nil {
 		return nil
 	}
-	return errors.Join(u.Cmd.Process.Signal(os.Interrupt), u.Cmd.Wait())
+	const interrupted = 130
+	if err := errors.Join(u.Cmd.Process.Signal(os.Interrupt), u.Cmd.Wait()); u.Cmd.ProcessState.ExitCode() != interrupted {
+		return errors.Join(fmt.Errorf("warrenctl ui: %s after an interrupt", u.Cmd.ProcessState), err)
+	}
+	return nil
 }

@@ -69,7 +69,7 @@ func serve(p *ctl.Program, c *cli.Context, execute Execute) error {
 	if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
-	return nil
+	return ctx.Err()
 }
 
 // eachSite calls add for the cluster that the flags name, or else for all contexts, the current one first.
