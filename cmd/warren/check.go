@@ -51,7 +51,7 @@ func runCheck(c *cli.Context) error {
 		_, err = fmt.Fprint(c.App.Writer, report)
 	}
 	if err == nil && !report.OK {
-		err = errors.New("check: at least one check has failed")
+		err = errors.New("check: at least one check failed")
 	}
 	return err
 }

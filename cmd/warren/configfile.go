@@ -145,16 +145,16 @@ func settingValues(value *yaml.Node, flag cli.Flag) ([]string, error) {
 	case value.Kind == yaml.ScalarNode && value.Tag == "!!null":
 		return nil, errors.New("has no value")
 	case value.Tag == "!!bool" && !isSwitch:
-		return nil, fmt.Errorf("write a value, not %s; leave the line out for the default", value.Value)
+		return nil, fmt.Errorf("expected a value, got %s; leave the line out for the default", value.Value)
 	case value.Kind == yaml.ScalarNode:
 		return []string{value.Value}, nil
 	case value.Kind != yaml.SequenceNode || !repeats:
-		return nil, errors.New("write one value")
+		return nil, errors.New("expected a single value")
 	}
 	var out []string
 	for _, v := range value.Content {
 		if v.Kind != yaml.ScalarNode || v.Tag == "!!null" {
-			return nil, errors.New("write a list of values")
+			return nil, errors.New("expected a list of values")
 		}
 		out = append(out, v.Value)
 	}
@@ -169,7 +169,7 @@ func setFlag(c *cli.Context, name, text string) error {
 	switch flagNamed(c, name).(type) {
 	case *cli.BoolFlag:
 		if word := strings.ToLower(text); c.Set(name, cmp.Or(switches[word], word)) != nil {
-			return fmt.Errorf("%q: write true or false", text)
+			return fmt.Errorf("%q: must be true or false", text)
 		}
 	case *cli.IntFlag:
 		number := strings.TrimSuffix(text, ".0")
@@ -177,7 +177,7 @@ func setFlag(c *cli.Context, name, text string) error {
 			number = strconv.Itoa(n) // the library would take 075 for octal
 		}
 		if c.Set(name, number) != nil {
-			return fmt.Errorf("%q: write a whole number without a unit", text)
+			return fmt.Errorf("%q: must be a whole number without a unit", text)
 		}
 	case *cli.DurationFlag:
 		if _, err := time.ParseDuration(text); err != nil {

@@ -18,7 +18,7 @@ func recoverCommand() *cli.Command {
 		&cli.BoolFlag{Name: "alone", Usage: "make this the only manager, using its own store, when the others are permanently lost"},
 		&cli.BoolFlag{Name: "force", Usage: "replace the existing store and keys; with --alone, proceed even if the other managers are running"},
 		&cli.BoolFlag{Name: "stop-unknown", Usage: "after a recovery: let the next run stop the tasks here that the recovered store does not know"}),
-		Description: "warren must be stopped. Containers, images and logs in --data-dir are left as they are: those in the backup are adopted.",
+		Description: "warren must be stopped. Containers, images and logs in --data-dir are left as they are: those that the backup lists are adopted.",
 		Action: func(c *cli.Context) error {
 			data, run, err := dirs(c)
 			if err != nil {

@@ -26,9 +26,9 @@ func (p *pass) followNode() {
 	}
 	switch n, ok := control.Get[v1.Node](p.tx, b.Node); {
 	case current && report.Released:
-		p.tx.Event(p.cronJob, "Released", "node %s starts no more runs", b.Node)
+		p.tx.Event(p.cronJob, "Released", "node %s no longer starts runs", b.Node)
 	case !ok || n.Metadata.UID != b.NodeUID || runsEarlierRelease(n):
-		p.tx.Warn(p.cronJob, "NodeLost", "node %s was removed or downgraded; what it has not reported is lost", b.Node)
+		p.tx.Warn(p.cronJob, "NodeLost", "node %s was removed or downgraded; runs that it had not reported are lost", b.Node)
 		st.RunRecord = timetable.Lost(p.cronJob, st.RunRecord, p.tx.Now())
 	default:
 		if current {

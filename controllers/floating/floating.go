@@ -55,7 +55,7 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	ready.Type = v1.ConditionReady
 	switch {
 	case node != "" && node != a.Status.Node:
-		tx.Event(a, "Taken", "node %s has taken %s", node, a.Spec.Address)
+		tx.Event(a, "Taken", "node %s now holds %s", node, a.Spec.Address)
 	case ready.Reason == reasonInUse && s.was.Reason != reasonInUse:
 		tx.Warn(a, reasonInUse, "%s", ready.Message)
 	}

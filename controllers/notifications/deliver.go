@@ -23,7 +23,7 @@ type Sender interface {
 }
 
 // ErrRejected means that the server works, and does not accept a message.
-var ErrRejected = errors.New("the webhook rejects the message")
+var ErrRejected = errors.New("the webhook rejected the message")
 
 // Webhook is where messages go.
 type Webhook struct {

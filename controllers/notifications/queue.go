@@ -27,7 +27,7 @@ func (r *run) enqueue(alerts []v1.Alert, failing int) {
 	st.Queue, waiting = st.Queue[:sending], append(waiting, alerts...)
 	if lost := st.Queued() + len(waiting) - maxQueued; lost > 0 {
 		if dropped == 0 {
-			r.tx.Warn(r.of, "QueueFull", "more than %d alerts wait for the webhook; the oldest are dropped", maxQueued)
+			r.tx.Warn(r.of, "QueueFull", "more than %d alerts are queued for the webhook; the oldest are dropped", maxQueued)
 		}
 		waiting, dropped, st.Dropped = without(waiting, lost), dropped+lost, st.Dropped+int64(lost)
 	}

@@ -249,7 +249,7 @@ func (d *planner) retry(s slot, t *v1.Task) {
 		d.requeueAfter(wait)
 		return
 	}
-	d.event(true, "TaskReplaced", "%s was given up (%s) and is replaced", t.Metadata.Name, t.Status.Reason)
+	d.event(true, "TaskReplaced", "%s failed permanently (%s) and is being replaced", t.Metadata.Name, t.Status.Reason)
 	d.replace(s, happened("%s was given up: %s", t.Metadata.Name, cmp.Or(t.Status.Message, t.Status.Reason)))
 }
 

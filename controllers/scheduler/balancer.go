@@ -119,7 +119,7 @@ func (r *balancing) follow(svc *v1.Service) {
 	old, next := r.movingTasks(svc)
 	if old == nil {
 		if next != nil && next.Status.Ready {
-			r.tx.Event(svc, "Rebalanced", "%s has taken the place of %s, on node %s", next.Metadata.Name, name, to)
+			r.tx.Event(svc, "Rebalanced", "%s replaced %s on node %s", next.Metadata.Name, name, to)
 			failed = slices.DeleteFunc(failed, func(f v1.FailedMove) bool { return f.Node == to })
 		}
 	} else if why := r.whyCalledOff(svc, old, to); why != "" {

@@ -150,7 +150,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 			switch {
 			case c.Intact != nil && !c.Intact(d.Spec.Sealed, d.Spec.Source.AssociatedData(name)): // it is deleted, and delivered again in the next run
 				p.damaged = append(p.damaged, d.Spec.Source)
-				tx.Warn(n, "DeliveryDamaged", "what was delivered of %s was damaged in the cluster's store; it is delivered again", d.Spec.Source.Key())
+				tx.Warn(n, "DeliveryDamaged", "the delivered copy of %s was damaged in the cluster's store; delivering it again", d.Spec.Source.Key())
 			case n.Status.SealKey == "" || d.Metadata.Name == deliveryName(n, d.Spec.Source):
 				p.readable[d.Spec.Source.Key()] = append(p.readable[d.Spec.Source.Key()], d)
 			}
@@ -234,7 +234,7 @@ func (p *delivery) deliverAll(sources []v1.Source, exact bool) error {
 func (p *delivery) reportUnreadable(s *v1.Secret, has bool) {
 	switch c := s.Spec.Content; {
 	case !c.Locked:
-		p.tx.Warn(s, "Unreadable", "its content cannot be read: %s; node %s keeps what it has of it and gets nothing new; write its values again", c.DecryptError, p.node.Metadata.Name)
+		p.tx.Warn(s, "Unreadable", "its content cannot be read: %s; node %s keeps its copy and gets no updates; write its values again", c.DecryptError, p.node.Metadata.Name)
 	case !has:
 		p.tx.Warn(s, "Locked", "cannot be delivered to node %s yet: %s", p.node.Metadata.Name, c.DecryptError)
 	}

@@ -143,7 +143,7 @@ func watch(st *v1.SetStatus, c Commit, now time.Time) {
 	}
 	maps.DeleteFunc(st.Changed, func(name, _ string) bool { return strings.HasPrefix(name, JobPrefix) }) // each commit names all that count
 	maps.Copy(st.Changed, c.Changed)
-	st.Conditions = st.Conditions.With(meta.Condition{Type: v1.ConditionHealthy, Status: meta.False, Reason: notRunning, Message: "its update begins"}, now)
+	st.Conditions = st.Conditions.With(meta.Condition{Type: v1.ConditionHealthy, Status: meta.False, Reason: notRunning, Message: "its update is starting"}, now)
 }
 
 // resume makes the next commit of a revision that is too large for one. If that is refused, the revision has failed.

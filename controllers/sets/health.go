@@ -82,7 +82,7 @@ func (r *run) judge() {
 	}
 	if was.Reason == rolledBack {
 		r.tx.Warn(r.policy.source, rolledBack, "%s", was.Message)
-		r.setHealth(notRunning, "its update begins")
+		r.setHealth(notRunning, "its update is starting")
 	}
 	c := r.clock()
 	if left := judgeEvery - now.Sub(c.judged); !c.judged.IsZero() && left > 0 {

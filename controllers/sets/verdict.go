@@ -123,7 +123,7 @@ func (r *run) look(s *v1.Service, nodes v1.Nodes) (x service) {
 	case changed:
 		return service{state: waiting, why: "it was changed by hand"}
 	case st.ObservedGeneration != s.Metadata.Generation || !v1.ObservesSources(s, r.source):
-		return service{state: starting, why: "its update begins"}
+		return service{state: starting, why: "its update is starting"}
 	case updated.Reason == v1.ReasonSourceMissing:
 		return service{state: starting, why: updated.Message}
 	case rollout.Phase == v1.RolledBack:

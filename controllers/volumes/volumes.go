@@ -143,7 +143,7 @@ func (r *run) adoptKept(v *v1.Volume) {
 		return
 	}
 	node := all[0].Node.Metadata.Name
-	r.tx.Event(v, "Adopting", "gets its kept data %s back, on node %s", all[0].ID, node)
+	r.tx.Event(v, "Adopting", "reuses its kept data %s on node %s", all[0].ID, node)
 	r.setStep(v, v1.VolumeStep{Turn: r.turn(), Action: v1.ActionAdopt, Node: node, Data: all[0].ID})
 }
 

@@ -101,7 +101,7 @@ func TestImagesAreSeen(t *testing.T) {
 	m.Await("a task says from which node its image comes", func() bool {
 		return slices.ContainsFunc(harness.Items[v1.Task](m, "tasks"), func(t v1.Task) bool {
 			said, _, _ := strings.Cut(m.Ctl("why", "task/"+t.Metadata.Name), "\n")
-			return strings.Contains(said, "which gets it from the registry for all (")
+			return strings.Contains(said, "which pulls it from the registry for all nodes (")
 		})
 	})
 

@@ -113,7 +113,7 @@ func TestFirewalls(t *testing.T) {
 	}
 
 	w.shell("nft 'add table inet filter; add chain inet filter forward { type filter hook forward priority 0; policy drop; }'")
-	m.awaitWhy("service/web", "runs, but on node w the nftables chain inet filter forward drops forwarded connections to tasks")
+	m.awaitWhy("service/web", "is running, but on node w the nftables chain inet filter forward drops forwarded connections to tasks")
 	_, remedy, _ := strings.Cut(m.awaitWhy("node/w", "is ready, but the nftables chain"), "try: ")
 	c.Await("the condition is set", func() bool { return m.getNode("w").Status.Conditions.Find(v1.ConditionBlocked).Status == meta.True })
 	if out := m.Ctl("get", "nodes") + m.Ctl("describe", "node/w"); !strings.Contains(out, "Ready,Blocked") || !strings.Contains(out, "inet filter forward drops") {

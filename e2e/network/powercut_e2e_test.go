@@ -68,7 +68,7 @@ func TestPowerCut(t *testing.T) {
 		m.awaitBackends(6)
 	})
 	load.end()
-	m.checkCtl(0, "has taken the place of", "get", "events")
+	m.checkCtl(0, " replaced web-", "get", "events")
 
 	// A restart of warren alone is no cold start.
 	m.configure(func(s *v1.ClusterSpec) { grace := meta.Duration(time.Hour); s.BootGrace = &grace })

@@ -314,7 +314,7 @@ func TestKilledRecover(t *testing.T) {
 		w.start()
 		w.Await("the node says how it stands", func() bool {
 			_, m := w.check("store")
-			return w.readyz().code == 200 || strings.Contains(m, "bring ")
+			return w.readyz().code == 200 || strings.Contains(m, "restore ")
 		})
 		w.checkAlive(kept)
 		w.terminate()

@@ -132,7 +132,7 @@ func TestComposeDirectories(t *testing.T) {
 	w.Await("the data is known", func() bool { return strings.Contains(w.Ctl("get", "volume/shop-dir-data", "-o", "yaml"), "made: true") })
 	write(t, at("data/db/rows"), "second")
 	write(t, at("conf/tls/key"), "two")
-	contains(t, "apply", w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 2), "--wait"), "volume shop-dir-data has data")
+	contains(t, "apply", w.applyProject(at("compose.yaml"), fmt.Sprintf(withDirectories, 2), "--wait"), "volume shop-dir-data already has data")
 	replaced()
 	has("another apply", "written", noFile, "two")
 	w.Ctl("rollout", "undo", "service/shop-app", "--with-sources")
@@ -292,7 +292,7 @@ func TestComposeOfLastRelease(t *testing.T) {
 	// New tasks, files that would fill the volume if it were new, and the image under Docker's name.
 	write(t, filepath.Join(dir, "data/a"), "seed")
 	importAs("docker.io/library/my_shop-web_ui:latest")
-	contains(t, "apply", w.applyProject(file, ofLastRelease, "--prune"), "volume my-shop-dir-data has data")
+	contains(t, "apply", w.applyProject(file, ofLastRelease, "--prune"), "volume my-shop-dir-data already has data")
 	w.Ctl("restart", "service/my-shop-worker", "--wait")
 	check("new tasks")
 	if image := w.service("my-shop-web-ui").Spec.Image; image != "my_shop-web_ui" || names("volumes") != volumes {

@@ -84,5 +84,5 @@ func TestPortForward(t *testing.T) {
 	if code := s.code(); code != 130 {
 		t.Errorf("exit code %d", code)
 	}
-	contains(t, "stderr", errs.String(), "port 81: connection refused: nothing listens on 10.")
+	contains(t, "stderr", errs.String(), "port 81: connection refused: nothing is listening on 10.")
 }

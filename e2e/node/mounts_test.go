@@ -26,7 +26,7 @@ func TestHostPath(t *testing.T) {
 	}
 	contains(t, "description", w.Ctl("describe", "task/"+task.Metadata.Name), "/data: "+dir+"/shared of the node")
 	rejected := w.awaitTask("wrong", "is rejected", func(t *v1.Task) bool { return t.Status.Phase == v1.TaskRejected })
-	if want := "node n1 does not allow hostPath " + dir + "; add --allow-host-path " + dir + " there"; !strings.Contains(rejected.Status.Message, want) {
+	if want := "node n1 does not allow hostPath " + dir + "; add --allow-host-path " + dir + " to warren run there"; !strings.Contains(rejected.Status.Message, want) {
 		t.Errorf("%q, want %q", rejected.Status.Message, want)
 	}
 }

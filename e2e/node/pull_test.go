@@ -238,7 +238,7 @@ func TestPullWindow(t *testing.T) {
 	if task.Status.Message != waits || task.Status.Failures != 0 {
 		t.Errorf("%+v", task.Status)
 	}
-	contains(t, "why", w.Ctl("why", "task/"+task.Metadata.Name), "does not run: it "+waits)
+	contains(t, "why", w.Ctl("why", "task/"+task.Metadata.Name), "is not running: it "+waits)
 	w.Ctl("image", "import", artifacts.HelloTar)
 	w.Apply(service("imported", "image: warren.io/hello:1"), "--wait")
 	if now := len(s.count.Gets("")); now != before {

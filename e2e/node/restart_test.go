@@ -116,7 +116,7 @@ func TestStartThatFails(t *testing.T) {
 	if took := later.Status.FinishedAt.Sub(first.Status.FinishedAt); took < 2*time.Second {
 		t.Errorf("three more attempts within %v, with a delay of up to 1 s between two", took)
 	}
-	w.awaitWhy("task/barred-1-1", "does not run: it could not be started", "not a directory", "failures in a row")
+	w.awaitWhy("task/barred-1-1", "is not running: it could not be started", "not a directory", "failures in a row")
 	if err := os.Remove(barrier); err != nil {
 		t.Fatal(err)
 	}

@@ -58,7 +58,7 @@ func TestKeptData(t *testing.T) {
 	w.Apply(withVolume("db", ""))
 	w.addRowTo("db", "1")
 	contains(t, "snapshots", w.Ctl("volume", "snapshots", "db"), "one")
-	if events := w.Ctl("events"); strings.Contains(events, "has left the kept data") {
+	if events := w.Ctl("events"); strings.Contains(events, "left the kept data") {
 		t.Errorf("the return of kept data warns:\n%s", events)
 	}
 

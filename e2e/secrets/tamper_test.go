@@ -203,7 +203,7 @@ func (c *cluster) testStoreTampered(m, a *machine) {
 	m.AwaitNodes(v1.NodeReady, "m", "a")
 	c.Await("what was changed is named", func() bool {
 		out, _, _ := m.Try("get", "events", "-o", "yaml")
-		for _, want := range []string{"what was delivered of Config/note was damaged", "name: left", "name: rite", "cannot be read: is damaged"} {
+		for _, want := range []string{"the delivered copy of Config/note was damaged", "name: left", "name: rite", "cannot be read: is damaged"} {
 			if !strings.Contains(out, want) {
 				return false
 			}

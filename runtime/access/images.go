@@ -27,7 +27,7 @@ func (a *Authorizer) CheckImage(ctx context.Context, image string) error {
 	if needImage(all, image) {
 		return nil
 	}
-	return fmt.Errorf("%w: no task of node %s names image %s", store.ErrForbidden, c.Name, image)
+	return fmt.Errorf("%w: no task on node %s uses image %s", store.ErrForbidden, c.Name, image)
 }
 
 // needImage reports whether a node needs an image for one of its tasks or CronJobs, from what it sees.

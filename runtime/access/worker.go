@@ -130,7 +130,7 @@ var errNodeLife = errors.New("a worker's node is created by joining and removed 
 // managers say about where nodes are.
 func checkNodeStatus(old, new *v1.Node) error {
 	if new.Status.Role != old.Status.Role && new.Status.Role != v1.RoleWorker {
-		return errors.New("a worker becomes a manager only by warrenctl node promote")
+		return errors.New("a worker can become a manager only through warrenctl node promote")
 	}
 	if len(new.Status.Sees) > 0 && !slices.Equal(new.Status.Sees, old.Status.Sees) {
 		return errors.New("only managers report where they see other nodes")
@@ -158,7 +158,7 @@ func checkMove(node string, old, new *v1.Volume) error {
 		}
 	}
 	if m.ClearedBy != old.Status.Move.ClearedBy && m.ClearedBy != node {
-		return fmt.Errorf("node %s reports for node %s", node, m.ClearedBy)
+		return fmt.Errorf("node %s may not report for node %s", node, m.ClearedBy)
 	}
 	return nil
 }

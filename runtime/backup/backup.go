@@ -95,7 +95,7 @@ func Read(r io.Reader) (*Backup, error) {
 		return nil, fmt.Errorf("read backup: header: %w", err)
 	}
 	if b.Format != Format {
-		return nil, fmt.Errorf("read backup: it has format %d, this warren reads %d; use warren %s", b.Format, Format, b.Warren)
+		return nil, fmt.Errorf("read backup: it has format %d, but this version of warren reads format %d; use warren %s", b.Format, Format, b.Warren)
 	}
 	ended := false
 	for lines.Scan() {
@@ -183,7 +183,7 @@ func (b *Backup) Decode(kinds meta.Kinds) ([]meta.Object, error) {
 func decode(kinds meta.Kinds, p store.RawObject) (meta.Object, error) {
 	k, ok := kinds.ByName(p.Key.Kind)
 	if !ok {
-		return nil, errors.New("its kind is unknown to this warren")
+		return nil, errors.New("its kind is unknown to this version of warren")
 	}
 	o, in := k.New(), json.NewDecoder(bytes.NewReader(p.JSON))
 	in.DisallowUnknownFields()

@@ -38,7 +38,7 @@ func Revert(path, bucket string, will func(entries map[string][]byte) bool) erro
 		was.fail("more than the last commit is missing")
 	}
 	if was.damage != nil {
-		return fmt.Errorf("before its last commit, too: %w", was.damage)
+		return fmt.Errorf("also damaged before its last commit: %w", was.damage)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {

@@ -79,7 +79,7 @@ func (b *Reader) first(name string, most int64) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the bundle: %w", err)
 	case h.Size > most:
-		return nil, fmt.Errorf("%w: %s has %d bytes; at most %d are read", ErrNotBundle, name, h.Size, most)
+		return nil, fmt.Errorf("%w: %s has %d bytes; the limit is %d", ErrNotBundle, name, h.Size, most)
 	}
 	text, err := io.ReadAll(b.tar)
 	return text, cut(err)

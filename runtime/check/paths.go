@@ -141,7 +141,7 @@ func greet(ctx context.Context, address string) greeting {
 	}
 	answer, err := transport.RoundTrip(request)
 	if ctx.Err() != nil {
-		return greeting{err: errors.New("it accepts the connection and does not answer")}
+		return greeting{err: errors.New("it accepts the connection but does not answer")}
 	} else if err != nil {
 		return greeting{err: errNoManager}
 	}

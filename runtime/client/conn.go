@@ -170,12 +170,12 @@ func (c *Conn) options(network string, dial func(context.Context) (net.Conn, err
 func parse(target string, o Options) (network, address string, err error) {
 	if path, ok := strings.CutPrefix(target, "unix://"); ok {
 		if !strings.HasPrefix(path, "/") {
-			return "", "", fmt.Errorf("a socket is written unix:///PATH")
+			return "", "", fmt.Errorf("a socket address has the form unix:///PATH")
 		}
 		return "unix", path, nil
 	}
 	if path, ok := strings.CutPrefix(target, "unix:"); ok || strings.HasPrefix(target, "/") {
-		return "", "", fmt.Errorf("a socket is written unix://%s", path)
+		return "", "", fmt.Errorf("a socket address has the form unix://%s", path)
 	}
 	host, _, err := net.SplitHostPort(target)
 	if err != nil || host == "" {

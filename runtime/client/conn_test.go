@@ -66,7 +66,7 @@ func TestUnreachableSaysWhy(t *testing.T) {
 func TestBadTargets(t *testing.T) {
 	for target, want := range map[string]string{
 		"": "write unix:///PATH or HOST:PORT", "localhost": "write unix:///PATH or HOST:PORT", ":7070": "write unix:///PATH or HOST:PORT",
-		"unix://run/x": "a socket is written unix:///PATH", "10.0.0.1:7070": "needs a certificate", "example.org:1": "needs a certificate",
+		"unix://run/x": "a socket address has the form unix:///PATH", "10.0.0.1:7070": "needs a certificate", "example.org:1": "needs a certificate",
 	} {
 		if _, err := client.Dial(target, client.Options{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", target, err)
@@ -162,7 +162,7 @@ func TestKindsOfANewerServerAreNotSeen(t *testing.T) {
 	if b := <-s.Watch(t.Context(), 1); b.Err != nil || len(b.Changes) != 1 || b.Revision != 2 {
 		t.Fatalf("%+v", b)
 	}
-	if _, err := s.Get(t.Context(), meta.Key{Kind: "Task", Name: "web"}); err == nil || !strings.Contains(err.Error(), "does not know the kind") {
+	if _, err := s.Get(t.Context(), meta.Key{Kind: "Task", Name: "web"}); err == nil || !strings.Contains(err.Error(), "the kind is unknown to this program") {
 		t.Fatal(err)
 	}
 	if _, err := s.Only("Task").Get(t.Context(), meta.Key{Kind: "Service", Name: "web"}); !errors.Is(err, store.ErrNotFound) {

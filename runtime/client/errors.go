@@ -52,7 +52,7 @@ func (c *Conn) explain(ctx context.Context, err error) error {
 	case codes.ResourceExhausted:
 		return fmt.Errorf("%s: %w", status.Convert(err).Message(), store.ErrTooLarge)
 	case codes.Unimplemented:
-		return fmt.Errorf("%s is not a warren of this version (%s): %w", c.target, status.Convert(err).Message(), rpc.ErrNotServed)
+		return fmt.Errorf("%s is not this version of warren (%s): %w", c.target, status.Convert(err).Message(), rpc.ErrNotServed)
 	case codes.Canceled:
 		return &unreachable{text: fmt.Sprintf("the connection to warren at %s was closed", c.target), cause: err}
 	case codes.DeadlineExceeded:

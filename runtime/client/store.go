@@ -63,7 +63,7 @@ func (s *Store) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
 	}
 	o, err := s.decode(r.GetObject())
 	if err == nil && o == nil {
-		err = fmt.Errorf("%s: this program does not know the kind", key)
+		err = fmt.Errorf("%s: the kind is unknown to this program", key)
 	}
 	return o, err
 }

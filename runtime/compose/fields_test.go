@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
@@ -152,10 +153,12 @@ func above(p manifest.Problem, path []string) bool {
 	return strings.HasPrefix(before, p.Path+".") || inList && strings.HasPrefix(p.Path, before)
 }
 
+func notLetter(r rune) bool { return !unicode.IsLetter(r) }
+
 func reportsAbove(all []manifest.Problem, path []string) bool {
 	return slices.ContainsFunc(all, func(p manifest.Problem) bool {
 		return above(p, path) &&
-			(strings.Contains(p.Reason, "here") || strings.Contains(p.Reason, "is one command") || strings.Contains(p.Reason, "as a whole"))
+			(slices.Contains(strings.FieldsFunc(p.Reason, notLetter), "here") || strings.Contains(p.Reason, "is one command") || strings.Contains(p.Reason, "as a whole"))
 	})
 }
 

@@ -195,7 +195,7 @@ func (x *includer) read(d types.ConfigDetails, name string, found func(string)) 
 		return f, fmt.Errorf("include and extends name more than %d files", maxLoads)
 	}
 	if strings.Contains(name, "://") || strings.HasPrefix(name, "git@") {
-		return f, fmt.Errorf("%s is not fetched; put its files beside this one", name)
+		return f, fmt.Errorf("%s is remote and is not fetched; put its files next to this one", name)
 	}
 	if f.Filename, err = absolute(d, name); err != nil {
 		return f, err

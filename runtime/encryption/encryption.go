@@ -25,7 +25,7 @@ import (
 
 // Errors of opening a stream. Use errors.Is.
 var (
-	ErrNotSealed       = errors.New("is not sealed by warren")
+	ErrNotSealed       = errors.New("was not encrypted by warren")
 	ErrWrongPassphrase = errors.New("the passphrase is wrong, or the first bytes are damaged")
 	ErrDamaged         = errors.New("is damaged: its content has changed since it was written")
 	ErrTruncated       = errors.New("is truncated: its end is missing")

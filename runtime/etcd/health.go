@@ -76,7 +76,7 @@ func (srv *Server) spaceWarnings(h Health) []string {
 func (srv *Server) memberWarnings(h Health) []string {
 	var out []string
 	if h.Voters%2 == 0 && h.Voters > 0 {
-		out = append(out, fmt.Sprintf("%d managers vote: they tolerate no more failures than %d would, and any of them can fail; add one, or remove one",
+		out = append(out, fmt.Sprintf("%d managers vote: they tolerate no more failures than %d would, and there is one more that can fail; add one, or remove one",
 			h.Voters, h.Voters-1))
 	}
 	return append(out, srv.peers.proxyWarnings()...)

@@ -31,7 +31,7 @@ var (
 	ErrMemberExists = errors.New("a manager of this name is already a member")
 	// ErrJoinExpired means that a JoinInfo was used for a start that did not finish, or that its member was removed. Members.Add makes a
 	// new one.
-	ErrJoinExpired = errors.New("this node's place among the managers is no longer valid; join again")
+	ErrJoinExpired = errors.New("this node's membership as a manager is no longer valid; join again")
 	// ErrRemoved means that the others have removed this member. Its directory is of no more use.
 	ErrRemoved = errors.New("this manager was removed from the cluster")
 	// ErrRecovered means that the cluster was recovered from a backup or from another manager's store, and that the store in this directory
@@ -100,7 +100,7 @@ func (p *peers) joinConfig(ctx context.Context, j JoinInfo) (config.ServerConfig
 		if uint64(m.ID) == j.ID {
 			name = p.config.Name
 			if m.Name != name || m.PeerURLs[0] != p.config.Peer.url() {
-				return settings, fmt.Errorf("the new member is %q at %s, this is %q at %s", m.Name, m.PeerURLs[0], name, p.config.Peer.url())
+				return settings, fmt.Errorf("the new member is %q at %s, but this manager is %q at %s", m.Name, m.PeerURLs[0], name, p.config.Peer.url())
 			}
 		}
 		settings.InitialPeerURLsMap[name] = urls

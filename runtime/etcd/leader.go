@@ -70,7 +70,7 @@ var errDeposed = fmt.Errorf("deposed: %w", store.ErrFenced)
 // context ends, and fn must return. Only one Lead may run at a time, since a second one would fence the first.
 func (l *Leadership) Lead(ctx context.Context, fn func(context.Context, store.Store) error) error {
 	if !l.leading.CompareAndSwap(false, true) {
-		return errors.New("lead: this member already leads")
+		return errors.New("lead: this member is already the leader")
 	}
 	defer l.leading.Store(false)
 	told := ""

@@ -62,7 +62,7 @@ func (ms *Members) Add(ctx context.Context, name, address string) (JoinInfo, err
 	}
 	m := ms.byName(name)
 	if m == nil {
-		return JoinInfo{}, fmt.Errorf("add manager %q: %w: it was removed at once", name, ErrJoinExpired)
+		return JoinInfo{}, fmt.Errorf("add manager %q: %w: it was removed immediately", name, ErrJoinExpired)
 	}
 	j := JoinInfo{ID: uint64(m.ID)}
 	for _, x := range ms.peers.known() {

@@ -145,7 +145,7 @@ func (p *peers) fetchFromAll(ctx context.Context, peers []string) (members []*me
 		}
 	}
 	if len(all) == 0 {
-		return nil, false, fmt.Errorf("ask the other managers: %w", failed)
+		return nil, false, fmt.Errorf("query the other managers: %w", failed)
 	}
 	return members, len(slices.Compact(all)) == 1, nil
 }
@@ -200,7 +200,7 @@ func (p *peers) handOver(ctx context.Context, to []Member) error {
 			return p.server.MoveLeader(ctx, self, m.ID)
 		}
 	}
-	return fmt.Errorf("%w: no other manager can lead", ErrQuorumLoss)
+	return fmt.Errorf("%w: no other manager can become the leader", ErrQuorumLoss)
 }
 
 // countVoters counts the members that vote, and those of them that are reachable.

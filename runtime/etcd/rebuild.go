@@ -84,7 +84,7 @@ func rebuildFromLog(dir string) error {
 	}
 	files, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*.snap"))
 	if _, gap := os.Stat(filepath.Join(dir, logGapMark)); err != nil || gap == nil || len(files) > 0 || len(marks) != 1 || marks[0].GetIndex() > 0 {
-		return errors.Join(err, errors.New("the log does not have all commits"))
+		return errors.Join(err, errors.New("the log is missing commits"))
 	}
 	fresh, err := bolt.Open(path+".new", 0o600, &bolt.Options{Timeout: time.Second})
 	if err != nil {

@@ -118,5 +118,5 @@ func (srv *Server) awaitSnapshot(ctx context.Context) error {
 		}
 		srv.sleep(ctx, time.Millisecond)
 	}
-	return fmt.Errorf("end the log: %w", errors.Join(ctx.Err(), srv.Err()))
+	return fmt.Errorf("finish the log: %w", errors.Join(ctx.Err(), srv.Err()))
 }

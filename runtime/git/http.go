@@ -192,5 +192,5 @@ func (t *httpTransport) do(method string, at *url.URL, body []byte) (*http.Respo
 		}
 		return nil, refusal(status + " " + string(text))
 	}
-	return nil, fmt.Errorf("the server answers %s", status)
+	return nil, fmt.Errorf("the server responded with %s", status)
 }

@@ -19,7 +19,7 @@ var (
 	// errNoBase means that a pack builds on an object that the cache has lost.
 	errNoBase   = errors.New("the server sent a delta against a missing object")
 	errBadDelta = errors.New("the server sent an invalid delta")
-	errTooLarge = fmt.Errorf("the commit has more than %d MiB, or %d GiB unpacked; let the server leave out what is not read "+
+	errTooLarge = fmt.Errorf("the commit has more than %d MiB, or %d GiB unpacked; enable partial clones on the server "+
 		"(uploadpack.allowFilter), or put the manifests into a repository of their own", maxFetched>>20, maxUnpacked>>30)
 )
 

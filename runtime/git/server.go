@@ -52,7 +52,7 @@ type BusyError struct {
 }
 
 func (e *BusyError) Error() string {
-	return fmt.Sprintf("the server answers %s, and asks to wait %s", e.Status, e.Wait.Round(time.Second))
+	return fmt.Sprintf("the server responded with %s, and asks to wait %s", e.Status, e.Wait.Round(time.Second))
 }
 
 var (

@@ -33,7 +33,7 @@ func CheckSigner(key string) error {
 	case err != nil:
 		return err
 	case len(all) != 1:
-		return errors.New("is not a public key; write an SSH key like ssh-ed25519 AAAA..., or what gpg --armor --export prints")
+		return errors.New("is not a public key; write an SSH key like ssh-ed25519 AAAA..., or the output of gpg --armor --export")
 	}
 	return nil
 }

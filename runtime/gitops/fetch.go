@@ -85,7 +85,7 @@ func (r *Repositories) origin(ctx context.Context, s *v1.GitSource, objects []me
 		return from, fmt.Errorf("credentials: %w", err)
 	}
 	if !slices.ContainsFunc(credentials, func(key string) bool { return len(v[key]) > 0 }) {
-		return from, fmt.Errorf("credentials: secret %s has the keys %s, and none of %s", name, strings.Join(slices.Sorted(maps.Keys(v)), ", "), strings.Join(credentials, ", "))
+		return from, fmt.Errorf("credentials: secret %s has the keys %s, but none of %s", name, strings.Join(slices.Sorted(maps.Keys(v)), ", "), strings.Join(credentials, ", "))
 	}
 	from.Username, from.CA = strings.TrimSpace(string(v["username"])), first(v, "ca")
 	from.Password = strings.TrimSpace(cmp.Or(string(v["password"]), string(v["token"])))

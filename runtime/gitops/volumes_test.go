@@ -86,7 +86,7 @@ func TestMovedProjectKeepsItsDataUntilForced(t *testing.T) {
 	w.followWithPrune(map[string]string{"shop/compose.yaml": "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: }\n"})
 	w.fillVolume("shop-data")
 	w.repo.Git(w.repo.Work, "mv", "shop", "store")
-	w.refuses(nil, "to begin without the data: warrenctl gitops sync site --force")
+	w.refuses(nil, "to start without the data: warrenctl gitops sync site --force")
 	if !w.has("Service", "shop-db") || w.has("Volume", "store-data") {
 		t.Fatal("a part of the commit was applied")
 	}

@@ -75,7 +75,7 @@ func findAccount(ctx context.Context, c *acme.Client, a certificates.Account) (*
 		want.ExternalAccountBinding = &acme.ExternalAccountBinding{KID: a.BindingID, Key: a.BindingKey}
 	case directory.ExternalAccountRequired:
 		return nil, &certificates.Refusal{Message: "the ACME server requires an external account binding; put it into the keys eab-kid and " +
-			"eab-hmac-key of a Secret, and name that in acme.secret"}
+			"eab-hmac-key of a Secret, and name that Secret in acme.secret"}
 	}
 	if _, err = c.Register(ctx, want, acme.AcceptTOS); err != nil && !errors.Is(err, acme.ErrAccountAlreadyExists) {
 		return nil, err

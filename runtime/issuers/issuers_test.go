@@ -132,10 +132,10 @@ func TestFailedValidationSaysWhy(t *testing.T) {
 	}
 	order.URL = strings.TrimSuffix(s.Directory, "dir") + "my-order/forgotten"
 	_, err = x.Complete(t.Context(), account, "other.test", order)
-	wantRefusal(t, err, "refuses")
+	wantRefusal(t, err, "refused")
 
 	account.CA = nil
-	if _, err = x.Order(t.Context(), account, "shop.test"); err == nil || !strings.Contains(err.Error(), "unknown authority; put that into the key ca") {
+	if _, err = x.Order(t.Context(), account, "shop.test"); err == nil || !strings.Contains(err.Error(), "unknown authority; put its certificate into the key ca") {
 		t.Errorf("without the authority of the server: %v", err)
 	}
 }
@@ -149,7 +149,7 @@ func TestExternalAccountBinding(t *testing.T) {
 	wantRefusal(t, err, "eab-kid")
 	account.BindingID, account.BindingKey = "shop", []byte(strings.Repeat("x", 32))
 	_, err = x.Order(t.Context(), account, "shop.test")
-	wantRefusal(t, err, "refuses")
+	wantRefusal(t, err, "refused")
 	account.BindingKey = key
 	for _, account.Email = range []string{"ops@shop.test", "office@shop.test"} { // the second updates the account
 		if _, err = x.Order(t.Context(), account, "shop.test"); err != nil {
@@ -168,10 +168,10 @@ func TestAnswersOfServers(t *testing.T) {
 		refusal          *certificates.Refusal
 	}{
 		{429, "86400", limit, "rateLimited: too many certificates", &certificates.Refusal{Busy: true, RetryAfter: 24 * time.Hour}},
-		{429, "Thu, 01 Jan 2026 03:00:00 GMT", limit, "asks to wait", &certificates.Refusal{Busy: true, RetryAfter: 3 * time.Hour}},
+		{429, "Thu, 01 Jan 2026 03:00:00 GMT", limit, "asked to retry later", &certificates.Refusal{Busy: true, RetryAfter: 3 * time.Hour}},
 		{429, "999999999", "", "429", &certificates.Refusal{Busy: true, RetryAfter: 7 * 24 * time.Hour}},
 		{503, "60", "", "503", &certificates.Refusal{Busy: true, RetryAfter: time.Minute}},
-		{404, "", "<html>", "refuses: 404 Not Found", &certificates.Refusal{}},
+		{404, "", "<html>", "refused the request: 404 Not Found", &certificates.Refusal{}},
 		{502, "", "<html>", "failed: 502 Bad Gateway", nil},
 		{200, "", "<html>", "no valid answer", nil},
 		{200, "", `{"newOrder":"http://127.0.0.1:1/o","newNonce":"http://127.0.0.1:1/n"}`, "not an HTTPS URL", nil},

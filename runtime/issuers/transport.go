@@ -89,7 +89,7 @@ func classify(err error) error {
 	}
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return errors.New("the certificate of the ACME server is signed by an unknown authority; put that into the key ca of a Secret, " +
+		return errors.New("the certificate of the ACME server is signed by an unknown authority; put its certificate into the key ca of a Secret, " +
 			"and name it in acme.secret")
 	case errors.Is(err, context.DeadlineExceeded):
 		return errors.New("the ACME server does not answer in time")
@@ -102,12 +102,12 @@ func classifyProblem(p *acme.Error) error {
 	_, limited := acme.RateLimit(p)
 	switch {
 	case limited || p.StatusCode == http.StatusTooManyRequests || p.StatusCode == http.StatusServiceUnavailable && wait > 0:
-		return &certificates.Refusal{Message: "the ACME server asks to wait: " + detail(p), Busy: true, RetryAfter: wait}
+		return &certificates.Refusal{Message: "the ACME server asked to retry later: " + detail(p), Busy: true, RetryAfter: wait}
 	// Neither a nonce nor a state that has changed since it was read is a verdict on the order, whose certificate may be issued by now.
 	case p.StatusCode >= http.StatusInternalServerError || isProblem(p, "badNonce") || isProblem(p, "orderNotReady"):
 		return errors.New("the ACME server failed: " + detail(p))
 	}
-	return &certificates.Refusal{Message: "the ACME server refuses: " + detail(p), RetryAfter: wait}
+	return &certificates.Refusal{Message: "the ACME server refused the request: " + detail(p), RetryAfter: wait}
 }
 
 // isProblem reports whether an error is a problem of a type from RFC 8555, section 6.7.

@@ -283,7 +283,7 @@ func (k *keeper) checkKeptData(o meta.Object) {
 		earlier, own = v1.SlotVolumeName(earlier, 1, ""), v1.SlotVolumeName(own, 1, "")
 	}
 	if node := k.keptData[earlier]; node != "" && k.keptData[own] == "" {
-		k.refusals = append(k.refusals, fmt.Errorf("%s would begin empty as %s, while node %s keeps the data of a deleted volume %s. "+
+		k.refusals = append(k.refusals, fmt.Errorf("%s would start empty as %s, while node %s keeps the data of a deleted volume %s. "+
 			"If that is its data: warrenctl create volume %s && warrenctl annotate volume/%s %s=%s. If not: warrenctl create volume %s",
 			from, refName(v), node, earlier, from.name, from.name, v1.AnnotationKubernetes, from.namespace, v.Metadata.Name))
 	}
@@ -333,7 +333,7 @@ func (k *keeper) checkUnique(all []meta.Object) {
 	seen := map[meta.Key]meta.Object{}
 	for _, o := range all {
 		if first := seen[o.Key()]; first != nil {
-			k.refusals = append(k.refusals, fmt.Errorf("two objects in the files would be %s; rename one of them, or delete that", refName(o)))
+			k.refusals = append(k.refusals, fmt.Errorf("two objects in the files would be %s; rename or delete one of them", refName(o)))
 		}
 		seen[o.Key()] = o
 	}

@@ -52,7 +52,7 @@ func (l *loader) filesOf(file, entry string) (map[string]string, error) {
 	files := map[string]string{}
 	for _, e := range entries {
 		if at := filepath.Join(name, e.Name()); l.tree.isDir(at) && !strings.HasPrefix(e.Name(), ".") {
-			return nil, fmt.Errorf("has the directory %s in it, and a Config has only files; name those", e.Name())
+			return nil, fmt.Errorf("contains the directory %s, but a Config holds only files; name the files instead", e.Name())
 		} else if !strings.HasPrefix(e.Name(), ".") {
 			files[e.Name()] = at
 		}

@@ -140,7 +140,7 @@ func (l *loader) resource(file, item string, values map[string]string) layer {
 	info, err := l.tree.stat(name)
 	switch {
 	case err != nil && (strings.Contains(item, "://") || strings.HasPrefix(item, "github.com/") || strings.HasPrefix(item, "git@")):
-		l.fail(file, 0, "resources: %s is not fetched; put its files beside this one", item)
+		l.fail(file, 0, "resources: %s is remote and is not fetched; put its files next to this one", item)
 	case err != nil:
 		l.fail(file, 0, "resources: %s: %v", item, cause(err))
 	case info.IsDir():

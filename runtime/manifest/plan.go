@@ -254,7 +254,7 @@ func (o Options) check(objects []meta.Object) error {
 	case len(objects) == 0:
 		return fmt.Errorf("apply: %w", ErrEmpty) // above all no reason to prune
 	case o.Prune && o.Set == "":
-		return errors.New("prune: needs the name of a set; only what a set applied is ever removed")
+		return errors.New("prune: needs the name of a set; only objects applied by a set are removed")
 	case o.Set != "" && meta.CheckName(o.Set) != "":
 		return fmt.Errorf("set: %s", meta.CheckName(o.Set))
 	}

@@ -98,7 +98,7 @@ func TestApplyRefuses(t *testing.T) {
 		want    string
 	}{
 		{st, nil, Options{Set: "kiosk", Prune: true}, "apply: holds no objects"},
-		{st, []meta.Object{service("web")}, Options{Prune: true}, "prune: needs the name of a set; only what a set applied is ever removed"},
+		{st, []meta.Object{service("web")}, Options{Prune: true}, "prune: needs the name of a set; only objects applied by a set are removed"},
 		{st, []meta.Object{service("web")}, Options{Set: "a b"}, "set: \"a b\" is not a valid name"},
 		{st, []meta.Object{service("ok"), service("web")}, Options{Set: "mine"}, "Service/web: belongs to another set: \"kiosk\""},
 		{mem, []meta.Object{service("old")}, Options{}, "Service/old: is being deleted; apply again when it is gone"},

@@ -77,7 +77,7 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 		return nil, fmt.Errorf("prune set %q: %w: %d of %d: %s", o.Set, ErrPruneTooMuch, len(steps), members, names(steps))
 	}
 	if len(steps) > 0 && len(o.EmptyFiles) > 0 {
-		return nil, fmt.Errorf("%w: %s; would remove %s: write the file again, or remove it, too", ErrEmptyFile, strings.Join(o.EmptyFiles, ", "), names(steps))
+		return nil, fmt.Errorf("%w: %s; would remove %s: restore the file, or delete it as well", ErrEmptyFile, strings.Join(o.EmptyFiles, ", "), names(steps))
 	}
 	if len(steps) > 0 && len(o.Skipped) > 0 {
 		return nil, fmt.Errorf("%w: %s; would remove %s: if they are not manifests, name them in .warrenignore", ErrSkipped,

@@ -35,7 +35,7 @@ func trialOf(ctx context.Context, in store.Store, plan Plan, o Options) (*v1.Tri
 			continue
 		}
 		if !slices.Contains(v1.Triable, kind) || kind == v1.NodeKind.Name && s.Action != Configured {
-			wrong = append(wrong, fmt.Errorf("%s: %w: only a %s can; apply it before, without --confirm", s.Key, ErrNotTriable, strings.Join(v1.Triable, ", ")))
+			wrong = append(wrong, fmt.Errorf("%s: %w: only a %s can; apply it first, without --confirm", s.Key, ErrNotTriable, strings.Join(v1.Triable, ", ")))
 			continue
 		}
 		c := v1.TrialChange{Was: UserPart(s.From)}

@@ -68,7 +68,7 @@ func (r Recovery) locked(do func() error) error {
 	}
 	lock, err := LockDir(r.DataDir, 0o700)
 	if errors.Is(err, ErrLocked) {
-		return fmt.Errorf("warren is running with %s; try: warren stop", r.DataDir)
+		return fmt.Errorf("warren is running with data directory %s; try: warren stop", r.DataDir)
 	}
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func checkCluster(dir string, all []meta.Object, rev store.Revision, id Identity
 		return fmt.Errorf("the store in %s belongs to no cluster", dir)
 	}
 	if cluster := all[i].(*v1.Cluster).Spec.ID; cluster != id.Cluster || rev < id.Epoch {
-		return fmt.Errorf("%w: node %s belongs to cluster %s since revision %d, the store is of %s at %d", ErrWrongCluster, id.Name, id.Cluster, id.Epoch, cluster, rev)
+		return fmt.Errorf("%w: node %s belongs to cluster %s since revision %d, but the store belongs to %s at revision %d", ErrWrongCluster, id.Name, id.Cluster, id.Epoch, cluster, rev)
 	}
 	return nil
 }

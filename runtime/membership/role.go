@@ -77,7 +77,7 @@ func (m *Member) joinRecovered() error {
 func (m *Member) removed(ctx context.Context, err error) error {
 	managers := m.Identity().Managers
 	if len(managers) == 0 {
-		return fmt.Errorf("%w, and it knows no other manager; run warren reset", err)
+		return fmt.Errorf("%w, and it knows of no other manager; run warren reset", err)
 	}
 	successor, err := m.findSuccessor(ctx, managers)
 	switch {

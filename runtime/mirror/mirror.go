@@ -278,7 +278,7 @@ func attributes(e *Entry, is *unix.Stat_t, of xattrFile, dir int, name string, t
 	owned := is.Uid == e.Stat.Uid && is.Gid == e.Stat.Gid
 	if !owned {
 		if err := unix.Fchownat(dir, name, int(e.Stat.Uid), int(e.Stat.Gid), unix.AT_SYMLINK_NOFOLLOW); err != nil {
-			return fmt.Errorf("set its owner: %w", err)
+			return fmt.Errorf("set owner: %w", err)
 		}
 	}
 	become := func() (bool, error) { return to.copyFrom(of) }
@@ -291,7 +291,7 @@ func attributes(e *Entry, is *unix.Stat_t, of xattrFile, dir int, name string, t
 	}
 	if !e.Is(unix.S_IFLNK) && (!owned || changed || is.Mode != e.Stat.Mode) {
 		if err := unix.Fchmodat(dir, name, e.Stat.Mode&0o7777, 0); err != nil {
-			return fmt.Errorf("set its mode: %w", err)
+			return fmt.Errorf("set mode: %w", err)
 		}
 	}
 	return unix.UtimesNanoAt(dir, name, []unix.Timespec{e.Stat.Atim, e.Stat.Mtim}, unix.AT_SYMLINK_NOFOLLOW)

@@ -159,7 +159,7 @@ func (r *receiver) handle(kind byte, m *Reader) error {
 	}
 	switch kind {
 	case msgError:
-		return fmt.Errorf("the node that has the data: %s", m.Left)
+		return fmt.Errorf("source node: %s", m.Left)
 	case msgDirectory:
 		e := &Entry{name: m.Text(), fd: -1}
 		if m.Err != nil {

@@ -153,7 +153,7 @@ func (s *sender) data(ctx context.Context, fd int, size int64, k *fileBlocks) er
 func (s *sender) block(fd int, n, size int64, had uint64) error {
 	got, err := read(fd, s.buf[:min(chunk, size-n*chunk)], n*chunk)
 	if err != nil {
-		return fmt.Errorf("read it: %w", err)
+		return fmt.Errorf("read file: %w", err)
 	}
 	is := s.buf[:got]
 	s.stats.Read += int64(got)

@@ -108,7 +108,7 @@ func Reset(ctx context.Context, data, run, socket string) error {
 	}
 	lock, err := membership.LockDir(data, 0o700)
 	if errors.Is(err, membership.ErrLocked) {
-		return fmt.Errorf("reset: warren is running with %s; try: warren stop", data)
+		return fmt.Errorf("reset: warren is running with data directory %s; try: warren stop", data)
 	}
 	if err != nil {
 		return fmt.Errorf("reset: %w", err)

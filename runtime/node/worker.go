@@ -111,7 +111,7 @@ func (w *worker) openUplink() error {
 		Log: w.log.WithName("journal"), StartTimeout: cacheTimeout,
 		Anchor: clusterKey, CheckAnchor: func(o meta.Object) error {
 			if id := o.(*v1.Cluster).Spec.ID; id != w.id.Cluster {
-				return fmt.Errorf("node %s belongs to %s, they have %s", w.id.Name, w.id.Cluster, id)
+				return fmt.Errorf("node %s belongs to %s, but the managers belong to %s", w.id.Name, w.id.Cluster, id)
 			}
 			return nil
 		},

@@ -21,7 +21,7 @@ import (
 )
 
 // ErrWrongCluster means that the other side belongs to another cluster.
-var ErrWrongCluster = errors.New("it is not of the cluster that the token or the keys are of")
+var ErrWrongCluster = errors.New("it does not belong to the same cluster as the token or the keys")
 
 // JoinRequest is the request of a machine or a user for a certificate, with a new key that never leaves the machine.
 type JoinRequest struct {

@@ -151,7 +151,7 @@ func (s *socket) Close() error {
 func Detach(l net.Listener) (*os.File, error) {
 	s, ok := l.(*socket)
 	if !ok {
-		return nil, fmt.Errorf("%s is not a socket of ListenUnix", l.Addr())
+		return nil, fmt.Errorf("%s was not created by ListenUnix", l.Addr())
 	}
 	f, err := s.File()
 	if err == nil {

@@ -149,7 +149,7 @@ func decodeOp(kinds meta.Kinds, x *rpc.Op) (store.Op, error) {
 	case rpc.Verb_PUT:
 		op.Verb = store.Put
 	default:
-		return op, fmt.Errorf("verb %d is unknown", x.GetVerb())
+		return op, fmt.Errorf("unknown verb %d", x.GetVerb())
 	}
 	o, err := kinds.Decode(x.GetJson())
 	if err != nil {

@@ -212,7 +212,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	select {
 	case <-calm:
 	case <-ctx.Done():
-		err = fmt.Errorf("shut the server down: %w", ctx.Err())
+		err = fmt.Errorf("shut down server: %w", ctx.Err())
 		s.grpc.Stop()
 		<-calm
 	}

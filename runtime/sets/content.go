@@ -87,13 +87,13 @@ func (s Store) read(ctx context.Context, v v1.SetVersion) ([]byte, error) {
 	for i := range v.Parts {
 		o, err := s.Store.Get(ctx, meta.Key{Kind: v1.SetRevisionKind.Name, Name: v1.SetRevisionName(v.Content, i)})
 		if err != nil {
-			return nil, fmt.Errorf("its manifests: %w", err)
+			return nil, fmt.Errorf("read its manifests: %w", err)
 		}
 		switch part := &o.(*v1.SetRevision).Spec; {
 		case part.Sealed == nil:
 			packed = append(packed, part.Plain...)
 		case part.Sealed.Locked:
-			return nil, errors.Join(fmt.Errorf("its manifests: %w", encryption.ErrLocked), s.OpenSecrets(ctx, o))
+			return nil, errors.Join(fmt.Errorf("read its manifests: %w", encryption.ErrLocked), s.OpenSecrets(ctx, o))
 		case part.Sealed.DecryptError != "":
 			return nil, fmt.Errorf("its manifests cannot be read: %s", part.Sealed.DecryptError)
 		default:

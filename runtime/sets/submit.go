@@ -110,7 +110,7 @@ func (s Store) Open(ctx context.Context, from Source) (*v1.Set, error) {
 	case err != nil:
 		return nil, err
 	case set.Metadata.Owner != owner:
-		return nil, fmt.Errorf("%s of an earlier source is still there: %w", set.Key(), store.ErrConflict)
+		return nil, fmt.Errorf("%s still exists and belongs to an earlier source: %w", set.Key(), store.ErrConflict)
 	case set.Spec.Wanted.Number != 0 || set.Status.Applied.Number != 0 || from.Earlier.Applied.Name == "":
 		return set, nil
 	}

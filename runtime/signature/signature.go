@@ -70,9 +70,9 @@ func parseKey(line string) (Key, error) {
 	public, comment, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
 	switch {
 	case err != nil:
-		return Key{}, errors.New("no public key like ssh-ed25519 AAAA... name")
+		return Key{}, errors.New("not a public key of the form ssh-ed25519 AAAA... name")
 	case len(options) > 0:
-		return Key{}, fmt.Errorf("%s: options before a key have no meaning here; write the key alone", strings.Join(options, ","))
+		return Key{}, fmt.Errorf("%s: options before a key are not supported; write the key alone", strings.Join(options, ","))
 	case !slices.Contains(kinds, public.Type()):
 		return Key{}, fmt.Errorf("a key of type %s is not accepted; create one with ssh-keygen -t ed25519", public.Type())
 	}

@@ -126,11 +126,11 @@ func TestBadKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, says := range map[string]string{
-		"\n" + line[:40]:                        "line 2: no public key",
+		"\n" + line[:40]:                        "line 2: not a public key",
 		"-----BEGIN OPENSSH PRIVATE KEY-----\n": "line 1: this is a private key",
 		`cert-authority ` + line:                "cert-authority: options before a key",
 		string(weak):                            "line 1: an RSA key of 1024 bits",
-		"ssh-ed25519 AAAA":                      "no public key like",
+		"ssh-ed25519 AAAA":                      "not a public key of the form",
 		"anna@example.com " + line:              "write the key alone",
 	} {
 		if keys, err := ParseKeys(text); err == nil || !strings.Contains(err.Error(), says) {

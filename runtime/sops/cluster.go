@@ -20,7 +20,7 @@ import (
 func WithSecret(ctx context.Context, in store.Store, name, setting string) *Decrypter {
 	return NewDecrypter(func() (Keys, error) {
 		if name == "" {
-			return Keys{}, fmt.Errorf("no key is given; name the Secret that has it in %s: warrenctl help secrets", setting)
+			return Keys{}, fmt.Errorf("no key was given; name the Secret that holds it in %s: warrenctl help secrets", setting)
 		}
 		return secretKeys(ctx, in, name)
 	})

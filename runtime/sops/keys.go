@@ -76,7 +76,7 @@ func UserKeys(getenv func(string) string) (Keys, error) {
 		k.add(data)
 		from = append(from, name)
 	} else if len(from) == 0 && (dir == "" || errors.Is(err, fs.ErrNotExist)) {
-		return k, fmt.Errorf("no key is given; set SOPS_AGE_KEY_FILE or SOPS_AGE_KEY, or put it into %s", name)
+		return k, fmt.Errorf("no key was given; set SOPS_AGE_KEY_FILE or SOPS_AGE_KEY, or put it into %s", name)
 	} else if len(from) == 0 {
 		return k, fmt.Errorf("the key cannot be read: %w", err)
 	}

@@ -52,7 +52,7 @@ func (m metadata) recipients() (all []recipient, err error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, errors.New("it is encrypted for no age key, and PGP or KMS are not supported; add one with sops updatekeys")
+		return nil, errors.New("it is not encrypted for any age key, and PGP and KMS are not supported; add one with sops updatekeys")
 	}
 	return all, nil
 }
@@ -84,7 +84,7 @@ func (m metadata) dataKey(load func() (Keys, error)) ([]byte, error) {
 		}
 		return key, nil
 	}
-	return nil, fmt.Errorf("it is encrypted for %s, but %s has the key for %s; add that with sops updatekeys", some(wanted), keys.from,
+	return nil, fmt.Errorf("it is encrypted for %s, but %s has the key for %s; add that key with sops updatekeys", some(wanted), keys.from,
 		some(keys.public()))
 }
 

@@ -133,7 +133,7 @@ func (d *Decrypter) moveEnv(o meta.Object) (*v1.Secret, error) {
 			}
 			if strings.Contains(v.Value, "$(") || strings.Contains(v.Value, "$$") {
 				if t.ExpandEnv || prefix != "" { // which is not done in the values of Secrets
-					return nil, fmt.Errorf("variable %s has both $ and the encrypted %s; give that a variable of its own", v.Name, h.origin)
+					return nil, fmt.Errorf("variable %s has both $ and the encrypted %s; move the encrypted value to a separate variable", v.Name, h.origin)
 				}
 			}
 			value, err := d.expand(v.Value)

@@ -156,7 +156,7 @@ func TestRefusesChangedFiles(t *testing.T) {
 		{"conflict", whole, `name: db`, "<<<<<<< HEAD\nname: db", "damaged"},
 		{"alias", whole, `name: db`, "name: &x db\nmore: *x", "alias"},
 		{"data key", whole, `(FILE-----\n +)YWdl`, "${1}AAAA", "is damaged"},
-		{"no age", whole, `    age:`, `    pgp:`, "for no age key"},
+		{"no age", whole, `    age:`, `    pgp:`, "not encrypted for any age key"},
 		{"groups", whole, `    age:`, "    key_groups: [{pgp: [{fp: a}]}, {pgp: [{fp: b}]}]\n    age:", "key_groups"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -205,7 +205,7 @@ func TestUserKeys(t *testing.T) {
 	env := map[string]string{"XDG_CONFIG_HOME": dir}
 	load := func() (Keys, error) { return UserKeys(func(name string) string { return env[name] }) }
 	_, err := load()
-	wantError(t, err, "no key is given", "SOPS_AGE_KEY_FILE")
+	wantError(t, err, "no key was given", "SOPS_AGE_KEY_FILE")
 	env["SOPS_AGE_KEY_FILE"] = "AGE-SECRET-KEY-1hunter2"
 	_, err = load()
 	wantError(t, err, "SOPS_AGE_KEY_FILE cannot be read")

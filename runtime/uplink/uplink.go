@@ -61,7 +61,7 @@ func Open(managers []string, dir, machine string, save func([]string) error, log
 		}
 	}
 	if len(managers) == 0 {
-		return nil, errors.New("this node knows no manager: node.json is damaged; run warren reset and join again")
+		return nil, errors.New("this node knows of no manager: node.json is damaged; run warren reset and join again")
 	}
 	u := &Uplink{identity: id, machine: machine, managers: managers, saved: managers, save: save, log: log, OnRenewed: func() {},
 		Sightings: func(context.Context) []netip.Addr { return nil }, dialer: proxy.FromEnvironment().WithoutKeepAlive(), interval: v1.DefaultHeartbeat,

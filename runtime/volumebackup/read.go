@@ -59,10 +59,10 @@ func open(r io.Reader, unlock func([]byte) (*encryption.Blocks, error)) (*Reader
 		return nil, err
 	}
 	if err := json.Unmarshal(about, &in.About); err != nil {
-		return nil, fmt.Errorf("%w: its description: %w", encryption.ErrDamaged, err)
+		return nil, fmt.Errorf("%w: decode header: %w", encryption.ErrDamaged, err)
 	}
 	if in.About.Format < 1 || in.About.Format > Format {
-		return nil, fmt.Errorf("has format %d, this warren reads those up to %d; use warren %s", in.About.Format, Format, in.About.Warren)
+		return nil, fmt.Errorf("has format %d, but this version of warren reads formats up to %d; use warren %s", in.About.Format, Format, in.About.Warren)
 	}
 	in.next, in.at = 1, in.at+f.size()
 	return in, nil
@@ -145,7 +145,7 @@ func (t *Totals) apply(m *backupBlock, to sink) error {
 	}
 	var want Totals
 	if err := json.Unmarshal(m.block, &want); err != nil {
-		return m.damaged(fmt.Errorf("%w: its end: %w", encryption.ErrDamaged, err))
+		return m.damaged(fmt.Errorf("%w: decode trailer: %w", encryption.ErrDamaged, err))
 	}
 	if *t != want {
 		return fmt.Errorf("%w: it has %d files with %d bytes, but its trailer lists %d with %d", encryption.ErrDamaged, t.Entries, t.Bytes, want.Entries, want.Bytes)

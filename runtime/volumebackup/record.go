@@ -51,7 +51,7 @@ func (e *entry) encode(b []byte) []byte {
 	return b
 }
 
-var errRecord = errors.New("has a record that this warren cannot read")
+var errRecord = errors.New("has a record that this version of warren cannot read")
 
 // cursor parses records.
 type cursor struct{ mirror.Reader }

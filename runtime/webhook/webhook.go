@@ -140,7 +140,7 @@ func describe(err error) error {
 	case errors.As(err, new(*net.DNSError)):
 		return fmt.Errorf("the name of %s cannot be resolved", who)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return fmt.Errorf("the certificate of %s is signed by an unknown authority; put that into the key ca of the Secret", who)
+		return fmt.Errorf("the certificate of %s is signed by an unknown authority; put its certificate into the key ca of the Secret", who)
 	case errors.As(err, new(x509.HostnameError)):
 		return fmt.Errorf("the certificate of %s is for another name", who)
 	case errors.As(err, new(*tls.CertificateVerificationError)):

@@ -140,16 +140,16 @@ func TestErrorsHaveNoAddress(t *testing.T) {
 	send := func(address, want string) {
 		t.Helper()
 		err := Sender{}.Send(t.Context(), notifications.Webhook{URL: address}, message)
-		if err == nil || err.Error() != want || errors.Is(err, notifications.ErrRejected) != strings.Contains(want, "rejects") {
+		if err == nil || err.Error() != want || errors.Is(err, notifications.ErrRejected) != strings.Contains(want, "rejected") {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 	for code, want := range map[string]string{
 		"0":   "the connection to the webhook was closed without a valid answer",
-		"302": "the webhook rejects the message: 302 Found; redirects are not followed",
-		"400": "the webhook rejects the message: 400 Bad Request",
-		"403": "the webhook rejects the message: 403 Forbidden",
-		"404": "the webhook rejects the message: 404 Not Found (no_service)",
+		"302": "the webhook rejected the message: 302 Found; redirects are not followed",
+		"400": "the webhook rejected the message: 400 Bad Request",
+		"403": "the webhook rejected the message: 403 Forbidden",
+		"404": "the webhook rejected the message: 404 Not Found (no_service)",
 		"429": "the webhook answers 429 Too Many Requests",
 		"503": "the webhook answers 503 Service Unavailable",
 	} {

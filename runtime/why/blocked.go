@@ -72,7 +72,7 @@ func (s *explainer) addServiceBlockages(all []nodeBlockage) {
 		}
 	}
 	if len(all) > 0 {
-		s.addCommand("warrenctl why node/%s   # has the remedy", all[0].node)
+		s.addCommand("warrenctl why node/%s   # shows how to fix it", all[0].node)
 	}
 }
 

@@ -28,11 +28,11 @@ func TestBlocked(t *testing.T) {
 	r.node("n2", v1.NodeReady)
 	r.block("n2", forward, outbound)
 	r.says("Node", "n2", "node/n2 is ready, but a chain drops connections", "a chain drops the way out", "try: open it")
-	r.says("Service", "web", "service/web is healthy: all of its 1 task run")
+	r.says("Service", "web", "service/web is healthy: its task is running")
 	r.block("n1", outbound)
-	r.says("Service", "web", "service/web is healthy: all of its 1 task run", "on node n1 a chain drops the way out")
+	r.says("Service", "web", "service/web is healthy: its task is running", "on node n1 a chain drops the way out")
 	r.as("user root", r.web(func(s *v1.Service) {
 		s.Spec.Ports = []v1.ServicePort{{Port: 80, TargetPort: 80, Protocol: v1.TCP, Publish: v1.PublishCluster, HostPort: 80}}
 	}))
-	r.says("Service", "web", "service/web runs, but on node n2 a chain drops connections", "try: warrenctl why node/n2")
+	r.says("Service", "web", "service/web is running, but on node n2 a chain drops connections", "try: warrenctl why node/n2")
 }

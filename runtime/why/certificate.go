@@ -9,9 +9,9 @@ import (
 
 func (s *explainer) certificate(c *v1.Certificate) {
 	st, issuing := &c.Status, c.Status.Conditions.Find(v1.ConditionIssuing)
-	what, renewAt := "is not renewed yet", st.Issued.RenewAt(s.Now)
+	what, renewAt := "has not been renewed yet", st.Issued.RenewAt(s.Now)
 	if st.Issued.Serial == "" {
-		what = "is not issued yet"
+		what = "has not been issued yet"
 	}
 	switch {
 	case issuing.Status == "":
@@ -19,9 +19,9 @@ func (s *explainer) certificate(c *v1.Certificate) {
 	case issuing.Status == meta.True:
 		s.setCause("%s: %s", what, issuing.Message)
 	case len(st.Ingresses) == 0:
-		s.setCause("is not renewed: no Ingress asks for it; it is kept in case one does again")
+		s.setCause("will not be renewed: no Ingress requests it; it is kept in case one needs it again")
 	case !renewAt.After(s.Now) || st.Request != c.Metadata.Annotations[v1.AnnotationRenewAt]:
-		s.setCause("is due, but the leader has not started to renew it; a locked leader cannot renew certificates")
+		s.setCause("is due for renewal, but the leader has not started to renew it; a locked leader cannot renew certificates")
 		s.addCommand("warrenctl cluster unlock")
 	default:
 		s.setCause("is valid, and will be renewed %s", v1.Until(renewAt, s.Now))
@@ -39,7 +39,7 @@ func (s *explainer) certificate(c *v1.Certificate) {
 		s.addCommand("warrenctl certificate renew %s", c.Metadata.Name)
 	}
 	if len(st.Ingresses) > 0 {
-		s.addDetail("it is for ingress/%s", strings.Join(st.Ingresses, ", ingress/"))
+		s.addDetail("it is used by ingress/%s", strings.Join(st.Ingresses, ", ingress/"))
 	}
 	s.events(false)
 }

@@ -22,8 +22,8 @@ func TestCertificate(t *testing.T) {
 	for want, status := range map[string]v1.CertificateStatus{
 		"is valid, and will be renewed in 50d":      {Ingresses: shop, Issued: issued(10), Conditions: issuing(meta.False, "")},
 		"a locked leader cannot renew certificates": {Ingresses: shop, Issued: issued(70), Conditions: issuing(meta.False, "")},
-		"no Ingress asks for it":                    {Issued: issued(70), Conditions: issuing(meta.False, "")},
-		"is not issued yet: no such name\n  the next attempt is in 8m, after 3 refusals": {Ingresses: shop, Conditions: issuing(meta.True, "no such name"),
+		"no Ingress requests it":                    {Issued: issued(70), Conditions: issuing(meta.False, "")},
+		"has not been issued yet: no such name\n  the next attempt is in 8m, after 3 refusals": {Ingresses: shop, Conditions: issuing(meta.True, "no such name"),
 			Failure: v1.IssueFailure{Reason: "Refused", Message: "no such name", Refusals: 3, RetryAt: now.Add(8 * time.Minute)}},
 	} {
 		c := meta.New[v1.Certificate]("shop")

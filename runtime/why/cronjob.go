@@ -12,9 +12,9 @@ func (s *explainer) cronJob(c *v1.CronJob) {
 	st, zone := &c.Status, c.Spec.TimeZone
 	switch ready := st.Conditions.Find(v1.ConditionReady); {
 	case ready.Status == "" || st.ObservedGeneration < c.Metadata.Generation:
-		s.setCause("has not been processed with its latest settings yet")
+		s.setCause("was changed, and the leader has not processed the change yet")
 	case ready.Status != meta.True:
-		s.setCause("is not ready for %s: %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
+		s.setCause("is not ready (for %s): %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	case c.Spec.Suspend:
 		s.setCause("is suspended: %s", ready.Message)
 	default:

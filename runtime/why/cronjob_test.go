@@ -24,5 +24,5 @@ func TestCronJob(t *testing.T) {
 		"the last run was scheduled for 2025-07-04 02:30:00 CEST",
 		"missed 3 runs from 2025-07-01 02:30:00 CEST to 2025-07-03 02:30:00 CEST: nothing could start jobs")
 	is(meta.Unknown, "node n1 is not responding")
-	r.says("CronJob", "export", "cronjob/export is not ready for 0s: node n1 is not responding", "try: warrenctl why node/n1")
+	r.says("CronJob", "export", "cronjob/export is not ready (for 0s): node n1 is not responding", "try: warrenctl why node/n1")
 }

@@ -33,16 +33,16 @@ func TestWaitsForServices(t *testing.T) {
 	})
 	waits("db-1-1", "waits until service migrate is completed")
 	waits("web-1-1", "waits until service db is ready")
-	const failed = "that has failed permanently, until a user changes or restarts service migrate: migrate-1-1 was given up 0s ago: exited with code 1; spec.restart.policy is Never"
-	r.says("Task", "db-1-1", "task/db-1-1 does not run yet: it waits until service migrate is completed; "+failed, "try: warrenctl why service/migrate")
-	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: it waits until service db is ready; db-1-1 does not run yet: it waits until service migrate is completed; "+failed,
+	const failed = "that service has failed, and stays failed until a user changes or restarts service migrate: migrate-1-1 failed 0s ago and will not be restarted: exited with code 1; spec.restart.policy is Never"
+	r.says("Task", "db-1-1", "task/db-1-1 is not running yet: it waits until service migrate is completed; "+failed, "try: warrenctl why service/migrate")
+	r.says("Task", "web-1-1", "task/web-1-1 is not running yet: it waits until service db is ready; db-1-1 is not running yet: it waits until service migrate is completed; "+failed,
 		"try: warrenctl why service/db")
 
 	r.other("migrate", func(s *v1.Service) {})
-	r.says("Task", "db-1-1", "task/db-1-1 does not run yet: it waits until service migrate is completed; "+
+	r.says("Task", "db-1-1", "task/db-1-1 is not running yet: it waits until service migrate is completed; "+
 		"that will never happen, since its tasks are always restarted: give it restart: {policy: OnFailure}")
 	r.other("db", func(s *v1.Service) { s.Spec.Replicas = new(0) })
-	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: it waits until service db is ready; that service runs no task: spec.replicas is 0")
+	r.says("Task", "web-1-1", "task/web-1-1 is not running yet: it waits until service db is ready; that service has no tasks: spec.replicas is 0")
 }
 
 // What another container of a task has to say is in its own log.
@@ -55,9 +55,9 @@ func TestFailedInitContainer(t *testing.T) {
 		s.Phase, s.Reason, s.Failures, s.Message = v1.TaskPreparing, v1.ReasonCrashLoop, 3, "init container migrate: exited with code 7; started again at 12:00:05Z"
 	})
 	r.words = []string{"no such table"}
-	r.says("Task", "web-1-1", "task/web-1-1 does not run: its init container migrate: exited with code 7; started again at 12:00:05Z (3 failures in a row)",
+	r.says("Task", "web-1-1", "task/web-1-1 is not running: its init container migrate: exited with code 7; started again at 12:00:05Z (3 failures in a row)",
 		"migrate wrote: no such table", "try: warrenctl logs web-1-1 -c migrate --tail 20")
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 does not run: its init container migrate: exited with code 7; started again at 12:00:05Z (3 failures in a row)",
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is not running: its init container migrate: exited with code 7; started again at 12:00:05Z (3 failures in a row)",
 		"try: warrenctl logs web-1-1 -c migrate --tail 20")
 }
 
@@ -78,6 +78,6 @@ func TestTakenBackWithConfigs(t *testing.T) {
 	r.as("user root", store.Op{Verb: store.Put, Key: page.Key(), Object: again, Guard: store.Any},
 		r.web(func(s *v1.Service) { s.Spec.Command = []string{"/nonsense"} }))
 	r.status("web-1-2", func(s *v1.TaskStatus) { s.Phase, s.Failures, s.Message = v1.TaskRunning, 5, "exited with code 3" })
-	r.says("Service", "web", "service/web runs revision 1 again, since revision 2 failed: web-1-2 keeps failing: exited with code 3",
+	r.says("Service", "web", "service/web was rolled back to revision 1 because revision 2 failed: web-1-2 keeps failing: exited with code 3",
 		"its tasks have config/page as in revision 1, not the current content")
 }

@@ -11,9 +11,9 @@ const maxCandidates = 10
 func (s *explainer) floatingAddress(a *v1.FloatingAddress) {
 	switch ready := a.Status.Conditions.Find(v1.ConditionReady); {
 	case ready.Status == "" || a.Status.ObservedGeneration < a.Metadata.Generation:
-		s.setCause("has not been processed with its latest settings yet")
+		s.setCause("was changed, and the leader has not processed the change yet")
 	case ready.Status != meta.True:
-		s.setCause("is not ready for %s: %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
+		s.setCause("is not ready (for %s): %s", v1.Age(ready.TransitionTime, s.Now), ready.Message)
 	case len(a.Status.Standby) == 0:
 		s.setCause("is ready, but no healthy node could take it over: %s", ready.Message)
 	default:

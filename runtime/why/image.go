@@ -35,14 +35,14 @@ func (s *explainer) describeImageSource(t *v1.Task) string {
 		if len(from.Nodes) > 0 {
 			origin = nodes
 		}
-		text = " from node " + from.Fetcher + ", which gets it from " + origin + " for all"
+		text = " from node " + from.Fetcher + ", which pulls it from " + origin + " for all nodes"
 		if from.FetcherProgress != "" {
 			text += " (" + from.FetcherProgress + ")"
 		}
 	case len(from.Nodes) > 0 && pinned:
 		text = " from " + nodes
 	case len(from.Nodes) > 0:
-		text += ", or from " + nodes + " if that does not answer"
+		text += ", or from " + nodes + " if the registry does not answer"
 	}
 	if from.Progress != "" {
 		text += ": " + from.Progress

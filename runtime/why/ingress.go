@@ -48,7 +48,7 @@ func (s *explainer) ingressNodes(x *v1.Ingress, ready meta.Condition) {
 			s.addDetail("node %s: %s", n.Metadata.Name, n.Status.Ingress.Error)
 		case blocked >= 0:
 			s.addDetail("on node %s %s", n.Metadata.Name, n.Status.Blocked[blocked].Message)
-			s.addCommand("warrenctl why node/%s   # has the remedy", n.Metadata.Name)
+			s.addCommand("warrenctl why node/%s   # shows how to fix it", n.Metadata.Name)
 		}
 		return len(s.More) < most
 	})

@@ -25,7 +25,7 @@ func (s *explainer) job(j *v1.Job) {
 		failed = nil
 	case result.Type == v1.ConditionFailed:
 		s.setCause("failed %s: %s", s.ago(result.TransitionTime), result.Message)
-		s.addDetail("it does not run again, unless it is deleted and applied again")
+		s.addDetail("it will not run again unless it is deleted and reapplied")
 	case st.ObservedGeneration < j.Metadata.Generation:
 		s.setCause("was changed and its controller has not processed it yet: is there a leader? (warrenctl get nodes)")
 	case target.Status == meta.True:
@@ -44,7 +44,7 @@ func (s *explainer) job(j *v1.Job) {
 		s.setCause("is running, and has %d of %s: %s %s%s", st.Succeeded, count(j.Spec.Wanted(), "completion"), open[0].Metadata.Name,
 			s.describeTask(open[0]), others(len(open)-1))
 	case *j.Spec.Parallelism == 0:
-		s.setCause("runs no task: spec.parallelism is 0")
+		s.setCause("has no tasks: spec.parallelism is 0")
 	default:
 		s.setCause("is waiting to retry after %s; spec.backoffLimit is %d", count(st.Failed, "failed attempt"), *j.Spec.BackoffLimit)
 	}

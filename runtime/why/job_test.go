@@ -17,6 +17,6 @@ func TestJobWaitsForAWriter(t *testing.T) {
 	task.Status = v1.TaskStatus{Phase: v1.TaskPreparing, Reason: v1.ReasonPrepared, Message: "waits until db-1-1 has stopped, which writes volume db"}
 	r.put(j)
 	r.put(task)
-	r.says("Job", "a", "job/a has 0 of 1 completion: a.1 does not run yet: node n1 has its image, and it "+task.Status.Message,
+	r.says("Job", "a", "job/a has 0 of 1 completion: a.1 is not running yet: node n1 has its image, and it "+task.Status.Message,
 		"a service does not yield to a job: scale it to 0, or mount the volume with readOnly: true if the job only reads")
 }

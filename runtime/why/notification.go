@@ -19,10 +19,10 @@ func (s *explainer) notification(n *v1.Notification) {
 		s.setCause("is ready: %s", ready.Message)
 	}
 	if len(st.Queue) > 0 {
-		s.addDetail("the queue has %s, the oldest from %s", count(st.Queued(), "alert"), s.ago(st.Queue[0].Time))
+		s.addDetail("the queue has %s; the oldest was added %s", count(st.Queued(), "alert"), s.ago(st.Queue[0].Time))
 	}
 	if st.Dropped > 0 {
-		s.addDetail("a full queue has dropped %s", count(int(st.Dropped), "alert"))
+		s.addDetail("the queue overflowed and dropped %s", count(int(st.Dropped), "alert"))
 	}
 	failing := st.Failing()
 	for _, x := range failing[:min(len(failing), maxIncidents)] {
@@ -30,7 +30,7 @@ func (s *explainer) notification(n *v1.Notification) {
 		if x.Relapses > 0 {
 			flaps = "; it is flapping, so its recovery is posted later"
 		}
-		s.addDetail("%s has been failing since %s: %s%s", name(x.About), s.ago(x.Began), x.Reason, flaps)
+		s.addDetail("%s started failing %s: %s%s", name(x.About), s.ago(x.Began), x.Reason, flaps)
 	}
 	if more := len(failing) - maxIncidents; more > 0 {
 		s.addDetail("and %d more", more)

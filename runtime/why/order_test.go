@@ -71,8 +71,8 @@ func (s *shop) has(tasks ...string) {
 }
 
 const (
-	waitsForDB      = "service/migrate is not updated yet: it waits for the update of service db"
-	waitsForMigrate = "service/web is not updated yet: it waits for the update of service migrate"
+	waitsForDB      = "service/migrate has not been updated yet: it waits for the update of service db"
+	waitsForMigrate = "service/web has not been updated yet: it waits for the update of service migrate"
 )
 
 func TestUpdatesInOrder(t *testing.T) {

@@ -17,8 +17,8 @@ func TestNotReady(t *testing.T) {
 	r.status("web-1-1", func(s *v1.TaskStatus) {
 		s.Reason, s.Message = v1.ReasonNotReady, "GET / on port 80: 503 Service Unavailable"
 	})
-	r.says("Task", "web-1-1", "task/web-1-1 has been running on node n1 for 60s and gets no connections, because it is not ready: GET / on port 80: 503 Service Unavailable",
+	r.says("Task", "web-1-1", "task/web-1-1 has been running on node n1 for 60s but gets no connections, because it is not ready: GET / on port 80: 503 Service Unavailable",
 		"try: warrenctl logs web-1-1 --tail 20")
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 has been running on node n1 for 60s and gets no connections, because it is not ready: "+
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 has been running on node n1 for 60s but gets no connections, because it is not ready: "+
 		"GET / on port 80: 503 Service Unavailable")
 }

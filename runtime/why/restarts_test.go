@@ -7,7 +7,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-const healthy = "service/web is healthy: all of its 3 tasks run"
+const healthy = "service/web is healthy: all 3 tasks are running"
 
 // restartRig returns a service with three tasks that have run for some time.
 func restartRig(t *testing.T, age time.Duration) *rig {

@@ -19,13 +19,13 @@ func (s *explainer) service(svc *v1.Service) {
 	case st.ObservedGeneration < svc.Metadata.Generation:
 		s.setCause("was changed and the reconciler has not processed it yet: is there a leader? (warrenctl get nodes)")
 	case st.Desired == 0:
-		s.setCause("runs no task: %s", s.whyNoTasks(svc))
+		s.setCause("has no tasks: %s", s.whyNoTasks(svc))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolledBack:
 		s.takenBack(svc)
 	case v1.AwaitedUpdates(svc) != "":
-		s.setCause("is not updated yet: it %s", v1.AwaitedUpdates(svc))
+		s.setCause("has not been updated yet: it %s", v1.AwaitedUpdates(svc))
 	case waits != nil:
-		s.setCause("is not updated: the update waits for %s, which %s", waits.Metadata.Name, s.describeTask(waits))
+		s.setCause("is not up to date: the update is waiting for %s, which %s", waits.Metadata.Name, s.describeTask(waits))
 		s.addNextCommand(waits)
 	case slices.ContainsFunc(ill, s.booting):
 		t := ill[slices.IndexFunc(ill, s.booting)]
@@ -39,9 +39,9 @@ func (s *explainer) service(svc *v1.Service) {
 	case len(tasks) < st.Desired:
 		s.setCause("has %d of %s ready, and the others have not been created yet", st.Ready, count(st.Desired, "task"))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolloutPaused:
-		s.setCause("is partly updated, %d of %s, and is paused: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
+		s.setCause("has updated %d of %s, and the update is paused: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
 	case st.Updated < st.Desired:
-		s.setCause("is being updated: %d of %s have the new template", st.Updated, count(st.Desired, "task"))
+		s.setCause("is being updated: the new template is in use by %d of %s", st.Updated, count(st.Desired, "task"))
 	case v1.HasToComplete(svc):
 		s.setCause("is still running, and other services are waiting for it to complete: %s", st.Conditions.Find(v1.ConditionAvailable).Message)
 	default:
@@ -49,13 +49,13 @@ func (s *explainer) service(svc *v1.Service) {
 	}
 	s.addServiceBlockages(blocked)
 	if restored := svc.Metadata.Annotations[v1.AnnotationRestoredSources]; restored != "" && s.hasEarlierSources(svc) {
-		s.addDetail("an undo restored earlier versions of Secrets or Configs, until it is applied again: %s", restored)
+		s.addDetail("an undo restored earlier versions of Secrets or Configs, which it keeps until it is applied again: %s", restored)
 	}
 	if r := st.Rollout; r != nil && r.Probation {
 		s.addDetail("revision %d is on probation for %s: it fails if its tasks crash repeatedly", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
 	}
 	if paths := v1.UnmountedPaths(tasks...); len(paths) > 0 {
-		s.addDetail("nothing is mounted at %s, which its image declares as a volume; what is written there is lost at each restart",
+		s.addDetail("nothing is mounted at %s, which its image declares as a volume; data written there is lost at each restart",
 			strings.Join(paths, " and "))
 	}
 	s.addExplanations(s.key)
@@ -71,10 +71,10 @@ func (s *explainer) service(svc *v1.Service) {
 // takenBack explains which change failed and why, and who made it.
 func (s *explainer) takenBack(svc *v1.Service) {
 	r := svc.Status.Rollout
-	s.setCause("runs revision %d again, since revision %d failed: %s", r.To, r.Revision, r.Message)
+	s.setCause("was rolled back to revision %d because revision %d failed: %s", r.To, r.Revision, r.Message)
 	if o, ok := s.Snapshot.Get(meta.Key{Kind: v1.RevisionKind.Name, Name: v1.RevisionName(svc.Metadata.Name, r.Template)}); ok {
 		if cause := o.(*v1.Revision).Spec.Cause; cause != "" {
-			s.addDetail("the cause of revision %d: %s", r.Revision, cause)
+			s.addDetail("revision %d was created by this change: %s", r.Revision, cause)
 		}
 	}
 	s.Snapshot.Where(v1.RevisionKind.Name, v1.ByService, svc.Metadata.Name, func(o meta.Object) {
@@ -124,9 +124,9 @@ func others(n int) string {
 func (v *Input) whyNoTasks(svc *v1.Service) string {
 	if svc.Spec.Mode == v1.Global {
 		if len(svc.Spec.Placement.Constraints) > 0 {
-			return "it runs one on every node that has " + strings.Join(svc.Spec.Placement.Constraints, " and ") + ", and there is none"
+			return "it runs one task on every node that matches " + strings.Join(svc.Spec.Placement.Constraints, " and ") + ", but no node does"
 		}
-		return "it runs one on every node, and there are no nodes"
+		return "it runs one task on every node, but there are no nodes"
 	}
 	return "spec.replicas is 0"
 }
@@ -149,16 +149,16 @@ func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []nodeBlockage) {
 		s.addNextCommand(t)
 		named = t
 	case len(blocked) > 0 && blocked[0].severity() > 0:
-		s.setCause("runs, but on node %s %s", blocked[0].node, blocked[0].Message)
+		s.setCause("is running, but on node %s %s", blocked[0].node, blocked[0].Message)
 	case len(troubled) > 0:
 		named = troubled[0]
 		s.setCause("is running, but has problems: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
 	case ended == 0:
-		s.setCause("is healthy: all of its %s run", count(len(tasks), "task"))
+		s.setCause("is healthy: %s running", allTasks(len(tasks), "is", "are"))
 	case ended == len(tasks):
-		s.setCause("has completed: all of its %s have finished successfully", count(ended, "task"))
+		s.setCause("has completed: %s finished successfully", allTasks(ended, "has", "have"))
 	default:
-		s.setCause("is healthy: of its %s %d run and %d have finished successfully", count(len(tasks), "task"), len(tasks)-ended, ended)
+		s.setCause("is healthy: it has %s, %d running and %d finished successfully", count(len(tasks), "task"), len(tasks)-ended, ended)
 	}
 	for _, t := range tasks {
 		if t != named && (t.Status.Restarts > 0 || slices.Contains(troubled, t)) && len(s.More) < maxTasks {

@@ -18,7 +18,7 @@ func (s *explainer) gitSource(g *v1.GitSource) {
 	set := s.setNamed(v1.GitSetPrefix + name)
 	switch {
 	case v1.IsSuspended(g):
-		s.setCause("is suspended: the repository is not checked, and manual changes stay")
+		s.setCause("is suspended: the repository is not checked, and manual changes are not reverted")
 		s.addRunning(set)
 		s.addCommand("warrenctl gitops resume %s", name)
 	case state.Applied.Status == "":
@@ -77,7 +77,7 @@ func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retr
 	case state.Failed:
 		s.setProblem("has failed", is.Message)
 	case is.Status != meta.True:
-		s.setProblem("is not done yet", is.Message)
+		s.setProblem("is still in progress", is.Message)
 	case state.Healthy.Status == meta.True:
 		s.setCause("has applied %s, and its services have started successfully", title)
 		return

@@ -31,7 +31,7 @@ func TestSources(t *testing.T) {
 	g = g.Clone().(*v1.GitSource)
 	g.Spec.Suspend = true
 	r.put(g)
-	r.says("GitSource", "site", "gitsource/site is suspended: the repository is not checked, and manual changes stay", "gitops resume site")
+	r.says("GitSource", "site", "gitsource/site is suspended: the repository is not checked, and manual changes are not reverted", "gitops resume site")
 
 	r.put(meta.New[v1.Bundle]("site"))
 	r.says("Bundle", "site", "bundle/site has not received a bundle yet")

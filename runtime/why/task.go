@@ -42,7 +42,7 @@ func (s *explainer) describeTask(t *v1.Task) string {
 	case st.Phase == v1.TaskComplete:
 		return fmt.Sprintf("has finished successfully, %s, %s", exitWords(t), s.ago(st.FinishedAt))
 	case st.Phase == v1.TaskFailed:
-		return fmt.Sprintf("was given up %s: %s%s", s.ago(st.FinishedAt), st.Message, policyWords(t))
+		return fmt.Sprintf("failed %s and will not be restarted: %s%s", s.ago(st.FinishedAt), st.Message, policyWords(t))
 	case st.Phase == v1.TaskRejected:
 		return fmt.Sprintf("can never run on node %s: %s", t.Spec.Node, st.Message)
 	case t.Spec.Node == "":
@@ -63,7 +63,7 @@ func dataWords(t *v1.Task) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "; its data is there, in volume " + strings.Join(names, " and ")
+	return "; its data is on that node, in volume " + strings.Join(names, " and ")
 }
 
 func (s *explainer) describeStopping(t *v1.Task) string {
@@ -138,36 +138,36 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	st := &t.Status
 	switch {
 	case st.Reason == imagePull && aboutContainer(st.Message):
-		return "does not run: the image of its " + st.Message
+		return "is not running: the image of its " + st.Message
 	case st.Reason == imagePull:
-		return fmt.Sprintf("does not run: its image %s cannot be fetched: %s", t.Spec.Image, strings.TrimPrefix(st.Message, "pull "+t.Spec.Image+": "))
+		return fmt.Sprintf("is not running: its image %s cannot be fetched: %s", t.Spec.Image, strings.TrimPrefix(st.Message, "pull "+t.Spec.Image+": "))
 	case st.Reason == v1.ReasonPrepared && strings.HasPrefix(st.Message, "waits until "): // for a volume
-		return fmt.Sprintf("does not run yet: node %s has its image, and it %s", t.Spec.Node, st.Message)
+		return fmt.Sprintf("is not running yet: node %s has its image, and it %s", t.Spec.Node, st.Message)
 	case st.Reason == v1.ReasonPrepared:
-		return fmt.Sprintf("does not run yet: node %s has its image, and will have room for it once the previous task is gone", t.Spec.Node)
+		return fmt.Sprintf("is not running yet: node %s has its image, and will have room for it once the previous task is gone", t.Spec.Node)
 	case st.PID != 0 && (st.Reason == v1.ReasonStarting || st.Reason == v1.ReasonNotReady):
 		return s.describeUnready(t)
 	case st.Reason == v1.ReasonSidecar:
-		return "runs, and is not ready: " + st.Message
+		return "is running, but is not ready: " + st.Message
 	case st.Reason == v1.ReasonInitializing || st.Reason == v1.ReasonDependency:
-		return "does not run yet: it " + st.Message + s.describeDependency(t)
+		return "is not running yet: it " + st.Message + s.describeDependency(t)
 	case st.Phase == "" || st.Phase == v1.TaskPending:
 		return fmt.Sprintf("is assigned to node %s, whose agent has not picked it up yet", t.Spec.Node)
 	case st.Failures > 0:
-		text := "does not run: " + asClause(st.Message) + inARow(st.Failures)
+		text := "is not running: " + asClause(st.Message) + inARow(st.Failures)
 		if full := s.fullDisk(t); full != "" {
 			text += "; " + full
 		}
 		return text
 	case st.Phase == v1.TaskPreparing && st.Message != "" && st.Reason == "":
-		return fmt.Sprintf("does not run yet: its image %s is being fetched again%s; the last attempt failed: %s", t.Spec.Image, s.describeImageSource(t),
+		return fmt.Sprintf("is not running yet: its image %s is being fetched again%s; the last attempt failed: %s", t.Spec.Image, s.describeImageSource(t),
 			strings.TrimPrefix(st.Message, "pull "+t.Spec.Image+": "))
 	case st.Message != "":
-		return "does not run: " + asClause(st.Message)
+		return "is not running: " + asClause(st.Message)
 	case st.Phase == v1.TaskPreparing:
-		return fmt.Sprintf("does not run yet: its image %s is being fetched%s", t.Spec.Image, s.describeImageSource(t))
+		return fmt.Sprintf("is not running yet: its image %s is being fetched%s", t.Spec.Image, s.describeImageSource(t))
 	}
-	return fmt.Sprintf("does not run yet: it is starting on node %s", t.Spec.Node)
+	return fmt.Sprintf("is not running yet: it is starting on node %s", t.Spec.Node)
 }
 
 // aboutContainer reports whether a message is about an init container or a sidecar.
@@ -190,7 +190,7 @@ func asClause(message string) string {
 func (v *Input) describeUnready(t *v1.Task) string {
 	st := &t.Status
 	if st.Reason == v1.ReasonNotReady {
-		return fmt.Sprintf("has been running on node %s for %s and gets no connections, because it is not ready: %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
+		return fmt.Sprintf("has been running on node %s for %s but gets no connections, because it is not ready: %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
 	}
 	return fmt.Sprintf("has been running on node %s for %s, and its readiness check %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
 }
@@ -215,7 +215,7 @@ func exitWords(t *v1.Task) string {
 	case st.ExitReason == lost:
 		return "it was lost when the machine or its shim went down"
 	case st.ExitCode == nil:
-		return "it could not be started at first"
+		return "an earlier attempt to start it failed"
 	case *st.ExitCode > 128 && *st.ExitCode < 160:
 		return fmt.Sprintf("its process was killed by signal %d", *st.ExitCode-128)
 	}
@@ -326,7 +326,7 @@ func (s *explainer) describeDependency(t *v1.Task) string {
 		return "; that will never happen, since its tasks are always restarted: give it restart: {policy: OnFailure}"
 	}
 	if svc.Status.Desired == 0 && svc.Status.ObservedGeneration == svc.Metadata.Generation {
-		return "; that service runs no task: " + s.whyNoTasks(svc)
+		return "; that service has no tasks: " + s.whyNoTasks(svc)
 	}
 	ill := s.notReady(s.tasks(v1.ByService, on.Service))
 	if len(ill) == 0 {
@@ -336,7 +336,7 @@ func (s *explainer) describeDependency(t *v1.Task) string {
 	defer func() { s.depth-- }()
 	how := ill[0].Metadata.Name + " " + s.describeTask(ill[0])
 	if ill[0].Status.Phase == v1.TaskFailed && ill[0].Spec.Restart.Policy == v1.RestartNever {
-		return fmt.Sprintf("; that has failed permanently, until a user changes or restarts service %s: %s", on.Service, how)
+		return fmt.Sprintf("; that service has failed, and stays failed until a user changes or restarts service %s: %s", on.Service, how)
 	}
 	return "; " + how
 }

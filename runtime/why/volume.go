@@ -16,7 +16,7 @@ func (s *explainer) volume(v *v1.Volume) {
 	waits := cmp.Or(v1.StepReason(v), v1.IndexKept(objectsOf[v1.Node](&s.Input), objectsOf[v1.Volume](&s.Input)).Reason(v))
 	switch {
 	case v.Spec.Remote():
-		s.setCause("is on a server, %s", v.Spec.Source)
+		s.setCause("is on the file server %s", v.Spec.Source)
 	case v.Spec.PerSlot:
 		s.setCause("has no data of its own: each slot has a volume, such as %s-1", v.Metadata.Name)
 	case waits != "":
@@ -75,10 +75,10 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 	if file == "" {
 		s.addDetail("the cluster knows of no backup of volume %s", name)
 	} else {
-		s.addDetail("the newest backup of volume %s that the cluster knows is %s, made %s", name, file, s.ago(made))
+		s.addDetail("the newest backup of volume %s known to the cluster is %s, created %s", name, file, s.ago(made))
 	}
 	s.addCommand("warrenctl volume restore %s --from %s", name, cmp.Or(file, "FILE"))
-	s.addCommand("warrenctl volume reset %s, to start empty", name)
+	s.addCommand("warrenctl volume reset %s   # to start empty", name)
 	return true
 }
 

@@ -39,8 +39,8 @@ func TestVolumes(t *testing.T) {
 	r.run("web-1-1")
 	r.current("n2", v1.NodeReady)
 	r.current("n1", v1.NodeDown)
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is on node n1, which is down: no heartbeat for 15s; its data is there, in volume db")
-	r.says("Task", "web-1-1", "task/web-1-1 is on node n1, which is down: no heartbeat for 15s; its data is there, in volume db",
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is on node n1, which is down: no heartbeat for 15s; its data is on that node, in volume db")
+	r.says("Task", "web-1-1", "task/web-1-1 is on node n1, which is down: no heartbeat for 15s; its data is on that node, in volume db",
 		"node n1 is down, and has volume db; the task resumes there when the node is back")
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Command = []string{"/other"} }))
 	r.says("Task", "web-1-2", "task/web-1-2 is pending: no node fits: volume db is on node n1, which is down", "try: warrenctl help storage")
@@ -57,7 +57,7 @@ func TestVolumeInUse(t *testing.T) {
 	r.status("web-1-2", func(s *v1.TaskStatus) {
 		s.Phase, s.Reason, s.Message = v1.TaskPreparing, v1.ReasonPrepared, "waits until web-1-1 has stopped, which writes volume db"
 	})
-	r.says("Task", "web-1-2", "task/web-1-2 does not run yet: node n1 has its image, and it waits until web-1-1 has stopped, which writes volume db")
+	r.says("Task", "web-1-2", "task/web-1-2 is not running yet: node n1 has its image, and it waits until web-1-1 has stopped, which writes volume db")
 	r.now = r.now.Add(time.Second)
 	r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 1s ago because the template of service web changed, and web-1-2 can write its volume only when it has stopped; "+
 		`user root changed service/web: spec.command set to ["/other"] 1s ago (revision 11)`)

@@ -157,3 +157,11 @@ func count(n int, thing string) string {
 	}
 	return fmt.Sprintf("%d %ss", n, thing)
 }
+
+// allTasks returns a subject for the n tasks of an object, with the form of the verb that agrees with it.
+func allTasks(n int, singular, plural string) string {
+	if n == 1 {
+		return "its task " + singular
+	}
+	return fmt.Sprintf("all %d tasks %s", n, plural)
+}

@@ -176,7 +176,7 @@ func TestScaledDown(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(replicas(2)))
 	r.run("web-1-1", "web-2-2")
-	r.says("Service", "web", "service/web is healthy: all of its 2 tasks run")
+	r.says("Service", "web", "service/web is healthy: all 2 tasks are running")
 	r.as("key anna", r.web(replicas(1)))
 	r.says("Task", "web-2-2", "task/web-2-2 was removed 0s ago because service web wants 1 replica; key anna changed service/web: spec.replicas 2 -> 1 0s ago (revision 10)",
 		"reconciler decided this at revision 10 and committed it as revision 11")
@@ -205,10 +205,10 @@ func TestUpdateWaits(t *testing.T) {
 	r.status("web-1-3", func(s *v1.TaskStatus) {
 		s.Phase, s.Failures, s.Reason, s.ExitCode, s.Message = v1.TaskRunning, 4, v1.ReasonCrashLoop, &code, "exited with code 3; started again at 12:00:05Z"
 	})
-	r.says("Service", "web", "service/web is not updated: the update waits for web-1-3, which does not run: it exited with code 3; started again at 12:00:05Z (4 failures in a row)",
+	r.says("Service", "web", "service/web is not up to date: the update is waiting for web-1-3, which is not running: it exited with code 3; started again at 12:00:05Z (4 failures in a row)",
 		"2 tasks still to be replaced", "user root changed service/web: spec.command set to [\"/nonsense\"]", "try: warrenctl logs web-1-3")
 	r.status("web-1-3", func(s *v1.TaskStatus) { s.Failures, s.Message = 1, "killed for using more memory than its limit" })
-	r.says("Task", "web-1-3", "task/web-1-3 does not run: it was killed for using more memory than its limit")
+	r.says("Task", "web-1-3", "task/web-1-3 is not running: it was killed for using more memory than its limit")
 	r.says("Task", "web-1-1", "task/web-1-1 has been running on node n1 for 2m", "it stops when its successor web-1-3 is ready and stays so for 10s")
 	r.status("web-1-3", func(s *v1.TaskStatus) { s.Failures, s.Reason, s.Message = 0, "", "" })
 	r.run("web-1-3")
@@ -220,31 +220,31 @@ func TestImageIsTriedAgain(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Image = "hello:1" }))
 	r.status("web-1-1", func(s *v1.TaskStatus) { s.Phase = v1.TaskPreparing })
-	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: its image hello:1 is being fetched")
+	r.says("Task", "web-1-1", "task/web-1-1 is not running yet: its image hello:1 is being fetched")
 	r.status("web-1-1", func(s *v1.TaskStatus) { s.Message = "pull hello:1: no such host" })
-	r.says("Task", "web-1-1", "task/web-1-1 does not run yet: its image hello:1 is being fetched again; the last attempt failed: no such host")
+	r.says("Task", "web-1-1", "task/web-1-1 is not running yet: its image hello:1 is being fetched again; the last attempt failed: no such host")
 }
 
 func TestImageSource(t *testing.T) {
 	r := newRig(t)
-	const fetched = "task/web-1-1 does not run yet: its image hello:1 is being fetched"
+	const fetched = "task/web-1-1 is not running yet: its image hello:1 is being fetched"
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Image = "hello:1" }))
 	r.status("web-1-1", func(s *v1.TaskStatus) { s.Phase = v1.TaskPreparing })
 	r.image = &ImageSource{Progress: "42% 12Mi/30Mi 3Mi/s"}
 	r.says("Task", "web-1-1", fetched+" from the registry: 42% 12Mi/30Mi 3Mi/s")
 	r.image = &ImageSource{Nodes: []string{"a", "b"}, Progress: "resolving"}
-	r.says("Task", "web-1-1", fetched+" from the registry, or from node a or b if that does not answer: resolving")
+	r.says("Task", "web-1-1", fetched+" from the registry, or from node a or b if the registry does not answer: resolving")
 	r.image = &ImageSource{Fetcher: "a", FetcherProgress: "42% 12Mi/30Mi 3Mi/s", Progress: "40% 12Mi/30Mi 3Mi/s"}
-	r.says("Task", "web-1-1", fetched+" from node a, which gets it from the registry for all (42% 12Mi/30Mi 3Mi/s): 40% 12Mi/30Mi 3Mi/s")
+	r.says("Task", "web-1-1", fetched+" from node a, which pulls it from the registry for all nodes (42% 12Mi/30Mi 3Mi/s): 40% 12Mi/30Mi 3Mi/s")
 	r.status("web-1-1", func(s *v1.TaskStatus) { s.Reason, s.Message = v1.ReasonImagePull, "no such host" })
 	r.image = &ImageSource{}
-	const failed = "task/web-1-1 does not run: its image hello:1 cannot be fetched: no such host"
+	const failed = "task/web-1-1 is not running: its image hello:1 cannot be fetched: no such host"
 	r.says("Task", "web-1-1", failed, "no other node has it either", "try: warrenctl image import FILE.tar")
 	r.image = &ImageSource{Nodes: []string{"a"}}
 	r.says("Task", "web-1-1", failed, "node a has it")
 	r.as("user root", r.web(func(*v1.Service) {})) // with a digest
 	r.status("web-1-2", func(s *v1.TaskStatus) { s.Phase = v1.TaskPreparing })
-	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-2 does not run yet: its image hello:1@sha256:"+strings.Repeat("a", 64)+" is being fetched from node a")
+	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-2 is not running yet: its image hello:1@sha256:"+strings.Repeat("a", 64)+" is being fetched from node a")
 }
 
 func TestNodeDown(t *testing.T) {
@@ -277,7 +277,7 @@ func TestTroubleOfATaskThatRuns(t *testing.T) {
 	r.says("Task", "web-2-2", "task/web-2-2 has been running on node n1 for 60s, but "+killed)
 	r.now = r.now.Add(time.Minute)
 	r.run("web-2-2")
-	r.says("Service", "web", "service/web is healthy: all of its 2 tasks run")
+	r.says("Service", "web", "service/web is healthy: all 2 tasks are running")
 }
 
 // sudo tells what is in its way; the answer names the field that changes that.
@@ -289,7 +289,7 @@ func TestPrivileges(t *testing.T) {
 		s.Phase, s.Failures, s.ExitCode, s.Message = v1.TaskRunning, 1, &code, "exited with code 1; started again at 12:00:05Z"
 	})
 	r.words = []string{`sudo: The "no new privileges" flag is set, which prevents sudo from running as root.`}
-	r.says("Task", "web-1-1", "task/web-1-1 does not run: it exited with code 1; started again at 12:00:05Z", "it wrote: sudo: ", "service.spec.allowPrivilegeEscalation")
+	r.says("Task", "web-1-1", "task/web-1-1 is not running: it exited with code 1; started again at 12:00:05Z", "it wrote: sudo: ", "service.spec.allowPrivilegeEscalation")
 }
 
 func TestDone(t *testing.T) {
@@ -300,10 +300,10 @@ func TestDone(t *testing.T) {
 	r.status("web-1-1", func(s *v1.TaskStatus) {
 		s.Phase, s.Ready, s.ExitCode, s.FinishedAt = v1.TaskComplete, false, &code, r.now
 	})
-	r.says("Service", "web", "service/web is healthy: of its 2 tasks 1 run and 1 have finished successfully")
+	r.says("Service", "web", "service/web is healthy: it has 2 tasks, 1 running and 1 finished successfully")
 	r.says("Task", "web-1-1", "task/web-1-1 has finished successfully, its process exited with code 0, 0s ago")
 	r.status("web-2-2", func(s *v1.TaskStatus) { s.Phase, s.Ready, s.ExitCode = v1.TaskComplete, false, &code })
-	r.says("Service", "web", "service/web has completed: all of its 2 tasks have finished successfully")
+	r.says("Service", "web", "service/web has completed: all 2 tasks have finished successfully")
 }
 
 // The values of variables are nobody's business, and long ones no sentence.

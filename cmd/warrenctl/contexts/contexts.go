@@ -46,7 +46,7 @@ var ErrNotFound = errors.New("no such context")
 func Parse(data []byte) (Config, error) {
 	var c Config
 	if len(data) > MaxFile {
-		return c, fmt.Errorf("it has %d bytes; at most %d are read", len(data), MaxFile)
+		return c, fmt.Errorf("it has %d bytes; the limit is %d", len(data), MaxFile)
 	}
 	data, err := textfile.Decode(data)
 	if err != nil {
@@ -90,7 +90,7 @@ func CheckServers(servers []string) error {
 	}
 	for _, s := range servers {
 		if host, port, err := net.SplitHostPort(s); err != nil || host == "" || port == "" {
-			return fmt.Errorf("server %q: write HOST:PORT", s)
+			return fmt.Errorf("server %q: expected HOST:PORT", s)
 		}
 	}
 	return nil

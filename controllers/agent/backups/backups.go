@@ -92,7 +92,7 @@ func undelivered(tx *control.Tx, v *v1.Volume) {
 	}
 	control.Modify(tx, v, func(v *v1.Volume) {
 		v.Status.Backup.Conditions = v.Status.Backup.Conditions.With(meta.Condition{Type: v1.ConditionBackedUp, Status: meta.False, Reason: v1.ReasonUndelivered,
-			Message: "waits for secret " + v.Spec.Backup.Passphrase.Secret + " with the passphrase, which no manager has brought to this node yet"}, tx.Now())
+			Message: "waits for secret " + v.Spec.Backup.Passphrase.Secret + " with the passphrase, which no manager has delivered to this node yet"}, tx.Now())
 	})
 }
 

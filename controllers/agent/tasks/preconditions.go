@@ -268,7 +268,7 @@ func (d *decision) addSources(t *v1.Task, s *host.State, delivered []*v1.Deliver
 		return
 	}
 	d.status.Reason = v1.ReasonUndelivered
-	d.status.Message = fmt.Sprintf("waits for %s, which no manager has brought to this node yet", strings.Join(missing, " and "))
+	d.status.Message = fmt.Sprintf("waits for %s, which no manager has delivered to this node yet", strings.Join(missing, " and "))
 }
 
 // checkWriter keeps a task from starting until the leader has made it the only writer of its remote volumes. Meanwhile its image is

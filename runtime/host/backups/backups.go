@@ -85,7 +85,7 @@ func (s *Store) ReadBackup(ctx context.Context, file string, offset int64, to io
 	defer root.Close()
 	f, err := root.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read backup: %w: %s on node %s; there is: %s", host.ErrNoFile, file, s.Node, listBackups(root))
+		return fmt.Errorf("read backup: %w: %s on node %s; available: %s", host.ErrNoFile, file, s.Node, listBackups(root))
 	}
 	if err != nil {
 		return fmt.Errorf("read backup %s: %w", filepath.Join(dir, name), err)

@@ -112,7 +112,7 @@ func TestDirectories(t *testing.T) {
 	}
 	verified(t, file)
 	must(t, os.WriteFile(filepath.Join(allowed, "passwd"), bytes.Repeat([]byte("root"), 100), 0o600))
-	for file, want := range map[string]string{allowed + "/passwd": "is not a backup of a volume", allowed + "/in/x": "there is: warren-c1-db-17", "/etc/passwd": "does not allow"} {
+	for file, want := range map[string]string{allowed + "/passwd": "is not a backup of a volume", allowed + "/in/x": "available: warren-c1-db-17", "/etc/passwd": "does not allow"} {
 		if err := s.ReadBackup(t.Context(), file, 0, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", file, err)
 		}

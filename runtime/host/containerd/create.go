@@ -76,7 +76,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	// The signal is stored, so that a restarted node can stop the task without the image.
 	if s := cmp.Or(want.Template.StopSignal, img.Config.StopSignal); s != "" {
 		if _, err := signal.ParseSignal(s); err != nil {
-			return nil, nil, nil, fmt.Errorf("%w: stop signal %q is not known", errInvalid, s)
+			return nil, nil, nil, fmt.Errorf("%w: unknown stop signal %q", errInvalid, s)
 		}
 		c.rec.signal = s
 	}

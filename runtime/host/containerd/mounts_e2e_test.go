@@ -199,11 +199,11 @@ func TestMountsThatCannotBe(t *testing.T) {
 		phase host.Phase
 		want  string
 	}{
-		{mount: v1.Mount{Path: "/x", HostPath: "/etc"}, phase: host.Rejected, want: "node node-1 does not allow hostPath /etc; add --allow-host-path /etc there"},
+		{mount: v1.Mount{Path: "/x", HostPath: "/etc"}, phase: host.Rejected, want: "node node-1 does not allow hostPath /etc; add --allow-host-path /etc to warren run there"},
 		{mount: v1.Mount{Path: "/x", HostPath: shared + "/none"}, phase: host.Failed, want: "hostPath " + shared + "/none does not exist on node node-1"},
 		{mount: v1.Mount{Path: "/x", Secret: "other"}, phase: host.Failed, want: "Secret/other has not reached node node-1 yet"},
-		{mount: v1.Mount{Path: "/x", Secret: "db", Key: "none"}, phase: host.Rejected, want: `Secret/db has no key "none"; there are: password`},
-		{mount: v1.Mount{Path: "/x", Config: "app", Template: true}, phase: host.Rejected, want: "Config/app, key conf, line 2: {{ .Task.Colour }} is not known"},
+		{mount: v1.Mount{Path: "/x", Secret: "db", Key: "none"}, phase: host.Rejected, want: `Secret/db has no key "none"; its keys are: password`},
+		{mount: v1.Mount{Path: "/x", Config: "app", Template: true}, phase: host.Rejected, want: "Config/app, key conf, line 2: unknown variable {{ .Task.Colour }}"},
 		{env: v1.EnvVar{Name: "A", Secret: "db", Key: "none"}, phase: host.Rejected, want: `Secret/db has no key "none"`},
 	} {
 		a := task("a", "sleep")

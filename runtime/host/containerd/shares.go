@@ -263,7 +263,7 @@ func (s *servers) endLease(task string) error {
 		err = s.leases().Release(task) // last: after a kill before it, all this is repeated
 	}
 	if err != nil {
-		return fmt.Errorf("end lease: %w", err)
+		return fmt.Errorf("release lease: %w", err)
 	}
 	return nil
 }

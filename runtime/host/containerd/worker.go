@@ -272,7 +272,7 @@ func (w *worker) createAttempt(want host.Task, img *images.Image) {
 	}
 	if len(w.rec.unmounted) > 0 && want.Attempt == 1 {
 		w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonUnmounted, Message: "nothing is mounted at " +
-			strings.Join(w.rec.unmounted, " and ") + ", which the image declares as a volume; what is written there is lost with the container"})
+			strings.Join(w.rec.unmounted, " and ") + ", which the image declares as a volume; data written there is lost with the container"})
 	}
 }
 

@@ -38,7 +38,7 @@ func (s *Process) Ready() error {
 		_, err = s.lock.WriteAt(text, 0)
 	}
 	if err != nil {
-		return fmt.Errorf("report that it is ready: %w", err)
+		return fmt.Errorf("report readiness: %w", err)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (p Program) dupFiles() (out []*os.File, err error) {
 		}
 		if err != nil {
 			closeAll(out)
-			return nil, fmt.Errorf("pass on file %d: %w", fd, err)
+			return nil, fmt.Errorf("pass file descriptor %d: %w", fd, err)
 		}
 		out = append(out, os.NewFile(uintptr(dup), strconv.Itoa(fd)))
 	}
@@ -111,7 +111,7 @@ func Files(runDir, name string, n int) (out []int, err error) {
 			for _, fd := range out {
 				_ = unix.Close(fd)
 			}
-			return nil, fmt.Errorf("take file %d of warren %s: %w", i, name, err)
+			return nil, fmt.Errorf("get file descriptor %d of warren %s: %w", i, name, err)
 		}
 		out = append(out, fd)
 	}

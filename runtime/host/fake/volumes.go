@@ -64,7 +64,7 @@ func (s *disks) mountVolumes(b *container) string {
 	for _, v := range b.volumes {
 		switch d := s.volume(v.ID()); {
 		case d.frozenFor != 0:
-			return "volume " + v.Name + " is on its way to another node"
+			return "volume " + v.Name + " is moving to another node"
 		case !d.made && d.copy.whole != 0 && d.copy.made:
 			d.adoptCopy()
 		case !d.made && v.Made:

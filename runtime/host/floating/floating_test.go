@@ -30,8 +30,8 @@ func TestLinkFor(t *testing.T) {
 	m.floating = append(m.floating, *assignment(2, netip.MustParseAddr("192.0.2.60"), ""))
 	for address, want := range map[string]string{
 		"192.0.2.50": "eth0", "192.0.2.60": "wlan0", "192.0.2.11": "already has 192.0.2.11", "192.0.2.0": "of the network 192.0.2.0/24 itself",
-		"192.0.2.255": "broadcast address", "198.51.100.50": "eth1 has no carrier", "198.51.100.200": "no link is on",
-		"203.0.113.50": "tun0 does not use ARP", "10.0.1.50": "no link is on",
+		"192.0.2.255": "broadcast address", "198.51.100.50": "eth1 has no carrier", "198.51.100.200": "no interface is on",
+		"203.0.113.50": "tun0 does not use ARP", "10.0.1.50": "no interface is on",
 	} {
 		link, err := m.linkFor(netip.MustParseAddr(address))
 		if err == nil && link.name != want || err != nil && !strings.Contains(err.Error(), want) {

@@ -87,7 +87,7 @@ func (m *machine) linkFor(address netip.Addr) (found uplink, err error) {
 	if found.index != 0 {
 		return found, nil
 	}
-	return found, cmp.Or(err, fmt.Errorf("no link is on the network of %s", address))
+	return found, cmp.Or(err, fmt.Errorf("no interface is on the network of %s", address))
 }
 
 // assignment returns how a link has a floating address. With all 32 bits it brings no route and is the source of no connection. It is

@@ -199,7 +199,7 @@ func writeInPlace(path string, content []byte) error {
 }
 
 var errDNSBlocked = errors.New("a firewall of this machine blocks the DNS queries of tasks: allow DNS, port 53, from " + Bridge +
-	"; `warrenctl help networking` says how with firewalld")
+	"; `warrenctl help networking` explains how to do this with firewalld")
 
 const (
 	probeTimeout  = 2 * time.Second

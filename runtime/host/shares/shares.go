@@ -191,7 +191,7 @@ func (t *Table) mount(ctx context.Context, s host.Share) error {
 		return err
 	}
 	if err := makeReadOnly(dir); err != nil {
-		return errors.Join(fmt.Errorf("protect what %s has from this machine: %w", s.Source, err), t.system.Unmount(dir, Force))
+		return errors.Join(fmt.Errorf("make the mount of %s read-only: %w", s.Source, err), t.system.Unmount(dir, Force))
 	}
 	return nil
 }

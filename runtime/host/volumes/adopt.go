@@ -54,7 +54,7 @@ func (k *Store) findAdopted(v host.Volume) (string, error) {
 		return m.Adopted != v.Adopt && v1.DataID(m.Volume, m.UID) != v.Adopt // 0.2 left the mark as it was
 	})
 	if len(later) != 1 {
-		return "", fmt.Errorf("there is no data %s to adopt; there is: %s", v.Adopt, orNone(append(left, idsIn(kept)...)))
+		return "", fmt.Errorf("there is no data %s to adopt; available: %s", v.Adopt, orNone(append(left, idsIn(kept)...)))
 	}
 	return filepath.Join(kept, later[0]), nil
 }

@@ -85,7 +85,7 @@ func (k *Store) KeptData() ([]v1.KeptData, error) {
 // RemoveKept removes kept data and its snapshots for good.
 func (k *Store) RemoveKept(id string) error {
 	if name, _ := v1.ParseDataID(id); name == "" {
-		return fmt.Errorf("%w: kept data has a name like db-17, not %.80q", host.ErrInvalidName, id)
+		return fmt.Errorf("%w: expected a name of kept data like db-17, got %.80q", host.ErrInvalidName, id)
 	}
 	gone := filepath.Join(k.dir, removedPrefix+keptDir+"-"+id)
 	if err := k.discardKept(id, gone); err != nil {
@@ -130,7 +130,7 @@ func (k *Store) checkUnwritten(id string) error {
 	}
 	writers, err := s.tasks.Writers(k.path(id))
 	if len(writers) > 0 {
-		return fmt.Errorf("%w: %s is written by %s; a task that a recovery left is stopped by warren recover --stop-unknown",
+		return fmt.Errorf("%w: %s is written by %s; to stop a task left over from a recovery, run warren recover --stop-unknown",
 			host.ErrNotPossible, id, strings.Join(writers, ", "))
 	}
 	return err
@@ -139,7 +139,7 @@ func (k *Store) checkUnwritten(id string) error {
 // HasData reports whether the data of a volume is here, and complete.
 func (k *Store) HasData(id string) (s host.DataState, err error) {
 	if name, _ := v1.ParseDataID(id); name == "" {
-		return s, fmt.Errorf("%w: data has a name like db-17, not %.80q", host.ErrInvalidName, id)
+		return s, fmt.Errorf("%w: expected a data name like db-17, got %.80q", host.ErrInvalidName, id)
 	}
 	s.Others = k.otherData(id)
 	top := filepath.Join(k.dir, id)

@@ -80,7 +80,7 @@ func writeMark(top string, m markContent) error {
 func (k *Store) check(top string) error {
 	for _, name := range []string{markFile, contentDir} {
 		if _, err := os.Stat(filepath.Join(top, name)); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w: %s is there and has no %s; if its disk is not mounted, mount it", ErrLost, top, name)
+			return fmt.Errorf("%w: %s exists but has no %s; if its disk is not mounted, mount it", ErrLost, top, name)
 		} else if err != nil {
 			return err
 		}

@@ -165,7 +165,7 @@ func assignProject(dir string) error {
 	}
 	for i := range paths { // the directory itself comes last: if it has a number, everything in it has
 		if err := setProject(paths[len(paths)-1-i], project); err != nil {
-			return fmt.Errorf("give %s its project: %w", paths[len(paths)-1-i], err)
+			return fmt.Errorf("set the quota project of %s: %w", paths[len(paths)-1-i], err)
 		}
 	}
 	return nil

@@ -101,7 +101,7 @@ func (s *Snapshots) swap(ctx context.Context, id, from, tmp, data string, aside 
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if _, err := os.Lstat(filepath.Join(s.store.dir, frozenPrefix+id)); err == nil { // the other node would not get the restored data
-		return fmt.Errorf("%w: the volume is on its way to another node", host.ErrNotReady)
+		return fmt.Errorf("%w: the volume is moving to another node", host.ErrNotReady)
 	}
 	x.cancelReads()
 	if err := s.tasks.Stop(ctx, data); err != nil {

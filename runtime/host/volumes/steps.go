@@ -125,7 +125,7 @@ func (s *Snapshots) incomingData(v host.Volume) (string, error) {
 	}
 	from, form := k.findKept(v.Step.Data)
 	if from == "" || form == v1.KeptSnapshots {
-		return "", fmt.Errorf("there is no kept data %s; there is: %s", v.Step.Data, orNone(idsIn(filepath.Join(k.dir, keptDir))))
+		return "", fmt.Errorf("there is no kept data %s; available: %s", v.Step.Data, orNone(idsIn(filepath.Join(k.dir, keptDir))))
 	}
 	if err := k.check(from); err != nil {
 		return "", err

@@ -69,8 +69,8 @@ func TestFailedStepChangesNothing(t *testing.T) {
 	takeStep(t, dir, v1.VolumeStep{Turn: 1, Action: v1.ActionAdopt, Data: "a-1"})
 	stage(t, dir, "a-2", "second")
 	for want, step := range map[string]v1.VolumeStep{
-		"no kept data a-3; there is: a-2": {Turn: 2, Action: v1.ActionReplace, Data: "a-3"},
-		"has received its own":            {Turn: 3, Action: v1.ActionAdopt, Data: "a-2"},
+		"no kept data a-3; available: a-2": {Turn: 2, Action: v1.ActionReplace, Data: "a-3"},
+		"has received its own":             {Turn: 3, Action: v1.ActionAdopt, Data: "a-2"},
 	} {
 		if _, r := takeStep(t, dir, step); !strings.Contains(r.Error, want) || staged(dir) != "first" {
 			t.Errorf("got %+v and the data %q, want %q", r, staged(dir), want)
@@ -97,7 +97,7 @@ func TestEmptyOnlyOnRequest(t *testing.T) {
 	stage(t, dir, "db-3", "old")
 	k, _ := open(t, dir)
 	v := host.Volume{Name: "db", UID: 7}
-	if _, err := k.Provide(v, write("image")); err == nil || !strings.Contains(err.Error(), "has left the kept data db-3") {
+	if _, err := k.Provide(v, write("image")); err == nil || !strings.Contains(err.Error(), "left the kept data db-3") {
 		t.Fatalf("a volume started empty beside kept data: %v", err)
 	}
 	s, _ := takeStep(t, dir, v1.VolumeStep{Turn: 1, Action: v1.ActionEmpty})

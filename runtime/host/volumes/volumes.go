@@ -124,7 +124,7 @@ func (k *Store) Provide(v host.Volume, fill func(dir string) error) (string, err
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if turn, err := k.frozenTurn(v, x); err != nil || turn != 0 {
-		return "", errors.Join(err, fmt.Errorf("volume %s is on its way to another node", v.Name))
+		return "", errors.Join(err, fmt.Errorf("volume %s is moving to another node", v.Name))
 	}
 	x.cancelReads()
 	there, err := k.exists(v, x)
@@ -176,11 +176,11 @@ func (k *Store) exists(v host.Volume, x *volume) (bool, error) {
 	}
 	// The leader gives it back as soon as it knows, which it may not yet.
 	if kept := idsNamed(filepath.Join(k.dir, keptDir), v.Name); v.Adopt == "" && len(kept) > 0 {
-		return false, fmt.Errorf("an earlier volume %s has left the kept data %s; warrenctl volume adopt %[1]s DATA takes it over, and "+
+		return false, fmt.Errorf("an earlier volume %s left the kept data %s; warrenctl volume adopt %[1]s DATA takes it over, and "+
 			"warrenctl volume reset %[1]s starts empty", v.Name, strings.Join(kept, " and "))
 	}
 	if left := idsNamed(k.dir, v.Name); v.Adopt == "" && len(left) > 0 {
-		return false, fmt.Errorf("%s has data of an earlier volume %s, which nobody uses; warrenctl volume adopt %[2]s %s takes it over, and "+
+		return false, fmt.Errorf("%s has data of an earlier volume %s, which is unused; warrenctl volume adopt %[2]s %s takes it over, and "+
 			"warrenctl volume reset %[2]s starts empty", filepath.Join(k.dir, left[0]), v.Name, strings.Join(left, " or "))
 	}
 	return false, nil

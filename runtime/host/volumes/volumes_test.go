@@ -134,7 +134,7 @@ func TestEnds(t *testing.T) {
 	if _, err := k.Provide(v, write("rows")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.Provide(host.Volume{Name: "new", UID: 9, Adopt: "db-7"}, write("image")); err == nil || !strings.Contains(err.Error(), "there is: none") {
+	if _, err := k.Provide(host.Volume{Name: "new", UID: 9, Adopt: "db-7"}, write("image")); err == nil || !strings.Contains(err.Error(), "available: none") {
 		t.Errorf("data in use was adopted: %v", err)
 	}
 	v.Ends = host.KeepData
@@ -178,7 +178,7 @@ func TestEarlierData(t *testing.T) {
 		t.Errorf("%v; %+v", err, s)
 	}
 	v.Adopt = "db-1-8"
-	if _, err := k.Provide(v, write("image")); err == nil || !strings.Contains(err.Error(), "there is: db-7") {
+	if _, err := k.Provide(v, write("image")); err == nil || !strings.Contains(err.Error(), "available: db-7") {
 		t.Errorf("it took the data of another volume: %v", err)
 	}
 	v.Adopt = "db-7"

@@ -55,11 +55,11 @@ func userspace(name string, mtu int, logger *device.Logger) (*device.Device, err
 	}
 	file, err := ipc.UAPIOpen(name)
 	if err != nil {
-		return nil, fmt.Errorf("create its socket: %w", err)
+		return nil, fmt.Errorf("create socket: %w", err)
 	}
 	socket, err := ipc.UAPIListen(name, file)
 	if err != nil {
-		return nil, fmt.Errorf("listen on its socket: %w", err)
+		return nil, fmt.Errorf("listen on socket: %w", err)
 	}
 	d := device.NewDevice(link, conn.NewDefaultBind(), logger)
 	go serveConfig(d, socket)

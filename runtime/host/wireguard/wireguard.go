@@ -170,9 +170,9 @@ func (m *Mesh) SetMesh(ctx context.Context, want host.MeshConfig) error {
 	switch { // only changes are events
 	case m.config.OnEvent == nil:
 	case err != nil && (before == nil || before.Error() != err.Error()):
-		m.config.OnEvent(host.Event{Warning: true, Reason: host.ReasonMeshFailed, Message: "its tasks do not reach other nodes: " + err.Error()})
+		m.config.OnEvent(host.Event{Warning: true, Reason: host.ReasonMeshFailed, Message: "its tasks cannot reach other nodes: " + err.Error()})
 	case err == nil && before != nil:
-		m.config.OnEvent(host.Event{Reason: host.ReasonMeshJoined, Message: "its tasks reach other nodes again"})
+		m.config.OnEvent(host.Event{Reason: host.ReasonMeshJoined, Message: "its tasks can reach other nodes again"})
 	}
 	return err
 }

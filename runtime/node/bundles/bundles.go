@@ -75,7 +75,7 @@ func (x *operation) apply(ctx context.Context, from io.Reader) (err error) {
 	}
 	x.out.Name, x.out.Number, x.out.Signer = x.in.Name, x.in.Number, x.in.Signer.String()
 	if x.in.Cluster != "" && x.in.Cluster != x.Cluster {
-		return fmt.Errorf("the bundle is for cluster %s, and this is %s", x.in.Cluster, x.Cluster)
+		return fmt.Errorf("the bundle is for cluster %s, but this is %s", x.in.Cluster, x.Cluster)
 	}
 	if x.out.Again, err = x.isApplied(ctx); err != nil {
 		return err
@@ -110,7 +110,7 @@ func (x *operation) signers(ctx context.Context, name string) ([]signature.Key, 
 	o, err := x.Store.Get(ctx, meta.Key{Kind: v1.BundleKind.Name, Name: name})
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, fmt.Errorf("%w: this cluster accepts no bundles called %q\ntry: warrenctl get bundles for the names that it accepts, and bundle create --name; "+
-			"warrenctl help bundles says how an administrator allows others", store.ErrForbidden, name)
+			"warrenctl help bundles explains how an administrator can allow others", store.ErrForbidden, name)
 	}
 	if err != nil {
 		return nil, err

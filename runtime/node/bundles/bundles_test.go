@@ -171,7 +171,7 @@ func TestBundleIsTakenOnce(t *testing.T) {
 		refused("only newer ones are accepted", err)
 	}
 	_, err = x.bring(6, func(i *bundle.Index) { i.Cluster = "xyz" }, web)
-	refused("is for cluster xyz, and this is abc", err)
+	refused("is for cluster xyz, but this is abc", err)
 	x.has(5, "Refused", "db=a:1", "web=a:1")
 	_, err = x.bring(6, nil, serviceText("web", "a:2"), strings.Replace(db, "image", "imag", 1))
 	refused("b.yaml:4: Service/db: spec.imag: unknown field", err)

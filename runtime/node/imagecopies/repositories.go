@@ -52,7 +52,7 @@ func (r *Repositories) Delete(ctx context.Context, repository, reference string)
 	known := recordedImages(records)
 	for _, m := range managers {
 		if m.err != nil {
-			return fmt.Errorf("manager %s has to delete the image, too: %w", m.name, m.err)
+			return fmt.Errorf("manager %s must also delete the image: %w", m.name, m.err)
 		}
 		known = append(known, m.images...)
 	}

@@ -230,7 +230,7 @@ func (u *upload) Write(b []byte) (int, error) {
 	}
 	n, err := u.Upload.Write(b)
 	if errors.Is(err, syscall.ENOSPC) {
-		err = fmt.Errorf("the disk of this manager is full; delete images, and see OLD VERSIONS in warrenctl help images: %w", err)
+		err = fmt.Errorf("the disk of this manager is full; delete images, and see \"Old versions\" in warrenctl help images: %w", err)
 	}
 	return n, err
 }

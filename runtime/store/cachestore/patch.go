@@ -58,7 +58,7 @@ func objectOf(kinds meta.Kinds, key meta.Key, doc patch) (meta.Object, error) {
 		return nil, fmt.Errorf("read %s: %w", key, err)
 	}
 	if o.Key() != key {
-		return nil, fmt.Errorf("read %s: it says that it is %s", key, o.Key())
+		return nil, fmt.Errorf("read %s: the stored object is %s", key, o.Key())
 	}
 	return o, nil
 }

@@ -137,7 +137,7 @@ func (s *Store) connected(rev store.Revision, objects int) {
 // checkAnchor fails if the managers belong to another cluster.
 func (s *Store) checkAnchor(anchor meta.Object) error {
 	if anchor == nil {
-		return fmt.Errorf("%w: they have no %s", ErrWrongCluster, s.config.Anchor)
+		return fmt.Errorf("%w: the managers have no %s", ErrWrongCluster, s.config.Anchor)
 	}
 	if err := s.config.CheckAnchor(anchor); err != nil {
 		return fmt.Errorf("%w: %w", ErrWrongCluster, err)

@@ -81,7 +81,7 @@ func describeOps(ops []store.Op) string {
 func (s *Store) head(ctx context.Context) (store.Revision, error) {
 	resp, err := s.fetch(ctx, Root, clientv3.WithCountOnly())
 	if err != nil {
-		return 0, fmt.Errorf("commit nothing: %w", err)
+		return 0, fmt.Errorf("empty commit: %w", err)
 	}
 	return resp.Header.Revision, nil
 }
@@ -95,7 +95,7 @@ func (s *Store) plan(ops []store.Op) (*txn, error) {
 	written := map[meta.Key]bool{}
 	for _, op := range ops {
 		if op.Verb != store.Check && written[op.Key] {
-			return nil, fmt.Errorf("%s is written twice", op.Key)
+			return nil, fmt.Errorf("%s is written more than once", op.Key)
 		}
 		written[op.Key] = op.Verb != store.Check
 		if op.Guard != store.Any {

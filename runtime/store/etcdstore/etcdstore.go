@@ -200,7 +200,7 @@ func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (met
 		return nil, err
 	}
 	if o.Key() != key {
-		return nil, fmt.Errorf("the value says that it is %s", o.Key())
+		return nil, fmt.Errorf("the stored object is %s", o.Key())
 	}
 	m := o.Meta()
 	m.UID, m.Revision = uid, rev

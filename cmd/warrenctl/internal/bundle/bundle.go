@@ -30,8 +30,9 @@ func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "bundle", Usage: "deliver manifests and images to disconnected sites, in one signed file", ArgsUsage: "create|verify|apply ...",
 		Subcommands: []*cli.Command{
-			{Name: "create", Usage: "pack manifests and images into a signed file; needs no node", ArgsUsage: " ", Action: p.Action(createBundle),
-				Description: "Include all images in the manifests, except those in the receipt.", Flags: createBundleFlags()},
+			{Name: "create", Usage: "pack manifests and images into a signed file; needs no node", ArgsUsage: "-f FILE|DIR [--image ARCHIVE|NAME]...",
+				Action:      p.Action(createBundle),
+				Description: "Use --image to include every image that the manifests refer to. Images that the site already has, according to --receipt, can be left out.", Flags: createBundleFlags()},
 			{Name: "verify", Usage: "check the integrity and the signature of a bundle and list its content; needs no node", ArgsUsage: "FILE",
 				Action: p.Action(verifyBundle),
 				Flags: []cli.Flag{&cli.StringFlag{Name: "signers",

@@ -41,7 +41,7 @@ func createBundleFlags() []cli.Flag {
 		&cli.Int64Flag{Name: "number", Value: -1, Usage: "sequence number of the bundle; the cluster accepts only increasing numbers (default: the time, as digits)"},
 		&cli.StringFlag{Name: "cluster", Usage: "only the cluster with this `ID` accepts the bundle"},
 		&cli.BoolFlag{Name: "prune", Usage: "delete objects of the previous bundle that are not in this one"},
-		&cli.StringFlag{Name: "receipt", Usage: "omit what the site has according to this `FILE`, the receipt for the previous bundle"},
+		&cli.StringFlag{Name: "receipt", Usage: "omit the layers that the site already has, according to the receipt `FILE` of the previous bundle"},
 		&cli.StringFlag{Name: "authority", Usage: "ca.crt of the site's cluster, to check the receipt (default: authorities of your contexts)"},
 		&cli.BoolFlag{Name: "allow-missing", Usage: "allow images to be missing if the site can get them elsewhere"},
 	)
@@ -211,7 +211,7 @@ func agentSigner(p *ctl.Program, public signature.Key) (ssh.Signer, error) {
 	}
 	all, err := agent.NewClient(conn).Signers()
 	if err != nil {
-		return nil, fmt.Errorf("ask ssh-agent: %w", err)
+		return nil, fmt.Errorf("query ssh-agent: %w", err)
 	}
 	for _, s := range all {
 		if bytes.Equal(s.PublicKey().Marshal(), public.Marshal()) {

@@ -21,11 +21,11 @@ import (
 func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "certificate", Usage: "renew a certificate of an Ingress, or print the internal authority", ArgsUsage: "renew HOST|NAME | authority",
-		Description: "Ingresses ask for certificates in spec.tls: warrenctl help certificates",
+		Description: "Ingresses request certificates in spec.tls: warrenctl help certificates",
 		Subcommands: []*cli.Command{
 			{Name: "renew", Usage: "request a new certificate now, and wait for it", ArgsUsage: "HOST|NAME", Action: p.Action(renew),
 				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the certificate")}},
-			{Name: "authority", Usage: "print the certificate of the issuer Internal, which clients have to trust", Action: p.Action(authority)},
+			{Name: "authority", Usage: "print the CA certificate of the Internal issuer, which clients must trust", Action: p.Action(authority)},
 		},
 	}
 }

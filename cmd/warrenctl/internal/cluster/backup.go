@@ -35,12 +35,12 @@ func BackupCommand(p *ctl.Program) *cli.Command {
 					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: warren-NODE-TIME.backup in the current directory)"}, pass,
 				}},
 			{Name: "verify", Usage: "check that a backup can be restored, and list its content", ArgsUsage: "FILE", Action: p.Action(verifyBackup),
-				Description: "This decrypts the file, reads every resource, restores it into a temporary store and starts that, as `warren recover`\n" +
+				Description: "This decrypts the file, reads every resource, restores it into a temporary store and starts that store, as `warren recover`\n" +
 					"does. It needs no node.",
 				Flags: []cli.Flag{pass}},
 			{Name: "restore", Usage: "make this machine a manager from a backup, like warren recover --from FILE", ArgsUsage: "FILE",
 				Action: p.Action(restoreBackup),
-				Description: "Stop warren on this machine first. Running tasks that are in the backup are taken over. No other manager of the cluster\n" +
+				Description: "Stop warren on this machine first. Running tasks that the backup lists are adopted. No other manager of the cluster\n" +
 					"may be running. Run this as root.",
 				Flags: []cli.Flag{pass, &cli.BoolFlag{Name: "force", Usage: "replace the existing store and keys"},
 					&cli.StringFlag{Name: "data-dir", Value: "/var/lib/warren", EnvVars: []string{"WARREN_DATA_DIR"}, Usage: "data directory of the node"},

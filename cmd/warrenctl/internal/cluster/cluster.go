@@ -23,7 +23,7 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "status", Usage: "list the managers, their roles and whether the connected manager can reach them", Action: p.Action(clusterStatus),
 				Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json (default: a table)"}}},
 			{Name: "rotate-ca", Usage: "replace the cluster's certificate authority, or show the progress of a rotation", Action: p.Connected(rotateCA),
-				Description: "The cluster continues if you interrupt this command, which only shows the progress. It waits for nodes that are off.",
+				Description: "The cluster continues if you interrupt this command, which only shows the progress. The rotation waits for offline nodes.",
 				Flags:       []cli.Flag{&cli.BoolFlag{Name: "finish", Usage: "do not wait for nodes that are Down or for users who have not connected; they must join or log in again"}}},
 			{Name: "rotate-key", Usage: "re-encrypt all secrets in the store with a new key", Action: p.Connected(rotateKey),
 				Description: "The cluster continues if you interrupt this command, which only shows the progress."},

@@ -22,7 +22,7 @@ const UnlockVerb = "unlock"
 func lockCommands(p *ctl.Program) []*cli.Command {
 	quiet := &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "print only the key"}
 	return []*cli.Command{
-		{Name: "update", Usage: "turn locking of managers at startup on or off", Action: p.Action(updateCluster),
+		{Name: "update", Usage: "enable or disable locking of managers at startup", Action: p.Action(updateCluster),
 			Description: "A locked manager cannot read secrets or sign certificates until the unlock key is entered; tasks keep running. The\n" +
 				"key is printed on stdout before it takes effect. Do not keep it on the managers' disks; without it secrets are lost.",
 			Flags: []cli.Flag{&cli.BoolFlag{Name: "autolock", Usage: "lock managers at startup; with =false they start unattended"}, quiet}},
@@ -30,7 +30,7 @@ func lockCommands(p *ctl.Program) []*cli.Command {
 			Description: "This unlocks all managers that can be reached. It prompts for the key, or reads it from stdin; never pass it as an argument.",
 			Flags:       []cli.Flag{&cli.StringFlag{Name: "key-file", Usage: "read the key from this `FILE`"}}},
 		{Name: "unlock-key", Usage: "print the unlock key", Action: p.Connected(printUnlockKey),
-			Flags: []cli.Flag{&cli.BoolFlag{Name: "rotate", Usage: "replace the key first"}, quiet}},
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "rotate", Usage: "replace the key, then print the new one"}, quiet}},
 	}
 }
 

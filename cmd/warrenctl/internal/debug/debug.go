@@ -26,8 +26,8 @@ func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "debug", Usage: "collect information for bug reports", ArgsUsage: "bundle",
 		Subcommands: []*cli.Command{{
-			Name: "bundle", Usage: "create an archive about the node and all resources, without secrets", Action: p.Connected(writeDebugBundle),
-			Description: "The archive holds versions, readiness, resources as YAML, events, explanations of what does not run, metrics, goroutines,\n" +
+			Name: "bundle", Usage: "create a diagnostic archive of the node and all resources, without secrets", Action: p.Connected(writeDebugBundle),
+			Description: "The archive holds versions, readiness, resources as YAML, events, explanations of what is not running, metrics, goroutines,\n" +
 				"memory and disk usage of the node, and the last lines of warren's log. Values of environment variables and anything that\n" +
 				"looks like a password in arguments are replaced by " + redacted + "; Secret resources and the node's\n" +
 				"keys are never included. errors.txt lists missing parts. The file is readable only by you (mode 0600); check it before you\n" +

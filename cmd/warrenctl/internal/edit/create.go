@@ -27,7 +27,7 @@ import (
 func CreateCommand(p *ctl.Program) *cli.Command {
 	flags := func() []cli.Flag {
 		return []cli.Flag{
-			&cli.StringSliceFlag{Name: "from-file", Usage: "`[KEY=]PATH` of a file, or of a directory for each file in it, or KEY=- for stdin; the default key is the file name"},
+			&cli.StringSliceFlag{Name: "from-file", Usage: "`[KEY=]PATH` of a file, or of a directory to add each file in it, or KEY=- for stdin; the default key is the file name"},
 			&cli.StringSliceFlag{Name: "from-env-file", Usage: "`PATH` of a file with lines of KEY=VALUE, or - for stdin"},
 			&cli.StringSliceFlag{Name: "from-literal", Usage: "a literal `KEY=VALUE`"},
 			&cli.BoolFlag{Name: "overwrite", Usage: "replace all values of an existing object"},

@@ -47,7 +47,7 @@ func createDeploymentCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "deployment", Aliases: []string{"deploy"}, Usage: "create a service, as kubectl creates a deployment",
 		ArgsUsage:   "NAME --image IMAGE [-- COMMAND [ARG...]]",
-		Description: "The service and its tasks get the label app=NAME. It does not wait for them; warrenctl rollout status does.",
+		Description: "The service and its tasks get the label app=NAME. This does not wait for the tasks; use warrenctl rollout status.",
 		Flags: append([]cli.Flag{imageFlag(),
 			&cli.IntFlag{Name: "replicas", Aliases: []string{"r"}, Value: 1, Usage: "`NUMBER` of tasks"},
 			&cli.IntFlag{Name: "port", Value: -1, Usage: "`PORT` on which the tasks listen"},

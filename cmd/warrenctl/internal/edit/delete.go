@@ -24,7 +24,7 @@ func DeleteCommand(p *ctl.Program) *cli.Command {
 		Name: "delete", Usage: "delete resources, all or none",
 		ArgsUsage: "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all | -f FILE|DIR|- | --set NAME",
 		Description: "Deleting a service stops its tasks. A deleted task is replaced by its service.\n" +
-			"Objects in files that do not exist are skipped. If none of them exists, that is an error, except with --ignore-not-found.\n" +
+			"With -f, objects that do not exist are skipped. It is an error if none exists, unless you add --ignore-not-found.\n" +
 			"The volumes of a set or a Compose project stay, as with docker compose down.",
 		Flags: slices.Concat(resource.SelectionFlags(), ctl.FileFlags(), ctl.ComposeFlags(), []cli.Flag{
 			&cli.StringFlag{Name: "set", Usage: "delete the set or Compose project with this `NAME`; with -f, the name of the project"},

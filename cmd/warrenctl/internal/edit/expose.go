@@ -24,11 +24,11 @@ const (
 // ExposeCommand returns the verb expose.
 func ExposeCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "expose", Usage: "give a service a port, in the cluster or on its nodes", ArgsUsage: "service/NAME [--port PORT]",
-		Description: "The port is added to the service itself, and no task is replaced. Without --port, the flags apply to the ports that it has.",
+		Name: "expose", Usage: "expose a port of a service, inside the cluster or on its nodes", ArgsUsage: "service/NAME [--port PORT]",
+		Description: "The port is added to the service itself, and no task is replaced. Without --port, the flags apply to its existing ports.",
 		Flags: append([]cli.Flag{
-			&cli.IntFlag{Name: "port", Value: -1, Usage: "`PORT` at the name of the service"},
-			&cli.IntFlag{Name: "target-port", Value: -1, Usage: "`PORT` on which the tasks listen (default: the same)"},
+			&cli.IntFlag{Name: "port", Value: -1, Usage: "`PORT` of the service, to which clients connect"},
+			&cli.IntFlag{Name: "target-port", Value: -1, Usage: "`PORT` on which the tasks listen (default: same as --port)"},
 			&cli.StringFlag{Name: "protocol", Usage: "TCP or UDP (default: TCP)"},
 			&cli.StringFlag{Name: "type", Usage: "ClusterIP: only for tasks; LoadBalancer: also on every node; NodePort: the same, with a port number that the cluster chooses"},
 			&cli.StringFlag{Name: "name", Usage: "additional `NAME` by which tasks find the service"},

@@ -17,7 +17,7 @@ import (
 func SecretCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "secret", Usage: "create secrets as with docker secret", ArgsUsage: "create NAME FILE|-",
-		Description: "ls, inspect and rm work, too: they are get secrets, get secrets -o json and delete secrets.",
+		Description: "ls, inspect and rm are also accepted, as aliases of get secrets, get secrets -o json and delete secrets.",
 		Subcommands: []*cli.Command{{
 			Name: "create", Usage: "create a secret from a file or stdin", ArgsUsage: "NAME FILE|-",
 			Description: "Its only key is NAME, which service create --secret NAME mounts as /run/secrets/NAME. For several keys, or to replace a\n" +

@@ -20,7 +20,7 @@ func SetCommand(p *ctl.Program) *cli.Command {
 	const names = "KIND/NAME... | KIND NAME... | KIND -l SELECTOR|--all"
 	return &cli.Command{
 		Name: "set", Usage: "change the images or variables of services and cronjobs", ArgsUsage: "image|env KIND/NAME ...",
-		Description: "It does not wait for the update; warrenctl rollout status does.",
+		Description: "This does not wait for the update; use warrenctl rollout status.",
 		Subcommands: []*cli.Command{
 			{Name: "image", Usage: "change images", ArgsUsage: names + " CONTAINER=IMAGE...", Action: p.Action(runSetImage),
 				Description: "CONTAINER is a sidecar, an init container, or * for all. The main container has the name of the object or of its image;\n" +

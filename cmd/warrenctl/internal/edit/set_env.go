@@ -25,7 +25,7 @@ func envFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "keys", Usage: "with --from, only these `KEYS`, separated by commas"},
 		&cli.StringFlag{Name: "prefix", Usage: "prefix the names with this `TEXT`"},
 		&cli.StringFlag{Name: "containers", Aliases: []string{"c"}, Value: "*", Usage: "change only the container with this `NAME`"},
-		&cli.BoolFlag{Name: "overwrite", Value: true, Usage: "replace existing values, unless it is --overwrite=false"},
+		&cli.BoolFlag{Name: "overwrite", Value: true, Usage: "replace existing values; --overwrite=false refuses to"},
 		&cli.BoolFlag{Name: "list", Usage: "print the variables, without the values of secrets"},
 	}
 }

@@ -15,7 +15,7 @@ import (
 func AuditCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "audit", Usage: "show who changed what, oldest first",
-		Description: "All changes by users and by directories of manifests, from the log in DATA_DIR/audit. It contains no values.",
+		Description: "Lists all changes made by users and by manifest directories, from the log in DATA_DIR/audit. The log contains no values.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "for", Usage: "only changes of KIND/NAME, which may have been deleted"},
 			&cli.IntFlag{Name: "tail", Value: -1, Usage: "show only the last N entries (default all)"},

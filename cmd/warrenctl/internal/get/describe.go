@@ -24,7 +24,7 @@ const maxEvents = 10
 func DescribeCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "describe", Usage: "show everything about a resource and what belongs to it", ArgsUsage: "KIND/NAME... | KIND [NAME...] | KIND -l SELECTOR",
-		Description: "A kind without names describes all its objects. A NAME alone works, too.",
+		Description: "A kind without names describes all its objects. The kind can be omitted.",
 		Flags:       resource.SelectionFlags(),
 		Action: func(c *cli.Context) error {
 			words := c.Args().Slice()

@@ -56,7 +56,7 @@ func Command(p *ctl.Program) *cli.Command {
 			"status.phase=Running,spec.node!=n1. Of paths: .spec.node, .status.conditions[0].reason, .spec.env[*].name,\n" +
 			".status.conditions[?(@.status==\"False\")].type. A template is text with paths in braces; several resources form a List:\n" +
 			"{range .items[*]}{.metadata.name}{\"\\n\"}{end}.\n" +
-			"To follow a rollout, use get tasks -w -o wide: it ends with the REVISION of each task and its ROLE, which is Canary, or in a\n" +
+			"To follow a rollout, use get tasks -w -o wide: each line ends with the REVISION of the task and its ROLE, which is Canary, or in a\n" +
 			"blue-green update Preview before the switch and Standby after it.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: outputFormats},

@@ -15,7 +15,7 @@ import (
 func ServiceTasksCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "ps", Usage: "list the tasks of services", ArgsUsage: "[SERVICE...]", Flags: Command(p).Flags,
-		Description: "This is get tasks for the named services. -o wide adds the image, the revision and why a task does not run.",
+		Description: "Like get tasks, limited to the named services. -o wide adds the image, the revision and why a task is not running.",
 		Action:      p.Action(runServiceTasks),
 	}
 }

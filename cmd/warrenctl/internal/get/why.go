@@ -18,9 +18,9 @@ import (
 func WhyCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "why", Usage: "explain the state of a task, service, job, ingress, node, volume, source or other resource", ArgsUsage: "KIND/NAME",
-		Description: "The first line is the cause. Deleted tasks and services are also explained: completely since warren was started, and briefly as\n" +
-			"long as there are events. A NAME alone works, too.\n" +
-			"KIND is task, service, node, volume, gitsource, bundle, set or notification. The directory of --manifests is set/manifests.",
+		Description: "The first line is the cause. Deleted tasks and services are explained in full if they were deleted since warren started, and otherwise briefly, as\n" +
+			"long as their events exist. The kind can be omitted.\n" +
+			"KIND is task, service, job, cronjob, node, volume, ingress, certificate, floatingaddress, gitsource, bundle, set or notification.\nThe directory of --manifests is set/manifests.",
 		Action: func(c *cli.Context) error {
 			if words := c.Args().Slice(); len(words) == 1 && resource.IsName(words[0]) {
 				return whyByName(p, c, words[0])

@@ -30,7 +30,7 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "import", Usage: "import images from OCI or docker archives", ArgsUsage: "FILE|DIR|-...", Action: p.Connected(importImages),
 				Description: "Archives can be compressed (gzip, zstd, xz, bzip2). An OCI layout can also be a directory.",
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "copy them to every node immediately, not only when tasks need them"},
-					&cli.BoolFlag{Name: "pin", Usage: "never delete them when the disk fills up"},
+					&cli.BoolFlag{Name: "pin", Usage: "pin the images, so that they are not deleted when the disk fills up"},
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the image, if the archive has only one, instead of the name in the archive"},
 					ctl.NodeFlag()}},
 			imagePullCommand(p),
@@ -39,7 +39,7 @@ func Command(p *ctl.Program) *cli.Command {
 			pin("pin", "never delete images when the disk fills up", true), pin("unpin", "allow pinned images to be deleted again", false),
 			{Name: "tag", Usage: "give an image another name", ArgsUsage: "NAME|DIGEST NAME", Action: p.Connected(tagImage), Flags: node},
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete images from the node", ArgsUsage: "NAME|DIGEST...",
-				Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "delete them from every node"}, ctl.NodeFlag()}, Action: removeImages(p)},
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "all", Usage: "delete the images from every node"}, ctl.NodeFlag()}, Action: removeImages(p)},
 		},
 	}
 }

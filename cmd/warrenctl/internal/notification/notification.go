@@ -22,7 +22,7 @@ func Command(p *ctl.Program) *cli.Command {
 		Name: "notification", Usage: "test the webhooks that are notified of failures", ArgsUsage: "test NAME",
 		Description: "Webhooks are resources of kind Notification: warrenctl help notifications",
 		Subcommands: []*cli.Command{
-			{Name: "test", Usage: "have the leader post a test message, and show the answer", ArgsUsage: "NAME", Action: p.Action(test),
+			{Name: "test", Usage: "have the leader post a test message, and show the response", ArgsUsage: "NAME", Action: p.Action(test),
 				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the result")}},
 		},
 	}

@@ -27,22 +27,22 @@ const attachTime = time.Minute
 // Command returns the verb run.
 func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "run", Usage: "run a container once, also with a terminal", ArgsUsage: "[FLAGS] IMAGE [ARG...] | NAME --image IMAGE [-- ARG...]",
-		Description: "It creates a Job with one task, which is not retried. The first form is that of docker: all words after the image are arguments,\n" +
-			"and it attaches unless you add -d. The second is that of kubectl, and attaches with -i, --rm or --attach.\n\n" +
-			"When attached, the output comes here instead of the log, and signals are passed on. The exit code is that of the program, 125 if\n" +
+		Name: "run", Usage: "run a container once, optionally with a terminal", ArgsUsage: "[FLAGS] IMAGE [ARG...] | NAME --image IMAGE [-- ARG...]",
+		Description: "It creates a Job with one task, which is not retried. The first form is like docker run: all words after the image are arguments,\n" +
+			"and it attaches unless you add -d. The second is like kubectl run, and attaches with -i, --rm or --attach.\n\n" +
+			"When attached, the output goes to your terminal instead of the log, and signals are passed on. The exit code is that of the program, 125 if\n" +
 			"the task could not start, 126 or 127 if the program cannot be executed or does not exist. The program is killed if warrenctl\n" +
-			"is, or if the connection breaks. A job that had not started yet fails after --timeout and one more minute at the latest.\n" +
-			"With --rm the cluster deletes a job 10s after its end, if warrenctl has not. Volumes always stay.\n\n" +
+			"is killed or the connection breaks. A job that had not started yet fails after --timeout and one more minute at the latest.\n" +
+			"With --rm the cluster deletes a job 10s after it finishes, if warrenctl has not. Volumes are always kept.\n\n" +
 			"A dry run prints the job that runs without a client.",
 		Flags: slices.Concat([]cli.Flag{
-			&cli.StringFlag{Name: "name", Usage: "`NAME` of the job (default: that of the image, and random letters)"},
+			&cli.StringFlag{Name: "name", Usage: "`NAME` of the job (default: the image name with a random suffix)"},
 			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i", "stdin"}, Usage: "pass stdin to the program"},
 			&cli.BoolFlag{Name: "rm", Usage: "delete the job when it has finished"},
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "do not attach; warrenctl logs job/NAME has the output"},
-			&cli.BoolFlag{Name: "attach", Usage: "attach, in the second form"},
+			&cli.BoolFlag{Name: "attach", Usage: "attach to the task (for the form with --image)"},
 			&cli.BoolFlag{Name: "command", Usage: "the arguments replace the entry point of the image, not its command"},
-			&cli.StringFlag{Name: "restart", Usage: "only Never or no; services are restarted"},
+			&cli.StringFlag{Name: "restart", Usage: "only Never or no is accepted; use a service for restarts"},
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "do not report what the task is waiting for"},
 			ctl.TimeoutFlag("maximum time until the task starts"),
 		}, taskflags.Run.Flags(), write.Flags()),

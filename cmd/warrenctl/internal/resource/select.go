@@ -25,7 +25,7 @@ type Selection struct {
 // SelectionFlags returns the flags that replace names.
 func SelectionFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "selector", Aliases: []string{"l"}, Usage: "select objects of the kind by labels"},
+		&cli.StringFlag{Name: "selector", Aliases: []string{"l"}, Usage: "select objects of this kind by their labels"},
 		&cli.BoolFlag{Name: "all", Usage: "select all objects of the kind"},
 	}
 }

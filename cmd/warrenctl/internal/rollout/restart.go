@@ -19,9 +19,9 @@ import (
 func RestartCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "restart", Usage: "replace the tasks of services, one by one", ArgsUsage: "service/NAME... | services -l SELECTOR|--all",
-		Description: "Each task is replaced once the previous new one runs. The image's tag is resolved again.\n" +
+		Description: "Each task is replaced once the previous replacement is running. The image's tag is resolved again.\n" +
 			"To replace a single task: warrenctl delete task/NAME",
-		Flags: append(resource.SelectionFlags(), &cli.BoolFlag{Name: "wait", Usage: "wait until all new tasks run"},
+		Flags: append(resource.SelectionFlags(), &cli.BoolFlag{Name: "wait", Usage: "wait until all new tasks are running"},
 			ctl.TimeoutFlag(ctl.SinceProgress)),
 		Action: func(c *cli.Context) error {
 			x, err := restartSelection(c)

@@ -27,7 +27,7 @@ const waitHelp = "Unless you add --detach, it waits until the tasks have run for
 func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "service", Usage: "create, change and remove services as with docker service", ArgsUsage: "create|update|ps|rollback|rm NAME",
-		Description: "ls, inspect, logs and scale work, too: they are get services, get services -o json, logs and scale.",
+		Description: "ls, inspect, logs and scale are also accepted, as aliases of get services, get services -o json, logs and scale.",
 		Subcommands: []*cli.Command{
 			{Name: "create", Usage: "create a service", ArgsUsage: "NAME --image IMAGE [-- ARG...] | --name NAME [FLAGS] IMAGE [ARG...]",
 				Description: "In the second form all words after the image are arguments of its entry point.\n" + waitHelp, Action: p.Action(runCreate),
@@ -40,7 +40,7 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "rollback", Usage: "return to the last good revision", ArgsUsage: "NAME", Flags: commonFlags(), Action: p.Action(runRollback),
 				Description: "Like rollout undo, it restores what the tasks run. Replicas, ports, networks and placement stay as they are.\n" + waitHelp},
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete services, all or none", ArgsUsage: "NAME...", Flags: write.Flags(),
-				Description: "Their volumes, secrets and configs stay.", Action: p.Action(runRemove)},
+				Description: "Their volumes, secrets and configs are kept.", Action: p.Action(runRemove)},
 		},
 	}
 }

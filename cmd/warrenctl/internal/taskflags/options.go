@@ -151,7 +151,7 @@ func (t target) check() *v1.Readiness {
 
 func setHealthCommand(t target, command string) error {
 	if command == "" {
-		return errors.New("is empty; to have no check, use --no-healthcheck")
+		return errors.New("is empty; to disable the check, use --no-healthcheck")
 	}
 	r := t.check()
 	r.HTTP, r.TCP, r.GRPC, r.Image, r.Exec = nil, nil, nil, false, &v1.ExecCheck{Command: []string{"/bin/sh", "-c", command}}
@@ -166,7 +166,7 @@ func words(s string) ([]string, error) {
 	case err != nil:
 		return nil, errors.New("has an unclosed quote or parenthesis")
 	case parser.Position >= 0:
-		return nil, errors.New(`has one of ; & | < > outside of quotes; for a shell, write sh -c "..."`)
+		return nil, errors.New(`contains one of ; & | < > outside of quotes; for a shell, write sh -c "..."`)
 	case len(all) == 0:
 		return nil, nil
 	}
@@ -247,7 +247,7 @@ func moveCapability(name string, from, to *[]string) error {
 func addUlimit(t target, s string) error {
 	u, err := units.ParseUlimit(s)
 	if err != nil {
-		return fmt.Errorf("%q is not a ulimit; write one like nofile=1024:4096", s)
+		return fmt.Errorf("%q is not a ulimit; use a form like nofile=1024:4096", s)
 	}
 	put(&t.Ulimits, u.Name, v1.Ulimit{Soft: u.Soft, Hard: u.Hard})
 	return nil

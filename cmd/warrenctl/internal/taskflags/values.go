@@ -37,7 +37,7 @@ func size(s string) (meta.Bytes, error) {
 	}
 	n, err := units.RAMInBytes(s)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a size; write one like 64m or 1g", s)
+		return 0, fmt.Errorf("%q is not a size; use a value like 64m or 1g", s)
 	}
 	return meta.Bytes(n), nil
 }
@@ -167,7 +167,7 @@ func isOn(fields map[string]string, key string) (bool, error) {
 	}
 	on, err := strconv.ParseBool(value)
 	if err != nil {
-		return false, fmt.Errorf("%s=%s: write true or false", key, value)
+		return false, fmt.Errorf("%s=%s: must be true or false", key, value)
 	}
 	return on, nil
 }

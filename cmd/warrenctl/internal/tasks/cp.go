@@ -26,7 +26,7 @@ func CopyCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "cp", Usage: "copy files and directories to and from a running task", ArgsUsage: "TASK:PATH LOCAL|- | LOCAL|- TASK:PATH",
 		Description: "The target is an existing directory or a new name. Directories are copied with their content, links stay links, and modes\n" +
-			"and times are kept. In the task the copies belong to the task's user. The image needs no programs for this.\n" +
+			"and times are kept. In the task the copies belong to the task's user. The image does not need tar or a shell.\n" +
 			"With - as LOCAL, the copy is a tar archive: written to stdout, or read from stdin and unpacked into the directory PATH.",
 		Action: func(c *cli.Context) error {
 			words := c.Args().Slice()

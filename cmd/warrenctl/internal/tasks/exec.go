@@ -36,7 +36,7 @@ func ExecCommand(p *ctl.Program) *cli.Command {
 			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Usage: "allocate a terminal"},
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "run as this `USER` or UID, optionally with :GROUP"},
 			&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, Usage: "set the variable `NAME=VALUE`, or pass NAME from this environment; can be repeated"},
-			&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Usage: "run in this directory of the task"},
+			&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Usage: "working directory of the command in the task"},
 			&cli.StringFlag{Name: "container", Aliases: []string{"c"}, Usage: "run in the sidecar `NAME` of the task"},
 		},
 		Action: func(c *cli.Context) error {

@@ -28,7 +28,7 @@ func LogsCommand(p *ctl.Program) *cli.Command {
 		Description: "Lines of several tasks are sorted by time and prefixed with the task's name. Tasks that do not answer, and lines that were lost\n" +
 			"because the reader was too slow, are reported on stderr.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "keep printing new lines, also of new tasks of a service, or of a job until it has finished"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "keep printing new lines, including those of new tasks; for a job, until it finishes"},
 			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Usage: "print only the last lines of each task"},
 			&cli.StringFlag{Name: "since", Usage: "print only lines newer than an age like 5m or a time like 2026-01-02T15:04:05Z"},
 			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Usage: "prefix each line with its time"},

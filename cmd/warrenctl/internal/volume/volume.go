@@ -127,7 +127,7 @@ func Command(p *ctl.Program) *cli.Command {
 }
 
 func snapshotNodeFlag() cli.Flag {
-	return &cli.StringFlag{Name: "node", Usage: "use snapshots that stayed on this `NODE` when the data was moved (default: the node with the data)"}
+	return &cli.StringFlag{Name: "node", Usage: "use snapshots left on this `NODE` when the data was moved (default: the node with the data)"}
 }
 
 // explainServerVolume wraps a command that does not support volumes on servers, so that its errors say so.

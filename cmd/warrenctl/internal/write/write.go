@@ -30,7 +30,7 @@ const ServerDryRun = "server-dry-run"
 func Flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "dry-run", Usage: "change nothing; with -o yaml, print a manifest for apply"},
-		&cli.BoolFlag{Name: ServerDryRun, Usage: "the same, but let the cluster check it; also written --dry-run=server"},
+		&cli.BoolFlag{Name: ServerDryRun, Usage: "like --dry-run, but let the cluster validate the change; also written --dry-run=server"},
 		&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "yaml, json or name"},
 	}
 }

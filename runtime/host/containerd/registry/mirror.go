@@ -32,7 +32,7 @@ func ParseMirror(text string) (Mirror, error) {
 	case u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.Hostname() == "":
 		return Mirror{}, fmt.Errorf("%q: the URL must begin with https://HOST or http://HOST", text)
 	case u.User != nil:
-		return Mirror{}, fmt.Errorf("the URL for %s has a login in it; put that into the file of --registry-credentials", name)
+		return Mirror{}, fmt.Errorf("the URL for %s has a login in it; put the login into the file of --registry-credentials", name)
 	case u.RawQuery != "" || u.Fragment != "":
 		return Mirror{}, fmt.Errorf("%q: the URL may have a path, but nothing after it", text)
 	}

@@ -55,7 +55,7 @@ func (s Store) Databases(ctx context.Context) (found string, err error) {
 	}
 	if layers != "" {
 		if err := s.End(); err != nil {
-			return "", fmt.Errorf("end tasks whose files are lost: %w", err)
+			return "", fmt.Errorf("stop tasks whose files are lost: %w", err)
 		}
 	}
 	if err := s.rebuild(namespaces.WithNamespace(ctx, s.Namespace), layers == ""); err != nil {

@@ -113,7 +113,7 @@ func (u *unpacker) unpack(archive []byte) error {
 }
 
 func damaged(err error) error {
-	return fmt.Errorf("%w: it is not a tar file compressed by gzip: %w", errInvalid, err)
+	return fmt.Errorf("%w: it is not a gzip-compressed tar file: %w", errInvalid, err)
 }
 
 // below returns a name relative to what is unpacked. ok is false for other entries.

@@ -83,7 +83,7 @@ func TestBadArchives(t *testing.T) {
 		archive    []byte
 		from, want string
 	}{
-		{[]byte("text"), ".", "not a tar file"},
+		{[]byte("text"), ".", "not a gzip-compressed tar file"},
 		{archiveOf(t, tar.Header{Name: "../a"}), ".", "points outside"},
 		{archiveOf(t, link, tar.Header{Name: "link/a"}), ".", "escapes"},
 		{archiveOf(t, link), "link", "no file or directory link"},

@@ -85,7 +85,7 @@ func TestSecretsOfATask(t *testing.T) {
 		t.Error(err)
 	}
 	_, err = valueOf(map[string][]byte{"b": nil, "a": nil}, SecretKey("db"), "c")
-	if !errors.Is(err, errInvalid) || !strings.Contains(err.Error(), `Secret/db has no key "c"; there are: a, b`) {
+	if !errors.Is(err, errInvalid) || !strings.Contains(err.Error(), `Secret/db has no key "c"; its keys are: a, b`) {
 		t.Error(err)
 	}
 }

@@ -142,7 +142,7 @@ func defaultMode(m *v1.Mount) uint32 {
 func valueOf(all map[string][]byte, key meta.Key, name string) ([]byte, error) {
 	value, ok := all[name]
 	if !ok {
-		return nil, fmt.Errorf("%w: %s has no key %q; there are: %s", errInvalid, key, name, strings.Join(meta.SortedKeys(all), ", "))
+		return nil, fmt.Errorf("%w: %s has no key %q; its keys are: %s", errInvalid, key, name, strings.Join(meta.SortedKeys(all), ", "))
 	}
 	return value, nil
 }

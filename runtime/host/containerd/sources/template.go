@@ -29,7 +29,7 @@ func expandTemplate(text []byte, t host.Task, node string) ([]byte, error) {
 		name := string(text[at[2]:at[3]])
 		value, known := fields[name]
 		if !known {
-			return nil, fmt.Errorf("line %d: {{ %s }} is not known; there are %s", line, name, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+			return nil, fmt.Errorf("line %d: unknown variable {{ %s }}; the variables are %s", line, name, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
 		}
 		out.Write(text[last:at[0]])
 		out.WriteString(value)

@@ -14,9 +14,9 @@ func TestConfigTemplates(t *testing.T) {
 		"plain": "plain",
 		"{{ .Node.Name }}/{{.Task.Name}}-{{ .Task.Slot}} of {{\t.Service.Name }}\n": "n1/web-2-1-2 of web\n",
 		"{ {{.Task.Slot}} }": "{ 2 }",
-		"a\n{{ .Node.IP }}":  "line 2: {{ .Node.IP }} is not known; there are .Node.Name, .Service.Name, .Task.Name, .Task.Slot",
-		"{{ len .Task }}":    "line 1: {{ len .Task }} is not known",
-		"{{}}":               "line 1: {{  }} is not known",
+		"a\n{{ .Node.IP }}":  "line 2: unknown variable {{ .Node.IP }}; the variables are .Node.Name, .Service.Name, .Task.Name, .Task.Slot",
+		"{{ len .Task }}":    "line 1: unknown variable {{ len .Task }}",
+		"{{}}":               "line 1: unknown variable {{  }}",
 		"{{ .Task.Slot\n}}":  "line 1: {{ has no closing }}",
 	} {
 		got, err := expandTemplate([]byte(text), task, "n1")

@@ -96,7 +96,7 @@ func (p *Prober) lost(x *probeProcess) error {
 	if p.life.Err() != nil {
 		return context.Cause(p.life)
 	}
-	return fmt.Errorf("%w: its process has ended", readiness.ErrUnsure)
+	return fmt.Errorf("%w: its process has exited", readiness.ErrUnsure)
 }
 
 func (p *Prober) start(ctx context.Context, x *probeProcess, command []string) error {

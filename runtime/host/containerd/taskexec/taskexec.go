@@ -61,7 +61,7 @@ func (t Tasks) dial(ctx context.Context, task string, port int) (net.Conn, error
 	}
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", netip.AddrPortFrom(s.Address, uint16(port)).String())
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return nil, fmt.Errorf("connection refused: nothing listens on %s there", s.Address)
+		return nil, fmt.Errorf("connection refused: nothing is listening on %s there", s.Address)
 	}
 	return conn, err
 }

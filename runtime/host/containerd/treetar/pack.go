@@ -138,7 +138,7 @@ func (p *packer) file(name, as string) error {
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return fmt.Errorf("%s was replaced while it was read", name)
+		return fmt.Errorf("%s was replaced while it was being read", name)
 	}
 	size, first := info.Size(), int64(small)
 	if size == 0 {
@@ -156,7 +156,7 @@ func (p *packer) file(name, as string) error {
 	}
 	n, err := io.Copy(p.tar, io.MultiReader(bytes.NewReader(begin), &stoppable{p.ctx, io.LimitReader(f, size-int64(len(begin)))}))
 	if err == nil && n < size {
-		err = fmt.Errorf("%s became shorter while it was read", name)
+		err = fmt.Errorf("%s shrank while it was being read", name)
 	}
 	return err
 }

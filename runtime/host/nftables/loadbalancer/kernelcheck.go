@@ -59,7 +59,7 @@ func check(all []feature) error {
 	for _, n := range all {
 		switch err := tryFeatures(c, n); {
 		case errors.Is(err, unix.EPERM):
-			return fmt.Errorf("try nftables: %w", err)
+			return fmt.Errorf("probe nftables: %w", err)
 		case err != nil:
 			lacks = append(lacks, n.name)
 		}
@@ -67,7 +67,7 @@ func check(all []feature) error {
 	if len(lacks) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the kernel, Linux %s, lacks %s; `warrenctl help networking` says what services need", release(), strings.Join(lacks, ", "))
+	return fmt.Errorf("the kernel, Linux %s, lacks %s; `warrenctl help networking` lists what services need", release(), strings.Join(lacks, ", "))
 }
 
 // tryFeatures returns an error if the kernel does not have these features.

@@ -46,7 +46,7 @@ func (b *Balancer) skipOccupied(want, old map[frontend]pool) {
 	slices.Sort(fresh)
 	for i := 0; b.OnEvent != nil && i < min(len(fresh), maxPortEvents); i++ {
 		b.OnEvent(host.Event{Warning: true, Reason: ReasonPortInUse, Message: fmt.Sprintf(
-			"a program of this machine listens on port %d, which a service publishes: the program keeps it here", fresh[i])})
+			"another program on this machine listens on port %d, which a service publishes: on this node the program keeps the port", fresh[i])})
 	}
 	if b.occupied = spared; b.recheck != nil {
 		b.recheck.Stop()
