@@ -78,7 +78,7 @@ func measureIdlePage(ctx context.Context, b *bench) {
 	svc := service("web", idleTasks/4)
 	svc.Spec.Placement.MaxPerNode = idleTasks/4 - 1
 	n.create(ctx, svc)
-	n.awaitTasks(ctx, svc.Spec.Placement.MaxPerNode)
+	must(find(ctx, n, "web", func(s *v1.Service) bool { return s.Status.Ready == svc.Spec.Placement.MaxPerNode }))
 	awaitQuiet(ctx, n)
 	own := n.processes(testbed.Warren, testbed.Shim, testbed.Other) // before the browser is among them
 	tab := b.startBrowser(ctx, n)
@@ -108,7 +108,7 @@ func (b *bench) startBrowser(ctx context.Context, on *node) context.Context {
 
 func (b *bench) startUI(ctx context.Context, on *node) *browser.UI {
 	ui := must(browser.StartUI(on.host.Command(ctx, b.warrenctl, "ui", "--no-browser")))
-	b.cleanup(ui.Stop)
+	b.cleanup(func() error { _ = ui.Stop(); return nil }) // the end of ctx may have killed it
 	return ui
 }
 
