@@ -163,7 +163,8 @@ func (x *outliner) fields(t reflect.Type, v reflect.Value, path string) []*Field
 			}
 			field.System = ignored[field.Path] || strings.HasPrefix(field.Path, "status") || !x.kind.UserWritable() && !strings.HasPrefix(field.Path, "metadata")
 			field.bounds = bounds[name]
-			optional := strings.Contains(options, "omit") || strings.HasPrefix(field.Path, "status") || ignored[path]
+			// The tag is for fields that are always encoded, but that a manifest can leave out.
+			optional := strings.Contains(options, "omit") || f.Tag.Get("manifest") == "optional" || strings.HasPrefix(field.Path, "status") || ignored[path]
 			field.Required = !optional
 			out = append(out, field)
 		}

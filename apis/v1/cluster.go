@@ -17,7 +17,7 @@ const ClusterName = "warren"
 // ClusterSpec is created with the cluster. The ID and the networks are immutable.
 type ClusterSpec struct {
 	// ID identifies the cluster. An agent only accepts instructions from the cluster that it belongs to.
-	ID string `json:"id"`
+	ID string `json:"id" manifest:"optional"`
 	// TaskNetwork is the network of all tasks. Each node gets a /24 of it. Default 10.0.0.0/16.
 	TaskNetwork string `json:"taskNetwork,omitempty"`
 	// ServiceNetwork is the network of the virtual IPs of services. Default 10.1.0.0/16.

@@ -19,7 +19,7 @@ type FloatingAddressSpec struct {
 	Address string `json:"address"`
 	// Nodes selects the nodes that may hold the address. Default: all nodes on its network.
 	Nodes NodeSelector `json:"nodes,omitzero"`
-	// Service keeps the address on a node that has a ready task of this service. A port with publish: Host needs that.
+	// Service makes the address prefer nodes that have a ready task of this service. A port with publish: Host needs that.
 	Service string `json:"service,omitempty"`
 }
 

@@ -23,7 +23,7 @@ type IngressSpec struct {
 	Rules []IngressRule `json:"rules"`
 	// TLS configures where the certificates of hosts come from. Default: none, and the hosts are served over HTTP only.
 	TLS []IngressTLS `json:"tls,omitempty"`
-	// AllowHTTP serves the rules over plain HTTP too, even if their host has a certificate in this or another Ingress. Default: such requests are
+	// AllowHTTP serves the rules over plain HTTP too, even if their host has TLS settings in this or another Ingress. Default: such requests are
 	// redirected to HTTPS.
 	AllowHTTP bool `json:"allowHTTP,omitempty"`
 	// Nodes selects the nodes that serve the rules. Default: all.

@@ -179,7 +179,7 @@ type EnvVar struct {
 	// Name is the name of the variable.
 	Name string `json:"name"`
 	// Value is the value of the variable.
-	Value string `json:"value"`
+	Value string `json:"value" manifest:"optional"`
 	// Secret is the name of a Secret that holds the value. Since 0.2.
 	Secret string `json:"secret,omitempty"`
 	// Key is the key under which the value is stored. Since 0.2.

@@ -109,7 +109,7 @@ USAGE  warrenctl VERB [KIND[/NAME]] [FLAGS]
 
 {{template "verbs" .App.Commands}}
 TOPICS (warrenctl help TOPIC)
-{{range topics}}  {{printf "%-14s %s" . (title .)}}
+{{range topics}}  {{printf "%-15s %s" . (title .)}}
 {{end}}` + commonHelp
 	commandHelp = `warrenctl {{.Name}}: {{.Command.Usage}}
 

@@ -37,9 +37,6 @@ var structureNotes = map[string]string{
 	"ingress.spec.tls.acme": "Ordering a certificate accepts the terms of service of the ACME server.",
 }
 
-// mayBeOmitted are fields that every stored object has, so that the outline calls them required, but that a manifest can leave out.
-var mayBeOmitted = []string{"service.spec.env.value", "cluster.spec.id"}
-
 const introduction = `# Manifest fields
 
 This page lists every field of every kind that you can write in a manifest. It is generated from the comments in

@@ -154,7 +154,7 @@ func (p *page) rows(t table, path string) (below []section) {
 			kind, differences = link(kind, known.title), otherDefaults(known.fields, inner.Fields)
 		}
 		text := strings.Join(strings.Fields(description(f)+" "+differences+" "+since(f, t.since)), " ")
-		fmt.Fprintf(p, "| `%s` | %s | %s | %s |\n", f.Name, kind, defaultCell(f, here), text)
+		fmt.Fprintf(p, "| `%s` | %s | %s | %s |\n", f.Name, kind, defaultCell(f), text)
 	}
 	return below
 }

@@ -69,9 +69,9 @@ func plainDefault(f *meta.Field) string {
 	return ""
 }
 
-func defaultCell(f *meta.Field, path string) string {
+func defaultCell(f *meta.Field) string {
 	switch value := plainDefault(f); {
-	case f.Required && !slices.Contains(mayBeOmitted, path):
+	case f.Required:
 		return "**required**"
 	case value != "":
 		return "`" + value + "`"

@@ -6,7 +6,6 @@ kind: Cluster
 metadata:
   name: warren # always this name
 spec:
-  id: "" # an empty ID keeps that of the cluster
   taskNetwork: 10.0.0.0/16 # both networks are immutable: they must be those that your cluster has
   serviceNetwork: 10.1.0.0/16
   heartbeat: 45s
