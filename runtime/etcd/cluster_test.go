@@ -96,9 +96,10 @@ func freeAddress(t testing.TB) string {
 
 // door is the one port of a node: TLS 1.3, client certificates if given, the quorum's handler once there is one.
 type door struct {
-	server  *http.Server
-	mu      sync.Mutex
-	handler http.Handler
+	server   *http.Server
+	listener net.Listener
+	mu       sync.Mutex
+	handler  http.Handler
 }
 
 func (d *door) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -110,6 +111,12 @@ func (d *door) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	h.ServeHTTP(w, r)
+}
+
+// close frees the port at once. The server alone would not, if its goroutine has not begun to serve yet.
+func (d *door) close() {
+	d.server.Close()
+	d.listener.Close()
 }
 
 func (d *door) mount(h http.Handler) {
@@ -138,7 +145,7 @@ func openDoor(p PeerConfig) (*door, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &door{}
+	d := &door{listener: l}
 	config := &tls.Config{Certificates: []tls.Certificate{pair}, ClientCAs: pool, ClientAuth: tls.VerifyClientCertIfGiven, MinVersion: tls.VersionTLS13}
 	d.server = &http.Server{Handler: d, ConnContext: withConn, TLSConfig: config, ErrorLog: log.New(io.Discard, "", 0)}
 	go d.server.Serve(tls.NewListener(l, config))
@@ -195,7 +202,7 @@ func (n *node) open() (err error) {
 
 func (n *node) serve(err error) error {
 	if err != nil {
-		n.door.server.Close()
+		n.door.close()
 		n.Server = nil
 		return err
 	}
@@ -269,7 +276,7 @@ func (c *cluster) votes(n *node) {
 func (n *node) close() {
 	if n.Server != nil {
 		n.Server.Close()
-		n.door.server.Close()
+		n.door.close()
 		n.Server = nil
 	}
 }
