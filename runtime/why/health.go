@@ -28,7 +28,7 @@ func (h Health) String() string {
 const (
 	// settleTime is how long a condition may be false before that is a problem, as it is for a moment after each change.
 	settleTime = 30 * time.Second
-	// startTime is how long a task may take to start without any error before that is a problem.
+	// startTime is how long a start, a deletion or a backup may take without any error before that is a problem.
 	startTime = 10 * time.Minute
 	// expiryWarning is how long before its end a certificate from a Secret is a problem, since only users can replace it.
 	expiryWarning = 14 * 24 * time.Hour
@@ -98,7 +98,7 @@ func (v *Input) taskHealth(t *v1.Task) Health {
 	case st.Phase.Terminal(), v.lost(t):
 		return Failing
 	case st.Ready:
-		return degradedIf(v.recentRestarts(t) >= manyRestarts || v.warning(t) != "")
+		return degradedIf(v.recentRestarts(t) >= manyRestarts || v.fullDisk(t) != "" || slices.ContainsFunc(v.warnings(t), v.stillMatters))
 	case st.Reason == v1.ReasonPullWindow:
 		return Paused
 	case st.Failures > 0, st.Phase == v1.TaskPreparing && st.Reason == "" && st.Message != "": // the latter retries a pull
@@ -113,9 +113,24 @@ func (v *Input) taskHealth(t *v1.Task) Health {
 	return Degraded
 }
 
+// stillMatters reports whether a warning about a running task is a problem now. Events do not expire, and a task may run for years.
+func (v *Input) stillMatters(e *v1.Event) bool {
+	switch e.Spec.Reason {
+	case notEnforced, unmounted: // remarks on the machine and the image, with which the task runs as well as it ever will
+		return false
+	case serverSilent, filesReplaced: // the node reports their end
+		return true
+	}
+	return v.within(e.Status.Last, restartPeriod)
+}
+
+func (v *Input) deletionHealth(o meta.Object) Health {
+	return max(Progressing, degradedIf(!v.within(o.Meta().Deleted, startTime)))
+}
+
 func (v *Input) serviceHealth(svc *v1.Service) Health {
 	if !svc.Metadata.Deleted.IsZero() {
-		return Progressing
+		return v.deletionHealth(svc)
 	}
 	st, tasks := &svc.Status, v.tasks(v1.ByService, svc.Metadata.Name)
 	health, serving := rolloutHealth(svc), false
@@ -125,9 +140,9 @@ func (v *Input) serviceHealth(svc *v1.Service) Health {
 	}
 	if len(tasks) < st.Desired {
 		health = max(health, Progressing)
-		if st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonSourceMissing {
-			health = Failing
-		}
+	}
+	if st.Desired > 0 && st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonSourceMissing {
+		health = Failing
 	}
 	_, restarts := v.restarting(tasks)
 	blocked := v.blockagesOf(svc, tasks)
@@ -187,15 +202,17 @@ func (v *Input) volumeHealth(x *v1.Volume) Health {
 	switch st := &x.Status; {
 	case x.Spec.Remote(), x.Spec.PerSlot:
 		return Healthy
-	case v1.StepReason(x) != "", !x.Metadata.Deleted.IsZero():
+	case v1.StepReason(x) != "":
 		return Progressing
+	case !x.Metadata.Deleted.IsZero():
+		return v.deletionHealth(x)
 	case st.Node == "":
 		return Healthy
 	case node == nil, node.Status.State == v1.NodeDown, v1.DataMissing(x):
 		return Failing
 	case st.Conditions.Find(v1.ConditionReady).Status == meta.False:
 		return v.readyHealth(x, st.Conditions.Find(v1.ConditionReady))
-	case v.volumeTrouble(x) != "":
+	case v.volumeTrouble(x) != "", st.Move.To != "" && st.Move.Message != "":
 		return Degraded
 	case st.Move.To != "":
 		return Progressing
@@ -211,6 +228,8 @@ func (v *Input) volumeTrouble(x *v1.Volume) string {
 	every, last := time.Duration(x.Spec.Backup.Every), x.Status.Backup.Time
 	switch c := x.Status.Backup.Conditions.Find(v1.ConditionBackedUp); {
 	case every == 0 || !x.Status.Made:
+	case c.Reason == v1.ReasonUndelivered && (v.within(c.TransitionTime, startTime) || v.within(last, every+startTime)):
+		// The reason stays until the next backup has ended, even if the passphrase has arrived long before.
 	case c.Status == meta.False:
 		return "its scheduled backup is failing: " + c.Message
 	case !last.IsZero() && v.Now.Sub(last) > 2*every+startTime:
@@ -332,7 +351,7 @@ func HasSource(set *v1.Set) bool {
 	return set.Metadata.Owner.Kind == v1.GitSourceKind.Name || set.Metadata.Owner.Kind == v1.BundleKind.Name
 }
 
-// supersededRuns returns the finished jobs of CronJobs after which another one has finished.
+// supersededRuns returns the finished jobs of CronJobs after which another one has finished, even one that was not kept.
 func (v *Input) supersededRuns() map[meta.Key]bool {
 	out, latest := map[meta.Key]bool{}, map[string]*v1.Job{}
 	for _, j := range objectsOf[v1.Job](v) {
@@ -344,6 +363,12 @@ func (v *Input) supersededRuns() map[meta.Key]bool {
 		case was.Metadata.UID <= j.Metadata.UID:
 			out[was.Key()], latest[cron] = true, j
 		default:
+			out[j.Key()] = true
+		}
+	}
+	for name, j := range latest {
+		c, ok := v.object(meta.Key{Kind: v1.CronJobKind.Name, Name: name}).(*v1.CronJob)
+		if ok && c.Status.LastSuccessfulTime.After(v1.JobResult(j).TransitionTime) {
 			out[j.Key()] = true
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // site parses lines of the form KIND/NAME JSON, where NOW is noon, OLD an hour before, and FUTURE a year after. Node n1 is ready unless a line
-// says otherwise.
+// says otherwise. An object whose name ends in -deleted was deleted an hour before.
 func site(t *testing.T, lines string) Input {
 	t.Helper()
 	now := time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
@@ -30,9 +30,18 @@ func site(t *testing.T, lines string) Input {
 		if cron, _, ok := strings.Cut(name, "-run"); ok {
 			o.Meta().Labels = map[string]string{v1.CronJobLabel: cron}
 		}
+		if strings.HasSuffix(name, "-deleted") {
+			o.Meta().Deleted = now.Add(-time.Hour)
+		}
 		objects = append(objects, o)
 	}
 	return Input{Snapshot: control.NewSnapshot(v1.Kinds, objects, 1), Now: now}
+}
+
+// event returns a line for site with what node n1 has said about task web-1-1.
+func event(kind v1.EventType, reason, when string) string {
+	return fmt.Sprintf(`Event/%s "spec": {"about": {"kind": "Task", "name": "web-1-1"}, "type": %q, "reason": %q, "source": "machine"}, `+
+		`"status": {"last": %s, "message": %[3]q}`+"\n", strings.ToLower(reason), kind, reason, when)
 }
 
 func TestFindings(t *testing.T) {
@@ -44,7 +53,7 @@ func TestFindings(t *testing.T) {
 		complete = `"status": {"conditions": [{"type": "Complete", "status": "True"}]}` + "\n"
 		volume   = `Volume/db "spec": {"backup": {"every": "10m"}}, "status": {"node": "n1", "made": true, "backup": `
 	)
-	for name, c := range map[string]struct{ objects, want, cause string }{
+	checkFindings(t, map[string]findingsCase{
 		"all ready":    {objects: web + ready + `Task/web-2-2 ` + task + `{"phase": "Running", "ready": true}`},
 		"one starts":   {web + ready + `Task/web-2-2 ` + task + `{"phase": "Preparing"}`, "Service/web Progressing", "web-2-2"},
 		"one crashes":  {web + ready + `Task/web-2-2 ` + task + `{"phase": "Running", "failures": 1, "message": "exited with code 3"}`, "Service/web Degraded", "code 3"},
@@ -75,7 +84,44 @@ func TestFindings(t *testing.T) {
 		"expiring secret": {`Ingress/i "status": {"conditions": [{"type": "Ready", "status": "True"}], "certificates": [{"source": {"kind": "Secret", "name": "s"}, "notAfter": NOW}]}`,
 			"Ingress/i Degraded", "secret s is valid only until 2026-11-01"},
 		"the worst first": {`Node/n1 "spec": {"unschedulable": true}, "status": {"state": "Ready"}` + "\n" + `Job/once ` + failed, "Job/once Failing, Node/n1 Paused", "code 1"},
-	} {
+	})
+}
+
+// Some states stay in the store after their cause has ended, and some look like progress although they never end.
+func TestFindingsThatLast(t *testing.T) {
+	const (
+		ready       = `Task/web-1-1 "spec": {"service": "web", "node": "n1"}, "status": {"phase": "Running", "ready": true}` + "\n"
+		web         = `Service/web "status": {"desired": 1, "updated": 1}` + "\n" + ready
+		volume      = `Volume/db "spec": {"backup": {"every": "24h"}}, "status": {"node": "n1", "made": true, `
+		undelivered = `"conditions": [{"type": "BackedUp", "status": "False", "reason": "Undelivered", "message": "waits for secret", "transitionTime": OLD}]}}`
+		failed      = `Job/c-run1 "status": {"conditions": [{"type": "Failed", "status": "True", "message": "code 1", "transitionTime": OLD}]}` + "\n"
+		cron        = `CronJob/c "status": {"conditions": [{"type": "Ready", "status": "True"}]`
+	)
+	silent := event(v1.EventWarning, serverSilent, "OLD")
+	checkFindings(t, map[string]findingsCase{
+		"an image with a volume":       {objects: web + event(v1.EventWarning, unmounted, "NOW")},
+		"a kernel without limits":      {objects: web + event(v1.EventWarning, notEnforced, "NOW")},
+		"a process was just killed":    {web + event(v1.EventWarning, oomKilled, "NOW"), "Service/web Degraded", oomKilled},
+		"a process was killed before":  {objects: web + event(v1.EventWarning, oomKilled, "OLD")},
+		"a file server is silent":      {web + silent, "Service/web Degraded", serverSilent},
+		"a file server is back":        {objects: web + silent + event(v1.EventNormal, serverBack, "NOW")},
+		"a deletion that is stuck":     {`Service/web-deleted "spec": {}`, "Service/web-deleted Degraded", "pending deletion"},
+		"a volume that does not go":    {`Volume/db-deleted "status": {"node": "n1"}`, "Volume/db-deleted Degraded", "pending deletion"},
+		"a move that fails":            {volume + `"move": {"to": "n2", "message": "no room"}}`, "Volume/db Degraded", "no room"},
+		"a passphrase that was late":   {objects: volume + `"backup": {"time": OLD, ` + undelivered},
+		"a passphrase that is missing": {volume + `"backup": {` + undelivered, "Volume/db Degraded", "waits for secret"},
+		"a success that was not kept":  {objects: failed + cron + `, "lastSuccessfulTime": NOW}`},
+		"no later success":             {failed + cron + `}`, "Job/c-run1 Failing", "code 1"},
+		"an update that lacks a secret": {ready + `Service/web "status": {"desired": 1, "conditions": [{"type": "Updated", "status": "False", ` +
+			`"reason": "SourceMissing", "message": "secret db does not exist"}]}`, "Service/web Degraded", "secret db does not exist"},
+	})
+}
+
+// findingsCase has lines for site, their findings, and a part of the cause of the first.
+type findingsCase struct{ objects, want, cause string }
+
+func checkFindings(t *testing.T, cases map[string]findingsCase) {
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			in := site(t, c.objects)
 			all := Findings(in)

@@ -36,6 +36,8 @@ func (s *explainer) service(svc *v1.Service) {
 		s.addNextCommand(ill[0])
 	case len(tasks) < st.Desired && st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonSourceMissing:
 		s.setCause("has %d of %s ready, and the others cannot be created: %s", st.Ready, count(st.Desired, "task"), st.Conditions.Find(v1.ConditionUpdated).Message)
+	case st.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonSourceMissing:
+		s.setCause("cannot update or replace its tasks: %s", st.Conditions.Find(v1.ConditionUpdated).Message)
 	case len(tasks) < st.Desired:
 		s.setCause("has %d of %s ready, and the others have not been created yet", st.Ready, count(st.Desired, "task"))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolloutPaused:

@@ -17,6 +17,12 @@ const (
 	oomKilled = "OOMKilled"
 	diskLimit = "DiskLimit"
 	lost      = "Lost"
+
+	notEnforced   = "NotEnforced"
+	unmounted     = "Unmounted"
+	serverSilent  = "ServerSilent"
+	serverBack    = "ServerBack"
+	filesReplaced = "FilesReplaced"
 )
 
 // machine is the source of events of a node about itself and its tasks.
@@ -111,12 +117,24 @@ func (v *Input) warning(t *v1.Task) string {
 	if full := v.fullDisk(t); full != "" {
 		return full
 	}
-	for _, e := range slices.Backward(v.eventsAbout(taskKey(t.Metadata.Name))) {
-		if e.Spec.Type == v1.EventWarning && e.Spec.Source == machine && !e.Status.Last.Before(t.Status.StartedAt) {
-			return e.Status.Message
-		}
+	if all := v.warnings(t); len(all) > 0 {
+		return all[0].Status.Message
 	}
 	return ""
+}
+
+// warnings returns the warnings of the node about a task since it started, newest first, without those that it has withdrawn.
+func (v *Input) warnings(t *v1.Task) (out []*v1.Event) {
+	back := false
+	for _, e := range slices.Backward(v.eventsAbout(taskKey(t.Metadata.Name))) {
+		if back = back || e.Spec.Reason == serverBack; back && e.Spec.Reason == serverSilent {
+			continue
+		}
+		if e.Spec.Type == v1.EventWarning && e.Spec.Source == machine && !e.Status.Last.Before(t.Status.StartedAt) {
+			out = append(out, e)
+		}
+	}
+	return out
 }
 
 // fullDisk returns which of the task's volumes is on a full disk: error messages of programs rarely say that.

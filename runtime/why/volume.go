@@ -31,6 +31,8 @@ func (s *explainer) volume(v *v1.Volume) {
 		s.setCause("has been pending deletion for %s", v1.Age(v.Metadata.Deleted, s.Now))
 	case ready.Status == meta.False:
 		s.setCause("cannot be used on node %s: %s", at, ready.Message)
+	case v.Status.Move.To != "" && v.Status.Move.Message != "":
+		s.setCause("is moving from node %s to %s, but the copy is failing: %s", at, v.Status.Move.To, v.Status.Move.Message)
 	case v.Status.Move.To != "":
 		s.setCause("is moving from node %s to %s", at, v.Status.Move.To)
 	case !v.Status.Made:
