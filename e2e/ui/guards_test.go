@@ -48,6 +48,7 @@ func TestPageGuards(t *testing.T) {
 	d.follow("/operator/services/web", "web")
 	textStaysText(d)
 	digest := regexp.MustCompile(`"digest":"(\w+)"`).FindStringSubmatch(d.post(operator, "preview", scale("operator", "")))[1]
+	previewsChangeNothing(d, m, operator)
 	viewerChangesNothing(d, m, viewer, digest)
 	otherOriginGetsNothing(d, m, operator, digest)
 
@@ -56,6 +57,9 @@ func TestPageGuards(t *testing.T) {
 	d.sees(".title", "Scale")
 	if got := d.post(operator, "run", scale("operator", digest)); !strings.Contains(got, `"code":0`) {
 		t.Errorf("the operator's request: %s", got)
+	}
+	if got := d.post(operator, "run", scale("operator", digest)); !strings.Contains(got, "changed since the preview") {
+		t.Errorf("the same request again: %s", got)
 	}
 	m.Ctl("user", "set-role", "otto", "viewer")
 	d.sees("header", "otto viewer")
@@ -99,6 +103,20 @@ func revisions(m *harness.Node) string {
 	return m.Ctl("get", "services,nodes", "-o", "jsonpath={.items[*].metadata.generation} {.items[*].metadata.annotations}")
 }
 
+var requests = []string{`"scale", "name": "web", "number": 2`, `"restart", "name": "web"`, `"undo", "name": "web", "number": 1`, `"drain", "name": "m"`}
+
+func previewsChangeNothing(d *desk, m *harness.Node, ui *browser.UI) {
+	before := revisions(m)
+	for _, request := range requests {
+		if got := d.post(ui, "preview", `{"site": "operator", "action": `+request+`}`); !regexp.MustCompile(`"digest":"\w+"`).MatchString(got) {
+			d.T.Errorf("the preview of %s: %s", request, got)
+		}
+	}
+	if after := revisions(m); after != before {
+		d.T.Errorf("previews have changed the cluster from %s to %s", before, after)
+	}
+}
+
 func viewerChangesNothing(d *desk, m *harness.Node, ui *browser.UI, digest string) {
 	before := revisions(m)
 	d.open(ui.URL)
@@ -110,7 +128,7 @@ func viewerChangesNothing(d *desk, m *harness.Node, ui *browser.UI, digest strin
 			d.T.Errorf("a viewer has %s buttons on %s", got, page[0])
 		}
 	}
-	for _, request := range []string{`"scale", "name": "web", "number": 2`, `"restart", "name": "web"`, `"undo", "name": "web"`, `"drain", "name": "m"`} {
+	for _, request := range requests {
 		if got := d.post(ui, "preview", `{"site": "viewer", "action": `+request+`}`); !strings.Contains(got, `"digest":""`) || !strings.Contains(got, "operator") {
 			d.T.Errorf("the preview of %s by a viewer: %s", request, got)
 		}

@@ -69,6 +69,7 @@ func TestSites(t *testing.T) {
 	south.KillWarren()
 	d.sees("main .notice", `^Stale: this is the state of \d+s ago`)
 	d.sees("#tasks", "web-2-")
+	d.sees(".title", "^Services / web$") // without its health
 	d.holds("!document.querySelector('[data-action]')")
 	d.screenshot("stale")
 	d.follow("/", "Sites")
@@ -98,6 +99,7 @@ func TestSites(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.sees("#offline", "^Stale: .* warrenctl ui does not answer")
+	d.sees("h1", "^$")
 	next := d.serve("--port", "7181", "--no-browser")
 	d.sees("#offline", "^Stale: .* another run")
 	d.eval("localStorage.setItem('token', '" + next.Token + "')")

@@ -26,7 +26,7 @@ type logLine struct {
 }
 
 var (
-	logPrefix = meta.Pattern(`^(?:(\S+) +\| )?(\d{4}-\S+Z) `)
+	logPrefix = meta.Pattern(`^(?:([a-z0-9.-]+) +\| )?(\d{4}-\S+Z) `)
 	colours   = meta.Pattern(`\x1b\[[0-9;:]*m`)
 )
 

@@ -49,7 +49,8 @@ func TestParseLogLine(t *testing.T) {
 		"web-1-1  | " + at + " hello":             {Task: "web-1-1", Time: at, Text: "hello"},
 		at + " db-1-1 | " + at + " forged":        {Time: at, Text: "db-1-1 | " + at + " forged"},
 		at + " \x1b[31mred\x1b[0m\x07 \u202eab\r": {Time: at, Text: `red\x07 \u202eab`},
-		at + " ": {Time: at},
+		at + " | 9999-Z forged":                   {Time: at, Text: "| 9999-Z forged"},
+		at + " ":                                  {Time: at},
 	} {
 		if got := parseLogLine(line); got != want {
 			t.Errorf("%q: got %+v, want %+v", line, got, want)

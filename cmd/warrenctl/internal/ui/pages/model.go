@@ -28,6 +28,8 @@ type page struct {
 	// Notices say why the page may not show everything as it is.
 	Notices []notice
 	Stale   bool
+	// Connecting is true until the first answer of the cluster.
+	Connecting bool
 
 	Parent   link
 	Title    string

@@ -171,7 +171,7 @@ func (r Route) sitesPage(now time.Time) *page {
 	case troubled > 0:
 		p.Verdict = &verdict{"degraded", fmt.Sprintf("Problems at %d of %s", troubled, ctl.Plural(len(r.sites), "site")), ""}
 	case connecting > 0:
-		p.Verdict = &verdict{"unknown", "Connecting to " + ctl.Plural(connecting, "site") + "…", ""}
+		p.Connecting, p.Verdict = true, &verdict{"unknown", "Connecting to " + ctl.Plural(connecting, "site") + "…", ""}
 	}
 	if r.unknown != "" {
 		p.Notices = []notice{{fmt.Sprintf("There is no site %q.", r.unknown), "These are the contexts that warrenctl ui was started with."}}

@@ -131,6 +131,15 @@ func TestChangeOnTrialIsOnTheFirstScreen(t *testing.T) {
 	}
 }
 
+func TestPageIsNotLiveBeforeTheFirstAnswer(t *testing.T) {
+	for _, path := range []string{"/", "/north/"} {
+		page := ParseRoute(&url.URL{Path: path}, []*site.Site{{Name: "north"}, {Name: "south"}}).Render(ctltest.Noon)
+		if got := textOf(page.HTML); strings.Contains(got, "Live") || !strings.Contains(got, "Connecting to") {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+}
+
 func TestChartLeavesGapsOpen(t *testing.T) {
 	var points []site.Point
 	for _, p := range [][2]int64{{0, 1}, {2, 2}, {30, 3}} {

@@ -111,7 +111,7 @@ func (v *view) page() *page {
 		current = lists[i]
 	}
 	p := &page{Site: v.site.Name, Home: v.url(""), ManySites: len(v.sites) > 1, User: v.state.User.Name, Role: v.state.User.Role,
-		Title: current.title, Tabs: v.tabs(current), Notices: v.notices(), Stale: v.state.Stale != ""}
+		Title: current.title, Tabs: v.tabs(current), Notices: v.notices(), Stale: v.state.Stale != "", Connecting: v.state.Snapshot == nil}
 	switch {
 	case current.title == "" || v.name != "" && kind == nil:
 		p.Title, p.Sections = "Not found", []section{{ID: "missing", Empty: "There is no page at this address."}}

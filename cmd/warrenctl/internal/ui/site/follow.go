@@ -111,7 +111,7 @@ type probeResult struct {
 
 func (r probeResult) store(s *State) {
 	if s.User, s.Info, s.Stale, s.Reachable = r.user, r.info, r.stale, true; r.stale == "" {
-		s.Seen = time.Now()
+		s.Seen = time.Now().Round(0) // without the monotonic clock, which stops while a laptop sleeps
 	}
 }
 
@@ -137,18 +137,17 @@ func probe(ctx context.Context, conn *client.Store) (r probeResult, err error) {
 	return r, nil
 }
 
-// keepProbing marks the state as stale while probes fail. It returns if the watch does not move although the cluster does, as when one
-// manager serves the watch and is cut off, and another answers the probes.
+// keepProbing returns when a probe fails, because only a new connection has the user's latest login. It also returns if the watch does not
+// move although the cluster does, as when one manager serves the watch and is cut off, and another answers the probes.
 func (s *Site) keepProbing(x *session) error {
 	var watched, announced store.Revision // at the previous probe
 	for ctl.Sleep(x.ctx, probeInterval) == nil {
 		r, err := probe(x.ctx, x.store)
+		if err != nil {
+			return err
+		}
 		stuck := false
 		s.update(x.ctx, func() {
-			if err != nil {
-				s.state.Stale, s.state.Reachable = err.Error(), false
-				return
-			}
 			now := s.state.Snapshot.Revision
 			if stuck = now == watched && now < announced; !stuck {
 				r.store(&s.state)

@@ -95,7 +95,11 @@ func (s State) Input(now time.Time) why.Input {
 func (s *Site) State() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.state
+	state := s.state
+	if state.Stale == "" && state.Snapshot != nil && time.Since(state.Seen) > probeInterval+probeTimeout { // as after this machine has slept
+		state.Stale, state.Reachable = "waiting for an answer from the cluster", false
+	}
+	return state
 }
 
 // Use follows the cluster until release is called.

@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
 	"warren.io/warren/runtime/access"
+	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -87,8 +88,25 @@ func TestNodeThatHangsMakesTheStateStale(t *testing.T) {
 	s, _ := open(t, server.Config{Store: hangingStore{memstore.New(), &hangs}})
 	hangs.Store(true)
 	sitetest.Await(t, "it is stale", func() bool { state := s.State(); return state.Stale != "" && !state.Reachable })
+	sitetest.Await(t, "the connection is given up", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.session == nil
+	})
 	hangs.Store(false)
 	sitetest.Await(t, "it is current again", func() bool { state := s.State(); return state.Stale == "" && state.Reachable })
+}
+
+func TestStateIsStaleAfterTheMachineHasSlept(t *testing.T) {
+	s := &Site{state: State{Snapshot: control.NewSnapshot(v1.Kinds, nil, 1)}}
+	probeResult{}.store(&s.state)
+	if seen := s.state.Seen; seen.String() != seen.Round(0).String() {
+		t.Error("the age of the state is measured by a clock that stops during sleep")
+	}
+	s.state.Seen = s.state.Seen.Add(-time.Hour)
+	if state := s.State(); state.Stale == "" || state.Reachable {
+		t.Errorf("an hour after the last answer: %+v", state)
+	}
 }
 
 func TestSiteWithoutPagesIsForgotten(t *testing.T) {

@@ -144,6 +144,7 @@ async function followPage(shown = () => {}) {
       if (error instanceof Refusal) problem = error.message[0].toUpperCase() + error.message.slice(1) + '.';
     }
     clearTimeout(timer);
+    attempt.abort(); // after an exception the response would stay open, and take one of the six connections
     if (signal.aborted) return;
     setOffline((heard ? `Stale: this is the state of ${heard.toLocaleTimeString()}. ` : '') + problem);
     await sleep(1000);
