@@ -23,7 +23,7 @@ func TestGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "hack/gen-fielddocs"} {
+	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "hack/gen-fielddocs", "hack/gen-fieldref", "cmd/warrenctl/help"} {
 		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS("../../"+name)); err != nil {
 			t.Fatal(err)
 		}

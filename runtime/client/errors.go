@@ -109,7 +109,7 @@ var dialErrors = []struct {
 	says, means string
 	class       error // may be nil
 }{
-	{"it is not of the cluster that the token", "it belongs to a different cluster than the token or the keys", ErrCertificate},
+	{"it does not belong to the same cluster as the token", "it belongs to a different cluster than the token or the keys", ErrCertificate},
 	{"it is no manager", "it is not a manager", ErrCertificate},
 	{"signed by unknown authority", "its certificate is from a different cluster than the keys", ErrCertificate},
 	{"certificate has expired or is not yet valid", "its certificate is not valid at this time; is the clock right on both sides?", ErrCertificate},
