@@ -39,8 +39,7 @@ var structureNotes = map[string]string{
 
 const introduction = `# Manifest fields
 
-This page lists every field of every kind that you can write in a manifest. It is generated from the comments in
-` + "`apis/v1` by `go generate ./apis/v1`" + `, so make changes there.
+This page lists every field of every kind that you can write in a manifest. It is generated from the source.
 
 The same descriptions are available in the terminal and in editors. They also cover the ` + "`status`" + ` of an object,
 which Warren writes, and the kinds that Warren creates itself, such as Task:

@@ -205,6 +205,9 @@ func (s jsonReads) get(w http.ResponseWriter, r *http.Request) error {
 // onlyParams rejects unknown parameters, which would be ignored.
 func onlyParams(r *http.Request, known []string) error {
 	for _, name := range meta.SortedKeys(r.URL.Query()) {
+		if len(known) == 0 {
+			return rpc.Invalid("unknown parameter %q; this route has none", name)
+		}
 		if !slices.Contains(known, name) {
 			return rpc.Invalid("unknown parameter %q; the parameters are: %s", name, strings.Join(known, ", "))
 		}
