@@ -150,7 +150,7 @@ func (s *shop) followsRollout() {
 	s.click(".title [data-action=undo]")
 	s.sees("#action-effects", "replaces")
 	s.screenshot("undo")
-	s.confirm("warrenctl --context north rollout undo service/web --wait", `returns to revision 1 spec.env\[GREETING\] welcome → hello replaces web-1-\d+, `)
+	s.confirm("warrenctl --context north rollout undo service/web --wait", `returns to revision 1 spec.env\[GREETING\] welcome → hello replaces at most web-1-\d+, .* strategy Canary`)
 	s.screenshot("running")
 	s.succeeds("returns to revision 1")
 	if got := s.Ctl("get", "service/web", "-o", "jsonpath={.spec.env}"); !strings.Contains(got, "hello") {
@@ -226,6 +226,10 @@ func (s *shop) followsNodeLoss() {
 	s.follow("/north/nodes", "Nodes")
 	s.sees("#tunnels", "office store silent .* store till silent")
 	s.screenshot("nodes-dark")
+	s.follow("/north/nodes/store", "store")
+	s.click("[data-action=drain]")
+	s.sees("#action-notes", "node/store is Down: its tasks may still run")
+	s.press(kb.Escape)
 	s.prefer("light")
 
 	s.follow("/north/", "Overview")

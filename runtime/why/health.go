@@ -3,6 +3,7 @@ package why
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -176,7 +177,7 @@ func (v *Input) nodeHealth(n *v1.Node) Health {
 		return Failing
 	case st.State == "", st.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonBooting:
 		return Progressing
-	case st.State != v1.NodeReady, v1.ActiveMachine(n) != "", st.DiskFull != "", len(st.Blocked) > 0, managerTrouble(n) != "":
+	case st.State != v1.NodeReady, v1.ActiveMachine(n) != "", st.DiskFull != "", len(st.Blocked) > 0, managerTrouble(n) != "", v.unknownTasks(n) != "":
 		return Degraded
 	case n.Spec.Drain != "" && len(v.tasksOn(n)) > 0:
 		return Progressing
@@ -184,6 +185,16 @@ func (v *Input) nodeHealth(n *v1.Node) Health {
 		return Paused
 	}
 	return Healthy
+}
+
+// unknownTasks returns the warning about tasks that a recovered store does not know, or "". Only the answering node tells of its own.
+func (v *Input) unknownTasks(n *v1.Node) string {
+	for _, w := range v.Warnings {
+		if text, ok := strings.CutPrefix(w, "recovered: warning: "); ok && v.Node == n.Metadata.Name {
+			return text
+		}
+	}
+	return ""
 }
 
 // managerTrouble returns what a manager cannot do although it runs its tasks, or "".
@@ -284,7 +295,16 @@ func (v *Input) cronJobHealth(c *v1.CronJob) Health {
 	if c.Spec.Suspend {
 		return Paused
 	}
-	return v.readyHealth(c, c.Status.Conditions.Find(v1.ConditionReady))
+	return max(v.readyHealth(c, c.Status.Conditions.Find(v1.ConditionReady)), degradedIf(v.failedRun(c) != nil))
+}
+
+// failedRun returns the job of the last scheduled run if that has failed, or nil.
+func (v *Input) failedRun(c *v1.CronJob) *v1.Job {
+	j, ok := v.object(meta.Key{Kind: v1.JobKind.Name, Name: v1.RunName(c.Metadata.Name, c.Status.LastScheduleTime)}).(*v1.Job)
+	if !ok || v1.JobResult(j).Type != v1.ConditionFailed {
+		return nil
+	}
+	return j
 }
 
 func (v *Input) certificateHealth(c *v1.Certificate) Health {
@@ -311,68 +331,6 @@ func (v *Input) expiring(x *v1.Ingress) string {
 		}
 	}
 	return ""
-}
-
-// Finding is an object that is not Healthy.
-type Finding struct {
-	Key    meta.Key
-	Health Health
-}
-
-// judged are the kinds of Findings, causes before their effects. A task is judged with its service or job.
-var judged = []*meta.Kind{v1.NodeKind, v1.VolumeKind, v1.GitSourceKind, v1.BundleKind, v1.SetKind, v1.ServiceKind, v1.JobKind, v1.CronJobKind,
-	v1.CertificateKind, v1.IngressKind, v1.FloatingAddressKind, v1.NotificationKind}
-
-// Findings returns the objects that are not Healthy, the worst first.
-func Findings(v Input) (all []Finding) {
-	superseded := v.supersededRuns()
-	add := func(o meta.Object) bool {
-		if set, ok := o.(*v1.Set); ok && HasSource(set) || superseded[o.Key()] { // its source or a later run stands for it
-			return true
-		}
-		if h := Judge(v, o); h != Healthy {
-			all = append(all, Finding{o.Key(), h})
-		}
-		return true
-	}
-	for _, k := range judged {
-		v.Snapshot.Each(k.Name, add)
-	}
-	kiosk := meta.Key{Kind: v1.SetKind.Name, Name: v1.KioskSet}
-	if v.object(kiosk) == nil && v1.StateOfKiosk(nil, objectsOf[v1.Node](&v)...).Failed { // a directory that was never read has no set
-		all = append(all, Finding{kiosk, Failing})
-	}
-	slices.SortStableFunc(all, func(a, b Finding) int { return int(b.Health - a.Health) })
-	return all
-}
-
-// HasSource reports whether a set belongs to a GitSource or a Bundle.
-func HasSource(set *v1.Set) bool {
-	return set.Metadata.Owner.Kind == v1.GitSourceKind.Name || set.Metadata.Owner.Kind == v1.BundleKind.Name
-}
-
-// supersededRuns returns the finished jobs of CronJobs after which another one has finished, even one that was not kept.
-func (v *Input) supersededRuns() map[meta.Key]bool {
-	out, latest := map[meta.Key]bool{}, map[string]*v1.Job{}
-	for _, j := range objectsOf[v1.Job](v) {
-		cron := j.Metadata.Labels[v1.CronJobLabel]
-		switch was := latest[cron]; {
-		case cron == "" || !j.Status.Finished():
-		case was == nil:
-			latest[cron] = j
-		case was.Metadata.UID <= j.Metadata.UID:
-			out[was.Key()], latest[cron] = true, j
-		default:
-			out[j.Key()] = true
-		}
-	}
-	for name, j := range latest {
-		c, ok := v.object(meta.Key{Kind: v1.CronJobKind.Name, Name: name}).(*v1.CronJob)
-		if ok && c.Status.LastSuccessfulTime.After(v1.JobResult(j).TransitionTime) {
-			out[j.Key()] = true
-		}
-	}
-	return out
 }
 
 // LastBackup returns the time of the newest good backup of a volume that the cluster knows, or the zero time.

@@ -140,3 +140,28 @@ func checkFindings(t *testing.T, cases map[string]findingsCase) {
 		})
 	}
 }
+
+func TestCronJobWhoseLastRunFailed(t *testing.T) {
+	run := v1.RunName("c", time.Date(2026, 11, 1, 11, 0, 0, 0, time.UTC))
+	in := site(t, `CronJob/c "spec": {"schedule": "@hourly"}, "status": {"lastScheduleTime": OLD, "conditions": [{"type": "Ready", "status": "True"}]}
+		Job/`+run+` "status": {"conditions": [{"type": "Failed", "status": "True", "message": "code 1"}]}`)
+	key := meta.Key{Kind: v1.CronJobKind.Name, Name: "c"}
+	if a, _ := Explain(in, key); Judge(in, in.object(key)) != Degraded || !strings.Contains(a.Cause, "its last run failed: code 1") {
+		t.Errorf("it is %s: %s", Judge(in, in.object(key)), a.Cause)
+	}
+	if all := Findings(in); len(all) != 1 || all[0].Key.Name != run {
+		t.Errorf("findings %v, want the job alone", all)
+	}
+}
+
+func TestTasksThatARecoveryLeftBehind(t *testing.T) {
+	in := site(t, `Node/n2 "status": {"state": "Ready"}`)
+	in.Node, in.Warnings = "n1", []string{"store: warning: 2 managers vote", "recovered: warning: tasks run here: web-1-1"}
+	all := Findings(in)
+	if len(all) != 1 || all[0].Key.Name != "n1" {
+		t.Fatalf("findings %v", all)
+	}
+	if a, _ := Explain(in, all[0].Key); !strings.HasSuffix(a.Cause, "but tasks run here: web-1-1") {
+		t.Error(a.Cause)
+	}
+}

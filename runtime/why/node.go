@@ -32,6 +32,9 @@ func (s *explainer) node(n *v1.Node) {
 	case len(n.Status.Blocked) > 0 && n.Spec.Drain == "":
 		s.setCause("is ready, but %s", n.Status.Blocked[0].Message)
 		untold = ill
+	case s.unknownTasks(n) != "":
+		s.setCause("is ready, but %s", s.unknownTasks(n))
+		untold = ill
 	case managerTrouble(n) != "" && n.Spec.Drain == "":
 		s.setCause("is ready, but %s", managerTrouble(n))
 		untold = ill

@@ -138,6 +138,9 @@ func drainNode(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if o, err := s.Get(c.Context, keys[0]); err == nil && o.(*v1.Node).Status.State == v1.NodeDown {
+		p.Note("warning: node/%s is Down: its tasks may still run, and are stopped only when it is back; its volumes stay on it", keys[0].Name)
+	}
 	err = changeNodes(p, c, s, keys, "draining", func(spec *v1.NodeSpec) {
 		if spec.Unschedulable = true; spec.Drain == "" || c.Bool("force") {
 			spec.Drain = v1.DrainGentle

@@ -36,6 +36,7 @@ func effects(snapshot *control.Snapshot, was, now meta.Object, done string) [][2
 			snapshot.All(func(o meta.Object) { there = append(there, o) })
 			out = append(out, apply.Consequences(manifest.Step{Key: x.Key(), Action: manifest.Configured, From: was, To: now}, there)...)
 		}
+		out = withStrategy(out, x.Spec.EffectiveUpdate().Strategy)
 	case *v1.Node:
 		if snapshot != nil && x.Spec.Drain != "" {
 			out = append(out, drainEffects(snapshot, x.Metadata.Name)...)
@@ -44,6 +45,24 @@ func effects(snapshot *control.Snapshot, was, now meta.Object, done string) [][2
 		out = append(out, [2]string{"fetches", x.Spec.URL + " " + x.Spec.Ref}, [2]string{"runs now", cmp.Or(v1.ShortCommit(x.Status.Applied), "nothing")})
 	}
 	return ctl.Collect(out, func(e [2]string) [2]string { return [2]string{ctl.EscapeAll(e[0]), ctl.EscapeAll(e[1])} })
+}
+
+// withStrategy corrects the effects for a strategy other than a rolling update, which is the one that diff describes.
+func withStrategy(effects [][2]string, strategy v1.UpdateStrategy) [][2]string {
+	how := map[v1.UpdateStrategy]string{
+		v1.Canary:    "Canary: a new revision goes in steps, and waits for Promote at a step without a pause; one that has run before skips them",
+		v1.BlueGreen: "BlueGreen: connections switch to all new tasks at once",
+	}[strategy]
+	replaces := false
+	for i, e := range effects {
+		if names, _, listed := strings.Cut(e[1], ", each "); how != "" && e[0] == "replaces" && listed {
+			effects[i], replaces = [2]string{"replaces at most", strings.TrimSuffix(names, ", one by one")}, true
+		}
+	}
+	if replaces {
+		effects = append(effects, [2]string{"strategy", how})
+	}
+	return effects
 }
 
 // drainEffects sorts the tasks of a node by what a drain does to them.

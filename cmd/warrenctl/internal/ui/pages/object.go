@@ -41,7 +41,7 @@ func (v *view) object(p *page, key meta.Key) {
 	}
 	p.Health = v.health(o)
 	answer := why.Answer{Cause: site.Explain(v.in, key).Cause}
-	if *p.Health != why.Healthy {
+	if *p.Health != why.Healthy || o.Meta().Annotations[v1.AnnotationRestoredSources] != "" { // only the leader compares Secrets
 		answer = v.site.Why(v.in, key)
 	}
 	own := v.finding(why.Finding{Key: key, Health: *p.Health}, answer)
@@ -71,7 +71,9 @@ func (v *view) details(o meta.Object) []section {
 		slices.Reverse(jobs)
 		return []section{{ID: "jobs", Title: "Runs", Table: v.fullTable(v1.JobKind, jobs), Empty: "No run is kept."}}
 	case *v1.GitSource:
-		return []section{v.versionsSection("Commits", v1.GitSetPrefix+name)}
+		commits := v.versionsSection("Commits", v1.GitSetPrefix+name)
+		commits.Note = ctl.When(x.Status.Refused != "", "Commit "+v1.ShortCommit(x.Status.Refused)+" was refused, and is not among these.")
+		return []section{commits}
 	case *v1.Bundle:
 		return []section{v.versionsSection("Bundles", v1.BundleSetPrefix+name)}
 	case *v1.Set:
