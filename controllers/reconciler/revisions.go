@@ -154,12 +154,19 @@ func (p *history) prune(tx *control.Tx, tasks []*v1.Task) {
 func (p *history) cause(tx *control.Tx, svc *v1.Service, sources []v1.Source) string {
 	if len(p.all) > 0 && restored(p.all[0], svc) == v1.TemplateHash(svc) {
 		var changed []string
+		earlier := false
 		for _, s := range sources {
 			if !slices.Contains(p.all[0].Spec.Sources, s) {
 				changed = append(changed, strings.ToLower(s.Kind)+"/"+s.Name)
+				now := sourceOf(tx, s.Key())
+				earlier = earlier || now != nil && s.Version != 0 && s.Version == v1.RestoredVersion(svc, now)
 			}
 		}
-		return cmp.Or(strings.Join(changed, " and "), "a Secret or Config that it uses") + " was changed"
+		names := cmp.Or(strings.Join(changed, " and "), "a Secret or Config that it uses")
+		if earlier {
+			return "an undo restored an earlier version of " + names
+		}
+		return names + " was changed"
 	}
 	if e, ok := control.Get[v1.Event](tx, v1.EventName(svc.Key(), v1.ReasonChanged)); ok {
 		return e.Status.Message

@@ -67,6 +67,10 @@ func TestRollbackOfSecret(t *testing.T) {
 	}
 	w.Apply(portSecret("8080", "c")+checkedWeb("3", stopsFirst), "--wait")
 	w.awaitVersion("3")
+
+	w.Apply(portSecret("08080", "c"), "--wait")
+	w.Ctl("rollout", "undo", "service/web", "--wait")
+	contains(t, "history", w.Ctl("rollout", "history", "service/web"), "an undo restored an earlier version of secret/web")
 }
 
 // TestProbation delivers a version that passes its update and crashes later, by apply and by a kiosk's directory.

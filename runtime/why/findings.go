@@ -2,6 +2,7 @@ package why
 
 import (
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -19,6 +20,12 @@ var judged = []*meta.Kind{v1.NodeKind, v1.VolumeKind, v1.GitSourceKind, v1.Bundl
 
 // Findings returns the objects that are not Healthy, the worst first.
 func Findings(v Input) (all []Finding) {
+	kiosk := meta.Key{Kind: v1.SetKind.Name, Name: v1.KioskSet}
+	set, _ := v.object(kiosk).(*v1.Set)
+	kioskFailed := v1.StateOfKiosk(set, objectsOf[v1.Node](&v)...).Failed
+	if kioskFailed { // the node's readiness check repeats that
+		v.Problems = slices.DeleteFunc(slices.Clone(v.Problems), func(p string) bool { return strings.HasPrefix(p, "manifests: ") })
+	}
 	superseded := v.supersededRuns()
 	add := func(o meta.Object) bool {
 		if set, ok := o.(*v1.Set); ok && HasSource(set) || superseded[o.Key()] { // its source or a later run stands for it
@@ -35,8 +42,7 @@ func Findings(v Input) (all []Finding) {
 	for _, k := range judged {
 		v.Snapshot.Each(k.Name, add)
 	}
-	kiosk := meta.Key{Kind: v1.SetKind.Name, Name: v1.KioskSet}
-	if v.object(kiosk) == nil && v1.StateOfKiosk(nil, objectsOf[v1.Node](&v)...).Failed { // a directory that was never read has no set
+	if set == nil && kioskFailed { // a directory that was never read has no set
 		all = append(all, Finding{kiosk, Failing})
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int { return int(b.Health - a.Health) })

@@ -165,3 +165,38 @@ func TestTasksThatARecoveryLeftBehind(t *testing.T) {
 		t.Error(a.Cause)
 	}
 }
+
+func TestMistakeInAKioskIsOneProblem(t *testing.T) {
+	in := site(t, `Node/n1 "status": {"state": "Ready", "conditions": [{"type": "ManifestsApplied", "status": "False", "reason": "Refused", "message": "typo"}]}`)
+	in.Node, in.Problems = "n1", []string{"manifests: typo"}
+	if all := Findings(in); len(all) != 1 || all[0].Key.Kind != v1.SetKind.Name {
+		t.Errorf("findings %v, want the set alone", all)
+	}
+	in.Problems = append(in.Problems, "containerd: it does not answer")
+	if all := Findings(in); len(all) != 2 {
+		t.Errorf("findings %v, want the node too", all)
+	}
+}
+
+func TestAnswersStayTrue(t *testing.T) {
+	const (
+		down = `Node/n1 "status": {"state": "Down", "conditions": [{"type": "Ready", "status": "False", ` +
+			`"message": "no heartbeat for 12s; its tasks are replaced elsewhere", "transitionTime": `
+		db = `Task/db-1-1 "spec": {"service": "db", "node": "n1", "mounts": [{"path": "/d", "volume": "db"}]}, "status": {"phase": "Running", "ready": true}
+			Volume/db "status": {"node": "n1"}` + "\n"
+	)
+	for _, c := range []struct{ objects, kind, name, want string }{
+		{down + `NOW}]}`, "Node", "n1", "node/n1 is down: no heartbeat for 12s\ntry: "},
+		{db + down + `OLD}]}`, "Node", "n1", "node/n1 is down: no heartbeat for more than 60m\n  not replaced on other nodes: db-1-1\n"},
+		{db + down + `NOW}]}`, "Task", "db-1-1", "which is down: no heartbeat for 12s; its data is on that node"},
+		{db + `Node/n1 "spec": {"drain": "Gentle"}, "status": {"state": "Ready"}`, "Node", "n1", "try: warrenctl volume move db --to NODE"},
+		{db + `Service/db "spec": {"update": {"strategy": "BlueGreen"}}, "status": {"desired": 1, ` +
+			`"rollout": {"phase": "Progressing", "revision": 2, "template": "b", "serving": "b"}}`,
+			"Service", "db", "service/db has switched new connections to revision 2; the older tasks stay on standby for 1m after the switch"},
+	} {
+		a, _ := Explain(site(t, c.objects), meta.Key{Kind: c.kind, Name: c.name})
+		if got := strings.Join(a.Lines(), "\n"); !strings.Contains(got, c.want) {
+			t.Errorf("got\n%s\nwant in it\n%s", got, c.want)
+		}
+	}
+}

@@ -38,7 +38,7 @@ func (v *Input) reason(d control.Decision, deed control.Effect) string {
 		}
 		for _, x := range by.Effects {
 			if x.Key == from {
-				return deed.Reason + "; " + describeUserChange(by, x) + fmt.Sprintf(" %s (revision %d)", v.ago(by.At), by.Revision)
+				return deed.Reason + "; " + describeUserChange(by, x) + fmt.Sprintf(" %s (store revision %d)", v.ago(by.At), by.Revision)
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -21,8 +22,7 @@ func (s *explainer) node(n *v1.Node) {
 	case n.Status.State == "":
 		s.setCause("has not been assessed by the leader yet")
 	case n.Status.State != v1.NodeReady:
-		s.setCause("is %s: %s", strings.ToLower(string(n.Status.State)), readyMessage(n))
-		s.addCommand("systemctl status warren   # on the node")
+		s.silentNode(n, tasks)
 	case v1.ActiveMachine(n) != "":
 		s.setCause("is ready, but %s", n.Status.Conditions.Find(v1.ConditionDuplicated).Message)
 		s.addCommand("warren reset   # on the copy, and then warren join")
@@ -39,11 +39,7 @@ func (s *explainer) node(n *v1.Node) {
 		s.setCause("is ready, but %s", managerTrouble(n))
 		untold = ill
 	case n.Spec.Drain != "" && len(tasks) > 0:
-		s.setCause("is being drained, and still has %s", count(len(tasks), "task"))
-		for _, t := range tasks {
-			s.addExplanations(t.Key())
-		}
-		s.addCommand("warrenctl node drain %s   # shows what each waits for", n.Metadata.Name)
+		s.drainingNode(n, tasks)
 	case n.Spec.Drain != "":
 		s.setCause("is drained: nothing runs there, and it gets no new tasks")
 		s.addCommand("warrenctl node uncordon %s", n.Metadata.Name)
@@ -54,7 +50,7 @@ func (s *explainer) node(n *v1.Node) {
 		s.setCause("is ready, but has %d of %s ready: %s %s", len(tasks)-len(ill), count(len(tasks), "task"), ill[0].Metadata.Name, s.describeTask(ill[0]))
 		s.addNextCommand(ill[0])
 	default:
-		s.setCause("is ready: %s, and it runs %s", readyMessage(n), count(len(tasks), "task"))
+		s.setCause("is ready: %s, and it runs %s", s.readyMessage(n), count(len(tasks), "task"))
 	}
 	s.addBlockages(n)
 	if s.Node == n.Metadata.Name {
@@ -64,6 +60,38 @@ func (s *explainer) node(n *v1.Node) {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
 	}
 	s.events(false)
+}
+
+// silentNode explains a node that sends no heartbeats.
+func (s *explainer) silentNode(n *v1.Node, tasks []*v1.Task) {
+	s.setCause("is %s: %s", strings.ToLower(string(n.Status.State)), s.readyMessage(n))
+	if n.Status.State == v1.NodeDown && len(tasks) > 0 {
+		var names []string
+		for _, t := range tasks[:min(len(tasks), maxTasks)] {
+			names = append(names, t.Metadata.Name)
+		}
+		s.addDetail("not replaced on other nodes: %s%s", strings.Join(names, ", "), others(len(tasks)-len(names)))
+	}
+	s.addCommand("systemctl status warren   # on the node")
+}
+
+// drainingNode explains why tasks are left on a node that is being drained.
+func (s *explainer) drainingNode(n *v1.Node, tasks []*v1.Task) {
+	s.setCause("is being drained, and still has %s", count(len(tasks), "task"))
+	held := map[string]bool{} // volumes that keep a task here
+	for _, t := range tasks {
+		s.addExplanations(t.Key())
+		for name := range t.Spec.Volumes() {
+			v, ok := s.object(meta.Key{Kind: v1.VolumeKind.Name, Name: name}).(*v1.Volume)
+			if ok && v.Status.Node == n.Metadata.Name && v.Status.Move.To == "" && t.Spec.Job == "" && t.Spec.OnlyNode == "" {
+				held[name] = true
+			}
+		}
+	}
+	for _, name := range meta.SortedKeys(held)[:min(len(held), maxTasks)] {
+		s.addCommand("warrenctl volume move %s --to NODE   # its tasks cannot leave without it", name)
+	}
+	s.addCommand("warrenctl node drain %s   # shows what each waits for", n.Metadata.Name)
 }
 
 // tasksOn returns the tasks of a node without those that are kept only for their results and logs.

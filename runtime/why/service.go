@@ -42,6 +42,9 @@ func (s *explainer) service(svc *v1.Service) {
 		s.setCause("has %d of %s ready, and the others have not been created yet", st.Ready, count(st.Desired, "task"))
 	case st.Rollout != nil && st.Rollout.Phase == v1.RolloutPaused:
 		s.setCause("has updated %d of %s, and the update is paused: %s", st.Updated, count(st.Desired, "task"), st.Rollout.Message)
+	case onStandby(svc):
+		s.setCause("has switched new connections to revision %d; the older tasks stay on standby for %s after the switch",
+			st.Rollout.Revision, *svc.Spec.EffectiveUpdate().Standby)
 	case st.Updated < st.Desired:
 		s.setCause("is being updated: the new template is in use by %d of %s", st.Updated, count(st.Desired, "task"))
 	case v1.HasToComplete(svc):
@@ -50,10 +53,15 @@ func (s *explainer) service(svc *v1.Service) {
 		s.describeHealthy(tasks, blocked)
 	}
 	s.addServiceBlockages(blocked)
+	s.addServiceDetails(svc, tasks, ill)
+}
+
+// addServiceDetails adds what the cause does not say. ill are the tasks that are not ready.
+func (s *explainer) addServiceDetails(svc *v1.Service, tasks, ill []*v1.Task) {
 	if restored := svc.Metadata.Annotations[v1.AnnotationRestoredSources]; restored != "" && s.hasEarlierSources(svc) {
 		s.addDetail("an undo restored earlier versions of Secrets or Configs, which it keeps until it is applied again: %s", restored)
 	}
-	if r := st.Rollout; r != nil && r.Probation {
+	if r := svc.Status.Rollout; r != nil && r.Probation {
 		s.addDetail("revision %d is on probation for %s: it fails if its tasks crash repeatedly", r.Revision, *svc.Spec.EffectiveUpdate().Monitor)
 	}
 	if paths := v1.UnmountedPaths(tasks...); len(paths) > 0 {
@@ -68,6 +76,12 @@ func (s *explainer) service(svc *v1.Service) {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
 	}
 	s.events(s.changes())
+}
+
+// onStandby reports whether a blue-green update has switched, and keeps the older tasks only for a rollback.
+func onStandby(svc *v1.Service) bool {
+	r := svc.Status.Rollout
+	return r != nil && r.Phase == v1.RolloutProgressing && r.Serving == r.Template && svc.Spec.EffectiveUpdate().Strategy == v1.BlueGreen
 }
 
 // takenBack explains which change failed and why, and who made it.
@@ -174,7 +188,7 @@ func (s *explainer) changes() bool {
 	for _, d := range s.Decisions {
 		for _, deed := range d.Effects {
 			if deed.Key == s.key && d.Seen == 0 {
-				s.addDetail("%s: %s (revision %d)", s.ago(d.At), describeUserChange(d, deed), d.Revision)
+				s.addDetail("%s: %s (store revision %d)", s.ago(d.At), describeUserChange(d, deed), d.Revision)
 				return true
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -56,7 +57,7 @@ func (s *explainer) describeTask(t *v1.Task) string {
 	case n == nil:
 		return fmt.Sprintf("belongs to node %s, which is gone%s", t.Spec.Node, dataWords(t))
 	case n.Status.State != v1.NodeReady:
-		return fmt.Sprintf("is on node %s, which is %s: %s%s", t.Spec.Node, strings.ToLower(string(n.Status.State)), readyMessage(n), dataWords(t))
+		return fmt.Sprintf("is on node %s, which is %s: %s%s", t.Spec.Node, strings.ToLower(string(n.Status.State)), s.readyMessage(n), dataWords(t))
 	case st.Ready:
 		return s.describeRunning(t)
 	}
@@ -254,13 +255,18 @@ func policyWords(t *v1.Task) string {
 	return ""
 }
 
-func readyMessage(n *v1.Node) string {
-	for _, c := range n.Status.Conditions {
-		if c.Type == v1.ConditionReady {
-			return c.Message
-		}
+// readyMessage returns the reason for the state of a node. That of a node that is down is written once, so its duration gets old, and
+// what it says of tasks is not true of those that wait for the node.
+func (v *Input) readyMessage(n *v1.Node) string {
+	c := n.Status.Conditions.Find(v1.ConditionReady)
+	if n.Status.State != v1.NodeDown || !strings.HasPrefix(c.Message, "no heartbeat") {
+		return cmp.Or(c.Message, "nothing is known about it")
 	}
-	return "nothing is known about it"
+	if !c.TransitionTime.IsZero() && v.Now.Sub(c.TransitionTime) >= time.Minute {
+		return "no heartbeat for more than " + v1.Age(c.TransitionTime, v.Now)
+	}
+	silence, _, _ := strings.Cut(c.Message, "; ")
+	return silence
 }
 
 // addLogLines adds the last log lines of a task with a problem.

@@ -26,7 +26,7 @@ func (s *explainer) volume(v *v1.Volume) {
 	case node == nil:
 		s.setCause("was on node %s, which is gone", at)
 	case node.Status.State != v1.NodeReady:
-		s.setCause("is on node %s, which is not Ready: %s", at, readyMessage(node))
+		s.setCause("is on node %s, which is not Ready: %s", at, s.readyMessage(node))
 	case !v.Metadata.Deleted.IsZero():
 		s.setCause("has been pending deletion for %s", v1.Age(v.Metadata.Deleted, s.Now))
 	case ready.Status == meta.False:

@@ -60,7 +60,7 @@ func TestVolumeInUse(t *testing.T) {
 	r.says("Task", "web-1-2", "task/web-1-2 is not running yet: node n1 has its image, and it waits until web-1-1 has stopped, which writes volume db")
 	r.now = r.now.Add(time.Second)
 	r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 1s ago because the template of service web changed, and web-1-2 can write its volume only when it has stopped; "+
-		`user root changed service/web: spec.command set to ["/other"] 1s ago (revision 11)`)
+		`user root changed service/web: spec.command set to ["/other"] 1s ago (store revision 11)`)
 }
 
 // A task that only reads a volume makes way for want of room. One that writes it stops first, also if many may write.
@@ -87,7 +87,7 @@ func TestVolumeShared(t *testing.T) {
 			r.as("user root", r.web(func(s *v1.Service) { uses(s); s.Spec.Command = []string{"/other"} }))
 			r.status("web-1-2", func(s *v1.TaskStatus) { s.Phase, s.Reason = v1.TaskPreparing, v1.ReasonPrepared })
 			r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 0s ago because the template of service web changed, and "+c.why+"; "+
-				`user root changed service/web: spec.command set to ["/other"] 0s ago (revision 11)`)
+				`user root changed service/web: spec.command set to ["/other"] 0s ago (store revision 11)`)
 		})
 	}
 }

@@ -166,7 +166,7 @@ func TestPending(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(func(s *v1.Service) { s.Spec.Resources.Reservations.Memory = 8 << 30 }))
 	r.says("Task", "web-1-1", "task/web-1-1 is pending: no node fits: node n1 lacks memory: 8Gi is requested, 1Gi of 1Gi is free",
-		"it was created 0s ago because service web wants 1 replica, and slot 1 was empty; user root created service/web 0s ago (revision")
+		"it was created 0s ago because service web wants 1 replica, and slot 1 was empty; user root created service/web 0s ago (store revision")
 	r.says("Service", "web", "service/web has 0 of 1 task ready: web-1-1 is pending: no node fits: node n1 lacks memory: 8Gi is requested, 1Gi of 1Gi is free")
 	r.node("n2", v1.NodeDown)
 	r.says("Task", "web-1-1", "task/web-1-1 is pending: no node fits: 1 node is not ready, 1 node lacks memory", "node n2 is down")
@@ -178,7 +178,7 @@ func TestScaledDown(t *testing.T) {
 	r.run("web-1-1", "web-2-2")
 	r.says("Service", "web", "service/web is healthy: all 2 tasks are running")
 	r.as("key anna", r.web(replicas(1)))
-	r.says("Task", "web-2-2", "task/web-2-2 was removed 0s ago because service web wants 1 replica; key anna changed service/web: spec.replicas 2 -> 1 0s ago (revision 10)",
+	r.says("Task", "web-2-2", "task/web-2-2 was removed 0s ago because service web wants 1 replica; key anna changed service/web: spec.replicas 2 -> 1 0s ago (store revision 10)",
 		"reconciler decided this at revision 10 and committed it as revision 11")
 	r.trace = &control.Trace{} // as after a restart
 	r.says("Task", "web-2-2", "task/web-2-2 is gone; its last known event, 0s ago: ScaledDown: removed web-2-2: service web wants 1 replica")
@@ -213,7 +213,7 @@ func TestUpdateWaits(t *testing.T) {
 	r.status("web-1-3", func(s *v1.TaskStatus) { s.Failures, s.Reason, s.Message = 0, "", "" })
 	r.run("web-1-3")
 	r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-3 0s ago because the template of service web changed; "+
-		"user root changed service/web: spec.command set to [\"/nonsense\"] 60s ago (revision 10)")
+		"user root changed service/web: spec.command set to [\"/nonsense\"] 60s ago (store revision 10)")
 }
 
 func TestImageIsTriedAgain(t *testing.T) {
