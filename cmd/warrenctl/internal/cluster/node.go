@@ -230,7 +230,7 @@ func (d *drainWatcher) report() error {
 	case d.object == nil:
 		return &ctl.ExitError{Err: fmt.Errorf("node %q was deleted in the meantime", d.name), Code: ctl.CodeNegative}
 	case d.object.Spec.Drain == "":
-		return &ctl.ExitError{Err: fmt.Errorf("another user ended the drain of node %q", d.name), Code: ctl.CodeNegative}
+		return &ctl.ExitError{Err: fmt.Errorf("the drain of node %q was ended by uncordon", d.name), Code: ctl.CodeNegative}
 	}
 	left := d.remaining()
 	if len(left) == 0 {

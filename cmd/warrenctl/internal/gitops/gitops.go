@@ -141,7 +141,7 @@ func printGitSource(p *ctl.Program, x *v1.GitSource) {
 	}
 	p.Printf("%s  %s\n  %s %s\n", x.Metadata.Name, state, x.Spec.URL, x.Spec.Ref)
 	if st.Applied != "" {
-		p.Printf("  commit %s by %s: %s (%d objects)\n", v1.ShortCommit(st.Applied), st.Author, st.Subject, st.Objects)
+		p.Printf("  commit %s by %s: %s (%s)\n", v1.ShortCommit(st.Applied), st.Author, st.Subject, ctl.Plural(st.Objects, "object"))
 	}
 	if st.Version != "" {
 		p.Printf("  version %s\n", st.Version)

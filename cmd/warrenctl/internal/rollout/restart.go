@@ -62,9 +62,19 @@ func restartSelection(c *cli.Context) (*resource.Selection, error) {
 
 func runRestart(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) error {
 	expect := newExpectation(c.Context, s)
-	before, err := RequestRestart(p, c.Context, s, keys, func(svc *v1.Service) { expect.wrote(svc, svc) })
-	if err != nil || !c.Bool("wait") {
+	services := map[string]*v1.Service{}
+	before, err := RequestRestart(p, c.Context, s, keys, func(svc *v1.Service) {
+		expect.wrote(svc, svc)
+		services[svc.Metadata.Name] = svc
+	})
+	if err != nil {
 		return err
+	}
+	for _, name := range meta.SortedKeys(services) {
+		resource.WarnDataOnDownNode(p, c.Context, s, services[name])
+	}
+	if !c.Bool("wait") {
+		return nil
 	}
 	defer WarnCachedImages(p, c.Context, s, keys)
 	w := newRolloutWaiter(p, keys)
