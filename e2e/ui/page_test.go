@@ -242,7 +242,7 @@ func (s *shop) followsNodeLoss() {
 func (s *shop) drains() {
 	s.follow("/north/nodes/store", "store")
 	s.click("[data-action=drain]")
-	s.sees("#action-effects", `cannot move db-1-\d+ \(volume orders is here\)`)
+	s.sees("#action-effects", `cannot move db-1-\d+ \(first run: warrenctl volume move orders --to NODE\)`)
 	s.press(kb.Escape)
 	s.sees("#usage", "Memory")
 	s.screenshot("node")

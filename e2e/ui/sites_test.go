@@ -42,7 +42,7 @@ func TestSites(t *testing.T) {
 
 	// The browser that warrenctl opens gets a code, not the token.
 	opened := filepath.Join(t.TempDir(), "opened")
-	if err := os.WriteFile(opened+".sh", []byte(`echo "$1" >`+opened), 0o600); err != nil {
+	if err := os.WriteFile(opened+".sh", []byte(`cut -d ' ' -f 1,6 /proc/$$/stat >`+opened+`.session; echo "$1" >`+opened), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	d.Env = append(d.Env, "BROWSER=sh "+opened+".sh")
@@ -51,6 +51,10 @@ func TestSites(t *testing.T) {
 	d.Await("the browser is opened", func() bool { address, _ = os.ReadFile(opened); return strings.HasSuffix(string(address), "\n") })
 	if strings.Contains(string(address), ui.Token) {
 		t.Errorf("the arguments of the browser have the token: %s", address)
+	}
+	ids, _ := os.ReadFile(opened + ".session")
+	if process, session, _ := strings.Cut(strings.TrimSpace(string(ids)), " "); session == "" || process != session {
+		t.Errorf("the browser has no session of its own, so Ctrl-C would end it: %q", ids)
 	}
 	d.open(strings.TrimSpace(string(address)))
 	d.sees("[data-key=north]", "^north Healthy yes "+commit[:12]+" .* 2/2 0 operator$")
@@ -113,4 +117,32 @@ func TestSites(t *testing.T) {
 	onWorker := newDesk(worker)
 	onWorker.open(onWorker.serve().URL)
 	onWorker.sees("main", "^Node worker is a worker, .* Health unknown")
+}
+
+// TestManagerThatIsCutOff parts the manager of the page from the other two, but not from the laptop.
+func TestManagerThatIsCutOff(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t)
+	first, others := c.Add("first"), []*harness.Node{c.Add("second"), c.Add("third")}
+	first.StartManager()
+	first.AwaitNodes(v1.NodeReady, "first")
+	for _, m := range others {
+		m.Start("join", first.APIAddress(), "--token", strings.TrimSpace(first.Ctl("token", "create", "--role", "manager")), "--node-name", m.Name,
+			"--listen", m.APIAddress())
+	}
+	first.Await("all managers vote", func() bool { out, _, _ := first.Try("cluster", "status"); return strings.Count(out, "follower") == 2 })
+	d := newDesk(c.Add("laptop"))
+	d.login(first, "north", "anna", "operator")
+	d.open(d.serve("--no-browser").URL)
+	d.sees("h1", "^Nothing is wrong$")
+	for _, m := range others {
+		if _, errs, err := first.Run("", "ip", "route", "add", "blackhole", m.Address.Addr().String()); err != nil {
+			t.Fatal(err, errs)
+		}
+	}
+	d.sees("#problems", "node/first is down")
+	d.follow("/north/nodes/first", "first")
+	d.click("[data-action=drain]")
+	d.confirm("warrenctl --context north node drain first", "spec.drain")
+	d.succeeds("node/first drained")
 }

@@ -21,6 +21,9 @@ var Signals = map[os.Signal]string{unix.SIGINT: "SIGINT", unix.SIGTERM: "SIGTERM
 // Edit returns the command that opens a file in an editor, which may be written with flags.
 func Edit(editor, file string) *exec.Cmd { return exec.Command("sh", "-c", editor+` "$1"`, "sh", file) }
 
+// Detach keeps the signals of the terminal, such as that of Ctrl-C, from a command that is not started yet.
+func Detach(c *exec.Cmd) { c.SysProcAttr = &unix.SysProcAttr{Setsid: true} }
+
 // Lock waits until nobody else has locked the directory. Closing the result unlocks it.
 func Lock(dir string) (*os.File, error) {
 	f, err := os.Open(dir)

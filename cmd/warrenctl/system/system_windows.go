@@ -26,6 +26,11 @@ func Edit(editor, file string) *exec.Cmd {
 	return exec.Command(words[0], append(words[1:], file)...)
 }
 
+// Detach keeps the signals of the terminal, such as that of Ctrl-C, from a command that is not started yet.
+func Detach(c *exec.Cmd) {
+	c.SysProcAttr = &windows.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
+}
+
 // Lock waits until nobody else has locked the directory, by a file in it. Closing the result unlocks it.
 func Lock(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, ".lock"), os.O_RDWR|os.O_CREATE, 0o600)

@@ -87,6 +87,12 @@ func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func
 	return fmt.Sprintf("its tasks get %s as in revision %d, until the service is applied again or that changes", changed, r.Spec.Number), nil
 }
 
+// CanUndo reports whether undo finds a revision to return to without --to. all are the revisions of the service, the newest first.
+func CanUndo(s *v1.Service, all []*v1.Revision) bool {
+	_, err := findRevision(s, all, 0)
+	return err == nil
+}
+
 // findRevision returns the revision to return to.
 func findRevision(s *v1.Service, all []*v1.Revision, to int64) (*v1.Revision, error) {
 	list := "warrenctl rollout history service/" + s.Metadata.Name

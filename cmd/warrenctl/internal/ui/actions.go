@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -40,7 +42,8 @@ type action struct {
 var actions = map[string]action{
 	"scale":   {"scale service/NAME=NUMBER", false, "Sets the number of tasks."},
 	"restart": {"restart service/NAME", true, "Replaces all tasks, and resolves the tag of the image again."},
-	"undo":    {"rollout undo service/NAME --to NUMBER", true, "Restores the task template of an earlier revision. Replicas and ports stay."},
+	"undo": {"rollout undo service/NAME --to NUMBER", true, "Restores the task template of an earlier revision, which gets a new number. " +
+		"Replicas and ports stay."},
 	"promote": {"rollout promote service/NAME", false, "Completes the current step of the canary update, which then replaces more tasks."},
 	"drain": {"node drain NAME", false, "Cordons the node and moves its tasks to other nodes. Each task stops when its successor is ready. " +
 		"The drain lasts until you uncordon the node."},
@@ -80,11 +83,13 @@ func (s *server) readRequest(w http.ResponseWriter, r *http.Request) (q request,
 	return q, s.site(q.Site)
 }
 
-// digest identifies a change by the object that it begins with and by what the verb says of it. Of the status it covers only which
-// update is under way, since the rest changes all the time.
-func digest(was meta.Object, done string) string {
+// digest identifies a change by the object before and after it, and by what the verb says of it. Of the status it covers only which
+// update is under way, since the rest changes all the time. Of the new annotations it omits those with the time of the request.
+func digest(was, now meta.Object, done string) string {
 	h, m := sha256.New(), was.Meta()
 	_ = json.NewEncoder(h).Encode(was.SpecOf()) // all kinds can be encoded
+	_ = json.NewEncoder(h).Encode(now.SpecOf())
+	_, _ = fmt.Fprintf(h, "%q ", now.Meta().Annotations[v1.AnnotationRestoredSources])
 	_, _ = fmt.Fprintf(h, "%s %d %s %q %q %q", was.Key(), m.UID, m.Created.UTC(), m.Labels, m.Annotations, done)
 	if svc, ok := was.(*v1.Service); ok && svc.Status.Rollout != nil {
 		_, _ = io.WriteString(h, svc.Status.Rollout.Name())
@@ -113,7 +118,7 @@ func (s *server) servePreview(w http.ResponseWriter, r *http.Request) {
 	var notes strings.Builder
 	p := s.newProgram(io.Discard, &notes)
 	p.DryRun, p.Review = true, func(was, now meta.Object, done string) error {
-		out.Digest, out.Effects = digest(was, done), effects(x.State().Snapshot, was, now, done)
+		out.Digest, out.Effects = digest(was, now, done), effects(x.State().Snapshot, was, now, done)
 		return nil
 	}
 	if s.execute(p, r.Context(), arguments(x, q.words(false)...)) != ctl.CodeOK {
@@ -131,6 +136,21 @@ type output struct {
 
 var errChanged = errors.New("it has changed since the preview; nothing was done")
 
+// commitTime is how long an action may take to commit after its browser has left.
+const commitTime = time.Minute
+
+// untilCommitted returns a context that ends with the request, but not before committed is called: a user who closes the output of a
+// confirmed action expects that it is done.
+func untilCommitted(request context.Context) (ctx context.Context, committed, cancel func()) {
+	ctx, cancel = context.WithCancel(context.WithoutCancel(request))
+	pending, committed := context.WithCancel(ctx)
+	context.AfterFunc(request, func() {
+		_ = ctl.Sleep(pending, commitTime)
+		cancel()
+	})
+	return ctx, committed, cancel
+}
+
 // serveRun runs a verb, if it does what its preview showed.
 func (s *server) serveRun(w http.ResponseWriter, r *http.Request) {
 	q, x := s.readRequest(w, r)
@@ -141,13 +161,16 @@ func (s *server) serveRun(w http.ResponseWriter, r *http.Request) {
 	lines := &lineWriter{emit: func(lines []string) error {
 		return out.send(ctl.Collect(lines, func(l string) output { return output{Text: ctl.EscapeAll(l)} })...)
 	}}
-	p := s.newProgram(lines, lines)
-	p.Review = func(was, _ meta.Object, done string) error {
-		if digest(was, done) != q.Digest {
+	// The verb prints its first result after its commit.
+	ctx, committed, cancel := untilCommitted(r.Context())
+	defer cancel()
+	p := s.newProgram(&lineWriter{emit: func(results []string) error { committed(); return lines.emit(results) }}, lines)
+	p.Review = func(was, now meta.Object, done string) error {
+		if digest(was, now, done) != q.Digest {
 			return fmt.Errorf("%s: %w", ctl.RefName(was.Key().Kind, was.Key().Name), errChanged)
 		}
 		return nil
 	}
-	code := s.execute(p, r.Context(), arguments(x, q.words(true)...))
+	code := s.execute(p, ctx, arguments(x, q.words(true)...))
 	_ = out.send(output{Code: &code})
 }

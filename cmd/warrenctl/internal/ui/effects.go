@@ -31,6 +31,7 @@ func effects(snapshot *control.Snapshot, was, now meta.Object, done string) [][2
 		if strings.ContainsAny(done, "0123456789") && !strings.HasPrefix(done, "scaled") { // it names the revision or the step
 			out = append([][2]string{{name, done}}, out...)
 		}
+		out = append(out, promotionEffects(was.(*v1.Service), x)...)
 		if snapshot != nil {
 			var there []meta.Object
 			snapshot.All(func(o meta.Object) { there = append(there, o) })
@@ -45,6 +46,19 @@ func effects(snapshot *control.Snapshot, was, now meta.Object, done string) [][2
 		out = append(out, [2]string{"fetches", x.Spec.URL + " " + x.Spec.Ref}, [2]string{"runs now", cmp.Or(v1.ShortCommit(x.Status.Applied), "nothing")})
 	}
 	return ctl.Collect(out, func(e [2]string) [2]string { return [2]string{ctl.EscapeAll(e[0]), ctl.EscapeAll(e[1])} })
+}
+
+// promotionEffects says how far a canary update goes after its step, if the change is a promotion.
+func promotionEffects(was, now *v1.Service) [][2]string {
+	r := now.Status.Rollout
+	if r == nil || was.Metadata.Annotations[v1.AnnotationPromoted] == now.Metadata.Annotations[v1.AnnotationPromoted] {
+		return nil
+	}
+	share := "all"
+	if steps := now.Spec.EffectiveUpdate().Steps; r.Step+1 < len(steps) {
+		share = fmt.Sprintf("%d%% of the", steps[r.Step+1].Percent)
+	}
+	return [][2]string{{"then", fmt.Sprintf("%s tasks get revision %d", share, r.Revision)}}
 }
 
 // withStrategy corrects the effects for a strategy other than a rolling update, which is the one that diff describes.
@@ -85,7 +99,7 @@ func drainEffects(snapshot *control.Snapshot, node string) (out [][2]string) {
 		case t.Spec.OnlyNode != "":
 			effect = "stops"
 		case volume != "":
-			tasks["cannot move"] = append(tasks["cannot move"], fmt.Sprintf("%s (volume %s is here)", t.Metadata.Name, volume))
+			tasks["cannot move"] = append(tasks["cannot move"], fmt.Sprintf("%s (first run: warrenctl volume move %s --to NODE)", t.Metadata.Name, volume))
 			return
 		case targets == 0:
 			effect = "finds no other node for"

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/cmd/warrenctl/system"
 )
 
 // defaultPort is fixed so that bookmarks work in the next run.
@@ -134,6 +135,7 @@ func openBrowser(p *ctl.Program, address string) {
 		return
 	}
 	browser := exec.Command(command[0], append(command[1:], address)...)
+	system.Detach(browser)
 	if err := browser.Start(); err != nil {
 		p.Note("cannot open a browser: %v", err)
 		return

@@ -4,9 +4,13 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 )
@@ -54,6 +58,58 @@ func TestParseLogLine(t *testing.T) {
 	} {
 		if got := parseLogLine(line); got != want {
 			t.Errorf("%q: got %+v, want %+v", line, got, want)
+		}
+	}
+}
+
+func TestPreviewOfPromoteNamesTheNextShare(t *testing.T) {
+	for step, want := range []string{"50% of the tasks get revision 2", "all tasks get revision 2"} {
+		was := meta.New[v1.Service]("web")
+		was.Spec.Update = &v1.Update{Strategy: v1.Canary, Steps: []v1.UpdateStep{{Percent: 10}, {Percent: 50}}}
+		was.Status.Rollout = &v1.Rollout{Revision: 2, Step: step}
+		now := was.Clone()
+		now.Meta().Annotate(v1.AnnotationPromoted, "next")
+		if got := effects(nil, was, now, ""); !slices.Contains(got, [2]string{"then", want}) {
+			t.Errorf("at step %d: %q", step, got)
+		}
+	}
+}
+
+func TestClosingTheOutputEndsOnlyTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		request, leave := context.WithCancel(t.Context())
+		s := newServer(&ctl.Program{}, func(p *ctl.Program, ctx context.Context, _ []string) int {
+			leave()
+			p.Note("a warning before the commit")
+			if synctest.Wait(); ctx.Err() != nil {
+				t.Error("the action was canceled before its commit")
+			}
+			p.Printf("service/web restarting\n")
+			if synctest.Wait(); ctx.Err() == nil {
+				t.Error("the wait goes on")
+			}
+			return 0
+		})
+		s.sites = []*site.Site{{Name: "north"}}
+		s.serveRun(httptest.NewRecorder(), httptest.NewRequestWithContext(request, "POST", "/-/run",
+			strings.NewReader(`{"site": "north", "action": "restart", "name": "web"}`)))
+	})
+}
+
+// What an undo does depends on Secrets and revisions, which may change while the service does not.
+func TestDigestCoversTheResult(t *testing.T) {
+	was := meta.New[v1.Service]("web")
+	for name, c := range map[string]struct {
+		change func(*v1.Service)
+		same   bool
+	}{
+		"template": {func(s *v1.Service) { s.Spec.Image = "a:2" }, false},
+		"secret":   {func(s *v1.Service) { s.Metadata.Annotate(v1.AnnotationRestoredSources, "Secret/db=3/4") }, false},
+		"time":     {func(s *v1.Service) { s.Metadata.Annotate(v1.AnnotationRestartedAt, "later") }, true},
+	} {
+		now := was.Clone().(*v1.Service)
+		if c.change(now); (digest(was, now, "") == digest(was, was, "")) != c.same {
+			t.Errorf("%s: want the same digest: %t", name, c.same)
 		}
 	}
 }

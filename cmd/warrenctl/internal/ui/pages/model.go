@@ -72,7 +72,7 @@ type section struct {
 	Tiles     []tile
 	Table     *table
 	Facts     [][2]string
-	Rollout   *rollout
+	Rollout   *rolloutBox
 	Revisions []revision
 	Plots     []plot
 	Nodes     []nodeCard

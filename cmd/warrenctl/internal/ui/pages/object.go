@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
+	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/why"
 )
@@ -47,7 +48,7 @@ func (v *view) object(p *page, key meta.Key) {
 	own := v.finding(why.Finding{Key: key, Health: *p.Health}, answer)
 	own.Subject.URL = ""
 	p.Buttons = v.buttons(o)
-	p.Sections = slices.Concat([]section{{ID: "why", Findings: []finding{own}}}, v.details(o))
+	p.Sections = slices.Concat([]section{{ID: "why", Findings: append([]finding{own}, v.trials(key)...)}}, v.details(o))
 	events.Half = true
 	p.Sections = append(p.Sections, section{ID: "facts", Title: "Details", Half: true, Facts: v.facts(o)}, events)
 }
@@ -100,7 +101,7 @@ func (v *view) buttons(o meta.Object) (out []button) {
 			add(true, "Scale", "scale", *x.Spec.Replicas)
 		}
 		add(true, "Restart", "restart", 0)
-		add(len(v.where(v1.RevisionKind, v1.ByService, x.Metadata.Name)) > 1, "Undo", "undo", 0)
+		add(rollout.CanUndo(x, v.revisionsOf(x)), "Undo", "undo", 0)
 	case *v1.Node:
 		add(x.Spec.Drain == "", "Drain", "drain", 0)
 		add(x.Spec.Unschedulable, "Uncordon", "uncordon", 0)

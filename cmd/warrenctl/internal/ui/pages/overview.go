@@ -52,8 +52,8 @@ func (v *view) overview() (out []section) {
 	if len(problems) > 0 {
 		out = append(out, v.findingsSection("problems", "", problems))
 	}
-	if progress := v.findingsSection("changes", "In progress or paused", changes); len(changes)+len(v.trials()) > 0 {
-		progress.Findings = append(v.trials(), progress.Findings...)
+	progress := v.findingsSection("changes", "In progress or paused", changes)
+	if progress.Findings = append(v.trials(meta.Key{}), progress.Findings...); len(progress.Findings) > 0 {
 		out = append(out, progress)
 	}
 	out = append(out, section{ID: "counts", Tiles: v.tiles()})
@@ -92,10 +92,11 @@ func (v *view) finding(f why.Finding, a why.Answer) finding {
 	return finding{Health: f.Health, Subject: link{name, v.urlOf(f.Key.Kind, f.Key.Name)}, Cause: strings.TrimPrefix(a.Cause, name+" "), More: more, Try: a.Try}
 }
 
-// trials returns the changes that are undone unless they are confirmed.
-func (v *view) trials() (out []finding) {
+// trials returns the changes that are undone unless they are confirmed: those of one object, or all for the zero key.
+func (v *view) trials(of meta.Key) (out []finding) {
+	changes := func(o v1.TrialObject) bool { return o.Key() == of }
 	for _, o := range v.all(v1.TrialKind) {
-		if t := o.(*v1.Trial); v1.TrialPending(t) {
+		if t := o.(*v1.Trial); v1.TrialPending(t) && (of == meta.Key{} || slices.ContainsFunc(t.Spec.Before, changes)) {
 			left := meta.Duration(v1.TrialTimeLeft(t, v.in.Now).Round(time.Second))
 			out = append(out, finding{Health: why.Progressing, Subject: link{Text: "trial/" + t.Metadata.Name},
 				Cause: fmt.Sprintf("is rolled back in %s unless it is confirmed", left), Try: []string{"warrenctl confirm " + t.Metadata.Name}})
@@ -206,7 +207,7 @@ func (v *view) siteRow() row {
 	return x
 }
 
-// commits returns what the site runs of each of its repositories and bundles.
+// commits returns what the site runs of each of its repositories and bundles, and of its kiosk directory.
 func (v *view) commits() string {
 	var out []string
 	for _, o := range v.all(v1.GitSourceKind, v1.BundleKind) {
@@ -220,6 +221,9 @@ func (v *view) commits() string {
 				out = append(out, fmt.Sprintf("bundle %d", x.Status.Number))
 			}
 		}
+	}
+	if kiosk, ok := v.get(v1.SetKind, v1.KioskSet).(*v1.Set); ok && kiosk.Status.Applied.Number != 0 {
+		out = append(out, kiosk.Status.Applied.Title)
 	}
 	return strings.Join(out, "\n")
 }

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +17,11 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/cmd/warrenctl/internal/ui/sitetest"
+	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
+	"warren.io/warren/runtime/why"
 )
 
 // open returns a function that renders the pages of a site with these objects.
@@ -123,11 +126,43 @@ func TestLargeCluster(t *testing.T) {
 	}
 }
 
-func TestChangeOnTrialIsOnTheFirstScreen(t *testing.T) {
+func TestChangeOnTrialIsShown(t *testing.T) {
 	trial := meta.New[v1.Trial]("t1")
 	trial.Metadata.Created, trial.Spec.Within = ctltest.Noon, meta.Duration(time.Minute)
-	if got := textOf(open(t, "north", trial)("/")); !strings.Contains(got, "trial/t1 is rolled back in 1m unless it is confirmed") {
-		t.Error(got)
+	trial.Spec.Before = []v1.TrialObject{{Kind: v1.ServiceKind.Name, Name: "web"}}
+	render := open(t, "north", trial, ctltest.Service("web", 1, 1, 1, 1), ctltest.Service("db", 1, 1, 1, 1))
+	for address, want := range map[string]bool{"/": true, "/north/services/web": true, "/north/services/db": false} {
+		if got := textOf(render(address)); strings.Contains(got, "trial/t1 is rolled back in 1m unless it is confirmed") != want {
+			t.Errorf("%s: %s", address, got)
+		}
+	}
+}
+
+func TestUndoIsOfferedOnlyIfItHasARevision(t *testing.T) {
+	for failure, want := range map[string]bool{"": true, "it crashed": false} {
+		svc := ctltest.Service("web", 1, 1, 1, 1)
+		objects := []meta.Object{svc}
+		for number := range int64(2) {
+			r := meta.New[v1.Revision](fmt.Sprint("web-", number))
+			r.Metadata.Owner = meta.OwnerOf(svc)
+			r.Spec.Service, r.Spec.Number, r.Status = "web", number+1, v1.RevisionStatus{Good: true, Failure: failure}
+			objects = append(objects, r)
+		}
+		state := site.State{Snapshot: control.NewSnapshot(v1.Kinds, objects, 1)}
+		state.User.Role = string(v1.RoleAdmin)
+		v := &view{Route: Route{site: &site.Site{}}, state: state, in: state.Input(ctltest.Noon)}
+		if got := v.buttons(svc); slices.ContainsFunc(got, func(b button) bool { return b.Action == "undo" }) != want {
+			t.Errorf("with failure %q: %v", failure, got)
+		}
+	}
+}
+
+func TestSitesShowTheManifestsOfAKiosk(t *testing.T) {
+	set := meta.New[v1.Set](v1.KioskSet)
+	set.Status.Applied = v1.SetVersion{Number: 2, Title: "the manifests of noon"}
+	v := &view{in: why.Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{set}, 1)}}
+	if got := v.commits(); got != "the manifests of noon" {
+		t.Errorf("got %q", got)
 	}
 }
 

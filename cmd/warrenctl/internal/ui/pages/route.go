@@ -147,7 +147,7 @@ func (v *view) notices() (out []notice) {
 	case s.Snapshot == nil:
 		out = append(out, notice{"Cannot reach the cluster; retrying.", s.Stale})
 	case s.Seen.IsZero():
-		out = append(out, notice{fmt.Sprintf("Stale: this is the last state that node %s knows.", s.Info.Node), s.Stale})
+		out = append(out, notice{fmt.Sprintf("Stale: this is the last state received from node %s.", s.Info.Node), s.Stale})
 	default:
 		out = append(out, notice{fmt.Sprintf("Stale: this is the state of %s ago; retrying.", v1.Age(s.Seen, v.in.Now)), s.Stale})
 	}

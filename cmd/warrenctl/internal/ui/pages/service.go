@@ -14,8 +14,8 @@ import (
 	"warren.io/warren/runtime/why"
 )
 
-// rollout shows the tasks of a service by revision.
-type rollout struct {
+// rolloutBox shows the tasks of a service by revision.
+type rolloutBox struct {
 	Phase, Text string
 	Health      why.Health
 	Done, Total int
@@ -51,10 +51,8 @@ type revision struct {
 
 func (v *view) serviceSections(svc *v1.Service) []section {
 	tasks := v.where(v1.TaskKind, v1.ByService, svc.Metadata.Name)
-	revisions := slices.DeleteFunc(v.where(v1.RevisionKind, v1.ByService, svc.Metadata.Name), func(r meta.Object) bool {
-		return r.Meta().Owner.UID != svc.Metadata.UID // of an earlier service with this name
-	})
-	related := append([]meta.Object{svc}, revisions...)
+	revisions := v.revisionsOf(svc)
+	related := append(ctl.Collect(revisions, func(r *v1.Revision) meta.Object { return r }), svc)
 	list := v.tasksSection(tasks, related, "")
 	usage := v.usageSection(svc.Key(), tasks)
 	usage.Half = true
@@ -62,9 +60,9 @@ func (v *view) serviceSections(svc *v1.Service) []section {
 		{ID: "revisions", Title: "Revisions", Revisions: v.revisions(svc, revisions), Empty: "This is the first revision."}, v.logsSection(svc.Key(), len(tasks))}
 }
 
-func (v *view) rollout(svc *v1.Service, tasks, related []meta.Object) *rollout {
+func (v *view) rollout(svc *v1.Service, tasks, related []meta.Object) *rolloutBox {
 	update, r := svc.Spec.EffectiveUpdate(), svc.Status.Rollout
-	out := &rollout{Phase: "No update yet", Total: svc.Status.Desired}
+	out := &rolloutBox{Phase: "No update yet", Total: svc.Status.Desired}
 	template := svc.Status.Image.Template
 	if r != nil {
 		out.Phase, out.Text = string(r.Phase), fmt.Sprintf("%s update to revision %d", update.Strategy, r.Revision)
@@ -115,10 +113,19 @@ func (v *view) squares(tasks []meta.Object, most int) (out []square, more int) {
 	return out, more
 }
 
-// revisions returns the revisions of a service, the newest first, each with its difference from the one before.
-func (v *view) revisions(svc *v1.Service, objects []meta.Object) (out []revision) {
-	all := ctl.Collect(objects, func(o meta.Object) *v1.Revision { return o.(*v1.Revision) })
+// revisionsOf returns the revisions of a service, the newest first.
+func (v *view) revisionsOf(svc *v1.Service) (all []*v1.Revision) {
+	for _, o := range v.where(v1.RevisionKind, v1.ByService, svc.Metadata.Name) {
+		if o.Meta().Owner.UID == svc.Metadata.UID { // and not of an earlier service with this name
+			all = append(all, o.(*v1.Revision))
+		}
+	}
 	slices.SortFunc(all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
+	return all
+}
+
+// revisions returns each revision with its difference from the one before.
+func (v *view) revisions(svc *v1.Service, all []*v1.Revision) (out []revision) {
 	for i, r := range all {
 		x := revision{Number: r.Spec.Number, Runs: r.Spec.Hash == svc.Status.Image.Template, Age: v.ago(r.Metadata.Created), Cause: r.Spec.Cause,
 			Failure: r.Status.Failure, State: "new", Health: why.Progressing, Note: "The oldest revision that is kept: " + r.Spec.Template.Image}

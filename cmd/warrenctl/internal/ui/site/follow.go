@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -28,6 +29,8 @@ const (
 	probeTimeout  = 10 * time.Second
 	// maxRetry is the longest pause between attempts to connect.
 	maxRetry = 5 * time.Second
+	// renewalRetry is the least time between attempts to renew the user's certificate.
+	renewalRetry = 24 * time.Hour
 )
 
 // session is one connection to a site.
@@ -37,27 +40,39 @@ type session struct {
 	queries chan meta.Key // for why
 }
 
-// errBehind ends a watch that has missed changes.
-var errBehind = errors.New("the watch has fallen behind")
+// The reasons to end a session with a node that answers.
+var (
+	errBehind  = errors.New("the watch has fallen behind")
+	errRenewal = errors.New("reconnecting to renew your certificate")
+)
+
+// cutOffError ends the session with a manager that has lost the majority, if the manager at an address has it.
+type cutOffError struct{ other string }
+
+func (e cutOffError) Error() string {
+	return "it is cut off from the other managers; switching to " + e.other
+}
 
 // follow keeps the state current until ctx ends.
 func (s *Site) follow(ctx context.Context) {
+	flags := s.Flags
 	for pause := resource.RetryInterval; ; pause = min(2*pause, maxRetry) {
 		began := time.Now()
 		// A new program reads the contexts again, and so finds a new login and renews the certificate.
 		var report strings.Builder
 		p := &ctl.Program{Out: io.Discard, Err: io.Discard, Now: time.Now, Getenv: s.program.Getenv}
 		p.GuardOutput()
-		conn, err := p.Dial(s.Flags)
-		if err == nil {
-			err = s.watch(ctx, conn)
+		err := s.connect(ctx, p, flags)
+		var cut cutOffError
+		if flags = s.Flags; errors.As(err, &cut) { // for one session, after which any manager will do again
+			flags.Server, flags.ServerSet = cut.other, true
 		}
 		p.AwaitRenewal()
 		p.Err = &report
 		p.Finish(ctx, err)
 		s.update(ctx, func() {
 			s.session, s.state.Stale = nil, strings.TrimSpace(strings.TrimPrefix(report.String(), "warrenctl: "))
-			s.state.Reachable = errors.Is(err, errBehind) || errors.Is(err, store.ErrCompacted)
+			s.state.Reachable = errors.Is(err, errBehind) || errors.Is(err, errRenewal) || errors.Is(err, store.ErrCompacted) || cut.other != ""
 		})
 		if time.Since(began) > 2*maxRetry {
 			pause = resource.RetryInterval
@@ -68,8 +83,26 @@ func (s *Site) follow(ctx context.Context) {
 	}
 }
 
+// connect runs one session, and returns why it has ended.
+func (s *Site) connect(ctx context.Context, p *ctl.Program, flags ctl.ClientFlags) error {
+	managers, err := p.ResolveEndpoint(s.Flags)
+	if err != nil {
+		return err
+	}
+	conn, err := p.Dial(flags)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if managers.User != nil { // only a new connection renews, and a page on a wall may stay open for months
+		defer time.AfterFunc(max(managers.User.RenewIn(time.Now()), renewalRetry), func() { cancel(errRenewal) }).Stop()
+	}
+	return s.watch(ctx, conn, managers)
+}
+
 // watch lists and watches the cluster, and returns why it cannot go on.
-func (s *Site) watch(ctx context.Context, conn *client.Store) error {
+func (s *Site) watch(ctx context.Context, conn *client.Store, managers ctl.Endpoint) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -79,7 +112,7 @@ func (s *Site) watch(ctx context.Context, conn *client.Store) error {
 		return err
 	}
 	view := conn.Only(ctl.Collect(kinds, resource.NameOfKind)...)
-	objects, revision, err := view.List(ctx)
+	objects, revision, err := s.list(ctx, conn, view)
 	if err != nil {
 		return err
 	}
@@ -91,10 +124,10 @@ func (s *Site) watch(ctx context.Context, conn *client.Store) error {
 		clear(s.meters)
 	})
 	running.Go(func() { s.ask(x) })
-	running.Go(func() { cancel(s.keepProbing(x)) })
+	running.Go(func() { cancel(s.keepProbing(x, managers)) })
 	for b := range view.Watch(ctx, revision) {
 		if b.Err != nil {
-			return b.Err
+			return cmp.Or(context.Cause(ctx), b.Err)
 		}
 		snapshot = snapshot.With(b)
 		s.update(ctx, func() { s.state.Snapshot = snapshot })
@@ -102,61 +135,19 @@ func (s *Site) watch(ctx context.Context, conn *client.Store) error {
 	return context.Cause(ctx)
 }
 
-// probeResult is the answer of a node to a probe.
-type probeResult struct {
-	user  client.Identity
-	info  client.Info
-	stale string
-}
-
-func (r probeResult) store(s *State) {
-	if s.User, s.Info, s.Stale, s.Reachable = r.user, r.info, r.stale, true; r.stale == "" {
-		s.Seen = time.Now().Round(0) // without the monotonic clock, which stops while a laptop sleeps
-	}
-}
-
-// probe finds out what no watch tells: the watch of a node that hangs or has lost its majority is as quiet as that of an idle cluster.
-func probe(ctx context.Context, conn *client.Store) (r probeResult, err error) {
-	timed, cancel := context.WithTimeout(ctx, probeTimeout)
+// list lists the cluster, and says meanwhile if its node stops answering. It goes on then, because on a thin link the list itself may
+// delay the probes; the pings of the connection end it if the node is gone.
+func (s *Site) list(ctx context.Context, conn *client.Store, view store.Store) ([]meta.Object, store.Revision, error) {
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var errs [3]error
-	var calls sync.WaitGroup
-	calls.Go(func() { r.user, errs[0] = conn.Membership.Whoami(timed) })
-	calls.Go(func() { r.info, errs[1] = conn.Info(timed) })
-	_, errs[2] = conn.Get(store.WithStaleHandler(timed, func(is store.Stale) { r.stale = is.Reason.Error() }), resource.ClusterKey)
-	calls.Wait()
-	for _, err := range errs {
-		switch {
-		case err == nil, errors.Is(err, store.ErrNotFound), errors.Is(err, client.ErrNotServed):
-		case ctl.TimedOut(ctx, timed, err):
-			return r, ctl.NoAnswerFrom(conn.Target())
-		default:
-			return r, err
-		}
-	}
-	return r, nil
-}
-
-// keepProbing returns when a probe fails, because only a new connection has the user's latest login. It also returns if the watch does not
-// move although the cluster does, as when one manager serves the watch and is cut off, and another answers the probes.
-func (s *Site) keepProbing(x *session) error {
-	var watched, announced store.Revision // at the previous probe
-	for ctl.Sleep(x.ctx, probeInterval) == nil {
-		r, err := probe(x.ctx, x.store)
-		if err != nil {
-			return err
-		}
-		stuck := false
-		s.update(x.ctx, func() {
-			now := s.state.Snapshot.Revision
-			if stuck = now == watched && now < announced; !stuck {
-				r.store(&s.state)
+	probing.Go(func() {
+		for ctl.Sleep(ctx, probeInterval) == nil {
+			if _, err := probe(ctx, conn); err != nil {
+				s.update(ctx, func() { s.state.Stale, s.state.Reachable = err.Error(), false })
 			}
-			watched, announced = now, r.info.Revision
-		})
-		if stuck {
-			return errBehind
 		}
-	}
-	return nil
+	})
+	return view.List(ctx)
 }

@@ -2,6 +2,7 @@ package site
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -68,6 +69,35 @@ func TestWatchThatFallsBehindIsReplaced(t *testing.T) {
 	sitetest.Await(t, "the service appears", func() bool { return has(s, web) && s.State().Stale == "" })
 }
 
+// slowStore has watches that report one change each second.
+type slowStore struct{ store.Store }
+
+func (s slowStore) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
+	out := make(chan store.Batch)
+	go func() {
+		defer close(out)
+		for b := range s.Store.Watch(ctx, after) {
+			_ = ctl.Sleep(ctx, time.Second)
+			select {
+			case out <- b:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return out
+}
+
+func TestWatchThatLagsIsStale(t *testing.T) {
+	t.Parallel()
+	mem := memstore.New()
+	var revision atomic.Int64
+	s, _ := open(t, server.Config{Store: slowStore{mem}, Info: func(context.Context) (server.Info, error) { return server.Info{Revision: revision.Load()}, nil }})
+	for i := range 100 {
+		revision.Store(put(t, mem, meta.New[v1.VIP](fmt.Sprint("v", i))))
+	}
+	sitetest.Await(t, "it is stale", func() bool { return strings.Contains(s.State().Stale, "changes arrive more slowly") })
+}
+
 // hangingStore answers no read while it hangs.
 type hangingStore struct {
 	store.Store
@@ -80,6 +110,23 @@ func (s hangingStore) Get(ctx context.Context, key meta.Key) (meta.Object, error
 		return nil, ctx.Err()
 	}
 	return s.Store.Get(ctx, key)
+}
+
+// frozenStore begins to hang in its first list.
+type frozenStore struct{ hangingStore }
+
+func (s frozenStore) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
+	s.hangs.Store(true)
+	<-ctx.Done()
+	return nil, 0, ctx.Err()
+}
+
+func TestNodeThatHangsDuringTheListIsReported(t *testing.T) {
+	t.Parallel()
+	config := server.Config{Store: frozenStore{hangingStore{memstore.New(), new(atomic.Bool)}}}
+	s := New(t.Context(), &ctl.Program{Getenv: os.Getenv}, Local, sitetest.Serve(t, config), func() {})
+	s.Use()
+	sitetest.Await(t, "it is reported", func() bool { state := s.State(); return state.Stale != "" && !state.Reachable })
 }
 
 func TestNodeThatHangsMakesTheStateStale(t *testing.T) {

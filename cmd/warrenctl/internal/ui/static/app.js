@@ -156,8 +156,13 @@ function navigate(address) {
   followPage(() => {
     scrollTo(0, 0);
     $('#main').focus({preventScroll: true});
-    $('nav [aria-current]')?.scrollIntoView({block: 'nearest', inline: 'nearest'});
+    showTab();
   });
+}
+
+// On a phone the tabs do not fit side by side.
+function showTab() {
+  $('nav [aria-current]')?.scrollIntoView({block: 'nearest', inline: 'nearest'});
 }
 
 function filter(text) {
@@ -176,7 +181,9 @@ async function followLogs() {
   logs.stop.abort();
   logs = {box, stop: new AbortController()};
   const {signal} = logs.stop;
-  while (box && !signal.aborted) {
+  // Each attempt lists all tasks of the cluster, so a log that stays unreadable is tried less and less often.
+  for (let pause = 3000; box && !signal.aborted; pause = Math.min(2 * pause, 60000)) {
+    const began = Date.now();
     let fresh = true;
     let ended = false;
     try {
@@ -192,7 +199,8 @@ async function followLogs() {
       // The page says that the server is gone.
     }
     if (ended) return;
-    await sleep(3000);
+    if (Date.now() - began > 60000) pause = 3000;
+    await sleep(pause);
   }
 }
 
@@ -354,9 +362,9 @@ addEventListener('input', ({target}) => {
   if (target.name === 'q') filter(target.value);
 });
 dialog.addEventListener('close', () => dialog.open || previewing.abort());
-addEventListener('popstate', () => takeToken().then(() => followPage()));
+addEventListener('popstate', () => takeToken().then(() => followPage(showTab)));
 document.addEventListener('visibilitychange', () => followPage());
 
 applyTheme();
 await takeToken();
-followPage();
+followPage(showTab);

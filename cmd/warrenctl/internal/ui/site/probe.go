@@ -1,0 +1,104 @@
+package site
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// probeResult is the answer of a node to a probe.
+type probeResult struct {
+	user  client.Identity
+	info  client.Info
+	stale string
+}
+
+func (r probeResult) store(s *State) {
+	if s.User, s.Info, s.Stale, s.Reachable = r.user, r.info, r.stale, true; r.stale == "" {
+		s.Seen = time.Now().Round(0) // without the monotonic clock, which stops while a laptop sleeps
+	}
+}
+
+// probe finds out what no watch tells: the watch of a node that hangs or has lost its majority is as quiet as that of an idle cluster.
+func probe(ctx context.Context, conn *client.Store) (r probeResult, err error) {
+	timed, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var errs [3]error
+	var calls sync.WaitGroup
+	calls.Go(func() { r.user, errs[0] = conn.Membership.Whoami(timed) })
+	calls.Go(func() { r.info, errs[1] = conn.Info(timed) })
+	_, errs[2] = conn.Get(store.WithStaleHandler(timed, func(is store.Stale) { r.stale = is.Reason.Error() }), resource.ClusterKey)
+	calls.Wait()
+	for _, err := range errs {
+		switch {
+		case err == nil, errors.Is(err, store.ErrNotFound), errors.Is(err, client.ErrNotServed):
+		case ctl.TimedOut(ctx, timed, err):
+			return r, ctl.NoAnswerFrom(conn.Target())
+		default:
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+// keepProbing returns when a probe fails, because only a new connection has the user's latest login. It also returns if the watch does not
+// move although the cluster does, as when one manager serves the watch and is cut off, and another answers the probes.
+func (s *Site) keepProbing(x *session, managers ctl.Endpoint) error {
+	var watched, announced store.Revision // at the previous probe
+	for ctl.Sleep(x.ctx, probeInterval) == nil {
+		r, err := probe(x.ctx, x.store)
+		if err != nil {
+			return err
+		}
+		if r.stale != "" && len(managers.Servers) > 1 {
+			s.update(x.ctx, func() { r.store(&s.state) })
+			if other := currentManager(x.ctx, managers); other != "" {
+				return cutOffError{other}
+			}
+		}
+		stuck := false
+		s.update(x.ctx, func() {
+			now := s.state.Snapshot.Revision
+			if now < announced && r.stale == "" {
+				r.stale = "changes arrive more slowly than the cluster makes them"
+			}
+			if stuck = now == watched && now < announced; !stuck {
+				r.store(&s.state)
+			}
+			watched, announced = now, r.info.Revision
+		})
+		if stuck {
+			return errBehind
+		}
+	}
+	return nil
+}
+
+// currentManager returns the address of a manager that belongs to a majority, or "". One that does not still answers from its own copy,
+// so the client does not fail over by itself.
+func currentManager(ctx context.Context, managers ctl.Endpoint) string {
+	ctx, found := context.WithCancelCause(ctx)
+	defer found(nil)
+	var probes sync.WaitGroup
+	for _, address := range managers.Servers {
+		probes.Go(func() {
+			conn, err := client.Dial(address, managers.Options)
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+			if r, err := probe(ctx, conn); err == nil && r.stale == "" {
+				found(cutOffError{address})
+			}
+		})
+	}
+	probes.Wait()
+	cut, _ := errors.AsType[cutOffError](context.Cause(ctx))
+	return cut.other
+}
