@@ -182,11 +182,12 @@ func TestAnswersStayTrue(t *testing.T) {
 	const (
 		down = `Node/n1 "status": {"state": "Down", "conditions": [{"type": "Ready", "status": "False", ` +
 			`"message": "no heartbeat for 12s; its tasks are replaced elsewhere", "transitionTime": `
-		db = `Task/db-1-1 "spec": {"service": "db", "node": "n1", "mounts": [{"path": "/d", "volume": "db"}]}, "status": {"phase": "Running", "ready": true}
+		said = `Event/e "spec": {"about": {"kind": "Node", "name": "n1"}}, "status": {"message": "no heartbeat for 12s; its tasks are replaced elsewhere"}` + "\n"
+		db   = `Task/db-1-1 "spec": {"service": "db", "node": "n1", "mounts": [{"path": "/d", "volume": "db"}]}, "status": {"phase": "Running", "ready": true}
 			Volume/db "status": {"node": "n1"}` + "\n"
 	)
 	for _, c := range []struct{ objects, kind, name, want string }{
-		{down + `NOW}]}`, "Node", "n1", "node/n1 is down: no heartbeat for 12s\ntry: "},
+		{said + down + `NOW}]}`, "Node", "n1", "node/n1 is down: no heartbeat for 12s\ntry: "},
 		{db + down + `OLD}]}`, "Node", "n1", "node/n1 is down: no heartbeat for more than 60m\n  not replaced on other nodes: db-1-1\n"},
 		{db + down + `NOW}]}`, "Task", "db-1-1", "which is down: no heartbeat for 12s; its data is on that node"},
 		{db + `Node/n1 "spec": {"drain": "Gentle"}, "status": {"state": "Ready"}`, "Node", "n1", "try: warrenctl volume move db --to NODE"},

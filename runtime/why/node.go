@@ -65,6 +65,7 @@ func (s *explainer) node(n *v1.Node) {
 // silentNode explains a node that sends no heartbeats.
 func (s *explainer) silentNode(n *v1.Node, tasks []*v1.Task) {
 	s.setCause("is %s: %s", strings.ToLower(string(n.Status.State)), s.readyMessage(n))
+	s.paraphrased = n.Status.Conditions.Find(v1.ConditionReady).Message
 	if n.Status.State == v1.NodeDown && len(tasks) > 0 {
 		var names []string
 		for _, t := range tasks[:min(len(tasks), maxTasks)] {

@@ -91,6 +91,8 @@ type explainer struct {
 	Answer
 	key   meta.Key
 	depth int // how many services wait for each other so far
+	// paraphrased is a message that the cause gives in other words.
+	paraphrased string
 }
 
 func (s *explainer) setCause(format string, args ...any) {
@@ -125,7 +127,7 @@ const maxEvents = 3
 func (s *explainer) events(toldChanges bool) {
 	all := s.eventsAbout(s.key)
 	for _, e := range all[max(0, len(all)-maxEvents):] {
-		if strings.Contains(s.Cause, e.Status.Message) || toldChanges && e.Spec.Source == Source {
+		if strings.Contains(s.Cause, e.Status.Message) || e.Status.Message == s.paraphrased || toldChanges && e.Spec.Source == Source {
 			continue
 		}
 		times := ""
