@@ -136,6 +136,7 @@ func (s *shop) followsRollout() {
 	s.sees("#rollout", "6 of 6 up to date and ready Revision 1 6/6 ready")
 	s.sees("#usage", `Processor \S+ .*Memory [\d.]+Mi of 384Mi`)
 	s.sees(".logs", `web-\d-\d`)
+	s.holds("document.querySelector('#usage .line').getAttribute('d').split('L').length > 6") // the plot grows
 
 	s.manager.Apply(web("welcome", "strategy: Canary, steps: [{percent: 30}]"))
 	s.sees("#rollout", `Paused Canary update to revision 2, step 1 of 1 \(30%\).* Revision 2 2/2 ready Revision 1 4/4 ready`)
