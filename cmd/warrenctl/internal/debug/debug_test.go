@@ -14,13 +14,13 @@ import (
 
 // What tasks wrote is in a bundle only where their logs are wanted.
 func TestReasonsWithoutLastWords(t *testing.T) {
-	lines := []string{"task/web-1-1 waits", "  it wrote: hunter2", "try: warrenctl help"}
+	lines := []string{"task/web-1-1 waits", "  it wrote: hunter2", "  run-migrations wrote: hunter2", "try: warrenctl help"}
 	v := &reportCollector{logs: true}
-	if got := v.dropTaskOutput(slices.Clone(lines)); len(got) != 3 {
+	if got := v.dropTaskOutput(slices.Clone(lines)); len(got) != len(lines) {
 		t.Errorf("with logs: %q", got)
 	}
 	v.logs = false
-	if got := v.dropTaskOutput(slices.Clone(lines)); len(got) != 2 || got[1] != lines[2] {
+	if got := v.dropTaskOutput(slices.Clone(lines)); len(got) != 2 || got[1] != lines[3] {
 		t.Errorf("without: %q", got)
 	}
 }
