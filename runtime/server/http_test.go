@@ -65,6 +65,7 @@ func TestHTTPReads(t *testing.T) {
 		{"/v1/services?watch=perhaps", 400, `neither true nor false`, ""},
 		{"/v1/services?watch=1&after=x", 400, `is not a number`, ""},
 		{"/v1/services/web", 200, `"image":"hello:1"`, ""},
+		{"/v1/services/web?watch=true", 400, `this route has none`, ""},
 		{"/v1/services/none", 404, `"error":"Service/none: not found"`, ""},
 		{"/v1/servces", 404, `did you mean \"services\"?`, ""},
 		{"/v1/logs/web-1?tail=2", 200, "line 19 \xff\nline 20 \xff\n", "line 18"},

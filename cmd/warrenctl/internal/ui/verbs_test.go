@@ -2,6 +2,7 @@ package ui
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -12,7 +13,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/runtime/control"
 )
 
 func TestRequestsBecomeCommandLines(t *testing.T) {
@@ -110,6 +113,25 @@ func TestDigestCoversTheResult(t *testing.T) {
 		now := was.Clone().(*v1.Service)
 		if c.change(now); (digest(was, now, "") == digest(was, was, "")) != c.same {
 			t.Errorf("%s: want the same digest: %t", name, c.same)
+		}
+	}
+}
+
+// withStrategy reads the words of diff, so this fails if those change.
+func TestPreviewNamesTheStrategy(t *testing.T) {
+	snapshot := control.NewSnapshot(v1.Kinds, []meta.Object{ctltest.Task("web-1-1", "web", true), ctltest.Task("web-2-2", "web", true)}, 1)
+	for strategy, want := range map[v1.UpdateStrategy]string{
+		"":           "[replaces web-1-1, web-2-2, one by one, each ",
+		v1.Canary:    "[replaces at most web-1-1, web-2-2] [strategy Canary: ",
+		v1.BlueGreen: "[replaces at most web-1-1, web-2-2] [strategy BlueGreen: ",
+	} {
+		was := meta.New[v1.Service]("web")
+		was.Spec.Replicas, was.Spec.Update = new(2), &v1.Update{Strategy: strategy}
+		was.SetDefaults()
+		now := was.Clone().(*v1.Service)
+		now.Spec.Image = "a:2"
+		if got := fmt.Sprint(effects(snapshot, was, now, "")); !strings.Contains(got, want) {
+			t.Errorf("strategy %q: %s", strategy, got)
 		}
 	}
 }

@@ -157,6 +157,14 @@ func TestUndoIsOfferedOnlyIfItHasARevision(t *testing.T) {
 	}
 }
 
+func TestRefusedCommitIsNamed(t *testing.T) {
+	source := meta.New[v1.GitSource]("shops")
+	source.Status.Refused = "abc123"
+	if got := textOf(open(t, "north", source)("/north/" + v1.GitSourceKind.Plural + "/shops")); !strings.Contains(got, "Commit abc123 was refused") {
+		t.Error(got)
+	}
+}
+
 func TestSitesShowTheManifestsOfAKiosk(t *testing.T) {
 	set := meta.New[v1.Set](v1.KioskSet)
 	set.Status.Applied = v1.SetVersion{Number: 2, Title: "the manifests of noon"}
