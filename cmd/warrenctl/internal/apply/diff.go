@@ -111,7 +111,7 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 		out = [][2]string{{"stops", strings.Join(stopped, ", ")}}
 	}
 	if now != nil && was.Metadata.Annotations[v1.AnnotationRestoredSources] != now.Metadata.Annotations[v1.AnnotationRestoredSources] {
-		out = append(out, [2]string{"replaces", "the tasks that get other versions of Secrets or Configs by this"})
+		out = append(out, [2]string{"replaces", "the tasks whose Secrets or Configs change to another version"})
 	}
 	updated := now != nil && v1.TemplateHash(was) != v1.TemplateHash(now)
 	return append(out, replacementLines(replaced, func(t *v1.Task) bool { return stopsFirst(now, t, updated, there) })...)

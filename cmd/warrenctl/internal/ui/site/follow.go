@@ -50,7 +50,7 @@ var (
 type cutOffError struct{ other string }
 
 func (e cutOffError) Error() string {
-	return "it is cut off from the other managers; switching to " + e.other
+	return "this manager is cut off from the others; switching to " + e.other
 }
 
 // follow keeps the state current until ctx ends.

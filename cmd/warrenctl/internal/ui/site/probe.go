@@ -58,8 +58,8 @@ func (s *Site) keepProbing(x *session, managers ctl.Endpoint) error {
 		}
 		if r.stale != "" && len(managers.Servers) > 1 {
 			s.update(x.ctx, func() { r.store(&s.state) })
-			if other := currentManager(x.ctx, managers); other != "" {
-				return cutOffError{other}
+			if err := checkCutOff(x.ctx, managers); err != nil {
+				return err
 			}
 		}
 		stuck := false
@@ -80,9 +80,9 @@ func (s *Site) keepProbing(x *session, managers ctl.Endpoint) error {
 	return nil
 }
 
-// currentManager returns the address of a manager that belongs to a majority, or "". One that does not still answers from its own copy,
-// so the client does not fail over by itself.
-func currentManager(ctx context.Context, managers ctl.Endpoint) string {
+// checkCutOff returns a cutOffError if one of the managers belongs to a majority. A manager that does not still answers from its own
+// copy, so the client does not fail over by itself.
+func checkCutOff(ctx context.Context, managers ctl.Endpoint) error {
 	ctx, found := context.WithCancelCause(ctx)
 	defer found(nil)
 	var probes sync.WaitGroup
@@ -99,6 +99,5 @@ func currentManager(ctx context.Context, managers ctl.Endpoint) string {
 		})
 	}
 	probes.Wait()
-	cut, _ := errors.AsType[cutOffError](context.Cause(ctx))
-	return cut.other
+	return context.Cause(ctx)
 }
