@@ -123,17 +123,22 @@ func (m *Machine) program() string {
 	return "qemu-system-x86_64"
 }
 
-func (m *Machine) arguments() []string {
-	board, console := []string{"-machine", "q35", "-cpu", "max"}, "ttyS0"
+// board returns the arguments for a machine without devices, and the name of its console.
+func (m *Machine) board() (args []string, console string) {
+	args = []string{"-smp", "2", "-m", "1024", "-display", "none", "-no-user-config", "-nodefaults", "-no-reboot"}
 	if m.Arch == "arm64" {
-		board, console = []string{"-machine", "virt", "-cpu", "cortex-a72"}, "ttyAMA0"
+		return append(args, "-machine", "virt", "-cpu", "cortex-a72"), "ttyAMA0"
 	}
-	// Some cloud machines have /dev/kvm, but guests end with "KVM internal error".
-	if _, err := os.Stat("/dev/kvm"); err == nil && m.Arch == runtime.GOARCH && os.Getenv("WARREN_KVM") != "no" {
+	return append(args, "-machine", "q35", "-cpu", "max"), "ttyS0"
+}
+
+func (m *Machine) arguments() []string {
+	board, console := m.board()
+	if m.Arch == runtime.GOARCH && kvmWorks() {
 		board = append(board, "-accel", "kvm")
 	}
 	boot := filepath.Join(images, m.Arch)
-	args := append(board, "-accel", "tcg,thread=multi", "-smp", "2", "-m", "1024", "-display", "none", "-no-user-config", "-nodefaults", "-no-reboot",
+	args := append(board, "-accel", "tcg,thread=multi",
 		"-rtc", "base="+time.Now().UTC().Add(m.Clock).Format("2006-01-02T15:04:05"),
 		"-kernel", filepath.Join(boot, "vmlinuz"), "-initrd", filepath.Join(boot, "initrd"),
 		"-append", "root=/dev/vda rw quiet net.ifnames=0 console="+console+" "+m.Kernel,
