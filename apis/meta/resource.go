@@ -3,6 +3,8 @@
 package meta
 
 import (
+	"reflect"
+	"sync"
 	"time"
 )
 
@@ -114,8 +116,20 @@ func New[R any, P Ptr[R]](name string) P {
 	return p
 }
 
+// kindNames has the kind of each reflect.Type. Asking a spec allocates a whole resource, and each read of a controller
+// needs the answer.
+var kindNames sync.Map
+
 // KindOf returns the kind of a resource type.
-func KindOf[R any, P Ptr[R]]() string { return P(new(R)).SpecOf().(Spec).Kind() }
+func KindOf[R any, P Ptr[R]]() string {
+	resource := reflect.TypeFor[R]()
+	if kind, ok := kindNames.Load(resource); ok {
+		return kind.(string)
+	}
+	kind := P(new(R)).SpecOf().(Spec).Kind()
+	kindNames.Store(resource, kind)
+	return kind
+}
 
 type typed interface{ setType(name string) }
 

@@ -14,7 +14,7 @@ type Snapshot struct {
 	Revision store.Revision
 	kinds    meta.Kinds
 	objects  *btree.BTreeG[meta.Object]
-	index    *btree.BTreeG[entry]
+	index    *btree.BTreeG[*entry] // pointers, because each commit copies some nodes of the tree
 }
 
 // entry is an index entry. Entries are sorted by kind, index, value and name.
@@ -23,7 +23,7 @@ type entry struct {
 	object                   meta.Object // nil in the entries of an object that has many
 }
 
-func entryLess(a, b entry) bool {
+func entryLess(a, b *entry) bool {
 	switch {
 	case a.kind != b.kind:
 		return a.kind < b.kind
@@ -78,7 +78,7 @@ func (s *Snapshot) put(o meta.Object) {
 	}
 	for _, e := range entries {
 		if e.object != nil || !slices.Contains(before, e) {
-			s.index.ReplaceOrInsert(e)
+			s.index.ReplaceOrInsert(new(e))
 		}
 	}
 }
@@ -91,7 +91,8 @@ func (s *Snapshot) drop(k meta.Key) {
 
 // unindex removes index entries, except for those that will be replaced.
 func (s *Snapshot) unindex(entries, replaced []entry) {
-	for _, e := range entries {
+	for i := range entries {
+		e := &entries[i]
 		if !slices.ContainsFunc(replaced, func(r entry) bool { return r.value == e.value && r.index == e.index }) {
 			s.index.Delete(e)
 		}
@@ -141,15 +142,16 @@ func (s *Snapshot) All(f func(meta.Object)) {
 
 // Where calls f for the objects of a kind with a value in an index, sorted by name.
 func (s *Snapshot) Where(kind, index, value string, f func(meta.Object)) {
-	from := entry{kind: kind, index: index, value: value}
-	s.index.AscendGreaterOrEqual(from, func(e entry) bool {
+	from := &entry{kind: kind, index: index, value: value}
+	s.index.AscendGreaterOrEqual(from, func(e *entry) bool {
 		if e.kind != kind || e.index != index || e.value != value {
 			return false
 		}
-		if e.object == nil {
-			e.object, _ = s.Get(meta.Key{Kind: kind, Name: e.name})
+		o := e.object
+		if o == nil {
+			o, _ = s.Get(meta.Key{Kind: kind, Name: e.name})
 		}
-		f(e.object)
+		f(o)
 		return true
 	})
 }

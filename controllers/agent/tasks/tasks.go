@@ -81,12 +81,14 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	gate := c.beginAdmissions(ctx, tx, all, states)
 	defer gate.end()
 	var after time.Duration
+	var d decision // it and own are large, so all tasks use the same memory
+	var own []host.Task
 	for i, t := range all {
 		for len(seen) > 0 && seen[0].Name < t.Metadata.Name { // both are sorted
 			seen = seen[1:]
 		}
 		s := first(seen, t)
-		d := c.drain(tx, t, s)
+		d = c.drain(tx, t, s)
 		if !d.wanted {
 			d = decide(t, s, tx.Now())
 			c.waitForRoom(tx, t, all, s, &d)
@@ -99,7 +101,8 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		d.waitForNetworkOwner(t, s, all, states)
 		c.checkDevices(tx, t, s, all, &d)
 		c.checkPermissions(tx, t, s, &d)
-		own := d.otherContainers(t, s, states, tx.Now(), func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) })
+		inputs := func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) }
+		own = append(own[:0], d.otherContainers(t, s, states, tx.Now(), inputs)...)
 		d.status.Devices = devicesOf(t, s, states)
 		if d.wanted {
 			own = append(own, d.want)
