@@ -7,6 +7,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/sets"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
 )
 
 func TestRollbackRestoresNoRevokedAccess(t *testing.T) {
@@ -18,5 +20,34 @@ func TestRollbackRestoresNoRevokedAccess(t *testing.T) {
 	}
 	if want := []string{"bundle/b", "user/u", "notification/n"}; !slices.Equal(got.kept, want) {
 		t.Errorf("kept = %v, want %v", got.kept, want)
+	}
+}
+
+func TestRollbackKeepsSecretsThatWarrenUses(t *testing.T) {
+	share := meta.New[v1.Volume]("share")
+	share.Spec.Credentials = "login"
+	data := meta.New[v1.Volume]("data")
+	data.Spec.Backup.Passphrase.Secret = "vault"
+	uploads := meta.New[v1.Volume]("uploads")
+	uploads.Spec.Backup.Passphrase.Secret = "settings"
+	job := meta.New[v1.Job]("report")
+	job.Spec.ImageCredentials = "registry"
+	web := meta.New[v1.Service]("web")
+	web.Spec.Mounts = []v1.Mount{{Secret: "settings", Path: "/etc/web"}, {Volume: "share", Path: "/srv"}}
+
+	s := Store{Store: memstore.New()}
+	for _, o := range []meta.Object{share, data, uploads, job, web} {
+		if _, err := s.Store.Commit(t.Context(), store.CreateOp(o)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stays, err := s.lifelines(t.Context(), &sets.Keep{Faulty: []meta.Key{web.Key()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{"login": true, "vault": true, "registry": true, "settings": false} {
+		if got := stays[secretKey(name)]; got != want {
+			t.Errorf("secret %s stays = %t, want %t", name, got, want)
+		}
 	}
 }

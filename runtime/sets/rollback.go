@@ -54,17 +54,30 @@ func (s Store) withKept(ctx context.Context, j sets.Job, target revision) (revis
 // uses. Their earlier versions may have been revoked or have expired, and no later commit could repair that.
 func (s Store) lifelines(ctx context.Context, keep *sets.Keep) (map[meta.Key]bool, error) {
 	all, _, err := store.ListRaw(ctx, s.Store, v1.NotificationKind.Name, v1.GitSourceKind.Name, v1.BundleKind.Name,
-		v1.UserKind.Name, v1.IngressKind.Name, v1.ServiceKind.Name, v1.CronJobKind.Name)
-	stays := map[meta.Key]bool{}
+		v1.UserKind.Name, v1.IngressKind.Name, v1.ServiceKind.Name, v1.CronJobKind.Name, v1.JobKind.Name, v1.VolumeKind.Name)
+	var objects []meta.Object
+	suspect := map[meta.Key]bool{} // a Secret may have a passphrase beside the setting that breaks a service
 	for _, raw := range all {
 		o, err := v1.Kinds.Decode(raw.JSON)
 		if err != nil {
 			continue // damage is reported elsewhere
 		}
+		objects = append(objects, o)
+		if slices.Contains(keep.Faulty, o.Key()) {
+			for _, key := range referencesOf(o) {
+				suspect[key] = true
+			}
+		}
+	}
+	stays := map[meta.Key]bool{}
+	for _, o := range objects {
 		var keys []meta.Key
 		switch o := o.(type) {
-		case *v1.Service, *v1.CronJob:
-			keys = []meta.Key{{Kind: v1.SecretKind.Name, Name: v1.LiveTemplateOf(o).ImageCredentials}}
+		case *v1.Service, *v1.CronJob, *v1.Job:
+			keys = []meta.Key{secretKey(v1.TemplateOf(o).ImageCredentials)}
+		case *v1.Volume:
+			keys = []meta.Key{secretKey(o.Spec.Credentials), secretKey(o.Spec.Backup.Passphrase.Secret)}
+			keys = slices.DeleteFunc(keys, func(key meta.Key) bool { return suspect[key] })
 		case *v1.Ingress:
 			if !slices.Contains(keep.Faulty, o.Key()) {
 				keys = referencesOf(o)
@@ -78,6 +91,8 @@ func (s Store) lifelines(ctx context.Context, keep *sets.Keep) (map[meta.Key]boo
 	}
 	return stays, err
 }
+
+func secretKey(name string) meta.Key { return meta.Key{Kind: v1.SecretKind.Name, Name: name} }
 
 func referencesOf(o meta.Object) []meta.Key {
 	if spec, ok := o.SpecOf().(meta.Referrer); ok {
