@@ -86,11 +86,7 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 	}
 	was, ok := s.From.(*v1.Service)
 	if !ok {
-		services := map[string]*v1.Service{}
-		for _, o := range resource.OfKind(v1.ServiceKind, there) {
-			services[o.Meta().Name] = o.(*v1.Service)
-		}
-		return replacementLines(tasksUsing(s, there), func(t *v1.Task) bool { return stopsFirst(services[t.Spec.Service], t, true, there) })
+		return consequencesOfContent(s, there)
 	}
 	now, _ := s.To.(*v1.Service)
 	updated := now != nil && manifest.ReplacesTasks(was, now)
@@ -115,7 +111,51 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 	if now != nil && was.Metadata.Annotations[v1.AnnotationRestoredSources] != now.Metadata.Annotations[v1.AnnotationRestoredSources] {
 		out = append(out, [2]string{"replaces", "the tasks whose Secrets or Configs change to another version"})
 	}
+	if updated && len(replaced) > 0 && strategyNote(now) != "" {
+		return append(out, strategyLines(now, replaced)...)
+	}
 	return append(out, replacementLines(replaced, func(t *v1.Task) bool { return stopsFirst(now, t, updated, there) })...)
+}
+
+// consequencesOfContent returns which tasks a change of a Secret or Config replaces.
+func consequencesOfContent(s manifest.Step, there []meta.Object) [][2]string {
+	services := map[string]*v1.Service{}
+	for _, o := range resource.OfKind(v1.ServiceKind, there) {
+		services[o.Meta().Name] = o.(*v1.Service)
+	}
+	var rolling []*v1.Task
+	others := map[string][]*v1.Task{} // by service
+	for _, t := range tasksUsing(s, there) {
+		if svc := services[t.Spec.Service]; svc != nil && strategyNote(svc) != "" {
+			others[t.Spec.Service] = append(others[t.Spec.Service], t)
+		} else {
+			rolling = append(rolling, t)
+		}
+	}
+	out := replacementLines(rolling, func(t *v1.Task) bool { return stopsFirst(services[t.Spec.Service], t, true, there) })
+	for _, name := range meta.SortedKeys(others) {
+		out = append(out, strategyLines(services[name], others[name])...)
+	}
+	return out
+}
+
+// strategyNote describes how a service is updated, or returns "" for a rolling update.
+func strategyNote(svc *v1.Service) string {
+	switch svc.Spec.EffectiveUpdate().Strategy {
+	case v1.Canary:
+		return "Canary: a new revision goes in steps, and waits to be promoted at a step without a pause; " +
+			"one that has run before skips them"
+	case v1.BlueGreen:
+		return "BlueGreen: connections switch to all new tasks at once"
+	default:
+		return ""
+	}
+}
+
+// strategyLines lists the tasks that an update may replace, if that is not a rolling one.
+func strategyLines(svc *v1.Service, tasks []*v1.Task) [][2]string {
+	names := ctl.Collect(tasks, func(t *v1.Task) string { return t.Metadata.Name })
+	return [][2]string{{"replaces at most", strings.Join(names, ", ")}, {"strategy", strategyNote(svc)}}
 }
 
 // replacementLines lists the tasks that run until their successors are ready, and those that stop first.

@@ -1,8 +1,10 @@
 package apply
 
 import (
+	"slices"
 	"testing"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctltest"
 	"warren.io/warren/runtime/manifest"
@@ -18,5 +20,27 @@ func TestDiffNamesTheEndOfRestoredSecrets(t *testing.T) {
 	was.Metadata.Annotate(v1.AnnotationRestoredSources, "Secret/pw=33/34")
 	if got := Consequences(step, nil); len(got) != 1 || got[0][0] != "replaces" {
 		t.Errorf("after an undo: %v", got)
+	}
+}
+
+func TestDiffOfConfigNamesTheStrategy(t *testing.T) {
+	was, now := meta.New[v1.Config]("menu"), meta.New[v1.Config]("menu")
+	now.Spec.Data = map[string]string{"soup": "leek"}
+	var there []meta.Object
+	for name, strategy := range map[string]v1.UpdateStrategy{"sign": "", "till": v1.BlueGreen} {
+		svc := ctltest.Service(name, 1, 1, 1, 1)
+		svc.Spec.Update = &v1.Update{Strategy: strategy}
+		task := ctltest.Task(name+"-1-1", name, true)
+		task.Spec.Sources = []v1.Source{{Kind: v1.ConfigKind.Name, Name: "menu", Version: 1}}
+		there = append(there, svc, task)
+	}
+	got := Consequences(manifest.Step{Key: was.Key(), Action: manifest.Configured, From: was, To: now}, there)
+	want := [][2]string{
+		{"replaces", "sign-1-1, each when its successor is ready"},
+		{"replaces at most", "till-1-1"},
+		{"strategy", "BlueGreen: connections switch to all new tasks at once"},
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("consequences = %q, want %q", got, want)
 	}
 }

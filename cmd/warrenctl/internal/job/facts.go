@@ -43,7 +43,7 @@ func Consequences(s manifest.Step) [][2]string {
 	case was == nil:
 		return [][2]string{{"runs", "once"}}
 	case s.To == nil:
-		return [][2]string{{"deletes", "its tasks and their logs"}}
+		return [][2]string{{"deletes", "its tasks"}}
 	}
 	var refused meta.Problems
 	if v1.JobKind.CheckImmutable(s.From, s.To, &refused); refused.Err() != nil {

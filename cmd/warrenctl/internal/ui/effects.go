@@ -37,7 +37,6 @@ func effects(snapshot *control.Snapshot, was, now meta.Object, result string) []
 			snapshot.All(func(o meta.Object) { there = append(there, o) })
 			out = append(out, apply.Consequences(manifest.Step{Key: x.Key(), Action: manifest.Configured, From: was, To: now}, there)...)
 		}
-		out = withStrategy(out, x.Spec.EffectiveUpdate().Strategy)
 	case *v1.Node:
 		if snapshot != nil && x.Spec.Drain != "" {
 			out = append(out, drainEffects(snapshot, x.Metadata.Name)...)
@@ -59,24 +58,6 @@ func promotionEffects(was, now *v1.Service) [][2]string {
 		share = fmt.Sprintf("%d%% of the", steps[r.Step+1].Percent)
 	}
 	return [][2]string{{"then", fmt.Sprintf("%s tasks get revision %d", share, r.Revision)}}
-}
-
-// withStrategy corrects the effects for a strategy other than a rolling update, which is the one that diff describes.
-func withStrategy(effects [][2]string, strategy v1.UpdateStrategy) [][2]string {
-	how := map[v1.UpdateStrategy]string{
-		v1.Canary:    "Canary: a new revision goes in steps, and waits for Promote at a step without a pause; one that has run before skips them",
-		v1.BlueGreen: "BlueGreen: connections switch to all new tasks at once",
-	}[strategy]
-	replaces := false
-	for i, e := range effects {
-		if names, _, listed := strings.Cut(e[1], ", each "); how != "" && e[0] == "replaces" && listed {
-			effects[i], replaces = [2]string{"replaces at most", strings.TrimSuffix(names, ", one by one")}, true
-		}
-	}
-	if replaces {
-		effects = append(effects, [2]string{"strategy", how})
-	}
-	return effects
 }
 
 // drainEffects sorts the tasks of a node by what a drain does to them.

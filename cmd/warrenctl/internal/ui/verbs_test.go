@@ -117,7 +117,6 @@ func TestDigestCoversTheResult(t *testing.T) {
 	}
 }
 
-// withStrategy reads the words of diff, so this fails if those change.
 func TestPreviewNamesTheStrategy(t *testing.T) {
 	snapshot := control.NewSnapshot(v1.Kinds, []meta.Object{ctltest.Task("web-1-1", "web", true), ctltest.Task("web-2-2", "web", true)}, 1)
 	for strategy, want := range map[v1.UpdateStrategy]string{
