@@ -70,7 +70,7 @@ func (d *planner) assignSlot(s slot, all []*v1.Task) {
 		case d.outdated(t) && !d.outdated(newest):
 			d.keepOutdated(s, t, newest)
 		case newest.Status.Ready && !t.Status.Ready:
-			d.drop(t, happened("%s runs in its place", newest.Metadata.Name))
+			d.drop(t, replacedBy(newest, "runs in its place"))
 		default:
 			d.tasks[s] = t
 			d.drop(newest, d.undone(t, newest))
@@ -97,7 +97,7 @@ func (d *planner) succeeded(t, newest *v1.Task) cause {
 	if d.outdated(t) && !d.outdated(newest) {
 		return asked("the template of service %s changed", d.svc.Metadata.Name)
 	}
-	return happened("%s has taken its slot", newest.Metadata.Name)
+	return replacedBy(newest, "has taken its slot")
 }
 
 // undone returns why the successor of a task is not needed any more.

@@ -9,12 +9,21 @@ import (
 
 // cause is why a task is created or removed: asked is set if somebody requested it, not if something happened to the task.
 type cause struct {
-	text  string
-	asked bool
+	text      string
+	asked     bool
+	successor *v1.Task // that has taken the place of a removed task
 }
 
-func asked(format string, args ...any) cause    { return cause{fmt.Sprintf(format, args...), true} }
-func happened(format string, args ...any) cause { return cause{fmt.Sprintf(format, args...), false} }
+func asked(format string, args ...any) cause {
+	return cause{text: fmt.Sprintf(format, args...), asked: true}
+}
+
+func happened(format string, args ...any) cause { return cause{text: fmt.Sprintf(format, args...)} }
+
+// replacedBy returns the cause for which a task makes way. The text follows the name of its successor.
+func replacedBy(successor *v1.Task, text string) cause {
+	return cause{text: successor.Metadata.Name + " " + text, successor: successor}
+}
 
 func (w *observed) surplus(s slot) cause {
 	switch {

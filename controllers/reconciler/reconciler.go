@@ -194,9 +194,12 @@ func (p plan) writes(svc *v1.Service) []meta.Object {
 // setReason stores why a task is created or removed. If somebody requested it, the reason refers to the service, which leads to the
 // user.
 func setReason(tx *control.Tx, t *v1.Task, svc *v1.Service, why cause) {
-	if why.asked {
-		tx.Reason(t, svc, "%s", why.text)
-	} else {
-		tx.Reason(t, nil, "%s", why.text)
+	var from meta.Object
+	switch {
+	case why.asked:
+		from = svc
+	case why.successor != nil:
+		from = why.successor
 	}
+	tx.Reason(t, from, "%s", why.text)
 }

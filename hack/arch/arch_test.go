@@ -85,6 +85,8 @@ var violations = []violation{
 		want: "v1.Supports", ok: `var s = n.Status.Version + " is old"`},
 	{rule: "reasons, not sentences", path: "runtime/a/a.go", bad: `var b = strings.Contains(err.Error(), "is full")`,
 		want: "a type or a reason", okPath: "runtime/a/compat.go"},
+	{rule: "reasons, not sentences", path: "runtime/a/a.go", bad: `var b = strings.HasPrefix(t.Status.Message, "waits")`,
+		want: "a type or a reason", okPath: "runtime/a/compat.go"},
 	{rule: "one file per kind", path: "apis/v1/secret.go", bad: `type Config = meta.Resource[ConfigSpec, ConfigStatus]`, want: "belongs in config.go",
 		okPath: "apis/v1/config.go"},
 	{rule: "words", path: "runtime/a/a.go", bad: `type TaskManager struct{}`, want: `"manager"`, ok: `type Task struct{}`},

@@ -18,7 +18,7 @@ var releaseReaders = []string{
 }
 
 // libraryErrors are the texts of errors for which their libraries have no type.
-var libraryErrors = []string{`"flag provided but not defined"`, `"wrong diff id"`}
+var libraryErrors = []string{`"flag provided but not defined"`, `"wrong diff id"`, `"member unknown"`}
 
 func isCompat(f *File) bool { return strings.HasPrefix(path.Base(f.Path), "compat") }
 
@@ -60,7 +60,7 @@ func namesRelease(e ast.Expr) bool {
 	return strings.HasSuffix(types.ExprString(e), "Release")
 }
 
-// checkErrorTexts finds decisions that depend on the wording of an error.
+// checkErrorTexts finds decisions that depend on the wording of an error or of a status.
 func checkErrorTexts(f *File) []string {
 	isTestSupport := strings.HasSuffix(f.Dir(), "test")
 	if !isProduct(f) || isCompat(f) || isTestSupport {
@@ -68,15 +68,20 @@ func checkErrorTexts(f *File) []string {
 	}
 	return inspect(f, func(n ast.Node) string {
 		call, ok := n.(*ast.CallExpr)
-		if !ok || !isTextSearch(call) || !strings.HasSuffix(types.ExprString(call.Args[0]), ".Error()") {
+		if !ok || !isTextSearch(call) || !isMessage(call.Args[0]) {
 			return ""
 		}
 		text, ok := call.Args[1].(*ast.BasicLit)
 		if !ok || slices.Contains(libraryErrors, text.Value) {
 			return ""
 		}
-		return f.At(n, "a search for %s in an error: give the error a type or a reason", text.Value)
+		return f.At(n, "a search for %s in a message: give it a type or a reason", text.Value)
 	})
+}
+
+func isMessage(e ast.Expr) bool {
+	name := types.ExprString(e)
+	return strings.HasSuffix(name, ".Error()") || strings.HasSuffix(name, ".Message") || name == "message"
 }
 
 func isTextSearch(call *ast.CallExpr) bool {

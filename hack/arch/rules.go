@@ -39,6 +39,7 @@ var layers = map[string][]string{
 	"apis/v1":                        {"apis/meta"},
 	"apis/rpc":                       {"apis/meta", "apis/v1", "runtime/store", "runtime/host"}, // the wire: how requests of the store and of hosts travel
 	"runtime/durable":                {},
+	"runtime/internal/compat":        {"apis/*"},
 	"runtime/internal/delay":         {},
 	"runtime/internal/trust":         {},
 	"runtime/internal/winfs":         {},

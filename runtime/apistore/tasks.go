@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
 
@@ -28,8 +28,7 @@ func whyUnknown(n *v1.Node) string {
 	if n.Status.State != v1.NodeDown && ready.Reason != v1.ReasonRecovered && ready.Reason != v1.ReasonBooting {
 		return ""
 	}
-	since, _, _ := strings.Cut(ready.Message, ";")
-	return fmt.Sprintf("node %s is %s: %s", n.Metadata.Name, n.Status.State, since)
+	return fmt.Sprintf("node %s is %s: %s", n.Metadata.Name, n.Status.State, compat.Silence(ready))
 }
 
 // unknown returns a task as it is reported if its state is unknown.

@@ -6,6 +6,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
+// Released nodes tell these details of a task only in its message, and released managers read them there. So the words
+// are part of the protocol, and controllers/agent/tasks/compat_test.go keeps them as they are.
+
 // saysPrepared reports whether a task has the message of the reason Prepared, which nodes up to 0.2.1 leave in place
 // while they start it.
 func saysPrepared(t *v1.Task) bool {
@@ -16,4 +19,41 @@ func saysPrepared(t *v1.Task) bool {
 func withoutRestartTime(message string) string {
 	message, _, _ = strings.Cut(message, "; started again at ")
 	return message
+}
+
+// saysWhatItAwaits reports whether a task with the reason Prepared waits for something other than room on its node.
+func saysWhatItAwaits(t *v1.Task) bool { return strings.HasPrefix(t.Status.Message, "waits until ") }
+
+// pullError returns the message of a task whose image cannot be pulled, without the name of the image.
+func pullError(t *v1.Task) string {
+	return strings.TrimPrefix(t.Status.Message, "pull "+t.Spec.Image+": ")
+}
+
+// aboutContainer reports whether a message is about an init container or a sidecar.
+func aboutContainer(message string) bool {
+	return strings.HasPrefix(message, "init container ") || strings.HasPrefix(message, "sidecar ") || strings.HasPrefix(message, "container ")
+}
+
+// asClause makes a clause of a message of an agent, like exited with code 3, or killed by signal 9.
+func asClause(message string) string {
+	if aboutContainer(message) {
+		return "its " + message
+	}
+	if strings.HasPrefix(message, "killed ") || strings.HasPrefix(message, "stopped ") || strings.HasPrefix(message, "lost ") {
+		return "it was " + message
+	}
+	return "it " + message
+}
+
+// otherContainer returns the init container or sidecar that the status of a task is about, or "".
+func otherContainer(t *v1.Task) string {
+	for _, name := range t.Spec.ContainerNames() {
+		for _, kind := range []string{"init container ", "sidecar "} {
+			_, rest, found := strings.Cut(t.Status.Message, kind+name)
+			if found && !t.Status.Ready && (rest == "" || rest[0] == ':') {
+				return name
+			}
+		}
+	}
+	return ""
 }

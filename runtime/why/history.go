@@ -30,7 +30,10 @@ func (v *Input) reason(d control.Decision, deed control.Effect) string {
 	}
 	from := deed.From
 	if from.Name == "" {
-		return deed.Reason + v.successorReason(deed)
+		return deed.Reason
+	}
+	if from.Kind == v1.TaskKind.Name {
+		return deed.Reason + v.successorReason(from)
 	}
 	for _, by := range v.Decisions {
 		if by.Seen != 0 || by.Revision > d.Revision {
@@ -48,14 +51,10 @@ func (v *Input) reason(d control.Decision, deed control.Effect) string {
 	return deed.Reason
 }
 
-// successorReason adds why the successor of a task was created, if the task had to move.
-func (v *Input) successorReason(gone control.Effect) string {
-	for _, d := range v.Decisions {
-		for _, x := range d.Effects {
-			if x.Verb == control.Created && gone.Verb == control.Deleted && strings.HasPrefix(gone.Reason, x.Key.Name+" ") {
-				return ", which was created because " + x.Reason
-			}
-		}
+// successorReason says why the task was created that has taken the place of another.
+func (v *Input) successorReason(successor meta.Key) string {
+	if _, created, known := v.last(successor, control.Created); known {
+		return "; " + successor.Name + " was created because " + created.Reason
 	}
 	return ""
 }

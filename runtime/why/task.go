@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/compat"
 )
 
 // Reasons of the host that are described here; runtime/host declares them.
@@ -163,8 +164,8 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	case st.Reason == imagePull && aboutContainer(st.Message):
 		return "is not running: the image of its " + st.Message
 	case st.Reason == imagePull:
-		return fmt.Sprintf("is not running: its image %s cannot be fetched: %s", t.Spec.Image, strings.TrimPrefix(st.Message, "pull "+t.Spec.Image+": "))
-	case st.Reason == v1.ReasonPrepared && strings.HasPrefix(st.Message, "waits until "): // for a volume
+		return fmt.Sprintf("is not running: its image %s cannot be fetched: %s", t.Spec.Image, pullError(t))
+	case st.Reason == v1.ReasonPrepared && saysWhatItAwaits(t):
 		return fmt.Sprintf("is not running yet: node %s has its image, and it %s", t.Spec.Node, st.Message)
 	case st.Reason == v1.ReasonPrepared:
 		return fmt.Sprintf("is not running yet: node %s has its image, and will have room for it once the previous task is gone", t.Spec.Node)
@@ -184,29 +185,13 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 		return text
 	case st.Phase == v1.TaskPreparing && st.Message != "" && st.Reason == "":
 		return fmt.Sprintf("is not running yet: its image %s is being fetched again%s; the last attempt failed: %s", t.Spec.Image, s.describeImageSource(t),
-			strings.TrimPrefix(st.Message, "pull "+t.Spec.Image+": "))
+			pullError(t))
 	case st.Message != "":
 		return "is not running: " + asClause(st.Message)
 	case st.Phase == v1.TaskPreparing:
 		return fmt.Sprintf("is not running yet: its image %s is being fetched%s", t.Spec.Image, s.describeImageSource(t))
 	}
 	return fmt.Sprintf("is not running yet: it is starting on node %s", t.Spec.Node)
-}
-
-// aboutContainer reports whether a message is about an init container or a sidecar.
-func aboutContainer(message string) bool {
-	return strings.HasPrefix(message, "init container ") || strings.HasPrefix(message, "sidecar ") || strings.HasPrefix(message, "container ")
-}
-
-// asClause makes a clause of a message of an agent, like exited with code 3, or killed by signal 9.
-func asClause(message string) string {
-	if aboutContainer(message) {
-		return "its " + message
-	}
-	if strings.HasPrefix(message, "killed ") || strings.HasPrefix(message, "stopped ") || strings.HasPrefix(message, "lost ") {
-		return "it was " + message
-	}
-	return "it " + message
 }
 
 // describeUnready describes a running task that does not pass its readiness check.
@@ -269,8 +254,7 @@ func (v *Input) readyMessage(n *v1.Node) string {
 	if !c.TransitionTime.IsZero() && v.Now.Sub(c.TransitionTime) >= time.Minute {
 		return "no heartbeat for more than " + v1.Age(c.TransitionTime, v.Now)
 	}
-	silence, _, _ := strings.Cut(c.Message, "; ")
-	return silence
+	return compat.Silence(c)
 }
 
 // addLogLines adds the last log lines of a task with a problem.
@@ -388,17 +372,4 @@ func (s *explainer) describeDependency(t *v1.Task) string {
 		return fmt.Sprintf("; that service has failed, and stays failed until a user changes or restarts service %s: %s", on.Service, how)
 	}
 	return "; " + how
-}
-
-// otherContainer returns the init container or sidecar that the status of a task is about, or "".
-func otherContainer(t *v1.Task) string {
-	for _, name := range t.Spec.ContainerNames() {
-		for _, kind := range []string{"init container ", "sidecar "} {
-			_, rest, found := strings.Cut(t.Status.Message, kind+name)
-			if found && !t.Status.Ready && (rest == "" || rest[0] == ':') {
-				return name
-			}
-		}
-	}
-	return ""
 }

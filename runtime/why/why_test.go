@@ -171,6 +171,27 @@ func TestPending(t *testing.T) {
 	r.says("Task", "web-1-1", "task/web-1-1 is pending: no node fits: 1 node is not ready, 1 node lacks memory", "node n2 is down")
 }
 
+func TestRemovedTaskNamesItsSuccessor(t *testing.T) {
+	r := newRig(t)
+	r.as("user root", r.web(replicas(1)))
+	r.run("web-1-1")
+	r.node("n2", v1.NodeReady)
+	o, err := r.mem.Get(t.Context(), meta.Key{Kind: v1.NodeKind.Name, Name: "n1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	drained := o.Clone().(*v1.Node)
+	drained.Spec.Unschedulable = true
+	drained.Spec.Drain = v1.DrainGentle
+	r.put(drained)
+	r.run("web-1-2")
+
+	want := "web-1-2 has taken its slot; web-1-2 was created because node n1 is drained"
+	if got := r.ask("Task", "web-1-1"); !strings.Contains(got, want) {
+		t.Errorf("answer = %q, want it to contain %q", got, want)
+	}
+}
+
 func TestScaledDown(t *testing.T) {
 	r := newRig(t)
 	r.as("user root", r.web(replicas(2)))

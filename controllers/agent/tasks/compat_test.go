@@ -24,3 +24,53 @@ func TestRestartMessageForLeaders(t *testing.T) {
 		t.Errorf("message = %q, want it to begin with %q", d.status.Message, want)
 	}
 }
+
+// Managers of all releases tell by the first word whether a message is active or passive.
+func TestExitMessagesForManagers(t *testing.T) {
+	for want, s := range map[string]host.State{
+		"exited ":     {ExitCode: 1},
+		"killed by ":  {ExitCode: 137},
+		"killed for ": {OOMKilled: true},
+		"lost ":       {Reason: host.ReasonLost},
+	} {
+		if got := describe(&s); !strings.HasPrefix(got, want) {
+			t.Errorf("message = %q, want it to begin with %q", got, want)
+		}
+	}
+}
+
+// Managers of all releases find the container whose log explains a failure by its name in the message.
+func TestContainerMessagesForManagers(t *testing.T) {
+	helper := []v1.Container{{Name: "helper"}}
+	for want, template := range map[string]v1.TaskTemplate{
+		"init container helper: no such user": {InitContainers: helper},
+		"sidecar helper: no such user":        {Sidecars: helper},
+	} {
+		service := meta.New[v1.Service]("web")
+		service.Spec.TaskTemplate = template
+		service.Spec.Default()
+		task := meta.New[v1.Task]("web-1-1")
+		task.Spec.TaskTemplate = service.Spec.TaskTemplate
+		seen := []host.State{
+			{Name: "web-1-1_helper", Within: "web-1-1", Attempt: 1, Phase: host.Rejected, Message: "no such user"},
+		}
+
+		d := decision{wanted: true, want: host.Task{Attempt: 1}}
+		d.otherContainers(task, nil, seen, time.Unix(1e9, 0), nil)
+		if d.status.Message != want {
+			t.Errorf("message = %q, want %q", d.status.Message, want)
+		}
+	}
+}
+
+// Managers of all releases take any other message with the reason Prepared for a wait for room.
+func TestWaitMessageForManagers(t *testing.T) {
+	task := meta.New[v1.Task]("db-1-2")
+	task.Spec.Mounts = []v1.Mount{{Volume: "data", Path: "/data"}}
+
+	d := decision{wanted: true, want: host.Task{Attempt: 1}}
+	d.waitForStray(task, nil, nil, []host.State{{Name: "db-1-1", Phase: host.Running}})
+	if want := "waits until "; !strings.HasPrefix(d.status.Message, want) {
+		t.Errorf("message = %q, want it to begin with %q", d.status.Message, want)
+	}
+}

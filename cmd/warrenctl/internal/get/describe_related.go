@@ -127,7 +127,7 @@ func aboutVolumeServer(o meta.Object, e *v1.Event, related []meta.Object) bool {
 	}
 	return slices.ContainsFunc(resource.OfKind(v1.TaskKind, related), func(o meta.Object) bool {
 		_, uses := o.(*v1.Task).Spec.MountsVolume(v.Metadata.Name)
-		return uses && o.Key() == e.Spec.About && strings.HasPrefix(e.Status.Message, v.Spec.Source+" ")
+		return uses && o.Key() == e.Spec.About && namesShare(e, v.Spec.Source)
 	})
 }
 
