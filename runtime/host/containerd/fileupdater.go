@@ -25,6 +25,8 @@ type fileUpdater struct {
 	h    *Host
 	task host.State
 	seen []host.Source
+	// warned is set while the last report is a warning. The task counts as degraded until another one follows.
+	warned bool
 }
 
 // run works until ctx ends, which is when the process has ended.
@@ -39,6 +41,8 @@ func (f *fileUpdater) run(ctx context.Context, w *worker) {
 				tries++
 				f.report(true, err.Error())
 				again = time.After(delay.JitteredBackoff(tries, time.Second, 5*time.Minute))
+			} else if err == nil && f.warned {
+				f.report(false, filesUpToDate)
 			}
 		}
 		select {
@@ -49,7 +53,10 @@ func (f *fileUpdater) run(ctx context.Context, w *worker) {
 	}
 }
 
+const filesUpToDate = "the files of its secrets and configs are up to date"
+
 func (f *fileUpdater) report(warning bool, text string) {
+	f.warned = warning
 	f.h.log.Info("files of a running task", "task", f.task.Name, "what", text)
 	f.h.emit(host.Event{Task: f.task.Name, Warning: warning, Reason: host.ReasonFilesReplaced, Message: text})
 }
@@ -60,6 +67,7 @@ func (f *fileUpdater) update(ctx context.Context, want host.Task) error {
 	if slices.Equal(f.seen, want.Sources) || !slices.ContainsFunc(want.Template.Mounts, follows) {
 		return nil
 	}
+	f.seen = nil // an attempt that fails may leave files of both versions
 	// An earlier run may have mounted the directory where this process does not see it, but the shim does.
 	shim := strconv.Itoa(processStat(f.task.PID).PPID)
 	top, err := os.OpenRoot(filepath.Join("/proc", shim, "root", f.h.sources.Path(f.task.Name)))
@@ -92,6 +100,8 @@ func (f *fileUpdater) update(ctx context.Context, want host.Task) error {
 	})
 	if len(changed) > 0 {
 		f.report(false, "the files of "+strings.Join(changed, " and ")+" were replaced"+sent)
+	} else if sent != "" { // an earlier attempt, perhaps of another process, has replaced them
+		f.report(false, filesUpToDate+sent)
 	}
 	if err == nil {
 		f.seen = want.Sources

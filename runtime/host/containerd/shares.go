@@ -170,7 +170,10 @@ func (s *servers) bindShares(ctx context.Context, made *taskMounts, t host.Task,
 // watchShares unmounts shares that no task needs any more, and reports servers that do not answer.
 func (s *servers) watchShares() {
 	for {
-		silent, back := s.shareTable().Prune(s.usesShare)
+		var silent, back []host.Share
+		if s.knowsDesired() { // before that, no task would get the events
+			silent, back = s.shareTable().Prune(s.usesShare)
+		}
 		for _, share := range silent {
 			effect := "reads and writes on it block until it answers"
 			if strings.HasPrefix(share.Source, "//") { // a client of SMB gives up after a while, unless it is told not to
@@ -185,6 +188,12 @@ func (s *servers) watchShares() {
 			return
 		}
 	}
+}
+
+func (s *servers) knowsDesired() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.desiredKnown
 }
 
 // usesShare reports whether a task may have a share mounted. One that is being removed still does.

@@ -152,7 +152,7 @@ func (t *Table) begin(ctx context.Context, s host.Share) (*mountState, error) {
 	case m != nil && (!isClosed(m.done) || m.err == nil && t.stillMounted(s.ID)):
 		return m, nil
 	}
-	m = &mountState{share: s, done: make(chan struct{})}
+	m = t.newMount(s)
 	t.mounts[s.ID] = m
 	go func() { // the attempt continues after the caller's ctx has ended
 		if m.err = t.mount(context.WithoutCancel(ctx), s); m.err == nil && s.Exclusive {
@@ -273,16 +273,39 @@ func (t *Table) Prune(used func(id string) bool) (silent, back []host.Share) {
 		}
 		was := m.silent
 		t.mu.Lock()
-		m.silent = m.probed != nil && !isClosed(m.probed) && (was || time.Since(m.probedAt) >= t.patience)
+		if m.probed != nil { // otherwise an earlier process knew best
+			m.silent = !isClosed(m.probed) && (was || time.Since(m.probedAt) >= t.patience)
+		}
 		t.mu.Unlock()
 		if m.silent && !was {
 			silent = append(silent, m.share)
+			t.markSilent(m.share.ID)
 		} else if was && !m.silent {
 			back = append(back, m.share)
+			t.unmarkSilent(m.share.ID)
 		}
 		t.probe(m)
 	}
 	return silent, back
+}
+
+// silentMarker returns the file that exists while a server is reported as silent. The report stands until it is
+// withdrawn, which may be up to the next process.
+func (t *Table) silentMarker(id string) string { return t.Path(id) + ".silent" }
+
+func (t *Table) markSilent(id string) {
+	if err := os.WriteFile(t.silentMarker(id), nil, 0o600); err != nil {
+		t.log.Error(err, "cannot record that a file server is silent")
+	}
+}
+
+func (t *Table) unmarkSilent(id string) {
+	_ = os.Remove(t.silentMarker(id)) // at worst the server is reported as back once more
+}
+
+func (t *Table) newMount(s host.Share) *mountState {
+	_, err := os.Stat(t.silentMarker(s.ID))
+	return &mountState{share: s, done: make(chan struct{}), silent: err == nil}
 }
 
 // Release returns when a share that a single task writes to is unmounted: its server has received what was written, or will receive no more of it.
@@ -328,7 +351,7 @@ func (t *Table) adopt() {
 	defer t.mu.Unlock()
 	for _, at := range all {
 		if id := filepath.Base(at.Mountpoint); t.mounts[id] == nil {
-			m := &mountState{share: host.Share{ID: id, Source: at.Source}, done: make(chan struct{})}
+			m := t.newMount(host.Share{ID: id, Source: at.Source})
 			close(m.done)
 			t.mounts[id] = m
 			go func() { _ = makeReadOnly(at.Mountpoint) }() // the earlier process may have been killed before this step
@@ -371,6 +394,7 @@ func (t *Table) unmount(m *mountState, ended func() bool) error {
 		}
 	}
 	if err == nil {
+		t.unmarkSilent(m.share.ID)
 		err = os.Remove(dir)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -198,6 +198,37 @@ func serverGoes(t *testing.T) {
 	await(t, "it is back", func() bool { _, back := k.Prune(all); return len(back) == 1 })
 }
 
+// A task would stay degraded for as long as it runs.
+func TestNextProcessReportsServerBack(t *testing.T) { synctest.Test(t, nextProcessReportsServerBack) }
+
+func nextProcessReportsServerBack(t *testing.T) {
+	m := &memory{}
+	first := table(t, m)
+	if err := first.Mount(t.Context(), media); err != nil {
+		t.Fatal(err)
+	}
+	all := func(string) bool { return true }
+	m.away = make(chan struct{})
+	await(t, "it is silent", func() bool { silent, _ := first.Prune(all); return len(silent) == 1 })
+
+	reports := func() (count int) {
+		next := Open(first.dir, m, logr.Discard())
+		for range 3 {
+			_, back := next.Prune(all)
+			count += len(back)
+			synctest.Wait()
+		}
+		return count
+	}
+	if got := reports(); got != 0 {
+		t.Errorf("reported as back %d times while it is away, want never", got)
+	}
+	close(m.away)
+	if got := reports() + reports(); got != 1 {
+		t.Errorf("reported as back %d times, want once", got)
+	}
+}
+
 // TestRefused: after an error of the server the next call tries again.
 func TestRefused(t *testing.T) { synctest.Test(t, refused) }
 
