@@ -42,6 +42,9 @@ func testUpgrade(t *testing.T, version string) {
 	u.awaitAnnouncing(managers[0], "m1", "m2", "m3")
 	u.checkObjects(managers[0])
 	x.during("a new secret for a released worker", func() { u.changePassword(managers[0]) })
+	if version == release.Last {
+		x.during("a migration on a released worker", func() { u.testMigration(managers[0], w) })
+	}
 	u.recordObjects()
 	u.replaceAll(x, "the upgrade", "", w)
 	u.awaitAnnouncing(managers[0], "m1", "m2", "m3", "w")
@@ -185,6 +188,28 @@ func (u *upgrade) awaitWeb() (address string) {
 		return address != ""
 	})
 	return address
+}
+
+// testMigration runs a service after its job on a worker of the release, and reads their logs through a manager.
+func (u *upgrade) testMigration(m, worker *machine) {
+	u.T.Helper()
+	object := func(kind, name, spec string) string {
+		return fmt.Sprintf("---\napiVersion: warren.io/v1\nkind: %s\nmetadata: {name: %s}\n"+
+			"spec: {image: 'warren.io/hello:1', placement: {constraints: [node.name == %s]}, %s}\n", kind, name, worker.Name, spec)
+	}
+	m.Apply(object("Job", "migrate", "args: [-lines, '1', -exit, '0']")+
+		object("Service", "till", "args: [-lines, '1'], dependsOn: [{job: migrate}]"), "--wait")
+	status := map[string]v1.TaskStatus{}
+	for _, task := range harness.Items[v1.Task](m, "tasks") {
+		status[v1.WorkloadOf(&task).Name] = task.Status
+	}
+	if job, till := status["migrate"], status["till"]; job.Phase != v1.TaskComplete || till.StartedAt.Before(job.FinishedAt) {
+		u.T.Errorf("the service started at %s, want after its job: %+v", till.StartedAt, job)
+	}
+	for _, ref := range []string{"job/migrate", "service/till"} {
+		u.Await("the log of "+ref+" is found", func() bool { return strings.Contains(m.Ctl("logs", ref, "--all"), "line 1") })
+	}
+	m.Ctl("delete", "service/till", "job/migrate")
 }
 
 // awaitAnnouncing waits until exactly these nodes announce features. None may while a manager could not back them up.

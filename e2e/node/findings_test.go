@@ -103,3 +103,37 @@ func TestRestartAfterRollback(t *testing.T) {
 	r := w.try("rollout", "restart", "service/web", "--wait")
 	contains(t, "the retry", r.err, "trying revision 2 again", "was rolled back to revision 1")
 }
+
+// TestForwardOnly breaks a forward-only service from git. It stays as it is until somebody reverts the commit.
+func TestForwardOnly(t *testing.T) {
+	t.Parallel()
+	files := func(version, args string) map[string]string {
+		const update = "update: {forwardOnly: true, order: StopFirst, minHealthyTime: 200ms, monitor: 1s}\n"
+		return map[string]string{"web.yaml": portSecret("8080", "") + checkedWeb(version, update+args)}
+	}
+	w := startNode(t)
+	repo := w.serveGit()
+	repo.Commit(files("1", ""))
+	w.followWithPrune(repo)
+	w.Ctl("gitops", "sync", "site", "--wait")
+
+	broken := repo.Commit(files("2", "args: [-no-such-flag]"))
+	if r := w.try("gitops", "sync", "site", "--wait"); r.code == 0 {
+		t.Fatalf("sync = %+v, want a failure", r)
+	}
+	w.Await("the update has stopped", func() bool {
+		return strings.Contains(w.try("why", "service/web").out, "update.forwardOnly is set")
+	})
+	if applied := only[v1.GitSource](w, "gitsources").Status.Applied; applied != broken {
+		t.Errorf("applied commit = %s, want the failed one, %s", applied, broken)
+	}
+	for _, task := range w.current("web") {
+		if !slices.Contains(task.Spec.Env, v1.EnvVar{Name: "VERSION", Value: "2"}) {
+			t.Errorf("%s has %v, want version 2", task.Metadata.Name, task.Spec.Env)
+		}
+	}
+
+	repo.Commit(files("1", ""))
+	w.Ctl("gitops", "sync", "site", "--wait")
+	w.checkAlive(w.awaitVersion("1"))
+}
