@@ -111,8 +111,8 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 	if now != nil && was.Metadata.Annotations[v1.AnnotationRestoredSources] != now.Metadata.Annotations[v1.AnnotationRestoredSources] {
 		out = append(out, [2]string{"replaces", "the tasks whose Secrets or Configs change to another version"})
 	}
-	if updated && len(replaced) > 0 && strategyNote(now) != "" {
-		return append(out, strategyLines(now, replaced)...)
+	if updated && hasOwnStrategy(now) {
+		return append(out, strategyLines(now, replaced, there)...)
 	}
 	return append(out, replacementLines(replaced, func(t *v1.Task) bool { return stopsFirst(now, t, updated, there) })...)
 }
@@ -126,7 +126,7 @@ func consequencesOfContent(s manifest.Step, there []meta.Object) [][2]string {
 	var rolling []*v1.Task
 	others := map[string][]*v1.Task{} // by service
 	for _, t := range tasksUsing(s, there) {
-		if svc := services[t.Spec.Service]; svc != nil && strategyNote(svc) != "" {
+		if svc := services[t.Spec.Service]; svc != nil && hasOwnStrategy(svc) {
 			others[t.Spec.Service] = append(others[t.Spec.Service], t)
 		} else {
 			rolling = append(rolling, t)
@@ -134,29 +134,33 @@ func consequencesOfContent(s manifest.Step, there []meta.Object) [][2]string {
 	}
 	out := replacementLines(rolling, func(t *v1.Task) bool { return stopsFirst(services[t.Spec.Service], t, true, there) })
 	for _, name := range meta.SortedKeys(others) {
-		out = append(out, strategyLines(services[name], others[name])...)
+		out = append(out, strategyLines(services[name], others[name], there)...)
 	}
 	return out
 }
 
-// strategyNote describes how a service is updated, or returns "" for a rolling update.
-func strategyNote(svc *v1.Service) string {
-	switch svc.Spec.EffectiveUpdate().Strategy {
-	case v1.Canary:
-		return "Canary: a new revision goes in steps, and waits to be promoted at a step without a pause; " +
-			"one that has run before skips them"
-	case v1.BlueGreen:
-		return "BlueGreen: connections switch to all new tasks at once"
-	default:
-		return ""
+func hasOwnStrategy(svc *v1.Service) bool { return svc.Spec.EffectiveUpdate().Strategy != v1.Rolling }
+
+// strategyLines lists the tasks that a Canary or BlueGreen update may replace.
+func strategyLines(svc *v1.Service, tasks []*v1.Task, there []meta.Object) [][2]string {
+	if len(tasks) == 0 {
+		return nil
 	}
+	names := strings.Join(ctl.Collect(tasks, func(t *v1.Task) string { return t.Metadata.Name }), ", ")
+	stops := func(t *v1.Task) bool { return stopsFirst(svc, t, true, there) }
+	hasGap := slices.ContainsFunc(tasks, stops)
+	switch {
+	case svc.Spec.EffectiveUpdate().Strategy == v1.Canary:
+		const how = "Canary: a new revision goes in steps, and waits to be promoted at a step without a pause; " +
+			"one that has run before skips them"
+		return [][2]string{{"replaces at most", names + ctl.When(hasGap, ", "+stopsFirstOrder)}, {"strategy", how}}
+	case hasGap: // tasks that must not overlap get a rolling update
+		return replacementLines(tasks, stops)
+	}
+	return [][2]string{{"replaces at most", names}, {"strategy", "BlueGreen: connections switch to all new tasks at once"}}
 }
 
-// strategyLines lists the tasks that an update may replace, if that is not a rolling one.
-func strategyLines(svc *v1.Service, tasks []*v1.Task) [][2]string {
-	names := ctl.Collect(tasks, func(t *v1.Task) string { return t.Metadata.Name })
-	return [][2]string{{"replaces at most", strings.Join(names, ", ")}, {"strategy", strategyNote(svc)}}
-}
+const stopsFirstOrder = "each stops before its successor starts"
 
 // replacementLines lists the tasks that run until their successors are ready, and those that stop first.
 func replacementLines(tasks []*v1.Task, stops func(*v1.Task) bool) (out [][2]string) {
@@ -164,7 +168,7 @@ func replacementLines(tasks []*v1.Task, stops func(*v1.Task) bool) (out [][2]str
 	for _, t := range tasks {
 		order := "each when its successor is ready"
 		if stops(t) {
-			order = "each stops before its successor starts"
+			order = stopsFirstOrder
 		}
 		byOrder[order] = append(byOrder[order], t.Metadata.Name)
 	}

@@ -44,3 +44,22 @@ func TestDiffOfConfigNamesTheStrategy(t *testing.T) {
 		t.Errorf("consequences = %q, want %q", got, want)
 	}
 }
+
+func TestDiffNamesTheGapOfWriters(t *testing.T) {
+	for strategy, want := range map[v1.UpdateStrategy]string{v1.BlueGreen: "replaces", v1.Canary: "replaces at most"} {
+		was := ctltest.Service("db", 1, 1, 1, 1)
+		was.Spec.Update = &v1.Update{Strategy: strategy}
+		was.Spec.Mounts = []v1.Mount{{HostPath: "/srv/db", Path: "/data"}}
+		was.SetDefaults()
+		now := meta.CloneOf(was)
+		now.Spec.Image = "db:2"
+		task := ctltest.Task("db-1-1", "db", true)
+		task.Spec.TaskTemplate = was.Spec.TaskTemplate
+
+		step := manifest.Step{Key: was.Key(), Action: manifest.Configured, From: was, To: now}
+		got := Consequences(step, []meta.Object{task})
+		if line := [2]string{want, "db-1-1, each stops before its successor starts"}; !slices.Contains(got, line) {
+			t.Errorf("%s: consequences = %q, want %q among them", strategy, got, line)
+		}
+	}
+}
