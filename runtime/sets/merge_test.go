@@ -26,6 +26,12 @@ func TestRollbackRestoresNoRevokedAccess(t *testing.T) {
 func TestRollbackKeepsSecretsThatWarrenUses(t *testing.T) {
 	share := meta.New[v1.Volume]("share")
 	share.Spec.Credentials = "login"
+	mounted := meta.New[v1.Volume]("mounted")
+	mounted.Spec.Credentials = "perhaps-mistyped"
+	moved := meta.New[v1.Volume]("moved")
+	moved.Spec.Credentials = "other-server"
+	earlier := byKey([]meta.Object{share, moved.Clone()})
+	moved.Spec.Source = "//new/files"
 	data := meta.New[v1.Volume]("data")
 	data.Spec.Backup.Passphrase.Secret = "vault"
 	uploads := meta.New[v1.Volume]("uploads")
@@ -33,19 +39,22 @@ func TestRollbackKeepsSecretsThatWarrenUses(t *testing.T) {
 	job := meta.New[v1.Job]("report")
 	job.Spec.ImageCredentials = "registry"
 	web := meta.New[v1.Service]("web")
-	web.Spec.Mounts = []v1.Mount{{Secret: "settings", Path: "/etc/web"}, {Volume: "share", Path: "/srv"}}
+	web.Spec.Mounts = []v1.Mount{{Secret: "settings"}, {Volume: "mounted"}, {Volume: "data"}}
 
 	s := Store{Store: memstore.New()}
-	for _, o := range []meta.Object{share, data, uploads, job, web} {
+	for _, o := range []meta.Object{share, mounted, moved, data, uploads, job, web} {
 		if _, err := s.Store.Commit(t.Context(), store.CreateOp(o)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	stays, err := s.lifelines(t.Context(), &sets.Keep{Faulty: []meta.Key{web.Key()}})
+	stays, err := s.lifelines(t.Context(), &sets.Keep{Faulty: []meta.Key{web.Key()}}, earlier)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]bool{"login": true, "vault": true, "registry": true, "settings": false} {
+	for name, want := range map[string]bool{
+		"login": true, "vault": true, "registry": true,
+		"settings": false, "perhaps-mistyped": false, "other-server": false,
+	} {
 		if got := stays[secretKey(name)]; got != want {
 			t.Errorf("secret %s stays = %t, want %t", name, got, want)
 		}

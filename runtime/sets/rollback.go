@@ -31,7 +31,7 @@ func (s Store) withKept(ctx context.Context, j sets.Job, target revision) (revis
 	if err != nil {
 		return target, err
 	}
-	stays, err := s.lifelines(ctx, j.Keep)
+	stays, err := s.lifelines(ctx, j.Keep, byKey(target.objects))
 	if err != nil {
 		return target, err
 	}
@@ -52,23 +52,18 @@ func (s Store) withKept(ctx context.Context, j sets.Job, target revision) (revis
 
 // lifelines returns the objects by which a site is managed and reports failures, and the credentials that Warren itself
 // uses. Their earlier versions may have been revoked or have expired, and no later commit could repair that.
-func (s Store) lifelines(ctx context.Context, keep *sets.Keep) (map[meta.Key]bool, error) {
+func (s Store) lifelines(
+	ctx context.Context, keep *sets.Keep, earlier map[meta.Key]meta.Object,
+) (map[meta.Key]bool, error) {
 	all, _, err := store.ListRaw(ctx, s.Store, v1.NotificationKind.Name, v1.GitSourceKind.Name, v1.BundleKind.Name,
 		v1.UserKind.Name, v1.IngressKind.Name, v1.ServiceKind.Name, v1.CronJobKind.Name, v1.JobKind.Name, v1.VolumeKind.Name)
 	var objects []meta.Object
-	suspect := map[meta.Key]bool{} // a Secret may have a passphrase beside the setting that breaks a service
 	for _, raw := range all {
-		o, err := v1.Kinds.Decode(raw.JSON)
-		if err != nil {
-			continue // damage is reported elsewhere
-		}
-		objects = append(objects, o)
-		if slices.Contains(keep.Faulty, o.Key()) {
-			for _, key := range referencesOf(o) {
-				suspect[key] = true
-			}
+		if o, err := v1.Kinds.Decode(raw.JSON); err == nil { // damage is reported elsewhere
+			objects = append(objects, o)
 		}
 	}
+	suspect := suspects(byKey(objects), earlier, keep.Faulty)
 	stays := map[meta.Key]bool{}
 	for _, o := range objects {
 		var keys []meta.Key
@@ -90,6 +85,32 @@ func (s Store) lifelines(ctx context.Context, keep *sets.Keep) (map[meta.Key]boo
 		}
 	}
 	return stays, err
+}
+
+// suspects returns the objects whose present versions may be the fault, or may not suit the earlier revision: what the
+// faulty ones use, and the logins of their volumes and of volumes that return to another server.
+func suspects(present, earlier map[meta.Key]meta.Object, faulty []meta.Key) map[meta.Key]bool {
+	suspect := map[meta.Key]bool{}
+	for _, key := range faulty {
+		suspect[key] = true
+		if o := present[key]; o != nil {
+			for _, used := range referencesOf(o) {
+				suspect[used] = true
+			}
+		}
+	}
+	for key, o := range present {
+		v, ok := o.(*v1.Volume)
+		if !ok {
+			continue
+		}
+		was, existed := earlier[key].(*v1.Volume)
+		moved := existed && was.Spec.Source != v.Spec.Source
+		if moved || suspect[key] {
+			suspect[secretKey(v.Spec.Credentials)] = true
+		}
+	}
+	return suspect
 }
 
 func secretKey(name string) meta.Key { return meta.Key{Kind: v1.SecretKind.Name, Name: name} }
