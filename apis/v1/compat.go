@@ -29,6 +29,7 @@ var featureSince = map[Feature]string{
 	FeatureKeptLogs:           "0.2.2",
 	FeatureNotificationTopics: "0.2.2",
 	FeatureRollbackPolicy:     "0.2.2",
+	FeatureTaskWarnings:       "0.2.2",
 }
 
 // versionHas reports whether the release of a version came with a feature.

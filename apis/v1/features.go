@@ -32,6 +32,7 @@ const (
 	FeatureKeptLogs           Feature = "KeptLogs"           // logs that outlive their tasks
 	FeatureNotificationTopics Feature = "NotificationTopics" // notifications about every kind, and signs of life
 	FeatureRollbackPolicy     Feature = "RollbackPolicy"     // rollbacks that are judged, and given up if they fail
+	FeatureTaskWarnings       Feature = "TaskWarnings"       // status.warning of a task
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

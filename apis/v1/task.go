@@ -101,6 +101,8 @@ type TaskStatus struct {
 	ContainerImages PinnedImages `json:"containerImages,omitempty"`
 	// ImageFallback says why a tag was resolved from the cache of the cluster, and not by its registry. Since 0.2.1.
 	ImageFallback string `json:"imageFallback,omitempty"`
+	// Warning is what impairs the running task now, although it may be ready. Since 0.2.2.
+	Warning TaskWarning `json:"warning,omitzero"`
 	// Address is the IP address of the task.
 	Address string `json:"address,omitempty"`
 	// Announced is the address, once all nodes know to which networks it belongs. A task on named networks waits for that if there are
@@ -118,6 +120,15 @@ type TaskStatus struct {
 	// ExitCode and ExitReason are those of the last process that ended.
 	ExitCode   *int   `json:"exitCode,omitempty"`
 	ExitReason string `json:"exitReason,omitempty"`
+}
+
+// TaskWarning is a problem of a running task that lasts for a time. Since 0.2.2.
+type TaskWarning struct {
+	// Reason is ServerSilent if a file server does not answer, or FilesReplaced if new Secrets or Configs cannot be
+	// passed to the task.
+	Reason string `json:"reason,omitempty"`
+	// Message describes the problem.
+	Message string `json:"message,omitempty"`
 }
 
 // PendingReason is why a number of nodes cannot run a task: {memory, 2, "2 nodes lack memory"}.

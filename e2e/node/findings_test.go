@@ -127,7 +127,11 @@ func TestForwardOnly(t *testing.T) {
 	if applied := only[v1.GitSource](w, "gitsources").Status.Applied; applied != broken {
 		t.Errorf("applied commit = %s, want the failed one, %s", applied, broken)
 	}
-	for _, task := range w.current("web") {
+	tasks := w.current("web")
+	if len(tasks) != 1 {
+		t.Fatalf("web has %d tasks, want 1", len(tasks))
+	}
+	for _, task := range tasks {
 		if !slices.Contains(task.Spec.Env, v1.EnvVar{Name: "VERSION", Value: "2"}) {
 			t.Errorf("%s has %v, want version 2", task.Metadata.Name, task.Spec.Env)
 		}

@@ -150,6 +150,7 @@ func TestServers(t *testing.T) {
 	m.sh("! " + row("media-m")) // and its process waits in the kernel, where signals do not reach it
 	m.await("warrenctl describe volume/media-m | grep '10.9.0.2:/srv/media did not answer'")
 	m.await("warrenctl describe volume/films | grep '//10.9.0.2/films did not answer'")
+	m.await("warrenctl why service/films | grep 'but //10.9.0.2/films did not answer'")
 	m.sh("warrenctl delete $(warrenctl get tasks -o name | grep -e media-m -e films) --wait --timeout 3m")
 	m.await("warrenctl why service/media | grep 'waits for volume media-m: 10.9.0.2:/srv/media does not answer'")
 	m.sh("kill -9 $(cat w.pid); sh w.sh run & echo $! >w.pid")
@@ -161,6 +162,7 @@ func TestServers(t *testing.T) {
 		m.await(row(task))
 	}
 	m.await("warrenctl events | grep '10.9.0.2:/srv/media answers again'")
+	m.await("warrenctl get tasks -o yaml >tasks.yaml && ! grep ServerSilent tasks.yaml")
 	m.sh("kill -9 $(cat m.pid); warren run >>warren.log 2>&1 & echo $! >m.pid")
 	m.await("warrenctl get nodes | grep '^m .*Ready'")
 	m.sh("warrenctl delete -f servers.yaml --wait")

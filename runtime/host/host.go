@@ -143,4 +143,6 @@ type State struct {
 	Cold              bool      // the machine was restarted since this attempt began
 	RetryAt           time.Time // of the next pull, zero unless backing off
 	Devices           []string  // that it has exclusively now, by their files or their full CDI names
+
+	Warning v1.TaskWarning // zero unless Running
 }

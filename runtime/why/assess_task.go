@@ -157,23 +157,20 @@ func (v *Input) assessServingTask(t *v1.Task) Assessment {
 	if full := v.fullDisk(t); full != "" {
 		return assessed(Degraded, v1.ConditionDiskFull, "is running, but %s", full)
 	}
-	for _, e := range v.warnings(t) {
-		if v.stillMatters(e) {
-			return assessed(Degraded, e.Spec.Reason, "is running, but %s", e.Status.Message).since(e.Status.Last)
+	for _, w := range v.warnings(t) {
+		if v.stillMatters(w) {
+			return assessed(Degraded, w.Reason, "is running, but %s", w.Message).since(w.at)
 		}
 	}
 	return Assessment{}
 }
 
 // stillMatters reports whether a warning about a running task is a problem now. Events do not expire, and a task may run for years.
-func (v *Input) stillMatters(e *v1.Event) bool {
-	switch e.Spec.Reason {
-	case notEnforced, unmounted: // remarks on the machine and the image, with which the task runs as well as it ever will
+func (v *Input) stillMatters(w taskWarning) bool {
+	if w.Reason == notEnforced || w.Reason == unmounted { // with these the task runs as well as it ever will
 		return false
-	case serverSilent, filesReplaced: // the node reports their end
-		return true
 	}
-	return v.within(e.Status.Last, restartPeriod)
+	return isLasting(w.Reason) || v.within(w.at, restartPeriod)
 }
 
 func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
@@ -246,9 +243,9 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 			return n.Key(), "on node " + n.Metadata.Name + " " + b.Message
 		}
 	}
-	for _, e := range v.warnings(t) {
-		if e.Spec.Reason == serverSilent {
-			return n.Key(), e.Status.Message
+	for _, w := range v.warnings(t) {
+		if w.Reason == serverSilent {
+			return n.Key(), w.Message
 		}
 	}
 	return meta.Key{}, ""

@@ -1,10 +1,31 @@
 package why
 
 import (
+	"slices"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
+
+// hasWarningInStatus reports whether status.warning of a task is kept up to date. Otherwise there are only events.
+func (v *Input) hasWarningInStatus(t *v1.Task) bool {
+	if n := v.nodeOf(t); n == nil || !v1.Supports(n, v1.FeatureTaskWarnings) {
+		return false
+	}
+	var nodes []*v1.Node
+	v.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
+		nodes = append(nodes, o.(*v1.Node))
+		return true
+	})
+	return v1.ManagerLacking(nodes, v1.FeatureTaskWarnings) == nil
+}
+
+// isWithdrawn reports whether a later event says that a silent file server answers again.
+func isWithdrawn(warning *v1.Event, later []*v1.Event) bool {
+	isBack := func(e *v1.Event) bool { return e.Spec.Reason == serverBack }
+	return warning.Spec.Reason == serverSilent && slices.ContainsFunc(later, isBack)
+}
 
 // Released nodes tell these details of a task only in its message, and released managers read them there. So the words
 // are part of the protocol, and controllers/agent/tasks/compat_test.go keeps them as they are.

@@ -101,7 +101,17 @@ func TestFindingsThatLast(t *testing.T) {
 		cron        = `CronJob/c "status": {"conditions": [{"type": "Ready", "status": "True"}]`
 	)
 	silent := event(v1.EventWarning, serverSilent, "OLD")
+	const (
+		newNode    = `Node/n2 "status": {"state": "Ready", "version": "0.2.2"}` + "\n"
+		oldManager = `Node/m1 "status": {"state": "Ready", "role": "manager", "version": "0.2.1"}` + "\n"
+		warning    = `"warning": {"reason": "ServerSilent", "message": "nas is away"}, "ready"`
+	)
+	onNewNode := newNode + strings.Replace(web, `"n1"`, `"n2"`, 1)
 	checkFindings(t, map[string]findingsCase{
+		"a warning in the status":      {strings.Replace(onNewNode, `"ready"`, warning, 1), "Service/web Degraded", "nas is away"},
+		"an end that no event tells":   {objects: onNewNode + silent},
+		"an old manager needs events":  {onNewNode + oldManager + silent, "Service/web Degraded", serverSilent},
+		"left from before a downgrade": {objects: strings.Replace(web, `"ready"`, warning, 1)},
 		"an image with a volume":       {objects: web + event(v1.EventWarning, unmounted, "NOW")},
 		"a kernel without limits":      {objects: web + event(v1.EventWarning, notEnforced, "NOW")},
 		"a process was just killed":    {web + event(v1.EventWarning, oomKilled, "NOW"), "Service/web Degraded", oomKilled},

@@ -119,7 +119,8 @@ func (s *explainer) removed(d control.Decision, deed control.Effect) {
 // successor returns the task that replaced another one: in the same commit or, during an update, earlier.
 func (v *Input) successor(d control.Decision, gone control.Effect) string {
 	all := []control.Decision{d}
-	if gone.From.Name != "" && d.Seen != 0 {
+	requested := gone.From.Name != "" && gone.From.Kind != v1.TaskKind.Name // otherwise the reason names the successor
+	if requested && d.Seen != 0 {
 		all = v.Decisions
 	}
 	for _, by := range all {

@@ -124,24 +124,37 @@ func (v *Input) warning(t *v1.Task) string {
 		return full
 	}
 	if all := v.warnings(t); len(all) > 0 {
-		return all[0].Status.Message
+		return all[0].Message
 	}
 	return ""
 }
 
-// warnings returns the warnings of the node about a task since it started, newest first, without those that it has withdrawn.
-func (v *Input) warnings(t *v1.Task) (out []*v1.Event) {
-	back := false
-	for _, e := range slices.Backward(v.eventsAbout(taskKey(t.Metadata.Name))) {
-		if back = back || e.Spec.Reason == serverBack; back && e.Spec.Reason == serverSilent {
+// taskWarning is a warning from the status of a task, or from an event.
+type taskWarning struct {
+	v1.TaskWarning
+	at time.Time // of the event
+}
+
+// warnings returns the present warning of a task, and then those of its node's events since it started, newest first.
+func (v *Input) warnings(t *v1.Task) (out []taskWarning) {
+	if t.Status.Warning.Reason != "" && v.hasWarningInStatus(t) {
+		out = append(out, taskWarning{TaskWarning: t.Status.Warning})
+	}
+	events := v.eventsAbout(taskKey(t.Metadata.Name))
+	for i, e := range slices.Backward(events) {
+		if e.Spec.Type != v1.EventWarning || e.Spec.Source != machine || e.Status.Last.Before(t.Status.StartedAt) {
 			continue
 		}
-		if e.Spec.Type == v1.EventWarning && e.Spec.Source == machine && !e.Status.Last.Before(t.Status.StartedAt) {
-			out = append(out, e)
+		if isLasting(e.Spec.Reason) && (v.hasWarningInStatus(t) || isWithdrawn(e, events[i+1:])) {
+			continue
 		}
+		out = append(out, taskWarning{v1.TaskWarning{Reason: e.Spec.Reason, Message: e.Status.Message}, e.Status.Last})
 	}
 	return out
 }
+
+// isLasting reports whether a warning is about a state, and not about a moment.
+func isLasting(reason string) bool { return reason == serverSilent || reason == filesReplaced }
 
 // fullDisk returns which of the task's volumes is on a full disk: error messages of programs rarely say that.
 func (v *Input) fullDisk(t *v1.Task) string {

@@ -102,6 +102,10 @@ func change(t *testing.T, v reflect.Value) {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 	case reflect.Struct:
+		if v.Field(0).CanSet() {
+			change(t, v.Field(0))
+			return
+		}
 		v.Set(reflect.ValueOf(controltest.Start))
 	default:
 		t.Fatalf("this test does not know how to change a %s", v.Kind())

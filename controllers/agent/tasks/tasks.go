@@ -44,10 +44,10 @@ func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Cluster"}, {Kind: "VIP", Items: c.vipChanged}, {Kind: "Node", Items: c.nodeChanged},
-			{Kind: "Service", Items: serviceChanged},
+			{Kind: "Node", Items: featuresChanged}, {Kind: "Service", Items: serviceChanged},
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Items: volumeChanged}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
-			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback}"},
+			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback,warning}"},
 		Finalizer: []string{"Task"},
 	}
 }
@@ -104,6 +104,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		inputs := func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) }
 		own = append(own[:0], d.otherContainers(t, s, states, tx.Now(), inputs)...)
 		d.status.Devices = devicesOf(t, s, states)
+		d.status.Warning = c.warningOf(tx, t, s, states)
 		if d.wanted {
 			own = append(own, d.want)
 		}
@@ -180,7 +181,7 @@ func same(a, b *v1.TaskStatus) bool {
 		a.ExitReason == b.ExitReason && a.StartedAt.Equal(b.StartedAt) && a.FinishedAt.Equal(b.FinishedAt) &&
 		slices.Equal(a.Platforms, b.Platforms) && slices.Equal(a.Pending, b.Pending) && slices.Equal(a.Devices, b.Devices) &&
 		slices.Equal(a.Unmounted, b.Unmounted) && slices.Equal(a.ContainerImages, b.ContainerImages) && a.ImageFallback == b.ImageFallback &&
-		a.Announced == b.Announced &&
+		a.Announced == b.Announced && a.Warning == b.Warning &&
 		(a.ExitCode == b.ExitCode || a.ExitCode != nil && b.ExitCode != nil && *a.ExitCode == *b.ExitCode)
 }
 

@@ -25,8 +25,6 @@ type fileUpdater struct {
 	h    *Host
 	task host.State
 	seen []host.Source
-	// warned is set while the last report is a warning. The task counts as degraded until another one follows.
-	warned bool
 }
 
 // run works until ctx ends, which is when the process has ended.
@@ -39,10 +37,11 @@ func (f *fileUpdater) run(ctx context.Context, w *worker) {
 		if want != nil && want.UID == f.task.UID {
 			if err := f.update(ctx, *want); err != nil && ctx.Err() == nil {
 				tries++
+				f.h.setFilesProblem(w, err.Error())
 				f.report(true, err.Error())
 				again = time.After(delay.JitteredBackoff(tries, time.Second, 5*time.Minute))
-			} else if err == nil && f.warned {
-				f.report(false, filesUpToDate)
+			} else if err == nil {
+				f.h.setFilesProblem(w, "")
 			}
 		}
 		select {
@@ -53,10 +52,7 @@ func (f *fileUpdater) run(ctx context.Context, w *worker) {
 	}
 }
 
-const filesUpToDate = "the files of its secrets and configs are up to date"
-
 func (f *fileUpdater) report(warning bool, text string) {
-	f.warned = warning
 	f.h.log.Info("files of a running task", "task", f.task.Name, "what", text)
 	f.h.emit(host.Event{Task: f.task.Name, Warning: warning, Reason: host.ReasonFilesReplaced, Message: text})
 }
@@ -100,8 +96,6 @@ func (f *fileUpdater) update(ctx context.Context, want host.Task) error {
 	})
 	if len(changed) > 0 {
 		f.report(false, "the files of "+strings.Join(changed, " and ")+" were replaced"+sent)
-	} else if sent != "" { // an earlier attempt, perhaps of another process, has replaced them
-		f.report(false, filesUpToDate+sent)
 	}
 	if err == nil {
 		f.seen = want.Sources

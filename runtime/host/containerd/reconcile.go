@@ -23,6 +23,7 @@ type table struct {
 	desiredKnown   bool              // Set was called
 	desiredChanged chan struct{}     // closed and replaced when a desired task changes
 	frozen         bool              // StopAll was called
+	silentShares   []host.Share      // whose servers do not answer
 }
 
 func newTable() *table {
@@ -94,7 +95,9 @@ func (t *table) Observe(context.Context) ([]host.State, error) {
 	}
 	states := make([]host.State, 0, len(t.workers))
 	for _, w := range t.workers {
-		states = append(states, w.state)
+		state := w.state
+		state.Warning = t.warningOf(w)
+		states = append(states, state)
 	}
 	slices.SortFunc(states, func(a, b host.State) int { return strings.Compare(a.Name, b.Name) })
 	return states, nil

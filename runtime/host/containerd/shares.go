@@ -174,12 +174,9 @@ func (s *servers) watchShares() {
 		if s.knowsDesired() { // before that, no task would get the events
 			silent, back = s.shareTable().Prune(s.usesShare)
 		}
+		s.setSilentShares(s.shareTable().Silent())
 		for _, share := range silent {
-			effect := "reads and writes on it block until it answers"
-			if strings.HasPrefix(share.Source, "//") { // a client of SMB gives up after a while, unless it is told not to
-				effect = "reads and writes on it fail, and the latest writes may be lost"
-			}
-			s.emitForShare(share, true, host.ReasonServerSilent, fmt.Sprintf("%s did not answer for %s; %s", share.Source, shareCheckInterval, effect))
+			s.emitForShare(share, true, host.ReasonServerSilent, silenceMessage(share))
 		}
 		for _, share := range back {
 			s.emitForShare(share, false, host.ReasonServerBack, share.Source+" answers again")
@@ -220,7 +217,7 @@ func (s *servers) emitForShare(share host.Share, warning bool, reason, message s
 	s.mu.Lock()
 	var users []string
 	for name, w := range s.workers {
-		if w.want != nil && mountsShare(w.want, share.ID) {
+		if w.needsShare(share) {
 			users = append(users, name)
 		}
 	}

@@ -26,6 +26,7 @@ type worker struct {
 	failedBeforeStop bool               // see hasFailed
 	shares           []string           // the shares of the running attempt, by ID
 	adopted          bool               // an earlier run has started the running attempt
+	filesProblem     string             // why the running attempt lacks the current Secrets or Configs
 	interrupt        context.CancelFunc // ends the pull or the pause in progress
 
 	unstarted   bool               // the attempt has no running process yet, and was not reported as failed

@@ -9,8 +9,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -287,6 +289,18 @@ func (t *Table) Prune(used func(id string) bool) (silent, back []host.Share) {
 		t.probe(m)
 	}
 	return silent, back
+}
+
+// Silent returns the shares whose servers do not answer, sorted by ID.
+func (t *Table) Silent() (silent []host.Share) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(t.mounts)) {
+		if m := t.mounts[id]; m.silent {
+			silent = append(silent, m.share)
+		}
+	}
+	return silent
 }
 
 // silentMarker returns the file that exists while a server is reported as silent. The report stands until it is

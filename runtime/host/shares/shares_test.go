@@ -194,11 +194,16 @@ func serverGoes(t *testing.T) {
 	if silent, back := k.Prune(all); len(silent)+len(back) != 0 {
 		t.Errorf("told again: %v %v", silent, back)
 	}
+	if silent := k.Silent(); len(silent) != 1 {
+		t.Errorf("silent shares = %v, want one", silent)
+	}
 	close(away)
 	await(t, "it is back", func() bool { _, back := k.Prune(all); return len(back) == 1 })
+	if silent := k.Silent(); len(silent) != 0 {
+		t.Errorf("silent shares = %v, want none", silent)
+	}
 }
 
-// A task would stay degraded for as long as it runs.
 func TestNextProcessReportsServerBack(t *testing.T) { synctest.Test(t, nextProcessReportsServerBack) }
 
 func nextProcessReportsServerBack(t *testing.T) {

@@ -1,0 +1,71 @@
+package containerd
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+)
+
+// hostRunning returns a host with one running task, which calls changed with the task's warning after each change.
+func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) (*Host, *worker) {
+	t.Helper()
+	w := &worker{want: task, state: host.State{Phase: host.Running}}
+	h := &Host{env: &env{}, table: newTable()}
+	h.servers = &servers{env: h.env, table: h.table}
+	h.ready = true
+	h.workers[task.Name] = w
+	h.cfg.OnEvent = func(host.Event) {}
+	h.cfg.OnChange = func() {
+		states, err := h.Observe(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		changed(states[0].Warning)
+	}
+	return h, w
+}
+
+func TestWarningLastsUntilAllServersAnswer(t *testing.T) {
+	media, films := host.Share{ID: "1", Source: "nas:/media"}, host.Share{ID: "2", Source: "//pc/films"}
+	mounts := []v1.Mount{{Share: &v1.Share{Source: media.Source}}, {Share: &v1.Share{Source: films.Source}}}
+	var sources []string
+	h, _ := hostRunning(t, &host.Task{Template: v1.TaskTemplate{Mounts: mounts}}, func(w v1.TaskWarning) {
+		source, _, _ := strings.Cut(w.Message, " ")
+		sources = append(sources, source)
+	})
+	for _, silent := range [][]host.Share{{media, films}, {media, films}, {films}, {{ID: "3", Source: "nas:/other"}}} {
+		h.setSilentShares(silent)
+	}
+	if want := []string{media.Source, films.Source, ""}; !slices.Equal(sources, want) {
+		t.Errorf("warnings are about %q, want %q", sources, want)
+	}
+}
+
+func TestWarningAboutFilesIsWithdrawn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		task := &host.Task{
+			Template: v1.TaskTemplate{Mounts: []v1.Mount{{Config: "menu", OnChange: v1.ChangeSilent}}},
+			Sources:  []host.Source{{Source: v1.Source{Kind: v1.ConfigKind.Name, Name: "menu"}}},
+		}
+		var reasons []string
+		h, w := hostRunning(t, task, func(w v1.TaskWarning) {
+			task.Sources = nil // the next attempt has nothing to replace
+			reasons = append(reasons, w.Reason)
+			if w.Reason == "" {
+				cancel()
+			}
+		})
+		f := fileUpdater{h: h}
+		f.run(ctx, w) // the first attempt fails, because the task has no process
+		if want := []string{host.ReasonFilesReplaced, ""}; !slices.Equal(reasons, want) {
+			t.Errorf("reasons = %q, want %q", reasons, want)
+		}
+	})
+}
