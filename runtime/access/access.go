@@ -31,6 +31,14 @@ type Caller struct {
 	err error // why the certificate is not valid
 }
 
+// CheckExpiry refuses a worker whose certificate has expired since its call was authorized.
+func (c Caller) CheckExpiry() error {
+	if c.Role == v1.RoleWorker && c.Cert != nil && pki.Expired(c.Cert) {
+		return pki.RefuseExpired(c.Cert)
+	}
+	return nil
+}
+
 type callerKey struct{}
 
 // CallerOf returns who makes the call that a context belongs to.

@@ -173,7 +173,7 @@ func (m membershipServer) Heartbeat(stream grpc.BidiStreamingServer[rpc.Heartbea
 	ctx, done := m.life.with(stream.Context())
 	defer done()
 	ended := make(chan error, 1)
-	go func() { ended <- answerHeartbeats(stream, m.config.Membership, access.CallerOf(ctx).Name) }()
+	go func() { ended <- answerHeartbeats(stream, m.config.Membership, access.CallerOf(ctx)) }()
 	select {
 	case err := <-ended:
 		return err
@@ -183,14 +183,18 @@ func (m membershipServer) Heartbeat(stream grpc.BidiStreamingServer[rpc.Heartbea
 }
 
 // answerHeartbeats answers the heartbeats of a node until they end.
-func answerHeartbeats(stream grpc.BidiStreamingServer[rpc.HeartbeatRequest, rpc.HeartbeatResponse], members Membership, node string) error {
+func answerHeartbeats(stream grpc.BidiStreamingServer[rpc.HeartbeatRequest, rpc.HeartbeatResponse], members Membership, node access.Caller) error {
 	var told []string
 	for {
 		r, err := stream.Recv()
 		if err != nil {
 			return ignore(err)
 		}
-		members.RecordHeartbeat(node, r.GetApplied())
+		members.RecordHeartbeat(node.Name, r.GetApplied())
+		// After a jump of this clock an idle worker would not learn otherwise that its peers refuse its certificate.
+		if err := node.CheckExpiry(); err != nil {
+			return err
+		}
 		managers, err := members.Addresses()
 		if err != nil {
 			return err
