@@ -86,8 +86,15 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if !ok {
 		return control.Result{}, nil // its tasks are removed with their owner
 	}
+	revisions := historyOf(tx, svc)
+	if len(revisions.orphans) > 0 { // the collector has not come to them yet
+		for _, r := range revisions.orphans[:min(len(revisions.orphans), tx.Room())] {
+			tx.Delete(r)
+		}
+		return control.Result{After: 1}, nil
+	}
 	tasks := slices.Clone(control.Where[v1.Task](tx, v1.ByService, name))
-	is, supply := c.wanted(tx, svc, tasks)
+	is, supply := c.wanted(tx, svc, tasks, revisions)
 	is = supply.awaitJobs(tx, is)
 	supply.checkSharing(tx, is)
 	supply.checkOrder(tx, is)
@@ -154,8 +161,8 @@ func (p plan) recordEvents(tx *control.Tx, svc *v1.Service) {
 }
 
 // wanted returns the service as its tasks should run it, which is an earlier revision after a rollback, and records new revisions.
-func (c Controller) wanted(tx *control.Tx, svc *v1.Service, tasks []*v1.Task) (*v1.Service, dependencies) {
-	s, all := dependenciesOf(tx, svc, nil), historyOf(tx, svc)
+func (c Controller) wanted(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, all history) (*v1.Service, dependencies) {
+	s := dependenciesOf(tx, svc, nil)
 	if s.missing != "" {
 		s.history, s.inputs = all, svc.Status.Inputs
 		return svc, s

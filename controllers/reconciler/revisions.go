@@ -16,6 +16,8 @@ type history struct {
 	wanted string         // the hash of the template that users want
 	hash   string         // the hash of the template that tasks should have; it differs after a rollback
 	all    []*v1.Revision // the newest first
+	// orphans are left from a deleted service of the same name. They may have the names that this one needs.
+	orphans []*v1.Revision
 }
 
 // historyOf returns the revisions of a service.
@@ -23,6 +25,8 @@ func historyOf(tx *control.Tx, svc *v1.Service) (p history) {
 	for _, r := range control.Where[v1.Revision](tx, v1.ByService, svc.Metadata.Name) {
 		if r.Metadata.Owner.UID == svc.Metadata.UID {
 			p.all = append(p.all, r)
+		} else {
+			p.orphans = append(p.orphans, r)
 		}
 	}
 	slices.SortFunc(p.all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
