@@ -22,6 +22,17 @@ func (d *day) isRolledBack(a *app) bool {
 		(set.Status.Applied.Number != set.Spec.Wanted.Number || s.Status.Rollout != nil && s.Status.Rollout.Phase == v1.RolledBack)
 }
 
+// awaitRollback waits until all tasks of an app have an earlier version again. Unlike for settle, its spec may still
+// have the rejected one.
+func (d *day) awaitRollback(a *app, version int) {
+	d.t.Helper()
+	isOther := func(t v1.Task) bool { return versionOf(t) != version }
+	d.await("it is rolled back", func() bool {
+		tasks := d.tasks(a)
+		return d.isRolledBack(a) && len(tasks) > 0 && !slices.ContainsFunc(tasks, isOther)
+	})
+}
+
 // awaitHealthySet waits until the source of an app has a revision to return to.
 func (d *day) awaitHealthySet(a *app) {
 	if !a.way.unattended {
@@ -40,10 +51,7 @@ func crashesLater(d *day, a *app) {
 	good := a.version
 	a.version, a.shortLived = d.next()+1, true
 	d.deliver(a)
-	d.await("it is rolled back", func() bool {
-		tasks := d.tasks(a)
-		return d.isRolledBack(a) && len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t v1.Task) bool { return versionOf(t) != good })
-	})
+	d.awaitRollback(a, good)
 	a.version, a.shortLived = good, false
 	d.awaitNewRow(a)
 	d.deliver(a)

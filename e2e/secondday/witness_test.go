@@ -217,9 +217,8 @@ func hangsLater(d *day, a *app) {
 	a.version, a.hangs = d.next()+1, true
 	d.deliver(a)
 	d.awaitOutage(a)
-	d.await("it is rolled back", func() bool { return d.isRolledBack(a) })
+	d.awaitRollback(a, good)
 	a.version, a.hangs = good, false
-	d.settle(a)
 	d.awaitNewRow(a)
 	d.deliver(a)
 }
