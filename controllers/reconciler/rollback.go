@@ -24,6 +24,7 @@ func (u *update) caseOf(failure string) rollback.Case {
 		isDown := func(t *v1.Task) bool { return !u.examine(t).Recovering }
 		c.Recovering = len(failing) > 0 && !slices.ContainsFunc(failing, isDown)
 		c.Serves = u.judge.Serves(u.svc) || u.onlyLacksRoom()
+		c.Unplaceable = len(u.unfit) == len(u.nodes)
 		c.Traits = u.judge.TraitsOf(u.svc.Key(), r.Template)
 		c.Hold = u.onlyRestarts() || !u.judge.GoesBackAlone(u.svc) || u.history.lastGood(u.svc, u.restorable) == nil
 	}

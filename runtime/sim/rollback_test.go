@@ -150,6 +150,26 @@ func TestForwardOnly(t *testing.T) {
 	})
 }
 
+// Constraints are not part of a revision, so trying the other one cannot help.
+func TestNoRetryWhileNoNodeFits(t *testing.T) {
+	till := app{name: "till", version: 1}
+	s := runningSite(t, byApply, till)
+	till.change = func(s *v1.Service) { s.Spec.Replicas = new(0) } // or its task would serve on
+	must(t, s.ship(till), s.Run(time.Minute))
+	till.change = func(s *v1.Service) { s.Spec.Placement.Constraints = []string{"node.name == none"} }
+	next := till.next("")
+	must(t, s.ship(till), s.Run(time.Minute), s.ship(next), s.Run(time.Hour))
+	st := s.check.services["till"].Status
+	if st.Rollout == nil || st.Rollout.Phase != v1.RolledBack || st.Rollout.Retry != nil {
+		t.Errorf("rollout = %+v, want a rollback without retries", st.Rollout)
+	}
+	next.change = nil
+	must(t, s.ship(next), s.Run(10*time.Minute))
+	if ready := s.check.services["till"].Status.Ready; ready != 1 {
+		t.Errorf("%d ready without the constraint, want 1", ready)
+	}
+}
+
 func TestHoldHoldsACheckedService(t *testing.T) {
 	till := app{name: "till", version: 1}
 	s := runningSite(t, byGit, till)

@@ -53,6 +53,8 @@ type Case struct {
 	Unrecorded            bool
 	// ImageMissing is set if the new revision has failed for lack of an image, and ImageArrived if that is there now.
 	ImageMissing, ImageArrived bool
+	// Unplaceable is set if no node meets the constraints of a service, which are the same for all of its revisions.
+	Unplaceable bool
 	// Several is set if more than one service of a set fails.
 	Several bool
 	// Cured is set if the rollback of a set has brought back a service that the new revision would take down again.
@@ -118,7 +120,7 @@ func (c Case) afterRollback() Decision {
 		return c.afterImageArrived()
 	case !c.Fails, c.Serves, c.ImageMissing, c.RunsOnce:
 		return Decision{Action: Stay}
-	case c.Cured && c.Retries > 0:
+	case c.Unplaceable, c.Cured && c.Retries > 0:
 		return Decision{Action: Stay}
 	case c.HasServed:
 		return Decision{Action: GoForward}
