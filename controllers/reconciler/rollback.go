@@ -24,7 +24,7 @@ func (u *update) caseOf(failure string) rollback.Case {
 		isDown := func(t *v1.Task) bool { return !u.examine(t).Recovering }
 		c.Recovering = len(failing) > 0 && !slices.ContainsFunc(failing, isDown)
 		c.Serves = u.judge.Serves(u.svc) || u.onlyLacksRoom()
-		c.Unplaceable = len(u.unfit) == len(u.nodes)
+		c.Unplaceable = u.isUnplaceable()
 		c.Traits = u.judge.TraitsOf(u.svc.Key(), r.Template)
 		c.Hold = u.onlyRestarts() || !u.judge.GoesBackAlone(u.svc) || u.history.lastGood(u.svc, u.restorable) == nil
 	}
@@ -36,6 +36,8 @@ func (u *update) onlyLacksRoom() bool {
 	hasNode := func(t *v1.Task) bool { return t.Spec.Node != "" }
 	return u.svc.Status.Ready > 0 && len(u.waits) > 0 && !slices.ContainsFunc(u.waits, hasNode)
 }
+
+func (u *update) isUnplaceable() bool { return len(u.unfit) == len(u.nodes) }
 
 func (u *update) isAborted() bool {
 	return u.svc.Metadata.Annotations[v1.AnnotationAborted] == u.rollout.Name()

@@ -67,7 +67,7 @@ func (u *update) failure() string {
 		}
 	}
 	excused := slices.ContainsFunc(u.waits, func(t *v1.Task) bool { return u.examine(t).Excused })
-	is := fmt.Sprint(u.attempt(), u.rollout.Step, u.paused(), excused)
+	is := fmt.Sprint(u.attempt(), u.rollout.Step, u.paused(), excused, u.isUnplaceable())
 	var last *v1.Task // the one without progress for the longest time
 	var still time.Duration
 	for _, t := range u.waits {

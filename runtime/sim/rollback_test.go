@@ -164,10 +164,7 @@ func TestNoRetryWhileNoNodeFits(t *testing.T) {
 		t.Errorf("rollout = %+v, want a rollback without retries", st.Rollout)
 	}
 	next.change = nil
-	must(t, s.ship(next), s.Run(10*time.Minute))
-	if ready := s.check.services["till"].Status.Ready; ready != 1 {
-		t.Errorf("%d ready without the constraint, want 1", ready)
-	}
+	must(t, s.ship(next), s.Run(10*time.Minute), s.serving("till:1")(), s.neverStarted("till:2"))
 }
 
 func TestHoldHoldsACheckedService(t *testing.T) {
