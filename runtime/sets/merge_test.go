@@ -30,6 +30,8 @@ func TestRollbackKeepsSecretsThatWarrenUses(t *testing.T) {
 	mounted.Spec.Credentials = "perhaps-mistyped"
 	moved := meta.New[v1.Volume]("moved")
 	moved.Spec.Credentials = "other-server"
+	moved.Spec.Driver = v1.DriverCIFS
+	moved.Spec.Source = "//old/files"
 	earlier := byKey([]meta.Object{share, moved.Clone()})
 	moved.Spec.Source = "//new/files"
 	data := meta.New[v1.Volume]("data")

@@ -105,7 +105,7 @@ func suspects(present, earlier map[meta.Key]meta.Object, faulty []meta.Key) map[
 			continue
 		}
 		was, existed := earlier[key].(*v1.Volume)
-		moved := existed && was.Spec.Source != v.Spec.Source
+		moved := existed && v1.ServerOf(was.Spec.Driver, was.Spec.Source) != v1.ServerOf(v.Spec.Driver, v.Spec.Source)
 		if moved || suspect[key] {
 			suspect[secretKey(v.Spec.Credentials)] = true
 		}
