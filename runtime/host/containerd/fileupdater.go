@@ -96,6 +96,8 @@ func (f *fileUpdater) update(ctx context.Context, want host.Task) error {
 	})
 	if len(changed) > 0 {
 		f.report(false, "the files of "+strings.Join(changed, " and ")+" were replaced"+sent)
+	} else if sent != "" {
+		f.report(false, "an earlier attempt has replaced its files"+sent)
 	}
 	if err == nil {
 		f.seen = want.Sources

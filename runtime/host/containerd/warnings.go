@@ -32,8 +32,12 @@ func (w *worker) needsShare(share host.Share) bool {
 	if w.want == nil {
 		return false
 	}
+	if slices.Contains(w.shares, share.ID) || mountsShare(w.want, share.ID) {
+		return true
+	}
+	// Only the process that has started a container knows the IDs of its shares.
 	hasSource := func(m v1.Mount) bool { return m.Share != nil && m.Share.Source == share.Source }
-	return mountsShare(w.want, share.ID) || slices.ContainsFunc(w.want.Template.Mounts, hasSource)
+	return w.adopted && slices.ContainsFunc(w.want.Template.Mounts, hasSource)
 }
 
 // silenceMessage begins with the share, by which clients of all releases find its events.

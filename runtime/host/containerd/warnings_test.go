@@ -14,7 +14,7 @@ import (
 // hostRunning returns a host with one running task, which calls changed with the task's warning after each change.
 func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) (*Host, *worker) {
 	t.Helper()
-	w := &worker{want: task, state: host.State{Phase: host.Running}}
+	w := &worker{want: task, adopted: true, state: host.State{Phase: host.Running}}
 	h := &Host{env: &env{}, table: newTable()}
 	h.servers = &servers{env: h.env, table: h.table}
 	h.ready = true
