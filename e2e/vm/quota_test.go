@@ -9,7 +9,11 @@ import (
 
 // TestQuota runs a smaller machine of its own, with disks that enforce quotas.
 func TestQuota(t *testing.T) {
-	if out, err := exec.Command("../../hack/test-quota").CombinedOutput(); err != nil {
+	script := exec.Command("../../hack/test-quota")
+	if !kvmWorks() {
+		script.Env = append(script.Environ(), "WARREN_KVM=no")
+	}
+	if out, err := script.CombinedOutput(); err != nil {
 		t.Errorf("hack/test-quota: %v\n%s", err, out)
 	}
 }
