@@ -166,6 +166,8 @@ func (x *outliner) fields(t reflect.Type, v reflect.Value, path string) []*Field
 			// The tag is for fields that are always encoded, but that a manifest can leave out.
 			optional := strings.Contains(options, "omit") || f.Tag.Get("manifest") == "optional" || strings.HasPrefix(field.Path, "status") || ignored[path]
 			field.Required = !optional
+			// As in JSON, a field hides the one of its name in an embedded struct.
+			out = slices.DeleteFunc(out, func(hidden *Field) bool { return hidden.Name == name })
 			out = append(out, field)
 		}
 	}

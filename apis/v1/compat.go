@@ -23,12 +23,17 @@ var featureSince = map[Feature]string{
 	FeatureVolumeSteps:       "0.2.1",
 	FeatureWriterGuard:       "0.2.1",
 
+	FeatureDiskHealth:         "0.2.2",
 	FeatureFeatures:           "0.2.2",
 	FeatureFloatingIngress:    "0.2.2",
+	FeatureHostData:           "0.2.2",
 	FeatureJobDependencies:    "0.2.2",
 	FeatureKeptLogs:           "0.2.2",
+	FeatureNetworkRanges:      "0.2.2",
 	FeatureNotificationTopics: "0.2.2",
+	FeaturePlannedStop:        "0.2.2",
 	FeatureRollbackPolicy:     "0.2.2",
+	FeatureSharedDevices:      "0.2.2",
 	FeatureTaskWarnings:       "0.2.2",
 }
 

@@ -26,12 +26,17 @@ const (
 	FeatureVolumeSteps       Feature = "VolumeSteps"       // operations on volumes, and reports of kept data
 	FeatureWriterGuard       Feature = "WriterGuard"       // an update never lets two writers of the same data overlap
 
+	FeatureDiskHealth         Feature = "DiskHealth"         // the size, free space and faults of the disk in the status of a node
 	FeatureFeatures           Feature = "Features"           // status.features of a node
 	FeatureFloatingIngress    Feature = "FloatingIngress"    // floating addresses prefer the nodes of Ingresses
+	FeatureHostData           Feature = "HostData"           // every writer of a host path stays with its data
 	FeatureJobDependencies    Feature = "JobDependencies"    // Jobs in dependsOn, and dependsOn in Jobs
 	FeatureKeptLogs           Feature = "KeptLogs"           // logs that outlive their tasks
+	FeatureNetworkRanges      Feature = "NetworkRanges"      // reports of overlapping networks, and changes of the cluster's networks
 	FeatureNotificationTopics Feature = "NotificationTopics" // notifications about every kind, and signs of life
+	FeaturePlannedStop        Feature = "PlannedStop"        // status.stopped of a node
 	FeatureRollbackPolicy     Feature = "RollbackPolicy"     // rollbacks that are judged, and given up if they fail
+	FeatureSharedDevices      Feature = "SharedDevices"      // several tasks use one device
 	FeatureTaskWarnings       Feature = "TaskWarnings"       // status.warning of a task
 )
 

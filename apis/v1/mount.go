@@ -25,6 +25,9 @@ type Mount struct {
 	// HostPath is a file or directory of the node. The node must allow it with warren run --allow-host-path. A file system that the node unmounts
 	// below this path disappears from the task too, unless the mount is ReadOnly.
 	HostPath string `json:"hostPath,omitempty"`
+	// SameOnAllNodes says that any node's HostPath will do, as with a network file system, a socket or a cache. Without
+	// it, a task that writes the path stays on its node, and waits while that is down. Since 0.2.2.
+	SameOnAllNodes bool `json:"sameOnAllNodes,omitempty"`
 	// Key mounts a single key of a Secret or a Config as the file at Path.
 	Key string `json:"key,omitempty"`
 	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while Key does not exist. Since 0.2.1.
@@ -128,6 +131,18 @@ func (t *TaskTemplate) WritesHostPath() bool {
 		}
 	}
 	return false
+}
+
+// DataPaths returns the host paths at which a task writes data that only its node has, sorted.
+func (t *TaskTemplate) DataPaths() []string {
+	var paths []string
+	for m := range t.AllMounts() {
+		if m.HostPath != "" && !m.ReadOnly && !m.SameOnAllNodes {
+			paths = append(paths, path.Clean(m.HostPath))
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
 // UnmountedPaths returns the volumes of their images at which tasks have no mount, sorted. Tasks of Compose services are about to get them.
@@ -262,6 +277,7 @@ func (m *Mount) checkFiles(p *meta.Problems, at string) {
 	only("optional", m.Optional, source && !m.Follows(), "secret and config, and onChange Restart")
 	only("onChange", m.OnChange != "", source, "secret and config")
 	only("signal", m.Signal != "", m.OnChange == ChangeSignals, "onChange Signal")
+	only("sameOnAllNodes", m.SameOnAllNodes, m.HostPath != "", "hostPath")
 	only("template", m.Template, m.Config != "", "config")
 	only("uid", m.UID != nil, source || m.Tmpfs != nil, "secret, config and tmpfs")
 	only("gid", m.GID != nil, source || m.Tmpfs != nil, "secret, config and tmpfs")

@@ -89,6 +89,13 @@ type NodeStatus struct {
 
 	// DiskFull says which disk of the node is full. It is empty while there is room. Since 0.2.
 	DiskFull string `json:"diskFull,omitempty"`
+	// DiskFault is why the node cannot write to its data directory now. Such a node gets no new tasks. Since 0.2.2.
+	DiskFault DiskFault `json:"diskFault,omitzero"`
+	// DiskFree is roughly the free space in the data directory. Only large changes are reported. Since 0.2.2.
+	DiskFree meta.Bytes `json:"diskFree,omitempty"`
+
+	// Stopped is set while warren is stopped on purpose and has left its tasks running. Since 0.2.2.
+	Stopped bool `json:"stopped,omitempty"`
 
 	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
 	Kept []KeptData `json:"kept,omitempty"`
@@ -96,12 +103,17 @@ type NodeStatus struct {
 	// Homes are the slots, like shop-db/1, that have written a host path here. They return here when their Compose service is created
 	// again. Since 0.2.1.
 	Homes []string `json:"homes,omitempty"`
+	// HostData lists the host paths that slots have written here. A new service that writes the same path runs here.
+	// Since 0.2.2.
+	HostData []HostData `json:"hostData,omitempty"`
 
 	// HostPaths are the files and directories of the node that tasks may mount, with all below them. Since 0.2.1.
 	HostPaths []string `json:"hostPaths,omitempty"`
 
 	// Blocked lists the traffic of the node that its firewall or its network blocks. Since 0.2.1.
 	Blocked []Blockage `json:"blocked,omitempty"`
+	// Overlaps are the networks of the machine that share addresses with those of the cluster. Since 0.2.2.
+	Overlaps []Overlap `json:"overlaps,omitempty"`
 
 	// Ingress is what the node serves of the Ingresses that select it. Since 0.2.1.
 	Ingress *NodeIngress `json:"ingress,omitempty"`
@@ -114,6 +126,15 @@ type NodeStatus struct {
 	Subnet string `json:"subnet,omitempty"`
 	// Conditions: Ready, "DiskFull" if a disk has ever been full, and "Blocked" if traffic has ever been blocked.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
+}
+
+// HostData is a host path that a slot of a service has written. Since 0.2.2.
+type HostData struct {
+	// Path is the file or directory of the node.
+	Path string `json:"path"`
+	// Service is the name of the service, which may be gone. Slot is the number of its replica.
+	Service string `json:"service"`
+	Slot    int    `json:"slot"`
 }
 
 // Sighting is an endpoint that a manager has observed for another node.
@@ -224,6 +245,9 @@ func NodeSummary(n *Node) string {
 	}
 	if len(n.Status.Blocked) > 0 {
 		word += "," + ConditionBlocked
+	}
+	if n.Status.DiskFault.Reason != "" {
+		word += "," + ConditionDiskFault
 	}
 	switch {
 	case n.Spec.Drain != "":

@@ -31,6 +31,9 @@ type TaskSpec struct {
 	Sources []Source `json:"sources,omitempty"`
 	// SlotVolumes are the volumes that belong to the slot of the task. Since 0.2.
 	SlotVolumes []string `json:"slotVolumes,omitempty"`
+	// HostData are the host paths that earlier tasks of the slot have written. The task does not start on a machine that
+	// lacks this data. Since 0.2.2.
+	HostData []string `json:"hostData,omitempty"`
 	// Earlier is what the task runs again if the change that created it is not confirmed. Since 0.2.
 	Earlier *Earlier `json:"earlier,omitempty"`
 	// NetworkTask is the task of the service in networkOf whose network namespace this one shares. Since 0.2.1.

@@ -138,16 +138,18 @@ type ResourceList struct {
 	Memory meta.Bytes `json:"memory,omitempty"`
 	// Pids is a number of processes and threads.
 	Pids int64 `json:"pids,omitempty"`
+	// Disk is space in the data directory of the node, like 5Gi. Since 0.2.2.
+	Disk meta.Bytes `json:"disk,omitempty"`
 }
 
 // Plus returns the sum.
 func (r ResourceList) Plus(o ResourceList) ResourceList {
-	return ResourceList{CPU: r.CPU + o.CPU, Memory: r.Memory + o.Memory, Pids: r.Pids + o.Pids}
+	return ResourceList{CPU: r.CPU + o.CPU, Memory: r.Memory + o.Memory, Pids: r.Pids + o.Pids, Disk: r.Disk + o.Disk}
 }
 
 // Minus returns the difference. It may be negative.
 func (r ResourceList) Minus(o ResourceList) ResourceList {
-	return ResourceList{CPU: r.CPU - o.CPU, Memory: r.Memory - o.Memory, Pids: r.Pids - o.Pids}
+	return ResourceList{CPU: r.CPU - o.CPU, Memory: r.Memory - o.Memory, Pids: r.Pids - o.Pids, Disk: r.Disk - o.Disk}
 }
 
 // RestartPolicy says when a process is restarted.
@@ -306,6 +308,9 @@ func (r *Resources) validate(p *meta.Problems, at string) {
 	}
 	if l.Disk != 0 && l.Disk < MinDisk {
 		p.Add(at+".limits.disk", "%s is too small; at least %s is needed", l.Disk, MinDisk)
+	}
+	if v.Disk != 0 && v.Disk < MinDisk {
+		p.Add(at+".reservations.disk", "%s is too small; at least %s is needed", v.Disk, MinDisk)
 	}
 	if l.Pids < 0 || v.Pids < 0 {
 		p.Add(at, "pids is negative; write a number of processes from 1, or leave it out")

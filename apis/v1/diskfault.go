@@ -1,0 +1,24 @@
+package v1
+
+// DiskFault is why a node cannot write to its data directory. Since 0.2.2.
+type DiskFault struct {
+	// Reason is "ReadOnly", "Stalled", "NoInodes", "NoSpace" or "IOError".
+	Reason DiskFaultReason `json:"reason,omitempty"`
+	// Message describes the fault.
+	Message string `json:"message,omitempty"`
+}
+
+// DiskFaultReason is a way in which a disk fails.
+type DiskFaultReason string
+
+// The values of DiskFaultReason.
+const (
+	DiskReadOnly DiskFaultReason = "ReadOnly" // the file system refuses writes
+	DiskStalled  DiskFaultReason = "Stalled"  // writes do not return
+	DiskNoInodes DiskFaultReason = "NoInodes" // no file can be created
+	DiskNoSpace  DiskFaultReason = "NoSpace"  // the disk is full
+	DiskIOError  DiskFaultReason = "IOError"  // the device reports errors, or is gone
+)
+
+// ConditionDiskFault of a Node is True while its status has a disk fault. It has the reason and message of the fault.
+const ConditionDiskFault = "DiskFault"
