@@ -22,3 +22,19 @@ const (
 
 // ConditionDiskFault of a Node is True while its status has a disk fault. It has the reason and message of the fault.
 const ConditionDiskFault = "DiskFault"
+
+// CauseDiskFault is the cause of a pending task that a node would take but for its disk.
+const CauseDiskFault = "diskFault"
+
+// DiskFaultOf returns the disk fault of a node, which may be nil. One that is left from before a downgrade does not
+// count, since nothing would clear it.
+func DiskFaultOf(n *Node) DiskFault {
+	if n == nil || n.Status.DiskFault.Reason == "" || Lacks(n, FeatureDiskHealth) {
+		return DiskFault{}
+	}
+	return n.Status.DiskFault
+}
+
+// PreventsTasks reports whether a node with this fault gets no tasks. A full disk does not count: a new task may
+// replace the one that has filled it.
+func (f DiskFault) PreventsTasks() bool { return f.Reason != "" && f.Reason != DiskNoSpace }

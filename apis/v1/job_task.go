@@ -24,6 +24,7 @@ const (
 	StopSuspended = "Suspended"
 	StopSurplus   = "Surplus" // parallelism was lowered, or the job needs no more completions
 	StopDrained   = "Drained"
+	StopDiskFault = "DiskFault"  // its node cannot start it
 	StopDisplaced = "VolumeBusy" // one of its volumes is moved or restored, or a service needs it back
 )
 

@@ -137,12 +137,56 @@ func (t *TaskTemplate) WritesHostPath() bool {
 func (t *TaskTemplate) DataPaths() []string {
 	var paths []string
 	for m := range t.AllMounts() {
-		if m.HostPath != "" && !m.ReadOnly && !m.SameOnAllNodes {
+		if m.HostPath != "" && !m.ReadOnly && !m.SameOnAllNodes && !isSystemPath(m.HostPath) {
 			paths = append(paths, path.Clean(m.HostPath))
 		}
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)
+}
+
+// systemPaths hold no data of tasks. Many manifests mount them without readOnly.
+var systemPaths = []string{"/dev", "/proc", "/sys", "/run", "/var/run", "/etc/localtime", "/etc/timezone"}
+
+func isSystemPath(name string) bool {
+	name = path.Clean(name) + "/"
+	if strings.HasPrefix(name, "/run/media/") { // where udisks mounts disks
+		return false
+	}
+	return slices.ContainsFunc(systemPaths, func(dir string) bool { return strings.HasPrefix(name, dir+"/") })
+}
+
+// CommonStorage returns a mount of t whose volume or host path other writes, too, or nil. Unless the two run on the same
+// node, only storage counts that several nodes reach.
+func (t *TaskTemplate) CommonStorage(other *TaskTemplate, sameNode bool) *Mount {
+	for a := range t.AllMounts() {
+		for b := range other.AllMounts() {
+			if !a.ReadOnly && !b.ReadOnly && a.overlaps(b, sameNode) {
+				return a
+			}
+		}
+	}
+	return nil
+}
+
+func (m *Mount) overlaps(other *Mount, sameNode bool) bool {
+	switch {
+	case m.Share != nil && other.Share != nil: // two volumes may name one directory
+		return nested(path.Join(m.Share.Source, m.Share.Path), path.Join(other.Share.Source, other.Share.Path))
+	case m.Volume != "":
+		return m.Volume == other.Volume
+	case m.HostPath == "" || other.HostPath == "" || isSystemPath(m.HostPath):
+		return false
+	}
+	reachable := sameNode || m.SameOnAllNodes || other.SameOnAllNodes
+	return reachable && nested(m.HostPath, other.HostPath)
+}
+
+// nested reports whether two paths are equal, or one is below the other.
+func nested(a, b string) bool {
+	a = strings.TrimSuffix(path.Clean(a), "/") + "/"
+	b = strings.TrimSuffix(path.Clean(b), "/") + "/"
+	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
 
 // UnmountedPaths returns the volumes of their images at which tasks have no mount, sorted. Tasks of Compose services are about to get them.

@@ -89,7 +89,7 @@ type NodeStatus struct {
 
 	// DiskFull says which disk of the node is full. It is empty while there is room. Since 0.2.
 	DiskFull string `json:"diskFull,omitempty"`
-	// DiskFault is why the node cannot write to its data directory now. Such a node gets no new tasks. Since 0.2.2.
+	// DiskFault is why the node cannot write to its data directory now. Since 0.2.2.
 	DiskFault DiskFault `json:"diskFault,omitzero"`
 	// DiskFree is roughly the free space in the data directory. Only large changes are reported. Since 0.2.2.
 	DiskFree meta.Bytes `json:"diskFree,omitempty"`
@@ -124,7 +124,7 @@ type NodeStatus struct {
 	State NodeState `json:"state,omitempty"`
 	// Subnet is the node's part of the task network, like 10.0.1.0/24.
 	Subnet string `json:"subnet,omitempty"`
-	// Conditions: Ready, "DiskFull" if a disk has ever been full, and "Blocked" if traffic has ever been blocked.
+	// Conditions: Ready, and "DiskFull", "DiskFault" and "Blocked" if they have ever been true.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -179,6 +179,19 @@ func VolumeFullPrefix(name string) string { return "of volume " + name + " " }
 // ReasonRecovered is the reason of ConditionReady for a node that has not been heard since the cluster was recovered.
 const ReasonRecovered = "Recovered"
 
+// Reasons of ConditionReady for a silent node that stays Suspect for longer than downAfter.
+const (
+	ReasonStopped  = "Stopped"  // warren was stopped there on purpose, and has left its tasks running
+	ReasonIsolated = "Isolated" // the leader hears no other node, and may be the one that is cut off
+)
+
+// IsOverdue reports whether a node would be Down if it were not given more time, so that the status of its tasks is
+// outdated.
+func IsOverdue(n *Node) bool {
+	reason := n.Status.Conditions.Find(ConditionReady).Reason
+	return reason == ReasonBooting || reason == ReasonIsolated
+}
+
 // ConditionDuplicated of a Node is True while several machines claim to be this node, as after a disk was copied. One of them is
 // accepted, and the others are rejected. Its Reason is the ID of the accepted machine: nodes of earlier releases preserve conditions,
 // but not new fields.
@@ -215,7 +228,10 @@ func (s *NodeSpec) Validate(p *meta.Problems, at string) {
 
 // nodeRemovable refuses to delete a live node, unless somebody has drained it by force: its tasks would go on.
 func nodeRemovable(o meta.Object) string {
-	if n := o.(*Node); n.Status.State != NodeDown && n.Spec.Drain != DrainForce {
+	n := o.(*Node)
+	reason := n.Status.Conditions.Find(ConditionReady).Reason
+	isAway := n.Status.State == NodeDown || reason == ReasonStopped || reason == ReasonIsolated
+	if !isAway && n.Spec.Drain != DrainForce {
 		return "the node is not Down; a running node can be removed only while it is drained by force"
 	}
 	return ""
@@ -246,7 +262,7 @@ func NodeSummary(n *Node) string {
 	if len(n.Status.Blocked) > 0 {
 		word += "," + ConditionBlocked
 	}
-	if n.Status.DiskFault.Reason != "" {
+	if DiskFaultOf(n).PreventsTasks() {
 		word += "," + ConditionDiskFault
 	}
 	switch {

@@ -19,12 +19,45 @@ func (x Nodes) isDown(name string) bool {
 	return n != nil && n.Status.State == NodeDown
 }
 
-// Awaited returns a node that is down and without which a task cannot run, or "".
+// Awaited returns a node that is down or has a disk fault, and without which a task cannot run, or "".
 func (x Nodes) Awaited(s *Service, t *Task) string {
+	if node := x.awaitedDown(s, t); node != "" {
+		return node
+	}
+	return x.awaitedFaulty(s, t)
+}
+
+// awaitedFaulty returns the node whose disk keeps a task from running with the current template, or "".
+func (x Nodes) awaitedFaulty(s *Service, t *Task) string {
+	isFaulty := func(name string) bool { return DiskFaultOf(x.ByName[name]).PreventsTasks() }
+	if isFaulty(t.Spec.Node) {
+		works := t.Status.Ready || t.Status.Phase == TaskComplete
+		staysThere := t.Spec.OnlyNode != "" || len(t.Spec.Volumes()) > 0 || len(s.Status.Nodes) > 0
+		if !works || staysThere && t.Spec.TemplateHash != s.Status.Image.Template {
+			return t.Spec.Node
+		}
+	}
+	if !slices.ContainsFunc(t.Status.Pending, func(r PendingReason) bool { return r.Cause == CauseDiskFault }) {
+		return ""
+	}
+	candidates := []string{RequiredNode(t)}
+	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
+		if v, ok := x.Volume(name); ok {
+			candidates = append(candidates, v.Status.Node)
+		}
+	}
+	candidates = append(candidates, meta.SortedKeys(x.ByName)...)
+	if i := slices.IndexFunc(candidates, isFaulty); i >= 0 {
+		return candidates[i]
+	}
+	return ""
+}
+
+func (x Nodes) awaitedDown(s *Service, t *Task) string {
 	if t.Spec.Node != "" {
 		return cmp.Or(x.downOf(t.Spec.Node), x.downOf(t.Spec.OnlyNode))
 	}
-	node := cmp.Or(x.downOf(t.Spec.OnlyNode), x.downOf(t.Metadata.Annotations[AnnotationFollowsOn]))
+	node := x.downOf(RequiredNode(t))
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
 		if v, ok := x.Volume(name); ok {
 			node = cmp.Or(node, x.downOf(cmp.Or(v.Status.Node, v.Spec.Node)))

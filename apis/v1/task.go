@@ -1,6 +1,7 @@
 package v1
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -145,6 +146,10 @@ type PendingReason struct {
 // CausePredecessor is the cause of a pending task for which a node has room, but whose predecessor has to stop first.
 const CausePredecessor = "predecessor"
 
+// CauseWriter is the cause of a pending task for which a node has room, but whose storage a departing task of another
+// service or job can still write.
+const CauseWriter = "writer"
+
 // WaitsForPredecessor reports whether a task gets a node as soon as its predecessor has stopped.
 func WaitsForPredecessor(t *Task) bool {
 	return t.Spec.Node == "" && len(t.Status.Pending) == 1 && t.Status.Pending[0].Cause == CausePredecessor
@@ -171,6 +176,14 @@ func TriedNodes(t *Task) []string {
 
 // AnnotationFollowsOn on a Task is the only node that it may get. If its predecessor is there, that has to stop first.
 const AnnotationFollowsOn = "warren.io/follows-on"
+
+// AnnotationHome on a Task is like AnnotationFollowsOn, but lets it start beside its predecessor.
+const AnnotationHome = "warren.io/home"
+
+// RequiredNode returns the only node that a task may get whatever its volumes say, or "".
+func RequiredNode(t *Task) string {
+	return cmp.Or(t.Spec.OnlyNode, t.Metadata.Annotations[AnnotationFollowsOn], t.Metadata.Annotations[AnnotationHome])
+}
 
 // Reasons in the status of a task, in addition to those of the host.
 const (
@@ -199,6 +212,9 @@ const (
 
 	// ReasonImageVolumes is set by the host: the image of a Compose service declares volumes, which the successor of the task gets.
 	ReasonImageVolumes = "ImageVolumes"
+
+	// ReasonHostDataMissing is set by the host: the machine lacks what earlier tasks have written to a host path.
+	ReasonHostDataMissing = "HostDataMissing"
 
 	// ReasonPrepared is set by the host: the image is there, but the task waits for its predecessor to make room.
 	ReasonPrepared = "Prepared"

@@ -152,6 +152,13 @@ func (r ResourceList) Minus(o ResourceList) ResourceList {
 	return ResourceList{CPU: r.CPU - o.CPU, Memory: r.Memory - o.Memory, Pids: r.Pids - o.Pids, Disk: r.Disk - o.Disk}
 }
 
+// FitsInto reports whether free has at least each amount that r sets.
+func (r ResourceList) FitsInto(free ResourceList) bool {
+	fits := func(want, have int64) bool { return want == 0 || want <= have }
+	return fits(int64(r.CPU), int64(free.CPU)) && fits(int64(r.Memory), int64(free.Memory)) &&
+		fits(r.Pids, free.Pids) && fits(int64(r.Disk), int64(free.Disk))
+}
+
 // RestartPolicy says when a process is restarted.
 type RestartPolicy string
 

@@ -51,7 +51,7 @@ func jobOf(old, new meta.Object) []string {
 func nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && a.Spec == b.Spec && v1.SameFeatures(a, b) &&
-			v1.SamePlacementAttributes(a, b) {
+			a.Status.DiskFault.Reason == b.Status.DiskFault.Reason && v1.SamePlacementAttributes(a, b) {
 			return nil
 		}
 	}

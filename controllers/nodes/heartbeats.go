@@ -12,6 +12,10 @@ type Heartbeats struct {
 	OnReturn func(node string)
 	// Machines returns the machines that claim to be a node, see Liveness. It may be nil.
 	Machines func(node string) (all []Machine, sure bool)
+	// Self is the leader's own node. If it is "", the leader never suspects that it is cut off.
+	Self string
+	// Offline reports whether the leader's machine has no network at all. It may be nil.
+	Offline func() bool
 
 	mu sync.Mutex
 	// lastUsed is the time of the last call. The leader's own node sends heartbeats, too: if nothing was heard for long, this process
@@ -23,6 +27,9 @@ type Heartbeats struct {
 	firstAsked map[string]incarnation
 	// back are the nodes that have been heard since a cold start. It is nil if the term did not begin with one.
 	back map[string]bool
+	// isolated is set while the leader may be cut off. Until isolatedUntil no node goes Down.
+	isolated      bool
+	isolatedUntil time.Time
 }
 
 // incarnation is when a node with a UID was first asked about.
@@ -56,6 +63,7 @@ func (b *Heartbeats) Beat(node string, now time.Time) {
 	b.checkPause(now)
 	last, known := b.heard[node]
 	b.heard[node] = now
+	b.endIsolation(node, now)
 	if b.back != nil {
 		b.back[node] = true
 	}

@@ -56,8 +56,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if !heard && c.isBooting(n, tx.Now().Sub(last) >= time.Duration(times.SuspectAfter)) {
 		is = judgeBooting(tx.Now().Sub(last), times)
 	}
+	is = c.allowAbsence(n, is, last, tx.Now(), times)
 	ready := n.Status.Conditions.Find(v1.ConditionReady)
-	turned := n.Status.State != is.state || is.ready.Reason == v1.ReasonBooting && (ready.Reason != is.ready.Reason || ready.Message != is.ready.Message)
+	turned := n.Status.State != is.state || hasGrace(is.ready) && (ready.Reason != is.ready.Reason || ready.Message != is.ready.Message)
 	subnet := n.Status.Subnet
 	if subnet == "" {
 		var err error
@@ -66,10 +67,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		}
 	}
 	twins, changed, later := c.checkDuplicates(n)
-	disk, filled := diskOf(n)
-	blocked, blockedChanged := v1.BlockedCondition(n)
+	reported := reportedConditions(n)
 	next := sooner(is.until, later)
-	if !turned && n.Status.Subnet == subnet && !changed && !filled && !blockedChanged && !ready.TransitionTime.After(tx.Now()) {
+	if !turned && n.Status.Subnet == subnet && !changed && len(reported) == 0 && !ready.TransitionTime.After(tx.Now()) {
 		return control.Result{After: next}, nil
 	}
 	if turned && is.state != "" {
@@ -84,14 +84,21 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		if changed {
 			n.Status.Conditions = n.Status.Conditions.With(twins, tx.Now())
 		}
-		if filled {
-			n.Status.Conditions = n.Status.Conditions.With(disk, tx.Now())
-		}
-		if blockedChanged {
-			n.Status.Conditions = n.Status.Conditions.With(blocked, tx.Now())
+		for _, c := range reported {
+			n.Status.Conditions = n.Status.Conditions.With(c, tx.Now())
 		}
 	})
 	return control.Result{After: next}, nil
+}
+
+// reportedConditions returns the conditions that follow from the node's own reports, as far as they have changed.
+func reportedConditions(n *v1.Node) (all []meta.Condition) {
+	for _, of := range []func(*v1.Node) (meta.Condition, bool){diskOf, diskFaultCondition, v1.BlockedCondition} {
+		if c, changed := of(n); changed {
+			all = append(all, c)
+		}
+	}
+	return all
 }
 
 // withoutFutureTime corrects a transition time in the future, which a leader with a wrong clock has written: others would wait for
@@ -171,7 +178,7 @@ func reportState(tx *control.Tx, n *v1.Node, is verdict) {
 	switch {
 	case is.state == v1.NodeReady:
 		tx.Event(n, "Ready", "node is ready")
-	case is.ready.Reason == v1.ReasonBooting:
+	case is.ready.Reason == v1.ReasonBooting, is.ready.Reason == v1.ReasonStopped:
 		tx.Event(n, is.ready.Reason, "%s", is.ready.Message)
 	default:
 		tx.Warn(n, is.ready.Reason, "%s", is.ready.Message)

@@ -50,7 +50,7 @@ func (d *planner) move(s slot, t *v1.Task) {
 func (d *planner) assignSlot(s slot, all []*v1.Task) {
 	slices.SortFunc(all, func(a, b *v1.Task) int { return int(countOf(b) - countOf(a)) })
 	newest := all[0]
-	if len(all) == 2 && d.followMove(s, all[1], newest) {
+	if len(all) == 2 && (d.followStandIn(s, all[1], newest) || d.followMove(s, all[1], newest)) {
 		return
 	}
 	d.tasks[s] = newest
@@ -58,6 +58,8 @@ func (d *planner) assignSlot(s slot, all []*v1.Task) {
 		switch {
 		case i > 0 || !worthKeeping(t) || d.lost(t) || d.started(newest, t):
 			d.drop(t, d.succeeded(t, newest))
+		case d.failsWithDisk(s, t):
+			d.drop(t, d.giveUp(t))
 		case d.displaced(t) != "":
 			d.drop(t, asked("%s", d.displaced(t)))
 		case d.drain(t.Spec.Node) == v1.DrainForce:
@@ -147,8 +149,7 @@ func (d *planner) replaceLost(s slot, t *v1.Task) {
 			return
 		}
 	}
-	d.event(true, "TaskLost", "%s is lost with node %s and is replaced", t.Metadata.Name, t.Spec.Node)
-	d.replace(s, happened("node %s, where it ran, is %s", t.Spec.Node, d.stateOf(t.Spec.Node)))
+	d.runElsewhere(s, t)
 }
 
 // waitForNode reports whether the service waits for a node that is down.

@@ -29,6 +29,9 @@ func (d *planner) cannotPull(s slot, t *v1.Task) bool {
 
 // takesFrom reports whether a node could take a task from its current one.
 func (w *observed) takesFrom(n *v1.Node, t *v1.Task) bool {
+	if v1.DiskFaultOf(n).Reason != "" {
+		return false
+	}
 	return n.Metadata.Name != t.Spec.Node && n.Status.State == v1.NodeReady && !n.Spec.Unschedulable && w.unfit[n.Metadata.Name] == ""
 }
 
@@ -44,7 +47,7 @@ func (w *observed) otherNodeHasImage(t *v1.Task) bool {
 				free = free.Minus(x.Spec.Resources.Reservations)
 			}
 		}
-		return (want.CPU == 0 || want.CPU <= free.CPU) && (want.Memory == 0 || want.Memory <= free.Memory) && (want.Pids == 0 || want.Pids <= free.Pids)
+		return want.FitsInto(free)
 	})
 }
 

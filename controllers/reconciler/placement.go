@@ -42,10 +42,10 @@ func (w *observed) place() placing {
 	return p
 }
 
-// misplaced returns why spec.placement requires a task to leave its node, or "".
+// misplaced returns why a task has to leave a node that is not drained, or "".
 func (w *observed) misplaced(t *v1.Task) string {
 	if why := w.unfit[t.Spec.Node]; why != "" {
 		return why
 	}
-	return cmp.Or(w.many[t.Metadata.Name], w.awayFromAnchor(t))
+	return cmp.Or(w.many[t.Metadata.Name], w.awayFromAnchor(t), w.mayHang(t))
 }

@@ -16,13 +16,14 @@ import (
 
 // observed is the state on which a plan depends.
 type observed struct {
-	svc    *v1.Service
-	all    []*v1.Task // all with the service's name, including those of an earlier service of that name
-	nodes  []*v1.Node
-	now    time.Time
-	room   int // how many objects may be written
-	on     func(node string) []*v1.Task
-	volume func(name string) (*v1.Volume, bool)
+	svc     *v1.Service
+	all     []*v1.Task // all with the service's name, including those of an earlier service of that name
+	nodes   []*v1.Node
+	now     time.Time
+	room    int // how many objects may be written
+	on      func(node string) []*v1.Task
+	volume  func(name string) (*v1.Volume, bool)
+	service func(name string) (*v1.Service, bool)
 	// restorable reports whether the Secrets and Configs of a revision are still there as they were.
 	restorable func(*v1.Revision) bool
 	// imageCopy may be nil.
@@ -78,9 +79,10 @@ type planner struct {
 	tasks map[slot]*v1.Task // the task that holds each slot
 	// leaving are outdated tasks and tasks that have to move. They run until the task that holds the slot is healthy.
 	leaving   map[slot]*v1.Task
-	resolving bool   // there is a task that resolves the image
-	moving    bool   // the task that the balancer moves has a successor
-	held      string // for which updates of dependencies new tasks wait
+	standIns  map[slot]bool // the slots with a stand-in that waits for a node
+	resolving bool          // there is a task that resolves the image
+	moving    bool          // the task that the balancer moves has a successor
+	held      string        // for which updates of dependencies new tasks wait
 }
 
 // makePlan returns the next step towards the desired state.
@@ -91,6 +93,7 @@ func makePlan(w observed) plan {
 	}
 	w.placing, w.options = w.place(), w.updateOptions()
 	d := &planner{observed: w, hash: w.template(), tasks: map[slot]*v1.Task{}, leaving: map[slot]*v1.Task{}}
+	d.standIns = map[slot]bool{}
 	d.plan = plan{status: w.svc.Status, causes: map[string]cause{}}
 	d.status.Inputs, d.status.Dependencies = w.inputs, w.dependsOn
 	d.resolveImage() // assignSlots depends on it
@@ -211,6 +214,8 @@ func (d *planner) fill(s slot) {
 		d.replaceLost(s, t)
 	case t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected:
 		d.retry(s, t)
+	case d.failsWithDisk(s, t):
+		d.runElsewhere(s, t)
 	case lacksImageVolumes(t):
 		d.giveImageVolumes(s, t)
 	case d.mustMove(t):
@@ -228,14 +233,10 @@ func (w *observed) lost(t *v1.Task) bool {
 	return t.Spec.Node != "" && (n == nil || n.Status.State == v1.NodeDown)
 }
 
-// booting reports whether the node of a task is not back after a cold start, so that the status of the task is outdated.
-func (w *observed) booting(t *v1.Task) bool {
+// overdue reports whether the node of a task is given more time to return, so that the status of the task is outdated.
+func (w *observed) overdue(t *v1.Task) bool {
 	n := w.named[t.Spec.Node]
-	return n != nil && isBooting(n)
-}
-
-func isBooting(n *v1.Node) bool {
-	return n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonBooting
+	return n != nil && v1.IsOverdue(n)
 }
 
 // retry replaces a task that its agent has given up, with the longest delay of its restart policy. A task whose node did not support
@@ -347,7 +348,7 @@ func (d *planner) isAvailable(t *v1.Task) bool {
 	if t == nil || !t.Status.Ready {
 		return false
 	}
-	if d.lost(t) || d.booting(t) {
+	if d.lost(t) || d.overdue(t) {
 		return false
 	}
 	n := d.named[t.Spec.Node]
@@ -407,7 +408,7 @@ func (d *planner) countUnready() (unready, completed, outdated int) {
 			outdated++
 		case done:
 			completed++
-		case t.Status.PID != 0 && !t.Status.Ready && !d.lost(t) && !d.booting(t):
+		case t.Status.PID != 0 && !t.Status.Ready && !d.lost(t) && !d.overdue(t):
 			unready++
 		}
 	}

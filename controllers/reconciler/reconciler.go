@@ -48,7 +48,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Event", Items: control.NoItems},
 			{Kind: "Trial", Items: control.NoItems},
 		}),
-		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Node.status.homes",
+		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Node.status.{homes,hostData}",
 			"Service.status.{observedGeneration,desired,tasks,updated,ready,unready,completed,count,image,previousImages,previousContainerImages}",
 			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions}",
 			"Revision", "Revision.spec", "Revision.status"},
@@ -67,7 +67,7 @@ func serviceOf(old, new meta.Object) []string {
 func nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && a.Spec == b.Spec &&
-			isBooting(a) == isBooting(b) &&
+			v1.IsOverdue(a) == v1.IsOverdue(b) && a.Status.DiskFault.Reason == b.Status.DiskFault.Reason &&
 			v1.SameFeatures(a, b) && stateSince(a).Equal(stateSince(b)) && v1.SamePlacementAttributes(a, b) {
 			return nil
 		}
@@ -103,6 +103,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	w := observed{svc: is, all: tasks, nodes: control.List[v1.Node](tx), now: tx.Now(), room: tx.Room() - own, up: c.Up, dependencies: supply,
 		on: func(node string) []*v1.Task { return control.Where[v1.Task](tx, v1.ByNode, node) }}
 	w.volume = func(name string) (*v1.Volume, bool) { return control.Get[v1.Volume](tx, name) }
+	w.service = func(name string) (*v1.Service, bool) { return control.Get[v1.Service](tx, name) }
 	w.imageCopy = func(name string) (*v1.ImageCopy, bool) { return control.Get[v1.ImageCopy](tx, name) }
 	w.allVolumes = func() []*v1.Volume { return control.List[v1.Volume](tx) }
 	w.restorable = func(r *v1.Revision) bool { return restorable(tx, r) }
@@ -142,8 +143,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		p.status.Inputs = nil
 	}
 	control.Modify(tx, svc, func(s *v1.Service) { s.Status = p.status })
-	recordHomes(tx, name, p.status.Nodes)
-	if !labelTasks(tx, &w, p.remove) {
+	if !w.recordHomes(tx, p.status.Nodes) || !labelTasks(tx, &w, p.remove) {
 		p.after = 1
 	}
 	p.recordEvents(tx, svc)

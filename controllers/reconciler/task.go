@@ -23,7 +23,6 @@ func (d *planner) newTask(s slot) *v1.Task {
 	}
 	t.Metadata.Annotate(v1.AnnotationRestartedAt, d.svc.Metadata.Annotations[v1.AnnotationRestartedAt])
 	t.Metadata.Annotate(v1.AnnotationCompose, d.svc.Metadata.Annotations[v1.AnnotationCompose])
-	t.Metadata.Annotate(v1.AnnotationFollowsOn, d.home(s))
 	if d.exact {
 		t.Metadata.Annotate(v1.AnnotationExactSources, "true")
 	}
@@ -39,6 +38,7 @@ func (d *planner) newTask(s slot) *v1.Task {
 		setLabel(t, set)
 	}
 	t.Metadata.Annotate(v1.AnnotationCreateHostPaths, d.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths])
+	d.tieToHome(t, s)
 	d.shareNetwork(t, s)
 	d.pinImages(t)
 	d.mount(t, s, d.perSlot)

@@ -64,6 +64,8 @@ func whyClosed(n *v1.Node) string {
 		return "runs an earlier release" // and would not report the volumes of an image
 	case n.Status.DiskFull != "":
 		return "has a full disk"
+	case v1.DiskFaultOf(n).Reason != "":
+		return "cannot write to its disk"
 	case v1.ActiveMachine(n) != "":
 		return "is duplicated"
 	case slices.ContainsFunc(n.Status.Blocked, func(b v1.Blockage) bool { return b.Traffic != v1.TrafficImages && b.Traffic != v1.TrafficAPI }):

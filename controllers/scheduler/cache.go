@@ -82,6 +82,10 @@ type Cache struct {
 	written []string
 	// settled is set if the last run had nothing left to do, and no node has changed since.
 	settled bool
+	// revisit is set if a task was passed over for a reason whose end may not trigger a run.
+	revisit bool
+	// departing are the assigned tasks that write storage and are on their way out. It is nil until a run needs it.
+	departing []*v1.Task
 	// volumes are those of the snapshot, with the nodes that this run has chosen.
 	volumes volumes
 }

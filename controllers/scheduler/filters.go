@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -46,12 +45,14 @@ var filters = []filter{
 	{"address", hasAddress, "1 node has no address left for a task", "%d nodes have no address left for a task", func(_ *v1.Task, p *nodeInfo) string {
 		return fmt.Sprintf("has %d tasks, and its subnet %s no address for more", p.tasks, p.node.Status.Subnet)
 	}},
+	diskSpace,
+	workingDisk,
 }
 
 func reservations(t *v1.Task) v1.ResourceList { return t.Spec.Resources.Reservations }
 
 func isRequiredNode(t *v1.Task, p *nodeInfo) bool {
-	only := cmp.Or(t.Spec.OnlyNode, t.Metadata.Annotations[v1.AnnotationFollowsOn])
+	only := v1.RequiredNode(t)
 	return only == "" || only == p.name
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/standin"
 	"warren.io/warren/runtime/control"
 )
 
@@ -24,13 +25,30 @@ func (s *Cache) holdBack(tx *control.Tx, t *v1.Task) bool {
 			continue
 		}
 		text := fmt.Sprintf("waits until %s has stopped, since the service writes a volume or a host path", old.Metadata.Name)
-		if reasons := []v1.PendingReason{{Cause: v1.CausePredecessor, Message: text}}; !slices.Equal(t.Status.Pending, reasons) {
-			s.written = append(s.written, t.Metadata.Name)
-			control.Modify(tx, t, func(t *v1.Task) { t.Status.Pending = reasons })
-		}
+		s.setPending(tx, t, v1.CausePredecessor, text)
 		return true
 	}
 	return false
+}
+
+func (s *Cache) setPending(tx *control.Tx, t *v1.Task, cause, message string) {
+	if reasons := []v1.PendingReason{{Cause: cause, Message: message}}; !slices.Equal(t.Status.Pending, reasons) {
+		s.written = append(s.written, t.Metadata.Name)
+		control.Modify(tx, t, func(t *v1.Task) { t.Status.Pending = reasons })
+	}
+}
+
+// isNeedlessStandIn reports whether the reconciler is about to remove a stand-in, since the node of its task is back.
+func isNeedlessStandIn(tx *control.Tx, t *v1.Task) bool {
+	if standin.For(t) == "" {
+		return false
+	}
+	old, ok := control.Get[v1.Task](tx, standin.For(t))
+	if !ok || !old.Metadata.Deleted.IsZero() {
+		return false
+	}
+	n, _ := control.Get[v1.Node](tx, old.Spec.Node)
+	return !standin.Needed(old, n)
 }
 
 // precedes reports whether t takes the place of old, also after their service was created again or has changed its mode.
@@ -55,11 +73,11 @@ func (s *Cache) waitsOnNode(t, old *v1.Task) bool {
 
 // homeReasons returns why a task is pending that stays on the node where its slot has written a host path.
 func homeReasons(tx *control.Tx, t *v1.Task, places []*nodeInfo, reasons []v1.PendingReason) []v1.PendingReason {
-	home := t.Metadata.Annotations[v1.AnnotationFollowsOn]
+	home := v1.RequiredNode(t)
 	if svc, ok := control.Get[v1.Service](tx, t.Spec.Service); !ok || home == "" || !slices.Contains(svc.Status.Nodes, home) {
 		return reasons
 	}
-	cause, what := "node", "is gone; to run it elsewhere, see warrenctl help compose"
+	cause, what := "node", "is gone; to run it elsewhere, see warrenctl help services"
 	for _, p := range places {
 		if p.name != home {
 			continue

@@ -14,10 +14,12 @@ var preferences = [...]struct {
 	rank func(*v1.Task, *nodeInfo) int
 	best string // why the node was chosen
 }{
+	{hasFullDisk, "has no full disk"},
 	{lastTried, "has not failed to fetch the image, or longest ago"},
 	{opensPort, "has the published port open already"},
 	{lessSpread, "is in the group of nodes with the fewest tasks of the service"},
 	{others, "had the fewest tasks of the service"},
+	{isLowOnDisk, "has disk space to spare"},
 	{lacksImage, "has the image"},
 	{lacksLayers, "has the image before it"},
 	{func(_ *v1.Task, p *nodeInfo) int { return p.tasks }, "had the fewest tasks"},

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -30,7 +29,7 @@ func explainEach(tx *control.Tx, t *v1.Task, places []*nodeInfo) {
 }
 
 func otherNode(t *v1.Task, _ *nodeInfo) string {
-	return fmt.Sprintf("is not %s, to which the task belongs", cmp.Or(t.Spec.OnlyNode, t.Metadata.Annotations[v1.AnnotationFollowsOn]))
+	return fmt.Sprintf("is not %s, to which the task belongs", v1.RequiredNode(t))
 }
 
 func notReady(_ *v1.Task, p *nodeInfo) string {

@@ -2,9 +2,11 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -36,6 +38,9 @@ func taskChanged(old, new meta.Object) []string {
 	if old == nil {
 		return nil
 	}
+	if old.Meta().Deleted.IsZero() != new.Meta().Deleted.IsZero() && new.(*v1.Task).Spec.WritesStorage() {
+		return control.One(old, new) // see awaitWriter
+	}
 	a, b := &old.(*v1.Task).Status, &new.(*v1.Task).Status
 	if !a.Phase.Terminal() && b.Phase.Terminal() || new.(*v1.Task).Spec.HasDevices() && !(a.Initialized == b.Initialized && slices.Equal(a.Devices, b.Devices)) {
 		return control.One(old, new)
@@ -48,6 +53,7 @@ func nodeChanged(old, new meta.Object) []string {
 		a, b := old.(*v1.Node).Status, new.(*v1.Node).Status
 		if old.(*v1.Node).Spec == new.(*v1.Node).Spec && a.State == b.State && a.Capacity == b.Capacity && a.Version == b.Version && maps.Equal(a.Devices, b.Devices) &&
 			maps.EqualFunc(a.DeviceNames, b.DeviceNames, slices.Equal) && v1.SameKept(old.(*v1.Node), new.(*v1.Node)) &&
+			a.DiskFault == b.DiskFault && a.DiskFree == b.DiskFree &&
 			v1.SamePlacementAttributes(old.(*v1.Node), new.(*v1.Node)) {
 			return nil
 		}
@@ -98,6 +104,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 	}
 	var result control.Result
 	s.written, s.settled = nil, true
+	s.departing = nil
 	for len(changed) > 0 {
 		t, ok := control.Get[v1.Task](tx, changed[0])
 		if tx.Room() == 0 || ok && tx.Room() <= len(s.unplacedVolumes(t)) {
@@ -113,6 +120,10 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		if changed = changed[1:]; !all && !s.settled { // there is less room now for all following tasks
 			all, changed = true, pendingTasks(tx, name)
 		}
+	}
+	if s.revisit {
+		s.revisit, s.settled = false, false
+		result.After = cmp.Or(result.After, time.Second)
 	}
 	if !room {
 		s.settled, result.After = false, 1
@@ -168,6 +179,10 @@ func withFirst(first, all []string) []string {
 }
 
 func (s *Cache) assign(tx *control.Tx, t *v1.Task, places []*nodeInfo) {
+	if isNeedlessStandIn(tx, t) {
+		s.revisit = true
+		return
+	}
 	rankSpread(t, places)
 	best, refused := choose(t, places)
 	if best == nil {
@@ -180,7 +195,7 @@ func (s *Cache) assign(tx *control.Tx, t *v1.Task, places []*nodeInfo) {
 		explainEach(tx, t, places)
 		return
 	}
-	if s.holdBack(tx, t) {
+	if s.holdBack(tx, t) || s.awaitWriter(tx, t, best) {
 		return
 	}
 	tx.Reason(t, nil, "%s", choice(t, best, refused, places))

@@ -25,7 +25,7 @@ const reasonUnknown = "Unknown"
 // whyUnknown returns why the state of a node's tasks is unknown, "" if it is known.
 func whyUnknown(n *v1.Node) string {
 	ready := n.Status.Conditions.Find(v1.ConditionReady)
-	if n.Status.State != v1.NodeDown && ready.Reason != v1.ReasonRecovered && ready.Reason != v1.ReasonBooting {
+	if n.Status.State != v1.NodeDown && ready.Reason != v1.ReasonRecovered && !v1.IsOverdue(n) {
 		return ""
 	}
 	return fmt.Sprintf("node %s is %s: %s", n.Metadata.Name, n.Status.State, compat.Silence(ready))

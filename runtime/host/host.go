@@ -63,6 +63,9 @@ type Task struct {
 	Admitted       netip.Addr
 	// CreateHostPaths are the host paths that are created as directories if they are missing.
 	CreateHostPaths []string
+	// HostData are host paths that earlier tasks have written. If this machine has never had one of them and nothing is
+	// there, the State is Pulling with the Reason HostDataMissing until something is.
+	HostData []string
 	// Origin is stored with the log.
 	Origin LogOrigin
 

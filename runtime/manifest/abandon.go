@@ -12,8 +12,8 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// Abandoned is a volume with data that no service would mount any more, while a new and empty one takes its place. That happens by
-// accident where names are derived: from the directory of a Compose project, a mounted directory, or a namespace.
+// Abandoned is a volume with data that no service would mount any more, while a new and empty one takes its place. That happens
+// when a volume is renamed, or what its name is derived from: a Compose project, a mounted directory, or a namespace.
 type Abandoned struct {
 	// Service has Volume at Path so far.
 	Service, Path, Volume string
@@ -26,7 +26,7 @@ type Abandoned struct {
 // String says what would happen, and how to keep the data.
 func (a Abandoned) String() string {
 	text := fmt.Sprintf("service %s gets %s at %s, and leaves the data in volume %s behind; to keep the data, keep the earlier name "+
-		"(name: in a Compose file, a mounted directory, a namespace)",
+		"(of the volume, name: in a Compose file, a mounted directory, a namespace)",
 		a.Successor, strings.TrimSpace("an empty volume "+a.Empty), a.Path, a.Volume)
 	switch {
 	case a.Empty == "":

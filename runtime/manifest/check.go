@@ -38,6 +38,7 @@ const (
 	JobFailed        FindingReason = "JobFailed"
 	RejectedRevision FindingReason = "RejectedRevision"
 	ScheduleRemoved  FindingReason = "ScheduleRemoved"
+	SecondWriter     FindingReason = "SecondWriter"
 	SeedUnused       FindingReason = "SeedUnused"
 	SingleWriter     FindingReason = "SingleWriter"
 )
@@ -75,6 +76,7 @@ func Check(plan Plan, o Options, before State) []Finding {
 		c.byKey[step.Key] = step
 	}
 	c.abandonedVolumes(o)
+	c.forgottenWriters(o)
 	c.rejectedRevisions()
 	c.failedJobs()
 	c.hostPaths()

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -40,7 +41,7 @@ func (c *checker) data(step Step) {
 	}
 }
 
-// abandonedVolumes finds the converted services that get an empty volume in place of their data.
+// abandonedVolumes finds the services that get an empty volume in place of their data.
 func (c *checker) abandonedVolumes(o Options) {
 	var objects []meta.Object
 	for _, step := range c.steps {
@@ -48,12 +49,31 @@ func (c *checker) abandonedVolumes(o Options) {
 			objects = append(objects, step.To)
 		}
 	}
-	converted := func(s *v1.Service) bool {
-		return s.Metadata.Annotations[v1.AnnotationCompose] != "" || s.Metadata.Annotations[v1.AnnotationKubernetes] != ""
-	}
-	for _, a := range findAbandoned(c.before, objects, o, converted) {
+	for _, a := range findAbandoned(c.before, objects, o, func(*v1.Service) bool { return true }) {
 		if !a.OfImage || a.Service != a.Successor { // see coveredVolume
 			c.add(DataAbandoned, meta.Key{Kind: v1.ServiceKind.Name, Name: a.Successor}, "%s", a)
+		}
+	}
+}
+
+// forgottenWriters finds the services that a set no longer contains, but that stay and write the storage of a new one.
+// That is a rename without pruning.
+func (c *checker) forgottenWriters(o Options) {
+	for _, step := range c.steps {
+		next, ok := step.To.(*v1.Service)
+		if !ok || step.Action != Created || o.Set == "" || !next.Spec.WritesStorage() {
+			continue
+		}
+		for _, x := range c.before(v1.ServiceKind) {
+			old := x.(*v1.Service)
+			if _, planned := c.byKey[old.Key()]; planned || old.Metadata.Labels[SetLabel] != o.Set {
+				continue
+			}
+			if m := next.Spec.CommonStorage(&old.Spec.TaskTemplate, true); m != nil {
+				c.add(SecondWriter, step.Key, "service %s writes %s, as does service %s, which the files no longer contain; "+
+					"unless that one is pruned or deleted, both run", step.Key.Name, cmp.Or(m.HostPath, "volume "+m.Volume),
+					old.Metadata.Name)
+			}
 		}
 	}
 }

@@ -25,12 +25,7 @@ func (s Store) compare(ctx context.Context, v v1.SetVersion, objects []meta.Obje
 	if v.Force || IsTemporary(err) {
 		return plan, err
 	}
-	// The names in Warren's own manifests are written by hand, also in those that warrenctl convert has made of a Compose file.
-	derived := func(svc *v1.Service) bool {
-		a := svc.Metadata.Annotations
-		return a[v1.AnnotationKubernetes] != "" || a[v1.AnnotationCompose] != "" && len(v.Files.Projects) > 0
-	}
-	abandoned, failed := manifest.FindAbandoned(ctx, s.Store, objects, o, derived)
+	abandoned, failed := manifest.FindAbandoned(ctx, s.Store, objects, o, func(*v1.Service) bool { return true })
 	if len(abandoned) == 0 {
 		return plan, errors.Join(err, failed)
 	}

@@ -8,7 +8,10 @@ import (
 func (v *Input) nodeAspects(n *v1.Node) []Assessment {
 	st := &n.Status
 	all := []Assessment{v.assessNode(n).in(v1.TopicNode)}
-	if st.DiskFull != "" {
+	if fault := v1.DiskFaultOf(n); fault.PreventsTasks() {
+		a := assessed(Failing, v1.ConditionDiskFault, "it cannot write to its disk: %s", fault.Message)
+		all = append(all, a.since(st.Conditions.Find(v1.ConditionDiskFault).TransitionTime).in(v1.TopicDisk))
+	} else if st.DiskFull != "" {
 		all = append(all, assessed(Degraded, v1.ConditionDiskFull, "a disk is full: %s", st.DiskFull).in(v1.TopicDisk))
 	}
 	if c, failing := failingBackup(n); failing {

@@ -66,7 +66,7 @@ func (v *Input) unavailableSince(svc *v1.Service, tasks []*v1.Task) time.Time {
 	if c := svc.Status.Conditions.Find(v1.ConditionAvailable); c.Status == meta.False {
 		return c.TransitionTime
 	}
-	if i := slices.IndexFunc(tasks, v.booting); i >= 0 { // the task still says that it is ready
+	if i := slices.IndexFunc(tasks, v.overdue); i >= 0 { // the task still says that it is ready
 		return v.nodeOf(tasks[i]).Status.Conditions.Find(v1.ConditionReady).TransitionTime
 	}
 	return time.Time{}
@@ -237,7 +237,11 @@ func AssessRollout(v Input, svc *v1.Service) Assessment {
 		return Assessment{}
 	case census.Running == 0 && census.Away >= st.Desired:
 		node := meta.Key{Kind: v1.NodeKind.Name, Name: census.Node}
-		return assessed(Progressing, ReasonNodeDown, "waits for node %s, which is down", node.Name).because(node)
+		problem := "is down"
+		if n := nodes.ByName[node.Name]; n != nil && n.Status.State != v1.NodeDown {
+			problem = "cannot write to its disk"
+		}
+		return assessed(Progressing, ReasonNodeDown, "waits for node %s, which %s", node.Name, problem).because(node)
 	case r.Phase == v1.RolloutPaused:
 		return assessed(Paused, ReasonWaiting, "%s", r.Message)
 	case slices.ContainsFunc(tasks, v1.FetchesImage), problem.Health == Healthy && (delayed || onStandby(svc)):

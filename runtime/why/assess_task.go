@@ -40,7 +40,9 @@ func (v *Input) assessTask(svc *v1.Service, t *v1.Task) Assessment {
 		return Assessment{}
 	case !t.Metadata.Deleted.IsZero():
 		return assessed(Progressing, v1.ReasonStopping, "is stopping")
-	case v.booting(t):
+	case v.overdue(t) && v.readyReason(t) == v1.ReasonIsolated:
+		return assessed(Degraded, v1.ReasonIsolated, "is on node %s, which is not heard", node.Name).because(node)
+	case v.overdue(t):
 		return assessed(Progressing, v1.ReasonBooting, "waits for node %s to boot", node.Name).because(node)
 	case v.lost(t):
 		return assessed(Failing, ReasonNodeDown, "is on node %s, which is down", node.Name).because(node)
@@ -76,7 +78,7 @@ func (v *Input) serves(svc *v1.Service, t *v1.Task) bool {
 	switch st := &t.Status; {
 	case st.Phase == v1.TaskComplete:
 		return !isServer(svc)
-	case v.lost(t), v.booting(t):
+	case v.lost(t), v.overdue(t):
 		return false
 	case st.Ready:
 		return !v.isBetweenCrashes(svc, t) && !v.awaitsReport(svc, t)
@@ -157,6 +159,12 @@ func (v *Input) assessServingTask(t *v1.Task) Assessment {
 	if full := v.fullDisk(t); full != "" {
 		return assessed(Degraded, v1.ConditionDiskFull, "is running, but %s", full)
 	}
+	if n := v.nodeOf(t); v1.DiskFaultOf(n).PreventsTasks() {
+		return assessed(Degraded, v1.ConditionDiskFault, "is running, but %s", describeDiskFault(n))
+	}
+	if v.readyReason(t) == v1.ReasonStopped {
+		return assessed(Progressing, v1.ReasonStopped, "was running when warren was stopped on node %s", t.Spec.Node)
+	}
 	for _, w := range v.warnings(t) {
 		if v.stillMatters(w) {
 			return assessed(Degraded, w.Reason, "is running, but %s", w.Message).since(w.at)
@@ -188,7 +196,7 @@ func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
 	case st.Failures > 0:
 	case retriesPull:
 		a.Reason = v1.ReasonImagePull
-	case t.Spec.Node == "" && len(st.Pending) > 0 && !v1.WaitsForPredecessor(t):
+	case t.Spec.Node == "" && len(st.Pending) > 0 && !waitsForStop(t):
 		a.Reason = "Unschedulable"
 	case t.Spec.Node != "" && !slices.Contains(startReasons, st.Reason):
 	case v.within(t.Metadata.Created, startTime), v.within(st.StartedAt, startTime):
@@ -197,6 +205,15 @@ func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
 		a.Health = Degraded
 	}
 	return a
+}
+
+// waitsForStop reports whether a task gets a node as soon as another one has stopped.
+func waitsForStop(t *v1.Task) bool {
+	return v1.WaitsForPredecessor(t) || len(t.Status.Pending) == 1 && t.Status.Pending[0].Cause == v1.CauseWriter
+}
+
+func describeDiskFault(n *v1.Node) string {
+	return "node " + n.Metadata.Name + " cannot write to its disk: " + n.Status.DiskFault.Message
 }
 
 // DescribeProblem says why a task does not serve, without the parts that change with each attempt.
@@ -227,7 +244,7 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 		}
 	}
 	n := v.nodeOf(t)
-	if n == nil && svc != nil && v.isAnyNodeDown() {
+	if n == nil && svc != nil && v.isAnyNodeOut() {
 		n = get[v1.Node](v, v.nodes().Awaited(svc, t))
 	}
 	switch {
@@ -235,6 +252,10 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 		return meta.Key{}, ""
 	case n.Status.State == v1.NodeDown, n.Status.State == v1.NodeSuspect:
 		return n.Key(), fmt.Sprintf("node %s is %s", n.Metadata.Name, strings.ToLower(string(n.Status.State)))
+	case v1.DiskFaultOf(n).PreventsTasks():
+		return n.Key(), describeDiskFault(n)
+	case t.Status.Reason == v1.ReasonHostDataMissing:
+		return n.Key(), "see warrenctl help services"
 	case n.Status.DiskFull != "":
 		return n.Key(), "a disk of node " + n.Metadata.Name + " is full"
 	}
@@ -251,9 +272,10 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 	return meta.Key{}, ""
 }
 
-func (v *Input) isAnyNodeDown() (found bool) {
+func (v *Input) isAnyNodeOut() (found bool) {
 	v.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
-		found = o.(*v1.Node).Status.State == v1.NodeDown
+		n := o.(*v1.Node)
+		found = n.Status.State == v1.NodeDown || v1.DiskFaultOf(n).PreventsTasks()
 		return !found
 	})
 	return found

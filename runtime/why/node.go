@@ -26,6 +26,9 @@ func (s *explainer) node(n *v1.Node) {
 	case v1.ActiveMachine(n) != "":
 		s.setCause("is ready, but %s", n.Status.Conditions.Find(v1.ConditionDuplicated).Message)
 		s.addCommand("warren reset   # on the copy, and then warren join")
+	case v1.DiskFaultOf(n).PreventsTasks():
+		s.setCause("gets no new tasks, since it cannot write to its disk: %s", n.Status.DiskFault.Message)
+		s.addCommand("warrenctl help troubleshooting   # a disk has failed")
 	case n.Status.DiskFull != "":
 		s.setCause("is ready, but a disk is full: %s", n.Status.DiskFull)
 		s.addCommand("warrenctl help troubleshooting   # a disk is full")

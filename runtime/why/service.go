@@ -28,9 +28,13 @@ func (s *explainer) service(svc *v1.Service) {
 	case waits != nil:
 		s.setCause("is not up to date: the update is waiting for %s, which %s", waits.Metadata.Name, s.describeTask(waits))
 		s.addNextCommand(waits)
-	case slices.ContainsFunc(ill, s.booting):
-		t := ill[slices.IndexFunc(ill, s.booting)]
-		s.setCause("is waiting for nodes to boot: %s %s", t.Metadata.Name, s.describeTask(t))
+	case slices.ContainsFunc(ill, s.overdue):
+		t := ill[slices.IndexFunc(ill, s.overdue)]
+		awaited := "boot"
+		if s.readyReason(t) == v1.ReasonIsolated {
+			awaited = "be heard again"
+		}
+		s.setCause("is waiting for nodes to %s: %s %s", awaited, t.Metadata.Name, s.describeTask(t))
 		s.addCommand("warrenctl get nodes")
 	case len(ill) > 0:
 		s.setCause("has %d of %s ready: %s %s%s", st.Ready, count(st.Desired, "task"), ill[0].Metadata.Name, s.describeTask(ill[0]), others(len(ill)-1))
@@ -250,7 +254,7 @@ func (v *Input) tasks(index, value string) []*v1.Task {
 func (v *Input) notReady(tasks []*v1.Task) []*v1.Task {
 	var out []*v1.Task
 	for _, t := range tasks {
-		if (!t.Status.Ready || v.lost(t) || v.booting(t)) && t.Status.Phase != v1.TaskComplete {
+		if (!t.Status.Ready || v.lost(t) || v.overdue(t)) && t.Status.Phase != v1.TaskComplete {
 			out = append(out, t)
 		}
 	}
@@ -264,10 +268,18 @@ func (v *Input) lost(t *v1.Task) bool {
 	return t.Spec.Node != "" && (n == nil || n.Status.State == v1.NodeDown)
 }
 
-// booting reports whether a task's node has not been heard since a cold start, so that its status is outdated.
-func (v *Input) booting(t *v1.Task) bool {
+// overdue reports whether a task's node is given more time to return, so that its status is outdated.
+func (v *Input) overdue(t *v1.Task) bool {
 	n := v.nodeOf(t)
-	return n != nil && n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonBooting
+	return n != nil && v1.IsOverdue(n)
+}
+
+// readyReason returns the reason for the state of a task's node, or "".
+func (v *Input) readyReason(t *v1.Task) string {
+	if n := v.nodeOf(t); n != nil {
+		return n.Status.Conditions.Find(v1.ConditionReady).Reason
+	}
+	return ""
 }
 
 // weight is how much information a task has about a problem.

@@ -72,6 +72,9 @@ func (s *explainer) describeTask(t *v1.Task) string {
 // dataWords returns why a task waits for a node that is down.
 func dataWords(t *v1.Task) string {
 	names := meta.SortedKeys(t.Spec.Volumes())
+	if paths := t.Spec.DataPaths(); len(names) == 0 && len(paths) > 0 {
+		return "; it writes " + strings.Join(paths, " and ") + " on that node"
+	}
 	if len(names) == 0 {
 		return ""
 	}
@@ -92,7 +95,7 @@ func (s *explainer) describeStopping(t *v1.Task) string {
 func (v *Input) describePending(t *v1.Task) string {
 	words := v.Explanations[taskKey(t.Metadata.Name)]
 	switch {
-	case v1.WaitsForPredecessor(t):
+	case waitsForStop(t):
 		return "is pending: it " + t.Status.Pending[0].Message
 	case len(words) == 1 && (len(t.Spec.Volumes()) == 0 || len(t.Status.Pending) == 0): // otherwise Pending says where the data is
 		return "is pending: no node fits: " + words[0]

@@ -69,7 +69,8 @@ func TestWaitMessageForManagers(t *testing.T) {
 	task.Spec.Mounts = []v1.Mount{{Volume: "data", Path: "/data"}}
 
 	d := decision{wanted: true, want: host.Task{Attempt: 1}}
-	d.waitForStray(task, nil, nil, []host.State{{Name: "db-1-1", Phase: host.Running}})
+	d.status.Reason = v1.ReasonPrepared
+	d.waitForWriters(task, nil, nil, processes{stray: "db-1-1"})
 	if want := "waits until "; !strings.HasPrefix(d.status.Message, want) {
 		t.Errorf("message = %q, want it to begin with %q", d.status.Message, want)
 	}

@@ -52,9 +52,10 @@ func joinNetwork(t *v1.Task, all []*v1.Task, containers []host.Task) {
 	}
 }
 
-// allowHostPaths tells the containers of a task which missing host paths are created.
+// allowHostPaths tells the containers of a task which missing host paths are created, and which must have data.
 func allowHostPaths(t *v1.Task, containers []host.Task) {
 	for i := range containers {
 		containers[i].CreateHostPaths = v1.HostPathsToCreate(t)
+		containers[i].HostData = hostDataOf(t)
 	}
 }

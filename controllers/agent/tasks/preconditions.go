@@ -219,26 +219,7 @@ func (c *Controller) mustWait(tx *control.Tx, t *v1.Task, all []*v1.Task) bool {
 			free = free.Minus(x.Spec.Resources.Reservations)
 		}
 	}
-	return v1.LacksDevice(n, t, all) != nil || want.CPU > 0 && free.CPU < 0 || want.Memory > 0 && free.Memory < 0 || want.Pids > 0 && free.Pids < 0
-}
-
-// waitForStray keeps a task that writes storage from starting beside a container of its slot that has no task any more: the task was
-// deleted before this node could report that it runs, or a recovery does not know it.
-func (d *decision) waitForStray(t *v1.Task, s *host.State, all []*v1.Task, seen []host.State) {
-	if !d.wanted || attemptOf(s) > 0 || d.want.Attempt == 0 || !t.Spec.WritesStorage() {
-		return
-	}
-	slot := func(task string) string { return strings.TrimRight(task, "0123456789") }
-	for i := range seen {
-		x := &seen[i]
-		name := cmp.Or(x.Within, x.Name)
-		if slot(name) != slot(t.Metadata.Name) || x.Phase != host.Creating && x.Phase != host.Running && x.Phase != host.Stopping ||
-			slices.ContainsFunc(all, func(known *v1.Task) bool { return known.Metadata.Name == name && known.Metadata.UID == x.UID }) {
-			continue
-		}
-		d.hold(s, v1.ReasonPrepared, fmt.Sprintf("waits until container %s has stopped: the cluster knows no task for it, and it may write the same files", x.Name))
-		return
-	}
+	return v1.LacksDevice(n, t, all) != nil || !want.FitsInto(free.Plus(want))
 }
 
 // addSources adds the delivered Secrets and Configs to a task. While any is missing there is no further attempt; only the image is

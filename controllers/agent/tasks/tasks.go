@@ -95,7 +95,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		}
 		d.switchTemplate(given[i], t, s)
 		c.addVolumes(tx, t, s, all, running, &d)
-		d.waitForStray(t, s, all, states)
+		d.waitForWriters(t, s, all, running)
 		d.addSources(t, s, delivered)
 		c.checkDependencies(tx, t, s, all, states, &d)
 		d.waitForNetworkOwner(t, s, all, states)

@@ -83,8 +83,7 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 		if other := writer(t, name, all, running); other != "" {
 			reason, wait = v1.ReasonPrepared, fmt.Sprintf("waits until %s has stopped, which writes volume %s", other, name)
 		} else if running.stray != "" {
-			reason, wait = v1.ReasonPrepared, fmt.Sprintf("waits until container %s has stopped: the cluster knows no task for it, so it may write volume %s; "+
-				"one that a recovery left is stopped by: warren stop, warren recover --stop-unknown, warren run", running.stray, name)
+			reason, wait = v1.ReasonPrepared, strayMessage(running.stray, "volume "+name)
 		}
 	}
 	attempt := 0

@@ -121,7 +121,7 @@ func (p *planner) lost(t *v1.Task) string {
 func (p *planner) isBound(t *v1.Task) bool {
 	rules := p.spec.Placement.ParseConstraints()
 	fits := func(n *v1.Node) bool { return n.Metadata.Name != t.Spec.Node && rules.FirstUnmet(n) == "" }
-	return t.Spec.OnlyNode != "" || len(t.Spec.Volumes()) > 0 || t.Spec.WritesHostPath() || !slices.ContainsFunc(p.Nodes, fits)
+	return t.Spec.OnlyNode != "" || len(t.Spec.Volumes()) > 0 || len(t.Spec.DataPaths()) > 0 || !slices.ContainsFunc(p.Nodes, fits)
 }
 
 // evicted returns the reason with which a task has to make way for a drain or for work on one of its volumes, or "". These wait for a
@@ -132,6 +132,9 @@ func (p *planner) evicted(t *v1.Task) string {
 	}
 	if p.InTheWay != nil && p.InTheWay(t) {
 		return v1.StopDisplaced
+	}
+	if v1.DiskFaultOf(p.node(t.Spec.Node)).PreventsTasks() && t.Status.PID == 0 && !p.isBound(t) {
+		return v1.StopDiskFault
 	}
 	reason, cause := "", ""
 	if n := p.node(t.Spec.Node); n != nil && n.Spec.Drain == v1.DrainForce {

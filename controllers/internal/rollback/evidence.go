@@ -18,6 +18,8 @@ const (
 	maxCrashes = 3
 	// maxHang is how long a process that was ready may fail its readiness check.
 	maxHang = time.Minute
+	// diskNoticeTime is how long a node may take to report the disk fault for which it cannot start a task.
+	diskNoticeTime = 20 * time.Second
 	// recheckInterval is how often a task is looked at that may be about to fail.
 	recheckInterval = 5 * time.Second
 	// retention is how long a task is remembered after the last query.
@@ -59,6 +61,8 @@ type record struct {
 	// excusedFailures is the number of failures in a row that are not the task's fault.
 	excusedFailures int
 	excusedSince    time.Time
+	// created is when the task was first examined.
+	created time.Time
 }
 
 func (h *History) recordOf(svc *v1.Service, t *v1.Task, now time.Time) *record {
@@ -68,8 +72,8 @@ func (h *History) recordOf(svc *v1.Service, t *v1.Task, now time.Time) *record {
 	r := h.tasks[t.Metadata.Name]
 	if r == nil || r.uid != t.Metadata.UID || now.Before(r.queried) {
 		h.sweep(now)
-		r = &record{uid: t.Metadata.UID, failing: t.Status.Failures > 0}
-		if rollout := svc.Status.Rollout; rollout == nil || !rollout.Failed { // another leader may have excused them
+		r = &record{uid: t.Metadata.UID, failing: t.Status.Failures > 0, created: now}
+		if !hasFailed(svc) { // another leader may have excused them
 			r.excusedFailures = t.Status.Failures
 		}
 		h.tasks[t.Metadata.Name] = r
@@ -77,6 +81,8 @@ func (h *History) recordOf(svc *v1.Service, t *v1.Task, now time.Time) *record {
 	r.queried = now
 	return r
 }
+
+func hasFailed(svc *v1.Service) bool { return svc.Status.Rollout != nil && svc.Status.Rollout.Failed }
 
 func (h *History) sweep(now time.Time) {
 	if h.tasks == nil {
@@ -119,6 +125,9 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
 	failsInARow := st.Failures >= MaxFailures && st.Failures > r.excusedFailures
+	if cannotStart && now.Sub(r.created) < diskNoticeTime && !hasFailed(svc) {
+		failsInARow = false
+	}
 	keepsEnding := r.crashes >= maxCrashes || r.earlyExits >= MaxFailures
 	if !e.Excused {
 		e.Fails = why.IsGivenUp(svc, t) || failsInARow || keepsEnding || staysUnready

@@ -37,7 +37,9 @@ func (j *Judge) excuseOf(svc *v1.Service, t *v1.Task) excuse {
 		return noExcuse
 	}
 	if cause, found := why.OutsideCause(why.InputOf(j.Tx), svc, t); found {
-		if n, ok := control.Get[v1.Node](j.Tx, cause.Name); ok && n.Key() == cause && n.Status.State == v1.NodeReady {
+		n, ok := control.Get[v1.Node](j.Tx, cause.Name)
+		isUp := ok && n.Key() == cause && n.Status.State == v1.NodeReady
+		if isUp && !v1.DiskFaultOf(n).PreventsTasks() && st.Reason != v1.ReasonHostDataMissing {
 			return weakExcuse
 		}
 		return strongExcuse

@@ -58,7 +58,8 @@ func printNodeResources(p *ctl.Program, n *v1.Node, related []meta.Object) {
 	for _, o := range resource.SelectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: v1.ByNode, Value: n.Metadata.Name}) {
 		t := o.(*v1.Task)
 		if !t.Status.Phase.Terminal() {
-			reserved, limits = sumResources(reserved, t.Spec.Resources.Reservations), sumResources(limits, t.Spec.Resources.Limits.ResourceList)
+			reserved = reserved.Plus(t.Spec.Resources.Reservations)
+			limits = limits.Plus(limitsOf(t.Spec.Resources.Limits))
 		}
 	}
 	has := n.Status.Capacity
@@ -69,11 +70,18 @@ func printNodeResources(p *ctl.Program, n *v1.Node, related []meta.Object) {
 		{"pids", ctl.CountOrEmpty(has.Pids), formatShare(ctl.CountOrEmpty(reserved.Pids), reserved.Pids, has.Pids),
 			formatShare(ctl.CountOrEmpty(limits.Pids), limits.Pids, has.Pids)},
 	}
+	if has.Disk > 0 {
+		share := func(b meta.Bytes) string { return formatShare(v1.Size(b), int64(b), int64(has.Disk)) }
+		t = append(t, []string{"disk", v1.Size(has.Disk), share(reserved.Disk), share(limits.Disk)})
+	}
 	printer.Section(p, t)
 }
 
-func sumResources(a, b v1.ResourceList) v1.ResourceList {
-	return v1.ResourceList{CPU: a.CPU + b.CPU, Memory: a.Memory + b.Memory, Pids: a.Pids + b.Pids}
+// limitsOf returns limits as a list, with the disk limit that they keep beside it.
+func limitsOf(l v1.Limits) v1.ResourceList {
+	all := l.ResourceList
+	all.Disk = l.Disk
+	return all
 }
 
 func formatShare(text string, part, whole int64) string {

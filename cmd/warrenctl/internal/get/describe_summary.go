@@ -134,13 +134,7 @@ func templateLines(t *v1.TaskTemplate) [][2]string {
 	}, append(optionLines(t), mountLines(t.Mounts)...)...)
 }
 
-func formatLimits(l v1.Limits) string {
-	text := formatResources(l.ResourceList)
-	if l.Disk == 0 {
-		return text
-	}
-	return strings.TrimPrefix(text+", disk "+v1.Size(l.Disk), ", ")
-}
+func formatLimits(l v1.Limits) string { return formatResources(limitsOf(l)) }
 
 func formatResources(r v1.ResourceList) string {
 	var out []string
@@ -152,6 +146,9 @@ func formatResources(r v1.ResourceList) string {
 	}
 	if r.Pids != 0 {
 		out = append(out, "pids "+ctl.CountOrEmpty(r.Pids))
+	}
+	if r.Disk != 0 {
+		out = append(out, "disk "+v1.Size(r.Disk))
 	}
 	return strings.Join(out, ", ")
 }

@@ -16,12 +16,14 @@ func (t target) putMount(m v1.Mount) {
 }
 
 func addMount(t target, s string) error {
-	f, err := parseFields(s, "type", "source src", "target dst destination", "readonly ro", "volume-nocopy", "tmpfs-size", "tmpfs-mode")
+	f, err := parseFields(s, "type", "source src", "target dst destination", "readonly ro", "volume-nocopy", "tmpfs-size", "tmpfs-mode",
+		"same-on-all-nodes")
 	if err != nil {
 		return err
 	}
 	m := v1.Mount{Path: f["target"], Mode: f["tmpfs-mode"]}
-	var errs [3]error
+	var errs [4]error
+	m.SameOnAllNodes, errs[3] = isOn(f, "same-on-all-nodes")
 	m.ReadOnly, errs[0] = isOn(f, "readonly")
 	m.NoCopy, errs[1] = isOn(f, "volume-nocopy")
 	switch kind := cmp.Or(f["type"], "volume"); {

@@ -74,6 +74,8 @@ func limitOptions() []option {
 			set: field(func(t target) *meta.CPU { return &t.Resources.Reservations.CPU }, meta.ParseCPU)},
 		{names: "reserve-memory", verbs: services, usage: "reserve this `SIZE` of memory for each task",
 			set: field(func(t target) *meta.Bytes { return &t.Resources.Reservations.Memory }, size)},
+		{names: "reserve-disk", verbs: services, usage: "reserve this `SIZE` of disk space for each task",
+			set: field(func(t target) *meta.Bytes { return &t.Resources.Reservations.Disk }, size)},
 		{names: "ulimit", verbs: services, usage: "limit each process by `NAME=SOFT[:HARD]`", add: addUlimit, removes: "the ulimit `NAME`",
 			remove: func(t target, name string) error { delete(t.Ulimits, name); return nil }},
 	}

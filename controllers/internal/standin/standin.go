@@ -1,0 +1,25 @@
+// Package standin has what the reconciler and the scheduler agree on about stand-ins. A stand-in is the successor of a
+// task whose node is down or cannot run it. The task keeps its slot until the stand-in has a node, so a task that has
+// nowhere else to go is not restarted when its node returns.
+package standin
+
+import v1 "warren.io/warren/apis/v1"
+
+// annotation is not a field, since a stand-in may go to a node of an earlier release.
+const annotation = "warren.io/stands-in-for"
+
+// Mark makes next the stand-in of t.
+func Mark(next, t *v1.Task) { next.Metadata.Annotate(annotation, t.Metadata.Name) }
+
+// For returns the name of the task for which t was created as a stand-in, or "".
+func For(t *v1.Task) string { return t.Metadata.Annotations[annotation] }
+
+// Needed reports whether the node of a task keeps it from serving. n is nil if the node is gone.
+func Needed(t *v1.Task, n *v1.Node) bool {
+	return n == nil || n.Status.State == v1.NodeDown || FailsWithDisk(t, n)
+}
+
+// FailsWithDisk reports whether a task that should run does not, while its node cannot write.
+func FailsWithDisk(t *v1.Task, n *v1.Node) bool {
+	return v1.DiskFaultOf(n).Reason != "" && !t.Status.Ready && !t.Status.Phase.Terminal()
+}

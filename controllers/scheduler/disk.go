@@ -1,0 +1,70 @@
+package scheduler
+
+import (
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/standin"
+)
+
+var diskSpace = filter{
+	cause: "disk",
+	admits: func(t *v1.Task, p *nodeInfo) bool {
+		return reservations(t).Disk == 0 || reservations(t).Disk <= p.freeDisk(t)
+	},
+	one:  "1 node lacks disk space",
+	many: "%d nodes lack disk space",
+	detail: func(t *v1.Task, p *nodeInfo) string {
+		return lacks("disk space", size(reservations(t).Disk), size(p.freeDisk(t)), size(p.node.Status.Capacity.Disk))
+	},
+}
+
+// workingDisk is the last filter, so its cause means that the task fits once the disk works again.
+var workingDisk = filter{
+	cause: v1.CauseDiskFault,
+	admits: func(t *v1.Task, p *nodeInfo) bool {
+		fault := v1.DiskFaultOf(p.node)
+		return fault.Reason == "" || !fault.PreventsTasks() && !p.failsHere(t)
+	},
+	one:  "1 node cannot write to its disk",
+	many: "%d nodes cannot write to their disks",
+	detail: func(_ *v1.Task, p *nodeInfo) string {
+		return "cannot write to its disk: " + p.node.Status.DiskFault.Message
+	},
+}
+
+// failsHere reports whether t is the stand-in of a task on the node.
+func (p *nodeInfo) failsHere(t *v1.Task) bool { return standin.For(t) != "" && p.predecessor(t) != nil }
+
+// freeDisk returns the space that a task can reserve. What is in use does not count against a task whose own data that
+// may be, or a database that has grown into its reservation could never start again.
+func (p *nodeInfo) freeDisk(t *v1.Task) meta.Bytes {
+	hasDataHere := p.predecessor(t) != nil || len(t.Spec.HostData) > 0
+	for name := range t.Spec.Volumes() {
+		v := p.volumes[name]
+		hasDataHere = hasDataHere || v != nil && v.Status.Node == p.name
+	}
+	if hasDataHere {
+		return p.free().Disk
+	}
+	return min(p.free().Disk, p.node.Status.DiskFree)
+}
+
+// hasFullDisk ranks a node without free space last.
+func hasFullDisk(_ *v1.Task, p *nodeInfo) int {
+	if v1.DiskFaultOf(p.node).Reason != "" {
+		return 1
+	}
+	return 0
+}
+
+// lowDisk is the free space below which the next image may not fit.
+const lowDisk = 512 << 20
+
+// isLowOnDisk prefers the nodes that have room to spare.
+func isLowOnDisk(_ *v1.Task, p *nodeInfo) int {
+	st := &p.node.Status
+	if st.DiskFull != "" || st.DiskFree < min(lowDisk, st.Capacity.Disk/10) {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,65 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// awaitWriter keeps a task without a node while a departing task of another service or job can write its storage, as
+// after a rename. It leaves the waiting to the node if that can see what to wait for, and pull the image meanwhile.
+func (s *Cache) awaitWriter(tx *control.Tx, t *v1.Task, p *nodeInfo) bool {
+	if !t.Spec.WritesStorage() {
+		return false
+	}
+	for _, old := range s.departingWriters(tx) {
+		sameNode := old.Spec.Node == p.name
+		nodeWaits := sameNode && !old.Metadata.Deleted.IsZero() && v1.Supports(p.node, v1.FeatureHostData)
+		if old.Spec.Service == t.Spec.Service || nodeWaits {
+			continue
+		}
+		if m := t.Spec.CommonStorage(&old.Spec.TaskTemplate, sameNode); m != nil {
+			text := fmt.Sprintf("waits until %s has stopped, which writes %s", old.Metadata.Name,
+				cmp.Or(m.HostPath, "volume "+m.Volume))
+			s.setPending(tx, t, v1.CauseWriter, text)
+			s.revisit = s.revisit || old.Metadata.Deleted.IsZero() // it may stay after all
+			return true
+		}
+	}
+	return false
+}
+
+// departingWriters returns the tasks that write storage and are about to stop, sorted by name.
+func (s *Cache) departingWriters(tx *control.Tx) []*v1.Task {
+	if s.departing != nil {
+		return s.departing
+	}
+	s.departing = []*v1.Task{}
+	for _, a := range s.assigned {
+		if t := a.task; t.Spec.WritesStorage() && s.mayRun(t) && departs(tx, t) {
+			s.departing = append(s.departing, t)
+		}
+	}
+	slices.SortFunc(s.departing, func(a, b *v1.Task) int { return byName(a, b.Metadata.Name) })
+	return s.departing
+}
+
+// departs reports whether a task has to stop, even if no controller has told it so yet.
+func departs(tx *control.Tx, t *v1.Task) bool {
+	switch {
+	case !t.Metadata.Deleted.IsZero(), t.Spec.Stop != "":
+		return true
+	case t.Spec.Job != "":
+		return isOrphan(tx, t)
+	case t.Metadata.Owner.UID == 0:
+		return false
+	}
+	svc, ok := control.Get[v1.Service](tx, t.Spec.Service)
+	if !ok || svc.Metadata.UID != t.Metadata.Owner.UID {
+		return true
+	}
+	return svc.Spec.Replicas != nil && t.Spec.Slot > *svc.Spec.Replicas
+}
