@@ -24,7 +24,7 @@ func taskOptions() []option {
 		{names: "workdir w", verbs: all, usage: "working `DIRECTORY`", set: field(func(t target) *string { return &t.WorkingDir }, text)},
 		{names: "user u", verbs: all, usage: "`USER` or UID, optionally with :GROUP", set: field(func(t target) *string { return &t.User }, text)},
 		{names: "hostname", verbs: all, usage: "host `NAME` in the tasks", set: field(func(t target) *string { return &t.Hostname }, text)},
-		{names: "mount", verbs: all, usage: "mount `type=volume|bind|tmpfs,source=NAME,target=PATH[,readonly]`; a missing volume is created", add: addMount,
+		{names: "mount", verbs: all, usage: "mount `type=volume|bind|tmpfs,source=NAME,target=PATH[,readonly][,same-on-all-nodes]`; a missing volume is created", add: addMount,
 			removes: "the mount at `PATH`", remove: removeMount},
 		{names: "volume v", verbs: Run, usage: "mount `VOLUME:PATH[:ro]`, or /DIRECTORY:PATH[:ro] of the node", add: addVolume},
 		sourceOption("secret", func(m *v1.Mount) *string { return &m.Secret }, v1.SecretsDir),
