@@ -53,19 +53,20 @@ type Cluster struct {
 
 	now time.Time
 	random
-	store    *memstore.Store
-	sent     store.Revision // the last delivered commit
-	timers   timers
-	actors   []*process
-	active   []*process // processes that may have something to do
-	nodes    []*node
-	byName   map[string]*node
-	pushes   images
-	chaos    bool // random faults are enabled
-	managers managers
-	check    *checker
-	hash     hash.Hash64
-	err      error
+	store     *memstore.Store
+	sent      store.Revision // the last delivered commit
+	timers    timers
+	actors    []*process
+	active    []*process // processes that may have something to do
+	nodes     []*node
+	byName    map[string]*node
+	pushes    images
+	chaos     bool // random faults are enabled
+	unplugged int  // number of faults that unplug the managers
+	managers  managers
+	check     *checker
+	hash      hash.Hash64
+	err       error
 }
 
 // start is the time at which every simulation begins.

@@ -45,6 +45,9 @@ func (ms *managers) newLeader(m *member) {
 		l.engine.TakeRequests()
 		l.activate()
 	})
+	if len(ms.all) == 1 { // other managers are no nodes here, so the leader would not hear them
+		l.heartbeats.Self, l.heartbeats.Offline = ownNode, func() bool { return ms.w.unplugged > 0 }
+	}
 	if l.cold, m.booted = m.booted, false; l.cold {
 		l.heartbeats.ColdStart(ownNode)
 	}
@@ -170,6 +173,7 @@ type node struct {
 	// excused counts the starts of each task that are due to faults.
 	excused   map[string]int
 	sealKey   string
+	disk      sickDisk
 	off       bool
 	severed   int                   // number of faults that disconnect it
 	via       *member               // the manager that it is connected to
@@ -186,7 +190,7 @@ func (w *Cluster) newNode(name string) {
 	n.skew = w.someSkew(w.Skew)
 	n.connect(w.managers.all[w.rng.IntN(len(w.managers.all))])
 	n.machine = fake.New(func() time.Time { return w.now.Add(n.skew) })
-	n.machine.StepTime = func() time.Duration { return w.upTo(w.StepTime) }
+	n.machine.StepTime = func() time.Duration { return w.upTo(w.StepTime) + n.stalledFor() }
 	n.machine.OnChange = n.changed
 	n.machine.Name = name
 	n.plug()
@@ -198,7 +202,7 @@ func (w *Cluster) newNode(name string) {
 	}
 	n.machine.OnStart = func(t host.Task) { w.check.checkSources(n, t) }
 	n.machine.OnStop = func(task string) { w.check.leaves(n, task) }
-	n.machine.StartFails = func() bool { return w.chaos && w.chance(w.StartFails) }
+	n.machine.StartFails = func() bool { return n.refusesWrites() || w.chaos && w.chance(w.StartFails) }
 	if w.Capacity != (v1.ResourceList{}) {
 		n.machine.Info.Capacity = w.Capacity
 	}

@@ -165,7 +165,7 @@ func (w *Cluster) mustCommit(op store.Op) {
 // fault is a random fault.
 func (w scenario) fault() {
 	n := w.rng.IntN(len(w.nodes))
-	switch w.rng.IntN(15) {
+	switch w.rng.IntN(17) {
 	case 0:
 		w.Cut(n, w.upTo(30*time.Second))
 	case 1, 2:
@@ -190,6 +190,10 @@ func (w scenario) fault() {
 		w.manyFaults()
 	case 14:
 		w.FailReadiness(n)
+	case 15:
+		w.FailDisk(n, []v1.DiskFaultReason{v1.DiskReadOnly, v1.DiskNoSpace}[w.rng.IntN(2)], w.upTo(30*time.Second))
+	case 16:
+		w.StopAgent(n, w.upTo(30*time.Second))
 	}
 }
 

@@ -171,6 +171,9 @@ func (c *checker) leave(t *v1.Task) {
 func (c *checker) checkSlot(t *v1.Task) {
 	k := slotKey(t)
 	for _, name := range meta.SortedKeys(c.slots[k]) {
+		if t.Metadata.Annotations["warren.io/stands-in-for"] == name && len(c.slots[k]) == 2 {
+			continue
+		}
 		if other := c.tasks[name]; name != t.Metadata.Name && (len(c.slots[k]) > 2 || !c.drained(other.Spec.Node) && !c.surpassed(other, t) && !c.misplaced(other) && !c.isMoving(other, t)) {
 			c.w.fail("slot %s is held by %s and %s", k, name, t.Metadata.Name)
 		}
@@ -209,7 +212,7 @@ func plus(u, r v1.ResourceList, sign int64) v1.ResourceList {
 var rights = map[string][]string{
 	"leader": {"Service.status", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
 		"Task.status.announced", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
-		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes"},
+		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData"},
 	"agent": {"Task.status", "Task.metadata.finalizers", "Node.status"},
 }
 

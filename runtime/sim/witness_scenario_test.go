@@ -152,7 +152,7 @@ func (d *shopDay) fault() {
 		d.tell("%s for %s", what, length)
 		return length
 	}
-	switch node := d.nodes[i].name; d.rng.IntN(10) {
+	switch node := d.nodes[i].name; d.rng.IntN(14) {
 	case 0:
 		d.outage("db", d.faultTime(3*time.Minute))
 	case 1, 2:
@@ -170,6 +170,13 @@ func (d *shopDay) fault() {
 		d.managers.KillAll(happens("all managers are down", 2*time.Minute))
 	case 9:
 		d.powerCut()
+	case 10, 11:
+		reason := diskFaults[d.rng.IntN(len(diskFaults))]
+		d.FailDisk(i, reason, happens("the disk of "+node+" is "+string(reason), 6*time.Minute))
+	case 12:
+		d.StopAgent(i, happens("warren is stopped on "+node, 20*time.Second))
+	case 13:
+		d.Flap(i, 30*time.Second, happens("the link of "+node+" flaps", 4*time.Minute))
 	}
 }
 

@@ -13,6 +13,11 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
+var (
+	ownPath    = v1.Mount{Path: "/data", HostPath: "/srv/data"}
+	sharedPath = v1.Mount{Path: "/data", HostPath: "/srv/data", SameOnAllNodes: true}
+)
+
 // watchSlots fails the run if a process starts while another one of its slot exists, on any machine.
 func watchSlots(w *Cluster) {
 	check := func() bool {
@@ -44,7 +49,7 @@ func putVolume(w *Cluster, name string, spec v1.VolumeSpec) {
 
 // Whatever replaces a task that writes a host path or a shared volume, it has stopped before its successor starts.
 func TestWritersNeverOverlap(t *testing.T) {
-	mounts := map[string]v1.Mount{"path": {Path: "/data", HostPath: "/srv/data"}, "shared": {Path: "/data", Volume: "shared"}}
+	mounts := map[string]v1.Mount{"path": sharedPath, "shared": {Path: "/data", Volume: "shared"}}
 	for seed := range uint64(20) {
 		w := New(Config{Seed: seed, Nodes: 3, Lag: 50 * time.Millisecond, StepTime: time.Second})
 		watchSlots(w)
@@ -81,7 +86,7 @@ func TestWritersNeverOverlap(t *testing.T) {
 func TestDrainOfWriters(t *testing.T) {
 	w := New(Config{Seed: 1, Nodes: 2, Lag: 50 * time.Millisecond, StepTime: time.Second})
 	watchSlots(w)
-	put(t, w, Service("db", "hello:1", 6, func(s *v1.Service) { s.Spec.Mounts = []v1.Mount{{Path: "/data", HostPath: "/srv/data"}} }))
+	put(t, w, Service("db", "hello:1", 6, func(s *v1.Service) { s.Spec.Mounts = []v1.Mount{sharedPath} }))
 	settle(t, w, time.Minute)
 	w.check.leastReady = map[string]int{"db": 6}
 	w.setNodeSpec(1, v1.NodeSpec{Unschedulable: true})
