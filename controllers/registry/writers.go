@@ -34,8 +34,9 @@ var otherWriters = []control.Contract{
 		Reads: []control.Input{{Kind: "Node"}}, Commits: []string{"Node.status.conditions"},
 	},
 	// What the machine reports about itself follows from no resource: a killed process, a full disk, a failed backup of the cluster.
+	// It announces its stop when its controllers have ended.
 	{
 		Name: "machine", Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Event"}}, Commits: []string{"Event"},
+		Reads: []control.Input{{Kind: "Event"}, {Kind: "Node"}}, Commits: []string{"Event", "Node.status.stopped"},
 	},
 }

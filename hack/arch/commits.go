@@ -29,7 +29,7 @@ var committers = struct {
 		"bootstrap":    {"runtime/node/cluster.go", "runtime/pki/authority.go"},
 		"datakey":      {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
 		"identity":     {"runtime/membership/member.go"},
-		"machine":      {"runtime/node/events.go"},
+		"machine":      {"runtime/node/events.go", "runtime/node/absence.go"},
 		"sets":         {"runtime/sets/apply.go"},
 		"trials":       {"runtime/trial/trial.go"},
 		"gitops":       {"runtime/sets/submit.go", "runtime/sets/content.go"},

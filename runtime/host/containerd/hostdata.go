@@ -1,0 +1,112 @@
+package containerd
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
+)
+
+// hostDataInterval is how often a waiting task looks for its data. No single watch covers a mount, a rename and
+// parents that do not exist yet.
+const hostDataInterval = 2 * time.Second
+
+// awaitHostData reports whether the host paths of a task have their data. If not, it says so, and returns when it is
+// time to look again.
+func (w *worker) awaitHostData(want host.Task) bool {
+	problem := w.h.missingHostData(want)
+	if problem == "" {
+		return true
+	}
+	w.publishPulling(problem, time.Time{}, v1.ReasonHostDataMissing)
+	ctx, done := w.interruptible(want)
+	if ctx == nil {
+		return false
+	}
+	defer done()
+	for delay.Sleep(ctx, hostDataInterval) {
+		if w.h.missingHostData(want) != problem {
+			break
+		}
+	}
+	return false
+}
+
+// missingHostData says which host path of a task is empty in place of its data, or returns "".
+func (e *env) missingHostData(t host.Task) string {
+	for _, name := range t.Template.DataPaths() {
+		switch {
+		case !slices.Contains(t.HostData, name) || !e.isEmptyHostPath(name):
+		case !e.hasHadHostPath(name):
+			return fmt.Sprintf("the data of hostPath %s is not on this machine; restore it, or create a file there to start without it", name)
+		case e.isBareMountPoint(name):
+			return fmt.Sprintf("the disk at hostPath %s is not mounted; mount it, or create a file there to start without it", name)
+		}
+	}
+	return ""
+}
+
+// isEmptyHostPath reports whether an allowed path is missing, or a directory as empty as a new file system.
+func (e *env) isEmptyHostPath(name string) bool {
+	f, err := e.openHostPath(name)
+	if err != nil {
+		return errors.Is(err, errNoHostPath) // the start reports other errors
+	}
+	defer f.Close()
+	dir, err := os.Open(fmt.Sprintf("/proc/self/fd/%d/", f.Fd())) // the slash keeps a FIFO from blocking
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	names, err := dir.Readdirnames(2)
+	return errors.Is(err, io.EOF) || slices.Equal(names, []string{"lost+found"})
+}
+
+// isBareMountPoint reports whether tasks have had a disk at a path, which is not mounted now.
+func (e *env) isBareMountPoint(name string) bool {
+	disks := e.hostDisks()
+	disks.fstab = os.DevNull // it may list a stick that was never there
+	name = resolveExisting(name)
+	point, err := disks.unmounted(name)
+	return err == nil && point == name
+}
+
+// hostPathMark returns the file that exists once a task has had a host path on this machine.
+func (e *env) hostPathMark(name string) string {
+	return filepath.Join(e.cfg.DataDir, "host-paths", fmt.Sprintf("%x", sha256.Sum256([]byte(name))))
+}
+
+func (e *env) hasHadHostPath(name string) bool {
+	_, err := os.Stat(e.hostPathMark(name))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// rememberHostData records that a task has its host paths on this machine. From then on they may be empty.
+func (e *env) rememberHostData(t *host.Task) {
+	for _, name := range t.Template.DataPaths() {
+		f, err := e.openHostPath(name)
+		if err != nil {
+			continue
+		}
+		_ = f.Close()
+		e.rememberDisk(name)
+		if e.hasHadHostPath(name) {
+			continue
+		}
+		mark := e.hostPathMark(name)
+		err = errors.Join(os.MkdirAll(filepath.Dir(mark), 0o700), durable.Write(mark, []byte(name+"\n")))
+		if err != nil {
+			e.log.Error(err, "cannot record that this machine has a host path", "path", name)
+		}
+	}
+}
