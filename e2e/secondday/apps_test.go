@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/git/gittest"
@@ -43,6 +44,10 @@ type app struct {
 	absent     bool   // only the other objects of its set are left
 	schedule   string // the directory for scheduled backups
 	source     string // the GitSource that has it
+
+	renamed      atomic.Bool // its service has another name; the witness reads this
+	volumeSuffix string      // renames its volume
+	slowToStop   bool
 
 	rows  *client       // nil until it is installed
 	slots map[int]*slot // that have had a task
@@ -90,9 +95,16 @@ func newApps() []*app {
 
 func (a *app) service() string {
 	if a.way.converted() {
-		return a.name + "-db"
+		return a.name + "-db" + a.serviceSuffix()
 	}
-	return a.name
+	return a.name + a.serviceSuffix()
+}
+
+func (a *app) serviceSuffix() string {
+	if a.renamed.Load() {
+		return renamedSuffix
+	}
+	return ""
 }
 
 func (a *app) ref() string { return "service/" + a.service() }
@@ -118,6 +130,8 @@ func (a *app) args() string {
 		args += ", -fail-after, 2s"
 	case a.hangs:
 		args += ", -hang-after, 3s, -stop-slow, 1s"
+	case a.slowToStop:
+		args += ", -stop-slow, 2s"
 	case a.needsBank:
 		args += ", -needs, 'bank:8080'"
 	}
@@ -145,7 +159,7 @@ spec: {retain: %[2]s, perSlot: %[3]t%[4]s}
 ---
 apiVersion: warren.io/v1
 kind: Service
-metadata: {name: %[1]s, labels: {edited: never}}
+metadata: {name: %[12]s, labels: {edited: never}}
 spec:
   image: %[5]s
   args: %[6]s
@@ -157,8 +171,8 @@ spec:
   readiness: {tcp: {port: 8080}%[10]s}
   restart: {delay: 100ms, maxDelay: 200ms, window: 1s}
   update: {minHealthyTime: 100ms%[11]s}
-`, a.name, a.retain, a.storage == slotVolumes, backup, helloImage, a.args(), a.version, a.replicas, a.port,
-		interval, monitor)
+`, a.name+a.volumeSuffix, a.retain, a.storage == slotVolumes, backup, helloImage, a.args(), a.version, a.replicas, a.port,
+		interval, monitor, a.service())
 }
 
 // composeFile returns a file as people write it for Docker, without deploy.
@@ -167,13 +181,13 @@ func (a *app) composeFile(hostDir string) string {
 	if a.absent {
 		return text
 	}
-	text += fmt.Sprintf(`  db:
+	text += fmt.Sprintf(`  db%s:
     command: %s
     environment: {VERSION: "%d"}
     working_dir: /data
     ports: ["%d:8080"]
     restart: always
-`, a.args(), a.version, a.port)
+`, a.serviceSuffix(), a.args(), a.version, a.port)
 	switch a.storage {
 	case imageVolume:
 		return text + fmt.Sprintf("    image: %s\n", volumeImage)

@@ -115,7 +115,8 @@ func (c *client) writeTo(ctx context.Context, to *target) error {
 	defer r.Body.Close()
 	body, _ := io.ReadAll(r.Body) // the header is the acknowledgement
 	var slot, count int
-	if _, err := fmt.Sscanf(strings.TrimPrefix(r.Header.Get("Task"), c.service), "-%d-%d", &slot, &count); err != nil {
+	numbers := strings.TrimPrefix(strings.TrimPrefix(r.Header.Get("Task"), c.service), renamedSuffix)
+	if _, err := fmt.Sscanf(numbers, "-%d-%d", &slot, &count); err != nil {
 		return fmt.Errorf("%s from task %q: %s", r.Status, r.Header.Get("Task"), body)
 	}
 	c.mu.Lock()

@@ -20,6 +20,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/testbed"
 	"warren.io/warren/runtime/git/gittest"
 )
 
@@ -48,6 +49,8 @@ type site struct {
 	dir             string          // has all of the operator's files; both nodes may use it
 	repo            *gittest.Server // nil until an app comes from git
 	office          office
+	disk            *testbed.Disk // of the worker
+	diskUnmounted   bool
 	clients         map[release]string // paths of warrenctl
 	release         release            // whose verbs the build under test has
 	client          release            // whose warrenctl runs the next command
@@ -87,12 +90,19 @@ func (s *site) start(n *harness.Node) {
 		s.must(s.office.listen(s.t, n.Host))
 		n.StartManager("--allow-host-path", s.dir, "--manifests", s.path("kiosk"))
 	} else {
+		if s.diskUnmounted {
+			s.must(s.disk.Mount())
+			s.diskUnmounted = false
+		}
 		n.Start(append([]string{"run"}, n.Flags...)...)
 	}
 }
 
 func (s *site) join() {
 	s.note("w joins")
+	disk, err := s.worker.AddDisk()
+	s.must(err)
+	s.disk, s.diskUnmounted = disk, false
 	s.worker.Join(s.manager)
 	s.manager.AwaitNodes(v1.NodeReady, "w")
 	s.importImages(s.worker)
@@ -134,6 +144,7 @@ func (s *site) powerOff(n *harness.Node) {
 	s.note("%s loses power", n.Name)
 	s.must(n.Reboot())
 	<-n.Exited
+	s.diskUnmounted = s.diskUnmounted || n == s.worker
 }
 
 // try runs warrenctl on the manager. It returns the standard output, both outputs, and the exit code.

@@ -42,6 +42,10 @@ var steps = []step{
 	{"outage-in-probation", current, isCheckedSingle, outageInProbation},
 	{"sync-wait", current, func(a *app, c release) bool { return inGit(a, c) || a.way == &byGitCompose }, syncAndWait},
 	{"git-rollback", v02, inGit, badCommit},
+	{"rename", current, canRenameService, renameService},
+	{"rename-host-writer", current, func(a *app, _ release) bool { return a.storage == hostPath }, renameService},
+	{"rename-volume", current, canRenameVolume, renameVolume},
+	{"rename-others", current, isCheckedSingle, renameOthers},
 
 	{"snapshot", v02, hasVolume, func(d *day, a *app) { d.snapshot(a, d.anySlot(a)) }},
 	{"restore-snapshot", v02, hasVolume, restoreSnapshot},
@@ -62,6 +66,9 @@ var steps = []step{
 	{"drain", v01, nil, drain},
 	{"node-away", v02, noClient, nodeAway},
 	{"apply-while-away", v02, hasVolume, applyWhileAway},
+	{"manager-unplugged", current, nil, managerUnplugged},
+	{"planned-stop", current, nil, plannedStop},
+	{"sick-disk", current, isCheckedSingle, sickDisk},
 }
 
 func byHand(a *app, _ release) bool          { return !a.way.unattended }
@@ -233,9 +240,6 @@ func (d *day) bringBack(a *app) {
 func (a *app) forgetDeleted() {
 	for _, s := range a.slots {
 		s.snapshots = nil
-		if a.storage == hostPath { // a new service knows nothing of the old one, and all nodes of the testbed have the directory
-			s.node = ""
-		}
 	}
 }
 
@@ -325,12 +329,15 @@ func drain(d *day, a *app) {
 	d.ctl("node", "uncordon", node)
 }
 
-// awaitWorkerDown waits until the manager misses the worker. The timeouts are short only meanwhile, or a busy machine would exceed them.
-func (d *day) awaitWorkerDown() {
+// awaitWorkerDown waits until the manager misses the worker.
+func (d *day) awaitWorkerDown() { d.impatiently(func() { d.manager.AwaitNodes(v1.NodeDown, "w") }) }
+
+// impatiently shortens the timeouts of nodes while f runs. A busy machine would exceed them in the long run.
+func (d *day) impatiently(f func()) {
 	usual := d.manager.Ctl("get", "cluster/"+v1.ClusterName, "-o", "yaml")
 	usual = "apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: " + v1.ClusterName + "}\n" + regexp.MustCompile(`(?m)^spec:\n(  .*\n)+`).FindString(usual)
 	d.manager.Apply(strings.NewReplacer("heartbeat: 3s", "heartbeat: 1s", "After: 6s", "After: 3s", "After: 12s", "After: 4s").Replace(usual))
-	d.manager.AwaitNodes(v1.NodeDown, "w")
+	f()
 	d.manager.Apply(usual)
 }
 

@@ -194,6 +194,7 @@ func loseNode(d *day, a *app) {
 			case b.storage == hostPath:
 				d.remove(b)
 				tied = append(tied, b)
+				s.node = "" // neither the service nor the node is left to remember it
 			default:
 				file, others := filepath.Join(dir, s.volume), restore
 				c := b.rows.copied(number, func() { d.ctl(d.sealed("volume", "backup", s.volume, "-o", file)...) })
@@ -204,7 +205,7 @@ func loseNode(d *day, a *app) {
 	}
 	d.awaitNewRow(a)
 	d.powerOff(d.worker)
-	d.must(os.RemoveAll(d.worker.DataDir))
+	d.must(d.disk.Discard())
 	d.awaitWorkerDown()
 	if _, all, code := d.try(d.sealed("volume", "restore", first.volume, "--from", filepath.Join(dir, first.volume), "--node", "m")...); code == 0 {
 		d.t.Fatalf("a volume was restored while its node may still write it:\n%s", all)

@@ -1,0 +1,129 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
+)
+
+func (m *machine) awaitReadyReason(node, reason string) {
+	m.T.Helper()
+	m.Await(node+" has the reason "+reason, func() bool {
+		return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
+			return n.Metadata.Name == node && n.Status.Conditions.Find(v1.ConditionReady).Reason == reason
+		})
+	})
+}
+
+func mustSucceed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestShortAbsences keeps nodes away for longer than downAfter in ways that must restart nothing.
+func TestShortAbsences(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m, w := c.machine("m"), c.machine("w")
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m")
+	w.Join(m)
+	m.AwaitNodes(v1.NodeReady, "w")
+	m.ImportImage(m)
+	w.ImportImage(m)
+	m.setLiveness("1s", "6s", "8s")
+	const service = "apiVersion: warren.io/v1\nkind: Service\nmetadata: {name: web}\n" +
+		"spec: {image: 'warren.io/hello:1', replicas: 2, placement: {maxPerNode: %d}}\n"
+	m.Apply(fmt.Sprintf(service, 1))
+	before := m.awaitTasks(2, "m", "w")
+	check := func(fault string) {
+		t.Helper()
+		m.AwaitNodes(v1.NodeReady, "w")
+		c.checkUntouched(fault, before, m.awaitTasks(2, "m", "w"))
+	}
+
+	for range 2 {
+		mustSucceed(t, w.Cut())
+		m.AwaitNodes(v1.NodeDown, "w")
+		c.Await("a stand-in waits", func() bool { return len(harness.Items[v1.Task](m, "tasks")) == 3 })
+		mustSucceed(t, w.Heal())
+		check("the link of a task with nowhere to go drops")
+	}
+
+	m.Apply(fmt.Sprintf(service, 2))
+	mustSucceed(t, w.Warren("stop").Run())
+	<-w.Exited
+	m.awaitReadyReason("w", v1.ReasonStopped)
+	w.Start("run")
+	check("warren is stopped")
+	c.Await("the stop is forgotten", func() bool { return !strings.Contains(m.Ctl("get", "node/w", "-o", "yaml"), "stopped:") })
+
+	mustSucceed(t, m.Cut())
+	m.awaitReadyReason("w", v1.ReasonIsolated)
+	mustSucceed(t, m.Heal())
+	check("the manager is unplugged")
+}
+
+// TestHostDataOnNewMachine replaces the machine that has the host path of a service by one of the same name.
+func TestHostDataOnNewMachine(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m, w := c.machine("m"), c.machine("w")
+	top := t.TempDir()
+	data, saved, spool := filepath.Join(top, "data"), filepath.Join(top, "saved"), filepath.Join(top, "spool")
+	mustSucceed(t, errors.Join(os.Mkdir(data, 0o777), os.Mkdir(spool, 0o777)))
+	w.Flags = []string{"--allow-host-path", top}
+	m.StartManager(w.Flags...)
+	m.AwaitNodes(v1.NodeReady, "m")
+	w.Join(m)
+	m.AwaitNodes(v1.NodeReady, "w")
+	m.ImportImage(m)
+	m.setLiveness("1s", "5s", "6s")
+	m.Ctl("node", "cordon", "m")
+	m.Apply(fmt.Sprintf(`apiVersion: warren.io/v1
+kind: Service
+metadata: {name: db}
+spec:
+  image: warren.io/hello:1
+  args: [-rows, /data/rows]
+  readiness: {tcp: {port: 8080}}
+  mounts: [{path: /data, hostPath: %s}, {path: /spool, hostPath: %s}]
+`, data, spool), "--wait")
+	m.Ctl("node", "uncordon", "m")
+	m.Ctl("restart", "service/db", "--wait") // on its own machine a path may be empty
+	m.awaitTasks(1, "w")
+
+	mustSucceed(t, w.Reboot())
+	<-w.Exited
+	mustSucceed(t, errors.Join(os.RemoveAll(w.DataDir), os.Rename(data, saved), os.Mkdir(data, 0o777)))
+	m.AwaitNodes(v1.NodeDown, "w")
+	m.Ctl("node", "rm", "w")
+	awaitWhy := func(words string) {
+		t.Helper()
+		c.Await("why says "+words, func() bool {
+			if ready := m.readyTasks(); len(ready) > 0 && ready[0].Metadata.Name != "db-1-2" {
+				t.Fatalf("%s runs on %s without its data", ready[0].Metadata.Name, ready[0].Spec.Node)
+			}
+			out, _, _ := m.Try("why", "service/db")
+			return strings.Contains(out, words)
+		})
+	}
+	awaitWhy("its host path is on node w, which is gone")
+	w.Join(m)
+	awaitWhy("the data of hostPath " + data + " is not on this machine")
+	mustSucceed(t, errors.Join(os.Remove(data), os.Rename(saved, data)))
+	awaitWhy("the data of hostPath " + spool + " is not on this machine")
+	mustSucceed(t, os.WriteFile(filepath.Join(spool, "empty"), nil, 0o600))
+	m.awaitTasks(1, "w")
+}

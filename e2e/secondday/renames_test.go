@@ -1,0 +1,97 @@
+//go:build e2e
+
+package secondday
+
+import (
+	"fmt"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+const renamedSuffix = "x"
+
+// canRenameService excludes the volumes of an image, whose names follow that of their service.
+func canRenameService(a *app, _ release) bool { return !a.way.kubernetes && a.storage != imageVolume }
+
+// renameService renames a service that is slow to stop, and renames it back. It keeps its rows and its node.
+func renameService(d *day, a *app) {
+	a.slowToStop = true
+	change(d, a)
+	d.settle(a)
+	for _, renamed := range []bool{true, false} {
+		a.renamed.Store(renamed)
+		a.slowToStop = renamed
+		d.deliver(a)
+		d.settle(a)
+		d.awaitNewRow(a)
+	}
+}
+
+func canRenameVolume(a *app, _ release) bool {
+	return a.way == &byFile || a.way == &byKiosk || a.way == &byGit
+}
+
+// renameVolume offers a manifest with a renamed volume. An operator is warned, and a source refuses it.
+func renameVolume(d *day, a *app) {
+	a.volumeSuffix = renamedSuffix
+	text := a.manifest()
+	a.volumeSuffix = ""
+	ask := []string{"get", "sets", "-o", "json"}
+	switch a.way {
+	case &byKiosk:
+		d.write("kiosk/app.yaml", text)
+	case &byGit:
+		d.push(a, text)
+	default:
+		ask = []string{"diff", "-f", d.write("renamed.yaml", text), "--set", a.name}
+	}
+	d.await("the data is said to be left behind", func() bool {
+		out, errs, _ := d.manager.Try(ask...) // a difference has an exit code
+		return strings.Contains(out+errs, "leaves the data in volume "+a.name+" behind")
+	})
+}
+
+// annex has an object of each of the other kinds that a set may contain. NAME is the name of them all.
+const annex = `---
+{apiVersion: warren.io/v1, kind: Config, metadata: {name: NAME}, spec: {data: {key: value}}}
+---
+{apiVersion: warren.io/v1, kind: Secret, metadata: {name: NAME}, spec: {data: {key: value}}}
+---
+apiVersion: warren.io/v1
+kind: Job
+metadata: {name: NAME}
+spec: {image: IMAGE, args: [-exit, "0"], mounts: [{secret: NAME}, {config: NAME, path: /config}]}
+---
+apiVersion: warren.io/v1
+kind: CronJob
+metadata: {name: NAME}
+spec: {schedule: "@every 5s", jobTemplate: {image: IMAGE, args: [-exit, "0"]}}
+---
+{apiVersion: warren.io/v1, kind: FloatingAddress, metadata: {name: NAME}, spec: {address: ADDRESS}}
+---
+apiVersion: warren.io/v1
+kind: Notification
+metadata: {name: NAME}
+spec: {url: "http://` + officeAddress + `/", topics: [Node]}
+---
+`
+
+// renameOthers renames all that is around an app in one change. The new objects take over the address and the route.
+func renameOthers(d *day, a *app) {
+	address := d.door.address.Next()
+	door := &target{fmt.Sprintf("http://%s/rows", address), "annex.shop.test"}
+	for range 2 {
+		name := fmt.Sprint("annex-", d.next())
+		text := strings.NewReplacer("NAME", name, "IMAGE", `"`+helloImage+`"`, "ADDRESS", address.String()).Replace(annex)
+		text += d.ctl("create", "ingress", name, "--rule", door.host+"/*="+a.service()+":8080", "--dry-run=client", "-o", "yaml")
+		d.ctl("apply", "-f", d.write("annex.yaml", text), "--set", "annex", "--prune", "--force")
+		d.ctl("wait", "job/"+name, "--for", "condition=Complete")
+		d.ctl("wait", "floatingaddress/"+name, "ingress/"+name, "--for", "condition=Ready")
+		d.await(door.host+" acknowledges a row", func() bool { return a.rows.writeTo(d.t.Context(), door) == nil })
+		d.await("the CronJob runs", func() bool {
+			return !find[v1.CronJob](d.site, "cronjobs", name).Status.LastSuccessfulTime.IsZero()
+		})
+	}
+	d.ctl("delete", "--set", "annex", "--wait")
+}
