@@ -46,7 +46,7 @@ type Container struct {
 	ReadOnlyRootFilesystem bool `json:"readOnlyRootFilesystem,omitempty"`
 	// Capabilities are the Linux capabilities of the container. Default: the usual set, minus those that the service drops.
 	Capabilities Capabilities `json:"capabilities,omitzero"`
-	// Devices requests devices for the exclusive use of the container. The devices of an init container are released when it exits.
+	// Devices requests devices for the container. The devices of an init container are released when it exits.
 	Devices []DeviceRequest `json:"devices,omitempty"`
 	// TTY allocates a terminal.
 	TTY bool `json:"tty,omitempty"`

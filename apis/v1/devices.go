@@ -8,13 +8,15 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// DeviceRequest requests devices of the node for the exclusive use of a task.
+// DeviceRequest requests devices of the node for a task.
 type DeviceRequest struct {
 	// Class is a device class that nodes declare with warren run --device, or a CDI kind such as nvidia.com/gpu. Append =NAME to a CDI kind to
 	// request one specific device.
 	Class string `json:"class"`
 	// Count is the number of devices. Default 1.
 	Count int `json:"count,omitempty"`
+	// Shared lets other tasks that also set it use the same devices. By default, a task has exclusive use. Since 0.2.2.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // MaxDevices limits the devices of a task.
@@ -60,12 +62,44 @@ func (t *TaskTemplate) HasDevices() bool {
 	return len(t.Devices) > 0
 }
 
+// EffectiveDevices returns requests of a task as they take effect. A task of a Compose service shares its devices, as
+// in Docker. Its template does not say so, because an unchanged file must give the same template in every release.
+func EffectiveDevices(t *Task, requests []DeviceRequest) []DeviceRequest {
+	if t.Metadata.Annotations[AnnotationCompose] == "" {
+		return requests
+	}
+	requests = slices.Clone(requests)
+	for i := range requests {
+		requests[i].Shared = true
+	}
+	return requests
+}
+
 // deviceCounts are numbers of devices by class. Single devices of CDI are counted by their names.
 type deviceCounts map[string]int
 
-// add counts requests. A single device counts for its kind, too, and by the name that the node has for it.
-func (c deviceCounts) add(n *Node, all []DeviceRequest) {
+// raise makes each number at least that of other.
+func (c deviceCounts) raise(other deviceCounts) {
+	for class, number := range other {
+		c[class] = max(c[class], number)
+	}
+}
+
+// deviceUse is what containers need of a node's devices. Exclusive requests add up. Shared ones do not, since a node
+// gives them the same devices.
+type deviceUse struct{ exclusive, shared deviceCounts }
+
+func newDeviceUse() deviceUse { return deviceUse{deviceCounts{}, deviceCounts{}} }
+
+// add counts the requests of a container. A single device counts for its kind, too, and by the name that the node has
+// for it.
+func (u deviceUse) add(n *Node, all []DeviceRequest) {
+	shared := deviceCounts{}
 	for _, r := range all {
+		c := u.exclusive
+		if r.Shared && !Lacks(n, FeatureSharedDevices) {
+			c = shared
+		}
 		kind, _, one := strings.Cut(r.Class, "=")
 		if !one {
 			c[r.Class] += r.Number()
@@ -76,6 +110,26 @@ func (c deviceCounts) add(n *Node, all []DeviceRequest) {
 			c[kind]++
 		}
 	}
+	u.shared.raise(shared)
+}
+
+// sharedOf returns how many devices of a class are shared.
+func (u deviceUse) sharedOf(class string) int {
+	named := 0
+	for name := range u.shared {
+		if strings.HasPrefix(name, class+"=") {
+			named++
+		}
+	}
+	return max(u.shared[class], named)
+}
+
+// classes returns the classes in use. A single device comes before its kind.
+func (u deviceUse) classes() []string {
+	all := slices.Concat(meta.SortedKeys(u.exclusive), meta.SortedKeys(u.shared))
+	slices.Sort(all)
+	slices.Reverse(all)
+	return slices.Compact(all)
 }
 
 // devicesOf returns the devices that a name of CDI stands for on a node.
@@ -88,9 +142,9 @@ func devicesOf(n *Node, name string) []string {
 
 // devicesAsked returns the devices that the containers of a task need at the same time. Init containers run one at a time, and release
 // their devices when they have ended.
-func devicesAsked(n *Node, t *Task) deviceCounts {
-	all := deviceCounts{}
-	all.add(n, t.Spec.Devices)
+func devicesAsked(n *Node, t *Task) deviceUse {
+	all := newDeviceUse()
+	all.add(n, EffectiveDevices(t, t.Spec.Devices))
 	for i := range t.Spec.Sidecars {
 		all.add(n, t.Spec.Sidecars[i].Devices)
 	}
@@ -98,24 +152,29 @@ func devicesAsked(n *Node, t *Task) deviceCounts {
 		return all
 	}
 	for i := range t.Spec.InitContainers {
-		first := deviceCounts{}
+		first := newDeviceUse()
 		first.add(n, t.Spec.InitContainers[i].Devices)
-		for class, number := range first {
-			all[class] = max(all[class], number)
-		}
+		all.exclusive.raise(first.exclusive)
+		all.shared.raise(first.shared)
 	}
 	return all
 }
 
 // devicesTaken returns the devices that a task requests, and the single devices that it got.
-func devicesTaken(n *Node, t *Task) deviceCounts {
+func devicesTaken(n *Node, t *Task) deviceUse {
 	all := devicesAsked(n, t)
 	for _, id := range t.Status.Devices {
 		if strings.HasPrefix(id, "/") {
 			continue // nobody requests a device by its path
 		}
+		kind, _, _ := strings.Cut(id, "=")
+		sharesKind := all.shared[kind] > 0 && all.exclusive[kind] == 0
 		for _, name := range devicesOf(n, id) {
-			all[name] = max(all[name], 1)
+			if sharesKind || all.shared[name] > 0 {
+				all.shared[name] = 1
+			} else {
+				all.exclusive[name] = max(all.exclusive[name], 1)
+			}
 		}
 	}
 	return all
@@ -135,22 +194,33 @@ func LacksDevice(n *Node, t *Task, others []*Task) *LackingDevice {
 	if !t.Spec.HasDevices() {
 		return nil
 	}
-	used, holder := deviceCounts{}, map[string]string{}
+	used, holder := newDeviceUse(), map[string]string{}
 	for _, o := range others {
 		if o == t || o.Status.Phase.Terminal() || !o.Spec.HasDevices() {
 			continue
 		}
-		for class, number := range devicesTaken(n, o) {
-			used[class] += number
+		taken := devicesTaken(n, o)
+		if SameSlot(o, t) { // a program need not expect a second copy of itself at its device
+			taken.exclusive.raise(taken.shared)
+			clear(taken.shared)
+		}
+		used.shared.raise(taken.shared)
+		for _, class := range taken.classes() {
+			used.exclusive[class] += taken.exclusive[class]
 			holder[class] = o.Metadata.Name
 		}
 	}
 	wants := devicesAsked(n, t)
-	for _, class := range slices.Backward(meta.SortedKeys(wants)) { // a single device comes before its kind
-		lacks := LackingDevice{Class: class, All: n.Status.Devices[class], Free: max(n.Status.Devices[class]-used[class], 0)}
-		if wants[class] <= lacks.Free {
+	after := newDeviceUse()
+	after.shared.raise(used.shared)
+	after.shared.raise(wants.shared)
+	for _, class := range wants.classes() {
+		all := n.Status.Devices[class]
+		left := all - used.exclusive[class]
+		if wants.exclusive[class]+after.sharedOf(class) <= left {
 			continue
 		}
+		lacks := LackingDevice{Class: class, All: all, Free: max(left-used.sharedOf(class), 0)}
 		if strings.Contains(class, "=") {
 			lacks.Holder = holder[class]
 		}

@@ -86,3 +86,44 @@ func TestSidecarsTakePermissions(t *testing.T) {
 		t.Errorf("forbidden: %q", at)
 	}
 }
+
+func TestSharedDevices(t *testing.T) {
+	task := func(class string, shared bool, got ...string) *Task {
+		x := meta.New[Task]("task")
+		x.Spec.Devices, x.Status.Devices = []DeviceRequest{{Class: class, Shared: shared}}, got
+		return x
+	}
+	own := func(class string, got ...string) *Task { return task(class, false, got...) }
+	shares := func(class string, got ...string) *Task { return task(class, true, got...) }
+	compose := func(name string, slot int) *Task {
+		x := own("serial")
+		x.Metadata.Name, x.Spec.Slot = name, slot
+		x.Metadata.Annotate(AnnotationCompose, ComposeStandalone)
+		return x
+	}
+	for _, c := range []struct {
+		name, version string
+		task          *Task
+		others        []*Task
+		fits          bool
+	}{
+		{"all share", "0.2.2", shares("serial"), []*Task{shares("serial"), shares("serial")}, true},
+		{"beside an exclusive one", "0.2.2", shares("serial"), []*Task{own("serial")}, false},
+		{"exclusive beside a shared one", "0.2.2", own("serial"), []*Task{shares("serial")}, false},
+		{"no such device", "0.2.2", shares("camera"), nil, false},
+		{"one is left", "0.2.2", own("x/gpu"), []*Task{shares("x/gpu"), shares("x/gpu", "x/gpu=0")}, true},
+		{"none is left", "0.2.2", own("x/gpu"), []*Task{shares("x/gpu=1"), shares("x/gpu", "x/gpu=0")}, false},
+		{"by name", "0.2.2", shares("x/gpu=0"), []*Task{shares("x/gpu", "x/gpu=0"), own("x/gpu")}, true},
+		{"exclusive by name", "0.2.2", own("x/gpu=0"), []*Task{shares("x/gpu", "x/gpu=0")}, false},
+		{"Compose", "0.2.2", compose("a", 1), []*Task{compose("b", 2), shares("serial")}, true},
+		{"Compose on an older node", "0.2.1", compose("a", 1), []*Task{compose("b", 2)}, false},
+		{"beside its predecessor", "0.2.2", compose("a", 1), []*Task{compose("b", 1)}, false},
+	} {
+		n := meta.New[Node]("n1")
+		n.Status.Version, n.Status.Features = c.version, AnnouncedFeatures(c.version)
+		n.Status.Devices = map[string]int{"serial": 1, "x/gpu": 2, "x/gpu=0": 1, "x/gpu=1": 1}
+		if lacks := LacksDevice(n, c.task, c.others); (lacks == nil) != c.fits {
+			t.Errorf("%s: lacks %+v, want fits = %t", c.name, lacks, c.fits)
+		}
+	}
+}

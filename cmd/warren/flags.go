@@ -57,7 +57,7 @@ func runFlags() []cli.Flag {
 		&cli.StringFlag{Name: "manifests-decryption", Usage: "`SECRET` with the age key for manifests encrypted with SOPS"},
 		&cli.StringFlag{Name: "bundles", Usage: "apply the signed bundles that appear in this `DIR`, in its subdirectories, or on a USB drive mounted there"},
 		&cli.StringSliceFlag{Name: "allow-host-path", Usage: "allow tasks to mount this `PATH` of the host and everything below it"},
-		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH` for exclusive use, like serial=/dev/ttyUSB0; PATH may be a pattern"},
+		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH`, like serial=/dev/ttyUSB0; PATH may be a pattern"},
 		&cli.StringFlag{Name: "containerd", Usage: "use the containerd at this `SOCKET` instead of the built-in one"},
 		&cli.StringFlag{Name: "listen", Usage: "also serve the API on `HOST:PORT`, or on a port of all addresses, to holders of the keys in DATA_DIR/keys"},
 		&cli.StringFlag{Name: "advertise", Usage: "`HOST:PORT` at which other machines reach --listen, if it is behind NAT (default: detected)"},

@@ -65,6 +65,7 @@ func (d *decision) start(t *v1.Task, attempt, failures int) {
 		Template: t.Spec.TaskTemplate, ImageDigest: cmp.Or(t.Spec.ImageDigest, d.status.ImageDigest), Labels: t.Metadata.Labels,
 		PullPolicy: v1.PullPolicyOf(&t.Metadata, ""), LastDigest: v1.PinnedIn(t, v1.AnnotationLastImages).Digest(t.Spec.Image),
 	}
+	d.want.Template.Devices = v1.EffectiveDevices(t, t.Spec.Devices)
 	if t.Metadata.Annotations[v1.AnnotationCompose] != "" {
 		d.want.KeepFiles, d.want.NeedsImageVolumes = true, true
 	}

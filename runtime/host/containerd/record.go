@@ -49,6 +49,7 @@ const (
 	labelBoot      = labelPrefix + "boot"         // the ID of the boot in which it was started
 	labelDevices   = labelPrefix + "devices"      // their IDs, with commas
 	labelHeld      = labelPrefix + "devices-held" // see devices.Pool.Held
+	labelReplugged = labelPrefix + "replugged"    // see devices.Plugged.Sources; none until a device has changed
 	labelDisk      = labelPrefix + "disk-limit"   // bytes
 	labelKeepFiles = labelPrefix + "keep-files"   // "true" if all attempts have the same root file system
 	labelResult    = labelPrefix + "result"       // Exited or Failed; none while it runs
@@ -89,6 +90,7 @@ type record struct {
 	rebooted    bool // the machine was off since; never stored
 	devices     []string
 	heldDevices []string
+	replugged   []string
 	diskLimit   int64 // 0 for none
 	keepFiles   bool
 	unmounted   []string // volumes of the image without a mount; never stored
@@ -160,6 +162,9 @@ func (r *record) labels(user map[string]string) map[string]string {
 	if len(r.devices) > 0 {
 		l[labelDevices], l[labelHeld] = strings.Join(r.devices, ","), strings.Join(r.heldDevices, ",")
 	}
+	if len(r.replugged) > 0 {
+		l[labelReplugged] = strings.Join(r.replugged, ",")
+	}
 	if r.hostNetwork {
 		l[labelShared] = "true"
 	}
@@ -207,7 +212,10 @@ func readRecord(l map[string]string) (*record, error) {
 		hostNetwork: l[labelShared] == "true", earlier: l[labelEarlier] == "true", keepFiles: l[labelKeepFiles] == "true",
 		outcome: outcome{result: host.Phase(l[labelResult]), reason: l[labelReason], message: l[labelMessage], oomKilled: l[labelOOM] == "true"},
 	}
-	for label, list := range map[string]*[]string{labelDevices: &r.devices, labelHeld: &r.heldDevices, labelPlatforms: &r.platforms} {
+	lists := map[string]*[]string{
+		labelDevices: &r.devices, labelHeld: &r.heldDevices, labelReplugged: &r.replugged, labelPlatforms: &r.platforms,
+	}
+	for label, list := range lists {
 		if text := joinLabel(l, label); text != "" {
 			*list = strings.Split(text, ",")
 		}

@@ -20,6 +20,9 @@ func (t *table) warningOf(w *worker) v1.TaskWarning {
 			return v1.TaskWarning{Reason: host.ReasonServerSilent, Message: silenceMessage(share)}
 		}
 	}
+	if w.hotplug.problem != "" && w.hotplug.attempt == w.state.Attempt {
+		return v1.TaskWarning{Reason: reasonDeviceMissing, Message: w.hotplug.problem}
+	}
 	if w.filesProblem != "" {
 		return v1.TaskWarning{Reason: host.ReasonFilesReplaced, Message: w.filesProblem}
 	}

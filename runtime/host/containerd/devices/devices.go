@@ -1,4 +1,4 @@
-// Package devices gives the devices of this machine to tasks, each to one at a time. A class of devices is declared by name, or is a kind of the
+// Package devices gives the devices of this machine to tasks. A class of devices is declared by name, or is a kind of the
 // Container Device Interface, CDI, whose specifications drivers install on the machine.
 package devices
 
@@ -26,7 +26,7 @@ type Pool struct {
 	SpecDirs []string
 
 	mu   sync.Mutex
-	held map[string]string // the task that has a device, by device number, or by ID if the device has no number
+	held map[string]claims // by task
 }
 
 // Device is a device that a task may have.
@@ -157,30 +157,34 @@ func (p *Pool) Allocate(task string, wants []v1.DeviceRequest, named ...string) 
 	specs := p.specs()
 	all := p.list(specs)
 	names := aliases(specs, all)
-	wants = slices.Clone(wants) // a request for a specific device comes before those for any of its kind
-	slices.SortStableFunc(wants, func(a, b v1.DeviceRequest) int {
-		return cmp.Compare(strings.Count(b.Class, "="), strings.Count(a.Class, "="))
-	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var given []Device
-	var taken []string
-	for _, want := range wants {
+	taken := claims{}
+	for _, want := range specificFirst(wants) {
 		var others []string
 		left := want.Number()
-		for _, d := range spared(specs, all, names, called(want.Class, all, names), named) {
+		candidates := spared(specs, all, names, called(want.Class, all, names), named)
+		if want.Shared {
+			candidates = p.usedFirst(candidates)
+		}
+		for _, d := range candidates {
 			if left == 0 {
 				break
 			}
 			numbers := ownOf(specs, all, names, d.ID)
-			if slices.ContainsFunc(numbers, func(n string) bool { return slices.Contains(taken, n) }) {
+			if d.Path != "" {
+				numbers = append(numbers, d.Path) // a task keeps the path of a device that is unplugged
+			}
+			if taken.hasAny(numbers) {
 				continue
 			}
-			if holder := p.holder(task, numbers); holder != "" {
+			if holder := p.holder(task, numbers, want.Shared); holder != "" {
 				others = append(others, v1.TaskOf(holder))
 				continue
 			}
-			given, taken = append(given, d), append(taken, numbers...)
+			given = append(given, d)
+			taken.add(numbers, want.Shared)
 			left--
 		}
 		if left > 0 && left <= len(others) {
@@ -191,6 +195,13 @@ func (p *Pool) Allocate(task string, wants []v1.DeviceRequest, named ...string) 
 	}
 	p.hold(task, taken)
 	return given, nil
+}
+
+// specificFirst sorts a request for a specific device before those for any of its kind.
+func specificFirst(wants []v1.DeviceRequest) []v1.DeviceRequest {
+	return slices.SortedStableFunc(slices.Values(wants), func(a, b v1.DeviceRequest) int {
+		return cmp.Compare(strings.Count(b.Class, "="), strings.Count(a.Class, "="))
+	})
 }
 
 // spared returns these devices, with those last that have one of the names.
@@ -236,27 +247,6 @@ func ownOf(specs *cdi.Cache, all []Device, names map[string][]string, id string)
 		return own(specs, all, id)
 	}
 	return numbers
-}
-
-// holder returns another task that has one of these, or "".
-func (p *Pool) holder(task string, numbers []string) string {
-	for _, n := range numbers {
-		if has := p.held[n]; has != "" && has != task {
-			return has
-		}
-	}
-	return ""
-}
-
-func (p *Pool) hold(task string, numbers []string) {
-	if p.held == nil {
-		p.held = map[string]string{}
-	}
-	for _, n := range numbers {
-		if p.held[n] == "" {
-			p.held[n] = task
-		}
-	}
 }
 
 // own returns the numbers of a device and its ID, without numbers that others of its class share, like /dev/kfd of all GPUs of a kind.
@@ -305,10 +295,11 @@ func numbersOf(specs *cdi.Cache, id string) (all []string) {
 func (p *Pool) Held(task string) (all []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for n, holder := range p.held {
-		if holder == task {
-			all = append(all, n)
+	for key, shared := range p.held[task] {
+		if shared {
+			key = sharedPrefix + key
 		}
+		all = append(all, key)
 	}
 	slices.Sort(all)
 	return all
@@ -325,19 +316,22 @@ func (p *Pool) Hold(task string, ids []string, held ...string) {
 	names := aliases(specs, all)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.hold(task, held)
-	for _, id := range ids {
-		p.hold(task, ownOf(specs, all, names, id))
+	mine := claims{}
+	for _, text := range held {
+		key, shared := strings.CutPrefix(text, sharedPrefix)
+		mine[key] = shared
 	}
+	if len(held) == 0 {
+		for _, id := range ids {
+			mine.add(ownOf(specs, all, names, id), false)
+		}
+	}
+	p.hold(task, mine)
 }
 
 // Release takes back all devices of a task that has ended.
 func (p *Pool) Release(task string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, holder := range p.held {
-		if holder == task {
-			delete(p.held, id)
-		}
-	}
+	delete(p.held, task)
 }

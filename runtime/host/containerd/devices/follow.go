@@ -1,0 +1,249 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/containerd/v2/pkg/oci"
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+	"tags.cncf.io/container-device-interface/pkg/cdi"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// Container is a running container that has devices of a pool.
+type Container struct {
+	Name     string
+	Requests []v1.DeviceRequest
+	Spec     *specs.Spec // that it was started with
+	Started  time.Time
+	Sources  []string // of the last Follow, or nil
+}
+
+// Plugged is what a container should have now.
+type Plugged struct {
+	// Sources has for each device the declared path at which it was last seen, or its CDI name.
+	Sources []string
+	// IDs are those of the devices. One that is missing is listed by its source.
+	IDs []string
+	// Nodes and Rules replace the device nodes and the rules for access in the specification.
+	Nodes []specs.LinuxDevice
+	Rules []specs.LinuxDeviceCgroup
+	// Problems says which devices are missing.
+	Problems []string
+	// Contested is set if a device is back, but another task has it.
+	Contested bool
+}
+
+// binding is a device of a container.
+type binding struct {
+	v1.DeviceRequest
+	name   string // the path in the container, or the CDI name
+	source string // see Plugged.Sources
+}
+
+// bindings reads from the variables of Inject what a container was given. They are the last of its environment, also
+// in containers of earlier releases.
+func (c Container) bindings() (all []binding) {
+	requests := specificFirst(c.Requests)
+	var kinds []string
+	for _, r := range requests {
+		if kind, _, _ := strings.Cut(r.Class, "="); !slices.Contains(kinds, kind) {
+			kinds = append(kinds, kind)
+		}
+	}
+	env := c.Spec.Process.Env
+	given := map[string][]string{}
+	for i, line := range env[max(len(env)-len(kinds), 0):] {
+		if list, ok := strings.CutPrefix(line, variable(kinds[i])+"="); ok {
+			given[kinds[i]] = strings.Split(list, ",")
+		}
+	}
+	for _, r := range requests {
+		kind, _, _ := strings.Cut(r.Class, "=")
+		if len(given[kind]) < r.Number() {
+			return nil
+		}
+		for _, name := range given[kind][:r.Number()] {
+			all = append(all, binding{r, name, name})
+		}
+		given[kind] = given[kind][r.Number():]
+	}
+	if len(c.Sources) == len(all) {
+		for i := range all {
+			all[i].source = c.Sources[i]
+		}
+	}
+	return all
+}
+
+// follower is one look at the devices of a container, with the lock of the pool.
+type follower struct {
+	pool      *Pool
+	container Container
+	specs     *cdi.Cache
+	offered   []Device
+	bindings  []binding
+	claims    claims
+	out       Plugged
+
+	undescribed bool // the specification of a CDI device is missing, so no claim can be given up
+}
+
+// Follow finds the devices of a container again after some were unplugged or plugged in, and holds them for it. The
+// number of a device that is gone is released, since the kernel gives it to the next device.
+func (p *Pool) Follow(ctx context.Context, c Container) Plugged {
+	f := follower{pool: p, container: c, specs: p.specs(), bindings: c.bindings(), claims: claims{}}
+	f.offered = p.list(f.specs)
+	f.out.Nodes = slices.Clone(c.Spec.Linux.Devices)
+	f.out.Rules = slices.Clone(c.Spec.Linux.Resources.Devices)
+	if len(f.bindings) == 0 {
+		return f.out
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, b := range f.bindings {
+		if filepath.IsAbs(b.name) {
+			f.followDeclared(ctx, b)
+		} else {
+			f.followCDI(b)
+		}
+	}
+	if f.undescribed && p.held[c.Name] != nil {
+		maps.Copy(p.held[c.Name], f.claims)
+	} else {
+		p.hold(c.Name, f.claims)
+	}
+	return f.out
+}
+
+func (f *follower) followDeclared(ctx context.Context, b binding) {
+	f.drop(b.name)
+	problem := fmt.Sprintf("device %s (%s) is unplugged", b.name, b.Class)
+	for _, path := range f.candidates(b) {
+		id, err := filepath.EvalSymlinks(path)
+		if err != nil {
+			continue
+		}
+		found := specs.Spec{Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
+		keys := append(numbersOf(nil, id), id, path)
+		if oci.WithDevices(id, b.name, "rwm")(ctx, nil, nil, &found) != nil || f.claims.hasAny(keys) {
+			continue
+		}
+		if holder := f.pool.holder(f.container.Name, keys, b.Shared); holder != "" {
+			if path != b.source {
+				continue
+			}
+			problem = fmt.Sprintf("device %s (%s) is back, but task %s has it", b.name, b.Class, v1.TaskOf(holder))
+			f.out.Contested = true
+			break
+		}
+		user := f.container.Spec.Process.User
+		for _, node := range found.Linux.Devices {
+			node.UID, node.GID = &user.UID, &user.GID
+			f.add(node, "rwm")
+		}
+		f.keep(b, path, id, keys)
+		return
+	}
+	f.out.Problems = append(f.out.Problems, problem)
+	var reserved []string
+	if keys := []string{b.source}; f.pool.holder(f.container.Name, keys, b.Shared) == "" {
+		reserved = keys
+	}
+	f.keep(b, b.source, b.source, reserved)
+}
+
+// candidates returns the paths at which a device may be, the likeliest first. A device that is still open returns under
+// another name, such as ttyUSB1. One that was there before the container started is not it.
+func (f *follower) candidates(b binding) []string {
+	paths := []string{b.source}
+	for _, d := range f.offered {
+		bound := slices.ContainsFunc(f.bindings, func(other binding) bool { return other.source == d.Path })
+		if d.Class == b.Class && !bound && pluggedAt(d.ID).After(f.container.Started) {
+			paths = append(paths, d.Path)
+		}
+	}
+	slices.SortStableFunc(paths[1:], func(a, b string) int { return pluggedAt(b).Compare(pluggedAt(a)) })
+	return paths
+}
+
+// pluggedAt returns when a device node was made or, if the kernel does not say, last changed.
+func pluggedAt(path string) time.Time {
+	var s unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME|unix.STATX_CTIME, &s) != nil {
+		return time.Time{}
+	}
+	if s.Mask&unix.STATX_BTIME != 0 {
+		return time.Unix(s.Btime.Sec, int64(s.Btime.Nsec))
+	}
+	return time.Unix(s.Ctime.Sec, int64(s.Ctime.Nsec))
+}
+
+func (f *follower) followCDI(b binding) {
+	if f.specs == nil || f.specs.GetDevice(b.name) == nil { // a driver may be rewriting its file
+		f.undescribed = true
+		f.keep(b, b.name, b.name, []string{b.name})
+		return
+	}
+	f.keep(b, b.name, b.name, ownOf(f.specs, f.offered, aliases(f.specs, f.offered), b.name))
+	for _, n := range f.specs.GetDevice(b.name).ContainerEdits.DeviceNodes {
+		at := slices.IndexFunc(f.out.Nodes, func(d specs.LinuxDevice) bool { return d.Path == n.Path })
+		if at < 0 || n.Major != 0 { // with a fixed number, the machine needs no such file
+			continue
+		}
+		node := f.out.Nodes[at]
+		f.drop(n.Path)
+		var s unix.Stat_t
+		if unix.Stat(cmp.Or(n.HostPath, n.Path), &s) != nil {
+			f.out.Problems = append(f.out.Problems, fmt.Sprintf("device %s (%s) is unplugged", n.Path, b.name))
+			continue
+		}
+		node.Major, node.Minor = int64(unix.Major(s.Rdev)), int64(unix.Minor(s.Rdev))
+		f.add(node, cmp.Or(n.Permissions, "rwm"))
+	}
+}
+
+func (f *follower) keep(b binding, source, id string, keys []string) {
+	f.claims.add(keys, b.Shared)
+	f.out.Sources = append(f.out.Sources, source)
+	f.out.IDs = append(f.out.IDs, id)
+}
+
+func (f *follower) add(node specs.LinuxDevice, access string) {
+	f.out.Nodes = append(f.out.Nodes, node)
+	f.out.Rules = append(f.out.Rules,
+		specs.LinuxDeviceCgroup{Allow: true, Type: node.Type, Major: &node.Major, Minor: &node.Minor, Access: access})
+}
+
+// drop removes the nodes at or below a path, each with one rule: another device may have got its number.
+func (f *follower) drop(path string) {
+	var kept []specs.LinuxDevice
+	for _, node := range f.out.Nodes {
+		if !isWithin(node.Path, path) {
+			kept = append(kept, node)
+			continue
+		}
+		at := slices.IndexFunc(f.out.Rules, func(r specs.LinuxDeviceCgroup) bool { return isRuleFor(r, node) })
+		if at >= 0 {
+			f.out.Rules = slices.Delete(f.out.Rules, at, at+1)
+		}
+	}
+	f.out.Nodes = kept
+}
+
+func isRuleFor(r specs.LinuxDeviceCgroup, node specs.LinuxDevice) bool {
+	if r.Major == nil || r.Minor == nil {
+		return false
+	}
+	return r.Type == node.Type && *r.Major == node.Major && *r.Minor == node.Minor
+}
+
+func isWithin(path, dir string) bool { return strings.HasPrefix(path+"/", filepath.Clean(dir)+"/") }

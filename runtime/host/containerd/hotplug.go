@@ -1,0 +1,162 @@
+package containerd
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/containerd/devices"
+	"warren.io/warren/runtime/internal/delay"
+)
+
+const (
+	reasonDeviceMissing = "DeviceMissing"
+	deviceRetryInterval = 5 * time.Second
+)
+
+// hotplug is what a worker knows about the devices in its running container.
+type hotplug struct {
+	rec       *record // of the attempt that the next two are about
+	nodes     []specs.LinuxDevice
+	uncertain bool // the container may have other nodes and rules, so they have to be set
+	retry     *time.Timer
+
+	// Guarded by the table's lock.
+	problem string
+	attempt int // that has the problem
+}
+
+// followDevices gives a running container the devices that were plugged in again, and takes those away that are gone.
+func (w *worker) followDevices(want *host.Task) {
+	if w.exit == nil || len(w.rec.devices) == 0 {
+		return
+	}
+	w.h.deviceWatch.Do(func() { w.h.background.Go(w.h.watchDevices) })
+	now, err := w.updateDevices(want)
+	if errors.Is(err, host.ErrNotRunning) || w.h.ctx.Err() != nil {
+		return
+	}
+	if err != nil {
+		now.Problems = append(now.Problems, "its devices cannot be updated: "+err.Error())
+	}
+	if w.hotplug.retry != nil {
+		w.hotplug.retry.Stop()
+	}
+	if err != nil || now.Contested {
+		w.hotplug.retry = time.AfterFunc(deviceRetryInterval, w.notify)
+	}
+	w.publishDevices(strings.Join(now.Problems, "; "))
+}
+
+func (w *worker) updateDevices(want *host.Task) (now devices.Plugged, err error) {
+	stored, err := w.h.client.ContainerService().Get(w.h.ctx, w.name)
+	if err != nil {
+		return now, err
+	}
+	var spec specs.Spec
+	if err := json.Unmarshal(stored.Spec.GetValue(), &spec); err != nil {
+		return now, err
+	}
+	state := &w.hotplug
+	if state.rec != w.rec {
+		state.rec, state.nodes = w.rec, spec.Linux.Devices
+		state.uncertain = len(w.rec.replugged) > 0
+	}
+	now = w.h.cfg.Devices.Follow(w.h.ctx, devices.Container{
+		Name: w.name, Requests: want.Template.Devices, Spec: &spec, Started: w.rec.started, Sources: w.rec.replugged,
+	})
+	if len(now.IDs) == 0 {
+		return now, nil
+	}
+	outdated := state.uncertain || !devices.SameNodes(state.nodes, now.Nodes)
+	w.recordDevices(stored, now, outdated) // first, so that a restarted node finishes the change
+	if !outdated {
+		return now, nil
+	}
+	state.uncertain = true
+	if err := w.plug(&spec, now); err != nil {
+		return now, err
+	}
+	state.nodes, state.uncertain = now.Nodes, false
+	w.h.log.Info("updated the devices of a running task", "task", w.name, "devices", now.IDs, "problems", now.Problems)
+	return now, nil
+}
+
+// recordDevices stores what a container holds, if that has changed. A bad disk does not keep a device from its task.
+func (w *worker) recordDevices(stored containers.Container, now devices.Plugged, outdated bool) {
+	held := w.h.cfg.Devices.Held(w.name)
+	moved := outdated || !slices.Equal(w.rec.devices, now.IDs)
+	newSources := moved && !slices.Equal(w.rec.replugged, now.Sources)
+	if !newSources && slices.Equal(w.rec.heldDevices, held) {
+		return
+	}
+	if newSources {
+		w.rec.replugged = now.Sources
+	}
+	w.rec.devices, w.rec.heldDevices = now.IDs, held
+	stored.Labels = w.rec.labels(stored.Labels)
+	_, err := w.h.client.ContainerService().Update(w.h.ctx, stored, "labels")
+	if err = errors.Join(err, w.h.copyRecord(stored)); err != nil {
+		w.h.log.Error(err, "cannot store which devices a task has", "task", w.name)
+	}
+	w.h.notifyDeviceUsers() // another task's device may have a number that this one has just released
+}
+
+func (w *worker) plug(spec *specs.Spec, now devices.Plugged) error {
+	root, err := w.h.exec.OpenFile(host.State{Name: w.name, PID: w.pid}, "/", unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Close(root) }()
+	dirs, err := cgroups.Dirs(w.h.groups.Group(w.name))
+	if err != nil {
+		return err
+	}
+	if err := devices.SetAccess(dirs, now.Rules); err != nil {
+		return err
+	}
+	return devices.UpdateNodes(root, spec, w.hotplug.nodes, now.Nodes)
+}
+
+func (w *worker) publishDevices(problem string) {
+	w.h.mu.Lock()
+	sameProblem := w.hotplug.problem == problem && w.hotplug.attempt == w.rec.attempt
+	changed := !sameProblem || !slices.Equal(w.state.Devices, w.rec.devices)
+	w.hotplug.problem, w.hotplug.attempt = problem, w.rec.attempt
+	w.state.Devices = w.rec.devices
+	w.h.mu.Unlock()
+	if changed {
+		w.h.cfg.OnChange()
+	}
+}
+
+func (h *Host) watchDevices() {
+	for failures := 0; ; failures++ {
+		err := h.cfg.Devices.Watch(h.ctx, h.notifyDeviceUsers)
+		if !delay.Sleep(h.ctx, deviceRetryInterval) {
+			return
+		}
+		if failures == 0 {
+			h.log.Error(err, "cannot watch devices; polling them instead", "interval", deviceRetryInterval.String())
+		}
+		h.notifyDeviceUsers()
+	}
+}
+
+func (t *table) notifyDeviceUsers() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range t.workers {
+		if w.state.Phase == host.Running && len(w.state.Devices) > 0 {
+			w.notify()
+		}
+	}
+}
