@@ -41,6 +41,8 @@ var proven = map[string]string{
 	"run --backup-keep":            "e2e/node/backup_test.go:TestScheduledBackups",
 	"run --backup-passphrase-file": "e2e/node/backup_test.go:TestScheduledBackups",
 	"recover --stop-unknown":       "e2e/node/backup_test.go:TestRecoverInPlace",
+	"recover --without-disk":       "e2e/node/datadisk_test.go:TestBootWithoutVolumesDisk",
+	"recover --accept-hardware":    "e2e/node/cloned_test.go:TestImageForManySites",
 	"recover --alone":              "e2e/cluster/five_e2e_test.go:alonefrom",
 	"stop --tasks":                 "e2e/node/stop_test.go:TestStopTasks",
 	"stop --all":                   "e2e/node/stopall_test.go:TestStopAll",

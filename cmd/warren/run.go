@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,7 +40,11 @@ func joinCommand() *cli.Command {
 			if c.Args().Len() != 1 || c.String("token") == "" {
 				return usagef("usage: warren join HOST:PORT --token TOKEN")
 			}
-			if err := node.Join(c.Context, cfg, c.Args().First(), c.String("token")); err != nil {
+			join := func(ctx context.Context) error { return node.Join(ctx, cfg, c.Args().First(), c.String("token")) }
+			err = join(c.Context)
+			if errors.Is(err, node.ErrDiskMissing) && !c.Bool("no-run") {
+				cfg.Join = join // only the disk can tell whether this machine has joined before
+			} else if err != nil {
 				return fmt.Errorf("join: %w", err)
 			}
 			if c.Bool("no-run") {

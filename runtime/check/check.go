@@ -13,6 +13,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/datadisk"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
 )
@@ -42,6 +43,9 @@ type examination struct {
 func Run(ctx context.Context, c Config) Report {
 	e := &examination{Config: c}
 	node := e.readNode(ctx)
+	if e.identity.MayBeCopy(membership.ReadHardware()) {
+		node = append(node, warning(membership.CopyWarning).try(membership.CopyRemedy))
+	}
 	managers, clocks := e.managers(ctx)
 	return newReport(slices.Concat(
 		named("kernel", e.kernel()), named("cgroups", controlGroups("/")), named("disk", disk(c.DataDir, c.Containerd == "")),
@@ -51,7 +55,10 @@ func Run(ctx context.Context, c Config) Report {
 
 // readNode reads the identity of the node, and asks it how it is.
 func (e *examination) readNode(ctx context.Context) (out []Finding) {
-	var err error
+	err := membership.CheckDisks(e.DataDir)
+	if missing, ok := errors.AsType[*datadisk.MissingError](err); ok {
+		return []Finding{failed("%s", missing.Problem()).try("%s", missing.Remedy())}
+	}
 	if e.identity, err = membership.ReadIdentity(e.DataDir); errors.Is(err, fs.ErrNotExist) {
 		return []Finding{skipped("there is none in %s yet", e.DataDir)}
 	} else if err != nil {

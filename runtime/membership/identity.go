@@ -43,6 +43,8 @@ type Identity struct {
 	Address string `json:"address,omitempty"`
 	// Link is the network interface that has the address of --listen. If its address changes, the node follows.
 	Link string `json:"link,omitempty"`
+	// Hardware is the machine that the node was set up on.
+	Hardware Hardware `json:"hardware,omitzero"`
 }
 
 // IsWorker reports whether the node has no store of its own.

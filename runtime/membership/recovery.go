@@ -35,12 +35,22 @@ type Recovery struct {
 	Alone bool
 	// StopUnknown lets the next run stop the tasks that the recovered store does not know.
 	StopUnknown bool
+	// WithoutDisk lets the node start with what its data directory has now, although a disk is missing.
+	WithoutDisk bool
+	// AcceptHardware makes this machine the one that the node belongs on.
+	AcceptHardware bool
 }
 
 // Run recovers the store, or checks it if nothing is to be recovered.
 func (r Recovery) Run(ctx context.Context) error {
 	var err error
-	switch {
+	switch missing := CheckDisks(r.DataDir); {
+	case r.WithoutDisk:
+		err = r.continueWithoutDisk()
+	case missing != nil && r.From == "":
+		err = missing
+	case r.AcceptHardware:
+		err = r.locked(r.acceptHardware)
 	case r.Alone:
 		err = r.locked(func() error {
 			if err := r.checkOthersLost(ctx); err != nil {
@@ -228,7 +238,12 @@ func (r Recovery) recoverBackup(ctx context.Context) error {
 	if err := r.checkEmpty(); err != nil {
 		return err
 	}
-	return r.locked(func() error { return r.install(ctx, b, all) })
+	return r.locked(func() error {
+		if err := r.install(ctx, b, all); err != nil {
+			return err
+		}
+		return r.expectPresentDisks()
+	})
 }
 
 // checkEmpty fails if something would be overwritten without Force, or if there are tasks that the node could not take over.
@@ -241,6 +256,9 @@ func (r Recovery) checkEmpty() error {
 		return err
 	}
 	for _, e := range entries {
+		if e.Name() == "lost+found" { // of a new disk
+			continue
+		}
 		if e.Name() != LockFile && e.Name() != volumes.Folder { // the data of volumes stays as it is
 			return fmt.Errorf("%s is not empty: it has %s; with --force its store and keys are replaced", r.DataDir, e.Name())
 		}

@@ -1,8 +1,10 @@
 package node
 
 import (
-	"github.com/go-logr/logr"
+	"context"
 	"time"
+
+	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/node/agent"
@@ -45,6 +47,9 @@ type Config struct {
 	UnlockKeyFile string
 	Backups       clusterbackup.Config
 	Networks      Networks // of a new cluster
+
+	// Join is called in place of founding a cluster if the data directory has no node. It may be nil.
+	Join func(context.Context) error
 
 	Log       logr.Logger
 	LogBuffer *debuginfo.LogBuffer // of Log

@@ -45,7 +45,14 @@ func Join(ctx context.Context, cfg Config, manager, text string) error {
 	}
 	address, _ := nodeaddr.Detect(cfg.Listen, cfg.Advertise, []string{manager}) // the manager says if it needs one
 	j := membership.Joiner{DataDir: cfg.DataDir, Name: cfg.NodeName, Listen: cfg.Listen, Advertise: cfg.AdvertiseFlag, Address: address, Log: cfg.Log}
-	return j.Join(ctx, manager, token)
+	if err := membership.CheckDisks(cfg.DataDir); err != nil {
+		return err
+	}
+	if err := j.Join(ctx, manager, token); err != nil {
+		return err
+	}
+	markDisks(cfg)
+	return nil
 }
 
 // openMembership connects the node with what it does as a member of a cluster.

@@ -243,12 +243,17 @@ func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
 }
 
 func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
+	if err := n.findData(ctx); err != nil {
+		return nil, err
+	}
 	lock, err := membership.LockDir(n.DataDir, 0o700)
 	if err != nil {
 		return nil, err
 	}
+	markDisks(n.Config)
 	if err = n.id.Load(n.NodeName); err == nil {
 		n.findAddress()
+		n.checkHardware()
 	}
 	switch {
 	case err != nil:

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/wireguard"
+	"warren.io/warren/runtime/internal/datadisk"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -53,6 +54,9 @@ func Stop(ctx context.Context, data, run, socket string, tasks bool) error {
 
 // StopAll stops the node and its tasks, and removes what they have in the kernel, as a reboot would. The data directory stays.
 func StopAll(ctx context.Context, data, run, socket string) error {
+	if lostWithDisk(data) != nil {
+		return Stop(ctx, data, run, socket, true)
+	}
 	if err := checkNode(data, run); err != nil {
 		return fmt.Errorf("stop: %w", err)
 	}
@@ -70,6 +74,12 @@ func StopAll(ctx context.Context, data, run, socket string) error {
 // stopTasks stops the tasks of a node that does not run, or that could not open its store and so not stop them. They may be the cause: what they
 // have written may fill the disk.
 func stopTasks(ctx context.Context, data, run, socket string, stop func(*containerd.Host, *network.Network) error) error {
+	if missing := lostWithDisk(data); missing != nil {
+		if left, _ := os.ReadDir(filepath.Join(run, "tasks")); len(left) > 0 {
+			return fmt.Errorf("stop tasks: %w", missing)
+		}
+		return nil
+	}
 	lock, err := membership.LockDir(data, 0o700)
 	if err != nil {
 		return fmt.Errorf("stop tasks: %w", err)
@@ -103,6 +113,14 @@ func awaitUnlock(ctx context.Context, path string) error {
 
 // Reset removes a node. The containers and networks go first, then the directories that lead to them: if it is interrupted, it can run again.
 func Reset(ctx context.Context, data, run, socket string) error {
+	if membership.CheckDisks(data) != nil {
+		if err := giveUpDisks(data, run); err != nil {
+			return fmt.Errorf("reset: %w", err)
+		}
+		if membership.CheckNode(data) != nil {
+			return nil
+		}
+	}
 	if err := checkNode(data, run); err != nil {
 		return fmt.Errorf("reset: %w; nothing was removed", err)
 	}
@@ -115,6 +133,9 @@ func Reset(ctx context.Context, data, run, socket string) error {
 	}
 	defer lock.Close()
 	if err := errors.Join(removeTasks(ctx, data, run, socket), daemon.StopAll(ctx, run)); err != nil {
+		return fmt.Errorf("reset: %w", err)
+	}
+	if err := datadisk.Unmark(data); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
 	// People mount disks in the data directory only. A mount in the run directory is a leftover of a task.
