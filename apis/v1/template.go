@@ -97,7 +97,7 @@ type TaskTemplate struct {
 	// NetworkOf is the name of another service. The tasks run in the network namespace of that service's first task, on the same node, and are
 	// replaced whenever that task is. Since 0.2.1.
 	NetworkOf string `json:"networkOf,omitempty"`
-	// Devices requests devices of the node for the exclusive use of the task, such as [{class: serial}]. Since 0.2.
+	// Devices requests devices of the node for the task, such as [{class: serial}]. Since 0.2.
 	Devices []DeviceRequest `json:"devices,omitempty"`
 	// Sysctls are kernel settings for this task only, such as net.core.somaxconn: 1024. Since 0.2.
 	Sysctls Sysctls `json:"sysctls,omitempty"`

@@ -40,6 +40,7 @@ var layers = map[string][]string{
 	"apis/rpc":                       {"apis/meta", "apis/v1", "runtime/store", "runtime/host"}, // the wire: how requests of the store and of hosts travel
 	"runtime/durable":                {},
 	"runtime/internal/compat":        {"apis/*"},
+	"runtime/internal/datadisk":      {"runtime/durable"},
 	"runtime/internal/delay":         {},
 	"runtime/internal/trust":         {},
 	"runtime/internal/winfs":         {},

@@ -17,6 +17,9 @@ func (v *Input) nodeAspects(n *v1.Node) []Assessment {
 	if c, failing := failingBackup(n); failing {
 		all = append(all, ofCondition(Degraded, c).prefixed("the backup of the cluster has failed: ").in(v1.TopicBackup))
 	}
+	if c, changed := changedHardware(n); changed {
+		all = append(all, ofCondition(Degraded, c))
+	}
 	switch ready := st.Conditions.Find(v1.ConditionReady); {
 	case st.State == v1.NodeSuspect && ready.Reason != v1.ReasonBooting: // shown at once, but posted only if it goes down
 		all = append(all, ofCondition(Degraded, ready))
@@ -65,7 +68,16 @@ func managerTrouble(n *v1.Node) string {
 	if c, failing := failingBackup(n); failing {
 		return "its backup of the cluster is failing: " + c.Message
 	}
+	if c, changed := changedHardware(n); changed {
+		return c.Message
+	}
 	return ""
+}
+
+// changedHardware reports whether the disk of a manager may be a copy. A worker may still have the condition.
+func changedHardware(n *v1.Node) (meta.Condition, bool) {
+	c := n.Status.Conditions.Find(v1.ConditionSameHardware)
+	return c, c.Status == meta.False && n.Status.Role != v1.RoleWorker
 }
 
 // failingBackup reports whether a manager cannot back up the cluster. A worker may still have the condition.

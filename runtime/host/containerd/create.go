@@ -42,6 +42,7 @@ type container struct {
 	pid              int               // of the running process
 	reportedOOMKills int
 	hasLogOrigin     bool
+	hotplug          hotplug
 }
 
 // createTimeout is far more than a start takes.

@@ -24,6 +24,7 @@ type table struct {
 	desiredChanged chan struct{}     // closed and replaced when a desired task changes
 	frozen         bool              // StopAll was called
 	silentShares   []host.Share      // whose servers do not answer
+	deviceWatch    sync.Once         // starts with the first task that has devices
 }
 
 func newTable() *table {

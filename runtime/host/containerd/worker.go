@@ -72,6 +72,7 @@ func (w *worker) step() bool {
 	case w.leftovers && w.exit == nil:
 		w.cleanUp()
 	default:
+		w.followDevices(want)
 		return w.waitForEvent()
 	}
 	return true
