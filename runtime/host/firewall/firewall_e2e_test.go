@@ -78,6 +78,8 @@ func TestExamine(t *testing.T) {
 		{name: "IPv6", rules: "nft 'add table ip6 t; add chain ip6 t f { type filter hook forward priority 0; policy drop; }'"},
 		{name: "firewalld", rules: fmt.Sprintf(zones, ""), want: "Tasks Names API Tunnels Images Outbound", by: "firewalld ", byHand: true},
 		{name: "trusted zone", rules: fmt.Sprintf(zones, "ip saddr 10.0.0.0/16 goto trusted")},
+		{name: "trusted links", rules: fmt.Sprintf(zones, `iifname { "warren0", "wgd-0a1b2c3d", "wgr-0a1b2c3d" } goto trusted`),
+			want: "API Tunnels", by: "firewalld ", byHand: true},
 		{name: "iptables", rules: closed("iptables"), want: "API Tunnels", by: "the iptables chain INPUT "},
 		{name: "legacy", rules: closed("iptables-legacy"), want: "API Tunnels", by: "the iptables-legacy chain INPUT "},
 		{name: "a rule against tasks", rules: "iptables -A FORWARD -i warren0 -o eth0 -j REJECT", want: "Tasks Outbound", byHand: true},

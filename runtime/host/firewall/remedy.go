@@ -22,7 +22,12 @@ func (n Node) remedy(filter *filter, f flow) string {
 	}
 	switch {
 	case filter.program == firewalld && f.link != "":
-		return fmt.Sprintf("firewall-cmd --permanent --zone=trusted --add-source=%s && firewall-cmd --reload", n.Tasks)
+		// Not the task network: other machines may have its addresses, and it may change.
+		links := "--add-interface=" + n.Bridge
+		for _, prefix := range netif.TunnelPrefixes {
+			links += " --add-interface=" + prefix + n.Instance
+		}
+		return "firewall-cmd --permanent --zone=trusted " + links + " && firewall-cmd --reload"
 	case filter.program == firewalld && f.hook == input:
 		return fmt.Sprintf("firewall-cmd --permanent --add-port=%s/%s && firewall-cmd --reload", ports("-"), protocol)
 	case filter.program == firewalld:

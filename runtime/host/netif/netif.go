@@ -19,6 +19,9 @@ import (
 // FallbackMetric is the metric of a route that is used only if there is no other.
 const FallbackMetric = 1 << 24
 
+// MeshProtocol identifies the routes to other nodes.
+const MeshProtocol = 87
+
 // TunnelPrefixes are the name prefixes of the links to other nodes.
 var TunnelPrefixes = []string{"wgd-", "wgr-"}
 

@@ -32,6 +32,10 @@ func (n *Network) Configure(_ context.Context, c host.NetworkConfig) error {
 		c.MTU = defaultMTU
 	}
 	c.Subnet = c.Subnet.Masked()
+	n.wanted.Store(&c)
+	if old, _ := n.Current(); old != c {
+		defer n.lookAgain()
+	}
 	if err := n.configure(c); err != nil {
 		err = fmt.Errorf("configure network %s: %w", c.Subnet, err)
 		n.configError.Store(&err)
@@ -50,8 +54,16 @@ func (n *Network) configure(c host.NetworkConfig) error {
 	if err := os.MkdirAll(n.netnsDir(), 0o711); err != nil {
 		return err
 	}
+	m, err := readMachine(n.links)
+	if err != nil {
+		return err
+	}
+	n.keepOutsiders(c, m) // before the bridge takes their addresses
 	bridge, err := n.ensureBridge(c)
 	if err != nil {
+		return err
+	}
+	if err := n.recordNetworks(bridge, c); err != nil {
 		return err
 	}
 	if err := n.reattachLinks(bridge); err != nil {
@@ -63,7 +75,7 @@ func (n *Network) configure(c host.NetworkConfig) error {
 	if err := enableForwarding(); err != nil {
 		return err
 	}
-	if err := n.ensureServiceRoute(bridge, c); err != nil {
+	if err := n.ensureServiceRoutes(bridge, c); err != nil {
 		return err
 	}
 	if err := (nftables.Egress{Subnet: c.Subnet, Bridge: Bridge, Tunnels: netif.TunnelPrefixes}).Apply(); err != nil {
@@ -88,6 +100,11 @@ func (n *Network) check(c host.NetworkConfig) error {
 	if id, p, found := n.addresses.outside(c.Subnet); found {
 		return fmt.Errorf("%w: %s has %s", ErrSubnetInUse, id, p)
 	}
+	return n.checkMachine(c)
+}
+
+// checkMachine returns an error if another node uses the bridge, or the host the subnet.
+func (n *Network) checkMachine(c host.NetworkConfig) error {
 	links, err := netif.List(n.links.LinkList)
 	if err != nil {
 		return err
@@ -113,7 +130,7 @@ func checkOverlap(h *netlink.Handle, subnet netip.Prefix, links []netlink.Link) 
 		}
 		for _, a := range addrs {
 			if p := netif.Prefix(a.IPNet); p.IsValid() && subnet.Contains(p.Addr()) {
-				return fmt.Errorf("the host has address %s on %s, inside the network of its tasks: give it another one, or create the cluster again with another --task-network", p, l.Attrs().Name)
+				return fmt.Errorf("the host has address %s on %s, inside the network of its tasks: give it another one, or change spec.taskNetwork with `warrenctl edit cluster`", p, l.Attrs().Name)
 			}
 		}
 	}
@@ -177,21 +194,6 @@ func (n *Network) attachToBridge(l, bridge netlink.Link) error {
 	}
 	if err := n.links.LinkSetHairpin(l, true); err != nil {
 		return fmt.Errorf("set hairpin mode of %s: %w", l.Attrs().Name, err)
-	}
-	return nil
-}
-
-// ensureServiceRoute lets programs of this machine reach the virtual IPs. Their source is the address of the bridge, to which tasks on all nodes can
-// answer. Packet rules redirect each connection to a task before it reaches the bridge. A route of the machine to a network with the same addresses
-// takes precedence, so that the machine does not lose that.
-func (n *Network) ensureServiceRoute(bridge netlink.Link, c host.NetworkConfig) error {
-	if !c.Services.IsValid() {
-		return nil
-	}
-	route := &netlink.Route{LinkIndex: bridge.Attrs().Index, Dst: netif.IPNet(c.Services.Masked()), Src: gateway(c.Subnet).AsSlice(),
-		Scope: netlink.SCOPE_LINK, Priority: netif.FallbackMetric}
-	if err := n.links.RouteReplace(route); err != nil {
-		return fmt.Errorf("set route to services %s: %w", c.Services, err)
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"sync"
 
-	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/nftables"
 )
@@ -19,10 +18,7 @@ func (n *Network) Detach(_ context.Context, id string) error {
 		return err
 	}
 	defer n.lock(id)()
-	l, err := netif.FindLink(n.links, n.linkName(id))
-	if err == nil && l != nil {
-		err = deleteLink(l)
-	}
+	err := n.removeLink(n.linkName(id))
 	if err == nil {
 		err = netns.Remove(n.netnsPath(id))
 	}
@@ -63,11 +59,7 @@ func (n *Network) Teardown(ctx context.Context) error {
 	errs := append(n.detachAll(ctx, ids), err)
 	defer n.lock("/configure")()
 	n.current.Store(nil)
-	l, err := netif.FindLink(n.links, Bridge)
-	if l != nil {
-		err = deleteLink(l)
-	}
-	errs = append(errs, err, nftables.Remove())
+	errs = append(errs, n.removeLink(Bridge), nftables.Remove(), n.removeRouting())
 	for _, path := range []string{n.netnsDir(), n.dns.path} {
 		if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)

@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network/netns"
@@ -52,6 +53,17 @@ type Network struct {
 	configured  chan struct{}         // closed by the first Configure
 	firstTry    sync.Once
 	dns         taskDNS
+
+	wanted   atomic.Pointer[host.NetworkConfig] // even if it was refused
+	overlaps atomic.Pointer[[]v1.Overlap]
+	stale    chan struct{} // see lookAgain
+
+	// Guarded by the lock of the configuration.
+	vips             map[string]string // by service; nil before SetServices
+	routed           *machine          // for which the routes to them were set; nil if they were not
+	hasRules         bool              // the routing rules are set
+	markedOpen       bool              // connections that are older than the packet rules are marked
+	outsidersFailure string            // as it was last logged
 }
 
 // Open reads the attachments that exist on the machine. It changes nothing, but removes links of ours that belong to no id.
@@ -60,6 +72,7 @@ func Open(c Config) (*Network, error) {
 		c.Log = logr.Discard()
 	}
 	n := &Network{config: c, addresses: newAddresses(), locks: locker.New(), configured: make(chan struct{}), dns: newTaskDNS(c)}
+	n.stale = make(chan struct{}, 1)
 	if err := os.MkdirAll(n.netnsDir(), 0o711); err != nil {
 		return nil, fmt.Errorf("open network: %w", err)
 	}

@@ -148,14 +148,19 @@ func hostResolvConf(path string) []byte {
 
 // HasNameserverIn reports whether this host uses a DNS server in a network.
 func HasNameserverIn(network netip.Prefix) bool {
-	for line := range strings.Lines(string(hostResolvConf(defaultResolvConf))) {
+	return slices.ContainsFunc(nameservers(defaultResolvConf), network.Contains)
+}
+
+// nameservers returns the DNS servers of the host, except for those on its loopback.
+func nameservers(path string) (all []netip.Addr) {
+	for line := range strings.Lines(string(hostResolvConf(path))) {
 		if text, ok := strings.CutPrefix(line, "nameserver "); ok {
-			if a, err := netip.ParseAddr(strings.TrimSpace(text)); err == nil && network.Contains(a) {
-				return true
+			if a, err := netip.ParseAddr(strings.TrimSpace(text)); err == nil {
+				all = append(all, a)
 			}
 		}
 	}
-	return false
+	return all
 }
 
 // taskResolvConf keeps the search and options lines, and the servers that a task can reach: it has a loopback of its own, and only IPv4.

@@ -10,6 +10,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/nftables"
 )
 
 // keepalive keeps a tunnel in the memory of a router, which forgets it after 30 s at the earliest.
@@ -29,12 +30,16 @@ func (m *Mesh) configure(which int) error {
 	if have.ListenPort != port {
 		c.ListenPort = &port
 	}
+	if mark := nftables.OutsideMark; have.FirewallMark != mark { // an endpoint may have the address of a task
+		c.FirewallMark = &mark
+	}
 	want := m.directPeers()
 	if which == relay {
 		want = m.relayPeers()
 	}
 	c.Peers = changes(have.Peers, want)
-	if c.PrivateKey == nil && c.ListenPort == nil && len(c.Peers) == 0 {
+	sameSettings := c.PrivateKey == nil && c.ListenPort == nil && c.FirewallMark == nil
+	if sameSettings && len(c.Peers) == 0 {
 		return nil
 	}
 	if err := m.devices.configure(which, c); err != nil {

@@ -14,7 +14,7 @@ import (
 
 const (
 	// protocol identifies our routes and rules.
-	protocol = 87
+	protocol = netif.MeshProtocol
 	// relayTable has the routes for packets that this node relays. They always leave by the relay device, where the others expect them.
 	relayTable    = 7073
 	relayPriority = 7073
@@ -28,16 +28,17 @@ type route struct {
 	mtu   int // if smaller than that of the link, otherwise 0
 }
 
-// routes returns the routes to all peers. Packets without a route of ours must not leave the node unencrypted by its default route.
+// routes returns the routes to all peers. Each has a fallback: when the devices are gone, its packets must not leave
+// the node unencrypted by the default route. The rest of the network stays the machine's.
 func (t *topology) routes(dev [2]int, mtu int) []route {
-	out := []route{{table: unix.RT_TABLE_MAIN, to: t.want.Network}}
+	var out []route
 	for _, w := range t.want.Peers {
 		which, size := direct, 0
 		if p := t.peers[w.Name]; p != nil {
 			which, size = p.current(), p.pmtus[p.way()].route(mtu)
 		}
 		for _, to := range []netip.Prefix{netip.PrefixFrom(w.Address, 32), w.Subnet} {
-			out = append(out, route{unix.RT_TABLE_MAIN, to, dev[which], size})
+			out = append(out, route{unix.RT_TABLE_MAIN, to, dev[which], size}, route{table: unix.RT_TABLE_MAIN, to: to})
 			if t.want.Relay == "" {
 				out = append(out, route{relayTable, to, dev[relay], 0})
 			}
@@ -149,7 +150,7 @@ func (d *devices) setRule(on bool) error {
 func (d *devices) rules() (out []netlink.Rule, err error) {
 	all, err := netif.List(func() ([]netlink.Rule, error) { return d.links.RuleList(netlink.FAMILY_V4) })
 	for _, r := range all {
-		if r.IifName == d.name(relay) {
+		if r.IifName == d.name(relay) && r.Table == relayTable {
 			out = append(out, r)
 		}
 	}

@@ -85,6 +85,9 @@ func (w policy) forward(c *nftables.Conn) error {
 	early := c.AddChain(&nftables.Chain{Name: "early", Table: table, Type: nftables.ChainTypeNAT,
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATDest - 10)})
 	refuse := c.AddChain(&nftables.Chain{Name: "refuse", Table: table})
+	for _, base := range []*nftables.Chain{early, chain} { // another machine is no task, whatever its address
+		c.AddRule(&nftables.Rule{Table: table, Chain: base, Exprs: append(nft.IsOutside(), pass)})
+	}
 	c.AddRule(&nftables.Rule{Table: table, Chain: early, Exprs: append(nft.InNetwork(nft.Destination, w.services, expr.CmpOpNeq), pass)})
 	for _, rule := range append(w.exempt(nft.Source), decisions()...) {
 		c.AddRule(&nftables.Rule{Table: table, Chain: early, Exprs: rule})

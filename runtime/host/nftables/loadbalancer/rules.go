@@ -54,7 +54,7 @@ func (p networkConfig) chains() []chain {
 		baseChain("arriving", nat, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, slices.Insert(p.refuseUnknown(routeInterface()), 0,
 			join(nft.Interface(expr.MetaKeyIIFNAME, "lo", notEqual), nft.InNetwork(toAddress, loopback, equal), dropVerdict()), jumpToChain("services"))...),
 		baseChain("own", nat, nftables.ChainHookOutput, nftables.ChainPriorityNATDest,
-			slices.Insert(p.refuseUnknown(outInterface()), 0, jumpToChain("services"))...),
+			slices.Insert(p.refuseUnknown(outInterface()), 0, join(nft.IsOutside(), returnVerdict()), jumpToChain("services"))...),
 		baseChain("answers", nat, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, p.masqueradeRules()...),
 		baseChain("refusals", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, refusals()...),
 		baseChain("own-refusals", nftables.ChainTypeFilter, nftables.ChainHookInput, nftables.ChainPriorityFilter, refusals()...),

@@ -1,0 +1,256 @@
+package network
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/nftables"
+)
+
+// An outsider is a machine that has an address of the cluster's networks, and is not part of the cluster.
+
+const (
+	// protocol identifies the routes and rules of this package.
+	protocol = 88
+	// outsideTable has the routes into the cluster's networks that the machine would have without Warren.
+	outsideTable = 7072
+)
+
+// machine is the network configuration of this machine at one moment.
+type machine struct {
+	links     map[int]netlink.Link // by index, without Warren's
+	addresses []netlink.Addr       // of these links
+	routes    []netlink.Route      // of the main table, without Warren's
+
+	bridge   netlink.Link    // nil if there is none
+	subnet   netip.Prefix    // of the bridge
+	vips     []netlink.Route // to virtual IPs
+	copies   []netlink.Route // in outsideTable
+	hasPeers bool
+}
+
+func readMachine(h *netlink.Handle) (*machine, error) {
+	links, linkErr := netif.List(h.LinkList)
+	addresses, addressErr := netif.List(func() ([]netlink.Addr, error) { return h.AddrList(nil, netlink.FAMILY_V4) })
+	routes, routeErr := netif.List(func() ([]netlink.Route, error) {
+		return h.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
+	})
+	if err := errors.Join(linkErr, addressErr, routeErr); err != nil {
+		return nil, fmt.Errorf("read the addresses and routes of this machine: %w", err)
+	}
+	m := &machine{links: map[int]netlink.Link{}}
+	for _, l := range links {
+		name := l.Attrs().Name
+		isTunnel := slices.ContainsFunc(netif.TunnelPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
+		if name == Bridge {
+			m.bridge = l
+		} else if !isTunnel && !isOurs(l) {
+			m.links[l.Attrs().Index] = l
+		}
+	}
+	for _, a := range addresses {
+		if m.links[a.LinkIndex] != nil {
+			m.addresses = append(m.addresses, a)
+		} else if m.bridge != nil && a.LinkIndex == m.bridge.Attrs().Index {
+			m.subnet = netif.Prefix(a.IPNet).Masked()
+		}
+	}
+	for _, r := range routes {
+		switch {
+		case r.Table == outsideTable && r.Protocol == protocol:
+			m.copies = append(m.copies, r)
+		case r.Table != unix.RT_TABLE_MAIN:
+		case r.Protocol == protocol:
+			m.vips = append(m.vips, r)
+		case r.Protocol == netif.MeshProtocol:
+			m.hasPeers = true
+		case r.LinkIndex == 0 || m.links[r.LinkIndex] != nil:
+			m.routes = append(m.routes, r)
+		}
+	}
+	return m, nil
+}
+
+// has reports whether the machine has an address without Warren.
+func (m *machine) has(ip net.IP) bool {
+	return slices.ContainsFunc(m.addresses, func(a netlink.Addr) bool { return a.IP.Equal(ip) })
+}
+
+func destination(r netlink.Route) netip.Prefix {
+	return cmp.Or(netif.Prefix(r.Dst), netip.PrefixFrom(netip.IPv4Unspecified(), 0))
+}
+
+func overlapsCluster(p netip.Prefix, c host.NetworkConfig) bool {
+	return p.Overlaps(c.Tasks) || p.Overlaps(c.Services)
+}
+
+// nodeAddresses returns the addresses of this node on the bridge and in the mesh.
+func nodeAddresses(c host.NetworkConfig) []netip.Prefix {
+	all := []netip.Prefix{netip.PrefixFrom(gateway(c.Subnet), 32)}
+	if mesh := v1.MeshAddress(c.Tasks.String(), c.Subnet.String()); mesh.IsValid() {
+		all = append(all, netip.PrefixFrom(mesh, 32))
+	}
+	return all
+}
+
+// keepOutsiders makes the machine's connections with outsiders go the way that they would without Warren. Tasks run
+// also on a kernel that cannot do that, so a failure is only logged. The caller holds the lock of the configuration.
+func (n *Network) keepOutsiders(c host.NetworkConfig, m *machine) {
+	if !c.Tasks.IsValid() || !c.Services.IsValid() {
+		return
+	}
+	routeErr := n.copyRoutes(m, c)
+	othersUseMarks, ruleErr := n.setRules(routingRules(c, *n.wanted.Load(), m, n.config.Instance))
+	n.hasRules = ruleErr == nil
+	err := errors.Join(routeErr, ruleErr, n.markOutsiders(c, m))
+	if n.hasRules && !othersUseMarks {
+		err = errors.Join(err, m.filterByMark())
+	}
+	if failure := fmt.Sprint(err); failure != n.outsidersFailure {
+		n.outsidersFailure = failure
+		if err != nil {
+			n.config.Log.Error(err, "machines with addresses that the cluster uses may not reach this one")
+		}
+	}
+}
+
+// copyRoutes updates outsideTable.
+func (n *Network) copyRoutes(m *machine, c host.NetworkConfig) error {
+	want := slices.DeleteFunc(slices.Clone(m.routes), func(r netlink.Route) bool {
+		return !overlapsCluster(destination(r), c)
+	})
+	slices.SortStableFunc(want, func(a, b netlink.Route) int { return cmp.Compare(b.Scope, a.Scope) }) // gateways last
+	for i := range want {
+		want[i].Table, want[i].Protocol = outsideTable, protocol
+	}
+	return n.changeRoutes(m.copies, want)
+}
+
+// changeRoutes replaces some routes of one table by others.
+func (n *Network) changeRoutes(have, want []netlink.Route) error {
+	var errs []error
+	for _, r := range routesMissingIn(want, have) {
+		if err := netif.IgnoreGone(n.links.RouteDel(&r)); err != nil {
+			errs = append(errs, fmt.Errorf("remove route to %s: %w", destination(r), err))
+		}
+	}
+	for _, r := range routesMissingIn(have, want) {
+		if err := netif.IgnoreGone(n.links.RouteAppend(&r)); err != nil && !errors.Is(err, unix.EEXIST) {
+			errs = append(errs, fmt.Errorf("add route to %s: %w", destination(r), err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// routesMissingIn returns those of the routes that a table lacks, without the flags that only the kernel may set.
+func routesMissingIn(table, routes []netlink.Route) (missing []netlink.Route) {
+	key := func(r *netlink.Route) string {
+		r.Flags &= unix.RTNH_F_ONLINK
+		for _, hop := range r.MultiPath {
+			hop.Flags &= unix.RTNH_F_ONLINK
+		}
+		return fmt.Sprintln(destination(*r), r.Type, r.Priority, r.LinkIndex, r.Gw, r.Via, r.Src, r.MTU, r.MultiPath)
+	}
+	there := make(map[string]bool, len(table))
+	for _, r := range table {
+		there[key(&r)] = true
+	}
+	for _, r := range routes {
+		if !there[key(&r)] {
+			missing = append(missing, r)
+		}
+	}
+	return missing
+}
+
+// markOutsiders sets the packet rules, and marks the connections that are older.
+func (n *Network) markOutsiders(c host.NetworkConfig, m *machine) error {
+	changed, err := nftables.Outsiders{
+		Tasks: c.Tasks, Services: c.Services, Subnet: c.Subnet, Own: nodeAddresses(c),
+		Bridge: Bridge, Tunnels: netif.TunnelPrefixes,
+	}.Apply()
+	if err != nil {
+		return err
+	}
+	if changed || !n.markedOpen {
+		err = m.markOpenConnections(c)
+		n.markedOpen = err == nil
+	}
+	return err
+}
+
+func (m *machine) markOpenConnections(c host.NetworkConfig) error {
+	flows, err := netif.List(func() ([]*netlink.ConntrackFlow, error) {
+		return netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
+	})
+	if err != nil {
+		return fmt.Errorf("list connections: %w", err)
+	}
+	// Of all tasks, only those of this node talk to the machine's own addresses.
+	isOutsider := func(ip net.IP) bool {
+		a, _ := netip.AddrFromSlice(ip.To4())
+		return overlapsCluster(netip.PrefixFrom(a, 32), c) && !m.subnet.Contains(a) && !m.has(ip)
+	}
+	for _, f := range flows {
+		from, to := f.Forward.SrcIP, f.Forward.DstIP
+		incoming := isOutsider(from) && m.has(to)
+		outgoing := m.has(from) && isOutsider(to) && to.Equal(f.Reverse.SrcIP)
+		hasPorts := f.Forward.Protocol == unix.IPPROTO_TCP || f.Forward.Protocol == unix.IPPROTO_UDP
+		if !hasPorts || !incoming && !outgoing {
+			continue
+		}
+		f.Mark |= nftables.OutsideMark
+		f.ProtoInfo = nil
+		if err := netif.IgnoreGone(netlink.ConntrackUpdate(netlink.ConntrackTable, unix.AF_INET, f)); err != nil {
+			return fmt.Errorf("mark the connection from %s to %s: %w", from, to, err)
+		}
+	}
+	return nil
+}
+
+// filterByMark makes rp_filter, where it is on, look for the way back to an outsider with the mark of the packet.
+func (m *machine) filterByMark() error {
+	const dir = "/proc/sys/net/ipv4/conf/"
+	isOn := func(setting string) bool {
+		value, err := os.ReadFile(dir + setting)
+		return err == nil && strings.TrimSpace(string(value)) != "0"
+	}
+	for _, l := range m.links {
+		name := l.Attrs().Name
+		if !netif.IsUplink(name) || isOn(name+"/src_valid_mark") {
+			continue
+		}
+		if isOn("all/rp_filter") || isOn(name+"/rp_filter") {
+			if err := netif.IgnoreGone(os.WriteFile(dir+name+"/src_valid_mark", []byte("1\n"), 0)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeRouting removes the rules and routes that would outlast the bridge.
+func (n *Network) removeRouting() error {
+	m, err := readMachine(n.links)
+	if err != nil {
+		return err
+	}
+	_, err = n.setRules(nil)
+	kernelHasNoRules := errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EAFNOSUPPORT)
+	if err != nil && !kernelHasNoRules {
+		return err
+	}
+	return n.changeRoutes(m.copies, nil)
+}
