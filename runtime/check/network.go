@@ -90,7 +90,7 @@ func bind(protocol, address string) error {
 	return l.Close()
 }
 
-// networks finds addresses of this machine in the networks of the cluster.
+// networks finds addresses, routes and clients of this machine in the networks of the cluster.
 func (e *examination) networks() (out []Finding) {
 	tasks, services, known := e.clusterNetworks()
 	if !known && e.identity.Cluster == "" && e.Manager == "" {
@@ -99,13 +99,30 @@ func (e *examination) networks() (out []Finding) {
 	for _, p := range []netip.Prefix{tasks, services} {
 		switch err := wireguard.CheckNetwork(p); {
 		case err != nil && known:
-			out = append(out, failed("%v", err).try("give this machine an address outside of %s and %s", tasks, services))
+			out = append(out, failed("%v", err).
+				try("give this machine an address outside of %s and %s, or change those: warrenctl edit cluster", tasks, services))
 		case err != nil:
 			out = append(out, warning("the cluster may use the default networks, and %v", err).
 				try("warrenctl get cluster warren -o yaml   # on a manager; check again with its --task-network and --service-network"))
 		}
 	}
+	if len(out) == 0 && known {
+		out = overlaps(tasks, services)
+	}
 	return or(out, ok("this machine has no address in %s or %s", tasks, services))
+}
+
+// overlaps returns the first few networks around this machine that overlap with those of the cluster.
+func overlaps(tasks, services netip.Prefix) (out []Finding) {
+	const most = 5
+	all, err := network.FindOverlaps(tasks, services)
+	if err != nil {
+		return []Finding{warning("%v", err).try("ip route")}
+	}
+	for _, o := range all[:min(len(all), most)] {
+		out = append(out, warning("%s", o.Message).try("warrenctl edit cluster   # choose other networks; all tasks restart"))
+	}
+	return out
 }
 
 func (e *examination) firewall() (out []Finding) {

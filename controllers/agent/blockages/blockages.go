@@ -1,5 +1,5 @@
 // Package blockages reports network traffic of a node that is blocked: packets that the machine's firewall drops, and UDP packets
-// that are lost on the way to other nodes.
+// that are lost on the way to other nodes. It also reports networks around the machine that overlap with the cluster's.
 package blockages
 
 import (
@@ -26,6 +26,8 @@ type Controller struct {
 	Firewall     host.Firewall // nil: nothing is reported
 	Mesh         host.Mesh
 	Disconnected func() bool // whether the states of other nodes are outdated; may be nil
+	// Overlaps returns those of the machine, and false while they are not known. It may be nil.
+	Overlaps func() ([]v1.Overlap, bool)
 
 	silentSince time.Time
 }
@@ -35,7 +37,7 @@ func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads:  []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}},
-		Writes: []string{"Node.status.blocked"},
+		Writes: []string{"Node.status.{blocked,overlaps}"},
 	}
 }
 
@@ -78,7 +80,8 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 			break
 		}
 	}
-	control.Modify(tx, n, func(n *v1.Node) { n.Status.Blocked = blocked })
+	overlaps := c.overlaps(tx, n, others)
+	control.Modify(tx, n, func(n *v1.Node) { n.Status.Blocked, n.Status.Overlaps = blocked, overlaps })
 	return control.Result{After: again}, nil
 }
 

@@ -15,6 +15,7 @@ import (
 // machine is a host as a case describes it.
 type machine struct {
 	Drops        []v1.Blockage `json:"drops"`
+	Overlaps     []v1.Overlap  `json:"overlaps"`
 	Heard        []string      `json:"heard"`
 	Silent       []string      `json:"silent"` // since the start
 	Disconnected bool          `json:"disconnected"`
@@ -38,6 +39,7 @@ func TestCases(t *testing.T) {
 	controltest.Run(t, func(t *testing.T, c *controltest.Case) control.Controller {
 		m := &machine{}
 		c.Decode(t, "host", m)
-		return &Controller{Node: "n1", Firewall: m, Mesh: m, Disconnected: func() bool { return m.Disconnected }, silentSince: controltest.Start}
+		return &Controller{Node: "n1", Firewall: m, Mesh: m, Disconnected: func() bool { return m.Disconnected }, silentSince: controltest.Start,
+			Overlaps: func() ([]v1.Overlap, bool) { return m.Overlaps, true }}
 	})
 }
