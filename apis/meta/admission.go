@@ -6,6 +6,21 @@ type Preparer interface {
 	Prepare(old any, p *Problems)
 }
 
+// InputDefaulter is a Preparer with fields that have a default, and yet keep their stored value if a user omits them.
+type InputDefaulter interface {
+	// DefaultInput is like Default, but leaves those fields to Prepare.
+	DefaultInput()
+}
+
+// SetInputDefaults is SetDefaults for an object that a user has written.
+func SetInputDefaults(o Object) {
+	if spec, ok := o.SpecOf().(InputDefaulter); ok {
+		spec.DefaultInput()
+		return
+	}
+	o.SetDefaults()
+}
+
 // Referrer is a spec that depends on other objects, which have to exist.
 type Referrer interface{ References() []Key }
 

@@ -24,6 +24,8 @@ type Kind struct {
 	UserRequests bool
 	// CheckImmutable, if set, reports changes by a user to fields that are immutable.
 	CheckImmutable func(old, new Object, p *Problems)
+	// CheckChange, if set, reports changes by a user that do not fit the objects of other kinds, which list returns.
+	CheckChange func(old, new Object, list func(kind string) []Object, p *Problems)
 	// CheckDelete, if set, returns why a user cannot delete an object now, or "".
 	CheckDelete func(Object) string
 	// Claims, if set, returns what an object claims for itself alone.

@@ -41,7 +41,7 @@ func (ks Kinds) DecodeStrictFunc(data []byte, plain func(path string) bool) (Obj
 	o := kind.New()
 	s.root = reflect.TypeOf(o).Elem()
 	s.value(bytes.TrimSpace(data), reflect.ValueOf(o).Elem(), "")
-	o.SetDefaults()
+	SetInputDefaults(o)
 	s.validate(o)
 	return o, s.problems
 }

@@ -14,13 +14,15 @@ type Cluster = meta.Resource[ClusterSpec, ClusterStatus]
 // ClusterName is the name of the one Cluster.
 const ClusterName = "warren"
 
-// ClusterSpec is created with the cluster. The ID and the networks are immutable.
+// ClusterSpec is created with the cluster. The ID is immutable.
 type ClusterSpec struct {
 	// ID identifies the cluster. An agent only accepts instructions from the cluster that it belongs to.
 	ID string `json:"id" manifest:"optional"`
 	// TaskNetwork is the network of all tasks. Each node gets a /24 of it. Default 10.0.0.0/16.
+	// A change restarts all tasks. A manifest that omits it keeps the current value.
 	TaskNetwork string `json:"taskNetwork,omitempty"`
 	// ServiceNetwork is the network of the virtual IPs of services. Default 10.1.0.0/16.
+	// A change restarts all tasks. A manifest that omits it keeps the current value.
 	ServiceNetwork string `json:"serviceNetwork,omitempty"`
 	// Heartbeat is the interval between the heartbeats of a node. Default 3s.
 	Heartbeat meta.Duration `json:"heartbeat,omitempty"`
@@ -190,38 +192,40 @@ func (s *ClusterSpec) Validate(p *meta.Problems, at string) {
 }
 
 func checkNetworks(p *meta.Problems, at, tasks, services string) {
-	t, err := netip.ParsePrefix(tasks)
-	if err != nil || !t.Addr().Is4() || t.Bits() > 23 || t.Bits() < 8 || t.Masked() != t {
+	t, ok := parseNetwork(tasks, 23)
+	if !ok && tasks != "" {
 		p.Add(at+".taskNetwork", "%q is not a valid network for tasks; write an IPv4 network between /8 and /23 like %s", tasks, DefaultTaskNetwork)
 	}
-	v, err := netip.ParsePrefix(services)
-	if err != nil || !v.Addr().Is4() || v.Bits() > 24 || v.Bits() < 8 || v.Masked() != v {
+	v, ok := parseNetwork(services, 24)
+	if !ok && services != "" {
 		p.Add(at+".serviceNetwork", "%q is not a valid network for services; write an IPv4 network between /8 and /24 like %s", services, DefaultServiceNetwork)
 	} else if t.IsValid() && t.Overlaps(v) {
 		p.Add(at+".serviceNetwork", "%s overlaps with the network of the tasks, %s", v, t)
 	}
 }
 
-// clusterFixed reports changes of the ID and the networks, which all nodes and tasks rely on.
+// parseNetwork accepts IPv4 networks from /8 to a prefix length.
+func parseNetwork(text string, maxBits int) (netip.Prefix, bool) {
+	n, _ := netip.ParsePrefix(text)
+	fits := n.Bits() >= 8 && n.Bits() <= maxBits
+	return n, fits && n.Addr().Is4() && n.Masked() == n
+}
+
+// clusterFixed reports a change of the ID, which all nodes and tasks rely on.
 func clusterFixed(old, new meta.Object, p *meta.Problems) {
 	was, is := old.(*Cluster).Spec, new.(*Cluster).Spec
 	if was.ID != is.ID {
 		p.Add("spec.id", "cannot be changed; it is %q", was.ID)
 	}
-	if was.TaskNetwork != is.TaskNetwork {
-		p.Add("spec.taskNetwork", "cannot be changed; it is %q", was.TaskNetwork)
-	}
-	was.Default() // a cluster of an earlier release has none
-	if was.ServiceNetwork != is.ServiceNetwork {
-		p.Add("spec.serviceNetwork", "cannot be changed; it is %q", was.ServiceNetwork)
-	}
 }
 
-// Prepare implements meta.Preparer. It fills in the ID and what DefaultNew sets, so that a manifest with the allowed permissions need
-// not contain them.
+// Prepare implements meta.Preparer. It fills in the ID, the networks and what DefaultNew sets, so that a manifest with
+// the allowed permissions need not contain them.
 func (s *ClusterSpec) Prepare(old any, _ *meta.Problems) {
 	if was, ok := old.(*ClusterSpec); ok {
 		s.ID = cmp.Or(s.ID, was.ID)
+		s.TaskNetwork = cmp.Or(s.TaskNetwork, was.TaskNetwork, DefaultTaskNetwork)
+		s.ServiceNetwork = cmp.Or(s.ServiceNetwork, was.ServiceNetwork, DefaultServiceNetwork)
 		s.Rebalance, s.KeepImageVersions = cmp.Or(s.Rebalance, was.Rebalance), cmp.Or(s.KeepImageVersions, was.KeepImageVersions)
 	}
 }

@@ -24,7 +24,7 @@ var guides = []guide{
 	{kind: "Bundle", topic: "bundles", example: "site/bundle.yaml"},
 	{kind: "Notification", topic: "notifications", example: "site/notification.yaml"},
 	{kind: "Cluster", topic: "cluster", example: "existing/cluster.yaml",
-		note: "Warren creates it, and a manifest changes it. `id`, `taskNetwork` and `serviceNetwork` are fixed when the cluster is created."},
+		note: "Warren creates it, and a manifest changes it. `id` is fixed when the cluster is created."},
 	{kind: "Node", topic: "nodes", example: "existing/node.yaml", note: "A Node is created when a machine joins, and a manifest changes it."},
 	{kind: "User", topic: "users", example: "existing/user.yaml", note: "A User is created by a login, and a manifest changes it."},
 	{kind: "Trial", topic: "updates", note: "You do not write it by hand: `apply --confirm` creates it together with the change."},

@@ -72,7 +72,7 @@
 #ingress-https-port: 443
 #ingress-address: 192.0.2.1
 
-# The networks of tasks and of services. Set them before the first start of a cluster; they never change.
+# The networks of tasks and of services. They are for a new cluster; later, use: warrenctl edit cluster
 #task-network: 10.0.0.0/16
 #service-network: 10.1.0.0/16
 

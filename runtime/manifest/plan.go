@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
 
@@ -38,6 +39,9 @@ type Options struct {
 	// KeepData makes pruning keep the data of volumes, whatever their retain says. It is for sources that nobody attends: a missing
 	// file or a bad commit can be put right, but deleted data cannot. It needs the store of a manager, not a client of the API.
 	KeepData bool
+	// Stored says that an earlier release may have read the objects and filled in defaults, as in a bundle or a revision
+	// of a set. Default networks of a Cluster then count as omitted.
+	Stored bool
 	// Guard limits what pruning may remove.
 	Guard Guard
 	// EmptyFiles are files that should not be empty. Pruning is refused while there are any, see ErrEmptyFile.
@@ -269,8 +273,11 @@ func (o Options) check(objects []meta.Object) error {
 }
 
 func compare(want, have meta.Object, how Options) (Step, error) {
+	if how.Stored {
+		want = compat.WithoutDefaultNetworks(want)
+	}
 	o, set := want.Clone(), how.Set
-	o.SetDefaults()
+	meta.SetInputDefaults(o)
 	step := Step{Key: o.Key(), Action: Created, From: have, To: o}
 	keepAnnotations(o, have)
 	if have == nil {

@@ -117,7 +117,7 @@ func (s Store) current(ctx context.Context, j sets.Job) (set *v1.Set, source *v1
 
 // options returns how a revision is applied. Nobody attends a source, so it never deletes data.
 func (s Store) options(ctx context.Context, set string, v v1.SetVersion) manifest.Options {
-	o := manifest.Options{Set: set, Prune: v.Prune, KeepData: true, Guard: manifest.GuardShrink}
+	o := manifest.Options{Set: set, Prune: v.Prune, KeepData: true, Stored: true, Guard: manifest.GuardShrink}
 	if v.Force {
 		o.Guard = manifest.GuardNone
 	}
@@ -141,6 +141,7 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 		// Who may sign bundles is not rolled back: a key may have been revoked.
 		objects = slices.DeleteFunc(slices.Clone(objects), func(o meta.Object) bool { return o.Key().Kind == v1.BundleKind.Name })
 		o.Keeps = func(key meta.Key) bool { return key.Kind == v1.BundleKind.Name || keeps != nil && keeps(key) }
+		omitNetworks(objects)
 		o.Prune, o.Guard, o.Prunes = true, manifest.GuardNone, func(o meta.Object) bool { return o.Meta().UID > set.Status.Since }
 	}
 	if len(objects) == 0 {

@@ -80,6 +80,7 @@ func (a *admitted) admitAll(ctx context.Context, ops []Op) ([]Op, error) {
 	}
 	if len(wrong) == 0 {
 		wrong = append(wrong, a.claims.check(ctx, a.Store, out, old), a.checkReferences(ctx, out, old), a.checkCycles(ctx, out), a.checkPermits(ctx, out, old))
+		wrong = append(wrong, a.checkChanges(ctx, out, old))
 	}
 	return out, errors.Join(wrong...)
 }
@@ -150,7 +151,7 @@ func (a *admitted) admitPut(kind *meta.Kind, op Op, old meta.Object) (Op, error)
 		return op, fmt.Errorf("write %s: %w: the object has a different name or kind", op.Key, ErrForbidden)
 	}
 	o := op.Object.Clone()
-	o.SetDefaults()
+	meta.SetInputDefaults(o)
 	invalid := &InvalidError{Key: op.Key}
 	o.Validate(&invalid.Problems)
 	if t, ok := o.SpecOf().(meta.Preparer); ok && invalid.Err() == nil {

@@ -6,8 +6,9 @@ kind: Cluster
 metadata:
   name: warren # always this name
 spec:
-  taskNetwork: 10.0.0.0/16 # both networks are immutable: they must be those that your cluster has
-  serviceNetwork: 10.1.0.0/16
+  # The networks stay as they are if you omit them. A change restarts all tasks.
+  # taskNetwork: 10.80.0.0/16
+  # serviceNetwork: 10.81.0.0/16
   heartbeat: 45s
   suspectAfter: 90s
   downAfter: 3m

@@ -104,7 +104,7 @@ func (w *Writer) Change(s *client.Store, keys []meta.Key, done string, change fu
 		if err := change(o); err != nil {
 			return "", err
 		}
-		if o.SetDefaults(); resource.Unchanged(step.From, o) {
+		if meta.SetInputDefaults(o); resource.Unchanged(step.From, o) {
 			step.Action = manifest.Unchanged
 		}
 		w.plan.Steps = append(w.plan.Steps, step)
