@@ -1,15 +1,36 @@
 package vip
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
 	"iter"
 	"net/netip"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
+
+// serviceNetwork returns the network of the virtual IPs. A cluster of an earlier release names none.
+func serviceNetwork(c *v1.Cluster) string {
+	return cmp.Or(c.Spec.ServiceNetwork, v1.DefaultServiceNetwork)
+}
+
+// networkChanged triggers a run for all services when the service network changes.
+func networkChanged(old, new meta.Object) []string {
+	if old == nil || new == nil || serviceNetwork(old.(*v1.Cluster)) == serviceNetwork(new.(*v1.Cluster)) {
+		return nil
+	}
+	return control.All
+}
+
+// isStale reports whether a virtual IP is of an earlier service network.
+func isStale(tx *control.Tx, address string) bool {
+	cluster, ok := control.Get[v1.Cluster](tx, v1.ClusterName)
+	return ok && !contains(serviceNetwork(cluster), address)
+}
 
 // freeAddress chooses a virtual IP for a service. It is derived from the UID of the service, which grows with every write to the
 // store. So an address is reused as late as possible, and a service that had no ports for a while gets its address back, without
@@ -19,9 +40,7 @@ func freeAddress(tx *control.Tx, svc *v1.Service) (string, error) {
 	if !ok {
 		return "", fmt.Errorf("choose virtual IP: there is no Cluster resource yet")
 	}
-	spec := cluster.Spec
-	spec.Default() // a cluster of an earlier release has none
-	network, err := netip.ParsePrefix(spec.ServiceNetwork)
+	network, err := netip.ParsePrefix(serviceNetwork(cluster))
 	if err != nil {
 		return "", fmt.Errorf("choose virtual IP: Cluster/%s: %w", v1.ClusterName, err)
 	}

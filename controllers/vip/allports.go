@@ -11,7 +11,7 @@ func assignAddress(tx *control.Tx, svc *v1.Service, had, want *v1.VIPSpec) (err 
 	allPorts := v1.HasAllPorts(svc) &&
 		(had.AllPortsAddress != "" || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureAllPorts) == nil)
 	address := had.VirtualIP()
-	if address == "" && (allPorts || wantsAddress(svc)) {
+	if (address == "" || isStale(tx, address)) && (allPorts || wantsAddress(svc)) {
 		address, err = freeAddress(tx, svc)
 	}
 	if wantsAddress(svc) {

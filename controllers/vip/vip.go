@@ -30,7 +30,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Task", Items: taskChanged},
 			{Kind: "Node", Items: nodeChanged},
 			{Kind: "VIP", Items: vipRemoved},
-			{Kind: "Cluster", Items: control.NoItems},
+			{Kind: "Cluster", Items: networkChanged},
 			{Kind: "Job", Items: control.NoItems},
 		},
 		Writes: []string{"VIP", "VIP.spec", "Task.status.{released,announced}"},

@@ -34,9 +34,7 @@ func (m *controlPlane) openCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.networks.fit(cluster.Spec); err != nil {
-		return err
-	}
+	m.networks.logIgnored(m.log, cluster.Spec)
 	switch id := cluster.Spec.ID; {
 	case m.id.Cluster == "":
 		save := func() error { return m.id.Update(func(x *membership.Identity) { x.Cluster = id }) }

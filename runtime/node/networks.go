@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/go-logr/logr"
+
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network"
@@ -60,13 +62,13 @@ func (n Networks) free() error {
 	return errors.Join(wireguard.CheckNetwork(tasks), wireguard.CheckNetwork(services))
 }
 
-// fit returns an error if a network is set that the cluster does not have.
-func (n Networks) fit(c v1.ClusterSpec) error {
+// logIgnored logs the flags that differ from the networks of the cluster, which may have been changed since.
+func (n Networks) logIgnored(log logr.Logger, c v1.ClusterSpec) {
 	c.Default()
 	for _, x := range []struct{ flag, set, has string }{{"--task-network", n.Tasks, c.TaskNetwork}, {"--service-network", n.Services, c.ServiceNetwork}} {
 		if x.set != "" && x.set != x.has {
-			return fmt.Errorf("%s %s: the network of this cluster is %s and cannot change; leave the flag out", x.flag, x.set, x.has)
+			log.Info("ignoring a flag that is only for a new cluster; `warrenctl edit cluster` changes the networks",
+				"flag", x.flag+" "+x.set, "network", x.has)
 		}
 	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"net/netip"
 	"reflect"
 	"slices"
 	"time"
@@ -35,6 +36,9 @@ func (c *addresses) vip(v *v1.VIP) {
 	}
 	if old != nil && old.Metadata.UID == v.Metadata.UID {
 		was, is := held(old), held(v)
+		if !inNetwork(c.w.check.times.ServiceNetwork, was[0]) {
+			was[0] = ""
+		}
 		for i := range min(len(was), len(is)) {
 			if was[i] != "" && is[i] != "" && was[i] != is[i] {
 				c.w.fail("%s: had %s, and has %s", v.Key(), was[i], is[i])
@@ -46,6 +50,12 @@ func (c *addresses) vip(v *v1.VIP) {
 	for _, address := range held(v) {
 		c.give(address, v.Key())
 	}
+}
+
+func inNetwork(network, address string) bool {
+	p, _ := netip.ParsePrefix(network)
+	a, _ := netip.ParseAddr(address)
+	return p.Contains(a)
 }
 
 // held returns what only one VIP may have: its address, which may be "", and the ports that were chosen for it.

@@ -192,7 +192,7 @@ func (r *record) observe(svc *v1.Service, t *v1.Task, excused bool, now time.Tim
 
 // endedWithNode reports whether the last process of a task has ended with its machine, or with its node's connection.
 func endedWithNode(t *v1.Task) bool {
-	return t.Status.ExitReason == "Lost" || t.Status.ExitReason == "Unconfirmed"
+	return t.Status.ExitReason == "Lost" || t.Status.ExitReason == "Unconfirmed" || t.Status.ExitReason == "Renumbered"
 }
 
 func (r *record) describe(t *v1.Task) string {

@@ -21,7 +21,7 @@ func (w *worker) awaitAdmission(want host.Task) bool {
 	w.rec.address = network.Address.Addr()
 	for published := false; ; published = true {
 		now, _ := w.desired()
-		if now == nil {
+		if now == nil || w.isDisplaced() {
 			return false
 		}
 		if want.Admitted = now.Admitted; !reflect.DeepEqual(*now, want) && !addsDigest(&want, now, w.rec.digest) {

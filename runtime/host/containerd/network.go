@@ -12,11 +12,9 @@ import (
 // awaitNetwork waits until the node has configured its network. After a reboot tasks may be wanted earlier, and an attempt that failed for that would
 // count against them. It returns false if the desired state has changed, or the host is being closed.
 func (w *worker) awaitNetwork(want host.Task) bool {
-	configured := w.h.cfg.Network.Configured()
-	select {
-	case <-configured:
+	ready := w.enterNetwork()
+	if ready == nil {
 		return true
-	default:
 	}
 	ctx, done := w.interruptible(want)
 	if ctx == nil {
@@ -26,12 +24,14 @@ func (w *worker) awaitNetwork(want host.Task) bool {
 	s := w.rec.state(w.name, host.Creating)
 	s.Message = "waits for the network of its node"
 	w.publish(s)
-	select {
-	case <-configured:
-		return true
-	case <-ctx.Done():
-		return false
+	for ; ready != nil; ready = w.enterNetwork() {
+		select {
+		case <-ready:
+		case <-ctx.Done():
+			return false
+		}
 	}
+	return true
 }
 
 // attachNetwork returns the network of the container: its own, that of the task whose sidecar it is or whose network it shares, or that of the node.

@@ -19,11 +19,35 @@ type network struct {
 	Services []host.Service
 
 	subnet netip.Prefix // of the tasks
+	config host.NetworkConfig
 }
 
-// Configure implements host.Network.
-func (n *network) Configure(_ context.Context, c host.NetworkConfig) error {
-	n.subnet = c.Subnet
+// Configure implements host.Network. When the networks change, all attempts are lost.
+func (m *Machine) Configure(_ context.Context, c host.NetworkConfig) error {
+	c.MTU = 0
+	renumbers := m.subnet.IsValid() && c != m.config
+	if renumbers && !c.Tasks.Contains(c.Subnet.Addr()) {
+		return nil
+	}
+	m.subnet, m.config = c.Subnet, c
+	if !renumbers {
+		return nil
+	}
+	for _, name := range m.Names() {
+		b := m.containers[name]
+		b.Address = netip.Addr{}
+		switch {
+		case b.Phase == host.Running:
+			m.write(b)
+			b.Cold = true
+			b.exit(143, host.ReasonRenumbered, m.Now())
+		case b.Phase == host.Exited && b.Within != "":
+			b.Reason = host.ReasonRenumbered
+		case b.AwaitsAdmission:
+			b.AwaitsAdmission, b.nextStep = false, m.after(0)
+		}
+	}
+	m.changed()
 	return nil
 }
 
