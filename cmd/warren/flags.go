@@ -290,8 +290,8 @@ func readIngress(c *cli.Context) (l ingress.Listen, err error) {
 
 func networkFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "task-network", Usage: "`NETWORK` of all tasks and nodes, fixed for the life of the cluster (default: " + v1.DefaultTaskNetwork + ", or another one that this host does not use)"},
-		&cli.StringFlag{Name: "service-network", Usage: "`NETWORK` of the virtual IPs of services, fixed for the life of the cluster (default: " + v1.DefaultServiceNetwork + ", or likewise another one)"},
+		&cli.StringFlag{Name: "task-network", Usage: "`NETWORK` of all tasks and nodes in a new cluster (default: " + v1.DefaultTaskNetwork + ", or another one that this host does not use)"},
+		&cli.StringFlag{Name: "service-network", Usage: "`NETWORK` of the virtual IPs of services in a new cluster (default: " + v1.DefaultServiceNetwork + ", or likewise another one)"},
 	}
 }
 

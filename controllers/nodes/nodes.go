@@ -49,6 +49,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if !ok {
 		return control.Result{}, nil
 	}
+	if renumber(tx, n) {
+		return control.Result{After: 1}, nil
+	}
 	times := timesOf(tx)
 	c.Liveness.SetGracePeriod(time.Duration(times.SuspectAfter))
 	last, heard := c.Liveness.LastHeard(name, n.Metadata.UID, tx.Now())
@@ -194,22 +197,12 @@ func freeSubnet(tx *control.Tx) (string, error) {
 	if !ok {
 		return "", fmt.Errorf("choose subnet: there is no Cluster resource yet")
 	}
-	taken := map[string]bool{}
-	for _, n := range control.List[v1.Node](tx) {
-		taken[n.Status.Subnet] = true
-	}
 	network, err := netip.ParsePrefix(cluster.Spec.TaskNetwork)
 	if err != nil {
 		return "", fmt.Errorf("choose subnet: Cluster/%s: %w", v1.ClusterName, err)
 	}
-	p := netip.PrefixFrom(network.Addr(), 24)
-	for range maxNodes {
-		if p = nextSubnet(p); !network.Contains(p.Addr()) {
-			break
-		}
-		if !taken[p.String()] {
-			return p.String(), nil
-		}
+	if free := freeSubnets(network, control.List[v1.Node](tx)); len(free) > 0 {
+		return free[0], nil
 	}
 	return "", fmt.Errorf("choose subnet: all of %s is taken", network)
 }

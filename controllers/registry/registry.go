@@ -135,6 +135,8 @@ type Agent struct {
 	Backups      host.BackupScheduler
 	Ledger       host.Ledger             // may be nil
 	Wake         func(controller string) // has a controller run; needed with a Ledger
+	// Overlaps is that of blockages.Controller.
+	Overlaps func() ([]v1.Overlap, bool)
 }
 
 // Controllers returns the controllers that run on every node.
@@ -163,7 +165,7 @@ func (a Agent) Controllers() []control.Controller {
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections},
 		ingress,
-		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected},
+		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps},
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks},
 		snapshots.Controller{Node: node, Host: a.Snapshots},

@@ -87,6 +87,7 @@ func Check(plan Plan, o Options, before State) []Finding {
 	}
 	c.unusedSeeds()
 	c.oldAddresses()
+	c.changedNetworks()
 	return c.findings
 }
 

@@ -131,6 +131,9 @@ func (c *checker) node(n *v1.Node) {
 			c.nodeWanted[name] = c.w.now
 		}
 	}
+	if old != nil {
+		delete(c.given, old.Status.Subnet)
+	}
 	c.give(n.Status.Subnet, n.Key())
 	if old != nil && old.Status.State == n.Status.State {
 		return

@@ -56,6 +56,7 @@ func (s *explainer) node(n *v1.Node) {
 		s.setCauseUpTo(Healthy, "is ready: %s, and it runs %s", s.readyMessage(n), count(len(tasks), "task"))
 	}
 	s.addBlockages(n)
+	s.addOverlaps(n)
 	if s.Node == n.Metadata.Name {
 		s.More = append(s.More, s.Warnings...)
 	}

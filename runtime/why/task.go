@@ -243,6 +243,8 @@ func exitWords(t *v1.Task) string {
 		return fmt.Sprintf("it was stopped for exceeding its disk limit of %s", v1.Size(t.Spec.Resources.Limits.Disk))
 	case st.ExitReason == lost:
 		return "it was lost when the machine or its shim went down"
+	case st.ExitReason == renumbered:
+		return "it was stopped since the networks of the cluster have changed"
 	case st.ExitCode == nil:
 		return "an earlier attempt to start it failed"
 	case *st.ExitCode > 128 && *st.ExitCode < 160:

@@ -168,7 +168,7 @@ func (d *decision) ended(t *v1.Task, s *host.State, now time.Time) {
 		code := s.ExitCode
 		st.ExitCode, st.ExitReason = &code, s.Reason
 	}
-	lost := s.Reason == host.ReasonLost
+	lost := s.Reason == host.ReasonLost || s.Reason == host.ReasonRenumbered
 	failed := s.Phase == host.Failed || s.ExitCode != 0 || s.OOMKilled || lost || s.Reason == host.ReasonDiskLimit || s.Reason == host.ReasonUnhealthy ||
 		s.Reason == host.ReasonStopped
 	switch {
@@ -254,6 +254,8 @@ func describe(s *host.State) string {
 		return s.Message
 	case s.Reason == host.ReasonLost:
 		return "lost when the machine or its shim went down"
+	case s.Reason == host.ReasonRenumbered:
+		return s.Message
 	case s.ExitCode > 128 && s.ExitCode < 160:
 		return fmt.Sprintf("killed by signal %d", s.ExitCode-128)
 	}

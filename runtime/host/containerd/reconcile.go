@@ -22,6 +22,7 @@ type table struct {
 	pending        []host.Task       // set before that
 	desiredKnown   bool              // Set was called
 	desiredChanged chan struct{}     // closed and replaced when a desired task changes
+	rejoined       chan struct{}     // from LeaveNetwork until RejoinNetwork, which closes it
 	frozen         bool              // StopAll was called
 	silentShares   []host.Share      // whose servers do not answer
 	deviceWatch    sync.Once         // starts with the first task that has devices

@@ -23,6 +23,7 @@ type worker struct {
 	// Guarded by the table's lock.
 	want             *host.Task // nil if the container shall not be there
 	state            host.State
+	network          networkUse
 	failedBeforeStop bool               // see hasFailed
 	shares           []string           // the shares of the running attempt, by ID
 	adopted          bool               // an earlier run has started the running attempt
@@ -52,6 +53,7 @@ func (w *worker) step() bool {
 	if w.h.ctx.Err() != nil {
 		return false
 	}
+	w.leaveNetwork()
 	want, known := w.desired()
 	w.adoptLog(want)
 	switch {

@@ -162,7 +162,8 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.openVolumes(ctx)
 	a.Floating = a.openFloating(ctx)
 	c.Floating = a.Floating
-	c.Node.Machine, c.Node.Network, c.Node.Images = host.LocalMachine{Version: a.Version, Devices: a.Devices.Count}, a.network, a.host
+	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}
+	c.Node.Machine, c.Node.Images = host.LocalMachine{Version: a.Version, Devices: a.Devices.Count}, a.host
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
 	c.Node.HostPaths = a.HostPaths
 	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh}, a.host, a.host, a.host, a.host

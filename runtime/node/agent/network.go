@@ -82,8 +82,8 @@ func (a *Agent) openServices(ctx context.Context) {
 		c, _ := a.network.Current()
 		return []netip.Prefix{c.Tasks, c.Services}
 	}}
-	a.Controllers.Services, a.Controllers.Connections = []host.Services{guard, balancer, names}, balancer // first who may connect, then where
-	links := a.enqueue(agentnode.Name, mesh.Name)                                                         // with their routes and rules
+	a.Controllers.Services, a.Controllers.Connections = []host.Services{guard, balancer, a.network, names}, balancer // first who may connect, then where
+	links := a.enqueue(agentnode.Name, mesh.Name)                                                                    // with their routes and rules
 	repair := func() {
 		a.Metrics.VIPRepairs.Inc()
 		balancer.Invalidate()
@@ -93,13 +93,14 @@ func (a *Agent) openServices(ctx context.Context) {
 	}
 	filters := firewall.NewMonitor(firewall.Node{Bridge: network.Bridge, Instance: containerd.InstanceOf(a.DataDir), MeshPort: a.Mesh.Port, APIPort: a.APIPort},
 		a.Log.WithName("firewall"), a.enqueue(blockages.Name))
-	a.Controllers.Firewall = filters
+	a.Controllers.Firewall, a.Controllers.Overlaps = filters, a.network.Overlaps
 	a.work.Go(func() { filters.Run(ctx) })
 	a.work.Go(func() { a.checkKernel(ctx) })
 	for what, watch := range map[string]func() error{
 		"packet rules":   func() error { return nftables.Watch(ctx, repair, links, filters.Changed) },
 		"iptables rules": func() error { return nftables.WatchLegacy(ctx, func() { links(); filters.Changed() }) },
 		"addresses":      func() error { return netif.WatchAddresses(ctx, false, filters.Changed) },
+		"routes":         func() error { return a.network.WatchMachine(ctx, a.enqueue(blockages.Name)) },
 		"links":          func() error { return netif.WatchRemovals(ctx, links) },
 	} {
 		a.work.Go(func() {

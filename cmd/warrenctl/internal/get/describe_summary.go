@@ -112,7 +112,7 @@ func nodeLines(n *v1.Node) [][2]string {
 	}
 	return [][2]string{
 		{"state", string(st.State)}, {"tasks", wish}, {"hostname", st.Hostname}, {"platform", st.OS + "/" + st.Arch}, {"kernel", st.Kernel},
-		{"version", st.Version}, {"subnet", st.Subnet}, {"devices", formatDeviceCounts(st.Devices)},
+		{"version", st.Version}, {"subnet", st.Subnet}, {"overlaps", formatOverlaps(st.Overlaps)}, {"devices", formatDeviceCounts(st.Devices)},
 	}
 }
 
@@ -194,4 +194,12 @@ func formatNodeLoss(l *v1.NodeLoss) string {
 		return "tasks wait for the node"
 	}
 	return fmt.Sprintf("tasks are replaced once their node has been down for %s", l.After)
+}
+
+func formatOverlaps(all []v1.Overlap) string {
+	var networks []string
+	for _, o := range all {
+		networks = append(networks, o.Network)
+	}
+	return strings.Join(networks, ", ")
 }
