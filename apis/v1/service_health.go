@@ -32,7 +32,8 @@ func (x Nodes) awaitedFaulty(s *Service, t *Task) string {
 	isFaulty := func(name string) bool { return DiskFaultOf(x.ByName[name]).PreventsTasks() }
 	if isFaulty(t.Spec.Node) {
 		works := t.Status.Ready || t.Status.Phase == TaskComplete
-		staysThere := t.Spec.OnlyNode != "" || len(t.Spec.Volumes()) > 0 || len(s.Status.Nodes) > 0
+		hasData := len(t.Spec.Volumes()) > 0 || len(s.Status.Nodes) > 0
+		staysThere := hasData || t.Spec.OnlyNode != "" || s.Spec.EffectiveUpdate().Order == StopFirst
 		if !works || staysThere && t.Spec.TemplateHash != s.Status.Image.Template {
 			return t.Spec.Node
 		}

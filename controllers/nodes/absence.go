@@ -31,12 +31,12 @@ func (c Controller) allowAbsence(n *v1.Node, is verdict, last, now time.Time, ti
 	}
 	left := grace - now.Sub(last)
 	switch {
-	case isolated:
-		return suspect(v1.ReasonIsolated, time.Duration(times.Heartbeat),
-			"no heartbeat from any other node; the manager may be cut off itself, so no task is replaced yet")
 	case n.Status.Stopped && v1.Supports(n, v1.FeaturePlannedStop) && left > 0:
 		return suspect(v1.ReasonStopped, left,
 			fmt.Sprintf("warren was stopped there; its tasks keep running, and it has %s to return", grace))
+	case isolated:
+		return suspect(v1.ReasonIsolated, time.Duration(times.Heartbeat),
+			"no heartbeat from any other node; the manager may be cut off itself, so no task is replaced yet")
 	}
 	return is
 }
@@ -66,7 +66,7 @@ func (b *Heartbeats) isIsolated(now time.Time, limit time.Duration) bool {
 	case offline:
 		b.isolated = true
 		b.isolatedUntil = now.Add(b.reconnectTime())
-	case together > 1 && silent < limit:
+	case together > 1 && silent < limit && last.Add(limit).After(b.isolatedUntil):
 		b.isolated = true
 		b.isolatedUntil = last.Add(limit)
 	}

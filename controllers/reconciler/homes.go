@@ -1,8 +1,10 @@
 package reconciler
 
 import (
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
@@ -66,8 +68,12 @@ func (d *planner) rememberNodes() {
 		if homeIn(homes, number) != "" || t != nil && t.Spec.WritesHostPath() {
 			continue
 		}
-		if node := d.earlierHome(number); node != "" {
-			set(number, node)
+		switch nodes := d.earlierHomes(number); {
+		case len(nodes) == 1:
+			set(number, nodes[0])
+		case len(nodes) > 1 && d.status.Count == 0:
+			d.setMissing("earlier services have left data at its host path on the nodes %s; "+
+				"choose one with a constraint, like node.name == %s", strings.Join(nodes, ", "), nodes[0])
 		}
 	}
 	d.status.Nodes = homes
@@ -85,27 +91,32 @@ func (d *planner) home(s slot) string { return homeIn(d.status.Nodes, s.number) 
 
 func homeName(service string, slot int) string { return service + "/" + strconv.Itoa(slot) }
 
-// earlierHome returns the node with the data that earlier services have left for a slot, unless constraints rule it out.
-func (w *observed) earlierHome(slot int) (home string) {
-	most := 0
+// earlierHomes returns the nodes with the most data that earlier services have left for a slot, as far as constraints
+// allow them.
+func (w *observed) earlierHomes(slot int) (nodes []string) {
+	most := 1
 	for _, n := range w.nodes {
 		if w.unfit[n.Metadata.Name] != "" {
 			continue
 		}
 		if slices.Contains(n.Status.Homes, homeName(w.svc.Metadata.Name, slot)) {
-			return n.Metadata.Name
+			return []string{n.Metadata.Name}
 		}
-		if paths := w.dataOn(n, slot); len(paths) > most {
-			home, most = n.Metadata.Name, len(paths)
+		paths := w.dataOn(n, slot)
+		if len(paths) > most {
+			nodes, most = nil, len(paths)
+		}
+		if len(paths) == most {
+			nodes = append(nodes, n.Metadata.Name)
 		}
 	}
-	return home
+	return nodes
 }
 
 // dataOn returns the host paths of a slot that a node has a record of.
 func (w *observed) dataOn(n *v1.Node, slot int) (paths []string) {
 	for _, data := range n.Status.HostData {
-		if w.belongsTo(data, slot) {
+		if w.belongsTo(data, slot) && !slices.Contains(paths, data.Path) {
 			paths = append(paths, data.Path)
 		}
 	}
@@ -126,17 +137,23 @@ func (w *observed) belongsTo(data v1.HostData, slot int) bool {
 
 func (w *observed) isAbandoned(data v1.HostData) bool {
 	writer, exists := w.service(data.Service)
-	return !exists || writer.Spec.Replicas != nil && *writer.Spec.Replicas == 0
+	if !exists || writer.Spec.Replicas != nil && *writer.Spec.Replicas == 0 {
+		return true
+	}
+	return !slices.Contains(writer.Spec.DataPaths(), data.Path)
 }
 
-// tieToHome lets a new task run only where its slot has data.
+// tieToHome lets a new task run only where its slot has data. A volume goes first, since only a user moves that. The
+// task then waits on the volume's node until the user has brought the rest.
 func (d *planner) tieToHome(t *v1.Task, s slot) {
-	annotation := v1.AnnotationHome
-	if d.keepsApart(t) {
-		annotation = v1.AnnotationFollowsOn
-	}
-	t.Metadata.Annotate(annotation, d.home(s))
 	t.Spec.HostData = d.expectedData(s)
+	switch home := d.home(s); {
+	case home == "", d.dataElsewhere(t, home):
+	case d.keepsApart(t):
+		t.Metadata.Annotate(v1.AnnotationFollowsOn, home)
+	default:
+		t.Metadata.Annotate(v1.AnnotationHome, home)
+	}
 }
 
 // expectedData returns the host paths at which the next task of a slot has to find data.
@@ -177,26 +194,28 @@ func (w *observed) recordHomes(tx *control.Tx, homes []string) bool {
 	if len(writers) == 0 {
 		return true
 	}
+	atHome := map[string][]*v1.Task{} // by node
+	nodeOf := map[string]string{}     // by homeName
+	for _, slot := range slices.Sorted(maps.Keys(writers)) {
+		t := writers[slot]
+		nodeOf[homeName(t.Spec.Service, slot)] = t.Spec.Node
+		if homeIn(homes, slot) == t.Spec.Node {
+			atHome[t.Spec.Node] = append(atHome[t.Spec.Node], t)
+		}
+	}
 	tracksPaths := w.tracksHostData()
 	for _, n := range w.nodes {
-		names, data := slices.Clone(n.Status.Homes), slices.Clone(n.Status.HostData)
-		for _, t := range w.all {
-			slot := t.Spec.Slot
-			if writers[slot] != t {
-				continue
+		hasLeft := func(name string) bool { return nodeOf[name] != "" && nodeOf[name] != n.Metadata.Name }
+		names := slices.DeleteFunc(slices.Clone(n.Status.Homes), hasLeft)
+		data := slices.DeleteFunc(slices.Clone(n.Status.HostData), func(x v1.HostData) bool {
+			return x.Service == w.svc.Metadata.Name && hasLeft(homeName(x.Service, x.Slot))
+		})
+		for _, t := range atHome[n.Metadata.Name] {
+			if name := homeName(t.Spec.Service, t.Spec.Slot); !slices.Contains(names, name) && len(names) < maxHomes {
+				names = append(names, name)
 			}
-			name := homeName(w.svc.Metadata.Name, slot)
-			switch {
-			case t.Spec.Node != n.Metadata.Name:
-				names = slices.DeleteFunc(names, func(x string) bool { return x == name })
-				data = slices.DeleteFunc(data, func(x v1.HostData) bool { return x.Service == t.Spec.Service && x.Slot == slot })
-			case homeIn(homes, slot) == n.Metadata.Name:
-				if !slices.Contains(names, name) && len(names) < maxHomes {
-					names = append(names, name)
-				}
-				if tracksPaths {
-					data = w.withDataOf(t, data)
-				}
+			if tracksPaths {
+				data = w.withDataOf(t, data)
 			}
 		}
 		if slices.Equal(names, n.Status.Homes) && slices.Equal(data, n.Status.HostData) {

@@ -55,7 +55,9 @@ func (d *planner) mayAwaitNode(s slot, t *v1.Task) bool {
 	if d.named[t.Spec.Node] == nil || d.mustMove(t) || d.displaced(t) != "" {
 		return false
 	}
-	return t.Status.Phase == v1.TaskRunning && !d.outdated(t) && d.leaving[s] == nil
+	hasFailed := t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected
+	resolvesImage := d.image.Digest == "" // other slots wait for that
+	return !hasFailed && !resolvesImage && !d.outdated(t) && d.leaving[s] == nil
 }
 
 // giveUp records that a task is replaced because of its node, and returns the cause.
@@ -87,6 +89,11 @@ func (d *planner) failsWithDisk(s slot, t *v1.Task) bool {
 	}
 	// A full node is the scheduler's last resort, so a plain replacement might come right back.
 	return v1.DiskFaultOf(n).PreventsTasks() || d.mayAwaitNode(s, t)
+}
+
+// shouldLeaveDisk reports whether the successor of a task has to look for another node, since its own takes none.
+func (w *observed) shouldLeaveDisk(t *v1.Task) bool {
+	return v1.DiskFaultOf(w.named[t.Spec.Node]).PreventsTasks() && !w.stopsFirst() && w.mayLeaveNode(t)
 }
 
 // mayLeaveNode reports whether nothing ties a task to its node, and there is another one.

@@ -32,13 +32,16 @@ func (w *observed) followsOnNode(t *v1.Task) bool {
 		return true
 	}
 	n := w.named[t.Spec.Node]
+	if w.shouldLeaveDisk(t) {
+		return false
+	}
 	takesIt := n != nil && (!n.Spec.Unschedulable || t.Spec.OnlyNode != "") && w.canWait(t.Spec.Node)
 	return takesIt && w.keepsApart(t) && !w.writesFirst(t)
 }
 
 // dataElsewhere reports whether a task has a volume or a host path on another node than the given one.
 func (d *planner) dataElsewhere(t *v1.Task, node string) bool {
-	if home := d.home(slotOf(t)); home != "" && home != node {
+	if required := v1.RequiredNode(t); required != "" && required != node {
 		return true
 	}
 	for name := range t.Spec.Volumes() {

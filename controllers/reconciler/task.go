@@ -38,12 +38,12 @@ func (d *planner) newTask(s slot) *v1.Task {
 		setLabel(t, set)
 	}
 	t.Metadata.Annotate(v1.AnnotationCreateHostPaths, d.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths])
-	d.tieToHome(t, s)
 	d.shareNetwork(t, s)
 	d.pinImages(t)
 	d.mount(t, s, d.perSlot)
 	d.giveEarlier(t, s)
 	d.mountImageVolumes(t, s)
+	d.tieToHome(t, s)
 	return t
 }
 

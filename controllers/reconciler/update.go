@@ -107,8 +107,12 @@ func (u *update) run() {
 func (u *update) orphaned() bool {
 	for _, t := range u.waits {
 		s := slotOf(t)
-		old, on := u.leaving[s], t.Metadata.Annotations[v1.AnnotationFollowsOn]
-		if on != "" && on != u.home(s) && t.Spec.Node == "" && (old == nil || u.mustMove(old) || u.dataElsewhere(t, on)) {
+		old, on := u.leaving[s], cmp.Or(t.Metadata.Annotations[v1.AnnotationFollowsOn], t.Metadata.Annotations[v1.AnnotationHome])
+		if on == "" || t.Spec.Node != "" {
+			continue
+		}
+		followsInVain := on != u.home(s) && (old == nil || u.mustMove(old) || u.shouldLeaveDisk(old))
+		if followsInVain || u.dataElsewhere(t, on) {
 			u.replace(s, happened("the task that it was meant to replace does not stay on its node"))
 			return true
 		}

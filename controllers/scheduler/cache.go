@@ -85,7 +85,7 @@ type Cache struct {
 	// revisit is set if a task was passed over for a reason whose end may not trigger a run.
 	revisit bool
 	// departing are the assigned tasks that write storage and are on their way out. It is nil until a run needs it.
-	departing []*v1.Task
+	departing map[string][]*v1.Task
 	// volumes are those of the snapshot, with the nodes that this run has chosen.
 	volumes volumes
 }

@@ -23,7 +23,7 @@ var workingDisk = filter{
 	cause: v1.CauseDiskFault,
 	admits: func(t *v1.Task, p *nodeInfo) bool {
 		fault := v1.DiskFaultOf(p.node)
-		return fault.Reason == "" || !fault.PreventsTasks() && !p.failsHere(t)
+		return fault.Reason == "" || !fault.PreventsTasks() && standin.For(t) == "" // or it would bounce between full nodes
 	},
 	one:  "1 node cannot write to its disk",
 	many: "%d nodes cannot write to their disks",
@@ -31,9 +31,6 @@ var workingDisk = filter{
 		return "cannot write to its disk: " + p.node.Status.DiskFault.Message
 	},
 }
-
-// failsHere reports whether t is the stand-in of a task on the node.
-func (p *nodeInfo) failsHere(t *v1.Task) bool { return standin.For(t) != "" && p.predecessor(t) != nil }
 
 // freeDisk returns the space that a task can reserve. What is in use does not count against a task whose own data that
 // may be, or a database that has grown into its reservation could never start again.

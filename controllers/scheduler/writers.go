@@ -15,7 +15,8 @@ func (s *Cache) awaitWriter(tx *control.Tx, t *v1.Task, p *nodeInfo) bool {
 	if !t.Spec.WritesStorage() {
 		return false
 	}
-	for _, old := range s.departingWriters(tx) {
+	departing := s.departingWriters(tx)
+	for _, old := range slices.Concat(departing[p.name], departing[anyNode], p.handingOver(tx, t)) {
 		sameNode := old.Spec.Node == p.name
 		nodeWaits := sameNode && !old.Metadata.Deleted.IsZero() && v1.Supports(p.node, v1.FeatureHostData)
 		if old.Spec.Service == t.Spec.Service || nodeWaits {
@@ -32,19 +33,51 @@ func (s *Cache) awaitWriter(tx *control.Tx, t *v1.Task, p *nodeInfo) bool {
 	return false
 }
 
-// departingWriters returns the tasks that write storage and are about to stop, sorted by name.
-func (s *Cache) departingWriters(tx *control.Tx) []*v1.Task {
+// anyNode is the key of the departing tasks whose storage other nodes reach, too.
+const anyNode = ""
+
+// departingWriters returns the tasks that write storage and are about to stop, by node and sorted by name.
+func (s *Cache) departingWriters(tx *control.Tx) map[string][]*v1.Task {
 	if s.departing != nil {
 		return s.departing
 	}
-	s.departing = []*v1.Task{}
+	s.departing = map[string][]*v1.Task{}
 	for _, a := range s.assigned {
-		if t := a.task; t.Spec.WritesStorage() && s.mayRun(t) && departs(tx, t) {
-			s.departing = append(s.departing, t)
+		t := a.task
+		if !t.Spec.WritesStorage() || !s.mayRun(t) || !departs(tx, t) {
+			continue
+		}
+		node := t.Spec.Node
+		for m := range t.Spec.AllMounts() {
+			if m.Share != nil || m.SameOnAllNodes {
+				node = anyNode
+			}
+		}
+		s.departing[node] = append(s.departing[node], t)
+	}
+	for _, tasks := range s.departing {
+		slices.SortFunc(tasks, func(a, b *v1.Task) int { return byName(a, b.Metadata.Name) })
+	}
+	return s.departing
+}
+
+// handingOver returns the tasks on the node whose services have given a host path to the newer service of t. Their
+// updates have yet to stop them.
+func (p *nodeInfo) handingOver(tx *control.Tx, t *v1.Task) (all []*v1.Task) {
+	for _, data := range p.node.Status.HostData {
+		if !slices.Contains(t.Spec.HostData, data.Path) {
+			continue
+		}
+		if svc, ok := control.Get[v1.Service](tx, data.Service); !ok || slices.Contains(svc.Spec.DataPaths(), data.Path) {
+			continue
+		}
+		for _, old := range p.services[data.Service] {
+			if old.Metadata.UID < t.Metadata.Owner.UID && slices.Contains(old.Spec.DataPaths(), data.Path) {
+				all = append(all, old)
+			}
 		}
 	}
-	slices.SortFunc(s.departing, func(a, b *v1.Task) int { return byName(a, b.Metadata.Name) })
-	return s.departing
+	return all
 }
 
 // departs reports whether a task has to stop, even if no controller has told it so yet.

@@ -141,7 +141,7 @@ var mutants = []mutant{
 	{"writers: the scheduler does not wait for another node", "controllers/scheduler/writers.go",
 		"nodeWaits := sameNode && ", "nodeWaits := ", "RenamedWriter$"},
 	{"homes: a renamed service forgets its data", "controllers/reconciler/homes.go",
-		"len(paths) > most", "len(paths) < most", "RenamedWriterStaysWithData$"},
+		"len(paths) == most", "len(paths) > most", "RenamedWriterStaysWithData$"},
 	{"scheduler: a sick node gets tasks", "controllers/scheduler/filters.go", "\tworkingDisk,\n", "", "TestSickDisk$"},
 	{"nodes: never down", "controllers/nodes/nodes.go", "return v1.NodeDown, 0", "return v1.NodeSuspect, 0", partition},
 	{"nodes: a new leader gives no grace", "controllers/nodes/heartbeats.go", "m = incarnation{uid, now}", "m = incarnation{uid, time.Time{}}", lost},

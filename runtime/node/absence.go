@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"time"
 
@@ -65,31 +64,8 @@ func markStopped(ctx context.Context, s store.Store, name string) error {
 	return err
 }
 
-// isOffline reports whether this machine has links to other machines, and none of them has a carrier.
+// isOffline reports whether this machine has lost its network.
 func (n *node) isOffline() bool {
-	links, err := net.Interfaces()
-	if err != nil {
-		return false
-	}
 	own, _ := netip.ParseAddr(nodeaddr.Host(n.Advertise)) // a name is on no link
-	hasUplink := false
-	for _, l := range links {
-		isUplink := netif.IsUplink(l.Name)
-		hasUplink = hasUplink || isUplink && len(l.HardwareAddr) > 0
-		if l.Flags&net.FlagRunning != 0 && (isUplink || reaches(l, own)) {
-			return false
-		}
-	}
-	return hasUplink
-}
-
-// reaches reports whether an address is in a network of a link. Nodes may be guests on a bridge of this machine.
-func reaches(l net.Interface, address netip.Addr) bool {
-	all, _ := l.Addrs() // a link that is gone reaches nothing
-	for _, a := range all {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Contains(address) {
-			return true
-		}
-	}
-	return false
+	return netif.IsUnplugged(own)
 }

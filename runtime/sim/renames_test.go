@@ -168,3 +168,43 @@ func TestReplacedRunsNeverOverlap(t *testing.T) {
 		}
 	})
 }
+
+// A host path that one service gives to a new one has one writer at a time, on its node.
+func TestHostPathChangesHands(t *testing.T) {
+	s := newSite(1, byApply)
+	s.mustSubmit(t, Service("app", "hello:1", 1, mounting(ownPath)))
+	home := s.byName[s.tasksOf("app")[0].Spec.Node]
+	home.machine.OnStart = func(task host.Task) {
+		if old, _ := home.machine.Container("app-1-1"); task.Service == "db" && old.PID != 0 {
+			t.Error("db starts while app still writes")
+		}
+	}
+	s.mustSubmit(t, Service("app", "hello:2", 1, nil), Service("db", "hello:1", 1, mounting(ownPath)))
+	if db := s.tasksOf("db"); len(db) != 1 || db[0].Spec.Node != home.name || !db[0].Status.Ready {
+		t.Fatalf("tasks of db = %+v, want one that is ready on %s", db, home.name)
+	}
+}
+
+// Warren does not guess which of two directories a renamed service means.
+func TestAmbiguousRename(t *testing.T) {
+	s := newSite(1, byApply)
+	run(t, s.Cluster, 10*time.Second)
+	s.mustSubmit(t, Service("a", "hello:1", 1, mounting(ownPath)), Service("b", "hello:1", 1, mounting(ownPath)))
+	s.mustSubmit(t, Service("c", "hello:1", 1, mounting(ownPath)))
+	said := s.check.services["c"].Status.Conditions.Find(v1.ConditionUpdated).Message
+	if len(s.check.tasks) > 0 || !strings.Contains(said, "on the nodes n001, n002") {
+		t.Fatalf("%d tasks, and the service says %q; want none, and both nodes", len(s.check.tasks), said)
+	}
+}
+
+// The writer of a host path follows its volume, and expects the path to be brought along.
+func TestWriterFollowsVolume(t *testing.T) {
+	s := newSite(1, byApply)
+	for _, node := range []string{"n001", "n002"} {
+		s.mustSubmit(t, Service("db", "hello:1", 1, mounting(ownPath, v1.Mount{Path: "/db", Volume: "db"})),
+			volumeOf("db", v1.VolumeSpec{Node: node}))
+	}
+	if db := s.tasksOf("db"); len(db) != 1 || db[0].Spec.Node != "n002" || len(db[0].Spec.HostData) != 1 {
+		t.Fatalf("tasks = %+v, want one on n002 that expects data", db)
+	}
+}

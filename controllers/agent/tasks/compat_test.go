@@ -70,7 +70,9 @@ func TestWaitMessageForManagers(t *testing.T) {
 
 	d := decision{wanted: true, want: host.Task{Attempt: 1}}
 	d.status.Reason = v1.ReasonPrepared
-	d.waitForWriters(task, nil, nil, processes{stray: "db-1-1"})
+	old := meta.New[v1.Task]("export-1")
+	old.Spec = v1.TaskSpec{Service: "export.job", Stop: v1.StopSuspended, TaskTemplate: task.Spec.TaskTemplate}
+	d.waitForWriters(task, nil, []*v1.Task{old}, processes{of: map[string]bool{"export-1": true}})
 	if want := "waits until "; !strings.HasPrefix(d.status.Message, want) {
 		t.Errorf("message = %q, want it to begin with %q", d.status.Message, want)
 	}

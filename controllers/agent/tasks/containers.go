@@ -214,7 +214,7 @@ func (c *containers) wait(s *host.State, x *v1.Container, kind string) {
 	case p.Phase == v1.TaskFailed:
 		c.d.want.Attempt = attemptOf(s)
 		c.d.end(p.Phase, p.Reason, name+": "+p.Message, c.now)
-	case lacksImage(p.Reason):
+	case lacksImage(p.Reason), p.Reason == v1.ReasonHostDataMissing:
 		c.d.hold(s, p.Reason, name+c.trouble())
 	case p.Reason == v1.ReasonCrashLoop:
 		if c.last.event.Reason != "" && c.t.Status.Reason != v1.ReasonCrashLoop {

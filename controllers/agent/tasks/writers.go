@@ -15,8 +15,10 @@ func (d *decision) waitForWriters(t *v1.Task, s *host.State, all []*v1.Task, run
 	if !starts || !t.Spec.WritesStorage() {
 		return
 	}
-	if running.stray != "" {
-		d.awaitStop(strayMessage(running.stray, "the same files"))
+	writesData := t.Spec.CommonStorage(&t.Spec.TaskTemplate, true) != nil
+	if running.stray != "" && writesData {
+		// Not as prepared: a stray may stay, and the predecessor must not be stopped for a task that cannot start.
+		d.hold(s, v1.ReasonUndelivered, strayMessage(running.stray, "the same files"))
 		return
 	}
 	for _, old := range all {

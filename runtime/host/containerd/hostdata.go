@@ -46,8 +46,8 @@ func (w *worker) awaitHostData(want host.Task) bool {
 func (e *env) missingHostData(t host.Task) string {
 	for _, name := range t.Template.DataPaths() {
 		switch {
-		case !slices.Contains(t.HostData, name) || !e.isEmptyHostPath(name):
-		case !e.hasHadHostPath(name):
+		case !e.isEmptyHostPath(name):
+		case slices.Contains(t.HostData, name) && !e.hasHadHostPath(name):
 			return fmt.Sprintf("the data of hostPath %s is not on this machine; restore it, or create a file there to start without it", name)
 		case e.isBareMountPoint(name):
 			return fmt.Sprintf("the disk at hostPath %s is not mounted; mount it, or create a file there to start without it", name)
