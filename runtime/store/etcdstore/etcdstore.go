@@ -49,6 +49,9 @@ type Options struct {
 	// AwaitLeader, if set, is called before each read and commit that needs a majority. It may wait, or fail. The context that it returns
 	// ends, with a cause, when no answer can be expected any more. The function has to be called afterwards.
 	AwaitLeader func(context.Context) (context.Context, func(), error)
+	// UntilStalled, if set, returns a context that ends with a cause when the member stalls. Open reads, commits and
+	// watches fail then. CheckRunning has to refuse new ones.
+	UntilStalled func() context.Context
 	// OnUnreadable is called for every object that cannot be decoded, once for each of its revisions.
 	OnUnreadable func(key string, err error)
 	// Skippable are the kinds of which lists leave out unreadable objects without an error.

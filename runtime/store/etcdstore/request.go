@@ -26,7 +26,7 @@ func (s *Store) awaitLeader(ctx context.Context) (context.Context, func(), error
 func (s *Store) fetch(ctx context.Context, key string, how ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	barrier := store.BarrierOf(ctx)
 	if s.local || barrier.Passed.Load() {
-		resp, err := s.client.Get(ctx, key, append(how, clientv3.WithSerializable())...)
+		resp, err := s.get(ctx, key, append(how, clientv3.WithSerializable())...)
 		if err != nil {
 			return nil, readError(err)
 		}
@@ -49,7 +49,7 @@ func (s *Store) fetchOnce(ctx context.Context, key string, how ...clientv3.OpOpt
 		return nil, err
 	}
 	defer release()
-	resp, err := s.client.Get(attended, key, how...)
+	resp, err := s.get(attended, key, how...)
 	if err != nil && abandoned(ctx, attended) {
 		return nil, fmt.Errorf("%w: %w", store.ErrUnavailable, context.Cause(attended))
 	}
@@ -67,7 +67,9 @@ func (s *Store) submit(ctx context.Context, t *txn) (*clientv3.TxnResponse, erro
 	}
 	defer release()
 	wrote := len(t.writes) > 0
-	resp, err := s.client.Txn(attended).If(t.compares...).Then(t.writes...).Else(t.reads...).Commit()
+	resp, err := unlessStalled(attended, s, func(ctx context.Context) (*clientv3.TxnResponse, error) {
+		return s.client.Txn(ctx).If(t.compares...).Then(t.writes...).Else(t.reads...).Commit()
+	})
 	switch {
 	case err == nil:
 		return resp, nil

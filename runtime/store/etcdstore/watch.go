@@ -24,7 +24,7 @@ func (s *Store) Watch(ctx context.Context, after store.Revision) <-chan store.Ba
 	}
 	go func() {
 		defer close(out)
-		if err := s.watch(ctx, after, send); ctx.Err() == nil {
+		if err := s.watchUntilStalled(ctx, after, send); ctx.Err() == nil {
 			send(store.Batch{Err: err})
 		}
 	}()
