@@ -112,6 +112,7 @@ type Server struct {
 type instance struct {
 	config Config
 	log    logr.Logger
+	disk   *diskWatch
 	server *etcdserver.EtcdServer // this and what follows are nil until etcd has started
 	client *clientv3.Client
 	store  *etcdstore.Store
@@ -166,7 +167,7 @@ func startOnce(ctx context.Context, config Config) (*Server, error) {
 
 func newServer(config Config) (*Server, error) {
 	config.setDefaults()
-	i := &instance{config: config, log: config.Log}
+	i := &instance{config: config, log: config.Log, disk: newDiskWatch(config)}
 	i.ended, i.stop = context.WithCancelCause(context.Background())
 	srv := &Server{instance: i, dir: &dataDir{Config: &i.config}, peers: &peers{instance: i}, readyCh: make(chan struct{})}
 	var err error
@@ -196,6 +197,8 @@ func (srv *Server) run(ctx context.Context, settings config.ServerConfig) error 
 		return errors.New("this manager is one of several and needs an address; run it with --listen and --advertise")
 	}
 	srv.openStore(etcdstore.Options{CheckCommit: srv.dir.checkCommit, AwaitLeader: srv.watch.awaitLeader, OnCommit: srv.config.OnCommit})
+	srv.disk.revision.Store(srv.server.KV().Rev())
+	srv.background.Go(srv.watchDisk)
 	srv.background.Go(srv.maintenance.run)
 	if srv.config.Peer.enabled() {
 		srv.handler = newPeerHandler(srv.instance, srv.maintenance, srv.readyCh)
@@ -210,7 +213,7 @@ func (srv *Server) run(ctx context.Context, settings config.ServerConfig) error 
 
 // openStore connects the store with etcd, which has started.
 func (i *instance) openStore(o etcdstore.Options) {
-	o.CheckRunning, o.Skippable = i.checkRunning, i.config.Skippable
+	o.CheckRunning, o.UntilStalled, o.Skippable = i.checkResponsive, i.disk.untilStalled, i.config.Skippable
 	o.OnUnreadable = func(key string, err error) {
 		i.log.Error(err, "Cannot decode an object in the store; leaving what it describes as it is", "key", key)
 	}
@@ -323,6 +326,9 @@ func (i *instance) checkRunning() error {
 		return nil
 	}
 }
+
+// checkResponsive fails if the member has ended, or its disk is stalled.
+func (i *instance) checkResponsive() error { return cmp.Or(i.checkRunning(), i.disk.checkStalled()) }
 
 func (i *instance) clusterID() string { return i.server.Cluster().ID().String() }
 

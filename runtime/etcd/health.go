@@ -31,6 +31,10 @@ type Health struct {
 // Health returns the state of the member.
 func (srv *Server) Health() Health {
 	h := Health{Quota: srv.config.Quota, Err: srv.Err()}
+	if err := srv.disk.checkStalled(); err != nil && h.Err == nil { // the database may not answer
+		h.Err, h.Revision = err, srv.disk.revision.Load()
+		return h
+	}
 	h.Free, _, _ = srv.dir.free()
 	if h.Err != nil {
 		return h

@@ -78,6 +78,13 @@ func (l *Leadership) Lead(ctx context.Context, fn func(context.Context, store.St
 		if err := l.awaitElection(ctx); err != nil {
 			return fmt.Errorf("lead: %w", err)
 		}
+		if l.disk.checkStalled() != nil {
+			if l.disk.ticking.Load() { // only the database waits, so the others see no reason for an election
+				l.Resign()
+			}
+			l.sleep(ctx, progressInterval)
+			continue
+		}
 		rev, err := l.claim(ctx)
 		if err != nil {
 			if err.Error() != told && !errors.Is(err, errRaced) { // a full disk stays full for a while
@@ -188,7 +195,15 @@ func (l *Leadership) awaitDeposed(ctx context.Context, rev store.Revision) error
 		if !l.leads() && l.server.Leader() != 0 {
 			return errDeposed
 		}
+		// A stalled member would not learn of a successor. And if there is none, nodes need a new grace period, since
+		// their heartbeats were refused.
+		var stalled <-chan struct{}
+		if !l.peers.isOnlyVoter() {
+			stalled = l.disk.untilStalled().Done()
+		}
 		select {
+		case <-stalled:
+			return errDeposed
 		case <-changed:
 		case <-key: // somebody has written it, or the watch is broken and would not tell
 			return errDeposed
@@ -210,20 +225,23 @@ func (l *Leadership) CheckLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	for _, m := range l.peers.others() {
-		if m.Leader && l.peers.probeMember(ctx, m) {
+		if m.Leader && l.peers.probeMember(ctx, m).Reachable {
 			return nil
 		}
 	}
 	return errors.New("no leader answers")
 }
 
-// LeaderlessFor returns how long there has been no leader. What Server.Local returns may be that old. It is called with each heartbeat of a
-// node.
-func (l *Leadership) LeaderlessFor() time.Duration {
-	if l.watch == nil {
-		return 0
+// LeaderlessFor returns how long there has been no leader, or a stalled disk has kept this member from following one.
+// What Server.Local returns may be that old. It is called with each heartbeat of a node.
+func (l *Leadership) LeaderlessFor() (age time.Duration) {
+	if l.watch != nil {
+		age = l.watch.leaderlessFor()
 	}
-	return l.watch.leaderlessFor()
+	if waited, _ := l.disk.state(); waited >= stalledAfter {
+		return max(age, waited)
+	}
+	return age
 }
 
 // Resign transfers the lead before this member ends, if another one can take it. That saves the others an election.

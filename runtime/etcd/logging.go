@@ -68,6 +68,7 @@ var ignoredMessages = []string{
 	"rejecting promote learner", "failed to promote a member", "leader failed to send out heartbeat",
 	"failed to get hashKV", "failed hash kv request", "cannot fetch hash from", "found different compact revision",
 	"stopped publish", "dropped internal Raft message", "timed out waiting for read index response",
+	"ignored streaming request; ID mismatch",
 	"data-dir used by this member must be removed", // the node reports why a member has ended, and what becomes of its files
 }
 

@@ -54,7 +54,12 @@ func (m *maintenance) run() {
 }
 
 func (m *maintenance) runOnce(ctx context.Context) error {
-	if m.checkRunning() != nil || m.dir.checkCommit(nil) != nil || !m.leads() {
+	if m.checkResponsive() != nil {
+		return nil
+	}
+	unwritable := m.dir.checkCommit(nil)
+	m.disk.setUnwritable(unwritable)
+	if unwritable != nil || !m.leads() {
 		return nil
 	}
 	if m.nearQuota() {
@@ -183,6 +188,8 @@ func (m *maintenance) defragment() error {
 	if err := m.dir.checkFree(used + m.config.MinFree); err != nil { // the new file is written beside the old one
 		return err
 	}
+	m.disk.defragmenting.Store(true)
+	defer m.disk.defragmenting.Store(false)
 	return m.server.Defragment()
 }
 

@@ -28,7 +28,7 @@ type Members struct {
 
 // List returns all members, ordered by ID, as this one knows them, and asks each whether it is there.
 func (ms *Members) List(ctx context.Context) ([]Member, error) {
-	if err := ms.checkRunning(); err != nil {
+	if err := ms.checkResponsive(); err != nil {
 		return nil, fmt.Errorf("list managers: %w", err)
 	}
 	return ms.peers.probe(ctx, ms.peers.known()), nil
@@ -232,7 +232,7 @@ func (ms *Members) publishAddress(ctx context.Context) {
 // KnowsAddress reports whether the cluster has the current address of this member.
 func (ms *Members) KnowsAddress() bool {
 	me := ms.self()
-	return me == nil || slices.Equal(me.PeerURLs, []string{ms.config.Peer.url()})
+	return me == nil || slices.Equal(me.PeerURLs, []string{ms.urlToRecord(me.ID, ms.config.Peer.Advertise)})
 }
 
 // UpdateAddress tells all members the new HOST:PORT of one of them. A member that cannot reach the leader, because that has moved, too,
@@ -242,7 +242,7 @@ func (ms *Members) UpdateAddress(ctx context.Context, name, address string) erro
 	if m == nil {
 		return fmt.Errorf("update the address of manager %q: %w", name, store.ErrNotFound)
 	}
-	urls, err := types.NewURLs([]string{"https://" + address})
+	urls, err := types.NewURLs([]string{ms.urlToRecord(m.ID, address)})
 	if err != nil {
 		return fmt.Errorf("update the address of manager %q: %w", name, err)
 	}

@@ -39,6 +39,9 @@ const (
 // clusterHeader has the ID of the raft cluster that etcd believes to be in. A recovered store is a new cluster, with the same authority.
 const clusterHeader = "X-Etcd-Cluster-ID"
 
+// faultHeader says why a member that runs does not take part.
+const faultHeader = "Warren-Fault"
+
 // PeerConfig is how this member and the others reach each other. The zero value is for a single member: it has no address, and nobody can
 // join it.
 type PeerConfig struct {
@@ -167,6 +170,11 @@ func (h *peerHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h.authorize(r); err != nil {
 		h.logRefused(r, err)
 		rejectPeer(w, err)
+		return
+	}
+	if cause := context.Cause(h.disk.untilStalled()); cause != nil { // it must not count towards a majority
+		w.Header().Set(faultHeader, cause.Error())
+		http.Error(w, cause.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	h.inner.ServeHTTP(w, r)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 )
 
@@ -22,13 +23,17 @@ type Member struct {
 	URL       string // for the other members
 	Learner   bool   // it receives everything but does not vote yet
 	Leader    bool
-	Reachable bool // it has just answered
+	Reachable bool   // it has just answered
+	Fault     string // why it is not reachable, if it has said so
 }
 
 // peers are the members as this one calls them.
 type peers struct {
 	*instance
 	http *http.Client // nil without an address; there are no others then
+
+	mu      sync.Mutex
+	detours map[types.ID]detour
 }
 
 // known lists the members without asking them.
@@ -37,12 +42,15 @@ func (p *peers) known() []Member {
 	var out []Member
 	for _, m := range p.server.Cluster().Members() {
 		x := Member{Name: m.Name, ID: uint64(m.ID), Learner: m.IsLearner, Leader: m.ID == lead}
-		if len(m.PeerURLs) > 0 {
-			x.URL = m.PeerURLs[0]
-		}
+		x.URL = p.urlOf(m)
 		out = append(out, x)
 	}
 	return out
+}
+
+// isOnlyVoter reports whether no other member could lead.
+func (p *peers) isOnlyVoter() bool {
+	return !slices.ContainsFunc(p.others(), func(m Member) bool { return !m.Learner })
 }
 
 // others lists the members that this one can call.
@@ -75,21 +83,25 @@ func (p *peers) probe(ctx context.Context, members []Member) []Member {
 		if m.ID == uint64(p.server.MemberID()) {
 			m.Reachable = true
 		} else if p.http != nil {
-			all.Go(func() { m.Reachable = p.probeMember(ctx, *m) })
+			all.Go(func() { *m = p.probeMember(ctx, *m) })
 		}
 	}
 	all.Wait()
 	return members
 }
 
-// probeMember reports whether a member is at its address. Another one may be there by now.
-func (p *peers) probeMember(ctx context.Context, m Member) bool {
+// probeMember finds out whether a member is at its address. Another one may be there by now.
+func (p *peers) probeMember(ctx context.Context, m Member) Member {
+	m.Reachable = false
 	resp, err := p.call(ctx, http.MethodGet, m.URL+"/raft/probing")
 	if err != nil {
-		return false
+		return m
 	}
 	resp.Body.Close()
-	return resp.StatusCode == http.StatusOK && resp.TLS.PeerCertificates[0].Subject.CommonName == m.Name
+	if resp.TLS != nil && resp.TLS.PeerCertificates[0].Subject.CommonName == m.Name {
+		m.Reachable, m.Fault = resp.StatusCode == http.StatusOK, resp.Header.Get(faultHeader)
+	}
+	return m
 }
 
 // removalCause asks the other members why etcd has ended as one that is no longer a member, since etcd says only that. It does not wait

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/etcdserver"
+	httptypes "go.etcd.io/etcd/server/v3/etcdserver/api/etcdhttp/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 const (
@@ -28,6 +30,7 @@ func limitSilence(server *etcdserver.EtcdServer) {
 	// etcd calls the others already. RemoveAllPeers waits for its goroutines, but not for the dials that net/http has begun for them. Those still
 	// read the http.Transport of the streams, which is therefore replaced and not changed.
 	t.RemoveAllPeers()
+	t.Raft = addressee{server}
 	streams := (*roundTripper(t, "streamRt")).(*http.Transport).Clone()
 	streams.DialContext = nil
 	*roundTripper(t, "streamRt") = streams
@@ -47,6 +50,18 @@ func limitSilence(server *etcdserver.EtcdServer) {
 			t.AddPeer(m.ID, m.PeerURLs)
 		}
 	}
+}
+
+// addressee turns away messages for a member that had this address before. etcd would answer with the status
+// Forbidden, from which the sender concludes that it was removed.
+type addressee struct{ *etcdserver.EtcdServer }
+
+// Process implements rafthttp.Raft.
+func (a addressee) Process(ctx context.Context, m *raftpb.Message) error {
+	if m.GetTo() != uint64(a.MemberID()) && !a.IsIDRemoved(m.GetFrom()) {
+		return httptypes.NewHTTPError(http.StatusMisdirectedRequest, "another member has this address now")
+	}
+	return a.EtcdServer.Process(ctx, m)
 }
 
 func transportOf(server *etcdserver.EtcdServer) *rafthttp.Transport {

@@ -47,6 +47,10 @@ func (h *Heartbeats) RecordHeartbeat(node string, applied int64) {
 		h.OnHeartbeat(node, applied)
 		return
 	}
+	// A node that depends on this store, as this manager does, could start no task. It must not look ready.
+	if m := h.conns.Etcd.Load(); m != nil && m.CheckDisk() != nil {
+		return
+	}
 	h.mu.Lock()
 	changed := h.applied[node] != applied
 	h.pending[node], h.applied[node] = applied, applied

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -46,6 +47,29 @@ func (s *Service) SearchManagers(ctx context.Context) {
 			if err := s.compareStores(ctx, address); err != nil && ctx.Err() == nil {
 				s.Log.V(1).Info("cannot find a missing manager", "address", address, "cause", err.Error())
 			}
+		}
+	}
+}
+
+// locateInterval is the wait between two searches for members that may have moved, while there is no leader.
+const locateInterval = time.Second
+
+// LocateMembers finds members at their new addresses, without a majority, until ctx ends. sightings returns the
+// addresses from which nodes are heard by other means.
+func (s *Service) LocateMembers(ctx context.Context, sightings func() map[string]netip.Addr) {
+	m := s.Etcd.Load()
+	for wait := locateInterval; s.HasPeers() && delay.Sleep(ctx, wait); {
+		id := s.Identity()
+		hints := etcd.Hints{Sightings: sightings(), Addresses: slices.Concat(s.MoreManagers, id.Sought, id.Managers)}
+		// Members that find each other must not go on beside one that was recovered without them.
+		if recoveredAt := m.Members.Locate(ctx, hints); recoveredAt != "" {
+			if err := s.moveTo(recoveredAt); err != nil {
+				s.Log.Error(err, "cannot join the recovered cluster; retrying", "address", recoveredAt)
+			}
+		}
+		wait = searchInterval
+		if m.Leadership.LeaderlessFor() > 0 {
+			wait = locateInterval
 		}
 	}
 }

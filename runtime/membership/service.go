@@ -72,7 +72,11 @@ const leaderTimeout = 5 * time.Second
 // Addresses implements server.Membership.
 func (s *Service) Addresses() ([]string, error) {
 	if m := s.Etcd.Load(); m != nil {
-		if age := m.Leadership.LeaderlessFor(); age > leaderTimeout {
+		if err := m.CheckDisk(); err != nil {
+			return nil, err
+		}
+		// The only manager goes on taking heartbeats while its disk stalls, so that it knows afterwards who is alive.
+		if age := m.Leadership.LeaderlessFor(); age > leaderTimeout && m.CheckStalled() == nil {
 			return nil, fmt.Errorf("%w: manager %s has not heard from a leader for %s", store.ErrUnavailable, s.Name, age.Round(time.Second))
 		}
 	}
@@ -150,6 +154,7 @@ func (s *Service) Managers(ctx context.Context, certain bool) ([]server.MemberSt
 	var out []server.MemberStatus
 	for _, x := range all {
 		status := server.MemberStatus{Name: x.Name, Leader: x.Leader, Voter: !x.Learner, Reachable: x.Reachable}
+		status.Detail = x.Fault
 		if s.HasPeers() {
 			status.Address = addressOf(x)
 		}

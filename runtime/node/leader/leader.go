@@ -53,7 +53,7 @@ type Leader struct {
 	// Trace has the decisions of controllers and people.
 	Trace control.Trace
 
-	leading  atomic.Bool
+	term     atomic.Pointer[context.Context]          // ends before the controllers do, which may wait for a disk
 	balancer atomic.Pointer[scheduler.BalancerMemory] // of the current term
 
 	mu         sync.Mutex
@@ -62,7 +62,10 @@ type Leader struct {
 }
 
 // IsLeader reports whether this manager leads.
-func (l *Leader) IsLeader() bool { return l.leading.Load() }
+func (l *Leader) IsLeader() bool {
+	term := l.term.Load()
+	return term != nil && (*term).Err() == nil
+}
 
 // Balancer returns the balancer with what it remembers in this term, for control.Explain.
 func (l *Leader) Balancer() control.Controller {
@@ -85,8 +88,8 @@ func (l *Leader) Run(ctx context.Context) error {
 	etcd := l.Membership.Etcd.Load()
 	err := etcd.Leadership.Lead(ctx, func(ctx context.Context, s store.Store) error {
 		l.Membership.Secrets.AwaitReadable(ctx, s)
-		l.leading.Store(true)
-		defer l.leading.Store(false)
+		l.term.Store(&ctx)
+		defer l.term.Store(nil)
 		for { // again when secrets that were locked can be read, or the other way round
 			err := l.control(ctx, s, l.Membership.Secrets.LockChange())
 			switch {
