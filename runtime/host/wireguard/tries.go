@@ -109,8 +109,7 @@ func (m *Mesh) tryDirect(p *peer, now time.Time) {
 	switch {
 	case !p.mayReset(now) || m.tryTime > maxTryTime:
 	case p.roundDue(now):
-		// If the relay is silent, all machines may have got new addresses, and nobody can tell this node of them.
-		at, ask := p.startTry(now, m.uplinks, p.silent && p.want.Name == m.want.Relay)
+		at, ask := p.startTry(now, m.uplinks, m.needsSearch(p))
 		p.tried = at
 		m.resetPeer(p, direct, m.directConfig(p, at)) // WireGuard would wait 5 s between two first messages, but not with a new peer
 		if ask {
@@ -122,6 +121,17 @@ func (m *Mesh) tryDirect(p *peer, now time.Time) {
 		p.repeating = false
 		m.resetPeer(p, direct, m.directConfig(p, p.tried))
 	}
+}
+
+// needsSearch reports whether to search the local network for a peer. If the relay is silent, all machines may have
+// got new addresses, and nobody can tell this node of them. The relay may also be gone, or be this node, so a node
+// without managers searches for the others, too.
+func (m *Mesh) needsSearch(p *peer) bool {
+	if !p.silent {
+		return false
+	}
+	isolated := m.relayLost && m.disconnected
+	return p.want.Name == m.want.Relay || isolated && !p.want.BehindNAT
 }
 
 // takeTurn gives a round to the silent peer that has waited longest, if it is time.
