@@ -46,6 +46,7 @@ type Uplink struct {
 	proved     bool          // it has carried an answer
 	way, avoid proxy.Way     // that of conn, and of an earlier one that carried no answer
 	failures   int           // managers that were tried since the last answer
+	turn       int           // counts the choices of preferSightings
 	interval   time.Duration // of the heartbeats
 	changed    chan struct{} // closed when managers or interval changes
 	renewed    chan struct{} // closed when the certificate was renewed
@@ -93,13 +94,15 @@ func (u *Uplink) dial(ctx context.Context) (net.Conn, error) {
 	if u.proved { // whatever made this node avoid a way may be gone
 		u.avoid = 0
 	}
-	lost := u.failures >= len(u.managers)
+	lost := u.failures >= len(u.saved)
 	u.mu.Unlock()
-	if lost {
-		u.addSightings(u.Sightings(ctx))
-	}
 	var all error
 	for range u.Managers() {
+		if lost {
+			seen := u.Sightings(ctx)
+			u.preferSightings(seen)
+			u.addSightings(seen)
+		}
 		c, err := u.dialOne(ctx)
 		if err == nil {
 			return c, nil
@@ -125,6 +128,30 @@ func (u *Uplink) addSightings(seen []netip.Addr) {
 			}
 		}
 	}
+}
+
+// preferSightings gives every other try to an address from which a manager is heard. One that has no majority yet may
+// have it in a moment, and a round of all outdated addresses can take longer than this node may be silent.
+func (u *Uplink) preferSightings(seen []netip.Addr) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	var heard, others []int
+	for i, address := range u.managers {
+		if at, err := netip.ParseAddrPort(address); err == nil && slices.Contains(seen, at.Addr()) {
+			heard = append(heard, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	if len(heard) == 0 || len(others) == 0 {
+		return
+	}
+	group := heard
+	if u.turn%2 == 1 {
+		group = others
+	}
+	u.next = group[u.turn/2%len(group)]
+	u.turn++
 }
 
 func (u *Uplink) dialOne(ctx context.Context) (net.Conn, error) {
