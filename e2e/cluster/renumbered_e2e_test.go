@@ -3,21 +3,20 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
 	"warren.io/warren/runtime/client"
 )
 
-// TestAllAddressesChange changes the addresses of all machines while they are off. One manager is recovered alone, the others and the
-// worker are told where it is, and the cluster is whole again.
-func TestAllAddressesChange(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	m1, m2, m3, w := c.machine("m1"), c.machine("m2"), c.machine("m3"), c.machine("w")
+// shippable starts three managers and a worker. The first manager is the relay of the mesh.
+func (c *cluster) shippable() (m1, m2, m3, w *machine) {
+	m1, m2, m3, w = c.machine("m1"), c.machine("m2"), c.machine("m3"), c.machine("w")
 	m1.StartManager() // at one address, which it will lose; the others listen on all
 	m1.AwaitNodes(v1.NodeReady, "m1")
 	m2.JoinAsManager(m1)
@@ -25,6 +24,62 @@ func TestAllAddressesChange(t *testing.T) {
 	c.awaitQuorum(m1, m1, m2, m3)
 	w.Join(m1)
 	m1.AwaitNodes(v1.NodeReady, "m1", "m2", "m3", "w")
+	c.Await("all nodes are in the mesh", func() bool {
+		nodes := harness.Items[v1.Node](m1, "nodes")
+		return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n v1.Node) bool { return len(n.Status.Endpoints) == 0 })
+	})
+	w.awaitFollowing(m1)
+	return m1, m2, m3, w
+}
+
+// TestShipped switches all machines off, and on again with new addresses. They find each other by themselves.
+func TestShipped(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m1, m2, m3, w := c.shippable()
+	checkNeverDown := c.watchDowns(m2)
+	for _, m := range c.machines {
+		c.succeed(errors.Join(m.Reboot(), m.ChangeAddress()))
+	}
+	for _, m := range c.machines {
+		m.Start("run")
+	}
+	for _, at := range []*machine{m1, m2, m3} {
+		c.awaitQuorum(at, m1, m2, m3)
+	}
+	w.awaitFollowing(m2)
+	checkNeverDown(c.machines...)
+}
+
+// TestRenumbered changes all addresses of running machines, the second time while the relay of the mesh is off.
+func TestRenumbered(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m1, m2, m3, w := c.shippable()
+	checkNeverDown := c.watchDowns(m2)
+	renumber := func(managers ...*machine) {
+		for _, m := range c.machines {
+			c.succeed(m.ChangeAddress())
+		}
+		for _, at := range managers {
+			c.awaitQuorum(at, managers...)
+		}
+		w.awaitFollowing(m2)
+		checkNeverDown(append(managers, w)...)
+	}
+	renumber(m1, m2, m3)
+	c.succeed(m1.Reboot())
+	renumber(m2, m3)
+	m1.Start("run")
+	c.awaitQuorum(m1, m1, m2, m3)
+}
+
+// TestAllAddressesChange changes the addresses of all machines while they are off. One manager is recovered alone, the others and the
+// worker are told where it is, and the cluster is whole again.
+func TestAllAddressesChange(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m1, m2, m3, w := c.shippable()
 	m1.Ctl("label", "node/w", "floor=2")
 	m2.Ctl("get", "node/w") // which has the label from then on: it continues with what it has
 	c.killWarren(c.machines...)

@@ -1,0 +1,154 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/testbed"
+)
+
+const stalledMessage = "the disk of manager m1 does not respond"
+
+func (c *cluster) succeed(err error) {
+	c.T.Helper()
+	if err != nil {
+		c.T.Fatal(err)
+	}
+}
+
+// managerOnDisk starts a manager with a disk of its own, and a worker that is connected to it.
+func (c *cluster) managerOnDisk() (m, w *machine, disk *testbed.Disk) {
+	m, w = c.machine("m1"), c.machine("w")
+	disk, err := m.AddDisk()
+	c.succeed(err)
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m1")
+	w.Join(m)
+	m.AwaitNodes(v1.NodeReady, "w")
+	c.T.Cleanup(func() { c.succeed(disk.Thaw()) })
+	return m, w, disk
+}
+
+// awaitFollowing changes a node at a manager, and waits until the node knows.
+func (m *machine) awaitFollowing(at *machine) {
+	m.T.Helper()
+	mark := fmt.Sprint(time.Now().UnixNano())
+	m.Await(at.Name+" accepts a change", func() bool {
+		_, _, err := at.Try("label", "node/"+m.Name, "mark"+mark+"=yes")
+		return err == nil
+	})
+	m.Await(m.Name+" follows the store", func() bool {
+		return slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool {
+			return n.Metadata.Labels["mark"+mark] != ""
+		})
+	})
+}
+
+// watchDowns returns a function that waits until nodes are ready, and fails if one has been down since this call. On a
+// busy machine that may have happened before, while the node joined.
+func (c *cluster) watchDowns(at *machine) (checkNeverDown func(...*machine)) {
+	count := func() map[string]string {
+		all := map[string]string{}
+		for _, match := range downEvent.FindAllStringSubmatch(at.Ctl("events"), -1) {
+			all[match[1]] = match[2]
+		}
+		return all
+	}
+	before := count()
+	return func(nodes ...*machine) {
+		c.T.Helper()
+		for _, n := range nodes {
+			at.AwaitNodes(v1.NodeReady, n.Name)
+			if count()[n.Name] != before[n.Name] {
+				c.T.Errorf("the healthy node %s has been down:\n%s", n.Name, at.Ctl("events"))
+			}
+		}
+	}
+}
+
+var downEvent = regexp.MustCompile(`node/(\S+) +Down +(\d+)`)
+
+// testSickLeader damages the disk of the leader of three managers. Only that one goes down, and it comes back.
+func testSickLeader(t *testing.T, damage func(*testbed.Disk) error, mend func(m1, m2 *machine, d *testbed.Disk) error) {
+	t.Parallel()
+	c := newCluster(t)
+	m1, w, disk := c.managerOnDisk()
+	m2, m3 := c.machine("m2"), c.machine("m3")
+	m2.JoinAsManager(m1)
+	m3.JoinAsManager(m1)
+	c.awaitQuorum(m1, m1, m2, m3)
+	m1.AwaitNodes(v1.NodeReady, "m2", "m3")
+	c.Await("the worker knows all managers", func() bool {
+		return w.hasLogged(m2.APIAddress()) && w.hasLogged(m3.APIAddress())
+	})
+
+	checkNeverDown := c.watchDowns(m2)
+	c.succeed(damage(disk))
+	w.awaitFollowing(m2)
+	m2.AwaitNodes(v1.NodeDown, "m1")
+	c.Await("the event of a node that is down", func() bool { return downEvent.MatchString(m2.Ctl("events")) })
+	w.awaitFollowing(m2)
+	if code, body := m1.Get("/readyz"); code == http.StatusOK {
+		t.Errorf("the sick manager reports that it is ready: %s", body)
+	}
+
+	c.succeed(mend(m1, m2, disk))
+	m2.AwaitNodes(v1.NodeReady, "m1")
+	w.awaitFollowing(m1)
+	checkNeverDown(m2, m3, w)
+}
+
+func TestLeaderDiskStalls(t *testing.T) {
+	testSickLeader(t, (*testbed.Disk).Freeze, func(m1, m2 *machine, disk *testbed.Disk) error {
+		if out, errs, err := m1.Try("get", "nodes"); err == nil || !strings.Contains(errs, stalledMessage) {
+			t.Errorf("get nodes at the stalled manager = %v, want an error about its disk\n%s%s", err, out, errs)
+		}
+		m2.Await("the others name the cause", func() bool {
+			_, errs, _ := m2.Try("cluster", "status")
+			return strings.Contains(errs, stalledMessage)
+		})
+		return disk.Thaw()
+	})
+}
+
+func TestLeaderDiskReadOnly(t *testing.T) {
+	testSickLeader(t, (*testbed.Disk).Abort, func(m1, _ *machine, disk *testbed.Disk) error {
+		if err := disk.Repair(); err != nil {
+			return err
+		}
+		m1.Start("run")
+		return nil
+	})
+}
+
+func TestLeaderOutOfInodes(t *testing.T) {
+	testSickLeader(t, (*testbed.Disk).ExhaustInodes, func(_, _ *machine, d *testbed.Disk) error { return d.FreeInodes() })
+}
+
+// TestOnlyManagerStalls freezes the disk of the only manager for longer than a worker may be silent.
+func TestOnlyManagerStalls(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m, w, disk := c.managerOnDisk()
+	checkNeverDown := c.watchDowns(m)
+	c.succeed(disk.Freeze())
+	if _, errs, err := m.Try("label", "node/w", "floor=2"); err == nil || !strings.Contains(errs, stalledMessage) {
+		t.Errorf("a change at the stalled manager = %v, want an error about its disk\n%s", err, errs)
+	}
+	stalled := time.Now()
+	c.Await("a silent worker would be down", func() bool { return time.Since(stalled) > v1.DefaultDownAfter })
+	c.succeed(disk.Thaw())
+	w.awaitFollowing(m)
+	c.machine("late").Join(m)
+	m.AwaitNodes(v1.NodeReady, "late") // so the controllers are at work again
+	checkNeverDown(m, w)
+}
