@@ -89,6 +89,8 @@ func (n *node) managerParts() []part {
 		{name: "audit log", start: m.openAudit, stop: func(context.Context) error { return m.audit.Close() }},
 		{name: "member address", run: loop(n.member.AnnounceAddress)},
 		{name: "missing managers", run: loop(n.service.SearchManagers)},
+		{name: "moved managers", run: loop(m.locateMembers)},
+		{name: "store disk", checks: m.checkStalled},
 		{name: "address", run: loop(n.followAddress)},
 		{name: "cluster", start: m.openCluster},
 		{name: "leases", start: loop(func(ctx context.Context) {
