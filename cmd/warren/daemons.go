@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/dns"
+	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/freezer"
 	"warren.io/warren/runtime/host/ingress"
 	"warren.io/warren/runtime/host/wireguard"
@@ -14,6 +15,7 @@ import (
 // daemons are the small processes that run beside warren run, by name.
 var daemons = map[string]func(*daemon.Process, []string) error{
 	dns.ProcessName:       dns.Serve,
+	floating.ProcessName:  floating.Serve,
 	ingress.ProcessName:   ingress.Serve,
 	wireguard.ProcessName: wireguard.Serve,
 }

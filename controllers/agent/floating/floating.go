@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -103,6 +104,10 @@ func addState(r *v1.NodeFloatingAddress, s host.FloatingState) {
 	}
 }
 
+func blocksClients(b v1.Blockage) bool {
+	return b.Traffic == v1.TrafficTasks || b.Traffic == v1.TrafficIngress
+}
+
 // problem returns why another node should hold an address, or "".
 func (c Controller) problem(ctx context.Context, tx *control.Tx, n *v1.Node, a *v1.FloatingAddress) (string, error) {
 	switch ingress := cmp.Or(n.Status.Ingress, &v1.NodeIngress{}); {
@@ -112,6 +117,8 @@ func (c Controller) problem(ctx context.Context, tx *control.Tx, n *v1.Node, a *
 		return "ingress " + a.Status.MissingIngress[c.Node] + " does not select it", nil
 	case ingress.Error != "":
 		return "its ingress does not serve: " + ingress.Error, nil
+	case slices.ContainsFunc(n.Status.Blocked, blocksClients):
+		return "its firewall drops connections to its tasks or its ingress", nil
 	case a.Spec.Service == "":
 		return "", nil
 	}

@@ -52,6 +52,9 @@ func TestReconcile(t *testing.T) {
 		"node removed":  {func(w *world) { w.node.Metadata.Name = "c" }, "[]", ""},
 		"old manager":   {func(w *world) { w.other.Status.Role, w.other.Status.Version = v1.RoleManager, "0.2" }, healthy, ""},
 		"own address":   {func(w *world) { w.other.Status.Endpoints = []string{"192.0.2.50:7072"} }, "[]", "Unable 192.0.2.50 belongs to node b"},
+
+		"blocked": {func(w *world) { w.node.Status.Blocked = []v1.Blockage{{Traffic: v1.TrafficIngress}} },
+			lastResort, "Holding its firewall drops connections to its tasks or its ingress"},
 	} {
 		w := &world{node: meta.New[v1.Node]("a"), other: meta.New[v1.Node]("b"), address: meta.New[v1.FloatingAddress]("shop"),
 			task: meta.New[v1.Task]("web-1"), state: host.State{Name: "web-1", Phase: host.Running}}

@@ -137,6 +137,11 @@ func (c *candidate) Send(p election.Packet) {
 func (c *candidate) Hold() {
 	if err := netlink.AddrReplace(nil, assignment(c.conn.link.index, c.address, c.label)); err != nil {
 		c.err = fmt.Errorf("add %s to %s: %w", c.address, c.conn.link.name, err)
+		return
+	}
+	select {
+	case c.renewed <- struct{}{}:
+	default:
 	}
 }
 

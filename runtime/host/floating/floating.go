@@ -26,7 +26,8 @@ type Config struct {
 // Addresses implements host.FloatingAddresses. Without addresses it has no socket, timer or goroutine.
 type Addresses struct {
 	Config
-	label string
+	label   string
+	renewed chan struct{} // an address was taken or renewed
 
 	mu         sync.Mutex
 	want       []host.FloatingAddress
@@ -41,6 +42,7 @@ type Addresses struct {
 // Open continues with the addresses that an earlier process has left, until SetFloating says otherwise.
 func Open(c Config) *Addresses {
 	a := &Addresses{Config: c, label: netif.FloatingLabel + c.Instance, candidates: map[netip.Addr]*candidate{}}
+	a.renewed = make(chan struct{}, 1)
 	m, err := readMachine(a.label)
 	if err != nil {
 		c.Log.Error(err, "cannot look for floating addresses of this machine")
@@ -99,6 +101,7 @@ func (a *Addresses) Leave() (rejoin func()) {
 }
 
 // Close ends the elections. The kernel keeps the addresses for election.Lifetime, so that a restart interrupts nothing.
+// After that they are left to the keeper.
 func (a *Addresses) Close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

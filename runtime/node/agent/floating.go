@@ -6,6 +6,7 @@ import (
 	agentfloating "warren.io/warren/controllers/agent/floating"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/floating"
+	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/node/metrics"
 )
 
@@ -15,6 +16,8 @@ func (a *Agent) openFloating(ctx context.Context) *floating.Addresses {
 	addresses := floating.Open(floating.Config{Instance: containerd.InstanceOf(a.DataDir), Log: a.Log.WithName("floating"),
 		OnChange: a.enqueue(agentfloating.Name)})
 	a.Metrics.Registry.MustRegister(metrics.Floating(addresses.Held))
+	unit := systemd.TasksUnit(containerd.InstanceOf(a.DataDir), a.Log.WithName("systemd"))
+	a.work.Go(func() { addresses.SuperviseKeeper(ctx, a.RunDir, a.Version, unit.Adopt) })
 	a.work.Go(func() {
 		<-ctx.Done()
 		addresses.Close()
