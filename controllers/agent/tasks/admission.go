@@ -25,6 +25,8 @@ const (
 type Admission struct {
 	// Isolation is told about the tasks of this node without a detour through the leader. It may be nil.
 	Isolation host.Isolation
+	// Addresses is told which addresses the tasks had, before any of them starts. It may be nil.
+	Addresses host.Addresses
 	// Wake has the controller run.
 	Wake func()
 
@@ -59,13 +61,16 @@ type admissions struct {
 	waits    bool
 }
 
-// beginAdmissions tells the machine the networks of its tasks. The result is nil without an Admission.
+// beginAdmissions tells the machine the addresses and networks of its tasks. The result is nil without an Admission.
 func (c *Controller) beginAdmissions(ctx context.Context, tx *control.Tx, all []*v1.Task, seen []host.State) *admissions {
 	if c.Admission == nil {
 		return nil
 	}
 	c.Admission.waiting.Store(true) // until it is known, so that no turn is missed
 	r := &admissions{Controller: c, tx: tx, all: all, seen: seen, isolated: true, next: map[string]ticket{}}
+	if c.Admission.Addresses != nil {
+		c.Admission.Addresses.SetClaims(addressClaims(all, seen))
+	}
 	if c.Admission.Isolation == nil {
 		return r
 	}

@@ -5,6 +5,7 @@ package fake
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,6 +45,8 @@ type Hooks struct {
 	StepTime func() time.Duration
 	// Resolve returns the present digest of an image; nil means always Digest.
 	Resolve func(image string) string
+	// ChooseAddress selects the address of a container among the free ones; nil means the first.
+	ChooseAddress func(name string, free []netip.Addr) (address netip.Addr, kept bool)
 	// StartFails reports whether the present start fails.
 	StartFails func() bool
 	// Behavior returns what happens to a task; nil means that nothing goes wrong.

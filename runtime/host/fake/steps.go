@@ -169,7 +169,7 @@ func (m *Machine) create(b *container) {
 		fail(host.Rejected, host.ReasonInvalidSpec, "as it was told to")
 		return
 	}
-	address := cmp.Or(b.Address, m.freeAddress())
+	address := cmp.Or(b.Address, m.freeAddress(b.Name))
 	if b.behavior.StartFails || m.StartFails != nil && m.StartFails() || !address.IsValid() {
 		fail(host.Failed, host.ReasonStartFailed, "as it was told to, or no address is free")
 		return
@@ -203,18 +203,27 @@ func (m *Machine) admitted(b *container) bool {
 	return !ok || !m.want[i].NeedsAdmission || m.want[i].Admitted == b.Address
 }
 
-// freeAddress returns the first free address of the subnet. The first address of all is the node's.
-func (m *Machine) freeAddress() netip.Addr {
+// freeAddress returns a free address for a container. The first address of all is the node's.
+func (m *Machine) freeAddress(name string) netip.Addr {
 	taken := make(map[netip.Addr]bool, len(m.containers))
 	for _, b := range m.containers {
 		taken[b.Address] = true
 	}
+	var free []netip.Addr
 	for a := m.subnet.Addr().Next().Next(); m.subnet.Contains(a); a = a.Next() {
-		if !taken[a] {
+		if taken[a] {
+			continue
+		}
+		if m.ChooseAddress == nil {
 			return a
 		}
+		free = append(free, a)
 	}
-	return netip.Addr{}
+	if len(free) == 0 {
+		return netip.Addr{}
+	}
+	address, _ := m.ChooseAddress(name, free)
+	return address
 }
 
 // resolve returns the digest of a task's image: the pinned one, if there is one.

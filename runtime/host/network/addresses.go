@@ -16,6 +16,19 @@ type addresses struct {
 	byID map[string]netip.Prefix
 	ids  map[netip.Addr]string
 	last netip.Addr
+	// choose selects among the free addresses; nil takes the first.
+	choose AddressChooser
+}
+
+// AddressChooser selects the address of an attachment among the free ones, which are in the order of their turn.
+// kept reports that it was reserved for the attachment, and takes no turn.
+type AddressChooser func(id string, free []netip.Addr) (address netip.Addr, kept bool)
+
+// ChooseAddressesWith sets how attachments get an address if they want none, or one that is taken.
+func (n *Network) ChooseAddressesWith(choose AddressChooser) {
+	n.addresses.mu.Lock()
+	defer n.addresses.mu.Unlock()
+	n.addresses.choose = choose
 }
 
 func newAddresses() *addresses {
@@ -45,10 +58,9 @@ func (a *addresses) take(subnet netip.Prefix, id string, want netip.Addr) (netip
 	}
 	if !a.free(subnet, want) {
 		var err error
-		if want, err = a.next(subnet); err != nil {
+		if want, err = a.next(subnet, id); err != nil {
 			return netip.Prefix{}, err
 		}
-		a.last = want
 	}
 	p := netip.PrefixFrom(want, subnet.Bits())
 	a.set(id, p)
@@ -84,21 +96,29 @@ func (a *addresses) set(id string, p netip.Prefix) {
 	a.byID[id], a.ids[p.Addr()] = p, id
 }
 
-func (a *addresses) next(subnet netip.Prefix) (netip.Addr, error) {
-	first := gateway(subnet).Next()
-	candidate := first
-	if subnet.Contains(a.last) {
-		candidate = a.last.Next()
-	}
-	for range 1 << (32 - subnet.Bits()) {
-		if a.free(subnet, candidate) {
-			return candidate, nil
-		}
-		if candidate = candidate.Next(); !subnet.Contains(candidate) {
-			candidate = first
+func (a *addresses) next(subnet netip.Prefix, id string) (netip.Addr, error) {
+	var free, wrapped []netip.Addr
+	for candidate := gateway(subnet); subnet.Contains(candidate); candidate = candidate.Next() {
+		switch {
+		case !a.free(subnet, candidate):
+		case a.last.Less(candidate):
+			free = append(free, candidate)
+		default:
+			wrapped = append(wrapped, candidate)
 		}
 	}
-	return netip.Addr{}, errFull
+	free = append(free, wrapped...)
+	if len(free) == 0 {
+		return netip.Addr{}, errFull
+	}
+	address, kept := free[0], false
+	if a.choose != nil {
+		address, kept = a.choose(id, free)
+	}
+	if !kept {
+		a.last = address
+	}
+	return address, nil
 }
 
 func (a *addresses) free(subnet netip.Prefix, addr netip.Addr) bool {

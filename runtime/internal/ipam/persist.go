@@ -1,0 +1,77 @@
+package ipam
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"time"
+
+	"github.com/go-logr/logr"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
+)
+
+const (
+	recordName    = "reservations"
+	saveDelay     = time.Second // tasks that start together cause one write
+	retryInterval = time.Minute
+)
+
+// Open returns a pool with the saved reservations. If they are lost, existing tasks still keep their addresses.
+func Open(disk host.Ledger, log logr.Logger) *Pool {
+	p := New()
+	data, ok := disk.Load()[recordName]
+	if !ok {
+		return p
+	}
+	var saved map[netip.Addr]reservation
+	if err := json.Unmarshal(data, &saved); err != nil {
+		log.Error(err, "cannot read the reserved addresses; those of deleted tasks may be reused early")
+		return p
+	}
+	for address, r := range saved {
+		p.reservations[address] = r
+		p.sequence = max(p.sequence, r.LastUsed)
+	}
+	return p
+}
+
+// Persist saves the reservations whenever an address has gone to another replica, until ctx ends.
+func (p *Pool) Persist(ctx context.Context, disk host.Ledger, log logr.Logger) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.unsaved:
+		}
+		if !delay.Sleep(ctx, saveDelay) {
+			return // the next process gets the same claims
+		}
+		if err := p.Save(disk); err != nil {
+			log.Error(err, "cannot save the reserved addresses; retrying")
+			p.markUnsaved()
+			delay.Sleep(ctx, retryInterval)
+		}
+	}
+}
+
+// Save writes the reservations. The pool stays usable while the disk stalls.
+func (p *Pool) Save(disk host.Ledger) error {
+	select {
+	case <-p.unsaved:
+	default:
+	}
+	data, err := json.Marshal(p.snapshot())
+	if err != nil {
+		return err
+	}
+	return disk.Save(recordName, data)
+}
+
+func (p *Pool) markUnsaved() {
+	select {
+	case p.unsaved <- struct{}{}:
+	default:
+	}
+}
