@@ -124,6 +124,7 @@ type Agent struct {
 	Services     []host.Services
 	Ingress      *agentingress.Controller // may be nil
 	Connections  host.Conntrack
+	Neighbours   host.Neighbours        // may be nil
 	Floating     host.FloatingAddresses // may be nil
 	Firewall     host.Firewall          // may be nil
 	Applied      func(turn int64)       // see serviceproxy.Controller
@@ -163,7 +164,7 @@ func (a Agent) Controllers() []control.Controller {
 		agentfloating.Controller{Node: node, Host: a.Floating, Tasks: a.Tasks},
 		mesh.Controller{Node: node, Role: a.Node.Role, Mesh: a.Mesh},
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
-			Applied: a.Applied, Connections: a.Connections},
+			Applied: a.Applied, Connections: a.Connections, Neighbours: a.Neighbours},
 		ingress,
 		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps},
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},

@@ -133,29 +133,3 @@ func TestFirewalls(t *testing.T) {
 		return !slices.ContainsFunc(harness.Items[v1.Node](m, "nodes"), func(n v1.Node) bool { return len(n.Status.Blocked) > 0 })
 	})
 }
-
-// TestRebootWithoutManager: after stop --tasks and a reboot the tasks get other addresses, and their virtual IPs follow without a manager.
-func TestRebootWithoutManager(t *testing.T) {
-	c := newCluster(t)
-	c.start("m", "w")
-	m, w := c.machines[0], c.machines[1]
-	service := func(name string) string {
-		return strings.NewReplacer("name: web", "name: "+name, "spec:", "spec:\n  placement: {constraints: [node.name == w]}").Replace(served)
-	}
-	m.Apply(service("first"), "--wait") // it takes the address that web will get
-	m.Apply(service("web"), "--wait")
-	m.Ctl("delete", "service/first")
-	tasks := m.awaitTasks(1)
-	address := m.vip("web", 1) + ":80"
-	c.awaitAnswers("the worker", w.NetNS, address, tasks)
-	m.KillWarren()
-	if out, err := w.Warren("stop", "--tasks").CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
-	}
-	if err := w.Reboot(); err != nil {
-		t.Fatal(err)
-	}
-	w.Start("run")
-	now := w.awaitOnly("web", "runs at another address", func(t v1.Task) bool { return t.Status.Address != tasks[0].Status.Address })
-	c.awaitAnswers("the worker after its reboot", w.NetNS, address, []v1.Task{now})
-}

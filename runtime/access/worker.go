@@ -258,6 +258,11 @@ func onlyMesh(n *v1.Node) *v1.Node {
 	identify(&out.Metadata, &n.Metadata)
 	out.Status = v1.NodeStatus{PublicKey: s.PublicKey, Endpoints: s.Endpoints, Sees: s.Sees, Subnet: s.Subnet, Role: s.Role, State: s.State,
 		Downloading: s.Downloading}
+	for _, b := range s.Blocked {
+		if b.Traffic == v1.TrafficTasks || b.Traffic == v1.TrafficTunnels {
+			out.Status.Blocked = append(out.Status.Blocked, v1.Blockage{Traffic: b.Traffic})
+		}
+	}
 	if s.Role == v1.RoleManager {
 		// A worker reports less to managers that lack a feature.
 		out.Status.Version, out.Status.Features = s.Version, s.Features

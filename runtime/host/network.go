@@ -62,6 +62,9 @@ type Services interface {
 type Service struct {
 	Name string
 	v1.VIPSpec
+	// Blocked are ready tasks that are no Backends because of their node's firewall. Their own names still resolve,
+	// since no other task can stand in for them.
+	Blocked []v1.Backend `json:"blocked,omitempty"`
 }
 
 // Isolation keeps apart tasks that share no network.

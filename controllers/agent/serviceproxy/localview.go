@@ -3,6 +3,7 @@ package serviceproxy
 import (
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
@@ -10,11 +11,11 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// localView is what the node knows before the leader, or without one: which nodes are silent, and where and how its own tasks run.
+// localView is what the node knows before the leader, or without one: how other nodes are, and where and how its own tasks run.
 type localView struct {
-	node   string
-	silent map[string]bool
-	tasks  map[string]localTask // nil: unknown
+	node       string
+	neighbours map[string]neighbour
+	tasks      map[string]localTask // nil: unknown
 	// Both follow from tasks.
 	users map[string][]string     // the services whose tasks have an address
 	ready map[string][]v1.Backend // by service, sorted by name
@@ -24,19 +25,38 @@ type localView struct {
 type localTask struct {
 	service, address string // "": unknown
 	slot             int
-	serving          bool // its process runs and has not failed its check
+	rank             rank
 	ready            bool // the leader would list it
 }
 
-func (c Controller) localView(ctx context.Context, tx *control.Tx) localView {
-	v := localView{node: c.Node, silent: map[string]bool{}}
-	if c.Mesh != nil {
-		for _, p := range c.Mesh.Mesh().Peers {
-			if p.Silent {
-				v.silent[p.Name] = true
-			}
-		}
+// rank says how likely a task is to serve a connection. Only the tasks with the highest rank in a service get any.
+type rank int
+
+const (
+	rankAbsent rank = iota // it does not run, or its node is silent
+	rankUnready
+	rankBlocked // the firewall of its node drops connections, perhaps only those from elsewhere
+	rankServing
+)
+
+func rankOf(s host.State) rank {
+	switch {
+	case s.Phase != host.Running:
+		return rankAbsent
+	case s.Reason == host.ReasonNotReady || s.Reason == host.ReasonStarting:
+		return rankUnready
 	}
+	return rankServing
+}
+
+func (c Controller) localView(ctx context.Context, tx *control.Tx) localView {
+	v := c.ownTasks(ctx, tx)
+	v.neighbours = c.neighbours(tx, v.tasks)
+	return v
+}
+
+func (c Controller) ownTasks(ctx context.Context, tx *control.Tx) localView {
+	v := localView{node: c.Node}
 	if c.Tasks == nil {
 		return v
 	}
@@ -49,10 +69,10 @@ func (c Controller) localView(ctx context.Context, tx *control.Tx) localView {
 		if s.Within != "" {
 			continue
 		}
-		own := localTask{serving: s.Phase == host.Running && s.Reason != host.ReasonNotReady}
+		own := localTask{rank: rankOf(s)}
 		if t, ok := control.Get[v1.Task](tx, s.Name); ok {
 			own.service, own.slot = t.Spec.Service, t.Spec.Slot
-			own.ready = own.serving && isReady(t)
+			own.ready = own.rank == rankServing && isReady(t)
 		}
 		if s.Address.IsValid() {
 			own.address = s.Address.String()
@@ -68,36 +88,79 @@ func (c Controller) localView(ctx context.Context, tx *control.Tx) localView {
 
 func isReady(t *v1.Task) bool { return t.Status.Ready && t.Metadata.Deleted.IsZero() }
 
-// correct returns a VIP as it would be if the leader knew what this node knows.
-func (v localView) correct(vip *v1.VIP) v1.VIPSpec {
-	spec, service := vip.Spec, vip.Metadata.Name
-	spec.Unready, spec.Peers = v.relocate(service, spec.Unready), v.relocate(service, spec.Peers)
-	spec.Others = without(spec.Others, func(address string) bool { return v.reused(service, address) })
-	listed := v.relocate(service, spec.Backends)
-	if spec.Backends = without(listed, v.unavailable); len(spec.Backends) == 0 {
-		spec.Backends = v.ready[service]
+// correct returns a service as it would be if the leader knew what this node knows.
+func (v localView) correct(vip *v1.VIP) host.Service {
+	s := serviceOf(vip.Metadata.Name, vip.Spec)
+	s.Peers = v.relocate(s.Name, s.Peers)
+	s.Unready = v.reachable(v.relocate(s.Name, s.Unready))
+	s.Others = without(s.Others, func(address string) bool { return v.reused(s.Name, address) })
+	listed := v.relocate(s.Name, s.Backends)
+	best := rankAbsent
+	for _, b := range listed {
+		best = max(best, v.rank(s.Name, b))
 	}
-	if len(spec.Backends) == 0 { // they may be back before a client gives up
-		spec.Backends = listed
+	// The last backends stay whatever their rank: they may be back before a client gives up.
+	s.Backends = without(listed, func(b v1.Backend) bool { return v.rank(s.Name, b) < best })
+	if own := v.ready[s.Name]; best < rankServing && len(own) > 0 {
+		s.Backends, best = own, rankServing
 	}
-	return spec
+	for _, b := range listed {
+		r := v.rank(s.Name, b)
+		if r == best {
+			continue
+		}
+		if r == rankBlocked {
+			s.Blocked = append(s.Blocked, b)
+		}
+		if len(s.Networks) > 0 { // it may need its networks to become ready
+			s.Others = append(slices.Clip(s.Others), b.Address)
+		}
+	}
+	return s
 }
 
-// relocate gives the tasks of this node their present addresses. It removes those that have none, if another service has their old one.
+// reachable returns the tasks on nodes that are neither silent nor blocked, or all if there are none.
+func (v localView) reachable(all []v1.Backend) []v1.Backend {
+	some := without(all, func(b v1.Backend) bool {
+		n := v.neighbours[b.Node]
+		return n.silent || n.blocked
+	})
+	if len(some) == 0 {
+		return all
+	}
+	return some
+}
+
+// relocate gives tasks their present addresses. It removes those that have none, if another service has their old one.
 func (v localView) relocate(service string, all []v1.Backend) []v1.Backend {
-	if !slices.ContainsFunc(all, func(b v1.Backend) bool { return b.Node == v.node && b.Address != v.tasks[b.Task].address }) {
+	moved := func(b v1.Backend) bool {
+		address, ok := v.locate(service, b)
+		return !ok || address != b.Address
+	}
+	if !slices.ContainsFunc(all, moved) {
 		return all
 	}
 	out := make([]v1.Backend, 0, len(all))
 	for _, b := range all {
-		if address := v.tasks[b.Task].address; b.Node == v.node && address != "" {
+		address, ok := v.locate(service, b)
+		// A task and its successor may both be listed.
+		duplicate := slices.ContainsFunc(out, func(o v1.Backend) bool { return o.Slot == b.Slot && o.Address == address })
+		if ok && !duplicate {
 			b.Address = address
-		} else if b.Node == v.node && v.reused(service, b.Address) {
-			continue
+			out = append(out, b)
 		}
-		out = append(out, b)
 	}
 	return out
+}
+
+func (v localView) locate(service string, b v1.Backend) (address string, ok bool) {
+	if b.Node != v.node {
+		return v.neighbours[b.Node].locate(service, b)
+	}
+	if own := v.tasks[b.Task]; own.address != "" {
+		return own.address, true
+	}
+	return b.Address, !v.reused(service, b.Address)
 }
 
 // reused reports whether an address belongs to a task of this node, but to none of a service.
@@ -106,18 +169,28 @@ func (v localView) reused(service, address string) bool {
 	return len(users) > 0 && !slices.Contains(users, service) && !slices.Contains(users, "")
 }
 
-// unavailable reports whether a task cannot answer, because its node is silent, or because it is on this node and does not run.
-func (v localView) unavailable(b v1.Backend) bool {
-	return v.silent[b.Node] || v.tasks != nil && b.Node == v.node && !v.tasks[b.Task].serving
+func (v localView) rank(service string, b v1.Backend) rank {
+	switch {
+	case b.Node != v.node:
+		return v.neighbours[b.Node].rank(service, b)
+	case v.tasks == nil:
+		return rankServing
+	}
+	return v.tasks[b.Task].rank
 }
 
-// affectedVIPs returns the VIPs that need other corrections than in the last run. It only looks at those with tasks on a node whose
-// view has changed.
+// affectedVIPs returns the VIPs that need other corrections than in the last run. If only the tasks of this node have
+// changed, which is the frequent case, it looks only at their VIPs.
 func (c Controller) affectedVIPs(tx *control.Tx, now localView) (names []string) {
 	was, suspects := c.State.view, map[string]*v1.VIP{}
-	nodes := append(missing(was.silent, now.silent), missing(now.silent, was.silent)...)
-	if !maps.Equal(was.tasks, now.tasks) || (was.tasks == nil) != (now.tasks == nil) {
-		nodes = append(nodes, c.Node)
+	if !reflect.DeepEqual(was.neighbours, now.neighbours) {
+		for _, vip := range control.List[v1.VIP](tx) {
+			suspects[vip.Metadata.Name] = vip
+		}
+	} else if !maps.Equal(was.tasks, now.tasks) || (was.tasks == nil) != (now.tasks == nil) {
+		for _, vip := range control.Where[v1.VIP](tx, v1.ByNode, c.Node) {
+			suspects[vip.Metadata.Name] = vip
+		}
 		for _, tasks := range []map[string]localTask{was.tasks, now.tasks} { // the index has only backends
 			for _, t := range tasks {
 				if vip, ok := control.Get[v1.VIP](tx, t.service); ok {
@@ -126,28 +199,12 @@ func (c Controller) affectedVIPs(tx *control.Tx, now localView) (names []string)
 			}
 		}
 	}
-	for _, n := range nodes {
-		for _, vip := range control.Where[v1.VIP](tx, v1.ByNode, n) {
-			suspects[vip.Metadata.Name] = vip
-		}
-	}
 	for name, vip := range suspects {
-		a, b := was.correct(vip), now.correct(vip)
-		if !slices.Equal(a.Backends, b.Backends) || !slices.Equal(a.Unready, b.Unready) || !slices.Equal(a.Peers, b.Peers) || !slices.Equal(a.Others, b.Others) {
+		if !reflect.DeepEqual(was.correct(vip), now.correct(vip)) {
 			names = append(names, name)
 		}
 	}
 	return names
-}
-
-// missing returns the elements of a that are not in b.
-func missing(a, b map[string]bool) (out []string) {
-	for n := range a {
-		if !b[n] {
-			out = append(out, n)
-		}
-	}
-	return out
 }
 
 // without returns all but the elements that match. It copies only if there are any.

@@ -1,5 +1,5 @@
 // Package serviceproxy configures how a machine routes connections to services. It writes nothing. When the node is disconnected, it
-// continues with the last known state, and with what it knows of its own tasks.
+// continues with the last known state, and with what it knows of its own tasks and hears from other nodes.
 package serviceproxy
 
 import (
@@ -27,6 +27,8 @@ type Controller struct {
 	Applied func(turn int64) // is called with the turn that all hosts have applied
 	// Connections to nodes that are down are closed; nil: unknown.
 	Connections host.Conntrack
+	// Neighbours has the reports of other nodes while this one is disconnected; nil: there are none.
+	Neighbours host.Neighbours
 	// State remembers what the hosts have applied, so that they only get changes. If it is nil, they get all services each time.
 	State *State
 }
@@ -39,7 +41,7 @@ func (c Controller) Contract() control.Contract {
 	}
 }
 
-// nodeChanged triggers a run if this node gets its subnet, or if a node goes down or comes back.
+// nodeChanged triggers a run if a node gets its subnet, goes down or comes back, or if its blockages change.
 func (c Controller) nodeChanged(old, new meta.Object) []string {
 	if new == nil {
 		return nil
@@ -49,7 +51,8 @@ func (c Controller) nodeChanged(old, new meta.Object) []string {
 		was = old.(*v1.Node).Status
 	}
 	is := new.(*v1.Node).Status
-	if (was.State == v1.NodeDown) != (is.State == v1.NodeDown) || new.Key().Name == c.Node && was.Subnet != is.Subnet {
+	downChanged := (was.State == v1.NodeDown) != (is.State == v1.NodeDown)
+	if downChanged || was.Subnet != is.Subnet || !slices.Equal(was.Blocked, is.Blocked) {
 		return control.One(old, new)
 	}
 	return nil
@@ -103,7 +106,7 @@ type State struct {
 func (c Controller) change(tx *control.Tx, now localView) (set func(context.Context, host.Services) error, turn int64) {
 	var some []host.Service
 	add := func(v *v1.VIP) {
-		some = append(some, serviceOf(v.Metadata.Name, now.correct(v)))
+		some = append(some, now.correct(v))
 		turn = max(turn, v.Spec.Turn)
 	}
 	names, known := control.ChangedSince[v1.VIP](tx, c.State.mark)

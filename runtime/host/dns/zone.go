@@ -30,7 +30,8 @@ type service struct {
 	name  string
 	vip   netip.Addr // invalid if it has none
 	ports []v1.ServicePort
-	tasks []task // whose names resolve
+	tasks []task // that the names of the service stand for
+	named []task // whose own names resolve
 	// aliases are more names of the service. taskAliases are those of them that stand for its tasks.
 	aliases, taskAliases []string
 	allPorts             bool   // its own tasks get their own address instead of the virtual IP
@@ -95,11 +96,11 @@ func newService(h host.Service) *service {
 	s := &service{name: h.Name, ports: h.Ports, aliases: slices.Concat(h.Aliases, h.TaskAliases), taskAliases: h.TaskAliases,
 		allPorts: h.AllPortsAddress != "", hostname: h.HostnamePrefix}
 	s.vip, _ = netip.ParseAddr(h.Address)
-	published := h.Peers
-	if len(published) == 0 {
-		published = h.Backends
+	published, blocked := h.Backends, h.Blocked
+	if len(h.Peers) > 0 {
+		published, blocked = h.Peers, nil
 	}
-	for _, b := range published {
+	for i, b := range slices.Concat(published, blocked) {
 		if a, err := netip.ParseAddr(b.Address); err == nil {
 			k := task{name: slotName(h.Name, b), slot: slotName(h.Name, b), full: b.Task, addr: a}
 			if s.hostname != "" && b.Slot > 0 {
@@ -108,7 +109,10 @@ func newService(h host.Service) *service {
 			if s.hostname == s.name { // web-1 cannot be both the first and the second replica
 				k.slot = k.name
 			}
-			s.tasks = append(s.tasks, k)
+			s.named = append(s.named, k)
+			if i < len(published) {
+				s.tasks = s.named
+			}
 		}
 	}
 	return s
@@ -119,7 +123,7 @@ func (s *service) forEachAddress(do func(a netip.Addr, name string)) {
 	if s.vip.IsValid() {
 		do(s.vip, s.name+"."+zone)
 	}
-	for _, k := range s.tasks {
+	for _, k := range s.named {
 		do(k.addr, k.name+"."+s.name+"."+zone)
 	}
 }
@@ -253,7 +257,7 @@ func (g *target) selectTasks(name string) bool {
 		return true
 	}
 	g.tasks = nil
-	for _, k := range g.service.tasks {
+	for _, k := range g.service.named {
 		if k.name == name || k.slot == name || k.full == name {
 			g.tasks = []task{k}
 		}
