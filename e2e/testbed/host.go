@@ -186,6 +186,9 @@ func (h *Host) remove() error {
 
 // powerOff ends warren first: all ends at once when the power goes, and warren sees nothing of it.
 func (h *Host) powerOff() error {
+	if err := (&Disk{h}).Thaw(); err != nil { // nothing that waits for the disk can be killed
+		return err
+	}
 	errs := []error{h.Kill(Warren), h.Kill(), unmountBelow(h.DataDir), unmountBelow(h.RunDir), removeCgroups(h.Instance), removeSockets(h.Instance), h.dropNothing(), h.unplug(), netns.Remove(h.NetNS)}
 	if err := errors.Join(errs...); err != nil {
 		return err

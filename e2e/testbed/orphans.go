@@ -79,7 +79,7 @@ func orphanMounts(h *Host, tasks []string) (found []string, err error) {
 			return nil, err
 		}
 		for _, p := range points {
-			if !ofTask(strings.TrimPrefix(p, dir), tasks) {
+			if p != h.DataDir && !ofTask(strings.TrimPrefix(p, dir), tasks) {
 				found = append(found, "mount "+p)
 			}
 		}
