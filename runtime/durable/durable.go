@@ -2,22 +2,30 @@
 package durable
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"syscall"
+
+	"warren.io/warren/runtime/internal/stall"
 )
 
-// writeMu separates writers of the same file, who would share the temporary one.
-var writeMu sync.Mutex
+// writing separates writers of the same file, who would share the temporary one.
+var writing stall.Guard
 
 // Write replaces a file. Only its owner can read it, and it is on disk when Write returns.
+//
+// Callers hold locks that heartbeats and the mesh need, so it fails when the node finds its disk stalled. As after
+// other errors, the file may then have the old or the new content.
 func Write(path string, data []byte) error {
-	writeMu.Lock()
-	defer writeMu.Unlock()
+	data = bytes.Clone(data)
+	return writing.Do(func() error { return replace(path, data) })
+}
+
+func replace(path string, data []byte) error {
 	tmp, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -47,7 +55,7 @@ func SyncDir(dir string) error {
 
 // IsDiskError reports whether an error is about a full or failing disk, which may be mended later. Some errors arrive as text only.
 func IsDiskError(err error) bool {
-	for _, e := range []error{syscall.ENOSPC, syscall.EIO, syscall.EROFS, syscall.EDQUOT} {
+	for _, e := range []error{syscall.ENOSPC, syscall.EIO, syscall.EROFS, syscall.EDQUOT, stall.ErrStalled} {
 		if errors.Is(err, e) || strings.HasSuffix(err.Error(), ": "+e.Error()) {
 			return true
 		}

@@ -16,7 +16,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"warren.io/warren/runtime/internal/stall"
 )
 
 const (
@@ -85,6 +88,9 @@ type copier struct {
 	out    []byte
 	lines  int
 	at     string
+
+	guard   stall.Guard
+	dropped atomic.Int64 // lines that were not passed to the log
 }
 
 // take writes all complete lines, and pieces of a line that is too long.
@@ -138,9 +144,27 @@ func (c *copier) record(tag byte, text []byte) {
 	}
 }
 
+// writeTimeout is how long a stalled disk may hold up a process that fills its pipe.
+const writeTimeout = 10 * time.Second
+
+// flush writes the records, or drops them while an earlier write hangs.
 func (c *copier) flush() {
-	if c.lines > 0 {
-		c.log.append(c.out, c.lines)
+	if c.lines == 0 {
+		return
+	}
+	batch, lines := c.out, c.lines
+	c.dropped.Add(int64(lines)) // unless the guard makes the call
+	err := c.guard.Within(writeTimeout, func() error {
+		if earlier := int(c.dropped.Swap(0)) - lines; earlier > 0 {
+			c.log.mu.Lock()
+			c.log.drop(earlier, stall.ErrStalled)
+			c.log.mu.Unlock()
+		}
+		c.log.append(batch, lines)
+		return nil
+	})
+	if err != nil {
+		c.out = nil // the write may still use it
 	}
 	c.out, c.lines = c.out[:0], 0
 }

@@ -1,0 +1,117 @@
+// Package stall keeps callers from hanging with a disk. A system call that waits for a disk cannot be interrupted, so
+// it runs in a goroutine of its own, which the caller can leave behind.
+package stall
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// ErrStalled means that a call was not made, or has not returned. In that case it may still take effect.
+var ErrStalled = errors.New("the disk does not respond")
+
+// disk is the state of the data directory, of which a process has one.
+var disk = struct {
+	sync.Mutex
+	stalled bool
+	signal  chan struct{}
+}{signal: make(chan struct{})}
+
+// Set records whether the disk of the data directory is stalled.
+func Set(stalled bool) {
+	disk.Lock()
+	defer disk.Unlock()
+	if stalled == disk.stalled {
+		return
+	}
+	disk.stalled = stalled
+	if stalled {
+		close(disk.signal)
+	} else {
+		disk.signal = make(chan struct{})
+	}
+}
+
+// Stalled returns a channel that is closed as soon as the disk of the data directory is stalled.
+func Stalled() <-chan struct{} {
+	disk.Lock()
+	defer disk.Unlock()
+	return disk.signal
+}
+
+// Guard makes one call at a time, so a stalled disk holds one thread, and no call overtakes one that was left behind.
+// A call must not share memory with a caller that has got ErrStalled. The zero value is ready to use.
+type Guard struct {
+	once sync.Once
+	busy chan struct{}
+}
+
+func (g *Guard) slot() chan struct{} {
+	g.once.Do(func() { g.busy = make(chan struct{}, 1) })
+	return g.busy
+}
+
+// Do calls f and waits for it however slow the disk is, but not while it is stalled.
+func (g *Guard) Do(f func() error) error {
+	stalled := Stalled()
+	select {
+	case <-stalled:
+		return ErrStalled
+	default:
+	}
+	select {
+	case <-stalled:
+		return ErrStalled
+	case g.slot() <- struct{}{}:
+		return g.run(f, stalled)
+	}
+}
+
+// Within calls f and waits for it up to a timeout. It fails at once while an earlier call has not returned.
+func (g *Guard) Within(timeout time.Duration, f func() error) error {
+	select {
+	case g.slot() <- struct{}{}:
+	default:
+		return ErrStalled
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return g.run(f, ctx.Done())
+}
+
+// run calls f and frees the slot. A panic goes to the caller, who may recover from it.
+func (g *Guard) run(f func() error, giveUp <-chan struct{}) error {
+	var err error
+	done := make(chan any, 1)
+	go func() {
+		defer func() {
+			<-g.busy
+			done <- recover()
+		}()
+		err = f()
+	}()
+	select {
+	case panicked := <-done:
+		if panicked != nil {
+			panic(panicked)
+		}
+		return err
+	case <-giveUp:
+		return ErrStalled
+	}
+}
+
+// Get is Do for a function with a result. After an error it returns the zero value.
+func Get[T any](g *Guard, f func() (T, error)) (T, error) {
+	var value, zero T
+	err := g.Do(func() (err error) {
+		value, err = f()
+		return err
+	})
+	if err != nil {
+		return zero, err
+	}
+	return value, nil
+}
