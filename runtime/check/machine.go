@@ -1,6 +1,7 @@
 package check
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
+	"warren.io/warren/runtime/internal/diskhealth"
 )
 
 const otherKernel = "install the kernel modules of your distribution, and reboot if the kernel was upgraded since the machine started"
@@ -91,6 +93,10 @@ const minFree, littleFree = 48 << 20, 1 << 30
 
 // disk examines the file system of the data directory, which need not exist yet.
 func disk(dir string, hasContainers bool) []Finding {
+	fault := diskhealth.Examine(context.Background(), dir)
+	if fault.Reason != "" && fault.Reason != v1.DiskNoSpace { // for which judgeDisk has the figure
+		return []Finding{failed("%s", fault.Message).try("%s", diskhealth.Remedy(fault))}
+	}
 	var stat unix.Statfs_t
 	err := unix.Statfs(dir, &stat)
 	for at := dir; errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at); err = unix.Statfs(at, &stat) {
