@@ -265,6 +265,9 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	if err := c.h.exec.CheckProgram(made, process); err != nil {
 		return fmt.Errorf("%w: %w", errInvalid, err)
 	}
+	if err := c.checkNotForced(); err != nil {
+		return err
+	}
 	c.awaitExit()
 	r, err := c.h.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: c.name})
 	if err != nil {

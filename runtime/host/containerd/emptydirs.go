@@ -106,21 +106,31 @@ func (w *worker) evict(reason string) {
 }
 
 // abandonEmptyDirs puts the emptyDirs of a container's task aside if no container of that task is left, and returns what to remove, or "".
-// The caller holds the lock, so that no new task of that name gets them meanwhile.
+// The caller holds makingEmptyDir, so that no new task of that name gets them meanwhile. The lock of the table is
+// never held while the disk is used.
 func (h *Host) abandonEmptyDirs(container string) string {
 	task := v1.TaskOf(container)
 	dir := filepath.Join(h.paths.emptyDirs, task)
 	if _, err := os.Lstat(dir); err != nil {
 		return ""
 	}
-	for name := range h.workers {
-		if v1.TaskOf(name) == task {
-			return ""
-		}
+	if h.hasContainerOf(task) {
+		return ""
 	}
 	aside := filepath.Join(h.paths.emptyDirs, "."+task)
 	if err := os.Rename(dir, aside); err != nil {
 		return dir // a full disk may have no room for another name
 	}
 	return aside
+}
+
+func (t *table) hasContainerOf(task string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name := range t.workers {
+		if v1.TaskOf(name) == task {
+			return true
+		}
+	}
+	return false
 }

@@ -17,7 +17,9 @@ func (w *worker) end(want *host.Task) bool {
 		w.rec = newRecord(w.h.cfg.Cluster, *want)
 	case w.exit != nil:
 		w.rec.reason = host.ReasonStopped // if warren ends meanwhile, its next run must not take the exit code for a result
-		w.storeResult(nil)
+		if !w.h.diskIsBroken() {
+			w.storeResult(nil)
+		}
 		w.stopFailed(host.ReasonStopped, "stopped on request")
 	case w.leftovers:
 		w.cleanUp()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 )
@@ -26,6 +27,7 @@ type table struct {
 	frozen         bool              // StopAll was called
 	silentShares   []host.Share      // whose servers do not answer
 	deviceWatch    sync.Once         // starts with the first task that has devices
+	diskFault      v1.DiskFault      // see SetDiskFault
 }
 
 func newTable() *table {
@@ -80,6 +82,7 @@ func (h *Host) apply(byName map[string]*host.Task) {
 			h.background.Go(w.run)
 		}
 	}
+	h.updateForcedStops()
 }
 
 func (h *Host) newWorker(name string) *worker {
@@ -97,7 +100,10 @@ func (t *table) Observe(context.Context) ([]host.State, error) {
 	}
 	states := make([]host.State, 0, len(t.workers))
 	for _, w := range t.workers {
-		state := w.state
+		state, exists := w.observed()
+		if !exists {
+			continue
+		}
 		state.Warning = t.warningOf(w)
 		states = append(states, state)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/diskhealth"
 )
 
 // shutdown ends the grace periods of all tasks.
@@ -23,8 +24,11 @@ type shutdown struct {
 // StopAll stops every task with its own signal and grace period, and waits until all are gone. Set is refused from then on.
 func (h *Host) StopAll(ctx context.Context) error {
 	h.keepLogs.Store(true)
-	if err := h.wait(ctx, func() bool { return h.ready }); err != nil {
+	if err := h.wait(ctx, func() bool { return h.ready || diskhealth.Broken(h.diskFault) }); err != nil {
 		return err
+	}
+	if _, err := h.Observe(ctx); err != nil {
+		return fmt.Errorf("%w, and its disk has a fault; try: warren stop, and then warren stop --tasks", err)
 	}
 	if err := h.Set(ctx, h.sidecars()); err != nil && !errors.Is(err, errFrozen) {
 		return err
@@ -33,20 +37,23 @@ func (h *Host) StopAll(ctx context.Context) error {
 	h.frozen = true
 	h.mu.Unlock()
 	// Sidecars stop after their tasks.
-	if err := h.wait(ctx, func() bool {
-		for _, w := range h.workers {
-			if w.want == nil {
-				return false
-			}
-		}
-		return true
-	}); err != nil {
+	if err := h.wait(ctx, h.unwantedAreGone); err != nil {
 		return err
 	}
 	h.mu.Lock()
 	h.apply(nil)
 	h.mu.Unlock()
-	return h.wait(ctx, func() bool { return len(h.workers) == 0 })
+	return h.wait(ctx, h.unwantedAreGone)
+}
+
+// unwantedAreGone reports whether all containers that are not wanted count as removed. The caller holds the lock.
+func (t *table) unwantedAreGone() bool {
+	for _, w := range t.workers {
+		if w.want == nil && !w.wasForced() {
+			return false
+		}
+	}
+	return true
 }
 
 // sidecars returns the desired sidecars of tasks that are there.

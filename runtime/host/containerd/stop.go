@@ -66,8 +66,7 @@ func (w *worker) complete() {
 	if err := w.h.unmountExclusive(w.name); err != nil { // the leader may take an ended attempt for the last one
 		w.h.log.Error(err, "a task has exited, and some of its writes have not reached its file server", "task", w.name)
 	}
-	w.storeResult(nil)
-	w.publish(w.rec.state(w.name, w.rec.result))
+	w.publishResult()
 }
 
 // handleLostShim finds out why containerd could not say how the process has ended. Mostly its shim is gone, and the process with it or about to
@@ -196,6 +195,9 @@ func (c *container) reportKilled(deaf bool) {
 }
 
 func (c *container) kill(sig syscall.Signal) error {
+	if c.h.diskIsBroken() && c.hasProcess() { // runc is on that disk
+		return syscall.Kill(c.pid, sig)
+	}
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
 	_, err := c.h.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: c.name, Signal: uint32(sig)})
@@ -203,11 +205,17 @@ func (c *container) kill(sig syscall.Signal) error {
 		return err
 	}
 	// It has ended, or runc's record of it is gone with the run directory.
-	if pids, err := cgroups.PIDs(c.h.groups.Group(c.name)); err == nil && slices.Contains(pids, c.pid) {
+	if c.hasProcess() {
 		c.shimUnknown = true // containerd will not find the shim either
 		return syscall.Kill(c.pid, sig)
 	}
 	return nil
+}
+
+// hasProcess reports whether the PID still belongs to the container.
+func (c *container) hasProcess() bool {
+	pids, err := cgroups.PIDs(c.h.groups.Group(c.name))
+	return err == nil && slices.Contains(pids, c.pid)
 }
 
 // stopFailed stops a task that may not go on. The next attempt is up to the caller of Set: this one has failed.

@@ -29,6 +29,7 @@ type worker struct {
 	adopted          bool               // an earlier run has started the running attempt
 	filesProblem     string             // why the running attempt lacks the current Secrets or Configs
 	interrupt        context.CancelFunc // ends the pull or the pause in progress
+	forced           *forcedStop        // nil unless it had to end during a fault of the disk
 
 	unstarted   bool               // the attempt has no running process yet, and was not reported as failed
 	leftovers   bool               // a container, task or snapshot of an earlier attempt may have to be removed
@@ -149,13 +150,17 @@ func (w *worker) waitForEvent() bool {
 
 // retire removes the worker if its container is still unwanted.
 func (w *worker) retire() bool {
+	w.h.makingEmptyDir.Lock()
 	w.h.mu.Lock()
 	gone, files := w.want == nil, ""
 	if gone {
 		delete(w.h.workers, w.name)
-		files = w.h.abandonEmptyDirs(w.name)
 	}
 	w.h.mu.Unlock()
+	if gone {
+		files = w.h.abandonEmptyDirs(w.name)
+	}
+	w.h.makingEmptyDir.Unlock()
 	if gone {
 		w.h.cfg.OnChange()
 	}

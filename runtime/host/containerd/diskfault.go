@@ -1,0 +1,236 @@
+package containerd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/moby/sys/signal"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/diskhealth"
+)
+
+const (
+	// removalTimeout is how long a worker has to remove a stopped container from a faulty disk.
+	removalTimeout = 3 * time.Second
+	// resultTimeout is how long the disk may delay the news that a process has ended.
+	resultTimeout = time.Second
+	// groupPoll is the time between two looks at a control group. Version 1 does not say when one is empty.
+	groupPoll = 250 * time.Millisecond
+)
+
+// forcedStop ends an unwanted container while the disk has a fault, at which its worker may fail or hang in any step.
+// It needs only the kernel and the run directory. The worker stays, and cleans up when it can.
+type forcedStop struct {
+	uid    int64
+	cancel context.CancelFunc
+	done   bool // nothing of the container runs, or ever will
+}
+
+var errForcedStop = errors.New("it was stopped while the disk had a fault")
+
+// SetDiskFault tells the host why the data directory cannot be written, or with the zero value that it can. During a
+// fault, an unwanted container counts as removed once its processes have been stopped.
+func (h *Host) SetDiskFault(fault v1.DiskFault) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.diskFault = fault
+	h.updateForcedStops()
+	for _, w := range h.workers {
+		w.notify() // ends its back-off
+	}
+}
+
+func (t *table) diskIsBroken() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return diskhealth.Broken(t.diskFault)
+}
+
+// updateForcedStops begins and cancels forced stops. The caller holds the lock.
+func (h *Host) updateForcedStops() {
+	if !h.ready || !h.desiredKnown {
+		return
+	}
+	faulty := h.diskFault.Reason != ""
+	for name, w := range h.workers {
+		needed := faulty && w.mustEnd() && !h.foreign[name]
+		if f := w.forced; f != nil {
+			applies := f.uid == w.state.UID && w.mustEnd()
+			if applies && (faulty || f.done) {
+				continue
+			}
+			f.cancel()
+			w.forced = nil
+		}
+		if needed {
+			ctx, cancel := context.WithCancel(h.ctx)
+			w.forced = &forcedStop{uid: w.state.UID, cancel: cancel}
+			go w.forceStop(ctx, w.forced)
+		}
+	}
+}
+
+// isUnwanted reports whether the container of the published state has to go. The caller holds the lock.
+func (w *worker) isUnwanted() bool { return w.want == nil || w.want.UID != w.state.UID }
+
+// mustEnd reports whether that container may have no process. The caller holds the lock.
+func (w *worker) mustEnd() bool { return w.isUnwanted() || w.want.Ended }
+
+// wasForced reports whether a forced stop has ended that container. The caller holds the lock.
+func (w *worker) wasForced() bool {
+	return w.forced != nil && w.forced.done && w.forced.uid == w.state.UID
+}
+
+// observed returns the state for Observe, and false if the container counts as removed. The caller holds the lock.
+func (w *worker) observed() (host.State, bool) {
+	s := w.state
+	if !w.wasForced() {
+		return s, true
+	}
+	if !slices.Contains([]host.Phase{host.Exited, host.Failed, host.Rejected}, s.Phase) {
+		s.Phase, s.PID = host.Failed, 0
+		s.Reason, s.Message = host.ReasonStopped, errForcedStop.Error()
+	}
+	return s, !w.isUnwanted()
+}
+
+// forceStop leaves the stop signal and the grace period to the worker, and then kills what is left.
+func (w *worker) forceStop(ctx context.Context, f *forcedStop) {
+	defer f.cancel()
+	h := w.h
+	stillNeeded := func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return h.workers[w.name] == w && w.state.UID == f.uid
+	}
+	group := h.groups.Group(w.name)
+	_, grace := h.stopSettings(w.name)
+	awaitEmpty(ctx, group, grace)
+	for wait := removalTimeout; delay.Sleep(ctx, wait) && stillNeeded(); {
+		_ = cgroups.Kill(group) // what survives is inside a system call, and never returns to its program
+		if h.endLease(w.name) != nil {
+			continue // another node must not write to its shares yet
+		}
+		h.mu.Lock()
+		f.done = true
+		h.mu.Unlock()
+		h.cfg.OnChange()
+		return
+	}
+}
+
+// checkNotForced keeps a start that has waited for the disk from running a task that was given up meanwhile.
+func (c *container) checkNotForced() error {
+	c.h.mu.Lock()
+	defer c.h.mu.Unlock()
+	if f := c.h.workers[c.name].forced; f != nil && f.uid == c.rec.uid {
+		return errForcedStop
+	}
+	return nil
+}
+
+// publishResult stores the result of an attempt and publishes it, without letting a stalled disk hold back the news.
+func (w *worker) publishResult() {
+	state := w.rec.state(w.name, w.rec.result)
+	publish := sync.OnceFunc(func() { w.publish(state) })
+	early := time.AfterFunc(resultTimeout, publish)
+	defer early.Stop()
+	w.storeResult(nil)
+	publish()
+}
+
+// stopSettings returns how a container is stopped, from the copy of its record in the run directory.
+func (e *env) stopSettings(name string) (syscall.Signal, time.Duration) {
+	var kept recordCopy
+	if data, err := os.ReadFile(e.paths.recordCopy(name)); err == nil {
+		_ = json.Unmarshal(data, &kept) // without labels, the defaults apply
+	}
+	sig, err := signal.ParseSignal(kept.Labels[labelSignal])
+	if err != nil {
+		sig = syscall.SIGTERM
+	}
+	grace, err := time.ParseDuration(kept.Labels[labelGrace])
+	if err != nil {
+		grace = defaultGrace
+	}
+	return sig, grace
+}
+
+// awaitEmpty waits until a control group has no process, up to a timeout.
+func awaitEmpty(ctx context.Context, group string, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		pids, err := cgroups.PIDs(group)
+		isEmpty := err == nil && len(pids) == 0
+		if isEmpty || !delay.Sleep(ctx, groupPoll) {
+			return
+		}
+	}
+}
+
+// StopProcesses stops the tasks of a host that is not open, each with its signal and grace period. It does not use the
+// data directory. The next Open finds the tasks lost, as after a reboot.
+func StopProcesses(ctx context.Context, cfg Config) error {
+	cfg.setDefaults()
+	p, err := newPaths(cfg)
+	if err != nil {
+		return err
+	}
+	groups, err := cgroups.NewTree(systemd.TasksUnit(cfg.Instance, cfg.Log).Cgroup(), cfg.Instance)
+	if err != nil {
+		return err
+	}
+	names, err := groups.Tasks()
+	if err != nil {
+		return err
+	}
+	s := shims{&env{cfg: cfg, paths: p, groups: groups}}
+	errs := make([]error, len(names))
+	var stopping sync.WaitGroup
+	for i, name := range names {
+		stopping.Go(func() { errs[i] = s.stopGroup(ctx, name) })
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
+}
+
+// stopGroup stops the processes of a container, and then kills its shim, or the exit code would pass for a result.
+func (s shims) stopGroup(ctx context.Context, name string) error {
+	group := s.groups.Group(name)
+	pids, err := cgroups.PIDs(group)
+	if err != nil {
+		return err
+	}
+	sig, grace := s.stopSettings(name)
+	var parents []int
+	for _, pid := range pids {
+		parent := processStat(pid).PPID
+		if !slices.Contains(pids, parent) { // the first process passes the signal on
+			parents = append(parents, parent)
+			_ = syscall.Kill(pid, sig)
+		}
+	}
+	awaitEmpty(ctx, group, grace)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	err = cgroups.Kill(group)
+	for _, p := range processes() {
+		if slices.Contains(parents, p.pid) && p.argument("-id") == name {
+			_ = syscall.Kill(p.pid, syscall.SIGKILL)
+		}
+	}
+	return err
+}
