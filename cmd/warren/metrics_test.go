@@ -44,7 +44,8 @@ func TestMetricsAreInTheHelp(t *testing.T) {
 func described(t *testing.T) map[string]string {
 	t.Helper()
 	m := metrics.New()
-	m.Registry.MustRegister(&metrics.Machine{}, metrics.BackupAge(nil), &metrics.DNS{}, &metrics.Ingress{}, metrics.Floating(nil), metrics.Volumes{}, metrics.SnapshotFailures{}, metrics.VolumeBackupFailures(nil))
+	m.Registry.MustRegister(&metrics.Machine{}, metrics.BackupAge(nil), &metrics.DNS{}, &metrics.Ingress{}, metrics.Floating(nil), metrics.Volumes{}, metrics.SnapshotFailures{}, metrics.VolumeBackupFailures(nil),
+		metrics.DiskFault(nil))
 	registry, ok := prometheus.DefaultRegisterer.(*prometheus.Registry)
 	if !ok {
 		t.Fatal("the default registry is another one")

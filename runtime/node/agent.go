@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 	"slices"
 	"time"
@@ -77,9 +76,6 @@ func (n *node) hostEvent(e host.Event) {
 
 // checkHost says how the machine is on which tasks run, before the agent has started, too.
 func (n *node) checkHost(ctx context.Context) (checks []server.Check) {
-	if full := n.disk.Check(); full != "" {
-		checks = append(checks, check("disk", errors.New(full)))
-	}
 	h, err := n.hosts.Local()
 	if err == nil {
 		_, err = h.Observe(ctx)

@@ -38,6 +38,11 @@ type Controller struct {
 	SealKey string
 	// DiskFull returns which disk is full, or "". It may be nil. Changes trigger another run.
 	DiskFull func() string
+	// DiskFault returns why the data directory cannot be written. It may be nil. Changes trigger another run.
+	DiskFault func() v1.DiskFault
+	// DiskSpace returns the size of its file system, 0 if unknown, and the free space. It may be nil. Changes trigger
+	// another run.
+	DiskSpace func() (size, free meta.Bytes)
 	// HostPaths are what tasks may mount of the machine.
 	HostPaths []string
 	// SetHeartbeat is called with the interval of the heartbeats.
@@ -58,8 +63,9 @@ type TrustStore interface {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads:  []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}},
-		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}"},
+		Reads: []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}},
+		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}",
+			"Node.status.{diskFault,diskFree}"},
 	}
 }
 
@@ -109,7 +115,13 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	c.shareRate(nodes)
 	managersKnow := func(f v1.Feature) bool { return v1.ManagerLacking(nodes, f, c.Node) == nil }
 	control.Modify(tx, n, func(n *v1.Node) {
+		diskSize := n.Status.Capacity.Disk
 		c.describe(n)
+		if managersKnow(v1.FeatureDiskHealth) {
+			c.describeDisk(&n.Status, diskSize)
+		} else {
+			n.Status.DiskFault, n.Status.DiskFree, n.Status.Capacity.Disk = v1.DiskFault{}, 0, 0
+		}
 		n.Status.Features, n.Status.HostPaths = nil, nil
 		if managersKnow(v1.FeatureFeatures) {
 			n.Status.Features = v1.AnnouncedFeatures(n.Status.Version)

@@ -103,6 +103,8 @@ type Agent struct {
 	host      *containerd.Host
 	secretKey *encryption.NodeKey
 	work      sync.WaitGroup // in the background
+
+	meshClosed sync.Once
 }
 
 // enqueue returns a function that has controllers look at everything again.
@@ -172,6 +174,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	if a.Unknown != nil {
 		c.Tasks = a.Unknown.protect(a.host)
 	}
+	a.guardDisk(ctx)
 	a.engine.Controllers = c.Controllers()
 	a.work.Go(func() { a.host.WatchImages(ctx, node) })
 	a.work.Go(func() { a.watchDevices(ctx, node) })
@@ -190,9 +193,7 @@ func (a *Agent) Run(ctx context.Context) error {
 // Stop ends what keeps the tasks of this machine, which go on. The context of Start has ended.
 func (a *Agent) Stop(context.Context) (err error) {
 	a.work.Wait()
-	if tunnels := a.mesh.Load(); tunnels != nil {
-		tunnels.Close()
-	}
+	a.closeMesh()
 	if a.host != nil {
 		err = a.host.Close()
 	}

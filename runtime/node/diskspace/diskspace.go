@@ -19,13 +19,14 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/diskhealth"
 )
 
 const (
 	// Interval is the time between two looks, which take some calls to the kernel.
 	Interval = 5 * time.Second
 	// minFree is how much must be free on a disk that is not full. A full one must have twice as much before it counts as not full again.
-	minFree = 24 << 20
+	minFree = diskhealth.MinFree
 	// minFreeVolume is the same for the disk of a volume: what PostgreSQL takes each time that its log grows.
 	minFreeVolume = 16 << 20
 )
@@ -38,17 +39,22 @@ type Monitor struct {
 	Volumes func() map[string]host.VolumeState
 	// CacheError returns the last error in writing the cache of a worker.
 	CacheError func() error
-	// OnChange is called when a disk becomes full and when it has room again.
+	// OnChange is called when a disk becomes full, when it has room again, and when Space changes.
 	OnChange func()
 	Record   func(context.Context, host.Event)
 
 	reserve durable.Reserve
 	full    atomic.Value // string
+	space   atomic.Value // space
+
+	health       *diskhealth.Watcher
+	faultChanged chan struct{}
 }
 
 // New returns a monitor for a data directory.
 func New(dir string) *Monitor {
-	return &Monitor{Dir: dir, reserve: durable.Reserve{Path: filepath.Join(dir, "reserve")}}
+	return &Monitor{Dir: dir, reserve: durable.Reserve{Path: filepath.Join(dir, "reserve")},
+		health: diskhealth.NewWatcher(dir), faultChanged: make(chan struct{}, 1)}
 }
 
 // Full says which disks are full, or "".
@@ -72,10 +78,12 @@ func free(dir string) int64 {
 
 // Run watches the disks until ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
+	m.health.Pin()
 	for first := true; ; first = false {
 		if err := m.reserve.Fill(4 * minFree); err != nil && first {
 			m.Log.Error(err, "no disk space is reserved for when the disk fills up")
 		}
+		m.measure()
 		if now := strings.Join(slices.DeleteFunc(append([]string{m.Check()}, m.volumes()...), func(s string) bool { return s == "" }), "; "); now != m.Full() {
 			m.full.Store(now)
 			e := host.Event{Warning: true, Reason: v1.ConditionDiskFull, Message: now}

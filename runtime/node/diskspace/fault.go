@@ -1,0 +1,67 @@
+package diskspace
+
+import (
+	"context"
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/diskhealth"
+)
+
+// Fault returns why the data directory cannot be written, or the zero value. It does not touch the disk.
+func (m *Monitor) Fault() v1.DiskFault { return m.health.Fault() }
+
+// FaultChanged gets a value after Fault has changed. It is for one receiver.
+func (m *Monitor) FaultChanged() <-chan struct{} { return m.faultChanged }
+
+// AwaitResponse waits until WatchFaults has had an answer from the disk, or ctx ends.
+func (m *Monitor) AwaitResponse(ctx context.Context) {
+	select {
+	case <-m.health.Responded():
+	case <-ctx.Done():
+	}
+}
+
+// WatchFaults keeps Fault current until ctx ends. Unlike Run it needs no data directory, and does not hang with it.
+func (m *Monitor) WatchFaults(ctx context.Context) {
+	m.health.Run(ctx, m.CacheError, func() {
+		select {
+		case m.faultChanged <- struct{}{}:
+		default:
+		}
+		if f := m.Fault(); f.Reason != "" {
+			m.Log.Error(errors.New(f.Message), "cannot write to the data directory",
+				"reason", string(f.Reason), "try", diskhealth.Remedy(f))
+		} else {
+			m.Log.Info("the data directory can be written again")
+		}
+	})
+}
+
+type space struct{ size, free meta.Bytes }
+
+// Space returns the size of the data directory's file system and roughly what is free, or zeros while that is unknown.
+// It does not touch the disk.
+func (m *Monitor) Space() (size, free meta.Bytes) {
+	s, _ := m.space.Load().(space)
+	return s.size, s.free
+}
+
+// measure updates Space, unless the change is too small to wake anybody for it.
+func (m *Monitor) measure() {
+	var disk unix.Statfs_t
+	if unix.Statfs(m.Dir, &disk) != nil {
+		return
+	}
+	block := meta.Bytes(disk.Bsize)
+	now := space{size: meta.Bytes(disk.Blocks) * block, free: meta.Bytes(disk.Bavail) * block}
+	size, free := m.Space()
+	isFirst := size == 0 && now.size > 0
+	if isFirst || max(now.free-free, free-now.free) > max(free/100, 8<<20) {
+		m.space.Store(now)
+		m.OnChange()
+	}
+}
