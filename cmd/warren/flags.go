@@ -86,7 +86,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 	}
 	for _, read := range []func() error{
 		func() (err error) {
-			cfg.Log, err = newLog(c, io.MultiWriter(cfg.LogBuffer, logFile{os.Stderr}))
+			cfg.Log, err = newLog(c, io.MultiWriter(cfg.LogBuffer, node.LogWriter(logFile{os.Stderr})))
 			return err
 		},
 		func() error { return readAddresses(c, &cfg) },

@@ -49,6 +49,8 @@ var layers = map[string][]string{
 	"runtime/internal/proxy":         {},
 	"runtime/internal/retry":         {"runtime/store"},
 	"runtime/internal/listwatch":     {"apis/*", "runtime/store"},
+	"runtime/internal/diskhealth":    {"apis/*"},
+	"runtime/internal/stall":         {},
 	"runtime/mirror":                 {"runtime/durable"},
 	"runtime/audit":                  {"runtime/durable"},
 	"runtime/boltfile":               {"runtime/durable"},

@@ -87,7 +87,12 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := n.startParts(ctx, n.api.part()); err != nil {
 		return err
 	}
-	err = n.runParts(ctx)
+	return n.superviseDisk(stopped, func() error { return n.runToEnd(ctx, stopped) })
+}
+
+// runToEnd runs the parts until ctx ends, and stops them. Unless stopped has ended, another process may take over.
+func (n *node) runToEnd(ctx, stopped context.Context) error {
+	err := n.runParts(ctx)
 	n.Log.Info("stopping; tasks keep running")
 	timeout := 10 * time.Second
 	if errors.Is(context.Cause(ctx), errRestart) {
@@ -100,10 +105,10 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	within, done := context.WithTimeout(context.Background(), timeout)
 	defer done()
-	n.stopParts(within, func() { restart(nil) })
+	n.stopParts(within, func() { n.restart(nil) })
 	switch {
 	case again && stopped.Err() != nil:
-		return os.Remove(filepath.Join(cfg.RunDir, server.SocketName)) // kept for a process that does not come
+		return os.Remove(filepath.Join(n.RunDir, server.SocketName)) // kept for a process that does not come
 	case again:
 		return n.reexec(err)
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):

@@ -47,9 +47,10 @@ func Stop(ctx context.Context, data, run, socket string, tasks bool) error {
 	if err := awaitUnlock(ctx, filepath.Join(run, membership.LockFile)); err != nil || !tasksLeft {
 		return err
 	}
-	return stopTasks(ctx, data, run, socket, func(h *containerd.Host, _ *network.Network) error {
+	err = stopTasks(ctx, data, run, socket, func(h *containerd.Host, _ *network.Network) error {
 		return errors.Join(h.StopAll(ctx), h.Close())
 	})
+	return stopWithoutDisk(ctx, data, run, err)
 }
 
 // StopAll stops the node and its tasks, and removes what they have in the kernel, as a reboot would. The data directory stays.
@@ -79,6 +80,9 @@ func stopTasks(ctx context.Context, data, run, socket string, stop func(*contain
 			return fmt.Errorf("stop tasks: %w", missing)
 		}
 		return nil
+	}
+	if err := requireDisk(ctx, data); err != nil {
+		return fmt.Errorf("clean up after the tasks: %w", err)
 	}
 	lock, err := membership.LockDir(data, 0o700)
 	if err != nil {
@@ -123,6 +127,9 @@ func Reset(ctx context.Context, data, run, socket string) error {
 	}
 	if err := checkNode(data, run); err != nil {
 		return fmt.Errorf("reset: %w; nothing was removed", err)
+	}
+	if err := requireDisk(ctx, data); err != nil {
+		return fmt.Errorf("reset: %w", err)
 	}
 	lock, err := membership.LockDir(data, 0o700)
 	if errors.Is(err, membership.ErrLocked) {
