@@ -78,6 +78,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if turned && is.state != "" {
 		reportState(tx, n, is)
 	}
+	reportDiskFault(tx, n)
 	if changed {
 		reportDuplicates(tx, n, twins)
 	}

@@ -17,6 +17,7 @@ var preferences = [...]struct {
 	{hasFullDisk, "has no full disk"},
 	{lastTried, "has not failed to fetch the image, or longest ago"},
 	{opensPort, "has the published port open already"},
+	{blocksTasks, "blocks no traffic of tasks"},
 	{lessSpread, "is in the group of nodes with the fewest tasks of the service"},
 	{others, "had the fewest tasks of the service"},
 	{isLowOnDisk, "has disk space to spare"},
@@ -69,6 +70,16 @@ func opensPort(t *v1.Task, p *nodeInfo) int {
 		return 0
 	}
 	return 1
+}
+
+// blocksTasks avoids a node on which a task may be ready and still get no request.
+func blocksTasks(_ *v1.Task, p *nodeInfo) int {
+	for _, b := range p.node.Status.Blocked {
+		if b.Traffic == v1.TrafficTasks || b.Traffic == v1.TrafficTunnels {
+			return 1
+		}
+	}
+	return 0
 }
 
 // others counts the tasks of the service, except for those of the same slot, which will stop.

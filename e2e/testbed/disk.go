@@ -102,6 +102,11 @@ func (d *Disk) Repair() error {
 	return d.Mount()
 }
 
+// Discard removes the disk of a host that was rebooted, and whatever is beneath its mount point.
+func (d *Disk) Discard() error {
+	return errors.Join(os.Remove(d.image()), os.RemoveAll(d.host.DataDir), os.Mkdir(d.host.DataDir, 0o700))
+}
+
 // awaitDetached waits until the last user of an unmounted disk is gone.
 func (d *Disk) awaitDetached() error {
 	for deadline := time.Now().Add(killTimeout); ; time.Sleep(20 * time.Millisecond) {

@@ -99,6 +99,7 @@ func (n *Nodes) checkWorkerWrite(node string, old, new meta.Object, find func(me
 		if old == nil {
 			return errNodeLife
 		}
+		new.Status.HostData = old.(*v1.Node).Status.HostData // the leader's, which a node of an earlier release drops
 		if err := checkNodeStatus(old.(*v1.Node), new); err != nil {
 			return err
 		}

@@ -34,6 +34,7 @@ func (n *node) agentParts(unknown *agent.UnknownTasks) []part {
 			n.api.floating.Store(a.Floating)
 			return nil
 		}},
+		{name: "planned stop", drain: n.announceStop},
 		{name: "keys", run: loop(n.secrets.Trust.Follow)},
 		{name: "events", run: loop(n.events.run)},
 		{name: "images-dir", run: n.imageDir.Run},

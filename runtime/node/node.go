@@ -136,6 +136,7 @@ func newNode(cfg Config) *node {
 	n.leader.FailureLines = func(ctx context.Context, of meta.Key, revision string, lines int) []string {
 		return n.logFinder().FailureLines(ctx, of, revision, lines)
 	}
+	n.leader.Offline = n.isOffline
 	n.leader.FindImage = n.hosts.FindImage
 	n.service.Redirect, n.service.Autolock.OnChange = n.worker.askManager, n.controlPlane.audit.Append
 	n.hosts.Store, n.hosts.Dial, n.hosts.Self, n.hosts.CheckManager = n.apiStore, n.service.Conns.DialNode, func() string { return n.id.Name }, n.checkManager

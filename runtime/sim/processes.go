@@ -210,7 +210,7 @@ func (w *Cluster) newNode(name string) {
 		a := registry.Agent{
 			Cluster: clusterID,
 			Node: agentnode.Controller{Node: name, Machine: n.machine, Network: n.machine, SetHeartbeat: n.setHeartbeat, Role: v1.RoleWorker,
-				SetRole: func(v1.Role) {}, SealKey: n.sealKey},
+				SetRole: func(v1.Role) {}, SealKey: n.sealKey, DiskFault: n.diskFault},
 			Mesh: n.machine, Tasks: &notifyingMachine{n.machine, n}, Services: []host.Services{n.machine}, Applied: n.setApplied, Images: n.machine, Volumes: disks{n},
 		}
 		a.Floating = n.port

@@ -65,7 +65,7 @@ func (c Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}},
 		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}",
-			"Node.status.{diskFault,diskFree}"},
+			"Node.status.{diskFault,diskFree,stopped}"},
 	}
 }
 
@@ -122,6 +122,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		} else {
 			n.Status.DiskFault, n.Status.DiskFree, n.Status.Capacity.Disk = v1.DiskFault{}, 0, 0
 		}
+		n.Status.Stopped = false
 		n.Status.Features, n.Status.HostPaths = nil, nil
 		if managersKnow(v1.FeatureFeatures) {
 			n.Status.Features = v1.AnnouncedFeatures(n.Status.Version)

@@ -93,6 +93,9 @@ func (w *worker) setDesired(t *host.Task) {
 		return
 	}
 	w.h.rememberDisks(w.want, t)
+	if w.adopted && w.want == nil && t != nil && t.UID == w.state.UID { // an earlier release has recorded nothing
+		go w.h.rememberHostData(t)
+	}
 	if addsDigest(w.want, t, w.state.ImageDigest) { // the worker has found it out itself, and goes on with its pull
 		w.want = t
 		return
@@ -220,6 +223,9 @@ func (w *worker) startAttempt(want host.Task) {
 		return
 	}
 	w.unstarted = true
+	if !w.awaitHostData(want) {
+		return
+	}
 	err := w.h.prepareFiles(want)
 	if err == nil {
 		err = w.h.mountShares(want, w)
@@ -277,6 +283,7 @@ func (w *worker) createAttempt(want host.Task, img *images.Image) {
 		return
 	}
 	w.unstarted = false
+	w.h.rememberHostData(&want)
 	w.watchRunning(false)
 	w.measureStart("started", time.Since(since))
 	if ignored := w.h.support.Ignored(want.Template.Resources); len(ignored) > 0 && want.Attempt == 1 {
