@@ -141,14 +141,13 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 		// Who may sign bundles is not rolled back: a key may have been revoked.
 		objects = slices.DeleteFunc(slices.Clone(objects), func(o meta.Object) bool { return o.Key().Kind == v1.BundleKind.Name })
 		o.Keeps = func(key meta.Key) bool { return key.Kind == v1.BundleKind.Name || keeps != nil && keeps(key) }
-		omitNetworks(objects)
 		o.Prune, o.Guard, o.Prunes = true, manifest.GuardNone, func(o meta.Object) bool { return o.Meta().UID > set.Status.Since }
 	}
 	if len(objects) == 0 {
 		return manifest.Plan{}, nil
 	}
 	if j.Back || j.Record == nil { // nothing that is new
-		return manifest.Compare(ctx, s.Admit(s.Store), objects, o)
+		return manifest.Compare(ctx, s.Admit(s.Store), withoutNetworks(objects), o)
 	}
 	return s.compare(ctx, j.Version, objects, o)
 }
