@@ -33,6 +33,11 @@ func (n *Network) Configure(_ context.Context, c host.NetworkConfig) error {
 	}
 	c.Subnet = c.Subnet.Masked()
 	n.wanted.Store(&c)
+	return n.use(c)
+}
+
+// use configures the machine, and records the result for Attach. The caller holds the lock of the configuration.
+func (n *Network) use(c host.NetworkConfig) error {
 	if old, _ := n.Current(); old != c {
 		defer n.lookAgain()
 	}

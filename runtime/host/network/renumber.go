@@ -1,8 +1,11 @@
 package network
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -35,6 +38,39 @@ func (n *Network) Renumbers(c host.NetworkConfig) (bool, error) {
 	n.wanted.Store(&c)
 	n.lookAgain()
 	return true, n.checkMachine(c)
+}
+
+// Stay takes the place of Configure while the node cannot move to other networks. It repairs those that the machine
+// has, also from an earlier process. If they are unknown, Attach fails with the cause.
+func (n *Network) Stay(mtu int, cause error) error {
+	defer n.lock("/configure")()
+	defer n.firstTry.Do(func() { close(n.configured) })
+	c, known := n.Current()
+	if !known {
+		c, known = n.recordedNetworks()
+	}
+	if !known {
+		n.configError.Store(&cause)
+		return nil
+	}
+	c.MTU = cmp.Or(mtu, defaultMTU)
+	n.wanted.CompareAndSwap(nil, &c)
+	return n.use(c)
+}
+
+// recordedNetworks is the inverse of recordNetworks.
+func (n *Network) recordedNetworks() (c host.NetworkConfig, known bool) {
+	bridge, err := netif.FindLink(n.links, Bridge)
+	if err != nil || bridge == nil {
+		return c, false
+	}
+	tasks, rest, _ := strings.Cut(strings.TrimPrefix(bridge.Attrs().Alias, aliasPrefix), ", services ")
+	services, subnet, _ := strings.Cut(rest, ", subnet ")
+	var tasksErr, servicesErr, subnetErr error
+	c.Tasks, tasksErr = netip.ParsePrefix(tasks)
+	c.Services, servicesErr = netip.ParsePrefix(services)
+	c.Subnet, subnetErr = netip.ParsePrefix(subnet)
+	return c, errors.Join(tasksErr, servicesErr, subnetErr) == nil
 }
 
 // Unplug takes the links and addresses from all attachments, and removes the bridge with its routes, so that Configure

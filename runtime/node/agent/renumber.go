@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -31,12 +32,13 @@ func (n *renumberingNetwork) Configure(ctx context.Context, c host.NetworkConfig
 	a := n.agent
 	renumbers, err := n.Renumbers(c)
 	if err != nil {
-		n.rejoin()
-		return fmt.Errorf("move to subnet %s: %w", c.Subnet, err)
+		defer n.rejoin()
+		err = fmt.Errorf("move to subnet %s: %w", c.Subnet, err)
+		return errors.Join(err, n.Stay(c.MTU, err))
 	}
 	if renumbers {
 		if !c.Tasks.Contains(c.Subnet.Addr()) {
-			return nil // the leader is about to assign another subnet
+			return n.Stay(c.MTU, host.ErrNotReady) // the leader is about to assign another subnet
 		}
 		if n.since.IsZero() {
 			n.since = time.Now()
