@@ -109,6 +109,10 @@ func (e *examination) networks() (out []Finding) {
 	if len(out) == 0 && known {
 		out = overlaps(tasks, services)
 	}
+	for _, setting := range network.MissingSysctls() {
+		f := warning("a strict rp_filter may drop clients with addresses in %s or %s", tasks, services)
+		out = append(out, f.try("sysctl -w %s   # warren does not, since another program routes by packet marks", setting))
+	}
 	return or(out, ok("this machine has no address in %s or %s", tasks, services))
 }
 

@@ -134,6 +134,8 @@ func isRemoval(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
 	case unix.RTM_DELADDR, unix.RTM_DELROUTE, unix.RTM_DELRULE, unix.RTM_NEWNETCONF:
 		return true
+	case unix.RTM_NEWRULE: // it may hide ours
+		return true
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK: // the kernel does not report the routes lost with a link that goes down
 		l, err := netlink.LinkDeserialize(nil, m.Data)
 		return err == nil && hasPrefix(l.Attrs().Name, ownPrefixes) && (m.Header.Type == unix.RTM_DELLINK || l.Attrs().Flags&net.FlagUp == 0)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
@@ -115,8 +114,8 @@ func (n *Network) keepOutsiders(c host.NetworkConfig, m *machine) {
 	othersUseMarks, ruleErr := n.setRules(routingRules(c, *n.wanted.Load(), m, n.config.Instance))
 	n.hasRules = ruleErr == nil
 	err := errors.Join(routeErr, ruleErr, n.markOutsiders(c, m))
-	if n.hasRules && !othersUseMarks {
-		err = errors.Join(err, m.filterByMark())
+	if n.hasRules {
+		err = errors.Join(err, m.filterByMark(othersUseMarks))
 	}
 	if failure := fmt.Sprint(err); failure != n.outsidersFailure {
 		n.outsidersFailure = failure
@@ -215,27 +214,6 @@ func (m *machine) markOpenConnections(c host.NetworkConfig) error {
 		f.ProtoInfo = nil
 		if err := netif.IgnoreGone(netlink.ConntrackUpdate(netlink.ConntrackTable, unix.AF_INET, f)); err != nil {
 			return fmt.Errorf("mark the connection from %s to %s: %w", from, to, err)
-		}
-	}
-	return nil
-}
-
-// filterByMark makes rp_filter, where it is on, look for the way back to an outsider with the mark of the packet.
-func (m *machine) filterByMark() error {
-	const dir = "/proc/sys/net/ipv4/conf/"
-	isOn := func(setting string) bool {
-		value, err := os.ReadFile(dir + setting)
-		return err == nil && strings.TrimSpace(string(value)) != "0"
-	}
-	for _, l := range m.links {
-		name := l.Attrs().Name
-		if !netif.IsUplink(name) || isOn(name+"/src_valid_mark") {
-			continue
-		}
-		if isOn("all/rp_filter") || isOn(name+"/rp_filter") {
-			if err := netif.IgnoreGone(os.WriteFile(dir+name+"/src_valid_mark", []byte("1\n"), 0)); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

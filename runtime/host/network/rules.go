@@ -56,6 +56,12 @@ func routingRules(c, next host.NetworkConfig, m *machine, instance string) (rule
 			confine(rule{link: Bridge, to: network})
 		}
 	}
+	for _, tunnel := range []string{direct, relay} { // the sender may know a node that this one does not
+		confine(rule{link: tunnel, to: c.Tasks})
+		if next.Tasks.IsValid() && next.Tasks != c.Tasks {
+			confine(rule{link: tunnel, to: next.Tasks})
+		}
+	}
 	if !m.hasPeers {
 		return rules
 	}
@@ -98,18 +104,50 @@ func (r rule) netlink() *netlink.Rule {
 	return out
 }
 
+// aheadOfVPN returns copies of the rules that confine the cluster's packets, if a VPN takes the default route before
+// those apply. No fixed priority would do: wg-quick puts its rules ahead of all that exist.
+func aheadOfVPN(ours []rule, all []netlink.Rule) (copies []rule) {
+	i := slices.IndexFunc(all, func(r netlink.Rule) bool {
+		return r.Protocol != protocol && r.Table == unix.RT_TABLE_MAIN && r.SuppressPrefixlen == 0
+	})
+	if i < 0 || all[i].Priority >= unusedPriority {
+		return nil
+	}
+	shift := unusedPriority - all[i].Priority + 1
+	if shift >= routedPriority {
+		return nil // there is no room
+	}
+	for _, r := range ours {
+		if r.table != outsideTable {
+			r.priority -= shift
+			copies = append(copies, r)
+		}
+	}
+	return copies
+}
+
+func listRules(h *netlink.Handle) ([]netlink.Rule, error) {
+	all, err := netif.List(func() ([]netlink.Rule, error) { return h.RuleList(netlink.FAMILY_V4) })
+	if err != nil {
+		return nil, fmt.Errorf("list routing rules: %w", err)
+	}
+	return all, nil
+}
+
+func isForeignMarkRule(r netlink.Rule) bool { return r.Protocol != protocol && r.Mark != 0 }
+
 // setRules replaces our routing rules, and reports whether other programs route by marks.
 func (n *Network) setRules(want []rule) (othersUseMarks bool, err error) {
-	all, err := netif.List(func() ([]netlink.Rule, error) { return n.links.RuleList(netlink.FAMILY_V4) })
+	all, err := listRules(n.links)
 	if err != nil {
-		return false, fmt.Errorf("list routing rules: %w", err)
+		return false, err
 	}
+	want = slices.Concat(want, aheadOfVPN(want, all))
 	have := map[rule]bool{}
 	for _, found := range slices.Backward(all) {
 		r := rule{found.Priority, found.IifName, netif.Prefix(found.Src), netif.Prefix(found.Dst), found.Table}
 		switch {
 		case found.Protocol != protocol:
-			othersUseMarks = othersUseMarks || found.Mark != 0
 		case slices.Contains(want, r):
 			have[r] = true
 		default:
@@ -126,5 +164,5 @@ func (n *Network) setRules(want []rule) (othersUseMarks bool, err error) {
 			return false, fmt.Errorf("add routing rule for %s: %w", r.to, err)
 		}
 	}
-	return othersUseMarks, nil
+	return slices.ContainsFunc(all, isForeignMarkRule), nil
 }
