@@ -242,11 +242,11 @@ func TestNetworks(t *testing.T) {
 	}
 	m.testResolvConfChange(servers)
 	a.ip("link", "add", "lan", "type", "bridge")
-	a.ip("addr", "add", "10.192.9.1/16", "dev", "lan")
+	a.ip("addr", "add", "10.192.1.9/16", "dev", "lan")
 	a.Join(m)
 	c.Await("the manager hears that a cannot join the others", func() bool {
 		out, _, _ := m.Try("describe", "node/a")
-		return strings.Contains(out, "MeshFailed") && strings.Contains(out, "10.192.0.0/16 overlaps with 10.192.0.0/16, which this host has on lan")
+		return strings.Contains(out, "MeshFailed") && strings.Contains(out, "contains 10.192.1.9, this host's address on lan")
 	})
 	a.ip("link", "del", "lan")
 	c.Await("a joins the others when nothing is in the way", func() bool {

@@ -10,7 +10,6 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"warren.io/warren/runtime/host/daemon"
-	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/nftables"
 )
 
@@ -22,9 +21,14 @@ func (m *Mesh) apply(ctx context.Context) error {
 		m.usage.close()
 		return Remove(ctx, m.config.RunDir, m.config.Instance)
 	}
-	overlap := netif.CheckOverlap(m.devices.links, m.want.Network)
-	if overlap != nil && !m.devices.exist() {
-		return overlap
+	reserved, joined, err := readReserved(m.devices.links, m.want.Address)
+	if err != nil {
+		return err
+	}
+	m.reserved = reserved
+	if err := reserved.check(netip.PrefixFrom(m.want.Address, 32), "the mesh address of this node"); err != nil && !joined {
+		m.up = false
+		return err
 	}
 	if err := m.devices.ensure(ctx, m.want.Address, m.mtu); err != nil {
 		return err
@@ -54,7 +58,7 @@ func (m *Mesh) apply(ctx context.Context) error {
 	}
 	m.up = true
 	m.watchDaemon()
-	return overlap // of a network that was added later: the mesh goes on, and the error is reported
+	return reserved.checkMesh(m.want) // the rest of the mesh works
 }
 
 // updatePeers updates the peers to those that are wanted.

@@ -63,12 +63,6 @@ func (d *devices) configure(which int, c wgtypes.Config) error {
 	return d.wg.ConfigureDevice(d.name(which), c)
 }
 
-// exist reports whether the devices exist, perhaps since before this process started.
-func (d *devices) exist() bool {
-	_, err := d.links.LinkByName(d.name(direct))
-	return err == nil
-}
-
 // ensure creates the devices if they do not exist, and configures their links.
 func (d *devices) ensure(ctx context.Context, address netip.Addr, mtu int) error {
 	err := d.create(mtu)

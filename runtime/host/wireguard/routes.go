@@ -38,6 +38,9 @@ func (t *topology) routes(dev [2]int, mtu int) []route {
 			which, size = p.current(), p.pmtus[p.way()].route(mtu)
 		}
 		for _, to := range []netip.Prefix{netip.PrefixFrom(w.Address, 32), w.Subnet} {
+			if t.reserved.within(to) != nil {
+				continue
+			}
 			out = append(out, route{unix.RT_TABLE_MAIN, to, dev[which], size}, route{table: unix.RT_TABLE_MAIN, to: to})
 			if t.want.Relay == "" {
 				out = append(out, route{relayTable, to, dev[relay], 0})

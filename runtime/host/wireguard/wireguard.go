@@ -83,6 +83,8 @@ type topology struct {
 
 	relayLost bool      // it is silent, or there is none
 	lastTurn  time.Time // of a silent peer
+
+	reserved reservedAddresses
 }
 
 // Open reads the node's key, or creates it, and finds out where others can reach the node. Tunnels are created once there are other nodes.
