@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,5 +86,13 @@ func TestDevicesHeldWithoutTheirFile(t *testing.T) {
 	}
 	if got, err := next.equip(t, "d"); err != nil {
 		t.Errorf("the other device: %q, %v", got, err)
+	}
+}
+
+func TestSightingsSurviveRestart(t *testing.T) {
+	seen := map[string]devices.Sighting{"/dev/ttyUSB0": {NewestOther: 1<<60 + 1, USB: "0403:6001:A,1"}}
+	rec, err := readRecord((&record{seenDevices: seen}).labels(nil))
+	if err != nil || !maps.Equal(rec.seenDevices, seen) {
+		t.Errorf("seen = %v, %v; want %v", rec.seenDevices, err, seen)
 	}
 }

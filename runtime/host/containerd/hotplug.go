@@ -3,6 +3,8 @@ package containerd
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -41,7 +43,8 @@ func (w *worker) followDevices(want *host.Task) {
 	}
 	w.h.deviceWatch.Do(func() { w.h.background.Go(w.h.watchDevices) })
 	now, err := w.updateDevices(want)
-	if errors.Is(err, host.ErrNotRunning) || w.h.ctx.Err() != nil {
+	exited := err != nil && processStat(w.pid).PID == 0
+	if exited || w.h.ctx.Err() != nil {
 		return
 	}
 	if err != nil {
@@ -72,6 +75,7 @@ func (w *worker) updateDevices(want *host.Task) (now devices.Plugged, err error)
 	}
 	now = w.h.cfg.Devices.Follow(w.h.ctx, devices.Container{
 		Name: w.name, Requests: want.Template.Devices, Spec: &spec, Started: w.rec.started, Sources: w.rec.replugged,
+		Seen: w.rec.seenDevices,
 	})
 	if len(now.IDs) == 0 {
 		return now, nil
@@ -95,13 +99,14 @@ func (w *worker) recordDevices(stored containers.Container, now devices.Plugged,
 	held := w.h.cfg.Devices.Held(w.name)
 	moved := outdated || !slices.Equal(w.rec.devices, now.IDs)
 	newSources := moved && !slices.Equal(w.rec.replugged, now.Sources)
-	if !newSources && slices.Equal(w.rec.heldDevices, held) {
+	if !newSources && slices.Equal(w.rec.heldDevices, held) && maps.Equal(w.rec.seenDevices, now.Seen) {
 		return
 	}
 	if newSources {
 		w.rec.replugged = now.Sources
 	}
 	w.rec.devices, w.rec.heldDevices = now.IDs, held
+	w.rec.seenDevices = now.Seen
 	stored.Labels = w.rec.labels(stored.Labels)
 	_, err := w.h.client.ContainerService().Update(w.h.ctx, stored, "labels")
 	if err = errors.Join(err, w.h.copyRecord(stored)); err != nil {
@@ -111,19 +116,22 @@ func (w *worker) recordDevices(stored containers.Container, now devices.Plugged,
 }
 
 func (w *worker) plug(spec *specs.Spec, now devices.Plugged) error {
-	root, err := w.h.exec.OpenFile(host.State{Name: w.name, PID: w.pid}, "/", unix.O_DIRECTORY)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = unix.Close(root) }()
 	dirs, err := cgroups.Dirs(w.h.groups.Group(w.name))
 	if err != nil {
 		return err
 	}
-	if err := devices.SetAccess(dirs, now.Rules); err != nil {
-		return err
+	// The shim runs in the bundle, wherever containerd keeps that.
+	rootfs := fmt.Sprintf("/proc/%d/cwd/%s", processStat(w.pid).PPID, spec.Root.Path)
+	target := devices.Target{Spec: spec, Cgroups: dirs, Rootfs: rootfs, OpenRoot: w.openRoot}
+	return target.Update(w.hotplug.nodes, now)
+}
+
+func (w *worker) openRoot() (int, error) {
+	root, err := w.h.exec.OpenFile(host.State{Name: w.name, PID: w.pid}, "/", unix.O_DIRECTORY)
+	if errors.Is(err, host.ErrNotRunning) { // this is reported only if the process still exists
+		return -1, errors.New("its program has left its cgroup or ended its main thread; restart the task")
 	}
-	return devices.UpdateNodes(root, spec, w.hotplug.nodes, now.Nodes)
+	return root, err
 }
 
 func (w *worker) publishDevices(problem string) {

@@ -18,6 +18,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/devices"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 )
@@ -50,6 +51,7 @@ const (
 	labelDevices   = labelPrefix + "devices"      // their IDs, with commas
 	labelHeld      = labelPrefix + "devices-held" // see devices.Pool.Held
 	labelReplugged = labelPrefix + "replugged"    // see devices.Plugged.Sources; none until a device has changed
+	labelSeen      = labelPrefix + "devices-seen" // see devices.Plugged.Seen; in JSON
 	labelDisk      = labelPrefix + "disk-limit"   // bytes
 	labelKeepFiles = labelPrefix + "keep-files"   // "true" if all attempts have the same root file system
 	labelResult    = labelPrefix + "result"       // Exited or Failed; none while it runs
@@ -91,6 +93,7 @@ type record struct {
 	devices     []string
 	heldDevices []string
 	replugged   []string
+	seenDevices map[string]devices.Sighting
 	diskLimit   int64 // 0 for none
 	keepFiles   bool
 	unmounted   []string // volumes of the image without a mount; never stored
@@ -165,6 +168,9 @@ func (r *record) labels(user map[string]string) map[string]string {
 	if len(r.replugged) > 0 {
 		l[labelReplugged] = strings.Join(r.replugged, ",")
 	}
+	if seen, err := json.Marshal(r.seenDevices); err == nil && len(r.seenDevices) > 0 {
+		l[labelSeen] = string(seen)
+	}
 	if r.hostNetwork {
 		l[labelShared] = "true"
 	}
@@ -236,6 +242,7 @@ func readRecord(l map[string]string) (*record, error) {
 	parse(labelStartup, func(s string) error { return json.Unmarshal([]byte(s), &r.startup) })
 	parse(labelLiveness, func(s string) error { return json.Unmarshal([]byte(s), &r.liveness) })
 	parse(labelPreStop, func(s string) error { return json.Unmarshal([]byte(s), &r.preStop) })
+	parse(labelSeen, func(s string) error { return json.Unmarshal([]byte(s), &r.seenDevices) })
 	parse(labelAddress, func(s string) (e error) { r.address, e = netip.ParseAddr(s); return })
 	parse(labelDisk, func(s string) (e error) { r.diskLimit, e = strconv.ParseInt(s, 10, 64); return })
 	parse(labelExitCode, func(s string) (e error) { r.exitCode, e = strconv.Atoi(s); return })

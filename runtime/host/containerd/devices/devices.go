@@ -25,6 +25,8 @@ type Pool struct {
 	// SpecDirs have CDI specifications, the least important directory first. The default is /etc/cdi and /var/run/cdi.
 	SpecDirs []string
 
+	sysfs string // replaces /sys in tests
+
 	mu   sync.Mutex
 	held map[string]claims // by task
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,13 +25,24 @@ type Container struct {
 	Requests []v1.DeviceRequest
 	Spec     *specs.Spec // that it was started with
 	Started  time.Time
-	Sources  []string // of the last Follow, or nil
+	Sources  []string            // of the last Follow, or nil
+	Seen     map[string]Sighting // the same
+}
+
+// Sighting is what was known when a device was last seen. It changes only when devices come or go.
+type Sighting struct {
+	// NewestOther is when the newest other device of its class had been plugged in, in Unix nanoseconds.
+	NewestOther int64 `json:"newestOther,omitempty"`
+	// USB is the vendor, product and serial number of the device that the container had first.
+	USB string `json:"usb,omitempty"`
 }
 
 // Plugged is what a container should have now.
 type Plugged struct {
 	// Sources has for each device the declared path at which it was last seen, or its CDI name.
 	Sources []string
+	// Seen tells declared devices from others of their class. The key is the path in the container.
+	Seen map[string]Sighting
 	// IDs are those of the devices. One that is missing is listed by its source.
 	IDs []string
 	// Nodes and Rules replace the device nodes and the rules for access in the specification.
@@ -102,6 +114,8 @@ type follower struct {
 func (p *Pool) Follow(ctx context.Context, c Container) Plugged {
 	f := follower{pool: p, container: c, specs: p.specs(), bindings: c.bindings(), claims: claims{}}
 	f.offered = p.list(f.specs)
+	f.out.Seen = map[string]Sighting{}
+	maps.Copy(f.out.Seen, c.Seen)
 	f.out.Nodes = slices.Clone(c.Spec.Linux.Devices)
 	f.out.Rules = slices.Clone(c.Spec.Linux.Resources.Devices)
 	if len(f.bindings) == 0 {
@@ -151,6 +165,7 @@ func (f *follower) followDeclared(ctx context.Context, b binding) {
 			f.add(node, "rwm")
 		}
 		f.keep(b, path, id, keys)
+		f.recordSighting(b, path, id)
 		return
 	}
 	f.out.Problems = append(f.out.Problems, problem)
@@ -162,17 +177,64 @@ func (f *follower) followDeclared(ctx context.Context, b binding) {
 }
 
 // candidates returns the paths at which a device may be, the likeliest first. A device that is still open returns under
-// another name, such as ttyUSB1. One that was there before the container started is not it.
+// another name, such as ttyUSB1. One that was there at the same time as the device is not it.
 func (f *follower) candidates(b binding) []string {
-	paths := []string{b.source}
+	seen := f.container.Seen[b.name]
+	var fresh []string
 	for _, d := range f.offered {
 		bound := slices.ContainsFunc(f.bindings, func(other binding) bool { return other.source == d.Path })
-		if d.Class == b.Class && !bound && pluggedAt(d.ID).After(f.container.Started) {
-			paths = append(paths, d.Path)
+		if d.Class != b.Class || bound {
+			continue
+		}
+		if at := pluggedAt(d.ID); at.After(f.container.Started) && at.After(time.Unix(0, seen.NewestOther)) {
+			fresh = append(fresh, d.Path)
 		}
 	}
-	slices.SortStableFunc(paths[1:], func(a, b string) int { return pluggedAt(b).Compare(pluggedAt(a)) })
-	return paths
+	slices.SortStableFunc(fresh, func(a, b string) int { return pluggedAt(b).Compare(pluggedAt(a)) })
+	// The kernel gives the original name to any new device, which must not displace the right one.
+	confirmed := seen.USB != "" && seen.USB == f.pool.usbID(b.source)
+	if i := slices.Index(fresh, b.name); i >= 0 && !confirmed {
+		return append([]string{b.name, b.source}, slices.Delete(fresh, i, i+1)...)
+	}
+	return append([]string{b.source}, fresh...)
+}
+
+func (f *follower) recordSighting(b binding, path, id string) {
+	seen := Sighting{USB: f.container.Seen[b.name].USB}
+	if seen.USB == "" && path == b.name {
+		seen.USB = f.pool.usbID(id)
+	}
+	for _, d := range f.offered {
+		if d.Class == b.Class && d.ID != id {
+			seen.NewestOther = max(seen.NewestOther, pluggedAt(d.ID).UnixNano())
+		}
+	}
+	if seen != f.out.Seen[b.name] { // an empty one is not worth a write
+		f.out.Seen[b.name] = seen
+	}
+}
+
+// usbID returns the vendor, product and serial number of a character device, or "" if it is not on USB.
+func (p *Pool) usbID(path string) string {
+	var s unix.Stat_t
+	if unix.Stat(path, &s) != nil || s.Mode&unix.S_IFMT != unix.S_IFCHR {
+		return ""
+	}
+	link := fmt.Sprintf("%s/dev/char/%d:%d", cmp.Or(p.sysfs, "/sys"), unix.Major(s.Rdev), unix.Minor(s.Rdev))
+	dir, err := filepath.EvalSymlinks(link)
+	if err != nil {
+		return ""
+	}
+	read := func(name string) string {
+		text, _ := os.ReadFile(filepath.Join(dir, name)) // cheap devices have no serial number
+		return strings.TrimSpace(string(text))
+	}
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if vendor := read("idVendor"); vendor != "" {
+			return vendor + ":" + read("idProduct") + ":" + read("serial")
+		}
+	}
+	return ""
 }
 
 // pluggedAt returns when a device node was made or, if the kernel does not say, last changed.

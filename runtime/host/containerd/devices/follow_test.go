@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -32,7 +33,7 @@ func newBench(t *testing.T, pattern string) bench {
 	}
 	dir := t.TempDir()
 	declared := map[string][]string{"serial": {filepath.Join(dir, pattern)}}
-	return bench{t, &Pool{SpecDirs: []string{dir}, Declared: declared}, dir}
+	return bench{t, &Pool{SpecDirs: []string{dir}, Declared: declared, sysfs: t.TempDir()}, dir}
 }
 
 func (b bench) must(err error) {
@@ -46,7 +47,11 @@ func (b bench) plug(name string, minor uint32, links ...string) {
 	b.Helper()
 	path := filepath.Join(b.dir, name)
 	b.must(os.MkdirAll(filepath.Dir(path), 0o755))
-	b.must(unix.Mknod(path, unix.S_IFCHR|0o600, int(unix.Mkdev(1, minor))))
+	create := func() { b.must(unix.Mknod(path, unix.S_IFCHR|0o600, int(unix.Mkdev(1, minor)))) }
+	create()
+	for first := pluggedAt(path); pluggedAt(path).Equal(first); create() { // the clock of files is coarse
+		b.unplug(name)
+	}
 	for _, link := range links {
 		b.must(os.Symlink(name, filepath.Join(b.dir, link)))
 	}
@@ -72,7 +77,7 @@ func (b bench) start(name string, requests ...v1.DeviceRequest) *Container {
 func (b bench) expect(c *Container, want string) {
 	b.Helper()
 	now := b.Follow(b.Context(), *c)
-	c.Sources = now.Sources
+	c.Sources, c.Seen = now.Sources, now.Seen
 	if len(now.Rules) != len(now.Nodes) {
 		b.Fatalf("%s has %d rules for %d nodes", c.Name, len(now.Rules), len(now.Nodes))
 	}
@@ -100,8 +105,43 @@ func TestFollowAnotherName(t *testing.T) {
 	b.expect(one, "tty0:5")
 	b.expect(two, "tty0:5")
 	b.plug("tty0", null)
-	b.expect(one, "tty0:5")
-	b.expect(b.start("three", anySerial), "tty0:3")
+	b.expect(one, "tty0:3")
+	b.expect(two, "tty0:3")
+	b.expect(b.start("three", anySerial), "tty1:5")
+}
+
+func TestFollowLeavesLaterDevices(t *testing.T) {
+	b := newBench(t, "tty*")
+	b.plug("tty0", null)
+	c := b.start("scale", sharedSerial)
+	b.plug("tty1", zero)
+	b.expect(c, "tty0:3")
+	b.unplug("tty0")
+	b.expect(c, "device tty0 (serial) is unplugged")
+	b.expect(b.start("printer", sharedSerial), "tty1:5")
+	b.expect(c, "device tty0 (serial) is unplugged")
+	b.plug("tty2", full)
+	b.expect(c, "tty0:7")
+}
+
+func TestFollowKeepsTheSameUSBDevice(t *testing.T) {
+	b := newBench(t, "tty*")
+	plug := func(name string, minor uint32, vendor string) {
+		usb, link := t.TempDir(), fmt.Sprintf("%s/dev/char/1:%d", b.sysfs, minor)
+		b.must(errors.Join(os.Mkdir(usb+"/tty", 0o700), os.WriteFile(usb+"/idVendor", []byte(vendor), 0o600),
+			os.MkdirAll(filepath.Dir(link), 0o700), os.Symlink(usb+"/tty", link)))
+		b.plug(name, minor)
+	}
+	plug("tty0", null, "scale")
+	c := b.start("one", anySerial)
+	b.expect(c, "tty0:3")
+	b.unplug("tty0")
+	plug("tty1", zero, "scale")
+	b.expect(c, "tty0:5")
+	plug("tty0", full, "printer")
+	b.expect(c, "tty0:5")
+	b.unplug("tty1")
+	b.expect(c, "device tty0 (serial) is unplugged")
 }
 
 func TestFollowLeavesOtherDevices(t *testing.T) {
@@ -181,7 +221,7 @@ func TestUpdateNodesStaysInTheContainer(t *testing.T) {
 	defer func() { b.must(root.Close()) }()
 	s := &specs.Spec{Mounts: []specs.Mount{{Destination: "/bound", Type: "bind"}}}
 	old := []specs.LinuxDevice{{Path: "/bound/tty0"}}
-	err = UpdateNodes(int(root.Fd()), s, old, []specs.LinuxDevice{{Path: "/link/tty0", Type: "c", Major: 1, Minor: null}})
+	err = updateNodes(int(root.Fd()), s, old, []specs.LinuxDevice{{Path: "/link/tty0", Type: "c", Major: 1, Minor: null}})
 	if made, _ := os.ReadDir(outside); err == nil || len(made) > 0 {
 		t.Errorf("behind a link: made %v, error %v; want only an error", made, err)
 	}
@@ -216,25 +256,64 @@ func TestSetAccess(t *testing.T) {
 			expect("null", minor == null)
 			expect("zero", minor == zero)
 		}
-		b.must(SetAccess([]string{group}, []specs.LinuxDeviceCgroup{{Access: "rwm"}}))
+		unreachable := Target{Cgroups: []string{group}, OpenRoot: func() (int, error) { return -1, unix.ESRCH }}
+		err = unreachable.Update(nil, Plugged{Rules: []specs.LinuxDeviceCgroup{{Access: "rwm"}}})
+		if !errors.Is(err, unix.ESRCH) {
+			t.Errorf("error = %v, want that of OpenRoot", err)
+		}
 		expect("null", true)
 	}
 }
 
-func TestUpdateNodesInDev(t *testing.T) {
-	b := newBench(t, "none")
-	dev := filepath.Join(b.dir, "dev")
-	b.must(os.Mkdir(dev, 0o755))
-	b.must(unix.Mount("tmpfs", dev, "tmpfs", 0, "size=1m"))
-	t.Cleanup(func() { b.must(unix.Unmount(dev, unix.MNT_DETACH)) })
-	root, err := os.Open(b.dir)
+// withMounts returns the directory as seen from a mount namespace of its own, in which a script has run.
+func (b bench) withMounts(script string) string {
+	b.Helper()
+	cmd := exec.CommandContext(b.Context(), "unshare", "--mount", "sh", "-ec", script+"; echo; exec sleep 600")
+	cmd.Dir = b.dir
+	out, err := cmd.StdoutPipe()
 	b.must(err)
-	defer func() { b.must(root.Close()) }()
-	node := specs.LinuxDevice{Path: "/dev/bus/1", Type: "c", Major: 1, Minor: zero, FileMode: new(os.FileMode(0o660))}
-	b.must(UpdateNodes(int(root.Fd()), &specs.Spec{}, nil, []specs.LinuxDevice{node}))
-	var s unix.Stat_t
-	b.must(unix.Stat(filepath.Join(b.dir, node.Path), &s))
-	if s.Rdev != unix.Mkdev(1, zero) || s.Mode != unix.S_IFCHR|0o660 {
-		t.Errorf("node = %+v, want 1:%d with mode 660", s, zero)
+	b.must(cmd.Start())
+	b.Cleanup(func() { _ = cmd.Wait() })
+	_, err = out.Read(make([]byte, 1))
+	b.must(err)
+	return fmt.Sprintf("/proc/%d/cwd", cmd.Process.Pid)
+}
+
+func TestUpdateOnlyOwnDev(t *testing.T) {
+	for name, c := range map[string]struct {
+		mounts, root string
+		want         error
+	}{
+		"own":              {"mount -t tmpfs tmpfs dev", ".", nil},
+		"chroot":           {"mount -t tmpfs tmpfs volume/dev", "volume", errOtherRoot},
+		"volume":           {"mount --bind volume dev", ".", errOtherDev},
+		"volume in memory": {"mount --bind memory dev", ".", errOtherDev},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(t, "none")
+			for _, dir := range []string{"dev", "volume/dev", "memory"} {
+				b.must(os.MkdirAll(filepath.Join(b.dir, dir), 0o755))
+			}
+			b.must(unix.Mount("tmpfs", b.dir+"/memory", "tmpfs", 0, "size=1m"))
+			t.Cleanup(func() { b.must(unix.Unmount(b.dir+"/memory", unix.MNT_DETACH)) })
+			root := filepath.Join(b.withMounts(c.mounts), c.root)
+			b.must(unix.Mknod(root+"/dev/old", unix.S_IFCHR, int(unix.Mkdev(1, null))))
+			open := func() (int, error) { return unix.Open(root, unix.O_PATH|unix.O_CLOEXEC, 0) }
+			target := Target{Spec: &specs.Spec{}, Rootfs: b.dir, OpenRoot: open}
+			node := specs.LinuxDevice{Path: "/dev/bus/1", Type: "c", Major: 1, Minor: zero}
+			node.FileMode = new(os.FileMode(0o660))
+			now := Plugged{Nodes: []specs.LinuxDevice{node}, Rules: []specs.LinuxDeviceCgroup{{Allow: true}}}
+			if err := target.Update([]specs.LinuxDevice{{Path: "/dev/old"}}, now); !errors.Is(err, c.want) {
+				t.Fatalf("error = %v, want %v", err, c.want)
+			}
+			var s unix.Stat_t
+			made, removed := unix.Stat(root+node.Path, &s) == nil, !isDevice(root+"/dev/old")
+			if want := c.want == nil; made != want || removed != want {
+				t.Errorf("made = %t, removed = %t, want both %t", made, removed, want)
+			}
+			if made && (s.Rdev != unix.Mkdev(1, zero) || s.Mode != unix.S_IFCHR|0o660) {
+				t.Errorf("node = %+v, want 1:%d with mode 660", s, zero)
+			}
+		})
 	}
 }

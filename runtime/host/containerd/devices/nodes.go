@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 )
@@ -24,9 +25,69 @@ func SameNodes(a, b []specs.LinuxDevice) bool {
 	return slices.Equal(set(a), set(b))
 }
 
-// UpdateNodes replaces the device nodes old with next in a running container, of which root is the root directory.
+// Target is a running container whose devices change.
+type Target struct {
+	Spec     *specs.Spec
+	Cgroups  []string            // the directories of its cgroup
+	Rootfs   string              // where its root file system is mounted on the machine
+	OpenRoot func() (int, error) // opens the root directory of its first process
+}
+
+// Update gives a container that has the nodes old what it should have now. Access changes first, so that a container
+// whose files are out of reach still loses the number of a device that is gone.
+func (t Target) Update(old []specs.LinuxDevice, now Plugged) error {
+	if err := SetAccess(t.Cgroups, now.Rules); err != nil {
+		return err
+	}
+	root, err := t.OpenRoot()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Close(root) }()
+	if err := checkRoot(root, t.Rootfs); err != nil {
+		return err
+	}
+	return updateNodes(root, t.Spec, old, now.Nodes)
+}
+
+var (
+	errOtherRoot = errors.New("its program has changed its root directory; restart the task")
+	errOtherDev  = errors.New("/dev is not the task's own; restart the task")
+)
+
+// checkRoot fails unless root is the top of rootfs. After a chroot it may be in a volume or a host path.
+func checkRoot(root int, rootfs string) error {
+	var got, want unix.Stat_t
+	if err := errors.Join(unix.Fstat(root, &got), unix.Stat(rootfs, &want)); err != nil {
+		return fmt.Errorf("find its root file system: %w", err)
+	}
+	if got.Dev != want.Dev || got.Ino != want.Ino {
+		return errOtherRoot
+	}
+	return nil
+}
+
+// checkDev fails unless dir is on a tmpfs that the machine has not mounted. The type alone would also match the
+// machine's /dev, and a volume in memory.
+func checkDev(dir int) error {
+	var fs unix.Statfs_t
+	var s unix.Stat_t
+	mounts, err := mountinfo.GetMounts(nil)
+	if err := errors.Join(err, unix.Fstatfs(dir, &fs), unix.Fstat(dir, &s)); err != nil {
+		return err
+	}
+	onMachine := slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool {
+		return unix.Mkdev(uint32(m.Major), uint32(m.Minor)) == s.Dev
+	})
+	if fs.Type != unix.TMPFS_MAGIC || onMachine {
+		return errOtherDev
+	}
+	return nil
+}
+
+// updateNodes replaces the device nodes old with next in a running container, of which root is the root directory.
 // What the container has mounted from the machine is left alone: those files are the machine's, and are up to date.
-func UpdateNodes(root int, s *specs.Spec, old, next []specs.LinuxDevice) error {
+func updateNodes(root int, s *specs.Spec, old, next []specs.LinuxDevice) error {
 	var errs []error
 	change := func(path string, do func(dir int, name string) error) {
 		if isBound(s, path) {
@@ -59,7 +120,7 @@ func isBound(s *specs.Spec, path string) bool {
 }
 
 // openParent makes and opens the directory of a path. The task controls these files, so it follows no link, and enters
-// no mount but /dev.
+// no mount but the container's own /dev.
 func openParent(root int, path string) (int, error) {
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC
 	dir, err := unix.Openat(root, ".", flags, 0)
@@ -68,7 +129,8 @@ func openParent(root int, path string) (int, error) {
 	}
 	for i, name := range strings.FieldsFunc(filepath.Dir(path), func(r rune) bool { return r == '/' }) {
 		how := unix.OpenHow{Flags: flags, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS}
-		if i > 0 || name != "dev" {
+		isDev := i == 0 && name == "dev"
+		if !isDev {
 			how.Resolve |= unix.RESOLVE_NO_XDEV
 		}
 		_ = unix.Mkdirat(dir, name, 0o755) // mostly it exists
@@ -78,6 +140,11 @@ func openParent(root int, path string) (int, error) {
 			return -1, err
 		}
 		dir = next
+		if isDev {
+			if err := checkDev(dir); err != nil {
+				return -1, errors.Join(err, unix.Close(dir))
+			}
+		}
 	}
 	return dir, nil
 }
