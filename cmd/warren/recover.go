@@ -17,7 +17,7 @@ func recoverCommand() *cli.Command {
 		&cli.StringFlag{Name: "passphrase-file", Usage: "the first line of this `FILE` is the passphrase (default: the variable " + encryption.PassphraseVariable + ", or the terminal)"},
 		&cli.BoolFlag{Name: "alone", Usage: "make this the only manager, using its own store, when the others are permanently lost"},
 		&cli.BoolFlag{Name: "force", Usage: "replace the existing store and keys; with --alone, proceed even if the other managers are running"},
-		&cli.BoolFlag{Name: "without-disk", Usage: "stop waiting for a missing disk, and use what --data-dir has now"},
+		&cli.BoolFlag{Name: "without-disk", Usage: "give up a missing disk; use --from, or what --data-dir has now"},
 		&cli.BoolFlag{Name: "accept-hardware", Usage: "confirm that this manager's disk was moved here, and not copied"},
 		&cli.BoolFlag{Name: "stop-unknown", Usage: "after a recovery: let the next run stop the tasks here that the recovered store does not know"}),
 		Description: "warren must be stopped. Containers, images and logs in --data-dir are left as they are: those that the backup lists are adopted.",
@@ -30,8 +30,8 @@ func recoverCommand() *cli.Command {
 			r.WithoutDisk, r.AcceptHardware = c.Bool("without-disk"), c.Bool("accept-hardware")
 			aboutStore := r.From != "" || r.Alone || r.StopUnknown
 			switch {
-			case r.WithoutDisk && (aboutStore || r.AcceptHardware):
-				return usagef("--without-disk: use it in a command of its own")
+			case r.WithoutDisk && (r.Alone || r.StopUnknown || r.AcceptHardware):
+				return usagef("--without-disk: use it with --from, or in a command of its own")
 			case r.AcceptHardware && aboutStore:
 				return usagef("--accept-hardware: use it in a command of its own")
 			case r.StopUnknown && r.From != "":

@@ -96,7 +96,11 @@ func TestRecoverWithoutDataDisk(t *testing.T) {
 	write(t, pass, "a passphrase that is long enough\n")
 	w.Ctl("backup", "create", "-o", file, "--passphrase-file", pass)
 	w.succeeds(w.Reboot())
-	w.warrenExits(0, "recover", "--from", file, "--passphrase-file", pass)
+	restore := []string{"recover", "--from", file, "--passphrase-file", pass}
+	contains(t, "recover", w.warrenExits(1, restore...).err, "--from BACKUP --without-disk")
+	contains(t, "recover", w.warrenExits(1, append(restore, "--force")...).err, "waits for its disk")
+	w.checkEmpty(w.DataDir)
+	w.warrenExits(0, append(restore, "--without-disk")...)
 	w.start()
 	w.ready()
 	if got := only[v1.Cluster](w, "clusters").Spec.ID; got != first {

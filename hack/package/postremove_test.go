@@ -87,6 +87,7 @@ func TestPurgeWithMounts(t *testing.T) {
 	for _, c := range []struct{ mounts, stays, goes, named string }{
 		{"mount --bind disk var/lib/warren", "disk/photos/cat", "disk/keys", "var/lib/warren,"},
 		{"mount --bind disk var/lib/warren", "disk/git/project", "disk/node.json", "var/lib/warren,"}, // a worker has no repositories
+		{"mount --bind disk var/lib/warren", "disk/photos/cat", "disk/keys", "a new installation waits"},
 		{"rm disk/node.json && mount --bind disk var/lib/warren", "disk/keys/node.key", "etc/warren", "var/lib/warren,"},
 		{"mount --bind disk var/lib/warren/logs", "disk/keys/node.key", "etc/warren", "var/lib/warren/logs\n"},
 		{"mount --bind disk run/warren/shares", "disk/photos/cat", "var/lib/warren", ""},

@@ -16,8 +16,8 @@ func (r Recovery) continueWithoutDisk() error {
 		return errors.New("no disk is missing")
 	}
 	if CheckNode(r.DataDir) != nil {
-		return fmt.Errorf("without its disk there is no node in %s; try: warren recover --from BACKUP, or warren reset",
-			r.DataDir)
+		return fmt.Errorf("without its disk there is no node in %s; "+
+			"try: warren recover --from BACKUP --without-disk, or warren reset", r.DataDir)
 	}
 	if err := r.expectPresentDisks(); err != nil {
 		return err

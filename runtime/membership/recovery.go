@@ -35,7 +35,7 @@ type Recovery struct {
 	Alone bool
 	// StopUnknown lets the next run stop the tasks that the recovered store does not know.
 	StopUnknown bool
-	// WithoutDisk lets the node start with what its data directory has now, although a disk is missing.
+	// WithoutDisk gives up a missing disk. The node starts with the backup, or with what its data directory has now.
 	WithoutDisk bool
 	// AcceptHardware makes this machine the one that the node belongs on.
 	AcceptHardware bool
@@ -45,9 +45,9 @@ type Recovery struct {
 func (r Recovery) Run(ctx context.Context) error {
 	var err error
 	switch missing := CheckDisks(r.DataDir); {
-	case r.WithoutDisk:
+	case r.WithoutDisk && r.From == "":
 		err = r.continueWithoutDisk()
-	case missing != nil && r.From == "":
+	case missing != nil && !r.WithoutDisk:
 		err = missing
 	case r.AcceptHardware:
 		err = r.locked(r.acceptHardware)

@@ -23,6 +23,10 @@ import (
 // volumesFolder is the part of a data directory that may have a disk of its own.
 const volumesFolder = "volumes"
 
+// mediaDir is where udisks mounts disks. It removes a mount point with its disk, so the parent has a mark, too.
+// Elsewhere, a mount point that was removed means a fresh start.
+var mediaDir = "/media/"
+
 // ErrMissing is what a MissingError wraps.
 var ErrMissing = errors.New("a disk is not mounted")
 
@@ -47,7 +51,7 @@ func (e *MissingError) Remedy() string {
 	case e.HasNode:
 		return mount + "warren stop, then warren recover --without-disk"
 	}
-	return mount + "warren stop, then warren recover --from BACKUP, or warren reset"
+	return mount + "warren stop, then warren recover --from BACKUP --without-disk, or warren reset"
 }
 
 func (e *MissingError) Error() string { return e.Problem() + "; " + e.Remedy() }
@@ -59,7 +63,8 @@ func Check(dataDir string, hasNode bool) error { return check(dataDir, hasNode, 
 
 func check(dataDir string, hasNode bool, fstab string) error {
 	for _, dir := range dirsOf(dataDir) {
-		if isMarked(dir, dataDir) {
+		markedInParent := isMarked(filepath.Dir(dir), childKey(dataDir, dir))
+		if isMarked(dir, dataDir) || markedInParent && !isMounted(dir) {
 			return &MissingError{MountPoint: dir, HasNode: hasNode}
 		}
 	}
@@ -91,13 +96,13 @@ func Mark(dataDir string) error {
 	var errs []error
 	for _, dir := range disksOf(dataDir) {
 		err := beneath(dir, func(hidden string) error {
-			if isMarked(hidden, dataDir) || isSameFile(hidden, dir) { // a directory may be bound onto itself
+			if isSameFile(hidden, dir) { // a directory may be bound onto itself
 				return nil
 			}
-			if err := unix.Setxattr(hidden, attribute(dataDir), []byte(dataDir), 0); err != nil {
-				return err
+			if strings.HasPrefix(dir, mediaDir) {
+				return errors.Join(mark(hidden, dataDir), mark(filepath.Dir(dir), childKey(dataDir, dir)))
 			}
-			return durable.SyncDir(hidden)
+			return mark(hidden, dataDir)
 		})
 		if err != nil && !slices.Contains(mountPointsIn("/etc/fstab"), dir) {
 			errs = append(errs, fmt.Errorf("mark the mount point %s: %w", dir, err))
@@ -108,33 +113,48 @@ func Mark(dataDir string) error {
 
 // Unmark removes the marks of a data directory, whether its disks are mounted or not.
 func Unmark(dataDir string) error {
-	unmark := func(dir string) error {
-		if !isMarked(dir, dataDir) {
-			return nil
-		}
-		if err := unix.Removexattr(dir, attribute(dataDir)); err != nil {
-			return fmt.Errorf("unmark the mount point %s: %w", dir, err)
-		}
-		return durable.SyncDir(dir)
-	}
 	for _, dir := range disksOf(dataDir) {
-		_ = beneath(dir, unmark) // a hidden mark keeps nothing from starting
+		// A hidden mark keeps nothing from starting.
+		_ = beneath(dir, func(hidden string) error { return unmark(hidden, dataDir) })
 	}
 	var errs []error
 	for _, dir := range dirsOf(dataDir) {
-		errs = append(errs, unmark(dir))
+		errs = append(errs, unmark(dir, dataDir), unmark(filepath.Dir(dir), childKey(dataDir, dir)))
 	}
 	return errors.Join(errs...)
 }
 
-// attribute returns the name of a mark. Several nodes may share a disk.
-func attribute(dataDir string) string {
-	sum := sha256.Sum256([]byte(dataDir))
+func mark(dir, key string) error {
+	if isMarked(dir, key) {
+		return nil
+	}
+	if err := unix.Setxattr(dir, attribute(key), []byte(key), 0); err != nil {
+		return err
+	}
+	return durable.SyncDir(dir)
+}
+
+func unmark(dir, key string) error {
+	if !isMarked(dir, key) {
+		return nil
+	}
+	if err := unix.Removexattr(dir, attribute(key)); err != nil {
+		return fmt.Errorf("unmark %s: %w", dir, err)
+	}
+	return durable.SyncDir(dir)
+}
+
+// childKey returns the key of the mark on the parent of a mount point.
+func childKey(dataDir, mountPoint string) string { return dataDir + " on " + filepath.Base(mountPoint) }
+
+// attribute returns the name of a mark. Its key has the data directory, since several nodes may share a disk.
+func attribute(key string) string {
+	sum := sha256.Sum256([]byte(key))
 	return fmt.Sprintf("trusted.warren.disk.%x", sum[:4])
 }
 
-func isMarked(dir, dataDir string) bool {
-	_, err := unix.Getxattr(dir, attribute(dataDir), nil)
+func isMarked(dir, key string) bool {
+	_, err := unix.Getxattr(dir, attribute(key), nil)
 	return err == nil
 }
 

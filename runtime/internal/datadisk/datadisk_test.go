@@ -66,6 +66,22 @@ func TestMark(t *testing.T) {
 	}
 }
 
+func TestAutomounterRemovesMountPoint(t *testing.T) {
+	defer func(dir string) { mediaDir = dir }(mediaDir)
+	mediaDir = t.TempDir()
+	at := filepath.Join(mediaDir, "pi/SSD")
+	data := filepath.Join(at, "warren")
+	bind(t, t.TempDir(), at)
+	must(t, Mark(data))
+	must(t, check(data, false, ""))
+	must(t, errors.Join(unix.Unmount(at, unix.MNT_DETACH), os.Remove(at)))
+	if missing, ok := errors.AsType[*MissingError](check(data, false, "")); !ok || missing.MountPoint != at {
+		t.Fatalf("missing = %v, want %s", missing, at)
+	}
+	must(t, Unmark(data))
+	must(t, check(data, false, ""))
+}
+
 func TestBoundOntoItself(t *testing.T) {
 	data := t.TempDir()
 	bind(t, data, data)
