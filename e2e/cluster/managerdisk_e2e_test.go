@@ -77,12 +77,10 @@ func (c *cluster) watchDowns(at *machine) (checkNeverDown func(...*machine)) {
 
 var downEvent = regexp.MustCompile(`node/(\S+) +Down +(\d+)`)
 
-// testSickLeader damages the disk of the leader of three managers. Only that one goes down, and it comes back.
-func testSickLeader(t *testing.T, damage func(*testbed.Disk) error, mend func(m1, m2 *machine, d *testbed.Disk) error) {
-	t.Parallel()
-	c := newCluster(t)
-	m1, w, disk := c.managerOnDisk()
-	m2, m3 := c.machine("m2"), c.machine("m3")
+// leaderOnDisk starts three managers. The first one leads, and has a disk of its own and a worker.
+func (c *cluster) leaderOnDisk() (m1, m2, m3, w *machine, disk *testbed.Disk) {
+	m1, w, disk = c.managerOnDisk()
+	m2, m3 = c.machine("m2"), c.machine("m3")
 	m2.JoinAsManager(m1)
 	m3.JoinAsManager(m1)
 	c.awaitQuorum(m1, m1, m2, m3)
@@ -90,7 +88,14 @@ func testSickLeader(t *testing.T, damage func(*testbed.Disk) error, mend func(m1
 	c.Await("the worker knows all managers", func() bool {
 		return w.hasLogged(m2.APIAddress()) && w.hasLogged(m3.APIAddress())
 	})
+	return m1, m2, m3, w, disk
+}
 
+// testSickLeader damages the disk of the leader of three managers. Only that one goes down, and it comes back.
+func testSickLeader(t *testing.T, damage func(*testbed.Disk) error, mend func(m1, m2 *machine, d *testbed.Disk) error) {
+	t.Parallel()
+	c := newCluster(t)
+	m1, m2, m3, w, disk := c.leaderOnDisk()
 	checkNeverDown := c.watchDowns(m2)
 	c.succeed(damage(disk))
 	w.awaitFollowing(m2)
@@ -130,8 +135,19 @@ func TestLeaderDiskReadOnly(t *testing.T) {
 	})
 }
 
+// TestLeaderOutOfInodes fills the disk of the leader. Its tasks still serve, so no node goes down.
 func TestLeaderOutOfInodes(t *testing.T) {
-	testSickLeader(t, (*testbed.Disk).ExhaustInodes, func(_, _ *machine, d *testbed.Disk) error { return d.FreeInodes() })
+	t.Parallel()
+	c := newCluster(t)
+	m1, m2, m3, w, disk := c.leaderOnDisk()
+	checkNeverDown := c.watchDowns(m2)
+	c.succeed(disk.ExhaustInodes())
+	full := time.Now()
+	c.Await("a new leader would have missed it", func() bool { return time.Since(full) > 2*v1.DefaultDownAfter })
+	w.awaitFollowing(m2)
+	c.succeed(disk.FreeInodes())
+	w.awaitFollowing(m1)
+	checkNeverDown(m1, m2, m3, w)
 }
 
 // TestOnlyManagerStalls freezes the disk of the only manager for longer than a worker may be silent.

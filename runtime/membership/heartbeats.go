@@ -23,6 +23,7 @@ type Heartbeats struct {
 	Interval func() time.Duration
 
 	conns   *Connections
+	stalled func() bool // the disk of this manager does not respond
 	mu      sync.Mutex
 	pending map[string]int64 // the VIP revision that each node has applied, if the leader has not heard of it yet
 	applied map[string]int64 // the same of all nodes, as of their last heartbeat
@@ -31,7 +32,12 @@ type Heartbeats struct {
 }
 
 func newHeartbeats(c *Connections) *Heartbeats {
-	return &Heartbeats{conns: c, pending: map[string]int64{}, applied: map[string]int64{}, ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
+	stalled := func() bool {
+		m := c.Etcd.Load()
+		return m != nil && m.CheckStalled() != nil
+	}
+	return &Heartbeats{conns: c, stalled: stalled, pending: map[string]int64{}, applied: map[string]int64{},
+		ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
 }
 
 // A heartbeat waits for others during a part of the interval between two of them, and a call to the leader ends soon, since newer ones follow. With
@@ -47,8 +53,8 @@ func (h *Heartbeats) RecordHeartbeat(node string, applied int64) {
 		h.OnHeartbeat(node, applied)
 		return
 	}
-	// A node that depends on this store, as this manager does, could start no task. It must not look ready.
-	if m := h.conns.Etcd.Load(); m != nil && m.CheckDisk() != nil {
+	// This node no longer follows the store, so it must not look ready. Workers can turn to another manager.
+	if node == h.conns.Name && h.stalled() {
 		return
 	}
 	h.mu.Lock()
@@ -100,16 +106,23 @@ func (h *Heartbeats) send(ctx context.Context, applied map[string]int64) error {
 	if h.IsLeader() { // by now
 		return h.RecordRelayed(applied)
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
-	defer cancel()
+	err := errors.New("there is no leader")
 	for _, m := range h.conns.OtherMembers() {
-		if m.Leader {
-			leader, err := h.conns.Dial(addressOf(m))
-			if err != nil {
-				return err
+		if m.Leader || h.stalled() { // a stalled member does not learn who leads now
+			if err = h.sendTo(ctx, addressOf(m), applied); err == nil {
+				break
 			}
-			return leader.Membership.RelayHeartbeats(ctx, applied)
 		}
 	}
-	return errors.New("there is no leader")
+	return err
+}
+
+func (h *Heartbeats) sendTo(ctx context.Context, address string, applied map[string]int64) error {
+	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	manager, err := h.conns.Dial(address)
+	if err != nil {
+		return err
+	}
+	return manager.Membership.RelayHeartbeats(ctx, applied)
 }
