@@ -63,14 +63,14 @@ func (p *peers) isConnected(m *membership.Member) bool {
 }
 
 // Locate searches for the members that are not connected at their recorded addresses, and sends nothing if there are
-// none. If one of them has recovered the cluster without this member, it returns its HOST:PORT.
-func (ms *Members) Locate(ctx context.Context, hints Hints) (recoveredAt string) {
+// none. It returns the HOST:PORT of those that answer from a store without this member, which may be newer or older.
+func (ms *Members) Locate(ctx context.Context, hints Hints) (otherStores []string) {
 	if ms.peers.http == nil || ms.checkRunning() != nil {
-		return ""
+		return nil
 	}
 	missing, urls := ms.peers.candidates(hints)
 	if len(missing) == 0 {
-		return ""
+		return nil
 	}
 	answers := ms.peers.identifyAll(ctx, urls)
 	if ms.server.Leader() == 0 { // this member may have missed addresses that the others have recorded
@@ -83,14 +83,16 @@ func (ms *Members) Locate(ctx context.Context, hints Hints) (recoveredAt string)
 			if m.Name == "" || answers[url].name != m.Name {
 				continue
 			}
-			if answers[url].recovered {
-				return strings.TrimPrefix(url, "https://")
+			if answers[url].otherStore {
+				otherStores = append(otherStores, strings.TrimPrefix(url, "https://"))
+				continue
 			}
 			ms.peers.redirect(m, url)
 			break
 		}
 	}
-	return ""
+	slices.Sort(otherStores)
+	return slices.Compact(otherStores)
 }
 
 // candidates returns the missing members, and the URLs to ask.
@@ -119,9 +121,9 @@ func (p *peers) candidates(hints Hints) (missing []*membership.Member, urls []st
 
 // occupant is the manager that answers at a URL. The zero value means that none of this cluster does.
 type occupant struct {
-	name      string // from its certificate
-	members   []*membership.Member
-	recovered bool // it has a store that replaces this one
+	name       string // from its certificate
+	members    []*membership.Member
+	otherStore bool // from before or after a recovery
 }
 
 // identifyAll asks all URLs at once.
@@ -152,8 +154,8 @@ func (p *peers) identify(ctx context.Context, url string) occupant {
 	if resp.TLS == nil {
 		return occupant{}
 	}
-	o := occupant{name: resp.TLS.PeerCertificates[0].Subject.CommonName, recovered: resp.StatusCode == http.StatusGone}
-	if o.recovered {
+	o := occupant{name: resp.TLS.PeerCertificates[0].Subject.CommonName, otherStore: resp.StatusCode == http.StatusGone}
+	if o.otherStore {
 		return o
 	}
 	if resp.StatusCode != http.StatusOK || resp.Header.Get(clusterHeader) != p.clusterID() {

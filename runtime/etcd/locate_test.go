@@ -66,13 +66,15 @@ func TestLocateChecksWhoAnswers(t *testing.T) {
 		"another authority": offer(newAuthority(t, t.TempDir()), "n1"),
 		"another name":      offer(c.ca, "stranger"),
 	} {
-		recoveredAt := seeker.Members.Locate(t.Context(), hints)
-		if url := seeker.peers.others()[0].URL; recoveredAt != "" || !strings.HasSuffix(url, missing.config.Peer.Advertise) {
-			t.Errorf("a manager with %s was accepted: URL %s, recovered at %q", what, url, recoveredAt)
+		stores := seeker.Members.Locate(t.Context(), hints)
+		if url := seeker.peers.others()[0].URL; len(stores) > 0 || !strings.HasSuffix(url, missing.config.Peer.Advertise) {
+			t.Errorf("a manager with %s was accepted: URL %s, other stores %q", what, url, stores)
 		}
 	}
-	recovered := offer(c.ca, "n1")
-	eventually(t, "the recovery is noticed", func() bool {
-		return seeker.Members.Locate(t.Context(), recovered) == recovered.Addresses[0]
+	// Either may be an old machine, which must not end the search.
+	namesakes := slices.Concat(offer(c.ca, "n1").Addresses, offer(c.ca, "n1").Addresses)
+	slices.Sort(namesakes)
+	eventually(t, "both other stores are noticed", func() bool {
+		return slices.Equal(seeker.Members.Locate(t.Context(), Hints{Addresses: namesakes}), namesakes)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"time"
 
@@ -51,25 +52,54 @@ func (s *Service) SearchManagers(ctx context.Context) {
 	}
 }
 
-// locateInterval is the wait between two searches for members that may have moved, while there is no leader.
-const locateInterval = time.Second
+const (
+	// locateInterval is the wait between two searches for members that may have moved, while there is no leader.
+	locateInterval = time.Second
+	// slowLocateInterval is the wait once nothing has changed for slowLocateAfter. Each search costs TLS handshakes.
+	slowLocateInterval = 30 * time.Second
+	slowLocateAfter    = time.Minute
+)
+
+// locateBackoff slows the search for members down while there is nothing new to go by.
+type locateBackoff struct {
+	hints             etcd.Hints
+	leaderless        bool
+	changed, searched time.Time
+}
+
+// allow reports whether to search now.
+func (b *locateBackoff) allow(now time.Time, hints etcd.Hints, leaderless bool) bool {
+	if leaderless != b.leaderless || !reflect.DeepEqual(hints, b.hints) {
+		b.hints, b.leaderless, b.changed = hints, leaderless, now
+	}
+	if now.Sub(b.changed) >= slowLocateAfter && now.Sub(b.searched) < slowLocateInterval {
+		return false
+	}
+	b.searched = now
+	return true
+}
 
 // LocateMembers finds members at their new addresses, without a majority, until ctx ends. sightings returns the
 // addresses from which nodes are heard by other means.
 func (s *Service) LocateMembers(ctx context.Context, sightings func() map[string]netip.Addr) {
 	m := s.Etcd.Load()
+	var backoff locateBackoff
 	for wait := locateInterval; s.HasPeers() && delay.Sleep(ctx, wait); {
 		id := s.Identity()
 		hints := etcd.Hints{Sightings: sightings(), Addresses: slices.Concat(s.MoreManagers, id.Sought, id.Managers)}
-		// Members that find each other must not go on beside one that was recovered without them.
-		if recoveredAt := m.Members.Locate(ctx, hints); recoveredAt != "" {
-			if err := s.moveTo(recoveredAt); err != nil {
-				s.Log.Error(err, "cannot join the recovered cluster; retrying", "address", recoveredAt)
-			}
-		}
+		leaderless := m.Leadership.LeaderlessFor() > 0
 		wait = searchInterval
-		if m.Leadership.LeaderlessFor() > 0 {
+		if leaderless {
 			wait = locateInterval
+		}
+		if !backoff.allow(time.Now(), hints, leaderless) {
+			continue
+		}
+		// Members that find each other must not go on beside one that was recovered without them.
+		for _, address := range m.Members.Locate(ctx, hints) {
+			if err := s.compareStores(ctx, address); err != nil && ctx.Err() == nil {
+				s.Log.Error(err, "a manager has another store; cannot tell which is newer, retrying", "address", address)
+			}
 		}
 	}
 }
