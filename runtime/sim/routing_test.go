@@ -183,10 +183,10 @@ func TestRoutingWithoutManagers(t *testing.T) {
 		s.wait(30 * time.Second)
 		s.checkRoutes(0, "web", "web@n001", "web@n002", "web@n003")
 
-		s.messages = 0
+		s.messages, s.loss = 0, 0
 		s.wait(5 * time.Minute)
-		if s.messages > len(s.nodes) {
-			s.t.Errorf("%d messages in five idle minutes, want one from each node", s.messages)
+		if s.messages > 2*len(s.nodes) {
+			s.t.Errorf("%d messages in five idle minutes, want one renewal from each node, and its answer", s.messages)
 		}
 	})
 }

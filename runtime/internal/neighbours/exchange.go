@@ -18,6 +18,8 @@ const (
 	maxAttempts = 5
 	// renewTicks is the time between two renewals beyond the local network, for all such nodes together.
 	renewTicks = int(5 * time.Minute / TickInterval)
+	// adverseTicks is the same for the nodes whose reports keep requests away.
+	adverseTicks = int(30 * time.Second / TickInterval)
 )
 
 // Path is how the mesh reaches a node.
@@ -52,10 +54,24 @@ type peer struct {
 
 // subscription is what this node gets from a peer.
 type subscription struct {
-	report   host.NodeReport
-	digest   string // "" without a report
-	attempts int    // to subscribe; maxAttempts once that has succeeded
-	lastTick int    // of an attempt
+	report    host.NodeReport
+	digest    string // "" without a report
+	mostTasks int    // in any report so far
+	answered  bool   // the last attempt to subscribe was
+	attempts  int    // since the last answer
+	lastTick  int    // of an attempt
+}
+
+// isAdverse reports whether the report keeps requests away from a task.
+func (s *subscription) isAdverse() bool {
+	unready := slices.ContainsFunc(s.report.Tasks, func(t host.TaskReport) bool { return !t.Ready })
+	return unready || s.report.Blocked || len(s.report.Tasks) < s.mostTasks
+}
+
+// isDue reports whether to subscribe to a node beyond the local network.
+func (s *subscription) isDue(tick int) bool {
+	pending := !s.answered && s.attempts < maxAttempts
+	return pending || tick%renewTicks == 0 || tick%adverseTicks == 0 && s.isAdverse()
 }
 
 // subscriber is what a peer has got from this node.
@@ -135,7 +151,7 @@ func (e *Exchange) deliver(p *peer) {
 func (e *Exchange) subscribe(p *peer) {
 	s := &p.subscription
 	s.attempts = min(s.attempts+1, maxAttempts)
-	s.lastTick = e.ticks
+	s.answered, s.lastTick = false, e.ticks
 	e.Send(p.Address, append([]byte{typeSubscribe}, s.digest...))
 }
 
@@ -154,17 +170,21 @@ func (e *Exchange) Tick(disconnected bool, pathTo func(node string) Path) {
 		if !disconnected && p.subscriber == nil {
 			continue
 		}
-		path := pathTo(p.Name)
+		s, path := &p.subscription, pathTo(p.Name)
 		if path == Silent {
-			p.subscription.attempts = 0 // it may come back without its subscribers
+			s.answered, s.attempts = false, 0 // it may come back without its subscribers
 			continue
+		}
+		if s.attempts == maxAttempts && s.digest != "" { // warren has stopped there, and the tasks go on without it
+			*s = subscription{attempts: maxAttempts, lastTick: s.lastTick}
+			e.OnChange()
 		}
 		e.deliver(p)
 		switch {
 		case !disconnected:
 		case path == Local: // this also lets the mesh notice a dead node before requests do
 			e.subscribe(p)
-		case p.subscription.attempts < maxAttempts || e.ticks%renewTicks == 0:
+		case s.isDue(e.ticks):
 			due = append(due, p)
 		}
 	}
@@ -185,7 +205,17 @@ func (e *Exchange) Receive(from netip.Addr, message []byte) {
 		if p.subscriber.digest == "" && p.subscription.digest != "" {
 			e.subscribe(p) // it may have restarted, and forgotten its subscribers
 		}
+		if e.report != nil && p.subscriber.digest == e.digest {
+			e.Send(p.Address, []byte{typeUnchanged})
+		}
 		e.deliver(p)
+	case typeAck:
+		p.subscriber = &subscriber{digest: string(message[1:])}
+		e.deliver(p)
+	case typeUnchanged:
+		if s := &p.subscription; s.digest != "" {
+			s.answered, s.attempts = true, 0
+		}
 	case typeReport:
 		e.receiveReport(p, message)
 	}
@@ -196,10 +226,11 @@ func (e *Exchange) receiveReport(p *peer, message []byte) {
 	if !ok || !e.disconnected {
 		return
 	}
-	before := p.subscription.digest
-	p.subscription = subscription{report: report, digest: digestOf(message), attempts: maxAttempts}
-	e.subscribe(p)
-	if p.subscription.digest != before {
+	before := p.subscription
+	p.subscription = subscription{report: report, digest: digestOf(message), answered: true, lastTick: e.ticks,
+		mostTasks: max(before.mostTasks, len(report.Tasks))}
+	e.Send(p.Address, append([]byte{typeAck}, p.subscription.digest...))
+	if p.subscription.digest != before.digest {
 		e.OnChange()
 	}
 }

@@ -64,3 +64,35 @@ func TestReportsLastWhileDisconnected(t *testing.T) {
 		t.Errorf("reports = %v with managers, want none", got)
 	}
 }
+
+func TestReportFollowsRestartAndStop(t *testing.T) {
+	for _, path := range []Path{Local, Remote} {
+		self := host.Neighbour{Name: "self", Address: other.Address.Next()}
+		var reporter *Exchange
+		e, _ := newExchange()
+		e.Send = func(_ netip.Addr, message []byte) { reporter.Receive(self.Address, message) }
+		start := func(tasks ...host.TaskReport) {
+			reporter = &Exchange{Send: func(_ netip.Addr, message []byte) { e.Receive(other.Address, message) }}
+			reporter.ExchangeReports(&host.NodeReport{Tasks: tasks}, []host.Neighbour{self})
+		}
+		check := func(when string, ticks int, want ...host.TaskReport) {
+			for range ticks {
+				e.Tick(true, func(string) Path { return path })
+			}
+			if got := e.ExchangeReports(nil, []host.Neighbour{other})[other.Name].Tasks; !reflect.DeepEqual(got, want) {
+				t.Fatalf("path %d, %s: tasks = %v, want %v", path, when, got, want)
+			}
+		}
+		unready, ready := host.TaskReport{Address: other.Address}, host.TaskReport{Address: other.Address, Ready: true}
+		start(unready)
+		for range renewTicks {
+			check("unchanged", 1, unready)
+		}
+		start()
+		check("restarted without the task", adverseTicks)
+		start(ready)
+		check("restarted with the task", adverseTicks, ready)
+		reporter = &Exchange{}
+		check("stopped", renewTicks+maxAttempts)
+	}
+}

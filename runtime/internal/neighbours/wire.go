@@ -12,8 +12,10 @@ import (
 // The first byte of a message is its type. Unknown types are ignored.
 const (
 	typePing      = 'P' // has no content, and only gives the mesh a packet to which it expects a reply
-	typeSubscribe = 'S' // has the digest of the last report that the sender got, if any, and so acknowledges that
+	typeSubscribe = 'S' // has the digest of the last report that the sender got, if any
 	typeReport    = 'R' // has a byte for Blocked, and then the tasks
+	typeUnchanged = 'U' // answers a subscription that has the digest of the present report
+	typeAck       = 'A' // has the digest of the report that it answers
 )
 
 // The layout of a task in a report.
