@@ -39,7 +39,7 @@ func TestRoutingAroundFaults(t *testing.T) {
 	}
 
 	b.shell("nft 'add table ip own; add chain ip own through { type filter hook forward priority 0; policy drop; }'")
-	awaitAvoided("b is blocked")
+	c.awaitAnswers("b is blocked", a.NetNS, webAddress, webOnA)
 	c.awaitAnswers("the blocked node itself", b.NetNS, webAddress, webs)
 	if got := c.lookup(webOnA[0], webOnB.Metadata.Name+".web.warren"); got != webOnB.Status.Address {
 		t.Errorf("the name of the blocked task resolves to %q, want %s", got, webOnB.Status.Address)

@@ -95,13 +95,15 @@ func (v localView) correct(vip *v1.VIP) host.Service {
 	s.Unready = v.reachable(v.relocate(s.Name, s.Unready))
 	s.Others = without(s.Others, func(address string) bool { return v.reused(s.Name, address) })
 	listed := v.relocate(s.Name, s.Backends)
-	best := rankAbsent
-	for _, b := range listed {
-		best = max(best, v.rank(s.Name, b))
+	best := v.bestRank(s.Name, listed)
+	// Unlisted tasks are a last resort: the leader may be holding them back, as in a BlueGreen update.
+	if best < rankBlocked {
+		listed = v.withSuccessors(s.Name, listed)
+		best = v.bestRank(s.Name, listed)
 	}
 	// The last backends stay whatever their rank: they may be back before a client gives up.
 	s.Backends = without(listed, func(b v1.Backend) bool { return v.rank(s.Name, b) < best })
-	if own := v.ready[s.Name]; best < rankServing && len(own) > 0 {
+	if own := v.ready[s.Name]; best < rankBlocked && len(own) > 0 {
 		s.Backends, best = own, rankServing
 	}
 	for _, b := range listed {
@@ -117,6 +119,29 @@ func (v localView) correct(vip *v1.VIP) host.Service {
 		}
 	}
 	return s
+}
+
+func (v localView) bestRank(service string, all []v1.Backend) rank {
+	best := rankAbsent
+	for _, b := range all {
+		best = max(best, v.rank(service, b))
+	}
+	return best
+}
+
+// withSuccessors adds the ready tasks that other nodes report in the slots of the listed ones.
+func (v localView) withSuccessors(service string, listed []v1.Backend) []v1.Backend {
+	all := slices.Clip(listed)
+	for _, b := range listed {
+		for _, t := range v.neighbours[b.Node].inSlotOf(service, b) {
+			b.Address = t.Address.String()
+			known := slices.ContainsFunc(all, func(o v1.Backend) bool { return o.Address == b.Address })
+			if !known && v.rank(service, b) >= rankBlocked {
+				all = append(all, b)
+			}
+		}
+	}
+	return all
 }
 
 // reachable returns the tasks on nodes that are neither silent nor blocked, or all if there are none.

@@ -27,13 +27,18 @@ func blocks(s *v1.NodeStatus, traffic v1.Traffic) bool {
 func (c Controller) neighbours(tx *control.Tx, own map[string]localTask) map[string]neighbour {
 	nodes := control.List[v1.Node](tx)
 	reports := c.exchangeReports(tx, nodes, own)
+	// A blockage may concern only connections from outside the cluster. If all nodes have such a firewall and avoided
+	// each other, each would be left with its own tasks.
+	self, isMember := control.Get[v1.Node](tx, c.Node)
+	blockedHere := isMember && blocks(&self.Status, v1.TrafficTasks)
 	all := map[string]neighbour{}
 	for _, n := range nodes {
 		name := n.Metadata.Name
 		report, reported := reports[name]
 		if !reported {
-			report.Blocked = name != c.Node && blocks(&n.Status, v1.TrafficTasks)
+			report.Blocked = blocks(&n.Status, v1.TrafficTasks)
 		}
+		report.Blocked = report.Blocked && !blockedHere
 		if reported || report.Blocked {
 			subnet, _ := netip.ParsePrefix(n.Status.Subnet)
 			all[name] = neighbour{subnet: subnet, blocked: report.Blocked, reported: reported, tasks: report.Tasks}
@@ -92,14 +97,25 @@ func reportOf(self *v1.Node, tasks map[string]localTask) *host.NodeReport {
 	return report
 }
 
-// find returns the reported task that stands for a backend: itself, or its successor if only that is ready or left.
+// inSlotOf returns the reported tasks in the slot of a backend.
 // An address outside the node's subnet does not count, as it does not for the leader.
-func (n neighbour) find(service string, b v1.Backend) (best host.TaskReport, found bool) {
+func (n neighbour) inSlotOf(service string, b v1.Backend) (tasks []host.TaskReport) {
 	replica := host.ReplicaOf(service, b.Slot).Hash()
 	for _, t := range n.tasks {
-		switch {
-		case t.Replica != replica || !n.subnet.Contains(t.Address):
-		case !found, t.Ready && !best.Ready, t.Ready == best.Ready && t.Address.String() == b.Address:
+		if t.Replica == replica && n.subnet.Contains(t.Address) {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
+}
+
+// find returns the reported task that stands for a backend: itself, or its successor if only that is left.
+func (n neighbour) find(service string, b v1.Backend) (best host.TaskReport, found bool) {
+	for _, t := range n.inSlotOf(service, b) {
+		if t.Address.String() == b.Address {
+			return t, true
+		}
+		if !found || t.Ready && !best.Ready {
 			best, found = t, true
 		}
 	}

@@ -30,8 +30,8 @@ type service struct {
 	name  string
 	vip   netip.Addr // invalid if it has none
 	ports []v1.ServicePort
-	tasks []task // that the names of the service stand for
-	named []task // whose own names resolve
+	tasks []task // that get the requests for the service
+	named []task // with those on blocked nodes, which their peers still have to find
 	// aliases are more names of the service. taskAliases are those of them that stand for its tasks.
 	aliases, taskAliases []string
 	allPorts             bool   // its own tasks get their own address instead of the virtual IP
@@ -240,7 +240,10 @@ func (s *service) isTaskAlias(name string) bool {
 // parse parses what precedes the service in a name: [_PORT.][_PROTOCOL.][tasks|SLOT|TASK]. It reports whether such a name exists.
 func (g *target) parse(s *service, name, before string) bool {
 	*g = target{service: s, tasks: s.tasks, ports: s.ports}
-	g.perTask = !s.vip.IsValid() || s.isTaskAlias(strings.TrimPrefix(name[len(before):], "."))
+	g.perTask = !s.vip.IsValid()
+	if s.isTaskAlias(strings.TrimPrefix(name[len(before):], ".")) {
+		g.perTask, g.tasks = true, s.named
+	}
 	var ports []string
 	for strings.HasPrefix(before, "_") {
 		var label string
@@ -254,6 +257,7 @@ func (g *target) parse(s *service, name, before string) bool {
 func (g *target) selectTasks(name string) bool {
 	g.perTask = true
 	if name == "tasks" {
+		g.tasks = g.service.named
 		return true
 	}
 	g.tasks = nil

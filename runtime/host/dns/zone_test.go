@@ -96,3 +96,17 @@ func TestAnswers(t *testing.T) {
 		t.Errorf("%v; got\n%s", err, got.String())
 	}
 }
+
+func TestPeersFindBlockedTasks(t *testing.T) {
+	s := newService(host.Service{Name: "db", Blocked: []v1.Backend{backend("db-2-1", 2, "10.0.2.5")},
+		VIPSpec: v1.VIPSpec{TaskAliases: []string{"peers"}, Backends: []v1.Backend{backend("db-1-1", 1, "10.0.1.5")}}})
+	for _, c := range []struct {
+		name, before string
+		want         int
+	}{{"db", "", 1}, {"tasks.db", "tasks", 2}, {"peers", "", 2}, {"db-2.db", "db-2", 1}} {
+		var found target
+		if !found.parse(s, c.name, c.before) || len(found.tasks) != c.want {
+			t.Errorf("%s stands for %v, want %d tasks", c.name, found.tasks, c.want)
+		}
+	}
+}
