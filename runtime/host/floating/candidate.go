@@ -77,9 +77,16 @@ func (c *candidate) step(conn *arpConn, f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.conn == conn {
+		c.election.Resume(time.Now(), c.isAssigned)
 		f()
 		c.settle()
 	}
+}
+
+// isAssigned reports whether the kernel has the address now. If that is unknown, it is safer to stand by.
+func (c *candidate) isAssigned() bool {
+	m, err := readMachine(c.label)
+	return err == nil && m.holds(c.conn.link.index, c.address)
 }
 
 // settle follows each call of the election: it sets the timer, and reports what has changed.

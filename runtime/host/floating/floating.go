@@ -109,6 +109,7 @@ func (a *Addresses) Close() {
 		if c.conn == nil {
 			continue
 		}
+		c.election.Resume(time.Now(), c.isAssigned)
 		if c.election.Holding() {
 			c.Hold()
 		}

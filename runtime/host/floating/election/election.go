@@ -112,6 +112,18 @@ func (e *Election) Adopt(now time.Time) {
 	e.holder, e.due = &holder{renewed: now, probes: conflictProbes}, now
 }
 
+// Resume makes a holder that has stood still follow the kernel, since another process may have kept the address or
+// handed it over. assigned reports whether the machine has the address, and is called only after a missed renewal.
+func (e *Election) Resume(now time.Time, assigned func() bool) {
+	switch {
+	case e.holder == nil || now.Sub(e.holder.renewed) < 2*renewInterval:
+	case assigned():
+		e.Adopt(now)
+	default:
+		e.release(now, MAC{})
+	}
+}
+
 // Due returns when Tick has to be called. Each method may change that.
 func (e *Election) Due() time.Time { return e.due }
 

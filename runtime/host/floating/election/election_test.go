@@ -320,3 +320,20 @@ func TestPause(t *testing.T) {
 		t.Error("it has kept the address without asking")
 	}
 }
+
+// TestResume checks that a holder that has stood still accepts what the keeper has done with the address.
+func TestResume(t *testing.T) {
+	for _, pause := range []time.Duration{25 * time.Second, time.Hour} {
+		for _, kept := range []bool{false, true} {
+			now, link := time.Unix(1e9, 0), &recorder{}
+			e := election.New(link, election.MAC{2}, netip.MustParseAddr("192.0.2.1"), now)
+			e.Adopt(now)
+			now, link.held = now.Add(pause), kept
+			e.Resume(now, func() bool { return link.held })
+			e.Tick(now)
+			if link.held != kept || e.Holding() != kept {
+				t.Errorf("after %s: assigned = %t, holding = %t, want %t", pause, link.held, e.Holding(), kept)
+			}
+		}
+	}
+}
