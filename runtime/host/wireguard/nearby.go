@@ -2,16 +2,17 @@ package wireguard
 
 import "time"
 
-// nearbyRetry is the pause between two rounds for a silent peer on the local network.
+// nearbyRetry is the pause between two tries for a silent peer on the local network.
 const nearbyRetry = 5 * time.Second
 
-// retryNearby gives a round to the silent peers that were last heard on the local network. Without managers, nothing
-// else says that they are back, and their tasks would get no requests until their turn.
-func (t *topology) retryNearby(now time.Time) {
-	for _, p := range t.peers {
-		waiting := p.silent && !p.essential && now.Sub(p.tryUntil) >= nearbyRetry
-		if waiting && onSameNetwork(t.uplinks, p.endpoint) {
-			p.once = true
-		}
-	}
+// nearbyDue reports whether to try a silent peer where it was last heard, if that is on the local network. Without
+// managers, nothing else says that it is back, and its tasks would get no requests until its turn.
+func (p *peer) nearbyDue(now time.Time, uplinks []uplink) bool {
+	waiting := p.silent && !p.essential && now.Sub(p.tryUntil) >= nearbyRetry
+	return waiting && onSameNetwork(uplinks, p.endpoint)
+}
+
+// startNearbyTry begins that try. It is no round, whose other endpoints and probes of the relay may be metered.
+func (p *peer) startNearbyTry(now time.Time) {
+	p.tried, p.tryUntil, p.repeating = p.endpoint, now.Add(endpointTimeout), true
 }

@@ -34,6 +34,7 @@ type tries struct {
 	round     []netip.AddrPort // the endpoints that the present round has left
 	rounds    int              // since the peer was last heard directly
 	tryUntil  time.Time        // end of the present try
+	lastRound time.Time        // when it began
 	nextRound time.Time
 	once      bool // a round is due, whatever the backoff says
 	invited   bool // the peer has asked for that round, and is not asked back: the two would never slow down
@@ -69,7 +70,7 @@ func (p *peer) roundDue(by time.Time) bool {
 // startTry returns the next endpoint, and whether to ask the peer to try as well. search adds the local network to a round.
 func (p *peer) startTry(now time.Time, uplinks []uplink, search bool) (at netip.AddrPort, ask bool) {
 	if len(p.round) == 0 {
-		p.round = p.newRound(uplinks, search)
+		p.round, p.lastRound = p.newRound(uplinks, search), now
 	}
 	at, ask = p.round[0], !p.invited
 	p.round, p.tryUntil, p.repeating = p.round[1:], now.Add(endpointTimeout), true
@@ -117,6 +118,9 @@ func (m *Mesh) tryDirect(p *peer, now time.Time) {
 		} else if p.silent {
 			m.probe(p, relay, pingText, 0)
 		}
+	case m.disconnected && p.nearbyDue(now, m.uplinks):
+		p.startNearbyTry(now)
+		m.resetPeer(p, direct, m.directConfig(p, p.tried))
 	case p.repeating && !p.keptOpen && !p.roundDue(now.Add(firstRetry)): // WireGuard would go on for 90 s
 		p.repeating = false
 		m.resetPeer(p, direct, m.directConfig(p, p.tried))
@@ -141,7 +145,7 @@ func (t *topology) takeTurn(now time.Time) {
 	}
 	var next *peer
 	for _, p := range t.peers {
-		if p.silent && !p.essential && (next == nil || p.tryUntil.Before(next.tryUntil)) {
+		if p.silent && !p.essential && (next == nil || p.lastRound.Before(next.lastRound)) {
 			next = p
 		}
 	}

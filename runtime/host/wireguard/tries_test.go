@@ -124,3 +124,26 @@ func TestSearch(t *testing.T) {
 		t.Errorf("a round is %v, want %v", got, want)
 	}
 }
+
+// TestNearbyTry: a silent neighbour is tried on the local network alone, and keeps its turn for a whole round.
+func TestNearbyTry(t *testing.T) {
+	uplinks := []uplink{{networks: []netip.Prefix{netip.MustParsePrefix("192.168.1.2/24")}}}
+	far, near := unreachable(), unreachable()
+	for i, p := range []*peer{far, near} {
+		p.silent, p.rounds, p.endpoint = true, silentRounds, p.want.Endpoints[i]
+	}
+	far.startTry(at(0), uplinks, false)
+	now := at(time.Hour)
+	if far.nearbyDue(now, uplinks) || !near.nearbyDue(now, uplinks) {
+		t.Fatal("want a try for the neighbour only")
+	}
+	near.startNearbyTry(now)
+	if near.tried != near.endpoint || near.roundDue(now) || near.nearbyDue(near.tryUntil, uplinks) {
+		t.Errorf("tried %s with %+v, want one try of %s", near.tried, near.tries, near.endpoint)
+	}
+	top := topology{peers: map[string]*peer{"far": far, "near": near}}
+	top.takeTurn(now)
+	if !near.roundDue(now) {
+		t.Error("the neighbour has lost its turn")
+	}
+}

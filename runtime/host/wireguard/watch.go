@@ -69,9 +69,6 @@ func (m *Mesh) check(now time.Time) time.Duration {
 	m.unmute(now)
 	m.watchRelay(now)
 	m.takeTurn(now)
-	if m.disconnected {
-		m.retryNearby(now)
-	}
 	busy, changed := m.rotateKey(now), false
 	busy = m.checkHandshakes(now) || busy
 	for _, w := range m.want.Peers {
