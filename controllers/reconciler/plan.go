@@ -104,6 +104,9 @@ func makePlan(w observed) plan {
 	d.learnImageVolumes()
 	if d.resolving && d.image.Digest == "" { // a task that gets no node resolves nothing
 		d.resolving = slices.ContainsFunc(d.liveTasks(), func(t *v1.Task) bool {
+			if d.onFaultyDisk(t) {
+				return false
+			}
 			return !d.outdated(t) && (t.Spec.Node != "" || !d.spare(t) && !d.unreachable(t))
 		})
 	}

@@ -66,19 +66,20 @@ func (u *update) failure() string {
 			far += 2
 		}
 	}
-	excused := slices.ContainsFunc(u.waits, func(t *v1.Task) bool { return u.examine(t).Excused })
-	is := fmt.Sprint(u.attempt(), u.rollout.Step, u.paused(), excused, u.isUnplaceable())
+	waits := slices.DeleteFunc(slices.Clone(u.waits), u.unreachable)
+	excused := slices.ContainsFunc(waits, func(t *v1.Task) bool { return u.examine(t).Excused })
+	is := fmt.Sprint(u.attempt(), u.rollout.Step, u.paused(), excused, u.isUnplaceable(), len(waits) < len(u.waits))
 	var last *v1.Task // the one without progress for the longest time
 	var still time.Duration
-	for _, t := range u.waits {
+	for _, t := range waits {
 		far += startProgress(t)
-		fetches = fetches || t.Status.Reason == v1.ReasonDependency || v1.FetchesImage(t) || u.unreachable(t)
+		fetches = fetches || t.Status.Reason == v1.ReasonDependency || v1.FetchesImage(t)
 		if own := u.up.stuckFor(t, is, u.now); last == nil || own > still {
 			last, still = t, own
 		}
 	}
 	left := time.Duration(*u.how.ProgressDeadline) - min(u.up.unchangedFor(u.svc.Metadata.Name, is, far, u.now), still)
-	if len(u.waits) == 0 || u.up == nil || u.paused() {
+	if len(waits) == 0 || u.up == nil || u.paused() {
 		return ""
 	}
 	if left > 0 || fetches || excused { // a slow network may take as long as it needs

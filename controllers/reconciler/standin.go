@@ -93,7 +93,11 @@ func (d *planner) failsWithDisk(s slot, t *v1.Task) bool {
 
 // shouldLeaveDisk reports whether the successor of a task has to look for another node, since its own takes none.
 func (w *observed) shouldLeaveDisk(t *v1.Task) bool {
-	return v1.DiskFaultOf(w.named[t.Spec.Node]).PreventsTasks() && !w.stopsFirst() && w.mayLeaveNode(t)
+	return w.onFaultyDisk(t) && !w.stopsFirst() && w.mayLeaveNode(t)
+}
+
+func (w *observed) onFaultyDisk(t *v1.Task) bool {
+	return v1.DiskFaultOf(w.named[t.Spec.Node]).PreventsTasks()
 }
 
 // mayLeaveNode reports whether nothing ties a task to its node, and there is another one.

@@ -32,7 +32,7 @@ func (u *update) assess() (filled bool) {
 		case t == nil:
 			filled = false
 		case u.mustMove(t): // it is replaced for another reason
-		case u.outdated(t) && u.unreachable(t):
+		case u.outdated(t) && (u.unreachable(t) || u.onFaultyDisk(t)):
 			away = append(away, s)
 		case u.outdated(t) && t.Status.Ready:
 			old = append(old, s)
@@ -82,7 +82,7 @@ func (u *update) run() {
 		}
 		return
 	}
-	most := u.how.Parallelism - busy
+	most := u.how.Parallelism - busy + u.bypassFaultyDisks()
 	if forward {
 		if u.paused() {
 			u.pause("a user paused it; to continue: warrenctl rollout resume service/" + u.svc.Metadata.Name)
@@ -100,6 +100,19 @@ func (u *update) run() {
 	for _, s := range u.next[:min(most, len(u.next))] {
 		u.replaceOutdated(s)
 	}
+}
+
+// bypassFaultyDisks returns how many more tasks may be replaced, since as many new ones only wait for a disk. Tasks on
+// such disks get no extra turns, or all of them would stop at once when it works again.
+func (u *update) bypassFaultyDisks() int {
+	stuck, others := 0, 0
+	for _, t := range u.waits {
+		stuck += oneIf(v1.DiskFaultOf(u.named[u.awaitedNode(t)]).PreventsTasks())
+	}
+	for _, s := range u.next {
+		others += oneIf(stuck > 0 && !u.onFaultyDisk(u.tasks[s]))
+	}
+	return min(stuck, others)
 }
 
 // orphaned replaces a task that should follow its predecessor on a node, if the predecessor is gone or has to move, or the
@@ -153,9 +166,12 @@ func (w *observed) untilSettled(t *v1.Task, need time.Duration) time.Duration {
 	return max(w.untilHealthy(t, need), w.standby(t))
 }
 
-// unreachable reports whether a task waits for a node that is down. It does not hold up the update, and does not fail it.
-func (w *observed) unreachable(t *v1.Task) bool {
-	return v1.Nodes{ByName: w.named, Volume: w.volume}.Awaited(w.svc, t) != ""
+// unreachable reports whether a task waits for a node that is down or cannot write. It does not hold up the update, and
+// does not fail it.
+func (w *observed) unreachable(t *v1.Task) bool { return w.awaitedNode(t) != "" }
+
+func (w *observed) awaitedNode(t *v1.Task) string {
+	return v1.Nodes{ByName: w.named, Volume: w.volume}.Awaited(w.svc, t)
 }
 
 // replaceOutdated replaces an outdated task. It runs until its successor is healthy, unless another task of the slot does that.

@@ -29,7 +29,7 @@ type checker struct {
 	joined     map[string]time.Time       // when a node registered
 	names      map[string]int64           // all task names ever used, with their UIDs
 	slots      map[string]map[string]bool // the live tasks of each slot
-	nodeWanted map[string]time.Time       // when a user last changed a node
+	nodeWanted map[string]time.Time       // when a user or its disk last changed a node
 	used       map[string]v1.ResourceList // reserved on each node by tasks that have not ended
 	ended      map[string]int             // how often a task had been started when it ended for good
 	gone       map[string]time.Time       // when a task was deleted, by incarnation
@@ -127,7 +127,7 @@ func (c *checker) node(n *v1.Node) {
 		c.heard[name], c.joined[name] = c.w.now, c.w.now // registration counts as a heartbeat
 	} else {
 		c.mayChange(old, n, name)
-		if old.Spec != n.Spec || !v1.SamePlacementAttributes(old, n) {
+		if old.Spec != n.Spec || old.Status.DiskFault != n.Status.DiskFault || !v1.SamePlacementAttributes(old, n) {
 			c.nodeWanted[name] = c.w.now
 		}
 	}

@@ -190,7 +190,8 @@ func (w *Cluster) newNode(name string) {
 	n.skew = w.someSkew(w.Skew)
 	n.connect(w.managers.all[w.rng.IntN(len(w.managers.all))])
 	n.machine = fake.New(func() time.Time { return w.now.Add(n.skew) })
-	n.machine.StepTime = func() time.Duration { return w.upTo(w.StepTime) + n.stalledFor() }
+	n.machine.StepTime = func() time.Duration { return w.upTo(w.StepTime) }
+	n.machine.Stall = n.stalledFor
 	n.machine.OnChange = n.changed
 	n.machine.Name = name
 	n.plug()

@@ -191,7 +191,7 @@ func (w scenario) fault() {
 	case 14:
 		w.FailReadiness(n)
 	case 15:
-		w.FailDisk(n, []v1.DiskFaultReason{v1.DiskReadOnly, v1.DiskNoSpace}[w.rng.IntN(2)], w.upTo(30*time.Second))
+		w.FailDisk(n, []v1.DiskFaultReason{v1.DiskReadOnly, v1.DiskNoSpace, v1.DiskStalled}[w.rng.IntN(3)], w.upTo(30*time.Second))
 	case 16:
 		w.StopAgent(n, w.upTo(30*time.Second))
 	}

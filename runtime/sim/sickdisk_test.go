@@ -77,8 +77,8 @@ func TestUpdateBesideSickDisk(t *testing.T) {
 				run(t, s.Cluster, 22*time.Minute)
 				app := s.check.services["app"]
 				if st := app.Status; app.Spec.Image != "hello:2" || st.Updated != 3 || st.Ready != 3 {
-					t.Fatalf("%s has %d tasks updated and %d ready, want hello:2 and 3: %+v%s",
-						app.Spec.Image, st.Updated, st.Ready, st.Rollout, s.describe())
+					t.Fatalf("%s has %d tasks updated and %d ready, want hello:2 and 3: %+v",
+						app.Spec.Image, st.Updated, st.Ready, st.Rollout)
 				}
 			})
 		}

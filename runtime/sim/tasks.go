@@ -171,7 +171,7 @@ func (c *checker) leave(t *v1.Task) {
 func (c *checker) checkSlot(t *v1.Task) {
 	k := slotKey(t)
 	for _, name := range meta.SortedKeys(c.slots[k]) {
-		if t.Metadata.Annotations["warren.io/stands-in-for"] == name && len(c.slots[k]) == 2 {
+		if len(c.slots[k]) == 2 && c.isInTrouble(c.tasks[name].Spec.Node) {
 			continue
 		}
 		if other := c.tasks[name]; name != t.Metadata.Name && (len(c.slots[k]) > 2 || !c.drained(other.Spec.Node) && !c.surpassed(other, t) && !c.misplaced(other) && !c.isMoving(other, t)) {
@@ -186,6 +186,15 @@ func (c *checker) surpassed(t, next *v1.Task) bool {
 	s := c.services[t.Spec.Service]
 	older := t.Spec.TemplateHash != next.Spec.TemplateHash || t.Status.ImageDigest != next.Spec.ImageDigest
 	return s != nil && (older || slices.ContainsFunc(s.Spec.DependsOn, func(d v1.Dependency) bool { return d.Restart }))
+}
+
+// isInTrouble reports whether a node is down or has a disk fault, as far as the leader knows.
+func (c *checker) isInTrouble(node string) bool {
+	n := c.nodes[node]
+	if n == nil {
+		return node != ""
+	}
+	return n.Status.State == v1.NodeDown || n.Status.DiskFault.Reason != "" || !c.known(c.turned[node]) || !c.known(c.nodeWanted[node])
 }
 
 // drained reports whether a node is drained as far as the leader knows.

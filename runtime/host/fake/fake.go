@@ -49,6 +49,8 @@ type Hooks struct {
 	ChooseAddress func(name string, free []netip.Addr) (address netip.Addr, kept bool)
 	// StartFails reports whether the present start fails.
 	StartFails func() bool
+	// Stall returns how long the present start has to wait for the disk.
+	Stall func() time.Duration
 	// Behavior returns what happens to a task; nil means that nothing goes wrong.
 	Behavior func(host.Task) Behavior
 	// OnStart is called for each attempt that may start a process, OnStop for each task whose process is asked to stop.

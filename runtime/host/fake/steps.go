@@ -165,6 +165,10 @@ func (m *Machine) create(b *container) {
 	fail := func(phase host.Phase, reason, message string) {
 		b.Phase, b.ExitedAt, b.Reason, b.Message = phase, m.Now(), reason, message
 	}
+	if m.Stall != nil && m.Stall() > 0 {
+		b.nextStep = m.after(m.Stall())
+		return
+	}
 	if b.behavior.Rejected {
 		fail(host.Rejected, host.ReasonInvalidSpec, "as it was told to")
 		return
