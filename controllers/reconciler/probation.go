@@ -18,6 +18,9 @@ func (u *update) examine(t *v1.Task) rollback.Evidence {
 func (u *update) failing() (out []*v1.Task) {
 	for _, t := range slices.Concat(u.waits, u.fresh) {
 		if u.unreachable(t) {
+			if u.onFaultyDisk(t) {
+				u.examine(t) // so that its failures are still excused when the disk works again
+			}
 			continue
 		}
 		e := u.examine(t)

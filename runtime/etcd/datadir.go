@@ -203,6 +203,9 @@ func (d *dataDir) checkFree(need int64) error {
 func (d *dataDir) checkCommit(ops []store.Op) error {
 	err := d.checkFree(d.MinFree)
 	if errors.Is(err, store.ErrNoSpace) && d.AllowOnLowSpace != nil && d.AllowOnLowSpace(ops) {
+		if bytes, _, _ := d.free(); bytes >= d.MinFree/2 {
+			return nil // even without inodes: the files that it grows exist
+		}
 		return d.ensureFree(d.MinFree / 2)
 	}
 	return err

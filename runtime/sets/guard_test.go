@@ -91,7 +91,7 @@ func TestAbandonedVolumes(t *testing.T) {
 		{"still mounted", project, []string{"uploads:/data'", "media:/data', './uploads:/old'"}, nil, ""},
 		{"imported", project, []string{"uploads", "media"}, meta.New[v1.Volume]("shop-dir-media"), ""},
 		{"kept on a node", project, []string{"uploads", "media"}, keeps, ""},
-		{"written by hand", own, []string{"uploads", "media"}, nil, ""},
+		{"written by hand", own, []string{"uploads", "media"}, nil, "leaves the data in volume uploads behind"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newStore()
