@@ -148,7 +148,7 @@ func (w *observed) isAbandoned(data v1.HostData) bool {
 func (d *planner) tieToHome(t *v1.Task, s slot) {
 	t.Spec.HostData = d.expectedData(s)
 	switch home := d.home(s); {
-	case home == "", d.dataElsewhere(t, home):
+	case home == "", len(t.Spec.HostData) > 0 && d.dataElsewhere(t, home):
 	case d.keepsApart(t):
 		t.Metadata.Annotate(v1.AnnotationFollowsOn, home)
 	default:

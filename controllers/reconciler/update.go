@@ -103,8 +103,11 @@ func (u *update) run() {
 }
 
 // bypassFaultyDisks returns how many more tasks may be replaced, since as many new ones only wait for a disk. Tasks on
-// such disks get no extra turns, or all of them would stop at once when it works again.
+// such disks get no extra turns, or all of them would be replaced at once when it works again.
 func (u *update) bypassFaultyDisks() int {
+	if u.stopsFirst() || slices.ContainsFunc(u.waits, u.keepsApart) { // a second replica would be down
+		return 0
+	}
 	stuck, others := 0, 0
 	for _, t := range u.waits {
 		stuck += oneIf(v1.DiskFaultOf(u.named[u.awaitedNode(t)]).PreventsTasks())
@@ -125,7 +128,8 @@ func (u *update) orphaned() bool {
 			continue
 		}
 		followsInVain := on != u.home(s) && (old == nil || u.mustMove(old) || u.shouldLeaveDisk(old))
-		if followsInVain || u.dataElsewhere(t, on) {
+		mayFollowVolume := on != u.home(s) || len(u.expectedData(s)) > 0
+		if followsInVain || mayFollowVolume && u.dataElsewhere(t, on) {
 			u.replace(s, happened("the task that it was meant to replace does not stay on its node"))
 			return true
 		}

@@ -61,18 +61,19 @@ func (s *Cache) departingWriters(tx *control.Tx) map[string][]*v1.Task {
 	return s.departing
 }
 
-// handingOver returns the tasks on the node whose services have given a host path to the newer service of t. Their
-// updates have yet to stop them.
+// handingOver returns the tasks on the node whose services have given a host path to that of t, which has not
+// written it before. Their updates have yet to stop them.
 func (p *nodeInfo) handingOver(tx *control.Tx, t *v1.Task) (all []*v1.Task) {
 	for _, data := range p.node.Status.HostData {
-		if !slices.Contains(t.Spec.HostData, data.Path) {
+		own := v1.HostData{Path: data.Path, Service: t.Spec.Service, Slot: t.Spec.Slot}
+		if !slices.Contains(t.Spec.HostData, data.Path) || slices.Contains(p.node.Status.HostData, own) {
 			continue
 		}
 		if svc, ok := control.Get[v1.Service](tx, data.Service); !ok || slices.Contains(svc.Spec.DataPaths(), data.Path) {
 			continue
 		}
 		for _, old := range p.services[data.Service] {
-			if old.Metadata.UID < t.Metadata.Owner.UID && slices.Contains(old.Spec.DataPaths(), data.Path) {
+			if slices.Contains(old.Spec.DataPaths(), data.Path) {
 				all = append(all, old)
 			}
 		}

@@ -24,13 +24,6 @@ func (m *machine) awaitReadyReason(node, reason string) {
 	})
 }
 
-func mustSucceed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // TestShortAbsences keeps nodes away for longer than downAfter in ways that must restart nothing.
 func TestShortAbsences(t *testing.T) {
 	t.Parallel()
@@ -54,24 +47,24 @@ func TestShortAbsences(t *testing.T) {
 	}
 
 	for range 2 {
-		mustSucceed(t, w.Cut())
+		c.succeed(w.Cut())
 		m.AwaitNodes(v1.NodeDown, "w")
 		c.Await("a stand-in waits", func() bool { return len(harness.Items[v1.Task](m, "tasks")) == 3 })
-		mustSucceed(t, w.Heal())
+		c.succeed(w.Heal())
 		check("the link of a task with nowhere to go drops")
 	}
 
 	m.Apply(fmt.Sprintf(service, 2))
-	mustSucceed(t, w.Warren("stop").Run())
+	c.succeed(w.Warren("stop").Run())
 	<-w.Exited
 	m.awaitReadyReason("w", v1.ReasonStopped)
 	w.Start("run")
 	check("warren is stopped")
 	c.Await("the stop is forgotten", func() bool { return !strings.Contains(m.Ctl("get", "node/w", "-o", "yaml"), "stopped:") })
 
-	mustSucceed(t, m.Cut())
+	c.succeed(m.Cut())
 	m.awaitReadyReason("w", v1.ReasonIsolated)
-	mustSucceed(t, m.Heal())
+	c.succeed(m.Heal())
 	check("the manager is unplugged")
 }
 
@@ -82,7 +75,7 @@ func TestHostDataOnNewMachine(t *testing.T) {
 	m, w := c.machine("m"), c.machine("w")
 	top := t.TempDir()
 	data, saved, spool := filepath.Join(top, "data"), filepath.Join(top, "saved"), filepath.Join(top, "spool")
-	mustSucceed(t, errors.Join(os.Mkdir(data, 0o777), os.Mkdir(spool, 0o777)))
+	c.succeed(errors.Join(os.Mkdir(data, 0o777), os.Mkdir(spool, 0o777)))
 	w.Flags = []string{"--allow-host-path", top}
 	m.StartManager(w.Flags...)
 	m.AwaitNodes(v1.NodeReady, "m")
@@ -102,11 +95,18 @@ spec:
 `, data, spool), "--wait")
 	m.Ctl("node", "uncordon", "m")
 	m.Ctl("restart", "service/db", "--wait") // on its own machine a path may be empty
-	m.awaitTasks(1, "w")
+	before := m.awaitTasks(1, "w")[0]
 
-	mustSucceed(t, w.Reboot())
+	// An earlier release has left no marks.
+	c.succeed(w.Warren("stop", "--tasks").Run())
 	<-w.Exited
-	mustSucceed(t, errors.Join(os.RemoveAll(w.DataDir), os.Rename(data, saved), os.Mkdir(data, 0o777)))
+	c.succeed(os.RemoveAll(filepath.Join(w.DataDir, "host-paths")))
+	w.Start(append([]string{"run"}, w.Flags...)...)
+	c.Await("the task runs again", func() bool { return m.awaitTasks(1, "w")[0].Status.PID != before.Status.PID })
+
+	c.succeed(w.Reboot())
+	<-w.Exited
+	c.succeed(errors.Join(os.RemoveAll(w.DataDir), os.Rename(data, saved), os.Mkdir(data, 0o777)))
 	m.AwaitNodes(v1.NodeDown, "w")
 	m.Ctl("node", "rm", "w")
 	awaitWhy := func(words string) {
@@ -122,8 +122,8 @@ spec:
 	awaitWhy("its host path is on node w, which is gone")
 	w.Join(m)
 	awaitWhy("the data of hostPath " + data + " is not on this machine")
-	mustSucceed(t, errors.Join(os.Remove(data), os.Rename(saved, data)))
+	c.succeed(errors.Join(os.Remove(data), os.Rename(saved, data)))
 	awaitWhy("the data of hostPath " + spool + " is not on this machine")
-	mustSucceed(t, os.WriteFile(filepath.Join(spool, "empty"), nil, 0o600))
+	c.succeed(os.WriteFile(filepath.Join(spool, "empty"), nil, 0o600))
 	m.awaitTasks(1, "w")
 }

@@ -218,6 +218,9 @@ func AssessRollout(v Input, svc *v1.Service) Assessment {
 	}
 	nodes, tasks := v.nodes(), v.tasks(v1.ByService, svc.Metadata.Name)
 	census := nodes.Count(svc, tasks)
+	waitsForDisk := slices.ContainsFunc(tasks, func(t *v1.Task) bool {
+		return IsCurrent(svc, t) && v1.DiskFaultOf(nodes.ByName[nodes.Awaited(svc, t)]).PreventsTasks()
+	})
 	tasks = slices.DeleteFunc(tasks, func(t *v1.Task) bool { return !IsCurrent(svc, t) || nodes.Awaited(svc, t) != "" })
 	problem := v.firstProblem(svc, tasks)
 	progress := assessed(Progressing, ReasonUpdating, "%d of %d tasks run with the new template", census.Running, st.Desired)
@@ -244,7 +247,7 @@ func AssessRollout(v Input, svc *v1.Service) Assessment {
 		return assessed(Progressing, ReasonNodeDown, "waits for node %s, which %s", node.Name, problem).because(node)
 	case r.Phase == v1.RolloutPaused:
 		return assessed(Paused, ReasonWaiting, "%s", r.Message)
-	case slices.ContainsFunc(tasks, v1.FetchesImage), problem.Health == Healthy && (delayed || onStandby(svc)):
+	case slices.ContainsFunc(tasks, v1.FetchesImage), problem.Health == Healthy && (delayed || waitsForDisk || onStandby(svc)):
 		progress.Reason = ReasonWaiting
 	}
 	return progress

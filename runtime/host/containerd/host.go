@@ -197,6 +197,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 
 // start runs containerd.
 func (h *Host) start(ctx context.Context) error {
+	h.lacksHostPathMarks = h.predatesHostPathMarks()
 	if err := h.paths.make(); err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (e *env) isBareMountPoint(name string) bool {
 
 // hostPathMark returns the file that exists once a task has had a host path on this machine.
 func (e *env) hostPathMark(name string) string {
-	return filepath.Join(e.cfg.DataDir, "host-paths", fmt.Sprintf("%x", sha256.Sum256([]byte(name))))
+	return filepath.Join(e.hostPathMarks(), fmt.Sprintf("%x", sha256.Sum256([]byte(name))))
 }
 
 func (e *env) hasHadHostPath(name string) bool {
@@ -108,5 +108,31 @@ func (e *env) rememberHostData(t *host.Task) {
 		if err != nil {
 			e.log.Error(err, "cannot record that this machine has a host path", "path", name)
 		}
+	}
+}
+
+func (e *env) hostPathMarks() string { return filepath.Join(e.cfg.DataDir, "host-paths") }
+
+// predatesHostPathMarks reports whether tasks have run here under a release that made no marks. It has to be called
+// before the host makes its directories.
+func (e *env) predatesHostPathMarks() bool {
+	if _, err := os.Stat(e.hostPathMarks()); err == nil {
+		return false
+	}
+	if _, err := os.Stat(e.paths.bin); err == nil {
+		return true
+	}
+	_ = os.MkdirAll(e.hostPathMarks(), 0o700) // the next directory reports a disk that takes none
+	return false
+}
+
+// markEarlierHostPaths records the host paths of the first desired tasks after an upgrade. The caller holds the lock.
+func (h *Host) markEarlierHostPaths(want map[string]*host.Task) {
+	if !h.lacksHostPathMarks {
+		return
+	}
+	h.lacksHostPathMarks = false
+	for _, t := range want {
+		go h.rememberHostData(t) // nobody waits, since a disk on a server may never answer
 	}
 }

@@ -28,6 +28,8 @@ type table struct {
 	silentShares   []host.Share      // whose servers do not answer
 	deviceWatch    sync.Once         // starts with the first task that has devices
 	diskFault      v1.DiskFault      // see SetDiskFault
+
+	lacksHostPathMarks bool
 }
 
 func newTable() *table {
@@ -71,6 +73,7 @@ func (h *Host) Set(_ context.Context, want []host.Task) error {
 
 // apply gives each worker its part of the desired state. The caller holds the lock.
 func (h *Host) apply(byName map[string]*host.Task) {
+	h.markEarlierHostPaths(byName)
 	for name, w := range h.workers {
 		w.setDesired(byName[name])
 	}

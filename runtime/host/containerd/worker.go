@@ -93,9 +93,6 @@ func (w *worker) setDesired(t *host.Task) {
 		return
 	}
 	w.h.rememberDisks(w.want, t)
-	if w.adopted && w.want == nil && t != nil && t.UID == w.state.UID { // an earlier release has recorded nothing
-		go w.h.rememberHostData(t)
-	}
 	if addsDigest(w.want, t, w.state.ImageDigest) { // the worker has found it out itself, and goes on with its pull
 		w.want = t
 		return
