@@ -118,7 +118,7 @@ var mutants = []mutant{
 		"s.Update != nil && s.Update.Order != StartFirst", overlap},
 	{"writers: a successor gets a node while its predecessor stops", "controllers/scheduler/predecessor.go", "&& !t.Status.Phase.Terminal()",
 		"&& t.Metadata.Deleted.IsZero()", overlap},
-	{"writers: a Compose service leaves its host path", "controllers/reconciler/task.go", "d.home(s))", "d.home(slot{}))", home},
+	{"writers: a Compose service leaves its host path", "controllers/reconciler/task.go", "d.tieToHome(t, s)", "d.tieToHome(t, slot{})", home},
 	{"move: the rest is fetched while tasks may still write", "controllers/agent/volumes/move.go", "v1.MoveStopsTasks(v) && m.Still == m.Turn", "v1.MoveStopsTasks(v)", data},
 	{"move: what was said before it was cancelled counts", "controllers/scheduler/volumemoves.go", "m.Turn = max(m.Turn, m.Still, m.Near, m.Arrived, m.Cleared) + 1", "m.Turn = max(m.Turn, 1)", data},
 	{"move: goes on after somebody cancelled it", "controllers/scheduler/volumemoves.go", "case m.To != \"\" && m.To != to:", "case m.To != \"\" && m.To != to && m.Turn < 0:", data},

@@ -116,11 +116,10 @@ func (s *explainer) removed(d control.Decision, deed control.Effect) {
 	s.events(false)
 }
 
-// successor returns the task that replaced another one: in the same commit or, during an update, earlier.
+// successor returns the task that replaced another one: in the same commit or, in an update or an outage, earlier.
 func (v *Input) successor(d control.Decision, gone control.Effect) string {
 	all := []control.Decision{d}
-	requested := gone.From.Name != "" && gone.From.Kind != v1.TaskKind.Name // otherwise the reason names the successor
-	if requested && d.Seen != 0 {
+	if gone.From.Kind != v1.TaskKind.Name && d.Seen != 0 { // otherwise the reason names the successor
 		all = v.Decisions
 	}
 	for _, by := range all {

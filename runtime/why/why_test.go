@@ -272,6 +272,8 @@ func TestNodeDown(t *testing.T) {
 	r.as("user root", r.web(replicas(1)))
 	r.run("web-1-1")
 	r.node("n1", v1.NodeDown)
+	r.says("Task", "web-1-1", "task/web-1-1 is on node n1, which is down: no heartbeat for 15s", "no other node can take it")
+	r.node("n2", v1.NodeReady)
 	r.says("Task", "web-1-1", "task/web-1-1 was replaced by web-1-2 0s ago because node n1, where it ran, is down", "reconciler decided this at")
 	r.says("Node", "n1", "node/n1 is down: no heartbeat for 15s")
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
@@ -119,11 +120,17 @@ func Start(t testing.TB, c Config) *Server {
 	return s
 }
 
+// freePorts avoids the ephemeral ports, which the kernel may give to another test before Pebble has started.
 func freePorts(t testing.TB, c Config) (a, b string) {
 	for _, to := range []*string{&a, &b} {
 		var l net.Listener
 		must(t, c.Machine.Do(func() (err error) {
-			l, err = net.Listen("tcp", netip.AddrPortFrom(c.Address, 0).String())
+			for range 100 {
+				port := 20000 + rand.N[uint16](10000)
+				if l, err = net.Listen("tcp", netip.AddrPortFrom(c.Address, port).String()); err == nil {
+					break
+				}
+			}
 			return err
 		}))
 		defer l.Close()
