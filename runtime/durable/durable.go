@@ -25,6 +25,11 @@ func Write(path string, data []byte) error {
 	return writing.Do(func() error { return replace(path, data) })
 }
 
+// WriteBlocking is like Write, but waits for a stalled disk. It is for background work whose failure would be final.
+func WriteBlocking(path string, data []byte) error {
+	return writing.Wait(func() error { return replace(path, data) })
+}
+
 func replace(path string, data []byte) error {
 	tmp, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {

@@ -135,7 +135,7 @@ func (s *Store) unpack(ctx context.Context, dir string, p host.PutBackupRequest,
 			err = volumes.Sync(data)
 		}
 		if err == nil {
-			err = durable.Write(file, text)
+			err = durable.WriteBlocking(file, text)
 		}
 		saved = time.Now()
 		return err

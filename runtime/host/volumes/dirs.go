@@ -52,7 +52,7 @@ func AddSnapshot(dataDir, id, dir string, s host.Snapshot) error {
 func install(dir, to, file string, says any) error {
 	text, err := json.Marshal(says)
 	if err == nil {
-		err = durable.Write(filepath.Join(dir, file), text)
+		err = durable.WriteBlocking(filepath.Join(dir, file), text)
 	}
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(to), 0o700)

@@ -73,7 +73,7 @@ func writeMark(top string, m markContent) error {
 	if err != nil {
 		return err
 	}
-	return durable.Write(filepath.Join(top, markFile), text)
+	return durable.WriteBlocking(filepath.Join(top, markFile), text)
 }
 
 // check returns an error if something is missing in the directory of a volume.

@@ -41,6 +41,26 @@ func Stalled() <-chan struct{} {
 	return disk.signal
 }
 
+// pending has a *time.Time as a key for each call that may be waiting for the disk.
+var pending sync.Map
+
+// Track counts a call as pending until done is called.
+func Track() (done func()) {
+	began := time.Now()
+	pending.Store(&began, nil)
+	return func() { pending.Delete(&began) }
+}
+
+// LongestPending returns the age of the oldest pending call, or 0.
+func LongestPending() (longest time.Duration) {
+	for key := range pending.Range {
+		if began, ok := key.(*time.Time); ok {
+			longest = max(longest, time.Since(*began))
+		}
+	}
+	return longest
+}
+
 // Guard makes one call at a time, so a stalled disk holds one thread, and no call overtakes one that was left behind.
 // A call must not share memory with a caller that has got ErrStalled. The zero value is ready to use.
 type Guard struct {
@@ -55,6 +75,7 @@ func (g *Guard) slot() chan struct{} {
 
 // Do calls f and waits for it however slow the disk is, but not while it is stalled.
 func (g *Guard) Do(f func() error) error {
+	defer Track()()
 	stalled := Stalled()
 	select {
 	case <-stalled:
@@ -67,6 +88,13 @@ func (g *Guard) Do(f func() error) error {
 	case g.slot() <- struct{}{}:
 		return g.run(f, stalled)
 	}
+}
+
+// Wait calls f and waits for it, even while the disk is stalled.
+func (g *Guard) Wait(f func() error) error {
+	defer Track()()
+	g.slot() <- struct{}{}
+	return g.run(f, nil)
 }
 
 // Within calls f and waits for it up to a timeout. It fails at once while an earlier call has not returned.

@@ -48,3 +48,16 @@ func TestWithin(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitOutlastsAStall(t *testing.T) {
+	Set(true)
+	defer Set(false)
+	called := false
+	err := new(Guard).Wait(func() error {
+		called = true
+		return nil
+	})
+	if err != nil || !called {
+		t.Errorf("error = %v, called = %t, want a call without an error", err, called)
+	}
+}
