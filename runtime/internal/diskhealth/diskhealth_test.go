@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"testing/synctest"
 	"time"
 
@@ -126,5 +127,50 @@ func TestProbe(t *testing.T) {
 	d.pinned.Store(d.device.Load() + 1)
 	if got := d.probe("", false).Reason; got != v1.DiskIOError {
 		t.Errorf("on another device: reason = %q, want IOError", got)
+	}
+	d.dir = filepath.Join(d.dir, "gone")
+	if got := d.probe("", false).Reason; got != v1.DiskIOError {
+		t.Errorf("without the directory: reason = %q, want IOError", got)
+	}
+}
+
+func TestPendingCallWithoutCounters(t *testing.T) {
+	for takes, want := range map[time.Duration]bool{time.Minute: false, 3 * time.Minute: true} {
+		synctest.Test(t, func(t *testing.T) {
+			defer stall.Set(true) // its channel must not be closed outside of this bubble
+			end := time.Now().Add(takes)
+			time.AfterFunc(takes, stall.Track())
+			w := NewWatcher("/")
+			w.probe = func(_ v1.DiskFaultReason, write bool) v1.DiskFault {
+				w.disk.writing.Store(write)
+				if write {
+					time.Sleep(time.Until(end))
+				}
+				return v1.DiskFault{}
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			stalled := false
+			w.Run(ctx, func() error { return nil }, func() { stalled = true })
+			if stalled != want {
+				t.Errorf("writes take %s: stalled = %t, want %t", takes, stalled, want)
+			}
+		})
+	}
+}
+
+func TestDiscardsAreProgress(t *testing.T) {
+	defer func(was string) { blockDevices = was }(blockDevices)
+	blockDevices = t.TempDir()
+	err := os.CopyFS(blockDevices, fstest.MapFS{
+		"0:0/stat":     {Data: []byte("9 0 0 0 100 0 0 0 1 0 0 7 0 0 0")},
+		"0:0/inflight": {Data: []byte("0 1")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &disk{writes: 100}
+	if stuck, progress := d.writesAreStuck(), d.progress(); stuck || progress != 107 {
+		t.Errorf("stuck = %t, progress = %d, want false and 107", stuck, progress)
 	}
 }

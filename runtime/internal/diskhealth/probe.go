@@ -26,12 +26,13 @@ const (
 	blockSize  = 4096
 )
 
-// disk is the file system of a data directory. Only progress may be called while probe runs.
+// disk is the file system of a data directory. Only progress and progressUnknown may be called while probe runs.
 type disk struct {
 	dir     string
 	device  atomic.Uint64 // on which dir was last seen
 	pinned  atomic.Uint64 // the device on which the node has files open, or 0
 	reading atomic.Bool   // the probe waits for a read
+	writing atomic.Bool   // the probe waits for a test write
 
 	writes   uint64 // that the device had completed at the last probe
 	inFlight uint64 // writes in flight that a test write has overtaken: some drivers miscount them
@@ -41,11 +42,17 @@ type disk struct {
 func (d *disk) probe(was v1.DiskFaultReason, write bool) v1.DiskFault {
 	var dir unix.Stat_t
 	var usage unix.Statfs_t
-	if err := errors.Join(unix.Stat(d.dir, &dir), unix.Statfs(d.dir, &usage)); err != nil {
+	err := errors.Join(unix.Stat(d.dir, &dir), unix.Statfs(d.dir, &usage))
+	gone := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR)
+	pinned := d.pinned.Load()
+	if gone && pinned != 0 {
+		return d.fault(v1.DiskIOError, "%s was removed, or its disk unmounted, while warren was using it")
+	}
+	if err != nil {
 		return d.faultOf(err)
 	}
 	d.device.Store(dir.Dev)
-	if pinned := d.pinned.Load(); pinned != 0 && pinned != dir.Dev {
+	if pinned != 0 && pinned != dir.Dev {
 		return d.fault(v1.DiskIOError, "the disk of %s was unmounted or replaced while warren was using it")
 	}
 	for _, step := range []func() error{d.removeNothing, d.openForWriting, d.readDevice} {
@@ -116,6 +123,7 @@ func (d *disk) openForWriting() error {
 }
 
 // readDevice reads a block past the page cache, which would hide a device that hangs or is gone.
+// Btrfs and ZFS may serve so small a file from memory all the same.
 func (d *disk) readDevice() error {
 	d.reading.Store(true)
 	defer d.reading.Store(false)
@@ -133,6 +141,8 @@ func (d *disk) readDevice() error {
 }
 
 func (d *disk) testWrite() error {
+	d.writing.Store(true)
+	defer d.writing.Store(false)
 	f, err := os.OpenFile(filepath.Join(d.dir, testFile), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
@@ -145,13 +155,17 @@ func (d *disk) testWrite() error {
 const (
 	statReads      = 0
 	statWrites     = 4
+	statDiscards   = 11
 	inflightWrites = 1
 )
+
+// blockDevices has a directory for each block device. Tests replace it.
+var blockDevices = "/sys/dev/block"
 
 // counter returns a number from the device's directory in sysfs, or 0. Btrfs, ZFS and tmpfs have none.
 func (d *disk) counter(file string, column int) uint64 {
 	device := d.device.Load()
-	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/%s", unix.Major(device), unix.Minor(device), file))
+	text, _ := os.ReadFile(fmt.Sprintf("%s/%d:%d/%s", blockDevices, unix.Major(device), unix.Minor(device), file))
 	fields := strings.Fields(string(text))
 	if column >= len(fields) {
 		return 0
@@ -160,9 +174,19 @@ func (d *disk) counter(file string, column int) uint64 {
 	return n
 }
 
+// completedWrites includes discards, as from fstrim, which count as writes while they are in flight.
+func (d *disk) completedWrites(file string) uint64 {
+	return d.counter(file, statWrites) + d.counter(file, statDiscards)
+}
+
+// progressUnknown reports whether the probe waits for a test write, and no counters tell slow from stalled.
+func (d *disk) progressUnknown() bool {
+	return d.writing.Load() && d.counter("stat", statReads) == 0 && d.completedWrites("stat") == 0
+}
+
 // writesAreStuck reports whether the device has writes to do, but has completed none since the last call.
 func (d *disk) writesAreStuck() bool {
-	writes, inFlight := d.counter("stat", statWrites), d.counter("inflight", inflightWrites)
+	writes, inFlight := d.completedWrites("stat"), d.counter("inflight", inflightWrites)
 	stuck := writes == d.writes && inFlight > d.inFlight
 	d.writes = writes
 	if stuck || inFlight < d.inFlight {
@@ -174,10 +198,10 @@ func (d *disk) writesAreStuck() bool {
 // progress returns a number that changes while the device works off what the probe may be queued behind. Reads count
 // only for a read, since a frozen file system serves them, too.
 func (d *disk) progress() uint64 {
-	n := d.counter("stat", statWrites)
+	n := d.completedWrites("stat")
 	if d.reading.Load() {
 		n += d.counter("stat", statReads)
-		n += d.counter("../stat", statReads) + d.counter("../stat", statWrites) // of other partitions
+		n += d.counter("../stat", statReads) + d.completedWrites("../stat") // of other partitions
 	}
 	return n
 }

@@ -53,7 +53,7 @@ func (w *Watcher) Fault() v1.DiskFault {
 // Responded is closed when the first probe has returned, with whatever result.
 func (w *Watcher) Responded() <-chan struct{} { return w.responded }
 
-// Pin says that the node has opened its files. From now on, another file system in their place is a fault.
+// Pin says that the node has opened its files. From now on, a missing directory or another file system is a fault.
 func (w *Watcher) Pin() {
 	var dir unix.Stat_t
 	if unix.Stat(w.disk.dir, &dir) == nil {
@@ -62,7 +62,7 @@ func (w *Watcher) Pin() {
 }
 
 // Run probes the disk until ctx ends, and calls changed after each change of Fault. While writeError returns an error
-// of the disk, a test write decides.
+// of the disk, or a call has been pending for longer than the interval, a test write decides.
 func (w *Watcher) Run(ctx context.Context, writeError func() error, changed func()) {
 	var lastFault time.Time
 	outages := 0
@@ -92,8 +92,8 @@ func (w *Watcher) Run(ctx context.Context, writeError func() error, changed func
 	for first := true; ; first = false {
 		was := w.Fault()
 		mayClear := was.Reason != "" && !onProbation()
-		write := mayClear || w.disk.faultOf(writeError()).Reason != ""
-		fault, stalled, late := w.await(was.Reason, write)
+		suspect := w.disk.faultOf(writeError()).Reason != "" || stall.LongestPending() > interval
+		fault, stalled, late := w.await(was.Reason, mayClear || suspect)
 		if stalled {
 			stall.Set(true)
 			report(fault)
@@ -132,7 +132,8 @@ func (w *Watcher) await(was v1.DiskFaultReason, write bool) (_ v1.DiskFault, sta
 		}
 		idle += tick
 		now := w.progress()
-		if waited > 0 && now != progress {
+		advanced := waited > 0 && now != progress
+		if advanced || w.disk.progressUnknown() {
 			idle = 0
 		}
 		progress = now

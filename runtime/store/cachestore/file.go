@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/store"
 )
 
@@ -154,6 +155,7 @@ func (d onDisk) Load() ([]byte, error) {
 
 // WriteAt implements disk.
 func (d onDisk) WriteAt(data []byte, at int64) (err error) {
+	defer stall.Track()()
 	f, err := os.OpenFile(d.path(), os.O_WRONLY, 0)
 	if err != nil {
 		return err
