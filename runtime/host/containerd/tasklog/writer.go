@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"warren.io/warren/runtime/internal/stall"
@@ -41,6 +40,8 @@ type Log struct {
 	dir  string
 	max  int64
 	keep int
+
+	writes sync.WaitGroup // may outlast their Copy on a stalled disk
 
 	mu   sync.Mutex
 	file *os.File // nil until the first record, and after a failure to open
@@ -89,8 +90,12 @@ type copier struct {
 	lines  int
 	at     string
 
-	guard   stall.Guard
-	dropped atomic.Int64 // lines that were not passed to the log
+	written chan struct{} // closed when the last batch and its backlog are written; nil before the first
+
+	mu      sync.Mutex
+	pending bool   // the write of a batch has not returned
+	backlog []byte // records that have come meanwhile, up to maxBatch
+	dropped int    // records that have come after those
 }
 
 // take writes all complete lines, and pieces of a line that is too long.
@@ -147,26 +152,64 @@ func (c *copier) record(tag byte, text []byte) {
 // writeTimeout is how long a stalled disk may hold up a process that fills its pipe.
 const writeTimeout = 10 * time.Second
 
-// flush writes the records, or drops them while an earlier write hangs.
+// flush writes the records, or postpones them while an earlier write hangs.
 func (c *copier) flush() {
 	if c.lines == 0 {
 		return
 	}
 	batch, lines := c.out, c.lines
-	c.dropped.Add(int64(lines)) // unless the guard makes the call
-	err := c.guard.Within(writeTimeout, func() error {
-		if earlier := int(c.dropped.Swap(0)) - lines; earlier > 0 {
-			c.log.mu.Lock()
-			c.log.drop(earlier, stall.ErrStalled)
-			c.log.mu.Unlock()
+	c.out, c.lines = c.out[:0], 0
+	if c.postpone(batch) {
+		return
+	}
+	previous, written := c.written, make(chan struct{})
+	c.written = written
+	c.log.writes.Go(func() {
+		defer close(written)
+		if previous != nil {
+			<-previous
 		}
 		c.log.append(batch, lines)
-		return nil
+		c.writeBacklog()
 	})
-	if err != nil {
-		c.out = nil // the write may still use it
+	select {
+	case <-written:
+	case <-time.After(writeTimeout):
+		c.out = nil // the write still uses it
 	}
-	c.out, c.lines = c.out[:0], 0
+}
+
+// postpone adds what fits of a batch to the backlog if a write is pending. Otherwise the caller has to begin one.
+func (c *copier) postpone(batch []byte) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.pending {
+		c.pending = true
+		return false
+	}
+	if c.dropped == 0 { // there is only one gap
+		kept := fitting(batch, int64(maxBatch-len(c.backlog)), false)
+		c.backlog = append(c.backlog, kept...)
+		batch = batch[len(kept):]
+	}
+	c.dropped += bytes.Count(batch, []byte{'\n'})
+	return true
+}
+
+// writeBacklog ends a pending write. From then on, flush waits for the disk again.
+func (c *copier) writeBacklog() {
+	c.mu.Lock()
+	backlog, dropped := c.backlog, c.dropped
+	c.pending, c.backlog, c.dropped = false, nil, 0
+	c.mu.Unlock()
+	if len(backlog) > 0 {
+		c.log.append(backlog, bytes.Count(backlog, []byte{'\n'}))
+	}
+	if dropped > 0 {
+		c.log.mu.Lock()
+		defer c.log.mu.Unlock()
+		c.log.drop(dropped, stall.ErrStalled)
+	}
 }
 
 // append writes complete records, over several files if one has too little space.
@@ -321,6 +364,7 @@ func (l *Log) close() {
 
 // Close closes the log. It reports lost records now if there is space.
 func (l *Log) Close() {
+	l.writes.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.lost > 0 {
