@@ -21,6 +21,8 @@ import (
 )
 
 const (
+	// signalTimeout is how long a worker has to send the stop signal during a fault.
+	signalTimeout = handlerTimeout + time.Second
 	// removalTimeout is how long a worker has to remove a stopped container from a faulty disk.
 	removalTimeout = 3 * time.Second
 	// resultTimeout is how long the disk may delay the news that a process has ended.
@@ -105,7 +107,7 @@ func (w *worker) observed() (host.State, bool) {
 	return s, !w.isUnwanted()
 }
 
-// forceStop leaves the stop signal and the grace period to the worker, and then kills what is left.
+// forceStop sends the stop signal if the worker cannot, waits for the grace period, and then kills what is left.
 func (w *worker) forceStop(ctx context.Context, f *forcedStop) {
 	defer f.cancel()
 	h := w.h
@@ -115,7 +117,12 @@ func (w *worker) forceStop(ctx context.Context, f *forcedStop) {
 		return h.workers[w.name] == w && w.state.UID == f.uid
 	}
 	group := h.groups.Group(w.name)
-	_, grace := h.stopSettings(w.name)
+	sig, grace := h.stopSettings(w.name)
+	awaitEmpty(ctx, group, signalTimeout)
+	pids, _ := cgroups.PIDs(group) // without them, only the kill remains
+	if ctx.Err() == nil && !w.sendMissedSignal(f, sig, pids) {
+		grace -= signalTimeout // it began with the worker's stop
+	}
 	awaitEmpty(ctx, group, grace)
 	for wait := removalTimeout; delay.Sleep(ctx, wait) && stillNeeded(); {
 		_ = cgroups.Kill(group) // what survives is inside a system call, and never returns to its program
@@ -128,6 +135,22 @@ func (w *worker) forceStop(ctx context.Context, f *forcedStop) {
 		h.cfg.OnChange()
 		return
 	}
+}
+
+// sendMissedSignal sends the stop signal for a worker that has failed or hangs, as in a call of runc from before the
+// fault was known. pids are the processes of the container. It reports whether it has sent the signal.
+func (w *worker) sendMissedSignal(f *forcedStop, sig syscall.Signal, pids []int) bool {
+	w.h.mu.Lock()
+	defer w.h.mu.Unlock()
+	pid := w.state.PID
+	running := w.state.UID == f.uid && slices.Contains(pids, pid)
+	// Many programs take a second signal for an order to quit at once. After preStop, the worker needs no runc.
+	missed := w.signalled.Load() != int64(pid) && !w.inPreStop.Load()
+	if !running || !missed || !diskhealth.Broken(w.h.diskFault) {
+		return false
+	}
+	w.signalled.Store(int64(pid))
+	return syscall.Kill(pid, sig) == nil
 }
 
 // checkNotForced keeps a start that has waited for the disk from running a task that was given up meanwhile.

@@ -43,7 +43,21 @@ func (h *Host) StopAll(ctx context.Context) error {
 	h.mu.Lock()
 	h.apply(nil)
 	h.mu.Unlock()
-	return h.wait(ctx, h.unwantedAreGone)
+	if err := h.wait(ctx, h.unwantedAreGone); err != nil {
+		return err
+	}
+	return h.awaitRemoval(ctx)
+}
+
+// fullDiskTimeout is how long StopAll waits for the removal of stopped containers, which a full disk may never allow.
+const fullDiskTimeout = time.Minute
+
+// awaitRemoval waits for the containers that forced stops have left on a full disk, since their files may fill it.
+func (h *Host) awaitRemoval(ctx context.Context) error {
+	began := time.Now()
+	return h.wait(ctx, func() bool {
+		return len(h.workers) == 0 || diskhealth.Broken(h.diskFault) || time.Since(began) > fullDiskTimeout
+	})
 }
 
 // unwantedAreGone reports whether all containers that are not wanted count as removed. The caller holds the lock.

@@ -128,14 +128,19 @@ func (w *worker) stop() bool {
 	deaf := !handlesSignal(w.pid, sig)
 	grace := time.NewTimer(w.rec.grace)
 	defer grace.Stop()
-	if e := w.preStop(grace); e != nil {
-		return w.stopped(*e)
+	w.inPreStop.Store(true)
+	exited := w.preStop(grace)
+	w.inPreStop.Store(false)
+	if exited != nil {
+		return w.stopped(*exited)
 	}
 	if w.h.ctx.Err() != nil {
 		return false
 	}
 	if err := w.kill(sig); err != nil {
 		w.h.log.Error(err, "cannot send the stop signal", "task", w.name)
+	} else {
+		w.signalled.Store(int64(w.pid))
 	}
 	select {
 	case e := <-w.exit:

@@ -6,6 +6,7 @@ import (
 	"os"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -19,6 +20,10 @@ import (
 type worker struct {
 	container
 	wake chan struct{}
+
+	// How far stop has come, for a forced stop.
+	inPreStop atomic.Bool
+	signalled atomic.Int64 // the last PID that has got its stop signal
 
 	// Guarded by the table's lock.
 	want             *host.Task // nil if the container shall not be there
