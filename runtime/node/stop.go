@@ -40,6 +40,9 @@ func Stop(ctx context.Context, data, run, socket string, tasks bool) error {
 	tasksLeft := false
 	if tasks && errors.Is(err, store.ErrUnavailable) {
 		tasksLeft = s.Stop(ctx, false) == nil || membership.CheckNode(data) == nil
+		if !tasksLeft && hasTasks(run) {
+			tasksLeft = hiddenByDisk(ctx, data) != nil
+		}
 	}
 	if err != nil && !tasksLeft {
 		return fmt.Errorf("stop: %w", err)
@@ -55,8 +58,11 @@ func Stop(ctx context.Context, data, run, socket string, tasks bool) error {
 
 // StopAll stops the node and its tasks, and removes what they have in the kernel, as a reboot would. The data directory stays.
 func StopAll(ctx context.Context, data, run, socket string) error {
-	if lostWithDisk(data) != nil {
-		return Stop(ctx, data, run, socket, true)
+	if cause := hiddenByDisk(ctx, data); cause != nil {
+		if err := Stop(ctx, data, run, socket, true); err != nil || !hasTasks(run) {
+			return err
+		}
+		return fmt.Errorf("clean up after the tasks: %w", cause)
 	}
 	if err := checkNode(data, run); err != nil {
 		return fmt.Errorf("stop: %w", err)
@@ -76,8 +82,8 @@ func StopAll(ctx context.Context, data, run, socket string) error {
 // have written may fill the disk.
 func stopTasks(ctx context.Context, data, run, socket string, stop func(*containerd.Host, *network.Network) error) error {
 	if missing := lostWithDisk(data); missing != nil {
-		if left, _ := os.ReadDir(filepath.Join(run, "tasks")); len(left) > 0 {
-			return fmt.Errorf("stop tasks: %w", missing)
+		if hasTasks(run) {
+			return brokenDiskError{v1.DiskFault{Reason: v1.DiskIOError, Message: missing.Error()}}
 		}
 		return nil
 	}
@@ -93,6 +99,24 @@ func stopTasks(ctx context.Context, data, run, socket string, stop func(*contain
 		return fmt.Errorf("stop tasks: warren has stopped, its tasks keep running in an external containerd; try: --containerd SOCKET")
 	}
 	return errors.Join(withTasks(ctx, data, run, socket, stop), daemon.StopAll(ctx, run))
+}
+
+// hasTasks reports whether a run directory has files of tasks.
+func hasTasks(run string) bool {
+	left, _ := os.ReadDir(filepath.Join(run, "tasks"))
+	return len(left) > 0
+}
+
+// hiddenByDisk returns an error if a data directory shows no node because its disk is missing or broken. A mistyped
+// directory has neither cause.
+func hiddenByDisk(ctx context.Context, data string) error {
+	if membership.CheckNode(data) == nil {
+		return nil
+	}
+	if missing := membership.CheckDisks(data); missing != nil {
+		return missing
+	}
+	return requireDisk(ctx, data)
 }
 
 // awaitUnlock waits until a process releases a lock, which it does last of all, however it ends.
