@@ -230,6 +230,7 @@ var provenElsewhere = map[string]string{
 	"affinity":                    "TestServiceIsReached",
 	"devices":                     "TestDevices",
 	"resources.reservations.pids": "TestFieldsOfNumbers",
+	"resources.reservations.disk": "TestFieldsOfNumbers",
 	"imageCredentials":            "TestImageCredentials",
 	"placement.constraints":       "TestNodesGo in e2e/cluster: it takes several nodes",
 	"placement.spread":            "TestPlacementFollowsLabels in runtime/sim",
@@ -522,6 +523,7 @@ func TestFieldsOfNumbers(t *testing.T) {
 	w.Apply(service("three", image+"replicas: 3") +
 		service("cpu", image+"resources: {reservations: {cpu: 5000}}") +
 		service("memory", image+"resources: {reservations: {memory: 900Gi}}") +
+		service("disk", image+"resources: {reservations: {disk: 900Ti}}") +
 		service("pids", image+"resources: {reservations: {pids: 100000000}}"))
 	w.Await("three tasks", func() bool { return w.service("three").Status.Ready == 3 })
 	addresses := map[string]bool{}
@@ -535,7 +537,7 @@ func TestFieldsOfNumbers(t *testing.T) {
 	if len(addresses) != 3 {
 		t.Errorf("addresses %v", addresses)
 	}
-	for _, cause := range []string{"cpu", "memory", "pids"} {
+	for _, cause := range []string{"cpu", "memory", "pids", "disk"} {
 		task := w.awaitTask(cause, "says why it is pending", func(t *v1.Task) bool { return len(t.Status.Pending) == 1 })
 		if p := task.Status.Pending[0]; p.Cause != cause || p.Nodes != 1 || !strings.Contains(p.Message, "1 node lacks") {
 			t.Errorf("%s is pending: %+v", task.Metadata.Name, p)

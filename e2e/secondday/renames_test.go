@@ -56,7 +56,7 @@ func renameVolume(d *day, a *app) {
 const annex = `---
 {apiVersion: warren.io/v1, kind: Config, metadata: {name: NAME}, spec: {data: {key: value}}}
 ---
-{apiVersion: warren.io/v1, kind: Secret, metadata: {name: NAME}, spec: {data: {key: value}}}
+{apiVersion: warren.io/v1, kind: Secret, metadata: {name: NAME}, spec: {data: {key: dmFsdWU=}}}
 ---
 apiVersion: warren.io/v1
 kind: Job
@@ -73,7 +73,7 @@ spec: {schedule: "@every 5s", jobTemplate: {image: IMAGE, args: [-exit, "0"]}}
 apiVersion: warren.io/v1
 kind: Notification
 metadata: {name: NAME}
-spec: {url: "http://` + officeAddress + `/", topics: [Node]}
+spec: {site: shop, url: "http://` + officeAddress + `/", topics: [Node]}
 ---
 `
 

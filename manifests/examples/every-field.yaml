@@ -44,7 +44,7 @@ spec:
   networks: [default, examples] # tasks reach each other only if they share a network. Default: [default]
   resources:
     limits: {cpu: 500m, memory: 64Mi, pids: 100, disk: 500Mi} # Default: no limits
-    reservations: {cpu: 50m, memory: 16Mi, pids: 10} # what a node must have available. Default: nothing
+    reservations: {cpu: 50m, memory: 16Mi, pids: 10, disk: 50Mi} # what a node must have available. Default: nothing
   restart:
     policy: Always # or OnFailure or Never
     delay: 1s # the wait before the first restart; it doubles with each consecutive failure
