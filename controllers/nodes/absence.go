@@ -33,7 +33,7 @@ func (c Controller) allowAbsence(n *v1.Node, is verdict, last, now time.Time, ti
 	switch {
 	case n.Status.Stopped && v1.Supports(n, v1.FeaturePlannedStop) && left > 0:
 		return suspect(v1.ReasonStopped, left,
-			fmt.Sprintf("warren was stopped there; its tasks keep running, and it has %s to return", grace))
+			fmt.Sprintf("warren was stopped there; its tasks keep running, and are replaced if it stays away for %s", grace))
 	case isolated:
 		return suspect(v1.ReasonIsolated, time.Duration(times.Heartbeat),
 			"no heartbeat from any other node; the manager may be cut off itself, so no task is replaced yet")

@@ -43,7 +43,7 @@ func (p *nodeInfo) freeDisk(t *v1.Task) meta.Bytes {
 	if hasDataHere {
 		return p.free().Disk
 	}
-	return min(p.free().Disk, p.node.Status.DiskFree)
+	return p.node.Status.DiskFree - p.used.Disk // nobody knows how much of their reservations the others have used
 }
 
 // hasFullDisk ranks a node without free space last.

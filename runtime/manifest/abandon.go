@@ -21,6 +21,8 @@ type Abandoned struct {
 	Successor, Empty string
 	// PerSlot is set if the data is in the volumes of slots, and OfImage if it is in one that the image declares.
 	PerSlot, OfImage bool
+	// Node has the data. It is "" if there is no other node, or with PerSlot.
+	Node string
 }
 
 // String says what would happen, and how to keep the data.
@@ -35,7 +37,11 @@ func (a Abandoned) String() string {
 		return text + fmt.Sprintf(", or copy each slot: warrenctl volume export %s-SLOT | warrenctl volume import %s-SLOT -",
 			a.Volume, a.Empty)
 	}
-	return text + fmt.Sprintf(", or copy it: warrenctl volume export %s | warrenctl volume import %s -", a.Volume, a.Empty)
+	text += fmt.Sprintf(", or copy it: warrenctl volume export %s | warrenctl volume import %s -", a.Volume, a.Empty)
+	if a.Node != "" {
+		text += " --node " + a.Node
+	}
+	return text
 }
 
 // FindAbandoned returns the volumes that applying objects would abandon in the services that derived selects. A service follows the one
@@ -113,11 +119,12 @@ type storage struct {
 	perSlot       map[string]bool
 	ofImage       map[string][]*v1.Volume // by service
 	nodes         []string
+	nodeOf        map[string]string // by volume
 }
 
 func storageOf(before State) *storage {
 	s := &storage{services: map[string]*v1.Service{}, known: map[string]bool{}, filled: map[string]bool{}, perSlot: map[string]bool{},
-		ofImage: map[string][]*v1.Volume{}}
+		ofImage: map[string][]*v1.Volume{}, nodeOf: map[string]string{}}
 	for _, o := range slices.Concat(before(v1.ServiceKind), before(v1.VolumeKind), before(v1.NodeKind)) {
 		switch name, present := o.Meta().Name, o.Meta().Deleted.IsZero(); o := o.(type) {
 		case *v1.Service:
@@ -125,6 +132,7 @@ func storageOf(before State) *storage {
 				s.services[name] = o
 			}
 		case *v1.Volume:
+			s.nodeOf[name] = o.Status.Node
 			if s.known[name], s.perSlot[name] = true, o.Spec.PerSlot; present && o.Status.Made {
 				s.filled[name], s.filled[o.Spec.SlotOf] = true, true
 			}
@@ -172,6 +180,9 @@ func (s *storage) beginsEmpty(a *Abandoned, next *v1.Service, wanted map[meta.Ke
 		v, ok := wanted[meta.Key{Kind: v1.VolumeKind.Name, Name: m.Volume}].(*v1.Volume)
 		if ok && !v.Spec.Remote() && v.Spec.Adopt == "" && !s.has(v) {
 			a.Empty = m.Volume
+			if len(s.nodes) > 1 {
+				a.Node = s.nodeOf[a.Volume]
+			}
 			return true
 		}
 	}

@@ -71,7 +71,8 @@ func (c *checker) forgottenWriters(o Options) {
 			}
 			if m := next.Spec.CommonStorage(&old.Spec.TaskTemplate, true); m != nil {
 				c.add(SecondWriter, step.Key, "service %s writes %s, as does service %s, which the files no longer contain; "+
-					"unless the same change prunes that one, both run, on the same data or on different nodes", step.Key.Name, cmp.Or(m.HostPath, "volume "+m.Volume),
+					"unless the same change prunes that one, both run, on the same data or on different nodes; "+
+					"if it was renamed: warrenctl delete service/%[3]s", step.Key.Name, cmp.Or(m.HostPath, "volume "+m.Volume),
 					old.Metadata.Name)
 			}
 		}

@@ -44,7 +44,7 @@ func abandonedError(set string, all []manifest.Abandoned) error {
 	} else if set != v1.KioskSet {
 		how += ", and then apply the bundle again"
 	}
-	return fmt.Errorf("%s\nto start without the data: %s", strings.Join(lines, "\n"), how)
+	return fmt.Errorf("%s\nor, to start without the data: %s", strings.Join(lines, "\n"), how)
 }
 
 // inherits returns the function that selects the sets whose objects a revision takes over: its Compose projects as warrenctl apply has

@@ -144,7 +144,7 @@ func TestRenamedVolume(t *testing.T) {
 			s.mustSubmit(t, db, volumeOf(name, v1.VolumeSpec{}))
 		}
 		said := s.set().Status.Conditions.Find(v1.ConditionApplied).Message
-		if len(*starts) != 1 || !strings.Contains(said, "leaves the data in volume data behind") {
+		if len(*starts) != 1 || !strings.Contains(said, "export data | warrenctl volume import pgdata - --node n00") {
 			t.Errorf("by %s: %d starts, and the set says %q; want 1 and a refusal", way, len(*starts), said)
 		}
 	}

@@ -77,6 +77,9 @@ func (s *explainer) silentNode(n *v1.Node, tasks []*v1.Task) {
 		}
 		s.addDetail("not replaced on other nodes: %s%s", strings.Join(names, ", "), others(len(tasks)-len(names)))
 	}
+	if n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonIsolated {
+		s.addCommand("ip link   # on the manager")
+	}
 	s.addCommand("systemctl status warren   # on the node")
 }
 

@@ -101,7 +101,7 @@ func preview(p *ctl.Program, ctx context.Context, s *client.Store, objects []met
 // refusal returns the error of a plan. It names the data that is at stake, before the user reaches for --force.
 func refusal(p *ctl.Program, plan manifest.Plan, err error) error {
 	resource.Warn(p, slices.DeleteFunc(plan.Findings, func(f manifest.Finding) bool {
-		return f.Reason != manifest.DataAbandoned
+		return f.Reason != manifest.DataAbandoned && f.Reason != manifest.SecondWriter
 	}))
 	return resource.WithApplyHint(err)
 }
