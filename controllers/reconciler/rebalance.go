@@ -27,7 +27,7 @@ func (d *planner) startMove(s slot, t *v1.Task) {
 // followMove gives a slot to the successor of a moving task when that is healthy, or removes the successor if the move is off. It
 // returns false if the task cannot keep the slot meanwhile.
 func (d *planner) followMove(s slot, t, next *v1.Task) bool {
-	if !v1.IsMoveOf(next, t) || !worthKeeping(t) || d.lost(t) {
+	if !v1.IsMoveOf(next, t) || !worthKeeping(t) || d.lost(t) || d.failsWithDisk(s, t) {
 		return false
 	}
 	d.tasks[s] = t

@@ -383,7 +383,7 @@ func Apply(ctx context.Context, to store.Store, objects []meta.Object, o Options
 		case errors.Is(err, store.ErrUnknown):
 			tried = plan
 		case !errors.Is(err, store.ErrConflict):
-			return Plan{}, fmt.Errorf("apply: %w", err)
+			return Plan{Findings: plan.Findings}, fmt.Errorf("apply: %w", err)
 		}
 	}
 }

@@ -75,7 +75,8 @@ func (c *checker) handsOver(t *v1.Task) {
 		c.movesDone++
 		c.movedFrom[name] = t.Spec.Node
 		undisturbed := t.Status.Ready && n.Status.State == v1.NodeReady && c.known(c.turned[t.Spec.Node])
-		if undisturbed && !next.Status.Ready && c.known(c.unready[name]) {
+		isWanted := s.Spec.Replicas != nil && t.Spec.Slot <= *s.Spec.Replicas
+		if undisturbed && isWanted && !next.Status.Ready && c.known(c.unready[name]) {
 			c.w.fail("%s: goes before its successor %s is ready", t.Key(), name)
 		}
 	}

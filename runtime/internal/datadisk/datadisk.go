@@ -51,7 +51,7 @@ func (e *MissingError) Remedy() string {
 	case e.HasNode:
 		return mount + "warren stop, then warren recover --without-disk"
 	}
-	return mount + "warren stop, then warren recover --from BACKUP --without-disk, or warren reset"
+	return mount + "warren stop, then warren recover --from BACKUP --without-disk, or warren reset and join again"
 }
 
 func (e *MissingError) Error() string { return e.Problem() + "; " + e.Remedy() }
