@@ -143,7 +143,7 @@ func TestLeaderOutOfInodes(t *testing.T) {
 	checkNeverDown := c.watchDowns(m2)
 	c.succeed(disk.ExhaustInodes())
 	full := time.Now()
-	m2.Ctl("wait", "node/"+m1.Name, "--for", "condition=DiskFault")
+	m2.Ctl("wait", "node/"+m1.Name, "--for", "jsonpath={.status.diskFault.reason}=NoInodes")
 	c.Await("a new leader would have missed it", func() bool { return time.Since(full) > 2*v1.DefaultDownAfter })
 	w.awaitFollowing(m2)
 	c.succeed(disk.FreeInodes())
