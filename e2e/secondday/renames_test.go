@@ -37,7 +37,7 @@ func renameVolume(d *day, a *app) {
 	a.volumeSuffix = renamedSuffix
 	text := a.manifest()
 	a.volumeSuffix = ""
-	ask := []string{"get", "sets", "-o", "json"}
+	ask := []string{"get", "sets,nodes", "-o", "json"} // a kiosk reports in its node
 	switch a.way {
 	case &byKiosk:
 		d.write("kiosk/app.yaml", text)
