@@ -142,7 +142,7 @@ var mutants = []mutant{
 		"nodeWaits := sameNode && ", "nodeWaits := ", "RenamedWriter$"},
 	{"homes: a renamed service forgets its data", "controllers/reconciler/homes.go",
 		"len(paths) == most", "len(paths) > most", "RenamedWriterStaysWithData$"},
-	{"scheduler: a sick node gets tasks", "controllers/scheduler/filters.go", "\tworkingDisk,\n", "", "TestSickDisk$"},
+	{"scheduler: a sick node gets tasks", "controllers/scheduler/filters.go", "\tworkingDisk,\n", "", "OnlyNodeIsSick$"},
 	{"nodes: never down", "controllers/nodes/nodes.go", "return v1.NodeDown, 0", "return v1.NodeSuspect, 0", partition},
 	{"nodes: a new leader gives no grace", "controllers/nodes/heartbeats.go", "m = incarnation{uid, now}", "m = incarnation{uid, time.Time{}}", lost},
 	{"nodes: a leader that stood still thinks all dead", "controllers/nodes/heartbeats.go", "now.Sub(b.lastUsed) >= b.silence", "now.Sub(b.lastUsed) < 0", sleeps},

@@ -99,3 +99,16 @@ func TestJobLeavesSickDisk(t *testing.T) {
 		t.Errorf("the sick node has started %v", starts)
 	}
 }
+
+// A sick node gets no task even if there is no other one.
+func TestOnlyNodeIsSick(t *testing.T) {
+	w := smallSite(1, 1)
+	w.FailDisk(0, v1.DiskReadOnly, 2*time.Minute)
+	run(t, w, 30*time.Second)
+	put(t, w, Service("web", "hello:1", 1, nil))
+	run(t, w, 30*time.Second)
+	if got, want := v1.TaskProblem(w.check.tasks["web-1-1"]), "1 node cannot write to its disk"; got != want {
+		t.Fatalf("problem = %q, want %q", got, want)
+	}
+	settle(t, w, 2*time.Minute)
+}
