@@ -132,6 +132,8 @@ func (h *Host) markEarlierHostPaths(want map[string]*host.Task) {
 		return
 	}
 	h.lacksHostPathMarks = false
+	// Also without host paths, or the next start would trust a task that waits for its data by then.
+	go func() { _ = os.MkdirAll(h.hostPathMarks(), 0o700) }()
 	for _, t := range want {
 		go h.rememberHostData(t) // nobody waits, since a disk on a server may never answer
 	}
