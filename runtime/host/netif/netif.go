@@ -119,6 +119,24 @@ func WatchAddresses(ctx context.Context, routes bool, changed func()) error {
 	})
 }
 
+// RouteProtocol identifies the routes to virtual IPs and outsiders, and the routing rules for them.
+const RouteProtocol = 88
+
+// WatchIPv4 is like WatchAddresses with routes, but ignores what Warren causes itself with each task and service: the
+// IPv6 addresses of links, and new routes of RouteProtocol.
+func WatchIPv4(ctx context.Context, changed func()) error {
+	matters := func(m syscall.NetlinkMessage) bool { return isNews(m) && !isOwnRoute(m, unix.RTM_NEWROUTE) }
+	return watch(ctx, []uint{unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE}, func(all []syscall.NetlinkMessage) {
+		if len(all) == 0 || slices.ContainsFunc(all, matters) {
+			changed()
+		}
+	})
+}
+
+func isOwnRoute(m syscall.NetlinkMessage, event uint16) bool {
+	return m.Header.Type == event && len(m.Data) >= unix.SizeofRtMsg && nl.DeserializeRtMsg(m.Data).Protocol == RouteProtocol
+}
+
 // WatchRemovals calls removed whenever another program may have removed something that Warren needs, until ctx ends. Tools that configure the
 // network of a machine remove addresses, routes and rules they do not know, or turn forwarding off.
 func WatchRemovals(ctx context.Context, removed func()) error {
@@ -133,7 +151,7 @@ func WatchRemovals(ctx context.Context, removed func()) error {
 func isRemoval(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
 	case unix.RTM_DELADDR, unix.RTM_DELROUTE, unix.RTM_DELRULE, unix.RTM_NEWNETCONF:
-		return true
+		return !isOwnRoute(m, unix.RTM_DELROUTE) // the caller of WatchIPv4 repairs those
 	case unix.RTM_NEWRULE: // it may hide ours
 		return true
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK: // the kernel does not report the routes lost with a link that goes down

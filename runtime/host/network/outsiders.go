@@ -22,7 +22,7 @@ import (
 
 const (
 	// protocol identifies the routes and rules of this package.
-	protocol = 88
+	protocol = netif.RouteProtocol
 	// outsideTable has the routes into the cluster's networks that the machine would have without Warren.
 	outsideTable = 7072
 )

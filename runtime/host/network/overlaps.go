@@ -81,7 +81,7 @@ func (n *Network) Overlaps() ([]v1.Overlap, bool) {
 // Overlaps has changed.
 func (n *Network) WatchMachine(ctx context.Context, changed func()) error {
 	ended := make(chan error, 1)
-	go func() { ended <- netif.WatchAddresses(ctx, true, n.lookAgain) }()
+	go func() { ended <- netif.WatchIPv4(ctx, n.lookAgain) }()
 	tick := time.NewTicker(outsidersInterval)
 	defer tick.Stop()
 	var m *machine

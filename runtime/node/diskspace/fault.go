@@ -60,7 +60,7 @@ func (m *Monitor) measure() {
 	now := space{size: meta.Bytes(disk.Blocks) * block, free: meta.Bytes(disk.Bavail) * block}
 	size, free := m.Space()
 	isFirst := size == 0 && now.size > 0
-	if isFirst || max(now.free-free, free-now.free) > max(free/100, 8<<20) {
+	if isFirst || max(now.free-free, free-now.free) > max(free/40, 16<<20) {
 		m.space.Store(now)
 		m.OnChange()
 	}
