@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/store"
 )
 
@@ -19,7 +20,7 @@ const (
 	// slowAfter is how long etcd may wait for its disk before workers are sent to another manager. They have to arrive
 	// before a new leader suspects them.
 	slowAfter = 2 * time.Second
-	// stalledAfter is how long it may wait before requests fail. A card that is merely busy answers sooner.
+	// stalledAfter is how long it may wait before requests fail, so that they go to another manager.
 	stalledAfter = 5 * time.Second
 )
 
@@ -27,6 +28,7 @@ const (
 // may be itself, and its watches stay open and silent.
 type diskWatch struct {
 	name, dir string
+	tracked   func() // ends the tracking of a wait; only watchDisk uses it
 
 	reading       atomic.Bool  // a read of the database has not returned yet
 	revision      atomic.Int64 // what the last one returned
@@ -48,10 +50,11 @@ func newDiskWatch(c Config) *diskWatch {
 
 // watchDisk checks for progress until the member ends. A write to the log blocks raft's ticks, and a write to the
 // database blocks reads.
-func (i *instance) watchDisk() {
+func (i *instance) watchDisk(p *peers) {
 	d, clock := i.disk, raftClockOf(i.server)
 	checks := time.NewTicker(progressInterval)
 	defer checks.Stop()
+	defer d.untrack()
 	for {
 		if !d.reading.Swap(true) {
 			go func() {
@@ -67,7 +70,12 @@ func (i *instance) watchDisk() {
 		d.ticking.Store(clock.hasTicked())
 		readable := !d.reading.Load() || d.defragmenting.Load()
 		before := d.checkStalled()
-		d.record(d.ticking.Load() && readable)
+		if d.ticking.Load() && readable {
+			d.recordProgress()
+		} else {
+			// With no other manager to turn to, requests are better off waiting for a card that is merely busy.
+			d.recordWait(stall.IsStalled() || !p.isOnlyVoter())
+		}
 		switch err := d.checkStalled(); {
 		case err != nil && before == nil:
 			i.log.Error(err, "The store is waiting for its disk; tasks keep running")
@@ -77,17 +85,30 @@ func (i *instance) watchDisk() {
 	}
 }
 
-// record takes the result of one check.
-func (d *diskWatch) record(progress bool) {
+// recordWait records a check without progress.
+func (d *diskWatch) recordWait(mayStall bool) {
+	if d.tracked == nil {
+		d.tracked = stall.Track() // so that the node finds out with a test write whether the disk is slow or stalled
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !progress {
-		d.waited += progressInterval
-		if d.waited >= stalledAfter {
-			d.stall(d.stallError())
-		}
-		return
+	d.waited += progressInterval
+	if d.waited >= stalledAfter && mayStall {
+		d.stall(d.stallError())
 	}
+}
+
+func (d *diskWatch) untrack() {
+	if d.tracked != nil {
+		d.tracked()
+		d.tracked = nil
+	}
+}
+
+func (d *diskWatch) recordProgress() {
+	d.untrack()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	d.waited = 0
 	if d.responsive.Err() != nil {
 		d.responsive, d.stall = context.WithCancelCause(context.Background())

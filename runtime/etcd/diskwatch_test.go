@@ -61,3 +61,27 @@ func TestStalledLeader(t *testing.T) {
 		})
 	}
 }
+
+// The only manager waits for a disk that is slow, and its watches go on afterwards.
+func TestSlowOnlyManager(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	only := c.leader()
+	watch := only.Store().Watch(t.Context(), c.put(only, "before"))
+	lock := raftClockOf(only.server).mu
+	lock.Lock()
+	thaw := sync.OnceFunc(lock.Unlock)
+	defer thaw()
+	eventually(t, "a long wait", func() bool {
+		waited, _ := only.disk.state()
+		return waited > stalledAfter
+	})
+	if err, age := only.CheckStalled(), only.Leadership.LeaderlessFor(); err != nil || age != 0 {
+		t.Errorf("CheckStalled = %v, LeaderlessFor = %s, want neither", err, age)
+	}
+	thaw()
+	c.put(only, "after")
+	if err := (<-watch).Err; err != nil {
+		t.Errorf("the watch has ended: %v", err)
+	}
+}

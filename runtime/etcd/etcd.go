@@ -198,7 +198,7 @@ func (srv *Server) run(ctx context.Context, settings config.ServerConfig) error 
 	}
 	srv.openStore(etcdstore.Options{CheckCommit: srv.dir.checkCommit, AwaitLeader: srv.watch.awaitLeader, OnCommit: srv.config.OnCommit})
 	srv.disk.revision.Store(srv.server.KV().Rev())
-	srv.background.Go(srv.watchDisk)
+	srv.background.Go(func() { srv.watchDisk(srv.peers) })
 	srv.background.Go(srv.maintenance.run)
 	if srv.config.Peer.enabled() {
 		srv.handler = newPeerHandler(srv.instance, srv.maintenance, srv.readyCh)

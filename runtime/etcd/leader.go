@@ -238,7 +238,7 @@ func (l *Leadership) LeaderlessFor() (age time.Duration) {
 	if l.watch != nil {
 		age = l.watch.leaderlessFor()
 	}
-	if waited, _ := l.disk.state(); waited >= stalledAfter {
+	if waited, _ := l.disk.state(); l.disk.checkStalled() != nil {
 		return max(age, waited)
 	}
 	return age

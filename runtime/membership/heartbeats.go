@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/store"
 )
 
@@ -54,7 +55,8 @@ func (h *Heartbeats) RecordHeartbeat(node string, applied int64) {
 		return
 	}
 	// This node no longer follows the store, so it must not look ready. Workers can turn to another manager.
-	if node == h.conns.Name && h.stalled() {
+	// A card that is merely busy is no reason to replace its tasks.
+	if node == h.conns.Name && h.stalled() && stall.IsStalled() {
 		return
 	}
 	h.mu.Lock()

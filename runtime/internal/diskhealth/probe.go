@@ -179,9 +179,10 @@ func (d *disk) completedWrites(file string) uint64 {
 	return d.counter(file, statWrites) + d.counter(file, statDiscards)
 }
 
-// progressUnknown reports whether the probe waits for a test write, and no counters tell slow from stalled.
+// progressUnknown reports whether the probe waits for the device, and no counters tell slow from stalled.
 func (d *disk) progressUnknown() bool {
-	return d.writing.Load() && d.counter("stat", statReads) == 0 && d.completedWrites("stat") == 0
+	waits := d.writing.Load() || d.reading.Load()
+	return waits && d.counter("stat", statReads) == 0 && d.completedWrites("stat") == 0
 }
 
 // writesAreStuck reports whether the device has writes to do, but has completed none since the last call.
@@ -200,8 +201,10 @@ func (d *disk) writesAreStuck() bool {
 func (d *disk) progress() uint64 {
 	n := d.completedWrites("stat")
 	if d.reading.Load() {
-		n += d.counter("stat", statReads)
-		n += d.counter("../stat", statReads) + d.completedWrites("../stat") // of other partitions
+		n += d.counter("stat", statReads) + d.counter("../stat", statReads)
+	}
+	if d.reading.Load() || d.writing.Load() {
+		n += d.completedWrites("../stat") // of other partitions
 	}
 	return n
 }

@@ -41,6 +41,13 @@ func Stalled() <-chan struct{} {
 	return disk.signal
 }
 
+// IsStalled reports whether the disk of the data directory is stalled.
+func IsStalled() bool {
+	disk.Lock()
+	defer disk.Unlock()
+	return disk.stalled
+}
+
 // pending has a *time.Time as a key for each call that may be waiting for the disk.
 var pending sync.Map
 
