@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/sys/mountinfo"
+
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
@@ -74,11 +76,15 @@ func (e *env) isEmptyHostPath(name string) bool {
 
 // isBareMountPoint reports whether tasks have had a disk at a path, which is not mounted now.
 func (e *env) isBareMountPoint(name string) bool {
-	disks := e.hostDisks()
-	disks.fstab = os.DevNull // it may list a stick that was never there
+	// Unlike hostDisks.unmounted, this touches no other mount point, whose server may not answer. Nor does it read fstab,
+	// which may list a stick that was never there.
+	known, _ := readLines(e.hostDisks().known)
 	name = resolveExisting(name)
-	point, err := disks.unmounted(name)
-	return err == nil && point == name
+	if !slices.Contains(known, name) {
+		return false
+	}
+	mounted, _ := mountinfo.Mounted(name)
+	return !mounted
 }
 
 // hostPathMark returns the file that exists once a task has had a host path on this machine.
@@ -128,7 +134,8 @@ func (e *env) predatesHostPathMarks() bool {
 
 // markEarlierHostPaths records the host paths of the first desired tasks after an upgrade. The caller holds the lock.
 func (h *Host) markEarlierHostPaths(want map[string]*host.Task) {
-	if !h.lacksHostPathMarks {
+	stopsAll := h.keepLogs.Load() // which says nothing about the tasks of this node
+	if !h.lacksHostPathMarks || stopsAll {
 		return
 	}
 	h.lacksHostPathMarks = false

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/go-logr/logr"
 
@@ -35,4 +36,30 @@ func TestMissingHostData(t *testing.T) {
 	unmount := errors.Join(os.Remove(lostFound), os.WriteFile(e.hostDisks().known, []byte(dir), 0o600))
 	check("a bare mount point", unmount, "is not mounted")
 	check("the way out", os.WriteFile(filepath.Join(dir, "empty"), nil, 0o600), "")
+}
+
+// After an upgrade the paths of tasks are trusted once. Stopping all tasks does not use that up.
+func TestEarlierHostPathsAreTrustedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		earlier, later := t.TempDir(), t.TempDir()
+		e := &env{cfg: Config{DataDir: t.TempDir(), HostPaths: []string{earlier, later}}, log: logr.Discard()}
+		e.paths.bin = t.TempDir()
+		start := func(paths ...string) {
+			want := map[string]*host.Task{}
+			for _, name := range paths {
+				want[name] = &host.Task{Template: v1.TaskTemplate{Mounts: []v1.Mount{{Path: "/data", HostPath: name}}}}
+			}
+			h := &Host{env: e, table: newTable()}
+			h.lacksHostPathMarks = h.predatesHostPathMarks()
+			h.keepLogs.Store(len(paths) == 0)
+			h.markEarlierHostPaths(want)
+			synctest.Wait()
+		}
+		start()
+		start(earlier)
+		start(earlier, later)
+		if first, second := e.hasHadHostPath(earlier), e.hasHadHostPath(later); !first || second {
+			t.Errorf("marked = %t and %t, want only the first", first, second)
+		}
+	})
 }

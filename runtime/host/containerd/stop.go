@@ -33,6 +33,7 @@ func (w *worker) handleExit(e exitStatus) {
 		return
 	}
 	w.exit, w.pid = nil, 0
+	w.signalled.Store(0) // the next process may get the same PID
 	if e.err != nil {
 		w.handleLostShim(e.err)
 		return
@@ -128,19 +129,22 @@ func (w *worker) stop() bool {
 	deaf := !handlesSignal(w.pid, sig)
 	grace := time.NewTimer(w.rec.grace)
 	defer grace.Stop()
-	w.inPreStop.Store(true)
-	exited := w.preStop(grace)
-	w.inPreStop.Store(false)
-	if exited != nil {
-		return w.stopped(*exited)
-	}
-	if w.h.ctx.Err() != nil {
-		return false
-	}
-	if err := w.kill(sig); err != nil {
-		w.h.log.Error(err, "cannot send the stop signal", "task", w.name)
-	} else {
-		w.signalled.Store(int64(w.pid))
+	signalled := w.pid != 0 && w.signalled.Load() == int64(w.pid) // see sendMissedSignal
+	if !signalled {
+		w.inPreStop.Store(true)
+		exited := w.preStop(grace)
+		w.inPreStop.Store(false)
+		if exited != nil {
+			return w.stopped(*exited)
+		}
+		if w.h.ctx.Err() != nil {
+			return false
+		}
+		if err := w.kill(sig); err != nil {
+			w.h.log.Error(err, "cannot send the stop signal", "task", w.name)
+		} else {
+			w.signalled.Store(int64(w.pid))
+		}
 	}
 	select {
 	case e := <-w.exit:
