@@ -71,10 +71,7 @@ func ListKinds(ctx context.Context, in store.Store, kinds ...string) (objects []
 
 // Check returns the findings about a plan that was made with some options. It depends only on its arguments.
 func Check(plan Plan, o Options, before State) []Finding {
-	c := &checker{before: before, steps: plan.Steps, byKey: map[meta.Key]Step{}}
-	for _, step := range plan.Steps {
-		c.byKey[step.Key] = step
-	}
+	c := newChecker(plan, before)
 	c.abandonedVolumes(o)
 	c.forgottenWriters(o)
 	c.rejectedRevisions()
@@ -96,6 +93,14 @@ type checker struct {
 	steps    []Step
 	byKey    map[meta.Key]Step
 	findings []Finding
+}
+
+func newChecker(plan Plan, before State) *checker {
+	c := &checker{before: before, steps: plan.Steps, byKey: map[meta.Key]Step{}}
+	for _, step := range plan.Steps {
+		c.byKey[step.Key] = step
+	}
+	return c
 }
 
 func (c *checker) add(reason FindingReason, about meta.Key, format string, args ...any) {

@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -52,29 +51,6 @@ func (c *checker) abandonedVolumes(o Options) {
 	for _, a := range findAbandoned(c.before, objects, o, func(*v1.Service) bool { return true }) {
 		if !a.OfImage || a.Service != a.Successor { // see coveredVolume
 			c.add(DataAbandoned, meta.Key{Kind: v1.ServiceKind.Name, Name: a.Successor}, "%s", a)
-		}
-	}
-}
-
-// forgottenWriters finds the services that a set no longer contains, but that stay and write the storage of a new one.
-// That is a rename without pruning.
-func (c *checker) forgottenWriters(o Options) {
-	for _, step := range c.steps {
-		next, ok := step.To.(*v1.Service)
-		if !ok || step.Action != Created || o.Set == "" || !next.Spec.WritesStorage() {
-			continue
-		}
-		for _, x := range c.before(v1.ServiceKind) {
-			old := x.(*v1.Service)
-			if _, planned := c.byKey[old.Key()]; planned || old.Metadata.Labels[SetLabel] != o.Set {
-				continue
-			}
-			if m := next.Spec.CommonStorage(&old.Spec.TaskTemplate, true); m != nil {
-				c.add(SecondWriter, step.Key, "service %s writes %s, as does service %s, which the files no longer contain; "+
-					"unless the same change prunes that one, both run, on the same data or on different nodes; "+
-					"if it was renamed: warrenctl delete service/%[3]s", step.Key.Name, cmp.Or(m.HostPath, "volume "+m.Volume),
-					old.Metadata.Name)
-			}
 		}
 	}
 }

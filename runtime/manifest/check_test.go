@@ -1,6 +1,7 @@
 package manifest_test
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -10,7 +11,7 @@ import (
 	"warren.io/warren/runtime/store/memstore"
 )
 
-func TestRenameWithoutPruneWarns(t *testing.T) {
+func TestRenameWithoutPrune(t *testing.T) {
 	writer := func(name, path string) *v1.Service {
 		s := meta.New[v1.Service](name)
 		s.Metadata.Labels = map[string]string{manifest.SetLabel: "shop"}
@@ -19,19 +20,23 @@ func TestRenameWithoutPruneWarns(t *testing.T) {
 		return s
 	}
 	for _, c := range []struct {
-		path        string
-		prune, want bool
+		path, image          string
+		prune, want, refused bool
 	}{
-		{"/srv/db", false, true},
-		{"/srv/db/17", false, true},
-		{"/srv/", false, true},
-		{"/srv/db2", false, false},
-		{"/srv/db", true, false},
+		{path: "/srv/db", image: "db:1", refused: true},
+		{path: "/srv/db", image: "example.org:5000/db:2", refused: true},
+		{path: "/srv/db", image: "backup:1", want: true},
+		{path: "/srv/db/17", image: "db:1", want: true},
+		{path: "/srv/", image: "db:1", want: true},
+		{path: "/srv/db2", image: "db:1"},
+		{path: "/srv/db", image: "db:1", prune: true},
 	} {
+		next := writer("pg", c.path)
+		next.Spec.Image = c.image
 		o := manifest.Options{Set: "shop", Prune: c.prune, Guard: manifest.GuardNone, Check: true}
-		plan, err := manifest.Compare(t.Context(), memstore.New(writer("db", "/srv/db")), []meta.Object{writer("pg", c.path)}, o)
-		if err != nil {
-			t.Fatal(err)
+		plan, err := manifest.Compare(t.Context(), memstore.New(writer("db", "/srv/db")), []meta.Object{next}, o)
+		if errors.Is(err, manifest.ErrRenamed) != c.refused || err != nil && !c.refused {
+			t.Fatalf("%+v: %v", c, err)
 		}
 		got := slices.ContainsFunc(plan.Findings, func(f manifest.Finding) bool { return f.Reason == manifest.SecondWriter })
 		if got != c.want {

@@ -187,8 +187,12 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 		}
 		plan.Steps = append(plan.Steps, gone...)
 	}
+	before := StateOf(ctx, in)
+	if !o.Prune {
+		wrong = append(wrong, checkRenames(plan, o.Set, before))
+	}
 	if o.Check {
-		plan.Findings = Check(plan, o, StateOf(ctx, in))
+		plan.Findings = Check(plan, o, before)
 	}
 	if err := errors.Join(wrong...); err != nil {
 		return plan, err

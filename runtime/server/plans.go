@@ -59,7 +59,7 @@ func (s jsonReads) check(w http.ResponseWriter, r *http.Request) error {
 	}
 	o.Inherits = manifest.Orphans(ctx, view)
 	plan, err := manifest.Compare(ctx, view, manifest.Objects(docs), o)
-	if errors.Is(err, manifest.ErrOtherSet) || errors.Is(err, manifest.ErrDeleting) {
+	if errors.Is(err, manifest.ErrOtherSet) || errors.Is(err, manifest.ErrDeleting) || errors.Is(err, manifest.ErrRenamed) {
 		return fmt.Errorf("%w: %w", store.ErrConflict, err)
 	} else if err != nil {
 		return err
