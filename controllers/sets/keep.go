@@ -33,7 +33,7 @@ func (r *run) keep() *Keep {
 		if faulty {
 			keep.Faulty = append(keep.Faulty, m.key)
 		}
-		back[m.key] = faulty || m.troubled && !r.hasTouchedData(m.key)
+		back[m.key] = faulty || m.troubled && !r.hasTouchedData(m.key) || r.isDoubtfulNewcomer(m)
 	}
 	r.addWaiters(back, v.all)
 	partial := rollback.FailedRollbacks(st.Retry) > 0 // taking back all of it has not helped
@@ -53,6 +53,14 @@ func (r *run) keep() *Keep {
 		keep.Services = nil
 	}
 	return keep
+}
+
+// isDoubtfulNewcomer reports whether the revision has created a service, perhaps by a rename, that does not run. If it
+// were kept and failed later, it would have no revision of its own to go back to. One that starts on its data stays.
+func (r *run) isDoubtfulNewcomer(m member) bool {
+	svc := r.service(m.key)
+	isNew := svc != nil && svc.Metadata.UID > r.status.Since
+	return isNew && m.state != runs && (m.troubled || !r.hasTouchedData(m.key))
 }
 
 // addWaiters adds the services whose update waits, directly or not, for an object that is taken back.

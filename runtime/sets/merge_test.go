@@ -62,3 +62,32 @@ func TestRollbackKeepsSecretsThatWarrenUses(t *testing.T) {
 		}
 	}
 }
+
+// A rollback in part leaves a database under one name, and its clients with the other.
+func TestRollbackReconnectsRenamedService(t *testing.T) {
+	shop := func(name string) []meta.Object {
+		db, till, door := meta.New[v1.Service](name), meta.New[v1.Service]("till"), meta.New[v1.Ingress]("door")
+		db.Spec.Mounts = []v1.Mount{{Path: "/data", Volume: "data"}}
+		db.Spec.DNS = v1.DNS{Searches: []string{"shop.warren"}}
+		till.Spec.DependsOn = []v1.Dependency{{Service: name}}
+		door.Spec.Rules = []v1.IngressRule{{Service: name}, {Service: "till"}}
+		return []meta.Object{db, till, door}
+	}
+	for _, c := range []struct {
+		kept, name string
+		aliases    []string
+	}{
+		{"shop-pg", "shop-pg", []string{"shop-db", "db.shop"}},
+		{"till", "shop-db", []string{"shop-pg", "pg.shop"}},
+	} {
+		keep := &sets.Keep{Services: []string{c.kept}}
+		got := byKey(merge(revision{objects: shop("shop-db")}, shop("shop-pg"), keep, map[meta.Key]bool{}).objects)
+		want := shop(c.name)
+		want[0].(*v1.Service).Spec.Aliases = c.aliases
+		for _, o := range want {
+			if len(got) != len(want) || !sameManifest(got[o.Key()], o) {
+				t.Errorf("%s is kept: %s = %+v among %d objects, want %+v", c.kept, o.Key(), got[o.Key()], len(got), o)
+			}
+		}
+	}
+}

@@ -158,6 +158,9 @@ func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[met
 			merged.objects = append(merged.objects, o)
 		}
 	}
+	if len(keep.Services) > 0 && len(merged.kept) > 0 {
+		reconnect(merged.objects, earlier, later)
+	}
 	return merged
 }
 
