@@ -117,6 +117,10 @@ func (r *run) recovery(s subject) why.Assessment {
 				a.Message = "its update was rolled back on request"
 			}
 		}
+	case *v1.Node:
+		if s.topic == v1.TopicDisk && o.Status.Conditions.Find(v1.ConditionDiskFault).Status == meta.False {
+			a.Message = "it can write to its disk again"
+		}
 	case *v1.Certificate:
 		a.Message = o.Spec.Host + " has a new certificate"
 		if len(o.Status.Ingresses) == 0 {

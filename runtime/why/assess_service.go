@@ -42,6 +42,9 @@ func (v *Input) assessAvailability(svc *v1.Service) Assessment {
 	a := v.worstTask(svc, tasks)
 	if len(tasks) == 0 {
 		a = assessed(Progressing, ReasonPending, "%s", cmp.Or(v1.AwaitedUpdates(svc), "its tasks have not been created yet"))
+		if other := v.failedUpdateAwaitedBy(svc); other != nil {
+			a.Health, a.Cause = Failing, other.Key()
+		}
 	}
 	if c := st.Conditions.Find(v1.ConditionUpdated); c.Reason == v1.ReasonSourceMissing {
 		a = worse(a, ofCondition(Failing, c))
@@ -59,6 +62,23 @@ func (v *Input) assessAvailability(svc *v1.Service) Assessment {
 		a.Reason = ReasonUnavailable
 	}
 	return a.in(v1.TopicService)
+}
+
+// failedUpdateAwaitedBy returns a dependency whose update has failed, and for which a service goes on waiting, or nil.
+func (v *Input) failedUpdateAwaitedBy(svc *v1.Service) *v1.Service {
+	if svc.Status.Dependencies == nil {
+		return nil
+	}
+	for _, name := range svc.Status.Dependencies.AwaitedServices {
+		other := get[v1.Service](v, name)
+		if other == nil || other.Status.ObservedGeneration < other.Metadata.Generation {
+			continue
+		}
+		if r := other.Status.Rollout; r != nil && (r.Failed || r.Phase == v1.RolledBack) {
+			return other
+		}
+	}
+	return nil
 }
 
 // unavailableSince returns since when the tasks of a service are not all ready, or zero if that is not recorded yet.

@@ -322,6 +322,8 @@ func (w *Waiter) line(s *v1.Service) string {
 		text += "; paused: " + r.Message
 	} else if what := awaited(s); what != "" {
 		text += "; " + what
+	} else if node := why.Census(w.input(), s).Node; w.hasDiskFault(node) {
+		text += fmt.Sprintf("; node %s %s", node, cannotWrite)
 	}
 	if retry := why.DescribeRetry(s); retry != "" {
 		text += "; " + retry
@@ -347,6 +349,9 @@ func (w *Waiter) timeoutError(most ctl.Timeout) error {
 		a := why.Assessment{Health: why.Unknown, Message: "its current state is not known"}
 		if s := w.service(key); s != nil {
 			a = w.assess(s)
+			if a.Health == why.Healthy && w.remainingTrial(s) > 0 {
+				a = why.Assessment{Health: why.Progressing, Message: "its tasks run, but not yet long enough to count"}
+			}
 		}
 		if a.Health == why.Healthy {
 			continue
