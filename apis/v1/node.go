@@ -100,7 +100,7 @@ type NodeStatus struct {
 	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
 	Kept []KeptData `json:"kept,omitempty"`
 
-	// Homes are the slots, like shop-db/1, that have written a host path here. They return here when their Compose service is created
+	// Homes are the slots, like shop-db/1, that have written a host path here. They return here when their service is created
 	// again. Since 0.2.1.
 	Homes []string `json:"homes,omitempty"`
 	// HostData lists the host paths that slots have written here. A new service that writes the same path runs here.

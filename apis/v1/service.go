@@ -114,7 +114,7 @@ type ServiceStatus struct {
 	Rollout *Rollout `json:"rollout,omitempty"`
 	// Inputs are the Secrets and Configs that this status is about, if a change of any would replace tasks. Since 0.2.1.
 	Inputs *ServiceInputs `json:"inputs,omitempty"`
-	// Nodes are the nodes of the slots, in their order, for a Compose service that stays where it has written a host path. Since 0.2.1.
+	// Nodes are the nodes of the slots, in their order, for a service that stays where it has written a host path. Since 0.2.1.
 	Nodes []string `json:"nodes,omitempty"`
 	// ImageVolumes are the paths that images of a Compose service have declared as volumes. Each slot has a Volume for each of them,
 	// unless the service mounts something there. Since 0.2.1.

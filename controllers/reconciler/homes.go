@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -143,10 +144,31 @@ func (w *observed) isAbandoned(data v1.HostData) bool {
 	return !slices.Contains(writer.Spec.DataPaths(), data.Path)
 }
 
+// holdsUpDependency reports whether the successor of a task waits for a service that in turn waits for a host path of
+// the task.
+func (w *observed) holdsUpDependency(t, next *v1.Task) bool {
+	n := w.named[t.Spec.Node]
+	if n == nil || next.Status.Reason != v1.ReasonDependency {
+		return false
+	}
+	kept := next.Spec.DataPaths()
+	givenUp := slices.DeleteFunc(t.Spec.DataPaths(), func(path string) bool { return slices.Contains(kept, path) })
+	for _, on := range v1.OnServices(w.svc.Spec.DependsOn) {
+		isNewToIt := func(path string) bool {
+			written := v1.HostData{Path: path, Service: on.Service, Slot: t.Spec.Slot}
+			return slices.Contains(givenUp, path) && !slices.Contains(n.Status.HostData, written)
+		}
+		if heir, ok := w.service(on.Service); ok && slices.ContainsFunc(heir.Spec.DataPaths(), isNewToIt) {
+			return true
+		}
+	}
+	return false
+}
+
 // tieToHome lets a new task run only where its slot has data. A volume goes first, since only a user moves that. The
 // task then waits on the volume's node until the user has brought the rest.
 func (d *planner) tieToHome(t *v1.Task, s slot) {
-	t.Spec.HostData = d.expectedData(s)
+	t.Spec.HostData = d.expectedData(t, s)
 	switch home := d.home(s); {
 	case home == "", len(t.Spec.HostData) > 0 && d.dataElsewhere(t, home):
 	case d.keepsApart(t):
@@ -157,12 +179,15 @@ func (d *planner) tieToHome(t *v1.Task, s slot) {
 }
 
 // expectedData returns the host paths at which the next task of a slot has to find data.
-func (d *planner) expectedData(s slot) []string {
+func (d *planner) expectedData(next *v1.Task, s slot) []string {
 	home := d.home(s)
-	n := d.named[home]
-	if home == "" || !d.tracksHostData() || n != nil && v1.Lacks(n, v1.FeatureHostData) {
+	if home == "" || !d.tracksHostData() {
 		return nil
 	}
+	if to := d.named[cmp.Or(d.nodeOfVolumes(next), home)]; to != nil && v1.Lacks(to, v1.FeatureHostData) {
+		return nil
+	}
+	n := d.named[home]
 	paths := d.svc.Spec.DataPaths()
 	if n == nil {
 		return paths
@@ -177,6 +202,16 @@ func (d *planner) expectedData(s slot) []string {
 		return paths // another node has taken the name
 	}
 	return slices.DeleteFunc(paths, func(path string) bool { return !slices.Contains(written, path) })
+}
+
+// nodeOfVolumes returns the node to which its volumes tie a task, or "".
+func (w *observed) nodeOfVolumes(t *v1.Task) (node string) {
+	for _, name := range slices.Sorted(maps.Keys(t.Spec.Volumes())) {
+		if v, ok := w.volume(name); ok {
+			node = cmp.Or(node, v.Status.Node, v.Spec.Node)
+		}
+	}
+	return node
 }
 
 // maxHomes limits the slots and the paths that a node remembers, since nothing tells that a service is gone for good.
@@ -218,6 +253,7 @@ func (w *observed) recordHomes(tx *control.Tx, homes []string) bool {
 				data = w.withDataOf(t, data)
 			}
 		}
+		names = withoutInherited(names, n.Status.HostData, data)
 		if slices.Equal(names, n.Status.Homes) && slices.Equal(data, n.Status.HostData) {
 			continue
 		}
@@ -227,6 +263,22 @@ func (w *observed) recordHomes(tx *control.Tx, homes []string) bool {
 		control.Modify(tx, n, func(n *v1.Node) { n.Status.Homes, n.Status.HostData = names, data })
 	}
 	return true
+}
+
+// withoutInherited removes the slots that have lost their last record. If such a name is used again, it has to follow
+// the data, which may have moved on.
+func withoutInherited(names []string, before, after []v1.HostData) []string {
+	if slices.Equal(before, after) {
+		return names
+	}
+	lost := map[string]bool{}
+	for _, x := range before {
+		lost[homeName(x.Service, x.Slot)] = true
+	}
+	for _, x := range after {
+		delete(lost, homeName(x.Service, x.Slot))
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return lost[name] })
 }
 
 // withDataOf adds the paths of a task to the records of its node, in place of those that it has inherited.

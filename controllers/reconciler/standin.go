@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/controllers/internal/standin"
 )
 
@@ -87,8 +88,14 @@ func (d *planner) failsWithDisk(s slot, t *v1.Task) bool {
 	if !standin.FailsWithDisk(t, n) || d.mustMove(t) || !d.mayLeaveNode(t) {
 		return false
 	}
-	// A full node is the scheduler's last resort, so a plain replacement might come right back.
-	return v1.DiskFaultOf(n).PreventsTasks() || d.mayAwaitNode(s, t)
+	if v1.DiskFaultOf(n).PreventsTasks() {
+		return true
+	}
+	// The disk is only full, so its files are sound. It is the scheduler's last resort, too, and a plain replacement
+	// might come right back.
+	mayHaveRun := !t.Status.StartedAt.IsZero() || t.Status.Restarts > 0 || t.Status.ExitCode != nil
+	hasFiles := mayHaveRun && (mobility.HasData(t) || mobility.KeepsRoot(d.svc, t))
+	return !hasFiles && d.mayAwaitNode(s, t)
 }
 
 // shouldLeaveDisk reports whether the successor of a task has to look for another node, since its own takes none.
@@ -115,14 +122,13 @@ func (w *observed) mayLeaveNode(t *v1.Task) bool {
 }
 
 // mayHang returns why a task moves although it is ready, or "". Without a check nobody would notice that it waits for
-// a disk that does not answer, as it does as soon as it logs.
+// a disk that does not answer.
 func (w *observed) mayHang(t *v1.Task) string {
 	if v1.DiskFaultOf(w.named[t.Spec.Node]).Reason != v1.DiskStalled {
 		return ""
 	}
 	isChecked := t.Spec.Readiness != nil && !t.Spec.Readiness.Image
-	mayOverlap := !t.Spec.WritesStorage() && t.Spec.Restart.Policy == v1.RestartAlways
-	if isChecked || !mayOverlap || !w.mayLeaveNode(t) {
+	if isChecked || !w.mayLeaveNode(t) || mobility.WhyStays(w.judge.Tx, w.svc, t) != "" {
 		return ""
 	}
 	return fmt.Sprintf("the disk of node %s has stalled", t.Spec.Node)

@@ -128,7 +128,7 @@ func (u *update) orphaned() bool {
 			continue
 		}
 		followsInVain := on != u.home(s) && (old == nil || u.mustMove(old) || u.shouldLeaveDisk(old))
-		mayFollowVolume := on != u.home(s) || len(u.expectedData(s)) > 0
+		mayFollowVolume := on != u.home(s) || len(u.expectedData(t, s)) > 0
 		if followsInVain || mayFollowVolume && u.dataElsewhere(t, on) {
 			u.replace(s, happened("the task that it was meant to replace does not stay on its node"))
 			return true
@@ -215,6 +215,9 @@ func worthKeeping(t *v1.Task) bool {
 func (d *planner) keepOutdated(s slot, t, newest *v1.Task) {
 	name, how := d.svc.Metadata.Name, d.svc.Spec.EffectiveUpdate()
 	switch waits := newest.Status.Reason == v1.ReasonPrepared || v1.WaitsForPredecessor(newest); {
+	case d.holdsUpDependency(t, newest):
+		d.drop(t, asked("the template of service %s changed, and a service that it depends on gets its host path", name))
+		return
 	case !waits && d.keepsApart(t):
 		d.explain(t, "the template of service %s changed; it stops when its successor %s can start", name, newest.Metadata.Name)
 	case !waits:

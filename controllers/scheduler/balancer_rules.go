@@ -6,52 +6,9 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/runtime/control"
 )
-
-// whyStays returns why a task is never moved, or "".
-func (r *balancing) whyStays(svc *v1.Service, t *v1.Task) string {
-	s := &svc.Spec
-	switch {
-	case hasData(t):
-		return "they have data on their nodes"
-	case svc.Metadata.Annotations[v1.AnnotationCompose] == v1.ComposeStandalone && !t.Spec.ReadOnlyRootFilesystem:
-		return "they are of a Compose service for one machine, and keep the files that they write"
-	case t.Spec.HasDevices():
-		return "they use devices of their nodes"
-	case t.Spec.HostNetwork || slices.ContainsFunc(s.Published(), func(p v1.NodePort) bool { return p.Publish == v1.PublishHost }):
-		return "clients reach them at the addresses of their nodes"
-	case t.Spec.NetworkOf != "" || r.sharesItsNetwork(svc):
-		return "they share a network with another service"
-	case s.Affinity == v1.AffinityClientIP:
-		return "clients are bound to them (affinity)"
-	case t.Spec.Restart.Policy != v1.RestartAlways:
-		return "they would begin their work again (restart.policy)"
-	case t.Spec.HostnameOrdinal:
-		return "each has an identity (hostnameOrdinal)"
-	case s.EffectiveUpdate().Order == v1.StopFirst:
-		return "they must not run twice (update.order)"
-	case s.NodeLoss != nil && s.NodeLoss.Action == v1.Keep:
-		return "they belong to their nodes (nodeLoss)"
-	}
-	return ""
-}
-
-// hasData reports whether a task has files that outlast a restart, or that its image calls a volume.
-func hasData(t *v1.Task) bool {
-	for m := range t.Spec.AllMounts() {
-		if m.Volume != "" || m.HostPath != "" || m.EmptyDir != nil {
-			return true
-		}
-	}
-	return len(t.Status.Unmounted) > 0
-}
-
-func (r *balancing) sharesItsNetwork(svc *v1.Service) bool {
-	return slices.ContainsFunc(control.Where[v1.Service](r.tx, v1.BySource, svc.Key().String()), func(guest *v1.Service) bool {
-		return guest.Spec.NetworkOf == svc.Metadata.Name
-	})
-}
 
 // whyClosed returns why no task is moved to a node, as a clause that follows its name, or "".
 func whyClosed(n *v1.Node) string {
@@ -91,7 +48,7 @@ func (r *balancing) whyCalledOff(svc *v1.Service, t *v1.Task, to string) string 
 		return fmt.Sprintf("node %s %s", to, whyClosed(n))
 	case from != nil && from.Spec.Unschedulable:
 		return "its node is cordoned"
-	case svc.Spec.Placement.ParseConstraints().FirstUnmet(n) != "" || r.whyStays(svc, t) != "":
+	case svc.Spec.Placement.ParseConstraints().FirstUnmet(n) != "" || mobility.WhyStays(r.tx, svc, t) != "":
 		return "the service has changed"
 	}
 	return r.whyJudged(svc)

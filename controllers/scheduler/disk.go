@@ -43,7 +43,17 @@ func (p *nodeInfo) freeDisk(t *v1.Task) meta.Bytes {
 	if hasDataHere {
 		return p.free().Disk
 	}
-	return p.node.Status.DiskFree - p.used.Disk // nobody knows how much of their reservations the others have used
+	return min(p.free().Disk, p.node.Status.DiskFree)
+}
+
+// mayLackDisk prefers the nodes on which a reservation fits even if the other tasks have used nothing of theirs. Nobody
+// knows how much they have, so as a filter this would lock a task out beside one that has grown.
+func mayLackDisk(t *v1.Task, p *nodeInfo) int {
+	wanted := reservations(t).Disk
+	if wanted > 0 && wanted > p.node.Status.DiskFree-p.used.Disk {
+		return 1
+	}
+	return 0
 }
 
 // hasFullDisk ranks a node without free space last.

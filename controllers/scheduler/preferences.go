@@ -20,6 +20,7 @@ var preferences = [...]struct {
 	{blocksTasks, "blocks no traffic of tasks"},
 	{lessSpread, "is in the group of nodes with the fewest tasks of the service"},
 	{others, "had the fewest tasks of the service"},
+	{mayLackDisk, "has free space beyond all reservations"},
 	{isLowOnDisk, "has disk space to spare"},
 	{lacksImage, "has the image"},
 	{lacksLayers, "has the image before it"},

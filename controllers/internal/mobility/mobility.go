@@ -1,0 +1,58 @@
+// Package mobility decides which tasks Warren may move although nobody has asked for it.
+package mobility
+
+import (
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// WhyStays returns why a task that serves is never moved, or "".
+func WhyStays(tx *control.Tx, svc *v1.Service, t *v1.Task) string {
+	s := &svc.Spec
+	isHostPort := func(p v1.NodePort) bool { return p.Publish == v1.PublishHost }
+	switch {
+	case HasData(t):
+		return "they have data on their nodes"
+	case KeepsRoot(svc, t):
+		return "they are of a Compose service for one machine, and keep the files that they write"
+	case t.Spec.HasDevices():
+		return "they use devices of their nodes"
+	case t.Spec.HostNetwork || slices.ContainsFunc(s.Published(), isHostPort):
+		return "clients reach them at the addresses of their nodes"
+	case t.Spec.NetworkOf != "" || sharesItsNetwork(tx, svc):
+		return "they share a network with another service"
+	case s.Affinity == v1.AffinityClientIP:
+		return "clients are bound to them (affinity)"
+	case t.Spec.Restart.Policy != v1.RestartAlways:
+		return "they would begin their work again (restart.policy)"
+	case t.Spec.HostnameOrdinal:
+		return "each has an identity (hostnameOrdinal)"
+	case s.EffectiveUpdate().Order == v1.StopFirst:
+		return "they must not run twice (update.order)"
+	case s.NodeLoss != nil && s.NodeLoss.Action == v1.Keep:
+		return "they belong to their nodes (nodeLoss)"
+	}
+	return ""
+}
+
+// HasData reports whether a task has files that outlast a restart, or that its image calls a volume.
+func HasData(t *v1.Task) bool {
+	for m := range t.Spec.AllMounts() {
+		if m.Volume != "" || m.HostPath != "" || m.EmptyDir != nil {
+			return true
+		}
+	}
+	return len(t.Status.Unmounted) > 0
+}
+
+// KeepsRoot reports whether a task keeps what it writes to its root file system.
+func KeepsRoot(svc *v1.Service, t *v1.Task) bool {
+	return svc.Metadata.Annotations[v1.AnnotationCompose] == v1.ComposeStandalone && !t.Spec.ReadOnlyRootFilesystem
+}
+
+func sharesItsNetwork(tx *control.Tx, svc *v1.Service) bool {
+	isGuest := func(s *v1.Service) bool { return s.Spec.NetworkOf == svc.Metadata.Name }
+	return slices.ContainsFunc(control.Where[v1.Service](tx, v1.BySource, svc.Key().String()), isGuest)
+}
