@@ -51,7 +51,9 @@ type app struct {
 	stopTime   time.Duration
 	imageDelay time.Duration // how long after the release its image can be pulled
 
+	renamed   bool // its service has another name, and its data has not
 	volume    bool // it writes to a volume of its name
+	hostPath  bool // it writes to a directory of its node
 	unchecked bool // it has no readiness check
 	liveness  bool
 	replicas  int // at least 1
@@ -61,6 +63,18 @@ type app struct {
 
 func (a app) image() string { return fmt.Sprintf("%s:%d", a.name, a.version) }
 
+const renamedSuffix = "-renamed"
+
+func (a app) service() string {
+	if a.renamed {
+		return a.name + renamedSuffix
+	}
+	return a.name
+}
+
+// appOf returns the name of the application that a service runs.
+func appOf(service string) string { return strings.TrimSuffix(service, renamedSuffix) }
+
 func (a app) String() string {
 	var traits []string
 	add := func(has bool, format string, args ...any) {
@@ -69,6 +83,7 @@ func (a app) String() string {
 		}
 	}
 	add(a.bug != "", "%s", a.bug)
+	add(a.renamed, "as %s", a.service())
 	add(a.data != "", "schema %d of %s", a.schema, a.data)
 	add(a.imageDelay > 0, "image %s late", a.imageDelay)
 	if a.version == 1 {
@@ -78,6 +93,7 @@ func (a app) String() string {
 			add(true, "dependsOn %s", d.Service)
 		}
 		add(a.volume, "volume")
+		add(a.hostPath, "host path")
 		add(a.unchecked, "no check")
 		add(a.liveness, "liveness check")
 		add(a.replicas > 1, "%d replicas", a.replicas)
@@ -89,10 +105,16 @@ func (a app) String() string {
 	return fmt.Sprintf("%s (%s)", a.image(), strings.Join(traits, ", "))
 }
 
-func (a app) objects() []meta.Object {
-	s := Service(a.name, a.image(), max(a.replicas, 1), nil)
+// objects returns the manifest of an application beside the others of its release.
+func (a app) objects(others map[string]*build) []meta.Object {
+	s := Service(a.service(), a.image(), max(a.replicas, 1), nil)
 	all := []meta.Object{s}
 	s.Spec.DependsOn = slices.Clone(a.dependsOn)
+	for i, on := range a.dependsOn {
+		if other := others[on.Service]; other != nil {
+			s.Spec.DependsOn[i].Service = other.service()
+		}
+	}
 	s.Spec.StopGracePeriod = new(meta.Duration(a.stopTime + 10*time.Second))
 	if a.oneShot {
 		s.Spec.Restart.Policy = v1.RestartOnFailure
@@ -108,6 +130,9 @@ func (a app) objects() []meta.Object {
 	if a.volume {
 		s.Spec.Mounts = []v1.Mount{{Volume: a.name, Path: "/data"}}
 		all = append(all, meta.New[v1.Volume](a.name))
+	}
+	if a.hostPath {
+		s.Spec.Mounts = append(s.Spec.Mounts, v1.Mount{HostPath: "/srv/" + a.name, Path: "/files"})
 	}
 	if a.change != nil {
 		a.change(s)
@@ -175,7 +200,7 @@ func (s *appSite) ship(apps ...app) error {
 	s.names = meta.SortedKeys(s.wanted)
 	var objects []meta.Object
 	for _, name := range s.names {
-		objects = append(objects, s.wanted[name].objects()...)
+		objects = append(objects, s.wanted[name].objects(s.wanted)...)
 	}
 	for _, o := range objects {
 		o.SetDefaults()
@@ -218,19 +243,19 @@ func (s *appSite) tick() {
 }
 
 // ask sends requests through the packet rules of the nodes, and returns the newest version that answers, or nil.
-func (s *appSite) ask(service string) (newest *build) {
+func (s *appSite) ask(name string) (newest *build) {
 	for _, entry := range s.nodes {
-		rules := entry.machine.Services
-		i := slices.IndexFunc(rules, func(r host.Service) bool { return r.Name == service })
-		if i < 0 || entry.severed > 0 {
-			continue
-		}
-		for _, to := range rules[i].Backends {
-			if n := s.byName[to.Node]; n.severed > 0 || !n.machine.Answers(to.Task) {
+		for _, rule := range entry.machine.Services {
+			if appOf(rule.Name) != name || entry.severed > 0 {
 				continue
 			}
-			if b := s.tasks[to.Task]; newest == nil || b.version > newest.version {
-				newest = b
+			for _, to := range rule.Backends {
+				if n := s.byName[to.Node]; n.severed > 0 || !n.machine.Answers(to.Task) {
+					continue
+				}
+				if b := s.tasks[to.Task]; newest == nil || b.version > newest.version {
+					newest = b
+				}
 			}
 		}
 	}
@@ -253,6 +278,9 @@ func (s *appSite) behaviorOf(t host.Task) fake.Behavior {
 	b := s.builds[t.Template.Image]
 	if b == nil {
 		return fates(t)
+	}
+	if s.tasks[t.Name] == nil && b.unchecked { // nobody can know yet that it will not answer
+		s.cameUp[b.name] = s.now
 	}
 	s.tasks[t.Name] = b
 	return fake.Behavior{Program: b, StopTime: b.stopTime, ImageArrives: b.released.Add(b.imageDelay)}

@@ -208,3 +208,32 @@ func TestWriterFollowsVolume(t *testing.T) {
 		t.Fatalf("tasks = %+v, want one on n002 that expects data", db)
 	}
 }
+
+// A service that gives its host path to a new dependency stops for it.
+func TestHostPathGoesToDependency(t *testing.T) {
+	s := newSite(1, byApply)
+	s.mustSubmit(t, Service("app", "hello:1", 1, mounting(ownPath)))
+	afterDB := func(s *v1.Service) { s.Spec.DependsOn = []v1.Dependency{{Service: "db"}} }
+	s.mustSubmit(t, Service("app", "hello:2", 1, afterDB), Service("db", "hello:1", 1, mounting(ownPath)))
+	for _, name := range []string{"app", "db"} {
+		if st := s.check.services[name].Status; st.Ready != 1 || st.Updated != 1 {
+			t.Errorf("%s has %d tasks ready and %d updated, want 1", name, st.Ready, st.Updated)
+		}
+	}
+}
+
+// A name that is used again follows the data, and does not return to where that once was.
+func TestRenamedBackAfterMove(t *testing.T) {
+	s := newSite(1, byApply)
+	run(t, s.Cluster, 10*time.Second)
+	s.mustSubmit(t, Service("db", "hello:1", 1, mounting(ownPath)))
+	s.mustSubmit(t, Service("postgres", "hello:1", 1, mounting(ownPath)))
+	s.mustSubmit(t)
+	moved := Service("postgres", "hello:1", 1, mounting(ownPath))
+	moved.Spec.Placement.Constraints = []string{"node.name == n003"}
+	s.mustSubmit(t, moved)
+	s.mustSubmit(t, Service("db", "hello:1", 1, mounting(ownPath)))
+	if db := s.tasksOf("db"); len(db) != 1 || db[0].Spec.Node != "n003" {
+		t.Fatalf("tasks = %+v, want one on n003", db)
+	}
+}

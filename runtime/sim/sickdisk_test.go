@@ -112,3 +112,36 @@ func TestOnlyNodeIsSick(t *testing.T) {
 	}
 	settle(t, w, 2*time.Minute)
 }
+
+// A disk that is slow or full for a moment costs no files, and runs nothing twice that must not.
+func TestPassingDiskFaultMovesNoData(t *testing.T) {
+	scratch := mounting(v1.Mount{Path: "/tmp", EmptyDir: &v1.EmptyDir{Name: "tmp"}})
+	for name, c := range map[string]struct {
+		reason v1.DiskFaultReason
+		kind   func(*v1.Service)
+	}{
+		"stalled":   {v1.DiskStalled, scratch},
+		"singleton": {v1.DiskStalled, func(s *v1.Service) { s.Spec.Hostname, s.Spec.HostnameOrdinal = "app", true }},
+		"full":      {v1.DiskNoSpace, scratch},
+	} {
+		w := smallSite(1, 2)
+		run(t, w, 10*time.Second)
+		put(t, w, Service("app", "hello:1", 1, c.kind))
+		settle(t, w, time.Minute)
+		w.FailDisk(0, c.reason, time.Minute)
+		if c.reason == v1.DiskNoSpace {
+			w.Crash(0, 1)
+		}
+		run(t, w, 5*time.Minute)
+		if first := w.check.tasks["app-1-1"]; first == nil || !first.Status.Ready || first.Spec.Node != "n001" {
+			t.Errorf("%s: the first task = %+v, want it ready on n001", name, first)
+		}
+	}
+}
+
+func TestDiskFaultIsPosted(t *testing.T) {
+	s := runningSite(t, byApply, app{name: "till", version: 1})
+	must(t, s.notify(v1.TopicDisk))
+	s.FailDisk(0, v1.DiskReadOnly, 3*time.Minute)
+	must(t, s.Run(10*time.Minute), s.heard("Failure n001 DiskFault", "Recovery n001 Recovered")())
+}

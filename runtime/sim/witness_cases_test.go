@@ -83,3 +83,36 @@ func TestShortRecoveryIsNotPosted(t *testing.T) {
 	s.outage("till", time.Hour)
 	must(t, s.Run(5*time.Minute), s.heard("Failure sign Unavailable, Failure till Unavailable", "Recovery sign Recovered")())
 }
+
+// A release renames the database, and one half of it fails. The other half stays, and the two find each other.
+func TestWitnessOfRenameInFailedRelease(t *testing.T) {
+	for _, c := range []struct {
+		db, till bug
+		want     []string
+	}{
+		{db: crashesSoon, want: []string{"db:1", "till:2"}},
+		{till: exitsZero, want: []string{"db:2", "till:1"}},
+	} {
+		db := app{name: "db", version: 1, volume: true}
+		till := app{name: "till", version: 1, volume: true, dependsOn: []v1.Dependency{{Service: "db"}}}
+		w := witnessing(t, 1, byGit, db, till)
+		db.version, db.bug, db.renamed = 2, c.db, true
+		till.version, till.bug = 2, c.till
+		must(t, w.ship(db, till), w.Run(15*time.Minute))
+		w.PowerCut(time.Second, 0)
+		must(t, w.Run(5*time.Minute), w.serving(c.want...)(), w.verdict())
+	}
+}
+
+// A renamed service that waits for a failed update has no old tasks to serve meanwhile, so the office has to know.
+func TestRenameBehindFailedUpdateIsPosted(t *testing.T) {
+	db := app{name: "db", version: 1, volume: true}
+	till := app{name: "till", version: 1, dependsOn: []v1.Dependency{{Service: "db"}}}
+	w := witnessing(t, 1, byApply, db, till)
+	db.version, db.bug = 2, exitsZero
+	till.version, till.renamed = 2, true
+	must(t, w.ship(db, till), w.Run(2*time.Minute))
+	if len(w.records["till"].posted) == 0 {
+		t.Errorf("nothing is posted: %s", w.statusOf("till"))
+	}
+}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"runtime/debug"
 	"testing"
 	"time"
@@ -18,11 +19,13 @@ func TestWitness(t *testing.T) {
 type shopDay struct {
 	*witness
 	faultsEnd time.Time
+	// renames is set if the shop renames its services and changes its networks.
+	renames bool
 }
 
 func witnessed(seed uint64) *witness {
 	way := []string{byGit, byApply, byKiosk, byGit, byApply, byBundle}[seed%6]
-	d := &shopDay{witness: newWitness(newAppSite(seed, way))}
+	d := &shopDay{witness: newWitness(newAppSite(seed, way)), renames: seed%5 == 0}
 	d.hold = way != byApply && d.chance(150)
 	if d.hold {
 		d.tell("onFailure is Hold")
@@ -31,6 +34,10 @@ func witnessed(seed uint64) *witness {
 	d.pass(v1.DefaultMonitor + time.Minute)
 	for range 1 + d.rng.IntN(2) {
 		d.release(d.nextVersions())
+		if d.renames && d.chance(200) {
+			d.pass(d.seconds(2 * time.Minute))
+			d.renumber()
+		}
 		if d.chance(300) {
 			d.pass(d.seconds(2 * time.Minute))
 			d.outage(d.wanted["till"].needs, d.faultTime(3*time.Minute))
@@ -80,6 +87,7 @@ func (d *shopDay) firstVersions() []app {
 	db := app{name: "db", version: 1, volume: true, data: "files", schema: 1}
 	till := app{name: "till", version: 1, data: "sales", schema: 1, needs: db.name}
 	till.volume = d.chance(500)
+	till.hostPath = d.renames && !till.volume
 	till.waits = d.chance(400)
 	till.liveness = d.chance(200)
 	sign := app{name: "sign", version: 1, replicas: 1 + d.rng.IntN(2), unchecked: d.chance(400)}
@@ -120,7 +128,20 @@ func (d *shopDay) nextVersions() (apps []app) {
 			}
 		}
 	}
+	if d.renames {
+		a := &apps[d.rng.IntN(len(apps))]
+		a.renamed = !a.renamed
+	}
 	return apps
+}
+
+func (d *shopDay) renumber() {
+	d.tell("the networks change")
+	excuseOneRestart(d.Cluster)
+	d.Configure(func(s *v1.ClusterSpec) {
+		s.TaskNetwork = fmt.Sprintf("10.%d.0.0/16", 80+2*d.releases)
+		s.ServiceNetwork = fmt.Sprintf("10.%d.0.0/16", 81+2*d.releases)
+	})
 }
 
 func (d *shopDay) nextVersion(a app) app {

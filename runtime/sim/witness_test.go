@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -23,6 +24,8 @@ const (
 	steadyTime = 2 * time.Minute
 	// repairTime is how long the cluster may take, after the last fault, to bring back what can serve.
 	repairTime = 30 * time.Minute
+	// firstStartTime is how long a new service may take to serve for the first time.
+	firstStartTime = 10 * time.Minute
 	// alertDelay is the default delay of a Notification.
 	alertDelay = 30 * time.Second
 )
@@ -32,6 +35,7 @@ const (
 type witness struct {
 	*appSite
 	records    map[string]*serviceRecord // of the services that have served
+	homes      map[string]string         // the node with the data of each application
 	read       int                       // the number of messages that the office has read
 	ledSince   time.Time                 // since when one leader has had a majority
 	view       *control.Snapshot         // of the store, or nil
@@ -53,12 +57,12 @@ type serviceRecord struct {
 	// later ones whose probation the witness cannot judge.
 	good []*build
 
-	posted   bool // the office has a failure, and no recovery yet
-	failures int  // that the office has got
+	posted   []string // the names under which the office has a failure, and no recovery yet
+	failures int      // that the office has got
 }
 
 func newWitness(s *appSite) *witness {
-	w := &witness{appSite: s, records: map[string]*serviceRecord{}}
+	w := &witness{appSite: s, records: map[string]*serviceRecord{}, homes: map[string]string{}}
 	s.onSecond = w.observe
 	if err := s.notify(); err != nil {
 		s.fail("user: %v", err)
@@ -112,6 +116,7 @@ func (w *witness) observe() {
 	for _, name := range w.names {
 		w.visit(name)
 	}
+	w.checkWriters()
 	for _, m := range w.Webhook.Received[w.read:] {
 		for _, a := range m.Alerts {
 			w.receive(a)
@@ -127,6 +132,34 @@ func (w *witness) observe() {
 			w.checkDown(name, r)
 		}
 	}
+}
+
+// checkWriters checks that an application with data has one process, on the node where it first ran.
+func (w *witness) checkWriters() {
+	writers := map[string]string{}
+	for _, n := range w.nodes {
+		for _, task := range n.machine.Names() {
+			b := w.tasks[task]
+			hasData := b != nil && (b.volume || b.hostPath)
+			if c, _ := n.machine.Container(task); !hasData || c.PID == 0 {
+				continue
+			}
+			if other := writers[b.name]; other != "" {
+				w.violated("two writers", "%s and %s", other, task)
+			}
+			writers[b.name] = task
+			w.homes[b.name] = cmp.Or(w.homes[b.name], n.name)
+			if home := w.homes[b.name]; home != n.name {
+				w.violated("data left behind", "%s runs on %s, and not on %s", task, n.name, home)
+			}
+		}
+	}
+}
+
+// servicesOf returns the services of an application. During a rename there may be two, or none.
+func (w *witness) servicesOf(name string) []*v1.Service {
+	both := []*v1.Service{w.check.services[name], w.check.services[name+renamedSuffix]}
+	return slices.DeleteFunc(both, func(s *v1.Service) bool { return s == nil })
 }
 
 // knowableFor returns how long a leader has had to notice the state of a service. Without one nothing can be reported.
@@ -181,14 +214,15 @@ func (r *serviceRecord) mayBeGood(b *build) {
 // receive reads an alert as the office. That an update has failed says nothing about whether the service is up.
 func (w *witness) receive(a v1.Alert) {
 	w.tell("office: %s %s %s %s: %.140s", a.Type, a.Topic, a.About, a.Reason, a.Message)
-	r := w.records[a.About.Name]
+	r := w.records[appOf(a.About.Name)]
 	if r == nil || a.About.Kind != v1.ServiceKind.Name || a.Topic == v1.TopicRollout {
 		return
 	}
-	r.posted = a.Type == v1.AlertFailure
-	if !r.posted {
+	r.posted = slices.DeleteFunc(r.posted, func(name string) bool { return name == a.About.Name })
+	if a.Type != v1.AlertFailure {
 		return
 	}
+	r.posted = append(r.posted, a.About.Name)
 	r.failures++
 	if r.serves && w.knowableFor(r) > noticeTime {
 		w.violated("false alarm", "%s has served for %s", a.About.Name, w.now.Sub(r.since))
@@ -202,7 +236,7 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 	for range r.failures - 1 {
 		damping = min(4*damping, time.Hour)
 	}
-	if r.posted && w.knowableFor(r) > damping+noticeTime {
+	if len(r.posted) > 0 && w.knowableFor(r) > damping+noticeTime {
 		w.violated("recovery not posted", "%s has served for %s; %s", name, w.now.Sub(r.since), w.statusOf(name))
 	}
 }
@@ -217,7 +251,11 @@ func (w *witness) checkDown(name string, r *serviceRecord) {
 	if min(w.now.Sub(r.returned), w.now.Sub(w.cameUp[name])) < returnTime {
 		return
 	}
-	if !r.posted {
+	isRenamed := func(s *v1.Service) bool {
+		created := s.Metadata.Created
+		return r.since.Sub(created) < returnTime && w.now.Sub(created) < firstStartTime+noticeTime
+	}
+	if len(r.posted) == 0 && !slices.ContainsFunc(w.servicesOf(name), isRenamed) {
 		report("outage not posted")
 	}
 	in := w.input()
@@ -227,7 +265,9 @@ func (w *witness) checkDown(name string, r *serviceRecord) {
 		}
 		return true
 	}
-	judge(w.check.services[name])
+	for _, s := range w.servicesOf(name) {
+		judge(s)
+	}
 	for _, kind := range []*meta.Kind{v1.SetKind, v1.GitSourceKind, v1.BundleKind} {
 		in.Snapshot.Each(kind.Name, judge)
 	}
@@ -274,14 +314,15 @@ func (w *witness) input() why.Input {
 }
 
 // statusOf returns what the cluster says about a service, for the story.
-func (w *witness) statusOf(name string) string {
-	s := w.check.services[name]
-	text := fmt.Sprintf("it is %s, Available=%s", why.Judge(w.input(), s), healthCondition(s).Status)
-	if r := s.Status.Rollout; r != nil {
-		text += fmt.Sprintf(", rollout %s %q", r.Phase, r.Message)
-	}
-	for _, t := range w.tasksOf(name) {
-		text += fmt.Sprintf(", a task of %s is %s %s", t.Spec.Image, t.Status.Phase, t.Status.Reason)
+func (w *witness) statusOf(name string) (text string) {
+	for _, s := range w.servicesOf(name) {
+		text += fmt.Sprintf("%s is %s, Available=%s", s.Metadata.Name, why.Judge(w.input(), s), healthCondition(s).Status)
+		if r := s.Status.Rollout; r != nil {
+			text += fmt.Sprintf(", rollout %s %q", r.Phase, r.Message)
+		}
+		for _, t := range w.tasksOf(s.Metadata.Name) {
+			text += fmt.Sprintf(", a task of %s is %s %s", t.Spec.Image, t.Status.Phase, t.Status.Reason)
+		}
 	}
 	if set := w.set(); set != nil {
 		c := healthCondition(set)
@@ -318,9 +359,27 @@ func (w *witness) lacksMigration(b *build) bool {
 // rollsBack reports whether the settings ask for a failed version to be rolled back.
 func (w *witness) rollsBack(b *build) bool {
 	if w.way == byApply {
-		return !b.unchecked
+		isOfService := func(good *build) bool { return good.version >= w.renamedAt(b) }
+		return !b.unchecked && slices.ContainsFunc(w.records[b.name].good, isOfService)
 	}
 	return !w.hold
+}
+
+// renamedAt returns the first version that the service of a build has had. It knows no earlier one to go back to.
+func (w *witness) renamedAt(b *build) (version int) {
+	for _, other := range w.builds {
+		if other.name == b.name && other.renamed != b.renamed {
+			version = max(version, other.version+1)
+		}
+	}
+	return version
+}
+
+// awaitsOperator reports whether a renamed service has to follow a version with a bug. Only a source takes that back.
+func (w *witness) awaitsOperator(b *build) bool {
+	isBroken := func(on v1.Dependency) bool { return w.wanted[on.Service].bug != "" }
+	isNew := w.renamedAt(b) > 0 && b.starts == 0
+	return isNew && (w.way == byApply || w.hold) && slices.ContainsFunc(b.dependsOn, isBroken)
 }
 
 // overdue returns the wanted or last good version of a service that does not serve although it could, or nil.
@@ -328,7 +387,7 @@ func (w *witness) overdue() *build {
 	cannotServe := func(b *build) bool { return !w.canServe(b) }
 	for _, name := range w.names {
 		switch wanted, r := w.wanted[name], w.records[name]; {
-		case wanted.oneShot, w.isSteady(name):
+		case wanted.oneShot, w.isSteady(name), w.awaitsOperator(wanted):
 		case w.canServe(wanted):
 			return wanted
 		case r != nil && w.rollsBack(wanted) && !slices.ContainsFunc(r.good, cannotServe):
