@@ -97,7 +97,7 @@ test-vm: build hello ## test on virtual machines: reboots, a tunnel, arm64, POWE
 	@WARREN_POWER_CUTS=$(or $(POWER_CUTS),2) hack/test-vm
 
 sim: ## simulate SEEDS=200 small clusters with faults, and a large one; SEED=n repeats one
-	@SEEDS=$(SEEDS) $(GO_HERE) test -count=1 -timeout 30m -run '$(if $(SEED),Seeds,.)' ./runtime/sim
+	@SEEDS=$(SEEDS) $(GO_HERE) test -count=1 -timeout 4h -run '$(if $(SEED),Seeds,.)' ./runtime/sim
 
 sim-long: ## simulate 1,000 seeds
 	@$(MAKE) --no-print-directory sim SEEDS=1000

@@ -148,6 +148,11 @@ func TestWorkerDiskFault(t *testing.T) {
 			t.Errorf("the metrics lack %s", metric)
 		}
 
+		w.Await("a wait names the node", func() bool {
+			_, errs, _ := m.Try("rollout", "status", "service/late", "--timeout", "1s")
+			return strings.Contains(errs, "; node w cannot write to its disk")
+		})
+
 		w.must(syscall.Kill(w.tasksOf("crashes")[0].Status.PID, syscall.SIGKILL))
 		w.Await("the crash is reported", func() bool { return len(m.readyTasks()) == 2 })
 		m.Ctl("delete", "service/crashes", "service/deleted", "service/late")

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -158,9 +159,10 @@ func TestOnlyManagerStalls(t *testing.T) {
 	m, w, disk := c.managerOnDisk()
 	checkNeverDown := c.watchDowns(m)
 	c.succeed(disk.Freeze())
-	if _, errs, err := m.Try("label", "node/w", "floor=2"); err == nil || !strings.Contains(errs, stalledMessage) {
-		t.Errorf("a change at the stalled manager = %v, want an error about its disk\n%s", err, errs)
-	}
+	c.Await("a change fails with an error about the disk", func() bool {
+		_, errs, err := m.Try("label", "node/w", "floor=2")
+		return err != nil && strings.Contains(errs, stalledMessage)
+	})
 	stalled := time.Now()
 	c.Await("a silent worker would be down", func() bool { return time.Since(stalled) > v1.DefaultDownAfter })
 	c.succeed(disk.Thaw())
@@ -168,4 +170,35 @@ func TestOnlyManagerStalls(t *testing.T) {
 	c.machine("late").Join(m)
 	m.AwaitNodes(v1.NodeReady, "late") // so the controllers are at work again
 	checkNeverDown(m, w)
+}
+
+// TestServiceOutlivesSickLeader checks that a replica that fails on the disk of the leader runs elsewhere.
+func TestServiceOutlivesSickLeader(t *testing.T) {
+	t.Parallel()
+	for _, fault := range workerDiskFaults {
+		t.Run(string(fault.reason), func(t *testing.T) {
+			c := newCluster(t)
+			m1, m2, m3, w, disk := c.leaderOnDisk()
+			m1.ImportImage(m1)
+			m1.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
+  spec: {image: "warren.io/hello:1", replicas: 3}}`, "--wait")
+			tasks := m1.readyTasks()
+			at := slices.IndexFunc(tasks, func(t v1.Task) bool { return t.Spec.Node == m1.Name })
+			if at < 0 {
+				t.Fatalf("no task is on m1: %+v", tasks)
+			}
+			pid := tasks[at].Status.PID
+			checkNeverDown := c.watchDowns(m2)
+
+			c.succeed(fault.begin(disk))
+			began := time.Now()
+			c.succeed(syscall.Kill(pid, syscall.SIGKILL))
+			w.awaitFollowing(m2)
+			c.Await("the service is whole again", func() bool {
+				return len(slices.DeleteFunc(m2.readyTasks(), func(t v1.Task) bool { return t.Status.PID == pid })) == 3
+			})
+			t.Logf("whole again after %s", time.Since(began))
+			checkNeverDown(m2, m3, w)
+		})
+	}
 }

@@ -47,6 +47,7 @@ type app struct {
 
 	renamed      atomic.Bool // its service has another name; the witness reads this
 	volumeSuffix string      // renames its volume
+	bundleSuffix string      // renames its Bundle
 	slowToStop   bool
 
 	rows  *client       // nil until it is installed
@@ -286,10 +287,18 @@ func followGit(d *day, _ *app) {
 func (d *day) applyGitSources(healthTimeout string) {
 	var text strings.Builder
 	for _, name := range gitSources {
-		fmt.Fprintf(&text, "---\napiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: %s}\n", name)
-		fmt.Fprintf(&text, "spec: {url: 'file://%s/.git', path: %s, interval: 5s, prune: true, healthTimeout: %s}\n", d.repo.Work, name, healthTimeout)
+		text.WriteString(d.gitSource(name, name, healthTimeout))
 	}
 	d.ctl("apply", "-f", d.write("sources.yaml", text.String()))
+}
+
+func (d *day) gitSource(name, dir, healthTimeout string) string {
+	return fmt.Sprintf(`---
+apiVersion: warren.io/v1
+kind: GitSource
+metadata: {name: %s}
+spec: {url: 'file://%s/.git', path: %s, interval: 5s, prune: true, healthTimeout: %s}
+`, name, d.repo.Work, dir, healthTimeout)
 }
 
 func pushToGit(d *day, a *app) { d.awaitMark(a.source, d.push(a, a.manifest())) }
@@ -317,16 +326,24 @@ func (d *day) commit(a *app, text string) (mark int) {
 
 func allowBundles(d *day, a *app) {
 	d.local("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "anna", "-f", d.path("key"))
+	d.applySigners(a)
+}
+
+func (a *app) bundle() string { return a.name + a.bundleSuffix }
+
+func (d *day) applySigners(a *app) {
 	key, err := os.ReadFile(d.path("key.pub"))
 	d.must(err)
-	text := fmt.Sprintf("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: %s}\nspec: {verify: [%q]}\n", a.name, strings.TrimSpace(string(key)))
+	text := fmt.Sprintf("apiVersion: warren.io/v1\nkind: Bundle\nmetadata: {name: %s}\nspec: {verify: [%q]}\n",
+		a.bundle(), strings.TrimSpace(string(key)))
 	d.ctl("apply", "-f", d.write("signers.yaml", text))
 }
 
 func applyBundle(d *day, a *app) {
 	mark := d.next()
 	file, bundle := d.write("bundle/app.yaml", a.manifest()+others(a.name, mark)), d.path(fmt.Sprintf("%d.bundle", mark))
-	d.ctl("bundle", "create", "-f", file, "--name", a.name, "--number", strconv.Itoa(mark), "--key", d.path("key"), "--prune", "--allow-missing", "-o", bundle)
+	d.ctl("bundle", "create", "-f", file, "--name", a.bundle(), "--number", strconv.Itoa(mark),
+		"--key", d.path("key"), "--prune", "--allow-missing", "-o", bundle)
 	d.ctl("bundle", "apply", bundle)
 	d.awaitMark(a.name, mark)
 }

@@ -52,6 +52,40 @@ func renameVolume(d *day, a *app) {
 	})
 }
 
+// renameGitSource renames the source of an app, and renames it back.
+func renameGitSource(d *day, a *app) {
+	rename := func(from, to string) {
+		d.ctl("delete", "gitsource/"+from, "--wait")
+		d.ctl("apply", "-f", d.write("source.yaml", d.gitSource(to, a.source, "10m")))
+		d.awaitOwner(a, v1.GitSetPrefix+to)
+	}
+	d.withoutRestarts(a, func() {
+		rename(a.source, a.source+renamedSuffix)
+		rename(a.source+renamedSuffix, a.source)
+	})
+}
+
+// renameBundle renames the Bundle of an app, and renames it back.
+func renameBundle(d *day, a *app) {
+	d.withoutRestarts(a, func() {
+		for _, suffix := range []string{renamedSuffix, ""} {
+			d.ctl("delete", "bundle/"+a.bundle(), "--wait")
+			a.bundleSuffix = suffix
+			d.applySigners(a)
+			d.deliver(a)
+			d.awaitOwner(a, v1.BundleSetPrefix+a.bundle())
+		}
+	})
+}
+
+// awaitOwner waits until a set has taken an app over.
+func (d *day) awaitOwner(a *app, set string) {
+	d.await(a.ref()+" belongs to "+set, func() bool {
+		return find[v1.Service](d.site, "services", a.service()).Metadata.Labels[v1.SetLabel] == set
+	})
+	d.awaitHealthySet(a)
+}
+
 // annex has an object of each of the other kinds that a set may contain. NAME is the name of them all.
 const annex = `---
 {apiVersion: warren.io/v1, kind: Config, metadata: {name: NAME}, spec: {data: {key: value}}}

@@ -45,6 +45,8 @@ var steps = []step{
 	{"rename", current, canRenameService, renameService},
 	{"rename-host-writer", current, func(a *app, _ release) bool { return a.storage == hostPath }, renameService},
 	{"rename-volume", current, canRenameVolume, renameVolume},
+	{"rename-git-source", current, inGit, renameGitSource},
+	{"rename-bundle", current, func(a *app, _ release) bool { return a.way == &byBundle }, renameBundle},
 	{"rename-others", current, isCheckedSingle, renameOthers},
 
 	{"snapshot", v02, hasVolume, func(d *day, a *app) { d.snapshot(a, d.anySlot(a)) }},
