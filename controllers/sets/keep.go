@@ -55,12 +55,15 @@ func (r *run) keep() *Keep {
 	return keep
 }
 
-// isDoubtfulNewcomer reports whether the revision has created a service, perhaps by a rename, that does not run. If it
-// were kept and failed later, it would have no revision of its own to go back to. One that starts on its data stays.
+// isDoubtfulNewcomer reports whether the revision has created a service, perhaps by a rename, that is in trouble. If it
+// were kept, it would have no revision of its own to go back to. If the rollback is the mistake, that is tried again.
 func (r *run) isDoubtfulNewcomer(m member) bool {
 	svc := r.service(m.key)
-	isNew := svc != nil && svc.Metadata.UID > r.status.Since
-	return isNew && m.state != runs && (m.troubled || !r.hasTouchedData(m.key))
+	if svc == nil || svc.Metadata.UID <= r.status.Since || m.state == runs {
+		return false
+	}
+	hadItsChance := rollback.FailedRollbacks(r.status.Retry) > 0 && !r.hasTouchedData(m.key)
+	return m.troubled || hadItsChance
 }
 
 // addWaiters adds the services whose update waits, directly or not, for an object that is taken back.

@@ -20,12 +20,13 @@ func TestRenameWithoutPrune(t *testing.T) {
 		return s
 	}
 	for _, c := range []struct {
-		path, image          string
+		path, image, secret  string
 		prune, want, refused bool
 	}{
 		{path: "/srv/db", image: "db:1", refused: true},
 		{path: "/srv/db", image: "example.org:5000/db:2", refused: true},
 		{path: "/srv/db", image: "backup:1", want: true},
+		{path: "/srv/db", image: "db:1", secret: "other", want: true},
 		{path: "/srv/db/17", image: "db:1", want: true},
 		{path: "/srv/", image: "db:1", want: true},
 		{path: "/srv/db2", image: "db:1"},
@@ -33,6 +34,9 @@ func TestRenameWithoutPrune(t *testing.T) {
 	} {
 		next := writer("pg", c.path)
 		next.Spec.Image = c.image
+		if c.secret != "" {
+			next.Spec.Env = v1.Env{{Name: "URL", Secret: c.secret, Key: "url"}}
+		}
 		o := manifest.Options{Set: "shop", Prune: c.prune, Guard: manifest.GuardNone, Check: true}
 		plan, err := manifest.Compare(t.Context(), memstore.New(writer("db", "/srv/db")), []meta.Object{next}, o)
 		if errors.Is(err, manifest.ErrRenamed) != c.refused || err != nil && !c.refused {

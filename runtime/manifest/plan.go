@@ -189,7 +189,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 	}
 	before := StateOf(ctx, in)
 	if !o.Prune {
-		wrong = append(wrong, checkRenames(plan, o.Set, before))
+		wrong = append(wrong, checkRenames(plan, o, before))
 	}
 	if o.Check {
 		plan.Findings = Check(plan, o, before)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -24,19 +25,20 @@ type secondWriter struct {
 
 func (w secondWriter) storage() string { return cmp.Or(w.mount.HostPath, "volume "+w.mount.Volume) }
 
-func (c *checker) secondWriters(set string) (all []secondWriter) {
+func (c *checker) secondWriters(o Options) (all []secondWriter) {
 	for _, step := range c.steps {
 		next, ok := step.To.(*v1.Service)
-		if !ok || step.Action != Created || set == "" || !next.Spec.WritesStorage() {
+		if !ok || step.Action != Created || o.Set == "" || !next.Spec.WritesStorage() {
 			continue
 		}
-		for _, o := range c.before(v1.ServiceKind) {
-			old := o.(*v1.Service)
-			if _, planned := c.byKey[old.Key()]; planned || old.Metadata.Labels[SetLabel] != set {
+		for _, x := range c.before(v1.ServiceKind) {
+			old := x.(*v1.Service)
+			if _, planned := c.byKey[old.Key()]; planned || old.Metadata.Labels[SetLabel] != o.Set {
 				continue
 			}
 			if m := next.Spec.CommonStorage(&old.Spec.TaskTemplate, true); m != nil {
-				isRename := hasTasks(old) && hasTasks(next) && runAlike(&old.Spec, &next.Spec) && !c.hasSingleWriter(m)
+				isMeantToStay := o.Keeps != nil && o.Keeps(old.Key())
+				isRename := !isMeantToStay && hasTasks(old) && hasTasks(next) && runAlike(old, next) && !c.hasSingleWriter(m)
 				all = append(all, secondWriter{old, next, m, isRename})
 			}
 		}
@@ -44,7 +46,9 @@ func (c *checker) secondWriters(set string) (all []secondWriter) {
 	return all
 }
 
-func hasTasks(s *v1.Service) bool { return s.Spec.Replicas == nil || *s.Spec.Replicas > 0 }
+func hasTasks(s *v1.Service) bool {
+	return s.Spec.Replicas == nil || *s.Spec.Replicas > s.Status.Completed
+}
 
 func (c *checker) hasSingleWriter(m *v1.Mount) bool {
 	v, ok := c.after(v1.VolumeKind, m.Volume).(*v1.Volume)
@@ -53,27 +57,34 @@ func (c *checker) hasSingleWriter(m *v1.Mount) bool {
 
 // runAlike reports whether two services run one program in the same way, perhaps in different versions. A set may be
 // applied file by file, so services that differ may share a directory on purpose.
-func runAlike(a, b *v1.ServiceSpec) bool {
-	program := func(image string) string {
-		name, _, _ := strings.Cut(image, "@")
-		name, _, _ = strings.Cut(path.Base(name), ":")
-		return name
+func runAlike(a, b *v1.Service) bool {
+	samePlace := a.Spec.Placement.Equal(b.Spec.Placement) && slices.Equal(a.Spec.Ports, b.Spec.Ports)
+	return samePlace && programOf(a) == programOf(b)
+}
+
+// programOf identifies what a service runs, without what follows from its name.
+func programOf(s *v1.Service) string {
+	from := meta.CloneOf(s).Spec
+	image, _, _ := strings.Cut(from.Image, "@")
+	image, _, _ = strings.Cut(path.Base(image), ":")
+	t := v1.TaskTemplate{
+		Image: image, Command: from.Command, Args: from.Args, WorkingDir: from.WorkingDir,
+		Env: from.Env, EnvFrom: from.EnvFrom, Mounts: from.Mounts, Devices: from.Devices,
 	}
-	sameMount := func(a, b v1.Mount) bool {
-		return a.Path == b.Path && a.HostPath == b.HostPath && a.Volume == b.Volume && a.Config == b.Config
+	if s.Metadata.Annotations[v1.AnnotationCompose] != "" { // its Secrets and Configs are named after it
+		t.EnvFrom = nil
+		for i := range t.Env {
+			t.Env[i].Secret = ""
+		}
+		t.Mounts = slices.DeleteFunc(t.Mounts, func(m v1.Mount) bool { return m.Volume+m.HostPath == "" })
 	}
-	sameCommand := slices.Equal(a.Command, b.Command) && slices.Equal(a.Args, b.Args)
-	// The names of Secrets do not count, since those of a Compose service follow its own.
-	sameEnv := slices.EqualFunc(a.Env, b.Env, func(a, b v1.EnvVar) bool { return a.Name == b.Name && a.Value == b.Value })
-	samePlace := a.Placement.Equal(b.Placement) && slices.Equal(a.Ports, b.Ports)
-	return program(a.Image) == program(b.Image) && sameCommand && sameEnv && samePlace &&
-		slices.EqualFunc(a.Mounts, b.Mounts, sameMount)
+	return v1.TemplateHash(&v1.Service{Spec: v1.ServiceSpec{TaskTemplate: t}})
 }
 
 // checkRenames refuses a rename that leaves the old service running. A warning would come too late for its data.
-func checkRenames(plan Plan, set string, before State) error {
+func checkRenames(plan Plan, o Options, before State) error {
 	var all []error
-	for _, w := range newChecker(plan, before).secondWriters(set) {
+	for _, w := range newChecker(plan, before).secondWriters(o) {
 		if w.isRename {
 			all = append(all, fmt.Errorf("service %s is service %s under a new name, and writes %s, too: %w; "+
 				"prune in the same change, or first: warrenctl delete service/%[2]s; to run both, keep both in the files",
@@ -85,7 +96,7 @@ func checkRenames(plan Plan, set string, before State) error {
 
 // forgottenWriters finds the second writers that may be meant.
 func (c *checker) forgottenWriters(o Options) {
-	for _, w := range c.secondWriters(o.Set) {
+	for _, w := range c.secondWriters(o) {
 		if w.isRename && !o.Prune { // see checkRenames
 			continue
 		}

@@ -2,6 +2,7 @@ package sets
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"warren.io/warren/apis/meta"
@@ -88,6 +89,31 @@ func TestRollbackReconnectsRenamedService(t *testing.T) {
 			if len(got) != len(want) || !sameManifest(got[o.Key()], o) {
 				t.Errorf("%s is kept: %s = %+v among %d objects, want %+v", c.kept, o.Key(), got[o.Key()], len(got), o)
 			}
+		}
+	}
+}
+
+func TestRollbackLeavesOneDatabase(t *testing.T) {
+	writer := func(name, image, path string) meta.Object {
+		s := meta.New[v1.Service](name)
+		s.Spec.Image, s.Spec.Mounts = image, []v1.Mount{{Path: "/" + image, HostPath: path}}
+		return s
+	}
+	for _, c := range []struct {
+		later      []meta.Object
+		kept, want string
+	}{
+		{[]meta.Object{writer("backup", "tar", "/srv/db"), writer("pg", "sql", "/srv/db")}, "backup", "backup db"},
+		{[]meta.Object{writer("pg", "sql", "/srv/db/17")}, "pg", "pg"},
+		{[]meta.Object{writer("db", "proxy", "/srv/cache"), writer("pg", "sql", "/srv/db")}, "pg", "db"},
+	} {
+		earlier := revision{objects: []meta.Object{writer("db", "sql", "/srv/db")}}
+		var names []string
+		for _, o := range merge(earlier, c.later, &sets.Keep{Services: []string{c.kept}}, map[meta.Key]bool{}).objects {
+			names = append(names, o.Key().Name)
+		}
+		if got := strings.Join(names, " "); got != c.want {
+			t.Errorf("%s is kept: services = %q, want %q", c.kept, got, c.want)
 		}
 	}
 }

@@ -1,42 +1,98 @@
 package sets
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/sets"
 )
+
+// findRenames returns the new keys of the services that a later revision has renamed, as their storage shows.
+func findRenames(earlier, later map[meta.Key]meta.Object) map[meta.Key]meta.Key {
+	newNames := map[meta.Key]meta.Key{}
+	newcomers := servicesOnlyIn(later, earlier)
+	for _, old := range servicesOnlyIn(earlier, later) {
+		best := 0
+		for _, next := range newcomers {
+			if score := resemblance(&old.Spec, &next.Spec); score > best {
+				best, newNames[old.Key()] = score, next.Key()
+			}
+		}
+	}
+	return newNames
+}
+
+// resemblance tells a renamed database from a backup beside it. It is 0 for services without common storage.
+func resemblance(a, b *v1.ServiceSpec) (score int) {
+	mount := a.CommonStorage(&b.TaskTemplate, true)
+	if mount == nil {
+		return 0
+	}
+	for _, same := range []bool{
+		slices.ContainsFunc(b.Mounts, func(m v1.Mount) bool { return m.Path == mount.Path }),
+		a.Image == b.Image,
+		slices.Equal(a.Command, b.Command) && slices.Equal(a.Args, b.Args),
+		slices.Equal(a.Ports, b.Ports),
+		a.Restart.Policy == b.Restart.Policy,
+	} {
+		if same {
+			score++
+		}
+	}
+	return 1 + score
+}
+
+// withoutTakers keeps no service that has taken over the storage of one that goes back, or both would write it.
+func withoutTakers(keep *sets.Keep, earlier, later map[meta.Key]meta.Object) *sets.Keep {
+	share := func(a, b meta.Object) bool {
+		x, isService := a.(*v1.Service)
+		y, isServiceToo := b.(*v1.Service)
+		return isService && isServiceToo && x.Spec.CommonStorage(&y.Spec.TaskTemplate, true) != nil
+	}
+	hasTaken := func(name string) bool {
+		taker := meta.Key{Kind: v1.ServiceKind.Name, Name: name}
+		for giver, was := range earlier {
+			is := later[giver]
+			handedOver := is != nil && share(was, later[taker]) && !share(is, later[taker]) && !share(was, earlier[taker])
+			if handedOver && !slices.Contains(keep.Services, giver.Name) {
+				return true
+			}
+		}
+		return false
+	}
+	return &sets.Keep{Services: slices.DeleteFunc(slices.Clone(keep.Services), hasTaken), Faulty: keep.Faulty}
+}
 
 // reconnect lets the objects of a mixture of two revisions find each other. Each refers to services by the names in
 // its own revision, and the mixture may have a service under the other name, or not at all.
-func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object) {
+func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, newNames map[meta.Key]meta.Key) {
+	otherName := maps.Clone(newNames)
+	for _, old := range servicesOnlyIn(earlier, later) {
+		otherName[newNames[old.Key()]] = old.Key()
+	}
 	heirs := map[string]string{} // of the services that are left out; "" if there is none
 	present := byKey(mixture)
-	for _, revision := range []map[meta.Key]meta.Object{earlier, later} {
-		newcomers := servicesOnlyIn(present, revision)
-		for _, gone := range servicesOnlyIn(revision, present) {
-			heirs[gone.Metadata.Name] = ""
-			for _, heir := range newcomers {
-				if heir.Spec.CommonStorage(&gone.Spec.TaskTemplate, true) != nil {
-					heirs[gone.Metadata.Name] = heir.Metadata.Name
-					inheritNames(heir, gone)
-					break
-				}
-			}
+	for _, gone := range slices.Concat(servicesOnlyIn(earlier, present), servicesOnlyIn(later, present)) {
+		heirs[gone.Metadata.Name] = ""
+		if heir, ok := present[otherName[gone.Key()]].(*v1.Service); ok {
+			heirs[gone.Metadata.Name] = heir.Metadata.Name
+			inheritNames(heir, gone)
 		}
 	}
 	for _, o := range mixture {
 		switch o := o.(type) {
 		case *v1.Service:
 			o.Spec.DependsOn = redirect(o.Spec.DependsOn, heirs)
+			o.Spec.NetworkOf = cmp.Or(heirs[o.Spec.NetworkOf], o.Spec.NetworkOf)
 		case *v1.CronJob:
 			o.Spec.JobTemplate.DependsOn = redirect(o.Spec.JobTemplate.DependsOn, heirs)
 		case *v1.Ingress:
 			for i, rule := range o.Spec.Rules {
-				if heir := heirs[rule.Service]; heir != "" {
-					o.Spec.Rules[i].Service = heir
-				}
+				o.Spec.Rules[i].Service = cmp.Or(heirs[rule.Service], rule.Service)
 			}
 		}
 	}
@@ -63,12 +119,16 @@ func inheritNames(heir, gone *v1.Service) {
 		}
 	}
 	spec := &heir.Spec
-	for _, name := range append(names, gone.Spec.Aliases...) {
-		has := slices.Contains(spec.Aliases, name) || slices.Contains(spec.TaskAliases, name)
-		if !has && v1.IsAlias(name) && len(spec.Aliases) < v1.MaxAliases {
-			spec.Aliases = append(spec.Aliases, name)
+	add := func(to *[]string, names []string) {
+		for _, name := range names {
+			has := slices.Contains(spec.Aliases, name) || slices.Contains(spec.TaskAliases, name)
+			if !has && v1.IsAlias(name) && len(*to) < v1.MaxAliases {
+				*to = append(*to, name)
+			}
 		}
 	}
+	add(&spec.TaskAliases, gone.Spec.TaskAliases)
+	add(&spec.Aliases, append(names, gone.Spec.Aliases...))
 }
 
 // redirect returns dependencies on the heirs of services. It omits those without one, which nothing could ever meet.

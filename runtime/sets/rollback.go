@@ -133,8 +133,9 @@ func byKey(objects []meta.Object) map[meta.Key]meta.Object {
 // merge replaces the objects of a revision that stay, and those that kept services need, by their failed versions.
 func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[meta.Key]bool) revision {
 	earlier, later := byKey(target.objects), byKey(failed)
+	keep = withoutTakers(keep, earlier, later)
 	addNeeds(stays, keep, earlier, later)
-	taken := map[string]bool{} // by services that are new and stay
+	newNames := findRenames(earlier, later)
 	merged := revision{version: target.version}
 	for _, o := range failed {
 		if !stays[o.Key()] {
@@ -144,13 +145,10 @@ func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[met
 		if !sameManifest(earlier[o.Key()], o) {
 			merged.kept = append(merged.kept, refOf(o.Key()))
 		}
-		for _, storage := range writtenStorage(o) {
-			taken[storage] = taken[storage] || earlier[o.Key()] == nil
-		}
 	}
 	for _, o := range target.objects {
 		removed := later[o.Key()] == nil
-		renamed := removed && slices.ContainsFunc(writtenStorage(o), func(storage string) bool { return taken[storage] })
+		renamed := removed && stays[newNames[o.Key()]]
 		switch {
 		case renamed, removed && grantsAccess(o.Key().Kind):
 			merged.kept = append(merged.kept, refOf(o.Key()))
@@ -159,7 +157,7 @@ func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[met
 		}
 	}
 	if len(keep.Services) > 0 && len(merged.kept) > 0 {
-		reconnect(merged.objects, earlier, later)
+		reconnect(merged.objects, earlier, later, newNames)
 	}
 	return merged
 }
@@ -214,18 +212,6 @@ func sameManifest(a, b meta.Object) bool {
 	x, errA := meta.Encode(a)
 	y, errB := meta.Encode(b)
 	return errA == nil && errB == nil && bytes.Equal(x, y)
-}
-
-// writtenStorage returns the volumes and host paths that an object writes, if it is a service.
-func writtenStorage(o meta.Object) (names []string) {
-	if svc, ok := o.(*v1.Service); ok {
-		for m := range svc.Spec.AllMounts() {
-			if name := m.Volume + m.HostPath; name != "" && !m.ReadOnly {
-				names = append(names, name)
-			}
-		}
-	}
-	return names
 }
 
 func refOf(key meta.Key) string { return strings.ToLower(key.Kind) + "/" + key.Name }
