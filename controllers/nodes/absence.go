@@ -30,8 +30,10 @@ func (c Controller) allowAbsence(n *v1.Node, is verdict, last, now time.Time, ti
 		return is
 	}
 	left := grace - now.Sub(last)
+	// A node that starts again may clear the field before its first heartbeat has reached the leader.
+	stopped := n.Status.Stopped || n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonStopped
 	switch {
-	case n.Status.Stopped && v1.Supports(n, v1.FeaturePlannedStop) && left > 0:
+	case stopped && v1.Supports(n, v1.FeaturePlannedStop) && left > 0:
 		return suspect(v1.ReasonStopped, left,
 			fmt.Sprintf("warren was stopped there; its tasks keep running, and are replaced if it stays away for %s", grace))
 	case isolated:

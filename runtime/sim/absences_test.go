@@ -133,3 +133,12 @@ func TestStopIsForgotten(t *testing.T) {
 		t.Errorf("state = %s, want Down", got)
 	}
 }
+
+// A node that returns from a planned stop writes its status, and its first heartbeat may arrive after that.
+func TestReturnFromStop(t *testing.T) {
+	for seed := range uint64(20) {
+		s := newSite(seed, byApply)
+		put(t, s.Cluster, Service("web", "hello:1", 3, nil))
+		wantNoStarts(t, s.Cluster, func() { s.StopAgent(0, 15*time.Second+s.upTo(10*time.Second)) })
+	}
+}
