@@ -30,7 +30,8 @@ func (r *run) caseOf(f v1.SetFailure) rollback.Case {
 			failing++
 		}
 	}
-	c.Several = failing > 1
+	cause := r.service(f.Cause)
+	c.Several = failing > 1 || cause != nil && r.judge.HasSkippedRevision(cause)
 	return c.WithRetry(st.Retry, control.List[v1.Node](r.tx))
 }
 

@@ -116,3 +116,15 @@ func TestRenameBehindFailedUpdateIsPosted(t *testing.T) {
 		t.Errorf("nothing is posted: %s", w.statusOf("till"))
 	}
 }
+
+// The database has migrated with a release whose other half never ran. Only that version can read its data.
+func TestWitnessOfSkippedRelease(t *testing.T) {
+	db, sign := app{name: "db", version: 1, volume: true, data: "files", schema: 1}, app{name: "sign", version: 1}
+	w := witnessing(t, 1, byGit, db, sign)
+	db.version, db.schema = 2, 2
+	sign.version, sign.imageDelay = 2, time.Hour
+	must(t, w.ship(db, sign), w.Run(7*time.Minute))
+	db.version, db.bug = 3, crashesAtStart
+	sign.version, sign.imageDelay = 3, 0
+	must(t, w.ship(db, sign), w.Run(repairTime), w.serving("db:2")(), w.verdict())
+}

@@ -1,6 +1,7 @@
 package rollback
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -44,7 +45,7 @@ func (j *Judge) excuseOf(svc *v1.Service, t *v1.Task) excuse {
 		}
 		return strongExcuse
 	}
-	mayBeNeeded := func(other *v1.Service) bool { return other.Key() != svc.Key() && !dependsOn(other, svc.Key()) }
+	mayBeNeeded := func(other *v1.Service) bool { return other.Key() != svc.Key() && !j.dependsOn(other, svc.Key()) }
 	mayRecover := !st.StartedAt.IsZero() && !st.Phase.Terminal()
 	if mayRecover && slices.ContainsFunc(j.absentFrom(svc.Metadata.Labels[v1.SetLabel]), mayBeNeeded) {
 		return weakExcuse
@@ -52,9 +53,13 @@ func (j *Judge) excuseOf(svc *v1.Service, t *v1.Task) excuse {
 	return noExcuse
 }
 
-// dependsOn reports whether a service declares that it needs another service or a job.
-func dependsOn(svc *v1.Service, other meta.Key) bool {
-	return slices.ContainsFunc(svc.Spec.DependsOn, func(on v1.Dependency) bool { return on.Key() == other })
+// dependsOn reports whether a service declares that it needs another one, also by way of a third, such as a migration.
+func (j *Judge) dependsOn(svc *v1.Service, other meta.Key) bool {
+	isOther := func(on v1.Dependency) bool { return on.Key() == other }
+	return slices.ContainsFunc(svc.Spec.DependsOn, func(on v1.Dependency) bool {
+		third, ok := control.Get[v1.Service](j.Tx, on.Service)
+		return isOther(on) || ok && slices.ContainsFunc(third.Spec.DependsOn, isOther)
+	})
 }
 
 // absentFrom returns the services of a set that are starting, or have just gone down without a change. Few manifests
@@ -97,6 +102,23 @@ func (j *Judge) Serves(svc *v1.Service) bool {
 	return slices.ContainsFunc(control.Where[v1.Task](j.Tx, v1.ByService, svc.Metadata.Name), func(t *v1.Task) bool {
 		return why.IsCurrent(svc, t) && t.Status.Ready && why.Judge(in, t) < why.Failing
 	})
+}
+
+// Skips reports whether the rollback of a set to a revision of a service passes over a later one that ran well, and
+// that the data may need. That happens if the rest of its release never ran. history has the newest first, and so
+// begins with the two revisions between which the set switches.
+func Skips(to *v1.Revision, history []*v1.Revision) bool {
+	return len(history) > 2 && slices.ContainsFunc(history[2:], func(r *v1.Revision) bool {
+		isLater := r.Metadata.UID >= to.Metadata.UID // the first two are recorded together
+		return isLater && r.Status.Good && r.Status.Failure == ""
+	})
+}
+
+// HasSkippedRevision applies Skips to a service whose set has gone back, and forward again.
+func (j *Judge) HasSkippedRevision(svc *v1.Service) bool {
+	all := slices.Clone(control.Where[v1.Revision](j.Tx, v1.ByService, svc.Metadata.Name))
+	slices.SortFunc(all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
+	return len(all) > 1 && Skips(all[1], all)
 }
 
 // TraitsOf returns the traits of a job, or of a service with the template that has a hash.

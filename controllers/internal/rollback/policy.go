@@ -55,7 +55,7 @@ type Case struct {
 	ImageMissing, ImageArrived bool
 	// Unplaceable is set if no node meets the constraints of a service, which are the same for all of its revisions.
 	Unplaceable bool
-	// Several is set if more than one service of a set fails.
+	// Several is set if the services of a set may need different revisions of it, as when more than one fails.
 	Several bool
 	// Cured is set if the rollback of a set has brought back a service that the new revision would take down again.
 	Cured bool
