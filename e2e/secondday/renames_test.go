@@ -22,6 +22,12 @@ func renameService(d *day, a *app) {
 	for _, renamed := range []bool{true, false} {
 		a.renamed.Store(renamed)
 		a.slowToStop = renamed
+		if a.storage == hostPath {
+			_, errs, err := d.manager.Try("apply", "-f", d.write(a.file(), a.composeFile(d.path("srv"))))
+			if err == nil || !strings.Contains(errs, "add --prune") {
+				d.t.Fatalf("a rename without --prune = %v, want a refusal\n%s", err, errs)
+			}
+		}
 		d.deliver(a)
 		d.settle(a)
 		d.awaitNewRow(a)

@@ -1,6 +1,7 @@
 package manifest_test
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"testing"
@@ -12,6 +13,7 @@ import (
 )
 
 func TestRenameWithoutPrune(t *testing.T) {
+	const git = v1.GitSetPrefix + "shop"
 	writer := func(name, path string) *v1.Service {
 		s := meta.New[v1.Service](name)
 		s.Metadata.Labels = map[string]string{manifest.SetLabel: "shop"}
@@ -21,6 +23,7 @@ func TestRenameWithoutPrune(t *testing.T) {
 	}
 	for _, c := range []struct {
 		path, image, secret  string
+		oldSet, set          string
 		prune, want, refused bool
 	}{
 		{path: "/srv/db", image: "db:1", refused: true},
@@ -29,16 +32,20 @@ func TestRenameWithoutPrune(t *testing.T) {
 		{path: "/srv/db", image: "db:1", secret: "other", want: true},
 		{path: "/srv/db/17", image: "db:1", want: true},
 		{path: "/srv/", image: "db:1", want: true},
+		{path: "/srv/db", image: "fork:1", secret: "other", oldSet: git, set: git, refused: true},
+		{path: "/srv/db", image: "db:1", set: "store", prune: true, want: true},
+		{path: "/srv/db", image: "backup:1", set: "store"},
 		{path: "/srv/db2", image: "db:1"},
 		{path: "/srv/db", image: "db:1", prune: true},
 	} {
-		next := writer("pg", c.path)
+		old, next := writer("db", "/srv/db"), writer("pg", c.path)
+		old.Metadata.Labels[manifest.SetLabel] = cmp.Or(c.oldSet, "shop")
 		next.Spec.Image = c.image
 		if c.secret != "" {
 			next.Spec.Env = v1.Env{{Name: "URL", Secret: c.secret, Key: "url"}}
 		}
-		o := manifest.Options{Set: "shop", Prune: c.prune, Guard: manifest.GuardNone, Check: true}
-		plan, err := manifest.Compare(t.Context(), memstore.New(writer("db", "/srv/db")), []meta.Object{next}, o)
+		o := manifest.Options{Set: cmp.Or(c.set, "shop"), Prune: c.prune, Guard: manifest.GuardNone, Check: true}
+		plan, err := manifest.Compare(t.Context(), memstore.New(old), []meta.Object{next}, o)
 		if errors.Is(err, manifest.ErrRenamed) != c.refused || err != nil && !c.refused {
 			t.Fatalf("%+v: %v", c, err)
 		}

@@ -188,9 +188,7 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 		plan.Steps = append(plan.Steps, gone...)
 	}
 	before := StateOf(ctx, in)
-	if !o.Prune {
-		wrong = append(wrong, checkRenames(plan, o, before))
-	}
+	wrong = append(wrong, checkRenames(plan, o, before))
 	if o.Check {
 		plan.Findings = Check(plan, o, before)
 	}

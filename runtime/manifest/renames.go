@@ -15,11 +15,11 @@ import (
 // ErrRenamed means that a service would run under its old and its new name, and write the same storage under both.
 var ErrRenamed = errors.New("both would run")
 
-// secondWriter is a new service that writes the storage of one that its set no longer contains, but that stays.
+// secondWriter is a new service that writes the storage of one that the files do not contain, and that stays.
 type secondWriter struct {
 	old, next *v1.Service
 	mount     *v1.Mount // of next
-	// isRename is set if nothing but the name tells the two apart, and nothing keeps them from writing at once.
+	// isRename is set if the new one evidently replaces the old one, and nothing keeps them from writing at once.
 	isRename bool
 }
 
@@ -28,23 +28,50 @@ func (w secondWriter) storage() string { return cmp.Or(w.mount.HostPath, "volume
 func (c *checker) secondWriters(o Options) (all []secondWriter) {
 	for _, step := range c.steps {
 		next, ok := step.To.(*v1.Service)
-		if !ok || step.Action != Created || o.Set == "" || !next.Spec.WritesStorage() {
+		if !ok || step.Action != Created || !next.Spec.WritesStorage() {
 			continue
 		}
 		for _, x := range c.before(v1.ServiceKind) {
 			old := x.(*v1.Service)
-			if _, planned := c.byKey[old.Key()]; planned || old.Metadata.Labels[SetLabel] != o.Set {
+			if _, planned := c.byKey[old.Key()]; planned || !hasTasks(old) || !hasTasks(next) {
 				continue
 			}
-			if m := next.Spec.CommonStorage(&old.Spec.TaskTemplate, true); m != nil {
-				isMeantToStay := o.Keeps != nil && o.Keeps(old.Key())
-				isRename := !isMeantToStay && hasTasks(old) && hasTasks(next) && runAlike(old, next) && !c.hasSingleWriter(m)
-				all = append(all, secondWriter{old, next, m, isRename})
+			w := secondWriter{old: old, next: next, mount: next.Spec.CommonStorage(&old.Spec.TaskTemplate, true)}
+			inSet := o.Set != "" && old.Metadata.Labels[SetLabel] == o.Set
+			switch {
+			case w.mount == nil, inSet && o.Keeps != nil && o.Keeps(old.Key()):
+			case inSet:
+				w.isRename = !c.hasSingleWriter(w.mount) && w.replaces(o.Set)
+				all = append(all, w)
+			case !c.hasSingleWriter(w.mount) && w.sharesMount() && runAlike(old, next): // a renamed project, or a second one
+				all = append(all, w)
 			}
 		}
 	}
 	return all
 }
+
+// replaces reports whether the new service of a set is meant in place of the old one. A commit or a Compose project has
+// all of its services, so the old one was removed. Other sets may be applied file by file, so those have to be alike.
+func (w secondWriter) replaces(set string) bool {
+	if strings.HasPrefix(set, v1.GitSetPrefix) || isCompose(w.next) {
+		return w.sharesMount()
+	}
+	return runAlike(w.old, w.next)
+}
+
+// sharesMount reports whether both services write some storage at the same path. A backup has it elsewhere.
+func (w secondWriter) sharesMount() bool {
+	for _, a := range w.old.Spec.Mounts {
+		old := v1.TaskTemplate{Mounts: []v1.Mount{a}}
+		if b := w.next.Spec.CommonStorage(&old, true); b != nil && b.Target() == a.Target() {
+			return true
+		}
+	}
+	return false
+}
+
+func isCompose(s *v1.Service) bool { return s.Metadata.Annotations[v1.AnnotationCompose] != "" }
 
 func hasTasks(s *v1.Service) bool {
 	return s.Spec.Replicas == nil || *s.Spec.Replicas > s.Status.Completed
@@ -55,8 +82,7 @@ func (c *checker) hasSingleWriter(m *v1.Mount) bool {
 	return ok && v.Spec.Access == v1.SingleWriter
 }
 
-// runAlike reports whether two services run one program in the same way, perhaps in different versions. A set may be
-// applied file by file, so services that differ may share a directory on purpose.
+// runAlike reports whether two services run one program in the same way, perhaps in different versions.
 func runAlike(a, b *v1.Service) bool {
 	samePlace := a.Spec.Placement.Equal(b.Spec.Placement) && slices.Equal(a.Spec.Ports, b.Spec.Ports)
 	return samePlace && programOf(a) == programOf(b)
@@ -71,25 +97,32 @@ func programOf(s *v1.Service) string {
 		Image: image, Command: from.Command, Args: from.Args, WorkingDir: from.WorkingDir,
 		Env: from.Env, EnvFrom: from.EnvFrom, Mounts: from.Mounts, Devices: from.Devices,
 	}
-	if s.Metadata.Annotations[v1.AnnotationCompose] != "" { // its Secrets and Configs are named after it
+	if isCompose(s) { // its other objects are named after it, or after its project
 		t.EnvFrom = nil
 		for i := range t.Env {
 			t.Env[i].Secret = ""
 		}
-		t.Mounts = slices.DeleteFunc(t.Mounts, func(m v1.Mount) bool { return m.Volume+m.HostPath == "" })
+		t.Mounts = slices.DeleteFunc(t.Mounts, func(m v1.Mount) bool { return m.HostPath == "" })
 	}
 	return v1.TemplateHash(&v1.Service{Spec: v1.ServiceSpec{TaskTemplate: t}})
 }
 
 // checkRenames refuses a rename that leaves the old service running. A warning would come too late for its data.
 func checkRenames(plan Plan, o Options, before State) error {
+	if o.Prune || o.Set == "" {
+		return nil
+	}
 	var all []error
 	for _, w := range newChecker(plan, before).secondWriters(o) {
-		if w.isRename {
-			all = append(all, fmt.Errorf("service %s is service %s under a new name, and writes %s, too: %w; "+
-				"prune in the same change, or first: warrenctl delete service/%[2]s; to run both, keep both in the files",
-				w.next.Metadata.Name, w.old.Metadata.Name, w.storage(), ErrRenamed))
+		if !w.isRename {
+			continue
 		}
+		remedy := "add --prune, or first run: warrenctl delete service/" + w.old.Metadata.Name
+		if source, ok := strings.CutPrefix(o.Set, v1.GitSetPrefix); ok { // it would restore a deleted service
+			remedy = "set prune: true in gitsource/" + source
+		}
+		all = append(all, fmt.Errorf("service %s writes %s in place of service %s, which is not pruned, so %w; %s; "+
+			"to run both, keep both in the files", w.next.Metadata.Name, w.storage(), w.old.Metadata.Name, ErrRenamed, remedy))
 	}
 	return errors.Join(all...)
 }
@@ -100,13 +133,16 @@ func (c *checker) forgottenWriters(o Options) {
 		if w.isRename && !o.Prune { // see checkRenames
 			continue
 		}
+		effect := "both run, on the same data or on different nodes"
+		if c.hasSingleWriter(w.mount) {
+			effect = "the new one waits until that one is gone"
+		}
 		remedy := "warrenctl delete service/" + w.old.Metadata.Name
 		if homes := w.old.Status.Nodes; w.mount.HostPath != "" && len(homes) > 0 {
 			remedy += fmt.Sprintf(" service/%s, and apply it with a constraint for where its data is, like node.name == %s",
 				w.next.Metadata.Name, homes[0])
 		}
-		c.add(SecondWriter, w.next.Key(), "service %s writes %s, as does service %s, which the files no longer contain; "+
-			"unless the same change prunes that one, both run, on the same data or on different nodes; "+
-			"if it was renamed: %s", w.next.Metadata.Name, w.storage(), w.old.Metadata.Name, remedy)
+		c.add(SecondWriter, w.next.Key(), "service %s writes %s, as does service %s, which is not in these files and stays; "+
+			"%s; if it was renamed: %s", w.next.Metadata.Name, w.storage(), w.old.Metadata.Name, effect, remedy)
 	}
 }

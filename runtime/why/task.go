@@ -65,6 +65,8 @@ func (s *explainer) describeTask(t *v1.Task) string {
 		return fmt.Sprintf("is on node %s, which is %s: %s%s", t.Spec.Node, strings.ToLower(string(n.Status.State)), s.readyMessage(n), dataWords(t))
 	case st.Ready:
 		return s.describeRunning(t)
+	case st.PID == 0 && v1.DiskFaultOf(n).PreventsTasks(): // whichever step it has reported last
+		return "is not running: " + describeDiskFault(n)
 	}
 	return s.describeNotRunning(t)
 }
