@@ -55,7 +55,7 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 // all of its services, so the old one was removed. Other sets may be applied file by file, so those have to be alike.
 func (w secondWriter) replaces(set string) bool {
 	if strings.HasPrefix(set, v1.GitSetPrefix) || isCompose(w.next) {
-		return w.sharesMount()
+		return w.sharesMount() && imageBase(w.old) == imageBase(w.next)
 	}
 	return runAlike(w.old, w.next)
 }
@@ -88,13 +88,18 @@ func runAlike(a, b *v1.Service) bool {
 	return samePlace && programOf(a) == programOf(b)
 }
 
+// imageBase returns the name of a service's image without its registry and version.
+func imageBase(s *v1.Service) string {
+	name, _, _ := strings.Cut(s.Spec.Image, "@")
+	name, _, _ = strings.Cut(path.Base(name), ":")
+	return name
+}
+
 // programOf identifies what a service runs, without what follows from its name.
 func programOf(s *v1.Service) string {
 	from := meta.CloneOf(s).Spec
-	image, _, _ := strings.Cut(from.Image, "@")
-	image, _, _ = strings.Cut(path.Base(image), ":")
 	t := v1.TaskTemplate{
-		Image: image, Command: from.Command, Args: from.Args, WorkingDir: from.WorkingDir,
+		Image: imageBase(s), Command: from.Command, Args: from.Args, WorkingDir: from.WorkingDir,
 		Env: from.Env, EnvFrom: from.EnvFrom, Mounts: from.Mounts, Devices: from.Devices,
 	}
 	if isCompose(s) { // its other objects are named after it, or after its project

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/sets"
 	"warren.io/warren/runtime/manifest"
@@ -65,13 +66,12 @@ func first(all []string, most, size int) (some []string) {
 // warnings returns the findings about a new revision, one line each. They stay with it, so they say when they held.
 func (s Store) warnings(ctx context.Context, set *v1.Set, r Request) (lines []string) {
 	o := s.requestOptions(ctx, set, r)
-	prunes := o.Prune
+	if o.Prune { // what has left the files is no second writer
+		o.Keeps = func(meta.Key) bool { return true }
+	}
 	o.Check, o.Prune = true, false                                   // pruning lists the whole store, and adds no findings
 	plan, _ := manifest.Compare(ctx, s.Admit(s.Store), r.Objects, o) // the controller reports mistakes
 	for _, f := range forSource(plan.Findings) {
-		if prunes && f.Reason == manifest.SecondWriter {
-			continue
-		}
 		lines = append(lines, "on arrival: "+f.Line())
 	}
 	return first(lines, maxWarnings, maxFinding)

@@ -2,7 +2,6 @@ package sets
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -11,19 +10,29 @@ import (
 	"warren.io/warren/controllers/sets"
 )
 
-// findRenames returns the new keys of the services that a later revision has renamed, as their storage shows.
+// findRenames maps the old and the new key of each renamed service to each other. It knows them by their storage.
 func findRenames(earlier, later map[meta.Key]meta.Object) map[meta.Key]meta.Key {
-	newNames := map[meta.Key]meta.Key{}
+	type pair struct {
+		old, next meta.Key
+		score     int
+	}
+	var pairs []pair
 	newcomers := servicesOnlyIn(later, earlier)
 	for _, old := range servicesOnlyIn(earlier, later) {
-		best := 0
 		for _, next := range newcomers {
-			if score := resemblance(&old.Spec, &next.Spec); score > best {
-				best, newNames[old.Key()] = score, next.Key()
+			if score := resemblance(&old.Spec, &next.Spec); score > 0 {
+				pairs = append(pairs, pair{old.Key(), next.Key(), score})
 			}
 		}
 	}
-	return newNames
+	slices.SortStableFunc(pairs, func(a, b pair) int { return b.score - a.score })
+	otherName := map[meta.Key]meta.Key{}
+	for _, p := range pairs {
+		if otherName[p.old].Name == "" && otherName[p.next].Name == "" {
+			otherName[p.old], otherName[p.next] = p.next, p.old
+		}
+	}
+	return otherName
 }
 
 // resemblance tells a renamed database from a backup beside it. It is 0 for services without common storage.
@@ -36,6 +45,7 @@ func resemblance(a, b *v1.ServiceSpec) (score int) {
 		slices.ContainsFunc(b.Mounts, func(m v1.Mount) bool { return m.Path == mount.Path }),
 		a.Image == b.Image,
 		slices.Equal(a.Command, b.Command) && slices.Equal(a.Args, b.Args),
+		slices.Equal(a.Env, b.Env),
 		slices.Equal(a.Ports, b.Ports),
 		a.Restart.Policy == b.Restart.Policy,
 	} {
@@ -69,11 +79,7 @@ func withoutTakers(keep *sets.Keep, earlier, later map[meta.Key]meta.Object) *se
 
 // reconnect lets the objects of a mixture of two revisions find each other. Each refers to services by the names in
 // its own revision, and the mixture may have a service under the other name, or not at all.
-func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, newNames map[meta.Key]meta.Key) {
-	otherName := maps.Clone(newNames)
-	for _, old := range servicesOnlyIn(earlier, later) {
-		otherName[newNames[old.Key()]] = old.Key()
-	}
+func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, otherName map[meta.Key]meta.Key) {
 	heirs := map[string]string{} // of the services that are left out; "" if there is none
 	present := byKey(mixture)
 	for _, gone := range slices.Concat(servicesOnlyIn(earlier, present), servicesOnlyIn(later, present)) {

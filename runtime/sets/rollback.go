@@ -135,7 +135,7 @@ func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[met
 	earlier, later := byKey(target.objects), byKey(failed)
 	keep = withoutTakers(keep, earlier, later)
 	addNeeds(stays, keep, earlier, later)
-	newNames := findRenames(earlier, later)
+	otherName := findRenames(earlier, later)
 	merged := revision{version: target.version}
 	for _, o := range failed {
 		if !stays[o.Key()] {
@@ -148,7 +148,7 @@ func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[met
 	}
 	for _, o := range target.objects {
 		removed := later[o.Key()] == nil
-		renamed := removed && stays[newNames[o.Key()]]
+		renamed := removed && stays[otherName[o.Key()]]
 		switch {
 		case renamed, removed && grantsAccess(o.Key().Kind):
 			merged.kept = append(merged.kept, refOf(o.Key()))
@@ -157,7 +157,7 @@ func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[met
 		}
 	}
 	if len(keep.Services) > 0 && len(merged.kept) > 0 {
-		reconnect(merged.objects, earlier, later, newNames)
+		reconnect(merged.objects, earlier, later, otherName)
 	}
 	return merged
 }

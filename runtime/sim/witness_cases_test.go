@@ -128,3 +128,18 @@ func TestWitnessOfSkippedRelease(t *testing.T) {
 	sign.version, sign.imageDelay = 3, 0
 	must(t, w.ship(db, sign), w.Run(repairTime), w.serving("db:2")(), w.verdict())
 }
+
+// A rollback that meets an outage does not go further back, to a version that was withdrawn or is too old.
+func TestFailedRollbackSkipsNothing(t *testing.T) {
+	for _, versions := range [][]int{{2}, {2, 1}} {
+		till := app{name: "till", version: 1, volume: true, needs: bank}
+		w := witnessing(t, 1, byGit, till)
+		for _, till.version = range versions {
+			must(t, w.ship(till), w.Run(v1.DefaultMonitor+time.Minute))
+		}
+		want := till.image()
+		till.version, till.bug = 3, crashesAtStart
+		w.outage(bank, 4*time.Minute)
+		must(t, w.ship(till), w.Run(repairTime), w.serving(want)())
+	}
+}

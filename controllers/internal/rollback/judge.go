@@ -104,13 +104,13 @@ func (j *Judge) Serves(svc *v1.Service) bool {
 	})
 }
 
-// Skips reports whether the rollback of a set to a revision of a service passes over a later one that ran well, and
-// that the data may need. That happens if the rest of its release never ran. history has the newest first, and so
-// begins with the two revisions between which the set switches.
+// Skips reports whether the rollback of a set to a revision of a service has passed over one that ran well, and that
+// the data may need. That happens if the rest of its release never ran.
 func Skips(to *v1.Revision, history []*v1.Revision) bool {
-	return len(history) > 2 && slices.ContainsFunc(history[2:], func(r *v1.Revision) bool {
-		isLater := r.Metadata.UID >= to.Metadata.UID // the first two are recorded together
-		return isLater && r.Status.Good && r.Status.Failure == ""
+	// A restored revision gets the number after that of the failed one. Usually it has given up the one before.
+	beforeFailed := to.Spec.Number - 2
+	return slices.ContainsFunc(history, func(r *v1.Revision) bool {
+		return r.Spec.Number == beforeFailed && r.Status.Good && r.Status.Failure == ""
 	})
 }
 
@@ -118,7 +118,7 @@ func Skips(to *v1.Revision, history []*v1.Revision) bool {
 func (j *Judge) HasSkippedRevision(svc *v1.Service) bool {
 	all := slices.Clone(control.Where[v1.Revision](j.Tx, v1.ByService, svc.Metadata.Name))
 	slices.SortFunc(all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
-	return len(all) > 1 && Skips(all[1], all)
+	return len(all) > 1 && !all[1].Status.Good && Skips(all[1], all)
 }
 
 // TraitsOf returns the traits of a job, or of a service with the template that has a hash.
