@@ -23,6 +23,7 @@ var featureSince = map[Feature]string{
 	FeatureVolumeSteps:       "0.2.1",
 	FeatureWriterGuard:       "0.2.1",
 
+	FeatureBackupTargets:      "0.2.2",
 	FeatureDiskHealth:         "0.2.2",
 	FeatureFeatures:           "0.2.2",
 	FeatureFloatingIngress:    "0.2.2",
@@ -34,7 +35,10 @@ var featureSince = map[Feature]string{
 	FeaturePlannedStop:        "0.2.2",
 	FeatureRollbackPolicy:     "0.2.2",
 	FeatureSharedDevices:      "0.2.2",
+	FeatureStandby:            "0.2.2",
+	FeatureTakeover:           "0.2.2",
 	FeatureTaskWarnings:       "0.2.2",
+	FeatureWitness:            "0.2.2",
 }
 
 // versionHas reports whether the release of a version came with a feature.

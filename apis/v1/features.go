@@ -26,6 +26,7 @@ const (
 	FeatureVolumeSteps       Feature = "VolumeSteps"       // operations on volumes, and reports of kept data
 	FeatureWriterGuard       Feature = "WriterGuard"       // an update never lets two writers of the same data overlap
 
+	FeatureBackupTargets      Feature = "BackupTargets"      // incremental backups of a whole site
 	FeatureDiskHealth         Feature = "DiskHealth"         // the size, free space and faults of the disk in the status of a node
 	FeatureFeatures           Feature = "Features"           // status.features of a node
 	FeatureFloatingIngress    Feature = "FloatingIngress"    // floating addresses prefer the nodes of Ingresses
@@ -37,7 +38,10 @@ const (
 	FeaturePlannedStop        Feature = "PlannedStop"        // status.stopped of a node
 	FeatureRollbackPolicy     Feature = "RollbackPolicy"     // rollbacks that are judged, and given up if they fail
 	FeatureSharedDevices      Feature = "SharedDevices"      // several tasks use one device
+	FeatureStandby            Feature = "Standby"            // copies of volumes that can take over
+	FeatureTakeover           Feature = "Takeover"           // a worker keeps the state of the only manager, and can take its place
 	FeatureTaskWarnings       Feature = "TaskWarnings"       // status.warning of a task
+	FeatureWitness            Feature = "Witness"            // a manager that runs no tasks and does not keep the lead
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

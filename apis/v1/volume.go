@@ -41,6 +41,8 @@ type VolumeSpec struct {
 	Snapshots VolumeSnapshots `json:"snapshots,omitzero"`
 	// Backup configures how often to back up the volume, and where to. Since 0.2.
 	Backup VolumeBackup `json:"backup,omitzero"`
+	// Standby keeps a copy of the data on another node, which can take over. Since 0.2.2.
+	Standby VolumeStandby `json:"standby,omitzero"`
 	// Source is the directory on the server: server:/path for NFS, //server/share for CIFS. Since 0.2.
 	Source string `json:"source,omitempty"`
 	// Options are mount options, like noatime,vers=4.1. Since 0.2.
@@ -94,6 +96,8 @@ type VolumeStatus struct {
 	StepResult VolumeStepResult `json:"stepResult,omitzero"`
 	// Backup is the state of the scheduled backups. Since 0.2.
 	Backup VolumeBackupStatus `json:"backup,omitzero"`
+	// Standby is the state of the copy on another node. Since 0.2.2.
+	Standby VolumeStandbyStatus `json:"standby,omitzero"`
 	// Conditions: Ready while the data is available, and Fits while it does not exceed size.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
@@ -114,6 +118,7 @@ func (s *VolumeSpec) Default() {
 	s.Retain = cmp.Or(s.Retain, RetainKeep)
 	s.Snapshots.setDefaults()
 	s.Backup.setDefaults()
+	s.Standby.setDefaults()
 }
 
 // Validate implements meta.Spec.
@@ -136,6 +141,7 @@ func (s *VolumeSpec) Validate(p *meta.Problems, at string) {
 	s.checkSlots(p, at)
 	s.Snapshots.validate(p, at+".snapshots")
 	s.Backup.validate(p, at+".backup")
+	s.Standby.validate(p, at+".standby")
 	s.checkRemote(p, at)
 	if s.Size < 0 {
 		p.Add(at+".size", "%d is negative", int64(s.Size))
@@ -193,6 +199,9 @@ func volumeIndex(o meta.Object) []meta.IndexEntry {
 	all := []meta.IndexEntry{{Index: ByNode, Value: v.Status.Node}}
 	if to := v.Status.Move.To; to != "" {
 		all = append(all, meta.IndexEntry{Index: ByNode, Value: to})
+	}
+	if node := v.Status.Standby.Node; node != "" && node != v.Status.Move.To {
+		all = append(all, meta.IndexEntry{Index: ByNode, Value: node})
 	}
 	for _, node := range meta.SortedKeys(v.Status.Move.Leftovers) {
 		all = append(all, meta.IndexEntry{Index: ByNode, Value: node})
@@ -258,6 +267,7 @@ var volumeColumns = []meta.Column{
 		return Size(v.Status.Used)
 	}),
 	column("AGE", func(v *Volume, now time.Time) string { return Age(v.Metadata.Created, now) }),
+	wideColumn("STANDBY", standbyAge),
 }
 
 // ParseDataID is the inverse of DataID. It returns an empty name for other texts.
@@ -349,7 +359,8 @@ type VolumeMove struct {
 	Turn int64 `json:"turn,omitempty"`
 	// To is the node that copies the data.
 	To string `json:"to,omitempty"`
-	// Phase is Copying while tasks continue, and Stopping while they are stopped for the rest of the copy.
+	// Phase is Copying while tasks continue, and Stopping while they are stopped for the rest of the copy. It is FailingOver or
+	// Promoting while the standby takes over without the volume's node, by itself or on request.
 	Phase VolumeMovePhase `json:"phase,omitempty"`
 	// Leftovers are nodes with an obsolete copy, and the turn since which it is obsolete. They remove it as soon as possible.
 	Leftovers map[string]int64 `json:"leftovers,omitempty"`
@@ -376,6 +387,9 @@ type VolumeMovePhase string
 const (
 	MoveCopying  VolumeMovePhase = "Copying"
 	MoveStopping VolumeMovePhase = "Stopping"
+
+	MoveFailingOver VolumeMovePhase = "FailingOver"
+	MovePromoting   VolumeMovePhase = "Promoting"
 )
 
 // MoveStopsTasks reports whether the data is about to change its node. Until then no task can use the volume.
@@ -386,11 +400,14 @@ func MoveStopsTasks(v *Volume) bool {
 // HasCopy reports whether a node has the data of a volume, copies it, or has an obsolete copy.
 func HasCopy(v *Volume, node string) bool {
 	m := &v.Status.Move
-	return v.Status.Node == node || m.To == node || m.Leftovers[node] != 0
+	return v.Status.Node == node || m.To == node || m.Leftovers[node] != 0 || node != "" && v.Status.Standby.Node == node
 }
 
-// SameMove reports whether two versions of a volume have the same decisions about moves and steps, regardless of what nodes report.
+// SameMove reports whether two versions of a volume have the same decisions about moves, steps and the standby, regardless of what nodes report.
 func SameMove(a, b *Volume) bool {
+	if a.Status.Standby.Turn != b.Status.Standby.Turn {
+		return false
+	}
 	x, y := &a.Status.Move, &b.Status.Move
 	return x.Turn == y.Turn && x.To == y.To && x.Phase == y.Phase && len(x.Leftovers) == len(y.Leftovers) && a.Status.Step == b.Status.Step
 }

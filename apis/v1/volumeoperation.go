@@ -16,7 +16,7 @@ type VolumeOperation = meta.Resource[VolumeOperationSpec, VolumeOperationStatus]
 type VolumeOperationSpec struct {
 	// Volume is the name of the volume.
 	Volume string `json:"volume"`
-	// Type is Restore, Reset, Move or Backup.
+	// Type is Restore, Reset, Move, Backup or Promote.
 	Type VolumeOperationType `json:"type"`
 	// Node is where the data is to be afterwards. A Backup has none.
 	Node string `json:"node,omitempty"`
@@ -39,6 +39,7 @@ const (
 	OperationReset   VolumeOperationType = "Reset"   // the same, by an empty directory
 	OperationMove    VolumeOperationType = "Move"
 	OperationBackup  VolumeOperationType = "Backup"
+	OperationPromote VolumeOperationType = "Promote" // give the volume to its standby, without what was written since the last copy
 )
 
 // BackupLease is how long a Backup lasts without being renewed.
@@ -88,7 +89,7 @@ func (s *VolumeOperationSpec) Validate(p *meta.Problems, at string) {
 	if why := meta.CheckName(s.Volume); why != "" {
 		p.Add(at+".volume", "%s", why)
 	}
-	types := []string{string(OperationRestore), string(OperationReset), string(OperationMove), string(OperationBackup)}
+	types := []string{string(OperationRestore), string(OperationReset), string(OperationMove), string(OperationBackup), string(OperationPromote)}
 	if !slices.Contains(types, string(s.Type)) {
 		p.Add(at+".type", "%s", notAllowed(string(s.Type), types))
 	}

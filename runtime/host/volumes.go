@@ -51,6 +51,8 @@ type Volume struct {
 	Step v1.VolumeStep
 	// Size limits the data, 0 for no limit.
 	Size int64
+	// Standby is the standby of the volume, if it has or had one.
+	Standby Standby
 }
 
 // ID is the name of the data on its node.
@@ -103,6 +105,8 @@ type VolumeState struct {
 	// Copied is the number of bytes of the present pass over the data, where the first is Pass 1.
 	Copied int64
 	Pass   int
+	// Standby is nil if there is nothing to report about one.
+	Standby *StandbyState
 }
 
 // Share is a directory on a server that tasks mount.
