@@ -14,9 +14,9 @@ const (
 	KeyAccessKeyID     = "accessKeyID"     // S3
 	KeySecretAccessKey = "secretAccessKey" // S3
 	KeySessionToken    = "sessionToken"    // S3, optional
-	KeyCA              = "ca.crt"          // S3, optional: a private certificate authority
+	KeyCA              = "ca"              // S3, optional: a private certificate authority
 	KeyPassword        = "password"        // SFTP: of the user, or of an encrypted identity
-	KeyIdentity        = "identity"        // SFTP: a private key
+	KeyIdentity        = "ssh-privatekey"  // SFTP: a private key
 	KeyKnownHosts      = "known_hosts"     // SFTP: the server's public key
 )
 
