@@ -100,6 +100,9 @@ type NodeStatus struct {
 	// Kept is the data on the node that no volume uses, oldest first. Since 0.2.1.
 	Kept []KeptData `json:"kept,omitempty"`
 
+	// BackupFiles are the newest backups of volumes that can be read on the node now. Since 0.2.2.
+	BackupFiles []BackupFile `json:"backupFiles,omitempty"`
+
 	// Homes are the slots, like shop-db/1, that have written a host path here. They return here when their service is created
 	// again. Since 0.2.1.
 	Homes []string `json:"homes,omitempty"`

@@ -42,6 +42,33 @@ type VolumeBackupStatus struct {
 // ConditionBackedUp is True if the last scheduled backup of a volume succeeded.
 const ConditionBackedUp = "BackedUp"
 
+// Reasons of ConditionBackedUp.
+const (
+	// ReasonBackupUnavailable means that the last backup was complete, but its file or its disk is not there now.
+	ReasonBackupUnavailable = "BackupUnavailable"
+	// ReasonSameDisk means that the last backup is complete, but would be lost together with the data.
+	ReasonSameDisk = "SameDisk"
+)
+
+// BackupFile is the newest backup of a volume in a directory of a node. Since 0.2.2.
+type BackupFile struct {
+	// Data is the name and the UID of the volume, like db-17.
+	Data string `json:"data"`
+	// Path is that of the file.
+	Path string `json:"path"`
+	// Time is that of the data in it.
+	Time time.Time `json:"time"`
+}
+
+// MaxBackupFiles is how many backups a node reports at most.
+const MaxBackupFiles = 100
+
+// Covers reports whether the file is the last scheduled backup of a volume, or at least as new.
+func (f BackupFile) Covers(v *Volume) bool {
+	last := v.Status.Backup
+	return f.Data == DataID(v.Metadata.Name, v.Metadata.UID) && !f.Time.Before(last.Time)
+}
+
 // keepBackups is the default of keep.
 const keepBackups = 7
 

@@ -71,3 +71,41 @@ type BackupState struct {
 	Time          time.Time
 	File, Problem string
 }
+
+// BackupLister is a BackupScheduler that knows which backups are there now.
+type BackupLister interface {
+	// ListBackups returns at once what was last seen in directories, and keeps looking at them until the next call.
+	// "" is the node's own directory. Those that have not been read yet are left out.
+	ListBackups(dirs []string) map[string]BackupListing
+}
+
+// BackupListing is the state of a directory with backups.
+type BackupListing struct {
+	Newest   []v1.BackupFile // of each volume of this cluster
+	SameDisk bool            // as the node's volumes
+	Problem  string          // why it cannot be read
+}
+
+// FirstBackupDelay returns 0 if a volume is ready for its first backup, and otherwise when to ask again.
+// The tasks are those of its node, and every is the interval of its backups.
+//
+// A new database fills its directory after it has started, and may pass its readiness check meanwhile. So a writer has
+// to be ready, and to have run for a while. One that never gets that far must not prevent backups for good.
+func FirstBackupDelay(v *v1.Volume, tasks []*v1.Task, every time.Duration, now time.Time) (delay time.Duration) {
+	const patience = time.Hour
+	settle := min(every, time.Minute)
+	for _, t := range tasks {
+		if t.Status.Phase.Terminal() || !t.Spec.Volumes()[v.Metadata.Name] {
+			continue
+		}
+		left := settle
+		if t.Status.Ready {
+			left -= now.Sub(t.Status.StartedAt).Abs() // the clock may have been set back
+		}
+		if left <= 0 || now.Sub(t.Metadata.Created).Abs() > patience {
+			return 0
+		}
+		delay = max(delay, left)
+	}
+	return delay
+}
