@@ -169,6 +169,7 @@ func (a Agent) Controllers() []control.Controller {
 		ingress,
 		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps},
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},
+		agentimages.Standby{Node: node, Host: a.Node.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},
 		snapshots.Controller{Node: node, Host: a.Snapshots},
 		backups.Controller{Node: node, Host: a.Backups},

@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -24,10 +25,22 @@ func (a *Authorizer) CheckImage(ctx context.Context, image string) error {
 	if err != nil {
 		return err
 	}
-	if needImage(all, image) {
+	if needImage(all, image) || standbyNeedsImage(all, c.Name, image) {
 		return nil
 	}
 	return fmt.Errorf("%w: no task on node %s uses image %s", store.ErrForbidden, c.Name, image)
+}
+
+// standbyNeedsImage reports whether a node is the standby of a volume whose tasks run an image.
+func standbyNeedsImage(all []meta.Object, node, image string) bool {
+	names := func(ref string) bool {
+		digest := v1.ImageDigest(ref)
+		return digest != "" && digest == image || v1.ImageName(ref) == v1.ImageName(image)
+	}
+	return slices.ContainsFunc(all, func(o meta.Object) bool {
+		v, ok := o.(*v1.Volume)
+		return ok && v.Status.Standby.Node == node && slices.ContainsFunc(v.Status.Standby.Images, names)
+	})
 }
 
 // needImage reports whether a node needs an image for one of its tasks or CronJobs, from what it sees.

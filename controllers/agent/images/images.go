@@ -1,5 +1,5 @@
 // Package images tells a node which images it must keep even if its disk is nearly full: those of services and their earlier
-// revisions, those of jobs and, on a manager, those that users have pinned.
+// revisions, those of jobs and standbys and, on a manager, those that users have pinned.
 package images
 
 import (
@@ -28,7 +28,7 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Service", Items: serviceChanged}, {Kind: "ImageCopy"}, {Kind: "Cluster"},
-			{Kind: "Job", Items: jobChanged}, {Kind: "CronJob", Items: jobChanged}},
+			{Kind: "Job", Items: jobChanged}, {Kind: "CronJob", Items: jobChanged}, {Kind: "Volume", Items: volumeChanged}},
 	}
 }
 
@@ -54,13 +54,16 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	copies, knownToo := control.ChangedSince[v1.ImageCopy](tx, s.cursor)
 	jobs, jobsKnown := control.ChangedSince[v1.Job](tx, s.cursor)
 	cronJobs, cronJobsKnown := control.ChangedSince[v1.CronJob](tx, s.cursor)
-	if !known || !knownToo || !jobsKnown || !cronJobsKnown {
+	volumes, volumesKnown := control.ChangedSince[v1.Volume](tx, s.cursor)
+	if slices.Contains([]bool{known, knownToo, jobsKnown, cronJobsKnown, volumesKnown}, false) {
 		*s = State{of: map[meta.Key][]string{}, users: map[string]int{}}
 		services, copies = namesOf(tx, v1.ServiceKind.Name), namesOf(tx, v1.ImageCopyKind.Name)
 		jobs, cronJobs = namesOf(tx, v1.JobKind.Name), namesOf(tx, v1.CronJobKind.Name)
+		volumes = namesOf(tx, v1.VolumeKind.Name)
 	}
-	setJobs[v1.Job](tx, s, jobs)
-	setJobs[v1.CronJob](tx, s, cronJobs)
+	setUsers[v1.Job](tx, s, jobs, imagesOfJob)
+	setUsers[v1.CronJob](tx, s, cronJobs, imagesOfJob)
+	setUsers[v1.Volume](tx, s, volumes, imagesOfVolume)
 	for _, name := range services {
 		var images []string
 		if svc, ok := control.Get[v1.Service](tx, name); ok {
@@ -83,11 +86,11 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	return control.Result{}, err
 }
 
-func setJobs[R any, P meta.Ptr[R]](tx *control.Tx, s *State, names []string) {
+func setUsers[R any, P meta.Ptr[R]](tx *control.Tx, s *State, names []string, neededBy func(meta.Object) []string) {
 	for _, name := range names {
 		var images []string
 		if o, ok := control.Get[R, P](tx, name); ok {
-			images = imagesOfJob(o)
+			images = neededBy(o)
 		}
 		s.set(meta.Key{Kind: meta.KindOf[R, P](), Name: name}, images)
 	}
