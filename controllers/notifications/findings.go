@@ -121,6 +121,10 @@ func (r *run) recovery(s subject) why.Assessment {
 		if s.topic == v1.TopicDisk && o.Status.Conditions.Find(v1.ConditionDiskFault).Status == meta.False {
 			a.Message = "it can write to its disk again"
 		}
+	case *v1.Volume:
+		if s.topic == v1.TopicVolume && o.Status.Standby.OnTime() {
+			a.Message = "it can be used, and its standby is up to date"
+		}
 	case *v1.Certificate:
 		a.Message = o.Spec.Host + " has a new certificate"
 		if len(o.Status.Ingresses) == 0 {

@@ -8,7 +8,8 @@ import (
 )
 
 func (v *Input) volumeAspects(x *v1.Volume) []Assessment {
-	return []Assessment{v.assessData(x).in(v1.TopicVolume), assessSize(x).in(v1.TopicDisk), v.assessBackup(x).in(v1.TopicBackup)}
+	data := worse(v.assessData(x), worse(v.assessFailover(x), v.assessStandby(x)))
+	return []Assessment{data.in(v1.TopicVolume), assessSize(x).in(v1.TopicDisk), v.assessBackup(x).in(v1.TopicBackup)}
 }
 
 // assessData says whether tasks can use the data of a volume.

@@ -100,6 +100,10 @@ func (s *explainer) drainingNode(n *v1.Node, tasks []*v1.Task) {
 		}
 	}
 	for _, name := range meta.SortedKeys(held)[:min(len(held), maxTasks)] {
+		if get[v1.Volume](&s.Input, name).Spec.Standby.Every != 0 {
+			s.addCommand("warrenctl why volume/%s   # it switches over when its standby can take it", name)
+			continue
+		}
 		s.addCommand("warrenctl volume move %s --to NODE   # its tasks cannot leave without it", name)
 	}
 	s.addCommand("warrenctl node drain %s   # shows what each waits for", n.Metadata.Name)

@@ -312,6 +312,11 @@ func (s *explainer) addOrigin(t *v1.Task) {
 
 // addNextCommand adds a command that shows more.
 func (s *explainer) addNextCommand(t *v1.Task) {
+	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
+		if volume := get[v1.Volume](&s.Input, name); volume != nil {
+			s.addPromotion(volume)
+		}
+	}
 	st := &t.Status
 	switch {
 	case !st.Ready && s.addRestores(t):

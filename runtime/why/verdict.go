@@ -38,7 +38,7 @@ func (s *explainer) addCauses(aspects []Assessment) {
 		command := "warrenctl why " + name(a.Cause)
 		listed := slices.ContainsFunc(s.Try, func(c string) bool { return strings.HasPrefix(c+" ", command+" ") })
 		if !listed && s.object(a.Cause) != nil {
-			s.Try = slices.Insert(s.Try, 0, command)
+			s.Try = slices.Insert(s.Try, s.remedies, command)
 		}
 	}
 }

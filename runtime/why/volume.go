@@ -41,12 +41,15 @@ func (s *explainer) volume(v *v1.Volume) {
 		s.setCauseUpTo(Progressing, "has no data yet: node %s creates it when the first task that mounts it starts", at)
 	case s.volumeTrouble(v) != "":
 		s.setCause("has its data on node %s, but %s", at, s.volumeTrouble(v))
+	case s.assessment.Topic == v1.TopicVolume:
+		s.setCause("has its data on node %s, but %s", at, s.assessment.Message)
 	default:
 		s.setCauseUpTo(Healthy, "has its data on node %s", at)
 	}
 	if c := v.Status.Backup.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && !strings.Contains(s.Cause, c.Message) {
 		s.addDetail("its scheduled backup is failing: %s", c.Message)
 	}
+	s.addStandby(v)
 	s.addRestore(v)
 	s.events(false)
 }

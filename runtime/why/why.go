@@ -94,6 +94,8 @@ type explainer struct {
 	assessment Assessment
 	// paraphrased is a message that the cause gives in other words.
 	paraphrased string
+	// remedies is the number of commands that stay first, since they end an outage.
+	remedies int
 }
 
 func (s *explainer) setCause(format string, args ...any) {

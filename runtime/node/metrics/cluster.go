@@ -73,7 +73,7 @@ func (e *engines) Add(engine *control.Engine) (remove func()) {
 // Describe implements prometheus.Collector.
 func (e *engines) Describe(out chan<- *prometheus.Desc) {
 	own := []*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, movingDesc, unmovedDesc, sourcesDesc,
-		ingressesDesc, floatingReady, floatingStandby, jobsDesc, jobFailed, healthDesc}
+		ingressesDesc, floatingReady, floatingStandby, jobsDesc, jobFailed, healthDesc, standbyAge, failoverReady}
 	for _, d := range slices.Concat(own, sourceDescs, cronJobDescs) {
 		out <- d
 	}
@@ -95,6 +95,7 @@ func (e *engines) Collect(out chan<- prometheus.Metric) {
 	if leader := e.running["leader"]; leader != nil && leader.Latest() != nil {
 		collectCluster(leader.Latest(), out)
 		collectHealth(why.Input{Snapshot: leader.Latest(), Now: time.Now()}, out)
+		collectStandbys(why.Input{Snapshot: leader.Latest(), Now: time.Now()}, out)
 		collectSources(leader.Latest(), out)
 		collectIngresses(leader.Latest(), out)
 		collectJobs(leader.Latest(), out)

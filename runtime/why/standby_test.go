@@ -1,0 +1,95 @@
+package why
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+const (
+	manualStandby    = `"every": "10s"`
+	automaticStandby = `"every": "10s", "failover": "Automatic", "maxLoss": "1m"`
+	copyOnTime       = `"node": "n2", "copy": {"turn": 2, "within": "20s"}`
+	oldCopy          = `"node": "n2", "copy": {"turn": 2, "time": OLD, "message": "no space left"}`
+)
+
+// standbySite has a service that runs on n1 with the volume db.
+func standbySite(t *testing.T, spec, status string) Input {
+	t.Helper()
+	return site(t, fmt.Sprintf(`Node/n2 "status": {"state": "Ready"}
+		Node/n3 "status": {"state": "Down"}
+		Volume/db "spec": {"standby": {%s}}, "status": {"node": "n1", "made": true, "standby": {"turn": 2, %s}}
+		Service/web "status": {"desired": 1, "updated": 1, "ready": 1}
+		Task/web-1-1 "spec": {"service": "web", "node": "n1", "mounts": [{"path": "/data", "volume": "db"}]}, `+
+		`"status": {"phase": "Running", "ready": true}`, spec, status))
+}
+
+func TestStandbyHealth(t *testing.T) {
+	const (
+		armed    = copyOnTime + `, "maxLoss": "1m", "writer": {"turn": 2}`
+		failover = copyOnTime + `, "failover": {"from": "n2", "copyTime": OLD, "time": `
+	)
+	for _, c := range []struct{ spec, status, want, answer string }{
+		{manualStandby, copyOnTime, "Healthy ", "at most 20s old"},
+		{automaticStandby, armed, "Healthy ", "at most 20s old"},
+		{manualStandby, `"obstacle": "no other node"`, "Degraded NoStandby", "no other node"},
+		{manualStandby, `"node": "n2"`, "Progressing FirstCopy", "first copy"},
+		{manualStandby, `"node": "n2", "copy": {"turn": 1, "within": "20s"}`, "Progressing FirstCopy", "first copy"},
+		{manualStandby, `"node": "n2", "copy": {"turn": 2, "message": "refused"}`, "Degraded NoCopy", "refused"},
+		{manualStandby, `"node": "n2", "copy": {"turn": 2, "time": NOW}`, "Progressing CopyLate", "is late"},
+		{manualStandby, `"node": "n2", "copy": {"turn": 2, "time": FUTURE}`, "Degraded CopyTooOld", "2027"},
+		{manualStandby, oldCopy, "Degraded CopyTooOld", "no space left"},
+		{manualStandby, `"node": "n3"`, "Degraded StandbyDown", "why node/n3"},
+		{manualStandby, copyOnTime + `, "missingImages": ["db:1"]`, "Progressing ImagesMissing", "db:1"},
+		{automaticStandby, copyOnTime + `, "obstacle": "it needs a witness"`, "Degraded NoFailover", "witness"},
+		{automaticStandby, copyOnTime + `, "writer": {"unleased": ["web-1-1"]}`, "Progressing NoFailover", "web-1-1"},
+		{manualStandby, failover + "NOW}", "Degraded FailedOver", "written after 2026-11-01T11:00:00Z"},
+		{manualStandby, failover + "OLD}", "Healthy ", "took over from node n2"},
+	} {
+		in := standbySite(t, c.spec, c.status)
+		checkAnswers(t, in)
+		db, web := get[v1.Volume](&in, "db"), get[v1.Service](&in, "web")
+		a := Assess(in, db)
+		if got := fmt.Sprint(a.Health, " ", a.Reason); got != c.want || a.Failed() != (a.Health == Degraded) {
+			t.Errorf("%s: assessment = %+v, want %s, posted if Degraded", c.status, a, c.want)
+		}
+		if got, _ := Explain(in, db.Key()); !strings.Contains(strings.Join(got.Lines(), "\n"), c.answer) {
+			t.Errorf("%s: answer = %q, want %q in it", c.status, got.Lines(), c.answer)
+		}
+		_, blamed := OutsideCause(in, web, get[v1.Task](&in, "web-1-1"))
+		if blamed || Judge(in, web) != Healthy || AssessMembers(in, "").Health != Healthy {
+			t.Errorf("%s: the standby affects the service: %+v", c.status, Assess(in, web))
+		}
+	}
+}
+
+func TestStandbyImagesBecomeOverdue(t *testing.T) {
+	in := standbySite(t, manualStandby, copyOnTime+`, "missingImages": ["db:1"]`)
+	in.Now = in.Now.Add(startTime)
+	if a := Assess(in, get[v1.Volume](&in, "db")); !a.Failed() {
+		t.Errorf("assessment = %+v, want a failure", a)
+	}
+}
+
+func TestPromotionComesFirst(t *testing.T) {
+	for name, fail := range map[string]func(*Input){
+		"node down": func(in *Input) { get[v1.Node](in, "n1").Status.State = v1.NodeDown },
+		"data lost": func(in *Input) {
+			get[v1.Task](in, "web-1-1").Status = v1.TaskStatus{Phase: v1.TaskPreparing}
+			lost := meta.Condition{Type: v1.ConditionReady, Status: meta.False, Reason: "Problem"}
+			get[v1.Volume](in, "db").Status.Conditions = meta.Conditions{lost}
+		},
+	} {
+		in := standbySite(t, manualStandby, oldCopy)
+		fail(&in)
+		for _, key := range []meta.Key{{Kind: "Volume", Name: "db"}, serviceKey("web"), taskKey("web-1-1")} {
+			a, _ := Explain(in, key)
+			if len(a.Try) == 0 || !strings.HasPrefix(a.Try[0], "warrenctl volume promote db") {
+				t.Errorf("%s: answer = %q, want promote as the first command", name, a.Lines())
+			}
+		}
+	}
+}
