@@ -109,6 +109,7 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 		}
 		services = append(services, o)
 	}
+	c.standbys()
 	if c.traefik {
 		ingresses = c.ingresses(services)
 		listIngresses(services, ingresses)
