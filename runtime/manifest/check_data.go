@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -63,6 +64,10 @@ func (c *checker) removedSchedules(from, to *v1.Volume) {
 	}
 	if from.Spec.Snapshots.Every > 0 && to.Spec.Snapshots.Every == 0 {
 		c.add(ScheduleRemoved, to.Key(), text, to.Metadata.Name, "snapshots", from.Spec.Snapshots.Every, "snapshots")
+	}
+	if from.Spec.Standby.Every > 0 && to.Spec.Standby.Every == 0 {
+		c.add(ScheduleRemoved, to.Key(), "volume %s loses its standby and the copy there, since the files have no "+
+			"spec.standby; to keep it, add it (in a Compose file, under x-warren): warrenctl help standby", to.Metadata.Name)
 	}
 }
 
@@ -162,8 +167,12 @@ func (c *checker) dataOnDownNode(svc *v1.Service) {
 			continue
 		}
 		if n, ok := c.after(v1.NodeKind, v.Status.Node).(*v1.Node); ok && n.Status.State == v1.NodeDown {
+			alternative := ""
+			if _, hasCopy := v.Status.Standby.CopyTime(time.Time{}); hasCopy {
+				alternative = ", or when the standby has taken over: warrenctl volume promote " + name
+			}
 			c.add(DataOnDownNode, svc.Key(), "volume %s of service/%s is on node %s, which is Down; "+
-				"the new task starts when that node is back", name, svc.Metadata.Name, v.Status.Node)
+				"the new task starts when that node is back%s", name, svc.Metadata.Name, v.Status.Node, alternative)
 		}
 	}
 }

@@ -31,6 +31,7 @@ func NodeCommand(p *ctl.Program) *cli.Command {
 			{Name: "drain", Usage: "cordon a node and replace its tasks on other nodes", ArgsUsage: "NAME", Action: p.Action(drainNode),
 				Description: "A task stops when its successor on another node is ready, one at a time in each service. Tasks of global services stop.\n" +
 					"The drain waits for the running task of a job; with --force it is stopped, and counts as failed.\n" +
+					"A volume with a standby switches over to it, and loses nothing.\n" +
 					"The cluster continues the drain when this command ends, until warrenctl node uncordon NAME.",
 				Flags: []cli.Flag{ctl.TimeoutFlag(ctl.SinceProgress),
 					&cli.BoolFlag{Name: "force", Usage: "stop all tasks at once, even if they fit on no other node"}}},
@@ -162,6 +163,7 @@ type drainWatcher struct {
 	nodes      map[string]*v1.Node
 	object     *v1.Node
 	tasks      map[string]*v1.Task
+	volumes    map[string]*v1.Volume
 	lastLine   string
 	fewestLeft int // fewest tasks left so far; -1 at first
 	// onProgress is called after progress.
@@ -169,7 +171,8 @@ type drainWatcher struct {
 }
 
 func newDrainWatcher(p *ctl.Program, node string) *drainWatcher {
-	return &drainWatcher{p: p, name: node, nodes: map[string]*v1.Node{}, tasks: map[string]*v1.Task{}, fewestLeft: -1, onProgress: func() {}}
+	return &drainWatcher{p: p, name: node, nodes: map[string]*v1.Node{}, tasks: map[string]*v1.Task{},
+		volumes: map[string]*v1.Volume{}, fewestLeft: -1, onProgress: func() {}}
 }
 
 func (d *drainWatcher) run(ctx context.Context, s *client.Store, most ctl.Timeout) error {
@@ -190,7 +193,7 @@ func (d *drainWatcher) watch(ctx context.Context, s *client.Store, most ctl.Time
 	timed, further, cancel := most.Context(ctx)
 	defer cancel()
 	d.onProgress = further
-	err = resource.WatchState(d.p, timed, s.Only(v1.NodeKind.Name, v1.TaskKind.Name), d.update, d.report)
+	err = resource.WatchState(d.p, timed, s.Only(v1.NodeKind.Name, v1.TaskKind.Name, v1.VolumeKind.Name), d.update, d.report)
 	if d.p.Interactive && d.lastLine != "" {
 		_, _ = fmt.Fprintln(d.p.Err)
 	}
@@ -215,8 +218,15 @@ func (d *drainWatcher) update(key meta.Key, o meta.Object) {
 		}
 	case *v1.Task:
 		d.tasks[key.Name] = x
+	case *v1.Volume:
+		if old := d.volumes[key.Name]; old != nil && old.Status.Node == d.name && old.Status.Move.Copied != x.Status.Move.Copied {
+			d.onProgress()
+		}
+		d.volumes[key.Name] = x
 	default:
-		if key.Kind != v1.NodeKind.Name {
+		if key.Kind == v1.VolumeKind.Name {
+			delete(d.volumes, key.Name)
+		} else if key.Kind != v1.NodeKind.Name {
 			delete(d.tasks, key.Name)
 		} else if delete(d.nodes, key.Name); key.Name == d.name {
 			d.object = nil
@@ -233,7 +243,8 @@ func (d *drainWatcher) report() error {
 		return &ctl.ExitError{Err: fmt.Errorf("the drain of node %q was ended by uncordon", d.name), Code: ctl.CodeNegative}
 	}
 	left := d.remaining()
-	if len(left) == 0 {
+	volumes, switching := d.switchovers()
+	if len(left) == 0 && !switching {
 		if held := d.floating(); held != "" {
 			d.lastLine = "it still holds floatingaddress/" + ctl.Sanitize(held)
 			return nil
@@ -244,9 +255,10 @@ func (d *drainWatcher) report() error {
 		d.fewestLeft = len(left)
 		d.onProgress()
 	}
+	waits := slices.Concat(volumes, left)
 	line := ctl.Sanitize(fmt.Sprintf("node/%s: %s left: %s", d.name, ctl.Plural(len(left), "task"),
-		strings.Join(left[:min(len(left), 3)], "; ")))
-	if more := len(left) - 3; more > 0 {
+		strings.Join(waits[:min(len(waits), 3)], "; ")))
+	if more := len(waits) - 3; more > 0 {
 		line += fmt.Sprintf("; and %d more", more)
 	}
 	if line != d.lastLine && d.p.Interactive {

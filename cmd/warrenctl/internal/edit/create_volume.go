@@ -22,6 +22,10 @@ func createVolumeCommand(p *ctl.Program) *cli.Command {
 			&cli.StringFlag{Name: "adopt", Usage: "take over this `DATA` of a deleted volume, such as db-17; needs --node"},
 			&cli.BoolFlag{Name: "per-slot", Usage: "each replica of a service gets its own volume, called NAME-SLOT"},
 			&cli.StringFlag{Name: "slot-of", Usage: "`VOLUME` with --per-slot that this one belongs to, to assign adopted data to a slot"},
+			&cli.DurationFlag{Name: "standby-every", Usage: "keep a copy on another node, made at this `INTERVAL`, such as 1m"},
+			&cli.StringFlag{Name: "standby-node", Usage: "`NAME` of the node for that copy"},
+			&cli.StringFlag{Name: "failover", Usage: "Manual, or Automatic to let the standby take over by itself"},
+			&cli.DurationFlag{Name: "max-loss", Usage: "longest `PERIOD` whose writes an automatic failover may lose"},
 			&cli.StringFlag{Name: "driver", Usage: "Local, or NFS or CIFS for a share on a file server", Value: string(v1.DriverLocal)},
 			&cli.StringFlag{Name: "source", Usage: "`SERVER:/PATH` for NFS, //SERVER/SHARE for CIFS"},
 			&cli.StringFlag{Name: "options", Usage: "`OPTIONS` as for mount -o, for NFS and CIFS"},
@@ -41,6 +45,8 @@ func createVolumeCommand(p *ctl.Program) *cli.Command {
 			v.Spec = v1.VolumeSpec{Access: v1.VolumeAccess(c.String("access")), Retain: v1.VolumeRetain(c.String("retain")), Node: c.String("node"), Adopt: c.String("adopt"),
 				PerSlot: c.Bool("per-slot"), SlotOf: c.String("slot-of"), Driver: v1.VolumeDriver(c.String("driver")), Source: c.String("source"),
 				Options: c.String("options"), Path: c.String("path"), Credentials: c.String("credentials")}
+			v.Spec.Standby = v1.VolumeStandby{Every: meta.Duration(c.Duration("standby-every")), Node: c.String("standby-node"),
+				Failover: v1.FailoverMode(c.String("failover")), MaxLoss: meta.Duration(c.Duration("max-loss"))}
 			if size := c.String("size"); size != "" {
 				if err := v.Spec.Size.UnmarshalJSON([]byte(`"` + size + `"`)); err != nil {
 					return ctl.Usagef("--size: %v", err)

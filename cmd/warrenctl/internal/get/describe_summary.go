@@ -35,7 +35,8 @@ func summaryLines(p *ctl.Program, o meta.Object) [][2]string {
 			{"message", x.Status.Message}, {"type", string(x.Spec.Type)}, {"count", strconv.Itoa(x.Status.Count)},
 			{"first", v1.Age(x.Status.First, p.Now()) + " ago"}, {"last", v1.Age(x.Status.Last, p.Now()) + " ago"}, {"reported by", x.Spec.Source}}
 	case *v1.Volume:
-		return append(volume.Facts(x), [2]string{"moves", volume.MoveStatus(x)})
+		facts := append(volume.Facts(x), volume.StandbyFacts(x, p.Now())...)
+		return append(facts, [2]string{"moves", volume.MoveStatus(x)})
 	case *v1.Cluster:
 		return clusterLines(x.Spec)
 	case *v1.Notification:

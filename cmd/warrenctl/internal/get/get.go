@@ -2,6 +2,7 @@
 package get
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,6 +41,8 @@ type query struct {
 	owners       []string // services whose tasks are wanted; empty: all
 
 	rollouts rolloutIndex // for tables of tasks
+	// headed has the kinds with the columns of their heads, which the later rows of a watch must match.
+	headed map[*meta.Kind]*meta.Kind
 }
 
 // isTable reports whether the output has the columns of the kinds.
@@ -283,7 +286,11 @@ func printTables(p *ctl.Program, q *query, objects []meta.Object) {
 
 // table returns a head and a row for each object of a kind.
 func (q *query) table(k *meta.Kind, own []meta.Object, now time.Time) printer.Table {
-	t := printer.Table{printer.TableHead(k, q.output == "wide")}
+	if q.headed == nil {
+		q.headed = map[*meta.Kind]*meta.Kind{}
+	}
+	q.headed[k] = printer.KindFor(k, own)
+	t := printer.Table{printer.TableHead(q.headed[k], q.output == "wide")}
 	if k == v1.TaskKind && q.output == "wide" {
 		t[0] = append(t[0], rolloutColumns...)
 	}
@@ -301,7 +308,7 @@ func (q *query) row(k *meta.Kind, o meta.Object, now time.Time) []string {
 	if t, ok := o.(*v1.Task); ok {
 		r = q.rollouts.row(t, q.prefix(k), q.output == "wide", now)
 	} else {
-		r = printer.TableRow(k, o, q.prefix(k), q.output == "wide", now)
+		r = printer.TableRow(cmp.Or(q.headed[k], k), o, q.prefix(k), q.output == "wide", now)
 	}
 	if !q.labels {
 		return r

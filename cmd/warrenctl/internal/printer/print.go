@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/manifest"
 )
@@ -108,6 +109,20 @@ func MessageSection(p *ctl.Program, t Table) {
 			p.Printf("%*s%s\n", indent, "", line)
 		}
 	}
+}
+
+// KindFor returns a kind with the columns that suit its objects: STANDBY is always shown if a volume has one.
+func KindFor(k *meta.Kind, objects []meta.Object) *meta.Kind {
+	hasStandby := func(o meta.Object) bool { return o.(*v1.Volume).Spec.Standby.Every != 0 }
+	if k != v1.VolumeKind || !slices.ContainsFunc(objects, hasStandby) {
+		return k
+	}
+	shown := *k
+	shown.Columns = slices.Clone(k.Columns)
+	for i, c := range k.Columns {
+		shown.Columns[i].Wide = c.Wide && c.Name != "STANDBY"
+	}
+	return &shown
 }
 
 // TableHead returns the names of the columns of a kind.

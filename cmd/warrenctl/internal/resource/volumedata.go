@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -42,9 +44,19 @@ func CheckVolumeData(ctx context.Context, s *client.Store, keys []meta.Key) erro
 		return err
 	}
 	for _, key := range keys {
-		var lost []string
+		if key.Kind != v1.NodeKind.Name {
+			continue
+		}
+		var lost, promotable []string
 		for _, o := range OfKind(v1.VolumeKind, all) {
-			if v := o.(*v1.Volume); key.Kind == v1.NodeKind.Name && v.Status.Made && v.Status.Node == key.Name {
+			v := o.(*v1.Volume)
+			standby := meta.Key{Kind: v1.NodeKind.Name, Name: v.Status.Standby.Node}
+			_, hasCopy := v.Status.Standby.CopyTime(time.Time{})
+			hasData := v.Status.Made && v.Status.Node == key.Name
+			switch {
+			case hasData && hasCopy && !slices.Contains(keys, standby):
+				promotable = append(promotable, v.Metadata.Name)
+			case hasData, hasCopy && standby == key && mayBeLost(v, all):
 				lost = append(lost, fmt.Sprintf("%s (%s)", v.Metadata.Name, v1.Size(v.Status.Used)))
 			}
 		}
@@ -52,8 +64,18 @@ func CheckVolumeData(ctx context.Context, s *client.Store, keys []meta.Key) erro
 			return ctl.WithHint(fmt.Errorf("node %s has the only copy of volumes, which would be lost: %s", key.Name, strings.Join(lost, ", ")),
 				"warrenctl node rm %s --%s", key.Name, LoseVolumesFlag)
 		}
+		if len(promotable) > 0 {
+			return ctl.WithHint(fmt.Errorf("node %s has volumes whose standby has not taken over: %s", key.Name,
+				strings.Join(promotable, ", ")), "warrenctl volume promote %s", promotable[0])
+		}
 	}
 	return nil
+}
+
+// mayBeLost reports whether the data on a volume's own node is gone or out of reach.
+func mayBeLost(v *v1.Volume, there []meta.Object) bool {
+	n := nodeWithData(v, there)
+	return n == nil || n.Status.State == v1.NodeDown || v1.DataMissing(v)
 }
 
 // VolumesAndNodes returns the volumes and nodes before some are deleted, if any are.

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/why"
 )
 
 // effects returns what a change does, as warrenctl diff shows it. The snapshot may be nil, and result empty.
@@ -93,10 +94,11 @@ func drainEffects(snapshot *control.Snapshot, node string) (out [][2]string) {
 	return out
 }
 
-// localVolume returns a volume of a task whose data is on its node, or "".
+// localVolume returns a volume of a task whose data is on its node and has no standby to go to, or "".
 func localVolume(snapshot *control.Snapshot, t *v1.Task) string {
 	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
-		if o, ok := snapshot.Get(meta.Key{Kind: v1.VolumeKind.Name, Name: name}); ok && o.(*v1.Volume).Status.Node == t.Spec.Node {
+		o, _ := snapshot.Get(meta.Key{Kind: v1.VolumeKind.Name, Name: name})
+		if v, ok := o.(*v1.Volume); ok && v.Status.Node == t.Spec.Node && !why.StandbyIsReady(v) {
 			return name
 		}
 	}

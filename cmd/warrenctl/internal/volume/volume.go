@@ -102,7 +102,7 @@ func UseFacts(v *v1.Volume, related []meta.Object) [][2]string {
 // Command works on the data of volumes. Volumes themselves are resources like all others.
 func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "volume", Usage: "back up, restore and move the data of volumes", ArgsUsage: "snapshot|snapshots|backup|verify|restore|move|import|export|kept|adopt|reset|rm ...",
+		Name: "volume", Usage: "back up, restore and move the data of volumes", ArgsUsage: "snapshot|snapshots|backup|verify|restore|move|promote|import|export|kept|adopt|reset|rm ...",
 		Description: "To create a volume, use warrenctl create volume; to show one, warrenctl describe volume/NAME.",
 		Subcommands: []*cli.Command{
 			{Name: "snapshot", Usage: "create a snapshot of the data on its node", ArgsUsage: "VOLUME [SNAPSHOT]", Action: p.Action(createSnapshot),
@@ -115,7 +115,7 @@ func Command(p *ctl.Program) *cli.Command {
 				Description: "This writes nothing. For a FILE on this machine it needs no node.",
 				Flags:       []cli.Flag{ctl.PassphraseFlag()}},
 			volumeRestoreCommand(p),
-			volumeMoveCommand(p),
+			volumeMoveCommand(p), volumePromoteCommand(p),
 			volumeImportCommand(p), explainServerVolume(p, volumeExportCommand(p)),
 			volumeKeptCommand(p), volumeAdoptCommand(p), volumeResetCommand(p),
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "delete a snapshot, kept data, or a volume that no service uses",

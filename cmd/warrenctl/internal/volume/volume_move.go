@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/why"
 )
 
 func volumeMoveCommand(p *ctl.Program) *cli.Command {
@@ -22,7 +23,7 @@ func volumeMoveCommand(p *ctl.Program) *cli.Command {
 		Name: "move", Usage: "move the data of a volume, and its tasks, to another node", ArgsUsage: "VOLUME --to NODE",
 		Description: "The data is copied while tasks use it; they stop only for the last part. The old node keeps the data until the copy is complete.\n" +
 			"The move continues if you interrupt this command. To cancel it, move the volume to the node with the data.\n" +
-			"Snapshots stay on their node. The spec of the volume changes only if it names a node.",
+			"Snapshots stay on their node. The spec of the volume changes only if it names a node, and never for a move to its standby.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "`NODE` to move the data to"},
 			&cli.BoolFlag{Name: "no-wait", Usage: "return immediately"},
@@ -55,8 +56,13 @@ func moveVolume(p *ctl.Program, c *cli.Context) error {
 	case v.Spec.Remote():
 		return v1.CheckOnNode(v)
 	}
+	if home := named(x.nodes, v.Status.Node); to == v.Status.Standby.Node && home != nil && home.Status.State == v1.NodeDown {
+		p.Note("warning: the move waits for node %s, which is Down; to go on without it: warrenctl volume promote %s",
+			v.Status.Node, key.Name)
+	}
 	m := &moveWatcher{p: p, volume: key.Name, to: to, from: v.Status.Node, onProgress: func() {}}
-	if v.Spec.Node != "" || x.checkRelease("") != nil { // the spec would move the data back, or the managers know no other way
+	m.lastFailover = v.Status.Standby.Failover.Turn
+	if specHolds(v, to) || x.checkRelease("") != nil { // the spec would move the data back, or the managers know no other way
 		err = resource.Modify(p, c.Context, s, []meta.Key{key}, func(o meta.Object) (string, error) {
 			o.(*v1.Volume).Spec.Node = to
 			return describeMove(v, to), nil
@@ -96,6 +102,7 @@ type moveWatcher struct {
 	p                *ctl.Program
 	volume, to, from string
 	operation        *v1.VolumeOperation // nil if the spec asks for the move
+	lastFailover     int64               // its turn, before the move
 	lastLine         string
 	began            time.Time
 	onProgress       func()
@@ -133,6 +140,10 @@ func (m *moveWatcher) run(ctx context.Context, s *client.Store, most ctl.Timeout
 	switch {
 	case errors.Is(err, resource.ErrDone):
 		m.p.Printf("volume/%s is on node %s\n", m.volume, m.to)
+		if f := v.Status.Standby.Failover; f.Turn != m.lastFailover {
+			m.p.Note("%s; if node %s returns with its data, that is kept: warrenctl volume kept", why.DescribeFailover(f), f.From)
+			return nil
+		}
 		m.noteSnapshots(ctx, s)
 		return nil
 	case ctl.TimedOut(ctx, timed, err):
@@ -192,12 +203,14 @@ func MoveStatus(v *v1.Volume) string {
 		}
 	}
 	switch {
-	case m.To == "" && v.Spec.Node != "" && v.Status.Node != "" && v.Spec.Node != v.Status.Node:
+	case m.To == "" && v.Status.Node != "" && specAsksForMove(v):
 		return "to node " + v.Spec.Node + ": starting"
 	case m.To == "":
 		return ""
 	case m.Message != "":
 		return fmt.Sprintf("to node %s: %s", m.To, m.Message)
+	case m.Forced():
+		return why.DescribeTakeover(v)
 	case m.Phase == v1.MoveStopping && m.Still != m.Turn:
 		return fmt.Sprintf("to node %s: stopping tasks to copy the rest", m.To)
 	case m.Phase == v1.MoveStopping:

@@ -70,11 +70,16 @@ type operation struct {
 // startOperation creates an operation, in one commit with other changes.
 func startOperation(p *ctl.Program, ctx context.Context, s *client.Store, spec v1.VolumeOperationSpec, with ...store.Op) (*operation,
 	error) {
+	op := newOperation(spec)
+	_, err := s.Commit(ctx, append(with, store.CreateOp(op))...)
+	return &operation{p, s, op}, err
+}
+
+func newOperation(spec v1.VolumeOperationSpec) *v1.VolumeOperation {
 	prefix := strings.TrimRight(spec.Volume[:min(len(spec.Volume), 40)], ".-")
 	op := meta.New[v1.VolumeOperation](strings.ToLower(prefix + "-" + string(spec.Type) + "-" + rand.Text()[:6]))
 	op.Spec = spec
-	_, err := s.Commit(ctx, append(with, store.CreateOp(op))...)
-	return &operation{p, s, op}, err
+	return op
 }
 
 // await waits until the status satisfies done. It returns an error if the operation fails first.

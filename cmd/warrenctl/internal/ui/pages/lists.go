@@ -98,6 +98,7 @@ const phoneColumns = 3
 // kindTable has the columns of warrenctl get for which keep is true.
 func (v *view) kindTable(k *meta.Kind, objects []meta.Object, keep func(column string) bool) *table {
 	t := &table{Head: []string{"Name"}}
+	k = printer.KindFor(k, objects)
 	columns := slices.DeleteFunc(slices.Clone(k.Columns), func(c meta.Column) bool { return c.Wide || !keep(c.Name) })
 	for _, c := range columns {
 		t.Head = append(t.Head, heading(c.Name))
