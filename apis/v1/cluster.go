@@ -95,6 +95,9 @@ type ClusterStatus struct {
 	Turn string `json:"turn,omitempty"`
 	// DataKey is the number of the key that encrypts all secrets. Since 0.2.
 	DataKey int `json:"dataKey,omitempty"`
+	// Epoch changes when a cluster with a BackupTarget is recovered. It keeps the backups of a restored copy of a site
+	// apart from those of the original. Since 0.2.2.
+	Epoch int64 `json:"epoch,omitempty"`
 }
 
 // RotationPhase is the phase of a rotation of the authority.

@@ -47,6 +47,8 @@ var kinds = map[string]roles{
 	v1.CertificateKind.Name:     {v1.RoleViewer, v1.RoleOperator, v1.RoleAdmin}, // operators ask for renewals; nobody sees the key
 	v1.IssuerKind.Name:          {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 	v1.FloatingAddressKind.Name: {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // nodes claim it in the local network
+	v1.BackupTargetKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // it gets the keys of the cluster
+	v1.BackupSeriesKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 }
 
 // RolesFor returns the roles for a kind.
