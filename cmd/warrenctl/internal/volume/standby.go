@@ -59,8 +59,8 @@ func specHolds(v *v1.Volume, to string) bool {
 // noteNewerStandby warns before a restore if the standby has newer data than the backup.
 func noteNewerStandby(p *ctl.Program, v *v1.Volume, backedUp time.Time) {
 	if copied, ok := v.Status.Standby.CopyTime(p.Now()); ok && copied.After(backedUp) {
-		p.Note("warning: the standby, node %s, has %s, which is newer than the backup; to use that instead, "+
-			"interrupt this and run: warrenctl volume promote %s", v.Status.Standby.Node, why.DescribeCopy(v, p.Now()),
-			v.Metadata.Name)
+		p.Note("warning: the standby, node %s, has %s, which is newer than the backup; "+
+			"to continue from that copy instead, interrupt this and run: warrenctl volume promote %s",
+			v.Status.Standby.Node, why.DescribeCopy(v, p.Now()), v.Metadata.Name)
 	}
 }
