@@ -1,4 +1,5 @@
-// Package datadisk tells a data directory whose disk is not mounted from one that is new.
+// Package datadisk tells a data directory whose disk is not mounted from one that is new. It does the same for
+// directories with backups.
 //
 // A node marks the directory that is hidden beneath each of its mount points, so the mark is visible exactly when the
 // disk is missing. It is an extended attribute, because programs expect a mount point to be empty. Where no mark can
@@ -168,11 +169,13 @@ func beneath(mountPoint string, do func(hidden string) error) error {
 	return errors.Join(do(fmt.Sprintf("/proc/self/fd/%d/%s", fd, filepath.Base(mountPoint))), unix.Close(fd))
 }
 
+// systemMounts come and go with the configuration of the system, not with a disk.
+var systemMounts = []string{"/dev", "/dev/shm", "/run", "/tmp", "/var", "/var/tmp"}
+
 // disksOf returns the mount points of a data directory, except those of the system and its temporary files.
 func disksOf(dataDir string) []string {
-	system := []string{"/dev", "/dev/shm", "/run", "/tmp", "/var", "/var/tmp"}
 	return slices.DeleteFunc(dirsOf(dataDir), func(dir string) bool {
-		return slices.Contains(system, dir) || !isMounted(dir)
+		return slices.Contains(systemMounts, dir) || !isMounted(dir)
 	})
 }
 
@@ -206,21 +209,30 @@ func dirsTo(path string) (dirs []string) {
 }
 
 // mountPointsIn returns where a file in the format of fstab has something mounted at boot.
-func mountPointsIn(fstab string) (all []string) {
+func mountPointsIn(fstab string) []string {
+	atBoot, _ := readFstab(fstab)
+	return atBoot
+}
+
+func readFstab(fstab string) (atBoot, manual []string) {
 	text, _ := os.ReadFile(fstab) // not every machine has one
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
 		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") {
 			continue
 		}
-		manual := len(fields) > 3 && slices.Contains(strings.Split(fields[3], ","), "noauto")
-		if manual || !filepath.IsAbs(fields[1]) {
+		if !filepath.IsAbs(fields[1]) {
 			continue
 		}
 		// Links are not followed, since a look at the mount of a silent server would never return.
-		all = append(all, filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " ")))
+		at := filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
+		if len(fields) > 3 && slices.Contains(strings.Split(fields[3], ","), "noauto") {
+			manual = append(manual, at)
+		} else {
+			atBoot = append(atBoot, at)
+		}
 	}
-	return all
+	return atBoot, manual
 }
 
 func isMounted(dir string) bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -33,6 +34,10 @@ func Open(l Location, o Options) (Target, error) {
 	switch l.Kind {
 	case Directory:
 		c.backend = files{&directory{path: l.Path, link: newLink(o)}, new(sweeper)}
+	case S3:
+		c.backend, err = newBucket(l, o)
+	case SFTP:
+		c.backend, err = newSFTP(l, o)
 	default:
 		err = errors.New("this target can be reached only from within its cluster")
 	}
@@ -143,7 +148,16 @@ func (e transientError) Unwrap() error { return e.error }
 
 // interrupted returns the error for a connection that has failed.
 func interrupted(cause error) error {
+	// The local port would make each failure look like a new one.
+	var op *net.OpError
+	if errors.As(cause, &op) && op.Source != nil {
+		cause = op.Err
+	}
 	return transientError{fmt.Errorf("%w: %w", ErrUnreachable, cause)}
+}
+
+func denied(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrDenied, fmt.Sprintf(format, args...))
 }
 
 // attempts returns how often a call is made that fails with this error.

@@ -17,8 +17,9 @@ import (
 
 // directory is a tree on this machine. Nothing stays open between calls, so a stick can be unmounted or swapped.
 type directory struct {
-	path string
-	link *link
+	path   string
+	link   *link
+	marked sync.Once
 }
 
 // stuck has the directories with a system call that does not return, as on a dead NFS server.
@@ -61,6 +62,12 @@ func (d *directory) with(ctx context.Context, a access, do func(context.Context,
 }
 
 func (d *directory) openRoot(a access) (*os.Root, error) {
+	if err := checkDisk(d.path); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	if a == creating {
+		d.marked.Do(func() { markDisk(d.path) })
+	}
 	root, err := os.OpenRoot(d.path)
 	if a == existing || !errors.Is(err, fs.ErrNotExist) {
 		return root, err
@@ -84,6 +91,8 @@ func localError(err error) error {
 		return fmt.Errorf("%w: %w", ErrDenied, err)
 	case isDiskFull(err):
 		return errNoRoom
+	case errors.Is(err, syscall.ENODEV): // an automount without its disk
+		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	return err
 }

@@ -131,3 +131,20 @@ func (w *watchdog) extend() {
 	wait := w.timeout * time.Duration(1+w.unanswered/bytesPerTimeout)
 	_ = w.conn.SetDeadline(time.Now().Add(wait)) // fails only if the connection is closed
 }
+
+// watchedConn takes every byte for a sign of life.
+type watchedConn struct {
+	net.Conn
+	watchdog *watchdog
+}
+
+func (c watchedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.watchdog.received(n)
+	return n, err
+}
+
+func (c watchedConn) Write(p []byte) (int, error) {
+	c.watchdog.sending(len(p))
+	return c.Conn.Write(p)
+}
