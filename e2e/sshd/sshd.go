@@ -1,6 +1,6 @@
 //go:build e2e
 
-// Package sshd runs Debian's SSH server on a host, for git.
+// Package sshd runs Debian's SSH server on a host, for git and SFTP.
 package sshd
 
 import (
@@ -67,13 +67,10 @@ exec "$1/usr/sbin/sshd" "$2" -e -f "$0/config"`
 // prepare unpacks the server to root, and writes keys and its configuration to dir. env is a variable that it needs.
 func prepare(t *testing.T, settings string) (root, dir, env string) {
 	t.Helper()
-	if out, err := exec.Command("../../hack/sshd").CombinedOutput(); err != nil {
+	if out, err := exec.Command(filepath.Join(SourceRoot(t), "hack/sshd")).CombinedOutput(); err != nil {
 		t.Fatalf("hack/sshd: %v\n%s", err, out)
 	}
-	root, err := filepath.Abs("../../.build/sshd")
-	if err != nil {
-		t.Fatal(err)
-	}
+	root = filepath.Join(SourceRoot(t), ".build/sshd")
 	dir = t.TempDir()
 	for _, name := range []string{"host", "login"} {
 		if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", name, "-f", filepath.Join(dir, name)).CombinedOutput(); err != nil {
@@ -88,6 +85,19 @@ func prepare(t *testing.T, settings string) (root, dir, env string) {
 		libraries, _ = filepath.Glob(filepath.Join(root, "lib", "*-linux-*"))
 	}
 	return root, dir, "LD_LIBRARY_PATH=" + strings.Join(libraries, ":")
+}
+
+// SourceRoot returns the directory with go.mod, which has the scripts that install servers.
+func SourceRoot(t *testing.T) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	for ; err == nil && dir != "/"; dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return dir
+		}
+	}
+	t.Fatalf("no go.mod above the working directory: %v", err)
+	return ""
 }
 
 func write(t *testing.T, file, text string) {
