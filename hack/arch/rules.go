@@ -45,6 +45,7 @@ var layers = map[string][]string{
 	"runtime/internal/ipam":          {"runtime/host"},
 	"runtime/internal/neighbours":    {"runtime/host", "runtime/host/netif"},
 	"runtime/internal/trust":         {},
+	"runtime/internal/volumepool":    {"apis/*", "runtime/durable", "runtime/host/volumes"},
 	"runtime/internal/winfs":         {},
 	"runtime/internal/proxy":         {},
 	"runtime/internal/retry":         {"runtime/store"},

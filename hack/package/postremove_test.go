@@ -51,6 +51,7 @@ func TestRemovalKeepsData(t *testing.T) {
 		"var/lib/warren/volumes/db-7/data/rows":        "var/lib/warren/volumes/db-7",
 		"var/lib/warren/volumes/kept/db-7/data/rows":   "var/lib/warren/volumes/kept",
 		"var/lib/warren/volumes/backups/db.volume":     "var/lib/warren/volumes/backups",
+		"var/lib/warren/volume-pool/volumes.img":       "var/lib/warren/volume-pool/volumes.img",
 		"var/lib/warren/backups/warren-c1-1-r1.backup": "var/lib/warren/backups/warren-c1-1-r1.backup",
 		"etc/warren/manifests/web.yaml":                "etc/warren/manifests",
 		"var/backups/warren/warren-c1-1-r1.backup":     "var/backups/warren/warren-c1-1-r1.backup",

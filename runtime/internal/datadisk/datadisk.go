@@ -179,8 +179,13 @@ func disksOf(dataDir string) []string {
 	})
 }
 
-// dirsOf returns the directories at which a disk of a data directory can be mounted.
-func dirsOf(dataDir string) []string { return dirsTo(filepath.Join(dataDir, volumesFolder)) }
+// dirsOf returns the directories at which a disk of a data directory can be mounted. The volume pool is no such disk:
+// the node mounts it itself, and starts without it.
+func dirsOf(dataDir string) []string {
+	return slices.DeleteFunc(dirsTo(filepath.Join(dataDir, volumesFolder)), func(dir string) bool {
+		return strings.HasSuffix(dir, "/volume-pool/mnt")
+	})
+}
 
 // maxLinks ends a loop of symbolic links.
 const maxLinks = 40
