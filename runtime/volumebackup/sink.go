@@ -62,15 +62,19 @@ func (s packSink) End(e Entry) error {
 	if err := checkPath(e.Path); err != nil {
 		return err
 	}
-	out := entry{
+	s.p.Entries++
+	return s.p.put(e.record().encode(nil))
+}
+
+func (e Entry) record() *entry {
+	out := &entry{
 		path: e.Path, mode: e.Mode, uid: e.UID, gid: e.GID, device: e.Device, size: e.Size, target: e.Target,
 		seconds: e.ModTime.Unix(), nanoseconds: uint32(e.ModTime.Nanosecond()),
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Xattrs)) {
 		out.names, out.attribute = append(out.names, name), append(out.attribute, e.Xattrs[name])
 	}
-	s.p.Entries++
-	return s.p.put(out.encode(nil))
+	return out
 }
 
 // Link implements Sink.

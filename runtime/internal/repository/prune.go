@@ -1,0 +1,284 @@
+package repository
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/runtime/internal/target"
+)
+
+// abandonedAfter is how long the upload of another writer may stand still. If a wrong clock ends it early, that writer
+// only has to send its packs again.
+const abandonedAfter = 7 * 24 * time.Hour
+
+// Inventory is what a series has on a target.
+type Inventory struct {
+	// Kept are the backups of the writer's history. Foreign are those of another epoch or UID, of a later turn, or of a
+	// cloned machine, which it never removes. Both are sorted, newest first.
+	Kept, Foreign []Backup
+	// Unreadable counts the backups that are damaged or have another passphrase.
+	Unreadable int
+	// Stored is the size of the series. ForeignStored is the part that only foreign backups, and those with another
+	// passphrase, need.
+	Stored, ForeignStored int64
+}
+
+// Inventory returns what the series has now.
+func (w *Writer) Inventory(ctx context.Context, t target.Target, about About) (Inventory, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	v, err := w.survey(ctx, t)
+	if err != nil {
+		return Inventory{}, err
+	}
+	return w.inventory(v, about), nil
+}
+
+func (w *Writer) inventory(v *view, about About) Inventory {
+	inv := Inventory{Unreadable: len(v.uploads(manifestSuffix)) - len(v.backups)}
+	inv.Kept, inv.Foreign = w.split(v, about)
+	own, foreign := v.packsOf(inv.Kept), v.packsOf(inv.Foreign)
+	key := w.folder.key.id()
+	for p, o := range v.packs {
+		inv.Stored += o.Size
+		if p.upload.key != key || foreign[p] && !own[p] {
+			inv.ForeignStored += o.Size
+		}
+	}
+	for _, o := range v.roots {
+		inv.Stored += o.Size
+	}
+	return inv
+}
+
+func (v *view) packsOf(backups []Backup) map[pack]bool {
+	packs := map[pack]bool{}
+	for _, b := range backups {
+		for _, p := range v.manifests[b.upload].Packs {
+			packs[p] = true
+		}
+	}
+	return packs
+}
+
+// Prune removes the backups of the writer's history that are not to be kept, and the packs that nobody needs.
+// It stores nothing, so it works on a full target.
+func (w *Writer) Prune(ctx context.Context, t target.Target, about About, keep Retention) (Inventory, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f := w.folder
+	v, err := w.survey(ctx, t)
+	if err != nil {
+		return Inventory{}, err
+	}
+	expired, abandoned := w.expired(v, about, keep), w.abandoned(v)
+	if len(expired)+len(abandoned)+len(v.garbage()) == 0 {
+		return w.inventory(v, about), nil
+	}
+	w.listing = nil
+	var names []string
+	for _, u := range expired {
+		names = append(names, f.root(u, manifestSuffix))
+	}
+	for _, u := range abandoned {
+		names = append(names, f.root(u, markerSuffix))
+	}
+	if err := deleteAll(ctx, t, names); err != nil {
+		return Inventory{}, err
+	}
+	left, err := f.collect(ctx, v.contents)
+	if err == nil && left.hasProblems() { // or a backup that is newer than the listing of the packs
+		left, err = f.survey(ctx)
+	}
+	if err != nil {
+		return Inventory{}, err
+	}
+	for _, u := range append(expired, abandoned...) {
+		if !left.has(u, manifestSuffix) && !left.has(u, markerSuffix) {
+			w.local.forget(u)
+		}
+	}
+	w.listing = left.contents
+	return w.inventory(left, about), nil
+}
+
+// expired returns the backups to remove. One that may not be restorable never displaces one that is.
+func (w *Writer) expired(v *view, about About, retention Retention) (expired []upload) {
+	own, _ := w.split(v, about)
+	sound := slices.DeleteFunc(slices.Clone(own), func(b Backup) bool { return b.Problem != nil || !v.confirmed(b) })
+	if len(sound) == 0 {
+		return nil
+	}
+	keep := map[upload]bool{}
+	retention.mark(own, keep)
+	retention.mark(sound, keep)
+	oldest := own[0].Sequence
+	for _, b := range own {
+		if keep[b.upload] {
+			oldest = min(oldest, b.Sequence)
+		} else {
+			expired = append(expired, b.upload)
+		}
+	}
+	for _, u := range v.damaged {
+		if w.local.began(u) && u.sequence < oldest {
+			expired = append(expired, u)
+		}
+	}
+	return expired
+}
+
+// abandoned returns the unfinished uploads that are not worth resuming.
+func (w *Writer) abandoned(v *view) []upload {
+	var now time.Time // by the target's clock
+	for _, o := range v.roots {
+		now = later(now, o.Modified)
+	}
+	lastPack := map[upload]time.Time{}
+	for p, o := range v.packs {
+		lastPack[p.upload] = later(lastPack[p.upload], o.Modified)
+	}
+	// If pruning has not made enough room, the outdated packs of earlier attempts may be what fills the target.
+	// They are given up only once, or the same data would be sent again and again.
+	startOver := w.fullCount == 2
+	own := w.unfinished(v.contents)
+	return slices.DeleteFunc(v.uploads(markerSuffix), func(u upload) bool {
+		active, hasPacks := lastPack[u]
+		if slices.Contains(own, u) {
+			return v.has(u, manifestSuffix) || hasPacks && !startOver
+		}
+		return now.Sub(later(active, v.roots[u.String()+markerSuffix].Modified)) < abandonedAfter
+	})
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// garbage returns the packs that no root protects.
+func (v *view) garbage() (packs []pack) {
+	needed := v.packsOf(v.backups)
+	// A manifest that does not open may need any pack of its key that is not newer.
+	unknownUpTo := map[keyID]uint64{}
+	for _, u := range v.uploads(manifestSuffix) {
+		if v.manifests[u] == nil {
+			unknownUpTo[u.key] = u.sequence
+		}
+	}
+	for p := range v.packs {
+		if !needed[p] && !v.has(p.upload, markerSuffix) && p.upload.sequence > unknownUpTo[p.upload.key] {
+			packs = append(packs, p)
+		}
+	}
+	return packs
+}
+
+// collect removes the packs of an earlier listing that no root protects now, and returns what is left.
+func (f *folder) collect(ctx context.Context, earlier *contents) (*view, error) {
+	v, err := retry(func() (*view, error) {
+		// A listing is not atomic. It could miss both a new root and the one that it replaces, but not twice.
+		first, err := f.list(ctx, rootsFolder)
+		if err != nil {
+			return nil, err
+		}
+		c, err := f.list(ctx, rootsFolder)
+		if err != nil {
+			return nil, err
+		}
+		if !c.sameRoots(first) {
+			return nil, errConflict
+		}
+		c.packs = earlier.packs
+		return f.view(ctx, c)
+	})
+	if err != nil {
+		return nil, err
+	}
+	var packs, marks []string
+	for _, p := range v.garbage() {
+		packs = append(packs, f.pack(p))
+		delete(v.packs, p)
+	}
+	for name, o := range earlier.roots {
+		if marked, ok := strings.CutSuffix(name, damageSuffix); ok && !v.exists(marked) {
+			marks = append(marks, o.Name)
+			delete(v.roots, name)
+		}
+	}
+	if err := deleteAll(ctx, f.target, packs); err != nil {
+		return nil, err
+	}
+	return v, deleteAll(ctx, f.target, marks)
+}
+
+// exists reports whether there is a pack or a manifest of a name.
+func (c *contents) exists(name string) (found bool) {
+	var p pack
+	if p.UnmarshalText([]byte(name)) == nil {
+		_, found = c.packs[p]
+	} else {
+		_, found = c.roots[name+manifestSuffix]
+	}
+	return found
+}
+
+// Remove removes backups, and the packs that only they need. Writers may be running.
+func (r *Repository) Remove(ctx context.Context, backups ...Backup) error {
+	names := map[Key][]string{}
+	for _, b := range backups {
+		f, err := r.folder(b.Series, b.upload.key)
+		if err != nil {
+			return err
+		}
+		names[f.key] = append(names[f.key], f.root(b.upload, manifestSuffix), f.root(b.upload, markerSuffix))
+	}
+	for key, roots := range names {
+		if err := newFolder(r.target, key).removeRoots(ctx, roots); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RemoveUnreadable removes backups that do not open. The next pruning of their series frees their packs.
+func (r *Repository) RemoveUnreadable(ctx context.Context, backups ...Unreadable) error {
+	var names []string
+	for _, b := range backups {
+		names = append(names, b.Object)
+	}
+	return deleteAll(ctx, r.target, names)
+}
+
+// RemoveSeries removes all backups and unfinished uploads of a series, whatever their passphrase.
+func (r *Repository) RemoveSeries(ctx context.Context, s Series) error {
+	if s.commonPrefix() != s.Prefix() {
+		return errors.New("a series has a cluster, a kind and a name")
+	}
+	f := newFolder(r.target, Key{series: s})
+	c, err := f.list(ctx, rootsFolder)
+	if err != nil {
+		return err
+	}
+	var roots []string
+	for _, o := range c.roots {
+		roots = append(roots, o.Name)
+	}
+	return f.removeRoots(ctx, roots)
+}
+
+func (f *folder) removeRoots(ctx context.Context, roots []string) error {
+	if err := deleteAll(ctx, f.target, roots); err != nil {
+		return err
+	}
+	c, err := f.list(ctx, rootsFolder, packsFolder)
+	if err == nil {
+		_, err = f.collect(ctx, c)
+	}
+	return err
+}
