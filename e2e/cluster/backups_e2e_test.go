@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
@@ -91,4 +92,22 @@ func TestBackupsElsewhere(t *testing.T) {
 	if _, err := os.Stat(strings.TrimPrefix(there, "m:")); err != nil {
 		t.Errorf("the backup that was made by hand: %v", err)
 	}
+
+	// As after a recovery, there is a newer file than the status of the volume names.
+	if err := a.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	m.AwaitNodes(v1.NodeDown, "a")
+	m.Ctl("node", "rm", "a", "--yes-lose-volumes")
+	newer := first[:strings.LastIndex(first, "-")] + time.Now().UTC().Format("-20060102T150405Z.volume")
+	if err := os.Rename(strings.TrimPrefix(there, "m:"), newer); err != nil {
+		t.Fatal(err)
+	}
+	m.Ctl("volume", "backup", "one", "--to-node", "m", "--passphrase-file", pass) // or the node would look in a minute
+	command := "volume restore db --from m:" + newer + " --node m"
+	c.Await("why recommends "+command, func() bool {
+		out, _, _ := m.Try("why", "volume/db")
+		return strings.Contains(out, "warrenctl "+command+"\n")
+	})
+	m.Ctl(append(strings.Fields(command), "--passphrase-file", pass)...)
 }

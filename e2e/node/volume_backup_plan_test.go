@@ -33,6 +33,7 @@ func TestVolumeBackupsByThemselves(t *testing.T) {
 	if n := len(files()); n > 3 {
 		w.T.Errorf("%d backups are kept", n)
 	}
+	w.awaitCause("volume/db", "on the same disk")
 	if err := os.Rename(own, own+".away"); err != nil { // at once: a backup may be on its way
 		w.T.Fatal(err)
 	}

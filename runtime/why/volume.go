@@ -2,9 +2,8 @@ package why
 
 import (
 	"cmp"
-	"fmt"
+	"slices"
 	"strings"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -78,14 +77,8 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 		return false
 	}
 	s.addKept(v)
-	file, made := s.newestBackup(v)
-	if file == "" {
-		s.addDetail("the cluster knows of no backup of volume %s", name)
-	} else {
-		s.addDetail("the newest backup of volume %s known to the cluster is %s, created %s", name, file, s.ago(made))
-	}
-	s.addCommand("warrenctl volume restore %s --from %s", name, cmp.Or(file, "FILE"))
-	s.addCommand("warrenctl volume reset %s   # to start empty", name)
+	s.addNewestBackup(v)
+	s.addCommand("warrenctl volume reset %s%s   # to start empty", name, s.nodeFlag(v, ""))
 	return true
 }
 
@@ -98,15 +91,62 @@ func (s *explainer) addKept(v *v1.Volume) {
 	}
 }
 
-// newestBackup returns the newest backup that was made by the schedule or by hand, as restore takes it.
-func (v *Input) newestBackup(of *v1.Volume) (file string, made time.Time) {
-	if last := of.Status.Backup; last.File != "" {
-		file, made = fmt.Sprintf("%s:%s", cmp.Or(of.Spec.Backup.Node, of.Status.Node), last.File), last.Time
+// addNewestBackup recommends the newest backup that can be restored now, and names newer ones that cannot.
+func (s *explainer) addNewestBackup(v *v1.Volume) {
+	name, files := v.Metadata.Name, s.backupFiles(v)
+	for _, f := range files {
+		if f.problem != "" {
+			s.addDetail("the backup %s, created %s, cannot be restored now: %s", f, s.ago(f.made), f.problem)
+			continue
+		}
+		s.addDetail("the newest backup of volume %s known to the cluster is %s, created %s", name, f, s.ago(f.made))
+		s.addCommand("warrenctl volume restore %s --from %s%s", name, shellWord(f.String()), s.nodeFlag(v, f.node))
+		if f.node == "" { // a recovered cluster has not heard of later ones, and no node sees that directory
+			s.addDetail("if there may be later backups beside it, give --from their directory, which takes the newest")
+		}
+		return
 	}
-	if op := v1.NewestBackups(objectsOf[v1.VolumeOperation](v))[of.Metadata.Name]; op != nil && op.Metadata.Created.After(made) {
-		return op.Spec.File, op.Metadata.Created
+	if len(files) > 0 {
+		s.addCommand("warrenctl volume restore %s --from DIR%s   # if you have its disk, or a copy", name, s.nodeFlag(v, ""))
+		return
 	}
-	return file, made
+	s.addDetail("the cluster knows of no backup of volume %s", name)
+	s.addCommand("warrenctl volume restore %s --from FILE%s", name, s.nodeFlag(v, ""))
+}
+
+// nodeFlag returns the --node that a volume needs if its own is gone: one on which its services may run.
+func (v *Input) nodeFlag(x *v1.Volume, preferred string) string {
+	if get[v1.Node](v, x.Status.Node) != nil || get[v1.Node](v, x.Spec.Node) != nil {
+		return ""
+	}
+	var constraints v1.Constraints
+	for _, service := range objectsOf[v1.Service](v) {
+		if _, mounts := service.Spec.Volumes()[x.Metadata.Name]; mounts {
+			constraints = append(constraints, service.Spec.Placement.ParseConstraints()...)
+		}
+	}
+	var usable, fitting []string
+	for _, n := range objectsOf[v1.Node](v) {
+		if n.Status.State != v1.NodeReady || n.Spec.Unschedulable {
+			continue
+		}
+		usable = append(usable, n.Metadata.Name)
+		if constraints.FirstUnmet(n) == "" {
+			fitting = append(fitting, n.Metadata.Name)
+		}
+	}
+	if slices.Contains(fitting, preferred) {
+		return " --node " + preferred
+	}
+	return " --node " + cmp.Or(cmp.Or(fitting...), cmp.Or(usable...), "NAME")
+}
+
+// shellWord quotes a path if a shell would split or expand it.
+func shellWord(s string) string {
+	if !strings.ContainsAny(s, " \t\n'\"`$&|;<>()[]{}*?!#") {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // objectsOf returns the objects of a kind.

@@ -12,8 +12,12 @@ import (
 // plan answers with what the case says and notes what is due.
 type plan struct {
 	c      *controltest.Case
-	States map[string]host.BackupState `json:"states"`
+	States map[string]host.BackupState   `json:"states"`
+	Dirs   map[string]host.BackupListing `json:"dirs"`
 }
+
+// ListBackups implements host.BackupLister.
+func (p *plan) ListBackups([]string) map[string]host.BackupListing { return p.Dirs }
 
 // ReconcileBackups implements host.BackupScheduler.
 func (p *plan) ReconcileBackups(_ context.Context, jobs []host.BackupJob) []host.BackupState {

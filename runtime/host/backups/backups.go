@@ -22,6 +22,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/datadisk"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -73,6 +74,18 @@ func (s *Store) openDir(dir string) (*os.Root, string, error) {
 		return root, dir, err
 	}
 	return nil, "", fmt.Errorf("node %s does not allow backups in %s; add --allow-host-path %s to warren run there", s.Node, dir, dir)
+}
+
+// openMounted is like openDir, but refuses the mount point of a missing disk. What is there can still be read.
+func (s *Store) openMounted(dir string) (*os.Root, string, error) {
+	root, dir, err := s.openDir(dir)
+	if err != nil || dir == s.ownDir() { // the node itself waits for that disk
+		return root, dir, err
+	}
+	if err := datadisk.CheckBackupDisk(dir); err != nil {
+		return nil, "", errors.Join(fmt.Errorf("on node %s, %w", s.Node, err), root.Close())
+	}
+	return root, dir, nil
 }
 
 // ReadBackup implements host.VolumeBackups.
@@ -146,17 +159,21 @@ func (s *Store) keep(ctx context.Context, p host.PutBackupRequest, key []byte, f
 	if at, ours := volumebackup.ParseFileName(p.File, s.Cluster, p.Data); !ours || at.IsZero() {
 		return "", fmt.Errorf("keep backup: %.200q %w the name of a backup of %q", p.File, errInvalid, p.Data)
 	}
-	root, dir, err := s.openDir(p.Directory)
+	root, dir, err := s.openMounted(p.Directory)
 	if err != nil {
 		return "", fmt.Errorf("keep backup: %w", err)
 	}
 	defer root.Close()
+	if dir != s.ownDir() {
+		datadisk.MarkBackupDisk(dir)
+	}
 	if p.File, err = s.receive(ctx, root, p, key, from); err != nil {
 		return "", fmt.Errorf("keep backup in %s on node %s: %w", dir, s.Node, err)
 	}
 	if p.Keep > 0 { // the new backup was verified
 		_ = s.prune(root, p) // what cannot be removed now is removed after the next backup
 	}
+	s.relist(dir)
 	return filepath.Join(dir, p.File), nil
 }
 

@@ -63,15 +63,20 @@ func (s *Store) marked(root *os.Root, data string) (all []markedBackup, err erro
 			continue
 		}
 		if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name }) {
-			text, _ := root.ReadFile(e.Name())
-			number, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-			all = append(all, markedBackup{name, number})
+			all = append(all, markedBackup{name, markNumber(root, name)})
 		} else if err := root.Remove(e.Name()); err != nil {
 			return nil, err
 		}
 	}
 	slices.SortStableFunc(all, func(a, b markedBackup) int { return cmp.Compare(a.number, b.number) })
 	return all, nil
+}
+
+// markNumber returns the number of a scheduled backup, or 0.
+func markNumber(root *os.Root, backup string) int {
+	text, _ := root.ReadFile(markName(backup))
+	number, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+	return number
 }
 
 func ignoreMissing(err error) error {

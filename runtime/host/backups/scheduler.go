@@ -29,13 +29,15 @@ type Scheduler struct {
 	sequential sync.Mutex
 	jobs       map[string]*job // by the ID of the volume's data
 	failures   int             // failed attempts
+	watched    map[string]*watchedDir
 }
 
 // job is the state of a volume's scheduled backups.
 type job struct {
-	running bool
-	last    host.BackupState
-	ended   time.Time // the last attempt
+	running      bool
+	last         host.BackupState
+	to           Destination
+	began, ended time.Time // the last attempt
 	// blocks and snapshot are those of an interrupted backup. Only the running attempt uses them.
 	blocks   *encryption.Blocks
 	snapshot string
@@ -53,16 +55,20 @@ func (p *Scheduler) ReconcileBackups(_ context.Context, jobs []host.BackupJob) [
 		p.jobs = map[string]*job{}
 	}
 	for i, j := range jobs {
-		x := p.jobs[j.Data]
+		x, to := p.jobs[j.Data], Destination{Directory: j.Directory, Node: j.Node}
 		if x == nil {
-			x = &job{}
+			x = &job{to: to}
 			p.jobs[j.Data] = x
 		}
 		out[i] = x.last
 		fresh := x.last.File != "" && !x.last.Time.Equal(j.Last) // the agent is about to report it
 		waits := x.last.Problem != "" && time.Since(x.ended) < min(retryAfter, time.Duration(j.Every))
-		if j.Due && !x.running && !fresh && !waits {
-			x.running = true
+		// A backup that is gone is due at once. Whoever moves each file away must not get one every minute.
+		tooSoon := x.last.File != "" && time.Since(x.began) < time.Duration(j.Every)/4
+		due := (j.Due || x.last.Problem != "") && !waits && !tooSoon
+		redirected := x.to != to && !j.Last.IsZero()
+		if (due || redirected) && !x.running && !fresh {
+			x.running, x.to, x.began = true, to, time.Now()
 			p.Background(func(ctx context.Context) { p.run(ctx, j, x) })
 		}
 	}
@@ -151,7 +157,7 @@ func (p *Scheduler) resume(ctx context.Context, j host.BackupJob, x *job, passph
 		}
 	}
 	if j.Node == "" || j.Node == p.Node { // warren was restarted meanwhile
-		root, _, err := p.openDir(j.Directory)
+		root, _, err := p.openMounted(j.Directory)
 		if err != nil {
 			return nil, "", err
 		}

@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/datadisk"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -67,7 +68,7 @@ type Config struct {
 	Keep           int
 }
 
-// retryInterval is the wait after a backup that failed.
+// retryInterval is the wait after a backup that failed, and between looks at the directory.
 const retryInterval = time.Minute
 
 // Scheduler takes a backup in each interval if something has changed.
@@ -105,19 +106,35 @@ func (s *Scheduler) Checks(context.Context) []server.Check {
 	c := server.Check{Name: "backup", OK: true}
 	if s.err != nil {
 		c.Message = "warning: " + s.err.Error()
+	} else if s.current.IsZero() {
+		c.Message = "there is none yet; the first waits for a service, a job or a volume"
 	}
 	return []server.Check{c}
 }
 
-// done records the outcome of a try, and reports whether it is the first failure after a success.
-func (s *Scheduler) done(now time.Time, err error) (first bool) {
+// report records the outcome of a look at the directory. current is when its newest backup held everything.
+func (s *Scheduler) report(ctx context.Context, current time.Time, err error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	first = err != nil && s.err == nil
-	if s.err = err; err == nil {
-		s.current = now
+	before := s.err
+	s.current, s.err = current, err
+	s.mu.Unlock()
+	switch {
+	case err == nil:
+		s.SetHealth(nil)
+	case before == nil:
+		s.Log.Error(err, "backup failed, trying again", "dir", s.Dir)
+		cluster := meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}
+		s.Record(ctx, control.Event{About: cluster, Warning: true, Reason: "BackupFailed", Message: err.Error()})
+		s.SetHealth(err)
 	}
-	return first
+}
+
+// schedule is what Run remembers.
+type schedule struct {
+	last    entry     // the newest backup that was seen
+	current time.Time // when that held everything
+	saved   time.Time // when this process last made sure of that
+	firstBy time.Time // even an empty cluster has keys that are worth a backup
 }
 
 // Run takes backups until ctx ends.
@@ -126,33 +143,58 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		s.SetHealth(nil) // there may have been a directory before
 		return nil
 	}
-	last, _ := newest(s.Dir, s.Cluster, s.Revision())
-	if last.at.After(time.Now()) { // a clock is or was wrong, so its age is unknown
-		last.at = time.Time{}
-	}
 	s.mu.Lock()
-	s.running, s.current = true, last.at
+	s.running = true
 	s.mu.Unlock()
-	for due := last.at.Add(s.Interval); ; {
-		if !delay.Sleep(ctx, time.Until(due)) {
-			return nil
-		}
-		err := s.save(ctx)
+	state := schedule{firstBy: time.Now().Add(s.Interval)}
+	for {
+		wait, err := s.step(ctx, &state)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if s.done(time.Now(), err) {
-			s.Log.Error(err, "backup failed, trying again", "dir", s.Dir)
-			s.Record(ctx, control.Event{About: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, Warning: true, Reason: "BackupFailed", Message: err.Error()})
-			s.SetHealth(err)
-		} else if err == nil {
-			s.SetHealth(nil)
+		if err == nil && datadisk.LooksUnmounted(s.Dir) {
+			err = fmt.Errorf("no disk is mounted for %s, so the backups are on the system's own; "+
+				"mount one, or choose a --backup-dir outside /mnt and /media", s.Dir)
 		}
-		due = time.Now().Add(s.Interval)
-		if err != nil {
-			due = time.Now().Add(min(retryInterval, s.Interval))
+		s.report(ctx, state.current, err)
+		if !delay.Sleep(ctx, min(wait, retryInterval)) {
+			return nil
 		}
 	}
+}
+
+// step takes a backup if one is due, or if the last one is gone. It returns the longest wait until the next step.
+func (s *Scheduler) step(ctx context.Context, state *schedule) (time.Duration, error) {
+	found, err := newest(s.Dir, s.Cluster, s.Revision())
+	if err != nil {
+		return s.Interval, err
+	}
+	if state.last.name == "" {
+		state.last = found
+		if !found.at.After(time.Now()) { // or else a clock is or was wrong, so its age is unknown
+			state.current = found.at
+		}
+	}
+	isGone := found.rev < state.last.rev
+	left := time.Until(state.current.Add(s.Interval))
+	switch {
+	case state.last.name == "" && time.Now().Before(state.firstBy):
+		if !s.awaitFirst(ctx, time.Now().Add(min(retryInterval, time.Until(state.firstBy)))) {
+			return 0, nil
+		}
+	case isGone && time.Since(state.saved) < s.Interval/4: // whoever moves each file away must not get one every minute
+		return s.Interval / 4, fmt.Errorf("the last backup, %s, is no longer in %s", state.last.name, s.Dir)
+	case !isGone && 0 < left && left <= s.Interval:
+		return left, nil
+	}
+	if err := s.save(ctx); err != nil {
+		return s.Interval, err
+	}
+	state.current, state.saved = time.Now(), time.Now()
+	if written, _ := newest(s.Dir, s.Cluster, s.Revision()); written.name != "" {
+		state.last = written
+	}
+	return s.Interval, nil
 }
 
 // save writes a backup if something has changed since the last one, reads it back, and removes the oldest.
@@ -169,6 +211,7 @@ func (s *Scheduler) save(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	datadisk.MarkBackupDisk(s.Dir)
 	path := filepath.Join(s.Dir, fileName(b.Header))
 	if err := errors.Join(backup.RemoveUnfinished(s.Dir), b.Save(path, passphrase)); err != nil {
 		return err
@@ -194,6 +237,9 @@ func fileName(h backup.Header) string {
 // list returns the backups of a cluster in a directory, oldest first, and ignores all other files. Their revisions give the order, since
 // clocks may have been wrong. Those beyond the present revision come first: they are of a store that was given up.
 func list(dir, cluster string, present store.Revision) (all []entry, err error) {
+	if err := datadisk.CheckBackupDisk(dir); err != nil {
+		return nil, fmt.Errorf("read --backup-dir: %w", err)
+	}
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("read --backup-dir: %w", err)

@@ -1,6 +1,7 @@
 package clusterbackup
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/control"
 )
 
 func touch(t *testing.T, dir string, names ...string) {
@@ -56,12 +58,15 @@ func TestPrune(t *testing.T) {
 }
 
 func TestFirstFailure(t *testing.T) {
-	s, now, bad := &Scheduler{running: true}, time.Now(), errors.New("no stick")
+	s, now, bad := &Scheduler{running: true, SetHealth: func(error) {}}, time.Now(), errors.New("no stick")
 	for i, c := range []struct {
 		err   error
 		fresh bool
 	}{{nil, false}, {bad, true}, {bad, false}, {errors.New("other"), false}, {nil, false}, {bad, true}} {
-		if got := s.done(now, c.err); got != c.fresh {
+		got := false
+		s.Record = func(context.Context, control.Event) { got = true }
+		s.report(t.Context(), now, c.err)
+		if got != c.fresh {
 			t.Errorf("%d: told %t", i, got)
 		}
 	}

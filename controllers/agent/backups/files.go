@@ -1,0 +1,80 @@
+package backups
+
+import (
+	"cmp"
+	"slices"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/host"
+)
+
+// localDir returns the directory of a volume's backups, as the host names it, unless they go to another node.
+func (c Controller) localDir(v *v1.Volume) (dir string, local bool) {
+	return v.Spec.Backup.Directory, cmp.Or(v.Spec.Backup.Node, c.Node) == c.Node
+}
+
+// listings returns what is in the node's own directory and in those of its volumes, and whether all have been read.
+func (c Controller) listings(volumes []*v1.Volume) (all map[string]host.BackupListing, complete bool) {
+	lister, ok := c.Host.(host.BackupLister)
+	if !ok {
+		return nil, false
+	}
+	dirs := map[string]bool{"": true}
+	for _, v := range volumes {
+		dirs[v.Spec.Backup.Directory] = true
+	}
+	all = lister.ListBackups(meta.SortedKeys(dirs))
+	return all, len(all) == len(dirs)
+}
+
+// judgeLast returns the condition for the last backup of a volume, as its directory is now.
+// known is false while that has not been read.
+func (c Controller) judgeLast(v *v1.Volume, listings map[string]host.BackupListing) (is meta.Condition, known bool) {
+	is = meta.Condition{Type: v1.ConditionBackedUp, Status: meta.True, Reason: "BackedUp"}
+	is.Message = "the last backup is complete"
+	dir, local := c.localDir(v)
+	if !local {
+		return is, true // the other node reports what it has
+	}
+	l, known := listings[dir]
+	switch {
+	case !known:
+	case !slices.ContainsFunc(l.Newest, func(f v1.BackupFile) bool { return f.Covers(v) }):
+		is.Status, is.Reason = meta.False, v1.ReasonBackupUnavailable
+		is.Message = cmp.Or(l.Problem, "the last backup is not in "+cmp.Or(dir, "its directory")+" on node "+c.Node)
+	case l.SameDisk:
+		is.Reason = v1.ReasonSameDisk
+		is.Message = "the last backup is complete, but on the same disk as the data"
+	}
+	return is, known
+}
+
+// reportFiles writes into the Node which backups it has. They are needed most when the node of their volume is gone.
+func (c Controller) reportFiles(tx *control.Tx, listings map[string]host.BackupListing) {
+	nodes := control.List[v1.Node](tx)
+	own := slices.IndexFunc(nodes, func(n *v1.Node) bool { return n.Metadata.Name == c.Node })
+	if own < 0 || v1.ManagerLacking(nodes, v1.FeatureBackupTargets, c.Node) != nil {
+		return
+	}
+	var files []v1.BackupFile
+	for _, l := range listings {
+		files = append(files, l.Newest...)
+	}
+	slices.SortFunc(files, func(a, b v1.BackupFile) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.Path, b.Path)) })
+	files = files[:min(len(files), v1.MaxBackupFiles)]
+	control.Modify(tx, nodes[own], func(n *v1.Node) { n.Status.BackupFiles = files })
+}
+
+// nodeChanged triggers a run when the files may be reported, or a recovery has brought back an old report.
+func (c Controller) nodeChanged(old, new meta.Object) []string {
+	if old != nil && new != nil {
+		a, b := old.(*v1.Node), new.(*v1.Node)
+		sameReport := b.Metadata.Name != c.Node || slices.Equal(a.Status.BackupFiles, b.Status.BackupFiles)
+		if sameReport && v1.SameFeatures(a, b) {
+			return nil
+		}
+	}
+	return control.One(old, new)
+}

@@ -1,0 +1,51 @@
+package why
+
+import (
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+func TestBackupFiles(t *testing.T) {
+	volume := func(on, to, reason string) string {
+		return `Volume/db "spec": {"backup": {"every": "24h", ` + to + `}}, "status": {"node": "` + on + `", "made": true, ` +
+			`"backup": {"time": OLD, "file": "/volumes/backups/old", "conditions": ` +
+			`[{"type": "BackedUp", "status": "True", "reason": "` + reason + `", "transitionTime": OLD}]}}` + "\n"
+	}
+	holder := func(state, files string) string {
+		return `Node/n2 "status": {"state": "` + state + `", "version": "0.2.2", "features": ["BackupTargets"], "backupFiles": [` + files + "]}\n"
+	}
+	const (
+		newer   = `{"data": "db-1", "path": "/volumes/backups/new", "time": NOW}`
+		service = `Service/db "spec": {"mounts": [{"path": "/d", "volume": "db"}], "placement": {"constraints": ["node.name == n1"]}}`
+		byHand  = `VolumeOperation/b "spec": {"volume": "db", "type": "Backup", "file": "/my files/db"}, "status": {"phase": "Succeeded"}`
+	)
+	safe, lost := volume("n1", `"node": "n2"`, "BackedUp"), volume("n9", `"node": "n2"`, "BackedUp")
+	for name, c := range map[string]struct {
+		objects, says string
+		good          bool
+	}{
+		"elsewhere":         {safe + holder("Ready", newer), "has its data on node n1\n", true},
+		"an older release":  {safe + `Node/n2 "status": {"state": "Ready", "version": "0.2.1"}`, "on node n1\n", true},
+		"own node":          {volume("n1", `"node": "n1"`, "BackedUp"), "on its own node n1", false},
+		"same disk":         {volume("n1", `"directory": "/volumes/backups"`, "SameDisk"), "on the same disk", false},
+		"removed node":      {safe, "n2, which was removed", false},
+		"node down":         {safe + holder("Down", newer), "n2, which is down", false},
+		"file gone":         {safe + holder("Ready", ""), "no longer on node n2", false},
+		"after a recovery":  {lost + holder("Ready", newer), "restore db --from n2:/volumes/backups/new --node n2\n", true},
+		"with a constraint": {lost + holder("Ready", newer) + service, "/new --node n1\n", true},
+		"all is lost":       {lost, "restore db --from DIR --node n1", false},
+		"made by hand":      {lost + holder("Down", newer) + byHand, `--from '/my files/db' --node n1`, true},
+	} {
+		in := site(t, c.objects)
+		x := get[v1.Volume](&in, "db")
+		answer, _ := Explain(in, x.Key())
+		if got := strings.Join(answer.Lines(), "\n") + "\n"; !strings.Contains(got, c.says) {
+			t.Errorf("%s: got %swant %q", name, got, c.says)
+		}
+		if good := !LastBackup(in, x).IsZero(); good != c.good {
+			t.Errorf("%s: has a good backup = %t", name, good)
+		}
+	}
+}
