@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"slices"
 
 	"warren.io/warren/runtime/internal/blocks"
 )
@@ -26,9 +28,22 @@ type catalog struct {
 type catalogPack struct {
 	pack
 	offsets []uint32 // nil for a pack of the running upload
+	reused  int      // blocks that the source has offered again
 }
 
 type place struct{ slot, number uint32 }
+
+// pending is the place of a block that is being compressed.
+var pending = place{slot: math.MaxUint32}
+
+// outdated returns those of some uploads of which the source still has only a small part.
+func (c *catalog) outdated(uploads []upload) []upload {
+	worth := map[upload]int{}
+	for _, p := range c.packs {
+		worth[p.upload] += p.reused*sparseRatio - int(p.blocks)
+	}
+	return slices.DeleteFunc(slices.Clone(uploads), func(u upload) bool { return worth[u] >= 0 })
+}
 
 func (c *catalog) addPack(p pack) (slot uint32) {
 	c.packs = append(c.packs, catalogPack{pack: p})

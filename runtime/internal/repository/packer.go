@@ -63,8 +63,11 @@ func (p *packer) stop() {
 
 // add stores a block unless the catalog has it. Its place is known after settle.
 func (p *packer) add(h hash, data []byte) error {
-	if _, known := p.catalog.places[h]; !known {
-		p.catalog.places[h] = place{}
+	switch at, known := p.catalog.places[h]; {
+	case known && at != pending:
+		p.catalog.packs[at.slot].reused++
+	case !known:
+		p.catalog.places[h] = pending
 		b := p.batch
 		n := len(b.hashes)
 		b.hashes = append(b.hashes, h)

@@ -148,7 +148,8 @@ func (w *Writer) abandoned(v *view) []upload {
 	return slices.DeleteFunc(v.uploads(markerSuffix), func(u upload) bool {
 		active, hasPacks := lastPack[u]
 		if slices.Contains(own, u) {
-			return v.has(u, manifestSuffix) || hasPacks && !startOver
+			useful := hasPacks && !startOver && !slices.Contains(w.outdated, u)
+			return useful || v.has(u, manifestSuffix)
 		}
 		return now.Sub(later(active, v.roots[u.String()+markerSuffix].Modified)) < abandonedAfter
 	})

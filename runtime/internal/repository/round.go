@@ -67,6 +67,10 @@ func (r *round) run(ctx context.Context, src Source) (Result, error) {
 	sink := func(b blocks.Block) error { return r.packer.add(b.Hash, b.Data) }
 	captured, err := src(ctx, blocks.Options{Key: r.hashKey, Base: base, Sink: sink})
 	if err != nil {
+		// A source that keeps failing, such as one that is too busy to freeze, must not fill the target with attempts.
+		if sourceFailed := r.packer.ctx.Err() == nil; sourceFailed && r.hasPacks() {
+			r.outdated = r.catalog.outdated(r.resumed)
+		}
 		return Result{}, err
 	}
 	if r.about.Time.IsZero() {
@@ -109,11 +113,12 @@ func (r *round) store(ctx context.Context, files []file) (Result, error) {
 	return Result{Backup: b}, nil
 }
 
+func (r *round) hasPacks() bool {
+	return slices.ContainsFunc(r.catalog.packs, func(p catalogPack) bool { return p.upload == r.upload })
+}
+
 func (r *round) isUnchanged(m *manifest) bool {
-	// Only a commit ends an upload.
-	hasUploads := len(r.resumed) > 0 || slices.ContainsFunc(r.catalog.packs, func(p catalogPack) bool {
-		return p.upload == r.upload
-	})
+	hasUploads := len(r.resumed) > 0 || r.hasPacks() // which only a commit ends
 	if !r.baseIsCurrent || hasUploads {
 		return false
 	}

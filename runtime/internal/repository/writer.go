@@ -24,7 +24,8 @@ type Writer struct {
 
 	listing   *contents
 	listedAt  time.Time
-	fullCount int // backups in a row that found the target full
+	fullCount int      // backups in a row that found the target full
+	outdated  []upload // unfinished, and not worth resuming
 }
 
 // Result is the outcome of a backup.
