@@ -17,21 +17,20 @@ import (
 // step is a part of a migration. The node may die after any of them.
 type step func() error
 
+// NeedsMigration reports whether Migrate would move the volumes.
+func (p Pool) NeedsMigration(size meta.Bytes) bool {
+	return p.needsCreation(size) || size == Off && p.Available()
+}
+
 // Migrate moves the volumes into a new pool, or with Off out of one that is available. If it fails or is interrupted,
 // all volumes are whole and in one place. Nothing else in this process may use them meanwhile.
 func (p Pool) Migrate(ctx context.Context, size meta.Bytes, log logr.Logger) error {
-	if err := p.cleanUp(); err != nil {
+	if err := p.cleanUp(); err != nil || !p.NeedsMigration(size) {
 		return err
 	}
-	var steps []step
-	var what string
-	switch {
-	case p.needsCreation(size):
-		steps, what = p.stepsIn(ctx, size), "the volumes into a pool of "+size.String()
-	case size == Off && p.Available():
+	steps, what := p.stepsIn(ctx, size), "the volumes into a pool of "+size.String()
+	if size == Off {
 		steps, what = p.stepsOut(ctx), "the volumes out of their pool"
-	default:
-		return nil
 	}
 	if err := p.Check(size); err != nil {
 		return fmt.Errorf("cannot move %s: %w", what, err)

@@ -59,6 +59,12 @@ func (p Pool) Exists() bool {
 // Available reports whether DATA_DIR/volumes shows the content of the pool.
 func (p Pool) Available() bool { return isPoolLink(p.volumes()) && p.isMounted() }
 
+// Readable reports whether the volumes in the pool can be listed. Unlike Available, it reads from the pool.
+func (p Pool) Readable() bool {
+	_, err := os.ReadDir(p.volumes())
+	return err == nil && p.Available()
+}
+
 func (p Pool) isMounted() bool {
 	mounted, err := mountinfo.Mounted(p.mountPoint())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // an XFS that has shut down cannot be examined
