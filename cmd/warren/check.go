@@ -41,7 +41,7 @@ func runCheck(c *cli.Context) error {
 	seconds, _ := strconv.ParseInt(built, 10, 64)
 	report := check.Run(c.Context, check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,
 		MeshPort: cfg.Mesh.Port, Containerd: cfg.Containerd, TaskNetwork: cfg.Networks.Tasks, ServiceNetwork: cfg.Networks.Services,
-		Manager: c.Args().First(), Managers: cfg.Managers, Built: time.Unix(seconds, 0)})
+		Manager: c.Args().First(), Managers: cfg.Managers, Built: time.Unix(seconds, 0), VolumePool: cfg.VolumePool})
 	if format == "json" {
 		out := json.NewEncoder(c.App.Writer)
 		out.SetIndent("", "  ")

@@ -36,6 +36,7 @@ var proven = map[string]string{
 	"run --image-gc-min-age":       "e2e/node/images_test.go:TestImageCollection",
 	"run --kept-logs-age":          "e2e/node/keptlogs_test.go:TestKeptLogs",
 	"run --kept-logs-size":         "e2e/node/keptlogs_test.go:TestKeptLogs",
+	"run --volume-pool":            "e2e/node/volume_pool_test.go:TestVolumePool",
 	"run --backup-dir":             "e2e/node/backup_test.go:TestScheduledBackups",
 	"run --backup-every":           "e2e/node/backup_test.go:TestScheduledBackups",
 	"run --backup-keep":            "e2e/node/backup_test.go:TestScheduledBackups",

@@ -48,6 +48,9 @@ func joinCommand() *cli.Command {
 				return fmt.Errorf("join: %w", err)
 			}
 			if c.Bool("no-run") {
+				if err := node.PrepareVolumePool(c.Context, cfg); err != nil {
+					return fmt.Errorf("join: this machine has joined, but --volume-pool failed: %w", err)
+				}
 				fmt.Fprintln(c.App.Writer, "joined; try: systemctl start warren, or warren run")
 				return nil
 			}

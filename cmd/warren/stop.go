@@ -58,6 +58,9 @@ func confirmed(data string) bool {
 // checkVolumes refuses to remove the data of volumes unless lose is set.
 func checkVolumes(data string, lose bool) error {
 	kept := slices.Concat(volumes.DataDirs(data), volumes.SnapshotDirs(data), volumes.BackupFiles(data))
+	if image := node.UnmountedVolumePool(data); image != "" {
+		kept = append(kept, "all volumes in "+image)
+	}
 	if lose || len(kept) == 0 {
 		return nil
 	}

@@ -39,6 +39,9 @@
 #kept-logs-age: 168h
 #kept-logs-size: 256Mi
 
+# On ext4, keep volumes in an image file of this size, for fast snapshots and enforced sizes: warrenctl help storage
+#volume-pool: 20Gi
+
 # Tasks may mount these directories of the machine, and ask for these devices.
 #allow-host-path: [/srv]
 #device: [serial=/dev/ttyUSB0]

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/datadisk"
 	"warren.io/warren/runtime/membership"
@@ -30,6 +31,8 @@ type Config struct {
 	Manager  string
 	Managers []string
 	Built    time.Time // when this program was; zero if unknown
+	// VolumePool is as in the configuration of a node.
+	VolumePool meta.Bytes
 }
 
 // examination is a Config with what the node on this machine knows.
@@ -49,6 +52,7 @@ func Run(ctx context.Context, c Config) Report {
 	managers, clocks := e.managers(ctx)
 	return newReport(slices.Concat(
 		named("kernel", e.kernel()), named("cgroups", controlGroups("/")), named("disk", disk(c.DataDir, c.Containerd == "")),
+		named("disk", e.volumePool()),
 		named("clock", clock(time.Now(), c.Built, isSynchronized(), clocks)), named("ports", e.ports()), named("networks", e.networks()),
 		named("firewall", e.firewall()), named("node", node), named("managers", managers), named("peers", e.peers(ctx))))
 }

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/volumepool"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -259,7 +260,8 @@ func (r Recovery) checkEmpty() error {
 		if e.Name() == "lost+found" { // of a new disk
 			continue
 		}
-		if e.Name() != LockFile && e.Name() != volumes.Folder { // the data of volumes stays as it is
+		hasVolumes := e.Name() == volumes.Folder || e.Name() == volumepool.Folder
+		if e.Name() != LockFile && !hasVolumes { // the data of volumes stays as it is
 			return fmt.Errorf("%s is not empty: it has %s; with --force its store and keys are replaced", r.DataDir, e.Name())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/clusterbackup"
@@ -47,6 +48,9 @@ type Config struct {
 	UnlockKeyFile string
 	Backups       clusterbackup.Config
 	Networks      Networks // of a new cluster
+
+	// VolumePool is a result of ParseVolumePool. With 0, the volumes stay where they are.
+	VolumePool meta.Bytes
 
 	// Join is called in place of founding a cluster if the data directory has no node. It may be nil.
 	Join func(context.Context) error

@@ -45,6 +45,7 @@ type node struct {
 
 	hosts     hosts.Hosts
 	disk      *diskspace.Monitor
+	pool      poolState
 	imageDir  *imagedir.Importer
 	metrics   *metrics.Metrics
 	events    eventRecorder
@@ -125,6 +126,7 @@ func newNode(cfg Config) *node {
 	n.events = eventRecorder{log: cfg.Log, queue: make(chan host.Event, maxEvents)}
 	n.disk = diskspace.New(cfg.DataDir)
 	n.disk.Log, n.disk.Record, n.disk.Volumes = cfg.Log, n.events.recordHost, n.volumeSizes
+	n.pool.warnings = map[string]string{}
 	n.imageDir = imagedir.New(cfg.ImagesDir)
 	n.imageDir.Log, n.imageDir.Record = cfg.Log, n.events.recordHost
 	n.imageDir.SetHealth = func(err error) { n.health.set("images-dir", err) }
@@ -159,7 +161,7 @@ func newNode(cfg Config) *node {
 
 // runParts starts the parts behind the API, and returns when the node ends.
 func (n *node) runParts(ctx context.Context) error {
-	if err := n.startParts(ctx, n.storePart(), part{name: "host", checks: n.checkHost}); err != nil {
+	if err := n.startParts(ctx, n.storePart(), n.poolPart(), part{name: "host", checks: n.checkHost}); err != nil {
 		return err
 	}
 	n.metrics.Registry.MustRegister(&metrics.Machine{Version: Version, Meter: &n.hosts, Leading: n.leader.IsLeader, Node: n.id.Name, Dir: n.DataDir})
@@ -261,6 +263,9 @@ func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
 	}
 	markDisks(n.Config)
 	if err = n.id.Load(n.NodeName); err == nil {
+		err = n.openPool(ctx)
+	}
+	if err == nil {
 		n.findAddress()
 		n.carrier = n.newCarrier()
 		n.checkHardware()

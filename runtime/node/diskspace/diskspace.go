@@ -51,6 +51,7 @@ type Monitor struct {
 	health       *diskhealth.Watcher
 	faultChanged chan struct{}
 	volumesFault atomic.Value // v1.DiskFault
+	poolFault    atomic.Value // v1.DiskFault
 	volumesDisk  stall.Disk
 }
 

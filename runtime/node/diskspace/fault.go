@@ -18,8 +18,29 @@ func (m *Monitor) Fault() v1.DiskFault { return m.health.Fault() }
 // VolumesFault is like Fault for a separate disk of the volumes. It is no fault of the node, which can still run tasks.
 // It is not known until the first probe has ended.
 func (m *Monitor) VolumesFault() (fault v1.DiskFault, known bool) {
+	if fault, _ := m.poolFault.Load().(v1.DiskFault); fault.Reason != "" {
+		return fault, true
+	}
 	fault, known = m.volumesFault.Load().(v1.DiskFault)
 	return fault, known
+}
+
+// SetPoolError makes the failure to mount the volume pool, or nil, a part of VolumesFault. It reports a change.
+func (m *Monitor) SetPoolError(err error) (changed bool) {
+	var fault v1.DiskFault
+	if err != nil {
+		fault = v1.DiskFault{Reason: v1.DiskIOError, Message: err.Error()}
+	}
+	if before, _ := m.poolFault.Swap(fault).(v1.DiskFault); before == fault {
+		return false
+	}
+	if err != nil {
+		m.Log.Error(err, "tasks with volumes cannot start; retrying")
+	} else {
+		m.Log.Info("the volume pool is mounted")
+	}
+	m.notifyFault()
+	return true
 }
 
 // NewVolumesGuard returns a guard for calls that use volumes, whichever disk those are on.
