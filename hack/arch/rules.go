@@ -48,6 +48,7 @@ var layers = map[string][]string{
 	"runtime/internal/volumepool":    {"apis/*", "runtime/durable", "runtime/host/volumes"},
 	"runtime/internal/winfs":         {},
 	"runtime/internal/proxy":         {},
+	"runtime/internal/repository":    {"runtime/durable", "runtime/encryption", "runtime/mirror", "runtime/volumebackup"},
 	"runtime/internal/retry":         {"runtime/store"},
 	"runtime/internal/listwatch":     {"apis/*", "runtime/store"},
 	"runtime/internal/diskhealth":    {"apis/*"},
