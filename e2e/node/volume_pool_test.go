@@ -109,9 +109,11 @@ func TestVolumePool(t *testing.T) {
 	w.restart("--volume-pool", "512Mi")
 	w.continuesRows()
 	contains(t, "snapshots", w.Ctl("volume", "snapshots", "db"), "plain")
-	w.Await("the size is enforced", func() bool { return only[v1.Volume](w.testNode, "volumes").Status.Enforced })
-	if r := w.run("", "fallocate", "--length", "101M", filepath.Join(data, "large")); r.code == 0 {
-		t.Error("a file can be larger than its volume")
+	if _, err := os.Stat("/proc/fs/xfs/xqm"); err == nil { // hack/test-quota has a kernel with XFS_QUOTA
+		w.Await("the size is enforced", func() bool { return only[v1.Volume](w.testNode, "volumes").Status.Enforced })
+		if r := w.run("", "fallocate", "--length", "101M", filepath.Join(data, "large")); r.code == 0 {
+			t.Error("a file can be larger than its volume")
+		}
 	}
 	write(t, filepath.Join(data, "large"), strings.Repeat("x", 32<<20))
 	before := w.volumesDisk()
@@ -163,7 +165,9 @@ func TestVolumePoolMissing(t *testing.T) {
 		w.Await("why names the pool for "+object, func() bool {
 			return strings.Contains(w.try("why", object).out, "cannot be mounted")
 		})
-		t.Log(w.try("why", object).out)
+		if out := w.try("why", object).out; strings.Contains(out, "volume reset") || strings.Contains(out, "moving") {
+			t.Errorf("why %s misleads:\n%s", object, out)
+		}
 	}
 	w.Apply(service("web", image), "--wait")
 	contains(t, "check", w.warren("check").out, "volumes.img is missing")
