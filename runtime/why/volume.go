@@ -61,7 +61,8 @@ func (s *explainer) addRestores(t *v1.Task) (lost bool) {
 			continue
 		}
 		// The node may notice the loss before the task does.
-		if problem := v.Status.Conditions.Find(v1.ConditionReady).Message; v1.DataMissing(v) && !strings.Contains(t.Status.Message, problem) {
+		problem := cmp.Or(s.volumeFault(v), v.Status.Conditions.Find(v1.ConditionReady).Message)
+		if v1.DataMissing(v) && !strings.Contains(t.Status.Message, problem) {
 			s.addDetail("volume %s cannot be used: %s", name, problem)
 		}
 		lost = s.addRestore(v) || lost
@@ -78,7 +79,9 @@ func (s *explainer) addRestore(v *v1.Volume) bool {
 	}
 	s.addKept(v)
 	s.addNewestBackup(v)
-	s.addCommand("warrenctl volume reset %s%s   # to start empty", name, s.nodeFlag(v, ""))
+	if s.volumeFault(v) == "" { // otherwise the data may return with its disk
+		s.addCommand("warrenctl volume reset %s%s   # to start empty", name, s.nodeFlag(v, ""))
+	}
 	return true
 }
 

@@ -125,8 +125,10 @@ func (k *Store) Provide(v host.Volume, fill func(dir string) error) (string, err
 	x := k.volume(v.ID())
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if turn, err := k.frozenTurn(v, x); err != nil || turn != 0 {
-		return "", errors.Join(err, fmt.Errorf("volume %s is moving to another node", v.Name))
+	if turn, err := k.frozenTurn(v, x); err != nil {
+		return "", fmt.Errorf("volume %s: %w", v.Name, err)
+	} else if turn != 0 {
+		return "", fmt.Errorf("volume %s is moving to another node", v.Name)
 	}
 	x.cancelReads()
 	there, err := k.exists(v, x)
