@@ -35,6 +35,7 @@ var measures = []measure{
 	{"size", measureSize}, {"cli", measureCLI}, {"list", measureList}, {"api", measureAPI}, {"start", measureStart}, {"replicas", measureReplicas},
 	{"logs", measureLogs}, {"import", measureImport}, {"database", measureDatabase}, {"idle", measureIdle}, {"loss", measureLoss}, {"failover", measureFailover}, {"alone", measureAlone}, {"scale", measureScale}, {"growth", measureGrowth}, {"update", measureUpdate}, {"checks", measureChecks},
 	{"backup", measureBackup}, {"snapshot", measureSnapshot}, {"move", measureMove}, {"secrets", measureSecrets}, {"gitops", measureGitOps}, {"vip", measureVIP}, {"dns", measureDNS}, {"ingress", measureIngress}, {"mesh", measureMesh}, {"floating", measureFloating}, {"copies", measureCopies},
+	{"pool", measurePool},
 	{"metered", measureMetered}, {"fullsize", measureFullSize}, {"ui", measureUI}, {"sim", measureSim},
 }
 
