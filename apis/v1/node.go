@@ -20,6 +20,9 @@ type NodeSpec struct {
 	Drain DrainMode `json:"drain,omitempty"`
 	// Role is the desired role of the node: manager or worker. Default: the role with which it joined.
 	Role Role `json:"role,omitempty"`
+	// ManagerMode is Full, Witness or Standby. A witness votes, but runs no tasks. A standby has the cluster's state, but
+	// no vote. Default: the present mode, which is Full at first. Since 0.2.2.
+	ManagerMode ManagerMode `json:"managerMode,omitempty"`
 }
 
 // DrainMode says how the tasks of a node are moved to other nodes. Tasks of global services stop, and return when the drain ends.
@@ -220,6 +223,7 @@ func (s *NodeSpec) Validate(p *meta.Problems, at string) {
 	if s.Role != "" && !slices.Contains(nodeRoles, string(s.Role)) {
 		p.Add(at+".role", "%s", notAllowed(string(s.Role), nodeRoles))
 	}
+	s.ManagerMode.validate(p, at+".managerMode")
 	switch {
 	case s.Drain == "":
 	case !slices.Contains(modes, string(s.Drain)):
@@ -242,7 +246,7 @@ func nodeRemovable(o meta.Object) string {
 
 var nodeColumns = []meta.Column{
 	column("STATE", func(n *Node, _ time.Time) string { return NodeSummary(n) }),
-	column("ROLE", func(n *Node, _ time.Time) string { return string(n.Status.Role) }),
+	column("ROLE", func(n *Node, _ time.Time) string { return RoleName(n.Status.Role, n.Spec.ManagerMode) }),
 	column("CPU", func(n *Node, _ time.Time) string { return n.Status.Capacity.CPU.String() }),
 	column("MEMORY", func(n *Node, _ time.Time) string { return Size(n.Status.Capacity.Memory) }),
 	column("SUBNET", func(n *Node, _ time.Time) string { return n.Status.Subnet }),

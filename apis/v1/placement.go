@@ -49,8 +49,11 @@ func (p *Placement) ParseConstraints() (all Constraints) {
 	return all
 }
 
-// FirstUnmet returns the first constraint that does not match a node, or "".
+// FirstUnmet returns the first constraint that does not match a node, or "". A witness never matches.
 func (all Constraints) FirstUnmet(n *Node) string {
+	if IsWitness(n) {
+		return notWitness
+	}
 	for _, r := range all {
 		if value, there := NodeAttribute(n, r.Key); r.Key == "" || !r.Matches(value, there) {
 			return r.text
@@ -87,6 +90,9 @@ func NodeAttribute(n *Node, name string) (value string, there bool) {
 
 // SamePlacementAttributes reports whether two states of a node are the same for all constraints.
 func SamePlacementAttributes(a, b *Node) bool {
+	if IsWitness(a) != IsWitness(b) {
+		return false
+	}
 	same := func(name string) bool {
 		x, _ := NodeAttribute(a, name)
 		y, _ := NodeAttribute(b, name)

@@ -15,6 +15,8 @@ type Token = meta.Resource[TokenSpec, TokenStatus]
 type TokenSpec struct {
 	// Role is the role that the token grants: worker or manager for a machine; viewer, operator or admin for a user.
 	Role Role `json:"role"`
+	// ManagerMode is the spec.managerMode of the managers that join with the token. Since 0.2.2.
+	ManagerMode ManagerMode `json:"managerMode,omitempty"`
 	// User is the name of the user who can log in with the token. Default: whoever logs in chooses a new name.
 	User string `json:"user,omitempty"`
 	// Hash is the SHA-256 of the secret, in hex.
@@ -69,6 +71,7 @@ func (s *TokenSpec) Validate(p *meta.Problems, at string) {
 	if !slices.Contains(nodeRoles, string(s.Role)) && !s.Role.IsUserRole() {
 		p.Add(at+".role", "%s", notAllowed(string(s.Role), append(slices.Clone(nodeRoles), string(RoleViewer), string(RoleOperator), string(RoleAdmin))))
 	}
+	s.ManagerMode.validate(p, at+".managerMode")
 	switch why := meta.CheckName(s.User); {
 	case s.User == "":
 	case !s.Role.IsUserRole():
@@ -95,7 +98,7 @@ func TokenState(t *Token, now time.Time) string {
 }
 
 var tokenColumns = []meta.Column{
-	column("ROLE", func(t *Token, _ time.Time) string { return string(t.Spec.Role) }),
+	column("ROLE", func(t *Token, _ time.Time) string { return RoleName(t.Spec.Role, t.Spec.ManagerMode) }),
 	column("STATE", func(t *Token, now time.Time) string { return TokenState(t, now) }),
 	column("USED", func(t *Token, _ time.Time) string { return fmt.Sprintf("%d/%d", t.Status.Used, t.Spec.Uses) }),
 	column("EXPIRES", func(t *Token, _ time.Time) string { return t.Spec.Expires.UTC().Format(time.RFC3339) }),

@@ -16,11 +16,12 @@ type placing struct {
 
 func (w *observed) place() placing {
 	p, wish := placing{map[string]string{}, map[string]string{}}, &w.svc.Spec.Placement
-	if rules := wish.ParseConstraints(); len(rules) > 0 {
-		for _, n := range w.nodes {
-			if rule := rules.FirstUnmet(n); rule != "" {
-				p.unfit[n.Metadata.Name] = fmt.Sprintf("node %s does not have %s", n.Metadata.Name, rule)
-			}
+	rules := wish.ParseConstraints()
+	for _, n := range w.nodes {
+		if v1.IsWitness(n) {
+			p.unfit[n.Metadata.Name] = fmt.Sprintf("node %s is a witness", n.Metadata.Name)
+		} else if rule := rules.FirstUnmet(n); rule != "" {
+			p.unfit[n.Metadata.Name] = fmt.Sprintf("node %s does not have %s", n.Metadata.Name, rule)
 		}
 	}
 	if wish.MaxPerNode == 0 {

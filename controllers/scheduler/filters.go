@@ -22,6 +22,7 @@ type filter struct {
 // filters in the order of their evaluation. A node counts for the first filter that rejects it.
 var filters = []filter{
 	{"node", isRequiredNode, "1 node is not the one it belongs to", "%d nodes are not the one it belongs to", otherNode},
+	notWitness,
 	sharedNetwork,
 	{unmetCause, meetsConstraints, "", "", tellUnmet}, // see unmetReasons
 	{"ready", isReady, "1 node is not ready", "%d nodes are not ready", notReady},
@@ -48,6 +49,12 @@ var filters = []filter{
 	}},
 	diskSpace,
 	workingDisk,
+}
+
+var notWitness = filter{
+	cause: "witness", one: "1 node is a witness", many: "%d nodes are witnesses",
+	admits: func(_ *v1.Task, p *nodeInfo) bool { return !v1.IsWitness(p.node) },
+	detail: func(*v1.Task, *nodeInfo) string { return "is a witness, which runs no tasks" },
 }
 
 func reservations(t *v1.Task) v1.ResourceList { return t.Spec.Resources.Reservations }

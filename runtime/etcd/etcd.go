@@ -59,6 +59,8 @@ type Config struct {
 	DefragAfter time.Duration
 	// Peer is set for a member that has others, or can get some.
 	Peer PeerConfig
+	// Modes, if set, makes members witnesses, or keeps them learners.
+	Modes Modes
 	// SoleMember says that no other member has this store. Then everything readable of a damaged WAL is used.
 	SoleMember bool
 	// CloseTimeout is how long Close waits for etcd, which asks members that are gone for their version and does not stop before that has
@@ -178,7 +180,7 @@ func newServer(config Config) (*Server, error) {
 		}
 	}
 	srv.Members = &Members{instance: i, peers: srv.peers, watch: srv.watch}
-	srv.Leadership = &Leadership{instance: i, dir: srv.dir, peers: srv.peers, watch: srv.watch}
+	srv.Leadership = &Leadership{instance: i, dir: srv.dir, peers: srv.peers, watch: srv.watch, offers: map[string]offer{}}
 	srv.maintenance = &maintenance{instance: i, dir: srv.dir, peers: srv.peers}
 	return srv, err
 }

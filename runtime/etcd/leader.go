@@ -39,6 +39,7 @@ type Leadership struct {
 	leading      atomic.Bool
 	followed     atomic.Bool
 	skipHandover atomic.Bool
+	offers       map[string]offer // of a witness, by the name of the member
 }
 
 // HasFollowed reports whether Lead has seen another member lead.
@@ -83,6 +84,9 @@ func (l *Leadership) Lead(ctx context.Context, fn func(context.Context, store.St
 				l.Resign()
 			}
 			l.sleep(ctx, progressInterval)
+			continue
+		}
+		if l.yieldIfWitness(ctx) { // before its controllers start, since each term gives silent nodes more time
 			continue
 		}
 		rev, err := l.claim(ctx)
@@ -209,6 +213,7 @@ func (l *Leadership) awaitDeposed(ctx context.Context, rev store.Revision) error
 			return errDeposed
 		case <-time.After(unfitTimeout):
 			l.resignIfUnfit()
+			l.yieldIfWitness(ctx)
 		case <-l.ended.Done():
 			return l.err()
 		case <-ctx.Done():

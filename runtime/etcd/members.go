@@ -205,6 +205,12 @@ func (ms *Members) becomeVoter(ctx context.Context) {
 		if me == nil || !me.IsLearner {
 			return
 		}
+		if ms.config.Modes != nil {
+			ms.config.Modes.AwaitVote(ctx, ms.store)
+		}
+		if ctx.Err() != nil {
+			return
+		}
 		err := ms.change(ctx, func(ctx context.Context) ([]*membership.Member, error) {
 			return ms.server.PromoteMember(ctx, uint64(me.ID))
 		})

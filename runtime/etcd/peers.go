@@ -207,7 +207,7 @@ func (p *peers) handOver(ctx context.Context, to []Member) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	self := uint64(p.server.MemberID())
-	for _, m := range to {
+	for _, m := range p.preferredFirst(to) {
 		if m.ID != self && !m.Learner && m.Reachable {
 			return p.server.MoveLeader(ctx, self, m.ID)
 		}

@@ -14,7 +14,8 @@ import (
 // Admission lets machines and people into the cluster, with tokens and certificates.
 type Admission struct {
 	*Secrets
-	store, audited *store.Deferred // changes through audited are recorded
+	store, audited *store.Deferred                          // changes through audited are recorded
+	checkSupported func(context.Context, meta.Object) error // fails if another manager would drop fields
 }
 
 func (a *Admission) issuer() (*pki.Issuer, error) {
@@ -31,6 +32,11 @@ func (a *Admission) issuer() (*pki.Issuer, error) {
 func (a *Admission) CreateToken(ctx context.Context, p server.TokenParams) (server.IssuedToken, error) {
 	issuer, err := a.issuer()
 	if err != nil {
+		return server.IssuedToken{}, err
+	}
+	asked := meta.New[v1.Token](p.Role)
+	asked.Spec.Role, asked.Spec.ManagerMode = v1.ParseRole(p.Role)
+	if err := a.checkSupported(ctx, asked); err != nil {
 		return server.IssuedToken{}, err
 	}
 	text, t, err := issuer.CreateToken(ctx, p.User, v1.Role(p.Role), p.TTL, p.Uses)

@@ -40,6 +40,7 @@ type Member struct {
 	// Etcd is nil until Open has started it.
 	Etcd atomic.Pointer[etcd.Server]
 
+	modes   modes
 	key     string // the fingerprint of the key that other managers know
 	trusted string // the trust bundle that etcd has read at its start
 }
@@ -54,6 +55,8 @@ func (m *Member) Open(ctx context.Context) (store.Store, error) {
 		return nil, err
 	}
 	c := m.Config
+	m.modes.self = m.Name
+	c.Modes = &m.modes
 	c.DataDir, c.Name, c.Kinds, c.Log, c.Skippable = m.etcdDir(), m.Name, v1.Kinds, m.Log.WithName("etcd"), []string{v1.EventKind.Name}
 	if m.Identity().Listen != "" { // the flags may be others now
 		if err := m.SaveAddress(); err != nil {

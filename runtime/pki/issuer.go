@@ -39,7 +39,8 @@ func (d *Issuer) CreateToken(ctx context.Context, user string, role v1.Role, ttl
 	token := NewToken(pinOf(d.ca.cert.Raw))
 	t = meta.New[v1.Token](token.ID)
 	now := d.now().UTC()
-	t.Spec = v1.TokenSpec{Role: role, User: user, Hash: token.Hash(), Expires: now.Add(ttl).Truncate(time.Second), Uses: uses}
+	t.Spec = v1.TokenSpec{User: user, Hash: token.Hash(), Expires: now.Add(ttl).Truncate(time.Second), Uses: uses}
+	t.Spec.Role, t.Spec.ManagerMode = v1.ParseRole(string(role))
 	t.Metadata.Created, t.Metadata.Generation = now, 1
 	var p meta.Problems
 	if t.Validate(&p); ttl < time.Minute || ttl > v1.MaxTokenTTL {
@@ -121,6 +122,7 @@ func (d *Issuer) admitNode(ctx context.Context, token Token, name, address strin
 	n := meta.New[v1.Node](name)
 	n.Metadata.Created, n.Metadata.Generation = d.now().UTC(), 1
 	n.Status.Identity, n.Spec.Role = id, t.Spec.Role // in the spec, since nodes write their status and could make themselves managers
+	n.Spec.ManagerMode = t.Spec.ManagerMode
 	_, err = d.store.Commit(ctx, store.UpdateOp(used), store.CreateOp(n))
 	return t.Spec.Role, err
 }

@@ -48,6 +48,9 @@ func cronJobChanged(old, new meta.Object) []string {
 // nodeChanged ignores what does not matter for where a copy goes.
 func nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
+		if v1.IsWitness(old.(*v1.Node)) != v1.IsWitness(new.(*v1.Node)) {
+			return control.One(old, new)
+		}
 		a, b := old.(*v1.Node).Status, new.(*v1.Node).Status
 		if a.State == b.State && a.Role == b.Role && a.DiskFull == b.DiskFull && reflect.DeepEqual(a.Images, b.Images) {
 			return nil
@@ -61,6 +64,10 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 	want := []host.ImageCopy{}
 	for _, i := range control.List[v1.ImageCopy](tx) {
 		want = append(want, host.ImageCopy{Image: i.Spec.Name, Digest: i.Spec.Digest, Pinned: i.Spec.Pinned})
+	}
+	if self, ok := control.Get[v1.Node](tx, c.Node); ok && v1.IsWitness(self) {
+		// It fetches nothing, but keeps what was pushed to it, which may be the only copy.
+		want = slices.DeleteFunc(want, func(i host.ImageCopy) bool { return !slices.Contains(self.Status.Images, i.Digest) })
 	}
 	nodes, seen := control.List[v1.Node](tx), map[string]bool{}
 	var needed []string
@@ -107,7 +114,7 @@ func SecondNode(nodes []*v1.Node, image string) (name string) {
 			have++
 			continue
 		}
-		if n.Status.Role != v1.RoleManager || n.Status.DiskFull != "" {
+		if n.Status.Role != v1.RoleManager || v1.IsWitness(n) || n.Status.DiskFull != "" {
 			continue
 		}
 		h := fnv.New64a()

@@ -24,7 +24,7 @@ func TokenCommand(p *ctl.Program) *cli.Command {
 		Name: "token", Usage: "create, list and revoke tokens with which machines join and users log in", ArgsUsage: "create|list|revoke ...",
 		Subcommands: []*cli.Command{
 			{Name: "create", Usage: "create a token and print it once", Action: p.Action(createToken), Flags: []cli.Flag{
-				&cli.StringFlag{Name: "role", Usage: "role of the machine, worker or manager; or of the user, viewer, operator or admin (default: the current role of --user)"},
+				&cli.StringFlag{Name: "role", Usage: "role of the machine, worker, manager, witness or standby; or of the user, viewer, operator or admin (default: the current role of --user)"},
 				&cli.StringFlag{Name: "user", Usage: "user who logs in with the token; an existing user gets a new key (default: a new user, who chooses a name)"},
 				&cli.DurationFlag{Name: "ttl", Value: 24 * time.Hour, Usage: "how long the token is valid"},
 				&cli.IntFlag{Name: "uses", Value: 1, Usage: "how many times it can be used"},
@@ -42,7 +42,7 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 		return ctl.WithHint(ctl.Usagef("missing role or user"), "warrenctl token create --role worker")
 	}
 	if role != "" && !slices.Contains(TokenRoles(), string(role)) {
-		return ctl.WithHint(ctl.Usagef("--role %q: use worker or manager for machines; viewer, operator or admin for users", role),
+		return ctl.WithHint(ctl.Usagef("--role %q: use worker, manager, witness or standby for machines; viewer, operator or admin for users", role),
 			"warrenctl token create --role worker")
 	}
 	if user != "" && role != "" && !role.IsUserRole() {
@@ -78,7 +78,7 @@ func createToken(p *ctl.Program, c *cli.Context) error {
 		return nil
 	}
 	p.Note("token %s: valid for %d machine(s) until %s:\n  warren join %s --token TOKEN%s", t.ID, c.Int("uses"),
-		t.Expires.Format(time.RFC3339), cmp.Or(t.Address, "HOST:PORT"), ctl.When(role == v1.RoleManager, " --listen 0.0.0.0:7070"))
+		t.Expires.Format(time.RFC3339), cmp.Or(t.Address, "HOST:PORT"), ctl.When(role != v1.RoleWorker, " --listen 0.0.0.0:7070"))
 	return nil
 }
 
@@ -99,7 +99,8 @@ func userRole(ctx context.Context, s *client.Store, user string) (v1.Role, error
 
 // TokenRoles returns the roles that a token can have.
 func TokenRoles() []string {
-	return ctl.Collect(append([]v1.Role{v1.RoleWorker, v1.RoleManager}, v1.UserRoles...), func(r v1.Role) string { return string(r) })
+	machines := []v1.Role{v1.RoleWorker, v1.RoleManager, "witness", "standby"}
+	return ctl.Collect(append(machines, v1.UserRoles...), func(r v1.Role) string { return string(r) })
 }
 
 // deleteAction returns the action that deletes the objects of a kind in the arguments, one after the other.

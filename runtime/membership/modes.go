@@ -1,0 +1,70 @@
+package membership
+
+import (
+	"context"
+	"sync"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/listwatch"
+	"warren.io/warren/runtime/store"
+)
+
+// modes knows which managers are witnesses and standbys, also without a majority. It implements etcd.Modes.
+type modes struct {
+	self  string
+	nodes sync.Map // managerState by the name of the node
+}
+
+type managerState struct {
+	mode            v1.ManagerMode
+	healthy, locked bool
+}
+
+// FollowModes keeps track of the modes of the managers until ctx ends.
+func (m *Member) FollowModes(ctx context.Context) {
+	if m.HasPeers() {
+		listwatch.Follow(ctx, m.Etcd.Load().Local(), v1.NodeKind.Name, retryInterval, m.modes.set, func() {})
+	}
+}
+
+func (m *modes) set(name string, o meta.Object) {
+	n, exists := o.(*v1.Node)
+	if !exists {
+		m.nodes.Delete(name)
+		return
+	}
+	stays := n.Spec.Role != v1.RoleWorker && !n.Status.Stopped
+	canWrite := n.Status.DiskFull == "" && !v1.DiskFaultOf(n).PreventsTasks()
+	healthy := n.Status.State == v1.NodeReady && stays && canWrite
+	m.nodes.Store(name, managerState{mode: n.Spec.ManagerMode, healthy: healthy, locked: n.Status.Locked})
+}
+
+func (m *modes) of(name string) managerState {
+	value, _ := m.nodes.Load(name)
+	state, _ := value.(managerState)
+	return state
+}
+
+// IsWitness implements etcd.Modes.
+func (m *modes) IsWitness() bool { return m.of(m.self).mode == v1.ManagerWitness }
+
+// IsPreferred implements etcd.Modes.
+func (m *modes) IsPreferred(name string) bool {
+	other := m.of(name)
+	if other.locked && !m.of(m.self).locked { // it could deliver no secrets
+		return false
+	}
+	return other.healthy && other.mode != v1.ManagerWitness && other.mode != v1.ManagerStandby
+}
+
+// AwaitVote implements etcd.Modes. It reads from a majority, since a member that catches up sees earlier modes.
+func (m *modes) AwaitVote(ctx context.Context, s store.Store) {
+	ctx, allow := context.WithCancel(ctx)
+	defer allow()
+	listwatch.Follow(ctx, s, v1.NodeKind.Name, retryInterval, func(name string, o meta.Object) {
+		if n, exists := o.(*v1.Node); exists && name == m.self && n.Spec.ManagerMode != v1.ManagerStandby {
+			allow()
+		}
+	}, func() {})
+}
