@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/reflink"
 )
 
 // chunk is how much is copied or compared at once.
@@ -172,7 +174,7 @@ func (p *pass) data(ctx context.Context, from, to int, e *Entry, there bool) err
 		}
 	}
 	if !p.noReflink {
-		switch err := unix.IoctlFileClone(to, from); {
+		switch err := reflink.Update(ctx, to, from); {
 		case err == nil:
 			p.stats.Shared += size
 			return nil

@@ -68,16 +68,16 @@ type overrun struct {
 	wait  time.Duration // after the next one
 }
 
-// allow reports whether a pause is worth trying.
-func (p *Pauses) allow(limit time.Duration, busy int64) bool {
+// Allow reports whether a pause is worth trying, for so many bytes in changed files.
+func (p *Pauses) Allow(limit time.Duration, busy int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := p.failed[limit]
 	return !time.Now().Before(last.retry) || busy < last.busy/2
 }
 
-// record notes the outcome of a pause. A single overrun may be an accident, and delays nothing.
-func (p *Pauses) record(limit time.Duration, busy int64, err error) {
+// Record notes the outcome of a pause. A single overrun may be an accident, and delays nothing.
+func (p *Pauses) Record(limit time.Duration, busy int64, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {

@@ -1,0 +1,305 @@
+package blocks
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"warren.io/warren/runtime/mirror"
+)
+
+// A delta turns one index into another. It is a sequence of records.
+const (
+	recordRemove = iota + 1 // path
+	recordEntry             // metadata; a file has the blocks that its id had before
+	recordGroup             // of the last entry: number, a bit for each changed block, their hashes
+)
+
+// deltaWriter collects records in frames. After an error it writes nothing.
+type deltaWriter struct {
+	put     func(kind byte, payload []byte) error
+	records []byte
+	err     error
+}
+
+// writeDelta writes the difference between two indexes.
+func writeDelta(put func(kind byte, payload []byte) error, from, to *Index) error {
+	w := &deltaWriter{put: put}
+	for _, old := range from.Entries {
+		if to.Find(old.Path) == nil {
+			w.begin(recordRemove)
+			w.records = appendText(w.records, old.Path)
+		}
+	}
+	files := from.files()
+	for _, e := range to.Entries {
+		if old := from.Find(e.Path); old != nil && old.equal(e) {
+			continue
+		}
+		w.entry(e)
+		var had List
+		if old := files[e.id]; old != nil {
+			had = old.Blocks
+		}
+		for _, g := range slices.Backward(had.groups) {
+			if _, stays := e.Blocks.search(g.number); !stays {
+				w.group(g, group{number: g.number})
+			}
+		}
+		for _, g := range e.Blocks.groups {
+			w.group(had.group(g.number), g)
+		}
+	}
+	if w.err != nil {
+		return w.err
+	}
+	return put(frameDeltaEnd, w.records)
+}
+
+func (e *Entry) equal(o *Entry) bool { return e.id == o.id && e.Stamp == o.Stamp && e.sameContent(o) }
+
+// digest identifies an index.
+func (x *Index) digest() (sum Hash) {
+	h := sha256.New()
+	_ = writeDelta(func(_ byte, records []byte) error { // a hash does not fail
+		_, err := h.Write(records)
+		return err
+	}, &Index{}, x)
+	h.Sum(sum[:0])
+	return sum
+}
+
+func (w *deltaWriter) begin(kind byte, numbers ...uint64) {
+	if len(w.records) > 64<<10 {
+		if w.err == nil {
+			w.err = w.put(frameDelta, w.records)
+		}
+		w.records = w.records[:0]
+	}
+	w.records = appendNumbers(append(w.records, kind), numbers...)
+}
+
+func (w *deltaWriter) entry(e *Entry) {
+	w.begin(recordEntry, e.id, uint64(e.Mode), uint64(e.UID), uint64(e.GID), uint64(e.Size), e.Device,
+		uint64(e.Mtime.Sec), uint64(e.Mtime.Nsec), e.Stamp.Inode, e.Stamp.Version)
+	b := appendText(appendText(appendText(w.records, e.Path), e.Link), e.Target)
+	b = appendNumbers(b, uint64(len(e.Xattrs)))
+	for _, name := range slices.Sorted(maps.Keys(e.Xattrs)) {
+		b = appendText(appendText(b, name), e.Xattrs[name])
+	}
+	w.records = b
+}
+
+func parseEntry(m *mirror.Reader) *Entry {
+	e := &Entry{
+		id: m.Number(), Mode: uint32(m.Number()), UID: uint32(m.Number()), GID: uint32(m.Number()),
+		Size: int64(m.Number()), Device: m.Number(),
+		Mtime: Time{int64(m.Number()), int64(m.Number())}, Stamp: Stamp{m.Number(), m.Number()},
+		Path: m.Text(), Link: m.Text(), Target: m.Text(),
+	}
+	for n := m.Number(); n > 0 && m.Err == nil; n-- {
+		if e.Xattrs == nil {
+			e.Xattrs = map[string][]byte{}
+		}
+		name := m.Text()
+		e.Xattrs[name] = slices.Clone(m.Bytes())
+	}
+	return e
+}
+
+func (w *deltaWriter) group(old, now group) {
+	var changed uint64
+	count := max(len(old.hashes), len(now.hashes))
+	for i := range count {
+		changed |= flag(old.at(i) != now.at(i)) << i
+	}
+	if changed == 0 {
+		return
+	}
+	w.begin(recordGroup, uint64(now.number), changed)
+	for i := range count {
+		if h := now.at(i); h != old.at(i) {
+			w.records = appendText(w.records, h[:])
+		}
+	}
+}
+
+// builder applies deltas to an index, which it leaves as it is.
+type builder struct {
+	paths  map[string]*Entry
+	files  map[uint64]*Entry
+	owned  map[uint64]bool // files whose groups are not shared with that index
+	last   *Entry
+	memory int64 // that the present delta has added
+}
+
+func newBuilder(base *Index) *builder {
+	b := &builder{paths: map[string]*Entry{}, files: base.files(), owned: map[uint64]bool{}}
+	for _, e := range base.Entries {
+		b.paths[e.Path] = e
+	}
+	return b
+}
+
+// readDelta returns the index that a delta makes of base.
+func readDelta(in *frameReader, base *Index) (*Index, error) {
+	b := newBuilder(base)
+	if err := b.read(in); err != nil {
+		return nil, err
+	}
+	return b.index(), nil
+}
+
+func (b *builder) index() *Index {
+	return &Index{slices.SortedFunc(maps.Values(b.paths), func(a, b *Entry) int { return comparePaths(a.Path, b.Path) })}
+}
+
+// read applies one delta.
+func (b *builder) read(in *frameReader) error {
+	b.last, b.memory = nil, 0
+	limit := memoryLimit()
+	var replaced []*Entry
+	for ended := false; !ended; {
+		kind, m, err := in.get()
+		if err != nil {
+			return err
+		}
+		ended = kind == frameDeltaEnd
+		if !ended && kind != frameDelta {
+			return errInvalid
+		}
+		for len(m.Left) > 0 {
+			if old := b.record(m); old != nil {
+				replaced = append(replaced, old)
+			}
+			if b.memory > 2*limit { // the other side has only estimated it
+				return tooLarge(limit)
+			}
+		}
+		if m.Err != nil {
+			return m.Err
+		}
+	}
+	for _, old := range replaced { // only now is it known that they were not renamed
+		if b.files[old.id] == old {
+			delete(b.files, old.id)
+		}
+	}
+	return nil
+}
+
+// record applies a record, and returns the entry that it has replaced, if any.
+func (b *builder) record(m *mirror.Reader) (old *Entry) {
+	switch m.Number() {
+	case recordRemove:
+		path := m.Text()
+		old = b.paths[path]
+		delete(b.paths, path)
+	case recordEntry:
+		e := parseEntry(m)
+		if e.HasData() {
+			if had := b.files[e.id]; had != nil {
+				e.Blocks = had.Blocks
+			}
+			b.files[e.id] = e
+		}
+		old = b.paths[e.Path]
+		b.paths[e.Path], b.last = e, e
+		b.memory += e.memory()
+	case recordGroup:
+		b.group(m)
+	default:
+		m.Fail(errInvalid)
+	}
+	return old
+}
+
+func (b *builder) group(m *mirror.Reader) {
+	number, changed := m.Number(), m.Number()
+	if b.last == nil || !b.last.HasData() || number >= maxFileSize/groupSize {
+		m.Fail(errInvalid)
+		return
+	}
+	list := &b.last.Blocks
+	if !b.owned[b.last.id] {
+		list.groups = slices.Clone(list.groups)
+		b.owned[b.last.id] = true
+	}
+	var hashes [groupBlocks]Hash
+	copy(hashes[:], list.group(int64(number)).hashes)
+	count := 0
+	for i := range hashes {
+		if changed&(1<<i) != 0 {
+			hashes[i] = parseHash(m)
+		}
+		if hashes[i] != (Hash{}) {
+			count = i + 1
+		}
+	}
+	b.memory += int64(count) * blockMemory
+	g := group{number: int64(number), hashes: slices.Clone(hashes[:count])}
+	switch i, found := list.search(g.number); {
+	case found && count == 0:
+		list.groups = slices.Delete(list.groups, i, i+1)
+	case found:
+		list.groups[i] = g
+	case count > 0:
+		list.groups = slices.Insert(list.groups, i, g)
+	}
+}
+
+// validate checks that an index from another machine is a tree that can be created, with nothing outside of it.
+func (x *Index) validate() error {
+	if top := x.Find(""); top == nil || !top.Is(TypeDir) {
+		return fmt.Errorf("%w: the root is not a directory", errInvalid)
+	}
+	ids := map[uint64]bool{0: true}
+	for _, e := range x.Entries {
+		validID := e.id == 0
+		if e.HasData() {
+			validID = !ids[e.id]
+		}
+		ids[e.id] = true
+		if !validID || !x.validPath(e.Path) || !x.validContent(e) {
+			return fmt.Errorf("%w: entry %q", errInvalid, e.Path)
+		}
+	}
+	return nil
+}
+
+func split(path string) (dir, name string) {
+	i := strings.LastIndexByte(path, '/')
+	return path[:max(i, 0)], path[i+1:]
+}
+
+func (x *Index) validPath(path string) bool {
+	dir, name := split(path)
+	switch name {
+	case "", ".", "..":
+		return path == ""
+	}
+	if path[0] == '/' || len(name) > 255 || strings.ContainsRune(name, 0) {
+		return false
+	}
+	parent := x.Find(dir)
+	return parent != nil && parent.Is(TypeDir)
+}
+
+func (x *Index) validContent(e *Entry) bool {
+	if e.Link != "" {
+		first := x.Find(e.Link)
+		earlier := first != nil && first.Link == "" && comparePaths(e.Link, e.Path) < 0
+		return earlier && !e.Is(TypeDir) && first.Is(e.Mode&TypeMask)
+	}
+	if uint64(e.Mtime.Nsec) >= 1e9 || uint64(e.Size) > maxFileSize {
+		return false
+	}
+	if n := len(e.Blocks.groups); n > 0 {
+		last := e.Blocks.groups[n-1]
+		return last.number*groupBlocks+int64(len(last.hashes)) <= blockCount(e.Size)
+	}
+	types := []uint32{TypeFile, TypeDir, TypeSymlink, TypePipe, TypeSocket, TypeChar, TypeBlock}
+	return slices.Contains(types, e.Mode&TypeMask)
+}

@@ -1,0 +1,230 @@
+package blocks
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/mirror"
+)
+
+// listing is the metadata of a tree, compared with what the sink has. Reading its changed files makes it an index.
+type listing struct {
+	entries []*Entry
+	changed []*changedFile
+	dropped []uint64 // files that the sink has and the tree has not
+	same    bool     // all entries are as before, and were settled then
+	recent  bool     // some entries are too new to be settled
+	bytes   int64
+	began   time.Time
+	took    time.Duration
+}
+
+// changedFile is a regular file that has to be read.
+type changedFile struct {
+	*Entry
+	base      *Entry // what the sink has of it
+	allocated int64
+	clone     *os.File // to read instead
+}
+
+// skip leaves a file as the sink has it, for a later pass.
+func (f *changedFile) skip() {
+	f.Size = f.base.Size
+	f.Blocks = f.base.Blocks
+	f.Stamp.Version = 0
+}
+
+const (
+	// clockTick is longer than the steps in which the kernel's file times advance.
+	clockTick = 20 * time.Millisecond
+	// writeTime is how long after setting the ctime a direct write may still be on its way to the disk.
+	writeTime = time.Second
+)
+
+// boot is part of each version, because a power cut can keep a write and lose the time that goes with it.
+var boot = sync.OnceValue(func() uint64 {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	sum := sha256.Sum256(id)
+	return binary.LittleEndian.Uint64(sum[:])
+})
+
+// settled reports whether the next change of a file is certain to give it another ctime.
+func (c *capture) settled(ctime unix.Timespec, now time.Time) bool {
+	margin := clockTick
+	if c.Freeze != nil || c.live {
+		margin = writeTime
+	}
+	if ctime.Nsec == 0 { // the file system may count only seconds
+		margin += time.Second
+	}
+	changed := time.Unix(ctime.Unix())
+	return now.Sub(changed) > margin || time.Until(changed) > time.Minute // the clock was set back
+}
+
+// list walks the tree. It reads no data and writes nothing.
+func (c *capture) list(ctx context.Context) (*listing, error) {
+	l := &listing{began: time.Now(), same: true, entries: make([]*Entry, 0, len(c.index.Entries))}
+	firstNames := map[[2]uint64]string{}
+	var memory int64
+	err := mirror.Walk(ctx, c.Dir, func(found *mirror.Entry) error {
+		st, old := &found.Stat, c.index.Find(found.Path)
+		inode := [2]uint64{st.Dev, st.Ino}
+		e, err := c.describe(found, old, l)
+		if err != nil {
+			return err
+		}
+		if st.Nlink > 1 && !e.Is(TypeDir) {
+			e = l.asLink(e, old, firstNames[inode])
+			if e.Link == "" {
+				firstNames[inode] = e.Path
+			}
+		}
+		allocated := min(e.Size, st.Blocks*512)
+		if e != old && e.HasData() {
+			l.changed = append(l.changed, &changedFile{Entry: e, allocated: allocated})
+		}
+		l.entries = append(l.entries, e)
+		l.same = l.same && e == old
+		l.bytes += e.Size
+		memory += e.memory() + allocated/Size*blockMemory
+		if memory > c.limit {
+			return tooLarge(c.limit)
+		}
+		return nil
+	}, nil)
+	if err != nil {
+		return nil, err
+	}
+	l.same = l.same && len(l.entries) == len(c.index.Entries)
+	if !l.same {
+		c.match(l)
+	}
+	l.took = time.Since(l.began)
+	return l, nil
+}
+
+// asLink returns the entry for a further name of the file at first, or e if there is no such file.
+func (l *listing) asLink(e, old *Entry, first string) *Entry {
+	if first == "" || !(&Index{l.entries}).Find(first).Is(e.Mode&TypeMask) { // the inode may have been reused
+		return e
+	}
+	link := &Entry{Path: e.Path, Mode: e.Mode, Link: first}
+	if old != nil && old.sameMetadata(link) {
+		return old
+	}
+	return link
+}
+
+// describe returns the entry for a name, without blocks. It returns old if that is certain to be up to date.
+func (c *capture) describe(found *mirror.Entry, old *Entry, l *listing) (_ *Entry, err error) {
+	st := &found.Stat
+	stamp := Stamp{Inode: st.Ino, Version: uint64(st.Ctim.Nano()) ^ boot()}
+	mtime := Time{st.Mtim.Sec, st.Mtim.Nsec}
+	var size int64
+	if found.Is(TypeFile) {
+		size = st.Size
+	}
+	if old != nil && old.Link == "" && old.Stamp == stamp {
+		if old.Mode == st.Mode && old.Size == size && old.Mtime == mtime {
+			return old, nil
+		}
+	}
+	e := &Entry{Path: found.Path, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Mtime: mtime, Size: size, Stamp: stamp}
+	if !c.settled(st.Ctim, l.began) {
+		e.Stamp.Version = 0
+		l.recent = true
+	}
+	switch e.Mode & TypeMask {
+	case TypeFile:
+		if c.fsType == unix.TMPFS_MAGIC { // its pages are never written back, so writes to a mapping go unnoticed
+			e.Stamp.Version = 0
+		}
+	case TypeBlock, TypeChar:
+		e.Device = st.Rdev
+	case TypeSymlink:
+		e.Target, err = found.Target()
+	}
+	if err == nil {
+		e.Xattrs, err = found.Xattrs()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read /%s: %w", e.Path, err)
+	}
+	return e, nil
+}
+
+// match finds what the sink has of each changed file: the same inode under any name, or else the same path.
+// A wrong match only costs traffic, since all blocks are compared.
+func (c *capture) match(l *listing) {
+	free, byInode := map[*Entry]bool{}, map[uint64]*Entry{}
+	now := &Index{l.entries}
+	for _, entries := range [][]*Entry{c.index.Entries, c.partial} {
+		for _, old := range entries {
+			if old.HasData() && now.Find(old.Path) != old {
+				free[old] = true
+				byInode[old.Stamp.Inode] = old
+			}
+		}
+	}
+	take := func(f *changedFile, old *Entry) {
+		if f.base == nil && free[old] {
+			f.base = old
+			delete(free, old)
+		}
+	}
+	if c.inodesKept(l) {
+		for _, f := range l.changed {
+			take(f, byInode[f.Stamp.Inode])
+		}
+	}
+	nothing := &Entry{}
+	for _, f := range l.changed {
+		take(f, c.index.Find(f.Path))
+		if f.base != nil {
+			f.id = f.base.id
+			continue
+		}
+		c.lastID++
+		f.base, f.id = nothing, c.lastID
+	}
+	for old := range free {
+		l.dropped = append(l.dropped, old.id)
+	}
+}
+
+// inodesKept reports false if the tree was copied or restored since the base, which makes equal inodes a coincidence.
+func (c *capture) inodesKept(l *listing) bool {
+	top := c.index.Find("")
+	return top == nil || top.Stamp.Inode == 0 || top.Stamp.Inode == l.entries[0].Stamp.Inode
+}
+
+// blockMemory is what a block takes in an index.
+const blockMemory = 41
+
+// memory estimates what an entry takes in an index, without its blocks.
+func (e *Entry) memory() int64 {
+	n := 300 + len(e.Path) + len(e.Link) + len(e.Target)
+	for name, value := range e.Xattrs {
+		n += 200 + len(name) + len(value)
+	}
+	return int64(n)
+}
+
+// memoryLimit returns the most that an index may take on this machine.
+func memoryLimit() int64 {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // it fails only for a bad pointer
+	return int64(info.Totalram) * int64(info.Unit) / 8
+}
+
+func tooLarge(limit int64) error {
+	return fmt.Errorf("%w, which is enough for about %d GiB or %d thousand files; split the volume or add memory",
+		ErrTooLarge, limit/blockMemory*Size>>30, limit/350_000)
+}

@@ -1,0 +1,249 @@
+package blocks
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"hash/maphash"
+	"io"
+	"math/bits"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/mirror"
+)
+
+// errUnstable means that the tree changed while it should have had no writers.
+var errUnstable = errors.New("a process that is not one of the volume's tasks is changing its files")
+
+// readMode says who else is at work on the files that are read.
+type readMode int
+
+const (
+	readLive   readMode = iota // writers are running
+	readFrozen                 // writers are waiting
+	readStill                  // there are none
+)
+
+const maxWorkers = 4
+
+var buffers = sync.Pool{New: func() any { return new([groupSize]byte) }}
+
+// job is the work on one group of a file. A job without blocks closes the file.
+type job struct {
+	file    *changedFile
+	from    *os.File
+	present uint64 // a bit for each block that is not a hole
+	old     group
+	done    chan struct{}
+
+	buffer *[groupSize]byte
+	result group
+	took   time.Duration
+	err    error
+}
+
+// length returns the number of bytes from the start of the group to the end of its last block.
+func (j *job) length() int {
+	return int(min(int64(bits.Len64(j.present))*Size, j.file.Size-j.old.number*groupSize))
+}
+
+func (j *job) block(i int) []byte { return j.buffer[i*Size : min((i+1)*Size, j.length())] }
+
+// read fills in the blocks of files, hashing in parallel, and hands those that have changed to sink in order.
+func (c *capture) read(ctx context.Context, files []*changedFile, mode readMode, sink Sink) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	workers := min(runtime.GOMAXPROCS(0), maxWorkers)
+	work, ordered := make(chan *job, 2*workers), make(chan *job, 2*workers)
+	for range workers {
+		go func() {
+			h := hasher{hmac.New(sha256.New, c.Key[:])}
+			for j := range work {
+				h.run(j)
+			}
+		}()
+	}
+	go func() {
+		defer close(ordered)
+		defer close(work)
+		err := c.plan(ctx, files, mode, func(j *job) {
+			ordered <- j
+			if j.present != 0 {
+				work <- j
+			}
+		})
+		if err != nil {
+			cancel(err)
+		}
+	}()
+	var busy time.Duration
+	before := c.stats.Read
+	for j := range ordered {
+		if j.present == 0 {
+			j.from.Close()
+			continue
+		}
+		<-j.done
+		busy += j.took
+		if ctx.Err() == nil {
+			if err := c.collect(j, sink); err != nil {
+				cancel(err)
+			}
+		}
+		buffers.Put(j.buffer)
+	}
+	if read := c.stats.Read - before; read >= groupSize {
+		c.perByte = float64(busy) / float64(workers) / float64(read)
+	}
+	return context.Cause(ctx)
+}
+
+// plan opens the files and divides them into jobs.
+func (c *capture) plan(ctx context.Context, files []*changedFile, mode readMode, emit func(*job)) error {
+	top, err := openRoot(c.Dir)
+	if err != nil {
+		return err
+	}
+	defer top.close()
+	for _, f := range files {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		from, err := c.open(top, f, mode)
+		switch {
+		case isGone(err) && mode == readLive:
+			f.skip()
+		case isGone(err):
+			return fmt.Errorf("read /%s: %w", f.Path, errUnstable)
+		case err != nil:
+			return fmt.Errorf("read /%s: %w", f.Path, err)
+		default:
+			planFile(ctx, f, from, emit)
+			emit(&job{from: from})
+		}
+	}
+	return nil
+}
+
+// open opens a file for reading, and makes sure that its stamp holds.
+// A dirty page of a mapping can be written again without a change of times, until the kernel has written it back.
+func (c *capture) open(top *root, f *changedFile, mode readMode) (*os.File, error) {
+	if f.clone != nil {
+		return f.clone, nil
+	}
+	from, err := top.open(f.Path, unix.O_RDONLY, f.Stamp.Inode)
+	if err != nil {
+		return nil, err
+	}
+	if mode == readFrozen { // there is no time to wait for the disk
+		f.Stamp.Version = 0
+	}
+	if f.Stamp.Version != 0 && c.writeBack(int(from.Fd())) != nil {
+		f.Stamp.Version = 0
+	}
+	return from, nil
+}
+
+// writeBack cleans the dirty pages of a file, without a commit of the journal where that is known to work.
+func (c *capture) writeBack(fd int) error {
+	if c.fsType == unix.EXT4_SUPER_MAGIC || c.fsType == unix.XFS_SUPER_MAGIC {
+		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+	}
+	return unix.Fdatasync(fd)
+}
+
+func planFile(ctx context.Context, f *changedFile, from *os.File, emit func(*job)) {
+	var j *job
+	for n := int64(0); n < blockCount(f.Size) && ctx.Err() == nil; {
+		start, end := mirror.NextData(int(from.Fd()), n*Size, f.Size)
+		if start == f.Size {
+			break
+		}
+		for n = start / Size; n < blockCount(max(end, start+1)) && ctx.Err() == nil; n++ {
+			if j != nil && j.old.number != n/groupBlocks {
+				emit(j)
+				j = nil
+			}
+			if j == nil {
+				j = &job{file: f, from: from, old: f.base.Blocks.group(n / groupBlocks), done: make(chan struct{})}
+			}
+			j.present |= 1 << (n % groupBlocks)
+		}
+	}
+	if j != nil {
+		emit(j)
+	}
+}
+
+func blockCount(size int64) int64 { return int64((uint64(size) + Size - 1) / Size) }
+
+// collect adds the result of a job to its file.
+func (c *capture) collect(j *job, sink Sink) error {
+	if j.err != nil {
+		return j.err
+	}
+	f := j.file
+	f.Blocks.groups = append(f.Blocks.groups, j.result)
+	c.stats.Read += int64(j.length())
+	for i, h := range j.result.hashes {
+		if h == (Hash{}) || h == j.old.at(i) {
+			continue
+		}
+		number := j.old.number*groupBlocks + int64(i)
+		if err := sink(Block{Number: number, Hash: h, Data: j.block(i), file: f.id, inode: f.Stamp.Inode}); err != nil {
+			return err
+		}
+	}
+	return c.tick()
+}
+
+// hasher hashes blocks. Most blocks of a busy file are unchanged, and SHA-256 is slow on small processors.
+// So it keeps a block's hash if a fast checksum, whose seed never leaves the process, is the same as before.
+type hasher struct{ mac hash.Hash }
+
+var checkSeed = maphash.MakeSeed()
+
+func (h hasher) run(j *job) {
+	defer close(j.done)
+	began := time.Now()
+	j.buffer = buffers.Get().(*[groupSize]byte)
+	data := j.buffer[:j.length()]
+	n, err := j.from.ReadAt(data, j.old.number*groupSize)
+	if err != nil && !errors.Is(err, io.EOF) {
+		j.err = err
+		return
+	}
+	clear(data[n:]) // the file has shrunk, which the next pass will notice
+	count := bits.Len64(j.present)
+	g := group{number: j.old.number, hashes: make([]Hash, count), checks: make([]uint64, count)}
+	for i := range count {
+		if j.present&(1<<i) == 0 {
+			continue
+		}
+		g.checks[i] = max(1, maphash.Bytes(checkSeed, j.block(i)))
+		if i < len(j.old.checks) && g.checks[i] == j.old.checks[i] {
+			g.hashes[i] = j.old.hashes[i]
+			continue
+		}
+		h.mac.Reset()
+		h.mac.Write(j.block(i))
+		h.mac.Sum(g.hashes[i][:0])
+	}
+	if slices.Equal(g.hashes, j.old.hashes) {
+		g.hashes = j.old.hashes
+	}
+	if slices.Equal(g.checks, j.old.checks) {
+		g.checks = j.old.checks
+	}
+	j.result = g
+	j.took = time.Since(began)
+}

@@ -1,0 +1,103 @@
+//go:build linux
+
+package reflink
+
+import (
+	"math"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// From linux/fiemap.h.
+const (
+	ioctlFiemap = 0xc020660b
+	flagSync    = 0x1
+
+	extentLast      = 0x1
+	extentEncoded   = 0x8
+	extentUnwritten = 0x800
+	extentMerged    = 0x1000
+	extentShared    = 0x2000
+)
+
+type fiemap struct {
+	start, length           uint64
+	flags, mapped, count, _ uint32
+	extents                 [512]fiemapExtent
+}
+
+type fiemapExtent struct {
+	logical, physical, length int64
+	_                         [2]uint64
+	flags                     uint32
+	_                         [3]uint32
+}
+
+// extent is a part of a file that lies in one place. A hole counts as an unwritten extent.
+type extent struct {
+	start, end, physical int64
+	flags                uint32
+}
+
+// sharedWith reports whether two extents are certain to have the same content where they overlap.
+func (a extent) sharedWith(b extent) bool {
+	if a.flags != b.flags {
+		return false
+	}
+	switch a.flags {
+	case 0:
+		return a.physical-a.start == b.physical-b.start
+	case extentUnwritten:
+		return true
+	case extentEncoded: // offsets within compressed data mean nothing
+		return a == b
+	}
+	return false
+}
+
+// extents lists the extents of a file in order, after it has written the file's dirty pages.
+type extents struct {
+	fd        int
+	blockSize int64
+	request   fiemap
+	left      []fiemapExtent
+	ended     bool
+}
+
+// at returns the extent at an offset. The first offset is 0, and each one is larger than the one before.
+func (x *extents) at(offset int64) (extent, error) {
+	for !x.ended {
+		if len(x.left) == 0 {
+			if err := x.fetch(offset); err != nil {
+				return extent{}, err
+			}
+			continue
+		}
+		e := x.left[0]
+		if e.logical > offset {
+			return extent{start: offset, end: e.logical, flags: extentUnwritten}, nil
+		}
+		end := (e.logical + e.length + x.blockSize - 1) / x.blockSize * x.blockSize
+		if end > offset {
+			return extent{e.logical, end, e.physical, e.flags &^ (extentLast | extentMerged | extentShared)}, nil
+		}
+		x.left = x.left[1:]
+		x.ended = e.flags&extentLast != 0
+	}
+	return extent{start: offset, end: math.MaxInt64, flags: extentUnwritten}, nil
+}
+
+func (x *extents) fetch(offset int64) error {
+	r := &x.request
+	*r = fiemap{start: uint64(offset), length: uint64(math.MaxInt64 - offset), count: uint32(len(r.extents))}
+	if offset == 0 {
+		r.flags = flagSync
+	}
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(x.fd), ioctlFiemap, uintptr(unsafe.Pointer(r))); errno != 0 {
+		return errno
+	}
+	x.left = r.extents[:r.mapped]
+	x.ended = r.mapped == 0
+	return nil
+}

@@ -1,0 +1,101 @@
+//go:build linux
+
+// Package reflink keeps the clone of a file up to date on file systems whose files can share blocks.
+//
+// Cloning takes time for each extent, and a database can have hundreds of thousands. Listing them is much cheaper.
+// A shared block is never overwritten, so where a file and its clone still use the same blocks, nothing has changed.
+package reflink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// minSize is the size below which a file is cloned whole.
+	minSize = 256 << 10
+	// maxRange is roughly the most that is cloned in one call, during which writers of the file wait.
+	maxRange = 4 << 20
+)
+
+// Update makes the file to a clone of from. If from is written meanwhile, the clone is only a basis for the next call.
+// After an error, to has its former size and any content.
+func Update(ctx context.Context, to, from int) error {
+	var source, clone unix.Stat_t
+	var fs unix.Statfs_t
+	if err := errors.Join(unix.Fstat(from, &source), unix.Fstat(to, &clone), unix.Fstatfs(from, &fs)); err != nil {
+		return err
+	}
+	btrfs := fs.Type == unix.BTRFS_SUPER_MAGIC
+	listsExtents := btrfs || fs.Type == unix.XFS_SUPER_MAGIC
+	if !listsExtents || source.Dev != clone.Dev || source.Size < minSize {
+		if clone.Size > source.Size {
+			if err := unix.Ftruncate(to, source.Size); err != nil {
+				return err
+			}
+		}
+		return unix.IoctlFileClone(to, from)
+	}
+	if btrfs && clone.Size > 0 && btrfsListsStaleExtents() {
+		if err := unix.Syncfs(from); err != nil {
+			return err
+		}
+	}
+	size := source.Size
+	err := update(ctx, to, from, size, fs.Bsize)
+	shrunk := errors.Is(err, unix.EINVAL) && unix.Fstat(from, &source) == nil && source.Size < size
+	if err == nil || shrunk {
+		return nil
+	}
+	return errors.Join(err, unix.Ftruncate(to, clone.Size))
+}
+
+// btrfsListsStaleExtents reports whether FIEMAP_FLAG_SYNC may return before Btrfs has recorded the new extents.
+var btrfsListsStaleExtents = sync.OnceValue(func() bool {
+	var name unix.Utsname
+	var major, minor int
+	if unix.Uname(&name) == nil {
+		_, _ = fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
+	}
+	return major < 6 || major == 6 && minor < 9
+})
+
+func update(ctx context.Context, to, from int, size, blockSize int64) error {
+	clone := func(at, length int64) error {
+		r := unix.FileCloneRange{Src_fd: int64(from), Src_offset: uint64(at), Dest_offset: uint64(at)}
+		r.Src_length = uint64(length)
+		return unix.IoctlFileCloneRange(to, &r)
+	}
+	end := size - size%blockSize // a partial block can be cloned only as the end of both files
+	if err := unix.Ftruncate(to, end); err != nil {
+		return err
+	}
+	source, target := &extents{fd: from, blockSize: blockSize}, &extents{fd: to, blockSize: blockSize}
+	var done, at int64 // all between them differs
+	for at < end {
+		a, errA := source.at(at)
+		b, errB := target.at(at)
+		if err := errors.Join(errA, errB, ctx.Err()); err != nil {
+			return err
+		}
+		next, same := min(a.end, b.end, end), a.sharedWith(b)
+		if at > done && (same || at-done >= maxRange) {
+			if err := clone(done, at-done); err != nil {
+				return err
+			}
+			done = at
+		}
+		if same {
+			done = next
+		}
+		at = next
+	}
+	if done == size {
+		return nil
+	}
+	return clone(done, 0) // up to the end of the file
+}
