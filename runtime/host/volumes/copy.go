@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/blocks"
 	"warren.io/warren/runtime/mirror"
 )
 
@@ -70,8 +70,11 @@ const (
 	shortCopy = 50 * time.Millisecond
 )
 
-// copy copies data that tasks may be writing to: in passes until little is left to do, and the rest while they are frozen. Where files can share
-// their data on disk nothing has to be copied, and one pass does everything.
+// maxSnapshotPause is just below the freezer's own limit. It is so long because users rely on snapshots that need it.
+var maxSnapshotPause = 53 * time.Second
+
+// copy copies data that tasks may be writing to: in passes until little is left to do, and the rest while they are
+// frozen. Where files can share their data on disk, the passes only clone what has changed.
 func (s *Snapshots) copy(ctx context.Context, id, from, tmp string, progress func(int64)) (size int64, still time.Duration, err error) {
 	to, shares := filepath.Join(tmp, contentDir), mirror.CanReflink(from, tmp)
 	if !shares {
@@ -92,59 +95,53 @@ func (s *Snapshots) copy(ctx context.Context, id, from, tmp string, progress fun
 	if err != nil {
 		return 0, 0, err
 	}
-	if len(writers) > 0 && shares { // some files may not support it, like those with chattr +C on Btrfs, and must not be copied while tasks are frozen
-		found, err := mirror.Pass(ctx, from, to, o)
-		if err != nil {
+	tooLong, pauses := &blocks.PauseError{Limit: maxSnapshotPause}, s.pausesOf(id)
+	var last mirror.Stats
+	if len(writers) > 0 {
+		var took time.Duration
+		if last, took, err = preCopy(ctx, from, to, o); err != nil {
 			return 0, 0, err
 		}
-		shares = found.Written == 0
+		tooLong.Reflinks = shares && last.Read == 0 // files with chattr +C on Btrfs cannot be cloned
+		// That pass had to sync, and to share the disk with the tasks, so the last one may be much faster.
+		if took > 3*tooLong.Limit || !pauses.Allow(tooLong.Limit, last.Read) {
+			return 0, 0, tooLong
+		}
 	}
 	if len(writers) > 0 && shares {
 		if err := mirror.Sync(from); err != nil { // only data on disk can be shared
 			return 0, 0, err
 		}
 	}
-	if len(writers) > 0 && !shares {
-		if err := preCopy(ctx, from, to, o); err != nil {
-			return 0, 0, err
-		}
-	}
-	// Nobody starts to use the volume meanwhile.
-	x := s.store.volume(id)
-	x.mu.Lock()
-	defer x.mu.Unlock()
 	o.Last = true
-	for {
-		if writers, err = s.tasks.Writers(from); err != nil {
-			return 0, 0, err
-		}
-		still, err = s.tasks.WhileFrozen(ctx, writers, func(ctx context.Context) error {
-			found, err := mirror.Pass(ctx, from, to, o)
-			size = found.Bytes
-			return err
-		})
-		if err != nil {
-			return 0, 0, err
-		}
-		// A task that was about to start already had the directory.
-		if now, err := s.tasks.Writers(from); err != nil || !slices.ContainsFunc(now, func(t string) bool { return !slices.Contains(writers, t) }) {
-			return size, still, err
-		}
+	lastPass := func(ctx context.Context) error {
+		found, err := mirror.Pass(ctx, from, to, o)
+		size = found.Bytes
+		return err
 	}
+	still, err = s.withWriters(id, from, func(writers []string) (time.Duration, error) {
+		freeze := func(ctx context.Context, work func(context.Context) error) (time.Duration, error) {
+			return s.tasks.WhileFrozen(ctx, writers, work)
+		}
+		if len(writers) == 0 { // nobody waits, however long it takes
+			return freeze(ctx, lastPass)
+		}
+		return tooLong.Freeze(ctx, freeze, lastPass)
+	})
+	pauses.Record(tooLong.Limit, last.Read, err)
+	return size, still, err
 }
 
-// preCopy makes passes until little is left to do, or until they no longer get shorter.
-func preCopy(ctx context.Context, from, to string, o mirror.Options) error {
-	for n, before := 0, time.Duration(1<<62); n < maxPasses; n++ {
+// preCopy makes passes until little is left to do, or until they no longer get shorter. It describes the last one.
+func preCopy(ctx context.Context, from, to string, o mirror.Options) (last mirror.Stats, took time.Duration, err error) {
+	for n, before := 0, time.Duration(1<<60); n < maxPasses; n++ {
 		began := time.Now()
-		if _, err := mirror.Pass(ctx, from, to, o); err != nil {
-			return err
-		}
-		took := time.Since(began)
-		if took < shortCopy || took > before*3/4 {
+		last, err = mirror.Pass(ctx, from, to, o)
+		took = time.Since(began)
+		if err != nil || took < shortCopy || took > before*3/4 {
 			break
 		}
 		before = took
 	}
-	return nil
+	return last, took, err
 }

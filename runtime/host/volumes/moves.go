@@ -14,7 +14,7 @@ import (
 
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/mirror"
+	"warren.io/warren/runtime/internal/blocks"
 )
 
 // The data of a volume on its way to another node:
@@ -31,6 +31,7 @@ const (
 type freezeState struct {
 	frozen     int64
 	frozenRead bool
+	outgoing   *blocks.Sender // nil unless a move has begun
 }
 
 // Source connects to Send on the node that has the data of a volume.
@@ -49,8 +50,18 @@ func (k *Store) Send(ctx context.Context, v host.Volume, conn io.ReadWriter) err
 	if made, err := k.exists(v, k.volume(v.ID())); err != nil || !made {
 		return errors.Join(err, fmt.Errorf("send volume %s: %w here", v.Name, host.ErrNotFound))
 	}
-	_, err := mirror.Send(ctx, k.path(v.ID()), conn)
-	return err
+	return sendPass(ctx, k.path(v.ID()), conn, k.moveSender(v.ID()))
+}
+
+// moveSender returns the sender for the passes of a move. With its index, the last pass hashes only what has changed.
+func (k *Store) moveSender(id string) *blocks.Sender {
+	x := k.volume(id)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if x.outgoing == nil {
+		x.outgoing = &blocks.Sender{}
+	}
+	return x.outgoing
 }
 
 // frozenTurn returns the turn for which tasks may not write a volume, 0 if they may. A later turn ends it.
@@ -86,6 +97,7 @@ func (k *Store) frozenTurn(v host.Volume, x *volume) (int64, error) {
 			return x.frozen, err
 		}
 		x.frozen = 0
+		x.outgoing = nil
 	}
 	return x.frozen, nil
 }
@@ -152,6 +164,7 @@ func (k *Store) clearCopy(v host.Volume, x *volume) (s host.VolumeState) {
 	}
 	k.mu.Lock()
 	x.hadData, x.usage, x.copy = false, usage{}, incoming{}
+	x.outgoing = nil
 	k.mu.Unlock()
 	if left {
 		go k.sweep()
@@ -171,7 +184,7 @@ type incoming struct {
 	failed  int // passes in a row
 	pass    int
 	took    time.Duration // by the previous pass
-	stats   mirror.Stats
+	copied  int64
 	problem string
 	again   time.Time
 }
@@ -218,7 +231,7 @@ func (k *Store) fetch(v host.Volume, x *volume) host.VolumeState {
 		c.pass++
 		go k.runPass(ctx, v, x, k.source)
 	}
-	return host.VolumeState{Near: c.near || c.done, Done: c.done, Copied: c.stats.Bytes, Pass: c.pass, Problem: c.problem}
+	return host.VolumeState{Near: c.near || c.done, Done: c.done, Copied: c.copied, Pass: c.pass, Problem: c.problem}
 }
 
 // runPass makes one pass over the data.
@@ -255,29 +268,21 @@ func (k *Store) receive(ctx context.Context, v host.Volume, x *volume, from Sour
 	if err := k.prepareCopy(v, top); err != nil {
 		return err
 	}
-	conn, err := from(ctx, v.Name)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	release := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer release()
 	told := time.Now()
-	stats, err := mirror.Copy{Dir: filepath.Join(top, contentDir), Notes: filepath.Join(top, notesDir)}.Receive(ctx, conn, mirror.Options{
-		Last: v.Move == host.MoveFinish,
-		Progress: func(s mirror.Stats) {
+	err := movePass{
+		top:  top,
+		last: v.Move == host.MoveFinish,
+		dial: func() (io.ReadWriteCloser, error) { return from(ctx, v.Name) },
+		progress: func(copied int64) {
 			k.mu.Lock()
-			x.copy.stats = s
+			x.copy.copied = copied
 			k.mu.Unlock()
 			if time.Since(told) > 2*time.Second {
 				told = time.Now()
 				k.Notify()
 			}
 		},
-	})
-	k.mu.Lock()
-	x.copy.stats = stats
-	k.mu.Unlock()
+	}.run(ctx)
 	if err != nil || v.Move != host.MoveFinish {
 		return err
 	}

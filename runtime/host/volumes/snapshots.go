@@ -37,8 +37,9 @@ type Tasks interface {
 //	DATA_DIR/volumes/snapshots/db-17/NAME/snapshot.json
 //	DATA_DIR/volumes/snapshots/db-17/NAME/data
 type Snapshots struct {
-	store *Store
-	tasks Tasks
+	store  *Store
+	tasks  Tasks
+	pauses sync.Map // a *blocks.Pauses by the ID of a volume
 
 	mu        sync.Mutex
 	busy      map[string]bool      // by the ID of a volume

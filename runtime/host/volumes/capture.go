@@ -1,0 +1,88 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/blocks"
+)
+
+// Capture finds the blocks of a volume that differ from a base, as blocks.Tree.Capture does.
+// It holds the volume's lock only while the tasks are frozen, so a slow sink holds up nothing else.
+func (s *Snapshots) Capture(ctx context.Context, id string, o blocks.Options) (blocks.Result, error) {
+	dir, err := s.data(id)
+	if err != nil {
+		return blocks.Result{}, err
+	}
+	held, err := os.Open(dir) // keeps its inode number from being reused
+	if err != nil {
+		return blocks.Result{}, err
+	}
+	defer held.Close()
+	tree := blocks.Tree{
+		Dir:     dir,
+		Scratch: s.store.dir,
+		Reserve: func(n int64) error { return CheckWrite(int(n), s.store.dir) },
+		Pauses:  s.pausesOf(id),
+		Freeze: func(ctx context.Context, work func(context.Context) error) (time.Duration, error) {
+			return s.withWriters(id, dir, func(writers []string) (time.Duration, error) {
+				if err := checkInPlace(id, held); err != nil {
+					return 0, err
+				}
+				return s.tasks.WhileFrozen(ctx, writers, work)
+			})
+		},
+	}
+	if own, _ := onOtherDisk(s.store.dir, dir); own { // clones must be on the volume's disk; they have no names
+		tree.Scratch = dir
+		tree.Reserve = func(n int64) error { return CheckWrite(int(n), dir) }
+	}
+	result, err := tree.Capture(ctx, o)
+	if err := checkInPlace(id, held); err != nil {
+		return blocks.Result{}, err
+	}
+	return result, err
+}
+
+// checkInPlace returns an error if an open directory is no longer the data of a volume, as after a restore.
+func checkInPlace(id string, held *os.File) error {
+	was, err := held.Stat()
+	if err != nil {
+		return err
+	}
+	if now, err := os.Stat(held.Name()); err != nil || !os.SameFile(was, now) {
+		return fmt.Errorf("%w: the data of volume %s was replaced while it was being read", host.ErrNotReady, nameOf(id))
+	}
+	return nil
+}
+
+func (s *Snapshots) pausesOf(id string) *blocks.Pauses {
+	pauses, _ := s.pauses.LoadOrStore(id, &blocks.Pauses{})
+	return pauses.(*blocks.Pauses)
+}
+
+// withWriters calls freeze with all tasks that can write to a volume, while no other one can start to use it.
+func (s *Snapshots) withWriters(id, dir string, freeze func([]string) (time.Duration, error)) (time.Duration, error) {
+	x := s.store.volume(id)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for {
+		writers, err := s.tasks.Writers(dir)
+		if err != nil {
+			return 0, err
+		}
+		pause, err := freeze(writers)
+		if err != nil {
+			return pause, err
+		}
+		// A task that was about to start already had the directory.
+		now, err := s.tasks.Writers(dir)
+		if err != nil || !slices.ContainsFunc(now, func(t string) bool { return !slices.Contains(writers, t) }) {
+			return pause, err
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package volumes
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/mirror"
+)
+
+// needsMirror reports whether a move has to continue with the protocol of release 0.2.1, which is package mirror's.
+// That keeps no index in memory and no journal on disk, so it also moves the volumes that have no room for these.
+func needsMirror(err error) bool {
+	return errors.Is(err, blocks.ErrProtocol) || errors.Is(err, blocks.ErrTooLarge) || errors.Is(err, unix.ENOSPC)
+}
+
+// beganWithMirror reports whether the notes are mirror's. A change of protocol would read the whole copy again.
+func (p movePass) beganWithMirror() bool {
+	_, err := os.Stat(filepath.Join(p.top, notesDir, "seed"))
+	return err == nil
+}
+
+func (p movePass) receiveMirror(ctx context.Context, conn io.ReadWriter) error {
+	r := p.replica()
+	o := mirror.Options{Last: p.last, Progress: func(s mirror.Stats) { p.progress(s.Bytes) }}
+	stats, err := mirror.Copy{Dir: r.Dir, Notes: r.Notes}.Receive(ctx, conn, o)
+	p.progress(stats.Bytes)
+	return err
+}
+
+// serveMirror serves a pass if the other side speaks mirror's protocol. Otherwise it returns the connection, unread.
+func serveMirror(ctx context.Context, dir string, conn io.ReadWriter) (_ io.ReadWriter, served bool, err error) {
+	greeting := make([]byte, len(blocks.Greeting))
+	if _, err := io.ReadFull(conn, greeting); err != nil {
+		return nil, false, err
+	}
+	conn = struct {
+		io.Reader
+		io.Writer
+	}{io.MultiReader(bytes.NewReader(greeting), conn), conn}
+	if string(greeting) == blocks.Greeting {
+		return conn, false, nil
+	}
+	_, err = mirror.Send(ctx, dir, conn)
+	return nil, true, err
+}
