@@ -204,5 +204,7 @@ func (p person) keepsRole(ctx context.Context, n *v1.Node, guard store.Revision)
 	if guard == store.Any {
 		guard = o.Meta().Revision
 	}
-	return o.(*v1.Node).Spec.Role == n.Spec.Role, guard, nil
+	was := o.(*v1.Node).Spec
+	keepsMode := n.Spec.ManagerMode == "" || n.Spec.ManagerMode == was.ManagerMode
+	return was.Role == n.Spec.Role && keepsMode, guard, nil
 }
