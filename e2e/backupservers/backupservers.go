@@ -27,7 +27,7 @@ type Server struct {
 	URL         string
 	Address     string // HOST:PORT
 	Credentials map[string][]byte
-	// Dir has the objects as files, except with SeaweedFS.
+	// Dir has the objects as files, except with SeaweedFS. rclone notices new and removed ones only after minutes.
 	Dir string
 	// Password logs in to an SFTP server, as the key in the credentials does.
 	Password string
@@ -52,7 +52,7 @@ func S3(t *testing.T, dir string) Server {
 	s := newS3(freePorts(t, 1)[0])
 	s.Dir = filepath.Join(dir, "backups", "shop")
 	must(t, os.MkdirAll(filepath.Dir(s.Dir), 0o700))
-	start(t, nil, "rclone", "serve", "s3", dir, "--addr", s.Address, "--config", "", "--dir-cache-time", "0s",
+	start(t, nil, "rclone", "serve", "s3", dir, "--addr", s.Address, "--config", "",
 		"--auth-key", fmt.Sprintf("%s,%s", s.Credentials["accessKeyID"], s.Credentials["secretAccessKey"]))
 	await(t, http.MethodGet, s.Address)
 	return s
