@@ -1,0 +1,84 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// CheckSurvivors fails if a machine answers at the address of a node that the plan replaces. A node runs its tasks
+// without managers, so it would be a second writer, with newer data. Silence proves nothing, and gets a warning.
+func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Context, address string) bool) error {
+	replaced := p.replaced()
+	var probes sync.WaitGroup
+	var alive sync.Map
+	names := append([]string{p.machine.Node}, replaced...)
+	for _, name := range names {
+		n := p.node(name)
+		if n == nil || slices.Contains(p.options.LostNodes, name) {
+			continue
+		}
+		for _, address := range append([]string{n.Status.Address}, n.Status.Endpoints...) {
+			probes.Go(func() {
+				if address != "" && answers(ctx, address) {
+					alive.Store(name, address)
+				}
+			})
+		}
+	}
+	probes.Wait()
+	var problems []error
+	for _, name := range names {
+		address, ok := alive.Load(name)
+		if !ok {
+			continue
+		}
+		keep := when(name != p.machine.Node, "--keep-node "+name+" to leave it its volumes, ")
+		problems = append(problems, fmt.Errorf("a machine answers at %s, so node %s may still run with newer data\n"+
+			"try: %s--lost-node %[2]s if that is another machine, or switch it off", address, name, keep))
+	}
+	if len(replaced) > 0 {
+		p.warn("the volumes of %s come to this machine; a node that has survived keeps its data, but runs its tasks "+
+			"until it reaches this manager", strings.Join(replaced, ", "))
+	}
+	return errors.Join(append(problems, ctx.Err())...)
+}
+
+const probeTimeout = 2 * time.Second
+
+// Answers reports whether another machine is at a HOST:PORT. Workers have no open port, so a refusal counts, too.
+func Answers(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	dialer := net.Dialer{Control: func(_, resolved string, _ syscall.RawConn) error {
+		if isOwn(resolved) {
+			return errors.ErrUnsupported
+		}
+		return nil
+	}}
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return errors.Is(err, syscall.ECONNREFUSED)
+	}
+	_ = conn.Close() // nothing was sent
+	return true
+}
+
+func isOwn(address string) bool {
+	at, err := netip.ParseAddrPort(address)
+	if err != nil || !at.Addr().IsGlobalUnicast() {
+		return true
+	}
+	own, _ := net.InterfaceAddrs() // without them the user is asked
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(at.Addr().AsSlice())
+	})
+}

@@ -1,0 +1,148 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"text/tabwriter"
+	"time"
+
+	"github.com/go-logr/logr"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/etcd"
+	"warren.io/warren/runtime/internal/restore"
+	"warren.io/warren/runtime/internal/restore/staging"
+	"warren.io/warren/runtime/internal/volumepool"
+)
+
+// SiteRecovery recovers the state, the volumes and the images of a site. From is the URL of its backup target.
+type SiteRecovery struct {
+	Recovery
+	restore.Options
+	CredentialsFile string
+	VolumePool      meta.Bytes
+	// DryRun only prints what would be restored.
+	DryRun bool
+}
+
+// Run recovers the site. It changes nothing until all data has arrived, and continues after an interruption.
+func (r SiteRecovery) Run(ctx context.Context) error {
+	if err := r.run(ctx); err != nil {
+		return fmt.Errorf("recover: %w", err)
+	}
+	return nil
+}
+
+func (r SiteRecovery) run(ctx context.Context) error {
+	if missing := CheckDisks(r.DataDir); missing != nil && !r.WithoutDisk {
+		return missing
+	}
+	source, err := restore.Open(r.From, r.CredentialsFile, r.Passphrases)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	catalog, err := source.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	plan, err := restore.NewPlan(catalog, r.Options)
+	if err != nil {
+		return fmt.Errorf("%s: %w", r.From, err)
+	}
+	chosen := plan.Parts[0].Backup
+	state, err := backup.ReadState(ctx, source, chosen)
+	if err != nil {
+		return fmt.Errorf("the state from %s: %w", chosen.Made(), staging.WithRemedy(err, chosen))
+	}
+	area := staging.In(r.DataDir)
+	if r.DryRun {
+		return r.review(ctx, plan, state, area)
+	}
+	return r.locked(func() error {
+		if err := r.prepare(ctx, area); err != nil {
+			return err
+		}
+		if err := r.review(ctx, plan, state, area); err != nil {
+			return err
+		}
+		if err := area.Fetch(ctx, source, plan, os.Stderr); err != nil {
+			return err
+		}
+		return r.commit(context.WithoutCancel(ctx), plan, state, area)
+	})
+}
+
+// prepare checks the data directory, and takes back what a recovery has done that was killed before it had a store.
+func (r SiteRecovery) prepare(ctx context.Context, area staging.Area) error {
+	pool := volumepool.At(r.DataDir)
+	if err := pool.Prepare(ctx, 0, logr.Discard()); err != nil { // only mounts one that exists
+		return err
+	}
+	var err error
+	if area.Committing() && !etcd.Exists(r.etcdDir()) {
+		err = area.Undo()
+	} else {
+		err = r.checkEmpty()
+	}
+	if err != nil {
+		return err
+	}
+	return pool.Prepare(ctx, r.VolumePool, logr.Discard())
+}
+
+// identity returns who this machine is. A new one takes the place of the manager that made the backup.
+func (r SiteRecovery) identity(state *backup.Backup) Identity {
+	if id, err := ReadIdentity(r.DataDir); err == nil {
+		return id
+	}
+	return Identity{Name: state.Node}
+}
+
+// review completes the plan, prints it, and checks that it can be carried out.
+func (r SiteRecovery) review(ctx context.Context, plan *restore.Plan, state *backup.Backup, area staging.Area) error {
+	objects, err := state.Decode(v1.Kinds)
+	if err != nil {
+		return err
+	}
+	machine := restore.Machine{Node: r.identity(state).Name, HasData: area.HasData}
+	if err := plan.Complete(objects, state.Revision, machine); err != nil {
+		return err
+	}
+	fmt.Printf("site %s, with this machine as node %s:\n", plan.Parts[0].Backup.Site, machine.Node)
+	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
+	_, _ = fmt.Fprint(table, plan.Describe(time.Now()))
+	_ = table.Flush() // a recovery matters more than its report
+	survivors := plan.CheckSurvivors(ctx, restore.Answers)
+	for _, warning := range plan.Warnings {
+		fmt.Fprintln(os.Stderr, "warning:", warning)
+	}
+	return errors.Join(survivors, area.CheckSpace(plan))
+}
+
+// commit puts everything in place. It begins with the new epoch, so that warren refuses to run until the store, which
+// comes last, is there.
+func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *backup.Backup, area staging.Area) error {
+	id, now := r.identity(state), time.Now()
+	id.Cluster = state.Cluster
+	id.Role, id.Managers = "", nil
+	id.Epoch = newEpoch(max(state.Revision, id.Epoch), state.Created, now)
+	if err := area.Begin(plan); err != nil {
+		return err
+	}
+	if err := id.Save(r.DataDir); err != nil {
+		return err
+	}
+	turn := id.Epoch // turns grow more slowly than revisions
+	if err := area.Install(plan, turn, os.Stderr); err != nil {
+		return err
+	}
+	if err := r.install(ctx, state, plan.Apply(turn, now)); err != nil {
+		return err
+	}
+	return errors.Join(area.Remove(), r.expectPresentDisks())
+}
