@@ -56,7 +56,7 @@ func (s *Store) restore(ctx context.Context, p host.PutBackupRequest, from func(
 	if err := s.removeStaleRestores(); err != nil {
 		return "", fmt.Errorf("restore %s: %w", p.Data, err)
 	}
-	dir := filepath.Join(s.DataDir, volumes.Folder, unfinished+p.Data)
+	dir := s.restoreDir(p.Data)
 	lock, err := lockDir(dir)
 	if err != nil {
 		return "", fmt.Errorf("restore %s: %w", p.Data, err)
@@ -76,6 +76,46 @@ func (s *Store) restore(ctx context.Context, p host.PutBackupRequest, from func(
 		defer s.OnKept()
 	}
 	return to, volumes.AddKept(s.DataDir, p.Data, dir, p.Ancestors...)
+}
+
+// Stage adds kept data, which fill writes and syncs as the folder "data" of a directory.
+func (s *Store) Stage(id string, ancestors []string, fill func(dir string) error) error {
+	if name, _ := v1.ParseDataID(id); name == "" {
+		return fmt.Errorf("restore %.80q: it %w data of a volume", id, errInvalid)
+	}
+	if _, complete := s.Staged(id); complete {
+		return nil
+	}
+	dir := s.restoreDir(id)
+	lock, err := lockDir(dir)
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", id, err)
+	}
+	defer lock.Close()
+	if err := os.RemoveAll(filepath.Join(dir, progressFile)); err != nil {
+		return err
+	}
+	if err := fill(dir); err != nil {
+		return errors.Join(fmt.Errorf("on node %s: %w", s.Node, err), os.RemoveAll(dir))
+	}
+	if s.OnKept != nil {
+		defer s.OnKept()
+	}
+	return volumes.AddKept(s.DataDir, id, dir, ancestors...)
+}
+
+// Staged returns how much of a restore has arrived. It first frees the space of those that nobody has continued.
+func (s *Store) Staged(id string) (size int64, complete bool) {
+	if name, _ := v1.ParseDataID(id); name == "" {
+		return 0, false
+	}
+	_ = s.removeStaleRestores() // what stays shows as a lack of space
+	_, err := os.Stat(volumes.KeptDataPath(s.DataDir, id))
+	return volumes.DiskUsage(s.restoreDir(id)), err == nil
+}
+
+func (s *Store) restoreDir(id string) string {
+	return filepath.Join(s.DataDir, volumes.Folder, unfinished+id)
 }
 
 // removeStaleRestores removes interrupted restores that nobody has continued.

@@ -17,6 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/volume"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
 )
@@ -25,7 +26,7 @@ import (
 func BackupCommand(p *ctl.Program) *cli.Command {
 	pass := ctl.PassphraseFlag()
 	return &cli.Command{
-		Name: "backup", Usage: "create, verify and restore encrypted backups of the whole cluster", ArgsUsage: "create|verify|restore ...",
+		Name: "backup", Usage: "create, verify and restore encrypted backups of the whole cluster", ArgsUsage: "create|list|verify|extract|restore|rm ...",
 		Subcommands: []*cli.Command{
 			{Name: "create", Usage: "back up all resources and the cluster's keys", ArgsUsage: " ", Action: p.Action(createBackup),
 				Description: "The file is encrypted with the passphrase and readable only by you (mode 0600). It holds all resources at one revision,\n" +
@@ -34,10 +35,13 @@ func BackupCommand(p *ctl.Program) *cli.Command {
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: warren-NODE-TIME.backup in the current directory)"}, pass,
 				}},
-			{Name: "verify", Usage: "check that a backup can be restored, and list its content", ArgsUsage: "FILE", Action: p.Action(verifyBackup),
+			listBackupsCommand(p),
+			{Name: "verify", Usage: "check that a backup file, or the backups on a target, can be restored",
+				ArgsUsage: "FILE | URL [" + subjects + "]", Action: p.Action(verifyBackup),
 				Description: "This decrypts the file, reads every resource, restores it into a temporary store and starts that store, as `warren recover`\n" +
-					"does. It needs no node.",
-				Flags: []cli.Flag{pass}},
+					"does. On a target it reads all data, and records damage there, so that the site sends it again. It needs no node.",
+				Flags: targetFlags()},
+			extractBackupCommand(p),
 			{Name: "restore", Usage: "make this machine a manager from a backup, like warren recover --from FILE", ArgsUsage: "FILE",
 				Action: p.Action(restoreBackup),
 				Description: "Stop warren on this machine first. Running tasks that the backup lists are adopted. No other manager of the cluster\n" +
@@ -45,6 +49,7 @@ func BackupCommand(p *ctl.Program) *cli.Command {
 				Flags: []cli.Flag{pass, &cli.BoolFlag{Name: "force", Usage: "replace the existing store and keys"},
 					&cli.StringFlag{Name: "data-dir", Value: "/var/lib/warren", EnvVars: []string{"WARREN_DATA_DIR"}, Usage: "data directory of the node"},
 					&cli.StringFlag{Name: "run-dir", Value: "/run/warren", EnvVars: []string{"WARREN_RUN_DIR"}, Usage: "run directory of the node"}}},
+			removeBackupsCommand(p),
 		},
 	}
 }
@@ -108,12 +113,21 @@ func createBackup(p *ctl.Program, c *cli.Context) error {
 }
 
 func verifyBackup(p *ctl.Program, c *cli.Context) error {
+	if backup.IsTarget(c.Args().First()) {
+		return onTarget(openTarget.verify)(p, c)
+	}
 	if c.NArg() != 1 {
 		return ctl.WithHint(ctl.Usagef("missing backup file"), "warrenctl backup verify FILE")
 	}
 	path := c.Args().First()
 	if _, err := os.Stat(path); err != nil {
 		return fmt.Errorf("backup verify: %w", err)
+	}
+	if err := volume.RefuseTargetFlags(c); err != nil {
+		return err
+	}
+	if c.IsSet("output") {
+		return ctl.Usagef("-o works only with a backup target, not with a file")
 	}
 	passphrases, err := encryption.Passphrases(c.String("passphrase-file"), p.Getenv)
 	if err != nil {

@@ -18,27 +18,31 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/volumebackup"
+	"warren.io/warren/runtime/why"
 )
 
 func volumeRestoreCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "restore the data from a snapshot or backup; the current data becomes a snapshot",
-		ArgsUsage: "VOLUME SNAPSHOT | VOLUME --from FILE|DIR | --from DIR",
+		ArgsUsage: "VOLUME SNAPSHOT | VOLUME --from TARGET|URL|FILE|DIR | --from DIR",
 		Description: "Tasks that use the volume are stopped and then started with the restored data. A backup can also be restored when the data is\n" +
 			"lost, when its node was removed, and into a new volume. From a directory the newest backup is used; without a VOLUME, that\n" +
-			"of each volume whose data is gone. If it has backups of unrelated volumes with the same name, you have to name the file.",
+			"of each volume whose data is gone. If it has backups of unrelated volumes with the same name, you have to name the file.\n" +
+			"TARGET is the name of a BackupTarget, and URL a target that this machine reads: warrenctl help restore",
 		Action: p.Action(restoreVolume),
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "from", Usage: "restore this backup `FILE`, on this machine or as NODE:FILE, or from a directory of backups"},
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "from", Usage: "the `SOURCE`: a BackupTarget, a URL, a directory, or a backup file, on this machine or as NODE:FILE"},
 			dataNodeFlag(), ctl.PassphraseFlag(),
 			&cli.BoolFlag{Name: "replace", Usage: "with a directory and no VOLUME: also restore volumes that have data"},
+			&cli.BoolFlag{Name: discardFlag, Usage: "if there is no room for both: verify the backup, then delete the current data for good"},
 			ctl.TimeoutFlag(untilReplaced),
-		},
+		}, TargetFlags()...),
 	}
 }
 
@@ -57,8 +61,16 @@ func restoreVolume(p *ctl.Program, c *cli.Context) error {
 		return ctl.Usagef("--node and --passphrase-file work only with --from FILE")
 	case c.Bool("replace") && !all:
 		return ctl.Usagef("--replace works only with --from DIR and without a volume; a volume that is named is always restored")
+	case from == "" && c.Bool(discardFlag):
+		return ctl.Usagef("--%s works only with --from", discardFlag)
 	case from == "":
+		if err := RefuseTargetFlags(c); err != nil {
+			return err
+		}
 		return restoreSnapshot(p, c)
+	case c.NArg() == 0 && backup.IsUsedTarget(from) && !hasBackupFiles(from):
+		return ctl.WithHint(ctl.Usagef("missing volume: from a backup target, volumes are restored one at a time"),
+			"warrenctl volume restore VOLUME --from URL; for a whole site: warren recover --from URL")
 	case c.NArg() == 0 && !all:
 		return missingVolumeError(from)
 	}
@@ -74,6 +86,15 @@ func restoreVolume(p *ctl.Program, c *cli.Context) error {
 	}
 	s, err := p.Dial(p.ReadClientFlags(c))
 	if err != nil {
+		return err
+	}
+	if !all && backup.IsUsedTarget(from) {
+		return restoreFromURL(p, c, s, name, from)
+	}
+	if target := backupTargetIn(c.Context, s, from); target != "" {
+		return restoreFromTarget(p, c, s, name, target)
+	}
+	if err := RefuseTargetFlags(c); err != nil {
 		return err
 	}
 	if ctl.IsDir(from) {
@@ -149,6 +170,9 @@ func (x Site) nodeFor(v *v1.Volume, wish, previous string) (string, error) {
 	name := v.Metadata.Name
 	home := cmp.Or(named(x.nodes, v.Status.Node), named(x.nodes, v.Spec.Node))
 	switch {
+	case home != nil && home.Status.State == v1.NodeDown && why.StandbyIsReady(v):
+		return "", ctl.WithHint(fmt.Errorf("volume %s is on node %s, which is Down; its standby has a copy", name, home.Metadata.Name),
+			"warrenctl volume promote %s", name)
 	case home != nil && home.Status.State == v1.NodeDown:
 		return "", ctl.WithHint(fmt.Errorf("volume %s is on node %s, which is Down; its tasks may still run there", name, home.Metadata.Name),
 			"start that node or, if it is gone for good: warrenctl node rm %s --%s", home.Metadata.Name, resource.LoseVolumesFlag)
@@ -193,35 +217,80 @@ func (t target) put(p *ctl.Program, c *cli.Context, s *client.Store, data, from 
 	if err := replaceData(p, c.Context, s, ctl.TimeoutOf(c), spec, with...); err != nil {
 		return err
 	}
-	if at := t.volume.Spec.Node; at != "" && at != t.node {
+	if at := t.volume.Spec.Node; at != "" && at != t.node && at != t.volume.Status.Standby.Left {
 		p.Note("warning: spec.node of volume %s names node %s; the data moves there as soon as it can", spec.Volume, at)
 	}
 	return nil
 }
 
-// restoreVolumeBackup restores a backup into a volume. If that has data, the data becomes a snapshot.
+// restorable is the backup of a volume, in a file or on a target.
+type restorable struct {
+	about  volumebackup.About
+	name   string // for messages
+	staged string // see stagedID
+	size   func() (volumebackup.Totals, error)
+	// slowSize is set if size has to read the whole backup.
+	slowSize bool
+	verify   func() error
+	// send makes it the kept data staged on the volume's node.
+	send func() error
+}
+
+// restoreVolumeBackup restores a backup file into a volume.
 func restoreVolumeBackup(p *ctl.Program, c *cli.Context, s *client.Store, t target, f io.ReadSeeker, r *volumebackup.Reader,
 	from string) error {
-	name, v := t.volume.Metadata.Name, t.volume
-	if v.Status.Made && !v1.DataMissing(v) {
-		if r.About.Volume != name {
-			p.Note("warning: %s is a backup of volume %s, and replaces the data of volume %s", from, r.About.Volume, name)
-		} else if id := clusterID(c.Context, s); id != "" && id != r.About.Cluster {
-			p.Note("warning: %s is a backup from another cluster, and replaces the data of volume %s", from, name)
+	name := t.volume.Metadata.Name
+	b := restorable{about: r.About, name: from, staged: stagedID(name, r.Blocks.Header())}
+	if t.site.checkRelease(t.node) != nil {
+		t.warn(p, c, s, b)
+		return restoreError(name, restoreWithoutOperation(p, c.Context, s, t, f, r, from))
+	}
+	inFile := func(size volumebackup.Totals, err error) (volumebackup.Totals, error) {
+		if err != nil {
+			err = fmt.Errorf("%s %w", from, err)
+		}
+		return size, err
+	}
+	_, b.slowSize = f.(*remoteFile)
+	b.size = func() (volumebackup.Totals, error) { return inFile(volumebackup.ReadTotals(f, r.Blocks)) }
+	b.verify = func() error {
+		if _, err := f.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+		whole, err := volumebackup.OpenWithKey(f, r.Blocks.Key())
+		if err == nil {
+			_, err = inFile(whole.Verify(c.Context))
+		}
+		return err
+	}
+	b.send = func() error { return sendData(p, c.Context, s, t.node, putRequest(b.staged, r.Blocks, r.About), f) }
+	return t.restore(p, c, s, b)
+}
+
+// warn says why a backup may not be the data that the user wants.
+func (t target) warn(p *ctl.Program, c *cli.Context, s *client.Store, b restorable) {
+	name := t.volume.Metadata.Name
+	if t.hasCurrentData() {
+		if b.about.Volume != name {
+			p.Note("warning: %s is a backup of volume %s, and replaces the data of volume %s", b.name, b.about.Volume, name)
+		} else if id := clusterID(c.Context, s); id != "" && id != b.about.Cluster {
+			p.Note("warning: %s is a backup from another cluster, and replaces the data of volume %s", b.name, name)
 		}
 	} else if kept := v1.IndexKept(t.site.nodes, t.site.volumes)[name]; len(kept) > 0 {
 		p.Note("warning: a former volume %s has left data that may be newer than the backup: %s; warrenctl volume adopt %[1]s DATA takes it over",
 			name, ctl.CommaList(kept, v1.KeptCopy.Place))
 	}
-	if t.site.checkRelease(t.node) != nil {
-		return restoreError(name, restoreWithoutOperation(p, c.Context, s, t, f, r, from))
-	}
-	to := host.PutBackupRequest{Data: stagedID(name, r.Blocks.Header()), Head: r.Blocks.Header(), Key: r.Blocks.Key(),
-		Ancestors: append(strings.Fields(r.About.Ancestors), r.About.Source())}
-	if err := sendData(p, c.Context, s, t.node, to, f); err != nil {
+	noteNewerStandby(p, t.volume, b.about.Created)
+}
+
+// restore restores a backup into the volume. If that has data, the data becomes a snapshot.
+func (t target) restore(p *ctl.Program, c *cli.Context, s *client.Store, b restorable) error {
+	name, v := t.volume.Metadata.Name, t.volume
+	t.warn(p, c, s, b)
+	if err := (transfer{p, c, s, t, b}).run(); err != nil {
 		return restoreError(name, err)
 	}
-	if err := t.put(p, c, s, to.Data, from); err != nil {
+	if err := t.put(p, c, s, b.staged, b.name); err != nil {
 		return restoreError(name, err)
 	}
 	switch {
@@ -230,7 +299,7 @@ func restoreVolumeBackup(p *ctl.Program, c *cli.Context, s *client.Store, t targ
 	case !v.Status.Made:
 		p.Printf("volume/%s has the data of the backup\n", name)
 	default:
-		p.Printf("volume/%s restored from %s\n", name, from)
+		p.Printf("volume/%s restored from %s\n", name, b.name)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/volumebackup"
+	"warren.io/warren/runtime/why"
 )
 
 // restoreDirectory restores the newest backup in a directory: of one volume, or without a name of each whose data is gone. A volume
@@ -97,6 +98,9 @@ func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, b volumeback
 	case has.Exists && !replace && (restored(b) || slices.ContainsFunc(b.Rivals, restored)): // the user has chosen
 	case len(b.Rivals) > 0:
 		return false, rivalsError(b, cluster, t.volume)
+	case !replace && !has.Exists && why.StandbyIsReady(t.volume):
+		return false, ctl.WithHint(fmt.Errorf("volume %s was not restored: its standby has a copy, which may be newer", about.Volume),
+			"warrenctl volume promote %s; or %s", about.Volume, byName)
 	case replace || !has.Exists:
 		f, err := os.Open(b.Path)
 		if err != nil {

@@ -97,19 +97,32 @@ func sendTree(p *ctl.Program, ctx context.Context, s *client.Store, v *v1.Volume
 	// Data that is damaged has no owner worth keeping, and a node that does not answer fails the transfer.
 	has, _ := s.Host.HasData(ctx, v1.DataID(volume, v.Metadata.UID))
 	root := func(o *volumetar.Owner) { remark <- chooseRoot(o, has.Root) }
-	bar, sent := &printer.Progress{Program: p, What: "import"}, int64(0)
 	to := host.PutBackupRequest{Data: stagedID(volume, blocks.Header()), Head: blocks.Header(), Key: blocks.Key()}
+	err = sendStream(p, ctx, s, "import", to, func(w io.Writer, first uint32) (err error) {
+		src := volumebackup.Source{About: volumebackup.About{Volume: volume, Created: time.Now()}, Blocks: blocks, First: first}
+		if from == "-" {
+			_, err = volumetar.FromTar(ctx, w, src, p.In, root)
+		} else {
+			_, err = volumetar.FromPath(ctx, w, src, from, root)
+		}
+		return err
+	})
+	if err == nil && len(remark) > 0 {
+		p.Note("%s", <-remark)
+	}
+	return to.Data, err
+}
+
+// sendStream sends a node the backup that write makes, from a block on.
+func sendStream(p *ctl.Program, ctx context.Context, s *client.Store, what string, to host.PutBackupRequest,
+	write func(w io.Writer, first uint32) error) error {
+	bar, sent := &printer.Progress{Program: p, What: what}, int64(0)
+	defer bar.End()
 	failed := make(chan error, 1)
-	_, err = s.Host.PutBackup(ctx, to, func(next uint32) (io.ReadCloser, error) {
-		src := volumebackup.Source{About: volumebackup.About{Volume: volume, Created: time.Now()}, Blocks: blocks, First: next}
+	_, err := s.Host.PutBackup(ctx, to, func(next uint32) (io.ReadCloser, error) {
 		in, out := io.Pipe()
 		go func() {
-			var err error
-			if from == "-" {
-				_, err = volumetar.FromTar(ctx, out, src, p.In, root)
-			} else {
-				_, err = volumetar.FromPath(ctx, out, src, from, root)
-			}
+			err := write(out, next)
 			if err != nil && !errors.Is(err, io.ErrClosedPipe) {
 				failed <- err
 			}
@@ -124,10 +137,7 @@ func sendTree(p *ctl.Program, ctx context.Context, s *client.Store, v *v1.Volume
 	case err = <-failed: // the node only knows that the data was cut short
 	default:
 	}
-	if bar.End(); err == nil && len(remark) > 0 {
-		p.Note("%s", <-remark)
-	}
-	return to.Data, err
+	return err
 }
 
 // chooseRoot decides who owns the top directory if an archive does not list it, and describes that. was is nil for a volume without data.
@@ -167,14 +177,17 @@ func exportVolume(p *ctl.Program, c *cli.Context) error {
 		if file == "-" {
 			return v1.NoBackupFile, receiveTar(p, c.Context, s, v, p.Out)
 		}
-		return v1.NoBackupFile, writeWhole(file, func(w io.Writer) error {
-			return compressAs(file, w, func(w io.Writer) error { return receiveTar(p, c.Context, s, v, w) })
-		})
+		return v1.NoBackupFile, WriteArchive(file, func(w io.Writer) error { return receiveTar(p, c.Context, s, v, w) })
 	})
 	if err != nil {
 		return withStopHint(c, fmt.Errorf("volume export %s: %w", name, err))
 	}
 	return nil
+}
+
+// WriteArchive writes a file that is compressed as its name says, and appears when it is complete.
+func WriteArchive(file string, write func(io.Writer) error) error {
+	return writeWhole(file, func(w io.Writer) error { return compressAs(file, w, write) })
 }
 
 // compressAs compresses what write writes as the name of a file says.

@@ -1,0 +1,238 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/volume"
+	"warren.io/warren/runtime/backup"
+)
+
+const subjects = "state|images|volume/NAME"
+
+func targetFlags(more ...cli.Flag) []cli.Flag {
+	output := &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "print the result as json or yaml"}
+	return slices.Concat(more, []cli.Flag{ctl.PassphraseFlag(), output}, volume.TargetFlags())
+}
+
+func listBackupsCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "list", Usage: "list the backups on a target", ArgsUsage: "URL [" + subjects + "]",
+		Description: "This shows the newest backup of each part of each site, or all backups of one part. It needs no node.",
+		Flags:       targetFlags(&cli.BoolFlag{Name: "all", Usage: "list the older backups, too"}),
+		Action:      p.Action(onTarget(openTarget.list)),
+	}
+}
+
+func extractBackupCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "extract", Usage: "copy a backup from a target to this machine", ArgsUsage: "URL " + subjects + " --to PLACE",
+		Description: "A volume becomes a new directory, or an archive if PLACE is - or ends with .tar, .tar.gz or .tar.zst. The images\n" +
+			"become an OCI archive, and the state an encrypted file as from backup create. It needs no node.",
+		Flags: targetFlags(
+			&cli.StringFlag{Name: "to", Usage: "the `PLACE` to write: a new directory or file, or - for standard output"},
+			&cli.StringFlag{Name: "path", Usage: "extract only this `PATH` of a volume"}),
+		Action: p.Action(onTarget(openTarget.extract)),
+	}
+}
+
+func removeBackupsCommand(p *ctl.Program) *cli.Command {
+	return &cli.Command{
+		Name: "rm", Usage: "remove backups from a target, such as those of a site that is gone", ArgsUsage: "URL [" + subjects + "]",
+		Description: "Name the backups with --site or --backup. Without --yes, this only lists them. It needs no node.",
+		Flags:       targetFlags(&cli.BoolFlag{Name: "yes", Usage: "remove them for good"}),
+		Action:      p.Action(onTarget(openTarget.remove)),
+	}
+}
+
+// openTarget is a target, and the backups on it that the command line selects.
+type openTarget struct {
+	p *ctl.Program
+	c *cli.Context
+	*backup.Target
+	choice   backup.Choice
+	selected backup.Catalog
+}
+
+func onTarget(do func(openTarget) error) func(*ctl.Program, *cli.Context) error {
+	return func(p *ctl.Program, c *cli.Context) error {
+		choice, err := readTargetArgs(p, c)
+		if err != nil {
+			return err
+		}
+		target, all, err := volume.OpenTarget(p, c, c.Args().First(), "")
+		if err != nil {
+			return fmt.Errorf("backup %s: %w", c.Command.Name, err)
+		}
+		defer target.Close()
+		selected, err := volume.SelectBackups(p, all, choice)
+		if err == nil {
+			err = do(openTarget{p, c, target, choice, selected})
+		}
+		if err != nil {
+			return fmt.Errorf("backup %s: %w", c.Command.Name, err)
+		}
+		return nil
+	}
+}
+
+func readTargetArgs(p *ctl.Program, c *cli.Context) (choice backup.Choice, err error) {
+	url, of := c.Args().First(), backup.Subject(c.Args().Get(1))
+	switch form := c.String("output"); {
+	case url == "":
+		return choice, ctl.WithHint(ctl.Usagef("missing URL of the target"), "warrenctl backup %s %s",
+			c.Command.Name, c.Command.ArgsUsage)
+	case c.NArg() > 2:
+		return choice, ctl.Usagef("unexpected argument %q", c.Args().Get(2))
+	case c.NArg() == 2 && of.Check() != nil:
+		return choice, ctl.Usagef("%v", of.Check())
+	case !slices.Contains([]string{"", "json", "yaml"}, form):
+		return choice, ctl.Usagef("unknown output %q; use json or yaml", form)
+	case !backup.IsTarget(url): // not quoted, since it may have a password
+		return choice, ctl.WithHint(errors.New("a target is an existing directory, s3://BUCKET/PREFIX or sftp://USER@HOST/PATH"),
+			"warrenctl get backuptargets, which shows the URLs")
+	}
+	return volume.ReadChoice(p, c, of)
+}
+
+// print prints the result in the form that -o names, or else backups as a table.
+func (t openTarget) print(result any, backups []backup.Entry) error {
+	if form := t.c.String("output"); form != "" {
+		return printer.Document(t.p, form, result)
+	}
+	rows := printer.Table{{"SITE", "NAME", "OF", "ID", "TIME", "AGE", "SIZE", "NODE", "PROBLEM"}}
+	for _, b := range backups {
+		rows = append(rows, []string{string(b.Site), cmp.Or(b.SiteName, "-"), string(b.Of), b.ID, b.Made(),
+			v1.Age(b.Time, t.p.Now()), v1.Size(meta.Bytes(b.Bytes)), b.Node, cmp.Or(b.Problem, "-")})
+	}
+	if len(backups) > 0 {
+		rows.Print(t.p.Out)
+	}
+	return nil
+}
+
+func (t openTarget) list() error {
+	shown := t.selected
+	if t.choice.Of == "" && !t.c.Bool("all") {
+		shown = shown.Newest()
+	}
+	err := t.print(shown, shown.Backups)
+	if older := len(t.selected.Backups) - len(shown.Backups); older > 0 {
+		t.p.Note("older backups, which --all lists: %d", older)
+	}
+	return err
+}
+
+func (t openTarget) verify() error {
+	verdict, err := t.Verify(t.c.Context, t.selected)
+	if err != nil {
+		return err
+	}
+	damaged := slices.DeleteFunc(slices.Clone(verdict.Backups), func(b backup.Entry) bool { return b.Problem == "" })
+	if err := t.print(verdict, damaged); err != nil {
+		return err
+	}
+	if len(verdict.Damage) == 0 {
+		if t.c.String("output") == "" {
+			t.p.Printf("ok: complete and undamaged; backups read: %d\n", len(verdict.Backups))
+		}
+		return nil
+	}
+	for _, line := range verdict.Damage {
+		t.p.Note("%s", line)
+	}
+	hint := "warrenctl backup run TARGET at the site, which sends what it still has again"
+	if verdict.Unrecorded != "" {
+		t.p.Note("warning: the site will not learn of the damage: %s", verdict.Unrecorded)
+		hint = "again with the right to write to the target"
+	}
+	return ctl.WithHint(fmt.Errorf("the target has damaged objects; %d of %d readable backups cannot be restored completely",
+		len(damaged), len(verdict.Backups)), "%s", hint)
+}
+
+func (t openTarget) remove() error {
+	if t.choice.Site == "" && t.choice.ID == "" {
+		return ctl.WithHint(ctl.Usagef("missing --site or --backup"), "warrenctl backup list URL, which shows both")
+	}
+	if err := t.selected.CheckOneSite(); err != nil {
+		return err
+	}
+	all := t.selected.Backups
+	if err := t.print(backup.Catalog{Backups: all}, all); err != nil {
+		return err
+	}
+	if !t.c.Bool("yes") {
+		return ctl.WithHint(errors.New("nothing was removed"), "--yes, to remove these backups for good")
+	}
+	if err := t.Remove(t.c.Context, all); err != nil {
+		return err
+	}
+	t.p.Note("backups removed: %d", len(all))
+	return nil
+}
+
+var archiveName = regexp.MustCompile(`\.(tar|tar\.gz|tgz|tar\.zst|tzst)$`)
+
+func (t openTarget) extract() error {
+	to, path := t.c.String("to"), t.c.String("path")
+	if to == "" || t.choice.Of == "" && t.choice.ID == "" {
+		return ctl.WithHint(ctl.Usagef("name what to extract, and where to"), "warrenctl backup extract URL volume/NAME --to DIR")
+	}
+	b, err := t.selected.Choose(backup.Choice{ID: t.choice.ID})
+	if err == nil {
+		err = t.checkDestination(b, to)
+	}
+	if err != nil {
+		return err
+	}
+	write := func(w io.Writer) error { return t.Write(t.c.Context, b, path, w) }
+	var skipped []string
+	switch {
+	case b.Of == backup.OfState:
+		err = backup.SaveState(t.c.Context, t.Target, b, to)
+	case to == "-":
+		return write(t.p.Out)
+	case b.Of.Volume() == "" || archiveName.MatchString(to):
+		err = volume.WriteArchive(to, write)
+	default:
+		skipped, err = t.Extract(t.c.Context, b, path, to)
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range skipped {
+		t.p.Note("warning: %q cannot be created here; a tar archive would have it", name)
+	}
+	if t.c.String("output") == "" {
+		t.p.Printf("%s of %s extracted to %s\n", b.Of, b.Made(), to)
+	}
+	return t.print(b, nil)
+}
+
+func (t openTarget) checkDestination(b backup.Entry, to string) error {
+	_, absent := os.Lstat(to)
+	switch {
+	case t.c.IsSet("path") && b.Of.Volume() == "":
+		return ctl.Usagef("--path works only with a volume")
+	case to != "-" && absent == nil:
+		return fmt.Errorf("%s exists; name a new directory or file", to)
+	case to != "-":
+		return nil
+	case b.Of == backup.OfState:
+		return ctl.Usagef("the state has the keys of the cluster, and is written only to an encrypted file")
+	case t.p.OutIsTerminal() || t.c.IsSet("output"):
+		return ctl.Usagef("--to - writes an archive, and works neither with a terminal nor with -o")
+	}
+	return nil
+}

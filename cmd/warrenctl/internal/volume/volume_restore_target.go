@@ -1,0 +1,230 @@
+package volume
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/volumebackup"
+)
+
+// TargetFlags returns the flags with which a user opens a backup target, and chooses among its backups.
+func TargetFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "credentials-file", Usage: "read the login for S3 or SFTP from this `FILE` (default: variables, and ~/.ssh)"},
+		&cli.StringFlag{Name: "site", Usage: "only backups of this `SITE`, if the target has several"},
+		&cli.StringFlag{Name: "at", Usage: "no backup that is newer than this `TIME`, like 2026-01-02T15:04, or 2h for an age"},
+		&cli.StringFlag{Name: "backup", Usage: "only the backup with this `ID`"},
+	}
+}
+
+// RefuseTargetFlags returns an error if one of TargetFlags is set for something else than a target.
+func RefuseTargetFlags(c *cli.Context) error {
+	for _, f := range TargetFlags() {
+		if name := f.Names()[0]; c.IsSet(name) {
+			return ctl.Usagef("--%s works only with a backup target, not with files or snapshots", name)
+		}
+	}
+	return nil
+}
+
+// ReadChoice reads TargetFlags.
+func ReadChoice(p *ctl.Program, c *cli.Context, of backup.Subject) (backup.Choice, error) {
+	choice := backup.Choice{Site: c.String("site"), Of: of, ID: c.String("backup")}
+	if c.IsSet("backup") && choice.ID == "" { // an unset variable must not select all
+		return choice, ctl.Usagef("--backup is empty")
+	}
+	if c.IsSet("at") {
+		if err := choice.SetTime(c.String("at"), p.Now()); err != nil {
+			return choice, ctl.Usagef("--at %v", err)
+		}
+	}
+	return choice, nil
+}
+
+// OpenTarget opens a backup target from this machine, and lists the backups of a subject, or with "" all.
+func OpenTarget(p *ctl.Program, c *cli.Context, url string, of backup.Subject) (*backup.Target, backup.Catalog, error) {
+	passphrases, err := encryption.Passphrases(c.String("passphrase-file"), p.Getenv)
+	if err != nil {
+		return nil, backup.Catalog{}, ctl.PassphraseError(err)
+	}
+	t, err := backup.OpenTarget(url, c.String("credentials-file"), passphrases)
+	if err != nil {
+		return nil, backup.Catalog{}, err
+	}
+	catalog, err := t.List(c.Context, of)
+	if err != nil {
+		return nil, catalog, errors.Join(err, t.Close())
+	}
+	return t, catalog, nil
+}
+
+// SelectBackups returns the backups that match, and warns of unreadable ones that might.
+func SelectBackups(p *ctl.Program, all backup.Catalog, choice backup.Choice) (backup.Catalog, error) {
+	selected, err := all.Select(choice)
+	if err == nil {
+		for _, warning := range selected.Warnings() {
+			p.Note("warning: %s", warning)
+		}
+	}
+	return selected, err
+}
+
+const targetPrefix = "backuptarget/"
+
+// backupTargetIn returns the BackupTarget that --from names, or "". A file of that name comes first.
+func backupTargetIn(ctx context.Context, s *client.Store, from string) string {
+	name, explicit := strings.CutPrefix(from, targetPrefix)
+	if _, err := os.Stat(from); err == nil || meta.CheckName(name) != "" {
+		return ""
+	}
+	if _, err := s.Get(ctx, meta.Key{Kind: v1.BackupTargetKind.Name, Name: name}); err != nil && !explicit {
+		return ""
+	}
+	return name
+}
+
+func hasBackupFiles(dir string) bool {
+	files, _ := filepath.Glob(filepath.Join(dir, "*"+volumebackup.Suffix))
+	return len(files) > 0
+}
+
+func subjectOf(volume string) backup.Subject { return backup.Subject("volume/" + volume) }
+
+func chooseBackup(p *ctl.Program, c *cli.Context, s *client.Store, all backup.Catalog, choice backup.Choice) (backup.Entry, error) {
+	if o, err := s.Get(c.Context, resource.ClusterKey); err == nil { // without it the user is asked
+		choice.Prefer(o.(*v1.Cluster))
+	}
+	if _, err := SelectBackups(p, all, choice); err != nil {
+		return backup.Entry{}, err
+	}
+	return all.Choose(choice)
+}
+
+func restorableOf(b backup.Entry, volume, target string) restorable {
+	return restorable{
+		about:  b.About(),
+		name:   fmt.Sprintf("backup %s of %s on %s", b.ID, b.Made(), target),
+		staged: stagedID(volume, []byte(b.ID)),
+		size:   func() (volumebackup.Totals, error) { return b.Totals, nil },
+	}
+}
+
+// restoreFromTarget has the node fetch the backup, with the credentials and the passphrase that the cluster has.
+func restoreFromTarget(p *ctl.Program, c *cli.Context, s *client.Store, volume, name string) error {
+	if c.IsSet("passphrase-file") || c.IsSet("credentials-file") {
+		return ctl.Usagef("a BackupTarget has its own passphrase and credentials; to use others, write its URL in --from")
+	}
+	choice, err := ReadChoice(p, c, subjectOf(volume))
+	if err != nil {
+		return err
+	}
+	t, err := findTarget(c.Context, s, volume, c.String("node"), "")
+	if err != nil {
+		return err
+	}
+	ctx := client.WithNode(c.Context, t.node)
+	list, err := s.Host.ListRestorable(ctx, &rpc.ListRestorableRequest{Target: name, Volume: volume})
+	if errors.Is(err, rpc.ErrNotServed) {
+		return ctl.WithHint(restoreError(volume, err), "the URL of the target in --from, which works with nodes of 0.2.1")
+	}
+	var all backup.Catalog
+	if err == nil {
+		err = json.Unmarshal(list.GetJson(), &all)
+	}
+	if err != nil {
+		return restoreError(volume, err)
+	}
+	b, err := chooseBackup(p, c, s, all, choice)
+	if err != nil {
+		return restoreError(volume, err)
+	}
+	stage := func(staged string) error {
+		bar := &printer.Progress{Program: p, What: "restore"}
+		defer bar.End()
+		request := &rpc.StageRestoreRequest{Target: name, Volume: volume, Backup: b.ID, Staged: staged}
+		return s.Host.StageRestore(ctx, request, func(n int64) error {
+			bar.Show(n, " of "+v1.Size(meta.Bytes(b.Bytes)))
+			return nil
+		})
+	}
+	r := restorableOf(b, volume, targetPrefix+name)
+	r.verify = func() error { return stage("") }
+	r.send = func() error { return stage(r.staged) }
+	return t.restore(p, c, s, r)
+}
+
+// restoreFromURL reads the backup on this machine, so the cluster gets neither the credentials nor the passphrase.
+func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url string) error {
+	choice, err := ReadChoice(p, c, subjectOf(volume))
+	if err != nil {
+		return err
+	}
+	if choice.ID != "" { // which may be of another volume
+		choice.Of = ""
+	}
+	if hasBackupFiles(url) {
+		p.Note("warning: %s also has backup files, which are used only if --from names one", url)
+	}
+	source, all, err := OpenTarget(p, c, url, choice.Of)
+	if err != nil {
+		return restoreError(volume, err)
+	}
+	defer source.Close()
+	b, err := chooseBackup(p, c, s, all, choice)
+	if err != nil {
+		return restoreError(volume, err)
+	}
+	if b.Of.Volume() == "" {
+		return ctl.Usagef("backup %s is of the %s, not of a volume", b.ID, b.Of)
+	}
+	t, err := findTarget(c.Context, s, volume, c.String("node"), b.Node)
+	if err == nil {
+		err = t.site.checkRelease(t.node)
+	}
+	if err != nil {
+		return err
+	}
+	ctx := client.WithNode(c.Context, t.node)
+	r := restorableOf(b, volume, url)
+	r.verify = func() error { return source.Rehearse(ctx, b) }
+	r.send = func() error { return sendEntry(p, ctx, s, source, b, r.staged) }
+	return t.restore(p, c, s, r)
+}
+
+// sendEntry sends a backup in the format of a backup file, with a key that is used once.
+func sendEntry(p *ctl.Program, ctx context.Context, s *client.Store, source *backup.Target, b backup.Entry, staged string) error {
+	blocks, err := encryption.NewBlocks(rand.Text())
+	if err != nil {
+		return err
+	}
+	to := putRequest(staged, blocks, b.About())
+	return sendStream(p, ctx, s, "restore", to, func(w io.Writer, first uint32) error {
+		file := volumebackup.Source{About: b.About(), Blocks: blocks, First: first}
+		_, err := file.WriteFrom(ctx, w, func(sink volumebackup.Sink) error { return source.Walk(ctx, b, sink) })
+		return err
+	})
+}
+
+func putRequest(staged string, blocks *encryption.Blocks, about volumebackup.About) host.PutBackupRequest {
+	return host.PutBackupRequest{Data: staged, Head: blocks.Header(), Key: blocks.Key(),
+		Ancestors: append(strings.Fields(about.Ancestors), about.Source())}
+}
