@@ -112,7 +112,9 @@ func TestInvalidTrees(t *testing.T) {
 	entry := func(path string, mode uint32, size int64, link string) file {
 		return file{Entry: volumebackup.Entry{Path: path, Mode: mode, Size: size}, link: link}
 	}
-	valid := []file{entry("", blocks.TypeDir, 0, ""), entry("d", blocks.TypeDir, 0, ""), entry("s", blocks.TypeSymlink, 0, "")}
+	valid := []file{
+		entry("", blocks.TypeDir, 0, ""), entry("d", blocks.TypeDir, 0, ""), entry("s", blocks.TypeSymlink, 0, ""),
+	}
 	must(decodeTree(encodeTree(valid)))
 	bad := []file{
 		entry("x", 0, 0, "../y"), entry("x", 0, 0, "d"), entry("x", blocks.TypeDir, 0, "s"),
