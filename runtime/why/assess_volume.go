@@ -98,7 +98,7 @@ func (v *Input) assessBackup(x *v1.Volume) Assessment {
 		return assessed(Degraded, "Overdue", "its last scheduled backup was at %s, and one is due every %s",
 			last.UTC().Format(time.RFC3339), x.Spec.Backup.Every)
 	}
-	return Assessment{}
+	return v.assessBackupFiles(x)
 }
 
 // volumeTrouble returns what endangers the data of a volume that tasks can use, or "".
