@@ -40,6 +40,7 @@ var layers = map[string][]string{
 	"apis/rpc":                       {"apis/meta", "apis/v1", "runtime/store", "runtime/host"}, // the wire: how requests of the store and of hosts travel
 	"runtime/durable":                {},
 	"runtime/internal/compat":        {"apis/*"},
+	"runtime/internal/target":        {"runtime/textfile"},
 	"runtime/internal/datadisk":      {"runtime/durable"},
 	"runtime/internal/delay":         {},
 	"runtime/internal/ipam":          {"runtime/host"},
@@ -180,6 +181,8 @@ var externalImports = []struct {
 	{"github.com/google/go-containerregistry", nil},
 	{"github.com/go-git/", []string{"runtime/git"}},
 	{"github.com/compose-spec/", []string{"runtime/compose"}},
+	{"github.com/minio/", []string{"runtime/internal/target"}},
+	{"github.com/pkg/sftp", []string{"runtime/internal/target"}},
 	{"filippo.io/age", []string{"runtime/sops"}},
 	{"github.com/hiddeco/sshsig", []string{"runtime/signature"}},
 	{"github.com/miekg/dns", []string{"runtime/host/dns"}},
