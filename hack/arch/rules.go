@@ -53,6 +53,7 @@ var layers = map[string][]string{
 	"runtime/internal/retry":         {"runtime/store"},
 	"runtime/internal/listwatch":     {"apis/*", "runtime/store"},
 	"runtime/internal/diskhealth":    {"apis/*"},
+	"runtime/internal/standby":       {"apis/*", "runtime/host"},
 	"runtime/internal/stall":         {},
 	"runtime/mirror":                 {"runtime/durable"},
 	"runtime/audit":                  {"runtime/durable"},
@@ -155,7 +156,7 @@ var layers = map[string][]string{
 	"runtime/node/nodeaddr":      {"runtime/host/netif"},
 	"runtime/sim":                {"apis/*", "runtime/store", "runtime/store/memstore", "runtime/control/*", "runtime/host", "runtime/host/fake", "runtime/sets", "runtime/trial", "controllers/*"},
 	"controllers":                {"apis/*", "runtime/control", "runtime/why", "controllers/internal/*"},
-	"controllers/agent":          {"apis/*", "runtime/control", "runtime/host"},
+	"controllers/agent":          {"apis/*", "runtime/control", "runtime/host", "controllers/agent/internal/*"},
 	"controllers/agent/runs":     {"apis/*", "runtime/control", "runtime/host", "controllers/internal/*"},
 	"controllers/registry":       {"apis/*", "runtime/control", "runtime/host", "controllers/*"},
 }

@@ -1,0 +1,218 @@
+package standby
+
+import (
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+)
+
+const (
+	// minSlack is the least time that a copy may take and still be on time.
+	minSlack = 10 * time.Second
+	// reportTime is left for the report of a late copy to arrive.
+	reportTime = time.Second
+	// firstRetry is the wait after a failure. It grows with each further one, up to the interval or maxRetry.
+	firstRetry = time.Second
+	maxRetry   = time.Minute
+	// maxFailures in a row let the tasks of a switchover go on where they were.
+	maxFailures = 5
+)
+
+// Follower is the part of the standby. Its exported fields are what it has on disk.
+type Follower struct {
+	// Time is that of the whole copy, or zero if there is none.
+	Time time.Time
+	// Sealed is the turn for which the copy is ready to replace the data, or 0.
+	Sealed int64
+	// Outdated means that the primary has been allowed to write beyond maxLoss. Save puts it on disk.
+	Outdated bool
+	Save     func(outdated bool) error
+
+	view     host.Volume
+	running  *Round
+	ended    Round         // the last one
+	fetched  bool          // a copy has come since warren started
+	copiedAt time.Duration // the time of that copy
+	due      time.Duration
+	failures int // in a row
+	problem  string
+	nearIn   int64 // the turn in which little was left to copy
+
+	quietSince time.Duration // no lease has been granted since then, by anybody
+	behind     int64         // of the last request that had one
+	warnings   int           // counts the changes of behind
+}
+
+// Round is one piece of work on the copy.
+type Round struct {
+	Volume host.Volume
+	// Fetch brings the copy up to date, and Seal then makes it ready to replace the data.
+	Fetch, Seal bool
+
+	began    time.Duration
+	warnings int
+}
+
+// Result is how a Round ended.
+type Result struct {
+	Err error
+	// Time and Sealed are what is on disk now, as in Follower.
+	Time   time.Time
+	Sealed int64
+	// Age is how old a copy is that has just been fetched.
+	Age time.Duration
+	// CaughtUp is the primary's answer to the copy, see Primary.Copied.
+	CaughtUp bool
+	// TooBusy means that the copy failed only because the writers could not be paused long enough.
+	TooBusy bool
+}
+
+// sameWork reports whether two views ask the same of a standby.
+func sameWork(a, b host.Volume) bool {
+	return a.Turn == b.Turn && a.Move == b.Move && a.Standby.Turn == b.Standby.Turn
+}
+
+func (f *Follower) forced() bool {
+	return f.view.Move == host.MoveFailOver || f.view.Move == host.MovePromote
+}
+
+// fencedAt returns when the last lease has certainly expired. The managers have granted none since they decided on the
+// move, which was before this node heard of it.
+func (f *Follower) fencedAt() time.Duration {
+	if f.view.Standby.MaxLoss == 0 {
+		return f.quietSince
+	}
+	return f.quietSince + v1.LeaseWait(v1.StandbyLease)
+}
+
+func (f *Follower) mayTakeOver(now time.Duration) bool {
+	losesTooMuch := f.Outdated && f.view.Move == host.MoveFailOver
+	return f.forced() && !losesTooMuch && now >= f.fencedAt()
+}
+
+// Next takes a view of the cluster. It returns a round to start, if one is due, and whether to cancel the running one.
+func (f *Follower) Next(v host.Volume, now time.Duration) (start *Round, cancel bool) {
+	if !sameWork(v, f.view) {
+		f.quietSince, f.due, f.failures = now, now, 0
+	}
+	if v.Standby.Every != f.view.Standby.Every {
+		f.due = now
+	}
+	f.view = v
+	takesOver := f.mayTakeOver(now)
+	if f.running != nil {
+		obsolete := f.running.Volume.From != v.From
+		return nil, obsolete || takesOver && f.running.Fetch
+	}
+	if f.Sealed != 0 && f.Sealed >= v.Turn {
+		return nil, false
+	}
+	if firstTry := takesOver && f.ended.Fetch; now < f.due && !firstTry {
+		return nil, false
+	}
+	f.running = &Round{Volume: v, Fetch: !takesOver, Seal: takesOver || v.Move == host.MoveFinish, began: now, warnings: f.warnings}
+	return f.running, false
+}
+
+// End takes the result of the running round.
+func (f *Follower) End(res Result, now time.Duration) {
+	r := *f.running
+	f.running, f.ended, f.Sealed = nil, r, res.Sealed
+	// The disk has the time of the last copy that changed something, and later ones are only known here.
+	fetched := r.Fetch && res.Err == nil
+	if fetched || res.Time.IsZero() || f.Time.IsZero() {
+		f.Time = res.Time
+	}
+	if fetched || res.TooBusy {
+		f.nearIn = r.Volume.Turn
+	}
+	every, took := r.Volume.Standby.Every, now-r.began
+	if res.Err == nil {
+		f.problem, f.failures = "", 0
+		f.due = r.began + every
+	} else {
+		f.problem = res.Err.Error()
+		f.failures++
+		f.due = now + min(firstRetry*time.Duration(f.failures), every, maxRetry)
+	}
+	if res.TooBusy {
+		f.failures = 0
+		f.due = now + max(every, 4*took) // each attempt reads the busy files, which the tasks need the disk for
+	}
+	if !sameWork(r.Volume, f.view) {
+		f.due = now
+	}
+	if fetched {
+		f.fetched, f.copiedAt = true, now-res.Age
+	}
+	// A warning that came during the round may be newer than the primary's answer.
+	if res.CaughtUp && f.Outdated && r.warnings == f.warnings && f.Save(false) == nil {
+		f.Outdated = false
+		f.quietSince = now // until then the primary has renewed leases by itself
+	}
+}
+
+// Renew answers a node that asks for a lease.
+func (f *Follower) Renew(node string, r Request, now time.Duration) Verdict {
+	sealing := f.running != nil && f.running.Seal
+	switch {
+	case node != f.view.From:
+		return Unknown
+	case f.view.Move == host.MovePromote:
+		return Refused
+	case f.Sealed != 0 || sealing:
+		return Unknown // that move may have been cancelled
+	}
+	if r.Behind != 0 {
+		if !f.Outdated && f.Save(true) != nil {
+			return Unknown
+		}
+		f.Outdated = true
+		if r.Behind != f.behind {
+			f.behind = r.Behind
+			f.warnings++
+		}
+	}
+	f.quietSince = now
+	return Granted
+}
+
+// State returns what the standby has to report.
+func (f *Follower) State(now time.Duration) host.VolumeState {
+	v := f.view
+	report := &host.StandbyState{Copy: v1.StandbyCopy{Turn: v.Standby.Turn, Outdated: f.Outdated}}
+	wakeAt := func(at time.Duration) {
+		if at > now && (report.Again == 0 || at-now < report.Again) {
+			report.Again = at - now
+		}
+	}
+	wakeAt(f.due)
+	if f.forced() {
+		wakeAt(f.fencedAt())
+	}
+	within := v.Standby.Every + max(minSlack, (v.Standby.Every/4).Round(time.Second))
+	lateAt := f.copiedAt + within - reportTime
+	if hasRecentCopy := f.fetched && !f.Time.IsZero() && now < lateAt; hasRecentCopy && !f.forced() {
+		report.Copy.Within = meta.Duration(within)
+		wakeAt(lateAt)
+	} else {
+		report.Copy.Time = f.Time.UTC().Truncate(time.Second)
+		report.Copy.Message = f.problem
+	}
+	done := f.Sealed != 0 && f.Sealed == v.Turn
+	near := f.nearIn == v.Turn && f.failures < maxFailures
+	state := host.VolumeState{Standby: report, Near: near || done, Done: done}
+	if !f.forced() || f.ended.Seal { // that the primary does not answer is no problem of a takeover
+		state.Problem = f.problem
+	}
+	return state
+}
+
+// Diverged reports whether data that came to a former primary in one turn may have writes that exist nowhere else.
+// frozen is the turn of the last move for which the node has kept writers away.
+func Diverged(v host.Volume, arrived, frozen int64) bool {
+	neverHandedOver := v.Standby.Turn != 0 && frozen <= arrived // as when a recovered cluster has forgotten a failover
+	return arrived < v.Standby.Failover || neverHandedOver
+}
