@@ -75,9 +75,17 @@ func (w *observed) displaced(t *v1.Task) string {
 			return fmt.Sprintf("volume %s %s", v.Metadata.Name, v1.StepReason(v))
 		case at != "" && at != t.Spec.Node:
 			return fmt.Sprintf("volume %s is on node %s", v.Metadata.Name, at)
+		case w.lacksLease(t, v):
+			return fmt.Sprintf("volume %s has automatic failover now, for which its writer needs a lease", v.Metadata.Name)
 		}
 	}
 	return ""
+}
+
+// lacksLease reports whether a task keeps a volume from failing over, and can be replaced on its node now.
+func (w *observed) lacksLease(t *v1.Task, v *v1.Volume) bool {
+	st := &v.Status.Standby
+	return st.MaxLoss != 0 && slices.Contains(st.Writer.Unleased, t.Metadata.Name) && !w.lost(t)
 }
 
 // moveToVolume replaces a task whose volume moves. The task stops even if no successor can be created yet.
@@ -114,12 +122,17 @@ func servicesMounting(s *control.Snapshot, key meta.Key) []string {
 	if !ok {
 		return names
 	}
-	s.Where(v1.TaskKind.Name, v1.ByNode, v.(*v1.Volume).Status.Node, func(o meta.Object) {
+	add := func(o meta.Object) {
 		t := o.(*v1.Task)
 		if _, uses := t.Spec.Volumes()[key.Name]; uses && !slices.Contains(names, t.Spec.Service) {
 			names = append(names, t.Spec.Service)
 		}
-	})
+	}
+	st := &v.(*v1.Volume).Status
+	s.Where(v1.TaskKind.Name, v1.ByNode, st.Node, add)
+	if from := st.Standby.Failover.From; from != "" { // tasks do not stop before a failover
+		s.Where(v1.TaskKind.Name, v1.ByNode, from, add)
+	}
 	return names
 }
 

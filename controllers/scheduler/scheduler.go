@@ -24,9 +24,10 @@ func (Controller) Contract() control.Contract {
 		Name: "scheduler", Runs: control.OnLeader,
 		Reads: []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Node", Items: nodeChanged}, {Kind: "Service", Items: serviceChanged},
 			{Kind: "Job", Items: jobChanged}, {Kind: "Volume", Items: volumeChanged}, {Kind: "VolumeOperation", Items: moveRequested},
-			{Kind: "CronJob", Items: bindingChanged}},
+			{Kind: "CronJob", Items: bindingChanged}, {Kind: "Cluster", Items: control.NoItems}},
 		Writes: []string{"Task.spec.node", "Task.status.pending", "Volume.status.node",
-			"Volume.status.move.{turn,to,phase,leftovers}"},
+			"Volume.status.move.{turn,to,phase,leftovers}",
+			"Volume.status.standby.{node,turn,maxLoss,obstacle,silentSince,images,left,failover}"},
 	}
 }
 
@@ -42,6 +43,9 @@ func taskChanged(old, new meta.Object) []string {
 		return control.One(old, new) // see awaitWriter
 	}
 	a, b := &old.(*v1.Task).Status, &new.(*v1.Task).Status
+	if a.StartedAt.IsZero() && !b.StartedAt.IsZero() && len(new.(*v1.Task).Spec.Volumes()) > 0 {
+		return control.One(old, new) // a standby needs its images
+	}
 	if !a.Phase.Terminal() && b.Phase.Terminal() || new.(*v1.Task).Spec.HasDevices() && !(a.Initialized == b.Initialized && slices.Equal(a.Devices, b.Devices)) {
 		return control.One(old, new)
 	}
@@ -53,7 +57,7 @@ func nodeChanged(old, new meta.Object) []string {
 		a, b := old.(*v1.Node).Status, new.(*v1.Node).Status
 		if old.(*v1.Node).Spec == new.(*v1.Node).Spec && a.State == b.State && a.Capacity == b.Capacity && a.Version == b.Version && maps.Equal(a.Devices, b.Devices) &&
 			maps.EqualFunc(a.DeviceNames, b.DeviceNames, slices.Equal) && v1.SameKept(old.(*v1.Node), new.(*v1.Node)) &&
-			a.DiskFault == b.DiskFault && a.DiskFree == b.DiskFree &&
+			a.DiskFault == b.DiskFault && a.DiskFree == b.DiskFree && v1.SameFeatures(old.(*v1.Node), new.(*v1.Node)) &&
 			v1.SamePlacementAttributes(old.(*v1.Node), new.(*v1.Node)) {
 			return nil
 		}
@@ -90,10 +94,10 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		s, *c.Cache = *c.Cache, s // if this run fails, the next one starts from scratch
 	}
 	s.updateVolumes(tx)
-	room := s.stepMoves(tx)
-	s.placeForRuns(tx)
 	changed, all := s.update(tx)
 	places := s.list(tx)
+	after, room := s.stepMoves(tx, places)
+	s.placeForRuns(tx)
 	if all = all || !s.settled; all {
 		changed = pendingTasks(tx, "")
 	}
@@ -125,6 +129,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		s.revisit, s.settled = false, false
 		result.After = cmp.Or(result.After, time.Second)
 	}
+	result.After = cmp.Or(result.After, after)
 	if !room {
 		s.settled, result.After = false, 1
 	}

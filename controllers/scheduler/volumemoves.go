@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"maps"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -14,8 +15,9 @@ import (
 // copies the rest. When both have reported that for the current turn, a single commit ends the turn and changes the node of the
 // volume. If a turn ends in another way, the data stays where it was, and reports of nodes for that turn are ignored.
 
-// stepMoves takes the next step of all moves. It returns false if not all fit into the transaction.
-func (s *Cache) stepMoves(tx *control.Tx) bool {
+// stepMoves takes the next step of all moves. It returns when to look again, and whether all fit into the transaction.
+func (s *Cache) stepMoves(tx *control.Tx, places []*nodeInfo) (after time.Duration, room bool) {
+	standbys := &standbys{Cache: s, tx: tx, places: places, users: map[string]map[string][]*v1.Task{}, chosen: map[string]string{}}
 	state := func(node string) v1.NodeState {
 		if n, ok := control.Get[v1.Node](tx, node); ok && n.Metadata.Deleted.IsZero() {
 			return cmp.Or(n.Status.State, v1.NodeSuspect)
@@ -24,12 +26,12 @@ func (s *Cache) stepMoves(tx *control.Tx) bool {
 	}
 	for _, name := range meta.SortedKeys(s.volumes) {
 		v := s.volumes[name]
-		node, m, what := v.next(state)
+		node, m, standby, what := standbys.nextStep(v, state)
 		if what == nothing {
 			continue
 		}
 		if tx.Room() == 0 {
-			return false
+			return 0, false
 		}
 		if what.reason != "" {
 			tell := tx.Event
@@ -38,10 +40,10 @@ func (s *Cache) stepMoves(tx *control.Tx) bool {
 			}
 			tell(v.Volume, what.reason, "%s", what.text)
 		}
-		control.Modify(tx, v.Volume, func(v *v1.Volume) { v.Status.Node, v.Status.Move = node, m })
+		control.Modify(tx, v.Volume, func(v *v1.Volume) { v.Status.Node, v.Status.Move, v.Status.Standby = node, m, standby })
 		v.moveChanged = true
 	}
-	return true
+	return standbys.after, true
 }
 
 // moveEvent describes a step for people.
@@ -55,17 +57,17 @@ var nothing moveEvent
 
 // moveRequested triggers a run if an operation that moves a volume has changed.
 func moveRequested(old, new meta.Object) []string {
-	if cmp.Or(new, old).(*v1.VolumeOperation).Spec.Type != v1.OperationMove {
+	if kind := cmp.Or(new, old).(*v1.VolumeOperation).Spec.Type; kind != v1.OperationMove && kind != v1.OperationPromote {
 		return nil
 	}
 	return control.One(old, new)
 }
 
-// requestedMoves returns the nodes that running operations ask for, by the ID of the data.
-func requestedMoves(tx *control.Tx) map[string]string {
+// requestedNodes returns the nodes that running operations of a type ask for, by the ID of the data.
+func requestedNodes(tx *control.Tx, kind v1.VolumeOperationType) map[string]string {
 	nodes := map[string]string{}
 	for _, op := range control.List[v1.VolumeOperation](tx) {
-		if op.Spec.Type == v1.OperationMove && op.Status.Phase == v1.OperationRunning {
+		if op.Spec.Type == kind && op.Status.Phase == v1.OperationRunning {
 			nodes[v1.DataID(op.Spec.Volume, op.Status.VolumeUID)] = op.Spec.Node
 		}
 	}

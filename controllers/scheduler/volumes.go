@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/runtime/control"
 )
 
@@ -18,6 +19,8 @@ type volume struct {
 	node string // the current or chosen node; "" if there is none yet
 	// wanted is the node that the spec or an operation asks for, or "".
 	wanted string
+	// promoted is the standby that an operation asks to take over, or "".
+	promoted string
 	// blocked is why no task can have the volume now, as a clause that follows its name, or "".
 	blocked string
 	// moveChanged is set if this run has changed the move. That takes effect when it is committed.
@@ -41,7 +44,7 @@ func volumeChanged(old, new meta.Object) []string {
 		a, b := old.(*v1.Volume), new.(*v1.Volume)
 		x, y := &a.Status.Move, &b.Status.Move
 		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) && v1.DataMissing(a) == v1.DataMissing(b) &&
-			a.Status.Made == b.Status.Made && a.Status.StepResult == b.Status.StepResult &&
+			a.Status.Made == b.Status.Made && a.Status.StepResult == b.Status.StepResult && sameStandby(a, b) &&
 			x.Still == y.Still && x.Near == y.Near && x.Arrived == y.Arrived && x.Cleared == y.Cleared && x.ClearedBy == y.ClearedBy {
 			return nil
 		}
@@ -56,10 +59,12 @@ func (s *Cache) updateVolumes(tx *control.Tx) {
 	if s.volumes == nil {
 		s.volumes = volumes{}
 	}
-	there, kept, moves := map[string]bool{}, v1.IndexKept(control.List[v1.Node](tx), all), requestedMoves(tx)
+	there, kept, moves := map[string]bool{}, v1.IndexKept(control.List[v1.Node](tx), all), requestedNodes(tx, v1.OperationMove)
+	promotions := requestedNodes(tx, v1.OperationPromote)
 	for _, v := range all {
 		name := v.Metadata.Name
-		is := &volume{Volume: v, wanted: cmp.Or(v.Spec.Node, moves[v1.DataID(name, v.Metadata.UID)]), blocked: cmp.Or(v1.StepReason(v), kept.Reason(v))}
+		id := v1.DataID(name, v.Metadata.UID)
+		is := &volume{Volume: v, wanted: mobility.VolumeNode(v, moves[id]), promoted: promotions[id], blocked: cmp.Or(v1.StepReason(v), kept.Reason(v))}
 		is.node = cmp.Or(v.Status.Node, is.wanted)
 		old := s.volumes[name]
 		s.settled = s.settled && old != nil && !old.moveChanged && old.node == is.node && old.blocked == is.blocked && len(volumeChanged(old.Volume, v)) == 0

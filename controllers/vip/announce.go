@@ -19,10 +19,24 @@ func attached(tx *control.Tx, svc *v1.Service) (out []placed) {
 			continue
 		}
 		if n, ok := control.Get[v1.Node](tx, t.Spec.Node); ok && contains(n.Status.Subnet, t.Status.Address) {
-			out = append(out, placed{t, n.Status.State})
+			out = append(out, placed{t, stateFor(tx, t, n)})
 		}
 	}
 	return out
+}
+
+// stateFor returns the state of a node as it counts for a task. With automatic failover, a task on a node that is down
+// either still runs, because the node reaches its standby, or is about to be replaced. So it stays the last resort.
+func stateFor(tx *control.Tx, t *v1.Task, n *v1.Node) v1.NodeState {
+	if n.Status.State != v1.NodeDown {
+		return n.Status.State
+	}
+	for name := range t.Spec.Volumes() {
+		if v, ok := control.Get[v1.Volume](tx, name); ok && v.Status.Standby.MaxLoss != 0 && t.Metadata.Deleted.IsZero() {
+			return v1.NodeSuspect
+		}
+	}
+	return v1.NodeDown
 }
 
 // announce tells tasks on named networks that are about to start when all nodes know their addresses. A node that does not answer is

@@ -32,6 +32,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "VIP", Items: vipRemoved},
 			{Kind: "Cluster", Items: networkChanged},
 			{Kind: "Job", Items: control.NoItems},
+			{Kind: "Volume", Items: control.NoItems},
 		},
 		Writes: []string{"VIP", "VIP.spec", "Task.status.{released,announced}"},
 	}

@@ -2,8 +2,10 @@ package volumes
 
 import (
 	"fmt"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/runtime/control"
 )
 
@@ -36,7 +38,12 @@ func (r *run) begin(v *v1.Volume, op *v1.VolumeOperation, moves []*v1.VolumeOper
 }
 
 func needsStep(op *v1.VolumeOperation) bool {
-	return op.Spec.Type != v1.OperationMove && (op.Spec.Type != v1.OperationBackup || op.Spec.StopTasks)
+	return !changesNode(op) && (op.Spec.Type != v1.OperationBackup || op.Spec.StopTasks)
+}
+
+// changesNode reports whether the scheduler carries out an operation.
+func changesNode(op *v1.VolumeOperation) bool {
+	return op.Spec.Type == v1.OperationMove || op.Spec.Type == v1.OperationPromote
 }
 
 func nodeOf(v *v1.Volume, op *v1.VolumeOperation) string {
@@ -64,6 +71,8 @@ func (r *run) refusal(v *v1.Volume, op *v1.VolumeOperation) string {
 		return fmt.Sprintf("node %q does not exist", to)
 	case op.Spec.Type == v1.OperationMove && at != "" && at != to && lost:
 		return fmt.Sprintf("the data of volume %s is not on node %s any more; restore it: warrenctl why volume/%s", name, at, name)
+	case op.Spec.Type == v1.OperationPromote && at != to && v.Status.Standby.Node != to:
+		return fmt.Sprintf("volume %s has no standby on node %s", name, to)
 	case !needsStep(op):
 		return ""
 	case target.Status.State != v1.NodeReady:
@@ -87,16 +96,31 @@ func (r *run) refusal(v *v1.Volume, op *v1.VolumeOperation) string {
 func (r *run) followMove(v *v1.Volume, op *v1.VolumeOperation) bool {
 	to := op.Spec.Node
 	switch why := r.refusal(v, op); {
-	case v.Spec.Node != "" && v.Spec.Node != to:
+	case op.Spec.Type == v1.OperationMove && mobility.VolumeNode(v, to) != to:
 		r.fail(op, "spec.node of volume %s names node %s", v.Metadata.Name, v.Spec.Node)
 	case v.Status.Node == to && v.Status.Move.To == "":
 		r.setPhase(op, v1.OperationSucceeded, "")
 	case why != "":
 		r.fail(op, "%s", why)
+	case op.Spec.Type == v1.OperationPromote && !r.wakeAt(op.Status.Updated.Add(promoteTimeout)):
+		r.fail(op, "node %s has not taken over within %s: %s", to, promoteTimeout, promotionProblem(v))
 	default:
 		return true
 	}
 	return false
+}
+
+// promoteTimeout keeps a standby from taking over days after somebody has given up on it.
+const promoteTimeout = 2 * time.Minute
+
+func promotionProblem(v *v1.Volume) string {
+	switch {
+	case v.Status.Step.Turn != 0:
+		return "the volume " + v1.StepReason(v) + "; if that node is gone for good, remove it first"
+	case v.Status.Standby.SilentSince.IsZero() && v.Status.Move.Message != "":
+		return v.Status.Move.Message
+	}
+	return "it does not answer"
 }
 
 // followBackup ends a backup that its client has completed or abandoned, and reports whether it goes on.

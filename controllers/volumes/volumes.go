@@ -113,9 +113,9 @@ func (r *run) volume(v *v1.Volume, ops []*v1.VolumeOperation) {
 		switch {
 		case op.Status.Phase == "":
 			waiting = append(waiting, op)
-		case op.Spec.Type == v1.OperationMove && r.followMove(v, op):
+		case changesNode(op) && r.followMove(v, op):
 			moves = append(moves, op)
-		case op.Spec.Type == v1.OperationMove, op.Spec.Type == v1.OperationBackup && !r.followBackup(op):
+		case changesNode(op), op.Spec.Type == v1.OperationBackup && !r.followBackup(op):
 		case op.Status.Turn != 0 && op.Status.Turn == v.Status.Step.Turn:
 			owner = op
 		case op.Status.Turn != 0: // a manager of an earlier release has dropped the step

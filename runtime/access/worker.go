@@ -1,10 +1,12 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -154,6 +156,9 @@ func checkMove(node string, old, new *v1.Volume) error {
 		case "status.move.copied", "status.move.pass", "status.move.message", "status.move.cleared", "status.move.clearedBy":
 			may = !has
 		}
+		if strings.HasPrefix(path, "status.standby.copy") || path == "status.standby.missingImages" {
+			may = cmp.Or(old.Status.Standby.Node, old.Status.Node) == node
+		}
 		if !may {
 			return fmt.Errorf("node %s may not report %s: the data is on node %s", node, path, old.Status.Node)
 		}
@@ -215,6 +220,9 @@ func readersOf(o meta.Object) []string {
 		return []string{o.Status.Binding.Node}
 	case *v1.Volume:
 		nodes := append(meta.SortedKeys(o.Status.Move.Leftovers), o.Status.Node, o.Status.Move.To)
+		if node := o.Status.Standby.Node; node != o.Status.Move.To {
+			nodes = append(nodes, node)
+		}
 		return slices.DeleteFunc(nodes, func(node string) bool { return !v1.HasCopy(o, node) })
 	}
 	return nil

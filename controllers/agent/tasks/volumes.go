@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/internal/hostvolume"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -76,7 +77,7 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 		if why := v1.StepReason(v); why != "" {
 			reason, wait = v1.ReasonUndelivered, fmt.Sprintf("waits for volume %s, which %s", name, why)
 		}
-		d.want.Volumes = append(d.want.Volumes, host.Volume{Name: name, UID: v.Metadata.UID, Made: v.Status.Made, Adopt: v.Spec.Adopt, Turn: v.Status.Move.Turn})
+		d.want.Volumes = append(d.want.Volumes, hostvolume.Of(v))
 		if !mounts[name] || v.Spec.Access != v1.SingleWriter {
 			continue
 		}

@@ -13,8 +13,14 @@ import (
 func movePart(v *v1.Volume, node string) host.MoveStep {
 	m := &v.Status.Move
 	switch {
+	case m.To != node && v.Status.Standby.Node == node:
+		return host.MoveFollow
 	case m.To != node:
 		return host.MoveClear
+	case m.Phase == v1.MoveFailingOver:
+		return host.MoveFailOver
+	case m.Phase == v1.MovePromoting:
+		return host.MovePromote
 	case v1.MoveStopsTasks(v) && m.Still == m.Turn:
 		return host.MoveFinish
 	}
@@ -39,6 +45,9 @@ func inProgress(part host.MoveStep, s host.VolumeState) bool {
 
 // reportCopy reports the state of a copy on this node. The node with the data writes the rest of the status.
 func (c Controller) reportCopy(tx *control.Tx, v *v1.Volume, s host.VolumeState, part host.MoveStep) {
+	if part == host.MoveFollow {
+		return
+	}
 	control.Modify(tx, v, func(v *v1.Volume) {
 		m := &v.Status.Move
 		if part == host.MoveClear {

@@ -3,6 +3,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"math/bits"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/internal/hostvolume"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -34,7 +36,7 @@ func (c Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Volume", Items: volumeChanged}, {Kind: "Cluster"}, {Kind: "Task", Items: taskRemoved}, {Kind: "Node", Items: c.nodeChanged}},
 		Writes: []string{"Volume.status.{path,made,used,free,enforced,conditions,stepResult}", "Node.status.kept",
-			"Volume.status.move.{still,near,arrived,cleared,clearedBy,copied,pass,message}"},
+			"Volume.status.move.{still,near,arrived,cleared,clearedBy,copied,pass,message}", "Volume.status.standby.{copy,writer}"},
 		Finalizer: []string{"Volume"},
 	}
 }
@@ -44,7 +46,7 @@ func volumeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Volume), new.(*v1.Volume)
 		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) &&
-			a.Status.Move.Still == b.Status.Move.Still && slices.Equal(a.Metadata.Finalizers, b.Metadata.Finalizers) {
+			a.Status.Move.Still == b.Status.Move.Still && slices.Equal(a.Metadata.Finalizers, b.Metadata.Finalizers) && sameStandbyReports(a, b) {
 			return nil
 		}
 	}
@@ -87,13 +89,17 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 			continue
 		}
 		if inProgress(ask[i].Move, s) {
-			again = movePollInterval
+			again = min(again, movePollInterval)
+		}
+		if s.Standby != nil && s.Standby.Again > 0 {
+			again = min(again, s.Standby.Again)
 		}
 		if tx.Room() == 0 {
 			return control.Result{After: 1}, nil // the rest with the next commit
 		}
 		if all[i].Status.Node != c.Node {
 			c.reportCopy(tx, all[i], s, ask[i].Move)
+			c.reportStandby(tx, all[i], s.Standby)
 			continue
 		}
 		if awaitsFirstData(all[i]) && s.Step.Turn == 0 {
@@ -101,6 +107,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		}
 		report(tx, all[i], s, ask[i].Ends != "", full)
 		reportStep(tx, all[i], s)
+		c.reportStandby(tx, all[i], s.Standby)
 	}
 	return control.Result{After: again}, nil
 }
@@ -122,8 +129,14 @@ func (c Controller) requests(tx *control.Tx, all []*v1.Volume) []host.Volume {
 	}
 	ask := make([]host.Volume, len(all))
 	for i, v := range all {
-		ask[i] = host.Volume{Name: v.Metadata.Name, UID: v.Metadata.UID, Made: v.Status.Made, Adopt: v.Spec.Adopt, Turn: v.Status.Move.Turn,
-			Size: int64(v.Spec.Size)}
+		ask[i] = hostvolume.Of(v)
+		ask[i].Size = int64(v.Spec.Size)
+		if st := &v.Status.Standby; st.Turn != 0 {
+			s := &ask[i].Standby
+			s.Here = st.Node == c.Node
+			s.Every = cmp.Or(time.Duration(v.Spec.Standby.Every), pollInterval) // the standby may outlast its spec
+			s.WriterTurn, s.Behind = st.Writer.Turn, st.Writer.Behind
+		}
 		switch {
 		case v.Status.Node != c.Node:
 			ask[i].Move, ask[i].From = movePart(v, c.Node), v.Status.Node
@@ -132,6 +145,7 @@ func (c Controller) requests(tx *control.Tx, all []*v1.Volume) []host.Volume {
 		case v1.MoveStopsTasks(v) && !used[v.Metadata.Name]:
 			ask[i].Move = host.MoveFreeze
 		case v.Metadata.Deleted.IsZero() || used[v.Metadata.Name] || len(v.Status.Move.Leftovers) > 0 || v.Status.Move.To != "":
+		case v.Status.Standby.Node != "": // its copy is removed first
 		case v.Spec.Retain == v1.RetainDelete:
 			ask[i].Ends = host.RemoveData
 		default:

@@ -1,0 +1,18 @@
+// Package hostvolume describes a Volume to the host, in the same way for all controllers of an agent.
+package hostvolume
+
+import (
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+)
+
+// Of returns what identifies the data of a volume, and the terms on which it may be written.
+func Of(v *v1.Volume) host.Volume {
+	st := &v.Status.Standby
+	return host.Volume{
+		Name: v.Metadata.Name, UID: v.Metadata.UID, Made: v.Status.Made, Adopt: v.Spec.Adopt, Turn: v.Status.Move.Turn,
+		Standby: host.Standby{Node: st.Node, Turn: st.Turn, MaxLoss: time.Duration(st.MaxLoss), Failover: st.Failover.Turn},
+	}
+}

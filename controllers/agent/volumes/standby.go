@@ -1,0 +1,40 @@
+package volumes
+
+import (
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/host"
+)
+
+// sameStandbyReports tells when reports have to be repeated: a recovery drops them, and so do managers that refuse
+// another change in the same write.
+func sameStandbyReports(a, b *v1.Volume) bool {
+	x, y := &a.Status.Standby, &b.Status.Standby
+	sameWriter := x.Writer.Turn == y.Writer.Turn && x.Writer.Behind == y.Writer.Behind
+	return sameWriter && x.Copy == y.Copy
+}
+
+// reportStandby reports this node's part, as the standby or as the node with the data.
+func (c Controller) reportStandby(tx *control.Tx, v *v1.Volume, s *host.StandbyState) {
+	if s == nil || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureStandby, c.Node) != nil {
+		return
+	}
+	if s.Kept != "" {
+		tx.Warn(v, "DataKept", "node %s keeps the data that it had before the failover as %s: warrenctl volume kept", c.Node, s.Kept)
+	}
+	control.Modify(tx, v, func(v *v1.Volume) {
+		st := &v.Status.Standby
+		switch c.Node {
+		case st.Node:
+			st.Copy = s.Copy
+		case v.Status.Node:
+			st.Writer = s.Writer
+			st.Writer.Unleased = slices.Clone(s.Writer.Unleased)
+			if st.Node == "" {
+				st.Copy = v1.StandbyCopy{}
+			}
+		}
+	})
+}
