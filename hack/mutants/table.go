@@ -28,6 +28,7 @@ const (
 	containers  = "OrderOfContainers$"
 	deadline    = "InitContainersHaveTime$"
 	again       = "InitContainersHaveTimeAgain$"
+	failover    = "Failover$"
 	shares      = "Shares$"
 	removedNode = "RemovedNodeShares$"
 	copies      = "ImageCopies$"
@@ -119,6 +120,30 @@ var mutants = []mutant{
 	{"writers: a successor gets a node while its predecessor stops", "controllers/scheduler/predecessor.go", "&& !t.Status.Phase.Terminal()",
 		"&& t.Metadata.Deleted.IsZero()", overlap},
 	{"writers: a Compose service leaves its host path", "controllers/reconciler/task.go", "d.tieToHome(t, s)", "d.tieToHome(t, slot{})", home},
+	{"standby: takes over before the lease is over", "runtime/internal/standby/follower.go",
+		"!losesTooMuch && now >= f.fencedAt()", "!losesTooMuch && now >= f.quietSince", failover},
+	{"standby: forgets the leases that it grants", "runtime/internal/standby/follower.go",
+		"f.quietSince = now\n\treturn Granted", "return Granted", failover},
+	{"standby: grants no lease without the managers", "runtime/internal/standby/follower.go",
+		"case node != f.view.From:", `case node != "":`, failover},
+	{"standby: calls an old copy current", "runtime/internal/standby/follower.go",
+		"!f.Time.IsZero() && now < lateAt", "!f.Time.IsZero()", "LossBeyondMaxLoss$"},
+	{"standby: forgets that it is outdated at a restart", "runtime/internal/standby/follower.go",
+		"f.Save(true) != nil", "f.Save(false) != nil", "OutdatedStandby$"},
+	{"standby: overwrites the data of the returning node", "runtime/internal/standby/follower.go",
+		"return arrived < v.Standby.Failover || neverHandedOver", "return arrived < 0 && neverHandedOver", failover},
+	{"primary: writes without a verdict", "runtime/internal/standby/primary.go",
+		"return verdict == Granted || p.excused", "return verdict != Refused || p.excused", failover},
+	{"primary: stays excused after the standby has caught up", "runtime/internal/standby/primary.go",
+		"p.behind, p.excused = 0, false", "p.behind = 0", failover},
+	{"primary: writes beyond maxLoss without saying so", "runtime/internal/standby/primary.go",
+		"if p.behind == 0 && !p.covered(now) {", "if p.behind == 0 && !p.hasCopy {", "LossBeyondMaxLoss$"},
+	{"primary: vouches for a writer without a lease", "runtime/internal/standby/primary.go",
+		"w.Unleased = unleased; !checked || len(unleased) > 0", "w.Unleased = nil; !checked", "FailoverTurnedOn$"},
+	{"failover: does not wait for the standby", "controllers/scheduler/failover.go",
+		"(!m.Forced() || m.Arrived != m.Turn)", "!m.Forced()", failover},
+	{"failover: goes beyond maxLoss", "controllers/scheduler/failover.go",
+		"!begun && !st.Fenceable()", "!begun && st.MaxLoss == 0", "LossBeyondMaxLoss$"},
 	{"move: the rest is fetched while tasks may still write", "controllers/agent/volumes/move.go", "v1.MoveStopsTasks(v) && m.Still == m.Turn", "v1.MoveStopsTasks(v)", data},
 	{"move: what was said before it was cancelled counts", "controllers/scheduler/volumemoves.go", "m.Turn = max(m.Turn, m.Still, m.Near, m.Arrived, m.Cleared) + 1", "m.Turn = max(m.Turn, 1)", data},
 	{"move: goes on after somebody cancelled it", "controllers/scheduler/volumemoves.go", "case m.To != \"\" && m.To != to:", "case m.To != \"\" && m.To != to && m.Turn < 0:", data},

@@ -176,6 +176,7 @@ type node struct {
 	disk      sickDisk
 	off       bool
 	severed   int                   // number of faults that disconnect it
+	unmeshed  int                   // number of faults that keep it from other nodes
 	via       *member               // the manager that it is connected to
 	moving    bool                  // is changing its manager
 	linked    time.Time             // since when it has been connected, with its machine ready
@@ -197,6 +198,7 @@ func (w *Cluster) newNode(name string) {
 	n.plug()
 	n.machine.Resolve = w.pushes.resolve
 	n.machine.ReadRemote = func(from, volume string) (int64, bool, bool) { return n.readVolume(from, volume) }
+	n.machine.ReadVolume, n.machine.Peer = n.currentVolume, n.peer
 	n.machine.ConfirmLease = func(task string, uid int64, begins bool) bool {
 		get := func(key meta.Key) (meta.Object, error) { return n.Get(context.Background(), key) }
 		return v1.ConfirmWriter(get, task, uid, begins) == nil

@@ -30,6 +30,8 @@ type Machine struct {
 	Starts map[string]int
 	// RetainedImages are the images that were last protected.
 	RetainedImages []string
+	// CopiesFail keeps a standby from storing new copies, as a full disk does.
+	CopiesFail bool
 
 	containers map[string]*container
 	names      []string    // of the containers, sorted; nil if they have changed
@@ -66,6 +68,10 @@ type Hooks struct {
 	OnReplace func(step v1.VolumeStep)
 	// ReadRemote reads a volume on another node; ok is false if that cannot be reached.
 	ReadRemote func(node, volume string) (data int64, made, ok bool)
+	// ReadVolume returns a volume as a majority of the managers has it, or nil; ok is false if none answers.
+	// Peer returns another machine, or nil if the mesh does not reach it. Only standbys need these two.
+	ReadVolume func(name string) (v *v1.Volume, ok bool)
+	Peer       func(node string) *Machine
 }
 
 // after returns when something ends that takes d and one step.
@@ -153,6 +159,7 @@ func (m *Machine) Next() (time.Time, bool) {
 	}
 	for _, d := range m.volumes {
 		sooner(d.passEnds)
+		sooner(d.wakeAt)
 	}
 	return first, !first.IsZero()
 }
@@ -179,12 +186,20 @@ func (m *Machine) Tick() {
 		}
 	}
 	for _, id := range m.VolumeIDs() {
-		if d := m.volumes[id]; due(d.passEnds) {
+		switch d := m.volumes[id]; {
+		case due(d.passEnds) && d.round != nil:
+			m.endRound(d)
+		case due(d.passEnds):
 			d.finishPass()
-			changed = true
+		case due(d.wakeAt):
+			m.follow(d.view, d)
+		default:
+			continue
 		}
+		changed = true
 	}
-	if changed {
+	if changed || m.hasNews {
+		m.hasNews = false
 		m.reconcile()
 		m.changed()
 	}
@@ -238,6 +253,7 @@ func (m *Machine) Restart() {
 	m.configured, m.want, m.ready = false, nil, false
 	for _, d := range m.volumes {
 		d.passEnds, d.near = time.Time{}, false
+		d.restart()
 	}
 	for _, name := range m.Names() {
 		switch b := m.containers[name]; b.Phase {

@@ -247,29 +247,43 @@ type lease struct {
 	length    time.Duration // 0 if it needs none
 	renewAt   time.Time
 	expiresAt time.Time // zero while there is none
+
+	leasedVolumes []string // local ones with automatic failover, by ID
+}
+
+// term returns how long a lease lasts, or 0 if none is needed.
+func (l *lease) term() time.Duration {
+	if len(l.leasedVolumes) == 0 {
+		return l.length
+	}
+	return min(cmp.Or(l.length, v1.StandbyLease), v1.StandbyLease)
 }
 
 func (m *Machine) confirmed(b *container, begins bool) bool {
-	return m.ready && (m.ConfirmLease == nil || m.ConfirmLease(cmp.Or(b.Within, b.Name), b.UID, begins))
+	if !m.ready || slices.ContainsFunc(b.leasedVolumes, func(id string) bool { return !m.confirmWriter(id) }) {
+		return false
+	}
+	return b.length == 0 || m.ConfirmLease == nil || m.ConfirmLease(cmp.Or(b.Within, b.Name), b.UID, begins)
 }
 
 // acquireLease reports whether a container may start now. If not, it is tried again soon.
 func (m *Machine) acquireLease(b *container) bool {
-	if b.length == 0 {
+	m.admitWriter(b)
+	if b.term() == 0 {
 		return true
 	}
 	if !m.confirmed(b, true) {
 		b.nextStep = m.Now().Add(leaseRetry)
 		return false
 	}
-	b.expiresAt, b.renewAt = m.after(b.length), m.Now().Add(b.length/4)
+	b.expiresAt, b.renewAt = m.after(b.term()), m.Now().Add(b.term()/4)
 	return true
 }
 
 func (m *Machine) renew(b *container) {
-	b.renewAt = m.Now().Add(b.length / 4)
+	b.renewAt = m.Now().Add(b.term() / 4)
 	if !b.expiresAt.IsZero() && m.confirmed(b, false) {
-		b.expiresAt = m.after(b.length)
+		b.expiresAt = m.after(b.term())
 	}
 }
 

@@ -14,6 +14,7 @@ type disks struct {
 	machine *Machine
 	volumes map[string]*volumeData // by ID
 	kept    map[string]int64       // the data of deleted volumes, by ID
+	hasNews bool                   // a lease has changed what there is to report
 }
 
 // volumeData is the data of one volume: a number instead of files.
@@ -36,6 +37,7 @@ type volumeData struct {
 		made, ok bool
 	}
 	near bool
+	replication
 }
 
 // mount is a volume of a task.
@@ -104,7 +106,7 @@ func (s *disks) mounted(id string) bool {
 // adoptCopy replaces the data by a complete copy.
 func (d *volumeData) adoptCopy() {
 	d.data, d.made, d.arrivedIn = d.copy.data, d.copy.made, d.copy.whole
-	d.copy.whole = 0
+	d.copy.whole, d.copyTime = 0, time.Time{}
 }
 
 // ReconcileVolumes implements host.Volumes.
@@ -118,7 +120,12 @@ func (s *disks) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 
 func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 	d := s.volume(v.ID())
+	if d.follower != nil && !v.Standby.Here {
+		d.follower, d.round, d.passEnds, d.wakeAt = nil, nil, time.Time{}, time.Time{}
+	}
 	switch {
+	case v.Standby.Here:
+		return s.follow(v, d)
 	case v.Step.Turn != 0:
 		state.Step = s.takeStep(v, d)
 	case v.Ends != "":
@@ -134,6 +141,8 @@ func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 		return s.fetch(v, d)
 	case v.Move == host.MoveClear:
 		if v.Turn > d.arrivedIn && !s.mounted(v.ID()) {
+			s.keepDiverged(v, d)
+			d.copyTime = time.Time{}
 			d.made, d.data, d.copy.whole, d.copy.data, d.passEnds, d.arrivedIn = false, 0, 0, 0, time.Time{}, 0
 			state.Done = true
 		}
@@ -152,6 +161,9 @@ func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 	}
 	if !s.mounted(v.ID()) {
 		state.Still = d.frozenFor
+	}
+	if d.made {
+		state.Standby = s.reportPrimary(v, d)
 	}
 	return state
 }
@@ -212,6 +224,7 @@ func (s *disks) fetch(v host.Volume, d *volumeData) (state host.VolumeState) {
 	if v.Turn <= d.arrivedIn {
 		return state
 	}
+	s.keepDiverged(v, d)
 	if d.made { // left over from when the volume was here
 		d.copy.data, d.copy.made, d.made, d.arrivedIn = d.data, true, false, 0
 	}

@@ -1,0 +1,202 @@
+package fake
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/standby"
+)
+
+// replication is the part of a machine in the standby of a volume. It follows the rules of a real node.
+type replication struct {
+	// These survive a restart.
+	terms    standby.Terms
+	outdated bool
+	copyTime time.Time // zero without a whole copy
+	tokens   int64
+
+	primary  *standby.Primary
+	follower *standby.Follower
+	view     host.Volume
+	round    *standby.Round
+	began    time.Time     // the round
+	sentAt   time.Duration // by the clock of the primary
+	wakeAt   time.Time
+}
+
+var errNoAnswer = errors.New("the other node does not answer")
+
+func (m *Machine) uptime() time.Duration { return time.Duration(m.Now().UnixNano()) }
+
+func (r *replication) restart() {
+	r.primary, r.follower, r.round, r.wakeAt = nil, nil, nil, time.Time{}
+}
+
+func (r *replication) asPrimary() *standby.Primary {
+	if r.primary == nil {
+		r.primary = &standby.Primary{
+			Terms: r.terms,
+			Save:  func(t standby.Terms) error { r.terms = t; return nil },
+			Token: func() int64 { r.tokens++; return r.terms.Turn<<16 + r.tokens },
+		}
+	}
+	return r.primary
+}
+
+// reportPrimary returns the report of the machine that has the data.
+func (s *disks) reportPrimary(v host.Volume, d *volumeData) *host.StandbyState {
+	p := d.asPrimary()
+	_ = p.Accept(v.Standby) // its disk never fails
+	if p.Terms.Turn == 0 {
+		return nil
+	}
+	var unleased []string
+	for _, name := range s.machine.Names() {
+		b := s.machine.containers[name]
+		if b.mayWrite(v.ID()) && !slices.Contains(b.leasedVolumes, v.ID()) {
+			unleased = append(unleased, cmp.Or(b.Within, name))
+		}
+	}
+	state := &host.StandbyState{Writer: p.Report(v.Standby, s.machine.uptime(), unleased, true)}
+	if state.Writer.Turn == 0 {
+		state.Again = time.Second
+	}
+	return state
+}
+
+func (b *container) mayWrite(id string) bool {
+	hasProcess := b.Phase == host.Creating || b.Phase == host.Running || b.Phase == host.Stopping && b.PID != 0
+	return hasProcess && slices.ContainsFunc(b.volumes, func(v mount) bool { return v.writes && v.ID() == id })
+}
+
+// Write has every process write to its volumes.
+func (m *Machine) Write() {
+	for _, name := range m.Names() {
+		if b := m.containers[name]; b.PID != 0 {
+			m.write(b)
+		}
+	}
+}
+
+// admitWriter decides which volumes of a container need a lease.
+func (s *disks) admitWriter(b *container) {
+	b.leasedVolumes = nil
+	for _, v := range b.volumes {
+		p := s.volume(v.ID()).asPrimary()
+		_ = p.Accept(v.Standby) // its disk never fails
+		if v.writes && p.Terms.Leased() {
+			b.leasedVolumes = append(b.leasedVolumes, v.ID())
+		}
+	}
+}
+
+// confirmWriter asks the managers for a lease, and without them the standby.
+func (s *disks) confirmWriter(id string) bool {
+	m, p := s.machine, s.volume(id).asPrimary()
+	if !p.Terms.Leased() {
+		return true
+	}
+	r := p.Request(m.uptime())
+	if r.Behind != 0 && !p.Excused() {
+		s.hasNews = true
+	}
+	verdict := standby.Unknown
+	name, _ := v1.ParseDataID(id)
+	if v, ok := m.ReadVolume(name); ok {
+		verdict = standby.Confirm(v, id, m.Name, r)
+	}
+	if other := m.peer(p.Terms.Node); verdict == standby.Unknown && other != nil && other.volume(id).follower != nil {
+		verdict = other.volume(id).follower.Renew(m.Name, r, other.uptime())
+		other.changed()
+	}
+	return p.Decide(r, verdict)
+}
+
+// peer returns another machine if its warren can be reached.
+func (m *Machine) peer(name string) *Machine {
+	if other := m.Peer(name); other != nil && other.ready {
+		return other
+	}
+	return nil
+}
+
+// follow does the part of a standby.
+func (s *disks) follow(v host.Volume, d *volumeData) host.VolumeState {
+	m := s.machine
+	if d.follower == nil {
+		d.follower = &standby.Follower{Time: d.copyTime, Sealed: d.sealed(), Outdated: d.outdated,
+			Save: func(is bool) error { d.outdated = is; return nil }}
+	}
+	d.view = v
+	if round, _ := d.follower.Next(v, m.uptime()); round != nil {
+		s.beginRound(round, d)
+	}
+	state := d.follower.State(m.uptime())
+	d.wakeAt = time.Time{}
+	if again := state.Standby.Again; again > 0 {
+		d.wakeAt = m.Now().Add(again)
+	}
+	return state
+}
+
+func (d *volumeData) sealed() int64 { return max(d.copy.whole, d.arrivedIn) }
+
+func (s *disks) beginRound(round *standby.Round, d *volumeData) {
+	m, v := s.machine, round.Volume
+	d.round, d.began, d.passEnds, d.found.ok = round, m.Now(), m.after(0), false
+	if s.mounted(v.ID()) { // a real node stops the process
+		return
+	}
+	s.keepDiverged(v, d)
+	if d.made {
+		d.copy.data, d.copy.made, d.copyTime = d.data, true, time.Unix(1, 0)
+		d.made, d.arrivedIn = false, 0
+	}
+	d.copy.whole = 0
+	if other := m.peer(v.From); other != nil && other.volume(v.ID()).terms.Turn == v.Standby.Turn {
+		d.found.data, d.found.ok = other.VolumeData(v.ID())
+		d.sentAt = other.uptime()
+	}
+}
+
+func (s *disks) endRound(d *volumeData) {
+	m, round := s.machine, d.round
+	v := round.Volume
+	d.round, d.passEnds = nil, time.Time{}
+	var result standby.Result
+	switch other := m.peer(v.From); {
+	case round.Fetch && (other == nil || !d.found.ok || m.CopiesFail), !round.Fetch && d.copyTime.IsZero():
+		result.Err = errNoAnswer
+	case round.Fetch:
+		d.copy.data, d.copy.made, d.copyTime = d.found.data, true, d.began
+		result.Age = m.Now().Sub(d.began)
+		result.CaughtUp = other.volume(v.ID()).asPrimary().Copied(v.Standby.Turn, d.sentAt, other.uptime())
+		other.changed()
+	}
+	if result.Err == nil && round.Seal {
+		d.copy.whole = v.Turn
+	}
+	result.Time, result.Sealed = d.copyTime, d.sealed()
+	d.follower.End(result, m.uptime())
+	s.follow(d.view, d)
+}
+
+// keepDiverged puts aside data that may have writes which the volume lacks.
+func (s *disks) keepDiverged(v host.Volume, d *volumeData) {
+	if d.made && standby.Diverged(v, d.arrivedIn, d.frozenFor) {
+		s.Keep(v1.DataID(v.Name+"-diverged", v.Turn), d.data)
+		d.made, d.arrivedIn = false, 0
+	}
+}
+
+// KeptValues returns the content of all kept data.
+func (s *disks) KeptValues() (all []int64) {
+	for _, data := range s.kept {
+		all = append(all, data)
+	}
+	return all
+}
