@@ -1,6 +1,6 @@
 // Package leases stops tasks that are the only writer of a share when no manager confirms any more that they may write: another node may be about to
 // start the next writer. A lease is a file in memory with the time until which a container may run. Warren renews it, and the container's shim kills
-// the container when it expires, whether warren runs or not.
+// the container when it expires, whether warren runs or not. The same goes for the writers of a local volume with automatic failover.
 //
 // Times are of CLOCK_BOOTTIME, which cannot be set and also counts while the machine is suspended.
 package leases
@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -30,6 +31,8 @@ type Lease struct {
 	Until time.Duration `json:"until"`
 	// Mounts are the mount points of the shares that the task writes to.
 	Mounts []string `json:"mounts"`
+	// Volumes are the IDs of the local volumes with automatic failover that the task writes to.
+	Volumes []string `json:"volumes,omitempty"`
 }
 
 // Table has the leases of a node.
@@ -37,6 +40,7 @@ type Table struct {
 	dir     string // in memory
 	mu      sync.Mutex
 	confirm ConfirmFunc
+	volumes Volumes
 	added   chan struct{} // signals a new lease
 }
 
@@ -88,21 +92,18 @@ func (t *Table) renew(ctx context.Context, container string, l Lease, begins boo
 	ctx, cancel := context.WithTimeout(ctx, max(l.For/4, 100*time.Millisecond))
 	defer cancel()
 	l.Until = BootTime() + l.For // taken before the request, so that the lease never outlasts what was confirmed
-	t.mu.Lock()
-	ask := t.confirm
-	t.mu.Unlock()
-	if ask == nil {
-		return errors.New("cannot contact any manager yet")
-	}
-	if err := ask(ctx, l.Task, l.UID, begins); err != nil {
+	if err := t.confirmAll(ctx, l, begins); err != nil {
 		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(l.Volumes) > 0 && len(l.Mounts) == 0 && !slices.ContainsFunc(l.Volumes, t.volumes.NeedsLease) {
+		l.Volumes, l.Until = nil, forever // automatic failover has been turned off
 	}
 	text, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	if _, err := os.Stat(t.Path(container)); !begins && err != nil {
 		return nil // released meanwhile
 	}
@@ -157,7 +158,10 @@ func (t *Table) Run(ctx context.Context) {
 		wait := maxRenewInterval
 		for container, l := range t.All() {
 			wait = min(wait, l.For/renewalsPerLease)
-			if _, busy := asking.LoadOrStore(container, true); busy || l.Until < BootTime() { // a container that was killed for an expired lease gets a new one
+			if l.Until < BootTime() || l.Until == forever { // a container that was killed for an expired lease gets a new one
+				continue
+			}
+			if _, busy := asking.LoadOrStore(container, true); busy {
 				continue
 			}
 			go func() {
