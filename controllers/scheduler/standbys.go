@@ -159,6 +159,8 @@ func (s *standbys) pick(v *volume) (node, obstacle string) {
 			return present, fmt.Sprintf("standby.node names node %s, which does not exist", named)
 		case !v1.Supports(n, v1.FeatureStandby):
 			return present, fmt.Sprintf("standby.node names node %s, which runs an earlier release", named)
+		case v1.IsWitness(n):
+			return present, fmt.Sprintf("standby.node names node %s, which is a witness", named)
 		case named != present && present != "" && !s.isReady(named):
 			return present, fmt.Sprintf("standby.node names node %s, which is not Ready", named)
 		default:
@@ -223,7 +225,7 @@ func (s *standbys) bestNode(v *volume) (node, obstacle string) {
 func (s *standbys) noAutomaticFailover(pair ...string) string {
 	var managers []string
 	for _, p := range s.places {
-		if p.node.Status.Role == v1.RoleManager {
+		if p.node.Status.Role == v1.RoleManager && p.node.Spec.ManagerMode != v1.ManagerStandby { // which has no vote
 			managers = append(managers, p.name)
 		}
 	}

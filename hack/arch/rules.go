@@ -54,6 +54,8 @@ var layers = map[string][]string{
 	"runtime/internal/listwatch":     {"apis/*", "runtime/store"},
 	"runtime/internal/diskhealth":    {"apis/*"},
 	"runtime/internal/standby":       {"apis/*", "runtime/host"},
+	"runtime/internal/reflink":       {},
+	"runtime/internal/blocks":        {"runtime/durable", "runtime/mirror"},
 	"runtime/internal/stall":         {},
 	"runtime/mirror":                 {"runtime/durable"},
 	"runtime/audit":                  {"runtime/durable"},

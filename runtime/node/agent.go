@@ -61,9 +61,11 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 			n.imageDir.Host = importingHost{h, n.hosts.ImageRecords}
 			backups := data.backups(h)
 			backups.OnKept = h.VolumesChanged
+			n.hosts.ImagePeers.OnStandby = h.ServeStandby
 			n.hosts.Open(h, backups, mesh)
 		},
 		OnMesh: n.hosts.ImagePeers.Serve, FetchVolume: data.fetch, VolumeBackups: data.backups, Unknown: unknown,
+		DialStandby: n.hosts.ImagePeers.DialStandby, ConfirmWriter: n.confirmPrimary,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/standby"
 	"warren.io/warren/runtime/store"
 )
 
@@ -28,6 +29,21 @@ func confirmWriters(managers store.Store, useless func()) leases.ConfirmFunc {
 		}
 		return err
 	}
+}
+
+// confirmPrimary asks the managers whether this node may go on writing a volume with automatic failover.
+func (n *node) confirmPrimary(ctx context.Context, id string, r standby.Request) standby.Verdict {
+	managers := n.store
+	if n.id.IsWorker() {
+		managers = n.worker.uplink.Conn
+	}
+	name, _ := v1.ParseDataID(id)
+	o, err := getCurrent(ctx, managers, meta.Key{Kind: v1.VolumeKind.Name, Name: name})
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return standby.Unknown
+	}
+	v, _ := o.(*v1.Volume)
+	return standby.Confirm(v, id, n.id.Name, r)
 }
 
 // getCurrent returns an object as a majority of managers has it now.

@@ -175,7 +175,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		shutdown: shutdown{now: make(chan struct{})},
 		// A start costs about 60 ms of processor time in several processes. More at once only make each one later.
 		createSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0)+2)}
-	h.servers = &servers{env: e, table: h.table, sources: h.sources}
+	h.servers = &servers{env: e, table: h.table, sources: h.sources, leasedVolumes: h.admitWriter}
 	h.taskVolumes = newTaskVolumes(e, h.table)
 	h.thaw()
 	if err := h.start(ctx); err != nil {

@@ -32,6 +32,8 @@ type servers struct {
 	*env
 	*table
 	sources sources.Store
+	// leasedVolumes returns the local volumes for which a container that is about to start needs a lease.
+	leasedVolumes func(context.Context, host.Task) ([]string, error)
 }
 
 func (s *servers) shareTable() *shares.Table {
@@ -85,7 +87,9 @@ var errSuperseded = errors.New("is no longer needed with its previous settings")
 // mountShares returns when all shares of a task are mounted. It keeps trying, and publishes why, until the desired state changes: a server that boots
 // more slowly than this machine is no failure of the task.
 func (s *servers) mountShares(t host.Task, w *worker) error {
-	if t.Attempt == 0 || !slices.ContainsFunc(t.Template.Mounts, func(m v1.Mount) bool { return m.Share != nil }) {
+	hasShare := slices.ContainsFunc(t.Template.Mounts, func(m v1.Mount) bool { return m.Share != nil })
+	hasStandby := slices.ContainsFunc(t.Volumes, func(v host.Volume) bool { return v.Standby.Node != "" })
+	if t.Attempt == 0 || !hasShare && !hasStandby {
 		return nil
 	}
 	ctx, done := w.interruptible(t)
@@ -101,6 +105,9 @@ func (s *servers) mountShares(t host.Task, w *worker) error {
 		err := s.mountEach(ctx, t)
 		if err == nil || errors.Is(err, errInvalid) {
 			return err
+		}
+		if !hasShare {
+			w.tries = min(w.tries, 3) // asking is cheap, and a database is waiting
 		}
 		if err.Error() != published {
 			published = err.Error()
@@ -242,6 +249,14 @@ func (s *servers) takeLease(ctx context.Context, t host.Task) error {
 		}
 		l.Mounts, volume = append(l.Mounts, s.shareTable().Path(share.ID)), m.Volume
 	}
+	var err error
+	if l.Volumes, err = s.leasedVolumes(ctx, t); err != nil {
+		return err
+	}
+	if len(l.Volumes) > 0 {
+		l.For = min(cmp.Or(l.For, v1.StandbyLease), v1.StandbyLease)
+		volume, _ = v1.ParseDataID(l.Volumes[0])
+	}
 	if volume == "" {
 		return s.leases().Release(t.Name)
 	}
@@ -257,8 +272,11 @@ func (c *container) leaseExpired(e exitStatus) bool {
 	if !leased || e.code != 128+int(syscall.SIGKILL) || l.Until > leases.BootTime() {
 		return false
 	}
-	c.h.emit(host.Event{Task: c.name, Warning: true, Reason: host.ReasonUnconfirmed, Message: fmt.Sprintf(
-		"was stopped, since no manager confirmed for %s that it may continue; it is the single writer of a volume on a server, and another node may start it", l.For)})
+	text := "was stopped, since no manager confirmed for %s that it may continue; it is the single writer of a volume on a server, and another node may start it"
+	if len(l.Mounts) == 0 {
+		text = "was stopped, since neither the managers nor the standby of its volume confirmed for %s that it may continue"
+	}
+	c.h.emit(host.Event{Task: c.name, Warning: true, Reason: host.ReasonUnconfirmed, Message: fmt.Sprintf(text, l.For)})
 	return true
 }
 

@@ -76,6 +76,12 @@ func DataDirs(dataDir string) (dirs []string) {
 			dirs = append(dirs, filepath.Join(in, name))
 		}
 	}
+	k := &Store{dir: filepath.Join(dataDir, Folder)}
+	for _, id := range copiesIn(k.dir) {
+		if _, whole := k.wholeCopy(id); whole { // that of a standby may be the only one
+			dirs = append(dirs, k.copyDir(id))
+		}
+	}
 	return dirs
 }
 

@@ -55,6 +55,9 @@ func (k *Store) findKept(id string) (string, v1.KeptForm) {
 	if dir := filepath.Join(k.dir, id); mayExist(dir) {
 		return dir, v1.KeptStray
 	}
+	if _, whole := k.wholeCopy(id); whole { // of a standby, and perhaps all that is left
+		return k.copyDir(id), v1.KeptStray
+	}
 	dir := filepath.Join(k.dir, snapshotsDir, id)
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		return dir, v1.KeptSnapshots
@@ -68,7 +71,7 @@ func (k *Store) KeptData() ([]v1.KeptData, error) {
 	if _, err := os.ReadDir(kept); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	ids := slices.Concat(idsIn(kept), idsIn(k.dir), idsIn(filepath.Join(k.dir, snapshotsDir)))
+	ids := slices.Concat(idsIn(kept), idsIn(k.dir), copiesIn(k.dir), idsIn(filepath.Join(k.dir, snapshotsDir)))
 	slices.Sort(ids)
 	var all []v1.KeptData
 	for _, id := range slices.Compact(ids) {
@@ -159,4 +162,15 @@ func (k *Store) HasData(id string) (s host.DataState, err error) {
 		s.Root = &host.Ownership{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
 	}
 	return s, err
+}
+
+// copiesIn returns the IDs of the volumes that have a copy in a folder, for a move or as a standby.
+func copiesIn(dir string) (ids []string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if id, ok := strings.CutPrefix(e.Name(), incomingPrefix); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

@@ -125,6 +125,9 @@ func arrivalTurn(top string) int64 { return readMark(top).Turn }
 
 // reconcileCopy does what is asked of a node that does not have the data of a volume.
 func (k *Store) reconcileCopy(v host.Volume, x *volume) host.VolumeState {
+	if v.Standby.Here {
+		return k.follow(v, x)
+	}
 	if v.Move == host.MoveClear {
 		return k.clearCopy(v, x)
 	}
@@ -138,10 +141,13 @@ func (k *Store) clearCopy(v host.Volume, x *volume) (s host.VolumeState) {
 	x.copy.stop()
 	busy := x.copy.running || x.ending
 	k.mu.Unlock()
-	if busy {
+	if busy || !x.mu.TryLock() { // the last round of a standby may still be ending
 		return s
 	}
-	x.mu.Lock()
+	if k.hasDiverged(v, x) || k.copyPredatesFailover(v) {
+		go k.keepBeforeClearing(v, x)
+		return s
+	}
 	defer x.mu.Unlock()
 	x.cancelReads()
 	left := false
@@ -169,8 +175,19 @@ func (k *Store) clearCopy(v host.Volume, x *volume) (s host.VolumeState) {
 	if left {
 		go k.sweep()
 	}
-	s.Done = true
+	s.Done = k.forgetStandby(v.ID()) == nil
 	return s
+}
+
+// keepBeforeClearing puts aside what clearCopy must not remove, which may mean stopping a task. It unlocks the volume.
+func (k *Store) keepBeforeClearing(v host.Volume, x *volume) {
+	_, err := k.keepDiverged(context.Background(), v, x)
+	x.mu.Unlock()
+	if err != nil {
+		k.log.Error(err, "cannot keep the data from before a failover", "volume", v.Name)
+		return
+	}
+	k.Notify()
 }
 
 // incoming is a copy that is being fetched.
@@ -265,6 +282,9 @@ func (k *Store) receive(ctx context.Context, v host.Volume, x *volume, from Sour
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	top := filepath.Join(k.dir, incomingPrefix+v.ID())
+	if _, err := k.keepDiverged(ctx, v, x); err != nil {
+		return err
+	}
 	if err := k.prepareCopy(v, top); err != nil {
 		return err
 	}

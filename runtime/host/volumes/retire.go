@@ -61,7 +61,7 @@ func (k *Store) retire(v host.Volume) (string, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	if err := clearLimit(filepath.Join(to, contentDir)); err != nil {
+	if err := errors.Join(clearLimit(filepath.Join(to, contentDir)), k.forgetStandby(v.ID())); err != nil {
 		return "", err
 	}
 	if !keep {

@@ -61,11 +61,14 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.cancelReads()
-	k.keptMu.Lock()
-	defer k.keptMu.Unlock()
 	if err := k.installCopy(id); err != nil {
 		return "", err
 	}
+	if err := k.settleCopies(v, x); err != nil {
+		return "", err
+	}
+	k.keptMu.Lock()
+	defer k.keptMu.Unlock()
 	old := readMark(top)
 	if old.Step == v.Step.Turn {
 		return old.Replaced, nil
@@ -83,7 +86,7 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 		return "", err
 	}
 	mark := markContent{Volume: v.Name, UID: v.UID, Made: time.Now().UTC().Truncate(time.Second), Step: v.Step.Turn,
-		Turn: old.Turn, Adopted: v.Adopt, Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled, Ancestors: ancestorsOf(from, v)}
+		Turn: max(old.Turn, v.Standby.Failover), Adopted: v.Adopt, Unfilled: v.Step.Action == v1.ActionEmpty || readMark(from).Unfilled, Ancestors: ancestorsOf(from, v)}
 	hasData, err := s.release(top)
 	if err != nil {
 		return "", err

@@ -48,6 +48,7 @@ type Store struct {
 	log logr.Logger
 	// sizes is a map[string]host.VolumeState. Metrics read it without mu, whose holder may hang with the disk.
 	sizes atomic.Value
+	peers atomic.Pointer[peers]
 
 	mu        sync.Mutex
 	changed   func()                 // see OnChange
@@ -72,6 +73,10 @@ type volume struct {
 	copy incoming
 	step stepState
 	readers
+
+	primary  primary
+	follower atomic.Pointer[follower] // while this node is the standby
+	diverged atomic.Pointer[string]   // kept data that has not been reported yet
 }
 
 var _ host.Volumes = (*Store)(nil)
@@ -285,6 +290,7 @@ func replaceEmptyDir(from, to string) error {
 // ReconcileVolumes implements host.Volumes.
 func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.VolumeState {
 	k.setKnown(all)
+	k.stopFollowing()
 	out := make([]host.VolumeState, len(all))
 	for i, v := range all {
 		x := k.volume(v.ID())
@@ -293,7 +299,7 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 			continue
 		}
 		if v.Move != "" && v.Move != host.MoveFreeze {
-			out[i] = k.reconcileCopy(v, x)
+			out[i] = x.withDiverged(k.reconcileCopy(v, x))
 			continue
 		}
 		s := host.VolumeState{Path: k.path(v.ID())}
@@ -311,6 +317,7 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 			s.Problem = stuck.Error()
 		}
 		if made {
+			s.Standby = k.reportPrimary(v)
 			k.measure(v.ID(), x, &s)
 			if s.Enforced, err = setLimit(s.Path, v.Size); err != nil {
 				k.warnNotEnforced(err)

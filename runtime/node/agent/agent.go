@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"path/filepath"
 	"sync"
@@ -37,6 +38,7 @@ import (
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/wireguard"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/standby"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/server"
@@ -85,6 +87,9 @@ type Config struct {
 	OnMesh func(netip.Addr)
 	// FetchVolume connects to the node that has the data of a volume.
 	FetchVolume func(ctx context.Context, volume string) (io.ReadWriteCloser, error)
+	// DialStandby connects a volume's node and its standby, and ConfirmWriter asks the managers for the lease of a writer.
+	DialStandby   func(ctx context.Context, node string, at netip.Addr) (net.Conn, error)
+	ConfirmWriter func(ctx context.Context, id string, r standby.Request) standby.Verdict
 	// VolumeBackups returns where backups of volumes go.
 	VolumeBackups func(host.Snapshots) *backups.Store
 	// Unknown is set after a recovery.
@@ -174,6 +179,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	if a.Unknown != nil {
 		c.Tasks = a.Unknown.protect(a.host)
 	}
+	a.openStandbys()
 	a.guardDisk(ctx)
 	a.engine.Controllers = c.Controllers()
 	a.work.Go(func() { a.host.WatchImages(ctx, node) })

@@ -65,6 +65,8 @@ type Peers struct {
 	Relay   func(ctx context.Context, node string) (net.Conn, error)
 	OnEvent func(host.Event) // needed with Relay
 	Log     logr.Logger
+	// OnStandby, if set, serves a connection of DialStandby from another node until it ends.
+	OnStandby func(node string, conn net.Conn)
 
 	keysMu  sync.Mutex
 	node    *pki.Node // once there are keys
@@ -251,6 +253,7 @@ func (p *Peers) listen() {
 		return
 	}
 	p.server = p.newServer(node)
+	p.acceptStandbys(p.server)
 	server := p.server
 	go func() { _ = server.ServeTLS(l, "", "") }()
 }

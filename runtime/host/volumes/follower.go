@@ -1,0 +1,236 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/standby"
+)
+
+// outdatedPrefix names the file that exists while standby.Follower.Outdated is set: volumes/.outdated-db-17.
+const outdatedPrefix = ".outdated-"
+
+// follower keeps the copy of a volume up to date. It has its own timer, since it must go on while the agent waits for
+// managers.
+type follower struct {
+	store *Store
+	peers *peers
+	ctx   context.Context
+	stop  context.CancelFunc
+
+	mu          sync.Mutex
+	rules       standby.Follower
+	view        host.Volume
+	reported    host.VolumeState
+	cancelRound context.CancelFunc
+	timer       *time.Timer
+
+	conn *peerConn // only the running round uses it
+}
+
+// peerConn is a connection to the primary that is kept between copies.
+type peerConn struct {
+	net.Conn
+	node    string
+	release func() bool
+}
+
+// follow does the part of a standby, and returns its state.
+func (k *Store) follow(v host.Volume, x *volume) host.VolumeState {
+	peers := k.peers.Load()
+	if peers == nil {
+		return host.VolumeState{}
+	}
+	f := x.follower.Load()
+	if f == nil {
+		x.primary.stopSending(nil)
+		k.mu.Lock()
+		x.copy.stop()
+		k.mu.Unlock()
+		f = k.newFollower(v.ID(), peers)
+		x.follower.Store(f)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.view = v
+	f.reported = f.advance()
+	state, report := f.reported, *f.reported.Standby
+	if f.rules.Sealed > v.Turn {
+		report.Copy.Message = "the node has newer data than the cluster knows of; to use it: warrenctl volume promote " + v.Name
+	}
+	report.Again = 0
+	state.Standby = &report
+	return state
+}
+
+// stopFollowing ends the copies of all volumes whose standby this node no longer is.
+func (k *Store) stopFollowing() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, x := range k.volumes {
+		if k.known[id].Standby.Here {
+			continue
+		}
+		if f := x.follower.Swap(nil); f != nil {
+			f.stop()
+		}
+	}
+}
+
+func (k *Store) newFollower(id string, peers *peers) *follower {
+	f := &follower{store: k, peers: peers}
+	f.ctx, f.stop = context.WithCancel(peers.ctx)
+	outdated := filepath.Join(k.dir, outdatedPrefix+id)
+	f.rules.Time, f.rules.Sealed = k.copyOnDisk(id)
+	f.rules.Outdated = mayExist(outdated)
+	f.rules.Save = func(is bool) error {
+		if is {
+			return durable.Write(outdated, nil)
+		}
+		return removeFile(outdated) // if a power cut brings it back, the next copy removes it
+	}
+	return f
+}
+
+func removeFile(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// advance starts the round that is due, and returns the state. The caller holds the lock.
+func (f *follower) advance() host.VolumeState {
+	now := leases.BootTime()
+	round, cancel := f.rules.Next(f.view, now)
+	if cancel {
+		f.cancelRound()
+	}
+	if round != nil {
+		ctx, cancel := context.WithCancel(f.ctx)
+		f.cancelRound = cancel
+		go func() {
+			defer cancel()
+			result := f.run(ctx, *round)
+			f.update(func() { f.rules.End(result, leases.BootTime()) })
+		}()
+	}
+	state := f.rules.State(now)
+	if f.timer != nil {
+		f.timer.Stop()
+	}
+	if again := state.Standby.Again; again > 0 {
+		f.timer = time.AfterFunc(again, func() { f.update(func() {}) })
+	}
+	return state
+}
+
+// update changes the state, and tells the agent if there is something to report.
+func (f *follower) update(change func()) {
+	f.mu.Lock()
+	news := false
+	if f.ctx.Err() == nil && f.reported.Standby != nil {
+		change()
+		was, is := f.reported, f.advance()
+		sameMove := is.Near == was.Near && is.Done == was.Done && is.Problem == was.Problem
+		news = !sameMove || is.Standby.Copy != was.Standby.Copy
+	}
+	f.mu.Unlock()
+	if news {
+		f.store.Notify()
+	}
+}
+
+// grantLease answers a node that takes this one for its standby.
+func (k *Store) grantLease(node, id string, r standby.Request) (verdict standby.Verdict) {
+	var own standby.Terms
+	if err := k.withPrimary(id, func(p *standby.Primary) { own = p.Terms }); err != nil {
+		return standby.Unknown
+	}
+	if own.Turn > r.Turn { // this node has had the volume since
+		return standby.Refused
+	}
+	if f := k.volume(id).follower.Load(); f != nil {
+		f.update(func() { verdict = f.rules.Renew(node, r, leases.BootTime()) })
+	}
+	return verdict
+}
+
+// run carries out a round.
+func (f *follower) run(ctx context.Context, r standby.Round) (result standby.Result) {
+	k, v := f.store, r.Volume
+	x := k.volume(v.ID())
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var copied time.Time
+	err := k.prepareStandby(ctx, v, x)
+	if err == nil && r.Fetch {
+		copied, result.CaughtUp, err = f.fetch(ctx, v)
+	}
+	if err == nil && r.Seal {
+		err = k.sealCopy(ctx, v)
+	}
+	result.Err, result.TooBusy = err, errors.As(err, new(*blocks.PauseError))
+	result.Time, result.Sealed = k.copyOnDisk(v.ID())
+	if err == nil && r.Fetch {
+		result.Time, result.Age = copied, time.Since(copied)
+	}
+	return result
+}
+
+// fetch gets the changes from the primary. Its errors stay the same while their cause does, since they are reported.
+func (f *follower) fetch(ctx context.Context, v host.Volume) (at time.Time, caughtUp bool, err error) {
+	at, reply, err := f.exchangeCopy(ctx, v)
+	if err != nil || v.Standby.Every > maxIdle {
+		f.hangUp()
+	}
+	if err == nil {
+		return at, reply.CaughtUp, nil
+	}
+	f.store.log.V(1).Info("a copy for the standby has failed", "volume", v.Name, "cause", err.Error())
+	if ctx.Err() != nil || isBrokenConnection(err) {
+		return at, false, fmt.Errorf("node %s does not answer on TCP port %d inside the mesh", v.From, host.ImagePort)
+	}
+	return at, false, fmt.Errorf("copy from node %s: %w", v.From, err)
+}
+
+func (f *follower) exchangeCopy(ctx context.Context, v host.Volume) (at time.Time, reply message, err error) {
+	if f.conn == nil || f.conn.node != v.From {
+		f.hangUp()
+		conn, err := f.peers.Dial(ctx, v.From)
+		if err != nil {
+			return at, reply, err
+		}
+		f.conn = &peerConn{conn, v.From, context.AfterFunc(f.ctx, func() { _ = conn.Close() })}
+	}
+	conn := f.conn
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	request := message{Verb: verbCopy, Data: v.ID(), Request: standby.Request{Turn: v.Standby.Turn}}
+	if _, err := exchange(conn, request); err != nil {
+		return at, reply, err
+	}
+	if at, err = f.store.receiveCopy(ctx, v, conn); err != nil {
+		return at, reply, err
+	}
+	reply, err = exchange(conn, message{})
+	return at, reply, err
+}
+
+func (f *follower) hangUp() {
+	if f.conn != nil {
+		f.conn.release()
+		_ = f.conn.Close()
+		f.conn = nil
+	}
+}

@@ -1,0 +1,297 @@
+package volumes
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/standby"
+)
+
+// termsPrefix names the file with the standby.Terms of a volume: volumes/.terms-db-17.
+const termsPrefix = ".terms-"
+
+const (
+	// managersTimeout leaves time to ask the standby within one renewal.
+	managersTimeout = 2 * time.Second
+	// vetoTimeout is how long the first start of a writer without a lease waits for word that the standby has taken over.
+	vetoTimeout = 5 * time.Second
+	// askAgain is the wait after a request for a lease that has got no verdict.
+	askAgain = 500 * time.Millisecond
+	// unleasedPoll is how often to look for writers without a lease while there are any.
+	unleasedPoll = 2 * time.Second
+)
+
+// primary is the part of the node with the data of a volume that has a standby.
+type primary struct {
+	mu      sync.Mutex
+	rules   *standby.Primary // nil until the terms have been read
+	started bool             // a writer was allowed to start since warren did
+	stop    context.CancelFunc
+
+	sending sync.Mutex // held during a copy, which stop ends
+	sender  blocks.Sender
+}
+
+// withPrimary calls use with the rules of a volume, under their lock.
+func (k *Store) withPrimary(id string, use func(*standby.Primary)) error {
+	p := &k.volume(id).primary
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.rules == nil {
+		rules, err := k.readTerms(id)
+		if err != nil {
+			return err
+		}
+		p.rules = rules
+	}
+	use(p.rules)
+	return nil
+}
+
+func (k *Store) readTerms(id string) (*standby.Primary, error) {
+	file := filepath.Join(k.dir, termsPrefix+id)
+	rules := &standby.Primary{
+		Token: func() int64 { return 1 + rand.Int64N(1<<52) }, // exact as a number in JSON
+		Save: func(t standby.Terms) error {
+			text, err := json.Marshal(t)
+			if err != nil {
+				return err
+			}
+			return durable.Write(file, text)
+		},
+	}
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return rules, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(text, &rules.Terms); err != nil {
+		return nil, fmt.Errorf("%s is damaged; remove it while the node is connected", file)
+	}
+	return rules, nil
+}
+
+// reportPrimary returns what the node with the data of a volume guarantees, or nil if it has never had a standby.
+func (k *Store) reportPrimary(v host.Volume) (state *host.StandbyState) {
+	peers := k.peers.Load()
+	if peers == nil {
+		return nil
+	}
+	var unsaved error
+	var terms standby.Terms
+	err := k.withPrimary(v.ID(), func(p *standby.Primary) {
+		unsaved = p.Accept(v.Standby)
+		terms = p.Terms
+	})
+	if err := errors.Join(err, unsaved); err != nil {
+		k.log.Error(err, "cannot record the standby of a volume", "volume", v.Name)
+		return nil
+	}
+	// Whoever starts from now on takes a lease. Leases are looked at without the lock, since their renewal needs it.
+	var unleased []string
+	checked := false
+	if terms.Leased() && v.Standby.WriterTurn != terms.Turn {
+		unleased, err = peers.Unleased(v.ID(), k.path(v.ID()))
+		checked = err == nil
+	}
+	_ = k.withPrimary(v.ID(), func(p *standby.Primary) { // the terms have been read
+		if p.Terms.Turn == 0 {
+			return
+		}
+		state = &host.StandbyState{Writer: p.Report(v.Standby, leases.BootTime(), unleased, checked && p.Terms == terms)}
+		if state.Writer.Turn == 0 {
+			state.Again = unleasedPoll
+		}
+	})
+	return state
+}
+
+// NeedsLease reports whether the writers of a volume need a lease.
+func (k *Store) NeedsLease(id string) bool {
+	leased := true
+	_ = k.withPrimary(id, func(p *standby.Primary) { leased = p.Terms.Leased() }) // if that is unknown, they do
+	return leased
+}
+
+// AdmitWriter is called before a writer of a volume starts. It reports whether that needs a lease.
+func (k *Store) AdmitWriter(ctx context.Context, v host.Volume) (leased bool, err error) {
+	p := &k.volume(v.ID()).primary
+	var terms standby.Terms
+	var started bool
+	err = k.withPrimary(v.ID(), func(rules *standby.Primary) {
+		_ = rules.Accept(v.Standby) // nobody relies on terms that could not be saved
+		terms, started = rules.Terms, p.started
+	})
+	if err != nil || terms.Leased() || terms.Node == "" || started {
+		return terms.Leased(), err
+	}
+	// The standby may have taken over while this machine was off, and this node may be its own only manager.
+	ctx, cancel := context.WithTimeout(ctx, vetoTimeout)
+	defer cancel()
+	for {
+		verdict, err := k.askStandby(ctx, terms.Node, v.ID(), standby.Request{Turn: terms.Turn})
+		if verdict == standby.Refused {
+			return false, fmt.Errorf("its standby on node %s has taken over", terms.Node)
+		}
+		if err == nil || !delay.Sleep(ctx, askAgain) {
+			break
+		}
+	}
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return false, ctx.Err()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.started = true
+	return false, nil
+}
+
+// ConfirmWriter returns nil if a writer of a volume may have a lease that began before the call.
+func (k *Store) ConfirmWriter(ctx context.Context, id string) error {
+	for {
+		var r standby.Request
+		var terms standby.Terms
+		var excused bool
+		err := k.withPrimary(id, func(p *standby.Primary) {
+			r = p.Request(leases.BootTime())
+			terms, excused = p.Terms, p.Excused()
+		})
+		if err != nil || !terms.Leased() {
+			return err
+		}
+		if r.Behind != 0 && !excused {
+			k.Notify() // the managers have to hear of it
+		}
+		verdict, granted := k.askForLease(ctx, terms.Node, id, r), false
+		if err := k.withPrimary(id, func(p *standby.Primary) { granted = p.Decide(r, verdict) }); err != nil || granted {
+			return err
+		}
+		if verdict == standby.Refused {
+			return fmt.Errorf("volume %s is going to its standby on node %s", nameOf(id), terms.Node)
+		}
+		if !delay.Sleep(ctx, askAgain) {
+			return fmt.Errorf("neither the managers nor the standby on node %s answer", terms.Node)
+		}
+	}
+}
+
+// askForLease asks the managers, and without them the standby.
+func (k *Store) askForLease(ctx context.Context, node, id string, r standby.Request) standby.Verdict {
+	peers := k.peers.Load()
+	if peers == nil {
+		return standby.Unknown
+	}
+	soon, cancel := context.WithTimeout(ctx, managersTimeout)
+	verdict := peers.Confirm(soon, id, r)
+	cancel()
+	if verdict != standby.Unknown || peers.DiskIsBroken() { // the standby would wait for a node that cannot serve
+		return verdict
+	}
+	soon, cancel = context.WithTimeout(ctx, managersTimeout)
+	defer cancel()
+	verdict, _ = k.askStandby(soon, node, id, r)
+	return verdict
+}
+
+func (k *Store) askStandby(ctx context.Context, node, id string, r standby.Request) (standby.Verdict, error) {
+	peers := k.peers.Load()
+	if peers == nil {
+		return standby.Unknown, host.ErrNotReady
+	}
+	conn, err := peers.Dial(ctx, node)
+	if err != nil {
+		return standby.Unknown, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	reply, err := exchange(conn, message{Verb: verbLease, Data: id, Request: r})
+	return reply.Verdict, err
+}
+
+// checkStandby returns an error unless a node is the standby of a volume that is here.
+func (k *Store) checkStandby(node, id string, turn int64) error {
+	k.mu.Lock()
+	v := k.known[id]
+	k.mu.Unlock()
+	var terms standby.Terms
+	if err := k.withPrimary(id, func(p *standby.Primary) { terms = p.Terms }); err != nil {
+		return err
+	}
+	if hasVolume := v.From == "" && v.Ends == ""; !hasVolume || terms.Node != node || terms.Turn != turn {
+		return errors.New("it has not recorded this standby yet")
+	}
+	return nil
+}
+
+// sendCopy brings the standby's copy up to date.
+func (k *Store) sendCopy(ctx context.Context, node string, m message, conn net.Conn) error {
+	if err := k.checkStandby(node, m.Data, m.Request.Turn); err != nil {
+		return message{Error: err.Error()}.writeTo(conn)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	p := &k.volume(m.Data).primary
+	p.stopSending(cancel) // the standby has given up on an earlier connection
+	p.sending.Lock()
+	defer p.sending.Unlock()
+	began, start := leases.BootTime(), time.Now()
+	if err := (message{}).writeTo(conn); err != nil {
+		return err
+	}
+	sent, err := p.sender.Send(ctx, conn, k.sourceOf(m.Data))
+	if err != nil {
+		return err
+	}
+	if _, err := readMessage(conn, 0); err != nil {
+		return err
+	}
+	var reply message
+	var news bool
+	err = k.withPrimary(m.Data, func(p *standby.Primary) {
+		was := p.CaughtUp()
+		reply.CaughtUp = p.Copied(m.Request.Turn, began+max(0, sent.At.Sub(start)), leases.BootTime())
+		news = was != p.CaughtUp()
+	})
+	if news {
+		k.Notify()
+	}
+	return errors.Join(err, reply.writeTo(conn))
+}
+
+// sourceOf returns the data of a volume for its standby. Writers are paused for a fifth of the interval at most.
+func (k *Store) sourceOf(id string) blocks.Source {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	snapshots, every := k.snapshots, k.known[id].Standby.Every
+	return func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
+		o.MaxPause = min(every/5, blocks.DefaultMaxPause)
+		return snapshots.Capture(ctx, id, o)
+	}
+}
+
+// stopSending ends the copy that is being sent. next ends the following one, and may be nil.
+func (p *primary) stopSending(next context.CancelFunc) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stop != nil {
+		p.stop()
+	}
+	p.stop = next
+}

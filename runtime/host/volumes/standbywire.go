@@ -1,0 +1,149 @@
+package volumes
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/standby"
+)
+
+// A primary and its standby exchange messages, each a length and JSON. A lease takes one request and its reply. A copy
+// takes a request and its reply, a round of package blocks, and an acknowledgement and its reply.
+
+// Peers is what a store needs from the rest of its node for standbys.
+type Peers struct {
+	// Dial connects to Serve on another node.
+	Dial func(ctx context.Context, node string) (net.Conn, error)
+	// Confirm asks a majority of the managers for a lease.
+	Confirm func(ctx context.Context, id string, r standby.Request) standby.Verdict
+	// Unleased returns the tasks that write the data in a directory without a lease, or are about to.
+	Unleased func(id, dir string) ([]string, error)
+	// DiskIsBroken reports whether the node or its volumes have a disk that has failed.
+	DiskIsBroken func() bool
+}
+
+// SetPeers enables standbys until ctx ends.
+func (k *Store) SetPeers(ctx context.Context, p Peers) {
+	k.peers.Store(&peers{p, ctx})
+	k.Notify()
+}
+
+type peers struct {
+	Peers
+	ctx context.Context
+}
+
+type verb string
+
+const (
+	verbCopy  verb = "copy"
+	verbLease verb = "lease"
+)
+
+type message struct {
+	Verb    verb            `json:"verb,omitempty"`
+	Data    string          `json:"data,omitempty"` // the ID of the volume
+	Request standby.Request `json:"request,omitzero"`
+
+	Verdict  standby.Verdict `json:"verdict,omitempty"`
+	CaughtUp bool            `json:"caughtUp,omitempty"`
+	Error    string          `json:"error,omitempty"`
+}
+
+const (
+	maxMessage = 64 << 10
+	// replyTimeout is for replies that take no work.
+	replyTimeout = 10 * time.Second
+	// maxIdle is how long a connection is kept for the next copy, which saves most of the traffic of an unchanged volume.
+	maxIdle = 5 * time.Minute
+)
+
+func (m message) writeTo(w io.Writer) error {
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...))
+	return err
+}
+
+// readMessage reads no byte beyond the message. Without a timeout it waits as long as the connection lives.
+func readMessage(conn net.Conn, timeout time.Duration) (m message, err error) {
+	if timeout > 0 {
+		if err := conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+			return m, err
+		}
+		defer func() { _ = conn.SetReadDeadline(time.Time{}) }() // fails only if it is closed
+	}
+	var size uint32
+	if err := binary.Read(conn, binary.BigEndian, &size); err != nil {
+		return m, err
+	}
+	if size > maxMessage {
+		return m, fmt.Errorf("the other node has sent a message of %d bytes", size)
+	}
+	text := make([]byte, size)
+	if _, err := io.ReadFull(conn, text); err != nil {
+		return m, err
+	}
+	if err := json.Unmarshal(text, &m); err != nil {
+		return m, err
+	}
+	if m.Error != "" {
+		return m, errors.New(m.Error)
+	}
+	return m, nil
+}
+
+// exchange sends a message, and returns the reply.
+func exchange(conn net.Conn, m message) (message, error) {
+	if err := m.writeTo(conn); err != nil {
+		return message{}, err
+	}
+	return readMessage(conn, replyTimeout)
+}
+
+// Serve answers another node, which has proved its name, until the connection ends.
+func (k *Store) Serve(ctx context.Context, node string, conn net.Conn) {
+	defer conn.Close()
+	for {
+		m, err := readMessage(conn, 2*maxIdle)
+		if err != nil {
+			return
+		}
+		switch name, _ := v1.ParseDataID(m.Data); {
+		case name == "" || !k.knows(m.Data):
+			err = message{Error: "it does not know the volume yet"}.writeTo(conn)
+		case m.Verb == verbLease:
+			err = message{Verdict: k.grantLease(node, m.Data, m.Request)}.writeTo(conn)
+		case m.Verb == verbCopy:
+			err = k.sendCopy(ctx, node, m, conn)
+		default:
+			err = message{Error: "it runs another release"}.writeTo(conn)
+		}
+		if err != nil {
+			k.log.V(1).Info("a copy or lease has failed", "node", node, "volume", m.Data, "cause", err.Error())
+			return
+		}
+	}
+}
+
+func (k *Store) knows(id string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	_, ok := k.known[id]
+	return ok
+}
+
+func isBrokenConnection(err error) bool {
+	var failed *net.OpError
+	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	return ended || errors.As(err, &failed) || errors.Is(err, context.DeadlineExceeded)
+}
