@@ -2,21 +2,19 @@ package volumes
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"warren.io/warren/runtime/mirror"
 )
 
 // CopyAll copies the folder with all volumes to another file system, and syncs the copy. Nothing may use either.
 func CopyAll(ctx context.Context, from, to string) error {
-	// An interrupted restore is judged by an inode number, which means nothing in the copy.
-	snapshots := &Snapshots{store: &Store{dir: from}}
-	for _, id := range idsIn(filepath.Join(from, snapshotsDir)) {
-		if err := snapshots.recoverInterrupted(id); err != nil {
-			return err
-		}
+	if err := (&Store{dir: from}).finishInterrupted(ctx); err != nil {
+		return err
 	}
 	if err := makeDataDirs(from, to); err != nil {
 		return err
@@ -25,6 +23,23 @@ func CopyAll(ctx context.Context, from, to string) error {
 		return err
 	}
 	return mirror.Sync(to)
+}
+
+// finishInterrupted completes the work that could not continue on another file system. A restore is judged by an inode
+// number, and a replica has hard links that would cross quota projects.
+func (k *Store) finishInterrupted(ctx context.Context) error {
+	entries, err := os.ReadDir(k.dir)
+	for _, e := range entries {
+		if id, ok := strings.CutPrefix(e.Name(), incomingPrefix); ok && e.IsDir() {
+			_, failed := k.replica(id).Recover(ctx)
+			err = errors.Join(err, failed)
+		}
+	}
+	snapshots := &Snapshots{store: k}
+	for _, id := range idsIn(filepath.Join(k.dir, snapshotsDir)) {
+		err = errors.Join(err, snapshots.recoverInterrupted(id))
+	}
+	return err
 }
 
 // makeDataDirs gives each volume its quota project before the files arrive: links and pipes cannot get one later.
