@@ -4,23 +4,26 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/membership"
 )
 
 func recoverCommand() *cli.Command {
-	return &cli.Command{Name: "recover", Usage: "rebuild the store of this node from a backup, or check whether it is usable", Flags: append(dirFlags(),
-		&cli.StringFlag{Name: "from", Usage: "the backup `FILE`; without it the store in --data-dir is checked"},
+	return &cli.Command{Name: "recover", Usage: "recover a whole site or the store of this node from a backup, or check the store", Flags: append(append(dirFlags(), siteFlags()...), volumePoolFlag(),
+		&cli.StringFlag{Name: "from", Usage: "the `URL` or directory of a backup target, or a backup file; without it the store in --data-dir is checked"},
 		&cli.StringFlag{Name: "passphrase-file", Usage: "the first line of this `FILE` is the passphrase (default: the variable " + encryption.PassphraseVariable + ", or the terminal)"},
 		&cli.BoolFlag{Name: "alone", Usage: "make this the only manager, using its own store, when the others are permanently lost"},
 		&cli.BoolFlag{Name: "force", Usage: "replace the existing store and keys; with --alone, proceed even if the other managers are running"},
 		&cli.BoolFlag{Name: "without-disk", Usage: "give up a missing disk; use --from, or what --data-dir has now"},
 		&cli.BoolFlag{Name: "accept-hardware", Usage: "confirm that this manager's disk was moved here, and not copied"},
 		&cli.BoolFlag{Name: "stop-unknown", Usage: "after a recovery: let the next run stop the tasks here that the recovered store does not know"}),
-		Description: "warren must be stopped. Containers, images and logs in --data-dir are left as they are: those that the backup lists are adopted.",
+		Description: "warren must be stopped. Containers, images and logs in --data-dir are left as they are: those that the backup lists are adopted.\n" +
+			"From a backup target, volumes and images are restored, too: warrenctl help restore",
 		Action: func(c *cli.Context) error {
 			data, run, err := dirs(c)
 			if err != nil {
@@ -28,6 +31,10 @@ func recoverCommand() *cli.Command {
 			}
 			r := membership.Recovery{DataDir: data, RunDir: run, From: c.String("from"), Force: c.Bool("force"), Alone: c.Bool("alone"), StopUnknown: c.Bool("stop-unknown")}
 			r.WithoutDisk, r.AcceptHardware = c.Bool("without-disk"), c.Bool("accept-hardware")
+			site, err := readSiteFlags(c)
+			if err != nil {
+				return err
+			}
 			aboutStore := r.From != "" || r.Alone || r.StopUnknown
 			switch {
 			case r.WithoutDisk && (r.Alone || r.StopUnknown || r.AcceptHardware):
@@ -47,6 +54,44 @@ func recoverCommand() *cli.Command {
 					return fmt.Errorf("recover: %w", err)
 				}
 			}
+			if backup.IsTarget(r.From) {
+				site.Recovery = r
+				return site.Run(c.Context)
+			}
 			return r.Run(c.Context)
 		}}
+}
+
+// siteFlags are those for a recovery from a backup target.
+func siteFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "credentials-file", Usage: "read the login for S3 or SFTP from this `FILE` (default: variables, and ~/.ssh)"},
+		&cli.StringFlag{Name: "site", Usage: "recover this `SITE`, if the target has several"},
+		&cli.StringFlag{Name: "at", Usage: "use no backup that is newer than this `TIME`, like 2026-01-02T15:04, or 2h for an age"},
+		&cli.StringSliceFlag{Name: "keep-node", Usage: "the node `NAME` has survived, and keeps its volumes; may be repeated"},
+		&cli.StringSliceFlag{Name: "lost-node", Usage: "the node `NAME` is gone, although a machine answers at its address; may be repeated"},
+		&cli.StringSliceFlag{Name: "skip", Usage: "do not restore this `PART`: images or volume/NAME; may be repeated"},
+		&cli.BoolFlag{Name: "dry-run", Usage: "only show what would be restored from the target"},
+	}
+}
+
+func readSiteFlags(c *cli.Context) (r membership.SiteRecovery, err error) {
+	for _, f := range siteFlags() {
+		if name := f.Names()[0]; c.IsSet(name) && !backup.IsTarget(c.String("from")) {
+			return r, usagef("--%s: works only if --from is the URL or the existing directory of a backup target", name)
+		}
+	}
+	if c.IsSet("at") {
+		if err := r.SetTime(c.String("at"), time.Now()); err != nil {
+			return r, usagef("--at %w", err)
+		}
+	}
+	r.CredentialsFile = c.String("credentials-file")
+	r.Site = c.String("site")
+	r.KeepNodes = c.StringSlice("keep-node")
+	r.LostNodes = c.StringSlice("lost-node")
+	r.Skip = c.StringSlice("skip")
+	r.DryRun = c.Bool("dry-run")
+	r.VolumePool, err = readVolumePool(c)
+	return r, err
 }
