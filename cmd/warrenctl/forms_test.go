@@ -37,6 +37,8 @@ func TestEveryKindInEveryForm(t *testing.T) {
 {"apiVersion":"warren.io/v1","kind":"GitSource","metadata":{"name":"site"},"spec":{"url":"https://git.example.org/site.git"}}
 {"apiVersion":"warren.io/v1","kind":"Bundle","metadata":{"name":"site"},"spec":{"verify":["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB"]}}
 {"apiVersion":"warren.io/v1","kind":"Notification","metadata":{"name":"office"},"spec":{"site":"shop","url":"https://ops.example.org/"}}
+{"apiVersion":"warren.io/v1","kind":"BackupTarget","metadata":{"name":"stick"},"spec":{"url":"/mnt/stick","passphrase":{"secret":"db","key":"password"}}}
+{"apiVersion":"warren.io/v1","kind":"BackupSeries","metadata":{"name":"stick-state-ab12"},"spec":{"target":"stick","content":"State","url":"node://n1/mnt/stick"}}
 {"apiVersion":"warren.io/v1","kind":"Job","metadata":{"name":"once"},"spec":{"image":"web:1"}}
 {"apiVersion":"warren.io/v1","kind":"CronJob","metadata":{"name":"nightly"},"spec":{"schedule":"0 3 * * *","jobTemplate":{"image":"web:1"}}}
 {"apiVersion":"warren.io/v1","kind":"Ingress","metadata":{"name":"shop"},"spec":{"rules":[{"host":"shop.lan","service":"web"}]}}

@@ -10,6 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backups"
+	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/controllers/agent/blockages"
 	agentfloating "warren.io/warren/controllers/agent/floating"
 	"warren.io/warren/controllers/agent/imagecopies"
@@ -23,6 +24,7 @@ import (
 	"warren.io/warren/controllers/agent/tasks"
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/authority"
+	"warren.io/warren/controllers/backuptargets"
 	"warren.io/warren/controllers/bundles"
 	"warren.io/warren/controllers/certificates"
 	"warren.io/warren/controllers/cronjobs"
@@ -74,6 +76,8 @@ type Leader struct {
 	// IssuerKeys and ACME get the certificates of Ingresses.
 	IssuerKeys certificates.Keys
 	ACME       certificates.ACME
+	// UnlockBackups derives the keys of a BackupTarget.
+	UnlockBackups func(backuptargets.Settings) (backuptargets.Grants, error)
 	// WritersFrom is when the first task may become the only writer of a remote volume: see writers.Controller.
 	WritersFrom time.Time
 }
@@ -109,6 +113,7 @@ func (l Leader) Controllers() []control.Controller {
 		datakey.Controller{Keys: l.DataKeys, Kinds: v1.Kinds},
 		certificates.Planner{Keys: l.IssuerKeys},
 		certificates.Renewer{Keys: l.IssuerKeys, ACME: l.ACME},
+		backuptargets.Controller{Unlock: l.UnlockBackups, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		notifications.Controller{Sender: l.Webhooks, Logs: l.FailureLines, Memory: &notifications.Memory{}},
 	}
 }
@@ -137,6 +142,8 @@ type Agent struct {
 	Backups      host.BackupScheduler
 	Ledger       host.Ledger             // may be nil
 	Wake         func(controller string) // has a controller run; needed with a Ledger
+	// BackupSeries makes the backups to BackupTargets. It may be nil.
+	BackupSeries backupseries.Host
 	// Overlaps is that of blockages.Controller.
 	Overlaps func() ([]v1.Overlap, bool)
 }
@@ -173,6 +180,7 @@ func (a Agent) Controllers() []control.Controller {
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},
 		snapshots.Controller{Node: node, Host: a.Snapshots},
 		backups.Controller{Node: node, Host: a.Backups},
+		&backupseries.Controller{Node: node, Host: a.BackupSeries},
 	}
 	if a.Node.Role != v1.RoleWorker {
 		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))

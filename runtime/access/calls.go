@@ -80,6 +80,9 @@ var calls = map[string]grant{
 	rpc.VolumeBackups_Save_FullMethodName:      {v1.RoleOperator, 0},
 	rpc.VolumeBackups_Put_FullMethodName:       {v1.RoleOperator, worker}, // a worker: files only, and of its own volumes
 	rpc.VolumeBackups_Read_FullMethodName:      {v1.RoleOperator, 0},
+	rpc.VolumeRestores_Room_FullMethodName:     {v1.RoleOperator, 0},
+	rpc.VolumeRestores_List_FullMethodName:     {v1.RoleOperator, 0},
+	rpc.VolumeRestores_Stage_FullMethodName:    {v1.RoleOperator, 0},
 	rpc.Bundles_Apply_FullMethodName:           {v1.RoleOperator, 0}, // whoever signed a bundle answers for what is in it
 	rpc.Bundles_Export_FullMethodName:          {v1.RoleOperator, 0},
 
@@ -94,6 +97,12 @@ var calls = map[string]grant{
 	rpc.Moves_Bring_FullMethodName:            {v1.RoleAdmin, 0},
 	rpc.Debug_Reports_FullMethodName:          {v1.RoleAdmin, 0},
 	rpc.Audit_Read_FullMethodName:             {v1.RoleAdmin, 0},
+
+	// Backups that are stored on nodes. A worker reaches only those of its own volumes.
+	rpc.BackupObjects_Put_FullMethodName:    {v1.RoleAdmin, worker},
+	rpc.BackupObjects_Get_FullMethodName:    {v1.RoleAdmin, worker},
+	rpc.BackupObjects_List_FullMethodName:   {v1.RoleAdmin, worker},
+	rpc.BackupObjects_Delete_FullMethodName: {v1.RoleAdmin, worker},
 
 	// Between nodes.
 	rpc.Images_Locate_FullMethodName:         {"", worker},           // images of its tasks

@@ -178,6 +178,9 @@ func (p person) Commit(ctx context.Context, ops ...store.Op) (store.Revision, er
 	if !p.caller.Role.AtLeast(required) {
 		return 0, p.denied(what, required)
 	}
+	if err := p.checkPassphrases(ctx, ops...); err != nil {
+		return 0, err
+	}
 	return p.Store.Commit(ctx, ops...)
 }
 
@@ -187,6 +190,9 @@ var verbs = map[store.Verb]string{store.Put: "write", store.Delete: "remove", st
 func (p person) Preview(ctx context.Context, o meta.Object) (meta.Object, error) {
 	if what, role := action("write", o.Key()); !p.caller.Role.AtLeast(role) {
 		return nil, p.denied(what, role)
+	}
+	if err := p.checkPassphrases(ctx, store.CreateOp(o)); err != nil {
+		return nil, err
 	}
 	return store.Preview(ctx, p.Store, o)
 }

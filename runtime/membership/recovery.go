@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/sitebackup"
 	"warren.io/warren/runtime/internal/volumepool"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -338,6 +339,7 @@ func (r Recovery) restore(ctx context.Context, id Identity, all []meta.Object) e
 	if err := os.RemoveAll(r.newStoreDir()); err != nil {
 		return err
 	}
+	all = sitebackup.Recovered(all, id.Epoch)
 	return etcd.Restore(ctx, etcdConfig(r.newStoreDir(), id.Name), asRecovered(all, time.Now()), id.Epoch)
 }
 

@@ -77,6 +77,7 @@ func (n *node) newServer() *server.Server {
 			return nil
 		}},
 	}
+	c.BackupObjects = n.siteBackups.Objects()
 	if n.Pprof {
 		c.Pprof = debuginfo.Pprof()
 	}

@@ -24,6 +24,7 @@ import (
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/imagedir"
+	"warren.io/warren/runtime/node/internal/sitebackups"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/server"
@@ -55,6 +56,7 @@ type node struct {
 	controlPlane *controlPlane
 	leader       *leader.Leader
 	worker       *worker
+	siteBackups  *sitebackups.Node
 
 	ctx     context.Context
 	restart context.CancelCauseFunc // ends ctx, and has another process take the place of this one
@@ -132,6 +134,7 @@ func newNode(cfg Config) *node {
 	n.imageDir.SetHealth = func(err error) { n.health.set("images-dir", err) }
 	n.leader = &leader.Leader{Log: cfg.Log, Metrics: n.metrics, GitDir: filepath.Join(cfg.DataDir, "git"), HostPaths: cfg.HostPaths}
 	n.openMembership()
+	n.siteBackups = n.newSiteBackups()
 	n.controlPlane, n.worker, n.api = n.newControlPlane(), n.newWorker(), n.newAPI()
 
 	// These were made first, since they are handed to the parts, but call the parts in turn.

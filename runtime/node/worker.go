@@ -107,7 +107,7 @@ func (w *worker) openUplink() error {
 	w.uplink.Sightings = w.sightings
 	cache := cachestore.Open(cachestore.Config{
 		Dir: w.cacheDir(), Node: w.id.Name, Cluster: w.id.Cluster, Kinds: v1.Kinds, Remote: w.uplink.Store(), ReleaseReserve: w.disk.MakeRoom,
-		MemoryOnly: []string{v1.EventKind.Name}, EraseDeleted: []string{v1.DeliveryKind.Name},
+		MemoryOnly: []string{v1.EventKind.Name}, EraseDeleted: []string{v1.DeliveryKind.Name, v1.BackupSeriesKind.Name},
 		Log: w.log.WithName("journal"), StartTimeout: cacheTimeout,
 		Anchor: clusterKey, CheckAnchor: func(o meta.Object) error {
 			if id := o.(*v1.Cluster).Spec.ID; id != w.id.Cluster {
@@ -228,6 +228,9 @@ func (w *worker) askManager() error {
 // visible reports whether a worker shows an object to people. Of services it knows only the images, of other nodes only how to reach them.
 func (w *worker) visible(o meta.Object) bool {
 	key := o.Key()
+	if key.Kind == v1.BackupSeriesKind.Name { // it cannot be assessed without its target
+		return false
+	}
 	return key.Kind != v1.ServiceKind.Name && (key.Kind != v1.NodeKind.Name || key.Name == w.id.Name)
 }
 

@@ -62,6 +62,8 @@ type Config struct {
 	Peers Peers
 	// Volumes sends the data of volumes to the nodes that they move to.
 	Volumes VolumeData
+	// BackupObjects stores the backups of other nodes.
+	BackupObjects rpc.BackupObjectsServer
 	// Bundles applies signed files with manifests and images.
 	Bundles Bundles
 	// GitHook takes a notification of a git server for the GitSource of a name.

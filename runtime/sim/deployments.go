@@ -27,6 +27,7 @@ func (l *leader) addDeployments(to *registry.Leader) {
 	s := l.w.sets(workStore{l.w.store, &l.process})
 	to.Sets, to.Repositories = s, repositories{l.w, s}
 	to.FindImage = l.w.findImage
+	to.UnlockBackups = unlockBackups
 	to.RollBackTrial = func(ctx context.Context, t *v1.Trial) (string, error) {
 		return trial.RollBack(ctx, s.Admit(s.Store), t)
 	}

@@ -52,11 +52,14 @@ func (v *Input) kioskFailed() bool {
 	return v1.StateOfKiosk(get[v1.Set](v, v1.KioskSet), objectsOf[v1.Node](v)...).Failed
 }
 
-// isRepresented reports whether another object stands for o: a source for its set, or a CronJob for its jobs.
+// isRepresented reports whether another object stands for o: a source for its set, a CronJob for its jobs, or a
+// BackupTarget for its series.
 func isRepresented(o meta.Object) bool {
 	switch o := o.(type) {
 	case *v1.Set:
 		return HasSource(o)
+	case *v1.BackupSeries:
+		return true
 	case *v1.Job:
 		return o.Metadata.Labels[v1.CronJobLabel] != ""
 	}

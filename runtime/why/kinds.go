@@ -43,6 +43,8 @@ func init() {
 		describeKind(v1.CertificateKind, (*Input).certificateAspects, (*explainer).certificate),
 		describeKind(v1.IngressKind, (*Input).ingressAspects, (*explainer).ingress),
 		describeKind(v1.FloatingAddressKind, (*Input).floatingAddressAspects, (*explainer).floatingAddress),
+		describeKind(v1.BackupTargetKind, (*Input).backupTargetAspects, (*explainer).backupTarget),
+		describeKind(v1.BackupSeriesKind, (*Input).backupSeriesAspects, (*explainer).backupSeries),
 		describeKind(v1.NotificationKind, (*Input).notificationAspects, (*explainer).notification),
 
 		{kind: v1.ClusterKind}, {kind: v1.ConfigKind}, {kind: v1.SecretKind}, {kind: v1.IssuerKind},

@@ -202,6 +202,8 @@ func Visible(node string) func(meta.Object) bool {
 			return o.Spec.Node == node
 		case *v1.Delivery:
 			return o.Spec.Node == node
+		case *v1.BackupSeries:
+			return o.Spec.Node == node
 		case *v1.Volume:
 			return v1.HasCopy(o, node)
 		case *v1.Cluster, *v1.Node, *v1.Service, *v1.Job, *v1.CronJob, *v1.VIP, *v1.Trial, *v1.Ingress, *v1.ImageCopy, *v1.FloatingAddress:

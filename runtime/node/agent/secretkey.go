@@ -36,6 +36,9 @@ func (a *Agent) openSecretKey(ctx context.Context) {
 	}
 }
 
+// Decrypt opens what was sealed for this node, once Start has succeeded.
+func (a *Agent) Decrypt(s host.Source) (map[string][]byte, error) { return a.decrypt(s) }
+
 // decrypt opens what was delivered to this node.
 func (a *Agent) decrypt(s host.Source) (map[string][]byte, error) {
 	plain, err := a.secretKey.Open(s.Sealed, s.AssociatedData(a.Controllers.Node.Node))

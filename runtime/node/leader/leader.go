@@ -26,6 +26,7 @@ import (
 	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/issuers"
 	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/node/internal/sitebackups"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/sets"
@@ -134,6 +135,7 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 		Secrets: secrets.Controller{Seal: encryption.SealForNode, Intact: encryption.Intact}, WritersFrom: l.WritersFrom,
 		Webhooks: sender{l.hasQuorum}, FailureLines: l.FailureLines, Balancer: &scheduler.BalancerMemory{}}
 	all.IssuerKeys, all.ACME = issuers.Keys{Open: m.Secrets.PrepareKeyring, Now: pki.Now}, &issuers.ACME{}
+	all.UnlockBackups = sitebackups.Unlock
 	l.balancer.Store(all.Balancer)
 	defer l.balancer.Store(nil)
 	l.addDeployments(&all, engine.Store)

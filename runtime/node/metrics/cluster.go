@@ -73,7 +73,8 @@ func (e *engines) Add(engine *control.Engine) (remove func()) {
 // Describe implements prometheus.Collector.
 func (e *engines) Describe(out chan<- *prometheus.Desc) {
 	own := []*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, movingDesc, unmovedDesc, sourcesDesc,
-		ingressesDesc, floatingReady, floatingStandby, jobsDesc, jobFailed, healthDesc, standbyAge, failoverReady}
+		ingressesDesc, floatingReady, floatingStandby, jobsDesc, jobFailed, healthDesc, standbyAge, failoverReady,
+		backupRestorable, backupNewest, backupStored}
 	for _, d := range slices.Concat(own, sourceDescs, cronJobDescs) {
 		out <- d
 	}
@@ -101,6 +102,7 @@ func (e *engines) Collect(out chan<- prometheus.Metric) {
 		collectJobs(leader.Latest(), out)
 		collectCronJobs(leader.Latest(), out)
 		collectFloating(leader.Latest(), out)
+		collectBackups(why.Input{Snapshot: leader.Latest(), Now: time.Now()}, out)
 		collectCertificates(leader.Latest(), out)
 	}
 }

@@ -28,6 +28,7 @@ func BackupCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "backup", Usage: "create, verify and restore encrypted backups of the whole cluster", ArgsUsage: "create|list|verify|extract|restore|rm ...",
 		Subcommands: []*cli.Command{
+			runBackupCommand(p),
 			{Name: "create", Usage: "back up all resources and the cluster's keys", ArgsUsage: " ", Action: p.Action(createBackup),
 				Description: "The file is encrypted with the passphrase and readable only by you (mode 0600). It holds all resources at one revision,\n" +
 					"including the values of environment variables, and the keys in DATA_DIR/keys, but no images, logs or volumes. To\n" +

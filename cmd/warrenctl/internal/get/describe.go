@@ -103,7 +103,7 @@ func Facts(p *ctl.Program, o meta.Object, related []meta.Object) [][2]string {
 	own := append(append(summaryLines(p, o), bundle.Facts(p, o)...), [2]string{"pull", image.PullLine(p, o)},
 		[2]string{"placement", formatPlacement(o)})
 	first := min(1, len(own)) // the state first, then the owner
-	return slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:])
+	return slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:], backupLines(p, o, related))
 }
 
 func commonLines(p *ctl.Program, o meta.Object) [][2]string {

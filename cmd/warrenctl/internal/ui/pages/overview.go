@@ -112,6 +112,9 @@ func (v *view) tiles() (out []tile) {
 		if l.path == "ingresses" {
 			l.kinds = l.kinds[:1] // an Ingress is not ready without its certificates
 		}
+		if l.path == "volumes" {
+			l.kinds = l.kinds[:1] // a volume is degraded without its backups
+		}
 		objects := v.listed(l)
 		switch l.path {
 		case "tasks":

@@ -71,7 +71,7 @@ var lists = []list{
 	{"services", "Services", "s", []*meta.Kind{v1.ServiceKind}},
 	{"tasks", "Tasks", "t", []*meta.Kind{v1.TaskKind}},
 	{"nodes", "Nodes", "n", []*meta.Kind{v1.NodeKind}},
-	{"volumes", "Volumes", "v", []*meta.Kind{v1.VolumeKind}},
+	{"volumes", "Volumes", "v", []*meta.Kind{v1.VolumeKind, v1.BackupTargetKind, v1.BackupSeriesKind}},
 	{"sources", "Sources", "g", []*meta.Kind{v1.GitSourceKind, v1.BundleKind, v1.SetKind}},
 	{"jobs", "Jobs", "j", []*meta.Kind{v1.JobKind, v1.CronJobKind}},
 	{"ingresses", "Ingresses", "i", []*meta.Kind{v1.IngressKind, v1.CertificateKind, v1.FloatingAddressKind}},

@@ -1,0 +1,182 @@
+// Package backupseries makes the backups of the series that are assigned to a node, and reports what their targets have.
+package backupseries
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/host"
+)
+
+// Host does the slow work.
+type Host interface {
+	// RunRound returns when the round has ended.
+	RunRound(ctx context.Context, r Round) Outcome
+	// RetainSeries drops what the node remembers of all other series. Their backups stay.
+	RetainSeries(names []string) error
+}
+
+// Round is a look at what a target has of a series.
+type Round struct {
+	Series *v1.BackupSeries
+	Volume *v1.Volume // nil unless the node has its data
+	// BackUp first makes a backup if anything has changed, and prunes.
+	BackUp bool
+}
+
+// Outcome is the result of a round.
+type Outcome struct {
+	Found       v1.BackupInventory
+	Unavailable error // why nothing is known of the target
+	Failed      error // why the backup or the pruning has failed
+}
+
+// Controller works on one BackupSeries at a time.
+type Controller struct {
+	Node string
+	Host Host // may be nil
+
+	schedules map[string]*schedule
+	rounds    int // begun so far
+}
+
+// cleanUp is the work item that forgets former series.
+const cleanUp = ""
+
+// Contract implements control.Controller.
+func (*Controller) Contract() control.Contract {
+	return control.Contract{
+		Name: "agent/backupseries", Kind: "BackupSeries", Runs: control.OnEveryNode,
+		OtherItems: func(*control.Snapshot) []string { return []string{cleanUp} },
+		Reads: []control.Input{
+			{Kind: "BackupSeries", Items: seriesChanged},
+			{Kind: "Volume", Dependents: seriesOfVolume},
+			{Kind: "Cluster", Items: func(_, _ meta.Object) []string { return control.All }},
+			{Kind: "Task", Items: control.NoItems},
+		},
+		Writes: []string{"BackupSeries.status.{found,sealedFrom,request,digest,conditions}"},
+	}
+}
+
+func seriesChanged(old, new meta.Object) []string {
+	if new == nil {
+		new = old
+	}
+	return []string{new.Key().Name, cleanUp}
+}
+
+func seriesOfVolume(s *control.Snapshot, volume meta.Key) (names []string) {
+	s.Where("BackupSeries", v1.BySource, volume.String(), func(o meta.Object) { names = append(names, o.Key().Name) })
+	return names
+}
+
+// Reconcile implements control.Controller.
+func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+	if c.Host == nil {
+		return control.Result{}, nil
+	}
+	if name == cleanUp {
+		c.retain(tx)
+		return control.Result{}, nil
+	}
+	series, exists := control.Get[v1.BackupSeries](tx, name)
+	if !exists || series.Spec.Node != c.Node {
+		delete(c.schedules, name)
+		return control.Result{}, nil
+	}
+	src := c.sourceOf(tx, series)
+	s := c.scheduleOf(series, src)
+	if s.round != nil {
+		if p := c.work(s).Want(tx); p.Runs > 0 {
+			if p.Err != nil {
+				p.Value.Unavailable = p.Err
+			}
+			s.end(p.Value, tx.Now())
+		}
+	} else if wait, backUp := s.next(series, src, tx.Now()); wait <= 0 {
+		// Work starts after the commit. A manager without a majority can commit nothing, so the report comes later.
+		c.rounds++
+		s.begin(Round{Series: series, Volume: src.volume, BackUp: backUp}, c.rounds, tx.Now())
+		c.work(s).Want(tx)
+		return control.Result{After: time.Second}, nil
+	}
+	s.report(tx, series, src)
+	if s.round != nil {
+		return control.Result{After: time.Minute}, nil // it may become overdue
+	}
+	wait, _ := s.next(series, src, tx.Now())
+	return control.Result{After: max(wait, 1)}, nil
+}
+
+func (c *Controller) work(s *schedule) control.Work[Outcome] {
+	round := *s.round
+	return control.Work[Outcome]{
+		Key: fmt.Sprint(s.number),
+		Run: func(ctx context.Context) (Outcome, error) { return c.Host.RunRound(ctx, round), nil },
+	}
+}
+
+func (c *Controller) retain(tx *control.Tx) {
+	var names []string
+	for _, s := range control.Where[v1.BackupSeries](tx, v1.ByNode, c.Node) {
+		names = append(names, s.Metadata.Name)
+	}
+	control.Work[struct{}]{
+		Key: strings.Join(names, " "),
+		Run: func(context.Context) (struct{}, error) { return struct{}{}, c.Host.RetainSeries(names) },
+	}.Want(tx)
+}
+
+// scheduleOf returns the schedule of a series. A new one cancels the round of the old one.
+func (c *Controller) scheduleOf(series *v1.BackupSeries, src source) *schedule {
+	in := inputs{series.Metadata.UID, series.Spec.SealedFrom, series.Spec.Bandwidth, src.present}
+	s := c.schedules[series.Metadata.Name]
+	if s == nil || s.inputs != in {
+		if c.schedules == nil {
+			c.schedules = map[string]*schedule{}
+		}
+		s = newSchedule(in, series)
+		c.schedules[series.Metadata.Name] = s
+	}
+	return s
+}
+
+// source is the state of the data of a series on this node.
+type source struct {
+	present bool
+	volume  *v1.Volume
+	// awaited is what a first backup has to wait for, and delay when to ask again.
+	awaited string
+	delay   time.Duration
+}
+
+func (c *Controller) sourceOf(tx *control.Tx, s *v1.BackupSeries) source {
+	if s.Spec.Content != v1.BackupOfVolume {
+		return source{present: true, awaited: s.Spec.Hold, delay: time.Minute}
+	}
+	v, exists := control.Get[v1.Volume](tx, s.Spec.Volume)
+	if !exists || v.Metadata.UID != s.Spec.VolumeUID || !c.hasData(v) {
+		return source{awaited: "the data of the volume"}
+	}
+	src := source{present: true, volume: v}
+	tasks := control.Where[v1.Task](tx, v1.ByNode, c.Node)
+	if src.delay = host.FirstBackupDelay(v, tasks, time.Duration(s.Spec.Every), tx.Now()); src.delay > 0 {
+		src.awaited = "the task that writes the volume to be ready and settled"
+	}
+	return src
+}
+
+// hasData reports whether the data is here, and is neither being replaced nor handed over.
+func (c *Controller) hasData(v *v1.Volume) bool {
+	st := &v.Status
+	leaving := st.Move.Phase != "" && st.Move.Phase != v1.MoveCopying
+	if leaving || st.Step.Turn != 0 || v1.DataMissing(v) {
+		return false
+	}
+	return st.Node == c.Node && st.Made && v.Metadata.Deleted.IsZero()
+}

@@ -1,0 +1,123 @@
+// Package backuptargets divides each BackupTarget into series, assigns them to nodes, and sums up their reports.
+package backuptargets
+
+import (
+	"context"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
+)
+
+// Settings are those of a target, with the values of its Secrets.
+type Settings struct {
+	Cluster, Target, URL string
+	Passphrase           []byte
+	Credentials          v1.Values
+}
+
+// Grants returns what a node needs to use one series, and no other.
+type Grants func(content v1.BackupContent, volume string) (v1.Values, error)
+
+// Controller works on one BackupTarget at a time.
+type Controller struct {
+	// Unlock checks settings and derives their key, which is slow. It does not contact the target.
+	Unlock func(Settings) (Grants, error)
+	// Seal and Intact are those of the controller secrets.
+	Seal   func(key string, plain, about []byte) (string, error)
+	Intact func(sealed string, about []byte) bool
+}
+
+// Contract implements control.Controller.
+func (Controller) Contract() control.Contract {
+	reads := []control.Input{{Kind: "BackupSeries", Items: targetOf}}
+	for _, kind := range digestedKinds() {
+		reads = append(reads, control.Input{Kind: kind.Name, Items: allTargets})
+	}
+	return control.Contract{
+		Name: "backuptargets", Kind: "BackupTarget", Runs: control.OnLeader, Reads: why.Reads(reads),
+		Writes: []string{"BackupSeries", "BackupSeries.spec", "BackupSeries.status.state", "BackupTarget.status"},
+	}
+}
+
+func targetOf(old, new meta.Object) []string {
+	if new == nil {
+		new = old
+	}
+	return []string{new.(*v1.BackupSeries).Spec.Target}
+}
+
+// allTargets ignores the status of workloads, which changes all the time.
+func allTargets(old, new meta.Object) []string {
+	switch new.(type) {
+	case *v1.Service, *v1.Job, *v1.CronJob, *v1.Ingress:
+		if old != nil && old.Meta().Generation == new.Meta().Generation {
+			return nil
+		}
+	}
+	return control.All
+}
+
+// recheck is for what time alone changes about a target that is not ready.
+const recheck = 30 * time.Second
+
+// Reconcile implements control.Controller. The series of a deleted target are collected with their owner.
+func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+	target, exists := control.Get[v1.BackupTarget](tx, name)
+	cluster, hasCluster := control.Get[v1.Cluster](tx, v1.ClusterName)
+	if !exists || !hasCluster {
+		return control.Result{}, nil
+	}
+	p := &plan{Controller: c, tx: tx, target: target, cluster: cluster, nodes: control.List[v1.Node](tx)}
+	room := tx.Room()
+	if err := p.carryOut(); err != nil {
+		return control.Result{}, err
+	}
+	if tx.Room() < room {
+		return control.Result{}, nil // the writes trigger a run that sees them
+	}
+	if ready := summarize(tx, target); ready {
+		return control.Result{}, nil
+	}
+	return control.Result{After: recheck}, nil
+}
+
+func seriesOf(tx *control.Tx, t *v1.BackupTarget) []*v1.BackupSeries {
+	return control.Where[v1.BackupSeries](tx, v1.BySource, t.Key().String())
+}
+
+// summarize stores the assessment, for tables and for programs.
+func summarize(tx *control.Tx, target *v1.BackupTarget) (isReady bool) {
+	in, all := why.InputOf(tx), seriesOf(tx, target)
+	ready := meta.Condition{
+		Type: v1.ConditionReady, Status: meta.True, Reason: why.ReasonRestorable, Message: why.BackupScope(in, target),
+	}
+	if a := why.Assess(in, target); a.Health != why.Healthy {
+		ready.Status, ready.Reason, ready.Message = meta.False, a.Reason, a.Message
+	}
+	control.Modify(tx, target, func(t *v1.BackupTarget) {
+		st := &t.Status
+		st.Conditions = st.Conditions.With(ready, tx.Now())
+		st.Volumes, st.Restorable, st.Time = len(volumesOf(tx, target)), 0, time.Time{}
+		for _, s := range all {
+			if !why.Protects(in, s) {
+				continue
+			}
+			if s.Spec.Content == v1.BackupOfVolume {
+				st.Restorable++
+			}
+			if s.Status.Found.Time.After(st.Time) {
+				st.Time = s.Status.Found.Time
+			}
+		}
+	})
+	for _, s := range all {
+		if tx.Room() > 0 {
+			state := why.BackupState(in, s)
+			control.Modify(tx, s, func(s *v1.BackupSeries) { s.Status.State = state })
+		}
+	}
+	return ready.Status == meta.True
+}

@@ -1,0 +1,39 @@
+package backuptargets
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/control/controltest"
+)
+
+// half runs either the plan, with keys that are derived already, or the summary. The simulation runs the whole.
+type half struct {
+	Controller
+	summary bool
+}
+
+func (h half) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+	target, _ := control.Get[v1.BackupTarget](tx, name)
+	if h.summary {
+		summarize(tx, target)
+		return control.Result{}, nil
+	}
+	p := &plan{Controller: h.Controller, tx: tx, target: target, cluster: &v1.Cluster{}, nodes: control.List[v1.Node](tx)}
+	if refusal := p.accept(); refusal.Reason != v1.ReasonSourceMissing { // the cases have no Secrets
+		return control.Result{}, p.carryOut()
+	}
+	p.grants = func(v1.BackupContent, string) (v1.Values, error) { return nil, nil }
+	return control.Result{}, p.writeSeries()
+}
+
+func TestCases(t *testing.T) {
+	seal := func(key string, _, _ []byte) (string, error) { return fmt.Sprint("for ", key), nil }
+	controltest.Run(t, func(_ *testing.T, c *controltest.Case) control.Controller {
+		_, summary := c.Parts["summary"]
+		return half{Controller{Seal: seal}, summary}
+	})
+}

@@ -1,0 +1,60 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store"
+)
+
+// checkPassphrases keeps operators from the passphrases of BackupTargets. Whoever could replace one, or read it through
+// a task, would get the keys of the cluster from the next backup.
+func (p person) checkPassphrases(ctx context.Context, ops ...store.Op) error {
+	var secrets []meta.Key
+	for _, op := range ops {
+		if op.Verb == store.Put {
+			secrets = append(secrets, secretsTouchedBy(op.Object)...)
+		}
+	}
+	if len(secrets) == 0 {
+		return nil
+	}
+	targets, _, err := store.ListRaw(ctx, p.Store, v1.BackupTargetKind.Name)
+	for _, raw := range targets {
+		o, err := v1.Kinds.Decode(raw.JSON)
+		if err != nil {
+			return err
+		}
+		name := o.(*v1.BackupTarget).Spec.Passphrase.Secret
+		if slices.Contains(secrets, meta.Key{Kind: v1.SecretKind.Name, Name: name}) {
+			what := fmt.Sprintf("to change or use secret/%s with the passphrase of backuptarget/%s", name, raw.Key.Name)
+			return p.denied(what, v1.RoleAdmin)
+		}
+	}
+	return err
+}
+
+// secretsTouchedBy returns the Secrets that an object is or uses. The object may be nil.
+func secretsTouchedBy(o meta.Object) []meta.Key {
+	if o == nil {
+		return nil
+	}
+	keys := []meta.Key{o.Key()}
+	switch spec := o.SpecOf().(type) {
+	case *v1.TrialSpec: // the leader writes these when it rolls back
+		changes, _ := spec.Changes() // what cannot be read is not written either
+		for _, c := range changes {
+			if _, nested := c.Was.(*v1.Trial); !nested {
+				keys = append(keys, secretsTouchedBy(c.Was)...)
+			}
+		}
+	case *v1.VolumeSpec:
+		keys = append(keys, meta.Key{Kind: v1.SecretKind.Name, Name: spec.Credentials})
+	case meta.Referrer:
+		keys = append(keys, spec.References()...)
+	}
+	return slices.DeleteFunc(keys, func(k meta.Key) bool { return k.Kind != v1.SecretKind.Name || k.Name == "" })
+}

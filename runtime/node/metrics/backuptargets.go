@@ -1,0 +1,54 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/why"
+)
+
+var (
+	backupRestorable = desc("warren_backup_restorable",
+		"1 if a target has a backup that could be restored now, even if the data's disk were lost.", "target", "of")
+	backupNewest = desc("warren_backup_newest_timestamp_seconds",
+		"Time of the newest such backup. It stays while the data does not change.", "target", "of")
+	backupStored = desc("warren_backup_stored_bytes", "Space that the backups take on their target.", "target", "of")
+)
+
+func collectBackups(in why.Input, out chan<- prometheus.Metric) {
+	// A series and its successor can exist side by side for a moment.
+	latest := map[[2]string]*v1.BackupSeries{}
+	in.Snapshot.Each(v1.BackupSeriesKind.Name, func(o meta.Object) bool {
+		s := o.(*v1.BackupSeries)
+		labels := [2]string{s.Spec.Target, s.Spec.Subject()}
+		if other := latest[labels]; other == nil || other.Metadata.UID < s.Metadata.UID {
+			latest[labels] = s
+		}
+		return true
+	})
+	for labels, s := range latest {
+		protects := why.Protects(in, s)
+		out <- gauge(backupRestorable, oneIf(protects), labels[:]...)
+		out <- gauge(backupStored, float64(s.Status.Found.Stored), labels[:]...)
+		if protects {
+			out <- gauge(backupNewest, float64(s.Status.Found.Time.Unix()), labels[:]...)
+		}
+	}
+}
+
+// CountBackups registers the counters of this node's backups to targets, and returns what adds an attempt to them.
+func (m *Metrics) CountBackups() func(target string, sent int64, err error) {
+	attempts := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "warren_backup_attempts_total", Help: "Attempts of this node to back something up: ok or failed.",
+	}, []string{"target", "result"})
+	bytes := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "warren_backup_sent_bytes_total", Help: "Bytes that this node has stored on a backup target.",
+	}, []string{"target"})
+	m.Registry.MustRegister(attempts, bytes)
+	return func(target string, sent int64, err error) {
+		attempts.WithLabelValues(target, "ok").Add(oneIf(err == nil))
+		attempts.WithLabelValues(target, "failed").Add(oneIf(err != nil))
+		bytes.WithLabelValues(target).Add(float64(sent))
+	}
+}

@@ -1,0 +1,238 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+// ReasonRestorable is the state of a healthy BackupTarget or BackupSeries.
+const ReasonRestorable = "Restorable"
+
+// BackupSeriesOf returns the series of a BackupTarget or a Volume.
+func BackupSeriesOf(v Input, o meta.Object) (all []*v1.BackupSeries) {
+	_, isVolume := o.(*v1.Volume)
+	v.Snapshot.Where(v1.BackupSeriesKind.Name, v1.BySource, o.Key().String(), func(x meta.Object) {
+		if s := x.(*v1.BackupSeries); !isVolume || s.Spec.VolumeUID == o.Meta().UID {
+			all = append(all, s)
+		}
+	})
+	return all
+}
+
+// Protects reports whether a series has a backup that could be restored now, even if the data's disk were lost.
+func Protects(v Input, s *v1.BackupSeries) bool {
+	return v.assessReport(s).Health == Healthy && s.Status.Found.Backups > 0 && !v.sharesFate(s)
+}
+
+// BackupState returns the state of a series in one word.
+func BackupState(v Input, s *v1.BackupSeries) string {
+	a := v.assessSeries(s)
+	if a.Health == Healthy && v.sharesFate(s) {
+		return v1.ReasonSameDisk
+	}
+	return cmp.Or(a.Reason, ReasonRestorable)
+}
+
+// BackupStalled reports whether a series gets no new backup until somebody or something else acts.
+func BackupStalled(v Input, s *v1.BackupSeries) bool {
+	return worse(v.assessPlace(s), v.assessWriter(s)).Health >= Degraded
+}
+
+// BackupScope says what a healthy target can restore.
+func BackupScope(v Input, t *v1.BackupTarget) string {
+	omitted := 0
+	for _, x := range objectsOf[v1.Volume](&v) {
+		if x.Status.Made && !t.Spec.Selects(x) {
+			omitted++
+		}
+	}
+	if omitted > 0 {
+		return "the site can be restored, except for " + count(omitted, "volume") + " that the target leaves out"
+	}
+	return "the whole site can be restored"
+}
+
+func (v *Input) backupTargetAspects(t *v1.BackupTarget) []Assessment {
+	return []Assessment{v.assessTarget(t).in(v1.TopicBackup)}
+}
+
+func (v *Input) assessTarget(t *v1.BackupTarget) (worst Assessment) {
+	all := BackupSeriesOf(*v, t)
+	accepted := t.Status.Conditions.Find(v1.ConditionBackupAccepted)
+	observed := t.Status.ObservedGeneration == t.Metadata.Generation
+	if observed && accepted.Status == meta.False {
+		return ofCondition(Failing, accepted)
+	}
+	if !observed || len(all) == 0 {
+		return assessed(Progressing, ReasonPending, "the leader has not processed it yet")
+	}
+	affected := 0
+	for _, s := range all {
+		a := v.assessSeries(s).prefixed(s.Spec.Subject() + ": ")
+		if a.Health >= Degraded {
+			affected++
+		}
+		// A site may live with backups on the same disk. That must not hide a new failure.
+		if worst.Reason == v1.ReasonSameDisk && a.Health == worst.Health && a.Reason != worst.Reason {
+			worst = a
+		}
+		worst = worse(worst, a)
+	}
+	if affected > 1 {
+		worst.Message += fmt.Sprintf(" (%d of %d series have problems)", affected, len(all))
+	}
+	for _, name := range t.Spec.Volumes {
+		if x := get[v1.Volume](v, name); x == nil || x.Spec.Remote() {
+			worst = worse(worst, assessed(Degraded, "VolumeMissing", "spec.volumes names %s, which is no local volume", name))
+		}
+	}
+	return worst
+}
+
+// backupSeriesAspects has no topic, since the target reports for all of its series at once.
+func (v *Input) backupSeriesAspects(s *v1.BackupSeries) []Assessment {
+	return []Assessment{v.assessSeries(s)}
+}
+
+// assessTargetsOf says whether a target fails a volume.
+func (v *Input) assessTargetsOf(x *v1.Volume) (worst Assessment) {
+	for _, s := range BackupSeriesOf(*v, x) {
+		if a := v.assessSeries(s); a.Health >= Degraded {
+			target := meta.Key{Kind: v1.BackupTargetKind.Name, Name: s.Spec.Target}
+			worst = worse(worst, a.prefixed("on backup target "+target.Name+": ").because(target))
+		}
+	}
+	return worst.atMost(Degraded)
+}
+
+// assessSeries is Failing if nothing can be restored, and Degraded if the backups are falling behind or are not safe.
+func (v *Input) assessSeries(s *v1.BackupSeries) Assessment {
+	writer := v.assessWriter(s)
+	if report := v.assessReport(s); report.Health != Healthy {
+		return worse(report, writer)
+	}
+	c, found := s.Status.Conditions.Find(v1.ConditionBackedUp), &s.Status.Found
+	if c.Status == meta.False {
+		writer = worse(writer, ofCondition(Degraded, c))
+	}
+	switch {
+	case writer.Health != Healthy && found.Backups == 0 && found.ForeignTime.IsZero():
+		writer.Health = Failing
+		return writer.prefixed("there is no backup: ")
+	case writer.Health != Healthy:
+		return writer
+	case found.Backups == 0 && v.within(c.TransitionTime, time.Hour+startTime):
+		return ofCondition(Progressing, c)
+	case found.Backups == 0:
+		return ofCondition(Degraded, c)
+	case v.sharesFate(s) && !v.protectedElsewhere(s):
+		return assessed(Degraded, v1.ReasonSameDisk,
+			"the backups would be lost with the data, on the same disk of node %s; add a target elsewhere", s.Spec.StoredOn)
+	case s.Spec.Digest != s.Status.Digest:
+		return assessed(Progressing, "Behind", "the latest changes are not backed up yet")
+	}
+	return Assessment{}
+}
+
+// assessPlace says whether the place of the backups is still in use, and its node is there.
+func (v *Input) assessPlace(s *v1.BackupSeries) Assessment {
+	target, on := get[v1.BackupTarget](v, s.Spec.Target), get[v1.Node](v, s.Spec.StoredOn)
+	switch {
+	case target == nil || target.Status.URL != s.Spec.URL:
+		return assessed(Failing, "FormerURL", "the backups are at %s, which is no longer the target's URL", s.Spec.URL)
+	case s.Spec.StoredOn == "":
+	case on == nil:
+		return assessed(Failing, "NodeRemoved", "the backups were on node %s, which was removed", s.Spec.StoredOn)
+	case on.Status.State == v1.NodeDown:
+		return assessed(Failing, ReasonNodeDown, "the backups are on node %s, which is down", s.Spec.StoredOn).
+			because(on.Key())
+	}
+	return Assessment{}
+}
+
+// assessReport says whether the status of a series tells what the target has now.
+func (v *Input) assessReport(s *v1.BackupSeries) Assessment {
+	if a := v.assessPlace(s); a.Health != Healthy {
+		return a
+	}
+	node, c := get[v1.Node](v, s.Spec.Node), s.Status.Conditions.Find(v1.ConditionBackedUp)
+	switch {
+	case node != nil && node.Status.State == v1.NodeDown:
+		return v.assessWriter(s)
+	case node == nil, c.Status == "", s.Status.SealedFrom != s.Spec.SealedFrom:
+		return assessed(Progressing, ReasonPending, "no node has checked the target yet")
+	case c.Reason == v1.ReasonBackupUnavailable:
+		return ofCondition(Failing, c)
+	}
+	return Assessment{}
+}
+
+// assessWriter says whether a node is in a position to make backups and to report them.
+func (v *Input) assessWriter(s *v1.BackupSeries) Assessment {
+	nodes := []string{s.Spec.Node}
+	volume := get[v1.Volume](v, s.Spec.Volume)
+	if volume != nil {
+		nodes = slices.Insert(nodes, 0, volume.Status.Node)
+	}
+	for _, name := range nodes {
+		switch node := get[v1.Node](v, name); {
+		case name == "":
+		case node == nil:
+			return assessed(Degraded, "NodeRemoved", "node %s, which made the backups, was removed", name)
+		case node.Status.State == v1.NodeDown:
+			return assessed(Degraded, ReasonNodeDown, "node %s, which makes the backups, is down", name).because(node.Key())
+		case v1.Lacks(node, v1.FeatureBackupTargets):
+			return assessed(Degraded, "OldRelease", "node %s runs a release without backup targets; upgrade it", name)
+		}
+	}
+	if volume != nil && v1.DataMissing(volume) {
+		return assessed(Degraded, "DataMissing", "the volume has lost its data").because(volume.Key())
+	}
+	return Assessment{}
+}
+
+// sharesFate reports whether one disk has both the backups and the only copy of their data.
+func (v *Input) sharesFate(s *v1.BackupSeries) bool {
+	if !s.Status.Found.SameDisk {
+		return false
+	}
+	if volume := get[v1.Volume](v, s.Spec.Volume); volume != nil {
+		return volume.Status.Node == s.Spec.StoredOn
+	}
+	return !slices.ContainsFunc(objectsOf[v1.Node](v), func(n *v1.Node) bool {
+		return n.Status.Role == v1.RoleManager && n.Metadata.Name != s.Spec.StoredOn && n.Status.State != v1.NodeDown
+	})
+}
+
+// protectedElsewhere lets two nodes be each other's target.
+func (v *Input) protectedElsewhere(s *v1.BackupSeries) bool {
+	return slices.ContainsFunc(objectsOf[v1.BackupSeries](v), func(other *v1.BackupSeries) bool {
+		return other.Spec.Subject() == s.Spec.Subject() && Protects(*v, other)
+	})
+}
+
+// newestOnTarget returns the target with the newest backup that a volume can be restored from now, or "".
+func (v *Input) newestOnTarget(x *v1.Volume) (target string, made time.Time) {
+	for _, s := range BackupSeriesOf(*v, x) {
+		at := cmp.Or(s.Status.Found.Time, s.Status.Found.ForeignTime)
+		if at.After(made) && v.assessReport(s).Health == Healthy {
+			target, made = s.Spec.Target, at
+		}
+	}
+	return target, made
+}
+
+// lastProtected returns the time of the newest backup on a target that protects a volume, or the zero time.
+func (v *Input) lastProtected(x *v1.Volume) (made time.Time) {
+	for _, s := range BackupSeriesOf(*v, x) {
+		if Protects(*v, s) && s.Status.Found.Time.After(made) {
+			made = s.Status.Found.Time
+		}
+	}
+	return made
+}

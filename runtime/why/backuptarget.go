@@ -1,0 +1,65 @@
+package why
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// maxSeries is the number of series in an answer.
+const maxSeries = 10
+
+func (s *explainer) backupTarget(t *v1.BackupTarget) {
+	s.setCauseUpTo(Healthy, "is ready: %s", BackupScope(s.Input, t))
+	all := BackupSeriesOf(s.Input, t)
+	slices.SortStableFunc(all, func(a, b *v1.BackupSeries) int {
+		return int(s.assessSeries(b).Health - s.assessSeries(a).Health)
+	})
+	for _, series := range all[:min(len(all), maxSeries)] {
+		s.addDetail("%s: %s", series.Spec.Subject(), DescribeBackups(s.Input, series))
+	}
+	if len(all) > maxSeries {
+		s.addCommand("warrenctl get backupseries   # all %d", len(all))
+	}
+	if s.assessment.Health >= Degraded {
+		s.addCommand("warrenctl backup run %s   # to try again now", t.Metadata.Name)
+	}
+	s.events(false)
+}
+
+func (s *explainer) backupSeries(series *v1.BackupSeries) {
+	s.setCauseUpTo(Healthy, "has %s", DescribeBackups(s.Input, series))
+	s.addCommand("warrenctl why backuptarget/%s", series.Spec.Target)
+	s.events(false)
+}
+
+// addTargets says what each target has of a volume.
+func (s *explainer) addTargets(v *v1.Volume) {
+	for _, series := range BackupSeriesOf(s.Input, v) {
+		s.addDetail("on backup target %s: %s", series.Spec.Target, DescribeBackups(s.Input, series))
+	}
+}
+
+// DescribeBackups says what can be restored from a series, and what is wrong with it.
+func DescribeBackups(v Input, s *v1.BackupSeries) string {
+	a, found := v.assessSeries(s), &s.Status.Found
+	if v.assessReport(s).Health != Healthy {
+		return a.Message
+	}
+	var parts []string
+	if found.Backups > 0 {
+		parts = append(parts, fmt.Sprintf("%s in %s, the newest from %s ago",
+			count(found.Backups, "backup"), v1.Size(found.Stored), v1.Age(found.Time, v.Now)))
+	}
+	if a.Health != Healthy {
+		parts = append(parts, a.Message)
+	} else if v.sharesFate(s) {
+		parts = append(parts, "on the same disk as the data")
+	}
+	if found.Foreign > 0 {
+		parts = append(parts, count(found.Foreign, "foreign backup")+", never pruned")
+	}
+	return strings.Join(parts, "; ")
+}
