@@ -134,7 +134,7 @@ var layers = map[string][]string{
 	"runtime/node/leader": {
 		"apis/*", "controllers/events", "controllers/nodes", "controllers/registry", "controllers/scheduler", "controllers/secrets", "controllers/vip",
 		"runtime/control", "runtime/encryption", "runtime/gitops", "runtime/membership", "runtime/node/metrics", "runtime/pki", "runtime/sets", "runtime/store", "runtime/trial",
-		"runtime/webhook", "runtime/issuers", "controllers/notifications",
+		"runtime/webhook", "runtime/issuers", "controllers/notifications", "runtime/node/internal/sitebackups",
 	},
 	"runtime/node/bundles": {
 		"apis/*", "runtime/bundle", "runtime/client", "runtime/control", "runtime/durable", "runtime/host", "runtime/manifest", "runtime/pki",
@@ -142,6 +142,11 @@ var layers = map[string][]string{
 	},
 	"runtime/node/hosts": {
 		"apis/*", "runtime/client", "runtime/host", "runtime/host/containerd", "runtime/node/imagecopies", "runtime/node/imagepeers", "runtime/store",
+	},
+	"runtime/internal/sitebackup": {"apis/*"},
+	"runtime/node/internal/sitebackups": {
+		"apis/*", "controllers/agent/backupseries", "controllers/backuptargets", "runtime/access", "runtime/backup",
+		"runtime/encryption", "runtime/host", "runtime/host/volumes", "runtime/store",
 	},
 	"runtime/node/internal/logfinder": {
 		"apis/*", "runtime/control", "runtime/host", "runtime/manifest", "runtime/store", "runtime/why",

@@ -27,6 +27,7 @@ func (n *node) agentParts(unknown *agent.UnknownTasks) []part {
 			return a.Stop(ctx)
 		}, checks: a.Checks, start: func(ctx context.Context) error {
 			a.Config = n.agentConfig(unknown)
+			a.Controllers.BackupSeries, n.siteBackups.Decrypt = n.siteBackups, a.Decrypt
 			if err := a.Start(ctx); err != nil {
 				return err
 			}

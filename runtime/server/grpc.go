@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,8 @@ func newGRPC(s *Server) *grpc.Server {
 	rpc.RegisterImagesServer(g, imagesServer{Server: s})
 	rpc.RegisterImageRelayServer(g, imageRelayServer{Server: s})
 	rpc.RegisterTagsServer(g, tagsServer{Server: s})
+	rpc.RegisterBackupObjectsServer(g, cmp.Or[rpc.BackupObjectsServer](s.config.BackupObjects,
+		rpc.UnimplementedBackupObjectsServer{}))
 	healthpb.RegisterHealthServer(g, healthServer{ready: s.health})
 	reflection.Register(g)
 	return g

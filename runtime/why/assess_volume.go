@@ -9,7 +9,9 @@ import (
 
 func (v *Input) volumeAspects(x *v1.Volume) []Assessment {
 	data := worse(v.assessData(x), worse(v.assessFailover(x), v.assessStandby(x)))
-	return []Assessment{data.in(v1.TopicVolume), assessSize(x).in(v1.TopicDisk), v.assessBackup(x).in(v1.TopicBackup)}
+	return []Assessment{
+		data.in(v1.TopicVolume), assessSize(x).in(v1.TopicDisk), v.assessBackup(x).in(v1.TopicBackup), v.assessTargetsOf(x),
+	}
 }
 
 // assessData says whether tasks can use the data of a volume.
@@ -112,5 +114,8 @@ func (v *Input) volumeTrouble(x *v1.Volume) string {
 // LastBackup returns the time of the newest good backup of a volume that the cluster knows, or the zero time.
 func LastBackup(v Input, of *v1.Volume) time.Time {
 	_, made := v.newestBackup(of)
+	if onTarget := v.lastProtected(of); onTarget.After(made) {
+		return onTarget
+	}
 	return made
 }
