@@ -21,6 +21,11 @@ func TestBackupFiles(t *testing.T) {
 		service = `Service/db "spec": {"mounts": [{"path": "/d", "volume": "db"}], "placement": {"constraints": ["node.name == n1"]}}`
 		byHand  = `VolumeOperation/b "spec": {"volume": "db", "type": "Backup", "file": "/my files/db"}, "status": {"phase": "Succeeded"}`
 	)
+	onTarget := func(made string) string {
+		return `BackupTarget/nas "status": {"url": "/x"}` + "\n" +
+			`BackupSeries/s "spec": {"target": "nas", "url": "/x", "volume": "db", "volumeUID": 1, "node": "n1"}, ` +
+			`"status": {"found": {"backups": 1, "time": ` + made + `}, "conditions": [{"type": "BackedUp", "status": "True"}]}`
+	}
 	safe, lost := volume("n1", `"node": "n2"`, "BackedUp"), volume("n9", `"node": "n2"`, "BackedUp")
 	for name, c := range map[string]struct {
 		objects, says string
@@ -35,6 +40,8 @@ func TestBackupFiles(t *testing.T) {
 		"file gone":         {safe + holder("Ready", ""), "no longer on node n2", false},
 		"after a recovery":  {lost + holder("Ready", newer), "restore db --from n2:/volumes/backups/new --node n2\n", true},
 		"with a constraint": {lost + holder("Ready", newer) + service, "/new --node n1\n", true},
+		"a newer target":    {lost + byHand + "\n" + onTarget("NOW"), "restore db --from nas --node n1\n", true},
+		"an older target":   {lost + holder("Ready", newer) + onTarget("OLD"), "/new --node n2\n", true},
 		"all is lost":       {lost, "restore db --from DIR --node n1", false},
 		"made by hand":      {lost + holder("Down", newer) + byHand, `--from '/my files/db' --node n1`, true},
 	} {

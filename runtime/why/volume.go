@@ -48,6 +48,7 @@ func (s *explainer) volume(v *v1.Volume) {
 	if c := v.Status.Backup.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && !strings.Contains(s.Cause, c.Message) {
 		s.addDetail("its scheduled backup is failing: %s", c.Message)
 	}
+	s.addTargets(v)
 	s.addStandby(v)
 	s.addRestore(v)
 	s.events(false)
@@ -97,7 +98,11 @@ func (s *explainer) addKept(v *v1.Volume) {
 // addNewestBackup recommends the newest backup that can be restored now, and names newer ones that cannot.
 func (s *explainer) addNewestBackup(v *v1.Volume) {
 	name, files := v.Metadata.Name, s.backupFiles(v)
+	target, made := s.newestOnTarget(v)
 	for _, f := range files {
+		if made.After(f.made) {
+			break
+		}
 		if f.problem != "" {
 			s.addDetail("the backup %s, created %s, cannot be restored now: %s", f, s.ago(f.made), f.problem)
 			continue
@@ -109,12 +114,20 @@ func (s *explainer) addNewestBackup(v *v1.Volume) {
 		}
 		return
 	}
-	if len(files) > 0 {
-		s.addCommand("warrenctl volume restore %s --from DIR%s   # if you have its disk, or a copy", name, s.nodeFlag(v, ""))
-		return
+	node := s.nodeFlag(v, "")
+	switch {
+	case target != "":
+		s.addDetail("the newest backup of volume %s is on backup target %s, created %s", name, target, s.ago(made))
+		s.addCommand("warrenctl volume restore %s --from %s%s", name, target, node)
+	case len(BackupSeriesOf(s.Input, v)) > 0:
+		s.addDetail("no backup target reports a backup of volume %s that can be restored now", name)
+		s.addCommand("warrenctl get backupseries")
+	case len(files) > 0:
+		s.addCommand("warrenctl volume restore %s --from DIR%s   # if you have its disk, or a copy", name, node)
+	default:
+		s.addDetail("the cluster knows of no backup of volume %s", name)
+		s.addCommand("warrenctl volume restore %s --from FILE%s", name, node)
 	}
-	s.addDetail("the cluster knows of no backup of volume %s", name)
-	s.addCommand("warrenctl volume restore %s --from FILE%s", name, s.nodeFlag(v, ""))
 }
 
 // nodeFlag returns the --node that a volume needs if its own is gone: one on which its services may run.
