@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/controllers/internal/timetable"
 	"warren.io/warren/runtime/control"
 )
@@ -17,7 +18,7 @@ func (p *pass) volumeElsewhere() string {
 		if !ok || v.Spec.Remote() {
 			continue
 		}
-		if node := cmp.Or(v.Spec.Node, v.Status.Node); node != "" && node != p.cronJob.Spec.Node {
+		if node := cmp.Or(mobility.VolumeNode(v, ""), v.Status.Node); node != "" && node != p.cronJob.Spec.Node {
 			return "volume " + m.Volume + " belongs on node " + node + "; move it to node " + p.cronJob.Spec.Node + ", or change spec.node"
 		}
 	}

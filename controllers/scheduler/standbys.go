@@ -258,6 +258,12 @@ func (s *standbys) settle(v *volume, at string, m *v1.VolumeMove) v1.VolumeStand
 		is.Left = ""
 	}
 	delete(m.Leftovers, is.Node)
+	if replacesLostData(v.Volume, switched) { // the standby then keeps its copy, which is newer than any backup
+		newTurn(m)
+		is.Failover = v1.VolumeFailover{Turn: max(m.Turn, v.Status.Step.Turn, was.Turn+1)}
+		m.Turn = is.Failover.Turn + 1
+		switched = true
+	}
 	forgotten := was.Writer.Turn > was.Turn // the store was restored from a backup
 	if is.Node != was.Node || is.MaxLoss != was.MaxLoss || switched || forgotten {
 		is.Turn = max(int64(s.tx.Revision()), was.Turn+1, was.Writer.Turn+1, m.Turn)
@@ -269,6 +275,13 @@ func (s *standbys) settle(v *volume, at string, m *v1.VolumeMove) v1.VolumeStand
 		is.SilentSince = s.tx.Now().Add(-s.suspectAfter()).Truncate(time.Second)
 	}
 	return is
+}
+
+// replacesLostData reports whether a step is about to give a volume with a standby other data in place of lost data.
+func replacesLostData(v *v1.Volume, onOtherNode bool) bool {
+	st, step := &v.Status.Standby, v.Status.Step
+	isNew := step.Action != v1.ActionHold && step.Turn > st.Failover.Turn
+	return isNew && st.Node != "" && (onOtherNode || v1.DataMissing(v))
 }
 
 // assignStandby sets the node of the standby, and the terms on which it can take over.

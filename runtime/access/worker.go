@@ -107,6 +107,7 @@ func (n *Nodes) checkWorkerWrite(node string, old, new meta.Object, find func(me
 		}
 	case *v1.Volume:
 		if old != nil {
+			restoreStandby(old.(*v1.Volume), new)
 			if err := checkMove(node, old.(*v1.Volume), new); err != nil {
 				return err
 			}
@@ -139,6 +140,17 @@ func checkNodeStatus(old, new *v1.Node) error {
 		return errors.New("only managers report where they see other nodes")
 	}
 	return nil
+}
+
+// restoreStandby puts back the fields that a node of an earlier release drops. No node may clear them.
+func restoreStandby(old, new *v1.Volume) {
+	if new.Spec.Standby == (v1.VolumeStandby{}) {
+		new.Spec.Standby = old.Spec.Standby
+	}
+	isDecided := func(s *v1.VolumeStandbyStatus) bool { return s.Turn != 0 || s.Obstacle != "" }
+	if isDecided(&old.Status.Standby) && !isDecided(&new.Status.Standby) {
+		new.Status.Standby = old.Status.Standby
+	}
 }
 
 // checkMove keeps a node from reporting on the data of a volume in place of the node that has it, or the one that gets it.

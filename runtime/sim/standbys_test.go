@@ -331,6 +331,10 @@ func TestLossBeyondMaxLoss(t *testing.T) {
 		if outage := s.run(time.Minute); outage > 0 {
 			s.fatalf("the database has stopped for %s, although nothing can take over", outage)
 		}
+		s.w.RestartAgent(primary, time.Second)
+		if outage := s.run(30 * time.Second); outage > 0 {
+			s.fatalf("a restart of warren has stopped the database for %s", outage)
+		}
 		s.w.Reboot(primary, 5*time.Minute)
 		s.run(2 * time.Minute)
 		if now, _ := s.pair(); now != primary {

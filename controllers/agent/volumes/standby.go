@@ -8,8 +8,7 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// sameStandbyReports tells when reports have to be repeated: a recovery drops them, and so do managers that refuse
-// another change in the same write.
+// sameStandbyReports tells when reports have to be repeated: a recovery drops them.
 func sameStandbyReports(a, b *v1.Volume) bool {
 	x, y := &a.Status.Standby, &b.Status.Standby
 	sameWriter := x.Writer.Turn == y.Writer.Turn && x.Writer.Behind == y.Writer.Behind

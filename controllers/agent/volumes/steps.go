@@ -11,7 +11,11 @@ import (
 // dueStep returns the step that this node has to carry out now. It waits for the tasks to go, and for the scheduler to end a move. It
 // also waits for its finalizer: a volume that went away during the step would leave data that nobody knows of.
 func (c Controller) dueStep(v *v1.Volume, live bool) v1.VolumeStep {
-	s := v.Status.Step
+	s, standby := v.Status.Step, &v.Status.Standby
+	replacesLostData := s.Action != v1.ActionHold && v1.DataMissing(v)
+	if replacesLostData && standby.Node != "" && standby.Failover.Turn < s.Turn {
+		return v1.VolumeStep{} // until the scheduler has told the standby to keep its copy
+	}
 	if s.Node != c.Node || v.Status.Node != c.Node || v.Status.Move.To != "" || v.Status.StepResult.Turn == s.Turn || live ||
 		!slices.Contains(v.Metadata.Finalizers, Name) {
 		return v1.VolumeStep{}

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,9 @@ func (k *Store) follow(v host.Volume, x *volume) host.VolumeState {
 	f.reported = f.advance()
 	state, report := f.reported, *f.reported.Standby
 	if f.rules.Sealed > v.Turn {
-		report.Copy.Message = "the node has newer data than the cluster knows of; to use it: warrenctl volume promote " + v.Name
+		report.Copy.Time = cmp.Or(report.Copy.Time, readMark(filepath.Join(k.dir, v.ID())).Made)
+		report.Copy.Message = fmt.Sprintf("the node has newer data than the cluster knows of; to use it, switch node %s "+
+			"off unless it has lost its data, and run: warrenctl volume promote %s", v.From, v.Name)
 	}
 	report.Again = 0
 	state.Standby = &report

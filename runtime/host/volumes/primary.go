@@ -27,7 +27,7 @@ const termsPrefix = ".terms-"
 const (
 	// managersTimeout leaves time to ask the standby within one renewal.
 	managersTimeout = 2 * time.Second
-	// vetoTimeout is how long the first start of a writer without a lease waits for word that the standby has taken over.
+	// vetoTimeout is how long the first start of a writer waits for word that the standby has taken over.
 	vetoTimeout = 5 * time.Second
 	// askAgain is the wait after a request for a lease that has got no verdict.
 	askAgain = 500 * time.Millisecond
@@ -138,8 +138,14 @@ func (k *Store) AdmitWriter(ctx context.Context, v host.Volume) (leased bool, er
 		_ = rules.Accept(v.Standby) // nobody relies on terms that could not be saved
 		terms, started = rules.Terms, p.started
 	})
-	if err != nil || terms.Leased() || terms.Node == "" || started {
-		return terms.Leased(), err
+	leased = terms.Leased()
+	if err == nil && leased { // asking for a lease would rule out the failover that a node without the data needs
+		if _, err = k.exists(v, k.volume(v.ID())); err != nil {
+			k.Notify()
+		}
+	}
+	if needsVerdict := leased && terms.Excuse == 0; err != nil || needsVerdict || terms.Node == "" || started {
+		return leased, err
 	}
 	// The standby may have taken over while this machine was off, and this node may be its own only manager.
 	ctx, cancel := context.WithTimeout(ctx, vetoTimeout)
@@ -159,7 +165,7 @@ func (k *Store) AdmitWriter(ctx context.Context, v host.Volume) (leased bool, er
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.started = true
-	return false, nil
+	return leased, nil
 }
 
 // ConfirmWriter returns nil if a writer of a volume may have a lease that began before the call.
@@ -233,7 +239,8 @@ func (k *Store) checkStandby(node, id string, turn int64) error {
 	if err := k.withPrimary(id, func(p *standby.Primary) { terms = p.Terms }); err != nil {
 		return err
 	}
-	if hasVolume := v.From == "" && v.Ends == ""; !hasVolume || terms.Node != node || terms.Turn != turn {
+	hasVolume := v.From == "" && v.Ends == "" && v.Standby.Turn == turn
+	if !hasVolume || terms.Node != node || terms.Turn != turn {
 		return errors.New("it has not recorded this standby yet")
 	}
 	return nil

@@ -97,7 +97,8 @@ func (f *Follower) Next(v host.Volume, now time.Duration) (start *Round, cancel 
 	if !sameWork(v, f.view) {
 		f.quietSince, f.due, f.failures = now, now, 0
 	}
-	if v.Standby.Every != f.view.Standby.Every {
+	fellBehind := v.Standby.Behind != 0 && v.Standby.Behind != f.view.Standby.Behind // as after each restart of the primary
+	if fellBehind || v.Standby.Every != f.view.Standby.Every {
 		f.due = now
 	}
 	f.view = v
@@ -141,7 +142,7 @@ func (f *Follower) End(res Result, now time.Duration) {
 		f.failures = 0
 		f.due = now + max(every, 4*took) // each attempt reads the busy files, which the tasks need the disk for
 	}
-	if !sameWork(r.Volume, f.view) {
+	if !sameWork(r.Volume, f.view) || r.warnings != f.warnings {
 		f.due = now
 	}
 	if fetched {
@@ -173,6 +174,7 @@ func (f *Follower) Renew(node string, r Request, now time.Duration) Verdict {
 		if r.Behind != f.behind {
 			f.behind = r.Behind
 			f.warnings++
+			f.due = now
 		}
 	}
 	f.quietSince = now

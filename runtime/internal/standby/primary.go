@@ -5,6 +5,7 @@
 package standby
 
 import (
+	"cmp"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
@@ -17,6 +18,8 @@ type Terms struct {
 	Turn    int64         `json:"turn"`
 	Node    string        `json:"node,omitempty"`
 	MaxLoss time.Duration `json:"maxLoss,omitempty"`
+	// Excuse is the Behind that is on record elsewhere, so that nothing fails over until this node withdraws it.
+	Excuse int64 `json:"excuse,omitempty"`
 }
 
 // Leased reports whether writers need a lease.
@@ -51,7 +54,6 @@ type Primary struct {
 	hasCopy  bool          // the standby has acknowledged a copy under these terms
 	copiedAt time.Duration // that copy has all that was written before
 	behind   int64
-	excused  bool // behind is on record, so nothing fails over until this node withdraws it
 }
 
 // Accept takes the terms of a view of the cluster, if they are newer.
@@ -64,8 +66,19 @@ func (p *Primary) Accept(s host.Standby) error {
 		return err
 	}
 	p.Terms = terms
-	p.hasCopy, p.excused = false, false
+	p.hasCopy = false
 	return nil
+}
+
+// setExcuse reports whether the excuse is as asked for, also after a power cut.
+func (p *Primary) setExcuse(behind int64) bool {
+	terms := p.Terms
+	terms.Excuse = behind
+	if terms != p.Terms && p.Save(terms) != nil {
+		return false
+	}
+	p.Terms = terms
+	return true
 }
 
 // covered reports whether a failover would lose at most maxLoss of a writer that gets a lease now.
@@ -78,6 +91,7 @@ func (p *Primary) Request(now time.Duration) Request {
 	if !p.Terms.Leased() {
 		return Request{Turn: p.Terms.Turn}
 	}
+	p.behind = cmp.Or(p.behind, p.Terms.Excuse)
 	if p.behind == 0 && !p.covered(now) {
 		p.behind = p.Token()
 	}
@@ -87,14 +101,14 @@ func (p *Primary) Request(now time.Duration) Request {
 // Decide reports whether a writer gets the lease that was asked for.
 func (p *Primary) Decide(r Request, verdict Verdict) bool {
 	if verdict == Refused {
-		p.excused = false
+		p.setExcuse(0)
 		return false
 	}
 	stillBehind := r.Behind != 0 && r.Behind == p.behind && r.Turn == p.Terms.Turn
 	if verdict == Granted && stillBehind {
-		p.excused = true
+		p.setExcuse(r.Behind)
 	}
-	return verdict == Granted || p.excused || !p.Terms.Leased()
+	return verdict == Granted || p.Excused() || !p.Terms.Leased()
 }
 
 // Copied notes that the standby of a turn has all that was written before a time. It reports whether the standby has
@@ -107,12 +121,15 @@ func (p *Primary) Copied(turn int64, at, now time.Duration) bool {
 	if p.Terms.Leased() && !p.covered(now) {
 		return false
 	}
-	p.behind, p.excused = 0, false
+	if !p.setExcuse(0) {
+		return false
+	}
+	p.behind = 0
 	return true
 }
 
 // Excused reports whether writers go on without a confirmation, since it is on record that nothing may fail over.
-func (p *Primary) Excused() bool { return p.excused }
+func (p *Primary) Excused() bool { return p.Terms.Excuse != 0 }
 
 // CaughtUp reports whether the standby is known to lack at most maxLoss.
 func (p *Primary) CaughtUp() bool { return p.hasCopy && p.behind == 0 }
@@ -130,8 +147,8 @@ func (p *Primary) Report(view host.Standby, now time.Duration, unleased []string
 		}
 		p.Request(now) // nothing has limited what was written so far
 	}
-	w.Behind = p.behind
-	if p.behind == 0 && !p.hasCopy {
+	w.Behind = cmp.Or(p.behind, p.Terms.Excuse)
+	if w.Behind == 0 && !p.hasCopy {
 		w.Behind = view.Behind // what an earlier process has said holds until there is a copy
 	}
 	return w

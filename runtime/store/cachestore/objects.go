@@ -4,8 +4,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/store"
 )
 
@@ -81,10 +83,26 @@ func (o *objects) rebase(key meta.Key, e *entry, theirs meta.Object) []store.Cha
 		if next.loggedError = e.loggedError; e.loggedError != "" {
 			next.retryAt = e.retryAt
 		}
+		if rolesChanged(e.base, theirs) {
+			next.local = maps.Clone(e.local)
+			delete(next.local, "status")
+			next.retryAt = time.Time{}
+		}
 	}
 	view := next.mergedOrBase(o.kinds, key)
 	if len(next.local) > 0 && view != nil {
 		next.local, _ = localPatch(theirs, view) // without the changes that they have now
 	}
 	return o.set(key, next, view)
+}
+
+// rolesChanged reports whether a volume has another node or standby now. The managers would refuse what this node has
+// reported in its former role, and with it all later reports.
+func rolesChanged(was, is meta.Object) bool {
+	old, ok := was.(*v1.Volume)
+	if !ok {
+		return false
+	}
+	now := is.(*v1.Volume)
+	return old.Status.Node != now.Status.Node || old.Status.Standby.Node != now.Status.Standby.Node
 }
