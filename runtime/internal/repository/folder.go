@@ -67,16 +67,23 @@ type manifest struct {
 type contents struct {
 	roots map[string]target.Object // by the last part of the name
 	packs map[pack]target.Object
+	// marked are the packs with a record of damage among the roots.
+	marked map[pack]bool
 }
 
-func newContents() *contents { return &contents{map[string]target.Object{}, map[pack]target.Object{}} }
+func newContents() *contents {
+	return &contents{map[string]target.Object{}, map[pack]target.Object{}, map[pack]bool{}}
+}
 
 func (c *contents) add(s Series, o target.Object) {
 	rest := strings.TrimPrefix(o.Name, s.Prefix())
+	var p pack
 	if name, ok := strings.CutPrefix(rest, rootsFolder); ok {
 		c.roots[name] = o
+		if name, ok := strings.CutSuffix(name, damageSuffix); ok && p.UnmarshalText([]byte(name)) == nil {
+			c.marked[p] = true
+		}
 	}
-	var p pack
 	if name, ok := strings.CutPrefix(rest, packsFolder); ok && p.UnmarshalText([]byte(name)) == nil {
 		c.packs[p] = o
 	}
@@ -111,7 +118,7 @@ func (c *contents) problem(s Series, packs ...pack) error {
 			return &Damage{Object: s.pack(p), Err: errMissing}
 		case o.Size < int64(p.size):
 			return &Damage{Object: s.pack(p), Err: encryption.ErrTruncated}
-		case c.has(p, damageSuffix):
+		case c.marked[p]:
 			return damaged(s.pack(p))
 		}
 	}

@@ -3,6 +3,8 @@ package repository
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -89,7 +91,8 @@ func (w *Writer) Prune(ctx context.Context, t target.Target, about About, keep R
 	if err := deleteAll(ctx, t, names); err != nil {
 		return Inventory{}, err
 	}
-	left, err := f.collect(ctx, v.contents)
+	kept := slices.DeleteFunc(slices.Clone(v.backups), func(b Backup) bool { return slices.Contains(expired, b.upload) })
+	left, err := f.collect(ctx, v.contents, v.packsOf(kept))
 	if err == nil && left.hasProblems() { // or a backup that is newer than the listing of the packs
 		left, err = f.survey(ctx)
 	}
@@ -133,10 +136,7 @@ func (w *Writer) expired(v *view, about About, retention Retention) (expired []u
 
 // abandoned returns the unfinished uploads that are not worth resuming.
 func (w *Writer) abandoned(v *view) []upload {
-	var now time.Time // by the target's clock
-	for _, o := range v.roots {
-		now = later(now, o.Modified)
-	}
+	now := v.targetTime()
 	lastPack := map[upload]time.Time{}
 	for p, o := range v.packs {
 		lastPack[p.upload] = later(lastPack[p.upload], o.Modified)
@@ -153,6 +153,21 @@ func (w *Writer) abandoned(v *view) []upload {
 		}
 		return now.Sub(later(active, v.roots[u.String()+markerSuffix].Modified)) < abandonedAfter
 	})
+}
+
+// targetTime returns the target's time at the last upload. The latest time of any object would not do: a clock that
+// was once ahead would make all uploads look abandoned from then on.
+func (c *contents) targetTime() (now time.Time) {
+	var last upload
+	for _, suffix := range []string{markerSuffix, manifestSuffix} {
+		for _, u := range c.uploads(suffix) {
+			if u.compare(last) >= 0 {
+				last = u
+				now = c.roots[u.String()+suffix].Modified
+			}
+		}
+	}
+	return now
 }
 
 func later(a, b time.Time) time.Time {
@@ -181,7 +196,9 @@ func (v *view) garbage() (packs []pack) {
 }
 
 // collect removes the packs of an earlier listing that no root protects now, and returns what is left.
-func (f *folder) collect(ctx context.Context, earlier *contents) (*view, error) {
+// The packs to keep stay whatever it sees, because a server whose disk is away for a moment shows no roots.
+func (f *folder) collect(ctx context.Context, earlier *contents, keep map[pack]bool) (*view, error) {
+	var garbage []pack
 	v, err := retry(func() (*view, error) {
 		// A listing is not atomic. It could miss both a new root and the one that it replaces, but not twice.
 		first, err := f.list(ctx, rootsFolder)
@@ -196,13 +213,18 @@ func (f *folder) collect(ctx context.Context, earlier *contents) (*view, error) 
 			return nil, errConflict
 		}
 		c.packs = earlier.packs
-		return f.view(ctx, c)
+		v, err := f.view(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		garbage = slices.DeleteFunc(v.garbage(), func(p pack) bool { return keep[p] })
+		return v, f.checkListing(ctx, c, garbage)
 	})
 	if err != nil {
 		return nil, err
 	}
 	var packs, marks []string
-	for _, p := range v.garbage() {
+	for _, p := range garbage {
 		packs = append(packs, f.pack(p))
 		delete(v.packs, p)
 	}
@@ -216,6 +238,30 @@ func (f *folder) collect(ctx context.Context, earlier *contents) (*view, error) 
 		return nil, err
 	}
 	return v, deleteAll(ctx, f.target, marks)
+}
+
+// checkListing asks by name for the roots of the uploads that have stored some packs. It fails if the listing lacks one
+// that exists, as a listing from a cache may.
+func (f *folder) checkListing(ctx context.Context, c *contents, packs []pack) error {
+	unlisted := map[upload]bool{}
+	for _, p := range packs {
+		if !c.has(p.upload, manifestSuffix) {
+			unlisted[p.upload] = true
+		}
+	}
+	uploads := slices.Collect(maps.Keys(unlisted))
+	return forEach(ctx, requests, uploads, func(ctx context.Context, _ int, u upload) error {
+		for _, name := range []string{f.root(u, markerSuffix), f.root(u, manifestSuffix)} { // as a writer stores them
+			switch _, err := f.target.Get(ctx, name, 0, 1); {
+			case err == nil:
+				return fmt.Errorf("the target has %s, but does not list it: %w", name, errConflict)
+			case errors.Is(err, target.ErrDenied): // S3's answer for a missing object under some policies
+			case !errors.Is(err, target.ErrNotFound):
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // exists reports whether there is a pack or a manifest of a name.
@@ -279,7 +325,7 @@ func (f *folder) removeRoots(ctx context.Context, roots []string) error {
 	}
 	c, err := f.list(ctx, rootsFolder, packsFolder)
 	if err == nil {
-		_, err = f.collect(ctx, c)
+		_, err = f.collect(ctx, c, nil)
 	}
 	return err
 }

@@ -151,11 +151,13 @@ func (r *round) sendPack(ctx context.Context, p pack, data []byte) error {
 
 // usablePacks returns the intact packs of the base and of the resumed uploads.
 func (r *round) usablePacks() (packs []pack) {
+	var inBase map[pack]bool
 	if r.base != nil {
+		inBase = r.view.packsOf([]Backup{*r.base})
 		packs = slices.Clone(r.view.manifests[r.base.upload].Packs)
 	}
 	for p := range r.view.packs {
-		if slices.Contains(r.resumed, p.upload) && !slices.Contains(packs, p) {
+		if slices.Contains(r.resumed, p.upload) && !inBase[p] {
 			packs = append(packs, p)
 		}
 	}
@@ -165,6 +167,7 @@ func (r *round) usablePacks() (packs []pack) {
 // loadCatalog reads the indexes of the usable packs, and returns the tree to compare the source with.
 func (r *round) loadCatalog(ctx context.Context) (*blocks.Index, error) {
 	packs := r.usablePacks()
+	r.local.keepIndexes(packs) // failed attempts leave theirs
 	indexes := make([]*packIndex, len(packs))
 	err := forEach(ctx, requests, packs, func(ctx context.Context, i int, p pack) (err error) {
 		indexes[i], err = r.loadIndex(ctx, p)
