@@ -58,6 +58,7 @@ func confirmed(data string) bool {
 // checkVolumes refuses to remove the data of volumes unless lose is set.
 func checkVolumes(data string, lose bool) error {
 	kept := slices.Concat(volumes.DataDirs(data), volumes.SnapshotDirs(data), volumes.BackupFiles(data))
+	kept = append(kept, volumes.BackupSeries(data)...)
 	if image := node.UnmountedVolumePool(data); image != "" {
 		kept = append(kept, "all volumes in "+image)
 	}
