@@ -56,7 +56,7 @@ func (t Tree) Capture(ctx context.Context, o Options) (Result, error) {
 	}
 	o.Base = cmp.Or(o.Base, &Index{})
 	o.MaxPause = cmp.Or(o.MaxPause, DefaultMaxPause)
-	o.limit = min(cmp.Or(o.limit, math.MaxInt64), memoryLimit())
+	o.limit = min(cmp.Or(o.limit, math.MaxInt64), memoryLimit()/(1+o.Overhead))
 	c := &capture{Tree: t, Options: o, fsType: fs.Type, index: o.Base, clones: map[uint64]*os.File{}}
 	defer c.closeClones()
 	for _, e := range slices.Concat(o.Base.Entries, o.partial) {

@@ -29,6 +29,8 @@ type Options struct {
 	MaxPause time.Duration
 	// Progress, if set, is called from time to time. It must not block.
 	Progress func(Stats)
+	// Overhead is the memory that the sink needs, as a multiple of the index's. It counts towards ErrTooLarge.
+	Overhead int64
 
 	live    bool                    // one pass without a freeze, whose result is not consistent
 	partial []*Entry                // files of an interrupted round, which the sink has besides the base

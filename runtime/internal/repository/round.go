@@ -17,6 +17,9 @@ import (
 // markerContent is the content of objects that count by their names. Some servers take an empty one for a folder.
 var markerContent = []byte("\n")
 
+// memoryOverhead is what the catalog and the tree take, as a multiple of the source's index.
+const memoryOverhead = 2
+
 // round is one attempt at a backup.
 type round struct {
 	*Writer
@@ -65,7 +68,7 @@ func (r *round) run(ctx context.Context, src Source) (Result, error) {
 	r.packer.start(ctx)
 	defer r.packer.stop()
 	sink := func(b blocks.Block) error { return r.packer.add(b.Hash, b.Data) }
-	captured, err := src(ctx, blocks.Options{Key: r.hashKey, Base: base, Sink: sink})
+	captured, err := src(ctx, blocks.Options{Key: r.hashKey, Base: base, Sink: sink, Overhead: memoryOverhead})
 	if err != nil {
 		// A source that keeps failing, such as one that is too busy to freeze, must not fill the target with attempts.
 		if sourceFailed := r.packer.ctx.Err() == nil; sourceFailed && r.hasPacks() {
