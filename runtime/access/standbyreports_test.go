@@ -1,0 +1,32 @@
+package access
+
+import (
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+func TestReportsOnStandby(t *testing.T) {
+	old := meta.New[v1.Volume]("db")
+	old.Spec.Standby.Every = 1
+	old.Status.Node, old.Status.Standby = "primary", v1.VolumeStandbyStatus{Node: "standby", Turn: 5}
+	for author, report := range map[string]func(*v1.VolumeStandbyStatus){
+		"primary": func(s *v1.VolumeStandbyStatus) { s.Writer.Turn = 5 },
+		"standby": func(s *v1.VolumeStandbyStatus) { s.Copy.Turn = 5 },
+	} {
+		v := meta.CloneOf(old)
+		report(&v.Status.Standby)
+		for _, node := range []string{"primary", "standby", "other"} {
+			if err := checkMove(node, old, v); (err == nil) != (node == author) {
+				t.Errorf("the report of the %s, from the %s: %v", author, node, err)
+			}
+		}
+	}
+	stripped := meta.CloneOf(old)
+	stripped.Spec.Standby, stripped.Status.Standby = v1.VolumeStandby{}, v1.VolumeStandbyStatus{}
+	restoreStandby(old, stripped)
+	if changes := meta.Diff(old, stripped); len(changes) > 0 {
+		t.Errorf("a node of an earlier release changes %v", changes)
+	}
+}
