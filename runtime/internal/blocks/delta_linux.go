@@ -113,7 +113,7 @@ func (w *deltaWriter) group(old, now group) {
 	var changed uint64
 	count := max(len(old.hashes), len(now.hashes))
 	for i := range count {
-		changed |= flag(old.at(i) != now.at(i)) << i
+		changed |= bit(old.at(i) != now.at(i)) << i
 	}
 	if changed == 0 {
 		return

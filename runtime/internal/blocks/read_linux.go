@@ -86,6 +86,7 @@ func (c *capture) read(ctx context.Context, files []*changedFile, mode readMode,
 		}
 	}()
 	var busy time.Duration
+	var memory int64
 	before := c.stats.Read
 	for j := range ordered {
 		if j.present == 0 {
@@ -94,6 +95,10 @@ func (c *capture) read(ctx context.Context, files []*changedFile, mode readMode,
 		}
 		<-j.done
 		busy += j.took
+		memory += int64(len(j.result.hashes)) * blockMemory
+		if memory > c.limit { // the listing underestimates files with many small holes
+			cancel(tooLarge(c.limit))
+		}
 		if ctx.Err() == nil {
 			if err := c.collect(j, sink); err != nil {
 				cancel(err)

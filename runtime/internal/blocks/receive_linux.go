@@ -139,7 +139,7 @@ func (c *receiver) request(ctx context.Context) error {
 	}
 	c.round.At = time.Now()
 	request := appendText(appendText(nil, c.notes.Key[:]), c.notes.Index.Digest[:])
-	if err := c.out.put(frameRequest, appendNumbers(request, flag(c.Live), uint64(memoryLimit()))); err != nil {
+	if err := c.out.put(frameRequest, appendNumbers(request, bit(c.Live), uint64(memoryLimit()))); err != nil {
 		return err
 	}
 	return c.sendIndex(partial)

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 
+	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/mirror"
 )
 
@@ -108,6 +109,9 @@ func (r Replica) verify(ctx context.Context, n notes) error {
 
 // resume applies the round that the notes have committed.
 func (r Replica) resume(ctx context.Context, n notes) (notes, error) {
+	if err := durable.SyncDir(r.Notes); err != nil { // the process may have died before the commit was on disk
+		return n, err
+	}
 	from, err := r.readIndex(n.Previous)
 	if err != nil {
 		return n, err

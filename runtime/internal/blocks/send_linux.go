@@ -61,7 +61,7 @@ func (s *Sender) Send(ctx context.Context, conn io.ReadWriter, source Source) (R
 	}
 	s.remember(o.Key, map[Hash]*Index{base: o.Base, digest: result.Index})
 	err = out.put(frameResult, appendNumbers(appendText(nil, digest[:]), uint64(max(0, result.At.Sub(began))),
-		flag(result.Changed), uint64(result.Files), uint64(result.Bytes), uint64(result.Read), uint64(result.Pause)))
+		bit(result.Changed), uint64(result.Files), uint64(result.Bytes), uint64(result.Read), uint64(result.Pause)))
 	if err == nil && digest != base {
 		err = writeDelta(out.put, o.Base, result.Index)
 	}
@@ -133,7 +133,7 @@ func encodeError(err error) []byte {
 		pause = &PauseError{}
 	}
 	b := appendText(nil, err.Error())
-	return appendNumbers(b, uint64(pause.Limit), flag(pause.Reflinks), flag(errors.Is(err, ErrTooLarge)))
+	return appendNumbers(b, uint64(pause.Limit), bit(pause.Reflinks), bit(errors.Is(err, ErrTooLarge)))
 }
 
 func parseError(m *mirror.Reader) error {

@@ -1,0 +1,83 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/mirror"
+)
+
+func TestCaptureNoticesARestore(t *testing.T) {
+	s, _ := snapshotsOf(t, t.TempDir(), noTasks{})
+	if _, err := s.Make(t.Context(), "db-7", host.Snapshot{Name: "a"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	o := blocks.Options{Sink: func(blocks.Block) error { return nil }}
+	if r, err := s.Capture(t.Context(), "db-7", o); err != nil || r.Sent != int64(len("rows")) {
+		t.Fatalf("capture = %+v, %v, want the rows", r, err)
+	}
+	o.Sink = func(blocks.Block) error {
+		_, err := s.Restore(t.Context(), "db-7", "a", nil)
+		return err
+	}
+	if _, err := s.Capture(t.Context(), "db-7", o); !errors.Is(err, host.ErrNotReady) {
+		t.Errorf("error = %v, want one about replaced data", err)
+	}
+}
+
+func TestSnapshotPauseIsBounded(t *testing.T) {
+	defer func(was time.Duration) { maxSnapshotPause = was }(maxSnapshotPause)
+	maxSnapshotPause = time.Nanosecond
+	s, _ := snapshotsOf(t, t.TempDir(), noTasks{})
+	if _, err := s.Make(t.Context(), "db-7", host.Snapshot{Name: "a"}, nil); err != nil {
+		t.Errorf("without writers: %v", err)
+	}
+	s.tasks = oneWriter{}
+	_, err := s.Make(t.Context(), "db-7", host.Snapshot{Name: "b"}, nil)
+	if _, ok := errors.AsType[*blocks.PauseError](err); !ok {
+		t.Errorf("error = %v, want a PauseError", err)
+	}
+}
+
+// TestMoveBetweenReleases changes the release of either node between the passes of a move.
+func TestMoveBetweenReleases(t *testing.T) {
+	type releases struct{ oldSender, oldReceiver bool }
+	for _, passes := range [][]releases{{{}, {oldSender: true}, {}}, {{oldReceiver: true}, {}}} {
+		from, top := t.TempDir(), t.TempDir()
+		for i, r := range passes {
+			want := "abc"[:i+1]
+			if err := os.WriteFile(filepath.Join(from, "rows"), []byte(want), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			p := movePass{top: top, last: i == len(passes)-1, progress: func(int64) {}}
+			p.dial = func() (io.ReadWriteCloser, error) {
+				near, far := net.Pipe()
+				go func() {
+					defer far.Close()
+					if r.oldSender {
+						mirror.Send(t.Context(), from, far)
+					} else {
+						sendPass(t.Context(), from, far, &blocks.Sender{})
+					}
+				}()
+				return near, nil
+			}
+			run := p.run
+			if r.oldReceiver {
+				run = func(ctx context.Context) error { return p.connected(ctx, p.receiveMirror) }
+			}
+			err := run(t.Context())
+			if got, _ := os.ReadFile(filepath.Join(top, contentDir, "rows")); err != nil || string(got) != want {
+				t.Fatalf("pass %d of %+v: rows = %q, %v, want %q", i, passes, got, err, want)
+			}
+		}
+	}
+}
