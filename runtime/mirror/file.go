@@ -11,8 +11,6 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"warren.io/warren/runtime/internal/reflink"
 )
 
 // chunk is how much is copied or compared at once.
@@ -174,7 +172,7 @@ func (p *pass) data(ctx context.Context, from, to int, e *Entry, there bool) err
 		}
 	}
 	if !p.noReflink {
-		switch err := reflink.Update(ctx, to, from); {
+		switch err := p.Memory.cloner.Update(ctx, to, from); {
 		case err == nil:
 			p.stats.Shared += size
 			return nil

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/reflink"
 )
 
 // Options are the options of a pass.
@@ -47,6 +49,7 @@ type Stats struct {
 // Memory is the state of all passes from one source to one copy, which nobody else may change.
 type Memory struct {
 	pass   int
+	cloner *reflink.Cloner
 	files  map[file]*copied
 	copies map[uint64]file // by the inode of the copy, to notice that an inode number was reused
 }
@@ -95,6 +98,7 @@ func Pass(ctx context.Context, from, to string, o Options) (Stats, error) {
 	}
 	if o.Memory.files == nil {
 		o.Memory.files, o.Memory.copies = map[file]*copied{}, map[uint64]file{}
+		o.Memory.cloner = &reflink.Cloner{}
 	}
 	o.Memory.pass++
 	p := &pass{Options: o, top: to}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/internal/reflink"
 	"warren.io/warren/runtime/mirror"
 )
 
@@ -34,6 +35,7 @@ type capture struct {
 	lastID uint64
 	at     time.Time
 
+	cloner   reflink.Cloner
 	clones   map[uint64]*os.File // by inode; nil for a file that cannot be cloned
 	reflinks bool                // a file was cloned
 	perByte  float64             // nanoseconds that the last pass took to read and compare a byte

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"warren.io/warren/runtime/internal/reflink"
 )
 
 const (
@@ -82,7 +80,7 @@ func (c *capture) clone(
 		}
 		slots <- struct{}{}
 		running.Go(func() {
-			failures[i] = errors.Join(reflink.Update(ctx, int(f.clone.Fd()), int(from.Fd())), from.Close())
+			failures[i] = errors.Join(c.cloner.Update(ctx, int(f.clone.Fd()), int(from.Fd())), from.Close())
 			<-slots
 		})
 	}

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/mirror"
 )
 
 // TestMain runs the tests in a mount namespace, with which their file systems end.
@@ -83,6 +85,7 @@ func TestReflinks(t *testing.T) {
 				roundsWithWriter(on(seed), seed)
 			}
 			mappedWrites(on("mapped"))
+			updatedClones(on("clones"))
 
 			p := on("busy")
 			check(t, writeAt(p.path("table"), noise(1, 8*groupSize), 0))
@@ -95,6 +98,24 @@ func TestReflinks(t *testing.T) {
 				t.Errorf("%+v, want the file read once, from its clone", r)
 			}
 		})
+	}
+}
+
+// updatedClones makes the passes of a snapshot, over a file with more extents than one call lists.
+func updatedClones(p *pair) {
+	s, memory := p.scrambler(1, 6*groupSize), &mirror.Memory{}
+	for i := range int64(700) {
+		check(p.t, writeAt(p.path("table"), noise(uint64(i), 4096), i*8192))
+	}
+	for range 50 {
+		_, err := mirror.Pass(p.t.Context(), p.tree.Dir, p.replica.Dir, mirror.Options{Memory: memory, Last: true})
+		check(p.t, err)
+		if got, want := describeTree(p.t, p.replica.Dir), describeTree(p.t, p.tree.Dir); got != want {
+			p.t.Fatalf("the clone is\n%s\nwant\n%s", got, want)
+		}
+		for range 3 {
+			s.changeFile(p.path("table"))
+		}
 	}
 }
 
@@ -157,7 +178,11 @@ func BenchmarkPause(b *testing.B) {
 			o := Options{Sink: func(Block) error { return nil }, MaxPause: time.Minute}
 			r, err := p.tree.Capture(b.Context(), o)
 			check(b, errors.Join(err, os.RemoveAll(p.replica.Dir)))
-			p.tree.Freeze = p.freeze
+			var cpu time.Duration // unlike the pause, it means something on a loaded machine
+			p.tree.Freeze = func(ctx context.Context, work func(context.Context) error) (time.Duration, error) {
+				defer func(before time.Duration) { cpu += cpuTime() - before }(cpuTime())
+				return p.freeze(ctx, work)
+			}
 			defer p.keepWriting(scatter)()
 			var pauses []float64
 			for b.Loop() {
@@ -172,6 +197,13 @@ func BenchmarkPause(b *testing.B) {
 			slices.Sort(pauses)
 			b.ReportMetric(pauses[len(pauses)/2], "median-ms")
 			b.ReportMetric(slices.Max(pauses), "worst-ms")
+			b.ReportMetric(cpu.Seconds()*1000/float64(len(pauses)), "cpu-ms")
 		})
 	}
+}
+
+func cpuTime() time.Duration {
+	var now unix.Timespec
+	unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &now)
+	return time.Duration(now.Nano())
 }

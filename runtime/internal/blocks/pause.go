@@ -23,8 +23,8 @@ func (e *PauseError) Error() string {
 	remedy := "its files in use are too large for a file system that cannot share blocks; " +
 		"start the node with `warren run --volume-pool SIZE`, or keep its volumes on XFS or Btrfs"
 	if e.Reflinks {
-		remedy = "it has too many files, or is written faster than its disk can follow; " +
-			"split the volume, use a faster disk, or try again under less load"
+		remedy = "its files are too many, too fragmented, or written faster than the disk can follow; " +
+			"split the volume, defragment it (xfs_fsr, btrfs filesystem defragment), or try again under less load"
 	}
 	return fmt.Sprintf("a consistent copy would pause the volume's tasks for more than %s: %s", e.Limit, remedy)
 }

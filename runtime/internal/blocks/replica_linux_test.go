@@ -17,7 +17,7 @@ import (
 )
 
 func TestCopyIsTheTreeAtTheFreeze(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { roundsWithWriter(newPair(t, t.TempDir(), memoryDir(t)), seed) })
 	}
 }

@@ -56,48 +56,72 @@ func (a extent) sharedWith(b extent) bool {
 	return false
 }
 
+func (a extent) part(start, end int64) extent {
+	if a.flags == 0 {
+		a.physical += start - a.start
+	}
+	a.start, a.end = start, end
+	return a
+}
+
 // extents lists the extents of a file in order, after it has written the file's dirty pages.
 type extents struct {
 	fd        int
 	blockSize int64
+	known     []extent // for which the kernel is not asked
 	request   fiemap
 	left      []fiemapExtent
-	ended     bool
+	listed    int64 // the offset up to which left is complete
 }
 
 // at returns the extent at an offset. The first offset is 0, and each one is larger than the one before.
 func (x *extents) at(offset int64) (extent, error) {
-	for !x.ended {
-		if len(x.left) == 0 {
-			if err := x.fetch(offset); err != nil {
-				return extent{}, err
-			}
-			continue
+	for len(x.known) > 0 && x.known[0].end <= offset {
+		x.known = x.known[1:]
+	}
+	limit := int64(math.MaxInt64)
+	if len(x.known) > 0 {
+		limit = x.known[0].start
+	}
+	if offset >= limit {
+		return x.known[0], nil
+	}
+	if offset >= x.listed {
+		if err := x.fetch(offset, limit); err != nil {
+			return extent{}, err
 		}
+	}
+	for ; len(x.left) > 0; x.left = x.left[1:] {
 		e := x.left[0]
 		if e.logical > offset {
-			return extent{start: offset, end: e.logical, flags: extentUnwritten}, nil
+			return extent{start: offset, end: min(e.logical, limit), flags: extentUnwritten}, nil
 		}
-		end := (e.logical + e.length + x.blockSize - 1) / x.blockSize * x.blockSize
-		if end > offset {
+		if end := x.end(e); end > offset {
 			return extent{e.logical, end, e.physical, e.flags &^ (extentLast | extentMerged | extentShared)}, nil
 		}
-		x.left = x.left[1:]
-		x.ended = e.flags&extentLast != 0
 	}
-	return extent{start: offset, end: math.MaxInt64, flags: extentUnwritten}, nil
+	return extent{start: offset, end: x.listed, flags: extentUnwritten}, nil
 }
 
-func (x *extents) fetch(offset int64) error {
+func (x *extents) end(e fiemapExtent) int64 {
+	return (e.logical + e.length + x.blockSize - 1) / x.blockSize * x.blockSize
+}
+
+func (x *extents) fetch(offset, limit int64) error {
 	r := &x.request
-	*r = fiemap{start: uint64(offset), length: uint64(math.MaxInt64 - offset), count: uint32(len(r.extents))}
+	*r = fiemap{start: uint64(offset), length: uint64(limit - offset), count: uint32(len(r.extents))}
 	if offset == 0 {
 		r.flags = flagSync
 	}
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(x.fd), ioctlFiemap, uintptr(unsafe.Pointer(r))); errno != 0 {
 		return errno
 	}
-	x.left = r.extents[:r.mapped]
-	x.ended = r.mapped == 0
+	x.left, x.listed = r.extents[:r.mapped], limit
+	if r.mapped == 0 {
+		return nil
+	}
+	if end := x.end(x.left[r.mapped-1]); end > offset { // only an empty answer proves that nothing follows
+		x.listed = end
+	}
 	return nil
 }

@@ -24,12 +24,13 @@ const (
 
 // Update makes the file to a clone of from. If from is written meanwhile, the clone is only a basis for the next call.
 // After an error, to has its former size and any content.
-func Update(ctx context.Context, to, from int) error {
+func (c *Cloner) Update(ctx context.Context, to, from int) error {
 	var source, clone unix.Stat_t
 	var fs unix.Statfs_t
 	if err := errors.Join(unix.Fstat(from, &source), unix.Fstat(to, &clone), unix.Fstatfs(from, &fs)); err != nil {
 		return err
 	}
+	known := c.take(clone.Ino, clone.Size)
 	btrfs := fs.Type == unix.BTRFS_SUPER_MAGIC
 	listsExtents := btrfs || fs.Type == unix.XFS_SUPER_MAGIC
 	if !listsExtents || source.Dev != clone.Dev || source.Size < minSize {
@@ -46,7 +47,10 @@ func Update(ctx context.Context, to, from int) error {
 		}
 	}
 	size := source.Size
-	err := update(ctx, to, from, size, fs.Bsize)
+	known, err := update(ctx, to, from, size, fs.Bsize, known)
+	if err == nil {
+		c.keep(clone.Ino, known)
+	}
 	shrunk := errors.Is(err, unix.EINVAL) && unix.Fstat(from, &source) == nil && source.Size < size
 	if err == nil || shrunk {
 		return nil
@@ -64,7 +68,8 @@ var btrfsListsStaleExtents = sync.OnceValue(func() bool {
 	return major < 6 || major == 6 && minor < 9
 })
 
-func update(ctx context.Context, to, from int, size, blockSize int64) error {
+// update returns the extents of the clone that it has left as they were.
+func update(ctx context.Context, to, from int, size, blockSize int64, known []extent) (kept []extent, _ error) {
 	clone := func(at, length int64) error {
 		r := unix.FileCloneRange{Src_fd: int64(from), Src_offset: uint64(at), Dest_offset: uint64(at)}
 		r.Src_length = uint64(length)
@@ -72,30 +77,33 @@ func update(ctx context.Context, to, from int, size, blockSize int64) error {
 	}
 	end := size - size%blockSize // a partial block can be cloned only as the end of both files
 	if err := unix.Ftruncate(to, end); err != nil {
-		return err
+		return nil, err
 	}
-	source, target := &extents{fd: from, blockSize: blockSize}, &extents{fd: to, blockSize: blockSize}
+	source, target := &extents{fd: from, blockSize: blockSize}, &extents{fd: to, blockSize: blockSize, known: known}
 	var done, at int64 // all between them differs
 	for at < end {
 		a, errA := source.at(at)
 		b, errB := target.at(at)
 		if err := errors.Join(errA, errB, ctx.Err()); err != nil {
-			return err
+			return nil, err
 		}
 		next, same := min(a.end, b.end, end), a.sharedWith(b)
 		if at > done && (same || at-done >= maxRange) {
 			if err := clone(done, at-done); err != nil {
-				return err
+				return nil, err
 			}
 			done = at
 		}
 		if same {
 			done = next
 		}
+		if same && len(kept) < maxKnown {
+			kept = append(kept, b.part(at, next))
+		}
 		at = next
 	}
 	if done == size {
-		return nil
+		return kept, nil
 	}
-	return clone(done, 0) // up to the end of the file
+	return kept, clone(done, 0) // up to the end of the file
 }
