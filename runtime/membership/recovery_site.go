@@ -127,10 +127,10 @@ func (r SiteRecovery) review(ctx context.Context, plan *restore.Plan, state *bac
 // commit puts everything in place. It begins with the new epoch, so that warren refuses to run until the store, which
 // comes last, is there.
 func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *backup.Backup, area staging.Area) error {
-	id, now := r.identity(state), time.Now()
+	id := r.identity(state)
 	id.Cluster = state.Cluster
 	id.Role, id.Managers = "", nil
-	id.Epoch = newEpoch(max(state.Revision, id.Epoch), state.Created, now)
+	id.Epoch = newEpoch(max(state.Revision, id.Epoch), state.Created, time.Now())
 	if err := area.Begin(plan); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (r SiteRecovery) commit(ctx context.Context, plan *restore.Plan, state *bac
 	if err := area.Install(plan, turn, os.Stderr); err != nil {
 		return err
 	}
-	if err := r.install(ctx, state, plan.Apply(turn, now)); err != nil {
+	if err := r.install(ctx, state, plan.Apply(turn)); err != nil {
 		return err
 	}
 	return errors.Join(area.Remove(), r.expectPresentDisks())

@@ -78,6 +78,7 @@ func (n *node) newServer() *server.Server {
 		}},
 	}
 	c.BackupObjects = n.siteBackups.Objects()
+	c.Restores = n.restoresOn
 	if n.Pprof {
 		c.Pprof = debuginfo.Pprof()
 	}

@@ -62,6 +62,8 @@ type Config struct {
 	Peers Peers
 	// Volumes sends the data of volumes to the nodes that they move to.
 	Volumes VolumeData
+	// Restores returns the node that prepares the restore of a volume, "" for this one.
+	Restores func(ctx context.Context, node string) (Restores, error)
 	// BackupObjects stores the backups of other nodes.
 	BackupObjects rpc.BackupObjectsServer
 	// Bundles applies signed files with manifests and images.

@@ -300,7 +300,7 @@ func (p *Plan) Describe(now time.Time) string {
 
 // Apply returns the state in which the restored volumes are on this machine. It is a failover: no node overwrites or
 // removes what it has from before the turn, which has to be higher than any that a survivor can know.
-func (p *Plan) Apply(turn int64, now time.Time) []meta.Object {
+func (p *Plan) Apply(turn int64) []meta.Object {
 	self, restored := p.machine.Node, map[string]bool{}
 	for _, part := range filter(p.Parts, Part.restoresVolume) {
 		v := part.volume
@@ -309,9 +309,8 @@ func (p *Plan) Apply(turn int64, now time.Time) []meta.Object {
 			Node: self, Made: true, Move: v1.VolumeMove{Turn: turn},
 			Standby: v1.VolumeStandbyStatus{
 				Turn: turn, Left: when(v.Spec.Node != self, v.Spec.Node),
-				Failover: v1.VolumeFailover{
-					Turn: turn, From: when(part.home != self, part.home), Time: now.UTC(), CopyTime: part.Backup.Time.UTC(),
-				},
+				// Without a time, nobody reports that a standby has taken over.
+				Failover: v1.VolumeFailover{Turn: turn, From: when(part.home != self, part.home)},
 			},
 		}
 	}

@@ -101,7 +101,7 @@ func (s *shop) plan(t *testing.T) (string, []meta.Object) {
 	if err != nil {
 		return err.Error(), nil
 	}
-	return p.Describe(hour(12)) + strings.Join(p.Warnings, "\n"), p.Apply(1000, hour(12))
+	return p.Describe(hour(12)) + strings.Join(p.Warnings, "\n"), p.Apply(1000)
 }
 
 func newShop() *shop {

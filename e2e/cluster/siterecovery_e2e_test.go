@@ -1,0 +1,181 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/backupservers"
+	"warren.io/warren/e2e/harness"
+)
+
+// doomedSite has the volume till on its manager m and the volume db on its worker a. x is a new machine.
+type doomedSite struct {
+	*cluster
+	m, a, x *machine
+	from    []string // the flags that open its target
+}
+
+// newDoomedSite returns a site whose backups have one row in each volume. A directory is a server without credentials.
+func newDoomedSite(t *testing.T, server backupservers.Server) doomedSite {
+	c := newCluster(t)
+	s := doomedSite{c, c.machine("m"), c.machine("a"), c.machine("x"), []string{"--from", server.URL}}
+	s.x.Env = append(s.x.Env, "WARREN_PASSPHRASE=correct horse battery")
+	secret, login := "pass: correct horse battery", ""
+	if server.Credentials != nil {
+		for _, m := range []*machine{s.m, s.a, s.x} {
+			server.ServeOn(t, m.Host)
+		}
+		for key, value := range server.Credentials {
+			secret += fmt.Sprintf(", %s: %q", key, value)
+		}
+		login = ", credentials: vault"
+		s.from = append(s.from, "--credentials-file", server.CredentialsDir(t))
+		s.m.StartManager()
+	} else {
+		s.m.StartManager("--allow-host-path", server.URL)
+	}
+	s.m.AwaitNodes(v1.NodeReady, "m")
+	s.a.Join(s.m)
+	s.m.AwaitNodes(v1.NodeReady, "a")
+	s.m.Ctl("image", "import", artifacts.HelloTar)
+	for name, m := range map[string]*machine{"db": s.a, "till": s.m} {
+		pinned := strings.Replace(rows, "\n---", "\nspec: {node: "+m.Name+"}\n---", 1)
+		s.m.Apply(strings.ReplaceAll(pinned, "db", name))
+		m.rows(http.MethodPost, s.serves(m, name, "0"))
+	}
+	s.m.Apply(fmt.Sprintf(`{apiVersion: warren.io/v1, kind: Secret, metadata: {name: vault}, spec: {stringData: {%s}}}`, secret))
+	s.m.Apply(fmt.Sprintf("apiVersion: warren.io/v1\nkind: BackupTarget\nmetadata: {name: offsite}\n"+
+		"spec: {url: %q, passphrase: {secret: vault, key: pass}%s}\n", server.URL, login))
+	s.Await("all four parts have a backup", func() bool {
+		_, _, _ = s.m.Try("backup", "run", "offsite")
+		done := 0
+		for _, series := range harness.Items[v1.BackupSeries](s.m, "backupseries") {
+			done += min(1, series.Status.Found.Backups)
+		}
+		return done == 4
+	})
+	return s
+}
+
+// serves waits until a service has a number of rows on a machine, and returns the address of its task.
+func (s doomedSite) serves(m *machine, service, count string) (address string) {
+	s.T.Helper()
+	node := strings.Replace(m.Name, "x", "m", 1)
+	s.Await(service+" has "+count+" rows on "+m.Name, func() bool {
+		for _, task := range harness.Items[v1.Task](m, "tasks") {
+			address = task.Status.Address
+			runs := task.Spec.Service == service && task.Spec.Node == node && task.Status.Ready
+			if runs && m.rows(http.MethodGet, address) == count {
+				return true
+			}
+		}
+		return false
+	})
+	return address
+}
+
+func (s doomedSite) lose(all ...*machine) {
+	for _, m := range all {
+		if err := m.Cut(); err != nil {
+			s.T.Fatal(err)
+		}
+		m.KillWarren()
+	}
+}
+
+func (s doomedSite) recover(succeeds bool, want string, flags ...string) {
+	s.T.Helper()
+	out, err := s.x.Warren(append(append([]string{"recover"}, s.from...), flags...)...).CombinedOutput()
+	if (err == nil) != succeeds || !strings.Contains(string(out), want) {
+		s.T.Fatalf("recover %q = %v, want success: %v, and %q in:\n%s", flags, err, succeeds, want, out)
+	}
+	s.T.Logf("%s", out)
+}
+
+// restoreOnWorker leaves the worker with a row that no backup has.
+func (s doomedSite) restoreOnWorker() {
+	s.a.rows(http.MethodPost, s.serves(s.a, "db", "1"))
+	s.m.Ctl("volume", "restore", "db", "--from", "offsite")
+	s.a.rows(http.MethodPost, s.serves(s.a, "db", "1"))
+}
+
+func (s doomedSite) recoverAll() {
+	s.recover(true, "was on node a")
+	s.x.Start("run", "--listen", s.x.APIAddress())
+	s.x.AwaitNodes(v1.NodeReady, "m")
+	s.serves(s.x, "till", "1")
+	s.serves(s.x, "db", "1")
+}
+
+// TestSiteRecovery brings a site of two machines back on a third. Then the worker turns out to have survived.
+func TestSiteRecovery(t *testing.T) {
+	t.Parallel()
+	s := newDoomedSite(t, backupservers.Server{URL: t.TempDir()})
+	s.restoreOnWorker()
+	s.lose(s.m)
+	s.recover(false, "node a may still run")
+	s.recover(true, "stays on node a", "--keep-node", "a", "--lost-node", "m", "--dry-run")
+	s.lose(s.a)
+	s.recoverAll()
+
+	newer := s.rowsOnWorker()
+	if err := s.a.Heal(); err != nil {
+		t.Fatal(err)
+	}
+	s.a.Start("run", "--managers", s.x.APIAddress())
+	s.x.AwaitNodes(v1.NodeReady, "a")
+	s.Await("the worker has stopped its task", func() bool { return len(harness.Items[v1.Task](s.a, "tasks")) == 0 })
+	s.Await("it offers its data", func() bool { return strings.Contains(s.x.Ctl("volume", "kept"), "db-") })
+	for _, v := range harness.Items[v1.Volume](s.x, "volumes") {
+		if v.Status.Node != "m" || v.Status.Move.To != "" {
+			t.Errorf("volume %s has the status %+v, want it to stay on m", v.Metadata.Name, v.Status)
+		}
+	}
+	s.x.Ctl("volume", "move", "db", "--to", "a")
+	s.serves(s.a, "db", "1")
+	kept, _ := filepath.Glob(s.a.DataDir + "/volumes/kept/db-*/data/rows")
+	if len(kept) != 1 {
+		t.Fatalf("kept data after a move to the survivor = %q, want its own", kept)
+	}
+	if got, err := os.ReadFile(kept[0]); string(got) != newer {
+		t.Errorf("the survivor's rows = %q, %v, want %q", got, err, newer)
+	}
+}
+
+func (s doomedSite) rowsOnWorker() string {
+	files, _ := filepath.Glob(s.a.DataDir + "/volumes/db-*/data/rows")
+	data, err := os.ReadFile(strings.Join(files, ""))
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	return string(data)
+}
+
+// TestSiteRecoveryFromServers restores a volume, and then the whole site, from real S3 and SFTP servers.
+func TestSiteRecoveryFromServers(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T, string) backupservers.Server{
+		"s3":   backupservers.S3,
+		"sftp": func(t *testing.T, dir string) backupservers.Server { return backupservers.SFTP(t, dir) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDoomedSite(t, start(t, t.TempDir()))
+			s.restoreOnWorker()
+			s.lose(s.m, s.a)
+			s.recoverAll()
+			s.Await("the recovered site backs itself up", func() bool {
+				_, _, err := s.x.Try("backup", "run", "offsite")
+				return err == nil
+			})
+			s.recover(false, "choose one", "--dry-run")
+		})
+	}
+}
