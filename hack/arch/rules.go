@@ -90,6 +90,7 @@ var layers = map[string][]string{
 	"runtime/backup":                 {"apis/*", "runtime/durable", "runtime/store", "runtime/encryption"},
 	"runtime/volumebackup":           {"runtime/mirror", "runtime/encryption"},
 	"runtime/volumetar":              {"runtime/volumebackup"},
+	"runtime/internal/restore":       {"apis/*", "runtime/durable", "runtime/encryption", "runtime/host", "runtime/host/volumes", "runtime/volumebackup"},
 	"runtime/why":                    {"apis/*", "runtime/store", "runtime/control", "runtime/manifest"},
 	"runtime/host":                   {"apis/*", "runtime/boltfile", "runtime/durable", "runtime/host", "runtime/host/freezer", "runtime/host/leases", "runtime/host/shares", "runtime/host/systemd", "runtime/host/volumes", "runtime/mirror", "runtime/textfile"},
 	"runtime/host/backups":           {"apis/*", "runtime/durable", "runtime/host", "runtime/host/volumes", "runtime/encryption", "runtime/volumebackup"},

@@ -36,6 +36,7 @@ func (n *node) agentParts(unknown *agent.UnknownTasks) []part {
 			return nil
 		}},
 		{name: "planned stop", drain: n.announceStop},
+		{name: "recovery", run: loop(n.finishRecovery)},
 		{name: "keys", run: loop(n.secrets.Trust.Follow)},
 		{name: "events", run: loop(n.events.run)},
 		{name: "images-dir", run: n.imageDir.Run},

@@ -44,6 +44,7 @@ func newGRPC(s *Server) *grpc.Server {
 	rpc.RegisterMembershipServer(g, membershipServer{Server: s})
 	rpc.RegisterDebugServer(g, debugServer{Server: s})
 	rpc.RegisterTaskLogsServer(g, logsServer{Server: s})
+	rpc.RegisterVolumeRestoresServer(g, restoresServer{Server: s})
 	rpc.RegisterAuditServer(g, auditServer{Server: s})
 	rpc.RegisterVolumesServer(g, volumesServer{Server: s})
 	rpc.RegisterVolumeDataServer(g, volumeDataServer{Server: s})
