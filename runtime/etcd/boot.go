@@ -113,12 +113,12 @@ func (st *startup) startEtcd(settings config.ServerConfig) error {
 	if err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}
-	if settings.NewCluster && !settings.ForceNewCluster && len(server.Cluster().Members()) > 1 { // compare with the others before taking part
+	if settings.NewCluster && !settings.ForceNewCluster && hasOtherVoters(server) { // compare with the others before taking part
 		if err := server.CorruptionChecker().InitialCheck(); err != nil {
 			return fmt.Errorf("%w: %w: %w", ErrBroken, ErrCorrupt, err)
 		}
 	}
-	if len(server.Cluster().Members()) == 1 { // with peers, raftStatus may fail: they already send messages
+	if len(server.Cluster().Members()) > 0 && !hasOtherVoters(server) { // with peers, raftStatus may fail: they already send messages
 		if s, ok := st.raftStatus(); ok {
 			st.committedIndex = s.GetCommit()
 		}
@@ -127,7 +127,9 @@ func (st *startup) startEtcd(settings config.ServerConfig) error {
 	if st.config.Peer.enabled() {
 		limitSilence(server)
 	}
-	if st.config.snapshotAtStart {
+	// raft answers a learner that is ahead of its leader with a snapshot, and panics if there is none.
+	leadsLearners := len(server.Cluster().Members()) > 1 && !hasOtherVoters(server)
+	if st.config.snapshotAtStart || leadsLearners {
 		server.ForceSnapshot() // it takes no lock, so it is not safe once etcd runs
 	}
 	server.Start()
@@ -144,7 +146,7 @@ func markCorrupt(err error) error {
 	return err
 }
 
-// awaitReady waits until the only member accepts commits. If there are other members it returns false at once. That may be in the WAL only,
+// awaitReady waits until the only voter accepts commits. If there are other voters it returns false at once. That may be in the WAL only,
 // since the database may be older.
 func (st *startup) awaitReady(ctx context.Context) (alone bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -169,7 +171,7 @@ func (st *startup) awaitReady(ctx context.Context) (alone bool, err error) {
 func (st *startup) campaign(ctx context.Context, others chan<- struct{}) {
 	id := uint64(st.server.MemberID())
 	for st.server.Leader() == 0 && ctx.Err() == nil && st.err() == nil {
-		if len(st.server.Cluster().Members()) > 1 {
+		if hasOtherVoters(st.server) {
 			close(others)
 			return
 		}
@@ -178,7 +180,7 @@ func (st *startup) campaign(ctx context.Context, others chan<- struct{}) {
 		}
 		st.sleep(ctx, time.Millisecond)
 	}
-	if len(st.server.Cluster().Members()) > 1 {
+	if hasOtherVoters(st.server) {
 		return
 	}
 	if end, torn := st.detectTruncatedLog(ctx, id); torn {
@@ -189,7 +191,7 @@ func (st *startup) campaign(ctx context.Context, others chan<- struct{}) {
 // raftStatus returns what etcd publishes for debugging, about the member that was started last in this process. There is no other way to
 // get it, and without it a start takes up to two seconds longer. A broken member never answers, and no other one can be started in this
 // process then.
-func (st *startup) raftStatus() (raft.Status, bool) {
+func (i *instance) raftStatus() (raft.Status, bool) {
 	f, ok := expvar.Get("raft.status").(expvar.Func)
 	if !ok {
 		return raft.Status{}, false
@@ -200,7 +202,7 @@ func (st *startup) raftStatus() (raft.Status, bool) {
 	case a := <-answer:
 		s, ok := a.(raft.Status)
 		return s, ok
-	case <-st.ended.Done():
+	case <-i.ended.Done():
 		return raft.Status{}, false
 	}
 }

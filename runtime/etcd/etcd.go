@@ -71,6 +71,8 @@ type Config struct {
 
 	// snapshotAtStart has etcd write a snapshot as soon as it has applied its log.
 	snapshotAtStart bool
+	// divergedAfter replaces defaultDivergedAfter.
+	divergedAfter time.Duration
 }
 
 // Defaults and limits.
@@ -206,6 +208,7 @@ func (srv *Server) run(ctx context.Context, settings config.ServerConfig) error 
 		srv.handler = newPeerHandler(srv.instance, srv.maintenance, srv.readyCh)
 		srv.background.Go(srv.watch.run)
 		srv.background.Go(srv.awaitRemoval)
+		srv.background.Go(srv.superviseLearner)
 		srv.background.Go(func() { srv.completeStart(alone) })
 	} else {
 		close(srv.readyCh)

@@ -153,6 +153,9 @@ func (w *leaderWatch) checkQuorum() {
 	}
 	var why error
 	switch late := time.Since(w.leaderSeen) > electionTimeout; {
+	case voters == 1 && reachable == 0:
+		why = fmt.Errorf("%w: no quorum: the only voting manager is unreachable; if it is lost: warrenctl cluster takeover",
+			store.ErrUnavailable)
 	case reachable < majority(voters):
 		why = fmt.Errorf("%w: no quorum: %d of %d managers reachable", store.ErrUnavailable, reachable, voters)
 	case late:

@@ -107,6 +107,9 @@ func (p *peers) probeMember(ctx context.Context, m Member) Member {
 // removalCause asks the other members why etcd has ended as one that is no longer a member, since etcd says only that. It does not wait
 // long: the tasks of this node soon count as lost.
 func (p *peers) removalCause() error {
+	if len(p.others()) > 0 && p.isOnlyVoter() { // nobody could have removed it
+		return ErrRecovered
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), peerTimeout)
 	defer cancel()
 	var all sync.WaitGroup
