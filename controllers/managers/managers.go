@@ -33,13 +33,24 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{Name: Name, Runs: control.OnLeader, Reads: []control.Input{{Kind: "Node"}}}
 }
 
+// losesVote reports whether a voter is to be a standby. The store cannot take a vote back, so the member is removed,
+// and joins again.
+func (c Controller) losesVote(n *v1.Node) bool {
+	members, ok := c.Members.(interface{ Voters() []string })
+	if !ok || n.Spec.ManagerMode != v1.ManagerStandby || !v1.Supports(n, v1.FeatureTakeover) {
+		return false
+	}
+	voters := members.Voters()
+	return len(voters) > 1 && slices.Contains(voters, n.Metadata.Name)
+}
+
 // Reconcile implements control.Controller. It never removes the last member, and one member at a time: whether one may be removed
 // depends on the others.
 func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.Result, error) {
 	names := c.Members.Names()
 	slices.Sort(names)
 	for _, name := range names {
-		if n, ok := control.Get[v1.Node](tx, name); len(names) > 1 && (!ok || n.Spec.Role == v1.RoleWorker) {
+		if n, ok := control.Get[v1.Node](tx, name); len(names) > 1 && (!ok || n.Spec.Role == v1.RoleWorker || c.losesVote(n)) {
 			c.Members.Remove(name)
 			return control.Result{After: pollInterval}, nil
 		}

@@ -34,6 +34,10 @@ type Identity struct {
 	Role v1.Role `json:"role,omitempty"`
 	// Managers are the addresses of the managers; for a manager, those of the others.
 	Managers []string `json:"managers,omitempty"`
+	// Standbys are the addresses of the other managers that have no vote. One of them may have taken over.
+	Standbys []string `json:"standbys,omitempty"`
+	// TakingOver is set while the store of a takeover is complete, but not in its place yet.
+	TakingOver bool `json:"takingOver,omitempty"`
 	// Sought are the addresses at which the operator said that managers are, until one is found there.
 	Sought []string `json:"sought,omitempty"`
 	// Listen and Advertise are the flags that the node was given, for a start without them.

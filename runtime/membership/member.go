@@ -54,6 +54,9 @@ func (m *Member) Open(ctx context.Context) (store.Store, error) {
 	if err := os.RemoveAll(m.etcdDir() + discarded); err != nil {
 		return nil, err
 	}
+	if err := m.finishTakeover(); err != nil {
+		return nil, err
+	}
 	c := m.Config
 	m.modes.self = m.Name
 	c.Modes = &m.modes
@@ -89,7 +92,8 @@ func (m *Member) Open(ctx context.Context) (store.Store, error) {
 // without it, it fetches everything from them: nothing is lost.
 func (m *Member) start(ctx context.Context, c etcd.Config) (*etcd.Server, error) {
 	id := m.Identity()
-	if etcd.Exists(c.DataDir) || id.Cluster == "" || len(id.Managers) == 0 {
+	others := slices.Concat(id.Managers, id.Standbys)
+	if etcd.Exists(c.DataDir) || id.Cluster == "" || len(others) == 0 {
 		if err := m.checkDuplicate(ctx, id.Managers); err != nil {
 			return nil, err
 		}
@@ -99,10 +103,10 @@ func (m *Member) start(ctx context.Context, c etcd.Config) (*etcd.Server, error)
 		switch {
 		case err == nil:
 			return s, nil
-		case damaged && len(id.Managers) == 0:
+		case damaged && len(others) == 0:
 			return nil, m.Refuse(ctx, fmt.Errorf("%w\ntry: warren stop, and %s", err, recoveryHint(ctx, c, id)))
 		case damaged:
-			m.Log.Error(err, "the store of this manager is damaged; fetching it from the others", "managers", id.Managers)
+			m.Log.Error(err, "the store of this manager is damaged; fetching it from the others", "managers", others)
 		case len(id.Managers) == 0 || !errors.Is(err, etcd.ErrJoinExpired):
 			return nil, err
 		}
@@ -111,6 +115,10 @@ func (m *Member) start(ctx context.Context, c etcd.Config) (*etcd.Server, error)
 	if errors.Is(err, store.ErrForbidden) {
 		m.Log.Error(err, "this node is being demoted; continuing as a worker", "managers", id.Managers)
 		return nil, m.becomeWorker()
+	}
+	if err != nil && len(id.Managers) == 0 {
+		return nil, fmt.Errorf("this manager has no valid store, and waits for its standby to lead: %w\n"+
+			"try: warrenctl cluster takeover, at the standby; or warren stop and warren recover", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("join the managers %s: %w", strings.Join(id.Managers, ", "), err)
@@ -150,7 +158,7 @@ func (m *Member) addSelf(ctx context.Context, p client.AddMemberParams) (client.
 	}
 	id := m.Identity()
 	var all error
-	for _, address := range slices.Concat(m.MoreManagers, id.Sought, id.Managers) {
+	for _, address := range slices.Concat(m.MoreManagers, id.Sought, id.Managers, id.Standbys) {
 		added, err := call(ctx, address, as, func(ctx context.Context, s *client.Store) (client.AddMemberResult, error) {
 			return s.Membership.AddMember(ctx, p)
 		})
@@ -216,12 +224,18 @@ func (m *Member) etcd() (*etcd.Server, error) {
 
 func (m *Member) managerAddresses() (out []string) {
 	for _, x := range m.KnownMembers() {
-		if !x.Learner && strings.HasPrefix(x.URL, "https://") { // nothing listens at the URL of a manager that cannot tell its address
+		stays := !x.Learner || m.isStandby(x)              // workers have to find a standby that takes over
+		if stays && strings.HasPrefix(x.URL, "https://") { // nothing listens at the URL of a manager that cannot tell its address
 			out = append(out, addressOf(x))
 		}
 	}
 	slices.Sort(out)
 	return out
+}
+
+// isStandby tells a member that stays a learner from one that is joining.
+func (m *Member) isStandby(x etcd.Member) bool {
+	return x.Learner && m.modes.of(x.Name).mode == v1.ManagerStandby
 }
 
 // IsManager reports whether a node is a manager.
@@ -234,17 +248,31 @@ func (m *Member) SaveManagers() {
 	if !m.HasPeers() {
 		return
 	}
-	var others []string
-	for _, x := range m.OtherMembers() {
-		if !x.Learner {
+	members := m.KnownMembers()
+	if len(members) == 0 || !m.modes.listed.Load() {
+		return
+	}
+	var others, standbys []string
+	for _, x := range members {
+		switch {
+		case x.Name == m.Name:
+		case !x.Learner:
 			others = append(others, addressOf(x))
+		case m.isStandby(x):
+			standbys = append(standbys, addressOf(x))
 		}
 	}
-	if slices.Sort(others); len(others) == 0 || slices.Equal(others, m.Identity().Managers) {
+	slices.Sort(others)
+	slices.Sort(standbys)
+	saved := m.Identity()
+	if len(others)+len(standbys) == 0 {
+		others = saved.Managers
+	}
+	if slices.Equal(others, saved.Managers) && slices.Equal(standbys, saved.Standbys) {
 		return
 	}
 	err := m.Update(func(id *Identity) {
-		id.Managers = others
+		id.Managers, id.Standbys = others, standbys
 		m.Locate(id)
 	})
 	if err != nil { // tried again with the next heartbeat
@@ -295,6 +323,16 @@ type Remover struct {
 func (r *Remover) Names() (out []string) {
 	for _, m := range r.Member.KnownMembers() {
 		out = append(out, m.Name)
+	}
+	return out
+}
+
+// Voters returns the members that vote.
+func (r *Remover) Voters() (out []string) {
+	for _, m := range r.Member.KnownMembers() {
+		if !m.Learner {
+			out = append(out, m.Name)
+		}
 	}
 	return out
 }

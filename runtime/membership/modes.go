@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -12,8 +13,9 @@ import (
 
 // modes knows which managers are witnesses and standbys, also without a majority. It implements etcd.Modes.
 type modes struct {
-	self  string
-	nodes sync.Map // managerState by the name of the node
+	self   string
+	listed atomic.Bool
+	nodes  sync.Map // managerState by the name of the node
 }
 
 type managerState struct {
@@ -24,7 +26,8 @@ type managerState struct {
 // FollowModes keeps track of the modes of the managers until ctx ends.
 func (m *Member) FollowModes(ctx context.Context) {
 	if m.HasPeers() {
-		listwatch.Follow(ctx, m.Etcd.Load().Local(), v1.NodeKind.Name, retryInterval, m.modes.set, func() {})
+		listed := func() { m.modes.listed.Store(true) }
+		listwatch.Follow(ctx, m.Etcd.Load().Local(), v1.NodeKind.Name, retryInterval, m.modes.set, listed)
 	}
 }
 

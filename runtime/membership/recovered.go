@@ -12,6 +12,7 @@ import (
 // and that jobs have work left.
 func asRecovered(all []meta.Object, now time.Time) []meta.Object {
 	var out []meta.Object
+	asOf := lastRecorded(all, now)
 	for _, o := range all {
 		switch x := o.(type) {
 		case *v1.Node:
@@ -22,6 +23,8 @@ func asRecovered(all []meta.Object, now time.Time) []meta.Object {
 					Reason: v1.ReasonRecovered, Message: "no heartbeat since the cluster was recovered"}, now.UTC())
 				o = x
 			}
+		case *v1.Volume:
+			o = withoutStandbyClaims(x, asOf)
 		case *v1.Job:
 			if !x.Status.Finished() {
 				x = meta.CloneOf(x)
@@ -52,4 +55,27 @@ func asRecovered(all []meta.Object, now time.Time) []meta.Object {
 
 func isJobOfASet(o meta.Object) bool {
 	return o.Key().Kind == v1.JobKind.Name && o.Meta().Labels[v1.SetLabel] != ""
+}
+
+// withoutStandbyClaims returns a volume without what its nodes promised for as long as they could report: that its
+// writers hold leases, and that its copy is fresh. asOf is a time at which the report still held.
+func withoutStandbyClaims(v *v1.Volume, asOf time.Time) *v1.Volume {
+	v = meta.CloneOf(v)
+	standby := &v.Status.Standby
+	standby.Writer = v1.StandbyWriter{}
+	if standby.Copy.Within != 0 {
+		copied, _ := standby.CopyTime(asOf)
+		standby.Copy.Time, standby.Copy.Within = copied.UTC(), 0
+	}
+	return v
+}
+
+// lastRecorded returns a time at which a store is known to have been current. Times from a fast clock do not count.
+func lastRecorded(all []meta.Object, now time.Time) (last time.Time) {
+	for _, o := range all {
+		if created := o.Meta().Created; created.After(last) && !created.After(now) {
+			last = created
+		}
+	}
+	return last
 }

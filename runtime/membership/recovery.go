@@ -210,6 +210,7 @@ func (r Recovery) recoverAlone(ctx context.Context) error {
 		return fmt.Errorf("%w; try: warren recover --from BACKUP --force", err)
 	}
 	now := time.Now()
+	id.Standbys, id.TakingOver = nil, false
 	id.Epoch, id.Hold, id.Managers, id.Leases = newEpoch(max(rev, id.Epoch), now, now), true, nil, longestLease(all)
 	if err := r.restore(ctx, id, all); err != nil {
 		return err
@@ -278,6 +279,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 	if isNew {
 		id = Identity{Name: b.Node}
 	}
+	id.Standbys, id.TakingOver = nil, false
 	id.Role, id.Managers, id.Leases = "", nil, longestLease(all) // other managers have the store from before
 	id.Cluster, id.Epoch, id.Hold = b.Cluster, newEpoch(max(b.Revision, id.Epoch), b.Created, time.Now()), true
 	if isNew { // warren must not take half a recovery for an empty directory, in which to begin a cluster
@@ -340,6 +342,9 @@ func (r Recovery) restore(ctx context.Context, id Identity, all []meta.Object) e
 		return err
 	}
 	all = sitebackup.Recovered(all, id.Epoch)
+	if slices.ContainsFunc(all, func(o meta.Object) bool { return isStandbyManager(o, id.Name) }) {
+		all = withOnlyVoter(all, id.Name)
+	}
 	return etcd.Restore(ctx, etcdConfig(r.newStoreDir(), id.Name), asRecovered(all, time.Now()), id.Epoch)
 }
 

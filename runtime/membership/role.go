@@ -39,6 +39,7 @@ func (s *Self) Demote() error {
 func (m *Member) becomeWorker() error {
 	err := m.Update(func(id *Identity) {
 		id.Role = v1.RoleWorker
+		id.Managers, id.Standbys = slices.Concat(id.Managers, id.Standbys), nil
 		m.Locate(id)
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -28,6 +29,8 @@ type Service struct {
 	Conns      *Connections
 	// Store is the cluster without admission.
 	Store *store.Deferred
+
+	takeover sync.Mutex
 }
 
 // NewService returns the service of a node whose store is not open yet.
@@ -122,6 +125,7 @@ func (s *Service) AddMember(ctx context.Context, name string, p server.AddMember
 		return none, err
 	}
 	j, err := m.Members.Add(ctx, name, p.Address)
+	s.SaveManagers() // a standby may take over before the next heartbeat
 	return server.AddMemberResult{ID: j.ID, Peers: j.Peers}, err
 }
 

@@ -26,6 +26,9 @@ func (m *controlPlane) openCluster(ctx context.Context) error {
 	_, ran := os.Stat(filepath.Join(m.runDir, "containerd"))
 	booted := m.id.Cluster != "" && errors.Is(ran, fs.ErrNotExist)
 	m.leader.Booted = booted
+	if err := m.member.YieldToTakeover(ctx, booted); err != nil {
+		return err
+	}
 	s := store.Encrypt(m.store(), &m.secrets.Keyring)
 	if err := m.awaitStore(ctx); err != nil {
 		return err

@@ -36,7 +36,9 @@ func NodeCommand(p *ctl.Program) *cli.Command {
 				Flags: []cli.Flag{ctl.TimeoutFlag(ctl.SinceProgress),
 					&cli.BoolFlag{Name: "force", Usage: "stop all tasks at once, even if they fit on no other node"}}},
 			{Name: "promote", Usage: "promote workers to managers", ArgsUsage: "NAME...", Action: p.Action(setNodeRoles),
-				Description: "The worker must run with --listen. It becomes a manager within seconds; its tasks keep running."},
+				Description: "The worker must run with --listen. It becomes a manager within seconds; its tasks keep running.\n" +
+					"With --role, this also changes what a manager is: warrenctl help two-machines",
+				Flags: []cli.Flag{&cli.StringFlag{Name: "role", Value: "manager", Usage: "manager, witness or standby"}}},
 			{Name: "demote", Usage: "demote managers to workers", ArgsUsage: "NAME...", Action: p.Action(setNodeRoles),
 				Description: "This is refused if the remaining reachable managers would not be a majority. Tasks keep running."},
 			{Name: "rm", Aliases: []string{"remove"}, Usage: "remove nodes permanently", ArgsUsage: "NAME...", Action: p.Action(removeNodes),

@@ -260,7 +260,7 @@ func ManagerAddresses(ctx context.Context, named []string, user *pki.User) []str
 	defer s.Close()
 	managers, _ := s.Membership.Managers(ctx, false)
 	for _, m := range managers {
-		if m.Voter && !slices.Contains(all, m.Address) && contexts.CheckServers([]string{m.Address}) == nil {
+		if !slices.Contains(all, m.Address) && contexts.CheckServers([]string{m.Address}) == nil {
 			all = append(all, m.Address)
 		}
 	}
