@@ -130,9 +130,10 @@ func (a *process) deliver(b store.Batch) {
 func (a *process) filterVisible(changes []store.Change) []store.Change {
 	var out []store.Change
 	for _, c := range changes {
+		changesNodes := c.Key.Kind == v1.VolumeKind.Name || c.Key.Kind == v1.BackupSeriesKind.Name
 		if c.Object != nil && a.visible(c.Object) {
 			out = append(out, c)
-		} else if (c.Object == nil || c.Key.Kind == v1.VolumeKind.Name) && a.knows(c.Key) { // other objects never move out of sight, since tasks stay on their node
+		} else if (c.Object == nil || changesNodes) && a.knows(c.Key) { // other objects never move out of sight, since tasks stay on their node
 			out = append(out, store.Change{Key: c.Key})
 		}
 	}
