@@ -34,7 +34,7 @@ type storedBackup struct {
 const bucketURL = "s3://backups/shop"
 
 func newBackedUpSite(seed uint64) *backedUpSite {
-	w := New(Config{Seed: seed, Nodes: 3, Lag: 100 * time.Millisecond, Managers: 3})
+	w := New(Config{Seed: seed, Nodes: 3, Lag: 100 * time.Millisecond, StepTime: time.Second, Managers: 3})
 	s := &backedUpSite{Cluster: w, db: watchKept(w), stored: map[string][]storedBackup{}}
 	for i, n := range w.nodes {
 		n.equip = func(a *registry.Agent) {
