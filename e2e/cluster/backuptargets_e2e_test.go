@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -138,8 +139,7 @@ func TestSiteBacksUpToNodes(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	holder := c.machine("stick")
-	stick, err := holder.AddDisk()
-	if err != nil {
+	if _, err := holder.AddDisk(); err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(holder.DataDir, "shop")
@@ -181,7 +181,7 @@ func TestSiteBacksUpToNodes(t *testing.T) {
 		return now.ID != last && now.Backups == 1
 	})
 
-	s.Await("the stick is pulled", func() bool { return stick.Discard() == nil })
+	s.Await("the stick is pulled", func() bool { return syscall.Unmount(holder.DataDir, 0) == nil })
 	s.runFails("stick", "not mounted")
 	s.awaitOutput(`stick +BackupUnavailable +0/1.*\nworker +SameDisk`, "get", "backuptargets")
 	if beneath := modificationTimes(dir); len(beneath) > 0 {

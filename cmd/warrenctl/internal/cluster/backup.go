@@ -26,7 +26,7 @@ import (
 func BackupCommand(p *ctl.Program) *cli.Command {
 	pass := ctl.PassphraseFlag()
 	return &cli.Command{
-		Name: "backup", Usage: "create, verify and restore encrypted backups of the whole cluster", ArgsUsage: "create|list|verify|extract|restore|rm ...",
+		Name: "backup", Usage: "create, verify and restore encrypted backups of the whole cluster", ArgsUsage: "run|create|list|verify|extract|restore|rm ...",
 		Subcommands: []*cli.Command{
 			runBackupCommand(p),
 			{Name: "create", Usage: "back up all resources and the cluster's keys", ArgsUsage: " ", Action: p.Action(createBackup),
