@@ -1,0 +1,163 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"fmt"
+	"io/fs"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
+)
+
+// volumeStatus returns the status of a volume, or the zero value.
+func (m *machine) volumeStatus(name string) v1.VolumeStatus {
+	for _, v := range harness.Items[v1.Volume](m, "volumes") {
+		if v.Metadata.Name == name {
+			return v.Status
+		}
+	}
+	return v1.VolumeStatus{}
+}
+
+// awaitStandby waits until a node has a current copy of the volume db, and its images.
+func (m *machine) awaitStandby(node string) {
+	m.T.Helper()
+	m.Await(node+" is the standby", func() bool {
+		s := m.volumeStatus("db").Standby
+		return s.Node == node && s.OnTime() && len(s.Images) > 0 && len(s.MissingImages) == 0
+	})
+}
+
+// awaitRowCount waits until the task on the machine has a number of rows.
+func (m *machine) awaitRowCount(want string) {
+	m.T.Helper()
+	m.Await("the task on "+m.Name+" has "+want+" rows", func() bool {
+		x := m.onlyTask()
+		return x.Status.Ready && m.rows(http.MethodGet, x.Status.Address) == want
+	})
+}
+
+// startWithStandby runs a database on the worker a. Only that has its image, and no registry does.
+func startWithStandby(t *testing.T, every string) (m, a, b *machine) {
+	t.Helper()
+	c := newCluster(t)
+	m, a, b = c.machine("m"), c.machine("a"), c.machine("b")
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m")
+	a.Join(m)
+	b.Join(m)
+	m.AwaitNodes(v1.NodeReady, "a", "b")
+	c.Await("a has the image", func() bool {
+		_, _, err := a.Try("image", "import", artifacts.HelloTar)
+		return err == nil
+	})
+	spec := fmt.Sprintf("spec: {node: a, standby: {every: %s, node: b}}\n---", every)
+	m.Apply(strings.Replace(rows, "---", spec, 1), "--wait")
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("status of the volume: %+v", m.volumeStatus("db"))
+		}
+	})
+	m.awaitStandby("b")
+	c.Await("b has the image", func() bool { return strings.Contains(b.Ctl("image", "list"), "warren.io/hello") })
+	a.awaitRowCount("0")
+	return m, a, b
+}
+
+// TestStandbyTakesOver switches over by a drain and by promote, and then promotes without the node. The interval is so
+// long that each of them meets a row which the standby lacks.
+func TestStandbyTakesOver(t *testing.T) {
+	t.Parallel()
+	m, a, b := startWithStandby(t, "1h")
+	if out := m.Ctl("get", "volumes"); !strings.Contains(out, "b (<") {
+		t.Errorf("get volumes lacks the age of the copy:\n%s", out)
+	}
+	if _, out := m.Get("/metrics"); !regexp.MustCompile(`standby_age_seconds{volume="db"} \d`).MatchString(out) {
+		t.Error("the metrics lack the age of the copy")
+	}
+
+	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	m.Ctl("node", "drain", "a")
+	if at := m.volumeStatus("db").Node; at != "b" {
+		t.Errorf("after the drain the volume is on %q, want b", at)
+	}
+	b.awaitRowCount("1")
+	m.Ctl("node", "uncordon", "a")
+	m.awaitStandby("a")
+
+	b.rows(http.MethodPost, b.onlyTask().Status.Address)
+	m.Ctl("volume", "promote", "db")
+	a.awaitRowCount("2")
+	m.awaitStandby("b")
+
+	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	if err := a.Reboot(); err != nil {
+		t.Fatal(err)
+	}
+	m.Await("why names the way out", func() bool {
+		out, _, _ := m.Try("why", "service/db")
+		return strings.Contains(out, "try: warrenctl volume promote db")
+	})
+	_, notes, err := m.Try("volume", "promote", "db", "--yes")
+	if err != nil || !strings.Contains(notes, "without what was written after") {
+		t.Fatalf("promote: %v, want it to report the loss:\n%s", err, notes)
+	}
+	b.awaitRowCount("2")
+
+	a.Start("run")
+	m.awaitStandby("a")
+	kept := ""
+	m.Await("a keeps its data", func() bool {
+		kept = regexp.MustCompile(`db-diverged-\d+`).FindString(m.Ctl("volume", "kept"))
+		return kept != ""
+	})
+	m.Apply(strings.NewReplacer("db", "old", "---", "spec: {node: a, adopt: "+kept+"}\n---").Replace(rows), "--wait")
+	a.awaitRowCount("3")
+	b.awaitRowCount("2")
+}
+
+// TestIdleStandby waits for two intervals without a commit or a changed file. Then the volume's node is removed, and
+// the standby has the row that was written before.
+func TestIdleStandby(t *testing.T) {
+	t.Parallel()
+	m, a, b := startWithStandby(t, "10s")
+	a.rows(http.MethodPost, a.onlyTask().Status.Address)
+	last, since := "", time.Now()
+	m.Await("nothing is written for two intervals", func() bool {
+		if now := fmt.Sprint(m.revision(), a.lastVolumeChange(), b.lastVolumeChange()); now != last {
+			t.Logf("revision and last changes: %s", now)
+			last, since = now, time.Now()
+		}
+		return time.Since(since) > 22*time.Second
+	})
+	m.awaitStandby("b")
+
+	if err := a.Reboot(); err != nil {
+		t.Fatal(err)
+	}
+	m.AwaitNodes(v1.NodeDown, "a")
+	m.Ctl("node", "rm", "a", "--yes-lose-volumes")
+	m.Ctl("volume", "promote", "db", "--yes")
+	b.awaitRowCount("1")
+}
+
+// lastVolumeChange names the file among the machine's volumes that was changed last, and when.
+func (m *machine) lastVolumeChange() string {
+	name, newest := "", int64(0)
+	_ = filepath.Walk(filepath.Join(m.DataDir, "volumes"), func(path string, info fs.FileInfo, err error) error {
+		if err == nil && info.Sys().(*syscall.Stat_t).Ctim.Nano() > newest {
+			name, newest = path, info.Sys().(*syscall.Stat_t).Ctim.Nano()
+		}
+		return nil // a file that has vanished shows in the time of its directory
+	})
+	return fmt.Sprintf(" %s at %d", name, newest)
+}
