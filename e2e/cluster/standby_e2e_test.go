@@ -84,6 +84,9 @@ func TestStandbyTakesOver(t *testing.T) {
 	if _, out := m.Get("/metrics"); !regexp.MustCompile(`standby_age_seconds{volume="db"} \d`).MatchString(out) {
 		t.Error("the metrics lack the age of the copy")
 	}
+	if _, errs, _ := b.Run("", b.Binary("warren"), "reset"); !strings.Contains(errs, "--yes-lose-volumes") {
+		t.Errorf("warren reset on the standby does not warn of its copy: %s", errs)
+	}
 
 	a.rows(http.MethodPost, a.onlyTask().Status.Address)
 	m.Ctl("node", "drain", "a")
@@ -122,6 +125,12 @@ func TestStandbyTakesOver(t *testing.T) {
 	})
 	m.Apply(strings.NewReplacer("db", "old", "---", "spec: {node: a, adopt: "+kept+"}\n---").Replace(rows), "--wait")
 	a.awaitRowCount("3")
+
+	m.Apply(rows)
+	m.Await("a has deleted its copy", func() bool {
+		copies, err := filepath.Glob(filepath.Join(a.DataDir, "volumes", "*db-*"))
+		return err == nil && len(copies) == 0
+	})
 	b.awaitRowCount("2")
 }
 
