@@ -35,7 +35,7 @@ var measures = []measure{
 	{"size", measureSize}, {"cli", measureCLI}, {"list", measureList}, {"api", measureAPI}, {"start", measureStart}, {"replicas", measureReplicas},
 	{"logs", measureLogs}, {"import", measureImport}, {"database", measureDatabase}, {"idle", measureIdle}, {"loss", measureLoss}, {"failover", measureFailover}, {"alone", measureAlone}, {"scale", measureScale}, {"growth", measureGrowth}, {"update", measureUpdate}, {"checks", measureChecks},
 	{"backup", measureBackup}, {"incremental", measureIncremental}, {"snapshot", measureSnapshot}, {"move", measureMove}, {"secrets", measureSecrets}, {"gitops", measureGitOps}, {"vip", measureVIP}, {"dns", measureDNS}, {"ingress", measureIngress}, {"mesh", measureMesh}, {"floating", measureFloating}, {"copies", measureCopies},
-	{"pool", measurePool},
+	{"pool", measurePool}, {"pause", measurePause},
 	{"metered", measureMetered}, {"fullsize", measureFullSize}, {"ui", measureUI}, {"sim", measureSim},
 }
 
