@@ -91,6 +91,7 @@ var calls = map[string]grant{
 	rpc.Warren_Backup_FullMethodName:          {v1.RoleAdmin, 0},
 	rpc.Membership_CreateToken_FullMethodName: {v1.RoleAdmin, 0},
 	rpc.Membership_Yield_FullMethodName:       {v1.RoleAdmin, 0},
+	rpc.Takeover_TakeOver_FullMethodName:      {v1.RoleAdmin, 0},
 	rpc.Membership_Unlock_FullMethodName:      {v1.RoleAdmin, 0},
 	rpc.Membership_Lock_FullMethodName:        {v1.RoleAdmin, 0},
 	rpc.Moves_Fetch_FullMethodName:            {v1.RoleAdmin, worker}, // a worker: volumes that move to it

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +49,7 @@ func promoteVolume(p *ctl.Program, c *cli.Context) error {
 		p.Note("%s", note)
 	}
 	if plan.losesData && !c.Bool("yes") {
-		if !confirm(c.Context, p) {
+		if !p.Confirm(c.Context) {
 			return ctl.WithHint(errors.New("not confirmed; nothing was changed"),
 				"warrenctl volume promote %s --yes", name)
 		}
@@ -65,25 +64,6 @@ func promoteVolume(p *ctl.Program, c *cli.Context) error {
 		}
 	}
 	return plan.run(c.Context, p, s, ctl.TimeoutOf(c))
-}
-
-// confirm asks the user, if there is a terminal.
-func confirm(ctx context.Context, p *ctl.Program) bool {
-	if !p.Interactive {
-		return false
-	}
-	_, _ = fmt.Fprint(p.Err, "Type yes to continue: ")
-	answer := make(chan string, 1)
-	go func() { // an interrupt does not end the read
-		line, _ := bufio.NewReader(p.In).ReadString('\n')
-		answer <- line
-	}()
-	select {
-	case line := <-answer:
-		return strings.TrimSpace(line) == "yes"
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // promotion is what it takes to run the tasks of a volume on its standby.
