@@ -127,7 +127,7 @@ var layers = map[string][]string{
 	},
 	"runtime/node/agent": {
 		"apis/*", "controllers/agent/*", "controllers/images", "controllers/registry", "runtime/control", "runtime/encryption", "runtime/host",
-		"runtime/host/backups", "runtime/host/floating",
+		"runtime/host/backups", "runtime/host/floating", "runtime/host/volumes",
 		"runtime/host/containerd/*", "runtime/host/dns", "runtime/host/firewall", "runtime/host/ingress", "runtime/host/netif", "runtime/host/network", "runtime/host/nftables/*",
 		"runtime/host/ledger", "runtime/host/systemd", "runtime/host/wireguard", "runtime/node/diskspace", "runtime/node/metrics", "runtime/pki", "runtime/server",
 		"runtime/store",
