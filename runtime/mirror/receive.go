@@ -156,6 +156,9 @@ func (r *receiver) handle(kind byte, m *Reader) error {
 	if kind != msgError && kind != msgDirectory && len(r.at) == 0 {
 		return errFrame
 	}
+	if !r.staysInside(kind, *m) {
+		return fmt.Errorf("%w: a name in /%s leads elsewhere", errFrame, r.folder)
+	}
 	switch kind {
 	case msgError:
 		return fmt.Errorf("source node: %s", m.Left)
