@@ -102,10 +102,8 @@ func WhileFrozen(ctx context.Context, dirs []string, work func(context.Context) 
 		}
 		took = time.Since(began)
 	}()
-	for _, l := range all {
-		if err := l.freeze(ctx); err != nil {
-			return 0, fmt.Errorf("freeze processes: %w", err)
-		}
+	if err := freezeAll(ctx, all); err != nil {
+		return 0, fmt.Errorf("freeze processes: %w", err)
 	}
 	if err := work(ctx); err != nil {
 		if ctx.Err() != nil {

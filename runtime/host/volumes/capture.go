@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/freezer"
 	"warren.io/warren/runtime/internal/blocks"
 )
 
@@ -23,6 +25,9 @@ func (s *Snapshots) Capture(ctx context.Context, id string, o blocks.Options) (b
 		return blocks.Result{}, err
 	}
 	defer held.Close()
+	// Tasks that are slow to freeze are waiting for the disk, which another file system would not change.
+	slow := &blocks.PauseError{Limit: cmp.Or(o.MaxPause, blocks.DefaultMaxPause), Reflinks: true}
+	ctx = freezer.WithMaxWait(ctx, slow.Limit, slow)
 	tree := blocks.Tree{
 		Dir:     dir,
 		Scratch: s.store.dir,
