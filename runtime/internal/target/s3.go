@@ -235,6 +235,10 @@ func (b *bucket) explain(err error) error {
 }
 
 func (b *bucket) explainAnswer(a minio.ErrorResponse) error {
+	fromS3 := a.XMLName.Local != "" || a.RequestID != ""
+	if a.StatusCode == http.StatusNotFound && !fromS3 { // the library makes NoSuchKey of any web server's 404
+		return transientError{errNotS3}
+	}
 	said := strings.Join(strings.Fields(b.credentials.redact(a.Code+": "+a.Message)), " ")
 	said = fmt.Sprintf("the server says %.200q", said)
 	full := fmt.Errorf("%w (%s)", errNoRoom, said)

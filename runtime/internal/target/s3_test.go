@@ -85,3 +85,17 @@ func TestIgnoredRangeAndCutBody(t *testing.T) {
 	_, err := to.Get(t.Context(), "cut", 0, target.All)
 	fails(t, err, target.ErrUnreachable, "unexpected EOF")
 }
+
+// A reverse proxy answers like this while the server behind it is away.
+func TestMissingPageIsNoMissingObject(t *testing.T) {
+	url, o := mockS3(t, http.NotFound)
+	to := open(t, url, o)
+	_, err := to.Get(t.Context(), "x", 0, target.All)
+	fails(t, err, target.ErrUnreachable, "not from an S3 server")
+	fails(t, to.Delete(t.Context(), "x"), target.ErrUnreachable, "not from an S3 server")
+	fails(t, list(t, to), target.ErrUnreachable, "not from an S3 server")
+
+	url, o = mockS3(t, func(w http.ResponseWriter, _ *http.Request) { refuse(w, http.StatusNotFound, "NoSuchKey") })
+	_, err = open(t, url, o).Get(t.Context(), "x", 0, target.All)
+	fails(t, err, target.ErrNotFound, "no such object")
+}
