@@ -22,3 +22,10 @@ func SetAttributesAt(dir int, name string, want *unix.Stat_t, xattrs map[string]
 
 // NextData returns the start and end of the first data from an offset on. Both are the file's size if there is none.
 func NextData(fd int, at, size int64) (start, end int64) { return nextSegment(fd, at, size) }
+
+// AwaitWrites returns when the write calls that are under way on a file have ended.
+// A write sets the file's times first, so whoever reads the file in between never learns of the rest.
+func AwaitWrites(fd int) {
+	// No such attribute can exist, but the kernel takes the lock that writers hold before it finds that out.
+	_ = unix.Fremovexattr(fd, "warren.none")
+}

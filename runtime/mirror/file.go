@@ -166,6 +166,9 @@ func makeSpecial(e *Entry, dir int) error {
 // one place.
 func (p *pass) data(ctx context.Context, from, to int, e *Entry, there bool) error {
 	size := e.Stat.Size
+	if !p.Last {
+		AwaitWrites(from)
+	}
 	if there { // a longer file cannot become a clone; the rest is kept in case cloning fails
 		if err := unix.Ftruncate(to, size); err != nil {
 			return err

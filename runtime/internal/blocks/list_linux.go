@@ -44,7 +44,7 @@ func (f *changedFile) skip() {
 const (
 	// clockTick is longer than the steps in which the kernel's file times advance.
 	clockTick = 20 * time.Millisecond
-	// writeTime is how long after setting the ctime a direct write may still be on its way to the disk.
+	// writeTime is how long after setting the ctime an asynchronous write may still be on its way to the disk.
 	writeTime = time.Second
 )
 

@@ -152,7 +152,11 @@ func (c *capture) open(top *root, f *changedFile, mode readMode) (*os.File, erro
 	if mode == readFrozen { // there is no time to wait for the disk
 		f.Stamp.Version = 0
 	}
-	if f.Stamp.Version != 0 && c.writeBack(int(from.Fd())) != nil {
+	if f.Stamp.Version == 0 {
+		return from, nil
+	}
+	mirror.AwaitWrites(int(from.Fd()))
+	if c.writeBack(int(from.Fd())) != nil {
 		f.Stamp.Version = 0
 	}
 	return from, nil

@@ -15,7 +15,6 @@ const (
 	flagSync    = 0x1
 
 	extentLast      = 0x1
-	extentEncoded   = 0x8
 	extentUnwritten = 0x800
 	extentMerged    = 0x1000
 	extentShared    = 0x2000
@@ -41,6 +40,7 @@ type extent struct {
 }
 
 // sharedWith reports whether two extents are certain to have the same content where they overlap.
+// Compressed ones never are: Btrfs does not say which part of one is used, and may list two as one.
 func (a extent) sharedWith(b extent) bool {
 	if a.flags != b.flags {
 		return false
@@ -50,8 +50,6 @@ func (a extent) sharedWith(b extent) bool {
 		return a.physical-a.start == b.physical-b.start
 	case extentUnwritten:
 		return true
-	case extentEncoded: // offsets within compressed data mean nothing
-		return a == b
 	}
 	return false
 }

@@ -41,13 +41,9 @@ func (c *Cloner) Update(ctx context.Context, to, from int) error {
 		}
 		return unix.IoctlFileClone(to, from)
 	}
-	if btrfs && clone.Size > 0 && btrfsListsStaleExtents() {
-		if err := unix.Syncfs(from); err != nil {
-			return err
-		}
-	}
+	needsSync := btrfs && clone.Size > 0 && btrfsListsStaleExtents()
 	size := source.Size
-	known, err := update(ctx, to, from, size, fs.Bsize, known)
+	known, err := update(ctx, to, from, size, fs.Bsize, known, needsSync)
 	if err == nil {
 		c.keep(clone.Ino, known)
 	}
@@ -69,7 +65,9 @@ var btrfsListsStaleExtents = sync.OnceValue(func() bool {
 })
 
 // update returns the extents of the clone that it has left as they were.
-func update(ctx context.Context, to, from int, size, blockSize int64, known []extent) (kept []extent, _ error) {
+func update(
+	ctx context.Context, to, from int, size, blockSize int64, known []extent, needsSync bool,
+) (kept []extent, _ error) {
 	clone := func(at, length int64) error {
 		r := unix.FileCloneRange{Src_fd: int64(from), Src_offset: uint64(at), Dest_offset: uint64(at)}
 		r.Src_length = uint64(length)
@@ -78,6 +76,18 @@ func update(ctx context.Context, to, from int, size, blockSize int64, known []ex
 	end := size - size%blockSize // a partial block can be cloned only as the end of both files
 	if err := unix.Ftruncate(to, end); err != nil {
 		return nil, err
+	}
+	// Cloning waits for the direct writes that are under way, also asynchronous ones. Listing extents does not.
+	if err := clone(0, blockSize); err != nil {
+		return nil, err
+	}
+	if len(known) > 0 && known[0].start == 0 {
+		known = known[1:]
+	}
+	if needsSync {
+		if err := unix.Syncfs(from); err != nil {
+			return nil, err
+		}
 	}
 	source, target := &extents{fd: from, blockSize: blockSize}, &extents{fd: to, blockSize: blockSize, known: known}
 	var done, at int64 // all between them differs
