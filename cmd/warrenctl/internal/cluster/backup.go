@@ -26,9 +26,8 @@ import (
 func BackupCommand(p *ctl.Program) *cli.Command {
 	pass := ctl.PassphraseFlag()
 	return &cli.Command{
-		Name: "backup", Usage: "create, verify and restore encrypted backups of the whole cluster", ArgsUsage: "run|create|list|verify|extract|restore|rm ...",
+		Name: "backup", Usage: "create, verify and restore encrypted backups of the whole cluster", ArgsUsage: "create|run|list|verify|extract|restore|rm ...",
 		Subcommands: []*cli.Command{
-			runBackupCommand(p),
 			{Name: "create", Usage: "back up all resources and the cluster's keys", ArgsUsage: " ", Action: p.Action(createBackup),
 				Description: "The file is encrypted with the passphrase and readable only by you (mode 0600). It holds all resources at one revision,\n" +
 					"including the values of environment variables, and the keys in DATA_DIR/keys, but no images, logs or volumes. To\n" +
@@ -36,6 +35,7 @@ func BackupCommand(p *ctl.Program) *cli.Command {
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: warren-NODE-TIME.backup in the current directory)"}, pass,
 				}},
+			runBackupCommand(p),
 			listBackupsCommand(p),
 			{Name: "verify", Usage: "check that a backup file, or the backups on a target, can be restored",
 				ArgsUsage: "FILE | URL [" + subjects + "]", Action: p.Action(verifyBackup),
