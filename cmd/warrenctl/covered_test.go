@@ -28,22 +28,23 @@ var proven = map[string]string{
 
 	"logs -c": beside, "logs --container": beside, "exec -c": beside, "exec --container": beside,
 
-	"volume backup --output":           savedAndRestored,
-	"volume backup --to-directory":     savedAndRestored,
-	"volume backup --to-node":          savedElsewhere,
-	"volume backup --passphrase-file":  savedAndRestored,
-	"volume verify":                    savedAndRestored,
-	"volume verify --passphrase-file":  savedAndRestored,
-	"volume restore --from":            savedAndRestored,
-	"volume restore --node":            savedElsewhere,
-	"volume restore --passphrase-file": savedAndRestored,
+	"volume backup --output":          savedAndRestored,
+	"volume backup --to-directory":    savedAndRestored,
+	"volume backup --to-node":         savedElsewhere,
+	"volume backup --passphrase-file": savedAndRestored,
+	"volume verify":                   savedAndRestored,
+	"volume verify --passphrase-file": savedAndRestored,
+	"volume restore --node":           savedElsewhere,
 
 	"rollout undo --with-sources": "e2e/node/rollback_test.go:TestRollbackOfSecret",
 
 	"volume restore --replace": siteRestored, "volume restore --timeout": siteRestored,
+	"volume restore --backup": byID, "backup list --backup": byID, "backup list --output": byID,
+	"backup verify --backup": byID, "backup verify --output": byID, "backup rm --backup": byID, "backup rm --output": byID,
+	"backup extract --backup": byID, "backup extract --output": byID,
 	"volume backup --stop-tasks": withoutRoom, "volume export --stop-tasks": withoutRoom,
 	"volume import": imported, "volume import --node": imported, "volume import --timeout": imported,
-	"volume export": imported, "volume export -o": imported, "volume export --output": imported,
+	"volume export -o": imported, "volume export --output": imported,
 	"volume kept -o": keptData, "volume kept --output": keptData,
 	"volume adopt --node": keptData, "volume adopt --timeout": keptData,
 	"volume reset": keptData, "volume reset --node": keptData, "volume reset --timeout": keptData,
@@ -55,6 +56,7 @@ const (
 	savedAndRestored = "e2e/node/volume_backup_test.go:TestVolumeBackup"
 	siteRestored     = "e2e/node/volume_restore_test.go:TestRestoreSite"
 	withoutRoom      = "e2e/node/volume_restore_test.go:TestBackupWithoutRoom"
+	byID             = "e2e/node/siterecovery_test.go:TestSiteRecoveryIntoPool"
 	imported         = "e2e/node/volume_data_test.go:TestImportAndExport"
 	keptData         = "e2e/node/volume_data_test.go:TestKeptData"
 	savedElsewhere   = "e2e/cluster/backups_e2e_test.go:TestBackupsElsewhere"

@@ -143,6 +143,15 @@ func (s *Source) Remove(ctx context.Context, all []Backup) error {
 	return s.repo.Remove(ctx, stored(all)...)
 }
 
+// RemoveUnreadable removes backups that do not open. The site frees their data when it next prunes.
+func (s *Source) RemoveUnreadable(ctx context.Context, all []Unreadable) error {
+	var objects []repository.Unreadable
+	for _, u := range all {
+		objects = append(objects, repository.Unreadable{Object: u.Object})
+	}
+	return s.repo.RemoveUnreadable(ctx, objects...)
+}
+
 // Walk passes the files of a volume to a sink.
 func (s *Source) Walk(ctx context.Context, b Backup, to volumebackup.Sink) error {
 	return s.repo.Walk(ctx, b.stored, "", to)

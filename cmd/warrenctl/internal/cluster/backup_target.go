@@ -51,8 +51,9 @@ func removeBackupsCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "rm", Usage: "remove backups from a target, such as those of a site that is gone", ArgsUsage: "URL [" + subjects + "]",
 		Description: "Name the backups with --site or --backup. Without --yes, this only lists them. It needs no node.",
-		Flags:       targetFlags(&cli.BoolFlag{Name: "yes", Usage: "remove them for good"}),
-		Action:      p.Action(onTarget(openTarget.remove)),
+		Flags: targetFlags(&cli.BoolFlag{Name: "yes", Usage: "remove them for good"},
+			&cli.BoolFlag{Name: "unreadable", Usage: "instead, remove the backups of that cluster which do not open with this passphrase"}),
+		Action: p.Action(onTarget(openTarget.remove)),
 	}
 }
 
@@ -168,17 +169,27 @@ func (t openTarget) remove() error {
 	if err := t.selected.CheckOneSite(); err != nil {
 		return err
 	}
-	all := t.selected.Backups
-	if err := t.print(backup.Catalog{Backups: all}, all); err != nil {
+	doomed := backup.Catalog{Backups: t.selected.Backups}
+	if t.c.Bool("unreadable") { // others of the site have opened, so the passphrase is not just mistyped
+		if t.c.IsSet("at") || t.c.IsSet("backup") {
+			return ctl.Usagef("the times and IDs of unreadable backups are not known; leave out --at and --backup")
+		}
+		doomed = backup.Catalog{Unreadable: t.selected.Unreadable}
+	}
+	if err := t.print(doomed, doomed.Backups); err != nil {
 		return err
+	}
+	for _, u := range doomed.Unreadable {
+		t.p.Note("unreadable: %s", u.Object)
 	}
 	if !t.c.Bool("yes") {
 		return ctl.WithHint(errors.New("nothing was removed"), "--yes, to remove these backups for good")
 	}
-	if err := t.Remove(t.c.Context, all); err != nil {
+	ctx := t.c.Context
+	if err := errors.Join(t.Remove(ctx, doomed.Backups), t.RemoveUnreadable(ctx, doomed.Unreadable)); err != nil {
 		return err
 	}
-	t.p.Note("backups removed: %d", len(all))
+	t.p.Note("backups removed: %d", len(doomed.Backups)+len(doomed.Unreadable))
 	return nil
 }
 

@@ -1,0 +1,47 @@
+//go:build e2e
+
+package node
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestSiteRecoveryIntoPool recovers a site into a volume pool, and then uses that backup by its ID.
+func TestSiteRecoveryIntoPool(t *testing.T) {
+	t.Parallel()
+	dir, pass := backupDir(t)
+	old := startPoolNode(t, "--allow-host-path", dir)
+	old.Apply("{apiVersion: warren.io/v1, kind: Secret, metadata: {name: vault}, " +
+		"spec: {stringData: {pass: correct horse battery}}}")
+	old.Apply("{apiVersion: warren.io/v1, kind: BackupTarget, metadata: {name: stick}, " +
+		"spec: {url: " + dir + ", passphrase: {secret: vault, key: pass}}}")
+	var id []string
+	old.Await("the site is backed up", func() bool {
+		run, list := old.try("backup", "run", "stick"), old.try("backup", "list", dir, "--passphrase-file", pass)
+		id = regexp.MustCompile(`volume/db +(\w+)`).FindStringSubmatch(list.out)
+		return run.code == 0 && id != nil
+	})
+	old.KillWarren()
+
+	w := &poolNode{testNode: newTestNode(t)}
+	_, err := w.AddDisk()
+	w.must(err)
+	w.runWarren("recover", "--from", dir, "--passphrase-file", pass, "--lost-node", "n1", "--volume-pool", "512Mi")
+	_, err = os.Stat(w.image())
+	w.must(err)
+	w.start()
+	w.ready()
+	w.awaitCount("db", "1")
+	w.Ctl("volume", "restore", "copy", "--from", dir, "--backup", id[1], "--passphrase-file", pass)
+	contains(t, "the copy", w.Ctl("volume", "export", "copy"), "./rows")
+	for _, verb := range [][]string{{"list"}, {"verify"}, {"extract", "--to", dir + "/out"}, {"rm", "--yes"}} {
+		args := append([]string{"backup"}, verb...)
+		out := w.Ctl(append(args, dir, "--backup", id[1], "--output", "json", "--passphrase-file", pass)...)
+		if strings.Count(out, `"id"`) != 1 || !strings.Contains(out, id[1]) {
+			t.Errorf("backup %s printed %s, want only backup %s", verb[0], out, id[1])
+		}
+	}
+}
