@@ -35,7 +35,7 @@ type failoverSite struct {
 // never two writers, the database serves again without a command, and it lacks no row older than the reported copy.
 func TestDatabaseFailsOver(t *testing.T) {
 	t.Parallel()
-	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("WARREN_FAILOVER_ROUNDS"), "4"))
+	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("WARREN_FAILOVER_ROUNDS"), "20"))
 	if err != nil {
 		t.Fatal(err)
 	}
