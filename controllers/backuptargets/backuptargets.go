@@ -25,6 +25,8 @@ type Grants func(content v1.BackupContent, volume string) (v1.Values, error)
 type Controller struct {
 	// Unlock checks settings and derives their key, which is slow. It does not contact the target.
 	Unlock func(Settings) (Grants, error)
+	// Epoch is that of the last recovery on the leader's machine, which older managers may have kept out of the Cluster.
+	Epoch int64
 	// Seal and Intact are those of the controller secrets.
 	Seal   func(key string, plain, about []byte) (string, error)
 	Intact func(sealed string, about []byte) bool
@@ -38,7 +40,9 @@ func (Controller) Contract() control.Contract {
 	}
 	return control.Contract{
 		Name: "backuptargets", Kind: "BackupTarget", Runs: control.OnLeader, Reads: why.Reads(reads),
-		Writes: []string{"BackupSeries", "BackupSeries.spec", "BackupSeries.status.state", "BackupTarget.status"},
+		Writes: []string{
+			"BackupSeries", "BackupSeries.spec", "BackupSeries.status.state", "BackupTarget.status", "Cluster.status.epoch",
+		},
 	}
 }
 
@@ -71,6 +75,10 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		return control.Result{}, nil
 	}
 	p := &plan{Controller: c, tx: tx, target: target, cluster: cluster, nodes: control.List[v1.Node](tx)}
+	if cluster.Status.Epoch < c.Epoch && v1.ManagerLacking(p.nodes, v1.FeatureBackupTargets) == nil {
+		control.Modify(tx, cluster, func(cluster *v1.Cluster) { cluster.Status.Epoch = c.Epoch })
+		return control.Result{}, nil
+	}
 	room := tx.Room()
 	if err := p.carryOut(); err != nil {
 		return control.Result{}, err

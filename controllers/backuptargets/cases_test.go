@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/control/controltest"
@@ -36,4 +37,16 @@ func TestCases(t *testing.T) {
 		_, summary := c.Parts["summary"]
 		return half{Controller{Seal: seal}, summary}
 	})
+}
+
+func TestEpochComesBeforeAnySeries(t *testing.T) {
+	c := Controller{Epoch: 7}
+	contract, all := c.Contract(), []meta.Object{meta.New[v1.Cluster](v1.ClusterName), meta.New[v1.BackupTarget]("offsite")}
+	tx := control.NewTx(control.NewSnapshot(v1.Kinds, all, 9), &contract, controltest.Start)
+	if _, err := c.Reconcile(t.Context(), tx, "offsite"); err != nil {
+		t.Fatal(err)
+	}
+	if ops, err := tx.Ops(); err != nil || len(ops) != 1 || ops[0].Object.(*v1.Cluster).Status.Epoch != 7 {
+		t.Errorf("writes = %+v, %v; want only the epoch", ops, err)
+	}
 }

@@ -78,6 +78,8 @@ type Leader struct {
 	ACME       certificates.ACME
 	// UnlockBackups derives the keys of a BackupTarget.
 	UnlockBackups func(backuptargets.Settings) (backuptargets.Grants, error)
+	// Epoch is that of backuptargets.Controller.
+	Epoch int64
 	// WritersFrom is when the first task may become the only writer of a remote volume: see writers.Controller.
 	WritersFrom time.Time
 }
@@ -113,7 +115,7 @@ func (l Leader) Controllers() []control.Controller {
 		datakey.Controller{Keys: l.DataKeys, Kinds: v1.Kinds},
 		certificates.Planner{Keys: l.IssuerKeys},
 		certificates.Renewer{Keys: l.IssuerKeys, ACME: l.ACME},
-		backuptargets.Controller{Unlock: l.UnlockBackups, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
+		backuptargets.Controller{Unlock: l.UnlockBackups, Epoch: l.Epoch, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		notifications.Controller{Sender: l.Webhooks, Logs: l.FailureLines, Memory: &notifications.Memory{}},
 	}
 }

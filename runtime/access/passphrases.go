@@ -52,7 +52,9 @@ func secretsTouchedBy(o meta.Object) []meta.Key {
 			}
 		}
 	case *v1.VolumeSpec:
-		keys = append(keys, meta.Key{Kind: v1.SecretKind.Name, Name: spec.Credentials})
+		for _, name := range []string{spec.Credentials, spec.Backup.Passphrase.Secret} {
+			keys = append(keys, meta.Key{Kind: v1.SecretKind.Name, Name: name})
+		}
 	case meta.Referrer:
 		keys = append(keys, spec.References()...)
 	}

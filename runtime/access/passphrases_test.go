@@ -22,10 +22,12 @@ func TestOperatorsCannotReachBackupPassphrases(t *testing.T) {
 		service.Spec.Mounts, job.Spec.ImageCredentials = []v1.Mount{{Path: "/s", Secret: secret}}, secret
 		share, trial := meta.New[v1.Volume]("share"), meta.New[v1.Trial]("web")
 		share.Spec.Credentials = secret
+		local := meta.New[v1.Volume]("local")
+		local.Spec.Backup.Passphrase.Secret = secret
 		if err := trial.Spec.SetChanges([]v1.TrialChange{{Was: service, Is: meta.New[v1.Service]("web")}}); err != nil {
 			t.Fatal(err)
 		}
-		for _, o := range []meta.Object{meta.New[v1.Secret](secret), service, job, share, trial} {
+		for _, o := range []meta.Object{meta.New[v1.Secret](secret), service, job, share, local, trial} {
 			if _, err := operator.Commit(t.Context(), store.CreateOp(o)); !errors.Is(err, want) {
 				t.Errorf("%s with secret %s: error = %v, want %v", o.Key(), secret, err, want)
 			}

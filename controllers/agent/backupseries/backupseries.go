@@ -157,7 +157,11 @@ type source struct {
 
 func (c *Controller) sourceOf(tx *control.Tx, s *v1.BackupSeries) source {
 	if s.Spec.Content != v1.BackupOfVolume {
-		return source{present: true, awaited: s.Spec.Hold, delay: time.Minute}
+		left := min(time.Duration(s.Spec.Every), maxHold) - tx.Now().Sub(s.Metadata.Created).Abs()
+		if left <= 0 {
+			return source{present: true}
+		}
+		return source{present: true, awaited: s.Spec.Hold, delay: left}
 	}
 	v, exists := control.Get[v1.Volume](tx, s.Spec.Volume)
 	if !exists || v.Metadata.UID != s.Spec.VolumeUID || !c.hasData(v) {

@@ -18,6 +18,8 @@ const (
 	firstRetry     = 2 * time.Second
 	maxCheckRetry  = 5 * time.Minute
 	maxBackupRetry = time.Hour
+	// maxHold is how long a first backup waits for manifests, which may be suspended.
+	maxHold = 10 * time.Minute
 	// overdueAfter is how much longer than the interval a round may take.
 	overdueAfter = 10 * time.Minute
 )

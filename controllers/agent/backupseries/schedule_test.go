@@ -68,3 +68,15 @@ func TestRoundThatHangs(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldEnds(t *testing.T) {
+	series := meta.New[v1.BackupSeries]("state")
+	series.Metadata.Created = controltest.Start
+	series.Spec = v1.BackupSeriesSpec{Content: v1.BackupOfState, Hold: "manifests", Every: meta.Duration(time.Hour)}
+	for age, want := range map[time.Duration]string{time.Minute: "manifests", maxHold: ""} {
+		tx := control.NewTx(nil, nil, controltest.Start.Add(age))
+		if got := new(Controller).sourceOf(tx, series).awaited; got != want {
+			t.Errorf("after %s it waits for %q, want %q", age, got, want)
+		}
+	}
+}

@@ -25,6 +25,8 @@ type local struct {
 	dir string
 	key Key
 	own []uint64 // IDs of the uploads that were begun here, oldest first
+	// inherited are those that other writers on this machine have begun.
+	inherited []uint64
 	// base is the sealed tree of the last round, with the stamps of its files.
 	base []byte
 }
@@ -63,7 +65,9 @@ func (l *local) keepIndexes(packs []pack) {
 	}
 }
 
-func (l *local) began(u upload) bool { return slices.Contains(l.own, u.id) }
+func (l *local) began(u upload) bool {
+	return slices.Contains(l.own, u.id) || slices.Contains(l.inherited, u.id)
+}
 
 // forget drops an upload that was removed. The next one saves that.
 func (l *local) forget(u upload) {

@@ -16,6 +16,8 @@ type Writer struct {
 	// Recheck is how long a listing of the packs is trusted while nothing is written and the list of backups stays the
 	// same. With 0 each call lists them.
 	Recheck time.Duration
+	// Spare, if set, returns which of the sound backups, newest first, are kept whatever the retention says.
+	Spare func([]Backup) []Backup
 
 	mu       sync.Mutex
 	folder   *folder

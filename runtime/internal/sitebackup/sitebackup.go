@@ -21,6 +21,8 @@ const (
 type Meta struct {
 	// Volume has the name, the labels and the spec.
 	Volume *v1.Volume `json:"volume,omitempty"`
+	// Step grows when the data of the volume is reset or restored.
+	Step int64 `json:"step,omitempty"`
 	// Images are those in the archive.
 	Images []v1.ImageCopySpec `json:"images,omitempty"`
 	// Fingerprint is the same for two states that differ in nothing that a recovery needs.
@@ -39,8 +41,11 @@ func MetaOf(b repository.Backup) (m Meta) {
 // With the new epoch, the cluster prunes none of the backups that it came from.
 func Recovered(all []meta.Object, epoch int64) (out []meta.Object) {
 	hasTarget := false
+	var nodes []*v1.Node
 	for _, o := range all {
 		switch x := o.(type) {
+		case *v1.Node:
+			nodes = append(nodes, x)
 		case *v1.BackupSeries:
 			continue
 		case *v1.BackupTarget:
@@ -50,8 +55,11 @@ func Recovered(all []meta.Object, epoch int64) (out []meta.Object) {
 		}
 		out = append(out, o)
 	}
+	if !hasTarget && v1.ManagerLacking(nodes, v1.FeatureBackupTargets) != nil {
+		return out // the leader sets the epoch before the first backup
+	}
 	for i, o := range out {
-		if cluster, ok := o.(*v1.Cluster); ok && hasTarget { // else some managers may not know the field
+		if cluster, ok := o.(*v1.Cluster); ok {
 			cluster = meta.CloneOf(cluster)
 			cluster.Status.Epoch = epoch
 			out[i] = cluster

@@ -14,7 +14,11 @@ func TestRecovered(t *testing.T) {
 	if len(all) != 2 || all[0].(*v1.Cluster).Status.Epoch != 7 || all[1].(*v1.BackupTarget).Status.Restorable != 0 {
 		t.Errorf("recovered %+v, want the new epoch and no reports", all)
 	}
-	if epoch := Recovered([]meta.Object{cluster}, 7)[0].(*v1.Cluster).Status.Epoch; epoch != 0 {
-		t.Errorf("epoch without a target = %d, which managers of 0.2.1 cannot read", epoch)
+	for version, want := range map[string]int64{"0.2.1": 0, "0.2.2": 7} {
+		node := meta.New[v1.Node]("m")
+		node.Status.Role, node.Status.Version = v1.RoleManager, version
+		if epoch := Recovered([]meta.Object{cluster, node}, 7)[0].(*v1.Cluster).Status.Epoch; epoch != want {
+			t.Errorf("epoch without a target, with a manager of %s = %d, want %d", version, epoch, want)
+		}
 	}
 }

@@ -137,7 +137,7 @@ func (n *Node) settingsOf(ctx context.Context, name string) (s backuptargets.Set
 	})
 }
 
-// OpenGrant opens the target of a result of GrantFor. The caller closes it.
+// OpenGrant opens the target of a result of GrantFor. The node prunes none of the series until it is closed.
 func (n *Node) OpenGrant(text []byte) (target.Target, repository.Key, error) {
 	g, err := parseGrant(text)
 	if err != nil {
@@ -147,5 +147,5 @@ func (n *Node) OpenGrant(text []byte) (target.Target, repository.Key, error) {
 	if err != nil {
 		return nil, repository.Key{}, err
 	}
-	return l.targetFor(g), g.Key, nil
+	return n.readersOf(g).add(l.targetFor(g)), g.Key, nil
 }

@@ -106,7 +106,7 @@ func TestWorkerReachesOnlyItsSeries(t *testing.T) {
 		must(t, err)
 		opened, key, err := a.OpenGrant(text)
 		must(t, err)
-		return opened.(remote), path.Join(key.Series().Prefix(), "x")
+		return opened.(reader).Target.(remote), path.Join(key.Series().Prefix(), "x")
 	}
 	own, ownName := open("db")
 	lent, lentName := open("db2") // as for a restore

@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -52,6 +54,18 @@ func (n *Node) writerOf(s *v1.BackupSeries) *writer {
 	return n.writers[dir]
 }
 
+// siblingsOf returns the directories of the writers of the same subject, at any place.
+func siblingsOf(dir string) (all []string) {
+	subject := dir[:strings.LastIndexByte(dir, '-')+1]
+	entries, _ := os.ReadDir(filepath.Dir(dir)) // there is none before the first backup
+	for _, e := range entries {
+		if other := filepath.Join(filepath.Dir(dir), e.Name()); len(other) == len(dir) && strings.HasPrefix(other, subject) {
+			all = append(all, other)
+		}
+	}
+	return all
+}
+
 // RetainSeries implements backupseries.Host. The notes stay on disk: a series may come back, and would not prune its
 // earlier backups without them.
 func (n *Node) RetainSeries(names []string) error {
@@ -75,11 +89,12 @@ func (n *Node) RetainSeries(names []string) error {
 // round is a backupseries.Round with an open target.
 type round struct {
 	backupseries.Round
-	node   *Node
-	link   *link
-	target target.Target
-	writer *repository.Writer
-	about  repository.About
+	node    *Node
+	link    *link
+	target  target.Target
+	writer  *repository.Writer
+	about   repository.About
+	readers *readers
 }
 
 // RunRound implements backupseries.Host.
@@ -90,7 +105,7 @@ func (n *Node) RunRound(ctx context.Context, asked backupseries.Round) (o backup
 		if err == nil && r.BackUp {
 			sent, o.Failed = r.backUp(ctx, inventory)
 			// Also after a failure, since the target may be full.
-			inventory, err = r.writer.Prune(ctx, r.target, r.about, repository.Retention(r.Series.Spec.Keep))
+			inventory, err = r.writer.Prune(ctx, r.target, r.about, r.retention())
 			if err != nil {
 				o.Failed = cmp.Or(o.Failed, fmt.Errorf("cannot remove old backups: %w", err))
 				inventory, err = r.writer.Inventory(ctx, r.target, r.about)
@@ -106,6 +121,13 @@ func (n *Node) RunRound(ctx context.Context, asked backupseries.Round) (o backup
 		n.OnBackup(asked.Series.Spec.Target, sent, o.Failed)
 	}
 	return o
+}
+
+func (r *round) retention() repository.Retention {
+	if r.readers.active() {
+		return repository.Retention{} // keeps all
+	}
+	return repository.Retention(r.Series.Spec.Keep)
 }
 
 func (n *Node) withRound(ctx context.Context, asked backupseries.Round, do func(*round) error) error {
@@ -130,12 +152,17 @@ func (n *Node) withRound(ctx context.Context, asked backupseries.Round, do func(
 	defer w.busy.release()
 	if w.Writer == nil || w.key != g.Key {
 		w.Writer, w.key = repository.NewWriter(g.Key, w.dir), g.Key
+		w.Spare = beforeReplacements
+		w.Inherit(siblingsOf(w.dir)...)
 	}
 	w.Recheck = time.Hour
 	if spec.Request != asked.Series.Status.Request { // somebody wants to be sure
 		w.Recheck = 0
 	}
-	return do(&round{Round: asked, node: n, link: l, target: l.targetFor(g), writer: w.Writer, about: n.about(asked)})
+	return do(&round{
+		Round: asked, node: n, link: l, target: l.targetFor(g), writer: w.Writer, about: n.about(asked),
+		readers: n.readersOf(g),
+	})
 }
 
 func (n *Node) about(r backupseries.Round) repository.About {
@@ -173,7 +200,7 @@ func (r *round) backUp(ctx context.Context, has repository.Inventory) (sent int6
 	case v1.BackupOfImages:
 		c, err = r.node.images(ctx, has)
 	case v1.BackupOfVolume:
-		c, err = r.node.volume(r.Volume)
+		c, err = r.node.volume(r.Volume, has)
 	}
 	if err != nil || c.source == nil {
 		return 0, cmp.Or(err, c.incomplete)
@@ -189,14 +216,19 @@ func (r *round) backUp(ctx context.Context, has repository.Inventory) (sent int6
 	return result.Sent, cmp.Or(err, c.incomplete)
 }
 
-func (n *Node) volume(v *v1.Volume) (content, error) {
+func (n *Node) volume(v *v1.Volume, has repository.Inventory) (content, error) {
 	machine, err := n.Machine()
 	described := meta.New[v1.Volume](v.Metadata.Name)
 	described.Metadata.Labels, described.Spec = v.Metadata.Labels, v.Spec
-	capture := func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
-		return machine.CaptureVolume(ctx, v1.DataID(v.Metadata.Name, v.Metadata.UID), o)
+	id := v1.DataID(v.Metadata.Name, v.Metadata.UID)
+	step := volumes.LastStep(n.DataDir, id)
+	if len(has.Kept) > 0 { // a move does not take the step along
+		step = max(step, sitebackup.MetaOf(has.Kept[0]).Step)
 	}
-	return content{source: capture, meta: sitebackup.Meta{Volume: described}}, err
+	capture := func(ctx context.Context, o blocks.Options) (blocks.Result, error) {
+		return machine.CaptureVolume(ctx, id, o)
+	}
+	return content{source: capture, meta: sitebackup.Meta{Volume: described, Step: step}}, err
 }
 
 // newestMeta describes the newest of some backups, if it can be restored.
@@ -234,6 +266,9 @@ func (r *round) sameDisk() bool {
 	data := r.node.DataDir
 	if r.Series.Spec.Content == v1.BackupOfVolume {
 		data = filepath.Join(data, volumes.Folder)
+	}
+	if r.Volume != nil { // it may have a disk of its own
+		data = cmp.Or(r.Volume.Status.Path, data)
 	}
 	d, isLocal := r.target.(directory)
 	return isLocal && d.sharesDiskWith(data)

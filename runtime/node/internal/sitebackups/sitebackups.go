@@ -49,6 +49,7 @@ type Node struct {
 	IsManager func(node string) bool
 
 	unlocked    sync.Map // by the name of the BackupTarget
+	readers     sync.Map // by URL and series
 	directories sync.Map // the targets on this machine, by path
 
 	mu      sync.Mutex
