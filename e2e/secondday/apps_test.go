@@ -43,6 +43,7 @@ type app struct {
 	schema     int    // of its rows; it cannot read a newer one
 	absent     bool   // only the other objects of its set are left
 	schedule   string // the directory for scheduled backups
+	standby    string // that field of its volume
 	source     string // the GitSource that has it
 
 	renamed      atomic.Bool // its service has another name; the witness reads this
@@ -150,6 +151,10 @@ func (a *app) manifest() string {
 	if a.schedule != "" {
 		backup = fmt.Sprintf(", backup: {every: 1s, keep: 1, directory: %q, passphrase: {secret: vault, key: passphrase}}", a.schedule)
 	}
+	standby := ""
+	if a.standby != "" {
+		standby = ", standby: " + a.standby
+	}
 	interval, monitor := "", ""
 	if a.hangs || a.shortLived { // a writer is given up to update.monitor to recover
 		interval, monitor = ", interval: 300ms", ", monitor: 8s"
@@ -174,7 +179,7 @@ spec:
   readiness: {tcp: {port: 8080}%[10]s}
   restart: {delay: 100ms, maxDelay: 200ms, window: 1s}
   update: {minHealthyTime: 100ms%[11]s}
-`, a.name+a.volumeSuffix, a.retain, a.storage == slotVolumes, backup, helloImage, a.args(), a.version, a.replicas, a.port,
+`, a.name+a.volumeSuffix, a.retain, a.storage == slotVolumes, backup+standby, helloImage, a.args(), a.version, a.replicas, a.port,
 		interval, monitor, a.service()) + a.settingsManifest()
 }
 
@@ -212,11 +217,15 @@ func (a *app) composeFile(hostDir string) string {
 	case hostPath:
 		return text + fmt.Sprintf("    image: %s\n    volumes: [%q]\n", helloImage, hostDir+":/data")
 	}
+	volume := ""
+	if a.standby != "" {
+		volume = "{x-warren: {standby: " + a.standby + "}}"
+	}
 	return text + fmt.Sprintf(`    image: %[1]s
     volumes: ["data:/data"]
   backup: {image: %[1]q, restart: always, volumes: ["data:/source"]}
-volumes: {data: }
-`, helloImage)
+volumes: {data: %[2]s}
+`, helloImage, volume)
 }
 
 func config(name string, value int) string {
@@ -250,7 +259,7 @@ var (
 
 func (d *day) deliver(a *app) {
 	d.note("%s: version %d, replicas %d, broken %t, absent %t", a.name, a.version, a.replicas, a.broken, a.absent)
-	d.with(max(d.client, v02), func() { a.way.deliver(d, a) }) // 0.1 knows no volumes
+	d.with(max(d.client, a.oldestReader()), func() { a.way.deliver(d, a) })
 }
 
 func applyFile(d *day, a *app) {

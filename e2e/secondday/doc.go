@@ -3,6 +3,7 @@
 //
 //   - Every acknowledged row is there, unless the step has discarded it, and discarded rows are gone.
 //   - No directory has had two writers.
+//   - A failover loses no row older than the reported copy, and each standby is ready to take over again.
 //   - What a command has reported as done can be observed.
 //   - The unchanged manifest still applies, and undoes none of this.
 //   - why calls a service healthy only if requests succeed.

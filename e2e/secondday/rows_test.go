@@ -31,8 +31,9 @@ type client struct {
 	next   int // the key of the next request
 	newest int // the key of the last acknowledged row
 	slots  map[int]*ledger
-	serves bool      // the last request to the published port has succeeded
-	since  time.Time // when serves last changed
+	acked  map[int]time.Time // when each row was acknowledged
+	serves bool              // the last request to the published port has succeeded
+	since  time.Time         // when serves last changed
 }
 
 // target is where rows are sent.
@@ -59,6 +60,7 @@ func startClient(t *testing.T, from *testbed.Host, a *app) *client {
 	c := &client{http: httpFrom(from), service: a.service(), next: 1, since: time.Now()}
 	c.port = &target{url: fmt.Sprintf("http://%s:%d/rows", from.Address.Addr(), a.port)}
 	c.slots = map[int]*ledger{}
+	c.acked = map[int]time.Time{}
 	var running sync.WaitGroup
 	running.Go(func() {
 		tick := time.NewTicker(50 * time.Millisecond)
@@ -124,6 +126,7 @@ func (c *client) writeTo(ctx context.Context, to *target) error {
 	if l := c.ledger(slot); key >= l.from {
 		l.present = append(l.present, key)
 	}
+	c.acked[key] = time.Now()
 	c.newest = max(c.newest, key)
 	return nil
 }
@@ -159,13 +162,21 @@ func (c *client) copied(slot int, f func()) contents {
 	return contents{rows, until}
 }
 
-// replaced records that f replaces the data of a replica. This is the only way in which a step may discard rows.
+// replaced records that f replaces the data of a replica. Only this and mayLose let a step discard rows.
 func (c *client) replaced(slot int, with contents, f func()) {
 	newer := slices.DeleteFunc(c.expected(slot).present, func(key int) bool { return key < with.until })
 	f()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.slots[slot] = &ledger{present: slices.Clone(with.rows), absent: newer, from: c.next}
+}
+
+// mayLose records a failover to a copy of some time. Requests from the key until on have not reached the old data.
+func (c *client) mayLose(slot int, copied time.Time, until int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := c.ledger(slot)
+	l.present = slices.DeleteFunc(l.present, func(key int) bool { return key < until && c.acked[key].After(copied) })
 }
 
 // compare returns an error unless the keys of a replica's rows are as expected.

@@ -158,6 +158,7 @@ func (d *day) take(x turn) {
 
 	for _, b := range d.installed() {
 		d.settle(b)
+		d.awaitStandbys(b)
 	}
 	d.note("the unchanged manifest")
 	d.deliver(a)

@@ -74,7 +74,7 @@ var steps = []step{
 }
 
 // longSteps are those for which the short days have no time.
-var longSteps = []step{
+var longSteps = slices.Concat([]step{
 	{"read-only-disk", current, isCheckedSingle, readOnlyDisk},
 	{"boot-without-disk", current, hasVolume, bootWithoutDisk},
 	{"flapping-link", current, hasVolume, flappingLink},
@@ -83,7 +83,8 @@ var longSteps = []step{
 	{"rename-kubernetes", current, func(a *app, _ release) bool { return a.way.kubernetes }, renameKubernetes},
 	{"rename-settings", current, isCheckedSingle, renameSettings},
 	{"rename-user", current, byHand, renameUser},
-}
+	{"restore-from-target", current, hasVolume, restoreFromTarget},
+}, standbySteps, withStandby("restore", "reset", "rename", "delete", "prune", "move", "lose-node", "lose-directory"))
 
 func byHand(a *app, _ release) bool          { return !a.way.unattended }
 func inGit(a *app, _ release) bool           { return a.source != "" }
@@ -116,7 +117,8 @@ func change(d *day, a *app) {
 		d.deliver(a)
 		return
 	}
-	d.update(a, "apply", "-f", d.write(a.file(), a.manifest()), "--set", a.name)
+	file := d.write(a.file(), a.manifest())
+	d.with(max(d.client, a.oldestReader()), func() { d.update(a, "apply", "-f", file, "--set", a.name) })
 }
 
 // badChange delivers a version that cannot start, and then the one before it.
@@ -221,7 +223,7 @@ func (d *day) remove(a *app) {
 }
 
 func (d *day) deleteFile(a *app) {
-	client := d.client
+	client := max(d.client, a.oldestReader())
 	if a.way.kubernetes {
 		client = current
 	}
@@ -327,7 +329,7 @@ func (d *day) awaitNodes() {
 	d.manager.AwaitNodes(v1.NodeReady, "m", "w")
 }
 
-// drain drains the app's node. Its tasks cannot leave their data, so only force empties the node.
+// drain drains the app's node. Without a standby tasks cannot leave their data, so only force empties the node.
 func drain(d *day, a *app) {
 	node := d.anySlot(a).node
 	args := []string{"node", "drain", node, "--timeout", "2s"}
@@ -340,7 +342,7 @@ func drain(d *day, a *app) {
 		d.t.Fatalf("exit code %d, and tasks run on the node: %t\n%s", code, running, all)
 	}
 	d.checkWhy(a)
-	d.ctl("node", "uncordon", node)
+	d.uncordon(node)
 }
 
 // awaitWorkerDown waits until the manager misses the worker.

@@ -169,7 +169,7 @@ func loseDirectory(d *day, a *app) {
 			d.must(syscall.Kill(t.Status.PID, syscall.SIGKILL))
 		}
 	}
-	d.awaitWhy(a, "volume restore")
+	d.awaitWhy(a, a.remedy())
 	d.restoreMissing(a, s, from)
 }
 
@@ -211,7 +211,7 @@ func loseNode(d *day, a *app) {
 		d.t.Fatalf("a volume was restored while its node may still write it:\n%s", all)
 	}
 	d.ctl("node", "rm", "w", "--yes-lose-volumes")
-	d.awaitWhy(a, "volume restore")
+	d.awaitWhy(a, a.remedy())
 	restore()
 	for _, b := range tied {
 		d.bringBack(b)
@@ -226,7 +226,7 @@ func (d *day) awaitPinned(node string) {
 	for _, v := range harness.Items[v1.Volume](d.manager, "volumes") {
 		for _, a := range d.installed() {
 			for _, s := range a.slots {
-				if s.volume == v.Metadata.Name && v.Spec.Node == node {
+				if s.volume == v.Metadata.Name && v.Spec.Node == node && v.Status.Standby.Left != node {
 					d.await(s.volume+" moves to "+node, func() bool { return d.volume(s.volume).Status.Node == node })
 					s.node = node
 				}
@@ -301,4 +301,22 @@ func removeKept(d *day, a *app) {
 	}
 	s.node = ""
 	d.bringBack(a)
+}
+
+// restoreFromTarget backs up a volume twice to a BackupTarget on the other node, and restores the newer backup.
+func restoreFromTarget(d *day, a *app) {
+	s := d.anySlot(a)
+	file := d.write("target.yaml", fmt.Sprintf(`apiVersion: warren.io/v1
+kind: BackupTarget
+metadata: {name: offsite}
+spec: {url: "node://%s%s", volumes: [%s], passphrase: {secret: vault, key: passphrase}}
+`, d.otherNode(s.node), d.newDir("target"), s.volume))
+	d.ctl("apply", "-f", file)
+	var newest contents
+	for range 2 {
+		newest = a.rows.copied(s.number, func() { d.ctl("backup", "run", "offsite", "--timeout", "80s") })
+		d.awaitNewRow(a)
+	}
+	d.replaceData(a, s, newest, "volume", "restore", s.volume, "--from", "backuptarget/offsite")
+	d.ctl("delete", "-f", file, "--wait")
 }
