@@ -267,14 +267,37 @@ func (d *day) losePrimary(a *app, fail fault, takeOver func(writers []v1.Task)) 
 	outage = time.Since(failed)
 	d.t.Logf("%s serves again after %.1fs", a.service(), outage.Seconds())
 
-	d.settle(a)
+	d.awaitServing(a, "m")
+	change(d, a) // which must not wait for the old tasks
+	d.awaitServing(a, "m")
 	end()
 	d.awaitNodes()
+	d.settle(a)
 	d.awaitStandbys(a)
 	for _, s := range slots {
 		d.checkDiverged(s, had[s])
 	}
 	return outage
+}
+
+// awaitServing waits until all replicas answer on a node. Unlike settle, it allows for old tasks on a node that is away.
+func (d *day) awaitServing(a *app, node string) {
+	d.t.Helper()
+	d.await(fmt.Sprintf("%s answers on %s with version %d", a.service(), node, a.version), func() bool {
+		isOther := func(t v1.Task) bool { return t.Spec.Node != node || !d.checkRows(a, t) || versionOf(t) != a.version }
+		return len(slices.DeleteFunc(d.tasks(a), isOther)) == a.replicas
+	})
+}
+
+// restoreByName restores a lost volume that has a standby, which a restore of a whole directory refuses. The standby's
+// copy may be newer than the backup, so it must be kept.
+func (d *day) restoreByName(s *slot, file string) {
+	before := d.kept(s.volume + "-diverged")
+	d.ctl(d.sealed("volume", "restore", s.volume, "--from", file)...)
+	d.must(os.Remove(file))
+	if after := d.kept(s.volume + "-diverged"); len(after) != len(before)+1 {
+		d.t.Fatalf("kept copies of %s = %q, want one more than %q", s.volume, after, before)
+	}
 }
 
 // copyTime returns the time before which the standby is said to have all rows, or zero.

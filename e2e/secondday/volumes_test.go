@@ -179,8 +179,15 @@ func loseNode(d *day, a *app) {
 	if first.node != "w" {
 		d.moveTo(a, first, "w")
 	}
+	d.awaitStandbys(a)
 	dir := d.newDir("backups")
-	restore := func() { d.ctl(d.sealed("volume", "restore", "--from", dir)...) }
+	restore := func() {
+		left, err := os.ReadDir(dir)
+		d.must(err)
+		if len(left) > 0 {
+			d.ctl(d.sealed("volume", "restore", "--from", dir)...)
+		}
+	}
 	if d.release < current {
 		restore = func() {
 			d.ctl(d.sealed("volume", "restore", first.volume, "--from", filepath.Join(dir, first.volume))...)
@@ -199,6 +206,12 @@ func loseNode(d *day, a *app) {
 				file, others := filepath.Join(dir, s.volume), restore
 				c := b.rows.copied(number, func() { d.ctl(d.sealed("volume", "backup", s.volume, "-o", file)...) })
 				restore = func() { b.rows.replaced(number, c, others) }
+				if b.standby != "" {
+					restore = func() {
+						b.rows.replaced(number, c, func() { d.restoreByName(s, file) })
+						others()
+					}
+				}
 				s.node, s.snapshots = "m", nil
 			}
 		}
