@@ -109,10 +109,11 @@ func (s *standbys) unfit(v *volume, p *nodeInfo) (why string, lasting bool) {
 		tasks = []*v1.Task{{}}
 	}
 	for _, t := range tasks {
+		if why := s.tiedElsewhere(t, p.name); why != "" {
+			return why, true
+		}
 		for _, f := range filters {
-			// The copy takes the disk space already, and tasks that share a network follow each other.
-			irrelevant := f.cause == volumeCause || f.cause == diskSpace.cause || f.cause == sharedNetwork.cause
-			if irrelevant || t.Spec.Node == p.name || f.admits(t, p) {
+			if slices.Contains(irrelevantCauses, f.cause) || t.Spec.Node == p.name || f.admits(t, p) {
 				continue
 			}
 			why, _, _ = strings.Cut(f.detail(t, p), ": ") // without figures, which would change the status all the time
@@ -121,6 +122,26 @@ func (s *standbys) unfit(v *volume, p *nodeInfo) (why string, lasting bool) {
 	}
 	return "", false
 }
+
+// tiedElsewhere returns why the successor of a task could not follow its volumes to a node, or "". The task's own
+// required node does not tell: an update sets one for that task alone, and the first writer of a host path has none.
+func (s *standbys) tiedElsewhere(t *v1.Task, node string) string {
+	if t.Spec.OnlyNode != "" && t.Spec.OnlyNode != node {
+		return otherNode(t, nil)
+	}
+	svc, ok := control.Get[v1.Service](s.tx, t.Spec.Service)
+	if !ok || t.Spec.Slot < 1 || t.Spec.Slot > len(svc.Status.Nodes) {
+		return ""
+	}
+	if home := svc.Status.Nodes[t.Spec.Slot-1]; home != "" && home != node {
+		return fmt.Sprintf("lacks the host path that service %s writes on node %s", t.Spec.Service, home)
+	}
+	return ""
+}
+
+// irrelevantCauses do not count against a standby. Its copy takes the disk space already, tasks that share a network
+// follow each other, and tiedElsewhere judges the node.
+var irrelevantCauses = []string{volumeCause, diskSpace.cause, sharedNetwork.cause, "node"}
 
 var passingCauses = []string{"ready", cordonedCause, "maxPerNode", "port", "device", "cpu", "memory", "pids", "address", v1.CauseDiskFault}
 
