@@ -59,7 +59,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		now := c.look(tx, next, cluster)
 		control.Modify(tx, cluster, func(x *v1.Cluster) {
 			status := now.status(next)
-			status.DataKey = x.Status.DataKey // written by another controller
+			status.DataKey, status.Epoch = x.Status.DataKey, x.Status.Epoch // written by other controllers
 			x.Status = status
 		})
 	}

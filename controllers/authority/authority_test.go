@@ -57,6 +57,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{t: t, c: Controller{Keys: &safe{}, Self: "m1"}, objects: map[meta.Key]meta.Object{}}
 	cluster := meta.New[v1.Cluster](v1.ClusterName)
 	cluster.Spec.Authority = 1
+	cluster.Status.Epoch = 7 // of another controller: dropping it would break the contract
 	a := meta.New[v1.Authority](v1.AuthorityName)
 	a.Spec.Certificate, a.Spec.Key.Plain = certificate("old"), []byte("old key")
 	w.put(cluster, a)
