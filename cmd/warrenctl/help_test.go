@@ -110,7 +110,7 @@ var goesOn = []string{"-w", "--watch", "--follow", "drain", "rotate-ca"}
 var movesData = regexp.MustCompile(`^backup (list|verify|extract|rm) \S+://| --from (backuptarget/|\S+://)|` +
 	`^backup run |^why backuptarget/|` +
 	`^volume (import|export|adopt|reset|promote|rm --kept) | backups[/ ]| --pull|^image pull |^notification test |^why (notification|gitsource)/|` +
-	`^cluster takeover|^(gitops sync|bundle apply) .*--wait|^wait gitsource/|^certificate |^(why|describe) certificate/|^delete issuer/|(^|--context \S+ )ui( |$)`)
+	`^cluster takeover|^node promote .*--role|^(gitops sync|bundle apply) .*--wait|^wait gitsource/|^certificate |^(why|describe) certificate/|^delete issuer/|(^|--context \S+ )ui( |$)`)
 
 // helps runs one command of a help text with the names of the demo cluster in it.
 func helps(ts *testscript.TestScript, _ bool, args []string) {

@@ -206,7 +206,7 @@ func TestTakeoverAndBack(t *testing.T) {
 	if kept, _ := filepath.Glob(filepath.Join(a.DataDir, "etcd.before-*")); len(kept) != 1 {
 		t.Errorf("old stores on a = %v, want one", kept)
 	}
-	b.awaitLine(`.*db-\d+`, "volume", "kept")
+	b.awaitLine(`.*db-diverged-`, "volume", "kept")
 	rows = b.addCopiedRow()
 
 	check(b.Cut())

@@ -158,6 +158,8 @@ func (st *startup) awaitReady(ctx context.Context) (alone bool, err error) {
 		return true, st.dir.clearFirstStart(st.server.Backend())
 	case <-others:
 		return false, nil
+	case <-st.server.StopNotify(): // a learner that has taken over can end it before its election; see awaitRemoval
+		return false, st.err()
 	case <-st.ended.Done():
 		return false, st.err()
 	case <-ctx.Done():

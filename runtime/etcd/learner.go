@@ -34,7 +34,13 @@ func (srv *Server) superviseLearner() {
 	applied, progressed := srv.server.AppliedIndex(), time.Now()
 	for delay.Sleep(srv.ended, slowPollInterval) {
 		if self := srv.Members.self(); self != nil && !self.IsLearner {
-			return
+			select {
+			case <-srv.readyCh:
+				return
+			default: // a member that joins takes itself for a voter until it has the log
+				progressed = time.Now()
+				continue
+			}
 		}
 		srv.forgetSilentLeader()
 		if now := srv.server.AppliedIndex(); now != applied || !srv.lacksTerm() {

@@ -301,6 +301,9 @@ func compare(want, have meta.Object, how Options) (Step, error) {
 	if c, ok := o.(*v1.Cluster); ok { // what the store will keep is no change
 		c.Spec.Prepare(have.SpecOf(), nil)
 	}
+	if n, ok := o.(*v1.Node); ok {
+		n.Spec.Prepare(have.SpecOf(), &meta.Problems{}) // the store reports them
+	}
 	step.changes()
 	step.op = store.UpdateOp(o)
 	return step, nil

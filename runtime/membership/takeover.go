@@ -82,8 +82,11 @@ func (s *Service) lostManagers(ctx context.Context, m *etcd.Server) (lost []stri
 			reachable++
 		}
 	}
-	others := Recovery{DataDir: s.DataDir}
-	if readErr == nil || 2*reachable > voters || others.checkOthersLost(ctx) != nil {
+	works := readErr == nil || 2*reachable > voters
+	if !works && voters > 2 { // another manager may reach more than this one
+		works = Recovery{DataDir: s.DataDir}.checkOthersLost(ctx) != nil
+	}
+	if works {
 		return nil, fmt.Errorf("%w: the cluster has a working leader, so there is nothing to take over\n"+
 			"try: warrenctl cluster status; to move the work off a machine: warrenctl node drain NAME", store.ErrForbidden)
 	}
