@@ -118,6 +118,11 @@ func (w *Writer) expired(v *view, about About, retention Retention) (expired []u
 	keep := map[upload]bool{}
 	retention.mark(own, keep)
 	retention.mark(sound, keep)
+	if w.Spare != nil {
+		for _, b := range w.Spare(sound) {
+			keep[b.upload] = true
+		}
+	}
 	oldest := own[0].Sequence
 	for _, b := range own {
 		if keep[b.upload] {
