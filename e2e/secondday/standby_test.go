@@ -216,10 +216,21 @@ func (d *day) failOver(a *app, fail fault) {
 	}
 	d.setStandby(a, manualStandby)
 	for _, n := range witnesses {
-		d.ctl("node", "rm", n.Name, "--force")
-		d.await(n.Name+" is gone", func() bool { return find[v1.Node](d.site, "nodes", n.Name) == nil })
-		d.powerOff(n)
+		d.removeWitnessNode(n)
 	}
+}
+
+// removeWitnessNode takes the vote away first, since the last two managers have no majority without each other.
+func (d *day) removeWitnessNode(n *harness.Node) {
+	d.ctl("node", "cordon", n.Name) // as a worker it would get tasks
+	d.ctl("node", "demote", n.Name)
+	d.await(n.Name+" is a worker", func() bool {
+		node := find[v1.Node](d.site, "nodes", n.Name)
+		return node != nil && node.Status.Role == v1.RoleWorker
+	})
+	d.ctl("node", "rm", n.Name, "--force")
+	d.powerOff(n)
+	d.await(n.Name+" is gone", func() bool { return find[v1.Node](d.site, "nodes", n.Name) == nil })
 }
 
 func (d *day) addWitnessNode() *harness.Node {
@@ -231,7 +242,7 @@ func (d *day) addWitnessNode() *harness.Node {
 	return n
 }
 
-// losePrimary runs an app on the worker, which then fails. takeOver gets the old tasks, and returns when the manager has
+// losePrimary runs an app on the worker, which then fails. takeOver gets the old tasks, and returns when m has
 // the volumes. Only rows after the reported copy may be missing there, and the returning worker must keep them all.
 func (d *day) losePrimary(a *app, fail fault, takeOver func(writers []v1.Task)) (outage time.Duration) {
 	slots := d.slotsWithVolume(a)
@@ -280,11 +291,13 @@ func (d *day) losePrimary(a *app, fail fault, takeOver func(writers []v1.Task)) 
 	return outage
 }
 
-// awaitServing waits until all replicas answer on a node. Unlike settle, it allows for old tasks on a node that is away.
+// awaitServing waits until all replicas answer on a node. Unlike settle, it allows for old tasks on a dead node.
 func (d *day) awaitServing(a *app, node string) {
 	d.t.Helper()
 	d.await(fmt.Sprintf("%s answers on %s with version %d", a.service(), node, a.version), func() bool {
-		isOther := func(t v1.Task) bool { return t.Spec.Node != node || !d.checkRows(a, t) || versionOf(t) != a.version }
+		isOther := func(t v1.Task) bool {
+			return t.Spec.Node != node || !d.checkRows(a, t) || versionOf(t) != a.version
+		}
 		return len(slices.DeleteFunc(d.tasks(a), isOther)) == a.replicas
 	})
 }
