@@ -22,7 +22,7 @@ type NodeSpec struct {
 	Role Role `json:"role,omitempty"`
 	// ManagerMode is Full, Witness or Standby. A witness votes, but runs no tasks. A standby has the cluster's state, but
 	// no vote. Default: the present mode, which is Full at first. Since 0.2.2.
-	ManagerMode ManagerMode `json:"managerMode,omitempty"`
+	ManagerMode MemberMode `json:"managerMode,omitempty"`
 }
 
 // DrainMode says how the tasks of a node are moved to other nodes. Tasks of global services stop, and return when the drain ends.

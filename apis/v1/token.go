@@ -16,7 +16,7 @@ type TokenSpec struct {
 	// Role is the role that the token grants: worker or manager for a machine; viewer, operator or admin for a user.
 	Role Role `json:"role"`
 	// ManagerMode is the spec.managerMode of the managers that join with the token. Since 0.2.2.
-	ManagerMode ManagerMode `json:"managerMode,omitempty"`
+	ManagerMode MemberMode `json:"managerMode,omitempty"`
 	// User is the name of the user who can log in with the token. Default: whoever logs in chooses a new name.
 	User string `json:"user,omitempty"`
 	// Hash is the SHA-256 of the secret, in hex.

@@ -144,6 +144,9 @@ func TestTakeoverOfTwoManagers(t *testing.T) {
 	}
 	b.Ctl("node", "promote", "a")
 	c.awaitQuorum(b, a, b)
+	if _, errs, err := b.Try("node", "promote", "a", "b", "--role", "standby"); err == nil {
+		t.Fatalf("all voters may become standbys: %s", errs)
+	}
 	a.Ctl("node", "promote", "b", "--role", "standby")
 	b.awaitStandbyOf(a)
 
@@ -217,5 +220,8 @@ func TestTakeoverAndBack(t *testing.T) {
 	}
 	check(b.Heal())
 	b.awaitStandbyOf(a)
+	if !strings.Contains(b.Log(), "may have taken over; stopping its tasks") {
+		t.Error("b has let its writer run until it had the new store")
+	}
 	a.awaitTasks(4, "a", "b", "w")
 }

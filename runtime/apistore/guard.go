@@ -50,6 +50,9 @@ func (g Guard) Commit(ctx context.Context, ops ...store.Op) (store.Revision, err
 			return 0, err
 		}
 	}
+	if err := g.checkNewStandbys(ctx, ops); err != nil {
+		return 0, err
+	}
 	return g.Store.Commit(ctx, ops...)
 }
 
@@ -58,7 +61,7 @@ func (g Guard) check(ctx context.Context, op store.Op) error {
 		return err
 	}
 	if op.Key.Kind == v1.NodeKind.Name && op.Verb != store.Check && g.IsManager(op.Key.Name) &&
-		(op.Verb == store.Delete || hasNoVote(op.Object.(*v1.Node))) {
+		(op.Verb == store.Delete || op.Object.(*v1.Node).Spec.Role == v1.RoleWorker) {
 		if err := g.CheckRemove(ctx, op.Key.Name); err != nil && !errors.Is(err, store.ErrNotFound) {
 			return fmt.Errorf("%s: %w: %w", op.Key, store.ErrForbidden, err)
 		}
@@ -67,10 +70,6 @@ func (g Guard) check(ctx context.Context, op store.Op) error {
 		return CheckReleases(ctx, g.Store, g.Node, op.Object)
 	}
 	return nil
-}
-
-func hasNoVote(n *v1.Node) bool {
-	return n.Spec.Role == v1.RoleWorker || n.Spec.ManagerMode == v1.ManagerStandby
 }
 
 // CheckReleases denies an object with fields that another manager than node does not know.

@@ -12,3 +12,28 @@ func (m Membership) TakeOver(ctx context.Context, node string) (*rpc.TakeOverRes
 	plan, err := rpc.NewTakeoverClient(m.conn.transport).TakeOver(ctx, &rpc.TakeOverRequest{Node: node})
 	return plan, m.conn.explain(ctx, err)
 }
+
+// HasLeaderElsewhere reports whether a client that knows several managers finds one with a majority. The others may
+// not reach that one.
+func (m Membership) HasLeaderElsewhere(ctx context.Context) bool {
+	several, ok := m.conn.transport.(*failover)
+	if !ok {
+		return false
+	}
+	conns := several.members
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan error, len(conns))
+	for _, c := range conns {
+		go func() {
+			_, err := c.Membership.Managers(ctx, true)
+			answers <- err
+		}()
+	}
+	for range conns {
+		if <-answers == nil {
+			return true
+		}
+	}
+	return false
+}

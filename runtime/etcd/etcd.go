@@ -122,6 +122,8 @@ type instance struct {
 	store  *etcdstore.Store
 	ended  context.Context // its cause is why the member has ended
 	stop   context.CancelCauseFunc
+
+	startIndex uint64 // what was committed at the start, if this member was the only voter
 }
 
 // Start runs the member in DataDir, or makes one with a cluster of its own. A single member accepts commits when Start returns. One of
@@ -200,6 +202,7 @@ func (srv *Server) run(ctx context.Context, settings config.ServerConfig) error 
 	case !alone && !srv.config.Peer.enabled():
 		return errors.New("this manager is one of several and needs an address; run it with --listen and --advertise")
 	}
+	srv.startIndex = start.committedIndex
 	srv.openStore(etcdstore.Options{CheckCommit: srv.dir.checkCommit, AwaitLeader: srv.watch.awaitLeader, OnCommit: srv.config.OnCommit})
 	srv.disk.revision.Store(srv.server.KV().Rev())
 	srv.background.Go(func() { srv.watchDisk(srv.peers) })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -17,9 +18,9 @@ import (
 // defaultDivergedAfter is how long a learner may accept nothing from a new leader.
 const defaultDivergedAfter = time.Minute
 
-// errDiverged ends a learner that has entries which the only voter has lost. To raft that is impossible, so the
+// ErrDiverged ends a learner that has entries which the only voter has lost. To raft that is impossible, so the
 // learner would never follow again.
-var errDiverged = fmt.Errorf("%w: the leader has lost changes that this manager has", ErrRecovered)
+var ErrDiverged = fmt.Errorf("%w: the leader has lost changes that this manager has", ErrRecovered)
 
 // hasOtherVoters reports whether a member depends on others. Learners make no difference to it.
 func hasOtherVoters(s *etcdserver.EtcdServer) bool {
@@ -43,11 +44,14 @@ func (srv *Server) superviseLearner() {
 			}
 		}
 		srv.forgetSilentLeader()
-		if now := srv.server.AppliedIndex(); now != applied || !srv.lacksTerm() {
+		if now := srv.server.AppliedIndex(); now != applied || !srv.mayLackTerm() {
 			applied, progressed = now, time.Now()
 		}
 		if time.Since(progressed) > cmp.Or(srv.config.divergedAfter, defaultDivergedAfter) {
-			srv.stop(errDiverged)
+			if srv.isAheadOfLeader() {
+				srv.stop(ErrDiverged)
+			}
+			progressed = time.Now()
 		}
 	}
 }
@@ -62,13 +66,35 @@ func (srv *Server) forgetSilentLeader() {
 	_ = srv.server.Process(srv.ended, &raftpb.Message{Type: raftpb.MsgForgetLeader.Enum(), From: &id, To: &id})
 }
 
-// lacksTerm reports whether this member has entries, but none from the present leader.
-func (srv *Server) lacksTerm() bool {
+// startHeader has the term of the only voter, and the index with which it has started.
+const startHeader = "Warren-Start"
+
+// isAheadOfLeader asks whether the leader has started with fewer entries than this member has from earlier terms.
+// A member that merely waits for a snapshot has not.
+func (srv *Server) isAheadOfLeader() bool {
+	leader := srv.server.Cluster().Member(srv.server.Leader())
+	if leader == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(srv.ended, locateTimeout)
+	defer cancel()
+	resp, err := srv.peers.call(ctx, http.MethodGet, srv.peers.urlOf(leader)+"/raft/probing")
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	var term, index uint64
+	_, err = fmt.Sscan(resp.Header.Get(startHeader), &term, &index)
+	return err == nil && srv.server.Term() < term && srv.server.AppliedIndex() > index
+}
+
+// mayLackTerm reports whether this member has entries, but is not known to have any from the present leader.
+func (srv *Server) mayLackTerm() bool {
 	if srv.server.Leader() == 0 || srv.server.AppliedIndex() == 0 || srv.disk.checkStalled() != nil {
 		return false
 	}
 	status, ok := srv.raftStatus()
-	return ok && status.ID == uint64(srv.server.MemberID()) && status.GetTerm() > srv.server.Term()
+	return !ok || status.ID != uint64(srv.server.MemberID()) || status.GetTerm() > srv.server.Term()
 }
 
 // CheckSuperseded asks the other members whether one has continued without this one, and fails with ErrRecovered if

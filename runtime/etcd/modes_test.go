@@ -80,6 +80,9 @@ func TestStandbyFollowsWithoutAVote(t *testing.T) {
 	c.put(first, "alone")
 	c.start(standby)
 	c.has(standby, "alone")
+	if standby.isAheadOfLeader() {
+		t.Error("a standby that follows takes itself for diverged")
+	}
 	eventually(t, "the standby denies a takeover", func() bool {
 		answered, err := first.Members.CheckSuperseded(t.Context())
 		return answered && err == nil

@@ -177,6 +177,9 @@ func (h *peerHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, cause.Error(), http.StatusServiceUnavailable)
 		return
 	}
+	if h.startIndex != 0 {
+		w.Header().Set(startHeader, fmt.Sprint(h.server.Term(), h.startIndex))
+	}
 	h.inner.ServeHTTP(w, r)
 }
 

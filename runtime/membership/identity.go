@@ -38,6 +38,10 @@ type Identity struct {
 	Standbys []string `json:"standbys,omitempty"`
 	// TakingOver is set while the store of a takeover is complete, but not in its place yet.
 	TakingOver bool `json:"takingOver,omitempty"`
+	// Primary is set while this manager has a volume with a standby.
+	Primary bool `json:"primary,omitempty"`
+	// Superseded is set while such a manager has stepped down, and has yet to stop its tasks.
+	Superseded bool `json:"superseded,omitempty"`
 	// Sought are the addresses at which the operator said that managers are, until one is found there.
 	Sought []string `json:"sought,omitempty"`
 	// Listen and Advertise are the flags that the node was given, for a start without them.

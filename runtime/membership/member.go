@@ -37,6 +37,8 @@ type Member struct {
 	Refuse func(context.Context, error) error
 	// StopTasks stops all tasks of this machine.
 	StopTasks func(context.Context)
+	// StopLeftTasks does the same before the host is open, and reports whether there were any.
+	StopLeftTasks func(context.Context) (bool, error)
 	// Etcd is nil until Open has started it.
 	Etcd atomic.Pointer[etcd.Server]
 
@@ -57,8 +59,12 @@ func (m *Member) Open(ctx context.Context) (store.Store, error) {
 	if err := m.finishTakeover(); err != nil {
 		return nil, err
 	}
+	if err := m.stopSupersededTasks(ctx); err != nil {
+		return nil, err
+	}
 	c := m.Config
 	m.modes.self = m.Name
+	m.modes.listed, m.modes.onList = context.WithCancel(context.Background())
 	c.Modes = &m.modes
 	c.DataDir, c.Name, c.Kinds, c.Log, c.Skippable = m.etcdDir(), m.Name, v1.Kinds, m.Log.WithName("etcd"), []string{v1.EventKind.Name}
 	if m.Identity().Listen != "" { // the flags may be others now
@@ -118,10 +124,15 @@ func (m *Member) start(ctx context.Context, c etcd.Config) (*etcd.Server, error)
 	}
 	if err != nil && len(id.Managers) == 0 {
 		return nil, fmt.Errorf("this manager has no valid store, and waits for its standby to lead: %w\n"+
-			"try: warrenctl cluster takeover, at the standby; or warren stop and warren recover", err)
+			"try: switch this machine off, then warrenctl cluster takeover; or warren stop and warren recover", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("join the managers %s: %w", strings.Join(id.Managers, ", "), err)
+	}
+	if len(id.Managers) <= 1 && etcd.Exists(c.DataDir) { // no majority vouches that the other store has everything
+		if _, err := m.setStoreAside(); err != nil {
+			return nil, err
+		}
 	}
 	if err := discard(c.DataDir); err != nil {
 		return nil, err
@@ -249,7 +260,7 @@ func (m *Member) SaveManagers() {
 		return
 	}
 	members := m.KnownMembers()
-	if len(members) == 0 || !m.modes.listed.Load() {
+	if len(members) == 0 || m.modes.listed.Err() == nil {
 		return
 	}
 	var others, standbys []string

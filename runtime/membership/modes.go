@@ -3,7 +3,6 @@ package membership
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -14,20 +13,20 @@ import (
 // modes knows which managers are witnesses and standbys, also without a majority. It implements etcd.Modes.
 type modes struct {
 	self   string
-	listed atomic.Bool
-	nodes  sync.Map // managerState by the name of the node
+	listed context.Context // ends with the first list
+	onList context.CancelFunc
+	nodes  sync.Map // memberState by the name of the node
 }
 
-type managerState struct {
-	mode            v1.ManagerMode
+type memberState struct {
+	mode            v1.MemberMode
 	healthy, locked bool
 }
 
 // FollowModes keeps track of the modes of the managers until ctx ends.
 func (m *Member) FollowModes(ctx context.Context) {
 	if m.HasPeers() {
-		listed := func() { m.modes.listed.Store(true) }
-		listwatch.Follow(ctx, m.Etcd.Load().Local(), v1.NodeKind.Name, retryInterval, m.modes.set, listed)
+		listwatch.Follow(ctx, m.Etcd.Load().Local(), v1.NodeKind.Name, retryInterval, m.modes.set, m.modes.onList)
 	}
 }
 
@@ -40,12 +39,12 @@ func (m *modes) set(name string, o meta.Object) {
 	stays := n.Spec.Role != v1.RoleWorker && !n.Status.Stopped
 	canWrite := n.Status.DiskFull == "" && !v1.DiskFaultOf(n).PreventsTasks()
 	healthy := n.Status.State == v1.NodeReady && stays && canWrite
-	m.nodes.Store(name, managerState{mode: n.Spec.ManagerMode, healthy: healthy, locked: n.Status.Locked})
+	m.nodes.Store(name, memberState{mode: n.Spec.ManagerMode, healthy: healthy, locked: n.Status.Locked})
 }
 
-func (m *modes) of(name string) managerState {
+func (m *modes) of(name string) memberState {
 	value, _ := m.nodes.Load(name)
-	state, _ := value.(managerState)
+	state, _ := value.(memberState)
 	return state
 }
 

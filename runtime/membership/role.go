@@ -52,6 +52,11 @@ func (m *Member) becomeWorker() error {
 func (m *Member) Ended(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, etcd.ErrRecovered):
+		if !errors.Is(err, etcd.ErrDiverged) {
+			if err := m.Update(func(id *Identity) { id.Superseded = id.Primary }); err != nil {
+				m.Log.Error(err, "cannot record that the tasks here have to stop; they run until the new store arrives")
+			}
+		}
 		return m.joinRecovered()
 	case errors.Is(err, etcd.ErrRemoved):
 		return m.removed(ctx, err)
@@ -65,18 +70,29 @@ func (m *Member) Ended(ctx context.Context, err error) error {
 // joinRecovered lets a manager whose cluster was recovered elsewhere join that: without a store it asks the managers that it knows to add it. Its
 // own store may have what somebody misses now, so it is kept.
 func (m *Member) joinRecovered() error {
-	kept := fmt.Sprintf("%s.before-%d", m.etcdDir(), newEpoch(m.Identity().Epoch, time.Time{}, time.Now()))
-	if err := os.Rename(m.etcdDir(), kept); err != nil {
+	kept, err := m.setStoreAside()
+	if err != nil {
 		return err
 	}
 	m.Log.Info("the cluster was recovered without this manager, which joins it again; its own store is kept, remove it when all is well", "kept", kept)
 	return ErrRestart
 }
 
+func (m *Member) setStoreAside() (kept string, err error) {
+	epoch := newEpoch(m.Identity().Epoch, time.Time{}, time.Now())
+	for ; ; epoch++ { // a slow clock gives the same epoch each time
+		kept = fmt.Sprintf("%s.before-%d", m.etcdDir(), epoch)
+		if _, err := os.Lstat(kept); err != nil {
+			return kept, os.Rename(m.etcdDir(), kept)
+		}
+	}
+}
+
 // removed makes a manager that the others have removed a worker of theirs. If they have removed its node, too, they refuse it, and it stops its
 // tasks.
 func (m *Member) removed(ctx context.Context, err error) error {
-	managers := m.Identity().Managers
+	id := m.Identity()
+	managers := slices.Concat(id.Managers, id.Standbys) // a standby may have got its vote a moment ago
 	if len(managers) == 0 {
 		return fmt.Errorf("%w, and it knows of no other manager; run warren reset", err)
 	}

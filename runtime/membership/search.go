@@ -123,8 +123,13 @@ func (s *Service) missingManagers() []string {
 func (s *Service) compareStores(ctx context.Context, address string) error {
 	// The others know another key of a recovered manager, but the administrator's key is the same.
 	config, err := pki.ClientConfig(s.KeysDir())
-	if err != nil {
-		return err
+	isAdmin := err == nil
+	if !isAdmin { // managers that start locked have only their own key, so each has to give way by itself
+		own, err := pki.OpenNode(s.KeysDir())
+		if err != nil {
+			return err
+		}
+		config = own.TLS()
 	}
 	config.ServerName = v1.ManagerName // whatever its address is now
 	other, err := client.Dial(address, client.Options{TLS: config})
@@ -141,6 +146,8 @@ func (s *Service) compareStores(ctx context.Context, address string) error {
 	switch own := storeID(s.Etcd.Load()); {
 	case own.Older(theirs):
 		return s.moveTo(address)
+	case theirs.Older(own) && !isAdmin:
+		return fmt.Errorf("the manager at %s has an older store, and has not given way yet", address)
 	case theirs.Older(own):
 		s.Log.Info("a manager has an older store than this one; telling it to rejoin this one", "address", address)
 		if err := other.Membership.Yield(ctx, s.Advertise, own); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
@@ -51,6 +52,9 @@ func (s *Service) TakeOver(ctx context.Context, confirmed string) (*rpc.TakeOver
 	if err := plan.build(all); err != nil {
 		return nil, err
 	}
+	if s.Secrets.Locked() {
+		plan.note("warning: %s is locked; tasks that need secrets wait for warrenctl cluster unlock", s.Name)
+	}
 	if confirmed != "" {
 		if err := s.commitTakeover(context.WithoutCancel(ctx), m, &plan); err != nil {
 			return nil, err
@@ -83,7 +87,7 @@ func (s *Service) lostManagers(ctx context.Context, m *etcd.Server) (lost []stri
 		}
 	}
 	works := readErr == nil || 2*reachable > voters
-	if !works && voters > 2 { // another manager may reach more than this one
+	if !works && len(members) > 2 { // another manager may reach more than this one
 		works = Recovery{DataDir: s.DataDir}.checkOthersLost(ctx) != nil
 	}
 	if works {
@@ -143,7 +147,17 @@ func (m *Member) YieldToTakeover(ctx context.Context, booted bool) error {
 	s, others := m.Etcd.Load(), m.OtherMembers()
 	voters := slices.DeleteFunc(m.KnownMembers(), func(x etcd.Member) bool { return x.Learner })
 	votes := slices.ContainsFunc(voters, func(x etcd.Member) bool { return x.Name == m.Name })
-	if len(others) == 0 || !votes || len(voters) > 2 {
+	if len(others) == 0 || !votes {
+		return nil
+	}
+	select {
+	case <-m.modes.listed.Done():
+	case <-s.Done():
+	case <-ctx.Done():
+	case <-time.After(partnerTimeout):
+	}
+	isWitness := func(x etcd.Member) bool { return m.modes.of(x.Name).mode == v1.ManagerWitness }
+	if len(slices.DeleteFunc(voters, isWitness)) > 2 {
 		return nil
 	}
 	for began := time.Now(); ctx.Err() == nil; delay.Sleep(ctx, retryInterval/4) {

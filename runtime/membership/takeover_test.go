@@ -15,7 +15,7 @@ import (
 )
 
 // managersIn returns managers named a, b and so on.
-func managersIn(modes ...v1.ManagerMode) (all []meta.Object) {
+func managersIn(modes ...v1.MemberMode) (all []meta.Object) {
 	for i, mode := range modes {
 		n := meta.New[v1.Node](string(rune('a' + i)))
 		n.Status.Role, n.Spec.ManagerMode = v1.RoleManager, mode
@@ -34,14 +34,14 @@ func copiedVolume(name, node, standby string) *v1.Volume {
 
 func TestModesAfterTakeover(t *testing.T) {
 	const standby, witness = v1.ManagerStandby, v1.ManagerWitness
-	for _, c := range [][2][]v1.ManagerMode{
+	for _, c := range [][2][]v1.MemberMode{
 		{{standby, ""}, {"", standby}},
 		{{"", ""}, {"", standby}},
 		{{standby, "", standby}, {"", standby, standby}},
 		{{"", witness}, {"", witness}},
 		{{"", "", witness}, {"", "", witness}},
 	} {
-		var got []v1.ManagerMode
+		var got []v1.MemberMode
 		for _, o := range withOnlyVoter(managersIn(c[0]...), "a") {
 			got = append(got, o.(*v1.Node).Spec.ManagerMode)
 		}

@@ -87,6 +87,10 @@ func (p *takeoverPlan) planVolume(v *v1.Volume) {
 		p.note("warning: volume %s has no copy; its tasks wait until %s returns or you restore it", name, v.Status.Node)
 		return
 	}
+	if v.Status.Step.Turn != 0 {
+		p.note("warning: volume %s %s; to promote it, remove node %s first", name, v1.StepReason(v), v.Status.Node)
+		return
+	}
 	p.note("volume %s continues on %s, and may lose what was written after %s", name, standby.Node, p.at(copied))
 	op := meta.New[v1.VolumeOperation](fmt.Sprintf("takeover-%d-%d", p.epoch, len(p.operations)+1))
 	op.Spec = v1.VolumeOperationSpec{Type: v1.OperationPromote, Volume: name, Node: standby.Node}
@@ -121,7 +125,7 @@ func (p *takeoverPlan) at(t time.Time) string {
 // becomes the standby: as a second voter, its next failure would stop the cluster again.
 func withOnlyVoter(all []meta.Object, self string) []meta.Object {
 	all = slices.Clone(all)
-	setMode := func(i int, mode v1.ManagerMode) {
+	setMode := func(i int, mode v1.MemberMode) {
 		n := meta.CloneOf(all[i].(*v1.Node))
 		n.Spec.Role, n.Spec.ManagerMode = v1.RoleManager, mode
 		n.Metadata.Generation++

@@ -88,6 +88,7 @@ func (n *node) managerParts() []part {
 		{name: "listen", start: n.api.listen},
 		{name: "audit log", start: m.openAudit, stop: func(context.Context) error { return m.audit.Close() }},
 		{name: "manager modes", run: loop(n.member.FollowModes)},
+		{name: "primary volumes", run: loop(n.member.FollowVolumes)},
 		{name: "member address", run: loop(n.member.AnnounceAddress)},
 		{name: "missing managers", run: loop(n.service.SearchManagers)},
 		{name: "moved managers", run: loop(m.locateMembers)},

@@ -62,7 +62,7 @@ func (n *node) openMembership() {
 		Env: membership.Env{Self: &n.id, Log: n.Log, Go: n.Go, Restart: func(err error) { n.restart(err) }, SetHealth: n.health.set, API: n.apiStore},
 		Config: etcd.Config{OnCommit: n.metrics.Committed, ReleaseReserve: n.disk.MakeRoom, AllowOnLowSpace: createsNothing,
 			CloseTimeout: 2 * time.Second}, // it costs nothing, since no process opens the store twice
-		MoreManagers: n.Managers, Refuse: n.refuse, StopTasks: n.stopTasks,
+		MoreManagers: n.Managers, Refuse: n.refuse, StopTasks: n.stopTasks, StopLeftTasks: n.stopSupersededTasks,
 	}
 	n.secrets = membership.NewSecrets(n.member)
 	n.service = membership.NewService(n.member, n.secrets)
@@ -92,7 +92,20 @@ func (n *node) stopTasksHere(ctx context.Context) (bool, error) {
 	}
 	defer lock.Close()
 	n.Log.Info("another machine claims to be this manager and runs its tasks; stopping them here")
-	return true, withTasks(ctx, n.DataDir, n.RunDir, n.Containerd, func(h *containerd.Host, _ *network.Network) error {
+	return true, n.stopTasksOffline(ctx)
+}
+
+// stopSupersededTasks is like stopTasksHere, for a node that has locked its data directory.
+func (n *node) stopSupersededTasks(ctx context.Context) (bool, error) {
+	if left, _ := os.ReadDir(filepath.Join(n.RunDir, "tasks")); len(left) == 0 {
+		return false, nil
+	}
+	n.Log.Info("the standbys of this node's volumes may have taken over; stopping its tasks")
+	return true, n.stopTasksOffline(ctx)
+}
+
+func (n *node) stopTasksOffline(ctx context.Context) error {
+	return withTasks(ctx, n.DataDir, n.RunDir, n.Containerd, func(h *containerd.Host, _ *network.Network) error {
 		return errors.Join(h.StopAll(ctx), h.Close())
 	})
 }

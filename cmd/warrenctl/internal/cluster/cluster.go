@@ -70,8 +70,8 @@ func clusterStatus(p *ctl.Program, c *cli.Context) error {
 }
 
 // managerModes returns the modes by node, or none while the store is not open.
-func managerModes(ctx context.Context, s *client.Store) map[string]v1.ManagerMode {
-	modes := map[string]v1.ManagerMode{}
+func managerModes(ctx context.Context, s *client.Store) map[string]v1.MemberMode {
+	modes := map[string]v1.MemberMode{}
 	nodes, _, _ := s.Only(v1.NodeKind.Name).List(ctx)
 	for _, o := range nodes {
 		modes[o.Meta().Name] = o.(*v1.Node).Spec.ManagerMode
@@ -79,7 +79,7 @@ func managerModes(ctx context.Context, s *client.Store) map[string]v1.ManagerMod
 	return modes
 }
 
-func managerRole(m client.MemberStatus, mode v1.ManagerMode) string {
+func managerRole(m client.MemberStatus, mode v1.MemberMode) string {
 	switch {
 	case mode == v1.ManagerWitness && m.Voter:
 		return "witness" + ctl.When(m.Leader, ",leader")

@@ -30,6 +30,9 @@ func takeoverCommand(p *ctl.Program) *cli.Command {
 	}
 }
 
+// leaderTimeout is how long a manager may take to show that it still works.
+const leaderTimeout = 3 * time.Second
+
 func takeOver(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	plan, err := s.Membership.TakeOver(c.Context, "")
 	if err != nil {
@@ -41,6 +44,12 @@ func takeOver(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	}
 	if !c.Bool("yes") && !p.Confirm(c.Context) {
 		return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "warrenctl cluster takeover --yes")
+	}
+	asking, stop := context.WithTimeout(c.Context, leaderTimeout)
+	defer stop()
+	if s.Membership.HasLeaderElsewhere(asking) {
+		return ctl.WithHint(fmt.Errorf("the cluster has a working leader that %s cannot reach; nothing was changed",
+			plan.GetNode()), "repair the network between the managers, or switch the leader off")
 	}
 	if plan, err = s.Membership.TakeOver(c.Context, plan.GetNode()); err != nil {
 		return err

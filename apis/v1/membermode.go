@@ -8,14 +8,14 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// ManagerMode is the part that a manager plays. The zero value is like ManagerFull.
-type ManagerMode string
+// MemberMode is the part that a manager plays. The zero value is like ManagerFull.
+type MemberMode string
 
-// The values of ManagerMode.
+// The values of MemberMode.
 const (
-	ManagerFull    ManagerMode = "Full"
-	ManagerWitness ManagerMode = "Witness" // votes, but runs no tasks, and leads only while no other manager can
-	ManagerStandby ManagerMode = "Standby" // has the cluster's state, but no vote until it takes over
+	ManagerFull    MemberMode = "Full"
+	ManagerWitness MemberMode = "Witness" // votes, but runs no tasks, and leads only while no other manager can
+	ManagerStandby MemberMode = "Standby" // has the cluster's state, but no vote until it takes over
 )
 
 // notWitness is the constraint that every placement implies.
@@ -25,8 +25,8 @@ const notWitness = "role != witness"
 func IsWitness(n *Node) bool { return n.Spec.ManagerMode == ManagerWitness }
 
 // ParseRole splits a role as users write it, which may be witness or standby.
-func ParseRole(name string) (Role, ManagerMode) {
-	for _, mode := range []ManagerMode{ManagerWitness, ManagerStandby} {
+func ParseRole(name string) (Role, MemberMode) {
+	for _, mode := range []MemberMode{ManagerWitness, ManagerStandby} {
 		if name == RoleName(RoleManager, mode) {
 			return RoleManager, mode
 		}
@@ -35,14 +35,14 @@ func ParseRole(name string) (Role, ManagerMode) {
 }
 
 // RoleName is the inverse of ParseRole.
-func RoleName(role Role, mode ManagerMode) string {
+func RoleName(role Role, mode MemberMode) string {
 	if role != RoleManager || cmp.Or(mode, ManagerFull) == ManagerFull {
 		return string(role)
 	}
 	return strings.ToLower(string(mode))
 }
 
-func (m ManagerMode) validate(p *meta.Problems, at string) {
+func (m MemberMode) validate(p *meta.Problems, at string) {
 	modes := []string{string(ManagerFull), string(ManagerWitness), string(ManagerStandby)}
 	if m != "" && !slices.Contains(modes, string(m)) {
 		p.Add(at, "%s", notAllowed(string(m), modes))
