@@ -50,7 +50,8 @@ type Plan struct {
 	options Options
 	machine Machine
 	all     Catalog
-	site    []Backup
+	site    Site
+	usable  []Backup // of the site and its earlier epochs
 	objects []meta.Object
 }
 
@@ -67,7 +68,8 @@ func NewPlan(all Catalog, o Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{Warnings: c.Warnings(), options: o, all: all, site: c.Backups}
+	site := c.Backups[0].Site
+	p := &Plan{Warnings: c.Warnings(), options: o, all: all, site: site, usable: all.upTo(site)}
 	state, ok := p.newestIntact(states.Backups)
 	if !ok {
 		return nil, fmt.Errorf("all backups of the state are damaged: %s; a new cluster can still get the volumes: "+
@@ -120,8 +122,20 @@ func (p *Plan) Complete(objects []meta.Object, revision int64, m Machine) error 
 		}
 	}
 	p.addLaterVolumes(revision)
+	p.markEarlierEpochs()
 	p.checkPlacement()
 	return p.checkOptions()
+}
+
+// markEarlierEpochs tells the user of parts from another epoch, since that may have been a rehearsal.
+func (p *Plan) markEarlierEpochs() {
+	for i, part := range p.Parts {
+		if b := part.Backup; b.ID != "" && b.Site != p.site {
+			p.Parts[i].Remark += when(part.Remark != "", "; ") + "from site " + string(b.Site)
+			p.warn("the backup of %s is from %s, before a takeover or recovery; if that site was a rehearsal: --skip %[1]s",
+				part.Of, b.Site)
+		}
+	}
 }
 
 // checkOptions refuses names that mean nothing: a typing error would take a volume from a node that is alive.
@@ -163,7 +177,7 @@ func (p *Plan) addImages() {
 		return
 	}
 	part, lacking := Part{Of: Images, Remark: missing}, wanted
-	for _, b := range filter(filter(p.site, Choice{Of: Images}.matches), isIntact) {
+	for _, b := range filter(filter(p.usable, Choice{Of: Images}.matches), isIntact) {
 		has := map[string]string{}
 		for _, image := range sitebackup.MetaOf(b.stored).Images {
 			has[image.Name] = image.Digest
@@ -186,15 +200,17 @@ func (p *Plan) addImages() {
 
 func (p *Plan) backupsOf(of Subject, uid int64) []Backup {
 	choice := Choice{Of: of, At: p.options.At}
-	return filter(p.site, func(b Backup) bool { return b.UID == uid && choice.matches(b) })
+	return filter(p.usable, func(b Backup) bool { return b.UID == uid && choice.matches(b) })
 }
 
 func (p *Plan) addVolume(v *v1.Volume) {
 	name, self := v.Metadata.Name, p.machine.Node
 	part := Part{Of: OfVolume(name), volume: v, home: v.Status.Node}
 	b, found := p.newestIntact(p.backupsOf(part.Of, v.Metadata.UID))
-	if found && (part.home == "" || b.stored.Turn > v.Status.Move.Turn) { // it came there after the state was backed up
+	newerThanState := b.Site == p.site && b.stored.Turn > v.Status.Move.Turn // other epochs count their own turns
+	if found && (part.home == "" || newerThanState) {
 		part.home = b.Node
+		followBackup(v, b)
 	}
 	ofGlobalService := v.Spec.SlotOf != "" && name == v1.SlotVolumeName(v.Spec.SlotOf, 0, part.home)
 	switch {
@@ -220,21 +236,38 @@ func (p *Plan) addVolume(v *v1.Volume) {
 		part.Remark = when(part.home != self, "was on node "+part.home)
 	}
 	if found && part.Backup.ID == "" {
-		p.expectData(v, part.home)
+		v.Status.Made = true // or it would start empty, if it got its data after the state was backed up
 	}
 	p.Parts = append(p.Parts, part)
 }
 
-// expectData keeps a volume from starting empty if it got its data after the state was backed up.
-func (p *Plan) expectData(v *v1.Volume, node string) {
-	v.Status.Made = true
-	v.Status.Node = cmp.Or(v.Status.Node, node)
+// followBackup puts a volume on the node where it has come after the state was backed up.
+func followBackup(v *v1.Volume, b Backup) {
+	turn := max(b.stored.Turn, v.Status.Move.Turn)
+	if from := v.Status.Node; from != "" && from != b.Node { // it may have been a failover
+		v.Status = failedOver(v, from, b.Node, turn)
+		return
+	}
+	v.Status.Node = b.Node
+	v.Status.Move = v1.VolumeMove{Turn: turn}
+}
+
+// failedOver returns the status of a volume that is on a node since a turn, and asks nothing of other nodes.
+func failedOver(v *v1.Volume, from, to string, turn int64) v1.VolumeStatus {
+	return v1.VolumeStatus{
+		Node: to, Made: true, Move: v1.VolumeMove{Turn: turn},
+		Standby: v1.VolumeStandbyStatus{
+			Turn: max(turn, v.Status.Standby.Turn+1), Left: when(v.Spec.Node != to, v.Spec.Node),
+			// Without a time, nobody reports that a standby has taken over.
+			Failover: v1.VolumeFailover{Turn: turn, From: when(from != to, from)},
+		},
+	}
 }
 
 // addLaterVolumes adds the volumes that were created after the state was backed up. Their manifests come again, from
 // git or a directory, and would start them empty. A UID is the revision at which the object was created.
 func (p *Plan) addLaterVolumes(revision int64) {
-	later := filter(p.site, func(b Backup) bool { return b.UID > revision })
+	later := filter(p.all.ofSite(p.site), func(b Backup) bool { return b.UID > revision })
 	for _, first := range firstOfEach(later, func(b Backup) string { return b.About().VolumeID() }) {
 		b, found := p.newestIntact(p.backupsOf(first.Of, first.UID))
 		id := b.About().VolumeID()
@@ -305,14 +338,7 @@ func (p *Plan) Apply(turn int64) []meta.Object {
 	for _, part := range filter(p.Parts, Part.restoresVolume) {
 		v := part.volume
 		restored[v.Metadata.Name] = true
-		v.Status = v1.VolumeStatus{
-			Node: self, Made: true, Move: v1.VolumeMove{Turn: turn},
-			Standby: v1.VolumeStandbyStatus{
-				Turn: turn, Left: when(v.Spec.Node != self, v.Spec.Node),
-				// Without a time, nobody reports that a standby has taken over.
-				Failover: v1.VolumeFailover{Turn: turn, From: when(part.home != self, part.home)},
-			},
-		}
+		v.Status = failedOver(v, part.home, self, turn)
 	}
 	return filter(p.objects, func(o meta.Object) bool {
 		op, isOperation := o.(*v1.VolumeOperation)

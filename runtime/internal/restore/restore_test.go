@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -91,7 +92,7 @@ type shop struct {
 func (s *shop) plan(t *testing.T) (string, []meta.Object) {
 	n1, n2, reset := meta.New[v1.Node]("n1"), meta.New[v1.Node]("n2"), meta.New[v1.VolumeOperation]("reset")
 	n1.Status.Address, n2.Status.Endpoints, reset.Spec.Volume = "n1", []string{"n2"}, "db"
-	p, err := NewPlan(Catalog{Backups: append(s.backups, made("state", "A@0", State, 0, 1))}, s.Options)
+	p, err := NewPlan(Catalog{Backups: append(s.backups, made("state", Site(cmp.Or(s.Site, "A@0")), State, 0, 1))}, s.Options)
 	if err == nil {
 		err = p.Complete(append(s.more, n1, n2, s.db, reset), 20, Machine{"n1", func(string) bool { return s.here }})
 	}
@@ -119,6 +120,8 @@ func TestPlan(t *testing.T) {
 		b.stored.Meta, _ = json.Marshal(sitebackup.Meta{Images: []v1.ImageCopySpec{{Name: "web", Digest: digest}}})
 		return b
 	}
+	manager := meta.New[v1.Node]("n5")
+	manager.Status.Role, manager.Status.Address = v1.RoleManager, "n5"
 	bound := meta.New[v1.Service]("printer")
 	bound.Spec.Placement.Constraints = []string{"node.name == n2"}
 	for name, c := range map[string]struct {
@@ -142,6 +145,21 @@ func TestPlan(t *testing.T) {
 		"created later":   {func(s *shop) { s.backups[0] = made("x", "A@0", "volume/new", 21, 3) }, "kept data new-21", "n1"},
 		"constraint":      {func(s *shop) { s.more = []meta.Object{bound} }, "service printer cannot run", "n1"},
 		"no image":        {func(s *shop) { s.more = []meta.Object{image} }, "image web is not restored", "n1"},
+		"earlier epoch":   {func(s *shop) { s.Site = "A@10" }, "was on node n2; from site A@0", "n1"},
+		"latest epoch":    {func(s *shop) { s.Site, s.backups[1].Site = "A@10", "A@9" }, "from site A@9", "n1"},
+		"own epoch":       {func(s *shop) { s.Site, s.backups[1].Site = "A@10", "A@10" }, "T02:00", "n1"},
+		"later epoch":     {func(s *shop) { s.Site, s.backups[0].Site = "A@9", "A@10" }, "T02:00", "n1"},
+		"another cluster": {func(s *shop) { s.Site = "B@10" }, "MISSING", "n2"},
+		"turn of another epoch": {func(s *shop) {
+			s.Site, s.here, s.db.Status.Node, s.backups[0].stored.Turn = "A@10", true, "n1", 4
+		}, "keeps the data", "n1"},
+		"images of an earlier epoch": {func(s *shop) {
+			s.Site, s.more, s.backups = "A@10", []meta.Object{image}, append(s.backups, images("1", 4))
+		}, "1 of 1; from site A@0", "n1"},
+		"another manager lives": {func(s *shop) { s.more, s.alive = []meta.Object{manager}, "n5" }, "needs no recovery", "n2"},
+		"kept manager": {func(s *shop) {
+			s.more, s.alive, s.KeepNodes = []meta.Object{manager}, "n5", []string{"n5"}
+		}, "give up its state", "n1"},
 		"tag has moved": {func(s *shop) {
 			s.more, s.backups = []meta.Object{image}, append(s.backups, images("2", 5), images("1", 4))
 		}, "images\t2026-11-01T04:00", "n1"},
@@ -171,6 +189,42 @@ func TestRecoveredVolumeAsksNothingOfSurvivors(t *testing.T) {
 	}
 	if left := objectsOf[*v1.VolumeOperation](objects); len(left) > 0 {
 		t.Errorf("operations = %v, want none", left)
+	}
+}
+
+func TestKeptNodeKeepsVolumeThatMovedThere(t *testing.T) {
+	s := newShop()
+	s.KeepNodes, s.here = []string{"n2"}, true
+	s.db.Status.Node, s.db.Status.Standby.Node = "n1", "n2"
+	s.backups[0].stored.Turn = 5
+	s.plan(t)
+	got := s.db.Status
+	if got.Node != "n2" || got.Move.Turn != 5 {
+		t.Errorf("status = %+v, want node n2 in turn 5", got)
+	}
+	if got.Move.To != "" || got.Standby.Node != "" || len(got.Move.Leftovers) > 0 {
+		t.Errorf("status = %+v, want no other copies", got)
+	}
+}
+
+func TestLastCopies(t *testing.T) {
+	const db = "volume/db"
+	doomed := made("doomed", "A@9", db, 7, 1)
+	for name, c := range map[string]struct {
+		other Backup
+		want  int
+	}{
+		"same epoch":      {made("x", "A@9", db, 7, 2), 0},
+		"later epoch":     {made("x", "A@10", db, 7, 2), 0},
+		"earlier epoch":   {made("x", "A@0", db, 7, 2), 1},
+		"damaged":         {broken(made("x", "A@10", db, 7, 2)), 1},
+		"another volume":  {made("x", "A@10", db, 8, 2), 1},
+		"another cluster": {made("x", "B@10", db, 7, 2), 1},
+	} {
+		all := Catalog{Backups: []Backup{c.other, doomed}}
+		if got := all.LastCopies([]Backup{doomed}); len(got) != c.want {
+			t.Errorf("%s: %d last copies, want %d", name, len(got), c.want)
+		}
 	}
 }
 

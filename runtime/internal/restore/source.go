@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"warren.io/warren/runtime/internal/repository"
@@ -122,7 +123,19 @@ func (s *Source) Verify(ctx context.Context, c Catalog) (Verdict, error) {
 }
 
 // Rehearse reads one backup as a restore does, and writes nothing. Unlike Verify, it fails if the backup was pruned.
-func (s *Source) Rehearse(ctx context.Context, b Backup) error { return s.Walk(ctx, b, discard{}) }
+func (s *Source) Rehearse(ctx context.Context, b Backup) error {
+	if err := s.Walk(ctx, b, discard{}); err != nil {
+		return err
+	}
+	now, err := s.repo.List(ctx, b.stored.Series) // reading may have taken hours
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(now.Backups, func(other repository.Backup) bool { return other.ID == b.ID }) {
+		return fmt.Errorf("backup %s was removed from the target while it was read; choose another one", b.ID)
+	}
+	return nil
+}
 
 type discard struct{}
 

@@ -11,15 +11,27 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	v1 "warren.io/warren/apis/v1"
 )
 
 // CheckSurvivors fails if a machine answers at the address of a node that the plan replaces. A node runs its tasks
 // without managers, so it would be a second writer, with newer data. Silence proves nothing, and gets a warning.
+// The same goes for all managers, which would give up their state for the older one.
 func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Context, address string) bool) error {
 	replaced := p.replaced()
 	var probes sync.WaitGroup
 	var alive sync.Map
 	names := append([]string{p.machine.Node}, replaced...)
+	managers := p.otherManagers()
+	for _, name := range managers {
+		if !slices.Contains(p.options.LostNodes, name) {
+			p.warn("if manager %s has survived, it will give up its state for this older one", name)
+		}
+		if !slices.Contains(names, name) && !slices.Contains(p.options.KeepNodes, name) {
+			names = append(names, name)
+		}
+	}
 	for _, name := range names {
 		n := p.node(name)
 		if n == nil || slices.Contains(p.options.LostNodes, name) {
@@ -41,6 +53,9 @@ func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Cont
 			continue
 		}
 		keep := when(name != p.machine.Node, "--keep-node "+name+" to leave it its volumes, ")
+		if slices.Contains(managers, name) {
+			keep = "warrenctl get nodes on that manager, since a cluster that works needs no recovery; or " + keep
+		}
 		problems = append(problems, fmt.Errorf("a machine answers at %s, so node %s may still run with newer data\n"+
 			"try: %s--lost-node %[2]s if that is another machine, or switch it off", address, name, keep))
 	}
@@ -49,6 +64,15 @@ func (p *Plan) CheckSurvivors(ctx context.Context, answers func(ctx context.Cont
 			"until it reaches this manager", strings.Join(replaced, ", "))
 	}
 	return errors.Join(append(problems, ctx.Err())...)
+}
+
+func (p *Plan) otherManagers() (names []string) {
+	for _, n := range objectsOf[*v1.Node](p.objects) {
+		if n.Status.Role == v1.RoleManager && n.Metadata.Name != p.machine.Node {
+			names = append(names, n.Metadata.Name)
+		}
+	}
+	return names
 }
 
 const probeTimeout = 2 * time.Second

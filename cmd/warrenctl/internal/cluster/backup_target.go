@@ -63,6 +63,7 @@ type openTarget struct {
 	c *cli.Context
 	*backup.Target
 	choice   backup.Choice
+	all      backup.Catalog
 	selected backup.Catalog
 }
 
@@ -79,7 +80,7 @@ func onTarget(do func(openTarget) error) func(*ctl.Program, *cli.Context) error 
 		defer target.Close()
 		selected, err := volume.SelectBackups(p, all, choice)
 		if err == nil {
-			err = do(openTarget{p, c, target, choice, selected})
+			err = do(openTarget{p, c, target, choice, all, selected})
 		}
 		if err != nil {
 			return fmt.Errorf("backup %s: %w", c.Command.Name, err)
@@ -181,6 +182,9 @@ func (t openTarget) remove() error {
 	}
 	for _, u := range doomed.Unreadable {
 		t.p.Note("unreadable: %s", u.Object)
+	}
+	for _, b := range t.all.LastCopies(doomed.Backups) {
+		t.p.Note("warning: this leaves no backup of %s in %s or a later epoch", b.Of, b.Site)
 	}
 	if !t.c.Bool("yes") {
 		return ctl.WithHint(errors.New("nothing was removed"), "--yes, to remove these backups for good")
