@@ -307,23 +307,6 @@ func (r *Repository) RemoveUnreadable(ctx context.Context, backups ...Unreadable
 	return deleteAll(ctx, r.target, names)
 }
 
-// RemoveSeries removes all backups and unfinished uploads of a series, whatever their passphrase.
-func (r *Repository) RemoveSeries(ctx context.Context, s Series) error {
-	if s.commonPrefix() != s.Prefix() {
-		return errors.New("a series has a cluster, a kind and a name")
-	}
-	f := newFolder(r.target, Key{series: s})
-	c, err := f.list(ctx, rootsFolder)
-	if err != nil {
-		return err
-	}
-	var roots []string
-	for _, o := range c.roots {
-		roots = append(roots, o.Name)
-	}
-	return f.removeRoots(ctx, roots)
-}
-
 func (f *folder) removeRoots(ctx context.Context, roots []string) error {
 	if err := deleteAll(ctx, f.target, roots); err != nil {
 		return err

@@ -179,7 +179,7 @@ func TestKeys(t *testing.T) {
 		t.Errorf("inventory = %+v, want the old packs gone", inv)
 	}
 
-	check(r.RemoveSeries(ctx, old.Series))
+	check(r.Remove(ctx, must(r.List(ctx, old.Series)).Backups...))
 	if got := list(t, m); len(m.Names()) != 2 || got[0].Name != "a/B_c.d" {
 		t.Errorf("objects = %q, want only the other series", m.Names())
 	}
