@@ -270,6 +270,10 @@ func TestFailover(t *testing.T) {
 				s.fatalf("round %d, fault %d for %s: outage = %s, want at most %s", round, which, d, outage, allowed)
 			}
 			s.w.uncordonAll()
+			if round%4 == 0 { // the task of an update is tied to the node of its predecessor
+				s.deploy(fmt.Sprint("db:", round+2))
+				s.run(30 * time.Second)
+			}
 			s.awaitProtection()
 			if !lossy && s.losses != losses {
 				s.fatalf("round %d, fault %d: rows were lost", round, which)

@@ -56,6 +56,7 @@ func (k *Store) follow(v host.Volume, x *volume) host.VolumeState {
 	f := x.follower.Load()
 	if f == nil {
 		x.primary.stopSending(nil)
+		x.primary.upToDate.Store(true)
 		k.mu.Lock()
 		x.copy.stop()
 		k.mu.Unlock()

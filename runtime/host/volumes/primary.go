@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren.io/warren/runtime/durable"
@@ -37,10 +38,12 @@ const (
 
 // primary is the part of the node with the data of a volume that has a standby.
 type primary struct {
-	mu      sync.Mutex
-	rules   *standby.Primary // nil until the terms have been read
-	started bool             // a writer was allowed to start since warren did
-	stop    context.CancelFunc
+	// upToDate is set once this process has asked the standby whether it has taken over, or has been the standby.
+	upToDate atomic.Bool
+
+	mu    sync.Mutex
+	rules *standby.Primary // nil until the terms have been read
+	stop  context.CancelFunc
 
 	sending sync.Mutex // held during a copy, which stop ends
 	sender  blocks.Sender
@@ -133,10 +136,9 @@ func (k *Store) NeedsLease(id string) bool {
 func (k *Store) AdmitWriter(ctx context.Context, v host.Volume) (leased bool, err error) {
 	p := &k.volume(v.ID()).primary
 	var terms standby.Terms
-	var started bool
 	err = k.withPrimary(v.ID(), func(rules *standby.Primary) {
 		_ = rules.Accept(v.Standby) // nobody relies on terms that could not be saved
-		terms, started = rules.Terms, p.started
+		terms = rules.Terms
 	})
 	leased = terms.Leased()
 	if err == nil && leased { // asking for a lease would rule out the failover that a node without the data needs
@@ -144,10 +146,10 @@ func (k *Store) AdmitWriter(ctx context.Context, v host.Volume) (leased bool, er
 			k.Notify()
 		}
 	}
-	if needsVerdict := leased && terms.Excuse == 0; err != nil || needsVerdict || terms.Node == "" || started {
+	if err != nil || terms.Node == "" || p.upToDate.Load() {
 		return leased, err
 	}
-	// The standby may have taken over while this machine was off, and this node may be its own only manager.
+	// The standby may have taken over while this machine was off, and the managers that it reaches may not know.
 	ctx, cancel := context.WithTimeout(ctx, vetoTimeout)
 	defer cancel()
 	for {
@@ -162,9 +164,7 @@ func (k *Store) AdmitWriter(ctx context.Context, v host.Volume) (leased bool, er
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return false, ctx.Err()
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.started = true
+	p.upToDate.Store(true)
 	return leased, nil
 }
 
