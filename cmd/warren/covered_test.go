@@ -13,7 +13,6 @@ var proven = map[string]string{
 	"run --data-dir":                 "e2e/node/testnode_test.go:start",
 	"run --run-dir":                  "e2e/node/testnode_test.go:start",
 	"run --node-name":                "e2e/node/testnode_test.go:start",
-	"run --allow-host-path":          "e2e/node/mounts_test.go:TestHostPath",
 	"run --device":                   "e2e/node/devices_test.go:TestDevices",
 	"run --bundles":                  "e2e/node/bundles_test.go:TestBundles",
 	"run --manifests":                "e2e/node/kiosk_test.go:TestKioskFollows",

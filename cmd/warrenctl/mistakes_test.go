@@ -101,6 +101,7 @@ var right = map[string]struct {
 	"volume reset":           {"db", true},
 	"volume rm":              {"db@now", true},
 	"backup create":          {"-o OUT --passphrase-file FILE", true},
+	"backup run":             {"offsite", true},
 	"backup list":            {"ARCHIVE --passphrase-file FILE", false},
 	"backup extract":         {"ARCHIVE state --to OUT --passphrase-file FILE", false},
 	"backup rm":              {"ARCHIVE --site X --passphrase-file FILE", false},

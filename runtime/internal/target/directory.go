@@ -54,7 +54,7 @@ func (d *directory) with(ctx context.Context, a access, do func(context.Context,
 	case <-silence.C:
 		stuck.Store(d.path, true)
 		go func() {
-			<-result
+			<-result //nolint:errcheck // the caller has been given errStuck
 			stuck.Delete(d.path)
 		}()
 		return errStuck

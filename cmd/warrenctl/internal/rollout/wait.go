@@ -92,6 +92,7 @@ var conditionTypes = map[string][]string{
 	v1.SetKind.Name:          {v1.ConditionApplied, v1.ConditionHealthy},
 	v1.NotificationKind.Name: {v1.ConditionReady},
 	v1.BackupTargetKind.Name: {v1.ConditionReady, v1.ConditionBackupAccepted},
+	v1.BackupSeriesKind.Name: {v1.ConditionBackedUp},
 
 	v1.IngressKind.Name:         {v1.ConditionReady},
 	v1.CertificateKind.Name:     {v1.ConditionReady, v1.ConditionIssuing},
