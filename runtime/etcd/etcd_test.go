@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -132,6 +134,13 @@ func TestTwoMembersOnOneMachine(t *testing.T) {
 
 // No socket of any kind belongs to a member.
 func TestNoPorts(t *testing.T) {
+	const alone = "-test.run=^TestNoPorts$"
+	if !slices.Contains(os.Args, alone) { // the count is that of the whole process, with what other tests have left
+		if out, err := exec.Command(os.Args[0], alone).CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
 	sockets := func() int {
 		n := 0
 		fds, _ := filepath.Glob("/proc/self/fd/*")
@@ -144,7 +153,7 @@ func TestNoPorts(t *testing.T) {
 	}
 	before := sockets()
 	start(t, Config{})
-	if after := sockets(); after > before { // one of a test before may go meanwhile
+	if after := sockets(); after > before {
 		t.Fatalf("%d sockets, %d before", after, before)
 	}
 }
