@@ -26,6 +26,8 @@ type Identity struct {
 	Cluster string `json:"cluster,omitempty"` // ID; empty until the node has belonged to one
 	// Epoch is the revision at which the store of this node was last recovered. A store at a lower one is from before that.
 	Epoch int64 `json:"epoch,omitempty"`
+	// TakeoverEpoch equals Epoch if that recovery was a takeover.
+	TakeoverEpoch int64 `json:"takeoverEpoch,omitempty"`
 	// Hold keeps running tasks that the recovered store does not know, until the operator decides.
 	Hold bool `json:"hold,omitempty"`
 	// Leases is how long tasks may go on writing on servers with a lease from before the recovery, counted from the next start.
@@ -247,4 +249,13 @@ func LockDir(dir string, mode os.FileMode) (*os.File, error) {
 			return nil, errors.Join(fmt.Errorf("directory %s: %w", dir, ErrLocked), f.Close())
 		}
 	}
+}
+
+// BackupEpoch returns the lowest epoch that the cluster's backups may have. A takeover continues the site, so it
+// asks for no new one.
+func (id Identity) BackupEpoch() int64 {
+	if id.Epoch == id.TakeoverEpoch {
+		return 0
+	}
+	return id.Epoch
 }

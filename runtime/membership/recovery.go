@@ -341,7 +341,7 @@ func (r Recovery) restore(ctx context.Context, id Identity, all []meta.Object) e
 	if err := os.RemoveAll(r.newStoreDir()); err != nil {
 		return err
 	}
-	all = sitebackup.Recovered(all, id.Epoch)
+	all = sitebackup.Recovered(all, id.BackupEpoch())
 	if slices.ContainsFunc(all, func(o meta.Object) bool { return isStandbyManager(o, id.Name) }) {
 		all = withOnlyVoter(all, id.Name)
 	}

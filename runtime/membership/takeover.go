@@ -102,7 +102,7 @@ func (s *Service) lostManagers(ctx context.Context, m *etcd.Server) (lost []stri
 // kill changes nothing, and after it the next process finishes the work.
 func (s *Service) commitTakeover(ctx context.Context, m *etcd.Server, plan *takeoverPlan) error {
 	r := Recovery{DataDir: s.DataDir}
-	err := r.restore(ctx, Identity{Name: s.Name, Epoch: plan.epoch}, plan.objects)
+	err := r.restore(ctx, Identity{Name: s.Name, Epoch: plan.epoch, TakeoverEpoch: plan.epoch}, plan.objects)
 	if err == nil {
 		_, err = s.lostManagers(ctx, m) // they may be back by now
 	}
@@ -111,6 +111,7 @@ func (s *Service) commitTakeover(ctx context.Context, m *etcd.Server, plan *take
 	}
 	err = s.Update(func(id *Identity) {
 		id.TakingOver, id.Epoch, id.Leases = true, plan.epoch, longestLease(plan.objects)
+		id.TakeoverEpoch = plan.epoch
 	})
 	if err != nil {
 		return errors.Join(err, s.Identity().Save(s.DataDir)) // one of its two files may have been written

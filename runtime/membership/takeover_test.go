@@ -68,7 +68,7 @@ func TestTakeoverPromotesOnlyLostVolumes(t *testing.T) {
 	if want := []v1.VolumeOperationSpec{{Type: v1.OperationPromote, Volume: "db", Node: "b"}}; !slices.Equal(got, want) {
 		t.Errorf("operations = %v, want %v", got, want)
 	}
-	for _, want := range []string{"written after 2027-01-01T10:58:50Z", "volume bare has no copy"} {
+	for _, want := range []string{"written after 2027-01-01T10:58:50Z", "volume bare has no copy", "node rm a and"} {
 		if notes := strings.Join(p.notes, "\n"); !strings.Contains(notes, want) {
 			t.Errorf("the notes lack %q:\n%s", want, notes)
 		}
@@ -102,6 +102,14 @@ func TestTakeoverFinishesAfterAKill(t *testing.T) {
 		_, kept := os.Stat(filepath.Join(dir, "etcd.before-7/old"))
 		if err := errors.Join(err, inPlace, kept); err != nil || m.Identity().TakingOver {
 			t.Errorf("after %v: %v, identity %+v", left, err, m.Identity())
+		}
+	}
+}
+
+func TestOnlyTakeoverKeepsBackupEpoch(t *testing.T) {
+	for epoch, want := range map[int64]int64{7: 0, 9: 9} {
+		if got := (Identity{Epoch: epoch, TakeoverEpoch: 7}).BackupEpoch(); got != want {
+			t.Errorf("BackupEpoch at %d = %d, want %d", epoch, got, want)
 		}
 	}
 }

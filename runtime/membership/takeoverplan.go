@@ -84,7 +84,8 @@ func (p *takeoverPlan) planVolume(v *v1.Volume) {
 	name, standby := v.Metadata.Name, &v.Status.Standby
 	copied, hasCopy := standby.CopyTime(p.now)
 	if !hasCopy || slices.Contains(p.lost, standby.Node) {
-		p.note("warning: volume %s has no copy; its tasks wait until %s returns or you restore it", name, v.Status.Node)
+		p.note("warning: volume %s has no copy; its tasks wait until %s returns, "+
+			"or you run warrenctl node rm %[2]s and then restore it", name, v.Status.Node)
 		return
 	}
 	if v.Status.Step.Turn != 0 {

@@ -34,6 +34,9 @@ type Outcome struct {
 	Found       v1.BackupInventory
 	Unavailable error // why nothing is known of the target
 	Failed      error // why the backup or the pruning has failed
+
+	WasEmpty   bool // the round began without a readable backup of this series
+	Unreadable int  // backups that did not open then
 }
 
 // Controller works on one BackupSeries at a time.

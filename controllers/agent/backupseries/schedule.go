@@ -27,6 +27,7 @@ const (
 const (
 	reasonFailed  = "BackupFailed"
 	reasonOverdue = "Overdue"
+	reasonLost    = "BackupsLost"
 )
 
 // inputs are what a round does not survive a change of.
@@ -48,6 +49,7 @@ type schedule struct {
 	checked       time.Time // zero before the first outcome
 	found         v1.BackupInventory
 	newest        string // the ID that the target should have
+	loss          string // a warning that is yet to be reported
 	unavailable   error
 	checkFailures int
 
@@ -120,6 +122,13 @@ func (s *schedule) end(o Outcome, now time.Time) {
 		s.checkFailures++
 		return
 	}
+	if o.WasEmpty && s.newest != "" {
+		s.loss = "the earlier backups have vanished from the target"
+		if o.Unreadable > 0 {
+			s.loss = "the earlier backups are gone or do not open; if the passphrase in the Secret has changed, " +
+				"put the old one back or keep both"
+		}
+	}
 	lost := o.Found.ID != s.newest || o.Found.Backups == 0
 	if lost && !round.BackUp && s.backupFailures == 0 {
 		s.attempted = time.Time{}
@@ -159,6 +168,10 @@ func (s *schedule) report(tx *control.Tx, series *v1.BackupSeries, src source) {
 	}
 	if c.Status == meta.False && series.Status.Conditions.Find(c.Type).Status != meta.False {
 		tx.Warn(series, c.Reason, "%s", c.Message)
+	}
+	if s.loss != "" {
+		tx.Warn(series, reasonLost, "%s", s.loss)
+		s.loss = ""
 	}
 	control.Modify(tx, series, func(series *v1.BackupSeries) {
 		st := &series.Status

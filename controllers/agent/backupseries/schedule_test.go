@@ -2,6 +2,8 @@ package backupseries
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,6 +79,24 @@ func TestHoldEnds(t *testing.T) {
 		tx := control.NewTx(nil, nil, controltest.Start.Add(age))
 		if got := new(Controller).sourceOf(tx, series).awaited; got != want {
 			t.Errorf("after %s it waits for %q, want %q", age, got, want)
+		}
+	}
+}
+
+func TestLostBackupsWarn(t *testing.T) {
+	series, now := meta.New[v1.BackupSeries]("state"), controltest.Start
+	series.Status.Found.ID = "old"
+	contract, snapshot := new(Controller).Contract(), control.NewSnapshot(v1.Kinds, []meta.Object{series}, 1)
+	for want, o := range map[string]Outcome{
+		"": {}, "vanished": {WasEmpty: true}, "passphrase": {WasEmpty: true, Unreadable: 1},
+	} {
+		o.Found = v1.BackupInventory{Backups: 1, ID: "new"}
+		s, tx := newSchedule(inputs{}, series), control.NewTx(snapshot, &contract, now)
+		s.begin(Round{Series: series, BackUp: true}, 1, now)
+		s.end(o, now)
+		s.report(tx, series, source{})
+		if got := tx.Events(); (len(got) == 1) != o.WasEmpty || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("events = %v, want %q", got, want)
 		}
 	}
 }

@@ -25,6 +25,12 @@ type Choice struct {
 // Prefer puts the backups that a running cluster has made before those of its other epochs.
 func (w *Choice) Prefer(c *v1.Cluster) { w.own = Site(fmt.Sprintf("%s@%d", c.Spec.ID, c.Status.Epoch)) }
 
+// FellBack reports whether b is from before the preferred cluster's recovery, although the user did not ask for that.
+func (w Choice) FellBack(b Backup) bool {
+	sameCluster := b.Site.Cluster() == w.own.Cluster()
+	return w.ID == "" && w.Site != string(b.Site) && sameCluster && b.Site.epoch() < w.own.epoch()
+}
+
 // SetTime sets At from a time, which is local if it has no zone, or from an age.
 func (w *Choice) SetTime(text string, now time.Time) error {
 	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
@@ -90,7 +96,7 @@ func (c Catalog) noMatch(w Choice) error {
 			of, w.At.UTC().Format(time.RFC3339), slices.MinFunc(later, byTime).Made())
 	}
 	if w.ID != "" {
-		return fmt.Errorf("there is no backup %q%s; warrenctl backup list --all shows the IDs", w.ID, of)
+		return fmt.Errorf("there is no backup %q%s; warrenctl backup list URL --all shows the IDs", w.ID, of)
 	}
 	subjects := map[string]bool{}
 	for _, b := range c.Backups {
@@ -135,8 +141,8 @@ func (c Catalog) Choose(w Choice) (Backup, error) {
 		return Backup{}, err
 	}
 	otherCluster := func(b Backup) bool { return b.Site.Cluster() != w.own.Cluster() }
-	if own := c.ofSite(w.own); len(own) > 0 && !slices.ContainsFunc(c.Backups, otherCluster) {
-		c.Backups = own
+	if own := c.upTo(w.own); len(own) > 0 && !slices.ContainsFunc(c.Backups, otherCluster) {
+		c.Backups = c.ofSite(own[0].Site)
 	}
 	if err := cmp.Or(c.CheckOneSite(), c.checkOneVolume()); err != nil {
 		return Backup{}, err

@@ -224,7 +224,7 @@ func (p *Plan) addVolume(v *v1.Volume) {
 		part.Remark = missing
 		hasOthers := slices.ContainsFunc(p.all.Backups, Choice{Of: part.Of}.matches)
 		p.warn("volume %s has no backup that fits, so its tasks will wait: warrenctl why volume/%[1]s%s", name,
-			when(hasOthers, "; warrenctl backup list --all shows other backups of that name"))
+			when(hasOthers, "; warrenctl backup list URL --all shows other backups of that name"))
 	case p.skips(part.Of):
 		part.Remark = skipped
 		p.warn("the tasks of volume %s will wait for: warrenctl volume restore %[1]s --from URL", name)

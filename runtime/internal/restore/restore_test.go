@@ -49,6 +49,7 @@ func TestChoose(t *testing.T) {
 		"chosen twin":       {[]Backup{twin, good}, Choice{Site: "A@0"}, "=good"},
 		"own twin":          {[]Backup{twin, good}, Choice{own: "A@0"}, "=good"},
 		"before recovery":   {[]Backup{twin, good}, Choice{own: "A@9", At: hour(2)}, "=good"},
+		"recovered twice":   {[]Backup{good, twin}, Choice{own: "A@10"}, "=twin"},
 		"set up empty":      {[]Backup{good, rebuilt}, Choice{own: "B@0"}, "--site A@0"},
 		"started anew":      {[]Backup{made("new", "A@0", db, 9, 3), good}, Choice{}, "--backup good"},
 		"got its kept data": {[]Backup{made("new", "A@0", db, 9, 3, "A/db-7"), good}, Choice{}, "=new"},

@@ -38,7 +38,7 @@ func MetaOf(b repository.Backup) (m Meta) {
 }
 
 // Recovered returns the objects of a recovered store without what they say about backups, which is outdated.
-// With the new epoch, the cluster prunes none of the backups that it came from.
+// With the new epoch, the cluster prunes none of the backups that it came from. With 0, it continues them.
 func Recovered(all []meta.Object, epoch int64) (out []meta.Object) {
 	hasTarget := false
 	var nodes []*v1.Node
@@ -61,7 +61,7 @@ func Recovered(all []meta.Object, epoch int64) (out []meta.Object) {
 	for i, o := range out {
 		if cluster, ok := o.(*v1.Cluster); ok {
 			cluster = meta.CloneOf(cluster)
-			cluster.Status.Epoch = epoch
+			cluster.Status.Epoch = max(cluster.Status.Epoch, epoch)
 			out[i] = cluster
 		}
 	}

@@ -14,6 +14,9 @@ func TestRecovered(t *testing.T) {
 	if len(all) != 2 || all[0].(*v1.Cluster).Status.Epoch != 7 || all[1].(*v1.BackupTarget).Status.Restorable != 0 {
 		t.Errorf("recovered %+v, want the new epoch and no reports", all)
 	}
+	if epoch := Recovered(all, 0)[0].(*v1.Cluster).Status.Epoch; epoch != 7 {
+		t.Errorf("epoch after a takeover = %d, want 7", epoch)
+	}
 	for version, want := range map[string]int64{"0.2.1": 0, "0.2.2": 7} {
 		node := meta.New[v1.Node]("m")
 		node.Status.Role, node.Status.Version = v1.RoleManager, version

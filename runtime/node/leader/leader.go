@@ -136,7 +136,7 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 		Webhooks: sender{l.hasQuorum}, FailureLines: l.FailureLines, Balancer: &scheduler.BalancerMemory{}}
 	all.IssuerKeys, all.ACME = issuers.Keys{Open: m.Secrets.PrepareKeyring, Now: pki.Now}, &issuers.ACME{}
 	all.UnlockBackups = sitebackups.Unlock
-	all.Epoch = m.Identity().Epoch
+	all.Epoch = m.Identity().BackupEpoch()
 	l.balancer.Store(all.Balancer)
 	defer l.balancer.Store(nil)
 	l.addDeployments(&all, engine.Store)

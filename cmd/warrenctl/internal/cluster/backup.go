@@ -122,7 +122,8 @@ func verifyBackup(p *ctl.Program, c *cli.Context) error {
 	}
 	path := c.Args().First()
 	if _, err := os.Stat(path); err != nil {
-		return fmt.Errorf("backup verify: %w", err)
+		return ctl.WithHint(fmt.Errorf("backup verify: %w", err),
+			"for a BackupTarget, give its URL instead of its name: warrenctl get backuptargets")
 	}
 	if err := volume.RefuseTargetFlags(c); err != nil {
 		return err

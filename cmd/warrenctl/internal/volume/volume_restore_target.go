@@ -116,7 +116,15 @@ func chooseBackup(p *ctl.Program, c *cli.Context, s *client.Store, all backup.Ca
 	if _, err := SelectBackups(p, all, choice); err != nil {
 		return backup.Entry{}, err
 	}
-	return all.Choose(choice)
+	b, err := all.Choose(choice)
+	if err == nil && choice.FellBack(b) {
+		p.Note("warning: this backup is from the earlier site %s; if that was a rehearsal, choose with --site", b.Site)
+		if c.Bool("discard-current") { // a wrong guess could not be undone
+			selected, _ := all.Select(choice) // has succeeded above
+			err = selected.CheckOneSite()
+		}
+	}
+	return b, err
 }
 
 func restorableOf(b backup.Entry, volume, target string) restorable {

@@ -102,6 +102,7 @@ func (n *Node) RunRound(ctx context.Context, asked backupseries.Round) (o backup
 	var sent int64
 	o.Unavailable = n.withRound(ctx, asked, func(r *round) error {
 		inventory, err := r.writer.Inventory(ctx, r.target, r.about)
+		o.WasEmpty, o.Unreadable = len(inventory.Kept) == 0, inventory.Unreadable
 		if err == nil && r.BackUp {
 			sent, o.Failed = r.backUp(ctx, inventory)
 			// Also after a failure, since the target may be full.
@@ -176,6 +177,8 @@ func (n *Node) about(r backupseries.Round) repository.About {
 		a.Ancestors = volumes.Ancestors(n.DataDir, n.Cluster(), v1.DataID(spec.Volume, spec.VolumeUID))
 	case spec.Content == v1.BackupOfVolume: // this node only counts, whoever has made the backups
 		a.Turn = math.MaxInt64
+	default: // a takeover creates the series anew, at a revision that the former leader never reaches
+		a.Turn = r.Series.Metadata.UID
 	}
 	return a
 }
