@@ -155,6 +155,8 @@ func TestSiteBacksUpToNodes(t *testing.T) {
 	s.awaitOutput(`worker: 1 backup.*same disk`, "describe", "volume/db")
 	if _, page := s.m.Get("/metrics"); !strings.Contains(page, `warren_backup_restorable{of="volume/db",target="stick"} 1`) {
 		t.Error("the metrics do not show that the volume can be restored")
+	} else if !strings.Contains(page, `warren_backup_newest_timestamp_seconds{of="volume/db",target="stick"}`) {
+		t.Error("the metrics lack the time of the volume's backup")
 	}
 
 	first := s.found("stick")

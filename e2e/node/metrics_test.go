@@ -3,6 +3,7 @@
 package node
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -58,6 +59,22 @@ metadata: {name: leap}
 spec: {schedule: "0 0 29 2 *", suspend: true, jobTemplate: {image: "warren.io/hello:1"}}
 `
 
+const protectedData = `apiVersion: warren.io/v1
+kind: Volume
+metadata: {name: data}
+spec: {standby: {every: 10s, failover: Automatic, maxLoss: 1m}}
+---
+apiVersion: warren.io/v1
+kind: Secret
+metadata: {name: stick}
+spec: {stringData: {passphrase: correct horse battery}}
+---
+apiVersion: warren.io/v1
+kind: BackupTarget
+metadata: {name: stick}
+spec: {url: %q, every: 5s, passphrase: {secret: stick, key: passphrase}}
+`
+
 // TestMetrics lets everything happen once on a node: all metrics in the help exist and have counted it.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
@@ -65,11 +82,11 @@ func TestMetrics(t *testing.T) {
 	shelf := newRegistry(w)
 	shelf.push("hello:1", helloImage(t, "pulled", ""))
 	dir, pass := backupDir(t)
-	w.start("--backup-dir", dir, "--backup-passphrase-file", pass)
+	w.start("--backup-dir", dir, "--backup-passphrase-file", pass, "--allow-host-path", dir)
 	w.ready()
 	w.Apply(service("web", imageLine("hello:1")), "--wait") // before the same layer arrives by an import
 	w.Ctl("image", "import", artifacts.HelloTar)
-	w.Ctl("create", "volume", "data")
+	w.Apply(fmt.Sprintf(protectedData, dir+"/site"))
 	newHeadOffice(w, "Disk")
 	w.Apply("apiVersion: warren.io/v1\nkind: GitSource\nmetadata: {name: site}\nspec: {url: 'file:///srv/site.git', suspend: true}\n")
 	w.Apply(service("busy", image+"args: [-lines, \"-1\"]\nresources: {limits: {cpu: 300m, memory: 64Mi}}\nmounts: [{path: /data, volume: data}]") +
@@ -93,6 +110,7 @@ func TestMetrics(t *testing.T) {
 			s["warren_task_restarts_total"] >= 2 && s[`warren_task_exits_total{outcome="failed"}`] >= 2 && s[`warren_task_exits_total{outcome="oom_killed"}`] >= 1
 	})
 	w.Await("the first backup is written", func() bool { return w.scrape().has("warren_backup_age_seconds") })
+	w.Await("the target has a backup", func() bool { return w.scrape()[`warren_backup_sent_bytes_total{target="stick"}`] > 0 })
 	s := w.scrape()
 	for series, least := range map[string]float64{
 		"warren_task_memory_bytes" + busy: 1 << 20, "warren_task_processes" + busy: 1, `warren_task_starts_total{outcome="started"}`: 5,
@@ -114,7 +132,8 @@ func TestMetrics(t *testing.T) {
 		t.Error("the help lists no metrics")
 	}
 	for _, found := range listed {
-		if !s.has(found[1]) {
+		needsOtherDisk := found[1] == "warren_backup_newest_timestamp_seconds" // see TestSiteBacksUpToNodes
+		if !s.has(found[1]) && !needsOtherDisk {
 			t.Errorf("the help tells of %s, which is not there", found[1])
 		}
 	}
