@@ -33,10 +33,14 @@ const (
 	FeatureHostData           Feature = "HostData"           // every writer of a host path stays with its data
 	FeatureJobDependencies    Feature = "JobDependencies"    // Jobs in dependsOn, and dependsOn in Jobs
 	FeatureKeptLogs           Feature = "KeptLogs"           // logs that outlive their tasks
+	FeatureLogShipping        Feature = "LogShipping"        // logs are sent to receivers outside the cluster
 	FeatureNetworkRanges      Feature = "NetworkRanges"      // reports of overlapping networks, and changes of the cluster's networks
+	FeatureNodeOperations     Feature = "NodeOperations"     // a node's own log, check, restart and reboot through the API
 	FeatureNotificationTopics Feature = "NotificationTopics" // notifications about every kind, and signs of life
 	FeaturePlannedStop        Feature = "PlannedStop"        // status.stopped of a node
+	FeatureRelay              Feature = "Relay"              // managers can be reached through a relay
 	FeatureRollbackPolicy     Feature = "RollbackPolicy"     // rollbacks that are judged, and given up if they fail
+	FeatureSelfUpgrade        Feature = "SelfUpgrade"        // the kind Upgrade
 	FeatureSharedDevices      Feature = "SharedDevices"      // several tasks use one device
 	FeatureStandby            Feature = "Standby"            // copies of volumes that can take over
 	FeatureTakeover           Feature = "Takeover"           // a worker keeps the state of the only manager, and can take its place

@@ -148,3 +148,9 @@ func pinsImage(t *Task, digest string) bool {
 	all := slices.Concat(PinnedIn(t, AnnotationContainerImages), PinnedIn(t, AnnotationLastImages))
 	return slices.ContainsFunc(all, func(ref string) bool { return ImageDigest(ref) == digest })
 }
+
+func checkImageReference(p *meta.Problems, at, ref string) {
+	if len(ref) > 400 || !imageForm().MatchString(ref) {
+		p.Add(at, "%q is not a valid image reference; write [host[:port]/]name[:tag][@sha256:digest] in lower case", ref)
+	}
+}

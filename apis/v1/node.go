@@ -34,7 +34,7 @@ const (
 	DrainForce  DrainMode = "Force"  // all tasks stop at once, even if no other node can take them
 )
 
-// NodeStatus is written by the agent of the node, and by the leader (State, Subnet, Conditions).
+// NodeStatus is written by the agent of the node, and by the leader (State, Subnet, Conditions, UpgradeOrder).
 type NodeStatus struct {
 	// OS and Arch are named as in Go: linux, amd64.
 	OS   string `json:"os,omitempty"`
@@ -45,6 +45,13 @@ type NodeStatus struct {
 	Kernel string `json:"kernel,omitempty"`
 	// Version is the version of Warren.
 	Version string `json:"version,omitempty"`
+	// FallbackVersion is the version to which the node can go back while its upgrade is not confirmed. Until then, it
+	// counts as a node of that release. Since 0.2.2.
+	FallbackVersion string `json:"fallbackVersion,omitempty"`
+	// Upgrade is the node's answer to UpgradeOrder. Since 0.2.2.
+	Upgrade UpgradeReport `json:"upgrade,omitzero"`
+	// UpgradeOrder is the step of an Upgrade that the leader has asked the node to take. Since 0.2.2.
+	UpgradeOrder UpgradeOrder `json:"upgradeOrder,omitzero"`
 	// Features are what the node can do beyond release 0.2.1, sorted. They are left out while a manager runs 0.2.1 or
 	// an earlier release. Since 0.2.2.
 	Features []Feature `json:"features,omitempty"`

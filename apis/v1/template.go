@@ -251,8 +251,8 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	switch {
 	case t.Image == "":
 		p.Add(at+".image", "is required, e.g. registry.example.org/web:1.2")
-	case len(t.Image) > 400 || !imageForm().MatchString(t.Image):
-		p.Add(at+".image", "%q is not a valid image reference; write [host[:port]/]name[:tag][@sha256:digest] in lower case", t.Image)
+	default:
+		checkImageReference(p, at+".image", t.Image)
 	}
 	if why := meta.CheckName(t.ImageCredentials); t.ImageCredentials != "" && why != "" {
 		p.Add(at+".imageCredentials", "%s; it is the name of a Secret", why)

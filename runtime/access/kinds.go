@@ -48,6 +48,7 @@ var kinds = map[string]roles{
 	v1.IssuerKind.Name:          {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 	v1.FloatingAddressKind.Name: {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // nodes claim it in the local network
 	v1.BackupTargetKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // it gets the keys of the cluster
+	v1.UpgradeKind.Name:         {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 	v1.BackupSeriesKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 }
 
