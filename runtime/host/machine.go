@@ -22,6 +22,9 @@ type Facts struct {
 	Capacity                  v1.ResourceList
 	Devices                   map[string]int      // available to tasks, by class; nil: none
 	DeviceNames               map[string][]string // aliases of some, with the devices that each stands for
+
+	// FallbackVersion is that of the last confirmed program while an unconfirmed one runs, and else "".
+	FallbackVersion string
 }
 
 // LocalMachine is the machine that this process runs on.
@@ -29,6 +32,8 @@ type LocalMachine struct {
 	Version string
 	// Devices returns the values of Facts.Devices and Facts.DeviceNames; nil: there are none.
 	Devices func() (map[string]int, map[string][]string)
+	// FallbackVersion returns the value of Facts.FallbackVersion. It may be nil.
+	FallbackVersion func() string
 }
 
 // Facts implements Machine. What cannot be read stays zero, and then nothing that reserves it is placed here.
@@ -41,6 +46,9 @@ func (m LocalMachine) Facts() Facts {
 	f.Capacity = v1.ResourceList{CPU: meta.CPU(1000 * runtime.NumCPU()), Memory: meta.Bytes(memory << 10), Pids: pids}
 	if m.Devices != nil {
 		f.Devices, f.DeviceNames = m.Devices()
+	}
+	if m.FallbackVersion != nil {
+		f.FallbackVersion = m.FallbackVersion()
 	}
 	return f
 }

@@ -65,7 +65,7 @@ func (c Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}},
 		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}",
-			"Node.status.{diskFault,diskFree,stopped}"},
+			"Node.status.{diskFault,diskFree,stopped,fallbackVersion}"},
 	}
 }
 
@@ -163,4 +163,5 @@ func (c Controller) describe(n *v1.Node) {
 		s.Trusts, s.Signer = c.Keys.State()
 	}
 	s.OS, s.Arch, s.Hostname, s.Kernel, s.Version, s.Capacity = f.OS, f.Arch, f.Hostname, f.Kernel, f.Version, f.Capacity
+	s.FallbackVersion = f.FallbackVersion // in one write with the version, whose features would else be on for a moment
 }
