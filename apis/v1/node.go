@@ -257,7 +257,12 @@ var nodeColumns = []meta.Column{
 	column("CPU", func(n *Node, _ time.Time) string { return n.Status.Capacity.CPU.String() }),
 	column("MEMORY", func(n *Node, _ time.Time) string { return Size(n.Status.Capacity.Memory) }),
 	column("SUBNET", func(n *Node, _ time.Time) string { return n.Status.Subnet }),
-	column("VERSION", func(n *Node, _ time.Time) string { return n.Status.Version }),
+	column("VERSION", func(n *Node, _ time.Time) string {
+		if n.Status.FallbackVersion != "" {
+			return n.Status.Version + "," + string(UpgradeUnconfirmed)
+		}
+		return n.Status.Version
+	}),
 	column("AGE", func(n *Node, now time.Time) string { return Age(n.Metadata.Created, now) }),
 	wideColumn("ADDRESS", func(n *Node, _ time.Time) string { return n.Status.Address }),
 	wideColumn("PLATFORM", func(n *Node, _ time.Time) string { return n.Status.OS + "/" + n.Status.Arch }),
@@ -269,6 +274,9 @@ func NodeSummary(n *Node) string {
 	word := cmp.Or(string(n.Status.State), "Joining")
 	if ActiveMachine(n) != "" {
 		word += "," + ConditionDuplicated
+	}
+	if n.Status.Upgrade.State == UpgradeTrying {
+		word += "," + string(UpgradeUpgrading)
 	}
 	if n.Status.Locked {
 		word += ",Locked"

@@ -118,10 +118,11 @@ type UpgradeFailure struct {
 }
 
 // Annotations of an Upgrade that ask for a step. Each counts only while its value is status.attempt.
+// Applying a manifest neither sets nor removes them.
 const (
-	AnnotationUpgradeConfirm  = "upgrade.warren.io/confirm"  // confirm as soon as the phase is Unconfirmed
-	AnnotationUpgradeRollback = "upgrade.warren.io/rollback" // go back, unless the phase is Confirmed
-	AnnotationUpgradeRetry    = "upgrade.warren.io/retry"    // make a new attempt after a failure or a rollback
+	AnnotationUpgradeConfirm  = "warren.io/upgrade-confirm"  // confirm as soon as the phase is Unconfirmed
+	AnnotationUpgradeRollback = "warren.io/upgrade-rollback" // go back, unless the phase is Confirmed
+	AnnotationUpgradeRetry    = "warren.io/upgrade-retry"    // make a new attempt after a failure or a rollback
 )
 
 // UpgradeKind describes the kind Upgrade.
