@@ -49,8 +49,11 @@ const (
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.
-// A worker can tell only for itself and for the managers.
+// A worker can tell only for itself and for the managers. See also EffectiveRelease.
 func Supports(n *Node, f Feature) bool {
+	if withheld(n, f) {
+		return false
+	}
 	return slices.Contains(announcedBy(n), f) || impliedByVersion(n, f)
 }
 
@@ -61,12 +64,13 @@ func Lacks(n *Node, f Feature) bool {
 
 // ManagerLacking returns the first manager that lacks a feature, or nil. Any manager may become the leader.
 // A node passes its own name as except, since the store may still describe the release that it ran before.
+// That has no effect if it is BoundByOwnStatus.
 func ManagerLacking(nodes []*Node, f Feature, except ...string) *Node {
 	for _, n := range nodes {
-		if n.Status.Role != RoleManager || slices.Contains(except, n.Metadata.Name) {
+		if n.Status.Role != RoleManager || !Lacks(n, f) {
 			continue
 		}
-		if Lacks(n, f) {
+		if !slices.Contains(except, n.Metadata.Name) || BoundByOwnStatus(n) {
 			return n
 		}
 	}
@@ -76,7 +80,8 @@ func ManagerLacking(nodes []*Node, f Feature, except ...string) *Node {
 // SameFeatures reports whether Supports, Lacks and ManagerLacking treat two revisions of a node alike.
 func SameFeatures(a, b *Node) bool {
 	x, y := &a.Status, &b.Status
-	return x.Role == y.Role && x.Version == y.Version && slices.Equal(x.Features, y.Features)
+	sameVersions := x.Version == y.Version && x.FallbackVersion == y.FallbackVersion
+	return x.Role == y.Role && sameVersions && slices.Equal(x.Features, y.Features)
 }
 
 // AnnouncedFeatures returns status.features for a node of a version. It leaves out what every node that announces
