@@ -2,6 +2,7 @@ package v1
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -14,6 +15,9 @@ type User = meta.Resource[UserSpec, UserStatus]
 type UserSpec struct {
 	// Role is viewer, operator or admin.
 	Role Role `json:"role"`
+	// Key is the SHA-256 of a public key, in hex, whose holder may log in without a token. An administrator can create
+	// a user who has one. Default: unchanged. Since 0.2.2.
+	Key string `json:"key,omitempty"`
 }
 
 // UserStatus is written when the user logs in.
@@ -58,7 +62,21 @@ func (s *UserSpec) Validate(p *meta.Problems, at string) {
 	if !s.Role.IsUserRole() {
 		p.Add(at+".role", "%s", notAllowed(string(s.Role), []string{string(RoleViewer), string(RoleOperator), string(RoleAdmin)}))
 	}
+	isDigest := len(s.Key) == 64 && strings.Trim(s.Key, "0123456789abcdef") == ""
+	if s.Key != "" && !isDigest {
+		p.Add(at+".key", "must be a SHA-256 of 64 lower-case hex digits")
+	}
 }
+
+// Prepare implements meta.Preparer: a manifest that only sets the role keeps the key.
+func (s *UserSpec) Prepare(old any, _ *meta.Problems) {
+	if was, ok := old.(*UserSpec); ok && s.Key == "" {
+		s.Key = was.Key
+	}
+}
+
+// Creatable reports whether an administrator may create the user. Only a login creates one without a key.
+func (s *UserSpec) Creatable() bool { return s.Key != "" }
 
 var userColumns = []meta.Column{
 	column("ROLE", func(u *User, _ time.Time) string { return string(u.Spec.Role) }),

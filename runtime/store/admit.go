@@ -144,7 +144,7 @@ func (a *admitted) admitPut(kind *meta.Kind, op Op, old meta.Object) (Op, error)
 	case kind.UserRequests:
 	case !kind.UserWritable():
 		return op, fmt.Errorf("write %s: %w: only the system writes this kind", op.Key, ErrForbidden)
-	case !kind.UserWrites && old == nil:
+	case !kind.UserWrites && old == nil && !creatable(op.Object):
 		return op, fmt.Errorf("write %s: %w: only the system creates this kind; you can change existing objects", op.Key, ErrForbidden)
 	}
 	if op.Object == nil || op.Object.Key() != op.Key {
@@ -181,6 +181,15 @@ func (a *admitted) admitPut(kind *meta.Kind, op Op, old meta.Object) (Op, error)
 		}
 	}
 	return op, checkSize(kind, o)
+}
+
+// creatable reports whether users may create an object, although the system creates the others of its kind.
+func creatable(o meta.Object) bool {
+	if o == nil {
+		return false
+	}
+	spec, ok := o.SpecOf().(interface{ Creatable() bool })
+	return ok && spec.Creatable()
 }
 
 // checkSize fails if an object leaves no space for its status, unless its kind has none.
