@@ -54,3 +54,27 @@ const (
 	UpgradeReverted UpgradeState = "Reverted" // no unconfirmed program runs, and none is about to
 	UpgradeCurrent  UpgradeState = "Current"  // the last confirmed or installed program runs, and is not older
 )
+
+// UpgradeStateOf returns a node's answer to its present order, or "" if it has given none.
+func UpgradeStateOf(n *Node) UpgradeState {
+	if n.Status.Upgrade.Attempt != n.Status.UpgradeOrder.Attempt {
+		return ""
+	}
+	return n.Status.Upgrade.State
+}
+
+// HasUpgradeTurn reports whether a node was told to change its program, and has not finished that.
+func HasUpgradeTurn(n *Node) bool {
+	st, state := &n.Status, UpgradeStateOf(n)
+	hasEnded := state == UpgradeFailed || state == UpgradeCurrent
+	switch st.UpgradeOrder.Step {
+	case UpgradeTry:
+		hasPassed := state == UpgradePassed && st.Version == st.UpgradeOrder.Version
+		return !hasEnded && !hasPassed && !Lacks(n, FeatureSelfUpgrade)
+	case UpgradeRevert:
+		isBack := (hasEnded || state == UpgradeReverted) && st.FallbackVersion == ""
+		return !isBack && !Lacks(n, FeatureSelfUpgrade)
+	default:
+		return false
+	}
+}
