@@ -29,7 +29,7 @@ type NotificationSpec struct {
 	// Format is JSON or Slack. Default JSON, which follows Standard Webhooks.
 	Format NotificationFormat `json:"format,omitempty"`
 	// Topics are the classes of failures to report: any of Source, Rollout, Node, Backup, Disk, Certificate, Job,
-	// Service, Ingress, Volume and Upgrade. Default: all.
+	// Service, Ingress, Volume, Upgrade and Logs. Default: all.
 	Topics []Topic `json:"topics,omitempty"`
 	// Delay is how long a failure or a recovery must last before it is posted. Whatever happens in that time goes into the same message. Default
 	// 30s.
@@ -76,18 +76,19 @@ const (
 	TopicIngress Topic = "Ingress" // an Ingress or a floating address that does not serve
 	TopicVolume  Topic = "Volume"  // a volume that cannot be used
 	TopicUpgrade Topic = "Upgrade" // an upgrade of Warren that has failed or is stuck
+	TopicLogs    Topic = "Logs"    // logs that do not reach their LogTarget
 )
 
 var topics = []string{string(TopicSource), string(TopicRollout), string(TopicNode), string(TopicBackup), string(TopicDisk),
 	string(TopicCertificate), string(TopicJob), string(TopicService), string(TopicIngress), string(TopicVolume),
-	string(TopicUpgrade)}
+	string(TopicUpgrade), string(TopicLogs)}
 
 // topicsUnknownTo names the topics for which a manager of a release would refuse the spec.
 func (s *NotificationSpec) topicsUnknownTo(release string) (unknown []string) {
 	if meta.Supports(release, "Topics. Since 0.2.2.") {
 		return nil
 	}
-	for _, t := range []Topic{TopicService, TopicIngress, TopicVolume, TopicUpgrade} {
+	for _, t := range []Topic{TopicService, TopicIngress, TopicVolume, TopicUpgrade, TopicLogs} {
 		if slices.Contains(s.Topics, t) {
 			unknown = append(unknown, "the topic "+string(t))
 		}

@@ -24,6 +24,7 @@ var guides = []guide{
 	{kind: "Bundle", topic: "bundles", example: "site/bundle.yaml"},
 	{kind: "Notification", topic: "notifications", example: "site/notification.yaml"},
 	{kind: "BackupTarget", topic: "backup", example: "site/backup-target.yaml"},
+	{kind: "LogTarget", topic: "log-shipping", example: "site/log-target.yaml"},
 	{kind: "Upgrade", topic: "upgrade", example: "site/upgrade.yaml"},
 	{kind: "Cluster", topic: "cluster", example: "existing/cluster.yaml",
 		note: "Warren creates it, and a manifest changes it. `id` is fixed when the cluster is created."},

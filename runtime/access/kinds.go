@@ -40,6 +40,8 @@ var kinds = map[string]roles{
 	v1.SetKind.Name:             {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 	v1.SetRevisionKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
 	v1.NotificationKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // the leader connects wherever it says
+	v1.LogTargetKind.Name:       {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // logs go wherever it says
+	v1.LogShipperKind.Name:      {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
 	v1.VolumeOperationKind.Name: {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
 	v1.JobKind.Name:             {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
 	v1.CronJobKind.Name:         {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
