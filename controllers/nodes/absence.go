@@ -11,6 +11,10 @@ import (
 // shortAbsence is how long a silent node keeps its tasks if there is a reason to believe that they still run.
 const shortAbsence = time.Minute
 
+// upgradeAbsence is how long a node may be silent while it changes its program. By then its guard has replaced a new
+// one that does not work.
+const upgradeAbsence = 3 * time.Minute
+
 // isolation is implemented by a Liveness that can tell when the leader itself may be cut off.
 type isolation interface {
 	isIsolated(now time.Time, limit time.Duration) bool
@@ -33,6 +37,9 @@ func (c Controller) allowAbsence(n *v1.Node, is verdict, last, now time.Time, ti
 	// A node that starts again may clear the field before its first heartbeat has reached the leader.
 	stopped := n.Status.Stopped || n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonStopped
 	switch {
+	case v1.HasUpgradeTurn(n) && now.Sub(last) < upgradeAbsence:
+		return suspect(v1.ReasonStopped, upgradeAbsence-now.Sub(last),
+			fmt.Sprintf("warren restarts there for an upgrade; its tasks are replaced if it stays away for %s", upgradeAbsence))
 	case stopped && v1.Supports(n, v1.FeaturePlannedStop) && left > 0:
 		return suspect(v1.ReasonStopped, left,
 			fmt.Sprintf("warren was stopped there; its tasks keep running, and are replaced if it stays away for %s", grace))

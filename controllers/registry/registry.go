@@ -45,6 +45,7 @@ import (
 	"warren.io/warren/controllers/slots"
 	"warren.io/warren/controllers/tokens"
 	"warren.io/warren/controllers/trials"
+	"warren.io/warren/controllers/upgrades"
 	"warren.io/warren/controllers/vip"
 	"warren.io/warren/controllers/volumes"
 	"warren.io/warren/controllers/writers"
@@ -116,6 +117,7 @@ func (l Leader) Controllers() []control.Controller {
 		certificates.Planner{Keys: l.IssuerKeys},
 		certificates.Renewer{Keys: l.IssuerKeys, ACME: l.ACME},
 		backuptargets.Controller{Unlock: l.UnlockBackups, Epoch: l.Epoch, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
+		upgrades.Controller{Self: l.Node, Memory: &upgrades.Memory{}},
 		notifications.Controller{Sender: l.Webhooks, Logs: l.FailureLines, Memory: &notifications.Memory{}},
 	}
 }
