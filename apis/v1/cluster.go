@@ -98,6 +98,9 @@ type ClusterStatus struct {
 	// Epoch changes when a cluster with a BackupTarget is recovered. It keeps the backups of a restored copy of a site
 	// apart from those of the original. Since 0.2.2.
 	Epoch int64 `json:"epoch,omitempty"`
+	// RelayTokens identifies the latest site tokens that the cluster has had, so that --relay-token applies each only
+	// once. Any manager adds to it. Since 0.2.2.
+	RelayTokens []string `json:"relayTokens,omitempty"`
 }
 
 // RotationPhase is the phase of a rotation of the authority.

@@ -32,6 +32,7 @@ var kinds = map[string]roles{
 	v1.BundleKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},       // the same
 	v1.TrialKind.Name:     {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator}, // only what operators may write can be on trial
 	v1.EventKind.Name:     {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
+	v1.RelayKind.Name:     {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // it opens a way into the cluster
 	v1.AuthorityKind.Name: {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
 	v1.TokenKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
 	v1.UserKind.Name:      {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin}, // but all users see themselves
