@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/ingress"
+	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host/containerd/devices"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/registry"
@@ -64,6 +65,8 @@ func runFlags() []cli.Flag {
 		&cli.StringFlag{Name: "advertise", Usage: "`HOST:PORT` at which other machines reach --listen, if it is behind NAT (default: detected)"},
 		&cli.StringSliceFlag{Name: "managers", Usage: "additional manager address `HOST:PORT` to try, for when all managers have moved"},
 		&cli.StringFlag{Name: "unlock-key-file", EnvVars: []string{"WARREN_UNLOCK_KEY_FILE"}, Usage: "`FILE` with the unlock key of the cluster (default: DATA_DIR/keys/unlock.key, created at the first start)"},
+		&cli.StringFlag{Name: "release-keys", Value: bundle.DefaultReleaseKeys,
+			Usage: "upgrade only to releases that are signed by a public SSH key in this `FILE`"},
 		&cli.StringFlag{Name: "metrics-listen", Usage: "also serve /healthz, /readyz and /metrics on this loopback `HOST:PORT`, or on a port of 127.0.0.1"},
 		&cli.BoolFlag{Name: "pprof", Usage: "serve profiles of this process at /debug/pprof/, on its own socket only"},
 		&cli.StringFlag{Name: "log-format", Value: "text", Usage: "text or json"},
@@ -75,6 +78,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 	cfg := node.Config{ManifestsDir: c.String("manifests"), BundlesDir: c.String("bundles"), ImagesDir: c.String("images"), NodeName: c.String("node-name"),
 		UnlockKeyFile: c.String("unlock-key-file"), Pprof: c.Bool("pprof"), LogBuffer: &debuginfo.LogBuffer{}}
 	cfg.Containerd = c.String("containerd")
+	cfg.ReleaseKeys = c.String("release-keys")
 	var err error
 	for _, p := range c.StringSlice("allow-host-path") {
 		if !filepath.IsAbs(p) {
@@ -107,7 +111,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 			return cfg, err
 		}
 	}
-	for _, dir := range []*string{&cfg.ManifestsDir, &cfg.BundlesDir, &cfg.ImagesDir, &cfg.Backups.Dir} {
+	for _, dir := range []*string{&cfg.ManifestsDir, &cfg.BundlesDir, &cfg.ImagesDir, &cfg.Backups.Dir, &cfg.ReleaseKeys} {
 		if *dir != "" {
 			if *dir, err = filepath.Abs(*dir); err != nil {
 				return cfg, err

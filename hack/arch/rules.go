@@ -50,6 +50,7 @@ var layers = map[string][]string{
 	"runtime/internal/winfs":         {},
 	"runtime/internal/proxy":         {},
 	"runtime/internal/repository":    {"runtime/durable", "runtime/encryption", "runtime/mirror", "runtime/volumebackup"},
+	"runtime/internal/release":       {"apis/*", "runtime/durable", "runtime/host", "runtime/signature", "runtime/textfile"},
 	"runtime/internal/retry":         {"runtime/store"},
 	"runtime/internal/listwatch":     {"apis/*", "runtime/store"},
 	"runtime/internal/diskhealth":    {"apis/*"},

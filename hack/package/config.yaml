@@ -65,6 +65,9 @@
 # The file with the unlock key of the cluster, if you keep it apart from the data.
 #unlock-key-file: /etc/warren/unlock.key
 
+# The public keys of those who sign releases. Without one, the node refuses upgrades: warrenctl help releases
+#release-keys: /etc/warren/release-keys
+
 # The UDP port of the tunnels to other nodes, where a router forwards it from, and when the node replaces its key for them.
 #mesh-port: 7072
 #mesh-endpoint: [192.0.2.1:7072]

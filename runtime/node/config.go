@@ -46,6 +46,7 @@ type Config struct {
 	MetricsListen string
 	Pprof         bool
 	UnlockKeyFile string
+	ReleaseKeys   string // the file with the public keys whose releases this node runs
 	Backups       clusterbackup.Config
 	Networks      Networks // of a new cluster
 
