@@ -45,6 +45,7 @@ func TestEveryKindInEveryForm(t *testing.T) {
 {"apiVersion":"warren.io/v1","kind":"FloatingAddress","metadata":{"name":"shop"},"spec":{"address":"192.0.2.10"}}
 {"apiVersion":"warren.io/v1","kind":"Certificate","metadata":{"name":"shop.lan-ab12"},"spec":{"host":"shop.lan","issuer":"Internal"}}
 {"apiVersion":"warren.io/v1","kind":"Issuer","metadata":{"name":"internal"},"spec":{"type":"Internal"}}
+{"apiVersion":"warren.io/v1","kind":"Upgrade","metadata":{"name":"warren"},"spec":{"version":"0.2.3"}}
 {"apiVersion":"warren.io/v1","kind":"Trial","metadata":{"name":"web-ab12"},"spec":{"within":"10m"}}
 {"apiVersion":"warren.io/v1","kind":"Authority","metadata":{"name":"cluster"},"spec":{"certificate":"PEM"}}`...)
 	if err := putAll(n.mem, cluster); err != nil {

@@ -24,6 +24,7 @@ func (v *Input) nodeAspects(n *v1.Node) []Assessment {
 		all = append(all, ofCondition(Degraded, c))
 	}
 	switch ready := st.Conditions.Find(v1.ConditionReady); {
+	case st.State == v1.NodeSuspect && v1.HasUpgradeTurn(n): // a planned restart
 	case st.State == v1.NodeSuspect && ready.Reason != v1.ReasonBooting: // shown at once, but posted only if it goes down
 		all = append(all, ofCondition(Degraded, ready))
 	case n.Spec.Drain != "" && len(v.tasksOn(n)) > 0:

@@ -32,6 +32,7 @@ var descriptors []descriptor
 func init() {
 	descriptors = []descriptor{
 		describeKind(v1.NodeKind, (*Input).nodeAspects, (*explainer).node),
+		describeKind(v1.UpgradeKind, (*Input).upgradeAspects, (*explainer).upgrade),
 		describeKind(v1.VolumeKind, (*Input).volumeAspects, (*explainer).volume),
 		describeKind(v1.GitSourceKind, (*Input).gitSourceAspects, (*explainer).gitSource),
 		describeKind(v1.BundleKind, (*Input).bundleAspects, (*explainer).bundle),

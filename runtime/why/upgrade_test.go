@@ -1,0 +1,74 @@
+package why
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+func TestUpgradeHealth(t *testing.T) {
+	const day = 24 * time.Hour
+	now := time.Unix(1800000000, 0)
+	for _, c := range []struct {
+		phase           v1.UpgradePhase
+		wait            v1.UpgradeWaitReason
+		waited          time.Duration
+		failed, retried bool
+		health, change  Health
+	}{
+		{phase: "Upgrading", wait: "Download", waited: time.Hour, health: Progressing, change: Progressing},
+		{phase: "Upgrading", wait: "Download", waited: day, health: Degraded, change: Progressing},
+		{phase: "Upgrading", wait: "Refused", health: Degraded, change: Degraded},
+		{phase: "Upgrading", wait: "Window", waited: day, health: Healthy, change: Progressing},
+		{phase: "Upgrading", wait: "Paused", waited: day, health: Paused, change: Failing},
+		{phase: "Upgrading", wait: "Restart", waited: time.Hour, health: Progressing, change: Progressing},
+		{phase: "Upgrading", wait: "Unhealthy", waited: time.Hour, health: Degraded, change: Progressing},
+		{phase: "Upgrading", wait: "Managers", waited: -day, health: Degraded, change: Progressing},
+		{phase: "Unconfirmed", wait: "Confirmation", waited: day, health: Healthy, change: Healthy},
+		{phase: "Unconfirmed", wait: "Paused", health: Paused, change: Healthy},
+		{phase: "Unconfirmed", wait: "NodeSilent", health: Degraded, change: Degraded},
+		{phase: "Confirmed", wait: "NodeAway", waited: day, health: Healthy, change: Healthy},
+		{phase: "Confirmed", wait: "Restart", health: Progressing, change: Progressing},
+		{phase: "Confirmed", failed: true, health: Failing, change: Failing},
+		{phase: "RollingBack", wait: "Restart", failed: true, health: Failing, change: Progressing},
+		{phase: "RolledBack", failed: true, health: Failing, change: Failing},
+		{phase: "RolledBack", failed: true, retried: true, health: Progressing, change: Progressing},
+		{phase: "RolledBack", health: Paused, change: Failing},
+	} {
+		u := meta.New[v1.Upgrade](v1.UpgradeName)
+		u.Spec.Probation = meta.Duration(time.Hour)
+		u.Status = v1.UpgradeStatus{Attempt: "a", Version: "0.3", Phase: c.phase}
+		u.Status.Waiting = v1.UpgradeWait{Reason: c.wait, Message: "it waits", Since: now.Add(-c.waited)}
+		if c.failed {
+			u.Status.Failure = v1.UpgradeFailure{Node: "n1", Message: "it has crashed"}
+		}
+		if c.retried {
+			u.Metadata.Annotate(v1.AnnotationUpgradeRetry, "a")
+		}
+		in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{u}, 1), Now: now}
+		a := Assess(in, u)
+		if change := AssessChange(in, u).Health; a.Health != c.health || change != c.change {
+			t.Errorf("%+v: health = %s, change = %s", c, a.Health, change)
+		}
+		if a.Failed() != (c.health >= Degraded) {
+			t.Errorf("%+v: posted = %t", c, a.Failed())
+		}
+		if answer, _ := Explain(in, u.Key()); !strings.Contains(answer.Cause, a.Message) {
+			t.Errorf("%+v: cause = %q, want %q in it", c, answer.Cause, a.Message)
+		}
+	}
+}
+
+func TestRestartForAnUpgradeRaisesNoAlarm(t *testing.T) {
+	n := meta.New[v1.Node]("n1")
+	n.Status.State = v1.NodeSuspect
+	n.Status.UpgradeOrder = v1.UpgradeOrder{Attempt: "a", Step: v1.UpgradeTry}
+	in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{n}, 1), Now: time.Now()}
+	if got := Judge(in, n); got != Progressing {
+		t.Errorf("health = %s, want Progressing", got)
+	}
+}
