@@ -55,7 +55,7 @@ func (c *Collected) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		}
 		c.names[name] = record.Metadata.Revision
 		if tx.Room() > 0 { // the deletions trigger a run for the rest
-			tx.Reason(record, nil, "a manager has deleted the image for lack of space")
+			tx.Reason(record, nil, "a manager has deleted the unused image to make room")
 			tx.Delete(record)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/release"
 	"warren.io/warren/runtime/store"
 )
 
@@ -25,10 +26,18 @@ func (a *Authorizer) CheckImage(ctx context.Context, image string) error {
 	if err != nil {
 		return err
 	}
-	if needImage(all, image) || standbyNeedsImage(all, c.Name, image) {
+	if needImage(all, image) || standbyNeedsImage(all, c.Name, image) || upgradeNeedsImage(all, c.Name, image) {
 		return nil
 	}
 	return fmt.Errorf("%w: no task on node %s uses image %s", store.ErrForbidden, c.Name, image)
+}
+
+// upgradeNeedsImage reports whether the leader has told a node to upgrade with an image.
+func upgradeNeedsImage(all []meta.Object, node, image string) bool {
+	return slices.ContainsFunc(all, func(o meta.Object) bool {
+		n, ok := o.(*v1.Node)
+		return ok && n.Metadata.Name == node && release.IsOrdered(n, image)
+	})
 }
 
 // standbyNeedsImage reports whether a node is the standby of a volume whose tasks run an image.

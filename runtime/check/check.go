@@ -33,6 +33,8 @@ type Config struct {
 	Built    time.Time // when this program was; zero if unknown
 	// VolumePool is as in the configuration of a node.
 	VolumePool meta.Bytes
+	// ReleaseKeys is the file with the public keys whose releases the node runs.
+	ReleaseKeys string
 }
 
 // examination is a Config with what the node on this machine knows.
@@ -49,6 +51,7 @@ func Run(ctx context.Context, c Config) Report {
 	if e.identity.MayBeCopy(membership.ReadHardware()) {
 		node = append(node, warning(membership.CopyWarning).try(membership.CopyRemedy))
 	}
+	node = append(node, releaseKeys(c.ReleaseKeys)...)
 	managers, clocks := e.managers(ctx)
 	return newReport(slices.Concat(
 		named("kernel", e.kernel()), named("cgroups", controlGroups("/")), named("disk", disk(c.DataDir, c.Containerd == "")),

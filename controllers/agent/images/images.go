@@ -1,5 +1,5 @@
 // Package images tells a node which images it must keep even if its disk is nearly full: those of services and their earlier
-// revisions, those of jobs and standbys and, on a manager, those that users have pinned.
+// revisions, those of jobs, standbys and upgrades and, on a manager, those that users have pinned.
 package images
 
 import (
@@ -28,7 +28,8 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Service", Items: serviceChanged}, {Kind: "ImageCopy"}, {Kind: "Cluster"},
-			{Kind: "Job", Items: jobChanged}, {Kind: "CronJob", Items: jobChanged}, {Kind: "Volume", Items: volumeChanged}},
+			{Kind: "Job", Items: jobChanged}, {Kind: "CronJob", Items: jobChanged}, {Kind: "Volume", Items: volumeChanged},
+			{Kind: "Upgrade", Items: releaseChanged}, {Kind: "Node", Items: releaseChanged}},
 	}
 }
 
@@ -55,15 +56,18 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	jobs, jobsKnown := control.ChangedSince[v1.Job](tx, s.cursor)
 	cronJobs, cronJobsKnown := control.ChangedSince[v1.CronJob](tx, s.cursor)
 	volumes, volumesKnown := control.ChangedSince[v1.Volume](tx, s.cursor)
-	if slices.Contains([]bool{known, knownToo, jobsKnown, cronJobsKnown, volumesKnown}, false) {
+	nodes, nodesKnown := control.ChangedSince[v1.Node](tx, s.cursor)
+	if slices.Contains([]bool{known, knownToo, jobsKnown, cronJobsKnown, volumesKnown, nodesKnown}, false) {
 		*s = State{of: map[meta.Key][]string{}, users: map[string]int{}}
 		services, copies = namesOf(tx, v1.ServiceKind.Name), namesOf(tx, v1.ImageCopyKind.Name)
 		jobs, cronJobs = namesOf(tx, v1.JobKind.Name), namesOf(tx, v1.CronJobKind.Name)
-		volumes = namesOf(tx, v1.VolumeKind.Name)
+		volumes, nodes = namesOf(tx, v1.VolumeKind.Name), namesOf(tx, v1.NodeKind.Name)
 	}
 	setUsers[v1.Job](tx, s, jobs, imagesOfJob)
 	setUsers[v1.CronJob](tx, s, cronJobs, imagesOfJob)
 	setUsers[v1.Volume](tx, s, volumes, imagesOfVolume)
+	setUsers[v1.Node](tx, s, nodes, releaseImages)
+	setUsers[v1.Upgrade](tx, s, []string{v1.UpgradeName}, releaseImages)
 	for _, name := range services {
 		var images []string
 		if svc, ok := control.Get[v1.Service](tx, name); ok {

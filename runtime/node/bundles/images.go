@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/release"
 	"warren.io/warren/runtime/pki"
 )
 
@@ -44,7 +45,11 @@ func (x *operation) importImages(ctx context.Context) error {
 		return err
 	}
 	x.Log.Info("images of a bundle imported", "name", x.in.Name, "images", len(images))
-	x.copyToAll(ctx, h, images)
+	// Nodes fetch a release when they are told to upgrade: once for each site, and only for their architecture.
+	images = slices.DeleteFunc(images, func(i host.Image) bool { return release.HasDefaultName(i.Name) })
+	if len(images) > 0 {
+		x.copyToAll(ctx, h, images)
+	}
 	return nil
 }
 
@@ -181,6 +186,9 @@ func lastingImages(all []meta.Object) (names []string) {
 	for _, o := range all {
 		if t := v1.TemplateOf(o); t != nil && o.Key().Kind != v1.JobKind.Name {
 			names = append(names, t.AllImages()...)
+		}
+		if u, ok := o.(*v1.Upgrade); ok {
+			names = append(names, u.Spec.EffectiveImage())
 		}
 	}
 	slices.Sort(names)

@@ -55,6 +55,8 @@ func (u users) addObject(who string, o meta.Object) {
 		}
 		u.add(who, slices.Concat(o.Spec.AllImages(), []string{o.Spec.ImageDigest, o.Status.ImageDigest}, o.Status.ContainerImages,
 			v1.PinnedIn(o, v1.AnnotationContainerImages))...)
+	case *v1.Upgrade:
+		u.add(who, o.Spec.EffectiveImage())
 	case *v1.ImageCopy:
 		if o.Spec.Pinned {
 			u.add("the pin of "+v1.ImageName(o.Spec.Name), o.Spec.Digest)
@@ -65,6 +67,7 @@ func (u users) addObject(who string, o meta.Object) {
 // userKinds are the kinds that can need an image.
 var userKinds = []*meta.Kind{
 	v1.ServiceKind, v1.JobKind, v1.CronJobKind, v1.RevisionKind, v1.TaskKind, v1.ImageCopyKind, v1.SetKind, v1.TrialKind,
+	v1.UpgradeKind,
 }
 
 // users finds out who needs images now, or after a rollback. It fails if anything cannot be read: that may be what needs an image.

@@ -107,6 +107,9 @@ func (c *catalog) load(ctx context.Context, from io.Reader, name string, allPlat
 		}
 		return below, err
 	})
+	if slices.ContainsFunc(list, func(img images.Image) bool { return c.isRelease(ctx, img) }) {
+		allPlatforms = true // nodes of every architecture get it from here
+	}
 	kept := c.platform
 	if allPlatforms {
 		kept = platforms.All
@@ -132,7 +135,7 @@ var errDamaged = errors.New("the archive is damaged, copy it again")
 // verify unpacks an image that has no name yet: one that cannot run must not take the name of one that can. Layers that are unpacked already, from
 // another archive, are compared with their digests, since other nodes and clients get them as they are in this one.
 func (c *catalog) verify(ctx context.Context, img images.Image) error {
-	if _, err := c.prepare(ctx, img); err != nil {
+	if err := c.prepareAhead(ctx, img); err != nil {
 		return err
 	}
 	cs := c.client.ContentStore()

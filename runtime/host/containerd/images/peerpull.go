@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/release"
 )
 
 // PullImage implements host.Images.
@@ -58,7 +59,7 @@ func (s *Store) pullFromPeers(ctx context.Context, name, ref string, was images.
 	digest := ociarchive.PinnedDigest(ref, "")
 	img, err := s.get(ctx, ref, digest)
 	if err == nil && digest != "" {
-		_, err = s.prepare(ctx, img)
+		err = s.prepareAhead(ctx, img)
 	}
 	pulled := err != nil || digest == "" || s.status(ctx, img.Target) != ""
 	if pulled {
@@ -143,7 +144,7 @@ const peerTries = 4
 // pullPatiently repeats what may succeed later, and goes on where a connection was lost.
 func (p *puller) pullPatiently(ctx context.Context, ref string) error {
 	for tries := 1; ; tries++ {
-		_, err := p.pull(ctx, ref, "", source{peers: true}, func(*Image) {})
+		_, err := p.pull(ctx, ref, "", source{peers: true, release: release.HasDefaultName(ref)}, func(*Image) {})
 		if errors.As(err, new(PartialPullError)) {
 			tries = 1
 		}

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/internal/release"
 )
 
 // PartialPullError says that a pull has failed after it had fetched something. It is worth trying again soon.
@@ -61,6 +62,8 @@ type flight struct {
 type source struct {
 	creds registry.TaskCredentials
 	peers bool // from other nodes only
+	// release is set for a release of Warren, which is not unpacked.
+	release bool
 }
 
 func newPuller(c *catalog, from *registry.Source, measure func(host.Measurement)) *puller {
@@ -87,6 +90,9 @@ func (p *puller) pull(ctx context.Context, ref, pinned string, from source, news
 	for {
 		f := p.join(ctx, name, from)
 		img, err := p.await(ctx, name, ref, f, news)
+		if err == nil && f.from.release && !from.release {
+			continue // a task needs it unpacked
+		}
 		if err == nil || ctx.Err() != nil || f.from == from {
 			return img, err
 		}
@@ -163,13 +169,19 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 		return nil, fmt.Errorf("pull %s: %w", name, err)
 	}
 	resolver := p.registry.ResolverWith(f.from.creds)
+	unpack, prepare := client.WithPullUnpack, p.prepare
+	if f.from.release {
+		resolver = p.registry.SharedTagResolver()
+		unpack = func(*client.Client, *client.RemoteContext) error { return nil }
+		prepare = p.keepPacked
+	}
 	if f.from.peers {
 		resolver = p.registry.PeerResolver()
 	}
 	_, err = p.client.ImageService().Get(ctx, name)
 	isNew := errdefs.IsNotFound(err)
 	pulled, err := p.client.Pull(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
-		client.WithPullUnpack, client.WithPullSnapshotter(Snapshotter),
+		unpack, client.WithPullSnapshotter(Snapshotter),
 		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackDuplicationSuppressor(&p.locks)}),
 		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler { return p.identify(p.trackProgress(inner, f.progress), f) }))
 	if err == nil && p.status(held, pulled.Target()) != "" {
@@ -181,7 +193,7 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 	var img *Image
 	if err == nil {
 		p.labelPulled(held, pulled.Metadata(), f.progress)
-		img, err = p.prepare(held, pulled.Metadata())
+		img, err = prepare(held, pulled.Metadata())
 	} else if err = p.explainPull(held, resolver, name, err); f.progress.Received() > 0 && !errdefs.IsFailedPrecondition(err) {
 		err = PartialPullError{err}
 	}
@@ -299,14 +311,18 @@ func (p *puller) fetchMissing(ctx context.Context, img images.Image) error {
 	if err != nil {
 		return err
 	}
-	_, err = p.client.Fetch(held, name, client.WithResolver(p.registry.Resolver()), client.WithPlatformMatcher(p.platform),
+	resolver := p.registry.Resolver()
+	if release.HasDefaultName(name) {
+		resolver = p.registry.PeerResolver()
+	}
+	_, err = p.client.Fetch(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
 		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler {
 			return images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 				return p.fetchBlob(ctx, inner, d, nil)
 			})
 		}))
 	if err == nil {
-		_, err = p.prepare(ctx, img)
+		err = p.prepareAhead(ctx, img)
 	}
 	if err == nil && p.status(ctx, img.Target) != "" {
 		err = errors.New("it is still incomplete")

@@ -17,6 +17,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -98,7 +99,7 @@ func (r *resolver) awaitPeers(ctx context.Context, ref string, rank host.PeerRan
 	defer cancel()
 	for {
 		f, err := r.askPeers(ctx, ref, rank, *peers)
-		expected := rank == host.PeerPreferred && strings.HasPrefix(r.image, "sha256:") && !errors.Is(err, errNoneOfRank)
+		expected := rank == host.PeerPreferred && ociarchive.PinnedDigest(ref, "") != "" && !errors.Is(err, errNoneOfRank)
 		if err == nil || !expected && !errors.As(err, new(*url.Error)) || !delay.Sleep(limited, peersRetry) {
 			return f, err
 		}
