@@ -22,6 +22,7 @@ import (
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/snapshots"
 	"warren.io/warren/controllers/agent/tasks"
+	"warren.io/warren/controllers/agent/upgrade"
 	agentvolumes "warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/controllers/authority"
 	"warren.io/warren/controllers/backuptargets"
@@ -148,6 +149,8 @@ type Agent struct {
 	Wake         func(controller string) // has a controller run; needed with a Ledger
 	// BackupSeries makes the backups to BackupTargets. It may be nil.
 	BackupSeries backupseries.Host
+	// Upgrader replaces the program of the node. It may be nil.
+	Upgrader host.Upgrader
 	// Overlaps is that of blockages.Controller.
 	Overlaps func() ([]v1.Overlap, bool)
 }
@@ -185,6 +188,7 @@ func (a Agent) Controllers() []control.Controller {
 		snapshots.Controller{Node: node, Host: a.Snapshots},
 		backups.Controller{Node: node, Host: a.Backups},
 		&backupseries.Controller{Node: node, Host: a.BackupSeries},
+		upgrade.Controller{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},
 	}
 	if a.Node.Role != v1.RoleWorker {
 		all = append(all, imagecopies.Controller{Node: node, Host: a.Copies}, cmp.Or(a.Collected, &images.Collected{}))

@@ -57,6 +57,8 @@ var layers = map[string][]string{
 	"runtime/internal/standby":       {"apis/*", "runtime/host"},
 	"runtime/internal/reflink":       {},
 	"runtime/internal/blocks":        {"runtime/durable", "runtime/mirror"},
+	"runtime/internal/upgrade":       {"apis/*"},
+	"runtime/node/internal/guard":    {"apis/*", "runtime/durable"},
 	"runtime/internal/stall":         {},
 	"runtime/mirror":                 {"runtime/durable"},
 	"runtime/audit":                  {"runtime/durable"},
