@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
@@ -172,7 +171,7 @@ func (s *Cache) list(tx *control.Tx) (out []*nodeInfo) {
 	for _, n := range control.List[v1.Node](tx) {
 		p := s.node(n.Metadata.Name)
 		if there[p.name] = true; p.node != n {
-			s.settled, p.node, p.release, p.addresses = false, n, meta.ReleaseOf(n.Status.Version), addressesIn(n.Status.Subnet)
+			s.settled, p.node, p.release, p.addresses = false, n, v1.EffectiveRelease(n), addressesIn(n.Status.Subnet)
 		}
 		p.volumes = s.volumes
 		p.awaitedJobs = s.awaitedJobs

@@ -81,7 +81,7 @@ func supportsSpec(t *v1.Task, p *nodeInfo) bool {
 }
 
 func unsupportedSpec(t *v1.Task, p *nodeInfo) string {
-	return "runs release " + p.release + ", which does not know " + strings.Join(v1.UnsupportedFields(t, p.release), ", ")
+	return v1.ExplainUnsupported(p.node, strings.Join(v1.UnsupportedFields(t, p.release), ", "))
 }
 
 func hasCPU(t *v1.Task, p *nodeInfo) bool    { return fits(reservations(t).CPU, p.free().CPU) }

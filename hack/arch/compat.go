@@ -26,24 +26,47 @@ func isProduct(f *File) bool { return !below(f.Dir(), "hack") && !below(f.Dir(),
 
 // checkVersions finds decisions that depend on the version of a node.
 func checkVersions(f *File) []string {
-	if !isProduct(f) || isCompat(f) || slices.Contains(releaseReaders, f.Path) {
+	if !isProduct(f) {
 		return nil
 	}
+	readsReleases := isCompat(f) || slices.Contains(releaseReaders, f.Path)
 	return inspect(f, func(n ast.Node) string {
-		if !testsVersion(n) {
+		if ignoresFallback(n) && f.Dir() != "apis/v1" {
+			return f.At(n, "an unconfirmed node counts as an earlier release: ask v1.Supports or v1.EffectiveRelease")
+		}
+		if readsReleases || !testsVersion(n) {
 			return ""
 		}
 		return f.At(n, "a check of a version: add a feature to apis/v1/features.go, and ask v1.Supports")
 	})
 }
 
+// ignoresFallback reports whether code takes the release or the features of a node straight from its status.
+func ignoresFallback(n ast.Node) bool {
+	call, ok := n.(*ast.CallExpr)
+	if !ok || len(call.Args) == 0 {
+		return false
+	}
+	switch types.ExprString(call.Fun) {
+	case "meta.ReleaseOf":
+		return isVersion(call.Args[0])
+	case "slices.Contains", "slices.Index":
+		return strings.HasSuffix(types.ExprString(call.Args[0]), ".Status.Features")
+	}
+	return false
+}
+
+func isVersion(e ast.Expr) bool {
+	name := types.ExprString(e)
+	return strings.HasSuffix(name, ".Status.Version") || strings.HasSuffix(name, ".Status.FallbackVersion")
+}
+
 func testsVersion(n ast.Node) bool {
-	isVersion := func(e ast.Expr) bool { return strings.HasSuffix(types.ExprString(e), ".Status.Version") }
 	switch n := n.(type) {
 	case *ast.Ident:
 		return n.Name == "KnowsSteps" || n.Name == "IsOldManager"
 	case *ast.SelectorExpr:
-		return types.ExprString(n) == "meta.ReleaseOf"
+		return types.ExprString(n) == "meta.ReleaseOf" || types.ExprString(n) == "v1.EffectiveRelease"
 	case *ast.BinaryExpr:
 		isComparison := n.Op.Precedence() == token.EQL.Precedence()
 		return isComparison && isVersion(n.X) && namesRelease(n.Y)

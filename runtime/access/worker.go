@@ -289,6 +289,7 @@ func onlyMesh(n *v1.Node) *v1.Node {
 	if s.Role == v1.RoleManager {
 		// A worker reports less to managers that lack a feature.
 		out.Status.Version, out.Status.Features = s.Version, s.Features
+		out.Status.FallbackVersion = s.FallbackVersion
 	}
 	return out
 }
