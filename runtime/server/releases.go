@@ -81,7 +81,10 @@ func commitAs(ctx context.Context, to store.Store, release string, ops []store.O
 
 // keepUnsupported returns an operation with the stored values of the fields that a release does not know, guarded by their revision.
 func keepUnsupported(ctx context.Context, in store.Store, release string, op store.Op) (store.Op, error) {
-	if op.Verb != store.Put || op.Guard == store.Absent || v1.KnowsAllFields(release, op.Key.Kind) {
+	if op.Verb != store.Put || op.Guard == store.Absent {
+		return op, nil
+	}
+	if v1.KnowsAllFields(release, op.Key.Kind) && knowsAllAnnotations(release, op.Key.Kind) {
 		return op, nil
 	}
 	old, err := in.Get(ctx, op.Key)
@@ -95,6 +98,7 @@ func keepUnsupported(ctx context.Context, in store.Store, release string, op sto
 	}
 	op.Object, op.Guard = op.Object.Clone(), old.Meta().Revision
 	v1.KeepUnsupported(old, op.Object, release)
+	keepAnnotations(old, op.Object, release)
 	return op, nil
 }
 
