@@ -3,7 +3,8 @@
 // e2e/network runs their programs beside this one.
 //
 // To add a release, name its commit in hack/released-source, build it in hack/fixtures, raise Last, run
-// hack/released-surface and hack/released-files, and list its fields in apis/v1/testdata.
+// hack/released-surface and hack/released-files, list its fields in apis/v1/testdata, and record its formats with
+// go test ./hack/arch -run TestStoredFormats -update.
 package release
 
 import (

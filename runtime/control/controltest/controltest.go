@@ -69,11 +69,7 @@ func runFile(t *testing.T, file string, build func(*testing.T, *Case) control.Co
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := parse(t, archive)
-	k := build(t, c)
-	for word, value := range c.Substitutions {
-		c.Parts["in.yaml"] = strings.ReplaceAll(c.Parts["in.yaml"], word, value)
-	}
+	c, k := prepare(t, archive, build)
 	got := c.run(t, k)
 	for word, value := range c.Substitutions {
 		got = strings.ReplaceAll(got, value, word)
@@ -88,6 +84,16 @@ func runFile(t *testing.T, file string, build func(*testing.T, *Case) control.Co
 	if want := c.Parts["out.yaml"]; got != want {
 		t.Errorf("out.yaml differs; got:\n%s\nwant:\n%s", got, want)
 	}
+	checkFallbacks(t, func() (*Case, control.Controller) { return prepare(t, archive, build) })
+}
+
+func prepare(t *testing.T, a *txtar.Archive, build func(*testing.T, *Case) control.Controller) (*Case, control.Controller) {
+	c := parse(t, a)
+	k := build(t, c)
+	for word, value := range c.Substitutions {
+		c.Parts["in.yaml"] = strings.ReplaceAll(c.Parts["in.yaml"], word, value)
+	}
+	return c, k
 }
 
 func put(a *txtar.Archive, name, data string) {
