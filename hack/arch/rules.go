@@ -81,7 +81,7 @@ var layers = map[string][]string{
 	"runtime/loader":                 {"apis/*", "runtime/bundle", "runtime/compose", "runtime/kubernetes", "runtime/manifest", "runtime/textfile"},
 	"runtime/kubernetes":             {"apis/*", "runtime/manifest", "runtime/store"},
 	"runtime/gitops":                 {"apis/*", "controllers/gitops", "runtime/git", "runtime/loader", "runtime/manifest", "runtime/sets", "runtime/sops", "runtime/store"},
-	"runtime/sets":                   {"apis/*", "controllers/sets", "runtime/control", "runtime/encryption", "runtime/kubernetes", "runtime/manifest", "runtime/store"},
+	"runtime/sets":                   {"apis/*", "controllers/sets", "runtime/apistore", "runtime/control", "runtime/encryption", "runtime/kubernetes", "runtime/manifest", "runtime/store"},
 	"runtime/webhook":                {"apis/*", "controllers/notifications", "runtime/control"},
 	"runtime/issuers":                {"apis/*", "controllers/certificates"},
 	"runtime/issuers/pebbletest":     {"apis/*", "runtime/issuers"},
