@@ -35,7 +35,7 @@ func readConfigFile(c *cli.Context) error {
 	if !named {
 		path = configFile
 	}
-	if path == "" {
+	if path == "" || c.Command.Name == relayVerb { // a node on the same machine has other directories and ports
 		return nil
 	}
 	text, err := os.ReadFile(path)

@@ -83,7 +83,7 @@ func app() *cli.App {
 		CommandNotFound: func(_ *cli.Context, name string) {
 			os.Exit(exitCode(usagef("unknown command %q", name)))
 		},
-		Commands: []*cli.Command{runCommand(), joinCommand(), checkCommand(), stopCommand(), waitCommand(), resetCommand(), recoverCommand()},
+		Commands: []*cli.Command{runCommand(), joinCommand(), checkCommand(), stopCommand(), waitCommand(), resetCommand(), recoverCommand(), relayCommand()},
 	}
 	for _, c := range a.Commands {
 		c.OnUsageError, c.Before = wrong, readConfigFile

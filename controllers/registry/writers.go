@@ -28,6 +28,12 @@ var otherWriters = []control.Contract{
 		Name: "bundle-files", Runs: onManagers,
 		Reads: []control.Input{{Kind: "Set"}, {Kind: "Bundle"}}, Commits: []string{"Set.spec", "SetRevision", "Bundle.status", control.Manifests},
 	},
+	// Each manager has its own link to the relay, also without a leader, and may have been started with a site token.
+	{
+		Name: "relay-link", Runs: onManagers,
+		Reads:   []control.Input{{Kind: "Relay"}, {Kind: "Node"}, {Kind: "Authority"}, {Kind: "Cluster"}},
+		Commits: []string{"Relay", "User", "Cluster.status.relayTokens"},
+	},
 	// Only the manager itself knows that its directory cannot be read, or that its backups fail.
 	{
 		Name: "manager-conditions", Runs: onManagers,

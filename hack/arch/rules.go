@@ -49,6 +49,7 @@ var layers = map[string][]string{
 	"runtime/internal/volumepool":    {"apis/*", "runtime/durable", "runtime/host/volumes"},
 	"runtime/internal/winfs":         {},
 	"runtime/internal/proxy":         {},
+	"runtime/internal/relay":         {"apis/*", "runtime/durable", "runtime/textfile"},
 	"runtime/internal/repository":    {"runtime/durable", "runtime/encryption", "runtime/mirror", "runtime/volumebackup"},
 	"runtime/internal/release":       {"apis/*", "runtime/durable", "runtime/host", "runtime/signature", "runtime/textfile"},
 	"runtime/internal/retry":         {"runtime/store"},
@@ -152,6 +153,7 @@ var layers = map[string][]string{
 		"apis/*", "controllers/agent/backupseries", "controllers/backuptargets", "runtime/access", "runtime/backup",
 		"runtime/encryption", "runtime/host", "runtime/host/volumes", "runtime/store",
 	},
+	"runtime/node/internal/relaylink": {"apis/*", "runtime/encryption", "runtime/store"},
 	"runtime/node/internal/logfinder": {
 		"apis/*", "runtime/control", "runtime/host", "runtime/manifest", "runtime/store", "runtime/why",
 	},

@@ -27,6 +27,7 @@ type Caller struct {
 	Cert    *x509.Certificate // nil on the node's own socket
 	Machine string            // tells apart the machines that have the key of one node
 	Address string            // for the log
+	Relayed bool              // the call has come through a relay, which Address names
 
 	err error // why the certificate is not valid
 }
@@ -50,11 +51,15 @@ func CallerOf(ctx context.Context) Caller {
 // Context returns a context for the calls of c. Commits carry its name.
 func (c Caller) Context(ctx context.Context) context.Context {
 	ctx = context.WithValue(ctx, callerKey{}, c)
+	way := ""
+	if c.Relayed {
+		way = " via " + c.Address
+	}
 	switch {
 	case c.User:
-		return store.WithAuthor(ctx, fmt.Sprintf("%s (%s)", c.Name, c.Role))
+		return store.WithAuthor(ctx, fmt.Sprintf("%s (%s)%s", c.Name, c.Role, way))
 	case c.Role != "":
-		return store.WithAuthor(ctx, c.Name)
+		return store.WithAuthor(ctx, c.Name+way)
 	}
 	return ctx
 }
@@ -95,6 +100,11 @@ func certSubject(name string, organization []string) Caller {
 // IsManagerCert reports whether a certificate was made for a manager. Whether its node still is one, only Authorizer knows.
 func IsManagerCert(c *x509.Certificate) bool {
 	return certSubject(c.Subject.CommonName, c.Subject.Organization).Role == v1.RoleManager
+}
+
+// IsNodeCert reports whether a certificate was made for a machine.
+func IsNodeCert(c *x509.Certificate) bool {
+	return certSubject(c.Subject.CommonName, c.Subject.Organization).IsNode()
 }
 
 // Authorizer authorizes calls of the API.

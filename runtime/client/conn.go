@@ -43,6 +43,8 @@ type Options struct {
 	Dial func(ctx context.Context) (net.Conn, error)
 	// DialVolume does so for connections beside the calls. If only Dial is set, there are none.
 	DialVolume func(ctx context.Context) (net.Conn, error)
+
+	relayed bool // see Through
 }
 
 // DefaultPingAfter is the default of Options.PingAfter.
@@ -149,9 +151,13 @@ func (c *Conn) options(network string, dial func(context.Context) (net.Conn, err
 		c.dialError.Store(nil)
 		return conn, nil
 	}
+	params := connectParams
+	if o.relayed { // longer than the relay waits for a site, so that its explanation arrives
+		params.MinConnectTimeout = 20 * time.Second
+	}
 	opts := []grpc.DialOption{
 		grpc.WithContextDialer(remember),
-		grpc.WithConnectParams(connectParams),
+		grpc.WithConnectParams(params),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(rpc.MaxMessage), grpc.MaxCallSendMsgSize(rpc.MaxMessage)),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithStaticStreamWindowSize(rpc.ClientWindow),

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/delay"
@@ -148,6 +149,23 @@ func (t *Trust) reissue(ctx context.Context, own *pki.ServerTLS) error {
 		}
 	}
 	return own.Reload()
+}
+
+// ServerTLS returns the certificate of this manager's API. One that has no port gets it now.
+func (t *Trust) ServerTLS(ctx context.Context) (*pki.ServerTLS, error) {
+	if own := t.tls.Load(); own != nil {
+		return own, nil
+	}
+	own, err := t.OpenServerTLS(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Without a certificate, Follow has skipped a rotation that is under way.
+	if o, err := t.Etcd.Load().Local().Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}); err == nil {
+		t.SetClusterStatus(o.(*v1.Cluster).Status)
+	}
+	t.Changed()
+	return own, nil
 }
 
 // OpenServerTLS makes the certificate that this manager shows at its port. It waits while the disk takes no files, and while the manager is locked

@@ -47,6 +47,7 @@ type Config struct {
 	Pprof         bool
 	UnlockKeyFile string
 	ReleaseKeys   string // the file with the public keys whose releases this node runs
+	RelayToken    string
 	Backups       clusterbackup.Config
 	Networks      Networks // of a new cluster
 

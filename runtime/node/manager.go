@@ -102,6 +102,8 @@ func (n *node) managerParts() []part {
 		})},
 		{name: "nodes", run: loop(func(ctx context.Context) { n.service.FollowNodes(ctx, n.api.Server) })},
 		{name: "authority", run: loop(n.secrets.Run)},
+		{name: "relay link", run: loop(n.followRelay)},
+		{name: "relay token", run: n.applyRelayToken},
 	}
 	parts = append(parts, n.agentParts(m.unknownTasks())...)
 	parts = append(parts,

@@ -62,6 +62,13 @@ func (f *ServerTLS) Signer() string {
 	return f.signer
 }
 
+// Certificate returns the present certificate, followed by the trusted authorities and their endorsement, if any.
+func (f *ServerTLS) Certificate() tls.Certificate {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.cert
+}
+
 // Config returns the TLS configuration of the API. It accepts clients with a certificate of a trusted authority, and those without a
 // certificate. The API decides what they may do.
 func (f *ServerTLS) Config() *tls.Config {

@@ -39,6 +39,7 @@ func (s callers) ofCall(ctx context.Context) access.Caller {
 		c = s.ofTLS(ctx, info.State)
 	}
 	c.Address, c.Machine = p.Addr.String(), machineID(ctx)
+	c.Relayed = isRelayed(p.Addr) || isRelayedConn(ctx)
 	return c
 }
 
@@ -50,7 +51,7 @@ func (s callers) ofRequest(r *http.Request) access.Caller {
 	} else if conn != nil {
 		c = access.Caller{Role: v1.RoleAdmin, Name: localUser(conn)}
 	}
-	c.Address = r.RemoteAddr
+	c.Address, c.Relayed = r.RemoteAddr, isRelayedConn(r.Context())
 	return c
 }
 

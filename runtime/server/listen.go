@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -188,31 +189,47 @@ func ListenTLS(address string, c *tls.Config) (net.Listener, error) {
 	if c == nil {
 		return nil, fmt.Errorf("listen on %s: no certificate was given, and the API is never served in plain text", address)
 	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, err // names the address already
+	}
+	return withTLS(l, c), nil
+}
+
+func withTLS(l net.Listener, c *tls.Config) net.Listener {
 	c = c.Clone()
 	c.MinVersion = tls.VersionTLS13
 	c.NextProtos = []string{"h2", "http/1.1"}
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if h, ok := hello.Conn.(*helloConn); ok {
 			h.http1 = slices.Contains(hello.SupportedProtos, "http/1.1")
-			if slices.Equal(hello.SupportedProtos, []string{"h2"}) { // gRPC has pings, and keepalives beside them cost bytes on an idle link
-				_ = h.SetKeepAlive(false)
+			tcp, isTCP := h.Conn.(*net.TCPConn)
+			if isTCP && slices.Equal(hello.SupportedProtos, []string{"h2"}) { // gRPC has pings, and keepalives beside them cost bytes on an idle link
+				_ = tcp.SetKeepAlive(false)
 			}
 		}
 		return nil, nil // uses the configuration above
 	}
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		return nil, err // names the address already
-	}
-	return tls.NewListener(helloListener{l, c.VerifyConnection}, c), nil
+	return tls.NewListener(helloListener{l, c.VerifyConnection}, c)
 }
 
 // helloConn is the connection below TLS. It remembers whether the client offered HTTP/1.1: curl, browsers and Prometheus do besides HTTP/2, while
 // clients of gRPC offer only HTTP/2.
 type helloConn struct {
-	*net.TCPConn
+	net.Conn
 	http1  bool
 	verify func(tls.ConnectionState) error // checks the certificate of a client
+}
+
+// NetConn returns the connection below, as that of tls.Conn does.
+func (h *helloConn) NetConn() net.Conn { return h.Conn }
+
+// SyscallConn implements syscall.Conn, with which the store tunes the sockets of its peers.
+func (h *helloConn) SyscallConn() (syscall.RawConn, error) {
+	if c, ok := h.Conn.(syscall.Conn); ok {
+		return c.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
 }
 
 type helloListener struct {
@@ -223,10 +240,10 @@ type helloListener struct {
 // Accept implements net.Listener.
 func (l helloListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	if t, ok := c.(*net.TCPConn); ok {
-		return &helloConn{TCPConn: t, verify: l.verify}, err
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	return &helloConn{Conn: c, verify: l.verify}, nil
 }
 
 // speaksHTTP reports whether the client of a TLS connection that speaks HTTP/2 may send other requests than gRPC's.

@@ -77,7 +77,7 @@ func (s callers) ofClient(r *http.Request) (access.Caller, error) {
 		return access.Caller{}, errNoPassword
 	}
 	c, err := s.access.PasswordCaller(r.Context(), name, password, func(cert *x509.Certificate) error { return verifyAs(t, cert) })
-	c.Address = r.RemoteAddr
+	c.Address, c.Relayed = r.RemoteAddr, isRelayedConn(r.Context())
 	if err != nil {
 		s.access.OnDenied(c, err)
 	}

@@ -43,6 +43,7 @@ func init() {
 		describeKind(v1.CronJobKind, (*Input).cronJobAspects, (*explainer).cronJob),
 		describeKind(v1.CertificateKind, (*Input).certificateAspects, (*explainer).certificate),
 		describeKind(v1.IngressKind, (*Input).ingressAspects, (*explainer).ingress),
+		describeKind(v1.RelayKind, (*Input).relayAspects, (*explainer).relay),
 		describeKind(v1.FloatingAddressKind, (*Input).floatingAddressAspects, (*explainer).floatingAddress),
 		describeKind(v1.BackupTargetKind, (*Input).backupTargetAspects, (*explainer).backupTarget),
 		describeKind(v1.BackupSeriesKind, (*Input).backupSeriesAspects, (*explainer).backupSeries),

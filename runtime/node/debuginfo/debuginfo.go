@@ -94,7 +94,7 @@ func redactToken(args []string) []string {
 	for i, a := range out {
 		name, _, joined := strings.Cut(a, "=")
 		switch {
-		case strings.TrimLeft(name, "-") != "token" || !strings.HasPrefix(name, "-"):
+		case !strings.HasSuffix(name, "-token") || !strings.HasPrefix(name, "-"):
 		case joined:
 			out[i] = name + "=..."
 		case i+1 < len(out):

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"os"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/node"
+)
+
+const relayVerb = "relay"
+
+func relayCommand() *cli.Command {
+	return &cli.Command{
+		Name: relayVerb, Usage: "let users reach clusters that dial out to this machine, in the foreground",
+		Description: "A relay is not a node, and does not need root. See warrenctl help relay.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "advertise", Usage: "`HOST:PORT` at which sites and users reach the relay; required"},
+			&cli.StringFlag{Name: "listen",
+				Usage: "listen on this `HOST:PORT`, or on a port of all addresses (default: the port of --advertise)"},
+			&cli.StringFlag{Name: "data-dir", Value: "/var/lib/warren-relay",
+				Usage: "directory for the relay's key, sites and users"},
+			&cli.StringFlag{Name: "metrics-listen",
+				Usage: "serve /healthz and /metrics without a login on this `HOST:PORT`, or on a port of 127.0.0.1"},
+			&cli.StringFlag{Name: "log-format", Value: "text", Usage: "text or json"},
+			&cli.StringFlag{Name: "log-level", Value: "info", Usage: "debug, info, warn or error"},
+		},
+		Action: func(c *cli.Context) error {
+			cfg, err := readRelayConfig(c)
+			if err != nil {
+				return err
+			}
+			return node.RunRelay(c.Context, cfg)
+		},
+	}
+}
+
+func readRelayConfig(c *cli.Context) (cfg node.RelayConfig, err error) {
+	cfg = node.RelayConfig{DataDir: c.String("data-dir"), Advertise: c.String("advertise")}
+	if c.Args().Present() {
+		return cfg, usagef("relay %w; got %q", errNoArguments, c.Args().First())
+	}
+	if cfg.Advertise == "" {
+		return cfg, usagef("usage: warren relay --advertise HOST:PORT")
+	}
+	if cfg.Listen, err = listenAddress(c, "listen", ""); err != nil {
+		return cfg, err
+	}
+	if cfg.MetricsListen, err = listenAddress(c, "metrics-listen", "127.0.0.1"); err != nil {
+		return cfg, err
+	}
+	cfg.Log, err = newLog(c, logFile{os.Stderr})
+	return cfg, err
+}
+
+func relayTokenFlag() cli.Flag {
+	return &cli.StringFlag{Name: "relay-token", EnvVars: []string{"WARREN_RELAY_TOKEN"},
+		Usage: "connect the cluster to a relay with this `TOKEN` of warrenctl site add; it is applied once"}
+}
+
+func readRelayToken(c *cli.Context) (string, error) {
+	text := c.String("relay-token")
+	if _, err := client.ParseSiteToken(text); text != "" && err != nil {
+		return "", usagef("--relay-token: %w", err)
+	}
+	return text, nil
+}

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+
+	"warren.io/warren/runtime/internal/relay"
+	"warren.io/warren/runtime/node/internal/relaylink"
+	"warren.io/warren/runtime/store"
+)
+
+// followRelay keeps this manager connected to the cluster's relay, if it has one.
+func (n *node) followRelay(ctx context.Context) {
+	member := n.controlPlane.etcd()
+	c := relaylink.Connector{
+		Node: n.id.Name, Log: n.Log.WithName("relay"),
+		Local: member.Local(), Store: member.Store(), Keyring: &n.secrets.Keyring,
+		StoreID:   member.ClusterID(),
+		Revision:  func() store.Revision { return member.Health().Revision },
+		HasQuorum: func() bool { return member.Leadership.LeaderlessFor() == 0 },
+		Serve:     n.serveRelayed,
+	}
+	c.Run(ctx)
+}
+
+func (n *node) serveRelayed(ctx context.Context, streams *relay.Listener) (func() tls.Certificate, error) {
+	keys, err := n.secrets.Trust.ServerTLS(ctx)
+	if err != nil {
+		return nil, err
+	}
+	go func() { _ = n.api.ServeRelayed(streams, keys.Config()) }() // ends when the listener is closed
+	return keys.Certificate, nil
+}
+
+func (n *node) applyRelayToken(ctx context.Context) error {
+	if n.RelayToken == "" {
+		return nil
+	}
+	token, err := relay.ParseToken(relay.SiteToken, n.RelayToken)
+	if err != nil {
+		return err
+	}
+	relaylink.Flag{Token: token, Store: n.apiStore, Log: n.Log}.Apply(ctx)
+	return nil
+}

@@ -1,0 +1,38 @@
+package why
+
+import (
+	"slices"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// relayAspects is never worse than Degraded, since the site works without its relay.
+func (v *Input) relayAspects(r *v1.Relay) []Assessment {
+	links := v.relayLinks(r)
+	if len(links) == 0 {
+		return []Assessment{assessed(Progressing, ReasonPending, "no manager has tried to connect yet")}
+	}
+	var worst Assessment
+	for _, l := range links {
+		if l.Message == "" {
+			continue
+		}
+		a := assessed(Degraded, string(l.State), "manager %s: %s", l.Node, l.Message).since(l.Since)
+		switch {
+		case l.State == v1.RelayConnected:
+			a.Reason = "FormerAddress"
+		case l.State == v1.RelayUnreachable && v.within(l.Since, settleTime): // as while the relay restarts
+			a.Health = Progressing
+		}
+		worst = worse(worst, a)
+	}
+	return []Assessment{worst}
+}
+
+// relayLinks returns the links whose entries are current.
+func (v *Input) relayLinks(r *v1.Relay) []v1.RelayLink {
+	return slices.DeleteFunc(slices.Clone(r.Status.Links), func(l v1.RelayLink) bool {
+		n := get[v1.Node](v, l.Node)
+		return l.ObservedGeneration != r.Metadata.Generation || n == nil || n.Status.State == v1.NodeDown
+	})
+}
