@@ -19,8 +19,8 @@ import (
 type Images interface {
 	// FetchRelease gets an image for this machine without unpacking it, and returns its digest.
 	FetchRelease(ctx context.Context, image string) (digest string, err error)
-	// RemoveReleases removes the images of a build and of older ones, unless something needs them.
-	RemoveReleases(ctx context.Context, upTo Build)
+	// RemoveReleases removes the images of some builds, unless something needs them.
+	RemoveReleases(ctx context.Context, isObsolete func(Build) bool)
 	ImageReader() host.ImageReader
 }
 
@@ -40,7 +40,8 @@ func (f Fetcher) Fetch(ctx context.Context, version, image, dir string) (Stateme
 	if _, err := ReadKeys(f.KeysFile); err != nil { // the download would be in vain
 		return Statement{}, err
 	}
-	f.Images.RemoveReleases(ctx, f.Confirmed)
+	// Other nodes may need the wanted version even if this one is ahead, and the store may not have heard of that yet.
+	f.Images.RemoveReleases(ctx, func(b Build) bool { return b.Version != version && Compare(b, f.Confirmed) <= 0 })
 	target, err := f.Images.FetchRelease(ctx, image)
 	if err != nil {
 		return Statement{}, err
@@ -95,7 +96,7 @@ func (f Fetcher) extract(open blobs, image digest.Digest, version, dir string) (
 	if err := open.read(layer, s.checkLayer); err != nil {
 		return s, err
 	}
-	return s, v.Envelope.store(dir, func(to io.Writer) error {
+	return s, v.Envelope.store(dir, s.Size, func(to io.Writer) error {
 		return open.read(layer, func(from io.Reader) error { return s.unpack(to, from) })
 	})
 }

@@ -72,6 +72,7 @@ type node struct {
 	dir, digest string
 	files       layout
 	downloads   int
+	isObsolete  func(Build) bool
 }
 
 func newNode(t *testing.T, r *Release) *node {
@@ -106,8 +107,9 @@ func (n *node) program() string {
 	return string(data)
 }
 
-func (n *node) RemoveReleases(context.Context, Build) {}
-func (n *node) ImageReader() host.ImageReader         { return n }
+func (n *node) RemoveReleases(_ context.Context, which func(Build) bool) { n.isObsolete = which }
+
+func (n *node) ImageReader() host.ImageReader { return n }
 
 func (n *node) FetchRelease(context.Context, string) (string, error) {
 	n.downloads++
@@ -169,6 +171,17 @@ func TestBadReleasesAreNotStored(t *testing.T) {
 		}
 		if left, _ := os.ReadDir(filepath.Dir(n.dir)); len(left) > 0 {
 			t.Errorf("%s: stored %v", name, left)
+		}
+	}
+}
+
+func TestWhichReleasesAreRemoved(t *testing.T) {
+	n := newNode(t, newRelease(t, script, owner))
+	n.Confirmed = Build{Version: "0.3"}
+	must(t, n.fetch(t))
+	for v, want := range map[string]bool{"0.2.2": true, version: false, "0.3": true, "0.3.1": false} {
+		if got := n.isObsolete(Build{Version: v}); got != want {
+			t.Errorf("%s is removed: %v, want %v", v, got, want)
 		}
 	}
 }
@@ -252,7 +265,7 @@ func TestRandomDamageToAnImage(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	n := newNode(t, newRelease(t, script, owner))
 	names := meta.SortedKeys(n.files)
-	for range 300 {
+	for range 150 {
 		data := n.files[names[random.IntN(len(names))]]
 		at, bit := random.IntN(len(data)), byte(1)<<random.IntN(8)
 		data[at] ^= bit

@@ -107,10 +107,13 @@ func (e Envelope) write(dir string) error {
 }
 
 // store replaces a directory by one with the program that unpack writes. It gets its name when it is on the disk.
-func (e Envelope) store(dir string, unpack func(io.Writer) error) error {
+func (e Envelope) store(dir string, size int64, unpack func(io.Writer) error) error {
 	parent, draft := filepath.Dir(dir), dir+".new"
 	defer os.RemoveAll(draft)
 	if err := errors.Join(os.RemoveAll(draft), os.MkdirAll(draft, 0o700)); err != nil {
+		return err
+	}
+	if err := checkRoom(draft, size); err != nil {
 		return err
 	}
 	if err := writeProgram(filepath.Join(draft, programFile), unpack); err != nil {

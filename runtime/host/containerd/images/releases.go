@@ -43,18 +43,18 @@ func (s *Store) PullRelease(ctx context.Context, ref string) (string, error) {
 }
 
 // RemoveReleases implements release.Images. What cannot be removed now goes with the next upgrade.
-func (s *Store) RemoveReleases(ctx context.Context, upTo release.Build) {
-	removed, err := s.removeReleases(s.scoped(ctx), upTo)
+func (s *Store) RemoveReleases(ctx context.Context, isObsolete func(release.Build) bool) {
+	removed, err := s.removeReleases(s.scoped(ctx), isObsolete)
 	if err != nil && !errors.Is(err, ErrBusy) && ctx.Err() == nil {
 		s.cfg.Log.Error(err, "cannot remove the images of earlier releases")
 	}
 	if len(removed) > 0 { // on a manager, the event ends their records
-		message := fmt.Sprintf("removed %s: this node has release %s already", abbreviate(removed), upTo.Version)
+		message := "removed the images of earlier releases: " + abbreviate(removed)
 		s.cfg.OnEvent(host.Event{Reason: host.ReasonImagesRemoved, Images: removed, Message: message})
 	}
 }
 
-func (s *Store) removeReleases(ctx context.Context, upTo release.Build) (removed []string, _ error) {
+func (s *Store) removeReleases(ctx context.Context, isObsolete func(release.Build) bool) ([]string, error) {
 	if !s.removing.TryLock() { // waiting would hold up the start of tasks
 		return nil, ErrBusy
 	}
@@ -63,12 +63,13 @@ func (s *Store) removeReleases(ctx context.Context, upTo release.Build) (removed
 	if err != nil {
 		return nil, err
 	}
+	var removed []string
 	for _, c := range all {
 		img, err := s.client.ImageService().Get(ctx, c.names[0])
 		if err != nil || c.needed != "" {
 			continue
 		}
-		if build, ok := s.releaseOf(ctx, img); !ok || release.Compare(build, upTo) > 0 {
+		if build, ok := s.releaseOf(ctx, img); !ok || !isObsolete(build) {
 			continue
 		}
 		for _, name := range c.names {
