@@ -40,9 +40,10 @@ assets: deps ## build the embedded helper programs, shim and runc
 build: assets ## build bin/warren, a static binary, and bin/warrenctl, a link to it
 	@hack/build
 
-package: build hello ## make a .deb, a .rpm and a .tar.gz in bin/packages for each of ARCHES="amd64 arm64"
+package: build hello ## make a .deb, a .rpm and a .tar.gz in bin/packages for each of ARCHES="amd64 arm64", and a release signed by RELEASE_KEY=FILE
 	@for arch in $(filter-out $(HOST),$(ARCHES)); do $(MAKE) --no-print-directory build hello GOARCH=$$arch || exit; done
 	@hack/package/build $(ARCHES)
+	@hack/package/release $(ARCHES)
 
 install: build hello ## install this build here as a service (as root), or only its files below DESTDIR
 	@DESTDIR='$(DESTDIR)' hack/package/install

@@ -101,6 +101,7 @@ func newApp(p *ctl.Program) *cli.App {
 			auth.TokenCommand(p), auth.UserCommand(p), auth.LoginCommand(p), auth.WhoamiCommand(p), auth.ConfigCommand(p),
 			cluster.Command(p), get.EventsCommand(p), get.AuditCommand(p), get.GraphCommand(p), cluster.NodeCommand(p),
 			image.Command(p), volume.Command(p), cluster.BackupCommand(p), bundle.Command(p), notification.Command(p), debug.Command(p),
+			bundle.ReleaseCommand(p),
 			certificate.Command(p),
 			get.ExplainCommand(p), get.SchemaCommand(p), completionCommand(p), versionCommand(p), helpCommand(p),
 		},

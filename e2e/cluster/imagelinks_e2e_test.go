@@ -28,6 +28,7 @@ import (
 	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/e2e/harness"
 	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/e2e/testrelease"
 )
 
 const layerSize = 10 << 20
@@ -64,8 +65,8 @@ func newFarSite(t *testing.T, rules string, workers ...string) *farSite {
 	server := &http.Server{Handler: s.registry, ReadHeaderTimeout: 5 * time.Second}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
-	mirror := []string{"--registry-mirror", "site.example=http://" + l.Addr().String()}
-	s.manager.StartManager(mirror...)
+	flags := []string{"--registry-mirror", "site.example=http://" + l.Addr().String(), "--release-keys", testrelease.KeysFile(t)}
+	s.manager.StartManager(flags...)
 	s.manager.AwaitNodes(v1.NodeReady, "m")
 	s.manager.Ctl("node", "cordon", "m")
 	for _, name := range workers {
@@ -74,7 +75,7 @@ func newFarSite(t *testing.T, rules string, workers ...string) *farSite {
 			t.Fatal(err)
 		}
 		w := &machine{c.Adopt(h), c}
-		w.Flags, s.workers = mirror, append(s.workers, w)
+		w.Flags, s.workers = flags, append(s.workers, w)
 		w.Join(s.manager)
 	}
 	s.manager.AwaitNodes(v1.NodeReady, workers...)

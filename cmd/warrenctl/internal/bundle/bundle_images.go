@@ -16,6 +16,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -128,15 +129,11 @@ func (x *bundleBuilder) fetchImage(c *cli.Context, name string, there map[string
 }
 
 // useReceipt omits the layers of images that were not given, because the receipt lists them. The site checks that it still has
-// them. It reports images of services and jobs that neither the bundle nor the site has.
+// them. It reports images that neither the bundle nor the site has.
 func (x *bundleBuilder) useReceipt(allowed bool) error {
 	var lacking []string
 	for _, o := range x.objects {
-		t := v1.TemplateOf(o)
-		if t == nil {
-			continue
-		}
-		for _, image := range t.AllImages() {
+		for _, image := range imagesOf(o) {
 			full, err := ociarchive.FullName(image, "")
 			if err != nil {
 				return err
@@ -155,6 +152,17 @@ func (x *bundleBuilder) useReceipt(allowed bool) error {
 		return nil
 	}
 	return ctl.WithHint(ctl.Usagef("%s", text), "--image FILE from docker save or skopeo, --image NAME from the node, or --allow-missing")
+}
+
+// imagesOf returns the images that an object names.
+func imagesOf(o meta.Object) []string {
+	if u, ok := o.(*v1.Upgrade); ok {
+		return []string{u.Spec.EffectiveImage()}
+	}
+	if t := v1.TemplateOf(o); t != nil {
+		return t.AllImages()
+	}
+	return nil
 }
 
 // omitImage omits the layers of an image, and reports whether it is in the receipt.

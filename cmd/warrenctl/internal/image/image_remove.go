@@ -1,10 +1,13 @@
 package image
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -49,7 +52,28 @@ func removeFromOne(p *ctl.Program, c *cli.Context, s *client.Store) error {
 		}
 	}
 	noteOtherNames(p, before, c.Args().Slice())
+	warnAboutUpgrade(p, c, s, before)
 	return nil
+}
+
+// warnAboutUpgrade warns if the arguments have removed the image of the Upgrade.
+func warnAboutUpgrade(p *ctl.Program, c *cli.Context, s *client.Store, before []host.Image) {
+	ctx, cancel := context.WithTimeout(c.Context, 2*time.Second) // images can be removed without a quorum
+	defer cancel()
+	found, err := s.Get(ctx, meta.Key{Kind: v1.UpgradeKind.Name, Name: v1.UpgradeName})
+	if err != nil {
+		return
+	}
+	image := found.(*v1.Upgrade).Spec.EffectiveImage()
+	had := []host.NodeImages{{Images: before}}
+	isRelease := namesOfImage(had, cmp.Or(v1.ImageDigest(image), image))
+	for _, ref := range c.Args().Slice() {
+		isRemoved := namesOfImage(had, ref)
+		if slices.ContainsFunc(before, func(i host.Image) bool { return isRelease(i) && isRemoved(i) }) {
+			p.Note("warning: upgrade/%s needs %s for nodes that have not fetched it; import it again", v1.UpgradeName, image)
+			return
+		}
+	}
 }
 
 // noteOtherNames says which images take as much space as before, since they have other names than those that were removed.
@@ -115,6 +139,7 @@ func removeFromAll(p *ctl.Program, c *cli.Context, s *client.Store) error {
 		before = append(before, n.Images...)
 	}
 	noteOtherNames(p, before, c.Args().Slice())
+	warnAboutUpgrade(p, c, s, before)
 	if len(failed) > 0 {
 		return ctl.WithHint(fmt.Errorf("not removed from all nodes: %s", strings.Join(meta.SortedKeys(failed), ", ")), "warrenctl get images")
 	}

@@ -1,0 +1,178 @@
+package bundle
+
+import (
+	"bytes"
+	"cmp"
+	"debug/elf"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/bundle"
+)
+
+// ReleaseCommand returns the verb release.
+func ReleaseCommand(p *ctl.Program) *cli.Command {
+	const keyUsage = "sign with the private SSH key in this `FILE`, or with the key of FILE.pub in ssh-agent"
+	output := func(otherwise string) cli.Flag {
+		return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: " + otherwise + ")"}
+	}
+	create := &cli.Command{
+		Name: "create", Usage: "pack one warren binary for each architecture into a release; needs no node",
+		ArgsUsage: "PROGRAM... --version VERSION --built TIME", Action: p.Action(createRelease),
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "version", Usage: "the `VERSION` that the programs print for --version"},
+			&cli.StringFlag{Name: "built", Usage: "`TIME` of their commit, like 2026-11-01T12:00:00Z"},
+			&cli.StringFlag{Name: "key", Usage: keyUsage + " (default: do not sign)"},
+			output("warren-release_VERSION.tar here"),
+		},
+	}
+	sign := &cli.Command{
+		Name: "sign", Usage: "add your signature to a release; needs no node",
+		ArgsUsage: "FILE --key FILE", Action: p.Action(signRelease),
+		Flags: []cli.Flag{&cli.StringFlag{Name: "key", Usage: keyUsage}, output("replace the release")},
+	}
+	verify := &cli.Command{
+		Name: "verify", Usage: "check a release as a node would, and list its content; needs no node",
+		ArgsUsage: "FILE", Action: p.Action(verifyRelease),
+		Flags: []cli.Flag{&cli.StringFlag{
+			Name: "signers", Value: bundle.DefaultReleaseKeys,
+			Usage: "`FILE` with the public keys of accepted signers, one per line",
+		}},
+	}
+	return &cli.Command{
+		Name: "release", Usage: "make and sign the file with which a cluster upgrades itself",
+		ArgsUsage: "create|sign|verify ...", Subcommands: []*cli.Command{create, sign, verify},
+	}
+}
+
+func createRelease(p *ctl.Program, c *cli.Context) error {
+	const example = "warrenctl release create bin/warren --version 0.2.3 --built 2026-11-01T12:00:00Z"
+	if !c.Args().Present() {
+		return ctl.WithHint(ctl.Usagef("missing program"), example)
+	}
+	for _, flag := range []string{"version", "built"} {
+		if c.String(flag) == "" {
+			return ctl.WithHint(ctl.Usagef("missing --%s", flag), example)
+		}
+	}
+	built, err := time.Parse(time.RFC3339, c.String("built"))
+	if err != nil {
+		wrong := ctl.Usagef("--built %q: write a time like 2026-11-01T12:00:00Z", c.String("built"))
+		return ctl.WithHint(wrong, "git log -1 --format=%%cI")
+	}
+	r, err := bundle.NewRelease(c.String("version"), built)
+	if err != nil {
+		return ctl.WithHint(ctl.Usagef("--version: %w", err), "warren --version")
+	}
+	for _, file := range c.Args().Slice() {
+		if err := addProgram(r, file); err != nil {
+			return err
+		}
+	}
+	return saveRelease(p, r, c.String("key"), cmp.Or(c.String("output"), "warren-release_"+r.Version+".tar"))
+}
+
+func addProgram(r *bundle.Release, file string) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	program, err := io.ReadAll(io.LimitReader(f, bundle.MaxReleaseProgram+1))
+	if err != nil {
+		return err
+	}
+	arch := archOf(program)
+	if arch == "" {
+		return ctl.Usagef("%s is not a Linux program for amd64 or arm64", file)
+	}
+	if err := r.Add(arch, program, zstd.SpeedBestCompression); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return nil
+}
+
+func archOf(program []byte) string {
+	binary, err := elf.NewFile(bytes.NewReader(program))
+	if err != nil {
+		return ""
+	}
+	return map[elf.Machine]string{elf.EM_X86_64: "amd64", elf.EM_AARCH64: "arm64"}[binary.Machine]
+}
+
+// saveRelease signs a release unless keyFile is empty, and writes it.
+func saveRelease(p *ctl.Program, r *bundle.Release, keyFile, out string) error {
+	state := "unsigned"
+	if keyFile != "" {
+		key, err := SigningKey(p, keyFile)
+		if err != nil {
+			return err
+		}
+		if err := r.Sign(key); err != nil {
+			return fmt.Errorf("sign release %s: %w", r.Version, err)
+		}
+		state = "signed"
+	}
+	if err := r.WriteFile(out); err != nil {
+		return fmt.Errorf("write %s: %w", out, err)
+	}
+	p.Printf("%s: release %s for %s, %s\n", out, r.Version, strings.Join(r.Arches(), " and "), state)
+	if keyFile == "" {
+		p.Note("nodes run only signed releases; to sign it: warrenctl release sign %s --key FILE", out)
+	}
+	return nil
+}
+
+func readRelease(c *cli.Context) (*bundle.Release, error) {
+	if c.Args().Len() != 1 {
+		verb := c.Command
+		return nil, ctl.WithHint(ctl.Usagef("name one release file"), "warrenctl release %s %s", verb.Name, verb.ArgsUsage)
+	}
+	return bundle.ReadRelease(c.Args().First())
+}
+
+func signRelease(p *ctl.Program, c *cli.Context) error {
+	r, err := readRelease(c)
+	if err != nil {
+		return err
+	}
+	if c.String("key") == "" {
+		return ctl.WithHint(ctl.Usagef("missing --key"), "ssh-keygen -t ed25519 -f FILE, and --key FILE")
+	}
+	return saveRelease(p, r, c.String("key"), cmp.Or(c.String("output"), c.Args().First()))
+}
+
+func verifyRelease(p *ctl.Program, c *cli.Context) error {
+	r, err := readRelease(c)
+	if err != nil {
+		return err
+	}
+	keys, err := bundle.ReadReleaseKeys(c.String("signers"))
+	if err != nil {
+		return ctl.WithHint(ctl.Usagef("--signers: %w", err), "--signers KEY.pub")
+	}
+	signers, err := r.Verify(keys)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Args().First(), err)
+	}
+	t := printer.Table{{"version", r.Version}, {"built", r.Built.Format(time.RFC3339)}, {"image", r.Image}}
+	for _, arch := range r.Arches() {
+		s, err := r.Variants[arch].Envelope.Statement()
+		if err != nil {
+			return err
+		}
+		t = append(t, []string{arch, "SHA-256 " + s.SHA256}, []string{"", "signed by " + signers[arch].String()},
+			[]string{"", "upgrades " + s.RollbackTo + " and later"})
+	}
+	t.Print(p.Out)
+	p.Printf("ok: integrity and signature are valid\n")
+	return nil
+}
