@@ -35,7 +35,11 @@ func main() {
 	}
 	warrenctl.Version, node.Version = version, version
 	if seconds, err := strconv.ParseInt(built, 10, 64); err == nil && seconds > 0 {
-		keys.SetBuildTime(time.Unix(seconds, 0))
+		node.Built = time.Unix(seconds, 0)
+		keys.SetBuildTime(node.Built)
+	}
+	if err := handOver(os.Args); err != nil {
+		os.Exit(exitCode(err))
 	}
 	warrenctl.Recover = func(args []string) int {
 		return exitCode(app().RunContext(context.Background(), append([]string{"warren", "recover"}, args...)))

@@ -28,6 +28,9 @@ func (n *node) agentParts(unknown *agent.UnknownTasks) []part {
 		}, checks: a.Checks, start: func(ctx context.Context) error {
 			a.Config = n.agentConfig(unknown)
 			a.Controllers.BackupSeries, n.siteBackups.Decrypt = n.siteBackups, a.Decrypt
+			a.Controllers.Upgrader = n.upgrades.Upgrader
+			a.FallbackVersion = n.fallbackVersion
+			a.Installed = process().Installed
 			if err := a.Start(ctx); err != nil {
 				return err
 			}
@@ -35,6 +38,7 @@ func (n *node) agentParts(unknown *agent.UnknownTasks) []part {
 			n.api.floating.Store(a.Floating)
 			return nil
 		}},
+		n.upgradePart(a),
 		{name: "planned stop", drain: n.announceStop},
 		{name: "recovery", run: loop(n.finishRecovery)},
 		{name: "keys", run: loop(n.secrets.Trust.Follow)},

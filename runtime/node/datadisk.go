@@ -14,10 +14,13 @@ import (
 // ErrDiskMissing means that a disk of the data directory is not mounted.
 var ErrDiskMissing = datadisk.ErrMissing
 
-// findData fails while opening the data directory would found a cluster by mistake.
+// findData fails while opening the data directory would found a cluster by mistake, or is left to another program.
 func (n *node) findData(ctx context.Context) error {
 	if err := membership.CheckDisks(n.DataDir); err != nil {
 		return err
+	}
+	if n.upgrades.MissedState() {
+		return programChange{}
 	}
 	if n.Join != nil && membership.CheckNode(n.DataDir) != nil {
 		return n.Join(ctx)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"io"
 	"net"
 	"os"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/node/internal/guard"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
 )
@@ -23,19 +23,12 @@ type handover struct {
 	socket          *os.File // of the listener, once it is detached
 }
 
-const (
-	// handoverVariable is the end of a pipe with the unlock key. An environment can be read as long as the process lives, a pipe once.
-	handoverVariable = "WARREN_HANDOVER"
-	// socketVariable is the node's socket, which stays open between the two processes: a command waits, and is not told that warren is not running.
-	socketVariable = "WARREN_SOCKET_LEFT"
-)
-
 // listen opens the node's socket, or takes over that of the process before.
 func (h *handover) listen() (net.Listener, error) {
-	fd, err := strconv.Atoi(os.Getenv(socketVariable))
+	fd, err := strconv.Atoi(os.Getenv(guard.SocketVariable))
 	if err == nil {
-		_ = os.Unsetenv(socketVariable)
-		h.listener, err = server.AttachUnix(h.runDir, os.NewFile(uintptr(fd), socketVariable))
+		_ = os.Unsetenv(guard.SocketVariable)
+		h.listener, err = server.AttachUnix(h.runDir, os.NewFile(uintptr(fd), guard.SocketVariable))
 	}
 	if err != nil {
 		h.listener, err = server.ListenUnix(h.runDir)
@@ -55,7 +48,7 @@ func (h *handover) keepSocket() {
 func (h *handover) environment() (variables []string) {
 	if h.socket != nil {
 		if fd, err := unix.Dup(int(h.socket.Fd())); err == nil { // a copy that the next process inherits
-			variables = append(variables, socketVariable+"="+strconv.Itoa(fd))
+			variables = append(variables, guard.SocketVariable+"="+strconv.Itoa(fd))
 		}
 	}
 	key := pki.UnlockKeyInMemory(h.keysDir)
@@ -72,26 +65,16 @@ func (h *handover) environment() (variables []string) {
 		h.log.Error(err, "cannot hand over the unlock key; the next process starts locked")
 		return variables
 	}
-	return append(variables, handoverVariable+"="+strconv.Itoa(pipe[0]))
+	return append(variables, guard.KeyVariable+"="+strconv.Itoa(pipe[0]))
 }
 
 // takeUnlockKey takes the unlock key from the process before. Without it this one starts locked.
 func (h *handover) takeUnlockKey() {
-	text := os.Getenv(handoverVariable)
-	if text == "" {
+	key := guard.TakeKey()
+	if key == "" {
 		return
 	}
-	_ = os.Unsetenv(handoverVariable)
-	fd, err := strconv.Atoi(text)
-	if err == nil {
-		var key []byte
-		f := os.NewFile(uintptr(fd), handoverVariable)
-		if key, err = io.ReadAll(io.LimitReader(f, 1<<10)); err == nil {
-			err = pki.SetUnlockKey(h.keysDir, string(key))
-		}
-		_ = f.Close()
-	}
-	if err != nil {
+	if err := pki.SetUnlockKey(h.keysDir, key); err != nil {
 		h.log.Error(err, "the unlock key was not handed over")
 	}
 }

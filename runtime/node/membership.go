@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/membership"
+	"warren.io/warren/runtime/node/internal/guard"
 	"warren.io/warren/runtime/node/nodeaddr"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -30,7 +31,7 @@ var (
 
 // Join makes this machine a node of a cluster.
 func Join(ctx context.Context, cfg Config, manager, text string) error {
-	if os.Getenv(restartedVariable) != "" {
+	if os.Getenv(guard.RestartedVariable) != "" {
 		return nil // this process has taken the place of the one that joined
 	}
 	if os.Geteuid() != 0 {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"syscall"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -47,6 +46,7 @@ type node struct {
 	hosts     hosts.Hosts
 	disk      *diskspace.Monitor
 	pool      poolState
+	upgrades  upgrades
 	imageDir  *imagedir.Importer
 	metrics   *metrics.Metrics
 	events    eventRecorder
@@ -63,17 +63,22 @@ type node struct {
 }
 
 // Run runs this machine as a node until ctx ends or somebody stops it.
-func Run(ctx context.Context, cfg Config) error {
+func Run(ctx context.Context, cfg Config) (err error) {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("run: must be root to run containers; try: sudo warren run")
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(50) // small machines: memory is scarcer than time
 	}
+	upgrader, err := launch(ctx, cfg)
+	if upgrader == nil {
+		return err
+	}
 	if err := control.CheckContracts(v1.Kinds, registry.Contracts()); err != nil {
 		return err
 	}
 	n := newNode(cfg)
+	n.upgrades.Upgrader = upgrader
 	stopped, shutdown := context.WithCancel(ctx) // for good: no other process takes the place of this one
 	defer shutdown()
 	ctx, restart := context.WithCancelCause(stopped)
@@ -88,6 +93,8 @@ func Run(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("run: %w", err)
 	}
 	defer lock.Close() // last of all: warren stop waits for it
+	tellGuard := upgrader.Watch(stopped, n.vitals())
+	defer func() { tellGuard(err) }()
 	n.api.Server = n.newServer()
 	if err := n.startParts(ctx, n.api.part()); err != nil {
 		return err
@@ -288,15 +295,9 @@ func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
 	return lock, nil
 }
 
-// restartedVariable says that this process has taken the place of another one: a machine that has joined does not join again.
-const restartedVariable = "WARREN_STARTED_ANEW"
-
 // reexec replaces this process: a broken etcd can be opened only by another one.
 func (n *node) reexec(why error) error {
 	n.Log.Info("restarting this process; tasks keep running", "cause", why.Error())
-	self, err := os.Executable()
-	if err == nil {
-		err = syscall.Exec(self, os.Args, append(os.Environ(), append(n.api.socket.environment(), restartedVariable+"=1")...))
-	}
+	err := process().Replace(n.unlockKey(), n.api.socket.environment())
 	return fmt.Errorf("restart this process: %w", err)
 }

@@ -23,6 +23,7 @@ import (
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/serviceproxy"
 	"warren.io/warren/controllers/agent/tasks"
+	"warren.io/warren/controllers/agent/upgrade"
 	imagerecords "warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/control"
@@ -94,6 +95,10 @@ type Config struct {
 	VolumeBackups func(host.Snapshots) *backups.Store
 	// Unknown is set after a recovery.
 	Unknown *UnknownTasks
+	// FallbackVersion is that of host.LocalMachine.
+	FallbackVersion func() string
+	// Installed is the path of the installed program, which outlasts those of upgrades. Default: this program.
+	Installed string
 }
 
 // Agent is the agent of a node.
@@ -170,7 +175,8 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.Floating = a.openFloating(ctx)
 	c.Floating = a.Floating
 	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}
-	c.Node.Machine, c.Node.Images = host.LocalMachine{Version: a.Version, Devices: a.Devices.Count}, a.host
+	c.Node.Machine = host.LocalMachine{Version: a.Version, Devices: a.Devices.Count, FallbackVersion: a.FallbackVersion}
+	c.Node.Images = a.host
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
 	c.Node.HostPaths = a.HostPaths
 	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh}, a.host, a.host, a.host, a.host
@@ -189,6 +195,9 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 
 // Enqueue has the controller of the Node look at it again.
 func (a *Agent) Enqueue() { a.engine.Enqueue(agentnode.Name, "") }
+
+// EnqueueUpgrade has the answer to the upgrade order reported again.
+func (a *Agent) EnqueueUpgrade() { a.engine.Enqueue(upgrade.Name, "") }
 
 // Run runs the controllers until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"os"
@@ -32,7 +33,7 @@ func (a *Agent) openNetwork(ctx context.Context) (err error) {
 	unit := systemd.TasksUnit(instance, a.Log.WithName("systemd"))
 	self, err := os.Executable()
 	if err == nil {
-		err = unit.Start(ctx, self, "stop", "--tasks", "--data-dir", a.DataDir, "--run-dir", a.RunDir)
+		err = unit.Start(ctx, cmp.Or(a.Installed, self), "stop", "--tasks", "--data-dir", a.DataDir, "--run-dir", a.RunDir)
 	}
 	if err != nil {
 		a.Log.Error(err, "systemd has no unit for tasks; they run, but will not be stopped cleanly when this machine shuts down")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -59,7 +60,7 @@ func (p *Process) Replace(key string, variables []string) error {
 		p.send(message{Event: eventRestart, Key: &key})
 		syscall.Exit(0)
 	}
-	env := append(os.Environ(), variables...)
+	env := slices.Concat(os.Environ(), variables, []string{RestartedVariable + "=1"})
 	err := p.execve(p.Installed, os.Args, env)
 	if p.Base.Dir != "" { // a stored program can do without the installed one
 		err = p.execve("/proc/self/exe", os.Args, append(env, p.variable(p.Base, 0)))
