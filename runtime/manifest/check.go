@@ -41,6 +41,8 @@ const (
 	SecondWriter     FindingReason = "SecondWriter"
 	SeedUnused       FindingReason = "SeedUnused"
 	SingleWriter     FindingReason = "SingleWriter"
+	UpgradeUndone    FindingReason = "UpgradeUndone"
+	VersionKept      FindingReason = "VersionKept"
 )
 
 // State returns the objects of a kind as they are before a plan is committed, sorted by name.
@@ -85,6 +87,7 @@ func Check(plan Plan, o Options, before State) []Finding {
 	c.unusedSeeds()
 	c.oldAddresses()
 	c.changedNetworks()
+	c.upgrade()
 	return c.findings
 }
 

@@ -60,6 +60,8 @@ func isPermanent(s Step) bool {
 	switch kind := s.Key.Kind; {
 	case slices.Contains(v1.Triable, kind):
 		return false
+	case kind == v1.UpgradeKind.Name: // it has a probation and a way back of its own
+		return true
 	case s.Action == Created:
 		return kind == v1.SecretKind.Name || kind == v1.VolumeKind.Name || kind == v1.JobKind.Name
 	case s.Action == Deleted && kind == v1.JobKind.Name: // created again, it would run again

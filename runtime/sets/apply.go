@@ -146,10 +146,17 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 	if len(objects) == 0 {
 		return manifest.Plan{}, nil
 	}
+	var plan manifest.Plan
 	if j.Back || j.Record == nil { // nothing that is new
-		return manifest.Compare(ctx, s.Admit(s.Store), withoutNetworks(objects), o)
+		plan, err = manifest.Compare(ctx, s.Admit(s.Store), withoutNetworks(objects), o)
+	} else {
+		plan, err = s.compare(ctx, j.Version, objects, o)
 	}
-	return s.compare(ctx, j.Version, objects, o)
+	// The Upgrade of an earlier revision would cancel a good release, or try a failed one again.
+	if j.Version.Number != set.Spec.Wanted.Number {
+		plan.Steps = slices.DeleteFunc(plan.Steps, func(s manifest.Step) bool { return s.Key.Kind == v1.UpgradeKind.Name })
+	}
+	return plan, err
 }
 
 // note returns the operation that keeps a GitSource from changing during a commit, and records the applied revision in it for leaders of
