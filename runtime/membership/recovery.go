@@ -287,7 +287,7 @@ func (r Recovery) install(ctx context.Context, b *backup.Backup, all []meta.Obje
 			return err
 		}
 	}
-	if err := r.restore(ctx, id, all); err != nil {
+	if err := r.restore(ctx, id, withoutUpgradeTurns(all)); err != nil {
 		return err
 	}
 	keys := filepath.Join(r.DataDir, "keys")
