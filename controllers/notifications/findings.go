@@ -125,6 +125,9 @@ func (r *run) recovery(s subject) why.Assessment {
 		if s.topic == v1.TopicVolume && o.Status.Standby.OnTime() {
 			a.Message = "it can be used, and its standby is up to date"
 		}
+	case *v1.Upgrade:
+		a.Revision = o.Status.Attempt
+		a.Message = fmt.Sprintf("it is %s: %s", o.Status.Phase, why.DescribeUpgrade(why.InputOf(r.tx), o))
 	case *v1.Certificate:
 		a.Message = o.Spec.Host + " has a new certificate"
 		if len(o.Status.Ingresses) == 0 {

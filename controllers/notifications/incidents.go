@@ -116,6 +116,9 @@ func (c *clocks) isReported(s subject, x v1.Incident, f why.Assessment) bool {
 	case s.topic == v1.TopicNode, s.topic == v1.TopicVolume: // that a node is locked must not hide that it goes down
 		_, told := c.told[news{s, f.Reason}]
 		return told
+	case s.topic == v1.TopicUpgrade: // nor a refusal that the release then fails
+		_, told := c.told[news{s, f.Reason}]
+		return told && f.Revision == x.Revision
 	}
 	return f.Revision == "" || f.Revision == x.Revision
 }

@@ -49,6 +49,11 @@ metadata: {name: door}
 spec: {rules: [{host: shop.test, service: web, port: 8080}], tls: [{issuer: Internal}]}
 ---
 apiVersion: warren.io/v1
+kind: Upgrade
+metadata: {name: warren}
+spec: {version: 0.9.9}
+---
+apiVersion: warren.io/v1
 kind: FloatingAddress
 metadata: {name: door}
 spec: {address: 198.51.100.250}

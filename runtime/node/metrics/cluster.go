@@ -99,6 +99,7 @@ func (e *engines) Collect(out chan<- prometheus.Metric) {
 		collectStandbys(why.Input{Snapshot: leader.Latest(), Now: time.Now()}, out)
 		collectSources(leader.Latest(), out)
 		collectIngresses(leader.Latest(), out)
+		collectUpgrade(leader.Latest(), out)
 		collectJobs(leader.Latest(), out)
 		collectCronJobs(leader.Latest(), out)
 		collectFloating(leader.Latest(), out)
