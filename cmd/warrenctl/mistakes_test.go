@@ -121,6 +121,7 @@ var right = map[string]struct {
 	"node demote":            {"n1", true},
 	"cluster status":         {"", true},
 	"cluster rotate-ca":      {"", true},
+	"cluster upgrade":        {"", true},
 	"cluster takeover":       {"", true},
 	"cluster rotate-key":     {"", true},
 	"debug bundle":           {"-o OUT", true},

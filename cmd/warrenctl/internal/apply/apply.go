@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
+	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
@@ -160,6 +161,9 @@ func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan mani
 		return most.Limit
 	}
 	if err := cronjob.Wait(ctx, p, s, plan, left()); err != nil {
+		return err
+	}
+	if err := upgrade.Wait(ctx, p, s, plan, ctl.Timeout{Limit: left(), Total: most.Total}); err != nil {
 		return err
 	}
 	if err := floating.Wait(ctx, p, s, plan, left()); err != nil {

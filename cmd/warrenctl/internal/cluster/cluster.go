@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -21,10 +22,12 @@ import (
 // Command returns the verb cluster.
 func Command(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "cluster", Usage: "show the managers, and manage keys and certificates", ArgsUsage: "status|takeover|rotate-ca|rotate-key|update|unlock|unlock-key",
+		Name: "cluster", Usage: "show the managers, upgrade Warren, and manage keys and certificates",
+		ArgsUsage: "status|upgrade|takeover|rotate-ca|rotate-key|update|unlock|unlock-key",
 		Subcommands: append([]*cli.Command{
 			{Name: "status", Usage: "list the managers, their roles and whether the connected manager can reach them", Action: p.Action(clusterStatus),
 				Flags: []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json (default: a table)"}}},
+			upgrade.Command(p),
 			takeoverCommand(p),
 			{Name: "rotate-ca", Usage: "replace the cluster's certificate authority, or show the progress of a rotation", Action: p.Connected(rotateCA),
 				Description: "The cluster continues if you interrupt this command, which only shows the progress. The rotation waits for offline nodes.",

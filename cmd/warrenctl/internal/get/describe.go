@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/image"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/runtime/client"
 )
 
@@ -102,6 +103,7 @@ func printDescription(p *ctl.Program, o meta.Object, related []meta.Object) {
 func Facts(p *ctl.Program, o meta.Object, related []meta.Object) [][2]string {
 	own := append(append(summaryLines(p, o), bundle.Facts(p, o)...), [2]string{"pull", image.PullLine(p, o)},
 		[2]string{"placement", formatPlacement(o)})
+	own = append(own, upgrade.Facts(o, related)...)
 	first := min(1, len(own)) // the state first, then the owner
 	return slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:], backupLines(p, o, related))
 }

@@ -56,6 +56,16 @@ func importArchives(p *ctl.Program, c *cli.Context, s *client.Store, o host.Impo
 	return nil
 }
 
+// Import imports the only image of an archive under a name.
+func Import(ctx context.Context, p *ctl.Program, s *client.Store, archive, name string) error {
+	o := host.ImportOptions{Name: name}
+	images, err := importArchive(p, ctx, s, archive, o)
+	if err != nil {
+		return err
+	}
+	return printImported(p, images, o)
+}
+
 func printImported(p *ctl.Program, images []host.Image, o host.ImportOptions) error {
 	for _, i := range images {
 		p.Printf("image %s imported%s\n", i.Name, ctl.When(o.Pin, " and pinned"))

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/why"
@@ -85,6 +86,7 @@ var conditionTypes = map[string][]string{
 	v1.ServiceKind.Name: {v1.ConditionAvailable, v1.ConditionUpdated},
 	v1.NodeKind.Name:    {v1.ConditionReady},
 	v1.VolumeKind.Name:  {v1.ConditionReady, v1.ConditionFits},
+	v1.UpgradeKind.Name: {upgrade.ConditionUpgraded, upgrade.ConditionConfirmed, upgrade.ConditionRolledBack},
 	v1.TaskKind.Name:    {v1.ConditionReady}, // a field of its own
 
 	v1.GitSourceKind.Name:    {v1.ConditionApplied, v1.ConditionHealthy},
@@ -142,6 +144,8 @@ func conditionOf(o meta.Object, name string, in why.Input) (c meta.Condition, cu
 	}
 	c = resource.ConditionsOf(o).Find(name)
 	switch o := o.(type) {
+	case *v1.Upgrade:
+		return upgrade.Condition(in, o, name), why.IsUpgradeObserved(o)
 	case *v1.Task:
 		return readyCondition(o), true
 	case *v1.Job:
@@ -319,6 +323,8 @@ func (f bestProgress) improved(o meta.Object) bool {
 		version, now = o.Metadata.Name+" "+o.Status.Image.Template, o.Status.Updated+o.Status.Ready
 	case *v1.Job:
 		version, now = o.Key().String(), o.Status.Succeeded
+	case *v1.Upgrade:
+		version, now = o.Status.Attempt, o.Status.Upgraded
 	}
 	if now <= f[version] {
 		return false

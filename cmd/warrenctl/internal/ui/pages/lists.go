@@ -37,7 +37,7 @@ var helpTopics = map[string]string{"services": "start", "tasks": "services", "vo
 func (v *view) listSections(l list) (out []section) {
 	switch l.path {
 	case "nodes":
-		return v.nodeSections()
+		return append(v.upgradeSections(), v.nodeSections()...)
 	case "events":
 		events := printer.SortedByKind(v1.EventKind, v.all(v1.EventKind))
 		slices.Reverse(events)

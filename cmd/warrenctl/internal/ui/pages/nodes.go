@@ -72,6 +72,14 @@ func (t tunnel) way() string {
 	return map[why.Health]string{why.Failing: "silent", why.Progressing: "relayed", why.Paused: "unused", why.Healthy: "direct"}[t.health()]
 }
 
+func (v *view) upgradeSections() []section {
+	declared := v.all(v1.UpgradeKind)
+	if len(declared) == 0 {
+		return nil
+	}
+	return []section{{ID: "upgrade", Title: "Upgrade", Table: v.fullTable(v1.UpgradeKind, declared)}}
+}
+
 func (v *view) nodeSections() []section {
 	nodes := v.all(v1.NodeKind)
 	cards := section{ID: "nodes"}

@@ -115,6 +115,9 @@ func (v *view) tiles() (out []tile) {
 		if l.path == "volumes" {
 			l.kinds = l.kinds[:1] // a volume is degraded without its backups
 		}
+		if l.path == "nodes" {
+			l.kinds = l.kinds[:1] // the Upgrade is not one of them
+		}
 		objects := v.listed(l)
 		switch l.path {
 		case "tasks":
