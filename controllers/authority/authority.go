@@ -112,7 +112,8 @@ func (c Controller) look(tx *control.Tx, a *v1.Authority, cluster *v1.Cluster) (
 		s.turn = "" // one manager at a time
 	}
 	for _, u := range control.List[v1.User](tx) {
-		if !leave && u.Status.Signer != signer {
+		neverLoggedIn := u.Spec.Key != "" && u.Status.Signer == ""
+		if !leave && !neverLoggedIn && u.Status.Signer != signer {
 			s.users = append(s.users, u.Metadata.Name)
 		}
 	}

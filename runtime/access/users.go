@@ -71,7 +71,7 @@ func (u *Users) role(ctx context.Context, cert *x509.Certificate) (v1.Role, erro
 
 // hasKeyOf reports whether a certificate is for the key that a user logged in with.
 func hasKeyOf(cert *x509.Certificate, u *v1.User) bool {
-	return u != nil && u.Status.Identity == pki.KeyFingerprint(cert)
+	return u != nil && pki.UserKey(u) == pki.KeyFingerprint(cert)
 }
 
 // listTimeout is how long a call waits for the first list of users.

@@ -19,11 +19,16 @@ type Admission struct {
 }
 
 func (a *Admission) issuer() (*pki.Issuer, error) {
+	if a.Listen == "" && !a.IsWorker() {
+		return nil, fmt.Errorf("%w: no machine can join node %s, which listens only on its local socket\ntry: warren run with --listen HOST:PORT there", store.ErrForbidden, a.Name)
+	}
+	return a.userIssuer()
+}
+
+// userIssuer needs no port, since users may come through a relay.
+func (a *Admission) userIssuer() (*pki.Issuer, error) {
 	if a.IsWorker() {
 		return nil, a.Redirect()
-	}
-	if a.Listen == "" {
-		return nil, fmt.Errorf("%w: no machine can join node %s, which listens only on its local socket\ntry: warren run with --listen HOST:PORT there", store.ErrForbidden, a.Name)
 	}
 	return pki.OpenIssuer(a.KeysDir(), a.audited, pki.Now)
 }
@@ -111,7 +116,7 @@ func (a *Admission) isPromoted(ctx context.Context, node string) bool {
 
 // Login implements server.Membership.
 func (a *Admission) Login(ctx context.Context, p server.LoginParams) (server.LoginResult, error) {
-	issuer, err := a.issuer()
+	issuer, err := a.userIssuer()
 	if err != nil {
 		return server.LoginResult{}, err
 	}
@@ -126,7 +131,7 @@ func (a *Admission) Login(ctx context.Context, p server.LoginParams) (server.Log
 
 // RenewUser implements server.Membership.
 func (a *Admission) RenewUser(ctx context.Context, user string, csr []byte) ([]byte, error) {
-	issuer, err := a.issuer()
+	issuer, err := a.userIssuer()
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,11 @@ import (
 
 // Login logs a user in: it counts the use of the token and creates the User in one commit. With a token for a certain user, an existing
 // user gets a new key and the old one ends. If the answer is lost, the user can ask again with the same key, which costs no further use.
+// Without a token, the key has to be the one in the spec of the User.
 func (d *Issuer) Login(ctx context.Context, text, name string, csr []byte) (cert []byte, u *v1.User, err error) {
+	if text == "" {
+		return d.loginWithKey(ctx, name, csr)
+	}
 	token, err := ParseToken(text)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", store.ErrForbidden, err)
@@ -55,7 +59,7 @@ func (d *Issuer) admitUser(ctx context.Context, token Token, name string, key *e
 	switch {
 	case err != nil && !errors.Is(err, store.ErrNotFound):
 		return nil, err
-	case err == nil && old.Status.Identity == id:
+	case err == nil && UserKey(old) == id:
 		return old, nil
 	case err == nil && t.Spec.User == "":
 		return nil, fmt.Errorf("%w: there is already a user %q in this cluster\ntry: --user and another name; or a token for that user, from warrenctl token create --user %s", store.ErrForbidden, name, name)
@@ -70,9 +74,10 @@ func (d *Issuer) admitUser(ctx context.Context, token Token, name string, key *e
 	if old != nil {
 		u, op = old.Clone().(*v1.User), store.UpdateOp
 	}
-	if u.Spec.Role != t.Spec.Role {
+	if u.Spec.Role != t.Spec.Role || u.Spec.Key != "" {
 		u.Metadata.Generation++
 	}
+	u.Spec.Key = ""
 	u.Spec.Role, u.Status.Identity, u.Status.LoggedIn, u.Status.Signer = t.Spec.Role, id, now, pinOf(d.ca.cert.Raw)
 	_, err = d.store.Commit(ctx, store.UpdateOp(used), op(u))
 	return u, err
@@ -119,10 +124,10 @@ func (d *Issuer) RenewUser(ctx context.Context, name string, csr []byte) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	if id, err := keyFingerprint(key); err != nil || u.Status.Identity != id {
+	if id, err := keyFingerprint(key); err != nil || UserKey(u) != id {
 		return nil, fmt.Errorf("%w: renew certificate of user %s: the key is not the one used to log in", store.ErrForbidden, name)
 	}
-	cert, err := d.signCertificate(name, u.Spec.Role, key)
+	cert, err := d.signUser(u, key)
 	if err != nil {
 		return nil, err
 	}
