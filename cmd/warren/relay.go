@@ -15,7 +15,7 @@ func relayCommand() *cli.Command {
 	return &cli.Command{
 		Name: relayVerb, Usage: "let users reach clusters that dial out to this machine, in the foreground",
 		Description: "A relay is not a node, and does not need root. See warrenctl help relay.",
-		Flags: []cli.Flag{
+		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "advertise", Usage: "`HOST:PORT` at which sites and users reach the relay; required"},
 			&cli.StringFlag{Name: "listen",
 				Usage: "listen on this `HOST:PORT`, or on a port of all addresses (default: the port of --advertise)"},
@@ -25,7 +25,7 @@ func relayCommand() *cli.Command {
 				Usage: "serve /healthz and /metrics without a login on this `HOST:PORT`, or on a port of 127.0.0.1"},
 			&cli.StringFlag{Name: "log-format", Value: "text", Usage: "text or json"},
 			&cli.StringFlag{Name: "log-level", Value: "info", Usage: "debug, info, warn or error"},
-		},
+		}, siteAlertFlags()...),
 		Action: func(c *cli.Context) error {
 			cfg, err := readRelayConfig(c)
 			if err != nil {
@@ -48,6 +48,9 @@ func readRelayConfig(c *cli.Context) (cfg node.RelayConfig, err error) {
 		return cfg, err
 	}
 	if cfg.MetricsListen, err = listenAddress(c, "metrics-listen", "127.0.0.1"); err != nil {
+		return cfg, err
+	}
+	if cfg.Alerts, err = readSiteAlerts(c); err != nil {
 		return cfg, err
 	}
 	cfg.Log, err = newLog(c, logFile{os.Stderr})

@@ -172,26 +172,39 @@ func (r *run) settings() (settings, error) {
 	}
 	s.version += fmt.Sprint(" ", v1.ContentVersion(secret))
 	s.heartbeatURL = strings.TrimSpace(string(values["heartbeat"]))
-	to := &s.webhook
 	address := strings.TrimSpace(string(values["url"]))
-	to.URL, to.CA = cmp.Or(to.URL, address), values["ca"]
-	_, invalid := v1.ParseWebhookURL(to.URL)
-	key, signs := values["key"]
 	switch {
 	case address != "" && spec.URL != "":
-		err = errors.New("it has the key url, and the notification has spec.url; remove one of them")
-	case to.URL == "":
-		err = errors.New("it has no key url, and the notification has no spec.url")
-	case invalid != nil:
-		err = fmt.Errorf("url %w", invalid)
+		return s, errors.New("it has the key url, and the notification has spec.url; remove one of them")
+	case address == "" && spec.URL == "":
+		return s, errors.New("it has no key url, and the notification has no spec.url")
+	}
+	if s.webhook, err = s.webhook.With(values); err != nil {
+		return s, err
+	}
+	hasAddress := address != "" || s.heartbeatURL != ""
+	if !hasAddress && s.webhook.Key == nil && len(s.webhook.CA) == 0 {
+		// A misspelled key must not lead to unsigned messages.
+		return s, errors.New("it has none of the keys url, heartbeat, key and ca")
+	}
+	return s, nil
+}
+
+// With completes a webhook with the values url, key and ca. Its errors do not quote them.
+func (to Webhook) With(values map[string][]byte) (Webhook, error) {
+	to.URL = cmp.Or(to.URL, strings.TrimSpace(string(values["url"])))
+	to.CA = values["ca"]
+	_, err := v1.ParseWebhookURL(to.URL)
+	key, signs := values["key"]
+	switch {
+	case err != nil:
+		err = fmt.Errorf("url %w", err)
 	case len(to.CA) > 0 && !x509.NewCertPool().AppendCertsFromPEM(to.CA):
 		err = errors.New("ca is not a certificate in PEM")
 	case signs:
 		to.Key, err = signingKey(key)
-	case address == "" && s.heartbeatURL == "" && len(to.CA) == 0: // a misspelled key must not lead to unsigned messages
-		err = errors.New("it has none of the keys url, heartbeat, key and ca")
 	}
-	return s, err
+	return to, err
 }
 
 // signingKey returns the bytes of a key: whsec_ and base64 as in Standard Webhooks, or any other text as it is.

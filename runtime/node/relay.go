@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 
+	"warren.io/warren/runtime/internal/fleet"
 	"warren.io/warren/runtime/internal/relay"
 	"warren.io/warren/runtime/node/internal/relaylink"
 	"warren.io/warren/runtime/store"
@@ -19,6 +20,7 @@ func (n *node) followRelay(ctx context.Context) {
 		Revision:  func() store.Revision { return member.Health().Revision },
 		HasQuorum: func() bool { return member.Leadership.LeaderlessFor() == 0 },
 		Serve:     n.serveRelayed,
+		Summarize: n.summarize,
 	}
 	c.Run(ctx)
 }
@@ -40,6 +42,9 @@ func (n *node) applyRelayToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	relaylink.Flag{Token: token, Store: n.apiStore, Log: n.Log}.Apply(ctx)
+	users := func(ctx context.Context, t relay.Token) ([]store.Op, error) {
+		return fleet.TokenOps(ctx, n.apiStore, t)
+	}
+	relaylink.Flag{Token: token, Store: n.apiStore, Log: n.Log, TokenOps: users}.Apply(ctx)
 	return nil
 }

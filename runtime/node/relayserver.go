@@ -22,6 +22,7 @@ type RelayConfig struct {
 	Advertise     string
 	Listen        string // "" for the port of Advertise on all addresses
 	MetricsListen string // "" for none
+	Alerts        SiteAlerts
 	Log           logr.Logger
 }
 
@@ -60,6 +61,11 @@ func RunRelay(ctx context.Context, cfg RelayConfig) error {
 		defer metrics.Close()
 		go func() { _ = metrics.Serve(l) }()
 	}
+	stop, err := startNotifier(ctx, cfg, s)
+	if err != nil {
+		return err
+	}
+	defer stop()
 	cfg.Log.Info("relay is up", "listen", l.Addr().String(), "advertise", cfg.Advertise, "version", Version)
 	return s.Serve(ctx, l)
 }
