@@ -57,6 +57,7 @@ func runComplete(p *ctl.Program, ctx context.Context, app *cli.App, words []stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 	defer cancel()
+	p.Context = ctx
 	t := &completion{p: p, ctx: ctx, app: app, word: words[len(words)-1]}
 	for name, to := range map[string]*string{"WARREN_SERVER": &t.Server, "WARREN_KEYS": &t.Keys, "WARREN_CONTEXT": &t.Context,
 		"WARREN_CONFIG": &t.Config} {
@@ -371,5 +372,24 @@ func (t *completion) contextNames() []string {
 		return nil
 	}
 	cfg, _ := contexts.Load(path)
-	return ctl.Collect(cfg.Contexts, func(x contexts.Context) string { return x.Name })
+	return append(ctl.Collect(cfg.Contexts, func(x contexts.Context) string { return x.Name }), t.siteNames()...)
+}
+
+// siteNames returns the sites of the user's relay, if that answers in time.
+func (t *completion) siteNames() (names []string) {
+	login, err := t.p.RelayLogin(t.ClientFlags)
+	if err != nil || !login.Exists() {
+		return nil
+	}
+	relay, err := login.Relay()
+	if err != nil {
+		return nil
+	}
+	sites, _ := relay.Sites(t.ctx)
+	for _, s := range sites {
+		if name, valid := login.Site(s.Name); valid { // the shell gets nothing but names
+			names = append(names, name)
+		}
+	}
+	return names
 }

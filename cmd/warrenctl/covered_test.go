@@ -26,6 +26,17 @@ var proven = map[string]string{
 
 	"logs --all": keptLogs, "logs --revision": keptLogs,
 
+	"site": threeSites, "site add": threeSites, "site list": threeSites, "site ls": threeSites,
+	"site rm": threeSites, "site remove": threeSites, "site rm --yes": threeSites, "site each": threeSites,
+	"site each --parallel": threeSites, "site each --fail-fast": threeSites,
+	"site login": colleagues, "site login --user": colleagues, "site login --address": colleagues,
+	"site login --replace": colleagues, "site add --replace": colleagues, "site connect": colleagues,
+	"site connect --address": colleagues, "site connect --replace": colleagues,
+	"site connect --timeout": colleagues, "site list -o": colleagues, "site list --output": colleagues,
+	"site forward": colleagues, "site invite": colleagues, "site invite --admin": colleagues,
+	"site grant": colleagues, "site revoke": colleagues, "site users": colleagues, "site users -o": colleagues,
+	"site users --output": colleagues,
+
 	"logs -c": beside, "logs --container": beside, "exec -c": beside, "exec --container": beside,
 
 	"volume backup --output":          savedAndRestored,
@@ -60,6 +71,12 @@ const (
 	imported         = "e2e/node/volume_data_test.go:TestImportAndExport"
 	keptData         = "e2e/node/volume_data_test.go:TestKeptData"
 	savedElsewhere   = "e2e/cluster/backups_e2e_test.go:TestBackupsElsewhere"
+)
+
+// These need a relay.
+const (
+	threeSites = "e2e/sites/sites_test.go:TestThreeSites"
+	colleagues = "e2e/sites/sites_test.go:TestColleagues"
 )
 
 const keptLogs = "e2e/node/keptlogs_test.go:TestKeptLogs"

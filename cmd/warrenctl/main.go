@@ -29,6 +29,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/oneoff"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/service"
+	"warren.io/warren/cmd/warrenctl/internal/sites"
 	"warren.io/warren/cmd/warrenctl/internal/tasks"
 	"warren.io/warren/cmd/warrenctl/internal/ui"
 	"warren.io/warren/cmd/warrenctl/internal/volume"
@@ -58,6 +59,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 func execute(p *ctl.Program, ctx context.Context, args []string) (code int) {
 	defer p.RecoverPanic(&code)
 	p.Version, p.RecoverNode, p.StartStore = Version, Recover, StartStore
+	p.Context = ctx
 	p.GuardOutput()
 	app := newApp(p)
 	if len(args) > 0 && args[0] == completeVerb {
@@ -99,6 +101,7 @@ func newApp(p *ctl.Program) *cli.App {
 			rollout.RestartCommand(p), rollout.Command(p), rollout.ConfirmCommand(p), gitops.Command(p), rollout.WaitCommand(p),
 			tasks.LogsCommand(p), tasks.ExecCommand(p), tasks.CopyCommand(p), tasks.PortForwardCommand(p), get.TopCommand(p),
 			auth.TokenCommand(p), auth.UserCommand(p), auth.LoginCommand(p), auth.WhoamiCommand(p), auth.ConfigCommand(p),
+			sites.Command(p, execute),
 			cluster.Command(p), get.EventsCommand(p), get.AuditCommand(p), get.GraphCommand(p), cluster.NodeCommand(p),
 			image.Command(p), volume.Command(p), cluster.BackupCommand(p), bundle.Command(p), notification.Command(p), debug.Command(p),
 			bundle.ReleaseCommand(p),

@@ -23,7 +23,7 @@ var committers = struct {
 	},
 	handlers: []string{
 		"runtime/server/releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
-		"runtime/node/imagecopies/records.go",
+		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go",
 	},
 	declared: map[string][]string{
 		"bootstrap":    {"runtime/node/cluster.go", "runtime/pki/authority.go"},

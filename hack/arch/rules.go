@@ -43,6 +43,7 @@ var layers = map[string][]string{
 	"runtime/internal/target":        {"runtime/textfile"},
 	"runtime/internal/datadisk":      {"runtime/durable"},
 	"runtime/internal/delay":         {},
+	"runtime/internal/fleet":         {"apis/*", "runtime/store"},
 	"runtime/internal/ipam":          {"runtime/host"},
 	"runtime/internal/neighbours":    {"runtime/host", "runtime/host/netif"},
 	"runtime/internal/trust":         {},
@@ -154,6 +155,10 @@ var layers = map[string][]string{
 		"runtime/encryption", "runtime/host", "runtime/host/volumes", "runtime/store",
 	},
 	"runtime/node/internal/relaylink": {"apis/*", "runtime/encryption", "runtime/store"},
+	"runtime/internal/fleet/notifier": {
+		"apis/*", "controllers/notifications", "runtime/durable", "runtime/textfile", "runtime/webhook",
+	},
+	"runtime/node/internal/sitesummary": {"apis/*", "runtime/control", "runtime/store", "runtime/why"},
 	"runtime/node/internal/logfinder": {
 		"apis/*", "runtime/control", "runtime/host", "runtime/manifest", "runtime/store", "runtime/why",
 	},

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"net"
 
+	"warren.io/warren/runtime/internal/fleet"
 	"warren.io/warren/runtime/internal/relay"
 )
 
@@ -28,7 +29,13 @@ func NewRelay(address, fingerprint string, key *ecdsa.PrivateKey) (*Relay, error
 }
 
 // ParseSiteToken parses the token with which a cluster enrolls at a relay.
-func ParseSiteToken(text string) (RelayToken, error) { return relay.ParseToken(relay.SiteToken, text) }
+func ParseSiteToken(text string) (RelayToken, error) {
+	t, err := relay.ParseToken(relay.SiteToken, text)
+	if err == nil {
+		_, err = fleet.ParseEnrollment(t.Login)
+	}
+	return t, err
+}
 
 // ParseRelayToken parses the token with which a user logs in to a relay.
 func ParseRelayToken(text string) (RelayToken, error) { return relay.ParseToken(relay.UserToken, text) }

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"io/fs"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 )
 
 // ConfigCommand returns the verb config.
@@ -46,7 +48,15 @@ func loadConfig(p *ctl.Program, c *cli.Context) (contexts.Config, error) {
 	if err != nil {
 		return contexts.Config{}, err
 	}
-	return contexts.Load(path)
+	cfg, err := contexts.Load(path)
+	for _, x := range relaylogin.Visited(path) {
+		_, missing := cfg.Find(x.Name)
+		if missing == nil || cfg.Current == relaylogin.Prefix+x.Name {
+			x.Name = relaylogin.Prefix + x.Name
+		}
+		cfg.Contexts = append(cfg.Contexts, x)
+	}
+	return cfg, err
 }
 
 func getContexts(p *ctl.Program, c *cli.Context) error {
@@ -99,7 +109,7 @@ func changeContext(p *ctl.Program, done string, change func(*contexts.Config, *c
 		err = contexts.Change(path, func(cfg *contexts.Config) error {
 			x, err := cfg.Find(name)
 			if err != nil {
-				return ctl.WithHint(err, "warrenctl config get-contexts")
+				return changeSiteContext(p, c, cfg, ctl.WithHint(err, "warrenctl config get-contexts"))
 			}
 			return change(cfg, x, c)
 		})
@@ -108,4 +118,32 @@ func changeContext(p *ctl.Program, done string, change func(*contexts.Config, *c
 		}
 		return err
 	}
+}
+
+// changeSiteContext does for a site behind the relay what the command does for the contexts in the file.
+func changeSiteContext(p *ctl.Program, c *cli.Context, cfg *contexts.Config, noContext error) error {
+	flags := ctl.ClientFlags{Config: p.ReadClientFlags(c).Config, Context: c.Args().First()}
+	login, err := p.RelayLogin(flags)
+	if err != nil {
+		return err
+	}
+	site, ok := login.Site(flags.Context)
+	if !ok {
+		return noContext
+	}
+	if c.Command.Name == "use-context" {
+		cfg.Current = flags.Context
+		_, err := p.ResolveEndpoint(flags)
+		return err
+	}
+	if _, err := login.Credentials(site); errors.Is(err, fs.ErrNotExist) {
+		return noContext
+	}
+	if c.Command.Name == "set-context" {
+		return ctl.WithHint(ctl.Usagef("site %s is reached through the relay", site), "--server HOST:PORT with each command")
+	}
+	if cfg.Current == flags.Context {
+		cfg.Current = ""
+	}
+	return login.Forget(site)
 }

@@ -140,6 +140,9 @@ func WhoamiCommand(p *ctl.Program) *cli.Command {
 			if t.User != nil {
 				rows = append(rows, []string{"context", t.Context}, []string{"expires", t.User.Expires().UTC().Format(time.RFC3339)})
 			}
+			if t.Site != nil {
+				rows = append(rows, []string{"relay", t.Site.Login.Address})
+			}
 			rows.Print(p.Out)
 			return nil
 		},

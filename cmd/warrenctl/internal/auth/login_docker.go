@@ -44,6 +44,10 @@ func runDockerLogin(p *ctl.Program, c *cli.Context, a ctl.ClientFlags) error {
 		return ctl.WithHint(ctl.Usagef("docker needs a user, and you are not logged in to a cluster here"),
 			"warrenctl login HOST:PORT --token TOKEN --docker; or on a manager: sudo warrenctl --keys DATA_DIR/keys login --docker HOST:PORT")
 	}
+	if t.Site != nil && server == "" && !c.Bool("print") {
+		return ctl.WithHint(ctl.Usagef("docker cannot connect through the relay by itself"),
+			"warrenctl site forward %s 7071, and meanwhile this command with 127.0.0.1:7071", t.Site.Name)
+	}
 	if t.User != nil && t.User.RenewIn(time.Now()) <= 0 { // the password ends with the certificate
 		if _, err := p.Dial(a); err == nil && p.AwaitRenewal() {
 			if t, err = p.ResolveEndpoint(a); err != nil {

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/contexts"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/image"
+	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/pki"
@@ -253,7 +254,7 @@ func knownAuthorities(p *ctl.Program, c *cli.Context) (all []string, err error) 
 		return nil, nil // without a home directory there are no logins
 	}
 	cfg, err := contexts.Load(path)
-	for _, x := range cfg.Contexts {
+	for _, x := range append(cfg.Contexts, relaylogin.Visited(path)...) {
 		all = append(all, x.CA)
 	}
 	return all, err

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -50,7 +51,7 @@ func rotateCA(p *ctl.Program, c *cli.Context, s *client.Store) error {
 		return err
 	}
 	r := &rotationWatcher{p: p, want: want}
-	err = resource.WatchState(p, c.Context, s.Only(v1.ClusterKind.Name, v1.AuthorityKind.Name), r.update, r.report)
+	err = r.watch(c, s)
 	if errors.Is(err, resource.ErrDone) {
 		p.Printf("authority %d has replaced the previous one, whose certificates are no longer accepted\n", want)
 		return nil
@@ -65,6 +66,26 @@ type rotationWatcher struct {
 	cluster   *v1.Cluster
 	authority *v1.Authority
 	lastLine  string
+}
+
+// errOwnTurn means that the rotation waits for the user of this command.
+var errOwnTurn = errors.New("your certificate has to be renewed")
+
+func (r *rotationWatcher) watch(c *cli.Context, s *client.Store) error {
+	for {
+		err := resource.WatchState(r.p, c.Context, s.Only(v1.ClusterKind.Name, v1.AuthorityKind.Name), r.update, r.report)
+		switch {
+		case errors.Is(err, errOwnTurn):
+			if s, err = r.p.RenewAndRedial(c); err != nil {
+				return err
+			}
+		case !errors.Is(err, store.ErrUnavailable): // managers restart during a rotation
+			return err
+		}
+		if err := ctl.Sleep(c.Context, resource.RetryInterval); err != nil {
+			return err
+		}
+	}
 }
 
 func (r *rotationWatcher) update(_ meta.Key, o meta.Object) {
@@ -90,6 +111,9 @@ func (r *rotationWatcher) report() error {
 	if line := rotationStatus(r.cluster); line != "" && line != r.lastLine {
 		r.lastLine = line
 		r.p.Printf("%s\n", ctl.Sanitize(line))
+	}
+	if slices.Contains(r.cluster.Status.Waiting, "user/"+r.p.UserName()) {
+		return errOwnTurn
 	}
 	return nil
 }

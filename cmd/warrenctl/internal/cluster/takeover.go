@@ -47,7 +47,7 @@ func takeOver(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	}
 	asking, stop := context.WithTimeout(c.Context, leaderTimeout)
 	defer stop()
-	if s.Membership.HasLeaderElsewhere(asking) {
+	if s.Membership.HasLeaderElsewhere(asking) || p.SiteHasLeader(asking) {
 		return ctl.WithHint(fmt.Errorf("the cluster has a working leader that %s cannot reach; nothing was changed",
 			plan.GetNode()), "repair the network between the managers, or switch the leader off")
 	}

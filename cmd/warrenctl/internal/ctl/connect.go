@@ -83,7 +83,11 @@ type Endpoint struct {
 	// For contexts:
 	Context, path string
 	User          *pki.User
+	// Site is set for a site behind a relay.
+	Site *SiteRoute
 }
+
+var errKeysAndContext = Usagef("use either --keys or --context, not both")
 
 // ResolveEndpoint uses the first of these: the given context; the given server; the current context; the local node.
 func (p *Program) ResolveEndpoint(a ClientFlags) (Endpoint, error) {
@@ -107,14 +111,14 @@ func (p *Program) ResolveEndpoint(a ClientFlags) (Endpoint, error) {
 	}
 	x, err := cfg.Find(name)
 	if err != nil {
-		return Endpoint{}, WithHint(Usagef("%s: %v", path, err), "warrenctl config get-contexts")
+		return p.siteEndpoint(a, name, WithHint(Usagef("%s: %v", path, err), "warrenctl config get-contexts"))
 	}
 	t := Endpoint{Servers: x.Servers, Context: name, path: path}
 	if a.ServerSet {
 		t.Servers = []string{a.Server}
 	}
 	if a.Keys != "" && a.Context != "" {
-		return t, Usagef("use either --keys or --context, not both")
+		return t, errKeysAndContext
 	}
 	if t.User, err = x.Open(); err != nil {
 		return t, WithHint(Usagef("%s: context %q: %v", path, name, err), "warrenctl login HOST:PORT --token TOKEN --context %s", name)
@@ -215,6 +219,10 @@ func (p *Program) renewCertificateNow(t Endpoint, within time.Duration) {
 	if err != nil {
 		return
 	}
+	if t.Site != nil {
+		_ = t.Site.Login.SetCredentials(t.Site.Name, papers)
+		return
+	}
 	known := ManagerAddresses(ctx, t.Servers, t.User)
 	_ = contexts.Change(t.path, func(c *contexts.Config) error {
 		x, err := c.Find(t.Context)
@@ -223,6 +231,30 @@ func (p *Program) renewCertificateNow(t Endpoint, within time.Duration) {
 		}
 		return err
 	})
+}
+
+// UserName returns the user of the connection, or "" if it is not that of a context.
+func (p *Program) UserName() string {
+	if p.userEndpoint == nil {
+		return ""
+	}
+	return p.userEndpoint.User.Name()
+}
+
+// RenewAndRedial renews the certificate of a context now, and replaces the connection with one that uses it.
+func (p *Program) RenewAndRedial(c *cli.Context) (*client.Store, error) {
+	if _, err := p.redial(c); err != nil { // only a new handshake shows the present authorities
+		return nil, err
+	}
+	p.renewCertificateNow(*p.userEndpoint, 10*time.Second)
+	return p.redial(c)
+}
+
+func (p *Program) redial(c *cli.Context) (*client.Store, error) {
+	p.AwaitRenewal()
+	_ = p.Conn.Close()
+	p.Conn, p.renewal = nil, nil
+	return p.Client(c)
 }
 
 // AwaitRenewal waits for the renewal of the certificate, and reports whether one has begun.

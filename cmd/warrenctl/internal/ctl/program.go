@@ -24,6 +24,8 @@ type Program struct {
 	Out, Err io.Writer
 	Now      func() time.Time
 	Getenv   func(string) string
+	// Context, if not nil, can interrupt the first login at a site.
+	Context context.Context
 	// Interactive is true if Err is a terminal, where lines can be overwritten.
 	Interactive bool
 	// Version is the version of warrenctl.
@@ -44,7 +46,7 @@ type Program struct {
 	Pulls []host.Pull
 	// Peers are the connections between nodes, for describe and get.
 	Peers []host.PeerState
-	// Embedded is true if the verb runs inside warrenctl ui, whose process it shares.
+	// Embedded is true if the verb runs inside warrenctl ui or site each, whose process it shares.
 	Embedded bool
 	// Review, if not nil, sees each change of resource.Modify before it is committed, with the words that report it. An error refuses it.
 	Review func(was, now meta.Object, done string) error

@@ -162,13 +162,13 @@ func (s *server) serveRun(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out := newStream[output](w)
-	lines := &lineWriter{emit: func(lines []string) error {
+	lines := &ctl.LineWriter{Emit: func(lines []string) error {
 		return out.send(ctl.Collect(lines, func(l string) output { return output{Text: ctl.EscapeAll(l)} })...)
 	}}
 	// The verb prints its first result after its commit.
 	ctx, committed, cancel := untilCommitted(r.Context())
 	defer cancel()
-	p := s.newProgram(&lineWriter{emit: func(results []string) error { committed(); return lines.emit(results) }}, lines)
+	p := s.newProgram(&ctl.LineWriter{Emit: func(results []string) error { committed(); return lines.Emit(results) }}, lines)
 	p.Review = func(was, now meta.Object, done string) error {
 		if digest(was, now, done) != q.Digest {
 			return fmt.Errorf("%s: %w", ctl.RefName(was.Key().Kind, was.Key().Name), errChanged)

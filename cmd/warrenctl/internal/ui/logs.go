@@ -52,8 +52,8 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	out := newStream[logLine](w)
-	writer := func(parse func(string) logLine) *lineWriter {
-		return &lineWriter{emit: func(lines []string) error { return out.send(ctl.Collect(lines, parse)...) }}
+	writer := func(parse func(string) logLine) *ctl.LineWriter {
+		return &ctl.LineWriter{Emit: func(lines []string) error { return out.send(ctl.Collect(lines, parse)...) }}
 	}
 	note := func(line string) logLine {
 		return logLine{Time: time.Now().UTC().Format("2006-01-02T15:04:05.000000Z"), Text: ctl.EscapeAll(line), Note: true}

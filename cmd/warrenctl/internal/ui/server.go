@@ -20,13 +20,14 @@ var static embed.FS
 
 type server struct {
 	program *ctl.Program
-	execute Execute
+	execute ctl.Execute
 	guard   *guard
 	sites   []*site.Site
+	fleet   *site.Fleet // nil without a relay
 	changes broadcast
 }
 
-func newServer(p *ctl.Program, execute Execute) *server {
+func newServer(p *ctl.Program, execute ctl.Execute) *server {
 	return &server{program: p, execute: execute, guard: &guard{token: rand.Text()}}
 }
 
@@ -58,7 +59,7 @@ func (s *server) site(name string) *site.Site {
 	if i := slices.IndexFunc(s.sites, func(x *site.Site) bool { return x.Name == name }); i >= 0 {
 		return s.sites[i]
 	}
-	return nil
+	return s.fleet.Site(name)
 }
 
 const (
@@ -75,7 +76,7 @@ func (s *server) servePage(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "url: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	route := pages.ParseRoute(address, s.sites)
+	route := pages.ParseRoute(address, s.sites).WithFleet(s.fleet)
 	for _, x := range route.Shows() {
 		defer x.Use()()
 	}

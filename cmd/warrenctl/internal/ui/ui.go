@@ -27,11 +27,8 @@ import (
 // defaultPort is fixed so that bookmarks work in the next run.
 const defaultPort = 7080
 
-// Execute runs a command line of warrenctl and returns its exit code.
-type Execute func(p *ctl.Program, ctx context.Context, args []string) int
-
 // Command returns the verb ui. The page runs other verbs with execute.
-func Command(p *ctl.Program, execute Execute) *cli.Command {
+func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
 	return &cli.Command{
 		Name: "ui", Usage: "show your clusters as a live page in the browser",
 		Description: "The page has your own login and role. It listens on 127.0.0.1 until you press Ctrl-C, and needs the token in the printed address.\n" +
@@ -44,14 +41,11 @@ func Command(p *ctl.Program, execute Execute) *cli.Command {
 	}
 }
 
-func serve(p *ctl.Program, c *cli.Context, execute Execute) error {
+func serve(p *ctl.Program, c *cli.Context, execute ctl.Execute) error {
 	ctx, cancel := context.WithCancel(c.Context)
 	defer cancel()
 	s := newServer(p, execute)
-	err := eachSite(p, p.ReadClientFlags(c), func(name string, flags ctl.ClientFlags) {
-		s.sites = append(s.sites, site.New(ctx, p, name, flags, s.changes.notify))
-	})
-	if err != nil {
+	if err := s.addSites(ctx, p.ReadClientFlags(c)); err != nil {
 		return err
 	}
 	l, err := listen(p, c.Int("port"), c.IsSet("port"))
@@ -73,8 +67,12 @@ func serve(p *ctl.Program, c *cli.Context, execute Execute) error {
 	return ctx.Err()
 }
 
-// eachSite calls add for the cluster that the flags name, or else for all contexts, the current one first.
-func eachSite(p *ctl.Program, flags ctl.ClientFlags, add func(name string, flags ctl.ClientFlags)) error {
+// addSites adds the cluster that the flags name, or else all contexts, the current one first, and the relay.
+func (s *server) addSites(ctx context.Context, flags ctl.ClientFlags) (err error) {
+	p := s.program
+	add := func(name string, flags ctl.ClientFlags) {
+		s.sites = append(s.sites, site.New(ctx, p, name, flags, s.changes.notify))
+	}
 	if flags.Context != "" || flags.Server != "" || flags.Keys != "" {
 		if _, err := p.Dial(flags); err != nil { // this checks the flags, and does not wait for the node
 			return err
@@ -95,7 +93,12 @@ func eachSite(p *ctl.Program, flags ctl.ClientFlags, add func(name string, flags
 		names = slices.Insert(slices.Delete(names, i, i+1), 0, config.Current)
 	}
 	_, noNode := os.Stat(strings.TrimPrefix(ctl.DefaultServer, "unix://"))
-	if len(names) == 0 || config.Current == "" && noNode == nil && !slices.Contains(names, site.Local) {
+	if s.fleet, err = site.NewFleet(ctx, p, flags, s.changes.notify); err != nil {
+		return err
+	}
+	hasLogin := len(names) > 0 || s.fleet != nil
+	usesOwnNode := config.Current == "" && noNode == nil && !slices.Contains(names, site.Local)
+	if !hasLogin || usesOwnNode {
 		add(site.Local, ctl.ClientFlags{Server: ctl.DefaultServer})
 	}
 	for _, name := range names {

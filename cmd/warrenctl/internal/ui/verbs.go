@@ -1,11 +1,9 @@
 package ui
 
 import (
-	"bytes"
 	"io"
 	"slices"
 	"strings"
-	"sync"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
@@ -44,25 +42,4 @@ func commandLine(args []string) string {
 		}
 		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}), " ")
-}
-
-// lineWriter passes on complete lines, without their newlines. It is safe for concurrent use.
-type lineWriter struct {
-	emit func(lines []string) error
-
-	mu   sync.Mutex
-	rest []byte
-}
-
-func (w *lineWriter) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.rest = append(w.rest, b...)
-	end := bytes.LastIndexByte(w.rest, '\n')
-	if end < 0 {
-		return len(b), nil
-	}
-	lines := strings.Split(string(w.rest[:end]), "\n")
-	w.rest = append(w.rest[:0], w.rest[end+1:]...)
-	return len(b), w.emit(lines)
 }

@@ -165,21 +165,31 @@ func (v *view) readyTasks(tasks []meta.Object) (ready int) {
 // sitesPage has a row for each site.
 func (r Route) sitesPage(now time.Time) *page {
 	t := &table{Head: []string{"Site", "Health", "Reachable", "Commit", "Nodes", "Services", "Role", "Why"}}
-	troubled, connecting := 0, 0
 	for _, s := range r.sites {
-		v := newView(r, s, now)
-		x := v.siteRow()
-		if t.Rows = append(t.Rows, x); x.Health == nil {
+		t.Rows = append(t.Rows, newView(r, s, now).siteRow())
+	}
+	p := &page{Title: "Sites", Home: "/", ManySites: true}
+	if len(t.Rows) > 0 {
+		p.Sections = []section{{ID: "sites", Table: t}}
+	}
+	rows := t.Rows
+	if r.fleet != nil {
+		rows = slices.Concat(rows, r.addFleet(p, r.fleet.List(), now))
+	}
+	troubled, connecting := 0, 0
+	for _, x := range rows {
+		if x.Health == nil {
 			connecting++
 		} else if *x.Health >= why.Degraded {
 			troubled++
 		}
 	}
-	p := &page{Title: "Sites", Home: "/", ManySites: true, Sections: []section{{ID: "sites", Table: t}},
-		Verdict: &verdict{"healthy", "Nothing is wrong", ctl.Plural(len(r.sites), "site") + "."}}
+	p.Verdict = &verdict{"healthy", "Nothing is wrong", ctl.Plural(len(rows), "site") + "."}
 	switch {
+	case p.Stale || p.Connecting:
+		p.Verdict = &verdict{"unknown", "Health unknown", "Waiting for the relay."}
 	case troubled > 0:
-		p.Verdict = &verdict{"degraded", fmt.Sprintf("Problems at %d of %s", troubled, ctl.Plural(len(r.sites), "site")), ""}
+		p.Verdict = &verdict{"degraded", fmt.Sprintf("Problems at %d of %s", troubled, ctl.Plural(len(rows), "site")), ""}
 	case connecting > 0:
 		p.Connecting, p.Verdict = true, &verdict{"unknown", "Connecting to " + ctl.Plural(connecting, "site") + "…", ""}
 	}
@@ -219,20 +229,8 @@ func (v *view) siteRow() row {
 // commits returns what the site runs of each of its repositories and bundles, and of its kiosk directory.
 func (v *view) commits() string {
 	var out []string
-	for _, o := range v.all(v1.GitSourceKind, v1.BundleKind) {
-		switch x := o.(type) {
-		case *v1.GitSource:
-			if st := &x.Status; st.Applied != "" {
-				out = append(out, v1.ShortCommit(st.Applied)+" "+st.Subject)
-			}
-		case *v1.Bundle:
-			if x.Status.Number != 0 {
-				out = append(out, fmt.Sprintf("bundle %d", x.Status.Number))
-			}
-		}
-	}
-	if kiosk, ok := v.get(v1.SetKind, v1.KioskSet).(*v1.Set); ok && kiosk.Status.Applied.Number != 0 {
-		out = append(out, kiosk.Status.Applied.Title)
+	for _, applied := range why.Applied(v.in) {
+		out = append(out, strings.TrimSpace(applied.ID+" "+applied.Subject))
 	}
 	return strings.Join(out, "\n")
 }

@@ -23,6 +23,8 @@ type Route struct {
 	list, name string
 	filter     string
 	page       int
+	isRoot     bool
+	fleet      *site.Fleet // nil without a relay
 }
 
 // ParseRoute parses the address of a page. One that leads nowhere has a page that says so.
@@ -31,7 +33,7 @@ func ParseRoute(u *url.URL, sites []*site.Site) Route {
 	for i, part := range strings.SplitN(strings.Trim(u.EscapedPath(), "/"), "/", len(parts)) {
 		parts[i], _ = url.PathUnescape(part) // cannot fail for an escaped path
 	}
-	r := Route{sites: sites, list: parts[1], name: parts[2], filter: u.Query().Get("q")}
+	r := Route{sites: sites, isRoot: parts[0] == "", list: parts[1], name: parts[2], filter: u.Query().Get("q")}
 	r.page, _ = strconv.Atoi(u.Query().Get("page"))
 	switch i := slices.IndexFunc(sites, func(s *site.Site) bool { return s.Name == parts[0] }); {
 	case i >= 0:
@@ -117,7 +119,8 @@ func (v *view) page() *page {
 	if i := slices.IndexFunc(lists, func(l list) bool { return l.path == v.list }); i >= 0 {
 		current = lists[i]
 	}
-	p := &page{Site: v.site.Name, Home: v.url(""), ManySites: len(v.sites) > 1, User: v.state.User.Name, Role: v.state.User.Role,
+	manySites := len(v.sites) > 1 || v.fleet != nil
+	p := &page{Site: v.site.Name, Home: v.url(""), ManySites: manySites, User: v.state.User.Name, Role: v.state.User.Role,
 		Title: current.title, Tabs: v.tabs(current), Notices: v.notices(), Stale: v.state.Stale != "", Connecting: v.state.Snapshot == nil}
 	switch {
 	case current.title == "" || v.name != "" && kind == nil:

@@ -59,7 +59,7 @@ func (s *Site) follow(ctx context.Context) {
 		began := time.Now()
 		// A new program reads the contexts again, and so finds a new login and renews the certificate.
 		var report strings.Builder
-		p := &ctl.Program{Out: io.Discard, Err: io.Discard, Now: time.Now, Getenv: s.program.Getenv}
+		p := &ctl.Program{Context: ctx, Out: io.Discard, Err: io.Discard, Now: time.Now, Getenv: s.program.Getenv}
 		p.GuardOutput()
 		err := s.connect(ctx, p, flags)
 		var cut cutOffError

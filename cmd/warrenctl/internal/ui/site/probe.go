@@ -56,7 +56,8 @@ func (s *Site) keepProbing(x *session, managers ctl.Endpoint) error {
 		if err != nil {
 			return err
 		}
-		if r.stale != "" && len(managers.Servers) > 1 {
+		hasOthers := len(managers.Servers) > 1 || managers.Site != nil // a relay prefers managers with a quorum
+		if r.stale != "" && hasOthers {
 			s.update(x.ctx, func() { r.store(&s.state) })
 			if err := checkCutOff(x.ctx, managers); err != nil {
 				return err

@@ -1,0 +1,133 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
+	"warren.io/warren/runtime/client"
+)
+
+// SiteRoute leads to a site behind a relay.
+type SiteRoute struct {
+	Name  string
+	Relay *client.Relay
+	Login *relaylogin.Login
+}
+
+// RelayLogin returns the user's login at a relay, which may not exist yet.
+func (p *Program) RelayLogin(a ClientFlags) (*relaylogin.Login, error) {
+	path, err := p.ConfigPath(a)
+	if err != nil {
+		return nil, err
+	}
+	return relaylogin.Load(path)
+}
+
+// siteEndpoint resolves a name that is not in the file of contexts. At the first visit to a site it logs in.
+func (p *Program) siteEndpoint(a ClientFlags, name string, noContext error) (Endpoint, error) {
+	login, err := p.RelayLogin(a)
+	if err != nil {
+		return Endpoint{}, err
+	}
+	site, ok := login.Site(name)
+	if !ok {
+		return Endpoint{}, noContext
+	}
+	if a.Keys != "" {
+		return Endpoint{}, errKeysAndContext
+	}
+	relay, err := login.Relay()
+	if err != nil {
+		return Endpoint{}, err
+	}
+	credentials, err := login.Credentials(site)
+	if errors.Is(err, fs.ErrNotExist) {
+		credentials, err = login.FirstVisit(cmp.Or(p.Context, context.Background()), relay, site)
+	}
+	if client.RelayReasonOf(err) == client.RelayNotFound {
+		return Endpoint{}, WithHint(Usagef("there is no context %q, and %v", name, err),
+			"warrenctl site list; warrenctl config get-contexts")
+	}
+	if err != nil {
+		return Endpoint{}, err
+	}
+	t := Endpoint{Servers: []string{relaylogin.Prefix + site}, Context: name}
+	t.Site = &SiteRoute{Name: site, Relay: relay, Login: login}
+	if t.User, err = credentials.Open(); err != nil {
+		return t, WithHint(fmt.Errorf("certificate for site %s: %w", site, err), "%s", forgetHint(site))
+	}
+	t.Options.TLS = t.User.TLS()
+	switch {
+	case !a.ServerSet, a.Server == t.Servers[0]:
+		t.Options = t.Options.Through(relay, site, "")
+	case strings.Contains(a.Server, ":"): // on site, or through a VPN
+		t.Servers = []string{a.Server}
+	default:
+		t.Options = t.Options.Through(relay, site, a.Server)
+	}
+	return t, nil
+}
+
+func forgetHint(site string) string {
+	return "warrenctl config delete-context " + relaylogin.Prefix + site + ", and this command again"
+}
+
+// siteHint returns the next step for a failure on the way to a site, where the hints about nodes would mislead.
+func (p *Program) siteHint(err error) string {
+	switch client.RelayReasonOf(err) {
+	case client.RelayUnreachable:
+		return "check your network and warren relay; if it has moved: warrenctl site login --address HOST:PORT"
+	case client.RelayUnauthenticated:
+		return "warrenctl site login TOKEN, with a token from an administrator: warrenctl site invite NAME"
+	case client.RelayPending:
+		return "warren run --relay-token TOKEN at the site, or warrenctl site connect TOKEN"
+	case client.RelaySilent:
+		return "check the power and the network of the site; see warrenctl site list"
+	case client.RelayNotFound:
+		if p.userEndpoint != nil {
+			return "it was revoked after your last visit; warrenctl site add prints a new token"
+		}
+		return "warrenctl site list"
+	}
+	t := p.userEndpoint
+	switch {
+	case t == nil || t.Site == nil:
+		return ""
+	case errors.Is(err, client.ErrCertificate):
+		return "if the site was installed again or has a new authority: " + forgetHint(t.Site.Name)
+	case errors.Is(err, client.ErrUnavailable):
+		return "warrenctl site list"
+	}
+	return ""
+}
+
+// SiteHasLeader reports whether any manager of a site behind a relay has a majority. It is false for other clusters.
+func (p *Program) SiteHasLeader(ctx context.Context) bool {
+	t := p.userEndpoint
+	if t == nil || t.Site == nil {
+		return false
+	}
+	site, _ := t.Site.Relay.Site(ctx, t.Site.Name) // without the relay, no other manager is in reach
+	answers := make(chan error, len(site.Links))
+	for _, link := range site.Links {
+		go func() {
+			s, err := client.Dial(t.Servers[0], t.Options.Through(t.Site.Relay, t.Site.Name, link.Node))
+			if err == nil {
+				defer s.Close()
+				_, err = s.Membership.Managers(ctx, true)
+			}
+			answers <- err
+		}()
+	}
+	for range site.Links {
+		if <-answers == nil {
+			return true
+		}
+	}
+	return false
+}

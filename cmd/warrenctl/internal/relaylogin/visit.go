@@ -1,0 +1,86 @@
+package relaylogin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/store"
+)
+
+// FirstVisit verifies the authority of a site, gets a certificate from it, and stores both.
+func (l *Login) FirstVisit(ctx context.Context, relay *client.Relay, site string) (pki.Credentials, error) {
+	authority, manager, err := l.authorityOf(ctx, relay, site)
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+	request := pki.NewKeyRequest(l.User, authority, l.key)
+	csr, err := request.CSR()
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+	s, err := client.Dial(Prefix+site, client.Options{TLS: request.TLS()}.Through(relay, site, manager))
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+	defer s.Close()
+	for _, name := range client.SiteUserNames(l.User) {
+		result, err := client.CallWithToken(ctx, func(ctx context.Context) (client.LoginResult, error) {
+			return s.Membership.Login(ctx, client.LoginParams{User: name, CSR: csr})
+		})
+		if errors.Is(err, store.ErrForbidden) {
+			continue
+		}
+		if err != nil {
+			return pki.Credentials{}, err
+		}
+		credentials, err := request.Credentials(result.Certificate)
+		if err != nil {
+			return pki.Credentials{}, err
+		}
+		return credentials, l.SetCredentials(site, credentials)
+	}
+	return pki.Credentials{}, fmt.Errorf("%w: site %s has no user %s with your key\n"+
+		"try: ask an administrator for: warrenctl site grant %[3]s viewer %[2]s", store.ErrForbidden, site, l.User)
+}
+
+// authorityOf returns the authority that a site vouches for. If some managers do not vouch, as when they are locked,
+// it also names one that does. Otherwise the relay chooses, and skips those that have just died.
+func (l *Login) authorityOf(ctx context.Context, r *client.Relay, name string) (authority, manager string, err error) {
+	site, err := r.Site(ctx, name)
+	if err != nil {
+		return "", "", err
+	}
+	if len(site.Links) == 0 {
+		conn, err := r.Dial(ctx, name, "") // for the same error as at later visits
+		if err != nil {
+			return "", "", err
+		}
+		_ = conn.Close()
+	}
+	valid, invalid := 0, 0
+	for _, link := range site.Links {
+		switch voucher := client.SiteVoucherOf(link.Summary); {
+		case l.Secret.Verify(name, voucher):
+			if valid == 0 {
+				authority, manager = voucher.Authority, link.Node
+			}
+			valid++
+		case voucher != client.SiteVoucher{}:
+			invalid++
+		}
+	}
+	switch {
+	case valid > 0 && valid == len(site.Links):
+		return authority, "", nil
+	case valid > 0:
+		return authority, manager, nil
+	case invalid > 0:
+		return "", "", fmt.Errorf("site %s cannot prove that its token came from you or a colleague\n"+
+			"try: warrenctl site login with an invitation from the user who added the site", name)
+	}
+	return "", "", fmt.Errorf("site %s cannot accept a first login now: its managers are starting or locked\n"+
+		"try: again in a moment; a colleague who has used the site before can unlock it", name)
+}

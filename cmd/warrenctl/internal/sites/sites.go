@@ -1,0 +1,199 @@
+// Package sites has the verb site, for clusters that are reached through a relay. hack/design/sites.md has the design.
+package sites
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
+	"warren.io/warren/runtime/client"
+)
+
+// Command returns the verb site. It runs other verbs with execute.
+func Command(p *ctl.Program, execute ctl.Execute) *cli.Command {
+	return &cli.Command{
+		Name: "site", Usage: "add, list and reach clusters behind a relay",
+		ArgsUsage: "login|add|connect|list|rm|each|forward|invite|grant|revoke|users ...",
+		Subcommands: []*cli.Command{
+			loginCommand(p),
+			{
+				Name: "add", Usage: "print the token for a new site", ArgsUsage: "NAME", Action: action(p, (*office).add),
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "replace", Usage: "give the name of a site to a new cluster"}},
+			},
+			connectCommand(p),
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list the sites with release, commit, verdict and last contact",
+				ArgsUsage: "[SITES]", Description: selectionHelp, Flags: outputFlags(), Action: action(p, (*office).list),
+			},
+			{
+				Name: "rm", Aliases: []string{"remove"}, Usage: "revoke sites; they keep running, out of your reach",
+				ArgsUsage: "NAME...", Action: action(p, (*office).remove),
+				Flags: []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "do not ask"}},
+			},
+			eachCommand(p, execute), forwardCommand(p),
+			inviteCommand(p), grantCommand(p), revokeCommand(p), usersCommand(p),
+		},
+	}
+}
+
+// office is a program whose user has logged in to a relay.
+type office struct {
+	*ctl.Program
+	login *relaylogin.Login
+	relay *client.Relay
+}
+
+func action(p *ctl.Program, run func(*office, *cli.Context) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if form := c.String("output"); !slices.Contains([]string{"", "json", "yaml"}, form) {
+			return ctl.Usagef("--output %q: use json or yaml", form)
+		}
+		login, err := p.RelayLogin(p.ReadClientFlags(c))
+		if err != nil {
+			return err
+		}
+		if !login.Exists() {
+			return ctl.WithHint(ctl.Usagef("you are not logged in to a relay"), "warrenctl site login TOKEN")
+		}
+		relay, err := login.Relay()
+		if err != nil {
+			return err
+		}
+		return run(&office{Program: p, login: login, relay: relay}, c)
+	}
+}
+
+func outputFlags() []cli.Flag {
+	return []cli.Flag{&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "json or yaml"}}
+}
+
+func usageError(c *cli.Context) error {
+	return ctl.WithHint(ctl.Usagef("site %s takes %s", c.Command.Name, c.Command.ArgsUsage), "warrenctl help sites")
+}
+
+// readToken returns the token in the only argument, or on stdin for a dash.
+func readToken(p *ctl.Program, c *cli.Context, parse func(string) (client.RelayToken, error)) (client.RelayToken, error) {
+	if c.NArg() != 1 {
+		return client.RelayToken{}, usageError(c)
+	}
+	text := c.Args().First()
+	if text == ctl.Stdio {
+		data, err := io.ReadAll(io.LimitReader(p.In, 1<<20))
+		if err != nil {
+			return client.RelayToken{}, fmt.Errorf("read the token: %w", err)
+		}
+		text = string(data)
+	}
+	token, err := parse(text)
+	if err != nil {
+		return token, ctl.Usagef("%v", err)
+	}
+	return token, nil
+}
+
+func checkSiteName(name string) error {
+	if name == allSites {
+		return ctl.Usagef("%q stands for all sites, and cannot be the name of one", name)
+	}
+	if why := meta.CheckName(name); why != "" {
+		return ctl.Usagef("the name of a site %s", why)
+	}
+	return nil
+}
+
+func (o *office) add(c *cli.Context) error {
+	if c.NArg() != 1 {
+		return usageError(c)
+	}
+	name := c.Args().First()
+	if err := checkSiteName(name); err != nil {
+		return err
+	}
+	users, err := o.relay.Users(c.Context)
+	if err != nil {
+		return err
+	}
+	self := o.login.Self()
+	members := []client.SiteMember{{Name: self.Name, Role: v1.RoleAdmin, Key: self.Key}}
+	for _, u := range users {
+		if role := o.login.Secret.Granted(u); role != "" && u.Name != self.Name {
+			members = append(members, client.SiteMember{Name: u.Name, Role: role, Key: u.Key})
+		}
+	}
+	token, err := o.relay.AddSite(c.Context, name, c.Bool("replace"))
+	if client.RelayReasonOf(err) == client.RelayExists {
+		return ctl.WithHint(err, "another name; or --replace, if the site is installed again")
+	}
+	if err != nil {
+		return err
+	}
+	if err := o.login.Forget(name); err != nil {
+		return err
+	}
+	token.Login = o.login.Secret.Enroll(name, members).Encode()
+	o.Printf("%s\n", token.Encode())
+	o.Note("Give this token to the first manager of %s: warren run --relay-token TOKEN", name)
+	o.Note("For a running cluster: warrenctl site connect TOKEN")
+	o.Note("It creates these users there: %s", ctl.CommaList(members, func(m client.SiteMember) string {
+		return fmt.Sprintf("%s (%s)", m.Name, m.Role)
+	}))
+	return nil
+}
+
+func (o *office) list(c *cli.Context) error {
+	sites, err := o.selectSites(c.Context, cmp.Or(strings.Join(c.Args().Slice(), ","), allSites))
+	if err != nil {
+		return err
+	}
+	if form := c.String("output"); form != "" {
+		return printer.Document(o.Program, form, map[string]any{"items": sites})
+	}
+	if len(sites) == 0 {
+		o.Note("no sites")
+		return nil
+	}
+	rows := printer.Table{{"NAME", "STATE", "RELEASE", "COMMIT", "VERDICT", "LAST CONTACT", "CAUSE"}}
+	for _, s := range sites {
+		contact := "never"
+		if !s.LastContact.IsZero() {
+			contact = v1.Age(s.LastContact, o.Now()) + " ago"
+		}
+		commits := strings.Join(s.Commits, ", ")
+		rows = append(rows, []string{s.Name, string(s.State), s.Release(), commits, s.Verdict, contact, s.Cause})
+	}
+	rows.Print(o.Out)
+	return nil
+}
+
+func (o *office) remove(c *cli.Context) error {
+	names := c.Args().Slice()
+	if len(names) == 0 {
+		return usageError(c)
+	}
+	if err := errors.Join(ctl.Collect(names, checkSiteName)...); err != nil {
+		return err
+	}
+	if !c.Bool("yes") {
+		o.Note("Connecting %s again will need somebody on site.", strings.Join(names, ", "))
+		if !o.Confirm(c.Context) {
+			return ctl.WithHint(errors.New("not confirmed; nothing was changed"), "the same command with --yes")
+		}
+	}
+	for _, name := range names {
+		if err := o.relay.RemoveSite(c.Context, name); err != nil {
+			return err
+		}
+		o.Printf("site/%s removed\n", name)
+	}
+	return nil
+}

@@ -1,0 +1,31 @@
+package pages
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/cmd/warrenctl/internal/ui/site"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/why"
+)
+
+func TestTextOfASiteStaysText(t *testing.T) {
+	const text = "\"><b>\u202e"
+	s := client.SiteStatus{Name: "shop"}
+	s.Verdict, s.Cause = text, text
+	s.Releases, s.Commits = []string{text}, []string{text}
+	p := &page{}
+	r := Route{sites: []*site.Site{{Name: "shop"}}}
+	rows := r.addFleet(p, site.List{Sites: []client.SiteStatus{s}}, time.Now())
+	html := p.frame().HTML
+	if strings.Count(html, "&lt;b&gt;") != 4 || strings.Contains(html, "\u202e") {
+		t.Errorf("the text is not escaped:\n%s", html)
+	}
+	if *rows[0].Health != why.Unknown {
+		t.Errorf("health = %s, want Unknown for a verdict that this release does not know", rows[0].Health)
+	}
+	if !strings.Contains(html, `href="/site:shop/"`) {
+		t.Errorf("the link leads to the context of the same name:\n%s", html)
+	}
+}

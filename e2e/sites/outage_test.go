@@ -1,0 +1,79 @@
+//go:build e2e
+
+package sites
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"warren.io/warren/e2e/artifacts"
+)
+
+// TestSiteWithoutQuorum loses one of two managers without a word, and repairs the site from head office.
+func TestSiteWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	anna, bob := o.anna.at("shop"), o.laptop("bob").at("shop")
+	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
+	anna.Ctl("site", "grant", "bob", "viewer", "all")
+	machines := o.shop("a", "b")
+	a, b := machines[0], machines[1]
+	b.StartManager("--relay-token", anna.token("site", "add", "shop"))
+	anna.awaits(`^b +Ready`, "get", "nodes")
+	anna.Ctl("image", "import", artifacts.HelloTar)
+	anna.Apply(till, "--wait")
+	token := anna.token("token", "create", "--role", "manager")
+	a.Start("join", b.APIAddress(), "--token", token, "--node-name", "a", "--listen", a.APIAddress())
+	anna.awaits(`^a +follower +yes`, "cluster", "status")
+	anna.awaits(`on node a$`, "--server", "a", "version")
+	anna.fails("leader", "cluster", "takeover", "--yes")
+
+	must(t, a.Cut())
+	anna.awaits(`^shop +NoQuorum .* Unknown `, "site", "ls")
+	anna.sees("FAILED site/shop.*quorum", o.posts.String)
+	bob.prints(`^till`, "get", "services") // a first visit
+	anna.prints(`hello`, "logs", "service/till")
+	anna.Ctl("exec", "service/till", "/hello", "-ask", "8080")
+	anna.begin("port-forward", "service/till", "8080")
+	anna.sees("on node b", func() string { return anna.get("8080", "/") })
+	anna.prints(`.`, "node", "logs", "b", "--tail", "5")
+	anna.prints("node/b has taken over", "cluster", "takeover", "--yes")
+	anna.sees("recovered site/shop", o.posts.String)
+}
+
+// TestKeysAndDataOfASite runs the verbs that move data or change keys at a site without an API port.
+func TestKeysAndDataOfASite(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	anna, bob := o.anna.at("shop"), o.laptop("bob").at("shop")
+	bob.Ctl("site", "login", anna.token("site", "invite", "bob"))
+	anna.Ctl("site", "grant", "bob", "viewer", "all")
+	a := o.shop("a")[0]
+	a.Start("run", "--node-name", "a", "--relay-token", anna.token("site", "add", "shop"))
+	anna.awaits(`^a +Ready`, "get", "nodes")
+
+	passphrase := writeFile(t, "passphrase", "correct horse battery")
+	anna.Ctl("volume", "import", "db", artifacts.HelloTar)
+	for _, verb := range [][]string{
+		{"volume", "export", "db"},
+		{"volume", "backup", "db", "--passphrase-file", passphrase},
+		{"backup", "create", "--passphrase-file", passphrase},
+		{"debug", "bundle"},
+	} {
+		file := filepath.Join(t.TempDir(), "out")
+		anna.Ctl(append(verb, "-o", file)...)
+		if info, err := os.Stat(file); err != nil || info.Size() == 0 {
+			t.Errorf("%q has written nothing: %v", verb, err)
+		}
+	}
+
+	anna.Ctl("cluster", "rotate-ca")
+	key := anna.token("cluster", "update", "--autolock")
+	a.KillWarren()
+	a.Start("run")
+	anna.awaits(`^shop +Connected .*locked`, "site", "ls")
+	bob.fails("locked", "whoami")
+	anna.feed(key, "cluster", "unlock")
+	bob.awaits(`^role +viewer`, "whoami")
+}

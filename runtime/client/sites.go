@@ -1,0 +1,62 @@
+package client
+
+import (
+	"context"
+
+	"warren.io/warren/runtime/internal/fleet"
+	"warren.io/warren/runtime/internal/relay"
+	"warren.io/warren/runtime/store"
+)
+
+// What the users of a relay exchange with its sites.
+type (
+	// FleetSecret authenticates the keys of sites and colleagues.
+	FleetSecret = fleet.Secret
+	// RelayUser may list the sites of a relay and connect to them.
+	RelayUser = relay.User
+	// SiteMember is a user of a relay with a role at a site.
+	SiteMember = fleet.Member
+	// SiteStatus is a row in the list of sites.
+	SiteStatus = fleet.Status
+	// SiteVoucher names the authority of a site.
+	SiteVoucher = fleet.Voucher
+)
+
+// SiteIsPending is the state of a site whose token has not been used.
+const SiteIsPending = fleet.Pending
+
+// The results of RelayReasonOf.
+const (
+	RelayUnreachable     = relay.Unreachable
+	RelayUnauthenticated = relay.Unauthenticated
+	RelayNotFound        = relay.NotFound
+	RelayExists          = relay.Exists
+	RelayPending         = relay.Pending
+	RelaySilent          = relay.Silent
+)
+
+// RelayReasonOf returns why a relay has failed or refused, or "" for other errors.
+func RelayReasonOf(err error) relay.Reason { return relay.ReasonOf(err) }
+
+// NewFleetSecret returns the secret for the first user of a relay.
+func NewFleetSecret() FleetSecret { return fleet.NewSecret() }
+
+// FleetSecretOf returns the secret in an invitation.
+func FleetSecretOf(t RelayToken) (FleetSecret, error) { return fleet.ParseInvitation(t.Login) }
+
+// StatusOfSite interprets what a relay knows of a site.
+func StatusOfSite(s RelaySite) SiteStatus { return fleet.StatusOf(s) }
+
+// SiteVoucherOf returns the voucher in a summary, or the zero value.
+func SiteVoucherOf(summary []byte) SiteVoucher { return fleet.ParseSummary(summary).Voucher }
+
+// SiteUserNames returns the names that a user of a relay may have at a site.
+func SiteUserNames(name string) []string { return fleet.UserNames(name) }
+
+// CheckSiteUserName fails for a name that cannot be used at every site.
+func CheckSiteUserName(name string) error { return fleet.CheckUserName(name) }
+
+// SiteTokenOps returns the operations that create the users in a site token.
+func SiteTokenOps(ctx context.Context, s store.Store, t RelayToken) ([]store.Op, error) {
+	return fleet.TokenOps(ctx, s, t)
+}
