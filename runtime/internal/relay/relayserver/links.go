@@ -33,6 +33,7 @@ type link struct {
 	authority        authority // of the site, when the link was admitted
 	conn             *linkConn
 	client           *http.ClientConn
+	probing          atomic.Bool
 	report           *relay.Report // nil before the first; guarded by Server.mu
 }
 
@@ -118,11 +119,7 @@ func (s *Server) runLink(l *link) (err error) {
 }
 
 func (s *Server) readReports(l *link) error {
-	request, err := http.NewRequest(http.MethodGet, "http://site"+relay.ReportsPath, nil)
-	if err != nil {
-		return err
-	}
-	response, err := l.client.RoundTrip(request)
+	response, err := l.get(context.Background(), relay.ReportsPath)
 	if err != nil {
 		return err
 	}
@@ -136,11 +133,43 @@ func (s *Server) readReports(l *link) error {
 		}
 		s.mu.Lock()
 		l.report = report
+		for _, other := range s.links[l.site] {
+			contradicts := !report.Quorum || other.store != l.store
+			if contradicts && other.report != nil && other.report.Quorum {
+				go other.probe()
+			}
+		}
 		s.notifyLocked()
 		s.mu.Unlock()
 		delay.Sleep(context.Background(), reportPause)
 	}
 	return cmp.Or(lines.Err(), io.EOF)
+}
+
+// probe cuts a doubtful link sooner than its pings would, if nothing at all arrives on it.
+func (l *link) probe() {
+	if l.isFull() || !l.probing.CompareAndSwap(false, true) {
+		return
+	}
+	defer l.probing.Store(false)
+	ctx, cancel := context.WithTimeout(context.Background(), l.conn.server.probeTimeout)
+	defer cancel()
+	before := l.conn.lastRead()
+	if response, err := l.get(ctx, "/"); err == nil { // any status will do
+		_ = response.Body.Close()
+	} else if l.conn.lastRead().Equal(before) {
+		_ = l.conn.Close()
+	}
+}
+
+func (l *link) isFull() bool { return l.client.InFlight() > relay.MaxStreams }
+
+func (l *link) get(ctx context.Context, path string) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://site"+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	return l.client.RoundTrip(request)
 }
 
 func (s *Server) allowsLinkLocked(l *link) bool {

@@ -120,6 +120,21 @@ func TestManagerNoticesHalfOpenLink(t *testing.T) {
 	f.awaitLinks("a")
 }
 
+func TestDeadManagerDoesNotClaimAQuorum(t *testing.T) {
+	f := newFixture(t, time.Hour)
+	f.mu.Lock()
+	f.probeTimeout = time.Second
+	f.mu.Unlock()
+	a, b := f.link("a"), f.link("b")
+	g := f.behindGateway(a)
+	f.run(a, "a")
+	f.run(b, "b")
+	f.awaitLinks("a b")
+	g.losses.Add(1)
+	b.Reporter.SetQuorum(false)
+	f.awaitLinks("b")
+}
+
 // TestLinkWithoutAnswers shows that an upload does not wait for round trips, and that new streams go elsewhere.
 func TestLinkWithoutAnswers(t *testing.T) {
 	f := newFixture(t, time.Hour)

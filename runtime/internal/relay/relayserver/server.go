@@ -35,10 +35,11 @@ type Config struct {
 
 // Server is a relay.
 type Server struct {
-	config   Config
-	cert     tls.Certificate
-	registry *registry
-	unknown  unknownConns
+	config       Config
+	cert         tls.Certificate
+	registry     *registry
+	unknown      unknownConns
+	probeTimeout time.Duration
 
 	refusalLog rate.Sometimes
 	refused    atomic.Int64
@@ -57,7 +58,7 @@ type Server struct {
 func Open(c Config) (*Server, error) {
 	c.PingAfter = cmp.Or(c.PingAfter, relay.PingAfter+15*time.Second)
 	s := &Server{
-		config: c, refusalLog: rate.Sometimes{First: 20, Interval: 10 * time.Second},
+		config: c, probeTimeout: 12 * time.Second, refusalLog: rate.Sometimes{First: 20, Interval: 10 * time.Second},
 		links: map[string][]*link{}, streams: map[*stream]struct{}{}, changed: make(chan struct{}),
 	}
 	var err error

@@ -147,9 +147,10 @@ func openFirst(ctx context.Context, links []*link, from string) (io.ReadWriteClo
 
 // open opens a stream that ends with ctx. Close ends only the direction towards the manager.
 func (l *link) open(ctx context.Context, from string) (io.ReadWriteCloser, error) {
-	if l.client.InFlight() > relay.MaxStreams {
+	if l.isFull() {
 		return nil, fmt.Errorf("manager %s has %d connections already", l.node, relay.MaxStreams)
 	}
+	defer time.AfterFunc(tryNextAfter, l.probe).Stop()
 	body, upload := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = upload.CloseWithError(ctx.Err()) })
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://site"+relay.StreamPath, body)
