@@ -23,6 +23,7 @@ func TestEveryKindInEveryForm(t *testing.T) {
 	cluster = append(cluster, `
 {"apiVersion":"warren.io/v1","kind":"Cluster","metadata":{"name":"warren"},"spec":{"id":"ABC"}}
 {"apiVersion":"warren.io/v1","kind":"Token","metadata":{"name":"abcd2345"},"spec":{"role":"worker","hash":"00","uses":1,"expires":"2026-11-02T12:00:00Z"}}
+{"apiVersion":"warren.io/v1","kind":"Relay","metadata":{"name":"warren"},"spec":{"address":"relay:443","fingerprint":"aaaaaaaaaaaaaaaaaaaaaaaaaa","site":"shop","tokenID":"ab12"}}
 {"apiVersion":"warren.io/v1","kind":"VIP","metadata":{"name":"web"},"spec":{"address":"10.1.0.7"}}
 {"apiVersion":"warren.io/v1","kind":"Config","metadata":{"name":"web"},"spec":{"data":{"web.conf":"listen 80\n"}}}
 {"apiVersion":"warren.io/v1","kind":"Secret","metadata":{"name":"db"},"spec":{"keys":[{"name":"password","size":6,"digest":"0011"}]}}

@@ -110,7 +110,7 @@ var goesOn = []string{"-w", "--watch", "--follow", "drain", "rotate-ca"}
 var movesData = regexp.MustCompile(`^backup (list|verify|extract|rm) \S+://| --from (backuptarget/|\S+://)|` +
 	`^release |^backup run |^why backuptarget/|` +
 	`^cluster upgrade .|^(why|wait|delete) upgrade/|` +
-	`^site |^delete relay|` +
+	`^site |^(delete|why) relay|` +
 	`^volume (import|export|adopt|reset|promote|rm --kept) | backups[/ ]| --pull|^image pull |^notification test |^why (notification|gitsource)/|` +
 	`^cluster takeover|^node promote .*--role|^(gitops sync|bundle apply) .*--wait|^wait gitsource/|^certificate |^(why|describe) certificate/|^delete issuer/|(^|--context \S+ )ui( |$)`)
 

@@ -14,6 +14,10 @@
 # More addresses of managers to try, for when all of them have moved.
 #managers: [192.0.2.2:7070]
 
+# Connect the cluster to a relay, with the token that `warrenctl site add` has printed. It is applied once, and is a
+# secret: make this file readable only by root, or remove the line once the site is connected.
+#relay-token: ""
+
 # Apply the manifests in this directory at each boot and whenever they change.
 #manifests: /etc/warren/manifests
 

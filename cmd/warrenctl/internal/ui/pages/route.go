@@ -69,7 +69,7 @@ type list struct {
 }
 
 var lists = []list{
-	{"", "Overview", "o", []*meta.Kind{v1.NotificationKind}},
+	{"", "Overview", "o", []*meta.Kind{v1.NotificationKind, v1.RelayKind}},
 	{"services", "Services", "s", []*meta.Kind{v1.ServiceKind}},
 	{"tasks", "Tasks", "t", []*meta.Kind{v1.TaskKind}},
 	{"nodes", "Nodes", "n", []*meta.Kind{v1.NodeKind, v1.UpgradeKind}},
