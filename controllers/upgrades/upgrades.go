@@ -28,31 +28,25 @@ func (Controller) Contract() control.Contract {
 		Reads: why.Reads([]control.Input{
 			{Kind: "Upgrade"},
 			{Kind: "Cluster"},
-			{Kind: "ImageCopy", Items: control.NoItems, Dependents: ifDeclared},
-			{Kind: "Node", Items: ifInvolved, Dependents: ifDeclared},
+			{Kind: "ImageCopy", Dependents: ifUnderWay},
+			{Kind: "Node", Dependents: ifUnderWay},
 		}),
 		Writes: []string{"Upgrade.status", "Node.status.upgradeOrder"},
 	}
 }
 
-// ifInvolved triggers a run for a node that takes part in an upgrade, or whose absence may hold one up.
-func ifInvolved(old, changed meta.Object) []string {
-	was, _ := old.(*v1.Node)
-	is, _ := changed.(*v1.Node)
-	if was == nil || is == nil || was.Status.State != is.Status.State {
-		return control.One(old, changed)
+// ifUnderWay triggers a run only if there is an Upgrade, or a node has something left of one.
+func ifUnderWay(s *control.Snapshot, _ meta.Key) []string {
+	_, underWay := s.Get(meta.Key{Kind: v1.UpgradeKind.Name, Name: v1.UpgradeName})
+	s.Each(v1.NodeKind.Name, func(o meta.Object) bool {
+		st := &o.(*v1.Node).Status
+		underWay = underWay || st.UpgradeOrder.Step != "" || st.FallbackVersion != ""
+		return !underWay
+	})
+	if !underWay {
+		return nil
 	}
-	if is.Status.UpgradeOrder.Step != "" || is.Status.FallbackVersion != "" {
-		return control.One(old, changed)
-	}
-	return nil
-}
-
-func ifDeclared(s *control.Snapshot, _ meta.Key) []string {
-	if _, ok := s.Get(meta.Key{Kind: v1.UpgradeKind.Name, Name: v1.UpgradeName}); ok {
-		return control.One(nil, nil)
-	}
-	return nil
+	return control.One(nil, nil)
 }
 
 // run is one reconcile.
@@ -152,7 +146,7 @@ func (r *run) advance() v1.UpgradeWait {
 		}
 		return r.goForward(pending)
 	}
-	if !isConfirmed {
+	if !isConfirmed && r.first(r.isUpgraded) != nil { // at a first boot, all nodes are away
 		if wait, held := r.confirm(); held {
 			return wait
 		}

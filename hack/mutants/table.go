@@ -235,6 +235,20 @@ var mutants = []mutant{
 	{"image copies: a removed image stays recorded", "runtime/node/imagecopies/records.go", "if _, err = s.Commit(ctx, store.Op{Verb: store.Delete, Key: i.Key(), Guard: store.Any}); err == nil {", "if err == nil {", copies},
 	{"image copies: what no node could send is not tried again", "runtime/node/imagecopies/imagecopies.go", "\t\tclear(failed)\n", "", "ImageCopyIsTriedAgain$"},
 
+	// upgrades of Warren
+	{"upgrade: nodes restart together", "controllers/upgrades/nodes.go",
+		"return v1.HasUpgradeTurn(n) && !isAway(n)", "return false", "UpgradeAndBack$"},
+	{"upgrade: a failure takes no other node back", "controllers/upgrades/nodes.go",
+		"case r.isStopped():\n\t\treturn true", "case r.isStopped():\n\t\treturn false", "BadReleases$"},
+	{"upgrade: it begins before all nodes have the program", "controllers/upgrades/orders.go",
+		"needsAll := r.status.Phase != v1.UpgradeConfirmed", "needsAll := false", "BadReleases$"},
+	{"upgrade: health does not matter", "controllers/upgrades/holds.go",
+		"if !found {", "if !found || true {", "UpgradeWaitsForHealth$"},
+	{"upgrade: the tasks of an absent node hold it up", "runtime/why/assess_restart.go",
+		" && !v.isAway(a.Cause) }", " }", "AbsentNodeFollowsUpgrade$"},
+	{"upgrade: a node goes Down during its turn", "controllers/nodes/absence.go",
+		"case v1.HasUpgradeTurn(n) && now", "case false && now", "BadReleases$"},
+
 	// what only a customer sees
 	{"witness: a gap without an error is no outage, however long", "runtime/why/assess_service.go",
 		"lasts := !a.Since.IsZero() && !v.within(a.Since, gapTime)", "lasts := false", "Witness$"},

@@ -170,6 +170,10 @@ func (c *convergence) checkMachines() error {
 		if err := c.checkMachine(n, on[n.name]); err != nil {
 			return err
 		}
+		kept := kept
+		if stored := c.nodes[n.name]; stored != nil && stored.Status.UpgradeOrder.Image != "" {
+			kept = slices.Sorted(slices.Values(append(slices.Clone(kept), stored.Status.UpgradeOrder.Image)))
+		}
 		if !slices.Equal(n.machine.RetainedImages, kept) {
 			return fmt.Errorf("%s keeps the images %q, want %q", n.name, n.machine.RetainedImages, kept)
 		}

@@ -70,6 +70,7 @@ func (n *node) stop(down time.Duration, power bool) {
 	n.boot()
 	n.w.timers.set(n.w.now.Add(down), func() {
 		n.off = false
+		n.program.start()
 		n.boot()
 		n.relink()
 		n.w.timers.set(n.w.now.Add(n.w.upTo(n.w.StepTime)), func() {

@@ -169,6 +169,7 @@ type node struct {
 	proxy   proxy
 	lan     *fake.LAN
 	port    *fake.Port
+	program program
 	wakes   time.Time
 	// excused counts the starts of each task that are due to faults.
 	excused   map[string]int
@@ -196,6 +197,7 @@ func (w *Cluster) newNode(name string) {
 	n.machine.OnChange = n.changed
 	n.machine.Name = name
 	n.plug()
+	n.installProgram()
 	n.machine.Resolve = w.pushes.resolve
 	n.machine.ReadRemote = func(from, volume string) (int64, bool, bool) { return n.readVolume(from, volume) }
 	n.machine.ReadVolume, n.machine.Peer = n.currentVolume, n.peer
@@ -216,7 +218,7 @@ func (w *Cluster) newNode(name string) {
 				SetRole: func(v1.Role) {}, SealKey: n.sealKey, DiskFault: n.diskFault},
 			Mesh: n.machine, Tasks: &notifyingMachine{n.machine, n}, Services: []host.Services{n.machine}, Applied: n.setApplied, Images: n.machine, Volumes: disks{n},
 		}
-		a.Floating = n.port
+		a.Floating, a.Upgrader = n.port, &n.program
 		a.Admission = &tasks.Admission{Wake: func() { n.engine.Enqueue(tasks.Name, "") }}
 		a.Ingress = n.proxy.controller(n)
 		if n.equip != nil {

@@ -221,7 +221,8 @@ func plus(u, r v1.ResourceList, sign int64) v1.ResourceList {
 var rights = map[string][]string{
 	"leader": {"Service.status", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
 		"Task.status.announced", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
-		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData"},
+		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData",
+		"Node.status.upgradeOrder"},
 	"agent": {"Task.status", "Task.metadata.finalizers", "Node.status"},
 }
 
