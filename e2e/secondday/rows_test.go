@@ -26,6 +26,8 @@ type client struct {
 	door    atomic.Pointer[target] // nil until the app has an Ingress
 	service string
 	busy    atomic.Bool // it writes faster while a step is about its app
+	// hold keeps requests back while it is locked.
+	hold sync.RWMutex
 
 	mu     sync.Mutex
 	next   int // the key of the next request
@@ -101,6 +103,8 @@ func (c *client) availability() (serves bool, length time.Duration) {
 }
 
 func (c *client) writeTo(ctx context.Context, to *target) error {
+	c.hold.RLock()
+	defer c.hold.RUnlock()
 	c.mu.Lock()
 	key := c.next
 	c.next++
