@@ -1,0 +1,186 @@
+//go:build e2e
+
+package selfupgrade
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/testrelease"
+)
+
+func TestUpgradeAndRollbackUnderLoad(t *testing.T) {
+	t.Parallel()
+	good := testrelease.Get(t, testrelease.Good)
+	s := newSite(t, "m1", "m2", "m3", "w1", "w2")
+	check := s.serveCustomers()
+
+	out := s.upgrade(0, good.File, "--probation", "1s",
+		"--server", s.m.APIAddress(), "--keys", filepath.Join(s.m.DataDir, "keys"))
+	if want := "is Unconfirmed: 5 nodes on " + good.Version; !strings.Contains(out, want) {
+		t.Errorf("the output lacks %q", want)
+	}
+	s.awaitVersion(good.Version, s.old)
+	if want := "is RolledBack: 5 nodes on " + s.old; !strings.Contains(s.upgrade(0, "--rollback"), want) {
+		t.Errorf("the output lacks %q", want)
+	}
+	s.awaitVersion(s.old, "")
+	check()
+	if posts := s.posted(); posts != "" {
+		t.Errorf("planned restarts have raised alarms:\n%s", posts)
+	}
+}
+
+func TestBadReleases(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "m1", "w1")
+	check := s.serveCustomers()
+	for _, kind := range []testrelease.Kind{
+		testrelease.NoStart, testrelease.CrashesLater, testrelease.HangsAtStart, testrelease.HangsLater,
+		testrelease.NoCluster,
+	} {
+		bad := testrelease.Get(t, kind)
+		s.upgrade(3, bad.File)
+		s.awaitPhase(bad.Version, v1.UpgradeRolledBack)
+		s.awaitVersion(s.old, "")
+		s.awaitPost(bad.Version + " has failed on node w1")
+	}
+	check()
+}
+
+// TestLateFailure has a program that crashes only after its probation, when other nodes run it, too.
+func TestLateFailure(t *testing.T) {
+	t.Parallel()
+	bad := testrelease.Get(t, testrelease.CrashesLater)
+	s := newSite(t, "m1", "m2", "m3", "w1", "w2")
+	check := s.serveCustomers()
+	s.upgrade(0, bad.File, "--probation", "1s", "--no-wait")
+	s.awaitPost(bad.Version + " has failed on node")
+	s.awaitPhase(bad.Version, v1.UpgradeRolledBack)
+	s.awaitVersion(s.old, "")
+	check()
+}
+
+func TestUntrustedReleases(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "m1", "w1")
+	s.m.ImportImage(s.m) // so that it is ready for imports
+	s.m.Apply(office)
+	s.upgrade(1, testrelease.Get(t, testrelease.Unsigned).File)
+	for _, kind := range []testrelease.Kind{testrelease.Unsigned, testrelease.Damaged, testrelease.OtherKey} {
+		bad := testrelease.Get(t, kind)
+		s.m.Ctl("image", "import", bad.File) // past the checks of warrenctl
+		if out := s.upgrade(3, bad.Version); strings.Contains(out, " tries ") {
+			t.Errorf("a node has tried %s", bad.Version)
+		}
+		s.awaitPost("cannot run " + bad.Version)
+		for _, n := range harness.Items[v1.Node](s.m, "nodes") {
+			if state := v1.UpgradeStateOf(&n); state != v1.UpgradeRefused || n.Status.Version != s.old {
+				t.Errorf("%s: %s is %s on %s, want Refused", bad.Version, n.Metadata.Name, state, n.Status.Version)
+			}
+		}
+	}
+	for _, n := range s.Nodes {
+		if strings.Contains(n.Log(), testrelease.Forbidden) {
+			t.Errorf("%s has run a program that it cannot trust", n.Name)
+		}
+	}
+}
+
+func TestAbsentNodeFollows(t *testing.T) {
+	t.Parallel()
+	good, newer := testrelease.Get(t, testrelease.Good), testrelease.Get(t, testrelease.Newer)
+	s := newSite(t, "m1", "w1")
+	s.m.ImportImage(s.m)
+	s.m.Apply(web, "--wait")
+	away := s.Nodes[1]
+	s.must(away.Reboot())
+	s.m.AwaitNodes(v1.NodeDown, away.Name)
+
+	s.upgrade(0, good.File, "--probation", "1s", "--window", "0 0 29 2 *", "--window-duration", "1s", "--no-wait")
+	s.awaitWait(v1.UpgradeWaitWindow)
+	s.upgrade(0, good.Version, "--window", "")
+	s.upgrade(0, "--confirm")
+	s.upgrade(1, "--rollback")
+	want := fmt.Sprintf(`warren_upgrade_nodes{phase="Confirmed",upgraded="false",version=%q} 1`, good.Version)
+	s.Await("the metrics count the absent node", func() bool {
+		_, metrics := s.m.Get("/metrics")
+		return strings.Contains(metrics, want)
+	})
+	start(away)
+	s.awaitVersion(good.Version, "")
+
+	// The confirmed program guards the next one.
+	s.upgrade(0, newer.File)
+	s.awaitVersion(newer.Version, good.Version)
+	s.upgrade(0, good.Version)
+	s.awaitVersion(good.Version, "")
+	s.upgrade(3, testrelease.Get(t, testrelease.Older).File)
+	s.awaitVersion(good.Version, "")
+}
+
+func TestLockedManagers(t *testing.T) {
+	t.Parallel()
+	good := testrelease.Get(t, testrelease.Good)
+	s := newSite(t, "m1") // no other manager can unlock it
+	key := s.write("unlock.key", s.m.Ctl("cluster", "update", "--autolock"))
+	isLocked := func() bool {
+		return slices.ContainsFunc(harness.Items[v1.Node](s.m, "nodes"), func(n v1.Node) bool { return n.Status.Locked })
+	}
+	s.Await("the key has left the disk", func() bool {
+		found, _ := filepath.Glob(filepath.Join(s.m.DataDir, "keys", "unlock.key"))
+		return len(found) == 0
+	})
+	s.m.KillWarren()
+	start(s.m)
+	s.Await("the manager is locked", isLocked)
+	s.m.ImportImage(s.m)
+	s.upgrade(0, good.File, "--probation", "1s", "--no-wait")
+	s.awaitWait(v1.UpgradeWaitUnhealthy)
+	s.m.Ctl("cluster", "unlock", "--key-file", key)
+
+	for i, step := range []struct {
+		code int
+		args []string
+	}{
+		{0, []string{good.Version}},
+		{0, []string{"--rollback"}},
+		{3, []string{testrelease.Get(t, testrelease.CrashesLater).File, "--probation", "2m"}},
+		{0, []string{good.File, "--probation", "1s"}},
+		{0, []string{"--confirm"}},
+	} {
+		s.upgrade(step.code, step.args...)
+		s.m.Ctl("create", "secret", fmt.Sprint("needs-the-key-", i), "--from-literal", "a=b")
+		s.m.ImportImage(s.m)
+	}
+}
+
+func TestRestoreDuringUpgrade(t *testing.T) {
+	t.Parallel()
+	good := testrelease.Get(t, testrelease.Good)
+	s := newSite(t, "m1", "w1")
+	s.m.ImportImage(s.m)
+	s.upgrade(0, good.File, "--probation", "1s")
+	s.upgrade(0, "--pause")
+	backup, passphrase := filepath.Join(s.dir, "site.backup"), s.write("passphrase", "correct horse battery")
+	s.m.Ctl("backup", "create", "-o", backup, "--passphrase-file", passphrase)
+	s.upgrade(0, "--rollback")
+
+	s.m.KillWarren()
+	out, err := s.m.Warren("recover", "--from", backup, "--passphrase-file", passphrase, "--force").CombinedOutput()
+	if err != nil {
+		t.Fatalf("recover: %v\n%s", err, out)
+	}
+	start(s.m)
+	s.awaitStatus("the nodes wait for new turns", func(st v1.UpgradeStatus) bool {
+		return st.Waiting.Reason == v1.UpgradeWaitPaused && st.Upgraded == 0
+	})
+	s.awaitVersion(s.old, "")
+	s.upgrade(0, "--resume")
+	s.awaitVersion(good.Version, s.old)
+}
