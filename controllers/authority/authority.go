@@ -60,6 +60,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 		control.Modify(tx, cluster, func(x *v1.Cluster) {
 			status := now.status(next)
 			status.DataKey, status.Epoch = x.Status.DataKey, x.Status.Epoch // written by other controllers
+			status.RelayTokens = x.Status.RelayTokens
 			x.Status = status
 		})
 	}
