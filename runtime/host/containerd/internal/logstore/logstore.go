@@ -20,6 +20,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren.io/warren/runtime/host"
@@ -37,6 +38,8 @@ const (
 type Store struct {
 	dir  string
 	wake chan struct{} // gets an element when a log was kept
+
+	beforePrune atomic.Pointer[func()]
 
 	mu     sync.Mutex
 	loaded bool

@@ -107,6 +107,11 @@ func (s *Store) prune(limits host.LogRetention, now time.Time, spare int64) ([]*
 	budget := min(limits.Size, max(diskUsage(logs)+spare, minBudget))
 	sizes := shareOut(retained(logs, now.Add(-limits.Age)), budget)
 
+	shrinks := func(l *keptLog) bool { return sizes[l] != l.size }
+	if look := s.beforePrune.Load(); look != nil && slices.ContainsFunc(logs, shrinks) {
+		(*look)()
+	}
+
 	var errs []error
 	deleted := map[*keptLog]bool{}
 	remove := func(l *keptLog) {
