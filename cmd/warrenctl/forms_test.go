@@ -37,6 +37,8 @@ func TestEveryKindInEveryForm(t *testing.T) {
 {"apiVersion":"warren.io/v1","kind":"Delivery","metadata":{"name":"n1.secret.db.7"},"spec":{"node":"n1","source":{"kind":"Secret","name":"db","version":7},"sealed":"AA=="}}
 {"apiVersion":"warren.io/v1","kind":"GitSource","metadata":{"name":"site"},"spec":{"url":"https://git.example.org/site.git"}}
 {"apiVersion":"warren.io/v1","kind":"Bundle","metadata":{"name":"site"},"spec":{"verify":["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB"]}}
+{"apiVersion":"warren.io/v1","kind":"LogTarget","metadata":{"name":"central"},"spec":{"site":"shop","url":"https://logs.example.org/"}}
+{"apiVersion":"warren.io/v1","kind":"LogShipper","metadata":{"name":"central-n1-ab12"},"spec":{"target":"central","node":"n1"}}
 {"apiVersion":"warren.io/v1","kind":"Notification","metadata":{"name":"office"},"spec":{"site":"shop","url":"https://ops.example.org/"}}
 {"apiVersion":"warren.io/v1","kind":"BackupTarget","metadata":{"name":"stick"},"spec":{"url":"/mnt/stick","passphrase":{"secret":"db","key":"password"}}}
 {"apiVersion":"warren.io/v1","kind":"BackupSeries","metadata":{"name":"stick-state-ab12"},"spec":{"target":"stick","content":"State","url":"node://n1/mnt/stick"}}

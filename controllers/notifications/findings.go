@@ -77,6 +77,7 @@ var recovered = map[v1.Topic]string{
 	v1.TopicService:     "it serves again",
 	v1.TopicIngress:     "it serves again",
 	v1.TopicVolume:      "it can be used again",
+	v1.TopicLogs:        "all nodes send their logs again",
 	v1.TopicJob:         "its latest run has not failed",
 	v1.TopicNode:        "it is ready again",
 	v1.TopicBackup:      "its backups no longer fail",

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/controllers/agent/imagecopies"
 	agentimages "warren.io/warren/controllers/agent/images"
 	agentingress "warren.io/warren/controllers/agent/ingress"
+	"warren.io/warren/controllers/agent/logshippers"
 	"warren.io/warren/controllers/agent/mesh"
 	agentnode "warren.io/warren/controllers/agent/node"
 	"warren.io/warren/controllers/agent/runs"
@@ -36,6 +37,7 @@ import (
 	"warren.io/warren/controllers/images"
 	"warren.io/warren/controllers/ingresses"
 	"warren.io/warren/controllers/jobs"
+	"warren.io/warren/controllers/logtargets"
 	"warren.io/warren/controllers/managers"
 	"warren.io/warren/controllers/nodes"
 	"warren.io/warren/controllers/notifications"
@@ -117,6 +119,7 @@ func (l Leader) Controllers() []control.Controller {
 		datakey.Controller{Keys: l.DataKeys, Kinds: v1.Kinds},
 		certificates.Planner{Keys: l.IssuerKeys},
 		certificates.Renewer{Keys: l.IssuerKeys, ACME: l.ACME},
+		logtargets.Controller{Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		backuptargets.Controller{Unlock: l.UnlockBackups, Epoch: l.Epoch, Seal: l.Secrets.Seal, Intact: l.Secrets.Intact},
 		upgrades.Controller{Self: l.Node, Memory: &upgrades.Memory{}},
 		notifications.Controller{Sender: l.Webhooks, Logs: l.FailureLines, Memory: &notifications.Memory{}},
@@ -147,6 +150,8 @@ type Agent struct {
 	Backups      host.BackupScheduler
 	Ledger       host.Ledger             // may be nil
 	Wake         func(controller string) // has a controller run; needed with a Ledger
+	// LogShipping sends logs to LogTargets. It may be nil.
+	LogShipping logshippers.Host
 	// BackupSeries makes the backups to BackupTargets. It may be nil.
 	BackupSeries backupseries.Host
 	// Upgrader replaces the program of the node. It may be nil.
@@ -185,6 +190,7 @@ func (a Agent) Controllers() []control.Controller {
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},
 		agentimages.Standby{Node: node, Host: a.Node.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},
+		logshippers.Controller{Node: node, Host: a.LogShipping},
 		snapshots.Controller{Node: node, Host: a.Snapshots},
 		backups.Controller{Node: node, Host: a.Backups},
 		&backupseries.Controller{Node: node, Host: a.BackupSeries},

@@ -78,6 +78,11 @@ apiVersion: warren.io/v1
 kind: BackupTarget
 metadata: {name: stick}
 spec: {url: %q, every: 5s, passphrase: {secret: stick, key: passphrase}}
+---
+apiVersion: warren.io/v1
+kind: LogTarget
+metadata: {name: central}
+spec: {url: "syslog+udp://127.0.0.1", site: shop, include: [job/none]}
 `
 
 // TestMetrics lets everything happen once on a node: all metrics in the help exist and have counted it.

@@ -16,7 +16,8 @@ import (
 
 // workerKinds are the kinds of which a worker sees anything. The values of a Secret it gets in a Delivery, if one of its tasks uses them.
 var workerKinds = []string{v1.ClusterKind.Name, v1.NodeKind.Name, v1.TaskKind.Name, v1.ServiceKind.Name, v1.VIPKind.Name, v1.EventKind.Name, v1.DeliveryKind.Name,
-	v1.VolumeKind.Name, v1.TrialKind.Name, v1.CronJobKind.Name, v1.IngressKind.Name, v1.FloatingAddressKind.Name, v1.BackupSeriesKind.Name}
+	v1.VolumeKind.Name, v1.TrialKind.Name, v1.CronJobKind.Name, v1.IngressKind.Name, v1.FloatingAddressKind.Name, v1.BackupSeriesKind.Name,
+	v1.LogShipperKind.Name}
 
 // workerView returns the store as a worker sees and writes it. It writes its own Node and tasks, as far as the contracts of its controllers
 // allow. It sees these, how all services and other nodes are reached, and which images services need, since those are kept.
@@ -224,6 +225,8 @@ func readersOf(o meta.Object) []string {
 		return []string{o.Spec.Node}
 	case *v1.Node:
 		return []string{o.Metadata.Name}
+	case *v1.LogShipper:
+		return []string{o.Spec.Node}
 	case *v1.BackupSeries:
 		return []string{o.Spec.Node}
 	case *v1.Delivery:

@@ -38,7 +38,7 @@ var unsupported = map[string]string{
 	"services.*.external_links":      "services of other projects are found as SERVICE.PROJECT",
 	"services.*.ipc":                 "each task has its own",
 	"services.*.isolation":           "it is for Windows",
-	"services.*.logging":             "each node keeps the logs and limits their size: warrenctl logs",
+	"services.*.logging":             "each node keeps the logs and limits their size: warrenctl logs; a LogTarget sends them on: warrenctl help log-shipping",
 	"services.*.mac_address":         "nodes choose it",
 	"services.*.mem_swappiness":      "it is that of the node",
 	"services.*.memswap_limit":       "it is that of the node",

@@ -107,8 +107,9 @@ func (w *worker) openUplink() error {
 	w.uplink.Sightings = w.sightings
 	cache := cachestore.Open(cachestore.Config{
 		Dir: w.cacheDir(), Node: w.id.Name, Cluster: w.id.Cluster, Kinds: v1.Kinds, Remote: w.uplink.Store(), ReleaseReserve: w.disk.MakeRoom,
-		MemoryOnly: []string{v1.EventKind.Name}, EraseDeleted: []string{v1.DeliveryKind.Name, v1.BackupSeriesKind.Name},
-		Log: w.log.WithName("journal"), StartTimeout: cacheTimeout,
+		MemoryOnly:   []string{v1.EventKind.Name},
+		EraseDeleted: []string{v1.DeliveryKind.Name, v1.BackupSeriesKind.Name, v1.LogShipperKind.Name},
+		Log:          w.log.WithName("journal"), StartTimeout: cacheTimeout,
 		Anchor: clusterKey, CheckAnchor: func(o meta.Object) error {
 			if id := o.(*v1.Cluster).Spec.ID; id != w.id.Cluster {
 				return fmt.Errorf("node %s belongs to %s, but the managers belong to %s", w.id.Name, w.id.Cluster, id)

@@ -57,7 +57,7 @@ func (s Store) lifelines(
 ) (map[meta.Key]bool, error) {
 	all, _, err := store.ListRaw(ctx, s.Store, v1.NotificationKind.Name, v1.GitSourceKind.Name, v1.BundleKind.Name,
 		v1.UserKind.Name, v1.IngressKind.Name, v1.ServiceKind.Name, v1.CronJobKind.Name, v1.JobKind.Name, v1.VolumeKind.Name,
-		v1.BackupTargetKind.Name)
+		v1.BackupTargetKind.Name, v1.LogTargetKind.Name)
 	var objects []meta.Object
 	for _, raw := range all {
 		if o, err := v1.Kinds.Decode(raw.JSON); err == nil { // damage is reported elsewhere
@@ -165,7 +165,8 @@ func merge(target revision, failed []meta.Object, keep *sets.Keep, stays map[met
 
 // grantsAccess reports whether removing an object of a kind revokes somebody's access, which no rollback restores.
 func grantsAccess(kind string) bool {
-	kinds := []string{v1.BundleKind.Name, v1.UserKind.Name, v1.NotificationKind.Name, v1.BackupTargetKind.Name}
+	kinds := []string{v1.BundleKind.Name, v1.UserKind.Name, v1.NotificationKind.Name, v1.BackupTargetKind.Name,
+		v1.LogTargetKind.Name}
 	return slices.Contains(kinds, kind)
 }
 

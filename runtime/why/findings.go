@@ -53,12 +53,12 @@ func (v *Input) kioskFailed() bool {
 }
 
 // isRepresented reports whether another object stands for o: a source for its set, a CronJob for its jobs, or a
-// BackupTarget for its series.
+// target for its series or shippers.
 func isRepresented(o meta.Object) bool {
 	switch o := o.(type) {
 	case *v1.Set:
 		return HasSource(o)
-	case *v1.BackupSeries:
+	case *v1.BackupSeries, *v1.LogShipper:
 		return true
 	case *v1.Job:
 		return o.Metadata.Labels[v1.CronJobLabel] != ""

@@ -45,6 +45,8 @@ func init() {
 		describeKind(v1.IngressKind, (*Input).ingressAspects, (*explainer).ingress),
 		describeKind(v1.RelayKind, (*Input).relayAspects, (*explainer).relay),
 		describeKind(v1.FloatingAddressKind, (*Input).floatingAddressAspects, (*explainer).floatingAddress),
+		describeKind(v1.LogTargetKind, (*Input).logTargetAspects, (*explainer).logTarget),
+		describeKind(v1.LogShipperKind, (*Input).logShipperAspects, (*explainer).logShipper),
 		describeKind(v1.BackupTargetKind, (*Input).backupTargetAspects, (*explainer).backupTarget),
 		describeKind(v1.BackupSeriesKind, (*Input).backupSeriesAspects, (*explainer).backupSeries),
 		describeKind(v1.NotificationKind, (*Input).notificationAspects, (*explainer).notification),

@@ -202,6 +202,8 @@ func Visible(node string) func(meta.Object) bool {
 			return o.Spec.Node == node
 		case *v1.Delivery:
 			return o.Spec.Node == node
+		case *v1.LogShipper:
+			return o.Spec.Node == node
 		case *v1.BackupSeries:
 			return o.Spec.Node == node
 		case *v1.Volume:

@@ -172,6 +172,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.OnOpen(a.host, tunnels)
 	a.openServices(ctx)
 	a.openVolumes(ctx)
+	a.openLogShipping(ctx)
 	a.Floating = a.openFloating(ctx)
 	c.Floating = a.Floating
 	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}

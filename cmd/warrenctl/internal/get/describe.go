@@ -105,7 +105,8 @@ func Facts(p *ctl.Program, o meta.Object, related []meta.Object) [][2]string {
 		[2]string{"placement", formatPlacement(o)})
 	own = append(own, upgrade.Facts(o, related)...)
 	first := min(1, len(own)) // the state first, then the owner
-	return slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:], backupLines(p, o, related))
+	return slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:], backupLines(p, o, related),
+		shippingLines(p, o, related))
 }
 
 func commonLines(p *ctl.Program, o meta.Object) [][2]string {

@@ -56,6 +56,7 @@ func kindsByPrecedence() []*meta.Kind {
 	first := []*meta.Kind{v1.ServiceKind, v1.TaskKind}
 	last := []*meta.Kind{v1.VolumeKind, v1.CertificateKind, v1.SetKind} // often named after what they belong to
 	last = append(last, v1.BackupTargetKind, v1.BackupSeriesKind, v1.UpgradeKind, v1.RelayKind)
+	last = append(last, v1.LogTargetKind, v1.LogShipperKind)
 	others := slices.DeleteFunc(why.Kinds(), func(k *meta.Kind) bool {
 		return slices.Contains(first, k) || slices.Contains(last, k)
 	})

@@ -56,7 +56,7 @@ func OfKind(k *meta.Kind, objects []meta.Object) []meta.Object {
 // verbs.
 func ListedKinds() []*meta.Kind {
 	records := []*meta.Kind{v1.EventKind, v1.RevisionKind, v1.ContentRevisionKind, v1.ImageCopyKind, v1.VolumeOperationKind,
-		v1.SetKind, v1.SetRevisionKind, v1.BackupSeriesKind}
+		v1.SetKind, v1.SetRevisionKind, v1.BackupSeriesKind, v1.LogShipperKind}
 	var out []*meta.Kind
 	for _, k := range v1.Kinds {
 		if !slices.Contains(records, k) {

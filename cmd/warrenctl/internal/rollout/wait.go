@@ -92,6 +92,8 @@ var conditionTypes = map[string][]string{
 	v1.GitSourceKind.Name:    {v1.ConditionApplied, v1.ConditionHealthy},
 	v1.BundleKind.Name:       {v1.ConditionApplied, v1.ConditionHealthy},
 	v1.SetKind.Name:          {v1.ConditionApplied, v1.ConditionHealthy},
+	v1.LogTargetKind.Name:    {v1.ConditionReady, v1.ConditionLogTargetAccepted},
+	v1.LogShipperKind.Name:   {v1.ConditionSending, v1.ConditionLossless},
 	v1.NotificationKind.Name: {v1.ConditionReady},
 	v1.BackupTargetKind.Name: {v1.ConditionReady, v1.ConditionBackupAccepted},
 	v1.BackupSeriesKind.Name: {v1.ConditionBackedUp},

@@ -41,11 +41,13 @@ func fingerprint(b *backup.Backup) (string, error) {
 	var essential []meta.Object
 	for _, o := range all {
 		switch o := o.(type) {
-		case *v1.Event, *v1.BackupSeries:
+		case *v1.Event, *v1.BackupSeries, *v1.LogShipper:
 			continue
 		case *v1.BackupTarget:
 			o.Status = v1.BackupTargetStatus{}
 			delete(o.Metadata.Annotations, v1.AnnotationBackupAt)
+		case *v1.LogTarget:
+			o.Status = v1.LogTargetStatus{}
 		case *v1.Notification:
 			o.Status = v1.NotificationStatus{}
 		case *v1.Node:

@@ -30,7 +30,8 @@ func (v *view) listed(l list) []meta.Object {
 
 var titles = map[*meta.Kind]string{v1.GitSourceKind: "Repositories", v1.BundleKind: "Bundles", v1.SetKind: "Directories", v1.JobKind: "Jobs",
 	v1.CronJobKind: "CronJobs", v1.IngressKind: "Ingresses", v1.CertificateKind: "Certificates", v1.FloatingAddressKind: "Floating addresses",
-	v1.BackupTargetKind: "Backup targets", v1.BackupSeriesKind: "Backups"}
+	v1.BackupTargetKind: "Backup targets", v1.BackupSeriesKind: "Backups",
+	v1.LogTargetKind: "Log targets", v1.LogShipperKind: "Log shippers"}
 
 var helpTopics = map[string]string{"services": "start", "tasks": "services", "volumes": "storage", "sources": "gitops", "jobs": "jobs", "ingresses": "ingress"}
 

@@ -72,7 +72,7 @@ var lists = []list{
 	{"", "Overview", "o", []*meta.Kind{v1.NotificationKind, v1.RelayKind}},
 	{"services", "Services", "s", []*meta.Kind{v1.ServiceKind}},
 	{"tasks", "Tasks", "t", []*meta.Kind{v1.TaskKind}},
-	{"nodes", "Nodes", "n", []*meta.Kind{v1.NodeKind, v1.UpgradeKind}},
+	{"nodes", "Nodes", "n", []*meta.Kind{v1.NodeKind, v1.LogTargetKind, v1.LogShipperKind, v1.UpgradeKind}},
 	{"volumes", "Volumes", "v", []*meta.Kind{v1.VolumeKind, v1.BackupTargetKind, v1.BackupSeriesKind}},
 	{"sources", "Sources", "g", []*meta.Kind{v1.GitSourceKind, v1.BundleKind, v1.SetKind}},
 	{"jobs", "Jobs", "j", []*meta.Kind{v1.JobKind, v1.CronJobKind}},

@@ -1,0 +1,17 @@
+package agent
+
+import (
+	"context"
+
+	"warren.io/warren/controllers/agent/logshippers"
+)
+
+func (a *Agent) openLogShipping(ctx context.Context) {
+	shipping := a.host.OpenLogShipping(a.enqueue(logshippers.Name))
+	a.Controllers.LogShipping = shipping
+	a.Metrics.CountLogShipping(shipping.Reports)
+	a.work.Go(func() {
+		<-ctx.Done()
+		shipping.Close()
+	})
+}

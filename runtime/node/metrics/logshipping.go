@@ -1,0 +1,38 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+var (
+	logLines = desc("warren_log_lines_total",
+		"Lines of this node that were sent, or dropped: over_budget, deleted or rejected.", "target", "outcome")
+	logWaiting = desc("warren_log_waiting_lines", "Lines that this node has yet to send.", "target")
+	logGaps    = desc("warren_log_gaps_total", "Places where lines may have been deleted uncounted.", "target")
+	logBudget  = desc("warren_log_budget_used_bytes", "What this node has used of the daily budget.", "target")
+)
+
+// CountLogShipping registers the metrics of this node's shippers, which are more recent than their stored status.
+func (m *Metrics) CountLogShipping(reports func() []*v1.LogShipper) {
+	m.Registry.MustRegister(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
+		// The shippers of a target and of its successor can exist side by side for a moment.
+		latest := map[string]*v1.LogShipper{}
+		for _, s := range reports() {
+			if other := latest[s.Spec.Target]; other == nil || other.Metadata.UID < s.Metadata.UID {
+				latest[s.Spec.Target] = s
+			}
+		}
+		for target, s := range latest {
+			lines := s.Status.Lines
+			out <- total(logLines, float64(lines.Sent), target, "sent")
+			out <- total(logLines, float64(lines.OverBudget), target, "over_budget")
+			out <- total(logLines, float64(lines.Deleted), target, "deleted")
+			out <- total(logLines, float64(lines.Rejected), target, "rejected")
+			out <- total(logGaps, float64(lines.Gaps), target)
+			out <- gauge(logWaiting, float64(lines.Waiting), target)
+			out <- gauge(logBudget, float64(s.Status.BudgetUsed), target)
+		}
+	}))
+}
