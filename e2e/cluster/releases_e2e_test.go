@@ -160,6 +160,8 @@ func TestReleasesWithoutLink(t *testing.T) {
 		return err == nil && strings.Contains(out, "amd64") && strings.Contains(out, "arm64")
 	}
 	old, future := newStandIn(t, "0.2.1", 1000).signed(), newStandIn(t, "9.9.0", 1000).signed()
+	pinned := newStandIn(t, "0.2.0", 1000).signed()
+	m.Ctl("image", "import", "--pin", pinned.file())
 	m.Ctl("image", "import", old.file())
 	m.Ctl("image", "import", future.file())
 	c.Await("the other manager has both architectures", func() bool { return hasAllOf(a, old) && hasAllOf(a, future) })
@@ -174,12 +176,13 @@ func TestReleasesWithoutLink(t *testing.T) {
 	c.Await("the old release is gone", func() bool {
 		return !strings.Contains(m.Ctl("get", "images")+m.Ctl("get", "imagecopies"), old.Image)
 	})
-	if !hasAllOf(m, future) {
-		t.Error("a newer release was removed")
+	if !hasAllOf(m, future) || !hasAllOf(m, pinned) {
+		t.Error("a newer or a pinned release was removed")
 	}
 	// The next bundle need not carry the release again.
 	m.Ctl(append(create, "--receipt", at("receipt"), "--authority", filepath.Join(m.DataDir, "keys/ca.crt"))...)
-	if _, errs, err := m.Try("image", "rm", "--all", r.Image); err != nil || !strings.Contains(errs, "upgrade/warren needs") {
+	_, errs, err := m.Try("image", "rm", "--all", r.Image)
+	if err != nil || !strings.Contains(errs, "upgrade/warren needs") {
 		t.Errorf("image rm: %v, %q; want a warning", err, errs)
 	}
 

@@ -25,7 +25,8 @@ func TestReleaseKeys(t *testing.T) {
 		if err := errors.Join(os.WriteFile(file, []byte(c.text), 0o600), os.Chmod(file, c.mode)); err != nil {
 			t.Fatal(err)
 		}
-		if got := releaseKeys(file); len(got) != 1 || got[0].Result != c.result || !strings.Contains(got[0].Message, c.message) {
+		got := releaseKeys(file)
+		if len(got) != 1 || got[0].Result != c.result || !strings.Contains(got[0].Message, c.message) {
 			t.Errorf("findings = %v, want %s: %s", got, c.result, c.message)
 		}
 	}

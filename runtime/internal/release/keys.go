@@ -26,7 +26,7 @@ func ReadKeys(file string) ([]signature.Key, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%w in %s; put the public key of the signer there: warrenctl help releases", ErrNoKeys, file)
+		return nil, fmt.Errorf("%w in %s; put the signer's public key there: warrenctl help releases", ErrNoKeys, file)
 	}
 	return keys, nil
 }

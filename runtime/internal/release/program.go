@@ -89,7 +89,7 @@ func (e Envelope) open(dir string) (*Program, error) {
 	return &Program{Statement: s, File: f}, nil
 }
 
-// adopt reports whether a directory has the program already. If so, it stores the envelope, whose signatures may be new.
+// adopt reports whether a directory has the program. If so, it stores the envelope, whose signatures may be new.
 func (e Envelope) adopt(dir string) (bool, error) {
 	p, err := e.open(dir)
 	if err != nil {

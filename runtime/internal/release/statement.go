@@ -48,7 +48,8 @@ type Statement struct {
 // CheckRollback returns an error unless a node could go back from the program to a version.
 func (s Statement) CheckRollback(version string) error {
 	if compareNumbers(version, s.RollbackTo) < 0 {
-		return fmt.Errorf("there would be no way back from %s to %s; upgrade to %s first", s.Version, version, s.RollbackTo)
+		return fmt.Errorf("there would be no way back from %s to %s; upgrade to %s first",
+			s.Version, version, s.RollbackTo)
 	}
 	return nil
 }
@@ -86,7 +87,8 @@ func (e Envelope) Statement() (Statement, error) {
 		return Statement{}, fmt.Errorf("%w: its statement cannot be read: %v", ErrDamaged, err)
 	}
 	if s.Size < 1 || s.Size > MaxProgram {
-		return Statement{}, fmt.Errorf("the program has %d bytes; 1 byte to %s are allowed", s.Size, meta.Bytes(MaxProgram))
+		return Statement{}, fmt.Errorf("the program has %d bytes; 1 byte to %s are allowed",
+			s.Size, meta.Bytes(MaxProgram))
 	}
 	return s, checkVersion(s.Version)
 }

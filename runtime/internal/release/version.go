@@ -3,6 +3,7 @@ package release
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +28,7 @@ func Compare(a, b Build) int {
 
 func compareNumbers(a, b string) int {
 	x, y := parseVersion(a), parseVersion(b)
-	return cmp.Or(cmp.Compare(x.Major(), y.Major()), cmp.Compare(x.Minor(), y.Minor()), cmp.Compare(x.Patch(), y.Patch()))
+	return slices.Compare([]uint64{x.Major(), x.Minor(), x.Patch()}, []uint64{y.Major(), y.Minor(), y.Patch()})
 }
 
 // describeSuffix matches what git describe appends to a tag. It looks like a pre-release, but comes after the tag.

@@ -22,7 +22,8 @@ import (
 func ReleaseCommand(p *ctl.Program) *cli.Command {
 	const keyUsage = "sign with the private SSH key in this `FILE`, or with the key of FILE.pub in ssh-agent"
 	output := func(otherwise string) cli.Flag {
-		return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to this `FILE` (default: " + otherwise + ")"}
+		usage := "write to this `FILE` (default: " + otherwise + ")"
+		return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: usage}
 	}
 	create := &cli.Command{
 		Name: "create", Usage: "pack one warren binary for each architecture into a release; needs no node",
@@ -133,8 +134,8 @@ func saveRelease(p *ctl.Program, r *bundle.Release, keyFile, out string) error {
 
 func readRelease(c *cli.Context) (*bundle.Release, error) {
 	if c.Args().Len() != 1 {
-		verb := c.Command
-		return nil, ctl.WithHint(ctl.Usagef("name one release file"), "warrenctl release %s %s", verb.Name, verb.ArgsUsage)
+		usage := c.Command.Name + " " + c.Command.ArgsUsage
+		return nil, ctl.WithHint(ctl.Usagef("name one release file"), "warrenctl release %s", usage)
 	}
 	return bundle.ReadRelease(c.Args().First())
 }

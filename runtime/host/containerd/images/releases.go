@@ -28,7 +28,8 @@ func (s *Store) PullRelease(ctx context.Context, ref string) (string, error) {
 		return local.Target.Digest.String(), nil
 	}
 	// A tag is resolved each time, since it may have moved to a corrected image.
-	pulled, err := s.pulls.pull(ctx, ref, "", source{release: true, peers: release.HasDefaultName(name)}, func(*Image) {})
+	from := source{release: true, peers: release.HasDefaultName(name)}
+	pulled, err := s.pulls.pull(ctx, ref, "", from, func(*Image) {})
 	if err == nil {
 		s.notifyAdded()
 		return pulled.Digest, nil
@@ -36,7 +37,7 @@ func (s *Store) PullRelease(ctx context.Context, ref string) (string, error) {
 	if isHere && ctx.Err() == nil && !errors.As(err, new(PartialPullError)) {
 		return local.Target.Digest.String(), nil
 	}
-	if errdefs.IsNotFound(err) && release.HasDefaultName(name) {
+	if errdefs.IsNotFound(err) && from.peers {
 		return "", fmt.Errorf("no ready node has image %s; try: warrenctl image import FILE", ref)
 	}
 	return "", err
@@ -54,30 +55,30 @@ func (s *Store) RemoveReleases(ctx context.Context, isObsolete func(release.Buil
 	}
 }
 
+// removeReleases does not wait for imports, unlike the collector: a manager is copying the new release just now.
 func (s *Store) removeReleases(ctx context.Context, isObsolete func(release.Build) bool) ([]string, error) {
-	if !s.removing.TryLock() { // waiting would hold up the start of tasks
+	wanted, knowsTasks := s.cfg.Wanted()
+	if _, knowsServices := s.gc.protects(); !knowsTasks || !knowsServices {
 		return nil, ErrBusy
 	}
-	defer s.removing.Unlock()
-	all, err := s.gc.candidates(ctx)
+	used, err := s.usedByTasks(ctx)
 	if err != nil {
 		return nil, err
 	}
+	all, err := s.client.ImageService().List(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list images: %w", err)
+	}
 	var removed []string
-	for _, c := range all {
-		img, err := s.client.ImageService().Get(ctx, c.names[0])
-		if err != nil || c.needed != "" {
+	for _, img := range all {
+		build, isRelease := s.releaseOf(ctx, img)
+		if !isRelease || !isObsolete(build) || s.gc.neededBy(img, used, wanted) != "" {
 			continue
 		}
-		if build, ok := s.releaseOf(ctx, img); !ok || !isObsolete(build) {
-			continue
+		if err := s.remove(ctx, img.Name); err != nil {
+			return removed, err
 		}
-		for _, name := range c.names {
-			if err := s.remove(ctx, name); err != nil {
-				return removed, err
-			}
-			removed = append(removed, name)
-		}
+		removed = append(removed, img.Name)
 	}
 	return removed, nil
 }
