@@ -170,8 +170,8 @@ func verifyRelease(p *ctl.Program, c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		t = append(t, []string{arch, "SHA-256 " + s.SHA256}, []string{"", "signed by " + signers[arch].String()},
-			[]string{"", "upgrades " + s.RollbackTo + " and later"})
+		t = append(t, []string{arch, "SHA-256 " + s.SHA256}, []string{arch, "signed by " + signers[arch].String()},
+			[]string{arch, "upgrades " + s.RollbackTo + " and later"})
 	}
 	t.Print(p.Out)
 	p.Printf("ok: integrity and signature are valid\n")
