@@ -1,0 +1,234 @@
+//go:build e2e
+
+package vm
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/testrelease"
+)
+
+// TestSelfUpgrade upgrades a machine that was installed from the package. It is its own manager, so that nobody can
+// help it while a bad program runs.
+func TestSelfUpgrade(t *testing.T) {
+	seed := uint64(time.Now().UnixNano())
+	t.Logf("seed %d", seed)
+	u := &upgradeStory{
+		random: rand.New(rand.NewPCG(seed, 0)),
+		good:   testrelease.Get(t, testrelease.Good),
+		bad:    testrelease.Get(t, testrelease.HangsAtStart),
+		newer:  testrelease.Get(t, testrelease.Newer),
+	}
+	first, newer := buildPackages(t, u.newer.Program)
+	m := boot(t, Config{Name: "upgrade", Arch: "amd64", Files: map[string]string{
+		"first.deb": first, "newer.deb": newer, "good.release": u.good.File, "bad.release": u.bad.File,
+		"release-keys": testrelease.KeysFile(t),
+	}})
+	for _, part := range []struct {
+		name string
+		test func()
+	}{
+		{"install", u.install},
+		{"power cut on trial", u.cutPowerOnTrial},
+		{"restart", u.restartNode},
+		{"rollback", u.rollBack},
+		{"confirm", u.confirm},
+		{"bad release", u.cutPowerUnderBadRelease},
+		{"reboot", u.rebootNode},
+		{"newer package", u.installNewer},
+	} {
+		passed := t.Run(part.name, func(t *testing.T) {
+			u.machine = &machine{m.Machine, t}
+			part.test()
+		})
+		if !passed {
+			return
+		}
+	}
+}
+
+// packageScript builds the package, and a later one with another program. They are not compressed, since an emulated
+// machine is slow to unpack.
+const packageScript = `set -e
+built=$(FORMATS=deb VERSION=$RELEASE+vm1 hack/package/build amd64 | tail -n 1)
+dpkg-deb --raw-extract "$built" "$DIR/tree"
+rm "$built"
+cd "$DIR/tree"
+dpkg-deb -Znone --build . ../first.deb
+install "$PROGRAM" usr/bin/warren
+sed -i '/^Version:/s/+vm1/+vm2/' DEBIAN/control
+find usr -type f -exec md5sum {} + >DEBIAN/md5sums
+dpkg-deb -Znone --build . ../newer.deb`
+
+func buildPackages(t *testing.T, newerProgram string) (first, newer string) {
+	t.Helper()
+	dir := t.TempDir()
+	build := exec.Command("sh", "-c", packageScript)
+	build.Dir = "../.."
+	build.Env = append(os.Environ(), "RELEASE="+meta.Release, "DIR="+dir, "PROGRAM="+newerProgram)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build the packages: %v\n%s", err, out)
+	}
+	return filepath.Join(dir, "first.deb"), filepath.Join(dir, "newer.deb")
+}
+
+type upgradeStory struct {
+	*machine
+	random           *rand.Rand
+	good, bad, newer testrelease.Release
+	node, installed  string
+}
+
+const (
+	taskPIDs = "pgrep -x hello"
+	mainPID  = "systemctl show -P MainPID warren"
+)
+
+func nodeField(path string) string {
+	return "warrenctl get nodes -o 'jsonpath={.items[0]." + path + "}'"
+}
+
+func upgradeField(path string) string {
+	return "warrenctl get upgrade/warren -o 'jsonpath={." + path + "}'"
+}
+
+func (u *upgradeStory) awaitOutput(command, want string) {
+	u.t.Helper()
+	u.await(`got=$(` + command + `) && echo "$got" && [ "$got" = '` + want + `' ]`)
+}
+
+func (u *upgradeStory) awaitPhase(want v1.UpgradePhase) {
+	u.t.Helper()
+	u.awaitOutput(upgradeField("status.phase"), string(want))
+}
+
+// awaitProgram waits until the node runs a version and serves. fallback is "" unless it is on trial.
+func (u *upgradeStory) awaitProgram(version, fallback string) {
+	u.t.Helper()
+	u.await(answers("127.0.0.1", "Hello from")) // first, since the status may be from before a boot
+	u.awaitOutput(taskPIDs+" | wc -l", "2")
+	u.awaitOutput(nodeField("status.version"), version)
+	u.awaitOutput(`warrenctl get nodes -o json >nodes.json && sed -n 's/.*"fallbackVersion": *"\([^"]*\).*/\1/p' nodes.json`,
+		fallback)
+}
+
+// keeps returns a function that fails the test if the output of a command has changed since this call.
+func (u *upgradeStory) keeps(command string) (check func()) {
+	before := u.sh(command)
+	return func() {
+		if u.t.Failed() {
+			return
+		}
+		if got := u.sh(command); got != before {
+			u.t.Errorf("%s = %q, want %q as before", command, got, before)
+		}
+	}
+}
+
+// verifyPackage ignores the documentation, which these machines do not install.
+func (u *upgradeStory) verifyPackage() {
+	u.t.Helper()
+	if said := u.sh("dpkg --verify warren 2>&1 | grep -vE ' /usr/share/(doc|man)(/|$)' || true"); said != "" {
+		u.t.Errorf("the files of the package have changed:\n%s", said)
+	}
+}
+
+func (u *upgradeStory) install() {
+	u.sh("tar -xf /dev/vdb --exclude bin && install -D -m 644 release-keys /etc/warren/release-keys")
+	u.await("systemctl is-system-running | grep -E 'running|degraded'")
+	u.sh("dpkg -i first.deb")
+	u.await("warrenctl image import /usr/share/warren/hello.tar")
+	// The second service fails on purpose, which would hold up an upgrade.
+	u.sh("sed '/^---/,$d' /usr/share/warren/hello.yaml | warrenctl apply -f - --wait --timeout 7m")
+	u.node = u.sh(nodeField("metadata.name"))
+	u.installed = u.sh(nodeField("status.version"))
+	u.awaitProgram(u.installed, "")
+	u.sh("sync") // for the files of this test; from here on, warren has to flush what it needs
+}
+
+func (u *upgradeStory) cutPowerOnTrial() {
+	checkTasks := u.keeps(taskPIDs)
+	u.sh("warrenctl cluster upgrade good.release --probation 90s --no-wait")
+	u.awaitOutput(nodeField("status.version"), u.good.Version)
+	checkTasks()
+	if got := u.sh(nodeField("status.upgrade.state")); got == string(v1.UpgradePassed) {
+		u.t.Fatal("the probation has ended before the power cut")
+	}
+	u.cut(u.random)
+	u.awaitProgram(u.good.Version, u.installed)
+	u.awaitPhase(v1.UpgradeUnconfirmed)
+}
+
+// restartNode checks that the guard does not take a restart for a crash.
+func (u *upgradeStory) restartNode() {
+	defer u.keeps(taskPIDs + "; " + mainPID)()
+	u.sh("warrenctl node check " + u.node)
+	u.sh("warrenctl node restart --timeout 7m " + u.node)
+	u.awaitProgram(u.good.Version, u.installed)
+	u.awaitPhase(v1.UpgradeUnconfirmed)
+}
+
+func (u *upgradeStory) rollBack() {
+	defer u.keeps(taskPIDs)()
+	u.sh("warrenctl cluster upgrade --rollback --timeout 7m")
+	u.awaitProgram(u.installed, "")
+}
+
+func (u *upgradeStory) confirm() {
+	defer u.keeps(taskPIDs)()
+	u.sh("warrenctl cluster upgrade --retry --no-wait")
+	u.awaitProgram(u.good.Version, u.installed)
+	u.awaitPhase(v1.UpgradeUnconfirmed)
+	u.sh("warrenctl cluster upgrade --confirm --timeout 7m")
+	u.awaitProgram(u.good.Version, "")
+	u.verifyPackage()
+}
+
+// cutPowerUnderBadRelease checks that the node returns to the confirmed program, and not to that of the package.
+func (u *upgradeStory) cutPowerUnderBadRelease() {
+	u.sh("warrenctl cluster upgrade bad.release --no-wait")
+	isOnTrial := `grep -q '"trial"' /var/lib/warren/programs/state.json`
+	u.await(isOnTrial + " && ! timeout 3 warrenctl get nodes && " + isOnTrial) // the guard gives it 10 s
+	u.cut(u.random)
+	u.await("! " + isOnTrial)
+	u.awaitProgram(u.good.Version, "")
+	u.awaitPhase(v1.UpgradeRolledBack)
+	u.awaitOutput(upgradeField("status.failure.node"), u.node)
+}
+
+func (u *upgradeStory) rebootNode() {
+	const refusal = "not started at boot"
+	said := u.sh("systemctl disable warren; ! warrenctl node reboot " + u.node + " && systemctl enable warren")
+	if !strings.Contains(said, refusal) {
+		u.t.Errorf("the reboot of a node with a disabled unit says %q, want %q", said, refusal)
+	}
+	u.sh("warrenctl node reboot --force " + u.node + " >reboot.log 2>&1 &") // it goes down with the machine
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := u.WaitOff(ctx); err != nil {
+		u.t.Fatal(err)
+	}
+	if err := u.Boot(); err != nil {
+		u.t.Fatal(err)
+	}
+	u.awaitProgram(u.good.Version, "")
+	u.sh("warrenctl node logs " + u.node + " | grep 'asked to reboot'")
+	u.verifyPackage()
+}
+
+func (u *upgradeStory) installNewer() {
+	defer u.keeps(taskPIDs)()
+	u.sh("dpkg -i newer.deb")
+	u.awaitProgram(u.newer.Version, "")
+	u.awaitOutput("readlink /proc/$("+mainPID+")/exe", "/usr/bin/warren")
+	u.verifyPackage()
+}
