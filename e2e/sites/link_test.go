@@ -56,7 +56,7 @@ func TestLinkOfALockedStandby(t *testing.T) {
 	must(t, b.Reboot())
 	b.Start("run")
 	anna.awaits(`^b `, "get", "nodes")
-	anna.feed(key, "cluster", "unlock")
+	anna.awaits("manager b is unlocked", "cluster", "unlock", "--key-file", writeFile(t, "key", key))
 	anna.prints("node/b has taken over", "cluster", "takeover", "--yes")
 	anna.awaits(`^warren +shop .* 1/1 `, "get", "relays")
 }

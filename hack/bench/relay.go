@@ -78,7 +78,7 @@ func simulateSites(ctx context.Context, b *bench, h *testbed.Host, token string)
 	cmd.Stderr = os.Stderr
 	in, out := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
 	check(cmd.Start())
-	must(fmt.Fprintln(in, strings.TrimSpace(token)))
+	must(fmt.Fprintln(in, strings.Fields(token)[0])) // a hint follows
 	return func(sites int) {
 		must(fmt.Fprintln(in, sites))
 		must(fmt.Fscanln(out, new(string)))
