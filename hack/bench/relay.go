@@ -51,7 +51,9 @@ func measureRelay(ctx context.Context, b *bench) {
 	}
 	peak := func(name string) {
 		value := float64(peakMemory(relay.Process.Pid)) / (1 << 20)
-		b.report.add(row{Name: name, Value: value, Unit: "MiB", Max: 200, Hard: true, Note: "resident"})
+		now := memory(relay.Process.Pid)
+		note := fmt.Sprintf("resident; now %d, of which %d are the program's file", now.Rss>>20, (now.Rss-now.Anonymous)>>20)
+		b.report.add(row{Name: name, Value: value, Unit: "MiB", Max: 200, Hard: true, Note: note})
 	}
 	connect(listed)
 	list(listed, 2000)

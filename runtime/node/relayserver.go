@@ -36,7 +36,7 @@ func RunRelay(ctx context.Context, cfg RelayConfig) error {
 		cfg.Listen = ":" + port
 	}
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(15) // nearly all memory belongs to idle links
+		debug.SetGCPercent(10) // nearly all memory belongs to idle links
 	}
 	lock, err := membership.LockDir(cfg.DataDir, 0o700)
 	if err != nil {

@@ -91,6 +91,7 @@ func HTTP2(pingAfter time.Duration) (*http.Protocols, *http.HTTP2Config) {
 	protocols.SetUnencryptedHTTP2(true) // TLS is below it already
 	return protocols, &http.HTTP2Config{
 		MaxConcurrentStreams:          MaxStreams + 1,
+		MaxEncoderHeaderTableSize:     1, // the least: tables would cost the relay memory for each link
 		MaxReadFrameSize:              32 << 10,
 		MaxReceiveBufferPerStream:     StreamWindow,
 		MaxReceiveBufferPerConnection: LinkWindow,

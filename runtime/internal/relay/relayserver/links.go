@@ -80,6 +80,7 @@ func (s *Server) acceptLink(c call) error {
 		return err
 	}
 	s.unknown.admit(c.Request)
+	clear(c.TLS.PeerCertificates) // the connection would keep them: a sixth of its memory
 	conn := c.upgrade(relay.LinkProtocol)
 	if conn == nil {
 		return nil
@@ -96,15 +97,21 @@ func (s *Server) acceptLink(c call) error {
 	return nil
 }
 
+// newTransport returns a transport that never dials: it takes the connection from the context.
+func newTransport(pingAfter time.Duration) *http.Transport {
+	t := &http.Transport{DisableCompression: true, MaxResponseHeaderBytes: 4 << 10}
+	t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return ctx.Value(connKey{}).(net.Conn), nil
+	}
+	t.Protocols, t.HTTP2 = relay.HTTP2(pingAfter)
+	return t
+}
+
 // runLink returns why the link has ended.
 func (s *Server) runLink(l *link) (err error) {
 	defer l.conn.Close()
-	transport := &http.Transport{
-		DialContext:        func(context.Context, string, string) (net.Conn, error) { return l.conn, nil },
-		DisableCompression: true, MaxResponseHeaderBytes: 4 << 10,
-	}
-	transport.Protocols, transport.HTTP2 = relay.HTTP2(s.config.PingAfter)
-	if l.client, err = transport.NewClientConn(context.Background(), "http", "site:80"); err != nil {
+	ctx := context.WithValue(context.Background(), connKey{}, l.conn)
+	if l.client, err = s.transport.NewClientConn(ctx, "http", "site:80"); err != nil {
 		return err
 	}
 	if !s.addLink(l) {

@@ -39,6 +39,7 @@ type Server struct {
 	cert         tls.Certificate
 	registry     *registry
 	unknown      unknownConns
+	transport    *http.Transport
 	probeTimeout time.Duration
 
 	refusalLog rate.Sometimes
@@ -59,7 +60,8 @@ func Open(c Config) (*Server, error) {
 	c.PingAfter = cmp.Or(c.PingAfter, relay.PingAfter+15*time.Second)
 	s := &Server{
 		config: c, probeTimeout: 12 * time.Second, refusalLog: rate.Sometimes{First: 20, Interval: 10 * time.Second},
-		links: map[string][]*link{}, streams: map[*stream]struct{}{}, changed: make(chan struct{}),
+		transport: newTransport(c.PingAfter),
+		links:     map[string][]*link{}, streams: map[*stream]struct{}{}, changed: make(chan struct{}),
 	}
 	var err error
 	if s.registry, err = openRegistry(c.Dir); err != nil {

@@ -2,6 +2,8 @@ package relayserver
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
@@ -93,7 +95,19 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-func (s *Server) listSites(c call) error { return c.reply(relay.SiteList{Sites: s.Sites()}) }
+// listSites sends a relay.SiteList site by site, since it may have megabytes.
+func (s *Server) listSites(c call) error {
+	c.response.Header().Set("Content-Type", "application/json")
+	fmt.Fprint(c.response, `{"sites":[`)
+	for i, site := range s.Sites() {
+		if i > 0 {
+			fmt.Fprint(c.response, ",")
+		}
+		_ = json.NewEncoder(c.response).Encode(site) // the client has left
+	}
+	fmt.Fprint(c.response, "]}")
+	return nil
+}
 
 func (s *Server) getSite(c call) error {
 	site, _, err := s.site(c.name())
