@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"
+	"warren.io/warren/cmd/warrenctl/internal/write"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
@@ -43,6 +44,9 @@ func Command(p *ctl.Program) *cli.Command {
 func runApply(p *ctl.Program, c *cli.Context) error {
 	s, objects, o, err := prepareApply(p, c)
 	if err != nil {
+		return err
+	}
+	if err := write.CheckRelease(c.Context, s, objects); err != nil {
 		return err
 	}
 	if c.Bool("dry-run") {

@@ -105,14 +105,14 @@ func checkOnServer(ctx context.Context, s *client.Store, step manifest.Step, alw
 	}
 	stored, err := s.Preview(ctx, step.To)
 	if isUnknownKind(err) {
-		return ctl.WithHint(fmt.Errorf("%s: this manager runs a release that does not know the kind %s", refOf(step.To), step.Key.Kind),
+		return ctl.WithHint(fmt.Errorf("%s: %w the kind %s", refOf(step.To), errOldRelease, step.Key.Kind),
 			"warrenctl help upgrade")
 	} else if err != nil {
 		return err
 	}
 	kept := newer(stored)
 	if lost := slices.DeleteFunc(newer(step.To), func(path string) bool { return slices.Contains(kept, path) }); len(lost) > 0 {
-		return ctl.WithHint(fmt.Errorf("%s: this manager runs a release that does not know %s; nothing changed", refOf(step.To),
+		return ctl.WithHint(fmt.Errorf("%s: %w %s; nothing changed", refOf(step.To), errOldRelease,
 			strings.Join(lost, ", ")), "warrenctl help upgrade")
 	}
 	return nil
