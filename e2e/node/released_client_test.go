@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"warren.io/warren/runtime/manifest"
 )
 
 // releasedClient returns the path of the warrenctl of a release.
@@ -76,4 +78,50 @@ func TestReleasedClients(t *testing.T) {
 	want = w.service("db").Spec
 	run("", releasedClient(t, "0.2.1"), "label", "service/db", "by=third")
 	check("label by 0.2.1")
+}
+
+// convertedFiles have the settings for which annotations stand in.
+var convertedFiles = map[string]string{
+	"compose.yaml": `
+name: shop
+services:
+  web: {image: "warren.io/hello:1", pull_policy: never, volumes: [/cache]}
+`,
+	"kubernetes.yaml": `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: api}
+spec:
+  selector: {matchLabels: {app: api}}
+  template:
+    metadata: {labels: {app: api}}
+    spec: {containers: [{name: api, image: "warren.io/hello:1", imagePullPolicy: Never}]}
+`,
+}
+
+// TestReleasedClientsApplyUnchangedFiles checks that older clients remove nothing that this one derives from a file.
+func TestReleasedClientsApplyUnchangedFiles(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	for file, name := range map[string]string{"compose.yaml": "shop-web", "kubernetes.yaml": "api"} {
+		path := filepath.Join(t.TempDir(), file)
+		write(t, path, convertedFiles[file])
+		w.Ctl("apply", "-f", path, "--wait")
+		addresses := func() string { return w.Ctl("get", "vips", "-o", "jsonpath={.items[*].spec.allPortsAddress}") }
+		want, wantAddresses := w.service(name), addresses()
+		if name == "shop-web" && strings.TrimSpace(wantAddresses) == "" {
+			t.Fatal("the Compose service has no virtual IP")
+		}
+		for _, release := range []string{"0.2", "0.2.1"} {
+			if out, errs, err := w.Run("", releasedClient(t, release), "apply", "-f", path); err != nil {
+				t.Fatalf("apply of %s by %s: %v\n%s%s", file, release, err, out, errs)
+			}
+			if changes := manifest.Changes(want, w.service(name)); len(changes) > 0 {
+				t.Errorf("apply of %s by %s has changed %+v", file, release, changes)
+			}
+			if got := addresses(); got != wantAddresses {
+				t.Errorf("apply of %s by %s: virtual IPs = %q, want %q", file, release, got, wantAddresses)
+			}
+		}
+	}
 }

@@ -1,0 +1,220 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
+)
+
+func releasedBinDir(t *testing.T, release string) string {
+	t.Helper()
+	dir, err := exec.Command("../../hack/released-build", release).Output()
+	if err != nil {
+		t.Fatalf("build release %s: %v", release, err)
+	}
+	return strings.TrimSpace(string(dir))
+}
+
+func yamlObject(kind, name, spec string) string {
+	return fmt.Sprintf("---\napiVersion: warren.io/v1\nkind: %s\nmetadata: {name: %s}\nspec: {%s}\n", kind, name, spec)
+}
+
+// unknownTo021 are manifests that release 0.2.1 does not know, by their references. They go with pinnedRows.
+var unknownTo021 = map[string]string{
+	"upgrade/warren": yamlObject("Upgrade", "warren", "version: 0.9.0"),
+	"volume/db":      yamlObject("Volume", "db", "node: a, standby: {every: 1m}"),
+	"logtarget/logs": yamlObject("LogTarget", "logs", "url: 'syslog+tcp://127.0.0.1:5514', site: shop"),
+	"backuptarget/m": yamlObject("BackupTarget", "m", "url: 'node://m', passphrase: {secret: m, key: phrase}") +
+		yamlObject("Secret", "m", "stringData: {phrase: correct horse battery}"),
+}
+
+var pinnedRows = strings.Replace(rows, "metadata: {name: db}\n---", "metadata: {name: db}\nspec: {node: a}\n---", 1)
+
+// currentCtl runs this build's warrenctl, whatever release the node has, and returns all that it prints.
+func (m *machine) currentCtl(stdin string, args ...string) (string, error) {
+	out, errs, err := m.Run(stdin, filepath.Join(filepath.Dir(artifacts.Warren), "warrenctl"), args...)
+	return out + errs, err
+}
+
+func (m *machine) checkRefusal(want, stdin string, args ...string) {
+	m.T.Helper()
+	if said, err := m.currentCtl(stdin, args...); err == nil || !strings.Contains(said, want) {
+		m.T.Errorf("%s: %q %s= %v, %s; want a refusal with %q", m.Name, args, stdin, err, said, want)
+	}
+}
+
+func (m *machine) checkBacksUp() {
+	m.T.Helper()
+	phrase := filepath.Join(m.T.TempDir(), "phrase")
+	if err := os.WriteFile(phrase, []byte("correct horse battery\n"), 0o600); err != nil {
+		m.T.Fatal(err)
+	}
+	m.Ctl("backup", "create", "-o", phrase+".backup", "--passphrase-file", phrase)
+}
+
+// TestNewFeaturesBesideReleasedNode has a node of 0.2.1 first as a manager, then as a worker.
+func TestNewFeaturesBesideReleasedNode(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	m, old := c.machine("m"), c.machine("a")
+	old.BinDir = releasedBinDir(t, "0.2.1")
+	old.StartManager()
+	old.AwaitNodes(v1.NodeReady, "a")
+	token := strings.TrimSpace(old.Ctl("token", "create", "--role", "manager"))
+	m.Start("join", old.APIAddress(), "--token", token, "--node-name", "m", "--listen", m.APIAddress())
+	m.AwaitNodes(v1.NodeReady, "a", "m")
+	old.ImportImage(old)
+	m.Apply(pinnedRows)
+	before := m.awaitTasks(1, "a")
+	verbs := [][]string{{"logs"}, {"check"}, {"restart"}, {"reboot", "--dry-run"}}
+	refusesVerbs := func(at *machine, want string) {
+		for _, verb := range verbs {
+			at.checkRefusal(want, "", slices.Concat([]string{"node"}, verb, []string{"a"})...)
+		}
+	}
+
+	for _, manifest := range unknownTo021 {
+		m.checkRefusal("manager a runs release 0.2.1", manifest, "apply", "-f", "-")
+		old.checkRefusal("does not know", manifest, "apply", "-f", "-")
+	}
+	for _, at := range []*machine{m, old} {
+		at.checkRefusal("cannot upgrade itself", "", "cluster", "upgrade", "0.9.0")
+	}
+	refusesVerbs(m, "node a runs release 0.2.1")
+	refusesVerbs(old, "too old")
+	old.checkBacksUp() // which fails if anything newer is stored
+
+	m.Ctl("node", "demote", "a")
+	c.Await("a is a worker", func() bool {
+		nodes := harness.Items[v1.Node](m, "nodes")
+		return len(nodes) == 2 && nodes[0].Status.Role == v1.RoleWorker && nodes[0].Status.State == v1.NodeReady
+	})
+	for ref, want := range map[string]string{
+		"upgrade/warren": "cannot upgrade itself",
+		"volume/db":      "node a runs an earlier release",
+		"backuptarget/m": "node a runs a release without backup targets",
+	} {
+		m.Apply(unknownTo021[ref])
+		c.Await("why "+ref+" says: "+want, func() bool {
+			said, _ := m.currentCtl("", "why", ref) // its exit code is the verdict
+			return strings.Contains(said, want)
+		})
+	}
+	refusesVerbs(m, "node a runs release 0.2.1")
+	c.checkUntouched("beside the new features", before, m.awaitTasks(1, "a"))
+}
+
+// downgradeCommands returns the commands of the help from before and after the step that replaces the program.
+func downgradeCommands(t *testing.T, release string) (before, after []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../cmd/warrenctl/help/upgrade.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "### Downgrade to "+release+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	head, tail, found := strings.Cut(section, ". Downgrade the nodes")
+	if !found {
+		t.Fatalf("the help has no step that downgrades the nodes to %s", release)
+	}
+	commandsIn := func(text string) (commands []string) {
+		for line := range strings.Lines(text) {
+			if command, ok := strings.CutPrefix(strings.TrimSpace(line), "warrenctl "); ok {
+				commands = append(commands, command)
+			}
+		}
+		return commands
+	}
+	return commandsIn(head), commandsIn(tail)
+}
+
+func (m *machine) runCommands(commands []string) {
+	m.T.Helper()
+	for _, command := range commands {
+		if said, err := m.currentCtl("", strings.Fields(command)...); err != nil {
+			m.T.Fatalf("warrenctl %s: %v\n%s", command, err, said)
+		}
+	}
+}
+
+// switchRelease restarts the only manager with the programs in a directory.
+func (m *machine) switchRelease(binDir, release string) {
+	m.T.Helper()
+	if out, err := m.Warren("stop").CombinedOutput(); err != nil {
+		m.T.Fatalf("warren stop: %v\n%s", err, out)
+	}
+	<-m.Exited
+	m.BinDir = binDir
+	m.Start("run")
+	m.Await("the node runs "+release, func() bool {
+		nodes := harness.Items[v1.Node](m, "nodes")
+		return len(nodes) == 1 && v1.EffectiveRelease(&nodes[0]) == release
+	})
+}
+
+// TestDocumentedDowngrade follows the help, and then upgrades again to see what the older release could not show.
+func TestDocumentedDowngrade(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{"0.2.1", "0.2"} {
+		t.Run(release, func(t *testing.T) { testDocumentedDowngrade(t, release) })
+	}
+}
+
+func testDocumentedDowngrade(t *testing.T, release string) {
+	before, after := downgradeCommands(t, "0.2.1")
+	if release == "0.2" {
+		more, last := downgradeCommands(t, release)
+		before, after = append(before, more...), append(last, after...)
+	}
+	var newKinds []*meta.Kind
+	for _, k := range v1.Kinds {
+		if len(v1.UnsupportedFields(k.New(), release)) == 0 {
+			continue
+		}
+		newKinds = append(newKinds, k)
+		if (k.UserWrites || k.UserRequests) && !slices.Contains(before, "delete "+k.Plural+" --all") {
+			t.Errorf("the help does not delete %s before the downgrade", k.Plural)
+		}
+	}
+
+	c, kiosk := newCluster(t), t.TempDir()
+	if err := os.WriteFile(filepath.Join(kiosk, "db.yaml"), []byte(rows), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	m := c.machine("m")
+	m.StartManager("--manifests", kiosk)
+	m.ImportImage(m)
+	tasks := m.awaitTasks(1, "m")
+	m.Apply(unknownTo021["upgrade/warren"] + unknownTo021["backuptarget/m"] + unknownTo021["logtarget/logs"])
+	for _, kind := range []string{"sets", "backupseries", "logshippers"} {
+		c.Await("there are "+kind, func() bool { return len(harness.Items[struct{}](m, kind)) > 0 })
+	}
+
+	m.runCommands(before)
+	m.switchRelease(releasedBinDir(t, release), release)
+	c.checkUntouched("the downgrade", tasks, m.awaitTasks(1, "m"))
+	m.runCommands(after)
+	if release == "0.2" {
+		c.Await("the task has no label of a set", func() bool {
+			now := m.readyTasks()
+			return len(now) == 1 && now[0].Metadata.Labels[v1.SetLabel] == ""
+		})
+	}
+	m.checkBacksUp()
+
+	m.switchRelease("", meta.Release)
+	for _, k := range newKinds {
+		c.Await("no "+k.Plural+" are left", func() bool { return m.Ctl("get", k.Plural, "-o", "name") == "" })
+	}
+}
