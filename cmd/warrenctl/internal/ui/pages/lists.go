@@ -38,7 +38,7 @@ var helpTopics = map[string]string{"services": "start", "tasks": "services", "vo
 func (v *view) listSections(l list) (out []section) {
 	switch l.path {
 	case "nodes":
-		return append(v.upgradeSections(), v.nodeSections()...)
+		return slices.Concat(v.upgradeSections(), v.nodeSections(), v.logShippingSections())
 	case "events":
 		events := printer.SortedByKind(v1.EventKind, v.all(v1.EventKind))
 		slices.Reverse(events)
