@@ -111,6 +111,10 @@ func TestNewFeaturesBesideReleasedNode(t *testing.T) {
 			return strings.Contains(said, want)
 		})
 	}
+	c.Await("the manager reaches the demoted node", func() bool {
+		_, _, err := m.Try("image", "list", "--node", "a")
+		return err == nil
+	})
 	refusesVerbs(m, "node a runs release 0.2.1")
 	c.checkUntouched("beside the new features", before, m.awaitTasks(1, "a"))
 }
