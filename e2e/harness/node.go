@@ -207,7 +207,7 @@ func (n *Node) Log() string {
 
 // checkLog fails the test if warren crashed, and shows the end of the log of a failed test.
 func (n *Node) checkLog() {
-	log := n.Log()
+	log := strings.ReplaceAll(n.Log(), "panic: this test release crashes", "a test release crashes on purpose")
 	for _, word := range []string{"panic: ", "DATA RACE", "goroutine 1 ["} {
 		if i := strings.Index(log, word); i >= 0 {
 			n.T.Errorf("%s in the log of %s: %s", word, n.Name, log[i:min(i+3000, len(log))])

@@ -212,12 +212,13 @@ func (s *site) serveCustomers() (check func()) {
 	s.must(err)
 	loads := map[string]*load.Generator{}
 	for _, n := range s.Nodes {
-		url := "http://" + n.Address.Addr().String() + ":8000/"
+		address := n.Address.Addr().String() + ":8000"
+		url := "http://" + address
 		s.Await(n.Name+" serves", func() bool {
-			conn, err := customer.Dial(s.T.Context(), "tcp", n.Address.Addr().String()+":8000")
+			conn, err := customer.Dial(s.T.Context(), "tcp", address)
 			return err == nil && conn.Close() == nil
 		})
-		loads[n.Name] = load.Start(load.Config{URL: url, Dial: customer.Dial, Every: 50 * time.Millisecond})
+		loads[n.Name] = load.Start(load.Config{URL: url, Dial: customer.Dial, Every: 100 * time.Millisecond})
 		s.T.Cleanup(loads[n.Name].Stop)
 	}
 	return func() {

@@ -33,7 +33,12 @@ func TestFromGit(t *testing.T) {
 	repo := gittest.Serve(t, nil)
 	s.must(os.Rename(repo.Work, filepath.Join(s.dir, "repo")))
 	repo.Work = filepath.Join(s.dir, "repo")
-	sync := func() { s.m.Ctl("gitops", "sync", "site", "--wait") }
+	sync := func() { // the manager may restart meanwhile
+		s.Await("the commit is healthy", func() bool {
+			_, _, err := s.m.Try("gitops", "sync", "site", "--wait")
+			return err == nil
+		})
+	}
 	repo.Commit(map[string]string{"web.yaml": web})
 	s.m.Apply(manifest("GitSource", "site", "url: 'file://%s/.git', interval: 5s, prune: true", repo.Work))
 	sync()
