@@ -201,7 +201,7 @@ func (l laptop) sees(pattern string, read func() string) {
 	l.T.Helper()
 	var last string
 	defer func() {
-		if l.T.Failed() || testing.Verbose() {
+		if l.T.Failed() {
 			l.T.Log(last)
 		}
 	}()

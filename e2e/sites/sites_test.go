@@ -73,7 +73,8 @@ func TestThreeSites(t *testing.T) {
 	three.Apply(strings.NewReplacer("till", "scales", `1"`, `1", args: [-no-such-flag]`).Replace(till))
 	anna.sees("scales", watch.String)
 	anna.awaits(`^shop-3 +Connected .* Failing .* service/scales: .*exit`, "site", "ls")
-	three.awaits("no-such-flag", "why", "service/scales")
+	three.awaits("exited with code 2", "why", "service/scales")
+	three.awaits("no-such-flag", "logs", "service/scales")
 	three.Ctl("delete", "service/scales")
 	if posts := o.posts.String(); posts != "" {
 		t.Errorf("the restart of the relay was posted: %s", posts)

@@ -22,15 +22,15 @@ func (a *Admission) issuer() (*pki.Issuer, error) {
 	if a.Listen == "" && !a.IsWorker() {
 		return nil, fmt.Errorf("%w: no machine can join node %s, which listens only on its local socket\ntry: warren run with --listen HOST:PORT there", store.ErrForbidden, a.Name)
 	}
-	return a.userIssuer()
+	return a.userIssuer(a.audited)
 }
 
 // userIssuer needs no port, since users may come through a relay.
-func (a *Admission) userIssuer() (*pki.Issuer, error) {
+func (a *Admission) userIssuer(s store.Store) (*pki.Issuer, error) {
 	if a.IsWorker() {
 		return nil, a.Redirect()
 	}
-	return pki.OpenIssuer(a.KeysDir(), a.audited, pki.Now)
+	return pki.OpenIssuer(a.KeysDir(), s, pki.Now)
 }
 
 // CreateToken implements server.Membership.
@@ -116,7 +116,15 @@ func (a *Admission) isPromoted(ctx context.Context, node string) bool {
 
 // Login implements server.Membership.
 func (a *Admission) Login(ctx context.Context, p server.LoginParams) (server.LoginResult, error) {
-	issuer, err := a.userIssuer()
+	var s store.Store = a.audited
+	if m := a.Etcd.Load(); m != nil && p.Token == "" {
+		// An outdated User does no harm here, since each call with the certificate checks it again.
+		s = &store.Fallback{
+			Store: s, Local: m.Local(), CheckLeader: m.Leadership.CheckLeader, Patience: readTimeout,
+			Stale: func(cause error) store.Stale { return store.Stale{Node: a.Name, Reason: cause} },
+		}
+	}
+	issuer, err := a.userIssuer(s)
 	if err != nil {
 		return server.LoginResult{}, err
 	}
@@ -131,7 +139,7 @@ func (a *Admission) Login(ctx context.Context, p server.LoginParams) (server.Log
 
 // RenewUser implements server.Membership.
 func (a *Admission) RenewUser(ctx context.Context, user string, csr []byte) ([]byte, error) {
-	issuer, err := a.userIssuer()
+	issuer, err := a.userIssuer(a.audited)
 	if err != nil {
 		return nil, err
 	}
