@@ -68,12 +68,13 @@ func TestKeysAndDataOfASite(t *testing.T) {
 		}
 	}
 
-	anna.Ctl("cluster", "rotate-ca")
 	key := anna.token("cluster", "update", "--autolock")
 	a.KillWarren()
 	a.Start("run")
 	anna.awaits(`^shop +Connected .*locked`, "site", "ls")
 	bob.fails("locked", "whoami")
 	anna.feed(key, "cluster", "unlock")
+	anna.Ctl("cluster", "rotate-ca")
+	anna.awaits(`^role +admin`, "whoami")
 	bob.awaits(`^role +viewer`, "whoami")
 }

@@ -34,7 +34,8 @@ func TestOnlyChangesAreSent(t *testing.T) {
 		source.Status.Applied = strings.Repeat("c", 40)
 		for i := range 100 {
 			source.Status.Conditions = meta.Conditions{{
-				Type: v1.ConditionReady, Status: meta.False, Message: strings.Repeat("x", i) + strings.Repeat("<", 5000),
+				Type: v1.ConditionApplied, Status: meta.False, Reason: v1.SourceUnreachable,
+				Message: strings.Repeat("x", i) + strings.Repeat("<", 5000),
 			}}
 			put := store.Op{Verb: store.Put, Key: source.Key(), Object: source.Clone(), Guard: store.Any}
 			if _, err := s.Commit(t.Context(), put); err != nil {
