@@ -211,6 +211,9 @@ var refusals = map[string]attempt{
 	"end of a token":                {key: meta.Key{Kind: "Token", Name: "aaaaaaaa"}},
 	"an event about another's task": {key: anEvent("w1", "Task", "web-2-2").Key(), guard: store.Any, change: func(o meta.Object) { *o.(*v1.Event) = *anEvent("w1", "Task", "web-2-2") }},
 	"an event as another node":      {key: anEvent("w2", "Task", "web-1-1").Key(), guard: store.Any, change: func(o meta.Object) { *o.(*v1.Event) = *anEvent("w2", "Task", "web-1-1") }},
+	"its upgrade order": {key: meta.Key{Kind: "Node", Name: "w1"}, change: func(o meta.Object) {
+		o.(*v1.Node).Status.UpgradeOrder.Step = v1.UpgradeTry
+	}},
 	"an event as the scheduler": {key: anEvent("w1", "Task", "web-1-1").Key(), guard: store.Any, change: func(o meta.Object) {
 		*o.(*v1.Event) = *anEvent("w1", "Task", "web-1-1")
 		o.(*v1.Event).Spec.Source = "scheduler"

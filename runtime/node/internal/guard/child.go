@@ -29,6 +29,7 @@ type child struct {
 	notes  sync.WaitGroup // in the background, since a child that hangs may hold the lock of the state
 
 	stopping, restarting, confirmed bool
+	diskWasBroken, diskWasSlow      bool
 	lastWords                       string
 	exitError                       error
 }
@@ -144,7 +145,7 @@ func (c *child) watch(ctx context.Context, p *os.Process, messages <-chan messag
 func (c *child) judge(ctx context.Context, pid int) *verdict {
 	w := &c.watchdog
 	v := w.advance(w.isWorried() && isBusy(pid), w.isWorried() && c.LeaseEnding())
-	if v != nil && !c.stopping && c.DiskBroken(ctx) { // the old program could not even start
+	if v != nil && !c.stopping && c.blamesDisk(ctx) {
 		w.excuse()
 		return nil
 	}
@@ -154,6 +155,17 @@ func (c *child) judge(ctx context.Context, pid int) *verdict {
 	return v
 }
 
+// blamesDisk reports whether the disk is broken, so that the old program could not even start, or has only just
+// recovered. That may have happened during the probe; but a disk that is always slow is an excuse only once.
+func (c *child) blamesDisk(ctx context.Context) bool {
+	began := time.Now()
+	broken := c.DiskBroken(ctx)
+	slow := time.Since(began) > time.Second
+	recovered := c.diskWasBroken || slow && !c.diskWasSlow
+	c.diskWasBroken, c.diskWasSlow = broken, slow
+	return broken || recovered
+}
+
 func (c *child) hear(m message) {
 	if m.Key != nil {
 		c.key = *m.Key
@@ -161,6 +173,9 @@ func (c *child) hear(m message) {
 	switch m.Event {
 	case eventAlive:
 		c.watchdog.hear(m)
+		if m.Problem == "" {
+			c.diskWasBroken, c.diskWasSlow = false, false
+		}
 	case eventConfirmed:
 		c.confirmed = true
 		c.key = "" // it would become outdated

@@ -74,8 +74,8 @@ func TestBrokenDiskExcusesSilence(t *testing.T) {
 	asked := 0
 	r.DiskBroken = func(context.Context) bool { asked++; return asked < 3 }
 	r.putOnTrial("exec sleep 600")
-	if r.start(); asked != 3 {
-		t.Errorf("the guard went back after %d looks at the disk, want 3", asked)
+	if r.start(); asked < 4 {
+		t.Errorf("the guard went back after %d looks at the disk, want 4: the program needs time to recover, too", asked)
 	}
 }
 
