@@ -30,7 +30,7 @@ var defaultLimits = limits{
 const (
 	// A process that waits for the processor or a disk gets this many times as long.
 	busySilenceFactor = 10
-	busyProblemFactor = 3
+	busyProblemFactor = 2
 	// maxRestarts is how often a program may restart itself on probation.
 	maxRestarts = 5
 )
@@ -97,6 +97,8 @@ func (w *watchdog) advance(busy, leaseEnding bool) *verdict {
 	silent, unwell := w.tick, w.tick
 	if busy {
 		silent /= busySilenceFactor
+	}
+	if busy && !w.last.CutOff { // a node that misses its managers has finished its start, and is not merely slow
 		unwell /= busyProblemFactor
 	}
 	w.silentFor += silent
