@@ -108,8 +108,8 @@ func (n *node) runToEnd(ctx, stopped context.Context) error {
 	n.Log.Info("stopping; tasks keep running")
 	timeout := 10 * time.Second
 	if errors.Is(context.Cause(ctx), errRestart) {
-		err = errRestart      // other errors only say what it has cut short
-		timeout = time.Second // clients with open calls find another manager
+		err = context.Cause(ctx) // other errors only say what it has cut short
+		timeout = time.Second    // clients with open calls find another manager
 	}
 	again := errors.Is(err, etcd.ErrBroken) || errors.Is(err, errRestart)
 	if again {
