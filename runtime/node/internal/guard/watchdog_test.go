@@ -15,7 +15,7 @@ func TestPatience(t *testing.T) {
 		blame, ifCured      upgrade.Blame
 	}{
 		"silent at its start":    {ticks: 10, blame: 3},
-		"slow at its start":      {busy: true, ticks: 100, blame: 3},
+		"slow at its start":      {busy: true, ticks: 90, blame: 1, ifCured: 2},
 		"silent":                 {worked: true, ticks: 6, blame: 3},
 		"overloaded":             {worked: true, busy: true, ticks: 60, blame: 3},
 		"never in contact":       {says: cutOff, ticks: 45, blame: 1, ifCured: 2},
