@@ -81,7 +81,8 @@ func TestThreeSites(t *testing.T) {
 	}
 
 	t.Log("look after the nodes, and upgrade them")
-	pids := []string{"site", "each", "all", "--parallel", "1", "--", "get", "tasks", "-o", "jsonpath={.items[*].status.pid}"}
+	pids := []string{"site", "each", "all", "--parallel", "1", "--",
+		"get", "tasks", "-o", "jsonpath={.items[*].status.pid}"}
 	anna.awaits(`\A(shop-\d \| \d+\n){3}\z`, pids...)
 	before := anna.Ctl(pids...)
 	one.prints(`.`, "node", "logs", "w", "--tail", "5")
@@ -117,7 +118,8 @@ func TestColleagues(t *testing.T) {
 	old, fresh := o.Add("old"), o.shop("fresh")[0]
 	old.StartManager()
 	old.AwaitNodes(v1.NodeReady, "old")
-	anna.at("old").Ctl("login", old.APIAddress(), "--token", old.Ctl("token", "create", "--role", "admin", "--user", "anna"))
+	anna.at("old").Ctl("login", old.APIAddress(), "--token",
+		old.Ctl("token", "create", "--role", "admin", "--user", "anna"))
 	token := anna.token("site", "add", "old")
 	anna.fails("damaged", "site", "connect", token[:len(token)-3])
 	anna.prints("site/old is connected", "site", "connect", token, "--timeout", "90s")
@@ -156,7 +158,8 @@ func TestColleagues(t *testing.T) {
 	bob.fails("site forward", "login", "--docker")
 	bob.sees("-> site/fresh", bob.begin("site", "forward", "fresh", "7071").String)
 	password := bob.at("fresh").token("login", "--docker", "--print")
-	out, errs, err := bob.Run("user = bob:"+password, "curl", "-fsSk", "--noproxy", "*", "-K-", "https://127.0.0.1:7071/v2/")
+	out, errs, err := bob.Run("user = bob:"+password,
+		"curl", "-fsSk", "--noproxy", "*", "-K-", "https://127.0.0.1:7071/v2/")
 	if err != nil {
 		t.Errorf("the registry: %v\n%s%s", err, out, errs)
 	}

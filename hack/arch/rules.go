@@ -157,8 +157,7 @@ var layers = map[string][]string{
 	},
 	"runtime/node/internal/relaylink": {"apis/*", "runtime/encryption", "runtime/store"},
 	"runtime/internal/fleet/notifier": {
-		"apis/*", "controllers/notifications", "runtime/durable", "runtime/internal/fleet", "runtime/textfile",
-		"runtime/webhook",
+		"apis/*", "controllers/notifications", "runtime/durable", "runtime/store", "runtime/textfile", "runtime/webhook",
 	},
 	"runtime/node/internal/sitesummary": {"apis/*", "runtime/control", "runtime/store", "runtime/why"},
 	"runtime/node/internal/logfinder": {

@@ -17,8 +17,8 @@ func forwardCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
 		Name: "forward", Usage: "forward a local port to the API of a site, for docker and other programs",
 		ArgsUsage: "NAME PORT",
-		Description: "This listens on 127.0.0.1 until it is interrupted. PORT 0 selects a free port. Programs still need a\n" +
-			"login of the site, such as from: warrenctl --context NAME login --docker 127.0.0.1:PORT",
+		Description: "This listens on 127.0.0.1 until it is interrupted. PORT 0 selects a free port. Programs still\n" +
+			"need a login of the site, such as from: warrenctl --context NAME login --docker 127.0.0.1:PORT",
 		Action: action(p, (*office).forward),
 	}
 }

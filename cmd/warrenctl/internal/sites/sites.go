@@ -82,7 +82,9 @@ func usageError(c *cli.Context) error {
 }
 
 // readToken returns the token in the only argument, or on stdin for a dash.
-func readToken(p *ctl.Program, c *cli.Context, parse func(string) (client.RelayToken, error)) (client.RelayToken, error) {
+func readToken(
+	p *ctl.Program, c *cli.Context, parse func(string) (client.RelayToken, error),
+) (client.RelayToken, error) {
 	if c.NArg() != 1 {
 		return client.RelayToken{}, usageError(c)
 	}
