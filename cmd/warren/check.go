@@ -1,9 +1,10 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/runtime/check"
+	"warren.io/warren/runtime/node"
 	"warren.io/warren/runtime/node/nodeaddr"
 )
 
@@ -38,20 +40,34 @@ func runCheck(c *cli.Context) error {
 	case os.Geteuid() != 0:
 		return errors.New("check: only root can read the firewall and test the kernel; try: sudo warren check")
 	}
-	seconds, _ := strconv.ParseInt(built, 10, 64)
-	report := check.Run(c.Context, check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,
-		MeshPort: cfg.Mesh.Port, Containerd: cfg.Containerd, TaskNetwork: cfg.Networks.Tasks, ServiceNetwork: cfg.Networks.Services,
-		Manager: c.Args().First(), Managers: cfg.Managers, Built: time.Unix(seconds, 0), VolumePool: cfg.VolumePool})
+	report := examine(c.Context, cfg, c.Args().First())
+	text := []byte(report.String())
 	if format == "json" {
-		out := json.NewEncoder(c.App.Writer)
-		out.SetIndent("", "  ")
-		out.SetEscapeHTML(false)
-		err = out.Encode(report)
-	} else {
-		_, err = fmt.Fprint(c.App.Writer, report)
+		if text, err = reportJSON(report); err != nil {
+			return err
+		}
 	}
+	_, err = c.App.Writer.Write(text)
 	if err == nil && !report.OK {
 		err = errors.New("check: at least one check failed")
 	}
 	return err
+}
+
+// examine checks this machine, and the path to a manager unless that is "".
+func examine(ctx context.Context, cfg node.Config, manager string) check.Report {
+	seconds, _ := strconv.ParseInt(built, 10, 64)
+	return check.Run(ctx, check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,
+		MeshPort: cfg.Mesh.Port, Containerd: cfg.Containerd, TaskNetwork: cfg.Networks.Tasks, ServiceNetwork: cfg.Networks.Services,
+		Manager: manager, Managers: cfg.Managers, Built: time.Unix(seconds, 0), VolumePool: cfg.VolumePool,
+		ReleaseKeys: cfg.ReleaseKeys})
+}
+
+func reportJSON(report check.Report) ([]byte, error) {
+	var text bytes.Buffer
+	out := json.NewEncoder(&text)
+	out.SetIndent("", "  ")
+	out.SetEscapeHTML(false)
+	err := out.Encode(report)
+	return text.Bytes(), err
 }

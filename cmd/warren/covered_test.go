@@ -29,6 +29,7 @@ var proven = map[string]string{
 	"run --registry-ca":            "e2e/node/pull_test.go:TestRegistryFlagsAreChecked",
 	"run --metrics-listen":         "e2e/node/api_test.go:TestHTTP",
 	"run --release-keys":           "e2e/cluster/releases_e2e_test.go:TestReleasesWithoutLink",
+	"run --reboot-command":         "e2e/cluster/nodeops_test.go:TestOperationsOnAWorker",
 	"run --pprof":                  "e2e/node/debug_test.go:TestPprof",
 	"run --images":                 "e2e/node/images_test.go:TestKioskWithoutNetwork",
 	"run --image-gc-high":          "e2e/node/images_test.go:TestImageCollection",

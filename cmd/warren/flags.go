@@ -60,6 +60,7 @@ func runFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "allow-host-path", Usage: "allow tasks to mount this `PATH` of the host and everything below it"},
 		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH`, like serial=/dev/ttyUSB0; PATH may be a pattern"},
 		volumePoolFlag(),
+		rebootFlag(),
 		&cli.StringFlag{Name: "containerd", Usage: "use the containerd at this `SOCKET` instead of the built-in one"},
 		&cli.StringFlag{Name: "listen", Usage: "also serve the API on `HOST:PORT`, or on a port of all addresses, to holders of the keys in DATA_DIR/keys"},
 		&cli.StringFlag{Name: "advertise", Usage: "`HOST:PORT` at which other machines reach --listen, if it is behind NAT (default: detected)"},
@@ -120,7 +121,8 @@ func readConfig(c *cli.Context) (node.Config, error) {
 			}
 		}
 	}
-	return cfg, nil
+	cfg.Operations, err = readOperations(c, cfg)
+	return cfg, err
 }
 
 func newLog(c *cli.Context, to io.Writer) (logr.Logger, error) {

@@ -73,6 +73,8 @@ func TestGuard(t *testing.T) {
 	}
 
 	w.Ctl("cluster", "update", "--autolock")
+	w.Ctl("node", "restart", only[v1.Node](w, "nodes").Metadata.Name, "--force")
+	w.awaitProgram(good.Version, installed)
 	starts := strings.Count(w.Log(), "node is up")
 	w.declareUpgrade(good, "probation: 1s, confirmAfter: 1s")
 	w.awaitProgram(good.Version, "")

@@ -122,6 +122,8 @@ func portName(h *Host) string { return "port-" + h.Name }
 func (h *Host) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + h.NetNS, "--", program}, args...)...)
 	cmd.Env = append(os.Environ(), "WARREN_SERVER=unix://"+filepath.Join(h.RunDir, "warren.sock"), "WARREN_DATA_DIR="+h.DataDir, "WARREN_RUN_DIR="+h.RunDir)
+	// All hosts share the real machine, which none of them may reboot.
+	cmd.Env = append(cmd.Env, "WARREN_REBOOT_COMMAND=none")
 	cmd.WaitDelay = 5 * time.Second // a shim that inherited the output must not block Wait
 	return cmd
 }

@@ -129,7 +129,7 @@ var layers = map[string][]string{
 		"runtime/host", "runtime/host/backups", "runtime/host/containerd", "runtime/host/daemon", "runtime/host/firewall", "runtime/host/floating", "runtime/host/leases", "runtime/host/netif",
 		"runtime/host/network", "runtime/host/systemd", "runtime/host/volumes", "runtime/host/wireguard", "runtime/manifest",
 		"runtime/membership", "runtime/pki", "runtime/server", "runtime/store", "runtime/store/cachestore", "runtime/textfile",
-		"runtime/sets", "runtime/uplink", "runtime/why",
+		"runtime/encryption", "runtime/sets", "runtime/uplink", "runtime/why",
 	},
 	"runtime/node/agent": {
 		"apis/*", "controllers/agent/*", "controllers/images", "controllers/registry", "runtime/control", "runtime/encryption", "runtime/host",
@@ -160,6 +160,10 @@ var layers = map[string][]string{
 		"apis/*", "controllers/notifications", "runtime/durable", "runtime/store", "runtime/textfile", "runtime/webhook",
 	},
 	"runtime/node/internal/sitesummary": {"apis/*", "runtime/control", "runtime/store", "runtime/why"},
+	"runtime/node/internal/nodelog":     {"apis/rpc"},
+	"runtime/node/internal/nodeops": {
+		"apis/*", "runtime/access", "runtime/host", "runtime/host/systemd", "runtime/server", "runtime/store",
+	},
 	"runtime/node/internal/logfinder": {
 		"apis/*", "runtime/control", "runtime/host", "runtime/manifest", "runtime/store", "runtime/why",
 	},

@@ -90,6 +90,9 @@
 #metrics-listen: 127.0.0.1:9100
 #pprof: true
 
+# What warrenctl node reboot runs instead of asking systemd. With none, it is refused.
+#reboot-command: none
+
 #log-format: json
 #log-level: info
 

@@ -99,6 +99,13 @@ var calls = map[string]grant{
 	rpc.Debug_Reports_FullMethodName:          {v1.RoleAdmin, 0},
 	rpc.Audit_Read_FullMethodName:             {v1.RoleAdmin, 0},
 
+	// In place of a login on a machine. A manager passes them on for administrators, and for no node.
+	rpc.NodeOperations_Process_FullMethodName: {v1.RoleAdmin, 0},
+	rpc.NodeOperations_Log_FullMethodName:     {v1.RoleAdmin, 0},
+	rpc.NodeOperations_Check_FullMethodName:   {v1.RoleAdmin, 0},
+	rpc.NodeOperations_Restart_FullMethodName: {v1.RoleAdmin, 0},
+	rpc.NodeOperations_Reboot_FullMethodName:  {v1.RoleAdmin, 0},
+
 	// Backups that are stored on nodes. A worker reaches only those of its own volumes.
 	rpc.BackupObjects_Put_FullMethodName:    {v1.RoleAdmin, worker},
 	rpc.BackupObjects_Get_FullMethodName:    {v1.RoleAdmin, worker},

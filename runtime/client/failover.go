@@ -50,6 +50,8 @@ var readMethods = []string{
 	rpc.Warren_Why_FullMethodName, rpc.Warren_Graph_FullMethodName, rpc.Warren_ListImages_FullMethodName, rpc.Warren_Usage_FullMethodName,
 	rpc.Warren_Logs_FullMethodName, rpc.Warren_WatchPulls_FullMethodName, rpc.Membership_Whoami_FullMethodName, rpc.Membership_Managers_FullMethodName, rpc.Audit_Read_FullMethodName,
 	rpc.TaskLogs_ListLogs_FullMethodName, rpc.TaskLogs_LastLines_FullMethodName,
+	rpc.NodeOperations_Process_FullMethodName, rpc.NodeOperations_Log_FullMethodName,
+	rpc.NodeOperations_Check_FullMethodName,
 	rpc.Images_Locate_FullMethodName, rpc.Tags_ResolveElsewhere_FullMethodName, rpc.Tags_ResolveImage_FullMethodName,
 }
 

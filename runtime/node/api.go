@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/debuginfo"
 	"warren.io/warren/runtime/node/hosts"
+	"warren.io/warren/runtime/node/internal/nodelog"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -43,6 +44,7 @@ type api struct {
 	health                *healthBoard
 	background            func(func())
 
+	ownLog   *nodelog.Log
 	socket   handover
 	shutdown func()      // ends the node for good
 	tasks    atomic.Bool // have stopped, and the daemons shall
@@ -79,6 +81,7 @@ func (n *node) newServer() *server.Server {
 	}
 	c.BackupObjects = n.siteBackups.Objects()
 	c.Restores = n.restoresOn
+	c.NodeOperations = n.newOperations()
 	if n.Pprof {
 		c.Pprof = debuginfo.Pprof()
 	}
@@ -140,9 +143,8 @@ func (a *api) serveMetrics() error {
 	if a.metricsListen == "" {
 		return nil
 	}
-	host, _, err := net.SplitHostPort(a.metricsListen)
-	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return UsageError{fmt.Errorf("--metrics-listen %q: must be HOST:PORT on loopback, like 127.0.0.1:9100", a.metricsListen)}
+	if err := checkMetricsAddress(a.metricsListen); err != nil {
+		return err
 	}
 	l, err := net.Listen("tcp", a.metricsListen)
 	if err != nil {
@@ -152,6 +154,14 @@ func (a *api) serveMetrics() error {
 		h := &http.Server{Handler: a.HealthHandler(), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10}
 		a.log.Error(h.Serve(l), "metrics server stopped")
 	}()
+	return nil
+}
+
+func checkMetricsAddress(address string) error {
+	host, _, err := net.SplitHostPort(address)
+	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return UsageError{fmt.Errorf("--metrics-listen %q: must be HOST:PORT on loopback, like 127.0.0.1:9100", address)}
+	}
 	return nil
 }
 

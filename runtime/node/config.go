@@ -54,6 +54,9 @@ type Config struct {
 	// VolumePool is a result of ParseVolumePool. With 0, the volumes stay where they are.
 	VolumePool meta.Bytes
 
+	// Operations is nil for a node that serves none.
+	Operations *Operations
+
 	// Join is called in place of founding a cluster if the data directory has no node. It may be nil.
 	Join func(context.Context) error
 

@@ -78,6 +78,7 @@ func claimForGuard(cfg Config) (socket *os.File, _ io.Closer, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("run: %w", err)
 	}
+	keepLog(cfg)
 	listener, err := (&handover{runDir: cfg.RunDir}).listen()
 	if err == nil {
 		defer listener.Close()

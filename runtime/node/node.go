@@ -96,6 +96,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	tellGuard := upgrader.Watch(stopped, n.vitals())
 	defer func() { tellGuard(err) }()
 	n.api.Server = n.newServer()
+	defer func() { n.keepExitError(err) }()
 	if err := n.startParts(ctx, n.api.part()); err != nil {
 		return err
 	}

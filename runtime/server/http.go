@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// routes serves reads over HTTP. Nothing here changes anything.
+// routes serves reads over HTTP. Nothing here changes an object.
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	reads := jsonReads{kinds: s.config.Kinds, objects: s.objects, machines: s.machines, calls: s.calls}
@@ -33,6 +33,7 @@ func (s *Server) routes() http.Handler {
 	all := http.NewServeMux()
 	all.Handle("/", readOnly(mux))
 	route(all, "/v1/check", reads.check)
+	nodeRoutes{s}.add(mux, all)
 	return s.serveGitHooks(s.serveImages(s.calls.callers.authorizeHTTP(all)))
 }
 

@@ -64,6 +64,8 @@ type Config struct {
 	Volumes VolumeData
 	// Restores returns the node that prepares the restore of a volume, "" for this one.
 	Restores func(ctx context.Context, node string) (Restores, error)
+	// NodeOperations reaches the nodes themselves.
+	NodeOperations NodeOperations
 	// BackupObjects stores the backups of other nodes.
 	BackupObjects rpc.BackupObjectsServer
 	// Bundles applies signed files with manifests and images.

@@ -19,6 +19,7 @@ func (s *explainer) node(n *v1.Node) {
 	case here && len(s.Problems) > 0:
 		s.setCause("is in trouble: %s", s.Problems[0])
 		s.More = append(s.More, s.Problems[1:]...)
+		s.addNodeCommand(n, "logs %s --tail 50")
 	case n.Status.State == "":
 		s.setCause("has not been assessed by the leader yet")
 	case n.Status.State != v1.NodeReady:
@@ -29,9 +30,11 @@ func (s *explainer) node(n *v1.Node) {
 	case v1.DiskFaultOf(n).PreventsTasks():
 		s.setCause("gets no new tasks, since it cannot write to its disk: %s", n.Status.DiskFault.Message)
 		s.addCommand("warrenctl help troubleshooting   # a disk has failed")
+		s.addNodeCommand(n, "check %s")
 	case s.volumesFault(n) != "":
 		s.setCause("is ready, but its volumes cannot be written: %s", s.volumesFault(n))
 		s.addCommand("warrenctl help troubleshooting   # a disk has failed")
+		s.addNodeCommand(n, "check %s")
 	case n.Status.DiskFull != "":
 		s.setCause("is ready, but a disk is full: %s", n.Status.DiskFull)
 		s.addCommand("warrenctl help troubleshooting   # a disk is full")
@@ -83,7 +86,15 @@ func (s *explainer) silentNode(n *v1.Node, tasks []*v1.Task) {
 	if n.Status.Conditions.Find(v1.ConditionReady).Reason == v1.ReasonIsolated {
 		s.addCommand("ip link   # on the manager")
 	}
+	s.addNodeCommand(n, "logs %s --tail 50   # if it still answers, or when it is back")
 	s.addCommand("systemctl status warren   # on the node")
+}
+
+// addNodeCommand recommends a verb of warrenctl node, with %s for the name, if the node serves those.
+func (s *explainer) addNodeCommand(n *v1.Node, verb string) {
+	if v1.Supports(n, v1.FeatureNodeOperations) {
+		s.addCommand("warrenctl node "+verb, n.Metadata.Name)
+	}
 }
 
 // drainingNode explains why tasks are left on a node that is being drained.

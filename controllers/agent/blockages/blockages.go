@@ -142,7 +142,8 @@ func withTunnels(all []v1.Blockage, silent []string) []v1.Blockage {
 		names += " and others"
 	}
 	b := v1.Blockage{Traffic: v1.TrafficTunnels, Message: fmt.Sprintf("no UDP gets through to %s, so tasks here and there cannot reach each other", names),
-		Remedy: "warren check   # at both ends; if it finds no rule, allow the UDP ports of the mesh in the network between them"}
+		Remedy: "warrenctl node check NODE   # for both ends; if it finds no rule, " +
+			"allow the UDP ports of the mesh in the network between them"}
 	if i := slices.IndexFunc(all, isTunnels); i >= 0 {
 		b.Message, b.Remedy = b.Message+": "+all[i].Message, all[i].Remedy
 	}

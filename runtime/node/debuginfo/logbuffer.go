@@ -2,6 +2,7 @@ package debuginfo
 
 import (
 	"bytes"
+	"io"
 	"slices"
 	"sync"
 )
@@ -18,6 +19,17 @@ type LogBuffer struct {
 	mu    sync.Mutex
 	lines [][]byte
 	bytes int
+	also  io.Writer
+}
+
+// CopyTo writes the lines so far and all later ones to w, too. It ignores the errors of w.
+func (l *LogBuffer) CopyTo(w io.Writer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.also == nil {
+		_, _ = w.Write(bytes.Join(l.lines, nil))
+	}
+	l.also = w
 }
 
 // Write implements io.Writer. Each call is one line.
@@ -28,6 +40,9 @@ func (l *LogBuffer) Write(p []byte) (int, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.also != nil {
+		_, _ = l.also.Write(p)
+	}
 	l.lines = append(l.lines, line)
 	l.bytes += len(line)
 	drop := 0

@@ -22,8 +22,10 @@ import (
 // NodeCommand returns the verb node.
 func NodeCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "node", Usage: "cordon, drain, uncordon, promote, demote and remove nodes", ArgsUsage: "cordon|drain|uncordon|promote|demote|rm NAME...",
+		Name: "node", Usage: "inspect, restart, drain, promote and remove nodes",
+		ArgsUsage: "logs|check|restart|reboot|cordon|drain|uncordon|promote|demote|rm NAME...",
 		Subcommands: []*cli.Command{
+			nodeLogsCommand(p), nodeCheckCommand(p), nodeRestartCommand(p), nodeRebootCommand(p),
 			{Name: "cordon", Usage: "stop scheduling new tasks on nodes; existing tasks stay", ArgsUsage: "NAME...",
 				Action: nodeAction(p, "cordoned", func(s *v1.NodeSpec) { s.Unschedulable = true })},
 			{Name: "uncordon", Usage: "schedule tasks on nodes again, and end a drain", ArgsUsage: "NAME...",

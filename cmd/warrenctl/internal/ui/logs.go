@@ -45,8 +45,8 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	kind, name, _ := strings.Cut(q.Get("of"), "/")
 	tail, err := strconv.Atoi(q.Get("tail"))
 	x := s.site(q.Get("site"))
-	if x == nil || !slices.Contains([]string{"service", "job", "task"}, kind) || !namePattern().MatchString(name) || err != nil || tail < 0 || tail > maxTail {
-		http.Error(w, "want site=CONTEXT, of=service/NAME, job/NAME or task/NAME, and tail=0 to "+strconv.Itoa(maxTail), http.StatusBadRequest)
+	if x == nil || !slices.Contains([]string{"service", "job", "task", "node"}, kind) || !namePattern().MatchString(name) || err != nil || tail < 0 || tail > maxTail {
+		http.Error(w, "want site=CONTEXT, of=service/NAME, job/NAME, task/NAME or node/NAME, and tail=0 to "+strconv.Itoa(maxTail), http.StatusBadRequest)
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
@@ -59,7 +59,12 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 		return logLine{Time: time.Now().UTC().Format("2006-01-02T15:04:05.000000Z"), Text: ctl.EscapeAll(line), Note: true}
 	}
 	p := s.newProgram(writer(parseLogLine), writer(note))
-	if s.execute(p, ctx, arguments(x, "logs", "--follow", "--timestamps", "--tail", strconv.Itoa(tail), q.Get("of"))) == ctl.CodeOK {
+	verb := []string{"logs", "--timestamps"}
+	if kind == "node" {
+		verb = []string{"node", "logs"}
+	}
+	verb = append(verb, "--follow", "--tail", strconv.Itoa(tail), q.Get("of"))
+	if s.execute(p, ctx, arguments(x, verb...)) == ctl.CodeOK {
 		_ = out.send(logLine{End: true})
 	}
 }

@@ -63,7 +63,8 @@ func (v *view) details(o meta.Object) []section {
 		return []section{v.usageSection(o.Key(), []meta.Object{o}), v.logsSection(o.Key(), 1)}
 	case *v1.Node:
 		tasks := slices.DeleteFunc(v.where(v1.TaskKind, v1.ByNode, name), hasEnded)
-		return append([]section{v.plotsSection(o.Key(), []string{name}), v.tasksSection(tasks, v.all(v1.ServiceKind, v1.RevisionKind), "NODE")}, v.peersSection(x)...)
+		list := v.tasksSection(tasks, v.all(v1.ServiceKind, v1.RevisionKind), "NODE")
+		return slices.Concat([]section{v.plotsSection(o.Key(), []string{name}), list}, v.peersSection(x), v.nodeLogSection(x))
 	case *v1.Job:
 		tasks := v.where(v1.TaskKind, v1.ByService, v1.JobService(name))
 		return []section{v.tasksSection(tasks, nil, "ADDRESS"), v.logsSection(o.Key(), len(tasks))}
@@ -207,4 +208,12 @@ func (v *view) ingressSections(x *v1.Ingress) []section {
 	}
 	return []section{{ID: "routes", Title: "Routes", Half: true, Table: routes},
 		{ID: "certificates", Title: "Certificates", Half: true, Table: served, Empty: "It serves no certificate."}}
+}
+
+// nodeLogSection follows the log of warren itself, which only administrators may read.
+func (v *view) nodeLogSection(n *v1.Node) []section {
+	if v1.Role(v.state.User.Role) != v1.RoleAdmin || !v1.Supports(n, v1.FeatureNodeOperations) {
+		return nil
+	}
+	return []section{v.logsSection(n.Key(), 1)}
 }

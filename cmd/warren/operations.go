@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/node"
+)
+
+func rebootFlag() cli.Flag {
+	return &cli.StringFlag{Name: "reboot-command", EnvVars: []string{"WARREN_REBOOT_COMMAND"},
+		Usage: "`COMMAND` for warrenctl node reboot, like /sbin/reboot; none: refuse (default: ask systemd if it runs warren)"}
+}
+
+// readOperations needs the rest of the configuration.
+func readOperations(c *cli.Context, cfg node.Config) (*node.Operations, error) {
+	command := c.String("reboot-command")
+	if command != "" && command != node.NoReboot && !filepath.IsAbs(command) {
+		return nil, usagef("--reboot-command %q: write an absolute path, like /sbin/reboot, or none", command)
+	}
+	return &node.Operations{
+		RebootCommand: command,
+		ReadConfig:    func() (node.Config, error) { return configOf(os.Args) },
+		Check: func(ctx context.Context) (*rpc.NodeCheckResponse, error) {
+			report := examine(ctx, cfg, "")
+			text, err := reportJSON(report)
+			return &rpc.NodeCheckResponse{Ok: report.OK, Text: strings.ToValidUTF8(report.String(), "?"), Json: text}, err
+		},
+	}, nil
+}
+
+// configOf reads a command line and the configuration file as a start would, and starts nothing.
+func configOf(args []string) (cfg node.Config, err error) {
+	a := app()
+	a.Writer, a.ErrWriter = io.Discard, io.Discard
+	for _, command := range a.Commands {
+		command.Action = func(c *cli.Context) (err error) {
+			cfg, err = readConfig(c)
+			return err
+		}
+	}
+	err = a.Run(reorder(args))
+	return cfg, err
+}
