@@ -45,10 +45,8 @@ func promoteVolume(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, note := range plan.notes {
-		p.Note("%s", note)
-	}
 	if plan.losesData && !c.Bool("yes") {
+		plan.flushNotes(p)
 		if !p.Confirm(c.Context) {
 			return ctl.WithHint(errors.New("not confirmed; nothing was changed"),
 				"warrenctl volume promote %s --yes", name)
@@ -72,7 +70,7 @@ type promotion struct {
 	operations []v1.VolumeOperationSpec
 	volumes    []*v1.Volume // of the operations
 	losesData  bool
-	notes      []string // what the user has to know first
+	notes      []string // what the user has to know
 }
 
 func planPromotion(ctx context.Context, s *client.Store, name string, now time.Time) (*promotion, error) {
@@ -158,6 +156,13 @@ func (x *promotion) note(format string, args ...any) {
 	x.notes = append(x.notes, fmt.Sprintf(format, args...))
 }
 
+func (x *promotion) flushNotes(p *ctl.Program) {
+	for _, note := range x.notes {
+		p.Note("%s", note)
+	}
+	x.notes = nil
+}
+
 // add plans the way of one volume: without a loss if there is such a way.
 func (x *promotion) add(in why.Input, v *v1.Volume) error {
 	name, st := v.Metadata.Name, &v.Status.Standby
@@ -205,6 +210,7 @@ func (x *promotion) run(ctx context.Context, p *ctl.Program, s *client.Store, mo
 	if _, err := s.Commit(ctx, creates...); err != nil {
 		return err
 	}
+	x.flushNotes(p) // only now: without quorum, the plan comes from an outdated state
 	for _, w := range watchers {
 		if err := w.run(ctx, s, most); err != nil {
 			return err
