@@ -117,13 +117,18 @@ func verifyBackup(p *ctl.Program, c *cli.Context) error {
 	if backup.IsTarget(c.Args().First()) {
 		return onTarget(openTarget.verify)(p, c)
 	}
-	if c.NArg() != 1 {
+	// A name would not do: the API never returns the passphrase and the credentials of a BackupTarget.
+	const useURL = "for a BackupTarget, give its URL from warrenctl get backuptargets: " +
+		"warrenctl backup verify URL --passphrase-file FILE"
+	if c.NArg() == 0 {
 		return ctl.WithHint(ctl.Usagef("missing backup file"), "warrenctl backup verify FILE")
+	}
+	if c.NArg() > 1 {
+		return ctl.WithHint(ctl.Usagef("name one backup file, or the URL of a target"), useURL)
 	}
 	path := c.Args().First()
 	if _, err := os.Stat(path); err != nil {
-		return ctl.WithHint(fmt.Errorf("backup verify: %w", err),
-			"for a BackupTarget, give its URL instead of its name: warrenctl get backuptargets")
+		return ctl.WithHint(fmt.Errorf("backup verify: %w", err), useURL)
 	}
 	if err := volume.RefuseTargetFlags(c); err != nil {
 		return err
