@@ -165,6 +165,8 @@ func fieldWords(c manifest.FieldChange) string {
 	case strings.HasSuffix(c.Path, "."+v1.AnnotationRestartedAt),
 		strings.HasSuffix(c.Path, "."+v1.AnnotationRestartedTasks):
 		return "restart requested"
+	case strings.HasSuffix(c.Path, "."+v1.AnnotationBackupAt) && c.To != "":
+		return "backup requested"
 	case strings.HasPrefix(c.Path, "spec.env") || strings.HasPrefix(c.Path, "spec.data.") || strings.HasPrefix(c.Path, "spec.binaryData.") || len(c.From) > maxValue || len(c.To) > maxValue:
 		return c.Path + " changed"
 	case c.From == "":
