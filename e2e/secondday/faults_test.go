@@ -202,6 +202,9 @@ func changeRanges(d *day, _ *app) {
 	if strings.HasPrefix(find[v1.Cluster](d.site, "clusters", v1.ClusterName).Spec.TaskNetwork, tasks) {
 		tasks, services = "10.82.", "10.83."
 	}
+	for _, a := range d.installed() {
+		a.rows.expectGap()
+	}
 	d.ctl("patch", "cluster/"+v1.ClusterName, "-p",
 		fmt.Sprintf(`{"spec": {"taskNetwork": "%s0.0/16", "serviceNetwork": "%s0.0/16"}}`, tasks, services))
 	isBehind := func(t v1.Task) bool { return !strings.HasPrefix(t.Status.Address, tasks) }

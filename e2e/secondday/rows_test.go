@@ -95,6 +95,13 @@ func (c *client) write(ctx context.Context) error {
 	return err
 }
 
+// expectGap records that all tasks are about to stop. A request may outlast a gap that is long enough to be posted.
+func (c *client) expectGap() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.since = time.Now()
+}
+
 // availability returns whether requests succeed, and for how long that has been so.
 func (c *client) availability() (serves bool, length time.Duration) {
 	c.mu.Lock()
