@@ -45,6 +45,7 @@ func described(t *testing.T) map[string]string {
 	t.Helper()
 	m := metrics.New()
 	m.CountBackups()
+	m.CountLogShipping(nil)
 	m.Registry.MustRegister(&metrics.Machine{}, metrics.BackupAge(nil), &metrics.DNS{}, &metrics.Ingress{}, metrics.Floating(nil), metrics.Volumes{}, metrics.SnapshotFailures{}, metrics.VolumeBackupFailures(nil),
 		metrics.DiskFault(nil))
 	registry, ok := prometheus.DefaultRegisterer.(*prometheus.Registry)

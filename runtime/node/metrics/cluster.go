@@ -74,7 +74,7 @@ func (e *engines) Add(engine *control.Engine) (remove func()) {
 func (e *engines) Describe(out chan<- *prometheus.Desc) {
 	own := []*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, movingDesc, unmovedDesc, sourcesDesc,
 		ingressesDesc, floatingReady, floatingStandby, jobsDesc, jobFailed, healthDesc, standbyAge, failoverReady,
-		backupRestorable, backupNewest, backupStored}
+		backupRestorable, backupNewest, backupStored, upgradeNodes}
 	for _, d := range slices.Concat(own, sourceDescs, cronJobDescs) {
 		out <- d
 	}

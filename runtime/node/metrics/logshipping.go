@@ -16,23 +16,35 @@ var (
 
 // CountLogShipping registers the metrics of this node's shippers, which are more recent than their stored status.
 func (m *Metrics) CountLogShipping(reports func() []*v1.LogShipper) {
-	m.Registry.MustRegister(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
-		// The shippers of a target and of its successor can exist side by side for a moment.
-		latest := map[string]*v1.LogShipper{}
-		for _, s := range reports() {
-			if other := latest[s.Spec.Target]; other == nil || other.Metadata.UID < s.Metadata.UID {
-				latest[s.Spec.Target] = s
-			}
+	m.Registry.MustRegister(logShippers(reports))
+}
+
+type logShippers func() []*v1.LogShipper
+
+// Describe implements prometheus.Collector.
+func (logShippers) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{logLines, logGaps, logWaiting, logBudget} {
+		out <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (reports logShippers) Collect(out chan<- prometheus.Metric) {
+	// The shippers of a target and of its successor can exist side by side for a moment.
+	latest := map[string]*v1.LogShipper{}
+	for _, s := range reports() {
+		if other := latest[s.Spec.Target]; other == nil || other.Metadata.UID < s.Metadata.UID {
+			latest[s.Spec.Target] = s
 		}
-		for target, s := range latest {
-			lines := s.Status.Lines
-			out <- total(logLines, float64(lines.Sent), target, "sent")
-			out <- total(logLines, float64(lines.OverBudget), target, "over_budget")
-			out <- total(logLines, float64(lines.Deleted), target, "deleted")
-			out <- total(logLines, float64(lines.Rejected), target, "rejected")
-			out <- total(logGaps, float64(lines.Gaps), target)
-			out <- gauge(logWaiting, float64(lines.Waiting), target)
-			out <- gauge(logBudget, float64(s.Status.BudgetUsed), target)
-		}
-	}))
+	}
+	for target, s := range latest {
+		lines := s.Status.Lines
+		out <- total(logLines, float64(lines.Sent), target, "sent")
+		out <- total(logLines, float64(lines.OverBudget), target, "over_budget")
+		out <- total(logLines, float64(lines.Deleted), target, "deleted")
+		out <- total(logLines, float64(lines.Rejected), target, "rejected")
+		out <- total(logGaps, float64(lines.Gaps), target)
+		out <- gauge(logWaiting, float64(lines.Waiting), target)
+		out <- gauge(logBudget, float64(s.Status.BudgetUsed), target)
+	}
 }
