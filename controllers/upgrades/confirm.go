@@ -18,8 +18,8 @@ type Memory struct {
 
 // confirm ends the time in which nodes can go back, or returns what that waits for.
 func (r *run) confirm() (v1.UpgradeWait, bool) {
-	isOnTrial := func(n *v1.Node) bool { return r.hasPassed(n) || r.mayHaveDied(n) }
-	if r.first(isOnTrial) != nil && !r.isRequested(v1.AnnotationUpgradeConfirm) {
+	needsTrial := func(n *v1.Node) bool { return r.hasPassed(n) || !r.isUpgraded(n) && !r.mustGoBack(n) }
+	if r.first(needsTrial) != nil && !r.isRequested(v1.AnnotationUpgradeConfirm) {
 		r.setPhase(v1.UpgradeUnconfirmed)
 		for _, holds := range []func() (v1.UpgradeWait, bool){r.pauseHolds, r.timeHolds, r.healthHolds} {
 			if wait, held := holds(); held {

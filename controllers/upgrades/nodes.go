@@ -17,9 +17,19 @@ func (r *run) where(match func(*v1.Node) bool) []*v1.Node {
 	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *v1.Node) bool { return !match(n) })
 }
 
-// restarting returns the node that has the turn, unless it is away.
+// restarting returns the node that has the turn, unless it is away, or is stuck and has no vote to lose.
 func (r *run) restarting() *v1.Node {
-	return r.first(func(n *v1.Node) bool { return v1.HasUpgradeTurn(n) && !isAway(n) })
+	return r.first(func(n *v1.Node) bool {
+		if cannotGoBack(n) && !votes(n) {
+			return false
+		}
+		return v1.HasUpgradeTurn(n) && !isAway(n)
+	})
+}
+
+// cannotGoBack reports whether a node refuses its order to go back, as it does while it cannot write to its disk.
+func cannotGoBack(n *v1.Node) bool {
+	return n.Status.UpgradeOrder.Step == v1.UpgradeRevert && v1.UpgradeStateOf(n) == v1.UpgradeRefused
 }
 
 // stateOf returns how far a node has come in the present attempt.

@@ -78,10 +78,15 @@ func (r *run) give(n *v1.Node, order v1.UpgradeOrder) {
 // goBack gives the turn to a node that has to go back, and reports whether any such node is up.
 // It waits neither for the window nor for health, since the new program may be what harms the cluster.
 func (r *run) goBack() (v1.UpgradeWait, bool) {
-	next := r.first(func(n *v1.Node) bool { return r.mustGoBack(n) && !isAway(n) })
-	if next == nil {
+	all := r.where(func(n *v1.Node) bool { return r.mustGoBack(n) && !isAway(n) })
+	if len(all) == 0 {
 		return v1.UpgradeWait{}, false
 	}
+	i := slices.IndexFunc(all, func(n *v1.Node) bool { return !cannotGoBack(n) })
+	if i < 0 {
+		return r.awaitTurn(all[0]), true
+	}
+	next := all[i]
 	if n := r.restarting(); n != nil {
 		return r.awaitTurn(n), true
 	}
@@ -118,6 +123,8 @@ func (r *run) goForward(pending []*v1.Node) v1.UpgradeWait {
 
 func (r *run) awaitTurn(n *v1.Node) v1.UpgradeWait {
 	switch {
+	case cannotGoBack(n):
+		return waitFor(v1.UpgradeWaitRefused, n, "cannot go back: %s", n.Status.Upgrade.Message)
 	case r.mustGoBack(n):
 		return waitFor(v1.UpgradeWaitRestart, n, "goes back to its old program")
 	case r.stateOf(n) == v1.UpgradeRefused:

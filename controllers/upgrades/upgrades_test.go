@@ -244,3 +244,19 @@ func TestMoreNodesThanFitInACommit(t *testing.T) {
 	s.expect("", "Confirmed")
 	s.expectAllOn(newVersion)
 }
+
+func TestStuckWorkerKeepsNobodyFromGoingBack(t *testing.T) {
+	s := upgraded(t)
+	s.answers["w1 Revert"] = v1.UpgradeRefused
+	s.request(v1.AnnotationUpgradeRollback)
+	s.expect("m1:a", "RollingBack Refused w1")
+	clear(s.answers)
+	s.expect("w1:a", "RolledBack")
+}
+
+func TestPackageOnOneNodeConfirmsNothing(t *testing.T) {
+	s := newSite(t, "m1", "w1")
+	s.node("m1").Status.Version = newVersion
+	s.node("w1").Status.State = v1.NodeDown
+	s.expect("", unconfirmed)
+}
