@@ -36,14 +36,23 @@ type stateFile struct {
 
 func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
 
-func (d Dir) load() (upgrade.State, error) {
+var errDamaged = errors.New("is damaged")
+
+// checkOwner refuses a directory that others can write, since the state says what root runs.
+func (d Dir) checkOwner() error {
 	info, err := os.Stat(string(d))
 	if err != nil {
-		return upgrade.State{}, err
+		return err
 	}
-	// The state says what root runs.
 	if int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() || info.Mode()&0o022 != 0 {
-		return upgrade.State{}, fmt.Errorf("other users can write to %s; try: chown root: %[1]s && chmod 700 %[1]s", d)
+		return fmt.Errorf("other users can write to %s; try: chown root: %[1]s && chmod 700 %[1]s", d)
+	}
+	return nil
+}
+
+func (d Dir) load() (upgrade.State, error) {
+	if err := d.checkOwner(); err != nil {
+		return upgrade.State{}, err
 	}
 	text, err := os.ReadFile(d.path(stateName))
 	if err != nil {
@@ -51,7 +60,7 @@ func (d Dir) load() (upgrade.State, error) {
 	}
 	var file stateFile
 	if err := json.Unmarshal(text, &file); err != nil {
-		return upgrade.State{}, fmt.Errorf("%s is damaged: %w", d.path(stateName), err)
+		return upgrade.State{}, fmt.Errorf("%s %w: %w", d.path(stateName), errDamaged, err)
 	}
 	return file.State, nil
 }
@@ -70,7 +79,7 @@ func within[T any](timeout time.Duration, f func() (T, error)) (T, error) {
 }
 
 // update changes the state under a lock, since a guard and its child both write it.
-// change gets the zero State if none can be read, and reports whether to write.
+// change gets the zero State if it is missing or damaged, and reports whether to write.
 func (d Dir) update(change func(*upgrade.State) bool) error {
 	lock, err := os.Open(string(d))
 	if err != nil {
@@ -80,7 +89,10 @@ func (d Dir) update(change func(*upgrade.State) bool) error {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("lock %s: %w", d, err)
 	}
-	state, _ := d.load()
+	state, err := d.load()
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, errDamaged) {
+		return err
+	}
 	if !change(&state) {
 		return nil
 	}
@@ -95,7 +107,7 @@ func (d Dir) create() error {
 	if err := os.Mkdir(string(d), 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
-	return durable.SyncDir(filepath.Dir(string(d)))
+	return errors.Join(d.checkOwner(), durable.SyncDir(filepath.Dir(string(d))))
 }
 
 // save replaces the state, except for what the guard has noted about a trial that goes on.
