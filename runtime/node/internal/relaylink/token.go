@@ -52,6 +52,10 @@ func (f Flag) try(ctx context.Context) error {
 		return err
 	case old.(*v1.Relay).Spec.TokenID == f.Token.ID():
 		return nil
+	case old.(*v1.Relay).Spec.Site != f.Token.Name: // the machine has come from another site
+		f.Log.Info("ignoring --relay-token, which is for another site; to use it, run warrenctl site connect",
+			"site", f.Token.Name)
+		return nil
 	default:
 		put.Guard = old.Meta().Revision
 	}

@@ -29,6 +29,10 @@ func TestFlagAppliesEachTokenOnce(t *testing.T) {
 		}
 	}
 	start("first", "first")
+	start("second", "first")
+	if _, err := s.Commit(ctx, store.Op{Verb: store.Delete, Key: key, Guard: store.Any}); err != nil {
+		t.Fatal(err)
+	}
 	start("second", "second")
 	start("first", "second")
 	s.Commit(ctx, store.Op{Verb: store.Delete, Key: key, Guard: store.Any})
