@@ -17,6 +17,8 @@ type program struct {
 	// restartTime is how long the node is silent for each change.
 	restartTime time.Duration
 	restarts    int
+	// ordered is set by the first order. Until then, tests may give the machine any version.
+	ordered bool
 }
 
 func (n *node) installProgram() {
@@ -42,12 +44,15 @@ func (n *node) installProgram() {
 }
 
 func (p *program) start() {
-	p.Boot()
-	p.wake()
+	if p.ordered {
+		p.Boot()
+		p.wake()
+	}
 }
 
 // Follow implements host.Upgrader.
 func (p *program) Follow(order v1.UpgradeOrder) v1.UpgradeReport {
+	p.ordered = p.ordered || order.Step != ""
 	defer p.wake()
 	return p.Upgrader.Follow(order)
 }
