@@ -98,11 +98,9 @@ func sickDisk(d *day, a *app) {
 func readOnlyDisk(d *day, a *app) {
 	abort := func() error {
 		// ext4 may report success for an fsync that the abort interrupts, and lose its data.
-		for _, writer := range d.apps {
-			if writer.rows != nil {
-				writer.rows.hold.Lock()
-				defer writer.rows.hold.Unlock()
-			}
+		for _, writer := range d.installed() {
+			writer.rows.hold.Lock()
+			defer writer.rows.hold.Unlock()
 		}
 		// An abort also loses the latest writes, which is the subject of the tests of power cuts.
 		dir, err := os.Open(d.worker.DataDir)
