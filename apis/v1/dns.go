@@ -108,7 +108,7 @@ func (d *DNS) validate(p *meta.Problems, at string) {
 	}
 	for i, text := range d.Nameservers {
 		if a, err := netip.ParseAddr(text); err != nil || !a.Is4() {
-			p.Add(at+".nameservers"+index(i), "%q is not an IPv4 address, and tasks only use IPv4; write one like 9.9.9.9", text)
+			p.Add(at+".nameservers"+index(i), "%q is not an IPv4 address; write one like 9.9.9.9", text)
 		}
 	}
 	for i, domain := range d.Searches {
