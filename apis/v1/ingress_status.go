@@ -100,12 +100,7 @@ func IngressForNodes(i *Ingress) (IngressSpec, IngressStatus) {
 	for j := range spec.TLS {
 		spec.TLS[j].ACME = ACME{}
 	}
-	spec.Rules = slices.Clone(spec.Rules)
-	for j, r := range spec.Rules {
-		if r.HasSteps() {
-			spec.Rules[j].Service = stepsMark + r.Unmarked().Service
-		}
-	}
+	spec.Rules = MarkRules(spec.Rules, spec.ProtectedRules())
 	return spec, IngressStatus{Certificates: i.Status.Certificates, Challenges: i.Status.Challenges, Turn: i.Status.Turn,
 		Passwords: i.Status.Passwords}
 }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"warren.io/warren/apis/meta"
@@ -116,19 +117,6 @@ func (r IngressRule) Targets() []IngressRule {
 		return []IngressRule{r, {Host: r.Host, Path: r.Path, PathType: r.PathType, Service: a.Service, Port: a.Port}}
 	}
 	return []IngressRule{r}
-}
-
-// stepsMark precedes the service of a rule with steps in what workers see. Release 0.2.1, which would skip the steps,
-// finds no such service and answers 503.
-const stepsMark = "steps:"
-
-// Unmarked undoes what IngressForNodes does to a rule. One that has lost its steps in the journal of an earlier
-// release keeps leading nowhere.
-func (r IngressRule) Unmarked() IngressRule {
-	if r.HasSteps() {
-		r.Service = strings.TrimPrefix(r.Service, stepsMark)
-	}
-	return r
 }
 
 // PasswordSecrets returns the Secrets of basicAuth, sorted.
@@ -275,8 +263,11 @@ func (c *IngressStickyCookie) check(p *meta.Problems, at string) {
 		p.Add(at+".name", "%q is not the name of a cookie, like shop-task", c.Name)
 	}
 	checkRulePath(p, at+".path", cmp.Or(c.Path, "/"))
-	if c.MaxAge < 0 {
-		p.Add(at+".maxAge", "must not be negative")
+	if strings.ContainsFunc(c.Path, func(c rune) bool { return c == ';' || c > '~' }) {
+		p.Add(at+".path", "%q is not the path of a cookie, which is ASCII without a semicolon; use a shorter one", c.Path)
+	}
+	if c.MaxAge != 0 && time.Duration(c.MaxAge) < time.Second {
+		p.Add(at+".maxAge", "must be at least 1s")
 	}
 	if modes := []string{"Lax", "Strict", "None"}; c.SameSite != "" && !slices.Contains(modes, c.SameSite) {
 		p.Add(at+".sameSite", "%s", notAllowed(c.SameSite, modes))
