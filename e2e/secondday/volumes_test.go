@@ -47,7 +47,9 @@ func restoreSnapshot(d *day, a *app) {
 func (d *day) replaceData(a *app, s *slot, with contents, args ...string) {
 	before := d.snapshots(s)
 	old := a.rows.copied(s.number, func() { a.rows.replaced(s.number, with, func() { d.ctl(args...) }) })
-	added := slices.DeleteFunc(d.snapshots(s), func(name string) bool { return slices.Contains(before, name) })
+	added := slices.DeleteFunc(d.snapshots(s), func(name string) bool {
+		return slices.Contains(before, name) || strings.HasPrefix(name, "backup-") // a scheduled one may still run
+	})
 	if len(added) != 1 {
 		d.t.Fatalf("the previous data should be in one new snapshot; new are %q", added)
 	}

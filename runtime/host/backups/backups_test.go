@@ -292,9 +292,9 @@ func (d *dropping) RemoveSnapshot(_ context.Context, _, name string) error {
 	return d.err
 }
 
-// TestDropOld: only snapshots that were created for backups and have no readers are removed. A failure to remove one does not fail the backup.
+// TestDropOld: only snapshots that were created for backups and have no readers are removed. One that is already gone does not fail the backup.
 func TestDropOld(t *testing.T) {
-	d := &dropping{names: []string{"backup-20260102-030405.678", "backup-before-upgrade", "backup-20260102", "mine", "backup-20260103-030405.678"}, err: host.ErrNotReady}
+	d := &dropping{names: []string{"backup-20260102-030405.678", "backup-before-upgrade", "backup-20260102", "mine", "backup-20260103-030405.678"}, err: host.ErrNotFound}
 	s := &Store{DataDir: t.TempDir(), Snapshots: d}
 	reads := volumes.SnapshotPath(s.DataDir, "db-17", d.names[4])
 	must(t, os.MkdirAll(reads, 0o700))

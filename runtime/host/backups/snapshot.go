@@ -77,14 +77,13 @@ func inUse(dir string) bool {
 	return openSnapshots.now[dir] > 0 || err == nil && time.Since(info.ModTime()) < resumeWithin
 }
 
-// removeSnapshot removes a snapshot if it was created for a backup. If another snapshot of the volume is being created, it stays until
-// removeStaleSnapshots.
+// removeSnapshot removes a snapshot if it was created for a backup.
 func (s *Store) removeSnapshot(ctx context.Context, data, name string) error {
 	made, ours := strings.CutPrefix(name, snapshotPrefix)
 	if _, err := time.Parse(snapshotTimeLayout, made); !ours || err != nil {
 		return nil //nolint:nilerr // a user has named it
 	}
-	if err := s.Snapshots.RemoveSnapshot(ctx, data, name); !errors.Is(err, host.ErrNotFound) && !errors.Is(err, host.ErrNotReady) {
+	if err := s.Snapshots.RemoveSnapshot(ctx, data, name); !errors.Is(err, host.ErrNotFound) {
 		return err
 	}
 	return nil

@@ -119,8 +119,8 @@ func (v *taskVolumes) RestoreSnapshot(ctx context.Context, id, name string, prog
 }
 
 // RemoveSnapshot implements host.Snapshots.
-func (v *taskVolumes) RemoveSnapshot(_ context.Context, id, name string) error {
-	return v.snapshots.Remove(id, name)
+func (v *taskVolumes) RemoveSnapshot(ctx context.Context, id, name string) error {
+	return v.snapshots.RemoveContext(ctx, id, name)
 }
 
 // ReconcileSnapshots implements host.SnapshotScheduler.

@@ -20,7 +20,7 @@ import (
 // Restore replaces the data of a volume by that of a snapshot, and keeps the present data as another snapshot. It exchanges both at once, so that an
 // interrupted restore has either happened or not. The copy is created before tasks are stopped; they restart as soon as they can use it.
 func (s *Snapshots) Restore(ctx context.Context, id, name string, progress func(int64)) (aside host.Snapshot, err error) {
-	end, err := s.lock(id)
+	end, err := s.lock(ctx, id)
 	if err != nil {
 		return aside, err
 	}

@@ -84,7 +84,7 @@ func (s *Snapshots) makeScheduled(ctx context.Context, j host.SnapshotJob, x *sc
 	}
 	s.mu.Lock()
 	x.running, x.failed, x.problem = false, time.Time{}, ""
-	if err != nil && !errors.Is(err, host.ErrNotReady) { // another snapshot is in progress
+	if err != nil {
 		if x.problem = err.Error(); !made { // otherwise the retries would push out older ones
 			x.failed = time.Now()
 		}
@@ -92,9 +92,7 @@ func (s *Snapshots) makeScheduled(ctx context.Context, j host.SnapshotJob, x *sc
 		s.store.log.Error(err, "cannot create a scheduled snapshot", "volume", nameOf(j.Data))
 	}
 	s.mu.Unlock()
-	if !errors.Is(err, host.ErrNotReady) { // it would be started again at once, over and over
-		s.changed()
-	}
+	s.changed()
 }
 
 // prune removes the oldest scheduled snapshots.

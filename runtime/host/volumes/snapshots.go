@@ -130,26 +130,31 @@ func readRecord(dir string) (n snapshotRecord, err error) {
 	return n, err
 }
 
-// lock allows one operation at a time on the snapshots of a volume.
-func (s *Snapshots) lock(id string) (end func(), err error) {
+// lock allows one operation at a time on the snapshots of a volume. It waits for the others, since a user cannot know
+// when a schedule starts one.
+func (s *Snapshots) lock(ctx context.Context, id string) (end func(), err error) {
+	stop := context.AfterFunc(ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.idle.Broadcast()
+	})
+	defer stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy[id] {
-		return nil, fmt.Errorf("%w: another snapshot or restore of volume %s is in progress", host.ErrNotReady, nameOf(id))
+	for s.busy[id] {
+		if err := ctx.Err(); err != nil {
+			return nil, fmt.Errorf("wait for another snapshot or restore of volume %s: %w", nameOf(id), err)
+		}
+		s.idle.Wait()
 	}
 	s.busy[id] = true
 	return func() { s.unlock(id) }, nil
 }
 
-// waitForLock is like lock, but waits for another operation to end.
+// waitForLock is like lock, but cannot be canceled.
 func (s *Snapshots) waitForLock(id string) (end func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for s.busy[id] {
-		s.idle.Wait()
-	}
-	s.busy[id] = true
-	return func() { s.unlock(id) }
+	end, _ = s.lock(context.Background(), id)
+	return end
 }
 
 func (s *Snapshots) unlock(id string) {
@@ -208,7 +213,7 @@ func (s *Snapshots) records(id string) ([]snapshotRecord, error) {
 
 // Make creates a snapshot. It exists when all of it is on disk.
 func (s *Snapshots) Make(ctx context.Context, id string, as host.Snapshot, progress func(int64)) (host.Snapshot, error) {
-	end, err := s.lock(id)
+	end, err := s.lock(ctx, id)
 	if err != nil {
 		return as, err
 	}
@@ -274,7 +279,12 @@ func (s *Snapshots) writeRecord(tmp string, n snapshotRecord) error {
 
 // Remove removes a snapshot.
 func (s *Snapshots) Remove(id, name string) error {
-	end, err := s.lock(id)
+	return s.RemoveContext(context.Background(), id, name)
+}
+
+// RemoveContext is like Remove, but stops waiting for other operations on the volume when ctx ends.
+func (s *Snapshots) RemoveContext(ctx context.Context, id, name string) error {
+	end, err := s.lock(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -57,13 +57,22 @@ func TestSnapshotsRefuse(t *testing.T) {
 	if err := s.Remove("db-7", "../../db-7"); !errors.Is(err, host.ErrNotFound) {
 		t.Errorf("removed a path: %v", err)
 	}
-	end, err := s.lock("db-7")
-	if err != nil {
-		t.Fatal(err)
+	end := s.waitForLock("db-7")
+	restored := make(chan error)
+	restore := func(ctx context.Context) {
+		_, err := s.Restore(ctx, "db-7", "a", nil)
+		restored <- err
 	}
-	defer end()
-	if _, err := s.Restore(t.Context(), "db-7", "a", nil); !errors.Is(err, host.ErrNotReady) {
+	impatient, cancel := context.WithCancel(t.Context())
+	go restore(t.Context())
+	go restore(impatient)
+	cancel()
+	if err := <-restored; !errors.Is(err, context.Canceled) {
 		t.Errorf("two at once: %v", err)
+	}
+	end()
+	if err := <-restored; err != nil {
+		t.Errorf("one after the other: %v", err)
 	}
 }
 
@@ -138,14 +147,6 @@ func TestSchedule(t *testing.T) {
 	begun := 0
 	keep := func() host.SnapshotJobState {
 		return s.Reconcile(job, func(do func(context.Context)) { begun++; go do(t.Context()) })[0]
-	}
-	end, err := s.lock("db-7")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.makeScheduled(t.Context(), job[0], &schedule{})
-	if end(); len(changed) > 0 {
-		t.Error("it is begun again while another one runs")
 	}
 	keep()
 	<-changed
