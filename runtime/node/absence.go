@@ -18,10 +18,10 @@ import (
 const announceTimeout = 2 * time.Second
 
 // announceStop tells the leader that the coming silence is planned, and that the tasks keep running. The agent takes
-// that back at the next start.
+// that back at the next start. It tries even if the node counts as disconnected, since the link may just have healed.
 func (n *node) announceStop(ctx context.Context) error {
 	planned := errors.Is(context.Cause(n.ctx), context.Canceled)
-	if !planned || n.api.tasks.Load() || n.disconnected() {
+	if !planned || n.api.tasks.Load() {
 		return nil
 	}
 	managers := n.store
