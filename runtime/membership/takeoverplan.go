@@ -32,7 +32,7 @@ func (p *takeoverPlan) build(all []meta.Object) error {
 	lost := strings.Join(p.lost, ", ")
 	asOf := lastRecorded(all, p.now)
 	if p.contact.IsZero() {
-		p.note("%s has followed no leader since it started: changes to the cluster after %s may be lost", p.self, p.at(asOf))
+		p.note("%s has followed no other manager since it started: changes to the cluster after %s may be lost", p.self, p.at(asOf))
 	} else {
 		asOf = p.contact.Add(-contactMargin)
 		p.note("changes to the cluster after %s may be lost", p.at(asOf))
