@@ -30,7 +30,7 @@ func Outline(k *meta.Kind) *meta.Field { return meta.Outline(k, docs()) }
 func (Env) TypeSchema() meta.TypeSchema {
 	value := map[string]any{"type": []string{"string", "number", "boolean", "null"}}
 	name := map[string]any{"type": "string", "pattern": envName().String()}
-	pair := map[string]any{"type": "string", "pattern": "^[A-Za-z_][A-Za-z0-9_.-]*="}
+	pair := map[string]any{"type": "string", "pattern": "^[^= ]([^=]*[^= ])?="}
 	text := map[string]any{"type": "string"}
 	variable := map[string]any{"type": "object", "properties": map[string]any{"name": name, "value": value, "secret": text, "key": text}, "required": []string{"name"},
 		"additionalProperties": false}
@@ -51,9 +51,9 @@ func (*TaskTemplate) Bounds() map[string]map[string]any {
 	return map[string]map[string]any{
 		"image":      {"pattern": imageForm().String(), "maxLength": 400},
 		"user":       {"pattern": userForm().String()},
-		"hostname":   {"pattern": hostnameForm().String(), "maxLength": 63},
+		"hostname":   {"pattern": hostnameForm().String(), "maxLength": maxHostname},
 		"workingDir": {"pattern": "^/"},
-		"stopSignal": {"enum": Signals},
+		"stopSignal": {"enum": stopSignals},
 		"command":    {"maxItems": MaxArgs},
 		"args":       {"maxItems": MaxArgs},
 		"labels":     meta.LabelBounds(),
@@ -93,7 +93,7 @@ func UnsupportedFields(o meta.Object, release string) []string {
 	if n, ok := o.(*Notification); ok {
 		unknown = append(unknown, n.Spec.topicsUnknownTo(release)...)
 	}
-	return unknown
+	return append(unknown, valuesUnknownTo(o, release)...)
 }
 
 // RestoreUnsupported restores the fields of a task that a node of an earlier release has dropped.

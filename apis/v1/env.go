@@ -10,7 +10,9 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-var envName = meta.Pattern(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
+var envName = meta.Pattern(`^[^=\x00-\x1f\x7f-\x9f]+$`)
+
+const invalidEnvName = "%q is not a valid variable name; it must not be empty, or contain '=' or control characters"
 
 // UnmarshalJSON accepts {NAME: value}, ["NAME=value", ...] and [{name, value}, ...]. Values are texts, numbers or booleans. {secret,
 // key} takes the value from a Secret.
@@ -128,6 +130,9 @@ func envItem(raw json.RawMessage) (EnvVar, error) {
 		if !ok {
 			return EnvVar{}, fmt.Errorf("%q has no '='; write NAME=value", s)
 		}
+		if name != strings.TrimSpace(name) {
+			return EnvVar{}, fmt.Errorf("the name %q begins or ends with a space; write NAME=value", name)
+		}
 		return EnvVar{Name: name, Value: value}, nil
 	}
 	return envFields(raw, "NAME=value, {name: NAME, value: text} or {name: NAME, secret: NAME, key: KEY}")
@@ -173,7 +178,7 @@ func (e Env) validate(p *meta.Problems, path string) {
 		at := path + index(i)
 		switch {
 		case !envName().MatchString(v.Name):
-			p.Add(at+".name", "%q is not a valid variable name; use letters, digits and '_', not beginning with a digit", v.Name)
+			p.Add(at+".name", invalidEnvName, v.Name)
 		case seen[v.Name]:
 			p.Add(at+".name", "%s is set twice", v.Name)
 		case strings.ContainsRune(v.Value, 0):

@@ -140,7 +140,7 @@ func (s EnvSource) validate(p *meta.Problems, at string) {
 	case single != (s.Name != "") || single && s.Prefix != "":
 		p.Add(at, "needs a name along with key or field, or else only an optional prefix")
 	case s.Name+s.Prefix != "" && !envName().MatchString(s.Name+s.Prefix):
-		p.Add(at, "%q is not a valid variable name; use letters, digits and '_', not beginning with a digit", s.Name+s.Prefix)
+		p.Add(at, invalidEnvName, s.Name+s.Prefix)
 	case s.Key != "":
 		checkDataKey(p, at+".key", s.Key)
 	}

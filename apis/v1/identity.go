@@ -32,7 +32,7 @@ func (t *TaskTemplate) checkIdentity(p *meta.Problems, at string) {
 	if longest := t.HostnameOf(MaxReplicas); t.HostnameOrdinal && (t.Hostname == "" || len(longest) > 63 || strings.Contains(longest, ".")) {
 		p.Add(at+".hostnameOrdinal", "needs a hostname of up to 58 characters, without '.'")
 	}
-	if t.Domainname != "" && (len(t.Domainname) > 189 || !hostnameForm().MatchString(t.Domainname)) {
+	if t.Domainname != "" && (len(t.Domainname) > 189 || !domainForm().MatchString(t.Domainname)) {
 		p.Add(at+".domainname", "%q is not a valid domain; write it like example.org, with up to 189 characters", t.Domainname)
 	}
 }

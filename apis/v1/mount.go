@@ -61,6 +61,18 @@ type Mount struct {
 type Tmpfs struct {
 	// Size is the size limit, such as 64Mi. Default: half of the machine's memory, or the memory limit of the task.
 	Size meta.Bytes `json:"size,omitempty"`
+	// Percent is the size limit as a percentage of the machine's memory, instead of Size. Since 0.2.2.
+	Percent int `json:"percent,omitempty"`
+}
+
+func (t *Tmpfs) validate(p *meta.Problems, at string) {
+	checkMemorySize(p, at+".size", t.Size)
+	switch {
+	case t.Percent < 0:
+		p.Add(at+".percent", "%d is negative", t.Percent)
+	case t.Percent > 0 && t.Size != 0:
+		p.Add(at+".percent", "is given along with size; write one of them")
+	}
 }
 
 // OnChange is what happens when a mounted Secret or Config changes.
@@ -343,7 +355,7 @@ func (m *Mount) checkFiles(p *meta.Problems, at string) {
 	checkID(p, at+".gid", m.GID)
 	m.EmptyDir.validate(p, at+".emptyDir")
 	if m.Tmpfs != nil {
-		checkMemorySize(p, at+".tmpfs.size", m.Tmpfs.Size)
+		m.Tmpfs.validate(p, at+".tmpfs")
 	}
 	if m.HostPath != "" && !path.IsAbs(m.HostPath) {
 		p.Add(at+".hostPath", "%q is not absolute; it must begin with '/'", m.HostPath)

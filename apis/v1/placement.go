@@ -155,6 +155,9 @@ func checkNodeAttribute(name string) string {
 	if slices.Contains(nodeAttributes, name) {
 		return ""
 	}
+	if strings.EqualFold(name, "node.id") { // with !=, a task would run on the very machine that it is to avoid
+		return "node.id is an ID of Docker Swarm, which no node has here; use node.name or node.hostname"
+	}
 	if key, ok := strings.CutPrefix(name, nodeLabelPrefix); ok {
 		var p meta.Problems
 		if meta.CheckLabels(&p, "", map[string]string{key: ""}); p.Err() != nil {

@@ -89,7 +89,6 @@ type ExecCheck struct {
 const (
 	MaxCheckCommand  = 3000 // bytes
 	MinCheckInterval = meta.Duration(100 * time.Millisecond)
-	MaxRetries       = 100
 	MaxCheckPath     = 1024 // characters
 )
 
@@ -193,8 +192,8 @@ func (r *Readiness) checkTimes(p *meta.Problems, at string) {
 	if r.StartPeriod != nil && *r.StartPeriod < 0 {
 		p.Add(at+".startPeriod", "%s is negative", *r.StartPeriod)
 	}
-	if r.Retries < 1 && !r.Image || r.Retries < 0 || r.Retries > MaxRetries {
-		p.Add(at+".retries", "%d is out of range; 1 to %d are allowed", r.Retries, MaxRetries)
+	if r.Retries < 1 && !r.Image || r.Retries < 0 {
+		p.Add(at+".retries", "%d is out of range; write a number from 1", r.Retries)
 	}
 }
 

@@ -200,24 +200,39 @@ type Env []EnvVar
 
 // Limits of a template.
 const (
-	MaxReplicas  = 10000
-	MaxArgs      = 1000
-	MinDisk      = meta.Bytes(1 << 20) // for its logs
-	MinMemory    = meta.Bytes(4 << 20) // runc itself does not start with less
-	MinTmpfs     = meta.Bytes(4 << 10) // one page; a smaller number probably lacks a unit
-	MinCPU       = meta.CPU(10)        // the kernel's smallest CFS quota is 1 ms in 100 ms
-	MaxStopGrace = meta.Duration(time.Hour)
+	MaxReplicas = 10000
+	MaxArgs     = 1000
+	MinDisk     = meta.Bytes(1 << 20) // for its logs
+	MinMemory   = meta.Bytes(4 << 20) // runc itself does not start with less
+	MinTmpfs    = meta.Bytes(4 << 10) // one page; a smaller number probably lacks a unit
+	MinCPU      = meta.CPU(10)        // the kernel's smallest CFS quota is 1 ms in 100 ms
+
+	maxHostname    = 64 // the kernel's limit
+	maxGracePeriod = meta.Duration(maxJobSeconds * time.Second)
 )
 
 var (
 	imageForm    = meta.Pattern(`^[a-zA-Z0-9][-a-zA-Z0-9._]*(:[0-9]+)?(/[a-z0-9]+([._-]+[a-z0-9]+)*)*(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,127})?(@sha256:[a-f0-9]{64})?$`)
 	userForm     = meta.Pattern(`^[A-Za-z0-9_][A-Za-z0-9_.-]*(:[A-Za-z0-9_][A-Za-z0-9_.-]*)?$`)
-	hostnameForm = meta.Pattern(`^[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?$`)
+	domainForm   = meta.Pattern(`^[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?$`)
+	hostnameForm = meta.Pattern(`^[-A-Za-z0-9_.]+$`)
 )
 
-// Signals are the allowed values of stopSignal.
+// Signals are the usual signals, which a mount can send.
 var Signals = []string{"SIGABRT", "SIGALRM", "SIGCONT", "SIGHUP", "SIGINT", "SIGKILL", "SIGPWR", "SIGQUIT", "SIGTERM",
 	"SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGRTMIN+3"}
+
+// stopSignals are all the signals of Linux, by the names that Docker and Kubernetes have for them.
+var stopSignals = func() []string {
+	all := slices.Concat(Signals, []string{"SIGBUS", "SIGCHLD", "SIGCLD", "SIGFPE", "SIGILL", "SIGIO", "SIGIOT",
+		"SIGPIPE", "SIGPOLL", "SIGPROF", "SIGSEGV", "SIGSTKFLT", "SIGSTOP", "SIGSYS", "SIGTRAP", "SIGTSTP", "SIGTTIN",
+		"SIGTTOU", "SIGURG", "SIGVTALRM", "SIGXCPU", "SIGXFSZ", "SIGRTMIN", "SIGRTMIN+15", "SIGRTMAX"})
+	for n := 1; n <= 14; n++ {
+		all = append(all, fmt.Sprint("SIGRTMIN+", n), fmt.Sprint("SIGRTMAX-", n))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}()
 
 func duration(d time.Duration) *meta.Duration {
 	m := meta.Duration(d)
@@ -268,8 +283,9 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	if t.User != "" && !userForm().MatchString(t.User) {
 		p.Add(at+".user", "%q is not a valid user; write name, uid, name:group or uid:gid", t.User)
 	}
-	if t.Hostname != "" && (len(t.Hostname) > 63 || !hostnameForm().MatchString(t.Hostname)) {
-		p.Add(at+".hostname", "%q is not a valid host name; use up to 63 letters, digits, '-' and '.'", t.Hostname)
+	if t.Hostname != "" && (len(t.Hostname) > maxHostname || !hostnameForm().MatchString(t.Hostname)) {
+		p.Add(at+".hostname", "%q is not a valid host name; use up to %d letters, digits, '-', '_' and '.'",
+			t.Hostname, maxHostname)
 	}
 	checkGroups(p, at+".supplementalGroups", t.SupplementalGroups)
 	t.Resources.validate(p, at+".resources")
@@ -281,11 +297,11 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	for _, name := range meta.SortedKeys(t.Checks()) {
 		t.Checks()[name].Validate(p, at+"."+name)
 	}
-	if t.StopSignal != "" && !slices.Contains(Signals, t.StopSignal) {
-		p.Add(at+".stopSignal", "%s", notAllowed(t.StopSignal, Signals))
+	if t.StopSignal != "" && !slices.Contains(stopSignals, t.StopSignal) {
+		p.Add(at+".stopSignal", "%s", notAllowed(t.StopSignal, stopSignals))
 	}
-	if g := t.StopGracePeriod; g != nil && *g > MaxStopGrace {
-		p.Add(at+".stopGracePeriod", "%s is too long; at most %s is allowed", *g, MaxStopGrace)
+	if g := t.StopGracePeriod; g != nil && *g > maxGracePeriod {
+		p.Add(at+".stopGracePeriod", "%s is too long; at most 100 years are allowed", *g)
 	}
 	t.checkContainers(p, at)
 	meta.CheckLabels(p, at+".labels", t.Labels)

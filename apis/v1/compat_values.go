@@ -1,0 +1,66 @@
+package v1
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+)
+
+// The highest stopGracePeriod, and the most retries of a check, that nodes of all releases accept.
+const (
+	MaxStopGrace = meta.Duration(time.Hour)
+	MaxRetries   = 100
+)
+
+// plainEnvName matches the names of variables that all releases accept.
+var plainEnvName = meta.Pattern(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
+
+// valuesUnknownTo names the values in an object's task template that a release considers invalid.
+func valuesUnknownTo(o meta.Object, release string) (unknown []string) {
+	t := TemplateOf(o)
+	switch o := o.(type) {
+	case *Task:
+		t = &o.Spec.TaskTemplate
+	case *Revision:
+		t = &o.Spec.Template
+	}
+	if t == nil || meta.Supports(release, "Since 0.2.2.") {
+		return nil
+	}
+	unknown = unusualEnvNames(t.Env, t.EnvFrom)
+	for c := range t.containers() {
+		unknown = append(unknown, unusualEnvNames(c.Env, c.EnvFrom)...)
+	}
+	usualHostname := len(t.Hostname) <= 63 && domainForm().MatchString(t.Hostname)
+	if hostnameForm().MatchString(t.Hostname) && !usualHostname {
+		unknown = append(unknown, "the hostname "+t.Hostname)
+	}
+	if slices.Contains(stopSignals, t.StopSignal) && !slices.Contains(Signals, t.StopSignal) {
+		unknown = append(unknown, "the stopSignal "+t.StopSignal)
+	}
+	if g := t.StopGracePeriod; g != nil && *g > MaxStopGrace {
+		unknown = append(unknown, "a stopGracePeriod above "+MaxStopGrace.String())
+	}
+	manyRetries := func(r *Readiness) bool { return r != nil && r.Retries > MaxRetries }
+	if slices.ContainsFunc([]*Readiness{t.Startup, t.Readiness, t.Liveness}, manyRetries) {
+		unknown = append(unknown, fmt.Sprintf("more than %d retries of a check", MaxRetries))
+	}
+	return unknown
+}
+
+func unusualEnvNames(env Env, sources []EnvSource) (unusual []string) {
+	check := func(name string) {
+		if !plainEnvName().MatchString(name) && envName().MatchString(name) {
+			unusual = append(unusual, fmt.Sprintf("the variable name %q", name))
+		}
+	}
+	for _, v := range env {
+		check(v.Name)
+	}
+	for _, s := range sources {
+		check(s.Name + s.Prefix)
+	}
+	return unusual
+}
