@@ -97,11 +97,10 @@ func (c *converter) tmpfs(here []string, target string, options []string) v1.Mou
 	for _, o := range options {
 		switch key, value, _ := strings.Cut(o, "="); key {
 		case "size":
-			size, err := units.RAMInBytes(value)
-			if err != nil {
+			var err error
+			if m.Tmpfs, err = tmpfsOfSize(value); err != nil {
 				c.refuse(here, "%q is not a valid size", value)
 			}
-			m.Tmpfs.Size = meta.Bytes(size)
 		case "mode":
 			if value != "" {
 				m.Mode = fmt.Sprintf("%03s", value)
@@ -118,6 +117,16 @@ func (c *converter) tmpfs(here []string, target string, options []string) v1.Mou
 		}
 	}
 	return m
+}
+
+// tmpfsOfSize returns a tmpfs with a size like 64m or 10%.
+func tmpfsOfSize(text string) (*v1.Tmpfs, error) {
+	if digits, ok := strings.CutSuffix(text, "%"); ok {
+		percent, err := strconv.ParseUint(digits, 0, 31) // to the kernel, too, 010 is 8
+		return &v1.Tmpfs{Percent: int(percent)}, err
+	}
+	size, err := units.RAMInBytes(text)
+	return &v1.Tmpfs{Size: meta.Bytes(size)}, err
 }
 
 func number(text string) *int64 {

@@ -146,15 +146,29 @@ func (c *serviceConverter) env() (all v1.Env) {
 	return all
 }
 
-// signals are the signals of Linux by number. Other systems number them differently.
-var signals = map[int]string{1: "SIGHUP", 2: "SIGINT", 3: "SIGQUIT", 6: "SIGABRT", 9: "SIGKILL", 10: "SIGUSR1", 12: "SIGUSR2", 14: "SIGALRM",
-	15: "SIGTERM", 18: "SIGCONT", 28: "SIGWINCH", 30: "SIGPWR", 37: "SIGRTMIN+3"}
+// signals are the signals of Linux from number 1. Other systems number them differently.
+var signals = strings.Fields(`HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT
+	STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS`)
+
+// signalName returns the name of the signal with a number, or "".
+func signalName(n int) string {
+	const rtMin, rtMax = 34, 64
+	switch {
+	case n >= 1 && n <= len(signals):
+		return "SIG" + signals[n-1]
+	case n < rtMin || n > rtMax:
+		return ""
+	case n <= (rtMin+rtMax)/2:
+		return strings.TrimSuffix("SIGRTMIN+"+strconv.Itoa(n-rtMin), "+0")
+	}
+	return strings.TrimSuffix("SIGRTMAX-"+strconv.Itoa(rtMax-n), "-0")
+}
 
 // signal returns the name of a signal, which may be written in lower case, without SIG, or as a number.
 func signal(text string) string {
 	name := strings.ToUpper(text)
 	if n, err := strconv.Atoi(text); err == nil {
-		return cmp.Or(signals[n], text)
+		return cmp.Or(signalName(n), text)
 	}
 	if name != "" && !strings.HasPrefix(name, "SIG") {
 		name = "SIG" + name
@@ -251,7 +265,11 @@ func (c *serviceConverter) health() *v1.Readiness {
 		r.StartPeriod = duration(*h.StartPeriod)
 	}
 	if h.Retries != nil {
+		// More would replace the tasks of a project that release 0.2.1 runs, and keep them off its nodes.
 		r.Retries = int(min(*h.Retries, v1.MaxRetries))
+		if *h.Retries > v1.MaxRetries {
+			c.warn(at("services", c.in.Name, "healthcheck", "retries"), "is lowered to %d", v1.MaxRetries)
+		}
 	}
 	return r
 }

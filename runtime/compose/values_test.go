@@ -53,8 +53,8 @@ var refusals = []string{
 	`(name|file|source|target|spread): ''$`, `pre_stop.*command: (''|\[\])$`, `(mode|size): '?-1`, `cpus: 0.001`,
 	`(memory|mem_limit): 1k`, `ulimits.x.(soft: (-1|1000)|hard: (0|-1))$`, `volumes.*target: (./)?y`, `target: 0$`,
 	// A Service cannot express these. The help topics compose and limits say so.
-	`monitor: 48h`, `stop_grace_period: \d+h`, `count: 1000`, `node\.id`, `entrypoint: \[\]`, `SIGSTOP`, `size=50%`,
-	`environment: .*(2FA|A:B|a\[0)`, `hostname: (a_b|'\{\{)`, `type: "(cluster|npipe|image)"`, `sctp`}
+	`monitor: 48h`, `count: 1000`, `node\.id`, `entrypoint: \[\]`,
+	`hostname: '\{\{`, `type: "(cluster|npipe|image)"`, `sctp`}
 
 // TestValuesOfTheParser gives each supported field the values of its type, of the schema and of spellings. What the
 // library accepts, the converter has to accept.
@@ -117,6 +117,12 @@ func TestSpellingsMeanTheSame(t *testing.T) {
 		{"healthcheck: {test: a, interval: 0s, timeout: 0s}", "healthcheck: {test: a}"},
 		{"mem_limit: -1, user: '7:', platform: Linux/x86-64", "user: '7', platform: linux/amd64"},
 		{"user: ':7', stop_signal: '37'", "user: '0:7', stop_signal: SIGRTMIN+3"},
+		{"stop_signal: '31'", "stop_signal: sys"},
+		{"stop_signal: '34'", "stop_signal: RTMIN"},
+		{"stop_signal: '49'", "stop_signal: RTMIN+15"},
+		{"stop_signal: '50'", "stop_signal: RTMAX-14"},
+		{"stop_signal: '64'", "stop_signal: RTMAX"},
+		{"tmpfs: '/t:size=1m,size=10%'", "tmpfs: '/t:size=10%'"},
 		{"extra_hosts: ['a b:::1']", "extra_hosts: ['a:::1', 'b:::1']"},
 		{"sysctls: [net/ipv4/ip_forward=1]", "sysctls: [net.ipv4.ip_forward=1]"},
 		{"tmpfs: '/t:mode=70,size=1k'", "tmpfs: '/t:mode=070,size=4k'"},

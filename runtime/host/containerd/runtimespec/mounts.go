@@ -119,7 +119,9 @@ func Tmpfs(m *v1.Mount, limit meta.Bytes, usr specs.User) specs.Mount {
 	if m.ReadOnly {
 		options[2] = "ro"
 	}
-	if size := cmp.Or(m.Tmpfs.Size, limit); size > 0 {
+	if m.Tmpfs.Percent > 0 {
+		options = append(options, fmt.Sprintf("size=%d%%", m.Tmpfs.Percent))
+	} else if size := cmp.Or(m.Tmpfs.Size, limit); size > 0 {
 		options = append(options, "size="+strconv.FormatInt(int64(size), 10))
 	}
 	return specs.Mount{Destination: m.Target(), Type: "tmpfs", Source: "tmpfs", Options: options}
