@@ -36,6 +36,7 @@ func (c *converter) spend(size int, n *yaml.Node, path string) bool {
 }
 
 var (
+	// variableName matches the names that nodes of all releases accept in env.
 	variableName = meta.Pattern(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 	// usualName tells a reference from a command for a shell, like $(date).
 	usualName = meta.Pattern(`^[A-Z][A-Z0-9_]+$`)
@@ -215,7 +216,7 @@ func (s *scope) expand(text string, n *yaml.Node, path string) string {
 			s.expanded += len(v.text)
 			return v.text, s.expanded <= maxExpanded && s.spend(len(v.text), n, path)
 		case s.open:
-			s.onNode = s.onNode || variableName().MatchString(name)
+			s.onNode = s.onNode || variableName().MatchString(strings.TrimLeft(name, "0123456789"))
 		case strings.HasSuffix(name, "_SERVICE_HOST") || strings.HasSuffix(name, "_SERVICE_PORT"):
 			s.refuse(n, path, "$(%s) has no equivalent here: %s", name, noServiceLinks)
 		case usualName().MatchString(name):

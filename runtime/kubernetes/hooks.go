@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,9 +18,14 @@ import (
 // annotationHook tells KeepNames the events for which a Job is a hook, separated by commas.
 const annotationHook = "kubernetes.warren.io/hook"
 
+// annotationHookConfigs is the digest of the ConfigMaps in the files that a hook uses, such as its scripts.
+const annotationHookConfigs = "kubernetes.warren.io/hook-configs"
+
+const helmHook = "helm.sh/hook"
+
 // The annotations that make an object a hook of Helm or Argo CD, and their events.
 var (
-	hookKeys     = []string{"helm.sh/hook", "argocd.argoproj.io/hook"}
+	hookKeys     = []string{helmHook, "argocd.argoproj.io/hook"}
 	installHooks = []string{"pre-install", "post-install"}
 	upgradeHooks = []string{"pre-upgrade", "post-upgrade", "PreSync", "Sync", "PostSync"}
 	testHooks    = []string{"test", "test-success", "test-failure"}
@@ -32,10 +38,18 @@ func (d document) annotations() *yaml.Node {
 	return manifest.Child(manifest.Child(d.node, "metadata"), "annotations")
 }
 
+func (d document) generateName() string {
+	return text(manifest.Child(d.node, "metadata"), "generateName")
+}
+
 // hooks returns the events in some annotations of a document.
 func (d document) hooks(keys ...string) (events []string) {
 	for _, key := range keys {
-		events = append(events, strings.Fields(strings.ReplaceAll(text(d.annotations(), key), ",", " "))...)
+		list := text(d.annotations(), key)
+		if key == helmHook { // Helm ignores the case, and Argo CD does not
+			list = strings.ToLower(list)
+		}
+		events = append(events, strings.Fields(strings.ReplaceAll(list, ",", " "))...)
 	}
 	return events
 }
@@ -73,6 +87,39 @@ func (c *converter) markHook(d document, j *v1.Job) {
 				"as helm template --no-hooks does", n.Value)
 		}
 	}
+	switch {
+	case j.Metadata.Annotations[annotationHook] == "":
+	case runsAtUpgrades(j):
+		if digest := c.configDigest(j); digest != "" {
+			j.Metadata.Annotate(annotationHookConfigs, digest)
+		}
+	case j.Spec.TTLSecondsAfterFinished != nil:
+		j.Spec.TTLSecondsAfterFinished = nil
+		c.warn(d.node, "spec.ttlSecondsAfterFinished", "has no effect here: without its job, "+
+			"this hook for the installation would run again at the next apply")
+	}
+}
+
+func runsAtUpgrades(j *v1.Job) bool {
+	return hasAny(strings.Split(j.Metadata.Annotations[annotationHook], ","), upgradeHooks)
+}
+
+// configDigest returns annotationHookConfigs for a job, or "". A digest of Secrets would let readers test guesses.
+func (c *converter) configDigest(j *v1.Job) string {
+	var sums []byte
+	for _, key := range j.Spec.References() {
+		if config, ok := c.data[key].(*v1.Config); ok {
+			if c.configSums[key] == nil {
+				sum := sha256.Sum256(fmt.Appendf(nil, "%+q %+q", config.Spec.Data, config.Spec.BinaryData))
+				c.configSums[key] = sum[:]
+			}
+			sums = append(sums, c.configSums[key]...)
+		}
+	}
+	if sums == nil {
+		return ""
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(sums))
 }
 
 // nameHooks chooses the jobs for the hooks among some objects, and makes the others wait for those.
@@ -102,15 +149,15 @@ func (k *keeper) nameHook(j *v1.Job) {
 	if len(earlier) == 0 {
 		return
 	}
-	same := slices.IndexFunc(earlier, func(e *v1.Job) bool { return runsTheSame(e, j) })
+	same := slices.IndexFunc(earlier, func(e *v1.Job) bool { return runsTheSame(e, j) && hasSameConfigs(e, j) })
 	switch latest := earlier[0]; {
 	case same >= 0:
 		j.Metadata.Name = earlier[same].Metadata.Name
-	case latest.Status.FailedRun != "": // it may be corrected
+	case latest.Status.FailedRun != "" && !runsTheSame(latest, j): // the correction starts it over
 		j.Metadata.Name = latest.Metadata.Name
-	case hasAny(strings.Split(j.Metadata.Annotations[annotationHook], ","), upgradeHooks):
+	case runsAtUpgrades(j):
 		written := j.Metadata.Name
-		j.Metadata.Name = withHash(written, v1.JobRun(j), v1.MaxJobName)
+		j.Metadata.Name = withHash(written, v1.JobRun(j)+j.Metadata.Annotations[annotationHookConfigs], v1.MaxJobName)
 		for k.get(v1.JobKind.Name, j.Metadata.Name) != nil { // by a job that was corrected since
 			j.Metadata.Name = withHash(written, j.Metadata.Name, v1.MaxJobName)
 		}
@@ -140,6 +187,12 @@ func (k *keeper) jobsFrom(from origin) (jobs []*v1.Job) {
 	}
 	slices.SortFunc(jobs, func(a, b *v1.Job) int { return cmp.Compare(b.Metadata.UID, a.Metadata.UID) })
 	return jobs
+}
+
+// hasSameConfigs reports whether no change of a hook's ConfigMaps is known. Release 0.2.1 recorded no digest.
+func hasSameConfigs(stored, j *v1.Job) bool {
+	was, is := stored.Metadata.Annotations[annotationHookConfigs], j.Metadata.Annotations[annotationHookConfigs]
+	return was == "" || is == "" || was == is
 }
 
 // runsTheSame reports whether a job differs from a stored one only in what may change.

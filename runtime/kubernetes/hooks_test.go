@@ -69,6 +69,40 @@ func TestHookRunsOnceForEachRelease(t *testing.T) {
 	}
 }
 
+func TestHookRunsAgainWithOtherScripts(t *testing.T) {
+	release := func(script string) string {
+		uses := job("Job", "prod", "", "volumes: [{name: v, configMap: {name: sql}}], "+
+			"initContainers: [{name: i, image: a, volumeMounts: [{name: v, mountPath: /v}]}],")
+		return strings.Replace(uses, "name: report,", "generateName: report-, annotations: {helm.sh/hook: pre-upgrade},", 1) +
+			object("ConfigMap", "prod", "sql", "data: {a: "+script+"}")
+	}
+	for _, result := range []string{v1.ConditionComplete, v1.ConditionFailed} {
+		c := newCluster(t)
+		first := c.apply(release("create"))
+		c.finish(result)
+		c.expect(release("create"), first)
+		second := c.apply(release("alter"))
+		if !strings.Contains(second, "prod-report-") {
+			t.Fatalf("after %s the second release is %s, want a new job", result, second)
+		}
+		c.expect(release("alter"), second)
+	}
+}
+
+func TestValuesOfHooks(t *testing.T) {
+	check(t, []conversion{
+		{hook("Pre-Upgrade", "1"), "warned", "sets no order"},
+		{hook("TEST", "1"), "warned", "is left out"},
+		{strings.Replace(job("Job", "prod", "", ""), "name: report", "generateName: a-", 1), "refused", "write a name"},
+	})
+	for events, expires := range map[string]bool{"post-install": false, "post-install,post-upgrade": true} {
+		got := converted(t, strings.Replace(hook(events, "1"), "template:", "ttlSecondsAfterFinished: 9, template:", 1))
+		if strings.Contains(got, "ttlSeconds") != expires {
+			t.Errorf("%s gives %s, want expiry = %t", events, got, expires)
+		}
+	}
+}
+
 func TestHookKeepsItsJob(t *testing.T) {
 	for events, result := range map[string]string{"post-install": v1.ConditionComplete, "pre-upgrade": v1.ConditionFailed} {
 		c := newCluster(t)

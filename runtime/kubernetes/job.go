@@ -12,7 +12,7 @@ import (
 
 func (c *converter) job(d document) {
 	o := meta.New[v1.Job](ownName(v1.JobKind.Name, d.namespace, d.name))
-	c.top(&o.Metadata.Labels, fields{"spec": c.jobSpec(&o.Spec)})
+	c.top(&o.Metadata.Labels, fields{"spec": c.jobSpec(&o.Metadata, &o.Spec)})
 	c.markHook(d, o)
 	c.add(d, o)
 }
@@ -28,7 +28,8 @@ func (c *converter) cronJob(d document) {
 		"successfulJobsHistoryLimit": into(c, &x.SuccessfulJobsHistoryLimit),
 		"failedJobsHistoryLimit":     into(c, &x.FailedJobsHistoryLimit),
 		"jobTemplate": func(n *yaml.Node, path string) {
-			if c.read(n, path, fields{"metadata": c.metadata(&labels), "spec": c.jobSpec(&x.JobTemplate)}); len(labels) > 0 {
+			c.read(n, path, fields{"metadata": c.metadata(&labels), "spec": c.jobSpec(&o.Metadata, &x.JobTemplate)})
+			if len(labels) > 0 {
 				c.warn(n, path+".metadata.labels", "have no effect here: the tasks get those of the pod")
 			}
 		},
@@ -39,6 +40,11 @@ func (c *converter) cronJob(d document) {
 		}
 	}
 	x.Schedule = sundayAsZero(x.Schedule)
+	if neverRuns(x.Schedule) { // the usual way to keep a job that is only started by hand
+		c.warn(d.node, "spec.schedule", "%q never runs, so the CronJob is suspended here; if you resume it, "+
+			"it runs on 29 February", x.Schedule)
+		x.Schedule, x.Suspend = "0 0 29 2 *", true
+	}
 	if p := &x.JobTemplate.Placement; len(p.Constraints) == 1 && strings.HasPrefix(p.Constraints[0], onNode) {
 		x.Node, p.Constraints = strings.TrimPrefix(p.Constraints[0], onNode), nil
 	}
@@ -49,7 +55,7 @@ func (c *converter) cronJob(d document) {
 const onNode = "node.name == "
 
 // jobSpec returns a handler for the spec of a Job. Its pod is converted like that of a workload, but no Service selects it.
-func (c *converter) jobSpec(x *v1.JobSpec) handler {
+func (c *converter) jobSpec(m *meta.Metadata, x *v1.JobSpec) handler {
 	return func(n *yaml.Node, path string) {
 		w := newWorkload(c.at)
 		c.read(n, path, fields{
@@ -60,6 +66,9 @@ func (c *converter) jobSpec(x *v1.JobSpec) handler {
 			"podReplacementPolicy": c.ignored("a task is replaced when it has ended, or its node is down", "Failed"),
 		})
 		w.setDomain()
+		for key, pullPolicy := range w.service.Metadata.Annotations {
+			m.Annotate(key, pullPolicy)
+		}
 		from := &w.service.Spec
 		x.TaskTemplate, x.Placement, x.Labels = from.TaskTemplate, from.Placement, w.labels
 		pod := manifest.Child(manifest.Child(n, "template"), "spec")

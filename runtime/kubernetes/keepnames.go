@@ -190,7 +190,7 @@ func (k *keeper) rename(s *v1.Service, name string) {
 	if s.Metadata.Name == name {
 		return
 	}
-	if a := alias(namespace, plain); !slices.Contains(x.Aliases, a) && v1.IsAlias(a) {
+	if a := alias(namespace, plain); !slices.Contains(x.Aliases, a) && mayBeAlias(namespace, plain) {
 		x.Aliases = append(x.Aliases, a)
 	}
 	s.Metadata.Name = name

@@ -24,7 +24,7 @@ func Load(files []manifest.Text) ([]meta.Object, error) {
 // returned as *manifest.Problems. The result does not depend on a cluster: see KeepNames.
 func Convert(files []manifest.Text) (objects []meta.Object, warnings []manifest.Problem, err error) {
 	c := &converter{data: map[meta.Key]meta.Object{}, added: map[meta.Key]document{}, selectable: map[label][]*workload{},
-		frontends: map[origin]frontend{}}
+		frontends: map[origin]frontend{}, configSums: map[meta.Key][]byte{}}
 	var all []document
 	for _, f := range files {
 		some, err := documents(f)
@@ -53,6 +53,7 @@ type converter struct {
 	workloads          []*workload
 	selectable         map[label][]*workload    // by each label of their pods
 	data               map[meta.Key]meta.Object // the Configs and Secrets in the files
+	configSums         map[meta.Key][]byte      // of the Configs that hooks use
 	frontends          map[origin]frontend
 	writtenPaths       map[string]string // of the rules of Ingresses, by route
 	added              map[meta.Key]document
@@ -71,6 +72,9 @@ func (c *converter) convertAll(all []document) {
 			c.keepLastKeys(pair[1], pair[0].Value)
 		}
 		d.origin = originIn(d.node)
+		if d.name == "" && d.kind == "Job" && len(d.hooks(hookKeys...)) > 0 { // nameHook tells its runs apart
+			d.name = strings.TrimRight(d.generateName(), "-.")
+		}
 		c.at = d
 		if c.leavesOut(d) {
 			continue
@@ -135,6 +139,9 @@ func (c *converter) convert(d document) {
 		c.refuse(d.node, "kind", "a Kustomization is only followed in a file called kustomization.yaml: warrenctl help repository")
 	case grouped && group != "apps" && group != "extensions" && group != groups[d.kind]: // like the Service of Knative
 		c.refuse(d.node, "kind", "%s has no equivalent here: warrenctl help kubectl", d.kind)
+	case d.name == "" && d.generateName() != "":
+		c.refuse(d.node, "metadata.generateName", "is only for a Job that is a hook, since the next apply would not "+
+			"find the object again; write a name, as for kubectl apply")
 	case d.name == "" || strings.Contains(d.name, "/"):
 		c.refuse(d.node, "metadata.name", "is required, and has no '/'")
 	case !namespaceName().MatchString(d.namespace):

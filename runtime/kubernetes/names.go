@@ -41,10 +41,6 @@ func isConverted(o meta.Object) bool {
 
 // ownName returns the name that an object of a namespace has here, within the limit of its kind.
 func ownName(kind, namespace, name string) string {
-	isJob := kind == v1.JobKind.Name || kind == v1.CronJobKind.Name
-	if isJob && strings.Contains(name, ".") {
-		name = withHash(strings.ReplaceAll(name, ".", "-"), name, v1.MaxServiceName)
-	}
 	switch kind {
 	case v1.ServiceKind.Name, v1.JobKind.Name, v1.CronJobKind.Name:
 		return serviceName(namespace, name)
@@ -54,14 +50,20 @@ func ownName(kind, namespace, name string) string {
 
 // qualify returns the name that an object of a namespace has here. As in a Compose project, web of staging is staging-web.
 func qualify(namespace, name string) string {
-	if namespace == defaultNamespace || name == "" {
+	if name == "" {
 		return name
 	}
 	return shorten(namespace, name, meta.MaxName)
 }
 
-// serviceName is qualify for services, whose names are shorter.
-func serviceName(namespace, name string) string { return shorten(namespace, name, v1.MaxServiceName) }
+// serviceName is qualify for services, whose names are shorter and have no dots.
+func serviceName(namespace, name string) string {
+	name = shorten(namespace, name, v1.MaxServiceName)
+	if strings.Contains(name, ".") {
+		return withHash(strings.ReplaceAll(name, ".", "-"), name, v1.MaxServiceName)
+	}
+	return name
+}
 
 func shorten(namespace, name string, limit int) string {
 	if namespace != defaultNamespace {
@@ -95,6 +97,11 @@ func alias(namespace, name string) string {
 		return name
 	}
 	return name + "." + namespace
+}
+
+// mayBeAlias reports whether tasks may find a workload by a name. One like example.org would hide that host.
+func mayBeAlias(namespace, name string) bool {
+	return !strings.Contains(name, ".") && v1.IsAlias(alias(namespace, name))
 }
 
 // resolvesByItself reports whether a service of that name needs no alias to be found by a name of a namespace.

@@ -23,6 +23,7 @@ func (c *converter) metadata(labels *map[string]string) handler {
 
 func (c *converter) metadataFields(labels *map[string]string) fields {
 	return fields{"name": readBefore, "namespace": readBefore, "labels": into(c, labels), "annotations": c.annotations,
+		"generateName":      readBefore,
 		"creationTimestamp": descriptive, "uid": descriptive, "resourceVersion": descriptive, "generation": descriptive,
 		"managedFields": descriptive, "selfLink": descriptive, "finalizers": c.ignored("no controller of Kubernetes runs here")}
 }

@@ -27,6 +27,9 @@ func (c *converter) port(w *workload, to *int) handler {
 	}
 }
 
+// endless stands for longer times, which would overflow.
+const endless = meta.Duration(100 * 365 * 24 * time.Hour)
+
 // probe converts a probe of a container, with the default times of Kubernetes.
 func (c *converter) probe(w *workload, container *yaml.Node, to **v1.Readiness) handler {
 	return func(n *yaml.Node, path string) {
@@ -49,7 +52,8 @@ func (c *converter) probe(w *workload, container *yaml.Node, to **v1.Readiness) 
 				c.expandProbe(r.Exec.Command, container, n, path+".command")
 			}})
 		if to == &w.service.Spec.Startup { // it allows so many failures after the delay
-			whole := *cmp.Or(r.StartPeriod, new(meta.Duration)) + *r.Interval*meta.Duration(max(r.Retries, 3))
+			failures := min(meta.Duration(max(r.Retries, 3)), endless / *r.Interval)
+			whole := *cmp.Or(r.StartPeriod, new(meta.Duration)) + *r.Interval*failures
 			r.StartPeriod, r.Retries = &whole, 0
 		}
 		*to = r

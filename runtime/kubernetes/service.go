@@ -146,7 +146,7 @@ func (c *converter) expose(w *workload) {
 	} else if first.affinity == v1.AffinityClientIP {
 		x.Affinity = v1.AffinityClientIP
 	}
-	if len(w.frontends) == 0 && !resolvesByItself(w.service.Metadata.Name, w.namespace, w.name) && v1.IsAlias(alias(w.namespace, w.name)) {
+	if len(w.frontends) == 0 && !resolvesByItself(w.service.Metadata.Name, w.namespace, w.name) && mayBeAlias(w.namespace, w.name) {
 		x.Aliases = []string{alias(w.namespace, w.name)}
 	}
 	for _, f := range w.frontends {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 )
 
 // canonical returns a boolean or number as JSON spells it, and any other value as it is.
@@ -111,6 +112,21 @@ var (
 	untilSeven = meta.Pattern(`^(?:([0-7]|sun|mon|tue|wed|thu|fri|sat)-)?0?7(?:/([1-9]))?$`)
 	weekdays   = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 )
+
+// neverRuns reports whether all that is wrong with a schedule is that its months lack its days, as in "0 0 31 2 *".
+func neverRuns(schedule string) bool {
+	const day, month = 2, 3
+	isValid := func(parts []string) bool {
+		_, err := v1.ParseSchedule(strings.Join(parts, " "), "")
+		return err == nil
+	}
+	parts := strings.Fields(schedule)
+	if len(parts) != 5 || isValid(parts) {
+		return false
+	}
+	withAny := func(i int) []string { return slices.Replace(slices.Clone(parts), i, i+1, "*") }
+	return isValid(withAny(day)) && isValid(withAny(month))
+}
 
 // sundayAsZero rewrites a schedule that calls Sunday 7, as crontabs may. It returns any other as it is.
 func sundayAsZero(schedule string) string {

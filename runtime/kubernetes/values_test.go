@@ -100,6 +100,7 @@ func converted(t *testing.T, text string) string {
 
 func TestValuesOfKubernetes(t *testing.T) {
 	second := func(first, second string) string { return web("", first+" name: a, image: a}, {"+second) }
+	cron := job("CronJob", "default", "", "")
 	const ready = "readinessProbe: {tcpSocket: {port: 81}},"
 	check(t, []conversion{
 		{web("", "securityContext: {capabilities: {drop: [all], add: [net_raw]}},"), "kept", "add:[NET_RAW],drop:[ALL]"},
@@ -116,6 +117,16 @@ func TestValuesOfKubernetes(t *testing.T) {
 		{web("initContainers: [{image: a, name: "+strings.Repeat("x", 63)+"}],", ""), "kept", "xxx-"},
 		{web("initContainers: [{image: a, name: a--b}],", ""), "kept", "name:a-b-"},
 		{strings.Replace(job("Job", "default", "", ""), "report", "to-1.2", 1), "kept", "name:to-1-2-"},
+		{web("", "env: [{name: 2FA, value: a}], args: [$(2FA)],"), "kept", "args:[a],env:[{name:2FA,value:a}]"},
+		{web("", "envFrom: [{secretRef: {name: a}}], args: [$(2FA)],"), "kept", "expandEnv:true"},
+		{web("", "lifecycle: {stopSignal: SIGRTMAX-1},"), "kept", "stopSignal:SIGRTMAX-1"},
+		{web("terminationGracePeriodSeconds: 18000,", ""), "kept", "stopGracePeriod:5h"},
+		{web("", "livenessProbe: {tcpSocket: {port: 1}, failureThreshold: 360},"), "kept", "retries:360"},
+		{web("", "startupProbe: {tcpSocket: {port: 1}, failureThreshold: 2147483647},"), "kept", "startPeriod:876000h"},
+		{object("ConfigMap", "default", strings.Repeat("x", 253), "data: {a: b}"), "kept", "xxx-"},
+		{strings.Replace(cron, "image:", "imagePullPolicy: Never, image:", 1), "kept", v1.PullPolicyKey("") + ":Never"},
+		{strings.Replace(cron, "30 2 * * *", "0 0 31 2 *", 1), "warned", "suspend:true"},
+		{strings.Replace(cron, "30 2 * * *", "0 0 32 2 *", 1), "refused", "spec.schedule"},
 		{object("ConfigMap", "default", "a", "metadata: {name: b}"), "refused", "is given twice"},
 		{second("", ready), "kept", "readiness:{tcp:{port:81}"},
 		{second("readinessProbe: {tcpSocket: {port: 80}},", ready), "warned", "readiness:{tcp:{port:80}"},
@@ -129,6 +140,16 @@ func TestValuesOfKubernetes(t *testing.T) {
 		in := strings.Replace(job("CronJob", "default", "", ""), "30 2 * * *", "7 7 7 7 "+days, 1)
 		check(t, []conversion{{in, "kept", "schedule:7 7 7 7 " + want + ",timeZone"}})
 	}
+}
+
+func TestNamesWithDots(t *testing.T) {
+	got := converted(t, workload("Deployment", "default", "example.org", "", "", ""))
+	if !strings.Contains(got, `"name":"example-org-`) || strings.Contains(got, "aliases") {
+		t.Errorf("got %s, want a name without dots, and no alias that hides the host", got)
+	}
+	// Release 0.2.1 accepted a dot in the part that it cut off. Under another name the job would run again.
+	long := strings.Replace(job("Job", "prod", "", ""), "report", strings.Repeat("x", 40)+"-1.2", 1)
+	newCluster(t).expect(long, "prod-"+strings.Repeat("x", 26)+"-a9f6974e")
 }
 
 func TestJSONThatIsNoYAML(t *testing.T) {
