@@ -131,7 +131,11 @@ func (c *Controller) hasRequests(tx *control.Tx, s *host.State, vip *v1.VIP) boo
 // ingressPorts returns the ports at which the tasks of a service get requests from the ingress.
 func ingressPorts(tx *control.Tx, vip *v1.VIP) (ports []int) {
 	for _, ing := range control.List[v1.Ingress](tx) {
+		var targets []v1.IngressRule
 		for _, r := range ing.Spec.Rules {
+			targets = append(targets, r.Unmarked().Targets()...)
+		}
+		for _, r := range targets {
 			if r.Service != vip.Metadata.Name {
 				continue
 			}
