@@ -58,7 +58,7 @@ func (r *renewal) followAdvice() {
 			advice, err := advisor.Advise(ctx, account, chain)
 			wait := min(cmp.Or(advice.AskAgain, adviceInterval), maxAdviceInterval)
 			if err == nil && advice.Known {
-				if advice.RenewIn <= 0 {
+				if advice.RenewIn < minAdviceInterval { // the next query would be too late (RFC 9773, section 4.2)
 					return struct{}{}, nil
 				}
 				wait = min(wait, advice.RenewIn)

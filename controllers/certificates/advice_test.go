@@ -69,6 +69,7 @@ func TestAdviceOfTheServer(t *testing.T) {
 		queries   int64
 	}{
 		"renew now":   {allowed, Advice{Known: true, RenewIn: -time.Hour}, nil, waiting, 1},
+		"in minutes":  {allowed, Advice{Known: true, RenewIn: 10 * time.Minute}, nil, waiting, 1},
 		"renew later": {allowed, Advice{Known: true, RenewIn: month}, nil, valid, 4},
 		"renew soon":  {allowed, Advice{Known: true, RenewIn: 2 * time.Hour}, nil, valid, 12},
 		"ask often":   {allowed, Advice{Known: true, RenewIn: month, AskAgain: time.Second}, nil, valid, 24},

@@ -144,7 +144,7 @@ func (s *server) tolerateNotFound(order string, err error) error {
 	if err == nil {
 		delete(s.notFound, order)
 	}
-	if p, ok := errors.AsType[*acme.Error](err); !ok || p.StatusCode != http.StatusNotFound {
+	if !isNotFound(err) {
 		return err
 	}
 	s.notFound[order]++
@@ -153,6 +153,16 @@ func (s *server) tolerateNotFound(order string, err error) error {
 	}
 	delete(s.notFound, order)
 	return err
+}
+
+// isNotFound reports whether an error is a 404, or the page of a gateway that has not passed the request on.
+// An ACME server explains its own refusals in a problem document (RFC 8555, section 6.7).
+func isNotFound(err error) bool {
+	p, ok := errors.AsType[*acme.Error](err)
+	if !ok || p.StatusCode == http.StatusTooManyRequests || p.StatusCode >= http.StatusInternalServerError {
+		return false
+	}
+	return p.StatusCode == http.StatusNotFound || p.ProblemType == ""
 }
 
 // authorize has the server validate a host. The nodes answer any token, so there is nothing to prepare.

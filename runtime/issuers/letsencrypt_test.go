@@ -2,6 +2,7 @@ package issuers_test
 
 import (
 	"cmp"
+	"context"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/certificates"
@@ -61,6 +63,16 @@ func (b *boulder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Replay-Nonce", "nonce")
 	if next := b.problems[path]; len(next) > 0 {
 		b.problems[path] = next[1:]
+		switch next[0] {
+		case "gateway":
+			http.Error(w, "<html>", http.StatusForbidden)
+			return
+		case "processing": // for an hour, by a clock far behind ours
+			w.Header().Set("Date", "Mon, 01 Jan 2001 12:00:00 GMT")
+			w.Header().Set("Retry-After", "Mon, 01 Jan 2001 13:00:00 GMT")
+			fmt.Fprint(w, `{"status":"processing"}`)
+			return
+		}
 		w.WriteHeader(cmp.Or(map[string]int{"unauthorized": 403, "orderNotReady": 403, "malformed": 404}[next[0]], 400))
 		fmt.Fprintf(w, `{"type":"urn:ietf:params:acme:error:%s","detail":"as it says"}`, next[0])
 		return
@@ -168,7 +180,7 @@ func TestOrderOutlastsA404(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.fail(path, "malformed", "malformed")
+		b.fail(path, "malformed", "gateway")
 		for range 2 {
 			_, err = x.Complete(t.Context(), b.account, "shop.test", order)
 			if err == nil || errors.As(err, new(*certificates.Refusal)) {
@@ -178,5 +190,20 @@ func TestOrderOutlastsA404(t *testing.T) {
 		if _, err = x.Complete(t.Context(), b.account, "shop.test", order); err != nil {
 			t.Errorf("after a 404 at %s: %v", path, err)
 		}
+	}
+}
+
+func TestPollingFollowsTheClockOfTheServer(t *testing.T) {
+	t.Parallel()
+	b, x := newBoulder(t), new(issuers.ACME)
+	order, err := x.Order(t.Context(), b.account, "shop.test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.fail("/order", "processing", "processing")
+	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+	defer cancel()
+	if _, err := x.Complete(ctx, b.account, "shop.test", order); err == nil || b.count("/order") > 2 {
+		t.Errorf("%v after %d requests, want a timeout after 2", err, b.count("/order"))
 	}
 }

@@ -50,10 +50,15 @@ func (t bounded) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errors.New("the address is not an HTTPS URL")
 	}
 	answer, err := t.Transport.RoundTrip(r)
-	if err == nil {
-		answer.Body = http.MaxBytesReader(nil, answer.Body, maxAnswer)
+	if err != nil {
+		return nil, err
 	}
-	return answer, err
+	answer.Body = http.MaxBytesReader(nil, answer.Body, maxAnswer)
+	// The library measures a date by our clock, and polls without a pause if that is ahead.
+	if h := answer.Header; h.Get("Retry-After") != "" {
+		h.Set("Retry-After", strconv.Itoa(int(retryAfter(h).Seconds())))
+	}
+	return answer, nil
 }
 
 // retryBadNonce lets the library repeat a request whose nonce was refused, which is routine. All other waits are the controller's.
