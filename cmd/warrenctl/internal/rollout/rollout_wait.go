@@ -195,7 +195,22 @@ func (w *Waiter) assess(s *v1.Service) why.Assessment {
 	if a.Health == why.Healthy && !w.isCounted(s) {
 		return pending
 	}
+	if stopping := w.lastTasks(s); a.Health == why.Healthy && len(stopping) > 0 {
+		return why.Assessment{Health: why.Progressing, Message: stopping[0].Metadata.Name + " has not stopped yet"}
+	}
 	return a
+}
+
+// lastTasks returns the tasks that a service which is scaled to 0 still has on nodes that are up.
+// The next command may rely on their end. They are no part of the service's health, which can roll a source back.
+func (w *Waiter) lastTasks(s *v1.Service) []*v1.Task {
+	if s.Status.Desired > 0 {
+		return nil
+	}
+	return slices.DeleteFunc(w.tasksOf(s.Metadata.Name), func(t *v1.Task) bool {
+		n, ok := w.snapshot.Get(meta.Key{Kind: v1.NodeKind.Name, Name: t.Spec.Node})
+		return !ok || n.(*v1.Node).Status.State == v1.NodeDown || t.Status.Phase.Terminal()
+	})
 }
 
 // isCounted reports whether the counts in the status have caught up with the tasks, for the next command to read.
@@ -309,7 +324,7 @@ func (w *Waiter) line(s *v1.Service) string {
 	}
 	words := map[string]int{}
 	for _, t := range w.tasksOf(s.Metadata.Name) {
-		if !t.Status.Ready {
+		if !t.Status.Ready || st.Desired == 0 {
 			words[v1.TaskSummary(t)]++
 		}
 	}

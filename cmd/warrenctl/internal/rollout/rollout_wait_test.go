@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"errors"
 	"io"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/store"
 )
 
@@ -30,5 +32,26 @@ func TestInitContainersAreProgress(t *testing.T) {
 	}
 	if steps != 2 {
 		t.Errorf("%d steps were seen, want 2", steps)
+	}
+}
+
+func TestScaleToZeroEndsWithTheLastTask(t *testing.T) {
+	svc, task, node := meta.New[v1.Service]("web"), meta.New[v1.Task]("web-1-1"), meta.New[v1.Node]("n1")
+	svc.Spec.Replicas = new(0)
+	svc.SetDefaults()
+	task.Spec.Service, task.Spec.Node = "web", "n1"
+	task.Metadata.Deleted = time.Now()
+	task.Status.Phase = v1.TaskRunning
+	node.Status.State = v1.NodeReady
+	down := meta.CloneOf(node)
+	down.Status.State = v1.NodeDown
+	for _, end := range []store.Change{{Key: task.Key()}, {Key: node.Key(), Object: down}} {
+		w := newRolloutWaiter(&ctl.Program{Err: io.Discard, Now: time.Now}, []meta.Key{svc.Key()})
+		if err := w.takeAll([]meta.Object{svc, task, node}); err != nil {
+			t.Fatalf("while the task stops: %v, want to wait", err)
+		}
+		if err := w.takeCommit([]store.Change{end}); !errors.Is(err, resource.ErrDone) {
+			t.Errorf("without %s: %v, want the end", end.Key, err)
+		}
 	}
 }
