@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -223,4 +224,29 @@ func TestKustomizeIsConfined(t *testing.T) {
 	}
 	refuses(t, tree("a.yaml", web, "kustomization.yaml", "resources: [a.yaml]\nnamespace: prod\n"+
 		"patches: [{path: a.yaml, target: {namespace: prod}}]"), "no object with the namespace prod")
+}
+
+// patchesJson6902 runs after namePrefix, and before replicas and images.
+func TestJSONPatchesKeepTheirTurnAndPrintNothing(t *testing.T) {
+	stderr, err := os.CreateTemp(t.TempDir(), "stderr")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stderr.Close()
+	defer func(was *os.File) { os.Stderr = was }(os.Stderr)
+	os.Stderr = stderr
+	const edits = "namePrefix: x-\nreplicas: [{name: web, count: 2}]\nimages: [{name: new, newTag: '2'}]\n" +
+		"patchesJson6902: [{path: ../p.yaml, target: {kind: Deployment, name: x-web}}]"
+	for site, part := range map[string]string{
+		"resources: [part]":                       "resources: [../a.yaml]\n",
+		"resources: [a.yaml]\ncomponents: [part]": "kind: Component\n",
+	} {
+		holds(t, "Service/x-web new:2 x2\n", "kustomization.yaml", site, "part/kustomization.yaml", part+edits,
+			"p.yaml", "- {op: add, path: /spec/replicas, value: 3}\n"+
+				"- {op: add, path: /spec/template/spec/containers/0/image, value: new}",
+			"a.yaml", deployment("name: web", "containers: [{name: c, image: web}]"))
+	}
+	if printed, err := os.ReadFile(stderr.Name()); err != nil || len(printed) > 0 {
+		t.Errorf("stderr has %q, error %v", printed, err)
+	}
 }

@@ -25,14 +25,21 @@ func (e lfsError) Error() string {
 		"fetch, or run git lfs pull before you apply, bundle or copy it"
 }
 
-// open returns the content of any file that the tree reads.
-func (o Options) open(name string, data []byte) ([]byte, error) {
+// CheckLFS returns an error if the content of a file is a pointer of Git LFS.
+func CheckLFS(name string, data []byte) error {
 	if bytes.HasPrefix(data, []byte("version ")) {
 		if found := lfsPointerForm().FindSubmatch(data); found != nil {
 			size, _ := strconv.ParseInt(string(found[1]), 10, 64) // the largest number if it is out of range
-			// Other data would make it count as encrypted.
-			return data, lfsError{filepath.Base(name), size}
+			return lfsError{filepath.Base(name), size}
 		}
+	}
+	return nil
+}
+
+// open returns the content of any file that the tree reads.
+func (o Options) open(name string, data []byte) ([]byte, error) {
+	if err := CheckLFS(name, data); err != nil {
+		return data, err // other data would make it count as encrypted
 	}
 	if o.Decrypt == nil {
 		return data, nil

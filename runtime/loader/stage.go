@@ -116,15 +116,56 @@ func (s *stage) stageKustomization(file string) (string, error) {
 	if len(k.CommonLabels) > 0 { // kustomize would print that the field is deprecated
 		k.Labels = append(k.Labels, types.Label{Pairs: k.CommonLabels, IncludeSelectors: true})
 	}
-	k.CommonLabels, k.SortOptions = nil, nil
+	jsonPatches := k.PatchesJson6902
+	k.CommonLabels, k.SortOptions, k.PatchesJson6902 = nil, nil, nil
 	k.BuildMetadata = []string{types.OriginAnnotations}
 	s.passes += 1 + len(k.Labels) + len(k.Images) + len(k.Replicas)
 	s.perMap += len(fmt.Sprint(k.Namespace, k.NamePrefix, k.NameSuffix, k.Labels, k.CommonAnnotations, k.Images))
 	for _, label := range k.Labels {
 		s.perMap += len(label.FieldSpecs) * len(fmt.Sprint(label.Pairs))
 	}
+	if err := s.checkSize(file); err != nil {
+		return "", err
+	}
+	if len(jsonPatches) > 0 {
+		return s.writeWithJSONPatches(dir, k, jsonPatches)
+	}
+	return dir, s.writeKustomization(dir, k)
+}
+
+func (s *stage) writeKustomization(dir string, k *types.Kustomization) error {
 	data, err := json.Marshal(k)
-	return dir, cmp.Or(err, s.checkSize(file), s.files.WriteFile(filepath.Join(dir, "kustomization.yaml"), data))
+	return cmp.Or(err, s.files.WriteFile(filepath.Join(dir, "kustomization.yaml"), data))
+}
+
+// writeWithJSONPatches names the transformer behind patchesJson6902, since kustomize would print that the field is
+// deprecated. Transformers run last, so replicas and images move to an outer kustomization, whose directory it returns.
+func (s *stage) writeWithJSONPatches(dir string, k *types.Kustomization, patches []types.Patch) (string, error) {
+	for i, p := range patches {
+		data, err := json.Marshal(map[string]any{
+			"apiVersion": "builtin", "kind": "PatchJson6902Transformer",
+			"metadata": map[string]string{"name": fmt.Sprint("patch", i)},
+			"target":   cmp.Or(p.Target, &types.Selector{}), "jsonOp": p.Patch,
+		})
+		if err != nil {
+			return "", err
+		}
+		name, err := s.write(dir, data)
+		if err != nil {
+			return "", err
+		}
+		k.Transformers = append(k.Transformers, name)
+	}
+	outer := &types.Kustomization{TypeMeta: k.TypeMeta, BuildMetadata: k.BuildMetadata}
+	outer.Replicas, k.Replicas = k.Replicas, nil
+	outer.Images, k.Images = k.Images, nil
+	if k.Kind == types.ComponentKind {
+		outer.Components = []string{".." + dir}
+	} else {
+		outer.Resources = []string{".." + dir}
+	}
+	outerDir := string(filepath.Separator) + s.newName()
+	return outerDir, cmp.Or(s.writeKustomization(dir, k), s.writeKustomization(outerDir, outer))
 }
 
 // parse returns a kustomization, and a field of it that is not supported, or "".

@@ -18,6 +18,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/textfile"
@@ -262,7 +263,10 @@ func readDataFile(p *ctl.Program, g *dataValues, path string) ([]byte, error) {
 	if err == nil && len(data) > v1.MaxData {
 		err = fmt.Errorf("%s is larger than %s", path, meta.Bytes(v1.MaxData))
 	}
-	return data, err
+	if err != nil {
+		return nil, err
+	}
+	return data, loader.CheckLFS(path, data)
 }
 
 // envVar is a line of an environment file.
