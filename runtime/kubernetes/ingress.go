@@ -83,6 +83,8 @@ func (in *ingress) rule(_ int, n *yaml.Node, path string) {
 			kind = "Prefix"
 		}
 		switch {
+		case kind == "Exact" && r.Rewrite != nil:
+			in.refuse(n, path+".pathType", "with rewrite-target, ingress-nginx takes Exact for a prefix; write Prefix")
 		case kind == "Exact":
 			r.PathType = v1.PathExact
 		case kind != "Prefix" && strings.ContainsAny(r.Path, patternCharacters):
@@ -163,6 +165,14 @@ func (in *ingress) allHaveTLS() bool {
 	})
 }
 
+// sslRedirect only warns of other spellings of false: an upgrade must not open a running site to HTTP.
+func (in *ingress) sslRedirect(n *yaml.Node, path string) {
+	in.spec.AllowHTTP = n.Value == "false"
+	if on, err := strconv.ParseBool(n.Value); err == nil && !on && !in.spec.AllowHTTP {
+		in.warn(n, path, "has no effect; to serve HTTP, write false")
+	}
+}
+
 // annotationIssuer on an Ingress of Kubernetes names the issuer of its certificates.
 const annotationIssuer = "warren.io/issuer"
 
@@ -188,7 +198,7 @@ func (in *ingress) annotations(n *yaml.Node, path string) {
 		annotationIssuer:                 choice(in.converter, &in.issuer, string(v1.IssuerACME), string(v1.IssuerInternal)),
 		"cert-manager.io/cluster-issuer": foreign, "cert-manager.io/issuer": foreign, "kubernetes.io/tls-acme": in.unless(oneOf("false"), foreign),
 		"kubernetes.io/ingress.class": in.ingressClass, "kubernetes.io/description": descriptive,
-		nginxPrefix + "ssl-redirect":       func(n *yaml.Node, _ string) { in.spec.AllowHTTP = n.Value == "false" },
+		nginxPrefix + "ssl-redirect":       in.sslRedirect,
 		nginxPrefix + "force-ssl-redirect": secure, nginxPrefix + "use-regex": in.only("false"),
 		nginxPrefix + "backend-protocol": func(n *yaml.Node, path string) {
 			if in.only("HTTP", "GRPC")(n, path); n.Value == "GRPC" {

@@ -67,8 +67,8 @@ func commaList(text string) []string { return strings.Fields(strings.ReplaceAll(
 func (x *nginx) readSteps(n *yaml.Node, known fields) {
 	x.node, x.taken = n, known
 	x.allow()
-	x.redirect("temporal-redirect", 302)
-	x.redirect("permanent-redirect", 301)
+	x.redirect("temporal-redirect", 302, 307)
+	x.redirect("permanent-redirect", 301, 308)
 	x.basicAuth()
 	x.forwardAuth()
 	x.affinity()
@@ -95,13 +95,23 @@ func (x *nginx) allow() {
 	}
 }
 
-func (x *nginx) redirect(name string, status int) {
+// redirect converts a redirect with a default status, which also replaces a code that is out of range.
+func (x *nginx) redirect(name string, status, highest int) {
 	value := x.take(name)
 	if value == "" || x.steps.Redirect != nil {
 		return
 	}
+	if code := x.number(name + "-code"); code >= 300 && code <= highest {
+		status = code
+	}
+	if name == "temporal-redirect" && !strings.HasPrefix(strings.ToLower(value), "http") {
+		x.reject(name, "has no effect in ingress-nginx unless it begins with http:// or https://")
+	}
+	if x.steps.Allow != nil {
+		x.reject(name, "redirects all clients in ingress-nginx, but here only the allowed ones; remove the allowlist")
+	}
 	to, keepsPath := strings.CutSuffix(value, "$request_uri")
-	r := &v1.IngressRedirect{To: x.constant(name, to), Status: cmp.Or(x.number(name+"-code"), status)}
+	r := &v1.IngressRedirect{To: x.constant(name, to), Status: status}
 	if keepsPath {
 		r.Regex, r.To = "^https?://[^/]*(.*)$", to+"${1}"
 	}
@@ -259,9 +269,9 @@ func (in *ingress) checkRewrittenHosts() {
 					"capitals, which here would reach the service by a shorter path", nginxPrefix, r.Route())
 				return
 			}
-			if i := slices.IndexFunc(rules, func(other v1.IngressRule) bool { return in.shields(r, other) }); i >= 0 {
+			if i := slices.IndexFunc(rules, func(other v1.IngressRule) bool { return in.shadows(r, other) }); i >= 0 {
 				in.refuse(in.at.node, "spec.rules", "in ingress-nginx the longer pattern %q gets the requests for %s, "+
-					"which here would lose that protection; remove that rule, or protect it alike",
+					"which here would get them itself; remove that rule, or write it as a pattern, too",
 					in.writtenPaths[r.Route()], rules[i].Route())
 				return
 			}
@@ -269,18 +279,14 @@ func (in *ingress) checkRewrittenHosts() {
 	}
 }
 
-// shields reports whether r takes the requests of a less protected rule below it in ingress-nginx, which tries the
+// shadows reports whether r takes the requests of a rule below it in ingress-nginx, which tries the
 // longest written path first, and of two equally long ones the later in the alphabet.
-func (in *ingress) shields(r, other v1.IngressRule) bool {
+func (in *ingress) shadows(r, other v1.IngressRule) bool {
 	a, b := in.writtenPaths[r.Route()], in.writtenPaths[other.Route()]
 	isFirst := cmp.Or(len(a)-len(b), strings.Compare(a, b)) > 0
 	isAbove := strings.HasSuffix(a, "(.*)") && strings.HasPrefix(other.Path+"/", r.Path+"/")
-	protectsMore := lacksGuard(other.Allow, r.Allow) || lacksGuard(other.BasicAuth, r.BasicAuth) ||
-		lacksGuard(other.ForwardAuth, r.ForwardAuth)
-	return isFirst && isAbove && protectsMore
+	return isFirst && isAbove
 }
-
-func lacksGuard[T any](has, wanted *T) bool { return wanted != nil && !reflect.DeepEqual(has, wanted) }
 
 func guards(r v1.IngressRule) []any { return []any{r.Allow, r.BasicAuth, r.ForwardAuth} }
 
