@@ -85,7 +85,7 @@ func (l traefikLabel) list() (names []string) {
 
 // route is what the routers of a service say about one host and path.
 type route struct {
-	rule   v1.IngressRule // the port, its protocol and the steps
+	rule   v1.IngressRule // the service, its port, the protocol and the steps
 	plain  bool           // served without TLS
 	issuer v1.IssuerType  // "" if it is not served with TLS
 }
@@ -104,7 +104,8 @@ type traefik struct {
 type traefikProject struct {
 	services    []*traefik
 	middlewares map[string]traefikLabels
-	redirects   map[match][]string // the places of the routers that only redirect to HTTPS
+	backends    map[string][]*traefik // by the services of Traefik that they define
+	redirects   map[match][]string    // the places of the routers that only redirect to HTTPS
 	candidates  []candidate
 }
 
@@ -113,12 +114,18 @@ const notOpened = "has no equivalent here, and without it the route could be ope
 // ingresses converts the routers of all services, which are in the order of their names in the files.
 func (c *converter) ingresses(services []meta.Object) (all []meta.Object) {
 	redirects := map[match][]string{}
-	p := &traefikProject{middlewares: map[string]traefikLabels{}, redirects: redirects}
+	p := &traefikProject{middlewares: map[string]traefikLabels{}, backends: map[string][]*traefik{},
+		redirects: redirects}
 	for i, name := range meta.SortedKeys(c.project.Services) {
 		s := c.project.Services[name]
 		t := &traefik{c, p, &s, &services[i].(*v1.Service).Spec, labelsOf(&s), map[match]route{}}
 		defineMiddlewares(p.middlewares, t.labels)
 		p.services = append(p.services, t)
+		if t.labels["enable"].isTrue() {
+			for backend := range t.labels.named("http.services.") {
+				p.backends[backend] = append(p.backends[backend], t)
+			}
+		}
 	}
 	issuers, plain := map[string]v1.IssuerType{}, map[string][]match{} // by host
 	secureOnly := map[match]bool{}
@@ -179,6 +186,9 @@ func (t *traefik) router(name string, options traefikLabels) {
 		case options[key].ambiguous:
 			t.refuse(options[key].here, "is given twice, with different values; keep one")
 		case slices.Contains([]string{"rule", "entrypoints", "service", "middlewares", "tls", "tls.certresolver", "rulesyntax"}, key):
+		case key == "tls.options" && options[key].value == "default": // as without the label
+		case strings.HasPrefix(key, "observability."):
+			t.warn(options[key].here, "is left out: warrenctl help ingress")
 		case key == "priority":
 			t.warn(options[key].here, "is left out: the most specific host wins, and then the longest path")
 		case strings.HasPrefix(key, "tls.domains"):
@@ -201,7 +211,7 @@ func (t *traefik) router(name string, options traefikLabels) {
 	c.add(used)
 	addCandidate := func(m match, served bool) {
 		t.candidates = append(t.candidates, candidate{written: m, route: m.asRoute(), served: served,
-			router: name, service: t.in.Name, priority: priorityOf(options), steps: c.steps, here: rule.here})
+			router: name, service: cmp.Or(c.steps.Service, t.name(t.in.Name)), priority: priorityOf(options), steps: c.steps, here: rule.here})
 	}
 	if c.toHTTPS {
 		if r.plain = false; r.issuer == "" { // the ingress redirects every host that has a certificate
@@ -226,7 +236,7 @@ func (t *traefik) router(name string, options traefikLabels) {
 		other, twice := t.routes[m]
 		switch {
 		case !twice:
-		case other.rule.Port != steps.Port || other.rule.Protocol != steps.Protocol:
+		case other.rule.Service != steps.Service || other.rule.Port != steps.Port || other.rule.Protocol != steps.Protocol:
 			t.refuse(rule.here, "another router routes %s%s to another port", m.host, m.path)
 		case !reflect.DeepEqual(other.rule, steps):
 			t.refuse(rule.here, "another router routes %s%s with other middlewares or cookies; give both the same, "+
@@ -274,8 +284,19 @@ func (t *traefik) backend(named traefikLabel, rule *v1.IngressRule) {
 	if len(names) == 0 {
 		names = meta.SortedKeys(all)
 	}
+	if len(names) == 1 {
+		switch others := t.othersDefining(names[0]); {
+		case all[names[0]] == nil && len(others) == 1:
+			others[0].backend(named, rule)
+			return
+		case all[names[0]] != nil && len(others) > 0:
+			t.warn(all[names[0]].place(), "Traefik would also send requests to %s, which defines the same service; "+
+				"here a route has one service", others[0].in.Name)
+		}
+	}
+	rule.Service = t.name(t.in.Name)
 	if len(names) > 1 || len(names) == 1 && all[names[0]] == nil {
-		t.refuse(at("services", t.in.Name, "labels"), "a router has to name one service of Traefik that these labels define, not %s", strings.Join(names, " and "))
+		t.refuse(at("services", t.in.Name, "labels"), "a router has to name one service of Traefik that this project defines, not %s", strings.Join(names, " and "))
 		return
 	}
 	options := all[strings.Join(names, "")]
@@ -291,17 +312,27 @@ func (t *traefik) backend(named traefikLabel, rule *v1.IngressRule) {
 		case key == "loadbalancer.server.scheme" && l.value == "h2c":
 			rule.Protocol = v1.BackendH2C
 		case key == "loadbalancer.server.scheme" && l.value == "http", key == "loadbalancer.passhostheader" && l.isTrue():
+		case key == "loadbalancer.responseforwarding.flushinterval":
+			t.warn(l.here, "is left out: the ingress passes streams on at once")
 		case strings.HasPrefix(key, "loadbalancer.healthcheck."):
 			t.warn(l.here, "is left out: requests go to the tasks that pass the healthcheck of the service")
 		default:
 			t.refuse(l.here, "has no equivalent here; leave it out if nothing depends on it")
 		}
 	}
-	rule.Port = t.servicePort(cmp.Or(port, t.onlyPort()))
+	if port == 0 {
+		port = t.lowestPort()
+	}
+	rule.Port = t.servicePort(port)
 }
 
-// onlyPort returns the port that a service exposes or publishes, or 0 unless there is just one.
-func (t *traefik) onlyPort() int {
+// othersDefining returns the other enabled services whose labels define a service of Traefik.
+func (t *traefik) othersDefining(name string) []*traefik {
+	return slices.DeleteFunc(slices.Clone(t.backends[name]), func(other *traefik) bool { return other == t })
+}
+
+// lowestPort returns the port that Traefik takes of those that a service exposes or publishes, or 0.
+func (t *traefik) lowestPort() int {
 	var all []int
 	for _, text := range t.in.Expose {
 		n, _ := strconv.Atoi(strings.TrimSuffix(text, "/tcp"))
@@ -310,10 +341,15 @@ func (t *traefik) onlyPort() int {
 	for _, p := range t.in.Ports {
 		all = append(all, int(p.Target))
 	}
-	if slices.Sort(all); len(slices.Compact(all)) != 1 {
+	if len(all) == 0 {
 		return 0
 	}
-	return all[0]
+	lowest := slices.Min(all)
+	if lowest != slices.Max(all) {
+		t.warn(at("services", t.in.Name, "labels"), "requests go to the lowest port, %d; if the image exposes "+
+			"a lower one, Traefik took that: add loadbalancer.server.port", lowest)
+	}
+	return lowest
 }
 
 // servicePort returns the port of the service that leads to a port of its tasks, and adds it if necessary.
@@ -349,7 +385,7 @@ func (t *traefik) objects(issuers map[string]v1.IssuerType) (all []meta.Object) 
 				if r.issuer != "" {
 					r.issuer = issuers[m.host]
 				}
-				addRoute(&o.Spec, t.name(t.in.Name), m, r)
+				addRoute(&o.Spec, m, r)
 			}
 		}
 		if len(o.Spec.Rules) > 0 && len(t.problems) == 0 {
@@ -363,9 +399,9 @@ func (t *traefik) objects(issuers map[string]v1.IssuerType) (all []meta.Object) 
 // plainSuffix ends the name of the second Ingress of a service. No name of a service has a dot.
 const plainSuffix = ".http"
 
-func addRoute(spec *v1.IngressSpec, service string, m match, r route) {
+func addRoute(spec *v1.IngressSpec, m match, r route) {
 	rule := r.rule
-	rule.Host, rule.Path, rule.Service = m.host, m.path, service
+	rule.Host, rule.Path = m.host, m.path
 	if m.exact {
 		rule.PathType = v1.PathExact
 	}

@@ -65,6 +65,9 @@ func (c *chain) headers(options traefikLabels) {
 	if age > 0 {
 		respond("Strict-Transport-Security", policy)
 	}
+	if !options["isdevelopment"].isTrue() {
+		c.flag(options.take("isdevelopment"))
+	}
 	options.take("forcestsheader") // it is always sent; without TLS browsers ignore it
 	if c.flag(options.take("sslredirect")) {
 		c.toHTTPS = true

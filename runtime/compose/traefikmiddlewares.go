@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
@@ -29,7 +31,7 @@ const maxChain = 100
 // notAfter has the kinds of middlewares that a kind cannot follow. A rule has each step once and in a fixed order,
 // so these would get another request, or none.
 var notAfter = map[string][]string{
-	"ipallowlist":      {"ipallowlist"},
+	"ipallowlist":      {"ipallowlist", "redirectregex"},
 	"redirectregex":    {"redirectregex", "basicauth", "forwardauth", "stripprefix", "replacepathregex", "addprefix"},
 	"basicauth":        {"basicauth", "forwardauth"},
 	"forwardauth":      {"forwardauth", "stripprefix", "replacepathregex", "addprefix"},
@@ -65,13 +67,16 @@ func (c *chain) add(used traefikLabel) {
 		kinds := c.middlewares[name].named("")
 		if len(kinds) == 0 {
 			c.refuse(used.here, "the middleware %s is not in the labels of this project, "+
-				"and without it the route could be open to everybody", name)
+				"and without it the route could be open to everybody; define it in labels: warrenctl help compose", name)
 		}
 		for _, kind := range meta.SortedKeys(kinds) {
 			options := kinds[kind]
 			switch kind {
 			case "compress":
 				c.warn(used.here, "the middleware %s is left out: the ingress does not compress", name)
+				continue
+			case "retry":
+				c.warn(used.here, "the middleware %s is left out: the ingress retries by its own rules", name)
 				continue
 			case "redirectscheme":
 				c.redirectScheme(options)
@@ -134,6 +139,10 @@ func (c *chain) step(used traefikLabel, name, kind string, options traefikLabels
 		c.steps.Redirect = &v1.IngressRedirect{Regex: required("regex").value, To: required("replacement").value,
 			Permanent: c.flag(options.take("permanent"))}
 	case "basicauth":
+		if file := options.take("usersfile"); file.here != nil {
+			file.value = strings.Join(append(c.readUsers(file), options["users"].value), ",")
+			options["users"] = file
+		}
 		c.basicAuth(name, required("users"), options)
 	case "forwardauth":
 		c.forwardAuth(required("address"), options)
@@ -223,19 +232,46 @@ var userLine = meta.Pattern(`^[^:\s]+:(\$2[abxy]?\$\d\d\$\S{53}|\$(apr)?1\$[^$\s
 
 // basicAuth moves the users into a Secret, since more people may read an Ingress.
 func (c *chain) basicAuth(name string, users traefikLabel, options traefikLabels) {
+	var lines []string
+	position := map[string]int{}
 	for i, line := range users.values() {
 		if !userLine().MatchString(line) {
 			c.refuse(users.here, "user %d is not NAME:HASH with bcrypt, MD5 or SHA-1; write each $ as $$", i+1)
+		}
+		user, _, _ := strings.Cut(line, ":")
+		if j, twice := position[user]; twice { // in Traefik the last password counts
+			lines[j] = line
+		} else {
+			position[user] = len(lines)
+			lines = append(lines, line)
 		}
 	}
 	auth := &v1.IngressBasicAuth{Secret: c.scoped(name + "-htpasswd"),
 		Realm: cmp.Or(options.take("realm").value, "traefik"), UserHeader: options.take("headerfield").value}
 	c.claimName(users.here, "secret", auth.Secret, "the middleware "+name)
-	c.secrets[auth.Secret] = secretOf(auth.Secret, auth.FileKey(), []byte(strings.Join(users.values(), "\n")+"\n"))
+	c.secrets[auth.Secret] = secretOf(auth.Secret, auth.FileKey(), []byte(strings.Join(lines, "\n")+"\n"))
 	c.steps.BasicAuth = auth
 	if c.flag(options.take("removeheader")) {
 		c.steps.RequestHeaders = withHeader(c.steps.RequestHeaders, "Authorization", "")
 	}
+}
+
+// readUsers returns the lines of a usersfile. The mounts of Traefik are gone with its service, so the file has to be
+// a secret of the project.
+func (c *chain) readUsers(file traefikLabel) (lines []string) {
+	name, isSecret := strings.CutPrefix(file.value, "/run/secrets/")
+	secret, defined := c.project.Secrets[name]
+	if !isSecret || !defined || bool(secret.External) {
+		c.refuse(file.here, "has to be /run/secrets/NAME, for one of the secrets of this project that is not external")
+		return nil
+	}
+	data, _ := c.content(types.FileObjectConfig(secret), at("secrets", name), name) // it reports errors
+	for line := range strings.Lines(string(data)) {
+		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "#") {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 func (c *chain) forwardAuth(address traefikLabel, options traefikLabels) {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
 )
@@ -42,6 +43,10 @@ func TestTraefikMiddlewares(t *testing.T) {
 		{root + "m; M.m.forwardauth.address=https://web", "refused", "one service of this project"},
 		{root + "m; M.m.forwardauth.address=http://other", "refused", "one service of this project"},
 		{root + "go,login", "kept", "redirect:{regex:/a(.*),to:/b${1}}"},
+		{root + "go,lan", "refused", "cannot follow redirectregex"},
+		{root + "m; M.m.retry.attempts=2; R.a.tls.options=default", "kept", "retries by its own rules"},
+		{root + "m@file; M.m@file.ipallowlist.sourcerange=::1", "kept", "allow:{addresses:[::1]}"},
+		{root + "; R.b.rule=PathPrefix('/long'); R.b.middlewares=add", "kept", "Traefik gives to the router b"},
 		{root + "login,go", "refused", "cannot follow basicauth"},
 		{api + "strip,add,login", "kept", "rewrite:{stripPrefix:/api,addPrefix:/v1}"},
 		{below + "set,strip", "kept", "set:{X-A:B,X-Forwarded-Prefix:/api/}"},
@@ -122,5 +127,40 @@ services:
 		if got := summary(compose.Load(t.Context(), files, compose.Options{})); !strings.Contains(got, want) {
 			t.Errorf("got %s\nwant %s", got, want)
 		}
+	}
+}
+
+func TestTraefikRouterUsesTheWholeProject(t *testing.T) {
+	const text = askForTraefik + `name: shop
+secrets: {users: {environment: USERS}}
+services:
+  app:
+    image: a
+    expose: [90, 80]
+    labels: [traefik.enable=true, traefik.http.services.app.loadbalancer.passhostheader=true]
+  door:
+    image: a
+    labels:
+      - traefik.enable=true
+      - traefik.http.routers.a.rule=Host("a.org")
+      - traefik.http.routers.a.service=app
+      - traefik.http.routers.a.middlewares=login
+      - traefik.http.middlewares.login.basicauth.usersfile=/run/secrets/users
+`
+	ann := func(digit string) string { return "ann:{SHA}" + strings.Repeat(digit, 28) + "\n" }
+	o := compose.Options{Env: []string{"USERS=# staff\r\n\n" + ann("1") + ann("2")}}
+	p, err := compose.Load(t.Context(), []manifest.Text{{Name: "stdin", Data: []byte(text)}}, o)
+	if got, want := summary(p, err), "service:shop-app,port:80,basicAuth:"; !strings.Contains(got, want) {
+		t.Fatalf("got %s\nwant %s", got, want)
+	}
+	got := ""
+	for _, o := range p.Objects {
+		if s, ok := o.(*v1.Secret); ok {
+			key := new(v1.IngressBasicAuth).FileKey()
+			got += s.Spec.StringData.Values[key] + string(s.Spec.Data.Values[key])
+		}
+	}
+	if got != ann("2") {
+		t.Errorf("the users are %q, want %q", got, ann("2"))
 	}
 }

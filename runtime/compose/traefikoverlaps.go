@@ -18,6 +18,7 @@ type candidate struct {
 	served          bool // it becomes a rule
 	router, service string
 	priority        int64
+	warned          bool
 	steps           v1.IngressRule
 	here            []string
 }
@@ -29,13 +30,13 @@ func priorityOf(options traefikLabels) int64 {
 }
 
 // checkOverlaps refuses a protected router if some of its requests would go to a route without that protection.
+// It warns of a router that would get requests which Traefik gives to another.
 func (c *converter) checkOverlaps(all []candidate) {
 	first := slices.IndexFunc(all, func(a candidate) bool { return a.steps.IsProtected() })
-	if first < 0 {
-		return
-	}
 	if len(all) > v1.MaxIngressRules {
-		c.refuse(all[first].here, "the project has too many routes to check that none bypasses this one; split it")
+		if first >= 0 {
+			c.refuse(all[first].here, "the project has too many routes to check that none bypasses this one; split it")
+		}
 		return
 	}
 	byHost := map[string][]*candidate{}
@@ -74,6 +75,7 @@ func (c *converter) checkRequest(request match, rivals []*candidate) bool {
 			theirs = append(theirs, a)
 		}
 	}
+	c.warnOutranked(request, ours, theirs)
 	for _, a := range theirs {
 		if ours == nil || protectsLike(ours.steps, a.steps) {
 			continue
@@ -92,6 +94,22 @@ func (c *converter) checkRequest(request match, rivals []*candidate) bool {
 		return false
 	}
 	return true
+}
+
+// warnOutranked warns if a request is served differently here because priorities do not count.
+func (c *converter) warnOutranked(request match, ours *candidate, theirs []*candidate) {
+	if ours == nil || ours.warned || len(theirs) == 0 {
+		return
+	}
+	for _, a := range theirs {
+		outranks := a.served && a.priority > ours.priority && request.within(a.route)
+		if !outranks || reflect.DeepEqual(a.steps, ours.steps) {
+			return
+		}
+	}
+	ours.warned = true
+	c.warn(ours.here, "gets %s%s here, which Traefik gives to the router %s for its priority or longer rule",
+		request.host, request.path, theirs[0].router)
 }
 
 // protectsLike reports whether a rule has all the protection of another.
