@@ -106,7 +106,7 @@ func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, 
 		err = sops.CheckOwnKey(ctx, r.Sets.Store, s.Key(), s.Spec.Decryption.Secret, read)
 	}
 	if err != nil {
-		if !d.UsedKeys() { // which may change
+		if !d.UsedKeys() && !d.UsedCluster() { // which may change
 			c.refused, c.err = revision, err
 		}
 		return nil, err

@@ -126,7 +126,11 @@ func (l *loader) addGenerated(y *layer, file string, g generator, secret bool) e
 		y.generated = append(y.generated, o)
 		return nil
 	}
-	switch bases := y.basesOf(g, secret); {
+	bases := y.basesOf(g, secret)
+	if l.state.asEarlier {
+		bases = y.earlierBasesOf(g, secret)
+	}
+	switch {
 	case len(bases) == 0:
 		return errors.New("behavior: no base generates it in this namespace; to change a manifest, write a patch")
 	case len(bases) > 1:

@@ -77,6 +77,7 @@ func (l *loader) applyKustomization(file string, values map[string]string) (y la
 	if k == nil || !l.count(file) {
 		return y
 	}
+	l.state.noteRules(k)
 	l.open, l.out.Converted = append(l.open, at), true
 	defer func() { l.open = l.open[:len(l.open)-1] }()
 	for i, name := range k.Values {

@@ -27,6 +27,8 @@ type siteState struct {
 	earlier map[*yaml.Node][]identity
 	// needsKustomize is set if they have met a field that they lack, and missedTarget if a patch has selected nothing.
 	needsKustomize, missedTarget bool
+	// asEarlier selects the rules of release 0.2.1. For the others, see noteRules.
+	asEarlier, usesCorrected, wantsCorrected bool
 }
 
 // readSite returns what an outermost kustomization holds. For a tree of Kubernetes manifests, kustomize decides.
@@ -34,7 +36,14 @@ type siteState struct {
 func (l *loader) readSite(file string, values map[string]string) layer {
 	l.state = siteState{orders: orders{}, earlier: map[*yaml.Node][]identity{}}
 	before, images := l.problems, len(l.images)
+	l.state.asEarlier = slices.Contains(l.earlierSites, file)
 	own := l.applyKustomization(file, values)
+	if l.state.asEarlier {
+		return own
+	}
+	if l.state.usesCorrected && !l.state.wantsCorrected && !l.state.needsKustomize {
+		l.out.input.corrected = append(l.out.input.corrected, file)
+	}
 	l.state.orders.restore(&own)
 	if l.state.missedTarget { // kustomize would silently leave the site with the settings of its base
 		return own

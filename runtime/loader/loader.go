@@ -47,6 +47,9 @@ type Options struct {
 	Decrypt func(name string, data []byte) ([]byte, error)
 	// Most, if not 0, is the maximum number of objects.
 	Most int
+
+	// earlierSites are the outermost kustomizations that are read as in release 0.2.1.
+	earlierSites []string
 }
 
 // Result is what a tree holds.
@@ -73,6 +76,8 @@ type input struct {
 	paths   []string
 	files   map[string]*content
 	stdin   []byte
+	// corrected are the outermost kustomizations that release 0.2.1 may have read differently.
+	corrected []string
 }
 
 // File is a file that was read.

@@ -181,8 +181,12 @@ func (l *loader) applyPatch(y *layer, file string, to target, patch *yaml.Node) 
 		to = target{Kind: id.kind, Name: id.name, Namespace: id.namespace}
 		version, selects = id.apiVersion, id.selects
 	}
+	if l.state.asEarlier {
+		selects = to.earlierSelector(version)
+	}
+	reachesGenerated := !l.state.asEarlier && (to.Kind != "" || !changesOnlySpec(patch))
 	for _, g := range y.generated {
-		if g.isSelected(selects) && (to.Kind != "" || !changesOnlySpec(patch)) {
+		if reachesGenerated && g.isSelected(selects) {
 			return fmt.Errorf("the patch selects %s, which is generated; write a generator with behavior: merge", g.name)
 		}
 	}
@@ -206,7 +210,9 @@ func (l *loader) applyPatch(y *layer, file string, to target, patch *yaml.Node) 
 			prepare(own, file, t.Name)
 			if p.format == ofKubernetes {
 				dropEmptyLists(own)
-				m.orders = l.state.orders
+				if !l.state.asEarlier {
+					m.orders = l.state.orders
+				}
 			}
 			return m.merge(doc, own, ""), true
 		default:

@@ -24,7 +24,8 @@ func WithSecret(ctx context.Context, in store.Store, name, setting string) *Decr
 		}
 		return secretKeys(ctx, in, name)
 	})
-	d.cluster = in
+	d.CompareWith(func() (store.Store, error) { return in, nil })
+	d.onNode = true
 	return d
 }
 

@@ -1,14 +1,14 @@
 package sops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
@@ -27,80 +27,174 @@ func unquoteDotenv(s string) string {
 	return s
 }
 
-// correction is a value of a Secret that release 0.2.1 read differently: it put the decrypted text in place of a token.
-type correction struct{ key, earlier, now string }
+// CompareWith names the cluster to which a client will apply the files. Load connects only if release 0.2.1 read
+// them differently.
+func (d *Decrypter) CompareWith(connect func() (store.Store, error)) { d.connect = connect }
 
-// checkSecrets checks the corrections of each Secret under the name with which it will be applied.
-func (d *Decrypter) checkSecrets(ctx context.Context, r *loader.Result, all map[meta.Key][]correction) error {
-	if len(all) == 0 {
+// UsedCluster reports whether the outcome of Load depends on the objects of the cluster.
+func (d *Decrypter) UsedCluster() bool { return d.usedCluster }
+
+// siteValue says which value of a corrected field a site has.
+type siteValue int
+
+const (
+	noObject siteValue = iota
+	earlierValue
+	correctValue
+	otherValue
+)
+
+// correction is a field that release 0.2.1 read differently.
+type correction struct {
+	doc       manifest.Document
+	field     string
+	encrypted bool // otherwise a kustomization is the cause
+	site      siteValue
+}
+
+// guardSite keeps a site from changing only because its files are now read correctly: a database may have been
+// created with a misread password. A node refuses such files, since nobody would see its warning. A client warns and
+// reads them as before, so that scripts keep working, unless that would bring another misread value to the site.
+func (d *Decrypter) guardSite(ctx context.Context, r *loader.Result) error {
+	mayDiffer := len(d.corrected) > 0 || d.connect != nil && r.HasCorrectedRules()
+	if !mayDiffer {
 		return nil
 	}
-	applied := r.Objects()
-	if d.cluster != nil {
-		var err error
-		if applied, _, err = kubernetes.KeepNames(ctx, d.cluster, applied); err != nil {
-			return err
-		}
+	earlier, err := r.ReloadAsEarlier(ctx)
+	if err == nil && len(d.files) > 0 {
+		_, err = d.replaceTokens(earlier)
 	}
-	var problems []manifest.Problem
-	for i, doc := range r.Documents {
-		corrections := all[doc.Object.Key()]
-		doc.Object = applied[i]
-		warnings, refusals, err := d.checkCorrections(ctx, doc, corrections)
-		if err != nil {
-			return err
-		}
-		r.Warnings = append(warnings, r.Warnings...) // a status shows only the first ones
-		problems = append(problems, refusals...)
+	if err != nil { // that release cannot have applied these files
+		return ctx.Err()
 	}
-	return errorOf(problems)
-}
-
-// checkCorrections warns of the corrected values of a Secret. A node refuses to replace a value of release 0.2.1: a
-// database may have been created with that password, and nobody watches the commit or the reboot that would change it.
-func (d *Decrypter) checkCorrections(ctx context.Context, doc manifest.Document,
-	all []correction) (warnings, refusals []manifest.Problem, err error) {
-	if len(all) == 0 {
-		return nil, nil, nil
-	}
-	stored, err := d.storedValues(ctx, doc.Object.Key())
+	all, err := d.corrections(ctx, earlier, r)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot compare %s with its encrypted file: %w", doc.Object.Key(), err)
+		return fmt.Errorf("cannot compare the files with the site: %w", err)
 	}
-	var changing, inUse []string
+	// A kustomization is misread as a whole. If a part of the site is correct, the files have changed since.
+	isEdited := slices.ContainsFunc(all, func(c correction) bool { return !c.encrypted && c.site == correctValue })
+	var inUse, changing []correction
 	for _, c := range all {
-		switch value, exists := stored[c.key]; {
-		case exists && string(value) == c.earlier:
-			inUse = append(inUse, c.key)
-		case d.cluster == nil, exists && string(value) != c.now:
-			changing = append(changing, c.key)
+		switch {
+		case c.site == earlierValue && (c.encrypted || !isEdited):
+			inUse = append(inUse, c)
+		case c.site == earlierValue, c.site == otherValue:
+			changing = append(changing, c)
 		}
 	}
-	if len(changing) > 0 {
-		warnings = append(warnings, problemOf(doc, "release 0.2.1 misread the encrypted %s; if it has applied this "+
-			"file, applying it now changes the value: warrenctl help secrets", manifest.Enumerate(changing)))
+	var warnings []manifest.Problem
+	switch {
+	case len(inUse) == 0:
+		warnings = report(changing, "release 0.2.1 misread %s; if it has applied this file, "+
+			"applying it now changes the value")
+	case d.onNode || len(inUse) < len(all):
+		return errorOf(report(inUse, "%s would change, since the site has the value as release 0.2.1 misread it; "+
+			"to keep or correct it"))
+	default:
+		r.Documents, r.Project = earlier.Documents, earlier.Project
+		warnings = report(inUse, "the site keeps %s as release 0.2.1 misread it; to correct it")
 	}
-	if len(inUse) > 0 {
-		refusals = append(refusals, problemOf(doc, "the encrypted %s would change, since the site has the value as "+
-			"release 0.2.1 misread it; to keep or correct it: warrenctl help secrets", manifest.Enumerate(inUse)))
-	}
-	return warnings, refusals, nil
+	r.Warnings = append(warnings, r.Warnings...) // a status shows only the first ones
+	return nil
 }
 
-// storedValues returns the values that a Secret has in the cluster, if there is one.
-func (d *Decrypter) storedValues(ctx context.Context, key meta.Key) (v1.Values, error) {
-	if d.cluster == nil {
-		return v1.Values{}, nil
+// report returns a problem for each object and cause. The format gets the names of the fields, never their values.
+func report(all []correction, format string) (problems []manifest.Problem) {
+	var fields []string
+	for i, c := range all {
+		fields = append(fields, c.field)
+		if i+1 < len(all) && all[i+1].doc.Object == c.doc.Object && all[i+1].encrypted == c.encrypted {
+			continue
+		}
+		what, topic := "the kustomized ", "repository"
+		if c.encrypted {
+			what, topic = "the encrypted ", "secrets"
+		}
+		what += manifest.Enumerate(fields)
+		problems = append(problems, problemOf(c.doc, format+": warrenctl help %s", what, topic))
+		fields = nil
 	}
-	o, err := d.cluster.Get(ctx, key)
-	switch {
-	case errors.Is(err, store.ErrNotFound):
-		return v1.Values{}, nil
-	case err != nil:
+	return problems
+}
+
+// corrections compares two readings of the same files with each other, and with the site.
+func (d *Decrypter) corrections(ctx context.Context, earlier, now *loader.Result) ([]correction, error) {
+	was, is := byKey(earlier.Objects(), earlier.Objects()), byKey(now.Objects(), now.Objects())
+	dropped := slices.DeleteFunc(slices.Clone(earlier.Documents), func(doc manifest.Document) bool {
+		return is[doc.Object.Key()] != nil
+	})
+	var all []correction
+	for _, doc := range slices.Concat(now.Documents, dropped) {
+		key := doc.Object.Key()
+		for _, field := range differingFields(was[key], is[key]) {
+			all = append(all, correction{doc, field, slices.Contains(d.corrected[key], field), otherValue})
+		}
+	}
+	if len(all) == 0 || d.connect == nil {
+		return all, nil
+	}
+	return all, d.lookUp(ctx, all, earlier, now)
+}
+
+// lookUp finds out which values the site has, under the names with which the objects will be applied.
+func (d *Decrypter) lookUp(ctx context.Context, all []correction, earlier, now *loader.Result) error {
+	d.usedCluster = true
+	site, err := d.connect()
+	if err != nil {
+		return err
+	}
+	was, errWas := asApplied(ctx, site, earlier)
+	is, errIs := asApplied(ctx, site, now)
+	if err := cmp.Or(errWas, errIs); err != nil {
+		return err
+	}
+	values := map[meta.Key]func(string) siteValue{}
+	for i, c := range all {
+		key := c.doc.Object.Key()
+		if values[key] == nil {
+			if values[key], err = d.siteValues(ctx, site, was[key], is[key]); err != nil {
+				return err
+			}
+		}
+		all[i].doc.Object = cmp.Or(is[key], was[key])
+		all[i].site = values[key](c.field)
+	}
+	return nil
+}
+
+func asApplied(ctx context.Context, site store.Store, r *loader.Result) (map[meta.Key]meta.Object, error) {
+	applied, _, err := kubernetes.KeepNames(ctx, site, r.Objects())
+	return byKey(r.Objects(), applied), err
+}
+
+// byKey returns objects by the keys of those at the same positions in named.
+func byKey(named, objects []meta.Object) map[meta.Key]meta.Object {
+	all := map[meta.Key]meta.Object{}
+	for i, o := range objects {
+		all[named[i].Key()] = o
+	}
+	return all
+}
+
+// siteValues compares the stored object with its two readings, of which one may be nil.
+func (d *Decrypter) siteValues(ctx context.Context, site store.Store,
+	earlier, now meta.Object) (func(field string) siteValue, error) {
+	stored, err := site.Get(ctx, cmp.Or(now, earlier).Key())
+	if errors.Is(err, store.ErrNotFound) {
+		return func(string) siteValue { return noObject }, nil
+	} else if err != nil {
 		return nil, err
-	case o.(*v1.Secret).Spec.Content.Locked:
-		return nil, encryption.ErrLocked
 	}
-	values, _ := v1.ValuesOf(o) // the files may replace a damaged one
-	return values, nil
+	has, errHas := d.storedFields(stored)
+	was, errWas := d.fieldsOnceStored(ctx, site, earlier)
+	is, errIs := d.fieldsOnceStored(ctx, site, now)
+	return func(field string) siteValue {
+		switch has[field] {
+		case is[field]:
+			return correctValue
+		case was[field]:
+			return earlierValue
+		}
+		return otherValue
+	}, cmp.Or(errHas, errWas, errIs)
 }

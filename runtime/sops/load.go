@@ -15,6 +15,7 @@ import (
 
 // Load is loader.Load for a tree that may have encrypted files. It sets Options.Decrypt.
 func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string) (*loader.Result, error) {
+	d.corrected = map[meta.Key][]string{}
 	var closed []manifest.Problem
 	o.Decrypt = func(name string, data []byte) ([]byte, error) {
 		masked, err := d.mask(name, data)
@@ -47,14 +48,27 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 		r.Documents = nil
 		return r, d.withFormatHint(err)
 	}
+	if err := d.guardSite(ctx, r); err != nil {
+		r.Documents = nil
+		return r, err
+	}
 	return r, nil
 }
 
 // complete gives objects with tokens their values.
 func (d *Decrypter) complete(ctx context.Context, r *loader.Result) error {
+	added, err := d.replaceTokens(r)
+	if err != nil || d.keys == nil {
+		return err
+	}
+	return d.matchPlain(ctx, r, added)
+}
+
+// replaceTokens returns the Secrets to which variables have moved, by the key of their service.
+func (d *Decrypter) replaceTokens(r *loader.Result) (map[meta.Key]meta.Object, error) {
 	docs, added, err := d.revealAll(r.Documents)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	r.Documents = docs
 	if r.Project != nil {
@@ -64,10 +78,7 @@ func (d *Decrypter) complete(ctx context.Context, r *loader.Result) error {
 			}
 		}
 	}
-	if d.keys == nil {
-		return nil
-	}
-	return d.matchPlain(ctx, r, added)
+	return added, nil
 }
 
 // withFormatHint points out a file like .env.prod, which SOPS encrypts as a whole, so that it has no variables.

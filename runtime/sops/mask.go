@@ -26,7 +26,12 @@ type Decrypter struct {
 	keys     func() (Keys, error) // nil if the files stay closed
 	usedKeys bool
 	keysErr  error
-	cluster  store.Store // nil unless a node reads the files
+
+	connect     func() (store.Store, error) // nil unless the files are about to be applied
+	onNode      bool
+	usedCluster bool
+	// corrected are the keys of Secrets whose encrypted values release 0.2.1 read differently.
+	corrected map[meta.Key][]string
 
 	hidden map[string]hidden // by token
 	files  map[string]opened // by masked text

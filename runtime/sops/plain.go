@@ -35,7 +35,6 @@ func (d *Decrypter) matchPlain(ctx context.Context, r *loader.Result, added map[
 		}
 	}
 	var problems []manifest.Problem
-	corrections := map[meta.Key][]correction{}
 	for _, doc := range r.Documents {
 		want := plain[doc.Object.Key()]
 		if !hasSameShape(doc.Object, want) {
@@ -46,14 +45,11 @@ func (d *Decrypter) matchPlain(ctx context.Context, r *loader.Result, added map[
 				return err
 			}
 			if changed := setValues(s, valuesOf(want)); len(changed) > 0 {
-				corrections[s.Key()] = changed
+				d.corrected[s.Key()] = changed
 			}
 		}
 	}
-	if len(problems) > 0 {
-		return errorOf(problems)
-	}
-	return d.checkSecrets(ctx, r, corrections)
+	return errorOf(problems)
 }
 
 // loadPlain returns the objects of the decrypted files. The loader's messages may quote values, so none is passed on.
@@ -184,8 +180,8 @@ func valuesOf(o meta.Object) map[string]string {
 	return values
 }
 
-// setValues changes the values of a Secret, and returns those that were different.
-func setValues(s *v1.Secret, values map[string]string) (changed []correction) {
+// setValues changes the values of a Secret, and returns the keys of those that were different.
+func setValues(s *v1.Secret, values map[string]string) (changed []string) {
 	earlier := valuesOf(s)
 	for _, key := range meta.SortedKeys(values) {
 		if isSameContent(earlier[key], values[key]) {
@@ -194,7 +190,7 @@ func setValues(s *v1.Secret, values map[string]string) (changed []correction) {
 		delete(s.Spec.Data.Values, key)
 		delete(s.Spec.StringData.Values, key)
 		s.Spec.Put(key, []byte(values[key]))
-		changed = append(changed, correction{key: key, earlier: earlier[key], now: values[key]})
+		changed = append(changed, key)
 	}
 	return changed
 }

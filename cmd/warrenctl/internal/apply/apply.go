@@ -117,7 +117,7 @@ func prepareApply(p *ctl.Program, c *cli.Context) (*client.Store, []meta.Object,
 	if err != nil {
 		return nil, nil, o, err
 	}
-	read, err := ctl.Load(p, c)
+	read, err := ctl.LoadToApply(p, c)
 	if err == nil {
 		err = chooseSet(c, read, &o)
 	}

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sops"
+	"warren.io/warren/runtime/store"
 )
 
 // ComposeFlags returns the flags of verbs that read Compose files.
@@ -29,7 +30,17 @@ func LoadOptions(p *Program, c *cli.Context) loader.Options {
 
 // Load reads the files of a command, and prints what is remarkable about them.
 func Load(p *Program, c *cli.Context) (*loader.Result, error) {
+	return load(p, c, nil)
+}
+
+// LoadToApply is Load, but keeps what the cluster has as release 0.2.1 misread it.
+func LoadToApply(p *Program, c *cli.Context) (*loader.Result, error) {
+	return load(p, c, func() (store.Store, error) { return p.Client(c) })
+}
+
+func load(p *Program, c *cli.Context, connect func() (store.Store, error)) (*loader.Result, error) {
 	d := sops.NewDecrypter(func() (sops.Keys, error) { return sops.UserKeys(p.Getenv) })
+	d.CompareWith(connect)
 	read, err := LoadWith(c, d, LoadOptions(p, c))
 	if err == nil {
 		PrintRemarks(p, read.Listing)
