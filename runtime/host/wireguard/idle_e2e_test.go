@@ -123,3 +123,28 @@ func TestRelayedRotate(t *testing.T) {
 	}
 	w.await("a and b are direct", 3*time.Minute, func() bool { a.ping(b, 1, 0); return !a.peer(b).Relayed && !b.peer(a).Relayed })
 }
+
+// A node that has never used the present key of another one must not hold up the switch to the next.
+func TestRotateBesideNewPeer(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	m := w.node("m")
+	w.relay = "m"
+	a, b := w.node("a"), w.node("b")
+	w.tell(m, a)
+	w.until("a reaches m", time.Minute, func() bool { return a.ping(m, 1, 0) == 0 && m.peer(a).RTT > 0 })
+	key := a.state.PublicKey
+	for _, age := range []string{"1ms", ""} { // it announces one key, and goes on with that
+		a.kill()
+		a.keyAge = age
+		a.start()
+		if age != "" {
+			a.say(w.wish(a, w.nodes))
+		}
+		w.until("a has another key", time.Minute, func() bool { return a.say("").PublicKey != key })
+	}
+	w.tell()
+	w.until("a uses that key", 30*time.Second, func() bool {
+		return a.ping(b, 1, 0) == 0 && a.device(direct).PublicKey.String() == a.state.PublicKey
+	})
+}

@@ -27,6 +27,7 @@ type peerPath struct {
 	last     traffic   // counters of the device at the last look
 	seen     bool      // there was a last look
 	received time.Time // when the counter of received bytes last grew
+	reset    time.Time // when the device last forgot the peer
 }
 
 // traffic is a number of bytes.

@@ -27,6 +27,7 @@ const (
 	signature     = "warren: "
 	tryDirectText = signature + "try the direct way, I do, too"
 	pingText      = signature + "are you there?"
+	keyQueryText  = signature + "do you know my next key? " // followed by the public key
 	keyReadyText  = signature + "I know your next key"
 	keySwitchText = signature + "my next key is in use from now on"
 )

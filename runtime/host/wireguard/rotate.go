@@ -11,7 +11,8 @@ import (
 // A node replaces its key in four steps, so that its tunnels are never interrupted:
 //
 //  1. It generates the next key and announces it. The present one stays in use.
-//  2. The others add the next key beside the present one, and confirm that (keyReadyText).
+//  2. The others add the next key beside the present one, and confirm that (keyReadyText). One that has no tunnel
+//     to keep takes the next key at once, and confirms when it is asked (keyQueryText).
 //  3. When all live nodes have confirmed, it tells them that it switches to the next key (keySwitchText), and does so.
 //  4. They see the first packet that was sent with the next key, and send with that from then on.
 
@@ -28,6 +29,7 @@ const (
 type rotation struct {
 	keys        keys
 	announcedAt time.Time // when the others knew the next key
+	askedAt     time.Time // when those that had not confirmed it were last asked
 	switchingAt time.Time // when they were told about the switch
 }
 
@@ -45,17 +47,15 @@ func (m *Mesh) rotateKey(now time.Time) bool {
 	}
 	switch {
 	case r.announcedAt.IsZero():
-		r.announcedAt = now
+		r.announcedAt, r.askedAt = now, now
 	case !r.switchingAt.IsZero() && now.Sub(r.switchingAt) >= switchDelay:
 		m.switchKey()
 		return true
 	case !r.switchingAt.IsZero():
 		return true
 	}
-	for _, p := range m.peers {
-		if !p.ready && !p.silent && now.Sub(r.announcedAt) < readyTimeout {
-			return false
-		}
+	if now.Sub(r.announcedAt) < readyTimeout && m.awaitConfirmations(now) {
+		return false
 	}
 	r.switchingAt = now
 	for _, p := range m.peers {
@@ -63,6 +63,26 @@ func (m *Mesh) rotateKey(now time.Time) bool {
 	}
 	return true
 }
+
+// awaitConfirmations reports whether a live peer has not confirmed the next key. It asks those, less and less often.
+func (m *Mesh) awaitConfirmations(now time.Time) (waiting bool) {
+	r := &m.rotation
+	due := now.Sub(r.askedAt) >= max(probeInterval, r.askedAt.Sub(r.announcedAt)/2)
+	for _, p := range m.peers {
+		if p.ready || p.silent {
+			continue
+		}
+		waiting = true
+		if due {
+			r.askedAt = now
+			m.probe(p, p.current(), keyQueryText+m.want.Known, 0)
+		}
+	}
+	return waiting
+}
+
+// hasKey reports whether this node accepts a public key from the peer.
+func (p *peer) hasKey(key string) bool { return key == p.key.String() || key == p.nextKey.String() }
 
 func (m *Mesh) announceKey() {
 	next, err := wgtypes.GeneratePrivateKey()

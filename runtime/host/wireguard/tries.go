@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -107,9 +109,18 @@ func (p *peer) newRound(uplinks []uplink, search bool) []netip.AddrPort {
 func (m *Mesh) tryDirect(p *peer, now time.Time) {
 	began := time.Now()
 	defer func() { m.tryTime += time.Since(began) }()
+	if !p.mayReset(now) || m.tryTime > maxTryTime {
+		return
+	}
+	round := p.roundDue(now)
+	nearby := m.disconnected && p.nearbyDue(now, m.uplinks)
+	over := p.repeating && !p.keptOpen && !p.roundDue(now.Add(firstRetry))
 	switch {
-	case !p.mayReset(now) || m.tryTime > maxTryTime:
-	case p.roundDue(now):
+	case !round && !nearby && !over:
+	case m.heardSinceLook(p):
+		p.paths[direct].received = now
+		m.counters.readAt = time.Time{}
+	case round:
 		at, ask := p.startTry(now, m.uplinks, m.needsSearch(p))
 		p.tried = at
 		m.resetPeer(p, direct, m.directConfig(p, at)) // WireGuard would wait 5 s between two first messages, but not with a new peer
@@ -118,13 +129,22 @@ func (m *Mesh) tryDirect(p *peer, now time.Time) {
 		} else if p.silent {
 			m.probe(p, relay, pingText, 0)
 		}
-	case m.disconnected && p.nearbyDue(now, m.uplinks):
+	case nearby:
 		p.startNearbyTry(now)
 		m.resetPeer(p, direct, m.directConfig(p, p.tried))
-	case p.repeating && !p.keptOpen && !p.roundDue(now.Add(firstRetry)): // WireGuard would go on for 90 s
+	case over: // WireGuard would go on for 90 s
 		p.repeating = false
 		m.resetPeer(p, direct, m.directConfig(p, p.tried))
 	}
+}
+
+// heardSinceLook reports whether the direct device has received something from a peer since its counters were read.
+// Both ends try in step, so the peer's handshake tends to arrive just when this end is about to move on.
+func (m *Mesh) heardSinceLook(p *peer) bool {
+	d, err := m.devices.get(direct)
+	return err == nil && slices.ContainsFunc(d.Peers, func(x wgtypes.Peer) bool {
+		return x.PublicKey == p.key && x.ReceiveBytes > p.paths[direct].last.received
+	})
 }
 
 // needsSearch reports whether to search the local network for a peer. If the relay is silent, all machines may have

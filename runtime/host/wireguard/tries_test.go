@@ -147,3 +147,17 @@ func TestNearbyTry(t *testing.T) {
 		t.Error("the neighbour has lost its turn")
 	}
 }
+
+// A reply may wait for the lock while the next try discards the keys of its tunnel.
+func TestReplyFromBeforeATryProvesNothing(t *testing.T) {
+	for sent, want := range map[time.Duration]bool{-time.Millisecond: false, time.Millisecond: true} {
+		p := unreachable()
+		p.paths[direct].reset = at(0)
+		m := &Mesh{topology: topology{peers: map[string]*peer{"b": p}}}
+		m.up = true
+		m.handleReply(probeReply{probe: probe{peer: "b", which: direct, at: at(sent)}})
+		if got := p.alive(direct, time.Now()); got != want {
+			t.Errorf("probe sent %s after the reset: alive = %t, want %t", sent, got, want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package wireguard
 import (
 	"errors"
 	"net/netip"
+	"strings"
 	"time"
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
@@ -233,6 +234,7 @@ func (m *Mesh) resetPeer(p *peer, which int, c wgtypes.PeerConfig) {
 		}
 	}
 	p.paths[which].last, p.paths[which].probed = traffic{}, time.Time{}
+	p.paths[which].reset = time.Now()
 }
 
 // measurePMTU probes how large packets on the current path may be. It reports whether that has changed, and whether replies are outstanding.
@@ -271,6 +273,9 @@ func (m *Mesh) handleReply(a probeReply) {
 	if p == nil || !m.up {
 		return
 	}
+	if a.at.Before(p.paths[a.which].reset) { // the tunnel that carried the probe is gone
+		return
+	}
 	if a.size > 0 {
 		p.pmtus[a.which].largest = max(p.pmtus[a.which].largest, a.size)
 		p.rtt = a.rtt // the first reply had to wait for the tunnel, this one did not
@@ -303,6 +308,10 @@ func (m *Mesh) handleProbe(by netip.Addr, text string, link int) {
 	for name, p := range m.peers {
 		switch {
 		case p.want.Address != by:
+		case strings.HasPrefix(text, keyQueryText):
+			if p.hasKey(strings.TrimPrefix(text, keyQueryText)) {
+				m.probe(p, p.current(), keyReadyText, 0)
+			}
 		case text == keyReadyText:
 			p.ready = true
 			m.wake.send()
