@@ -52,12 +52,13 @@ func (n *Network) configureIPv6() {
 	if n.config.IPv6Outbound {
 		change = n.ensureIPv6
 	}
-	err := change()
+	ignoreRouters := ipv6Setting{Bridge + "/accept_ra", "0"} // no task is the machine's router
+	err := errors.Join(ignoreRouters.apply(), change())
 	if err == nil {
 		n.ipv6Failure = ""
 	} else if err.Error() != n.ipv6Failure {
 		n.ipv6Failure = err.Error()
-		n.config.Log.Error(err, "cannot configure outbound IPv6 of tasks")
+		n.config.Log.Error(err, "cannot configure IPv6 of tasks")
 	}
 }
 
@@ -81,15 +82,12 @@ func (n *Network) ensureIPv6() error {
 		}
 	}
 	forwarding := ipv6Forwarding(n.ipv6Dir())
-	egress := nftables.EgressIPv6{Tasks: ipv6Tasks, Bridge: Bridge, LinkPrefix: linkPrefix}
+	egress := nftables.EgressIPv6{Tasks: ipv6Tasks, Bridge: Bridge}
 	egress.OnlyTasks = !forwarding.othersWant()
 	if err := egress.Apply(); err != nil { // before anything is forwarded
 		return err
 	}
 	if err := forwarding.enable(); err != nil {
-		return err
-	}
-	if err := (ipv6Setting{Bridge + "/accept_ra", "0"}).apply(); err != nil { // no task is the machine's router
 		return err
 	}
 	if err := n.setBridgeIPv6(true); err != nil {

@@ -15,7 +15,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/host/nftables/isolation"
 )
 
 const farIPv6 = "[2001:db8:f::1]:80"
@@ -185,6 +187,30 @@ func TestIPv6KeepsTasksApart(t *testing.T) {
 		w.shell(internal.NetNS, "ip address add "+taskIPv6(internal.Address.Addr()).String()+" dev eth0 nodad",
 			"ip route add default via fe80::1 dev eth0")
 		w.wantNoConnection(internal.NetNS, farIPv6)
+	})
+}
+
+func TestNetworksStopLinkLocalIPv6(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		w := newTown(t, 2)
+		if !(ipv6Setting{Bridge + "/accept_ra", "0"}).holds() {
+			t.Error("the machine accepts tasks as its routers")
+		}
+		client, server := w.tasks[0].NetNS, w.tasks[1].NetNS
+		w.shell(client, "ip address add fe80::a/64 dev eth0 nodad")
+		w.shell(server, "ip address add fe80::b/64 dev eth0 nodad")
+		w.answerIPv6(server)
+		index, _, _ := strings.Cut(w.shell(client, "ip link show eth0"), ":") // Go caches names across namespaces
+		address := "[fe80::b%" + index + "]:80"
+		w.who(client, "tcp6", address)
+
+		red := w.service(nil, 2)
+		red.Networks = []string{"red"}
+		guard := &isolation.Guard{Bridge: Bridge, Network: w.n.Current}
+		w.must(guard.SetServices(t.Context(), []host.Service{red}))
+		w.wantNoConnection(client, address)
+		w.must(guard.SetServices(t.Context(), nil))
+		w.who(client, "tcp6", address)
 	})
 }
 

@@ -9,13 +9,15 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
+
+	"warren.io/warren/runtime/host/nftables/nft"
 )
 
 // Bridge is the name of the bridge that connects the tasks of a node.
 const Bridge = "warren0"
 
 const (
-	linkPrefix = "wv"   // of the node's ends of all veths
+	linkPrefix = nft.TaskLinkPrefix
 	taskLink   = "eth0" // the other end, in the task's namespace
 	maxID      = 200    // the longest id; the alias of a link has at most 255 bytes
 )

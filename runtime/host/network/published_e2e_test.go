@@ -4,6 +4,7 @@ package network
 
 import (
 	"errors"
+	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
@@ -66,6 +67,11 @@ func TestPublishedPortIsOpenToOtherNetworks(t *testing.T) {
 					t.Errorf("%s to %s: source = %s, want %s", protocol, address, got, want)
 				}
 			}
+		}
+		internal, err := w.n.AttachInternal(t.Context(), "internal", netip.Addr{})
+		w.must(err)
+		if _, err := w.dial(internal.NetNS, "tcp4", "10.0.1.1:8001"); !errors.Is(err, unix.ECONNREFUSED) {
+			t.Errorf("an internal task at the bridge's address: got %v, want a refusal", err)
 		}
 		for _, bridgeFilter := range []string{"1", "0"} { // Docker turns it on
 			err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte(bridgeFilter), 0)

@@ -22,10 +22,9 @@ var (
 
 // EgressIPv6 lets tasks open IPv6 connections to other machines, but not to each other.
 type EgressIPv6 struct {
-	Tasks      netip.Prefix // of whole bytes
-	Bridge     string
-	LinkPrefix string // of the ports of the bridge
-	OnlyTasks  bool   // the machine forwards nothing else
+	Tasks     netip.Prefix // of whole bytes
+	Bridge    string
+	OnlyTasks bool // the machine forwards nothing else
 }
 
 type ipv6Chain struct {
@@ -80,8 +79,7 @@ func (e EgressIPv6) chains() []ipv6Chain {
 		refuse     = []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: portUnreachable}}
 		fromBridge = nft.Interface(expr.MetaKeyIIFNAME, e.Bridge, expr.CmpOpEq)
 		toBridge   = nft.Interface(expr.MetaKeyOIFNAME, e.Bridge, expr.CmpOpEq)
-		fromPort   = equals(&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, []byte(e.LinkPrefix))
-		isIPv6     = equals(&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1}, []byte{0x86, 0xdd})
+		isIPv6     = nft.EtherType(unix.ETH_P_IPV6)
 		state      = &expr.Ct{Key: expr.CtKeySTATE, Register: 1}
 		fromTask   = equals(&expr.Payload{
 			DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: sourceOffset, Len: uint32(len(prefix)),
@@ -105,7 +103,7 @@ func (e EgressIPv6) chains() []ipv6Chain {
 	return []ipv6Chain{
 		forward(ipv6Table, "routed", 0, routed...),
 		// br_netfilter shows that chain what other bridges merely switch. The mark tells those packets apart.
-		forward(ipv6BridgeTable, "switching", -10, join(isIPv6, fromPort, drop), join(isIPv6, setOutside(nft.OutsideMark))),
+		forward(ipv6BridgeTable, "switching", -10, nft.DropIPv6BetweenTasks(), join(isIPv6, setOutside(nft.OutsideMark))),
 		forward(ipv6BridgeTable, "switched", 10, join(isIPv6, setOutside(0))),
 		{&nftables.Chain{
 			Table: ipv6Table, Name: egressChain, Type: nftables.ChainTypeNAT,

@@ -35,10 +35,11 @@ func ConfineInternal(allowed ...netip.Prefix) error {
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(-300)}
 	rules := [][]expr.Any{
 		{&expr.Meta{Key: expr.MetaKeyIIFGROUP, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: native(InternalGroup)}, pass},
-		append(etherType(0x08, 0x06), pass), // ARP
+		append(nft.EtherType(unix.ETH_P_ARP), pass),
 	}
 	for _, network := range allowed {
-		rules = append(rules, slices.Concat(etherType(0x08, 0x00), nft.InNetwork(nft.Destination, network, expr.CmpOpEq), []expr.Any{pass}))
+		toNetwork := nft.InNetwork(nft.Destination, network, expr.CmpOpEq)
+		rules = append(rules, slices.Concat(nft.EtherType(unix.ETH_P_IP), toNetwork, []expr.Any{pass}))
 	}
 	rules = append(rules, []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}})
 	comment := userdata.AppendString(nil, userdata.TypeComment, fmt.Sprint("only to ", allowed))
@@ -56,10 +57,6 @@ func ConfineInternal(allowed ...netip.Prefix) error {
 		return fmt.Errorf("confine internal tasks: %w", err)
 	}
 	return nil
-}
-
-func etherType(high, low byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{high, low}}}
 }
 
 func removeInternal() error {

@@ -178,6 +178,7 @@ func (w policy) write() error {
 		if err := errors.Join(w.redirect(c), w.forward(c), w.queueChanges(c, &policy{})); err != nil {
 			return err
 		}
+		dropIPv6(c)
 	}
 	err = c.Flush()
 	if len(w.members) == 0 && errors.Is(err, unix.EOPNOTSUPP) {

@@ -72,6 +72,15 @@ func (w policy) redirect(c *nftables.Conn) error {
 	return nil
 }
 
+// dropIPv6 closes the way around the networks that link-local addresses would be. The kernel gives one to every task.
+func dropIPv6(c *nftables.Conn) {
+	chain := c.AddChain(&nftables.Chain{
+		Name: "switching", Table: bridgeTable, Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityRef(-10),
+	})
+	addRules(c, chain, nft.DropIPv6BetweenTasks())
+}
+
 // forward filters packets where they are forwarded, and connections to a virtual IP before they are redirected to a task: a refusal on behalf of the
 // task gets lost where packets on bridges also pass iptables. Nodes reach all tasks and all tasks reach nodes, since redirected connections have the
 // address of a node.
