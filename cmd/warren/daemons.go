@@ -9,15 +9,17 @@ import (
 	"warren.io/warren/runtime/host/floating"
 	"warren.io/warren/runtime/host/freezer"
 	"warren.io/warren/runtime/host/ingress"
+	"warren.io/warren/runtime/host/nftables/loadbalancer"
 	"warren.io/warren/runtime/host/wireguard"
 )
 
 // daemons are the small processes that run beside warren run, by name.
 var daemons = map[string]func(*daemon.Process, []string) error{
-	dns.ProcessName:       dns.Serve,
-	floating.ProcessName:  floating.Serve,
-	ingress.ProcessName:   ingress.Serve,
-	wireguard.ProcessName: wireguard.Serve,
+	dns.ProcessName:          dns.Serve,
+	floating.ProcessName:     floating.Serve,
+	ingress.ProcessName:      ingress.Serve,
+	loadbalancer.ProcessName: loadbalancer.Serve,
+	wireguard.ProcessName:    wireguard.Serve,
 }
 
 // runDaemon runs this process as a daemon if args say so, and returns its exit code.

@@ -3,8 +3,10 @@
 package network
 
 import (
+	"errors"
 	"net"
 	"slices"
+	"syscall"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -39,5 +41,16 @@ func TestIPv6(t *testing.T) {
 	c.Await("the task reaches an IPv6 host", func() bool {
 		conn, err := dial(c.namespaceOf(task))(t.Context(), "tcp6", server.Addr().String())
 		return err == nil && conn.Close() == nil
+	})
+
+	m.KillWarren()
+	c.awaitAnswers("an IPv6 client while warren is away", a.NetNS, "[2001:db8::1]:8000", tasks)
+	m.StartManager()
+	c.Await("a start without the flag closes the port", func() bool {
+		conn, err := a.Dial(t.Context(), "tcp6", "[2001:db8::1]:8000")
+		if err == nil {
+			conn.Close()
+		}
+		return errors.Is(err, syscall.ECONNREFUSED)
 	})
 }

@@ -3,19 +3,50 @@
 package network
 
 import (
+	"context"
 	"errors"
 	"io"
+	"log"
 	"net"
+	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
 )
+
+// TestMain also runs as the proxy of published ports.
+func TestMain(m *testing.M) {
+	if len(os.Args) < 2 || os.Args[1] != loadbalancer.ProcessName {
+		os.Exit(m.Run())
+	}
+	self, err := daemon.Attach()
+	if err == nil {
+		err = loadbalancer.Serve(self, os.Args[2:])
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func (w *town) ipv6Process() loadbalancer.IPv6Process {
+	p := loadbalancer.IPv6Process{RunDir: w.n.config.RunDir, Version: "1"}
+	w.t.Cleanup(func() { w.must(p.Stop(context.Background())) })
+	return p
+}
+
+func publishAt8000(s *v1.VIPSpec) {
+	for i := range s.Ports {
+		s.Ports[i].Publish, s.Ports[i].HostPort = v1.PublishCluster, 8000
+	}
+}
 
 // shell runs commands in a namespace; "" is the node itself.
 func (w *town) shell(namespace string, lines ...string) string {
@@ -59,18 +90,13 @@ func TestPublishedPortsOnIPv6(t *testing.T) {
 		w := newTown(t, 2)
 		w.addIPv6()
 		w.shell("", "ip address add 2001:db8::7/64 dev uplink nodad")
-		publish := func(s *v1.VIPSpec) {
-			for i := range s.Ports {
-				s.Ports[i].Publish, s.Ports[i].HostPort = v1.PublishCluster, 8000
-			}
-		}
 		wantTask := func(c net.Conn, ask bool, want int) {
 			t.Helper()
 			if got, _ := w.hear(c, ask); got != want {
 				t.Errorf("%s: task = %d, want %d", c.RemoteAddr(), got, want)
 			}
 		}
-		w.set(w.service(publish, 1))
+		w.set(w.service(publishAt8000, 1))
 		w.wantDialError(w.outside, port, unix.ECONNREFUSED)
 
 		// A program of the machine keeps its port.
@@ -80,9 +106,9 @@ func TestPublishedPortsOnIPv6(t *testing.T) {
 		}
 		var events []host.Event
 		w.b.OnEvent = func(e host.Event) { events = append(events, e) }
-		w.b.PublishOnIPv6(t.Context())
-		w.set(w.service(publish, 1))
-		w.set(w.service(publish, 1))
+		w.b.PublishOnIPv6(t.Context(), w.ipv6Process())
+		w.set(w.service(publishAt8000, 1))
+		w.set(w.service(publishAt8000, 1))
 		if len(events) != 1 || events[0].Reason != loadbalancer.ReasonPortInUse {
 			t.Errorf("events = %v, want one PortInUse", events)
 		}
@@ -96,7 +122,7 @@ func TestPublishedPortsOnIPv6(t *testing.T) {
 		wantTask(w.mustDial(w.outside, "udp6", "[2001:db8::7]:8000"), true, 1)
 
 		// The task moves to another node. Only the TCP connection stays.
-		moved := w.service(publish)
+		moved := w.service(publishAt8000)
 		moved.Backends = []v1.Backend{{Node: "n2", Address: w.addRemoteTask(5)}}
 		w.set(moved)
 		wantTask(w.mustDial(w.outside, "tcp6", port), false, 5)
@@ -109,12 +135,12 @@ func TestPublishedPortsOnIPv6(t *testing.T) {
 			t.Errorf("after a half close: %v", err)
 		}
 
-		crashed := w.service(publish, 2)
+		crashed := w.service(publishAt8000, 2)
 		crashed.Backends = append(crashed.Backends, v1.Backend{Address: mustAttach(t, w.n, "deaf").Address.Addr().String()})
 		w.set(crashed)
 		w.spread(w.outside, "tcp6", port, 20)
 
-		both := w.service(publish, 1, 2)
+		both := w.service(publishAt8000, 1, 2)
 		for affinity, want := range map[v1.Affinity]int{v1.AffinityNone: 2, v1.AffinityClientIP: 1} {
 			both.Affinity = affinity
 			w.set(both)
@@ -124,7 +150,7 @@ func TestPublishedPortsOnIPv6(t *testing.T) {
 		}
 
 		// A task in the machine's network can bind its port.
-		onHost := w.service(publish)
+		onHost := w.service(publishAt8000)
 		onHost.Backends, onHost.Ports[0].TargetPort = []v1.Backend{{Address: "10.0.1.1"}}, 8000
 		w.set(onHost)
 		w.wantDialError(w.outside, port, unix.ECONNREFUSED)
@@ -134,6 +160,59 @@ func TestPublishedPortsOnIPv6(t *testing.T) {
 		local.NodePorts[0].NodePort = v1.NodePort{HostIP: "127.0.0.1", HostPort: 8000, TargetPort: 80, Count: 1}
 		w.set(local)
 		w.who("", "tcp4", "127.0.0.1:8000")
+		w.wantDialError(w.outside, port, unix.ECONNREFUSED)
+	})
+}
+
+func TestIPv6PortsOutliveWarren(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		const port = "[2001:db8::1]:8000"
+		w := newTown(t, 2)
+		w.addIPv6()
+		var pid atomic.Int64
+		process := w.ipv6Process()
+		process.OnRunning = func(id int) { pid.Store(int64(id)) }
+		start := func(services ...host.Service) context.CancelFunc {
+			ctx, stop := context.WithCancel(t.Context())
+			w.b = newBalancer(w.n)
+			w.b.PublishOnIPv6(ctx, process)
+			w.set(services...)
+			return stop
+		}
+		wantTask := func(want int) {
+			t.Helper()
+			for _, protocol := range []string{"tcp6", "udp6"} {
+				if got, _ := w.who(w.outside, protocol, port); got != want {
+					t.Errorf("%s: task = %d, want %d", protocol, got, want)
+				}
+			}
+		}
+		stop := start(w.service(publishAt8000, 1))
+		stream := w.mustDial(w.outside, "tcp6", port)
+		w.hear(stream, false)
+		stop()
+		wantTask(1)
+		stop = start(w.service(publishAt8000, 2))
+		wantTask(2)
+		w.hear(stream, true)
+
+		killed := pid.Load()
+		w.must(unix.Kill(int(killed), unix.SIGKILL))
+		if _, err := io.ReadAll(stream); !errors.Is(err, unix.ECONNRESET) {
+			t.Errorf("after kill -9 of the proxy: got %v, want a reset", err)
+		}
+		w.await("another proxy", func() bool { return pid.Load() != killed })
+		w.must(w.b.UpdateServices(t.Context(), nil, nil)) // waits until it has its ports
+		wantTask(2)
+		stop()
+
+		start()() // the service was deleted meanwhile
+		w.wantDialError(w.outside, port, unix.ECONNREFUSED)
+
+		process.Version = "2"
+		start(w.service(publishAt8000, 1))()
+		wantTask(1)
+		w.must(process.Stop(t.Context()))
 		w.wantDialError(w.outside, port, unix.ECONNREFUSED)
 	})
 }

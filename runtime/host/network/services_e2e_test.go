@@ -137,7 +137,7 @@ func (w *town) who(from, network, address string) (task int, source string) {
 		w.t.Fatalf("%s: %v", address, err)
 	}
 	defer c.Close()
-	return w.hear(c, network == "udp4")
+	return w.hear(c, c.LocalAddr().Network() == "udp")
 }
 
 func (w *town) hear(c net.Conn, ask bool) (task int, source string) {

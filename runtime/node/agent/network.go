@@ -78,9 +78,7 @@ func (a *Agent) openServices(ctx context.Context) {
 	services := a.enqueue(serviceproxy.Name)
 	balancer := &loadbalancer.Balancer{Node: a.Controllers.Node.Node, Bridge: network.Bridge, Network: a.network.Current, Log: a.Log.WithName("services"),
 		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated}
-	if a.IPv6Publish {
-		balancer.PublishOnIPv6(ctx)
-	}
+	a.openIPv6Ports(ctx, balancer)
 	guard := &isolation.Guard{Bridge: network.Bridge, Network: a.network.Current}
 	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.enqueue(tasks.Name)}
 	a.Controllers.Admission.Addresses = a.openAddresses(ctx)
@@ -117,6 +115,17 @@ func (a *Agent) openServices(ctx context.Context) {
 				a.Log.Error(err, "cannot see when others change the "+what+" of this machine; restart warren after such a change")
 			}
 		})
+	}
+}
+
+// openIPv6Ports has ports published on IPv6, or closes those of an earlier start.
+func (a *Agent) openIPv6Ports(ctx context.Context, balancer *loadbalancer.Balancer) {
+	unit := systemd.TasksUnit(containerd.InstanceOf(a.DataDir), a.Log.WithName("systemd"))
+	proxy := loadbalancer.IPv6Process{RunDir: a.RunDir, Version: a.Version, OnRunning: unit.Adopt}
+	if a.IPv6Publish {
+		balancer.PublishOnIPv6(ctx, proxy)
+	} else if err := proxy.Stop(ctx); err != nil {
+		a.Log.Error(err, "cannot close the published IPv6 ports")
 	}
 }
 

@@ -50,7 +50,7 @@ type Balancer struct {
 	occupied  map[frontend]bool // published ports that programs of this machine use
 	recheck   *time.Timer       // checks occupied again
 	down      []netip.Prefix    // networks of nodes that are down
-	ipv6      *ipv6Proxy        // nil: ports are published on IPv4 only
+	ipv6      *ipv6Publisher    // nil: ports are published on IPv4 only
 }
 
 // Stats is the result of a change, for metrics.
