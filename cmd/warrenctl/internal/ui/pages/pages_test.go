@@ -247,3 +247,22 @@ func TestManifestHasOnlyWhatUsersWrite(t *testing.T) {
 		t.Errorf("manifest = %q, want only the name and the spec", got)
 	}
 }
+
+func TestManifestSaysThatItWasRolledBack(t *testing.T) {
+	const note = "manifest of revision 3, which was rolled back to 1"
+	for name, c := range map[string]struct {
+		rollout    v1.Rollout
+		generation int64
+		want       bool
+	}{
+		"rolled back":   {v1.Rollout{Revision: 3, To: 1, Phase: v1.RolledBack}, 1, true},
+		"changed since": {v1.Rollout{Revision: 3, To: 1, Phase: v1.RolledBack}, 2, false},
+		"complete":      {v1.Rollout{Revision: 3, To: 1, Phase: v1.RolloutComplete}, 1, false},
+	} {
+		svc := ctltest.Service("web", c.generation, 1, 1, 1)
+		svc.Status.Rollout = &c.rollout
+		if got := manifestSection(svc).Note; strings.Contains(got, note) != c.want {
+			t.Errorf("%s: note = %q, want one: %t", name, got, c.want)
+		}
+	}
+}

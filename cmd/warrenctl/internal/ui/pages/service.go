@@ -66,7 +66,12 @@ func manifestSection(svc *v1.Service) section {
 	if err != nil {
 		return section{ID: "manifest", Title: "Manifest", Empty: err.Error()}
 	}
-	return section{ID: "manifest", Manifest: string(text)}
+	out := section{ID: "manifest", Manifest: string(text)}
+	observed := svc.Status.ObservedGeneration == svc.Metadata.Generation
+	if r := manifest.RollbackOf(svc); r != nil && observed {
+		out.Note = fmt.Sprintf("This is the manifest of revision %d, which was rolled back to %d.", r.Revision, r.To)
+	}
+	return out
 }
 
 func (v *view) rollout(svc *v1.Service, tasks, related []meta.Object) *rolloutBox {
