@@ -90,8 +90,8 @@ func (c *serviceConverter) ignoredNetworkKeys(name string) {
 		{"driver", !slices.Contains([]string{"", "bridge", "overlay", "macvlan", "ipvlan"}, n.Driver), "all networks are Warren's own"},
 		{"attachable", n.Attachable, "any service may name a network"},
 		{"labels", len(n.Labels) > 0, "a network is only a name here"},
-		{"enable_ipv4", isFalse(n.EnableIPv4), "tasks only use IPv4"},
-		{"enable_ipv6", n.EnableIPv6 != nil && *n.EnableIPv6, "tasks only use IPv4"},
+		{"enable_ipv4", isFalse(n.EnableIPv4), "tasks reach each other over IPv4"},
+		{"enable_ipv6", n.EnableIPv6 != nil && *n.EnableIPv6, "tasks reach each other over IPv4"},
 	})
 }
 

@@ -53,7 +53,7 @@ var unsupported = map[string]string{
 	"services.*.deploy.rollback_config":                          "a rollback uses the settings of the update",
 	"services.*.deploy.resources.reservations.generic_resources": "write devices",
 	"services.*.networks.*.ipv4_address":                         "addresses change; others find it by its name",
-	"services.*.networks.*.ipv6_address":                         "tasks only use IPv4",
+	"services.*.networks.*.ipv6_address":                         "tasks reach each other over IPv4",
 	"services.*.networks.*.mac_address":                          "nodes choose it",
 	"networks.*.ipam":                                            "the cluster assigns the addresses",
 	"networks.*.driver_opts":                                     "they are for Docker's networks",

@@ -71,7 +71,7 @@ func (c *converter) service(d document) {
 }
 
 const (
-	onlyIPv4 = "tasks only use IPv4"
+	onlyIPv4 = "virtual IPs are IPv4"
 	ownPorts = "the nodes open the ports of the service themselves"
 )
 
