@@ -388,6 +388,20 @@ func TestBoundCronJobSaysWhatIsWrong(t *testing.T) {
 	s.expect("x", "NodeNotPrepared", 4, v1.MissDown, v1.MissUnknown, v1.MissNodeUnavailable)
 }
 
+func TestBoundNodeLacksAField(t *testing.T) {
+	s := newCronSite(t, Config{Seed: 1})
+	s.nodes[2].machine.Info.Version = "0.2.1"
+	s.reboot(2, false)
+	s.pass(5 * time.Second)
+	s.create("plain", "@yearly", "quick", "n003", nil)
+	s.create("new", "@yearly", "quick", "n003", func(c *v1.CronJobSpec) {
+		c.JobTemplate.Mounts = []v1.Mount{{Path: "/a", Tmpfs: &v1.Tmpfs{Percent: 10}}}
+	})
+	s.minutes(1)
+	s.expect("plain", "Scheduled", 0)
+	s.expect("new", "EarlierRelease", 0)
+}
+
 func TestBoundJobIsStopped(t *testing.T) {
 	s := newCronSite(t, Config{Seed: 1})
 	s.create("x", everyMinute, "endless", "n001", func(c *v1.CronJobSpec) {
