@@ -13,6 +13,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -163,6 +164,19 @@ dns: {searches: [example.org], options: ["ndots:2"]}`, func(s *fieldCheck) {
 	"mounts": {"mounts", `mounts: [{path: /cache, tmpfs: {size: 1Mi}}]`, func(s *fieldCheck) {
 		contains(s.T, "mounts", s.proc("mounts"), "tmpfs /cache tmpfs rw,nosuid,nodev,relatime,size=1024k")
 		contains(s.T, "description", s.w.Ctl("describe", "task/"+s.task.Metadata.Name), "/cache: memory 1Mi")
+	}},
+	"unusual": {"env hostname mounts", "env: {2FA: a, 'Log:Level': b}\nhostname: my_db\n" +
+		"mounts: [{path: /cache, tmpfs: {percent: 10}}]", func(s *fieldCheck) {
+		s.env("2FA=a", "Log:Level=b")
+		s.equal("host name", s.hello.Hostname, "my_db")
+		var machine syscall.Sysinfo_t
+		var cache syscall.Statfs_t
+		if err := errors.Join(syscall.Sysinfo(&machine), syscall.Statfs(inTask(s.task, "/cache"), &cache)); err != nil {
+			s.Fatal(err)
+		}
+		share := float64(cache.Blocks) * float64(cache.Bsize) / float64(machine.Totalram) / float64(machine.Unit)
+		s.equal("share of the memory", fmt.Sprintf("%.2f", share), "0.10")
+		contains(s.T, "description", s.w.Ctl("describe", "task/"+s.task.Metadata.Name), "/cache: memory 10%")
 	}},
 	"labels": {"labels", `labels: {team: night, tier: front}`, func(s *fieldCheck) {
 		s.equal("label of the task", s.task.Metadata.Labels["team"], "night")

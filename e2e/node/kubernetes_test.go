@@ -299,3 +299,47 @@ spec:
 		t.Error("a task is ready, which proves nothing")
 	}
 }
+
+// chartWithHooks has a hook for the installation, and one for every release. They print a number of lines.
+func chartWithHooks(lines int, script string) string {
+	const hook = `---
+apiVersion: batch/v1
+kind: Job
+metadata: {%s, annotations: {helm.sh/hook: "%s"}}
+spec:
+  template:
+    spec:
+      restartPolicy: Never
+      containers:
+      - {name: c, image: "warren.io/hello:1", args: [-lines, "%d", -exit, "0"], envFrom: [configMapRef: {name: sql}]}
+`
+	return kubeObject("default", "ConfigMap", "sql", "data: {1.sql: "+script+"}") +
+		fmt.Sprintf(hook, "name: seed", "post-install", lines) +
+		fmt.Sprintf(hook, "generateName: migrate-", "pre-install,pre-upgrade", lines)
+}
+
+// TestHelmHooks applies each release of a chart twice, and counts the runs of its hooks.
+func TestHelmHooks(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	var known []string
+	for _, release := range []struct {
+		lines  int
+		script string
+		runs   int
+	}{{1, "create", 2}, {2, "create", 1}, {2, "alter", 1}} {
+		for range 2 {
+			r := w.run(chartWithHooks(release.lines, release.script), w.Binary("warrenctl"), "apply", "-f", "-", "--wait")
+			if r.code != 0 {
+				t.Fatalf("%+v: exit code %d\n%s%s", release, r.code, r.out, r.err)
+			}
+		}
+		tasks := strings.Fields(w.Ctl("get", "tasks", "-o", "name"))
+		tasks = slices.DeleteFunc(tasks, func(name string) bool { return slices.Contains(known, name) })
+		if len(tasks) != release.runs || !strings.HasPrefix(tasks[0], "task/migrate") {
+			t.Fatalf("%+v: the new tasks are %q", release, tasks)
+		}
+		contains(t, "log", w.Ctl("logs", tasks[0]), fmt.Sprint("line ", release.lines))
+		known = append(known, tasks...)
+	}
+}

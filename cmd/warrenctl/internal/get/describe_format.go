@@ -29,6 +29,8 @@ func mountLines(mounts []v1.Mount) (out [][2]string) {
 func formatMount(m *v1.Mount) string {
 	key, ok := m.Source()
 	switch {
+	case m.Tmpfs != nil && m.Tmpfs.Percent > 0:
+		return fmt.Sprintf("memory %d%%", m.Tmpfs.Percent)
 	case m.Tmpfs != nil:
 		return strings.TrimSpace("memory " + sizeOrEmpty(m.Tmpfs.Size))
 	case m.EmptyDir != nil:
