@@ -3,7 +3,6 @@ package cronjobs
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -133,14 +132,14 @@ func (p *pass) supplyNode() meta.Condition {
 	b.Awaited = jobplan.FirstAwaitedJob(p.tx, c.Spec.JobTemplate.DependsOn)
 	problem := cmp.Or(p.supplies.Missing, p.describeTemplate(), p.volumeElsewhere())
 	n, _ := control.Get[v1.Node](p.tx, b.Node)
-	unknown := v1.UnsupportedFields(c, v1.EffectiveRelease(n))
+	unknown := unknownFields(c, n)
 	switch {
 	case problem != "":
 		return notReady("Blocked", "%s", problem)
 	case len(c.Spec.JobTemplate.DependsOn) > 0 && v1.Lacks(n, v1.FeatureJobDependencies):
 		return notReady("EarlierRelease", "node %s runs release %s, which ignores dependsOn; upgrade it", b.Node, n.Status.Version)
-	case len(unknown) > 0 && n.Status.Version != "":
-		return notReady("EarlierRelease", "node %s %s", b.Node, v1.ExplainUnsupported(n, strings.Join(unknown, ", ")))
+	case unknown != "":
+		return notReady("EarlierRelease", "node %s %s", b.Node, v1.ExplainUnsupported(n, unknown))
 	case report.Turn != b.Turn || report.Generation != c.Metadata.Generation:
 		return notReady("Preparing", "node %s has not confirmed the latest change; until the change reaches it, it continues as before", b.Node)
 	case report.Problem != "":
