@@ -53,12 +53,17 @@ func users(index string) func(*control.Snapshot, meta.Key) []string {
 	}
 }
 
-// withRivals returns an Ingress, and those that have or had one of its routes.
+// withRivals returns an Ingress, those that have or had one of its routes, and those that may be above a rule
+// that it protects or protected.
 func withRivals(s *control.Snapshot, key meta.Key) []string {
 	names := append(namesWhere(s, v1.ByReason, v1.IngressConflict), key.Name)
+	names = append(names, namesWhere(s, v1.ByReason, v1.IngressOldNode)...)
 	if o, ok := s.Get(key); ok {
 		for _, r := range o.(*v1.Ingress).Spec.Rules {
 			names = append(names, namesWhere(s, v1.ByRoute, r.Route())...)
+			if r.IsProtected() {
+				names = append(names, namesWhere(s, v1.ByService, r.Service)...)
+			}
 		}
 	}
 	slices.Sort(names)
@@ -171,6 +176,12 @@ func servicesOf(tx *control.Tx, ing *v1.Ingress) (s services) {
 		targets = append(targets, r.Targets()...)
 	}
 	for _, r := range targets {
+		if r.LostSteps() {
+			s.fault = cmp.Or(s.fault, problemf(v1.IngressOldNode,
+				"%s answers 503, since an older manager has dropped its steps; upgrade it, and apply the Ingress again",
+				r.Route()))
+			continue
+		}
 		svc, ok := control.Get[v1.Service](tx, r.Service)
 		if !ok {
 			s.fault = cmp.Or(s.fault, problemf(v1.IngressServiceMissing, "service %s does not exist, so %s answers 503", r.Service, r.Route()))

@@ -15,6 +15,8 @@ type selection struct {
 	// chosen are the names of all, if there are constraints. A node that begins to match has reported turns before, so a new one is needed.
 	chosen []string
 	fault  problem
+	// aboveProtected is set if a node lacks steps, and a rule is above a protected one of any Ingress.
+	aboveProtected bool
 }
 
 func selectNodes(tx *control.Tx, ing *v1.Ingress) (s selection) {
@@ -40,7 +42,19 @@ func selectNodes(tx *control.Tx, ing *v1.Ingress) (s selection) {
 	case len(s.live) == 0:
 		s.fault = problemf(v1.IngressNodesDown, "none of the selected nodes is Ready")
 	}
+	s.aboveProtected = slices.ContainsFunc(s.live, lacksSteps) && isAboveProtected(tx, ing)
 	return s
+}
+
+func isAboveProtected(tx *control.Tx, ing *v1.Ingress) bool {
+	var protected []v1.IngressRule
+	for _, service := range ing.Spec.Services() {
+		for _, other := range control.Where[v1.Ingress](tx, v1.ByService, service) {
+			protected = append(protected, other.Spec.ProtectedRules()...)
+		}
+	}
+	isAbove := func(r v1.IngressRule) bool { return slices.ContainsFunc(protected, r.IsAbove) }
+	return slices.ContainsFunc(ing.Spec.Rules, isAbove)
 }
 
 // lacksSteps is false while an upgrade awaits its confirmation, since the node serves steps meanwhile.
@@ -49,10 +63,11 @@ func lacksSteps(n *v1.Node) bool {
 }
 
 // withoutSteps says what a node that lacks steps does wrong with an Ingress, or "".
-func withoutSteps(spec *v1.IngressSpec) string {
+// above is set if a rule is above a protected one.
+func withoutSteps(spec *v1.IngressSpec, above bool) string {
 	switch {
-	case slices.ContainsFunc(spec.Rules, v1.IngressRule.IsProtected):
-		return "cannot serve rules with steps, and lets open rules serve protected paths in capitals"
+	case above:
+		return "cannot serve protected rules, or the open rules above them"
 	case slices.ContainsFunc(spec.Rules, v1.IngressRule.HasSteps):
 		return "cannot serve rules with steps"
 	case len(spec.TrustedProxies) > 0:
@@ -92,7 +107,7 @@ func addressOf(n *v1.Node) string {
 func (s selection) progress(ing *v1.Ingress, st *v1.IngressStatus) (fault, pending problem, served bool) {
 	fault = s.fault
 	serving, behind := 0, 0
-	shortfall := withoutSteps(&ing.Spec)
+	shortfall := withoutSteps(&ing.Spec, s.aboveProtected)
 	for _, n := range s.live {
 		name, report := n.Metadata.Name, cmp.Or(n.Status.Ingress, &v1.NodeIngress{})
 		switch {

@@ -11,8 +11,8 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// checkPromotion refuses to make a worker a manager if it would then serve protected rules without their protection.
-// Only workers get them in a form that an earlier release cannot serve.
+// checkPromotion refuses to make a worker a manager if it does not know protected rules.
+// As the leader it would drop their steps, upon which all nodes answer 503.
 func (g Guard) checkPromotion(ctx context.Context, o meta.Object) error {
 	if n, ok := o.(*v1.Node); !ok || n.Spec.Role != v1.RoleManager {
 		return nil
@@ -31,7 +31,7 @@ func (g Guard) checkPromotion(ctx context.Context, o meta.Object) error {
 	all, _, err := g.List(ctx)
 	for _, other := range all {
 		if ing, ok := other.(*v1.Ingress); ok && slices.ContainsFunc(ing.Spec.Rules, v1.IngressRule.IsProtected) {
-			return fmt.Errorf("%s: %w: a manager of release %s would serve %s unprotected; upgrade the node first",
+			return fmt.Errorf("%s: %w: a manager of release %s would disable the protected rules of %s; upgrade the node first",
 				o.Key(), store.ErrForbidden, v1.EffectiveRelease(n), ing.Key())
 		}
 	}

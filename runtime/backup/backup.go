@@ -15,6 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
 
@@ -190,6 +191,7 @@ func decode(kinds meta.Kinds, p store.RawObject) (meta.Object, error) {
 	if err := in.Decode(o); err != nil {
 		return nil, err
 	}
+	compat.Unmark(o) // release 0.2.1 backs up the marks, too
 	if o.Key() != p.Key || p.Key.Name == "" {
 		return nil, errors.New("it has no name")
 	}

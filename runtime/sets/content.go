@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
 
@@ -34,7 +35,7 @@ type content struct {
 
 func encode(objects []meta.Object) (c content, err error) {
 	for _, o := range objects {
-		line, err := meta.Encode(o)
+		line, err := meta.Encode(compat.Marked(o))
 		if err != nil {
 			return c, err
 		}
@@ -122,6 +123,7 @@ func (s Store) objects(ctx context.Context, v v1.SetVersion) (all []meta.Object,
 		if err != nil {
 			return nil, errors.New("its manifests are damaged") // the error may quote a secret
 		}
+		compat.Unmark(o)
 		all = append(all, o)
 	}
 	return all, err

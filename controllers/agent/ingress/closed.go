@@ -9,6 +9,12 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
+// closedSteps are those of a route without backends that stands in for a protected one.
+// They need no Secret, and make the proxy refuse the lookalikes of the path.
+func closedSteps() *host.RouteSteps {
+	return &host.RouteSteps{Rule: v1.IngressRule{Allow: &v1.IngressAllow{Addresses: []string{"0.0.0.0/0", "::/0"}}}}
+}
+
 // closedRoutes returns routes without backends for the protected rules of Ingresses that do not select this node.
 // Their requests would otherwise take one of its routes with a shorter path, or with a less specific host.
 func closedRoutes(routes []host.Route, others []*v1.Ingress, redirects func(host.Route) bool) (more []host.Route) {
@@ -16,14 +22,10 @@ func closedRoutes(routes []host.Route, others []*v1.Ingress, redirects func(host
 	for _, r := range routes {
 		byHost[r.Host] = append(byHost[r.Host], r)
 	}
-	// This needs no Secret, and makes the proxy refuse the lookalikes of the path.
-	protected := &host.RouteSteps{Rule: v1.IngressRule{Allow: &v1.IngressAllow{Addresses: []string{"0.0.0.0/0", "::/0"}}}}
 	for _, ing := range slices.SortedFunc(slices.Values(others), v1.CompareIngresses) {
-		for _, r := range ing.Spec.Rules {
-			if r.IsProtected() {
-				closed[r.Host] = append(closed[r.Host], host.Route{Ingress: ing.Metadata.Name, Service: r.Unmarked().Service,
-					Host: r.Host, Path: r.Path, Exact: r.PathType == v1.PathExact, Steps: protected})
-			}
+		for _, r := range ing.Spec.ProtectedRules() {
+			closed[r.Host] = append(closed[r.Host], host.Route{Ingress: ing.Metadata.Name, Service: r.Service,
+				Host: r.Host, Path: r.Path, Exact: r.PathType == v1.PathExact, Steps: closedSteps()})
 		}
 	}
 	for _, name := range meta.SortedKeys(closed) { // the less specific first

@@ -1,4 +1,4 @@
-// Package compat reads what released nodes tell only in the words of a message.
+// Package compat reads what released nodes tell only in the words of a message, and marks what they must not serve.
 package compat
 
 import (

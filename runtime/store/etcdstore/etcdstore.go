@@ -29,6 +29,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
 
@@ -188,7 +189,9 @@ func keyOf(path string) (meta.Key, bool) {
 }
 
 // encode returns an object without the metadata that etcd keeps itself.
-func encode(o meta.Object) ([]byte, error) { return meta.Encode(meta.WithRevision(o, 0, 0)) }
+func encode(o meta.Object) ([]byte, error) {
+	return meta.Encode(meta.WithRevision(compat.Marked(o), 0, 0))
+}
 
 // lenient accepts what the first version of encoding/json does, which takes twice the time.
 var lenient = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
@@ -205,6 +208,7 @@ func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (met
 	if o.Key() != key {
 		return nil, fmt.Errorf("the stored object is %s", o.Key())
 	}
+	compat.Unmark(o)
 	m := o.Meta()
 	m.UID, m.Revision = uid, rev
 	return o, nil

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
 
@@ -73,7 +74,8 @@ func (s *Store) rawObject(kv *mvccpb.KeyValue) (store.RawObject, bool, error) {
 		out = append(out, head...)
 		out = strconv.AppendInt(append(out, `"uid":`...), kv.CreateRevision, 10)
 		out = strconv.AppendInt(append(out, `,"revision":`...), kv.ModRevision, 10)
-		return store.RawObject{Key: key, JSON: append(append(out, ','), kv.Value[len(head):]...)}, true, nil
+		out = append(append(out, ','), kv.Value[len(head):]...)
+		return store.RawObject{Key: key, JSON: compat.UnmarkJSON(key.Kind, out)}, true, nil
 	}
 	var bad UnreadableError
 	o, err := s.read(kv)
