@@ -128,10 +128,16 @@ func (s *Step) writes() bool { return s.Action == Created || s.Action == Configu
 // refName returns a key as users type it, like service/web.
 func refName(key meta.Key) string { return strings.ToLower(key.Kind) + "/" + key.Name }
 
-// failedJobs finds the jobs that have failed earlier: applying them runs nothing.
+// failedJobs finds the jobs that have failed earlier and are not corrected: applying them runs nothing.
 func (c *checker) failedJobs() {
 	for _, step := range c.steps {
-		if j, ok := step.From.(*v1.Job); ok && step.To != nil && v1.JobResult(j).Type == v1.ConditionFailed {
+		from, was := step.From.(*v1.Job)
+		to, is := step.To.(*v1.Job)
+		if !was || !is {
+			continue
+		}
+		applied := &v1.Job{Metadata: to.Metadata, Spec: to.Spec, Status: from.Status}
+		if v1.JobResult(applied).Type == v1.ConditionFailed {
 			c.add(JobFailed, step.Key, "job/%s has failed, and does not run again unless you delete it first", step.Key.Name)
 		}
 	}
