@@ -437,7 +437,7 @@ func TestJobSharesVolume(t *testing.T) {
 		run(20 * time.Second)
 		l.put(simJob("a", "1m", "0", func(s *v1.JobSpec) { s.Mounts = mounts }))
 		run(time.Minute)
-		l.want(t, "a", "Running", 0)
+		l.want(t, "a", "Blocked", 0)
 		scale(0)
 		run(20 * time.Second)
 		scale(1)

@@ -33,7 +33,7 @@ func AssessJob(v Input, j *v1.Job) Assessment {
 		return assessed(Paused, "Suspended", "it is suspended")
 	case blocked.Reason == v1.ReasonDependency && !slices.ContainsFunc(j.Spec.DependsOn, v.isHopeless):
 		return ofCondition(Progressing, blocked)
-	case blocked.Status == meta.True:
+	case cannotCreateTask(j):
 		return ofCondition(Degraded, blocked)
 	}
 	tasks := v.tasks(v1.ByService, v1.JobService(j.Metadata.Name))
@@ -45,6 +45,12 @@ func AssessJob(v Input, j *v1.Job) Assessment {
 		return assessed(Progressing, ReasonWaiting, "it is about to be retried")
 	}
 	return worse(v.worstTask(nil, tasks), assessed(Progressing, ReasonPending, "it has not started yet")).atMost(Degraded)
+}
+
+// cannotCreateTask reports whether a job is blocked by something else than its waiting tasks, which explain themselves.
+func cannotCreateTask(j *v1.Job) bool {
+	blocked := j.Status.Conditions.Find(v1.ConditionJobBlocked)
+	return blocked.Status == meta.True && blocked.Reason != string(v1.TaskPending)
 }
 
 // isHopeless reports whether a dependency requires what does not exist, has failed or is scaled to 0.

@@ -24,14 +24,18 @@ func (s *explainer) job(j *v1.Job) {
 		failed = nil
 	case result.Type == v1.ConditionFailed:
 		s.setCause("failed %s: %s", s.ago(result.TransitionTime), result.Message)
-		s.addDetail("it will not run again unless it is deleted and reapplied")
+		if st.FailedRun != "" {
+			s.addDetail("it will not run again unless it is corrected, or deleted and reapplied")
+		} else {
+			s.addDetail("it will not run again unless it is deleted and reapplied")
+		}
 	case st.ObservedGeneration < j.Metadata.Generation:
 		s.setCause("was changed and its controller has not processed it yet: is there a leader? (warrenctl get nodes)")
 	case target.Status == meta.True:
 		s.setCause("will fail once its tasks have stopped: %s", target.Message)
 	case j.Spec.Suspend:
 		s.setCause("is suspended: spec.suspend is true")
-	case st.Conditions.Find(v1.ConditionJobBlocked).Status == meta.True:
+	case cannotCreateTask(j):
 		s.setCause("cannot create a task: %s", st.Conditions.Find(v1.ConditionJobBlocked).Message)
 	case len(ill) > 0:
 		s.setCause("has %d of %s: %s %s%s", st.Succeeded, count(j.Spec.Wanted(), "completion"), ill[0].Metadata.Name, s.describeTask(ill[0]), others(len(ill)-1))

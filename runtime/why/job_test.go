@@ -20,6 +20,7 @@ func TestJobWaitsForAWriter(t *testing.T) {
 	task := v1.NewJobTask(j, 1)
 	task.Metadata.Owner, task.Spec.Node = meta.Owner{}, "n1"
 	task.Status = v1.TaskStatus{Phase: v1.TaskPreparing, Reason: v1.ReasonPrepared, Message: "waits until web-1-1 has stopped, which writes volume db"}
+	j.Status.Conditions = meta.Conditions{{Type: v1.ConditionJobBlocked, Status: meta.True, Reason: "Pending"}}
 	r.put(j)
 	r.put(task)
 	r.says("Job", "a", "job/a has 0 of 1 completion: a.1 is not running yet: node n1 has its image, and it "+task.Status.Message,

@@ -254,11 +254,26 @@ func (p *planner) stop(t *v1.Task, reason string) {
 	}
 }
 
+// reportWaitingTasks keeps a job from looking as if it ran while all its tasks wait for a node or a volume.
+func (p *planner) reportWaitingTasks() {
+	proceeds := func(t *v1.Task) bool {
+		fitsNowhere := t.Spec.Node == "" && len(t.Status.Pending) > 0
+		waits := fitsNowhere || t.Status.Reason == v1.ReasonPrepared
+		return HasBegun(t) || !waits
+	}
+	if len(p.open) == 0 || slices.ContainsFunc(p.open, proceeds) {
+		p.clear(v1.ConditionJobBlocked)
+		return
+	}
+	t := p.open[0]
+	p.set(v1.ConditionJobBlocked, string(v1.TaskPending), t.Metadata.Name+" has not started: "+v1.TaskProblem(t))
+}
+
 // start creates tasks, unless something is in the way.
 func (p *planner) start(n int) {
 	st := &p.Status
 	if n <= 0 || cmp.Or(p.Blocked, p.Awaited) == "" {
-		p.clear(v1.ConditionJobBlocked)
+		p.reportWaitingTasks()
 	}
 	if st.RetryAt.Sub(p.Now) > time.Duration(*p.spec.Restart.MaxDelay) { // the clock was set back
 		st.RetryAt = p.Now

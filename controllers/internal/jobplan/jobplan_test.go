@@ -80,3 +80,19 @@ func TestWorkQueueFailsBeyondItsBackoffLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestJobIsBlockedWhileItsTaskWaits(t *testing.T) {
+	j := newJob(1)
+	task := step(j).Create[0]
+	task.Spec.Node = "n"
+	task.Status = v1.TaskStatus{Phase: v1.TaskPreparing, Reason: v1.ReasonPrepared}
+	step(j, task)
+	if got := v1.JobSummary(j); got != "Blocked" {
+		t.Errorf("before the start: %s, want Blocked", got)
+	}
+	task.Status = v1.TaskStatus{Phase: v1.TaskRunning, StartedAt: now}
+	step(j, task)
+	if got := v1.JobSummary(j); got != "Running" {
+		t.Errorf("after the start: %s, want Running", got)
+	}
+}

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ func ResultError(j *v1.Job) error {
 // Wait waits until the jobs of a plan are complete, except for suspended ones. Each success of a task is progress. It returns the
 // timeout for what is waited for next.
 func Wait(ctx context.Context, p *ctl.Program, s *client.Store, plan manifest.Plan, most ctl.Timeout) (ctl.Timeout, error) {
-	w := &waiter{p: p, succeeded: map[string]int{}}
+	w := &waiter{p: p, succeeded: map[string]int{}, blocked: map[string]string{}}
 	for _, step := range plan.Steps {
 		if j, ok := step.To.(*v1.Job); ok && j.Spec.Suspend && v1.JobResult(j).Type == "" {
 			p.Note("job/%s is suspended, so the command does not wait for it", step.Key.Name)
@@ -52,14 +53,17 @@ func Wait(ctx context.Context, p *ctl.Program, s *client.Store, plan manifest.Pl
 		return most, nil
 	case ctl.TimedOut(ctx, timed, err):
 		key := meta.Key{Kind: v1.JobKind.Name, Name: meta.SortedKeys(w.succeeded)[0]}
-		return most, &ctl.ExitError{Err: fmt.Errorf("job/%s is not complete %s; it keeps running", key.Name, most), Code: ctl.CodeTimeout, Hint: resource.WhyHint(key)}
+		state := cmp.Or(ctl.Sanitize(w.blocked[key.Name]), "the cluster continues with it")
+		err = fmt.Errorf("job/%s is not complete %s; %s", key.Name, most, state)
+		return most, &ctl.ExitError{Err: err, Code: ctl.CodeTimeout, Hint: resource.WhyHint(key)}
 	}
 	return most, err
 }
 
 type waiter struct {
 	p          *ctl.Program
-	succeeded  map[string]int // tasks of the jobs that are not complete yet
+	succeeded  map[string]int    // tasks of the jobs that are not complete yet
+	blocked    map[string]string // what each job waits for, if anything
 	onProgress func()
 }
 
@@ -80,6 +84,9 @@ func (w *waiter) takeAll(all []meta.Object) error {
 func (w *waiter) take(name string, o meta.Object) error {
 	before, awaited := w.succeeded[name]
 	j, _ := o.(*v1.Job)
+	if awaited && j != nil {
+		w.blocked[name] = j.Status.Conditions.Find(v1.ConditionJobBlocked).Message
+	}
 	switch {
 	case !awaited:
 	case j == nil:
