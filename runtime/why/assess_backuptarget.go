@@ -216,15 +216,28 @@ func (v *Input) protectedElsewhere(s *v1.BackupSeries) bool {
 	})
 }
 
-// newestOnTarget returns the target with the newest backup that a volume can be restored from now, or "".
-func (v *Input) newestOnTarget(x *v1.Volume) (target string, made time.Time) {
+// newestOnTarget returns the series with the newest backup to restore a volume from, or nil.
+// The last report counts even if its node is gone: the backups are elsewhere, and that is when they are needed.
+func (v *Input) newestOnTarget(x *v1.Volume) (newest *v1.BackupSeries, made time.Time) {
 	for _, s := range BackupSeriesOf(*v, x) {
 		at := cmp.Or(s.Status.Found.Time, s.Status.Found.ForeignTime)
-		if at.After(made) && v.assessReport(s).Health == Healthy {
-			target, made = s.Spec.Target, at
+		if at.After(made) && v.assessReport(s).Health != Failing {
+			newest, made = s, at
 		}
 	}
-	return target, made
+	return newest, made
+}
+
+// DescribeLastBackup says where the newest backup of a volume was last seen, or returns "" if none is within reach.
+func DescribeLastBackup(v Input, x *v1.Volume) string {
+	place, made := v.newestBackup(x)
+	if s, at := v.newestOnTarget(x); at.After(made) {
+		place, made = "backuptarget/"+s.Spec.Target, at
+	}
+	if place == "" {
+		return ""
+	}
+	return fmt.Sprintf("a backup from %s ago in %s", v1.Age(made, v.Now), place)
 }
 
 // lastProtected returns the time of the newest backup on a target that protects a volume, or the zero time.

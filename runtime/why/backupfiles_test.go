@@ -26,6 +26,9 @@ func TestBackupFiles(t *testing.T) {
 			`BackupSeries/s "spec": {"target": "nas", "url": "/x", "volume": "db", "volumeUID": 1, "node": "n1"}, ` +
 			`"status": {"found": {"backups": 1, "time": ` + made + `}, "conditions": [{"type": "BackedUp", "status": "True"}]}`
 	}
+	orphaned := strings.Replace(onTarget("OLD"), `"n1"`, `"n9"`, 1)
+	reassigned := strings.Replace(onTarget("OLD"), `"n1"`, `"n1", "sealedFrom": "new"`, 1)
+	lostTarget := strings.Replace(onTarget("OLD"), `"n1"`, `"n1", "storedOn": "n9"`, 1)
 	safe, lost := volume("n1", `"node": "n2"`, "BackedUp"), volume("n9", `"node": "n2"`, "BackedUp")
 	for name, c := range map[string]struct {
 		objects, says string
@@ -42,6 +45,9 @@ func TestBackupFiles(t *testing.T) {
 		"with a constraint": {lost + holder("Ready", newer) + service, "/new --node n1\n", true},
 		"a newer target":    {lost + byHand + "\n" + onTarget("NOW"), "restore db --from nas --node n1\n", true},
 		"an older target":   {lost + holder("Ready", newer) + onTarget("OLD"), "/new --node n2\n", true},
+		"writer removed":    {lost + orphaned, "restore db --from nas --node n1\n", false},
+		"writer replaced":   {lost + reassigned, "restore db --from nas --node n1\n", false},
+		"target removed":    {lost + lostTarget, "no backup target reports", false},
 		"all is lost":       {lost, "restore db --from DIR --node n1", false},
 		"made by hand":      {lost + holder("Down", newer) + byHand, `--from '/my files/db' --node n1`, true},
 	} {

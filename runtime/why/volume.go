@@ -98,7 +98,7 @@ func (s *explainer) addKept(v *v1.Volume) {
 // addNewestBackup recommends the newest backup that can be restored now, and names newer ones that cannot.
 func (s *explainer) addNewestBackup(v *v1.Volume) {
 	name, files := v.Metadata.Name, s.backupFiles(v)
-	target, made := s.newestOnTarget(v)
+	series, made := s.newestOnTarget(v)
 	for _, f := range files {
 		if made.After(f.made) {
 			break
@@ -116,8 +116,12 @@ func (s *explainer) addNewestBackup(v *v1.Volume) {
 	}
 	node := s.nodeFlag(v, "")
 	switch {
-	case target != "":
+	case series != nil:
+		target := series.Spec.Target
 		s.addDetail("the newest backup of volume %s is on backup target %s, created %s", name, target, s.ago(made))
+		if s.assessReport(series).Health != Healthy {
+			s.addDetail("that is the last report; no node has checked the target again yet")
+		}
 		s.addCommand("warrenctl volume restore %s --from %s%s", name, target, node)
 	case len(BackupSeriesOf(s.Input, v)) > 0:
 		s.addDetail("no backup target reports a backup of volume %s that can be restored now", name)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,8 +16,11 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/volume"
 	"warren.io/warren/runtime/backup"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
 )
 
 const subjects = "state|images|volume/NAME"
@@ -28,11 +32,46 @@ func targetFlags(more ...cli.Flag) []cli.Flag {
 
 func listBackupsCommand(p *ctl.Program) *cli.Command {
 	return &cli.Command{
-		Name: "list", Usage: "list the backups on a target", ArgsUsage: "URL [" + subjects + "]",
-		Description: "This shows the newest backup of each part of each site, or all backups of one part. It needs no node.",
-		Flags:       targetFlags(&cli.BoolFlag{Name: "all", Usage: "list the older backups, too"}),
-		Action:      p.Action(onTarget(openTarget.list)),
+		Name: "list", Usage: "list the backups on a target", ArgsUsage: "URL [" + subjects + "] | TARGET",
+		Description: "This shows the newest backup of each part of each site, or all backups of one part. It needs no node.\n" +
+			"With the name of a BackupTarget, it shows what the cluster knows of the backups there.",
+		Flags:  targetFlags(&cli.BoolFlag{Name: "all", Usage: "list the older backups, too"}),
+		Action: p.Action(listBackups),
 	}
+}
+
+// listBackups reads a URL, or asks the cluster about a BackupTarget. A directory of that name comes first.
+func listBackups(p *ctl.Program, c *cli.Context) error {
+	name := strings.TrimPrefix(c.Args().First(), "backuptarget/")
+	if backup.IsTarget(c.Args().First()) || meta.CheckName(name) != "" {
+		return onTarget(openTarget.list)(p, c)
+	}
+	s, err := p.Client(c)
+	if err != nil {
+		return err
+	}
+	kinds := []string{v1.BackupTargetKind.Name, v1.BackupSeriesKind.Name, v1.VolumeKind.Name, v1.NodeKind.Name}
+	all, revision, err := s.Only(kinds...).List(c.Context)
+	if err != nil {
+		return fmt.Errorf("%s is no directory, and the BackupTargets cannot be read: %w", name, err)
+	}
+	in := resource.InputOf(p, control.NewSnapshot(v1.Kinds, all, revision))
+	target, exists := in.Snapshot.Get(meta.Key{Kind: v1.BackupTargetKind.Name, Name: name})
+	if !exists {
+		return ctl.WithHint(fmt.Errorf("%s is neither a directory nor a BackupTarget", name), "warrenctl get backuptargets")
+	}
+	isSet := func(f cli.Flag) bool { return c.IsSet(f.Names()[0]) }
+	if c.NArg() > 1 || c.Bool("all") || slices.ContainsFunc(targetFlags(), isSet) {
+		return ctl.WithHint(ctl.Usagef("the name of a BackupTarget gives only a summary; parts and flags need its URL"),
+			"warrenctl get backuptargets, which shows the URLs")
+	}
+	rows := printer.Table{{"OF", "STATUS", "BACKUPS"}}
+	for _, series := range why.BackupSeriesOf(in, target) {
+		backups := ctl.Sanitize(why.DescribeBackups(in, series))
+		rows = append(rows, []string{series.Spec.Subject(), why.BackupState(in, series), backups})
+	}
+	rows.Print(p.Out)
+	return nil
 }
 
 func extractBackupCommand(p *ctl.Program) *cli.Command {

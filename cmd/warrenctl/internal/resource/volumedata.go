@@ -13,6 +13,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
 )
 
 // deletedVolumes describes what happens to the data of deleted volumes, and refuses to delete nodes with such data.
@@ -43,11 +45,13 @@ func CheckVolumeData(ctx context.Context, s *client.Store, keys []meta.Key) erro
 	if err != nil {
 		return err
 	}
+	left := slices.DeleteFunc(slices.Clone(all), func(o meta.Object) bool { return slices.Contains(keys, o.Key()) })
+	afterwards := why.Input{Snapshot: control.NewSnapshot(v1.Kinds, left, 0), Now: time.Now()}
 	for _, key := range keys {
 		if key.Kind != v1.NodeKind.Name {
 			continue
 		}
-		var lost, promotable []string
+		var lost, backups, promotable []string
 		for _, o := range OfKind(v1.VolumeKind, all) {
 			v := o.(*v1.Volume)
 			standby := meta.Key{Kind: v1.NodeKind.Name, Name: v.Status.Standby.Node}
@@ -58,10 +62,14 @@ func CheckVolumeData(ctx context.Context, s *client.Store, keys []meta.Key) erro
 				promotable = append(promotable, v.Metadata.Name)
 			case hasData, hasCopy && standby == key && mayBeLost(v, all):
 				lost = append(lost, fmt.Sprintf("%s (%s)", v.Metadata.Name, v1.Size(v.Status.Used)))
+				if backup := why.DescribeLastBackup(afterwards, v); backup != "" {
+					backups = append(backups, fmt.Sprintf("; %s has %s", v.Metadata.Name, backup))
+				}
 			}
 		}
 		if len(lost) > 0 {
-			return ctl.WithHint(fmt.Errorf("node %s has the only copy of volumes, which would be lost: %s", key.Name, strings.Join(lost, ", ")),
+			return ctl.WithHint(fmt.Errorf("node %s has the only copy of volumes, which would be lost: %s%s",
+				key.Name, strings.Join(lost, ", "), strings.Join(backups, "")),
 				"warrenctl node rm %s --%s", key.Name, LoseVolumesFlag)
 		}
 		if len(promotable) > 0 {
