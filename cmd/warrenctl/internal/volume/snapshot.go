@@ -91,6 +91,7 @@ func restoreSnapshot(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	snapshots, _ := s.Host.ListSnapshots(c.Context, volume) // only for a warning; the restore reports what is wrong
 	bar := &printer.Progress{Program: p, What: "copied"}
 	aside, err := s.Host.RestoreSnapshot(c.Context, volume, name, bar.Copied)
 	if bar.End(); err != nil {
@@ -98,6 +99,9 @@ func restoreSnapshot(p *ctl.Program, c *cli.Context) error {
 	}
 	p.Printf("volume/%s restored from %s@%s\n", volume, volume, name)
 	notePreviousData(p, volume, aside)
+	if i := slices.IndexFunc(snapshots, func(x host.Snapshot) bool { return x.Name == name }); i >= 0 {
+		noteLaterJobs(p, c.Context, s, volume, snapshots[i].Made)
+	}
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -301,7 +302,29 @@ func (t target) restore(p *ctl.Program, c *cli.Context, s *client.Store, b resto
 	default:
 		p.Printf("volume/%s restored from %s\n", name, b.name)
 	}
+	noteLaterJobs(p, c.Context, s, name, b.about.Created)
 	return nil
+}
+
+// noteLaterJobs names the jobs whose work a restore may have undone. A migration need neither mount the volume nor
+// declare its database, so only the runs of CronJobs are left out.
+func noteLaterJobs(p *ctl.Program, ctx context.Context, s *client.Store, volume string, made time.Time) {
+	all, _, err := s.Only(v1.JobKind.Name).List(ctx)
+	if err != nil {
+		return // the restore has succeeded, and a node of 0.2 knows no jobs
+	}
+	var later []string
+	for _, o := range resource.OfKind(v1.JobKind, all) {
+		if j := o.(*v1.Job); j.Status.CompletionTime.After(made) && j.Metadata.Labels[v1.CronJobLabel] == "" {
+			later = append(later, "job/"+j.Metadata.Name)
+		}
+	}
+	if len(later) == 0 {
+		return
+	}
+	slices.Sort(later)
+	p.Note("warning: the restored data is older than these completed jobs: %s", strings.Join(later, ", "))
+	p.Note("if one has changed the data of volume %s, as a migration does, delete the job and apply it again", volume)
 }
 
 func restoreError(volume string, err error) error {
