@@ -105,7 +105,7 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 		}
 	}
 	var services, ingresses []meta.Object
-	c.traefik = c.wantsTraefik()
+	c.readTraefikOptions()
 	for _, name := range meta.SortedKeys(c.project.Services) {
 		s := c.project.Services[name]
 		o := c.service(&s)
@@ -170,7 +170,9 @@ type converter struct {
 	tree               Tree
 	budget             budget
 	strict             bool
-	traefik            bool // its labels become Ingresses
+	traefik            bool     // its labels become Ingresses
+	accessLog          bool     // of those Ingresses
+	trustedProxies     []string // likewise
 	sources            sources
 	warnings, problems []manifest.Problem
 	// volumes, configs and secrets are created when services use them, by name. writers counts the tasks that write a volume.

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -18,15 +19,33 @@ import (
 // next apply without it would remove the routes.
 const warrenKey = "x-warren"
 
-// wantsTraefik reports whether the files ask for Traefik's labels to become Ingresses.
-func (c *converter) wantsTraefik() bool {
+// readTraefikOptions reads whether Traefik's labels become Ingresses, and what replaces Traefik's own configuration.
+func (c *converter) readTraefikOptions() {
 	value, given := c.project.Extensions[warrenKey]
-	options, _ := value.(map[string]any)
-	on, ok := options["traefik"].(bool)
-	if given && (!ok || len(options) > 1) {
-		c.refuse(at(warrenKey), "has one key, traefik, which is true or false")
+	if !given {
+		return
 	}
-	return on
+	options, _ := value.(map[string]any)
+	var valid bool
+	c.traefik, valid = options["traefik"].(bool)
+	for key, option := range options {
+		ok := key == "traefik"
+		switch key {
+		case "accessLog":
+			c.accessLog, ok = option.(bool)
+		case "trustedProxies":
+			var list []any
+			list, ok = option.([]any)
+			for _, network := range list {
+				c.trustedProxies = append(c.trustedProxies, fmt.Sprint(network))
+			}
+		}
+		valid = valid && ok
+	}
+	if !valid {
+		c.refuse(at(warrenKey), "needs the key traefik and may have two more, "+
+			"like {traefik: true, accessLog: true, trustedProxies: [10.0.0.1]}")
+	}
 }
 
 // traefikLabel is a label of a service that begins with "traefik.".
@@ -377,6 +396,7 @@ func (t *traefik) objects(issuers map[string]v1.IssuerType) (all []meta.Object) 
 	order := slices.SortedFunc(maps.Keys(t.routes), compareMatches)
 	for _, plain := range []bool{false, true} {
 		o := meta.New[v1.Ingress](t.name(t.in.Name))
+		o.Spec.AccessLog, o.Spec.TrustedProxies = t.accessLog, slices.Clone(t.trustedProxies)
 		if len(all) > 0 {
 			o.Metadata.Name += plainSuffix
 		}

@@ -87,7 +87,9 @@ func TestTraefik(t *testing.T) {
 		{"", "traefik.enable=true; " + host, "add x-warren: {traefik: true}"},
 		{askForTraefik, host, "add traefik.enable=true"},
 		{askForTraefik, "traefik.enable=false; " + host, "kept"},
-		{"x-warren: {trafik: true}\n", host, "refused: stdin:2: x-warren: has one key"},
+		{"x-warren: {trafik: true}\n", host, "refused: stdin:2: x-warren: needs the key"},
+		{"x-warren: {traefik: true, accessLog: 1}\n", host, "x-warren: needs the key"},
+		{"x-warren: {traefik: true, trustedProxies: a}\n", host, "x-warren: needs the key"},
 	} {
 		if got := routed(t, c.top, c.labels); strings.Contains(got, "Ingress/") || !strings.Contains(got, c.want) {
 			t.Errorf("%s%s\ngives %s\nwant no Ingress, and %s", c.top, c.labels, got, c.want)
