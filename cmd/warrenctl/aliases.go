@@ -52,6 +52,9 @@ var verbHints = map[string]string{
 var subverbHints = map[string]string{
 	"create service": "warrenctl service create NAME --image IMAGE, or warrenctl expose service/NAME --port PORT",
 	"config create":  "warrenctl create config NAME --from-file NAME=FILE",
+	"config ls":      listConfigs, "config list": listConfigs,
+	"config inspect": "warrenctl get config/NAME -o json",
+	"config rm":      "warrenctl delete config/NAME",
 	"set resources":  "warrenctl service update NAME --limit-cpu 0.5 --limit-memory 64m",
 
 	"swarm init":       "warren run --listen HOST:7070; see warrenctl help cluster",
@@ -95,6 +98,9 @@ var flagHints = map[string]string{
 var verbFlagHints = map[string]string{
 	"create f": "use warrenctl apply -f FILE", "create filename": "use warrenctl apply -f FILE",
 	"cp a": allCopied, "cp archive": allCopied,
+	"get filter": "use -l for labels, or --field-selector, such as status.role=manager for nodes",
+	"get pretty": "use warrenctl describe KIND/NAME",
+	"get format": useOutput, "service ps format": useOutput,
 	"delete force": "set stopGracePeriod in the service",
 
 	"service create with-registry-auth": ownLogin, "service update with-registry-auth": ownLogin,
@@ -111,6 +117,7 @@ var verbFlagHints = map[string]string{
 }
 
 const (
+	listConfigs = "warrenctl get configs, or warrenctl config get-contexts"
 	deployStack = "warrenctl apply -f FILE --set NAME"
 	removeStack = "warrenctl delete --set NAME"
 	listStacks  = "warrenctl get services -l warren.io/set --show-labels"
@@ -121,6 +128,7 @@ const (
 	allBelow     = "only apply, diff and delete read directories"
 	ownLogin     = "your own logins are not sent to nodes: use --image-credentials SECRET, see warrenctl help images"
 	ownLogs      = "nodes keep the logs of tasks, for warrenctl logs: omit this flag"
+	useOutput    = "use -o json, or -o jsonpath=TEMPLATE"
 	useMount     = "use --mount source=VOLUME,target=PATH"
 	useFields    = "use --field-selector, such as spec.node=n1"
 	noPorts      = "jobs have no ports: use warrenctl service create, or warrenctl port-forward"

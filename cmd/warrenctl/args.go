@@ -185,8 +185,9 @@ func (l *commandLine) tooManyError() error {
 // foreignVerbError names the equivalent of a verb of kubectl or docker, even if one of ours is spelled similarly.
 func foreignVerbError(verb string, rest []string) error {
 	hint := verbHints[verb]
-	if len(rest) > 0 {
-		hint = cmp.Or(subverbHints[verb+" "+rest[0]], hint)
+	if len(rest) > 0 && subverbHints[verb+" "+rest[0]] != "" {
+		verb += " " + rest[0]
+		hint = subverbHints[verb]
 	}
 	return ctl.WithHint(ctl.Usagef("unknown verb %q", verb), "%s", hint)
 }

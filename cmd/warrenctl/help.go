@@ -1,6 +1,7 @@
 package warrenctl
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"io/fs"
@@ -65,7 +66,7 @@ func helpText(app *cli.App, words cli.Args, style markdown.Style) (string, error
 		return found, nil
 	}
 	all := append(topicNames(), commandNames(app.Commands)...)
-	if near := meta.Suggest(word, all); near != "" {
+	if near := cmp.Or(meta.Suggest(word, all), suggestWord(query)); near != "" {
 		return "", ctl.Usagef("no help on %q; did you mean %q?", query, near)
 	}
 	return "", ctl.Usagef("no help on %q; topics and verbs: %s", query, strings.Join(all, ", "))

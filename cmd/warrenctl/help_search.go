@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/markdown"
 )
@@ -37,18 +38,49 @@ func searchHelp(app *cli.App, query string, style markdown.Style) string {
 
 // searchWords splits a text into words, without their case and the s of a plural.
 func searchWords(text string) []string {
-	separates := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 	words := strings.FieldsFunc(strings.ToLower(text), separates)
 	return ctl.Collect(words, func(word string) string { return strings.TrimSuffix(word, "s") })
+}
+
+func separates(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+
+// hump matches where two parts of a name like stickyCookie meet.
+var hump = meta.Pattern(`([a-z])([A-Z])`)
+
+// indexWords returns the words by which a text is found: its own, and the parts of names like stickyCookie.
+func indexWords(text string) []string {
+	words := searchWords(text)
+	for _, word := range strings.FieldsFunc(text, separates) {
+		if hump().MatchString(word) {
+			words = append(words, searchWords(hump().ReplaceAllString(word, "$1 $2"))...)
+		}
+	}
+	return words
+}
+
+// suggestWord returns the word of the topics that is closest to a mistyped one, or "".
+// It has to begin alike: among so many words, one is close to almost anything.
+func suggestWord(typed string) string {
+	typed = strings.ToLower(typed)
+	var alike []string
+	for _, topic := range topicNames() {
+		source, _ := topicSource(topic)
+		for _, word := range strings.FieldsFunc(strings.ToLower(string(source)), separates) {
+			if word != typed && strings.HasPrefix(word, typed[:min(3, len(typed))]) {
+				alike = append(alike, word)
+			}
+		}
+	}
+	return meta.Suggest(typed, alike)
 }
 
 // relevance says how much a text is about some words. It is 0 if one of them is missing.
 func relevance(heading, text string, words []string) (score int) {
 	scores := map[string]int{}
-	for _, word := range searchWords(text) {
+	for _, word := range indexWords(text) {
 		scores[word] = min(scores[word]+1, headingScore)
 	}
-	for _, word := range searchWords(heading) {
+	for _, word := range indexWords(heading) {
 		scores[word] += headingScore
 	}
 	for _, word := range words {

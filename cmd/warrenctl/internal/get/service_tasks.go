@@ -39,7 +39,7 @@ func runServiceTasks(p *ctl.Program, c *cli.Context) error {
 		}
 		if _, err := s.Get(c.Context, keys[0]); err != nil {
 			if _, e := s.Get(c.Context, meta.Key{Kind: v1.TaskKind.Name, Name: word}); e != nil {
-				return ctl.ObjectError(keys[0], err)
+				return resource.SuggestService(c.Context, s, keys[0].Name, ctl.ObjectError(keys[0], err))
 			}
 		}
 		q.owners = append(q.owners, keys[0].Name)

@@ -197,7 +197,19 @@ func TaskOrService(ctx context.Context, s *client.Store, key meta.Key, word stri
 			}
 		}
 	}
-	return o, ctl.ObjectError(key, err)
+	return o, SuggestService(ctx, s, key.Name, ctl.ObjectError(key, err))
+}
+
+// SuggestService adds to the error about a missing name like shop_web, as Swarm has them, that there is shop-web.
+func SuggestService(ctx context.Context, s *client.Store, name string, err error) error {
+	ours := strings.ReplaceAll(name, "_", "-")
+	if ours == name || !errors.Is(err, store.ErrNotFound) {
+		return err
+	}
+	if _, missing := s.Get(ctx, meta.Key{Kind: v1.ServiceKind.Name, Name: ours}); missing != nil {
+		return err
+	}
+	return ctl.WithHint(err, "the same command with service/%s", ours)
 }
 
 // TaskError adds the state of the task to an error about a task that is not running.

@@ -206,6 +206,13 @@ func (l *logs) resolve(ctx context.Context, word string) error {
 		l.tasks[key.Name] = true
 	case v1.ServiceKind.Name:
 		l.services[key.Name] = true
+	case v1.IngressKind.Name:
+		if !o.(*v1.Ingress).Spec.AccessLog {
+			return ctl.WithHint(ctl.Usagef("ingress/%s keeps no access log", key.Name),
+				"set accessLog: true (in a Compose file: in x-warren), then warrenctl node logs NODE --ingress %s", key.Name)
+		}
+		return ctl.WithHint(ctl.Usagef("each node keeps its own access log of an ingress"),
+			"warrenctl node logs NODE --ingress %s", key.Name)
 	default:
 		return ctl.Usagef("a %s has no logs; name a task, a service or a job", strings.ToLower(key.Kind))
 	}
