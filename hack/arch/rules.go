@@ -58,6 +58,7 @@ var layers = map[string][]string{
 	"runtime/internal/listwatch":     {"apis/*", "runtime/store"},
 	"runtime/internal/diskhealth":    {"apis/*"},
 	"runtime/internal/standby":       {"apis/*", "runtime/host"},
+	"runtime/internal/routing":       {"apis/*"},
 	"runtime/internal/reflink":       {},
 	"runtime/internal/blocks":        {"runtime/durable", "runtime/mirror"},
 	"runtime/internal/upgrade":       {"apis/*"},

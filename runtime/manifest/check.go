@@ -37,6 +37,8 @@ const (
 	HostPathRefused  FindingReason = "HostPathRefused"
 	JobFailed        FindingReason = "JobFailed"
 	RejectedRevision FindingReason = "RejectedRevision"
+	RouteInterrupted FindingReason = "RouteInterrupted"
+	RouteOpened      FindingReason = "RouteOpened"
 	ScheduleRemoved  FindingReason = "ScheduleRemoved"
 	SecondWriter     FindingReason = "SecondWriter"
 	SeedUnused       FindingReason = "SeedUnused"
@@ -74,6 +76,7 @@ func ListKinds(ctx context.Context, in store.Store, kinds ...string) (objects []
 // Check returns the findings about a plan that was made with some options. It depends only on its arguments.
 func Check(plan Plan, o Options, before State) []Finding {
 	c := newChecker(plan, before)
+	c.routes()
 	c.abandonedVolumes(o)
 	c.forgottenWriters(o)
 	c.rejectedRevisions()

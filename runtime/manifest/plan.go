@@ -187,15 +187,15 @@ func Compare(ctx context.Context, in store.Store, objects []meta.Object, o Optio
 		}
 		plan.Steps = append(plan.Steps, gone...)
 	}
+	if err := plan.closeRoutes(ctx, in); err != nil {
+		return plan, err
+	}
 	before := StateOf(ctx, in)
 	wrong = append(wrong, checkRenames(plan, o, before))
 	if o.Check {
 		plan.Findings = Check(plan, o, before)
 	}
 	if err := errors.Join(wrong...); err != nil {
-		return plan, err
-	}
-	if err := plan.closeRoutes(ctx, in); err != nil {
 		return plan, err
 	}
 	if o.KeepData {

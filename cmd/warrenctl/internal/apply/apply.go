@@ -3,6 +3,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
 )
 
 // Command returns the verb apply.
@@ -67,6 +69,11 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	plan, err := manifest.Apply(c.Context, resource.WritableKinds(s), objects, o)
+	if isInvalid(err) { // the store cannot tell that an Ingress was renamed
+		if _, taken := preview(p, c.Context, s, objects, o); isInvalid(taken) {
+			err = taken
+		}
+	}
 	if err != nil {
 		return refusal(p, plan, err)
 	}
@@ -92,6 +99,8 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	}
 	return waitForPlan(p, c.Context, s, plan, ctl.TimeoutOf(c))
 }
+
+func isInvalid(err error) bool { return errors.As(err, new(*store.InvalidError)) }
 
 // preview returns what apply would change.
 func preview(p *ctl.Program, ctx context.Context, s *client.Store, objects []meta.Object,
@@ -143,6 +152,9 @@ func waitForPlan(p *ctl.Program, ctx context.Context, s *client.Store, plan mani
 		if step.Action == manifest.Deleted {
 			gone.Keys = append(gone.Keys, step.Key)
 			gone.UIDs[step.Key] = step.From.Meta().UID
+		} else if step.Key.Kind == v1.GitSourceKind.Name {
+			p.Note("--wait does not wait for what gitsource/%s deploys; for that: "+
+				"warrenctl wait gitsource/%[1]s --for condition=Healthy", step.Key.Name)
 		}
 	}
 	most, err := job.Wait(ctx, p, s, plan, most) // first, since a finished job may be deleted soon
