@@ -15,7 +15,7 @@ func TestCorrectedJobIsAwaited(t *testing.T) {
 	j.Status.Conditions = meta.Conditions{{Type: v1.ConditionFailed, Status: meta.True}}
 	j.Status.FailedRun = v1.JobRun(j)
 	j.Spec.Image = "shop:2"
-	w := &waiter{p: &ctl.Program{Err: io.Discard}, succeeded: map[string]int{"migrate": 0}}
+	w := &waiter{p: &ctl.Program{Err: io.Discard}, succeeded: map[string]int{"migrate": 0}, blocked: map[string]string{}}
 	if err := w.take("migrate", j); err != nil {
 		t.Errorf("take = %v, want the wait to continue", err)
 	}

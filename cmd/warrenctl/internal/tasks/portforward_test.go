@@ -81,7 +81,9 @@ func TestForward(t *testing.T) {
 		}
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(ctltest.Soon))
-		_, _ = c.Write([]byte("hello"))
+		if _, err := c.Write([]byte("hello")); err != nil { // a reset is reported only once
+			return "", err
+		}
 		answer, err := io.ReadAll(c)
 		return string(answer), err
 	}
