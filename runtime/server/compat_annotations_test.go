@@ -54,6 +54,8 @@ func TestNoFurtherAnnotationStandsInForAField(t *testing.T) {
 		"images.warren.io/site",
 		// It is read from the files that are being applied, never from the store.
 		"kubernetes.warren.io/hook",
+		// It is a record, not a setting. Without it a hook counts as unchanged, as it does for the older client.
+		"kubernetes.warren.io/hook-configs",
 	}
 	names := regexp.MustCompile(`"([a-z.]+\.warren\.io/[a-z-]+)"`)
 	check := func(path string, _ fs.DirEntry, err error) error {
