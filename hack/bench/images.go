@@ -83,24 +83,14 @@ func archiveOf(dir string, number int, size int64, layers ...func(*rand.Rand, []
 	random := rand.New(rand.NewPCG(uint64(number), 1))
 	config := spec.Image{Platform: spec.Platform{OS: "linux", Architecture: runtime.GOARCH}, RootFS: spec.RootFS{Type: "layers"}}
 	manifest := spec.Manifest{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: spec.MediaTypeImageManifest}
-	blobs := map[string][]byte{}
-	keep := func(mediaType string, data []byte) spec.Descriptor {
-		d := digest.FromBytes(data)
-		blobs[filepath.Join(spec.ImageBlobsDir, "sha256", d.Encoded())] = data
-		return spec.Descriptor{MediaType: mediaType, Digest: d, Size: int64(len(data))}
-	}
+	blobs := blobSet{}
 	for i, fill := range layers {
 		plain, packed := layer(fmt.Sprintf("part%d", i), size, random, fill)
-		d := keep(spec.MediaTypeImageLayerGzip, packed)
+		d := blobs.keep(spec.MediaTypeImageLayerGzip, packed)
 		config.RootFS.DiffIDs = append(config.RootFS.DiffIDs, plain)
 		manifest.Layers, a.layers, a.plain = append(manifest.Layers, d), append(a.layers, d.Digest.Encoded()), a.plain+size
 	}
-	manifest.Config = keep(spec.MediaTypeImageConfig, must(json.Marshal(config)))
-	about := keep(spec.MediaTypeImageManifest, must(json.Marshal(manifest)))
-	about.Annotations = map[string]string{"io.containerd.image.name": a.name}
-	blobs[spec.ImageLayoutFile] = must(json.Marshal(spec.ImageLayout{Version: spec.ImageLayoutVersion}))
-	blobs[spec.ImageIndexFile] = must(json.Marshal(spec.Index{Versioned: manifest.Versioned, Manifests: []spec.Descriptor{about}}))
-	a.write(blobs)
+	a.write(blobs, manifest, config)
 	return a
 }
 
@@ -141,7 +131,22 @@ func randomWords(random *rand.Rand, data []byte) {
 	}
 }
 
-func (a *archive) write(blobs map[string][]byte) {
+// blobSet has the files of an archive, by path.
+type blobSet map[string][]byte
+
+func (s blobSet) keep(mediaType string, data []byte) spec.Descriptor {
+	d := digest.FromBytes(data)
+	s[blobPath(d)] = data
+	return spec.Descriptor{MediaType: mediaType, Digest: d, Size: int64(len(data))}
+}
+
+// write completes the image whose layers are in blobs.
+func (a *archive) write(blobs blobSet, manifest spec.Manifest, config spec.Image) {
+	manifest.Config = blobs.keep(spec.MediaTypeImageConfig, must(json.Marshal(config)))
+	about := blobs.keep(spec.MediaTypeImageManifest, must(json.Marshal(manifest)))
+	about.Annotations = map[string]string{"io.containerd.image.name": a.name}
+	blobs[spec.ImageLayoutFile] = must(json.Marshal(spec.ImageLayout{Version: spec.ImageLayoutVersion}))
+	blobs[spec.ImageIndexFile] = must(json.Marshal(spec.Index{Versioned: manifest.Versioned, Manifests: []spec.Descriptor{about}}))
 	f := must(os.Create(a.path))
 	defer f.Close()
 	t := tar.NewWriter(f)

@@ -4,7 +4,7 @@
 //	-only NAMES   only these measures, separated by commas: size, cli, list, api, start, replicas, logs, import, database, idle, loss,
 //	              failover, alone, scale, growth, update, checks, backup, snapshot, move, secrets, gitops, vip, dns, mesh, floating, copies,
 //	              incremental, ingress, relay, metered, fullsize, ui, sim;
-//	              and peers, which compares with Docker Swarm and runs only if it is named
+//	              and, only if they are named, ageing, and peers, which compares with Docker Swarm
 //	-quick        fewer rounds and shorter windows
 //
 // Bounds on times depend on the machine and are only reported. Bounds on ratios within one run and on bytes fail the run. The
@@ -39,8 +39,8 @@ var measures = []measure{
 	{"metered", measureMetered}, {"fullsize", measureFullSize}, {"ui", measureUI}, {"sim", measureSim},
 }
 
-// peers runs only if it is named, because it downloads Debian's packages of Docker.
-var peers = measure{"peers", measurePeers}
+// onRequest run only if they are named: ageing takes half an hour, and peers downloads Debian's packages of Docker.
+var onRequest = []measure{{"ageing", measureAgeing}, {"peers", measurePeers}}
 
 // bench is a run of the program.
 type bench struct {
@@ -162,7 +162,7 @@ func failOn(err error) {
 
 func names() string {
 	var all []string
-	for _, m := range append(measures, peers) {
+	for _, m := range slices.Concat(measures, onRequest) {
 		all = append(all, m.name)
 	}
 	return strings.Join(all, ", ")
@@ -174,7 +174,7 @@ func choose(only string) ([]measure, error) {
 	}
 	var chosen []measure
 	for name := range strings.SplitSeq(only, ",") {
-		all := append(measures, peers)
+		all := slices.Concat(measures, onRequest)
 		i := slices.IndexFunc(all, func(m measure) bool { return m.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("-only %s: there are %s", name, names())

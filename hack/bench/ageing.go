@@ -1,0 +1,240 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/testbed"
+)
+
+// measureAgeing does the same work again and again on a manager and a worker, and fails if it comes to cost more.
+// First come a year's daily deployments. Then come the 1,440 runs that a minutely CronJob has in a day, beside as
+// many crashes of a service. That day is compressed in time, so it does not show what expires by the clock.
+func measureAgeing(ctx context.Context, b *bench) {
+	bed := b.network()
+	s := &ageingSite{b: b, base: readBaseImage(b.image)}
+	h := hostWithRunInMemory(bed, "manager")
+	s.manager = must(b.startWarren(ctx, h, "run", "--node-name", h.Name, "--listen", apiOf(h)))
+	join := []string{"join", apiOf(h), "--token", b.token(ctx, h, "--role", "worker"), "--node-name", "worker"}
+	s.worker = must(b.startWarren(ctx, hostWithRunInMemory(bed, "worker"), join...))
+	s.dir = must(os.MkdirTemp(filepath.Dir(h.DataDir), "ageing-"))
+
+	s.age(ctx, "deployment", b.rounds(365, 8), func(round int) { s.deploy(ctx, round) })
+
+	for i := range 10 {
+		s.apply(ctx, fmt.Sprintf(frequentJob, i))
+	}
+	s.apply(ctx, crashLoop)
+	minutes := b.rounds(60, 10)
+	s.age(ctx, fmt.Sprintf("%d jobs and crashes", minutes), b.rounds(24, 4), func(int) { s.passMinutes(ctx, minutes) })
+}
+
+// hostWithRunInMemory returns a host whose run directory is a tmpfs, as /run is, so that it does not count as a disk.
+func hostWithRunInMemory(bed *testbed.Network, name string) *testbed.Host {
+	h := must(bed.AddHost(name))
+	check(unix.Mount("tmpfs", h.RunDir, "tmpfs", 0, "mode=755"))
+	return h
+}
+
+type ageingSite struct {
+	b               *bench
+	manager, worker *node
+	base            baseImage
+	dir             string
+}
+
+const smallDeployment = `
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: web}
+spec: {image: "%[1]s", replicas: 2, ports: [{port: 80, targetPort: 8080}]}
+---
+apiVersion: warren.io/v1
+kind: Job
+metadata: {name: job-%[2]d}
+spec: {image: "%[1]s", args: [-lines, "3", -exit, "0"]}
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: brief-%[2]d}
+spec: {image: "%[1]s"}
+`
+
+// frequentJob has the shortest interval that is allowed. Ten of them make two runs a second.
+const frequentJob = `
+apiVersion: warren.io/v1
+kind: CronJob
+metadata: {name: frequent-%d}
+spec:
+  schedule: "@every 5s"
+  concurrencyPolicy: Forbid
+  jobTemplate: {image: "` + imageName + `", args: [-lines, "3", -exit, "0"]}
+`
+
+// crashLoop waits for half a second, where the default is a minute.
+const crashLoop = `
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: crashing}
+spec: {image: "` + imageName + `", args: [-lines, "3", -exit, "1"], restart: {delay: 500ms, maxDelay: 500ms}}
+`
+
+func (s *ageingSite) ctl(ctx context.Context, args ...string) {
+	must(output(s.b.ctl(ctx, s.manager, args...)))
+}
+
+func (s *ageingSite) apply(ctx context.Context, manifests string) {
+	path := filepath.Join(s.dir, "manifests.yaml")
+	check(os.WriteFile(path, []byte(manifests), 0o600))
+	s.ctl(ctx, "apply", "-f", path)
+}
+
+// deploy imports an image, updates two replicas to it, and runs a job and a service that are deleted again.
+func (s *ageingSite) deploy(ctx context.Context, round int) {
+	a := s.base.version(s.dir, round)
+	s.ctl(ctx, "image", "import", a.path)
+	w := s.manager.watch(ctx)
+	defer w.end()
+	s.apply(ctx, fmt.Sprintf(smallDeployment, a.name, round))
+	serves := func(t *v1.Task) bool { return t.Spec.Job == "" && t.Spec.Image == a.name && t.Status.Ready }
+	w.until(func(v view) bool { return v.count(serves) == 3 && v.count(isFinishedRun) == 1 })
+	s.ctl(ctx, "delete", fmt.Sprintf("job/job-%d", round), fmt.Sprintf("service/brief-%d", round))
+	isLeft := func(t *v1.Task) bool { return t.Spec.Service != "web" || !t.Status.Phase.Terminal() }
+	w.until(func(v view) bool { return v.count(isLeft) == 2 })
+}
+
+func isFinishedRun(t *v1.Task) bool { return t.Spec.Job != "" && t.Status.Phase.Terminal() }
+
+// passMinutes waits for so many runs of CronJobs, and so many crashes.
+func (s *ageingSite) passMinutes(ctx context.Context, minutes int) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(minutes)*patience)
+	defer cancel()
+	tasks := s.manager.Only("Task")
+	_, revision, err := tasks.List(ctx)
+	check(err)
+	runs, crashes := map[meta.Key]bool{}, map[int]bool{}
+	for batch := range tasks.Watch(ctx, revision) {
+		check(batch.Err)
+		for _, c := range batch.Changes {
+			switch t, exists := c.Object.(*v1.Task); {
+			case !exists:
+			case t.Spec.Job != "" && t.Metadata.UID > revision && t.Status.Phase.Terminal():
+				runs[c.Key] = true
+			case t.Spec.Service == "crashing":
+				crashes[t.Status.Restarts] = true
+			}
+		}
+		if len(runs) >= minutes && len(crashes) > minutes {
+			return
+		}
+	}
+	check(fmt.Errorf("only %d runs and %d crashes of %d: %w", len(runs), len(crashes), minutes, ctx.Err()))
+}
+
+// gauge is a figure of a node that must not grow.
+type gauge struct {
+	name, unit string
+	read       func(context.Context, *node) float64
+	cumulative bool    // what counts is how much a round adds
+	tolerance  float64 // the factor by which it varies without a trend
+}
+
+var gauges = []gauge{
+	{name: "memory", unit: "MiB", tolerance: 1.25, read: func(_ context.Context, n *node) float64 {
+		return float64(memory(n.pid).PrivateDirty) / mib
+	}},
+	{name: "descriptors", tolerance: 1.25, read: func(_ context.Context, n *node) float64 {
+		return float64(must(must(procfs.NewProc(n.pid)).FileDescriptorsLen()))
+	}},
+	{name: "files", tolerance: 1.25, read: func(_ context.Context, n *node) float64 {
+		return float64(countFiles(n.host.DataDir) + countFiles(n.host.RunDir))
+	}},
+	{name: "images", tolerance: 1.25, read: func(ctx context.Context, n *node) float64 {
+		return float64(len(must(n.Host.ListImages(ctx))))
+	}},
+	{name: "processor time", unit: "ms", tolerance: 1.4, cumulative: true, read: func(_ context.Context, n *node) float64 {
+		return milliseconds(usageOf(n.pid).cpu)
+	}},
+	{name: "written", unit: "MiB", tolerance: 1.25, cumulative: true, read: func(_ context.Context, n *node) float64 {
+		return float64(usageOf(n.pid).written) / mib
+	}},
+}
+
+// countFiles includes directories. It leaves out what vanishes meanwhile.
+func countFiles(dir string) (count int) {
+	_ = filepath.WalkDir(dir, func(_ string, _ fs.DirEntry, err error) error {
+		if err == nil {
+			count++
+		}
+		return nil
+	})
+	return count
+}
+
+// series has the values of a gauge on a node, one for each round.
+type series struct {
+	gauge
+	node   *node
+	last   float64
+	values []float64
+}
+
+func (s *series) sample(ctx context.Context) float64 {
+	now := s.read(ctx, s.node)
+	value := now
+	if s.cumulative {
+		value -= s.last
+	}
+	s.last = now
+	s.values = append(s.values, value)
+	return value
+}
+
+// age prints the gauges for each round of some work, and reports their growth.
+func (s *ageingSite) age(ctx context.Context, work string, rounds int, run func(round int)) {
+	var all []*series
+	for _, n := range []*node{s.manager, s.worker} {
+		for _, g := range gauges {
+			all = append(all, &series{gauge: g, node: n, last: g.read(ctx, n)})
+		}
+	}
+	for round := 1; round <= rounds; round++ {
+		run(round)
+		lines := map[*node]string{}
+		for _, x := range all {
+			lines[x.node] += fmt.Sprintf(", %s %s%s", x.name, figure(x.sample(ctx)), x.unit)
+		}
+		for _, n := range []*node{s.manager, s.worker} {
+			fmt.Fprintf(os.Stderr, "  %s, round %d, %s%s\n", work, round, n.host.Name, lines[n])
+		}
+	}
+	for _, x := range all {
+		r := x.growth()
+		r.Name = fmt.Sprintf("%s: %s, %s", work, x.name, x.node.host.Name)
+		if s.b.quick { // histories are still filling up to their limits
+			r.Max = 0
+		}
+		s.b.report.add(r)
+	}
+}
+
+// growth bounds the last rounds by those that follow the first quarter, in which histories and caches fill up.
+func (s *series) growth() row {
+	rounds := len(s.values)
+	window := min(25, rounds/4)
+	from := func(round int) float64 { return median(s.values[round : round+window]) }
+	settled := from(rounds / 4)
+	return row{
+		Value: from(rounds - window), Unit: s.unit, Samples: window, Max: settled * s.tolerance, Hard: true,
+		Note: fmt.Sprintf("in the last rounds; %s in the first, %s after a quarter", figure(from(0)), figure(settled)),
+	}
+}
