@@ -173,11 +173,15 @@ func (x *Key) GetName() string {
 	return ""
 }
 
-// Object is an object as JSON. In a watch, it was deleted if the JSON is empty.
+// Object is an object as JSON. In a watch, it was deleted if it has neither JSON nor a delta.
 type Object struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Json          []byte                 `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Json  []byte                 `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
+	// delta replaces json in a watch that has asked for deltas. Its base is the watcher's version. Since 0.2.2.
+	Delta []byte `protobuf:"bytes,3,opt,name=delta,proto3" json:"delta,omitempty"`
+	// similar means that the base is the last object of this kind on the stream, if any. Since 0.2.2.
+	Similar       bool `protobuf:"varint,4,opt,name=similar,proto3" json:"similar,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -224,6 +228,20 @@ func (x *Object) GetJson() []byte {
 		return x.Json
 	}
 	return nil
+}
+
+func (x *Object) GetDelta() []byte {
+	if x != nil {
+		return x.Delta
+	}
+	return nil
+}
+
+func (x *Object) GetSimilar() bool {
+	if x != nil {
+		return x.Similar
+	}
+	return false
 }
 
 // Filter selects objects. Empty fields select all.
@@ -474,9 +492,11 @@ func (x *ListResponse) GetObjects() []*Object {
 }
 
 type WatchRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	After         int64                  `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
-	Filter        *Filter                `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	After  int64                  `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	Filter *Filter                `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	// deltas is set by a worker that has all its objects at that revision. With a filter it is ignored. Since 0.2.2.
+	Deltas        bool `protobuf:"varint,3,opt,name=deltas,proto3" json:"deltas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -523,6 +543,13 @@ func (x *WatchRequest) GetFilter() *Filter {
 		return x.Filter
 	}
 	return nil
+}
+
+func (x *WatchRequest) GetDeltas() bool {
+	if x != nil {
+		return x.Deltas
+	}
+	return false
 }
 
 // WatchResponse is a commit, or a part of a large one if more is set. Without changes, nothing up to this revision passed the filter.
@@ -592,7 +619,11 @@ type Op struct {
 	Key   *Key                   `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Json  []byte                 `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"` // of PUT
 	// guard is the revision that the object must have; 0: it must not exist; -1: any.
-	Guard         int64 `protobuf:"varint,4,opt,name=guard,proto3" json:"guard,omitempty"`
+	Guard int64 `protobuf:"varint,4,opt,name=guard,proto3" json:"guard,omitempty"`
+	// delta replaces json in the PUT of a worker. Its base is the version that the guard names. Since 0.2.2.
+	Delta []byte `protobuf:"bytes,5,opt,name=delta,proto3" json:"delta,omitempty"`
+	// similar names another object of this kind, which is the base instead. Since 0.2.2.
+	Similar       string `protobuf:"bytes,6,opt,name=similar,proto3" json:"similar,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -653,6 +684,20 @@ func (x *Op) GetGuard() int64 {
 		return x.Guard
 	}
 	return 0
+}
+
+func (x *Op) GetDelta() []byte {
+	if x != nil {
+		return x.Delta
+	}
+	return nil
+}
+
+func (x *Op) GetSimilar() string {
+	if x != nil {
+		return x.Similar
+	}
+	return ""
 }
 
 type CommitRequest struct {
@@ -3916,10 +3961,12 @@ const file_warren_proto_rawDesc = "" +
 	"\fwarren.proto\x12\twarren.v1\"-\n" +
 	"\x03Key\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\">\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"n\n" +
 	"\x06Object\x12 \n" +
 	"\x03key\x18\x01 \x01(\v2\x0e.warren.v1.KeyR\x03key\x12\x12\n" +
-	"\x04json\x18\x02 \x01(\fR\x04json\"J\n" +
+	"\x04json\x18\x02 \x01(\fR\x04json\x12\x14\n" +
+	"\x05delta\x18\x03 \x01(\fR\x05delta\x12\x18\n" +
+	"\asimilar\x18\x04 \x01(\bR\asimilar\"J\n" +
 	"\x06Filter\x12\x14\n" +
 	"\x05kinds\x18\x01 \x03(\tR\x05kinds\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3933,19 +3980,22 @@ const file_warren_proto_rawDesc = "" +
 	"\x06filter\x18\x01 \x01(\v2\x11.warren.v1.FilterR\x06filter\"W\n" +
 	"\fListResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12+\n" +
-	"\aobjects\x18\x02 \x03(\v2\x11.warren.v1.ObjectR\aobjects\"O\n" +
+	"\aobjects\x18\x02 \x03(\v2\x11.warren.v1.ObjectR\aobjects\"g\n" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x03R\x05after\x12)\n" +
-	"\x06filter\x18\x02 \x01(\v2\x11.warren.v1.FilterR\x06filter\"l\n" +
+	"\x06filter\x18\x02 \x01(\v2\x11.warren.v1.FilterR\x06filter\x12\x16\n" +
+	"\x06deltas\x18\x03 \x01(\bR\x06deltas\"l\n" +
 	"\rWatchResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12+\n" +
 	"\achanges\x18\x02 \x03(\v2\x11.warren.v1.ObjectR\achanges\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"u\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xa5\x01\n" +
 	"\x02Op\x12#\n" +
 	"\x04verb\x18\x01 \x01(\x0e2\x0f.warren.v1.VerbR\x04verb\x12 \n" +
 	"\x03key\x18\x02 \x01(\v2\x0e.warren.v1.KeyR\x03key\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\fR\x04json\x12\x14\n" +
-	"\x05guard\x18\x04 \x01(\x03R\x05guard\"0\n" +
+	"\x05guard\x18\x04 \x01(\x03R\x05guard\x12\x14\n" +
+	"\x05delta\x18\x05 \x01(\fR\x05delta\x12\x18\n" +
+	"\asimilar\x18\x06 \x01(\tR\asimilar\"0\n" +
 	"\rCommitRequest\x12\x1f\n" +
 	"\x03ops\x18\x01 \x03(\v2\r.warren.v1.OpR\x03ops\",\n" +
 	"\x0eCommitResponse\x12\x1a\n" +

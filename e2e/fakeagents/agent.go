@@ -88,7 +88,8 @@ func (a *agent) run(ctx context.Context) {
 }
 
 func (a *agent) openCache() *cachestore.Store {
-	c := cachestore.Config{Dir: filepath.Join(a.dir, "journal"), Node: a.name, Kinds: v1.Kinds, Remote: a.conn, Log: logr.Discard(),
+	c := cachestore.Config{Dir: filepath.Join(a.dir, "journal"), Node: a.name, Kinds: v1.Kinds,
+		Remote: a.conn.WithDeltas(), Log: logr.Discard(),
 		Anchor: meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName}, CheckAnchor: func(meta.Object) error { return nil }}
 	for _, k := range v1.Kinds {
 		c.MemoryOnly = append(c.MemoryOnly, k.Name)

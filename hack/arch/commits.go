@@ -20,6 +20,7 @@ var committers = struct {
 	wrappers: []string{
 		"runtime/control/engine.go", "runtime/store", "runtime/client/store.go", "runtime/apistore/guard.go", "runtime/access/kinds.go",
 		"runtime/access/policy.go", "runtime/why/recorder.go", "runtime/manifest/plan.go", "runtime/uplink/uplink.go",
+		"runtime/client/deltas.go",
 	},
 	handlers: []string{
 		"runtime/server/releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",

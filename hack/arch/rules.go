@@ -43,6 +43,7 @@ var layers = map[string][]string{
 	"runtime/internal/target":        {"runtime/textfile"},
 	"runtime/internal/datadisk":      {"runtime/durable"},
 	"runtime/internal/delay":         {},
+	"runtime/internal/delta":         {},
 	"runtime/internal/fleet":         {"apis/*", "runtime/store"},
 	"runtime/internal/ipam":          {"runtime/host"},
 	"runtime/internal/logexport":     {"apis/*", "runtime/textfile"},

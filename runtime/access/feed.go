@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/store"
 )
 
@@ -19,6 +20,7 @@ type feed struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when it has ended; err is set then
 	err    error
+	deltas delta.Cache
 
 	mu       sync.RWMutex
 	revision store.Revision // -1 before the first list
@@ -48,6 +50,18 @@ func (r *record) seenBy(node string) meta.Object {
 		return r.object
 	}
 	return r.shared
+}
+
+// encodeFor returns the same as JSON.
+func (r *record) encodeFor(node string) ([]byte, error) {
+	o := r.seenBy(node)
+	if o == nil {
+		return nil, nil
+	}
+	if o == r.shared {
+		return r.encode()
+	}
+	return meta.Encode(o)
 }
 
 // notice says for whom an object has changed.
@@ -131,8 +145,9 @@ func (f *feed) apply(b store.Batch) {
 // set takes the new state of an object, nil for one that was deleted.
 func (f *feed) set(key meta.Key, o meta.Object) {
 	var old, now record
-	if r := f.objects[key]; r != nil {
-		old = *r
+	previous := f.objects[key]
+	if previous != nil {
+		old = *previous
 	}
 	n := notice{revision: f.revision, key: key, nodes: slices.Concat(readersOf(old.object), readersOf(o))}
 	now.object, now.shared = o, f.share(o)
@@ -147,7 +162,7 @@ func (f *feed) set(key meta.Key, o meta.Object) {
 	if n.everyone || len(n.nodes) > 0 {
 		f.log = append(f.log, n)
 		for w := range f.watchers {
-			w.notify(n)
+			w.notify(n, previous)
 		}
 	}
 	if old.object != o {

@@ -17,19 +17,27 @@ import (
 // tasks wait until all nodes know of their start or stop.
 const pacePerWorker, maxPause = 10 * time.Millisecond, 400 * time.Millisecond
 
-// watcher is the watch of a worker. It remembers which objects have changed, not how: one that is slow misses versions in between, and
-// holds no more memory than its keys.
+// watcher is the watch of a worker. It remembers which objects have changed, and from which version. So one that is
+// slow misses the versions in between, and one that is up to date holds nothing.
 type watcher struct {
 	node  string
-	dirty map[meta.Key]bool // guarded by the lock of the feed
+	dirty map[meta.Key]*record // what the worker has, if that is known; guarded by the lock of the feed
 	wake  chan struct{}
 }
 
-func (w *watcher) notify(n notice) {
+// step takes a worker from one version of an object to another. Both may be nil.
+type step struct {
+	key      meta.Key
+	from, to *record
+}
+
+func (w *watcher) notify(n notice, previous *record) {
 	if !n.concerns(w.node) {
 		return
 	}
-	w.dirty[n.key] = true
+	if _, ok := w.dirty[n.key]; !ok {
+		w.dirty[n.key] = previous
+	}
 	select {
 	case w.wake <- struct{}{}:
 	default:
@@ -37,8 +45,10 @@ func (w *watcher) notify(n notice) {
 }
 
 // watch sends batches until it fails. Each takes a worker from one revision of the store to a later one, with all that differs in its view.
-func (f *feed) watch(ctx context.Context, node string, after store.Revision, out chan<- store.Batch) error {
-	w := &watcher{node: node, dirty: map[meta.Key]bool{}, wake: make(chan struct{}, 1)}
+func (f *feed) watch(
+	ctx context.Context, node string, after store.Revision, emit func(store.Revision, []step) error,
+) error {
+	w := &watcher{node: node, dirty: map[meta.Key]*record{}, wake: make(chan struct{}, 1)}
 	if err := f.subscribe(ctx, w, after); err != nil {
 		return err
 	}
@@ -51,13 +61,12 @@ func (f *feed) watch(ctx context.Context, node string, after store.Revision, out
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		b, workers := f.take(w)
-		if len(b.Changes) == 0 {
+		rev, steps, workers := f.take(w)
+		if len(steps) == 0 {
 			continue
 		}
-		select {
-		case out <- b:
-		case <-ctx.Done():
+		if err := emit(rev, steps); err != nil {
+			return err
 		}
 		delay.Sleep(ctx, min(time.Duration(workers)*pacePerWorker, maxPause))
 	}
@@ -79,7 +88,7 @@ func (f *feed) subscribe(ctx context.Context, w *watcher, after store.Revision) 
 	}
 	for _, n := range f.log {
 		if n.revision > after {
-			w.notify(n)
+			w.notify(n, nil)
 		}
 	}
 	f.watchers[w] = true
@@ -93,15 +102,15 @@ func (f *feed) unsubscribe(w *watcher) {
 }
 
 // take returns the next batch of a watcher, and how many watchers there are.
-func (f *feed) take(w *watcher) (b store.Batch, watchers int) {
+func (f *feed) take(w *watcher) (rev store.Revision, steps []step, watchers int) {
 	f.mu.RLock() // enough for dirty: others change it only with the whole lock
 	defer f.mu.RUnlock()
-	b = store.Batch{Revision: f.revision, Changes: make([]store.Change, 0, len(w.dirty))}
+	steps = make([]step, 0, len(w.dirty))
 	for _, key := range slices.SortedFunc(maps.Keys(w.dirty), compareKeys) {
-		b.Changes = append(b.Changes, store.Change{Key: key, Object: f.objects[key].seenBy(w.node)})
+		steps = append(steps, step{key, w.dirty[key], f.objects[key]})
 	}
-	w.dirty = map[meta.Key]bool{}
-	return b, len(f.watchers)
+	w.dirty = map[meta.Key]*record{}
+	return f.revision, steps, len(f.watchers)
 }
 
 func compareKeys(a, b meta.Key) int {

@@ -62,13 +62,24 @@ func (w workerStore) List(ctx context.Context) ([]meta.Object, store.Revision, e
 // Watch implements store.Store, but leaves out commits that change nothing for the worker, and may merge others.
 func (w workerStore) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
 	out := make(chan store.Batch)
+	send := func(b store.Batch) {
+		select {
+		case out <- b:
+		case <-ctx.Done():
+		}
+	}
 	go func() {
 		defer close(out)
-		if err := w.feed.watch(ctx, w.node, after, out); ctx.Err() == nil {
-			select {
-			case out <- store.Batch{Err: err}:
-			case <-ctx.Done():
+		err := w.feed.watch(ctx, w.node, after, func(rev store.Revision, steps []step) error {
+			b := store.Batch{Revision: rev, Changes: make([]store.Change, len(steps))}
+			for i, s := range steps {
+				b.Changes[i] = store.Change{Key: s.key, Object: s.to.seenBy(w.node)}
 			}
+			send(b)
+			return ctx.Err()
+		})
+		if ctx.Err() == nil {
+			send(store.Batch{Err: err})
 		}
 	}()
 	return out

@@ -182,6 +182,7 @@ func (m Membership) Heartbeat(ctx context.Context, s *Heartbeats, answered func(
 			next.Reset(s.Interval)
 			silence.Reset(2 * s.Interval)
 		case s.Applied = <-s.Revisions:
+			next.Reset(s.Interval) // this one counts as a heartbeat, too
 			send()
 		case <-next.C:
 			send()

@@ -171,23 +171,35 @@ func withRelease(ctx context.Context) context.Context {
 
 // Commit implements store.Store.
 func (s *Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
-	r := &rpc.CommitRequest{Ops: make([]*rpc.Op, len(ops))}
+	encoded, err := encodeOps(ops)
+	if err != nil {
+		return 0, err
+	}
+	return s.commit(ctx, encoded)
+}
+
+func encodeOps(ops []store.Op) ([]*rpc.Op, error) {
+	out := make([]*rpc.Op, len(ops))
 	for i, op := range ops {
 		if op.Final != nil {
-			return 0, rpc.Invalid("%s: the API cannot change and delete an object in one commit", op.Key)
+			return nil, rpc.Invalid("%s: the API cannot change and delete an object in one commit", op.Key)
 		}
 		x := &rpc.Op{Verb: rpc.Verb(op.Verb), Key: rpc.ToKey(op.Key), Guard: op.Guard}
 		if op.Verb == store.Put {
 			data, err := meta.Encode(op.Object)
 			if err != nil {
-				return 0, err
+				return nil, err
 			}
 			x.Json = data
 		}
-		r.Ops[i] = x
+		out[i] = x
 	}
+	return out, nil
+}
+
+func (s *Store) commit(ctx context.Context, ops []*rpc.Op) (store.Revision, error) {
 	var to peer.Peer
-	answer, err := s.api.Commit(withRelease(ctx), r, grpc.Peer(&to))
+	answer, err := s.api.Commit(withRelease(ctx), &rpc.CommitRequest{Ops: ops}, grpc.Peer(&to))
 	if err != nil {
 		return 0, s.commitError(ctx, err, to.Addr != nil)
 	}
@@ -223,12 +235,21 @@ func (s *Store) commitError(ctx context.Context, err error, sent bool) error {
 // Watch implements store.Store. A broken connection ends it with ErrUnavailable, and the caller decides when to start again. With several managers,
 // it continues at another one.
 func (s *Store) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
+	return s.batches(ctx, after, func(after store.Revision, emit func(store.Batch) error) error {
+		return s.watch(ctx, &rpc.WatchRequest{After: after}, s.decodeChange, emit)
+	})
+}
+
+// batches delivers what watch emits, and calls it again while another manager is left.
+func (s *Store) batches(
+	ctx context.Context, after store.Revision, watch func(store.Revision, func(store.Batch) error) error,
+) <-chan store.Batch {
 	out := make(chan store.Batch)
 	go func() {
 		defer close(out)
 		var err error
 		for left := s.alternatives; left >= 0; left-- { // alternatives left since the last commit
-			err = s.watch(ctx, after, func(b store.Batch) error {
+			err = watch(after, func(b store.Batch) error {
 				after, left = b.Revision, s.alternatives
 				return send(ctx, out, b)
 			})
@@ -252,10 +273,21 @@ func send(ctx context.Context, out chan<- store.Batch, b store.Batch) error {
 	}
 }
 
-func (s *Store) watch(ctx context.Context, after store.Revision, emit func(store.Batch) error) error {
+// decodeFunc returns the object of a change, whose JSON it may fill in.
+type decodeFunc func(*rpc.Object) (meta.Object, error)
+
+func (s *Store) decodeChange(x *rpc.Object) (meta.Object, error) {
+	if len(x.GetJson()) == 0 {
+		return nil, nil
+	}
+	return s.decode(x)
+}
+
+func (s *Store) watch(ctx context.Context, r *rpc.WatchRequest, decode decodeFunc, emit func(store.Batch) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in, err := s.api.Watch(ctx, &rpc.WatchRequest{After: after, Filter: s.wireFilter()})
+	r.Filter = s.wireFilter()
+	in, err := s.api.Watch(ctx, r)
 	if err != nil {
 		return s.explain(ctx, err)
 	}
@@ -271,13 +303,11 @@ func (s *Store) watch(ctx context.Context, after store.Revision, emit func(store
 		b.Revision = m.GetRevision()
 		for _, x := range m.GetChanges() {
 			c := store.Change{Key: x.GetKey().Meta()}
-			if len(x.GetJson()) > 0 {
-				if c.Object, err = s.decode(x); err != nil {
-					return err
-				}
-				if c.Object == nil {
-					continue
-				}
+			if c.Object, err = decode(x); err != nil {
+				return err
+			}
+			if unknownKind := c.Object == nil && len(x.GetJson()) > 0; unknownKind {
+				continue
 			}
 			b.Changes = append(b.Changes, c)
 		}

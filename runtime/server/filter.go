@@ -21,6 +21,8 @@ func newFilter(f *rpc.Filter) (filter, error) {
 	return filter{kinds: f.GetKinds(), name: f.GetName(), labels: sel}, err
 }
 
+func (f filter) selectsAll() bool { return len(f.kinds) == 0 && f.name == "" && f.labels == nil }
+
 // matchKey reports whether an object may be selected, by its key alone.
 func (f filter) matchKey(k meta.Key) bool {
 	return (len(f.kinds) == 0 || slices.Contains(f.kinds, k.Kind)) && (f.name == "" || f.name == k.Name)
@@ -51,7 +53,7 @@ func (f filter) watch() *watchFilter { return &watchFilter{filter: f, out: map[m
 
 // apply returns the changes to report.
 func (c *watchFilter) apply(in []store.Change) []store.Change {
-	if len(c.kinds) == 0 && c.name == "" && c.labels == nil {
+	if c.selectsAll() {
 		return in
 	}
 	var out []store.Change

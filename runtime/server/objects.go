@@ -76,11 +76,14 @@ func (s *objects) list(ctx context.Context, f filter) ([]store.RawObject, store.
 
 // Commit implements the API.
 func (s warrenServer) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitResponse, error) {
-	ops, err := decodeOps(s.config.Kinds, r.GetOps())
+	view, err := s.access.View(ctx)
 	if err != nil {
 		return nil, err
 	}
-	view, err := s.access.View(ctx)
+	if err := expandDeltas(ctx, view, r.GetOps()); err != nil {
+		return nil, err
+	}
+	ops, err := decodeOps(s.config.Kinds, r.GetOps())
 	if err != nil {
 		return nil, err
 	}

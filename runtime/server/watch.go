@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/store"
@@ -25,9 +26,12 @@ func (s warrenServer) Watch(r *rpc.WatchRequest, out grpc.ServerStreamingServer[
 	ctx, done := s.life.with(out.Context())
 	defer done()
 	box := newSendQueue(out.Context(), watchQueue, func(m *rpc.WatchResponse, _ <-chan *rpc.WatchResponse) error { return out.Send(m) })
-	err = follow(ctx, view, f.watch(), r.GetAfter(), func(b store.Batch) error {
-		return encodeBatch(view, b, func(m *rpc.WatchResponse) error { return box.put(ctx, m, s.objects.patience) })
-	})
+	emit := func(m *rpc.WatchResponse) error { return box.put(ctx, m, s.objects.patience) }
+	if worker, ok := view.(deltaView); ok && r.GetDeltas() && f.selectsAll() {
+		err = followDeltas(ctx, worker, r.GetAfter(), emit)
+	} else {
+		err = follow(ctx, view, f.watch(), r.GetAfter(), func(b store.Batch) error { return encodeBatch(view, b, emit) })
+	}
 	return box.finish(out.Context(), err)
 }
 
@@ -92,25 +96,35 @@ func watchError(ctx context.Context) error {
 	return store.ErrUnavailable
 }
 
-// encodeBatch makes one message of a commit, or several of a large one.
+// encodeBatch emits a commit with whole objects.
 func encodeBatch(from store.Store, b store.Batch, emit func(*rpc.WatchResponse) error) error {
-	m, size := &rpc.WatchResponse{Revision: b.Revision}, 0
-	for i, c := range b.Changes {
-		x := &rpc.Object{Key: rpc.ToKey(c.Key)}
+	return emitChanges(b.Revision, len(b.Changes), func(i int) (x *rpc.Object, err error) {
+		c := b.Changes[i]
+		x = &rpc.Object{Key: rpc.ToKey(c.Key)}
 		if c.Object != nil {
-			data, err := store.Encode(from, c.Object)
-			if err != nil {
-				return err
-			}
-			x.Json = data
+			x.Json, err = store.Encode(from, c.Object)
+		}
+		return x, err
+	}, emit)
+}
+
+// emitChanges makes one message of a commit, or several of a large one.
+func emitChanges(
+	rev store.Revision, count int, change func(int) (*rpc.Object, error), emit func(*rpc.WatchResponse) error,
+) error {
+	m, size := &rpc.WatchResponse{Revision: rev}, 0
+	for i := range count {
+		x, err := change(i)
+		if err != nil {
+			return err
 		}
 		m.Changes = append(m.Changes, x)
-		if size += len(x.Json); size >= rpc.ChunkSize && i < len(b.Changes)-1 {
+		if size += proto.Size(x); size >= rpc.ChunkSize && i < count-1 {
 			m.More = true
 			if err := emit(m); err != nil {
 				return err
 			}
-			m, size = &rpc.WatchResponse{Revision: b.Revision}, 0
+			m, size = &rpc.WatchResponse{Revision: rev}, 0
 		}
 	}
 	return emit(m)

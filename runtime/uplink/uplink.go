@@ -278,7 +278,7 @@ func (u *Uplink) setManagers(managers []string) {
 }
 
 // Store returns the store of the managers, by whichever of them is of use.
-func (u *Uplink) Store() store.Store { return remoteStore{u.Conn, u} }
+func (u *Uplink) Store() store.Store { return remoteStore{u.Conn.WithDeltas(), u} }
 
 type remoteStore struct {
 	store.Store

@@ -1,0 +1,199 @@
+// Package delta describes a JSON text by what it shares with another one, its base.
+//
+// A delta is the CRC-32C of the text, followed by steps. A step is a length and so many bytes to append, then the length
+// and the position of bytes to copy from the base and the text so far. The position counts from the end of the previous
+// copy. The last step may lack the copy. Numbers are varints. Nodes of different releases share this format.
+package delta
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"hash/maphash"
+	"slices"
+	"sync/atomic"
+)
+
+// ErrMismatch means that a delta is damaged, or was made for another base.
+var ErrMismatch = errors.New("the delta does not match its base")
+
+const (
+	// minCopy is the length from which a copy is shorter than the bytes themselves.
+	minCopy = 5
+	// candidates limits each search for a match, which keeps the time linear.
+	candidates = 12
+)
+
+func checksum(text []byte) uint32 { return crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)) }
+
+// Make returns the delta from base to text. It copies only whole strings and numbers. So the size of a delta does not
+// tell how close one value is to another, and nobody can guess a password letter by letter.
+func Make(base, text []byte) []byte {
+	all := string(base) + string(text)
+	tokens := split(make([]token, 0, len(all)/5), all[:len(base)], 0)
+	first := len(tokens)
+	tokens = split(tokens, all, len(base))
+	link(tokens)
+
+	out := binary.LittleEndian.AppendUint32(nil, checksum(text))
+	written := len(base) // out describes all up to this byte
+	next := 0            // the token after the previous copy
+	for i := first; i < len(tokens); {
+		from, count := longestMatch(tokens, i, next)
+		size := tokens[from+count].start - tokens[from].start
+		if size < minCopy {
+			i++
+			continue
+		}
+		out = appendLiteral(out, all[written:tokens[i].start])
+		out = binary.AppendUvarint(out, uint64(size))
+		out = binary.AppendVarint(out, int64(tokens[from].start-tokens[next].start))
+		written = tokens[i].start + size
+		next = from + count
+		i += count
+	}
+	if written < len(all) {
+		out = appendLiteral(out, all[written:])
+	}
+	return out
+}
+
+func appendLiteral(out []byte, s string) []byte {
+	return append(binary.AppendUvarint(out, uint64(len(s))), s...)
+}
+
+// token is the content of a string, a run of digits, or what is between those.
+type token struct {
+	text    string
+	start   int
+	earlier int // the last equal token before this one, or -1
+}
+
+// split appends the tokens of s from a position on.
+func split(tokens []token, s string, start int) []token {
+	cut := func(end int) {
+		if end > start {
+			tokens = append(tokens, token{text: s[start:end], start: start})
+			start = end
+		}
+	}
+	inString := false
+	for i := start; i < len(s); i++ {
+		switch c := s[i]; {
+		case inString && c == '\\':
+			i++
+		case inString && c == '"':
+			cut(i)
+			inString = false
+		case inString:
+		case c == '"':
+			cut(i + 1)
+			inString = true
+		case isDigit(c) != isDigit(s[start]):
+			cut(i)
+		}
+	}
+	cut(len(s))
+	return tokens
+}
+
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+
+func link(tokens []token) {
+	after := make(map[string]int, len(tokens)/4)
+	for i, t := range tokens {
+		tokens[i].earlier = after[t.text] - 1
+		after[t.text] = i + 1
+	}
+}
+
+// longestMatch returns a run of earlier tokens that is repeated at a token. It looks from next on, where the text
+// continues after a changed value, and at the last equal tokens.
+func longestMatch(tokens []token, at, next int) (from, count int) {
+	try := func(i int) {
+		n := 0
+		for i+n < at && at+n < len(tokens) && tokens[i+n].text == tokens[at+n].text {
+			n++
+		}
+		if n > count {
+			from, count = i, n
+		}
+	}
+	equal := tokens[at].earlier
+	for i := range candidates {
+		try(next + i)
+		if equal >= 0 {
+			try(equal)
+			equal = tokens[equal].earlier
+		}
+	}
+	return from, count
+}
+
+// Apply returns the text of a delta. It fails with ErrMismatch, also if the text is longer than limit.
+func Apply(base, delta []byte, limit int) ([]byte, error) {
+	if len(delta) < crc32.Size {
+		return nil, ErrMismatch
+	}
+	sum, steps := binary.LittleEndian.Uint32(delta), delta[crc32.Size:]
+	all := append(make([]byte, 0, 2*len(base)+len(delta)), base...)
+	next := int64(0)
+	for len(steps) > 0 && len(all)-len(base) <= limit {
+		size, n := binary.Uvarint(steps)
+		if n <= 0 || size > uint64(len(steps)-n) {
+			return nil, ErrMismatch
+		}
+		all = append(all, steps[n:n+int(size)]...)
+		if steps = steps[n+int(size):]; len(steps) == 0 {
+			break
+		}
+		if size, n = binary.Uvarint(steps); n <= 0 || size > uint64(len(all)) {
+			return nil, ErrMismatch
+		}
+		offset, m := binary.Varint(steps[n:])
+		from := next + offset
+		if m <= 0 || from < 0 || from > int64(len(all))-int64(size) {
+			return nil, ErrMismatch
+		}
+		next = from + int64(size)
+		all = append(all, all[from:next]...)
+		steps = steps[n+m:]
+	}
+	text := all[len(base):]
+	if len(text) > limit || checksum(text) != sum {
+		return nil, ErrMismatch
+	}
+	return slices.Clone(text), nil
+}
+
+// Similar returns the base for an object of which the receiver has no version: its name, and another object.
+func Similar(name string, other []byte) []byte { return slices.Concat(other, []byte(`"`+name+`"`)) }
+
+// Cache keeps recent deltas, since many receivers need the same ones. The zero value is ready for concurrent use.
+type Cache struct {
+	slots [2048]atomic.Pointer[cached]
+}
+
+type cached struct {
+	base, text uint64 // hashes
+	delta      []byte
+}
+
+// maxCached limits the memory of a Cache.
+const maxCached = 4 << 10
+
+var seed = maphash.MakeSeed()
+
+// Make is like the function Make. The result must not be changed.
+func (c *Cache) Make(base, text []byte) []byte {
+	b, t := maphash.Bytes(seed, base), maphash.Bytes(seed, text)
+	slot := &c.slots[(b+t)%uint64(len(c.slots))]
+	if hit := slot.Load(); hit != nil && hit.base == b && hit.text == t {
+		return hit.delta
+	}
+	delta := Make(base, text)
+	if len(delta) <= maxCached {
+		slot.Store(&cached{b, t, delta})
+	}
+	return delta
+}

@@ -1,0 +1,72 @@
+package delta
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestRandomTexts(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	parts := []string{`"`, `\`, `\"`, `{"name":`, `"web-1"`, `,`, `}`, `1`, `20481`, "\xff", `"a longer value"`}
+	edit := func(text []byte) []byte {
+		for range rng.IntN(20) {
+			at := rng.IntN(len(text) + 1)
+			text = slices.Concat(text[:at], []byte(parts[rng.IntN(len(parts))]), text[min(len(text), at+rng.IntN(4)):])
+		}
+		return text
+	}
+	var cache Cache
+	for range 5000 {
+		base := edit(nil)
+		text := edit(base)
+		d := cache.Make(base, text)
+		if got, err := Apply(base, d, len(text)); err != nil || !bytes.Equal(got, text) {
+			t.Fatalf("from %q: got %q, %v, want %q", base, got, err, text)
+		}
+		if _, err := Apply(base, d, len(text)-1); !errors.Is(err, ErrMismatch) {
+			t.Fatalf("a text above the limit: %v", err)
+		}
+		for _, wrong := range [][2][]byte{{edit(base), d}, {base, edit(d)}, {base, d[:rng.IntN(len(d))]}} {
+			if got, err := Apply(wrong[0], wrong[1], 1<<20); err == nil && !bytes.Equal(got, text) {
+				t.Fatalf("base %q and delta %q give %q, want an error or %q", wrong[0], wrong[1], got, text)
+			}
+		}
+	}
+}
+
+// Nodes of other releases read and write this format.
+func TestFormat(t *testing.T) {
+	got, err := Apply([]byte("..345..78"), []byte("\x83\x92\x06\xe3"+"\x0212\x03\x04"+"\x016\x02\x04"+"\x019"), 9)
+	if string(got) != "123456789" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestSizeDoesNotRevealPartsOfValues(t *testing.T) {
+	const password = `correct\"horse,1234567:battery`
+	object := func(value, message string) []byte {
+		return fmt.Appendf(nil, `{"value":"%s","message":"%s"}`, value, message)
+	}
+	size := func(value, guess string) int { return len(Make(object(value, "ok"), object(value, guess))) }
+	for i := range len(password) {
+		prefix := strings.TrimSuffix(password[:i], `\`)
+		for _, guess := range []string{prefix, prefix + "?", password + "?", "?" + password} {
+			if near, far := size(password, guess), size(strings.Repeat("x", len(password)), guess); near != far {
+				t.Errorf("%q takes %d bytes beside a similar value, and %d beside another", guess, near, far)
+			}
+		}
+	}
+}
+
+func TestCacheMakesDeltaOnce(t *testing.T) {
+	var c Cache
+	base, text := []byte(`{"turn":1}`), []byte(`{"turn":2}`)
+	if n := testing.AllocsPerRun(10, func() { c.Make(base, text) }); n != 0 {
+		t.Errorf("%v allocations for a known delta, want 0", n)
+	}
+}
