@@ -2,8 +2,8 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -48,7 +48,7 @@ func terminating(o meta.Object) bool {
 // hostItem returns the item for objects on a host.
 func hostItem(home meta.Key) string { return "on " + home.String() }
 
-func ownerKey(w meta.Owner) string { return fmt.Sprintf("%s/%s/%d", w.Kind, w.Name, w.UID) }
+func ownerKey(w meta.Owner) string { return w.Kind + "/" + w.Name + "/" + strconv.FormatInt(w.UID, 10) }
 
 // Reconcile implements Controller.
 func (c GarbageCollector) Reconcile(_ context.Context, tx *Tx, name string) (Result, error) {

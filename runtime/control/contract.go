@@ -112,21 +112,24 @@ func (in Input) items(c *Contract, s *Snapshot, old, new meta.Object) []string {
 func expand(writes []string) []string {
 	var out []string
 	for _, w := range writes {
-		head, rest, ok := strings.Cut(w, "{")
-		if !ok {
-			out = append(out, w)
-			continue
-		}
-		for _, f := range strings.Split(strings.TrimSuffix(rest, "}"), ",") {
+		head, fields := splitWrite(w)
+		for f := range strings.SplitSeq(fields, ",") {
 			out = append(out, head+strings.TrimSpace(f))
 		}
 	}
 	return out
 }
 
+// splitWrite splits "Node.status.{state,subnet}" into "Node.status." and "state,subnet".
+func splitWrite(w string) (head, fields string) {
+	head, fields, _ = strings.Cut(w, "{")
+	return head, strings.TrimSuffix(fields, "}")
+}
+
 // covers reports whether a declared path contains another one.
 func covers(declared, path string) bool {
-	return path == declared || strings.HasPrefix(path, declared+".")
+	rest, ok := strings.CutPrefix(path, declared)
+	return ok && (rest == "" || rest[0] == '.')
 }
 
 // CheckContracts rejects contracts that cannot be enforced: two writers of a field, missing or duplicate names, unknown kinds, and
@@ -234,9 +237,19 @@ func (c *Contract) mayCreateObject(o meta.Object) bool {
 
 // MayChange reports whether a field of a kind may be changed.
 func (c *Contract) MayChange(kind, path string) bool {
-	for _, w := range expand(c.Writes) {
-		if k, p, ok := strings.Cut(w, "."); ok && k == kind && covers(p, path) {
-			return true
+	field := kind + "." + path
+	for _, w := range c.Writes { // without expand, which allocates: this runs for each field of each write
+		head, fields := splitWrite(w)
+		rest, ok := strings.CutPrefix(field, head)
+		if !ok {
+			continue
+		}
+		for f := range strings.SplitSeq(fields, ",") {
+			f = strings.TrimSpace(f)
+			namesField := len(head)+len(f) > len(kind) // a bare kind is the right to create and delete
+			if namesField && covers(f, rest) {
+				return true
+			}
 		}
 	}
 	return false

@@ -86,3 +86,17 @@ func TestGraph(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestMayChangeMatchesWholeFields(t *testing.T) {
+	c := Contract{Writes: []string{"Task", "Task.spec.node", "Task.status.{ready, warning}", "Node.status"}}
+	for path, want := range map[string]bool{
+		"spec.node": true, "spec.node.x": true, "status.ready": true, "status.warning.reason": true,
+		"": false, "spec": false, "spec.nodes": false, "status": false, "status.readyAt": false, "status.pid": false,
+	} {
+		var got bool
+		allocations := testing.AllocsPerRun(10, func() { got = c.MayChange("Task", path) })
+		if got != want || allocations > 0 {
+			t.Errorf("MayChange(%q) = %t with %.0f allocations, want %t with none", path, got, allocations, want)
+		}
+	}
+}
