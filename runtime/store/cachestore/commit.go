@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"warren.io/warren/apis/meta"
@@ -77,6 +78,12 @@ func (o *objects) applyOp(op store.Op) (*entry, error) {
 
 // localPatch returns how an object differs from the managers' version.
 func localPatch(base, o meta.Object) (patch, error) {
+	if base != nil && !meta.SpecChanged(base, o) {
+		if meta.EqualExcept(base, o, "metadata.revision") {
+			return nil, nil
+		}
+		base, o = withoutSpec(base), withoutSpec(o)
+	}
 	to, err := patchOf(o)
 	if err != nil || base == nil {
 		return to, err
@@ -87,6 +94,15 @@ func localPatch(base, o meta.Object) (patch, error) {
 	}
 	return diff(from, to), nil
 }
+
+// withoutSpec returns a shallow copy with an empty spec. A node reports a status, but the spec is most of the JSON.
+func withoutSpec(o meta.Object) meta.Object {
+	o = meta.WithRevision(o, o.Meta().UID, o.Meta().Revision)
+	specOf(o).SetZero()
+	return o
+}
+
+func specOf(o meta.Object) reflect.Value { return reflect.ValueOf(o.SpecOf()).Elem() }
 
 // set replaces an entry and returns the changes for watchers. The revision has to be a new one.
 func (o *objects) set(key meta.Key, e *entry, view meta.Object) []store.Change {

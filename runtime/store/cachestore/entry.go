@@ -37,18 +37,27 @@ func (e *entry) merged(kinds meta.Kinds, key meta.Key) (meta.Object, error) {
 	if len(e.local) == 0 {
 		return e.base, nil
 	}
-	var doc patch
-	if e.base != nil {
-		var err error
-		if doc, err = patchOf(e.base); err != nil {
-			return nil, err
-		}
+	if e.base == nil {
+		return objectOf(kinds, key, merge(nil, e.local))
+	}
+	base := e.base
+	_, changesSpec := e.local["spec"]
+	if !changesSpec {
+		base = withoutSpec(base)
+	}
+	doc, err := patchOf(base)
+	if err != nil {
+		return nil, err
 	}
 	o, err := objectOf(kinds, key, merge(doc, e.local))
-	if err == nil && e.base != nil {
-		o.Meta().Finalizers = mergeFinalizers(e.base.Meta().Finalizers, o.Meta().Finalizers)
+	if err != nil {
+		return nil, err
 	}
-	return o, err
+	if !changesSpec {
+		specOf(o).Set(specOf(e.base))
+	}
+	o.Meta().Finalizers = mergeFinalizers(e.base.Meta().Finalizers, o.Meta().Finalizers)
+	return o, nil
 }
 
 // mergedOrBase drops the local changes if they cannot be applied.
