@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/compat"
@@ -93,8 +96,8 @@ func (s Tasks) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject,
 		if raw.Key.Kind != node {
 			continue
 		}
-		if o, err := v1.Kinds.Decode(raw.JSON); err == nil && whyUnknown(o.(*v1.Node)) != "" {
-			why[raw.Key.Name] = whyUnknown(o.(*v1.Node))
+		if n := decode[v1.Node](raw); n != nil && whyUnknown(n) != "" {
+			why[raw.Key.Name] = whyUnknown(n)
 		}
 	}
 	if !wanted {
@@ -108,6 +111,15 @@ func (s Tasks) ListRaw(ctx context.Context, kinds ...string) ([]store.RawObject,
 	return all, rev, err
 }
 
+// decode returns nil for a damaged object. It is several times as fast as Kinds.Decode, which has to find the kind.
+func decode[R any](raw store.RawObject) *R {
+	o := new(R)
+	if json.Unmarshal(raw.JSON, o, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) != nil {
+		return nil
+	}
+	return o
+}
+
 // taskOn decodes a task if it is on one of these nodes. Otherwise, and if it cannot be decoded, it returns nil.
 func taskOn[T any](raw store.RawObject, nodes map[string]T) *v1.Task {
 	if raw.Key.Kind != v1.TaskKind.Name {
@@ -117,8 +129,8 @@ func taskOn[T any](raw store.RawObject, nodes map[string]T) *v1.Task {
 		if !bytes.Contains(raw.JSON, []byte(`"node":"`+name+`"`)) {
 			continue
 		}
-		if o, err := v1.Kinds.Decode(raw.JSON); err == nil && o.(*v1.Task).Spec.Node == name {
-			return o.(*v1.Task)
+		if t := decode[v1.Task](raw); t != nil && t.Spec.Node == name {
+			return t
 		}
 	}
 	return nil
@@ -167,8 +179,8 @@ func (s Tasks) nodesAt(ctx context.Context, after store.Revision) map[string]nod
 	out := map[string]nodeState{}
 	all, _, _ := store.ListRaw(ctx, s.Store, v1.NodeKind.Name) // if this fails, so does the watch
 	for _, raw := range all {
-		if o, err := v1.Kinds.Decode(raw.JSON); err == nil {
-			out[raw.Key.Name] = nodeState{whyUnknown(o.(*v1.Node)), o.Meta().Revision <= after}
+		if n := decode[v1.Node](raw); n != nil {
+			out[raw.Key.Name] = nodeState{whyUnknown(n), n.Metadata.Revision <= after}
 		}
 	}
 	return out

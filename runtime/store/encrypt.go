@@ -156,9 +156,15 @@ func (v *redacted) Watch(ctx context.Context, after Revision) <-chan Batch {
 // ListRaw implements RawLister.
 func (v *redacted) ListRaw(ctx context.Context, kinds ...string) ([]RawObject, Revision, error) {
 	all, rev, err := ListRaw(ctx, v.Store, kinds...)
+	var kind string
+	var hides bool
 	for i, p := range all {
-		k, ok := v.kinds.ByName(p.Key.Kind)
-		if !ok || !meta.NeedsRedaction(k.New()) {
+		if p.Key.Kind != kind { // asking a kind allocates a whole object
+			kind = p.Key.Kind
+			k, ok := v.kinds.ByName(kind)
+			hides = ok && meta.NeedsRedaction(k.New())
+		}
+		if !hides {
 			continue
 		}
 		o, err := v.kinds.Decode(p.JSON)

@@ -29,6 +29,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
@@ -37,7 +38,7 @@ const (
 	// Root is the prefix of all keys. A watch covers all of them, so that each revision gives a batch.
 	Root         = "/warren/"
 	objectPrefix = Root + "v1/"
-	// pageSize is how many objects are read at once. A longer list is read in several steps at one revision.
+	// pageSize is how many objects List reads at once. A longer list is read in several steps at one revision.
 	pageSize = 1000
 )
 
@@ -70,6 +71,7 @@ type Store struct {
 	local    bool
 	reported *reportedRevs
 	watches  *watchPool
+	tasks    *taskPool
 }
 
 // fence is a key and the revision that every commit requires of it.
@@ -80,7 +82,8 @@ type fence struct {
 
 // New returns a store. It does not close the client.
 func New(client *clientv3.Client, kinds meta.Kinds, options Options) *Store {
-	return &Store{client: client, kinds: kinds, options: options, reported: &reportedRevs{revs: map[string]int64{}}, watches: &watchPool{}}
+	return &Store{client: client, kinds: kinds, options: options, reported: &reportedRevs{revs: map[string]int64{}},
+		watches: &watchPool{}, tasks: newTaskPool()}
 }
 
 // Fenced returns the same store, but its commits fail with store.ErrFenced unless a key has a certain revision.
@@ -137,7 +140,7 @@ func (s *Store) listOnce(ctx context.Context) ([]meta.Object, store.Revision, er
 		bad UnreadableError
 		rev store.Revision
 	)
-	err := s.readPages(ctx, objectPrefix, &rev, func(resp *clientv3.GetResponse) error {
+	err := s.readPages(ctx, &rev, func(resp *clientv3.GetResponse) error {
 		all = slices.Grow(all, int(resp.Count)) // Count is what remains of the range, with this page
 		for _, kv := range resp.Kvs {
 			if o, err := s.read(kv); err == nil {
@@ -154,9 +157,9 @@ func (s *Store) listOnce(ctx context.Context) ([]meta.Object, store.Revision, er
 	return all, rev, bad.orNil()
 }
 
-// readPages reads everything with a prefix at one revision: rev, or if that is 0, the revision of the first page, to which it is set.
-func (s *Store) readPages(ctx context.Context, prefix string, rev *store.Revision, each func(*clientv3.GetResponse) error) error {
-	from, end := prefix, clientv3.GetPrefixRangeEnd(prefix)
+// readPages reads all objects at one revision: rev, or if that is 0, the revision of the first page, to which it is set.
+func (s *Store) readPages(ctx context.Context, rev *store.Revision, each func(*clientv3.GetResponse) error) error {
+	from, end := objectPrefix, clientv3.GetPrefixRangeEnd(objectPrefix)
 	for {
 		resp, err := s.fetch(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(pageSize), clientv3.WithRev(*rev))
 		if err != nil {
@@ -201,6 +204,11 @@ func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (met
 	if !ok {
 		return nil, errUnknownKind
 	}
+	if key.Kind == v1.TaskKind.Name {
+		if t := s.tasks.get(key.Name, rev); t != nil {
+			return t, nil
+		}
+	}
 	o := k.New()
 	if err := json.Unmarshal(value, o, lenient); err != nil {
 		return nil, err
@@ -211,6 +219,9 @@ func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (met
 	compat.Unmark(o)
 	m := o.Meta()
 	m.UID, m.Revision = uid, rev
+	if t, ok := o.(*v1.Task); ok {
+		return s.tasks.add(t), nil
+	}
 	return o, nil
 }
 

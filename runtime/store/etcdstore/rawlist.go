@@ -2,6 +2,7 @@ package etcdstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,21 +42,21 @@ func (s *Store) listRawOnce(ctx context.Context, kinds []string) ([]store.RawObj
 	var all []store.RawObject
 	var rev store.Revision
 	for _, prefix := range prefixes {
-		err := s.readPages(ctx, prefix, &rev, func(resp *clientv3.GetResponse) error {
-			all = slices.Grow(all, int(resp.Count)) // Count is what remains of the range, with this page
-			for _, kv := range resp.Kvs {
-				p, ok, err := s.rawObject(kv)
-				if err != nil {
-					return err
-				}
-				if ok {
-					all = append(all, p)
-				}
-			}
-			return nil
-		})
+		// Pages would save no memory, since all values are kept, and etcd counts the rest of the range for each.
+		resp, err := s.fetch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(rev))
 		if err != nil {
-			return nil, 0, err
+			return nil, 0, fmt.Errorf("list: %w", err)
+		}
+		rev = cmp.Or(rev, resp.Header.Revision)
+		all = slices.Grow(all, len(resp.Kvs))
+		for _, kv := range resp.Kvs {
+			p, ok, err := s.rawObject(kv)
+			if err != nil {
+				return nil, 0, err
+			}
+			if ok {
+				all = append(all, p)
+			}
 		}
 	}
 	return all, rev, nil
@@ -68,14 +69,14 @@ func (s *Store) rawObject(kv *mvccpb.KeyValue) (store.RawObject, bool, error) {
 		s.report(kv, errUnknownKind)
 		return store.RawObject{}, false, nil
 	}
-	head := `{"apiVersion":"` + meta.APIVersion + `","kind":"` + key.Kind + `","metadata":{`
-	if bytes.HasPrefix(kv.Value, []byte(head)) && !slices.Contains(s.options.Skippable, key.Kind) {
-		out := make([]byte, 0, len(kv.Value)+64)
-		out = append(out, head...)
-		out = strconv.AppendInt(append(out, `"uid":`...), kv.CreateRevision, 10)
-		out = strconv.AppendInt(append(out, `,"revision":`...), kv.ModRevision, 10)
-		out = append(append(out, ','), kv.Value[len(head):]...)
-		return store.RawObject{Key: key, JSON: compat.UnmarkJSON(key.Kind, out)}, true, nil
+	head := append(make([]byte, 0, 128), `{"apiVersion":"`+meta.APIVersion+`","kind":"`...)
+	head = append(append(head, key.Kind...), `","metadata":{`...)
+	if bytes.HasPrefix(kv.Value, head) && !slices.Contains(s.options.Skippable, key.Kind) {
+		fields := make([]byte, 0, 64)
+		fields = strconv.AppendInt(append(fields, `"uid":`...), kv.CreateRevision, 10)
+		fields = strconv.AppendInt(append(fields, `,"revision":`...), kv.ModRevision, 10)
+		kv.Value = insert(kv.Value, len(head), append(fields, ','))
+		return store.RawObject{Key: key, JSON: compat.UnmarkJSON(key.Kind, kv.Value)}, true, nil
 	}
 	var bad UnreadableError
 	o, err := s.read(kv)
@@ -85,4 +86,12 @@ func (s *Store) rawObject(kv *mvccpb.KeyValue) (store.RawObject, bool, error) {
 	}
 	data, err := meta.Encode(o)
 	return store.RawObject{Key: key, JSON: data}, true, err
+}
+
+// insert works in place if it can: etcd copies a value for each read, and most allocations have some bytes to spare.
+func insert(value []byte, at int, text []byte) []byte {
+	if len(value)+len(text) <= cap(value) {
+		return slices.Insert(value, at, text...)
+	}
+	return slices.Concat(value[:at], text, value[at:]) // Insert would leave room for much more
 }
