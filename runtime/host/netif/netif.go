@@ -150,13 +150,28 @@ func WatchRemovals(ctx context.Context, removed func()) error {
 
 func isRemoval(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
-	case unix.RTM_DELADDR, unix.RTM_DELROUTE, unix.RTM_DELRULE, unix.RTM_NEWNETCONF:
+	case unix.RTM_NEWNETCONF: // each new link reports its settings
+		return !isAboutTaskLink(m)
+	case unix.RTM_DELADDR, unix.RTM_DELROUTE, unix.RTM_DELRULE:
 		return !isOwnRoute(m, unix.RTM_DELROUTE) // the caller of WatchIPv4 repairs those
 	case unix.RTM_NEWRULE: // it may hide ours
 		return true
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK: // the kernel does not report the routes lost with a link that goes down
 		l, err := netlink.LinkDeserialize(nil, m.Data)
 		return err == nil && hasPrefix(l.Attrs().Name, ownPrefixes) && (m.Header.Type == unix.RTM_DELLINK || l.Attrs().Flags&net.FlagUp == 0)
+	}
+	return false
+}
+
+// isAboutTaskLink reports whether a message has the IP settings of a task's link. A port of a bridge uses none of them.
+func isAboutTaskLink(m syscall.NetlinkMessage) bool {
+	const header, linkIndex = 4, 1 // struct netconfmsg, NETCONFA_IFINDEX
+	attrs, _ := nl.ParseRouteAttr(m.Data[min(header, len(m.Data)):])
+	for _, a := range attrs {
+		if a.Attr.Type == linkIndex && len(a.Value) == 4 {
+			l, err := netlink.LinkByIndex(int(int32(nl.NativeEndian().Uint32(a.Value))))
+			return err == nil && strings.HasPrefix(l.Attrs().Name, "wv")
+		}
 	}
 	return false
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
@@ -184,6 +185,8 @@ func (n *Network) createVeth(id string, inside *netlink.Handle, bridge netlink.L
 	if err := n.links.LinkAdd(veth); err != nil {
 		return nil, nil, fmt.Errorf("create link %s: %w", attrs.Name, err)
 	}
+	// A port of the bridge needs no link-local address, which would wake all who watch the machine's addresses.
+	_ = n.links.LinkSetIP6AddrGenMode(veth, nl.IN6_ADDR_GEN_MODE_NONE) // the kernel may have no IPv6
 	if inner, err = inside.LinkByName(taskLink); err != nil {
 		return nil, nil, fmt.Errorf("find %s in the namespace: %w", taskLink, err)
 	}
