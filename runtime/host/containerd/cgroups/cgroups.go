@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,14 +28,24 @@ type hierarchy struct {
 	controllers []string // of version 1: cpuacct, memory, blkio, pids ...
 }
 
+// knownHierarchies saves reading the table of mounts, which grows with each task. They are mounted at boot.
+var knownHierarchies atomic.Pointer[[]hierarchy]
+
 // hierarchies returns those of this machine.
 func hierarchies() ([]hierarchy, error) {
+	if known := knownHierarchies.Load(); known != nil {
+		return *known, nil
+	}
 	f, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	return parseHierarchies(f)
+	all, err := parseHierarchies(f)
+	if err == nil && len(all) > 0 {
+		knownHierarchies.Store(&all)
+	}
+	return all, err
 }
 
 // parseHierarchies reads mountinfo. A hierarchy that is mounted twice counts once.
