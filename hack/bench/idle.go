@@ -36,17 +36,14 @@ func idleMemory(ctx context.Context, b *bench, empty, full *node) {
 	full.create(ctx, service("idle", idleTasks))
 	full.awaitTasks(ctx, idleTasks)
 	sleep(ctx, 5*time.Second)
-	var each []int64
-	for _, pid := range full.processes(testbed.Shim) {
-		each = append(each, int64(memory(pid).Pss))
-	}
 	with := memory(full.pid)
 	b.report.add(
 		row{Name: "memory of a fresh node", Value: float64(before.Pss) / mib, Unit: "MiB PSS", Max: 75,
 			Note: fmt.Sprintf("anonymous %.1f MiB, the rest can be dropped; one process, etcd and containerd in it", float64(before.Anonymous)/mib)},
 		row{Name: fmt.Sprintf("memory with %d tasks", idleTasks), Value: float64(with.Pss) / mib, Unit: "MiB PSS",
 			Note: fmt.Sprintf("warren alone; anonymous %.1f MiB", float64(with.Anonymous)/mib)},
-		row{Name: "memory of an idle task", Value: float64(median(each)) / mib, Unit: "MiB PSS", Samples: len(each), Note: "its shim"},
+		row{Name: "memory of an idle task", Value: full.memory(testbed.Shim) / idleTasks, Unit: "MiB PSS",
+			Note: "its part of a shim"},
 	)
 }
 

@@ -152,8 +152,8 @@ func (c *contest) idle(ctx context.Context, checked bool) {
 		daemons, shims := n.memory(testbed.Warren, testbed.Other), n.memory(testbed.Shim)
 		rate := must(countChecks(ctx, p, w).rateSince(first[i], w))
 		for _, r := range []row{
-			{Name: fmt.Sprintf("Memory with %d idle tasks, without them and their shims", idleTasks), Value: daemons, Unit: "MiB"},
-			{Name: "Memory of a shim", Value: shims / idleTasks, Unit: "MiB"},
+			{Name: fmt.Sprintf("Memory with %d idle tasks, with their shims", idleTasks), Value: daemons + shims, Unit: "MiB"},
+			{Name: "Memory of these shims", Value: shims, Unit: "MiB"},
 			{Name: "Checks that these tasks answered", Value: 60 * rate, Unit: "a minute"},
 			{Name: "Processor meanwhile, with tasks and checks", Value: to[i].cpuSince(from[i]), Unit: "% of a core"},
 			{Name: fmt.Sprintf("Written to disk in %.0f s of that", window.Seconds()), Value: float64(to[i].written-from[i].written) / 1024, Unit: "KiB"},
