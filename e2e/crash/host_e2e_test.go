@@ -52,10 +52,14 @@ func (s *observation) checkProcesses(n *node, names []string, pids map[int]strin
 		return
 	}
 	shims, running, answering := map[string]int{}, map[string]bool{}, 0
+	shimProcesses := 0
 	for _, p := range all {
 		switch p.Kind {
 		case testbed.Shim:
-			shims[p.Task]++
+			shimProcesses++
+			for _, task := range p.Tasks() {
+				shims[task]++
+			}
 		case testbed.Task:
 			running[p.Task] = running[p.Task] || pids[p.PID] == p.Task
 		case testbed.Other:
@@ -65,6 +69,10 @@ func (s *observation) checkProcesses(n *node, names []string, pids map[int]strin
 			}
 			s.complain("process %d is of nobody: %q", p.PID, p.Args)
 		}
+	}
+	sockets := append(entries(filepath.Join(n.RunDir, "s")), entries(filepath.Join(n.RunDir, "shims"))...)
+	if len(sockets) != shimProcesses {
+		s.complain("there are %d sockets for %d shims", len(sockets), shimProcesses)
 	}
 	if answering > 1 {
 		s.complain("%d processes answer for names", answering)
@@ -87,9 +95,6 @@ func (s *observation) checkFolders(n *node, names []string) {
 		if !slices.Equal(got, want) {
 			s.complain("folder %s has %v, should have %v", dir, got, want)
 		}
-	}
-	if got := entries(filepath.Join(n.RunDir, "s")); len(got) != len(want) {
-		s.complain("there are %d sockets of shims for %d tasks", len(got), len(want))
 	}
 }
 

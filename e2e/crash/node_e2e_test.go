@@ -140,8 +140,8 @@ func (n *node) injectFault(r *round) (map[string]bool, error) {
 		return nil, err
 	}
 	for _, p := range n.targets(r, processes) {
-		if p.Kind != testbed.Warren {
-			victims[p.Task] = true
+		for _, task := range p.Tasks() {
+			victims[task] = true
 		}
 		if err := syscall.Kill(p.PID, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return nil, err
@@ -165,7 +165,7 @@ func (n *node) killAll(r *round) error {
 
 func (n *node) targets(r *round, all []testbed.Process) (targets []testbed.Process) {
 	of := func(k testbed.Kind) []testbed.Process {
-		return slices.DeleteFunc(slices.Clone(all), func(p testbed.Process) bool { return p.Kind != k || p.Kind != testbed.Warren && p.Task == "" })
+		return slices.DeleteFunc(slices.Clone(all), func(p testbed.Process) bool { return p.Kind != k || p.Kind != testbed.Warren && len(p.Tasks()) == 0 })
 	}
 	one := func(some []testbed.Process) []testbed.Process {
 		if len(some) == 0 {

@@ -107,12 +107,20 @@ func orphanProcesses(h *Host, tasks []string) (found []string, err error) {
 	}
 	seen := map[string]bool{}
 	for _, p := range processes {
-		task := p.Kind == Shim || p.Kind == Runc || p.Kind == Task
-		twice := p.Kind == Shim && seen[p.Task]
-		if task && (!slices.Contains(tasks, p.Task) || twice) {
-			found = append(found, fmt.Sprintf("%s %d of task %q: %s", p.Kind, p.PID, p.Task, strings.Join(p.Args, " ")))
+		if p.Kind != Shim && p.Kind != Runc && p.Kind != Task {
+			continue
 		}
-		seen[p.Task] = seen[p.Task] || p.Kind == Shim
+		owners := p.Tasks()
+		if len(owners) == 0 {
+			owners = []string{""}
+		}
+		for _, task := range owners {
+			twice := p.Kind == Shim && seen[task]
+			if !slices.Contains(tasks, task) || twice {
+				found = append(found, fmt.Sprintf("%s %d of task %q: %s", p.Kind, p.PID, task, strings.Join(p.Args, " ")))
+			}
+			seen[task] = seen[task] || p.Kind == Shim
+		}
 	}
 	return found, nil
 }

@@ -19,7 +19,7 @@ type Kind string
 // Kinds of processes.
 const (
 	Warren Kind = "warren" // the node itself
-	Shim   Kind = "shim"   // containerd's supervisor of one task
+	Shim   Kind = "shim"   // the parent of one task or of several
 	Runc   Kind = "runc"   // working on a task, for a moment
 	Task   Kind = "task"   // a process inside a task
 	Other  Kind = "other"  // anything else that was started on the host
@@ -29,8 +29,18 @@ const (
 type Process struct {
 	PID  int
 	Kind Kind
-	Task string   // of a Shim or Task, "" if unknown
+	Task string   // of a Task, or of a Shim that is not shared; "" if unknown
 	Args []string // command line
+
+	shared []string // the tasks of a shared Shim
+}
+
+// Tasks returns the tasks that a process belongs to.
+func (p Process) Tasks() []string {
+	if p.Task != "" {
+		return []string{p.Task}
+	}
+	return p.shared
 }
 
 const killTimeout = time.Minute
@@ -136,7 +146,21 @@ func (h *Host) inspect(pid int, spaces map[string]string) (p Process, ok bool) {
 		return Process{}, false
 	}
 	p.classify(exe, cgroupTask, spaceTask)
+	if p.Kind == Shim && len(p.Args) > 2 && p.Args[1] == "-shared" {
+		p.shared = h.tasksAt(p.Args[2])
+	}
 	return p, true
+}
+
+// tasksAt returns the tasks whose bundles name the socket of a shim.
+func (h *Host) tasksAt(socket string) (tasks []string) {
+	links, _ := filepath.Glob(filepath.Join(h.RunDir, "containerd/io.containerd.runtime.v2.task/*/*/bootstrap.json"))
+	for _, link := range links {
+		if data, _ := os.ReadFile(link); strings.Contains(string(data), socket) {
+			tasks = append(tasks, filepath.Base(filepath.Dir(link)))
+		}
+	}
+	return tasks
 }
 
 func (p *Process) classify(exe, cgroupTask, spaceTask string) {

@@ -163,13 +163,14 @@ func TestStoppingSurvivesKill(t *testing.T) {
 	d.await("gone", func(s []host.State) bool { return len(s) == 0 })
 }
 
+// Two replicas do not share a shim.
 func TestShimKilled(t *testing.T) {
 	w := newHarness(t)
-	w.set(task("a", "sleep"), task("b", "sleep"))
+	w.set(replica("a", 1), replica("b", 2))
 	w.await("both run", allIn(host.Running, 2))
 	states, _ := w.host.Observe(bg())
 	for _, p := range w.host.shims.running() {
-		if p.argument("-id") == "a" {
+		if p.task == "a" {
 			_ = syscall.Kill(p.pid, syscall.SIGKILL)
 		}
 	}
@@ -177,9 +178,9 @@ func TestShimKilled(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	w.await("the process is gone", func([]host.State) bool { return !alive(states[0].PID) })
-	again := task("a", "sleep")
+	again := replica("a", 1)
 	again.Attempt = 2
-	w.set(again, task("b", "sleep"))
+	w.set(again, replica("b", 2))
 	s := w.awaitPhase("a", host.Running)
 	if s.Attempt != 2 || s.Address != states[0].Address {
 		t.Errorf("%+v", s)
@@ -236,8 +237,8 @@ func (w *harness) reboot() {
 		_ = syscall.Kill(s.pid, syscall.SIGKILL)
 	}
 	// The containerd of before sees that, as it is in this process, and must not clean up after the next one has begun.
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && slices.ContainsFunc(running, func(s process) bool {
-		_, err := os.Stat(left.paths.bundles("warren", s.argument("-id"))[0])
+	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && slices.ContainsFunc(running, func(s taskShim) bool {
+		_, err := os.Stat(left.paths.bundles("warren", s.task)[0])
 		return err == nil
 	}); time.Sleep(5 * time.Millisecond) {
 	}
@@ -506,7 +507,7 @@ func TestNewVersionOfPrograms(t *testing.T) {
 	}
 	exes := map[string]string{}
 	for _, p := range w.host.shims.running() {
-		exes[p.argument("-id")] = p.exe
+		exes[p.task] = p.exe
 	}
 	if exes["a"] != next.shim || exes["b"] != old.shim {
 		t.Errorf("%v", exes)

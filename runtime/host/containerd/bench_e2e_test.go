@@ -64,7 +64,7 @@ func TestStartLatency(t *testing.T) {
 
 func (w *harness) shimPSS() float64 {
 	total, n := 0.0, 0
-	for _, p := range w.host.shims.running() {
+	for _, p := range w.host.shims.all() {
 		data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", p.pid))
 		for line := range strings.Lines(string(data)) {
 			var kb float64

@@ -60,6 +60,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 		return err
 	}
 	defer made.close()
+	c.assignShim(want, spec)
 	if err := c.putContainer(ctx, want, img.Name, spec); err != nil {
 		return err
 	}
@@ -254,6 +255,9 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	}
 	pid, err := c.createTask(ctx, request)
 	if err != nil {
+		if ctx.Err() != nil { // a shared shim may still be at work on it
+			c.h.shimPool.retire(c.name)
+		}
 		return startError(err)
 	}
 	made := host.State{Name: c.name, PID: pid}

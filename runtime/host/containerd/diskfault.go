@@ -219,7 +219,7 @@ func StopProcesses(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	s := shims{&env{cfg: cfg, paths: p, groups: groups}}
+	s := shims{&env{cfg: cfg, paths: p, namespace: embeddedNamespace, groups: groups}}
 	errs := make([]error, len(names))
 	var stopping sync.WaitGroup
 	for i, name := range names {
@@ -229,7 +229,8 @@ func StopProcesses(ctx context.Context, cfg Config) error {
 	return errors.Join(errs...)
 }
 
-// stopGroup stops the processes of a container, and then kills its shim, or the exit code would pass for a result.
+// stopGroup stops the processes of a container, and then kills or leaves its shim.
+// Otherwise the exit code would pass for a result.
 func (s shims) stopGroup(ctx context.Context, name string) error {
 	group := s.groups.Group(name)
 	pids, err := cgroups.PIDs(group)
@@ -250,6 +251,9 @@ func (s shims) stopGroup(ctx context.Context, name string) error {
 		return ctx.Err()
 	}
 	err = cgroups.Kill(group)
+	if len(pids) > 0 {
+		err = errors.Join(err, s.abandon(name))
+	}
 	for _, p := range processes() {
 		if slices.Contains(parents, p.pid) && p.argument("-id") == name {
 			_ = syscall.Kill(p.pid, syscall.SIGKILL)

@@ -1,4 +1,4 @@
-// Package containerd runs tasks as containers. containerd runs inside this process, with a shim process of ours beside each task. Tasks outlive this
+// Package containerd runs tasks as containers. containerd runs inside this process, with shim processes of ours as their parents. Tasks outlive this
 // process. What is needed to take them over again is kept in the labels of their containers and on the machine, nowhere else.
 package containerd
 
@@ -100,6 +100,9 @@ type Host struct {
 	shutdown    shutdown
 }
 
+// embeddedNamespace is our namespace in the containerd inside this process.
+const embeddedNamespace = "warren"
+
 // imageStore names the field of Host.
 type imageStore = images.Store
 
@@ -116,6 +119,7 @@ type env struct {
 	groups     *cgroups.Tree
 	crash      *images.CrashMarker
 	logs       *logstore.Store
+	shimPool   shimPool
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
 
 	makingEmptyDir sync.Mutex // sidecars start at the same time
@@ -162,7 +166,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read control groups: %w", err)
 	}
-	e := &env{cfg: cfg, log: cfg.Log, paths: p, namespace: "warren", groups: groups, logs: logstore.New(p.logs)}
+	e := &env{cfg: cfg, log: cfg.Log, paths: p, namespace: embeddedNamespace, groups: groups, logs: logstore.New(p.logs)}
 	if cfg.Socket != "" {
 		e.namespace = "warren-" + cfg.Instance // others may use that containerd, too, even another node of ours
 	}
@@ -225,6 +229,7 @@ func (h *Host) start(ctx context.Context) error {
 		if err := h.paths.finishRemovals(h.namespace); err != nil {
 			return fmt.Errorf("clean up after a killed containerd: %w", err)
 		}
+		h.shims.prepareLoad()
 		if err := h.repairDatabases(ctx); err != nil {
 			return err
 		}
@@ -245,6 +250,7 @@ func (h *Host) start(ctx context.Context) error {
 func (h *Host) Close() error {
 	h.cancel()
 	h.background.Wait()
+	h.shimPool.release()
 	h.imageStore.Close()
 	if h.daemon != nil {
 		h.daemon.Stop()

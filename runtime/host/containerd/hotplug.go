@@ -120,7 +120,7 @@ func (w *worker) plug(spec *specs.Spec, now devices.Plugged) error {
 	if err != nil {
 		return err
 	}
-	// The shim runs in the bundle, wherever containerd keeps that.
+	// A task with devices has its own shim, which runs in the bundle, wherever containerd keeps that.
 	rootfs := fmt.Sprintf("/proc/%d/cwd/%s", processStat(w.pid).PPID, spec.Root.Path)
 	target := devices.Target{Spec: spec, Cgroups: dirs, Rootfs: rootfs, OpenRoot: w.openRoot}
 	return target.Update(w.hotplug.nodes, now)

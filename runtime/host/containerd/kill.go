@@ -25,14 +25,37 @@ import (
 // shims are the processes of containerd beside tasks, with what they leave.
 type shims struct{ *env }
 
-// running returns the shims of this host, without the transient ones that start or clean up another.
-func (s shims) running() []process {
-	return slices.DeleteFunc(s.all(), process.isTransient)
+// taskShim is a task with its shim.
+type taskShim struct {
+	process
+	task string
+}
+
+// running returns the tasks of this host that have a shim. The transient shims that start or clean up another do not
+// count.
+func (s shims) running() (found []taskShim) {
+	shared := map[string]process{}
+	for _, p := range slices.DeleteFunc(s.all(), process.isTransient) {
+		if socket := p.sharedSocket(); socket == "" {
+			found = append(found, taskShim{p, p.argument("-id")})
+		} else if processStat(p.pid).Session == p.pid { // not a child that is about to become runc
+			shared[socket] = p
+		}
+	}
+	bundles, _ := os.ReadDir(s.paths.bundles(s.namespace, "")[0])
+	for _, b := range bundles {
+		isBeingRemoved := strings.HasPrefix(b.Name(), ".")
+		if p, ok := shared[s.sharedSocketOf(b.Name())]; ok && !isBeingRemoved {
+			found = append(found, taskShim{p, b.Name()})
+		}
+	}
+	return found
 }
 
 func (s shims) all() []process {
 	return slices.DeleteFunc(processes(), func(p process) bool {
-		return p.argument("-namespace") != s.namespace || p.argument("-address") != s.address() || p.argument("-id") == ""
+		isShim := p.argument("-id") != "" || p.sharedSocket() != ""
+		return !isShim || p.argument("-namespace") != s.namespace || p.argument("-address") != s.address()
 	})
 }
 
@@ -61,9 +84,8 @@ func (s shims) killStrays() {
 // killAll ends all tasks at once, before containerd runs.
 func (s shims) killAll() (err error) {
 	for _, p := range s.running() {
-		task := p.argument("-id")
 		_ = syscall.Kill(p.pid, syscall.SIGKILL)
-		err = errors.Join(err, cgroups.Kill(s.groups.Group(task)), s.removeBundle(task))
+		err = errors.Join(err, cgroups.Kill(s.groups.Group(p.task)), s.removeBundle(p.task))
 	}
 	return err
 }
@@ -85,10 +107,19 @@ func (s shims) hasLeftovers(task string) bool {
 	return len(pids) > 0 && !blockedOnServer(group)
 }
 
-// forceRemove removes a task that containerd cannot remove. It kills the shim and every process of the task, and removes what they leave.
+// forceRemove removes a task that containerd cannot remove. It kills every process of the task, and its shim unless
+// that is shared, and removes what they leave.
 func (s shims) forceRemove(task string) error {
+	s.shimPool.retire(task)
+	var shared *process
+	hasOwnShim := s.cfg.Socket != ""
 	for _, p := range s.running() {
-		if p.argument("-id") == task {
+		switch {
+		case p.task != task:
+		case p.sharedSocket() != "":
+			shared = &p.process
+		default:
+			hasOwnShim = true
 			_ = syscall.Kill(p.pid, syscall.SIGKILL)
 		}
 	}
@@ -96,7 +127,16 @@ func (s shims) forceRemove(task string) error {
 	if err := cgroups.Kill(group); err != nil && !blockedOnServer(group) {
 		return err
 	}
+	if shared != nil {
+		if err := s.leaveShared(task, *shared); err != nil {
+			return err
+		}
+	}
+	if !hasOwnShim { // a shared one cannot be found once the bundle is gone
+		s.disconnect(task)
+	}
 	s.awaitCleanup(task)
+	s.shimPool.removeDeadSockets(s.paths.sharedSockets)
 	return s.removeBundle(task)
 }
 

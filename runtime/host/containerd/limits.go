@@ -43,6 +43,13 @@ func (l *limits) keepShim(pid int) {
 	}
 }
 
+// keepSharedShim moves a new shared shim to shimGroup, as containerd does with the others. keepShim tries again.
+func (l *limits) keepSharedShim(pid int) {
+	if group := l.shimGroup(); group != "" {
+		_ = os.WriteFile(cgroups.Mountpoint+group+"/cgroup.procs", []byte(strconv.Itoa(pid)), 0)
+	}
+}
+
 // reserveMemory is called after each start and end of a task.
 func (l *limits) reserveMemory() {
 	if !l.support.Unified || !l.support.ReservedMemory {

@@ -16,6 +16,7 @@ type paths struct {
 	containerdState, tempMounts, runc string // in RUN_DIR
 	tasks, commands, secrets          string // in RUN_DIR
 	socket, shimSockets               string
+	sharedSockets                     string // of shared shims; release 0.2.1 would remove them from shimSockets
 	shortRun                          string // has the sockets if RUN_DIR is too long for them
 }
 
@@ -41,6 +42,7 @@ func newPaths(cfg Config) (paths, error) {
 	}
 	p.socket = filepath.Join(sockets, "containerd", "containerd.sock")
 	p.shimSockets = filepath.Join(sockets, "s")
+	p.sharedSockets = filepath.Join(sockets, "shims")
 	return p, nil
 }
 

@@ -49,7 +49,7 @@ func (e *env) copyRecord(c containers.Container) error {
 // runningContainers returns the containers that have a shim and a copy of their record. The others are ended and started again.
 func (h *Host) runningContainers() (all []containers.Container) {
 	for _, p := range h.shims.running() {
-		if c, err := h.readRecordCopy(p.argument("-id"), p.exe); err == nil {
+		if c, err := h.readRecordCopy(p.task, p.exe); err == nil {
 			all = append(all, c)
 		}
 	}
@@ -88,7 +88,7 @@ func (h *Host) reconcileRecords(ctx context.Context, all []containers.Container)
 	store := h.client.ContainerService()
 	var errs []error
 	for _, p := range h.shims.running() {
-		id := p.argument("-id")
+		id := p.task
 		labels, there := known[id]
 		c, err := h.readRecordCopy(id, p.exe)
 		if err == nil {

@@ -101,6 +101,9 @@ func TestLease(t *testing.T) {
 	}
 	end := keep()
 	pid := w.awaitPhase("db", host.Running).PID
+	if w.host.shims.sharedSocketOf("db") != "" {
+		t.Error("its shim is shared, want one of its own")
+	}
 	at := leases.BootTime()
 	w.until("its lease was renewed", func() bool {
 		l, _ := w.host.leases().Get("db")

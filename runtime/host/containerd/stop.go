@@ -253,6 +253,7 @@ func (c *container) removeAttempt() error {
 			return err
 		}
 	}
+	c.h.shimPool.leave(c.name)
 	c.h.reserveMemory()
 	c.h.cfg.Devices.Release(c.name)
 	if err := c.h.sources.Remove(c.name); err != nil {
@@ -297,7 +298,7 @@ func upperDirs(ctx context.Context, all snapshots.Snapshotter, key string) (dirs
 	return dirs, err
 }
 
-// deleteTask ends what still runs, and removes the task with its shim.
+// deleteTask ends what still runs, and removes the task, with its shim if that has no other.
 func (e *env) deleteTask(ctx context.Context, name string) error {
 	service := e.client.TaskService()
 	p, err := e.process(name)

@@ -81,7 +81,7 @@ func (h *Host) orphanKinds() []orphanKind {
 	return []orphanKind{
 		{"shim", func(context.Context) (tasks []string, err error) {
 			for _, p := range h.shims.running() {
-				tasks = append(tasks, p.argument("-id"))
+				tasks = append(tasks, p.task)
 			}
 			return tasks, nil
 		}, sameName, plain(h.shims.forceRemove)},

@@ -70,7 +70,7 @@ func Build(in Input) (*specs.Spec, error) {
 	s.Process.Rlimits = rlimits(in)
 	s.Root.Readonly = in.Task.Template.ReadOnlyRootFilesystem
 	s.Hostname = Hostname(in.Task)
-	// These labels would make containerd's shim share one process among tasks.
+	// These labels would choose the task's shim, which is up to the node.
 	s.Annotations = maps.Clone(in.Task.Labels)
 	delete(s.Annotations, "io.containerd.runc.v2.group")
 	delete(s.Annotations, "io.kubernetes.cri.sandbox-id")

@@ -1,10 +1,13 @@
-// Command shim is the process beside each task: containerd's shim for runc, but it writes the task's output itself. It is built small (grpcnotrace,
-// no daemon), since there is one for each task.
+// Command shim is the parent of containers: containerd's shim for runc, but it writes their output itself.
+// It serves one container, or several if the node has started it. See hack/design/shims.md.
 package main
 
 import (
 	"context"
+	"flag"
+	"os"
 	"runtime"
+	"syscall"
 
 	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/manager"
 	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/task"
@@ -14,11 +17,20 @@ import (
 	"github.com/containerd/log"
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
+
+	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
 )
 
+var sharedSocket = flag.String(sharedshim.Flag[1:], "", "serve several containers at this inherited socket")
+
 func main() {
-	// The process that starts this one sets GOMAXPROCS=4 in the environment. 1 saves 0.6 MB a task.
-	runtime.GOMAXPROCS(1)
+	shared := len(os.Args) > 1 && os.Args[1] == sharedshim.Flag // RunShim parses the flags
+	if shared {
+		syscall.CloseOnExec(3)
+	} else {
+		// The process that starts this one sets GOMAXPROCS=4 in the environment. 1 saves 0.6 MB a task.
+		runtime.GOMAXPROCS(1)
+	}
 	// containerd copies the log of a shim to the node's standard error, between the lines of the node's log. The node learns from answers what it
 	// needs to know.
 	_ = log.SetLevel("fatal")
@@ -28,7 +40,12 @@ func main() {
 		Requires: []plugin.Type{plugins.EventPlugin, plugins.InternalPlugin},
 		InitFn:   taskService,
 	})
-	shim.RunShim(context.Background(), manager.NewShimManager("io.containerd.runc.v2"))
+	shim.RunShim(context.Background(), starter{manager.NewShimManager("io.containerd.runc.v2")}, func(c *shim.Config) {
+		c.NoSetupLogger = shared // that log is a pipe in the bundle of one container
+	})
+	if shared {
+		_ = os.Remove(*sharedSocket)
+	}
 }
 
 func taskService(ic *plugin.InitContext) (any, error) {
@@ -40,11 +57,19 @@ func taskService(ic *plugin.InitContext) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &output{}
-	inner, err := task.NewTaskService(ic.Context, &publisher{pub.(shim.Publisher), out}, down.(shutdown.Service))
+	inner, err := task.NewTaskService(ic.Context, pub.(shim.Publisher), down.(shutdown.Service))
 	if err != nil {
 		return nil, err
 	}
-	out.intercept() // after NewTaskService, which sets the monitor that this wraps
-	return &service{inner, out}, nil
+	s := &service{
+		TTRPCTaskService: inner,
+		shared:           *sharedSocket != "",
+		exit:             down.(shutdown.Service).Shutdown,
+		containers:       map[string]*container{},
+	}
+	s.intercept() // after NewTaskService, which sets the monitor that this wraps
+	if s.shared {
+		go s.closeAfter(os.Stdin)
+	}
+	return s, nil
 }

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,7 +27,7 @@ type output struct {
 	mu      sync.Mutex
 	pending *pipes // for the next runc create
 	done    sync.WaitGroup
-	stdin   *os.File      // end of the task's input at which nobody writes; it stays open as long as this process
+	stdin   *os.File      // end of the task's input at which nobody writes; it stays open as long as the container
 	drained chan struct{} // closed when everything was read; nil without a log
 }
 
@@ -118,24 +119,30 @@ func (o *output) drain() {
 
 // intercept replaces runc's output by our pipes when it creates the task. The library that runs runc has no other way to pass files; its own ways
 // copy everything once more.
-func (o *output) intercept() { runc.Monitor = &monitor{runc.Monitor, o} }
+func (s *service) intercept() { runc.Monitor = &monitor{runc.Monitor, s} }
 
 type monitor struct {
 	runc.ProcessMonitor
-	out *output
+	service *service
 }
 
 func (m *monitor) Start(c *exec.Cmd) (chan runc.Exit, error) {
-	m.out.attach(c)
+	m.attach(c)
 	return m.ProcessMonitor.Start(c)
 }
 
 func (m *monitor) StartLocked(c *exec.Cmd) (chan runc.Exit, error) {
-	m.out.attach(c)
+	m.attach(c)
 	return m.ProcessMonitor.StartLocked(c)
 }
 
-// attach passes the pipes to a command. While a create is pending, the only command that this process starts is that runc.
+// attach passes a container's pipes to the runc that creates it. Only that command names a bundle.
+func (m *monitor) attach(cmd *exec.Cmd) {
+	if c := m.service.container(cmd.Args[len(cmd.Args)-1]); c != nil && slices.Contains(cmd.Args, "--bundle") {
+		c.out.attach(cmd)
+	}
+}
+
 func (o *output) attach(c *exec.Cmd) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

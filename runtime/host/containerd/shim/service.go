@@ -5,12 +5,13 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 
-	"github.com/containerd/containerd/api/events"
 	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
 	tasktypes "github.com/containerd/containerd/api/types/task"
-	coreevents "github.com/containerd/containerd/v2/core/events"
-	"github.com/containerd/containerd/v2/pkg/shim"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/ttrpc"
 
 	"warren.io/warren/runtime/host/leases"
@@ -20,7 +21,29 @@ import (
 // log.
 type service struct {
 	taskapi.TTRPCTaskService
-	out *output
+	shared bool
+	exit   func()
+
+	mu         sync.Mutex
+	containers map[string]*container
+	closed     bool // a shared shim gets no more containers
+}
+
+// container is what the shim has of a container besides the state of containerd's service.
+type container struct {
+	id        string
+	out       output
+	link      *os.File      // see sharedshim.LinkFile; nil unless the shim is shared
+	created   chan struct{} // closed when Create has returned
+	deleted   atomic.Bool   // it is forgotten at Shutdown, so that the answer to Delete gets out before the shim exits
+	forgotten chan struct{}
+}
+
+// container returns nil for an unknown ID.
+func (s *service) container(id string) *container {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.containers[id]
 }
 
 // RegisterTTRPC registers this as the service that containerd calls.
@@ -31,15 +54,24 @@ func (s *service) RegisterTTRPC(server *ttrpc.Server) error {
 
 // Create handles stdout and stderr if they are a log of ours. If they name a lease, the task ends when it expires.
 func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
-	if !isLog(r.Stdout) {
-		return s.TTRPCTaskService.Create(ctx, r)
+	c, err := s.add(r)
+	if err != nil {
+		return nil, err
 	}
+	defer close(c.created)
 	lease := leaseOf(r.Stdout)
-	answer, err := s.create(ctx, r)
-	if err == nil && lease != "" {
+	answer, err := s.create(ctx, r, &c.out)
+	if err != nil {
+		s.forget(c)
+		return nil, err
+	}
+	if s.shared {
+		go s.forgetIfAbandoned(c)
+	}
+	if lease != "" {
 		go func() { _ = leases.Enforce(lease, int(answer.Pid)) }() // the node sees by the task if that fails
 	}
-	return answer, err
+	return answer, nil
 }
 
 // leaseOf returns the file with a task's lease, or "".
@@ -51,10 +83,15 @@ func leaseOf(uri string) string {
 	return u.Query().Get("lease")
 }
 
-func (s *service) create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
+func (s *service) create(
+	ctx context.Context, r *taskapi.CreateTaskRequest, out *output,
+) (*taskapi.CreateTaskResponse, error) {
+	if !isLog(r.Stdout) {
+		return s.TTRPCTaskService.Create(ctx, r)
+	}
 	if r.Terminal {
 		path := filepath.Join(r.Bundle, "terminal")
-		cancel, err := s.out.terminal(r.Stdout, path)
+		cancel, err := out.terminal(r.Stdout, path)
 		if err != nil {
 			return nil, err
 		}
@@ -66,12 +103,12 @@ func (s *service) create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 		_ = os.Remove(path) // not earlier: containerd opens it twice
 		return answer, err
 	}
-	if err := s.out.prepare(r.Stdout); err != nil {
+	if err := out.prepare(r.Stdout); err != nil {
 		return nil, err
 	}
 	r.Stdout, r.Stderr = "", ""
 	answer, err := s.TTRPCTaskService.Create(ctx, r)
-	s.out.started()
+	out.started()
 	return answer, err
 }
 
@@ -89,30 +126,36 @@ func (s *service) Pids(ctx context.Context, r *taskapi.PidsRequest) (*taskapi.Pi
 }
 
 func (s *service) Wait(ctx context.Context, r *taskapi.WaitRequest) (*taskapi.WaitResponse, error) {
+	c := s.container(r.ID)
 	answer, err := s.TTRPCTaskService.Wait(ctx, r)
-	if err == nil && r.ExecID == "" {
-		s.out.drain()
+	if err == nil && r.ExecID == "" && c != nil {
+		c.out.drain()
 	}
 	return answer, err
 }
 
 func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskapi.DeleteResponse, error) {
+	if r.ExecID != "" {
+		return s.TTRPCTaskService.Delete(ctx, r)
+	}
+	notFound := errgrpc.ToGRPCf(errdefs.ErrNotFound, "container %s", r.ID)
+	c := s.container(r.ID)
+	if c == nil {
+		return nil, notFound
+	}
+	select {
+	case <-c.created: // an interrupted Create must not clean up while the next attempt starts
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if c.isAbandoned() {
+		s.forget(c)
+		return nil, notFound
+	}
 	answer, err := s.TTRPCTaskService.Delete(ctx, r)
-	if err == nil && r.ExecID == "" {
-		s.out.drain()
+	if err == nil {
+		c.out.drain()
+		c.deleted.Store(true)
 	}
 	return answer, err
-}
-
-// publisher delays the exit event until the output is complete.
-type publisher struct {
-	shim.Publisher
-	out *output
-}
-
-func (p *publisher) Publish(ctx context.Context, topic string, event coreevents.Event) error {
-	if exit, ok := event.(*events.TaskExit); ok && exit.ID == exit.ContainerID {
-		p.out.drain()
-	}
-	return p.Publisher.Publish(ctx, topic, event)
 }

@@ -1,0 +1,16 @@
+// Package sharedshim has what the node and a shim for several containers agree on. See hack/design/shims.md.
+package sharedshim
+
+const (
+	// Flag is the first argument of a shared shim, and is followed by the path of its socket.
+	// The shim inherits that socket as descriptor 3, and accepts new containers until its standard input ends.
+	// It has no -id, since release 0.2.1 kills a shim whose -id is not that of a task.
+	Flag = "-shared"
+
+	// Annotation has the socket of a container's shared shim. The labels of a task cannot set it.
+	Annotation = "io.containerd.runc.v2.group"
+
+	// LinkFile is the file in a bundle in which containerd keeps the address of the shim.
+	// Without it, containerd takes the container's shim for dead, and a shared shim forgets the container.
+	LinkFile = "bootstrap.json"
+)
