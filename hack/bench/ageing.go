@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -18,14 +21,19 @@ import (
 
 // measureAgeing does the same work again and again on a manager and a worker, and fails if it comes to cost more.
 // First come a year's daily deployments. Then come the 1,440 runs that a minutely CronJob has in a day, beside as
-// many crashes of a service. That day is compressed in time, so it does not show what expires by the clock.
+// many crashes of a service. Both are compressed in time: nothing pauses between rounds, and the ages after which
+// unused images and logs may go are shortened to match. Nothing else that expires by the clock is covered.
 func measureAgeing(ctx context.Context, b *bench) {
 	bed := b.network()
 	s := &ageingSite{b: b, base: readBaseImage(b.image)}
 	h := hostWithRunInMemory(bed, "manager")
-	s.manager = must(b.startWarren(ctx, h, "run", "--node-name", h.Name, "--listen", apiOf(h)))
+	run := []string{"run", "--node-name", h.Name, "--listen", apiOf(h)}
+	// Imported images stay unless the user sets a limit.
+	run = append(run, b.knownFlags(ctx, "--image-gc-keep=10")...)
+	shortAges := b.knownFlags(ctx, "--image-gc-min-age=0s", "--kept-logs-age=1m")
+	s.manager = must(b.startWarren(ctx, h, append(run, shortAges...)...))
 	join := []string{"join", apiOf(h), "--token", b.token(ctx, h, "--role", "worker"), "--node-name", "worker"}
-	s.worker = must(b.startWarren(ctx, hostWithRunInMemory(bed, "worker"), join...))
+	s.worker = must(b.startWarren(ctx, hostWithRunInMemory(bed, "worker"), append(join, shortAges...)...))
 	s.dir = must(os.MkdirTemp(filepath.Dir(h.DataDir), "ageing-"))
 
 	s.age(ctx, "deployment", b.rounds(365, 8), func(round int) { s.deploy(ctx, round) })
@@ -36,6 +44,15 @@ func measureAgeing(ctx context.Context, b *bench) {
 	s.apply(ctx, crashLoop)
 	minutes := b.rounds(60, 10)
 	s.age(ctx, fmt.Sprintf("%d jobs and crashes", minutes), b.rounds(24, 4), func(int) { s.passMinutes(ctx, minutes) })
+}
+
+// knownFlags leaves out what the measured binary does not have, so that earlier releases can be compared.
+func (b *bench) knownFlags(ctx context.Context, flags ...string) []string {
+	help := must(output(exec.CommandContext(ctx, b.warren, "run", "--help")))
+	return slices.DeleteFunc(flags, func(flag string) bool {
+		name, _, _ := strings.Cut(flag, "=")
+		return !strings.Contains(help, name)
+	})
 }
 
 // hostWithRunInMemory returns a host whose run directory is a tmpfs, as /run is, so that it does not count as a disk.
@@ -56,7 +73,11 @@ const smallDeployment = `
 apiVersion: warren.io/v1
 kind: Service
 metadata: {name: web}
-spec: {image: "%[1]s", replicas: 2, ports: [{port: 80, targetPort: 8080}]}
+spec:
+  image: "%[1]s"
+  replicas: 2
+  ports: [{port: 80, targetPort: 8080}]
+  update: {minHealthyTime: 1s}
 ---
 apiVersion: warren.io/v1
 kind: Job
