@@ -33,6 +33,7 @@ var proven = map[string]string{
 	"run --pprof":                  "e2e/node/debug_test.go:TestPprof",
 	"run --images":                 "e2e/node/images_test.go:TestKioskWithoutNetwork",
 	"run --image-gc-high":          "e2e/node/images_test.go:TestImageCollection",
+	"run --image-gc-keep":          "e2e/node/images_test.go:TestOldImportsGo",
 	"run --image-gc-low":           "e2e/node/images_test.go:TestImageCollection",
 	"run --image-gc-min-age":       "e2e/node/images_test.go:TestImageCollection",
 	"run --kept-logs-age":          "e2e/node/keptlogs_test.go:TestKeptLogs",

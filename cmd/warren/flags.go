@@ -211,12 +211,17 @@ func imageFlags() []cli.Flag {
 		&cli.IntFlag{Name: "image-gc-high", Value: 85, Usage: "remove unused images when more than this `PERCENT` of the disk is in use; 100: never"},
 		&cli.IntFlag{Name: "image-gc-low", Value: 75, Usage: "stop removing images when no more than this `PERCENT` of the disk is in use"},
 		&cli.DurationFlag{Name: "image-gc-min-age", Value: 10 * time.Minute, Usage: "keep an image for this `TIME` after it arrived or was last used"},
+		&cli.IntFlag{Name: "image-gc-keep",
+			Usage: "keep only this `NUMBER` of unused images of each repository, even of imported ones; 0: limit only those fetched for tasks"},
 	}
 }
 
 func readImageGC(c *cli.Context) (images.GC, error) {
 	gc := images.GC{High: c.Int("image-gc-high"), Low: c.Int("image-gc-low"), MinAge: c.Duration("image-gc-min-age")}
+	gc.Keep = c.Int("image-gc-keep")
 	switch {
+	case gc.Keep < 0:
+		return gc, usagef("--image-gc-keep %d: must not be negative", gc.Keep)
 	case gc.High < 1 || gc.High > 100:
 		return gc, usagef("--image-gc-high %d: must be 1 to 100 percent", gc.High)
 	case gc.Low < 0 || gc.Low >= gc.High:

@@ -66,6 +66,25 @@ func (w *testNode) images() map[string]string {
 	return out
 }
 
+// TestOldImportsGo checks that --image-gc-keep removes unused images with their records, although the disk has room.
+func TestOldImportsGo(t *testing.T) {
+	t.Parallel()
+	w := newTestNode(t)
+	w.start("--image-gc-keep", "1", "--image-gc-min-age", "0s")
+	w.ready()
+	bring := func(tag string) {
+		w.Ctl("image", "import", writeArchive(t, filepath.Join(t.TempDir(), "image.tar"), tag, largeImage(t, tag, 1<<10)))
+	}
+	bring("warren.io/web:1")
+	w.Apply(service("web", "image: warren.io/web:1"), "--wait")
+	bring("warren.io/web:2")
+	bring("warren.io/web:3")
+	for _, list := range [][]string{{"image", "list"}, {"get", "imagecopy", "-o", "yaml"}} {
+		w.Await("the older unused image is gone", func() bool { return !strings.Contains(w.Ctl(list...), "web:2") })
+		contains(t, "images", w.Ctl(list...), "warren.io/web:1", "warren.io/web:3")
+	}
+}
+
 // TestImageCollection checks that a full disk costs only images that nobody needs, and none that a service can return to.
 func TestImageCollection(t *testing.T) {
 	t.Parallel()

@@ -39,6 +39,9 @@
 #image-gc-low: 75
 #image-gc-min-age: 10m
 
+# Keep only so many unused images of each repository, even of imported ones. 0 limits only those fetched for tasks.
+#image-gc-keep: 0
+
 # Keep the logs of removed tasks for this long, and up to this size in all.
 #kept-logs-age: 168h
 #kept-logs-size: 256Mi

@@ -176,7 +176,9 @@ func newDirectClient(ic *plugin.InitContext) (*client.Client, error) {
 }
 
 var clientServices = map[string]func(any) client.ServicesOpt{
-	services.ContentService: func(s any) client.ServicesOpt { return client.WithContentStore(s.(content.Store)) },
+	services.ContentService: func(s any) client.ServicesOpt {
+		return client.WithContentStore(images.WithoutSourceLabels(s.(content.Store)))
+	},
 	services.ImagesService: func(s any) client.ServicesOpt {
 		return client.WithImageStore(images.PreserveLabels(client.NewImageStoreFromClient(s.(imagesapi.ImagesClient))))
 	},

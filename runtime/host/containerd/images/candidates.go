@@ -17,6 +17,8 @@ type candidate struct {
 	names  []string
 	used   time.Time // last
 	needed string    // by whom; empty if nobody needs it
+	// requested says that it is not only here because a task ran it: it may be the only copy.
+	requested bool
 }
 
 // Who needs an image.
@@ -79,6 +81,7 @@ func (c *collector) candidates(ctx context.Context) (all []candidate, err error)
 		last := &all[len(all)-1]
 		last.names = append(last.names, img.Name)
 		last.used = latest(last.used, img.CreatedAt, usedLabel(img))
+		last.requested = last.requested || !isCached(img)
 		last.needed = cmp.Or(last.needed, c.neededBy(img, used, wanted))
 	}
 	return all, nil

@@ -241,25 +241,28 @@ func (c *catalog) status(ctx context.Context, target ocispec.Descriptor) string 
 	return ""
 }
 
-func (c *catalog) describe(ctx context.Context, img images.Image) host.Image {
-	size := int64(0)
-	_ = c.walk(ctx, img.Target, func(_ ocispec.Descriptor, info content.Info) { size += info.Size })
-	return host.Image{
-		Name: img.Name, Digest: img.Target.Digest.String(), Size: size, Platforms: c.platformsOf(ctx, img.Target), Created: img.CreatedAt,
-		Pinned: img.Labels[labelPinned] != "", Status: c.status(ctx, img.Target), Source: img.Labels[labelSource],
-	}
-}
-
 // walk visits the content of an image that is here, each piece once, for all platforms.
 func (c *catalog) walk(ctx context.Context, target ocispec.Descriptor, visit func(ocispec.Descriptor, content.Info)) error {
+	return c.walkAll(ctx, target, func(d ocispec.Descriptor, info content.Info, isHere bool) {
+		if isHere {
+			visit(d, info)
+		}
+	})
+}
+
+// walkAll is like walk, but also visits the missing content that the rest refers to.
+func (c *catalog) walkAll(ctx context.Context, target ocispec.Descriptor, visit func(ocispec.Descriptor, content.Info, bool)) error {
 	cs, seen := c.client.ContentStore(), map[string]bool{}
 	return images.Walk(ctx, images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
-		info, err := cs.Info(ctx, d.Digest)
-		if err != nil || seen[d.Digest.String()] {
+		if seen[d.Digest.String()] {
 			return nil, images.ErrSkipDesc
 		}
 		seen[d.Digest.String()] = true
-		visit(d, info)
+		info, err := cs.Info(ctx, d.Digest)
+		visit(d, info, err == nil)
+		if err != nil {
+			return nil, images.ErrSkipDesc
+		}
 		return images.Children(ctx, cs, d)
 	}), target)
 }

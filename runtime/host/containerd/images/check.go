@@ -9,7 +9,6 @@ import (
 	"hash"
 	"io"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -132,7 +131,7 @@ func (c checker) isIntact(ctx context.Context, i content.Info, since time.Time, 
 }
 
 func (c checker) blobPath(d digest.Digest) string {
-	return filepath.Join(c.cfg.ContentDir, "blobs", d.Algorithm().String(), d.Encoded())
+	return blobPath(c.cfg.ContentDir, d)
 }
 
 // removeDamaged removes a piece of content. The file goes first, or containerd would take it for complete when it is fetched again.

@@ -1,12 +1,14 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +25,9 @@ type GC struct {
 	High, Low int
 	// MinAge is how long an image stays after it came or was used last.
 	MinAge time.Duration
+	// Keep is how many unused images of a repository stay while the disk has room, however they came.
+	// With 0, only those that were fetched for tasks are limited.
+	Keep int
 }
 
 // gcInterval is how often the collector asks the kernel how full the disk is: others may fill it.
@@ -30,8 +35,9 @@ const gcInterval = 2 * time.Minute
 
 // collector removes images when the disk gets full. It does nothing until it knows which images are needed.
 type collector struct {
-	store *Store
-	wake  chan struct{}
+	store   *Store
+	wake    chan struct{}
+	arrived atomic.Bool // an image has come since old versions were looked for
 
 	mu        sync.Mutex
 	protected map[string]bool // digests and full names; nil until Protect is called
@@ -104,7 +110,8 @@ func (c *collector) run() {
 		case <-c.wake:
 		case <-tick.C:
 		}
-		if err := c.store.Collect(c.store.ctx); err != nil && !errors.Is(err, ErrBusy) && c.store.ctx.Err() == nil {
+		err := cmp.Or(c.store.Collect(c.store.ctx), c.removeOldVersions(c.store.ctx))
+		if err != nil && !errors.Is(err, ErrBusy) && c.store.ctx.Err() == nil {
 			c.store.cfg.Log.Error(err, "cannot collect images, will try again")
 		}
 	}
@@ -182,9 +189,7 @@ func (c *collector) removeOne(ctx context.Context) (names []string, reason strin
 			return nil, "", err
 		}
 	}
-	c.store.useMutex.Lock()
-	defer c.store.useMutex.Unlock()
-	delete(c.store.used, victim.digest)
+	c.store.forgetUse(victim.digest)
 	return victim.names, "", nil
 }
 

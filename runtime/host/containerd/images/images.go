@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/go-logr/logr"
+	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
@@ -64,6 +66,8 @@ type Store struct {
 	pulls  *puller
 	gc     *collector
 	pushes *pushes
+	// surveys are those of the last listing, by digest. A stored map is never changed.
+	surveys atomic.Pointer[map[digest.Digest]survey]
 
 	mu         sync.Mutex
 	imports    int      // in progress
@@ -121,10 +125,7 @@ func (s *Store) ListImages(ctx context.Context) ([]host.Image, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
-	list := make([]host.Image, 0, len(all))
-	for _, img := range all {
-		list = append(list, s.describe(ctx, img))
-	}
+	list := s.describeAll(ctx, all)
 	slices.SortFunc(list, func(a, b host.Image) int { return strings.Compare(a.Name, b.Name) })
 	return list, nil
 }
@@ -206,10 +207,10 @@ func (s *Store) TagImage(ctx context.Context, ref, name string) (string, error) 
 	if err != nil {
 		return "", fmt.Errorf("tag image %s: %w", ref, err)
 	}
-	defer s.releaseRetained(context.WithoutCancel(ctx))
+	defer s.beginNaming(ctx)()
 	s.removing.RLock() // the collector may have chosen the image that has the name now
 	defer s.removing.RUnlock()
-	if err := s.retainUsed(ctx); err != nil {
+	if err := s.retainUsed(ctx, full, found[0].Target.Digest.String()); err != nil {
 		return "", fmt.Errorf("tag image %s: %w", ref, err)
 	}
 	if _, err := s.put(ctx, images.Image{Name: full, Target: found[0].Target, Labels: usedNow(mergedLabels(found))}); err != nil {
@@ -262,7 +263,7 @@ func (s *Store) Pull(ctx context.Context, ref, pinned string, from Origin, added
 		case <-ctx.Done():
 		}
 	}()
-	img, err := s.pulls.pull(ctx, ref, pinned, source{creds: from.Credentials, peers: from.PeersOnly}, news)
+	img, err := s.pulls.pull(ctx, ref, pinned, source{creds: from.Credentials, peers: from.PeersOnly, forTask: true}, news)
 	if err != nil && from.PeersOnly {
 		return nil, err
 	}
@@ -272,6 +273,7 @@ func (s *Store) Pull(ctx context.Context, ref, pinned string, from Origin, added
 	if pinned != "" {
 		s.pulls.nameByTag(ctx, ref, img)
 	}
+	s.gc.noteArrival()
 	return img, nil
 }
 

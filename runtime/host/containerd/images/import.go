@@ -45,10 +45,7 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 		return nil, err
 	}
 	defer func() { _ = plain.Close() }()
-	defer s.releaseRetained(context.WithoutCancel(ctx))
-	if err := s.retainUsed(ctx); err != nil {
-		return nil, err
-	}
+	defer s.beginNaming(ctx)()
 	found, err := s.load(ctx, plain, o.Name, allPlatforms)
 	switch {
 	case errors.Is(err, images.ErrEmptyWalk):
@@ -74,8 +71,8 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 }
 
 // load stores the content of an archive, and then, if all of its images can run, these by name. containerd's own Import takes only names that an archive has.
-func (c *catalog) load(ctx context.Context, from io.Reader, name string, allPlatforms bool) (list []images.Image, err error) {
-	held := c.client.LeasesService()
+func (s *Store) load(ctx context.Context, from io.Reader, name string, allPlatforms bool) (list []images.Image, err error) {
+	held := s.client.LeasesService()
 	lease, err := held.Create(ctx, leases.WithRandomID(), leases.WithExpiration(24*time.Hour))
 	if err != nil {
 		return nil, err
@@ -88,16 +85,16 @@ func (c *catalog) load(ctx context.Context, from io.Reader, name string, allPlat
 		_ = held.Delete(context.WithoutCancel(ctx), lease, how...)
 	}()
 	ctx = leases.WithLease(ctx, lease.ID)
-	cs := c.client.ContentStore()
+	cs := &importStore{Store: s.client.ContentStore()}
 	target, err := archive.ImportIndex(ctx, cs, from)
 	if err != nil {
 		return nil, err
 	}
-	var index ocispec.Index
-	if err := c.readJSON(ctx, target, &index); err != nil {
+	index, err := cs.readIndex(ctx, target)
+	if err != nil {
 		return nil, err
 	}
-	if list, err = ociarchive.NamesIn(index.Manifests, name, c.platform); err != nil {
+	if list, err = ociarchive.NamesIn(index.Manifests, name, s.platform); err != nil {
 		return nil, err
 	}
 	children := images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
@@ -107,23 +104,32 @@ func (c *catalog) load(ctx context.Context, from io.Reader, name string, allPlat
 		}
 		return below, err
 	})
-	if slices.ContainsFunc(list, func(img images.Image) bool { return c.isRelease(ctx, img) }) {
+	if slices.ContainsFunc(list, func(img images.Image) bool { return s.isRelease(ctx, img) }) {
 		allPlatforms = true // nodes of every architecture get it from here
 	}
-	kept := c.platform
+	kept := s.platform
 	if allPlatforms {
 		kept = platforms.All
 	}
-	if err := images.WalkNotEmpty(ctx, images.SetChildrenLabels(cs, images.FilterPlatforms(children, kept)), target); err != nil {
+	isForeign := func(d ocispec.Descriptor) bool { return d.Platform != nil && !kept.Match(*d.Platform) }
+	roots := slices.DeleteFunc(index.Manifests, isForeign)
+	if len(roots) == 0 {
+		return nil, images.ErrEmptyWalk
+	}
+	if err := images.Walk(ctx, images.SetChildrenLabels(cs, images.FilterPlatforms(children, kept)), roots...); err != nil {
 		return nil, err
 	}
-	for _, img := range list {
-		if err := c.verify(ctx, img); err != nil && !(allPlatforms && errors.As(err, new(*PlatformError))) {
+	for i := range list {
+		list[i].Labels = usedNow(map[string]string{labelSource: host.FromArchive})
+		if err := s.verify(ctx, list[i]); err != nil && !(allPlatforms && errors.As(err, new(*PlatformError))) {
 			return nil, err
 		}
 	}
 	for i, img := range list {
-		if list[i], err = c.put(ctx, img); err != nil {
+		if err := s.retainUsed(ctx, img.Name, img.Target.Digest.String()); err != nil {
+			return nil, err
+		}
+		if list[i], err = s.put(ctx, img); err != nil {
 			return nil, err
 		}
 	}
@@ -159,14 +165,17 @@ func (c *catalog) verify(ctx context.Context, img images.Image) error {
 	return nil
 }
 
-// labelImported notes on images how they came. It is done when all of an archive are here, so that an interrupted import is repeated.
+// labelImported notes on images why they stay. It is done when all of an archive are here, so that an interrupted import is repeated.
 func (c *catalog) labelImported(ctx context.Context, list []images.Image, o host.ImportOptions) (err error) {
-	labels := map[string]string{labelSource: host.FromArchive}
+	labels := map[string]string{}
 	if o.Pin {
 		labels[labelPinned] = "true"
 	}
 	if o.Archive.Name != "" {
 		labels[archiveLabel(o.Archive.Name)] = o.Archive.Version
+	}
+	if len(labels) == 0 {
+		return nil
 	}
 	for _, img := range list {
 		err = errors.Join(err, c.setLabels(ctx, img.Name, maps.Clone(labels)))
@@ -232,39 +241,44 @@ func (s *Store) SetArchives(ctx context.Context, names []string) error {
 	return err
 }
 
-// retainUsed gives each image that a task uses a second name, made of its digest, before an import may take away the first one: tasks are pinned to
-// digests, and their next start must not need a registry. The same goes for images of services and their earlier revisions, so that a rollback needs
-// none.
-func (s *Store) retainUsed(ctx context.Context) error {
+// beginNaming holds off the collector, and keeps the names that retainUsed gives, until end is called.
+func (s *Store) beginNaming(ctx context.Context) (end func()) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.imports++
-	s.mu.Unlock()
+	return func() { s.releaseRetained(context.WithoutCancel(ctx)) }
+}
+
+// retainUsed is called before a name goes to the digest next, which is empty if it is not known yet. If the image
+// that loses the name is needed, it gets a second one, made of its digest. Tasks are pinned to digests, and neither
+// their next start nor a rollback must need a registry.
+func (s *Store) retainUsed(ctx context.Context, name, next string) error {
+	img, err := s.client.ImageService().Get(ctx, name)
+	if err != nil {
+		return ignoreNotFound(err)
+	}
 	used, err := s.usedByTasks(ctx)
 	if err != nil {
 		return err
 	}
-	all, err := s.client.ImageService().List(ctx)
-	if err != nil {
-		return fmt.Errorf("list images: %w", err)
+	digest := img.Target.Digest.String()
+	isNeeded := used[digest] || s.gc.mustKeep(digest)
+	if digest == next || !isNeeded {
+		return nil
 	}
-	for _, img := range all {
-		digest := img.Target.Digest.String()
-		name, invalid := ociarchive.FullName(img.Name, digest)
-		if invalid != nil || !used[digest] && !s.gc.mustKeep(digest) || name == img.Name {
-			continue
-		}
-		retained := images.Image{Name: name, Target: img.Target, Labels: map[string]string{labelRetained: "true"}}
-		if _, e := s.client.ImageService().Create(ctx, retained); e != nil && !errdefs.IsAlreadyExists(e) {
-			err = errors.Join(err, fmt.Errorf("keep image %s: %w", name, e))
+	if second, invalid := ociarchive.FullName(name, digest); invalid == nil {
+		retained := images.Image{Name: second, Target: img.Target, Labels: map[string]string{labelRetained: "true"}}
+		if _, err := s.client.ImageService().Create(ctx, retained); err != nil && !errdefs.IsAlreadyExists(err) {
+			return fmt.Errorf("keep image %s: %w", second, err)
 		}
 	}
-	return err
+	return nil
 }
 
 // releaseRetained removes second names that are not needed: the image still has its first one, or nobody uses it any more. What cannot be removed
 // now goes after the next import.
 func (s *Store) releaseRetained(ctx context.Context) {
-	defer s.gc.trigger() // it does nothing during an import
+	defer s.gc.noteArrival() // the collector does nothing during an import
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.imports--; s.imports > 0 {

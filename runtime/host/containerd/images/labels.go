@@ -25,6 +25,8 @@ const (
 
 	// labelRetained marks a name that an image has only so that its content stays.
 	labelRetained = labelPrefix + "kept"
+	// labelCached marks a name that was fetched only to run a task. Unlike the others, it ends when the name is given again.
+	labelCached = labelPrefix + "cached"
 )
 
 // PreserveLabels returns an image store that keeps our labels when containerd pulls a name again, which replaces all labels.
@@ -48,7 +50,8 @@ func (s labelStore) Update(ctx context.Context, img images.Image, fields ...stri
 func keepOwnLabels(labels, old map[string]string) map[string]string {
 	out := maps.Clone(labels)
 	for k, v := range old {
-		if _, set := labels[k]; !set && strings.HasPrefix(k, labelPrefix) && k != labelRetained {
+		lasts := strings.HasPrefix(k, labelPrefix) && k != labelRetained && k != labelCached
+		if _, set := labels[k]; !set && lasts {
 			if out == nil {
 				out = map[string]string{}
 			}
@@ -65,6 +68,7 @@ func mergedLabels(all []images.Image) map[string]string {
 		maps.Copy(labels, img.Labels)
 	}
 	delete(labels, labelRetained)
+	delete(labels, labelCached)
 	return labels
 }
 
@@ -127,4 +131,11 @@ func (c *catalog) lastUsed(digest string) time.Time {
 	c.useMutex.Lock()
 	defer c.useMutex.Unlock()
 	return c.used[digest]
+}
+
+// forgetUse is for an image that was removed.
+func (c *catalog) forgetUse(digest string) {
+	c.useMutex.Lock()
+	defer c.useMutex.Unlock()
+	delete(c.used, digest)
 }

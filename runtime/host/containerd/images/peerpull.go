@@ -30,11 +30,12 @@ func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func
 	}
 	img, err := s.client.ImageService().Get(ctx, name)
 	here := err == nil && (r.Digest == "" || img.Target.Digest.String() == r.Digest) && s.status(ctx, img.Target) == ""
-	if here && !r.AllPlatforms {
-		return s.describe(ctx, img), nil
+	mayLackVariants := r.AllPlatforms && images.IsIndexType(img.Target.MediaType)
+	if here && !mayLackVariants {
+		return s.requested(ctx, img)
 	}
-	defer s.releaseRetained(context.WithoutCancel(ctx))
-	if err := s.retainUsed(ctx); err != nil { // the name may have been that of another image
+	defer s.beginNaming(ctx)()
+	if err := s.retainUsed(ctx, name, r.Digest); err != nil {
 		return host.Image{}, fmt.Errorf("pull %s: %w", name, err)
 	}
 	err = s.withProgress(ctx, ref, progress, func(ctx context.Context) (err error) {
@@ -50,7 +51,7 @@ func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func
 		return host.Image{}, err
 	}
 	s.notifyAdded()
-	return s.describe(ctx, img), nil
+	return s.requested(ctx, img)
 }
 
 // pullFromPeers fetches what ref refers to, unless it is here under another name, and names it. was is what had the name before. An

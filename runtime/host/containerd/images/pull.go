@@ -64,6 +64,7 @@ type source struct {
 	peers bool // from other nodes only
 	// release is set for a release of Warren, which is not unpacked.
 	release bool
+	forTask bool // and not at the request of a user or manager
 }
 
 func newPuller(c *catalog, from *registry.Source, measure func(host.Measurement)) *puller {
@@ -180,8 +181,12 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 	}
 	_, err = p.client.ImageService().Get(ctx, name)
 	isNew := errdefs.IsNotFound(err)
+	labels := usedNow(map[string]string{})
+	if isNew && f.from.forTask {
+		labels[labelCached] = "true"
+	}
 	pulled, err := p.client.Pull(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
-		unpack, client.WithPullSnapshotter(Snapshotter),
+		unpack, client.WithPullSnapshotter(Snapshotter), client.WithPullLabels(labels),
 		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackDuplicationSuppressor(&p.locks)}),
 		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler { return p.identify(p.trackProgress(inner, f.progress), f) }))
 	if err == nil && p.status(held, pulled.Target()) != "" {

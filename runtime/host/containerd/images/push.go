@@ -343,14 +343,14 @@ func (p *pushes) name(ctx context.Context, m host.PushedManifest, target ocispec
 	if long, err := reference.ParseNamed(m.Server + "/" + short); err == nil {
 		names = append(names, long.String())
 	}
-	defer p.releaseRetained(context.WithoutCancel(ctx))
+	defer p.beginNaming(ctx)()
 	p.removing.RLock() // the collector may have chosen the image that has the name now
 	defer p.removing.RUnlock()
-	if err := p.retainUsed(ctx); err != nil {
-		return nil, err
-	}
 	labels := usedNow(map[string]string{labelSource: host.FromPush})
 	for _, name := range names {
+		if err := p.retainUsed(ctx, name, target.Digest.String()); err != nil {
+			return nil, err
+		}
 		stored, err := p.put(ctx, images.Image{Name: name, Target: target, Labels: maps.Clone(labels)})
 		if err != nil {
 			return nil, fmt.Errorf("name image %s: %w", name, err)

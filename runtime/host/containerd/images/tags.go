@@ -125,8 +125,8 @@ func (s *Store) MoveTag(ctx context.Context, ref string, to *Image) error {
 	if old, err := s.client.ImageService().Get(ctx, name); err == nil && (old.Target.Digest.String() == to.Digest || s.imported(ctx, old)) {
 		return nil
 	}
-	defer s.releaseRetained(context.WithoutCancel(ctx))
-	if err := s.retainUsed(ctx); err != nil {
+	defer s.beginNaming(ctx)()
+	if err := s.retainUsed(ctx, name, to.Digest); err != nil {
 		return err
 	}
 	img, err := s.client.ImageService().Get(ctx, to.Name)
@@ -173,7 +173,7 @@ func (s *Store) PullTag(ctx context.Context, r host.PullRequest, creds registry.
 	if err != nil || named.Target.Digest.String() != img.Digest {
 		return host.Image{}, fmt.Errorf("pull %s: %w", r.Image, cmp.Or(err, host.ErrImported))
 	}
-	return s.describe(ctx, named), nil
+	return s.requested(ctx, named)
 }
 
 func (s *Store) complete(ctx context.Context, img *Image) bool {
