@@ -258,13 +258,15 @@ func findOrphans(runDir, name string) (pids []int) {
 		runDir = real
 	}
 	own, _ := os.Readlink("/proc/self/ns/net")
-	all, _ := filepath.Glob("/proc/[0-9]*/fd/" + strconv.Itoa(lockFD))
-	for _, fd := range all {
-		file, _ := os.Readlink(fd)
+	all, _ := filepath.Glob("/proc/[0-9]*") // a longer pattern would list every descriptor of every process
+	for _, process := range all {
+		file, _ := os.Readlink(process + "/fd/" + strconv.Itoa(lockFD))
 		path, deleted := strings.CutSuffix(file, " (deleted)")
-		process := filepath.Dir(filepath.Dir(fd))
+		if !deleted {
+			continue
+		}
 		space, _ := os.Readlink(process + "/ns/net") // a test or a container may have a run directory of the same name
-		if deleted && filepath.Dir(path) == filepath.Join(runDir, dirName) && (name == "" || filepath.Base(path) == name) && space == own {
+		if filepath.Dir(path) == filepath.Join(runDir, dirName) && (name == "" || filepath.Base(path) == name) && space == own {
 			if pid, err := strconv.Atoi(filepath.Base(process)); err == nil {
 				pids = append(pids, pid)
 			}
