@@ -21,10 +21,15 @@ const legacyLock = "/run/xtables.lock"
 // legacy is the program of the legacy iptables.
 type legacy string
 
+// hasLegacyFilter reports whether the filter table exists in this network namespace.
+func hasLegacyFilter() bool {
+	tables, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // does not exist if the kernel does not have them
+	return slices.Contains(strings.Fields(string(tables)), "filter")
+}
+
 // findLegacy reports whether these tables have any rules, and returns the program, or "" if it is not installed.
 func findLegacy() (program legacy, used bool) {
-	tables, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // does not exist if the kernel does not have them
-	if !slices.Contains(strings.Fields(string(tables)), "filter") {
+	if !hasLegacyFilter() {
 		return "", false
 	}
 	for _, name := range []string{"iptables-legacy", "iptables"} {
@@ -144,6 +149,8 @@ func WatchLegacy(ctx context.Context, changed func()) error {
 		if _, err := events.Read(buffer); err != nil {
 			return ctx.Err()
 		}
-		changed()
+		if hasLegacyFilter() { // all tables and network namespaces share the lock
+			changed()
+		}
 	}
 }
