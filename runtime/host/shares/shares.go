@@ -386,6 +386,9 @@ func (t *Table) idle() (all []*mountState) {
 
 // adopt finds the mounts of an earlier process.
 func (t *Table) adopt() {
+	if _, err := os.Lstat(t.dir); errors.Is(err, os.ErrNotExist) {
+		return // most nodes never have a share, and the mount table grows with each task
+	}
 	all, err := mountsIn(t.dir)
 	if err != nil {
 		return
