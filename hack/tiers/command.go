@@ -16,6 +16,9 @@ type command struct {
 	env  []string // beside this process's
 	dir  string
 	idle bool // it only gets processor time that nothing else wants
+	// compiles lets Go's tools use more memory, which saves the compiler a fifth of its time.
+	// Tests and nodes must not inherit that.
+	compiles bool
 }
 
 // lowestPriority runs its arguments. Linux shares the processor between sessions first, so nice alone has no effect on other sessions.
@@ -31,6 +34,9 @@ func (c command) run(ctx context.Context, out io.Writer) (time.Duration, error) 
 	cmd.Dir, cmd.Stdout, cmd.Stderr = c.dir, out, out
 	// This machine's own settings are not for the tests.
 	cmd.Env = append(append(cmd.Environ(), "GOARCH=", "WARREN_NODE_CONFIG="), c.env...)
+	if c.compiles {
+		cmd.Env = append(cmd.Env, "GOGC=400")
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	cmd.WaitDelay = 20 * time.Second

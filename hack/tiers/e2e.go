@@ -66,7 +66,7 @@ func compile(ctx context.Context, s *step, dir string, tests []*test) (cpu time.
 		done[t.pkg] = true
 		var out strings.Builder
 		args := []string{"go", "test", "-c", "-vet=off", "-tags", tags("e2e"), "-ldflags=-s -w", "-o", binary(dir, t.pkg), "./" + t.pkg}
-		used, err := command{args: args}.run(ctx, &out)
+		used, err := command{args: args, compiles: true}.run(ctx, &out)
 		if cpu += used; err != nil {
 			s.fail("compile "+t.pkg+": "+err.Error(), out.String())
 			return cpu, false

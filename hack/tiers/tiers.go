@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,8 @@ type runner struct {
 	ci     bool
 	slots  int // for end-to-end tests, which mostly wait
 }
+
+const simulation = module + "runtime/sim"
 
 // racePackages run their unit tests under the race detector in rest: those in which goroutines share the most. Tier long has the others.
 var racePackages = []string{
@@ -31,12 +34,12 @@ func (r *runner) quick(ctx context.Context, root bool) {
 	if !r.build(ctx) {
 		return
 	}
-	r.unit(ctx)
+	r.unitWithoutSimulation(ctx)
 	var background sync.WaitGroup
 	background.Go(func() {
-		r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim", "SEEDS=30"}})
+		r.goTest(ctx, "simulation", []string{"SEEDS=30"}, []string{"-short=false", "-timeout", "1h", simulation})
 	})
-	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}})
+	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}, compiles: true})
 	background.Wait() // beside the simulation, real nodes miss their time limits on two cores
 	if !root {
 		r.report.leftOut(fmt.Sprintf("%d smoke tests on real nodes, which need root; try: sudo make test", len(smoke)))
@@ -53,7 +56,8 @@ func (r *runner) rest(ctx context.Context) {
 	var background sync.WaitGroup
 	background.Go(func() {
 		r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true})
-		r.step(ctx, "compile with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}, idle: true})
+		r.step(ctx, "compile with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"},
+			idle: true, compiles: true})
 	})
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.long }), plain)
 	background.Wait()
@@ -70,7 +74,7 @@ func (r *runner) race(ctx context.Context) {
 
 // raceNodes runs end-to-end tests against nodes with the race detector. These are so slow that only half as many run at once.
 func (r *runner) raceNodes(ctx context.Context, tests []*test) {
-	if r.step(ctx, "build with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}}) {
+	if r.step(ctx, "build with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"}, compiles: true}) {
 		half := *r
 		half.slots = max(1, r.slots/2)
 		half.endToEnd(ctx, "smoke tests with -race", tests, race)
@@ -108,12 +112,23 @@ func (s suite) concurrentPackages() (packages []string) {
 }
 
 func (r *runner) build(ctx context.Context) bool {
-	return r.step(ctx, "build", command{args: []string{"make", "-s", "build", "hello"}})
+	return r.step(ctx, "build", command{args: []string{"make", "-s", "build", "hello"}, compiles: true})
 }
 
 // fixtures makes what tests would otherwise make on first use, while their time runs and they slow down their neighbours.
 func (r *runner) fixtures(ctx context.Context) bool {
-	return r.step(ctx, "fixtures", command{args: []string{"hack/fixtures"}})
+	return r.step(ctx, "fixtures", command{args: []string{"hack/fixtures"}, compiles: true})
 }
 
 func (r *runner) unit(ctx context.Context) { r.goTest(ctx, "unit tests", nil, []string{"./..."}) }
+
+// unitWithoutSimulation is for a tier that runs the same tests of the simulation with more seeds.
+func (r *runner) unitWithoutSimulation(ctx context.Context) {
+	out, err := exec.CommandContext(ctx, "go", "list", "./...").Output()
+	if err != nil {
+		r.unit(ctx) // which reports the broken package
+		return
+	}
+	packages := slices.DeleteFunc(strings.Fields(string(out)), func(p string) bool { return p == simulation })
+	r.goTest(ctx, "unit tests", nil, packages)
+}
