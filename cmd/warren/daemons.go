@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"runtime"
 
 	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/dns"
@@ -27,6 +28,7 @@ func runDaemon(args []string) (code int, is bool) {
 	if len(args) < 2 || daemons[args[1]] == nil && args[1] != freezer.Command {
 		return 0, false
 	}
+	runtime.MemProfileRate = 0 // daemons serve no profiles
 	var err error
 	if args[1] == freezer.Command {
 		err = freezer.Guard(args[2:], os.Stdin, os.Stdout)

@@ -45,6 +45,7 @@ var layers = map[string][]string{
 	"runtime/internal/delay":         {},
 	"runtime/internal/delta":         {},
 	"runtime/internal/fleet":         {"apis/*", "runtime/store"},
+	"runtime/internal/idle":          {},
 	"runtime/internal/ipam":          {"runtime/host"},
 	"runtime/internal/logexport":     {"apis/*", "runtime/textfile"},
 	"runtime/internal/neighbours":    {"runtime/host", "runtime/host/netif"},

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/internal/stall"
 	"warren.io/warren/runtime/store"
 )
@@ -52,8 +53,6 @@ func newDiskWatch(c Config) *diskWatch {
 // database blocks reads.
 func (i *instance) watchDisk(p *peers) {
 	d, clock := i.disk, raftClockOf(i.server)
-	checks := time.NewTicker(progressInterval)
-	defer checks.Stop()
 	defer d.untrack()
 	for {
 		if !d.reading.Swap(true) {
@@ -62,9 +61,7 @@ func (i *instance) watchDisk(p *peers) {
 				d.reading.Store(false)
 			}()
 		}
-		select {
-		case <-checks.C:
-		case <-i.ended.Done():
+		if !idle.Wait(i.ended, progressInterval) {
 			return
 		}
 		d.ticking.Store(clock.hasTicked())

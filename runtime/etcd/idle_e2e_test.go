@@ -55,12 +55,13 @@ func TestIdleWritesNothing(t *testing.T) {
 			t.Errorf("somebody committed %+v", b)
 		}
 	}()
-	idle(t, q, idleLength(time.Minute))
+	requireIdle(t, q, idleLength(time.Minute))
 }
 
-// idle watches for so long that nothing is written. What a slow machine settles late may spoil two watches, but what is
+// requireIdle watches for so long that nothing is written.
+// What a slow machine settles late may spoil two watches, but what is
 // written again and again spoils all.
-func idle(t *testing.T, q *Server, length time.Duration) {
+func requireIdle(t *testing.T, q *Server, length time.Duration) {
 	t.Helper()
 	for again := range 3 {
 		index, begin, cpu := q.server.AppliedIndex(), written(t), processorTime(t)
@@ -86,7 +87,7 @@ func TestThreeIdleWriteNothing(t *testing.T) {
 	terms, _, _ := reigns(t, c.leader().Server)
 	<-terms
 	settle(t, 10*time.Second)
-	idle(t, c.nodes[0].Server, idleLength(20*time.Second))
+	requireIdle(t, c.nodes[0].Server, idleLength(20*time.Second))
 }
 
 // A single member that may get others ticks as fast as one of three, and writes nothing either. WARREN_IDLE says for how long; default 10s.
@@ -96,7 +97,7 @@ func TestIdleAloneWithAnAddress(t *testing.T) {
 	terms, _, _ := reigns(t, c.nodes[0].Server)
 	<-terms
 	settle(t, 10*time.Second)
-	idle(t, c.nodes[0].Server, idleLength(10*time.Second))
+	requireIdle(t, c.nodes[0].Server, idleLength(10*time.Second))
 }
 
 // settle waits until what was written last has reached the disk, and nothing has followed for so long.

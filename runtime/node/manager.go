@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/auditlog"
@@ -178,7 +179,7 @@ func (m *controlPlane) unknownTasks() *agent.UnknownTasks {
 // watchStoreSpace records an event before the store of this manager is full: then it takes no more events, and clients of another manager do not
 // notice.
 func (m *controlPlane) watchStoreSpace(ctx context.Context) {
-	for low := false; delay.Sleep(ctx, diskspace.Interval); {
+	for low := false; idle.Wait(ctx, diskspace.Interval); {
 		now := m.etcd().Health().SpaceWarnings
 		if len(now) > 0 && !low {
 			message := strings.Join(now, "; ")

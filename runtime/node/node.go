@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
@@ -69,6 +71,9 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(50) // small machines: memory is scarcer than time
+	}
+	if !cfg.Pprof {
+		runtime.MemProfileRate = 0 // nobody could read the samples, and they are never freed
 	}
 	upgrader, err := launch(ctx, cfg)
 	if upgrader == nil {
@@ -188,6 +193,7 @@ func (n *node) runParts(ctx context.Context) error {
 	}
 	n.Log.Info("node is up", "node", n.id.Name, "cluster", n.id.Cluster, "role", n.id.Role(), "version", Version, "data", n.DataDir, "socket", filepath.Join(n.RunDir, server.SocketName))
 	n.Go(debug.FreeOSMemory) // unpacking programs and replaying logs took some that a node may not need for days
+	n.Go(func() { idle.TrimAfterWork(ctx) })
 	select {
 	case <-ended:
 		return n.member.Ended(ctx, n.member.Etcd.Load().Err())

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/tasklog"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 const (
@@ -68,13 +69,11 @@ func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit
 // awaitDiskUsage returns what some directories take up as soon as that exceeds a limit, or 0 when ctx ends.
 func awaitDiskUsage(ctx context.Context, dirs []string, limit int64) int64 {
 	use := taskDiskUsage{limit: limit}
-	tick := time.NewTicker(diskCheckInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return 0
-		case <-tick.C:
+		case <-idle.Next(diskCheckInterval):
 		}
 		began := time.Now()
 		if !use.due(diskInUse(dirs), began) {

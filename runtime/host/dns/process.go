@@ -12,6 +12,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // ProcessName is the name of the process with the server.
@@ -44,5 +45,6 @@ func Serve(self *daemon.Process, args []string) error {
 	if err := self.Ready(); err != nil {
 		return err
 	}
+	go idle.Trim() // most of the heap is what package initializers have left
 	return s.Serve(ctx)
 }

@@ -8,13 +8,12 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"runtime"
-	"runtime/debug"
 	"sync"
 	"syscall"
 	"time"
 
 	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // ProcessName is the name of the process with the proxy.
@@ -76,8 +75,7 @@ func Serve(self *daemon.Process, args []string) error {
 // trimMemory does at once what Go would take minutes for.
 func (p *process) trimMemory() {
 	if p.connections.Load() == 0 {
-		runtime.GC() // a sync.Pool is emptied by the second collection
-		debug.FreeOSMemory()
+		idle.Trim()
 	}
 }
 

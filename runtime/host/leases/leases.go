@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // Lease is the lease of a container.
@@ -156,7 +158,8 @@ func (t *Table) Run(ctx context.Context) {
 	var asking sync.Map // by container
 	for {
 		wait := maxRenewInterval
-		for container, l := range t.All() {
+		all := t.All()
+		for container, l := range all {
 			wait = min(wait, l.For/renewalsPerLease)
 			if l.Until < BootTime() || l.Until == forever { // a container that was killed for an expired lease gets a new one
 				continue
@@ -175,8 +178,12 @@ func (t *Table) Run(ctx context.Context) {
 				}
 			}()
 		}
+		due := time.After(max(wait, 10*time.Millisecond))
+		if len(all) == 0 {
+			due = idle.Next(wait)
+		}
 		select {
-		case <-time.After(max(wait, 10*time.Millisecond)):
+		case <-due:
 		case <-t.added:
 		case <-ctx.Done():
 			return

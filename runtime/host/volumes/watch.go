@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 	"time"
+
+	"warren.io/warren/runtime/internal/idle"
 )
 
 // watchInterval is how soon the loss of data is noticed. A running task does not notice it, and volumes are reconciled once a minute.
@@ -11,15 +13,8 @@ const watchInterval = 3 * time.Second
 
 // Watch reports a change when the data of a volume disappears, until the context ends.
 func (k *Store) Watch(ctx context.Context) {
-	tick := time.NewTicker(watchInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			k.noticeLoss()
-		}
+	for idle.Wait(ctx, watchInterval) {
+		k.noticeLoss()
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/idle"
 )
 
 const (
@@ -95,7 +95,7 @@ func ExamineVolumes(ctx context.Context, dataDir string) v1.DiskFault {
 // A node works on without that disk, so it probes in a child, too: a thread that hangs would keep it from restarting.
 func WatchVolumes(ctx context.Context, dataDir string, changed func(v1.DiskFault)) {
 	w := newVolumesWatcher(filepath.Join(dataDir, volumesFolder), changed)
-	for again := true; again; again = delay.Sleep(ctx, volumesInterval) {
+	for again := true; again; again = idle.Wait(ctx, volumesInterval) {
 		w.check(ctx, locateVolumes(dataDir))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/internal/stall"
 )
 
@@ -110,7 +111,7 @@ func (w *Watcher) Run(ctx context.Context, writeError func() error, changed func
 		if first {
 			close(w.responded)
 		}
-		if !delay.Sleep(ctx, interval) {
+		if !idle.Wait(ctx, interval) {
 			return
 		}
 	}
@@ -122,19 +123,19 @@ func (w *Watcher) await(was v1.DiskFaultReason, write bool) (_ v1.DiskFault, sta
 	go func() { result <- w.probe(was, write) }()
 	// Counting ticks leaves out the time in which this process did not run.
 	const tick = time.Second
-	var waited, idle time.Duration
+	var waited, stuck time.Duration
 	var progress uint64
-	for idle < stallTimeout && waited < slowTimeout {
+	for stuck < stallTimeout && waited < slowTimeout {
 		select {
 		case fault := <-result:
 			return fault, false, nil
 		case <-time.After(tick):
 		}
-		idle += tick
+		stuck += tick
 		now := w.progress()
 		advanced := waited > 0 && now != progress
 		if advanced || w.disk.progressUnknown() {
-			idle = 0
+			stuck = 0
 		}
 		progress = now
 		waited += tick

@@ -38,7 +38,7 @@ import (
 	"warren.io/warren/runtime/host/ledger"
 	"warren.io/warren/runtime/host/network"
 	"warren.io/warren/runtime/host/wireguard"
-	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/internal/standby"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/metrics"
@@ -244,7 +244,7 @@ const devicesInterval = 10 * time.Second
 
 func (a *Agent) watchDevices(ctx context.Context, changed func()) {
 	count := func() string { return fmt.Sprint(a.Devices.Count()) } // which sorts them
-	for was := count(); delay.Sleep(ctx, devicesInterval); {
+	for was := count(); idle.Wait(ctx, devicesInterval); {
 		if now := count(); now != was {
 			was = now
 			changed()

@@ -18,8 +18,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/diskhealth"
+	"warren.io/warren/runtime/internal/idle"
 	"warren.io/warren/runtime/internal/stall"
 )
 
@@ -98,7 +98,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.OnChange()
 			m.Record(ctx, e)
 		}
-		if !delay.Sleep(ctx, Interval) {
+		if !idle.Wait(ctx, Interval) {
 			return nil
 		}
 	}
