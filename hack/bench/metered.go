@@ -31,7 +31,7 @@ type meteredLink struct {
 	host *testbed.Host
 }
 
-// measureMetered counts the bytes on the links of idle workers, in both directions and with IP headers. All are counted at the same time.
+// measureMetered counts the bytes on the links of workers, in both directions and with IP headers. All are counted at the same time.
 func measureMetered(ctx context.Context, b *bench) {
 	links := []meteredLink{
 		{row{Name: "idle worker, 1 manager, no router", Max: 15}, b.plainWorker(ctx)},
@@ -39,19 +39,79 @@ func measureMetered(ctx context.Context, b *bench) {
 		{row{Name: "the same with a heartbeat of 45 s", Max: 3}, b.workerBehindNAT(ctx, 45*time.Second)},
 		{row{Name: "its mesh alone with 99 peers: relayed, direct through NAT, switched off", Max: 2}, b.meshBehindNAT(ctx)},
 	}
+	busy, checkBusy := b.busyWorkers(ctx)
 	sleep(ctx, meteredSettles)
+	window := time.Duration(b.rounds(5, 2)) * rekeyPeriod
+	minutes := window.Truncate(time.Minute) // so that the number of runs does not depend on when it begins
+	reportIdle, reportBusy := b.countBytes(links), b.countBytes(busy)
+	sleep(ctx, minutes)
+	check(ctx.Err())
+	reportBusy(minutes)
+	sleep(ctx, window-minutes)
+	check(ctx.Err())
+	reportIdle(window)
+	checkBusy(minutes)
+}
+
+// countBytes starts to count, and returns a function that reports the result.
+func (b *bench) countBytes(links []meteredLink) func(window time.Duration) {
 	var before []uint64
 	for _, l := range links {
 		before = append(before, linkBytes(l.host))
 	}
-	window := time.Duration(b.rounds(5, 2)) * rekeyPeriod
-	sleep(ctx, window)
-	check(ctx.Err())
-	for i, l := range links {
-		l.Value, l.Unit, l.Hard = float64(linkBytes(l.host)-before[i])/1e6*float64(24*time.Hour)/float64(window), "MB a day", true
-		l.Note = "counted for " + window.String()
-		b.report.add(l.row)
+	return func(window time.Duration) {
+		for i, l := range links {
+			l.Value = float64(linkBytes(l.host)-before[i]) / 1e6 * float64(24*time.Hour) / float64(window)
+			l.Unit, l.Hard = "MB a day", true
+			l.Note = "counted for " + window.String()
+			b.report.add(l.row)
+		}
 	}
+}
+
+// busyWorkers returns the links of workers in clusters where something happens, and a check that it has gone on.
+func (b *bench) busyWorkers(ctx context.Context) ([]meteredLink, func(window time.Duration)) {
+	const crashPeriod, restartDelay = 20 * time.Second, time.Second
+	bed := b.network()
+	cron := b.startManager(ctx, bed, "m")
+	placed, bound := b.join(ctx, bed, cron, "worker", "placed"), b.join(ctx, bed, cron, "worker", "bound")
+	byLeader, byNode := minutelyJob("placed"), minutelyJob("bound")
+	byLeader.Spec.JobTemplate.Placement.Constraints = []string{"node.name == placed"}
+	byNode.Spec.Node = "bound"
+	cron.create(ctx, byLeader, byNode)
+
+	bed = b.network()
+	m := b.startManager(ctx, bed, "m")
+	bystander := b.join(ctx, bed, m, "worker", "w")
+	crashing := service("crashing", 1)
+	crashing.Spec.Args = []string{"-fail-after", (crashPeriod - restartDelay).String()}
+	crashing.Spec.Ports = []v1.ServicePort{{Port: 80, TargetPort: 8080}}
+	crashing.Spec.Placement.Constraints = []string{"node.name == m"}
+	m.create(ctx, crashing)
+
+	links := []meteredLink{
+		{row{Name: "worker that runs a CronJob every minute", Max: 20}, placed.host},
+		{row{Name: "the same with a CronJob that is bound to it", Max: 20}, bound.host},
+		{row{Name: "worker while an unrelated service crashes every 20 s", Max: 10}, bystander.host},
+	}
+	return links, func(window time.Duration) {
+		for _, name := range []string{"placed", "bound"} {
+			if last := get[v1.CronJob](ctx, cron, name).Status.LastSuccessfulTime; time.Since(last) > 90*time.Second {
+				check(fmt.Errorf("the last successful run of CronJob %s was at %v", name, last))
+			}
+		}
+		if n := get[v1.Task](ctx, m, "crashing-1-1").Status.Restarts; n < int(window/crashPeriod) {
+			check(fmt.Errorf("the service has crashed only %d times", n))
+		}
+	}
+}
+
+func minutelyJob(name string) *v1.CronJob {
+	c := meta.New[v1.CronJob](name)
+	c.Spec.Schedule = "* * * * *"
+	c.Spec.JobTemplate.Image = imageName
+	c.Spec.JobTemplate.Args = []string{"-exit", "0"}
+	return c
 }
 
 // linkBytes returns what a host has sent and received, without the headers of Ethernet.
