@@ -554,10 +554,13 @@ func (x *WatchRequest) GetDeltas() bool {
 
 // WatchResponse is a commit, or a part of a large one if more is set. Without changes, nothing up to this revision passed the filter.
 type WatchResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Revision      int64                  `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	Changes       []*Object              `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
-	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Revision int64                  `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changes  []*Object              `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
+	More     bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	// unhurried, in a watch with deltas, means that no task waits for nodes to apply VIPs. Until a message without it, the
+	// worker may leave that report to its next regular heartbeat. Since 0.2.2.
+	Unhurried     bool `protobuf:"varint,4,opt,name=unhurried,proto3" json:"unhurried,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -609,6 +612,13 @@ func (x *WatchResponse) GetChanges() []*Object {
 func (x *WatchResponse) GetMore() bool {
 	if x != nil {
 		return x.More
+	}
+	return false
+}
+
+func (x *WatchResponse) GetUnhurried() bool {
+	if x != nil {
+		return x.Unhurried
 	}
 	return false
 }
@@ -3984,11 +3994,12 @@ const file_warren_proto_rawDesc = "" +
 	"\fWatchRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x03R\x05after\x12)\n" +
 	"\x06filter\x18\x02 \x01(\v2\x11.warren.v1.FilterR\x06filter\x12\x16\n" +
-	"\x06deltas\x18\x03 \x01(\bR\x06deltas\"l\n" +
+	"\x06deltas\x18\x03 \x01(\bR\x06deltas\"\x8a\x01\n" +
 	"\rWatchResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12+\n" +
 	"\achanges\x18\x02 \x03(\v2\x11.warren.v1.ObjectR\achanges\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xa5\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x1c\n" +
+	"\tunhurried\x18\x04 \x01(\bR\tunhurried\"\xa5\x01\n" +
 	"\x02Op\x12#\n" +
 	"\x04verb\x18\x01 \x01(\x0e2\x0f.warren.v1.VerbR\x04verb\x12 \n" +
 	"\x03key\x18\x02 \x01(\v2\x0e.warren.v1.KeyR\x03key\x12\x12\n" +

@@ -13,18 +13,16 @@ import (
 )
 
 // WatchDeltas is like Watch for a worker that has its whole view at that revision. It emits the changes as deltas.
-func (w workerStore) WatchDeltas(
-	ctx context.Context, after store.Revision, emit func(store.Revision, []*rpc.Object) error,
-) error {
+func (w workerStore) WatchDeltas(ctx context.Context, after store.Revision, emit func(*rpc.WatchResponse) error) error {
 	e := deltaEncoder{node: w.node, cache: &w.feed.deltas, last: map[string][]byte{}}
-	return w.feed.watch(ctx, w.node, after, func(rev store.Revision, steps []step) (err error) {
-		changes := make([]*rpc.Object, len(steps))
-		for i, s := range steps {
+	return w.feed.watch(ctx, w.node, after, func(b batch) (err error) {
+		changes := make([]*rpc.Object, len(b.steps))
+		for i, s := range b.steps {
 			if changes[i], err = e.encode(s); err != nil {
 				return err
 			}
 		}
-		return emit(rev, changes)
+		return emit(&rpc.WatchResponse{Revision: b.revision, Changes: changes, Unhurried: b.unhurried})
 	})
 }
 

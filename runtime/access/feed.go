@@ -30,6 +30,7 @@ type feed struct {
 	from     store.Revision // log has all changes after this revision
 	log      []notice       // oldest first; for the gap between the list of a worker and its watch
 	watchers map[*watcher]bool
+	waiting  int // how many objects may wait for nodes to apply VIPs
 
 	protected map[string][]v1.IngressRule // by Ingress, if it has any
 }
@@ -169,6 +170,33 @@ func (f *feed) set(key meta.Key, o meta.Object) {
 		f.countDependencies(o, 1)
 		f.countDependencies(old.object, -1)
 		f.trackProtection(key, o)
+		f.countWaiting(old.object, o)
+	}
+}
+
+// mayAwaitNodes reports whether an object can make the vip controller wait for all nodes to apply a turn: before it
+// releases a task, or announces an address.
+func mayAwaitNodes(o meta.Object) bool {
+	switch o := o.(type) {
+	case *v1.Task:
+		return !o.Metadata.Deleted.IsZero() && o.Status.Ready && !o.Status.Released
+	case *v1.VIP:
+		return len(o.Spec.Others) > 0
+	}
+	return false
+}
+
+func (f *feed) countWaiting(old, now meta.Object) {
+	if mayAwaitNodes(now) {
+		if f.waiting == 0 {
+			for w := range f.watchers {
+				w.wakeUp()
+			}
+		}
+		f.waiting++
+	}
+	if mayAwaitNodes(old) {
+		f.waiting--
 	}
 }
 

@@ -25,6 +25,13 @@ type watcher struct {
 	wake  chan struct{}
 }
 
+// batch takes a worker to a revision.
+type batch struct {
+	revision  store.Revision
+	steps     []step
+	unhurried bool // nothing waits for nodes to apply VIPs
+}
+
 // step takes a worker from one version of an object to another. Both may be nil.
 type step struct {
 	key      meta.Key
@@ -38,6 +45,10 @@ func (w *watcher) notify(n notice, previous *record) {
 	if _, ok := w.dirty[n.key]; !ok {
 		w.dirty[n.key] = previous
 	}
+	w.wakeUp()
+}
+
+func (w *watcher) wakeUp() {
 	select {
 	case w.wake <- struct{}{}:
 	default:
@@ -45,14 +56,14 @@ func (w *watcher) notify(n notice, previous *record) {
 }
 
 // watch sends batches until it fails. Each takes a worker from one revision of the store to a later one, with all that differs in its view.
-func (f *feed) watch(
-	ctx context.Context, node string, after store.Revision, emit func(store.Revision, []step) error,
-) error {
+// A batch without steps only says that the previous one's unhurried no longer holds.
+func (f *feed) watch(ctx context.Context, node string, after store.Revision, emit func(batch) error) error {
 	w := &watcher{node: node, dirty: map[meta.Key]*record{}, wake: make(chan struct{}, 1)}
 	if err := f.subscribe(ctx, w, after); err != nil {
 		return err
 	}
 	defer f.unsubscribe(w)
+	wasUnhurried := false
 	for {
 		select {
 		case <-w.wake:
@@ -61,14 +72,17 @@ func (f *feed) watch(
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		rev, steps, workers := f.take(w)
-		if len(steps) == 0 {
+		b, workers := f.take(w)
+		if hurry := wasUnhurried && !b.unhurried; len(b.steps) == 0 && !hurry {
 			continue
 		}
-		if err := emit(rev, steps); err != nil {
+		if err := emit(b); err != nil {
 			return err
 		}
-		delay.Sleep(ctx, min(time.Duration(workers)*pacePerWorker, maxPause))
+		wasUnhurried = b.unhurried
+		if len(b.steps) > 0 {
+			delay.Sleep(ctx, min(time.Duration(workers)*pacePerWorker, maxPause))
+		}
 	}
 }
 
@@ -102,15 +116,15 @@ func (f *feed) unsubscribe(w *watcher) {
 }
 
 // take returns the next batch of a watcher, and how many watchers there are.
-func (f *feed) take(w *watcher) (rev store.Revision, steps []step, watchers int) {
+func (f *feed) take(w *watcher) (b batch, watchers int) {
 	f.mu.RLock() // enough for dirty: others change it only with the whole lock
 	defer f.mu.RUnlock()
-	steps = make([]step, 0, len(w.dirty))
+	steps := make([]step, 0, len(w.dirty))
 	for _, key := range slices.SortedFunc(maps.Keys(w.dirty), compareKeys) {
 		steps = append(steps, step{key, w.dirty[key], f.objects[key]})
 	}
 	w.dirty = map[meta.Key]*record{}
-	return f.revision, steps, len(f.watchers)
+	return batch{f.revision, steps, f.waiting == 0}, len(f.watchers)
 }
 
 func compareKeys(a, b meta.Key) int {

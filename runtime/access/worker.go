@@ -70,9 +70,12 @@ func (w workerStore) Watch(ctx context.Context, after store.Revision) <-chan sto
 	}
 	go func() {
 		defer close(out)
-		err := w.feed.watch(ctx, w.node, after, func(rev store.Revision, steps []step) error {
-			b := store.Batch{Revision: rev, Changes: make([]store.Change, len(steps))}
-			for i, s := range steps {
+		err := w.feed.watch(ctx, w.node, after, func(next batch) error {
+			if len(next.steps) == 0 {
+				return nil
+			}
+			b := store.Batch{Revision: next.revision, Changes: make([]store.Change, len(next.steps))}
+			for i, s := range next.steps {
 				b.Changes[i] = store.Change{Key: s.key, Object: s.to.seenBy(w.node)}
 			}
 			send(b)

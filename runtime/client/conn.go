@@ -72,6 +72,9 @@ type Conn struct {
 	// handshakeResult is that of the last TLS handshake, nil before the first.
 	handshakeResult atomic.Pointer[error]
 	stale           func(string)
+	// unhurried is what a worker's watch has last said in rpc.WatchResponse. hurry has a value when that has ended.
+	unhurried atomic.Bool
+	hurry     chan struct{}
 }
 
 // over returns the store whose calls a transport carries.
@@ -79,7 +82,17 @@ func (c *Conn) over(t transport) *Store {
 	c.transport, c.api = t, rpc.NewWarrenClient(t)
 	c.Host, c.Membership = Host{c, c.api}, Membership{c, rpc.NewMembershipClient(t)}
 	c.Volumes.conn, c.Volumes.api = c, rpc.NewMovesClient(t)
+	c.hurry = make(chan struct{}, 1)
 	return &Store{Conn: c}
+}
+
+func (c *Conn) setUnhurried(is bool) {
+	if was := c.unhurried.Swap(is); was && !is {
+		select {
+		case c.hurry <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // reportStale reports that an answer may be outdated.

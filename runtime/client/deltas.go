@@ -80,7 +80,9 @@ func (s *deltaStore) Watch(ctx context.Context, after store.Revision) <-chan sto
 
 // watchDeltas opens another stream if a delta does not match: what that one has missed needs no earlier version. If
 // that does not help, it goes on without deltas.
-func (s *deltaStore) watchDeltas(ctx context.Context, b *bases, after store.Revision, emit func(store.Batch) error) error {
+func (s *deltaStore) watchDeltas(
+	ctx context.Context, b *bases, after store.Revision, emit func(store.Batch) error,
+) error {
 	decode := func(x *rpc.Object) (meta.Object, error) { return b.receive(x, s.decodeChange) }
 	b.forgetStream()
 	for mismatches := 0; mismatches < 2; mismatches++ {
@@ -89,6 +91,7 @@ func (s *deltaStore) watchDeltas(ctx context.Context, b *bases, after store.Revi
 			return emit(batch)
 		})
 		b.forgetStream()
+		s.setUnhurried(false)
 		if !errors.Is(err, delta.ErrMismatch) {
 			return err
 		}

@@ -137,7 +137,7 @@ type Heartbeats struct {
 	Interval  time.Duration        // between two heartbeats
 	Intervals <-chan time.Duration // new values of Interval
 	Applied   int64                // the revision of VIPs that the node has applied
-	Revisions <-chan int64         // new values of Applied, which are sent at once
+	Revisions <-chan int64         // new values of Applied, which are sent at once if a task may wait for them
 }
 
 // Heartbeat sends heartbeats until one is not answered within two intervals. It calls answered for each answer, with the addresses of the managers
@@ -169,7 +169,17 @@ func (m Membership) Heartbeat(ctx context.Context, s *Heartbeats, answered func(
 	defer silence.Stop()
 	next := time.NewTicker(s.Interval)
 	defer next.Stop()
-	send := func() { _ = stream.Send(&rpc.HeartbeatRequest{Applied: s.Applied}) } // the answer has the error, too
+	var reported int64
+	send := func() {
+		reported = s.Applied
+		_ = stream.Send(&rpc.HeartbeatRequest{Applied: s.Applied}) // the answer has the error, too
+	}
+	sendEarly := func() {
+		if s.Applied != reported && !m.conn.unhurried.Load() {
+			next.Reset(s.Interval)
+			send()
+		}
+	}
 	for send(); ; {
 		select {
 		case a := <-answers:
@@ -182,8 +192,9 @@ func (m Membership) Heartbeat(ctx context.Context, s *Heartbeats, answered func(
 			next.Reset(s.Interval)
 			silence.Reset(2 * s.Interval)
 		case s.Applied = <-s.Revisions:
-			next.Reset(s.Interval) // this one counts as a heartbeat, too
-			send()
+			sendEarly()
+		case <-m.conn.hurry:
+			sendEarly()
 		case <-next.C:
 			send()
 		case <-silence.C:

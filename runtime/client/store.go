@@ -300,6 +300,9 @@ func (s *Store) watch(ctx context.Context, r *rpc.WatchRequest, decode decodeFun
 		if err != nil {
 			return s.explain(ctx, err)
 		}
+		if r.GetDeltas() {
+			s.setUnhurried(m.GetUnhurried())
+		}
 		b.Revision = m.GetRevision()
 		for _, x := range m.GetChanges() {
 			c := store.Change{Key: x.GetKey().Meta()}

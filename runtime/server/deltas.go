@@ -9,14 +9,18 @@ import (
 
 // deltaView is a view of the store whose objects may travel as deltas. Only workers have one.
 type deltaView interface {
-	WatchDeltas(ctx context.Context, after store.Revision, emit func(store.Revision, []*rpc.Object) error) error
+	WatchDeltas(ctx context.Context, after store.Revision, emit func(*rpc.WatchResponse) error) error
 	ExpandDelta(ctx context.Context, op *rpc.Op) ([]byte, error)
 }
 
 // followDeltas emits the messages of a watch with deltas.
-func followDeltas(ctx context.Context, view deltaView, after store.Revision, emit func(*rpc.WatchResponse) error) error {
-	err := view.WatchDeltas(ctx, after, func(rev store.Revision, changes []*rpc.Object) error {
-		return emitChanges(rev, len(changes), func(i int) (*rpc.Object, error) { return changes[i], nil }, emit)
+func followDeltas(ctx context.Context, v deltaView, after store.Revision, emit func(*rpc.WatchResponse) error) error {
+	err := v.WatchDeltas(ctx, after, func(all *rpc.WatchResponse) error {
+		change := func(i int) (*rpc.Object, error) { return all.GetChanges()[i], nil }
+		return emitChanges(all.GetRevision(), len(all.GetChanges()), change, func(part *rpc.WatchResponse) error {
+			part.Unhurried = all.GetUnhurried()
+			return emit(part)
+		})
 	})
 	if ctx.Err() != nil {
 		return watchError(ctx)

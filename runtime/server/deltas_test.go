@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -290,6 +291,45 @@ func TestDeltasAreSmall(t *testing.T) {
 	if n := c.wire.up.Load(); n > 50 {
 		t.Errorf("a report takes %d bytes, want at most 50", n)
 	}
+}
+
+func TestWorkerReportsTurnEarlyOnlyIfAwaited(t *testing.T) {
+	draining := taskOn("w2", "web-1-1", "")
+	draining.Status.Ready = true
+	draining.Metadata.Deleted = time.Unix(1, 0)
+	starting := meta.New[v1.VIP]("db")
+	starting.Spec.Others = []string{"10.0.0.2"}
+
+	c := newWorkerCopy(t, func(proto.Message) {})
+	c.remote = c.worker.WithDeltas()
+	c.connect()
+	turns := make(chan int64)
+	go func() {
+		beats := &client.Heartbeats{Interval: time.Hour, Revisions: turns}
+		_ = c.worker.Membership.Heartbeat(t.Context(), beats, func([]string) {})
+	}()
+	expect := func(want string) {
+		t.Helper()
+		eventually(t, "a heartbeat", func() bool { return len(c.members.heard) > 0 })
+		if got := <-c.members.heard; got != want {
+			t.Fatalf("heartbeat = %q, want %q", got, want)
+		}
+	}
+	expect("w1 0")
+	for _, waiting := range []meta.Object{draining, starting} {
+		c.expectEqual()
+		turns <- 1
+		turns <- 2
+		commit(t, c.store, put(waiting))
+		expect("w1 2")
+		turns <- 3
+		expect("w1 3")
+		commit(t, c.store, store.Op{Verb: store.Delete, Key: waiting.Key(), Guard: store.Any})
+	}
+	c.expectEqual()
+	turns <- 4
+	c.stop() // without a watch, it cannot know
+	expect("w1 4")
 }
 
 func TestDeltaNeedsVisibleBase(t *testing.T) {
