@@ -36,14 +36,19 @@ func measureAgeing(ctx context.Context, b *bench) {
 	s.worker = must(b.startWarren(ctx, hostWithRunInMemory(bed, "worker"), append(join, shortAges...)...))
 	s.dir = must(os.MkdirTemp(filepath.Dir(h.DataDir), "ageing-"))
 
-	s.age(ctx, "deployment", b.rounds(365, 8), func(round int) { s.deploy(ctx, round) })
+	s.age(ctx, "deployment", b.rounds(365, 8), func(round int) float64 {
+		s.deploy(ctx, round)
+		return 1
+	})
 
-	for i := range 10 {
+	for i := range 5 {
 		s.apply(ctx, fmt.Sprintf(frequentJob, i))
 	}
 	s.apply(ctx, crashLoop)
 	minutes := b.rounds(60, 10)
-	s.age(ctx, fmt.Sprintf("%d jobs and crashes", minutes), b.rounds(24, 4), func(int) { s.passMinutes(ctx, minutes) })
+	s.age(ctx, fmt.Sprintf("%d jobs and crashes", minutes), b.rounds(24, 4), func(int) float64 {
+		return s.passMinutes(ctx, minutes)
+	})
 }
 
 // knownFlags leaves out what the measured binary does not have, so that earlier releases can be compared.
@@ -90,7 +95,7 @@ metadata: {name: brief-%[2]d}
 spec: {image: "%[1]s"}
 `
 
-// frequentJob has the shortest interval that is allowed. Ten of them make two runs a second.
+// frequentJob has the shortest interval that is allowed. Five of them make one run a second.
 const frequentJob = `
 apiVersion: warren.io/v1
 kind: CronJob
@@ -135,8 +140,9 @@ func (s *ageingSite) deploy(ctx context.Context, round int) {
 
 func isFinishedRun(t *v1.Task) bool { return t.Spec.Job != "" && t.Status.Phase.Terminal() }
 
-// passMinutes waits for so many runs of CronJobs, and so many crashes.
-func (s *ageingSite) passMinutes(ctx context.Context, minutes int) {
+// passMinutes waits for so many runs of CronJobs, and so many crashes. One of the two is usually ahead, so it
+// returns how many times that much has happened.
+func (s *ageingSite) passMinutes(ctx context.Context, minutes int) float64 {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(minutes)*patience)
 	defer cancel()
 	tasks := s.manager.Only("Task")
@@ -155,10 +161,11 @@ func (s *ageingSite) passMinutes(ctx context.Context, minutes int) {
 			}
 		}
 		if len(runs) >= minutes && len(crashes) > minutes {
-			return
+			return float64(len(runs)+len(crashes)-1) / float64(2*minutes)
 		}
 	}
 	check(fmt.Errorf("only %d runs and %d crashes of %d: %w", len(runs), len(crashes), minutes, ctx.Err()))
+	return 0
 }
 
 // gauge is a figure of a node that must not grow.
@@ -171,7 +178,7 @@ type gauge struct {
 
 var gauges = []gauge{
 	{name: "memory", unit: "MiB", tolerance: 1.25, read: func(_ context.Context, n *node) float64 {
-		return float64(memory(n.pid).PrivateDirty) / mib
+		return float64(memory(n.pid).Anonymous) / mib
 	}},
 	{name: "descriptors", tolerance: 1.25, read: func(_ context.Context, n *node) float64 {
 		return float64(must(must(procfs.NewProc(n.pid)).FileDescriptorsLen()))
@@ -190,10 +197,14 @@ var gauges = []gauge{
 	}},
 }
 
-// countFiles includes directories. It leaves out what vanishes meanwhile.
+// countFiles includes directories. It leaves out dns-clients, which slowly fills up to one file for each of the
+// node's addresses.
 func countFiles(dir string) (count int) {
-	_ = filepath.WalkDir(dir, func(_ string, _ fs.DirEntry, err error) error {
-		if err == nil {
+	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil { // else it has vanished meanwhile
+			if entry.Name() == "dns-clients" {
+				return fs.SkipDir
+			}
 			count++
 		}
 		return nil
@@ -209,19 +220,20 @@ type series struct {
 	values []float64
 }
 
-func (s *series) sample(ctx context.Context) float64 {
+func (s *series) sample(ctx context.Context, done float64) float64 {
 	now := s.read(ctx, s.node)
 	value := now
 	if s.cumulative {
-		value -= s.last
+		value = (now - s.last) / done
 	}
 	s.last = now
 	s.values = append(s.values, value)
 	return value
 }
 
-// age prints the gauges for each round of some work, and reports their growth.
-func (s *ageingSite) age(ctx context.Context, work string, rounds int, run func(round int)) {
+// age prints the gauges for each round of some work, and reports their growth. run returns how many rounds' worth of
+// work it has done.
+func (s *ageingSite) age(ctx context.Context, work string, rounds int, run func(round int) float64) {
 	var all []*series
 	for _, n := range []*node{s.manager, s.worker} {
 		for _, g := range gauges {
@@ -229,10 +241,10 @@ func (s *ageingSite) age(ctx context.Context, work string, rounds int, run func(
 		}
 	}
 	for round := 1; round <= rounds; round++ {
-		run(round)
+		done := run(round)
 		lines := map[*node]string{}
 		for _, x := range all {
-			lines[x.node] += fmt.Sprintf(", %s %s%s", x.name, figure(x.sample(ctx)), x.unit)
+			lines[x.node] += fmt.Sprintf(", %s %s%s", x.name, figure(x.sample(ctx, done)), x.unit)
 		}
 		for _, n := range []*node{s.manager, s.worker} {
 			fmt.Fprintf(os.Stderr, "  %s, round %d, %s%s\n", work, round, n.host.Name, lines[n])
@@ -252,7 +264,13 @@ func (s *ageingSite) age(ctx context.Context, work string, rounds int, run func(
 func (s *series) growth() row {
 	rounds := len(s.values)
 	window := min(25, rounds/4)
-	from := func(round int) float64 { return median(s.values[round : round+window]) }
+	from := func(round int) float64 {
+		values := s.values[round : round+window]
+		if s.cumulative {
+			return median(values)
+		}
+		return slices.Min(values) // tasks that happen to run add to the others, while a leak raises all
+	}
 	settled := from(rounds / 4)
 	return row{
 		Value: from(rounds - window), Unit: s.unit, Samples: window, Max: settled * s.tolerance, Hard: true,

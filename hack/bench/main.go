@@ -39,7 +39,7 @@ var measures = []measure{
 	{"metered", measureMetered}, {"fullsize", measureFullSize}, {"ui", measureUI}, {"sim", measureSim},
 }
 
-// onRequest run only if they are named: ageing takes half an hour, and peers downloads Debian's packages of Docker.
+// onRequest run only if they are named: ageing takes an hour, and peers downloads Debian's packages of Docker.
 var onRequest = []measure{{"ageing", measureAgeing}, {"peers", measurePeers}}
 
 // bench is a run of the program.
