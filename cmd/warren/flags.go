@@ -222,6 +222,8 @@ func readImageGC(c *cli.Context) (images.GC, error) {
 	switch {
 	case gc.Keep < 0:
 		return gc, usagef("--image-gc-keep %d: must not be negative", gc.Keep)
+	case gc.Keep > 0 && gc.High == 100:
+		return gc, usagef("--image-gc-keep %d: cannot be used with --image-gc-high 100, which keeps all images", gc.Keep)
 	case gc.High < 1 || gc.High > 100:
 		return gc, usagef("--image-gc-high %d: must be 1 to 100 percent", gc.High)
 	case gc.Low < 0 || gc.Low >= gc.High:

@@ -19,6 +19,7 @@ type candidate struct {
 	needed string    // by whom; empty if nobody needs it
 	// requested says that it is not only here because a task ran it: it may be the only copy.
 	requested bool
+	serial    int // the highest of its names
 }
 
 // Who needs an image.
@@ -82,6 +83,7 @@ func (c *collector) candidates(ctx context.Context) (all []candidate, err error)
 		last.names = append(last.names, img.Name)
 		last.used = latest(last.used, img.CreatedAt, usedLabel(img))
 		last.requested = last.requested || !isCached(img)
+		last.serial = max(last.serial, serialOf(img))
 		last.needed = cmp.Or(last.needed, c.neededBy(img, used, wanted))
 	}
 	return all, nil

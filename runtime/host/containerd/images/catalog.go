@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -62,6 +63,8 @@ type catalog struct {
 
 	useMutex sync.Mutex
 	used     map[string]time.Time // when, by digest
+
+	serials serials
 }
 
 // get returns the image with a name, or else any with the digest, since a digest says what to run under whatever name.
@@ -107,6 +110,11 @@ func (c *catalog) put(ctx context.Context, img images.Image) (images.Image, erro
 	fields := []string{"target"}
 	if img.Labels != nil {
 		fields = append(fields, "labels")
+		serial, err := c.serials.next(ctx, c.client.ImageService())
+		if err != nil {
+			return img, err
+		}
+		img.Labels[labelSerial] = strconv.Itoa(serial)
 	}
 	for {
 		stored, err := c.client.ImageService().Update(ctx, img, fields...)

@@ -208,8 +208,6 @@ func (s *Store) TagImage(ctx context.Context, ref, name string) (string, error) 
 		return "", fmt.Errorf("tag image %s: %w", ref, err)
 	}
 	defer s.beginNaming(ctx)()
-	s.removing.RLock() // the collector may have chosen the image that has the name now
-	defer s.removing.RUnlock()
 	if err := s.retainUsed(ctx, full, found[0].Target.Digest.String()); err != nil {
 		return "", fmt.Errorf("tag image %s: %w", ref, err)
 	}
@@ -221,7 +219,7 @@ func (s *Store) TagImage(ctx context.Context, ref, name string) (string, error) 
 			err = errors.Join(err, s.client.ImageService().Delete(ctx, img.Name))
 		}
 	}
-	s.notifyAdded()
+	s.announce()
 	if err != nil {
 		return full, fmt.Errorf("tag image %s: %w", ref, err)
 	}

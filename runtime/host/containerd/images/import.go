@@ -66,7 +66,7 @@ func (s *Store) importArchive(ctx context.Context, r io.Reader, o host.ImportOpt
 	for _, img := range found {
 		list = append(list, s.describe(ctx, img))
 	}
-	s.notifyAdded()
+	s.announce()
 	return list, nil
 }
 
@@ -243,6 +243,8 @@ func (s *Store) SetArchives(ctx context.Context, names []string) error {
 
 // beginNaming holds off the collector, and keeps the names that retainUsed gives, until end is called.
 func (s *Store) beginNaming(ctx context.Context) (end func()) {
+	s.removing.RLock() // the collector may have chosen an image whose name is about to move
+	defer s.removing.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.imports++
@@ -278,7 +280,7 @@ func (s *Store) retainUsed(ctx context.Context, name, next string) error {
 // releaseRetained removes second names that are not needed: the image still has its first one, or nobody uses it any more. What cannot be removed
 // now goes after the next import.
 func (s *Store) releaseRetained(ctx context.Context) {
-	defer s.gc.noteArrival() // the collector does nothing during an import
+	defer s.gc.trigger() // the collector does nothing during an import
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.imports--; s.imports > 0 {

@@ -27,6 +27,8 @@ const (
 	labelRetained = labelPrefix + "kept"
 	// labelCached marks a name that was fetched only to run a task. Unlike the others, it ends when the name is given again.
 	labelCached = labelPrefix + "cached"
+	// labelSerial numbers the names in the order in which they were given, which a wrong clock cannot change.
+	labelSerial = labelPrefix + "serial"
 )
 
 // PreserveLabels returns an image store that keeps our labels when containerd pulls a name again, which replaces all labels.

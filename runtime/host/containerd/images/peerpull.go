@@ -50,7 +50,7 @@ func (s *Store) PullImage(ctx context.Context, r host.PullRequest, progress func
 	if err != nil {
 		return host.Image{}, err
 	}
-	s.notifyAdded()
+	s.announce()
 	return s.requested(ctx, img)
 }
 

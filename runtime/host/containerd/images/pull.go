@@ -244,6 +244,8 @@ func (p *puller) nameByTag(ctx context.Context, ref string, pulled *Image) {
 	if err != nil || !p.partials.waits(tag) {
 		return
 	}
+	p.removing.RLock() // the collector may have chosen the image that has the tag now
+	defer p.removing.RUnlock()
 	img, err := p.client.ImageService().Get(ctx, pulled.Name)
 	if err == nil {
 		_, err = p.rename(ctx, img, tag, false)

@@ -344,8 +344,6 @@ func (p *pushes) name(ctx context.Context, m host.PushedManifest, target ocispec
 		names = append(names, long.String())
 	}
 	defer p.beginNaming(ctx)()
-	p.removing.RLock() // the collector may have chosen the image that has the name now
-	defer p.removing.RUnlock()
 	labels := usedNow(map[string]string{labelSource: host.FromPush})
 	for _, name := range names {
 		if err := p.retainUsed(ctx, name, target.Digest.String()); err != nil {
@@ -357,7 +355,7 @@ func (p *pushes) name(ctx context.Context, m host.PushedManifest, target ocispec
 		}
 		named = append(named, host.Image{Name: name, Digest: target.Digest.String(), Pinned: stored.Labels[labelPinned] != ""})
 	}
-	p.notifyAdded()
+	p.announce()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c := p.current[m.Repository]; c != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/pkg/labels"
+	"github.com/containerd/errdefs"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
@@ -122,9 +123,11 @@ func (s *Store) MoveTag(ctx context.Context, ref string, to *Image) error {
 	if err != nil {
 		return err
 	}
-	if old, err := s.client.ImageService().Get(ctx, name); err == nil && (old.Target.Digest.String() == to.Digest || s.imported(ctx, old)) {
+	old, err := s.client.ImageService().Get(ctx, name)
+	if err == nil && (old.Target.Digest.String() == to.Digest || s.imported(ctx, old)) {
 		return nil
 	}
+	wasRequested := !errdefs.IsNotFound(err) && !isCached(old)
 	defer s.beginNaming(ctx)()
 	if err := s.retainUsed(ctx, name, to.Digest); err != nil {
 		return err
@@ -137,7 +140,11 @@ func (s *Store) MoveTag(ctx context.Context, ref string, to *Image) error {
 	if img.Labels[labelSource] == host.FromNode {
 		source = host.FromNode
 	}
-	_, err = s.put(ctx, images.Image{Name: name, Target: img.Target, Labels: usedNow(map[string]string{labelSource: source})})
+	moved := images.Image{Name: name, Target: img.Target, Labels: usedNow(map[string]string{labelSource: source})}
+	if isCached(img) && !wasRequested {
+		moved.Labels[labelCached] = "true"
+	}
+	_, err = s.put(ctx, moved)
 	if err == nil && v1.ImageDigest(img.Name) != "" && img.Labels[labelPinned] == "" && !s.imported(ctx, img) {
 		// The name by which it was pulled goes like any second name.
 		err = s.setLabels(ctx, img.Name, map[string]string{labelRetained: "true"})
@@ -168,7 +175,7 @@ func (s *Store) PullTag(ctx context.Context, r host.PullRequest, creds registry.
 	if err != nil {
 		return host.Image{}, err
 	}
-	s.notifyAdded()
+	s.announce()
 	named, err := s.client.ImageService().Get(ctx, name)
 	if err != nil || named.Target.Digest.String() != img.Digest {
 		return host.Image{}, fmt.Errorf("pull %s: %w", r.Image, cmp.Or(err, host.ErrImported))

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"sync"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/images"
@@ -32,6 +34,12 @@ func (c *catalog) requested(ctx context.Context, img images.Image) (host.Image, 
 		}
 	}
 	return c.describe(ctx, img), nil
+}
+
+// announce tells waiting tasks and the collector that an image has got a name.
+func (s *Store) announce() {
+	s.notifyAdded()
+	s.gc.noteArrival()
 }
 
 // noteArrival makes the collector look soon, and for old versions, too.
@@ -88,25 +96,33 @@ func (c *collector) reportOldVersions(names []string) {
 	c.store.cfg.OnEvent(host.Event{Reason: host.ReasonImagesRemoved, Images: names, Message: text})
 }
 
-// oldVersions returns the unused images that are not among the most recently used of any of their repositories.
-func oldVersions(all []candidate, now time.Time, gc GC) (old []candidate) {
+// oldVersions returns the unused images that are neither among the most recently used nor among the last to arrive.
+// The order of arrival saves an image that came while the clock was behind.
+func oldVersions(all []candidate, now time.Time, gc GC) []candidate {
 	keep := cmp.Or(gc.Keep, cachedVersions)
-	seen := map[string]int{} // by repository
-	newestFirst := func(a, b candidate) int { return b.used.Compare(a.used) }
-	for _, c := range slices.SortedFunc(slices.Values(all), newestFirst) {
-		if c.needed != "" || c.requested && gc.Keep == 0 {
-			continue
-		}
-		isOld := now.Sub(c.used).Abs() >= gc.MinAge
+	unused := slices.DeleteFunc(slices.Clone(all), func(c candidate) bool {
+		return c.needed != "" || c.requested && gc.Keep == 0
+	})
+	slices.SortFunc(unused, func(a, b candidate) int { return b.used.Compare(a.used) })
+	lastUsed := firstOfEachRepository(unused, keep)
+	slices.SortStableFunc(unused, func(a, b candidate) int { return cmp.Compare(b.serial, a.serial) })
+	lastArrived := firstOfEachRepository(unused, keep)
+	return slices.DeleteFunc(unused, func(c candidate) bool {
+		return lastUsed[c.digest] || lastArrived[c.digest] || now.Sub(c.used).Abs() < gc.MinAge
+	})
+}
+
+// firstOfEachRepository returns the digests of the images that are among the first n of any of their repositories.
+func firstOfEachRepository(all []candidate, n int) map[string]bool {
+	first, seen := map[string]bool{}, map[string]int{}
+	for _, c := range all {
 		for repository := range c.repositories() {
-			seen[repository]++
-			isOld = isOld && seen[repository] > keep
-		}
-		if isOld {
-			old = append(old, c)
+			if seen[repository]++; seen[repository] <= n {
+				first[c.digest] = true
+			}
 		}
 	}
-	return old
+	return first
 }
 
 // repositories counts a name that is only a digest as a repository of its own.
@@ -119,4 +135,32 @@ func (c candidate) repositories() map[string]bool {
 		all[name] = true
 	}
 	return all
+}
+
+// serials hands out the values of labelSerial.
+type serials struct {
+	mu   sync.Mutex
+	last int // 0 until the stored ones have been read
+}
+
+func (s *serials) next(ctx context.Context, store images.Store) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last == 0 {
+		all, err := store.List(ctx)
+		if err != nil {
+			return 0, fmt.Errorf("list images: %w", err)
+		}
+		for _, img := range all {
+			s.last = max(s.last, serialOf(img))
+		}
+	}
+	s.last++
+	return s.last, nil
+}
+
+// serialOf returns 0 for a name that a pull or an earlier release has created.
+func serialOf(img images.Image) int {
+	serial, _ := strconv.Atoi(img.Labels[labelSerial])
+	return serial
 }

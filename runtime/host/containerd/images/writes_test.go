@@ -173,6 +173,57 @@ func TestOldVersions(t *testing.T) {
 	}
 }
 
+func TestLastArrivalsOutlastAWrongClock(t *testing.T) {
+	p := newPushed(t)
+	p.cfg.GC = GC{Keep: 1}
+	p.cfg.OnEvent = func(host.Event) {}
+	ctx := p.scoped(t.Context())
+	p.check(p.Protect(ctx, nil))
+	for i, tag := range []string{"1", "2"} {
+		p.push("web", tag, tag)
+		ahead := time.Now().AddDate(i+1, 0, 0).Format(time.RFC3339)
+		p.check(p.setLabels(ctx, "docker.io/library/web:"+tag, map[string]string{labelUsed: ahead}))
+	}
+	p.serials.last = 0 // as after a restart
+	p.push("web", "3", "3")
+	p.check(p.gc.removeOldVersions(ctx))
+	for name, want := range map[string]bool{"web:1": false, "web:2": true, "web:3": true} {
+		if _, err := p.named(ctx, name); (err == nil) != want {
+			t.Errorf("%s is kept: %t, want %t", name, err == nil, want)
+		}
+	}
+}
+
+func TestFailedNamingIsNoArrival(t *testing.T) {
+	p := newPushed(t)
+	p.beginNaming(p.scoped(t.Context()))()
+	if p.gc.arrived.Load() {
+		t.Error("old versions may go although no image has come")
+	}
+}
+
+func TestMovedTagIsCachedUnlessRequested(t *testing.T) {
+	p := newPushed(t)
+	ctx := p.scoped(t.Context())
+	move := func(version int) images.Image {
+		img, err := p.cache(version)
+		p.check(err)
+		p.check(p.MoveTag(ctx, "a.io/web:stable", &Image{Name: img.Name, Digest: img.Target.Digest.String()}))
+		img, err = p.client.ImageService().Get(ctx, "a.io/web:stable")
+		p.check(err)
+		return img
+	}
+	first := move(1)
+	if !isCached(first) {
+		t.Error("a tag that only a task has asked for would stay for ever")
+	}
+	_, err := p.requested(ctx, first)
+	p.check(err)
+	if isCached(move(2)) {
+		t.Error("a tag that a user has asked for may be removed")
+	}
+}
+
 // cache records a version as if it had been fetched for a task.
 func (p pushed) cache(version int) (images.Image, error) {
 	name := fmt.Sprintf("a.io/web:%d", version)
