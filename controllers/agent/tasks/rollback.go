@@ -80,7 +80,7 @@ func (c *Controller) untilTrialEnds(tx *control.Tx) (after time.Duration) {
 // withEarlierTemplate returns a task with its earlier template.
 func withEarlierTemplate(t *v1.Task, s *host.State) *v1.Task {
 	out := t.Clone().(*v1.Task)
-	if e := t.Spec.Earlier; e.Template != nil {
+	if e := out.Spec.Earlier; e.Template != nil {
 		out.Spec.TaskTemplate, out.Spec.ImageDigest, out.Spec.Sources = *e.Template, e.ImageDigest, e.Sources
 		out.SetDefaults()
 	}

@@ -82,8 +82,8 @@ func (w *worker) watchRunning(adopted bool) {
 	w.evicted = w.watchEmptyDirs(ctx)
 	files := fileUpdater{h: w.h, task: s}
 	w.h.background.Go(func() { files.run(ctx, w) })
-	for _, c := range []*v1.Readiness{w.rec.startup, w.rec.readiness, w.rec.liveness} {
-		c.Default() // an earlier release may have stored less
+	for _, c := range []**v1.Readiness{&w.rec.startup, &w.rec.readiness, &w.rec.liveness} {
+		*c = withDefaults(*c) // an earlier release may have stored less
 	}
 	failed := make(chan string, 1)
 	w.probeFailed = failed
@@ -98,6 +98,20 @@ func (w *worker) watchRunning(adopted bool) {
 	}
 	w.publish(s)
 	w.h.background.Go(func() { p.run(ctx) })
+}
+
+// withDefaults returns a copy, since tasks with the same template share their probes.
+func withDefaults(probe *v1.Readiness) *v1.Readiness {
+	if probe == nil {
+		return nil
+	}
+	out := *probe
+	if probe.HTTP != nil {
+		check := *probe.HTTP
+		out.HTTP = &check
+	}
+	out.Default()
+	return &out
 }
 
 // cancelProbes ends what watchRunning has started.
