@@ -9,9 +9,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
-	"hash/maphash"
 	"slices"
-	"sync/atomic"
 )
 
 // ErrMismatch means that a delta is damaged, or was made for another base.
@@ -168,32 +166,3 @@ func Apply(base, delta []byte, limit int) ([]byte, error) {
 
 // Similar returns the base for an object of which the receiver has no version: its name, and another object.
 func Similar(name string, other []byte) []byte { return slices.Concat(other, []byte(`"`+name+`"`)) }
-
-// Cache keeps recent deltas, since many receivers need the same ones. The zero value is ready for concurrent use.
-type Cache struct {
-	slots [2048]atomic.Pointer[cached]
-}
-
-type cached struct {
-	base, text uint64 // hashes
-	delta      []byte
-}
-
-// maxCached limits the memory of a Cache.
-const maxCached = 4 << 10
-
-var seed = maphash.MakeSeed()
-
-// Make is like the function Make. The result must not be changed.
-func (c *Cache) Make(base, text []byte) []byte {
-	b, t := maphash.Bytes(seed, base), maphash.Bytes(seed, text)
-	slot := &c.slots[(b+t)%uint64(len(c.slots))]
-	if hit := slot.Load(); hit != nil && hit.base == b && hit.text == t {
-		return hit.delta
-	}
-	delta := Make(base, text)
-	if len(delta) <= maxCached {
-		slot.Store(&cached{b, t, delta})
-	}
-	return delta
-}

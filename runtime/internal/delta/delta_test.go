@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -68,5 +69,41 @@ func TestCacheMakesDeltaOnce(t *testing.T) {
 	base, text := []byte(`{"turn":1}`), []byte(`{"turn":2}`)
 	if n := testing.AllocsPerRun(10, func() { c.Make(base, text) }); n != 0 {
 		t.Errorf("%v allocations for a known delta, want 0", n)
+	}
+}
+
+func TestReceiversShareLargeDelta(t *testing.T) {
+	text := []byte("[0")
+	for i := range 50_000 {
+		text = fmt.Appendf(text, ",%d", i)
+	}
+	var c Cache
+	var receivers sync.WaitGroup
+	deltas := make([][]byte, 20)
+	for i := range deltas {
+		receivers.Go(func() { deltas[i] = c.Make(nil, text) })
+	}
+	receivers.Wait()
+	for i, d := range deltas {
+		if &d[0] != &deltas[0][0] {
+			t.Fatalf("a delta of %d bytes was made again for receiver %d", len(d), i)
+		}
+	}
+}
+
+func TestCacheIsBounded(t *testing.T) {
+	for size, count := range map[int]int{10: 3 * generationDeltas, generationBytes / 8: 24} {
+		var c Cache
+		text := func(i int) []byte { return fmt.Appendf(nil, `"%0*d"`, size, i) }
+		var deltas [][]byte
+		for i := range count {
+			deltas = append(deltas, c.Make(nil, text(i)))
+			if last := max(i-1, 0); &c.Make(nil, text(last))[0] != &deltas[last][0] {
+				t.Fatalf("delta %d of %d bytes was displaced by the next one", last, size)
+			}
+		}
+		if &c.Make(nil, text(0))[0] == &deltas[0][0] {
+			t.Errorf("the first of %d deltas of %d bytes is still kept", count, size)
+		}
 	}
 }
