@@ -10,6 +10,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"slices"
+	"sync"
 )
 
 // ErrMismatch means that a delta is damaged, or was made for another base.
@@ -28,10 +29,12 @@ func checksum(text []byte) uint32 { return crc32.Checksum(text, crc32.MakeTable(
 // tell how close one value is to another, and nobody can guess a password letter by letter.
 func Make(base, text []byte) []byte {
 	all := string(base) + string(text)
-	tokens := split(make([]token, 0, len(all)/5), all[:len(base)], 0)
+	space := workspaces.Get().(*workspace)
+	tokens := split(slices.Grow(space.tokens, len(all)/4), all[:len(base)], 0)
 	first := len(tokens)
 	tokens = split(tokens, all, len(base))
-	link(tokens)
+	defer space.release(tokens)
+	link(tokens, space.after)
 
 	out := binary.LittleEndian.AppendUint32(nil, checksum(text))
 	written := len(base) // out describes all up to this byte
@@ -54,6 +57,27 @@ func Make(base, text []byte) []byte {
 		out = appendLiteral(out, all[written:])
 	}
 	return out
+}
+
+// workspace is the memory in which Make works. It is reused, since it takes ten times as much as the texts.
+type workspace struct {
+	tokens []token
+	after  map[string]int
+}
+
+var workspaces = sync.Pool{New: func() any { return &workspace{after: map[string]int{}} }}
+
+// maxReused limits the tokens of a workspace that is kept. Each later delta pays for clearing its map.
+const maxReused = 8192
+
+func (w *workspace) release(tokens []token) {
+	if cap(tokens) > maxReused {
+		return
+	}
+	clear(tokens)
+	clear(w.after)
+	w.tokens = tokens[:0]
+	workspaces.Put(w)
 }
 
 func appendLiteral(out []byte, s string) []byte {
@@ -97,8 +121,8 @@ func split(tokens []token, s string, start int) []token {
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-func link(tokens []token) {
-	after := make(map[string]int, len(tokens)/4)
+// link sets earlier in each token, with the help of an empty map.
+func link(tokens []token, after map[string]int) {
 	for i, t := range tokens {
 		tokens[i].earlier = after[t.text] - 1
 		after[t.text] = i + 1

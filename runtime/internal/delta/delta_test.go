@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -105,5 +106,20 @@ func TestCacheIsBounded(t *testing.T) {
 		if &c.Make(nil, text(0))[0] == &deltas[0][0] {
 			t.Errorf("the first of %d deltas of %d bytes is still kept", count, size)
 		}
+	}
+}
+
+func TestMakeLeavesLittleGarbage(t *testing.T) {
+	text := bytes.Repeat([]byte(`{"task":"web-1","port":80},`), 40)
+	least := ^uint64(0) // a pool may drop what it was given
+	for range 20 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		Make(text, text)
+		runtime.ReadMemStats(&after)
+		least = min(least, after.TotalAlloc-before.TotalAlloc)
+	}
+	if most := uint64(5 * len(text)); least > most {
+		t.Errorf("a delta allocates %d bytes, want at most %d", least, most)
 	}
 }
