@@ -154,8 +154,9 @@ func (f *feed) set(key meta.Key, o meta.Object) {
 	now.object, now.shared = o, f.share(o)
 	if n.everyone = !sameButVersion(old.shared, now.shared); !n.everyone {
 		now.shared, now.encode = old.shared, old.encode
-	} else if now.shared != nil {
-		now.encode = sync.OnceValues(func() ([]byte, error) { return meta.Encode(now.shared) })
+	} else if shared := now.shared; shared != nil {
+		// Later records inherit this function. If it referred to now, they would keep an outdated object alive.
+		now.encode = sync.OnceValues(func() ([]byte, error) { return meta.Encode(shared) })
 	}
 	if f.objects[key] = &now; o == nil {
 		delete(f.objects, key)
