@@ -98,11 +98,15 @@ func (s *Store) read(kv *mvccpb.KeyValue) (meta.Object, error) {
 		s.report(kv, errUnknownKind)
 		return nil, errUnknownKind
 	}
+	if o := s.decoded.get(key, kv.ModRevision); o != nil {
+		return o, nil
+	}
 	o, err := s.decode(key, kv.Value, kv.CreateRevision, kv.ModRevision)
 	if err != nil {
 		s.report(kv, err)
+		return nil, err
 	}
-	return o, err
+	return s.decoded.add(o), nil
 }
 
 func (s *Store) report(kv *mvccpb.KeyValue, err error) {

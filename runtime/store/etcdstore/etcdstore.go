@@ -29,7 +29,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
@@ -71,7 +70,7 @@ type Store struct {
 	local    bool
 	reported *reportedRevs
 	watches  *watchPool
-	tasks    *taskPool
+	decoded  *pool
 }
 
 // fence is a key and the revision that every commit requires of it.
@@ -83,7 +82,7 @@ type fence struct {
 // New returns a store. It does not close the client.
 func New(client *clientv3.Client, kinds meta.Kinds, options Options) *Store {
 	return &Store{client: client, kinds: kinds, options: options, reported: &reportedRevs{revs: map[string]int64{}},
-		watches: &watchPool{}, tasks: newTaskPool()}
+		watches: &watchPool{}, decoded: &pool{}}
 }
 
 // Fenced returns the same store, but its commits fail with store.ErrFenced unless a key has a certain revision.
@@ -204,11 +203,6 @@ func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (met
 	if !ok {
 		return nil, errUnknownKind
 	}
-	if key.Kind == v1.TaskKind.Name {
-		if t := s.tasks.get(key.Name, rev); t != nil {
-			return t, nil
-		}
-	}
 	o := k.New()
 	if err := json.Unmarshal(value, o, lenient); err != nil {
 		return nil, err
@@ -219,9 +213,6 @@ func (s *Store) decode(key meta.Key, value []byte, uid, rev store.Revision) (met
 	compat.Unmark(o)
 	m := o.Meta()
 	m.UID, m.Revision = uid, rev
-	if t, ok := o.(*v1.Task); ok {
-		return s.tasks.add(t), nil
-	}
 	return o, nil
 }
 

@@ -68,6 +68,24 @@ func TestReadersShareTasks(t *testing.T) {
 	}
 }
 
+func TestListSharesServicesAndVIPsWithWatch(t *testing.T) {
+	s := etcdstore.New(etcd(t), v1.Kinds, etcdstore.Options{})
+	rev, err := s.Commit(t.Context(), store.CreateOp(meta.New[v1.Service]("web")), store.CreateOp(meta.New[v1.VIP]("web")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	watched := <-s.Watch(t.Context(), rev-1)
+	all, _, err := s.List(t.Context())
+	if err != nil || len(all) != 2 {
+		t.Fatalf("%d objects, want 2: %v", len(all), err)
+	}
+	for i, o := range all {
+		if o != watched.Changes[i].Object {
+			t.Errorf("a list has made another copy of %s", o.Key())
+		}
+	}
+}
+
 func TestStoreKeepsNoTaskAlive(t *testing.T) {
 	s := etcdstore.New(etcd(t), v1.Kinds, etcdstore.Options{})
 	putTasks(t, s, "1")
