@@ -177,14 +177,13 @@ func newDirectClient(ic *plugin.InitContext) (*client.Client, error) {
 
 var clientServices = map[string]func(any) client.ServicesOpt{
 	services.ContentService: func(s any) client.ServicesOpt {
-		return client.WithContentStore(images.WithoutSourceLabels(images.LabelOnArrival(s.(content.Store))))
+		return client.WithContentStore(images.WithoutSourceLabels(s.(content.Store)))
 	},
 	services.ImagesService: func(s any) client.ServicesOpt {
 		return client.WithImageStore(images.PreserveLabels(client.NewImageStoreFromClient(s.(imagesapi.ImagesClient))))
 	},
 	services.SnapshotsService: func(s any) client.ServicesOpt {
-		layers := images.SkipHeldLayers(s.(map[string]snapshots.Snapshotter)[images.Snapshotter])
-		return client.WithSnapshotters(map[string]snapshots.Snapshotter{images.Snapshotter: layers})
+		return client.WithSnapshotters(s.(map[string]snapshots.Snapshotter))
 	},
 	services.ContainersService: func(s any) client.ServicesOpt {
 		return client.WithContainerClient(s.(containersapi.ContainersClient))

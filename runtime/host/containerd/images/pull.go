@@ -185,13 +185,10 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 	if isNew && f.from.forTask {
 		labels[labelCached] = "true"
 	}
-	held = withPullNotes(held, name)
 	pulled, err := p.client.Pull(held, name, client.WithResolver(resolver), client.WithPlatformMatcher(p.platform),
 		unpack, client.WithPullSnapshotter(Snapshotter), client.WithPullLabels(labels),
 		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackDuplicationSuppressor(&p.locks)}),
-		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler {
-			return p.holdBase(p.identify(p.trackProgress(inner, f.progress), f))
-		}))
+		client.WithImageHandlerWrapper(func(inner images.Handler) images.Handler { return p.identify(p.trackProgress(inner, f.progress), f) }))
 	if err == nil && p.status(held, pulled.Target()) != "" {
 		err = p.fetchUnpacked(held, resolver, name, pulled.Target(), f.progress)
 		if err != nil && isNew { // or the next try would find the image, and leave it incomplete for ever

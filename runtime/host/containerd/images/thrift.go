@@ -63,9 +63,11 @@ func (s *importStore) readIndex(ctx context.Context, d ocispec.Descriptor) (inde
 
 // Writer implements content.Ingester. The importer names each writer after the file in the archive.
 func (s *importStore) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
-	o, err := writerOptions(opts)
-	if err != nil {
-		return nil, err
+	var o content.WriterOpts
+	for _, opt := range opts {
+		if err := opt(&o); err != nil {
+			return nil, err
+		}
 	}
 	if o.Ref == "tar-"+ocispec.ImageIndexFile && o.Desc.Size <= maxIndexInMemory {
 		s.index.Reset()
@@ -81,15 +83,6 @@ func (s *importStore) Writer(ctx context.Context, opts ...content.WriterOpt) (co
 		return diverted{io.Discard}, nil
 	}
 	return w, err
-}
-
-func writerOptions(opts []content.WriterOpt) (o content.WriterOpts, err error) {
-	for _, opt := range opts {
-		if err := opt(&o); err != nil {
-			return o, err
-		}
-	}
-	return o, nil
 }
 
 func (s *importStore) has(ctx context.Context, d ocispec.Descriptor) bool {
