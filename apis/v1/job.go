@@ -68,7 +68,7 @@ type JobStatus struct {
 	StartTime      time.Time `json:"startTime,omitzero"`
 	CompletionTime time.Time `json:"completionTime,omitzero"`
 	// Conditions: Complete or "Failed" is True when the job has finished, FailureTarget while the tasks of a failing job stop, Suspended while it
-	// is suspended, and Blocked while it cannot create a task.
+	// is suspended, and Blocked while it cannot create or start a task.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
