@@ -151,8 +151,8 @@ func restoreDeleted(d *day, a *app) {
 	// With the old data still there, the next deletion would leave two candidates, and the tasks would rightly wait.
 	d.settle(a)
 	d.with(current, func() {
-		for _, id := range d.kept(s.volume) {
-			d.ctl("volume", "rm", "--kept", id)
+		if ids := d.kept(s.volume); len(ids) > 0 {
+			d.ctl(append([]string{"volume", "rm", "--kept"}, ids...)...)
 		}
 	})
 }
@@ -307,9 +307,7 @@ func removeKept(d *day, a *app) {
 		d.t.Fatalf("volume kept does not list the data of %s", s.volume)
 	}
 	a.rows.replaced(s.number, contents{}, func() {
-		for _, id := range ids {
-			d.ctl("volume", "rm", "--kept", id)
-		}
+		d.ctl(append([]string{"volume", "rm", "--kept"}, ids...)...)
 	})
 	if left := d.kept(s.volume); len(left) > 0 {
 		d.t.Fatalf("exit code 0, but %q are still kept", left)

@@ -147,7 +147,9 @@ func removeKept(p *ctl.Program, c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		all = append(all, found...)
+		if !slices.Contains(all, found[0]) { // volume kept lists a name once for each node
+			all = append(all, found...)
+		}
 	}
 	for _, k := range all {
 		if err := s.Host.RemoveKept(client.WithNode(c.Context, k.Node), k.ID); err != nil {
