@@ -212,7 +212,8 @@ func imageFlags() []cli.Flag {
 		&cli.IntFlag{Name: "image-gc-low", Value: 75, Usage: "stop removing images when no more than this `PERCENT` of the disk is in use"},
 		&cli.DurationFlag{Name: "image-gc-min-age", Value: 10 * time.Minute, Usage: "keep an image for this `TIME` after it arrived or was last used"},
 		&cli.IntFlag{Name: "image-gc-keep",
-			Usage: "keep only this `NUMBER` of unused images of each repository, even of imported ones; 0: limit only those fetched for tasks"},
+			Usage: "keep this `NUMBER` of recent unused images of each repository, and remove older ones even if imported; " +
+				"0: limit only those fetched for tasks"},
 	}
 }
 

@@ -39,7 +39,8 @@
 #image-gc-low: 75
 #image-gc-min-age: 10m
 
-# Keep only so many unused images of each repository, even of imported ones. 0 limits only those fetched for tasks.
+# Keep so many recent unused images of each repository, and remove older ones even if imported.
+# 0 limits only those fetched for tasks.
 #image-gc-keep: 0
 
 # Keep the logs of removed tasks for this long, and up to this size in all.

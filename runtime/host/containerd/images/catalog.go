@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -64,6 +63,7 @@ type catalog struct {
 	useMutex sync.Mutex
 	used     map[string]time.Time // when, by digest
 
+	naming  sync.Mutex // from looking at a name until it has moved
 	serials serials
 }
 
@@ -107,14 +107,19 @@ func (c *catalog) named(ctx context.Context, ref string) ([]images.Image, error)
 
 // put gives an image its name, which another one may have had.
 func (c *catalog) put(ctx context.Context, img images.Image) (images.Image, error) {
+	c.naming.Lock()
+	defer c.naming.Unlock()
+	return c.putLocked(ctx, img)
+}
+
+// putLocked is put for a caller that holds c.naming.
+func (c *catalog) putLocked(ctx context.Context, img images.Image) (images.Image, error) {
 	fields := []string{"target"}
 	if img.Labels != nil {
 		fields = append(fields, "labels")
-		serial, err := c.serials.next(ctx, c.client.ImageService())
-		if err != nil {
+		if err := c.serials.assign(ctx, c.client.ImageService(), img.Labels); err != nil {
 			return img, err
 		}
-		img.Labels[labelSerial] = strconv.Itoa(serial)
 	}
 	for {
 		stored, err := c.client.ImageService().Update(ctx, img, fields...)

@@ -25,7 +25,7 @@ type GC struct {
 	High, Low int
 	// MinAge is how long an image stays after it came or was used last.
 	MinAge time.Duration
-	// Keep is how many unused images of a repository stay while the disk has room, however they came.
+	// Keep is how many of the last used and of the last arrived images of a repository stay, if nobody needs them.
 	// With 0, only those that were fetched for tasks are limited.
 	Keep int
 }

@@ -203,11 +203,11 @@ func (s *Store) TagImage(ctx context.Context, ref, name string) (string, error) 
 	if err != nil {
 		return "", err
 	}
+	defer s.beginNaming(ctx)()
 	found, err := s.named(ctx, ref)
 	if err != nil {
 		return "", fmt.Errorf("tag image %s: %w", ref, err)
 	}
-	defer s.beginNaming(ctx)()
 	if err := s.retainUsed(ctx, full, found[0].Target.Digest.String()); err != nil {
 		return "", fmt.Errorf("tag image %s: %w", ref, err)
 	}

@@ -182,6 +182,10 @@ func (p *puller) fetch(ctx context.Context, name string, f *flight) (*Image, err
 	_, err = p.client.ImageService().Get(ctx, name)
 	isNew := errdefs.IsNotFound(err)
 	labels := usedNow(map[string]string{})
+	if err := p.serials.assign(ctx, p.client.ImageService(), labels); err != nil {
+		p.partials.release(ctx, name, err)
+		return nil, err
+	}
 	if isNew && f.from.forTask {
 		labels[labelCached] = "true"
 	}
@@ -244,13 +248,13 @@ func (p *puller) nameByTag(ctx context.Context, ref string, pulled *Image) {
 	if err != nil || !p.partials.waits(tag) {
 		return
 	}
-	p.removing.RLock() // the collector may have chosen the image that has the tag now
-	defer p.removing.RUnlock()
 	img, err := p.client.ImageService().Get(ctx, pulled.Name)
 	if err == nil {
-		_, err = p.rename(ctx, img, tag, false)
+		img.Name = tag
+		delete(img.Labels, labelRetained)
+		_, err = p.client.ImageService().Create(ctx, img)
 	}
-	if err == nil {
+	if err == nil || errdefs.IsAlreadyExists(err) { // an image that was imported meanwhile keeps the tag
 		p.partials.release(ctx, tag, nil)
 	}
 }

@@ -123,12 +123,20 @@ func (s *Store) MoveTag(ctx context.Context, ref string, to *Image) error {
 	if err != nil {
 		return err
 	}
+	stays := func(old images.Image, err error) bool {
+		return err == nil && (old.Target.Digest.String() == to.Digest || s.imported(ctx, old))
+	}
+	if stays(s.client.ImageService().Get(ctx, name)) { // the usual case needs no lock
+		return nil
+	}
+	defer s.beginNaming(ctx)()
+	s.naming.Lock()
+	defer s.naming.Unlock()
 	old, err := s.client.ImageService().Get(ctx, name)
-	if err == nil && (old.Target.Digest.String() == to.Digest || s.imported(ctx, old)) {
+	if stays(old, err) {
 		return nil
 	}
 	wasRequested := !errdefs.IsNotFound(err) && !isCached(old)
-	defer s.beginNaming(ctx)()
 	if err := s.retainUsed(ctx, name, to.Digest); err != nil {
 		return err
 	}
@@ -144,7 +152,7 @@ func (s *Store) MoveTag(ctx context.Context, ref string, to *Image) error {
 	if isCached(img) && !wasRequested {
 		moved.Labels[labelCached] = "true"
 	}
-	_, err = s.put(ctx, moved)
+	_, err = s.putLocked(ctx, moved)
 	if err == nil && v1.ImageDigest(img.Name) != "" && img.Labels[labelPinned] == "" && !s.imported(ctx, img) {
 		// The name by which it was pulled goes like any second name.
 		err = s.setLabels(ctx, img.Name, map[string]string{labelRetained: "true"})
@@ -175,7 +183,7 @@ func (s *Store) PullTag(ctx context.Context, r host.PullRequest, creds registry.
 	if err != nil {
 		return host.Image{}, err
 	}
-	s.announce()
+	defer s.announce() // once it counts as requested
 	named, err := s.client.ImageService().Get(ctx, name)
 	if err != nil || named.Target.Digest.String() != img.Digest {
 		return host.Image{}, fmt.Errorf("pull %s: %w", r.Image, cmp.Or(err, host.ErrImported))

@@ -143,23 +143,25 @@ type serials struct {
 	last int // 0 until the stored ones have been read
 }
 
-func (s *serials) next(ctx context.Context, store images.Store) (int, error) {
+// assign adds the next number to the labels of a name.
+func (s *serials) assign(ctx context.Context, store images.Store, labels map[string]string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == 0 {
 		all, err := store.List(ctx)
 		if err != nil {
-			return 0, fmt.Errorf("list images: %w", err)
+			return fmt.Errorf("list images: %w", err)
 		}
 		for _, img := range all {
 			s.last = max(s.last, serialOf(img))
 		}
 	}
 	s.last++
-	return s.last, nil
+	labels[labelSerial] = strconv.Itoa(s.last)
+	return nil
 }
 
-// serialOf returns 0 for a name that a pull or an earlier release has created.
+// serialOf returns 0 for a name that an earlier release has created.
 func serialOf(img images.Image) int {
 	serial, _ := strconv.Atoi(img.Labels[labelSerial])
 	return serial

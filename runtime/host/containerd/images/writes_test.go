@@ -224,6 +224,24 @@ func TestMovedTagIsCachedUnlessRequested(t *testing.T) {
 	}
 }
 
+func TestResumedPullLeavesTagOfPush(t *testing.T) {
+	p := newPushed(t)
+	ctx := p.scoped(t.Context())
+	p.pulls.partials.release(ctx, "docker.io/library/web:1", os.ErrDeadlineExceeded)
+	if !p.pulls.partials.waits("docker.io/library/web:1") {
+		t.Fatal("the failed pull is not remembered")
+	}
+	p.push("web", "1", "layer")
+	pulled, err := p.cache(1)
+	p.check(err)
+	p.pulls.nameByTag(ctx, "web:1", &Image{Name: pulled.Name})
+	found, err := p.named(ctx, "web:1")
+	p.check(err)
+	if found[0].Target.Digest == pulled.Target.Digest {
+		t.Error("the pushed image has lost its name")
+	}
+}
+
 // cache records a version as if it had been fetched for a task.
 func (p pushed) cache(version int) (images.Image, error) {
 	name := fmt.Sprintf("a.io/web:%d", version)
