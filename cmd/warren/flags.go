@@ -213,7 +213,7 @@ func imageFlags() []cli.Flag {
 		&cli.DurationFlag{Name: "image-gc-min-age", Value: 10 * time.Minute, Usage: "keep an image for this `TIME` after it arrived or was last used"},
 		&cli.IntFlag{Name: "image-gc-keep",
 			Usage: "keep this `NUMBER` of recent unused images of each repository, and remove older ones even if imported; " +
-				"0: limit only those fetched for tasks"},
+				"0: limit only those fetched for tasks, to 10"},
 	}
 }
 

@@ -36,7 +36,7 @@ func (w *worker) ensureImage(want host.Task) *images.Image {
 	}
 	var choice images.Choice
 	for tries := 1; ; tries++ {
-		added := w.h.imageStore.Added()
+		added, pulled := w.h.imageStore.Added(), w.h.imageStore.Pulled()
 		starts := begins
 		if failed {
 			starts = func() {}
@@ -66,6 +66,7 @@ func (w *worker) ensureImage(want host.Task) *images.Image {
 			return nil
 		case <-added:
 			tries = 0
+		case <-pulled: // or the task would be moved for lack of an image that its node has
 		case <-time.After(wait):
 		}
 	}

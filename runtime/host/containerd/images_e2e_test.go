@@ -206,6 +206,23 @@ func TestPullBacksOffAndRecovers(t *testing.T) {
 	w.await("b is gone", func(s []host.State) bool { return len(s) == 1 })
 }
 
+func TestPullOfAnotherTaskEndsBackoff(t *testing.T) {
+	w, r := newHarness(t), newRegistry(t, "", "")
+	r.push("app:1", variant(t, runtime.GOARCH, "x"))
+	r.stop()
+	a := r.task("a", "app:1", "sleep")
+	w.set(a)
+	retry := w.await("a long pause", func(s []host.State) bool {
+		return len(s) == 1 && time.Until(s[0].RetryAt) > 15*time.Second
+	})[0].RetryAt
+	r.restart()
+	w.set(a, r.task("b", "app:1", "sleep"))
+	w.awaitPhase("a", host.Running)
+	if time.Now().After(retry) {
+		t.Error("the task has waited for an image that was here")
+	}
+}
+
 // TestLoginPage: a proxy answers in place of the registry. Its page is no image, and must not get the name of one.
 func TestLoginPage(t *testing.T) {
 	w := newHarness(t)

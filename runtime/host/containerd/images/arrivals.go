@@ -2,7 +2,7 @@ package images
 
 import "sync"
 
-// arrivals tells when images arrive other than by the pull of a task.
+// arrivals tells when images arrive.
 type arrivals struct {
 	mu    sync.Mutex
 	added chan struct{} // closed and replaced when some do

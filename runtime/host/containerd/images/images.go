@@ -61,6 +61,7 @@ type Config struct {
 type Store struct {
 	*catalog
 	arrivals
+	pulled arrivals // by the pulls of tasks
 	cfg    Config
 	ctx    context.Context //nolint:containedctx // that of the host
 	pulls  *puller
@@ -271,9 +272,13 @@ func (s *Store) Pull(ctx context.Context, ref, pinned string, from Origin, added
 	if pinned != "" {
 		s.pulls.nameByTag(ctx, ref, img)
 	}
+	s.pulled.notifyAdded()
 	s.gc.noteArrival()
 	return img, nil
 }
+
+// Pulled is like Added, for the images that Pull fetches.
+func (s *Store) Pulled() <-chan struct{} { return s.pulled.Added() }
 
 // Touch notes that an image, by digest or name, was used until now.
 func (s *Store) Touch(ctx context.Context, ref string) {
