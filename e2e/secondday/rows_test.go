@@ -86,10 +86,12 @@ func (c *client) useDoor(address netip.Addr, host string) {
 
 // write adds one row through the published port.
 func (c *client) write(ctx context.Context) error {
+	began := time.Now()
 	err := c.writeTo(ctx, c.port)
+	outlastedGap := err == nil && time.Since(began) >= alertDelay
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if serves := err == nil; serves != c.serves {
+	if serves := err == nil; serves != c.serves || outlastedGap {
 		c.serves, c.since = serves, time.Now()
 	}
 	return err
