@@ -56,6 +56,9 @@ func freeAddress(tx *control.Tx, svc *v1.Service) (string, error) {
 	return "", fmt.Errorf("choose virtual IP: all of %s is taken", network)
 }
 
+// farTries is how many offsets from the whole network are tried before all of them.
+const farTries = 16
+
 // candidates returns offsets to try: the first 4, one of the next 4, one of the next 8, and so on; then all below size. Services that
 // were created together have the same UID. This way each finds a free address after a number of steps that is logarithmic in their
 // number.
@@ -69,6 +72,12 @@ func candidates(name string, size int64) iter.Seq[int64] {
 		}
 		for width := int64(4); more && 2*width <= size; width *= 2 {
 			more = yield(width + int64(h.Sum32())%width)
+		}
+		// The near offsets are crowded by now, and a search in order would pass them all.
+		far := fnv.New32a()
+		for i := 0; more && i < farTries; i++ {
+			far.Write([]byte(name))
+			more = yield(int64(far.Sum32()) % size)
 		}
 		for i := int64(0); more && i < size; i++ {
 			more = yield(i)
