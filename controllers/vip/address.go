@@ -59,7 +59,8 @@ func freeAddress(tx *control.Tx, svc *v1.Service) (string, error) {
 // farTries is how many offsets from the whole network are tried before all of them.
 const farTries = 16
 
-// candidates returns offsets to try: the first 4, one of the next 4, one of the next 8, and so on; then all below size. Services that
+// candidates returns offsets to try: the first 4, one of the next 4, one of the next 8, and so on;
+// then some from anywhere, and at last all below size. Services that
 // were created together have the same UID. This way each finds a free address after a number of steps that is logarithmic in their
 // number.
 func candidates(name string, size int64) iter.Seq[int64] {
