@@ -61,7 +61,24 @@ func (s *explainer) addMissingImage(t *v1.Task) {
 	case len(from.Nodes)+len(from.Remote) > 0:
 		s.addDetail("node %s has it", strings.Join(slices.Concat(from.Nodes, from.Remote), " and "))
 	default:
-		s.addDetail("no other node has it either")
+		s.addAbsentHolders(t)
 		s.addCommand("warrenctl image import FILE.tar   # one node passes it on to the others")
 	}
+}
+
+// addAbsentHolders names the nodes that last reported the image of a task, but are not asked for it.
+func (s *explainer) addAbsentHolders(t *v1.Task) {
+	var absent []string
+	for _, n := range objectsOf[v1.Node](&s.Input) {
+		isAbsent := n.Metadata.Name != t.Spec.Node && n.Status.State != v1.NodeReady
+		if isAbsent && v1.HasImage(n, t) {
+			absent = append(absent, n.Metadata.Name)
+		}
+	}
+	if len(absent) == 0 {
+		s.addDetail("no other node has it either")
+		return
+	}
+	slices.Sort(absent)
+	s.addDetail("only nodes that are not ready have it: %s", strings.Join(absent, ", "))
 }

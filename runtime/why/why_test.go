@@ -260,6 +260,10 @@ func TestImageSource(t *testing.T) {
 	r.image = &ImageSource{}
 	const failed = "task/web-1-1 is not running: its image hello:1 cannot be fetched: no such host"
 	r.says("Task", "web-1-1", failed, "no other node has it either", "try: warrenctl image import FILE.tar")
+	away := meta.New[v1.Node]("away")
+	away.Status = v1.NodeStatus{State: v1.NodeDown, Images: []string{v1.ImageName("hello:1")}}
+	r.put(away)
+	r.says("Task", "web-1-1", failed, "only nodes that are not ready have it: away")
 	r.image = &ImageSource{Nodes: []string{"a"}}
 	r.says("Task", "web-1-1", failed, "node a has it")
 	r.as("user root", r.web(func(*v1.Service) {})) // with a digest
