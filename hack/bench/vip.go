@@ -134,6 +134,15 @@ func (s *vipHost) updates(ctx context.Context, b *bench) {
 	times := repeat(b.rounds(200, 40), func(i int) { s.setServices(ctx, states[i%2]) })
 	b.report.add(row{Name: "one back-end changes among 1000 services x 10", Value: milliseconds(times.median()), Unit: "ms", Samples: len(times), Max: 10,
 		Note: fmt.Sprintf("95 of 100 in %.1f ms; all services are handed over each time", milliseconds(times.quantile(0.95)))})
+
+	times = repeat(len(times), func(i int) {
+		changed := states[i%2][1:2]
+		check(s.host.Do(func() error { return s.balancer.UpdateServices(ctx, changed, nil) }))
+	})
+	b.report.add(row{
+		Name: "the same, with only that service handed over", Note: "as a running node does it",
+		Value: milliseconds(times.median()), Unit: "ms", Samples: len(times), Max: 10,
+	})
 }
 
 // throughput compares a TCP connection to the task with one through the virtual IP.
