@@ -79,7 +79,7 @@ type Docs map[string]string
 func Outline(k *Kind, docs Docs) *Field {
 	o := k.New()
 	o.SetDefaults()
-	x := &outliner{docs: docs, kind: k}
+	x := &outliner{docs: docs, keys: SortedKeys(docs), kind: k}
 	v := reflect.ValueOf(o).Elem()
 	root := &Field{Name: k.Name, Type: "a document", Since: FirstRelease, jsonType: "object"}
 	root.Doc, root.Since = x.typeComment(reflect.TypeOf(o.SpecOf()).Elem(), strings.TrimSuffix(reflect.TypeOf(o.SpecOf()).Elem().Name(), "Spec"))
@@ -115,6 +115,7 @@ func (f *Field) inherit() {
 
 type outliner struct {
 	docs Docs
+	keys []string // of docs, sorted
 	kind *Kind
 }
 
@@ -234,10 +235,13 @@ func or(a, b string) string {
 func (x *outliner) choices(t reflect.Type) []Choice {
 	prefix := typeKey(t) + "="
 	var out []Choice
-	for _, key := range SortedKeys(x.docs) {
-		if value, ok := strings.CutPrefix(key, prefix); ok {
-			out = append(out, Choice{Value: value, Doc: x.docs[key]})
+	first, _ := slices.BinarySearch(x.keys, prefix)
+	for _, key := range x.keys[first:] {
+		value, ok := strings.CutPrefix(key, prefix)
+		if !ok {
+			break
 		}
+		out = append(out, Choice{Value: value, Doc: x.docs[key]})
 	}
 	slices.SortStableFunc(out, func(a, b Choice) int { return strings.Compare(a.Doc, b.Doc) })
 	for i := range out { // the number in front is the position in the source

@@ -63,8 +63,8 @@ func (q *query) parseOutput(c *cli.Context) (err error) {
 			return ctl.Usagef("--watch prints changes as they happen; omit --sort-by")
 		}
 	}
-	if err == nil {
-		q.requirements, err = parseFieldSelector(c.String("field-selector"), q.schemaRoots(true))
+	if text := c.String("field-selector"); err == nil && text != "" {
+		q.requirements, err = parseFieldSelector(text, q.schemaRoots(true))
 	}
 	if err != nil {
 		return ctl.Usagef("%v", err)
@@ -103,9 +103,6 @@ func parseColumns(text string, roots []*meta.Field) ([]column, error) {
 
 // parseFieldSelector parses PATH=VALUE,PATH!=VALUE,....
 func parseFieldSelector(text string, roots []*meta.Field) ([]requirement, error) {
-	if text == "" {
-		return nil, nil
-	}
 	var out []requirement
 	for part := range strings.SplitSeq(text, ",") {
 		path, value, ok := strings.Cut(part, "=")

@@ -172,7 +172,7 @@ func ListOf(objects []meta.Object) map[string]any {
 // WriteJSON writes one object, or a List, in a format that apply accepts. It encodes one object at a time to save memory.
 func WriteJSON(w io.Writer, objects []meta.Object, single bool) error {
 	if single {
-		return writeIndented(w, objects[0], "", "\n")
+		return newIndenter("").write(w, objects[0], "\n")
 	}
 	begin, end := "{\n  \"apiVersion\": %q,\n  \"items\": [", "],\n  \"kind\": %q\n}\n"
 	if len(objects) > 0 {
@@ -180,13 +180,14 @@ func WriteJSON(w io.Writer, objects []meta.Object, single bool) error {
 	}
 	out := bufio.NewWriterSize(w, 64<<10)
 	_, _ = fmt.Fprintf(out, begin, meta.APIVersion)
+	items := newIndenter("    ")
 	for i, o := range objects {
 		comma := ","
 		if i == len(objects)-1 {
 			comma = ""
 		}
 		_, _ = out.WriteString("\n    ")
-		if err := writeIndented(out, o, "    ", comma); err != nil {
+		if err := items.write(out, o, comma); err != nil {
 			return err
 		}
 	}
@@ -194,14 +195,25 @@ func WriteJSON(w io.Writer, objects []meta.Object, single bool) error {
 	return out.Flush()
 }
 
-func writeIndented(w io.Writer, o meta.Object, prefix, after string) error {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	enc.SetIndent(prefix, "  ")
-	if err := enc.Encode(o); err != nil {
+// indenter writes objects as indented JSON, all with the same buffers.
+type indenter struct {
+	text    bytes.Buffer
+	encoder *json.Encoder
+}
+
+func newIndenter(prefix string) *indenter {
+	x := &indenter{}
+	x.encoder = json.NewEncoder(&x.text)
+	x.encoder.SetEscapeHTML(false)
+	x.encoder.SetIndent(prefix, "  ")
+	return x
+}
+
+func (x *indenter) write(w io.Writer, o meta.Object, after string) error {
+	x.text.Reset()
+	if err := x.encoder.Encode(o); err != nil {
 		return err
 	}
-	_, err := w.Write(append(bytes.TrimSuffix(b.Bytes(), []byte("\n")), after...))
+	_, err := w.Write(append(bytes.TrimSuffix(x.text.Bytes(), []byte("\n")), after...))
 	return err
 }
