@@ -50,7 +50,12 @@ func (u *update) assess() (filled bool) {
 
 // run replaces outdated tasks, as many at a time as the service allows. It continues when the new ones have been ready for a while.
 func (u *update) run() {
-	if !u.assess() || u.orphaned() {
+	filled := u.assess()
+	if awaitsDigest := u.resolving && u.image.Digest == ""; !filled && awaitsDigest && !u.paused() {
+		u.judgeFirstTask()
+		return
+	}
+	if !filled || u.orphaned() {
 		if was := u.svc.Status.Rollout; was != nil && was.Template != cmp.Or(u.history.wanted, u.hash) {
 			u.current() // or the result of the last rollout would be taken for that of this one
 		}
@@ -99,6 +104,14 @@ func (u *update) run() {
 	}
 	for _, s := range u.next[:min(most, len(u.next))] {
 		u.replaceOutdated(s)
+	}
+}
+
+// judgeFirstTask lets an update fail while empty slots wait for the task that resolves the image, which may never do so.
+func (u *update) judgeFirstTask() {
+	u.rollout = u.current()
+	if u.rollout != nil && u.rollout.Phase == v1.RolloutProgressing {
+		u.failed()
 	}
 }
 

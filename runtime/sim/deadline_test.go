@@ -94,3 +94,27 @@ func TestInitContainersHaveTimeAgain(t *testing.T) {
 		}
 	}
 }
+
+// TestUpdateWithMoreReplicasFails checks that a missing image is rolled back although the new slots wait for its digest.
+func TestUpdateWithMoreReplicasFails(t *testing.T) {
+	w := New(Config{Seed: 1, Nodes: 2, Lag: 100 * time.Millisecond, StepTime: 300 * time.Millisecond})
+	for _, n := range w.nodes {
+		n.machine.Behavior = func(x host.Task) fake.Behavior { return fake.Behavior{NoImage: x.Template.Image == "hello:2"} }
+	}
+	web := Service("web", "hello:1", 2, func(s *v1.Service) {
+		s.Spec.Readiness = &v1.Readiness{TCP: &v1.TCPCheck{Port: 80}}
+	})
+	if err := w.apply(web, "hello:1", time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	web.Spec.Replicas = new(5)
+	if err := w.apply(web, "hello:2", 0); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Run(15 * time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if st := w.check.services["web"].Status; st.Rollout == nil || st.Rollout.Phase != v1.RolledBack || st.Ready != 5 {
+		t.Errorf("%d tasks are ready, want 5 after a rollback: %+v", st.Ready, st.Rollout)
+	}
+}
