@@ -108,7 +108,8 @@ func (a *process) load() {
 	a.loaded, a.inbox, a.due = true, nil, nil
 }
 
-// deliver schedules the arrival of a commit. Objects that the process cannot see are removed; an empty batch is not sent.
+// deliver schedules the arrival of a commit. Objects that the process cannot see are removed; an empty batch is not sent,
+// except to the process that has committed it and waits for its revision.
 func (a *process) deliver(b store.Batch) {
 	if !a.loaded {
 		return
@@ -116,10 +117,13 @@ func (a *process) deliver(b store.Batch) {
 	if a.visible != nil {
 		b.Changes = a.filterVisible(b.Changes)
 	}
-	if len(b.Changes) == 0 {
+	at := a.w.now.Add(a.lag)
+	switch {
+	case len(b.Changes) > 0:
+		at = at.Add(a.w.upTo(a.w.Lag))
+	case a.w.check.writer != a:
 		return
 	}
-	at := a.w.now.Add(a.w.upTo(a.w.Lag) + a.lag)
 	if n := len(a.due); n > 0 && at.Before(a.due[n-1]) {
 		at = a.due[n-1] // a watch keeps its order
 	}

@@ -28,6 +28,8 @@ const (
 	firstStartTime = 10 * time.Minute
 	// alertDelay is the default delay of a Notification.
 	alertDelay = 30 * time.Second
+	// drainTime is how long requests still reach a task that is being stopped. The alert of a relapse can be faster.
+	drainTime = 3 * time.Second
 )
 
 // witness is a customer who asks each service every second, and the office that reads the notifications. It compares
@@ -59,6 +61,10 @@ type serviceRecord struct {
 
 	posted   []string // the names under which the office has a failure, and no recovery yet
 	failures int      // that the office has got
+	// alarmed is when the office last got a failure although the service served.
+	alarmed time.Time
+	// keptFrom is the version that served under a new name when a rollback kept it. Nothing leads back from there.
+	keptFrom int
 }
 
 func newWitness(s *appSite) *witness {
@@ -195,6 +201,9 @@ func (w *witness) visit(name string) {
 	if !r.serves {
 		r.serves, r.since = true, w.now
 	}
+	if isFlawless := b.starts == 1; isFlawless && w.isKeptUnderNewName(b) {
+		r.keptFrom = w.renamedAt(b)
+	}
 	// A version counts as good if the next one comes before it has shown its bug.
 	superseded := b != w.wanted[name]
 	switch {
@@ -203,6 +212,17 @@ func (w *witness) visit(name string) {
 	case superseded, b.bug.isLate():
 		r.mayBeGood(b)
 	}
+}
+
+// isKeptUnderNewName reports whether a partial rollback has left the rename of an application in place.
+func (w *witness) isKeptUnderNewName(b *build) bool {
+	if b.bug == "" || w.renamedAt(b) == 0 || w.set() == nil {
+		return false
+	}
+	ref := "service/" + b.name
+	return slices.ContainsFunc(w.set().Status.Failed, func(f v1.SetFailure) bool {
+		return slices.Contains(f.Kept, ref) && slices.Contains(f.Kept, ref+renamedSuffix)
+	})
 }
 
 func (r *serviceRecord) mayBeGood(b *build) {
@@ -225,7 +245,7 @@ func (w *witness) receive(a v1.Alert) {
 	r.posted = append(r.posted, a.About.Name)
 	r.failures++
 	if r.serves && w.knowableFor(r) > noticeTime && !w.isBrokenTwin(a.About.Name) {
-		w.violated("false alarm", "%s has served for %s", a.About.Name, w.now.Sub(r.since))
+		r.alarmed = w.now
 	}
 }
 
@@ -239,6 +259,12 @@ func (w *witness) isBrokenTwin(service string) bool {
 // checkServing checks that what serves is not posted as failed. After each relapse a recovery has to last four times
 // as long, as the manual says.
 func (w *witness) checkServing(name string, r *serviceRecord) {
+	if r.alarmed.After(r.since) {
+		if w.now.Sub(r.alarmed) > drainTime {
+			w.violated("false alarm", "%s has served for %s", name, w.now.Sub(r.since))
+		}
+		return
+	}
 	damping := alertDelay
 	for range r.failures - 1 {
 		damping = min(4*damping, time.Hour)
@@ -386,7 +412,9 @@ func (w *witness) rollsBack(b *build) bool {
 		isOfService := func(good *build) bool { return good.version >= w.renamedAt(b) }
 		return !b.unchecked && slices.ContainsFunc(w.records[b.name].good, isOfService)
 	}
-	return !w.hold
+	r := w.records[b.name]
+	isReachable := func(good *build) bool { return good.version >= r.keptFrom }
+	return !w.hold && slices.ContainsFunc(r.good, isReachable)
 }
 
 // renamedAt returns the first version that the service of a build has had. It knows no earlier one to go back to.
