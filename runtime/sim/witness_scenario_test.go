@@ -26,6 +26,13 @@ func TestWitnessOfUnpluggedManagers(t *testing.T) {
 	})
 }
 
+// TestOutageBehindMigrationIsPosted has a renamed till wait for a migration, which waits for a database that is down.
+func TestOutageBehindMigrationIsPosted(t *testing.T) {
+	if err := witnessed(535, (*shopDay).fault).verdict(); err != nil {
+		t.Error(err)
+	}
+}
+
 // shopDay is the random story of a shop.
 type shopDay struct {
 	*witness

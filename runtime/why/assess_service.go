@@ -42,7 +42,7 @@ func (v *Input) assessAvailability(svc *v1.Service) Assessment {
 	a := v.worstTask(svc, tasks)
 	if len(tasks) == 0 {
 		a = assessed(Progressing, ReasonPending, "%s", cmp.Or(v1.AwaitedUpdates(svc), "its tasks have not been created yet"))
-		if other := v.failedUpdateAwaitedBy(svc); other != nil {
+		if other := cmp.Or(v.failedUpdateAwaitedBy(svc), v.outageAwaitedBy(svc)); other != nil {
 			a.Health, a.Cause = Failing, other.Key()
 		}
 	}
@@ -66,19 +66,43 @@ func (v *Input) assessAvailability(svc *v1.Service) Assessment {
 
 // failedUpdateAwaitedBy returns a dependency whose update has failed, and for which a service goes on waiting, or nil.
 func (v *Input) failedUpdateAwaitedBy(svc *v1.Service) *v1.Service {
-	if svc.Status.Dependencies == nil {
-		return nil
-	}
-	for _, name := range svc.Status.Dependencies.AwaitedServices {
-		other := get[v1.Service](v, name)
-		if other == nil || other.Status.ObservedGeneration < other.Metadata.Generation {
-			continue
-		}
+	for _, other := range v.awaitedBy(svc) {
 		if r := other.Status.Rollout; r != nil && (r.Failed || r.Phase == v1.RolledBack) {
 			return other
 		}
 	}
 	return nil
+}
+
+// outageAwaitedBy returns a service that is down, and for whose update svc has waited beyond its own deadline, or nil.
+// It also looks behind the services that svc names, since one of them may be a migration that waits for a database.
+func (v *Input) outageAwaitedBy(svc *v1.Service) *v1.Service {
+	awaited, since := v.awaitedBy(svc), v.unavailableSince(svc, nil)
+	if len(awaited) == 0 || since.IsZero() || v.within(since, time.Duration(*svc.Spec.EffectiveUpdate().ProgressDeadline)) {
+		return nil
+	}
+	for _, named := range awaited {
+		for _, other := range append(v.awaitedBy(named), named) {
+			hasTasks := len(v.tasks(v1.ByService, other.Metadata.Name)) > 0 // which also ends the recursion
+			if hasTasks && v.assessAvailability(other).Health == Failing {
+				return other
+			}
+		}
+	}
+	return nil
+}
+
+// awaitedBy returns the services for whose updates svc waits, as far as their status is current.
+func (v *Input) awaitedBy(svc *v1.Service) (awaited []*v1.Service) {
+	if svc.Status.Dependencies == nil {
+		return nil
+	}
+	for _, name := range svc.Status.Dependencies.AwaitedServices {
+		if other := get[v1.Service](v, name); other != nil && other.Status.ObservedGeneration >= other.Metadata.Generation {
+			awaited = append(awaited, other)
+		}
+	}
+	return awaited
 }
 
 // unavailableSince returns since when the tasks of a service are not all ready, or zero if that is not recorded yet.
