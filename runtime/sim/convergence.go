@@ -61,6 +61,7 @@ type census struct {
 	all, ready, ended, stuck int
 	fresh                    int // with the template that users want
 	kept                     int // with the template that the service used last
+	givenUp                  int // with another template than that, so that only an update replaces them
 	digest                   string
 	split                    bool
 	astray                   bool // a task should have left its node
@@ -75,6 +76,8 @@ func (n *census) add(c *convergence, t *v1.Task) {
 		n.ended++
 	case c.awaitsPausedUpdate(t):
 		n.ended++
+	case t.Status.Phase == v1.TaskFailed && t.Spec.TemplateHash != c.services[t.Spec.Service].Status.Image.Template:
+		n.givenUp++
 	case c.stuck(t):
 		n.stuck++
 	}
@@ -128,6 +131,9 @@ func (c *convergence) checkService(s *v1.Service, n *census) error {
 		}
 	}
 	held := n.stuck+n.ended > 0
+	if n.ended > 0 {
+		n.ended += n.givenUp
+	}
 	st := s.Status
 	if r := st.Rollout; r != nil && r.Phase == v1.RolledBack { // it runs an earlier revision, and says so
 		if st.Updated != 0 || n.fresh != 0 && !held {

@@ -253,7 +253,11 @@ func (w *witness) receive(a v1.Alert) {
 // name. A partial rollback of a rename leaves both, and that one of them answers says nothing about the other.
 func (w *witness) isBrokenTwin(service string) bool {
 	s := w.check.services[service]
-	return s != nil && len(w.servicesOf(appOf(service))) > 1 && w.builds[s.Spec.Image].bug != ""
+	if s == nil || w.builds[s.Spec.Image].bug == "" {
+		return false
+	}
+	otherAnswers := w.records[appOf(service)].last.renamed != w.builds[s.Spec.Image].renamed // even once it is deleted
+	return otherAnswers || len(w.servicesOf(appOf(service))) > 1
 }
 
 // checkServing checks that what serves is not posted as failed. After each relapse a recovery has to last four times
@@ -427,11 +431,17 @@ func (w *witness) renamedAt(b *build) (version int) {
 	return version
 }
 
-// awaitsOperator reports whether a renamed service has to follow a version with a bug. Only a source takes that back.
+// awaitsOperator reports whether a version has to follow one with a bug, and nothing else could serve. That is so for
+// a renamed service unless a source takes it back, and if the version that a source restores has a late bug.
 func (w *witness) awaitsOperator(b *build) bool {
 	isBroken := func(on v1.Dependency) bool { return w.wanted[on.Service].bug != "" }
 	isNew := w.renamedAt(b) > 0 && b.starts == 0
-	return isNew && (w.way == byApply || w.hold) && slices.ContainsFunc(b.dependsOn, isBroken)
+	if w.way == byApply || w.hold {
+		return isNew && slices.ContainsFunc(b.dependsOn, isBroken)
+	}
+	r := w.records[b.name]
+	restoresBug := r != nil && len(r.good) == 1 && r.good[0].bug.isLate()
+	return restoresBug && b.starts == 0 && slices.ContainsFunc(b.dependsOn, isBroken)
 }
 
 // overdue returns the wanted or last good version of a service that does not serve although it could, or nil.
