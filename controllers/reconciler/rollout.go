@@ -73,7 +73,7 @@ func (u *update) failure() string {
 	var still time.Duration
 	for _, t := range waits {
 		far += startProgress(t)
-		fetches = fetches || t.Status.Reason == v1.ReasonDependency || v1.FetchesImage(t)
+		fetches = fetches || suspendsDeadline(t)
 		if own := u.up.stuckFor(t, is, u.now); last == nil || own > still {
 			last, still = t, own
 		}

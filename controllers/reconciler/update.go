@@ -51,7 +51,7 @@ func (u *update) assess() (filled bool) {
 // run replaces outdated tasks, as many at a time as the service allows. It continues when the new ones have been ready for a while.
 func (u *update) run() {
 	filled := u.assess()
-	if awaitsDigest := u.resolving && u.image.Digest == ""; !filled && awaitsDigest && !u.paused() {
+	if awaitsDigest := u.resolving && u.image.Digest == ""; !filled && awaitsDigest {
 		u.judgeFirstTask()
 		return
 	}
@@ -90,7 +90,7 @@ func (u *update) run() {
 	most := u.how.Parallelism - busy + u.bypassFaultyDisks()
 	if forward {
 		if u.paused() {
-			u.pause("a user paused it; to continue: warrenctl rollout resume service/" + u.svc.Metadata.Name)
+			u.pauseOnRequest()
 			return
 		}
 		if most = min(most, u.canary(busy)); most > 0 && u.waitsForUpdates() {
@@ -110,9 +110,16 @@ func (u *update) run() {
 // judgeFirstTask lets an update fail while empty slots wait for the task that resolves the image, which may never do so.
 func (u *update) judgeFirstTask() {
 	u.rollout = u.current()
-	if u.rollout != nil && u.rollout.Phase == v1.RolloutProgressing {
-		u.failed()
+	if u.rollout == nil || u.rollout.Phase != v1.RolloutProgressing {
+		return
 	}
+	if !u.failed() && u.paused() {
+		u.pauseOnRequest()
+	}
+}
+
+func (u *update) pauseOnRequest() {
+	u.pause("a user paused it; to continue: warrenctl rollout resume service/" + u.svc.Metadata.Name)
 }
 
 // bypassFaultyDisks returns how many more tasks may be replaced, since as many new ones only wait for a disk. Tasks on

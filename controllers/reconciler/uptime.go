@@ -32,7 +32,8 @@ type uptime struct {
 // mark is a state that may last.
 type mark struct {
 	is          string
-	best, again int // again is how often it started over, see stuckFor
+	best, again int  // again is how often it started over, see stuckFor
+	suspended   bool // the time since last does not count
 	since, last time.Time
 }
 
@@ -115,11 +116,26 @@ func (u *Uptimes) stuckFor(t *v1.Task, is string, now time.Time) time.Duration {
 		return 0
 	}
 	name, far := slotMark(t), startProgress(t)
-	if m := u.marks[name]; far < m.best && m.again < rollback.MaxFailures {
-		m.best, m.since, m.again = far, now, m.again+1
+	if m, ok := u.marks[name]; ok {
+		if m.suspended {
+			m.since = m.since.Add(now.Sub(m.last))
+		}
+		if far < m.best && m.again < rollback.MaxFailures {
+			m.best, m.since, m.again = far, now, m.again+1
+		}
 		u.marks[name] = m
 	}
-	return u.unchangedFor(name, is, far, now)
+	stuck := u.unchangedFor(name, is, far, now)
+	m := u.marks[name]
+	m.suspended = suspendsDeadline(t)
+	u.marks[name] = m
+	return stuck
+}
+
+// suspendsDeadline reports whether a task waits for something that may take as long as it needs. The deadline does not
+// start over afterwards, or an update whose pulls keep failing would never reach it.
+func suspendsDeadline(t *v1.Task) bool {
+	return t.Status.Reason == v1.ReasonDependency || v1.FetchesImage(t)
 }
 
 // reset forgets how long a task has waited. If it becomes unready again, it starts over.

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/store"
 )
 
 // TestInitContainersHaveTime: an update goes on while one init container after the other ends, however long all take together, and fails when
@@ -95,11 +96,15 @@ func TestInitContainersHaveTimeAgain(t *testing.T) {
 	}
 }
 
-// TestUpdateWithMoreReplicasFails checks that a missing image is rolled back although the new slots wait for its digest.
-func TestUpdateWithMoreReplicasFails(t *testing.T) {
-	w := New(Config{Seed: 1, Nodes: 2, Lag: 100 * time.Millisecond, StepTime: 300 * time.Millisecond})
-	for _, n := range w.nodes {
-		n.machine.Behavior = func(x host.Task) fake.Behavior { return fake.Behavior{NoImage: x.Template.Image == "hello:2"} }
+// startUpdate updates two replicas to an image that behaves as given, and sets their number.
+func startUpdate(t *testing.T, replicas int, next fake.Behavior) *Cluster {
+	t.Helper()
+	w := New(Config{Seed: 1, Nodes: 1, Lag: 100 * time.Millisecond, StepTime: 300 * time.Millisecond})
+	w.nodes[0].machine.Behavior = func(x host.Task) fake.Behavior {
+		if x.Template.Image == "hello:2" {
+			return next
+		}
+		return fake.Behavior{}
 	}
 	web := Service("web", "hello:1", 2, func(s *v1.Service) {
 		s.Spec.Readiness = &v1.Readiness{TCP: &v1.TCPCheck{Port: 80}}
@@ -107,14 +112,53 @@ func TestUpdateWithMoreReplicasFails(t *testing.T) {
 	if err := w.apply(web, "hello:1", time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	web.Spec.Replicas = new(5)
+	web.Spec.Replicas = &replicas
 	if err := w.apply(web, "hello:2", 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Run(15 * time.Minute); err != nil {
+	return w
+}
+
+func expectRolloutAfter(t *testing.T, w *Cluster, d time.Duration, want v1.RolloutPhase) {
+	t.Helper()
+	if err := w.Run(d); err != nil {
 		t.Fatal(err)
 	}
-	if st := w.check.services["web"].Status; st.Rollout == nil || st.Rollout.Phase != v1.RolledBack || st.Ready != 5 {
-		t.Errorf("%d tasks are ready, want 5 after a rollback: %+v", st.Ready, st.Rollout)
+	if st := w.check.services["web"].Status; st.Rollout == nil || st.Rollout.Phase != want {
+		t.Fatalf("the rollout of %d replicas is %+v, want %s", st.Desired, st.Rollout, want)
+	}
+}
+
+// TestUpdateWithMoreReplicasFails checks that a missing image is rolled back although the new slots wait for its digest.
+func TestUpdateWithMoreReplicasFails(t *testing.T) {
+	w := startUpdate(t, 5, fake.Behavior{NoImage: true})
+	expectRolloutAfter(t, w, 15*time.Minute, v1.RolledBack)
+	if ready := w.check.services["web"].Status.Ready; ready != 5 {
+		t.Errorf("%d tasks are ready, want 5", ready)
+	}
+}
+
+func TestDeadlineExcludesPull(t *testing.T) {
+	for _, replicas := range []int{2, 5} {
+		w := startUpdate(t, replicas, fake.Behavior{PullTime: time.Hour, NoImage: true})
+		expectRolloutAfter(t, w, time.Hour+9*time.Minute, v1.RolloutProgressing)
+		expectRolloutAfter(t, w, 2*time.Minute, v1.RolledBack)
+	}
+}
+
+func TestDeadlineExcludesPause(t *testing.T) {
+	for _, replicas := range []int{2, 5} {
+		w := startUpdate(t, replicas, fake.Behavior{NoImage: true})
+		setPaused := func(value string) {
+			web := w.check.services["web"].Clone().(*v1.Service)
+			web.Metadata.Annotate(v1.AnnotationPaused, value)
+			w.mustCommit(store.Op{Verb: store.Put, Key: web.Key(), Object: web, Guard: store.Any})
+		}
+		expectRolloutAfter(t, w, time.Minute, v1.RolloutProgressing)
+		setPaused("true")
+		expectRolloutAfter(t, w, 15*time.Minute, v1.RolloutPaused)
+		setPaused("false")
+		expectRolloutAfter(t, w, 8*time.Minute, v1.RolloutProgressing)
+		expectRolloutAfter(t, w, 3*time.Minute, v1.RolledBack)
 	}
 }

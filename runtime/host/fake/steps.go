@@ -22,6 +22,7 @@ type Behavior struct {
 	ExitCode     int           // of those that exit
 	StopTime     time.Duration // how long its process takes to exit when it is asked to
 	ImageArrives time.Time     // until then its image cannot be pulled
+	PullTime     time.Duration // how long the first try to pull its image takes
 	Program      Program       // what its process does; may be nil
 }
 
@@ -108,7 +109,7 @@ func (m *Machine) start(w *host.Task) {
 		b.Unmounted = []string{"/data"}
 	}
 	m.containers[w.Name], m.names = b, nil
-	b.nextStep = m.after(0)
+	b.nextStep = m.after(b.behavior.PullTime)
 }
 
 // advance takes a container to its next phase.
