@@ -83,13 +83,23 @@ func (v *Input) outageAwaitedBy(svc *v1.Service) *v1.Service {
 	}
 	for _, named := range awaited {
 		for _, other := range append(v.awaitedBy(named), named) {
-			hasTasks := len(v.tasks(v1.ByService, other.Metadata.Name)) > 0 // which also ends the recursion
-			if hasTasks && v.assessAvailability(other).Health == Failing {
+			if v.staysDown(other) {
 				return other
 			}
 		}
 	}
 	return nil
+}
+
+// staysDown reports whether the tasks of a service fail to serve, and neither a pull nor a handover explains that.
+func (v *Input) staysDown(svc *v1.Service) bool {
+	tasks := v.tasks(v1.ByService, svc.Metadata.Name)
+	if Serves(*v, svc) || slices.ContainsFunc(tasks, v1.FetchesImage) {
+		return false
+	}
+	health, since := v.worstTask(svc, tasks).Health, v.unavailableSince(svc, tasks)
+	lasts := !since.IsZero() && !v.within(since, startTime)
+	return health == Failing || health == Degraded && lasts
 }
 
 // awaitedBy returns the services for whose updates svc waits, as far as their status is current.

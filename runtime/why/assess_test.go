@@ -31,6 +31,8 @@ func TestFailures(t *testing.T) {
 		crashed    = `{"phase": "Running", "ready": true, "restarts": 4, "failures": 4, `
 		noBackends = `Ingress/i "spec": {"rules": [{"service": "web"}]}, ` +
 			`"status": {"conditions": [{"type": "Ready", "status": "False", "reason": "NoReadyTasks"}]}`
+		waiting = `Service/app "status": {"desired": 1, "dependencies": {"awaitedServices": ["web"]}, ` +
+			`"conditions": [{"type": "Available", "status": "False", "transitionTime": OLD}]}` + "\n"
 		down = "Service/web: Service Unavailable by Task/web-1-1"
 	)
 	for name, c := range map[string]struct{ objects, want string }{
@@ -64,6 +66,10 @@ func TestFailures(t *testing.T) {
 			`Service/app "spec": {"dependsOn": [{"service": "web"}]}, ` + status + server + task + `{"failures": 1}`,
 			"Service/app: Service Unavailable by Service/web, " + down,
 		},
+		"a long wait for a crashed dependency": {
+			waiting + server + task + `{"failures": 1}`, "Service/app: Service Unavailable by Service/web, " + down,
+		},
+		"a long wait for a pull": {waiting + fmt.Sprintf(unavailable, "OLD") + task + `{"phase": "Preparing"}`, down},
 		"a node that was removed": {
 			server + `Task/web-1-1 "spec": {"service": "web", "node": "n2"}, "status": {"ready": true}`,
 			"Service/web: Service Unavailable by Node/n2",
