@@ -64,6 +64,7 @@ type census struct {
 	givenUp                  int // with another template than that, so that only an update replaces them
 	digest                   string
 	split                    bool
+	holdsUpdate              bool // a task with the template that the service used last has failed for good
 	astray                   bool // a task should have left its node
 }
 
@@ -90,6 +91,7 @@ func (n *census) add(c *convergence, t *v1.Task) {
 	}
 	if t.Spec.TemplateHash == s.Status.Image.Template {
 		n.kept++
+		n.holdsUpdate = n.holdsUpdate || t.Status.Phase == v1.TaskFailed && t.Spec.Restart.Policy == v1.RestartNever
 		n.split = n.split || n.digest != "" && t.Status.ImageDigest != "" && n.digest != t.Status.ImageDigest
 		n.digest = max(n.digest, t.Status.ImageDigest)
 	}
@@ -131,7 +133,7 @@ func (c *convergence) checkService(s *v1.Service, n *census) error {
 		}
 	}
 	held := n.stuck+n.ended > 0
-	if n.ended > 0 {
+	if r := s.Status.Rollout; n.holdsUpdate && r != nil && r.Phase != v1.RolloutComplete {
 		n.ended += n.givenUp
 	}
 	st := s.Status

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -202,7 +203,7 @@ func (w *witness) visit(name string) {
 		r.serves, r.since = true, w.now
 	}
 	if isFlawless := b.starts == 1; isFlawless && w.isKeptUnderNewName(b) {
-		r.keptFrom = w.renamedAt(b)
+		r.keptFrom = w.renamedBefore(b, b.version)
 	}
 	// A version counts as good if the next one comes before it has shown its bug.
 	superseded := b != w.wanted[name]
@@ -422,9 +423,12 @@ func (w *witness) rollsBack(b *build) bool {
 }
 
 // renamedAt returns the first version that the service of a build has had. It knows no earlier one to go back to.
-func (w *witness) renamedAt(b *build) (version int) {
+func (w *witness) renamedAt(b *build) int { return w.renamedBefore(b, math.MaxInt) }
+
+// renamedBefore is like renamedAt, but ignores the versions from limit on.
+func (w *witness) renamedBefore(b *build, limit int) (version int) {
 	for _, other := range w.builds {
-		if other.name == b.name && other.renamed != b.renamed {
+		if other.name == b.name && other.renamed != b.renamed && other.version < limit {
 			version = max(version, other.version+1)
 		}
 	}
@@ -440,8 +444,11 @@ func (w *witness) awaitsOperator(b *build) bool {
 		return isNew && slices.ContainsFunc(b.dependsOn, isBroken)
 	}
 	r := w.records[b.name]
-	restoresBug := r != nil && len(r.good) == 1 && r.good[0].bug.isLate()
-	return restoresBug && b.starts == 0 && slices.ContainsFunc(b.dependsOn, isBroken)
+	if r == nil || len(r.good) != 1 || !r.good[0].bug.isLate() {
+		return false
+	}
+	isRestored := func(s *v1.Service) bool { return s.Spec.Image == r.good[0].image() }
+	return b.starts == 0 && slices.ContainsFunc(b.dependsOn, isBroken) && slices.ContainsFunc(w.servicesOf(b.name), isRestored)
 }
 
 // overdue returns the wanted or last good version of a service that does not serve although it could, or nil.
