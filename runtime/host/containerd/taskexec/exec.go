@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/cio"
+	"github.com/containerd/errdefs"
 	"github.com/moby/sys/signal"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"github.com/prometheus/procfs"
@@ -97,6 +98,21 @@ func (e *execution) removeDir() {
 	_ = os.Remove(filepath.Dir(e.dir)) // if it was the last one
 }
 
+// loadTask asks for the task of a container until ctx ends. containerd waits only two seconds for a shim, which a busy
+// machine can exceed.
+func loadTask(ctx context.Context, container client.Container) (client.Task, error) {
+	for {
+		switch task, err := container.Task(ctx, nil); {
+		case err == nil:
+			return task, nil
+		case !errdefs.IsDeadlineExceeded(err):
+			return nil, fmt.Errorf("%w: %s", host.ErrNotRunning, err.Error())
+		case ctx.Err() != nil:
+			return nil, errors.New("the shim that supervises the task does not answer")
+		}
+	}
+}
+
 func (e *execution) start(ctx context.Context) error {
 	select {
 	case e.tasks.Slots <- struct{}{}:
@@ -120,9 +136,9 @@ func (e *execution) start(ctx context.Context) error {
 			return errors.New("it is not waiting for a client")
 		}
 	}
-	task, err := container.Task(step, nil)
+	task, err := loadTask(step, container)
 	if err != nil {
-		return fmt.Errorf("%w: %v", host.ErrNotRunning, err)
+		return err
 	}
 	running := host.State{Name: e.task, PID: int(task.Pid())}
 	if e.command.User != "" {
