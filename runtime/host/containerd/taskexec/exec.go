@@ -1,6 +1,7 @@
 package taskexec
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -113,7 +114,23 @@ func loadTask(ctx context.Context, container client.Container) (client.Task, err
 	}
 }
 
+// findTask returns the task in which the command is to run.
+func (e *execution) findTask(ctx context.Context) (client.Task, error) {
+	step, cancel := e.tasks.step()
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	container, err := e.tasks.Client.LoadContainer(step, e.task)
+	if err != nil {
+		return nil, fmt.Errorf("find container: %w", err)
+	}
+	return loadTask(step, container)
+}
+
 func (e *execution) start(ctx context.Context) error {
+	task, err := e.findTask(ctx) // without a slot, or a hung shim would keep other tasks from starting
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
 	select {
 	case e.tasks.Slots <- struct{}{}:
 		defer func() { <-e.tasks.Slots }()
@@ -122,11 +139,7 @@ func (e *execution) start(ctx context.Context) error {
 	}
 	step, cancel := e.tasks.step()
 	defer cancel()
-	container, err := e.tasks.Client.LoadContainer(step, e.task)
-	if err != nil {
-		return fmt.Errorf("find container: %w", err)
-	}
-	spec, err := container.Spec(step)
+	spec, err := task.Spec(step)
 	if err != nil {
 		return fmt.Errorf("read specification: %w", err)
 	}
@@ -135,10 +148,6 @@ func (e *execution) start(ctx context.Context) error {
 		if process.Args = runtimespec.AwaitedArgs(spec.Process.Args); process.Args == nil {
 			return errors.New("it is not waiting for a client")
 		}
-	}
-	task, err := loadTask(step, container)
-	if err != nil {
-		return err
 	}
 	running := host.State{Name: e.task, PID: int(task.Pid())}
 	if e.command.User != "" {
