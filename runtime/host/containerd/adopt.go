@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -24,6 +25,9 @@ func (h *Host) adoptAll() {
 		err := h.adopt()
 		if err == nil {
 			break
+		}
+		if h.ctx.Err() != nil {
+			return
 		}
 		h.log.Error(err, "cannot adopt running tasks, will try again")
 		if !delay.Sleep(h.ctx, delay.JitteredBackoff(tries, 100*time.Millisecond, 10*time.Second)) {
@@ -70,25 +74,57 @@ func (h *Host) adopt() error {
 	if there, err = h.reconcileRecords(ctx, there); err != nil {
 		return err
 	}
-	list, err := h.client.TaskService().List(ctx, &tasks.ListTasksRequest{})
-	if err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err)) { // the namespace, before the first container
-		return errgrpc.ToNative(err)
-	}
-	procs := map[string]*tasktypes.Process{}
-	for _, p := range list.GetTasks() {
-		procs[p.ID] = p
-	}
 	networks, err := h.cfg.Network.List(ctx)
+	if err != nil {
+		return err
+	}
+	procs, err := h.processes(ctx, there)
 	if err != nil {
 		return err
 	}
 	h.mu.Lock()
 	h.workers = map[string]*worker{}
 	h.mu.Unlock()
-	for _, c := range there {
-		h.adoptContainer(c, procs[c.ID], networks)
+	for i, c := range there {
+		h.adoptContainer(c, procs[i], networks)
 	}
 	return nil
+}
+
+// processes returns the process of each container, or nil where there is none.
+func (h *Host) processes(ctx context.Context, all []containers.Container) ([]*tasktypes.Process, error) {
+	list, err := h.client.TaskService().List(ctx, &tasks.ListTasksRequest{})
+	if err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err)) { // the namespace, before the first container
+		return nil, errgrpc.ToNative(err)
+	}
+	listed := map[string]*tasktypes.Process{}
+	for _, p := range list.GetTasks() {
+		listed[p.ID] = p
+	}
+	procs := make([]*tasktypes.Process, len(all))
+	var queries sync.WaitGroup
+	for i, c := range all {
+		// A task whose shim took more than two seconds to answer is omitted, or has no status.
+		if procs[i] = listed[c.ID]; procs[i].GetStatus() == tasktypes.Status_UNKNOWN {
+			queries.Go(func() { procs[i] = h.awaitProcess(c.ID) })
+		}
+	}
+	queries.Wait()
+	return procs, h.ctx.Err()
+}
+
+// awaitProcess asks for the process of a task until its status is known, it is gone, or its shim counts as hung.
+func (h *Host) awaitProcess(task string) *tasktypes.Process {
+	deadline := time.Now().Add(hungTimeout)
+	for tries := 1; ; tries++ {
+		p, err := h.process(task)
+		answered := errdefs.IsNotFound(err) || p.GetStatus() != tasktypes.Status_UNKNOWN
+		daemonDown := h.daemon == nil && errdefs.IsUnavailable(err)
+		hung := !daemonDown && time.Now().After(deadline)
+		if answered || hung || !delay.Sleep(h.ctx, delay.JitteredBackoff(tries, 50*time.Millisecond, 2*time.Second)) {
+			return p
+		}
+	}
 }
 
 func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, networks []string) {

@@ -16,9 +16,11 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
+	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/moby/sys/signal"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"github.com/prometheus/procfs"
@@ -27,6 +29,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/attach"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/internal/delay"
 )
 
 const (
@@ -35,6 +38,8 @@ const (
 	// idleTimeout is how long a command that has ended may write nothing until its output counts as complete, though a process that it left holds it
 	// open.
 	idleTimeout = time.Second
+	// retryDelay is the pause before a shim that did not answer is asked again.
+	retryDelay = 100 * time.Millisecond
 )
 
 // Exec implements host.TaskExec. What the command has started and left ends with it, unless it made a session of its own.
@@ -104,11 +109,11 @@ func (e *execution) removeDir() {
 func loadTask(ctx context.Context, container client.Container) (client.Task, error) {
 	for {
 		switch task, err := container.Task(ctx, nil); {
-		case err == nil:
+		case err == nil && task.Pid() != 0: // containerd reports some failures as an empty state
 			return task, nil
-		case !errdefs.IsDeadlineExceeded(err):
+		case err != nil && !errdefs.IsDeadlineExceeded(err):
 			return nil, fmt.Errorf("%w: %s", host.ErrNotRunning, err.Error())
-		case ctx.Err() != nil:
+		case !delay.Sleep(ctx, retryDelay):
 			return nil, errors.New("the shim that supervises the task does not answer")
 		}
 	}
@@ -136,6 +141,9 @@ func (e *execution) start(ctx context.Context) error {
 		defer func() { <-e.tasks.Slots }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+	if errors.Is(syscall.Kill(int(task.Pid()), 0), syscall.ESRCH) { // it may have ended during the wait
+		return host.ErrNotRunning
 	}
 	step, cancel := e.tasks.step()
 	defer cancel()
@@ -311,9 +319,18 @@ func (t Tasks) Stale() []string {
 
 // KillStale ends commands whose output nobody reads any more.
 func (t Tasks) KillStale(dirs []string) {
+	retries, cancel := context.WithTimeout(t.Context, stepTimeout) // one limit for all, since no task starts meanwhile
+	defer cancel()
 	for _, dir := range dirs {
 		e := execution{tasks: t, task: filepath.Base(filepath.Dir(dir)), id: filepath.Base(dir), dir: dir}
-		if err := e.killStale(); err != nil {
+		err := e.killStale()
+		for errdefs.IsDeadlineExceeded(err) && delay.Sleep(retries, retryDelay) { // a slow shim; see loadTask
+			err = e.killStale()
+		}
+		if t.Context.Err() != nil {
+			return // the next run finds the directories
+		}
+		if err != nil && !errdefs.IsNotFound(err) {
 			t.Log.Error(err, "cannot stop a command left by an earlier run", "dir", dir)
 		}
 		e.removeDir()
@@ -325,20 +342,23 @@ func (e *execution) killStale() error {
 	defer cancel()
 	container, err := e.tasks.Client.LoadContainer(ctx, e.task)
 	if err != nil {
-		return nil // it is gone, and the command with it
+		return err
 	}
 	task, err := container.Task(ctx, nil)
 	if err != nil {
-		return nil
+		return err
 	}
 	p, err := task.LoadProcess(ctx, e.id, nil)
 	if err != nil {
-		return nil
+		return err
 	}
 	// containerd's Process knows its PID only if it was started through it.
 	r, err := e.tasks.Client.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: e.task, ExecID: e.id})
 	if err != nil {
-		return err
+		return errgrpc.ToNative(err)
+	}
+	if r.Process.Status == tasktypes.Status_UNKNOWN { // which is how containerd reports a timeout for a command
+		return context.DeadlineExceeded
 	}
 	if e.id == attachID {
 		defer endWaiting(int(task.Pid()))

@@ -12,10 +12,18 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// slowContainer times out a number of times, and then returns err.
+type taskWithPID struct {
+	client.Task
+	pid uint32
+}
+
+func (t taskWithPID) Pid() uint32 { return t.pid }
+
+// slowContainer times out and returns an empty state a number of times each, and then returns a task and err.
 type slowContainer struct {
 	client.Container
 	timeouts int
+	empty    int
 	err      error
 }
 
@@ -24,13 +32,17 @@ func (c *slowContainer) Task(context.Context, cio.Attach) (client.Task, error) {
 		c.timeouts--
 		return nil, context.DeadlineExceeded
 	}
-	return nil, c.err
+	if c.empty > 0 {
+		c.empty--
+		return taskWithPID{}, nil
+	}
+	return taskWithPID{pid: 7}, c.err
 }
 
 func TestSlowShimIsNoEndedTask(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	if _, err := loadTask(ctx, &slowContainer{timeouts: 2}); err != nil {
-		t.Errorf("a shim that answers late: %v", err)
+	if task, err := loadTask(ctx, &slowContainer{timeouts: 2, empty: 1}); err != nil || task.Pid() != 7 {
+		t.Errorf("a shim that answers late: %v, %v; want PID 7", task, err)
 	}
 	if _, err := loadTask(ctx, &slowContainer{timeouts: 1, err: errdefs.ErrNotFound}); !errors.Is(err, host.ErrNotRunning) {
 		t.Errorf("a task that has ended: %v, want %v", err, host.ErrNotRunning)

@@ -1,0 +1,102 @@
+//go:build e2e
+
+package containerd
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/errdefs"
+
+	"warren.io/warren/runtime/host"
+)
+
+// stallShim stops the shim of a task and starts f. It returns when f has had time to run into containerd's timeout.
+// resume lets the shim go on, and waits for f.
+func (w *harness) stallShim(s host.State, f func()) (resume func()) {
+	w.t.Helper()
+	shim := processStat(s.PID).PPID
+	if shim <= 1 {
+		w.t.Fatalf("%s has no shim", s.Name)
+	}
+	if err := syscall.Kill(shim, syscall.SIGSTOP); err != nil {
+		w.t.Fatal(err)
+	}
+	awaitTimeout := func() {
+		var err error
+		for err == nil { // the signal takes a moment
+			_, err = w.host.process(s.Name)
+		}
+		if !errdefs.IsDeadlineExceeded(err) {
+			w.t.Errorf("asking a stopped shim: %v, want a timeout", err)
+		}
+	}
+	awaitTimeout()
+	var running sync.WaitGroup
+	running.Go(f)
+	for range 3 {
+		awaitTimeout()
+	}
+	return func() {
+		_ = syscall.Kill(shim, syscall.SIGCONT)
+		running.Wait()
+	}
+}
+
+func TestSlowShim(t *testing.T) {
+	w := newHarness(t)
+	a := task("a", "sleep")
+	w.set(a)
+	running := w.awaitPhase("a", host.Running)
+
+	t.Run("adoption finds the task", func(t *testing.T) {
+		resume := w.stallShim(running, func() {
+			ctx, cancel := w.host.cleanupContext()
+			defer cancel()
+			got, err := w.host.processes(ctx, []containers.Container{{ID: "a"}, {ID: "gone"}})
+			if err != nil || int(got[0].GetPid()) != running.PID || got[1] != nil {
+				t.Errorf("processes = %v, %v; want PID %d and nil", got, err, running.PID)
+			}
+		})
+		resume()
+	})
+
+	t.Run("exec waits without a slot", func(t *testing.T) {
+		resume := w.stallShim(running, func() {
+			command := host.Command{Args: []string{"/prog", "exit", "4"}, Stdout: io.Discard, Stderr: io.Discard}
+			if code, err := w.host.exec.Exec(t.Context(), "a", command); code != 4 || err != nil {
+				t.Errorf("Exec = %d, %v; want 4", code, err)
+			}
+		})
+		defer resume()
+		if n := len(w.host.exec.Slots); n != 0 {
+			t.Errorf("%d slots are taken, want none", n)
+		}
+	})
+
+	t.Run("a stale command is killed", func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		output, stdout := io.Pipe()
+		var command sync.WaitGroup
+		defer command.Wait()
+		command.Go(func() {
+			defer stdout.Close()
+			code, err := w.host.exec.Exec(ctx, "a", host.Command{Args: []string{"/prog", "ignore"}, Stdout: stdout, Stderr: io.Discard})
+			if want := 128 + int(syscall.SIGKILL); code != want || err != nil {
+				t.Errorf("Exec = %d, %v; want %d", code, err, want)
+			}
+		})
+		if _, err := bufio.NewReader(output).ReadString('\n'); err != nil {
+			t.Fatal(err)
+		}
+		resume := w.stallShim(running, func() { w.host.exec.KillStale(w.host.exec.Stale()) })
+		resume()
+	})
+}
