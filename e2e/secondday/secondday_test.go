@@ -37,6 +37,29 @@ func TestLongSecondDay(t *testing.T) {
 	runDay(t, slices.Concat(steps, longSteps), fromEnv(t, "SEED", rand.IntN(1e6)), fromEnv(t, "STEPS", 200))
 }
 
+// TestLostNodeHadKeptSlot loses a node with the kept data of a slot that is not in use. That slot later starts empty.
+func TestLostNodeHadKeptSlot(t *testing.T) {
+	hasSlots := func(a *app, _ release) bool { return a.storage == slotVolumes && a.way == &byFile }
+	runDay(t, []step{{"lose-kept-slot", current, hasSlots, func(d *day, a *app) {
+		scaleTo := func(replicas int) {
+			a.replicas = replicas
+			d.deliver(a)
+			d.settle(a)
+		}
+		scaleTo(2)
+		if s := a.slots[2]; s.node != "w" {
+			d.moveTo(a, s, "w")
+		}
+		scaleTo(1)
+		d.prune(a)
+		d.bringBack(a)
+		d.settle(a)
+		d.await("only the first slot has a volume", func() bool { return len(d.slotsWithVolume(a)) == 1 })
+		loseNode(d, a)
+		scaleTo(2)
+	}}}, 0, 1)
+}
+
 func fromEnv(t *testing.T, name string, otherwise int) int {
 	t.Helper()
 	text := os.Getenv(name)

@@ -204,6 +204,9 @@ func loseNode(d *day, a *app) {
 				d.remove(b)
 				tied = append(tied, b)
 				s.node = "" // neither the service nor the node is left to remember it
+			case !slices.Contains(d.slotsWithVolume(b), s): // scaled away and then deleted: its kept data goes with the disk
+				b.rows.replaced(number, contents{}, func() {})
+				s.node = ""
 			default:
 				file, others := filepath.Join(dir, s.volume), restore
 				c := b.rows.copied(number, func() { d.ctl(d.sealed("volume", "backup", s.volume, "-o", file)...) })
