@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -102,27 +103,30 @@ func (h *Host) processes(ctx context.Context, all []containers.Container) ([]*ta
 		listed[p.ID] = p
 	}
 	procs := make([]*tasktypes.Process, len(all))
+	errs := make([]error, len(all))
 	var queries sync.WaitGroup
 	for i, c := range all {
 		// A task whose shim took more than two seconds to answer is omitted, or has no status.
 		if procs[i] = listed[c.ID]; procs[i].GetStatus() == tasktypes.Status_UNKNOWN {
-			queries.Go(func() { procs[i] = h.awaitProcess(c.ID) })
+			queries.Go(func() { procs[i], errs[i] = h.awaitProcess(c.ID) })
 		}
 	}
 	queries.Wait()
-	return procs, h.ctx.Err()
+	return procs, cmp.Or(errs...)
 }
 
 // awaitProcess asks for the process of a task until its status is known, it is gone, or its shim counts as hung.
-func (h *Host) awaitProcess(task string) *tasktypes.Process {
+func (h *Host) awaitProcess(task string) (*tasktypes.Process, error) {
 	deadline := time.Now().Add(hungTimeout)
 	for tries := 1; ; tries++ {
 		p, err := h.process(task)
+		if h.daemon == nil && errdefs.IsUnavailable(err) {
+			return nil, err // an existing containerd is down, which says nothing about the task
+		}
 		answered := errdefs.IsNotFound(err) || p.GetStatus() != tasktypes.Status_UNKNOWN
-		daemonDown := h.daemon == nil && errdefs.IsUnavailable(err)
-		hung := !daemonDown && time.Now().After(deadline)
+		hung := time.Now().After(deadline)
 		if answered || hung || !delay.Sleep(h.ctx, delay.JitteredBackoff(tries, 50*time.Millisecond, 2*time.Second)) {
-			return p
+			return p, h.ctx.Err()
 		}
 	}
 }
