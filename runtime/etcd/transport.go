@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/etcdserver"
-	httptypes "go.etcd.io/etcd/server/v3/etcdserver/api/etcdhttp/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -30,7 +29,7 @@ func limitSilence(server *etcdserver.EtcdServer) {
 	// etcd calls the others already. RemoveAllPeers waits for its goroutines, but not for the dials that net/http has begun for them. Those still
 	// read the http.Transport of the streams, which is therefore replaced and not changed.
 	t.RemoveAllPeers()
-	t.Raft = addressee{server}
+	t.Raft = raftReceiver{server}
 	streams := (*roundTripper(t, "streamRt")).(*http.Transport).Clone()
 	streams.DialContext = nil
 	*roundTripper(t, "streamRt") = streams
@@ -52,16 +51,24 @@ func limitSilence(server *etcdserver.EtcdServer) {
 	}
 }
 
-// addressee turns away messages for a member that had this address before. etcd would answer with the status
-// Forbidden, from which the sender concludes that it was removed.
-type addressee struct{ *etcdserver.EtcdServer }
+// raftReceiver turns etcd's errors about a message into responses. etcd's handler panics on any other error.
+type raftReceiver struct{ *etcdserver.EtcdServer }
 
 // Process implements rafthttp.Raft.
-func (a addressee) Process(ctx context.Context, m *raftpb.Message) error {
-	if m.GetTo() != uint64(a.MemberID()) && !a.IsIDRemoved(m.GetFrom()) {
-		return httptypes.NewHTTPError(http.StatusMisdirectedRequest, "another member has this address now")
+func (r raftReceiver) Process(ctx context.Context, m *raftpb.Message) error {
+	if err := r.EtcdServer.Process(ctx, m); err != nil {
+		return raftError{err}
 	}
-	return a.EtcdServer.Process(ctx, m)
+	return nil
+}
+
+// raftError says why a message was refused.
+type raftError struct{ error }
+
+// WriteTo is the method that rafthttp looks for. It never answers Forbidden, as etcd means to if the message is for a
+// member that had this address before: the sender would conclude that it was removed.
+func (e raftError) WriteTo(w http.ResponseWriter) {
+	http.Error(w, e.Error(), http.StatusInternalServerError)
 }
 
 func transportOf(server *etcdserver.EtcdServer) *rafthttp.Transport {

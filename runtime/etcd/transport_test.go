@@ -1,13 +1,20 @@
 package etcd
 
 import (
+	"bytes"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/version"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
+	"go.etcd.io/raft/v3/raftpb"
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
 )
 
 // etcd's connections to a machine that is gone end soon, or a member that has moved might not hear for long that others have, too.
@@ -42,4 +49,29 @@ func TestConnectionsEnd(t *testing.T) {
 	if err != nil || err2 != nil {
 		t.Fatal(err, err2)
 	}
+}
+
+// A refused message causes no panic, and its sender is not told that it was removed.
+func TestRefusedRaftMessage(t *testing.T) {
+	server := newCluster(t, 1).nodes[0].server
+	self := uint64(server.MemberID())
+	post := func(to uint64, wantStatus int, wantText string) {
+		t.Helper()
+		body, err := proto.Marshal(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(self + 1), To: &to})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, rafthttp.RaftPrefix, bytes.NewReader(body))
+		r.Header.Set("X-Etcd-Cluster-ID", server.Cluster().ID().String())
+		r.Header.Set("X-Server-Version", version.Version)
+		w := httptest.NewRecorder()
+		server.RaftHandler().ServeHTTP(w, r)
+		if w.Code != wantStatus || !strings.Contains(w.Body.String(), wantText) {
+			t.Errorf("got %d %q, want %d %q", w.Code, w.Body, wantStatus, wantText)
+		}
+	}
+	post(self, http.StatusNoContent, "")
+	post(self+2, http.StatusInternalServerError, "mismatch member")
+	server.HardStop()
+	post(self, http.StatusInternalServerError, "stopped")
 }
