@@ -466,6 +466,24 @@ func TestFailedStartIsRemembered(t *testing.T) {
 	w.assertClean()
 }
 
+func TestWarningSurvivesFailedStart(t *testing.T) {
+	w := newHarness(t)
+	w.host.support.PIDs = false
+	a := task("a", "sleep")
+	a.Template.Resources.Limits.Pids = 100
+	a.Template.Command = []string{"/missing"}
+	w.set(a)
+	w.awaitPhase("a", host.Rejected)
+	a.Template.Command = nil
+	w.startNext(&a)
+	w.startNext(&a)
+	w.set()
+	w.awaitNone()
+	if got := w.events.of(host.ReasonNotEnforced); len(got) != 1 {
+		t.Errorf("warnings after a failed start and two good ones: %q, want one", got)
+	}
+}
+
 // startNext starts the next attempt of a task beside others. containerd clears up behind an old shim by the task's name, on a busy machine when the
 // next attempt is there already; the agent tries again then.
 func (w *harness) startNext(t *host.Task, others ...host.Task) {

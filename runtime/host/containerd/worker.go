@@ -39,6 +39,7 @@ type worker struct {
 	unstarted   bool               // the attempt has no running process yet, and was not reported as failed
 	leftovers   bool               // a container, task or snapshot of an earlier attempt may have to be removed
 	released    *record            // the record for which an ended container has given up all that it held
+	warnedUID   int64              // the last task that warnOnce has looked at
 	tries       int                // failed steps in a row
 	stopProbes  context.CancelFunc // nil if none run
 	outOfMemory chan struct{}      // gets an element when the kernel kills a process of the task
@@ -288,10 +289,19 @@ func (w *worker) createAttempt(want host.Task, img *images.Image) {
 	w.h.rememberHostData(&want)
 	w.watchRunning(false)
 	w.measureStart("started", time.Since(since))
-	if ignored := w.h.support.Ignored(want.Template.Resources); len(ignored) > 0 && want.Attempt == 1 {
+	w.warnOnce(want)
+}
+
+// warnOnce reports what a task has to run without, at its first start that succeeds. That may be any attempt.
+func (w *worker) warnOnce(want host.Task) {
+	if w.warnedUID == want.UID {
+		return
+	}
+	w.warnedUID = want.UID
+	if ignored := w.h.support.Ignored(want.Template.Resources); len(ignored) > 0 {
 		w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonNotEnforced, Message: strings.Join(ignored, "; ")})
 	}
-	if len(w.rec.unmounted) > 0 && want.Attempt == 1 {
+	if len(w.rec.unmounted) > 0 {
 		w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonUnmounted, Message: "nothing is mounted at " +
 			strings.Join(w.rec.unmounted, " and ") + ", which the image declares as a volume; data written there is lost with the container"})
 	}
