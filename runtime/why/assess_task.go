@@ -173,6 +173,9 @@ func (v *Input) assessServingTask(t *v1.Task) Assessment {
 			return assessed(Degraded, w.Reason, "is running, but %s", w.Message).since(w.at)
 		}
 	}
+	if n := v.nodeOf(t); n != nil && n.Status.State == v1.NodeSuspect { // which is no outage until the node is Down
+		return assessed(Progressing, string(v1.NodeSuspect), "was running when node %s was last heard", t.Spec.Node)
+	}
 	return Assessment{}
 }
 

@@ -103,6 +103,20 @@ func TestFailures(t *testing.T) {
 	}
 }
 
+func TestTaskOfSilentNodeIsNotHealthy(t *testing.T) {
+	in := site(t, `Node/n2 "status": {"state": "Suspect"}
+		Service/web "status": {"desired": 1, "updated": 1, "ready": 1}
+		Task/web-1-1 "spec": {"service": "web", "node": "n2"}, "status": {"phase": "Running", "ready": true}`)
+	svc := get[v1.Service](&in, "web")
+	const want = "service/web is progressing: web-1-1 was running when node n2 was last heard"
+	if answer, _ := Explain(in, svc.Key()); answer.Cause != want {
+		t.Errorf("the answer is %q, want %q", answer.Cause, want)
+	}
+	if a := Assess(in, svc); a.Failed() || !Serves(in, svc) {
+		t.Errorf("the assessment is %+v, want no outage before the node is Down", a)
+	}
+}
+
 func TestNothingIsHealthyInAStaleView(t *testing.T) {
 	in := site(t, `Service/web "spec": {"replicas": 0}`)
 	in.Stale = true
