@@ -187,6 +187,8 @@ func flappingLink(d *day, a *app) {
 		d.await("there are two tills again", func() bool { return len(d.tasks(stateless)) == 2 })
 		for _, b := range d.installed() {
 			d.settle(b)
+			// A client that writes once a second may miss the time between two cuts, and take them for one outage.
+			d.await(b.service()+" serves again", func() bool { return b.rows.write(d.t.Context()) == nil })
 		}
 		d.awaitNewRow(a)
 		check()
