@@ -104,11 +104,13 @@ func TestFailures(t *testing.T) {
 }
 
 func TestTaskOfSilentNodeIsNotHealthy(t *testing.T) {
-	in := site(t, `Node/n2 "status": {"state": "Suspect"}
-		Service/web "status": {"desired": 1, "updated": 1, "ready": 1}
-		Task/web-1-1 "spec": {"service": "web", "node": "n2"}, "status": {"phase": "Running", "ready": true}`)
+	harmless := event(v1.EventWarning, notEnforced, "NOW")
+	in := site(t, harmless+`Node/n2 "status": {"state": "Suspect"}
+		Service/web "status": {"desired": 2, "updated": 2, "ready": 2}
+		Task/web-1-1 "spec": {"service": "web", "node": "n1"}, "status": {"phase": "Running", "ready": true}
+		Task/web-2-2 "spec": {"service": "web", "node": "n2"}, "status": {"phase": "Running", "ready": true}`)
 	svc := get[v1.Service](&in, "web")
-	const want = "service/web is progressing: web-1-1 was running when node n2 was last heard"
+	const want = "service/web is progressing: web-2-2 was running when node n2 was last heard"
 	if answer, _ := Explain(in, svc.Key()); answer.Cause != want {
 		t.Errorf("the answer is %q, want %q", answer.Cause, want)
 	}

@@ -189,7 +189,7 @@ func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []nodeBlockage) {
 	case len(troubled) > 0 && s.assessment.Health == Healthy:
 		named = troubled[0]
 		s.setCause("is healthy, with a warning: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
-	case len(troubled) > 0:
+	case len(troubled) > 0 && s.assessment.Health >= Degraded:
 		named = troubled[0]
 		s.setCauseUpTo(Degraded, "is running, but has problems: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))
 	case ended == 0:
