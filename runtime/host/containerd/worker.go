@@ -292,7 +292,8 @@ func (w *worker) createAttempt(want host.Task, img *images.Image) {
 	w.warnOnce(want)
 }
 
-// warnOnce reports what a task has to run without, at its first start that succeeds. That may be any attempt.
+// warnOnce reports what a task has to run without, when this run of warren first starts it.
+// The number of the attempt does not tell, since the earlier ones may have failed to start.
 func (w *worker) warnOnce(want host.Task) {
 	if w.warnedUID == want.UID {
 		return
