@@ -31,7 +31,7 @@ var committers = struct {
 		"datakey":      {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
 		"identity":     {"runtime/membership/member.go"},
 		"machine":      {"runtime/node/events.go", "runtime/node/absence.go"},
-		"relay-link":   {"runtime/node/internal/relaylink"},
+		"relay-link":   {"runtime/internal/sites/link"},
 		"sets":         {"runtime/sets/apply.go"},
 		"trials":       {"runtime/trial/trial.go"},
 		"gitops":       {"runtime/sets/submit.go", "runtime/sets/content.go"},

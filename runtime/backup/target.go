@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"warren.io/warren/runtime/internal/restore"
+	"warren.io/warren/runtime/internal/backup/restore"
 )
 
 // These are how commands read the incremental backups of sites.

@@ -14,7 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/datadisk"
+	"warren.io/warren/runtime/internal/machine/datadisk"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
 )

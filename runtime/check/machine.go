@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
-	"warren.io/warren/runtime/internal/diskhealth"
+	"warren.io/warren/runtime/internal/machine/diskhealth"
 )
 
 const otherKernel = "install the kernel modules of your distribution, and reboot if the kernel was upgraded since the machine started"

@@ -20,7 +20,7 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
-	"warren.io/warren/runtime/internal/proxy"
+	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/server"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"warren.io/warren/runtime/internal/fleet"
-	"warren.io/warren/runtime/internal/relay"
+	"warren.io/warren/runtime/internal/sites/fleet"
+	"warren.io/warren/runtime/internal/sites/relay"
 )
 
 // The types with which users work on a relay.

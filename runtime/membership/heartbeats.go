@@ -10,7 +10,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/store"
 )
 

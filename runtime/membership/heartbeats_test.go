@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/stall"
 )
 
 func TestStalledManagerDropsOnlyItsOwnHeartbeat(t *testing.T) {

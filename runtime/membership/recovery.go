@@ -19,8 +19,8 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/sitebackup"
-	"warren.io/warren/runtime/internal/volumepool"
+	"warren.io/warren/runtime/internal/backup/site"
+	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
 )
@@ -262,7 +262,7 @@ func (r Recovery) checkEmpty() error {
 		if e.Name() == "lost+found" { // of a new disk
 			continue
 		}
-		hasVolumes := e.Name() == volumes.Folder || e.Name() == volumepool.Folder
+		hasVolumes := e.Name() == volumes.Folder || e.Name() == pool.Folder
 		if e.Name() != LockFile && !hasVolumes { // the data of volumes stays as it is
 			return fmt.Errorf("%s is not empty: it has %s; with --force its store and keys are replaced", r.DataDir, e.Name())
 		}
@@ -341,7 +341,7 @@ func (r Recovery) restore(ctx context.Context, id Identity, all []meta.Object) e
 	if err := os.RemoveAll(r.newStoreDir()); err != nil {
 		return err
 	}
-	all = sitebackup.Recovered(all, id.BackupEpoch())
+	all = site.Recovered(all, id.BackupEpoch())
 	if slices.ContainsFunc(all, func(o meta.Object) bool { return isStandbyManager(o, id.Name) }) {
 		all = withOnlyVoter(all, id.Name)
 	}

@@ -14,9 +14,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/etcd"
-	"warren.io/warren/runtime/internal/restore"
-	"warren.io/warren/runtime/internal/restore/staging"
-	"warren.io/warren/runtime/internal/volumepool"
+	"warren.io/warren/runtime/internal/backup/restore"
+	"warren.io/warren/runtime/internal/backup/restore/staging"
+	"warren.io/warren/runtime/internal/volume/pool"
 )
 
 // SiteRecovery recovers the state, the volumes and the images of a site. From is the URL of its backup target.
@@ -79,8 +79,8 @@ func (r SiteRecovery) run(ctx context.Context) error {
 
 // prepare checks the data directory, and takes back what a recovery has done that was killed before it had a store.
 func (r SiteRecovery) prepare(ctx context.Context, area staging.Area) error {
-	pool := volumepool.At(r.DataDir)
-	if err := pool.Prepare(ctx, 0, logr.Discard()); err != nil { // only mounts one that exists
+	p := pool.At(r.DataDir)
+	if err := p.Prepare(ctx, 0, logr.Discard()); err != nil { // only mounts one that exists
 		return err
 	}
 	var err error
@@ -92,7 +92,7 @@ func (r SiteRecovery) prepare(ctx context.Context, area staging.Area) error {
 	if err != nil {
 		return err
 	}
-	return pool.Prepare(ctx, r.VolumePool, logr.Discard())
+	return p.Prepare(ctx, r.VolumePool, logr.Discard())
 }
 
 // identity returns who this machine is. A new one takes the place of the manager that made the backup.

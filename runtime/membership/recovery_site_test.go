@@ -14,11 +14,11 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/repository"
-	"warren.io/warren/runtime/internal/restore"
-	"warren.io/warren/runtime/internal/restore/staging"
-	"warren.io/warren/runtime/internal/sitebackup"
-	"warren.io/warren/runtime/internal/target"
+	"warren.io/warren/runtime/internal/backup/repository"
+	"warren.io/warren/runtime/internal/backup/restore"
+	"warren.io/warren/runtime/internal/backup/restore/staging"
+	"warren.io/warren/runtime/internal/backup/site"
+	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/store"
 )
 
@@ -67,7 +67,7 @@ func newLostSite(t *testing.T) lostSite {
 			return err
 		}})
 	}
-	save(repository.State, sitebackup.StateName, 0, repository.Stream{Name: sitebackup.StateFile, Write: state.Write})
+	save(repository.State, site.StateName, 0, repository.Stream{Name: site.StateFile, Write: state.Write})
 	return s
 }
 

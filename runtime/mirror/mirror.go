@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/reflink"
+	"warren.io/warren/runtime/internal/volume/reflink"
 )
 
 // Options are the options of a pass.

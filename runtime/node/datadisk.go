@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"warren.io/warren/runtime/internal/datadisk"
+	"warren.io/warren/runtime/internal/machine/datadisk"
 	"warren.io/warren/runtime/membership"
 )
 

@@ -17,8 +17,8 @@ import (
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/floating"
-	"warren.io/warren/runtime/internal/diskhealth"
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/server"
 )

@@ -13,9 +13,9 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/logs/finder"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/internal/logfinder"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -29,7 +29,7 @@ type explainer struct {
 	conns      *membership.Connections
 	leader     *leader.Leader
 	hosts      *hosts.Hosts
-	logs       logfinder.Finder
+	logs       finder.Finder
 	apiStore   store.Store
 	checkParts func(context.Context) []server.Check
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/node/internal/guard"
+	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/server"
 )

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host/leases"
-	"warren.io/warren/runtime/internal/diskhealth"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/internal/upgrade/guard"
+	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/node/internal/guard"
 	"warren.io/warren/runtime/server"
 )
 

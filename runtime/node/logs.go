@@ -1,8 +1,8 @@
 package node
 
-import "warren.io/warren/runtime/node/internal/logfinder"
+import "warren.io/warren/runtime/internal/logs/finder"
 
-func (n *node) logFinder() logfinder.Finder {
+func (n *node) logFinder() finder.Finder {
 	self := func() string { return n.id.Name }
-	return logfinder.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: self, IsWorker: n.id.IsWorker}
+	return finder.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: self, IsWorker: n.id.IsWorker}
 }

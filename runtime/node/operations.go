@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/ingress"
-	"warren.io/warren/runtime/node/internal/nodeops"
+	"warren.io/warren/runtime/internal/machine/nodeops"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"

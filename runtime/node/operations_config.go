@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/node/internal/nodeops"
+	"warren.io/warren/runtime/internal/machine/nodeops"
 	"warren.io/warren/runtime/textfile"
 )
 

@@ -13,9 +13,9 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/systemd"
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/nodeops"
+	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/manifest"
-	"warren.io/warren/runtime/node/internal/nodeops"
 	"warren.io/warren/runtime/pki"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/internal/logs/nodelog"
 	"warren.io/warren/runtime/membership"
-	"warren.io/warren/runtime/node/internal/nodelog"
 )
 
 // keepLog copies the log of this process to the run directory, which must exist.

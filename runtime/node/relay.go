@@ -4,16 +4,16 @@ import (
 	"context"
 	"crypto/tls"
 
-	"warren.io/warren/runtime/internal/fleet"
-	"warren.io/warren/runtime/internal/relay"
-	"warren.io/warren/runtime/node/internal/relaylink"
+	"warren.io/warren/runtime/internal/sites/fleet"
+	"warren.io/warren/runtime/internal/sites/link"
+	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/store"
 )
 
 // followRelay keeps this manager connected to the cluster's relay, if it has one.
 func (n *node) followRelay(ctx context.Context) {
 	member := n.controlPlane.etcd()
-	c := relaylink.Connector{
+	c := link.Connector{
 		Node: n.id.Name, Log: n.Log.WithName("relay"),
 		Local: member.Local(), Store: member.Store(), Keyring: &n.secrets.Keyring,
 		StoreID:   member.ClusterID(),
@@ -45,6 +45,6 @@ func (n *node) applyRelayToken(ctx context.Context) error {
 	users := func(ctx context.Context, t relay.Token) ([]store.Op, error) {
 		return fleet.TokenOps(ctx, n.apiStore, t)
 	}
-	relaylink.Flag{Token: token, Store: n.apiStore, Log: n.Log, TokenOps: users}.Apply(ctx)
+	link.Flag{Token: token, Store: n.apiStore, Log: n.Log, TokenOps: users}.Apply(ctx)
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"warren.io/warren/runtime/internal/relay"
-	"warren.io/warren/runtime/internal/relay/relayserver"
+	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/internal/sites/relay/relayserver"
 	"warren.io/warren/runtime/membership"
 )
 

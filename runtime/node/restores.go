@@ -13,9 +13,9 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
 	"warren.io/warren/runtime/host/containerd"
+	"warren.io/warren/runtime/internal/backup/restore"
+	"warren.io/warren/runtime/internal/backup/restore/staging"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/restore"
-	"warren.io/warren/runtime/internal/restore/staging"
 	"warren.io/warren/runtime/server"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/backup"
-	"warren.io/warren/runtime/node/internal/sitebackups"
+	"warren.io/warren/runtime/internal/backup/sitebackups"
 	"warren.io/warren/runtime/store"
 )
 

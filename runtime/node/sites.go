@@ -8,16 +8,16 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/fleet"
-	"warren.io/warren/runtime/internal/fleet/notifier"
-	"warren.io/warren/runtime/node/internal/sitesummary"
+	"warren.io/warren/runtime/internal/sites/fleet"
+	"warren.io/warren/runtime/internal/sites/fleet/notifier"
+	"warren.io/warren/runtime/internal/sites/summary"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )
 
 // summarize describes the site to the relay until ctx ends. It reads this manager's own copy of the store.
 func (n *node) summarize(ctx context.Context, set func([]byte) error) {
-	r := sitesummary.Reporter{
+	r := summary.Reporter{
 		Store:   n.controlPlane.etcd().Local(),
 		Voucher: n.voucher,
 		AddChecks: func(in *why.Input) {

@@ -21,8 +21,8 @@ import (
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/host/wireguard"
-	"warren.io/warren/runtime/internal/datadisk"
-	"warren.io/warren/runtime/internal/volumepool"
+	"warren.io/warren/runtime/internal/machine/datadisk"
+	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
@@ -76,7 +76,7 @@ func StopAll(ctx context.Context, data, run, socket string) error {
 	return errors.Join(systemd.TasksUnit(instance, logr.Discard()).Remove(ctx),
 		stopTasks(ctx, data, run, socket, func(h *containerd.Host, net *network.Network) error {
 			return errors.Join(h.Release(ctx), wireguard.Remove(ctx, run, instance), net.Teardown(ctx),
-				volumepool.At(data).Unmount())
+				pool.At(data).Unmount())
 		}))
 }
 
@@ -168,7 +168,7 @@ func Reset(ctx context.Context, data, run, socket string) error {
 	if err := errors.Join(removeTasks(ctx, data, run, socket), daemon.StopAll(ctx, run)); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
-	if err := errors.Join(datadisk.Unmark(data), volumepool.At(data).Unmount()); err != nil {
+	if err := errors.Join(datadisk.Unmark(data), pool.At(data).Unmount()); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
 	// People mount disks in the data directory only. A mount in the run directory is a leftover of a task.

@@ -9,10 +9,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/upgrade/guard"
+	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/agent"
-	"warren.io/warren/runtime/node/internal/guard"
 	"warren.io/warren/runtime/pki"
 )
 

@@ -10,7 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/volumepool"
+	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/server"
 )
@@ -19,7 +19,7 @@ import (
 const poolInterval = time.Minute
 
 // ParseVolumePool returns Config.VolumePool for a size, "off" or "".
-func ParseVolumePool(text string) (meta.Bytes, error) { return volumepool.ParseSize(text) }
+func ParseVolumePool(text string) (meta.Bytes, error) { return pool.ParseSize(text) }
 
 // PrepareVolumePool applies cfg.VolumePool to a node that does not run.
 func PrepareVolumePool(ctx context.Context, cfg Config) error {
@@ -31,13 +31,13 @@ func PrepareVolumePool(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer lock.Close()
-	return volumepool.At(cfg.DataDir).Prepare(ctx, cfg.VolumePool, cfg.Log)
+	return pool.At(cfg.DataDir).Prepare(ctx, cfg.VolumePool, cfg.Log)
 }
 
 // UnmountedVolumePool returns the image of a pool whose volumes cannot be listed now, or "".
 func UnmountedVolumePool(data string) string {
-	if pool := volumepool.At(data); pool.Exists() && !pool.Readable() {
-		return pool.Image()
+	if p := pool.At(data); p.Exists() && !p.Readable() {
+		return p.Image()
 	}
 	return ""
 }
@@ -57,31 +57,31 @@ func (n *node) openPool(ctx context.Context) error {
 		return nil
 	}
 	n.pool.opened = true
-	pool := volumepool.At(n.DataDir)
-	if !n.mountPool(ctx, pool) {
+	p := pool.At(n.DataDir)
+	if !n.mountPool(ctx, p) {
 		return nil
 	}
-	existed := pool.Exists()
-	if pool.NeedsMigration(n.VolumePool) {
+	existed := p.Exists()
+	if p.NeedsMigration(n.VolumePool) {
 		const reason = "warren is moving its volumes for --volume-pool"
 		n.health.set("store", errors.New(reason))
 		n.apiStore.SetReason(reason)
 		defer n.health.set("store", errors.New("is starting"))
 		defer n.apiStore.SetReason("warren is starting")
 	}
-	n.setPoolWarning("VolumesNotMigrated", pool.Migrate(ctx, n.VolumePool, n.Log))
-	if why := pool.Ignored(n.VolumePool); why != "" {
+	n.setPoolWarning("VolumesNotMigrated", p.Migrate(ctx, n.VolumePool, n.Log))
+	if why := p.Ignored(n.VolumePool); why != "" {
 		n.setPoolWarning("VolumePoolIgnored", errors.New(why))
 	}
-	if existed && !pool.Exists() { // this process would report that the disk of the volumes has disappeared
+	if existed && !p.Exists() { // this process would report that the disk of the volumes has disappeared
 		return fmt.Errorf("%w: the volume pool was removed", errRestart)
 	}
 	return ctx.Err()
 }
 
 // mountPool reports whether the volumes are accessible.
-func (n *node) mountPool(ctx context.Context, pool volumepool.Pool) bool {
-	err := pool.Mount(ctx)
+func (n *node) mountPool(ctx context.Context, p pool.Pool) bool {
+	err := p.Mount(ctx)
 	if n.disk.SetPoolError(err) {
 		if h, err := n.hosts.Local(); err == nil {
 			h.VolumesChanged()
@@ -96,15 +96,15 @@ func (n *node) poolPart() part {
 
 // keepPool keeps a pool mounted, allocated and at its size.
 func (n *node) keepPool(ctx context.Context) {
-	pool := volumepool.At(n.DataDir)
-	if !pool.Exists() {
+	p := pool.At(n.DataDir)
+	if !p.Exists() {
 		return
 	}
 	for failures := 0; ; {
 		wait := poolInterval
-		if n.mountPool(ctx, pool) {
+		if n.mountPool(ctx, p) {
 			failures = 0
-			n.setPoolWarning("VolumePoolNotReserved", pool.Grow(n.VolumePool))
+			n.setPoolWarning("VolumePoolNotReserved", p.Grow(n.VolumePool))
 		} else {
 			failures++
 			wait = delay.Backoff(failures, time.Second, poolInterval)

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/runtime/access"
-	"warren.io/warren/runtime/internal/relay"
+	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/store"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/routing"
+	"warren.io/warren/runtime/internal/network/routing"
 )
 
 // keepProtection adds to stays the Ingresses without which a rollback would open a route, and reports whether there are

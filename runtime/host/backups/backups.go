@@ -22,7 +22,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/datadisk"
+	"warren.io/warren/runtime/internal/machine/datadisk"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -15,8 +15,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/datadisk"
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/datadisk"
+	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/volumebackup"
 )
 

@@ -3,7 +3,7 @@ package containerd
 import (
 	"context"
 
-	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // CaptureVolume finds the blocks of a volume that differ from a base, while its tasks keep running.

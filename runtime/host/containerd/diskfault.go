@@ -17,7 +17,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/diskhealth"
+	"warren.io/warren/runtime/internal/machine/diskhealth"
 )
 
 const (

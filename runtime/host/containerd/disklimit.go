@@ -13,7 +13,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/tasklog"
 	"warren.io/warren/runtime/host/volumes"
-	"warren.io/warren/runtime/internal/idle"
+	"warren.io/warren/runtime/internal/machine/idle"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 var _ release.Images = (*Host)(nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host/daemon"
-	"warren.io/warren/runtime/internal/idle"
+	"warren.io/warren/runtime/internal/machine/idle"
 )
 
 // ProcessName is the name of the process with the server.

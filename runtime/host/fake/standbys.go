@@ -8,7 +8,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/standby"
+	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // replication is the part of a machine in the standby of a volume. It follows the rules of a real node.

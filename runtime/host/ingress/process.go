@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host/daemon"
-	"warren.io/warren/runtime/internal/idle"
+	"warren.io/warren/runtime/internal/machine/idle"
 )
 
 // ProcessName is the name of the process with the proxy.

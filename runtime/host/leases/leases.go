@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/idle"
+	"warren.io/warren/runtime/internal/machine/idle"
 )
 
 // Lease is the lease of a container.

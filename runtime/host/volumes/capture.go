@@ -10,7 +10,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/freezer"
-	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // Capture finds the blocks of a volume that differ from a base, as blocks.Tree.Capture does.

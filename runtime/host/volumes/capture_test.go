@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/mirror"
 )
 

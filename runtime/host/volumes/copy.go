@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/mirror"
 )
 

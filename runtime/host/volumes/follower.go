@@ -15,8 +15,8 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
-	"warren.io/warren/runtime/internal/blocks"
-	"warren.io/warren/runtime/internal/standby"
+	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // outdatedPrefix names the file that exists while standby.Follower.Outdated is set: volumes/.outdated-db-17.

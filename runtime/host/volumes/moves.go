@@ -14,7 +14,7 @@ import (
 
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
 // The data of a volume on its way to another node:

@@ -17,9 +17,9 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
-	"warren.io/warren/runtime/internal/blocks"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/standby"
+	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // termsPrefix names the file with the standby.Terms of a volume: volumes/.terms-db-17.

@@ -16,7 +16,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/standby"
+	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // machine is a node that reaches the others in its mesh, and no manager.

@@ -12,8 +12,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/blocks"
-	"warren.io/warren/runtime/internal/standby"
+	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/internal/volume/standby"
 	"warren.io/warren/runtime/mirror"
 )
 

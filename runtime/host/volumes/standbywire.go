@@ -11,7 +11,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/standby"
+	"warren.io/warren/runtime/internal/volume/standby"
 )
 
 // A primary and its standby exchange messages, each a length and JSON. A lease takes one request and its reply. A copy

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/blocks"
+	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/mirror"
 )
 

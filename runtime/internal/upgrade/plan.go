@@ -2,7 +2,7 @@ package upgrade
 
 import (
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // Node is the situation of a running node.

@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/host/ledger"
-	"warren.io/warren/runtime/internal/ipam"
-	"warren.io/warren/runtime/internal/neighbours/echo"
+	"warren.io/warren/runtime/internal/network/ipam"
+	"warren.io/warren/runtime/internal/network/neighbours/echo"
 )
 
 // openAddresses makes the network give tasks the addresses that are reserved for them.

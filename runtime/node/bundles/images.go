@@ -15,7 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/upgrade/release"
 	"warren.io/warren/runtime/pki"
 )
 

@@ -20,8 +20,8 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
-	"warren.io/warren/runtime/internal/datadisk"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/machine/datadisk"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 )

@@ -18,9 +18,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/diskhealth"
-	"warren.io/warren/runtime/internal/idle"
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/machine/stall"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/diskhealth"
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/diskhealth"
+	"warren.io/warren/runtime/internal/machine/stall"
 )
 
 // Fault returns why the data directory cannot be written, or the zero value. It does not touch the disk.

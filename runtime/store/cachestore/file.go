@@ -12,7 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/durable"
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/store"
 )
 

@@ -18,7 +18,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/internal/delay"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // PullImage implements host.Images.

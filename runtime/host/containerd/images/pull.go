@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // PartialPullError says that a pull has failed after it had fetched something. It is worth trying again soon.

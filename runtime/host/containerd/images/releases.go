@@ -11,7 +11,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
-	"warren.io/warren/runtime/internal/release"
+	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // PullRelease is one try to get the image of a release of Warren, without unpacking it. It returns the digest.

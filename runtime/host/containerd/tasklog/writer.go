@@ -19,7 +19,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"warren.io/warren/runtime/internal/stall"
+	"warren.io/warren/runtime/internal/machine/stall"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/internal/logexport"
+	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // maxBatch bounds the memory of a shipper, in bytes before compression.
@@ -15,7 +15,7 @@ const maxBatch = 256 << 10
 
 // batch is the lines that are under way. Their cursors move when the receiver has answered.
 type batch struct {
-	records    []logexport.Record
+	records    []export.Record
 	progress   map[*segment]progress
 	size       int64
 	byWorkload map[string]int64
@@ -74,7 +74,7 @@ func (s *shipper) fill(b *batch, c *cursor, file *segment, f *os.File) error {
 		s.lose(lossDeleted, missing)
 	}
 	workload := c.workload()
-	err := file.read(f, func(r logexport.Record, end int64) bool {
+	err := file.read(f, func(r export.Record, end int64) bool {
 		r.Source = c.source
 		if !r.Partial {
 			r.Text = strings.TrimSuffix(r.Text, "\r") // of a terminal

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/logexport"
+	"warren.io/warren/runtime/internal/logs/export"
 )
 
 func workloadOf(l host.LogInfo) meta.Key {
@@ -95,7 +95,7 @@ func (s *shipper) countLog(l host.LogInfo) {
 		}
 		s.Cursors[l.ID] = c
 	}
-	c.source = logexport.Source{Workload: workloadOf(l), Container: l.Name}
+	c.source = export.Source{Workload: workloadOf(l), Container: l.Name}
 	if c.Final {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"warren.io/warren/runtime/host/containerd/tasklog"
-	"warren.io/warren/runtime/internal/logexport"
+	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // cursor is how far one log is counted and sent.
@@ -24,7 +24,7 @@ type cursor struct {
 	// Since leaves out older lines. It applies to the first count only, after which no clock matters.
 	Since time.Time `json:"since,omitzero"`
 
-	source   logexport.Source
+	source   export.Source
 	unsynced bool // lines were counted that a power cut could take back
 	gone     bool
 }
@@ -190,20 +190,20 @@ func (s *segment) skip() int64 {
 }
 
 // read visits the waiting lines that the file still has, with the offsets of their ends, until visit returns false.
-func (s *segment) read(f *os.File, visit func(r logexport.Record, end int64) bool) error {
+func (s *segment) read(f *os.File, visit func(r export.Record, end int64) bool) error {
 	return eachRecord(f, max(s.Sent-s.Cut, 0), func(record []byte, end int64) bool {
 		if end += s.Cut; end > s.Counted {
 			return false
 		}
 		line, partial, ok := tasklog.ParseRecord(record)
-		return !ok || visit(logexport.Record{Time: line.Time, Stream: line.Stream, Text: line.Text, Partial: partial}, end)
+		return !ok || visit(export.Record{Time: line.Time, Stream: line.Stream, Text: line.Text, Partial: partial}, end)
 	})
 }
 
 // recount returns how many of the waiting lines are no longer in the file, and forgets them.
 func (s *segment) recount(f *os.File) (missing int64, err error) {
 	var left int64
-	err = s.read(f, func(logexport.Record, int64) bool {
+	err = s.read(f, func(export.Record, int64) bool {
 		left++
 		return true
 	})

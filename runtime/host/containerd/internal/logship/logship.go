@@ -16,7 +16,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
-	"warren.io/warren/runtime/internal/logexport"
+	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // Config is what a Node works with.
@@ -36,7 +36,7 @@ type Node struct {
 	// Tests replace these.
 	second      time.Duration
 	uptime      func() uptime
-	newExporter func(logexport.Config) (logexport.Exporter, error)
+	newExporter func(export.Config) (export.Exporter, error)
 
 	mu       sync.Mutex
 	shippers map[string]*shipper // nil before the first call of Ship; replaced, never changed
@@ -45,7 +45,7 @@ type Node struct {
 
 // New returns a Node that does nothing until it gets shippers.
 func New(c Config) *Node {
-	n := &Node{config: c, second: time.Second, uptime: readUptime, newExporter: logexport.New}
+	n := &Node{config: c, second: time.Second, uptime: readUptime, newExporter: export.New}
 	c.Logs.BeforePrune(n.countNow)
 	return n
 }

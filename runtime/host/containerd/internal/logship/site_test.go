@@ -19,7 +19,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/tasklog"
-	"warren.io/warren/runtime/internal/logexport"
+	"warren.io/warren/runtime/internal/logs/export"
 )
 
 // lineCost is the traffic of each line.
@@ -42,12 +42,12 @@ type site struct {
 	received map[string][]string // by container
 }
 
-type answer func(context.Context, []logexport.Record) logexport.Result
+type answer func(context.Context, []export.Record) export.Result
 
-func accept(context.Context, []logexport.Record) logexport.Result { return logexport.Result{} }
+func accept(context.Context, []export.Record) export.Result { return export.Result{} }
 
-func refuse(context.Context, []logexport.Record) logexport.Result {
-	return logexport.Result{Err: errors.New("connection refused")}
+func refuse(context.Context, []export.Record) export.Result {
+	return export.Result{Err: errors.New("connection refused")}
 }
 
 type receiver struct {
@@ -55,11 +55,11 @@ type receiver struct {
 	traffic *atomic.Int64
 }
 
-func (receiver) Size(logexport.Record) int64 { return lineCost }
-func (receiver) Overhead() int64             { return 0 }
-func (receiver) Close()                      {}
+func (receiver) Size(export.Record) int64 { return lineCost }
+func (receiver) Overhead() int64          { return 0 }
+func (receiver) Close()                   {}
 
-func (r receiver) Export(ctx context.Context, batch []logexport.Record) logexport.Result {
+func (r receiver) Export(ctx context.Context, batch []export.Record) export.Result {
 	var answer answer
 	r.locked(func() { answer = r.answer })
 	result := answer(ctx, batch)
@@ -103,7 +103,7 @@ func (s *site) stateFile() string { return filepath.Join(s.dir, "state", "office
 func (s *site) start() {
 	s.node = New(Config{Logs: s.logs, Dir: filepath.Dir(s.stateFile()), OnChange: func() {}})
 	s.node.second = time.Millisecond
-	s.node.newExporter = func(c logexport.Config) (logexport.Exporter, error) { return receiver{s, c.Traffic}, nil }
+	s.node.newExporter = func(c export.Config) (export.Exporter, error) { return receiver{s, c.Traffic}, nil }
 	s.node.uptime = func() (now uptime) {
 		s.wakeups.Add(1)
 		s.locked(func() { now = s.now })

@@ -1,0 +1,131 @@
+package repository
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/volume/blocks"
+)
+
+const (
+	ownFile     = "uploads.json"
+	baseFile    = "base"
+	indexSuffix = ".index"
+	// maxAbsent is how many uploads are remembered that the target lacks. They may be on a stick that comes back.
+	maxAbsent = 1024
+)
+
+// local is the directory of a writer. A backup is needed most when the node's disk is full or failing, so errors here
+// fail nothing. Without the caches a backup reads more, and without the list of uploads it prunes less.
+type local struct {
+	dir string
+	key Key
+	own []uint64 // IDs of the uploads that were begun here, oldest first
+	// inherited are those that other writers on this machine have begun.
+	inherited []uint64
+	// base is the sealed tree of the last round, with the stamps of its files.
+	base []byte
+}
+
+func openLocal(dir string, key Key) *local {
+	l := &local{dir: dir, key: key}
+	if json.Unmarshal(l.read(ownFile), &l.own) != nil {
+		l.own = nil
+	}
+	l.base = l.read(baseFile)
+	return l
+}
+
+func (l *local) read(name string) []byte {
+	data, _ := os.ReadFile(filepath.Join(l.dir, name))
+	return data
+}
+
+// cache does not sync: the data is sealed, so what a power cut damages does not open.
+func (l *local) cache(name string, sealed []byte) {
+	_ = os.MkdirAll(l.dir, 0o700)
+	_ = os.WriteFile(filepath.Join(l.dir, name), sealed, 0o600)
+}
+
+// keepIndexes removes the indexes of all other packs.
+func (l *local) keepIndexes(packs []pack) {
+	keep := map[string]bool{}
+	for _, p := range packs {
+		keep[p.String()] = true
+	}
+	entries, _ := os.ReadDir(l.dir)
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), indexSuffix); ok && !keep[name] {
+			_ = os.Remove(filepath.Join(l.dir, e.Name()))
+		}
+	}
+}
+
+func (l *local) began(u upload) bool {
+	return slices.Contains(l.own, u.id) || slices.Contains(l.inherited, u.id)
+}
+
+// forget drops an upload that was removed. The next one saves that.
+func (l *local) forget(u upload) {
+	l.own = slices.DeleteFunc(l.own, func(id uint64) bool { return id == u.id })
+}
+
+// begin records an upload before the target hears of it.
+func (l *local) begin(u upload, c *contents) {
+	present := map[uint64]bool{}
+	for _, u := range append(c.uploads(manifestSuffix), c.uploads(markerSuffix)...) {
+		present[u.id] = true
+	}
+	if len(l.own) > len(present)+maxAbsent {
+		oldest := slices.IndexFunc(l.own, func(id uint64) bool { return !present[id] })
+		l.own = slices.Delete(l.own, max(oldest, 0), oldest+1)
+	}
+	l.own = append(l.own, u.id)
+	data, _ := json.Marshal(l.own) // numbers
+	_ = os.MkdirAll(l.dir, 0o700)
+	_ = durable.Write(filepath.Join(l.dir, ownFile), data)
+}
+
+// setBase keeps a tree in memory. It has extents instead of hashes, which keeps it small.
+func (l *local) setBase(files []file) {
+	var b []byte
+	for _, f := range files {
+		b = appendNumbers(appendExtents(f.appendMetadata(b), f.extents), f.stamp.Inode, f.stamp.Version)
+	}
+	l.base = l.key.seal(baseFile, b)
+}
+
+// baseIndex returns the tree of the last round, or nil. Blocks outside the given packs are left out, and their files
+// lose their stamps, so that they are read and sent again.
+func (l *local) baseIndex(packs map[packID][]hash) *blocks.Index {
+	data, err := l.key.open(baseFile, l.base)
+	if err != nil {
+		return nil
+	}
+	index := new(blocks.Index)
+	p := newParser(data)
+	for len(p.Left) > 0 {
+		f := p.file()
+		f.stamp = blocks.Stamp{Inode: p.Number(), Version: p.Number()}
+		var next int64
+		for _, e := range f.extents {
+			if hashes := packs[e.pack]; int(e.first)+int(e.count) <= len(hashes) {
+				for i, h := range hashes[e.first:][:e.count] {
+					f.hashes.Append(next+int64(i), h)
+				}
+			} else if e.pack != 0 {
+				f.stamp = blocks.Stamp{}
+			}
+			next += int64(e.count)
+		}
+		index.Entries = append(index.Entries, f.indexEntry())
+	}
+	if p.Err != nil {
+		return nil
+	}
+	return index
+}

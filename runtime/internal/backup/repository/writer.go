@@ -1,0 +1,135 @@
+package repository
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"warren.io/warren/runtime/internal/backup/target"
+)
+
+// Writer adds backups to a series on one target, and prunes them. Keep it between rounds, since it remembers what it
+// has read. Its methods wait for each other.
+type Writer struct {
+	// Recheck is how long a listing of the packs is trusted while nothing is written and the list of backups stays the
+	// same. With 0 each call lists them.
+	Recheck time.Duration
+	// Spare, if set, returns which of the sound backups, newest first, are kept whatever the retention says.
+	Spare func([]Backup) []Backup
+
+	mu       sync.Mutex
+	folder   *folder
+	local    *local
+	packSize int
+
+	listing   *contents
+	listedAt  time.Time
+	fullCount int      // backups in a row that found the target full
+	outdated  []upload // unfinished, and not worth resuming
+}
+
+// Result is the outcome of a backup.
+type Result struct {
+	Backup
+	// Unchanged means that the newest backup has the same content, so no other was made.
+	Unchanged bool
+	// At is when the source had this content, and Pause how long its writers were frozen.
+	At    time.Time
+	Pause time.Duration
+	// Sent is the size of the objects that were stored, also after an error.
+	Sent int64
+}
+
+// NewWriter returns a writer for the key of a series. It keeps caches in a directory of its own, and the list of its
+// backups. If that is lost, its earlier backups of the same turn count as foreign.
+func NewWriter(key Key, dir string) *Writer {
+	return &Writer{folder: newFolder(nil, key), local: openLocal(dir, key), packSize: defaultPackSize}
+}
+
+// Backup makes a backup, unless the newest one has the same content and is complete. It sends only blocks that neither
+// that backup nor its own interrupted attempts have. It may read the source more than once.
+// Unless about has a time, the backup has that of the capture.
+func (w *Writer) Backup(ctx context.Context, t target.Target, about About, src Source) (Result, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var sent int64
+	result, err := retry(func() (Result, error) {
+		v, err := w.survey(ctx, t)
+		if err != nil {
+			return Result{}, err
+		}
+		r := w.newRound(v, about)
+		result, err := r.run(ctx, src)
+		sent += r.sent.Load()
+		if err != nil {
+			w.listing = nil
+		}
+		return result, err
+	})
+	result.Sent = sent
+	switch {
+	case err == nil:
+		w.fullCount = 0
+	case errors.Is(err, target.ErrFull):
+		w.fullCount++
+	}
+	return result, err
+}
+
+// survey is that of the folder, but spares a metered link the long listing of the packs.
+func (w *Writer) survey(ctx context.Context, t target.Target) (*view, error) {
+	f := w.folder
+	if f.Kind == "" || f.Name == "" {
+		return nil, errors.New("a writer needs the key of a series")
+	}
+	f.target = t
+	if w.listing != nil && time.Since(w.listedAt) < w.Recheck {
+		c, err := f.list(ctx, rootsFolder)
+		if err != nil {
+			return nil, err
+		}
+		if c.sameRoots(w.listing) {
+			return f.view(ctx, w.listing)
+		}
+	}
+	v, err := f.survey(ctx)
+	if err == nil {
+		w.remember(v.contents)
+	}
+	return v, err
+}
+
+func (w *Writer) remember(c *contents) {
+	w.listing = c
+	w.listedAt = time.Now()
+}
+
+// owns reports whether a backup is part of the history that this writer continues.
+func (w *Writer) owns(b Backup, about About) bool {
+	if b.history() != about.history() || b.Turn > about.Turn {
+		return false
+	}
+	fromClone := b.Node == about.Node && b.Turn == about.Turn && !w.local.began(b.upload)
+	return !fromClone
+}
+
+// split returns the backups that the writer owns, and the others.
+func (w *Writer) split(v *view, about About) (own, foreign []Backup) {
+	for _, b := range v.backups {
+		if w.owns(b, about) {
+			own = append(own, b)
+		} else {
+			foreign = append(foreign, b)
+		}
+	}
+	return own, foreign
+}
+
+// unfinished returns the writer's interrupted uploads.
+func (w *Writer) unfinished(c *contents) []upload {
+	return slices.DeleteFunc(c.uploads(markerSuffix), func(u upload) bool {
+		return !w.local.began(u) || u.key != w.folder.key.id()
+	})
+}

@@ -1,0 +1,163 @@
+// Package restore reads the backups on a target for users: it lists them, chooses among them, extracts them, and plans
+// the recovery of a whole site. It needs no cluster, and builds for every system that warrenctl runs on.
+package restore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/backup/repository"
+	"warren.io/warren/runtime/volumebackup"
+)
+
+// Subject is what a backup is of: state, images or volume/NAME.
+type Subject string
+
+// The subjects that a site has once.
+const (
+	State  Subject = "state"
+	Images Subject = "images"
+)
+
+const volumePrefix = "volume/"
+
+// OfVolume returns the subject of the backups of a volume.
+func OfVolume(name string) Subject { return Subject(volumePrefix + name) }
+
+// Volume returns the name of the volume, or "".
+func (s Subject) Volume() string {
+	_, name, _ := strings.Cut(string(s), volumePrefix)
+	return name
+}
+
+// Check returns an error unless there can be backups of the subject.
+func (s Subject) Check() error {
+	isVolume := s == OfVolume(s.Volume()) && meta.CheckName(s.Volume()) == ""
+	if s != State && s != Images && !isVolume {
+		return fmt.Errorf("%q is nothing that is backed up; write state, images or volume/NAME", s)
+	}
+	return nil
+}
+
+func subjectOf(s repository.Series) Subject {
+	if s.Kind == repository.Volume {
+		return OfVolume(s.Name)
+	}
+	return Subject(s.Kind)
+}
+
+// Site is CLUSTER@EPOCH. Each recovery begins an epoch, which tells the recovered site from its original.
+type Site string
+
+// Cluster returns the ID of the cluster.
+func (s Site) Cluster() string {
+	cluster, _, _ := strings.Cut(string(s), "@")
+	return cluster
+}
+
+// Backup is a backup as users see it.
+type Backup struct {
+	ID       string    `json:"id"`
+	Site     Site      `json:"site"`
+	SiteName string    `json:"siteName,omitempty"`
+	Of       Subject   `json:"of"`
+	Time     time.Time `json:"time"`
+	Node     string    `json:"node"`
+	// UID and Ancestors tell volumes of one name apart.
+	UID       int64    `json:"uid,omitempty"`
+	Ancestors []string `json:"ancestors,omitempty"`
+	volumebackup.Totals
+	// Problem is why it cannot be restored.
+	Problem string `json:"problem,omitempty"`
+
+	stored repository.Backup
+}
+
+// About describes the backup of a volume as the header of a backup file does.
+func (b Backup) About() volumebackup.About {
+	return volumebackup.About{Cluster: b.Site.Cluster(), Volume: b.Of.Volume(), UID: b.UID, Node: b.Node,
+		Created: b.Time, Ancestors: strings.Join(b.Ancestors, " ")}
+}
+
+// Made returns the time of the backup for messages.
+func (b Backup) Made() string { return b.Time.UTC().Format(time.RFC3339) }
+
+// Unreadable is a backup of which not even the time is known.
+type Unreadable struct {
+	Cluster string  `json:"cluster"`
+	Of      Subject `json:"of"`
+	Object  string  `json:"object"`
+	Damaged bool    `json:"damaged"` // otherwise it has another passphrase
+}
+
+// Catalog is what a target has.
+type Catalog struct {
+	Backups    []Backup     `json:"backups"` // by cluster and subject, newest first
+	Unreadable []Unreadable `json:"unreadable,omitempty"`
+}
+
+func catalogOf(l repository.Listing) Catalog {
+	c := Catalog{Backups: []Backup{}}
+	for _, b := range l.Backups {
+		one := Backup{ID: b.ID, Site: Site(b.Cluster + "@" + cmp.Or(b.Epoch, "0")), SiteName: b.Site,
+			Of: subjectOf(b.Series), Time: b.Time, Node: b.Node, UID: b.UID, Ancestors: b.Ancestors,
+			Totals: volumebackup.Totals{Entries: b.Files, Bytes: b.Bytes}, stored: b}
+		if b.Problem != nil {
+			one.Problem = b.Problem.Error()
+		}
+		c.Backups = append(c.Backups, one)
+	}
+	for _, u := range l.Unreadable {
+		damaged := !errors.Is(u.Err, encryption.ErrWrongPassphrase)
+		c.Unreadable = append(c.Unreadable, Unreadable{u.Series.Cluster, subjectOf(u.Series), u.Object, damaged})
+	}
+	return c
+}
+
+// Newest returns the newest backup of each part of each site.
+func (c Catalog) Newest() Catalog {
+	type part struct {
+		site Site
+		of   Subject
+		uid  int64
+	}
+	c.Backups = firstOfEach(c.Backups, func(b Backup) part { return part{b.Site, b.Of, b.UID} })
+	slices.SortStableFunc(c.Backups, func(a, b Backup) int { return cmp.Compare(a.Site, b.Site) })
+	return c
+}
+
+// Warnings describes the unreadable backups.
+func (c Catalog) Warnings() (lines []string) {
+	for _, u := range c.Unreadable {
+		line := fmt.Sprintf("cluster %s has backups with another passphrase, which may be newer", u.Cluster)
+		if u.Damaged {
+			line = fmt.Sprintf("a backup of %s, which may be the newest, is damaged: %s", u.Of, u.Object)
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+func filter[T any](all []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
+}
+
+// firstOfEach returns the first backup for each value of a key.
+func firstOfEach[K comparable](all []Backup, key func(Backup) K) (first []Backup) {
+	seen := map[K]bool{}
+	for _, b := range all {
+		if k := key(b); !seen[k] {
+			seen[k] = true
+			first = append(first, b)
+		}
+	}
+	return first
+}

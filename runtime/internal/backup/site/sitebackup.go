@@ -1,0 +1,69 @@
+// Package site says how a site is laid out in a repository, for those who write it and those who restore it.
+package site
+
+import (
+	"encoding/json"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/backup/repository"
+)
+
+// The names of the series that are not volumes, and of the one file in each of their backups.
+const (
+	StateName  = "state"
+	StateFile  = "cluster.jsonl" // the text of runtime/backup
+	ImagesName = "images"
+	ImagesFile = "images.tar" // an OCI archive
+)
+
+// Meta describes the content of a backup. It changes only with that, or an idle site would keep making backups.
+type Meta struct {
+	// Volume has the name, the labels and the spec.
+	Volume *v1.Volume `json:"volume,omitempty"`
+	// Step grows when the data of the volume is reset or restored.
+	Step int64 `json:"step,omitempty"`
+	// Images are those in the archive.
+	Images []v1.ImageCopySpec `json:"images,omitempty"`
+	// Fingerprint is the same for two states that differ in nothing that a recovery needs.
+	Fingerprint string `json:"fingerprint,omitempty"`
+}
+
+// MetaOf returns the description of a backup, which is empty if it has none.
+func MetaOf(b repository.Backup) (m Meta) {
+	if json.Unmarshal(b.Meta, &m) != nil {
+		return Meta{}
+	}
+	return m
+}
+
+// Recovered returns the objects of a recovered store without what they say about backups, which is outdated.
+// With the new epoch, the cluster prunes none of the backups that it came from. With 0, it continues them.
+func Recovered(all []meta.Object, epoch int64) (out []meta.Object) {
+	hasTarget := false
+	var nodes []*v1.Node
+	for _, o := range all {
+		switch x := o.(type) {
+		case *v1.Node:
+			nodes = append(nodes, x)
+		case *v1.BackupSeries:
+			continue
+		case *v1.BackupTarget:
+			x = meta.CloneOf(x)
+			x.Status = v1.BackupTargetStatus{Request: x.Metadata.Annotations[v1.AnnotationBackupAt]}
+			o, hasTarget = x, true
+		}
+		out = append(out, o)
+	}
+	if !hasTarget && v1.ManagerLacking(nodes, v1.FeatureBackupTargets) != nil {
+		return out // the leader sets the epoch before the first backup
+	}
+	for i, o := range out {
+		if cluster, ok := o.(*v1.Cluster); ok {
+			cluster = meta.CloneOf(cluster)
+			cluster.Status.Epoch = max(cluster.Status.Epoch, epoch)
+			out[i] = cluster
+		}
+	}
+	return out
+}

@@ -1,0 +1,7 @@
+package target
+
+import "warren.io/warren/runtime/internal/machine/datadisk"
+
+func checkDisk(dir string) error { return datadisk.CheckBackupDisk(dir) }
+
+func markDisk(dir string) { datadisk.MarkBackupDisk(dir) }

@@ -1,0 +1,89 @@
+package nodeops
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/machine/diskhealth"
+)
+
+// Facts are what decides whether a node can leave for a while.
+type Facts struct {
+	Node      string
+	IsManager bool
+	// Disconnected means that it hears no manager, or a manager no leader.
+	Disconnected bool
+	Disk         v1.DiskFault
+	Nodes        []*v1.Node // as far as this node knows them
+
+	// The rest matters only to a reboot.
+	StartsLocked bool
+	Voters       []Voter // none if they are not known
+}
+
+// Voter is a manager that counts for the majority.
+type Voter struct {
+	Name      string
+	Available bool // it answers, and is not about to leave
+}
+
+// RestartRisks returns what speaks against a restart. The managers do without their majority for that moment.
+func (f Facts) RestartRisks() (risks []string) {
+	storeNeedsRoom := f.IsManager && f.Disk.Reason != ""
+	if diskhealth.Broken(f.Disk) || storeNeedsRoom {
+		risks = append(risks, "it may not start again while its disk has this fault: "+f.Disk.Message)
+	}
+	if f.IsManager && f.Disconnected { // a new process learns the keys of nodes only from a majority
+		risks = append(risks, "there is no quorum, and it would not reach the workers again until there is one")
+	}
+	for _, n := range f.Nodes {
+		switch {
+		case !v1.HasUpgradeTurn(n):
+		case n.Metadata.Name == f.Node:
+			risks = append(risks, "it has its turn in an upgrade, which may fail")
+		case f.IsManager && n.Status.State != v1.NodeDown: // one that has died keeps its order until it is removed
+			risks = append(risks, fmt.Sprintf("node %s has its turn in an upgrade, and needs the managers", n.Metadata.Name))
+		}
+	}
+	return risks
+}
+
+// RebootRisks returns what speaks against a reboot.
+func (f Facts) RebootRisks() []string {
+	risks := f.RestartRisks()
+	if !f.IsManager {
+		return risks
+	}
+	if risk := f.majorityRisk(); risk != "" {
+		risks = append(risks, risk)
+	}
+	if f.StartsLocked {
+		risks = append(risks, "it comes back locked, until warrenctl cluster unlock")
+	}
+	return risks
+}
+
+func (f Facts) majorityRisk() string {
+	var absent []string
+	for _, v := range f.Voters {
+		if !v.Available && v.Name != f.Node {
+			absent = append(absent, v.Name)
+		}
+	}
+	votes := slices.ContainsFunc(f.Voters, func(v Voter) bool { return v.Name == f.Node })
+	remaining := len(f.Voters) - len(absent) - 1
+	const lost = "the managers have no majority without it"
+	switch {
+	case len(f.Voters) == 0:
+		return "it cannot tell whether the managers have a majority without it"
+	case !votes, remaining > len(f.Voters)/2:
+		return ""
+	case len(f.Voters) == 1:
+		return "it is the only manager with a vote, so nothing can be changed until it is back"
+	case len(absent) == 0:
+		return lost
+	}
+	return fmt.Sprintf("%s (away or leaving: %s)", lost, strings.Join(absent, ", "))
+}

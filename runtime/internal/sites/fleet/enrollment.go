@@ -1,0 +1,128 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/store"
+)
+
+// Enrollment is the part of a site token that the relay never sees.
+type Enrollment struct {
+	// Secret is derived from that of the fleet, the name of the site and Nonce.
+	Nonce, Secret string
+	Members       []Member
+}
+
+// Member is a user of the relay with a role at a site.
+type Member struct {
+	Name string
+	Role v1.Role
+	// Key is as in User.spec.key.
+	Key string
+}
+
+// Voucher names the authority of a site. It is not secret.
+type Voucher struct {
+	Authority string `json:"authority"`
+	Nonce     string `json:"nonce"`
+	MAC       string `json:"mac"`
+}
+
+// Vouch returns the voucher for the authority with a fingerprint.
+func (e Enrollment) Vouch(authority string) Voucher {
+	return Voucher{Authority: authority, Nonce: e.Nonce, MAC: mac(e.Secret, "authority", authority)}
+}
+
+// Encode returns the enrollment as the Login of a token.
+func (e Enrollment) Encode() string {
+	fields := []string{e.Nonce, e.Secret}
+	for _, m := range e.Members {
+		fields = append(fields, m.Name+"_"+string(m.Role)+"_"+m.Key)
+	}
+	return join(fields...)
+}
+
+// ParseEnrollment is the reverse of Encode. Its errors do not quote the text.
+func ParseEnrollment(text string) (Enrollment, error) {
+	fields, err := split(text)
+	if err != nil || len(fields) < 2 {
+		return Enrollment{}, errDamaged
+	}
+	e := Enrollment{Nonce: fields[0], Secret: fields[1]}
+	for _, field := range fields[2:] {
+		parts := strings.Split(field, "_")
+		if len(parts) != 3 {
+			return Enrollment{}, errDamaged
+		}
+		e.Members = append(e.Members, Member{Name: parts[0], Role: v1.Role(parts[1]), Key: parts[2]})
+	}
+	return e, nil
+}
+
+// TokenOps returns the operations that create the users in a site token. They belong in one commit with its Relay.
+func TokenOps(ctx context.Context, s store.Store, t relay.Token) ([]store.Op, error) {
+	e, err := ParseEnrollment(t.Login)
+	if err != nil {
+		return nil, err
+	}
+	var ops []store.Op
+	for _, m := range e.Members {
+		op, err := m.Op(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		ops = append(ops, op)
+	}
+	return ops, nil
+}
+
+const userSuffix = "-relay"
+
+// UserNames returns the names that a user of the relay may have at a site. The second is for a site at which somebody
+// has logged in under the first with a token, since that login has another key and must keep working.
+func UserNames(name string) []string { return []string{name, name + userSuffix} }
+
+// CheckUserName fails for a name that cannot be used at every site.
+func CheckUserName(name string) error {
+	if name == v1.AdminName || strings.HasSuffix(name, userSuffix) {
+		return fmt.Errorf("the user name %q is reserved; use the name of a person", name)
+	}
+	for _, n := range UserNames(name) {
+		if why := meta.CheckName(n); why != "" {
+			return fmt.Errorf("the user name %s", why)
+		}
+	}
+	return nil
+}
+
+// Op returns the operation that makes the member a user of a site, or updates the role and the key.
+func (m Member) Op(ctx context.Context, s store.Store) (store.Op, error) {
+	spec := v1.UserSpec{Role: m.Role, Key: m.Key}
+	var free []string
+	for _, name := range UserNames(m.Name) {
+		o, err := s.Get(ctx, meta.Key{Kind: v1.UserKind.Name, Name: name})
+		switch {
+		case errors.Is(err, store.ErrNotFound):
+			free = append(free, name)
+		case err != nil:
+			return store.Op{}, err
+		case o.(*v1.User).Spec.Key != "":
+			u := o.Clone().(*v1.User)
+			u.Spec = spec
+			return store.UpdateOp(u), nil
+		}
+	}
+	if len(free) == 0 {
+		return store.Op{}, fmt.Errorf("the user names %s are taken; remove one with warrenctl user rm",
+			strings.Join(UserNames(m.Name), " and "))
+	}
+	u := meta.New[v1.User](free[0])
+	u.Spec = spec
+	return store.CreateOp(u), nil
+}

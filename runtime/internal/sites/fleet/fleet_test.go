@@ -1,0 +1,111 @@
+package fleet
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/sites/relay"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
+)
+
+var anna = Member{Name: "anna", Role: v1.RoleAdmin, Key: strings.Repeat("a", 64)}
+
+func TestEveryDamageToAnEnrollmentIsNoticed(t *testing.T) {
+	e := Enrollment{Nonce: "nonce", Secret: "secret", Members: []Member{anna, anna}}
+	text := e.Encode()
+	if got, err := ParseEnrollment(text); err != nil || !reflect.DeepEqual(got, e) {
+		t.Fatalf("parsed %+v, %v; want %+v", got, err, e)
+	}
+	for i := range text {
+		for _, damaged := range []string{text[:i], text[:i] + text[i+1:], text[:i] + "~" + text[i:]} {
+			if _, err := ParseEnrollment(damaged); err == nil {
+				t.Errorf("%q is accepted", damaged)
+			}
+		}
+	}
+}
+
+func TestVoucherIsBoundToFleetSiteAndAuthority(t *testing.T) {
+	s := NewSecret()
+	voucher := s.Enroll("shop", nil).Vouch("authority")
+	if !s.Verify("shop", voucher) {
+		t.Error("the voucher is refused")
+	}
+	changed := voucher
+	changed.Authority = "another"
+	for name, accepted := range map[string]bool{
+		"another site": s.Verify("depot", voucher), "another fleet": NewSecret().Verify("shop", voucher),
+		"another authority": s.Verify("shop", changed), "no voucher": s.Verify("shop", Voucher{}),
+	} {
+		if accepted {
+			t.Errorf("%s is accepted", name)
+		}
+	}
+}
+
+func TestGrantIsBoundToUserKeyAndRole(t *testing.T) {
+	s := NewSecret()
+	u := relay.User{Name: "bob", Key: "key", Proof: s.Proof("bob", "key")}
+	u.Grant = s.Grant(u, v1.RoleViewer)
+	if !s.Proves(u) || s.Granted(u) != v1.RoleViewer {
+		t.Errorf("%+v is refused", u)
+	}
+	for _, changed := range []relay.User{
+		{Name: "bob", Key: "other", Proof: u.Proof, Grant: u.Grant},
+		{Name: "bobk", Key: "ey", Proof: u.Proof, Grant: u.Grant},
+		{Name: "bob", Key: "key", Grant: strings.Replace(u.Grant, "viewer", "admin", 1)},
+	} {
+		if s.Proves(changed) || s.Granted(changed) != "" {
+			t.Errorf("%+v is accepted", changed)
+		}
+	}
+}
+
+func TestMemberLeavesAnotherLoginAlone(t *testing.T) {
+	mem := memstore.New()
+	direct := meta.New[v1.User]("anna")
+	direct.Spec.Role = v1.RoleViewer
+	s := store.Admit(mem, v1.Kinds, time.Now)
+	if _, err := s.Commit(t.Context(), store.CreateOp(direct)); err == nil {
+		t.Fatal("a user without a key was admitted")
+	}
+	if _, err := mem.Commit(t.Context(), store.CreateOp(direct)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		op, err := anna.Op(t.Context(), s)
+		if err != nil || op.Key.Name != "anna-relay" {
+			t.Fatalf("operation on %s, %v; want anna-relay", op.Key, err)
+		}
+		if _, err := s.Commit(t.Context(), op); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestVerdictIsCurrentOrUnknown(t *testing.T) {
+	const healthy = `{"verdict":"Healthy","releases":["1"],"future":1}`
+	link := func(quorum bool, summary string) relay.LinkInfo {
+		return relay.LinkInfo{Report: relay.Report{Quorum: quorum, Summary: []byte(summary)}}
+	}
+	for want, links := range map[string][]relay.LinkInfo{
+		"Silent Unknown":    nil,
+		"NoQuorum Unknown":  {link(false, healthy)},
+		"Duplicate Unknown": {link(true, healthy), {Twin: true}},
+		"Connected Unknown": {link(true, `{"verdict":7}`), link(false, healthy)},
+		"Connected Healthy": {link(true, ""), link(true, healthy)},
+	} {
+		site := relay.Site{State: relay.SiteSilent, Summary: []byte(healthy), Links: links}
+		if links != nil {
+			site.State = relay.SiteConnected
+		}
+		if s := StatusOf(site); string(s.State)+" "+s.Verdict != want || s.Release() != "1" {
+			t.Errorf("status = %+v, want %s and release 1", s, want)
+		}
+	}
+}

@@ -1,7 +1,0 @@
-package target
-
-import "warren.io/warren/runtime/internal/datadisk"
-
-func checkDisk(dir string) error { return datadisk.CheckBackupDisk(dir) }
-
-func markDisk(dir string) { datadisk.MarkBackupDisk(dir) }

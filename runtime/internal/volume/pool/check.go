@@ -1,0 +1,134 @@
+package pool
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/volumes"
+)
+
+// ErrInUse means that the volumes cannot be migrated before their tasks have stopped.
+var ErrInUse = errors.New("tasks are using volumes; reboot, or run warren stop --tasks and start warren again")
+
+// Check returns why Prepare would fail, as far as that is known without changing anything.
+func (p Pool) Check(size meta.Bytes) error {
+	switch {
+	case p.needsCreation(size):
+		return p.checkCreation(size)
+	case !p.Exists():
+		return nil
+	case p.Size() == 0:
+		return fmt.Errorf("%s is missing", p.Image())
+	case size == Off && p.Available():
+		return p.checkRemoval()
+	}
+	return errors.Join(checkKernel(), p.checkRoomForImage(max(size, p.Size())))
+}
+
+// Ignored returns why a size has no effect, or "".
+func (p Pool) Ignored(size meta.Bytes) string {
+	switch {
+	case size <= 0:
+	case p.Exists() && size < p.Size():
+		return fmt.Sprintf("--volume-pool %s is ignored: the pool has %s, and cannot shrink", size, p.Size())
+	case !p.Exists() && p.diskSharesBlocks():
+		return fmt.Sprintf("--volume-pool is ignored: %s is on XFS or Btrfs, which need no pool", p.volumes())
+	}
+	return ""
+}
+
+func (p Pool) needsCreation(size meta.Bytes) bool {
+	return size > 0 && !p.Exists() && !p.diskSharesBlocks()
+}
+
+func (p Pool) diskSharesBlocks() bool {
+	disk, _ := statDisk(p.volumes())
+	kind := uint32(disk.Type)
+	return kind == unix.XFS_SUPER_MAGIC || kind == unix.BTRFS_SUPER_MAGIC
+}
+
+func (p Pool) checkCreation(size meta.Bytes) error {
+	if err := checkKernel(); err != nil {
+		return err
+	}
+	if _, err := os.Readlink(p.volumes()); err == nil {
+		return fmt.Errorf("%s is a link to another place; use XFS there instead of a pool", p.volumes())
+	}
+	if err := p.checkRoomForImage(size); err != nil {
+		return fmt.Errorf("%w, or choose a smaller size", err)
+	}
+	if used := meta.Bytes(volumes.DiskUsage(p.volumes())); size < sizeFor(used) {
+		return fmt.Errorf("the volumes and their snapshots take %s; choose a size above %s",
+			v1.Size(used), v1.Size(sizeFor(used)))
+	}
+	return checkMovable(p.volumes())
+}
+
+func (p Pool) checkRemoval() error {
+	if err := p.checkRoom(meta.Bytes(volumes.DiskUsage(p.content()))); err != nil {
+		return fmt.Errorf("%w, or delete snapshots", err)
+	}
+	return checkMovable(p.content())
+}
+
+// checkMovable fails if something is mounted in a directory, or if a part of it is mounted elsewhere.
+func checkMovable(dir string) error {
+	dir, err := filepath.EvalSymlinks(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	mounts, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return err
+	}
+	var disk *mountinfo.Info
+	for _, m := range mounts {
+		if isWithin(m.Mountpoint, dir) {
+			return fmt.Errorf("%s is a separate disk, which cannot be moved along", m.Mountpoint)
+		}
+		if isWithin(dir, m.Mountpoint) && (disk == nil || len(m.Mountpoint) >= len(disk.Mountpoint)) {
+			disk = m
+		}
+	}
+	if disk == nil {
+		return fmt.Errorf("cannot find the mount of %s", dir)
+	}
+	root := filepath.Join(disk.Root, strings.TrimPrefix(dir, disk.Mountpoint))
+	return checkUnmounted(func(m *mountinfo.Info) (skip, stop bool) {
+		found := m.Major == disk.Major && m.Minor == disk.Minor && isWithin(m.Root, root)
+		return !found, found
+	})
+}
+
+// checkUnmounted returns ErrInUse if any process has a mount that a filter selects.
+func checkUnmounted(filter mountinfo.FilterFunc) error {
+	tables, err := filepath.Glob("/proc/[0-9]*/mountinfo")
+	for _, path := range tables {
+		table, err := os.Open(path)
+		if err != nil {
+			continue // the process has ended
+		}
+		found, _ := mountinfo.GetMountsFromReader(table, filter)
+		table.Close()
+		if len(found) > 0 {
+			return ErrInUse
+		}
+	}
+	return err
+}
+
+func isWithin(path, dir string) bool {
+	return dir == "/" || strings.HasPrefix(path+"/", dir+"/")
+}

@@ -1,0 +1,122 @@
+package pool
+
+import (
+	"compress/gzip"
+	_ "embed" // for the templates
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/apis/meta"
+)
+
+//go:generate go run warren.io/warren/hack/gen-pooltemplates
+
+// A template is an empty XFS of MinSize or largeSize: its blocks that are not zero, each preceded by its offset.
+// There are two because XFS grows by adding allocation groups of the size that it was made with.
+var (
+	//go:embed small.xfs.gz
+	smallTemplate string
+	//go:embed large.xfs.gz
+	largeTemplate string
+)
+
+const (
+	largeSize = 8 << 30
+	blockSize = 4096
+
+	ioctlGeometry = 0x8100587e // XFS_IOC_FSGEOMETRY
+	ioctlGrow     = 0x4010586e // XFS_IOC_FSGROWFSDATA
+)
+
+// geometry is struct xfs_fsop_geom.
+type geometry struct {
+	_            [7]uint32
+	inodePercent uint32
+	blocks       uint64
+	_            [216]byte
+}
+
+// growRequest is struct xfs_growfs_data.
+type growRequest struct {
+	blocks       uint64
+	inodePercent uint32
+	_            uint32
+}
+
+// format writes the largest template that fits into an image of zeros.
+func format(image *os.File, size meta.Bytes) error {
+	template := smallTemplate
+	if size >= largeSize {
+		template = largeTemplate
+	}
+	records, err := gzip.NewReader(strings.NewReader(template))
+	if err != nil {
+		return err
+	}
+	for record := make([]byte, 8+blockSize); ; {
+		if _, err := io.ReadFull(records, record); errors.Is(err, io.EOF) {
+			return image.Sync()
+		} else if err != nil {
+			return err
+		}
+		if _, err := image.WriteAt(record[8:], int64(binary.BigEndian.Uint64(record))); err != nil {
+			return err
+		}
+	}
+}
+
+// mountXFS mounts a device with the restrictions of the disk that has the mount point.
+func mountXFS(device, dir string) error {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(dir, &disk); err != nil {
+		return err
+	}
+	flags := uintptr(disk.Flags) & (unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOATIME)
+	// All pools have the UUID of their template.
+	err := unix.Mount(device, dir, "xfs", flags, "nouuid,prjquota")
+	if errors.Is(err, unix.EINVAL) { // as from a kernel without XFS_QUOTA
+		err = unix.Mount(device, dir, "xfs", flags, "nouuid")
+	}
+	if err != nil {
+		return fmt.Errorf("%w; journalctl -k has the cause", err)
+	}
+	return nil
+}
+
+// growXFS extends a mounted file system and its loop device to the size of the image, if they are smaller.
+func growXFS(dir, image string, size meta.Bytes) error {
+	root, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	var now geometry
+	if err := ioctl(root, ioctlGeometry, unsafe.Pointer(&now)); err != nil {
+		return err
+	}
+	want := growRequest{blocks: uint64(size / blockSize), inodePercent: now.inodePercent}
+	if want.blocks <= now.blocks {
+		return nil
+	}
+	if err := resizeLoop(image); err != nil {
+		return err
+	}
+	if err := ioctl(root, ioctlGrow, unsafe.Pointer(&want)); err != nil {
+		return err
+	}
+	return unix.Syncfs(int(root.Fd()))
+}
+
+func ioctl(f *os.File, request uintptr, argument unsafe.Pointer) error {
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), request, uintptr(argument)); errno != 0 {
+		return errno
+	}
+	return nil
+}
