@@ -172,14 +172,16 @@ func TestBrokenLinksAreFound(t *testing.T) {
 
 func TestReadmeLinksEveryPage(t *testing.T) {
 	r := openRepository(t)
-	linked := map[string]bool{}
-	for _, link := range r.page(t, "README.md").links {
-		file, _, _ := strings.Cut(link, "#")
-		linked[path.Clean(file)] = true
-	}
-	for _, name := range r.files {
-		if dir := path.Dir(name); (dir == topicDir || dir == designDir) && path.Ext(name) == ".md" && !linked[name] {
-			t.Errorf("README.md does not link %s", name)
+	for dir, index := range map[string]string{topicDir: "README.md", designDir: designDir + "/README.md"} {
+		linked := map[string]bool{index: true}
+		for _, link := range r.page(t, index).links {
+			file, _, _ := strings.Cut(link, "#")
+			linked[path.Join(path.Dir(index), file)] = true
+		}
+		for _, name := range r.files {
+			if path.Dir(name) == dir && path.Ext(name) == ".md" && !linked[name] {
+				t.Errorf("%s does not link %s", index, name)
+			}
 		}
 	}
 }

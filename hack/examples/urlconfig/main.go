@@ -1,5 +1,5 @@
 // Urlconfig is a controller that runs outside of Warren. It keeps the key "content" of a Config equal to the document at the URL in its
-// annotation example.com/url. See hack/design/own-controller.md.
+// annotation example.com/url. See hack/design/controllers.md#a-controller-of-your-own.
 package main
 
 import (

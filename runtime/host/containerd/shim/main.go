@@ -1,5 +1,5 @@
 // Command shim is the parent of containers: containerd's shim for runc, but it writes their output itself.
-// It serves one container, or several if the node has started it. See hack/design/shims.md.
+// It serves one container, or several if the node has started it. See hack/design/containers.md#shims.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Package election decides which machine of a local network holds a floating address, by ARP alone. It is a state machine without a
-// clock or a socket, so that tests and the simulation run it as it is. hack/design/floating.md has the reasons.
+// clock or a socket, so that tests and the simulation run it as it is. hack/design/network.md#floating-addresses has the reasons.
 package election
 
 import (

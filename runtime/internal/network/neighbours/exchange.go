@@ -1,5 +1,5 @@
 // Package neighbours keeps a node that has lost its managers informed about the tasks of other nodes. It subscribes
-// to their reports, and they send each change. hack/design/routing.md has the reasons.
+// to their reports, and they send each change. hack/design/network.md#routing-by-outdated-information has the reasons.
 package neighbours
 
 import (

@@ -1,5 +1,5 @@
 // Package relay has the protocol of a relay, and both of its clients: a manager's Link, and a user's Client.
-// See hack/design/relay.md.
+// See hack/design/sites.md#the-relay.
 //
 // Sites, relays and users upgrade independently. So routes, fields and reasons are only ever added, and each side
 // ignores the fields that it does not know.

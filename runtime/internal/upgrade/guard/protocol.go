@@ -1,5 +1,5 @@
 // Package guard chooses the program of a node, and lets the old program watch over the trial of a new one.
-// See hack/design/guard.md.
+// See hack/design/upgrades.md#the-guard.
 package guard
 
 import "warren.io/warren/runtime/internal/upgrade"

@@ -1,5 +1,5 @@
 // Package release makes and checks the signed images in which Warren's own program travels to nodes.
-// See hack/design/releases.md.
+// See hack/design/upgrades.md#releases.
 package release
 
 import (

@@ -1,5 +1,5 @@
 // Package blocks finds the blocks that have changed in a directory tree that is in use, and sends them elsewhere.
-// Backups, standbys and moves are all built on it; see hack/design/blocks.md.
+// Backups, standbys and moves are all built on it; see hack/design/volumes.md#changed-blocks.
 //
 // Capture compares a tree with an Index and hands the changed blocks to a Sink.
 // A Sender and a Replica use it to keep a copy of the tree on another machine. These three work only on Linux.

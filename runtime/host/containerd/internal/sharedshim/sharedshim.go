@@ -1,4 +1,4 @@
-// Package sharedshim has what the node and a shim for several containers agree on. See hack/design/shims.md.
+// Package sharedshim has what the node and a shim for several containers agree on. See hack/design/containers.md#shims.
 package sharedshim
 
 const (

@@ -1,5 +1,5 @@
 // Package relayserver is the relay: it accepts the links of sites, and joins the connections of users to them.
-// See hack/design/relay.md.
+// See hack/design/sites.md#the-relay.
 package relayserver
 
 import (
