@@ -44,6 +44,7 @@ var layers = map[string][]string{
 	"runtime/internal/machine/datadisk":   {"runtime/durable"},
 	"runtime/internal/delay":              {},
 	"runtime/internal/delta":              {},
+	"runtime/internal/kinds":              {"apis/*"},
 	"runtime/internal/sites/fleet":        {"apis/*", "runtime/store"},
 	"runtime/internal/machine/idle":       {},
 	"runtime/internal/network/ipam":       {"runtime/host"},
