@@ -42,12 +42,7 @@ func TestEveryCallIsListed(t *testing.T) {
 	}
 }
 
-func TestEveryKindHasRoles(t *testing.T) {
-	for _, k := range v1.Kinds {
-		if _, ok := kinds[k.Name]; !ok {
-			t.Errorf("%s is not in kinds.go: say who may read, write and delete it", k.Name)
-		}
-	}
+func TestUnknownKindIsForAdministrators(t *testing.T) {
 	if r := RolesFor("Nothing"); r.Read != v1.RoleAdmin || r.Write != v1.RoleAdmin || r.Delete != v1.RoleAdmin {
 		t.Errorf("a kind without roles: %+v", r)
 	}

@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delta"
+	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
 )
 
@@ -47,7 +48,7 @@ func (r *record) seenBy(node string) meta.Object {
 	switch {
 	case r == nil:
 		return nil
-	case slices.Contains(readersOf(r.object), node):
+	case slices.Contains(kinds.Readers(r.object), node):
 		return r.object
 	}
 	return r.shared
@@ -150,7 +151,7 @@ func (f *feed) set(key meta.Key, o meta.Object) {
 	if previous != nil {
 		old = *previous
 	}
-	n := notice{revision: f.revision, key: key, nodes: slices.Concat(readersOf(old.object), readersOf(o))}
+	n := notice{revision: f.revision, key: key, nodes: slices.Concat(kinds.Readers(old.object), kinds.Readers(o))}
 	now.object, now.shared = o, f.share(o)
 	if n.everyone = !sameButVersion(old.shared, now.shared); !n.everyone {
 		now.shared, now.encode = old.shared, old.encode
@@ -203,7 +204,7 @@ func (f *feed) countWaiting(old, now meta.Object) {
 
 // share returns what every worker is sent of an object. How far a service is changes all the time, and matters only if another waits for it.
 func (f *feed) share(o meta.Object) meta.Object {
-	shared := sharedPart(o)
+	shared := kinds.Shared(o)
 	if s, ok := shared.(*v1.Service); ok && f.awaited[s.Metadata.Name] == 0 {
 		s.Status.Desired, s.Status.Unready, s.Status.Completed = 0, 0, 0
 	}

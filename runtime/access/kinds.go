@@ -8,60 +8,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
 )
 
-// roles are the least roles that it takes to read, write and delete objects of a kind.
-type roles struct{ Read, Write, Delete v1.Role }
-
-// kinds are the roles for each kind. Admission decides what nobody may do. A kind that is missing is for administrators only, and a test
-// fails for it.
-var kinds = map[string]roles{
-	v1.ClusterKind.Name:   {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.NodeKind.Name:      {v1.RoleViewer, v1.RoleOperator, v1.RoleAdmin},
-	v1.ServiceKind.Name:   {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
-	v1.ConfigKind.Name:    {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
-	v1.SecretKind.Name:    {v1.RoleOperator, v1.RoleOperator, v1.RoleOperator}, // without the values, which nobody sees
-	v1.VolumeKind.Name:    {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
-	v1.DeliveryKind.Name:  {v1.RoleOperator, v1.RoleAdmin, v1.RoleAdmin},
-	v1.VIPKind.Name:       {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.TaskKind.Name:      {v1.RoleViewer, v1.RoleAdmin, v1.RoleOperator},
-	v1.RevisionKind.Name:  {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.ImageCopyKind.Name: {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},       // written by managers when people change images
-	v1.GitSourceKind.Name: {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},       // its manifests are applied with all rights
-	v1.BundleKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},       // the same
-	v1.TrialKind.Name:     {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator}, // only what operators may write can be on trial
-	v1.EventKind.Name:     {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.RelayKind.Name:     {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // it opens a way into the cluster
-	v1.AuthorityKind.Name: {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
-	v1.TokenKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
-	v1.UserKind.Name:      {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin}, // but all users see themselves
-
-	v1.ContentRevisionKind.Name: {v1.RoleOperator, v1.RoleAdmin, v1.RoleAdmin}, // as Secrets
-	v1.SetKind.Name:             {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.SetRevisionKind.Name:     {v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin},
-	v1.NotificationKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // the leader connects wherever it says
-	v1.LogTargetKind.Name:       {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // logs go wherever it says
-	v1.LogShipperKind.Name:      {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.VolumeOperationKind.Name: {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
-	v1.JobKind.Name:             {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
-	v1.CronJobKind.Name:         {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
-	v1.IngressKind.Name:         {v1.RoleViewer, v1.RoleOperator, v1.RoleOperator},
-	v1.CertificateKind.Name:     {v1.RoleViewer, v1.RoleOperator, v1.RoleAdmin}, // operators ask for renewals; nobody sees the key
-	v1.IssuerKind.Name:          {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.FloatingAddressKind.Name: {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // nodes claim it in the local network
-	v1.BackupTargetKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin}, // it gets the keys of the cluster
-	v1.UpgradeKind.Name:         {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-	v1.BackupSeriesKind.Name:    {v1.RoleViewer, v1.RoleAdmin, v1.RoleAdmin},
-}
-
-// RolesFor returns the roles for a kind.
-func RolesFor(kind string) roles {
-	if r, ok := kinds[kind]; ok {
-		return r
-	}
-	return roles{v1.RoleAdmin, v1.RoleAdmin, v1.RoleAdmin}
-}
+// RolesFor returns the least roles that it takes to read, write and delete objects of a kind.
+func RolesFor(kind string) kinds.Roles { return kinds.Of(kind).Roles }
 
 // person is the store as a viewer or an operator sees and writes it. Rights are for whole kinds, so nothing has to be decoded for them.
 type person struct {

@@ -11,13 +11,12 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
 )
 
-// workerKinds are the kinds of which a worker sees anything. The values of a Secret it gets in a Delivery, if one of its tasks uses them.
-var workerKinds = []string{v1.ClusterKind.Name, v1.NodeKind.Name, v1.TaskKind.Name, v1.ServiceKind.Name, v1.VIPKind.Name, v1.EventKind.Name, v1.DeliveryKind.Name,
-	v1.VolumeKind.Name, v1.TrialKind.Name, v1.CronJobKind.Name, v1.IngressKind.Name, v1.FloatingAddressKind.Name, v1.BackupSeriesKind.Name,
-	v1.LogShipperKind.Name}
+// workerKinds are the kinds of which a worker sees anything.
+var workerKinds = kinds.Cached(kinds.InMemory, kinds.OnDisk, kinds.Erased)
 
 // workerView returns the store as a worker sees and writes it. It writes its own Node and tasks, as far as the contracts of its controllers
 // allow. It sees these, how all services and other nodes are reached, and which images services need, since those are kept.
@@ -221,115 +220,13 @@ func (n *Nodes) checkEvent(node string, e *v1.Event, find func(meta.Key) (meta.O
 // belongsTo reports whether an object is a node's own.
 func belongsTo(node string, o meta.Object) bool {
 	_, isEvent := o.(*v1.Event)
-	return !isEvent && slices.Contains(readersOf(o), node)
+	return !isEvent && slices.Contains(kinds.Readers(o), node)
 }
 
 // visibleTo returns what a worker sees of an object, nil for nothing.
 func visibleTo(node string, o meta.Object) meta.Object {
-	if slices.Contains(readersOf(o), node) {
+	if slices.Contains(kinds.Readers(o), node) {
 		return o
 	}
-	return sharedPart(o)
-}
-
-// readersOf returns the nodes that see all of an object, which may be nil.
-func readersOf(o meta.Object) []string {
-	switch o := o.(type) {
-	case *v1.Task:
-		return []string{o.Spec.Node}
-	case *v1.Node:
-		return []string{o.Metadata.Name}
-	case *v1.LogShipper:
-		return []string{o.Spec.Node}
-	case *v1.BackupSeries:
-		return []string{o.Spec.Node}
-	case *v1.Delivery:
-		return []string{o.Spec.Node}
-	case *v1.Event:
-		return []string{o.Spec.Node}
-	case *v1.CronJob:
-		return []string{o.Status.Binding.Node}
-	case *v1.Volume:
-		nodes := append(meta.SortedKeys(o.Status.Move.Leftovers), o.Status.Node, o.Status.Move.To)
-		if node := o.Status.Standby.Node; node != o.Status.Move.To {
-			nodes = append(nodes, node)
-		}
-		return slices.DeleteFunc(nodes, func(node string) bool { return !v1.HasCopy(o, node) })
-	}
-	return nil
-}
-
-// sharedPart returns what every worker sees of an object, nil for nothing.
-func sharedPart(o meta.Object) meta.Object {
-	switch x := o.(type) {
-	case *v1.Cluster, *v1.VIP:
-		return o
-	case *v1.Service:
-		return onlyImages(x)
-	case *v1.Node:
-		return onlyMesh(x)
-	case *v1.Ingress:
-		out := meta.New[v1.Ingress](x.Metadata.Name)
-		identify(&out.Metadata, &x.Metadata)
-		out.Spec, out.Status = v1.IngressForNodes(x)
-		return out
-	case *v1.FloatingAddress:
-		out := meta.New[v1.FloatingAddress](x.Metadata.Name)
-		identify(&out.Metadata, &x.Metadata)
-		out.Spec = x.Spec
-		out.Status.MissingIngress = x.Status.MissingIngress
-		return out
-	case *v1.Trial:
-		out := meta.CloneOf(x) // without what the change touched: a task that it made knows what it ran before
-		out.Spec.Before, out.Spec.Objects, out.Status.Message = nil, nil, ""
-		return out
-	}
-	return nil
-}
-
-// identify copies the metadata by which an object is told apart.
-func identify(to, from *meta.Metadata) {
-	to.UID, to.Revision, to.Generation, to.Created = from.UID, from.Revision, from.Generation, from.Created
-}
-
-// onlyMesh returns what a worker needs to reach another node.
-func onlyMesh(n *v1.Node) *v1.Node {
-	out, s := meta.New[v1.Node](n.Metadata.Name), n.Status
-	identify(&out.Metadata, &n.Metadata)
-	out.Status = v1.NodeStatus{PublicKey: s.PublicKey, Endpoints: s.Endpoints, Sees: s.Sees, Subnet: s.Subnet, Role: s.Role, State: s.State,
-		Downloading: s.Downloading}
-	for _, b := range s.Blocked {
-		if b.Traffic == v1.TrafficTasks || b.Traffic == v1.TrafficTunnels {
-			out.Status.Blocked = append(out.Status.Blocked, v1.Blockage{Traffic: b.Traffic})
-		}
-	}
-	if s.Role == v1.RoleManager {
-		// A worker reports less to managers that lack a feature.
-		out.Status.Version, out.Status.Features = s.Version, s.Features
-		out.Status.FallbackVersion = s.FallbackVersion
-	}
-	return out
-}
-
-// onlyImages returns what a worker needs of a service: its images and networks, and how far it is, for tasks that wait for it.
-func onlyImages(s *v1.Service) *v1.Service {
-	out := meta.New[v1.Service](s.Metadata.Name)
-	identify(&out.Metadata, &s.Metadata)
-	out.Spec.Image, out.Spec.DependsOn = s.Spec.Image, v1.OnServices(s.Spec.DependsOn)
-	out.Spec.Networks, out.Spec.Replicas = s.Spec.Networks, s.Spec.Replicas
-	if failed := v1.FailedDependencies(s); len(failed) > 0 {
-		out.Status.Dependencies = &v1.DependencyStatus{Failed: failed}
-	}
-	out.Spec.InitContainers, out.Spec.Sidecars = onlyNames(s.Spec.InitContainers), onlyNames(s.Spec.Sidecars)
-	out.Status.Image.Digest, out.Status.Image.Containers = s.Status.Image.Digest, s.Status.Image.Containers
-	out.Status.PreviousImages, out.Status.PreviousContainerImages = s.Status.PreviousImages, s.Status.PreviousContainerImages
-	out.Status.Desired, out.Status.Unready, out.Status.Completed = s.Status.Desired, s.Status.Unready, s.Status.Completed
-	return out
-}
-
-func onlyNames(all []v1.Container) (out []v1.Container) {
-	for _, c := range all {
-		out = append(out, v1.Container{Name: c.Name, Image: c.Image})
-	}
-	return out
+	return kinds.Shared(o)
 }

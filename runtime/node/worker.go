@@ -17,6 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/server"
@@ -107,8 +108,8 @@ func (w *worker) openUplink() error {
 	w.uplink.Sightings = w.sightings
 	cache := cachestore.Open(cachestore.Config{
 		Dir: w.cacheDir(), Node: w.id.Name, Cluster: w.id.Cluster, Kinds: v1.Kinds, Remote: w.uplink.Store(), ReleaseReserve: w.disk.MakeRoom,
-		MemoryOnly:   []string{v1.EventKind.Name},
-		EraseDeleted: []string{v1.DeliveryKind.Name, v1.BackupSeriesKind.Name, v1.LogShipperKind.Name},
+		MemoryOnly:   kinds.Cached(kinds.InMemory),
+		EraseDeleted: kinds.Cached(kinds.Erased),
 		Log:          w.log.WithName("journal"), StartTimeout: cacheTimeout,
 		Anchor: clusterKey, CheckAnchor: func(o meta.Object) error {
 			if id := o.(*v1.Cluster).Spec.ID; id != w.id.Cluster {

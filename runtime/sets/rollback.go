@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/sets"
+	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
 )
 
@@ -59,9 +60,13 @@ func (s Store) withKept(ctx context.Context, j sets.Job, target revision) (revis
 func (s Store) lifelines(
 	ctx context.Context, keep *sets.Keep, earlier map[meta.Key]meta.Object,
 ) (map[meta.Key]bool, error) {
-	all, _, err := store.ListRaw(ctx, s.Store, v1.NotificationKind.Name, v1.GitSourceKind.Name, v1.BundleKind.Name,
-		v1.UserKind.Name, v1.IngressKind.Name, v1.ServiceKind.Name, v1.CronJobKind.Name, v1.JobKind.Name, v1.VolumeKind.Name,
-		v1.BackupTargetKind.Name, v1.LogTargetKind.Name)
+	var names []string
+	for _, k := range v1.Kinds {
+		if r := kinds.Of(k.Name).Rollback; r != kinds.Reverted && r != kinds.NotInSets {
+			names = append(names, k.Name)
+		}
+	}
+	all, _, err := store.ListRaw(ctx, s.Store, names...)
 	var objects []meta.Object
 	for _, raw := range all {
 		if o, err := v1.Kinds.Decode(raw.JSON); err == nil { // damage is reported elsewhere
@@ -162,8 +167,9 @@ func merge(
 		removed := later[o.Key()] == nil
 		renamed := removed && stays[otherName[o.Key()]]
 		superseded := removed && o.Key().Kind == v1.IngressKind.Name && stays[o.Key()]
+		revoked := removed && kinds.Of(o.Key().Kind).Rollback == kinds.NeverRestored
 		switch {
-		case renamed, superseded, removed && grantsAccess(o.Key().Kind):
+		case renamed, superseded, revoked:
 			merged.kept = append(merged.kept, refOf(o.Key()))
 		case removed, !stays[o.Key()]:
 			merged.objects = append(merged.objects, o)
@@ -173,13 +179,6 @@ func merge(
 		reconnect(merged.objects, earlier, later, otherName)
 	}
 	return merged
-}
-
-// grantsAccess reports whether removing an object of a kind revokes somebody's access, which no rollback restores.
-func grantsAccess(kind string) bool {
-	kinds := []string{v1.BundleKind.Name, v1.UserKind.Name, v1.NotificationKind.Name, v1.BackupTargetKind.Name,
-		v1.LogTargetKind.Name}
-	return slices.Contains(kinds, kind)
 }
 
 // addNeeds adds the kept services to stays, with the objects that they use and the Ingresses that route only to them.

@@ -7,12 +7,14 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/kinds"
 )
 
 func TestEveryKindHasADescriptor(t *testing.T) {
 	for _, kind := range v1.Kinds {
-		if _, ok := descriptorOf(kind.Name); !ok {
-			t.Errorf("%s is missing in descriptors", kind.Name)
+		d, _ := descriptorOf(kind.Name)
+		if health := kinds.Of(kind.Name).Health; (d.assess == nil) != (health == kinds.NoHealth) {
+			t.Errorf("%s: health = %q, but listed in descriptors = %t", kind.Name, health, d.assess != nil)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/kinds"
 )
 
 // Finding is an object that is not Healthy.
@@ -32,7 +33,7 @@ func Findings(v Input) (all []Finding) {
 // Subjects returns the objects whose health is reported on its own, causes before their effects.
 func Subjects(v Input) (all []meta.Object) {
 	for _, kind := range Kinds() {
-		if kind == v1.TaskKind { // a task is assessed with its service or job
+		if kinds.Of(kind.Name).Health == kinds.Represented {
 			continue
 		}
 		v.Snapshot.Each(kind.Name, func(o meta.Object) bool {
@@ -52,14 +53,11 @@ func (v *Input) kioskFailed() bool {
 	return v1.StateOfKiosk(get[v1.Set](v, v1.KioskSet), objectsOf[v1.Node](v)...).Failed
 }
 
-// isRepresented reports whether another object stands for o: a source for its set, a CronJob for its jobs, or a
-// target for its series or shippers.
+// isRepresented reports whether another object stands for o: a source for its set, or a CronJob for its jobs.
 func isRepresented(o meta.Object) bool {
 	switch o := o.(type) {
 	case *v1.Set:
 		return HasSource(o)
-	case *v1.BackupSeries, *v1.LogShipper:
-		return true
 	case *v1.Job:
 		return o.Metadata.Labels[v1.CronJobLabel] != ""
 	}

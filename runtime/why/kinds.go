@@ -6,12 +6,12 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/kinds"
 )
 
 // descriptor says how the objects of a kind are assessed and explained.
 type descriptor struct {
-	kind *meta.Kind
-	// assess and explain are nil for a kind that only holds settings or records, and has no health.
+	kind    *meta.Kind
 	assess  func(*Input, meta.Object) []Assessment
 	explain func(*explainer, meta.Object)
 }
@@ -26,7 +26,7 @@ func describeKind[P meta.Object](
 	}
 }
 
-// descriptors has all kinds, causes before their effects. It is filled by init, since its functions refer to it.
+// descriptors has the kinds with a health, causes before their effects. It is filled by init, since its functions refer to it.
 var descriptors []descriptor
 
 func init() {
@@ -50,31 +50,24 @@ func init() {
 		describeKind(v1.BackupTargetKind, (*Input).backupTargetAspects, (*explainer).backupTarget),
 		describeKind(v1.BackupSeriesKind, (*Input).backupSeriesAspects, (*explainer).backupSeries),
 		describeKind(v1.NotificationKind, (*Input).notificationAspects, (*explainer).notification),
-
-		{kind: v1.ClusterKind}, {kind: v1.ConfigKind}, {kind: v1.SecretKind}, {kind: v1.IssuerKind},
-		{kind: v1.TokenKind}, {kind: v1.UserKind}, {kind: v1.AuthorityKind},
-		{kind: v1.VIPKind}, {kind: v1.DeliveryKind}, {kind: v1.ImageCopyKind}, {kind: v1.VolumeOperationKind},
-		{kind: v1.RevisionKind}, {kind: v1.ContentRevisionKind}, {kind: v1.SetRevisionKind}, {kind: v1.TrialKind},
-		{kind: v1.EventKind},
 	}
 }
 
+// descriptorOf returns a descriptor without functions for a kind that has no health, and false for an unknown one.
 func descriptorOf(kind string) (descriptor, bool) {
 	i := slices.IndexFunc(descriptors, func(d descriptor) bool { return d.kind.Name == kind })
 	if i < 0 {
-		return descriptor{}, false
+		return descriptor{}, kinds.Of(kind).Health == kinds.NoHealth
 	}
 	return descriptors[i], true
 }
 
 // Kinds returns the kinds that have a health and an explanation, causes before their effects.
-func Kinds() (kinds []*meta.Kind) {
+func Kinds() (all []*meta.Kind) {
 	for _, d := range descriptors {
-		if d.assess != nil {
-			kinds = append(kinds, d.kind)
-		}
+		all = append(all, d.kind)
 	}
-	return kinds
+	return all
 }
 
 // AssessedKinds returns the names of the kinds that assessments read.

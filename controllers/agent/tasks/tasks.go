@@ -196,17 +196,11 @@ func sooner(a, b time.Duration) time.Duration {
 }
 
 // Visible returns which objects the agent of a node sees: its own tasks and what they use, the cluster, the nodes, services, VIPs and
-// trials, and on a manager jobs and which images it has to keep.
+// trials, and on a manager jobs and which images it has to keep. Of other kinds it sees what is indexed by its node.
 func Visible(node string) func(meta.Object) bool {
 	return func(o meta.Object) bool {
 		switch o := o.(type) {
 		case *v1.Task:
-			return o.Spec.Node == node
-		case *v1.Delivery:
-			return o.Spec.Node == node
-		case *v1.LogShipper:
-			return o.Spec.Node == node
-		case *v1.BackupSeries:
 			return o.Spec.Node == node
 		case *v1.Volume:
 			return v1.HasCopy(o, node)
@@ -215,6 +209,7 @@ func Visible(node string) func(meta.Object) bool {
 		case *v1.Event:
 			return o.Spec.Source == Name && o.Spec.Node == node
 		}
-		return false
+		k, known := v1.Kinds.ByName(o.Key().Kind)
+		return known && k.Index != nil && slices.Contains(k.Index(o), meta.IndexEntry{Index: v1.ByNode, Value: node})
 	}
 }
