@@ -9,13 +9,14 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/node/nodeaddr"
 	"warren.io/warren/runtime/store"
 )
 
-// announceTimeout is how long a stop waits for the managers.
-const announceTimeout = 2 * time.Second
+// announceTimeout is how long a stop waits for the managers. It leaves half of the stop's time to the other parts.
+const announceTimeout, announceRetry = 5 * time.Second, 100 * time.Millisecond
 
 // announceStop tells the leader that the coming silence is planned, and that the tasks keep running. The agent takes
 // that back at the next start. It tries even if the node counts as disconnected, since the link may just have healed.
@@ -30,16 +31,24 @@ func (n *node) announceStop(ctx context.Context) error {
 	} else if len(n.member.OtherMembers()) == 0 {
 		return nil // nobody is left to judge this node
 	}
-	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
-	defer cancel()
-	err := markStopped(ctx, managers, n.id.Name)
-	for errors.Is(err, store.ErrConflict) && ctx.Err() == nil {
-		err = markStopped(ctx, managers, n.id.Name)
-	}
-	if err != nil {
+	if err := recordStop(ctx, managers, n.id.Name); err != nil {
 		n.Log.Info("cannot tell the managers that this stop is planned", "cause", err.Error())
 	}
 	return nil
+}
+
+// recordStop tries markStopped until announceTimeout. Calls fail at once while a connection is being opened again, or a
+// leader is being elected.
+func recordStop(ctx context.Context, s store.Store, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	for {
+		err := markStopped(ctx, s, name)
+		temporary := errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnavailable)
+		if !temporary || !delay.Sleep(ctx, announceRetry) {
+			return err
+		}
+	}
 }
 
 func markStopped(ctx context.Context, s store.Store, name string) error {
