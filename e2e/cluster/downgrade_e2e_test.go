@@ -170,16 +170,16 @@ func (m *machine) switchRelease(binDir, release string) {
 // TestDocumentedDowngrade follows the help, and then upgrades again to see what the older release could not show.
 func TestDocumentedDowngrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"0.2.1", "0.2"} {
+	for _, release := range []string{"0.2.2", "0.2.1", "0.2"} {
 		t.Run(release, func(t *testing.T) { testDocumentedDowngrade(t, release) })
 	}
 }
 
 func testDocumentedDowngrade(t *testing.T, release string) {
-	before, after := downgradeCommands(t, "0.2.1")
+	before, after := downgradeCommands(t, release)
 	if release == "0.2" {
-		more, last := downgradeCommands(t, release)
-		before, after = append(before, more...), append(last, after...)
+		first, last := downgradeCommands(t, "0.2.1")
+		before, after = append(first, before...), append(after, last...)
 	}
 	var newKinds []*meta.Kind
 	for _, k := range v1.Kinds {

@@ -29,6 +29,9 @@ import (
 // that the release has written. Then the release gets the directory back, and reads a volume backup of this warren.
 func TestUpgradeSingleNode(t *testing.T) { testUpgradeSingleNode(t, release.Last) }
 
+// TestUpgradeSingleNodeFromThirdRelease is TestUpgradeSingleNode for 0.2.1.
+func TestUpgradeSingleNodeFromThirdRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2.1") }
+
 // TestUpgradeSingleNodeFromSecondRelease is TestUpgradeSingleNode for 0.2.
 func TestUpgradeSingleNodeFromSecondRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2") }
 
@@ -65,7 +68,9 @@ func testUpgradeSingleNode(t *testing.T, version string) {
 
 	u.coldStart(u.old, m)
 	u.checkWiki(m, "wiki")
-	if _, errs, err := m.Try("backup", "verify", u.path("new.backup"), pass); err == nil || !strings.Contains(errs, "unknown field") {
+	if version == release.Last {
+		m.Ctl("backup", "verify", u.path("new.backup"), pass)
+	} else if _, errs, err := m.Try("backup", "verify", u.path("new.backup"), pass); err == nil || !strings.Contains(errs, "unknown field") {
 		t.Errorf("the release must refuse a backup with newer fields, as help upgrade says: %v\n%s", err, errs)
 	}
 	m.Ctl("volume", "verify", u.path("new.volume"), pass)

@@ -24,6 +24,9 @@ import (
 // stored objects and the data of a volume stay, secrets reach a worker of the other release, and either warrenctl works with either node.
 func TestUpgrade(t *testing.T) { testUpgrade(t, release.Last) }
 
+// TestUpgradeFromThirdRelease is TestUpgrade for 0.2.1.
+func TestUpgradeFromThirdRelease(t *testing.T) { testUpgrade(t, "0.2.1") }
+
 // TestUpgradeFromSecondRelease is TestUpgrade for 0.2.
 func TestUpgradeFromSecondRelease(t *testing.T) { testUpgrade(t, "0.2") }
 
@@ -42,7 +45,7 @@ func testUpgrade(t *testing.T, version string) {
 	u.awaitAnnouncing(managers[0], "m1", "m2", "m3")
 	u.checkObjects(managers[0])
 	x.during("a new secret for a released worker", func() { u.changePassword(managers[0]) })
-	if version == release.Last {
+	if version != "0.2" { // which has no jobs
 		x.during("a migration on a released worker", func() { u.testMigration(managers[0], w) })
 	}
 	u.recordObjects()
@@ -59,7 +62,7 @@ func testUpgrade(t *testing.T, version string) {
 	u.replaceAll(x, "the way back", u.old, w)
 	u.checkObjects(managers[2])
 	x.end()
-	if version == release.Last { // nothing is left that it cannot back up
+	if version != "0.2" { // nothing is left that it cannot back up
 		managers[2].Ctl("backup", "create", "-o", u.path("downgraded.backup"), "--passphrase-file", u.path("pass"))
 	}
 	u.testUpgradeWithoutManager(w)
@@ -96,6 +99,7 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 // upgrade is a cluster that a release has begun.
 type upgrade struct {
 	*cluster
+	version  string // of that release
 	old, dir string
 	address  string // of the service web
 	password string // in the secret of the service wiki; empty without that service
@@ -113,7 +117,7 @@ func newUpgrade(t *testing.T, version string) *upgrade {
 	if err != nil {
 		t.Fatalf("build warren %s: %v", version, err)
 	}
-	u := &upgrade{cluster: newCluster(t), old: strings.TrimSpace(string(out)), dir: t.TempDir()}
+	u := &upgrade{cluster: newCluster(t), version: version, old: strings.TrimSpace(string(out)), dir: t.TempDir()}
 	u.binDir = u.old
 	u.write("pass", "correct horse battery\n")
 	return u
@@ -213,8 +217,12 @@ func (u *upgrade) testMigration(m, worker *machine) {
 }
 
 // awaitAnnouncing waits until exactly these nodes announce features. None may while a manager could not back them up.
+// From 0.2.2 on, all nodes do so throughout.
 func (u *upgrade) awaitAnnouncing(at *machine, want ...string) {
 	u.T.Helper()
+	if meta.Supports(u.version, "Since 0.2.2.") {
+		want = []string{"m1", "m2", "m3", "w"}
+	}
 	u.Await(fmt.Sprintf("the nodes that announce features are %q", want), func() bool {
 		nodes := harness.Items[v1.Node](at, "nodes")
 		var got []string

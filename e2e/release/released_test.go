@@ -3,6 +3,7 @@ package release
 import (
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -117,7 +118,15 @@ func TestReleasedManifests(t *testing.T) {
 	for _, release := range all(t) {
 		t.Run(release, func(t *testing.T) {
 			t.Chdir(filepath.Join("testdata", release))
-			docs, err := manifest.Reader{Recursive: true}.Read("manifests")
+			var docs []manifest.Document
+			err := filepath.WalkDir("manifests", func(dir string, entry fs.DirEntry, err error) error {
+				if err != nil || !entry.IsDir() {
+					return err
+				}
+				more, err := manifest.Reader{}.Read(dir) // by itself, since two folders may use the same name
+				docs = append(docs, more...)
+				return err
+			})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -57,10 +57,14 @@ type site struct {
 }
 
 // newSite starts the nodes. Those whose names begin with m are managers.
-func newSite(t *testing.T, names ...string) *site {
+func newSite(t *testing.T, names ...string) *site { return newSiteOf(t, "", names...) }
+
+// newSiteOf is newSite with the programs in a directory installed.
+func newSiteOf(t *testing.T, binDir string, names ...string) *site {
 	s := &site{Cluster: harness.New(t), dir: t.TempDir()}
 	for _, name := range names {
 		n := s.Add(name)
+		n.BinDir = binDir
 		n.Flags = []string{"--release-keys", testrelease.KeysFile(t), "--allow-host-path", s.dir}
 		s.listenForPosts(n)
 		switch {

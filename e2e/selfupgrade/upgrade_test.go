@@ -4,30 +4,58 @@ package selfupgrade
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/release"
 	"warren.io/warren/e2e/testrelease"
 )
 
 func TestUpgradeAndRollbackUnderLoad(t *testing.T) {
 	t.Parallel()
+	testUpgradeAndRollback(t, newSite(t, "m1", "m2", "m3", "w1", "w2"))
+}
+
+// TestUpgradeFromLastRelease has the real program of the last release lead, guard and follow an upgrade to this source.
+func TestUpgradeFromLastRelease(t *testing.T) {
+	t.Parallel()
+	build := exec.Command("../../hack/released-build", release.Last)
+	build.Stderr = os.Stderr
+	binDir, err := build.Output()
+	if err != nil {
+		t.Fatalf("build release %s: %v", release.Last, err)
+	}
+	s := newSiteOf(t, strings.TrimSpace(string(binDir)), "m1", "m2", "m3", "w1")
+	if got := meta.ReleaseOf(s.old); got != release.Last {
+		t.Fatalf("the nodes run release %s, want %s", got, release.Last)
+	}
+	testUpgradeAndRollback(t, s)
+
+	// A backup fails if anything is stored that the release cannot read.
+	passphrase := s.write("passphrase", "correct horse battery")
+	s.m.Ctl("backup", "create", "-o", filepath.Join(s.dir, "site.backup"), "--passphrase-file", passphrase)
+}
+
+func testUpgradeAndRollback(t *testing.T, s *site) {
 	good := testrelease.Get(t, testrelease.Good)
-	s := newSite(t, "m1", "m2", "m3", "w1", "w2")
 	check := s.serveCustomers()
 
 	out := s.upgrade(0, good.File, "--probation", "1s",
 		"--server", s.m.APIAddress(), "--keys", filepath.Join(s.m.DataDir, "keys"))
-	if want := "is Unconfirmed: 5 nodes on " + good.Version; !strings.Contains(out, want) {
+	if want := fmt.Sprintf("is Unconfirmed: %d nodes on %s", len(s.Nodes), good.Version); !strings.Contains(out, want) {
 		t.Errorf("the output lacks %q", want)
 	}
 	s.awaitVersion(good.Version, s.old)
 	s.m.AwaitIdle()
-	if want := "is RolledBack: 5 nodes on " + s.old; !strings.Contains(s.upgrade(0, "--rollback"), want) {
+	out = s.upgrade(0, "--rollback")
+	if want := fmt.Sprintf("is RolledBack: %d nodes on %s", len(s.Nodes), s.old); !strings.Contains(out, want) {
 		t.Errorf("the output lacks %q", want)
 	}
 	s.awaitVersion(s.old, "")
