@@ -1,0 +1,121 @@
+package get
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/certificate"
+	"warren.io/warren/cmd/warrenctl/internal/cronjob"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/image"
+	"warren.io/warren/cmd/warrenctl/internal/job"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/upgrade"
+	"warren.io/warren/cmd/warrenctl/internal/volume"
+	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
+)
+
+// describer has a method for the facts of each kind: its state first, then its owner or what belongs to it.
+type describer struct {
+	p       *ctl.Program
+	related []meta.Object
+}
+
+type factsFunc func(describer, meta.Object) [][2]string
+
+func describe[P meta.Object](facts func(describer, P) [][2]string) factsFunc {
+	return func(d describer, o meta.Object) [][2]string { return facts(d, o.(P)) }
+}
+
+// alone is for facts that need no other object.
+func alone[P meta.Object](facts func(*ctl.Program, P) [][2]string) factsFunc {
+	return func(d describer, o meta.Object) [][2]string { return facts(d.p, o.(P)) }
+}
+
+// input returns the input for assessments of the related objects and some more.
+func (d describer) input(more ...meta.Object) why.Input {
+	return resource.InputOf(d.p, control.NewSnapshot(v1.Kinds, slices.Concat(d.related, more), 0))
+}
+
+func (d describer) service(s *v1.Service) [][2]string {
+	var tasks []*v1.Task
+	for _, t := range resource.SelectIndexed(v1.TaskKind, d.related, meta.IndexEntry{Index: v1.ByService, Value: s.Metadata.Name}) {
+		tasks = append(tasks, t.(*v1.Task))
+	}
+	own := serviceLines(s)
+	return slices.Concat(own[:1], serviceVIPLines(s.Metadata.Name, d.related),
+		[][2]string{{"warning", resource.UnmountedWarning(tasks...)}}, own[1:], templateLines(&s.Spec.TaskTemplate),
+		[][2]string{{"task labels", formatLabels(s.Spec.Labels)}, {"placement", formatPlacement(s)}})
+}
+
+func (d describer) task(t *v1.Task) [][2]string {
+	owner := [2]string{"service", serviceSummary(t.Spec.Service, d.related)}
+	if t.Spec.Job != "" {
+		owner = [2]string{"job", t.Spec.Job}
+	}
+	own := taskLines(d.p, t)
+	return slices.Concat([][2]string{own[0], owner}, newRolloutIndex(d.related).describe(t),
+		[][2]string{{"node", resource.NodeSummary(t.Spec.Node, d.related)}, {"warning", resource.UnmountedWarning(t)}},
+		own[1:], templateLines(&t.Spec.TaskTemplate), [][2]string{{"pull", image.PullLine(d.p, t)}})
+}
+
+func (d describer) job(j *v1.Job) [][2]string {
+	return slices.Concat(job.Facts(d.p, j), templateLines(&j.Spec.TaskTemplate), [][2]string{{"placement", formatPlacement(j)}})
+}
+
+func (d describer) cronJob(c *v1.CronJob) [][2]string {
+	return append(cronjob.Facts(d.p, c), [2]string{"placement", formatPlacement(c)})
+}
+
+func (d describer) cluster(c *v1.Cluster) [][2]string {
+	return slices.Insert(clusterLines(c.Spec), 1, [][2]string{{"nodes", strings.Join(resource.NodeSummaries(d.related), ", ")},
+		{"services", strconv.Itoa(len(resource.OfKind(v1.ServiceKind, d.related)))},
+		{"tasks", strconv.Itoa(len(resource.OfKind(v1.TaskKind, d.related)))}}...)
+}
+
+func (d describer) event(e *v1.Event) [][2]string {
+	st, now := e.Status, d.p.Now()
+	return [][2]string{{"about", ctl.RefName(e.Spec.About.Kind, e.Spec.About.Name)}, {"reason", e.Spec.Reason},
+		{"message", st.Message}, {"type", string(e.Spec.Type)}, {"count", strconv.Itoa(st.Count)},
+		{"first", v1.Age(st.First, now) + " ago"}, {"last", v1.Age(st.Last, now) + " ago"}, {"reported by", e.Spec.Source}}
+}
+
+func (d describer) volume(v *v1.Volume) [][2]string {
+	own, in := volume.Facts(v), d.input(v)
+	lines := slices.Concat(own[:1], volume.UseFacts(v, d.related), own[1:], volume.StandbyFacts(v, d.p.Now()),
+		[][2]string{{"moves", volume.MoveStatus(v)}})
+	for _, s := range why.BackupSeriesOf(in, v) {
+		lines = append(lines, [2]string{"backup target", s.Spec.Target + ": " + why.DescribeBackups(in, s)})
+	}
+	return lines
+}
+
+func (d describer) backupTarget(t *v1.BackupTarget) [][2]string {
+	lines, in := backupTargetLines(t), d.input(t)
+	for _, s := range why.BackupSeriesOf(in, t) {
+		lines = append(lines, [2]string{s.Spec.Subject(), why.DescribeBackups(in, s)})
+	}
+	return lines
+}
+
+func (d describer) backupSeries(s *v1.BackupSeries) [][2]string {
+	return [][2]string{{"of", s.Spec.Subject()}, {"url", s.Spec.URL}, {"node", s.Spec.Node}, {"has", why.DescribeBackups(d.input(s), s)}}
+}
+
+func (d describer) logTarget(t *v1.LogTarget) [][2]string {
+	return append(logSettingsLines(&t.Spec), why.DescribeShipping(d.input(), t)...)
+}
+
+func (d describer) logShipper(s *v1.LogShipper) [][2]string {
+	return append(logSettingsLines(&s.Spec.Settings), [2]string{"node " + s.Spec.Node, why.DescribeShipper(d.input(), s)})
+}
+
+func (d describer) node(n *v1.Node) [][2]string       { return append(nodeLines(n), d.upgrade(n)...) }
+func (d describer) upgrade(o meta.Object) [][2]string { return upgrade.Facts(o, d.related) }
+func (d describer) data(o meta.Object) [][2]string    { return dataLines(o, d.related) }
+func (describer) issuer(i *v1.Issuer) [][2]string     { return certificate.IssuerFacts(i) }
+func (describer) vip(v *v1.VIP) [][2]string           { return vipLines(&v.Spec) }
