@@ -9,7 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -96,7 +96,7 @@ func TestEveryKindInEveryForm(t *testing.T) {
 		must("explain", strings.ToLower(k.Name))
 		must("schema", k.Plural)
 	}
-	if text := must("get", "all"); strings.Count(text, "NAME ") != len(resource.ListedKinds()) {
+	if text := must("get", "all"); strings.Count(text, "NAME ") != len(get.ListedKinds()) {
 		t.Errorf("get all: %s", text)
 	}
 }

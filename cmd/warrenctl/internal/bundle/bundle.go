@@ -199,11 +199,7 @@ func bundleContents(ctx context.Context, b *bundle.Reader) (rows [][]string, err
 }
 
 // Facts returns the most important facts about a Bundle.
-func Facts(p *ctl.Program, o meta.Object) [][2]string {
-	b, ok := o.(*v1.Bundle)
-	if !ok {
-		return nil
-	}
+func Facts(p *ctl.Program, b *v1.Bundle) [][2]string {
 	lines := [][2]string{{"accepted keys", ctl.Plural(len(b.Spec.Verify), "key")}}
 	if s := b.Status; s.Number > 0 {
 		lines = append(lines, [2]string{"number", fmt.Sprint(s.Number)}, [2]string{"signed by", s.Signer}, [2]string{"made", s.Made.UTC().Format(time.RFC3339)},

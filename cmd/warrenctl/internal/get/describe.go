@@ -2,19 +2,16 @@ package get
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/cmd/warrenctl/internal/bundle"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/image"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/upgrade"
 	"warren.io/warren/runtime/client"
 )
 
@@ -101,12 +98,11 @@ func printDescription(p *ctl.Program, o meta.Object, related []meta.Object) {
 
 // Facts returns the names and values with which describe begins. Values may be empty.
 func Facts(p *ctl.Program, o meta.Object, related []meta.Object) [][2]string {
-	own := append(append(summaryLines(p, o), bundle.Facts(p, o)...), [2]string{"pull", image.PullLine(p, o)},
-		[2]string{"placement", formatPlacement(o)})
-	own = append(own, upgrade.Facts(o, related)...)
-	first := min(1, len(own)) // the state first, then the owner
-	return slices.Concat(commonLines(p, o), own[:first], relatedLines(o, related), own[first:], backupLines(p, o, related),
-		shippingLines(p, o, related))
+	lines := commonLines(p, o)
+	if facts := DescriptorOf(o.Key().Kind).facts; facts != nil {
+		lines = append(lines, facts(describer{p, related}, o)...)
+	}
+	return lines
 }
 
 func commonLines(p *ctl.Program, o meta.Object) [][2]string {

@@ -3,40 +3,23 @@ package get
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
 
-// backupLines says what can be restored from a BackupTarget or a BackupSeries, or of a Volume.
-func backupLines(p *ctl.Program, o meta.Object, related []meta.Object) (lines [][2]string) {
-	input := func() why.Input {
-		return resource.InputOf(p, control.NewSnapshot(v1.Kinds, append(slices.Clip(related), o), 0))
-	}
-	switch o := o.(type) {
-	case *v1.BackupTarget:
-		in := input()
-		lines = backupTargetLines(o)
-		for _, s := range why.BackupSeriesOf(in, o) {
-			lines = append(lines, [2]string{s.Spec.Subject(), why.DescribeBackups(in, s)})
-		}
-	case *v1.Volume:
-		in := input()
-		for _, s := range why.BackupSeriesOf(in, o) {
-			lines = append(lines, [2]string{"backup target", s.Spec.Target + ": " + why.DescribeBackups(in, s)})
-		}
-	case *v1.BackupSeries:
-		lines = [][2]string{
-			{"of", o.Spec.Subject()}, {"url", o.Spec.URL}, {"node", o.Spec.Node}, {"has", why.DescribeBackups(input(), o)},
-		}
+func (d describer) backupTarget(t *v1.BackupTarget) [][2]string {
+	lines, in := backupTargetLines(t), d.input(t)
+	for _, s := range why.BackupSeriesOf(in, t) {
+		lines = append(lines, [2]string{s.Spec.Subject(), why.DescribeBackups(in, s)})
 	}
 	return lines
+}
+
+func (d describer) backupSeries(s *v1.BackupSeries) [][2]string {
+	return [][2]string{{"of", s.Spec.Subject()}, {"url", s.Spec.URL}, {"node", s.Spec.Node}, {"has", why.DescribeBackups(d.input(s), s)}}
 }
 
 func backupTargetLines(t *v1.BackupTarget) [][2]string {

@@ -49,7 +49,7 @@ func (d describer) service(s *v1.Service) [][2]string {
 	own := serviceLines(s)
 	return slices.Concat(own[:1], serviceVIPLines(s.Metadata.Name, d.related),
 		[][2]string{{"warning", resource.UnmountedWarning(tasks...)}}, own[1:], templateLines(&s.Spec.TaskTemplate),
-		[][2]string{{"task labels", formatLabels(s.Spec.Labels)}, {"placement", formatPlacement(s)}})
+		[][2]string{{"task labels", formatLabels(s.Spec.Labels)}, {"placement", formatPlacement(s.Spec.Placement)}})
 }
 
 func (d describer) task(t *v1.Task) [][2]string {
@@ -64,11 +64,12 @@ func (d describer) task(t *v1.Task) [][2]string {
 }
 
 func (d describer) job(j *v1.Job) [][2]string {
-	return slices.Concat(job.Facts(d.p, j), templateLines(&j.Spec.TaskTemplate), [][2]string{{"placement", formatPlacement(j)}})
+	return slices.Concat(job.Facts(d.p, j), templateLines(&j.Spec.TaskTemplate),
+		[][2]string{{"placement", formatPlacement(j.Spec.Placement)}})
 }
 
 func (d describer) cronJob(c *v1.CronJob) [][2]string {
-	return append(cronjob.Facts(d.p, c), [2]string{"placement", formatPlacement(c)})
+	return append(cronjob.Facts(d.p, c), [2]string{"placement", formatPlacement(c.Spec.JobTemplate.Placement)})
 }
 
 func (d describer) cluster(c *v1.Cluster) [][2]string {
@@ -92,26 +93,6 @@ func (d describer) volume(v *v1.Volume) [][2]string {
 		lines = append(lines, [2]string{"backup target", s.Spec.Target + ": " + why.DescribeBackups(in, s)})
 	}
 	return lines
-}
-
-func (d describer) backupTarget(t *v1.BackupTarget) [][2]string {
-	lines, in := backupTargetLines(t), d.input(t)
-	for _, s := range why.BackupSeriesOf(in, t) {
-		lines = append(lines, [2]string{s.Spec.Subject(), why.DescribeBackups(in, s)})
-	}
-	return lines
-}
-
-func (d describer) backupSeries(s *v1.BackupSeries) [][2]string {
-	return [][2]string{{"of", s.Spec.Subject()}, {"url", s.Spec.URL}, {"node", s.Spec.Node}, {"has", why.DescribeBackups(d.input(s), s)}}
-}
-
-func (d describer) logTarget(t *v1.LogTarget) [][2]string {
-	return append(logSettingsLines(&t.Spec), why.DescribeShipping(d.input(), t)...)
-}
-
-func (d describer) logShipper(s *v1.LogShipper) [][2]string {
-	return append(logSettingsLines(&s.Spec.Settings), [2]string{"node " + s.Spec.Node, why.DescribeShipper(d.input(), s)})
 }
 
 func (d describer) node(n *v1.Node) [][2]string       { return append(nodeLines(n), d.upgrade(n)...) }

@@ -146,16 +146,7 @@ func formatDeviceCounts(all map[string]int) string {
 }
 
 // formatPlacement returns the placement rules of a service or job.
-func formatPlacement(o meta.Object) string {
-	var p v1.Placement
-	switch o := o.(type) {
-	case *v1.Service:
-		p = o.Spec.Placement
-	case *v1.Job:
-		p = o.Spec.Placement
-	case *v1.CronJob:
-		p = o.Spec.JobTemplate.Placement
-	}
+func formatPlacement(p v1.Placement) string {
 	words := p.Constraints
 	if len(p.Spread) > 0 {
 		words = append(words[:len(words):len(words)], "spread over "+strings.Join(p.Spread, ", "))

@@ -4,24 +4,16 @@ import (
 	"cmp"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
 
-// shippingLines says what a LogTarget or a LogShipper sends, and how that goes.
-func shippingLines(p *ctl.Program, o meta.Object, related []meta.Object) [][2]string {
-	input := func() why.Input { return resource.InputOf(p, control.NewSnapshot(v1.Kinds, related, 0)) }
-	switch o := o.(type) {
-	case *v1.LogTarget:
-		return append(logSettingsLines(&o.Spec), why.DescribeShipping(input(), o)...)
-	case *v1.LogShipper:
-		return append(logSettingsLines(&o.Spec.Settings), [2]string{"node " + o.Spec.Node, why.DescribeShipper(input(), o)})
-	}
-	return nil
+func (d describer) logTarget(t *v1.LogTarget) [][2]string {
+	return append(logSettingsLines(&t.Spec), why.DescribeShipping(d.input(), t)...)
+}
+
+func (d describer) logShipper(s *v1.LogShipper) [][2]string {
+	return append(logSettingsLines(&s.Spec.Settings), [2]string{"node " + s.Spec.Node, why.DescribeShipper(d.input(), s)})
 }
 
 func logSettingsLines(s *v1.LogTargetSpec) [][2]string {

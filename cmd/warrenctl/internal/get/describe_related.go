@@ -11,37 +11,8 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
 	"warren.io/warren/runtime/host"
 )
-
-// relatedLines summarizes the owner of an object, or what belongs to it.
-func relatedLines(o meta.Object, related []meta.Object) [][2]string {
-	switch x := o.(type) {
-	case *v1.Task:
-		owner := [2]string{"service", serviceSummary(x.Spec.Service, related)}
-		if x.Spec.Job != "" {
-			owner = [2]string{"job", x.Spec.Job}
-		}
-		return slices.Concat([][2]string{owner}, newRolloutIndex(related).describe(x),
-			[][2]string{{"node", resource.NodeSummary(x.Spec.Node, related)}, {"warning", resource.UnmountedWarning(x)}})
-	case *v1.Volume:
-		return volume.UseFacts(x, related)
-	case *v1.Service:
-		var tasks []*v1.Task
-		for _, t := range resource.SelectIndexed(v1.TaskKind, related, meta.IndexEntry{Index: v1.ByService, Value: x.Metadata.Name}) {
-			tasks = append(tasks, t.(*v1.Task))
-		}
-		return append(serviceVIPLines(x.Metadata.Name, related), [2]string{"warning", resource.UnmountedWarning(tasks...)})
-	case *v1.Secret, *v1.Config:
-		return dataLines(o, related)
-	case *v1.Cluster:
-		return [][2]string{{"nodes", strings.Join(resource.NodeSummaries(related), ", ")},
-			{"services", strconv.Itoa(len(resource.OfKind(v1.ServiceKind, related)))},
-			{"tasks", strconv.Itoa(len(resource.OfKind(v1.TaskKind, related)))}}
-	}
-	return nil
-}
 
 func serviceSummary(name string, related []meta.Object) string {
 	for _, o := range resource.OfKind(v1.ServiceKind, related) {

@@ -6,56 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/cmd/warrenctl/internal/certificate"
-	"warren.io/warren/cmd/warrenctl/internal/cronjob"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/floating"
-	"warren.io/warren/cmd/warrenctl/internal/ingress"
-	"warren.io/warren/cmd/warrenctl/internal/job"
-	"warren.io/warren/cmd/warrenctl/internal/notification"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/cmd/warrenctl/internal/volume"
 )
-
-// summaryLines returns the most important facts about an object. Empty values are omitted.
-func summaryLines(p *ctl.Program, o meta.Object) [][2]string {
-	switch x := o.(type) {
-	case *v1.Service:
-		return append(append(serviceLines(x), templateLines(&x.Spec.TaskTemplate)...), [2]string{"task labels", formatLabels(x.Spec.Labels)})
-	case *v1.Task:
-		return append(taskLines(p, x), templateLines(&x.Spec.TaskTemplate)...)
-	case *v1.Node:
-		return nodeLines(x)
-	case *v1.VIP:
-		return vipLines(&x.Spec)
-	case *v1.Event:
-		return [][2]string{{"about", ctl.RefName(x.Spec.About.Kind, x.Spec.About.Name)}, {"reason", x.Spec.Reason},
-			{"message", x.Status.Message}, {"type", string(x.Spec.Type)}, {"count", strconv.Itoa(x.Status.Count)},
-			{"first", v1.Age(x.Status.First, p.Now()) + " ago"}, {"last", v1.Age(x.Status.Last, p.Now()) + " ago"}, {"reported by", x.Spec.Source}}
-	case *v1.Volume:
-		facts := append(volume.Facts(x), volume.StandbyFacts(x, p.Now())...)
-		return append(facts, [2]string{"moves", volume.MoveStatus(x)})
-	case *v1.Cluster:
-		return clusterLines(x.Spec)
-	case *v1.Notification:
-		return notification.Facts(p, x)
-	case *v1.Ingress:
-		return ingress.Facts(p, x)
-	case *v1.Certificate:
-		return certificate.Facts(p, x)
-	case *v1.Issuer:
-		return certificate.IssuerFacts(x)
-	case *v1.FloatingAddress:
-		return floating.Facts(p, x)
-	case *v1.Job:
-		return append(job.Facts(p, x), templateLines(&x.Spec.TaskTemplate)...)
-	case *v1.CronJob:
-		return cronjob.Facts(p, x)
-	}
-	return nil
-}
 
 func serviceLines(s *v1.Service) [][2]string {
 	mode := "one task on every node"

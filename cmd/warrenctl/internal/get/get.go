@@ -115,7 +115,7 @@ func parseQuery(c *cli.Context) (*query, error) {
 		if len(words) > 1 {
 			return nil, ctl.Usagef("unexpected argument %q after all", words[1])
 		}
-		q.kinds, q.withKind = resource.ListedKinds(), true
+		q.kinds, q.withKind = ListedKinds(), true
 		return q, q.parseOutput(c)
 	}
 	if q.withKind = strings.Contains(words[0], ","); q.withKind {

@@ -51,7 +51,7 @@ var descriptors = []Descriptor{
 		Conditions: []string{v1.ConditionReady, v1.ConditionBackupAccepted}},
 	{Kind: v1.BackupSeriesKind, Tab: "Volumes", Title: "Backups", facts: describe(describer.backupSeries), record: true,
 		Conditions: []string{v1.ConditionBackedUp}},
-	{Kind: v1.UpgradeKind, Tab: "Nodes", Title: "Upgrade", facts: describer.upgrade,
+	{Kind: v1.UpgradeKind, Tab: "Nodes", facts: describer.upgrade,
 		Conditions: []string{upgrade.ConditionUpgraded, upgrade.ConditionConfirmed, upgrade.ConditionRolledBack}},
 	{Kind: v1.RelayKind, Tab: "Overview"},
 	{Kind: v1.LogTargetKind, Tab: "Nodes", Title: "Log targets", facts: describe(describer.logTarget),

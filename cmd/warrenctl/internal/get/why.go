@@ -3,17 +3,14 @@ package get
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // WhyCommand returns the verb why.
@@ -52,15 +49,13 @@ func explainedKinds() string {
 }
 
 // kindsByPrecedence returns the kinds that why knows, in the order in which a name without a kind is looked up.
-func kindsByPrecedence() []*meta.Kind {
-	first := []*meta.Kind{v1.ServiceKind, v1.TaskKind}
-	last := []*meta.Kind{v1.VolumeKind, v1.CertificateKind, v1.SetKind} // often named after what they belong to
-	last = append(last, v1.BackupTargetKind, v1.BackupSeriesKind, v1.UpgradeKind, v1.RelayKind)
-	last = append(last, v1.LogTargetKind, v1.LogShipperKind)
-	others := slices.DeleteFunc(why.Kinds(), func(k *meta.Kind) bool {
-		return slices.Contains(first, k) || slices.Contains(last, k)
-	})
-	return slices.Concat(first, others, last)
+func kindsByPrecedence() (all []*meta.Kind) {
+	for _, d := range descriptors {
+		if resource.IsExplained(d.Name) {
+			all = append(all, d.Kind)
+		}
+	}
+	return all
 }
 
 // whyByName tries each kind that why knows.

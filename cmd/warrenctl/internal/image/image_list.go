@@ -77,9 +77,8 @@ func FindPull(all []host.Pull, image string) (host.Pull, bool) {
 }
 
 // PullLine returns the progress of the image that a task waits for.
-func PullLine(p *ctl.Program, o meta.Object) string {
-	t, ok := o.(*v1.Task)
-	if !ok || t.Status.Phase != v1.TaskPreparing {
+func PullLine(p *ctl.Program, t *v1.Task) string {
+	if t.Status.Phase != v1.TaskPreparing {
 		return ""
 	}
 	u, ok := FindPull(p.Pulls, t.Spec.Image)

@@ -2,7 +2,6 @@ package resource
 
 import (
 	"reflect"
-	"slices"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -47,20 +46,6 @@ func OfKind(k *meta.Kind, objects []meta.Object) []meta.Object {
 	for _, o := range objects {
 		if o.Key().Kind == k.Name {
 			out = append(out, o)
-		}
-	}
-	return out
-}
-
-// ListedKinds returns all kinds except events, revisions, copies of images and operations on volumes, which are numerous and have their own
-// verbs.
-func ListedKinds() []*meta.Kind {
-	records := []*meta.Kind{v1.EventKind, v1.RevisionKind, v1.ContentRevisionKind, v1.ImageCopyKind, v1.VolumeOperationKind,
-		v1.SetKind, v1.SetRevisionKind, v1.BackupSeriesKind, v1.LogShipperKind}
-	var out []*meta.Kind
-	for _, k := range v1.Kinds {
-		if !slices.Contains(records, k) {
-			out = append(out, k)
 		}
 	}
 	return out

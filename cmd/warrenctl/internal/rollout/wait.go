@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/job"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/upgrade"
@@ -81,30 +82,6 @@ func parseWaitCondition(text string, kinds []*meta.Kind) (waitCondition, error) 
 	return waitCondition{}, ctl.Usagef("invalid condition --for %s; use condition=TYPE[=STATUS], delete or jsonpath={PATH}[=VALUE]", text)
 }
 
-// conditionTypes lists the conditions of each kind.
-var conditionTypes = map[string][]string{
-	v1.ServiceKind.Name: {v1.ConditionAvailable, v1.ConditionUpdated},
-	v1.NodeKind.Name:    {v1.ConditionReady},
-	v1.VolumeKind.Name:  {v1.ConditionReady, v1.ConditionFits},
-	v1.UpgradeKind.Name: {upgrade.ConditionUpgraded, upgrade.ConditionConfirmed, upgrade.ConditionRolledBack},
-	v1.TaskKind.Name:    {v1.ConditionReady}, // a field of its own
-
-	v1.GitSourceKind.Name:    {v1.ConditionApplied, v1.ConditionHealthy},
-	v1.BundleKind.Name:       {v1.ConditionApplied, v1.ConditionHealthy},
-	v1.SetKind.Name:          {v1.ConditionApplied, v1.ConditionHealthy},
-	v1.LogTargetKind.Name:    {v1.ConditionReady, v1.ConditionLogTargetAccepted},
-	v1.LogShipperKind.Name:   {v1.ConditionSending, v1.ConditionLossless},
-	v1.NotificationKind.Name: {v1.ConditionReady},
-	v1.BackupTargetKind.Name: {v1.ConditionReady, v1.ConditionBackupAccepted},
-	v1.BackupSeriesKind.Name: {v1.ConditionBackedUp},
-
-	v1.IngressKind.Name:         {v1.ConditionReady},
-	v1.CertificateKind.Name:     {v1.ConditionReady, v1.ConditionIssuing},
-	v1.FloatingAddressKind.Name: {v1.ConditionReady},
-	v1.CronJobKind.Name:         {v1.ConditionReady},
-	v1.JobKind.Name:             {v1.ConditionComplete, v1.ConditionFailed, v1.ConditionJobSuspended},
-}
-
 func conditionStatusIs(text string, kinds []*meta.Kind) (waitCondition, error) {
 	name, status, given := strings.Cut(text, "=")
 	want := string(meta.True)
@@ -112,7 +89,7 @@ func conditionStatusIs(text string, kinds []*meta.Kind) (waitCondition, error) {
 		want = status
 	}
 	for _, kind := range kinds {
-		known, of := conditionTypes[kind.Name], strings.ToLower(kind.Name)
+		known, of := get.DescriptorOf(kind.Name).Conditions, strings.ToLower(kind.Name)
 		i := slices.IndexFunc(known, func(k string) bool { return strings.EqualFold(k, name) })
 		switch near := meta.Suggest(name, known); {
 		case i >= 0:

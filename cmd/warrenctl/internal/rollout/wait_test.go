@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
@@ -99,8 +100,8 @@ func TestTimeoutCountsFromProgress(t *testing.T) {
 func TestEveryKindWithConditionsCanBeAwaited(t *testing.T) {
 	for _, k := range v1.Kinds {
 		status := reflect.ValueOf(k.New()).Elem().FieldByName("Status")
-		if status.FieldByName("Conditions").IsValid() && len(conditionTypes[k.Name]) == 0 {
-			t.Errorf("conditionTypes lacks the kind %s", k.Name)
+		if status.FieldByName("Conditions").IsValid() && len(get.DescriptorOf(k.Name).Conditions) == 0 {
+			t.Errorf("the descriptor of %s in get/kinds.go has no conditions", k.Name)
 		}
 	}
 }

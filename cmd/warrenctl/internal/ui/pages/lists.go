@@ -28,17 +28,18 @@ func (v *view) listed(l list) []meta.Object {
 	})
 }
 
-var titles = map[*meta.Kind]string{v1.GitSourceKind: "Repositories", v1.BundleKind: "Bundles", v1.SetKind: "Directories", v1.JobKind: "Jobs",
-	v1.CronJobKind: "CronJobs", v1.IngressKind: "Ingresses", v1.CertificateKind: "Certificates", v1.FloatingAddressKind: "Floating addresses",
-	v1.BackupTargetKind: "Backup targets", v1.BackupSeriesKind: "Backups",
-	v1.LogTargetKind: "Log targets", v1.LogShipperKind: "Log shippers"}
-
 var helpTopics = map[string]string{"services": "start", "tasks": "services", "volumes": "storage", "sources": "gitops", "jobs": "jobs", "ingresses": "ingress"}
 
 func (v *view) listSections(l list) (out []section) {
 	switch l.path {
 	case "nodes":
-		return slices.Concat(v.upgradeSections(), v.nodeSections(), v.logShippingSections())
+		out = slices.Concat(v.upgradeSections(), v.nodeSections())
+		for _, k := range l.kinds {
+			if objects := v.all(k); len(objects) > 0 && k != v1.NodeKind && k != v1.UpgradeKind {
+				out = append(out, section{ID: k.Plural, Title: get.DescriptorOf(k.Name).Title, Table: v.fullTable(k, objects)})
+			}
+		}
+		return out
 	case "events":
 		events := printer.SortedByKind(v1.EventKind, v.all(v1.EventKind))
 		slices.Reverse(events)
@@ -52,8 +53,8 @@ func (v *view) listSections(l list) (out []section) {
 			if k == v1.ServiceKind {
 				build = byProject(objects, build)
 			}
-			table := v.paged(build, objects, len(out) == 0)
-			out = append(out, section{ID: k.Plural, Title: ctl.When(titles[k] != l.title, titles[k]), Table: table, Empty: "Nothing matches."})
+			table, title := v.paged(build, objects, len(out) == 0), get.DescriptorOf(k.Name).Title
+			out = append(out, section{ID: k.Plural, Title: ctl.When(title != l.title, title), Table: table, Empty: "Nothing matches."})
 		}
 	}
 	if len(out) == 0 {

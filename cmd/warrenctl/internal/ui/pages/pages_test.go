@@ -197,7 +197,7 @@ func TestChartLeavesGapsOpen(t *testing.T) {
 func TestEveryAssessedKindHasAPage(t *testing.T) {
 	for _, kind := range why.Kinds() {
 		if _, found := listOf(func(k *meta.Kind) bool { return k == kind }); found == nil {
-			t.Errorf("lists lacks the kind %s", kind.Name)
+			t.Errorf("the descriptor of %s in get/kinds.go names no tab", kind.Name)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/why"
 )
@@ -68,16 +69,12 @@ type list struct {
 	kinds            []*meta.Kind
 }
 
+func newList(path, title, key string) list { return list{path, title, key, get.KindsOfTab(title)} }
+
 var lists = []list{
-	{"", "Overview", "o", []*meta.Kind{v1.NotificationKind, v1.RelayKind}},
-	{"services", "Services", "s", []*meta.Kind{v1.ServiceKind}},
-	{"tasks", "Tasks", "t", []*meta.Kind{v1.TaskKind}},
-	{"nodes", "Nodes", "n", []*meta.Kind{v1.NodeKind, v1.LogTargetKind, v1.LogShipperKind, v1.UpgradeKind}},
-	{"volumes", "Volumes", "v", []*meta.Kind{v1.VolumeKind, v1.BackupTargetKind, v1.BackupSeriesKind}},
-	{"sources", "Sources", "g", []*meta.Kind{v1.GitSourceKind, v1.BundleKind, v1.SetKind}},
-	{"jobs", "Jobs", "j", []*meta.Kind{v1.JobKind, v1.CronJobKind}},
-	{"ingresses", "Ingresses", "i", []*meta.Kind{v1.IngressKind, v1.CertificateKind, v1.FloatingAddressKind}},
-	{"events", "Events", "e", nil},
+	newList("", "Overview", "o"), newList("services", "Services", "s"), newList("tasks", "Tasks", "t"),
+	newList("nodes", "Nodes", "n"), newList("volumes", "Volumes", "v"), newList("sources", "Sources", "g"),
+	newList("jobs", "Jobs", "j"), newList("ingresses", "Ingresses", "i"), newList("events", "Events", "e"),
 }
 
 // listOf returns the list and the kind for which match is true. The kind is nil if it has no pages.
