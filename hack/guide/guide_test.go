@@ -23,7 +23,7 @@ func TestGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "hack/gen-fielddocs", "hack/gen-fieldref", "cmd/warrenctl/help"} {
+	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "cmd", "hack/examples", "hack/gen-fielddocs", "hack/gen-fieldref"} {
 		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS("../../"+name)); err != nil {
 			t.Fatal(err)
 		}
@@ -41,11 +41,24 @@ func TestGuide(t *testing.T) {
 			continue
 		}
 		first, rest, _ := strings.Cut(b[2], "\n")
-		write(t, filepath.Join(dir, strings.TrimPrefix(first, "// ")), strings.TrimLeft(rest, "\n"))
+		write(t, filepath.Join(dir, strings.TrimLeft(first, "/# ")), strings.TrimLeft(rest, "\n"))
 	}
 	run(t, dir, "generate", "./apis/v1")
-	run(t, dir, "test", "-trimpath", "./controllers/teams")
+	run(t, dir, "test", "-trimpath", "-vet=off", "./runtime/internal/kinds", "-update")
+	const aboutAllKinds = "^Test(Cases|Every.*Kind.*|HelpHasTheRolesOfKinds|FieldsNameTheirRelease|ReadmeListsEveryExample|ExamplesAreAdmitted)$"
+	run(t, dir, "test", "-trimpath", "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/access", "./runtime/why",
+		"./cmd/warrenctl/internal/get", "./hack/examples")
 	run(t, dir, "vet", "-trimpath", "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containerd", "./e2e/node")
+}
+
+// TestKindEditsFewFiles counts the existing files of the product in the example that TestGuide proves complete.
+func TestKindEditsFewFiles(t *testing.T) {
+	_, section, _ := strings.Cut(read(t, "../CONTRIBUTING.md"), "\n## Add a kind with a controller\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	edited := regexp.MustCompile(`(?m)^--- (apis|cmd|controllers|runtime)/.*\.go$`).FindAllString(section, -1)
+	if len(edited) == 0 || len(edited) > 6 {
+		t.Errorf("a new kind edits %d files of the product, want 1 to 6: %q", len(edited), edited)
+	}
 }
 
 var sourcePath = regexp.MustCompile("`((?:apis|cmd|controllers|e2e|hack|manifests|runtime)/[\\w./-]*[\\w-])")
