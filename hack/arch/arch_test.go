@@ -53,6 +53,19 @@ var violations = []violation{
 		ok: `import "warren.io/warren/runtime/membership"`},
 	{rule: "layers", path: "runtime/host/dns/a.go", bad: `import "warren.io/warren/runtime/internal/retry"`, want: "may not import",
 		ok: `import "warren.io/warren/runtime/internal/delay"`, okPath: "runtime/pki/a.go"},
+	{rule: "layers", path: "runtime/server/a.go", bad: `import "warren.io/warren/runtime/internal/sites"`, want: "a part of the node",
+		ok: `import "warren.io/warren/runtime/internal/sites/relay"`},
+	{rule: "layers", path: "runtime/node/hosts/a.go", bad: `import "warren.io/warren/runtime/internal/cluster"`, want: "a part of the node",
+		okPath: "runtime/node/a.go"},
+	{rule: "layers", path: "runtime/internal/upgrade/a.go", bad: `import "warren.io/warren/runtime/internal/upgrade/runner"`,
+		want: "a part of the node", okPath: "runtime/internal/machine/a.go"},
+	{rule: "layers", path: "runtime/internal/volume/pool/a.go", bad: `import "warren.io/warren/runtime/membership"`, want: "a library is below",
+		okPath: "runtime/internal/volume/a.go"},
+	{rule: "layers", path: "runtime/internal/volume/new/a.go", want: "in no layer", okPath: "runtime/internal/volume/a.go"},
+	{rule: "the node only lists parts", path: "runtime/node/a.go", bad: strings.Repeat("func (n *node) f() {}\n", maxNodeMethods+1),
+		want: "subject's part", ok: strings.Repeat("func (n *node) f() {}\n", maxNodeMethods)},
+	{rule: "the node only lists parts", path: "runtime/node/a.go", bad: ownImports(maxNodeImports + 1), want: "subject's part",
+		ok: ownImports(maxNodeImports)},
 	{rule: "layers", path: "runtime/new/a.go", want: "in no layer", okPath: "hack/new/a.go"},
 	{rule: "outside modules", path: "runtime/server/a.go", bad: `import "go.etcd.io/etcd/client/v3"`, want: "go.etcd.io", okPath: "runtime/store/etcdstore/a.go"},
 	{rule: "outside modules", path: "cmd/warren/a.go", bad: `import "github.com/containerd/containerd/v2/client"`, want: "containerd", okPath: "runtime/host/containerd/shim/a.go"},
@@ -66,7 +79,7 @@ var violations = []violation{
 	{rule: "controllers touch only resources", path: "controllers/vip/a.go", bad: `var x = time.Now()`, want: "tx.Now()", ok: `var x = time.Second`},
 	{rule: "controllers touch only resources", path: "controllers/vip/a.go", bad: `func f() { go f() }`, want: "goroutine", ok: `func f() { f() }`},
 	{rule: "writers are declared", path: "runtime/node/a.go", bad: `func f() { s.Commit(ctx, op) }`, want: "Commit writes",
-		okPath: "runtime/node/events.go"},
+		okPath: "runtime/internal/cluster/events.go"},
 	{rule: "writers are declared", path: "runtime/control/a.go", bad: `func f() { e.Store.Commit(ctx, ops...) }`, want: "Commit writes",
 		okPath: "runtime/store/a/a.go"},
 	{rule: "writers are declared", path: "controllers/vip/a.go", bad: `func f() { plan.Commit(ctx, to) }`, want: "Commit writes",
@@ -106,6 +119,13 @@ var violations = []violation{
 	{rule: "package comment", path: "e2e/a_test.go", bad: "-package a", want: "no package comment", ok: "var x int"},
 	{rule: "top folder", path: "pkg/a.go", bad: "", want: "pkg", okPath: "hack/a/a.go"},
 	{rule: "plain folders", path: "runtime/a.go", bad: "", want: "not a package", okPath: "runtime/a/a.go"},
+}
+
+func ownImports(count int) (source string) {
+	for i := range count {
+		source += fmt.Sprintf("import \"%sruntime/p%d\"\n", module, i)
+	}
+	return source
 }
 
 func TestEveryRuleBites(t *testing.T) {

@@ -27,10 +27,10 @@ var committers = struct {
 		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go",
 	},
 	declared: map[string][]string{
-		"bootstrap":    {"runtime/node/cluster.go", "runtime/pki/authority.go"},
+		"bootstrap":    {"runtime/internal/cluster/controlplane/open.go", "runtime/pki/authority.go"},
 		"datakey":      {"runtime/membership/datakey.go", "runtime/pki/autolock.go"},
 		"identity":     {"runtime/membership/member.go"},
-		"machine":      {"runtime/node/events.go", "runtime/node/absence.go"},
+		"machine":      {"runtime/internal/cluster/events.go", "runtime/internal/cluster/absence.go"},
 		"relay-link":   {"runtime/internal/sites/link"},
 		"sets":         {"runtime/sets/apply.go"},
 		"trials":       {"runtime/trial/trial.go"},
@@ -38,7 +38,7 @@ var committers = struct {
 		"kiosk":        {"runtime/sets/submit.go", "runtime/sets/content.go", "runtime/sets/sets.go"},
 		"bundle-files": {"runtime/node/bundles/bundles.go", "runtime/node/bundles/submit.go"},
 
-		"manager-conditions": {"runtime/node/conditions.go"},
+		"manager-conditions": {"runtime/internal/cluster/controlplane/conditions.go"},
 	},
 	others: []string{"runtime/host/containerd", "runtime/server/distribution", "runtime/sim", "cmd/warrenctl", "e2e", "hack"},
 }

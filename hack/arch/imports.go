@@ -6,8 +6,11 @@ import (
 	"strings"
 )
 
-// layerOf returns the longest listed folder that contains a folder, or "".
+// layerOf returns the longest listed folder that contains a folder, or "". A part that is not listed is in the node's layer.
 func layerOf(dir string) string {
+	if _, listed := layers[dir]; !listed && slices.Contains(parts, dir) {
+		return nodeFolder
+	}
 	layer := ""
 	for candidate := range layers {
 		if below(dir, candidate) && len(candidate) > len(layer) {
@@ -28,7 +31,7 @@ func checkLayers(f *File) []string {
 	var found []string
 	f.Imports(func(imported string, own bool, at ast.Node) {
 		if own && !mayImport(f.Dir(), layer, imported) {
-			found = append(found, f.At(at, "%s may not import %s: it may import %s", f.Dir(), imported, allowed(layer)))
+			found = append(found, f.At(at, "%s may not import %s: %s", f.Dir(), imported, whyNot(f.Dir(), layer, imported)))
 		}
 		if !own && layer == "apis/meta" && !isStandard(imported) {
 			found = append(found, f.At(at, "apis/meta imports the standard library only, not %s", imported))
@@ -38,28 +41,43 @@ func checkLayers(f *File) []string {
 }
 
 func mayImport(dir, layer, imported string) bool {
-	if below(imported, dir) {
+	isInternal := below(imported, "runtime/internal")
+	switch {
+	case slices.Contains(parts, imported):
+		return dir == nodeFolder || slices.Contains(parts, dir) || slices.Contains(layers[layer], imported)
+	case below(imported, dir):
 		return true
+	case isInternal && below(dir, "runtime"): // but no way to the store for a package that has none
+		return !slices.Contains(layers[layerOf(imported)], "runtime/store") || mayImport(dir, layer, "runtime/store")
+	case isLibrary(dir) && !matches(belowLibraries, imported):
+		return false
 	}
-	if below(dir, "runtime") && below(imported, "runtime/internal") { // but no way to the store for a package that has none
-		return !slices.Contains(layers[imported], "runtime/store") || mayImport(dir, layer, "runtime/store")
-	}
-	for _, tree := range sharedTrees {
-		if below(dir, tree) && below(imported, tree) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(layers[layer], func(pattern string) bool {
+	sharesTree := slices.ContainsFunc(sharedTrees, func(tree string) bool { return below(dir, tree) && below(imported, tree) })
+	return sharesTree || matches(layers[layer], imported)
+}
+
+func isLibrary(dir string) bool {
+	return below(dir, "runtime/internal") && !slices.Contains(parts, dir)
+}
+
+func matches(patterns []string, imported string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		tree, all := strings.CutSuffix(pattern, "/*")
 		return imported == pattern || all && below(imported, tree)
 	})
 }
 
-func allowed(layer string) string {
-	if len(layers[layer]) == 0 {
-		return "nothing of ours"
+// whyNot explains a refusal of mayImport.
+func whyNot(dir, layer, imported string) string {
+	switch {
+	case slices.Contains(parts, imported):
+		return "that is a part of the node, and only " + nodeFolder + " and other parts use it"
+	case isLibrary(dir) && !below(imported, "runtime/internal") && !matches(belowLibraries, imported):
+		return "a library is below that layer; move the code to its subject's part, which hack/arch/rules.go lists"
+	case len(layers[layer]) == 0:
+		return "it may import nothing of ours"
 	}
-	return strings.Join(layers[layer], ", ")
+	return "it may import " + strings.Join(layers[layer], ", ")
 }
 
 // isStandard reports whether an import path belongs to the standard library, whose paths have no dot in their first part.

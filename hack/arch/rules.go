@@ -17,6 +17,7 @@ type Rule struct {
 // Rules is the architecture.
 var Rules = []Rule{
 	{Name: "layers", Check: shipped(checkLayers)},
+	{Name: "the node only lists parts", CheckTree: checkNodeSize},
 	{Name: "outside modules", Check: checkOutside},
 	{Name: "controllers touch only resources", Check: shipped(checkController)},
 	{Name: "writers are declared", Check: shipped(checkCommits)},
@@ -134,7 +135,7 @@ var layers = map[string][]string{
 		"runtime/host", "runtime/host/backups", "runtime/host/containerd", "runtime/host/daemon", "runtime/host/firewall", "runtime/host/floating", "runtime/host/leases", "runtime/host/netif",
 		"runtime/host/network", "runtime/host/systemd", "runtime/host/volumes", "runtime/host/wireguard", "runtime/manifest",
 		"runtime/membership", "runtime/pki", "runtime/server", "runtime/store", "runtime/store/cachestore", "runtime/textfile",
-		"runtime/encryption", "runtime/sets", "runtime/uplink", "runtime/why",
+		"runtime/encryption", "runtime/node/*", "runtime/sets", "runtime/uplink", "runtime/why",
 	},
 	"runtime/node/agent": {
 		"apis/*", "controllers/agent/*", "controllers/images", "controllers/registry", "runtime/control", "runtime/encryption", "runtime/host",
@@ -188,6 +189,20 @@ var layers = map[string][]string{
 	"controllers/agent/runs":     {"apis/*", "runtime/control", "runtime/host", "controllers/internal/*"},
 	"controllers/registry":       {"apis/*", "runtime/control", "runtime/host", "controllers/*"},
 }
+
+// parts are the packages in runtime/internal that are above the API, the membership and the controllers. Only the node and other parts
+// import them, or a layer that names one. All other packages there are libraries, which any package in runtime may import.
+var parts = inFolder("runtime/internal", `part api api/explain cluster cluster/controlplane images network volume upgrade/runner
+	backup/sitebackups logs logs/finder machine machine/nodeops sites sites/fleet/notifier sites/summary`)
+
+// belowLibraries is all that the layer of a library may name, besides other libraries.
+var belowLibraries = []string{
+	"apis/*", "runtime/durable", "runtime/encryption", "runtime/host", "runtime/host/netif", "runtime/host/volumes", "runtime/mirror",
+	"runtime/signature", "runtime/store", "runtime/textfile", "runtime/volumebackup",
+}
+
+// The limits of runtime/node leave room for a few more parts.
+const maxNodeMethods, maxNodeImports = 26, 60
 
 // unlayered are the top folders whose packages may import anything.
 var unlayered = words("cmd e2e hack manifests")
@@ -271,6 +286,13 @@ func words(list string) map[string]bool {
 		set[word] = true
 	}
 	return set
+}
+
+func inFolder(folder, list string) (dirs []string) {
+	for name := range strings.FieldsSeq(list) {
+		dirs = append(dirs, folder+"/"+name)
+	}
+	return dirs
 }
 
 // below reports whether dir is top or a folder below it.

@@ -24,6 +24,7 @@ var racePackages = []string{
 	"./runtime/store", "./runtime/store/cachestore", "./runtime/store/memstore", "./runtime/control", "./runtime/server", "./runtime/uplink",
 	"./runtime/membership", "./runtime/apistore", "./runtime/gitops", "./runtime/node/...", "./runtime/host/dns", "./runtime/host/volumes",
 	"./runtime/host/containerd", "./runtime/host/containerd/tasklog", "./runtime/host/containerd/readiness",
+	"./runtime/internal/part", "./runtime/internal/cluster/...", "./runtime/internal/volume",
 }
 
 // raceEtcdTests restore a store and replace etcd's transport. The whole package is too slow under the detector.

@@ -28,9 +28,9 @@ func (p packer) ListRaw(context.Context, ...string) ([]store.RawObject, store.Re
 
 // No wrapper around the store keeps lists from being passed on as they lie there: with 10,000 tasks that is half of the time.
 func TestListsArePassedOn(t *testing.T) {
-	n := newNode(Config{})
+	n := newNode(t.Context(), Config{})
 	several := &store.Fallback{Store: packer{t: t}, Patience: time.Minute}
-	n.apiStore.Open(n.controlPlane.admit(store.Encrypt(several, &n.secrets.Keyring)))
+	n.apiStore.Open(n.controlPlane.Admit(store.Encrypt(several, &n.secrets.Keyring)))
 	if all, _, err := store.ListRaw(t.Context(), n.apiStore, "Task"); err != nil || len(all) != 1 {
 		t.Errorf("%v %v", all, err)
 	}
@@ -38,11 +38,11 @@ func TestListsArePassedOn(t *testing.T) {
 
 // The API answers while the node starts, before it has a store or a link to its managers.
 func TestCallsBeforeTheStart(t *testing.T) {
-	n := newNode(Config{})
-	if err := n.controlPlane.gitHook(t.Context(), "shop", nil, http.NoBody); !errors.Is(err, store.ErrUnavailable) {
+	n := newNode(t.Context(), Config{})
+	if err := n.controlPlane.GitHook(t.Context(), "shop", nil, http.NoBody); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("a webhook: %v", err)
 	}
-	if err := n.worker.askManager(); !errors.Is(err, store.ErrForbidden) {
+	if err := n.link.AskManager(); !errors.Is(err, store.ErrForbidden) {
 		t.Errorf("a call that is for managers: %v", err)
 	}
 }

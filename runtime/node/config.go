@@ -7,7 +7,12 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/cluster/controlplane"
+	"warren.io/warren/runtime/internal/machine/nodeops"
+	"warren.io/warren/runtime/internal/part"
+	"warren.io/warren/runtime/internal/sites"
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/clusterbackup"
 	"warren.io/warren/runtime/node/debuginfo"
@@ -16,13 +21,16 @@ import (
 // Version is the version of this program.
 var Version = "unknown"
 
-// UsageError is an error in how a command was written.
-type UsageError struct{ Err error }
-
-func (e UsageError) Error() string { return e.Err.Error() }
-
-// Unwrap returns the error itself.
-func (e UsageError) Unwrap() error { return e.Err }
+type (
+	// UsageError is an error in how a command was written.
+	UsageError = part.UsageError
+	// Networks are those of a new cluster. An empty one is chosen.
+	Networks = controlplane.Networks
+	// RelayConfig holds what a relay is started with.
+	RelayConfig = sites.RelayConfig
+	// SiteAlerts says where a relay posts silent sites.
+	SiteAlerts = sites.SiteAlerts
+)
 
 // Config holds what a node is started with.
 type Config struct {
@@ -62,4 +70,17 @@ type Config struct {
 
 	Log       logr.Logger
 	LogBuffer *debuginfo.LogBuffer // of Log
+}
+
+// NoReboot is the RebootCommand that forbids reboots through the API.
+const NoReboot = nodeops.NoReboot
+
+// Operations is what a node needs to check, restart and reboot itself on request.
+type Operations struct {
+	// RebootCommand is a program with its arguments. Without one, only a service of systemd can reboot its machine.
+	RebootCommand string
+	// Check runs warren check.
+	Check func(context.Context) (*rpc.NodeCheckResponse, error)
+	// ReadConfig returns what the node would be started with now.
+	ReadConfig func() (Config, error)
 }

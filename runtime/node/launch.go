@@ -10,10 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/api"
+	"warren.io/warren/runtime/internal/logs"
 	"warren.io/warren/runtime/internal/machine/diskhealth"
 	"warren.io/warren/runtime/internal/upgrade/guard"
 	"warren.io/warren/runtime/internal/upgrade/release"
+	"warren.io/warren/runtime/internal/volume"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/server"
 )
@@ -59,7 +61,7 @@ func launch(ctx context.Context, cfg Config) (*guard.Upgrader, error) {
 		DataDir: cfg.DataDir, RunDir: cfg.RunDir, KeysFile: cfg.ReleaseKeys, Log: cfg.Log.WithName("upgrade"),
 		Claim:       func() (*os.File, io.Closer, error) { return claimForGuard(cfg) },
 		DiskBroken:  func(ctx context.Context) bool { return diskhealth.Broken(diskhealth.Examine(ctx, cfg.DataDir)) },
-		LeaseEnding: func() bool { return isLeaseEnding(cfg.RunDir) },
+		LeaseEnding: func() bool { return volume.IsLeaseEnding(cfg.RunDir) },
 	})
 }
 
@@ -78,8 +80,8 @@ func claimForGuard(cfg Config) (socket *os.File, _ io.Closer, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("run: %w", err)
 	}
-	keepLog(cfg)
-	listener, err := (&handover{runDir: cfg.RunDir}).listen()
+	logs.Keep(cfg.RunDir, cfg.Log, cfg.LogBuffer)
+	listener, err := (&api.Handover{RunDir: cfg.RunDir}).Listen()
 	if err == nil {
 		defer listener.Close()
 		socket, err = server.Detach(listener)
@@ -88,13 +90,4 @@ func claimForGuard(cfg Config) (socket *os.File, _ io.Closer, err error) {
 		return nil, nil, errors.Join(fmt.Errorf("run: %w", err), lock.Close())
 	}
 	return socket, lock, nil
-}
-
-func isLeaseEnding(run string) bool {
-	for _, l := range leases.ForDir(filepath.Join(run, "leases")).All() {
-		if left := l.Until - leases.BootTime(); left > 0 && left < l.For/3 {
-			return true
-		}
-	}
-	return false
 }

@@ -18,7 +18,7 @@ func TestOvertakenWhileStarting(t *testing.T) {
 	if err := (membership.Identity{Name: "m5", Cluster: "C"}).Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	n := newNode(Config{DataDir: dir, Log: testr.New(t)})
+	n := newNode(t.Context(), Config{DataDir: dir, Log: testr.New(t)})
 	if err := n.id.Load(""); err != nil {
 		t.Fatal(err)
 	}
@@ -28,9 +28,9 @@ func TestOvertakenWhileStarting(t *testing.T) {
 	}
 	defer q.Close()
 	n.member.Etcd.Store(q)
-	n.store = q.Store()
+	n.link.Store = q.Store()
 	q.StopWith(etcd.ErrRecovered)
-	if err := n.controlPlane.openCluster(t.Context()); !errors.Is(err, errRestart) {
+	if err := n.controlPlane.Open(t.Context()); !errors.Is(err, membership.ErrRestart) {
 		t.Errorf("the start ends with %v", err)
 	}
 	if kept, _ := filepath.Glob(dir + "/etcd.before-*"); len(kept) != 1 {

@@ -12,19 +12,28 @@ import (
 	"runtime/debug"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/etcd"
-	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/api"
 	"warren.io/warren/runtime/internal/backup/sitebackups"
-	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/cluster"
+	"warren.io/warren/runtime/internal/cluster/controlplane"
+	"warren.io/warren/runtime/internal/images"
+	"warren.io/warren/runtime/internal/logs"
+	"warren.io/warren/runtime/internal/machine"
 	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/network"
+	"warren.io/warren/runtime/internal/part"
+	"warren.io/warren/runtime/internal/upgrade/guard"
+	"warren.io/warren/runtime/internal/upgrade/runner"
+	"warren.io/warren/runtime/internal/volume"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
+	"warren.io/warren/runtime/node/imagecopies"
 	"warren.io/warren/runtime/node/imagedir"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/node/metrics"
@@ -32,36 +41,40 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// node puts the parts of this process together, and hands each what it needs.
+// node lists the parts of this process, and hands each what it needs.
 type node struct {
 	Config
-	supervisor
-	id      membership.Self
-	member  *membership.Member
-	secrets *membership.Secrets
-	service *membership.Service // for other nodes
-
-	api      *api
-	apiStore *store.Deferred // the cluster as people see it
-	store    store.Store     // the cluster as this node may read and write it
-
-	hosts     hosts.Hosts
-	disk      *diskspace.Monitor
-	pool      poolState
-	upgrades  upgrades
-	imageDir  *imagedir.Importer
-	metrics   *metrics.Metrics
-	events    eventRecorder
-	heartbeat *heartbeat
-	carrier   *netif.Carrier
-
-	controlPlane *controlPlane
-	leader       *leader.Leader
-	worker       *worker
-	siteBackups  *sitebackups.Node
-
+	parts   part.Supervisor
 	ctx     context.Context
 	restart context.CancelCauseFunc // ends ctx, and has another process take the place of this one
+
+	id       membership.Self
+	env      membership.Env
+	member   *membership.Member
+	secrets  *membership.Secrets
+	service  *membership.Service // for other nodes
+	apiStore *store.Deferred     // the cluster as people see it
+
+	link      *cluster.Link
+	events    *cluster.Events
+	heartbeat *cluster.Heartbeat
+	metrics   *metrics.Metrics
+	hosts     hosts.Hosts
+	disk      *diskspace.Monitor
+
+	api          *api.API
+	address      network.Address
+	machine      machine.Health
+	pool         *volume.Pool
+	leases       volume.Leases
+	upgrades     *runner.Runner
+	images       images.Exchange
+	imageDir     *imagedir.Importer
+	copies       imagecopies.Copies
+	controlPlane *controlplane.ControlPlane
+	leader       *leader.Leader
+	worker       *cluster.Worker
+	siteBackups  *sitebackups.Node
 }
 
 // Run runs this machine as a node until ctx ends or somebody stops it.
@@ -82,15 +95,12 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if err := control.CheckContracts(v1.Kinds, registry.Contracts()); err != nil {
 		return err
 	}
-	n := newNode(cfg)
-	n.upgrades.Upgrader = upgrader
 	stopped, shutdown := context.WithCancel(ctx) // for good: no other process takes the place of this one
 	defer shutdown()
-	ctx, restart := context.WithCancelCause(stopped)
-	defer restart(nil)
-	n.ctx, n.restart, n.api.shutdown = ctx, restart, shutdown
-	n.secrets.Start(ctx)
-	if err := n.takeUnlockKey(); err != nil {
+	n := newNode(stopped, cfg)
+	n.upgrades.Upgrader, n.api.Exit = upgrader, shutdown
+	n.secrets.Start(n.ctx)
+	if err := n.api.Socket.TakeUnlockKey(cfg.UnlockKeyFile); err != nil {
 		return err
 	}
 	lock, err := membership.LockDir(cfg.RunDir, 0o755)
@@ -98,14 +108,19 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return fmt.Errorf("run: %w", err)
 	}
 	defer lock.Close() // last of all: warren stop waits for it
-	tellGuard := upgrader.Watch(stopped, n.vitals())
+	tellGuard := upgrader.Watch(stopped, guard.Vitals{Probe: n.upgrades.Probe, Key: n.api.Socket.UnlockKey})
 	defer func() { tellGuard(err) }()
-	n.api.Server = n.newServer()
-	defer func() { n.keepExitError(err) }()
-	if err := n.startParts(ctx, n.api.part()); err != nil {
+	ownLog := logs.Keep(cfg.RunDir, cfg.Log, cfg.LogBuffer)
+	n.api.Server = n.newServer(ownLog)
+	defer func() {
+		if err != nil { // which is printed, and not logged
+			_, _ = fmt.Fprintf(logs.Writer(ownLog), "warren: %v\n", err)
+		}
+	}()
+	if err := n.parts.Start(n.ctx, n.api.Part()); err != nil {
 		return err
 	}
-	return n.superviseDisk(stopped, func() error { return n.runToEnd(ctx, stopped) })
+	return n.superviseDisk(stopped, func() error { return n.runToEnd(n.ctx, stopped) })
 }
 
 // runToEnd runs the parts until ctx ends, and stops them. Unless stopped has ended, another process may take over.
@@ -113,17 +128,17 @@ func (n *node) runToEnd(ctx, stopped context.Context) error {
 	err := n.runParts(ctx)
 	n.Log.Info("stopping; tasks keep running")
 	timeout := 10 * time.Second
-	if errors.Is(context.Cause(ctx), errRestart) {
+	if errors.Is(context.Cause(ctx), membership.ErrRestart) {
 		err = context.Cause(ctx) // other errors only say what it has cut short
 		timeout = time.Second    // clients with open calls find another manager
 	}
-	again := errors.Is(err, etcd.ErrBroken) || errors.Is(err, errRestart)
+	again := errors.Is(err, etcd.ErrBroken) || errors.Is(err, membership.ErrRestart)
 	if again {
-		n.api.socket.keepSocket()
+		n.api.Socket.KeepSocket()
 	}
 	within, done := context.WithTimeout(context.Background(), timeout)
 	defer done()
-	n.stopParts(within, func() { n.restart(nil) })
+	n.parts.Stop(within, func() { n.restart(nil) })
 	switch {
 	case again && stopped.Err() != nil:
 		return os.Remove(filepath.Join(n.RunDir, server.SocketName)) // kept for a process that does not come
@@ -135,49 +150,9 @@ func (n *node) runToEnd(ctx, stopped context.Context) error {
 	return err
 }
 
-// newNode returns a node of which nothing has started.
-func newNode(cfg Config) *node {
-	n := &node{Config: cfg, supervisor: supervisor{log: cfg.Log}, apiStore: store.NewDeferred("warren is starting"), metrics: metrics.New(), heartbeat: newHeartbeat()}
-	n.events = eventRecorder{log: cfg.Log, queue: make(chan host.Event, maxEvents)}
-	n.disk = diskspace.New(cfg.DataDir)
-	n.disk.Log, n.disk.Record, n.disk.Volumes = cfg.Log, n.events.recordHost, n.volumeSizes
-	n.pool.warnings = map[string]string{}
-	n.imageDir = imagedir.New(cfg.ImagesDir)
-	n.imageDir.Log, n.imageDir.Record = cfg.Log, n.events.recordHost
-	n.imageDir.SetHealth = func(err error) { n.health.set("images-dir", err) }
-	n.leader = &leader.Leader{Log: cfg.Log, Metrics: n.metrics, GitDir: filepath.Join(cfg.DataDir, "git"), HostPaths: cfg.HostPaths}
-	n.openMembership()
-	n.siteBackups = n.newSiteBackups()
-	n.controlPlane, n.worker, n.api = n.newControlPlane(), n.newWorker(), n.newAPI()
-
-	// These were made first, since they are handed to the parts, but call the parts in turn.
-	n.disk.CacheError = n.worker.cacheError
-	n.leader.Membership, n.leader.Admit = n.service, n.controlPlane.admit
-	n.leader.FailureLines = func(ctx context.Context, of meta.Key, revision string, lines int) []string {
-		return n.logFinder().FailureLines(ctx, of, revision, lines)
-	}
-	n.leader.Offline = n.isOffline
-	n.leader.LinkLost = n.isLinkLost
-	n.leader.FindImage = n.hosts.FindImage
-	n.service.Redirect, n.service.Autolock.OnChange = n.worker.askManager, n.controlPlane.audit.Append
-	n.hosts.Store, n.hosts.Dial, n.hosts.Self, n.hosts.CheckManager = n.apiStore, n.service.Conns.DialNode, func() string { return n.id.Name }, n.checkManager
-	n.hosts.ImagePeers, n.hosts.ImageRecords, n.hosts.CallsFrom = n.newImagePeers(), n.newImageRecords(), n.service.Conns.Tunnels.CallsFrom
-	n.hosts.Repositories = n.newRepositories()
-	n.metrics.Registry.MustRegister(metrics.BackupAge(n.controlPlane.backups.Current))
-
-	n.health.set("store", errors.New("is starting"))
-	if cfg.ManifestsDir != "" {
-		n.health.set("manifests", errors.New("not read yet"))
-	}
-	if cfg.ImagesDir != "" {
-		n.health.set("images-dir", errors.New("not read yet"))
-	}
-	return n
-}
-
 // runParts starts the parts behind the API, and returns when the node ends.
 func (n *node) runParts(ctx context.Context) error {
-	if err := n.startParts(ctx, n.storePart(), n.poolPart(), part{name: "host", checks: n.checkHost}); err != nil {
+	if err := n.parts.Start(ctx, n.storePart(), n.pool.Part(), n.machine.HostPart()); err != nil {
 		return err
 	}
 	n.metrics.Registry.MustRegister(&metrics.Machine{Version: Version, Meter: &n.hosts, Leading: n.leader.IsLeader, Node: n.id.Name, Dir: n.DataDir})
@@ -186,14 +161,13 @@ func (n *node) runParts(ctx context.Context) error {
 		parts = n.workerParts
 	} else {
 		ended = n.member.Etcd.Load().Done()
-		n.events.node, n.events.store = n.id.Name, n.store
 	}
-	if err := n.startParts(ctx, parts()...); err != nil {
+	if err := n.parts.Start(ctx, parts()...); err != nil {
 		return err
 	}
 	n.Log.Info("node is up", "node", n.id.Name, "cluster", n.id.Cluster, "role", n.id.Role(), "version", Version, "data", n.DataDir, "socket", filepath.Join(n.RunDir, server.SocketName))
-	n.Go(debug.FreeOSMemory) // unpacking programs and replaying logs took some that a node may not need for days
-	n.Go(func() { idle.TrimAfterWork(ctx) })
+	n.parts.Go(debug.FreeOSMemory) // unpacking programs and replaying logs took some that a node may not need for days
+	n.parts.Go(func() { idle.TrimAfterWork(ctx) })
 	select {
 	case <-ended:
 		return n.member.Ended(ctx, n.member.Etcd.Load().Err())
@@ -202,109 +176,49 @@ func (n *node) runParts(ctx context.Context) error {
 	}
 }
 
-// storePart is the data directory with the identity of the node, and the store of a manager.
-func (n *node) storePart() part {
-	var lock *os.File
-	return part{name: "store", checks: n.checkStore,
-		start: func(ctx context.Context) (err error) {
-			lock, err = n.openData(ctx)
-			return err
-		},
-		drain: func(context.Context) error {
-			if s := n.member.Etcd.Load(); s == nil {
-			} else if errors.Is(context.Cause(n.ctx), errMoved) {
-				s.Leadership.SkipHandover()
-			} else {
-				s.Leadership.Resign() // while the others can still reach this one
-			}
-			return nil
-		},
-		stop: func(context.Context) (err error) {
-			if s := n.member.Etcd.Load(); s != nil {
-				err = s.Close()
-			}
-			if lock != nil {
-				err = errors.Join(err, lock.Close())
-			}
-			return err
-		}}
-}
-
-// checkStore says how the store is. The supervisor knows about one that has not started.
-func (n *node) checkStore(ctx context.Context) []server.Check {
-	if n.id.IsWorker() {
-		return n.worker.checkCache(ctx)
-	}
-	if _, err := n.apiStore.Get(ctx, clusterKey); err != nil {
-		return nil
-	}
-	h := n.member.Etcd.Load().Health()
-	if h.Err != nil {
-		return []server.Check{check("store", h.Err)}
-	}
-	return []server.Check{warned("store", h.Warnings)}
-}
-
-// openData opens the data directory and the store in it. A problem that somebody can solve, such as a full or read-only disk, is reported
-// and waited for: nobody has to restart this node then.
-func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
-	for failures := 1; ; failures++ {
-		if lock, err = n.tryOpenData(ctx); err == nil || errors.Is(err, membership.ErrLocked) || errors.Is(err, errRestart) || ctx.Err() != nil {
-			return lock, err
-		}
-		if errors.Is(err, membership.ErrDuplicate) {
-			if ran, wrong := n.stopTasksHere(ctx); ran { // a process that has opened containerd once cannot open it again
-				return nil, errors.Join(errRestart, wrong)
-			}
-		}
-		wait := delay.Backoff(failures, time.Second, 30*time.Second)
-		n.Log.Error(err, "store cannot start, trying again; tasks keep running", "dir", n.DataDir, "wait", wait.String())
-		n.health.set("store", err)
-		n.apiStore.SetReason(err.Error())
-		if !delay.Sleep(ctx, wait) {
-			return nil, ctx.Err()
-		}
-		if errors.Is(err, etcd.ErrBroken) { // only another process can open it
-			return nil, err
-		}
-	}
-}
-
-func (n *node) tryOpenData(ctx context.Context) (*os.File, error) {
-	if err := n.findData(ctx); err != nil {
-		return nil, err
-	}
-	lock, err := membership.LockDir(n.DataDir, 0o700)
-	if err != nil {
-		return nil, err
-	}
-	markDisks(n.Config)
-	if err = n.id.Load(n.NodeName); err == nil {
-		err = n.openPool(ctx)
-	}
-	if err == nil {
-		n.findAddress()
-		n.carrier = n.newCarrier()
-		n.checkHardware()
-	}
-	switch {
-	case err != nil:
-	case n.id.IsWorker():
-		err = errors.Join(n.id.Demote(), n.addManagers())
-	default:
-		if err = os.RemoveAll(n.worker.cacheDir()); err == nil { // outdated when this node is a worker again
-			n.store, err = n.member.Open(ctx)
-		}
-	}
-	if err != nil {
-		return nil, errors.Join(err, lock.Close())
-	}
-	return lock, nil
-}
-
 // reexec replaces this process: a broken etcd can be opened only by another one.
 func (n *node) reexec(why error) error {
 	n.Log.Info("restarting this process; tasks keep running", "cause", why.Error())
-	err := process().Replace(n.unlockKey(), n.api.socket.environment())
+	err := process().Replace(n.api.Socket.UnlockKey(), n.api.Socket.Environment())
 	return fmt.Errorf("restart this process: %w", err)
+}
+
+// stalledStopTimeout is how long the parts have to stop while the disk is stalled.
+const stalledStopTimeout = 5 * time.Second
+
+// superviseDisk watches the disk while run starts, runs and stops the parts. Once the node is stopped, it does not wait
+// for parts that hang with the disk: leaving them behind is no worse than kill -9.
+func (n *node) superviseDisk(stopped context.Context, run func() error) error {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(stopped)) // the disk may stall during the stop, too
+	defer cancel()
+	go n.disk.WatchFaults(ctx)
+	n.metrics.Registry.MustRegister(metrics.DiskFault(n.machine.DiskFault))
+	if err := n.parts.Start(stopped, n.machine.DiskPart()); err != nil {
+		return err
+	}
+
+	ended := make(chan error, 1)
+	go func() { ended <- run() }()
+	select {
+	case err := <-ended:
+		return err
+	case <-stopped.Done():
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-stall.Stalled():
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-time.After(stalledStopTimeout):
+	}
+	n.Log.Error(stall.ErrStalled, "stopping without waiting for the disk", "dir", n.DataDir)
+	ctx, done := context.WithTimeout(ctx, stalledStopTimeout)
+	defer done()
+	// The kernel keeps the sockets of this process until the disk responds, and clients would wait at them.
+	n.parts.LogFailure("api", new(stall.Guard).Within(time.Second, func() error { return n.api.Shutdown(ctx) }))
+	n.parts.LogFailure("daemons", n.api.StopDaemons(ctx))
+	return nil
 }

@@ -23,11 +23,10 @@ import (
 // lonely is a manager that nobody can reach, as it starts over what lies in dir. people is its store as they see it.
 func lonely(t *testing.T, dir string, q *etcd.Server) (n *node, people store.Store) {
 	t.Helper()
-	n = newNode(Config{DataDir: dir, Log: logr.Discard()})
-	n.ctx = t.Context()
+	n = newNode(t.Context(), Config{DataDir: dir, Log: logr.Discard()})
 	n.member.Etcd.Store(q)
 	n.secrets.Start(t.Context())
-	return n, n.controlPlane.admit(store.Encrypt(q.Store(), &n.secrets.Keyring))
+	return n, n.controlPlane.Admit(store.Encrypt(q.Store(), &n.secrets.Keyring))
 }
 
 // setPassword says what becomes of a Secret with a password.
@@ -121,7 +120,7 @@ func aQuorum(t *testing.T, dir string) *etcd.Server {
 
 // said is what /readyz says of the authority.
 func said(n *node) string {
-	for _, c := range n.health.checks() {
+	for _, c := range n.parts.Health.Checks() {
 		if c.Name == "authority" {
 			return c.Message
 		}
@@ -134,11 +133,8 @@ func settling(t *testing.T, n *node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	n.secrets.Start(ctx)
-	n.Go(func() { n.secrets.Run(ctx) })
-	t.Cleanup(func() {
-		cancel()
-		n.work.Wait()
-	})
+	n.parts.Go(func() { n.secrets.Run(ctx) })
+	t.Cleanup(func() { n.parts.Stop(ctx, cancel) })
 }
 
 // On a machine that needs longer to make what secrets are sealed with than anybody waits, it is made all the same.
@@ -192,37 +188,6 @@ func TestHalfSealedStart(t *testing.T) {
 	}
 	settling(t, n)
 	eventually(t, "it is sealed", func() bool { return !n.secrets.Keyring.Locked() && pki.AuthoritySealed(n.id.KeysDir()) })
-}
-
-// busy is a store whose disk does not take the first commits in time: one of them is done all the same.
-type busy struct {
-	store.Store
-	errs []error
-}
-
-func (b *busy) Commit(ctx context.Context, ops ...store.Op) (store.Revision, error) {
-	if len(b.errs) == 0 {
-		return b.Store.Commit(ctx, ops...)
-	}
-	err := b.errs[0]
-	if b.errs = b.errs[1:]; errors.Is(err, store.ErrUnknown) {
-		_, _ = b.Store.Commit(ctx, ops...)
-	}
-	return 0, err
-}
-
-// A first start goes on when the disk takes the Cluster, and makes one only.
-func TestClusterOnABusyDisk(t *testing.T) {
-	dir := t.TempDir()
-	n, _ := lonely(t, dir, aQuorum(t, dir))
-	n.controlPlane.runDir, n.controlPlane.networks = dir, Networks{Tasks: "10.0.0.0/16", Services: "10.1.0.0/16"}
-	c, err := n.controlPlane.cluster(t.Context(), &busy{n.controlPlane.etcd().Store(), []error{store.ErrNoSpace, store.ErrUnavailable, store.ErrUnknown}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if again, err := n.controlPlane.cluster(t.Context(), n.controlPlane.etcd().Store()); err != nil || again.Spec.ID != c.Spec.ID {
-		t.Errorf("another look: %+v %v", again, err)
-	}
 }
 
 func eventually(t *testing.T, what string, ok func() bool) {

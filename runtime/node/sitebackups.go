@@ -17,8 +17,8 @@ func (n *node) newSiteBackups() *sitebackups.Node {
 		Machine:   func() (sitebackups.Machine, error) { return n.hosts.Local() },
 		Dial:      n.dialBackupObjects,
 		OnBackup:  n.metrics.CountBackups(),
-		Store:     func() (store.Store, error) { return n.service.Store, n.checkManager() },
-		State:     func(ctx context.Context) (*backup.Backup, error) { return n.controlPlane.backup(ctx) },
+		Store:     func() (store.Store, error) { return n.service.Store, n.link.CheckManager() },
+		State:     func(ctx context.Context) (*backup.Backup, error) { return n.controlPlane.Backup(ctx) },
 		IsManager: n.service.IsManager,
 	}
 }
@@ -26,7 +26,7 @@ func (n *node) newSiteBackups() *sitebackups.Node {
 // dialBackupObjects reaches the node that stores backups. A worker knows only managers, which pass its calls on.
 func (n *node) dialBackupObjects(node string) (rpc.BackupObjectsClient, error) {
 	if n.id.IsWorker() {
-		return n.worker.uplink.Conn.Host.BackupObjects(), nil
+		return n.link.Uplink.Conn.Host.BackupObjects(), nil
 	}
 	other, err := n.service.Conns.DialNode(node)
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
+	"warren.io/warren/runtime/internal/api"
+	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/store"
@@ -23,13 +25,13 @@ type volumeData struct {
 	conns     *membership.Connections
 	hosts     *hosts.Hosts
 	apiStore  store.Store
-	api       *api    // for its server, which is made later
-	worker    *worker // for its uplink, which is opened later
+	api       *api.API      // for its server, which is made later
+	link      *cluster.Link // for its uplink, which is opened later
 }
 
 func (n *node) newVolumeData() volumeData {
 	return volumeData{dataDir: n.DataDir, hostPaths: n.HostPaths, id: &n.id, conns: n.service.Conns, hosts: &n.hosts, apiStore: n.apiStore,
-		api: n.api, worker: n.worker}
+		api: n.api, link: n.link}
 }
 
 // SendVolume implements server.VolumeData. A manager passes on what another node has.
@@ -67,7 +69,7 @@ func (d volumeData) PushVolume(ctx context.Context, volume, manager, token strin
 	if !d.id.IsWorker() {
 		return fmt.Errorf("node %s is a manager, so other nodes fetch from it: %w", d.id.Name, store.ErrNotFound)
 	}
-	to, err := d.worker.uplink.Dial(manager)
+	to, err := d.link.Uplink.Dial(manager)
 	if err != nil {
 		return err
 	}
@@ -84,7 +86,7 @@ func (d volumeData) PushVolume(ctx context.Context, volume, manager, token strin
 // fetch connects to the node that has the data of a volume. A worker knows only managers, which pass it on.
 func (d volumeData) fetch(ctx context.Context, volume string) (io.ReadWriteCloser, error) {
 	if d.id.IsWorker() {
-		return d.worker.uplink.Conn.Volumes.Fetch(ctx, volume)
+		return d.link.Uplink.Conn.Volumes.Fetch(ctx, volume)
 	}
 	o, err := d.apiStore.Get(ctx, meta.Key{Kind: v1.VolumeKind.Name, Name: volume})
 	if err != nil {
@@ -138,7 +140,7 @@ func (d volumeData) backups(h host.Snapshots) *backups.Store {
 // sendBackup has another node keep a backup. A worker reaches it through its managers.
 func (d volumeData) sendBackup(ctx context.Context, node string, p host.PutBackupRequest, from func(uint32) (io.ReadCloser, error)) (string, error) {
 	if d.id.IsWorker() {
-		return d.worker.uplink.Conn.Host.PutBackup(client.WithNode(ctx, node), p, from)
+		return d.link.Uplink.Conn.Host.PutBackup(client.WithNode(ctx, node), p, from)
 	}
 	other, err := d.conns.DialNode(node)
 	if err != nil {
