@@ -193,8 +193,8 @@ func (a Agent) Controllers() []control.Controller {
 		agentimages.Standby{Node: node, Host: a.Node.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},
 		logshippers.Controller{Node: node, Host: a.LogShipping},
-		snapshots.Controller{Node: node, Host: a.Snapshots},
-		backups.Controller{Node: node, Host: a.Backups},
+		&snapshots.Controller{Node: node, Host: a.Snapshots},
+		&backups.Controller{Node: node, Host: a.Backups},
 		&backupseries.Controller{Node: node, Host: a.BackupSeries},
 		upgrade.Controller{Node: node, Machine: a.Node.Machine, Host: a.Upgrader},
 	}

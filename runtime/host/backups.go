@@ -51,9 +51,9 @@ type PutBackupRequest struct {
 	Ancestors []string
 }
 
-// BackupScheduler creates backups that are due, in the background.
+// BackupScheduler creates scheduled backups.
 type BackupScheduler interface {
-	// ReconcileBackups starts those that are due, and returns the results of the last attempts at once, in the order of the jobs.
+	// ReconcileBackups creates those that are due, and then returns the results in the order of the jobs.
 	ReconcileBackups(ctx context.Context, jobs []BackupJob) []BackupState
 }
 
@@ -66,10 +66,12 @@ type BackupJob struct {
 	Last       time.Time // of the last one that was reported
 }
 
-// BackupState is the result of the last attempt: the File with the data as it was at Time, or a Problem. If all are empty, nothing is known.
+// BackupState is the result of an attempt: the File with the data as it was at Time, or a Problem. If all are empty, nothing is known.
 type BackupState struct {
 	Time          time.Time
 	File, Problem string
+	// Unavailable means that the attempt has failed before it paused a task or wrote anything.
+	Unavailable bool
 }
 
 // BackupLister is a BackupScheduler that knows which backups are there now.

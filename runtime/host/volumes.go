@@ -154,9 +154,9 @@ type Snapshots interface {
 	RemoveSnapshot(ctx context.Context, volume, name string) error
 }
 
-// SnapshotScheduler creates snapshots that are due, and removes the oldest ones, in the background.
+// SnapshotScheduler creates scheduled snapshots, and removes the oldest ones.
 type SnapshotScheduler interface {
-	// ReconcileSnapshots starts what is due, and returns the states at once, in the order of the jobs.
+	// ReconcileSnapshots creates those that are due, and then returns the states in the order of the jobs.
 	ReconcileSnapshots(ctx context.Context, jobs []SnapshotJob) []SnapshotJobState
 }
 
@@ -165,12 +165,15 @@ type SnapshotJob struct {
 	Data  string // ID of the volume
 	Every time.Duration
 	Keep  int
+	Due   bool
 }
 
 // SnapshotJobState is the state of a job.
 type SnapshotJobState struct {
-	Next    time.Duration // until it is due again
-	Problem string        // why the last attempt failed, if that has not been reported yet
+	Last    time.Time     // of the newest scheduled snapshot; zero if there is none
+	Next    time.Duration // Deprecated: it is always 0; the caller decides what is due.
+	Made    bool          // by this call
+	Problem string        // why no snapshot was made, or the oldest ones were not removed
 }
 
 // DataState says whether a node has the data of a volume.

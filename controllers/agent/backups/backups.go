@@ -1,13 +1,14 @@
-// Package backups tells the host to back up the node's volumes when their backups are due, and reports the results.
+// Package backups backs up the node's volumes when their backups are due, and reports the results.
 package backups
 
 import (
+	"cmp"
 	"context"
-	"math"
 	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -19,10 +20,21 @@ const Name = "agent/backups"
 type Controller struct {
 	Node string
 	Host host.BackupScheduler
+
+	states  map[string]*state // by the ID of the volume's data
+	started bool              // a backup in the last reconcile, which has therefore reported nothing
+}
+
+// state is the memory of the backups of a volume.
+type state struct {
+	backupseries.Schedule
+	backupseries.Runner[host.BackupState]
+	job    host.BackupJob // of the last attempt; before that, it has only the spec
+	result host.BackupState
 }
 
 // Contract implements control.Controller.
-func (c Controller) Contract() control.Contract {
+func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Volume", Items: volumeChanged}, {Kind: "Cluster"}, {Kind: "Delivery"},
@@ -42,57 +54,86 @@ func volumeChanged(old, new meta.Object) []string {
 	return control.One(old, new)
 }
 
-// retryDelay is how soon a failed backup is tried again, unless it is due before.
-const retryDelay = time.Minute
-
 // Reconcile implements control.Controller.
-func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (control.Result, error) {
+func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.Result, error) {
 	scheduled := c.scheduled(tx)
+	c.poll(tx, scheduled)
 	listings, complete := c.listings(scheduled)
+	delivered := control.Where[v1.Delivery](tx, v1.ByNode, c.Node)
+	mustReport := c.started
+	c.started = false
+	var after time.Duration
+	for _, v := range scheduled {
+		s, d := c.states[dataOf(v)], deliveryFor(v, delivered)
+		if d == nil || s.Running() { // the delivery or the result triggers another run
+			continue
+		}
+		wait, _ := s.Next(c.plan(tx, v, s, listings), tx.Now())
+		if wait == 0 && !mustReport {
+			c.start(tx, v, s, d)
+		}
+		wait = max(wait, 1)
+		after = min(cmp.Or(after, wait), wait)
+	}
+	if c.started {
+		return control.Result{After: 1}, nil
+	}
 	if complete {
 		c.reportFiles(tx, listings)
 	}
-	var jobs []host.BackupJob
-	var all []*v1.Volume
-	delivered := control.Where[v1.Delivery](tx, v1.ByNode, c.Node)
-	next := time.Duration(math.MaxInt64)
 	for _, v := range scheduled {
-		source, _ := v.Spec.Backup.Source()
-		d := v1.DeliveryFor(source, delivered)
-		if d == nil { // its delivery triggers another run
-			undelivered(tx, v)
-			continue
-		}
-		due := c.dueIn(tx, v, listings)
-		if due > 0 {
-			next = min(next, due)
-		} else {
-			next = min(next, retryDelay, time.Duration(v.Spec.Backup.Every))
-		}
-		jobs, all = append(jobs, host.BackupJob{
-			VolumeBackup: v.Spec.Backup, Data: v1.DataID(v.Metadata.Name, v.Metadata.UID), Due: due <= 0, Last: v.Status.Backup.Time,
-			Passphrase: host.Source{Source: d.Spec.Source, Sealed: d.Spec.Sealed},
-		}), append(all, v)
-	}
-	if len(jobs) == 0 {
-		return control.Result{}, nil
-	}
-	states := c.Host.ReconcileBackups(ctx, jobs)
-	listings, _ = c.listings(scheduled) // a backup may have ended meanwhile
-	for i, s := range states {
-		if tx.Room() == 0 {
+		switch {
+		case tx.Room() == 0:
 			return control.Result{After: 1}, nil // the rest with the next commit
+		case deliveryFor(v, delivered) == nil:
+			undelivered(tx, v)
+		default:
+			c.report(tx, v, c.states[dataOf(v)].result, listings)
 		}
-		if s.Problem != "" {
-			next = min(next, retryDelay)
-		}
-		c.report(tx, all[i], s, listings)
 	}
-	return control.Result{After: next}, nil
+	return control.Result{After: after}, nil
+}
+
+func dataOf(v *v1.Volume) string { return v1.DataID(v.Metadata.Name, v.Metadata.UID) }
+
+func deliveryFor(v *v1.Volume, delivered []*v1.Delivery) *v1.Delivery {
+	source, _ := v.Spec.Backup.Source()
+	return v1.DeliveryFor(source, delivered)
+}
+
+// poll takes the results of backups. One that has lost its schedule still runs to its end, which removes its snapshot.
+func (c *Controller) poll(tx *control.Tx, scheduled []*v1.Volume) {
+	kept := map[string]*state{}
+	for _, data := range meta.SortedKeys(c.states) {
+		s := c.states[data]
+		if result, ended := s.Poll(tx); ended {
+			if s.result = result.Value; result.Err != nil {
+				s.result.Problem = result.Err.Error()
+			}
+			if s.Checked(tx.Now(), !s.result.Unavailable); !s.result.Unavailable {
+				s.Attempted(s.Began, tx.Now(), s.result.Problem == "")
+			}
+		} else if s.Running() {
+			kept[data] = s
+		}
+	}
+	for _, v := range scheduled {
+		kept[dataOf(v)] = cmp.Or(c.states[dataOf(v)], &state{job: host.BackupJob{VolumeBackup: v.Spec.Backup}})
+	}
+	c.states = kept
+}
+
+func (c *Controller) start(tx *control.Tx, v *v1.Volume, s *state, d *v1.Delivery) {
+	job := host.BackupJob{VolumeBackup: v.Spec.Backup, Data: dataOf(v), Due: true, Last: v.Status.Backup.Time,
+		Passphrase: host.Source{Source: d.Spec.Source, Sealed: d.Spec.Sealed}}
+	s.job, c.started = job, true
+	s.Start(tx, func(ctx context.Context) host.BackupState {
+		return c.Host.ReconcileBackups(ctx, []host.BackupJob{job})[0]
+	})
 }
 
 // scheduled returns the volumes that this node backs up.
-func (c Controller) scheduled(tx *control.Tx) (all []*v1.Volume) {
+func (c *Controller) scheduled(tx *control.Tx) (all []*v1.Volume) {
 	for _, v := range control.Where[v1.Volume](tx, v1.ByNode, c.Node) {
 		_, wanted := v.Spec.Backup.Source()
 		hasData := v.Status.Made && v.Status.Node == c.Node // the node may have an obsolete copy
@@ -103,26 +144,32 @@ func (c Controller) scheduled(tx *control.Tx) (all []*v1.Volume) {
 	return all
 }
 
-// dueIn returns the time until the next backup of a volume.
-func (c Controller) dueIn(tx *control.Tx, v *v1.Volume, listings map[string]host.BackupListing) time.Duration {
-	last, every := v.Status.Backup.Time, time.Duration(v.Spec.Backup.Every)
+// plan continues from the status, so that a restart neither adds a backup nor hides a failure.
+func (c *Controller) plan(tx *control.Tx, v *v1.Volume, s *state, listings map[string]host.BackupListing) backupseries.Plan {
+	v = withResult(v, s.result)
+	spec, status := v.Spec.Backup, v.Status.Backup
 	present, _ := c.judgeLast(v, listings)
-	switch {
-	case last.IsZero():
-		return host.FirstBackupDelay(v, control.Where[v1.Task](tx, v1.ByNode, c.Node), every, tx.Now())
-	case last.After(tx.Now()): // the clock was set back
-		return 0
-	case present.Status == meta.False, v.Status.Backup.Conditions.Find(v1.ConditionBackedUp).Reason == reasonFailed:
-		return 0
+	failedBefore := s.result.File == "" && status.Conditions.Find(v1.ConditionBackedUp).Reason == reasonFailed
+	p := backupseries.Plan{Every: time.Duration(spec.Every), Last: status.Time, Gone: present.Status == meta.False || failedBefore}
+	if isFirst := p.Last.IsZero() && s.result.Problem == ""; isFirst {
+		p.Hold = host.FirstBackupDelay(v, control.Where[v1.Task](tx, v1.ByNode, c.Node), p.Every, tx.Now())
+	} else {
+		p.Requested = spec.Directory != s.job.Directory || spec.Node != s.job.Node
 	}
-	return last.Add(every).Sub(tx.Now())
+	return p
+}
+
+// withResult returns a copy of a volume with its last backup, which may not have been reported yet.
+func withResult(v *v1.Volume, s host.BackupState) *v1.Volume {
+	v = meta.CloneOf(v)
+	if s.File != "" {
+		v.Status.Backup.Time, v.Status.Backup.File = s.Time, s.File
+	}
+	return v
 }
 
 // undelivered reports what a backup waits for.
 func undelivered(tx *control.Tx, v *v1.Volume) {
-	if tx.Room() == 0 {
-		return
-	}
 	control.Modify(tx, v, func(v *v1.Volume) {
 		v.Status.Backup.Conditions = v.Status.Backup.Conditions.With(meta.Condition{Type: v1.ConditionBackedUp, Status: meta.False, Reason: v1.ReasonUndelivered,
 			Message: "waits for secret " + v.Spec.Backup.Passphrase.Secret + " with the passphrase, which no manager has delivered to this node yet"}, tx.Now())
@@ -132,12 +179,9 @@ func undelivered(tx *control.Tx, v *v1.Volume) {
 const reasonFailed = "BackupFailed"
 
 // report writes the result of the last attempt, and whether the last backup is still there.
-func (c Controller) report(tx *control.Tx, v *v1.Volume, s host.BackupState, listings map[string]host.BackupListing) {
-	next := meta.CloneOf(v)
+func (c *Controller) report(tx *control.Tx, v *v1.Volume, s host.BackupState, listings map[string]host.BackupListing) {
+	next := withResult(v, s)
 	is := &next.Status.Backup
-	if s.File != "" {
-		is.Time, is.File = s.Time, s.File
-	}
 	before := is.Conditions.Find(v1.ConditionBackedUp)
 	backedUp, known := c.judgeLast(next, listings)
 	switch {

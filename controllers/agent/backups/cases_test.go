@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"warren.io/warren/runtime/control"
@@ -9,33 +10,43 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// plan answers with what the case says and notes what is due.
+// plan answers with what the case says, and notes what is started.
 type plan struct {
-	c      *controltest.Case
-	States map[string]host.BackupState   `json:"states"`
-	Dirs   map[string]host.BackupListing `json:"dirs"`
+	*Controller `json:"-"`
+	c           *controltest.Case
+	States      map[string]host.BackupState   `json:"states"`
+	Dirs        map[string]host.BackupListing `json:"dirs"`
 }
 
 // ListBackups implements host.BackupLister.
 func (p *plan) ListBackups([]string) map[string]host.BackupListing { return p.Dirs }
 
-// ReconcileBackups implements host.BackupScheduler.
-func (p *plan) ReconcileBackups(_ context.Context, jobs []host.BackupJob) []host.BackupState {
-	out, due := make([]host.BackupState, len(jobs)), map[string]string{}
-	for i, j := range jobs {
-		out[i] = p.States[j.Data]
-		if due[j.Data] = "waits"; j.Due {
-			due[j.Data] = "due, with " + j.Passphrase.Sealed
+// ReconcileBackups implements host.BackupScheduler. No engine runs the work.
+func (p *plan) ReconcileBackups(context.Context, []host.BackupJob) []host.BackupState { return nil }
+
+// Reconcile starts what is due, ends the backups that have a state in the case, and reports.
+func (p *plan) Reconcile(ctx context.Context, tx *control.Tx, item string) (control.Result, error) {
+	if result, err := p.Controller.Reconcile(ctx, tx, item); err != nil || !p.started {
+		return result, err
+	}
+	if ops, err := tx.Ops(); err != nil || len(ops) > 0 {
+		return control.Result{}, fmt.Errorf("backups wait for a commit of %d writes: %w", len(ops), err)
+	}
+	due := map[string]string{}
+	for data, s := range p.states {
+		if due[data] = "waits"; s.Running() {
+			due[data], s.result = "due, with "+s.job.Passphrase.Sealed, p.States[data]
 		}
 	}
 	p.c.Host = due
-	return out
+	return p.Controller.Reconcile(ctx, tx, item)
 }
 
 func TestCases(t *testing.T) {
 	controltest.Run(t, func(t *testing.T, c *controltest.Case) control.Controller {
 		p := &plan{c: c}
 		c.Decode(t, "host", p)
-		return Controller{Node: "n1", Host: p}
+		p.Controller = &Controller{Node: "n1", Host: p}
+		return p
 	})
 }

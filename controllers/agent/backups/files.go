@@ -11,12 +11,12 @@ import (
 )
 
 // localDir returns the directory of a volume's backups, as the host names it, unless they go to another node.
-func (c Controller) localDir(v *v1.Volume) (dir string, local bool) {
+func (c *Controller) localDir(v *v1.Volume) (dir string, local bool) {
 	return v.Spec.Backup.Directory, cmp.Or(v.Spec.Backup.Node, c.Node) == c.Node
 }
 
 // listings returns what is in the node's own directory and in those of its volumes, and whether all have been read.
-func (c Controller) listings(volumes []*v1.Volume) (all map[string]host.BackupListing, complete bool) {
+func (c *Controller) listings(volumes []*v1.Volume) (all map[string]host.BackupListing, complete bool) {
 	lister, ok := c.Host.(host.BackupLister)
 	if !ok {
 		return nil, false
@@ -31,7 +31,7 @@ func (c Controller) listings(volumes []*v1.Volume) (all map[string]host.BackupLi
 
 // judgeLast returns the condition for the last backup of a volume, as its directory is now.
 // known is false while that has not been read.
-func (c Controller) judgeLast(v *v1.Volume, listings map[string]host.BackupListing) (is meta.Condition, known bool) {
+func (c *Controller) judgeLast(v *v1.Volume, listings map[string]host.BackupListing) (is meta.Condition, known bool) {
 	is = meta.Condition{Type: v1.ConditionBackedUp, Status: meta.True, Reason: "BackedUp"}
 	is.Message = "the last backup is complete"
 	dir, local := c.localDir(v)
@@ -52,7 +52,7 @@ func (c Controller) judgeLast(v *v1.Volume, listings map[string]host.BackupListi
 }
 
 // reportFiles writes into the Node which backups it has. They are needed most when the node of their volume is gone.
-func (c Controller) reportFiles(tx *control.Tx, listings map[string]host.BackupListing) {
+func (c *Controller) reportFiles(tx *control.Tx, listings map[string]host.BackupListing) {
 	nodes := control.List[v1.Node](tx)
 	own := slices.IndexFunc(nodes, func(n *v1.Node) bool { return n.Metadata.Name == c.Node })
 	if own < 0 || v1.ManagerLacking(nodes, v1.FeatureBackupTargets, c.Node) != nil {
@@ -68,7 +68,7 @@ func (c Controller) reportFiles(tx *control.Tx, listings map[string]host.BackupL
 }
 
 // nodeChanged triggers a run when the files may be reported, or a recovery has brought back an old report.
-func (c Controller) nodeChanged(old, new meta.Object) []string {
+func (c *Controller) nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil {
 		a, b := old.(*v1.Node), new.(*v1.Node)
 		sameReport := b.Metadata.Name != c.Node || slices.Equal(a.Status.BackupFiles, b.Status.BackupFiles)

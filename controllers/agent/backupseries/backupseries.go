@@ -1,9 +1,10 @@
 // Package backupseries makes the backups of the series that are assigned to a node, and reports what their targets have.
+// Its Schedule also decides on backups to files, and on snapshots.
 package backupseries
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -44,8 +45,7 @@ type Controller struct {
 	Node string
 	Host Host // may be nil
 
-	schedules map[string]*schedule
-	rounds    int // begun so far
+	states map[string]*seriesState
 }
 
 // cleanUp is the work item that forgets former series.
@@ -89,39 +89,26 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (
 	}
 	series, exists := control.Get[v1.BackupSeries](tx, name)
 	if !exists || series.Spec.Node != c.Node {
-		delete(c.schedules, name)
+		delete(c.states, name)
 		return control.Result{}, nil
 	}
 	src := c.sourceOf(tx, series)
-	s := c.scheduleOf(series, src)
-	if s.round != nil {
-		if p := c.work(s).Want(tx); p.Runs > 0 {
-			if p.Err != nil {
-				p.Value.Unavailable = p.Err
-			}
-			s.end(p.Value, tx.Now())
-		}
-	} else if wait, backUp := s.next(series, src, tx.Now()); wait <= 0 {
-		// Work starts after the commit. A manager without a majority can commit nothing, so the report comes later.
-		c.rounds++
-		s.begin(Round{Series: series, Volume: src.volume, BackUp: backUp}, c.rounds, tx.Now())
-		c.work(s).Want(tx)
+	s := c.stateOf(series, src)
+	if result, ended := s.Poll(tx); ended {
+		result.Value.Unavailable = cmp.Or(result.Err, result.Value.Unavailable)
+		s.end(result.Value, tx.Now())
+	} else if wait, backUp := s.Next(s.plan(&series.Spec, src), tx.Now()); wait == 0 && !s.Running() {
+		round := Round{Series: series, Volume: src.volume, BackUp: backUp}
+		s.round = round
+		s.Start(tx, func(ctx context.Context) Outcome { return c.Host.RunRound(ctx, round) })
 		return control.Result{After: time.Second}, nil
 	}
 	s.report(tx, series, src)
-	if s.round != nil {
+	if s.Running() {
 		return control.Result{After: time.Minute}, nil // it may become overdue
 	}
-	wait, _ := s.next(series, src, tx.Now())
+	wait, _ := s.Next(s.plan(&series.Spec, src), tx.Now())
 	return control.Result{After: max(wait, 1)}, nil
-}
-
-func (c *Controller) work(s *schedule) control.Work[Outcome] {
-	round := *s.round
-	return control.Work[Outcome]{
-		Key: fmt.Sprint(s.number),
-		Run: func(ctx context.Context) (Outcome, error) { return c.Host.RunRound(ctx, round), nil },
-	}
 }
 
 func (c *Controller) retain(tx *control.Tx) {
@@ -135,16 +122,16 @@ func (c *Controller) retain(tx *control.Tx) {
 	}.Want(tx)
 }
 
-// scheduleOf returns the schedule of a series. A new one cancels the round of the old one.
-func (c *Controller) scheduleOf(series *v1.BackupSeries, src source) *schedule {
+// stateOf returns the state of a series. A new one cancels the round of the old one.
+func (c *Controller) stateOf(series *v1.BackupSeries, src source) *seriesState {
 	in := inputs{series.Metadata.UID, series.Spec.SealedFrom, series.Spec.Bandwidth, src.present}
-	s := c.schedules[series.Metadata.Name]
+	s := c.states[series.Metadata.Name]
 	if s == nil || s.inputs != in {
-		if c.schedules == nil {
-			c.schedules = map[string]*schedule{}
+		if c.states == nil {
+			c.states = map[string]*seriesState{}
 		}
-		s = newSchedule(in, series)
-		c.schedules[series.Metadata.Name] = s
+		s = newState(in, series)
+		c.states[series.Metadata.Name] = s
 	}
 	return s
 }

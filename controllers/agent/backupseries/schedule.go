@@ -1,100 +1,76 @@
 package backupseries
 
 import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
 	"time"
 
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
 
+// The pause after a failure doubles. That of a backup grows up to an hour, because each attempt pauses tasks and wears the disk.
 const (
-	// A target is checked at least this often. Traffic to a server may cost money.
-	checkNodeEvery   = time.Minute
-	checkServerEvery = time.Hour
-	// changePause is the time between two backups while users keep changing the site.
-	changePause = time.Minute
-	// The pause after a failure doubles. That of a backup grows up to an hour, because each attempt pauses tasks.
 	firstRetry     = 2 * time.Second
+	maxFirstRetry  = time.Minute
 	maxCheckRetry  = 5 * time.Minute
 	maxBackupRetry = time.Hour
-	// maxHold is how long a first backup waits for manifests, which may be suspended.
-	maxHold = 10 * time.Minute
-	// overdueAfter is how much longer than the interval a round may take.
-	overdueAfter = 10 * time.Minute
 )
 
-const (
-	reasonFailed  = "BackupFailed"
-	reasonOverdue = "Overdue"
-	reasonLost    = "BackupsLost"
-)
-
-// inputs are what a round does not survive a change of.
-type inputs struct {
-	uid        int64
-	sealedFrom string
-	bandwidth  meta.Bytes
-	present    bool
+// Plan is what the user wants, and what is known of the backups so far.
+type Plan struct {
+	Every time.Duration
+	// CheckEvery is the time between checks of the destination. If it is 0, there are none.
+	CheckEvery time.Duration
+	Last       time.Time     // of the last backup; zero if there is none
+	Gone       bool          // the last backup is to be replaced early
+	Hold       time.Duration // no backup begins before that
+	Requested  bool          // a backup begins at once
 }
 
-// schedule is the memory of a series. It is not stored, since a round that finds no change must write nothing.
-type schedule struct {
-	inputs
+// Schedule decides when a backup or a snapshot of any kind is made, and when its destination is checked.
+// It is not stored, since a round that finds no change must write nothing. The zero value is ready for use.
+type Schedule struct {
+	checked       time.Time
+	checkFailures int // in a row
 
-	round  *Round // that runs
-	number int
-	began  time.Time
-
-	checked       time.Time // zero before the first outcome
-	found         v1.BackupInventory
-	newest        string // the ID that the target should have
-	loss          string // a warning that is yet to be reported
-	unavailable   error
-	checkFailures int
-
-	attempted       time.Time // zero if a backup is due
-	failure         string
-	backupFailures  int
-	request, digest string
+	began, ended time.Time // the last attempt
+	failures     int       // in a row
 }
 
-// newSchedule continues from the last report, so that a restart neither adds a backup nor hides a failure.
-func newSchedule(in inputs, series *v1.BackupSeries) *schedule {
-	st := &series.Status
-	s := &schedule{inputs: in, newest: st.Found.ID, attempted: st.Found.Time, request: st.Request, digest: st.Digest}
-	if c := st.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && in.present {
-		s.failure, s.attempted = c.Message, time.Time{}
-	}
-	return s
-}
-
-// next returns the time until the next round, and whether that makes a backup.
-func (s *schedule) next(series *v1.BackupSeries, src source, now time.Time) (wait time.Duration, backUp bool) {
-	spec, every := &series.Spec, time.Duration(series.Spec.Every)
-	checkEvery := checkServerEvery
-	if spec.StoredOn != "" {
-		checkEvery = checkNodeEvery
-	}
-	check := remaining(s.checked, checkEvery, now)
+// Next returns the time until the next round, and whether that makes a backup or only a check.
+func (s *Schedule) Next(p Plan, now time.Time) (wait time.Duration, backUp bool) {
+	check := remaining(s.checked, p.CheckEvery, now)
 	switch {
-	case src.present && spec.Request != s.request:
+	case p.Requested:
 		return 0, true
+	case s.checkFailures > 0: // no task is paused for a backup that has nowhere to go
+		limit := min(maxCheckRetry, cmp.Or(p.CheckEvery, maxFirstRetry), p.Every)
+		return remaining(s.checked, min(backoff(firstRetry, s.checkFailures), limit), now), false
+	case p.CheckEvery == 0:
+		return s.untilBackup(p, now), true
 	case s.checked.IsZero():
 		return 0, false
-	case s.unavailable != nil: // no task is paused for a backup that has nowhere to go
-		return remaining(s.checked, min(backoff(s.checkFailures), maxCheckRetry, checkEvery, every), now), false
-	case !src.present:
-		return check, false
-	case s.found.Backups == 0 && src.awaited != "":
-		return min(check, src.delay), false
-	case s.backupFailures > 0:
-		every = min(every, backoff(s.backupFailures), maxBackupRetry)
-	case spec.Digest != s.digest:
-		every = min(every, changePause)
 	}
-	backup := remaining(s.attempted, every, now)
-	return min(backup, check), backup <= max(check, 0)
+	backup := s.untilBackup(p, now)
+	return min(backup, check), p.Hold == 0 && backup <= check
+}
+
+func (s *Schedule) untilBackup(p Plan, now time.Time) time.Duration {
+	early := remaining(s.began, p.Every/4, now) // whoever moves each file away must not get one every minute
+	switch {
+	case p.Hold > 0:
+		return p.Hold
+	case s.failures > 0: // a costly attempt is not repeated at once
+		first := min(max(firstRetry, s.ended.Sub(s.began)), maxFirstRetry)
+		return remaining(s.ended, min(backoff(first, s.failures), maxBackupRetry, p.Every), now)
+	case p.Last.IsZero():
+		return 0
+	case p.Gone:
+		return early
+	}
+	return max(early, remaining(p.Last, p.Every, now))
 }
 
 // remaining returns what is left of a pause. One that begins in the future comes from a wrong clock, and is over.
@@ -102,80 +78,54 @@ func remaining(from time.Time, pause time.Duration, now time.Time) time.Duration
 	if from.IsZero() || from.After(now) {
 		return 0
 	}
-	return pause - now.Sub(from)
+	return max(0, pause-now.Sub(from))
 }
 
-func backoff(failures int) time.Duration { return firstRetry << min(failures-1, 16) }
+func backoff(first time.Duration, failures int) time.Duration { return first << min(failures-1, 16) }
 
-func (s *schedule) begin(r Round, number int, now time.Time) {
-	s.round, s.number, s.began = &r, number, now
+// Checked records whether the destination is available.
+func (s *Schedule) Checked(now time.Time, available bool) {
+	s.checked = now
+	if s.checkFailures++; available {
+		s.checkFailures = 0
+	}
 }
 
-func (s *schedule) end(o Outcome, now time.Time) {
-	round := s.round
-	s.round = nil
-	s.checked, s.found, s.unavailable = now, o.Found, o.Unavailable
-	if round.BackUp {
-		s.endBackup(&round.Series.Spec, o.Failed, now)
+// Attempted records the outcome of a backup.
+func (s *Schedule) Attempted(began, now time.Time, succeeded bool) {
+	s.began, s.ended = began, now
+	if s.failures++; succeeded {
+		s.failures = 0
 	}
-	if o.Unavailable != nil {
-		s.checkFailures++
-		return
-	}
-	if o.WasEmpty && s.newest != "" {
-		s.loss = "the earlier backups have vanished from the target"
-		if o.Unreadable > 0 {
-			s.loss = "the earlier backups are gone or do not open; if the passphrase in the Secret has changed, " +
-				"put the old one back or keep both"
-		}
-	}
-	lost := o.Found.ID != s.newest || o.Found.Backups == 0
-	if lost && !round.BackUp && s.backupFailures == 0 {
-		s.attempted = time.Time{}
-	}
-	s.newest, s.checkFailures = o.Found.ID, 0
 }
 
-func (s *schedule) endBackup(spec *v1.BackupSeriesSpec, err error, now time.Time) {
-	s.request = spec.Request
-	if err != nil {
-		s.attempted, s.failure = now, err.Error()
-		s.backupFailures++
-		return
-	}
-	s.attempted, s.digest = s.began, spec.Digest
-	s.failure, s.backupFailures = "", 0
+// Runner runs the rounds of a schedule as work, one at a time.
+type Runner[T any] struct {
+	Began time.Time // the last round
+	work  control.Work[T]
 }
 
-func (s *schedule) report(tx *control.Tx, series *v1.BackupSeries, src source) {
-	c := meta.Condition{Type: v1.ConditionBackedUp, Status: meta.False}
-	limit := time.Duration(series.Spec.Every) + overdueAfter
-	switch {
-	case s.round != nil && tx.Now().Sub(s.began) > limit:
-		c.Reason, c.Message = reasonOverdue, "a backup has been running for more than "+meta.Duration(limit).String()
-	case s.checked.IsZero():
-		return
-	case s.unavailable != nil:
-		c.Reason, c.Message = v1.ReasonBackupUnavailable, s.unavailable.Error()
-	case s.failure != "":
-		c.Reason, c.Message = reasonFailed, s.failure
-	case s.found.Backups > 0:
-		c.Status, c.Reason, c.Message = meta.True, "BackedUp", "the last backup is complete"
-	case src.awaited != "":
-		c.Status, c.Reason, c.Message = meta.Unknown, "Waiting", "the first backup waits for "+src.awaited
-	default:
-		c.Status, c.Reason, c.Message = meta.Unknown, "Running", "the first backup is running"
+// rounds makes the key of each round unique, so that none gets the result of another.
+var rounds atomic.Int64
+
+// Start declares a round. Work starts only after the commit, and a manager without a majority can commit nothing,
+// so reports should wait for the next reconcile.
+func (r *Runner[T]) Start(tx *control.Tx, run func(context.Context) T) {
+	r.Began, r.work.Key = tx.Now(), fmt.Sprint(rounds.Add(1))
+	r.work.Run = func(ctx context.Context) (T, error) { return run(ctx), nil }
+	r.work.Want(tx)
+}
+
+// Running reports whether there is a round whose result Poll has not returned yet.
+func (r *Runner[T]) Running() bool { return r.work.Run != nil }
+
+// Poll returns the result of a round once; its Err is a panic. A reconcile that does not call it cancels the round.
+func (r *Runner[T]) Poll(tx *control.Tx) (result control.Progress[T], ended bool) {
+	if !r.Running() {
+		return result, false
 	}
-	if c.Status == meta.False && series.Status.Conditions.Find(c.Type).Status != meta.False {
-		tx.Warn(series, c.Reason, "%s", c.Message)
+	if result = r.work.Want(tx); result.Runs > 0 {
+		r.work.Run = nil
 	}
-	if s.loss != "" {
-		tx.Warn(series, reasonLost, "%s", s.loss)
-		s.loss = ""
-	}
-	control.Modify(tx, series, func(series *v1.BackupSeries) {
-		st := &series.Status
-		st.Found, st.SealedFrom, st.Request, st.Digest = s.found, s.sealedFrom, s.request, s.digest
-		st.Conditions = st.Conditions.With(c, tx.Now())
-	})
+	return result, !r.Running()
 }

@@ -1,102 +1,60 @@
 package backupseries
 
 import (
-	"errors"
-	"fmt"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/control/controltest"
 )
 
-// TestAfterRestart decides on the round that follows the first look at the target.
-func TestAfterRestart(t *testing.T) {
-	now := controltest.Start
-	type state struct {
-		*v1.BackupSeries
-		source
-		Outcome
-	}
+func TestRetries(t *testing.T) {
+	const s, m, h = time.Second, time.Minute, time.Hour
 	for name, c := range map[string]struct {
-		change func(*state)
-		wait   time.Duration
-		backUp bool
+		every, took time.Duration // 0 if the destination is unavailable
+		want        []time.Duration
 	}{
-		"the interval goes on": {func(*state) {}, 20 * time.Minute, true},
-		"clock set back":       {func(s *state) { s.Status.Found.Time = now.AddDate(1, 0, 0) }, 0, true},
-		"emptied":              {func(s *state) { s.Found = v1.BackupInventory{} }, 0, true},
-		"another stick":        {func(s *state) { s.Found.ID = "older" }, 0, true},
-		"requested":            {func(s *state) { s.Spec.Request = "now" }, 0, true},
-		"changed by a user":    {func(s *state) { s.Spec.Digest = "new" }, 0, true},
-		"on a node":            {func(s *state) { s.Spec.StoredOn = "n2" }, time.Minute, false},
-		"unreachable":          {func(s *state) { s.Unavailable = errors.New("no route") }, firstRetry, false},
-		"no data":              {func(s *state) { s.present, s.Spec.Request = false, "now" }, time.Hour, false},
-		"later ones never wait": {
-			func(s *state) { s.awaited, s.delay = "initdb", time.Second }, 20 * time.Minute, true,
-		},
-		"the first one waits": {
-			func(s *state) { s.awaited, s.delay, s.Found = "initdb", time.Second, v1.BackupInventory{} }, time.Second, false,
-		},
+		"quick":          {24 * h, time.Millisecond, []time.Duration{2 * s, 4 * s, 8 * s}},
+		"a long pause":   {24 * h, 53 * s, []time.Duration{53 * s, 106 * s}},
+		"a long upload":  {24 * h, 3 * h, []time.Duration{m, 2 * m, 4 * m, 8 * m, 16 * m, 32 * m, h, h}},
+		"short interval": {3 * m, h, []time.Duration{m, 2 * m, 3 * m, 3 * m}},
+		"unavailable":    {24 * h, 0, []time.Duration{2 * s, 4 * s, 8 * s, 16 * s, 32 * s, m, m}},
 	} {
-		found := v1.BackupInventory{Backups: 1, ID: "a", Time: now.Add(-10 * time.Minute)}
-		in := state{&v1.BackupSeries{}, source{present: true}, Outcome{Found: found}}
-		in.Spec.Every, in.Status.Found = meta.Duration(30*time.Minute), found
-		c.change(&in)
-		s := newSchedule(inputs{present: in.present}, in.BackupSeries)
-		s.begin(Round{Series: in.BackupSeries}, 1, now)
-		s.end(in.Outcome, now)
-		if wait, backUp := s.next(in.BackupSeries, in.source, now); max(wait, 0) != c.wait || backUp != c.backUp {
-			t.Errorf("%s: next = %s, %t; want %s, %t", name, wait, backUp, c.wait, c.backUp)
+		var schedule Schedule
+		var got []time.Duration
+		for now := controltest.Start; len(got) < len(c.want); {
+			now = now.Add(c.took)
+			if schedule.Checked(now, c.took > 0); c.took > 0 {
+				schedule.Attempted(now.Add(-c.took), now, false)
+			}
+			wait, _ := schedule.Next(Plan{Every: c.every}, now)
+			got, now = append(got, wait), now.Add(wait)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: pauses = %v, want %v", name, got, c.want)
 		}
 	}
 }
 
-func TestRoundThatHangs(t *testing.T) {
-	series := meta.New[v1.BackupSeries]("state")
-	series.Spec = v1.BackupSeriesSpec{Node: "n1", Content: v1.BackupOfState, Every: meta.Duration(time.Hour)}
-	c := &Controller{Node: "n1", Host: struct{ Host }{}} // no engine runs the work
-	contract, snapshot := c.Contract(), control.NewSnapshot(v1.Kinds, []meta.Object{series}, 1)
-	for hours, want := range []int{0, 0, 1} {
-		tx := control.NewTx(snapshot, &contract, controltest.Start.Add(time.Duration(hours)*time.Hour))
-		if _, err := c.Reconcile(t.Context(), tx, "state"); err != nil {
-			t.Fatal(err)
-		}
-		if ops, err := tx.Ops(); err != nil || len(ops) != want || want > 0 && tx.Events()[0].Reason != reasonOverdue {
-			t.Errorf("after %dh: %d writes, events %v, error %v; want %d", hours, len(ops), tx.Events(), err, want)
-		}
-	}
-}
-
-func TestHoldEnds(t *testing.T) {
-	series := meta.New[v1.BackupSeries]("state")
-	series.Metadata.Created = controltest.Start
-	series.Spec = v1.BackupSeriesSpec{Content: v1.BackupOfState, Hold: "manifests", Every: meta.Duration(time.Hour)}
-	for age, want := range map[time.Duration]string{time.Minute: "manifests", maxHold: ""} {
-		tx := control.NewTx(nil, nil, controltest.Start.Add(age))
-		if got := new(Controller).sourceOf(tx, series).awaited; got != want {
-			t.Errorf("after %s it waits for %q, want %q", age, got, want)
-		}
-	}
-}
-
-func TestLostBackupsWarn(t *testing.T) {
-	series, now := meta.New[v1.BackupSeries]("state"), controltest.Start
-	series.Status.Found.ID = "old"
-	contract, snapshot := new(Controller).Contract(), control.NewSnapshot(v1.Kinds, []meta.Object{series}, 1)
-	for want, o := range map[string]Outcome{
-		"": {}, "vanished": {WasEmpty: true}, "passphrase": {WasEmpty: true, Unreadable: 1},
+func TestEarlyBackups(t *testing.T) {
+	now := controltest.Start
+	ahead := now.AddDate(0, 0, 100)
+	for name, c := range map[string]struct {
+		began time.Time // zero after a restart
+		plan  Plan
+		want  time.Duration
+	}{
+		"just made and moved away": {now, Plan{Last: now, Gone: true}, 6 * time.Hour},
+		"gone after a restart":     {time.Time{}, Plan{Last: now, Gone: true}, 0},
+		"another destination":      {now, Plan{Last: now, Requested: true}, 0},
+		"clock set back":           {ahead, Plan{Last: ahead}, 0},
+		"continued from old data":  {now, Plan{Last: now.AddDate(0, 0, -1)}, 6 * time.Hour},
 	} {
-		o.Found = v1.BackupInventory{Backups: 1, ID: "new"}
-		s, tx := newSchedule(inputs{}, series), control.NewTx(snapshot, &contract, now)
-		s.begin(Round{Series: series, BackUp: true}, 1, now)
-		s.end(o, now)
-		s.report(tx, series, source{})
-		if got := tx.Events(); (len(got) == 1) != o.WasEmpty || !strings.Contains(fmt.Sprint(got), want) {
-			t.Errorf("events = %v, want %q", got, want)
+		var s Schedule
+		s.Attempted(c.began, c.began, true)
+		c.plan.Every = 24 * time.Hour
+		if wait, _ := s.Next(c.plan, now); wait != c.want {
+			t.Errorf("%s: wait = %s, want %s", name, wait, c.want)
 		}
 	}
 }

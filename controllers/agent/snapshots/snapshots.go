@@ -1,4 +1,4 @@
-// Package snapshots tells the host to take snapshots of the node's volumes when they are due, and reports failures. It writes
+// Package snapshots takes snapshots of the node's volumes when they are due, and reports failures. It writes
 // nothing else to the store: only the node keeps track of its snapshots.
 package snapshots
 
@@ -8,56 +8,82 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
 
-// Name of the controller. The host enqueues it.
+// Name of the controller.
 const Name = "agent/snapshots"
 
-// Controller works on all volumes of a node at once.
+// Controller works on one Volume at a time.
 type Controller struct {
 	Node string
 	Host host.SnapshotScheduler
+
+	states map[string]*state // by the name of the volume
+}
+
+// state is the memory of the snapshots of a volume.
+type state struct {
+	backupseries.Schedule
+	backupseries.Runner[host.SnapshotJobState]
+	job    host.SnapshotJob // of the last round
+	result host.SnapshotJobState
 }
 
 // Contract implements control.Controller.
-func (Controller) Contract() control.Contract {
-	return control.Contract{Name: Name, Runs: control.OnEveryNode, Reads: []control.Input{{Kind: "Volume", Items: volumeChanged}, {Kind: "Cluster"}}}
-}
-
-// volumeChanged ignores changes that do not affect the schedule.
-func volumeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Volume), new.(*v1.Volume)
-		if a.Spec.Snapshots == b.Spec.Snapshots && a.Status.Made == b.Status.Made && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+func (*Controller) Contract() control.Contract {
+	return control.Contract{Name: Name, Kind: "Volume", Runs: control.OnEveryNode,
+		Reads: []control.Input{{Kind: "Volume"}, {Kind: "Cluster", Items: func(_, _ meta.Object) []string { return control.All }}}}
 }
 
 // Reconcile implements control.Controller.
-func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (control.Result, error) {
-	var jobs []host.SnapshotJob
-	var all []*v1.Volume
-	for _, v := range control.Where[v1.Volume](tx, v1.ByNode, c.Node) {
-		if s := v.Spec.Snapshots; s.Every > 0 && v.Status.Made && v.Status.Node == c.Node && v.Metadata.Deleted.IsZero() {
-			jobs = append(jobs, host.SnapshotJob{Data: v1.DataID(v.Metadata.Name, v.Metadata.UID), Every: time.Duration(s.Every), Keep: s.Keep})
-			all = append(all, v)
-		}
-	}
-	if len(jobs) == 0 {
+func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+	v, exists := control.Get[v1.Volume](tx, name)
+	if !exists || v.Spec.Snapshots.Every == 0 || !v.Status.Made || v.Status.Node != c.Node || !v.Metadata.Deleted.IsZero() {
+		delete(c.states, name)
 		return control.Result{}, nil
 	}
-	var next time.Duration
-	for i, s := range c.Host.ReconcileSnapshots(ctx, jobs) {
-		if next == 0 || s.Next < next {
-			next = s.Next
+	s, every := c.stateOf(v), time.Duration(v.Spec.Snapshots.Every)
+	if result, ended := s.Poll(tx); ended {
+		if result.Err != nil {
+			result.Value.Problem = result.Err.Error()
 		}
-		if s.Problem != "" && tx.Room() > 0 {
-			tx.Warn(all[i], "SnapshotFailed", "%s", s.Problem)
-		}
+		s.end(tx, v, result.Value)
 	}
-	return control.Result{After: max(next, time.Second)}, nil
+	if s.Running() {
+		return control.Result{}, nil
+	}
+	wait, due := s.Next(backupseries.Plan{Every: every, CheckEvery: every, Last: s.result.Last}, tx.Now())
+	if wait == 0 {
+		job := host.SnapshotJob{Data: s.job.Data, Every: every, Keep: v.Spec.Snapshots.Keep, Due: due}
+		s.job = job
+		s.Start(tx, func(ctx context.Context) host.SnapshotJobState {
+			return c.Host.ReconcileSnapshots(ctx, []host.SnapshotJob{job})[0]
+		})
+	}
+	return control.Result{After: wait}, nil
+}
+
+func (c *Controller) stateOf(v *v1.Volume) *state {
+	name, data := v.Metadata.Name, v1.DataID(v.Metadata.Name, v.Metadata.UID)
+	if c.states == nil {
+		c.states = map[string]*state{}
+	}
+	if s := c.states[name]; s == nil || s.job.Data != data {
+		c.states[name] = &state{job: host.SnapshotJob{Data: data}}
+	}
+	return c.states[name]
+}
+
+func (s *state) end(tx *control.Tx, v *v1.Volume, result host.SnapshotJobState) {
+	s.Checked(tx.Now(), true)
+	if s.job.Due { // retries after a failure to prune would push out older snapshots
+		s.Attempted(s.Began, tx.Now(), result.Made)
+	}
+	if result.Problem != "" && result.Problem != s.result.Problem {
+		tx.Warn(v, "SnapshotFailed", "%s", result.Problem)
+	}
+	s.result = result
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/volumes"
@@ -270,6 +271,40 @@ func TestSecretWithNewline(t *testing.T) {
 	}}
 	if got, err := p.passphrase(host.BackupJob{}); got != "some words" || err != nil {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+// TestCostOfFailures: only an attempt that neither pauses tasks nor writes may be repeated every minute.
+func TestCostOfFailures(t *testing.T) {
+	s, _ := node(t, "n1")
+	reachable := false
+	s.Send = func(_ context.Context, _ string, _ host.PutBackupRequest, from func(uint32) (io.ReadCloser, error)) (string, error) {
+		if !reachable {
+			return "", errors.New("no route")
+		}
+		r, err := from(0)
+		if err == nil {
+			_, err = io.Copy(io.Discard, r)
+		}
+		return "", errors.Join(err, host.ErrNoSpace)
+	}
+	p := &Scheduler{Store: *s, OpenSecret: func(host.Source) (map[string][]byte, error) {
+		return map[string][]byte{"": []byte("some words")}, nil
+	}}
+	attempt := func(what string, to v1.VolumeBackup, unavailable bool) {
+		t.Helper()
+		got := p.ReconcileBackups(t.Context(), []host.BackupJob{{VolumeBackup: to, Data: "db-17", Due: true}})[0]
+		if got.Problem == "" || got.File != "" || got.Unavailable != unavailable {
+			t.Errorf("%s: state = %+v, want a problem with Unavailable = %t", what, got, unavailable)
+		}
+	}
+	attempt("a missing directory", v1.VolumeBackup{Directory: "/missing"}, true)
+	attempt("a new snapshot", v1.VolumeBackup{Node: "n2"}, false)
+	attempt("the same snapshot", v1.VolumeBackup{Node: "n2"}, true)
+	reachable = true
+	attempt("a full disk", v1.VolumeBackup{Node: "n2"}, false)
+	if made := s.Snapshots.(*only).made; made != 1 || p.Failures() != 4 {
+		t.Errorf("%d snapshots and %d failures, want 1 and 4", made, p.Failures())
 	}
 }
 

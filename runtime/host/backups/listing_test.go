@@ -8,8 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren.io/warren/apis/meta"
-	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -44,18 +42,4 @@ func TestListing(t *testing.T) {
 		must(t, os.Remove(manual))
 		lists(scheduled)
 	})
-}
-
-func TestEarlyBackups(t *testing.T) {
-	begun, x := 0, &job{last: host.BackupState{File: "gone", Time: time.Now()}, began: time.Now()}
-	p := &Scheduler{jobs: map[string]*job{"db-17": x}, Background: func(func(context.Context)) { begun++ }}
-	j := host.BackupJob{Data: "db-17", Due: true, Last: x.last.Time}
-	j.Every = meta.Duration(24 * time.Hour)
-	if p.ReconcileBackups(t.Context(), []host.BackupJob{j}); begun != 0 {
-		t.Error("a file that was just made and moved away is replaced at once")
-	}
-	j.Due, j.Node = false, "n3"
-	if p.ReconcileBackups(t.Context(), []host.BackupJob{j}); begun != 1 {
-		t.Error("a new destination gets no backup")
-	}
 }

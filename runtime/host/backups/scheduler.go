@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/go-logr/logr"
 
@@ -22,117 +22,87 @@ type Scheduler struct {
 	OpenSecret func(host.Source) (map[string][]byte, error)
 	// Background runs a function in the background, for as long as the node runs.
 	Background func(do func(context.Context))
-	// OnChange is called when a backup has ended.
+	// OnChange is called when a listing has changed.
 	OnChange func()
 
-	mu         sync.Mutex
-	sequential sync.Mutex
-	jobs       map[string]*job // by the ID of the volume's data
-	failures   int             // failed attempts
-	watched    map[string]*watchedDir
+	failures atomic.Int64
+
+	sequential  sync.Mutex
+	interrupted map[string]unfinishedBackup // by the ID of the volume's data; guarded by sequential
+
+	mu      sync.Mutex
+	watched map[string]*watchedDir
 }
 
-// job is the state of a volume's scheduled backups.
-type job struct {
-	running      bool
-	last         host.BackupState
-	to           Destination
-	began, ended time.Time // the last attempt
-	// blocks and snapshot are those of an interrupted backup. Only the running attempt uses them.
+// unfinishedBackup is what the next attempt needs to continue a backup.
+type unfinishedBackup struct {
 	blocks   *encryption.Blocks
 	snapshot string
 }
 
-// retryAfter is the wait after a failed attempt.
-const retryAfter = time.Minute
-
 // ReconcileBackups implements host.BackupScheduler.
-func (p *Scheduler) ReconcileBackups(_ context.Context, jobs []host.BackupJob) []host.BackupState {
-	out := make([]host.BackupState, len(jobs))
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.jobs == nil {
-		p.jobs = map[string]*job{}
+func (p *Scheduler) ReconcileBackups(ctx context.Context, jobs []host.BackupJob) []host.BackupState {
+	p.sequential.Lock()
+	defer p.sequential.Unlock()
+	if p.interrupted == nil {
+		p.interrupted = map[string]unfinishedBackup{}
 	}
+	out := make([]host.BackupState, len(jobs))
 	for i, j := range jobs {
-		x, to := p.jobs[j.Data], Destination{Directory: j.Directory, Node: j.Node}
-		if x == nil {
-			x = &job{to: to}
-			p.jobs[j.Data] = x
+		if !j.Due {
+			continue
 		}
-		out[i] = x.last
-		fresh := x.last.File != "" && !x.last.Time.Equal(j.Last) // the agent is about to report it
-		waits := x.last.Problem != "" && time.Since(x.ended) < min(retryAfter, time.Duration(j.Every))
-		// A backup that is gone is due at once. Whoever moves each file away must not get one every minute.
-		tooSoon := x.last.File != "" && time.Since(x.began) < time.Duration(j.Every)/4
-		due := (j.Due || x.last.Problem != "") && !waits && !tooSoon
-		redirected := x.to != to && !j.Last.IsZero()
-		if (due || redirected) && !x.running && !fresh {
-			x.running, x.to, x.began = true, to, time.Now()
-			p.Background(func(ctx context.Context) { p.run(ctx, j, x) })
+		s, err := p.backUp(ctx, j)
+		if out[i] = s; err == nil {
+			p.Log.Info("backup of a volume completed", "volume", j.Data, "file", s.File)
+			continue
+		}
+		out[i] = host.BackupState{Problem: err.Error(), Unavailable: s.Unavailable}
+		if ctx.Err() == nil { // otherwise warren is stopping, and the backup continues after the next start
+			p.failures.Add(1)
+			p.Log.Error(err, "backup of a volume failed, trying again", "volume", j.Data)
 		}
 	}
 	return out
 }
 
-func (p *Scheduler) run(ctx context.Context, j host.BackupJob, x *job) {
-	p.sequential.Lock()
-	s, err := p.backUp(ctx, j, x)
-	p.sequential.Unlock()
-	if ctx.Err() != nil {
-		return // warren is stopping; the backup continues after the next start
-	}
-	if err != nil {
-		s = host.BackupState{Problem: err.Error()}
-		p.Log.Error(err, "backup of a volume failed, trying again", "volume", j.Data)
-	} else {
-		p.Log.Info("backup of a volume completed", "volume", j.Data, "file", s.File)
-	}
-	p.mu.Lock()
-	x.running, x.last, x.ended = false, s, time.Now()
-	if err != nil {
-		p.failures++
-	}
-	p.mu.Unlock()
-	p.OnChange()
-}
-
 // Failures returns the number of failed attempts since warren started.
-func (p *Scheduler) Failures() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.failures
-}
+func (p *Scheduler) Failures() int { return int(p.failures.Load()) }
 
 // backUp continues an interrupted backup, or starts a new one. Older backups are removed when this one is complete and verified.
-func (p *Scheduler) backUp(ctx context.Context, j host.BackupJob, x *job) (s host.BackupState, err error) {
+func (p *Scheduler) backUp(ctx context.Context, j host.BackupJob) (s host.BackupState, err error) {
 	passphrase, err := p.passphrase(j)
 	if err != nil {
-		return s, err
+		return host.BackupState{Unavailable: true}, err
 	}
-	b, snapshot, err := p.resume(ctx, j, x, passphrase)
+	b, snapshot, err := p.resume(ctx, j, passphrase)
 	if err != nil {
-		return s, err
+		return host.BackupState{Unavailable: true}, err
 	}
-	save := func(ctx context.Context, src source) error {
-		x.blocks, x.snapshot = src.Blocks, src.About.Snapshot
-		file, err := p.Create(ctx, src, Destination{Directory: j.Directory, Node: j.Node, Keep: j.Keep}, func(int64) error { return nil })
-		s = host.BackupState{Time: src.About.Created, File: file}
+	var written atomic.Bool
+	save := func(ctx context.Context, src source) (err error) {
+		p.interrupted[j.Data] = unfinishedBackup{src.Blocks, src.About.Snapshot}
+		s.Time = src.About.Created
+		s.File, err = p.Create(ctx, src, Destination{Directory: j.Directory, Node: j.Node, Keep: j.Keep}, func(int64) error {
+			written.Store(true)
+			return nil
+		})
 		return err
 	}
 	err = p.withSource(ctx, j.Data, snapshot, b, save)
 	if errors.Is(err, host.ErrNoFile) && snapshot != "" { // the interruption was too long
+		snapshot = ""
 		if b, err = encryption.NewBlocks(passphrase); err == nil {
 			err = p.withSource(ctx, j.Data, "", b, save)
 		}
 	}
 	if err != nil {
-		return host.BackupState{}, err
+		return host.BackupState{Unavailable: snapshot != "" && !written.Load()}, err
 	}
-	x.blocks = nil
-	if err := p.removeSnapshot(ctx, j.Data, x.snapshot); err != nil { // the backup is complete; the next one tries again
+	if err := p.removeSnapshot(ctx, j.Data, p.interrupted[j.Data].snapshot); err != nil { // the backup is complete; the next one tries again
 		p.Log.Error(err, "cannot remove the snapshot used for a backup", "volume", j.Data)
 	}
+	delete(p.interrupted, j.Data)
 	return s, nil
 }
 
@@ -150,8 +120,8 @@ func (p *Scheduler) passphrase(j host.BackupJob) (string, error) {
 }
 
 // resume returns the encryption and the snapshot of an interrupted backup, or a new encryption and no snapshot if there is none.
-func (p *Scheduler) resume(ctx context.Context, j host.BackupJob, x *job, passphrase string) (*encryption.Blocks, string, error) {
-	if x.blocks != nil {
+func (p *Scheduler) resume(ctx context.Context, j host.BackupJob, passphrase string) (*encryption.Blocks, string, error) {
+	if x, ok := p.interrupted[j.Data]; ok {
 		if b, err := encryption.OpenBlocks(x.blocks.Header(), passphrase); err == nil { // the passphrase has not changed
 			return b, x.snapshot, nil
 		}

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"context"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -28,18 +26,5 @@ func TestRetentionWithWrongClocks(t *testing.T) {
 	left, err := fs.Glob(os.DirFS(dir), "warren-*")
 	if want := slices.Sorted(slices.Values(made[2:])); err != nil || !slices.Equal(left, want) {
 		t.Errorf("left: %q, %v\nwant: %q", left, err, want)
-	}
-}
-
-// TestBackupAfterClockWentBack: a backup is due although the last one is dated in the future, and only one.
-func TestBackupAfterClockWentBack(t *testing.T) {
-	ahead, begun := time.Now().AddDate(0, 0, 100), 0
-	x := &job{last: host.BackupState{File: "old", Time: ahead}}
-	p := &Scheduler{jobs: map[string]*job{"db-17": x}, Background: func(func(context.Context)) { begun++ }}
-	due := []host.BackupJob{{Data: "db-17", Due: true, Last: ahead}}
-	p.ReconcileBackups(t.Context(), due)
-	*x = job{last: host.BackupState{File: "new", Time: time.Now()}}
-	if p.ReconcileBackups(t.Context(), due); begun != 1 {
-		t.Errorf("%d backups are begun", begun)
 	}
 }

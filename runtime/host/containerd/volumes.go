@@ -124,12 +124,14 @@ func (v *taskVolumes) RemoveSnapshot(ctx context.Context, id, name string) error
 }
 
 // ReconcileSnapshots implements host.SnapshotScheduler.
-func (v *taskVolumes) ReconcileSnapshots(_ context.Context, jobs []host.SnapshotJob) []host.SnapshotJobState {
-	return v.snapshots.Reconcile(jobs, func(do func(context.Context)) { v.background.Go(func() { do(v.ctx) }) })
+func (v *taskVolumes) ReconcileSnapshots(ctx context.Context, jobs []host.SnapshotJob) []host.SnapshotJobState {
+	return v.snapshots.Reconcile(ctx, jobs)
 }
 
-// WatchSnapshots calls changed, which must return at once, when ReconcileSnapshots may return something else.
-func (v *taskVolumes) WatchSnapshots(changed func()) { v.snapshots.OnChange(changed) }
+// WatchSnapshots does nothing.
+//
+// Deprecated: ReconcileSnapshots returns the results.
+func (v *taskVolumes) WatchSnapshots(func()) {}
 
 // SnapshotFailures returns how many scheduled snapshots have failed, by volume.
 func (v *taskVolumes) SnapshotFailures() map[string]int { return v.snapshots.Failures() }

@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,8 +14,6 @@ import (
 // one counted as the oldest, and was removed and made again without end.
 func TestScheduleAfterClockWentBack(t *testing.T) {
 	s, _ := snapshotsOf(t, t.TempDir(), noTasks{})
-	changed := make(chan struct{}, 1)
-	s.OnChange(func() { changed <- struct{}{} })
 	for i, name := range []string{"first", "second"} {
 		dir := filepath.Join(s.folder("db-7"), name)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -26,11 +23,11 @@ func TestScheduleAfterClockWentBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	job := []host.SnapshotJob{{Data: "db-7", Every: time.Hour, Keep: 2}}
-	s.Reconcile(job, func(do func(context.Context)) { go do(t.Context()) })
-	<-changed
+	state := s.Reconcile(t.Context(), []host.SnapshotJob{{Data: "db-7", Keep: 2, Due: true}})[0]
 	if all, err := s.List("db-7"); err != nil || len(all) != 2 || !strings.HasPrefix(all[0].Name, "auto-") || all[1].Name != "second" {
 		t.Errorf("left: %+v, %v", all, err)
 	}
-	s.Reconcile(job, func(func(context.Context)) { t.Error("another one is begun at once") })
+	if !state.Made || state.Last.After(time.Now()) {
+		t.Errorf("state = %+v, want the new snapshot as the last", state)
+	}
 }

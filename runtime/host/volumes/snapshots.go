@@ -41,11 +41,10 @@ type Snapshots struct {
 	tasks  Tasks
 	pauses sync.Map // a *blocks.Pauses by the ID of a volume
 
-	mu        sync.Mutex
-	busy      map[string]bool      // by the ID of a volume
-	idle      *sync.Cond           // signals changes of busy
-	schedules map[string]*schedule // by the ID of a volume
-	onChange  func()               // see OnChange
+	mu       sync.Mutex
+	busy     map[string]bool // by the ID of a volume
+	idle     *sync.Cond      // signals changes of busy
+	failures map[string]int  // of scheduled snapshots, by the name of a volume
 }
 
 const (
@@ -66,7 +65,7 @@ type snapshotRecord struct {
 
 // Snapshots returns the snapshots of the volumes of k.
 func (k *Store) Snapshots(tasks Tasks) *Snapshots {
-	s := &Snapshots{store: k, tasks: tasks, busy: map[string]bool{}, schedules: map[string]*schedule{}, onChange: func() {}}
+	s := &Snapshots{store: k, tasks: tasks, busy: map[string]bool{}, failures: map[string]int{}}
 	s.idle = sync.NewCond(&s.mu)
 	defer func() {
 		k.mu.Lock()

@@ -126,11 +126,9 @@ func TestRestoreCutOff(t *testing.T) {
 	}
 }
 
-// TestSchedule: the oldest scheduled snapshots are removed, those of users stay, and an error is reported once.
+// TestSchedule: the oldest scheduled snapshots are removed, those of users stay, and an error is counted once.
 func TestSchedule(t *testing.T) {
 	s, data := snapshotsOf(t, t.TempDir(), noTasks{})
-	changed := make(chan struct{}, 1)
-	s.OnChange(func() { changed <- struct{}{} })
 	if _, err := s.Make(t.Context(), "db-7", host.Snapshot{Name: "mine"}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -143,13 +141,11 @@ func TestSchedule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	job := []host.SnapshotJob{{Data: "db-7", Every: time.Hour, Keep: 2}}
-	begun := 0
-	keep := func() host.SnapshotJobState {
-		return s.Reconcile(job, func(do func(context.Context)) { begun++; go do(t.Context()) })[0]
+	reconcile := func(due bool) host.SnapshotJobState {
+		return s.Reconcile(t.Context(), []host.SnapshotJob{{Data: "db-7", Keep: 2, Due: due}})[0]
 	}
-	keep()
-	<-changed
+	began := time.Now().Truncate(time.Second)
+	made := reconcile(true)
 	all, err := s.List("db-7")
 	var names []string
 	for _, one := range all {
@@ -158,21 +154,17 @@ func TestSchedule(t *testing.T) {
 	if err != nil || len(names) != 3 || names[0] != "o3" || !strings.Contains(strings.Join(names, " "), "mine") {
 		t.Errorf("%v %v", names, err)
 	}
-	if state := keep(); begun != 1 || state.Next < 50*time.Minute || state.Problem != "" {
-		t.Errorf("begun %d, %+v", begun, state)
+	if !made.Made || made.Last.Before(began) || made.Problem != "" {
+		t.Errorf("state = %+v, want a new snapshot", made)
 	}
 	if err := os.RemoveAll(data); err != nil {
 		t.Fatal(err)
 	}
-	job[0].Every = time.Nanosecond
-	keep()
-	<-changed
-	job[0].Every = time.Hour
-	if state := keep(); !strings.Contains(state.Problem, "its data is lost") || state.Next > snapshotRetry {
-		t.Errorf("%+v", state)
+	if state := reconcile(true); !strings.Contains(state.Problem, "its data is lost") || state.Made {
+		t.Errorf("state = %+v, want a problem with lost data", state)
 	}
-	if state := keep(); state.Problem != "" || s.Failures()["db"] != 1 || begun != 2 {
-		t.Errorf("told again: %+v, begun %d", state, begun)
+	if state := reconcile(false); state != (host.SnapshotJobState{Last: made.Last}) || s.Failures()["db"] != 1 {
+		t.Errorf("state = %+v, failures = %v; want only the last time, and one failure", state, s.Failures())
 	}
 }
 

@@ -27,7 +27,6 @@ func (a *Agent) guardDisk(ctx context.Context) {
 	volumesGuard := a.Disk.NewVolumesGuard()
 	c.VolumesFault = a.Disk.VolumesFault
 	c.Volumes = guardedVolumes{c.Volumes, volumesGuard}
-	c.Snapshots = guardedSnapshots{c.Snapshots, volumesGuard}
 
 	wake := a.enqueue(agentnode.Name, tasks.Name, volumes.Name, agentimages.Name)
 	a.work.Go(func() {
@@ -110,19 +109,6 @@ func (g guardedVolumes) ReconcileVolumes(ctx context.Context, all []host.Volume)
 // KeptData implements host.Volumes.
 func (g guardedVolumes) KeptData() ([]v1.KeptData, error) {
 	return stall.Get(g.guard, g.Volumes.KeptData)
-}
-
-type guardedSnapshots struct {
-	host.SnapshotScheduler
-	guard *stall.Guard
-}
-
-// ReconcileSnapshots implements host.SnapshotScheduler. A stalled disk yields no states.
-func (g guardedSnapshots) ReconcileSnapshots(ctx context.Context, jobs []host.SnapshotJob) []host.SnapshotJobState {
-	states, _ := stall.Get(g.guard, func() ([]host.SnapshotJobState, error) {
-		return g.SnapshotScheduler.ReconcileSnapshots(ctx, jobs), nil
-	})
-	return states
 }
 
 // guardedLedger leaves Load alone: without its result, runs would be repeated.

@@ -6,7 +6,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	agentbackups "warren.io/warren/controllers/agent/backups"
-	"warren.io/warren/controllers/agent/snapshots"
 	"warren.io/warren/controllers/agent/volumes"
 	"warren.io/warren/runtime/host/backups"
 	"warren.io/warren/runtime/node/metrics"
@@ -16,7 +15,6 @@ import (
 func (a *Agent) openVolumes(ctx context.Context) {
 	a.host.WatchVolumes(a.enqueue(volumes.Name))
 	a.host.SetVolumeSource(a.FetchVolume)
-	a.host.WatchSnapshots(a.enqueue(snapshots.Name))
 	a.Metrics.Registry.MustRegister(metrics.Volumes{Sizes: a.host.VolumeSizes}, metrics.SnapshotFailures{Failures: a.host.SnapshotFailures, Sizes: a.host.VolumeSizes})
 	own := a.VolumeBackups(a.host)
 	scheduler := &backups.Scheduler{

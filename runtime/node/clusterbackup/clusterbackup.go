@@ -11,12 +11,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/agent/backupseries"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/encryption"
@@ -68,8 +70,8 @@ type Config struct {
 	Keep           int
 }
 
-// retryInterval is the wait after a backup that failed, and between looks at the directory.
-const retryInterval = time.Minute
+// checkEvery is the time between looks at the directory.
+const checkEvery = time.Minute
 
 // Scheduler takes a backup in each interval if something has changed.
 type Scheduler struct {
@@ -129,15 +131,19 @@ func (s *Scheduler) report(ctx context.Context, current time.Time, err error) {
 	}
 }
 
-// schedule is what Run remembers.
-type schedule struct {
+// state is what Run remembers.
+type state struct {
+	backupseries.Schedule
 	last    entry     // the newest backup that was seen
+	isGone  bool      // that is no longer there
 	current time.Time // when that held everything
-	saved   time.Time // when this process last made sure of that
-	firstBy time.Time // even an empty cluster has keys that are worth a backup
+	failure error     // of the last attempt
+	// The first backup waits for content until firstBy: even an empty cluster has keys that are worth one.
+	firstBy time.Time
+	unready store.Revision // at which there was none; 0 after each look at the directory
 }
 
-// Run takes backups until ctx ends.
+// Run takes backups until ctx ends. It is no controller, since it has to work while the agent does not.
 func (s *Scheduler) Run(ctx context.Context) error {
 	if s.Dir == "" {
 		s.SetHealth(nil) // there may have been a directory before
@@ -146,9 +152,8 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	s.mu.Lock()
 	s.running = true
 	s.mu.Unlock()
-	state := schedule{firstBy: time.Now().Add(s.Interval)}
-	for {
-		wait, err := s.step(ctx, &state)
+	for st := (&state{firstBy: time.Now().Add(s.Interval)}); ; {
+		err := s.round(ctx, st)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -156,45 +161,57 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			err = fmt.Errorf("no disk is mounted for %s, so the backups are on the system's own; "+
 				"mount one, or choose a --backup-dir outside /mnt and /media", s.Dir)
 		}
-		s.report(ctx, state.current, err)
-		if !delay.Sleep(ctx, min(wait, retryInterval)) {
-			return nil
+		s.report(ctx, st.current, err)
+		for wait, _ := s.next(ctx, st); wait > 0; wait, _ = s.next(ctx, st) {
+			if !delay.Sleep(ctx, wait) {
+				return nil
+			}
 		}
 	}
 }
 
-// step takes a backup if one is due, or if the last one is gone. It returns the longest wait until the next step.
-func (s *Scheduler) step(ctx context.Context, state *schedule) (time.Duration, error) {
+func (s *Scheduler) next(ctx context.Context, st *state) (wait time.Duration, backUp bool) {
+	plan := backupseries.Plan{Every: s.Interval, CheckEvery: checkEvery, Last: st.current, Gone: st.isGone, Hold: s.hold(ctx, st)}
+	return st.Next(plan, time.Now())
+}
+
+// round looks at the directory, and takes a backup if one is due.
+func (s *Scheduler) round(ctx context.Context, st *state) error {
+	unchecked := st.Schedule
 	found, err := newest(s.Dir, s.Cluster, s.Revision())
-	if err != nil {
-		return s.Interval, err
+	if st.Checked(time.Now(), err == nil); err != nil {
+		return err
 	}
-	if state.last.name == "" {
-		state.last = found
+	if st.last.name == "" {
+		st.last = found
 		if !found.at.After(time.Now()) { // or else a clock is or was wrong, so its age is unknown
-			state.current = found.at
+			st.current = found.at
 		}
 	}
-	isGone := found.rev < state.last.rev
-	left := time.Until(state.current.Add(s.Interval))
-	switch {
-	case state.last.name == "" && time.Now().Before(state.firstBy):
-		if !s.awaitFirst(ctx, time.Now().Add(min(retryInterval, time.Until(state.firstBy)))) {
-			return 0, nil
+	st.isGone, st.unready = found.rev < st.last.rev, 0
+	if wait, backUp := s.next(ctx, st); wait > 0 || !backUp {
+		if st.isGone && st.failure == nil {
+			return fmt.Errorf("the last backup, %s, is no longer in %s", st.last.name, s.Dir)
 		}
-	case isGone && time.Since(state.saved) < s.Interval/4: // whoever moves each file away must not get one every minute
-		return s.Interval / 4, fmt.Errorf("the last backup, %s, is no longer in %s", state.last.name, s.Dir)
-	case !isGone && 0 < left && left <= s.Interval:
-		return left, nil
+		return st.failure
 	}
-	if err := s.save(ctx); err != nil {
-		return s.Interval, err
+	began := time.Now()
+	err = s.save(ctx)
+	wroteInVain := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EIO) || errors.Is(err, encryption.ErrDamaged)
+	if err != nil && !wroteInVain { // like a missing directory, this costs nothing
+		st.Schedule, st.failure = unchecked, nil
+		st.Checked(time.Now(), false)
+		return err
 	}
-	state.current, state.saved = time.Now(), time.Now()
+	st.Attempted(began, time.Now(), err == nil)
+	if st.failure = err; err != nil {
+		return err
+	}
+	st.current = time.Now()
 	if written, _ := newest(s.Dir, s.Cluster, s.Revision()); written.name != "" {
-		state.last = written
+		st.last, st.isGone = written, false
 	}
-	return s.Interval, nil
+	return nil
 }
 
 // save writes a backup if something has changed since the last one, reads it back, and removes the oldest.

@@ -6,7 +6,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/internal/delay"
 )
 
 // ReadyForFirst reports whether a cluster is ready for its first backup: it has something to run or to keep, and no set
@@ -27,20 +26,19 @@ func ReadyForFirst(objects []meta.Object, now time.Time) (ready bool) {
 	return ready
 }
 
-// awaitFirst waits until the cluster is ready for its first backup, and reports whether it is. It gives up at a deadline.
-func (s *Scheduler) awaitFirst(ctx context.Context, deadline time.Time) bool {
-	for seen := s.Revision() - 1; time.Now().Before(deadline); {
-		if revision := s.Revision(); revision != seen {
-			seen = revision
-			if s.isReady(ctx) {
-				return true
-			}
-		}
-		if !delay.Sleep(ctx, min(time.Second, time.Until(deadline))) {
-			break
-		}
+// hold returns 0 unless the first backup has to wait for the cluster, and otherwise when to ask again.
+func (s *Scheduler) hold(ctx context.Context, st *state) time.Duration {
+	left := time.Until(st.firstBy)
+	if st.last.name != "" || left <= 0 {
+		return 0
 	}
-	return false
+	revision := s.Revision()
+	if revision != st.unready && s.isReady(ctx) {
+		st.firstBy = time.Time{}
+		return 0
+	}
+	st.unready = revision
+	return min(time.Second, left)
 }
 
 // isReady leaves it to the backup itself to report errors.

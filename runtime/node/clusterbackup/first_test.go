@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,7 +50,7 @@ func TestBackupThatIsGone(t *testing.T) {
 		go s.Run(t.Context())
 		after := func(err error, warns bool) {
 			t.Helper()
-			time.Sleep(retryInterval + time.Second)
+			time.Sleep(checkEvery + time.Second)
 			if got := s.Checks(t.Context())[0].Message; err != nil || (got != "") != warns {
 				t.Errorf("check = %q, %v; want a warning: %t", got, err, warns)
 			}
@@ -59,4 +60,26 @@ func TestBackupThatIsGone(t *testing.T) {
 		after(os.Rename(dir+".away", dir), false)
 		after(os.Remove(filepath.Join(dir, name)), true)
 	})
+}
+
+func TestRetriesOnAFullDisk(t *testing.T) {
+	dir := t.TempDir()
+	passphrase := filepath.Join(dir, "passphrase")
+	if err := os.WriteFile(passphrase, []byte("correct horse battery staple\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	touch(t, dir, nameAt(time.Unix(60, 0), 1))
+	for failure, want := range map[error]int{syscall.ENOSPC: 11, syscall.EROFS: 64} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			attempts, events := 0, 0
+			s := &Scheduler{Config: Config{Dir: dir, PassphraseFile: passphrase, Interval: 24 * time.Hour}, Cluster: "C1",
+				Revision: func() store.Revision { return 2 }, Record: func(context.Context, control.Event) { events++ },
+				SetHealth: func(error) {}, Backup: func(context.Context) (*backup.Backup, error) { attempts++; return nil, failure }}
+			if err := s.Run(ctx); err != nil || attempts != want || events != 1 {
+				t.Errorf("%v: %d attempts and %d events in an hour, error %v; want %d and 1", failure, attempts, events, err, want)
+			}
+		})
+	}
 }

@@ -1,0 +1,146 @@
+package backupseries
+
+import (
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+const (
+	// A target is checked at least this often. Traffic to a server may cost money.
+	checkNodeEvery   = time.Minute
+	checkServerEvery = time.Hour
+	// changePause is the time between two backups while users keep changing the site.
+	changePause = time.Minute
+	// maxHold is how long a first backup waits for manifests, which may be suspended.
+	maxHold = 10 * time.Minute
+	// overdueAfter is how much longer than the interval a round may take.
+	overdueAfter = 10 * time.Minute
+)
+
+const (
+	reasonFailed  = "BackupFailed"
+	reasonOverdue = "Overdue"
+	reasonLost    = "BackupsLost"
+)
+
+// inputs are what a round does not survive a change of.
+type inputs struct {
+	uid        int64
+	sealedFrom string
+	bandwidth  meta.Bytes
+	present    bool
+}
+
+// seriesState is the memory of a series.
+type seriesState struct {
+	inputs
+	Schedule
+	Runner[Outcome]
+	round Round // the last one that began
+
+	found       v1.BackupInventory
+	newest      string // the ID that the target should have
+	loss        string // a warning that is yet to be reported
+	unavailable error
+
+	last            time.Time // zero if a backup is due
+	failure         string
+	request, digest string
+}
+
+// newState continues from the last report, so that a restart neither adds a backup nor hides a failure.
+func newState(in inputs, series *v1.BackupSeries) *seriesState {
+	st := &series.Status
+	s := &seriesState{inputs: in, newest: st.Found.ID, last: st.Found.Time, request: st.Request, digest: st.Digest}
+	if c := st.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && in.present {
+		s.failure, s.last = c.Message, time.Time{}
+	}
+	return s
+}
+
+func (s *seriesState) plan(spec *v1.BackupSeriesSpec, src source) Plan {
+	p := Plan{Every: time.Duration(spec.Every), CheckEvery: checkServerEvery, Last: s.last}
+	p.Requested = src.present && spec.Request != s.request
+	if spec.StoredOn != "" {
+		p.CheckEvery = checkNodeEvery
+	}
+	failing := s.unavailable != nil || s.failures > 0
+	switch {
+	case !src.present:
+		p.Hold = p.CheckEvery
+	case s.found.Backups == 0 && src.awaited != "":
+		p.Hold = src.delay
+	case spec.Digest != s.digest && !failing:
+		p.Every = min(p.Every, changePause)
+	}
+	return p
+}
+
+func (s *seriesState) end(o Outcome, now time.Time) {
+	s.found, s.unavailable = o.Found, o.Unavailable
+	s.Checked(now, o.Unavailable == nil)
+	if s.round.BackUp {
+		s.endBackup(&s.round.Series.Spec, o.Failed, now)
+	}
+	if o.Unavailable != nil {
+		return
+	}
+	if o.WasEmpty && s.newest != "" {
+		s.loss = "the earlier backups have vanished from the target"
+		if o.Unreadable > 0 {
+			s.loss = "the earlier backups are gone or do not open; if the passphrase in the Secret has changed, " +
+				"put the old one back or keep both"
+		}
+	}
+	lost := o.Found.ID != s.newest || o.Found.Backups == 0
+	if lost && !s.round.BackUp {
+		s.last = time.Time{}
+	}
+	s.newest = o.Found.ID
+}
+
+func (s *seriesState) endBackup(spec *v1.BackupSeriesSpec, err error, now time.Time) {
+	s.request = spec.Request
+	s.Attempted(s.Began, now, err == nil)
+	if err != nil {
+		s.failure = err.Error()
+		return
+	}
+	s.last, s.digest, s.failure = s.Began, spec.Digest, ""
+}
+
+func (s *seriesState) report(tx *control.Tx, series *v1.BackupSeries, src source) {
+	c := meta.Condition{Type: v1.ConditionBackedUp, Status: meta.False}
+	limit := time.Duration(series.Spec.Every) + overdueAfter
+	switch {
+	case s.Running() && tx.Now().Sub(s.Began) > limit:
+		c.Reason, c.Message = reasonOverdue, "a backup has been running for more than "+meta.Duration(limit).String()
+	case s.checked.IsZero():
+		return
+	case s.unavailable != nil:
+		c.Reason, c.Message = v1.ReasonBackupUnavailable, s.unavailable.Error()
+	case s.failure != "":
+		c.Reason, c.Message = reasonFailed, s.failure
+	case s.found.Backups > 0:
+		c.Status, c.Reason, c.Message = meta.True, "BackedUp", "the last backup is complete"
+	case src.awaited != "":
+		c.Status, c.Reason, c.Message = meta.Unknown, "Waiting", "the first backup waits for "+src.awaited
+	default:
+		c.Status, c.Reason, c.Message = meta.Unknown, "Running", "the first backup is running"
+	}
+	if c.Status == meta.False && series.Status.Conditions.Find(c.Type).Status != meta.False {
+		tx.Warn(series, c.Reason, "%s", c.Message)
+	}
+	if s.loss != "" {
+		tx.Warn(series, reasonLost, "%s", s.loss)
+		s.loss = ""
+	}
+	control.Modify(tx, series, func(series *v1.BackupSeries) {
+		st := &series.Status
+		st.Found, st.SealedFrom, st.Request, st.Digest = s.found, s.sealedFrom, s.request, s.digest
+		st.Conditions = st.Conditions.With(c, tx.Now())
+	})
+}
