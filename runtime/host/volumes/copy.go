@@ -65,11 +65,6 @@ func checkSpace(need int64, to, takes string) error {
 	return nil
 }
 
-const (
-	maxPasses = 6
-	shortCopy = 50 * time.Millisecond
-)
-
 // maxSnapshotPause is just below the freezer's own limit. It is so long because users rely on snapshots that need it.
 var maxSnapshotPause = 53 * time.Second
 
@@ -95,17 +90,10 @@ func (s *Snapshots) copy(ctx context.Context, id, from, tmp string, progress fun
 	if err != nil {
 		return 0, 0, err
 	}
-	tooLong, pauses := &blocks.PauseError{Limit: maxSnapshotPause}, s.pausesOf(id)
-	var last mirror.Stats
+	freezer := &blocks.Freezer{Limit: maxSnapshotPause, Pauses: s.pausesOf(id)}
 	if len(writers) > 0 {
-		var took time.Duration
-		if last, took, err = preCopy(ctx, from, to, o); err != nil {
+		if err := preCopy(ctx, freezer, from, to, o, shares); err != nil {
 			return 0, 0, err
-		}
-		tooLong.Reflinks = shares && last.Read == 0 // files with chattr +C on Btrfs cannot be cloned
-		// That pass had to sync, and to share the disk with the tasks, so the last one may be much faster.
-		if took > 3*tooLong.Limit || !pauses.Allow(tooLong.Limit, last.Read) {
-			return 0, 0, tooLong
 		}
 	}
 	if len(writers) > 0 && shares {
@@ -126,22 +114,22 @@ func (s *Snapshots) copy(ctx context.Context, id, from, tmp string, progress fun
 		if len(writers) == 0 { // nobody waits, however long it takes
 			return freeze(ctx, lastPass)
 		}
-		return tooLong.Freeze(ctx, freeze, lastPass)
+		return freezer.Freeze(ctx, freeze, lastPass)
 	})
-	pauses.Record(tooLong.Limit, last.Read, err)
 	return size, still, err
 }
 
-// preCopy makes passes until little is left to do, or until they no longer get shorter. It describes the last one.
-func preCopy(ctx context.Context, from, to string, o mirror.Options) (last mirror.Stats, took time.Duration, err error) {
-	for n, before := 0, time.Duration(1<<60); n < maxPasses; n++ {
+// preCopy makes the passes before the freeze. Each one is the forecast for the next.
+func preCopy(ctx context.Context, freezer *blocks.Freezer, from, to string, o mirror.Options, shares bool) (err error) {
+	var last mirror.Stats
+	for next := (blocks.Forecast{Work: 1 << 60}); freezer.NeedsPass(next); {
 		began := time.Now()
-		last, err = mirror.Pass(ctx, from, to, o)
-		took = time.Since(began)
-		if err != nil || took < shortCopy || took > before*3/4 {
-			break
+		if last, err = mirror.Pass(ctx, from, to, o); err != nil {
+			return err
 		}
-		before = took
+		// This pass had to sync, and to share the disk with the tasks, so the last one may be much faster.
+		took := time.Since(began)
+		next = blocks.Forecast{Pause: took, Fits: took <= 3*freezer.Limit, Work: int64(took)}
 	}
-	return last, took, err
+	return freezer.Check(last.Read, shares && last.Read == 0) // files with chattr +C on Btrfs cannot be cloned
 }

@@ -17,9 +17,6 @@ import (
 )
 
 const (
-	maxPasses = 6
-	// shortPause is a pause that is not worth another pass.
-	shortPause = 50 * time.Millisecond
 	// perFile is roughly what it takes to open and read a small file that is in the page cache.
 	perFile = 50 * time.Microsecond
 	// manyFiles is the number of files for which one sync of the file system is faster than one for each.
@@ -95,7 +92,8 @@ func (c *capture) once(ctx context.Context) error {
 
 // converge makes passes while the writers run until little is left to do, and the last one while they are frozen.
 func (c *capture) converge(ctx context.Context) error {
-	var last, beforeLast passCost
+	freezer := &Freezer{Limit: c.MaxPause, Pauses: c.Pauses}
+	var sent int64 // by the last pass
 	for n := 0; ; n++ {
 		l, err := c.list(ctx)
 		if err != nil {
@@ -111,25 +109,16 @@ func (c *capture) converge(ctx context.Context) error {
 		}
 		busy := allocated(files)
 		pause := l.took + time.Duration(len(files))*perFile + time.Duration(float64(busy)*c.perByte)
-		fits := pause < c.MaxPause*4/5
-		// Another pass helps if fewer files are busy than before, or if the sink is catching up with the writers.
-		calming := pause > shortPause && busy < last.busy*3/4
-		catchingUp := last.sent > spoolMemory && (n == 1 || last.sent < beforeLast.sent*3/4)
-		unmeasured := n == 0 || !fits && n < 3 // the first pass finds the caches cold
-		worthwhile := calming || catchingUp || unmeasured
-		if !worthwhile || n == maxPasses {
-			return c.finish(ctx, l, fits)
+		if !freezer.NeedsPass(Forecast{Pause: pause, Fits: pause < c.MaxPause*4/5, Work: busy, Sent: sent}) {
+			return c.finish(ctx, l, freezer)
 		}
-		sent := c.stats.Sent
+		before := c.stats.Sent
 		if err := c.pass(ctx, l, files, readLive); err != nil {
 			return err
 		}
-		beforeLast, last = last, passCost{busy: busy, sent: c.stats.Sent - sent}
+		sent = c.stats.Sent - before
 	}
 }
-
-// passCost has the bytes that a pass had to read, and those that it found changed.
-type passCost struct{ busy, sent int64 }
 
 func allocated(files []*changedFile) (bytes int64) {
 	for _, f := range files {
@@ -168,10 +157,9 @@ func (c *capture) accept(l *listing) {
 }
 
 // finish freezes the writers for the last pass, if that is likely to end in time.
-func (c *capture) finish(ctx context.Context, latest *listing, fits bool) error {
-	tooLong, busy := &PauseError{Limit: c.MaxPause, Reflinks: c.reflinks}, allocated(latest.changed)
-	if !fits || !c.Pauses.Allow(c.MaxPause, busy) {
-		return tooLong
+func (c *capture) finish(ctx context.Context, latest *listing, freezer *Freezer) error {
+	if err := freezer.Check(allocated(latest.changed), c.reflinks); err != nil {
+		return err
 	}
 	if err := c.catchUpClones(ctx, latest); err != nil {
 		return err
@@ -179,7 +167,7 @@ func (c *capture) finish(ctx context.Context, latest *listing, fits bool) error 
 	held := &spool{dir: c.Scratch, reserve: c.Reserve}
 	defer held.close()
 	var cloned []*changedFile
-	pause, err := tooLong.Freeze(ctx, c.Freeze, func(ctx context.Context) error {
+	pause, err := freezer.Freeze(ctx, c.Freeze, func(ctx context.Context) error {
 		for _, f := range cloned { // of an earlier call
 			f.skip()
 		}
@@ -195,7 +183,6 @@ func (c *capture) finish(ctx context.Context, latest *listing, fits bool) error 
 		return c.read(ctx, others, readFrozen, held.add)
 	})
 	c.stats.Pause = pause
-	c.Pauses.Record(c.MaxPause, busy, err)
 	if err != nil {
 		return err
 	}

@@ -81,9 +81,13 @@ func TestLimitsAreReportedWithoutAFreeze(t *testing.T) {
 }
 
 func TestOverrunThawsAndIsNotRepeated(t *testing.T) {
-	tooLong, pauses := &PauseError{Limit: time.Millisecond}, &Pauses{}
+	pauses := &Pauses{}
+	fitting := func(limit time.Duration) *Freezer {
+		return &Freezer{Limit: limit, Pauses: pauses, forecast: Forecast{Fits: true}}
+	}
 	for i := range 2 {
-		if !pauses.Allow(tooLong.Limit, 100) {
+		freezer := fitting(time.Millisecond)
+		if freezer.Check(100, false) != nil {
 			t.Fatalf("attempt %d is refused", i+1)
 		}
 		thawed := make(chan struct{})
@@ -91,13 +95,35 @@ func TestOverrunThawsAndIsNotRepeated(t *testing.T) {
 			defer close(thawed)
 			return 0, work(ctx)
 		}
-		_, err := tooLong.Freeze(t.Context(), freeze, func(context.Context) error { <-thawed; return nil })
-		pauses.Record(tooLong.Limit, 100, err)
+		if _, err := freezer.Freeze(t.Context(), freeze, func(context.Context) error { <-thawed; return nil }); err == nil {
+			t.Fatal("an overrun is no error")
+		}
 	}
-	if pauses.Allow(tooLong.Limit, 100) {
+	if fitting(time.Millisecond).Check(100, false) == nil {
 		t.Error("a third attempt is allowed at once")
 	}
-	if !pauses.Allow(tooLong.Limit, 10) || !pauses.Allow(time.Second, 100) {
+	if fitting(time.Millisecond).Check(10, false) != nil || fitting(time.Second).Check(100, false) != nil {
 		t.Error("an attempt with less data or more time is refused")
+	}
+}
+
+func TestNumberOfPasses(t *testing.T) {
+	for name, c := range map[string]struct {
+		forecast func(n int) Forecast
+		want     int
+	}{
+		"short":       {func(n int) Forecast { return Forecast{Pause: shortPause, Fits: true, Work: 1 << 20 >> n} }, 1},
+		"steady":      {func(int) Forecast { return Forecast{Pause: time.Second, Fits: true, Work: 100} }, 1},
+		"too long":    {func(int) Forecast { return Forecast{Pause: time.Hour, Work: 100} }, 3},
+		"calming":     {func(n int) Forecast { return Forecast{Pause: time.Second, Fits: true, Work: 1 << 20 >> n} }, maxPasses},
+		"catching up": {func(n int) Forecast { return Forecast{Fits: true, Sent: spoolMemory << 4 >> n} }, 4},
+	} {
+		freezer, n := &Freezer{}, 0
+		for freezer.NeedsPass(c.forecast(n)) {
+			n++
+		}
+		if n != c.want {
+			t.Errorf("%s: %d passes before the freeze, want %d", name, n, c.want)
+		}
 	}
 }

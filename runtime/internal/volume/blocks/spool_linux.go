@@ -6,9 +6,6 @@ import (
 	"os"
 )
 
-// spoolMemory is how much a spool keeps in memory.
-const spoolMemory = 8 << 20
-
 // spool holds the blocks of the last pass, so that frozen writers never wait for the sink.
 type spool struct {
 	dir     string
