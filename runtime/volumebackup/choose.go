@@ -67,22 +67,28 @@ func Newest(files []Candidate, now time.Time) Candidate {
 		return cmp.Or(y.Created.Compare(x.Created), cmp.Compare(y.Snapshot, x.Snapshot)) // whose names have milliseconds
 	})
 	newest := files[0]
-	related, named := map[string]bool{newest.Reader.About.Source(): true}, map[string]bool{}
-	for _, f := range files {
-		switch about := f.Reader.About; {
-		case related[about.Source()]:
-			for source := range strings.FieldsSeq(about.Ancestors) {
-				related[source] = true
-			}
-		case !named[about.Source()]:
-			named[about.Source()], newest.Rivals = true, append(newest.Rivals, f)
-		}
-	}
-	newest.Rivals = slices.DeleteFunc(newest.Rivals, func(f Candidate) bool { return related[f.Reader.About.Source()] })
+	newest.Rivals = Rivals(files, func(f Candidate) About { return f.Reader.About })
 	if len(files) > 1 && slices.ContainsFunc(files, func(f Candidate) bool { return !f.plausible(now) }) {
 		newest.Rivals, newest.Misdated = files[1:], true
 	}
 	return newest
+}
+
+// Rivals takes the backups of the volumes with one name, in any format and newest first. It returns the newest backup of each volume
+// from which the data of the first is not known to descend.
+func Rivals[B any](backups []B, about func(B) About) (rivals []B) {
+	related, named := map[string]bool{about(backups[0]).Source(): true}, map[string]bool{}
+	for _, b := range backups {
+		switch a := about(b); {
+		case related[a.Source()]:
+			for source := range strings.FieldsSeq(a.Ancestors) {
+				related[source] = true
+			}
+		case !named[a.Source()]:
+			named[a.Source()], rivals = true, append(rivals, b)
+		}
+	}
+	return slices.DeleteFunc(rivals, func(b B) bool { return related[about(b).Source()] })
 }
 
 // plausible reports whether a backup can have been made when it says: after the first release, and not in the future, if this

@@ -50,32 +50,19 @@ func (s *Store) restore(ctx context.Context, p host.PutBackupRequest, from func(
 		}
 		to = volumes.SnapshotPath(s.DataDir, p.Data, p.File)
 	}
-	if _, err := os.Stat(to); err == nil { // an earlier attempt has completed
-		return to, nil
-	}
-	if err := s.removeStaleRestores(); err != nil {
-		return "", fmt.Errorf("restore %s: %w", p.Data, err)
-	}
-	dir := s.restoreDir(p.Data)
-	lock, err := lockDir(dir)
-	if err != nil {
-		return "", fmt.Errorf("restore %s: %w", p.Data, err)
-	}
-	defer lock.Close()
-	size, err := s.unpack(ctx, dir, p, b, from)
-	if err != nil {
-		return "", fmt.Errorf("restore %s on node %s: %w", p.Data, s.Node, err)
-	}
-	if err := os.Remove(filepath.Join(dir, progressFile)); err != nil {
-		return "", err
-	}
-	if p.File != "" {
-		return to, volumes.AddSnapshot(s.DataDir, p.Data, dir, host.Snapshot{Name: p.File, Made: time.Now().UTC().Truncate(time.Second), Size: size})
-	}
-	if s.OnKept != nil {
-		defer s.OnKept()
-	}
-	return to, volumes.AddKept(s.DataDir, p.Data, dir, p.Ancestors...)
+	return to, s.stage(p.Data, to, func(dir string) error {
+		size, err := s.unpack(ctx, dir, p, b, from)
+		if err != nil {
+			return fmt.Errorf("restore %s on node %s: %w", p.Data, s.Node, err)
+		}
+		if err := os.Remove(filepath.Join(dir, progressFile)); err != nil {
+			return err
+		}
+		if p.File != "" {
+			return volumes.AddSnapshot(s.DataDir, p.Data, dir, host.Snapshot{Name: p.File, Made: time.Now().UTC().Truncate(time.Second), Size: size})
+		}
+		return s.addKept(p.Data, dir, p.Ancestors)
+	})
 }
 
 // Stage adds kept data, which fill writes and syncs as the folder "data" of a directory.
@@ -83,21 +70,32 @@ func (s *Store) Stage(id string, ancestors []string, fill func(dir string) error
 	if name, _ := v1.ParseDataID(id); name == "" {
 		return fmt.Errorf("restore %.80q: it %w data of a volume", id, errInvalid)
 	}
-	if _, complete := s.Staged(id); complete {
+	return s.stage(id, volumes.KeptDataPath(s.DataDir, id), func(dir string) error {
+		if err := os.RemoveAll(filepath.Join(dir, progressFile)); err != nil {
+			return err
+		}
+		if err := fill(dir); err != nil {
+			return errors.Join(fmt.Errorf("on node %s: %w", s.Node, err), os.RemoveAll(dir))
+		}
+		return s.addKept(id, dir, ancestors)
+	})
+}
+
+// stage calls restore with the locked directory for unfinished data, unless an earlier attempt has completed it at to.
+func (s *Store) stage(id, to string, restore func(dir string) error) error {
+	if _, err := os.Stat(to); err == nil {
 		return nil
 	}
-	dir := s.restoreDir(id)
-	lock, err := lockDir(dir)
+	_ = s.removeStaleRestores() // what stays shows as a lack of space
+	lock, err := lockDir(s.restoreDir(id))
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", id, err)
 	}
 	defer lock.Close()
-	if err := os.RemoveAll(filepath.Join(dir, progressFile)); err != nil {
-		return err
-	}
-	if err := fill(dir); err != nil {
-		return errors.Join(fmt.Errorf("on node %s: %w", s.Node, err), os.RemoveAll(dir))
-	}
+	return restore(s.restoreDir(id))
+}
+
+func (s *Store) addKept(id, dir string, ancestors []string) error {
 	if s.OnKept != nil {
 		defer s.OnKept()
 	}

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/volumebackup"
 )
 
 // Choice is what a user has said about the backups that are meant. Empty fields match all.
@@ -162,15 +163,7 @@ func isIntact(b Backup) bool { return b.Problem == "" }
 
 // checkOneVolume asks the user to choose unless the newest backup descends from all volumes that had its name.
 func (c Catalog) checkOneVolume() error {
-	newest := c.Backups[0]
-	related := []string{newest.About().Source()}
-	isRelated := func(b Backup) bool { return slices.Contains(related, b.About().Source()) }
-	for _, b := range c.Backups {
-		if isRelated(b) {
-			related = append(related, b.Ancestors...)
-		}
-	}
-	rivals := slices.DeleteFunc(firstOfEach(c.Backups, func(b Backup) int64 { return b.UID }), isRelated)
+	newest, rivals := c.Backups[0], volumebackup.Rivals(c.Backups, Backup.About)
 	if len(rivals) == 0 {
 		return nil
 	}
