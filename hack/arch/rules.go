@@ -195,7 +195,7 @@ var layers = map[string][]string{
 // parts are the packages in runtime/internal that are above the API, the membership and the controllers. Only the node and other parts
 // import them, or a layer that names one. All other packages there are libraries, which any package in runtime may import.
 var parts = inFolder("runtime/internal", `part api api/explain cluster cluster/controlplane images network volume upgrade/runner
-	backup/sitebackups logs logs/finder machine machine/nodeops sites sites/fleet/notifier sites/summary`)
+	backup backup/sitebackups logs logs/finder machine machine/nodeops sites sites/fleet/notifier sites/summary`)
 
 // belowLibraries is all that the layer of a library may name, besides other libraries.
 var belowLibraries = []string{
@@ -204,7 +204,7 @@ var belowLibraries = []string{
 }
 
 // The limits of runtime/node leave room for a few more parts.
-const maxNodeMethods, maxNodeImports = 26, 60
+const maxNodeMethods, maxNodeImports = 18, 56
 
 // unlayered are the top folders whose packages may import anything.
 var unlayered = words("cmd e2e hack manifests")

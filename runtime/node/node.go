@@ -17,11 +17,13 @@ import (
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/api"
+	"warren.io/warren/runtime/internal/backup"
 	"warren.io/warren/runtime/internal/backup/sitebackups"
 	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/internal/cluster/controlplane"
 	"warren.io/warren/runtime/internal/images"
 	"warren.io/warren/runtime/internal/logs"
+	"warren.io/warren/runtime/internal/logs/finder"
 	"warren.io/warren/runtime/internal/machine"
 	"warren.io/warren/runtime/internal/machine/idle"
 	"warren.io/warren/runtime/internal/machine/stall"
@@ -33,8 +35,6 @@ import (
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
-	"warren.io/warren/runtime/node/imagecopies"
-	"warren.io/warren/runtime/node/imagedir"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/node/metrics"
 	"warren.io/warren/runtime/server"
@@ -68,9 +68,11 @@ type node struct {
 	pool         *volume.Pool
 	leases       volume.Leases
 	upgrades     *runner.Runner
-	images       images.Exchange
-	imageDir     *imagedir.Importer
-	copies       imagecopies.Copies
+	volumes      volume.Data
+	images       *images.Exchange
+	logs         finder.Finder
+	leftTasks    machine.LeftTasks
+	restores     backup.Restores
 	controlPlane *controlplane.ControlPlane
 	leader       *leader.Leader
 	worker       *cluster.Worker

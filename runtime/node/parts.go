@@ -39,10 +39,12 @@ func (n *node) managerParts() []part.Part {
 		n.leases.Part(),
 		part.Loop("nodes", func(ctx context.Context) { n.service.FollowNodes(ctx, n.api.Server) }),
 		part.Loop("authority", n.secrets.Run),
-	}, site.Parts(), n.agentParts(m.UnknownTasks()), []part.Part{
+		part.Loop("relay link", site.FollowRelay),
+		{Name: "relay token", Run: site.ApplyToken},
+	}, n.agentParts(m.UnknownTasks()), []part.Part{
 		{Name: "leader", Run: n.leader.Run},
 		part.Loop("heartbeat", func(ctx context.Context) { n.heartbeat.Run(ctx, m.Beat) }),
-		part.Loop("image copies", n.copies.Run),
+		part.Loop("image copies", n.images.Copies.Run),
 		part.Loop("relay", n.service.Heartbeats.Relay),
 		part.Loop("certificate", n.member.RenewCertificate),
 		part.Loop("identity", func(ctx context.Context) { n.member.RegisterKey(ctx, n.link.Store) }),
@@ -55,7 +57,7 @@ func (n *node) managerParts() []part.Part {
 	}
 	manifests := kiosk.Directory{Path: n.ManifestsDir, OnFailure: n.ManifestsOnFailure, HealthTimeout: n.ManifestsHealthTimeout,
 		Decryption: n.ManifestsDecryption, FollowsImages: n.ImagesDir != ""}
-	return append(parts, m.ManifestsParts(manifests, n.imageDir)...)
+	return append(parts, m.ManifestsParts(manifests, n.images.Dir)...)
 }
 
 // workerParts returns the parts of a worker: the agent, over the store of the managers.
@@ -100,10 +102,10 @@ func (n *node) agentParts(unknown *agent.UnknownTasks) []part.Part {
 				n.link.AnnounceStop(ctx)
 			}
 		})},
-		part.Loop("recovery", n.finishRecovery),
+		part.Loop("recovery", n.restores.FinishRecovery),
 		part.Loop("keys", n.secrets.Trust.Follow),
 		part.Loop("events", n.events.Run),
-		{Name: "images-dir", Run: n.imageDir.Run},
+		{Name: "images-dir", Run: n.images.Dir.Run},
 	}
 }
 
@@ -143,7 +145,7 @@ func (n *node) openData(ctx context.Context) (lock *os.File, err error) {
 			return lock, err
 		}
 		if errors.Is(err, membership.ErrDuplicate) {
-			if ran, wrong := leftTasks(n.Config).StopDuplicates(ctx); ran { // a process that has opened containerd once cannot open it again
+			if ran, wrong := n.leftTasks.StopDuplicates(ctx); ran { // a process that has opened containerd once cannot open it again
 				return nil, errors.Join(membership.ErrRestart, wrong)
 			}
 		}
@@ -197,7 +199,7 @@ func (n *node) findData(ctx context.Context) error {
 		return err
 	}
 	if n.upgrades.Upgrader.MissedState() {
-		return runner.ErrProgramChange
+		return runner.ProgramChange{}
 	}
 	if n.Join != nil && membership.CheckNode(n.DataDir) != nil {
 		return n.Join(ctx)

@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/api"
 	"warren.io/warren/runtime/internal/machine/nodeops"
-	"warren.io/warren/runtime/internal/part"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/textfile"
 )
@@ -31,19 +30,11 @@ type requestedRestart struct{}
 func (requestedRestart) Error() string   { return "an administrator has asked for it" }
 func (requestedRestart) Unwrap() []error { return []error{membership.ErrRestart, context.Canceled} }
 
-// restarter implements machine.Process.
-type restarter struct {
-	*part.Supervisor
-	node *node
-}
-
-// Replace implements machine.Process.
-func (r restarter) Replace(context.Context) error {
-	n := r.node
+func (n *node) restartOnRequest(context.Context) error {
 	time.AfterFunc(answerDelay, func() { n.restart(requestedRestart{}) })
 	time.AfterFunc(stuckTimeout, func() {
 		if errors.Is(context.Cause(n.ctx), membership.ErrRestart) {
-			r.LogFailure("node", n.reexec(errors.New("its parts have not stopped in time")))
+			n.parts.LogFailure("node", n.reexec(errors.New("its parts have not stopped in time")))
 		}
 	})
 	return nil
@@ -52,23 +43,23 @@ func (r restarter) Replace(context.Context) error {
 // configTimeout allows for a start of the program on a small, busy machine.
 const configTimeout = 20 * time.Second
 
-// CheckNext implements machine.Process.
-func (r restarter) CheckNext(ctx context.Context) (unlockKeyFile string, _ error) {
+// checkNext returns the --unlock-key-file of the next process, and why that would not start as this node.
+func (n *node) checkNext(ctx context.Context) (unlockKeyFile string, _ error) {
 	next, err := nodeops.Within(ctx, configTimeout, func(ctx context.Context) (Config, error) {
-		next, err := r.node.Operations.ReadConfig()
+		next, err := n.Operations.ReadConfig()
 		if err != nil {
 			return next, err
 		}
-		id := r.node.id.Identity()
-		current := r.node.Config
+		id := n.id.Identity()
+		current := n.Config
 		current.NodeName = id.Name
 		current.ListenFlag = id.Listen
 		return next, errors.Join(checkSuccessor(ctx, current, next), checkProgram(ctx))
 	})
 	if err != nil {
-		return next.UnlockKeyFile, fmt.Errorf("warren would not start again: %w", err)
+		err = fmt.Errorf("warren would not start again: %w", err)
 	}
-	return next.UnlockKeyFile, nil
+	return next.UnlockKeyFile, err
 }
 
 // checkSuccessor finds the valid settings that fail only once the node starts.

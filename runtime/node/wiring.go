@@ -21,6 +21,8 @@ import (
 	"warren.io/warren/runtime/host/firewall"
 	"warren.io/warren/runtime/internal/api"
 	"warren.io/warren/runtime/internal/api/explain"
+	"warren.io/warren/runtime/internal/backup"
+	"warren.io/warren/runtime/internal/backup/sitebackups"
 	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/internal/cluster/controlplane"
 	"warren.io/warren/runtime/internal/images"
@@ -34,7 +36,6 @@ import (
 	"warren.io/warren/runtime/node/agent"
 	"warren.io/warren/runtime/node/debuginfo"
 	"warren.io/warren/runtime/node/diskspace"
-	"warren.io/warren/runtime/node/imagecopies"
 	"warren.io/warren/runtime/node/imagedir"
 	"warren.io/warren/runtime/node/leader"
 	"warren.io/warren/runtime/node/metrics"
@@ -58,21 +59,36 @@ func newNode(ctx context.Context, cfg Config) *node {
 	n.wireMembership()
 	n.events = cluster.NewEvents(n.link, n.Log)
 	n.worker = &cluster.Worker{Env: n.env, RunDir: n.RunDir, Link: n.link, Secrets: n.secrets, Heartbeat: n.heartbeat, Disk: n.disk, Hosts: &n.hosts}
-	n.controlPlane = controlplane.New(controlplane.Config{Env: n.env, Version: Version, RunDir: n.RunDir, Networks: n.Networks,
-		Link: n.link, Events: n.events, Service: n.service, Leader: n.leader, Hosts: &n.hosts, Metrics: n.metrics}, n.Backups)
+	n.controlPlane = &controlplane.ControlPlane{Env: n.env, Version: Version, RunDir: n.RunDir, Networks: n.Networks,
+		Link: n.link, Events: n.events, Service: n.service, Leader: n.leader, Hosts: &n.hosts, Metrics: n.metrics}
+	n.controlPlane.Connect(n.Backups)
 	n.api = &api.API{Log: n.Log, Version: Version, RunDir: n.RunDir, MetricsListen: n.MetricsListen, Member: n.member, Secrets: n.secrets,
 		Leader: n.leader, Hosts: &n.hosts, Socket: api.Handover{Log: n.Log, RunDir: n.RunDir, KeysDir: n.id.KeysDir()}}
 	n.pool = &volume.Pool{Env: n.env, Size: n.VolumePool, Disk: n.disk, Hosts: &n.hosts, Events: n.events}
 	n.leases = volume.Leases{Env: n.env, RunDir: n.RunDir, Link: n.link, Leader: n.leader}
 	n.upgrades = &runner.Runner{RunDir: n.RunDir, Link: n.link, Hosts: &n.hosts, Disk: n.disk, Health: &n.parts.Health, Restart: n.restart}
-	n.siteBackups = n.newSiteBackups()
-	n.wireImages()
+	n.volumes = volume.Data{Version: Version, HostPaths: n.HostPaths, Link: n.link, Hosts: &n.hosts, Store: n.apiStore, API: n.api}
+	n.siteBackups = &sitebackups.Node{
+		Version: Version, DataDir: n.DataDir, HostPaths: n.HostPaths, Log: n.Log.WithName("backups"),
+		Name:      func() string { return n.id.Identity().Name },
+		Cluster:   func() string { return n.id.Identity().Cluster },
+		Machine:   func() (sitebackups.Machine, error) { return n.hosts.Local() },
+		Dial:      n.link.DialBackupObjects,
+		OnBackup:  n.metrics.CountBackups(),
+		Store:     func() (store.Store, error) { return n.service.Store, n.link.CheckManager() },
+		State:     n.controlPlane.Backup,
+		IsManager: n.service.IsManager,
+	}
+	n.restores = backup.Restores{Log: n.Log, Link: n.link, Hosts: &n.hosts, Events: n.events, Volumes: n.volumes, Targets: n.siteBackups}
+	n.images = &images.Exchange{Log: n.Log, Link: n.link, Events: n.events, Hosts: &n.hosts, Dir: imagedir.New(n.ImagesDir)}
+	n.images.Connect(n.disk, n.controlPlane.Sets)
+	n.logs = finder.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: func() string { return n.id.Name }, IsWorker: n.id.IsWorker}
 
 	// These were made first, since they are handed to the parts, but call the parts in turn.
 	n.disk.Log, n.disk.Record, n.disk.Volumes, n.disk.CacheError = n.Log, n.events.RecordHost, n.machine.VolumeSizes, n.link.CacheError
-	n.hosts.Store, n.hosts.Self, n.hosts.CheckManager = n.apiStore, func() string { return n.id.Name }, n.link.CheckManager
+	n.hosts.Store, n.hosts.Self, n.hosts.CheckManager = n.apiStore, n.logs.Self, n.link.CheckManager
 	n.hosts.Dial, n.hosts.CallsFrom = n.service.Conns.DialNode, n.service.Conns.Tunnels.CallsFrom
-	n.leader.Membership, n.leader.Admit, n.leader.FailureLines = n.service, n.controlPlane.Admit, n.logFinder().FailureLines
+	n.leader.Membership, n.leader.Admit, n.leader.FailureLines = n.service, n.controlPlane.Admit, n.logs.FailureLines
 	n.service.Autolock.OnChange = n.controlPlane.Audit.Append
 	n.metrics.Registry.MustRegister(metrics.BackupAge(n.controlPlane.Backups.Current))
 
@@ -88,8 +104,9 @@ func newNode(ctx context.Context, cfg Config) *node {
 
 // wireMembership connects the node with what it does as a member of a cluster.
 func (n *node) wireMembership() {
+	n.leftTasks = machine.LeftTasks{DataDir: n.DataDir, RunDir: n.RunDir, Containerd: n.Containerd, Log: n.Log}
 	n.member = &membership.Member{
-		Env: n.env, MoreManagers: n.Managers, StopLeftTasks: leftTasks(n.Config).StopSuperseded,
+		Env: n.env, MoreManagers: n.Managers, StopLeftTasks: n.leftTasks.StopSuperseded,
 		Config: etcd.Config{OnCommit: n.metrics.Committed, ReleaseReserve: n.disk.MakeRoom, AllowOnLowSpace: controlplane.CreatesNothing,
 			CloseTimeout: 2 * time.Second}, // it costs nothing, since no process opens the store twice
 		StopTasks: func(ctx context.Context) {
@@ -110,53 +127,20 @@ func (n *node) wireMembership() {
 	}
 }
 
-func leftTasks(cfg Config) machine.LeftTasks {
-	return machine.LeftTasks{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Containerd: cfg.Containerd, Log: cfg.Log}
-}
-
-// wireImages connects the ways in which images reach this node.
-func (n *node) wireImages() {
-	n.images = images.Exchange{Log: n.Log, Link: n.link, Hosts: &n.hosts}
-	n.imageDir = imagedir.New(n.ImagesDir)
-	n.imageDir.Log, n.imageDir.Record = n.Log, n.events.RecordHost
-	n.imageDir.SetHealth = func(err error) { n.parts.Health.Set("images-dir", err) }
-	n.copies.Log, n.copies.DiskFull, n.copies.OnEvent = n.Log.WithName("images"), n.disk.Full, n.events.Enqueue
-	n.copies.Images, n.copies.Source = n.hosts.LocalImages, n.hosts.CopySource
-	n.hosts.ImagePeers, n.hosts.ImageRecords = n.images.NewPeers(n.hostEvent), n.images.NewRecords()
-	n.hosts.Repositories = &imagecopies.Repositories{Records: n.hosts.ImageRecords, Images: n.hosts.ImagesOf, Spare: n.disk.Spare,
-		OnEvent: n.events.Enqueue, Release: n.images.Release,
-		SetObjects: func(ctx context.Context, set *v1.Set) ([]meta.Object, error) {
-			return n.controlPlane.Sets().KeptObjects(ctx, set)
-		}}
-}
-
-// hostEvent takes what people should know about this machine.
-func (n *node) hostEvent(e host.Event) {
-	if e.Reason == host.ReasonImageDamaged {
-		n.imageDir.Trigger() // an archive may have what is missing
-	}
-	n.events.Enqueue(e)
-}
-
-func (n *node) logFinder() finder.Finder {
-	self := func() string { return n.id.Name }
-	return finder.Finder{Store: n.apiStore, Nodes: &n.hosts, Self: self, IsWorker: n.id.IsWorker}
-}
-
 // newServer connects each call of the API with the part that answers it.
 func (n *node) newServer(ownLog *nodelog.Log) *server.Server {
 	debug := debuginfo.Reporter{Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, Log: n.LogBuffer, Metrics: n.metrics.Handler(),
 		Host: func() (debuginfo.Host, error) { return n.hosts.Local() }}
-	why := explain.Explainer{Link: n.link, Leader: n.leader, Hosts: &n.hosts, Logs: n.logFinder(), Store: n.apiStore, Checks: n.parts.Checks}
+	why := explain.Explainer{Link: n.link, Leader: n.leader, Hosts: &n.hosts, Logs: n.logs, Store: n.apiStore, Checks: n.parts.Checks}
 	m := n.controlPlane
 	c := server.Config{
 		Store: apistore.Tasks{Store: n.apiStore, IsWorker: n.id.IsWorker}, Kinds: v1.Kinds, Log: n.Log.WithName("api"),
-		Hosts: &n.hosts, Logs: n.logFinder(), Volumes: n.newVolumeData(),
-		Health: n.parts.Checks, Info: n.api.Info, Stop: n.api.StopNode, Metrics: n.metrics.Handler(), Debug: debug.Report,
-		Why:        why.Explain,
+		Hosts: &n.hosts, Logs: n.logs, Volumes: n.volumes,
+		Health: n.parts.Checks, Info: n.api.Info, Stop: n.api.StopNode, Metrics: n.metrics.Handler(), Debug: debug.Report, Why: why.Explain,
 		Graph:      func() []string { return control.Graph(registry.Contracts()) },
 		Membership: n.service.API(), Nodes: &n.service.Conns.Nodes,
 		Bundles: m, Backup: m.SendBackup, Audit: m.ReadAudit, GitHook: m.GitHook,
+		BackupObjects: n.siteBackups.Objects(), Restores: n.restores.On,
 		Peers: server.Peers{Match: etcd.IsPeerRequest, ConnContext: etcd.ConnContext, Handler: func() http.Handler {
 			if s := n.member.Etcd.Load(); s != nil {
 				return s.Handler()
@@ -164,12 +148,10 @@ func (n *node) newServer(ownLog *nodelog.Log) *server.Server {
 			return nil
 		}},
 	}
-	c.BackupObjects = n.siteBackups.Objects()
-	c.Restores = n.restoresOn
 	if n.Operations != nil {
 		o := &machine.Operations{Version: Version, RunDir: n.RunDir, RebootCommand: n.Operations.RebootCommand, Log: n.Log, OwnLog: ownLog,
 			Store: n.apiStore, Link: n.link, Events: n.events, Service: n.service, Hosts: &n.hosts, Disk: n.disk, Audit: &m.Audit,
-			Process: restarter{&n.parts, n}}
+			Checks: n.parts.Checks, CheckNext: n.checkNext, Restart: n.restartOnRequest}
 		c.NodeOperations = o.Router(n.Operations.Check)
 	}
 	if n.Pprof {
@@ -184,25 +166,24 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 		options.Mesh.Endpoints = append(slices.Clip(options.Mesh.Endpoints), netip.AddrPortFrom(ip, uint16(options.Mesh.Port)))
 	}
 	options.Registry.Peers, options.Registry.Elsewhere = n.hosts.ImagePeers.Find, n.images.ResolveElsewhere
-	data := n.newVolumeData()
 	return agent.Config{
 		Options: options, Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, KeysDir: n.id.KeysDir(), APIPort: firewall.PublicPort(n.address.Listen),
 		Controllers: registry.Agent{
 			Cluster: n.id.Cluster,
 			Node: agentnode.Controller{Node: n.id.Name, Role: n.id.Role(), Address: n.address.Advertise, SetHeartbeat: n.heartbeat.SetInterval,
 				SetRole: func(role v1.Role) { n.worker.SetRole(n.ctx, role) }, Keys: n.secrets.Trust},
-			Disconnected: n.link.Disconnected, Applied: n.heartbeat.SetApplied, Copies: &n.copies,
+			Disconnected: n.link.Disconnected, Applied: n.heartbeat.SetApplied, Copies: &n.images.Copies,
 			BackupSeries: n.siteBackups, Upgrader: n.upgrades.Upgrader,
 		},
-		Store: n.link.Store, Log: n.Log, Metrics: n.metrics, Disk: n.disk, SetHealth: n.parts.Health.Set, OnEvent: n.hostEvent, NewEvent: n.events.New,
+		Store: n.link.Store, Log: n.Log, Metrics: n.metrics, Disk: n.disk, SetHealth: n.parts.Health.Set, OnEvent: n.images.HostEvent, NewEvent: n.events.New,
 		OnOpen: func(h *containerd.Host, mesh host.Mesh) {
-			n.imageDir.Host = images.RecordingHost{Host: h, Records: n.hosts.ImageRecords}
-			backups := data.backups(h)
+			n.images.Dir.Host = images.RecordingHost{Host: h, Records: n.hosts.ImageRecords}
+			backups := n.volumes.Backups(h)
 			backups.OnKept = h.VolumesChanged
 			n.hosts.ImagePeers.OnStandby = h.ServeStandby
 			n.hosts.Open(h, backups, mesh)
 		},
-		OnMesh: n.hosts.ImagePeers.Serve, FetchVolume: data.fetch, VolumeBackups: data.backups, Unknown: unknown,
+		OnMesh: n.hosts.ImagePeers.Serve, FetchVolume: n.volumes.Fetch, VolumeBackups: n.volumes.Backups, Unknown: unknown,
 		DialStandby: n.hosts.ImagePeers.DialStandby, ConfirmWriter: n.leases.ConfirmPrimary,
 		FallbackVersion: n.upgrades.Upgrader.Fallback, Installed: process().Installed,
 	}

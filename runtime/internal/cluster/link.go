@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/part"
 	"warren.io/warren/runtime/membership"
@@ -96,16 +97,23 @@ func (l *Link) Refuse(ctx context.Context, reason error) error {
 	l.Member.Log.Error(reason, "node is not admitted to the cluster; tasks keep running")
 	l.Member.SetHealth("store", reason)
 	l.Member.API.SetReason(reason.Error())
+	return l.Wait(ctx, nil)
+}
+
+// Wait returns nil when done is closed, and an error if the node or its store ends first.
+func (l *Link) Wait(ctx context.Context, done <-chan struct{}) error {
+	var ended <-chan struct{}
 	s := l.Member.Etcd.Load()
-	if s == nil { // it could not start
-		<-ctx.Done()
-		return ctx.Err()
+	if s != nil { // else it could not start
+		ended = s.Done()
 	}
 	select {
+	case <-done:
+		return nil
+	case <-ended:
+		return l.Member.Ended(ctx, s.Err())
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-s.Done():
-		return l.Member.Ended(ctx, s.Err())
 	}
 }
 
@@ -140,19 +148,28 @@ func (l *Link) CheckStore(ctx context.Context) []server.Check {
 	return []server.Check{part.Warned("store", h.Warnings)}
 }
 
+// checkJournal also warns a worker if another machine says it is the same node.
 func (l *Link) checkJournal(ctx context.Context) []server.Check {
 	c := l.cache.Load()
 	if c == nil {
 		return nil
 	}
-	return append([]server.Check{part.Check("journal", c.Health())}, l.checkDuplicate(ctx, c)...)
+	checks := []server.Check{part.Check("journal", c.Health())}
+	o, err := c.Get(ctx, l.NodeKey())
+	if err != nil || v1.ActiveMachine(o.(*v1.Node)) == "" {
+		return checks
+	}
+	return append(checks, part.Warned("copied", []string{o.(*v1.Node).Status.Conditions.Find(v1.ConditionDuplicated).Message}))
 }
 
-// checkDuplicate warns a worker that another machine says it is the same node.
-func (l *Link) checkDuplicate(ctx context.Context, known store.Store) []server.Check {
-	o, err := known.Get(ctx, l.NodeKey())
-	if err != nil || v1.ActiveMachine(o.(*v1.Node)) == "" {
-		return nil
+// DialBackupObjects reaches the node that stores backups. A worker knows only managers, which pass its calls on.
+func (l *Link) DialBackupObjects(node string) (rpc.BackupObjectsClient, error) {
+	if l.IsWorker() {
+		return l.Uplink.Conn.Host.BackupObjects(), nil
 	}
-	return []server.Check{part.Warned("copied", []string{o.(*v1.Node).Status.Conditions.Find(v1.ConditionDuplicated).Message})}
+	other, err := l.Conns.DialNode(node)
+	if err != nil {
+		return nil, err
+	}
+	return other.Host.BackupObjects(), nil
 }

@@ -10,27 +10,54 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/internal/cluster"
+	"warren.io/warren/runtime/node/diskspace"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/node/imagecopies"
+	"warren.io/warren/runtime/node/imagedir"
 	"warren.io/warren/runtime/node/imagepeers"
 	"warren.io/warren/runtime/pki"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 
-// Exchange passes images from node to node, and records what people do with them.
+// Exchange gets images from a directory and from other nodes, and records what people do with them.
 type Exchange struct {
-	Log   logr.Logger
-	Link  *cluster.Link
-	Hosts *hosts.Hosts
+	Log    logr.Logger
+	Link   *cluster.Link
+	Events *cluster.Events
+	Hosts  *hosts.Hosts
+	Dir    *imagedir.Importer
+	Copies imagecopies.Copies
 }
 
-// NewPeers returns this node's part in passing images from node to node.
-func (x Exchange) NewPeers(onEvent func(host.Event)) *imagepeers.Peers {
-	return &imagepeers.Peers{KeysDir: x.Link.KeysDir(), Log: x.Log.WithName("images"), OnEvent: onEvent, Relay: x.relay,
+// Connect completes Dir, Copies and the image services of Hosts. A worker records nothing in the store.
+func (x *Exchange) Connect(disk *diskspace.Monitor, sets func() sets.Store) {
+	log := x.Log.WithName("images")
+	x.Dir.Log, x.Dir.Record = x.Log, x.Events.RecordHost
+	x.Dir.SetHealth = func(err error) { x.Link.Member.SetHealth("images-dir", err) }
+	x.Copies.Log, x.Copies.DiskFull, x.Copies.OnEvent = log, disk.Full, x.Events.Enqueue
+	x.Copies.Images, x.Copies.Source = x.Hosts.LocalImages, x.Hosts.CopySource
+	x.Hosts.ImageRecords = &imagecopies.Records{Log: log, Node: func() string { return x.Link.Name }, Store: func() store.Store {
+		if x.Link.IsWorker() {
+			return nil
+		}
+		return x.Link.Store
+	}}
+	x.Hosts.Repositories = &imagecopies.Repositories{Records: x.Hosts.ImageRecords, Images: x.Hosts.ImagesOf,
+		Spare: disk.Spare, OnEvent: x.Events.Enqueue,
+		Release: func(ctx context.Context, digest string) {
+			if h, err := x.Hosts.Local(); err == nil {
+				h.ImageRegistry().ReleaseImage(ctx, digest)
+			}
+		},
+		SetObjects: func(ctx context.Context, set *v1.Set) ([]meta.Object, error) { return sets().KeptObjects(ctx, set) }}
+	x.Hosts.ImagePeers = &imagepeers.Peers{KeysDir: x.Link.KeysDir(), Log: log, OnEvent: x.HostEvent, Relay: x.relay,
 		IssueKeys: func() error {
 			if x.Link.IsWorker() || x.Link.HasPeers() {
 				return nil
@@ -58,7 +85,7 @@ func (x Exchange) NewPeers(onEvent func(host.Event)) *imagepeers.Peers {
 }
 
 // relay connects to the image server of another node through a manager.
-func (x Exchange) relay(ctx context.Context, to string) (net.Conn, error) {
+func (x *Exchange) relay(ctx context.Context, to string) (net.Conn, error) {
 	if x.Link.IsWorker() {
 		return x.Link.Uplink.DialImages(ctx, to)
 	}
@@ -69,7 +96,7 @@ func (x Exchange) relay(ctx context.Context, to string) (net.Conn, error) {
 const elsewhereTimeout = 15 * time.Second
 
 // ResolveElsewhere returns what other nodes hear from the registry about a tag, or "".
-func (x Exchange) ResolveElsewhere(ctx context.Context, image string) (digest string) {
+func (x *Exchange) ResolveElsewhere(ctx context.Context, image string) (digest string) {
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
 	var err error
@@ -86,21 +113,12 @@ func (x Exchange) ResolveElsewhere(ctx context.Context, image string) (digest st
 	return digest
 }
 
-// NewRecords returns how this node records in the store which images people have imported. A worker does not.
-func (x Exchange) NewRecords() *imagecopies.Records {
-	return &imagecopies.Records{Log: x.Log.WithName("images"), Node: func() string { return x.Link.Name }, Store: func() store.Store {
-		if x.Link.IsWorker() {
-			return nil
-		}
-		return x.Link.Store
-	}}
-}
-
-// Release tells the registry of this machine that it need not keep an image.
-func (x Exchange) Release(ctx context.Context, digest string) {
-	if h, err := x.Hosts.Local(); err == nil {
-		h.ImageRegistry().ReleaseImage(ctx, digest)
+// HostEvent records an event of this machine. If an image is damaged, an archive may have what is missing.
+func (x *Exchange) HostEvent(e host.Event) {
+	if e.Reason == host.ReasonImageDamaged {
+		x.Dir.Trigger()
 	}
+	x.Events.Enqueue(e)
 }
 
 // RecordingHost records the images that come in archives.

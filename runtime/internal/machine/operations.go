@@ -51,17 +51,11 @@ type Operations struct {
 	Hosts   *hosts.Hosts
 	Disk    *diskspace.Monitor
 	Audit   *auditlog.Log
-	Process Process
-}
 
-// Process is the process of this node.
-type Process interface {
-	// Checks returns the lines of /readyz.
-	Checks(context.Context) []server.Check
+	Checks func(context.Context) []server.Check
 	// CheckNext returns the --unlock-key-file of the next process, and why that would not start as this node.
-	CheckNext(context.Context) (unlockKeyFile string, err error)
-	// Replace begins a restart.
-	Replace(context.Context) error
+	CheckNext func(context.Context) (unlockKeyFile string, err error)
+	Restart   func(context.Context) error
 }
 
 // Router returns the operations of all nodes. runCheck runs warren check.
@@ -101,7 +95,7 @@ func (o *Operations) hasStarted() bool {
 func (o *Operations) describeProcess(ctx context.Context) *rpc.NodeProcess {
 	p := &rpc.NodeProcess{Version: o.Version, Started: o.hasStarted(), Locked: o.Service.Secrets.Locked()}
 	checks, err := nodeops.Within(ctx, lookTimeout, func(ctx context.Context) ([]server.Check, error) {
-		return o.Process.Checks(ctx), nil
+		return o.Checks(ctx), nil
 	})
 	for _, c := range append(checks, part.Check("readiness", err)) {
 		if !c.OK {
@@ -141,10 +135,10 @@ func (o *Operations) planRestart(ctx context.Context) (nodeops.Plan, error) {
 		return nodeops.Plan{}, fmt.Errorf("a process cannot be replaced while it waits for a stalled disk\n"+
 			"try: warrenctl node reboot %s", facts.Node)
 	}
-	if _, err := o.Process.CheckNext(ctx); err != nil {
+	if _, err := o.CheckNext(ctx); err != nil {
 		return nodeops.Plan{}, err
 	}
-	return nodeops.Plan{Risks: facts.RestartRisks(), Begin: o.Process.Replace}, nil
+	return nodeops.Plan{Risks: facts.RestartRisks(), Begin: o.Restart}, nil
 }
 
 func (o *Operations) planReboot(ctx context.Context) (nodeops.Plan, error) {
@@ -152,7 +146,7 @@ func (o *Operations) planReboot(ctx context.Context) (nodeops.Plan, error) {
 	if err != nil {
 		return plan, err
 	}
-	keyFile, err := o.Process.CheckNext(ctx)
+	keyFile, err := o.CheckNext(ctx)
 	if err != nil { // only a risk: the file may be unreadable for a fault that the reboot is to cure
 		plan.Risks = append(plan.Risks, err.Error())
 	}
@@ -182,8 +176,8 @@ func (o *Operations) facts(ctx context.Context) nodeops.Facts {
 	nodes, _ := nodeops.Within(ctx, lookTimeout, func(ctx context.Context) ([]meta.Object, error) {
 		return manifest.ListKinds(ctx, o.Store, v1.NodeKind.Name)
 	})
-	for _, o := range nodes {
-		f.Nodes = append(f.Nodes, o.(*v1.Node))
+	for _, n := range nodes {
+		f.Nodes = append(f.Nodes, n.(*v1.Node))
 	}
 	return f
 }

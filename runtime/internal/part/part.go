@@ -130,49 +130,43 @@ func (s *Supervisor) Checks(ctx context.Context) []server.Check {
 	parts := s.parts
 	s.mu.Unlock()
 	for _, p := range parts {
-		if p.Checks == nil {
-			continue
-		}
-		for _, c := range p.Checks(ctx) {
-			if i := slices.IndexFunc(out, func(o server.Check) bool { return o.Name == c.Name }); i >= 0 {
-				out[i] = c
-			} else {
-				out = append(out, c)
-			}
+		if p.Checks != nil {
+			out = replaceChecks(out, p.Checks(ctx)...)
 		}
 	}
 	return out
+}
+
+// replaceChecks puts each check in the place of the one with its name, or else at the end.
+func replaceChecks(all []server.Check, checks ...server.Check) []server.Check {
+	for _, c := range checks {
+		if i := slices.IndexFunc(all, func(o server.Check) bool { return o.Name == c.Name }); i >= 0 {
+			all[i] = c
+		} else {
+			all = append(all, c)
+		}
+	}
+	return all
 }
 
 // Health holds what is noted about parts, in the order in which they were first named.
 type Health struct {
-	mu    sync.Mutex
-	names []string
-	errs  map[string]error
+	mu     sync.Mutex
+	checks []server.Check
 }
 
 // Set notes how a part is: nil if it works.
-func (b *Health) Set(name string, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.errs == nil {
-		b.errs = map[string]error{}
-	}
-	if _, known := b.errs[name]; !known {
-		b.names = append(b.names, name)
-	}
-	b.errs[name] = err
+func (h *Health) Set(name string, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.checks = replaceChecks(h.checks, Check(name, err))
 }
 
 // Checks returns the notes as lines of /readyz.
-func (b *Health) Checks() []server.Check {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	var out []server.Check
-	for _, name := range b.names {
-		out = append(out, Check(name, b.errs[name]))
-	}
-	return out
+func (h *Health) Checks() []server.Check {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.checks)
 }
 
 // Check returns a line of /readyz.

@@ -33,13 +33,8 @@ type Site struct {
 	Health  *part.Health
 }
 
-// Parts returns the parts of the site.
-func (s Site) Parts() []part.Part {
-	return []part.Part{part.Loop("relay link", s.followRelay), {Name: "relay token", Run: s.applyRelayToken}}
-}
-
-// followRelay keeps this manager connected to the cluster's relay, if it has one.
-func (s Site) followRelay(ctx context.Context) {
+// FollowRelay keeps this manager connected to the cluster's relay, if it has one.
+func (s Site) FollowRelay(ctx context.Context) {
 	c := link.Connector{
 		Node: s.Node, Log: s.Log.WithName("relay"),
 		Local: s.Etcd.Local(), Store: s.Etcd.Store(), Keyring: &s.Secrets.Keyring,
@@ -61,7 +56,8 @@ func (s Site) serveRelayed(ctx context.Context, streams *relay.Listener) (func()
 	return keys.Certificate, nil
 }
 
-func (s Site) applyRelayToken(ctx context.Context) error {
+// ApplyToken connects the cluster to the relay that the token names, if there is one.
+func (s Site) ApplyToken(ctx context.Context) error {
 	if s.Token == "" {
 		return nil
 	}

@@ -32,12 +32,11 @@ func (l Leases) Part() part.Part {
 		useless := func() {}
 		if l.IsWorker() {
 			useless = l.Link.Uplink.ReportUseless
-		} else {
-			l.delayWriters(ctx)
 		}
 		table := leases.ForDir(filepath.Join(l.RunDir, "leases"))
 		table.SetConfirm(confirmWriters(l.Link.Managers(), useless))
 		l.Go(func() { table.Run(ctx) })
+		l.delayWriters(ctx)
 	})}
 }
 
@@ -67,7 +66,7 @@ func (l Leases) ConfirmPrimary(ctx context.Context, id string, r standby.Request
 // leases. It returns at once.
 func (l Leases) delayWriters(ctx context.Context) {
 	lease := l.Identity().Leases
-	if lease == 0 {
+	if lease == 0 || l.IsWorker() {
 		return
 	}
 	wait := v1.LeaseWait(time.Duration(lease))

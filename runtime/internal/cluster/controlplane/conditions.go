@@ -22,10 +22,6 @@ type conditions struct {
 	wanted map[string]meta.Condition
 }
 
-func newConditions() *conditions {
-	return &conditions{changed: make(chan struct{}, 1), wanted: map[string]meta.Condition{}}
-}
-
 // maxConditionMessage limits a message, since a directory may contain many mistakes.
 const maxConditionMessage = 1024
 
@@ -53,15 +49,15 @@ func (c *conditions) setManifestsApplied(err error) {
 	c.set(v1.ConditionManifestsApplied, v1.SourceRefused, err)
 }
 
-// run writes the conditions until ctx ends.
-func (c *conditions) run(ctx context.Context, s store.Store, node string) {
+// WriteConditions keeps the conditions of this manager's Node current until ctx ends.
+func (m *ControlPlane) WriteConditions(ctx context.Context) {
 	for {
 		select {
-		case <-c.changed:
+		case <-m.conditions.changed:
 		case <-ctx.Done():
 			return
 		}
-		for failures := 1; c.write(ctx, s, node) != nil; failures++ { // the store has no quorum, or the agent has not registered yet
+		for failures := 1; m.conditions.write(ctx, m.Link.Store, m.Name) != nil; failures++ { // the store has no quorum, or the agent has not registered yet
 			if !delay.Sleep(ctx, delay.Backoff(failures, 100*time.Millisecond, time.Minute)) {
 				return
 			}

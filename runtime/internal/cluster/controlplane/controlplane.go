@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/client"
@@ -39,8 +40,8 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// Config is what a ControlPlane works with.
-type Config struct {
+// ControlPlane is what only managers do. A worker has one, too, which refuses the calls of the API.
+type ControlPlane struct {
 	membership.Env
 	Version, RunDir string
 	Networks        Networks
@@ -51,24 +52,18 @@ type Config struct {
 	Leader  *leader.Leader
 	Hosts   *hosts.Hosts
 	Metrics *metrics.Metrics
-}
 
-// ControlPlane is what only managers do. A worker has one, too, which refuses the calls of the API.
-type ControlPlane struct {
-	Config
-	Audit   auditlog.Log
-	Backups clusterbackup.Scheduler
-
+	Audit      auditlog.Log
+	Backups    clusterbackup.Scheduler
 	conditions *conditions
 }
 
-// New returns a control plane of which nothing has started.
-func New(cfg Config, backups clusterbackup.Config) *ControlPlane {
-	m := &ControlPlane{Config: cfg, conditions: newConditions()}
+// Connect completes a ControlPlane before its first use.
+func (m *ControlPlane) Connect(backups clusterbackup.Config) {
+	m.conditions = &conditions{changed: make(chan struct{}, 1), wanted: map[string]meta.Condition{}}
 	m.Audit.Log, m.Audit.Others = m.Log, m.others
 	m.Backups = clusterbackup.Scheduler{Config: backups, Log: m.Log, Backup: m.Backup, Record: m.Events.As("backup"),
 		SetHealth: m.conditions.setBackedUp}
-	return m
 }
 
 // etcd returns the store of this manager, which has started.
@@ -111,11 +106,6 @@ func (m *ControlPlane) ManifestsParts(dir kiosk.Directory, images *imagedir.Impo
 		}
 		return d.Run(ctx)
 	}}}
-}
-
-// WriteConditions keeps the conditions of this manager's Node current until ctx ends.
-func (m *ControlPlane) WriteConditions(ctx context.Context) {
-	m.conditions.run(ctx, m.Link.Store, m.Name)
 }
 
 // Beat records the heartbeat of this node, which stays in memory.

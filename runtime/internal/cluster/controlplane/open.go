@@ -98,19 +98,7 @@ func (m *ControlPlane) awaitStore(ctx context.Context) error {
 	}
 	m.SetHealth("store", errors.New("is being received from the other managers"))
 	m.API.SetReason("the store is being received from the other managers")
-	return m.wait(ctx, m.etcd().Ready())
-}
-
-// wait returns nil when done is closed, and an error if the node or its store ends first.
-func (m *ControlPlane) wait(ctx context.Context, done <-chan struct{}) error {
-	select {
-	case <-done:
-		return nil
-	case <-m.etcd().Done():
-		return m.Service.Ended(ctx, m.etcd().Err())
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return m.Link.Wait(ctx, m.etcd().Ready())
 }
 
 // cluster returns the Cluster, which it makes for a new node.
@@ -164,5 +152,5 @@ func (m *ControlPlane) pause(ctx context.Context, problem error) error {
 	over := make(chan struct{})
 	t := time.AfterFunc(retryInterval, func() { close(over) })
 	defer t.Stop()
-	return m.wait(ctx, over)
+	return m.Link.Wait(ctx, over)
 }

@@ -10,6 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/etcd"
+	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/store"
 )
@@ -40,8 +41,8 @@ func TestClusterOnABusyDisk(t *testing.T) {
 	}
 	defer q.Close()
 	env := membership.Env{Self: &membership.Self{}, SetHealth: func(string, error) {}, API: store.NewDeferred("")}
-	m := &ControlPlane{Config: Config{Env: env, Service: &membership.Service{Member: &membership.Member{}}}}
-	m.Service.Etcd.Store(q)
+	m := &ControlPlane{Env: env, Link: &cluster.Link{Member: &membership.Member{}}}
+	m.Link.Member.Etcd.Store(q)
 	m.RunDir, m.Networks = dir, Networks{Tasks: "10.0.0.0/16", Services: "10.1.0.0/16"}
 	c, err := m.cluster(t.Context(), &busy{q.Store(), []error{store.ErrNoSpace, store.ErrUnavailable, store.ErrUnknown}})
 	if err != nil {

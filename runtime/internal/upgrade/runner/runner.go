@@ -22,13 +22,11 @@ import (
 	"warren.io/warren/runtime/node/hosts"
 )
 
-// ErrProgramChange is the cause of a restart with another program.
-var ErrProgramChange error = programChange{}
+// ProgramChange is the cause of a restart with another program.
+type ProgramChange struct{}
 
-type programChange struct{}
-
-func (programChange) Error() string { return "the node changes its program" }
-func (programChange) Unwrap() error { return membership.ErrRestart }
+func (ProgramChange) Error() string { return "the node changes its program" }
+func (ProgramChange) Unwrap() error { return membership.ErrRestart }
 
 // orderTimeout is how long the managers have to confirm an order.
 const orderTimeout = 10 * time.Second
@@ -54,7 +52,7 @@ func (r *Runner) Part(a *agent.Agent) part.Part {
 			CurrentOrder: r.currentOrder,
 			Fetch:        r.fetchProgram,
 			MakeRoom:     func() { r.Disk.MakeRoom() },
-			Restart:      func() { r.Restart(ErrProgramChange) },
+			Restart:      func() { r.Restart(ProgramChange{}) },
 			OnChange: func() {
 				a.Enqueue()
 				a.EnqueueUpgrade()

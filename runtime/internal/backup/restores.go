@@ -1,4 +1,5 @@
-package node
+// Package backup is a node's part in restores: it reads the backups on a target into volumes of this machine.
+package backup
 
 import (
 	"context"
@@ -9,49 +10,65 @@ import (
 	"os"
 	"time"
 
+	"github.com/go-logr/logr"
+
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/backups"
 	"warren.io/warren/runtime/host/containerd"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/restore/staging"
+	"warren.io/warren/runtime/internal/backup/sitebackups"
+	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/volume"
+	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/server"
 )
 
-// restoresOn returns the node that prepares a restore, "" for this one.
-func (n *node) restoresOn(ctx context.Context, name string) (server.Restores, error) {
-	if _, err := n.hosts.OfNode(ctx, name); err != nil { // which waits for a machine that has just started
+// Restores prepares the restores of volumes, and finishes the recovery of a site.
+type Restores struct {
+	Log     logr.Logger
+	Link    *cluster.Link
+	Hosts   *hosts.Hosts
+	Events  *cluster.Events
+	Volumes volume.Data
+	Targets *sitebackups.Node
+}
+
+// On returns the node that prepares a restore, "" for this one.
+func (x Restores) On(ctx context.Context, name string) (server.Restores, error) {
+	if _, err := x.Hosts.OfNode(ctx, name); err != nil { // which waits for a machine that has just started
 		return nil, err
 	}
-	if name != "" && name != n.id.Name {
-		other, err := n.hosts.Dial(name)
+	if name != "" && name != x.Link.Name {
+		other, err := x.Hosts.Dial(name)
 		if err != nil {
 			return nil, err
 		}
-		return grantingRestores{other.Host, n.siteBackups.GrantFor}, nil
+		return grantingRestores{other.Host, x.Targets.GrantFor}, nil
 	}
-	h, err := n.hosts.Local()
+	h, err := x.Hosts.Local()
 	if err != nil {
 		return nil, err
 	}
-	local := localRestores{host: h, store: n.newVolumeData().backups(h), open: n.openBackups}
+	local := localRestores{host: h, store: x.Volumes.Backups(h), open: x.openBackups}
 	local.store.OnKept = h.VolumesChanged
-	if n.id.IsWorker() {
+	if x.Link.IsWorker() {
 		return local, nil
 	}
-	return grantingRestores{local, n.siteBackups.GrantFor}, nil
+	return grantingRestores{local, x.Targets.GrantFor}, nil
 }
 
-func (n *node) openBackups(grant []byte, volume string) (*restore.Source, error) {
+func (x Restores) openBackups(grant []byte, volume string) (*restore.Source, error) {
 	if len(grant) == 0 {
-		return nil, fmt.Errorf("node %s is a worker, and cannot read a BackupTarget by itself; ask a manager", n.id.Name)
+		return nil, fmt.Errorf("node %s is a worker, and cannot read a BackupTarget by itself; ask a manager", x.Link.Name)
 	}
-	t, key, err := n.siteBackups.OpenGrant(grant)
+	t, key, err := x.Targets.OpenGrant(grant)
 	if err != nil {
 		return nil, err
 	}
-	return restore.OpenVolume(t, key, n.id.Cluster, volume), nil
+	return restore.OpenVolume(t, key, x.Link.Cluster, volume), nil
 }
 
 // grantingRestores gives a node access to the backups of one volume, for one call. It replaces a grant of the caller,
@@ -133,21 +150,21 @@ func (l localRestores) StageRestore(ctx context.Context, r *rpc.StageRestoreRequ
 	})
 }
 
-// finishRecovery imports the images of a recovered site, which warren recover cannot do without containerd.
+// FinishRecovery imports the images of a recovered site, which warren recover cannot do without containerd.
 // The state has their ImageCopies already.
-func (n *node) finishRecovery(ctx context.Context) {
-	area := staging.In(n.DataDir)
+func (x Restores) FinishRecovery(ctx context.Context) {
+	area := staging.In(x.Link.DataDir)
 	if area.Committing() { // tasks are about to use the volumes, which another attempt must not take back
 		if err := area.Remove(); err != nil {
-			n.Log.Error(err, "cannot clean up after the recovery")
+			x.Log.Error(err, "cannot clean up after the recovery")
 		}
 	}
 	for wait := time.Minute; ; wait = min(2*wait, time.Hour) {
-		err := n.importRecovered(ctx, area.ImageArchive())
+		err := x.importRecovered(ctx, area.ImageArchive())
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		n.hostEvent(host.Event{Warning: true, Reason: "ImagesRefused",
+		x.Events.Enqueue(host.Event{Warning: true, Reason: "ImagesRefused",
 			Message: fmt.Sprintf("cannot import the recovered images in %s; retrying: %v", area.ImageArchive(), err)})
 		if !delay.Sleep(ctx, wait) {
 			return
@@ -155,7 +172,7 @@ func (n *node) finishRecovery(ctx context.Context) {
 	}
 }
 
-func (n *node) importRecovered(ctx context.Context, archive string) error {
+func (x Restores) importRecovered(ctx context.Context, archive string) error {
 	f, err := os.Open(archive)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -164,7 +181,7 @@ func (n *node) importRecovered(ctx context.Context, archive string) error {
 		return err
 	}
 	defer f.Close()
-	h, err := n.hosts.Local()
+	h, err := x.Hosts.Local()
 	if err != nil {
 		return err
 	}
@@ -172,6 +189,6 @@ func (n *node) importRecovered(ctx context.Context, archive string) error {
 	if err != nil {
 		return err
 	}
-	n.Log.Info("recovered images imported", "images", len(images))
+	x.Log.Info("recovered images imported", "images", len(images))
 	return os.Remove(archive)
 }
