@@ -26,14 +26,21 @@ func ReleaseOf(version string) string {
 
 // isNewer reports whether release a came after b: 0.10 after 0.9.
 func isNewer(a, b string) bool {
-	number := func(release string) (n int) {
-		for _, part := range strings.Split(release+".0.0", ".")[:3] {
+	return a != b && releaseNumber(a) > releaseNumber(b)
+}
+
+// releaseNumber does not allocate, since the scheduler compares the release of each field with that of each node.
+func releaseNumber(release string) (n int) {
+	for range 3 {
+		var part string
+		part, release, _ = strings.Cut(release, ".")
+		n *= 1000
+		if part != "" {
 			x, _ := strconv.Atoi(part)
-			n = n*1000 + x
+			n += x
 		}
-		return n
 	}
-	return number(a) > number(b)
+	return n
 }
 
 // Supports reports whether a release has what the comment doc is about.
