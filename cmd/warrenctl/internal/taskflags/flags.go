@@ -92,9 +92,11 @@ func repeated(names []string, usage string, each setter) binding {
 
 // Flags returns the flags of a verb, sorted by name.
 func (v Verb) Flags() []cli.Flag {
-	flags := ctl.Collect(v.bindings(), func(b binding) cli.Flag { return b.flag })
-	slices.SortFunc(flags, func(a, b cli.Flag) int { return strings.Compare(a.Names()[0], b.Names()[0]) })
-	return flags
+	byName := map[string]cli.Flag{} // Names runs a regular expression, which is too slow for each comparison of a sort
+	for _, b := range v.bindings() {
+		byName[b.flag.Names()[0]] = b.flag
+	}
+	return ctl.Collect(meta.SortedKeys(byName), func(name string) cli.Flag { return byName[name] })
 }
 
 // Apply changes the fields of a service for which flags were given, and no others.
