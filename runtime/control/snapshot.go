@@ -13,9 +13,16 @@ import (
 type Snapshot struct {
 	Revision store.Revision
 	kinds    meta.Kinds
-	objects  *btree.BTreeG[meta.Object]
-	index    *btree.BTreeG[*entry] // pointers, because each commit copies some nodes of the tree
+	objects  tree
+	index    tree // of pointers, because each commit copies some nodes of the tree
 }
+
+// tree hides the type of a B-tree. The compiler instantiates a generic type anew in each package that can reach it, so
+// every controller would compile all of btree twice. For the same reason, methods that use a tree are not inlined.
+type tree interface{ Len() int }
+
+func objectsOf(s *Snapshot) *btree.BTreeG[meta.Object] { return s.objects.(*btree.BTreeG[meta.Object]) }
+func indexOf(s *Snapshot) *btree.BTreeG[*entry]        { return s.index.(*btree.BTreeG[*entry]) }
 
 // entry is an index entry. Entries are sorted by kind, index, value and name.
 type entry struct {
@@ -57,7 +64,7 @@ func NewSnapshot(kinds meta.Kinds, objects []meta.Object, rev store.Revision) *S
 
 // With returns the snapshot after another commit. The old one does not change.
 func (s *Snapshot) With(b store.Batch) *Snapshot {
-	next := &Snapshot{Revision: b.Revision, kinds: s.kinds, objects: s.objects.Clone(), index: s.index.Clone()}
+	next := &Snapshot{Revision: b.Revision, kinds: s.kinds, objects: objectsOf(s).Clone(), index: indexOf(s).Clone()}
 	for _, c := range b.Changes {
 		if c.Object == nil {
 			next.drop(c.Key)
@@ -69,7 +76,7 @@ func (s *Snapshot) With(b store.Batch) *Snapshot {
 }
 
 func (s *Snapshot) put(o meta.Object) {
-	old, had := s.objects.ReplaceOrInsert(o)
+	old, had := objectsOf(s).ReplaceOrInsert(o)
 	entries := s.entries(o)
 	var before []entry
 	if had {
@@ -78,13 +85,13 @@ func (s *Snapshot) put(o meta.Object) {
 	}
 	for _, e := range entries {
 		if e.object != nil || !slices.Contains(before, e) {
-			s.index.ReplaceOrInsert(new(e))
+			indexOf(s).ReplaceOrInsert(new(e))
 		}
 	}
 }
 
 func (s *Snapshot) drop(k meta.Key) {
-	if old, had := s.objects.Delete(meta.SearchKey(k)); had {
+	if old, had := objectsOf(s).Delete(meta.SearchKey(k)); had {
 		s.unindex(s.entries(old), nil)
 	}
 }
@@ -94,7 +101,7 @@ func (s *Snapshot) unindex(entries, replaced []entry) {
 	for i := range entries {
 		e := &entries[i]
 		if !slices.ContainsFunc(replaced, func(r entry) bool { return r.value == e.value && r.index == e.index }) {
-			s.index.Delete(e)
+			indexOf(s).Delete(e)
 		}
 	}
 }
@@ -126,24 +133,30 @@ func (s *Snapshot) entries(o meta.Object) []entry {
 }
 
 // Get returns an object.
-func (s *Snapshot) Get(k meta.Key) (meta.Object, bool) { return s.objects.Get(meta.SearchKey(k)) }
+//
+//go:noinline
+func (s *Snapshot) Get(k meta.Key) (meta.Object, bool) { return objectsOf(s).Get(meta.SearchKey(k)) }
 
 // Each calls f for the objects of a kind, sorted by name, until it returns false.
+//
+//go:noinline
 func (s *Snapshot) Each(kind string, f func(meta.Object) bool) {
-	s.objects.AscendGreaterOrEqual(meta.SearchKey(meta.Key{Kind: kind}), func(o meta.Object) bool {
+	objectsOf(s).AscendGreaterOrEqual(meta.SearchKey(meta.Key{Kind: kind}), func(o meta.Object) bool {
 		return o.Key().Kind == kind && f(o)
 	})
 }
 
 // All calls f for all objects, sorted by kind and name.
+//
+//go:noinline
 func (s *Snapshot) All(f func(meta.Object)) {
-	s.objects.Ascend(func(o meta.Object) bool { f(o); return true })
+	objectsOf(s).Ascend(func(o meta.Object) bool { f(o); return true })
 }
 
 // Where calls f for the objects of a kind with a value in an index, sorted by name.
 func (s *Snapshot) Where(kind, index, value string, f func(meta.Object)) {
 	from := &entry{kind: kind, index: index, value: value}
-	s.index.AscendGreaterOrEqual(from, func(e *entry) bool {
+	indexOf(s).AscendGreaterOrEqual(from, func(e *entry) bool {
 		if e.kind != kind || e.index != index || e.value != value {
 			return false
 		}
