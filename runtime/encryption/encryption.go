@@ -14,13 +14,14 @@ import (
 	"crypto/cipher"
 	"crypto/hkdf"
 	"crypto/hmac"
-	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+
+	"warren.io/warren/runtime/internal/kdf"
 )
 
 // Errors of opening a stream. Use errors.Is.
@@ -46,9 +47,7 @@ const (
 type keyFunc func(salt []byte, rounds int) ([]byte, error)
 
 func passphraseKey(passphrase string) keyFunc {
-	return func(salt []byte, rounds int) ([]byte, error) {
-		return pbkdf2.Key(sha256.New, passphrase, salt, rounds, 32)
-	}
+	return func(salt []byte, rounds int) ([]byte, error) { return kdf.Key(passphrase, salt, rounds) }
 }
 
 // stream is what writer and reader have in common.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base32"
@@ -16,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"warren.io/warren/runtime/internal/kdf"
 )
 
 // Errors of sealing and opening secrets. Use errors.Is.
@@ -204,7 +205,7 @@ func wrappingAEAD(head []byte, unlock string) (cipher.AEAD, error) {
 	if n < rounds || n > maxRounds {
 		return nil, fmt.Errorf("unlock: %d rounds: %w", n, ErrDamaged)
 	}
-	key, err := pbkdf2.Key(sha256.New, unlock, head[len(wrappedPrefix)+4:], n, keySize)
+	key, err := kdf.Key(unlock, head[len(wrappedPrefix)+4:], n)
 	if err != nil {
 		return nil, err
 	}

@@ -66,6 +66,9 @@ func (d *dying) Commit(ctx context.Context, ops ...store.Op) (store.Revision, er
 // data key, however often that is cut off, it says the same in the same generation.
 func TestSecretsAreSealedAnew(t *testing.T) { testSealedAnew(t, false) }
 
+// Secrets stay the same when the commit at which the sealing is cut off was done, and only its answer is lost.
+func TestSealedAnewWithLostAnswers(t *testing.T) { testSealedAnew(t, true) }
+
 // testSealedAnew cuts the sealing off at each commit. lost says that this commit is done all the same.
 func testSealedAnew(t *testing.T, lost bool) {
 	dir := t.TempDir()

@@ -4,7 +4,6 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hmac"
-	"crypto/pbkdf2"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -12,6 +11,7 @@ import (
 	"fmt"
 
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/kdf"
 	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
@@ -39,7 +39,7 @@ func DeriveKey(passphrase, cluster string) (Key, error) {
 	if passphrase == "" || cluster == "" {
 		return Key{}, errors.New("a backup key needs a passphrase and a cluster ID")
 	}
-	secret, err := pbkdf2.Key(sha256.New, passphrase, []byte("warren repository 1 "+cluster), rounds, 32)
+	secret, err := kdf.Key(passphrase, []byte("warren repository 1 "+cluster), rounds)
 	if err != nil {
 		return Key{}, fmt.Errorf("derive backup key: %w", err)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/hack/machine"
 )
 
 func must(t *testing.T, err error) {
@@ -19,8 +21,8 @@ func must(t *testing.T, err error) {
 
 func bind(t *testing.T, from, to string) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can mount")
+	if why := machine.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	must(t, os.MkdirAll(to, 0o700))
 	must(t, unix.Mount(from, to, "", unix.MS_BIND, ""))

@@ -1,0 +1,23 @@
+// Package kdftest spares tests the cost of deriving keys. It is for those that derive hundreds and are about something
+// else. Tests of the encrypted formats, of released files and on real nodes pay the full price.
+package kdftest
+
+import (
+	"encoding/binary"
+	"slices"
+	"testing"
+
+	"warren.io/warren/runtime/internal/kdf"
+)
+
+// UseOneRound makes derivations quick for the rest of the process. A key still depends on the passphrase, the salt and
+// the number of rounds, but differs from the real one. Call it from init.
+func UseOneRound() {
+	if !testing.Testing() {
+		panic("kdftest: not in a test")
+	}
+	derive := kdf.Key
+	kdf.Key = func(passphrase string, salt []byte, rounds int) ([]byte, error) {
+		return derive(passphrase, binary.BigEndian.AppendUint64(slices.Clip(salt), uint64(rounds)), 1)
+	}
+}
