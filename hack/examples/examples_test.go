@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -41,19 +42,20 @@ func build(t *testing.T, name string) string {
 		check(t, err)
 		return string(data)
 	}
-	// In place of go mod tidy, which would download the dependencies of other modules' tests, the example gets Warren's requirements.
-	_, requirements, _ := strings.Cut(read("../../go.mod"), "\nrequire")
-	requirements, _, _ = strings.Cut(requirements, "\ntool ")
+	// In a workspace the example has Warren's requirements without go mod tidy, which would download the dependencies of other
+	// modules' tests. And Warren's packages come from the build cache, which they do not as a replaced module.
+	_, version, _ := strings.Cut(read("../../go.mod"), "\ngo ")
+	version, _, _ = strings.Cut(version, "\n")
 	dir := t.TempDir()
 	for file, text := range map[string]string{
 		"main.go": read(name + "/main.go"),
-		"go.mod":  strings.Replace(read(name+"/go.mod"), "../../..", top, 1) + "\nrequire" + requirements,
-		"go.sum":  read("../../go.sum"),
+		"go.mod":  strings.Replace(read(name+"/go.mod"), "../../..", top, 1),
+		"go.work": "go " + version + "\nuse .\nuse " + strconv.Quote(top) + "\n",
 	} {
 		check(t, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-o", name)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOPROXY=off", "GOWORK=off")
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOPROXY=off", "GOWORK="+filepath.Join(dir, "go.work"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"warren.io/warren/hack/machine"
 )
 
 // postremove creates files, or directories if they end in a slash, runs the script, and returns the root and the output.
@@ -82,8 +84,8 @@ func TestPurgeWithoutData(t *testing.T) {
 
 // TestPurgeWithMounts succeeds, and deletes nothing of the user's through a mount.
 func TestPurgeWithMounts(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
+	if why := machine.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	for _, c := range []struct{ mounts, stays, goes, named string }{
 		{"mount --bind disk var/lib/warren", "disk/photos/cat", "disk/keys", "var/lib/warren,"},

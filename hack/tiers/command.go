@@ -12,14 +12,15 @@ import (
 
 // command is a program that a step runs.
 type command struct {
-	args []string
-	env  []string // beside this process's
-	dir  string
-	idle bool // it only gets processor time that nothing else wants
-	// compiles lets Go's tools use more memory, which saves the compiler a fifth of its time.
-	// Tests and nodes must not inherit that.
-	compiles bool
+	args     []string
+	env      []string // beside this process's
+	dir      string
+	idle     bool // it only gets processor time that nothing else wants
+	compiles bool // it runs Go's tools and no test
 }
+
+// compilerMemory saves the compiler a fifth of its time. Tests and nodes must not inherit it.
+const compilerMemory = "GOGC=400"
 
 // lowestPriority runs its arguments. Linux shares the processor between sessions first, so nice alone has no effect on other sessions.
 const lowestPriority = `{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"`
@@ -35,7 +36,7 @@ func (c command) run(ctx context.Context, out io.Writer) (time.Duration, error) 
 	// This machine's own settings are not for the tests.
 	cmd.Env = append(append(cmd.Environ(), "GOARCH=", "WARREN_NODE_CONFIG="), c.env...)
 	if c.compiles {
-		cmd.Env = append(cmd.Env, "GOGC=400")
+		cmd.Env = append(cmd.Env, compilerMemory)
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }

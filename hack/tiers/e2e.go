@@ -114,7 +114,7 @@ func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(*t
 	schedule(ctx, tests, r.slots, func(t *test) {
 		switch res := runOnce(t); {
 		case res.passed:
-			r.readSkips(s, t, res.output)
+			r.succeeded(s, t, res.output)
 		case r.ci && mayRepeat(t, res):
 			r.report.printf("%s\n", res.output)
 			mu.Lock()
@@ -137,7 +137,7 @@ func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(*t
 			s.fail(t.String(), res.output)
 			continue
 		}
-		r.readSkips(s, t, res.output)
+		r.succeeded(s, t, res.output)
 		r.report.flaky(t.String())
 	}
 	return cpu
@@ -154,8 +154,11 @@ func mayRepeat(t *test, res result) bool {
 	return !t.strict && !crashed
 }
 
-// readSkips reports the skips in the output of a test program.
-func (r *runner) readSkips(s *step, t *test, output string) {
+// succeeded reports a test that has not failed, and the skips in its output.
+func (r *runner) succeeded(s *step, t *test, output string) {
+	if !strings.Contains(output, "--- SKIP: "+t.name+" ") {
+		r.report.passed.Add(1)
+	}
 	for _, at := range skipLine.FindAllStringSubmatchIndex(output, -1) {
 		reason := ""
 		if logged := logLine.FindAllStringSubmatch(output[:at[0]], -1); len(logged) > 0 {

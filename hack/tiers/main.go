@@ -20,17 +20,25 @@ import (
 	"regexp"
 	"runtime"
 	"syscall"
+
+	"warren.io/warren/hack/machine"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, os.Args[1:])
 	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "tiers:", err)
-		os.Exit(1)
+	if err == nil {
+		return
 	}
+	if !errors.Is(err, errFailed) {
+		fmt.Fprintln(os.Stderr, "tiers:", err)
+	}
+	os.Exit(1)
 }
+
+// errFailed needs no message, since the summary has said what failed.
+var errFailed = errors.New("tests failed")
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
@@ -44,13 +52,14 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	r := &runner{tests: all, report: newReport(os.Stdout), ci: os.Getenv("CI") == "true", slots: 2 * runtime.GOMAXPROCS(0)}
-	root := os.Geteuid() == 0
-	if !root && args[0] != "unit" && (args[0] != "quick" || r.ci) {
-		return errors.New("these tests start containers and need root; make test runs what it can without")
+	noNodes := machine.CannotRunNodes()
+	needsNodes := args[0] != "unit" && (args[0] != "quick" || r.ci)
+	if noNodes != "" && needsNodes {
+		return fmt.Errorf("these tests need real nodes, but %s; make test runs the others", noNodes)
 	}
 	switch args[0] {
 	case "quick":
-		r.quick(ctx, root)
+		r.quick(ctx, noNodes)
 	case "rest":
 		r.rest(ctx)
 	case "long":
@@ -72,7 +81,13 @@ func run(ctx context.Context, args []string) error {
 	default:
 		return fmt.Errorf("unknown tier %q; there are quick, rest, long, race, unit and e2e", args[0])
 	}
-	return errors.Join(r.report.summary(args[0]), ctx.Err())
+	if ctx.Err() != nil {
+		r.report.add(&r.report.failure, "interrupted")
+	}
+	if !r.report.summary(args[0]) {
+		return errFailed
+	}
+	return nil
 }
 
 // matching returns the end-to-end tests that match a pattern, or without one all that are not long.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,7 +15,10 @@ type report struct {
 	out   io.Writer
 	began time.Time
 
+	passed, skipped atomic.Int64 // top-level tests
+
 	mu                                            sync.Mutex
+	printed                                       time.Time
 	times, skips, left, flakes, failure, excerpts []string
 }
 
@@ -24,6 +28,7 @@ type step struct {
 	name   string
 	began  time.Time
 	failed bool
+	done   chan struct{}
 }
 
 func newReport(out io.Writer) *report { return &report{out: out, began: time.Now()} }
@@ -31,6 +36,7 @@ func newReport(out io.Writer) *report { return &report{out: out, began: time.Now
 func (r *report) printf(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.printed = time.Now()
 	fmt.Fprintf(r.out, format, args...)
 }
 
@@ -42,13 +48,47 @@ func (r *report) add(list *[]string, line string) {
 	}
 }
 
-func (r *report) skip(line string)    { r.add(&r.skips, line) }
-func (r *report) leftOut(line string) { r.add(&r.left, line) }
-func (r *report) flaky(line string)   { r.add(&r.flakes, line) }
+func (r *report) skip(line string)  { r.add(&r.skips, line) }
+func (r *report) flaky(line string) { r.add(&r.flakes, line) }
+
+// leftOut records tests that this machine cannot run.
+func (r *report) leftOut(tests []*test, why string) {
+	r.skipped.Add(int64(len(tests)))
+	r.add(&r.left, why)
+	for _, t := range tests {
+		r.add(&r.left, "  "+t.String())
+	}
+}
 
 func (r *report) begin(name string) *step {
 	r.printf("== %s (at %s)\n", name, time.Since(r.began).Round(time.Second))
-	return &step{report: r, name: name, began: time.Now()}
+	s := &step{report: r, name: name, began: time.Now(), done: make(chan struct{})}
+	go s.showProgress()
+	return s
+}
+
+// longestSilence is how long a step may run without a line. The compiler prints nothing for minutes.
+const longestSilence = 30 * time.Second
+
+func (s *step) showProgress() {
+	for {
+		left := longestSilence - s.report.silence()
+		if left <= 0 {
+			s.report.printf("...  %4.0f s  %s\n", time.Since(s.began).Seconds(), s.name)
+			continue
+		}
+		select {
+		case <-s.done:
+			return
+		case <-time.After(left):
+		}
+	}
+}
+
+func (r *report) silence() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.printed)
 }
 
 // test prints the result of one run of an end-to-end test.
@@ -91,14 +131,16 @@ func excerpt(output string) string {
 
 // end records the times of the step, and reports whether it succeeded.
 func (s *step) end(cpu time.Duration) bool {
+	close(s.done)
 	line := fmt.Sprintf("%-4s %4.0f s %4.0f s CPU  %s", verdict(!s.failed), time.Since(s.began).Seconds(), cpu.Seconds(), s.name)
 	s.report.printf("== %s\n", line)
 	s.report.add(&s.report.times, line)
 	return !s.failed
 }
 
-// summary prints times, skips and failures, and returns an error if anything failed.
-func (r *report) summary(tier string) error {
+// summary prints times, skips and failures, and reports whether nothing failed. A step without tests, such as the
+// linter, counts only if it fails.
+func (r *report) summary(tier string) bool {
 	for _, part := range []struct {
 		title string
 		lines []string
@@ -111,8 +153,6 @@ func (r *report) summary(tier string) error {
 		}
 	}
 	r.printf("\n%s: tier %s took %s\n", verdict(len(r.failure) == 0), tier, time.Since(r.began).Round(time.Second))
-	if len(r.failure) > 0 {
-		return fmt.Errorf("failed: %s", r.failure[0])
-	}
-	return nil
+	r.printf("%d passed, %d failed, %d skipped\n", r.passed.Load(), len(r.failure), r.skipped.Load())
+	return len(r.failure) == 0
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -30,20 +29,15 @@ var racePackages = []string{
 // raceEtcdTests restore a store and replace etcd's transport. The whole package is too slow under the detector.
 const raceEtcdTests = "^Test(Plant|DatabaseOfBefore|ConnectionsEnd|AddressChanges)$"
 
-func (r *runner) quick(ctx context.Context, root bool) {
-	smoke := r.tests.endToEnd(func(t *test) bool { return t.smoke })
+// quick leaves out the smoke tests if noNodes says why this machine cannot run them.
+func (r *runner) quick(ctx context.Context, noNodes string) {
 	if !r.build(ctx) {
 		return
 	}
-	r.unitWithoutSimulation(ctx)
-	var background sync.WaitGroup
-	background.Go(func() {
-		r.goTest(ctx, "simulation", []string{"SEEDS=30"}, []string{"-short=false", "-timeout", "1h", simulation})
-	})
-	r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}, compiles: true})
-	background.Wait() // beside the simulation, real nodes miss their time limits on two cores
-	if !root {
-		r.report.leftOut(fmt.Sprintf("%d smoke tests on real nodes, which need root; try: sudo make test", len(smoke)))
+	r.unit(ctx)
+	smoke := r.tests.endToEnd(func(t *test) bool { return t.smoke })
+	if noNodes != "" {
+		r.report.leftOut(smoke, fmt.Sprintf("%d smoke tests on real nodes, because %s:", len(smoke), noNodes))
 		return
 	}
 	r.endToEnd(ctx, "smoke tests", smoke, plain)
@@ -57,11 +51,13 @@ func (r *runner) rest(ctx context.Context) {
 	var background sync.WaitGroup
 	background.Go(func() {
 		r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true})
+		r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}, idle: true, compiles: true})
 		r.step(ctx, "compile with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"},
 			idle: true, compiles: true})
 	})
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.long }), plain)
 	background.Wait()
+	r.goTest(ctx, "simulation", []string{"SEEDS=30"}, []string{"-short=false", "-timeout", "1h", simulation})
 	r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
 	r.race(ctx)
 }
@@ -69,7 +65,7 @@ func (r *runner) rest(ctx context.Context) {
 // race runs the tests of rest that use the race detector.
 func (r *runner) race(ctx context.Context) {
 	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.race }))
-	r.raceUnit(ctx, append([]string{"-skip", "^TestSecretsAreSealedAnew$"}, racePackages...)...) // which takes minutes there
+	r.raceUnit(ctx, racePackages...)
 	r.raceUnit(ctx, "-run", raceEtcdTests, "./runtime/etcd")
 }
 
@@ -122,14 +118,3 @@ func (r *runner) fixtures(ctx context.Context) bool {
 }
 
 func (r *runner) unit(ctx context.Context) { r.goTest(ctx, "unit tests", nil, []string{"./..."}) }
-
-// unitWithoutSimulation is for a tier that runs the same tests of the simulation with more seeds.
-func (r *runner) unitWithoutSimulation(ctx context.Context) {
-	out, err := exec.CommandContext(ctx, "go", "list", "./...").Output()
-	if err != nil {
-		r.unit(ctx) // which reports the broken package
-		return
-	}
-	packages := slices.DeleteFunc(strings.Fields(string(out)), func(p string) bool { return p == simulation })
-	r.goTest(ctx, "unit tests", nil, packages)
-}

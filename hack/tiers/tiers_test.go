@@ -60,7 +60,7 @@ func TestRepeats(t *testing.T) {
 			r := &runner{tests: suite{{pkg: "p", name: "TestA", strict: c.strict}}, report: newReport(&out), ci: c.ci, slots: 2}
 			runs := 0
 			r.runAll(t.Context(), r.report.begin("step"), r.tests, func(*test) result { runs++; return c.runs[runs-1] })
-			failed, flaky := r.report.summary("tier") != nil, strings.Contains(out.String(), "Flaky")
+			failed, flaky := !r.report.summary("tier"), strings.Contains(out.String(), "Flaky")
 			if runs != len(c.runs) || failed != c.failed || flaky != c.flaky {
 				t.Errorf("%d runs, failed %v, flaky %v:\n%s", runs, failed, flaky, &out)
 			}
@@ -82,9 +82,15 @@ func TestEvents(t *testing.T) {
 		"expected skip":   {events: skip("TestSkip/sub"), want: "p TestSkip/sub: needs a moon"},
 		"skip by -short":  {events: skip("TestSlow"), want: "p TestSlow: needs a moon"},
 		"unexpected skip": {events: skip("TestA"), want: "p TestA was skipped", failed: true},
-		"no test files":   {events: line("skip", "", "")},
-		"failure":         {events: line("output", "TestA/sub", "got 1\n") + line("fail", "TestA", ""), want: "got 1", failed: true},
-		"hang":            {events: line("output", "TestA", "test timed out\n") + line("fail", "", ""), want: "timed out", failed: true},
+		"package":         {events: line("pass", "TestA", "") + line("pass", "", ""), want: "ok      0 s  p\n"},
+		"counts": {
+			events: line("pass", "TestA/sub", "") + line("pass", "TestA", "") + skip("TestSkip/sub") + line("pass", "TestSkip", "") +
+				skip("TestSlow") + line("fail", "TestB/sub", "") + line("fail", "TestB", "") + line("fail", "", ""),
+			want: "\n2 passed, 1 failed, 1 skipped\n", failed: true,
+		},
+		"no test files": {events: line("skip", "", "")},
+		"failure":       {events: line("output", "TestA/sub", "got 1\n") + line("fail", "TestA", ""), want: "got 1", failed: true},
+		"hang":          {events: line("output", "TestA", "test timed out\n") + line("fail", "", ""), want: "timed out", failed: true},
 		"build": {
 			events: `{"Action":"build-output","ImportPath":"p","Output":"undefined: x"}` + "\n" + `{"Action":"build-fail","ImportPath":"p"}`,
 			want:   "undefined: x", failed: true,
@@ -94,12 +100,34 @@ func TestEvents(t *testing.T) {
 			var out strings.Builder
 			tests := suite{{pkg: "p", name: "TestA"}, {pkg: "p", name: "TestSkip", skip: true}, {pkg: "p", name: "TestSlow", slow: true}}
 			r := &runner{tests: tests, report: newReport(&out), ci: true}
-			r.readEvents(r.report.begin("step"), []byte(c.events))
-			if failed := r.report.summary("tier") != nil; failed != c.failed || !strings.Contains(out.String(), c.want) {
+			r.readEvents(r.report.begin("step"), strings.NewReader(c.events))
+			if failed := !r.report.summary("tier"); failed != c.failed || !strings.Contains(out.String(), c.want) {
 				t.Errorf("failed %v, want %v and %q:\n%s", failed, c.failed, c.want, &out)
 			}
 		})
 	}
+}
+
+func TestLeftOutTestsAreNamed(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&out)
+	r.leftOut([]*test{{pkg: "p", name: "TestA"}}, "no moon")
+	passed := r.summary("tier")
+	if got := out.String(); !passed || !strings.Contains(got, "no moon\n    p TestA\n") || !strings.HasSuffix(got, "\n0 passed, 0 failed, 1 skipped\n") {
+		t.Errorf("passed = %t, with this output:\n%s", passed, got)
+	}
+}
+
+func TestSilentStepShowsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		s := newReport(&out).begin("build")
+		time.Sleep(2*longestSilence + time.Second) // of the fake clock
+		s.end(0)
+		if got := strings.Count(out.String(), "... "); got != 2 {
+			t.Errorf("got %d lines of progress, want 2:\n%s", got, &out)
+		}
+	})
 }
 
 func TestSchedule(t *testing.T) {

@@ -3,11 +3,11 @@ package check
 import (
 	"errors"
 	"net/netip"
-	"os"
 	"testing"
 
 	"github.com/vishvananda/netlink"
 
+	"warren.io/warren/hack/machine"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network/netns"
 )
@@ -49,8 +49,8 @@ func TestFoundingExaminesOnlyGivenNetworks(t *testing.T) {
 // networksAt examines the networks of a machine with one address.
 func networksAt(t *testing.T, e *examination, prefix string) []Finding {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make a network namespace")
+	if why := machine.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	var got []Finding
 	var linkErr error

@@ -55,6 +55,9 @@ func wantRefusal(t *testing.T, err error, want string) {
 }
 
 func TestExpansionOfProjects(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses up the budget of a project many times")
+	}
 	const web = "services:\n  s0:\n    image: a\n"
 	times := strings.Repeat
 	large := times("x", 200_000)

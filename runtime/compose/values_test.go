@@ -59,6 +59,9 @@ var refusals = []string{
 // TestValuesOfTheParser gives each supported field the values of its type, of the schema and of spellings. What the
 // library accepts, the converter has to accept.
 func TestValuesOfTheParser(t *testing.T) {
+	if testing.Short() {
+		t.Skip("loads hundreds of projects")
+	}
 	w, enums := newFieldWalker(t), map[string][]string{}
 	var specification any
 	if err := json.Unmarshal([]byte(schema.Schema), &specification); err != nil {

@@ -114,6 +114,9 @@ func objectsOf(t *testing.T, path string, pairs ...string) (string, error) {
 }
 
 func TestSameAsKustomize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds each tree twice")
+	}
 	compared := map[string]int{}
 	for seed := range uint64(100) {
 		pairs := dice{rand.New(rand.NewPCG(seed, 0))}.tree()

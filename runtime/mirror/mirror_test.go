@@ -2,9 +2,9 @@ package mirror
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -16,6 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// contentSeed is for checksums of files. These are large, and a cryptographic one would take most of the time.
+var contentSeed = maphash.MakeSeed()
 
 // look describes a tree, so that equal trees have equal descriptions.
 func look(t *testing.T, top string) map[string]string {
@@ -38,7 +41,7 @@ func look(t *testing.T, top string) map[string]string {
 			if err != nil {
 				return err
 			}
-			say += fmt.Sprintf(" %d bytes %x", len(text), sha256.Sum256(text))
+			say += fmt.Sprintf(" %d bytes %x", len(text), maphash.Bytes(contentSeed, text))
 		case e.Is(unix.S_IFLNK):
 			to, err := e.Target()
 			if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/go-logr/logr"
 
 	v1 "warren.io/warren/apis/v1"
+	probe "warren.io/warren/hack/machine"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/daemon"
 )
@@ -191,8 +192,11 @@ func TestCertificatesAreDecryptedOnceAndStayOffTheDisk(t *testing.T) {
 }
 
 func TestProcessHasNoPrivileges(t *testing.T) {
-	if info, _ := debug.ReadBuildInfo(); os.Geteuid() != 0 || slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
-		t.Skip("needs root, and a build without cgo")
+	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
+		t.Skip("needs a build without cgo")
+	}
+	if why := probe.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	m := newMachine(t)
 	s, _ := m.startWarren("1")

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/hack/machine"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
 )
@@ -77,8 +78,8 @@ func (m *memory) Unmount(dir string, how UnmountMode) error {
 // that is away takes longer than patience.
 func table(t *testing.T, m *memory) *Table {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root mounts")
+	if why := machine.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	k := Open(t.TempDir(), m, logr.Discard())
 	k.patience = 100 * time.Millisecond

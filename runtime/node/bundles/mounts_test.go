@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/hack/machine"
 )
 
 func TestMounts(t *testing.T) {
-	if unix.Geteuid() != 0 {
-		t.Skip("only root mounts")
+	if why := machine.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	news := make(chan struct{}, 1)
 	go watchMounts(t.Context(), func() { notify(news) })

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/hack/machine"
 )
 
 // The minor numbers of harmless devices.
@@ -28,8 +29,8 @@ type bench struct {
 
 func newBench(t *testing.T, pattern string) bench {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make device nodes")
+	if why := machine.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	dir := t.TempDir()
 	declared := map[string][]string{"serial": {filepath.Join(dir, pattern)}}

@@ -12,13 +12,14 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/hack/machine"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 )
 
 // TestSecretsAreNotSwapped: a kernel before 6.4, which has no tmpfs that stays in memory, keeps them in a ramfs, and tasks see no difference.
 func TestSecretsAreNotSwapped(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root mounts")
+	if why := machine.CannotRunNodes(); why != "" {
+		t.Skip(why)
 	}
 	dir := t.TempDir()
 	done := make(chan error)
