@@ -22,3 +22,7 @@ func (d *ErrorDetail) allReasons() []string {
 	}
 	return reasons
 }
+
+// ReleaseHeader is the metadata of a write with the release whose fields the caller knows, like 0.2.1. The server keeps the fields of later
+// releases. A caller without it counts as 0.2, or as 0.1 if it is recognized as a client of that release.
+const ReleaseHeader = "warren-release"

@@ -1,18 +1,12 @@
 package rpc
 
-import (
-	"time"
-)
+import "time"
 
 // NodeHeader is the metadata of a call with the node that it is for, if that is not the one that receives it.
 const NodeHeader = "warren-node"
 
 // MachineHeader is the metadata of a node's calls with the ID of its machine, since copies of a disk have the same certificate.
 const MachineHeader = "warren-machine"
-
-// ReleaseHeader is the metadata of a write with the release whose fields the caller knows, like 0.2.1. The server keeps the fields of later
-// releases. A caller without it counts as 0.2, or as 0.1 if it is recognized as a client of that release.
-const ReleaseHeader = "warren-release"
 
 // StaleTrailer is the metadata after an answer that may be outdated, with the reason.
 const StaleTrailer = "warren-stale"

@@ -31,3 +31,9 @@ func quotesFailure(c meta.Condition, failures []FailedRevision) bool {
 func quotes(c, original meta.Condition) bool { return strings.HasPrefix(c.Message, original.Message) }
 
 func isCopyOf(c, original meta.Condition) bool { return c.Message == original.Message }
+
+// SetIsOutdated reports whether a leader of release 0.2, which knows no sets, has applied another revision of a repository.
+func SetIsOutdated(set *Set, of *GitSource) bool {
+	applied := of.Metadata.Annotations[AnnotationAppliedRevision]
+	return applied != "" && applied != set.Status.Applied.Name && (set.Spec.Wanted.Number != 0 || set.Status.Applied.Number != 0)
+}

@@ -64,3 +64,16 @@ func unusualEnvNames(env Env, sources []EnvSource) (unusual []string) {
 	}
 	return unusual
 }
+
+// topicsUnknownTo names the topics for which a manager of a release would refuse the spec.
+func (s *NotificationSpec) topicsUnknownTo(release string) (unknown []string) {
+	if meta.Supports(release, "Topics. Since 0.2.2.") {
+		return nil
+	}
+	for _, t := range []Topic{TopicService, TopicIngress, TopicVolume, TopicUpgrade, TopicLogs} {
+		if slices.Contains(s.Topics, t) {
+			unknown = append(unknown, "the topic "+string(t))
+		}
+	}
+	return unknown
+}

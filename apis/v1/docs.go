@@ -2,7 +2,6 @@ package v1
 
 import (
 	_ "embed"
-	"reflect"
 	"strings"
 	"sync"
 
@@ -69,60 +68,6 @@ func (*Restart) Bounds() map[string]map[string]any {
 // Bounds implements meta.Bounded.
 func (*ResourceList) Bounds() map[string]map[string]any {
 	return map[string]map[string]any{"pids": {"minimum": 0}}
-}
-
-// newerFields are the fields of all specs that came after the first release, by kind.
-var newerFields = sync.OnceValue(func() map[string]meta.NewerFields {
-	out := map[string]meta.NewerFields{}
-	for _, k := range Kinds {
-		out[k.Name] = docs().NewerFields(reflect.TypeOf(k.New().SpecOf()))
-	}
-	return out
-})
-
-// UnsupportedFields returns the paths of the fields in an object's spec that a release does not know. Nodes of that release drop them
-// when they write the object, and ignore them.
-func UnsupportedFields(o meta.Object, release string) []string {
-	if release == meta.Release {
-		return nil
-	}
-	if !meta.Supports(release, docs()["v1."+o.Key().Kind]) {
-		return []string{"the kind " + o.Key().Kind}
-	}
-	unknown := newerFields()[o.Key().Kind].UnknownTo(reflect.ValueOf(o.SpecOf()), "spec", release)
-	if n, ok := o.(*Notification); ok {
-		unknown = append(unknown, n.Spec.topicsUnknownTo(release)...)
-	}
-	return append(unknown, valuesUnknownTo(o, release)...)
-}
-
-// RestoreUnsupported restores the fields of a task that a node of an earlier release has dropped.
-func RestoreUnsupported(old, written *Task) {
-	newerFields()[TaskKind.Name].Restore(reflect.ValueOf(&old.Spec).Elem(), reflect.ValueOf(&written.Spec).Elem())
-}
-
-// newerStatusFields are like newerFields, for the status. That of a Node is left out: it describes the program that runs there now, so
-// that a node which was downgraded has to drop what the later release reported.
-var newerStatusFields = sync.OnceValue(func() map[string]meta.NewerFields {
-	out := map[string]meta.NewerFields{}
-	for _, k := range Kinds {
-		if k != NodeKind {
-			out[k.Name] = docs().NewerFields(reflect.TypeOf(k.New().StatusOf()))
-		}
-	}
-	return out
-})
-
-// KnowsAllFields reports whether a release knows all the fields of a kind that KeepUnsupported would keep.
-func KnowsAllFields(release, kind string) bool {
-	return release == meta.Release || newerFields()[kind].KnownTo(release) && newerStatusFields()[kind].KnownTo(release)
-}
-
-// KeepUnsupported adds the fields that a release does not know to an object that it has written in place of old.
-func KeepUnsupported(old, written meta.Object, release string) {
-	old = old.Clone()
-	newerFields()[old.Key().Kind].Keep(reflect.ValueOf(old.SpecOf()), reflect.ValueOf(written.SpecOf()), release)
-	newerStatusFields()[old.Key().Kind].Keep(reflect.ValueOf(old.StatusOf()), reflect.ValueOf(written.StatusOf()), release)
 }
 
 // containerHints maps the names that Kubernetes and Compose have for fields of a container.

@@ -83,19 +83,6 @@ var topics = []string{string(TopicSource), string(TopicRollout), string(TopicNod
 	string(TopicCertificate), string(TopicJob), string(TopicService), string(TopicIngress), string(TopicVolume),
 	string(TopicUpgrade), string(TopicLogs)}
 
-// topicsUnknownTo names the topics for which a manager of a release would refuse the spec.
-func (s *NotificationSpec) topicsUnknownTo(release string) (unknown []string) {
-	if meta.Supports(release, "Topics. Since 0.2.2.") {
-		return nil
-	}
-	for _, t := range []Topic{TopicService, TopicIngress, TopicVolume, TopicUpgrade, TopicLogs} {
-		if slices.Contains(s.Topics, t) {
-			unknown = append(unknown, "the topic "+string(t))
-		}
-	}
-	return unknown
-}
-
 // NotificationStatus is written by the leader.
 type NotificationStatus struct {
 	// Incidents are the failures that were reported and go on, and those that have ended lately.

@@ -225,9 +225,3 @@ var setColumns = []meta.Column{
 		return cmp.Or(s.Status.Conditions.Find(ConditionHealthy).Message, "-")
 	}),
 }
-
-// SetIsOutdated reports whether a leader of release 0.2, which knows no sets, has applied another revision of a repository.
-func SetIsOutdated(set *Set, of *GitSource) bool {
-	applied := of.Metadata.Annotations[AnnotationAppliedRevision]
-	return applied != "" && applied != set.Status.Applied.Name && (set.Spec.Wanted.Number != 0 || set.Status.Applied.Number != 0)
-}
