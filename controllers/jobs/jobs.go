@@ -4,7 +4,6 @@ package jobs
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -112,14 +111,6 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	}
 	write(tx, j, p)
 	return control.Result{After: p.After}, nil
-}
-
-// oldManager names a manager of an earlier release, or returns "". As the leader it would delete tasks whose owner it does not know.
-func oldManager(nodes []*v1.Node) string {
-	if old := v1.ManagerLacking(nodes, v1.FeatureJobs); old != nil {
-		return fmt.Sprintf("manager %s runs an earlier release; upgrade it: warrenctl help upgrade", old.Metadata.Name)
-	}
-	return ""
 }
 
 func write(tx *control.Tx, j *v1.Job, p jobplan.Plan) {

@@ -142,13 +142,6 @@ func (s *dependencies) hashOf(svc *v1.Service, all *history) string {
 	return v1.TemplateHash(svc, s.digests...)
 }
 
-// inputsCanWait reports whether status.inputs is left out for now. A manager of 0.2 cannot back up a service that has the field, and
-// while the hash is the one that 0.2 computes, readers do without it.
-func (s *dependencies) inputsCanWait(svc *v1.Service, nodes []*v1.Node) bool {
-	return s.inputs != nil && s.missing == "" && !s.exact && s.inputs.Restored == "" && v1.ManagerLacking(nodes, v1.FeatureInputs) != nil &&
-		s.inputs.Template == v1.TemplateHash(svc, s.digests...)
-}
-
 func (s *dependencies) setMissing(format string, args ...any) {
 	if s.missing == "" {
 		s.missing = fmt.Sprintf(format, args...)

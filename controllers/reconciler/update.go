@@ -223,12 +223,6 @@ func (u *update) replaceOutdated(s slot) {
 
 func (w *observed) stopsFirst() bool { return w.svc.Spec.EffectiveUpdate().Order == v1.StopFirst }
 
-// canWait reports whether a node lets a task wait for the end of another one. Nodes of 0.1 do not.
-func (w *observed) canWait(node string) bool {
-	n := w.named[node]
-	return n == nil || !v1.Lacks(n, v1.FeatureHandover)
-}
-
 // worthKeeping reports whether a task runs or may run again: one that has just crashed is not given up for one that may never run.
 func worthKeeping(t *v1.Task) bool {
 	return t.Status.Ready || !t.Status.StartedAt.IsZero() && !t.Status.Phase.Terminal()

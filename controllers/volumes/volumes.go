@@ -147,18 +147,6 @@ func (r *run) adoptKept(v *v1.Volume) {
 	r.setStep(v, v1.VolumeStep{Turn: r.turn(), Action: v1.ActionAdopt, Node: node, Data: all[0].ID})
 }
 
-// requested returns the kept data that spec.adopt names. It is put in place before a task needs it, because warrenctl 0.2 restores by
-// writing that field, and the next apply removes it.
-func (r *run) requested(v *v1.Volume) []v1.KeptCopy {
-	n, ok := control.Get[v1.Node](r.tx, v.Spec.Node)
-	if !ok || v.Spec.Adopt == "" || v.Status.Node != "" || !v.Metadata.Deleted.IsZero() {
-		return nil
-	}
-	return slices.DeleteFunc(v1.AllKept([]*v1.Node{n}, control.List[v1.Volume](r.tx)), func(c v1.KeptCopy) bool {
-		return c.ID != v.Spec.Adopt || c.Form == v1.KeptSnapshots
-	})
-}
-
 // turn returns the number of a new step. Revisions only grow, also across a recovery of the cluster.
 func (r *run) turn() int64 { return int64(r.tx.Revision()) }
 

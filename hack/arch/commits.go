@@ -23,7 +23,7 @@ var committers = struct {
 		"runtime/client/deltas.go",
 	},
 	handlers: []string{
-		"runtime/server/releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
+		"runtime/server/compat_releases.go", "runtime/gitops/webhook.go", "runtime/pki/issuer.go", "runtime/pki/login.go",
 		"runtime/node/imagecopies/records.go", "runtime/pki/keylogin.go",
 	},
 	declared: map[string][]string{
@@ -35,7 +35,7 @@ var committers = struct {
 		"sets":         {"runtime/sets/apply.go"},
 		"trials":       {"runtime/trial/trial.go"},
 		"gitops":       {"runtime/sets/submit.go", "runtime/sets/content.go"},
-		"kiosk":        {"runtime/sets/submit.go", "runtime/sets/content.go", "runtime/sets/sets.go"},
+		"kiosk":        {"runtime/sets/submit.go", "runtime/sets/content.go", "runtime/sets/sets.go", "runtime/sets/compat.go"},
 		"bundle-files": {"runtime/node/bundles/bundles.go", "runtime/node/bundles/submit.go"},
 
 		"manager-conditions": {"runtime/internal/cluster/controlplane/conditions.go"},

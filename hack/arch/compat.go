@@ -5,6 +5,7 @@ import (
 	"go/token"
 	"go/types"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -13,9 +14,17 @@ import (
 var releaseReaders = []string{
 	// They name the release of the program itself.
 	"cmd/warren/main.go", "cmd/warrenctl/standalone/main.go",
-	// They look up the fields that a release knows, which the comments of the fields record.
-	"controllers/scheduler/cache.go", "runtime/apistore/guard.go", "runtime/server/releases.go",
+	// They define the releases, and read them from the comments of fields.
+	"apis/meta/releases.go", "apis/meta/outline.go",
+	// It looks up the fields that a release knows, which the comments of the fields record.
+	"controllers/scheduler/cache.go",
 }
+
+// releaseLookups yield a release, or compare two.
+var releaseLookups = []string{"meta.ReleaseOf", "meta.FirstRelease", "meta.Supports", "v1.EffectiveRelease"}
+
+// releaseLiteral matches a string that is a release, or a comment for meta.Supports.
+var releaseLiteral = regexp.MustCompile(`^"0\.\d+(\.\d+)?"$|Since \d+\.\d`)
 
 // libraryErrors are the texts of errors for which their libraries have no type.
 var libraryErrors = []string{`"flag provided but not defined"`, `"wrong diff id"`, `"member unknown"`}
@@ -30,7 +39,7 @@ func checkVersions(f *File) []string {
 		return nil
 	}
 	readsReleases := isCompat(f) || slices.Contains(releaseReaders, f.Path)
-	return inspect(f, func(n ast.Node) string {
+	findings := inspect(f, func(n ast.Node) string {
 		if ignoresFallback(n) && f.Dir() != "apis/v1" {
 			return f.At(n, "an unconfirmed node counts as an earlier release: ask v1.Supports or v1.EffectiveRelease")
 		}
@@ -39,6 +48,7 @@ func checkVersions(f *File) []string {
 		}
 		return f.At(n, "a check of a version: add a feature to apis/v1/features.go, and ask v1.Supports")
 	})
+	return slices.Compact(findings) // a comparison and its operand are on one line
 }
 
 // ignoresFallback reports whether code takes the release or the features of a node straight from its status.
@@ -66,7 +76,9 @@ func testsVersion(n ast.Node) bool {
 	case *ast.Ident:
 		return n.Name == "KnowsSteps" || n.Name == "IsOldManager"
 	case *ast.SelectorExpr:
-		return types.ExprString(n) == "meta.ReleaseOf" || types.ExprString(n) == "v1.EffectiveRelease"
+		return slices.Contains(releaseLookups, types.ExprString(n))
+	case *ast.BasicLit:
+		return releaseLiteral.MatchString(n.Value)
 	case *ast.BinaryExpr:
 		isComparison := n.Op.Precedence() == token.EQL.Precedence()
 		return isComparison && isVersion(n.X) && namesRelease(n.Y)

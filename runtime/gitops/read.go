@@ -113,15 +113,3 @@ func (r *Repositories) read(ctx context.Context, c *localCopy, s *v1.GitSource, 
 	}
 	return read, r.checkOldLeader(ctx, read)
 }
-
-// checkOldLeader refuses a commit of which a leader of release 0.2 would prune a part. It refuses all other commits that it cannot read.
-func (r *Repositories) checkOldLeader(ctx context.Context, read *loader.Result) error {
-	if read.Misread == "" {
-		return nil
-	}
-	supported, err := r.Sets.IsSupported(ctx)
-	if err == nil && !supported {
-		err = fmt.Errorf("%s: a manager runs release 0.2, which would ignore this link; give it a name without a dot, or upgrade", read.Misread)
-	}
-	return err
-}

@@ -145,24 +145,3 @@ func (c *checker) failedJobs() {
 		}
 	}
 }
-
-// oldAddresses finds the services of a project from release 0.2 that get addresses of their own. Until then their
-// names resolved to tasks, and a proxy that has resolved one fails as soon as that task is replaced.
-func (c *checker) oldAddresses() {
-	var names []string
-	for _, step := range c.steps {
-		from, was := step.From.(*v1.Service)
-		to, is := step.To.(*v1.Service)
-		if !was || !is {
-			continue
-		}
-		if !v1.HasAllPorts(from) && v1.HasAllPorts(to) {
-			names = append(names, step.Key.Name)
-		}
-	}
-	if len(names) > 1 {
-		c.add(AddressesChanged, meta.Key{}, "the names of %s now keep their addresses, but a running proxy like nginx "+
-			"remembers those of tasks, and fails when they are replaced; restart it once: warrenctl restart service/NAME",
-			strings.Join(names, ", "))
-	}
-}

@@ -13,8 +13,6 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
-
-	"warren.io/warren/runtime/host"
 )
 
 // fstab lists the file systems that the machine should have mounted.
@@ -154,22 +152,6 @@ func (e *env) rememberDisk(name string) {
 	if err := e.hostDisks().remember(resolveExisting(name)); err != nil {
 		e.log.Error(err, "cannot record the disk of a host path", "path", name)
 	}
-}
-
-// rememberDisks records the disks of host paths that a task has opened before it was allowed to create them, as under release 0.2. Its
-// next start may be after a reboot without the disk. Nobody waits for that, since a disk on a server may never answer.
-func (e *env) rememberDisks(old, t *host.Task) {
-	if t == nil || len(t.CreateHostPaths) == 0 || old != nil && slices.Equal(old.CreateHostPaths, t.CreateHostPaths) {
-		return
-	}
-	go func() {
-		for _, name := range t.CreateHostPaths {
-			if f, err := e.openHostPath(name); err == nil {
-				_ = f.Close()
-				e.rememberDisk(path.Clean(name))
-			}
-		}
-	}()
 }
 
 // errNoHostPath is part of the error for a host path that does not exist.

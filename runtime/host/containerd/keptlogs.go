@@ -45,16 +45,6 @@ func (c *container) setLogOrigin(want *host.Task) {
 	}
 }
 
-// adoptLog gives the log of an adopted container its origin, which releases before 0.2.2 did not record.
-func (w *worker) adoptLog(want *host.Task) {
-	if w.hasLogOrigin || w.rec == nil || want == nil {
-		return
-	}
-	if w.rec.uid == want.UID && !w.rec.started.IsZero() {
-		w.setLogOrigin(want)
-	}
-}
-
 // retireLog keeps the log of a container that is removed. If it cannot, as on a full disk, it deletes the log: that
 // must not hold up the removal of a task.
 func (e *env) retireLog(name string, failed bool) error {

@@ -42,9 +42,6 @@ type zoneRecord struct {
 	Gone     []string       `json:"gone,omitempty"`
 }
 
-// rewriteBelow is the size up to which the file is always rewritten, as required by earlier releases, which do not read changes.
-const rewriteBelow = 64 << 10
-
 // SetServices implements host.Services.
 func (n *ZoneFile) SetServices(_ context.Context, all []host.Service) error {
 	n.mu.Lock()

@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -95,27 +94,6 @@ func KeysIn(o meta.Object) []string {
 	}
 	values, _ := v1.ValuesOf(o) // fails only for Secrets
 	return meta.SortedKeys(values)
-}
-
-// checkOnServer asks the cluster what it would store, if always is set or if an earlier release could silently drop a field.
-func checkOnServer(ctx context.Context, s *client.Store, step manifest.Step, always bool) error {
-	newer := func(o meta.Object) []string { return v1.UnsupportedFields(manifest.UserPart(o), oldestCheckedRelease) }
-	if step.Action == manifest.Unchanged || !always && len(newer(step.To)) == 0 {
-		return nil
-	}
-	stored, err := s.Preview(ctx, step.To)
-	if isUnknownKind(err) {
-		return ctl.WithHint(fmt.Errorf("%s: %w the kind %s", refOf(step.To), errOldRelease, step.Key.Kind),
-			"warrenctl help upgrade")
-	} else if err != nil {
-		return err
-	}
-	kept := newer(stored)
-	if lost := slices.DeleteFunc(newer(step.To), func(path string) bool { return slices.Contains(kept, path) }); len(lost) > 0 {
-		return ctl.WithHint(fmt.Errorf("%s: %w %s; nothing changed", refOf(step.To), errOldRelease,
-			strings.Join(lost, ", ")), "warrenctl help upgrade")
-	}
-	return nil
 }
 
 // warnManaged warns about changes that the source of an object will undo.

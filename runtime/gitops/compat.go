@@ -2,12 +2,14 @@ package gitops
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/gitops"
 	"warren.io/warren/runtime/git"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
@@ -49,4 +51,16 @@ func nameOnly(revision string) v1.SetVersion {
 		return v1.SetVersion{}
 	}
 	return v1.SetVersion{Name: revision, Title: "commit " + v1.ShortCommit(gitops.CommitOf(revision))}
+}
+
+// checkOldLeader refuses a commit of which a leader of release 0.2 would prune a part. It refuses all other commits that it cannot read.
+func (r *Repositories) checkOldLeader(ctx context.Context, read *loader.Result) error {
+	if read.Misread == "" {
+		return nil
+	}
+	supported, err := r.Sets.IsSupported(ctx)
+	if err == nil && !supported {
+		err = fmt.Errorf("%s: a manager runs release 0.2, which would ignore this link; give it a name without a dot, or upgrade", read.Misread)
+	}
+	return err
 }

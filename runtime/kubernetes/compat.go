@@ -134,3 +134,21 @@ func (k *keeper) isUnchanged(o meta.Object) bool {
 	step := plan.Steps[0]
 	return step.From != nil && !slices.ContainsFunc(step.Fields, func(f manifest.FieldChange) bool { return strings.HasPrefix(f.Path, "spec") })
 }
+
+// checkKeptData refuses a new volume if one that had its name without the namespace has left data. That would come back in release 0.2.
+func (k *keeper) checkKeptData(o meta.Object) {
+	v, ok := o.(*v1.Volume)
+	if !ok {
+		return
+	}
+	from, own := originOf(v), v.Metadata.Name
+	earlier := from.name
+	if v.Spec.PerSlot {
+		earlier, own = v1.SlotVolumeName(earlier, 1, ""), v1.SlotVolumeName(own, 1, "")
+	}
+	if node := k.keptData[earlier]; node != "" && k.keptData[own] == "" {
+		k.refusals = append(k.refusals, fmt.Errorf("%s would start empty as %s, while node %s keeps the data of a deleted volume %s. "+
+			"If that is its data: warrenctl create volume %s && warrenctl annotate volume/%s %s=%s. If not: warrenctl create volume %s",
+			from, refName(v), node, earlier, from.name, from.name, v1.AnnotationKubernetes, from.namespace, v.Metadata.Name))
+	}
+}

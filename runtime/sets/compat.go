@@ -1,0 +1,23 @@
+package sets
+
+import (
+	"context"
+	"errors"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/kubernetes"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// ApplyDirectly applies a revision as release 0.2 does, without a way back. It is for the time in which a manager runs that release.
+func (s Store) ApplyDirectly(ctx context.Context, r Request) (_ manifest.Plan, err error) {
+	if r.Objects, _, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
+		return manifest.Plan{}, err
+	}
+	_, err = s.Store.Commit(ctx, store.Op{Verb: store.Delete, Key: keyOf(r.Set), Guard: store.Any}) // it would be outdated
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return manifest.Plan{}, err
+	}
+	return manifest.Apply(store.WithAuthor(ctx, r.Version.By), s.Admit(s.Store), r.Objects, s.requestOptions(ctx, &v1.Set{}, r))
+}
