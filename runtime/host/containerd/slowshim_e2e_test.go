@@ -4,13 +4,18 @@ package containerd
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"io"
+	"path/filepath"
+	"strconv"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/errdefs"
 
@@ -78,6 +83,35 @@ func TestSlowShim(t *testing.T) {
 		if n := len(w.host.exec.Slots); n != 0 {
 			t.Errorf("%d slots are taken, want none", n)
 		}
+	})
+
+	t.Run("no output is lost", func(t *testing.T) {
+		const lines = 3000 // more than all pipes hold
+		output, stdout := io.Pipe()
+		var command sync.WaitGroup
+		defer command.Wait()
+		command.Go(func() {
+			defer stdout.Close()
+			code, err := w.host.exec.Exec(t.Context(), "a", host.Command{Args: []string{"/prog", "lines", strconv.Itoa(lines)}, Stdout: stdout, Stderr: io.Discard})
+			if code != 0 || err != nil {
+				t.Errorf("Exec = %d, %v; want 0", code, err)
+			}
+		})
+		var text bytes.Buffer
+		w.until("the command has ended, with full pipes", func() bool {
+			if _, err := io.CopyN(&text, output, 4096); err != nil {
+				t.Fatal(err)
+			}
+			r, err := w.host.exec.Client.TaskService().Get(w.host.exec.Context, &tasks.GetRequest{ContainerID: "a", ExecID: filepath.Base(w.host.exec.Stale()[0])})
+			return err == nil && r.Process.Status == tasktypes.Status_STOPPED
+		})
+		resume := w.stallShim(running, func() {
+			_, _ = io.Copy(&text, output)
+			if got := bytes.Count(text.Bytes(), []byte("\n")); got != lines {
+				t.Errorf("got %d lines, want %d", got, lines)
+			}
+		})
+		resume()
 	})
 
 	t.Run("a stale command is killed", func(t *testing.T) {

@@ -38,9 +38,12 @@ const (
 	// idleTimeout is how long a command that has ended may write nothing until its output counts as complete, though a process that it left holds it
 	// open.
 	idleTimeout = time.Second
+	idlePolls   = 10 // in that time
 	// retryDelay is the pause before a shim that did not answer is asked again.
 	retryDelay = 100 * time.Millisecond
 )
+
+var errShimHangs = errors.New("the shim that supervises the task does not answer")
 
 // Exec implements host.TaskExec. What the command has started and left ends with it, unless it made a session of its own.
 func (t Tasks) Exec(ctx context.Context, task string, c host.Command) (int, error) {
@@ -114,7 +117,7 @@ func loadTask(ctx context.Context, container client.Container) (client.Task, err
 		case err != nil && !errdefs.IsDeadlineExceeded(err):
 			return nil, fmt.Errorf("%w: %s", host.ErrNotRunning, err.Error())
 		case !delay.Sleep(ctx, retryDelay):
-			return nil, errors.New("the shim that supervises the task does not answer")
+			return nil, errShimHangs
 		}
 	}
 }
@@ -234,14 +237,14 @@ func (e *execution) wait(ctx context.Context) (int, error) {
 		select {
 		case s := <-e.ended:
 			e.killSession()
-			e.drain()
+			err := e.drain(ctx)
 			if s.Error() != nil {
 				return 0, fmt.Errorf("%w any more: %v", host.ErrNotRunning, s.Error())
 			}
 			if ctx.Err() != nil {
 				return 0, context.Cause(ctx)
 			}
-			return int(s.ExitCode()), nil
+			return int(s.ExitCode()), err
 		case x, ok := <-e.command.Events:
 			if !ok {
 				e.command.Events = nil

@@ -1,8 +1,11 @@
 package taskexec
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"io"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -49,58 +52,51 @@ func (e *execution) closeInput() {
 	_ = e.process.CloseIO(ctx, client.WithStdinCloser) // fails if the command has ended
 }
 
-// drain waits for the end of the output. It waits for a slow reader, but not for a pipe in which nothing happens.
-func (e *execution) drain() {
+// drain waits for the end of the output. It waits for a slow reader and a slow shim, but not for a pipe in which nothing happens.
+// It counts answers of the shim rather than time, since nothing happens in any pipe while the machine stalls.
+func (e *execution) drain(ctx context.Context) error {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		e.process.IO().Wait()
 	}()
-	e.output.mark(0)
-	tick := time.NewTicker(idleTimeout / 10)
-	defer tick.Stop()
-	for {
+	defer e.process.IO().Cancel()
+	written := e.output.ended.Load()
+	for idle := 0; idle < idlePolls; {
 		select {
 		case <-ended:
-			return
-		case <-tick.C:
-			if e.output.idle() > idleTimeout {
-				e.process.IO().Cancel()
-				return
-			}
+			return nil
+		case <-time.After(idleTimeout / idlePolls):
+		}
+		switch {
+		case e.output.begun.Load() != written:
+			idle, written = 0, e.output.ended.Load()
+		case e.shimHangs(ctx):
+			return fmt.Errorf("the output may be incomplete: %w", errShimHangs)
+		default:
+			idle++
 		}
 	}
+	return nil
 }
 
-// activity knows when something was written last, and whether a write is in progress.
-type activity struct {
-	mu      sync.Mutex
-	writing int
-	last    time.Time
+// shimHangs reports whether the shim gives no answer in stepTimeout. Any answer will do.
+func (e *execution) shimHangs(ctx context.Context) bool {
+	step, cancel := context.WithTimeout(e.tasks.Context, stepTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	_, _ = e.process.Status(step)
+	return errors.Is(step.Err(), context.DeadlineExceeded)
 }
+
+// activity counts writes.
+type activity struct{ begun, ended atomic.Int64 }
 
 func (a *activity) writer(to io.Writer) io.Writer {
 	if to == nil {
 		to = io.Discard
 	}
 	return &activeWriter{Writer: to, activity: a}
-}
-
-// idle returns for how long nothing was written.
-func (a *activity) idle() time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.writing > 0 {
-		return 0
-	}
-	return time.Since(a.last)
-}
-
-func (a *activity) mark(change int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.writing += change
-	a.last = time.Now()
 }
 
 // activeWriter drops what it gets once its writer has failed: the pipe has to be read to its end, or the shim waits for it.
@@ -112,8 +108,8 @@ type activeWriter struct {
 
 // Write implements io.Writer.
 func (w *activeWriter) Write(b []byte) (int, error) {
-	w.mark(1)
-	defer w.mark(-1)
+	w.begun.Add(1)
+	defer w.ended.Add(1)
 	if !w.failed {
 		_, err := w.Writer.Write(b)
 		w.failed = err != nil
