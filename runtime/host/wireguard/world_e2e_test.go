@@ -151,7 +151,6 @@ func (n *node) start() {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	defer log.Close()
 	in, write, _ := os.Pipe()
 	read, out, _ := os.Pipe()
 	n.cmd.Stdin, n.cmd.Stdout, n.cmd.Stderr = in, out, log
@@ -161,7 +160,10 @@ func (n *node) start() {
 	in.Close()
 	out.Close()
 	n.in, n.out = write, bufio.NewReader(read)
-	go func(c *exec.Cmd) { _ = c.Wait() }(n.cmd)
+	go func(c *exec.Cmd) {
+		defer log.Close()
+		fmt.Fprintln(log, "the process has ended:", c.Wait())
+	}(n.cmd)
 	n.say("")
 }
 
