@@ -8,12 +8,14 @@ import (
 
 // Blockage is traffic of a node that does not get through.
 type Blockage struct {
-	// Traffic is Tasks, Outbound, Names, Images, Tunnels, API or Ingress.
+	// Traffic is Tasks, Outbound, Names, Images, Tunnels, API, Ingress or Port.
 	Traffic Traffic `json:"traffic"`
 	// Message says what is blocked, and by what if that is known.
 	Message string `json:"message"`
 	// Remedy is a command for the node, or else a comment that says what to do.
 	Remedy string `json:"remedy,omitempty"`
+	// Service publishes the port, if the traffic is Port. Since 0.2.3.
+	Service string `json:"service,omitempty"`
 }
 
 // Traffic is a kind of traffic that a node needs.
@@ -28,6 +30,7 @@ const (
 	TrafficTunnels  Traffic = "Tunnels"  // UDP between nodes
 	TrafficAPI      Traffic = "API"      // to the port of a manager
 	TrafficIngress  Traffic = "Ingress"  // to the ports of the ingress
+	TrafficPort     Traffic = "Port"     // to a published port that another program holds
 )
 
 // ConditionBlocked of a Node is True while its status lists blockages.

@@ -44,6 +44,8 @@ var featureSince = map[Feature]string{
 	FeatureTakeover:           "0.2.2",
 	FeatureTaskWarnings:       "0.2.2",
 	FeatureWitness:            "0.2.2",
+
+	FeatureMachineProblems: "0.2.3",
 }
 
 // versionHas reports whether the release of a version came with a feature.

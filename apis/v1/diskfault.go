@@ -1,8 +1,8 @@
 package v1
 
-// DiskFault is why a node cannot write to its data directory. Since 0.2.2.
+// DiskFault is why a node cannot write to its data directory, or cannot run tasks at all. Since 0.2.2.
 type DiskFault struct {
-	// Reason is "ReadOnly", "Stalled", "NoInodes", "NoSpace" or "IOError".
+	// Reason is "ReadOnly", "Stalled", "NoInodes", "NoSpace", "IOError" or "Unfit".
 	Reason DiskFaultReason `json:"reason,omitempty"`
 	// Message describes the fault.
 	Message string `json:"message,omitempty"`
@@ -18,7 +18,12 @@ const (
 	DiskNoInodes DiskFaultReason = "NoInodes" // no file can be created
 	DiskNoSpace  DiskFaultReason = "NoSpace"  // the disk is full
 	DiskIOError  DiskFaultReason = "IOError"  // the device reports errors, or is gone
+	DiskUnfit    DiskFaultReason = "Unfit"    // the disk works, but the machine lacks something that tasks need
 )
+
+// ConditionUnfit of a Node takes the place of ConditionDiskFault for the reason DiskUnfit. That reason needs no feature:
+// a leader of 0.2.2 stores any reason, and keeps tasks off the node.
+const ConditionUnfit = "Unfit"
 
 // ConditionDiskFault of a Node is True while its status has a disk fault. It has the reason and message of the fault.
 const ConditionDiskFault = "DiskFault"

@@ -47,6 +47,8 @@ const (
 	FeatureTakeover           Feature = "Takeover"           // a worker keeps the state of the only manager, and can take its place
 	FeatureTaskWarnings       Feature = "TaskWarnings"       // status.warning of a task
 	FeatureWitness            Feature = "Witness"            // a manager that runs no tasks and does not keep the lead
+
+	FeatureMachineProblems Feature = "MachineProblems" // status.problems of a node, and reports of ports that other programs hold
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

@@ -99,10 +99,13 @@ type NodeStatus struct {
 
 	// DiskFull says which disk of the node is full. It is empty while there is room. Since 0.2.
 	DiskFull string `json:"diskFull,omitempty"`
-	// DiskFault is why the node cannot write to its data directory now. Since 0.2.2.
+	// DiskFault is why the node cannot write to its data directory now, or cannot run tasks at all. Since 0.2.2.
 	DiskFault DiskFault `json:"diskFault,omitzero"`
 	// DiskFree is roughly the free space in the data directory. Only large changes are reported. Since 0.2.2.
 	DiskFree meta.Bytes `json:"diskFree,omitempty"`
+
+	// Problems are faults of the machine that leave it able to run tasks, like a wrong clock. Since 0.2.3.
+	Problems []string `json:"problems,omitempty"`
 
 	// Stopped is set while warren is stopped on purpose and has left its tasks running. Since 0.2.2.
 	Stopped bool `json:"stopped,omitempty"`
@@ -137,7 +140,7 @@ type NodeStatus struct {
 	State NodeState `json:"state,omitempty"`
 	// Subnet is the node's part of the task network, like 10.0.1.0/24.
 	Subnet string `json:"subnet,omitempty"`
-	// Conditions: Ready, and "DiskFull", "DiskFault" and "Blocked" if they have ever been true.
+	// Conditions: Ready, and "DiskFull", "DiskFault", "Unfit" and "Blocked" if they have ever been true.
 	Conditions meta.Conditions `json:"conditions,omitempty"`
 }
 
@@ -284,7 +287,9 @@ func NodeSummary(n *Node) string {
 	if len(n.Status.Blocked) > 0 {
 		word += "," + ConditionBlocked
 	}
-	if DiskFaultOf(n).PreventsTasks() {
+	if fault := DiskFaultOf(n); fault.Reason == DiskUnfit {
+		word += "," + ConditionUnfit
+	} else if fault.PreventsTasks() {
 		word += "," + ConditionDiskFault
 	}
 	switch {

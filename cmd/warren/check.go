@@ -56,11 +56,15 @@ func runCheck(c *cli.Context) error {
 
 // examine checks this machine, and the path to a manager unless that is "".
 func examine(ctx context.Context, cfg node.Config, manager string) check.Report {
+	return check.Run(ctx, checkConfig(cfg, manager))
+}
+
+func checkConfig(cfg node.Config, manager string) check.Config {
 	seconds, _ := strconv.ParseInt(built, 10, 64)
-	return check.Run(ctx, check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,
+	return check.Config{DataDir: cfg.DataDir, RunDir: cfg.RunDir, Listen: cfg.Listen, MetricsListen: cfg.MetricsListen,
 		MeshPort: cfg.Mesh.Port, Containerd: cfg.Containerd, TaskNetwork: cfg.Networks.Tasks, ServiceNetwork: cfg.Networks.Services,
 		Manager: manager, Managers: cfg.Managers, Built: time.Unix(seconds, 0), VolumePool: cfg.VolumePool,
-		ReleaseKeys: cfg.ReleaseKeys})
+		ReleaseKeys: cfg.ReleaseKeys}
 }
 
 func reportJSON(report check.Report) ([]byte, error) {

@@ -17,6 +17,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/ingress"
 	"warren.io/warren/runtime/bundle"
+	"warren.io/warren/runtime/check"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/devices"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/registry"
@@ -85,6 +87,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 	cfg.IPv6Publish = c.Bool("ipv6-publish")
 	cfg.IPv6Outbound = c.Bool("ipv6-outbound")
 	cfg.ReleaseKeys = c.String("release-keys")
+	cfg.Examine = func() host.Fitness { return check.Fitness(checkConfig(cfg, "")) } // when cfg is complete
 	var err error
 	for _, p := range c.StringSlice("allow-host-path") {
 		if !filepath.IsAbs(p) {

@@ -10,7 +10,7 @@ import (
 // has no condition.
 func diskFaultCondition(n *v1.Node) (is meta.Condition, changed bool) {
 	was, fault := n.Status.Conditions.Find(v1.ConditionDiskFault), v1.DiskFaultOf(n)
-	if fault.Reason == "" {
+	if fault.Reason == "" || fault.Reason == v1.DiskUnfit {
 		is = meta.Condition{Type: v1.ConditionDiskFault, Status: meta.False, Reason: "Writable", Message: "the disk works"}
 		return is, was.Status == meta.True
 	}
@@ -21,12 +21,36 @@ func diskFaultCondition(n *v1.Node) (is meta.Condition, changed bool) {
 // reportDiskFault records when a disk fault begins and ends. The node itself does that for a full disk.
 func reportDiskFault(tx *control.Tx, n *v1.Node) {
 	is, changed := diskFaultCondition(n)
-	wasFull := n.Status.Conditions.Find(v1.ConditionDiskFault).Reason == string(v1.DiskNoSpace)
+	was := v1.DiskFaultReason(n.Status.Conditions.Find(v1.ConditionDiskFault).Reason) // Unfit from a leader of 0.2.2
 	switch {
 	case !changed:
-	case v1.DiskFaultOf(n).PreventsTasks():
+	case is.Status == meta.True && v1.DiskFaultOf(n).PreventsTasks():
 		tx.Warn(n, v1.ConditionDiskFault, "%s; it gets no new tasks", is.Message)
-	case is.Status == meta.False && !wasFull:
+	case is.Status == meta.False && was != v1.DiskNoSpace && was != v1.DiskUnfit:
 		tx.Event(n, "DiskRecovered", "the disk works again")
+	}
+}
+
+// unfitCondition is like diskFaultCondition for ConditionUnfit.
+func unfitCondition(n *v1.Node) (is meta.Condition, changed bool) {
+	was := n.Status.Conditions.Find(v1.ConditionUnfit)
+	switch fault := v1.DiskFaultOf(n); {
+	case fault.Reason == v1.DiskUnfit:
+		is = meta.Condition{Type: v1.ConditionUnfit, Status: meta.True, Reason: "CheckFailed", Message: fault.Message}
+		return is, was.Status != is.Status || was.Message != is.Message
+	case fault.PreventsTasks(): // which hides the other
+		return was, false
+	}
+	is = meta.Condition{Type: v1.ConditionUnfit, Status: meta.False, Reason: "Fit", Message: "the machine can run tasks"}
+	return is, was.Status == meta.True
+}
+
+// reportUnfit records when a machine is found unable to run tasks, and when that is mended.
+func reportUnfit(tx *control.Tx, n *v1.Node) {
+	switch is, changed := unfitCondition(n); {
+	case changed && is.Status == meta.True:
+		tx.Warn(n, v1.ConditionUnfit, "it gets no tasks: %s", is.Message)
+	case changed:
+		tx.Event(n, is.Reason, "%s", is.Message)
 	}
 }

@@ -79,6 +79,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		reportState(tx, n, is)
 	}
 	reportDiskFault(tx, n)
+	reportUnfit(tx, n)
 	if changed {
 		reportDuplicates(tx, n, twins)
 	}
@@ -97,7 +98,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 
 // reportedConditions returns the conditions that follow from the node's own reports, as far as they have changed.
 func reportedConditions(n *v1.Node) (all []meta.Condition) {
-	for _, of := range []func(*v1.Node) (meta.Condition, bool){diskOf, diskFaultCondition, v1.BlockedCondition} {
+	for _, of := range []func(*v1.Node) (meta.Condition, bool){diskOf, diskFaultCondition, unfitCondition, v1.BlockedCondition} {
 		if c, changed := of(n); changed {
 			all = append(all, c)
 		}

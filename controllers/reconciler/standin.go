@@ -8,6 +8,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/runtime/why"
 )
 
 // standIn creates a stand-in for a task that its node keeps from serving. Only the scheduler knows whether one fits.
@@ -107,7 +108,7 @@ func (w *observed) nodeTrouble(t *v1.Task) string {
 	if w.lost(t) {
 		return fmt.Sprintf("node %s, where it ran, is %s", t.Spec.Node, w.stateOf(t.Spec.Node))
 	}
-	return fmt.Sprintf("node %s cannot write to its disk", t.Spec.Node)
+	return fmt.Sprintf("node %s %s", t.Spec.Node, why.Inability(w.named[t.Spec.Node]))
 }
 
 func (w *observed) hasOtherNode(t *v1.Task) bool {

@@ -157,8 +157,9 @@ type Agent struct {
 	BackupSeries backupseries.Host
 	// Upgrader replaces the program of the node. It may be nil.
 	Upgrader host.Upgrader
-	// Overlaps is that of blockages.Controller.
-	Overlaps func() ([]v1.Overlap, bool)
+	// Overlaps and HeldPorts are those of blockages.Controller.
+	Overlaps  func() ([]v1.Overlap, bool)
+	HeldPorts func() ([]v1.Blockage, bool)
 }
 
 // Controllers returns the controllers that run on every node.
@@ -188,7 +189,8 @@ func (a Agent) Controllers() []control.Controller {
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: node, Hosts: a.Services, Mesh: a.Mesh, Tasks: a.Tasks,
 			Applied: a.Applied, Connections: a.Connections, Neighbours: a.Neighbours},
 		ingress,
-		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps},
+		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps,
+			HeldPorts: a.HeldPorts},
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},
 		agentimages.Standby{Node: node, Host: a.Node.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},

@@ -21,14 +21,20 @@ func whyClosed(n *v1.Node) string {
 		return "runs an earlier release" // and would not report the volumes of an image
 	case n.Status.DiskFull != "":
 		return "has a full disk"
+	case v1.DiskFaultOf(n).Reason == v1.DiskUnfit:
+		return "cannot run tasks"
 	case v1.DiskFaultOf(n).Reason != "":
 		return "cannot write to its disk"
 	case v1.ActiveMachine(n) != "":
 		return "is duplicated"
-	case slices.ContainsFunc(n.Status.Blocked, func(b v1.Blockage) bool { return b.Traffic != v1.TrafficImages && b.Traffic != v1.TrafficAPI }):
+	case slices.ContainsFunc(n.Status.Blocked, harmsTasks):
 		return "blocks traffic of tasks" // they may be ready there, and still get no request
 	}
 	return ""
+}
+
+func harmsTasks(b v1.Blockage) bool {
+	return b.Traffic != v1.TrafficImages && b.Traffic != v1.TrafficAPI && b.Traffic != v1.TrafficPort
 }
 
 // mayLeave reports whether tasks are moved away from a node. Those of a cordoned node stay, and a drain moves them by itself.

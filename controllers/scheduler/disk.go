@@ -18,6 +18,15 @@ var diskSpace = filter{
 	},
 }
 
+// fitMachine shares the cause of workingDisk, by which all releases know that a task waits for a node.
+var fitMachine = filter{
+	cause:  v1.CauseDiskFault,
+	admits: func(_ *v1.Task, p *nodeInfo) bool { return v1.DiskFaultOf(p.node).Reason != v1.DiskUnfit },
+	one:    "1 node cannot run tasks",
+	many:   "%d nodes cannot run tasks",
+	detail: func(_ *v1.Task, p *nodeInfo) string { return "cannot run tasks: " + p.node.Status.DiskFault.Message },
+}
+
 // workingDisk is the last filter, so its cause means that the task fits once the disk works again.
 var workingDisk = filter{
 	cause: v1.CauseDiskFault,

@@ -48,6 +48,7 @@ var filters = []filter{
 		return fmt.Sprintf("has %d tasks, and its subnet %s no address for more", p.tasks, p.node.Status.Subnet)
 	}},
 	diskSpace,
+	fitMachine,
 	workingDisk,
 }
 

@@ -77,7 +77,8 @@ func (r *run) managersHold(next *v1.Node) (v1.UpgradeWait, bool) {
 		return waitFor(v1.UpgradeWaitManagers, nil, "the managers restart for a new certificate authority"), true
 	}
 	missing := r.where(func(n *v1.Node) bool {
-		works := n.Status.State == v1.NodeReady && v1.DiskFaultOf(n).Reason == ""
+		fault := v1.DiskFaultOf(n).Reason
+		works := n.Status.State == v1.NodeReady && (fault == "" || fault == v1.DiskUnfit)
 		return votes(n) && n != next && !works
 	})
 	voters := len(r.where(votes))

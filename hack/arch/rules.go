@@ -48,6 +48,7 @@ var layers = map[string][]string{
 	"runtime/internal/delta":              {},
 	"runtime/internal/kinds":              {"apis/*"},
 	"runtime/internal/sites/fleet":        {"apis/*", "runtime/store"},
+	"runtime/internal/machine/listeners":  {},
 	"runtime/internal/machine/idle":       {},
 	"runtime/internal/network/ipam":       {"runtime/host"},
 	"runtime/internal/logs/export":        {"apis/*", "runtime/textfile"},

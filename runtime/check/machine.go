@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -24,36 +26,84 @@ import (
 const otherKernel = "install the kernel modules of your distribution, and reboot if the kernel was upgraded since the machine started"
 
 // kernel tries each feature, in a namespace that nobody else sees. The kernel may load modules for that.
-func (e *examination) kernel() (out []Finding) {
-	add := func(l netlink.Link, name string) error {
-		l.Attrs().Name = name
-		return netlink.LinkAdd(l)
-	}
-	err := netns.Scratch(func() {
-		if err := add(&netlink.Bridge{}, "bridge"); err != nil {
-			out = append(out, failed("tasks need the module bridge: %v", err).try(otherKernel))
-		}
-		if err := add(&netlink.Veth{PeerName: "peer"}, "veth"); err != nil {
-			out = append(out, failed("tasks need the module veth: %v", err).try(otherKernel))
-		}
+func (e *examination) kernel() []Finding {
+	out := taskKernel()
+	_ = netns.Scratch(func() { // taskKernel has reported a failure
 		if err := loadbalancer.CheckKernel(); err != nil {
 			out = append(out, failed("%v", err).try(otherKernel))
 		} else if err := tryBridgeRules(); err != nil {
 			out = append(out, warning("named networks and Compose projects need NF_TABLES_BRIDGE: %v", err).try(otherKernel))
 		}
-		if add(&netlink.Wireguard{}, "wg") != nil && !opens("/dev/net/tun") {
+		if addLink(&netlink.Wireguard{}, "wg") != nil && !opens("/dev/net/tun") {
 			out = append(out, warning("tunnels to other nodes need the module wireguard or tun").try(otherKernel).failedIf(e.inCluster()))
 		}
 	})
-	if err != nil {
-		out = append(out, failed("tasks need network namespaces: %v", err).try("run warren on the machine itself, or in a privileged container"))
+	return or(out, ok("Linux %s has everything that a node needs", host.LocalMachine{}.Facts().Kernel))
+}
+
+// taskKernel returns what the kernel lacks, or denies this process, of the features without which tasks do not start.
+func taskKernel() (out []Finding) {
+	need := func(what string, stops affected, err error, remedy string) {
+		if err == nil {
+			return
+		}
+		if !isLasting(err) {
+			stops = noTasks
+		}
+		out = append(out, failed("tasks need %s: %v", what, err).try("%s", remedy).stopping(stops))
+	}
+	const privileged = "run warren on the machine itself, or in a privileged container"
+	err := netns.Scratch(func() {
+		err := addLink(&netlink.Bridge{}, "bridge")
+		if errors.Is(err, unix.EPERM) {
+			need("the capability NET_ADMIN", allTasks, err, privileged)
+			return
+		}
+		need("the module bridge", allTasks, err, otherKernel)
+		need("the module veth", isolatedTasks, addLink(&netlink.Veth{PeerName: "peer"}, "veth"), otherKernel)
+		need("nftables with NAT", allTasks, tryMasquerade(), otherKernel)
+	})
+	if lacksSysAdmin() {
+		need("network namespaces", allTasks, err, privileged)
+	} else {
+		need("network namespaces", isolatedTasks, err, privileged)
 	}
 	if fd, err := unix.Fsopen("overlay", unix.FSOPEN_CLOEXEC); err == nil {
 		_ = unix.Close(fd)
 	} else if errors.Is(err, unix.ENODEV) {
-		out = append(out, failed("images need the module overlay").try(otherKernel))
+		out = append(out, failed("images need the module overlay").try(otherKernel).stopping(allTasks))
 	}
-	return or(out, ok("Linux %s has everything that a node needs", host.LocalMachine{}.Facts().Kernel))
+	return out
+}
+
+// lacksSysAdmin reports whether this process is known to lack the capability that every container needs.
+func lacksSysAdmin() bool {
+	var sets [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	return err == nil && sets[0].Effective&(1<<unix.CAP_SYS_ADMIN) == 0
+}
+
+// isLasting tells a kernel that lacks or denies a feature from one that is short of memory or descriptors.
+func isLasting(err error) bool {
+	lasting := []error{unix.EPERM, unix.EACCES, unix.EINVAL, unix.ENOENT, unix.ENOSYS, unix.EOPNOTSUPP, unix.EPROTONOSUPPORT}
+	return slices.ContainsFunc(lasting, func(e error) bool { return errors.Is(err, e) })
+}
+
+func addLink(l netlink.Link, name string) error {
+	l.Attrs().Name = name
+	return netlink.LinkAdd(l)
+}
+
+func tryMasquerade() error {
+	c, err := nftables.New()
+	if err != nil {
+		return err
+	}
+	table := c.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: "try"})
+	chain := c.AddChain(&nftables.Chain{Name: "try", Table: table,
+		Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource})
+	c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Masq{}}})
+	return c.Flush()
 }
 
 func tryBridgeRules() error {
@@ -75,7 +125,11 @@ func opens(path string) bool {
 func controlGroups(root string) (out []Finding) {
 	s := cgroups.Inspect(root)
 	if !s.Unified && !s.Memory && !s.CPU && !s.PIDs {
-		return []Finding{failed("no control groups are mounted at %s", cgroups.Mountpoint).try("mount -t cgroup2 none %s", cgroups.Mountpoint)}
+		f := failed("no control groups are mounted at %s", cgroups.Mountpoint).try("mount -t cgroup2 none %s", cgroups.Mountpoint)
+		if _, err := os.Stat(filepath.Join(root, cgroups.Mountpoint, "devices")); errors.Is(err, fs.ErrNotExist) { // all that runc insists on
+			f = f.stopping(allTasks)
+		}
+		return []Finding{f}
 	}
 	if !s.Memory {
 		out = append(out, warning("memory limits have no effect").try("%s", s.NoMemory()))
@@ -97,11 +151,7 @@ func disk(dir string, hasContainers bool) []Finding {
 	if fault.Reason != "" && fault.Reason != v1.DiskNoSpace { // for which judgeDisk has the figure
 		return []Finding{failed("%s", fault.Message).try("%s", diskhealth.Remedy(fault))}
 	}
-	var stat unix.Statfs_t
-	err := unix.Statfs(dir, &stat)
-	for at := dir; errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at); err = unix.Statfs(at, &stat) {
-		at = filepath.Dir(at)
-	}
+	stat, err := statDataDir(dir)
 	if err != nil {
 		return []Finding{failed("%s: %v", dir, err).try(otherDisk)}
 	}
@@ -112,18 +162,37 @@ func disk(dir string, hasContainers bool) []Finding {
 	return out
 }
 
+// statDataDir describes the file system of a data directory. Its limits do not count where the directory that they
+// would harm is mounted from elsewhere.
+func statDataDir(dir string) (stat unix.Statfs_t, err error) {
+	err = unix.Statfs(dir, &stat)
+	for at := dir; errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at); err = unix.Statfs(at, &stat) {
+		at = filepath.Dir(at)
+	}
+	var other unix.Statfs_t
+	if unix.Statfs(filepath.Join(dir, "bin"), &other) == nil && other.Flags&unix.ST_NOEXEC == 0 {
+		stat.Flags &^= unix.ST_NOEXEC
+	}
+	if noLayers[uint32(stat.Type)] != "" && unix.Statfs(filepath.Join(dir, "containerd"), &other) == nil {
+		stat.Type = other.Type
+	}
+	return stat, err
+}
+
+// noLayers are the file systems that overlayfs cannot write to.
+var noLayers = map[uint32]string{unix.OVERLAYFS_SUPER_MAGIC: "overlayfs", unix.NFS_SUPER_MAGIC: "NFS", unix.SMB2_SUPER_MAGIC: "SMB",
+	unix.CIFS_SUPER_MAGIC: "SMB", unix.MSDOS_SUPER_MAGIC: "FAT", unix.EXFAT_SUPER_MAGIC: "exFAT"}
+
 const otherDisk = "set --data-dir to a directory on a local disk with ext4, XFS or Btrfs"
 
 func judgeDisk(dir string, stat *unix.Statfs_t, hasContainers bool) (out []Finding) {
-	noLayers := map[uint32]string{unix.OVERLAYFS_SUPER_MAGIC: "overlayfs", unix.NFS_SUPER_MAGIC: "NFS", unix.SMB2_SUPER_MAGIC: "SMB", unix.CIFS_SUPER_MAGIC: "SMB",
-		unix.MSDOS_SUPER_MAGIC: "FAT", unix.EXFAT_SUPER_MAGIC: "exFAT"}
 	switch kind := uint32(stat.Type); {
 	case stat.Flags&unix.ST_RDONLY != 0:
 		return []Finding{failed("%s is on a read-only file system", dir).try(otherDisk)}
 	case stat.Flags&unix.ST_NOEXEC != 0 && hasContainers:
-		out = append(out, failed("%s is mounted with noexec, and warren runs programs from there", dir).try("mount it without noexec, or "+otherDisk))
+		out = append(out, failed("%s is mounted with noexec, and warren runs programs from there", dir).try("mount it without noexec, or "+otherDisk).stopping(allTasks))
 	case noLayers[kind] != "" && hasContainers:
-		out = append(out, failed("%s is on %s, which cannot hold the files of tasks", dir, noLayers[kind]).try(otherDisk))
+		out = append(out, failed("%s is on %s, which cannot hold the files of tasks", dir, noLayers[kind]).try(otherDisk).stopping(allTasks))
 	case kind == unix.TMPFS_MAGIC || kind == unix.RAMFS_MAGIC:
 		out = append(out, warning("%s is in memory: the node and its volumes are lost at a reboot", dir).try(otherDisk))
 	}
@@ -143,7 +212,7 @@ const maxSkew = time.Minute
 // clock examines the time, given how far the clocks of managers are ahead.
 func clock(now, built time.Time, synchronized bool, ahead map[string]time.Duration) (out []Finding) {
 	const remedy = "timedatectl set-ntp true; without a time server: date -s TIME && hwclock -w"
-	if now.Before(built.Add(-24 * time.Hour)) {
+	if predates(now, built) {
 		out = append(out, failed("it is %s here, earlier than the build date of this program", now.UTC().Format(time.RFC3339)).try(remedy))
 	}
 	for _, manager := range meta.SortedKeys(ahead) {
@@ -162,6 +231,9 @@ func clock(now, built time.Time, synchronized bool, ahead map[string]time.Durati
 	}
 	return []Finding{ok("it is synchronized with a time server")}
 }
+
+// predates allows for a time zone that is set wrong.
+func predates(now, built time.Time) bool { return now.Before(built.Add(-24 * time.Hour)) }
 
 func isSynchronized() bool {
 	state, err := unix.Adjtimex(&unix.Timex{}) // without modes it only reads

@@ -18,6 +18,8 @@ type Finding struct {
 	Result  Result `json:"result"`
 	Message string `json:"message"`
 	Remedy  string `json:"remedy,omitempty"` // of each warning and failure
+
+	stops affected
 }
 
 // Result says how much a finding matters.

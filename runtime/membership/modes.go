@@ -37,7 +37,8 @@ func (m *modes) set(name string, o meta.Object) {
 		return
 	}
 	stays := n.Spec.Role != v1.RoleWorker && !n.Status.Stopped
-	canWrite := n.Status.DiskFull == "" && !v1.DiskFaultOf(n).PreventsTasks()
+	fault := v1.DiskFaultOf(n)
+	canWrite := n.Status.DiskFull == "" && (!fault.PreventsTasks() || fault.Reason == v1.DiskUnfit)
 	healthy := n.Status.State == v1.NodeReady && stays && canWrite
 	m.nodes.Store(name, memberState{mode: n.Spec.ManagerMode, healthy: healthy, locked: n.Status.Locked})
 }

@@ -342,6 +342,18 @@ func TestIngressInSet(t *testing.T) {
 	release(80, route("c", 81), false) // and moves back
 	f.becomes("b", v1.IngressServing, "")
 
+	// A port that another program held before is no fault of a release.
+	f.nodes[0].proxy.Error = "port 80 is in use by another program"
+	f.RestartAgent(0, time.Second)
+	f.becomes("b", v1.IngressNodeError, "port 80")
+	if err := f.Run(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if st := submit(80, strings.Replace(route("b", 80), "/api", "/v2", 1)); st.Applied.Name != fmt.Sprint(number) {
+		t.Fatalf("beside a held port: %+v", st)
+	}
+	f.nodes[0].proxy.Error = ""
+
 	// What waits for something outside is not healthy, and yet the revision to return to.
 	f.nodes[0].machine.Info.Version = "0.2.0"
 	f.RestartAgent(0, time.Second)

@@ -8,8 +8,8 @@ import (
 func (v *Input) nodeAspects(n *v1.Node) []Assessment {
 	st := &n.Status
 	all := []Assessment{v.assessNode(n).in(v1.TopicNode)}
-	if fault := v1.DiskFaultOf(n); fault.PreventsTasks() {
-		a := assessed(Failing, v1.ConditionDiskFault, "it cannot write to its disk: %s", fault.Message)
+	if hasBrokenDisk(n) {
+		a := assessed(Failing, v1.ConditionDiskFault, "it cannot write to its disk: %s", st.DiskFault.Message)
 		all = append(all, a.since(st.Conditions.Find(v1.ConditionDiskFault).TransitionTime).in(v1.TopicDisk))
 	} else if st.DiskFull != "" {
 		all = append(all, assessed(Degraded, v1.ConditionDiskFull, "a disk is full: %s", st.DiskFull).in(v1.TopicDisk))
@@ -40,18 +40,25 @@ func (v *Input) assessNode(n *v1.Node) Assessment {
 	switch ready := st.Conditions.Find(v1.ConditionReady); {
 	case st.State == v1.NodeDown:
 		return assessed(Failing, string(v1.NodeDown), "%s", ready.Message).since(ready.TransitionTime)
+	case isUnfit(n):
+		a := assessed(Failing, v1.ConditionUnfit, "it cannot run tasks: %s", st.DiskFault.Message)
+		return a.since(st.Conditions.Find(v1.ConditionUnfit).TransitionTime)
 	case v.Node == n.Metadata.Name && len(v.Problems) > 0:
 		return assessed(Failing, v1.ReasonNotReady, "%s", v.Problems[0])
 	case st.Conditions.Find(v1.ConditionDuplicated).Status == meta.True:
 		return assessed(Degraded, v1.ConditionDuplicated, "%s", st.Conditions.Find(v1.ConditionDuplicated).Message)
 	case st.State != v1.NodeReady, ready.Reason == v1.ReasonBooting:
 		return ofCondition(Progressing, ready)
-	case len(st.Blocked) > 0:
+	case len(st.Blocked) > 0 && st.Blocked[0].Traffic != v1.TrafficPort: // ports are listed last
 		return assessed(Degraded, "Blocked", "%s", st.Blocked[0].Message)
 	case st.Locked:
 		return assessed(Degraded, "Locked", "%s", managerTrouble(n))
 	case v.unknownTasks(n) != "":
 		return assessed(Degraded, "UnknownTasks", "%s", v.unknownTasks(n))
+	case len(st.Problems) > 0:
+		return assessed(Degraded, reasonCheckFailed, "%s", st.Problems[0])
+	case len(st.Blocked) > 0:
+		return assessed(Degraded, reasonPortInUse, "%s", st.Blocked[0].Message)
 	}
 	return Assessment{}
 }

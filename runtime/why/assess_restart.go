@@ -25,6 +25,8 @@ func ObstacleToRestart(v Input) (obstacle meta.Key, found bool) {
 
 func holdsRestart(kind *meta.Kind, a Assessment) bool {
 	switch {
+	case a.Reason == reasonCheckFailed, a.Reason == reasonPortInUse:
+		return false
 	case kind == v1.NodeKind:
 		return a.Health >= Progressing && (a.Topic == v1.TopicNode || a.Topic == v1.TopicDisk)
 	case kind != v1.ServiceKind:

@@ -22,7 +22,7 @@ func (v *Input) serviceAspects(svc *v1.Service) []Assessment {
 	if present.Health == Healthy {
 		present = v.assessQuality(svc)
 	}
-	return []Assessment{present, v.assessUpdate(svc)}
+	return []Assessment{present, v.assessUpdate(svc), v.assessPorts(svc)}
 }
 
 // Serves reports whether a task of a service serves now, with whichever template.
@@ -296,7 +296,10 @@ func AssessRollout(v Input, svc *v1.Service) Assessment {
 		node := meta.Key{Kind: v1.NodeKind.Name, Name: census.Node}
 		problem := "is down"
 		if n := nodes.ByName[node.Name]; n != nil && n.Status.State != v1.NodeDown {
-			problem = "cannot write to its disk"
+			problem = Inability(n)
+			if isUnfit(n) {
+				problem += ": " + n.Status.DiskFault.Message
+			}
 		}
 		return assessed(Progressing, ReasonNodeDown, "waits for node %s, which %s", node.Name, problem).because(node)
 	case r.Phase == v1.RolloutPaused:

@@ -125,7 +125,7 @@ func DataUnavailable(v Input, x *v1.Volume) string {
 		return "node " + at + " is " + cmp.Or(string(n.Status.State), "not Ready")
 	case v1.DataMissing(x):
 		return "node " + at + " has lost the data"
-	case v.volumeFault(x) != "", v1.DiskFaultOf(n).PreventsTasks():
+	case v.volumeFault(x) != "", hasBrokenDisk(n):
 		return "node " + at + " cannot write to its disk"
 	}
 	return ""

@@ -219,7 +219,7 @@ func waitsForStop(t *v1.Task) bool {
 }
 
 func describeDiskFault(n *v1.Node) string {
-	return "node " + n.Metadata.Name + " cannot write to its disk: " + n.Status.DiskFault.Message
+	return "node " + n.Metadata.Name + " " + Inability(n) + ": " + n.Status.DiskFault.Message
 }
 
 // DescribeProblem says why a task does not serve, without the parts that change with each attempt.

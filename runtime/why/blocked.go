@@ -45,6 +45,8 @@ func (v *Input) blockagesOf(svc *v1.Service, tasks []*v1.Task) (out []nodeBlocka
 				concerns = len(here) > 0
 			case v1.TrafficImages: // any node may be the one that has the image
 				concerns = slices.ContainsFunc(tasks, func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonImagePull })
+			case v1.TrafficPort:
+				concerns = b.Service == svc.Metadata.Name
 			case v1.TrafficAPI, v1.TrafficIngress:
 			}
 			if concerns {
@@ -59,15 +61,27 @@ func (v *Input) blockagesOf(svc *v1.Service, tasks []*v1.Task) (out []nodeBlocka
 	return out
 }
 
-// severity is 0 for what many services do without.
+// assessPorts says whether clients reach a service at its published ports on all nodes. It is no part of the service's
+// availability, so it fails no update: the earlier template would not get the port either. The node posts it.
+func (v *Input) assessPorts(svc *v1.Service) Assessment {
+	for _, b := range v.blockagesOf(svc, nil) {
+		if b.Traffic == v1.TrafficPort {
+			node := meta.Key{Kind: v1.NodeKind.Name, Name: b.node}
+			return assessed(Degraded, reasonPortInUse, "on node %s %s", b.node, b.Message).because(node)
+		}
+	}
+	return Assessment{}
+}
+
+// severity is 0 for what many services do without, and for what keeps no task from working.
 func (b nodeBlockage) severity() int {
 	return map[v1.Traffic]int{v1.TrafficTasks: 3, v1.TrafficTunnels: 2, v1.TrafficNames: 1}[b.Traffic]
 }
 
 // addServiceBlockages adds the first few blockages of a service, and where to learn the remedy.
 func (s *explainer) addServiceBlockages(all []nodeBlockage) {
-	for i, b := range all[:min(len(all), maxTasks)] {
-		if i > 0 || !s.isCause(b.Blockage) {
+	for _, b := range all[:min(len(all), maxTasks)] {
+		if !s.isCause(b.Blockage) || !strings.Contains(s.Cause, "on node "+b.node+" ") {
 			s.addDetail("on node %s %s", b.node, b.Message)
 		}
 	}

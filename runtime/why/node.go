@@ -16,6 +16,9 @@ func (s *explainer) node(n *v1.Node) {
 	}
 	untold := ill[min(len(ill), 1):]
 	switch here := s.Node == n.Metadata.Name; {
+	case isUnfit(n) && n.Status.State == v1.NodeReady:
+		s.setCause("gets no tasks, since it cannot run them: %s", n.Status.DiskFault.Message)
+		s.addNodeCommand(n, "check %s")
 	case here && len(s.Problems) > 0:
 		s.setCause("is in trouble: %s", s.Problems[0])
 		s.More = append(s.More, s.Problems[1:]...)
@@ -47,6 +50,10 @@ func (s *explainer) node(n *v1.Node) {
 	case managerTrouble(n) != "" && n.Spec.Drain == "":
 		s.setCause("is ready, but %s", managerTrouble(n))
 		untold = ill
+	case len(n.Status.Problems) > 0 && n.Spec.Drain == "":
+		s.setCause("is ready, but %s", n.Status.Problems[0])
+		s.addNodeCommand(n, "check %s")
+		untold = ill
 	case n.Spec.Drain != "" && len(tasks) > 0:
 		s.drainingNode(n, tasks)
 	case n.Spec.Drain != "":
@@ -60,6 +67,11 @@ func (s *explainer) node(n *v1.Node) {
 		s.addNextCommand(ill[0])
 	default:
 		s.setCauseUpTo(Healthy, "is ready: %s, and it runs %s", s.readyMessage(n), count(len(tasks), "task"))
+	}
+	for _, problem := range n.Status.Problems {
+		if n.Status.State == v1.NodeReady && !strings.HasSuffix(s.Cause, problem) {
+			s.addDetail("%s", problem)
+		}
 	}
 	s.addBlockages(n)
 	s.addOverlaps(n)

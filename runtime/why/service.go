@@ -57,6 +57,7 @@ func (s *explainer) service(svc *v1.Service) {
 	default:
 		s.describeHealthy(tasks, blocked)
 	}
+	s.addUnfitNode()
 	s.addServiceBlockages(blocked)
 	s.addServiceDetails(svc, tasks, ill)
 }
@@ -186,6 +187,8 @@ func (s *explainer) describeHealthy(tasks []*v1.Task, blocked []nodeBlockage) {
 		named = t
 	case len(blocked) > 0 && blocked[0].severity() > 0:
 		s.setCauseUpTo(Degraded, "is running, but on node %s %s", blocked[0].node, blocked[0].Message)
+	case s.assessment.Reason == reasonPortInUse:
+		s.setCause("is running, but %s", s.assessment.Message)
 	case len(troubled) > 0 && s.assessment.Health == Healthy:
 		named = troubled[0]
 		s.setCause("is healthy, with a warning: %s %s%s", named.Metadata.Name, s.describeTask(named), others(len(troubled)-1))

@@ -147,7 +147,7 @@ func (v *Input) nodeFlag(x *v1.Volume, preferred string) string {
 	}
 	var usable, fitting []string
 	for _, n := range objectsOf[v1.Node](v) {
-		if n.Status.State != v1.NodeReady || n.Spec.Unschedulable || v1.IsWitness(n) {
+		if n.Status.State != v1.NodeReady || n.Spec.Unschedulable || v1.IsWitness(n) || isUnfit(n) {
 			continue
 		}
 		usable = append(usable, n.Metadata.Name)

@@ -1,5 +1,6 @@
 // Package blockages reports network traffic of a node that is blocked: packets that the machine's firewall drops, and UDP packets
-// that are lost on the way to other nodes. It also reports networks around the machine that overlap with the cluster's.
+// that are lost on the way to other nodes. It also reports published ports that other programs hold, and networks around
+// the machine that overlap with the cluster's.
 package blockages
 
 import (
@@ -28,6 +29,8 @@ type Controller struct {
 	Disconnected func() bool // whether the states of other nodes are outdated; may be nil
 	// Overlaps returns those of the machine, and false while they are not known. It may be nil.
 	Overlaps func() ([]v1.Overlap, bool)
+	// HeldPorts returns the published ports that other programs hold, and false while they are not known. It may be nil.
+	HeldPorts func() ([]v1.Blockage, bool)
 
 	silentSince time.Time
 }
@@ -43,7 +46,7 @@ func (c *Controller) Contract() control.Contract {
 
 func (c *Controller) nodeChanged(old, new meta.Object) []string {
 	if old != nil && new != nil && new.Key().Name != c.Node {
-		if a, b := old.(*v1.Node).Status, new.(*v1.Node).Status; a.State == b.State && a.Role == b.Role && a.Version == b.Version {
+		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && v1.SameFeatures(a, b) {
 			return nil
 		}
 	}
@@ -70,7 +73,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		return control.Result{}, err
 	}
 	silent, again := c.lastingSilence(n, others, tx.Now())
-	blocked = withTunnels(blocked, silent)
+	blocked = append(withTunnels(blocked, silent), c.heldPorts(tx, n)...)
 	if v1.ManagerLacking(others, v1.FeatureBlockages) != nil {
 		blocked = nil // it would refuse the field
 	}
@@ -83,6 +86,17 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 	overlaps := c.overlaps(tx, n, others)
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Blocked, n.Status.Overlaps = blocked, overlaps })
 	return control.Result{After: again}, nil
+}
+
+// heldPorts keeps what was reported while a restarted node does not know better.
+func (c *Controller) heldPorts(tx *control.Tx, n *v1.Node) []v1.Blockage {
+	if c.HeldPorts == nil || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureMachineProblems, c.Node) != nil {
+		return nil
+	}
+	if held, known := c.HeldPorts(); known {
+		return held
+	}
+	return slices.DeleteFunc(slices.Clone(n.Status.Blocked), func(b v1.Blockage) bool { return b.Traffic != v1.TrafficPort })
 }
 
 // silenceGrace is how long a node has to be silent in the mesh while it is Ready. One that has just died or returned is so for a moment.

@@ -16,6 +16,7 @@ import (
 type machine struct {
 	Drops        []v1.Blockage `json:"drops"`
 	Overlaps     []v1.Overlap  `json:"overlaps"`
+	Held         []v1.Blockage `json:"held"` // nil: not known yet
 	Heard        []string      `json:"heard"`
 	Silent       []string      `json:"silent"` // since the start
 	Disconnected bool          `json:"disconnected"`
@@ -40,6 +41,7 @@ func TestCases(t *testing.T) {
 		m := &machine{}
 		c.Decode(t, "host", m)
 		return &Controller{Node: "n1", Firewall: m, Mesh: m, Disconnected: func() bool { return m.Disconnected }, silentSince: controltest.Start,
-			Overlaps: func() ([]v1.Overlap, bool) { return m.Overlaps, true }}
+			Overlaps:  func() ([]v1.Overlap, bool) { return m.Overlaps, true },
+			HeldPorts: func() ([]v1.Blockage, bool) { return m.Held, m.Held != nil }}
 	})
 }

@@ -39,6 +39,8 @@ func TestCases(t *testing.T) {
 	controltest.Run(t, func(t *testing.T, c *controltest.Case) control.Controller {
 		m := machine{c: c}
 		c.Decode(t, "refuse", &m.refuse)
-		return Controller{Node: "n1", Machine: m, Network: m, SetHeartbeat: func(time.Duration) {}, Role: v1.RoleWorker, SetRole: func(v1.Role) {}, MTU: func() int { return 1420 }}
+		var fitness host.Fitness
+		c.Decode(t, "fitness", &fitness)
+		return Controller{Fitness: func() host.Fitness { return fitness }, Node: "n1", Machine: m, Network: m, SetHeartbeat: func(time.Duration) {}, Role: v1.RoleWorker, SetRole: func(v1.Role) {}, MTU: func() int { return 1420 }}
 	})
 }

@@ -43,6 +43,8 @@ type Controller struct {
 	// DiskSpace returns the size of its file system, 0 if unknown, and the free space. It may be nil. Changes trigger
 	// another run.
 	DiskSpace func() (size, free meta.Bytes)
+	// Fitness returns what is wrong with the machine. It may be nil. Changes trigger another run.
+	Fitness func() host.Fitness
 	// HostPaths are what tasks may mount of the machine.
 	HostPaths []string
 	// SetHeartbeat is called with the interval of the heartbeats.
@@ -63,9 +65,9 @@ type TrustStore interface {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}},
+		Reads: []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}, {Kind: "Task", Items: hostNetworkChanged}},
 		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}",
-			"Node.status.{diskFault,diskFree,stopped,fallbackVersion}"},
+			"Node.status.{diskFault,diskFree,problems,stopped,fallbackVersion}"},
 	}
 }
 
@@ -100,10 +102,13 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	times := cluster.Spec
 	times.Default()
 	c.SetHeartbeat(time.Duration(times.Heartbeat))
+	nodes := control.List[v1.Node](tx)
+	managersKnow := func(f v1.Feature) bool { return v1.ManagerLacking(nodes, f, c.Node) == nil }
 	n, ok := control.Get[v1.Node](tx, c.Node)
 	if !ok {
 		n = meta.New[v1.Node](c.Node)
 		c.describe(n)
+		c.describeFitness(tx, n, managersKnow)
 		tx.Create(n)
 		return control.Result{}, nil
 	}
@@ -111,10 +116,10 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	if c.Keys != nil {
 		c.Keys.SetClusterStatus(cluster.Status)
 	}
-	nodes := control.List[v1.Node](tx)
 	c.shareRate(nodes)
-	managersKnow := func(f v1.Feature) bool { return v1.ManagerLacking(nodes, f, c.Node) == nil }
+	var described *v1.Node
 	control.Modify(tx, n, func(n *v1.Node) {
+		described = n
 		diskSize := n.Status.Capacity.Disk
 		c.describe(n)
 		if managersKnow(v1.FeatureDiskHealth) {
@@ -122,6 +127,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		} else {
 			n.Status.DiskFault, n.Status.DiskFree, n.Status.Capacity.Disk = v1.DiskFault{}, 0, 0
 		}
+		c.describeFitness(tx, n, managersKnow)
 		n.Status.Stopped = false
 		n.Status.Features, n.Status.HostPaths = nil, nil
 		if managersKnow(v1.FeatureFeatures) {
@@ -139,6 +145,9 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	})
 	if n.Status.Subnet == "" {
 		return control.Result{}, nil
+	}
+	if described.Status.DiskFault.Reason == v1.DiskUnfit && len(meta.Diff(n, described)) > 0 {
+		return control.Result{After: 1}, nil // the network is likely to fail, and an error would discard the report
 	}
 	if err := c.configure(ctx, n.Status.Subnet, times); err != nil {
 		return control.Result{}, fmt.Errorf("configure network of Node/%s: %w", c.Node, err)

@@ -15,7 +15,7 @@ var stopMessages = map[string]string{
 	v1.StopSuspended:              "its job was suspended",
 	v1.StopSurplus:                "its job needs fewer tasks",
 	v1.StopDrained:                "its node is drained",
-	v1.StopDiskFault:              "its node cannot write to its disk",
+	v1.StopDiskFault:              "its node cannot start it",
 	v1.StopDisplaced:              "one of its volumes is moved or restored, or a service needs it back",
 	v1.ReasonJobDeadlineExceeded:  "its job has exceeded activeDeadlineSeconds",
 	v1.ReasonBackoffLimitExceeded: "its job has exceeded backoffLimit",

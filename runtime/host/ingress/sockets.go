@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+	"warren.io/warren/runtime/internal/machine/listeners"
 )
 
 // sockets are listening sockets. They are descriptors and not net.Listeners, because Go would wake warren up for each connection.
@@ -60,7 +61,7 @@ func (s sockets) open(ctx context.Context, address netip.Addr, at endpoint) erro
 	}
 	l, err := c.Listen(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(at.Port)))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("port %d is in use by another program", at.Port)
+		return fmt.Errorf("port %d is in use by %s", at.Port, listeners.Describe("tcp", at.Port))
 	}
 	if err != nil {
 		return err

@@ -162,8 +162,9 @@ func TestPortInUse(t *testing.T) {
 	other := must(net.Listen("tcp", m.plain.String()))
 	s, _ := m.startWarren("1")
 	b := startTask(t, says("ok"))
-	expect(t, "error", m.apply(s, serving(b)).Error, "port 18080 is in use by another program")
-	expect(t, "error", m.apply(s, serving(b, sealed("a", ""))).Error, "port 18080 is in use by another program")
+	inUse := "port 18080 is in use by another program (" + strings.TrimSpace(string(must(os.ReadFile("/proc/self/comm")))) + ")"
+	expect(t, "error", m.apply(s, serving(b)).Error, inUse)
+	expect(t, "error", m.apply(s, serving(b, sealed("a", ""))).Error, inUse)
 	expect(t, "the other port", served(m.secure.String(), "a"), "a")
 	_ = other.Close()
 	eventually(t, "the error is gone", func() bool { return s.Ingress().Error == "" })

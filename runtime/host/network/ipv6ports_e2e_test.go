@@ -112,9 +112,15 @@ func TestPublishedPortsOnIPv6(t *testing.T) {
 		if len(events) != 1 || events[0].Reason != loadbalancer.ReasonPortInUse {
 			t.Errorf("events = %v, want one PortInUse", events)
 		}
+		if held, _ := w.b.HeldPorts(); len(held) != 1 || !strings.Contains(held[0].Message, "TCP port 8000 on IPv6") {
+			t.Errorf("held ports = %v, want 8000 on IPv6", held)
+		}
 		program.Close()
 		if err := w.b.UpdateServices(t.Context(), nil, nil); err != nil {
 			t.Fatal(err)
+		}
+		if held, _ := w.b.HeldPorts(); len(held) > 0 {
+			t.Errorf("held ports = %v, want none", held)
 		}
 		stream, flow := w.mustDial(w.outside, "tcp6", port), w.mustDial(w.outside, "udp6", port)
 		wantTask(stream, false, 1)

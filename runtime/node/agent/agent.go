@@ -56,6 +56,8 @@ type Options struct {
 	Devices    *devices.Pool // that tasks may have
 	Mesh       MeshOptions
 	Ingress    ingress.Listen
+	// Examine returns what is wrong with the machine. It may be nil.
+	Examine func() host.Fitness
 
 	IPv6Publish  bool // published ports answer on IPv6
 	IPv6Outbound bool // tasks reach IPv6 hosts
@@ -115,6 +117,7 @@ type Agent struct {
 	mesh      atomic.Pointer[wireguard.Mesh]
 	host      *containerd.Host
 	secretKey *encryption.NodeKey
+	fitness   *fitness
 	work      sync.WaitGroup // in the background
 
 	meshClosed sync.Once
@@ -144,6 +147,11 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	a.engine = &control.Engine{Name: "agent", Kinds: v1.Kinds, Store: store.View(a.Store, tasks.Visible(c.Node.Node)), Log: a.Log.WithName("agent"),
 		Record: a.NewEvent, OnReconcile: a.Metrics.Reconciled}
 	node := a.enqueue(agentnode.Name)
+	a.fitness = &fitness{onChange: node, failures: map[string]string{}}
+	c.Node.Fitness = a.fitness.get
+	if a.Examine != nil { // first, so that the log has the cause if the start fails
+		a.fitness.follow(ctx, a.Examine, a.reportFitness)
+	}
 	c.Collected = &imagerecords.Collected{}
 	a.Disk.OnChange = node
 	a.work.Go(func() { _ = a.Disk.Run(ctx) })
@@ -183,7 +191,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	c.Node.Images = a.host
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
 	c.Node.HostPaths = a.HostPaths
-	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh}, a.host, a.host, a.host, a.host
+	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh, a.fitness}, a.host, a.host, a.host, a.host
 	c.Ledger = ledger.Dir{Path: filepath.Join(a.DataDir, "cronjobs"), Log: a.Log.WithName("cronjobs"), MakeRoom: a.Disk.MakeRoom}
 	c.Wake = func(controller string) { a.engine.Enqueue(controller, "") }
 	if a.Unknown != nil {

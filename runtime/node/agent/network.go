@@ -56,10 +56,11 @@ func (a *Agent) openNetwork(ctx context.Context) (err error) {
 	return nil
 }
 
-// joinedMesh reports the address that this node has in the mesh.
+// joinedMesh reports the address that this node has in the mesh, or why it has none.
 type joinedMesh struct {
 	tunnels
-	onJoin func(netip.Addr)
+	onJoin  func(netip.Addr)
+	fitness *fitness
 }
 
 type tunnels = host.Mesh // names the field, since Mesh is a method
@@ -70,6 +71,9 @@ func (m joinedMesh) SetMesh(ctx context.Context, want host.MeshConfig) error {
 	if err == nil && len(want.Peers) > 0 {
 		m.onJoin(want.Address)
 	}
+	if ctx.Err() == nil {
+		m.fitness.setFailure("mesh", "its tasks cannot reach other nodes", err)
+	}
 	return err
 }
 
@@ -77,7 +81,7 @@ func (m joinedMesh) SetMesh(ctx context.Context, want host.MeshConfig) error {
 func (a *Agent) openServices(ctx context.Context) {
 	services := a.enqueue(serviceproxy.Name)
 	balancer := &loadbalancer.Balancer{Node: a.Controllers.Node.Node, Bridge: network.Bridge, Network: a.network.Current, Log: a.Log.WithName("services"),
-		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated}
+		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.enqueue(blockages.Name)}
 	a.openIPv6Ports(ctx, balancer)
 	guard := &isolation.Guard{Bridge: network.Bridge, Network: a.network.Current}
 	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.enqueue(tasks.Name)}
@@ -100,6 +104,7 @@ func (a *Agent) openServices(ctx context.Context) {
 	filters := firewall.NewMonitor(firewall.Node{Bridge: network.Bridge, Instance: containerd.InstanceOf(a.DataDir), MeshPort: a.Mesh.Port, APIPort: a.APIPort},
 		a.Log.WithName("firewall"), a.enqueue(blockages.Name))
 	a.Controllers.Firewall, a.Controllers.Overlaps = filters, a.network.Overlaps
+	a.Controllers.HeldPorts = balancer.HeldPorts
 	a.work.Go(func() { filters.Run(ctx) })
 	a.work.Go(func() { a.checkKernel(ctx) })
 	for what, watch := range map[string]func() error{
@@ -138,14 +143,17 @@ func (a *Agent) checkKernel(ctx context.Context) {
 	if err == nil {
 		return
 	}
+	const unreachable = "services are unreachable from this node"
 	a.Log.Error(err, "services are unreachable from this machine")
-	a.OnEvent(host.Event{Warning: true, Reason: loadbalancer.ReasonKernelLacks, Message: "services are unreachable from this node: " + err.Error()})
+	a.OnEvent(host.Event{Warning: true, Reason: loadbalancer.ReasonKernelLacks, Message: unreachable + ": " + err.Error()})
 	for err != nil {
 		a.SetHealth("services", err)
+		a.fitness.setFailure("services", unreachable, err)
 		if !delay.Sleep(ctx, kernelInterval) {
 			return
 		}
 		err = loadbalancer.CheckKernel()
 	}
 	a.SetHealth("services", nil)
+	a.fitness.setFailure("services", unreachable, nil)
 }

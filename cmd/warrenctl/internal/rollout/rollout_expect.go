@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -132,21 +133,18 @@ func (w *Waiter) warnAway() {
 	defer w.mu.Unlock()
 	for _, key := range w.Keys {
 		if c := why.Census(w.input(), w.service(key)); c.Away > 0 {
-			trouble := "is Down"
-			if w.hasDiskFault(c.Node) {
-				trouble = cannotWrite
-			}
+			trouble := cmp.Or(w.inability(c.Node), "is Down")
 			w.p.Note("warning: %s runs %d of %d tasks; the others wait for node %s, which %s",
 				ctl.RefName(key.Kind, key.Name), c.Running, c.Running+c.Away, c.Node, trouble)
 		}
 	}
 }
 
-const cannotWrite = "cannot write to its disk"
-
-// hasDiskFault reports whether a node is up, but its disk keeps tasks from starting.
-func (w *Waiter) hasDiskFault(node string) bool {
+// inability returns what keeps tasks from starting on a node that is up, or "".
+func (w *Waiter) inability(node string) string {
 	o, _ := w.snapshot.Get(meta.Key{Kind: v1.NodeKind.Name, Name: node})
-	n, ok := o.(*v1.Node)
-	return ok && n.Status.State != v1.NodeDown && v1.DiskFaultOf(n).PreventsTasks()
+	if n, ok := o.(*v1.Node); ok && n.Status.State != v1.NodeDown && v1.DiskFaultOf(n).PreventsTasks() {
+		return why.Inability(n)
+	}
+	return ""
 }

@@ -337,8 +337,8 @@ func (w *Waiter) line(s *v1.Service) string {
 		text += "; paused: " + r.Message
 	} else if what := awaited(s); what != "" {
 		text += "; " + what
-	} else if node := why.Census(w.input(), s).Node; w.hasDiskFault(node) {
-		text += fmt.Sprintf("; node %s %s", node, cannotWrite)
+	} else if node := why.Census(w.input(), s).Node; w.inability(node) != "" {
+		text += fmt.Sprintf("; node %s %s", node, w.inability(node))
 	}
 	if retry := why.DescribeRetry(s); retry != "" {
 		text += "; " + retry

@@ -40,17 +40,20 @@ type Balancer struct {
 	Resync  func()           // asks for another SetServices; may be nil
 	OnEvent func(host.Event) // may be nil
 	OnApply func(Stats)      // called after each change; may be nil
+	// OnHeldPorts is called when the result of HeldPorts has changed. It may be nil.
+	OnHeldPorts func()
 
 	mu        sync.Mutex
-	kernel    *nftables.Conn    // nil: not connected
-	networks  networkConfig     // that the rules were created for
-	claims    claims            // of the present services
-	installed map[frontend]pool // in the kernel; nil: unknown
-	stats     Stats             // of installed
-	occupied  map[frontend]bool // published ports that programs of this machine use
-	recheck   *time.Timer       // checks occupied again
-	down      []netip.Prefix    // networks of nodes that are down
-	ipv6      *ipv6Publisher    // nil: ports are published on IPv4 only
+	kernel    *nftables.Conn      // nil: not connected
+	networks  networkConfig       // that the rules were created for
+	claims    claims              // of the present services
+	installed map[frontend]pool   // in the kernel; nil: unknown
+	stats     Stats               // of installed
+	occupied  map[frontend]bool   // published ports that programs of this machine use
+	held      map[string]heldPort // by service; nil: unknown
+	recheck   *time.Timer         // checks occupied again
+	down      []netip.Prefix      // networks of nodes that are down
+	ipv6      *ipv6Publisher      // nil: ports are published on IPv4 only
 }
 
 // Stats is the result of a change, for metrics.
@@ -126,6 +129,7 @@ func (b *Balancer) applyOnce(touched map[frontend]bool) (err error) {
 		return err
 	}
 	b.updateIPv6(touched)
+	b.updateHeld()
 	return nil
 }
 

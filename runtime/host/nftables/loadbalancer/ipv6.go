@@ -31,7 +31,7 @@ type ipv6Publisher struct {
 	program daemon.Program
 	running bool
 	ports   map[frontend]pool // nil until the services are known
-	failed  map[frontend]bool // ports that could not be opened
+	failed  map[frontend]bool // ports that could not be opened, and whether another program has them
 	retry   *time.Timer
 }
 
@@ -85,6 +85,7 @@ func (b *Balancer) syncIPv6() {
 		return
 	}
 	err := b.sendIPv6()
+	b.updateHeld()
 	if err != nil {
 		b.Log.Error(err, "cannot publish ports on IPv6; retrying")
 	}
@@ -117,8 +118,8 @@ func (b *Balancer) sendIPv6() error {
 	}
 	failed, events := map[frontend]bool{}, 0
 	for _, f := range failures {
-		failed[f.frontend()] = true
-		if !p.failed[f.frontend()] && events < maxPortEvents {
+		failed[f.frontend()] = f.InUse
+		if _, known := p.failed[f.frontend()]; !known && events < maxPortEvents {
 			events++
 			b.reportIPv6(f)
 		}

@@ -1,0 +1,55 @@
+// Package listeners finds the programs that hold ports of this machine.
+package listeners
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Describe names the program that holds a port of tcp or udp, like "another program (nginx)". It leaves the name out if
+// the process cannot be seen, as from a container.
+func Describe(protocol string, port int) string {
+	sockets := socketsAt(protocol, port)
+	if len(sockets) == 0 {
+		return "another program"
+	}
+	descriptors, _ := filepath.Glob("/proc/[0-9]*/fd/*")
+	for _, fd := range descriptors {
+		if target, _ := os.Readlink(fd); !slices.Contains(sockets, target) {
+			continue
+		}
+		if name, err := os.ReadFile(filepath.Join(fd, "../../comm")); err == nil {
+			return "another program (" + printable(strings.TrimSpace(string(name))) + ")"
+		}
+	}
+	return "another program"
+}
+
+// printable is needed since a process chooses its own name.
+func printable(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, name)
+}
+
+// socketsAt returns the sockets that have a port and no peer, as the links of descriptors name them.
+func socketsAt(protocol string, port int) (sockets []string) {
+	const local, remote, inode = 1, 2, 9 // columns
+	suffix := fmt.Sprintf(":%04X", port)
+	for _, table := range []string{protocol, protocol + "6"} {
+		text, _ := os.ReadFile("/proc/thread-self/net/" + table) // a kernel may lack IPv6
+		for line := range strings.Lines(string(text)) {
+			f := strings.Fields(line)
+			if len(f) > inode && strings.HasSuffix(f[local], suffix) && strings.HasSuffix(f[remote], ":0000") {
+				sockets = append(sockets, "socket:["+f[inode]+"]")
+			}
+		}
+	}
+	return sockets
+}
