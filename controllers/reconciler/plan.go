@@ -33,7 +33,7 @@ type observed struct {
 	up         *Uptimes
 	named      map[string]*v1.Node // nodes by name
 	placing
-	options v1.Update // see updateOptions
+	options v1.Update // see why.UpdateOptions
 	// mounted are the volumes of the service and its tasks.
 	mounted []*v1.Volume
 	// setGoesBack is set while the set of the service recovers from a failed revision.
@@ -91,7 +91,7 @@ func makePlan(w observed) plan {
 	for _, n := range w.nodes {
 		w.named[n.Metadata.Name] = n
 	}
-	w.placing, w.options = w.place(), w.updateOptions()
+	w.placing, w.options = w.place(), why.UpdateOptions(w.svc, w.all)
 	d := &planner{observed: w, hash: w.template(), tasks: map[slot]*v1.Task{}, leaving: map[slot]*v1.Task{}}
 	d.standIns = map[slot]*v1.Task{}
 	d.plan = plan{status: w.svc.Status, causes: map[string]cause{}}

@@ -15,16 +15,6 @@ func (w *observed) keepsApart(t *v1.Task) bool {
 	return w.svc.Spec.KeepsApart(&t.Spec.TaskTemplate, &w.svc.Spec.TaskTemplate)
 }
 
-// updateOptions returns the options of the update. Tasks that must not overlap are replaced one by one even with BlueGreen, which would
-// stop all of them at once.
-func (w *observed) updateOptions() v1.Update {
-	how := w.svc.Spec.EffectiveUpdate()
-	if how.Strategy == v1.BlueGreen && slices.ContainsFunc(w.all, w.keepsApart) {
-		how.Strategy = v1.Rolling
-	}
-	return how
-}
-
 // followsOnNode reports whether the successor of an outdated task pulls its image on the same node, and starts there when the task has
 // stopped. Other successors that must not overlap wait for their turn at a volume, or are held back by the scheduler.
 func (w *observed) followsOnNode(t *v1.Task) bool {

@@ -3,7 +3,6 @@ package sets
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -63,7 +62,8 @@ func (r *run) isDoubtfulNewcomer(m member) bool {
 	if svc == nil || svc.Metadata.UID <= r.status.Since {
 		return false
 	}
-	if !r.hasTouchedData(m.key) && slices.ContainsFunc(r.currentTasks(svc), r.isBetweenCrashes) {
+	hasCrashed := func(t *v1.Task) bool { return why.HasCrashedLately(t, r.tx.Now()) }
+	if !r.hasTouchedData(m.key) && slices.ContainsFunc(r.currentTasks(svc), hasCrashed) {
 		return true
 	}
 	if m.state == runs {
@@ -71,14 +71,6 @@ func (r *run) isDoubtfulNewcomer(m member) bool {
 	}
 	hadItsChance := rollback.FailedRollbacks(r.status.Retry) > 0 && !r.hasTouchedData(m.key)
 	return m.troubled || hadItsChance
-}
-
-// isBetweenCrashes reports whether a task has been restarted several times, and lately after an error.
-func (r *run) isBetweenCrashes(t *v1.Task) bool {
-	const several, lately = 3, time.Minute
-	st := &t.Status
-	crashed := st.ExitCode != nil && *st.ExitCode != 0
-	return crashed && st.Restarts >= several && r.tx.Now().Sub(st.FinishedAt).Abs() < lately
 }
 
 // addWaiters adds the services whose update waits, directly or not, for an object that is taken back.

@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/why"
 )
 
 // DiffCommand returns the verb diff.
@@ -149,12 +150,12 @@ func strategyLines(svc *v1.Service, tasks []*v1.Task, there []meta.Object) [][2]
 	names := strings.Join(ctl.Collect(tasks, func(t *v1.Task) string { return t.Metadata.Name }), ", ")
 	stops := func(t *v1.Task) bool { return stopsFirst(svc, t, true, there) }
 	hasGap := slices.ContainsFunc(tasks, stops)
-	switch {
-	case svc.Spec.EffectiveUpdate().Strategy == v1.Canary:
+	switch strategy := why.UpdateOptions(svc, tasks).Strategy; {
+	case strategy == v1.Canary:
 		const how = "Canary: a new revision goes in steps, and waits to be promoted at a step without a pause; " +
 			"one that has run before skips them"
 		return [][2]string{{"replaces at most", names + ctl.When(hasGap, ", "+stopsFirstOrder)}, {"strategy", how}}
-	case hasGap: // tasks that must not overlap get a rolling update
+	case strategy == v1.Rolling && hasGap: // a leader of 0.2 leaves no gap, and keeps to BlueGreen
 		return replacementLines(tasks, stops)
 	}
 	return [][2]string{{"replaces at most", names}, {"strategy", "BlueGreen: connections switch to all new tasks at once"}}

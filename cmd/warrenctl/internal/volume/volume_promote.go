@@ -89,8 +89,8 @@ func planPromotion(ctx context.Context, s *client.Store, name string, now time.T
 		return nil, err
 	}
 	plan := &promotion{from: v.Status.Node, to: v.Status.Standby.Node}
-	for _, member := range mountedWith(v, all) {
-		if err := plan.add(in, member); err != nil {
+	for _, step := range why.PlanPromotion(in, v) {
+		if err := plan.add(step, now); err != nil {
 			return nil, err
 		}
 	}
@@ -120,38 +120,6 @@ func checkStandby(v *v1.Volume, now time.Time) (err error) {
 	return ctl.WithHint(err, "warrenctl why volume/%s", name)
 }
 
-// mountedWith returns a volume and those on its node that services tie to it, directly or through other volumes.
-func mountedWith(v *v1.Volume, all []meta.Object) []*v1.Volume {
-	var mounts [][]string
-	candidates := map[string]*v1.Volume{}
-	for _, o := range all {
-		switch o := o.(type) {
-		case *v1.Volume:
-			if o.Status.Node == v.Status.Node && o.Key() != v.Key() {
-				candidates[o.Metadata.Name] = o
-			}
-		case *v1.Service:
-			mounts = append(mounts, meta.SortedKeys(o.Spec.Volumes()))
-		case *v1.Task: // only tasks name the volumes of slots
-			if o.Spec.Job == "" && o.Metadata.Deleted.IsZero() {
-				mounts = append(mounts, meta.SortedKeys(o.Spec.Volumes()))
-			}
-		}
-	}
-	group := []*v1.Volume{v}
-	for i := 0; i < len(group); i++ {
-		for _, names := range mounts {
-			for _, name := range names {
-				if other := candidates[name]; other != nil && slices.Contains(names, group[i].Metadata.Name) {
-					group = append(group, other)
-					delete(candidates, name)
-				}
-			}
-		}
-	}
-	return group
-}
-
 func (x *promotion) note(format string, args ...any) {
 	x.notes = append(x.notes, fmt.Sprintf(format, args...))
 }
@@ -163,36 +131,33 @@ func (x *promotion) flushNotes(p *ctl.Program) {
 	x.notes = nil
 }
 
-// add plans the way of one volume: without a loss if there is such a way.
-func (x *promotion) add(in why.Input, v *v1.Volume) error {
-	name, st := v.Metadata.Name, &v.Status.Standby
-	operation := v1.VolumeOperationSpec{Volume: name, Type: v1.OperationMove, Node: x.to}
-	copied, hasCopy := st.CopyTime(in.Now)
-	hasCopy = hasCopy && st.Node == x.to
-	switch problem := why.DataUnavailable(in, v); {
-	case problem == "" && v.Spec.Node != x.to && specHolds(v, x.to):
+// add says what a step means for the user, and adds its operation.
+func (x *promotion) add(step why.PromotionStep, now time.Time) error {
+	v := step.Volume
+	name, moves := v.Metadata.Name, step.Operation == v1.OperationMove
+	x.losesData = x.losesData || !moves
+	switch {
+	case moves && v.Spec.Node != x.to && specHolds(v, x.to):
 		return ctl.WithHint(fmt.Errorf("volume %s has to move, but its spec.node names node %s", name, v.Spec.Node),
 			"warrenctl volume move %s --to %s", name, x.to)
-	case problem == "" && hasCopy:
+	case moves && step.HasCopy:
 		x.note("volume %s switches over from node %s to %s; nothing is lost", name, x.from, x.to)
-	case problem == "":
+	case moves:
 		x.note("warning: volume %s has no copy on node %s; its tasks wait until all of it has moved", name, x.to)
-	case !hasCopy:
-		x.losesData = true
+	case step.Operation == "":
 		x.note("warning: volume %s has no copy on node %s; its tasks wait until it is moved or restored", name, x.to)
 		return nil
 	default:
-		operation.Type, x.losesData = v1.OperationPromote, true
 		x.note("%s: volume %s continues on node %s, and loses what was written after %s (%s ago)",
-			problem, name, x.to, copied.UTC().Format(time.RFC3339), v1.Age(copied, in.Now))
-		if st.Fenceable() {
+			step.Problem, name, x.to, step.Copied.UTC().Format(time.RFC3339), v1.Age(step.Copied, now))
+		if v.Status.Standby.Fenceable() {
 			x.note("its writers on node %s are certain to have stopped before that happens", x.from)
 		} else {
 			x.note("warning: its writers may still run on node %s until that node hears of this; "+
 				"if it is only cut off, switch it off first", x.from)
 		}
 	}
-	x.operations = append(x.operations, operation)
+	x.operations = append(x.operations, v1.VolumeOperationSpec{Volume: name, Type: step.Operation, Node: x.to})
 	x.volumes = append(x.volumes, v)
 	return nil
 }
