@@ -105,7 +105,7 @@ func seen(t testing.TB, dir string) string {
 		e, err := newEntry(x)
 		must(t, err)
 		fmt.Fprintf(&b, "%+v %d", e, st.Nlink)
-		if e.mode&unix.S_IFMT == unix.S_IFREG {
+		if e.Mode&unix.S_IFMT == unix.S_IFREG {
 			if other := first[st.Ino]; other != "" {
 				fmt.Fprintf(&b, " is %q", other)
 			}
@@ -130,8 +130,8 @@ func TestAttributes(t *testing.T) {
 		}
 	}
 	must(t, mirror.Walk(t.Context(), path, func(x *mirror.Entry) error {
-		if e, err := newEntry(x); err != nil || !slices.Equal(e.names, []string{"user.a", "user.b"}) {
-			t.Errorf("%q %v", e.names, err)
+		if e, err := newEntry(x); err != nil || !slices.Equal(e.xattrNames(), []string{"user.a", "user.b"}) {
+			t.Errorf("%q %v", e.xattrNames(), err)
 		}
 		return nil
 	}, nil))
@@ -291,10 +291,10 @@ func all(n int) (out []int) {
 
 // FuzzRecords: no record can write outside the directory, or crash the program.
 func FuzzRecords(f *testing.F) {
-	for _, e := range []*entry{{mode: unix.S_IFDIR | 0o755}, {path: "a", mode: unix.S_IFREG | 0o644, size: 5}, {path: "a", mode: unix.S_IFLNK | 0o777, target: "../out"}} {
-		b := text(text(e.encode(text([]byte{recordDir}, "d")), ""), "")
+	for _, e := range []Entry{{Mode: unix.S_IFDIR | 0o755}, {Path: "a", Mode: unix.S_IFREG | 0o644, Size: 5}, {Path: "a", Mode: unix.S_IFLNK | 0o777, Target: "../out"}} {
+		b := text(text(append(text([]byte{recordDir}, "d"), e.encode()...), ""), "")
 		f.Add(append(b, text(text([]byte{recordLink}, "a/out"), "a")...))
-		f.Add(append(e.encode(nil), append(text([]byte{recordData}, "a/x"), 0, 2, 'h', 'i')...))
+		f.Add(append(e.encode(), append(text([]byte{recordData}, "a/x"), 0, 2, 'h', 'i')...))
 	}
 	f.Fuzz(func(t *testing.T, block []byte) {
 		top := t.TempDir()
@@ -313,14 +313,32 @@ func FuzzRecords(f *testing.F) {
 	})
 }
 
+func TestUnpackStaysInside(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "in")
+	must(t, os.Mkdir(dir, 0o700))
+	must(t, Unpack(dir, func(to Sink) error {
+		for _, path := range []string{"../out", "..", "/out"} {
+			for i, err := range []error{
+				to.Dir(path), to.Data(path, 0, []byte("x")), to.End(Entry{Path: path, Mode: unix.S_IFDIR | 0o700}),
+				to.Link(path, "a"), to.Link("a", path),
+			} {
+				if err == nil || !strings.Contains(err.Error(), "is not a path in a volume") {
+					t.Errorf("call %d with %q: error = %v, want a refusal", i, path, err)
+				}
+			}
+		}
+		return nil
+	}))
+}
+
 // limited creates no devices on the machine that runs the tests.
 type limited struct{ *unpacker }
 
-func (l limited) end(e *entry) error {
-	if m := e.mode & unix.S_IFMT; m == unix.S_IFCHR || m == unix.S_IFBLK {
+func (l limited) End(e Entry) error {
+	if m := e.Mode & unix.S_IFMT; m == unix.S_IFCHR || m == unix.S_IFBLK {
 		return nil
 	}
-	return l.unpacker.end(e)
+	return l.unpacker.End(e)
 }
 
 // deepTree creates a file below so many directories with long names.

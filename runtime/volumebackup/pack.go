@@ -7,10 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -61,7 +60,7 @@ func (p *treePacker) end(e *mirror.Entry) error {
 	out, err := newEntry(e)
 	if err == nil {
 		p.Entries++
-		err = p.put(out.encode(nil))
+		err = p.put(out.encode())
 	}
 	if err != nil {
 		return p.failed(e, err)
@@ -108,21 +107,21 @@ func (p *treePacker) file(e *mirror.Entry) error {
 }
 
 // newEntry returns the metadata of a file.
-func newEntry(e *mirror.Entry) (*entry, error) {
+func newEntry(e *mirror.Entry) (Entry, error) {
 	st := &e.Stat
-	out := &entry{path: e.Path, mode: st.Mode, uid: st.Uid, gid: st.Gid, seconds: int64(st.Mtim.Sec), nanoseconds: uint32(st.Mtim.Nsec)} //nolint:unconvert // as wide as the machine has it
+	out := Entry{Path: e.Path, Mode: st.Mode, UID: st.Uid, GID: st.Gid, ModTime: time.Unix(st.Mtim.Unix()), Xattrs: map[string]string{}}
 	all, err := e.Xattrs()
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		out.names, out.attribute = append(out.names, name), append(out.attribute, string(all[name]))
+	for name, value := range all {
+		out.Xattrs[name] = string(value)
 	}
 	switch {
 	case err != nil:
 	case e.Is(unix.S_IFREG):
-		out.size = st.Size
+		out.Size = st.Size
 	case e.Is(unix.S_IFCHR), e.Is(unix.S_IFBLK):
-		out.device = uint64(st.Rdev) //nolint:unconvert // as wide as the machine has it
+		out.Device = uint64(st.Rdev) //nolint:unconvert // as wide as the machine has it
 	case e.Is(unix.S_IFLNK):
-		out.target, err = e.Target()
+		out.Target, err = e.Target()
 	}
 	return out, err
 }

@@ -134,7 +134,7 @@ func (r *Reader) checkEOF() error {
 }
 
 // apply passes the records of a block to a sink. After the last block the totals must match.
-func (t *Totals) apply(m *backupBlock, to sink) error {
+func (t *Totals) apply(m *backupBlock, to Sink) error {
 	if !m.last {
 		if err := decode(m.block, to, t); errors.Is(err, errRecord) {
 			return m.damaged(err)
@@ -154,10 +154,7 @@ func (t *Totals) apply(m *backupBlock, to sink) error {
 }
 
 // Verify reads everything that remains, and writes nothing.
-func (r *Reader) Verify(ctx context.Context) (t Totals, err error) {
-	err = r.each(ctx, func(m *backupBlock) error { return t.apply(m, discardSink{}) })
-	return t, err
-}
+func (r *Reader) Verify(ctx context.Context) (Totals, error) { return r.Walk(ctx, Discard) }
 
 // RestoreProgress is the progress of a restore. The zero value is its beginning.
 type RestoreProgress struct {

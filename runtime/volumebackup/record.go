@@ -4,8 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/runtime/mirror"
 )
@@ -21,35 +24,24 @@ const (
 	numberBytes = binary.MaxVarintLen64
 )
 
-// entry is the metadata of a file or directory.
-type entry struct {
-	path             string
-	mode             uint32 // including its type, as in stat
-	uid, gid         uint32
-	device           uint64
-	size             int64
-	seconds          int64 // modification time
-	nanoseconds      uint32
-	target           string // of a symbolic link
-	names, attribute []string
-}
-
 func text(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-func (e *entry) encode(b []byte) []byte {
-	b = text(append(b, recordEnd), e.path)
-	for _, n := range []uint64{uint64(e.mode), uint64(e.uid), uint64(e.gid), e.device, uint64(e.size)} {
+func (e Entry) encode() []byte {
+	b := text([]byte{recordEnd}, e.Path)
+	for _, n := range []uint64{uint64(e.Mode), uint64(e.UID), uint64(e.GID), e.Device, uint64(e.Size)} {
 		b = binary.AppendUvarint(b, n)
 	}
-	b = binary.AppendUvarint(binary.AppendVarint(b, e.seconds), uint64(e.nanoseconds))
-	b = binary.AppendUvarint(text(b, e.target), uint64(len(e.names)))
-	for i, name := range e.names {
-		b = text(text(b, name), e.attribute[i])
+	b = binary.AppendUvarint(binary.AppendVarint(b, e.ModTime.Unix()), uint64(e.ModTime.Nanosecond()))
+	b = binary.AppendUvarint(text(b, e.Target), uint64(len(e.Xattrs)))
+	for _, name := range e.xattrNames() {
+		b = text(text(b, name), e.Xattrs[name])
 	}
 	return b
 }
+
+func (e Entry) xattrNames() []string { return slices.Sorted(maps.Keys(e.Xattrs)) }
 
 var errRecord = errors.New("has a record that this version of warren cannot read")
 
@@ -77,28 +69,22 @@ func checkPath(p string) error {
 	return nil
 }
 
-func (c *cursor) entry() *entry {
-	e := &entry{path: c.path(), mode: uint32(c.Number()), uid: uint32(c.Number()), gid: uint32(c.Number()), device: c.Number(), size: int64(c.Number())}
-	e.seconds, e.nanoseconds, e.target = c.Signed(), uint32(c.Number()), c.Text()
+func (c *cursor) entry() Entry {
+	e := Entry{Path: c.path(), Mode: uint32(c.Number()), UID: uint32(c.Number()), GID: uint32(c.Number()), Device: c.Number(), Size: int64(c.Number())}
+	seconds, nanoseconds := c.Signed(), uint32(c.Number())
+	e.ModTime, e.Target, e.Xattrs = time.Unix(seconds, int64(nanoseconds)), c.Text(), map[string]string{}
 	for n := c.Number(); n > 0 && c.Err == nil; n-- {
-		e.names, e.attribute = append(e.names, c.Text()), append(e.attribute, c.Text())
+		name := c.Text()
+		e.Xattrs[name] = c.Text()
 	}
-	if e.size < 0 || e.nanoseconds >= 1e9 {
+	if e.Size < 0 || nanoseconds >= 1e9 {
 		c.Fail(errRecord)
 	}
 	return e
 }
 
-// sink gets the records.
-type sink interface {
-	dir(path string) error
-	data(path string, offset int64, data []byte) error
-	end(e *entry) error
-	link(path, target string) error
-}
-
 // decode passes the records of a block to a sink, and adds to the totals.
-func decode(block []byte, to sink, t *Totals) error {
+func decode(block []byte, to Sink, t *Totals) error {
 	c := &cursor{mirror.Reader{Left: block, Invalid: errRecord}}
 	for len(c.Left) > 0 && c.Err == nil {
 		kind := c.Left[0]
@@ -110,11 +96,11 @@ func decode(block []byte, to sink, t *Totals) error {
 	return c.Err
 }
 
-func (c *cursor) record(kind byte, to sink, t *Totals) error {
+func (c *cursor) record(kind byte, to Sink, t *Totals) error {
 	switch kind {
 	case recordDir:
 		if p := c.path(); c.Err == nil {
-			return to.dir(p)
+			return to.Dir(p)
 		}
 	case recordData:
 		p, offset, data := c.path(), int64(c.Number()), c.Bytes()
@@ -123,28 +109,20 @@ func (c *cursor) record(kind byte, to sink, t *Totals) error {
 		}
 		if c.Err == nil {
 			t.Bytes += int64(len(data))
-			return to.data(p, offset, data)
+			return to.Data(p, offset, data)
 		}
 	case recordEnd:
 		if e := c.entry(); c.Err == nil {
 			t.Entries++
-			return to.end(e)
+			return to.End(e)
 		}
 	case recordLink:
 		if p, target := c.path(), c.path(); c.Err == nil {
 			t.Entries++
-			return to.link(p, target)
+			return to.Link(p, target)
 		}
 	default:
 		return fmt.Errorf("%w: of kind %d", errRecord, kind)
 	}
 	return nil
 }
-
-// discardSink discards the records.
-type discardSink struct{}
-
-func (discardSink) dir(string) error                 { return nil }
-func (discardSink) data(string, int64, []byte) error { return nil }
-func (discardSink) end(*entry) error                 { return nil }
-func (discardSink) link(string, string) error        { return nil }

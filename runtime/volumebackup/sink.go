@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"maps"
-	"slices"
 	"time"
 )
 
@@ -32,6 +30,23 @@ type Sink interface {
 	// Link is a hard link to a complete file.
 	Link(path, target string) error
 }
+
+// Discard is a Sink that does nothing.
+var Discard Sink = discard{}
+
+type discard struct{}
+
+// Dir implements Sink.
+func (discard) Dir(string) error { return nil }
+
+// Data implements Sink.
+func (discard) Data(string, int64, []byte) error { return nil }
+
+// End implements Sink.
+func (discard) End(Entry) error { return nil }
+
+// Link implements Sink.
+func (discard) Link(string, string) error { return nil }
 
 // WriteFrom is like Write, with the tree that fill passes to a Sink instead of Dir. If fill fails, the backup has no end and cannot be restored.
 func (s Source) WriteFrom(ctx context.Context, w io.Writer, fill func(Sink) error) (Totals, error) {
@@ -63,18 +78,7 @@ func (s packSink) End(e Entry) error {
 		return err
 	}
 	s.p.Entries++
-	return s.p.put(e.record().encode(nil))
-}
-
-func (e Entry) record() *entry {
-	out := &entry{
-		path: e.Path, mode: e.Mode, uid: e.UID, gid: e.GID, device: e.Device, size: e.Size, target: e.Target,
-		seconds: e.ModTime.Unix(), nanoseconds: uint32(e.ModTime.Nanosecond()),
-	}
-	for _, name := range slices.Sorted(maps.Keys(e.Xattrs)) {
-		out.names, out.attribute = append(out.names, name), append(out.attribute, e.Xattrs[name])
-	}
-	return out
+	return s.p.put(e.encode())
 }
 
 // Link implements Sink.
@@ -90,26 +94,6 @@ func (s packSink) Link(path, target string) error {
 
 // Walk passes everything that remains to a Sink. The tree is complete only if there is no error.
 func (r *Reader) Walk(ctx context.Context, to Sink) (t Totals, err error) {
-	err = r.each(ctx, func(m *backupBlock) error { return t.apply(m, exportedSink{to}) })
+	err = r.each(ctx, func(m *backupBlock) error { return t.apply(m, to) })
 	return t, err
-}
-
-type exportedSink struct{ to Sink }
-
-func (s exportedSink) dir(path string) error          { return s.to.Dir(path) }
-func (s exportedSink) link(path, target string) error { return s.to.Link(path, target) }
-
-func (s exportedSink) data(path string, offset int64, data []byte) error {
-	return s.to.Data(path, offset, data)
-}
-
-func (s exportedSink) end(e *entry) error {
-	out := Entry{
-		Path: e.path, Mode: e.mode, UID: e.uid, GID: e.gid, Device: e.device, Size: e.size, Target: e.target,
-		ModTime: time.Unix(e.seconds, int64(e.nanoseconds)), Xattrs: map[string]string{},
-	}
-	for i, name := range e.names {
-		out.Xattrs[name] = e.attribute[i]
-	}
-	return s.to.End(out)
 }

@@ -16,18 +16,26 @@ import (
 // Restore writes everything that remains into a directory. It is complete if there is no error and the caller has synced it. After each block it
 // calls tell, and another Reader may resume from there.
 func (r *Reader) Restore(ctx context.Context, dir string, so *RestoreProgress, tell func() error) error {
+	return Unpack(dir, func(to Sink) error {
+		return r.each(ctx, func(m *backupBlock) error {
+			t := so.Totals // a block that could not be written does not count yet
+			if err := t.apply(m, to); err != nil {
+				return err
+			}
+			so.Totals, so.Next, so.Ended = t, m.number+1, m.last
+			return tell()
+		})
+	})
+}
+
+// Unpack creates the tree that fill passes to a Sink in a directory, and touches nothing outside it.
+// The caller has to sync the result. It works only on Linux.
+func Unpack(dir string, fill func(Sink) error) error {
 	u, err := unpackTo(dir)
 	if err != nil {
 		return err
 	}
-	err = r.each(ctx, func(m *backupBlock) error {
-		t := so.Totals // a block that could not be written does not count yet
-		if err := t.apply(m, u); err != nil {
-			return err
-		}
-		so.Totals, so.Next, so.Ended = t, m.number+1, m.last
-		return tell()
-	})
+	err = fill(u)
 	return errors.Join(err, u.close())
 }
 
@@ -78,6 +86,9 @@ func (u *unpacker) in(name string) (int, string, error) {
 	if name == "" {
 		return u.top, ".", nil
 	}
+	if err := checkPath(name); err != nil {
+		return 0, "", err
+	}
 	dir, base := path.Split(name)
 	dir = strings.TrimSuffix(dir, "/")
 	if dir == u.parent {
@@ -109,7 +120,8 @@ func restoreError(name string, err error) error {
 	return fmt.Errorf("restore %q: %w", "/"+name, err)
 }
 
-func (u *unpacker) dir(name string) error {
+// Dir implements Sink.
+func (u *unpacker) Dir(name string) error {
 	at, base, err := u.in(name)
 	if err == nil && name != "" {
 		if err = unix.Mkdirat(at, base, 0o700); errors.Is(err, unix.EEXIST) {
@@ -143,7 +155,8 @@ func (u *unpacker) open(name string) error {
 	return nil
 }
 
-func (u *unpacker) data(name string, offset int64, data []byte) error {
+// Data implements Sink.
+func (u *unpacker) Data(name string, offset int64, data []byte) error {
 	err := u.open(name)
 	for len(data) > 0 && err == nil {
 		var n int
@@ -156,7 +169,8 @@ func (u *unpacker) data(name string, offset int64, data []byte) error {
 	return restoreError(name, err)
 }
 
-func (u *unpacker) link(name, target string) error {
+// Link implements Sink.
+func (u *unpacker) Link(name, target string) error {
 	from, old, err := u.in(target)
 	if err != nil {
 		return restoreError(name, err)
@@ -183,20 +197,20 @@ func replace(at int, name string, do func() error) error {
 	return err
 }
 
-// end sets owner, mode, attributes and times, in this order: a new owner clears capabilities, and all of them change the times.
-func (u *unpacker) end(e *entry) error { return restoreError(e.path, u.finish(e)) }
+// End sets owner, mode, attributes and times, in this order: a new owner clears capabilities, and all of them change the times.
+func (u *unpacker) End(e Entry) error { return restoreError(e.Path, u.finish(e)) }
 
-func (u *unpacker) finish(e *entry) error {
-	kind := e.mode & unix.S_IFMT
+func (u *unpacker) finish(e Entry) error {
+	kind := e.Mode & unix.S_IFMT
 	if kind == unix.S_IFREG {
-		if err := u.open(e.path); err != nil {
+		if err := u.open(e.Path); err != nil {
 			return err
 		}
-		if err := unix.Ftruncate(u.fileFD, e.size); err != nil {
+		if err := unix.Ftruncate(u.fileFD, e.Size); err != nil {
 			return err
 		}
 	}
-	at, base, err := u.in(e.path)
+	at, base, err := u.in(e.Path)
 	if err != nil {
 		return err
 	}
@@ -212,25 +226,25 @@ func (u *unpacker) finish(e *entry) error {
 	case unix.S_IFLNK, unix.S_IFIFO, unix.S_IFSOCK, unix.S_IFCHR, unix.S_IFBLK:
 		err = makeSpecial(at, base, e)
 	default:
-		err = fmt.Errorf("%w: mode %o", errRecord, e.mode)
+		err = fmt.Errorf("%w: mode %o", errRecord, e.Mode)
 	}
 	if err != nil {
 		return err
 	}
-	t := unix.Timespec{Sec: e.seconds, Nsec: int64(e.nanoseconds)}
+	t := unix.Timespec{Sec: e.ModTime.Unix(), Nsec: int64(e.ModTime.Nanosecond())}
 	return unix.UtimesNanoAt(at, base, []unix.Timespec{t, t}, unix.AT_SYMLINK_NOFOLLOW)
 }
 
 // setOwner sets owner, mode and attributes of an open file or directory.
-func setOwner(fd int, e *entry) error {
-	if err := unix.Fchown(fd, int(e.uid), int(e.gid)); err != nil {
+func setOwner(fd int, e Entry) error {
+	if err := unix.Fchown(fd, int(e.UID), int(e.GID)); err != nil {
 		return err
 	}
-	if err := unix.Fchmod(fd, e.mode&0o7777); err != nil {
+	if err := unix.Fchmod(fd, e.Mode&0o7777); err != nil {
 		return err
 	}
-	for i, name := range e.names {
-		if err := unix.Fsetxattr(fd, name, []byte(e.attribute[i]), 0); err != nil {
+	for _, name := range e.xattrNames() {
+		if err := unix.Fsetxattr(fd, name, []byte(e.Xattrs[name]), 0); err != nil {
 			return fmt.Errorf("attribute %s: %w", name, err)
 		}
 	}
@@ -238,23 +252,23 @@ func setOwner(fd int, e *entry) error {
 }
 
 // makeSpecial creates a file without data. It replaces anything with its name, so that the name cannot be a link to elsewhere.
-func makeSpecial(at int, base string, e *entry) error {
-	link := e.mode&unix.S_IFMT == unix.S_IFLNK
+func makeSpecial(at int, base string, e Entry) error {
+	link := e.Mode&unix.S_IFMT == unix.S_IFLNK
 	err := replace(at, base, func() error {
 		if link {
-			return unix.Symlinkat(e.target, at, base)
+			return unix.Symlinkat(e.Target, at, base)
 		}
-		return unix.Mknodat(at, base, e.mode, int(e.device))
+		return unix.Mknodat(at, base, e.Mode, int(e.Device))
 	})
 	if err == nil {
-		err = unix.Fchownat(at, base, int(e.uid), int(e.gid), unix.AT_SYMLINK_NOFOLLOW)
+		err = unix.Fchownat(at, base, int(e.UID), int(e.GID), unix.AT_SYMLINK_NOFOLLOW)
 	}
 	if err == nil && !link {
-		err = unix.Fchmodat(at, base, e.mode&0o7777, 0)
+		err = unix.Fchmodat(at, base, e.Mode&0o7777, 0)
 	}
-	for i, name := range e.names {
+	for _, name := range e.xattrNames() {
 		if err == nil {
-			err = unix.Lsetxattr(fmt.Sprintf("/proc/self/fd/%d/%s", at, base), name, []byte(e.attribute[i]), 0)
+			err = unix.Lsetxattr(fmt.Sprintf("/proc/self/fd/%d/%s", at, base), name, []byte(e.Xattrs[name]), 0)
 		}
 	}
 	return err

@@ -106,7 +106,7 @@ func (c *checker) read(sealed []byte) (err error) {
 	if m.number == 0 || m.last && c.First > 1 { // the About has no records, and the totals include blocks that were not seen
 		return nil
 	}
-	return c.apply(m, discardSink{})
+	return c.apply(m, Discard)
 }
 
 // blocks creates the blocks from First on, before they are compressed.

@@ -124,7 +124,7 @@ func (s *Source) Verify(ctx context.Context, c Catalog) (Verdict, error) {
 
 // Rehearse reads one backup as a restore does, and writes nothing. Unlike Verify, it fails if the backup was pruned.
 func (s *Source) Rehearse(ctx context.Context, b Backup) error {
-	if err := s.Walk(ctx, b, discard{}); err != nil {
+	if err := s.Walk(ctx, b, volumebackup.Discard); err != nil {
 		return err
 	}
 	now, err := s.repo.List(ctx, b.stored.Series) // reading may have taken hours
@@ -136,20 +136,6 @@ func (s *Source) Rehearse(ctx context.Context, b Backup) error {
 	}
 	return nil
 }
-
-type discard struct{}
-
-// Dir implements volumebackup.Sink.
-func (discard) Dir(string) error { return nil }
-
-// Data implements volumebackup.Sink.
-func (discard) Data(string, int64, []byte) error { return nil }
-
-// End implements volumebackup.Sink.
-func (discard) End(volumebackup.Entry) error { return nil }
-
-// Link implements volumebackup.Sink.
-func (discard) Link(string, string) error { return nil }
 
 // Remove removes backups, and the data that only they need.
 func (s *Source) Remove(ctx context.Context, all []Backup) error {
