@@ -66,11 +66,11 @@ lint: ## run gofmt and golangci-lint, and check that the code compiles for arm64
 	@hack/golangci-lint
 	@$(GO_HERE) run ./hack/portable
 
-test: ## run vet, the unit tests, the simulation and, as root, the smoke tests on real nodes
+test: ## run the unit tests, the simulation and, where nodes can run, the smoke tests on real nodes
 	@hack/deps test
 	@$(GO_HERE) run ./hack/tiers quick
 
-test-all: ## run make test, then the linter, the race detector, mutants and the other end-to-end tests (as root)
+test-all: ## run make test, then the linter, vet, the simulation's scenarios, the race detector, mutants and the other end-to-end tests (as root)
 	@$(MAKE) --no-print-directory test
 	@$(MAKE) --no-print-directory test-rest
 

@@ -34,7 +34,7 @@ func New(t *testing.T, command func(context.Context, string, ...string) *exec.Cm
 	}
 	source := filepath.Dir(string(module))
 	if out, err := exec.Command(filepath.Join(source, "hack/rsyslog")).CombinedOutput(); err != nil {
-		t.Fatalf("hack/rsyslog: %v\n%s", err, out)
+		t.Skipf("cannot install rsyslog: %v\n%s", err, out) // which fails CI
 	}
 	root := filepath.Join(source, ".build/rsyslog")
 	modules, _ := filepath.Glob(filepath.Join(root, "usr/lib/*-linux-*/rsyslog"))

@@ -18,12 +18,15 @@ func TestGuide(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds half of the module again")
 	}
+	if !strings.Contains(os.Getenv("GOFLAGS"), "-trimpath") {
+		t.Skip("would build all dependencies again; run . hack/env first")
+	}
 	guide, err := os.ReadFile("../CONTRIBUTING.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "cmd", "hack/examples", "hack/gen-fielddocs", "hack/gen-fieldref"} {
+	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "cmd", "hack/examples", "hack/gen-fielddocs", "hack/gen-fieldref", "hack/machine"} {
 		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS("../../"+name)); err != nil {
 			t.Fatal(err)
 		}
@@ -43,12 +46,14 @@ func TestGuide(t *testing.T) {
 		first, rest, _ := strings.Cut(b[2], "\n")
 		write(t, filepath.Join(dir, strings.TrimLeft(first, "/# ")), strings.TrimLeft(rest, "\n"))
 	}
+	// The examples change apis/v1, so nearly all of our packages are compiled anew, to run for a moment.
+	const unoptimized = "-gcflags=warren.io/warren/...=-N -l -dwarf=false"
 	run(t, dir, "generate", "./apis/v1")
-	run(t, dir, "test", "-trimpath", "-vet=off", "./runtime/internal/kinds", "-update")
+	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "./runtime/internal/kinds", "-update")
 	const aboutAllKinds = "^Test(Cases|Every.*Kind.*|HelpHasTheRolesOfKinds|FieldsNameTheirRelease|ReadmeListsEveryExample|ExamplesAreAdmitted)$"
-	run(t, dir, "test", "-trimpath", "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/access", "./runtime/why",
+	run(t, dir, "test", "-trimpath", unoptimized, "-vet=off", "-run", aboutAllKinds, "./controllers/teams", "./apis/v1", "./runtime/access", "./runtime/why",
 		"./cmd/warrenctl/internal/get", "./hack/examples")
-	run(t, dir, "vet", "-trimpath", "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containerd", "./e2e/node")
+	run(t, dir, "vet", "-trimpath", unoptimized, "-tags", "e2e,grpcnotrace,no_rdt,urfave_cli_no_docs", "./controllers/registry", "./runtime/host/containerd", "./e2e/node")
 }
 
 // TestKindEditsFewFiles counts the existing files of the product in the example that TestGuide proves complete.

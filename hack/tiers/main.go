@@ -1,7 +1,7 @@
 // Command tiers runs Warren's tests in tiers, and prints how long each step took and what was skipped. The Makefile calls it.
 //
-//	tiers quick       vet, unit tests, the simulation and the smoke tests
-//	tiers rest        the linter, the race detector, mutants and the other end-to-end tests
+//	tiers quick       unit tests, random clusters of the simulation, and the smoke tests
+//	tiers rest        the linter, vet, the simulation's scenarios, mutants, the race detector and the other end-to-end tests
 //	tiers long        soak tests, more unit tests with the race detector, and builds for all systems
 //	tiers race        the part of rest that uses the race detector
 //	tiers unit        the unit tests

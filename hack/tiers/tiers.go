@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,9 @@ type runner struct {
 }
 
 const simulation = module + "runtime/sim"
+
+// quickSimulation are the tests of the simulation in quick: random clusters with faults. Tier rest has the scenarios.
+const quickSimulation = "^Test(Seeds|SameSeedSameHistory)$"
 
 // racePackages run their unit tests under the race detector in rest: those in which goroutines share the most. Tier long has the others.
 var racePackages = []string{
@@ -34,7 +38,8 @@ func (r *runner) quick(ctx context.Context, noNodes string) {
 	if !r.build(ctx) {
 		return
 	}
-	r.unit(ctx)
+	r.unitWithoutSimulation(ctx)
+	r.simulate(ctx, "simulation", "-run")
 	smoke := r.tests.endToEnd(func(t *test) bool { return t.smoke })
 	if noNodes != "" {
 		r.report.leftOut(smoke, fmt.Sprintf("%d smoke tests on real nodes, because %s:", len(smoke), noNodes))
@@ -57,7 +62,7 @@ func (r *runner) rest(ctx context.Context) {
 	})
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.long }), plain)
 	background.Wait()
-	r.goTest(ctx, "simulation", []string{"SEEDS=30"}, []string{"-short=false", "-timeout", "1h", simulation})
+	r.simulate(ctx, "scenarios of the simulation", "-skip")
 	r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
 	r.race(ctx)
 }
@@ -118,3 +123,19 @@ func (r *runner) fixtures(ctx context.Context) bool {
 }
 
 func (r *runner) unit(ctx context.Context) { r.goTest(ctx, "unit tests", nil, []string{"./..."}) }
+
+// simulate runs the tests of the simulation that -run or -skip selects with quickSimulation.
+func (r *runner) simulate(ctx context.Context, name, selector string) {
+	r.goTest(ctx, name, []string{"SEEDS=30"}, []string{"-short=false", "-timeout", "1h", selector, quickSimulation, simulation})
+}
+
+// unitWithoutSimulation is for a tier that runs the simulation in a step of its own.
+func (r *runner) unitWithoutSimulation(ctx context.Context) {
+	out, err := exec.CommandContext(ctx, "go", "list", "./...").Output()
+	if err != nil {
+		r.unit(ctx) // which reports the broken package
+		return
+	}
+	packages := slices.DeleteFunc(strings.Fields(string(out)), func(p string) bool { return p == simulation })
+	r.goTest(ctx, "unit tests", nil, packages)
+}

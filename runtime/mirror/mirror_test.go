@@ -17,6 +17,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// seeds returns the number of random trees that a test copies.
+func seeds() uint64 {
+	if testing.Short() {
+		return 2
+	}
+	return 12
+}
+
 // contentSeed is for checksums of files. These are large, and a cryptographic one would take most of the time.
 var contentSeed = maphash.MakeSeed()
 
@@ -187,7 +195,7 @@ func (w writer) asRoot(at string) {
 
 // TestPasses: whatever happens to a tree between and during passes, the copy is the same after one without changes.
 func TestPasses(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range seeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()

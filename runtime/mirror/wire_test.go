@@ -63,7 +63,7 @@ func over(ctx context.Context, from string, c Copy, o Options, after int) (sent,
 // TestOverAWire: whatever happens to a tree between and during passes, and however often they are interrupted or killed, the copy is the same after
 // one without changes.
 func TestOverAWire(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range seeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()

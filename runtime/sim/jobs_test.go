@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -166,9 +165,6 @@ func (l *ledger) checkParallelism(j *v1.Job) {
 
 // TestJobs runs jobs beside a service while everything fails.
 func TestJobs(t *testing.T) {
-	if os.Getenv("SEEDS") == "" && !testing.Short() {
-		t.Setenv("SEEDS", "30") // each costs several of TestSeeds
-	}
 	var complete atomic.Int64
 	n := lives(t, func(seed uint64) error {
 		w := Random(seed)

@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// seeds is how many clusters TestSeeds lives through: SEEDS=n, or 200, 12 with -short. SEED=n runs that one only.
+// seeds is how many clusters TestSeeds lives through: SEEDS=n, or 30, 12 with -short. SEED=n runs that one only.
 func seeds(t *testing.T) (from, to uint64) {
 	if s := os.Getenv("SEED"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 64)
@@ -30,7 +30,7 @@ func seeds(t *testing.T) (from, to uint64) {
 	case testing.Short():
 		n = 12
 	default:
-		n = 200
+		n = 30 // go test gives a package ten minutes
 	}
 	return 1, n + 1
 }
