@@ -133,12 +133,11 @@ func readConfig(c *cli.Context) (node.Config, error) {
 }
 
 func newLog(c *cli.Context, to io.Writer) (logr.Logger, error) {
-	var o slog.HandlerOptions
 	var level slog.Level
 	if text := c.String("log-level"); level.UnmarshalText([]byte(text)) != nil {
 		return logr.Logger{}, usagef("--log-level %q: use debug, info, warn or error", text)
 	}
-	o.Level = level
+	o := slog.HandlerOptions{Level: level}
 	switch format := c.String("log-format"); format {
 	case "text":
 		return logr.FromSlogHandler(slog.NewTextHandler(to, &o)), nil

@@ -149,12 +149,7 @@ func qualifyServices(words []string) []string {
 }
 
 // target returns the most specific command: image rm, or get.
-func (l *commandLine) target() *cli.Command {
-	if l.subcommand != nil {
-		return l.subcommand
-	}
-	return l.command
-}
+func (l *commandLine) target() *cli.Command { return cmp.Or(l.subcommand, l.command) }
 
 // path returns the command as users type it.
 func (l *commandLine) path() string {
@@ -174,10 +169,8 @@ func (l *commandLine) tooManyError() error {
 			"since other users can read arguments and shells store them", l.positional[0]), "warrenctl cluster unlock, which prompts for it")
 	}
 	err := ctl.Usagef("unexpected argument %q: %s takes no names", l.positional[0], l.path())
-	for _, f := range l.flagDefs() {
-		if slices.Contains(f.Names(), "for") {
-			return ctl.WithHint(err, "warrenctl %s --for %s", l.path(), resource.ExampleRef(l.positional[0]))
-		}
+	if l.hasFlag("for") {
+		return ctl.WithHint(err, "warrenctl %s --for %s", l.path(), resource.ExampleRef(l.positional[0]))
 	}
 	return ctl.WithHint(err, "warrenctl %s --help", l.path())
 }

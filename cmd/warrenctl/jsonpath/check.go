@@ -1,6 +1,7 @@
 package jsonpath
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -113,12 +114,7 @@ func missing(f *meta.Field, name string) string {
 	return text + "; there are " + strings.Join(known, ", ")
 }
 
-func fieldPath(f *meta.Field) string {
-	if f.Path == "" {
-		return f.Name
-	}
-	return f.Path
-}
+func fieldPath(f *meta.Field) string { return cmp.Or(f.Path, f.Name) }
 
 // findFields finds fields by name at any depth.
 func findFields(f *meta.Field, name string) []*meta.Field {

@@ -168,12 +168,7 @@ func (a *appliedImages) awaitRestart(ctx context.Context, before map[meta.Key]st
 		if svc, ok := o.(*v1.Service); !ok || v1.WantedTemplate(svc) != before[key] {
 			delete(before, key)
 		}
-	}, func() error {
-		if len(before) == 0 {
-			return resource.ErrDone
-		}
-		return nil
-	})
+	}, func() error { return resource.DoneIf(len(before) == 0) })
 	if errors.Is(err, resource.ErrDone) {
 		return nil
 	}

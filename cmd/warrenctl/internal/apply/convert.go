@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
-	"warren.io/warren/runtime/manifest"
 )
 
 // ConvertCommand returns the verb convert.
@@ -31,13 +30,7 @@ func ConvertCommand(p *ctl.Program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			objects := read.Objects()
-			if form == "json" {
-				return printer.WriteJSON(p.Out, objects, false)
-			}
-			text, err := manifest.YAML(objects...)
-			p.Printf("%s", text)
-			return err
+			return printer.Objects(p, form, read.Objects(), false)
 		},
 	}
 }

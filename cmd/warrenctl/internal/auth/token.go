@@ -14,6 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -111,7 +112,7 @@ func deleteAction(p *ctl.Program, k *meta.Kind, what, done string) cli.ActionFun
 		}
 		for _, name := range c.Args().Slice() {
 			key := meta.Key{Kind: k.Name, Name: name}
-			if _, err := s.Commit(c.Context, store.Op{Verb: store.Delete, Key: key, Guard: store.Any}); err != nil {
+			if _, err := s.Commit(c.Context, resource.DeleteOp(key)); err != nil {
 				return ctl.ObjectError(key, err)
 			}
 			p.Printf("%s %s\n", ctl.RefName(k.Name, name), done)

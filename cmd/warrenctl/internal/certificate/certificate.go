@@ -95,11 +95,7 @@ func renew(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	key, request := cert.Key(), p.Now().UTC().Format(time.RFC3339Nano)
-	_, _, err = resource.ModifySilently(c.Context, s, []meta.Key{key}, func(o meta.Object) (string, error) {
-		o.Meta().Annotate(v1.AnnotationRenewAt, request)
-		return "", nil
-	})
-	if err != nil {
+	if err := resource.Annotate(c.Context, s, key, v1.AnnotationRenewAt, request); err != nil {
 		return err
 	}
 	most := ctl.TimeoutOf(c)
@@ -109,12 +105,7 @@ func renew(p *ctl.Program, c *cli.Context) error {
 		if k == key {
 			cert, _ = o.(*v1.Certificate)
 		}
-	}, func() error {
-		if cert == nil || answered(cert) {
-			return resource.ErrDone
-		}
-		return nil
-	})
+	}, func() error { return resource.DoneIf(cert == nil || answered(cert)) })
 	switch ref := ctl.RefName(key.Kind, key.Name); {
 	case ctl.TimedOut(c.Context, timed, err):
 		return ctl.WithHint(&ctl.ExitError{Err: fmt.Errorf("%s %s: not renewed yet; the request remains pending", ref, most), Code: ctl.CodeTimeout},

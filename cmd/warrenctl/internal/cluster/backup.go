@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,10 +101,7 @@ func createBackup(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("backup create: %w", err)
 	}
-	path := c.String("output")
-	if path == "" {
-		path = fmt.Sprintf("warren-%s-%s.backup", b.Node, p.Now().UTC().Format("20060102T150405Z"))
-	}
+	path := cmp.Or(c.String("output"), fmt.Sprintf("warren-%s-%s.backup", b.Node, p.Now().UTC().Format("20060102T150405Z")))
 	if err := b.Save(path, passphrase); err != nil {
 		return err
 	}
@@ -169,10 +167,7 @@ func printBackup(p *ctl.Program, b *backup.Backup, all []meta.Object) {
 	for _, o := range all {
 		counts[o.Key().Kind]++
 	}
-	var files []string
-	for _, f := range b.Files {
-		files = append(files, f.Name)
-	}
+	files := ctl.Collect(b.Files, func(f backup.File) string { return f.Name })
 	slices.Sort(files)
 	t := printer.Table{{"cluster", b.Cluster}, {"node", b.Node}, {"created", b.Created.UTC().Format(time.RFC3339)}, {"warren", b.Warren},
 		{"revision", fmt.Sprint(b.Revision)}, {"keys", strings.Join(files, " ")}}

@@ -36,12 +36,7 @@ func runBackup(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	request := rand.Text()
-	_, _, err = resource.ModifySilently(c.Context, s, keys, func(o meta.Object) (string, error) {
-		o.Meta().Annotate(v1.AnnotationBackupAt, request)
-		return "", nil
-	})
-	if err != nil {
+	if err := resource.Annotate(c.Context, s, keys[0], v1.AnnotationBackupAt, rand.Text()); err != nil {
 		return err
 	}
 	// A first backup can take days.

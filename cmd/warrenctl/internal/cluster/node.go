@@ -96,11 +96,7 @@ func removeNodes(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	before, _ := volume.ReadSite(c.Context, s) // only for a warning
-	var ops []store.Op
-	for _, key := range keys {
-		ops = append(ops, store.Op{Verb: store.Delete, Key: key, Guard: store.Any})
-	}
-	_, err = s.Commit(c.Context, ops...)
+	_, err = s.Commit(c.Context, ctl.Collect(keys, resource.DeleteOp)...)
 	switch {
 	case errors.Is(err, store.ErrNotFound) && len(keys) == 1:
 		return ctl.NotFound(keys[0])
@@ -187,7 +183,8 @@ func (d *drainWatcher) run(ctx context.Context, s *client.Store, most ctl.Timeou
 	case err != nil:
 		return err
 	}
-	err := fmt.Errorf("node/%s is not drained %s%s; it stays cordoned, and the drain continues", d.name, most, d.lastStatus())
+	status := ctl.When(d.lastLine != "", ": "+strings.TrimPrefix(d.lastLine, "node/"+d.name+": "))
+	err := fmt.Errorf("node/%s is not drained %s%s; it stays cordoned, and the drain continues", d.name, most, status)
 	return &ctl.ExitError{Err: err, Code: ctl.CodeTimeout,
 		Hint: fmt.Sprintf("warrenctl node uncordon %s to end the drain, or warrenctl node drain %s --force", d.name, d.name)}
 }
@@ -205,13 +202,6 @@ func (d *drainWatcher) watch(ctx context.Context, s *client.Store, most ctl.Time
 		return errors.Is(err, resource.ErrDone), nil
 	}
 	return false, err
-}
-
-func (d *drainWatcher) lastStatus() string {
-	if d.lastLine == "" {
-		return ""
-	}
-	return ": " + strings.TrimPrefix(d.lastLine, "node/"+d.name+": ")
 }
 
 func (d *drainWatcher) update(key meta.Key, o meta.Object) {

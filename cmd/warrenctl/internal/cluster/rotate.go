@@ -156,16 +156,8 @@ func rotateKey(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	if err != nil {
 		return err
 	}
-	has := 0
-	err = resource.WatchState(p, c.Context, s.Only(v1.ClusterKind.Name), func(_ meta.Key, o meta.Object) {
-		if x, ok := o.(*v1.Cluster); ok {
-			has = x.Status.DataKey
-		}
-	}, func() error {
-		if has >= want {
-			return resource.ErrDone
-		}
-		return nil
+	_, err = resource.WatchObject(p, c.Context, s, resource.ClusterKey, func(x *v1.Cluster) bool {
+		return x != nil && x.Status.DataKey >= want
 	})
 	if errors.Is(err, resource.ErrDone) {
 		p.Printf("all secrets are encrypted with data key %d\n", want)

@@ -96,10 +96,8 @@ func followTakeover(ctx context.Context, p *ctl.Program, s *client.Store, plan *
 func pollTakeover(ctx context.Context, done func() bool) error {
 	const interval = 250 * time.Millisecond
 	for !done() {
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-			return ctl.WithHint(fmt.Errorf("the takeover continues without this command: %w", ctx.Err()),
+		if err := ctl.Sleep(ctx, interval); err != nil {
+			return ctl.WithHint(fmt.Errorf("the takeover continues without this command: %w", err),
 				"warrenctl get volumeoperations")
 		}
 	}

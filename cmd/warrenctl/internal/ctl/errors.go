@@ -148,7 +148,8 @@ func (p *Program) RecoverPanic(code *int) {
 		return
 	}
 	place := "?"
-	frames := runtime.CallersFrames(callerPCs())
+	pc := make([]uintptr, 64)
+	frames := runtime.CallersFrames(pc[:runtime.Callers(2, pc)])
 	for more, below := true, false; more; {
 		var f runtime.Frame
 		f, more = frames.Next()
@@ -161,11 +162,6 @@ func (p *Program) RecoverPanic(code *int) {
 	p.Note("warrenctl: internal error at %s: %s", place, Sanitize(fmt.Sprint(x)))
 	p.Note("try: another command, and please report this line with the command and the output of warrenctl version")
 	*code = CodeFailed
-}
-
-func callerPCs() []uintptr {
-	pc := make([]uintptr, 64)
-	return pc[:runtime.Callers(3, pc)]
 }
 
 // TimedOut reports whether an error is due to the timeout of a wait, and not to the end of the whole command.

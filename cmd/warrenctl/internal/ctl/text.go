@@ -1,9 +1,13 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
 )
 
 // RefName returns a reference as users type it: service/web.
@@ -39,10 +43,7 @@ func Sanitize(cell string) string {
 		}
 		return r
 	}, cell)
-	if cell = strings.TrimRight(cell, " "); cell == "" {
-		return "-"
-	}
-	return cell
+	return OrDash(strings.TrimRight(cell, " "))
 }
 
 // Lines returns the lines of a message, sanitized. There is at least one.
@@ -75,9 +76,12 @@ func CountOrEmpty(n int64) string {
 }
 
 // OrDash returns a dash for an empty value.
-func OrDash(value string) string {
-	if value == "" {
-		return "-"
+func OrDash(value string) string { return cmp.Or(value, "-") }
+
+// Ago says how long ago something happened: 5m ago, or never for the zero time.
+func Ago(t, now time.Time) string {
+	if t.IsZero() {
+		return "never"
 	}
-	return value
+	return v1.Age(t, now) + " ago"
 }

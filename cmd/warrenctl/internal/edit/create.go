@@ -89,13 +89,7 @@ func runCreate(p *ctl.Program, c *cli.Context, kind *meta.Kind) error {
 				words[0], key)
 		}
 	}
-	done := "created (dry run)"
-	if !c.Bool("dry-run") {
-		if done, err = createObject(p, c, o, "--overwrite, which replaces all its values"); err != nil {
-			return err
-		}
-	}
-	return printCreated(p, c.String("output"), o, done)
+	return createAndPrint(p, c, o, "--overwrite, which replaces all its values")
 }
 
 // createObject creates the object, or with --overwrite replaces an existing one, and returns what was done. The hint is for an
@@ -126,18 +120,19 @@ func createObject(p *ctl.Program, c *cli.Context, o meta.Object, hint string) (d
 	return string(plan.Steps[0].Action), nil
 }
 
-func printCreated(p *ctl.Program, form string, o meta.Object, done string) error {
-	switch form {
-	case "yaml":
-		text, err := manifest.YAML(o)
-		p.Printf("%s", text)
-		return err
-	case "json":
-		return printer.WriteJSON(p.Out, []meta.Object{o}, true)
-	case "name":
-		done = ""
+// createAndPrint creates an object, unless this is a dry run, and prints the result.
+func createAndPrint(p *ctl.Program, c *cli.Context, o meta.Object, hint string) (err error) {
+	done := "created (dry run)"
+	if !c.Bool("dry-run") {
+		if done, err = createObject(p, c, o, hint); err != nil {
+			return err
+		}
 	}
-	p.Printf("%s\n", strings.TrimSpace(ctl.RefName(o.Key().Kind, o.Key().Name)+" "+done))
+	form := c.String("output")
+	if form == "yaml" || form == "json" {
+		return printer.Objects(p, form, []meta.Object{o}, true)
+	}
+	p.Printf("%s%s\n", ctl.RefName(o.Key().Kind, o.Key().Name), ctl.When(form != "name", " "+done))
 	return nil
 }
 

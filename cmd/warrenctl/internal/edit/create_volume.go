@@ -57,14 +57,7 @@ func createVolumeCommand(p *ctl.Program) *cli.Command {
 			if v.Validate(&wrong); wrong.Err() != nil {
 				return &ctl.ExitError{Err: wrong.Err(), Code: ctl.CodeUsage}
 			}
-			done := "created (dry run)"
-			if !c.Bool("dry-run") {
-				var err error
-				if done, err = createObject(p, c, v, "warrenctl describe volume/"+v.Metadata.Name); err != nil {
-					return err
-				}
-			}
-			return printCreated(p, c.String("output"), v, done)
+			return createAndPrint(p, c, v, "warrenctl describe volume/"+v.Metadata.Name)
 		},
 	}
 }

@@ -3,6 +3,7 @@ package edit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,12 +104,7 @@ func writeDraft(dir string, was meta.Object) (string, error) {
 
 // runEditor opens the file in the editor and waits until that exits.
 func runEditor(p *ctl.Program, file string) error {
-	editor := system.Editor
-	for _, name := range []string{"EDITOR", "VISUAL"} {
-		if e := p.Getenv(name); e != "" {
-			editor = e
-		}
-	}
+	editor := cmp.Or(p.Getenv("VISUAL"), p.Getenv("EDITOR"), system.Editor)
 	cmd := system.Edit(editor, file)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.In, ctl.UnwrapOutput(p.Out), p.Err
 	if err := cmd.Run(); err != nil {

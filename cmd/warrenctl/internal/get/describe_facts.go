@@ -42,10 +42,7 @@ func (d describer) input(more ...meta.Object) why.Input {
 }
 
 func (d describer) service(s *v1.Service) [][2]string {
-	var tasks []*v1.Task
-	for _, t := range resource.SelectIndexed(v1.TaskKind, d.related, meta.IndexEntry{Index: v1.ByService, Value: s.Metadata.Name}) {
-		tasks = append(tasks, t.(*v1.Task))
-	}
+	tasks := resource.All[*v1.Task](resource.SelectIndexed(v1.TaskKind, d.related, meta.IndexEntry{Index: v1.ByService, Value: s.Metadata.Name}))
 	own := serviceLines(s)
 	return slices.Concat(own[:1], serviceVIPLines(s.Metadata.Name, d.related),
 		[][2]string{{"warning", resource.UnmountedWarning(tasks...)}}, own[1:], templateLines(&s.Spec.TaskTemplate),

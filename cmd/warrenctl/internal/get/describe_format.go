@@ -19,11 +19,8 @@ import (
 )
 
 // mountLines lists the mounts of a task.
-func mountLines(mounts []v1.Mount) (out [][2]string) {
-	for i := range mounts {
-		out = append(out, [2]string{"mount", mounts[i].Target() + ": " + formatMount(&mounts[i])})
-	}
-	return out
+func mountLines(mounts []v1.Mount) [][2]string {
+	return ctl.Collect(mounts, func(m v1.Mount) [2]string { return [2]string{"mount", m.Target() + ": " + formatMount(&m)} })
 }
 
 func formatMount(m *v1.Mount) string {
@@ -159,10 +156,8 @@ func formatPlacement(p v1.Placement) string {
 
 // serviceVIPLines returns the address and ports of a service.
 func serviceVIPLines(service string, related []meta.Object) [][2]string {
-	for _, o := range resource.OfKind(v1.VIPKind, related) {
-		if o.Meta().Name == service {
-			return vipLines(&o.(*v1.VIP).Spec)
-		}
+	if vip := resource.Find[*v1.VIP](related, service); vip != nil {
+		return vipLines(&vip.Spec)
 	}
 	return nil
 }
@@ -292,15 +287,11 @@ func addPeerColumns(p *ctl.Program, t printer.Table, prefix string) printer.Tabl
 	if len(p.Peers) == 0 {
 		return t
 	}
-	byName := map[string]host.PeerState{}
-	for _, x := range p.Peers {
-		byName[prefix+x.Name] = x
-	}
 	t[0] = append(t[0], PeerColumns...)
 	for i, line := range t[1:] {
 		cells := make([]string, len(PeerColumns))
-		if x, ok := byName[line[0]]; ok {
-			cells = PeerCells(x, p.Now())
+		if at := slices.IndexFunc(p.Peers, func(x host.PeerState) bool { return prefix+x.Name == line[0] }); at >= 0 {
+			cells = PeerCells(p.Peers[at], p.Now())
 		}
 		t[i+1] = append(line, cells...)
 	}

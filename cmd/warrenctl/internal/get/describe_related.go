@@ -15,10 +15,8 @@ import (
 )
 
 func serviceSummary(name string, related []meta.Object) string {
-	for _, o := range resource.OfKind(v1.ServiceKind, related) {
-		if s := o.(*v1.Service); s.Metadata.Name == name {
-			return fmt.Sprintf("%s: %d of %d ready, %d updated", name, s.Status.Ready, s.Status.Desired, s.Status.Updated)
-		}
+	if s := resource.Find[*v1.Service](related, name); s != nil {
+		return fmt.Sprintf("%s: %d of %d ready, %d updated", name, s.Status.Ready, s.Status.Desired, s.Status.Updated)
 	}
 	return name + ": deleted"
 }
@@ -113,15 +111,11 @@ func aboutVolumeServer(o meta.Object, e *v1.Event, related []meta.Object) bool {
 // printRecentEvents prints the last events about an object, for a service also those about its tasks, including deleted ones.
 func printRecentEvents(p *ctl.Program, o meta.Object, related []meta.Object) {
 	wants := EventsAbout(o.Key(), resource.OfKind(v1.ServiceKind, related))
-	var events []meta.Object
-	for _, e := range printer.SortedByKind(v1.EventKind, resource.OfKind(v1.EventKind, related)) {
-		if wants(e) || aboutVolumeServer(o, e.(*v1.Event), related) {
-			events = append(events, e)
-		}
-	}
+	events := slices.DeleteFunc(resource.Sorted[*v1.Event](v1.EventKind, related), func(e *v1.Event) bool {
+		return !wants(e) && !aboutVolumeServer(o, e, related)
+	})
 	t := printer.Table{{"EVENT", "LAST", "COUNT", "ABOUT", "MESSAGE"}}
-	for _, x := range events[max(0, len(events)-maxEvents):] {
-		e := x.(*v1.Event)
+	for _, e := range events[max(0, len(events)-maxEvents):] {
 		t = append(t, []string{e.Spec.Reason, v1.Age(e.Status.Last, p.Now()), strconv.Itoa(e.Status.Count),
 			ctl.RefName(e.Spec.About.Kind, e.Spec.About.Name), e.Status.Message})
 	}

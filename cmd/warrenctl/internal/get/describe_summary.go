@@ -14,9 +14,7 @@ import (
 func serviceLines(s *v1.Service) [][2]string {
 	mode := "one task on every node"
 	if s.Spec.Mode != v1.Global && s.Spec.Replicas != nil {
-		if mode = fmt.Sprintf("%d replicas", *s.Spec.Replicas); *s.Spec.Replicas == 1 {
-			mode = "1 replica"
-		}
+		mode = ctl.Plural(*s.Spec.Replicas, "replica")
 	}
 	st := s.Status
 	return [][2]string{
@@ -152,9 +150,5 @@ func formatNodeLoss(l *v1.NodeLoss) string {
 }
 
 func formatOverlaps(all []v1.Overlap) string {
-	var networks []string
-	for _, o := range all {
-		networks = append(networks, o.Network)
-	}
-	return strings.Join(networks, ", ")
+	return ctl.CommaList(all, func(o v1.Overlap) string { return o.Network })
 }

@@ -4,7 +4,6 @@ package get
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/client"
-	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
 
@@ -91,15 +89,12 @@ func Command(p *ctl.Program) *cli.Command {
 }
 
 func kindNames() string {
-	text := ""
-	for _, k := range v1.Kinds {
-		text += k.Plural
+	return ctl.CommaList(v1.Kinds, func(k *meta.Kind) string {
 		if len(k.Short) > 0 {
-			text += " (" + k.Short[0] + ")"
+			return k.Plural + " (" + k.Short[0] + ")"
 		}
-		text += ", "
-	}
-	return text + resource.AllKinds
+		return k.Plural
+	}) + ", " + resource.AllKinds
 }
 
 func parseQuery(c *cli.Context) (*query, error) {
@@ -227,12 +222,8 @@ func printObjects(p *ctl.Program, q *query, objects []meta.Object) error {
 	case "custom-columns":
 		q.withoutHead(q.customTable(ordered...)).Print(p.Out)
 		return nil
-	case "json":
-		return printer.WriteJSON(p.Out, ordered, len(q.keys) == 1)
-	case "yaml":
-		text, err := manifest.YAML(ordered...)
-		p.Printf("%s", text)
-		return err
+	case "json", "yaml":
+		return printer.Objects(p, q.output, ordered, len(q.keys) == 1)
 	case "name":
 		for _, o := range ordered {
 			p.Printf("%s\n", ctl.RefName(o.Key().Kind, o.Meta().Name))
@@ -251,17 +242,11 @@ func (q *query) emptyMessage() string {
 	if !q.withKind {
 		what = q.kinds[0].Plural
 	}
-	var with []string
+	with := ctl.Collect(q.requirements, requirement.String)
 	if q.selector != "" {
-		with = append(with, q.selector)
+		with = slices.Insert(with, 0, q.selector)
 	}
-	for _, d := range q.requirements {
-		with = append(with, d.String())
-	}
-	if len(with) > 0 {
-		return fmt.Sprintf("no %s with %s", what, strings.Join(with, ","))
-	}
-	return "no " + what
+	return "no " + what + ctl.When(len(with) > 0, " with "+strings.Join(with, ","))
 }
 
 // printTables prints one table for each kind.
@@ -324,12 +309,7 @@ func (q *query) withoutHead(t printer.Table) printer.Table {
 	return t
 }
 
-func (q *query) prefix(k *meta.Kind) string {
-	if q.withKind {
-		return ctl.RefName(k.Name, "")
-	}
-	return ""
-}
+func (q *query) prefix(k *meta.Kind) string { return ctl.When(q.withKind, ctl.RefName(k.Name, "")) }
 
 // ListAction returns the action that lists the objects of a kind.
 func ListAction(p *ctl.Program, k *meta.Kind) cli.ActionFunc {

@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 )
 
@@ -18,16 +19,12 @@ func (q *query) withRefusedKiosk(ctx context.Context, s *client.Store, rows []me
 		return rows
 	}
 	all, _, _ := s.Only(v1.NodeKind.Name).List(ctx) // the user may not see them
-	var nodes []*v1.Node
-	for _, o := range all {
-		nodes = append(nodes, o.(*v1.Node))
-	}
 	var stored *v1.Set
 	if i >= 0 {
 		stored = rows[i].(*v1.Set)
 		set = meta.CloneOf(stored)
 	}
-	state := v1.StateOfKiosk(stored, nodes...)
+	state := v1.StateOfKiosk(stored, resource.All[*v1.Node](all)...)
 	if !state.Failed {
 		return rows
 	}

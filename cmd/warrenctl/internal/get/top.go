@@ -156,10 +156,7 @@ func taskTable(nodes []usageInterval, by func(a, b rates) int) printer.Table {
 	slices.SortStableFunc(all, func(a, b rates) int { return cmp.Or(by(a, b), strings.Compare(a.name, b.name)) })
 	t := printer.Table{{"NAME", "CPU", "MEMORY", "LIMIT", "RECEIVED", "SENT", "READ", "WRITTEN", "PIDS"}}
 	for _, u := range all {
-		limit := ""
-		if u.now.MemoryLimit > 0 {
-			limit = v1.Size(meta.Bytes(u.now.MemoryLimit))
-		}
+		limit := ctl.When(u.now.MemoryLimit > 0, v1.Size(meta.Bytes(u.now.MemoryLimit)))
 		t = append(t, append([]string{u.name, u.cpu.String(), v1.Size(meta.Bytes(u.now.Memory)), limit}, u.cells()...))
 	}
 	return t

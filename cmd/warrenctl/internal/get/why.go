@@ -60,9 +60,8 @@ func kindsByPrecedence() (all []*meta.Kind) {
 
 // whyByName tries each kind that why knows.
 func whyByName(p *ctl.Program, c *cli.Context, name string) error {
-	var err error
 	for _, k := range kindsByPrecedence() {
-		if err = runWhy(p, c, []meta.Key{{Kind: k.Name, Name: name}}); !errors.Is(err, store.ErrNotFound) {
+		if err := runWhy(p, c, []meta.Key{{Kind: k.Name, Name: name}}); !errors.Is(err, store.ErrNotFound) {
 			return err
 		}
 	}

@@ -113,9 +113,7 @@ func gitopsStatus(p *ctl.Program, c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, o := range list {
-			all = append(all, o.(*v1.GitSource))
-		}
+		all = resource.All[*v1.GitSource](list)
 	}
 	for _, key := range keys {
 		o, err := s.Get(c.Context, key)
@@ -173,23 +171,15 @@ func gitopsDiff(p *ctl.Program, c *cli.Context) error {
 		return ctl.WithHint(ctl.Usagef("name one repository"), "warrenctl get gitsources")
 	}
 	at := p.Now().UTC().Format(time.RFC3339Nano)
-	_, _, err = resource.ModifySilently(c.Context, s, keys, func(o meta.Object) (string, error) {
-		o.Meta().Annotate(v1.AnnotationCompareAt, at)
-		return "", nil
-	})
-	if err != nil {
+	if err := resource.Annotate(c.Context, s, keys[0], v1.AnnotationCompareAt, at); err != nil {
 		return err
 	}
 	most := ctl.TimeoutOf(c)
 	timed, _, cancel := most.Context(c.Context)
 	defer cancel()
-	var found []string
-	done := error(nil)
-	err = resource.WatchState(p, timed, s.Only(v1.GitSourceKind.Name), func(key meta.Key, o meta.Object) {
-		if x, ok := o.(*v1.GitSource); ok && key == keys[0] && x.Status.Compared == at {
-			found, done = x.Status.Changes, resource.ErrDone
-		}
-	}, func() error { return done })
+	source, err := resource.WatchObject(p, timed, s, keys[0], func(x *v1.GitSource) bool {
+		return x != nil && x.Status.Compared == at
+	})
 	switch {
 	case ctl.TimedOut(c.Context, timed, err):
 		return &ctl.ExitError{Err: fmt.Errorf("gitsource/%s %s: no result; is there a leader, and does the git server answer?", keys[0].Name,
@@ -197,11 +187,11 @@ func gitopsDiff(p *ctl.Program, c *cli.Context) error {
 			Hint: "warrenctl gitops status " + keys[0].Name}
 	case !errors.Is(err, resource.ErrDone):
 		return err
-	case len(found) == 0:
+	case len(source.Status.Changes) == 0:
 		return nil
-	case strings.HasPrefix(found[0], "! "):
-		return errors.New(strings.TrimPrefix(found[0], "! "))
+	case strings.HasPrefix(source.Status.Changes[0], "! "):
+		return errors.New(strings.TrimPrefix(source.Status.Changes[0], "! "))
 	}
-	p.Printf("%s\n", strings.Join(found, "\n"))
+	p.Printf("%s\n", strings.Join(source.Status.Changes, "\n"))
 	return &ctl.ExitError{Code: ctl.CodeNegative}
 }

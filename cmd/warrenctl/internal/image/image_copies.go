@@ -99,21 +99,11 @@ const reportTimeout = 15 * time.Second
 func (c *imageCopies) awaitReport(images []host.Image) {
 	ctx, cancel := context.WithTimeout(c.ctx, reportTimeout)
 	defer cancel()
-	var has []string
-	_ = resource.WatchState(c.p, ctx, c.s.Only(v1.NodeKind.Name), func(_ meta.Key, o meta.Object) {
-		if n, ok := o.(*v1.Node); ok && n.Metadata.Name == c.first {
-			has = n.Status.Images
-		}
-	}, func() error {
-		if slices.ContainsFunc(images, func(i host.Image) bool { return !slices.Contains(has, i.Digest) }) {
-			return nil
-		}
-		return errReported
+	first := meta.Key{Kind: v1.NodeKind.Name, Name: c.first}
+	_, _ = resource.WatchObject(c.p, ctx, c.s, first, func(n *v1.Node) bool {
+		return n != nil && !slices.ContainsFunc(images, func(i host.Image) bool { return !slices.Contains(n.Status.Images, i.Digest) })
 	})
 }
-
-// errReported ends a watch.
-var errReported = errors.New("managers know of the images")
 
 // copy brings images to a node, and reports whether it has them all.
 func (c *imageCopies) copy(n host.NodeImages, archive string, images []host.Image) bool {

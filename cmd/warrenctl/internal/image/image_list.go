@@ -22,10 +22,7 @@ func listImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	if err != nil {
 		return err
 	}
-	items := []host.ImageItem{}
-	for _, i := range here {
-		items = append(items, host.ImageItem{Image: i})
-	}
+	items := ctl.Collect(here, func(i host.Image) host.ImageItem { return host.ImageItem{Image: i} })
 	for _, u := range FetchPulls(c.Context, s) {
 		items = append(items, u.Item())
 	}

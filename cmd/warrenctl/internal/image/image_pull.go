@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/host"
 )
@@ -49,10 +50,8 @@ func pullImages(p *ctl.Program, c *cli.Context, s *client.Store) error {
 func Records(ctx context.Context, s *client.Store) map[string]v1.ImageCopySpec {
 	all, _, _ := s.Only(v1.ImageCopyKind.Name).List(ctx)
 	records := map[string]v1.ImageCopySpec{}
-	for _, o := range all {
-		if i, ok := o.(*v1.ImageCopy); ok {
-			records[v1.ImageName(i.Spec.Name)] = i.Spec
-		}
+	for _, i := range resource.All[*v1.ImageCopy](all) {
+		records[v1.ImageName(i.Spec.Name)] = i.Spec
 	}
 	return records
 }
@@ -88,11 +87,7 @@ func NewRegistryClient(p *ctl.Program, ctx context.Context, s *client.Store, onl
 			r.nodes = append(r.nodes, n.Node)
 		}
 	}
-	for _, o := range objects {
-		if t, ok := o.(*v1.Task); ok {
-			r.tasks = append(r.tasks, t)
-		}
-	}
+	r.tasks = resource.All[*v1.Task](objects)
 	return r, nil
 }
 

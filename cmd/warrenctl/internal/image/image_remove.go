@@ -160,11 +160,6 @@ func namesOfImage(nodes []host.NodeImages, ref string) func(host.Image) bool {
 		}
 	}
 	return func(i host.Image) bool {
-		for _, c := range all {
-			if c.IsNamedBy(i) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(all, func(c host.Image) bool { return c.IsNamedBy(i) })
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
@@ -41,26 +40,14 @@ func test(p *ctl.Program, c *cli.Context) error {
 		return err
 	}
 	request, ref := p.Now().UTC().Format(time.RFC3339Nano), ctl.RefName(keys[0].Kind, keys[0].Name)
-	_, _, err = resource.ModifySilently(c.Context, s, keys, func(o meta.Object) (string, error) {
-		o.Meta().Annotate(v1.AnnotationTestAt, request)
-		return "", nil
-	})
-	if err != nil {
+	if err := resource.Annotate(c.Context, s, keys[0], v1.AnnotationTestAt, request); err != nil {
 		return err
 	}
 	most := ctl.TimeoutOf(c)
 	timed, _, cancel := most.Context(c.Context)
 	defer cancel()
-	var n *v1.Notification
-	err = resource.WatchState(p, timed, s.Only(v1.NotificationKind.Name), func(key meta.Key, o meta.Object) {
-		if key == keys[0] {
-			n, _ = o.(*v1.Notification)
-		}
-	}, func() error {
-		if n == nil || n.Status.Tested == request {
-			return resource.ErrDone
-		}
-		return nil
+	n, err := resource.WatchObject(p, timed, s, keys[0], func(n *v1.Notification) bool {
+		return n == nil || n.Status.Tested == request
 	})
 	switch {
 	case ctl.TimedOut(c.Context, timed, err):

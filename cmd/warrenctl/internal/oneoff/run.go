@@ -2,6 +2,7 @@
 package oneoff
 
 import (
+	"cmp"
 	"crypto/rand"
 	"path"
 	"slices"
@@ -125,9 +126,6 @@ var nameInImage = meta.Pattern(`^[a-z0-9]{1,20}`)
 
 // nameFor returns a new name for a job with an image: busybox-x3k7q2.
 func nameFor(image string) string {
-	name := nameInImage().FindString(path.Base(image))
-	if name == "" {
-		name = "run"
-	}
+	name := cmp.Or(nameInImage().FindString(path.Base(image)), "run")
 	return name + "-" + strings.ToLower(rand.Text()[:6])
 }

@@ -169,6 +169,16 @@ func ListOf(objects []meta.Object) map[string]any {
 	return map[string]any{"apiVersion": meta.APIVersion, "kind": meta.ListKind, "items": append([]meta.Object{}, objects...)}
 }
 
+// Objects prints objects as JSON, see WriteJSON, or else as YAML.
+func Objects(p *ctl.Program, form string, objects []meta.Object, single bool) error {
+	if form == "json" {
+		return WriteJSON(p.Out, objects, single)
+	}
+	text, err := manifest.YAML(objects...)
+	p.Printf("%s", text)
+	return err
+}
+
 // WriteJSON writes one object, or a List, in a format that apply accepts. It encodes one object at a time to save memory.
 func WriteJSON(w io.Writer, objects []meta.Object, single bool) error {
 	if single {
@@ -182,12 +192,8 @@ func WriteJSON(w io.Writer, objects []meta.Object, single bool) error {
 	_, _ = fmt.Fprintf(out, begin, meta.APIVersion)
 	items := newIndenter("    ")
 	for i, o := range objects {
-		comma := ","
-		if i == len(objects)-1 {
-			comma = ""
-		}
 		_, _ = out.WriteString("\n    ")
-		if err := items.write(out, o, comma); err != nil {
+		if err := items.write(out, o, ctl.When(i < len(objects)-1, ",")); err != nil {
 			return err
 		}
 	}

@@ -20,11 +20,7 @@ type ProgressReader struct {
 func (r *ProgressReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
 	r.read += int64(n)
-	of := ""
-	if r.Size > 0 {
-		of = " of " + v1.Size(meta.Bytes(r.Size))
-	}
-	r.Show(r.read, of)
+	r.Show(r.read, ctl.When(r.Size > 0, " of "+v1.Size(meta.Bytes(r.Size))))
 	return n, err
 }
 

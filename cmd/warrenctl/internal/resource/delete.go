@@ -23,12 +23,8 @@ func Delete(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) er
 	if err != nil {
 		return err
 	}
-	ops := make([]store.Op, len(keys))
-	for i, key := range keys {
-		ops[i] = store.Op{Verb: store.Delete, Key: key, Guard: store.Any}
-	}
 	brought := gitManaged(c.Context, s, keys)
-	if _, err := s.Commit(c.Context, ops...); err != nil {
+	if _, err := s.Commit(c.Context, ctl.Collect(keys, DeleteOp)...); err != nil {
 		return missingError(p, c, keys, err)
 	}
 	for _, key := range keys {
@@ -40,6 +36,9 @@ func Delete(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) er
 	WarnGitManaged(p, c.Context, s, brought)
 	return nil
 }
+
+// DeleteOp returns the operation that deletes an object, whatever its revision is.
+func DeleteOp(key meta.Key) store.Op { return store.Op{Verb: store.Delete, Key: key, Guard: store.Any} }
 
 // missingError reports which objects do not exist.
 func missingError(p *ctl.Program, c *cli.Context, keys []meta.Key, err error) error {
@@ -96,7 +95,7 @@ func (w *DeletionWaiter) Wait(ctx context.Context, p *ctl.Program, s *client.Sto
 	kinds := append(ctl.Collect(KindsOf(w.Keys), NameOfKind), v1.TaskKind.Name)
 	timed, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	err := WatchState(p, timed, s.Only(kinds...), w.update, w.check)
+	err := WatchState(p, timed, s.Only(kinds...), w.update, func() error { return DoneIf(len(w.Remaining) == 0) })
 	switch {
 	case errors.Is(err, ErrDone):
 		return nil
@@ -113,11 +112,4 @@ func (w *DeletionWaiter) update(key meta.Key, o meta.Object) {
 	if o != nil && w.concerns(o) {
 		w.Remaining[key] = true
 	}
-}
-
-func (w *DeletionWaiter) check() error {
-	if len(w.Remaining) == 0 {
-		return ErrDone
-	}
-	return nil
 }

@@ -2,10 +2,12 @@ package resource
 
 import (
 	"reflect"
+	"slices"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/jsonpath"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
@@ -30,10 +32,8 @@ func NameOfKind(k *meta.Kind) string { return k.Name }
 // KindsOf returns the kinds of keys without duplicates, in the order of the keys.
 func KindsOf(keys []meta.Key) []*meta.Kind {
 	var out []*meta.Kind
-	seen := map[string]bool{}
 	for _, key := range keys {
-		if k, ok := v1.Kinds.ByName(key.Kind); ok && !seen[key.Kind] {
-			seen[key.Kind] = true
+		if k, ok := v1.Kinds.ByName(key.Kind); ok && !slices.Contains(out, k) {
 			out = append(out, k)
 		}
 	}
@@ -49,6 +49,32 @@ func OfKind(k *meta.Kind, objects []meta.Object) []meta.Object {
 		}
 	}
 	return out
+}
+
+// All returns the objects of one type.
+func All[P meta.Object](objects []meta.Object) (out []P) {
+	for _, o := range objects {
+		if x, ok := o.(P); ok {
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// Sorted is like All, in the order that the kind k of that type defines.
+func Sorted[P meta.Object](k *meta.Kind, objects []meta.Object) []P {
+	return All[P](printer.SortedByKind(k, OfKind(k, objects)))
+}
+
+// Find returns the object with a type and a name, or nil.
+func Find[P meta.Object](objects []meta.Object, name string) P { return Named(All[P](objects), name) }
+
+// Named returns the object with a name, or nil.
+func Named[P meta.Object](all []P, name string) (found P) {
+	if i := slices.IndexFunc(all, func(o P) bool { return o.Meta().Name == name }); i >= 0 {
+		found = all[i]
+	}
+	return found
 }
 
 // WritableKinds returns the part of the store that users write, which is all that apply needs to read.

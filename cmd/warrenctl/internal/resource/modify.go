@@ -70,6 +70,15 @@ func ModifySilently(ctx context.Context, s store.Store, keys []meta.Key, change 
 	return text, changed, err
 }
 
+// Annotate sets an annotation, by which a user asks a controller for something.
+func Annotate(ctx context.Context, s store.Store, key meta.Key, name, value string) error {
+	_, _, err := ModifySilently(ctx, s, []meta.Key{key}, func(o meta.Object) (string, error) {
+		o.Meta().Annotate(name, value)
+		return "", nil
+	})
+	return err
+}
+
 func modifyOnce(ctx context.Context, s store.Store, keys []meta.Key, change func(meta.Object) (string, error)) (string, []meta.Object, error) {
 	var ops []store.Op
 	var changed []meta.Object

@@ -7,7 +7,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/why"
 )
 
@@ -59,8 +58,7 @@ func NodeSummary(name string, related []meta.Object) string {
 // NodeSummaries returns the state of each node, with the reason if it is not Ready.
 func NodeSummaries(related []meta.Object) []string {
 	var out []string
-	for _, o := range printer.SortedByKind(v1.NodeKind, OfKind(v1.NodeKind, related)) {
-		n := o.(*v1.Node)
+	for _, n := range Sorted[*v1.Node](v1.NodeKind, related) {
 		word := n.Metadata.Name + ": " + ctl.OrDash(string(n.Status.State))
 		if c := n.Status.Conditions.Find(v1.ConditionReady); c.Message != "" && n.Status.State != v1.NodeReady {
 			word += ", " + c.Message

@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
@@ -52,8 +51,7 @@ func CheckVolumeData(ctx context.Context, s *client.Store, keys []meta.Key) erro
 			continue
 		}
 		var lost, backups, promotable []string
-		for _, o := range OfKind(v1.VolumeKind, all) {
-			v := o.(*v1.Volume)
+		for _, v := range All[*v1.Volume](all) {
 			standby := meta.Key{Kind: v1.NodeKind.Name, Name: v.Status.Standby.Node}
 			_, hasCopy := v.Status.Standby.CopyTime(time.Time{})
 			hasData := v.Status.Made && v.Status.Node == key.Name
@@ -147,20 +145,12 @@ func KeptDataText(v *v1.Volume, n *v1.Node) string {
 
 // nodeWithData returns the node with the data of a volume, or nil.
 func nodeWithData(v *v1.Volume, there []meta.Object) *v1.Node {
-	for _, o := range OfKind(v1.NodeKind, there) {
-		if o.Meta().Name == v.Status.Node {
-			return o.(*v1.Node)
-		}
-	}
-	return nil
+	return Find[*v1.Node](there, v.Status.Node)
 }
 
 // SlotVolumes returns the volumes of the slots of a volume with perSlot.
-func SlotVolumes(v *v1.Volume, there []meta.Object) (out []*v1.Volume) {
-	for _, o := range printer.SortedByKind(v1.VolumeKind, OfKind(v1.VolumeKind, there)) {
-		if own := o.(*v1.Volume); own.Spec.SlotOf == v.Metadata.Name && own.Metadata.Deleted.IsZero() {
-			out = append(out, own)
-		}
-	}
-	return out
+func SlotVolumes(v *v1.Volume, there []meta.Object) []*v1.Volume {
+	return slices.DeleteFunc(Sorted[*v1.Volume](v1.VolumeKind, there), func(own *v1.Volume) bool {
+		return own.Spec.SlotOf != v.Metadata.Name || !own.Metadata.Deleted.IsZero()
+	})
 }

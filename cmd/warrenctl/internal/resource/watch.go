@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
 
@@ -72,6 +73,17 @@ func WatchState(p *ctl.Program, ctx context.Context, s store.Store, update func(
 		update(c.Key, c.Object)
 		return check()
 	})
+}
+
+// WatchObject watches one object until done accepts it, and returns it with ErrDone. It is nil while it does not exist.
+func WatchObject[P meta.Object](p *ctl.Program, ctx context.Context, s *client.Store, key meta.Key,
+	done func(P) bool) (last P, err error) {
+	err = WatchState(p, ctx, s.Only(key.Kind), func(k meta.Key, o meta.Object) {
+		if k == key {
+			last, _ = o.(P)
+		}
+	}, func() error { return DoneIf(done(last)) })
+	return last, err
 }
 
 // Current returns a store whose List blocks while the node answers from its own, outdated copy. A wait must neither
@@ -162,3 +174,11 @@ const RetryInterval = 300 * time.Millisecond
 
 // ErrDone ends a watch after the expected change.
 var ErrDone = errors.New("settled")
+
+// DoneIf returns ErrDone if a condition holds, and otherwise nil.
+func DoneIf(holds bool) error {
+	if holds {
+		return ErrDone
+	}
+	return nil
+}

@@ -10,6 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -19,11 +20,7 @@ func ConfirmCommand(p *ctl.Program) *cli.Command {
 		Name: "confirm", Usage: "confirm a change that was applied with --confirm", ArgsUsage: "[NAME...]",
 		Description: "Without a name, this confirms the only pending change. Unconfirmed changes are undone: warrenctl help updates",
 		Flags:       []cli.Flag{&cli.BoolFlag{Name: "undo", Usage: "undo the change now"}},
-		Action: func(c *cli.Context) error {
-			s, err := p.Client(c)
-			if err != nil {
-				return err
-			}
+		Action: p.Connected(func(p *ctl.Program, c *cli.Context, s *client.Store) error {
 			keys, err := resource.KeysOfKind(v1.TrialKind, "a trial; see warrenctl get trials", c.Args().Slice()...)
 			if err != nil {
 				return err
@@ -49,7 +46,7 @@ func ConfirmCommand(p *ctl.Program) *cli.Command {
 				t.Spec.Decision = decision
 				return word, nil
 			})
-		},
+		}),
 	}
 }
 

@@ -108,8 +108,7 @@ func Restart(p *ctl.Program, ctx context.Context, s *client.Store, svc *v1.Servi
 		return "", err
 	}
 	retry := fmt.Sprintf("to try revision %d again: warrenctl rollout restart %s", r.Revision, name)
-	nodes := ctl.Collect(all, func(o meta.Object) *v1.Node { return o.(*v1.Node) })
-	if old := v1.ManagerLacking(nodes, v1.FeatureRollbackPolicy); old != nil {
+	if old := v1.ManagerLacking(resource.All[*v1.Node](all), v1.FeatureRollbackPolicy); old != nil {
 		err := fmt.Errorf("%s was rolled back, and manager %s runs a release that would start the rejected revision",
 			name, old.Metadata.Name)
 		return "", ctl.WithHint(err, "warrenctl rollout undo %s, and then restart it; or, %s", name, retry)

@@ -257,20 +257,18 @@ func (w *conditionWaiter) check() error {
 			}
 		}
 	}
-	for _, key := range w.keys {
-		if !w.done[key] {
-			return nil
-		}
-	}
-	return resource.ErrDone
+	return resource.DoneIf(len(w.unmet()) == 0)
 }
 
-// resource.WhyHint returns the command that explains the first object that does not meet the condition.
+// unmet returns the objects that have not met the condition yet.
+func (w *conditionWaiter) unmet() []meta.Key {
+	return slices.DeleteFunc(slices.Clone(w.keys), func(key meta.Key) bool { return w.done[key] })
+}
+
+// whyHint returns the command that explains the first object that does not meet the condition.
 func (w *conditionWaiter) whyHint() string {
-	for _, key := range w.keys {
-		if !w.done[key] {
-			return resource.WhyHint(key)
-		}
+	if unmet := w.unmet(); len(unmet) > 0 {
+		return resource.WhyHint(unmet[0])
 	}
 	return ""
 }
@@ -278,10 +276,7 @@ func (w *conditionWaiter) whyHint() string {
 // unmetError describes the objects that do not meet the condition.
 func (w *conditionWaiter) unmetError(after string) error {
 	var all []error
-	for _, key := range w.keys {
-		if w.done[key] {
-			continue
-		}
+	for _, key := range w.unmet() {
 		how := "no answer"
 		if o := w.object(key); o != nil {
 			_, how = w.test.holds(o, w.in)

@@ -167,10 +167,7 @@ func (o *office) list(c *cli.Context) error {
 	}
 	rows := printer.Table{{"NAME", "STATE", "RELEASE", "COMMIT", "VERDICT", "LAST CONTACT", "CAUSE"}}
 	for _, s := range sites {
-		contact := "never"
-		if !s.LastContact.IsZero() {
-			contact = v1.Age(s.LastContact, o.Now()) + " ago"
-		}
+		contact := ctl.Ago(s.LastContact, o.Now())
 		commits := strings.Join(s.Commits, ", ")
 		rows = append(rows, []string{s.Name, string(s.State), s.Release(), commits, s.Verdict, contact, s.Cause})
 	}

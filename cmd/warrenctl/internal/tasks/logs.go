@@ -154,14 +154,10 @@ type logs struct {
 // view returns the part of the store with the possible tasks, and their services.
 func (l *logs) view() *client.Store {
 	kinds := []string{v1.TaskKind.Name}
-	if len(l.services) > 0 {
-		kinds = append(kinds, v1.ServiceKind.Name)
-	}
-	if len(l.jobs) > 0 {
-		kinds = append(kinds, v1.JobKind.Name)
-	}
-	if len(l.cronJobs) > 0 {
-		kinds = append(kinds, v1.CronJobKind.Name)
+	for _, kind := range []string{v1.ServiceKind.Name, v1.JobKind.Name, v1.CronJobKind.Name} {
+		if len(l.named()[kind]) > 0 {
+			kinds = append(kinds, kind)
+		}
 	}
 	return l.s.Filter(client.Filter{Kinds: kinds, Labels: l.labels})
 }
@@ -316,10 +312,7 @@ func (l *logs) noteNothingWritten(readers []*taskReader, all []meta.Object) {
 		if r.wrote || r.failure() != nil || l.options.Tail == 0 {
 			continue
 		}
-		since := ""
-		if !l.options.Since.IsZero() {
-			since = " since then"
-		}
+		since := ctl.When(!l.options.Since.IsZero(), " since then")
 		if how := unreadyState(r.task, all); how != "" {
 			l.p.Note("task %q has written nothing%s; it is %s", r.task, since, how)
 		}
@@ -328,10 +321,8 @@ func (l *logs) noteNothingWritten(readers []*taskReader, all []meta.Object) {
 
 // unreadyState returns the state of a task that is not ready, or "".
 func unreadyState(name string, all []meta.Object) string {
-	for _, o := range all {
-		if t, ok := o.(*v1.Task); ok && t.Metadata.Name == name && !t.Status.Ready {
-			return resource.TaskState(t)
-		}
+	if t := resource.Find[*v1.Task](all, name); t != nil && !t.Status.Ready {
+		return resource.TaskState(t)
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -30,36 +31,33 @@ func (l *logs) follow(ctx context.Context) error {
 	}
 	l.out.prefix = l.isPrefixed()
 	f := &followers{logs: l, ctx: ctx, fail: cancel, reading: map[string]context.CancelFunc{}}
-	begin, running := f.take, &f.running
 	err := resource.WatchChanges(l.p, ctx, l.view(), func(all []meta.Object) error {
 		there := map[meta.Key]bool{}
 		for _, o := range all {
 			there[o.Key()] = !hasFinished(o)
-			begin(o)
+			f.take(o)
 		}
-		for _, key := range l.followedKeys() {
-			if !there[key] { // deleted or finished before the first list
-				l.forget(key)
-			}
+		for kind, names := range l.named() { // some were deleted or have finished before the first list
+			maps.DeleteFunc(names, func(name string, _ bool) bool { return !there[meta.Key{Kind: kind, Name: name}] })
 		}
 		if len(all) == 0 && l.labels != "" {
 			l.p.Note("no tasks with %s yet; waiting for them", l.labels)
 		}
 		return l.checkDone()
 	}, func(c store.Change) error {
-		if begin(c.Object); c.Object == nil || hasFinished(c.Object) {
+		if f.take(c.Object); c.Object == nil || hasFinished(c.Object) {
 			l.forget(c.Key)
 		}
 		return l.checkDone()
 	})
 	if errors.Is(err, resource.ErrDone) {
 		f.endJobs()
-		running.Wait()
+		f.running.Wait()
 		return nil
 	}
 	cause := context.Cause(ctx)
 	cancel(nil)
-	running.Wait()
+	f.running.Wait()
 	if cause != nil {
 		return cause
 	}
@@ -111,44 +109,18 @@ func (f *followers) endJobs() {
 	}
 }
 
-// followedKeys returns the tasks, services and jobs that were named.
-func (l *logs) followedKeys() (all []meta.Key) {
-	for name := range l.tasks {
-		all = append(all, meta.Key{Kind: v1.TaskKind.Name, Name: name})
+// named returns the names that are followed, by their kind.
+func (l *logs) named() map[string]map[string]bool {
+	return map[string]map[string]bool{
+		v1.TaskKind.Name: l.tasks, v1.ServiceKind.Name: l.services, v1.JobKind.Name: l.jobs, v1.CronJobKind.Name: l.cronJobs,
 	}
-	for name := range l.services {
-		all = append(all, meta.Key{Kind: v1.ServiceKind.Name, Name: name})
-	}
-	for name := range l.jobs {
-		all = append(all, meta.Key{Kind: v1.JobKind.Name, Name: name})
-	}
-	for name := range l.cronJobs {
-		all = append(all, meta.Key{Kind: v1.CronJobKind.Name, Name: name})
-	}
-	return all
 }
 
 // forget records that a task or service was deleted, or that a job has finished. The rest of the logs is still read.
-func (l *logs) forget(key meta.Key) {
-	switch key.Kind {
-	case v1.ServiceKind.Name:
-		delete(l.services, key.Name)
-	case v1.JobKind.Name:
-		delete(l.jobs, key.Name)
-	case v1.CronJobKind.Name:
-		delete(l.cronJobs, key.Name)
-	default:
-		delete(l.tasks, key.Name)
-	}
-}
+func (l *logs) forget(key meta.Key) { delete(l.named()[key.Kind], key.Name) }
 
 // checkDone returns resource.ErrDone when no task can write any more.
-func (l *logs) checkDone() error {
-	if !l.selectsTasks() {
-		return resource.ErrDone
-	}
-	return nil
-}
+func (l *logs) checkDone() error { return resource.DoneIf(!l.selectsTasks()) }
 
 // followTask follows one task, also after lost connections, without repeating or skipping lines. As lines can have the same time,
 // it reads those of the last time again and skips the ones already printed. When live ends, it reads the rest.

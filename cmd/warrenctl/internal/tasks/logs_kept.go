@@ -124,7 +124,7 @@ func (l *logs) printList() {
 	for _, x := range l.listed {
 		task, container, _ := strings.Cut(x.Name, "_")
 		rows = append(rows, []string{task, cmp.Or(container, "-"), x.Node, cmp.Or(x.Template, "-"),
-			ago(x.StartedNanos), ago(x.RemovedNanos), cmp.Or(ctl.When(x.Failed, "yes"), "no")})
+			ago(x.StartedNanos), ago(x.RemovedNanos), ctl.YesNo(x.Failed)})
 	}
 	rows.Print(l.p.Out)
 }

@@ -120,7 +120,7 @@ func warnOfReplacement(ctx context.Context, p *ctl.Program, s store.Store, u *v1
 	if u.Spec.Version == u.Status.Version || u.Status.Phase == v1.UpgradeConfirmed || why.IsUpgradeStopped(u) {
 		return
 	}
-	for _, n := range nodesOf(manifest.StateOf(ctx, s)(v1.NodeKind)) {
+	for _, n := range resource.All[*v1.Node](manifest.StateOf(ctx, s)(v1.NodeKind)) {
 		runs, fallback := ctl.Sanitize(n.Status.Version), ctl.Sanitize(n.Status.FallbackVersion)
 		if fallback == "" || u.Spec.Version == fallback || u.Spec.Version == runs {
 			continue
@@ -138,7 +138,7 @@ func changed(c *cli.Context, s store.Store, w wanted) (*v1.Upgrade, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n := v1.ManagerLacking(nodesOf(nodes), v1.FeatureSelfUpgrade); n != nil {
+	if n := v1.ManagerLacking(resource.All[*v1.Node](nodes), v1.FeatureSelfUpgrade); n != nil {
 		err := fmt.Errorf("manager %s runs %s, which cannot upgrade itself", n.Metadata.Name, n.Status.Version)
 		return nil, ctl.WithHint(err, "install the package on each node once: warrenctl help upgrade")
 	}

@@ -16,10 +16,6 @@ import (
 	"warren.io/warren/runtime/why"
 )
 
-func nodesOf(all []meta.Object) []*v1.Node {
-	return ctl.Collect(resource.OfKind(v1.NodeKind, all), func(o meta.Object) *v1.Node { return o.(*v1.Node) })
-}
-
 func nodesIn(in why.Input) (nodes []*v1.Node) {
 	in.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
 		nodes = append(nodes, o.(*v1.Node))
@@ -91,7 +87,7 @@ func Facts(o meta.Object, related []meta.Object) [][2]string {
 			{"fallback", o.Status.FallbackVersion},
 		}
 	case *v1.Upgrade:
-		return slices.Concat(upgradeFacts(o), ctl.Collect(nodesOf(related), func(n *v1.Node) [2]string {
+		return slices.Concat(upgradeFacts(o), ctl.Collect(resource.All[*v1.Node](related), func(n *v1.Node) [2]string {
 			report := reportOf(n)
 			return [2]string{"node " + n.Metadata.Name, n.Status.Version + ctl.When(report != "", ", "+report)}
 		}))

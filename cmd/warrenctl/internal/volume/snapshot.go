@@ -150,26 +150,20 @@ func listSnapshots(p *ctl.Program, c *cli.Context) error {
 }
 
 func printSnapshots(p *ctl.Program, volume, node string, all []host.Snapshot, form string) error {
-	if form == "json" || form == "yaml" {
+	switch {
+	case form == "json" || form == "yaml":
 		return printer.Document(p, form, all)
-	}
-	if form == "" && len(all) == 0 {
-		on := ""
-		if node != "" {
-			on = " on node " + node
-		}
-		p.Note("volume %s has no snapshots%s", volume, on)
-		return nil
-	}
-	rows := printer.Table{{"NAME", "SIZE", "AGE", "NODE"}}
-	for _, one := range all {
-		if form == "name" {
+	case form == "name":
+		for _, one := range all {
 			p.Printf("%s@%s\n", volume, one.Name)
-			continue
 		}
-		rows = append(rows, []string{one.Name, v1.Size(meta.Bytes(one.Size)), v1.Age(one.Made, p.Now()), node})
-	}
-	if form == "" {
+	case len(all) == 0:
+		p.Note("volume %s has no snapshots%s", volume, ctl.When(node != "", " on node "+node))
+	default:
+		rows := printer.Table{{"NAME", "SIZE", "AGE", "NODE"}}
+		for _, one := range all {
+			rows = append(rows, []string{one.Name, v1.Size(meta.Bytes(one.Size)), v1.Age(one.Made, p.Now()), node})
+		}
 		rows.Print(p.Out)
 	}
 	return nil

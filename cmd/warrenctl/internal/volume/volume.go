@@ -76,8 +76,7 @@ func UseFacts(v *v1.Volume, related []meta.Object) [][2]string {
 			}
 		}
 	}
-	for _, o := range printer.SortedByKind(v1.TaskKind, resource.OfKind(v1.TaskKind, related)) {
-		t := o.(*v1.Task)
+	for _, t := range resource.Sorted[*v1.Task](v1.TaskKind, related) {
 		if writes, uses := t.Spec.MountsVolume(name); uses && (t.Spec.Job == "" || !t.Status.Phase.Terminal()) {
 			how := " reads"
 			if writes {
@@ -177,8 +176,5 @@ func formatSlotVolumes(v *v1.Volume, related []meta.Object) string {
 		}
 		out = append(out, word)
 	}
-	if len(out) == 0 {
-		return "none yet; each is created with the first task of its slot"
-	}
-	return strings.Join(out, ", ")
+	return cmp.Or(strings.Join(out, ", "), "none yet; each is created with the first task of its slot")
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -60,13 +61,8 @@ func backupVolume(p *ctl.Program, c *cli.Context) error {
 		return ctl.WithHint(ctl.Usagef("missing volume"), "warrenctl volume backup NAME -o FILE")
 	}
 	w := &volumeBackup{p: p, file: c.String("output"), dir: c.String("to-directory"), node: c.String("to-node")}
-	places := 0
-	for _, place := range []string{w.file, w.dir, w.node} {
-		if place != "" {
-			places++
-		}
-	}
-	if places != 1 {
+	places := slices.DeleteFunc([]string{w.file, w.dir, w.node}, func(place string) bool { return place == "" })
+	if len(places) != 1 {
 		return ctl.WithHint(ctl.Usagef("the backup needs one target: -o, --to-directory or --to-node"), "warrenctl volume backup %s -o %[1]s%s",
 			c.Args().First(), volumebackup.Suffix)
 	}
@@ -278,10 +274,7 @@ func (w *volumeBackup) removeSnapshot(ctx context.Context) {
 
 // writeRemote makes the volume's node write the file, itself or to another node.
 func (w *volumeBackup) writeRemote(ctx context.Context) (string, error) {
-	data, at := v1.DataID(w.v.Metadata.Name, w.v.Metadata.UID), w.v.Status.Node
-	if w.node != "" {
-		at = w.node
-	}
+	data, at := v1.DataID(w.v.Metadata.Name, w.v.Metadata.UID), cmp.Or(w.node, w.v.Status.Node)
 	part := path.Join(w.dir, volumebackup.PartialName(w.cluster, data))
 	var head bytes.Buffer
 	if err := w.s.Host.ReadBackup(client.WithNode(ctx, at), part, 0, &limitedBuffer{&head, 64 << 10}); err != nil && !errors.Is(err, errBufferFull) && !errors.Is(err, host.ErrNoFile) {

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 )
@@ -190,7 +191,7 @@ func adoptKept(p *ctl.Program, c *cli.Context) error {
 		return ctl.WithHint(fmt.Errorf("node %s has only snapshots of %s", k.Node, id), "warrenctl volume snapshots %s --node %s", k.Volume,
 			k.Node)
 	}
-	t := target{site: x, volume: named(x.volumes, name), node: k.Node}
+	t := target{site: x, volume: resource.Named(x.volumes, name), node: k.Node}
 	if t.exists = t.volume != nil; !t.exists {
 		t.volume = x.newVolume(name)
 	}
@@ -213,7 +214,7 @@ func resetVolume(p *ctl.Program, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	v, previous := named(x.volumes, name), ""
+	v, previous := resource.Named(x.volumes, name), ""
 	if v == nil {
 		return ctl.WithHint(fmt.Errorf("volume %q: %w", name, store.ErrNotFound), "warrenctl get volumes")
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -38,25 +37,21 @@ func moveVolume(p *ctl.Program, c *cli.Context) error {
 	if c.NArg() != 1 || to == "" {
 		return ctl.WithHint(ctl.Usagef("missing volume or target node"), "warrenctl volume move VOLUME --to NODE")
 	}
-	s, err := p.Client(c)
-	if err != nil {
-		return err
-	}
-	x, err := ReadSite(c.Context, s)
+	s, x, err := dialSite(p, c)
 	if err != nil {
 		return err
 	}
 	key := meta.Key{Kind: v1.VolumeKind.Name, Name: strings.TrimPrefix(c.Args().First(), "volume/")}
-	v := named(x.volumes, key.Name)
+	v := resource.Named(x.volumes, key.Name)
 	switch {
-	case named(x.nodes, to) == nil:
+	case resource.Named(x.nodes, to) == nil:
 		return ctl.WithHint(fmt.Errorf("node %q: %w", to, store.ErrNotFound), "warrenctl get nodes")
 	case v == nil:
 		return ctl.NotFound(key)
 	case v.Spec.Remote():
 		return v1.CheckOnNode(v)
 	}
-	if home := named(x.nodes, v.Status.Node); to == v.Status.Standby.Node && home != nil && home.Status.State == v1.NodeDown {
+	if home := resource.Named(x.nodes, v.Status.Node); to == v.Status.Standby.Node && home != nil && home.Status.State == v1.NodeDown {
 		p.Note("warning: the move waits for node %s, which is Down; to go on without it: warrenctl volume promote %s",
 			v.Status.Node, key.Name)
 	}
@@ -104,14 +99,13 @@ type moveWatcher struct {
 	operation        *v1.VolumeOperation // nil if the spec asks for the move
 	lastFailover     int64               // its turn, before the move
 	lastLine         string
-	began            time.Time
 	onProgress       func()
 }
 
 func (m *moveWatcher) run(ctx context.Context, s *client.Store, most ctl.Timeout) error {
 	timed, further, cancel := most.Context(ctx)
 	defer cancel()
-	m.onProgress, m.began = further, time.Now()
+	m.onProgress = further
 	var v *v1.Volume
 	kinds := []string{v1.VolumeKind.Name}
 	if m.operation != nil {

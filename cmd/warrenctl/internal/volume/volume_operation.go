@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
@@ -28,22 +26,7 @@ type Site struct {
 // ReadSite lists the nodes and volumes of the cluster.
 func ReadSite(ctx context.Context, s *client.Store) (Site, error) {
 	all, err := resource.VolumesAndNodes(ctx, s, true)
-	var x Site
-	for _, o := range printer.SortedByKind(v1.NodeKind, resource.OfKind(v1.NodeKind, all)) {
-		x.nodes = append(x.nodes, o.(*v1.Node))
-	}
-	for _, o := range printer.SortedByKind(v1.VolumeKind, resource.OfKind(v1.VolumeKind, all)) {
-		x.volumes = append(x.volumes, o.(*v1.Volume))
-	}
-	return x, err
-}
-
-// named returns the object with a name, or nil.
-func named[P meta.Object](all []P, name string) (found P) {
-	if i := slices.IndexFunc(all, func(o P) bool { return o.Meta().Name == name }); i >= 0 {
-		found = all[i]
-	}
-	return found
+	return Site{resource.Sorted[*v1.Node](v1.NodeKind, all), resource.Sorted[*v1.Volume](v1.VolumeKind, all)}, err
 }
 
 // checkRelease returns an error unless all managers, and a node if one is named, know operations on volumes.
@@ -197,7 +180,7 @@ func (o *operation) finish(ctx context.Context, file string, complete bool) {
 	if complete {
 		err = o.update(ctx, func(s *v1.VolumeOperationSpec) { s.File = file })
 	} else {
-		_, err = o.s.Commit(ctx, store.Op{Verb: store.Delete, Key: o.Key(), Guard: store.Any})
+		_, err = o.s.Commit(ctx, resource.DeleteOp(o.Key()))
 	}
 	if err != nil && o.Spec.StopTasks {
 		o.p.Note("the tasks start again when %s expires, within %s: %v", o.ref(), v1.BackupLease, err)

@@ -139,7 +139,7 @@ func findTarget(ctx context.Context, s *client.Store, name, wish, previous strin
 	if err != nil {
 		return target{}, err
 	}
-	t := target{site: x, volume: named(x.volumes, name)}
+	t := target{site: x, volume: resource.Named(x.volumes, name)}
 	if t.exists = t.volume != nil; !t.exists {
 		t.volume = x.newVolume(name)
 	}
@@ -158,7 +158,7 @@ func (x Site) newVolume(name string) *v1.Volume {
 	v := meta.New[v1.Volume](name)
 	v.Metadata.Annotate(v1.AnnotationRestored, "true")
 	for _, pattern := range x.volumes {
-		if pattern.Spec.PerSlot && v1.IsSlotName(name, pattern.Metadata.Name, func(node string) bool { return named(x.nodes, node) != nil }) {
+		if pattern.Spec.PerSlot && v1.IsSlotName(name, pattern.Metadata.Name, func(node string) bool { return resource.Named(x.nodes, node) != nil }) {
 			v.Spec = v1.SlotVolumeSpec(pattern, name, v1.VolumeSpec{})
 		}
 	}
@@ -169,7 +169,7 @@ func (x Site) newVolume(name string) *v1.Volume {
 // nodeFor returns the node that has, or will have, the data of a volume.
 func (x Site) nodeFor(v *v1.Volume, wish, previous string) (string, error) {
 	name := v.Metadata.Name
-	home := cmp.Or(named(x.nodes, v.Status.Node), named(x.nodes, v.Spec.Node))
+	home := cmp.Or(resource.Named(x.nodes, v.Status.Node), resource.Named(x.nodes, v.Spec.Node))
 	switch {
 	case home != nil && home.Status.State == v1.NodeDown && why.StandbyIsReady(v):
 		return "", ctl.WithHint(fmt.Errorf("volume %s is on node %s, which is Down; its standby has a copy", name, home.Metadata.Name),
@@ -184,15 +184,15 @@ func (x Site) nodeFor(v *v1.Volume, wish, previous string) (string, error) {
 	}
 	ready := slices.DeleteFunc(slices.Clone(x.nodes), func(n *v1.Node) bool { return n.Status.State == v1.NodeDown })
 	switch {
-	case wish != "" && named(x.nodes, wish) == nil:
+	case wish != "" && resource.Named(x.nodes, wish) == nil:
 		return "", ctl.WithHint(fmt.Errorf("node %q: %w", wish, store.ErrNotFound), "warrenctl get nodes")
 	case wish != "":
 		return wish, nil
-	case named(ready, previous) != nil:
+	case resource.Named(ready, previous) != nil:
 		return previous, nil
 	case len(ready) == 1:
 		return ready[0].Metadata.Name, nil
-	case named(x.nodes, previous) != nil:
+	case resource.Named(x.nodes, previous) != nil:
 		return "", ctl.WithHint(fmt.Errorf("node %s, which had the data of volume %s, is Down", previous, name),
 			"--node NAME for the location of the data")
 	case previous != "":

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
@@ -78,8 +79,8 @@ func restoreIfGone(p *ctl.Program, c *cli.Context, s *client.Store, b volumeback
 		return false, err
 	}
 	wish := c.String("node")
-	v := named(x.volumes, about.Volume)
-	if v != nil && named(x.nodes, v.Status.Node) != nil && c.NArg() == 0 {
+	v := resource.Named(x.volumes, about.Volume)
+	if v != nil && resource.Named(x.nodes, v.Status.Node) != nil && c.NArg() == 0 {
 		wish = "" // --node is for those that have none
 	}
 	t, err := findTarget(c.Context, s, about.Volume, wish, about.Node)
@@ -179,7 +180,7 @@ func (e unusedDataError) Error() string {
 func checkNoneLeftOut(p *ctl.Program, c *cli.Context, s *client.Store, dir string, backups map[string]volumebackup.Candidate) error {
 	x, err := ReadSite(c.Context, s)
 	for _, v := range x.volumes {
-		name, node := v.Metadata.Name, named(x.nodes, v.Status.Node)
+		name, node := v.Metadata.Name, resource.Named(x.nodes, v.Status.Node)
 		if _, ok := backups[name]; ok || !v.Status.Made || !v.Metadata.Deleted.IsZero() {
 			continue
 		}

@@ -126,7 +126,7 @@ func (w *Writer) Delete(s *client.Store, keys []meta.Key) error {
 		}
 		o, err := s.Get(w.c.Context, key)
 		missing = append(missing, ctl.ObjectError(key, err))
-		ops = append(ops, store.Op{Verb: store.Delete, Key: key, Guard: store.Any})
+		ops = append(ops, resource.DeleteOp(key))
 		w.plan.Steps = append(w.plan.Steps, manifest.Step{Key: key, Action: manifest.Deleted, From: o})
 	}
 	if err := errors.Join(missing...); err != nil {
@@ -216,13 +216,8 @@ func (w *Writer) print(done string) error {
 			w.p.Printf("%s %s%s\n", name, step.Action, dry)
 		}
 	}
-	switch w.output {
-	case "yaml":
-		text, err := manifest.YAML(objects...)
-		w.p.Printf("%s", text)
-		return err
-	case "json":
-		return printer.WriteJSON(w.p.Out, objects, len(objects) == 1)
+	if w.output == "yaml" || w.output == "json" {
+		return printer.Objects(w.p, w.output, objects, len(objects) == 1)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/relaylogin"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/client"
@@ -33,10 +33,7 @@ func (r Route) addFleet(p *page, list site.List, now time.Time) []row {
 		p.Stale = true
 		p.Notices = append(p.Notices, notice{"Cannot list the sites of the relay; retrying.", list.Err.Error()})
 	}
-	var rows []row
-	for _, s := range list.Sites {
-		rows = append(rows, r.fleetRow(s, now))
-	}
+	rows := ctl.Collect(list.Sites, func(s client.SiteStatus) row { return r.fleetRow(s, now) })
 	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(*b.Health, *a.Health) })
 	t := &table{Head: []string{"Site", "Verdict", "State", "Release", "Commit", "Last contact", "Why"}, Filter: &r.filter}
 	matches := func(c cell) bool { return strings.Contains(strings.ToLower(c.Text), strings.ToLower(r.filter)) }
@@ -61,17 +58,13 @@ func (r Route) fleetRow(s client.SiteStatus, now time.Time) row {
 	if s.State == client.SiteIsPending { // nothing is wrong with a shop that opens next month
 		health = why.Paused
 	}
-	contact := "never"
-	if !s.LastContact.IsZero() {
-		contact = v1.Age(s.LastContact, now) + " ago"
-	}
 	return row{Key: context, Health: &health, Cells: []cell{
 		{Text: s.Name, URL: "/" + url.PathEscape(context) + "/"},
 		{Text: s.Verdict},
 		{Text: string(s.State), Class: "minor"},
 		{Text: s.Release(), Class: "text"},
 		{Text: strings.Join(s.Commits, "\n"), Class: "text minor"},
-		{Text: contact},
+		{Text: ctl.Ago(s.LastContact, now)},
 		{Text: s.Cause, Class: "text minor"},
 	}}
 }

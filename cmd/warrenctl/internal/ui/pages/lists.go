@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/ui/site"
 	"warren.io/warren/runtime/why"
 )
@@ -47,7 +48,7 @@ func (v *view) listSections(l list) (out []section) {
 	}
 	listed := v.listed(l)
 	for _, k := range l.kinds {
-		objects := slices.DeleteFunc(slices.Clone(listed), func(o meta.Object) bool { return o.Key().Kind != k.Name })
+		objects := resource.OfKind(k, listed)
 		if len(objects) > 0 {
 			build := func(objects []meta.Object) *table { return v.fullTable(k, objects) }
 			if k == v1.ServiceKind {

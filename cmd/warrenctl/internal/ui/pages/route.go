@@ -198,9 +198,4 @@ func (v *view) where(kind *meta.Kind, index, value string) (out []meta.Object) {
 
 func (v *view) health(o meta.Object) *why.Health { return new(why.Judge(v.in, o)) }
 
-func (v *view) ago(t time.Time) string {
-	if t.IsZero() {
-		return "never"
-	}
-	return v1.Age(t, v.in.Now) + " ago"
-}
+func (v *view) ago(t time.Time) string { return ctl.Ago(t, v.in.Now) }
