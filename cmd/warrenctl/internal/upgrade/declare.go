@@ -122,7 +122,7 @@ func warnOfReplacement(ctx context.Context, p *ctl.Program, s store.Store, u *v1
 	}
 	for _, n := range resource.All[*v1.Node](manifest.StateOf(ctx, s)(v1.NodeKind)) {
 		runs, fallback := ctl.Sanitize(n.Status.Version), ctl.Sanitize(n.Status.FallbackVersion)
-		if fallback == "" || u.Spec.Version == fallback || u.Spec.Version == runs {
+		if n.Status.FallbackVersion == "" || u.Spec.Version == fallback || u.Spec.Version == runs {
 			continue
 		}
 		p.Note("warning: this replaces the upgrade to %s, which is not confirmed: "+
