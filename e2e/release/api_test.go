@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -50,12 +51,38 @@ func TestGoAPINotices(t *testing.T) {
 // incompatible lists the changes that break programs.
 func incompatible(old, now *apidiff.Module) (out []string) {
 	for _, c := range apidiff.ModuleChanges(old, now).Changes {
-		if !c.Compatible && !strings.HasPrefix(c.Message, "./apis/meta.Release: value changed") { // as it does with each release
+		isNewRelease := strings.HasPrefix(c.Message, "./apis/meta.Release: value changed")
+		if !c.Compatible && !isNewRelease && !isInternalMove(c.Message) {
 			out = append(out, c.Message)
 		}
 	}
 	slices.Sort(out)
 	return out
+}
+
+// internalFolders matches the path of an internal package up to its name.
+var internalFolders = regexp.MustCompile(`warren\.io/warren/runtime/internal/(\w+/)*`)
+
+// isInternalMove reports whether a type differs only in the folder of an internal package. Programs of others know
+// such types by their aliases alone.
+func isInternalMove(message string) bool {
+	_, change, _ := strings.Cut(internalFolders.ReplaceAllString(message, "internal/"), ": changed from ")
+	old, now, found := strings.Cut(change, " to ")
+	return found && old == now
+}
+
+func TestInternalMove(t *testing.T) {
+	const alias = "./runtime/client.Relay: changed from warren.io/warren/runtime/internal/relay.Client to "
+	for message, want := range map[string]bool{
+		alias + "warren.io/warren/runtime/internal/sites/relay.Client": true,
+		alias + "warren.io/warren/runtime/internal/sites/relay.Link":   false,
+		alias + "warren.io/warren/runtime/relay.Client":                false,
+		"./runtime/client.Relay: removed":                              false,
+	} {
+		if got := isInternalMove(message); got != want {
+			t.Errorf("isInternalMove(%q) = %v, want %v", message, got, want)
+		}
+	}
 }
 
 func releasedSource(t *testing.T) string { return output(t, ".", "../../hack/released-source", Last) }

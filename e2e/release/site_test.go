@@ -98,7 +98,7 @@ func testRepository(t *testing.T, s *site) {
 	must(t, os.WriteFile(file, []byte(passphrase), 0o600))
 	key := "--passphrase-file=" + file
 	n.Ctl("backup", "verify", repository, key)
-	if out, err := n.Warren("recover", "--from", repository, key).CombinedOutput(); err != nil {
+	if out, err := n.Warren("recover", "--from", repository, "--lost-node", s.standby.Name, key).CombinedOutput(); err != nil {
 		t.Fatalf("recover: %v\n%s", err, out)
 	}
 	n.Start("run", "--listen", n.APIAddress())
