@@ -57,7 +57,8 @@ size: build ## print the size of the binary, plain and compressed
 hello: ## pack the demo web server into an OCI image archive, .build/hello.tar
 	@$(GO_HERE) run ./hack/hello/pack -platform linux/$(GOARCH) -o $(HELLO)
 
-run: build hello ## start a node in the foreground with the demo stack (as root); Ctrl-C cleans up
+# It builds by itself, after a look at the machine.
+run: ## run the demo stack on a node, or on NODES=3, in a virtual machine if need be; Ctrl-C cleans up
 	@exec hack/run
 
 lint: ## run gofmt and golangci-lint, and check that the code compiles for arm64, macOS and Windows
