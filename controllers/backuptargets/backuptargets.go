@@ -2,6 +2,7 @@
 package backuptargets
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -47,10 +48,7 @@ func (Controller) Contract() control.Contract {
 }
 
 func targetOf(old, new meta.Object) []string {
-	if new == nil {
-		new = old
-	}
-	return []string{new.(*v1.BackupSeries).Spec.Target}
+	return []string{cmp.Or(new, old).(*v1.BackupSeries).Spec.Target}
 }
 
 // allTargets ignores the status of workloads, which changes all the time.

@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -19,21 +20,14 @@ func (Planner) Contract() control.Contract {
 	return control.Contract{
 		Name: "certificates", Runs: control.OnLeader,
 		Reads: []control.Input{
-			{Kind: "Ingress", Items: ifSpecChanged(control.One)}, {Kind: "Cluster", Items: ifSpecChanged(control.One)},
+			{Kind: "Ingress", Items: trigger.OneUnless(sameContent)}, {Kind: "Cluster", Items: trigger.OneUnless(sameContent)},
 			{Kind: "Certificate"}, {Kind: "Issuer"},
 		},
 		Writes: []string{"Issuer", "Certificate", "Certificate.spec.acme", "Certificate.status.ingresses", "Ingress.status.tls"},
 	}
 }
 
-func ifSpecChanged(items func(old, new meta.Object) []string) func(old, new meta.Object) []string {
-	return func(old, new meta.Object) []string {
-		if old != nil && new != nil && v1.ContentVersion(old) == v1.ContentVersion(new) {
-			return nil
-		}
-		return items(old, new)
-	}
-}
+func sameContent(a, b meta.Object) bool { return v1.ContentVersion(a) == v1.ContentVersion(b) }
 
 // maxErrors limits the errors in the status of an Ingress.
 const maxErrors = 20

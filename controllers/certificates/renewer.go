@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -22,25 +23,18 @@ type Renewer struct {
 
 // Contract implements control.Controller.
 func (Renewer) Contract() control.Contract {
-	all := func(_, _ meta.Object) []string { return control.All }
 	return control.Contract{
 		Name: "renewer", Kind: "Certificate", Runs: control.OnLeader, Batch: true,
 		Reads: []control.Input{
-			{Kind: "Certificate"}, {Kind: "Issuer", Items: all}, {Kind: "Cluster", Items: ifSpecChanged(all)},
+			{Kind: "Certificate"}, {Kind: "Issuer", Items: trigger.All}, {Kind: "Cluster", Items: trigger.AllUnless(sameContent)},
 			{Kind: "Secret", Dependents: usersOfSecret}, {Kind: "Ingress", Items: nowAnswered},
 		},
 		Writes: []string{"Certificate.spec.{content,nextKey}", "Certificate.status.{issued,order,failure,request,requested,conditions}"},
 	}
 }
 
-func usersOfSecret(s *control.Snapshot, key meta.Key) (names []string) {
-	s.Each(v1.CertificateKind.Name, func(o meta.Object) bool {
-		if o.(*v1.Certificate).Spec.ACME.Secret == key.Name {
-			names = append(names, o.Key().Name)
-		}
-		return true
-	})
-	return names
+func usersOfSecret(s *control.Snapshot, key meta.Key) []string {
+	return trigger.Names(s, v1.CertificateKind, func(c *v1.Certificate) bool { return c.Spec.ACME.Secret == key.Name })
 }
 
 // nowAnswered returns the certificates of an Ingress whose nodes have begun to answer its challenges.

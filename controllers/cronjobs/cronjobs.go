@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/timetable"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -29,12 +30,12 @@ func (Controller) Contract() control.Contract {
 		Reads: []control.Input{
 			{Kind: "CronJob"},
 			{Kind: "Job", Items: cronJobOf},
-			{Kind: "Job", Dependents: cronJobsUsing},
-			{Kind: "Node", Items: nodeChanged},
-			{Kind: "Secret", Dependents: cronJobsUsing},
-			{Kind: "Config", Dependents: cronJobsUsing},
-			{Kind: "Volume", Dependents: cronJobsUsing},
-			{Kind: "ImageCopy", Items: imageChanged},
+			{Kind: "Job", Dependents: trigger.Users(v1.CronJobKind)},
+			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
+			{Kind: "Secret", Dependents: trigger.Users(v1.CronJobKind)},
+			{Kind: "Config", Dependents: trigger.Users(v1.CronJobKind)},
+			{Kind: "Volume", Dependents: trigger.Users(v1.CronJobKind)},
+			{Kind: "ImageCopy", Items: trigger.AllUnless(trigger.SameGeneration)},
 			{Kind: "Service", Items: writerChanged},
 			{Kind: "Task", Items: control.NoItems},
 			{Kind: "Cluster", Items: control.NoItems},
@@ -52,27 +53,7 @@ func cronJobOf(old, new meta.Object) []string {
 	return nil
 }
 
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Node), new.(*v1.Node)
-		if a.Status.State == b.Status.State && v1.SameFeatures(a, b) {
-			return nil
-		}
-	}
-	return control.All
-}
-
-func imageChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && old.Meta().Generation == new.Meta().Generation {
-		return nil
-	}
-	return control.All
-}
-
-func cronJobsUsing(s *control.Snapshot, key meta.Key) (names []string) {
-	s.Where(v1.CronJobKind.Name, v1.BySource, key.String(), func(o meta.Object) { names = append(names, o.Key().Name) })
-	return names
-}
+func sameNode(a, b *v1.Node) bool { return a.Status.State == b.Status.State && v1.SameFeatures(a, b) }
 
 // pass is one reconcile of a CronJob.
 type pass struct {

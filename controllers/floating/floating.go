@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -34,26 +35,17 @@ func (Controller) Contract() control.Contract {
 		Name: "floating", Kind: "FloatingAddress", Runs: control.OnLeader,
 		Reads: []control.Input{
 			{Kind: "FloatingAddress"}, {Kind: "Node", Dependents: allAddresses}, {Kind: "Ingress", Dependents: allAddresses},
-			{Kind: "Task", Items: ifPlacementChanged},
+			{Kind: "Task", Items: trigger.AllUnless(samePlacement)},
 		},
 		Writes: []string{"FloatingAddress.status"},
 	}
 }
 
-func allAddresses(s *control.Snapshot, _ meta.Key) (names []string) {
-	s.Each(v1.FloatingAddressKind.Name, func(o meta.Object) bool {
-		names = append(names, o.Key().Name)
-		return true
-	})
-	return names
+func allAddresses(s *control.Snapshot, _ meta.Key) []string {
+	return trigger.Names(s, v1.FloatingAddressKind, func(meta.Object) bool { return true })
 }
 
-func ifPlacementChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && old.(*v1.Task).Spec.Node == new.(*v1.Task).Spec.Node {
-		return nil
-	}
-	return control.All
-}
+func samePlacement(a, b *v1.Task) bool { return a.Spec.Node == b.Spec.Node }
 
 // Reconcile implements control.Controller.
 func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {

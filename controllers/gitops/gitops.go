@@ -2,6 +2,7 @@
 package gitops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -55,25 +57,17 @@ func (Controller) Contract() control.Contract {
 }
 
 func sourceOf(old, new meta.Object) []string {
-	if new == nil {
-		new = old
-	}
-	if name, ok := strings.CutPrefix(new.Key().Name, v1.GitSetPrefix); ok {
+	if name, ok := strings.CutPrefix(cmp.Or(new, old).Key().Name, v1.GitSetPrefix); ok {
 		return []string{name}
 	}
 	return nil
 }
 
 // users returns the sources that log in or decrypt with a Secret, or take values from a Config.
-func users(s *control.Snapshot, key meta.Key) (names []string) {
-	s.Each(v1.GitSourceKind.Name, func(o meta.Object) bool {
-		spec := &o.(*v1.GitSource).Spec
-		if spec.Credentials == key.Name || spec.Decryption.Secret == key.Name || slices.Contains(spec.Substitute, key.Name) {
-			names = append(names, o.Key().Name)
-		}
-		return true
+func users(s *control.Snapshot, key meta.Key) []string {
+	return trigger.Names(s, v1.GitSourceKind, func(g *v1.GitSource) bool {
+		return g.Spec.Credentials == key.Name || g.Spec.Decryption.Secret == key.Name || slices.Contains(g.Spec.Substitute, key.Name)
 	})
-	return names
 }
 
 // Reconcile implements control.Controller.
@@ -113,18 +107,18 @@ func (c Controller) compare(tx *control.Tx, s *v1.GitSource, st *v1.GitSourceSta
 // sync asks the server at each interval, and at once after a request or a change of what it needs.
 func (c Controller) sync(tx *control.Tx, s *v1.GitSource, set *v1.Set) control.Progress[Fetched] {
 	a := s.Metadata.Annotations
-	trigger := fmt.Sprint(a[v1.AnnotationSyncAt], a[v1.AnnotationPushedAt], set == nil && s.Status.Applied != "")
+	cause := fmt.Sprint(a[v1.AnnotationSyncAt], a[v1.AnnotationPushedAt], set == nil && s.Status.Applied != "")
 	for _, name := range []string{s.Spec.Credentials, s.Spec.Decryption.Secret} {
 		if o, ok := control.Get[v1.Secret](tx, name); ok {
-			trigger += fmt.Sprint(" ", v1.ContentVersion(o))
+			cause += fmt.Sprint(" ", v1.ContentVersion(o))
 		}
 	}
 	for _, name := range s.Spec.Substitute {
 		if o, ok := control.Get[v1.Config](tx, name); ok {
-			trigger += fmt.Sprint(" ", v1.ContentVersion(o))
+			cause += fmt.Sprint(" ", v1.ContentVersion(o))
 		}
 	}
-	return control.Work[Fetched]{Key: fmt.Sprint("sync ", s.Metadata.UID, s.Metadata.Generation), Trigger: trigger, Every: time.Duration(s.Spec.Interval),
+	return control.Work[Fetched]{Key: fmt.Sprint("sync ", s.Metadata.UID, s.Metadata.Generation), Trigger: cause, Every: time.Duration(s.Spec.Interval),
 		Run: func(ctx context.Context) (Fetched, error) {
 			f, err := c.Repositories.Sync(ctx, s)
 			f.request = a[v1.AnnotationSyncAt]

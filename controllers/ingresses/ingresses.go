@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -27,11 +28,11 @@ func (Controller) Contract() control.Contract {
 		Name: "ingresses", Kind: "Ingress", Runs: control.OnLeader, Batch: true,
 		Reads: []control.Input{
 			{Kind: "Ingress", Dependents: withRivals},
-			{Kind: "Service", Dependents: users(v1.ByService)},
-			{Kind: "VIP", Dependents: users(v1.ByService)},
-			{Kind: "Secret", Dependents: users(v1.BySource)},
-			{Kind: "Certificate", Dependents: users(v1.BySource)},
-			{Kind: "Node", Items: nodeChanged},
+			{Kind: "Service", Dependents: routedTo},
+			{Kind: "VIP", Dependents: routedTo},
+			{Kind: "Secret", Dependents: trigger.Users(v1.IngressKind)},
+			{Kind: "Certificate", Dependents: trigger.Users(v1.IngressKind)},
+			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
 			{Kind: "Node", Dependents: awaitingNodes},
 		},
 		Writes: []string{"Ingress.status.{observedGeneration,observedSecrets,certificates,challenges,inputs,turn,served,conditions}",
@@ -39,18 +40,12 @@ func (Controller) Contract() control.Contract {
 	}
 }
 
-func namesWhere(s *control.Snapshot, index, value string) (names []string) {
-	s.Where(v1.IngressKind.Name, index, value, func(o meta.Object) { names = append(names, o.Key().Name) })
-	return names
+func namesWhere(s *control.Snapshot, index, value string) []string {
+	return trigger.Indexed(s, v1.IngressKind, index, value)
 }
 
-func users(index string) func(*control.Snapshot, meta.Key) []string {
-	return func(s *control.Snapshot, key meta.Key) []string {
-		if index == v1.BySource {
-			return namesWhere(s, index, key.String())
-		}
-		return namesWhere(s, index, key.Name)
-	}
+func routedTo(s *control.Snapshot, key meta.Key) []string {
+	return namesWhere(s, v1.ByService, key.Name)
 }
 
 // withRivals returns an Ingress, those that have or had one of its routes, and those that may be above a rule
@@ -70,20 +65,13 @@ func withRivals(s *control.Snapshot, key meta.Key) []string {
 	return slices.Compact(names)
 }
 
-// nodeChanged triggers all for any change that matters but a later turn. That is left to awaitingNodes: each change of an Ingress is followed by
+// sameNode is false for any change that matters but a later turn. That is left to awaitingNodes: each change of an Ingress is followed by
 // one on each node, which must not cost a run for all others.
-func nodeChanged(old, new meta.Object) []string {
-	if old == nil || new == nil {
-		return control.All
-	}
-	a, b := old.(*v1.Node), new.(*v1.Node)
+func sameNode(a, b *v1.Node) bool {
 	was, is := *cmp.Or(a.Status.Ingress, &v1.NodeIngress{}), *cmp.Or(b.Status.Ingress, &v1.NodeIngress{})
 	was.Turn = max(was.Turn, is.Turn)
 	sameState := a.Status.State == b.Status.State && addressOf(a) == addressOf(b)
-	if reflect.DeepEqual(was, is) && sameState && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b) {
-		return nil
-	}
-	return control.All
+	return reflect.DeepEqual(was, is) && sameState && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b)
 }
 
 func awaitingNodes(s *control.Snapshot, _ meta.Key) []string {

@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -30,7 +31,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "CronJob", Items: jobsAwaitedBy},
 			{Kind: "CronJob", Items: activeWriters},
 			{Kind: "Task", Items: jobOf},
-			{Kind: "Node", Items: nodeChanged},
+			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
 			{Kind: "Secret", Dependents: jobsUsing},
 			{Kind: "Config", Dependents: jobsUsing},
 			{Kind: "Volume", Dependents: jobsUsing},
@@ -50,17 +51,11 @@ func jobOf(old, new meta.Object) []string {
 	return nil
 }
 
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Node), new.(*v1.Node)
-		sameHealth := a.Status.State == b.Status.State && a.Status.DiskFault.Reason == b.Status.DiskFault.Reason
-		sameFit := a.Spec == b.Spec && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b)
-		sameHomes := slices.Equal(a.Status.HostData, b.Status.HostData) && maps.Equal(a.Status.Devices, b.Status.Devices)
-		if sameHealth && sameFit && sameHomes {
-			return nil
-		}
-	}
-	return control.All
+func sameNode(a, b *v1.Node) bool {
+	sameHealth := a.Status.State == b.Status.State && a.Status.DiskFault.Reason == b.Status.DiskFault.Reason
+	sameFit := a.Spec == b.Spec && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b)
+	sameHomes := slices.Equal(a.Status.HostData, b.Status.HostData) && maps.Equal(a.Status.Devices, b.Status.Devices)
+	return sameHealth && sameFit && sameHomes
 }
 
 // jobsUsing returns the unfinished jobs that refer to an object.

@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -19,11 +20,10 @@ type Controller struct {
 
 // Contract implements control.Controller.
 func (Controller) Contract() control.Contract {
-	all := func(_, _ meta.Object) []string { return control.All }
 	return control.Contract{
 		Name: "logtargets", Kind: "LogTarget", Runs: control.OnLeader,
 		Reads: why.Reads([]control.Input{
-			{Kind: "LogTarget"}, {Kind: "LogShipper", Items: all}, {Kind: "Node", Items: all}, {Kind: "Secret", Items: all},
+			{Kind: "LogTarget"}, {Kind: "LogShipper", Items: trigger.All}, {Kind: "Node", Items: trigger.All}, {Kind: "Secret", Items: trigger.All},
 		}),
 		Writes: []string{"LogShipper", "LogShipper.spec", "LogShipper.status.state", "LogTarget.status"},
 	}

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -23,8 +24,7 @@ type Controller struct {
 
 // Contract implements control.Controller.
 func (c Controller) Contract() control.Contract {
-	all := func(_, _ meta.Object) []string { return control.All }
-	reads := []control.Input{{Kind: "Notification"}, {Kind: "Secret", Items: all}, {Kind: "Cluster", Items: control.NoItems}}
+	reads := []control.Input{{Kind: "Notification"}, {Kind: "Secret", Items: trigger.All}, {Kind: "Cluster", Items: control.NoItems}}
 	for _, kind := range why.Kinds() {
 		if kind != v1.NotificationKind {
 			reads = append(reads, control.Input{Kind: kind.Name, Items: c.Memory.firstChange})

@@ -8,6 +8,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/jobplan"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -29,24 +31,19 @@ type dependencies struct {
 }
 
 // servicesUsing returns the services that refer to an object.
-func servicesUsing(s *control.Snapshot, key meta.Key) (names []string) {
-	s.Where("Service", v1.BySource, key.String(), func(o meta.Object) { names = append(names, o.Key().Name) })
-	return names
+func servicesUsing(s *control.Snapshot, key meta.Key) []string {
+	return trigger.Indexed(s, v1.ServiceKind, v1.BySource, key.String())
 }
 
 // restoringServices returns the services that use earlier versions of Secrets or Configs, if such a version is gone.
-func restoringServices(s *control.Snapshot, key meta.Key) (names []string) {
+func restoringServices(s *control.Snapshot, key meta.Key) []string {
 	if _, there := s.Get(key); there {
 		return nil
 	}
-	s.Each(v1.ServiceKind.Name, func(o meta.Object) bool {
-		svc := o.(*v1.Service)
-		if r := svc.Status.Rollout; r != nil && r.Phase == v1.RolledBack || svc.Metadata.Annotations[v1.AnnotationRestoredSources] != "" {
-			names = append(names, svc.Metadata.Name)
-		}
-		return true
+	return trigger.Names(s, v1.ServiceKind, func(svc *v1.Service) bool {
+		r := svc.Status.Rollout
+		return r != nil && r.Phase == v1.RolledBack || svc.Metadata.Annotations[v1.AnnotationRestoredSources] != ""
 	})
-	return names
 }
 
 // dependenciesOf returns the dependencies of a service, with the versions of Secrets and Configs of an earlier revision if one is given.
@@ -55,7 +52,7 @@ func dependenciesOf(tx *control.Tx, svc *v1.Service, earlier *v1.Revision) (s de
 	found, seen := map[meta.Key]meta.Object{}, []v1.Source(nil)
 	var used []string
 	for _, key := range all {
-		o := sourceOf(tx, key)
+		o := jobplan.SourceOf(tx, key)
 		if o == nil && !svc.Spec.Requires(key) {
 			continue
 		}
@@ -122,7 +119,7 @@ func earlierVersion(tx *control.Tx, svc *v1.Service, now meta.Object, of *v1.Rev
 // restorable reports whether all versions of Secrets and Configs that a revision had are there.
 func restorable(tx *control.Tx, r *v1.Revision) bool {
 	return !slices.ContainsFunc(r.Spec.Sources, func(s v1.Source) bool {
-		now := sourceOf(tx, s.Key())
+		now := jobplan.SourceOf(tx, s.Key())
 		_, kept := control.Get[v1.ContentRevision](tx, v1.ContentRevisionName(s))
 		return now == nil || s.Version > 0 && s.Version != v1.ContentVersion(now) && !kept
 	})
@@ -146,17 +143,6 @@ func (s *dependencies) setMissing(format string, args ...any) {
 	if s.missing == "" {
 		s.missing = fmt.Sprintf(format, args...)
 	}
-}
-
-func sourceOf(tx *control.Tx, key meta.Key) meta.Object {
-	if key.Kind == v1.ConfigKind.Name {
-		if o, ok := control.Get[v1.Config](tx, key.Name); ok {
-			return o
-		}
-	} else if o, ok := control.Get[v1.Secret](tx, key.Name); ok {
-		return o
-	}
-	return nil
 }
 
 // template returns the hash for new tasks. While something is missing it is the last one, so that existing tasks stay.

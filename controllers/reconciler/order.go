@@ -31,13 +31,7 @@ type ordering struct {
 
 // awaitedJobs returns the services for whose completion a service begins or ceases to wait.
 func awaitedJobs(old, new meta.Object) (names []string) {
-	var was, is []v1.Dependency
-	if old != nil {
-		was = old.(*v1.Service).Spec.DependsOn
-	}
-	if new != nil {
-		is = new.(*v1.Service).Spec.DependsOn
-	}
+	was, is := v1.DependenciesOf(old), v1.DependenciesOf(new)
 	for _, on := range v1.OnServices(slices.Concat(was, is)) {
 		if on.Condition == v1.DependsCompleted && slices.Contains(was, on) != slices.Contains(is, on) {
 			names = append(names, on.Service)

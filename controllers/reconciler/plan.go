@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"sort"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -187,12 +186,7 @@ func (d *planner) removeUnwanted(wanted []slot) {
 			gone = append(gone, s)
 		}
 	}
-	sort.Slice(gone, func(i, j int) bool {
-		if gone[i].number != gone[j].number {
-			return gone[i].number > gone[j].number
-		}
-		return gone[i].node < gone[j].node
-	})
+	slices.SortFunc(gone, func(a, b slot) int { return cmp.Or(cmp.Compare(b.number, a.number), cmp.Compare(a.node, b.node)) })
 	before := len(d.remove)
 	for _, s := range gone {
 		d.drop(d.tasks[s], d.surplus(s))

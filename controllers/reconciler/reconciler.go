@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -31,13 +32,13 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Service"},
 			{Kind: "Service", Dependents: relatedServices},
 			{Kind: "Service", Items: awaitedJobs},
-			{Kind: "Task", Items: serviceOf},
+			{Kind: "Task", Items: trigger.ServiceOf},
 			{Kind: "Task", Dependents: followersOfTask},
 			{Kind: "Job", Dependents: followersOfJob},
 			{Kind: "Set", Dependents: withFailedUpdates},
 			{Kind: "GitSource", Dependents: withFailedUpdates},
 			{Kind: "Bundle", Dependents: withFailedUpdates},
-			{Kind: "Node", Items: nodeChanged},
+			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
 			{Kind: "Secret", Dependents: servicesUsing},
 			{Kind: "Config", Dependents: servicesUsing},
 			{Kind: "Volume", Dependents: volumeUsers},
@@ -55,24 +56,11 @@ func (Controller) Contract() control.Contract {
 	}
 }
 
-func serviceOf(old, new meta.Object) []string {
-	if new == nil {
-		new = old
-	}
-	return []string{new.(*v1.Task).Spec.Service}
-}
-
-// nodeChanged returns all services if a node's state, drain, release or labels change: services may lose tasks, and global ones gain or lose a
-// slot.
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && a.Spec == b.Spec &&
-			v1.IsOverdue(a) == v1.IsOverdue(b) && a.Status.DiskFault.Reason == b.Status.DiskFault.Reason &&
-			v1.SameFeatures(a, b) && stateSince(a).Equal(stateSince(b)) && v1.SamePlacementAttributes(a, b) {
-			return nil
-		}
-	}
-	return control.All
+// sameNode is false if a node's state, drain, release or labels change: services may lose tasks, and global ones gain or lose a slot.
+func sameNode(a, b *v1.Node) bool {
+	return a.Status.State == b.Status.State && a.Spec == b.Spec &&
+		v1.IsOverdue(a) == v1.IsOverdue(b) && a.Status.DiskFault.Reason == b.Status.DiskFault.Reason &&
+		v1.SameFeatures(a, b) && stateSince(a).Equal(stateSince(b)) && v1.SamePlacementAttributes(a, b)
 }
 
 // stateSince returns when a node entered its state.

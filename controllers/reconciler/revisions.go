@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/runtime/control"
 )
 
@@ -171,7 +172,7 @@ func (p *history) cause(tx *control.Tx, svc *v1.Service, sources []v1.Source) st
 		for _, s := range sources {
 			if !slices.Contains(p.all[0].Spec.Sources, s) {
 				changed = append(changed, strings.ToLower(s.Kind)+"/"+s.Name)
-				now := sourceOf(tx, s.Key())
+				now := jobplan.SourceOf(tx, s.Key())
 				earlier = earlier || now != nil && s.Version != 0 && s.Version == v1.RestoredVersion(svc, now)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -184,20 +185,10 @@ func retryOf(svc *v1.Service) *v1.Retry {
 
 // awaitingImages returns the services that are tried again when an image arrives.
 func awaitingImages(s *control.Snapshot, _ meta.Key) []string {
-	return servicesWhere(s, func(svc *v1.Service) bool { return rollback.AwaitsImages(retryOf(svc)) })
+	return trigger.Names(s, v1.ServiceKind, func(svc *v1.Service) bool { return rollback.AwaitsImages(retryOf(svc)) })
 }
 
 // withFailedUpdates returns the services whose rollback may depend on a set or its source.
 func withFailedUpdates(s *control.Snapshot, _ meta.Key) []string {
-	return servicesWhere(s, func(svc *v1.Service) bool { return svc.Status.Rollout != nil && svc.Status.Rollout.Failed })
-}
-
-func servicesWhere(s *control.Snapshot, matches func(*v1.Service) bool) (names []string) {
-	s.Each(v1.ServiceKind.Name, func(o meta.Object) bool {
-		if matches(o.(*v1.Service)) {
-			names = append(names, o.Key().Name)
-		}
-		return true
-	})
-	return names
+	return trigger.Names(s, v1.ServiceKind, func(svc *v1.Service) bool { return svc.Status.Rollout != nil && svc.Status.Rollout.Failed })
 }

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -18,9 +19,7 @@ func (d *planner) newTask(s slot) *v1.Task {
 	t := meta.New[v1.Task](fmt.Sprintf("%s-%s-%d", d.svc.Metadata.Name, place, d.status.Count))
 	t.Metadata.Owner = meta.OwnerOf(d.svc)
 	t.Metadata.Labels = map[string]string{}
-	for k, v := range d.svc.Spec.Labels {
-		t.Metadata.Labels[k] = v
-	}
+	maps.Copy(t.Metadata.Labels, d.svc.Spec.Labels)
 	t.Metadata.Annotate(v1.AnnotationRestartedAt, d.svc.Metadata.Annotations[v1.AnnotationRestartedAt])
 	t.Metadata.Annotate(v1.AnnotationCompose, d.svc.Metadata.Annotations[v1.AnnotationCompose])
 	if d.exact {

@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/runtime/control"
 )
 
@@ -53,12 +54,7 @@ func (d *planner) waitsForData(t *v1.Task) bool {
 }
 
 // writesFirst reports whether a task writes a volume that its successor can only write when it has stopped.
-func (w *observed) writesFirst(t *v1.Task) bool {
-	return slices.ContainsFunc(w.exclusive, func(name string) bool {
-		writes, _ := t.Spec.MountsVolume(name)
-		return writes
-	})
-}
+func (w *observed) writesFirst(t *v1.Task) bool { return writesAny(&t.Spec.TaskTemplate, w.exclusive) }
 
 // displaced returns why a task has to stop because one of its volumes is worked on, moves to another node or is there already, or "".
 // Its successor starts where the data is.
@@ -148,7 +144,7 @@ func (s *dependencies) checkSlotVolumes(tx *control.Tx, svc *v1.Service, pattern
 	own := perSlot{Volume: pattern, there: map[string]bool{}}
 	alone := pattern.Spec.Access == v1.SingleWriter && svc.Spec.Volumes()[pattern.Metadata.Name]
 	if pattern.Spec.Remote() && alone {
-		s.lease = leaseOf(tx)
+		s.lease = jobplan.Lease(tx)
 	}
 	if !pattern.Spec.PerSlot {
 		if s.perSlot = append(s.perSlot, own); alone {
@@ -174,16 +170,6 @@ func (s *dependencies) checkSlotVolumes(tx *control.Tx, svc *v1.Service, pattern
 		}
 	}
 	s.perSlot = append(s.perSlot, own)
-}
-
-// leaseOf returns the lease of the only writer of a remote volume: it ends when a disconnected node counts as down.
-func leaseOf(tx *control.Tx) meta.Duration {
-	var spec v1.ClusterSpec
-	if c, ok := control.Get[v1.Cluster](tx, v1.ClusterName); ok {
-		spec = c.Spec
-	}
-	spec.Default()
-	return spec.DownAfter
 }
 
 func slotVolumes(tx *control.Tx, svc *v1.Service, pattern string) (names []string) {

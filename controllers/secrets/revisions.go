@@ -1,6 +1,7 @@
 package secrets
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -16,7 +17,7 @@ type Revisions struct{}
 
 // Contract implements control.Controller.
 func (Revisions) Contract() control.Contract {
-	itself := func(old, new meta.Object) []string { return []string{one(old, new).Key().String()} }
+	itself := func(old, new meta.Object) []string { return []string{cmp.Or(new, old).Key().String()} }
 	return control.Contract{
 		Name: "content-revisions", Runs: control.OnLeader,
 		Reads: []control.Input{

@@ -3,6 +3,7 @@
 package secrets
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -12,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -28,7 +30,7 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "secrets", Kind: "Node", Runs: control.OnLeader,
 		Reads: []control.Input{
-			{Kind: "Node", Items: nodeChanged},
+			{Kind: "Node", Items: trigger.Unless(sameNode, trigger.Itself)},
 			{Kind: "Task", Items: taskChanged},
 			{Kind: "Volume", Items: volumeChanged},
 			{Kind: "CronJob", Items: bindingChanged},
@@ -62,20 +64,14 @@ func sourcesOf(tx *control.Tx, t *v1.Task) []v1.Source {
 	return t.Spec.Sources
 }
 
-// nodeChanged triggers a run if a node is new, has another key, or may serve other Ingresses.
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Node), new.(*v1.Node)
-		if a.Status.SealKey == b.Status.SealKey && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b) {
-			return nil
-		}
-	}
-	return []string{one(old, new).Key().Name}
+// sameNode is false if a node has another key, or may serve other Ingresses.
+func sameNode(a, b *v1.Node) bool {
+	return a.Status.SealKey == b.Status.SealKey && v1.SameFeatures(a, b) && v1.SamePlacementAttributes(a, b)
 }
 
 // taskChanged triggers a run when a task gets a node, and when it has ended.
 func taskChanged(old, new meta.Object) []string {
-	t := one(old, new).(*v1.Task)
+	t := cmp.Or(new, old).(*v1.Task)
 	if len(t.Spec.AllSources()) == 0 || t.Spec.Node == "" || old != nil && new != nil && uses(old.(*v1.Task)) == uses(t) {
 		return nil
 	}
@@ -89,13 +85,6 @@ func deliveryRemoved(old, new meta.Object) []string {
 		return nil
 	}
 	return []string{old.(*v1.Delivery).Spec.Node}
-}
-
-func one(old, new meta.Object) meta.Object {
-	if new == nil {
-		return old
-	}
-	return new
 }
 
 // volumeChanged triggers a run if the passphrase for the backups of a volume is needed on another node.

@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -36,9 +37,9 @@ func (Controller) Contract() control.Contract {
 		Reads: why.Reads([]control.Input{
 			{Kind: "Set"}, {Kind: "SetRevision", Items: control.NoItems},
 			{Kind: "GitSource", Items: setOf(v1.GitSetPrefix)}, {Kind: "Bundle", Items: setOf(v1.BundleSetPrefix)},
-			{Kind: "Trial", Items: allSets}, {Kind: "ImageCopy", Items: allSets}, {Kind: "Revision", Items: control.NoItems},
-			{Kind: "Service", Items: allSets}, {Kind: "Task", Items: allSets}, {Kind: "Node", Items: allSets},
-			{Kind: "Ingress", Items: allSets}, {Kind: "FloatingAddress", Items: allSets}, {Kind: "Job", Items: allSets},
+			{Kind: "Trial", Items: trigger.All}, {Kind: "ImageCopy", Items: trigger.All}, {Kind: "Revision", Items: control.NoItems},
+			{Kind: "Service", Items: trigger.All}, {Kind: "Task", Items: trigger.All}, {Kind: "Node", Items: trigger.All},
+			{Kind: "Ingress", Items: trigger.All}, {Kind: "FloatingAddress", Items: trigger.All}, {Kind: "Job", Items: trigger.All},
 		}),
 		Writes:  []string{"Set.status", "SetRevision"},
 		Commits: []string{control.Manifests},
@@ -53,8 +54,6 @@ func setOf(prefix string) func(old, new meta.Object) []string {
 		return []string{prefix + new.Key().Name}
 	}
 }
-
-func allSets(_, _ meta.Object) []string { return control.All }
 
 // run is one reconcile.
 type run struct {

@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -26,9 +27,9 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "vip", Kind: "Service", Runs: control.OnLeader, Batch: true, OtherItems: isolatedJobs,
 		Reads: []control.Input{
-			{Kind: "Service", Items: serviceChanged},
-			{Kind: "Task", Items: taskChanged},
-			{Kind: "Node", Items: nodeChanged},
+			{Kind: "Service", Items: trigger.Unless(sameService, trigger.Itself)},
+			{Kind: "Task", Items: trigger.Unless(sameTask, trigger.ServiceOf)},
+			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
 			{Kind: "VIP", Items: vipRemoved},
 			{Kind: "Cluster", Items: networkChanged},
 			{Kind: "Job", Items: control.NoItems},
@@ -38,43 +39,19 @@ func (Controller) Contract() control.Contract {
 	}
 }
 
-// serviceChanged ignores changes of the status, except for the template that gets connections.
-func serviceChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Service), new.(*v1.Service)
-		if a.Metadata.Generation == b.Metadata.Generation && servingTemplate(a) == servingTemplate(b) && v1.HasAllPorts(a) == v1.HasAllPorts(b) {
-			return nil
-		}
-	}
-	if new == nil {
-		new = old
-	}
-	return []string{new.Key().Name}
+// sameService ignores changes of the status, except for the template that gets connections.
+func sameService(a, b *v1.Service) bool {
+	return a.Metadata.Generation == b.Metadata.Generation && servingTemplate(a) == servingTemplate(b) && v1.HasAllPorts(a) == v1.HasAllPorts(b)
 }
 
-// taskChanged triggers a run if a task starts or stops to take connections, or its address changes.
-func taskChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Task), new.(*v1.Task)
-		if a.Status.Ready == b.Status.Ready && a.Status.Address == b.Status.Address && a.Spec.Node == b.Spec.Node &&
-			a.Status.Phase == b.Status.Phase && a.Metadata.Deleted.Equal(b.Metadata.Deleted) {
-			return nil
-		}
-	}
-	if new == nil {
-		new = old
-	}
-	return []string{new.(*v1.Task).Spec.Service}
+// sameTask is false if a task starts or stops to take connections, or its address changes.
+func sameTask(a, b *v1.Task) bool {
+	return a.Status.Ready == b.Status.Ready && a.Status.Address == b.Status.Address && a.Spec.Node == b.Spec.Node &&
+		a.Status.Phase == b.Status.Phase && a.Metadata.Deleted.Equal(b.Metadata.Deleted)
 }
 
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Node).Status, new.(*v1.Node).Status
-		if a.State == b.State && a.Subnet == b.Subnet && v1.SameFeatures(old.(*v1.Node), new.(*v1.Node)) {
-			return nil
-		}
-	}
-	return control.All
+func sameNode(a, b *v1.Node) bool {
+	return a.Status.State == b.Status.State && a.Status.Subnet == b.Status.Subnet && v1.SameFeatures(a, b)
 }
 
 // vipRemoved triggers a run when the VIP of an earlier service of the same name is gone.

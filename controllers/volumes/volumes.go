@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -23,31 +23,19 @@ type Controller struct{}
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "volumes", Runs: control.OnLeader,
-		Reads:  []control.Input{{Kind: "VolumeOperation"}, {Kind: "Volume", Items: volumeChanged}, {Kind: "Node", Items: nodeChanged}},
+		Reads: []control.Input{{Kind: "VolumeOperation"}, {Kind: "Volume", Items: trigger.OneUnless(sameVolume)},
+			{Kind: "Node", Items: trigger.OneUnless(sameNode)}},
 		Writes: []string{"VolumeOperation", "VolumeOperation.status", "Volume.status.step"},
 	}
 }
 
-// volumeChanged ignores reports of sizes and progress.
-func volumeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Volume), new.(*v1.Volume)
-		if a.Spec == b.Spec && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made &&
-			a.Status.StepResult == b.Status.StepResult && v1.SameMove(a, b) && v1.DataMissing(a) == v1.DataMissing(b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameVolume ignores reports of sizes and progress.
+func sameVolume(a, b *v1.Volume) bool {
+	return a.Spec == b.Spec && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made &&
+		a.Status.StepResult == b.Status.StepResult && v1.SameMove(a, b) && v1.DataMissing(a) == v1.DataMissing(b)
 }
 
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		if a, b := old.(*v1.Node), new.(*v1.Node); a.Status.State == b.Status.State && v1.SameKept(a, b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
-}
+func sameNode(a, b *v1.Node) bool { return a.Status.State == b.Status.State && v1.SameKept(a, b) }
 
 // keepEnded is how long an operation can be looked at after it has ended.
 const keepEnded = 24 * time.Hour

@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -39,7 +40,7 @@ type expiringLease struct {
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: v1.WriterFinalizer, Runs: control.OnLeader,
-		Reads:     []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Node", Items: nodeChanged}},
+		Reads:     []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Node", Items: trigger.OneUnless(sameState)}},
 		Finalizer: []string{"Task"},
 	}
 }
@@ -54,12 +55,7 @@ func taskChanged(old, new meta.Object) []string {
 	return nil
 }
 
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && old.(*v1.Node).Status.State == new.(*v1.Node).Status.State {
-		return nil
-	}
-	return control.One(old, new)
-}
+func sameState(a, b *v1.Node) bool { return a.Status.State == b.Status.State }
 
 // Reconcile implements control.Controller.
 func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (control.Result, error) {

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backupseries"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -37,21 +38,15 @@ type state struct {
 func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Volume", Items: volumeChanged}, {Kind: "Cluster"}, {Kind: "Delivery"},
-			{Kind: "Node", Items: c.nodeChanged}, {Kind: "Task", Items: control.NoItems}},
+		Reads: []control.Input{{Kind: "Volume", Items: trigger.OneUnless(sameVolume)}, {Kind: "Cluster"}, {Kind: "Delivery"},
+			{Kind: "Node", Items: trigger.OneUnless(c.sameNode)}, {Kind: "Task", Items: control.NoItems}},
 		Writes: []string{"Volume.status.backup", "Node.status.backupFiles"},
 	}
 }
 
-// volumeChanged ignores reports, and volumes without backups.
-func volumeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Volume), new.(*v1.Volume)
-		if a.Spec.Backup == b.Spec.Backup && a.Status.Made == b.Status.Made && a.Status.Node == b.Status.Node {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameVolume ignores reports, and volumes without backups.
+func sameVolume(a, b *v1.Volume) bool {
+	return a.Spec.Backup == b.Spec.Backup && a.Status.Made == b.Status.Made && a.Status.Node == b.Status.Node
 }
 
 // Reconcile implements control.Controller.

@@ -67,14 +67,8 @@ func (c *Controller) reportFiles(tx *control.Tx, listings map[string]host.Backup
 	control.Modify(tx, nodes[own], func(n *v1.Node) { n.Status.BackupFiles = files })
 }
 
-// nodeChanged triggers a run when the files may be reported, or a recovery has brought back an old report.
-func (c *Controller) nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Node), new.(*v1.Node)
-		sameReport := b.Metadata.Name != c.Node || slices.Equal(a.Status.BackupFiles, b.Status.BackupFiles)
-		if sameReport && v1.SameFeatures(a, b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameNode is false when the files may be reported, or a recovery has brought back an old report.
+func (c *Controller) sameNode(a, b *v1.Node) bool {
+	sameReport := b.Metadata.Name != c.Node || slices.Equal(a.Status.BackupFiles, b.Status.BackupFiles)
+	return sameReport && v1.SameFeatures(a, b)
 }

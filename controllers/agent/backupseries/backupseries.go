@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -58,25 +59,15 @@ func (*Controller) Contract() control.Contract {
 		OtherItems: func(*control.Snapshot) []string { return []string{cleanUp} },
 		Reads: []control.Input{
 			{Kind: "BackupSeries", Items: seriesChanged},
-			{Kind: "Volume", Dependents: seriesOfVolume},
-			{Kind: "Cluster", Items: func(_, _ meta.Object) []string { return control.All }},
+			{Kind: "Volume", Dependents: trigger.Users(v1.BackupSeriesKind)},
+			{Kind: "Cluster", Items: trigger.All},
 			{Kind: "Task", Items: control.NoItems},
 		},
 		Writes: []string{"BackupSeries.status.{found,sealedFrom,request,digest,conditions}"},
 	}
 }
 
-func seriesChanged(old, new meta.Object) []string {
-	if new == nil {
-		new = old
-	}
-	return []string{new.Key().Name, cleanUp}
-}
-
-func seriesOfVolume(s *control.Snapshot, volume meta.Key) (names []string) {
-	s.Where("BackupSeries", v1.BySource, volume.String(), func(o meta.Object) { names = append(names, o.Key().Name) })
-	return names
-}
+func seriesChanged(old, new meta.Object) []string { return append(trigger.Itself(old, new), cleanUp) }
 
 // Reconcile implements control.Controller.
 func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {

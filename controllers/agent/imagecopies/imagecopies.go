@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -26,37 +26,18 @@ type Controller struct {
 func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "agent/image-copies", Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "ImageCopy"}, {Kind: "Service", Items: serviceChanged}, {Kind: "Node", Items: nodeChanged}, {Kind: "Cluster"},
-			{Kind: "CronJob", Items: cronJobChanged}},
+		Reads: []control.Input{{Kind: "ImageCopy"}, {Kind: "Service", Items: trigger.OneUnless(sameNeeds)},
+			{Kind: "Node", Items: trigger.OneUnless(sameNode)}, {Kind: "Cluster"},
+			{Kind: "CronJob", Items: trigger.OneUnless(trigger.SameGeneration)}},
 	}
 }
 
-func serviceChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && slices.Equal(neededBy(old.(*v1.Service)), neededBy(new.(*v1.Service))) {
-		return nil
-	}
-	return control.One(old, new)
-}
+func sameNeeds(a, b *v1.Service) bool { return slices.Equal(neededBy(a), neededBy(b)) }
 
-func cronJobChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && old.Meta().Generation == new.Meta().Generation {
-		return nil
-	}
-	return control.One(old, new)
-}
-
-// nodeChanged ignores what does not matter for where a copy goes.
-func nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		if v1.IsWitness(old.(*v1.Node)) != v1.IsWitness(new.(*v1.Node)) {
-			return control.One(old, new)
-		}
-		a, b := old.(*v1.Node).Status, new.(*v1.Node).Status
-		if a.State == b.State && a.Role == b.Role && a.DiskFull == b.DiskFull && reflect.DeepEqual(a.Images, b.Images) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameNode ignores what does not matter for where a copy goes.
+func sameNode(a, b *v1.Node) bool {
+	return v1.IsWitness(a) == v1.IsWitness(b) && a.Status.State == b.Status.State && a.Status.Role == b.Status.Role &&
+		a.Status.DiskFull == b.Status.DiskFull && reflect.DeepEqual(a.Status.Images, b.Status.Images)
 }
 
 // Reconcile implements control.Controller.

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -28,8 +29,9 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Service", Items: serviceChanged}, {Kind: "ImageCopy"}, {Kind: "Cluster"},
-			{Kind: "Job", Items: jobChanged}, {Kind: "CronJob", Items: jobChanged}, {Kind: "Volume", Items: volumeChanged},
-			{Kind: "Upgrade", Items: releaseChanged}, {Kind: "Node", Items: releaseChanged}},
+			{Kind: "Job", Items: ifImagesChange(imagesOfJob)}, {Kind: "CronJob", Items: ifImagesChange(imagesOfJob)},
+			{Kind: "Volume", Items: ifImagesChange(imagesOfVolume)},
+			{Kind: "Upgrade", Items: ifImagesChange(releaseImages)}, {Kind: "Node", Items: ifImagesChange(releaseImages)}},
 	}
 }
 
@@ -41,11 +43,14 @@ func serviceChanged(old, new meta.Object) []string {
 	return control.One(old, new)
 }
 
-func jobChanged(old, new meta.Object) []string {
-	if slices.Equal(imagesOfJob(old), imagesOfJob(new)) {
-		return nil
+// ifImagesChange triggers a run if an object needs other images than before.
+func ifImagesChange(images func(meta.Object) []string) trigger.Items {
+	return func(old, new meta.Object) []string {
+		if slices.Equal(images(old), images(new)) {
+			return nil
+		}
+		return control.One(old, new)
 	}
-	return control.One(old, new)
 }
 
 // Reconcile implements control.Controller.
@@ -68,26 +73,21 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	setUsers[v1.Volume](tx, s, volumes, imagesOfVolume)
 	setUsers[v1.Node](tx, s, nodes, releaseImages)
 	setUsers[v1.Upgrade](tx, s, []string{v1.UpgradeName}, releaseImages)
-	for _, name := range services {
-		var images []string
-		if svc, ok := control.Get[v1.Service](tx, name); ok {
-			images = imagesOf(svc)
-		}
-		s.set(meta.Key{Kind: v1.ServiceKind.Name, Name: name}, images)
-	}
-	for _, name := range copies {
-		var images []string
-		if i, ok := control.Get[v1.ImageCopy](tx, name); ok && i.Spec.Pinned {
-			images = []string{i.Spec.Digest}
-		}
-		s.set(meta.Key{Kind: v1.ImageCopyKind.Name, Name: name}, images)
-	}
+	setUsers[v1.Service](tx, s, services, func(o meta.Object) []string { return imagesOf(o.(*v1.Service)) })
+	setUsers[v1.ImageCopy](tx, s, copies, pinnedImage)
 	if s.cursor = tx.Cursor(); s.told {
 		return control.Result{}, nil
 	}
 	err := c.Host.Protect(ctx, append([]string{}, meta.SortedKeys(s.users)...))
 	s.told = err == nil
 	return control.Result{}, err
+}
+
+func pinnedImage(o meta.Object) []string {
+	if i := o.(*v1.ImageCopy); i.Spec.Pinned {
+		return []string{i.Spec.Digest}
+	}
+	return nil
 }
 
 func setUsers[R any, P meta.Ptr[R]](tx *control.Tx, s *State, names []string, neededBy func(meta.Object) []string) {

@@ -89,10 +89,3 @@ func imagesOfVolume(o meta.Object) (images []string) {
 	}
 	return images
 }
-
-func volumeChanged(old, new meta.Object) []string {
-	if slices.Equal(imagesOfVolume(old), imagesOfVolume(new)) {
-		return nil
-	}
-	return control.One(old, new)
-}

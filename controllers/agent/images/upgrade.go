@@ -1,11 +1,8 @@
 package images
 
 import (
-	"slices"
-
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 )
 
 // releaseImages returns the images to keep for an Upgrade or a node, which may be nil. Managers keep the release for
@@ -20,11 +17,4 @@ func releaseImages(o meta.Object) []string {
 		}
 	}
 	return nil
-}
-
-func releaseChanged(old, new meta.Object) []string {
-	if slices.Equal(releaseImages(old), releaseImages(new)) {
-		return nil
-	}
-	return control.One(old, new)
 }

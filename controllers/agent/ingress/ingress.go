@@ -14,6 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -62,21 +63,15 @@ func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{
-			{Kind: "Ingress", Items: ingressChanged}, {Kind: "Delivery", Items: c.whileUsed}, {Kind: "Node", Items: c.nodeChanged},
-			{Kind: "VIP", Items: control.NoItems}, {Kind: "Cluster"},
+			{Kind: "Ingress", Items: trigger.OneUnless(sameIngress)}, {Kind: "Delivery", Items: c.whileUsed},
+			{Kind: "Node", Items: trigger.OneUnless(c.sameNode)}, {Kind: "VIP", Items: control.NoItems}, {Kind: "Cluster"},
 		},
 		Writes: []string{"Node.status.ingress"},
 	}
 }
 
-func ingressChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Ingress), new.(*v1.Ingress)
-		if a.Status.Turn == b.Status.Turn && a.Metadata.UID == b.Metadata.UID && !meta.SpecChanged(a, b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+func sameIngress(a, b *v1.Ingress) bool {
+	return a.Status.Turn == b.Status.Turn && a.Metadata.UID == b.Metadata.UID && !meta.SpecChanged(a, b)
 }
 
 func (c *Controller) whileUsed(old, new meta.Object) []string {
@@ -86,16 +81,10 @@ func (c *Controller) whileUsed(old, new meta.Object) []string {
 	return control.One(old, new)
 }
 
-// nodeChanged ignores other nodes, except for managers that change their release.
-func (c *Controller) nodeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Node), new.(*v1.Node)
-		same := b.Metadata.Name != c.Node || v1.SamePlacementAttributes(a, b) && reflect.DeepEqual(a.Status.Ingress, b.Status.Ingress)
-		if same && v1.SameFeatures(a, b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameNode ignores other nodes, except for managers that change their release.
+func (c *Controller) sameNode(a, b *v1.Node) bool {
+	same := b.Metadata.Name != c.Node || v1.SamePlacementAttributes(a, b) && reflect.DeepEqual(a.Status.Ingress, b.Status.Ingress)
+	return same && v1.SameFeatures(a, b)
 }
 
 // Reconcile implements control.Controller.

@@ -6,9 +6,9 @@ import (
 	"context"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/backupseries"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -35,7 +35,7 @@ type state struct {
 // Contract implements control.Controller.
 func (*Controller) Contract() control.Contract {
 	return control.Contract{Name: Name, Kind: "Volume", Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Volume"}, {Kind: "Cluster", Items: func(_, _ meta.Object) []string { return control.All }}}}
+		Reads: []control.Input{{Kind: "Volume"}, {Kind: "Cluster", Items: trigger.All}}}
 }
 
 // Reconcile implements control.Controller.

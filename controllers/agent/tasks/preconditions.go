@@ -29,16 +29,10 @@ func (c *Controller) servedElsewhere(v *v1.VIP) bool {
 	return slices.ContainsFunc(v.Spec.Backends, func(b v1.Backend) bool { return b.Node != c.Node })
 }
 
-// serviceChanged triggers a run if tasks may have to wait for a service, or need not wait any more.
-func serviceChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Service), new.(*v1.Service)
-		if slices.Equal(a.Spec.DependsOn, b.Spec.DependsOn) && startedElsewhere(a) == startedElsewhere(b) && completed(a) == completed(b) &&
-			sameForTasks(a, b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameService is false if tasks may have to wait for a service, or need not wait any more.
+func sameService(a, b *v1.Service) bool {
+	return slices.Equal(a.Spec.DependsOn, b.Spec.DependsOn) && startedElsewhere(a) == startedElsewhere(b) && completed(a) == completed(b) &&
+		sameForTasks(a, b)
 }
 
 // sameForTasks reports whether two versions of a service have the same networks and optional dependencies.
@@ -202,10 +196,7 @@ func (c *Controller) waitForRoom(tx *control.Tx, t *v1.Task, all []*v1.Task, s *
 
 // mustWait reports whether a task has to wait for its predecessor, because there is no room, or because there must never be two.
 func (c *Controller) mustWait(tx *control.Tx, t *v1.Task, all []*v1.Task) bool {
-	older := false
-	for _, x := range all {
-		older = older || v1.SameSlot(x, t) && x.Metadata.UID < t.Metadata.UID
-	}
+	older := slices.ContainsFunc(all, func(x *v1.Task) bool { return v1.SameSlot(x, t) && x.Metadata.UID < t.Metadata.UID })
 	n, ok := control.Get[v1.Node](tx, c.Node)
 	if !older || !ok {
 		return false
@@ -236,21 +227,14 @@ func (d *decision) addSources(t *v1.Task, s *host.State, delivered []*v1.Deliver
 			missing = append(missing, strings.ToLower(source.Kind)+" "+source.Name)
 		}
 	}
-	attempt := 0
-	if s != nil {
-		attempt = s.Attempt
-	}
+	attempt := attemptOf(s)
 	if d.want.Attempt > attempt {
 		d.clearPrepared()
 	}
 	if len(missing) == 0 || d.status.Phase.Terminal() || attempt > 0 && d.want.Attempt <= attempt {
 		return
 	}
-	if d.want.Attempt = attempt; lacksImage(d.status.Reason) {
-		return
-	}
-	d.status.Reason = v1.ReasonUndelivered
-	d.status.Message = fmt.Sprintf("waits for %s, which no manager has delivered to this node yet", strings.Join(missing, " and "))
+	d.hold(s, v1.ReasonUndelivered, fmt.Sprintf("waits for %s, which no manager has delivered to this node yet", strings.Join(missing, " and ")))
 }
 
 // checkWriter keeps a task from starting until the leader has made it the only writer of its remote volumes. Meanwhile its image is

@@ -3,7 +3,6 @@ package tasks
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
@@ -20,11 +19,7 @@ func (c *Controller) effectiveTasks(tx *control.Tx, all []*v1.Task, seen []host.
 		if t.Spec.Earlier == nil || t.Status.Phase == v1.TaskComplete {
 			continue
 		}
-		at, found := slices.BinarySearchFunc(seen, t.Metadata.Name, func(s host.State, name string) int { return strings.Compare(s.Name, name) })
-		var s *host.State
-		if found && seen[at].UID == t.Metadata.UID {
-			s = &seen[at]
-		}
+		s := stateOf(t, seen)
 		if gone := !t.Metadata.Deleted.IsZero(); gone && (s == nil || !s.Earlier) || !gone && !c.rollsBack(tx, t, s) {
 			continue
 		}

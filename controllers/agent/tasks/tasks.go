@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -44,9 +45,10 @@ type Controller struct {
 func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Cluster"}, {Kind: "VIP", Items: c.vipChanged}, {Kind: "Node", Items: c.nodeChanged},
-			{Kind: "Node", Items: featuresChanged}, {Kind: "Service", Items: serviceChanged},
-			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Items: volumeChanged},
+		Reads: []control.Input{{Kind: "Task", Items: trigger.OneUnless(sameTask)}, {Kind: "Cluster"}, {Kind: "VIP", Items: c.vipChanged},
+			{Kind: "Node", Items: c.nodeChanged},
+			{Kind: "Node", Items: featuresChanged}, {Kind: "Service", Items: trigger.OneUnless(sameService)},
+			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Items: trigger.OneUnless(sameVolume)},
 			{Kind: "Ingress", Items: control.NoItems}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
 			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback,warning}"},
@@ -54,14 +56,10 @@ func (c *Controller) Contract() control.Contract {
 	}
 }
 
-// taskChanged ignores the reports of this controller.
-func taskChanged(old, new meta.Object) []string {
-	if old != nil && new != nil && old.Meta().Generation == new.Meta().Generation && old.Meta().Deleted.Equal(new.Meta().Deleted) &&
-		old.(*v1.Task).Status.Released == new.(*v1.Task).Status.Released &&
-		old.(*v1.Task).Status.Announced == new.(*v1.Task).Status.Announced {
-		return nil
-	}
-	return control.One(old, new)
+// sameTask ignores the reports of this controller.
+func sameTask(a, b *v1.Task) bool {
+	return a.Metadata.Generation == b.Metadata.Generation && a.Metadata.Deleted.Equal(b.Metadata.Deleted) &&
+		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced
 }
 
 // Reconcile implements control.Controller.

@@ -12,16 +12,10 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// volumeChanged ignores the reports of this node, except for its finalizer and the first one that there is data.
-func volumeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Volume), new.(*v1.Volume)
-		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made && v1.SameMove(a, b) &&
-			awaitsFinalizer(a) == awaitsFinalizer(b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameVolume ignores the reports of this node, except for its finalizer and the first one that there is data.
+func sameVolume(a, b *v1.Volume) bool {
+	return a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Status.Made == b.Status.Made && v1.SameMove(a, b) &&
+		awaitsFinalizer(a) == awaitsFinalizer(b)
 }
 
 // awaitsFinalizer reports whether a new volume would still go at once if it were deleted. What a task wrote to it would then not be kept
@@ -87,10 +81,7 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 			reason, wait = v1.ReasonPrepared, strayMessage(running.stray, "volume "+name)
 		}
 	}
-	attempt := 0
-	if s != nil {
-		attempt = s.Attempt
-	}
+	attempt := attemptOf(s)
 	if wait == "" || d.status.Phase.Terminal() || d.want.Attempt <= attempt && attempt > 0 {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/internal/hostvolume"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -34,23 +35,18 @@ type Controller struct {
 func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads: []control.Input{{Kind: "Volume", Items: volumeChanged}, {Kind: "Cluster"}, {Kind: "Task", Items: taskRemoved}, {Kind: "Node", Items: c.nodeChanged}},
+		Reads: []control.Input{{Kind: "Volume", Items: trigger.OneUnless(sameVolume)}, {Kind: "Cluster"},
+			{Kind: "Task", Items: taskRemoved}, {Kind: "Node", Items: c.nodeChanged}},
 		Writes: []string{"Volume.status.{path,made,used,free,enforced,conditions,stepResult}", "Node.status.kept",
 			"Volume.status.move.{still,near,arrived,cleared,clearedBy,copied,pass,message}", "Volume.status.standby.{copy,writer}"},
 		Finalizer: []string{"Volume"},
 	}
 }
 
-// volumeChanged ignores the reports of this controller.
-func volumeChanged(old, new meta.Object) []string {
-	if old != nil && new != nil {
-		a, b := old.(*v1.Volume), new.(*v1.Volume)
-		if a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) &&
-			a.Status.Move.Still == b.Status.Move.Still && slices.Equal(a.Metadata.Finalizers, b.Metadata.Finalizers) && sameStandbyReports(a, b) {
-			return nil
-		}
-	}
-	return control.One(old, new)
+// sameVolume ignores the reports of this controller.
+func sameVolume(a, b *v1.Volume) bool {
+	return a.Spec == b.Spec && a.Status.Node == b.Status.Node && a.Metadata.Deleted.Equal(b.Metadata.Deleted) && v1.SameMove(a, b) &&
+		a.Status.Move.Still == b.Status.Move.Still && slices.Equal(a.Metadata.Finalizers, b.Metadata.Finalizers) && sameStandbyReports(a, b)
 }
 
 // taskRemoved triggers a run if a task is gone or has ended, since a deleted volume or a step may have waited for that.

@@ -61,7 +61,7 @@ func Awaited(tx *control.Tx, j *v1.Job) string {
 }
 
 func isUpdating(tx *control.Tx, s *v1.Service) bool {
-	source := func(key meta.Key) meta.Object { return sourceOf(tx, key) }
+	source := func(key meta.Key) meta.Object { return SourceOf(tx, key) }
 	if s.Status.ObservedGeneration != s.Metadata.Generation || !v1.ObservesSources(s, source) {
 		return true
 	}

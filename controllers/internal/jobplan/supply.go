@@ -32,13 +32,18 @@ func Supply(tx *control.Tx, t *v1.TaskTemplate) *Supplies {
 			s.copies[tag.Image] = i.Spec
 		}
 	}
+	s.lease = Lease(tx)
+	return s
+}
+
+// Lease returns the lease of the only writer of a remote volume: it ends when a disconnected node counts as down.
+func Lease(tx *control.Tx) meta.Duration {
 	var cluster v1.ClusterSpec
 	if c, ok := control.Get[v1.Cluster](tx, v1.ClusterName); ok {
 		cluster = *meta.CloneOf(&c.Spec)
 	}
 	cluster.Default()
-	s.lease = cluster.DownAfter // it ends when a disconnected node counts as down
-	return s
+	return cluster.DownAfter
 }
 
 func (s *Supplies) miss(format string, args ...any) {
@@ -49,7 +54,7 @@ func (s *Supplies) findSources(tx *control.Tx, t *v1.TaskTemplate) {
 	all, pinned := t.Sources()
 	found := map[meta.Key]meta.Object{}
 	for _, key := range all {
-		o, kind := sourceOf(tx, key), strings.ToLower(key.Kind)
+		o, kind := SourceOf(tx, key), strings.ToLower(key.Kind)
 		if o == nil {
 			if t.Requires(key) {
 				s.miss("%s %s does not exist; create it: warrenctl create %s %s --from-file KEY=FILE", kind, key.Name, kind, key.Name)
@@ -69,7 +74,8 @@ func (s *Supplies) findSources(tx *control.Tx, t *v1.TaskTemplate) {
 	}
 }
 
-func sourceOf(tx *control.Tx, key meta.Key) meta.Object {
+// SourceOf returns a Secret or Config, or nil.
+func SourceOf(tx *control.Tx, key meta.Key) meta.Object {
 	if key.Kind == v1.ConfigKind.Name {
 		if o, ok := control.Get[v1.Config](tx, key.Name); ok {
 			return o

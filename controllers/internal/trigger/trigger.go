@@ -1,0 +1,65 @@
+// Package trigger has the common ways in which a change of an input selects work items. See control.Input.
+package trigger
+
+import (
+	"cmp"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// Items returns the work items for a change. old is nil for a new object, and new for one that is gone.
+type Items = func(old, new meta.Object) []string
+
+// All returns all work items.
+func All(_, _ meta.Object) []string { return control.All }
+
+// Itself returns the name of the object.
+func Itself(old, new meta.Object) []string { return []string{cmp.Or(new, old).Key().Name} }
+
+// ServiceOf returns the service of a task.
+func ServiceOf(old, new meta.Object) []string {
+	return []string{cmp.Or(new, old).(*v1.Task).Spec.Service}
+}
+
+// Unless returns items, but ignores an update that leaves an object the same as far as the controller cares.
+func Unless[P meta.Object](same func(a, b P) bool, items Items) Items {
+	return func(old, new meta.Object) []string {
+		if old != nil && new != nil && same(old.(P), new.(P)) {
+			return nil
+		}
+		return items(old, new)
+	}
+}
+
+// OneUnless is Unless for a controller with a single work item.
+func OneUnless[P meta.Object](same func(a, b P) bool) Items { return Unless(same, control.One) }
+
+// AllUnless is Unless for an input that concerns all work items.
+func AllUnless[P meta.Object](same func(a, b P) bool) Items { return Unless(same, All) }
+
+// SameGeneration reports whether an update has left the generation as it was.
+func SameGeneration(a, b meta.Object) bool { return a.Meta().Generation == b.Meta().Generation }
+
+// Names returns the names of the objects of a kind that match.
+func Names[P meta.Object](s *control.Snapshot, kind *meta.Kind, matches func(P) bool) (names []string) {
+	s.Each(kind.Name, func(o meta.Object) bool {
+		if matches(o.(P)) {
+			names = append(names, o.Key().Name)
+		}
+		return true
+	})
+	return names
+}
+
+// Indexed returns the names of the objects of a kind with a value in an index.
+func Indexed(s *control.Snapshot, kind *meta.Kind, index, value string) (names []string) {
+	s.Where(kind.Name, index, value, func(o meta.Object) { names = append(names, o.Key().Name) })
+	return names
+}
+
+// Users returns the dependents of an object: those of a kind that refer to it.
+func Users(kind *meta.Kind) func(*control.Snapshot, meta.Key) []string {
+	return func(s *control.Snapshot, key meta.Key) []string { return Indexed(s, kind, v1.BySource, key.String()) }
+}
