@@ -44,6 +44,7 @@ var layers = map[string][]string{
 	"runtime/internal/backup/target":      {"runtime/textfile"},
 	"runtime/internal/machine/datadisk":   {"runtime/durable"},
 	"runtime/internal/delay":              {},
+	"runtime/internal/chans":              {},
 	"runtime/internal/kdf":                {},
 	"runtime/internal/delta":              {},
 	"runtime/internal/kinds":              {"apis/*"},

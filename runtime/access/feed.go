@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delta"
 	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
@@ -25,7 +26,7 @@ type feed struct {
 
 	mu       sync.RWMutex
 	revision store.Revision // -1 before the first list
-	advanced chan struct{}  // closed when revision changes
+	advanced chans.Signal   // when revision changes
 	objects  map[meta.Key]*record
 	awaited  map[string]int // how many objects depend on each service
 	from     store.Revision // log has all changes after this revision
@@ -81,7 +82,7 @@ const minLog = 4096
 
 func startFeed(source store.Store) *feed {
 	ctx, cancel := context.WithCancel(context.Background())
-	f := &feed{source: source, cancel: cancel, done: make(chan struct{}), revision: -1, advanced: make(chan struct{}),
+	f := &feed{source: source, cancel: cancel, done: make(chan struct{}), revision: -1,
 		objects: map[meta.Key]*record{}, awaited: map[string]int{}, watchers: map[*watcher]bool{},
 		protected: map[string][]v1.IngressRule{}}
 	go func() {
@@ -115,15 +116,6 @@ func (f *feed) follow(ctx context.Context) error {
 	return errFeedEnded
 }
 
-func (f *feed) ended() bool {
-	select {
-	case <-f.done:
-		return true
-	default:
-		return false
-	}
-}
-
 func (f *feed) apply(b store.Batch) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -140,8 +132,7 @@ func (f *feed) apply(b store.Batch) {
 	if old := len(f.log) - minLog; old > minLog {
 		f.from, f.log = f.log[old-1].revision, slices.Clone(f.log[old:])
 	}
-	close(f.advanced)
-	f.advanced = make(chan struct{})
+	f.advanced.Broadcast()
 }
 
 // set takes the new state of an object, nil for one that was deleted.
@@ -192,7 +183,7 @@ func (f *feed) countWaiting(old, now meta.Object) {
 	if mayAwaitNodes(now) {
 		if f.waiting == 0 {
 			for w := range f.watchers {
-				w.wakeUp()
+				chans.Notify(w.wake)
 			}
 		}
 		f.waiting++
@@ -238,7 +229,7 @@ func sameButVersion(a, b meta.Object) bool {
 func (f *feed) await(ctx context.Context, rev store.Revision) error {
 	for {
 		f.mu.RLock()
-		reached, advanced := f.revision >= rev, f.advanced
+		reached, advanced := f.revision >= rev, f.advanced.Next()
 		f.mu.RUnlock()
 		if reached {
 			return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
@@ -45,14 +46,7 @@ func (w *watcher) notify(n notice, previous *record) {
 	if _, ok := w.dirty[n.key]; !ok {
 		w.dirty[n.key] = previous
 	}
-	w.wakeUp()
-}
-
-func (w *watcher) wakeUp() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(w.wake)
 }
 
 // watch sends batches until it fails. Each takes a worker from one revision of the store to a later one, with all that differs in its view.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -74,23 +75,6 @@ func (r restricted) Watch(ctx context.Context, after store.Revision) <-chan stor
 		}
 		return out
 	})
-}
-
-// mapChanges passes on batches with what f returns for their changes, which it must not modify.
-func mapChanges(ctx context.Context, in <-chan store.Batch, f func([]store.Change) []store.Change) <-chan store.Batch {
-	out := make(chan store.Batch)
-	go func() {
-		defer close(out)
-		for b := range in {
-			b.Changes = f(b.Changes)
-			select {
-			case out <- b:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return out
 }
 
 // Commit implements store.Store. The guards see to it that objects are still what they were when their changes were checked.
@@ -163,4 +147,12 @@ func (r restricted) checkOp(op store.Op, old meta.Object, find func(meta.Key) (m
 		return fmt.Errorf("write %s: %w: %w", op.Key, store.ErrForbidden, err)
 	}
 	return nil
+}
+
+// mapChanges passes on batches with what f returns for their changes, which it must not modify.
+func mapChanges(ctx context.Context, in <-chan store.Batch, f func([]store.Change) []store.Change) <-chan store.Batch {
+	return chans.Map(ctx, in, func(b store.Batch) store.Batch {
+		b.Changes = f(b.Changes)
+		return b
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -123,9 +124,7 @@ func (u *Users) synced() {
 	for _, name := range missing {
 		u.set(name, nil)
 	}
-	select {
-	case <-u.listed:
-	default:
+	if !chans.IsClosed(u.listed) {
 		close(u.listed)
 	}
 }

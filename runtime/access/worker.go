@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/kinds"
 	"warren.io/warren/runtime/store"
 )
@@ -40,7 +41,7 @@ func (n *Nodes) workerView(node string) store.Store {
 func (n *Nodes) workerFeed() *feed {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.feed == nil || n.feed.ended() {
+	if n.feed == nil || chans.IsClosed(n.feed.done) {
 		n.feed = startFeed(n.Store)
 	}
 	return n.feed
@@ -62,10 +63,7 @@ func (w workerStore) List(ctx context.Context) ([]meta.Object, store.Revision, e
 func (w workerStore) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
 	out := make(chan store.Batch)
 	send := func(b store.Batch) {
-		select {
-		case out <- b:
-		case <-ctx.Done():
-		}
+		chans.Send(ctx, out, b)
 	}
 	go func() {
 		defer close(out)

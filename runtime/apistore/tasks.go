@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/compat"
 	"warren.io/warren/runtime/store"
 )
@@ -153,9 +154,7 @@ func (s Tasks) Watch(ctx context.Context, after store.Revision) <-chan store.Bat
 		w := watch{s.Store, s.nodesAt(ctx, after)}
 		for b := range in {
 			b.Changes = w.changes(ctx, b)
-			select {
-			case out <- b:
-			case <-ctx.Done():
+			if !chans.Send(ctx, out, b) {
 				return
 			}
 		}

@@ -24,6 +24,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/network/proxy"
 )
 
@@ -88,10 +89,7 @@ func (c *Conn) over(t transport) *Store {
 
 func (c *Conn) setUnhurried(is bool) {
 	if was := c.unhurried.Swap(is); was && !is {
-		select {
-		case c.hurry <- struct{}{}:
-		default:
-		}
+		chans.Notify(c.hurry)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Messages about nodes and users.
@@ -158,9 +159,7 @@ func (m Membership) Heartbeat(ctx context.Context, s *Heartbeats, answered func(
 	go func() {
 		for a := (answer{}); a.err == nil; {
 			a.HeartbeatResponse, a.err = stream.Recv()
-			select {
-			case answers <- a:
-			case <-ctx.Done():
+			if !chans.Send(ctx, answers, a) {
 				return
 			}
 		}

@@ -19,6 +19,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -265,12 +266,10 @@ func (s *Store) batches(
 }
 
 func send(ctx context.Context, out chan<- store.Batch, b store.Batch) error {
-	select {
-	case out <- b:
-		return nil
-	case <-ctx.Done():
+	if !chans.Send(ctx, out, b) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // decodeFunc returns the object of a change, whose JSON it may fill in.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
@@ -173,14 +174,7 @@ func (e *Engine) Enqueue(controller, name string) {
 	e.requests.mu.Lock()
 	e.requests.asked = append(e.requests.asked, request{controller, name})
 	e.requests.mu.Unlock()
-	e.requests.notify()
-}
-
-func (p *requests) notify() {
-	select {
-	case p.wake() <- struct{}{}:
-	default:
-	}
+	chans.Notify(e.requests.wake())
 }
 
 // TakeRequests schedules the items that were requested by Enqueue, or whose Work has ended. Run calls it; engines driven by Step need it.

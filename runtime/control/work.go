@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -170,7 +171,7 @@ func (e *Engine) startJob(ctx context.Context, j *job) {
 		e.jobs.mu.Lock()
 		e.jobs.ended = append(e.jobs.ended, r)
 		e.jobs.mu.Unlock()
-		e.requests.notify()
+		chans.Notify(e.requests.wake())
 	}
 	if e.Go != nil {
 		e.Go(do)

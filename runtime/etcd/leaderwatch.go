@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -44,11 +45,11 @@ type leaderWatch struct {
 	leaderSeen time.Time // when there was last a leader
 	lastProbe  time.Time // of the other members
 	refusal    error     // why no answer can be expected
-	changed    chan struct{}
+	changed    chans.Signal
 }
 
 func newLeaderWatch(p *peers) *leaderWatch {
-	w := &leaderWatch{instance: p.instance, peers: p, changed: make(chan struct{}), leaderSeen: time.Now()}
+	w := &leaderWatch{instance: p.instance, peers: p, leaderSeen: time.Now()}
 	w.current = func() types.ID { return w.server.Leader() }
 	w.term, w.endTerm = context.WithCancelCause(context.Background())
 	return w
@@ -69,19 +70,13 @@ func (w *leaderWatch) nextTerm(cause error, when <-chan struct{}) {
 		}()
 	}
 	w.term, w.endTerm = context.WithCancelCause(context.Background())
-	w.wake()
-}
-
-// wake makes those who wait for a leader look again. The mutex is held.
-func (w *leaderWatch) wake() {
-	close(w.changed)
-	w.changed = make(chan struct{})
+	w.changed.Broadcast()
 }
 
 func (w *leaderWatch) state() (term context.Context, changed <-chan struct{}, refusal error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.term, w.changed, w.refusal
+	return w.term, w.changed.Next(), w.refusal
 }
 
 // leaderlessFor returns how long there has been no leader.
@@ -132,7 +127,7 @@ func (w *leaderWatch) poll(first <-chan struct{}) {
 			w.leader = leader
 			w.nextTerm(errLeaderChanged, first)
 		}
-		w.wake() // a request may have found no leader between two polls that both find the same one
+		w.changed.Broadcast() // a request may have found no leader between two polls that both find the same one
 		return
 	case w.leader != 0:
 		w.leader, w.lastProbe = 0, time.Time{}

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 const (
@@ -192,9 +193,7 @@ func (h *peerHandler) authorize(r *http.Request) error {
 	if err := checkManagerCert(cert); err != nil {
 		return err
 	}
-	select {
-	case <-h.ready:
-	default:
+	if !chans.IsClosed(h.ready) {
 		return nil
 	}
 	for _, m := range h.server.Cluster().Members() {

@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/gitops"
 	"warren.io/warren/runtime/git"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/sets"
 )
 
@@ -52,12 +53,10 @@ func (r *Repositories) open(ctx context.Context, id string) (c *localCopy, done 
 		r.copies[id] = c
 	}
 	r.mu.Unlock()
-	select {
-	case c.lock <- struct{}{}:
-		return c, func() { <-c.lock }, nil
-	case <-ctx.Done():
+	if !chans.Send(ctx, c.lock, struct{}{}) {
 		return nil, nil, ctx.Err()
 	}
+	return c, func() { <-c.lock }, nil
 }
 
 func idOf(s *v1.GitSource) string { return v1.DataID(s.Metadata.Name, s.Metadata.UID) }

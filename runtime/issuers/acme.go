@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 const (
@@ -61,12 +62,10 @@ func (x *ACME) server(directory string) *server {
 // run runs a step with a client that is logged in.
 func (x *ACME) run(ctx context.Context, a certificates.Account, step func(context.Context, *acme.Client) error) error {
 	s := x.server(a.Directory)
-	select {
-	case s.steps <- struct{}{}:
-		defer func() { <-s.steps }()
-	case <-ctx.Done():
+	if !chans.Send(ctx, s.steps, struct{}{}) {
 		return ctx.Err()
 	}
+	defer func() { <-s.steps }()
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	key, err := parseKey(a.Key)

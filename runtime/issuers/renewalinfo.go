@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 var _ certificates.Advisor = (*ACME)(nil)
@@ -26,12 +27,10 @@ func (x *ACME) Advise(ctx context.Context, a certificates.Account, chain []byte)
 		return none, err
 	}
 	s := x.server(a.Directory)
-	select {
-	case s.queries <- struct{}{}:
-		defer func() { <-s.queries }()
-	case <-ctx.Done():
+	if !chans.Send(ctx, s.queries, struct{}{}) {
 		return none, ctx.Err()
 	}
+	defer func() { <-s.queries }()
 	client := newHTTPClient(a.CA)
 	defer client.CloseIdleConnections()
 

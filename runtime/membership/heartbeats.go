@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/stall"
 	"warren.io/warren/runtime/store"
 )
@@ -64,9 +65,9 @@ func (h *Heartbeats) RecordHeartbeat(node string, applied int64) {
 	h.pending[node], h.applied[node] = applied, applied
 	h.mu.Unlock()
 	if changed {
-		notify(h.urgent)
+		chans.Notify(h.urgent)
 	}
-	notify(h.ready)
+	chans.Notify(h.ready)
 }
 
 // RecordRelayed implements server.Membership.
@@ -83,12 +84,7 @@ func (h *Heartbeats) RecordRelayed(applied map[string]int64) error {
 // Relay passes heartbeats on to the leader until ctx ends.
 func (h *Heartbeats) Relay(ctx context.Context) {
 	defer h.conns.close()
-	for {
-		select {
-		case <-h.ready:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, h.ready) {
 		select {
 		case <-time.After(min(cmp.Or(h.Interval(), v1.DefaultHeartbeat), v1.DefaultHeartbeat) / relayPart):
 		case <-h.urgent:

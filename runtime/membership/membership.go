@@ -49,14 +49,6 @@ const (
 	callTimeout = 20 * time.Second
 )
 
-// notify wakes the reader of a channel of one.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 func hostOf(address string) string {
 	host, _, _ := net.SplitHostPort(address)
 	return host

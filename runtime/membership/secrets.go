@@ -12,6 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -146,7 +147,7 @@ func (s *Secrets) try(a *attempt) {
 	}
 	s.mu.Unlock()
 	if a.err != nil {
-		notify(s.failed)
+		chans.Notify(s.failed)
 	}
 	close(a.done)
 }

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/internal/api"
 	"warren.io/warren/runtime/internal/backup"
 	"warren.io/warren/runtime/internal/backup/sitebackups"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/internal/cluster/controlplane"
 	"warren.io/warren/runtime/internal/images"
@@ -170,12 +171,10 @@ func (n *node) runParts(ctx context.Context) error {
 	n.Log.Info("node is up", "node", n.id.Name, "cluster", n.id.Cluster, "role", n.id.Role(), "version", Version, "data", n.DataDir, "socket", filepath.Join(n.RunDir, server.SocketName))
 	n.parts.Go(debug.FreeOSMemory) // unpacking programs and replaying logs took some that a node may not need for days
 	n.parts.Go(func() { idle.TrimAfterWork(ctx) })
-	select {
-	case <-ended:
-		return n.member.Ended(ctx, n.member.Etcd.Load().Err())
-	case <-ctx.Done():
+	if !chans.Wait(ctx, ended) {
 		return context.Cause(ctx)
 	}
+	return n.member.Ended(ctx, n.member.Etcd.Load().Err())
 }
 
 // reexec replaces this process: a broken etcd can be opened only by another one.

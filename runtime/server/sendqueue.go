@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -105,17 +106,12 @@ func (o *sendQueue[T]) finish(ctx context.Context, err error) error {
 		defer cancel()
 	}
 	close(o.queue)
-	select {
-	case <-o.ended:
-	case <-ctx.Done():
-	}
+	chans.Wait(ctx, o.ended)
 	if err != nil {
 		return err
 	}
-	select {
-	case <-o.ended:
+	if chans.IsClosed(o.ended) {
 		return o.err
-	default:
-		return context.Cause(ctx)
 	}
+	return context.Cause(ctx)
 }

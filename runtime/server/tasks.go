@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 type execStream = grpc.BidiStreamingServer[rpc.ExecRequest, rpc.ExecResponse]
@@ -94,9 +95,7 @@ func (e *execSession) receive(ctx context.Context) {
 		if m.GetSize() == nil && m.GetSignal() == "" {
 			continue
 		}
-		select {
-		case e.events <- host.CommandEvent{Size: m.GetSize().Host(), Signal: m.GetSignal()}:
-		case <-ctx.Done():
+		if !chans.Send(ctx, e.events, host.CommandEvent{Size: m.GetSize().Host(), Signal: m.GetSignal()}) {
 			return
 		}
 	}

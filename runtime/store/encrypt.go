@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Sealer encrypts and decrypts small values. about is authenticated with each.
@@ -188,22 +189,13 @@ func mapObjects(all []meta.Object, f func(meta.Object) meta.Object) []meta.Objec
 
 // mapWatch applies a function to all objects of a watch.
 func mapWatch(ctx context.Context, in <-chan Batch, f func(meta.Object) meta.Object) <-chan Batch {
-	out := make(chan Batch)
-	go func() {
-		defer close(out)
-		for b := range in {
-			b.Changes = slices.Clone(b.Changes)
-			for i := range b.Changes {
-				b.Changes[i].Object = f(b.Changes[i].Object)
-			}
-			select {
-			case out <- b:
-			case <-ctx.Done():
-				return
-			}
+	return chans.Map(ctx, in, func(b Batch) Batch {
+		b.Changes = slices.Clone(b.Changes)
+		for i := range b.Changes {
+			b.Changes[i].Object = f(b.Changes[i].Object)
 		}
-	}()
-	return out
+		return b
+	})
 }
 
 // Preview implements Previewer.

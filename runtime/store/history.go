@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 	"sync"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // History has the latest commits of a store in memory, for its watchers. Each commit has the revision after that of the one before.
@@ -12,12 +14,12 @@ type History struct {
 	mu      sync.Mutex
 	rev     Revision // of the latest commit
 	log     []Batch  // oldest first
-	changed chan struct{}
+	changed chans.Signal
 }
 
 // NewHistory returns a history that begins after a revision, and keeps at least so many commits.
 func NewHistory(after Revision, size int) *History {
-	return &History{size: size, rev: after, changed: make(chan struct{})}
+	return &History{size: size, rev: after}
 }
 
 // Add adds a commit.
@@ -28,8 +30,7 @@ func (h *History) Add(b Batch) {
 	if len(h.log) > 2*h.size {
 		h.log = append([]Batch(nil), h.log[len(h.log)-h.size:]...)
 	}
-	close(h.changed)
-	h.changed = make(chan struct{})
+	h.changed.Broadcast()
 }
 
 // Compact removes all commits, as stores on disk do from time to time.
@@ -53,7 +54,7 @@ func (h *History) since(after Revision) ([]Batch, <-chan struct{}, error) {
 	if n < 0 || n > len(h.log) {
 		return nil, nil, ErrCompacted
 	}
-	return h.log[len(h.log)-n:], h.changed, nil
+	return h.log[len(h.log)-n:], h.changed.Next(), nil
 }
 
 // Watch implements Store.
@@ -67,9 +68,7 @@ func (h *History) Watch(ctx context.Context, after Revision) <-chan Batch {
 				batches = []Batch{{Err: err}}
 			}
 			for _, b := range batches {
-				select {
-				case out <- b:
-				case <-ctx.Done():
+				if !chans.Send(ctx, out, b) {
 					return
 				}
 				after = b.Revision
@@ -80,9 +79,7 @@ func (h *History) Watch(ctx context.Context, after Revision) <-chan Batch {
 			if len(batches) > 0 {
 				continue
 			}
-			select {
-			case <-changed:
-			case <-ctx.Done():
+			if !chans.Wait(ctx, changed) {
 				return
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // View returns the part of a store that is visible. An object that becomes invisible looks deleted, and one that becomes visible looks new.
@@ -39,19 +40,10 @@ func (v *view) List(ctx context.Context) ([]meta.Object, Revision, error) {
 
 // Watch implements Store. It delivers every commit, even if nothing in it is visible, for those who wait for a revision.
 func (v *view) Watch(ctx context.Context, after Revision) <-chan Batch {
-	in, out := v.Store.Watch(ctx, after), make(chan Batch)
-	go func() {
-		defer close(out)
-		for b := range in {
-			b.Changes = FilterChanges(b.Changes, v.visible)
-			select {
-			case out <- b:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return out
+	return chans.Map(ctx, v.Store.Watch(ctx, after), func(b Batch) Batch {
+		b.Changes = FilterChanges(b.Changes, v.visible)
+		return b
+	})
 }
 
 // FilterChanges turns changes of invisible objects into deletions, which are ignored by those who have never seen the object.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"runtime"
 	"sync"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // pipeline runs work on the values of source in several goroutines, and calls take with the results in the original order. At most twice as many
@@ -25,9 +27,7 @@ func pipeline[T any](ctx context.Context, hands int, source func(give func(T) er
 		made = source(func(thing T) error {
 			j := job{thing, make(chan error, 1)}
 			for _, to := range []chan job{queue, todo} {
-				select {
-				case to <- j:
-				case <-ctx.Done():
+				if !chans.Send(ctx, to, j) {
 					return ctx.Err()
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // awaitAdmission gives the container its address, and waits until the caller admits that. It returns false if the attempt has failed,
@@ -35,9 +36,7 @@ func (w *worker) awaitAdmission(want host.Task) bool {
 			s.AwaitsAdmission = true
 			w.publish(s)
 		}
-		select {
-		case <-w.wake:
-		case <-w.h.ctx.Done():
+		if !chans.Wait(w.h.ctx, w.wake) {
 			return false
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/tasklog"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/idle"
 )
 
@@ -70,10 +71,8 @@ func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit
 func awaitDiskUsage(ctx context.Context, dirs []string, limit int64) int64 {
 	use := taskDiskUsage{limit: limit}
 	for {
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, idle.Next(diskCheckInterval)) {
 			return 0
-		case <-idle.Next(diskCheckInterval):
 		}
 		began := time.Now()
 		if !use.due(diskInUse(dirs), began) {

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // limits has what the control groups of tasks can do on this machine.
@@ -101,10 +102,7 @@ func (h *Host) watchMemory() {
 		w := h.workers[v.(*events.TaskOOM).ContainerID]
 		h.mu.Unlock()
 		if w != nil {
-			select {
-			case w.outOfMemory <- struct{}{}:
-			default:
-			}
+			chans.Notify(w.outOfMemory)
 		}
 	})
 }

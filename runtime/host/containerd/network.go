@@ -7,6 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // awaitNetwork waits until the node has configured its network. After a reboot tasks may be wanted earlier, and an attempt that failed for that would
@@ -25,9 +26,7 @@ func (w *worker) awaitNetwork(want host.Task) bool {
 	s.Message = "waits for the network of its node"
 	w.publish(s)
 	for ; ready != nil; ready = w.enterNetwork() {
-		select {
-		case <-ready:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, ready) {
 			return false
 		}
 	}

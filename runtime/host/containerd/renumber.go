@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // networkUse is how a container stands to the network of its node. It is guarded by the table's lock.
@@ -60,9 +61,7 @@ func (w *worker) usesNetwork() bool {
 // enterNetwork returns nil if an attempt may use the network from now on, and otherwise what to wait for.
 func (w *worker) enterNetwork() <-chan struct{} {
 	configured := w.h.cfg.Network.Configured()
-	select {
-	case <-configured:
-	default:
+	if !chans.IsClosed(configured) {
 		return configured
 	}
 	w.h.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -124,10 +125,7 @@ func addsDigest(old, new *host.Task, digest string) bool {
 
 // notify makes the worker look at its desired state.
 func (w *worker) notify() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(w.wake)
 }
 
 // waitForEvent waits for another desired state, or for something to happen to the process.
@@ -269,12 +267,10 @@ func (w *worker) startAttempt(want host.Task) {
 
 // createAttempt makes the container of an attempt whose image is here, and publishes the result.
 func (w *worker) createAttempt(want host.Task, img *images.Image) {
-	select {
-	case w.h.createSlots <- struct{}{}:
-		defer func() { <-w.h.createSlots }()
-	case <-w.h.ctx.Done():
+	if !chans.Send(w.h.ctx, w.h.createSlots, struct{}{}) {
 		return
 	}
+	defer func() { <-w.h.createSlots }()
 	if now, _ := w.desired(); now == nil || now.UID != want.UID {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -49,10 +50,7 @@ func (m *Monitor) Blocked(needs host.Needs) ([]v1.Blockage, error) {
 
 // Changed tells the Monitor that rules or links may have changed. It does not wait.
 func (m *Monitor) Changed() {
-	select {
-	case m.changed <- struct{}{}:
-	default:
-	}
+	chans.Notify(m.changed)
 }
 
 // settle is how long a firewall gets to finish what it changes step by step.
@@ -64,12 +62,7 @@ const maxRetries = 5
 // Run works until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
 	failure, retries := "", 0
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.changed:
-		}
+	for chans.Wait(ctx, m.changed) {
 		if !delay.Sleep(ctx, settle) {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/floating/election"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // retryInterval is the wait after the kernel has refused something.
@@ -146,10 +147,7 @@ func (c *candidate) Hold() {
 		c.err = fmt.Errorf("add %s to %s: %w", c.address, c.conn.link.name, err)
 		return
 	}
-	select {
-	case c.renewed <- struct{}{}:
-	default:
-	}
+	chans.Notify(c.renewed)
 }
 
 // Release implements election.Link.

@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/floating/election"
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -165,12 +166,7 @@ func (k *keeper) Release() { k.err = unassign(k.conn.link.index, k.address, k.la
 func (a *Addresses) SuperviseKeeper(ctx context.Context, runDir, version string, onRunning func(pid int)) {
 	program := daemon.Program{Name: ProcessName, RunDir: runDir, Args: []string{a.Instance},
 		Env: []string{"GOMAXPROCS=1"}, Version: version, OnRunning: onRunning}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-a.renewed:
-		}
+	for chans.Wait(ctx, a.renewed) {
 		_, err := program.Ensure(ctx)
 		if err == nil {
 			err = daemon.Wait(ctx, runDir, ProcessName)

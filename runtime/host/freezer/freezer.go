@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Command is the argument that makes warren the process that thaws the others.
@@ -82,12 +84,10 @@ func WhileFrozen(ctx context.Context, dirs []string, work func(context.Context) 
 		}
 		return 0, work(ctx)
 	}
-	select {
-	case freezing <- struct{}{}:
-		defer func() { <-freezing }()
-	case <-ctx.Done():
+	if !chans.Send(ctx, freezing, struct{}{}) {
 		return 0, context.Cause(ctx)
 	}
+	defer func() { <-freezing }()
 	ctx, cancel := context.WithTimeoutCause(ctx, MaxFreeze*9/10, fmt.Errorf("processes would have been frozen for more than %s", MaxFreeze*9/10))
 	defer cancel()
 	end, err := startGuard(ctx, dirs)
@@ -130,10 +130,8 @@ func (l control) freeze(ctx context.Context) error {
 		if l.isFrozen() {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, tick.C) {
 			return context.Cause(ctx)
-		case <-tick.C:
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/rpc"
 	"warren.io/warren/runtime/host/daemon"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 const (
@@ -25,7 +26,7 @@ type accessLog struct {
 	mu      sync.Mutex
 	entries [accessLogLines]logEntry
 	total   int
-	grown   chan struct{} // nil unless a reader waits
+	grown   chans.Signal
 }
 
 type logEntry struct {
@@ -69,10 +70,7 @@ func (l *accessLog) add(text string) {
 	defer l.mu.Unlock()
 	l.entries[l.total%accessLogLines] = logEntry{time.Now(), text}
 	l.total++
-	if l.grown != nil {
-		close(l.grown)
-		l.grown = nil
-	}
+	l.grown.Broadcast()
 }
 
 // read also returns a channel that the next line closes.
@@ -95,10 +93,7 @@ func (l *accessLog) read(q *logQuery) (*logPage, <-chan struct{}) {
 			page.Lines = append(page.Lines, e.at.UTC().Format("2006-01-02T15:04:05.000Z ")+e.text)
 		}
 	}
-	if l.grown == nil {
-		l.grown = make(chan struct{})
-	}
-	return page, l.grown
+	return page, l.grown.Next()
 }
 
 // readLog returns nil if the Ingress has no access log.

@@ -86,15 +86,6 @@ func (p *port) drain() {
 	}()
 }
 
-func (p *port) finished() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
-
 // limitedListener counts connections, and refuses those over the limit.
 type limitedListener struct {
 	*net.TCPListener

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // config is what the process serves.
@@ -73,10 +74,7 @@ func (s *server) configure(c *config) (bad map[string]string) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.limits.settle)
 	defer cancel()
 	for _, b := range removed {
-		select {
-		case <-b.unused:
-		case <-ctx.Done():
-		}
+		chans.Wait(ctx, b.unused)
 	}
 	return bad
 }
@@ -85,7 +83,7 @@ func (s *server) configure(c *config) (bad map[string]string) {
 func (s *server) listen(listeners map[endpoint]*net.TCPListener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.closing = slices.DeleteFunc(s.closing, (*port).finished)
+	s.closing = slices.DeleteFunc(s.closing, func(p *port) bool { return chans.IsClosed(p.done) })
 	for at, p := range s.ports {
 		if listeners[at] == nil {
 			delete(s.ports, at)
@@ -128,10 +126,7 @@ func (s *server) drain() {
 // shutdown stops accepting connections, and waits until all are closed or ctx ends.
 func (s *server) shutdown(ctx context.Context) {
 	for _, p := range s.closePorts() {
-		select {
-		case <-p.done:
-		case <-ctx.Done():
-		}
+		chans.Wait(ctx, p.done)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -43,10 +44,7 @@ func (s *Supervisor) SetIngress(want host.IngressConfig) {
 	s.mu.Lock()
 	s.want = &want
 	s.mu.Unlock()
-	select {
-	case s.changed() <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.changed())
 }
 
 // Ingress implements host.Ingress.

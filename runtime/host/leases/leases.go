@@ -20,6 +20,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/machine/idle"
 )
 
@@ -83,10 +85,7 @@ func (t *Table) Acquire(ctx context.Context, container string, l Lease) error {
 	if err := t.renew(ctx, container, l, true); err != nil {
 		return err
 	}
-	select {
-	case t.added <- struct{}{}:
-	default:
-	}
+	chans.Notify(t.added)
 	return nil
 }
 
@@ -170,9 +169,7 @@ func (t *Table) Run(ctx context.Context) {
 			go func() {
 				defer asking.Delete(container)
 				for t.renew(ctx, container, l, false) != nil && l.Until > BootTime() {
-					select {
-					case <-time.After(min(retryInterval, l.For/renewalsPerLease)):
-					case <-ctx.Done():
+					if !delay.Sleep(ctx, min(retryInterval, l.For/renewalsPerLease)) {
 						return
 					}
 				}

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -117,10 +118,7 @@ func (n *Network) WatchMachine(ctx context.Context, changed func()) error {
 
 // lookAgain wakes WatchMachine up.
 func (n *Network) lookAgain() {
-	select {
-	case n.stale <- struct{}{}:
-	default:
-	}
+	chans.Notify(n.stale)
 }
 
 // followMachine updates all that depends on the machine's addresses and routes.

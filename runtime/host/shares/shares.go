@@ -23,6 +23,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // serverTimeout is how long a server may take to answer before that is reported.
@@ -139,7 +140,7 @@ func (t *Table) wait(ctx context.Context, m *mountState, done <-chan struct{}) e
 func (t *Table) probe(m *mountState) <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if m.probed == nil || isClosed(m.probed) {
+	if m.probed == nil || chans.IsClosed(m.probed) {
 		m.probed, m.probedAt = make(chan struct{}), time.Now()
 		go func(done chan struct{}) {
 			t.system.Probe(t.Path(m.share.ID))
@@ -157,7 +158,7 @@ func (t *Table) begin(ctx context.Context, s host.Share) (*mountState, error) {
 	switch {
 	case m != nil && m.unmounting:
 		return nil, fmt.Errorf("%s is still being unmounted", s.Source)
-	case m != nil && (!isClosed(m.done) || m.err == nil && t.stillMounted(s.ID)):
+	case m != nil && (!chans.IsClosed(m.done) || m.err == nil && t.stillMounted(s.ID)):
 		return m, nil
 	}
 	m = t.newMount(s)
@@ -234,15 +235,6 @@ func (t *Table) Close() error {
 	return err
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // isMounted reads the kernel's table, since a call for the directory itself may block forever.
 func isMounted(dir string) (bool, error) {
 	all, err := mountinfo.GetMounts(mountinfo.SingleEntryFilter(dir))
@@ -279,7 +271,7 @@ func (t *Table) Prune(used func(id string) bool) (silent, back []host.Share) {
 		was := m.silent
 		t.mu.Lock()
 		if m.probed != nil { // otherwise an earlier process knew best
-			m.silent = !isClosed(m.probed) && (was || time.Since(m.probedAt) >= t.patience)
+			m.silent = !chans.IsClosed(m.probed) && (was || time.Since(m.probedAt) >= t.patience)
 		}
 		t.mu.Unlock()
 		if m.silent && !was {
@@ -302,7 +294,7 @@ func (t *Table) unmountUnused(m *mountState) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	needsAnswer := m.share.Driver == v1.DriverCIFS && m.err == nil && m.exclusive == nil
-	if needsAnswer && m.probed != nil && !isClosed(m.probed) {
+	if needsAnswer && m.probed != nil && !chans.IsClosed(m.probed) {
 		if time.Since(m.probedAt) < maxUnmountDelay {
 			return
 		}
@@ -357,7 +349,7 @@ func (t *Table) Release(id string, ended func() bool) error {
 	t.adopt()
 	t.mu.Lock()
 	m := t.mounts[id]
-	if m == nil || !isClosed(m.done) { // nobody wrote to a share that was never mounted
+	if m == nil || !chans.IsClosed(m.done) { // nobody wrote to a share that was never mounted
 		t.mu.Unlock()
 		return nil
 	}
@@ -377,7 +369,7 @@ func (t *Table) idle() (all []*mountState) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.mounts {
-		if !m.unmounting && isClosed(m.done) {
+		if !m.unmounting && chans.IsClosed(m.done) {
 			all = append(all, m)
 		}
 	}

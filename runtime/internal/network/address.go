@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/nodeaddr"
@@ -84,23 +85,12 @@ func (a *Address) Follow(ctx context.Context) {
 		return
 	}
 	changed := make(chan struct{}, 1)
-	notify := func() {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
-	}
 	a.Env.Go(func() {
-		if err := netif.WatchAddresses(ctx, true, notify); err != nil {
+		if err := netif.WatchAddresses(ctx, true, func() { chans.Notify(changed) }); err != nil {
 			a.Env.Log.Error(err, "cannot watch the addresses of this machine; restart warren when they change")
 		}
 	})
-	for {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, changed) {
 		if !delay.Sleep(ctx, addressSettles) {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/runtime/audit"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/server"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
@@ -140,12 +141,10 @@ func newCursor(ctx context.Context, read func(emitFunc)) *cursor {
 	go func() {
 		defer close(c.rest)
 		read(func(change server.Change) error {
-			select {
-			case c.rest <- change:
-				return nil
-			case <-ctx.Done():
+			if !chans.Send(ctx, c.rest, change) {
 				return ctx.Err()
 			}
+			return nil
 		})
 	}()
 	c.next()

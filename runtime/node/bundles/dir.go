@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/bundle"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sops"
@@ -54,17 +55,10 @@ func (d *Dir) Run(ctx context.Context) error {
 	defer cancel()
 	work.Go(func() { d.watchAllowed(ctx) })
 	work.Go(func() { d.watchKeys(ctx) })
-	work.Go(func() { watchMounts(ctx, func() { notify(d.trigger) }) })
+	work.Go(func() { watchMounts(ctx, func() { chans.Notify(d.trigger) }) })
 	entries := func(dir string) ([]string, error) { return filepath.Glob(filepath.Join(escape(dir), "*")) }
 	d.watcher = manifest.DirWatcher{Dir: d.Path, Files: entries, WatchDirs: true, OnChange: d.look, Trigger: d.trigger}
 	return d.watcher.Run(ctx)
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // watchAllowed has refused files looked at again when somebody changes which bundles the cluster takes.
@@ -75,7 +69,7 @@ func (d *Dir) watchAllowed(ctx context.Context) {
 			known[b.Metadata.Name] = b.Metadata.UID + b.Metadata.Generation
 			d.keys.Store(b.Spec.Decryption.Secret, true)
 			d.allowed.Store(true)
-			notify(d.trigger)
+			chans.Notify(d.trigger)
 		}
 	}
 	listwatch.Follow(ctx, d.Store, v1.BundleKind.Name, settled, look, func() {})
@@ -86,7 +80,7 @@ func (d *Dir) watchKeys(ctx context.Context) {
 	sops.WatchSecrets(ctx, d.Store, func(name string) {
 		if _, ok := d.keys.Load(name); ok {
 			d.allowed.Store(true)
-			notify(d.trigger)
+			chans.Notify(d.trigger)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/hack/machine"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 func TestMounts(t *testing.T) {
@@ -14,7 +15,7 @@ func TestMounts(t *testing.T) {
 		t.Skip(why)
 	}
 	news := make(chan struct{}, 1)
-	go watchMounts(t.Context(), func() { notify(news) })
+	go watchMounts(t.Context(), func() { chans.Notify(news) })
 	dir := t.TempDir()
 	heard := func(what string) {
 		t.Helper()

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/diskhealth"
 	"warren.io/warren/runtime/internal/machine/stall"
 )
@@ -39,7 +40,7 @@ func (m *Monitor) SetPoolError(err error) (changed bool) {
 	} else {
 		m.Log.Info("the volume pool is mounted")
 	}
-	m.notifyFault()
+	chans.Notify(m.faultChanged)
 	return true
 }
 
@@ -51,10 +52,7 @@ func (m *Monitor) FaultChanged() <-chan struct{} { return m.faultChanged }
 
 // AwaitResponse waits until WatchFaults has had an answer from the disk, or ctx ends.
 func (m *Monitor) AwaitResponse(ctx context.Context) {
-	select {
-	case <-m.health.Responded():
-	case <-ctx.Done():
-	}
+	chans.Wait(ctx, m.health.Responded())
 }
 
 // WatchFaults keeps Fault and VolumesFault current until ctx ends. Unlike Run it needs no data directory, and does not
@@ -62,7 +60,7 @@ func (m *Monitor) AwaitResponse(ctx context.Context) {
 func (m *Monitor) WatchFaults(ctx context.Context) {
 	go diskhealth.WatchVolumes(ctx, m.Dir, m.setVolumesFault)
 	m.health.Run(ctx, m.CacheError, func() {
-		m.notifyFault()
+		chans.Notify(m.faultChanged)
 		if f := m.Fault(); f.Reason != "" {
 			m.Log.Error(errors.New(f.Message), "cannot write to the data directory",
 				"reason", string(f.Reason), "try", diskhealth.Remedy(f))
@@ -75,7 +73,7 @@ func (m *Monitor) WatchFaults(ctx context.Context) {
 func (m *Monitor) setVolumesFault(f v1.DiskFault) {
 	isFirst := m.volumesFault.Swap(f) == nil
 	m.volumesDisk.Set(f.Reason == v1.DiskStalled)
-	m.notifyFault()
+	chans.Notify(m.faultChanged)
 	if f.Reason == "" {
 		if !isFirst {
 			m.Log.Info("the volumes can be written again")
@@ -84,13 +82,6 @@ func (m *Monitor) setVolumesFault(f v1.DiskFault) {
 	}
 	m.Log.Error(errors.New(f.Message), "cannot write to volumes",
 		"reason", string(f.Reason), "try", diskhealth.Remedy(f))
-}
-
-func (m *Monitor) notifyFault() {
-	select {
-	case m.faultChanged <- struct{}{}:
-	default:
-	}
 }
 
 type space struct{ size, free meta.Bytes }

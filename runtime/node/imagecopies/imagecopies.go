@@ -12,6 +12,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // retryAfter is how long an image waits that no other node can send now.
@@ -33,7 +34,7 @@ type Copies struct {
 	done    map[host.ImageCopy]bool // also if they are no longer here: whoever has removed them had a reason
 	current host.ImageCopy
 	cancel  context.CancelFunc // of the current one
-	changed chan struct{}
+	changed chans.Signal       // when SetImageCopies is called
 	// unpinned are images that people have pinned here, and now told another manager that they no longer need it.
 	unpinned []string
 	waiting  bool // for space
@@ -60,10 +61,7 @@ func (c *Copies) SetImageCopies(want []host.ImageCopy) {
 		c.cancel()
 	}
 	c.want = want
-	if c.changed != nil {
-		close(c.changed)
-		c.changed = nil
-	}
+	c.changed.Broadcast()
 }
 
 // next returns the first image that may be missing and has not failed.
@@ -78,16 +76,6 @@ func (c *Copies) next(ctx context.Context, failed map[host.ImageCopy]bool) (cont
 		}
 	}
 	return ctx, host.ImageCopy{}, false
-}
-
-// nextChange returns a channel that is closed when SetImageCopies is called.
-func (c *Copies) nextChange() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.changed == nil {
-		c.changed = make(chan struct{})
-	}
-	return c.changed
 }
 
 // finish notes what became of the current image. It may have left the set meanwhile.
@@ -111,7 +99,7 @@ func (c *Copies) finish(err error) {
 
 // Run fetches what is missing, one image at a time, until ctx ends.
 func (c *Copies) Run(ctx context.Context) {
-	failed, changed := map[host.ImageCopy]bool{}, c.nextChange() // before trying, so that nothing is missed
+	failed, changed := map[host.ImageCopy]bool{}, c.changed.Next() // before trying, so that nothing is missed
 	for ctx.Err() == nil {
 		c.unpin(ctx)
 		one, image, found := c.next(ctx, failed)
@@ -134,7 +122,7 @@ func (c *Copies) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		clear(failed)
-		changed = c.nextChange()
+		changed = c.changed.Next()
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/treetar"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -57,18 +58,12 @@ func New(dir string) *Importer {
 
 // Wait returns after the first look at the directory.
 func (i *Importer) Wait(ctx context.Context) {
-	select {
-	case <-i.first:
-	case <-ctx.Done():
-	}
+	chans.Wait(ctx, i.first)
 }
 
 // Trigger has the directory looked at again.
 func (i *Importer) Trigger() {
-	select {
-	case i.trigger <- struct{}{}:
-	default:
-	}
+	chans.Notify(i.trigger)
 }
 
 // Run imports archives until ctx ends. Without a directory no image is kept for the sake of an archive.
@@ -105,9 +100,7 @@ func (i *Importer) look(ctx context.Context) (after time.Duration) {
 		i.report(ctx, err, len(names))
 	}
 	if i.looks++; after != settled || i.looks == maxUnsettled {
-		select {
-		case <-i.first:
-		default:
+		if !chans.IsClosed(i.first) {
 			close(i.first)
 		}
 	}

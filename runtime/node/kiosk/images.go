@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/listwatch"
 )
 
@@ -15,7 +16,7 @@ func (d Directory) watchImages(ctx context.Context, changed chan<- struct{}) {
 	check := func() {
 		listed = true
 		if moved, err := d.Sets.HasMovedImages(ctx, Set); err != nil || moved { // submitting reports the error
-			notify(changed)
+			chans.Notify(changed)
 		}
 	}
 	listwatch.Follow(ctx, d.Sets.Store, v1.ImageCopyKind.Name, time.Second, func(_ string, o meta.Object) {

@@ -5,16 +5,10 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/sops"
 	"warren.io/warren/runtime/store"
 )
-
-func notify(changed chan<- struct{}) {
-	select {
-	case changed <- struct{}{}:
-	default:
-	}
-}
 
 // watchKey sends to changed when the Secret with the key is created or changed, until ctx ends.
 func (d Directory) watchKey(ctx context.Context, changed chan<- struct{}) {
@@ -23,7 +17,7 @@ func (d Directory) watchKey(ctx context.Context, changed chan<- struct{}) {
 	}
 	sops.WatchSecrets(ctx, d.Sets.Store, func(name string) {
 		if name == d.Decryption {
-			notify(changed)
+			chans.Notify(changed)
 		}
 	})
 }
@@ -35,7 +29,7 @@ func (d Directory) awaitRemedy(ctx context.Context, after store.Revision, change
 	defer cancel()
 	for b := range d.Sets.Store.Watch(ctx, after) {
 		if slices.ContainsFunc(b.Changes, isRemedy) {
-			notify(changed)
+			chans.Notify(changed)
 			return
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -95,12 +96,10 @@ func Open(c Config) *Store {
 
 // Await waits until the managers have answered, or until the copy on disk is to be used.
 func (s *Store) Await(ctx context.Context) error {
-	select {
-	case <-s.ready:
-		return nil
-	case <-ctx.Done():
+	if !chans.Wait(ctx, s.ready) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 func (s *Store) markReady() { s.readyOnce.Do(func() { close(s.ready) }) }
@@ -161,11 +160,4 @@ func (s *Store) List(context.Context) ([]meta.Object, store.Revision, error) {
 // Watch implements store.Store.
 func (s *Store) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
 	return s.objects.Watch(ctx, after)
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -38,7 +39,7 @@ func (s *Store) Commit(ctx context.Context, ops ...store.Op) (store.Revision, er
 		changes = append(changes, s.objects.set(key, e, e.view)...)
 	}
 	if s.objects.publishIfAny(changes) {
-		notify(s.objects.unsent)
+		chans.Notify(s.objects.unsent)
 	}
 	return s.objects.rev, nil
 }

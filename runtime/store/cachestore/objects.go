@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -67,7 +68,7 @@ func (o *objects) applyRemote(keys []meta.Key, theirs map[meta.Key]meta.Object, 
 		}
 	}
 	o.publishIfAny(changes)
-	notify(o.unsent)
+	chans.Notify(o.unsent)
 }
 
 // rebase applies the local changes of an object to the managers' present version.

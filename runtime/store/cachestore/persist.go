@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
@@ -40,7 +41,7 @@ func (d *saver) add(key meta.Key, e *entry, seen store.Revision) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.dirty[key], d.seen = e, seen
-	notify(d.wake)
+	chans.Notify(d.wake)
 }
 
 func (d *saver) health() error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
@@ -120,7 +121,7 @@ func (s *Store) applyList(all []meta.Object, rev store.Revision) error {
 	for _, e := range s.objects.entries {
 		e.retryAt = time.Time{}
 	}
-	notify(s.objects.unsent)
+	chans.Notify(s.objects.unsent)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"sort"
 	"sync"
 
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -109,9 +110,7 @@ func (w *sharedWatch) next(ctx context.Context, after store.Revision) ([]commit,
 		case err != nil:
 			return nil, err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, changed) {
 			return nil, ctx.Err()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/store"
 )
 
@@ -15,12 +16,7 @@ import (
 func (s *Store) Watch(ctx context.Context, after store.Revision) <-chan store.Batch {
 	out := make(chan store.Batch, 16)
 	send := func(b store.Batch) bool {
-		select {
-		case out <- b:
-			return true
-		case <-ctx.Done():
-			return false
-		}
+		return chans.Send(ctx, out, b)
 	}
 	go func() {
 		defer close(out)

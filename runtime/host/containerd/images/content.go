@@ -12,6 +12,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // reader reads the images of a Store for other nodes.
@@ -119,7 +120,7 @@ func (p *puller) flightOf(image string) *flight {
 	defer p.mu.Unlock()
 	for name, f := range p.flights {
 		target, known := f.progress.Target()
-		if !f.ended() && (name == image || strings.HasSuffix(name, "@"+image) || known && target.Digest.String() == image) {
+		if !chans.IsClosed(f.done) && (name == image || strings.HasSuffix(name, "@"+image) || known && target.Digest.String() == image) {
 			return f
 		}
 	}

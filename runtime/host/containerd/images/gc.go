@@ -16,6 +16,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // GC says when images that nobody needs are removed. The zero value means never.
@@ -90,10 +91,7 @@ func (c *collector) mustKeep(digest string) bool {
 
 // trigger makes the collector look soon: space was taken, or something is no longer needed.
 func (c *collector) trigger() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(c.wake)
 }
 
 // run collects whenever there may be reason to, until the store is closed.

@@ -25,6 +25,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 const (
@@ -60,8 +61,8 @@ type Config struct {
 // Store has the images of a node.
 type Store struct {
 	*catalog
-	arrivals
-	pulled arrivals // by the pulls of tasks
+	added  chans.Signal // when images arrive other than by a pull
+	pulled chans.Signal // when they arrive by the pulls of tasks
 	cfg    Config
 	ctx    context.Context //nolint:containedctx // that of the host
 	pulls  *puller
@@ -272,13 +273,13 @@ func (s *Store) Pull(ctx context.Context, ref, pinned string, from Origin, added
 	if pinned != "" {
 		s.pulls.nameByTag(ctx, ref, img)
 	}
-	s.pulled.notifyAdded()
+	s.pulled.Broadcast()
 	s.gc.noteArrival()
 	return img, nil
 }
 
 // Pulled is like Added, for the images that Pull fetches.
-func (s *Store) Pulled() <-chan struct{} { return s.pulled.Added() }
+func (s *Store) Pulled() <-chan struct{} { return s.pulled.Next() }
 
 // Touch notes that an image, by digest or name, was used until now.
 func (s *Store) Touch(ctx context.Context, ref string) {
@@ -325,3 +326,6 @@ func ignoreNotFound(err error) error {
 	}
 	return err
 }
+
+// Added returns a channel that is closed when images arrive other than by a pull. Get it before looking for an image, so that none is missed.
+func (s *Store) Added() <-chan struct{} { return s.added.Next() }

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
@@ -123,7 +124,7 @@ func (p *puller) join(ctx context.Context, name string, from source) *flight {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f := p.flights[name]
-	if f == nil || f.from != from && f.ended() {
+	if f == nil || f.from != from && chans.IsClosed(f.done) {
 		work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 		f = &flight{done: make(chan struct{}), known: make(chan struct{}), cancel: cancel, progress: p.registry.Begin(name), from: from}
 		p.flights[name] = f
@@ -140,15 +141,6 @@ func (p *puller) join(ctx context.Context, name string, from source) *flight {
 	}
 	f.waiting++
 	return f
-}
-
-func (f *flight) ended() bool {
-	select {
-	case <-f.done:
-		return true
-	default:
-		return false
-	}
 }
 
 func (p *puller) leave(name string, f *flight) {

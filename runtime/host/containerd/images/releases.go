@@ -31,7 +31,7 @@ func (s *Store) PullRelease(ctx context.Context, ref string) (string, error) {
 	from := source{release: true, peers: release.HasDefaultName(name)}
 	pulled, err := s.pulls.pull(ctx, ref, "", from, func(*Image) {})
 	if err == nil {
-		s.notifyAdded()
+		s.added.Broadcast()
 		return pulled.Digest, nil
 	}
 	if isHere && ctx.Err() == nil && !errors.As(err, new(PartialPullError)) {

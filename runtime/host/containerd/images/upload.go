@@ -13,6 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // upload is a blob that a client pushes. Its file stays open from one request to the next: containerd reads a file from the beginning to
@@ -45,9 +46,7 @@ func (p *pushes) OpenUpload(ctx context.Context, repository, id string) (host.Up
 		return nil, err
 	}
 	r := &uploadRequest{upload: p.upload(pushPrefix + repository + " " + id), ctx: held, id: id, release: release}
-	select {
-	case r.turn <- struct{}{}:
-	case <-ctx.Done():
+	if !chans.Send(ctx, r.turn, struct{}{}) {
 		r.end()
 		return nil, ctx.Err()
 	}

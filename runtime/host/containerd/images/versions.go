@@ -38,7 +38,7 @@ func (c *catalog) requested(ctx context.Context, img images.Image) (host.Image, 
 
 // announce tells waiting tasks and the collector that an image has got a name.
 func (s *Store) announce() {
-	s.notifyAdded()
+	s.added.Broadcast()
 	s.gc.noteArrival()
 }
 

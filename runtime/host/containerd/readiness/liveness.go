@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Vital is a check that a process has to pass to go on: a startup or liveness probe.
@@ -28,10 +29,8 @@ func (v Vital) Run(ctx context.Context) string {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for failed := 0; ; timer.Reset(pause) {
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, timer.C) {
 			return ""
-		case <-timer.C:
 		}
 		problem, sure := v.Task.ask(ctx, v.Check)
 		switch {

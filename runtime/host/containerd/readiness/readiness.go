@@ -7,6 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Verdict says why a task is not ready, in terms of host.State. The zero value means that it is ready.
@@ -38,12 +39,7 @@ func (w Watch) Run(ctx context.Context, tell func(Verdict)) {
 	j := newJudge(w, time.Now())
 	timer := time.NewTimer(firstPause)
 	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
+	for chans.Wait(ctx, timer.C) {
 		problem, sure := w.Task.ask(ctx, w.Check)
 		if ctx.Err() != nil {
 			return

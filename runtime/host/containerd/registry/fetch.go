@@ -10,6 +10,8 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // fetcher limits how many layers are fetched at once, and counts bytes.
@@ -68,12 +70,10 @@ func (s *Source) turn(ctx context.Context, d ocispec.Descriptor) (release func()
 	if !images.IsLayerType(d.MediaType) {
 		return func() {}, nil
 	}
-	select {
-	case s.slots <- struct{}{}:
-		return func() { <-s.slots }, nil
-	case <-ctx.Done():
+	if !chans.Send(ctx, s.slots, struct{}{}) {
 		return nil, ctx.Err()
 	}
+	return func() { <-s.slots }, nil
 }
 
 var errStalled = errors.New("the registry stopped sending")

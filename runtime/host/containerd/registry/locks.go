@@ -3,6 +3,8 @@ package registry
 import (
 	"context"
 	"sync"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Locks is a set of locks by key. The zero value is ready to use. With it, one of several pulls fetches content that all need, and the others find
@@ -20,13 +22,11 @@ type held struct {
 // Lock waits for the lock, or for the end of ctx.
 func (l *Locks) Lock(ctx context.Context, key string) error {
 	h := l.join(key)
-	select {
-	case h.token <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !chans.Send(ctx, h.token, struct{}{}) {
 		l.leave(key)
 		return ctx.Err()
 	}
+	return nil
 }
 
 // Unlock releases the lock.

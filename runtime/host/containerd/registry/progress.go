@@ -12,6 +12,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // board has the progress of all pulls, in memory only.
@@ -19,7 +20,7 @@ type board struct {
 	mu      sync.Mutex
 	pulls   map[*Pull]bool
 	blobs   map[digest.Digest]*blob
-	changed chan struct{} // closed and replaced when a pull begins, ends, finds more content or completes some; nil if nobody waits for it
+	changed chans.Signal // when a pull begins, ends, finds more content or completes some
 
 	received atomic.Int64 // when content came last, or a pull began, in Unix nanoseconds
 }
@@ -32,7 +33,7 @@ type blob struct {
 	came  int64 // over the network
 	users int   // guarded by the board
 	speed meter
-	grown chan struct{} // closed when more is here, or no pull fetches it any longer; nil if nobody waits for it
+	grown chans.Signal // when more is here, or no pull fetches it any longer
 	// shared says that other nodes were asked for it, or that parts of it were here.
 	shared bool
 }
@@ -55,14 +56,7 @@ func (b *blob) add(n, came int) {
 	b.have += int64(n)
 	b.came += int64(came)
 	b.speed.add(time.Now(), int64(came))
-	b.wake()
-}
-
-func (b *blob) wake() {
-	if b.grown != nil {
-		close(b.grown)
-		b.grown = nil
-	}
+	b.grown.Broadcast()
 }
 
 // set sets how many bytes are here.
@@ -73,7 +67,7 @@ func (b *blob) set(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.have = n
-	b.wake()
+	b.grown.Broadcast()
 }
 
 func (b *blob) read(now time.Time) (have, size, speed int64) {
@@ -116,7 +110,7 @@ func (p *Pull) End() {
 		for d := range p.parts {
 			b := p.board.blobs[d]
 			b.mu.Lock()
-			b.wake()
+			b.grown.Broadcast()
 			b.mu.Unlock()
 			if b.users > 1 {
 				b.users--
@@ -211,10 +205,7 @@ func (p *Pull) Grown(d digest.Digest) (more <-chan struct{}, fetching bool) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.grown == nil {
-		b.grown = make(chan struct{})
-	}
-	return b.grown, true
+	return b.grown.Next(), true
 }
 
 // Shared reports whether some of a piece of content may have come from elsewhere than its registry. Without a pull, nobody knows.
@@ -245,10 +236,7 @@ func (b *board) change(do func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	do()
-	if b.changed != nil {
-		close(b.changed)
-		b.changed = nil
-	}
+	b.changed.Broadcast()
 }
 
 // Changed returns a channel that is closed when a pull begins, ends, finds more content or completes some, but not when
@@ -256,10 +244,7 @@ func (b *board) change(do func()) {
 func (s *Source) Changed() <-chan struct{} {
 	s.board.mu.Lock()
 	defer s.board.mu.Unlock()
-	if s.board.changed == nil {
-		s.board.changed = make(chan struct{})
-	}
-	return s.board.changed
+	return s.board.changed.Next()
 }
 
 // Stalled reports whether nothing has come for a while, for any pull.

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/backup"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/backup/target"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/store"
 )
@@ -139,12 +140,10 @@ func (n *Node) leaveLink(key string) (wasLast bool) {
 type semaphore chan struct{}
 
 func (s semaphore) acquire(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if !chans.Send(ctx, s, struct{}{}) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 func (s semaphore) release() { <-s }

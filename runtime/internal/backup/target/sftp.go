@@ -17,6 +17,7 @@ import (
 	"github.com/pkg/sftp"
 	"golang.org/x/crypto/ssh"
 
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/network/proxy"
 )
 
@@ -61,12 +62,10 @@ func (s *sftpServer) with(ctx context.Context, _ access, do func(context.Context
 }
 
 func (s *sftpServer) connect(ctx context.Context) (*sftpSession, error) {
-	select {
-	case s.connecting <- struct{}{}:
-		defer func() { <-s.connecting }()
-	case <-ctx.Done():
+	if !chans.Send(ctx, s.connecting, struct{}{}) {
 		return nil, ctx.Err()
 	}
+	defer func() { <-s.connecting }()
 	if s.closed.Load() {
 		return nil, net.ErrClosed
 	}

@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
@@ -37,10 +38,7 @@ func (c *conditions) set(condition, reason string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wanted[condition] = is
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
+	chans.Notify(c.changed)
 }
 
 func (c *conditions) setBackedUp(err error) { c.set(v1.ConditionBackedUp, "BackupFailed", err) }
@@ -51,12 +49,7 @@ func (c *conditions) setManifestsApplied(err error) {
 
 // WriteConditions keeps the conditions of this manager's Node current until ctx ends.
 func (m *ControlPlane) WriteConditions(ctx context.Context) {
-	for {
-		select {
-		case <-m.conditions.changed:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, m.conditions.changed) {
 		for failures := 1; m.conditions.write(ctx, m.Link.Store, m.Name) != nil; failures++ { // the store has no quorum, or the agent has not registered yet
 			if !delay.Sleep(ctx, delay.Backoff(failures, 100*time.Millisecond, time.Minute)) {
 				return

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 const (
@@ -32,8 +34,8 @@ type Log struct {
 
 	mu      sync.Mutex
 	last    time.Duration
-	failure error         // of the last write
-	changed chan struct{} // nil while nobody follows
+	failure error // of the last write
+	changed chans.Signal
 }
 
 // Open returns the log of a boot, and removes those of others.
@@ -83,10 +85,7 @@ func (l *Log) Write(text []byte) (int, error) {
 		records = fmt.Appendf(records, "%d %s\n", l.last, line)
 	}
 	l.failure = l.append(records)
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
-	}
+	l.changed.Broadcast()
 	if l.failure != nil {
 		return 0, l.failure
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/rpc"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 type record struct {
@@ -53,9 +54,7 @@ func (l *Log) Read(ctx context.Context, q *rpc.NodeLogRequest, send func(*rpc.No
 		if err := r.send(records, send); err != nil || !q.GetFollow() {
 			return err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, changed) {
 			return context.Cause(ctx)
 		}
 		if records, changed, err = r.next(); err != nil {
@@ -84,9 +83,6 @@ func (r *reader) next() ([]record, <-chan struct{}, error) {
 	l := r.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.changed == nil {
-		l.changed = make(chan struct{})
-	}
 	if l.failure != nil {
 		r.notices = append(r.notices, "new lines are missing: "+l.failure.Error())
 	}
@@ -97,14 +93,14 @@ func (r *reader) next() ([]record, <-chan struct{}, error) {
 	}
 	records := parse(string(data))
 	if len(records) == 0 {
-		return nil, l.changed, nil
+		return nil, l.changed.Next(), nil
 	}
 	if !continues && r.position > 0 && records[0].at > r.position {
 		r.notices = append(r.notices, "lines may be missing here: the node no longer has them")
 	}
 	seen := r.position
 	r.position = max(seen, records[len(records)-1].at)
-	return slices.DeleteFunc(records, func(x record) bool { return x.at <= seen }), l.changed, nil
+	return slices.DeleteFunc(records, func(x record) bool { return x.at <= seen }), l.changed.Next(), nil
 }
 
 func (r *reader) hasCurrentFile() bool {

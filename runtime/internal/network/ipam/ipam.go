@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // minUnreserved is how many free addresses are kept for jobs to take in turn, so that none is reused at once.
@@ -61,7 +62,7 @@ func (p *Pool) SetClaims(all []host.AddressClaim) {
 
 func (p *Pool) reserve(address netip.Addr, replica host.Replica) {
 	if p.reservations[address].Replica != replica {
-		p.markUnsaved()
+		chans.Notify(p.unsaved)
 	}
 	if replica == "" {
 		delete(p.reservations, address)

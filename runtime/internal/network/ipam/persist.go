@@ -9,6 +9,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -39,18 +40,13 @@ func Open(disk host.Ledger, log logr.Logger) *Pool {
 
 // Persist saves the reservations whenever an address has gone to another replica, until ctx ends.
 func (p *Pool) Persist(ctx context.Context, disk host.Ledger, log logr.Logger) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.unsaved:
-		}
+	for chans.Wait(ctx, p.unsaved) {
 		if !delay.Sleep(ctx, saveDelay) {
 			return // the next process gets the same claims
 		}
 		if err := p.Save(disk); err != nil {
 			log.Error(err, "cannot save the reserved addresses; retrying")
-			p.markUnsaved()
+			chans.Notify(p.unsaved)
 			delay.Sleep(ctx, retryInterval)
 		}
 	}
@@ -67,11 +63,4 @@ func (p *Pool) Save(disk host.Ledger) error {
 		return err
 	}
 	return disk.Save(recordName, data)
-}
-
-func (p *Pool) markUnsaved() {
-	select {
-	case p.unsaved <- struct{}{}:
-	default:
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/sites/relay"
 	"warren.io/warren/runtime/store"
@@ -45,10 +46,7 @@ func (s *status) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.changed)
 }
 
 func (s *status) setRelay(r *v1.Relay) { s.update(func() { s.relay = r }) }
@@ -164,13 +162,8 @@ func (s *status) run(ctx context.Context) {
 	token := s.relay.Spec.TokenID
 	s.mu.Unlock()
 	persist(ctx, func() error { return recordToken(ctx, s.connector.Store, token) })
-	for {
-		select {
-		case <-s.changed:
-			persist(ctx, func() error { return s.write(ctx) })
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, s.changed) {
+		persist(ctx, func() error { return s.write(ctx) })
 	}
 }
 

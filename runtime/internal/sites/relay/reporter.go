@@ -6,13 +6,15 @@ import (
 	"net/http"
 	"reflect"
 	"sync"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Reporter holds the Report of a manager, and sends its changes. The zero value is ready for use.
 type Reporter struct {
 	mu      sync.Mutex
 	report  Report
-	changed chan struct{} // nil if nobody waits
+	changed chans.Signal
 }
 
 // SetSummary sets Report.Summary, which must be JSON of at most MaxSummary bytes.
@@ -39,19 +41,15 @@ func (r *Reporter) update(change func(*Report)) {
 	defer r.mu.Unlock()
 	before := r.report
 	change(&r.report)
-	if r.changed != nil && !reflect.DeepEqual(before, r.report) {
-		close(r.changed)
-		r.changed = nil
+	if !reflect.DeepEqual(before, r.report) {
+		r.changed.Broadcast()
 	}
 }
 
 func (r *Reporter) current() (_ Report, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.changed == nil {
-		r.changed = make(chan struct{})
-	}
-	return r.report, r.changed
+	return r.report, r.changed.Next()
 }
 
 func (r *Reporter) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -60,9 +58,7 @@ func (r *Reporter) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		if json.NewEncoder(flushWriter{w}).Encode(report) != nil {
 			return
 		}
-		select {
-		case <-changed:
-		case <-req.Context().Done():
+		if !chans.Wait(req.Context(), changed) {
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/upgrade"
 	"warren.io/warren/runtime/internal/upgrade/release"
@@ -108,10 +109,7 @@ func (u *Upgrader) amend(change func(*upgrade.State)) {
 		change(&u.node.State)
 		u.unsaved = true
 	})
-	select {
-	case u.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(u.wake)
 }
 
 // Run carries out orders until ctx ends. Without one, it does nothing.

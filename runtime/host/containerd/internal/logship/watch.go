@@ -5,6 +5,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // What a watch of a directory waits for.
@@ -47,10 +49,7 @@ func (w *watcher) open() (err error) {
 			if _, err := w.events.Read(buffer); err != nil {
 				return
 			}
-			select {
-			case w.changed <- struct{}{}:
-			default:
-			}
+			chans.Notify(w.changed)
 		}
 	}()
 	return nil

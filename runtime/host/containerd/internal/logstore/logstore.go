@@ -25,6 +25,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/tasklog"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 const (
@@ -138,10 +139,7 @@ func (s *Store) Keep(name string, failed bool) error {
 	if s.loaded {
 		s.add(base)
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.wake)
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/network/neighbours"
 )
@@ -73,10 +74,8 @@ func (t *Transport) ExchangeReports(own *host.NodeReport, others []host.Neighbou
 
 // Run exchanges messages until ctx ends.
 func (t *Transport) Run(ctx context.Context) {
-	select {
-	case <-ctx.Done():
+	if !chans.Wait(ctx, t.hasPeers) {
 		return
-	case <-t.hasPeers:
 	}
 	var ticking sync.WaitGroup
 	defer ticking.Wait()

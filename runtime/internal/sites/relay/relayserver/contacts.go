@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -33,12 +34,7 @@ func (s *Server) loadContacts() {
 
 // keepContacts saves the contacts after changes.
 func (s *Server) keepContacts(ctx context.Context, changed <-chan struct{}) {
-	for {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, changed) {
 		changed = s.Changed()
 		size, err := s.saveContacts()
 		if err != nil {

@@ -146,7 +146,7 @@ func (s *Server) readReports(l *link) error {
 				go other.probe()
 			}
 		}
-		s.notifyLocked()
+		s.changed.Broadcast()
 		s.mu.Unlock()
 		delay.Sleep(context.Background(), reportPause)
 	}
@@ -216,5 +216,5 @@ func (s *Server) removeLinkLocked(l *link) {
 	if len(links) == 1 {
 		delete(s.links, l.site)
 	}
-	s.notifyLocked()
+	s.changed.Broadcast()
 }

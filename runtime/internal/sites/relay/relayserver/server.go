@@ -18,6 +18,7 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/time/rate"
 
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/sites/relay"
 )
 
@@ -52,7 +53,7 @@ type Server struct {
 	links    map[string][]*link // by site
 	streams  map[*stream]struct{}
 	contacts map[string]contact // by site, as of the end of its last link
-	changed  chan struct{}
+	changed  chans.Signal
 }
 
 // Open reads the directory of a relay, or sets up a new one.
@@ -61,7 +62,7 @@ func Open(c Config) (*Server, error) {
 	s := &Server{
 		config: c, probeTimeout: 12 * time.Second, refusalLog: rate.Sometimes{First: 20, Interval: 10 * time.Second},
 		transport: newTransport(c.PingAfter),
-		links:     map[string][]*link{}, streams: map[*stream]struct{}{}, changed: make(chan struct{}),
+		links:     map[string][]*link{}, streams: map[*stream]struct{}{},
 	}
 	var err error
 	if s.registry, err = openRegistry(c.Dir); err != nil {
@@ -109,12 +110,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 func (s *Server) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.changed
-}
-
-func (s *Server) notifyLocked() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+	return s.changed.Next()
 }
 
 // update changes the records, and ends what they no longer allow.
@@ -147,5 +143,5 @@ func (s *Server) enforce() {
 			delete(s.contacts, name)
 		}
 	}
-	s.notifyLocked()
+	s.changed.Broadcast()
 }
