@@ -44,6 +44,8 @@ var layers = map[string][]string{
 	"runtime/internal/backup/target":      {"runtime/textfile"},
 	"runtime/internal/machine/datadisk":   {"runtime/durable"},
 	"runtime/internal/delay":              {},
+	"runtime/internal/nilmap":             {},
+	"runtime/internal/osfile":             {},
 	"runtime/internal/chans":              {},
 	"runtime/internal/kdf":                {},
 	"runtime/internal/delta":              {},

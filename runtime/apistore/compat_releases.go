@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
 )
 
@@ -80,18 +81,13 @@ func limitingManagers(ctx context.Context, s store.Store, node string) ([]*v1.No
 	defer cancel()
 	var changes <-chan store.Batch
 	for {
-		all, rev, err := store.ListRaw(ctx, s, v1.NodeKind.Name)
+		all, rev, err := listwatch.List[*v1.Node](ctx, s, v1.NodeKind.Name)
 		if err != nil {
 			return nil, err
 		}
 		var managers []*v1.Node
 		silent := ""
-		for _, raw := range all {
-			o, err := v1.Kinds.Decode(raw.JSON)
-			if err != nil {
-				return nil, err
-			}
-			n := o.(*v1.Node)
+		for _, n := range all {
 			counts := n.Metadata.Name != node || v1.BoundByOwnStatus(n)
 			if n.Status.Role == v1.RoleManager && counts {
 				managers = append(managers, n)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
 )
 
@@ -23,18 +24,14 @@ func (g Guard) checkNewStandbys(ctx context.Context, ops []store.Op) error {
 	if !hasStandby {
 		return nil
 	}
-	all, _, err := store.ListRaw(ctx, g.Store, v1.NodeKind.Name)
+	all, _, err := listwatch.List[*v1.Node](ctx, g.Store, v1.NodeKind.Name)
 	if err != nil {
 		return err
 	}
 	var leaving []string
 	hasLeader := false
-	for _, raw := range all {
-		o, err := v1.Kinds.Decode(raw.JSON)
-		if err != nil {
-			return err
-		}
-		name, was := raw.Key.Name, o.(*v1.Node).Spec
+	for _, n := range all {
+		name, was := n.Metadata.Name, n.Spec
 		mode := cmp.Or(written[name].ManagerMode, was.ManagerMode, v1.ManagerFull)
 		switch {
 		case !g.IsManager(name), cmp.Or(written[name].Role, was.Role) == v1.RoleWorker:

@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/winfs"
 )
 
@@ -160,5 +161,5 @@ func (p *packer) write(h *tar.Header, info fs.FileInfo, data []byte) error {
 }
 
 func unreadable(name string, err error) error {
-	return fmt.Errorf("cannot be included: %s: %w", name, cause(err))
+	return fmt.Errorf("cannot be included: %s: %w", name, osfile.Cause(err))
 }

@@ -11,6 +11,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // visible returns the entries of a directory, except for files like .gitkeep.
@@ -57,7 +58,7 @@ func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near s
 		return out, c.archive(here, name, near, func() ([]byte, error) { return pack(c.tree, m.Source, ".", true) })
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		c.warn(here, "is the volume %s here, without the files of %s: %v; to bring them: sudo warrenctl volume import %[1]s %[2]s", name, near,
-			cause(err))
+			osfile.Cause(err))
 	case !c.reportMissing(here, m.Source, near, name):
 		c.warn(here, "is the volume %s here, since other machines do not have %s", name, near)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // ReadEnvFiles returns the variables of files in the format of .env. Later files take precedence, and can use env and earlier ones.
@@ -61,9 +62,9 @@ func readEnvFile(tree Tree, file, format string, into types.Mapping, lookup dote
 	data, err := tree.ReadFile(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("env file %s not found: %w", file, cause(err))
+		return fmt.Errorf("env file %s not found: %w", file, osfile.Cause(err))
 	case err != nil:
-		return fmt.Errorf("env file %s: %w", file, cause(err))
+		return fmt.Errorf("env file %s: %w", file, osfile.Cause(err))
 	case format == "raw":
 		return raw(bytes.NewReader(data), file, into, lookup)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/winfs"
 )
 
@@ -51,7 +52,7 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		c.refuse(here, "there is no %s, and create_host_path is false", near)
 		return out, false
 	case err != nil && !missing:
-		c.refuse(here, "%v", cause(err))
+		c.refuse(here, "%v", osfile.Cause(err))
 		return out, false
 	}
 	if missing || info.IsDir() {
@@ -91,7 +92,7 @@ func (c *converter) bindFile(here []string, m types.ServiceVolumeConfig, near st
 func (c *converter) secretFile(here []string, out v1.Mount, file string, info fs.FileInfo) (v1.Mount, bool) {
 	data, err := c.tree.ReadFile(file)
 	if err != nil || len(data) > v1.MaxData {
-		c.refuse(here, "is not a file of at most %s: %v", meta.Bytes(v1.MaxData), cause(err))
+		c.refuse(here, "is not a file of at most %s: %v", meta.Bytes(v1.MaxData), osfile.Cause(err))
 		return out, false
 	}
 	out.Secret, out.Config, out.Mode = out.Config, "", fmt.Sprintf("%04o", winfs.Mode(info.Mode()).Perm())
@@ -117,7 +118,7 @@ func (c *converter) addFiles(here []string, out *v1.Mount, files ...string) bool
 	for _, file := range files {
 		info, err := c.tree.Stat(file)
 		if err != nil {
-			c.refuse(here, "%v", cause(err))
+			c.refuse(here, "%v", osfile.Cause(err))
 			return false
 		}
 		if size += info.Size(); size > v1.MaxData || !info.Mode().IsRegular() {
@@ -129,7 +130,7 @@ func (c *converter) addFiles(here []string, out *v1.Mount, files ...string) bool
 		}
 		data, err := c.tree.ReadFile(file)
 		if err != nil {
-			c.refuse(here, "%v", cause(err))
+			c.refuse(here, "%v", osfile.Cause(err))
 			return false
 		}
 		c.put(out.Config, dataKey(file), data)
@@ -206,15 +207,7 @@ func (c *converter) content(f types.FileObjectConfig, here []string, key string)
 		data, err = c.tree.ReadFile(f.File)
 	}
 	if err != nil {
-		c.refuse(here, "%s: %v", filepath.Base(f.File), cause(err))
+		c.refuse(here, "%s: %v", filepath.Base(f.File), osfile.Cause(err))
 	}
 	return data, err == nil
-}
-
-// cause returns the error without the file name, which the message already contains.
-func cause(err error) error {
-	if wrong := (*fs.PathError)(nil); errors.As(err, &wrong) {
-		return wrong.Err
-	}
-	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
 
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -205,7 +206,7 @@ func (x *includer) read(d types.ConfigDetails, name string, found func(string)) 
 	}
 	data, err := x.tree.ReadFile(f.Filename)
 	if err != nil {
-		return f, fmt.Errorf("%s: %w", name, cause(err))
+		return f, fmt.Errorf("%s: %w", name, osfile.Cause(err))
 	}
 	if found != nil {
 		found(f.Filename)

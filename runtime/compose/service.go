@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // serviceConverter converts the service in of a file to spec.
@@ -40,11 +41,11 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	}
 	x.Capabilities = v1.Capabilities{Add: capitals(s.CapAdd), Drop: capitals(s.CapDrop)}
 	for _, name := range meta.SortedKeys(s.Sysctls) {
-		set(&x.Sysctls, sysctlName(name), v1.Sysctl(s.Sysctls[name]))
+		nilmap.Set(&x.Sysctls, sysctlName(name), v1.Sysctl(s.Sysctls[name]))
 	}
 	for _, name := range meta.SortedKeys(s.Ulimits) {
 		u := s.Ulimits[name]
-		set(&x.Ulimits, name, v1.Ulimit{Soft: int64(cmp.Or(u.Soft, u.Single)), Hard: int64(cmp.Or(u.Hard, u.Single))})
+		nilmap.Set(&x.Ulimits, name, v1.Ulimit{Soft: int64(cmp.Or(u.Soft, u.Single)), Hard: int64(cmp.Or(u.Hard, u.Single))})
 	}
 	if policy, _, _ := strings.Cut(s.Restart, ":"); !slices.Contains(policies, policy) {
 		c.refuse(at("services", s.Name, "restart"), "%q is not one of no, always, on-failure or unless-stopped", s.Restart)
@@ -100,13 +101,6 @@ func (c *serviceConverter) warnLabels() {
 // pullPolicies are the values of pull_policy that differ from the default. Warren neither builds images nor pulls them by the clock.
 var pullPolicies = map[string]v1.PullPolicy{
 	"always": v1.PullAlways, "missing": v1.PullIfNotPresent, "if_not_present": v1.PullIfNotPresent, "never": v1.PullNever,
-}
-
-func set[M ~map[string]V, V any](m *M, name string, value V) {
-	if *m == nil {
-		*m = M{}
-	}
-	(*m)[name] = value
 }
 
 func duration(d types.Duration) *meta.Duration {

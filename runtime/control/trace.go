@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -132,10 +133,7 @@ func (tx *Tx) Reason(o, from meta.Object, format string, args ...any) {
 	if from != nil {
 		d.From = from.Key()
 	}
-	if tx.reasons == nil {
-		tx.reasons = map[meta.Key]Effect{}
-	}
-	tx.reasons[o.Key()] = d
+	nilmap.Set(&tx.reasons, o.Key(), d)
 }
 
 // Explain explains why an object stays as it is: what it waits for, or why nothing fits. The text is only kept if the function Explain

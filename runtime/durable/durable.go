@@ -66,6 +66,14 @@ func replace(path string, data []byte) error {
 	return SyncDir(filepath.Dir(path))
 }
 
+// Rename renames a file or directory, and syncs the directories of both names.
+func Rename(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(SyncDir(filepath.Dir(to)), SyncDir(filepath.Dir(from)))
+}
+
 // SyncDir syncs the names in a directory: of files that were made, renamed or removed.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" { // which writes names by itself, and has no call for it

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/internal/kdf"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Errors of sealing and opening secrets. Use errors.Is.
@@ -112,10 +113,7 @@ func (r *Keyring) lookup(id []byte) (dataKey, bool) {
 		r.mu.Unlock()
 		return dataKey{}, false
 	}
-	if r.fetched == nil {
-		r.fetched = map[string]time.Time{}
-	}
-	r.fetched[string(id)] = at
+	nilmap.Set(&r.fetched, string(id), at)
 	r.mu.Unlock()
 	_ = open() // the second find shows whether it helped
 	return look()

@@ -14,6 +14,8 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
+
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Recording a member's new address takes a majority, and if all have moved, a majority takes the new addresses. So a
@@ -52,10 +54,7 @@ func (p *peers) redirect(m *membership.Member, url string) {
 	transportOf(p.server).UpdatePeer(m.ID, []string{url})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.detours == nil {
-		p.detours = map[types.ID]detour{}
-	}
-	p.detours[m.ID] = detour{recorded: recordedURL(m), found: url}
+	nilmap.Set(&p.detours, m.ID, detour{recorded: recordedURL(m), found: url})
 }
 
 func (p *peers) isConnected(m *membership.Member) bool {

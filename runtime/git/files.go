@@ -16,6 +16,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 	"github.com/go-git/go-git/v5/plumbing/object"
+
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Errors of a Tree that are about the content of the commit. Use errors.Is.
@@ -108,10 +110,7 @@ func (t *Tree) list(dir entry) ([]object.TreeEntry, error) {
 			return nil, fmt.Errorf("has an entry %q, which git does not allow", e.Name)
 		}
 	}
-	if t.dirs == nil {
-		t.dirs = map[plumbing.Hash][]object.TreeEntry{}
-	}
-	t.dirs[dir.hash] = tree.Entries
+	nilmap.Set(&t.dirs, dir.hash, tree.Entries)
 	return tree.Entries, nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/trust"
 )
 
 // httpTransport speaks gitprotocol-http(5). Its connection lasts for one fetch only: an idle one may be dead without an error.
@@ -50,11 +50,7 @@ func newHTTP(ctx context.Context, s Source, at v1.GitURL, m *memory) (*httpTrans
 			return timeoutConn{c}, nil
 		}}
 	if len(s.CA) > 0 {
-		pool, err := x509.SystemCertPool()
-		if err != nil {
-			pool = x509.NewCertPool()
-		}
-		pool.AppendCertsFromPEM(s.CA) // without one, the error about the server's certificate says enough
+		pool, _ := trust.Roots(s.CA) // without one, the error about the server's certificate says enough
 		t.TLSClientConfig = &tls.Config{RootCAs: pool}
 	}
 	client := &http.Client{Transport: t, CheckRedirect: checkRedirect}

@@ -12,7 +12,6 @@ import (
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sets"
-	"warren.io/warren/runtime/store"
 )
 
 // source returns the source of a repository's set. A new set begins with what the GitSource says of its past, as release 0.2 has kept it.
@@ -33,9 +32,8 @@ func (r *Repositories) source(ctx context.Context, s *v1.GitSource) (sets.Source
 	for _, f := range was.Failed {
 		st.Failed = append(st.Failed, v1.SetFailure{Version: nameOnly(f.Revision), Reason: f.Reason, Message: f.Message})
 	}
-	trials, _, err := store.ListRaw(ctx, r.Sets.Store, v1.TrialKind.Name)
-	for _, raw := range trials {
-		o, _ := v1.Kinds.Decode(raw.JSON) // damage is reported elsewhere
+	trials, err := manifest.ListKinds(ctx, r.Sets.Store, v1.TrialKind.Name)
+	for _, o := range trials {
 		if t, ok := o.(*v1.Trial); ok && manifest.TrialSet(t) == from.Set && t.Metadata.Annotations[sets.TrialOf] == applied &&
 			t.Metadata.UID > s.Metadata.UID && (t.Status.Phase == "" || t.Status.Phase == v1.TrialTakenBack && t.Status.Ended.After(was.AppliedAt)) {
 			previous := nameOnly(t.Metadata.Annotations[sets.TrialAfter])

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/controllers/gitops"
 	"warren.io/warren/runtime/git"
 	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/sets"
 )
 
@@ -47,10 +48,7 @@ func (r *Repositories) open(ctx context.Context, id string) (c *localCopy, done 
 	if c = r.copies[id]; c == nil {
 		c = &localCopy{dir: filepath.Join(r.Dir, id), lock: make(chan struct{}, 1)}
 		c.cache.Dir = c.dir
-		if r.copies == nil {
-			r.copies = map[string]*localCopy{}
-		}
-		r.copies[id] = c
+		nilmap.Set(&r.copies, id, c)
 	}
 	r.mu.Unlock()
 	if !chans.Send(ctx, c.lock, struct{}{}) {

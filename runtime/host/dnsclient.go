@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // DNSClient is what the node's DNS server knows about the task at an address. It is in a file that is written before the task starts, so
@@ -26,9 +28,7 @@ func (c DNSClient) Write(runDir string, at netip.Addr) error {
 	path := dnsClientFile(runDir, at)
 	data, err := json.Marshal(c)
 	if err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700)); err == nil {
-		if err = os.WriteFile(path+".new", data, 0o600); err == nil {
-			err = os.Rename(path+".new", path)
-		}
+		err = osfile.Replace(path, data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write the task's DNS settings: %w", err)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/runtime/internal/trust"
 )
 
 const (
@@ -30,10 +31,7 @@ const (
 func newHTTPClient(ca []byte) *http.Client {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(ca) > 0 {
-		if config.RootCAs, _ = x509.SystemCertPool(); config.RootCAs == nil { // a machine need not have any
-			config.RootCAs = x509.NewCertPool()
-		}
-		config.RootCAs.AppendCertsFromPEM(ca)
+		config.RootCAs, _ = trust.Roots(ca)
 	}
 	proxy := httpproxy.FromEnvironment().ProxyFunc()
 	return &http.Client{Timeout: requestTimeout, Transport: bounded{&http.Transport{

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -95,10 +96,7 @@ func (in *ingress) rule(_ int, n *yaml.Node, path string) {
 		default:
 			r.Path = strings.TrimRight(r.Path, "/") // a prefix means the same without
 		}
-		if in.writtenPaths == nil {
-			in.writtenPaths = map[string]string{}
-		}
-		in.writtenPaths[r.Route()] = written
+		nilmap.Set(&in.writtenPaths, r.Route(), written)
 		in.backend(r, cmp.Or(manifest.Child(n, "backend"), &yaml.Node{Tag: "!!null", Line: n.Line}), path+".backend")
 	})})})
 }

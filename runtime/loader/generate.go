@@ -15,6 +15,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/textfile"
 )
@@ -25,14 +26,14 @@ func (l *loader) readFiles(file string, entries []string) (map[string][]byte, er
 	for _, entry := range entries {
 		files, err := l.filesOf(file, entry)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", entry, cause(err))
+			return nil, fmt.Errorf("%s: %w", entry, osfile.Cause(err))
 		}
 		for _, key := range meta.SortedKeys(files) {
 			if _, twice := all[key]; twice {
 				return nil, fmt.Errorf("two files are called %s; write KEY=PATH for one of them", key)
 			}
 			if all[key], err = l.tree.ReadFile(files[key]); err != nil {
-				return nil, fmt.Errorf("%s: %w", files[key], cause(err))
+				return nil, fmt.Errorf("%s: %w", files[key], osfile.Cause(err))
 			}
 		}
 	}
@@ -99,7 +100,7 @@ func (l *loader) generatorValues(file string, g generator) (map[string][]byte, e
 	}
 	for _, name := range g.Envs {
 		if err := l.readEnvs(beside(file, name), values); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, cause(err))
+			return nil, fmt.Errorf("%s: %w", name, osfile.Cause(err))
 		}
 	}
 	for i, literal := range g.Literals {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -61,7 +62,7 @@ func (l *loader) withRules(above rules, dir string) rules {
 		data, err = textfile.Decode(data)
 	}
 	if err != nil {
-		l.fail(file, 0, "%v", cause(err))
+		l.fail(file, 0, "%v", osfile.Cause(err))
 		return above
 	}
 	all := slices.Clip(above)

@@ -14,6 +14,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/compose"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/textfile"
 )
@@ -150,7 +151,7 @@ func explainResource(item string, err error) string {
 	if strings.Contains(item, "://") || strings.HasPrefix(item, "github.com/") || strings.HasPrefix(item, "git@") {
 		return "resources: " + item + " is remote and is not fetched; put its files next to this one"
 	}
-	return "resources: " + item + ": " + cause(err).Error()
+	return "resources: " + item + ": " + osfile.Cause(err).Error()
 }
 
 // resource returns what an item of resources holds.

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -292,7 +293,7 @@ func (l *loader) checked(name string, data []byte, err error) *manifest.Text {
 	case errors.Is(err, errTooLarge) || len(data) > manifest.MaxFile:
 		l.fail(name, 1, "is larger than %s", meta.Bytes(manifest.MaxFile))
 	case err != nil:
-		l.fail(name, 0, "%v", cause(err))
+		l.fail(name, 0, "%v", osfile.Cause(err))
 	case isBlank(data):
 		l.others = append(l.others, other{name: name, blank: true, empty: len(data) == 0})
 		return &manifest.Text{Name: name, Data: data}
@@ -384,12 +385,4 @@ func (l *loader) report(file string, err error) {
 	} else if err != nil {
 		l.fail(file, 0, "%s", strings.TrimPrefix(err.Error(), file+": "))
 	}
-}
-
-// cause returns an error without the path, which the message already contains.
-func cause(err error) error {
-	if p := (*fs.PathError)(nil); errors.As(err, &p) {
-		return p.Err
-	}
-	return err
 }

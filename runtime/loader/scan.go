@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"warren.io/warren/runtime/compose"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -75,7 +76,7 @@ func (s *search) enter(dir string, above rules) {
 	}
 	entries, err := s.tree.ReadDir(dir)
 	if err != nil {
-		s.fail(dir, 0, "%v", cause(err))
+		s.fail(dir, 0, "%v", osfile.Cause(err))
 		return
 	}
 	if at, err := s.tree.real(dir); err == nil {
@@ -113,7 +114,7 @@ func (s *search) sort(dir string, entries []fs.DirEntry, rules rules) (files []s
 			case err == nil:
 				mode = info.Mode()
 			case manifest.IsManifest(name) || s.FS != nil && s.recursive && filepath.Ext(name) == "": // its manifests would be pruned
-				s.fail(name, 0, "%v", cause(err))
+				s.fail(name, 0, "%v", osfile.Cause(err))
 			case s.recursive: // it may have led to a directory of manifests
 				s.others = append(s.others, other{name: name})
 			}
@@ -206,7 +207,7 @@ func (s *search) chosenFiles(dir string) (files []string) {
 		at := beside(file, name)
 		switch _, err := s.tree.stat(at); {
 		case err != nil:
-			s.fail(file, 0, "COMPOSE_FILE: %s: %v", name, cause(err))
+			s.fail(file, 0, "COMPOSE_FILE: %s: %v", name, osfile.Cause(err))
 		case i == 0 && filepath.Dir(at) != filepath.Dir(file):
 			s.fail(file, 0, "COMPOSE_FILE: the first file, %s, has to be in the same directory", name)
 		default:

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/textfile"
 )
@@ -228,7 +229,7 @@ func (s *stage) stageResources(file, dir string, items []string) (names []string
 func (s *stage) stageDirectory(name string) ([]string, error) {
 	entries, err := s.tree.ReadDir(name)
 	if err != nil {
-		return nil, refusal(name, "%v", cause(err))
+		return nil, refusal(name, "%v", osfile.Cause(err))
 	}
 	for _, e := range entries {
 		if file := filepath.Join(name, e.Name()); s.isKustomization(file) {
@@ -382,7 +383,7 @@ func (s *stage) readDocuments(file string) ([]*yaml.Node, error) {
 	data, err := s.tree.ReadFile(file)
 	switch {
 	case err != nil:
-		return nil, refusal(file, "%v", cause(err))
+		return nil, refusal(file, "%v", osfile.Cause(err))
 	case len(data) > manifest.MaxFile:
 		return nil, refusal(file, "is larger than %s", meta.Bytes(manifest.MaxFile))
 	case isBlank(data):

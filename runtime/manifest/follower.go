@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -184,7 +185,7 @@ func (f *Follower) readDir(ctx context.Context) (c Contents, err error) {
 	info, err := os.Stat(f.Dir)
 	switch {
 	case err != nil:
-		return c, fmt.Errorf("%s: %w", f.Dir, cause(err))
+		return c, fmt.Errorf("%s: %w", f.Dir, osfile.Cause(err))
 	case !info.IsDir():
 		return c, fmt.Errorf("%s: is not a directory", f.Dir)
 	case f.Read != nil:

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/compat"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -330,10 +331,7 @@ func setLabel(o meta.Object, set string) {
 	if set == "" {
 		return
 	}
-	if m.Labels == nil {
-		m.Labels = map[string]string{}
-	}
-	m.Labels[SetLabel] = set
+	nilmap.Set(&m.Labels, SetLabel, set)
 }
 
 // systemPrefix is the prefix of annotations that commands set, like the time of a restart. Manifests do not contain them.

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -12,6 +11,7 @@ import (
 	"strings"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Stdin is the name of the standard input.
@@ -107,7 +107,7 @@ func (r *reader) source(name string) {
 	case err != nil && (strings.HasPrefix(name, "https://") || strings.HasPrefix(name, "http://")):
 		r.fail(name, 0, "is not a file; to read from there: curl -fsS URL | warrenctl apply -f -")
 	case err != nil:
-		r.fail(name, 0, "%v", cause(err))
+		r.fail(name, 0, "%v", osfile.Cause(err))
 	case info.IsDir():
 		r.directory(name)
 	default:
@@ -121,7 +121,7 @@ func (r *reader) directory(dir string) {
 		names, err = listAll(dir)
 	}
 	if err != nil {
-		r.fail(dir, 0, "%v", cause(err))
+		r.fail(dir, 0, "%v", osfile.Cause(err))
 	}
 	for _, name := range names {
 		if IsManifest(name) {
@@ -211,7 +211,7 @@ func (r *reader) file(name string) {
 	}
 	f, err := os.Open(name)
 	if err != nil {
-		r.fail(name, 0, "%v", cause(err))
+		r.fail(name, 0, "%v", osfile.Cause(err))
 		return
 	}
 	defer func() { _ = f.Close() }()
@@ -222,21 +222,12 @@ func (r *reader) stream(name string, in io.Reader) {
 	data, err := io.ReadAll(io.LimitReader(in, MaxFile+1))
 	switch {
 	case err != nil:
-		r.fail(name, 0, "%v", cause(err))
+		r.fail(name, 0, "%v", osfile.Cause(err))
 	case len(data) > MaxFile:
 		r.fail(name, 1, "is larger than %s", meta.Bytes(MaxFile))
 	default:
 		r.bytes(name, data)
 	}
-}
-
-// cause returns the error without the path, which the message already contains.
-func cause(err error) error {
-	var p *fs.PathError
-	if errors.As(err, &p) {
-		return p.Err
-	}
-	return err
 }
 
 // checkDuplicates reports objects that were written twice.

@@ -96,14 +96,13 @@ func fingerprint(o meta.Object) string {
 
 // checkFree refuses to change objects of a pending trial: the order of the rollbacks would be undefined.
 func checkFree(ctx context.Context, in store.Store, t *v1.Trial) error {
-	packed, _, err := store.ListRaw(ctx, in, v1.TrialKind.Name)
+	trials, err := ListKinds(ctx, in, v1.TrialKind.Name)
 	if err != nil {
 		return err
 	}
-	for _, p := range packed {
-		o, err := v1.Kinds.Decode(p.JSON)
+	for _, o := range trials {
 		other, ok := o.(*v1.Trial)
-		if err != nil || !ok || !v1.TrialPending(other) {
+		if !ok || !v1.TrialPending(other) {
 			continue
 		}
 		for i := range other.Spec.Before {

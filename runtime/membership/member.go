@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -19,6 +18,7 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/etcd"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/retry"
 	"warren.io/warren/runtime/pki"
 	"warren.io/warren/runtime/store"
@@ -149,10 +149,7 @@ func discard(dir string) error {
 		return err
 	}
 	if err := os.Rename(dir, dir+discarded); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return err
+		return osfile.IgnoreMissing(err)
 	}
 	return errors.Join(durable.SyncDir(filepath.Dir(dir)), os.RemoveAll(dir+discarded))
 }

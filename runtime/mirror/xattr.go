@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // xattrFile is a file with extended attributes: an open one, or a path for links and pipes, which cannot be opened.
@@ -88,10 +90,7 @@ func (a xattrFile) all() (out map[string][]byte, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read attribute %s: %w", name, err)
 		}
-		if out == nil {
-			out = map[string][]byte{}
-		}
-		out[name] = value
+		nilmap.Set(&out, name, value)
 	}
 	return out, err
 }

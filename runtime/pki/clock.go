@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Clock is the clock of the machine, unless that is certainly slow: a machine without a battery boots in 1970. It is slow if it is before
@@ -180,10 +181,7 @@ func (c *Clock) load(dir string) {
 }
 
 func (c *Clock) noteSaved(path string, t time.Time) {
-	if c.saved == nil {
-		c.saved = map[string]time.Time{}
-	}
-	c.saved[path] = t
+	nilmap.Set(&c.saved, path, t)
 }
 
 // clockSaveInterval is how far a time has to be from its file before it is saved.

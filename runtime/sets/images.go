@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
 
@@ -20,7 +21,7 @@ const annotationPinned = "images.warren.io/pinned"
 // tags stay as they are written, so that nothing restarts without need. A CronJob has no revisions, so it always names
 // the digest of a tag that it shares with a service, and a rollback takes both back.
 func (s Store) PinImages(ctx context.Context, objects []meta.Object) ([]meta.Object, error) {
-	all, _, err := store.ListRaw(ctx, s.Store, v1.ServiceKind.Name, v1.RevisionKind.Name, v1.ImageCopyKind.Name)
+	all, err := manifest.ListKinds(ctx, s.Store, v1.ServiceKind.Name, v1.RevisionKind.Name, v1.ImageCopyKind.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -31,10 +32,8 @@ func (s Store) PinImages(ctx context.Context, objects []meta.Object) ([]meta.Obj
 		templates: map[string]*v1.TaskTemplate{},
 		earlier:   map[serviceTag][]string{},
 	}
-	for _, raw := range all {
-		if o, err := v1.Kinds.Decode(raw.JSON); err == nil { // damage is reported elsewhere
-			known.add(o)
-		}
+	for _, o := range all {
+		known.add(o)
 	}
 	objects = slices.Clone(objects)
 	shared := map[string]string{} // digests by full name

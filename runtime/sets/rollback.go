@@ -11,7 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/sets"
 	"warren.io/warren/runtime/internal/kinds"
-	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/manifest"
 )
 
 // revision is a version of a set with its objects.
@@ -66,13 +66,7 @@ func (s Store) lifelines(
 			names = append(names, k.Name)
 		}
 	}
-	all, _, err := store.ListRaw(ctx, s.Store, names...)
-	var objects []meta.Object
-	for _, raw := range all {
-		if o, err := v1.Kinds.Decode(raw.JSON); err == nil { // damage is reported elsewhere
-			objects = append(objects, o)
-		}
-	}
+	objects, err := manifest.ListKinds(ctx, s.Store, names...)
 	suspect := suspects(byKey(objects), earlier, keep.Faulty)
 	stays := map[meta.Key]bool{}
 	for _, o := range objects {

@@ -25,6 +25,7 @@ import (
 	"warren.io/warren/controllers/notifications"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/trust"
 )
 
 // timeout limits a request. Standard Webhooks recommends 15 to 30 s.
@@ -85,10 +86,7 @@ func (e proxyError) Error() string { return "the proxy answers " + status(int(e)
 func newClient(ca []byte) *http.Client {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(ca) > 0 {
-		if config.RootCAs, _ = x509.SystemCertPool(); config.RootCAs == nil { // a machine need not have any
-			config.RootCAs = x509.NewCertPool()
-		}
-		config.RootCAs.AppendCertsFromPEM(ca)
+		config.RootCAs, _ = trust.Roots(ca)
 	}
 	proxy := httpproxy.FromEnvironment().ProxyFunc()
 	return &http.Client{

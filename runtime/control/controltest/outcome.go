@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/store"
 )
 
@@ -49,10 +50,7 @@ func (d *outcome) String(host any) string {
 		case !had:
 			s.Created = append(s.Created, plain(op.Object))
 		default:
-			if s.Changed == nil {
-				s.Changed = map[string]map[string]any{}
-			}
-			s.Changed[op.Key.String()] = fields(old, op.Object)
+			nilmap.Set(&s.Changed, op.Key.String(), fields(old, op.Object))
 		}
 	}
 	for _, n := range d.notes {

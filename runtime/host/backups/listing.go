@@ -17,6 +17,7 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/machine/datadisk"
 	"warren.io/warren/runtime/internal/machine/stall"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -124,7 +125,7 @@ func (s *Store) relist(dir string) {
 // list reads a directory, and creates nothing.
 func (s *Store) list(dir string) (l host.BackupListing, err error) {
 	if _, err := os.Stat(s.ownDir()); dir == "" && err != nil {
-		return l, ignoreMissing(err)
+		return l, osfile.IgnoreMissing(err)
 	}
 	root, dir, err := s.openMounted(dir)
 	if err != nil {

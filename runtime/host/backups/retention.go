@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -27,7 +28,7 @@ func markName(backup string) string { return "." + backup + markSuffix }
 // mark records whether the backup that is about to get a name is a scheduled one.
 func (s *Store) mark(root *os.Root, name string, p host.PutBackupRequest) error {
 	if p.Keep == 0 {
-		return ignoreMissing(root.Remove(markName(name))) // of a backup that a user has deleted
+		return osfile.IgnoreMissing(root.Remove(markName(name))) // of a backup that a user has deleted
 	}
 	all, err := s.marked(root, p.Data)
 	if err != nil {
@@ -79,13 +80,6 @@ func markNumber(root *os.Root, backup string) int {
 	return number
 }
 
-func ignoreMissing(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}
-
 // freeName returns the name for a backup. If another backup of the same second has that, it is the name of the next free second.
 func (s *Store) freeName(root *os.Root, p host.PutBackupRequest) string {
 	a := volumebackup.About{Cluster: s.Cluster}
@@ -120,7 +114,7 @@ func (s *Store) prune(root *os.Root, p host.PutBackupRequest) error {
 		return err
 	}
 	for all = slices.DeleteFunc(all, func(b markedBackup) bool { return b.name == p.File }); len(all) >= p.Keep; all = all[1:] {
-		if err := ignoreMissing(root.Remove(all[0].name)); err != nil {
+		if err := osfile.IgnoreMissing(root.Remove(all[0].name)); err != nil {
 			return err
 		}
 		if err := root.Remove(markName(all[0].name)); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,6 +19,7 @@ import (
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // shims are the processes of containerd beside tasks, with what they leave.
@@ -167,9 +167,7 @@ func (s shims) removeBundle(task string) error {
 		for _, dir := range s.paths.bundles(s.namespace, task) {
 			errs = append(errs, removeMounted(dir))
 		}
-		if err := os.Remove(s.socket(task)); !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, err)
-		}
+		errs = append(errs, osfile.Remove(s.socket(task)))
 	}
 	return errors.Join(errs...)
 }

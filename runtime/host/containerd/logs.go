@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/tasklog"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // taskLogs has what tasks have written.
@@ -82,12 +83,7 @@ func (l taskLogs) beginAttempt(task string, attempt int) {
 	for _, a := range all[max(0, len(all)-2):] {
 		fmt.Fprintf(&text, "%d %s\n", a.attempt, a.at.UTC().Format(time.RFC3339Nano))
 	}
-	file := attemptsFile(dir)
-	err := os.WriteFile(file+".new", []byte(text.String()), 0o640)
-	if err == nil {
-		err = os.Rename(file+".new", file)
-	}
-	if err != nil {
+	if err := osfile.Replace(attemptsFile(dir), []byte(text.String()), 0o640); err != nil {
 		l.log.Error(err, "cannot record the start of an attempt in its log", "task", task)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 const (
@@ -69,10 +70,7 @@ func (c *container) assignShim(want host.Task, spec *specs.Spec) {
 		pool.leave(c.name)
 		return
 	}
-	if spec.Annotations == nil {
-		spec.Annotations = map[string]string{}
-	}
-	spec.Annotations[sharedshim.Annotation] = socket
+	nilmap.Set(&spec.Annotations, sharedshim.Annotation, socket)
 }
 
 // needsOwnShim reports whether a container must not depend on others, or could hold them up.

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Program describes a daemon.
@@ -121,7 +122,7 @@ func (p Program) start(lock *os.File) error {
 	if err != nil {
 		return err
 	}
-	defer closeAll(files)
+	defer osfile.CloseAll(files)
 	cmd := exec.Command("/proc/self/exe", append([]string{p.Name}, p.Args...)...) // this program, even if its file was replaced
 	cmd.Args[0] = "warren"
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), versionEnv + "=" + p.Version, filesEnv + "=" + strconv.Itoa(len(files))}, p.Env...)

@@ -3,6 +3,8 @@ package daemon
 import (
 	"os"
 	"testing"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // A single node searches whenever its Node changes, and its tasks may have any number of connections.
@@ -22,7 +24,7 @@ func TestSearchForOrphansListsNoDescriptors(t *testing.T) {
 			files = append(files, f)
 		}
 		growth = search() - before
-		closeAll(files)
+		osfile.CloseAll(files)
 		if growth < descriptors/2 {
 			return
 		}

@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 const (
@@ -63,18 +65,12 @@ func (p Program) dupFiles() (out []*os.File, err error) {
 			err = unix.SetNonblock(dup, false) // so that Go does not poll this one either
 		}
 		if err != nil {
-			closeAll(out)
+			osfile.CloseAll(out)
 			return nil, fmt.Errorf("pass file descriptor %d: %w", fd, err)
 		}
 		out = append(out, os.NewFile(uintptr(dup), strconv.Itoa(fd)))
 	}
 	return out, nil
-}
-
-func closeAll(files []*os.File) {
-	for _, f := range files {
-		_ = f.Close()
-	}
 }
 
 // inheritedFiles keeps the files of this daemon open while it runs. The next warren looks for them at their numbers, which other files would get if
@@ -116,4 +112,16 @@ func Files(runDir, name string, n int) (out []int, err error) {
 		out = append(out, fd)
 	}
 	return out, nil
+}
+
+// Dup returns another descriptor of a socket, for a process that is to listen in place of this one.
+func Dup(c syscall.Conn) (fd int, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return -1, err
+	}
+	if e := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); e != nil {
+		return -1, e
+	}
+	return fd, err
 }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host/daemon"
 )
 
 // port is the port of DNS.
@@ -31,7 +33,7 @@ func Listen(ctx context.Context, at netip.Addr) (sockets []int, err error) {
 	}
 	defer listener.Close()
 	for _, c := range []syscall.Conn{packets.(*net.UDPConn), listener.(*net.TCPListener)} {
-		fd, err := dupFD(c)
+		fd, err := daemon.Dup(c)
 		if err != nil {
 			CloseSockets(sockets)
 			return nil, fmt.Errorf("listen on %s: %w", address, err)
@@ -46,17 +48,6 @@ func explainInUse(err error) error {
 		return fmt.Errorf("%w: another DNS server on this machine listens on all addresses; restrict it to the addresses that it needs", err)
 	}
 	return err
-}
-
-func dupFD(c syscall.Conn) (fd int, err error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return -1, err
-	}
-	if e := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); e != nil {
-		return -1, e
-	}
-	return fd, err
 }
 
 // CloseSockets closes sockets.

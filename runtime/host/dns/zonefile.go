@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // FileName is the name of the zone file in a node's run directory, which is in memory and lasts until the machine is shut down.
@@ -99,9 +100,7 @@ func (n *ZoneFile) rewrite() error {
 	data, err := json.Marshal(all)
 	if err == nil {
 		path := filepath.Join(n.RunDir, FileName)
-		if err = os.WriteFile(path+".new", data, 0o600); err == nil {
-			err = os.Rename(path+".new", path)
-		}
+		err = osfile.Replace(path, data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("set names of services: %w", err)

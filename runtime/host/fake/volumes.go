@@ -7,6 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // disks implements host.Volumes.
@@ -196,10 +197,7 @@ func (s *disks) takeStep(v host.Volume, d *volumeData) v1.VolumeStepResult {
 
 // Keep adds kept data, as the end of a volume or the upload of a backup does.
 func (s *disks) Keep(id string, data int64) {
-	if s.kept == nil {
-		s.kept = map[string]int64{}
-	}
-	s.kept[id] = data
+	nilmap.Set(&s.kept, id, data)
 }
 
 // KeptData implements host.Volumes.

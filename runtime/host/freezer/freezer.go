@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Command is the argument that makes warren the process that thaws the others.
@@ -38,7 +39,7 @@ type control struct {
 // versions of control groups, only version 1 is used: version 2 would wait forever for a process that version 1 has frozen.
 func findControls(dirs []string) (all []control) {
 	for _, dir := range dirs {
-		if l := (control{filepath.Join(dir, "freezer.state"), "FROZEN", "THAWED", filepath.Join(dir, "freezer.state"), "FROZEN"}); exists(l.file) {
+		if l := (control{filepath.Join(dir, "freezer.state"), "FROZEN", "THAWED", filepath.Join(dir, "freezer.state"), "FROZEN"}); osfile.Exists(l.file) {
 			all = append(all, l)
 		}
 	}
@@ -46,16 +47,11 @@ func findControls(dirs []string) (all []control) {
 		return all
 	}
 	for _, dir := range dirs {
-		if l := (control{filepath.Join(dir, "cgroup.freeze"), "1", "0", filepath.Join(dir, "cgroup.events"), "frozen 1"}); exists(l.file) {
+		if l := (control{filepath.Join(dir, "cgroup.freeze"), "1", "0", filepath.Join(dir, "cgroup.events"), "frozen 1"}); osfile.Exists(l.file) {
 			all = append(all, l)
 		}
 	}
 	return all
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }
 
 func (l control) set(to string) error {

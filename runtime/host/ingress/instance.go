@@ -9,6 +9,7 @@ import (
 	"reflect"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // instance is a running process, and what it was sent.
@@ -79,10 +80,7 @@ func (d delivery) result(all []host.Certificate, found map[string]string) (ids, 
 			ids[c.Source.Sealed] = id
 			continue
 		}
-		if bad == nil {
-			bad = map[string]string{}
-		}
-		bad[c.Source.Name] = problem
+		nilmap.Set(&bad, c.Source.Name, problem)
 	}
 	return ids, bad
 }

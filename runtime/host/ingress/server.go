@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/internal/chans"
 )
 
@@ -106,7 +107,7 @@ func (s *server) sockets() (sockets, error) {
 	defer s.mu.Unlock()
 	out := sockets{}
 	for at, p := range s.ports {
-		fd, err := dup(p.listener)
+		fd, err := daemon.Dup(p.listener)
 		if err != nil {
 			out.close()
 			return nil, err

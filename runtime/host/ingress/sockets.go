@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/internal/machine/listeners"
 )
 
@@ -67,7 +68,7 @@ func (s sockets) open(ctx context.Context, address netip.Addr, at endpoint) erro
 		return err
 	}
 	defer l.Close()
-	fd, err := dup(l.(*net.TCPListener))
+	fd, err := daemon.Dup(l.(*net.TCPListener))
 	if err != nil {
 		return fmt.Errorf("listen on port %d: %w", at.Port, err)
 	}
@@ -91,15 +92,4 @@ func (s sockets) listeners() (map[endpoint]*net.TCPListener, error) {
 	}
 	clear(s)
 	return out, errors.Join(errs...)
-}
-
-func dup(c syscall.Conn) (fd int, err error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return -1, err
-	}
-	if e := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); e != nil {
-		return -1, e
-	}
-	return fd, err
 }

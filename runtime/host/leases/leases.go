@@ -8,9 +8,7 @@ package leases
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +21,7 @@ import (
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Lease is the lease of a container.
@@ -128,10 +127,7 @@ func (t *Table) Get(container string) (Lease, bool) {
 func (t *Table) Release(container string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if err := os.Remove(t.Path(container)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return osfile.Remove(t.Path(container))
 }
 
 // All returns all leases by container.

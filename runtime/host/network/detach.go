@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Detach implements host.Network. It removes the link first, because a later Detach would find it through the file. The kernel takes about 30 ms to
@@ -61,9 +61,7 @@ func (n *Network) Teardown(ctx context.Context) error {
 	n.current.Store(nil)
 	errs = append(errs, n.removeIPv6(), n.removeLink(Bridge), nftables.Remove(), n.removeRouting())
 	for _, path := range []string{n.netnsDir(), n.dns.path} {
-		if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, err)
-		}
+		errs = append(errs, osfile.Remove(path))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("tear down network: %w", err)

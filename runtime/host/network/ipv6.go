@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 var (
@@ -73,7 +74,7 @@ func machineHasIPv6() (bool, error) {
 }
 
 func (n *Network) ensureIPv6() error {
-	if !fileExists(n.ipv6Dir()) {
+	if !osfile.Exists(n.ipv6Dir()) {
 		if has, err := machineHasIPv6(); !has {
 			return err
 		}
@@ -100,7 +101,7 @@ func (n *Network) ensureIPv6() error {
 }
 
 func (n *Network) removeIPv6() error {
-	if !fileExists(n.ipv6Dir()) {
+	if !osfile.Exists(n.ipv6Dir()) {
 		return nil
 	}
 	n.hasIPv6.Store(false)

@@ -2,7 +2,6 @@ package network
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 const (
@@ -63,24 +63,19 @@ type ipv6Forwarding string
 func (f ipv6Forwarding) pending() string { return filepath.Join(string(f), "pending.json") }
 func (f ipv6Forwarding) done() string    { return filepath.Join(string(f), "done.json") }
 
-func fileExists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
 // othersWant reports whether somebody else has turned forwarding on. If that was after Warren, it shows in the default
 // for new links.
 func (f ipv6Forwarding) othersWant() bool {
 	isOn, isDefault := ipv6Setting{allForwarding, "1"}.holds(), ipv6Setting{defaultForwarding, "1"}.holds()
-	if !isOn || fileExists(f.pending()) {
+	if !isOn || osfile.Exists(f.pending()) {
 		return false
 	}
-	return isDefault || !fileExists(f.done())
+	return isDefault || !osfile.Exists(f.done())
 }
 
 func (f ipv6Forwarding) enable() error {
 	isOff := ipv6Setting{allForwarding, "0"}.holds()
-	if isOff && !fileExists(f.pending()) {
+	if isOff && !osfile.Exists(f.pending()) {
 		if err := f.plan(); err != nil {
 			return err
 		}
@@ -97,20 +92,14 @@ func (f ipv6Forwarding) plan() error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(f.pending()+".new", text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(f.pending()+".new", f.pending())
+	return osfile.Replace(f.pending(), text, 0o600)
 }
 
 // finish takes the pending steps, if there are any.
 func (f ipv6Forwarding) finish() error {
 	text, err := os.ReadFile(f.pending())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return osfile.IgnoreMissing(err)
 	}
 	var steps []ipv6Setting
 	if err := json.Unmarshal(text, &steps); err != nil {
@@ -128,7 +117,7 @@ func (f ipv6Forwarding) disable() error {
 	if err := f.finish(); err != nil {
 		return err
 	}
-	if !fileExists(f.done()) || f.othersWant() {
+	if !osfile.Exists(f.done()) || f.othersWant() {
 		return nil
 	}
 	return ipv6Setting{allForwarding, "0"}.apply()

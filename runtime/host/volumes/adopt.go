@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 )
 
@@ -36,7 +37,7 @@ func (k *Store) adopt(v host.Volume) error {
 	if err := os.Rename(filepath.Join(k.dir, snapshotsDir, id), filepath.Join(k.dir, snapshotsDir, v.ID())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		k.log.Error(err, "the snapshots of adopted data stay under its old name", "data", id)
 	}
-	return rename(from, filepath.Join(k.dir, v.ID()))
+	return durable.Rename(from, filepath.Join(k.dir, v.ID()))
 }
 
 // findAdopted returns the directory that spec.adopt means. A volume that has adopted it before, and was deleted, has left it under its

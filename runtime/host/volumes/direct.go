@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // errWritten ends a direct read of data that a task is about to write.
@@ -40,10 +41,7 @@ func (s *Snapshots) ReadDirect(ctx context.Context, id string, read func(ctx con
 	x := s.store.volume(id)
 	x.mu.Lock() // whoever changes the data from now on cancels the read
 	x.readersMu.Lock()
-	if x.cancels == nil {
-		x.cancels = map[*context.CancelCauseFunc]bool{}
-	}
-	x.cancels[&cancel] = true
+	nilmap.Set(&x.cancels, &cancel, true)
 	x.readersMu.Unlock()
 	x.mu.Unlock()
 	defer func() {

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/internal/volume/standby"
 )
@@ -102,16 +101,9 @@ func (k *Store) newFollower(id string, peers *peers) *follower {
 		if is {
 			return durable.Write(outdated, nil)
 		}
-		return removeFile(outdated) // if a power cut brings it back, the next copy removes it
+		return osfile.Remove(outdated) // if a power cut brings it back, the next copy removes it
 	}
 	return f
-}
-
-func removeFile(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
 
 // advance starts the round that is due, and returns the state. The caller holds the lock.

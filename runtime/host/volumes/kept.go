@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 )
 
@@ -117,7 +118,7 @@ func (k *Store) discardKept(id, gone string) error {
 	if err := RemoveAll(gone); err != nil {
 		return err
 	}
-	if err := rename(dir, gone); err != nil || form != v1.KeptStray {
+	if err := durable.Rename(dir, gone); err != nil || form != v1.KeptStray {
 		return err
 	}
 	return clearLimit(filepath.Join(gone, contentDir))

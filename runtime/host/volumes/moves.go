@@ -111,7 +111,7 @@ func (k *Store) installCopy(id string) error {
 	if err := os.RemoveAll(filepath.Join(from, notesDir)); err != nil {
 		return err
 	}
-	if err := rename(from, to); err != nil {
+	if err := durable.Rename(from, to); err != nil {
 		if _, there := os.Stat(to); there == nil {
 			return nil // another call was faster
 		}
@@ -159,7 +159,7 @@ func (k *Store) clearCopy(v host.Volume, x *volume) (s host.VolumeState) {
 		if arrivalTurn(top) >= v.Turn {
 			return s
 		}
-		if err := rename(top, filepath.Join(k.dir, removedPrefix+name)); err != nil {
+		if err := durable.Rename(top, filepath.Join(k.dir, removedPrefix+name)); err != nil {
 			k.log.Error(err, "cannot remove an old copy of a volume", "volume", v.Name)
 			return s
 		}
@@ -319,7 +319,7 @@ func (k *Store) prepareCopy(v host.Volume, top string) error {
 		if arrivalTurn(left) >= v.Turn {
 			return fmt.Errorf("volume %s has been here since turn %d, but is requested for turn %d", v.Name, arrivalTurn(left), v.Turn)
 		}
-		if err := errors.Join(RemoveAll(top), rename(left, top)); err != nil {
+		if err := errors.Join(RemoveAll(top), durable.Rename(left, top)); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Project quotas of ext4 and XFS, in the form of the kernel (linux/fs.h, quota.h, dqblk_xfs.h). Every file has the number of a project, which new
@@ -225,10 +227,7 @@ func setLimit(dir string, size int64) (bool, error) {
 // clearLimit removes the limit from data that does not belong to a volume any more.
 func clearLimit(dir string) error {
 	_, err := setLimit(dir, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
+	return osfile.IgnoreMissing(err)
 }
 
 // freeProject returns an unused number. The search starts at a hash of the path, so that other processes are unlikely to choose the same.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/durable"
 )
 
 // AddRecovered makes restored data that of a volume, on a node that does not run. The data is in the folder "data" of
@@ -17,7 +18,7 @@ func AddRecovered(dataDir, id, dir string, turn int64, ancestors []string) (kept
 		if err := makeDir(filepath.Dir(KeptDataPath(dataDir, kept))); err != nil {
 			return "", err
 		}
-		if err := rename(top, KeptDataPath(dataDir, kept)); err != nil {
+		if err := durable.Rename(top, KeptDataPath(dataDir, kept)); err != nil {
 			return "", err
 		}
 	}

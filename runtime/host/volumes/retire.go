@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 )
 
@@ -55,7 +56,7 @@ func (k *Store) retire(v host.Volume) (string, error) {
 		if err := makeDir(filepath.Dir(to)); err != nil {
 			return "", err
 		}
-		if err := rename(from, to); err != nil {
+		if err := durable.Rename(from, to); err != nil {
 			return "", fmt.Errorf("retire the data: %w", err)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {

@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/mirror"
 )
@@ -81,7 +82,7 @@ func (s *Snapshots) discardForRestore(id string) error {
 	if err := errors.Join(RemoveAll(gone), clearLimit(k.path(id))); err != nil {
 		return err
 	}
-	if err := rename(top, gone); err != nil {
+	if err := durable.Rename(top, gone); err != nil {
 		return err
 	}
 	k.log.Info("the data of a volume was discarded on request, to make room for a restore", "data", id)

@@ -118,7 +118,7 @@ func (s *Snapshots) finishSwap(path string) error {
 	if st.Ino != n.Inode {
 		return RemoveAll(path)
 	}
-	return rename(path, filepath.Join(filepath.Dir(path), n.Name))
+	return durable.Rename(path, filepath.Join(filepath.Dir(path), n.Name))
 }
 
 func readRecord(dir string) (n snapshotRecord, err error) {
@@ -261,7 +261,7 @@ func (s *Snapshots) publish(tmp, to string, n snapshotRecord) error {
 	if err := s.writeRecord(tmp, n); err != nil {
 		return err
 	}
-	return rename(tmp, to)
+	return durable.Rename(tmp, to)
 }
 
 // writeRecord writes the record beside the data of a snapshot, and syncs both.
@@ -296,7 +296,7 @@ func (s *Snapshots) RemoveContext(ctx context.Context, id, name string) error {
 		defer s.store.Notify() // it may be the last one that was reported as kept
 	}
 	gone := filepath.Join(filepath.Dir(at), removedPrefix+filepath.Base(at))
-	if err := rename(at, gone); err != nil {
+	if err := durable.Rename(at, gone); err != nil {
 		return err
 	}
 	return RemoveAll(gone)

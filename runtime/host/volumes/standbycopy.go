@@ -12,6 +12,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/blocks"
 	"warren.io/warren/runtime/internal/volume/standby"
 	"warren.io/warren/runtime/mirror"
@@ -200,7 +201,7 @@ func (k *Store) keepAside(v host.Volume, x *volume, from string) (string, error)
 		if mayExist(to) {
 			continue
 		}
-		if err := rename(from, to); err != nil {
+		if err := durable.Rename(from, to); err != nil {
 			return "", err
 		}
 		x.diverged.Store(&id)
@@ -265,5 +266,5 @@ func (k *Store) settleCopies(v host.Volume, x *volume) error {
 
 // forgetStandby removes the notes about a volume of which nothing is left here.
 func (k *Store) forgetStandby(id string) error {
-	return errors.Join(removeFile(filepath.Join(k.dir, termsPrefix+id)), removeFile(filepath.Join(k.dir, outdatedPrefix+id)))
+	return errors.Join(osfile.Remove(filepath.Join(k.dir, termsPrefix+id)), osfile.Remove(filepath.Join(k.dir, outdatedPrefix+id)))
 }

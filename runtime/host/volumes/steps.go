@@ -11,7 +11,9 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/mirror"
 )
 
@@ -103,7 +105,7 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 		return "", err
 	}
 	s.takeSnapshots(v.Step.Data, id)
-	return mark.Replaced, rename(from, top)
+	return mark.Replaced, durable.Rename(from, top)
 }
 
 // reclaim takes over stray data that is the volume's own: a recovered cluster did not know that it had come to this node.
@@ -159,11 +161,8 @@ func (s *Snapshots) putAside(id, top, name string, hasData bool) error {
 		if os.Remove(filepath.Join(top, markFile)) == nil {
 			_ = os.Remove(top) // if it is not empty, it is renamed
 		}
-		err := rename(top, filepath.Join(s.store.dir, ".damaged-"+id+"-"+strconv.FormatInt(time.Now().UnixNano(), 10)))
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return err
+		err := durable.Rename(top, filepath.Join(s.store.dir, ".damaged-"+id+"-"+strconv.FormatInt(time.Now().UnixNano(), 10)))
+		return osfile.IgnoreMissing(err)
 	}
 	data := filepath.Join(top, contentDir)
 	record := snapshotRecord{Snapshot: host.Snapshot{Name: name, Made: time.Now().UTC().Truncate(time.Second), Size: DiskUsage(data)}}
@@ -184,7 +183,7 @@ func (s *Snapshots) takeSnapshots(from, id string) {
 		if _, taken := os.Lstat(to); taken == nil {
 			to = filepath.Join(s.folder(id), from+"-"+one.Name)
 		}
-		err = errors.Join(err, makeDir(s.folder(id)), rename(filepath.Join(s.folder(from), one.Name), to))
+		err = errors.Join(err, makeDir(s.folder(id)), durable.Rename(filepath.Join(s.folder(from), one.Name), to))
 	}
 	if err != nil {
 		s.store.log.Error(err, "some snapshots of adopted data stay under its old name", "data", from)

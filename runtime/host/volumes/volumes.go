@@ -254,7 +254,7 @@ func (k *Store) create(v host.Volume, fill func(string) error) (err error) {
 	if err := mirror.Sync(tmp); err != nil {
 		return err
 	}
-	return rename(tmp, filepath.Join(k.dir, v.ID()))
+	return durable.Rename(tmp, filepath.Join(k.dir, v.ID()))
 }
 
 func orNone(names []string) string {
@@ -270,13 +270,6 @@ func makeDir(dir string) error {
 		return err
 	}
 	return durable.SyncDir(filepath.Dir(dir))
-}
-
-func rename(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
 }
 
 // replaceEmptyDir renames a directory to the name of an empty one, which os.Rename refuses.

@@ -4,9 +4,7 @@ package backup
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"time"
 
@@ -21,6 +19,7 @@ import (
 	"warren.io/warren/runtime/internal/backup/sitebackups"
 	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume"
 	"warren.io/warren/runtime/node/hosts"
 	"warren.io/warren/runtime/server"
@@ -174,11 +173,8 @@ func (x Restores) FinishRecovery(ctx context.Context) {
 
 func (x Restores) importRecovered(ctx context.Context, archive string) error {
 	f, err := os.Open(archive)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return osfile.IgnoreMissing(err)
 	}
 	defer f.Close()
 	h, err := x.Hosts.Local()

@@ -1,4 +1,4 @@
-// Package listwatch follows the objects of one kind in a store.
+// Package listwatch lists and follows the objects of one kind in a store.
 package listwatch
 
 import (
@@ -10,6 +10,19 @@ import (
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
+
+// List returns the objects of some kinds, which must all be of type T. It fails if one is damaged.
+func List[T meta.Object](ctx context.Context, s store.Store, kinds ...string) (all []T, _ store.Revision, _ error) {
+	raws, rev, err := store.ListRaw(ctx, s, kinds...)
+	for _, raw := range raws {
+		o, err := v1.Kinds.Decode(raw.JSON)
+		if err != nil {
+			return nil, 0, err
+		}
+		all = append(all, o.(T))
+	}
+	return all, rev, err
+}
 
 // Follow calls set for all objects of a kind, and again for each that changes, with nil for one that was deleted. It calls synced after
 // each list. When the store fails, it pauses and lists again. It returns when ctx ends.

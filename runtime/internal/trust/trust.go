@@ -1,5 +1,5 @@
-// Package trust has the reasons for which a server's certificate is rejected. Package pki finds them, and package
-// client explains them; neither imports the other.
+// Package trust has the authorities that vouch for servers, and the reasons for which a server's certificate is rejected.
+// Package pki finds those, and package client explains them; neither imports the other.
 package trust
 
 import "errors"

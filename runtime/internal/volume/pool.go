@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/cluster"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/internal/part"
 	"warren.io/warren/runtime/internal/volume/pool"
 	"warren.io/warren/runtime/membership"
@@ -114,10 +115,7 @@ func (v *Pool) setWarning(reason string, err error) {
 		v.Log.Error(err, "the volume pool is not as configured")
 		v.Events.Enqueue(host.Event{Warning: true, Reason: reason, Message: err.Error()})
 	}
-	if v.warnings == nil {
-		v.warnings = map[string]string{}
-	}
-	v.warnings[reason] = err.Error()
+	nilmap.Set(&v.warnings, reason, err.Error())
 }
 
 func (v *Pool) checks(context.Context) []server.Check {

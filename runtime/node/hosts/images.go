@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/apis/rpc"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/node/imagepeers"
-	"warren.io/warren/runtime/store"
 )
 
 // WithImage returns where another node gets an image. Only managers know.
@@ -139,16 +139,12 @@ func (h *Hosts) FindImage(ctx context.Context, image string, login v1.Values) er
 
 // resolvers returns the ready nodes but one. Those that have the tag come first: they are likely to have pulled it.
 func (h *Hosts) resolvers(ctx context.Context, except, image string) (names []string, _ error) {
-	all, _, err := store.ListRaw(ctx, h.Store, v1.NodeKind.Name)
+	all, _, err := listwatch.List[*v1.Node](ctx, h.Store, v1.NodeKind.Name)
 	if err != nil {
 		return nil, err
 	}
-	for _, raw := range all {
-		o, err := v1.Kinds.Decode(raw.JSON)
-		if err != nil {
-			return nil, err
-		}
-		switch n := o.(*v1.Node); {
+	for _, n := range all {
+		switch {
 		case n.Metadata.Name == except || n.Status.State != v1.NodeReady:
 		case slices.Contains(n.Status.Images, v1.ImageName(image)):
 			names = slices.Insert(names, 0, n.Metadata.Name)

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
 )
 
@@ -41,7 +42,7 @@ func (r *Repositories) Delete(ctx context.Context, repository, reference string)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	records, err := list[*v1.ImageCopy](ctx, s, v1.ImageCopyKind)
+	records, _, err := listwatch.List[*v1.ImageCopy](ctx, s, v1.ImageCopyKind.Name)
 	if err != nil {
 		return err
 	}
@@ -116,7 +117,7 @@ type listing struct {
 const listTimeout = 10 * time.Second
 
 func (r *Repositories) managers(ctx context.Context, s store.Store) (all []listing, _ error) {
-	nodes, err := list[*v1.Node](ctx, s, v1.NodeKind)
+	nodes, _, err := listwatch.List[*v1.Node](ctx, s, v1.NodeKind.Name)
 	for _, n := range nodes {
 		if n.Status.Role != v1.RoleManager {
 			continue

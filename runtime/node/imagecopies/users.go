@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
 )
 
@@ -74,7 +75,7 @@ var userKinds = []*meta.Kind{
 func (r *Repositories) users(ctx context.Context, s store.Store) (users, error) {
 	u := users{}
 	for _, kind := range userKinds {
-		all, err := list[meta.Object](ctx, s, kind)
+		all, _, err := listwatch.List[meta.Object](ctx, s, kind.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -107,16 +108,4 @@ func (r *Repositories) keptBy(ctx context.Context, o meta.Object) (kept []meta.O
 		return kept, err
 	}
 	return nil, nil
-}
-
-func list[T meta.Object](ctx context.Context, s store.Store, kind *meta.Kind) (all []T, _ error) {
-	raws, _, err := store.ListRaw(ctx, s, kind.Name)
-	for _, raw := range raws {
-		o, err := v1.Kinds.Decode(raw.JSON)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, o.(T))
-	}
-	return all, err
 }

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/store"
 )
 
@@ -95,7 +96,7 @@ func (w *sweep) find(ctx context.Context, due func(v *version, keep int) bool) e
 		return err
 	}
 	keep := cluster.(*v1.Cluster).Spec.KeptImageVersions()
-	records, err := list[*v1.ImageCopy](ctx, w.store, v1.ImageCopyKind)
+	records, _, err := listwatch.List[*v1.ImageCopy](ctx, w.store, v1.ImageCopyKind.Name)
 	old := slices.DeleteFunc(versionsOf(records), func(v *version) bool { return v.newer == 0 || !due(v, keep) })
 	if err != nil || keep == 0 || len(old) == 0 {
 		return err

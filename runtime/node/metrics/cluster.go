@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/internal/nilmap"
 	"warren.io/warren/runtime/why"
 )
 
@@ -57,10 +58,7 @@ func (e *engines) AddLeader(engine *control.Engine, hasQuorum func() bool) (remo
 func (e *engines) Add(engine *control.Engine) (remove func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.running == nil {
-		e.running = map[string]*control.Engine{}
-	}
-	e.running[engine.Name] = engine
+	nilmap.Set(&e.running, engine.Name, engine)
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()

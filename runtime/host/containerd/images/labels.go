@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Labels on an image. They belong to its name, and stay when the name gets other content.
@@ -54,10 +55,7 @@ func keepOwnLabels(labels, old map[string]string) map[string]string {
 	for k, v := range old {
 		lasts := strings.HasPrefix(k, labelPrefix) && k != labelRetained && k != labelCached
 		if _, set := labels[k]; !set && lasts {
-			if out == nil {
-				out = map[string]string{}
-			}
-			out[k] = v
+			nilmap.Set(&out, k, v)
 		}
 	}
 	return out
@@ -106,10 +104,7 @@ const usedLabelInterval = time.Hour
 func (c *catalog) touch(ctx context.Context, img images.Image) {
 	now := time.Now()
 	c.useMutex.Lock()
-	if c.used == nil {
-		c.used = map[string]time.Time{}
-	}
-	c.used[img.Target.Digest.String()] = now
+	nilmap.Set(&c.used, img.Target.Digest.String(), now)
 	c.useMutex.Unlock()
 	if now.Sub(usedLabel(img)).Abs() >= usedLabelInterval {
 		_ = c.setLabels(ctx, img.Name, map[string]string{labelUsed: now.UTC().Format(time.RFC3339)})

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Peer is another node that has an image. It answers like a registry.
@@ -153,10 +154,7 @@ func (r *resolver) noteFailure(p Peer, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.unreachable == nil {
-		r.unreachable = map[string]bool{}
-	}
-	r.unreachable[name+" at "+p.Address] = true
+	nilmap.Set(&r.unreachable, name+" at "+p.Address, true)
 }
 
 // unreachableError names the nodes that took no connection. Its text is the same for each try, since it goes into the status of a task.

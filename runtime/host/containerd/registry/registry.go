@@ -19,6 +19,7 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/internal/trust"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -91,12 +92,9 @@ func authorities(file string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read certificate authorities: %w", err)
 	}
-	pool, err := x509.SystemCertPool()
-	if err != nil {
-		pool = x509.NewCertPool()
-	}
 	text, _ := textfile.Decode(data) // other text may stand between the PEM blocks
-	if pool.AppendCertsFromPEM(text) {
+	pool, ok := trust.Roots(text)
+	if ok {
 		return pool, nil
 	}
 	all, err := x509.ParseCertificates(data) // in DER, as Windows exports them

@@ -16,6 +16,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"warren.io/warren/runtime/host/containerd/registry/chunked"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Local has the images that are here. Parts of new layers are taken from them.
@@ -64,10 +65,7 @@ func (l *Local) mayReuse(ctx context.Context, d ocispec.Descriptor) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if ctx.Value(withoutPeers{}) != nil {
-		if l.whole == nil {
-			l.whole = map[digest.Digest]bool{}
-		}
-		l.whole[d.Digest] = true
+		nilmap.Set(&l.whole, d.Digest, true)
 	}
 	return !l.whole[d.Digest]
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Options select what is read.
@@ -49,7 +51,7 @@ func Read(ctx context.Context, dir string, o Options, emit func(Line) error) err
 		return err
 	}
 	r := &reader{dir: dir, changes: changes, only: o, emit: emit}
-	defer func() { closeAll(files) }()
+	defer func() { osfile.CloseAll(files) }()
 	if o.Tail >= 0 {
 		if files, r.skip, err = tail(files, o); err != nil {
 			return err
@@ -87,7 +89,7 @@ func openAll(dir string) ([]*os.File, error) {
 			continue
 		}
 		if err != nil {
-			closeAll(files)
+			osfile.CloseAll(files)
 			return nil, err
 		}
 		if len(files) > 0 && same(files[0], f) {
@@ -103,12 +105,6 @@ func same(a, b *os.File) bool {
 	x, errX := a.Stat()
 	y, errY := b.Stat()
 	return errX == nil && errY == nil && os.SameFile(x, y)
-}
-
-func closeAll(files []*os.File) {
-	for _, f := range files {
-		_ = f.Close()
-	}
 }
 
 // tail returns the files with the last lines, and how many lines to skip in the first of them.
@@ -130,7 +126,7 @@ func tail(files []*os.File, o Options) ([]*os.File, int, error) {
 		}
 		count = n
 	}
-	closeAll(files[:from])
+	osfile.CloseAll(files[:from])
 	return files[from:], max(count-o.Tail, 0), nil
 }
 
@@ -258,7 +254,7 @@ func (r *reader) newer(f *os.File) (next *os.File, gone bool) {
 		files[at+1] = files[len(files)-1]
 		files = files[:len(files)-1]
 	}
-	closeAll(files)
+	osfile.CloseAll(files)
 	return next, false
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/winfs"
 )
 
@@ -163,10 +164,7 @@ func (u *unpacker) replaceable(name string) error {
 	if err == nil && info.IsDir() {
 		return fmt.Errorf("%s: %w", name, ErrTypeMismatch)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
+	return osfile.IgnoreMissing(err)
 }
 
 // clear removes what a link will replace.
@@ -175,10 +173,7 @@ func (u *unpacker) clear(name string) error {
 	if err == nil {
 		err = u.root.Remove(name)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
+	return osfile.IgnoreMissing(err)
 }
 
 // file writes a new file and then gives it its name, so that an interrupted copy leaves the old one intact. The old file is not overwritten, since it

@@ -2,13 +2,14 @@
 package netns
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // onThread runs f on a thread of its own that is discarded afterwards, so that f may change the thread's namespace. It never uses the main thread,
@@ -106,8 +107,5 @@ func Remove(path string) error {
 			return fmt.Errorf("unmount %s: %w", path, err)
 		}
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+	return osfile.Remove(path)
 }

@@ -13,8 +13,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/backup/repository"
 	"warren.io/warren/runtime/internal/backup/site"
+	"warren.io/warren/runtime/internal/listwatch"
 	"warren.io/warren/runtime/internal/volume/blocks"
-	"warren.io/warren/runtime/store"
 )
 
 // images returns the images that no registry has. One that this manager lacks does not hold up the others, unless the
@@ -69,14 +69,10 @@ func (n *Node) importedImages(ctx context.Context) (images []v1.ImageCopySpec, e
 	if err != nil {
 		return nil, err
 	}
-	all, _, err := store.ListRaw(ctx, cluster, v1.ImageCopyKind.Name)
-	for _, raw := range all {
-		o, err := v1.Kinds.Decode(raw.JSON)
-		if err != nil {
-			return nil, err
-		}
-		if image := o.(*v1.ImageCopy).Spec; image.Imported {
-			images = append(images, image)
+	all, _, err := listwatch.List[*v1.ImageCopy](ctx, cluster, v1.ImageCopyKind.Name)
+	for _, c := range all {
+		if c.Spec.Imported {
+			images = append(images, c.Spec)
 		}
 	}
 	return images, err

@@ -22,6 +22,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"golang.org/x/net/http/httpproxy"
+
+	"warren.io/warren/runtime/internal/trust"
 )
 
 // bucket is the backend for S3. Each object is one request, so no unfinished multipart upload can stay behind.
@@ -62,9 +64,8 @@ func newBucket(l Location, o Options) (*bucket, error) {
 func newTransport(l *link, authority []byte) (*http.Transport, error) {
 	config := &tls.Config{ClientSessionCache: tls.NewLRUClientSessionCache(2)}
 	if len(authority) > 0 {
-		system, _ := x509.SystemCertPool() // a machine may have none
-		config.RootCAs = cmp.Or(system, x509.NewCertPool())
-		if !config.RootCAs.AppendCertsFromPEM(authority) {
+		var ok bool
+		if config.RootCAs, ok = trust.Roots(authority); !ok {
 			return nil, denied("%s in the credentials has no certificate in PEM format", KeyCA)
 		}
 	}

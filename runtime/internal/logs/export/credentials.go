@@ -2,7 +2,6 @@ package export
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"warren.io/warren/runtime/internal/trust"
 	"warren.io/warren/runtime/textfile"
 )
 
@@ -25,10 +25,7 @@ func textOf(value []byte) string {
 func tlsConfig(values map[string][]byte) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca, ok := values["ca"]; ok {
-		if config.RootCAs, _ = x509.SystemCertPool(); config.RootCAs == nil { // a machine need not have any
-			config.RootCAs = x509.NewCertPool()
-		}
-		if !config.RootCAs.AppendCertsFromPEM([]byte(textOf(ca))) {
+		if config.RootCAs, ok = trust.Roots([]byte(textOf(ca))); !ok {
 			return nil, errors.New("the key ca has no certificate in PEM")
 		}
 	}

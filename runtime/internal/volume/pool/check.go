@@ -3,7 +3,6 @@ package pool
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/volumes"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // ErrInUse means that the volumes cannot be migrated before their tasks have stopped.
@@ -83,11 +83,8 @@ func (p Pool) checkRemoval() error {
 // checkMovable fails if something is mounted in a directory, or if a part of it is mounted elsewhere.
 func checkMovable(dir string) error {
 	dir, err := filepath.EvalSymlinks(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return osfile.IgnoreMissing(err)
 	}
 	mounts, err := mountinfo.GetMounts(nil)
 	if err != nil {

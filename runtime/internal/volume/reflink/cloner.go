@@ -5,6 +5,8 @@ package reflink
 import (
 	"slices"
 	"sync"
+
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // maxKnown is the number of extents that a Cloner remembers, in 16 MiB.
@@ -31,9 +33,6 @@ func (c *Cloner) take(inode uint64, size int64) []extent {
 func (c *Cloner) keep(inode uint64, known []extent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.known == nil {
-		c.known = map[uint64][]extent{}
-	}
-	c.known[inode] = slices.Clone(known[:min(len(known), maxKnown-c.count)])
+	nilmap.Set(&c.known, inode, slices.Clone(known[:min(len(known), maxKnown-c.count)]))
 	c.count += len(c.known[inode])
 }

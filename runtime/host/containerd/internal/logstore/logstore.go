@@ -26,6 +26,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/tasklog"
 	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 const (
@@ -91,10 +92,7 @@ func (s *Store) SetOrigin(name string, uid int64, of host.LogOrigin) error {
 		return err
 	}
 	file := filepath.Join(dir, originFile)
-	if err := os.WriteFile(file+".new", data, 0o640); err != nil {
-		return err
-	}
-	return os.Rename(file+".new", file)
+	return osfile.Replace(file, data, 0o640)
 }
 
 // readOrigin returns the origin of a log. If an earlier release or a power cut has left none, only the start is known.

@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/backup/restore"
 	"warren.io/warren/runtime/internal/backup/site"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 const (
@@ -51,13 +52,8 @@ func In(dataDir string) Area {
 // ImageArchive returns the file with the images that the node has yet to import.
 func (a Area) ImageArchive() string { return filepath.Join(a.volumes, ".recovered-images.tar") }
 
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
 // HasData reports whether the machine has the data of a volume.
-func (a Area) HasData(id string) bool { return exists(filepath.Join(a.volumes, id, "data")) }
+func (a Area) HasData(id string) bool { return osfile.Exists(filepath.Join(a.volumes, id, "data")) }
 
 // needed returns the parts that take room. The state is held in memory.
 func needed(plan *restore.Plan) []restore.Part {
@@ -125,7 +121,7 @@ func (a Area) Fetch(ctx context.Context, source *restore.Source, plan *restore.P
 		return err
 	}
 	for _, part := range parts {
-		if exists(filepath.Join(a.dir, part.Backup.ID)) {
+		if osfile.Exists(filepath.Join(a.dir, part.Backup.ID)) {
 			continue
 		}
 		if err := a.fetch(ctx, source, part.Backup, report); err != nil {
@@ -147,7 +143,7 @@ func (a Area) keepOnly(parts []restore.Part) error {
 		}
 		// Under its own name, half of it would count as complete.
 		obsolete := filepath.Join(a.dir, e.Name()+"~")
-		if err = rename(filepath.Join(a.dir, e.Name()), obsolete); err == nil {
+		if err = durable.Rename(filepath.Join(a.dir, e.Name()), obsolete); err == nil {
 			err = os.RemoveAll(obsolete)
 		}
 	}
@@ -163,7 +159,7 @@ func (a Area) fetch(ctx context.Context, source *restore.Source, b restore.Backu
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
-	return rename(dir, filepath.Join(a.dir, b.ID))
+	return durable.Rename(dir, filepath.Join(a.dir, b.ID))
 }
 
 // Unpack restores a backup as the folder "data" of a directory, and syncs it. It leaves the disk its reserve, and
@@ -192,13 +188,6 @@ func Unpack(ctx context.Context, source *restore.Source, b restore.Backup, dir s
 	return volumes.Sync(data)
 }
 
-func rename(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
-}
-
 // Begin records where the volumes of a plan will go, for Undo.
 func (a Area) Begin(plan *restore.Plan) error {
 	places := map[string]string{}
@@ -219,7 +208,7 @@ func (a Area) record(places map[string]string) error {
 }
 
 // Committing reports whether Begin was called, and Remove was not.
-func (a Area) Committing() bool { return exists(filepath.Join(a.dir, commitFile)) }
+func (a Area) Committing() bool { return osfile.Exists(filepath.Join(a.dir, commitFile)) }
 
 // Install puts the volumes and the images in place.
 func (a Area) Install(plan *restore.Plan, turn int64, report io.Writer) error {
@@ -236,7 +225,7 @@ func (a Area) Install(plan *restore.Plan, turn int64, report io.Writer) error {
 			err = a.linkImages(filepath.Join(dir, "data", site.ImagesFile))
 		case !part.Kept:
 			kept, err = volumes.AddRecovered(a.dataDir, id, dir, turn, b.Ancestors)
-		case !exists(volumes.KeptDataPath(a.dataDir, id)):
+		case !osfile.Exists(volumes.KeptDataPath(a.dataDir, id)):
 			err = volumes.AddKept(a.dataDir, id, dir, b.Ancestors...)
 		}
 		if err != nil {
@@ -268,8 +257,8 @@ func (a Area) Undo() error {
 		return fmt.Errorf("%s is damaged; remove it, and recover with --force: %w", a.dir, err)
 	}
 	for backup, id := range places {
-		if staged := filepath.Join(a.dir, backup); !exists(staged) && a.HasData(id) {
-			if err := rename(filepath.Join(a.volumes, id), staged); err != nil {
+		if staged := filepath.Join(a.dir, backup); !osfile.Exists(staged) && a.HasData(id) {
+			if err := durable.Rename(filepath.Join(a.volumes, id), staged); err != nil {
 				return err
 			}
 		}
@@ -280,8 +269,8 @@ func (a Area) Undo() error {
 // Remove removes the area, if there is one.
 func (a Area) Remove() error {
 	obsolete := a.dir + "~"
-	if err := os.RemoveAll(obsolete); err != nil || !exists(a.dir) {
+	if err := os.RemoveAll(obsolete); err != nil || !osfile.Exists(a.dir) {
 		return err
 	}
-	return errors.Join(rename(a.dir, obsolete), os.RemoveAll(obsolete))
+	return errors.Join(durable.Rename(a.dir, obsolete), os.RemoveAll(obsolete))
 }

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/relay"
 )
 
@@ -150,11 +151,8 @@ func (r *registry) update(change func(*records) error) error {
 // readJSON reads a file, if it exists.
 func readJSON(path string, into any) error {
 	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return osfile.IgnoreMissing(err)
 	}
 	if err := json.Unmarshal(data, into); err != nil {
 		return fmt.Errorf("%s is damaged: %w", path, err)

@@ -1,0 +1,10 @@
+// Package nilmap writes to maps that may not have been made yet.
+package nilmap
+
+// Set sets a key of a map, which it makes first if it is nil.
+func Set[M ~map[K]V, K comparable, V any](m *M, key K, value V) {
+	if *m == nil {
+		*m = M{}
+	}
+	(*m)[key] = value
+}
