@@ -2,6 +2,7 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,9 +61,7 @@ func (all sources) problem(path []string, format string, args ...any) manifest.P
 func (all sources) find(path []string) (file string, line int) {
 	most := 0
 	for _, p := range all {
-		if file == "" {
-			file = p.Name
-		}
+		file = cmp.Or(file, p.Name)
 		if len(p.top.Content) == 0 {
 			continue
 		}

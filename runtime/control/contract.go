@@ -4,6 +4,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -297,18 +298,12 @@ func field(t reflect.Type, name string) (reflect.Type, bool) {
 func Graph(all []Contract) []string {
 	var out []string
 	for _, c := range all {
-		work := c.Kind
-		if work == "" {
-			work = "one"
-		}
+		work := cmp.Or(c.Kind, "one")
 		var reads []string
 		for _, in := range c.Reads {
 			reads = append(reads, in.Kind)
 		}
-		writes := strings.Join(slices.Concat(c.Owns, c.Writes, c.Commits), " ")
-		if writes == "" {
-			writes = "-"
-		}
+		writes := cmp.Or(strings.Join(slices.Concat(c.Owns, c.Writes, c.Commits), " "), "-")
 		out = append(out, fmt.Sprintf("%s\t%s\t%s\t%s\t%s", c.Name, c.Runs, work, strings.Join(reads, " "), writes))
 	}
 	return out

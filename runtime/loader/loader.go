@@ -325,9 +325,7 @@ func (l *loader) readValues(values map[string]string, files []string) map[string
 		}
 		maps.Copy(all, more)
 	}
-	for name, value := range values {
-		all[name] = value
-	}
+	maps.Copy(all, values)
 	return all
 }
 

@@ -3,6 +3,7 @@ package manifest
 import (
 	"bytes"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -107,10 +108,5 @@ func usesShell(words *yaml.Node) bool {
 	if words == nil {
 		return false
 	}
-	for _, w := range words.Content {
-		if shellOption.MatchString(w.Value) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(words.Content, func(w *yaml.Node) bool { return shellOption.MatchString(w.Value) })
 }

@@ -18,8 +18,7 @@ import (
 // bytes reads all documents of a file.
 func (r *reader) bytes(file string, data []byte) {
 	data, err := textfile.Decode(data)
-	var bad *textfile.Error
-	if errors.As(err, &bad) {
+	if bad, ok := errors.AsType[*textfile.Error](err); ok {
 		r.fail(file, bad.Line, "%s", bad.Reason)
 		return
 	}

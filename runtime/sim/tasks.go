@@ -251,12 +251,7 @@ func (c *checker) mayChange(old, new meta.Object, node string) {
 }
 
 func has(rights []string, path string) bool {
-	for _, r := range rights {
-		if path == r || strings.HasPrefix(path, r+".") {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(rights, func(r string) bool { return path == r || strings.HasPrefix(path, r+".") })
 }
 
 // mayRemove checks that only users delete an object.

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,10 +67,7 @@ func (p process) isTransient() bool {
 
 // address returns the socket of containerd.
 func (s shims) address() string {
-	if s.cfg.Socket != "" {
-		return s.cfg.Socket
-	}
-	return s.paths.socket
+	return cmp.Or(s.cfg.Socket, s.paths.socket)
 }
 
 // killStrays kills transient processes of a run that was killed. They would start a shim that nobody knows.

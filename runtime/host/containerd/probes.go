@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,14 +52,10 @@ func resolveProbe(c *v1.Readiness, h *images.Healthcheck, start time.Duration) (
 		if *x.to != nil {
 			continue
 		}
-		if x.image == 0 {
-			x.image = x.byDefault
-		}
+		x.image = cmp.Or(x.image, x.byDefault)
 		*x.to = new(max(meta.Duration(x.image), 0))
 	}
-	if out.Retries == 0 {
-		out.Retries = min(max(h.Retries, 0), v1.MaxRetries)
-	}
+	out.Retries = cmp.Or(out.Retries, min(max(h.Retries, 0), v1.MaxRetries))
 	*out.Interval = max(*out.Interval, v1.MinCheckInterval)
 	out.Default()
 	var problems meta.Problems

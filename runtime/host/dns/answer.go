@@ -3,6 +3,7 @@ package dns
 import (
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -106,12 +107,7 @@ func (t *table) reverse(r *dns.Msg, name string) *dns.Msg {
 }
 
 func (t *table) ownsAddress(addr netip.Addr) bool {
-	for _, p := range t.networks {
-		if p.Contains(addr) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.networks, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 // parseReverse parses 4.3.2.1.in-addr.arpa. as 1.2.3.4.

@@ -43,9 +43,7 @@ const (
 
 // Serve answers until ctx ends. Questions that were not read by then stay in the sockets, for other processes that have them.
 func (s *Server) Serve(ctx context.Context) error {
-	if s.ResolvConf == "" {
-		s.ResolvConf = "/etc/resolv.conf"
-	}
+	s.ResolvConf = cmp.Or(s.ResolvConf, "/etc/resolv.conf")
 	self := s.UDP.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 	s.names.path, s.names.log = filepath.Join(s.RunDir, FileName), s.Log
 	s.forward.upstream.path, s.forward.upstream.self, s.forward.upstream.port = s.ResolvConf, self, cmp.Or(s.upstreamPort, port)

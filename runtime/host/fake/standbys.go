@@ -3,6 +3,7 @@ package fake
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -194,9 +195,6 @@ func (s *disks) keepDiverged(v host.Volume, d *volumeData) {
 }
 
 // KeptValues returns the content of all kept data.
-func (s *disks) KeptValues() (all []int64) {
-	for _, data := range s.kept {
-		all = append(all, data)
-	}
-	return all
+func (s *disks) KeptValues() []int64 {
+	return slices.Collect(maps.Values(s.kept))
 }

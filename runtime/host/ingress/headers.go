@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -19,11 +20,7 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 		delete(out.Header, "Upgrade")
 		delete(out.Header, "Connection")
 	}
-	for name := range out.Header {
-		if isReserved(name) {
-			delete(out.Header, name)
-		}
-	}
+	maps.DeleteFunc(out.Header, func(name string, _ []string) bool { return isReserved(name) })
 	if !isIdempotent(out.Method) {
 		hideIdempotencyKeys(out.Header)
 	}

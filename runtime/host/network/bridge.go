@@ -2,6 +2,7 @@ package network
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,9 +29,7 @@ const (
 func (n *Network) Configure(_ context.Context, c host.NetworkConfig) error {
 	defer n.lock("/configure")() // no id contains a slash
 	defer n.firstTry.Do(func() { close(n.configured) })
-	if c.MTU == 0 {
-		c.MTU = defaultMTU
-	}
+	c.MTU = cmp.Or(c.MTU, defaultMTU)
 	c.Subnet = c.Subnet.Masked()
 	n.wanted.Store(&c)
 	return n.use(c)

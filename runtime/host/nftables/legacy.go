@@ -91,8 +91,7 @@ func (l legacy) run(suffix string, args ...string) (string, error) {
 		args = append([]string{"-w"}, args...) // another program may hold the lock
 	}
 	out, err := exec.Command(string(l)+suffix, args...).Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
 	}
 	if err != nil {

@@ -1,6 +1,7 @@
 package shares
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,10 +153,7 @@ func BindOptions(options string) (out []string) {
 // cifsCall passes user and password to the kernel in the call itself, where nobody else sees them.
 func cifsCall(s host.Share, addr string) mountCall {
 	c, rest := parseOptions(s.Options)
-	user := s.User
-	if user == "" {
-		user = "guest"
-	}
+	user := cmp.Or(s.User, "guest")
 	rest = append(rest, "ip="+addr, "user="+user, "pass="+strings.ReplaceAll(s.Password, ",", ",,"))
 	if s.Domain != "" {
 		rest = append(rest, "domain="+s.Domain)
@@ -182,8 +180,7 @@ func describe(err error, kind string) error {
 		unix.EINVAL:          "the kernel does not accept these options",
 		unix.EPROTONOSUPPORT: "the server and this node have no protocol version in common",
 	}
-	var number unix.Errno
-	if errors.As(err, &number) && what[number] != "" {
+	if number, ok := errors.AsType[unix.Errno](err); ok && what[number] != "" {
 		return fmt.Errorf("%s (%w)", what[number], err)
 	}
 	return err

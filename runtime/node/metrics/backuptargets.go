@@ -3,7 +3,6 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/why"
 )
@@ -19,14 +18,12 @@ var (
 func collectBackups(in why.Input, out chan<- prometheus.Metric) {
 	// A series and its successor can exist side by side for a moment.
 	latest := map[[2]string]*v1.BackupSeries{}
-	in.Snapshot.Each(v1.BackupSeriesKind.Name, func(o meta.Object) bool {
-		s := o.(*v1.BackupSeries)
+	for s := range each[v1.BackupSeries](in.Snapshot) {
 		labels := [2]string{s.Spec.Target, s.Spec.Subject()}
 		if other := latest[labels]; other == nil || other.Metadata.UID < s.Metadata.UID {
 			latest[labels] = s
 		}
-		return true
-	})
+	}
 	for labels, s := range latest {
 		protects := why.Protects(in, s)
 		out <- gauge(backupRestorable, oneIf(protects), labels[:]...)

@@ -3,7 +3,6 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
@@ -17,9 +16,9 @@ var (
 
 // collectCertificates reports the certificates of Ingresses.
 func collectCertificates(s *control.Snapshot, out chan<- prometheus.Metric) {
-	s.Each(v1.IngressKind.Name, func(o meta.Object) bool {
+	for o := range each[v1.Ingress](s) {
 		seen := map[string]bool{}
-		for _, c := range o.(*v1.Ingress).Status.Certificates {
+		for _, c := range o.Status.Certificates {
 			for _, host := range c.Hosts {
 				if !seen[host] {
 					seen[host] = true
@@ -27,12 +26,10 @@ func collectCertificates(s *control.Snapshot, out chan<- prometheus.Metric) {
 				}
 			}
 		}
-		return true
-	})
-	s.Each(v1.CertificateKind.Name, func(o meta.Object) bool {
-		if c := o.(*v1.Certificate); len(c.Status.Ingresses) > 0 {
+	}
+	for c := range each[v1.Certificate](s) {
+		if len(c.Status.Ingresses) > 0 {
 			out <- gauge(certificateFailing, oneIf(c.Status.Failure.Reason != ""), c.Metadata.Name, c.Spec.Host)
 		}
-		return true
-	})
+	}
 }

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"iter"
 	"slices"
 	"strconv"
 	"sync"
@@ -25,6 +26,13 @@ func gauge(d *prometheus.Desc, v float64, labels ...string) prometheus.Metric {
 
 func total(d *prometheus.Desc, v float64, labels ...string) prometheus.Metric {
 	return prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
+}
+
+// each returns the objects of a kind.
+func each[R any, P meta.Ptr[R]](s *control.Snapshot) iter.Seq[P] {
+	return func(yield func(P) bool) {
+		s.Each(meta.KindOf[R, P](), func(o meta.Object) bool { return yield(o.(P)) })
+	}
 }
 
 var (

@@ -22,15 +22,11 @@ var (
 
 func collectCronJobs(s *control.Snapshot, out chan<- prometheus.Metric) {
 	stamp := func(t time.Time) float64 { return float64(max(t.Unix(), 0)) }
-	s.Each(v1.CronJobKind.Name, func(o meta.Object) bool {
-		name, st, ready := o.Key().Name, &o.(*v1.CronJob).Status, 0.0
-		if st.Conditions.Find(v1.ConditionReady).Status == meta.True {
-			ready = 1
-		}
-		out <- gauge(cronReady, ready, name)
+	for o := range each[v1.CronJob](s) {
+		name, st := o.Key().Name, &o.Status
+		out <- gauge(cronReady, oneIf(st.Conditions.Find(v1.ConditionReady).Status == meta.True), name)
 		out <- gauge(cronSuccess, stamp(st.LastSuccessfulTime), name)
 		out <- gauge(cronRun, stamp(st.LastScheduleTime), name)
 		out <- gauge(cronMissed, float64(st.MissedTotal), name)
-		return true
-	})
+	}
 }

@@ -31,10 +31,8 @@ func (f Floating) Collect(out chan<- prometheus.Metric) {
 
 // collectFloating reports each floating address as the leader sees it.
 func collectFloating(s *control.Snapshot, out chan<- prometheus.Metric) {
-	s.Each(v1.FloatingAddressKind.Name, func(o meta.Object) bool {
-		a := o.(*v1.FloatingAddress)
+	for a := range each[v1.FloatingAddress](s) {
 		out <- gauge(floatingReady, oneIf(a.Status.Conditions.Find(v1.ConditionReady).Status == meta.True), a.Metadata.Name, a.Spec.Address)
 		out <- gauge(floatingStandby, float64(len(a.Status.Standby)), a.Metadata.Name, a.Spec.Address)
-		return true
-	})
+	}
 }

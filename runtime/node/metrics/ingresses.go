@@ -14,10 +14,9 @@ var ingressesDesc = desc("warren_ingresses", "Ingresses of the cluster; counted 
 
 func collectIngresses(s *control.Snapshot, out chan<- prometheus.Metric) {
 	count := map[bool]int{}
-	s.Each(v1.IngressKind.Name, func(o meta.Object) bool {
-		count[v1.IngressReady(o.(*v1.Ingress)).Status == meta.True]++
-		return true
-	})
+	for o := range each[v1.Ingress](s) {
+		count[v1.IngressReady(o).Status == meta.True]++
+	}
 	for _, ready := range []bool{true, false} {
 		out <- gauge(ingressesDesc, float64(count[ready]), strconv.FormatBool(ready))
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 )
@@ -20,15 +19,13 @@ var (
 func collectJobs(s *control.Snapshot, out chan<- prometheus.Metric) {
 	const active = "Active"
 	states := map[string]int{active: 0, v1.ConditionJobSuspended: 0, v1.ConditionComplete: 0, v1.ConditionFailed: 0}
-	s.Each(v1.JobKind.Name, func(o meta.Object) bool {
-		j := o.(*v1.Job)
+	for j := range each[v1.Job](s) {
 		result := v1.JobResult(j)
 		states[cmp.Or(result.Type, j.Status.Conditions.Find(v1.ConditionJobSuspended).Type, active)]++
 		if result.Type == v1.ConditionFailed {
 			out <- gauge(jobFailed, 1, j.Metadata.Name, result.Reason)
 		}
-		return true
-	})
+	}
 	for state, n := range states {
 		out <- gauge(jobsDesc, float64(n), state)
 	}

@@ -79,12 +79,8 @@ func (m *Machine) Collect(out chan<- prometheus.Metric) {
 }
 
 func (m *Machine) collectProcess(out chan<- prometheus.Metric) {
-	leads := 0.
-	if m.Leading() {
-		leads = 1
-	}
 	out <- gauge(infoDesc, 1, m.Node, m.Version)
-	out <- gauge(leaderDesc, leads)
+	out <- gauge(leaderDesc, oneIf(m.Leading()))
 	if n, ok := writtenBytes(); ok {
 		out <- total(writtenDesc, n)
 	}

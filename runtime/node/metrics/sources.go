@@ -50,13 +50,11 @@ func collectSources(s *control.Snapshot, out chan<- prometheus.Metric) {
 		out <- gauge(sourceHealthy, oneIf(state.Healthy.Status == meta.True), key.Kind, key.Name)
 		out <- gauge(sourceFailed, oneIf(state.Failed), key.Kind, key.Name)
 	}
-	s.Each(v1.GitSourceKind.Name, func(o meta.Object) bool {
-		g := o.(*v1.GitSource)
+	for g := range each[v1.GitSource](s) {
 		source(g.Key(), g.Status.Applied, stateOf(g))
-		return true
-	})
-	s.Each(v1.BundleKind.Name, func(o meta.Object) bool {
-		b, applied := o.(*v1.Bundle), ""
+	}
+	for b := range each[v1.Bundle](s) {
+		applied := ""
 		set := setNamed(s, v1.BundleSetPrefix+b.Metadata.Name)
 		state := stateOf(b)
 		if set != nil && state.Applied.Status != meta.True { // the number of the Bundle stays after a rollback
@@ -65,21 +63,19 @@ func collectSources(s *control.Snapshot, out chan<- prometheus.Metric) {
 			applied = strconv.FormatInt(b.Status.Number, 10)
 		}
 		source(b.Key(), applied, state)
-		return true
-	})
+	}
 	stored := setNamed(s, v1.KioskSet)
 	kiosk := cmp.Or(stored, meta.New[v1.Set](v1.KioskSet))
 	if state := stateOf(kiosk); stored != nil || state.Failed {
 		source(kiosk.Key(), kiosk.Status.Applied.Name, state)
 	}
-	s.Each(v1.NotificationKind.Name, func(o meta.Object) bool {
-		name, st := o.Key().Name, &o.(*v1.Notification).Status
+	for o := range each[v1.Notification](s) {
+		name, st := o.Key().Name, &o.Status
 		out <- gauge(notificationReady, oneIf(st.Conditions.Find(v1.ConditionReady).Status != meta.False), name)
 		out <- gauge(notificationQueued, float64(st.Queued()), name)
 		out <- total(notificationSent, float64(st.Sent), name)
 		out <- total(notificationDropped, float64(st.Dropped), name)
-		return true
-	})
+	}
 }
 
 func setNamed(s *control.Snapshot, name string) *v1.Set {

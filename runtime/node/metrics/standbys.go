@@ -5,7 +5,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/why"
 )
@@ -18,22 +17,17 @@ var (
 )
 
 func collectStandbys(in why.Input, out chan<- prometheus.Metric) {
-	in.Snapshot.Each(v1.VolumeKind.Name, func(o meta.Object) bool {
-		v := o.(*v1.Volume)
+	for v := range each[v1.Volume](in.Snapshot) {
 		if v.Spec.Standby.Every == 0 || !v.Status.Made {
-			return true
+			continue
 		}
-		age, ready := math.Inf(1), 0.0
+		age := math.Inf(1)
 		if at, ok := v.Status.Standby.CopyTime(in.Now); ok {
 			age = in.Now.Sub(at).Abs().Seconds() // a wrong clock must not silence an alert
 		}
 		out <- gauge(standbyAge, age, v.Metadata.Name)
-		if why.CanFailOver(v) {
-			ready = 1
-		}
 		if v.Spec.Standby.Failover == v1.FailoverAutomatic {
-			out <- gauge(failoverReady, ready, v.Metadata.Name)
+			out <- gauge(failoverReady, oneIf(why.CanFailOver(v)), v.Metadata.Name)
 		}
-		return true
-	})
+	}
 }

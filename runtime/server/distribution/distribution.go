@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -268,9 +269,7 @@ func (q request) list() error {
 		}
 		answer["name"] = q.repository
 	} else {
-		for name := range all {
-			names = append(names, name)
-		}
+		names = slices.AppendSeq(names, maps.Keys(all))
 		slices.Sort(names)
 	}
 	ask := q.URL.Query()

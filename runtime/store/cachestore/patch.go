@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -94,9 +95,7 @@ func diff(from, to map[string]any) patch {
 // merge returns a document with a patch applied. It changes neither; the result may share parts of both.
 func merge(doc, p map[string]any) patch {
 	out := make(patch, len(doc))
-	for k, v := range doc {
-		out[k] = v
-	}
+	maps.Copy(out, doc)
 	for k, v := range p {
 		switch v := v.(type) {
 		case nil:

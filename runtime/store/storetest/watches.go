@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -220,10 +221,7 @@ func replay(from []meta.Object, batches []store.Batch) []meta.Object {
 }
 
 func sorted(state map[meta.Key]meta.Object) []meta.Object {
-	out := make([]meta.Object, 0, len(state))
-	for _, o := range state {
-		out = append(out, o)
-	}
+	out := slices.AppendSeq(make([]meta.Object, 0, len(state)), maps.Values(state))
 	slices.SortFunc(out, func(a, b meta.Object) int {
 		if meta.KeyLess(a.Key(), b.Key()) {
 			return -1

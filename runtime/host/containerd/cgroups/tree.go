@@ -2,7 +2,9 @@ package cgroups
 
 import (
 	"errors"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 )
 
@@ -51,10 +53,7 @@ func (t *Tree) Tasks() ([]string, error) {
 	all, err := children(t.parent)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for task := range t.atTop {
-		all = append(all, task)
-	}
-	return all, err
+	return slices.AppendSeq(all, maps.Keys(t.atTop)), err
 }
 
 // Remove deletes the group of a task that has ended.

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,9 +89,7 @@ func (s reader) openContent(ctx context.Context, image string, part digest.Diges
 func (s reader) find(ctx context.Context, image string, part digest.Digest) (d ocispec.Descriptor, err error) {
 	found, err := s.named(ctx, image)
 	if errors.Is(err, host.ErrNotFound) {
-		if part == "" {
-			part = digest.Digest(image)
-		}
+		part = cmp.Or(part, digest.Digest(image))
 		if f := s.pulls.flightOf(image); f != nil {
 			if d, ok := f.progress.Part(part); ok {
 				return d, nil

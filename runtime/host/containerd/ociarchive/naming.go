@@ -1,6 +1,7 @@
 package ociarchive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -31,9 +32,7 @@ func NamesIn(index []ocispec.Descriptor, given string, here platforms.MatchCompa
 				return nil, err
 			}
 		}
-		if name == "" {
-			name = m.Digest.String()
-		}
+		name = cmp.Or(name, m.Digest.String())
 		if given == "" || !digests[m.Digest] {
 			list = append(list, images.Image{Name: name, Target: m})
 		}

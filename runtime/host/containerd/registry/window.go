@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -45,10 +46,7 @@ func (w Window) String() string {
 	for _, t := range w.times {
 		all = append(all, t.From+" to "+t.To)
 	}
-	zone := w.zone
-	if zone == "" {
-		zone = "UTC"
-	}
+	zone := cmp.Or(w.zone, "UTC")
 	return strings.Join(all, " and ") + " " + zone
 }
 

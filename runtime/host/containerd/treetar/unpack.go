@@ -2,6 +2,7 @@ package treetar
 
 import (
 	"archive/tar"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -248,9 +249,7 @@ func Target(dst, base string, isDir func(string) bool) (dir, name string, err er
 	default:
 		dir, name = path.Split(dst)
 	}
-	if dir == "" {
-		dir = "."
-	}
+	dir = cmp.Or(dir, ".")
 	if name == "" || name == "." || name == ".." || name == "/" || strings.Contains(name, "/") {
 		return "", "", fmt.Errorf("%q is not a valid file name", name)
 	}

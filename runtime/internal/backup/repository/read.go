@@ -165,19 +165,6 @@ func (r *Repository) Walk(ctx context.Context, b Backup, path string, to volumeb
 	return err
 }
 
-// Entries returns the entries of a backup, each directory before its content. The first is the top directory.
-func (r *Repository) Entries(ctx context.Context, b Backup) ([]volumebackup.Entry, error) {
-	o, err := r.open(ctx, b, "")
-	if err != nil {
-		return nil, err
-	}
-	entries := make([]volumebackup.Entry, len(o.files))
-	for i, f := range o.files {
-		entries[i] = f.Entry
-	}
-	return entries, nil
-}
-
 // WriteFile writes the content of a regular file. If the backup lacks it, the error matches fs.ErrNotExist.
 func (r *Repository) WriteFile(ctx context.Context, b Backup, path string, w io.Writer) error {
 	o, err := r.open(ctx, b, path)

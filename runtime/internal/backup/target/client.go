@@ -149,8 +149,7 @@ func (e transientError) Unwrap() error { return e.error }
 // interrupted returns the error for a connection that has failed.
 func interrupted(cause error) error {
 	// The local port would make each failure look like a new one.
-	var op *net.OpError
-	if errors.As(cause, &op) && op.Source != nil {
+	if op, ok := errors.AsType[*net.OpError](cause); ok && op.Source != nil {
 		cause = op.Err
 	}
 	return transientError{fmt.Errorf("%w: %w", ErrUnreachable, cause)}

@@ -327,8 +327,7 @@ func (f sftpFile) Write(p []byte) (int, error) {
 // Sync does nothing on a server that cannot sync.
 func (f sftpFile) Sync() error {
 	err := f.File.Sync()
-	var status *sftp.StatusError
-	if errors.As(err, &status) && status.FxCode() == sftp.ErrSSHFxOpUnsupported {
+	if status, ok := errors.AsType[*sftp.StatusError](err); ok && status.FxCode() == sftp.ErrSSHFxOpUnsupported {
 		return nil
 	}
 	return f.session.explainWrite(err)

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"maps"
 	"net"
 	"net/http"
 	"sync"
@@ -138,10 +139,6 @@ func (s *Server) enforce() {
 		}
 	}
 	sites := s.registry.get().Sites
-	for name := range s.contacts {
-		if sites[name].Authority == "" {
-			delete(s.contacts, name)
-		}
-	}
+	maps.DeleteFunc(s.contacts, func(name string, _ contact) bool { return sites[name].Authority == "" })
 	s.changed.Broadcast()
 }
