@@ -190,9 +190,9 @@ var layers = map[string][]string{
 	"runtime/node/nodeaddr":       {"runtime/host/netif"},
 	"runtime/sim":                 {"apis/*", "runtime/store", "runtime/store/memstore", "runtime/control/*", "runtime/host", "runtime/host/fake", "runtime/sets", "runtime/trial", "controllers/*"},
 	"controllers":                 {"apis/*", "runtime/control", "runtime/why", "controllers/internal/*"},
-	"controllers/agent":           {"apis/*", "runtime/control", "runtime/host", "controllers/agent/internal/*"},
-	"controllers/agent/backups":   {"apis/*", "runtime/control", "runtime/host", "controllers/agent/backupseries"},
-	"controllers/agent/snapshots": {"apis/*", "runtime/control", "runtime/host", "controllers/agent/backupseries"},
+	"controllers/agent":           {"apis/*", "runtime/control", "runtime/host", "controllers/agent/internal/*", "controllers/internal/trigger"},
+	"controllers/agent/backups":   {"apis/*", "runtime/control", "runtime/host", "controllers/agent/backupseries", "controllers/internal/trigger"},
+	"controllers/agent/snapshots": {"apis/*", "runtime/control", "runtime/host", "controllers/agent/backupseries", "controllers/internal/trigger"},
 	"controllers/agent/runs":      {"apis/*", "runtime/control", "runtime/host", "controllers/internal/*"},
 	"controllers/registry":        {"apis/*", "runtime/control", "runtime/host", "controllers/*"},
 }

@@ -234,7 +234,11 @@ func (d *decision) addSources(t *v1.Task, s *host.State, delivered []*v1.Deliver
 	if len(missing) == 0 || d.status.Phase.Terminal() || attempt > 0 && d.want.Attempt <= attempt {
 		return
 	}
-	d.hold(s, v1.ReasonUndelivered, fmt.Sprintf("waits for %s, which no manager has delivered to this node yet", strings.Join(missing, " and ")))
+	if d.want.Attempt = attempt; lacksImage(d.status.Reason) {
+		return
+	}
+	d.status.Reason = v1.ReasonUndelivered
+	d.status.Message = fmt.Sprintf("waits for %s, which no manager has delivered to this node yet", strings.Join(missing, " and "))
 }
 
 // checkWriter keeps a task from starting until the leader has made it the only writer of its remote volumes. Meanwhile its image is
