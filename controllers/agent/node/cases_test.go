@@ -41,6 +41,12 @@ func TestCases(t *testing.T) {
 		c.Decode(t, "refuse", &m.refuse)
 		var fitness host.Fitness
 		c.Decode(t, "fitness", &fitness)
-		return Controller{Fitness: func() host.Fitness { return fitness }, Node: "n1", Machine: m, Network: m, SetHeartbeat: func(time.Duration) {}, Role: v1.RoleWorker, SetRole: func(v1.Role) {}, MTU: func() int { return 1420 }}
+		setExcused := func(is bool) {
+			if is && fitness.Unfit+fitness.HostNetworkOnly != "" {
+				c.Host = "excused"
+			}
+		}
+		return Controller{Fitness: func() host.Fitness { return fitness }, SetExcused: setExcused,
+			Node: "n1", Machine: m, Network: m, SetHeartbeat: func(time.Duration) {}, Role: v1.RoleWorker, SetRole: func(v1.Role) {}, MTU: func() int { return 1420 }}
 	})
 }

@@ -24,6 +24,9 @@ func (c Controller) describeFitness(tx *control.Tx, n *v1.Node, managersKnow fun
 	default:
 		f.Unfit = f.HostNetworkOnly
 	}
+	if c.SetExcused != nil {
+		c.SetExcused(f.Unfit == "")
+	}
 	if s.DiskFault.Reason == v1.DiskUnfit {
 		s.DiskFault = v1.DiskFault{}
 	}

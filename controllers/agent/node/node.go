@@ -45,6 +45,8 @@ type Controller struct {
 	DiskSpace func() (size, free meta.Bytes)
 	// Fitness returns what is wrong with the machine. It may be nil. Changes trigger another run.
 	Fitness func() host.Fitness
+	// SetExcused is told whether the node is of use whatever its machine lacks, as a witness is. It may be nil.
+	SetExcused func(bool)
 	// HostPaths are what tasks may mount of the machine.
 	HostPaths []string
 	// SetHeartbeat is called with the interval of the heartbeats.

@@ -148,7 +148,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 		Record: a.NewEvent, OnReconcile: a.Metrics.Reconciled}
 	node := a.enqueue(agentnode.Name)
 	a.fitness = &fitness{onChange: node, failures: map[string]string{}}
-	c.Node.Fitness = a.fitness.get
+	c.Node.Fitness, c.Node.SetExcused = a.fitness.get, a.fitness.excused.Store
 	if a.Examine != nil { // first, so that the log has the cause if the start fails
 		a.fitness.follow(ctx, a.Examine, a.reportFitness)
 	}
@@ -230,7 +230,7 @@ func (a *Agent) Stop(context.Context) (err error) {
 	return err
 }
 
-// Checks says how the mesh is, and which tasks a recovered store does not know.
+// Checks says how the mesh and the machine are, and which tasks a recovered store does not know.
 func (a *Agent) Checks(ctx context.Context) (checks []server.Check) {
 	tunnels := a.mesh.Load()
 	if tunnels == nil { // not started
@@ -241,6 +241,9 @@ func (a *Agent) Checks(ctx context.Context) (checks []server.Check) {
 		c.OK, c.Message = false, err.Error()
 	}
 	checks = append(checks, c)
+	if cause := a.fitness.obstacle(); cause != "" {
+		checks = append(checks, server.Check{Name: "machine", Message: cause})
+	}
 	if a.Unknown != nil {
 		checks = append(checks, a.Unknown.Checks(ctx)...)
 	}

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -20,6 +21,7 @@ const fitnessInterval = 15 * time.Second
 // fitness collects what is wrong with the machine.
 type fitness struct {
 	onChange func()
+	excused  atomic.Bool // the node does its job whatever the machine lacks
 
 	mu       sync.Mutex
 	examined host.Fitness
@@ -36,6 +38,15 @@ func (f *fitness) get() host.Fitness {
 		all.Problems = append(all.Problems, f.failures[part])
 	}
 	return all
+}
+
+// obstacle returns why the node cannot do its job on this machine, or "".
+func (f *fitness) obstacle() string {
+	if f.excused.Load() {
+		return ""
+	}
+	now := f.get()
+	return cmp.Or(now.Unfit, now.HostNetworkOnly)
 }
 
 // setFailure records that a part fails with a consequence, or with nil that it works.
@@ -78,17 +89,14 @@ func (f *fitness) follow(ctx context.Context, examine func() host.Fitness, repor
 	}()
 }
 
-// reportFitness tells the log and /readyz. The controller of the Node tells the cluster.
+// reportFitness tells the log. The controller of the Node tells the cluster.
 func (a *Agent) reportFitness(f host.Fitness) {
 	for _, problem := range f.Problems {
 		a.Log.Error(errors.New(problem), "this machine has a problem")
 	}
-	var err error
 	if cause := cmp.Or(f.Unfit, f.HostNetworkOnly); cause != "" {
-		err = errors.New(cause)
-		a.Log.Error(err, "this machine cannot run tasks")
+		a.Log.Error(errors.New(cause), "this machine cannot run tasks")
 	} else if len(f.Problems) == 0 {
 		a.Log.Info("this machine passes its checks again")
 	}
-	a.SetHealth("machine", err)
 }

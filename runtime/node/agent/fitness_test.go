@@ -44,3 +44,14 @@ func TestFailuresOfParts(t *testing.T) {
 		t.Errorf("problems = %q after %d changes, want none after 2", f.get().Problems, changes)
 	}
 }
+
+func TestExcusedNodeHasNoObstacle(t *testing.T) {
+	f := &fitness{examined: host.Fitness{HostNetworkOnly: "no veth"}}
+	if got := f.obstacle(); got != "no veth" {
+		t.Errorf("obstacle = %q, want no veth", got)
+	}
+	f.excused.Store(true)
+	if got := f.obstacle(); got != "" {
+		t.Errorf("excused: obstacle = %q, want none", got)
+	}
+}
