@@ -53,13 +53,13 @@ type listing struct {
 // relist waits and lists the store. Meanwhile it works with the current snapshot.
 func (e *Engine) relist(ctx context.Context, wait time.Duration) (listing, error) {
 	e.WatchLost()
-	ctx, cancel := context.WithCancel(ctx)
+	call, cancel := context.WithCancel(ctx) // Work outlasts the list
 	defer cancel()
 	answer := make(chan listing, 1)
 	go func() {
 		var l listing
-		delay.Sleep(ctx, wait)
-		l.objects, l.revision, l.err = e.Store.List(ctx)
+		delay.Sleep(call, wait)
+		l.objects, l.revision, l.err = e.Store.List(call)
 		answer <- l
 	}()
 	if e.snap == nil {
@@ -79,9 +79,9 @@ func (e *Engine) checkContracts() error {
 
 // follow works until the watch ends.
 func (e *Engine) follow(ctx context.Context, rev store.Revision) error {
-	ctx, cancel := context.WithCancel(ctx)
+	call, cancel := context.WithCancel(ctx) // Work outlasts the watch
 	defer cancel()
-	_, err := e.work(ctx, e.Store.Watch(ctx, rev), nil)
+	_, err := e.work(ctx, e.Store.Watch(call, rev), nil)
 	return err
 }
 

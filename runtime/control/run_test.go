@@ -195,6 +195,42 @@ func TestRunWorksOnWhileCutOff(t *testing.T) {
 	})
 }
 
+// A backup may take hours, and must neither start again nor count as failed when the store is listed again.
+func TestWorkOutlastsWatchesAndLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ended atomic.Int64
+		endless := func(ctx context.Context) (bool, error) {
+			<-ctx.Done()
+			ended.Add(1)
+			return false, ctx.Err()
+		}
+		later := time.Now().Add(time.Hour)
+		c := labeler(func(tx *Tx, _ string) (Result, error) {
+			Work[bool]{Key: "begins during the watch", Run: endless}.Want(tx)
+			if tx.Now().After(later) {
+				Work[bool]{Key: "begins during a list", Run: endless}.Want(tx)
+			}
+			return Result{After: time.Minute}, nil
+		})
+		f := &flaky{Store: memstore.New(service("web"))}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go func() { _ = (&Engine{Store: f, Kinds: v1.Kinds, Controllers: []Controller{c}}).Run(ctx) }()
+		synctest.Wait()
+		for _, away := range []bool{true, false} {
+			f.cut(away, store.ErrUnavailable)
+			<-time.After(2 * time.Hour)
+		}
+		if n := ended.Load(); n != 0 {
+			t.Fatalf("work was cancelled %d times", n)
+		}
+		stop()
+		if synctest.Wait(); ended.Load() != 2 {
+			t.Errorf("%d of 2 runs have ended with the engine", ended.Load())
+		}
+	})
+}
+
 func TestRunEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var runs atomic.Int64
