@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 const inVM = "this machine cannot be a node, so the demo runs in a virtual machine: "
@@ -49,7 +50,26 @@ func TestCluster(t *testing.T) {
 	curl := l.useDemo()
 	l.cutAndReturn(curl)
 	l.editKiosk(curl)
+	l.checkRegistryIsReached()
 	l.interrupt()
+}
+
+// checkRegistryIsReached requires that a node asks a server outside its switch for an image.
+func (l *laptop) checkRegistryIsReached() {
+	l.t.Helper()
+	address := l.host.Address.Addr().String() + ":5000"
+	var registry net.Listener
+	if err := l.host.Do(func() (err error) { registry, err = net.Listen("tcp", address); return err }); err != nil {
+		l.t.Fatal(err)
+	}
+	defer registry.Close()
+	l.expect("bin/warrenctl service create far --detach --image "+address+"/far:1", "created")
+	registry.(*net.TCPListener).SetDeadline(time.Now().Add(hangGuard))
+	c, err := registry.Accept()
+	if err != nil {
+		l.t.Fatalf("no node asks the registry: %v", err)
+	}
+	c.Close()
 }
 
 func (l *laptop) cutAndReturn(curl string) {

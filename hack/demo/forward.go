@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"time"
 )
 
 const (
@@ -15,15 +16,28 @@ const (
 // choosePort finds the first free port from helloPort on.
 func (d *demo) choosePort() error {
 	for d.port = helloPort; d.port < helloPort+100; d.port++ {
-		// Another program may have the port at any address.
-		if l, err := net.Listen("tcp", fmt.Sprintf(":%d", d.port)); err == nil {
+		if isFree(d.port) {
 			if d.port != helloPort {
 				say("port %d is in use, so hello gets port %d", helloPort, d.port)
 			}
-			return l.Close()
+			return nil
 		}
 	}
 	return fmt.Errorf("no port is free from %d to %d", helloPort, d.port-1)
+}
+
+func isFree(port int) bool {
+	l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
+	if err != nil {
+		return false
+	}
+	l.Close()
+	// A port that another node publishes has a packet rule, but no socket.
+	c, err := net.DialTimeout("tcp", fmt.Sprintf("127.0.0.1:%d", port), time.Second)
+	if err == nil {
+		c.Close()
+	}
+	return err != nil
 }
 
 // servePort serves hello's port, for programs on this machine only.
