@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"time"
@@ -71,37 +71,44 @@ func (c *cluster) startNodes(ctx context.Context, d *demo, manifests string) err
 	for i, n := range c.nodes {
 		step("starting " + n.name)
 		flags := []string{"--node-name", n.name, "--images", images}
-		if i == 0 {
-			flags = append(flags, "--manifests", manifests)
-		}
 		role := "worker"
 		if len(c.nodes) > 1 && i < managers(len(c.nodes)) {
 			role, flags = "manager", append(flags, "--listen", n.address+":7070")
 		}
-		warren := func(args ...string) *exec.Cmd {
-			cmd := n.warren(slices.Concat(args, flags)...)
-			if c.hub != nil {
-				cmd.Env = append(cmd.Env, proxyVariables...)
-			}
-			return cmd
+		if i == 0 {
+			flags = append(flags, "--manifests", manifests)
+		} else if err := c.join(ctx, n, role, flags); err != nil {
+			return fmt.Errorf("%s cannot join: %w", n.name, err)
 		}
-		first := warren("run")
-		if i > 0 {
-			token, err := warrenctl(ctx, "token", "create", "--role", role)
-			if err != nil {
-				return err
-			}
-			first = warren("join", c.nodes[0].address+":7070")
-			first.Env = append(first.Env, "WARREN_TOKEN="+token)
-		}
-		if err := n.start(ctx, d, first, func() *exec.Cmd { return warren("run") }); err != nil {
+		if err := n.start(ctx, d, flags); err != nil {
 			return err
 		}
 		if err := await(ctx, startTimeout, func() error { return c.checkReady(n) }); err != nil {
-			return fmt.Errorf("%s is not ready %w", n.name, err)
+			return fmt.Errorf("%s is not ready: %w", n.name, err)
 		}
 	}
 	return nil
+}
+
+// join tries again, because the first node may still be busy with its own start.
+func (c *cluster) join(ctx context.Context, n *node, role string, flags []string) error {
+	var token string
+	return await(ctx, startTimeout, func() (err error) {
+		if token == "" {
+			if token, err = warrenctl(ctx, "token", "create", "--role", role); err != nil {
+				return err
+			}
+		}
+		cmd := n.warren(ctx, slices.Concat([]string{"join", c.nodes[0].address + ":7070", "--no-run"}, flags)...)
+		cmd.Env = append(cmd.Env, "WARREN_TOKEN="+token)
+		return n.inside(func() error {
+			out, err := cmd.CombinedOutput()
+			if err != nil {
+				return fmt.Errorf("%w: %s", err, bytes.TrimSpace(out))
+			}
+			return nil
+		})
+	})
 }
 
 // managers returns how many of the nodes are managers. Two would be no safer than one.

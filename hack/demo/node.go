@@ -52,12 +52,16 @@ func (n *node) dial(address string) (c net.Conn, err error) {
 
 func (n *node) socket() string { return filepath.Join(n.run, "warren.sock") }
 
-func (n *node) warren(args ...string) *exec.Cmd {
-	return command(context.Background(), "bin/warren", slices.Concat(args, []string{"--data-dir", n.data, "--run-dir", n.run})...)
+func (n *node) warren(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := command(ctx, "bin/warren", slices.Concat(args, []string{"--data-dir", n.data, "--run-dir", n.run})...)
+	if netns.IsMounted(n.namespace) {
+		cmd.Env = append(cmd.Env, proxyVariables...)
+	}
+	return cmd
 }
 
-// start runs the node until the demo ends. If it is killed, it starts again with what restart returns.
-func (n *node) start(ctx context.Context, d *demo, first *exec.Cmd, restart func() *exec.Cmd) error {
+// start runs the node until the demo ends. If it is killed, it starts again.
+func (n *node) start(ctx context.Context, d *demo, flags []string) error {
 	log, err := prefixed(d.log, n.name+": ")
 	if err != nil {
 		return err
@@ -67,9 +71,15 @@ func (n *node) start(ctx context.Context, d *demo, first *exec.Cmd, restart func
 	go func() {
 		defer close(ended)
 		defer log.Close()
-		for cmd := first; ; cmd = restart() {
+		for {
+			cmd := n.warren(ctx, append([]string{"run"}, flags...)...)
 			cmd.Stdout, cmd.Stderr = log, log
-			err := n.runOnce(ctx, cmd)
+			cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, 10*time.Second
+			err := n.inside(cmd.Start)
+			if err == nil {
+				n.process.Store(cmd.Process)
+				err = cmd.Wait()
+			}
 			switch {
 			case ctx.Err() != nil:
 				return
@@ -86,26 +96,14 @@ func (n *node) start(ctx context.Context, d *demo, first *exec.Cmd, restart func
 	return nil
 }
 
-func (n *node) runOnce(ctx context.Context, cmd *exec.Cmd) error {
-	if err := n.inside(cmd.Start); err != nil {
-		return err
-	}
-	n.process.Store(cmd.Process)
-	defer context.AfterFunc(ctx, func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		time.AfterFunc(10*time.Second, func() { _ = cmd.Process.Kill() })
-	})()
-	return cmd.Wait()
-}
-
 // reset removes the node with its tasks, if it exists. It may still run if an earlier demo was killed.
 func (n *node) reset(log io.Writer) error {
 	if _, err := os.Stat(filepath.Join(n.data, "node.json")); !filepath.IsAbs(n.data) || errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	_ = n.inside(n.warren("stop").Run)
+	_ = n.inside(n.warren(context.Background(), "stop").Run)
 	var out bytes.Buffer
-	cmd := n.warren("reset", "--yes", "--yes-lose-volumes")
+	cmd := n.warren(context.Background(), "reset", "--yes", "--yes-lose-volumes")
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := n.inside(cmd.Run); err != nil {
 		_, _ = out.WriteTo(log)

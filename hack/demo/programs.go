@@ -91,7 +91,7 @@ func await(ctx context.Context, timeout time.Duration, try func() error) error {
 			return nil
 		}
 		if time.Since(began) > timeout {
-			return fmt.Errorf("after %s: %w", timeout, err)
+			return fmt.Errorf("gave up after %s: %w", timeout, err)
 		}
 		select {
 		case <-ctx.Done():

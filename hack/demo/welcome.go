@@ -19,7 +19,7 @@ func (d *demo) welcome(ctx context.Context) error {
 	var greeting string
 	if err := await(ctx, startTimeout, func() (err error) { greeting, err = d.callHello(ctx); return err }); err != nil {
 		why, _ := warrenctl(ctx, "why", "service/hello")
-		return fmt.Errorf("hello does not answer %w\n%s", err, why)
+		return fmt.Errorf("hello does not answer: %w\n%s", err, why)
 	}
 	page, err := d.startPage(ctx)
 	if err != nil {
