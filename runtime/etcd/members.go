@@ -190,12 +190,8 @@ func (ms *Members) change(ctx context.Context, do func(context.Context) ([]*memb
 
 // alreadyApplied reports whether an error means that the change was already made. New members have unique IDs.
 func alreadyApplied(err error) bool {
-	for _, done := range []error{membership.ErrIDExists, membership.ErrIDRemoved, membership.ErrIDNotFound, membership.ErrMemberNotLearner} {
-		if errors.Is(err, done) {
-			return true
-		}
-	}
-	return false
+	done := []error{membership.ErrIDExists, membership.ErrIDRemoved, membership.ErrIDNotFound, membership.ErrMemberNotLearner}
+	return slices.ContainsFunc(done, func(target error) bool { return errors.Is(err, target) })
 }
 
 // becomeVoter asks for a vote until this member has one. The leader decides, since it knows how far this one is.

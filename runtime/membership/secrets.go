@@ -122,10 +122,8 @@ func (s *Secrets) Await(ctx context.Context, timeout time.Duration) error {
 		s.Go(func() { s.try(a) })
 	}
 	s.mu.Unlock()
-	select {
-	case <-a.done:
+	if chans.Wait(ctx, a.done) {
 		return a.err
-	case <-ctx.Done():
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -3,7 +3,6 @@ package pki
 import (
 	"bytes"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/encryption"
@@ -86,13 +84,9 @@ func TrustBundleID(dir string) string {
 // syncTrustBundle makes a manager trust the authorities in its copy of the Authority, if a kill has prevented that. It returns the
 // endorsement of the newer of two authorities by the older one, or nil.
 func syncTrustBundle(dir string) (endorsement *x509.Certificate, err error) {
-	data, err := os.ReadFile(filepath.Join(dir, sealedFile))
-	if err != nil {
-		return nil, nil // its plain key is there, or nothing
-	}
-	a := meta.New[v1.Authority]("")
-	if err := json.Unmarshal(data, a); err != nil || a.Spec.Certificate == "" {
-		return nil, nil // reported by those who open it
+	a, err := readSealedAuthority(dir)
+	if err != nil || a.Spec.Certificate == "" {
+		return nil, nil // its plain key is there, or nothing; damage is reported by those who open it
 	}
 	if err := SetTrustBundle(dir, a.Spec.TrustBundle()); err != nil || a.Spec.Endorsement == "" {
 		return nil, err

@@ -13,12 +13,15 @@ import (
 type filter struct {
 	kinds  []string
 	name   string
-	labels selector
+	labels meta.Selector // nil selects all
 }
 
 func newFilter(f *rpc.Filter) (filter, error) {
-	sel, err := parseSelector(f.GetLabels())
-	return filter{kinds: f.GetKinds(), name: f.GetName(), labels: sel}, err
+	sel, err := meta.ParseSelector(f.GetLabels())
+	if err != nil {
+		return filter{}, rpc.Invalid("%v", err)
+	}
+	return filter{kinds: f.GetKinds(), name: f.GetName(), labels: sel}, nil
 }
 
 func (f filter) selectsAll() bool { return len(f.kinds) == 0 && f.name == "" && f.labels == nil }
@@ -39,7 +42,7 @@ func (f filter) matchJSON(data []byte) bool {
 		} `json:"metadata"`
 	}
 	_ = json.Unmarshal(data, &o)
-	return f.labels.match(o.Metadata.Labels)
+	return f.labels.Matches(o.Metadata.Labels)
 }
 
 // watchFilter filters a watch. An object whose labels do not match is reported as deleted, since it may have matched before; out has those that were
@@ -65,7 +68,7 @@ func (c *watchFilter) apply(in []store.Change) []store.Change {
 		switch {
 		case x.Object == nil:
 			delete(c.out, x.Key)
-		case c.labels.match(x.Object.Meta().Labels):
+		case c.labels.Matches(x.Object.Meta().Labels):
 			delete(c.out, x.Key)
 			known = false
 		default:
@@ -78,16 +81,3 @@ func (c *watchFilter) apply(in []store.Change) []store.Change {
 	}
 	return out
 }
-
-// selector selects objects by their labels; nil selects all.
-type selector meta.Selector
-
-func parseSelector(text string) (selector, error) {
-	s, err := meta.ParseSelector(text)
-	if err != nil {
-		return nil, rpc.Invalid("%v", err)
-	}
-	return selector(s), nil
-}
-
-func (s selector) match(labels map[string]string) bool { return meta.Selector(s).Matches(labels) }

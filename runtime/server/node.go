@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -76,12 +77,7 @@ func (s readiness) run(ctx context.Context) ([]Check, bool) {
 	if s.life.stopping.Err() != nil {
 		list = append(list, Check{Name: "server", Message: "is stopping"})
 	}
-	for _, c := range list {
-		if !c.OK {
-			return list, false
-		}
-	}
-	return list, true
+	return list, !slices.ContainsFunc(list, func(c Check) bool { return !c.OK })
 }
 
 // healthServer implements gRPC's health protocol: the empty service is the process, warren.v1.Warren is the readiness of the node. It has no Watch,

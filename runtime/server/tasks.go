@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -105,15 +106,17 @@ func (e *execSession) receive(ctx context.Context) {
 type chunkWriter func([]byte) error
 
 // Write implements io.Writer.
-func (s chunkWriter) Write(b []byte) (int, error) {
-	for n := 0; n < len(b); {
-		part := b[n:min(n+rpc.StreamChunk, len(b))]
-		if err := s(part); err != nil {
+func (s chunkWriter) Write(b []byte) (int, error) { return sendChunks(b, rpc.StreamChunk, s) }
+
+// sendChunks sends b in parts of at most size bytes, and returns how many bytes it has sent.
+func sendChunks(b []byte, size int, send func([]byte) error) (n int, _ error) {
+	for part := range slices.Chunk(b, size) {
+		if err := send(part); err != nil {
 			return n, err
 		}
 		n += len(part)
 	}
-	return len(b), nil
+	return n, nil
 }
 
 // errWindowExceeded ends the input of a client that sends more than the window allows.

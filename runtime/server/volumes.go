@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -244,11 +243,10 @@ func (m *movesServer) Fetch(stream grpc.BidiStreamingServer[rpc.FetchRequest, rp
 	if err := m.checkFetch(ctx, first.GetVolume()); err != nil {
 		return err
 	}
-	err = m.data.SendVolume(ctx, first.GetVolume(), readWriter{
+	return m.data.SendVolume(ctx, first.GetVolume(), readWriter{
 		newStreamReader(first.GetData(), stream.Recv),
 		volumeWriter{stream},
 	})
-	return err
 }
 
 // Bring implements the API. The caller is at the other end of a connection that this node has opened.
@@ -268,14 +266,7 @@ type volumeWriter struct {
 
 // Write implements io.Writer.
 func (l volumeWriter) Write(b []byte) (int, error) {
-	n := 0
-	for part := range slices.Chunk(b, rpc.VolumeChunk) {
-		if err := l.to.Send(&rpc.FetchResponse{Data: part}); err != nil {
-			return n, err
-		}
-		n += len(part)
-	}
-	return n, nil
+	return sendChunks(b, rpc.VolumeChunk, func(part []byte) error { return l.to.Send(&rpc.FetchResponse{Data: part}) })
 }
 
 type readWriter struct {

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/repair"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // repairDatabases rebuilds databases that containerd cannot open. What cannot be repaired now is tried again at the next start.
@@ -61,11 +62,7 @@ func (h *Host) readRecordCopy(id, shim string) (c containers.Container, err erro
 	var spec specs.Spec
 	bundle := h.paths.bundles(h.namespace, id)[0]
 	for path, into := range map[string]any{h.paths.recordCopy(id): &kept, filepath.Join(bundle, "config.json"): &spec} {
-		data, err := os.ReadFile(path)
-		if err == nil {
-			err = json.Unmarshal(data, into)
-		}
-		if err != nil {
+		if err := osfile.ReadJSON(path, into); err != nil {
 			return c, err
 		}
 	}

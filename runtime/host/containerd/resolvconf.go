@@ -13,6 +13,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // clusterDomain is the domain of services and tasks. Only the node's own name server knows it.
@@ -80,10 +81,7 @@ func (r *resolvConfs) UpdateResolvConf(shared string) {
 	all, _ := filepath.Glob(filepath.Join(r.paths.tasks, "*", dnsSettingsFile))
 	for _, file := range all {
 		var d v1.DNS
-		text, err := os.ReadFile(file)
-		if err == nil {
-			err = json.Unmarshal(text, &d)
-		}
+		err := osfile.ReadJSON(file, &d)
 		if err == nil {
 			err = writeResolvConf(filepath.Join(filepath.Dir(file), "resolv.conf"), shared, d)
 		}

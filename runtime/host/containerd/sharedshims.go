@@ -2,7 +2,6 @@ package containerd
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -25,6 +24,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // hungTimeout is how long a shim may take to answer before its tasks are given up.
@@ -41,8 +41,7 @@ func (s shims) linkFile(task string) string {
 // sharedSocketOf returns the socket of a task's shim if that is shared, and otherwise "".
 func (s shims) sharedSocketOf(task string) string {
 	var link struct{ Address string }
-	data, err := os.ReadFile(s.linkFile(task))
-	if err != nil || json.Unmarshal(data, &link) != nil {
+	if osfile.ReadJSON(s.linkFile(task), &link) != nil {
 		return ""
 	}
 	socket := strings.TrimPrefix(link.Address, "unix://")

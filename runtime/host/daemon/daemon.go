@@ -210,9 +210,7 @@ func signalRunning(runDir, name string, pid int, signal os.Signal) {
 // StopAll stops all daemons of a node.
 func StopAll(ctx context.Context, runDir string) error {
 	files, err := os.ReadDir(filepath.Join(runDir, dirName))
-	if errors.Is(err, os.ErrNotExist) {
-		err = nil
-	}
+	err = osfile.IgnoreMissing(err)
 	files = slices.DeleteFunc(files, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) != "" })
 	for _, f := range files {
 		err = errors.Join(err, Stop(ctx, runDir, f.Name()))

@@ -11,6 +11,8 @@ import (
 	"runtime"
 	"strconv"
 	"sync/atomic"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // maxPasswordBytes is the limit of htpasswd. The cost of MD5 grows with the length.
@@ -76,11 +78,9 @@ func (q *hashQueue) run(ctx context.Context, client netip.Addr, check func()) (r
 }
 
 func withSlot(ctx context.Context, slots chan struct{}, f func()) {
-	select {
-	case slots <- struct{}{}:
+	if chans.Send(ctx, slots, struct{}{}) {
 		defer func() { <-slots }()
 		f()
-	case <-ctx.Done():
 	}
 }
 

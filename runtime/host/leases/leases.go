@@ -185,11 +185,7 @@ func (t *Table) Run(ctx context.Context) {
 }
 
 func read(path string) (l Lease, err error) {
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &l)
-	}
-	if err != nil {
+	if err := osfile.ReadJSON(path, &l); err != nil {
 		return l, fmt.Errorf("read lease: %w", err)
 	}
 	return l, nil

@@ -27,11 +27,7 @@ func Floating() (out []netip.Addr) {
 
 // WatchUplinks calls changed once at the start and then whenever an uplink or an IPv4 address may have changed, until ctx ends.
 func WatchUplinks(ctx context.Context, changed func()) error {
-	return watch(ctx, []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR}, func(all []syscall.NetlinkMessage) {
-		if len(all) == 0 || slices.ContainsFunc(all, concernsUplink) {
-			changed()
-		}
-	})
+	return watch(ctx, []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR}, concernsUplink, changed)
 }
 
 func concernsUplink(m syscall.NetlinkMessage) bool {

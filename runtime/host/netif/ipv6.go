@@ -3,7 +3,6 @@ package netif
 import (
 	"context"
 	"encoding/binary"
-	"slices"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
@@ -28,11 +27,7 @@ func WatchIPv6(ctx context.Context, bridge string, changed func()) error {
 		return false
 	}
 	groups := []uint{unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_NETCONF, unix.RTNLGRP_IPV6_ROUTE}
-	return watch(ctx, groups, func(all []syscall.NetlinkMessage) {
-		if len(all) == 0 || slices.ContainsFunc(all, matters) {
-			changed()
-		}
-	})
+	return watch(ctx, groups, matters, changed)
 }
 
 // linkIndexIn returns an attribute that follows the header of a message, or 0.

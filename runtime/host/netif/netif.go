@@ -112,11 +112,7 @@ func WatchAddresses(ctx context.Context, routes bool, changed func()) error {
 	if routes {
 		groups = append(groups, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE)
 	}
-	return watch(ctx, groups, func(all []syscall.NetlinkMessage) {
-		if len(all) == 0 || slices.ContainsFunc(all, isNews) {
-			changed()
-		}
-	})
+	return watch(ctx, groups, isNews, changed)
 }
 
 // RouteProtocol identifies the routes to virtual IPs and outsiders, and the routing rules for them.
@@ -126,11 +122,7 @@ const RouteProtocol = 88
 // IPv6 addresses of links, and new routes of RouteProtocol.
 func WatchIPv4(ctx context.Context, changed func()) error {
 	matters := func(m syscall.NetlinkMessage) bool { return isNews(m) && !isOwnRoute(m, unix.RTM_NEWROUTE) }
-	return watch(ctx, []uint{unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE}, func(all []syscall.NetlinkMessage) {
-		if len(all) == 0 || slices.ContainsFunc(all, matters) {
-			changed()
-		}
-	})
+	return watch(ctx, []uint{unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE}, matters, changed)
 }
 
 func isOwnRoute(m syscall.NetlinkMessage, event uint16) bool {
@@ -141,11 +133,7 @@ func isOwnRoute(m syscall.NetlinkMessage, event uint16) bool {
 // network of a machine remove addresses, routes and rules they do not know, or turn forwarding off.
 func WatchRemovals(ctx context.Context, removed func()) error {
 	groups := []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV4_NETCONF}
-	return watch(ctx, groups, func(all []syscall.NetlinkMessage) {
-		if len(all) == 0 || slices.ContainsFunc(all, isRemoval) {
-			removed()
-		}
-	})
+	return watch(ctx, groups, isRemoval, removed)
 }
 
 func isRemoval(m syscall.NetlinkMessage) bool {
@@ -176,14 +164,14 @@ func isAboutTaskLink(m syscall.NetlinkMessage) bool {
 	return false
 }
 
-// watch calls handle with the kernel's messages, and with none at the start and after messages were lost.
-func watch(ctx context.Context, groups []uint, handle func([]syscall.NetlinkMessage)) error {
+// watch calls changed for messages of the kernel that matter, and also at the start and after messages were lost.
+func watch(ctx context.Context, groups []uint, matters func(syscall.NetlinkMessage) bool, changed func()) error {
 	s, err := nl.Subscribe(unix.NETLINK_ROUTE, groups...)
 	if err != nil {
 		return fmt.Errorf("watch the network of this machine: %w", err)
 	}
 	defer context.AfterFunc(ctx, s.Close)()
-	handle(nil)
+	changed()
 	for {
 		all, _, err := s.Receive()
 		switch {
@@ -193,6 +181,8 @@ func watch(ctx context.Context, groups []uint, handle func([]syscall.NetlinkMess
 			s.Close()
 			return fmt.Errorf("watch the network of this machine: %w", err)
 		}
-		handle(all)
+		if len(all) == 0 || slices.ContainsFunc(all, matters) {
+			changed()
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -239,10 +240,8 @@ func ensureDefaultRoute(h *netlink.Handle, inner netlink.Link, gw netip.Addr) er
 	if err != nil {
 		return err
 	}
-	for _, r := range routes {
-		if netif.Prefix(r.Dst).Bits() <= 0 && r.Gw.Equal(gw.AsSlice()) {
-			return nil
-		}
+	if slices.ContainsFunc(routes, func(r netlink.Route) bool { return netif.Prefix(r.Dst).Bits() <= 0 && r.Gw.Equal(gw.AsSlice()) }) {
+		return nil
 	}
 	if err := h.RouteReplace(&netlink.Route{LinkIndex: inner.Attrs().Index, Gw: gw.AsSlice()}); err != nil {
 		return fmt.Errorf("set default route via %s: %w", gw, err)

@@ -1,7 +1,6 @@
 package nftables
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -27,11 +26,6 @@ type EgressIPv6 struct {
 	OnlyTasks bool // the machine forwards nothing else
 }
 
-type ipv6Chain struct {
-	*nftables.Chain
-	rules [][]expr.Any
-}
-
 // Apply sets the rules, and accepts the bridge where ip6tables drops by default.
 func (e EgressIPv6) Apply() error {
 	c, err := nftables.New()
@@ -46,7 +40,7 @@ func (e EgressIPv6) Apply() error {
 
 func (e EgressIPv6) install(c *nftables.Conn) error {
 	chains, comment := e.chains(), "outbound "+e.Tasks.String()
-	differs := func(chain ipv6Chain) bool {
+	differs := func(chain ruleChain) bool {
 		have, err := c.GetRules(chain.Table, chain.Chain)
 		isOther := func(r *nftables.Rule) bool { return commentOf(r) != comment }
 		return err != nil || len(have) != len(chain.rules) || slices.ContainsFunc(have, isOther)
@@ -66,7 +60,7 @@ func (e EgressIPv6) install(c *nftables.Conn) error {
 	return c.Flush()
 }
 
-func (e EgressIPv6) chains() []ipv6Chain {
+func (e EgressIPv6) chains() []ruleChain {
 	const sourceOffset, portUnreachable = 8, 4
 	join := slices.Concat[[]expr.Any]
 	equals := func(load expr.Any, data []byte) []expr.Any {
@@ -95,31 +89,20 @@ func (e EgressIPv6) chains() []ipv6Chain {
 	if e.OnlyTasks {
 		routed = append(routed, join(nft.IsOutside(), pass), drop)
 	}
-	forward := func(t *nftables.Table, name string, priority nftables.ChainPriority, rules ...[]expr.Any) ipv6Chain {
-		return ipv6Chain{&nftables.Chain{
+	forward := func(t *nftables.Table, name string, priority nftables.ChainPriority, rules ...[]expr.Any) ruleChain {
+		return ruleChain{&nftables.Chain{
 			Table: t, Name: name, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: &priority,
 		}, rules}
 	}
-	return []ipv6Chain{
+	return []ruleChain{
 		forward(ipv6Table, "routed", 0, routed...),
 		// br_netfilter shows that chain what other bridges merely switch. The mark tells those packets apart.
-		forward(ipv6BridgeTable, "switching", -10, nft.DropIPv6BetweenTasks(), join(isIPv6, setOutside(nft.OutsideMark))),
-		forward(ipv6BridgeTable, "switched", 10, join(isIPv6, setOutside(0))),
+		forward(ipv6BridgeTable, "switching", -10, nft.DropIPv6BetweenTasks(), join(isIPv6, markPacket(nft.OutsideMark))),
+		forward(ipv6BridgeTable, "switched", 10, join(isIPv6, markPacket(0))),
 		{&nftables.Chain{
 			Table: ipv6Table, Name: egressChain, Type: nftables.ChainTypeNAT,
 			Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource,
 		}, [][]expr.Any{join(fromTask, []expr.Any{&expr.Masq{}})}},
-	}
-}
-
-// setOutside replaces the bit nft.OutsideMark in the mark of a packet.
-func setOutside(bit uint32) []expr.Any {
-	others := binary.NativeEndian.AppendUint32(nil, ^uint32(nft.OutsideMark))
-	value := binary.NativeEndian.AppendUint32(nil, bit)
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: others, Xor: value},
-		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1, SourceRegister: true},
 	}
 }
 

@@ -125,14 +125,14 @@ func (o Outsiders) chains(seen *nftables.Set) []ruleChain {
 	// An outsider must not get the answers to a task by using its address and port first.
 	marked := chain("outsiders-marked")
 	marked.add(nft.Interface(expr.MetaKeyIIFNAME, o.Bridge, expr.CmpOpEq), redirected(false), markConnection(0), done)
-	marked.add(markPacket())
+	marked.add(markPacket(OutsideMark))
 
 	// A connection that is older than connection tracking shows up in its middle.
 	resumed := chain("outsiders-resumed")
 	for _, network := range []netip.Prefix{o.Tasks, o.Services} {
 		from := nft.InNetwork(nft.Source, network, expr.CmpOpEq)
 		to := nft.InNetwork(nft.Destination, network, expr.CmpOpEq)
-		arriving.add(fromOutside, from, markConnection(OutsideMark), markPacket())
+		arriving.add(fromOutside, from, markConnection(OutsideMark), markPacket(OutsideMark))
 		leaving.add(to, toOutside, fromMachine, redirected(false), markConnection(OutsideMark))
 		marked.add(fromOutside, from, remember)
 		resumed.add(withoutSYN(), to, fromMachine, fromLocal, redirected(false), markConnection(OutsideMark))
@@ -145,7 +145,7 @@ func (o Outsiders) chains(seen *nftables.Set) []ruleChain {
 	out := chain("outsiders-out")
 	out.hook(nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityMangle+5)
 	out.add(nft.Flag(ct(expr.CtKeySTATE), expr.CtStateBitNEW, true), verdict(expr.VerdictJump, resumed.Name))
-	out.add(isMarked, markPacket())
+	out.add(isMarked, markPacket(OutsideMark))
 
 	return []ruleChain{arriving, leaving, marked, resumed, in, out}
 }
@@ -223,10 +223,11 @@ func markConnection(bit uint32) []expr.Any {
 	return []expr.Any{ct(expr.CtKeyMARK), withBit(bit), &expr.Ct{Key: expr.CtKeyMARK, Register: 1, SourceRegister: true}}
 }
 
-func markPacket() []expr.Any {
+// markPacket replaces OutsideMark in the mark of a packet.
+func markPacket(bit uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
-		withBit(OutsideMark),
+		withBit(bit),
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1, SourceRegister: true},
 	}
 }

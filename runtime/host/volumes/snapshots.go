@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/mirror"
 )
 
@@ -122,10 +123,7 @@ func (s *Snapshots) finishSwap(path string) error {
 }
 
 func readRecord(dir string) (n snapshotRecord, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, snapshotFile))
-	if err == nil {
-		err = json.Unmarshal(text, &n)
-	}
+	err = osfile.ReadJSON(filepath.Join(dir, snapshotFile), &n)
 	return n, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -96,13 +97,10 @@ func startNotifier(ctx context.Context, cfg RelayConfig, relay notifier.Relay) (
 		File: filepath.Join(cfg.DataDir, "posted.json"), Log: cfg.Log,
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		n.Run(ctx)
-	}()
+	var done sync.WaitGroup
+	done.Go(func() { n.Run(ctx) })
 	return func() {
 		cancel()
-		<-done
+		done.Wait()
 	}, nil
 }

@@ -25,6 +25,7 @@ import (
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/gitops"
 	"warren.io/warren/runtime/internal/backup/sitebackups"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/issuers"
 	"warren.io/warren/runtime/membership"
 	"warren.io/warren/runtime/node/metrics"
@@ -148,10 +149,8 @@ func (l *Leader) control(ctx context.Context, s store.Store, lockChange <-chan s
 	defer work.Wait()
 	defer stop()
 	work.Go(func() {
-		select {
-		case <-lockChange:
+		if chans.Wait(ctx, lockChange) {
 			stop()
-		case <-ctx.Done():
 		}
 	})
 	return engine.Run(ctx)

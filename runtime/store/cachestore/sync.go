@@ -23,11 +23,8 @@ const (
 
 // Run keeps the copy up to date with the managers, and the disk with the copy, until ctx ends. It returns when everything is saved.
 func (s *Store) Run(ctx context.Context) {
-	kept := make(chan struct{})
-	go func() {
-		defer close(kept)
-		s.objects.disk.run(ctx)
-	}()
+	var kept sync.WaitGroup
+	kept.Go(func() { s.objects.disk.run(ctx) })
 	if s.loaded {
 		t := time.AfterFunc(s.config.StartTimeout, s.markReady)
 		defer t.Stop()
@@ -42,7 +39,7 @@ func (s *Store) Run(ctx context.Context) {
 			delay.Sleep(ctx, delay.Backoff(failures, minRetry, maxRetry))
 		}
 	}
-	<-kept
+	kept.Wait()
 }
 
 // logDisconnect records that the managers were lost.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // starter answers containerd's request for a shim.
@@ -26,11 +26,7 @@ type starter struct{ shim.Shim }
 // Start returns the shared shim that the container names, or starts one for it alone.
 func (s starter) Start(ctx context.Context, params *bootapi.BootstrapParams) (*bootapi.BootstrapResult, error) {
 	var spec struct{ Annotations map[string]string }
-	data, err := os.ReadFile("config.json")
-	if err == nil {
-		err = json.Unmarshal(data, &spec)
-	}
-	if err != nil {
+	if err := osfile.ReadJSON("config.json", &spec); err != nil {
 		return nil, fmt.Errorf("read specification: %w", err)
 	}
 	if socket := spec.Annotations[sharedshim.Annotation]; socket != "" {

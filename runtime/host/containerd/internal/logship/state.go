@@ -12,6 +12,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // state is the content of a shipper's file. Positions and counts are saved together, so they agree after any crash.
@@ -35,10 +36,7 @@ func shipperOfFile(name string) string { return name[:max(strings.LastIndex(name
 
 // load reads the state. Without a usable file, it continues the counts of the last report.
 func (s *shipper) load() {
-	data, err := os.ReadFile(s.file())
-	if err == nil {
-		err = json.Unmarshal(data, &s.state)
-	}
+	err := osfile.ReadJSON(s.file(), &s.state)
 	if err == nil && s.Cursors != nil && s.Losses != nil {
 		s.Budget.Used = max(s.Budget.Used, s.Budget.Reserved)
 		return

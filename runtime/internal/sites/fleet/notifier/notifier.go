@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -22,6 +21,7 @@ import (
 	"warren.io/warren/controllers/notifications"
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/internal/sites/relay"
 )
@@ -99,10 +99,7 @@ func (n *Notifier) Run(ctx context.Context) {
 
 func (n *Notifier) load() {
 	n.posted = record{LastID: relay.NewSecret()}
-	data, err := os.ReadFile(n.File)
-	if err == nil {
-		err = json.Unmarshal(data, &n.posted)
-	}
+	err := osfile.ReadJSON(n.File, &n.posted)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		n.Log.Error(err, "cannot read which sites were posted; silent ones will be posted again", "file", n.File)
 	}
