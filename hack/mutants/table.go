@@ -70,7 +70,7 @@ var mutants = []mutant{
 	{"engine: Result.After is forgotten", "runtime/control/engine.go", "if res.After > 0 {", "if res.After < 0 {", seeds},
 	{"engine: a failed reconcile is not tried again", "runtime/control/engine.go", "e.queue.add(it, e.Now().Add(wait))", "_ = wait", seeds},
 	{"collector: an owner of the same name will do", "runtime/control/collector.go", "return ok && o.Meta().UID == w.UID", "return ok && o != nil", seeds},
-	{"snapshot: an index keeps what has moved", "runtime/control/snapshot.go", "s.index.Delete(e)", "_ = e", seeds},
+	{"snapshot: an index keeps what has moved", "runtime/control/snapshot.go", "indexOf(s).Delete(e)", "_ = e", seeds},
 
 	// the leader's controllers
 	{"reconciler: forgets to count", "controllers/reconciler/plan.go", "d.status.Count++", "d.status.Count += 0", seeds},
