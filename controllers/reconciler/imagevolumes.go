@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"path"
@@ -15,10 +16,7 @@ import (
 // imageVolumeName returns the name of a slot's Volume for a path that the image declares, like shop-db-1-data-3fa2c1d0. It follows from
 // names alone, so that a service finds its data when it is created again.
 func imageVolumeName(service string, s slot, dir string) string {
-	place := s.node
-	if place == "" {
-		place = fmt.Sprint(s.number)
-	}
+	place := cmp.Or(s.node, fmt.Sprint(s.number))
 	fit := func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
 			return r

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
@@ -22,10 +23,7 @@ func setOf(svc *v1.Service, nodes []*v1.Node) string {
 func labelTasks(tx *control.Tx, w *observed, removed []*v1.Task) bool {
 	set, paths := setOf(w.svc, w.nodes), w.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths]
 	for _, t := range w.liveTasks() {
-		want := set
-		if want == "" {
-			want = t.Spec.Labels[v1.SetLabel]
-		}
+		want := cmp.Or(set, t.Spec.Labels[v1.SetLabel])
 		if t.Metadata.Labels[v1.SetLabel] == want && t.Metadata.Annotations[v1.AnnotationCreateHostPaths] == paths || slices.Contains(removed, t) {
 			continue
 		}

@@ -88,10 +88,6 @@ func (t *AppliedRevisions) Announced(of *v1.Task, turn int64, nodes []string, no
 		w.asked = asked{turn, of.Spec.Service}
 	}
 	w.last = now
-	t.waits[key] = w
-	t.asked.ReplaceOrInsert(w.asked)
-	if now.Sub(t.swept).Abs() > forgotten {
-		t.sweep(now)
-	}
+	t.record(key, w, now)
 	return !slices.ContainsFunc(nodes, func(n string) bool { return t.applied[n] < w.turn })
 }

@@ -152,15 +152,17 @@ func (t *AppliedRevisions) Pending(of *v1.Task, turn int64, nodes []string, now 
 		}
 		from = w.applied
 	}
-	t.waits[key] = w
-	t.asked.ReplaceOrInsert(w.asked)
-	if now.Sub(t.swept).Abs() > forgotten {
-		t.sweep(now)
-	}
+	t.record(key, w, now)
 	return lack, now.Sub(from)
 }
 
-func (t *AppliedRevisions) sweep(now time.Time) {
+// record stores a wait, and now and then drops those that nobody asks about any more.
+func (t *AppliedRevisions) record(key task, w wait, now time.Time) {
+	t.waits[key] = w
+	t.asked.ReplaceOrInsert(w.asked)
+	if now.Sub(t.swept).Abs() <= forgotten {
+		return
+	}
 	t.swept = now
 	maps.DeleteFunc(t.waits, func(_ task, w wait) bool { return now.Sub(w.last).Abs() > forgotten })
 	t.asked.Clear(false)

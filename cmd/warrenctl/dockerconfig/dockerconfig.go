@@ -56,10 +56,7 @@ func (p Place) Write(l Login) (files []string, err error) {
 // authFiles returns the files with logins: docker's, which the others read, too, the one that these are told to use instead, and those in which they
 // have an older login at the server.
 func (p Place) authFiles(server string) []string {
-	dir := p.Getenv("DOCKER_CONFIG")
-	if dir == "" {
-		dir = filepath.Join(p.Home, ".docker")
-	}
+	dir := cmp.Or(p.Getenv("DOCKER_CONFIG"), filepath.Join(p.Home, ".docker"))
 	files := []string{filepath.Join(dir, "config.json")}
 	if other := p.Getenv("REGISTRY_AUTH_FILE"); other != "" && !slices.Contains(files, other) {
 		files = append(files, other)

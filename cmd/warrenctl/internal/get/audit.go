@@ -54,10 +54,7 @@ func AuditCommand(p *ctl.Program) *cli.Command {
 // printAuditEntry prints one line: time, author, change and revision.
 func printAuditEntry(p *ctl.Program, x client.Change) {
 	kind, name, _ := strings.Cut(x.Key, "/")
-	what := ctl.RefName(kind, name)
-	if len(x.Fields) > 0 {
-		what += ": " + strings.Join(x.Fields, ", ")
-	}
+	what := ctl.RefName(kind, name) + ctl.When(len(x.Fields) > 0, ": "+strings.Join(x.Fields, ", "))
 	at := "revision " + ctl.CountOrEmpty(x.Revision)
 	if x.Revision == 0 {
 		at = "outcome unknown"

@@ -40,21 +40,13 @@ func formatMount(m *v1.Mount) string {
 		if m.Share != nil {
 			from += ", " + m.Share.Source + " by " + string(m.Share.Driver)
 		}
-		if m.Seed.Secret != "" {
-			from += ", filled once from secret/" + m.Seed.Secret
-		}
-		if m.ReadOnly {
-			from += ", read-only"
-		}
+		from += ctl.When(m.Seed.Secret != "", ", filled once from secret/"+m.Seed.Secret)
+		from += ctl.When(m.ReadOnly, ", read-only")
 		return from
 	}
 	text := ctl.RefName(key.Kind, key.Name)
-	if m.Key != "" {
-		text += ", key " + m.Key
-	}
-	if m.Extract != "" {
-		text += ", extracted"
-	}
+	text += ctl.When(m.Key != "", ", key "+m.Key)
+	text += ctl.When(m.Extract != "", ", extracted")
 	switch m.OnChange {
 	case v1.ChangeSignals:
 		text += "; a change updates the files and sends " + cmp.Or(m.Signal, "SIGHUP")
@@ -166,16 +158,11 @@ func vipLines(v *v1.VIPSpec) [][2]string {
 	if len(v.Ports)+len(v.NodePorts) == 0 && v.AllPortsAddress == "" {
 		return nil
 	}
-	address, leads := v.VirtualIP(), formatBackends(v.Backends)
-	if address == "" {
-		address = "none; clients choose a task"
-	}
+	address, leads := cmp.Or(v.VirtualIP(), "none; clients choose a task"), formatBackends(v.Backends)
 	if len(v.Unready) > 0 {
 		leads = formatBackends(v.Unready) + "; none is ready"
 	}
-	if v.Affinity == v1.AffinityClientIP {
-		leads += "; each client stays with the same one"
-	}
+	leads += ctl.When(v.Affinity == v1.AffinityClientIP, "; each client stays with the same one")
 	return [][2]string{{"address", address}, {"ports", formatPorts(v)}, {"back-ends", leads}}
 }
 
@@ -187,12 +174,8 @@ func formatPorts(v *v1.VIPSpec) string {
 	}
 	for _, p := range v.Ports {
 		text := strconv.Itoa(p.Port)
-		if p.Protocol != v1.TCP {
-			text += "/" + string(p.Protocol)
-		}
-		if p.TargetPort != p.Port {
-			text += " to " + strconv.Itoa(p.TargetPort)
-		}
+		text += ctl.When(p.Protocol != v1.TCP, "/"+string(p.Protocol))
+		text += ctl.When(p.TargetPort != p.Port, " to "+strconv.Itoa(p.TargetPort))
 		switch p.Publish {
 		case v1.PublishHost:
 			text += fmt.Sprintf(" (%d on nodes that run a task)", p.HostPort)

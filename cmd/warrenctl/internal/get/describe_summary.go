@@ -39,12 +39,8 @@ func taskLines(p *ctl.Program, t *v1.Task) [][2]string {
 	}
 	if st.ExitCode != nil {
 		last = "code " + strconv.Itoa(*st.ExitCode)
-		if !st.FinishedAt.IsZero() {
-			last += ", " + v1.Age(st.FinishedAt, p.Now()) + " ago"
-		}
-		if st.ExitReason != "" {
-			last += ", " + st.ExitReason
-		}
+		last += ctl.When(!st.FinishedAt.IsZero(), ", "+v1.Age(st.FinishedAt, p.Now())+" ago")
+		last += ctl.When(st.ExitReason != "", ", "+st.ExitReason)
 	}
 	return [][2]string{
 		{"status", resource.TaskState(t)}, {"slot", ctl.CountOrEmpty(int64(t.Spec.Slot))}, {"address", st.Address},

@@ -104,10 +104,7 @@ func printEnum(p *ctl.Program, f *meta.Field) {
 // fieldRows adds a row for each field below f, in the order of the API.
 func fieldRows(t printer.Table, f *meta.Field, indent string, recursive bool) printer.Table {
 	for _, x := range f.Fields {
-		name := x.Name
-		if x.Required && !x.System {
-			name += "*"
-		}
+		name := x.Name + ctl.When(x.Required && !x.System, "*")
 		t = append(t, []string{indent + name, x.Type, x.EffectiveDefault(), firstSentence(x.Doc)})
 		inner := x
 		for inner.Item != nil {

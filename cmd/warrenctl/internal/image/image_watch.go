@@ -43,10 +43,6 @@ func Watch(p *ctl.Program, ctx context.Context, s *client.Store, noHeaders bool)
 		return err
 	}
 	w := &imageWatch{p: p, s: s, noHeaders: noHeaders, nodes: nodes, objects: objects}
-	return w.run(ctx)
-}
-
-func (w *imageWatch) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	askNodes(ctx, w.s, w.nodes)

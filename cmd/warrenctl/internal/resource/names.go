@@ -122,10 +122,7 @@ func FindByName(ctx context.Context, s *client.Store, name string) (meta.Key, er
 			return own[0].Key(), nil
 		}
 	}
-	var may []string
-	for _, o := range found {
-		may = append(may, ctl.RefName(o.Key().Kind, name))
-	}
+	may := ctl.Collect(found, func(o meta.Object) string { return ctl.RefName(o.Key().Kind, name) })
 	switch near := meta.Suggest(name, KindPlurals()); {
 	case len(may) == 1:
 		return found[0].Key(), nil

@@ -130,9 +130,7 @@ func historyTable(s *v1.Service, all []*v1.Revision, now time.Time) printer.Tabl
 			}
 			state += ",Runs"
 		}
-		if r.Status.Failure != "" {
-			cause += "; rolled back: " + r.Status.Failure
-		}
+		cause += ctl.When(r.Status.Failure != "", "; rolled back: "+r.Status.Failure)
 		rows = append(rows, []string{fmt.Sprint(r.Spec.Number), state, v1.Age(r.Metadata.Created, now), r.Spec.Template.Image, cause})
 	}
 	return rows
@@ -222,8 +220,5 @@ func (w *Waiter) pullText(s *v1.Service) string {
 		}
 		text += ", pulling " + t.Spec.Image
 	}
-	if text == "" {
-		return ""
-	}
-	return ctl.Sanitize(text)
+	return ctl.When(text != "", ctl.Sanitize(text))
 }

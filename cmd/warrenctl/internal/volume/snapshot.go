@@ -71,10 +71,7 @@ func createSnapshot(p *ctl.Program, c *cli.Context) error {
 	if bar.End(); err != nil {
 		return withSnapshotHint(err, volume)
 	}
-	still := ""
-	if made.Still > 0 {
-		still = fmt.Sprintf("; tasks were paused for %s", max(made.Still.Round(time.Millisecond), time.Millisecond))
-	}
+	still := ctl.When(made.Still > 0, fmt.Sprintf("; tasks were paused for %s", max(made.Still.Round(time.Millisecond), time.Millisecond)))
 	p.Printf("snapshot %s@%s created: %s%s\n", volume, made.Name, v1.Size(meta.Bytes(made.Size)), still)
 	return nil
 }

@@ -20,10 +20,7 @@ import (
 func Facts(v *v1.Volume) [][2]string {
 	size, used, st := "", "nothing yet", v.Status
 	if v.Spec.Size > 0 {
-		size = "at most " + v1.Size(v.Spec.Size)
-		if st.Enforced {
-			size += ", enforced by the disk"
-		}
+		size = "at most " + v1.Size(v.Spec.Size) + ctl.When(st.Enforced, ", enforced by the disk")
 	}
 	if st.Made {
 		used = fmt.Sprintf("%s; %s free on its disk", v1.Size(st.Used), v1.Size(st.Free))
@@ -45,15 +42,9 @@ func formatVolumeServer(s *v1.VolumeSpec) string {
 		return ""
 	}
 	text := s.Source + " by " + string(s.Driver)
-	if s.Path != "" {
-		text += ", directory " + s.Path
-	}
-	if s.Options != "" {
-		text += ", with " + s.Options
-	}
-	if s.Credentials != "" {
-		text += ", with the login in secret/" + s.Credentials
-	}
+	text += ctl.When(s.Path != "", ", directory "+s.Path)
+	text += ctl.When(s.Options != "", ", with "+s.Options)
+	text += ctl.When(s.Credentials != "", ", with the login in secret/"+s.Credentials)
 	return text
 }
 

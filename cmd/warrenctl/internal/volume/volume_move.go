@@ -192,9 +192,7 @@ func MoveStatus(v *v1.Volume) string {
 	at := ""
 	if m.Copied > 0 {
 		at = ", " + v1.Size(m.Copied)
-		if v.Status.Used > 0 {
-			at += " of about " + v1.Size(max(v.Status.Used, m.Copied))
-		}
+		at += ctl.When(v.Status.Used > 0, " of about "+v1.Size(max(v.Status.Used, m.Copied)))
 	}
 	switch {
 	case m.To == "" && v.Status.Node != "" && specAsksForMove(v):

@@ -109,14 +109,9 @@ func (v *view) trials(of meta.Key) (out []finding) {
 func (v *view) tiles() (out []tile) {
 	for _, l := range lists[1 : len(lists)-1] {
 		t, good := tile{link: link{l.title, v.url(l.path)}, Detail: "no problems"}, 0
-		if l.path == "ingresses" {
-			l.kinds = l.kinds[:1] // an Ingress is not ready without its certificates
-		}
-		if l.path == "volumes" {
-			l.kinds = l.kinds[:1] // a volume is degraded without its backups
-		}
-		if l.path == "nodes" {
-			l.kinds = l.kinds[:1] // the Upgrade is not one of them
+		// An Ingress is not ready without its certificates, a volume is degraded without its backups, and the Upgrade is not a node.
+		if l.path == "ingresses" || l.path == "volumes" || l.path == "nodes" {
+			l.kinds = l.kinds[:1]
 		}
 		objects := v.listed(l)
 		switch l.path {
