@@ -6,6 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/pki"
 )
@@ -35,7 +36,7 @@ func (u *Uplink) KeepCertificate(ctx context.Context) {
 			reported = true
 			if asked {
 				delay.Sleep(ctx, wait)
-				u.renewAtOnce()
+				chans.Notify(u.renewNow)
 			}
 			continue
 		}
@@ -45,8 +46,7 @@ func (u *Uplink) KeepCertificate(ctx context.Context) {
 		default:
 		}
 		u.mu.Lock()
-		close(u.renewed)
-		u.renewed = make(chan struct{})
+		u.renewed.Broadcast()
 		if u.conn != nil {
 			_ = u.conn.Close() // the next one shows the new certificate: a manager sees that of a connection only once
 		}
@@ -73,7 +73,7 @@ func (u *Uplink) awaitRenewal(ctx context.Context, wait time.Duration) (asked bo
 // RenewOutdated renews the certificate at once if another authority signs now.
 func (u *Uplink) RenewOutdated() {
 	if u.identity.Outdated() {
-		u.renewAtOnce()
+		chans.Notify(u.renewNow)
 	}
 }
 
@@ -101,13 +101,6 @@ func (u *Uplink) Renew(ctx context.Context) (client.RenewResult, error) {
 // checkRefusal renews the certificate at once if a manager says that it has expired: its clock counts, whatever that of this machine says.
 func (u *Uplink) checkRefusal(err error) {
 	if pki.IsRefusedAsExpired(err) {
-		u.renewAtOnce()
-	}
-}
-
-func (u *Uplink) renewAtOnce() {
-	select {
-	case u.renewNow <- struct{}{}:
-	default:
+		chans.Notify(u.renewNow)
 	}
 }

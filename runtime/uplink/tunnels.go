@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -43,10 +44,7 @@ func (u *Uplink) ServeTunnels(ctx context.Context, serve func(net.Listener) erro
 				work.Go(func() { u.keepTunnel(inner, t, serve) })
 			}
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		chans.Wait(ctx, changed)
 	}
 	for _, end := range open {
 		end()
@@ -60,7 +58,7 @@ func (u *Uplink) tunnels() (all []tunnel, changed <-chan struct{}) {
 	for _, address := range u.managers {
 		all = append(all, tunnel{address, max(client.DefaultPingAfter, 2*u.interval)})
 	}
-	return all, u.changed
+	return all, u.changed.Next()
 }
 
 // tunnelInterval is the wait before a manager is tried again, and grows to the interval of the heartbeats. Most likely it is switched off.
@@ -84,7 +82,7 @@ func (u *Uplink) keepTunnel(ctx context.Context, t tunnel, serve func(net.Listen
 
 // serveTunnel opens a new connection each time, and closes it when its certificate was replaced.
 func (u *Uplink) serveTunnel(ctx context.Context, t tunnel, serve func(net.Listener) error) error {
-	renewed := u.afterRenewal()
+	renewed := u.renewed.Next()
 	dial := func(ctx context.Context) (net.Conn, error) { return u.dialBeside(ctx, t.manager) }
 	s, err := client.Dial(t.manager, client.Options{TLS: u.identity.TLS(), Machine: u.machine, PingAfter: t.pingAfter, Dial: dial})
 	if err != nil {
@@ -94,11 +92,8 @@ func (u *Uplink) serveTunnel(ctx context.Context, t tunnel, serve func(net.Liste
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		select {
-		case <-renewed:
-			cancel()
-		case <-ctx.Done():
-		}
+		chans.Wait(ctx, renewed)
+		cancel()
 	}()
 	return s.Membership.ServeTunnel(ctx, serve)
 }

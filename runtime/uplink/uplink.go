@@ -15,6 +15,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/network/proxy"
 	"warren.io/warren/runtime/pki"
@@ -48,8 +49,8 @@ type Uplink struct {
 	failures   int           // managers that were tried since the last answer
 	turn       int           // counts the choices of preferSightings
 	interval   time.Duration // of the heartbeats
-	changed    chan struct{} // closed when managers or interval changes
-	renewed    chan struct{} // closed when the certificate was renewed
+	changed    chans.Signal  // when managers or interval changes
+	renewed    chans.Signal  // when the certificate was renewed
 }
 
 // Open returns an uplink with the keys in dir. It connects when it is used. save keeps the addresses of the managers when they change.
@@ -66,7 +67,7 @@ func Open(managers []string, dir, machine string, save func([]string) error, log
 	}
 	u := &Uplink{identity: id, machine: machine, managers: managers, saved: managers, save: save, log: log, OnRenewed: func() {},
 		Sightings: func(context.Context) []netip.Addr { return nil }, dialer: proxy.FromEnvironment().WithoutKeepAlive(), interval: v1.DefaultHeartbeat,
-		renewNow: make(chan struct{}, 1), changed: make(chan struct{}), renewed: make(chan struct{})}
+		renewNow: make(chan struct{}, 1)}
 	u.Conn, err = client.Dial(managers[0], client.Options{TLS: id.TLS(), Machine: machine, PingAfter: pingAfter, Dial: u.dial, DialVolume: u.dialVolume})
 	return u, err
 }
@@ -123,7 +124,7 @@ func (u *Uplink) addSightings(seen []netip.Addr) {
 			_, port, _ := net.SplitHostPort(known)
 			if address := net.JoinHostPort(ip.String(), port); !slices.Contains(u.managers, address) {
 				u.managers, u.next = append(slices.Clip(u.managers), address), len(u.managers)
-				u.notify()
+				u.changed.Broadcast()
 				u.log.Info("no manager answers; trying an address where a manager was last seen", "address", address)
 			}
 		}
@@ -196,12 +197,6 @@ func (u *Uplink) current() string {
 	return u.managers[u.next%len(u.managers)]
 }
 
-// notify tells the tunnels of a change. The caller holds the lock.
-func (u *Uplink) notify() {
-	close(u.changed)
-	u.changed = make(chan struct{})
-}
-
 // advance makes the next manager the one to try first. The caller holds the lock.
 func (u *Uplink) advance() {
 	if u.conn != nil && !u.proved && u.failures > 0 { // a single failure is no reason to leave the direct way
@@ -249,7 +244,7 @@ func (u *Uplink) answered(managers []string, interval time.Duration) net.Conn {
 	defer u.mu.Unlock()
 	if u.interval != interval {
 		u.interval = interval
-		u.notify()
+		u.changed.Broadcast()
 	}
 	if u.proved, u.failures = true, 0; len(managers) > 0 {
 		u.setManagers(managers)
@@ -263,7 +258,7 @@ func (u *Uplink) setManagers(managers []string) {
 		managers = append(slices.Clone(managers), here) // an address that certainly works
 	}
 	if !slices.Equal(managers, u.managers) {
-		u.notify()
+		u.changed.Broadcast()
 	}
 	u.managers, u.next = managers, slices.Index(managers, here)
 	if slices.Equal(managers, u.saved) {
@@ -311,7 +306,7 @@ func (u *Uplink) SendHeartbeats(ctx context.Context, intervals <-chan time.Durat
 	beats := &client.Heartbeats{Interval: v1.DefaultHeartbeat, Intervals: intervals, Revisions: revisions}
 	for ctx.Err() == nil {
 		var conn net.Conn
-		renewed := u.afterRenewal()
+		renewed := u.renewed.Next()
 		err := u.Conn.Membership.Heartbeat(ctx, beats, func(managers []string) {
 			conn = u.answered(managers, beats.Interval)
 			report(nil)
@@ -334,11 +329,4 @@ func (u *Uplink) SendHeartbeats(ctx context.Context, intervals <-chan time.Durat
 		case <-ctx.Done():
 		}
 	}
-}
-
-// afterRenewal returns a channel that is closed when the certificate is renewed.
-func (u *Uplink) afterRenewal() <-chan struct{} {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.renewed
 }

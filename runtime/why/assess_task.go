@@ -278,13 +278,10 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 	return meta.Key{}, ""
 }
 
-func (v *Input) isAnyNodeOut() (found bool) {
-	v.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
-		n := o.(*v1.Node)
-		found = n.Status.State == v1.NodeDown || v1.DiskFaultOf(n).PreventsTasks()
-		return !found
+func (v *Input) isAnyNodeOut() bool {
+	return slices.ContainsFunc(objectsOf[v1.Node](v), func(n *v1.Node) bool {
+		return n.Status.State == v1.NodeDown || v1.DiskFaultOf(n).PreventsTasks()
 	})
-	return found
 }
 
 // nodes returns the nodes and volumes of the cluster.

@@ -30,10 +30,9 @@ type nodeBlockage struct {
 // blockagesOf returns the blockages that concern a service, the worst first: those on the nodes of its tasks, and on others that publish its ports.
 func (v *Input) blockagesOf(svc *v1.Service, tasks []*v1.Task) (out []nodeBlockage) {
 	everywhere := slices.ContainsFunc(svc.Spec.Published(), func(p v1.NodePort) bool { return p.Publish != v1.PublishHost })
-	v.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
-		n := o.(*v1.Node)
+	for _, n := range objectsOf[v1.Node](v) {
 		if len(n.Status.Blocked) == 0 || n.Status.State == v1.NodeDown {
-			return true
+			continue
 		}
 		here := slices.DeleteFunc(slices.Clone(tasks), func(t *v1.Task) bool { return t.Spec.Node != n.Metadata.Name || t.Status.Phase == v1.TaskComplete })
 		for _, b := range n.Status.Blocked {
@@ -53,8 +52,7 @@ func (v *Input) blockagesOf(svc *v1.Service, tasks []*v1.Task) (out []nodeBlocka
 				out = append(out, nodeBlockage{b, n.Metadata.Name})
 			}
 		}
-		return true
-	})
+	}
 	slices.SortStableFunc(out, func(a, b nodeBlockage) int {
 		return cmp.Or(cmp.Compare(b.severity(), a.severity()), cmp.Compare(a.node, b.node))
 	})

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -13,12 +12,7 @@ func (v *Input) hasWarningInStatus(t *v1.Task) bool {
 	if n := v.nodeOf(t); n == nil || !v1.Supports(n, v1.FeatureTaskWarnings) {
 		return false
 	}
-	var nodes []*v1.Node
-	v.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
-		nodes = append(nodes, o.(*v1.Node))
-		return true
-	})
-	return v1.ManagerLacking(nodes, v1.FeatureTaskWarnings) == nil
+	return v1.ManagerLacking(objectsOf[v1.Node](v), v1.FeatureTaskWarnings) == nil
 }
 
 // isWithdrawn reports whether a later event says that a silent file server answers again.

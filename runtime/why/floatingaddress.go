@@ -20,10 +20,9 @@ func (s *explainer) floatingAddress(a *v1.FloatingAddress) {
 		s.setCauseUpTo(Healthy, "is ready: %s", ready.Message)
 	}
 	constraints, others := a.Spec.Nodes.Parse(), 0
-	s.Snapshot.Each(v1.NodeKind.Name, func(o meta.Object) bool {
-		n := o.(*v1.Node)
+	for _, n := range objectsOf[v1.Node](&s.Input) {
 		if n.Metadata.Name == a.Status.Node {
-			return true
+			continue
 		}
 		switch others++; {
 		case others > maxCandidates:
@@ -32,8 +31,7 @@ func (s *explainer) floatingAddress(a *v1.FloatingAddress) {
 		default:
 			s.addDetail("node %s %s", n.Metadata.Name, v1.FloatingSummary(n, a))
 		}
-		return true
-	})
+	}
 	if others > maxCandidates {
 		s.addDetail("and %d more", others-maxCandidates)
 	}

@@ -25,6 +25,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/daemon"
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 var _ host.Mesh = (*Mesh)(nil)
@@ -215,12 +216,7 @@ func changedForOthers(a, b host.MeshState) bool {
 // wakeup wakes a goroutine up. Calls of send that come before it wakes up count as one.
 type wakeup chan struct{}
 
-func (w wakeup) send() {
-	select {
-	case w <- struct{}{}:
-	default:
-	}
-}
+func (w wakeup) send() { chans.Notify(w) }
 
 // updateAddresses contacts all peers after this machine has got another address: they answer to where the packets come from.
 func (m *Mesh) updateAddresses() {

@@ -29,6 +29,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/attach"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -368,10 +369,7 @@ func (e *execution) killStale() error {
 	}
 	killSession(e.tasks.Group(e.task), int(r.Process.Pid))
 	if ended, err := p.Wait(ctx); err == nil && p.Kill(ctx, syscall.SIGKILL) == nil {
-		select {
-		case <-ended:
-		case <-ctx.Done():
-		}
+		chans.Wait(ctx, ended)
 	}
 	_, err = p.Delete(ctx)
 	return err

@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Prober runs the probes of a task that are commands. For each command one process of ours stays in the task, and starts the command whenever it is
@@ -145,10 +146,7 @@ func (t *OutputTail) Write(b []byte) (int, error) {
 	t.text = append(t.text, b...)
 	t.text = t.text[max(0, len(t.text)-maxOutputTail):]
 	t.mu.Unlock()
-	select {
-	case t.written <- struct{}{}:
-	default:
-	}
+	chans.Notify(t.written)
 	return len(b), nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/idle"
 )
 
@@ -129,10 +130,7 @@ func (w *volumesWatcher) check(ctx context.Context, at location) {
 		if next != nil {
 			w.report(*next)
 		}
-		select {
-		case <-gone:
-		case <-ctx.Done():
-		}
+		chans.Wait(ctx, gone)
 	}
 }
 

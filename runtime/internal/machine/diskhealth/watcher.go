@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/machine/idle"
 	"warren.io/warren/runtime/internal/machine/stall"
@@ -98,9 +99,7 @@ func (w *Watcher) Run(ctx context.Context, writeError func() error, changed func
 		if stalled {
 			stall.Set(true)
 			report(fault)
-			select {
-			case <-late:
-			case <-ctx.Done():
+			if !chans.Wait(ctx, late) {
 				return
 			}
 			stall.Set(false)

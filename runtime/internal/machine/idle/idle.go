@@ -4,6 +4,8 @@ package idle
 import (
 	"context"
 	"time"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // Next sends when the clock shows the next multiple of interval, and after interval at the latest.
@@ -17,10 +19,5 @@ func Next(interval time.Duration) <-chan time.Time {
 
 // Wait waits for Next. It returns false if ctx ends first.
 func Wait(ctx context.Context, interval time.Duration) bool {
-	select {
-	case <-Next(interval):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return chans.Wait(ctx, Next(interval))
 }
