@@ -54,11 +54,3 @@ func reportDuplicates(tx *control.Tx, n *v1.Node, is meta.Condition) {
 	}
 	tx.Event(n, "NotDuplicated", "%s again", is.Message)
 }
-
-// sooner returns the shorter of two waits, where 0 means none.
-func sooner(a, b time.Duration) time.Duration {
-	if a == 0 || b != 0 && b < a {
-		return b
-	}
-	return a
-}

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -71,7 +72,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	}
 	twins, changed, later := c.checkDuplicates(n)
 	reported := reportedConditions(n)
-	next := sooner(is.until, later)
+	next := trigger.Sooner(is.until, later)
 	if !turned && n.Status.Subnet == subnet && !changed && len(reported) == 0 && !ready.TransitionTime.After(tx.Now()) {
 		return control.Result{After: next}, nil
 	}

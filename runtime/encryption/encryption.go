@@ -22,6 +22,7 @@ import (
 	"io"
 
 	"warren.io/warren/runtime/internal/kdf"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // Errors of opening a stream. Use errors.Is.
@@ -173,9 +174,9 @@ func newReader(r io.Reader, minRounds uint32, keys ...keyFunc) (io.Reader, error
 	n, err := io.ReadFull(from, head)
 	switch {
 	case n < len(magic) || string(head[:len(magic)]) != magic:
-		return nil, errors.Join(ErrNotSealed, ignoreEOF(err))
+		return nil, errors.Join(ErrNotSealed, osfile.IgnoreEOF(err))
 	case err != nil:
-		return nil, errors.Join(ErrTruncated, ignoreEOF(err))
+		return nil, errors.Join(ErrTruncated, osfile.IgnoreEOF(err))
 	}
 	if rounds := binary.BigEndian.Uint32(head[len(magic):]); rounds < minRounds || rounds > maxRounds {
 		return nil, fmt.Errorf("%w: %d rounds", ErrDamaged, rounds)
@@ -190,14 +191,6 @@ func newReader(r io.Reader, minRounds uint32, keys ...keyFunc) (io.Reader, error
 		}
 	}
 	return nil, ErrWrongPassphrase
-}
-
-// ignoreEOF returns nil for the errors that mean the end of a stream.
-func ignoreEOF(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil
-	}
-	return err
 }
 
 // Read implements io.Reader.
@@ -216,7 +209,7 @@ func (r *reader) Read(p []byte) (int, error) {
 // next opens a chunk. The last one must have been sealed as the last.
 func (r *reader) next() {
 	n, err := io.ReadFull(r.from, r.buf)
-	if err = ignoreEOF(err); err != nil {
+	if err = osfile.IgnoreEOF(err); err != nil {
 		r.err = err
 		return
 	}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // packer fills blocks with records. The data of the blocks before the first one wanted is not read.
@@ -69,7 +71,7 @@ func (p *packer) extent(r io.ReaderAt, name string, from, to int64) error {
 		b = b[:at+n] // within its capacity
 		if p.wanted() {
 			if got, err := r.ReadAt(b[at:], from-start); got < n {
-				return errors.Join(fmt.Errorf("it ended at byte %d of %d: it changed while being read", from+int64(got), to), ignoreEOF(err))
+				return errors.Join(fmt.Errorf("it ended at byte %d of %d: it changed while being read", from+int64(got), to), osfile.IgnoreEOF(err))
 			}
 		}
 		p.block, from = b, from+int64(n)

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // ScanPartial finds out, without a key, how much a file has of the backup with a header: it returns the next block, and its offset. It returns 0 if
@@ -15,7 +16,7 @@ func ScanPartial(r io.Reader, head []byte) (next uint32, at int64, end bool, err
 	in := bufio.NewReaderSize(r, 64<<10)
 	have := make([]byte, len(head))
 	if _, err := io.ReadFull(in, have); err != nil || !bytes.Equal(have, head) {
-		return 0, 0, false, ignoreEOF(err)
+		return 0, 0, false, osfile.IgnoreEOF(err)
 	}
 	at = int64(len(head))
 	var buf []byte
@@ -33,14 +34,6 @@ func ScanPartial(r io.Reader, head []byte) (next uint32, at int64, end bool, err
 		at = 0
 	}
 	return next, at, end, nil
-}
-
-// ignoreEOF returns nil for errors that only mean the end of a stream.
-func ignoreEOF(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil
-	}
-	return err
 }
 
 // SkipBlocks skips the blocks before one, without reading them. The header was read already.

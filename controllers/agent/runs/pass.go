@@ -9,6 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/timetable"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -25,7 +26,7 @@ type pass struct {
 	after      time.Duration
 }
 
-func (p *pass) wakeIn(d time.Duration) { p.after = sooner(p.after, d) }
+func (p *pass) wakeIn(d time.Duration) { p.after = trigger.Sooner(p.after, d) }
 
 func (p *pass) run(name string) error {
 	c, e := p.cronJob, p.entry

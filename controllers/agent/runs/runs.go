@@ -13,6 +13,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -119,7 +120,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (res
 			p.wakeIn(saveRetry)
 		}
 		c.note(name, p)
-		result.After = sooner(result.After, p.after)
+		result.After = trigger.Sooner(result.After, p.after)
 	}
 	c.closed = closed
 	c.Wake(ReportsName)
@@ -206,12 +207,4 @@ func (l Local) Update(t *v1.Task) {
 		}
 	}
 	l.c.Wake(Name)
-}
-
-// sooner returns the shorter of two waits, where 0 means none.
-func sooner(a, b time.Duration) time.Duration {
-	if a == 0 || b != 0 && b < a {
-		return b
-	}
-	return a
 }

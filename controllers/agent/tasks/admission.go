@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -177,7 +178,7 @@ func (r *admissions) check(t *v1.Task, svc *v1.Service, k *ticket, d *decision) 
 	}
 	left := limit - r.tx.Now().Sub(k.since)
 	if k.admitted = lacks == "" || left <= 0; !k.admitted {
-		d.after, r.waits = sooner(d.after, left), true
+		d.after, r.waits = trigger.Sooner(d.after, left), true
 	} else if lacks != "" && d.event.Reason == "" {
 		d.event = control.Event{Warning: true, Reason: "NetworkIncomplete", Message: "starts although " + lacks + "; its first connections may fail"}
 	}

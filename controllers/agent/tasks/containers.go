@@ -7,6 +7,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/host"
 )
 
@@ -163,7 +164,7 @@ func (c *containers) add(x *v1.Container, begins, once bool) bool {
 	d.want.Within, d.want.Sources, d.want.Volumes = c.t.Metadata.Name, c.given.Sources, c.given.Volumes
 	c.want, c.last = append(c.want, d.want), d
 	if begins || !once {
-		c.d.after = sooner(c.d.after, d.after)
+		c.d.after = trigger.Sooner(c.d.after, d.after)
 	}
 	if !once { // a sidecar that crashes repeatedly fails an update, like the task itself
 		c.d.status.Failures = max(c.d.status.Failures, d.status.Failures)

@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -82,7 +83,7 @@ func (c *Controller) checkDependencies(tx *control.Tx, t *v1.Task, s *host.State
 			why = fmt.Sprintf("waits for service %s, which does not exist", on.Service)
 		}
 		d.hold(s, v1.ReasonDependency, why)
-		d.after = sooner(d.after, sooner(old, doubt))
+		d.after = trigger.Sooner(d.after, trigger.Sooner(old, doubt))
 		return
 	}
 	if d.want.Attempt > attemptOf(s) {
@@ -159,7 +160,7 @@ func (c *Controller) checkDevices(tx *control.Tx, t *v1.Task, s *host.State, all
 	}
 	if lacks := v1.LacksDevice(n, t, equipped); lacks != nil && lacks.Holder != "" {
 		d.hold(s, v1.ReasonDevice, fmt.Sprintf("waits for device %s, which task %s has", lacks.Class, lacks.Holder))
-		d.after = sooner(d.after, pollInterval)
+		d.after = trigger.Sooner(d.after, pollInterval)
 		return
 	}
 	if d.clearPrepared(); d.status.Reason == v1.ReasonDevice {
@@ -249,7 +250,7 @@ func (d *decision) checkWriter(t *v1.Task, s *host.State) {
 		return
 	}
 	d.want.Attempt = attemptOf(s)
-	if d.after = sooner(d.after, writerPollInterval); d.status.Reason == v1.ReasonPrepared {
+	if d.after = trigger.Sooner(d.after, writerPollInterval); d.status.Reason == v1.ReasonPrepared {
 		d.status.Message = fmt.Sprintf("waits until no other task writes volume %s", strings.Join(names, " or "))
 	}
 }

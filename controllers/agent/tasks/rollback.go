@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -66,7 +67,7 @@ func (c *Controller) trialTimeLeft(t *v1.Trial, now time.Time) time.Duration {
 func (c *Controller) untilTrialEnds(tx *control.Tx) (after time.Duration) {
 	for _, t := range control.List[v1.Trial](tx) {
 		if v1.TrialPending(t) {
-			after = sooner(after, max(c.trialTimeLeft(t, tx.Now()), pollInterval))
+			after = trigger.Sooner(after, max(c.trialTimeLeft(t, tx.Now()), pollInterval))
 		}
 	}
 	return after

@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 )
 
@@ -39,9 +40,9 @@ func (s suspects) clear(tx *control.Tx) (after time.Duration) {
 		case !ok || n.Status.State != v1.NodeReady || !back.IsZero() && tx.Now().Sub(back).Abs() >= settle:
 			delete(s, name)
 		case back.IsZero():
-			s[name], after = tx.Now(), sooner(after, settle)
+			s[name], after = tx.Now(), trigger.Sooner(after, settle)
 		default:
-			after = sooner(after, settle-tx.Now().Sub(back).Abs())
+			after = trigger.Sooner(after, settle-tx.Now().Sub(back).Abs())
 		}
 	}
 	return after

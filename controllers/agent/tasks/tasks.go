@@ -120,13 +120,13 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		}
 		d.reportRollback(given[i], t)
 		local.report(tx, given[i], d)
-		after = sooner(after, d.after)
+		after = trigger.Sooner(after, d.after)
 	}
 	c.digests = c.digests.pin(want, states)
 	if err := c.Host.Set(ctx, append(want, local.prefetch(states)...)); err != nil {
 		return control.Result{}, err
 	}
-	return control.Result{After: sooner(after, c.untilTrialEnds(tx))}, nil
+	return control.Result{After: trigger.Sooner(after, c.untilTrialEnds(tx))}, nil
 }
 
 // begin updates what the controller remembers from earlier runs.
@@ -183,14 +183,6 @@ func same(a, b *v1.TaskStatus) bool {
 		slices.Equal(a.Unmounted, b.Unmounted) && slices.Equal(a.ContainerImages, b.ContainerImages) && a.ImageFallback == b.ImageFallback &&
 		a.Announced == b.Announced && a.Warning == b.Warning &&
 		(a.ExitCode == b.ExitCode || a.ExitCode != nil && b.ExitCode != nil && *a.ExitCode == *b.ExitCode)
-}
-
-// sooner returns the shorter of two waits, where 0 means none.
-func sooner(a, b time.Duration) time.Duration {
-	if a == 0 || b != 0 && b < a {
-		return b
-	}
-	return a
 }
 
 // Visible returns which objects the agent of a node sees: its own tasks and what they use, the cluster, the nodes, services, VIPs and

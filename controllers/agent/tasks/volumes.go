@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/internal/hostvolume"
+	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -85,7 +86,7 @@ func (c *Controller) addVolumes(tx *control.Tx, t *v1.Task, s *host.State, all [
 	if wait == "" || d.status.Phase.Terminal() || d.want.Attempt <= attempt && attempt > 0 {
 		return
 	}
-	d.after = sooner(d.after, pollInterval)
+	d.after = trigger.Sooner(d.after, pollInterval)
 	if d.want.Attempt = attempt; d.status.Reason == v1.ReasonPrepared || reason != v1.ReasonPrepared && !lacksImage(d.status.Reason) {
 		d.status.Reason, d.status.Message = reason, wait
 	}

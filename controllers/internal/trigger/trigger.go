@@ -3,6 +3,7 @@ package trigger
 
 import (
 	"cmp"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -62,4 +63,12 @@ func Indexed(s *control.Snapshot, kind *meta.Kind, index, value string) (names [
 // Users returns the dependents of an object: those of a kind that refer to it.
 func Users(kind *meta.Kind) func(*control.Snapshot, meta.Key) []string {
 	return func(s *control.Snapshot, key meta.Key) []string { return Indexed(s, kind, v1.BySource, key.String()) }
+}
+
+// Sooner returns the shorter of two waits for the next reconcile, where 0 means none.
+func Sooner(a, b time.Duration) time.Duration {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
 }

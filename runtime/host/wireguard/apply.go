@@ -3,6 +3,7 @@ package wireguard
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -100,11 +101,7 @@ func (m *Mesh) updatePeers(now time.Time) error {
 		p.want, p.essential = w, m.want.Relay == "" || m.want.Relay == w.Name
 		m.updateIdle(p, now)
 	}
-	for name := range m.peers {
-		if !wanted[name] {
-			delete(m.peers, name)
-		}
-	}
+	maps.DeleteFunc(m.peers, func(name string, _ *peer) bool { return !wanted[name] })
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -89,11 +90,7 @@ func (e *prober) send(q probe, link int, from, to netip.Addr, text string) error
 	e.seq++
 	seq := e.seq
 	e.pending[seq] = q
-	for old, o := range e.pending {
-		if q.at.Sub(o.at) > time.Minute {
-			delete(e.pending, old)
-		}
-	}
+	maps.DeleteFunc(e.pending, func(_ uint16, o probe) bool { return q.at.Sub(o.at) > time.Minute })
 	e.mu.Unlock()
 	data := make([]byte, max(len(text), q.size-echoHead))
 	copy(data, text)

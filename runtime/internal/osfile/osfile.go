@@ -4,6 +4,7 @@ package osfile
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 )
@@ -53,6 +54,14 @@ func IgnoreMissing(err error) error {
 func Cause(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
+	}
+	return err
+}
+
+// IgnoreEOF returns nil for errors that only mean the end of a stream.
+func IgnoreEOF(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return nil
 	}
 	return err
 }
