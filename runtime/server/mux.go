@@ -1,18 +1,21 @@
 package server
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"net"
 	"sync"
 	"time"
+
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // connMux accepts connections and passes each to one of three listeners: http for net/http, grpc for gRPC's own transport, and anonymous for gRPC
 // over TLS without a certificate.
 type connMux struct {
-	http, grpc, anonymous *connListener
+	http, grpc, anonymous *chans.Listener
 
 	mu             sync.Mutex
 	closed         bool
@@ -106,7 +109,9 @@ func (s *connMux) sniff(c net.Conn) {
 		_ = c.Close()
 		return
 	}
-	to.deliver(g)
+	if !to.Deliver(context.Background(), g) {
+		_ = g.Close()
+	}
 }
 
 // track remembers a connection with a certificate until it is closed, so that it can be cut.
@@ -165,43 +170,10 @@ func (s *connMux) close() {
 	s.work.Wait()
 }
 
-// connListener is a listener for the connections that connMux passes to it.
-type connListener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
+// newConnListener returns a listener for what connMux passes on. It stands for several, and has no address of its own.
+func newConnListener() *chans.Listener {
+	return chans.NewListener(&net.UnixAddr{Name: "warren", Net: "unix"})
 }
-
-func newConnListener() *connListener {
-	return &connListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-}
-
-func (d *connListener) deliver(c net.Conn) {
-	select {
-	case d.conns <- c:
-	case <-d.closed:
-		_ = c.Close()
-	}
-}
-
-// Accept implements net.Listener.
-func (d *connListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-d.conns:
-		return c, nil
-	case <-d.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (d *connListener) Close() error {
-	d.once.Do(func() { close(d.closed) })
-	return nil
-}
-
-// Addr implements net.Listener. A connListener stands for several listeners and has no address of its own.
-func (d *connListener) Addr() net.Addr { return &net.UnixAddr{Name: "warren", Net: "unix"} }
 
 // sniffedConn is a connection whose first bytes were read already.
 type sniffedConn struct {

@@ -199,11 +199,7 @@ func execSpec(own *specs.Process, c host.Command) *specs.Process {
 		p.Cwd = path.Join(own.Cwd, c.Dir)
 	}
 	if c.TTY {
-		term := c.Term
-		if term == "" {
-			term = "xterm"
-		}
-		p.Env = runtimespec.MergeEnv(p.Env, "TERM="+term)
+		p.Env = runtimespec.MergeEnv(p.Env, "TERM="+cmp.Or(c.Term, "xterm"))
 		if c.Size.Width > 0 {
 			p.ConsoleSize = &specs.Box{Width: uint(c.Size.Width), Height: uint(c.Size.Height)}
 		}

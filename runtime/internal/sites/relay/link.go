@@ -139,7 +139,7 @@ func (l *Link) serve(ctx context.Context, conn net.Conn, address string) {
 	}
 	server.Protocols, server.HTTP2 = HTTP2(cmp.Or(l.PingAfter, PingAfter))
 	defer context.AfterFunc(ctx, func() { _ = one.Close() })()
-	go one.deliver(ctx, conn)
+	go one.Deliver(ctx, conn)
 	_ = server.Serve(one)
 	if ctx.Err() != nil && streams.Load() > 0 {
 		delay.Sleep(context.WithoutCancel(ctx), linger)
@@ -157,7 +157,7 @@ func (l *Link) serveStream(w http.ResponseWriter, r *http.Request, address strin
 	near, far := net.Pipe() // adds deadlines
 	defer near.Close()
 	defer context.AfterFunc(r.Context(), func() { _ = near.Close() })()
-	if !l.Streams.deliver(r.Context(), streamConn{Conn: far, from: from}) {
+	if !l.Streams.Deliver(r.Context(), streamConn{Conn: far, from: from}) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}

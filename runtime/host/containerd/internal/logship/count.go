@@ -8,18 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/internal/logs/export"
 )
-
-func workloadOf(l host.LogInfo) meta.Key {
-	if l.CronJob != "" {
-		return meta.Key{Kind: v1.CronJobKind.Name, Name: l.CronJob}
-	}
-	return l.Workload
-}
 
 // count brings the cursors up to date. It also runs while nothing can be sent, since lines can be counted only before
 // they are deleted.
@@ -33,7 +25,7 @@ func (s *shipper) count() {
 	listed := map[string]bool{}
 	for _, l := range logs {
 		listed[l.ID] = true
-		if settings.Selects(workloadOf(l)) {
+		if settings.Selects(logstore.Owner(l)) {
 			s.countLog(l)
 		} else {
 			delete(s.Cursors, l.ID)
@@ -70,7 +62,7 @@ func (s *shipper) watchAndList() ([]host.LogInfo, error) {
 	}
 	logs, err := s.Logs.List()
 	for _, l := range logs {
-		if l.Removed.IsZero() && !s.object.Spec.Settings.Selects(workloadOf(l)) {
+		if l.Removed.IsZero() && !s.object.Spec.Settings.Selects(logstore.Owner(l)) {
 			s.watcher.watch(filepath.Join(current, l.Name), entryChanges)
 		}
 	}
@@ -90,12 +82,12 @@ func (s *shipper) countLog(l host.LogInfo) {
 	c := s.Cursors[l.ID]
 	if c == nil {
 		c = &cursor{}
-		if s.Settings == nil || !s.Settings.Selects(workloadOf(l)) {
+		if s.Settings == nil || !s.Settings.Selects(logstore.Owner(l)) {
 			c.Since = s.selectedSince()
 		}
 		s.Cursors[l.ID] = c
 	}
-	c.source = export.Source{Workload: workloadOf(l), Container: l.Name}
+	c.source = export.Source{Workload: logstore.Owner(l), Container: l.Name}
 	if c.Final {
 		return
 	}

@@ -139,8 +139,8 @@ func (s *Store) prune(limits host.LogRetention, now time.Time, spare int64) ([]*
 	return slices.Clone(s.kept), errors.Join(errs...)
 }
 
-// owner returns the CronJob, Job or Service that a log counts against.
-func (l *keptLog) owner() meta.Key {
+// Owner returns the CronJob, Job or Service that a log belongs to.
+func Owner(l host.LogInfo) meta.Key {
 	if l.CronJob != "" {
 		return meta.Key{Kind: v1.CronJobKind.Name, Name: l.CronJob}
 	}
@@ -159,8 +159,8 @@ func retained(logs []*keptLog, removedAfter time.Time) []*keptLog {
 			if l.Failed != failed || !l.Removed.After(removedAfter) {
 				continue
 			}
-			count[l.owner()]++
-			if count[l.owner()] <= maxPerOwner {
+			count[Owner(l.LogInfo)]++
+			if count[Owner(l.LogInfo)] <= maxPerOwner {
 				out = append(out, l)
 			}
 		}
@@ -197,10 +197,10 @@ func fit(logs []*keptLog, budget int64, sizes map[*keptLog]int64) int64 {
 	var shares []*share
 	byOwner := map[meta.Key]*share{}
 	for _, l := range logs {
-		sh := byOwner[l.owner()]
+		sh := byOwner[Owner(l.LogInfo)]
 		if sh == nil {
 			sh = &share{}
-			byOwner[l.owner()] = sh
+			byOwner[Owner(l.LogInfo)] = sh
 			shares = append(shares, sh)
 		}
 		sh.logs = append(sh.logs, l)
