@@ -5,7 +5,9 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,11 +28,13 @@ func TestReleasedNode(t *testing.T) {
 	release.Check(t, "warren", s)
 }
 
-// checkImageNames are the names of the lines of /readyz, as they stand in the source: no node has all of them.
+var makesCheck = regexp.MustCompile(`^part\.(Check|Warned)$|\.(SetHealth|Health\.Set)$`)
+
+// checkNames returns the names of the lines of /readyz, as they stand in the source: no node has all of them.
 func checkNames(t *testing.T) []string {
 	t.Helper()
 	var files []string
-	for _, pattern := range []string{"node/*.go", "node/*/*.go", "membership/*.go"} {
+	for _, pattern := range []string{"node/*.go", "node/*/*.go", "membership/*.go", "internal/*/*.go", "internal/cluster/*/*.go"} {
 		found, err := filepath.Glob("../../runtime/" + pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -51,9 +55,8 @@ func checkNames(t *testing.T) []string {
 		}
 		ast.Inspect(f, func(n ast.Node) bool {
 			switch n := n.(type) {
-			case *ast.CallExpr: // check("mesh", err), warned("images", all), n.health.set("store", err), s.SetHealth("authority", err)
-				made, method := callee(n.Fun)
-				if len(n.Args) == 2 && (method && (made == "set" || made == "SetHealth") || made == "check" || made == "warned") {
+			case *ast.CallExpr: // part.Check("mesh", err), part.Warned("images", all), s.SetHealth("authority", err)
+				if len(n.Args) == 2 && makesCheck.MatchString(types.ExprString(n.Fun)) {
 					add(n.Args[0])
 				}
 			case *ast.CompositeLit: // server.Check{Name: "images", OK: true}
@@ -76,15 +79,4 @@ func key(e ast.Expr) string {
 		}
 	}
 	return ""
-}
-
-// callee is the name of a function or method.
-func callee(fn ast.Expr) (name string, method bool) {
-	switch fn := fn.(type) {
-	case *ast.Ident:
-		return fn.Name, false
-	case *ast.SelectorExpr:
-		return fn.Sel.Name, true
-	}
-	return "", false
 }
