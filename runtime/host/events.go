@@ -4,7 +4,7 @@ import "time"
 
 // Event is something that users should know about this machine or one of its tasks.
 type Event struct {
-	Task            string // "" means the machine
+	Task, Volume    string // what it is about; neither means the machine
 	Warning         bool
 	Reason, Message string
 	Images          []string // that were removed

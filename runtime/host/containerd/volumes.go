@@ -115,7 +115,17 @@ func (v *taskVolumes) ListSnapshots(_ context.Context, id string) ([]host.Snapsh
 
 // RestoreSnapshot implements host.Snapshots.
 func (v *taskVolumes) RestoreSnapshot(ctx context.Context, id, name string, progress func(int64)) (host.Snapshot, error) {
-	return v.snapshots.Restore(ctx, id, name, progress)
+	aside, err := v.snapshots.Restore(ctx, id, name, progress)
+	if err != nil {
+		return aside, err
+	}
+	message := "has the data of the snapshot " + name
+	if aside.Name != "" {
+		message += "; the previous data is in the snapshot " + aside.Name
+	}
+	volume, _ := v1.ParseDataID(id)
+	v.emit(host.Event{Volume: volume, Reason: string(v1.OperationRestore), Message: message}) // it replaces that of an earlier restore
+	return aside, nil
 }
 
 // RemoveSnapshot implements host.Snapshots.

@@ -54,7 +54,7 @@ func (r *Events) record(ctx context.Context, s store.Store, source string, e con
 	}
 }
 
-// RecordHost records what the host says about this node or one of its tasks.
+// RecordHost records what the host says about this node, or one of its tasks or volumes.
 func (r *Events) RecordHost(ctx context.Context, e host.Event) { r.hostEvent(ctx, r.link.Store, e) }
 
 // Deliver is like RecordHost, for a process that is about to end: a worker's cache keeps events only in memory.
@@ -64,6 +64,8 @@ func (r *Events) hostEvent(ctx context.Context, s store.Store, e host.Event) {
 	about := r.link.NodeKey()
 	if e.Task != "" {
 		about = meta.Key{Kind: v1.TaskKind.Name, Name: e.Task}
+	} else if e.Volume != "" {
+		about = meta.Key{Kind: v1.VolumeKind.Name, Name: e.Volume}
 	}
 	r.record(ctx, s, access.MachineSource, control.Event{About: about, Warning: e.Warning, Reason: e.Reason, Message: e.Message})
 }
