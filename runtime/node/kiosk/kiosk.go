@@ -76,6 +76,8 @@ func (d Directory) Run(ctx context.Context) error {
 				return
 			}
 			event.Reason = "ManifestsDoubtful"
+		} else if errors.Is(s.Err, errUnhealthy) {
+			d.Log.Error(s.Err, "manifests were applied, but their services have failed", "dir", s.Dir)
 		} else {
 			d.Log.Error(s.Err, "manifests were not applied; keeping the last good state", "dir", s.Dir)
 		}
@@ -83,6 +85,8 @@ func (d Directory) Run(ctx context.Context) error {
 	}
 	return f.Run(ctx)
 }
+
+var errUnhealthy = errors.New("to try them again, touch a file")
 
 // applyTimeout limits the wait for the leader. Changes of the directory are not seen meanwhile.
 const applyTimeout = 30 * time.Second
@@ -134,7 +138,7 @@ func (d Directory) await(ctx context.Context, r sets.Request) error {
 	case err != nil:
 		return fmt.Errorf("the leader has not applied them yet: %w", err)
 	case is.Reason == v1.SourceUnhealthy:
-		return fmt.Errorf("%s; to try them again, touch a file", is.Message)
+		return fmt.Errorf("%s; %w", is.Message, errUnhealthy)
 	case is.Status != meta.True:
 		return errors.New(is.Message)
 	}
