@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strings"
 
 	"warren.io/warren/apis/meta"
@@ -70,11 +71,7 @@ func (s *Cache) updateVolumes(tx *control.Tx) {
 		s.settled = s.settled && old != nil && !old.moveChanged && old.node == is.node && old.blocked == is.blocked && len(volumeChanged(old.Volume, v)) == 0
 		s.volumes[name], there[name] = is, true
 	}
-	for name := range s.volumes {
-		if !there[name] {
-			delete(s.volumes, name)
-		}
-	}
+	maps.DeleteFunc(s.volumes, func(name string, _ *volume) bool { return !there[name] })
 	s.settled = s.settled && was == len(s.volumes)
 }
 

@@ -267,9 +267,7 @@ func (d *decision) end(p v1.TaskPhase, reason, message string, at time.Time) {
 	d.setPhase(p)
 	d.status.Reason, d.status.Message = reason, message
 	d.status.FinishedAt = at
-	if message == "" {
-		message = reason
-	}
+	message = cmp.Or(message, reason)
 	d.event = control.Event{Warning: p != v1.TaskComplete, Reason: string(p), Message: message}
 }
 

@@ -79,12 +79,9 @@ func (f frontend) inUse(own []netip.Addr) bool {
 	if f.address != [4]byte{} {
 		own = []netip.Addr{netip.AddrFrom4(f.address)}
 	}
-	for _, a := range own {
-		if errors.Is(tryBind(kind, &unix.SockaddrInet4{Addr: a.As4(), Port: int(f.port)}), unix.EADDRINUSE) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(own, func(a netip.Addr) bool {
+		return errors.Is(tryBind(kind, &unix.SockaddrInet4{Addr: a.As4(), Port: int(f.port)}), unix.EADDRINUSE)
+	})
 }
 
 func tryBind(kind int, at unix.Sockaddr) error {
