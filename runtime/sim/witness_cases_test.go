@@ -146,7 +146,17 @@ func TestFailedRollbackSkipsNothing(t *testing.T) {
 
 // A renamed service that runs between two crashes is not kept by a rollback, since it could not go back later.
 func TestWitnessOfCrashingRename(t *testing.T) {
-	if err := witnessed(150, (*shopDay).unplugManagers).verdict(); err != nil {
-		t.Error(err)
+	for _, absence := range []time.Duration{150 * time.Second, 190 * time.Second} { // the managers return between two crashes
+		db, till, sign := app{name: "db", version: 1, volume: true}, app{name: "till", version: 1}, app{name: "sign", version: 1}
+		d := &shopDay{witness: witnessing(t, 1, byGit, db, till, sign)}
+		db.version = 2 // it touches data, so the rollback keeps what works
+		till.version, till.bug = 2, hangsSoon
+		sign.version, sign.bug, sign.renamed = 2, crashesSoon, true
+		must(t, d.ship(db, till, sign), d.Run(15*time.Second))
+		d.UnplugManagers(absence)
+		for _, n := range d.nodes {
+			d.reportOnReturn(n)
+		}
+		must(t, d.Run(repairTime), d.serving("sign:1")(), d.verdict())
 	}
 }
