@@ -48,7 +48,7 @@ func (r *runner) quick(ctx context.Context, noNodes string) {
 	r.endToEnd(ctx, "smoke tests", smoke, plain)
 }
 
-// rest gives the processor time that end-to-end tests leave to the linter and the compiler.
+// rest gives the processor time that end-to-end tests leave to the linter, the compiler and the simulation.
 func (r *runner) rest(ctx context.Context) {
 	if !r.build(ctx) || !r.fixtures(ctx) {
 		return
@@ -59,10 +59,10 @@ func (r *runner) rest(ctx context.Context) {
 		r.step(ctx, "vet", command{args: []string{"go", "vet", "-tags", tags("e2e"), "./..."}, idle: true, compiles: true})
 		r.step(ctx, "compile with -race", command{args: []string{"hack/build"}, env: []string{"RACE=1"},
 			idle: true, compiles: true})
+		r.simulate(ctx, "scenarios of the simulation", "-skip")
 	})
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.long }), plain)
 	background.Wait()
-	r.simulate(ctx, "scenarios of the simulation", "-skip")
 	r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
 	r.race(ctx)
 }
@@ -85,7 +85,7 @@ func (r *runner) raceNodes(ctx context.Context, tests []*test) {
 
 // raceUnit runs fewer packages at once than unit does: the detector makes each several times slower, and their time limits stay.
 func (r *runner) raceUnit(ctx context.Context, packages ...string) {
-	r.goTest(ctx, "unit tests with -race", []string{"CGO_ENABLED=1"}, append([]string{"-race", "-p", "2"}, packages...))
+	r.goTest(ctx, "unit tests with -race", command{env: []string{"CGO_ENABLED=1"}, args: append([]string{"-race", "-p", "2"}, packages...)})
 }
 
 func (r *runner) long(ctx context.Context) {
@@ -122,11 +122,13 @@ func (r *runner) fixtures(ctx context.Context) bool {
 	return r.step(ctx, "fixtures", command{args: []string{"hack/fixtures"}, compiles: true})
 }
 
-func (r *runner) unit(ctx context.Context) { r.goTest(ctx, "unit tests", nil, []string{"./..."}) }
+func (r *runner) unit(ctx context.Context) { r.goTest(ctx, "unit tests", command{args: []string{"./..."}}) }
 
-// simulate runs the tests of the simulation that -run or -skip selects with quickSimulation.
+// simulate runs the tests of the simulation that -run or -skip selects with quickSimulation. It has a clock of its own,
+// so it can yield to everything else.
 func (r *runner) simulate(ctx context.Context, name, selector string) {
-	r.goTest(ctx, name, []string{"SEEDS=30"}, []string{"-short=false", "-timeout", "1h", selector, quickSimulation, simulation})
+	r.goTest(ctx, name, command{env: []string{"SEEDS=30"}, idle: true,
+		args: []string{"-short=false", "-timeout", "1h", selector, quickSimulation, simulation}})
 }
 
 // unitWithoutSimulation is for a tier that runs the simulation in a step of its own.
@@ -137,5 +139,5 @@ func (r *runner) unitWithoutSimulation(ctx context.Context) {
 		return
 	}
 	packages := slices.DeleteFunc(strings.Fields(string(out)), func(p string) bool { return p == simulation })
-	r.goTest(ctx, "unit tests", nil, packages)
+	r.goTest(ctx, "unit tests", command{args: packages})
 }

@@ -19,8 +19,8 @@ type event struct {
 	Elapsed                                   float64
 }
 
-// goTest runs go test -short as a step.
-func (r *runner) goTest(ctx context.Context, name string, env, args []string) {
+// goTest runs go test -short as a step, with the arguments of c.
+func (r *runner) goTest(ctx context.Context, name string, c command) {
 	if ctx.Err() != nil {
 		return
 	}
@@ -29,9 +29,9 @@ func (r *runner) goTest(ctx context.Context, name string, env, args []string) {
 	var reading sync.WaitGroup
 	reading.Go(func() { r.readEvents(s, events) })
 	// Many tests wait, so more packages run at once than there are processors. Vet has a step of its own.
-	args = append([]string{"go", "test", "-json", "-short", "-vet=off", "-timeout", "20m", "-p", strconv.Itoa(r.slots),
-		"-toolexec", "env " + compilerMemory}, args...)
-	cpu, err := command{args: args, env: env}.run(ctx, out)
+	c.args = append([]string{"go", "test", "-json", "-short", "-vet=off", "-timeout", "20m", "-p", strconv.Itoa(r.slots),
+		"-toolexec", "env " + compilerMemory}, c.args...)
+	cpu, err := c.run(ctx, out)
 	out.Close()
 	reading.Wait()
 	if err != nil && !s.failed {
