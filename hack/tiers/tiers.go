@@ -122,7 +122,9 @@ func (r *runner) fixtures(ctx context.Context) bool {
 	return r.step(ctx, "fixtures", command{args: []string{"hack/fixtures"}, compiles: true})
 }
 
-func (r *runner) unit(ctx context.Context) { r.goTest(ctx, "unit tests", command{args: []string{"./..."}}) }
+func (r *runner) unit(ctx context.Context) {
+	r.goTest(ctx, "unit tests", command{args: []string{"./..."}})
+}
 
 // simulate runs the tests of the simulation that -run or -skip selects with quickSimulation. It has a clock of its own,
 // so it can yield to everything else.
