@@ -90,6 +90,7 @@ func (r *runner) raceUnit(ctx context.Context, packages ...string) {
 
 func (r *runner) long(ctx context.Context) {
 	if r.build(ctx) && r.fixtures(ctx) {
+		r.step(ctx, "the virtual machine of make run", command{args: []string{"hack/vm-image", "demo"}})
 		r.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
 	}
 	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.smoke }))
