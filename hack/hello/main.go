@@ -137,7 +137,8 @@ func serve(signals <-chan os.Signal, o options) int {
 		}
 	}
 	defer setLinkDown(o.unplug)()
-	server := &http.Server{Handler: p.handler(), ReadHeaderTimeout: 10 * time.Second}
+	// Tests count lost requests, and their clients may stand still between connecting and asking.
+	server := &http.Server{Handler: p.handler(), ReadHeaderTimeout: 5 * time.Minute}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()
 	fmt.Println("hello: listening on", l.Addr())
