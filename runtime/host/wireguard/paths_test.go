@@ -198,3 +198,28 @@ func TestExpectReply(t *testing.T) {
 		}
 	}
 }
+
+// TestTunnelOfEarlierProcess: a tunnel that is in use is not given up sooner because warren has started, however long that took.
+func TestTunnelOfEarlierProcess(t *testing.T) {
+	for name, c := range map[string]struct {
+		handshake     time.Time
+		relayed, kept bool
+	}{
+		"in use":           {handshake: at(-time.Minute), kept: true},
+		"never opened":     {},
+		"behind the relay": {handshake: at(-time.Minute), relayed: true},
+	} {
+		p := &peer{key: wgtypes.Key{1}, relayed: c.relayed}
+		p.paths[direct].expectReply(at(-5 * time.Second)) // since then the routes and rules were set
+		m := &Mesh{topology: topology{peers: map[string]*peer{"b": p}, want: &host.MeshConfig{}}}
+		device := []wgtypes.Peer{{PublicKey: p.key, ReceiveBytes: 1000, TransmitBytes: 1000, LastHandshakeTime: c.handshake}}
+		m.updateTraffic(direct, device, true, at(0))
+		p.choosePath(at(pathTimeout - 1))
+		if kept := !p.relayed && !p.silent && !p.mayReset(at(pathTimeout-1)); kept != c.kept {
+			t.Errorf("%s: kept = %t, want %t", name, kept, c.kept)
+		}
+		if p.choosePath(at(pathTimeout)); !p.relayed || !p.mayReset(at(pathTimeout)) {
+			t.Errorf("%s: kept without a reply", name)
+		}
+	}
+}

@@ -178,6 +178,10 @@ func (m *Mesh) updateTraffic(which int, all []wgtypes.Peer, data bool, now time.
 			}
 		}
 		switch {
+		case first && which == direct && !p.relayed && !x.LastHandshakeTime.IsZero():
+			// An earlier process has opened this tunnel. It gets the full timeout, counted from the probe that follows.
+			p.noteReply(direct, now)
+			w.expectReply(now)
 		case first:
 			w.expectReply(now)
 		case moved.received > 0 && moved.received%firstMessage != 0:

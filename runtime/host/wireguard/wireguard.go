@@ -7,6 +7,7 @@
 package wireguard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,9 +91,7 @@ type topology struct {
 
 // Open reads the node's key, or creates it, and finds out where others can reach the node. Tunnels are created once there are other nodes.
 func Open(c Config) (*Mesh, error) {
-	if c.Port == 0 {
-		c.Port = DefaultPort
-	}
+	c.Port = cmp.Or(c.Port, DefaultPort)
 	if c.OnChange == nil {
 		c.OnChange = func() {}
 	}
