@@ -43,12 +43,15 @@ func TestFindingsByEveryWayIn(t *testing.T) {
 			t.Errorf("%s has %d warnings, want %d:\n%s", way, n, len(plan.Findings), output)
 		}
 	}
-	status := func(ref string) (text string) {
-		w.Await(ref+" has warnings", func() bool {
-			text = w.try("get", ref, "-o", `jsonpath={.status.conditions[?(@.type=="Applied")].message}`).out
-			return strings.Contains(text, "warning: ")
+	// These services cannot start, so each revision fails within a second. Its warnings have to outlast that.
+	expectOfSource := func(ref, name string) {
+		t.Helper()
+		var text string
+		w.Await(ref+" has failed", func() bool {
+			text = w.try("why", ref).out
+			return strings.HasPrefix(text, ref+" has failed")
 		})
-		return text
+		expect("why "+ref, name, text)
 	}
 
 	write(t, filepath.Join(dir, "a.yaml"), files("by-hand"))
@@ -57,18 +60,18 @@ func TestFindingsByEveryWayIn(t *testing.T) {
 	expect("apply", "by-hand", w.try("apply", "-f", dir).err)
 
 	write(t, filepath.Join(kiosk, "b.yaml"), files("by-kiosk"))
-	expect("the kiosk", "by-kiosk", status("set/manifests"))
+	expectOfSource("set/manifests", "by-kiosk")
 
 	bundle := filepath.Join(t.TempDir(), "site.bundle")
 	write(t, filepath.Join(dir, "a.yaml"), files("by-bundle"))
 	w.Ctl("bundle", "create", "-f", dir, "--key", w.acceptBundles(), "--allow-missing", "-o", bundle)
 	expect("bundle apply", "by-bundle", w.try("bundle", "apply", bundle).err)
-	expect("the Bundle", "by-bundle", status("bundle/site"))
+	expectOfSource("bundle/site", "by-bundle")
 
 	repo := w.serveGit()
 	repo.Commit(map[string]string{"a.yaml": files("by-git")})
 	w.followWithPrune(repo)
-	expect("the GitSource", "by-git", status("gitsource/site"))
+	expectOfSource("gitsource/site", "by-git")
 	w.Ctl("gitops", "suspend", "site")
 	repo.Commit(map[string]string{"a.yaml": files("by-next")})
 	expect("gitops diff", "by-next", w.try("gitops", "diff", "site").out)

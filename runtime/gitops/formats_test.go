@@ -156,3 +156,15 @@ func TestCloneName(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusHasFindings(t *testing.T) {
+	t.Parallel()
+	w, files := newWorld(t), map[string]string{
+		"db.yaml":  "apiVersion: warren.io/v1\nkind: Volume\nmetadata: {name: db}\nspec: {access: SingleWriter}\n",
+		"web.yaml": strings.Replace(web("web:1")["web.yaml"], "spec: {", "spec: {replicas: 2, mounts: [{volume: db, path: /data}], ", 1),
+	}
+	w.followWithPrune(services("a"))
+	if message := applies(w.takes(files)).Message; !strings.Contains(message, "\nwarning: on arrival: ") {
+		t.Errorf("the status has no warning about two writers: %s", message)
+	}
+}

@@ -84,6 +84,11 @@ func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retr
 	default:
 		s.setCauseUpTo(Progressing, "has applied %s, which is not healthy yet: %s", title, cmp.Or(state.Healthy.Message, "its health is not known yet"))
 	}
+	if reason := state.Applied.Reason; set != nil && reason != v1.SourceUnreachable && reason != v1.SourceRefused {
+		for _, w := range set.Spec.Wanted.Files.Warnings { // they may name the cause
+			s.addDetail("warning: %s", w)
+		}
+	}
 	if state.Applied.Status != meta.True {
 		s.addRunning(set)
 	}

@@ -12,6 +12,7 @@ func TestSources(t *testing.T) {
 	r.as("user root", r.web(func(s *v1.Service) { s.Metadata.Labels = map[string]string{v1.SetLabel: "git.site"} }))
 	g, set := meta.New[v1.GitSource]("site"), meta.New[v1.Set]("git.site")
 	set.Status.Applied, set.Status.AppliedAt = v1.SetVersion{Number: 1, Title: "commit aaaa"}, r.now
+	set.Spec.Wanted.Files.Warnings = []string{"on arrival: no backups"}
 	r.put(set)
 	is := func(status meta.ConditionStatus, reason, message string) {
 		g = g.Clone().(*v1.GitSource)
@@ -22,7 +23,9 @@ func TestSources(t *testing.T) {
 	g.Status.Wanted, g.Status.Applied = "aaaa", "aaaa"
 	is(meta.True, v1.SourceApplied, "")
 	r.says("GitSource", "site", "gitsource/site has applied commit aaaa, which is not healthy yet: service web: 0 of 1 tasks run",
-		"try: warrenctl why service/web")
+		"warning: on arrival: no backups", "try: warrenctl why service/web")
+	is(meta.False, v1.SourceUnhealthy, "commit aaaa: service web has failed")
+	r.says("GitSource", "site", "gitsource/site has failed: commit aaaa: service web has failed", "warning: on arrival: no backups")
 	is(meta.False, v1.SourceRefused, "commit bbbb: a.yaml:1: wrong\nb.yaml:2: wrong")
 	r.says("GitSource", "site", "gitsource/site is refused: commit bbbb: a.yaml:1: wrong", "b.yaml:2", "the cluster has commit aaaa",
 		"try: warrenctl gitops sync site --wait")
