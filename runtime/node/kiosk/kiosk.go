@@ -78,6 +78,7 @@ func (d Directory) Run(ctx context.Context) error {
 			event.Reason = "ManifestsDoubtful"
 		} else if errors.Is(s.Err, errUnhealthy) {
 			d.Log.Error(s.Err, "manifests were applied, but their services have failed", "dir", s.Dir)
+			event.Message = s.Dir + ": " + s.Err.Error()
 		} else {
 			d.Log.Error(s.Err, "manifests were not applied; keeping the last good state", "dir", s.Dir)
 		}
