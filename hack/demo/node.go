@@ -101,9 +101,13 @@ func (n *node) reset(log io.Writer) error {
 	if _, err := os.Stat(filepath.Join(n.data, "node.json")); !filepath.IsAbs(n.data) || errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	_ = n.inside(n.warren(context.Background(), "stop").Run)
 	var out bytes.Buffer
 	cmd := n.warren(context.Background(), "reset", "--yes", "--yes-lose-volumes")
+	if _, err := os.Stat(n.run); errors.Is(err, os.ErrNotExist) {
+		// A reboot has removed the node's network. The machine's bridge and packet rules may be another node's.
+		cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWNET
+	}
+	_ = n.inside(n.warren(context.Background(), "stop").Run)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := n.inside(cmd.Run); err != nil {
 		_, _ = out.WriteTo(log)
