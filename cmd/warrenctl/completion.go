@@ -1,6 +1,7 @@
 package warrenctl
 
 import (
+	"cmp"
 	"context"
 	"embed"
 	"slices"
@@ -352,9 +353,7 @@ func (t *completion) fieldPaths(kind, before string) []string {
 	for f.Item != nil {
 		f = f.Item
 	}
-	if path == "" {
-		path = before
-	}
+	path = cmp.Or(path, before)
 	var out []string
 	for _, x := range f.Fields {
 		name := path + x.Name

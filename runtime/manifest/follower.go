@@ -61,14 +61,9 @@ type Timing struct {
 }
 
 func (p Timing) orDefault() Timing {
-	set := func(d *time.Duration, to time.Duration) {
-		if *d == 0 {
-			*d = to
-		}
-	}
-	set(&p.Quiet, 200*time.Millisecond)
-	set(&p.Settle, 2*time.Second)
-	set(&p.Retry, time.Second)
+	p.Quiet = cmp.Or(p.Quiet, 200*time.Millisecond)
+	p.Settle = cmp.Or(p.Settle, 2*time.Second)
+	p.Retry = cmp.Or(p.Retry, time.Second)
 	return p
 }
 

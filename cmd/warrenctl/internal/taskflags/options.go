@@ -1,6 +1,7 @@
 package taskflags
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -193,9 +194,7 @@ func signal(s string) (string, error) {
 
 func parallelism(s string) (int, error) {
 	n, err := number[int](s)
-	if n == 0 {
-		n = v1.MaxParallelism
-	}
+	n = cmp.Or(n, v1.MaxParallelism)
 	return n, err
 }
 

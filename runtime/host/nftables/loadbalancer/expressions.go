@@ -108,9 +108,7 @@ func toLocal() []expr.Any {
 // isDNAT matches redirected connections.
 func isDNAT() []expr.Any {
 	const dstNAT = 1 << 5 // IPS_DST_NAT
-	return []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binary.NativeEndian.AppendUint32(nil, dstNAT), Xor: make([]byte, 4)},
-		&expr.Cmp{Op: notEqual, Register: 1, Data: make([]byte, 4)}}
+	return nft.Flag(&expr.Ct{Key: expr.CtKeySTATUS, Register: 1}, dstNAT, true)
 }
 
 // isRefusal matches the answer to the first packet of a connection to a port where nobody listens: a reset with sequence number 0.
