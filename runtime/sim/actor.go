@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -45,6 +46,13 @@ func (a *process) activate() {
 		a.active = true
 		a.w.active = append(a.w.active, a)
 	}
+}
+
+// trigger makes a controller reconcile an item.
+func (a *process) trigger(controller, item string) {
+	a.engine.Enqueue(controller, item)
+	a.engine.TakeRequests()
+	a.activate()
 }
 
 // boot creates a new engine, like a restart of the process.
@@ -146,17 +154,9 @@ func (a *process) filterVisible(changes []store.Change) []store.Change {
 
 // knows reports whether the process has ever seen an object.
 func (a *process) knows(k meta.Key) bool {
-	if _, ok := a.engine.Snapshot().Get(k); ok {
-		return true
-	}
-	for _, b := range a.inbox {
-		for _, c := range b.Changes {
-			if c.Key == k {
-				return true
-			}
-		}
-	}
-	return false
+	_, ok := a.engine.Snapshot().Get(k)
+	isAbout := func(c store.Change) bool { return c.Key == k }
+	return ok || slices.ContainsFunc(a.inbox, func(b store.Batch) bool { return slices.ContainsFunc(b.Changes, isAbout) })
 }
 
 // dueAt reports whether the process has something to do at a time.
@@ -237,16 +237,7 @@ func (a *process) List(ctx context.Context) ([]meta.Object, store.Revision, erro
 		return nil, 0, store.ErrUnavailable
 	}
 	all, rev, err := a.w.store.List(ctx)
-	if a.visible == nil {
-		return all, rev, err
-	}
-	var out []meta.Object
-	for _, o := range all {
-		if a.visible(o) {
-			out = append(out, o)
-		}
-	}
-	return out, rev, err
+	return slices.DeleteFunc(all, func(o meta.Object) bool { return a.visible != nil && !a.visible(o) }), rev, err
 }
 
 // Watch is not used: Cluster.publish delivers commits.

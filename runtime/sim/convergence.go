@@ -29,6 +29,9 @@ type convergence struct{ *checker }
 // converged returns what is wrong after all faults: the store, the machines and the tasks have to agree.
 func (c *convergence) converged() error {
 	counts := map[string]*census{}
+	for name := range c.services {
+		counts[name] = &census{}
+	}
 	for _, name := range meta.SortedKeys(c.tasks) {
 		t := c.tasks[name]
 		if s := c.services[t.Spec.Service]; s == nil || s.Metadata.UID != t.Metadata.Owner.UID {
@@ -37,15 +40,9 @@ func (c *convergence) converged() error {
 		if !live(t) {
 			return fmt.Errorf("%s: is still being deleted", t.Key())
 		}
-		if counts[t.Spec.Service] == nil {
-			counts[t.Spec.Service] = &census{}
-		}
 		counts[t.Spec.Service].add(c, t)
 	}
 	for _, name := range meta.SortedKeys(c.services) {
-		if counts[name] == nil {
-			counts[name] = &census{}
-		}
 		if err := c.checkService(c.services[name], counts[name]); err != nil {
 			return err
 		}
@@ -112,7 +109,7 @@ func (c *convergence) stuck(t *v1.Task) bool {
 	}
 	r := t.Spec.Resources.Reservations
 	for _, n := range c.nodes {
-		if c.fits(c.services[t.Spec.Service], t, n) && (t.Spec.OnlyNode == "" || t.Spec.OnlyNode == n.Metadata.Name) && !exceeds(plus(c.used[n.Metadata.Name], r, 1), n.Status.Capacity, r) {
+		if c.fits(c.services[t.Spec.Service], t, n) && (t.Spec.OnlyNode == "" || t.Spec.OnlyNode == n.Metadata.Name) && !exceeds(c.used[n.Metadata.Name].Plus(r), n.Status.Capacity, r) {
 			return false
 		}
 	}

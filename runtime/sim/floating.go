@@ -15,9 +15,5 @@ func (n *node) plug() {
 		lan = w.nodes[0].lan
 	}
 	n.lan, n.port = lan, lan.Add()
-	n.port.OnChange = func() {
-		n.engine.Enqueue(floating.Name, "")
-		n.engine.TakeRequests()
-		n.activate()
-	}
+	n.port.OnChange = func() { n.trigger(floating.Name, "") }
 }

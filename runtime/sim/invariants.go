@@ -76,18 +76,17 @@ func (c *checker) commit(b store.Batch) {
 		case *v1.Cluster:
 			c.times, c.configured = o.Spec, c.w.now
 		case nil:
-			if ch.Key.Kind == "Node" {
+			switch ch.Key.Kind {
+			case "Node":
 				c.mayRemove(ch.Key)
 				if old := c.nodes[ch.Key.Name]; old != nil {
 					delete(c.given, old.Status.Subnet)
 				}
 				delete(c.nodes, ch.Key.Name)
-			}
-			if ch.Key.Kind == "Service" {
+			case "Service":
 				c.mayRemove(ch.Key)
 				delete(c.services, ch.Key.Name)
-			}
-			if ch.Key.Kind == "VIP" {
+			case "VIP":
 				c.vipGone(ch.Key.Name)
 			}
 		}
@@ -127,12 +126,10 @@ func (c *checker) node(n *v1.Node) {
 		c.heard[name], c.joined[name] = c.w.now, c.w.now // registration counts as a heartbeat
 	} else {
 		c.mayChange(old, n, name)
+		delete(c.given, old.Status.Subnet)
 		if old.Spec != n.Spec || old.Status.DiskFault != n.Status.DiskFault || !v1.SamePlacementAttributes(old, n) {
 			c.nodeWanted[name] = c.w.now
 		}
-	}
-	if old != nil {
-		delete(c.given, old.Status.Subnet)
 	}
 	c.give(n.Status.Subnet, n.Key())
 	if old != nil && old.Status.State == n.Status.State {
@@ -171,27 +168,25 @@ func isBooting(n *v1.Node) bool {
 // stillReady checks leastReady and mostLive.
 func (c *checker) stillReady() {
 	for name, most := range c.mostLive {
-		there := 0
-		for _, t := range c.tasks {
-			if t.Spec.Service == name && live(t) {
-				there++
-			}
-		}
-		if there > most {
+		if there := c.count(name, live); there > most {
 			c.w.fail("there are %d tasks of %s; at most %d may be", there, name, most)
 		}
 	}
 	for name, least := range c.leastReady {
-		ready := 0
-		for _, t := range c.tasks {
-			if t.Spec.Service == name && live(t) && t.Status.Ready {
-				ready++
-			}
-		}
-		if ready < least {
+		if ready := c.count(name, serves); ready < least {
 			c.w.fail("only %d tasks of %s are ready; at least %d must be", ready, name, least)
 		}
 	}
+}
+
+// count returns how many tasks of a service meet a condition.
+func (c *checker) count(service string, meets func(*v1.Task) bool) (n int) {
+	for _, t := range c.tasks {
+		if t.Spec.Service == service && meets(t) {
+			n++
+		}
+	}
+	return n
 }
 
 // auditEvery is how often the machines are checked between commits.

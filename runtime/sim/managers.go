@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"fmt"
+	"slices"
 	"time"
 )
 
@@ -53,13 +53,8 @@ func (m *member) hasQuorum() bool { return m.running() && m.partitioned == 0 && 
 
 func (ms *managers) quorate() bool { return 2*len(ms.connected()) > len(ms.all) }
 
-func (ms *managers) connected() (out []*member) {
-	for _, m := range ms.all {
-		if m.running() && m.partitioned == 0 {
-			out = append(out, m)
-		}
-	}
-	return out
+func (ms *managers) connected() []*member {
+	return slices.DeleteFunc(slices.Clone(ms.all), func(m *member) bool { return !m.running() || m.partitioned > 0 })
 }
 
 // changed updates the connections of nodes and managers, and elects a leader if necessary.
@@ -163,14 +158,7 @@ func (ms *managers) Split(i int, d time.Duration) {
 }
 
 // leaderIndex returns the index of the leading manager.
-func (ms *managers) leaderIndex() int {
-	for i, m := range ms.all {
-		if m == ms.leader.manager {
-			return i
-		}
-	}
-	panic(fmt.Sprintf("sim: the leader is none of %d managers", len(ms.all)))
-}
+func (ms *managers) leaderIndex() int { return slices.Index(ms.all, ms.leader.manager) }
 
 // KillAll kills all managers at once. They restart one after the other.
 func (ms *managers) KillAll(d time.Duration) {

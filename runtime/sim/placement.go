@@ -1,27 +1,17 @@
 package sim
 
-import (
-	"context"
-
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/store"
-)
+import v1 "warren.io/warren/apis/v1"
 
 // usesPlacement reports whether services in this cluster have placement rules.
 func (w scenario) usesPlacement() bool { return w.Seed%3 == 1 }
 
 // Label sets the zone of a node, if it has registered; "" removes the label.
 func (w *Cluster) Label(node int, zone string) {
-	o, err := w.store.Get(context.Background(), meta.Key{Kind: "Node", Name: w.nodes[node].name})
-	if err != nil {
-		return
-	}
-	n := o.Clone().(*v1.Node)
-	if n.Metadata.Labels = nil; zone != "" {
-		n.Metadata.Labels = map[string]string{"zone": zone}
-	}
-	w.mustCommit(store.Op{Verb: store.Put, Key: n.Key(), Object: n, Guard: store.Any})
+	w.changeNode(node, func(n *v1.Node) {
+		if n.Metadata.Labels = nil; zone != "" {
+			n.Metadata.Labels = map[string]string{"zone": zone}
+		}
+	})
 }
 
 // placement sets random placement rules.

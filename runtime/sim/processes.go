@@ -40,22 +40,14 @@ type leader struct {
 func (ms *managers) newLeader(m *member) {
 	l := &leader{manager: m, began: ms.w.now}
 	l.process = process{w: ms.w, name: "leader", skew: m.skew}
-	l.heartbeats = nodes.NewHeartbeats(l.clock(), func(n string) {
-		l.engine.Enqueue("nodes", n)
-		l.engine.TakeRequests()
-		l.activate()
-	})
+	l.heartbeats = nodes.NewHeartbeats(l.clock(), func(n string) { l.trigger("nodes", n) })
 	if len(ms.all) == 1 { // other managers are no nodes here, so the leader would not hear them
 		l.heartbeats.Self, l.heartbeats.Offline = ownNode, func() bool { return ms.w.unplugged > 0 }
 	}
 	if l.cold, m.booted = m.booted, false; l.cold {
 		l.heartbeats.ColdStart(ownNode)
 	}
-	l.applied = vip.NewAppliedRevisions(func(service string) {
-		l.engine.Enqueue("vip", service)
-		l.engine.TakeRequests()
-		l.activate()
-	})
+	l.applied = vip.NewAppliedRevisions(func(service string) { l.trigger("vip", service) })
 	l.make = func() []control.Controller {
 		all := registry.Leader{Liveness: l.heartbeats, Applied: l.applied, Members: noMembers{}, Secrets: secrets.Controller{Seal: sealed}}
 		l.balancer = &scheduler.BalancerMemory{}
@@ -235,9 +227,7 @@ func (w *Cluster) newNode(name string) {
 
 func (n *node) changed() {
 	n.engine.Enqueue(tasks.Name, "")
-	n.engine.Enqueue(volumes.Name, "")
-	n.engine.TakeRequests()
-	n.activate()
+	n.trigger(volumes.Name, "")
 	n.wake()
 }
 
@@ -317,13 +307,9 @@ type images map[string]int
 
 // resolve returns the digest of an image, which changes when the tag moves.
 func (i images) resolve(image string) string {
-	return fmt.Sprintf("sha256:%064x", fnv64(fmt.Sprintf("%s %d", image, i[image])))
-}
-
-func fnv64(s string) uint64 {
 	h := fnv.New64a()
-	h.Write([]byte(s))
-	return h.Sum64()
+	fmt.Fprintf(h, "%s %d", image, i[image])
+	return fmt.Sprintf("sha256:%064x", h.Sum64())
 }
 
 // Service returns a service for tests.

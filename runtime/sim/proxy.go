@@ -37,8 +37,4 @@ func (p *proxy) apply() {
 	}
 }
 
-func (p *proxy) wake() {
-	p.n.engine.Enqueue(ingress.Name, "")
-	p.n.engine.TakeRequests()
-	p.n.activate()
-}
+func (p *proxy) wake() { p.n.trigger(ingress.Name, "") }

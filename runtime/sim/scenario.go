@@ -123,15 +123,17 @@ var (
 	force  = v1.NodeSpec{Unschedulable: true, Drain: v1.DrainForce}
 )
 
-// setNodeSpec sets the spec of a node, if it has registered.
 func (w *Cluster) setNodeSpec(node int, spec v1.NodeSpec) {
-	o, err := w.store.Get(context.Background(), meta.Key{Kind: "Node", Name: w.nodes[node].name})
-	if err != nil {
-		return
+	w.changeNode(node, func(n *v1.Node) { n.Spec = spec })
+}
+
+// changeNode changes a node like a user, if it has registered.
+func (w *Cluster) changeNode(node int, change func(*v1.Node)) {
+	if o, err := w.store.Get(context.Background(), meta.Key{Kind: "Node", Name: w.nodes[node].name}); err == nil {
+		n := o.Clone().(*v1.Node)
+		change(n)
+		w.mustCommit(store.Op{Verb: store.Put, Key: n.Key(), Object: n, Guard: store.Any})
 	}
-	n := o.Clone().(*v1.Node)
-	n.Spec = spec
-	w.mustCommit(store.Op{Verb: store.Put, Key: n.Key(), Object: n, Guard: store.Any})
 }
 
 // removeNode deletes a node if users may.

@@ -157,14 +157,14 @@ func (c *checker) enter(t *v1.Task) {
 		}
 		c.slots[k][t.Metadata.Name] = true
 	}
-	c.reserve(t, 1)
+	c.reserve(t, v1.ResourceList.Plus)
 }
 
 func (c *checker) leave(t *v1.Task) {
 	if k := slotKey(t); live(t) {
 		delete(c.slots[k], t.Metadata.Name)
 	}
-	c.reserve(t, -1)
+	c.reserve(t, v1.ResourceList.Minus)
 }
 
 // checkSlot checks that a slot has a single task. A second one is only allowed if the first has to move, or during an update.
@@ -203,18 +203,11 @@ func (c *checker) drained(node string) bool {
 	return n != nil && n.Spec.Drain != "" || !c.known(c.nodeWanted[node])
 }
 
-func (c *checker) reserve(t *v1.Task, sign int64) {
-	if t.Spec.Node == "" || t.Status.Phase.Terminal() {
-		return
+// reserve adds the reservations of a task to those of its node, or subtracts them.
+func (c *checker) reserve(t *v1.Task, op func(used, r v1.ResourceList) v1.ResourceList) {
+	if t.Spec.Node != "" && !t.Status.Phase.Terminal() {
+		c.used[t.Spec.Node] = op(c.used[t.Spec.Node], t.Spec.Resources.Reservations)
 	}
-	c.used[t.Spec.Node] = plus(c.used[t.Spec.Node], t.Spec.Resources.Reservations, sign)
-}
-
-func plus(u, r v1.ResourceList, sign int64) v1.ResourceList {
-	u.CPU += meta.CPU(sign) * r.CPU
-	u.Memory += meta.Bytes(sign) * r.Memory
-	u.Pids += sign * r.Pids
-	return u
 }
 
 // rights are the fields that the leader and an agent may change, independent of their contracts. Users may change the others.

@@ -37,9 +37,7 @@ func (n *node) installProgram() {
 	}
 	p.OnChange = func() {
 		n.engine.Enqueue(agentnode.Name, "")
-		n.engine.Enqueue(upgrade.Name, "")
-		n.engine.TakeRequests()
-		n.activate()
+		n.trigger(upgrade.Name, "")
 	}
 }
 

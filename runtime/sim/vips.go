@@ -165,18 +165,12 @@ func (c *convergence) checkVIPs() error {
 		}
 		want = append(want, host.Service{Name: name, VIPSpec: v.Spec})
 		want[len(want)-1].Address = v.Spec.VirtualIP()
-		ready := 0
-		for _, t := range c.tasks {
-			if t.Spec.Service == name && serves(t) {
-				ready++
-			}
-		}
 		for _, b := range v.Spec.Backends {
 			if t := c.tasks[b.Task]; !serves(t) || t.Status.Address != b.Address || t.Spec.Node != b.Node {
 				return fmt.Errorf("%s leads to %+v, which is not so", v.Key(), b)
 			}
 		}
-		if len(v.Spec.Backends) != min(ready, v1.MaxBackends) {
+		if ready := c.count(name, serves); len(v.Spec.Backends) != min(ready, v1.MaxBackends) {
 			return fmt.Errorf("%s leads to %d tasks of %d that are ready", v.Key(), len(v.Spec.Backends), ready)
 		}
 	}

@@ -236,9 +236,7 @@ func (d *shopDay) reportOnReturn(n *node) {
 			d.reportOnReturn(n)
 			return
 		}
-		n.engine.Enqueue("agent/tasks", "")
-		n.engine.TakeRequests()
-		n.activate()
+		n.trigger("agent/tasks", "")
 	})
 }
 
