@@ -115,10 +115,6 @@ func recordApplied(st *v1.SetStatus, v v1.SetVersion, c Commit, now time.Time) {
 		st.Since = c.Revision
 		maps.DeleteFunc(st.Changed, func(name, _ string) bool { return probationOf(st, name) < 0 })
 	}
-	for i, p := range st.Probations { // a service that is changed again is judged anew
-		st.Probations[i].Services = slices.DeleteFunc(p.Services, func(name string) bool { return c.Changed[name] != "" })
-	}
-	st.Probations = slices.DeleteFunc(st.Probations, func(p v1.SetProbation) bool { return len(p.Services) == 0 })
 	st.AppliedAt = now
 	watch(st, c, now)
 }
@@ -151,6 +147,10 @@ func watch(st *v1.SetStatus, c Commit, now time.Time) {
 	}
 	maps.DeleteFunc(st.Changed, func(name, _ string) bool { return strings.HasPrefix(name, JobPrefix) }) // each commit names all that count
 	maps.Copy(st.Changed, c.Changed)
+	for i, p := range st.Probations { // a service that is changed again, or restored, is judged anew
+		st.Probations[i].Services = slices.DeleteFunc(p.Services, func(name string) bool { return c.Changed[name] != "" })
+	}
+	st.Probations = slices.DeleteFunc(st.Probations, func(p v1.SetProbation) bool { return len(p.Services) == 0 })
 	removeCondition(st, rollback.ConditionHeld)
 	setPhase(st, notRunning, "its update is starting", now)
 }

@@ -3,6 +3,7 @@ package sets
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -17,7 +18,13 @@ type Keep struct {
 	Services []string
 	// Faulty are the objects that have failed. What they use is restored even if those services use it, too.
 	Faulty []meta.Key
+	// judged are those of the services that the set goes on judging, because they cannot go back by themselves.
+	judged []string
 }
+
+// keptPrefix precedes the services in the probation of a partial rollback. A leader of 0.2.2 must not recognize them,
+// since it would take all of them back if one failed.
+const keptPrefix = "kept/"
 
 // keep decides what a rollback leaves. A revision that has not touched any data is taken back as a whole. Otherwise
 // nobody knows which earlier version can work with the data, so only what fails is taken back, and what waits for it.
@@ -29,7 +36,7 @@ func (r *run) keep() *Keep {
 	keep, back := &Keep{}, map[meta.Key]bool{}
 	cause := st.FailureOf(st.Applied).Cause
 	for _, m := range v.all {
-		faulty := m.state == failed || m.key == cause || v.state == failed && m.key == v.key
+		faulty := v.blames(m) || m.key == cause
 		if faulty {
 			keep.Faulty = append(keep.Faulty, m.key)
 		}
@@ -47,6 +54,9 @@ func (r *run) keep() *Keep {
 		partial = partial || !isEarlier && (forwardOnly || r.hasTouchedData(m.key))
 		if svc != nil && !isEarlier {
 			keep.Services = append(keep.Services, m.key.Name)
+			if r.needsSet(m.key) && !forwardOnly && !why.IsOneShot(svc) {
+				keep.judged = append(keep.judged, m.key.Name)
+			}
 		}
 	}
 	if !partial {
@@ -55,22 +65,54 @@ func (r *run) keep() *Keep {
 	return keep
 }
 
-// isDoubtfulNewcomer reports whether the revision has created a service, perhaps by a rename, that is in trouble. If it
-// were kept, it would have no revision of its own to go back to. If the rollback is the mistake, that is tried again.
+// partialRollback returns the target of the rollback that is being judged, and the services that it has kept, if some
+// of these depend on the set for their way back.
+func (r *run) partialRollback() (p v1.SetProbation, ok bool) {
+	st := r.status
+	if len(st.Probations) != 1 || st.Probations[0].Since != st.Since { // each later revision moves Since
+		return p, false
+	}
+	for _, entry := range st.Probations[0].Services {
+		if name, isKept := strings.CutPrefix(entry, keptPrefix); isKept {
+			p.Services = append(p.Services, name)
+		}
+	}
+	p.Good, p.Since = st.Probations[0].Good, st.Since
+	return p, len(p.Services) > 0
+}
+
+// keepFewer returns what is still to be kept if a rollback fails only because of new services that it has kept, or nil.
+func (r *run) keepFewer(kept []string) *Keep {
+	v, keep := r.clock().verdict, &Keep{Services: slices.Clone(kept), judged: kept}
+	for _, m := range v.all {
+		if !v.blames(m) {
+			continue
+		}
+		if !slices.Contains(kept, m.entry) || !r.isNewcomer(m.key) {
+			return nil
+		}
+		keep.Faulty = append(keep.Faulty, m.key)
+		keep.Services = slices.DeleteFunc(keep.Services, func(name string) bool { return name == m.entry })
+	}
+	return keep
+}
+
+// needsSet reports whether a service is new and has no revision of its own, so that only its set can take it back.
+func (r *run) needsSet(key meta.Key) bool {
+	return r.isNewcomer(key) && len(control.Where[v1.Revision](r.tx, v1.ByService, key.Name)) == 0
+}
+
+// isNewcomer reports whether a service is younger than the good revision, as after a rename.
+func (r *run) isNewcomer(key meta.Key) bool {
+	svc := r.service(key)
+	return svc != nil && svc.Metadata.UID > r.status.Since
+}
+
+// isDoubtfulNewcomer reports whether the revision has created a service that is in trouble. If the rollback is the
+// mistake, that is tried again.
 func (r *run) isDoubtfulNewcomer(m member) bool {
-	svc := r.service(m.key)
-	if svc == nil || svc.Metadata.UID <= r.status.Since {
-		return false
-	}
-	hasCrashed := func(t *v1.Task) bool { return why.HasCrashedLately(t, r.tx.Now()) }
-	if !r.hasTouchedData(m.key) && slices.ContainsFunc(r.currentTasks(svc), hasCrashed) {
-		return true
-	}
-	if m.state == runs {
-		return false
-	}
 	hadItsChance := rollback.FailedRollbacks(r.status.Retry) > 0 && !r.hasTouchedData(m.key)
-	return m.troubled || hadItsChance
+	return r.isNewcomer(m.key) && m.state != runs && (m.troubled || hadItsChance)
 }
 
 // addWaiters adds the services whose update waits, directly or not, for an object that is taken back.
@@ -111,14 +153,21 @@ func (r *run) hasTouchedData(key meta.Key) bool {
 }
 
 // endProbations leaves kept services to their own probations. Those of earlier revisions end, too: their way back
-// would take the kept services along.
-func (k *Keep) endProbations(st *v1.SetStatus) {
+// would take the kept services along. For services that are still judged, the target of the rollback is remembered.
+func (k *Keep) endProbations(st *v1.SetStatus, target v1.SetVersion) {
 	if len(k.Services) == 0 {
 		return
 	}
+	p := v1.SetProbation{Good: target, Since: st.Since}
 	for _, name := range k.Services {
-		delete(st.Changed, name)
+		p.Services = append(p.Services, keptPrefix+name)
+		if !slices.Contains(k.judged, name) {
+			delete(st.Changed, name)
+		}
 	}
 	maps.DeleteFunc(st.Changed, func(name, _ string) bool { return probationOf(st, name) >= 0 })
 	st.Probations = nil
+	if len(k.judged) > 0 {
+		st.Probations = []v1.SetProbation{p}
+	}
 }

@@ -26,7 +26,7 @@ func (r *run) caseOf(f v1.SetFailure) rollback.Case {
 	}
 	failing := 0
 	for _, m := range clock.verdict.all {
-		if m.state == failed && m.key.Kind == v1.ServiceKind.Name {
+		if m.state == failed && m.key.Kind == v1.ServiceKind.Name && !r.needsSet(m.key) {
 			failing++
 		}
 	}
@@ -52,7 +52,7 @@ func (r *run) handleFailure(clock *clock, hasRun bool) {
 		f.Template, tasks = v1.WantedTemplate(svc), r.currentTasks(svc)
 	}
 	c := r.caseOf(f)
-	decision := rollback.Decide(c)
+	decision := r.decide(c)
 	waits := decision.Action == rollback.Wait
 	if waits && hasRun {
 		r.setPhase(crashing, v.message)
@@ -60,7 +60,6 @@ func (r *run) handleFailure(clock *clock, hasRun bool) {
 		r.setPhase(notRunning, v.message)
 	}
 	if waits {
-		r.wake(decision.After)
 		return
 	}
 	if i := probationOf(st, v.entry); i >= 0 { // an earlier revision is to blame
@@ -104,29 +103,35 @@ func (r *run) wayBack() (v1.SetVersion, bool) {
 // maxKept is the number of kept objects that the status names.
 const maxKept = 10
 
-// rollBack returns to an earlier revision.
-func (r *run) rollBack(to v1.SetVersion) {
-	j := Job{Version: to, Back: r.status.Previous == nil}
-	if j.Back {
-		j.Keep = r.keep()
-	} else {
+// wantRollback declares the commit of a rollback. keep is nil if that ends a trial.
+func (r *run) wantRollback(to v1.SetVersion, keep *Keep) control.Progress[struct{}] {
+	j := Job{Version: to, Back: keep != nil, Keep: keep}
+	if !j.Back {
 		j.Version.Content = "" // the trial has restored the objects, and has left alone what others have changed since
 	}
-	now, keep := r.tx.Now(), j.Keep
-	canRecord := rollback.CanRecord(control.List[v1.Node](r.tx))
+	now, canRecord := r.tx.Now(), rollback.CanRecord(control.List[v1.Node](r.tx))
 	j.Record = func(st *v1.SetStatus, c Commit) {
-		if f := st.FailureOf(st.Applied); f != nil && canRecord {
+		if f := cmp.Or(st.FailureOf(st.Applied), rollback.RolledBackFrom(st)); f != nil && canRecord {
 			f.Kept = c.Kept[:min(len(c.Kept), maxKept)]
 		}
 		st.Applied, st.AppliedAt, st.Previous, st.Incomplete = to, now, nil, c.More
 		if keep != nil {
 			st.Applied, st.Good = c.Version, c.Version
-			keep.endProbations(st)
+			keep.endProbations(st, to)
 		}
 		watch(st, c, now)
 		setPhase(st, rolledBack, describeRollback(to, c), now)
 	}
-	p := r.want(fmt.Sprint("rollback", keep), j, time.Minute)
+	return r.want(fmt.Sprint("rollback", keep), j, time.Minute)
+}
+
+// rollBack returns to an earlier revision.
+func (r *run) rollBack(to v1.SetVersion) {
+	var keep *Keep
+	if r.status.Previous == nil {
+		keep = r.keep()
+	}
+	p := r.wantRollback(to, keep)
 	note := r.rollbackNote(to)
 	if note != "" && keep != nil && len(keep.Services) > 0 { // the commit records them, but a wait ends before that
 		note += ", except for service/" + strings.Join(keep.Services[:min(len(keep.Services), maxKept)], ", service/")
@@ -152,7 +157,28 @@ func describeRollback(to v1.SetVersion, c Commit) string {
 	return message
 }
 
-// goesForward judges a rollback, and reports whether the revision that has failed is being applied again.
+// revisesRollback judges a rollback, and reports whether it is being extended to services that it has kept, or given up.
+func (r *run) revisesRollback() bool {
+	p, _ := r.partialRollback()
+	keep := r.keepFewer(p.Services)
+	if keep == nil || len(keep.Faulty) == 0 {
+		return r.goesForward()
+	}
+	c := r.caseOf(v1.SetFailure{Cause: r.clock().verdict.key})
+	c.HasServed, c.Retries = true, 0 // a writer gets time to recover, but has not been tried in turn with anything
+	return r.decide(c).Action == rollback.GoBack && !control.IsPermanent(r.wantRollback(p.Good, keep).Err)
+}
+
+// decide returns what the policy does about a case, and asks for a run at the end of a wait.
+func (r *run) decide(c rollback.Case) rollback.Decision {
+	decision := rollback.Decide(c)
+	if decision.Action == rollback.Wait {
+		r.wake(decision.After)
+	}
+	return decision
+}
+
+// goesForward reports whether the revision that has failed is being applied again.
 func (r *run) goesForward() bool {
 	st, now := r.status, r.tx.Now()
 	f := rollback.RolledBackFrom(st)
@@ -176,14 +202,17 @@ func (r *run) goesForward() bool {
 		c.Cured = c.HasServed || cause.Spec.WritesStorage() // otherwise its old tasks outlast a failed update
 	}
 	c.ImageArrived = wanted.Same(v) && rollback.ImagesArrived(r.tx, st.Retry, r.FindImage) && r.isInWindow()
-	decision := rollback.Decide(c)
-	if decision.Action == rollback.Wait {
-		r.wake(decision.After)
-	}
-	if decision.Action != rollback.GoForward {
+	if r.decide(c).Action != rollback.GoForward {
 		return false
 	}
 	retry := c.NextRetry(failure.message)
+	p, isPartial := r.partialRollback()
+	kept := map[string]string{}
+	for _, name := range p.Services {
+		if svc := r.service(keyOf(name)); svc != nil {
+			kept[name] = TemplateOf(svc)
+		}
+	}
 	j := Job{Version: v, Record: func(st *v1.SetStatus, c Commit) {
 		st.Failed = slices.DeleteFunc(st.Failed, func(f v1.SetFailure) bool { return f.Version.Same(v) })
 		judged := maps.Clone(st.Changed)
@@ -192,6 +221,10 @@ func (r *run) goesForward() bool {
 			if keyOf(entry).Kind == v1.IngressKind.Name {
 				st.Changed[entry] = template
 			}
+		}
+		if isPartial { // the next rollback chooses anew what it keeps
+			maps.Copy(kept, st.Changed)
+			st.Good, st.Since, st.Changed, st.Probations = p.Good, p.Since, kept, nil
 		}
 		st.Retry = retry
 		setPhase(st, rolledForward, v.Title+" runs again: "+retry.Message, now)

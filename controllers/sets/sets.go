@@ -102,7 +102,7 @@ func (r *run) advance() {
 		}
 	case st.Incomplete && st.FailureOf(st.Applied) == nil:
 		r.resume()
-	case (!isNew || r.blocked() != "" || r.isRefused()) && r.goesForward():
+	case (!isNew || r.blocked() != "" || r.isRefused()) && r.revisesRollback():
 	case wanted.Number == 0:
 		r.correctDrift()
 	case r.blocked() != "":

@@ -2,6 +2,7 @@ package sets
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,6 +51,11 @@ type verdict struct {
 	doubt string
 	// monitor is the longest probation, and watch how long it has to go on at least.
 	monitor, watch time.Duration
+}
+
+// blames reports whether a member has failed, or has used up healthTimeout.
+func (v verdict) blames(m member) bool {
+	return m.state == failed || v.state == failed && m.key == v.key
 }
 
 func (r *run) verdict() (v verdict) {
@@ -190,13 +196,9 @@ func (r *run) isToBlame(in why.Input, svc *v1.Service, t *v1.Task) bool {
 	return !found || cause.Kind == v1.ServiceKind.Name && r.status.Changed[cause.Name] != ""
 }
 
-func (r *run) currentTasks(svc *v1.Service) (tasks []*v1.Task) {
-	for _, t := range control.Where[v1.Task](r.tx, v1.ByService, svc.Metadata.Name) {
-		if why.IsCurrent(svc, t) {
-			tasks = append(tasks, t)
-		}
-	}
-	return tasks
+func (r *run) currentTasks(svc *v1.Service) []*v1.Task {
+	all := slices.Clone(control.Where[v1.Task](r.tx, v1.ByService, svc.Metadata.Name))
+	return slices.DeleteFunc(all, func(t *v1.Task) bool { return !why.IsCurrent(svc, t) })
 }
 
 // ingressLag is how long the status of an Ingress may describe the services and other Ingresses of the last revision.

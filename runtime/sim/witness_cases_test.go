@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -144,9 +145,21 @@ func TestFailedRollbackSkipsNothing(t *testing.T) {
 	}
 }
 
-// A renamed service that runs between two crashes is not kept by a rollback, since it could not go back later.
+// runsAlone returns a condition: these versions answer, and no service is left under their other names.
+func (w *witness) runsAlone(images ...string) func() error {
+	return allOf(w.serving(images...), func() error {
+		for _, image := range images {
+			if name := w.builds[image].name; len(w.servicesOf(name)) != 1 {
+				return fmt.Errorf("%s does not run alone: %s", image, w.statusOf(name))
+			}
+		}
+		return nil
+	})
+}
+
+// A renamed service that runs between two crashes does not outlast a rollback, not even beside its old self.
 func TestWitnessOfCrashingRename(t *testing.T) {
-	for _, absence := range []time.Duration{150 * time.Second, 190 * time.Second} { // the managers return between two crashes
+	for _, absence := range []time.Duration{0, 150 * time.Second, 190 * time.Second} { // the managers return between two crashes
 		db, till, sign := app{name: "db", version: 1, volume: true}, app{name: "till", version: 1}, app{name: "sign", version: 1}
 		d := &shopDay{witness: witnessing(t, 1, byGit, db, till, sign)}
 		db.version = 2 // it touches data, so the rollback keeps what works
@@ -157,6 +170,60 @@ func TestWitnessOfCrashingRename(t *testing.T) {
 		for _, n := range d.nodes {
 			d.reportOnReturn(n)
 		}
-		must(t, d.Run(repairTime), d.serving("sign:1")(), d.verdict())
+		must(t, d.Run(repairTime), d.runsAlone("sign:1")(), d.verdict())
 	}
+}
+
+// A rollback keeps a renamed writer that has not failed yet. When that fails too, it goes back under its old name.
+func TestKeptRenameGoesBack(t *testing.T) {
+	for _, way := range []string{byGit, byKiosk, byBundle} {
+		db := app{name: "db", version: 1, volume: true}
+		till := app{name: "till", version: 1, volume: true, liveness: true, needs: "db"}
+		till.dependsOn = []v1.Dependency{{Service: "db"}}
+		w := witnessing(t, 1, way, db, till, app{name: "sign", version: 1})
+		db.version, db.bug, db.renamed = 2, crashesSoon, true
+		till.version, till.bug, till.renamed = 2, hangsSoon, true
+		must(t, w.ship(db, till), w.Run(repairTime), w.runsAlone("db:1", "till:1")(), w.verdict())
+	}
+}
+
+// The first rollback keeps a renamed writer, meets an outage and is given up. The second one can still take it back.
+func TestKeptRenameGoesBackAfterFailedRollback(t *testing.T) {
+	db, till := app{name: "db", version: 1, volume: true}, app{name: "till", version: 1, volume: true, needs: bank}
+	w := witnessing(t, 1, byGit, db, till)
+	db.version, db.bug, db.renamed = 2, hangsSoon, true
+	till.version, till.bug = 2, exitsZero
+	w.outage(bank, 3*time.Minute)
+	must(t, w.ship(db, till), w.Run(repairTime), w.runsAlone("db:1", "till:1")(), w.verdict())
+	if w.set().Status.Retry == nil {
+		t.Error("the first rollback was never given up")
+	}
+}
+
+// A renamed writer that works stays with its data through a short outage after the rollback that has kept it.
+func TestKeptRenameOutlastsOutage(t *testing.T) {
+	db, sign := app{name: "db", version: 1, volume: true, needs: bank}, app{name: "sign", version: 1}
+	w := witnessing(t, 1, byGit, db, sign)
+	starts := w.builds["db:1"].starts
+	db.version, db.renamed = 2, true
+	sign.version, sign.bug = 2, crashesAtStart
+	must(t, w.ship(db, sign), w.Run(2*time.Minute), w.serving("db:2", "sign:1")())
+	w.outage(bank, 45*time.Second)
+	must(t, w.Run(repairTime), w.runsAlone("db:2", "sign:1")(), w.verdict())
+	if n := w.builds["db:1"].starts - starts; n > 0 {
+		t.Errorf("db:1 has started %d times on the data of db:2", n)
+	}
+}
+
+// A rollback restores a service whose probation was not over when it was renamed. That it cannot read the data by now
+// is a failure of the rollback, and no reason to go further back.
+func TestFailedRollbackOfRenameGoesForward(t *testing.T) {
+	till := app{name: "till", version: 1, volume: true, data: "sales", schema: 1, needs: bank}
+	w := witnessing(t, 1, byGit, till, app{name: "sign", version: 1})
+	till.version, till.renamed = 2, true
+	must(t, w.ship(till), w.Run(2*time.Minute))
+	till.version, till.renamed, till.schema = 3, false, 2
+	must(t, w.ship(till), w.Run(2*time.Minute))
+	w.outage(bank, 2*time.Minute)
+	must(t, w.Run(repairTime), w.runsAlone("till:3")(), w.verdict())
 }

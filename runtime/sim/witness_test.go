@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -64,8 +63,6 @@ type serviceRecord struct {
 	failures int      // that the office has got
 	// alarmed is when the office last got a failure although the service served.
 	alarmed time.Time
-	// keptFrom is the version that served under a new name when a rollback kept it. Nothing leads back from there.
-	keptFrom int
 }
 
 func newWitness(s *appSite) *witness {
@@ -202,9 +199,6 @@ func (w *witness) visit(name string) {
 	if !r.serves {
 		r.serves, r.since = true, w.now
 	}
-	if isFlawless := b.starts == 1; isFlawless && w.isKeptUnderNewName(b) {
-		r.keptFrom = w.renamedBefore(b, b.version)
-	}
 	// A version counts as good if the next one comes before it has shown its bug.
 	superseded := b != w.wanted[name]
 	switch {
@@ -213,17 +207,6 @@ func (w *witness) visit(name string) {
 	case superseded, b.bug.isLate():
 		r.mayBeGood(b)
 	}
-}
-
-// isKeptUnderNewName reports whether a partial rollback has left the rename of an application in place.
-func (w *witness) isKeptUnderNewName(b *build) bool {
-	if b.bug == "" || w.renamedAt(b) == 0 || w.set() == nil {
-		return false
-	}
-	ref := "service/" + b.name
-	return slices.ContainsFunc(w.set().Status.Failed, func(f v1.SetFailure) bool {
-		return slices.Contains(f.Kept, ref) && slices.Contains(f.Kept, ref+renamedSuffix)
-	})
 }
 
 func (r *serviceRecord) mayBeGood(b *build) {
@@ -417,18 +400,13 @@ func (w *witness) rollsBack(b *build) bool {
 		isOfService := func(good *build) bool { return good.version >= w.renamedAt(b) }
 		return !b.unchecked && slices.ContainsFunc(w.records[b.name].good, isOfService)
 	}
-	r := w.records[b.name]
-	isReachable := func(good *build) bool { return good.version >= r.keptFrom }
-	return !w.hold && slices.ContainsFunc(r.good, isReachable)
+	return !w.hold
 }
 
 // renamedAt returns the first version that the service of a build has had. It knows no earlier one to go back to.
-func (w *witness) renamedAt(b *build) int { return w.renamedBefore(b, math.MaxInt) }
-
-// renamedBefore is like renamedAt, but ignores the versions from limit on.
-func (w *witness) renamedBefore(b *build, limit int) (version int) {
+func (w *witness) renamedAt(b *build) (version int) {
 	for _, other := range w.builds {
-		if other.name == b.name && other.renamed != b.renamed && other.version < limit {
+		if other.name == b.name && other.renamed != b.renamed {
 			version = max(version, other.version+1)
 		}
 	}

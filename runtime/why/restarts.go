@@ -12,14 +12,6 @@ const (
 	restartPeriod = 5 * time.Minute
 )
 
-// HasCrashedLately reports whether a task has been restarted many times, and within the last minute after an error.
-// That casts doubt on a new service, even while it serves.
-func HasCrashedLately(t *v1.Task, now time.Time) bool {
-	st := &t.Status
-	crashed := st.ExitCode != nil && *st.ExitCode != 0
-	return crashed && st.Restarts >= manyRestarts && now.Sub(st.FinishedAt).Abs() < time.Minute
-}
-
 // restarting returns the task with the most recent restarts, and the number of those of all tasks.
 func (v *Input) restarting(tasks []*v1.Task) (worst *v1.Task, total int) {
 	most := 0
