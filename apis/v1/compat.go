@@ -46,6 +46,7 @@ var featureSince = map[Feature]string{
 	FeatureWitness:            "0.2.2",
 
 	FeatureMachineProblems: "0.2.3",
+	FeatureShortages:       "0.2.3",
 }
 
 // versionHas reports whether the release of a version came with a feature.

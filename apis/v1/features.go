@@ -49,6 +49,7 @@ const (
 	FeatureWitness            Feature = "Witness"            // a manager that runs no tasks and does not keep the lead
 
 	FeatureMachineProblems Feature = "MachineProblems" // status.problems of a node, and reports of ports that other programs hold
+	FeatureShortages       Feature = "Shortages"       // status.shortages of a node, and the priorities of tasks
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

@@ -34,6 +34,8 @@ type JobSpec struct {
 	Suspend bool `json:"suspend,omitempty"`
 	// Placement restricts the nodes on which the tasks run. Default: any node.
 	Placement Placement `json:"placement,omitzero"`
+	// Priority is like that of a service. A change applies to the tasks that are created after it. Default 0. Since 0.2.3.
+	Priority int `json:"priority,omitempty"`
 	// NodeLoss configures what happens to a task whose node is down. Default: it counts as failed after 5m, unless it can run on no other node.
 	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
 	// Networks are the networks that the tasks join. Default: the network named default.
@@ -230,6 +232,7 @@ func (s *JobSpec) Validate(p *meta.Problems, at string) {
 	like := ServiceSpec{TaskTemplate: s.TaskTemplate, Placement: s.Placement, NodeLoss: s.NodeLoss, Networks: s.Networks}
 	like.NetworkOf = ""
 	like.checkPlacement(p, at+".placement")
+	checkPriority(p, at+".priority", s.Priority)
 	like.checkLoss(p, at+".nodeLoss")
 	checkNames(p, at+".networks", s.Networks)
 	like.checkHostNetwork(p, at)

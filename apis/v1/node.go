@@ -107,6 +107,9 @@ type NodeStatus struct {
 	// Problems are faults of the machine that leave it able to run tasks, like a wrong clock. Since 0.2.3.
 	Problems []string `json:"problems,omitempty"`
 
+	// Shortages are what the tasks of the node share and is running out. Since 0.2.3.
+	Shortages []Shortage `json:"shortages,omitempty"`
+
 	// Stopped is set while warren is stopped on purpose and has left its tasks running. Since 0.2.2.
 	Stopped bool `json:"stopped,omitempty"`
 

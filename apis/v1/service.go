@@ -30,6 +30,9 @@ type ServiceSpec struct {
 	Mode ServiceMode `json:"mode,omitempty"`
 	// Placement restricts the nodes on which the tasks run. Default: any node. Since 0.2.
 	Placement Placement `json:"placement,omitzero"`
+	// Priority says who gives way when nodes lack room: a task displaces those with a lower one. Changing it restarts no
+	// tasks. Default 0. Since 0.2.3.
+	Priority int `json:"priority,omitempty"`
 	// NodeLoss configures what happens to tasks whose node is down. Default: they are replaced at once.
 	NodeLoss *NodeLoss `json:"nodeLoss,omitempty"`
 	// Update configures how tasks are replaced after a change of the service. Since 0.2.
@@ -243,6 +246,7 @@ func (s *ServiceSpec) Validate(p *meta.Problems, at string) {
 		p.Add(at+".mode", "%s", notAllowed(string(s.Mode), modes))
 	}
 	s.checkPlacement(p, at+".placement")
+	checkPriority(p, at+".priority", s.Priority)
 	s.checkLoss(p, at+".nodeLoss")
 	s.checkUpdate(p, at+".update")
 	checkDependencies(p, at+".dependsOn", s.DependsOn)

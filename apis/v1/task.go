@@ -45,6 +45,8 @@ type TaskSpec struct {
 	Networks []string `json:"networks,omitempty"`
 	// DependsOn are the services that the task of a job waits for. Since 0.2.2.
 	DependsOn []Dependency `json:"dependsOn,omitempty"`
+	// Priority is the priority of the job. Since 0.2.3.
+	Priority int `json:"priority,omitempty"`
 	// Stop is why the task of a job has to end. Unlike a deleted task it keeps its status. Since 0.2.1.
 	Stop string `json:"stop,omitempty"`
 	// Node is where the task runs; empty until it is scheduled.

@@ -31,6 +31,7 @@ spec:
     spread: [node.labels.rack] # spreads the tasks evenly over the values of this label
     maxPerNode: 3 # the most tasks of this service on one node. Default: no limit
   update: {minHealthyTime: 10s} # how long a new task must be ready before the old one stops. Default: 10s, or 500ms with a readiness check
+  priority: 10 # tasks with a lower one give way when nodes lack room. Default: 0
   nodeLoss: {after: 1m, action: Reschedule} # how long a node must be down before its tasks are replaced. Default: at once
   ports: # the ports at the service's virtual IP
     - {port: 80, targetPort: 8080, protocol: TCP, publish: Cluster, hostPort: 8088} # see: warrenctl help networking

@@ -43,7 +43,7 @@ type MeasurementKind string
 // Kinds of measurements.
 const (
 	TaskStart  MeasurementKind = "start" // Outcome is started, failed or rejected; without the time of the pull
-	TaskExit   MeasurementKind = "exit"  // by itself. Outcome is completed, failed, oom_killed, disk_limit or lost
+	TaskExit   MeasurementKind = "exit"  // by itself. Outcome is completed, failed, oom_killed, disk_limit, evicted or lost
 	ImagePull  MeasurementKind = "pull"  // Outcome is pulled, failed or given_up
 	ImageBytes MeasurementKind = "bytes" // received from a registry
 )

@@ -68,6 +68,8 @@ type Task struct {
 	HostData []string
 	// Origin is stored with the log.
 	Origin LogOrigin
+	// Standing decides who gives way in a shortage. A change of it is no change of the container.
+	Standing Standing
 
 	Template    v1.TaskTemplate // image, command, resources ... as the user wrote them
 	ImageDigest string          // pinned digest "sha256:...", or "" to resolve Template.Image here
@@ -79,6 +81,13 @@ type Task struct {
 	Sources []Source
 	// Volumes are those that the template mounts. They are used when an attempt starts.
 	Volumes []Volume
+}
+
+// Standing is what the cluster knows about the rank of a task. The fields are those of v1.Claim.
+type Standing struct {
+	Priority int
+	Others   int
+	Needed   bool
 }
 
 // Source is a Secret or Config as it was delivered to this node, still encrypted. The host decrypts it only for the task.
@@ -146,6 +155,11 @@ type State struct {
 	Cold              bool      // the machine was restarted since this attempt began
 	RetryAt           time.Time // of the next pull, zero unless backing off
 	Devices           []string  // that it has exclusively now, by their files or their full CDI names
+
+	// After an end in a shortage, the next attempt waits for Hold from the exit on. It also waits while Lacks
+	// names something that has to be free first, like "128Mi of disk space at /var/lib/warren".
+	Hold  time.Duration
+	Lacks string
 
 	Warning v1.TaskWarning // zero unless Running
 }

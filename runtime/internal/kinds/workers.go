@@ -105,7 +105,7 @@ func onlyMesh(n *v1.Node) *v1.Node {
 func onlyImages(s *v1.Service) *v1.Service {
 	out := blank(s)
 	out.Spec.Image, out.Spec.DependsOn = s.Spec.Image, v1.OnServices(s.Spec.DependsOn)
-	out.Spec.Networks, out.Spec.Replicas = s.Spec.Networks, s.Spec.Replicas
+	out.Spec.Networks, out.Spec.Replicas, out.Spec.Priority = s.Spec.Networks, s.Spec.Replicas, s.Spec.Priority
 	if failed := v1.FailedDependencies(s); len(failed) > 0 {
 		out.Status.Dependencies = &v1.DependencyStatus{Failed: failed}
 	}

@@ -1,0 +1,40 @@
+package v1
+
+// Shortage is something that the tasks of a node share, and that is running out or just has. Since 0.2.3.
+type Shortage struct {
+	// Resource is memory, disk, inodes, processes or files.
+	Resource SharedResource `json:"resource"`
+	// Path is a directory on the file system that lacks disk space or inodes.
+	Path string `json:"path,omitempty"`
+	// Acute is set while tasks may fail because of the shortage, and for a short time after. Otherwise it is a warning.
+	Acute bool `json:"acute,omitempty"`
+	// Offender is the service that has taken the resource, as in spec.service of a task. It is empty if no task has.
+	Offender string `json:"offender,omitempty"`
+	// Victims are the other services that have suffered, or would have, the most important first. At most 3 are listed.
+	Victims []string `json:"victims,omitempty"`
+	// Message is a sentence about all of this.
+	Message string `json:"message"`
+}
+
+// SharedResource is something that all tasks of a node draw from.
+type SharedResource string
+
+// The values of SharedResource.
+const (
+	SharedMemory    SharedResource = "memory"
+	SharedDisk      SharedResource = "disk"
+	SharedInodes    SharedResource = "inodes"
+	SharedProcesses SharedResource = "processes" // and threads
+	SharedFiles     SharedResource = "files"     // open ones
+)
+
+// Reasons for which a task has ended in a shortage.
+const (
+	// ReasonEvicted: it took what its neighbours need. That counts as its failure.
+	ReasonEvicted = "Evicted"
+	// ReasonPreempted: it was stopped or killed because another took what it had. That is no failure of its own.
+	ReasonPreempted = "Preempted"
+)
+
+// CausePreemption is the cause of a pending task for which tasks of a lower priority are being stopped.
+const CausePreemption = "preemption"
