@@ -52,6 +52,7 @@ var layers = map[string][]string{
 	"runtime/internal/kinds":              {"apis/*"},
 	"runtime/internal/sites/fleet":        {"apis/*", "runtime/store"},
 	"runtime/internal/machine/listeners":  {},
+	"runtime/internal/machine/shortage":   {"apis/*", "runtime/host"},
 	"runtime/internal/machine/idle":       {},
 	"runtime/internal/network/ipam":       {"runtime/host"},
 	"runtime/internal/logs/export":        {"apis/*", "runtime/textfile"},

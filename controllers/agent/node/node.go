@@ -45,6 +45,8 @@ type Controller struct {
 	DiskSpace func() (size, free meta.Bytes)
 	// Fitness returns what is wrong with the machine. It may be nil. Changes trigger another run.
 	Fitness func() host.Fitness
+	// Shortages returns what is running out. It may be nil. Changes trigger another run.
+	Shortages func() []v1.Shortage
 	// SetExcused is told whether the node is of use whatever its machine lacks, as a witness is. It may be nil.
 	SetExcused func(bool)
 	// HostPaths are what tasks may mount of the machine.
@@ -69,7 +71,7 @@ func (c Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}, {Kind: "Task", Items: hostNetworkChanged}},
 		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}",
-			"Node.status.{diskFault,diskFree,problems,stopped,fallbackVersion}"},
+			"Node.status.{diskFault,diskFree,problems,shortages,stopped,fallbackVersion}"},
 	}
 }
 
@@ -131,7 +133,10 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		}
 		c.describeFitness(tx, n, managersKnow)
 		n.Status.Stopped = false
-		n.Status.Features, n.Status.HostPaths = nil, nil
+		n.Status.Features, n.Status.HostPaths, n.Status.Shortages = nil, nil, nil
+		if c.Shortages != nil && managersKnow(v1.FeatureShortages) {
+			n.Status.Shortages = c.Shortages()
+		}
 		if managersKnow(v1.FeatureFeatures) {
 			n.Status.Features = v1.AnnouncedFeatures(n.Status.Version)
 		}

@@ -170,7 +170,7 @@ func (d *decision) ended(t *v1.Task, s *host.State, now time.Time) {
 	}
 	lost := s.Reason == host.ReasonLost || s.Reason == host.ReasonRenumbered
 	failed := s.Phase == host.Failed || s.ExitCode != 0 || s.OOMKilled || lost || s.Reason == host.ReasonDiskLimit || s.Reason == host.ReasonUnhealthy ||
-		s.Reason == host.ReasonStopped
+		s.Reason == host.ReasonStopped || endedInShortage(s)
 	switch {
 	case r.Policy == v1.RestartNever && failed:
 		d.end(v1.TaskFailed, s.Reason, describe(s), s.ExitedAt)
@@ -191,11 +191,11 @@ func (d *decision) ended(t *v1.Task, s *host.State, now time.Time) {
 }
 
 // countFailures returns the number of failures in a row. A process that has run for the window was healthy, and starts a new row.
-// Being lost with the machine is no failure of the task.
+// Being lost with the machine, or ended by a neighbour's shortage, is no failure of the task.
 func countFailures(t *v1.Task, s *host.State, lost bool) int {
 	switch ran := s.ExitedAt.Sub(s.StartedAt); {
 	case t.Spec.Job != "": // each failure counts for the backoffLimit
-	case lost:
+	case lost, s.Reason == v1.ReasonPreempted:
 		return min(s.Failures, t.Status.Failures)
 	case s.Phase == host.Exited && !s.StartedAt.IsZero() && ran >= time.Duration(*t.Spec.Restart.Window):
 		return 1
@@ -205,20 +205,23 @@ func countFailures(t *v1.Task, s *host.State, lost bool) int {
 
 // restart starts the next attempt when it is due.
 func (d *decision) restart(t *v1.Task, s *host.State, failures int, now time.Time) {
-	wait := delay(t, s, failures)
+	wait := max(delay(t, s, failures), s.Hold)
 	at := s.ExitedAt.Add(wait)
 	if at.Sub(now) > 2*wait { // the clock was set back: the end is in the future
 		at = now
 	}
 	if left := at.Sub(now); left > 0 {
 		d.after = left
-	} else {
+	} else if s.Lacks == "" { // the host reports when there is room
 		d.start(t, s.Attempt+1, failures)
 	}
 	st := &d.status
 	st.Failures = failures
 	st.Message = fmt.Sprintf("%s; started again at %s", describe(s), at.UTC().Round(time.Second).Format("15:04:05Z"))
-	if failures < crashLoop {
+	if s.Lacks != "" {
+		st.Message = fmt.Sprintf("%s; it waits for %s", describe(s), s.Lacks)
+	}
+	if failures < crashLoop || s.Reason == v1.ReasonPreempted {
 		return
 	}
 	st.Reason = v1.ReasonCrashLoop
@@ -249,8 +252,8 @@ func describe(s *host.State) string {
 	case s.Phase == host.Failed:
 		return fmt.Sprintf("could not be started (%s: %s)", s.Reason, s.Message)
 	case s.OOMKilled:
-		return "killed for using more memory than its limit"
-	case s.Reason == host.ReasonDiskLimit, s.Reason == host.ReasonUnhealthy:
+		return cmp.Or(s.Message, "killed for lack of memory")
+	case s.Reason == host.ReasonDiskLimit, s.Reason == host.ReasonUnhealthy, endedInShortage(s):
 		return s.Message
 	case s.Reason == host.ReasonLost:
 		return "lost when the machine or its shim went down"

@@ -86,6 +86,6 @@ func serviceOf(tx *control.Tx, t *v1.Task) (*v1.Service, bool) {
 	}
 	svc := meta.New[v1.Service](t.Spec.Service)
 	svc.Spec.Networks = t.Spec.Networks
-	svc.Spec.DependsOn = t.Spec.DependsOn
+	svc.Spec.DependsOn, svc.Spec.Priority = t.Spec.DependsOn, t.Spec.Priority
 	return svc, true
 }

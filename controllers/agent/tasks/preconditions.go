@@ -36,9 +36,9 @@ func sameService(a, b *v1.Service) bool {
 		sameForTasks(a, b)
 }
 
-// sameForTasks reports whether two versions of a service have the same networks and optional dependencies.
+// sameForTasks reports whether two versions of a service have the same networks, priority and optional dependencies.
 func sameForTasks(a, b *v1.Service) bool {
-	return slices.Equal(a.Spec.Networks, b.Spec.Networks) &&
+	return slices.Equal(a.Spec.Networks, b.Spec.Networks) && a.Spec.Priority == b.Spec.Priority &&
 		slices.Equal(v1.FailedDependencies(a), v1.FailedDependencies(b)) && scaledToZero(a) == scaledToZero(b)
 }
 

@@ -80,6 +80,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	want := make([]host.Task, 0, len(all))
 	gate := c.beginAdmissions(ctx, tx, all, states)
 	defer gate.end()
+	ranks := newStandings(tx, all)
 	var after time.Duration
 	var d decision // it and own are large, so all tasks use the same memory
 	var own []host.Task
@@ -113,6 +114,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		gate.admit(t, &d, own)
 		own = d.endJobTask(t, s, states, own)
 		setLogOrigin(t, own)
+		ranks.set(tx, t, own)
 		want = append(want, own...)
 		if tx.Room() == 0 {
 			after = 1 // the rest with the next commit

@@ -38,6 +38,7 @@ func (h *Host) adoptAll() {
 	h.exec.KillStale(stale)
 	h.startWorkers()
 	h.background.Go(h.watchShares)
+	h.watchShortages()
 	h.cfg.OnChange()
 }
 
@@ -154,6 +155,7 @@ func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, netw
 	if rec.result == "" {
 		h.cfg.Devices.Hold(c.ID, rec.devices, rec.heldDevices...)
 	}
+	w.adoptEviction()
 	w.adopt(p)
 }
 

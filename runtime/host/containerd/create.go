@@ -115,6 +115,9 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		return nil, nil, nil, err
 	}
 	want.Template = env.Template
+	if limits := &want.Template.Resources.Limits; limits.Pids == 0 {
+		limits.Pids = c.h.defaultPIDLimit()
+	}
 	secretEnv, secretArgs := env.HasSecrets()
 	spec, err := runtimespec.Build(runtimespec.Input{
 		Task: want, Image: img.Config, User: usr, Attachment: network, Node: c.h.cfg.NodeName, Cgroup: c.h.groups.NewGroup(c.name),

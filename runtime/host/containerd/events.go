@@ -68,6 +68,8 @@ func (c *container) measureExit() {
 	switch {
 	case c.rec.oomKilled:
 		outcome = "oom_killed"
+	case c.rec.eviction != nil:
+		outcome = "evicted"
 	case c.rec.reason == host.ReasonDiskLimit:
 		outcome = "disk_limit"
 	case c.rec.reason == host.ReasonLost:

@@ -32,7 +32,7 @@ import (
 )
 
 // Config says where a host keeps its files and what it works with. The functions are called often and must return at once. OnChange, OnMeasurement,
-// OnEvent and FreeReserve may be nil.
+// OnEvent, OnShortage and FreeReserve may be nil.
 type Config struct {
 	DataDir string // has containerd/, bin/, emptydirs/ and logs/
 	RunDir  string // has containerd/, s/, runc/ and tasks/; a reboot empties it
@@ -51,6 +51,8 @@ type Config struct {
 	OnMeasurement func(host.Measurement)
 	// OnEvent is told what people should hear.
 	OnEvent func(host.Event)
+	// OnShortage is called after each change of what Shortages returns.
+	OnShortage func()
 	// ImageGC says when images that nobody needs are removed, and Registry how they are pulled.
 	ImageGC  images.GC
 	Registry registry.Config
@@ -98,6 +100,7 @@ type Host struct {
 	users       sync.Map      // specs.User by image and name
 	orphans     orphans
 	shutdown    shutdown
+	short       shortages
 }
 
 // embeddedNamespace is our namespace in the containerd inside this process.
@@ -139,6 +142,9 @@ func (c *Config) setDefaults() {
 	if c.OnChange == nil {
 		c.OnChange = func() {}
 	}
+	if c.OnShortage == nil {
+		c.OnShortage = func() {}
+	}
 	if c.OnEvent == nil {
 		c.OnEvent = func(host.Event) {}
 	}
@@ -179,6 +185,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		shutdown: shutdown{now: make(chan struct{})},
 		// A start costs about 60 ms of processor time in several processes. More at once only make each one later.
 		createSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0)+2)}
+	h.short.init()
 	h.servers = &servers{env: e, table: h.table, sources: h.sources, leasedVolumes: h.admitWriter}
 	h.taskVolumes = newTaskVolumes(e, h.table)
 	h.thaw()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -103,6 +104,7 @@ func (h *Host) watchMemory() {
 		h.mu.Unlock()
 		if w != nil {
 			chans.Notify(w.outOfMemory)
+			h.lookAtMemory(true, false) // one small process is not the end of a shortage
 		}
 	})
 }
@@ -124,8 +126,8 @@ func readOOMKills(file string) int {
 }
 
 // reportOOMKills reports processes that were killed while the task goes on, since nothing else shows that.
-func (c *container) reportOOMKills() {
-	n := c.newOOMKills()
+func (w *worker) reportOOMKills() {
+	n := w.newOOMKills()
 	if n == 0 {
 		return
 	}
@@ -133,13 +135,17 @@ func (c *container) reportOOMKills() {
 	if n > 1 {
 		what = fmt.Sprintf("%d of its processes were killed", n)
 	}
-	c.h.log.Info("a task ran out of memory", "task", c.name, "killed", n)
-	c.h.emit(host.Event{Task: c.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + c.h.oomCause(c.name)})
+	w.h.log.Info("a task ran out of memory", "task", w.name, "killed", n)
+	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + w.oomCause()})
 }
 
 // oomCause says whose memory had run out when a process of a task was killed.
-func (l *limits) oomCause(task string) string {
-	if limit := cgroups.ReachedMemoryLimit(l.groups.Group(task)); limit > 0 {
+func (w *worker) oomCause() string {
+	if e := w.shortageOf(true); e != nil {
+		if cause, ok := strings.CutPrefix(e.Message, "killed "); ok {
+			return cause
+		}
+	} else if limit := cgroups.ReachedMemoryLimit(w.h.groups.Group(w.name)); limit > 0 {
 		return "for using more memory than its limit of " + v1.Size(meta.Bytes(limit))
 	}
 	return "because the machine ran out of memory"

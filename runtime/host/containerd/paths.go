@@ -69,6 +69,7 @@ func (p paths) taskLogs(task string) string   { return filepath.Join(p.logs, tas
 func (p paths) taskFiles(task string) string  { return filepath.Join(p.tasks, task) }
 func (p paths) recordCopy(task string) string { return filepath.Join(p.tasks, task, "container.json") }
 func (p paths) oomKills(task string) string   { return filepath.Join(p.tasks, task, "memory-kills") }
+func (p paths) eviction(task string) string   { return filepath.Join(p.tasks, task, "eviction.json") }
 
 // marker returns a file that exists while the container of a task is being made. A container without a running task was interrupted if the file is
 // there. If not, the task was lost in a reboot, which empties RUN_DIR.

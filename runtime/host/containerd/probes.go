@@ -93,7 +93,7 @@ func (w *worker) watchRunning(adopted bool) {
 			break
 		}
 	}
-	w.publish(s)
+	w.beginTenancy(ctx, s)
 	w.h.background.Go(func() { p.run(ctx) })
 }
 

@@ -79,8 +79,7 @@ func blockedOnServer(group string) bool {
 func threadsIn(group string) (stacks []string) {
 	procs, _ := procfs.AllProcs()
 	for _, p := range procs {
-		groups, _ := p.Cgroups()
-		if !slices.ContainsFunc(groups, func(g procfs.Cgroup) bool { return g.Path == group || strings.HasPrefix(g.Path, group+"/") }) {
+		if !isInGroup(p.PID, group) {
 			continue
 		}
 		threads, _ := procfs.AllThreads(p.PID)
@@ -92,4 +91,14 @@ func threadsIn(group string) (stacks []string) {
 		}
 	}
 	return stacks
+}
+
+// isInGroup reports whether a process is in a control group or below it. In a container, its path has a prefix.
+func isInGroup(pid int, group string) bool {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return false
+	}
+	groups, _ := p.Cgroups()
+	return slices.ContainsFunc(groups, func(g procfs.Cgroup) bool { return strings.Contains(g.Path+"/", group+"/") })
 }

@@ -74,13 +74,18 @@ func (h *Host) Set(_ context.Context, want []host.Task) error {
 // apply gives each worker its part of the desired state. The caller holds the lock.
 func (h *Host) apply(byName map[string]*host.Task) {
 	h.markEarlierHostPaths(byName)
+	standings := make(map[string]host.Standing, len(byName))
+	for name, t := range byName { // a change of it must not interrupt a pull
+		standings[name], t.Standing = t.Standing, host.Standing{}
+	}
 	for name, w := range h.workers {
+		w.standing = standings[name]
 		w.setDesired(byName[name])
 	}
 	for name, t := range byName {
 		if h.workers[name] == nil {
 			w := h.newWorker(name)
-			w.want = t
+			w.want, w.standing = t, standings[name]
 			w.state = (&record{uid: t.UID, attempt: t.Attempt, failures: t.Failures}).state(name, host.Pulling)
 			h.background.Go(w.run)
 		}
@@ -108,6 +113,9 @@ func (t *table) Observe(context.Context) ([]host.State, error) {
 			continue
 		}
 		state.Warning = t.warningOf(w)
+		if e := w.currentEviction(); e != nil && state.Phase == host.Exited {
+			state.Hold, state.Lacks = e.Hold, e.lacks
+		}
 		states = append(states, state)
 	}
 	slices.SortFunc(states, func(a, b host.State) int { return strings.Compare(a.Name, b.Name) })

@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/devices"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/internal/machine/shortage"
 )
 
 // errInvalid marks a task that cannot run as it is written, on any node.
@@ -61,6 +62,7 @@ const (
 	labelStarted   = labelPrefix + "started"
 	labelExited    = labelPrefix + "exited"
 	labelOOM       = labelPrefix + "oom-killed"
+	labelEviction  = labelPrefix + "eviction" // in JSON
 )
 
 const (
@@ -112,6 +114,7 @@ type outcome struct {
 	exitCode        int
 	started, exited time.Time
 	oomKilled       bool
+	eviction        *shortage.Eviction // nil unless a shortage has ended it
 }
 
 // newRecord returns the record of a new attempt.
@@ -201,6 +204,9 @@ func (o outcome) labels() map[string]string {
 		labelExitCode: strconv.Itoa(o.exitCode),
 		labelOOM:      strconv.FormatBool(o.oomKilled),
 	}
+	if data, err := json.Marshal(o.eviction); err == nil && o.eviction != nil && len(labelEviction)+len(data) <= maxLabel {
+		l[labelEviction] = string(data)
+	}
 	if !o.started.IsZero() {
 		l[labelStarted] = o.started.UTC().Format(time.RFC3339Nano)
 	}
@@ -243,6 +249,7 @@ func readRecord(l map[string]string) (*record, error) {
 	parse(labelLiveness, func(s string) error { return json.Unmarshal([]byte(s), &r.liveness) })
 	parse(labelPreStop, func(s string) error { return json.Unmarshal([]byte(s), &r.preStop) })
 	parse(labelSeen, func(s string) error { return json.Unmarshal([]byte(s), &r.seenDevices) })
+	parse(labelEviction, func(s string) error { return json.Unmarshal([]byte(s), &r.eviction) })
 	parse(labelAddress, func(s string) (e error) { r.address, e = netip.ParseAddr(s); return })
 	parse(labelDisk, func(s string) (e error) { r.diskLimit, e = strconv.ParseInt(s, 10, 64); return })
 	parse(labelExitCode, func(s string) (e error) { r.exitCode, e = strconv.Atoi(s); return })

@@ -52,9 +52,12 @@ func (w *worker) recordExit(e exitStatus) {
 	} else if e.code == 0 {
 		w.reportOOMKills()
 	} else if w.newOOMKills() > 0 {
-		w.rec.oomKilled, w.rec.reason, w.rec.message = true, host.ReasonOOMKilled, "killed "+w.h.oomCause(w.name)
+		w.rec.oomKilled, w.rec.reason, w.rec.message = true, host.ReasonOOMKilled, "killed "+w.oomCause()
 	} else if w.leaseExpired(e) {
 		w.rec.reason, w.rec.message = host.ReasonLost, "managers no longer confirmed that it may write"
+	}
+	if !stopped {
+		w.blameShortage()
 	}
 	w.complete()
 }

@@ -35,7 +35,11 @@ type worker struct {
 	adopted          bool               // an earlier run has started the running attempt
 	filesProblem     string             // why the running attempt lacks the current Secrets or Configs
 	interrupt        context.CancelFunc // ends the pull or the pause in progress
-	forced           *forcedStop        // nil unless it had to end during a fault of the disk
+	service          string             // of the running attempt
+	standing         host.Standing
+	tenancy          tenancy
+	eviction         *eviction   // see currentEviction
+	forced           *forcedStop // nil unless it had to end during a fault of the disk
 
 	unstarted   bool               // the attempt has no running process yet, and was not reported as failed
 	leftovers   bool               // a container, task or snapshot of an earlier attempt may have to be removed

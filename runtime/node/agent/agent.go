@@ -174,7 +174,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 		OnChange: a.enqueue(agentfloating.Name, tasks.Name, serviceproxy.Name), // services must not lead to what has ended
 		Log:      a.Log.WithName("containerd"), Registry: a.Registry, OnMeasurement: a.Metrics.Measured, ImageGC: a.ImageGC, OnEvent: a.hostEvent,
 		Decrypt: a.decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Devices: a.Devices,
-		KeptLogs: a.KeptLogs,
+		KeptLogs: a.KeptLogs, OnShortage: node,
 	})
 	if err != nil {
 		return fmt.Errorf("start containerd: %w", err)
@@ -188,7 +188,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	c.Floating = a.Floating
 	c.Node.Network = &renumberingNetwork{Network: a.network, agent: a}
 	c.Node.Machine = host.LocalMachine{Version: a.Version, Devices: a.Devices.Count, FallbackVersion: a.FallbackVersion}
-	c.Node.Images = a.host
+	c.Node.Images, c.Node.Shortages = a.host, a.host.Shortages
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
 	c.Node.HostPaths = a.HostPaths
 	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh, a.fitness}, a.host, a.host, a.host, a.host

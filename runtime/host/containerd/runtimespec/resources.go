@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/internal/machine/shortage"
 )
 
 const (
@@ -64,11 +65,12 @@ func memory(limit, reserved meta.Bytes, can cgroups.Support) *specs.LinuxMemory 
 }
 
 // oomScore makes the kernel kill tasks before the node's own processes, and tasks that have reserved no memory before those that have.
+// It lasts until the node has measured the task.
 func oomScore(r v1.Resources) int {
 	if r.Reservations.Memory > 0 {
-		return 200
+		return int(shortage.ScoreProtected)
 	}
-	return 500
+	return int(shortage.ScoreOrdinary)
 }
 
 // ProcessLimits are what this process can give to tasks.

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -136,7 +138,21 @@ func (p networkConfig) setParameters() error {
 			return fmt.Errorf("%s: %w", setting.why, err)
 		}
 	}
+	raiseParameter("netfilter/nf_conntrack_max", minConnections)
+	raiseParameter("netfilter/nf_conntrack_buckets", minConnections/4)
 	return nil
+}
+
+// minConnections is the least number of connections that the kernel should track, as with kube-proxy. With 1 GB of
+// memory it tracks about 8,000, which one busy task can use up for all.
+const minConnections = 131072
+
+// raiseParameter raises a kernel parameter that only the first network namespace may change.
+func raiseParameter(path string, least int) {
+	text, _ := os.ReadFile("/proc/sys/net/" + path)
+	if n, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && n > 0 && n < least { // 0 is no limit
+		_ = os.WriteFile("/proc/sys/net/"+path, []byte(strconv.Itoa(least)), 0)
+	}
 }
 
 // install replaces the elements, and the rules if they differ, in one transaction.

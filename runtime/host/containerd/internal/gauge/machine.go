@@ -1,0 +1,89 @@
+// Package gauge reads how much a machine has left of what its tasks share, and how much their processes and files take.
+// What cannot be read counts as nothing.
+package gauge
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/internal/machine/shortage"
+)
+
+// Memory returns the memory that the tasks in a tree can still get. Free swap counts, since a site may rely on it.
+func Memory(tree *cgroups.Tree) shortage.Level {
+	info := read("/proc/meminfo")
+	room := tree.MemoryRoom(cgroups.Room{Free: field(info, "MemAvailable:") << 10, Limit: field(info, "MemTotal:") << 10})
+	return shortage.Level{Free: room.Free + field(info, "SwapFree:")<<10, Size: room.Limit}
+}
+
+// Processes returns how many processes and threads the tasks in a tree can still start.
+func Processes(tree *cgroups.Tree) shortage.Level {
+	limit := min(field(read("/proc/sys/kernel/threads-max"), ""), field(read("/proc/sys/kernel/pid_max"), ""))
+	used := field(read("/proc/loadavg"), "/") // 0.20 0.18 0.12 1/80 11206
+	room := tree.PIDRoom(cgroups.Room{Free: limit - used, Limit: limit})
+	return shortage.Level{Free: room.Free, Size: room.Limit}
+}
+
+// Files returns how many files the processes of the machine can still open.
+func Files() shortage.Level {
+	var open, unused, limit int64
+	_, _ = fmt.Sscan(string(read("/proc/sys/fs/file-nr")), &open, &unused, &limit)
+	return shortage.Level{Free: limit - open, Size: limit}
+}
+
+// Storage returns the space and the inodes that a file system has left for users other than root.
+func Storage(dir string) (space, inodes shortage.Level) {
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil {
+		return space, inodes
+	}
+	space = shortage.Level{Free: int64(fs.Bavail) * fs.Bsize, Size: int64(fs.Blocks) * fs.Bsize}
+	return space, shortage.Level{Free: int64(fs.Ffree), Size: int64(fs.Files)}
+}
+
+const (
+	// thrashRate is the number of pages a second for which programs have to wait if the machine thrashes. A slow card
+	// serves some hundred. The start of a program causes as many, but not for thrashTime.
+	thrashRate = 100
+	thrashTime = 3 * time.Second
+)
+
+// Thrash notices that the machine keeps reading pages that it has just dropped. Unlike pressure stall information,
+// every kernel counts those.
+type Thrash struct {
+	faults    int64
+	at, since time.Time
+}
+
+// Check reports whether that has lasted. It is called at each look while memory is short.
+func (t *Thrash) Check(now time.Time) bool {
+	if passed := now.Sub(t.at); passed >= time.Second/2 {
+		faults := field(read("/proc/vmstat"), "\npgmajfault")
+		if t.at.IsZero() || float64(faults-t.faults) < thrashRate*passed.Seconds() {
+			t.since = now
+		}
+		t.faults, t.at = faults, now
+	}
+	return t.at.Sub(t.since) >= thrashTime
+}
+
+func read(file string) []byte {
+	data, _ := os.ReadFile(file)
+	return data
+}
+
+// field returns the number that follows a label, or 0.
+func field(text []byte, label string) int64 {
+	_, rest, _ := bytes.Cut(text, []byte(label))
+	for word := range bytes.FieldsSeq(rest) {
+		n, _ := strconv.ParseInt(string(word), 10, 64)
+		return n
+	}
+	return 0
+}

@@ -1,0 +1,197 @@
+package containerd
+
+import (
+	"context"
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/gauge"
+	"warren.io/warren/runtime/internal/machine/shortage"
+)
+
+// writableDir is a place on a disk of the machine where a container can write.
+type writableDir struct {
+	path   string
+	disk   string // the directory by which its disk is known: the data directory, or else the mount point
+	device uint64
+	isRoot bool // it has the container's own files
+	lasts  bool // it is a volume or a host path
+}
+
+// findStorage finds out where the running attempt of a container can write. It asks containerd, since the desired state
+// may be unknown. It may hang with a file server.
+func (h *Host) findStorage(ctx context.Context, t *tenant, snapshot string) {
+	dataDir := filepath.Dir(h.paths.logs)
+	data, _ := gauge.DiskOf(dataDir)
+	var found []writableDir
+	add := func(dir writableDir) {
+		disk, err := gauge.DiskOf(dir.path)
+		dir.disk, dir.device = disk.Top, disk.Device
+		if disk.Device == data.Device {
+			dir.disk = dataDir
+		}
+		if err == nil && (disk.IsLocal || dir.disk == dataDir) {
+			found = append(found, dir)
+		}
+	}
+	upper, _ := upperDirs(ctx, h.client.SnapshotService(images.Snapshotter), snapshot) // it may have ended already
+	for _, dir := range upper {
+		add(writableDir{path: dir, isRoot: true})
+	}
+	for _, m := range h.mountsOf(ctx, t.w.name) {
+		isOurs := isBelow(m.Source, filepath.Dir(h.paths.tasks)) && !isBelow(m.Source, dataDir)
+		hasAllTasks := isBelow(dataDir, m.Source) // as the root directory of an agent for monitoring has
+		if m.Type == "bind" && slices.Contains(m.Options, "rw") && !isOurs && !hasAllTasks {
+			add(writableDir{path: m.Source, lasts: !isBelow(m.Source, h.paths.emptyDirs)})
+		}
+	}
+	h.updateTenancy(t, func(x *tenancy) { x.storage = found })
+}
+
+func (h *Host) mountsOf(ctx context.Context, container string) []specs.Mount {
+	var spec struct{ Mounts []specs.Mount }
+	if c, err := h.client.ContainerService().Get(ctx, container); err == nil && c.Spec != nil {
+		_ = json.Unmarshal(c.Spec.GetValue(), &spec) // we have written it
+	}
+	return spec.Mounts
+}
+
+// diskWatch follows the space and the inodes of one file system.
+type diskWatch struct {
+	space, inodes shortage.Tracker
+	census        gauge.Census
+}
+
+// watchStorage watches the disk of the data directory, and those that tasks write to or wait for.
+func (h *Host) watchStorage() {
+	p := pacer{alarm: make(chan struct{}, 1)}
+	writes := gauge.OpenWriteAlarm(h.ctx, p.alarm)
+	watches := map[string]*diskWatch{}
+	for pause := time.Duration(0); p.wait(h.ctx.Done(), pause); {
+		disks := h.disksInUse()
+		for dir := range watches {
+			if !slices.Contains(disks, dir) {
+				delete(watches, dir)
+				h.forget(sharedResource{v1.SharedDisk, dir})
+				h.forget(sharedResource{v1.SharedInodes, dir})
+			}
+		}
+		pause = shortage.Interval
+		for _, dir := range disks {
+			if watches[dir] == nil {
+				watches[dir] = &diskWatch{space: shortage.Tracker{Resource: v1.SharedDisk, Path: dir},
+					inodes: shortage.Tracker{Resource: v1.SharedInodes, Path: dir}}
+			}
+			d := watches[dir]
+			h.lookAtDisk(d)
+			pause = min(pause, d.pause(p.isAlert()))
+			if canFillUnseen := d.pause(true) < shortage.Interval; canFillUnseen && !p.isAlert() {
+				writes.Arm(dir)
+			}
+		}
+	}
+}
+
+func (d *diskWatch) pause(alert bool) time.Duration {
+	return min(d.space.Pause(alert), d.inodes.Pause(alert))
+}
+
+func (h *Host) disksInUse() []string {
+	disks := []string{filepath.Dir(h.paths.logs)}
+	add := func(dir string) {
+		if dir != "" && !slices.Contains(disks, dir) {
+			disks = append(disks, dir)
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, w := range h.workers {
+		for _, dir := range w.tenancy.storage {
+			add(dir.disk)
+		}
+		if e := w.currentEviction(); e != nil {
+			add(e.Path)
+		}
+	}
+	return disks
+}
+
+func (h *Host) lookAtDisk(d *diskWatch) {
+	for _, t := range []*shortage.Tracker{&d.space, &d.inodes} {
+		level, inodes := gauge.Storage(t.Path)
+		if t.Resource == v1.SharedInodes {
+			level = inodes
+		}
+		h.look(t, level, func(all []tenant, since time.Time, urgent bool) shortage.Usage {
+			if t.IsLow() {
+				h.TriggerGC()
+			}
+			return h.measureStorage(t, &d.census, all, since, urgent)
+		})
+	}
+}
+
+func (h *Host) measureStorage(of *shortage.Tracker, census *gauge.Census, all []tenant, since time.Time, urgent bool) shortage.Usage {
+	began := time.Now()
+	all = slices.DeleteFunc(slices.Clone(all), func(t tenant) bool { return len(t.dirsOn(of.Path)) == 0 })
+	counters, owners := map[string]func() gauge.Tally{}, map[string]*tenant{}
+	for i := range all {
+		t := &all[i]
+		dirs := t.dirsOn(of.Path)
+		for _, dir := range dirs {
+			counters[dir.path] = func() gauge.Tally { return gauge.CountTree(dir.path, since) }
+			// Compose files mount for writing even what a service only reads.
+			if other := owners[dir.path]; other == nil || other != t && t.sum(gauge.Written) > other.sum(gauge.Written) {
+				owners[dir.path] = t
+			}
+		}
+		deleted, group := t.account(0, since)[0].ID, t.group
+		owners[deleted], counters[deleted] = t, func() gauge.Tally {
+			pids, _ := cgroups.PIDs(group)
+			return gauge.CountDeleted(pids, dirs[0].device, dirs[0].isRoot, since)
+		}
+	}
+	tallies, partial := census.Take(counters, urgent)
+	for id, n := range tallies {
+		account := shortage.Account{ID: id, Used: n.Bytes, New: n.NewBytes}
+		if of.Resource == v1.SharedInodes {
+			account.Used, account.New = n.Inodes, n.NewInodes
+		}
+		owners[id].Accounts = append(owners[id].Accounts, account)
+	}
+	u := h.measure(all, func(t *tenant) {
+		if of.Resource == v1.SharedDisk {
+			t.Reserved = t.reservedDisk()
+		}
+	})
+	u.Took, u.Partial = time.Since(began), partial
+	return u
+}
+
+// dirsOn returns where the container writes on a disk, its own files first.
+func (t *tenant) dirsOn(disk string) []writableDir {
+	return slices.DeleteFunc(slices.Clone(t.storage), func(d writableDir) bool { return d.disk != disk })
+}
+
+// reservedDisk returns the space that the container has declared, or 0 if it has left a part open.
+func (t *tenant) reservedDisk() int64 {
+	reserved := int64(t.reservations().Disk)
+	if t.want == nil {
+		return 0
+	}
+	var sizes int64
+	for _, v := range t.want.Volumes {
+		if v.Size == 0 {
+			return reserved
+		}
+		sizes += v.Size
+	}
+	return max(reserved, sizes)
+}

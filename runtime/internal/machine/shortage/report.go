@@ -1,0 +1,91 @@
+package shortage
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// aftermath is how long a shortage is reported as acute after a task has ended in it. Its victims recover meanwhile.
+const aftermath = 2 * time.Minute
+
+// report is what the node says about a resource. It changes only with the facts, since each change is a write.
+type report struct {
+	incident   v1.Shortage // the last end of a task
+	incidentAt time.Time
+
+	isLow, isOut bool
+	// offender is the last task that has taken most of a fall, and victims are its neighbours.
+	offender Task
+	victims  []string
+}
+
+func (p *report) raise(now time.Time, offender string, victims []string, message string) {
+	p.incident = v1.Shortage{Acute: true, Offender: offender, Victims: victims, Message: message}
+	p.incidentAt = now
+}
+
+// note remembers who is growing.
+func (p *report) note(r ranking) {
+	c, ok := r.offender()
+	switch {
+	case ok && c.Task != p.offender.Name:
+		p.offender, p.victims = c.task, r.victims(c.task.Service)
+	case !ok && r.others >= r.depth*3/4:
+		p.offender, p.victims = Task{}, nil
+	}
+}
+
+// updateReport raises and clears the reports about the level. They clear later than they are raised, so that a level
+// near a threshold causes no writes.
+func (t *Tracker) updateReport() {
+	p, free := &t.report, t.level.Free
+	wasLow := p.isLow
+	p.isLow = free < t.warning || p.isLow && free < t.warning+t.warning/4
+	if t.Resource == v1.SharedMemory { // which may be scarce for months without harm
+		p.isOut = t.isThrashing()
+	} else {
+		p.isOut = free < t.floor/4 || p.isOut && free < t.floor/2
+	}
+	if wasLow && !p.isLow {
+		p.offender, p.victims = Task{}, nil
+	}
+}
+
+// Report returns the shortage, if there is one.
+func (t *Tracker) Report() (s v1.Shortage, ok bool) {
+	p := &t.report
+	switch {
+	case p.incident.Acute && t.at.Sub(p.incidentAt) < aftermath:
+		s = p.incident
+	case p.isOut || p.isLow:
+		s = v1.Shortage{Acute: p.isOut, Offender: p.offender.Service, Victims: p.victims, Message: t.describeLevel()}
+	default:
+		return s, false
+	}
+	s.Resource, s.Path = t.Resource, t.Path
+	return s, true
+}
+
+func (t *Tracker) describeLevel() string {
+	p := &t.report
+	text := fmt.Sprintf("less than %s are left%s", amount(t.Resource, t.warning+t.warning/4), t.where())
+	if p.isOut {
+		text = fmt.Sprintf("the machine is out of %s%s", strings.TrimPrefix(units[t.Resource], "of "), t.where())
+	}
+	if p.offender.Name == "" {
+		return text
+	}
+	return text + "; task " + p.offender.Name + " has taken most lately"
+}
+
+// list joins words as in a sentence.
+func list(words []string) string {
+	last := len(words) - 1
+	if last == 0 {
+		return words[0]
+	}
+	return strings.Join(words[:last], ", ") + " and " + words[last]
+}

@@ -1,0 +1,366 @@
+package shortage
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+)
+
+// use returns the MiB that a program has after a time.
+type use func(uptime time.Duration) float64
+
+func steady(mib float64) use { return func(time.Duration) float64 { return mib } }
+
+// leak grows by a rate in MiB a second from a time on, up to a limit.
+func leak(from time.Duration, rate, limit float64) use {
+	return func(up time.Duration) float64 { return min(max((up-from).Seconds(), 0)*rate, limit) }
+}
+
+func sum(parts ...use) use {
+	return func(up time.Duration) (mib float64) {
+		for _, part := range parts {
+			mib += part(up)
+		}
+		return mib
+	}
+}
+
+// noise goes up and down by a number of MiB.
+func noise(mib float64) use {
+	return func(up time.Duration) float64 {
+		return mib * rand.New(rand.NewPCG(uint64(up/time.Second), 0)).Float64()
+	}
+}
+
+type program struct {
+	Task
+	use     use
+	stopped bool
+	left    float64 // on the disk, when it was stopped
+}
+
+func app(name string, u use) *program { return &program{Task: Task{Name: name, Service: name}, use: u} }
+
+func database(name string, u use) *program {
+	p := app(name, u)
+	p.Stateful, p.Listens = true, true
+	return p
+}
+
+func (p *program) with(s host.Standing) *program {
+	p.Standing = s
+	return p
+}
+
+func (p *program) reserving(mib int64) *program {
+	p.Reserved = mib * mebibyte
+	return p
+}
+
+// machine has 1,000 MiB of a resource, of which 100 are taken by other programs.
+type machine struct {
+	tracker  Tracker
+	programs []*program
+	outside  use
+	uptime   time.Duration
+
+	evictions    []Eviction
+	leastFree    float64
+	measurements int
+	reports      []v1.Shortage // each that differs from the one before
+	scores       map[string]Score
+}
+
+var boot = time.Unix(1e9, 0)
+
+func newMachine(r v1.SharedResource, programs ...*program) *machine {
+	m := &machine{tracker: Tracker{Resource: r}, programs: programs, outside: steady(100), leastFree: 1000}
+	m.tracker.Observe(boot.Add(-time.Second), Level{Free: 900 * mebibyte, Size: 1000 * mebibyte},
+		func(time.Time, bool) Usage { return Usage{} })
+	return m
+}
+
+func (m *machine) free() float64 {
+	free := 1000 - m.outside(m.uptime)
+	for _, p := range m.programs {
+		if free -= p.left; !p.stopped {
+			free -= p.use(m.uptime)
+		}
+	}
+	return max(free, 0)
+}
+
+func (m *machine) measure(since time.Time, _ bool) (u Usage) {
+	m.measurements++
+	for _, p := range m.programs {
+		if p.stopped {
+			continue
+		}
+		task, used := p.Task, int64(p.use(m.uptime)*mebibyte)
+		task.StartedAt, task.Accounts = boot, []Account{{ID: p.Name, Used: used}}
+		if boot.After(since) && m.tracker.Resource == v1.SharedMemory {
+			task.Accounts[0].New = used
+		}
+		u.Tasks = append(u.Tasks, task)
+	}
+	return u
+}
+
+// run looks as often as the tracker asks for, and at least every half second while the level falls, as after an alarm.
+func (m *machine) run(d time.Duration) {
+	for end := m.uptime + d; m.uptime < end; {
+		free := m.free()
+		m.leastFree = min(m.leastFree, free)
+		m.look(Level{Free: int64(free * mebibyte), Size: 1000 * mebibyte, Thrashing: free < 5})
+		before, pause := m.uptime, m.tracker.Pause(false)
+		if m.uptime += pause; free-m.free() > 10 {
+			m.uptime = before + min(pause, m.tracker.Pause(true))
+		}
+	}
+}
+
+func (m *machine) look(level Level) Verdict {
+	v := m.tracker.Observe(boot.Add(m.uptime), level, m.measure)
+	if v.Scores != nil {
+		m.scores = v.Scores
+	}
+	if e := v.Evict; e != nil {
+		m.evictions = append(m.evictions, *e)
+		p := m.programs[slices.IndexFunc(m.programs, func(p *program) bool { return p.Name == e.Task })]
+		if p.stopped = true; isStorage(e.Resource) {
+			p.left = p.use(m.uptime)
+		}
+	}
+	if s, ok := m.tracker.Report(); ok && (len(m.reports) == 0 || fmt.Sprint(m.reports[len(m.reports)-1]) != fmt.Sprint(s)) {
+		m.reports = append(m.reports, s)
+	}
+	return v
+}
+
+// ends lists the evictions, like "Evicted sign". A "/1" says that only one process was killed.
+func (m *machine) ends() string {
+	var all []string
+	for _, e := range m.evictions {
+		text := e.Reason + " " + e.Task
+		if e.OneProcess {
+			text += "/1"
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, ", ")
+}
+
+const (
+	minute  = time.Minute
+	day     = 24 * time.Hour
+	forever = 1e9
+)
+
+func TestWhoGivesWayForMemory(t *testing.T) {
+	high, needed := host.Standing{Priority: 10}, host.Standing{Needed: true}
+	for name, c := range map[string]struct {
+		programs []*program
+		length   time.Duration
+		want     string
+	}{
+		"a slow leak": {[]*program{database("shop", steady(550)), app("sign", leak(0, 2, forever))},
+			10 * minute, "Evicted sign"},
+		"a leak of weeks among noise": {
+			[]*program{database("db", sum(steady(400), noise(20))), app("web", sum(steady(100), noise(10))),
+				app("sign", leak(0, 0.001, forever))}, 6 * day, "Evicted sign"},
+		"a quick leak": {[]*program{app("till", steady(600)), app("sign", leak(minute, 300, forever))},
+			2 * minute, "Evicted sign"},
+		"a small leak beside a large start": {[]*program{app("till", leak(0, 100, 800)), app("sign", leak(minute, 2, forever))},
+			5 * minute, "Evicted sign"},
+		"a leak beside a reservation": {[]*program{app("db", steady(400)).reserving(512), app("leak", leak(minute, 130, 800))},
+			2 * minute, "Evicted leak"},
+		"a burst of the database after a leak": {
+			[]*program{database("db", sum(steady(400), leak(20*minute, 50, 80))), app("sign", leak(0, 0.35, forever))},
+			21 * minute, "Evicted sign"},
+		"two leaks": {
+			[]*program{database("db", steady(400)), app("a", leak(0, 3, forever)), app("b", leak(0, 2, forever))},
+			20 * minute, "Evicted a, Evicted b"},
+		"a replica before a last task": {
+			[]*program{app("last", leak(0, 3, 500)), app("replica", leak(0, 2, 500)).with(host.Standing{Others: 1})},
+			10 * minute, "Evicted replica"},
+		"full but steady": {
+			[]*program{database("db", sum(steady(400), noise(2))), app("till", leak(0, 100, 450)), app("web", sum(steady(8), noise(2)))},
+			day, ""},
+		"a database that grows and stops": {[]*program{database("db", leak(0, 5, 865)), app("web", steady(20))},
+			10 * minute, ""},
+		"a database that grows until the machine thrashes": {[]*program{database("db", leak(0, 5, forever)), app("web", steady(20))},
+			10 * minute, "Evicted db/1"},
+		"a lone task that grows and stops": {[]*program{app("till", leak(0, 5, 885))}, 10 * minute, ""},
+		"a server with a volume beside the database": {
+			[]*program{database("db", steady(400)).with(needed), database("flows", leak(0, 2, forever))},
+			10 * minute, "Evicted flows/1"},
+		"a higher priority": {[]*program{app("till", leak(0, 5, 700)).with(high), app("ads", steady(300))},
+			10 * minute, "Preempted ads"},
+		"a higher priority beside a reservation": {
+			[]*program{app("till", leak(0, 5, 590)).with(high), app("ads", steady(300)).reserving(300)}, 10 * minute, ""},
+		"a higher priority beside what is too small to help": {
+			[]*program{app("till", leak(0, 5, 880)).with(high), app("ads", steady(5))}, 10 * minute, ""},
+		"growth into a reservation": {
+			[]*program{app("db", leak(0, 5, 500)).reserving(512), app("cache", steady(450)), app("web", steady(30))},
+			10 * minute, "Preempted cache"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMachine(v1.SharedMemory, c.programs...)
+			if m.run(c.length); m.ends() != c.want {
+				t.Errorf("ends = %q, want %q", m.ends(), c.want)
+			}
+			if c.want == "" && len(m.reports) > 0 {
+				t.Errorf("reports = %v, want none", m.reports)
+			}
+			if !strings.HasSuffix(c.want, "db/1") && m.leastFree < 8 {
+				t.Errorf("free memory fell to %.0f MiB", m.leastFree)
+			}
+		})
+	}
+}
+
+func TestWhoIsStoppedForDisk(t *testing.T) {
+	needed := host.Standing{Needed: true}
+	const slowly = 20.0 / 86400 // 20 MiB a day
+	for name, c := range map[string]struct {
+		programs []*program
+		length   time.Duration
+		want     string
+	}{
+		"a lone recorder": {[]*program{app("rec", sum(leak(0, 400, 470), leak(0, 4, forever))).reserving(50)},
+			10 * minute, "Evicted rec"},
+		"a recorder at full speed": {[]*program{database("db", steady(100)), app("rec", leak(minute, 500, forever))},
+			2 * minute, "Evicted rec"},
+		"a recorder within a size that the disk lacks": {
+			[]*program{database("db", steady(100)), app("rec", leak(0, 4, forever)).reserving(10000)}, 10 * minute, "Evicted rec"},
+		"a slow logger beside a database": {
+			[]*program{database("db", sum(steady(100), leak(0, slowly/10, forever))), app("log", leak(0, 10*slowly, forever))},
+			5 * day, "Evicted log"},
+		"a recorder with a web page": {
+			[]*program{database("db", steady(100)).with(needed), database("nvr", leak(0, 0.5, forever))}, 40 * minute, "Evicted nvr"},
+		"a database that imports": {[]*program{database("db", leak(0, 4, forever)), app("web", steady(1))}, 10 * minute, ""},
+		"a needed database beside another": {
+			[]*program{database("db", leak(0, 4, forever)).with(needed), database("cache", steady(1))}, 10 * minute, ""},
+		"one of two databases that grows as usual": {
+			[]*program{database("db", sum(steady(800), leak(0, slowly, forever))), database("cache", steady(1))}, 6 * day, ""},
+		"a lone application that grows as usual": {[]*program{app("pos", sum(steady(800), leak(0, slowly, forever)))}, 6 * day, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMachine(v1.SharedDisk, c.programs...)
+			if m.run(c.length); m.ends() != c.want {
+				t.Errorf("ends = %q, want %q", m.ends(), c.want)
+			}
+			if c.want != "" && m.leastFree < 48 {
+				t.Errorf("free space fell to %.0f MiB, where the store refuses new objects", m.leastFree)
+			}
+			if len(m.reports) == 0 || len(m.reports) > 4 {
+				t.Errorf("reports = %v, want 1 to 4", m.reports)
+			}
+		})
+	}
+}
+
+func TestWarningComesFirstAndNamesTheOffender(t *testing.T) {
+	m := newMachine(v1.SharedDisk, database("db", steady(100)), app("rec", leak(0, 1, forever)))
+	m.tracker.Path = "/data"
+	m.run(20 * minute)
+	var got []string
+	for _, s := range m.reports {
+		got = append(got, fmt.Sprintf("%t %s %v: %s", s.Acute, s.Offender, s.Victims, s.Message))
+	}
+	warning := "false rec [db]: less than 160Mi of disk space are left at /data; task rec has taken most lately"
+	if len(got) != 3 || got[0] != warning || got[2] != warning ||
+		!strings.HasPrefix(got[1], "true rec [db]: task rec was stopped because it took 7") {
+		t.Fatalf("reports = %q, want a warning, the eviction, and the warning again", got)
+	}
+	if got, want := m.tracker.Needs(m.evictions[0]), "128Mi of disk space at /data"; got != want {
+		t.Errorf("rec waits for %q, want %q", got, want)
+	}
+	m.programs[1].left = 0
+	m.run(minute)
+	if s, ok := m.tracker.Report(); ok || m.tracker.Needs(m.evictions[0]) != "" {
+		t.Errorf("with room again, the report is %v and rec waits for %q", s, m.tracker.Needs(m.evictions[0]))
+	}
+}
+
+func TestOtherProgramsAreNoReasonToStopTasks(t *testing.T) {
+	for _, r := range []v1.SharedResource{v1.SharedMemory, v1.SharedDisk} {
+		m := newMachine(r, database("db", steady(300)), app("web", sum(steady(50), leak(0, 0.05, forever))))
+		m.outside = sum(steady(100), leak(minute, 5, forever))
+		m.run(4 * minute)
+		if s, _ := m.tracker.Report(); m.ends() != "" || !s.Acute || s.Offender != "" {
+			t.Errorf("%s: ends = %q and report = %+v, want no end, and an acute shortage without an offender", r, m.ends(), s)
+		}
+	}
+}
+
+func TestHold(t *testing.T) {
+	for rate, isHeld := range map[float64]bool{10: true, 0.5: false} {
+		m := newMachine(v1.SharedMemory, database("shop", steady(550)), app("sign", leak(0, rate, forever)))
+		for len(m.evictions) == 0 {
+			m.run(time.Second)
+		}
+		e := m.evictions[0]
+		if cycle := m.uptime + e.Hold; (e.Hold > 0) != isHeld || cycle < minCycle {
+			t.Errorf("after %s, hold = %s; want starts at least %s apart, and no longer wait", m.uptime, e.Hold, minCycle)
+		}
+	}
+}
+
+func TestKernelKills(t *testing.T) {
+	for _, c := range []struct{ killed, reason, message, ends string }{
+		{"leak", v1.ReasonEvicted, "of which it had taken 340Mi", "Evicted leak"},
+		{"shop", v1.ReasonPreempted, "of which task leak had taken 340Mi", "Evicted leak"},
+	} {
+		shop, leaking := database("shop", steady(550)), app("leak", steady(1))
+		m := newMachine(v1.SharedMemory, shop, leaking, app("web", steady(10)))
+		m.run(minute)
+		leaking.use = steady(340)
+		killed := map[string]*program{"leak": leaking, "shop": shop}[c.killed]
+		killed.use, killed.Killed = steady(0), true
+		m.tracker.Recheck()
+		v := m.look(Level{Free: int64(m.free() * mebibyte), Size: 1000 * mebibyte})
+		if len(v.Killed) != 1 || v.Killed[0].Reason != c.reason || !strings.HasSuffix(v.Killed[0].Message, c.message) {
+			t.Errorf("kill of %s is explained as %+v, want %s: %s", c.killed, v.Killed, c.reason, c.message)
+		}
+		if s, _ := m.tracker.Report(); m.ends() != c.ends || s.Offender != "leak" {
+			t.Errorf("after the kill of %s, ends = %q and report = %+v, want %q", c.killed, m.ends(), s, c.ends)
+		}
+	}
+}
+
+func TestScoresFollowGrowth(t *testing.T) {
+	m := newMachine(v1.SharedMemory, database("db", steady(100)), app("till", leak(0, 100, 500)),
+		app("sign", leak(minute, 20, 100)))
+	for _, c := range []struct {
+		after time.Duration
+		want  string
+	}{
+		{4 * time.Second, "map[db:600 sign:800 till:1000]"},
+		{30 * time.Second, "map[db:600 sign:800 till:800]"},
+		{31 * time.Second, "map[db:600 sign:1000 till:800]"},
+		{30 * time.Second, "map[db:600 sign:800 till:800]"},
+	} {
+		if m.run(c.after); fmt.Sprint(m.scores) != c.want {
+			t.Errorf("after %s, scores = %v, want %s", m.uptime, m.scores, c.want)
+		}
+	}
+}
+
+func TestSteadyMachineIsNotMeasured(t *testing.T) {
+	for _, r := range []v1.SharedResource{v1.SharedMemory, v1.SharedDisk} {
+		m := newMachine(r, database("db", sum(steady(870), noise(2))))
+		m.run(minute)
+		before, reports := m.measurements, len(m.reports)
+		m.run(day)
+		if m.measurements != before || len(m.reports) != reports {
+			t.Errorf("%s: %d measurements and %d reports in a day, want none", r, m.measurements-before, len(m.reports)-reports)
+		}
+	}
+}

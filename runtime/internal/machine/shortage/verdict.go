@@ -1,0 +1,220 @@
+package shortage
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// Verdict is what a node does after a look at a resource. Mostly it is empty.
+type Verdict struct {
+	// Evict is the task to act on, or nil.
+	Evict *Eviction
+	// Killed explains the kernel's kills, for each task with Task.Killed.
+	Killed []Eviction
+	// Scores are set after a measurement of memory, by task.
+	Scores map[string]Score
+}
+
+// Eviction is why a task ends in a shortage, and when it may start again. It is stored with the container.
+type Eviction struct {
+	Task     string            `json:"-"`
+	Resource v1.SharedResource `json:"resource"`
+	Path     string            `json:"path,omitempty"`
+	// Reason is v1.ReasonEvicted or v1.ReasonPreempted. Message begins with a participle: "stopped because ...".
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
+	// OneProcess asks to kill only the largest process, as the kernel would later.
+	OneProcess bool `json:"-"`
+	// AtOnce is set if there is no time for a grace period.
+	AtOnce bool `json:"-"`
+	// Hold is the time from its end to its next start. If Waits is set, it also waits for the resource, and for Room
+	// beyond what the node keeps for itself.
+	Hold  time.Duration `json:"hold,omitempty"`
+	Waits bool          `json:"waits,omitempty"`
+	Room  int64         `json:"room,omitempty"`
+}
+
+// Score tells the kernel whom to kill if it has to act first. The kernel adds the size of a process to its score, in
+// thousandths of the memory. Except from ScoreGrowing, the caller subtracts that size, so that only growth counts.
+type Score int
+
+// The values of Score.
+const (
+	ScoreGrowing   Score = 1000
+	ScoreLow       Score = 900 // another task has a higher priority
+	ScoreOrdinary  Score = 800
+	ScoreProtected Score = 600 // a database, or a task within its reservation
+)
+
+// minCycle is the least time between two starts of a task that is stopped again and again.
+const minCycle = 5 * time.Minute
+
+// judge records a measurement, and decides.
+func (t *Tracker) judge(u Usage) (v Verdict) {
+	free := t.level.Free
+	killed := slices.IndexFunc(u.Tasks, func(x Task) bool { return x.Killed && len(x.Accounts) > 0 })
+	if killed >= 0 { // Nothing was free a moment ago, so what is free now is what the process had.
+		a := &u.Tasks[killed].Accounts[0]
+		if a.Used += free; a.New > 0 {
+			a.New += free
+		}
+		free = 0
+	}
+	t.history.add(t.at, free, u.Tasks, t.thresholds)
+	r := rank(&t.history, u.Tasks, t.thresholds)
+	if t.isThrashing() || killed >= 0 { // nobody can grow any more
+		if _, ok := r.offender(); !ok {
+			r.accuse(t.hasGrown)
+		}
+	}
+	t.report.note(r)
+	if isStorage(t.Resource) {
+		free -= int64(t.rate * (2*u.Took + stopTime).Seconds())
+	}
+	if killed >= 0 {
+		v.Killed = t.explainKills(r)
+	}
+	if free < t.floor {
+		v.Evict = t.choose(r, killed >= 0)
+	}
+	if v.Evict != nil {
+		v.Evict.AtOnce = killed >= 0 || t.isThrashing() || t.rate > float64(free)/2
+	}
+	t.pending = u.Partial
+	if t.Resource == v1.SharedMemory {
+		v.Scores = t.scores(r)
+		t.pending = t.pending || slices.ContainsFunc(r.all, func(c candidate) bool { return c.isRising })
+	}
+	return v
+}
+
+func (t *Tracker) hasGrown(c candidate) bool { return c.isHeavy && t.at.Sub(c.grewAt) < recent }
+
+// choose returns the first task in the rank whose end helps, or nil. Without a growing task the machine is steady, or
+// no task is to blame.
+func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
+	if isStorage(t.Resource) {
+		if c, ok := r.first(func(c candidate) bool { return c.Growing && r.mayNotFill(c) }); ok {
+			return t.evict(r, c)
+		}
+		return nil
+	}
+	grower, ok := r.first(func(c candidate) bool { return c.Growing })
+	if !ok {
+		return nil
+	}
+	for _, c := range r.all {
+		if c.Growing && !r.isSpared(c) {
+			return t.evict(r, c)
+		}
+		if g, ok := r.displacer(c); ok {
+			return t.preempt(r, c, g)
+		}
+	}
+	// Only spared tasks grow now. A slow leak may have taken the room that they used to have.
+	if c, ok := r.first(func(c candidate) bool { return t.hasGrown(c) && !r.isSpared(c) }); ok {
+		return t.evict(r, c)
+	}
+	harmsDatabase := !grower.IsReserved() && r.threatensDatabase(grower)
+	if kernelHasActed || !harmsDatabase && !t.isThrashing() {
+		return nil
+	}
+	return t.evict(r, grower)
+}
+
+// evict ends a task for what it has taken.
+func (t *Tracker) evict(r ranking, c candidate) *Eviction {
+	e := t.blame(r, c)
+	e.OneProcess = t.Resource == v1.SharedMemory && r.isSpared(c)
+	verb := "stopped"
+	if e.OneProcess {
+		verb = "killed"
+	}
+	victims := r.victims(c.task.Service)
+	cause := fmt.Sprintf("it took %s%s and left only %s for %s",
+		amount(t.Resource, c.Used), t.where(), count(t.Resource, t.history.newest().free), list(append(victims, "the node")))
+	e.Message = verb + " because " + cause
+	subject := "task " + c.Task
+	if e.OneProcess {
+		subject = "the largest process of " + subject
+	}
+	t.report.raise(t.at, c.task.Service, victims, subject+" was "+e.Message)
+	return &e
+}
+
+// blame returns the eviction of an offender, without a message.
+func (t *Tracker) blame(r ranking, c candidate) Eviction {
+	e := Eviction{Task: c.Task, Resource: t.Resource, Path: t.Path, Reason: v1.ReasonEvicted}
+	restartsAsUsual := !isStorage(t.Resource) && (c.task.Stateful || r.isSpared(c))
+	if !restartsAsUsual {
+		e.Hold, e.Waits = max(minCycle-t.at.Sub(c.task.StartedAt), 0), true
+	}
+	return e
+}
+
+// preempt ends a steady task for a growing one.
+func (t *Tracker) preempt(r ranking, c, grower candidate) *Eviction {
+	right := "a higher priority"
+	if grower.Priority == c.Priority {
+		right = "a reservation"
+	}
+	e := &Eviction{Task: c.Task, Resource: t.Resource, Reason: v1.ReasonPreempted, Waits: true, Room: c.Used}
+	e.Message = fmt.Sprintf("stopped to free %s for task %s, which has %s", amount(t.Resource, c.Used), grower.Task, right)
+	t.report.raise(t.at, grower.task.Service, []string{c.task.Service}, "task "+c.Task+" was "+e.Message)
+	return e
+}
+
+// explainKills says whose fault it is that the kernel has killed processes.
+func (t *Tracker) explainKills(r ranking) (all []Eviction) {
+	offender, known := r.offender()
+	for _, c := range r.all {
+		if !c.task.Killed {
+			continue
+		}
+		e := Eviction{Task: c.Task, Resource: t.Resource, Reason: v1.ReasonPreempted}
+		e.Message = "killed because the machine ran out of memory, which no task had taken lately"
+		culprit, victims := "", []string{c.task.Service}
+		switch {
+		case known && offender.Task == c.Task:
+			e, culprit, victims = t.blame(r, c), c.task.Service, r.victims(c.task.Service)
+			e.Message = "killed because the machine ran out of memory, of which it had taken " + count(t.Resource, c.Used)
+		case known:
+			culprit = offender.task.Service
+			e.Message = fmt.Sprintf("killed because the machine ran out of memory, of which task %s had taken %s",
+				offender.Task, count(t.Resource, offender.Used))
+			if culprit == c.task.Service { // a replica or a sidecar: the service has failed all the same
+				e.Reason, victims = v1.ReasonEvicted, r.victims(culprit)
+			}
+		}
+		t.report.raise(t.at, culprit, victims, "a process of task "+c.Task+" was "+e.Message)
+		all = append(all, e)
+	}
+	return all
+}
+
+// scores passes the rank on to the kernel.
+func (t *Tracker) scores(r ranking) map[string]Score {
+	_, otherRises := r.first(func(c candidate) bool { return c.isRising && !r.isSpared(c) })
+	scores := map[string]Score{}
+	for _, c := range r.all {
+		_, isOutranked := r.first(func(x candidate) bool { return x.Priority > c.Priority })
+		// Or the kernel would kill all of its neighbours before it.
+		isAboutToExhaust := c.Growing && t.IsLow() && !otherRises && !c.IsReserved()
+		switch {
+		case c.isRising && !r.isSpared(c), isAboutToExhaust:
+			scores[c.Task] = ScoreGrowing
+		case c.IsReserved():
+			scores[c.Task] = ScoreProtected
+		case isOutranked:
+			scores[c.Task] = ScoreLow
+		case c.Database:
+			scores[c.Task] = ScoreProtected
+		default:
+			scores[c.Task] = ScoreOrdinary
+		}
+	}
+	return scores
+}
