@@ -36,6 +36,10 @@ type Config struct {
 	First bool
 	// Clock is the offset of the machine's clock. It may change while the machine is off.
 	Clock time.Duration
+	// Card limits the disk to 40 MB and 1,000 requests a second.
+	Card bool
+	// Forward connects an address of this machine to a port of that one, like 127.0.0.1:8000-:80.
+	Forward string
 }
 
 // Machine is a virtual machine. It is off until Boot.
@@ -138,15 +142,22 @@ func (m *Machine) arguments() []string {
 		board = append(board, "-accel", "kvm")
 	}
 	boot := filepath.Join(images, m.Arch)
+	disk, outside := "if=none,id=disk,format=raw,cache=writeback,file=nbd:unix:"+m.path("disk"), "user,id=outside,restrict=on"
+	if m.Card {
+		disk += ",throttling.bps-total=40000000,throttling.iops-total=1000"
+	}
+	if m.Forward != "" {
+		outside += ",hostfwd=tcp:" + m.Forward
+	}
 	args := append(board, "-accel", "tcg,thread=multi",
 		"-rtc", "base="+time.Now().UTC().Add(m.Clock).Format("2006-01-02T15:04:05"),
 		"-kernel", filepath.Join(boot, "vmlinuz"), "-initrd", filepath.Join(boot, "initrd"),
 		"-append", "root=/dev/vda rw quiet net.ifnames=0 console="+console+" "+m.Kernel,
 		"-chardev", "file,id=console,append=on,path="+m.path("console"), "-serial", "chardev:console",
-		"-drive", "if=none,id=disk,format=raw,cache=writeback,file=nbd:unix:"+m.path("disk"), "-device", "virtio-blk-pci,drive=disk",
+		"-drive", disk, "-device", "virtio-blk-pci,drive=disk",
 		"-drive", "if=none,id=payload,format=raw,readonly=on,file="+m.Payload, "-device", "virtio-blk-pci,drive=payload",
 		"-chardev", "socket,id=shell,path="+m.path("shell"), "-device", "virtio-serial-pci", "-device", "virtserialport,chardev=shell,name=shell",
-		"-netdev", "user,id=outside,restrict=on", "-device", "virtio-net-pci,netdev=outside")
+		"-netdev", outside, "-device", "virtio-net-pci,netdev=outside")
 	if m.Wire != "" {
 		server, mac := "off", "52:54:00:00:00:02"
 		if m.First {

@@ -83,7 +83,7 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 	if v.Evict != nil {
 		v.Evict.AtOnce = killed >= 0 || t.isThrashing() || t.rate > float64(free)/2
 	}
-	t.pending = u.Partial
+	t.pending = u.Partial || v.Evict != nil
 	if t.Resource == v1.SharedMemory {
 		v.Scores = t.scores(r)
 		t.pending = t.pending || slices.ContainsFunc(r.all, func(c candidate) bool { return c.isRising })

@@ -1,0 +1,274 @@
+//go:build e2e
+
+// Package gateway runs a shop on a small machine, beside a neighbour that exhausts what they share. PostgreSQL and nginx
+// serve a customer outside. The tests here run it in control groups and on a loop device, and e2e/vm on a real kernel.
+package gateway
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// Port is where the shop answers.
+const Port = 8070
+
+// The promises to the shop's owner.
+const (
+	maxWait  = 10 * time.Second
+	maxDelay = time.Minute // until an offender is posted
+)
+
+// The shop has two Notifications. Only the first neighbour waits for the default delay, which keeps the tests short.
+const usualSite, quickSite = "usual-site", "quick-site"
+
+// Machine is a node of 1 GB that has the image of hack/notes-image, and about 500 MB of free disk.
+type Machine struct {
+	// Sh runs a script that calls warrenctl.
+	Sh func(ctx context.Context, script string) (string, error)
+	// Dial connects to Port from outside.
+	Dial func(context.Context) (net.Conn, error)
+	// FreeMemory returns the MiB that tasks can still get.
+	FreeMemory func() int
+	// Timeout limits everything that must happen.
+	Timeout time.Duration
+}
+
+var (
+	//go:embed testdata/shop.compose.yaml
+	shopFile string
+	//go:embed testdata/neighbour.py
+	neighbourProgram string
+)
+
+// Shop is the shop on a machine, with its customer.
+type Shop struct {
+	Machine
+	customer   *customer
+	neighbours int
+}
+
+// Open starts the shop and its customer, who buys until the test ends.
+func Open(t *testing.T, m Machine) *Shop {
+	t.Helper()
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return m.Dial(ctx) }
+	client := &http.Client{Timeout: 2 * maxWait, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	s := &Shop{Machine: m, customer: &customer{client: client}}
+	s.apply(t, shopFile)
+	var buying sync.WaitGroup
+	buying.Go(func() { s.customer.run(t.Context()) })
+	t.Cleanup(buying.Wait)
+	s.awaitSales(t, 1)
+	for site, delay := range map[string]string{usualSite: "", quickSite: "delay: 1s"} {
+		s.apply(t, fmt.Sprintf(`{apiVersion: warren.io/v1, kind: Notification, metadata: {name: %s},
+spec: {site: %[1]s, url: "http://127.0.0.1:%d/alerts", %s}}`, site, Port, delay))
+	}
+	s.customer.longestWait()
+	return s
+}
+
+func (s *Shop) try(t *testing.T, script string) (string, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), s.Timeout)
+	defer cancel()
+	return s.Sh(ctx, script)
+}
+
+func (s *Shop) sh(t *testing.T, script string) string {
+	t.Helper()
+	out, err := s.try(t, script)
+	if err != nil {
+		t.Fatalf("%.100s: %v\n%s", script, err, out)
+	}
+	return out
+}
+
+func (s *Shop) apply(t *testing.T, file string) {
+	t.Helper()
+	s.sh(t, "warrenctl apply -f - <<'END'\n"+file+"\nEND")
+}
+
+// await waits for a condition, and shows the state of the node if it does not come true.
+func (s *Shop) await(t *testing.T, what string, timeout time.Duration, ok func() bool) {
+	t.Helper()
+	for began := time.Now(); !ok(); time.Sleep(250 * time.Millisecond) {
+		if time.Since(began) > timeout {
+			state, _ := s.try(t, "warrenctl get tasks -o wide; warrenctl get nodes -o yaml | grep -A9 shortages:; warrenctl events | tail -n 20")
+			t.Fatalf("not within %s: %s; the customer has waited for up to %s\n%s", timeout, what, s.customer.longestWait(), state)
+		}
+	}
+}
+
+func (s *Shop) awaitSales(t *testing.T, n int) {
+	t.Helper()
+	goal := s.customer.acknowledged() + n
+	s.await(t, "the shop sells", s.Timeout, func() bool { return s.customer.acknowledged() >= goal })
+}
+
+func (s *Shop) tasks(t *testing.T) []v1.Task {
+	t.Helper()
+	var list struct{ Items []v1.Task }
+	if out := s.sh(t, "warrenctl get tasks -o json"); json.Unmarshal([]byte(out), &list) != nil {
+		t.Fatalf("get tasks: %s", out)
+	}
+	return list.Items
+}
+
+// Neighbour is what a neighbour does. A piece is 4 MiB of memory, 1 MiB of disk, or one of anything else.
+type Neighbour struct {
+	Resource string // see testdata/neighbour.py
+	Rate     int    // pieces a second; 0 takes all at once
+	Many     bool   // in many processes
+	pieces   int    // after which it rests; 0 for never
+}
+
+// String names a subtest.
+func (n Neighbour) String() string {
+	pace := map[bool]string{true: "at once", false: "slowly"}[n.Rate == 0]
+	return fmt.Sprintf("%s %s in %s", n.Resource, pace, n.processes())
+}
+
+func (n Neighbour) processes() string { return map[bool]string{true: "many", false: "one"}[n.Many] }
+
+// Neighbours returns the four ways to exhaust a resource.
+func Neighbours(resource string, slowRate int) []Neighbour {
+	return []Neighbour{{resource, slowRate, false, 0}, {resource, slowRate, true, 0}, {resource, 0, false, 0}, {resource, 0, true, 0}}
+}
+
+// start starts a neighbour as a service of a Compose project, or changes it.
+func (s *Shop) start(t *testing.T, project string, n Neighbour) (service string) {
+	t.Helper()
+	command := []string{"python3", "-c", neighbourProgram, n.Resource, strconv.Itoa(n.Rate), n.processes()}
+	if n.pieces > 0 {
+		command = append(command, strconv.Itoa(n.pieces))
+	}
+	quoted, _ := json.Marshal(command)
+	volumes := ""
+	if n.writes() {
+		volumes = `, volumes: ["film:/film"]`
+	}
+	s.apply(t, fmt.Sprintf("name: %s\nvolumes: {film: {}}\nservices:\n  hog: {image: \"warren.io/notes:1\", restart: always, "+
+		"stop_signal: SIGKILL, command: %s%s}", project, quoted, volumes))
+	return project + "-hog"
+}
+
+func (n Neighbour) writes() bool {
+	return n.Resource == "disk" || n.Resource == "inodes" || n.Resource == "bandwidth" || n.Resource == "tidy"
+}
+
+func (s *Shop) awaitLog(t *testing.T, service, line string) {
+	t.Helper()
+	s.await(t, service+" logs "+line, s.Timeout, func() bool {
+		out, _ := s.try(t, "warrenctl logs service/"+service)
+		return strings.Contains(out, line)
+	})
+}
+
+// beside runs a function while a neighbour runs, removes that and its files through the API, and checks the shop.
+func (s *Shop) beside(t *testing.T, n Neighbour, meanwhile func(service string)) {
+	t.Helper()
+	s.neighbours++
+	project := "n" + strconv.Itoa(s.neighbours)
+	service := s.start(t, project, n)
+	meanwhile(service)
+	if n.writes() {
+		s.start(t, project, Neighbour{Resource: "tidy"})
+		s.awaitLog(t, service, "done")
+	}
+	s.sh(t, "warrenctl delete service/"+service)
+	s.awaitSales(t, 2)
+	s.check(t)
+}
+
+// check checks that the shop has not noticed anything.
+func (s *Shop) check(t *testing.T) {
+	t.Helper()
+	wait := s.customer.longestWait()
+	if t.Logf("the customer has waited for up to %s", wait.Round(time.Millisecond)); wait >= maxWait {
+		t.Errorf("longest wait = %s, want less than %s", wait, maxWait)
+	}
+	for _, task := range s.tasks(t) {
+		if strings.HasPrefix(task.Spec.Service, "shop-") && (task.Status.Restarts > 0 || !task.Status.Ready) {
+			t.Errorf("task %s has %d restarts: %s %s", task.Metadata.Name, task.Status.Restarts, task.Status.ExitReason, task.Status.Message)
+		}
+	}
+	if log := s.sh(t, "warrenctl logs service/shop-db"); strings.Count(log, "ready to accept connections") != 1 {
+		t.Errorf("PostgreSQL has started more than once:\n%s", log)
+	}
+	sales := strconv.Itoa(s.customer.acknowledged())
+	if rows, err := s.customer.request(t.Context(), http.MethodGet, sales); rows != sales {
+		t.Errorf("%s of %s acknowledged sales are in the database: %v", rows, sales, err)
+	}
+}
+
+// Exhaust checks that a neighbour is stopped, held back and posted, and that the shop goes on.
+func (s *Shop) Exhaust(t *testing.T, n Neighbour) {
+	s.beside(t, n, func(service string) {
+		var hog v1.TaskStatus
+		hasEnded := func() bool {
+			for _, task := range s.tasks(t) {
+				if task.Spec.Service == service {
+					hog = task.Status
+				}
+			}
+			return hog.ExitReason != ""
+		}
+		s.awaitLog(t, service, "began")
+		s.await(t, "the neighbour is stopped", s.Timeout, func() bool {
+			s.awaitSales(t, 5) // each look starts a program on the small machine
+			return hasEnded()
+		})
+		t.Logf("%s: %s", hog.ExitReason, hog.Message)
+		s.await(t, "the neighbour is posted", maxDelay, func() bool {
+			alerts, _ := s.customer.request(t.Context(), http.MethodGet, "alerts")
+			return slices.ContainsFunc(strings.Split(alerts, "\n"), func(alert string) bool {
+				return strings.Contains(alert, service) && (s.neighbours > 1 || strings.Contains(alert, usualSite))
+			})
+		})
+		if why, _ := s.try(t, "warrenctl why service/"+service); !strings.Contains(why, service) || !strings.Contains(why, "shop-") {
+			t.Errorf("why does not name the offender and the shop:\n%s", why)
+		}
+		if hasEnded(); hog.Restarts > 0 || hog.Ready {
+			t.Errorf("the neighbour has %d restarts, want it held back", hog.Restarts)
+		}
+	})
+}
+
+// Share checks that the shop goes on beside a neighbour that is never stopped, because the kernel divides what it takes.
+func (s *Shop) Share(t *testing.T, n Neighbour) {
+	s.beside(t, n, func(service string) {
+		s.awaitLog(t, service, "began")
+		s.awaitSales(t, 20)
+		s.checkRuns(t, service)
+	})
+}
+
+// Fill checks that a neighbour is left alone that takes nearly all memory, and then rests.
+func (s *Shop) Fill(t *testing.T) {
+	const left = 80 // MiB
+	s.beside(t, Neighbour{Resource: "memory", Rate: 25, pieces: (s.FreeMemory() - left) / 4}, func(service string) {
+		s.awaitLog(t, service, "done")
+		s.awaitSales(t, 30)
+		t.Logf("%d MiB are free", s.FreeMemory())
+		s.checkRuns(t, service)
+	})
+}
+
+func (s *Shop) checkRuns(t *testing.T, service string) {
+	t.Helper()
+	for _, task := range s.tasks(t) {
+		if task.Spec.Service == service && task.Status.ExitReason != "" {
+			t.Errorf("the neighbour has ended: %s", task.Status.Message)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+//go:build e2e
+
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/postgres"
+	"warren.io/warren/e2e/testbed"
+)
+
+func TestMain(m *testing.M) { artifacts.Main(m) }
+
+// twin returns a host whose tasks have the memory and the disk of a gateway.
+func twin(t *testing.T) Machine {
+	t.Helper()
+	postgres.BuildImage(t)
+	c := harness.New(t)
+	n, outside := c.Add("gateway"), c.Add("outside")
+	limits, err := n.Confine(testbed.Limits{Memory: 1 << 30, Processes: 600, Disk: "1200M", Bandwidth: 40e6, IOPS: 1000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.Env = []string{"PATH=" + filepath.Dir(artifacts.Warrenctl) + ":" + os.Getenv("PATH")}
+	n.StartManager()
+	n.AwaitNodes(v1.NodeReady, n.Name)
+	n.Ctl("image", "import", postgres.Image)
+	return Machine{
+		Timeout: harness.Timeout,
+		Sh: func(_ context.Context, script string) (string, error) {
+			out, errs, err := n.Run("", "sh", "-c", script)
+			if err != nil {
+				out += errs
+			}
+			return out, err
+		},
+		Dial: func(ctx context.Context) (net.Conn, error) {
+			return outside.Dial(ctx, "tcp", fmt.Sprintf("%s:%d", n.Address.Addr(), Port))
+		},
+		FreeMemory: func() int { return int(limits.FreeMemory() >> 20) },
+	}
+}
+
+// TestGateway leaves out the table of open files, which the twin shares with this machine.
+func TestGateway(t *testing.T) {
+	t.Parallel()
+	shop := Open(t, twin(t))
+	all := slices.Concat(Neighbours("memory", 15), Neighbours("disk", 60), Neighbours("inodes", 3000), Neighbours("processes", 80))
+	for _, n := range all {
+		if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
+			return
+		}
+	}
+	for _, n := range []Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
+		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
+	}
+	t.Run("full but steady", shop.Fill)
+}

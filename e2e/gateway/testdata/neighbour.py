@@ -1,0 +1,64 @@
+# Usage: neighbour.py RESOURCE PIECES-A-SECOND one|many [PIECES]
+# Takes a resource piece by piece, as fast as it can with a rate of 0, and goes on when that fails.
+import itertools, os, shutil, sys, threading, time
+
+resource, rate, many = sys.argv[1], float(sys.argv[2]), sys.argv[3] == "many"
+pieces = range(int(sys.argv[4])) if len(sys.argv) > 4 else itertools.count()
+kept, block = [], b"x" * (1 << 20)
+
+def rest():
+    time.sleep(3600)
+
+def memory(n):
+    if not many:
+        kept.append(block * 4)
+    elif os.fork() == 0:
+        kept.append(block * 4)
+        rest()
+
+def disk(n):
+    with open("/film/%d" % os.getpid(), "ab") as f:
+        f.write(block)
+
+def inodes(n):
+    open("/film/%d-%d" % (os.getpid(), n), "w").close()
+
+def processes(n):
+    if many:
+        os.posix_spawn("/bin/sleep", ["sleep", "3600"], {})
+    else:
+        threading.Thread(target=rest).start()
+
+def files(n):
+    os.open("/dev/null", os.O_RDONLY)
+
+def processor(n):
+    pass
+
+def bandwidth(n):
+    f = os.open("/film/%d" % os.getpid(), os.O_WRONLY | os.O_CREAT)
+    os.pwrite(f, block, n % 32 << 20)
+    if n % 32 == 31:
+        os.fsync(f)
+    os.close(f)
+
+if resource == "tidy":
+    shutil.rmtree("/film", ignore_errors=True)
+    print("done", flush=True)
+    rest()
+
+threading.stack_size(1 << 18)
+if many and resource not in ("memory", "processes"):
+    os.fork(), os.fork(), os.fork()
+    rate /= 8
+take, began = globals()[resource], time.monotonic()
+print("began", flush=True)
+for n in pieces:
+    try:
+        take(n)
+    except (OSError, RuntimeError):
+        time.sleep(0.01)
+    if rate:
+        time.sleep(max(began + n / rate - time.monotonic(), 0))
+print("done", flush=True)
+rest()
