@@ -295,6 +295,9 @@ func NodeSummary(n *Node) string {
 	} else if fault.PreventsTasks() {
 		word += "," + ConditionDiskFault
 	}
+	if short := shortageWord(n); short != "" {
+		word += "," + short
+	}
 	switch {
 	case n.Spec.Drain != "":
 		return word + ",Draining"

@@ -109,7 +109,7 @@ type Incident struct {
 	// Topic and About say what has failed.
 	Topic Topic    `json:"topic"`
 	About meta.Key `json:"about"`
-	// Reason is a word, and Revision the last commit, bundle or revision of a service that was reported, if any.
+	// Reason is a word, and Revision the last commit, bundle, revision of a service or offender that was reported, if any.
 	Reason   string `json:"reason,omitempty"`
 	Revision string `json:"revision,omitempty"`
 	// Began is when the failure was first seen, and Ended when its recovery was reported.

@@ -10,10 +10,38 @@ type Shortage struct {
 	Acute bool `json:"acute,omitempty"`
 	// Offender is the service that has taken the resource, as in spec.service of a task. It is empty if no task has.
 	Offender string `json:"offender,omitempty"`
+	// Task is the task of the offender that has taken it. During an update it may be an old one or a new one.
+	Task string `json:"task,omitempty"`
 	// Victims are the other services that have suffered, or would have, the most important first. At most 3 are listed.
 	Victims []string `json:"victims,omitempty"`
 	// Message is a sentence about all of this.
 	Message string `json:"message"`
+}
+
+// ShortagesOf returns the shortages of a node, which may be nil. Those of a node that is down are history, and so are
+// those that are left from before a downgrade.
+func ShortagesOf(n *Node) []Shortage {
+	if n == nil || len(n.Status.Shortages) == 0 || n.Status.State == NodeDown || Lacks(n, FeatureShortages) {
+		return nil
+	}
+	return n.Status.Shortages
+}
+
+// Words for the state of a node with shortages.
+const (
+	ReasonShortage = "Shortage" // one of them is acute
+	ReasonDiskLow  = "DiskLow"  // a disk will be full if nothing is done
+)
+
+// shortageWord returns the word for the shortages of a node, or "".
+func shortageWord(n *Node) (word string) {
+	for _, s := range ShortagesOf(n) {
+		if s.Acute {
+			return ReasonShortage
+		}
+		word = ReasonDiskLow
+	}
+	return word
 }
 
 // SharedResource is something that all tasks of a node draw from.

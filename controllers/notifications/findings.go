@@ -56,7 +56,8 @@ func (r *run) assess() time.Duration {
 			if a.Topic == "" || !r.wants(a.Topic) {
 				continue
 			}
-			found[subject{a.Topic, f.Key}] = a
+			s := subject{a.Topic, f.Key}
+			found[s] = withOffender(s, a)
 			if a.Health == why.Progressing {
 				recheck = recheckProgress
 			}
@@ -85,8 +86,8 @@ var recovered = map[v1.Topic]string{
 	v1.TopicCertificate: "its certificates are in order",
 }
 
-// recovery says how a subject that has failed is now.
-func (r *run) recovery(s subject) why.Assessment {
+// recovery says how a subject that has failed for a reason is now.
+func (r *run) recovery(s subject, reason string) why.Assessment {
 	o, exists := why.InputOf(r.tx).Snapshot.Get(s.about)
 	if !exists || !o.Meta().Deleted.IsZero() {
 		return why.Assessment{Reason: ReasonDeleted, Message: "it no longer exists"}
@@ -119,7 +120,9 @@ func (r *run) recovery(s subject) why.Assessment {
 			}
 		}
 	case *v1.Node:
-		if s.topic == v1.TopicDisk && o.Status.Conditions.Find(v1.ConditionDiskFault).Status == meta.False {
+		if reason == v1.ReasonShortage || reason == v1.ReasonDiskLow {
+			a.Message = "the shortage is over"
+		} else if s.topic == v1.TopicDisk && o.Status.Conditions.Find(v1.ConditionDiskFault).Status == meta.False {
 			a.Message = "it can write to its disk again"
 		}
 	case *v1.Volume:

@@ -39,6 +39,9 @@ func (r *run) report(found findings) time.Duration {
 	c.observe(known, found, now)
 	due := c.recoveries(known, found, now, delay)
 	maps.Copy(due, c.failures(known, found, now, delay))
+	for i, x := range st.Incidents {
+		st.Incidents[i] = known[subject{x.Topic, x.About}]
+	}
 	if len(due) == 0 {
 		return 0
 	}
@@ -62,7 +65,7 @@ func (r *run) report(found findings) time.Duration {
 		default:
 			x.Ended = now.UTC()
 			known[s] = x
-			alerts = append(alerts, alert(v1.AlertRecovery, s, r.recovery(s), c.well[s]))
+			alerts = append(alerts, alert(v1.AlertRecovery, s, r.recovery(s, x.Reason), c.well[s]))
 		}
 	}
 	st.Incidents = worthKeeping(known, now)
@@ -97,11 +100,17 @@ func (c *clocks) observe(known incidents, found findings, now time.Time) {
 			unavailable[s] = cmp.Or(c.unavailable[s], now)
 		}
 	}
+	maps.DeleteFunc(c.blamed, func(s subject, _ string) bool { return !isOpen(known[s]) })
 	c.unavailable = unavailable
 	maps.DeleteFunc(c.told, func(n news, at time.Time) bool { return !isOpen(known[n.subject]) || now.Sub(at) > maxHold })
 	for s, x := range known {
-		if isOpen(x) {
-			c.told[news{s, x.Reason}] = now
+		if !isOpen(x) {
+			continue
+		}
+		c.told[newsOf(s, x.Reason, x.Revision)] = now
+		known[s] = c.noteShortage(s, x, found[s], now)
+		if s.isAboutServing() && found[s].Failed() {
+			c.blamed[s] = serviceOf(s, found[s])
 		}
 	}
 }
@@ -111,13 +120,14 @@ func (c *clocks) isReported(s subject, x v1.Incident, f why.Assessment) bool {
 	switch {
 	case !isOpen(x):
 		return false
-	case !f.Failed():
+	case !f.Failed(), f.Reason == v1.ReasonDiskLow:
 		return true
-	case s.topic == v1.TopicNode, s.topic == v1.TopicVolume: // that a node is locked must not hide that it goes down
-		_, told := c.told[news{s, f.Reason}]
+	case s.topic == v1.TopicNode, s.topic == v1.TopicVolume, s.topic == v1.TopicDisk && s.isNode():
+		// That a node is locked must not hide that it goes down, nor a warning that its disk is full.
+		_, told := c.told[newsOf(s, f.Reason, f.Revision)]
 		return told
 	case s.topic == v1.TopicUpgrade: // nor a refusal that the release then fails
-		_, told := c.told[news{s, f.Reason}]
+		_, told := c.told[newsOf(s, f.Reason, "")]
 		return told && f.Revision == x.Revision
 	}
 	return f.Revision == "" || f.Revision == x.Revision
@@ -174,7 +184,12 @@ func (c *clocks) recoveries(known incidents, found findings, now time.Time, dela
 		if !ok || since.After(now) {
 			since = now
 		}
-		well[s], due[s] = since, since.Add(hold(delay, x.Relapses))
+		if x.Reason == v1.ReasonShortage {
+			x.Relapses += shortageRelapses
+		}
+		if well[s] = since; !c.awaitsEndOfShortage(s, known) {
+			due[s] = since.Add(hold(delay, x.Relapses))
+		}
 	}
 	c.well = well
 	return due
@@ -218,6 +233,9 @@ func worthKeeping(known incidents, now time.Time) []v1.Incident {
 const maxText = 500
 
 func alert(is v1.AlertType, s subject, f why.Assessment, at time.Time) v1.Alert {
+	if s.isNode() {
+		f.Revision = "" // see withOffender
+	}
 	return v1.Alert{Type: is, Time: at.UTC(), Topic: s.topic, About: s.about,
 		Reason: f.Reason, Message: oneLine(f.Message), Revision: f.Revision}
 }

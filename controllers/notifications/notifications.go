@@ -86,6 +86,7 @@ type clocks struct {
 	well        map[subject]time.Time // since when
 	unavailable map[subject]time.Time // since when, failed or not
 	told        map[news]time.Time    // until when it was the latest of an open incident
+	blamed      map[subject]string    // the service for which an open incident was last seen not to serve
 
 	nextAssessment time.Time // the earliest
 }
@@ -93,7 +94,7 @@ type clocks struct {
 // news is a reason for which a subject was reported.
 type news struct {
 	subject
-	reason string
+	reason, offender string
 }
 
 // failure is one that is not reported yet.
@@ -109,7 +110,7 @@ func (m *Memory) of(n *v1.Notification) *clocks {
 	if m.byName == nil {
 		m.byName = map[string]*clocks{}
 	}
-	c := &clocks{uid: n.Metadata.UID, failing: map[subject]failure{}, told: map[news]time.Time{}}
+	c := &clocks{uid: n.Metadata.UID, failing: map[subject]failure{}, told: map[news]time.Time{}, blamed: map[subject]string{}}
 	m.byName[n.Metadata.Name] = c
 	return c
 }

@@ -7,13 +7,7 @@ import (
 
 func (v *Input) nodeAspects(n *v1.Node) []Assessment {
 	st := &n.Status
-	all := []Assessment{v.assessNode(n).in(v1.TopicNode)}
-	if hasBrokenDisk(n) {
-		a := assessed(Failing, v1.ConditionDiskFault, "it cannot write to its disk: %s", st.DiskFault.Message)
-		all = append(all, a.since(st.Conditions.Find(v1.ConditionDiskFault).TransitionTime).in(v1.TopicDisk))
-	} else if st.DiskFull != "" {
-		all = append(all, assessed(Degraded, v1.ConditionDiskFull, "a disk is full: %s", st.DiskFull).in(v1.TopicDisk))
-	}
+	all := []Assessment{v.assessNode(n).in(v1.TopicNode), assessDisks(n).in(v1.TopicDisk)}
 	if fault := v.volumesFault(n); fault != "" { // the volumes are posted
 		all = append(all, assessed(Degraded, v1.ConditionDiskFault, "its volumes cannot be written: %s", fault))
 	}
@@ -37,6 +31,7 @@ func (v *Input) nodeAspects(n *v1.Node) []Assessment {
 
 func (v *Input) assessNode(n *v1.Node) Assessment {
 	st := &n.Status
+	shortage, isShort := worstShortage(n, isNotStorage)
 	switch ready := st.Conditions.Find(v1.ConditionReady); {
 	case st.State == v1.NodeDown:
 		return assessed(Failing, string(v1.NodeDown), "%s", ready.Message).since(ready.TransitionTime)
@@ -45,6 +40,8 @@ func (v *Input) assessNode(n *v1.Node) Assessment {
 		return a.since(st.Conditions.Find(v1.ConditionUnfit).TransitionTime)
 	case v.Node == n.Metadata.Name && len(v.Problems) > 0:
 		return assessed(Failing, v1.ReasonNotReady, "%s", v.Problems[0])
+	case isShort: // before what may last for months, and also while the shortage delays its heartbeats
+		return assessShortage(shortage)
 	case st.Conditions.Find(v1.ConditionDuplicated).Status == meta.True:
 		return assessed(Degraded, v1.ConditionDuplicated, "%s", st.Conditions.Find(v1.ConditionDuplicated).Message)
 	case st.State != v1.NodeReady, ready.Reason == v1.ReasonBooting:

@@ -25,7 +25,7 @@ func ObstacleToRestart(v Input) (obstacle meta.Key, found bool) {
 
 func holdsRestart(kind *meta.Kind, a Assessment) bool {
 	switch {
-	case a.Reason == reasonCheckFailed, a.Reason == reasonPortInUse:
+	case a.Reason == reasonCheckFailed, a.Reason == reasonPortInUse, a.Reason == v1.ReasonDiskLow:
 		return false
 	case kind == v1.NodeKind:
 		return a.Health >= Progressing && (a.Topic == v1.TopicNode || a.Topic == v1.TopicDisk)

@@ -52,6 +52,12 @@ func (v *Input) assessTask(svc *v1.Service, t *v1.Task) Assessment {
 		return v.assessServingTask(t)
 	}
 	a := v.assessUnreadyTask(svc, t)
+	switch {
+	case IsEvicted(v.nodeOf(t), t): // the state of its node is the effect, and not the cause
+		return a
+	case IsPreempted(t): // its message names the other task
+		return a.because(node)
+	}
 	if cause, problem := v.machineProblem(svc, t); problem != "" && a.Health >= Degraded {
 		a.Cause = cause
 		a.Message += "; " + problem
@@ -156,6 +162,9 @@ func (v *Input) assessServingTask(t *v1.Task) Assessment {
 	if v.recentRestarts(t) >= manyRestarts {
 		return assessed(Degraded, "Restarting", "keeps restarting")
 	}
+	if v.wasEvictedLately(t) {
+		return assessed(Degraded, v1.ReasonEvicted, "is running again, but %s", v.exitWords(t))
+	}
 	if fault := v.faultyVolume(t); fault != "" {
 		return assessed(Degraded, v1.ConditionDiskFault, "is running, but %s", fault)
 	}
@@ -197,6 +206,7 @@ func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
 		a.Health = Paused
 	case ExitedEarly(svc, t), st.Ready && st.Failures == 0:
 		a.Reason, a.Message = ReasonExited, "exits with code 0 right after its start"
+	case IsPreempted(t):
 	case st.Failures >= manyRestarts:
 		a.Reason = v1.ReasonCrashLoop
 	case st.Failures > 0:
@@ -225,7 +235,7 @@ func describeDiskFault(n *v1.Node) string {
 // DescribeProblem says why a task does not serve, without the parts that change with each attempt.
 func DescribeProblem(t *v1.Task) string {
 	st := &t.Status
-	problem := withoutRestartTime(v1.TaskProblem(t))
+	problem := withoutRestartTime(withTrueKill(v1.TaskProblem(t), func() string { return killWords(t) }))
 	if st.Failures > 1 && st.PID != 0 && st.ExitCode != nil {
 		problem = fmt.Sprintf("exited with code %d", *st.ExitCode)
 	}
@@ -234,7 +244,7 @@ func DescribeProblem(t *v1.Task) string {
 		return "has been restarted after a failure"
 	case problem == "":
 		return "has not started yet"
-	case st.Failures > 1:
+	case st.Failures > 1 && !IsPreempted(t):
 		return "keeps failing: " + problem
 	}
 	return "is not ready: " + problem
@@ -253,6 +263,7 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 	if n == nil && svc != nil && v.isAnyNodeOut() {
 		n = get[v1.Node](v, v.nodes().Awaited(svc, t))
 	}
+	shortage, isShort := foreignShortage(n, t)
 	switch {
 	case n == nil:
 		return meta.Key{}, ""
@@ -262,6 +273,8 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 		return n.Key(), describeDiskFault(n)
 	case t.Status.Reason == v1.ReasonHostDataMissing:
 		return n.Key(), "see warrenctl help services"
+	case isShort:
+		return n.Key(), "node " + n.Metadata.Name + " " + summarizeShortage(shortage)
 	case n.Status.DiskFull != "":
 		return n.Key(), "a disk of node " + n.Metadata.Name + " is full"
 	}

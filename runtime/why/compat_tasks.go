@@ -36,6 +36,23 @@ func withoutRestartTime(message string) string {
 	return message
 }
 
+// withTrueKill corrects a message of a node up to 0.2.2, which blames the limit also if the machine has run out.
+func withTrueKill(message string, cause func() string) string {
+	before, after, found := strings.Cut(message, "killed for using more memory than its limit")
+	if !found || strings.HasPrefix(after, " of ") {
+		return message
+	}
+	if aboutContainer(before) { // which has a limit of its own
+		return before + "killed for lack of memory" + after
+	}
+	return before + cause() + after
+}
+
+// messageOf returns the message of a task, as corrected by the events of its node.
+func (v *Input) messageOf(t *v1.Task) string {
+	return withTrueKill(t.Status.Message, func() string { return v.describeKill(t) })
+}
+
 // saysWhatItAwaits reports whether a task with the reason Prepared waits for something other than room on its node.
 func saysWhatItAwaits(t *v1.Task) bool { return strings.HasPrefix(t.Status.Message, "waits until ") }
 

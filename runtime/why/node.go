@@ -15,6 +15,7 @@ func (s *explainer) node(n *v1.Node) {
 		ill = s.notReady(tasks)
 	}
 	untold := ill[min(len(ill), 1):]
+	shortage, isShort := worstShortage(n, func(v1.Shortage) bool { return true })
 	switch here := s.Node == n.Metadata.Name; {
 	case isUnfit(n) && n.Status.State == v1.NodeReady:
 		s.setCause("gets no tasks, since it cannot run them: %s", n.Status.DiskFault.Message)
@@ -41,6 +42,9 @@ func (s *explainer) node(n *v1.Node) {
 	case n.Status.DiskFull != "":
 		s.setCause("is ready, but a disk is full: %s", n.Status.DiskFull)
 		s.addCommand("warrenctl help troubleshooting   # a disk is full")
+	case shortage.Acute:
+		s.setCause("is ready, but %s", DescribeShortage(shortage))
+		untold = ill
 	case len(n.Status.Blocked) > 0 && n.Spec.Drain == "":
 		s.setCause("is ready, but %s", n.Status.Blocked[0].Message)
 		untold = ill
@@ -53,6 +57,9 @@ func (s *explainer) node(n *v1.Node) {
 	case len(n.Status.Problems) > 0 && n.Spec.Drain == "":
 		s.setCause("is ready, but %s", n.Status.Problems[0])
 		s.addNodeCommand(n, "check %s")
+		untold = ill
+	case isShort && n.Spec.Drain == "":
+		s.setCause("is ready, but %s", DescribeShortage(shortage))
 		untold = ill
 	case n.Spec.Drain != "" && len(tasks) > 0:
 		s.drainingNode(n, tasks)
@@ -73,6 +80,7 @@ func (s *explainer) node(n *v1.Node) {
 			s.addDetail("%s", problem)
 		}
 	}
+	s.addShortagesOfNode(n)
 	s.addBlockages(n)
 	s.addOverlaps(n)
 	if s.Node == n.Metadata.Name {

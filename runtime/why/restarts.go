@@ -32,7 +32,7 @@ func (v *Input) recentRestarts(t *v1.Task) int {
 	switch {
 	case st.Restarts == 0 || st.Phase != v1.TaskRunning || !recent(st.StartedAt):
 		return 0
-	case st.ExitReason == lost: // a reboot restarts all tasks of a node, and is not their fault
+	case st.ExitReason == lost, st.ExitReason == v1.ReasonPreempted: // a reboot or a neighbour is not the task's fault
 		return st.Failures
 	case v.Now.Sub(t.Metadata.Created) < time.Duration(st.Restarts)*restartPeriod/manyRestarts: // as often for all of its life
 		return st.Restarts

@@ -59,6 +59,7 @@ func (s *explainer) service(svc *v1.Service) {
 	}
 	s.addUnfitNode()
 	s.addServiceBlockages(blocked)
+	s.addShortagesOfTasks(tasks...)
 	s.addServiceDetails(svc, tasks, ill)
 }
 

@@ -40,6 +40,7 @@ func (s *explainer) task(t *v1.Task) {
 	if !strings.Contains(s.Cause, strings.Join(s.Explanations[s.key], "")) {
 		s.addExplanations(s.key)
 	}
+	s.addShortagesOfTasks(t)
 	s.addOrigin(t)
 	s.events(false)
 	s.addNextCommand(t)
@@ -52,9 +53,9 @@ func (s *explainer) describeTask(t *v1.Task) string {
 	case !t.Metadata.Deleted.IsZero():
 		return s.describeStopping(t)
 	case st.Phase == v1.TaskComplete:
-		return fmt.Sprintf("has finished successfully, %s, %s", exitWords(t), s.ago(st.FinishedAt))
+		return fmt.Sprintf("has finished successfully, %s, %s", s.exitWords(t), s.ago(st.FinishedAt))
 	case st.Phase == v1.TaskFailed:
-		return fmt.Sprintf("failed %s and will not be restarted: %s%s", s.ago(st.FinishedAt), st.Message, policyWords(t))
+		return fmt.Sprintf("failed %s and will not be restarted: %s%s", s.ago(st.FinishedAt), s.messageOf(t), policyWords(t))
 	case st.Phase == v1.TaskRejected:
 		return fmt.Sprintf("can never run on node %s: %s", t.Spec.Node, st.Message)
 	case t.Spec.Node == "":
@@ -115,7 +116,7 @@ func (v *Input) describePending(t *v1.Task) string {
 func (v *Input) describeRunning(t *v1.Task) string {
 	text := fmt.Sprintf("has been running on node %s for %s", t.Spec.Node, v1.Age(t.Status.StartedAt, v.Now))
 	if t.Status.Restarts > 0 {
-		text += fmt.Sprintf(", after %s: %s", count(t.Status.Restarts, "restart"), exitWords(t))
+		text += fmt.Sprintf(", after %s: %s", count(t.Status.Restarts, "restart"), v.exitWords(t))
 	}
 	if trouble := v.warning(t); trouble != "" {
 		text += ", but " + trouble
@@ -205,7 +206,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	case st.Phase == "" || st.Phase == v1.TaskPending:
 		return fmt.Sprintf("is assigned to node %s, whose agent has not picked it up yet", t.Spec.Node)
 	case st.Failures > 0:
-		text := "is not running: " + asClause(st.Message) + inARow(st.Failures)
+		text := "is not running: " + asClause(s.messageOf(t)) + inARow(st.Failures)
 		if full := s.fullDisk(t); full != "" {
 			text += "; " + full
 		}
@@ -214,7 +215,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 		return fmt.Sprintf("is not running yet: its image %s is being fetched again%s; the last attempt failed: %s", t.Spec.Image, s.describeImageSource(t),
 			pullError(t))
 	case st.Message != "":
-		return "is not running: " + asClause(st.Message)
+		return "is not running: " + asClause(s.messageOf(t))
 	case st.Phase == v1.TaskPreparing:
 		return fmt.Sprintf("is not running yet: its image %s is being fetched%s", t.Spec.Image, s.describeImageSource(t))
 	}
@@ -238,13 +239,13 @@ func inARow(failures int) string {
 }
 
 // exitWords returns how the last process of a task ended.
-func exitWords(t *v1.Task) string {
+func (v *Input) exitWords(t *v1.Task) string {
 	st := &t.Status
 	switch {
-	case st.ExitReason == oomKilled && t.Spec.Resources.Limits.Memory > 0:
-		return fmt.Sprintf("it was killed for using more memory than its limit of %s", v1.Size(t.Spec.Resources.Limits.Memory))
 	case st.ExitReason == oomKilled:
-		return "it was killed because the machine ran out of memory"
+		return "it was " + v.describeKill(t)
+	case st.ExitReason == v1.ReasonEvicted, st.ExitReason == v1.ReasonPreempted:
+		return v.describeEviction(t)
 	case st.ExitReason == diskLimit:
 		return fmt.Sprintf("it was stopped for exceeding its disk limit of %s", v1.Size(t.Spec.Resources.Limits.Disk))
 	case st.ExitReason == lost:

@@ -227,8 +227,10 @@ func TestUpdateWaits(t *testing.T) {
 	})
 	r.says("Service", "web", "service/web is not up to date: the update is waiting for web-1-3, which is not running: it exited with code 3; started again at 12:00:05Z (4 failures in a row)",
 		"2 tasks still to be replaced", "user root changed service/web: spec.command set to [\"/nonsense\"]", "try: warrenctl logs web-1-3")
-	r.status("web-1-3", func(s *v1.TaskStatus) { s.Failures, s.Message = 1, "killed for using more memory than its limit" })
-	r.says("Task", "web-1-3", "task/web-1-3 is not running: it was killed for using more memory than its limit")
+	r.status("web-1-3", func(s *v1.TaskStatus) {
+		s.Failures, s.Message = 1, "killed for using more memory than its limit of 8Mi"
+	})
+	r.says("Task", "web-1-3", "task/web-1-3 is not running: it was killed for using more memory than its limit of 8Mi")
 	r.says("Task", "web-1-1", "task/web-1-1 has been running on node n1 for 2m", "it stops when its successor web-1-3 is ready and stays so for 10s")
 	r.status("web-1-3", func(s *v1.TaskStatus) { s.Failures, s.Reason, s.Message = 0, "", "" })
 	r.run("web-1-3")

@@ -80,7 +80,7 @@ func (e *engines) Add(engine *control.Engine) (remove func()) {
 func (e *engines) Describe(out chan<- *prometheus.Desc) {
 	own := []*prometheus.Desc{queueItems, queueOldest, nodesDesc, tasksDesc, servedDesc, movingDesc, unmovedDesc, sourcesDesc,
 		ingressesDesc, floatingReady, floatingStandby, jobsDesc, jobFailed, healthDesc, standbyAge, failoverReady,
-		backupRestorable, backupNewest, backupStored, upgradeNodes}
+		backupRestorable, backupNewest, backupStored, upgradeNodes, shortageDesc}
 	for _, d := range slices.Concat(own, sourceDescs, cronJobDescs) {
 		out <- d
 	}
@@ -103,6 +103,7 @@ func (e *engines) Collect(out chan<- prometheus.Metric) {
 		collectCluster(leader.Latest(), out)
 		collectHealth(why.Input{Snapshot: leader.Latest(), Now: time.Now()}, out)
 		collectStandbys(why.Input{Snapshot: leader.Latest(), Now: time.Now()}, out)
+		collectShortages(leader.Latest(), out)
 		collectSources(leader.Latest(), out)
 		collectIngresses(leader.Latest(), out)
 		collectUpgrade(leader.Latest(), out)

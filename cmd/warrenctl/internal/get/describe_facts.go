@@ -92,7 +92,14 @@ func (d describer) volume(v *v1.Volume) [][2]string {
 	return lines
 }
 
-func (d describer) node(n *v1.Node) [][2]string       { return append(nodeLines(n), d.upgrade(n)...) }
+func (d describer) node(n *v1.Node) [][2]string {
+	lines := nodeLines(n)
+	for _, s := range slices.Backward(v1.ShortagesOf(n)) {
+		lines = slices.Insert(lines, 1, [2]string{"shortage", "it " + why.DescribeShortage(s)})
+	}
+	return append(lines, d.upgrade(n)...)
+}
+
 func (d describer) upgrade(o meta.Object) [][2]string { return upgrade.Facts(o, d.related) }
 func (d describer) data(o meta.Object) [][2]string    { return dataLines(o, d.related) }
 func (describer) issuer(i *v1.Issuer) [][2]string     { return certificate.IssuerFacts(i) }

@@ -22,8 +22,8 @@ type report struct {
 	victims  []string
 }
 
-func (p *report) raise(now time.Time, offender string, victims []string, message string) {
-	p.incident = v1.Shortage{Acute: true, Offender: offender, Victims: victims, Message: message}
+func (p *report) raise(now time.Time, offender Task, victims []string, message string) {
+	p.incident = v1.Shortage{Acute: true, Offender: offender.Service, Task: offender.Name, Victims: victims, Message: message}
 	p.incidentAt = now
 }
 
@@ -61,7 +61,8 @@ func (t *Tracker) Report() (s v1.Shortage, ok bool) {
 	case p.incident.Acute && t.at.Sub(p.incidentAt) < aftermath:
 		s = p.incident
 	case p.isOut || p.isLow:
-		s = v1.Shortage{Acute: p.isOut, Offender: p.offender.Service, Victims: p.victims, Message: t.describeLevel()}
+		s = v1.Shortage{Acute: p.isOut, Offender: p.offender.Service, Task: p.offender.Name, Victims: p.victims,
+			Message: t.describeLevel()}
 	default:
 		return s, false
 	}

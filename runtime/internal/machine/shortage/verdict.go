@@ -141,7 +141,7 @@ func (t *Tracker) evict(r ranking, c candidate) *Eviction {
 	if e.OneProcess {
 		subject = "the largest process of " + subject
 	}
-	t.report.raise(t.at, c.task.Service, victims, subject+" was "+e.Message)
+	t.report.raise(t.at, c.task, victims, subject+" was "+e.Message)
 	return &e
 }
 
@@ -163,7 +163,7 @@ func (t *Tracker) preempt(r ranking, c, grower candidate) *Eviction {
 	}
 	e := &Eviction{Task: c.Task, Resource: t.Resource, Reason: v1.ReasonPreempted, Waits: true, Room: c.Used}
 	e.Message = fmt.Sprintf("stopped to free %s for task %s, which has %s", amount(t.Resource, c.Used), grower.Task, right)
-	t.report.raise(t.at, grower.task.Service, []string{c.task.Service}, "task "+c.Task+" was "+e.Message)
+	t.report.raise(t.at, grower.task, []string{c.task.Service}, "task "+c.Task+" was "+e.Message)
 	return e
 }
 
@@ -176,17 +176,17 @@ func (t *Tracker) explainKills(r ranking) (all []Eviction) {
 		}
 		e := Eviction{Task: c.Task, Resource: t.Resource, Reason: v1.ReasonPreempted}
 		e.Message = "killed because the machine ran out of memory, which no task had taken lately"
-		culprit, victims := "", []string{c.task.Service}
+		culprit, victims := Task{}, []string{c.task.Service}
 		switch {
 		case known && offender.Task == c.Task:
-			e, culprit, victims = t.blame(r, c), c.task.Service, r.victims(c.task.Service)
+			e, culprit, victims = t.blame(r, c), c.task, r.victims(c.task.Service)
 			e.Message = "killed because the machine ran out of memory, of which it had taken " + count(t.Resource, c.Used)
 		case known:
-			culprit = offender.task.Service
+			culprit = offender.task
 			e.Message = fmt.Sprintf("killed because the machine ran out of memory, of which task %s had taken %s",
 				offender.Task, count(t.Resource, offender.Used))
-			if culprit == c.task.Service { // a replica or a sidecar: the service has failed all the same
-				e.Reason, victims = v1.ReasonEvicted, r.victims(culprit)
+			if culprit.Service == c.task.Service { // a replica or a sidecar: the service has failed all the same
+				e.Reason, victims = v1.ReasonEvicted, r.victims(culprit.Service)
 			}
 		}
 		t.report.raise(t.at, culprit, victims, "a process of task "+c.Task+" was "+e.Message)

@@ -1,0 +1,133 @@
+package why
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+func isStorage(s v1.Shortage) bool {
+	return s.Resource == v1.SharedDisk || s.Resource == v1.SharedInodes
+}
+
+func isNotStorage(s v1.Shortage) bool { return !isStorage(s) }
+
+// worstShortage returns the shortage of a node that matters most among those that pass a test.
+func worstShortage(n *v1.Node, is func(v1.Shortage) bool) (worst v1.Shortage, found bool) {
+	for _, s := range v1.ShortagesOf(n) {
+		if is(s) && (!found || urgency(s) > urgency(worst)) {
+			worst, found = s, true
+		}
+	}
+	return worst, found
+}
+
+func urgency(s v1.Shortage) int {
+	switch {
+	case !s.Acute:
+		return 0
+	case s.Offender == "":
+		return 1
+	}
+	return 2
+}
+
+// offenderOf returns the service or job that has caused a shortage, or the zero key.
+func offenderOf(s v1.Shortage) meta.Key {
+	if s.Offender == "" {
+		return meta.Key{}
+	}
+	return workloadKey(s.Offender)
+}
+
+// workloadKey returns the service or job that spec.service of a task names.
+func workloadKey(service string) meta.Key {
+	if job, ok := v1.JobOfService(service); ok {
+		return meta.Key{Kind: v1.JobKind.Name, Name: job}
+	}
+	return serviceKey(service)
+}
+
+var scarceGoods = map[v1.SharedResource]string{v1.SharedDisk: "disk space", v1.SharedFiles: "open files"}
+
+// summarizeShortage says what a node lacks and why, as a clause that follows its name.
+func summarizeShortage(s v1.Shortage) string {
+	text := "is running out of "
+	if s.Acute {
+		text = "is short of "
+	}
+	text += cmp.Or(scarceGoods[s.Resource], string(s.Resource))
+	if s.Acute && s.Offender != "" {
+		text += " because of " + name(offenderOf(s))
+	}
+	return text
+}
+
+// DescribeShortage is a clause that follows the name of a node. It names the offender and the victims.
+func DescribeShortage(s v1.Shortage) string {
+	text := summarizeShortage(s) + ": " + s.Message
+	isUnnamed := func(victim string) bool { return !mentions(s.Message, serviceKey(victim)) }
+	if slices.ContainsFunc(s.Victims, isUnnamed) {
+		text += "; it shares the node with " + strings.Join(s.Victims, ", ")
+	}
+	return text
+}
+
+func assessShortage(s v1.Shortage) Assessment {
+	if !s.Acute {
+		return assessed(Degraded, v1.ReasonDiskLow, "it %s", DescribeShortage(s))
+	}
+	return assessed(Degraded, v1.ReasonShortage, "it %s", DescribeShortage(s)).because(offenderOf(s))
+}
+
+// assessDisks is the aspect of a node in the topic Disk.
+func assessDisks(n *v1.Node) (a Assessment) {
+	st := &n.Status
+	s, isShort := worstShortage(n, isStorage)
+	switch {
+	case hasBrokenDisk(n):
+		a = assessed(Failing, v1.ConditionDiskFault, "it cannot write to its disk: %s", st.DiskFault.Message)
+		a.Since = st.Conditions.Find(v1.ConditionDiskFault).TransitionTime
+	case st.DiskFull != "":
+		a = assessed(Degraded, v1.ConditionDiskFull, "a disk is full: %s", st.DiskFull)
+	case isShort:
+		return assessShortage(s)
+	}
+	if s.Acute && s.Offender != "" {
+		a.Message, a.Cause = a.Message+"; it "+DescribeShortage(s), offenderOf(s)
+	}
+	return a
+}
+
+// ownShortage returns an acute shortage that a task has caused.
+func ownShortage(n *v1.Node, t *v1.Task) (v1.Shortage, bool) {
+	return worstShortage(n, func(s v1.Shortage) bool { return s.Acute && s.Task == t.Metadata.Name })
+}
+
+// foreignShortage returns an acute shortage that another task has caused, or none.
+func foreignShortage(n *v1.Node, t *v1.Task) (v1.Shortage, bool) {
+	return worstShortage(n, func(s v1.Shortage) bool { return s.Acute && s.Task != t.Metadata.Name })
+}
+
+// IsEvicted reports whether a task is held back for what it has taken from its neighbours, or just has been. Its node
+// may be nil.
+func IsEvicted(n *v1.Node, t *v1.Task) bool {
+	st := &t.Status
+	if st.ExitReason != v1.ReasonEvicted && st.ExitReason != oomKilled {
+		return false
+	}
+	_, isOffender := ownShortage(n, t)
+	return isOffender || st.ExitReason == v1.ReasonEvicted && st.PID == 0
+}
+
+// IsPreempted reports whether a task is down because another has taken what it had.
+func IsPreempted(t *v1.Task) bool { return t.Status.Reason == v1.ReasonPreempted && !t.Status.Ready }
+
+// wasEvictedLately reports whether a task that runs again is likely to be stopped again.
+func (v *Input) wasEvictedLately(t *v1.Task) bool {
+	st := &t.Status
+	return st.ExitReason == v1.ReasonEvicted && v.within(st.StartedAt, restartPeriod) || IsEvicted(v.nodeOf(t), t)
+}

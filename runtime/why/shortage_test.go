@@ -1,0 +1,91 @@
+package why
+
+import (
+	"strings"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+)
+
+func shortNode(shortages string) string {
+	return `Node/n1 "status": {"state": "Ready", "shortages": [` + shortages + "]}\n"
+}
+
+func serviceWithTask(name, status string) string {
+	return `Service/` + name + ` "status": {"desired": 1, "updated": 1}` + "\n" +
+		`Task/` + name + `-1-1 "spec": {"service": "` + name + `", "node": "n1"}, "status": {"phase": "Running", ` + status + "}\n"
+}
+
+const (
+	leak = `{"resource": "memory", "acute": true, "offender": "ads", "task": "ads-1-1", "victims": ["db"], ` +
+		`"message": "task ads-1-1 was stopped because it took 700Mi of memory and left only 30Mi for db and the node"}`
+	lowDisk = `{"resource": "disk", "path": "/data", "offender": "ads", "task": "ads-1-1", "victims": ["db"], ` +
+		`"message": "less than 160Mi of disk space are left at /data; task ads-1-1 has taken most lately"}`
+	runs    = `"ready": true, "pid": 7`
+	evicted = `"failures": 1, "exitCode": 137, "reason": "Evicted", "exitReason": "Evicted", "finishedAt": OLD, ` +
+		`"message": "stopped because it took 611Mi; it waits for 128Mi of disk space at /data"`
+	preempted = `"exitCode": 137, "reason": "Preempted", "exitReason": "Preempted", ` +
+		`"message": "killed because the machine ran out of memory, of which task ads-1-1 had taken 700Mi"`
+)
+
+func TestFindingsOfShortages(t *testing.T) {
+	ads, db := serviceWithTask("ads", runs), serviceWithTask("db", runs)
+	again := func(reason, since string) string {
+		return runs + `, "restarts": 4, "exitCode": 137, "exitReason": "` + reason + `", "startedAt": ` + since
+	}
+	once := func(reason, since string) string { return strings.Replace(again(reason, since), "4", "1", 1) }
+	checkFindings(t, map[string]findingsCase{
+		"the offender is held back": {shortNode(leak) + serviceWithTask("ads", evicted) + db,
+			"Service/ads Failing, Node/n1 Degraded", "it was stopped because it took"},
+		"the offender runs again": {shortNode(leak) + serviceWithTask("ads", once("OOMKilled", "NOW")) + db,
+			"Node/n1 Degraded, Service/ads Degraded", "is short of memory because of service/ads: task ads-1-1 was stopped"},
+		"evicted lately":   {serviceWithTask("ads", once("Evicted", "NOW")), "Service/ads Degraded", "what its neighbours need"},
+		"evicted long ago": {objects: serviceWithTask("ads", once("Evicted", "OLD"))},
+		"it waits for space for days": {serviceWithTask("ads", evicted),
+			"Service/ads Failing", "it waits for 128Mi of disk space at /data"},
+		"a victim is killed":  {serviceWithTask("db", preempted), "Service/db Failing", "task ads-1-1 had taken 700Mi; the cause is node/n1"},
+		"a victim runs again": {objects: serviceWithTask("db", again("Preempted", "NOW"))},
+		"a warning": {shortNode(lowDisk) + ads + db, "Node/n1 Degraded",
+			"is running out of disk space: less than 160Mi of disk space are left at /data; task ads-1-1 has taken most lately; " +
+				"it shares the node with db"},
+		"left from before a downgrade": {objects: strings.Replace(shortNode(leak), `"state"`, `"version": "0.2.2", "state"`, 1)},
+	})
+}
+
+func TestAnswersInShortages(t *testing.T) {
+	const (
+		oldKill = `"failures": 1, "exitCode": 137, "reason": "OOMKilled", "exitReason": "OOMKilled", "finishedAt": NOW, ` +
+			`"message": "killed for using more memory than its limit; started again at 12:00:01Z"`
+		machineRanOut = `Event/e "spec": {"about": {"kind": "Task", "name": "db-1-1"}, "reason": "OOMKilled"}, ` +
+			`"status": {"last": NOW, "message": "one of its processes was killed because the machine ran out of memory"}`
+	)
+	limited := func(status string) string {
+		return strings.Replace(serviceWithTask("db", status), `"node"`, `"resources": {"limits": {"memory": "256Mi"}}, "node"`, 1)
+	}
+	crashed := serviceWithTask("db", `"failures": 1, "exitCode": 1, "message": "exited with code 1"`)
+	ranAgain := runs + `, "restarts": 1, "exitCode": 137, "exitReason": "OOMKilled", "finishedAt": NOW`
+	for name, c := range map[string]struct{ objects, about, want string }{
+		"a victim names its neighbour": {shortNode(leak) + crashed, "Service/db", "node n1 is short of memory because of service/ads"},
+		"the way out":                  {shortNode(leak), "Node/n1", "a limit for service/ads protects the others\ntry: warrenctl help shortages"},
+		"a writer is told in time": {shortNode(lowDisk) + serviceWithTask("ads", runs), "Service/ads",
+			"is healthy: its task is running\n  node n1 is running out of disk space"},
+		"0.2.2 without a limit": {serviceWithTask("db", oldKill), "Task/db-1-1", "it was killed because the machine ran out of memory; started"},
+		"0.2.2 with its event":  {limited(oldKill) + machineRanOut, "Task/db-1-1", "it was killed because the machine ran out of memory; started"},
+		"0.2.2 with no event":   {limited(oldKill), "Task/db-1-1", "it was killed for lack of memory, of which it may use 256Mi"},
+		"after the restart":     {limited(ranAgain) + machineRanOut, "Task/db-1-1", "1 restart: it was killed because the machine ran out"},
+	} {
+		kind, object, _ := strings.Cut(c.about, "/")
+		a, _ := Explain(site(t, c.objects), meta.Key{Kind: kind, Name: object})
+		if got := strings.Join(a.Lines(), "\n"); !strings.Contains(got, c.want) || strings.Contains(got, "than its limit") {
+			t.Errorf("%s: got\n%s\nwant in it\n%s", name, got, c.want)
+		}
+	}
+}
+
+func TestLowDiskHoldsUpNoUpgrade(t *testing.T) {
+	for shortage, want := range map[string]bool{lowDisk: false, leak: true} {
+		if _, got := ObstacleToRestart(site(t, shortNode(shortage))); got != want {
+			t.Errorf("obstacle = %t, want %t, with %s", got, want, shortage)
+		}
+	}
+}
