@@ -78,10 +78,14 @@ func (v *Input) volumesFault(n *v1.Node) (fault string) {
 }
 
 func assessSize(x *v1.Volume) Assessment {
-	if c := x.Status.Conditions.Find(v1.ConditionFits); c.Status == meta.False && x.Spec.Size > 0 {
-		return ofCondition(Degraded, c)
+	c := x.Status.Conditions.Find(v1.ConditionFits)
+	if c.Status != meta.False || x.Spec.Size == 0 {
+		return Assessment{}
 	}
-	return Assessment{}
+	if !x.Status.Enforced {
+		c.Message += "; it holds " + v1.Size(x.Status.Used) + ", and its disk does not enforce the size"
+	}
+	return ofCondition(Degraded, c)
 }
 
 func (v *Input) assessBackup(x *v1.Volume) Assessment {

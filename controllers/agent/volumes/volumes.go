@@ -239,11 +239,16 @@ func rounded(told meta.Bytes, now int64, least meta.Bytes) meta.Bytes {
 
 // nodeChanged triggers a run if a disk of the node became full or has room again, or if the node has lost its report of kept data.
 func (c Controller) nodeChanged(old, new meta.Object) []string {
-	if new == nil || new.Key().Name != c.Node ||
-		old != nil && old.(*v1.Node).Status.DiskFull == new.(*v1.Node).Status.DiskFull && v1.SameKept(old.(*v1.Node), new.(*v1.Node)) {
+	if new == nil || new.Key().Name != c.Node || old != nil && sameDisks(old.(*v1.Node), new.(*v1.Node)) {
 		return nil
 	}
 	return control.One(old, new)
+}
+
+// sameDisks is also false if a shortage changes: whoever hears of that looks for the volume that has grown.
+func sameDisks(a, b *v1.Node) bool {
+	sameShortage := func(x, y v1.Shortage) bool { return x.Message == y.Message }
+	return a.Status.DiskFull == b.Status.DiskFull && v1.SameKept(a, b) && slices.EqualFunc(a.Status.Shortages, b.Status.Shortages, sameShortage)
 }
 
 // diskOf returns the condition of a volume's disk, given all full disks of the node, and whether it has changed. A disk that was never

@@ -16,6 +16,7 @@ type usage struct {
 	used    int64
 	known   bool
 	busy    bool
+	waiting bool          // a notification is due at the end of the pause
 	at      time.Time     // end of the measurement
 	took    time.Duration // duration of the measurement
 	written int64         // usage of the whole file system then
@@ -23,15 +24,31 @@ type usage struct {
 
 const (
 	// minChange is the change of the whole file system after which a volume is measured again, or a tenth of the volume if that is more.
+	// For a volume with a small size it is a tenth of that.
 	minChange = 16 << 20
 	// minPause is the minimum time between two measurements; they take at most a hundredth of the time.
-	minPause     = time.Minute
+	minPause     = 5 * time.Second
 	maxTimeShare = 100
 )
 
+// isOutdated reports whether the file system has changed enough for another measurement of a volume of a size.
+func (m *usage) isOutdated(written, size int64) bool {
+	return distance(written, m.written) >= m.step(size)
+}
+
+func (m *usage) step(size int64) int64 {
+	least := int64(minChange)
+	if size > 0 {
+		least = min(least, max(size/10, 1<<20))
+	}
+	return max(least, m.used/10)
+}
+
+func (m *usage) pause() time.Duration { return max(minPause, maxTimeShare*m.took) }
+
 // measure sets the usage of a volume and the free space. It counts the files in the background, and only after the file system as a whole has
 // changed, which a single call shows.
-func (k *Store) measure(id string, x *volume, s *host.VolumeState) {
+func (k *Store) measure(id string, size int64, x *volume, s *host.VolumeState) {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(s.Path, &disk); err != nil {
 		s.Problem = err.Error()
@@ -43,7 +60,11 @@ func (k *Store) measure(id string, x *volume, s *host.VolumeState) {
 	defer k.mu.Unlock()
 	m := &x.usage
 	s.Used, s.Measured = m.used, m.known
-	if m.busy || m.known && (time.Since(m.at) < max(minPause, maxTimeShare*m.took) || distance(written, m.written) < max(minChange, m.used/10)) {
+	if m.busy || m.known && !m.isOutdated(written, size) {
+		return
+	}
+	if left := m.pause() - time.Since(m.at); m.known && left > 0 {
+		k.notifyAfter(m, left)
 		return
 	}
 	m.busy = true
@@ -54,12 +75,24 @@ func (k *Store) measure(id string, x *volume, s *host.VolumeState) {
 		used := DiskUsage(k.path(id))
 		k.mu.Lock()
 		changed := !m.known || used != m.used
+		isMoving := m.known && distance(used, m.used) >= m.step(size)
 		*m = usage{used: used, known: true, at: time.Now(), took: time.Since(began), written: written}
+		if isMoving { // it is followed until it is steady
+			k.notifyAfter(m, m.pause())
+		}
 		k.mu.Unlock()
 		if changed {
 			k.Notify()
 		}
 	}()
+}
+
+// notifyAfter asks once for another look when the pause after a measurement is over. The caller holds the lock.
+func (k *Store) notifyAfter(m *usage, pause time.Duration) {
+	if !m.waiting {
+		m.waiting = true
+		time.AfterFunc(pause, k.Notify)
+	}
 }
 
 func distance(a, b int64) int64 { return max(a-b, b-a) }

@@ -311,7 +311,7 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 		}
 		if made {
 			s.Standby = k.reportPrimary(v)
-			k.measure(v.ID(), x, &s)
+			k.measure(v.ID(), v.Size, x, &s)
 			if s.Enforced, err = setLimit(s.Path, v.Size); err != nil {
 				k.warnNotEnforced(err)
 			}
