@@ -94,3 +94,15 @@ func (u *update) followProbation() {
 		u.requeueAfter(left)
 	}
 }
+
+// sameShortages is false if an acute shortage begins or ends, or gets another offender. Updates are judged by that.
+func sameShortages(a, b *v1.Node) bool { return slices.Equal(offendersOn(a), offendersOn(b)) }
+
+func offendersOn(n *v1.Node) (tasks []string) {
+	for _, s := range n.Status.Shortages {
+		if s.Acute {
+			tasks = append(tasks, s.Task)
+		}
+	}
+	return tasks
+}

@@ -39,6 +39,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "GitSource", Dependents: withFailedUpdates},
 			{Kind: "Bundle", Dependents: withFailedUpdates},
 			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
+			{Kind: "Node", Items: trigger.AllUnless(sameShortages)},
 			{Kind: "Secret", Dependents: servicesUsing},
 			{Kind: "Config", Dependents: servicesUsing},
 			{Kind: "Volume", Dependents: volumeUsers},

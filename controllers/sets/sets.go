@@ -77,7 +77,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if r.policy, ok = policyOf(tx, set); !ok {
 		return control.Result{}, nil
 	}
-	r.judge = &rollback.Judge{Tx: tx, History: &c.Memory.history}
+	r.judge = &rollback.Judge{Tx: tx, History: &c.Memory.history, IsChanged: r.isChanged}
 	active := r.followTrial() && !r.policy.suspended
 	r.assess(active)
 	if active {

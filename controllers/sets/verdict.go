@@ -75,6 +75,7 @@ func (r *run) verdict() (v verdict) {
 			if o.Spec.Suspend && m.state != failed {
 				m.state = runs
 			}
+			r.judgeJobInShortage(&m, o)
 		}
 		if m.state != failed && probationOf(r.status, entry) >= 0 { // it does not hold up this revision
 			m.state = runs
@@ -173,6 +174,8 @@ func (r *run) examineTasks(v *verdict, m *member, in why.Input, svc *v1.Service)
 			problem = cmp.Or(problem, e.Problem)
 		case e.Doubtful:
 			v.doubt = cmp.Or(v.doubt, "service "+m.entry+": "+e.Problem)
+		case e.Victim && m.state == starting:
+			m.state, m.message = waiting, m.message+unjudged
 		case e.Excused && m.state == starting && !r.isToBlame(in, svc, t):
 			m.state = waiting
 		}

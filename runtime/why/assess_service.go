@@ -232,6 +232,9 @@ func (v *Input) assessUpdate(svc *v1.Service) (a Assessment) {
 	case r.Retry != nil && r.Probation && st.Ready+st.Completed < st.Desired: // which is no recovery yet
 		a = assessed(Progressing, ReasonUpdating, "revision %d is tried again", r.Revision)
 	}
+	if a.Health == Healthy || a.Reason == ReasonUpdating {
+		a = cmp.Or(v.assessSuspendedJudgement(svc), a)
+	}
 	if r.Revision > 0 {
 		a.Revision = strconv.FormatInt(r.Revision, 10)
 	}

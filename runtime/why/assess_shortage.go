@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -131,3 +132,48 @@ func (v *Input) wasEvictedLately(t *v1.Task) bool {
 	st := &t.Status
 	return st.ExitReason == v1.ReasonEvicted && v.within(st.StartedAt, restartPeriod) || IsEvicted(v.nodeOf(t), t)
 }
+
+// ShortageOutside says what the node of a task lacks, if that is acute and the change under judgement has not caused it.
+// That change has the current tasks of the task's own service, and of those that pass isChanged, which may be nil.
+func ShortageOutside(v Input, t *v1.Task, isChanged func(service string) bool) (problem string, found bool) {
+	isOutside := func(s v1.Shortage) bool {
+		offender := get[v1.Task](&v, s.Task)
+		if offender == nil || s.Offender != t.Spec.Service && (isChanged == nil || !isChanged(s.Offender)) {
+			return s.Acute
+		}
+		svc := get[v1.Service](&v, s.Offender)
+		return s.Acute && svc != nil && !IsCurrent(svc, offender) // the change may be the cure
+	}
+	s, found := worstShortage(v.nodeOf(t), isOutside)
+	if !found {
+		return "", false
+	}
+	return "node " + t.Spec.Node + " " + summarizeShortage(s), true
+}
+
+// assessSuspendedJudgement says that a shortage keeps an update from failing, and so may hide a bad revision.
+func (v *Input) assessSuspendedJudgement(svc *v1.Service) Assessment {
+	r := svc.Status.Rollout
+	if r == nil || r.Failed || r.Phase != v1.RolloutProgressing && !(r.Phase == v1.RolloutComplete && r.Probation) {
+		return Assessment{}
+	}
+	for _, t := range v.tasks(v1.ByService, svc.Metadata.Name) {
+		if t.Status.Ready || t.Status.Phase == v1.TaskComplete || !IsCurrent(svc, t) || IsEvicted(v.nodeOf(t), t) {
+			continue
+		}
+		problem, found := ShortageOutside(*v, t, nil)
+		if !found && !IsPreempted(t) {
+			continue
+		}
+		problem = cmp.Or(problem, t.Metadata.Name+" is down for a shortage that it has not caused")
+		a := assessed(Progressing, reasonUnjudged, "revision %d is not judged or rolled back while %s", r.Revision, problem)
+		began := svc.Status.Conditions.Find(v1.ConditionUpdated).TransitionTime
+		if !began.IsZero() && !v.within(began, time.Duration(*svc.Spec.EffectiveUpdate().ProgressDeadline)) {
+			a.Health = Degraded
+		}
+		return a.because(meta.Key{Kind: v1.NodeKind.Name, Name: t.Spec.Node})
+	}
+	return Assessment{}
+}
+
+const reasonUnjudged = "Unjudged"

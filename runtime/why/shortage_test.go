@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 )
 
 func shortNode(shortages string) string {
@@ -48,6 +49,9 @@ func TestFindingsOfShortages(t *testing.T) {
 		"a warning": {shortNode(lowDisk) + ads + db, "Node/n1 Degraded",
 			"is running out of disk space: less than 160Mi of disk space are left at /data; task ads-1-1 has taken most lately; " +
 				"it shares the node with db"},
+		"a volume exceeds a size that is not enforced": {`Volume/cam "spec": {"size": "50Mi"}, "status": {"node": "n1", "made": true, ` +
+			`"used": "608Mi", "conditions": [{"type": "Fits", "status": "False", "message": "it has more than 50Mi"}]}`,
+			"Volume/cam Degraded", "it holds 608Mi, and its disk does not enforce the size"},
 		"left from before a downgrade": {objects: strings.Replace(shortNode(leak), `"state"`, `"version": "0.2.2", "state"`, 1)},
 	})
 }
@@ -86,6 +90,21 @@ func TestLowDiskHoldsUpNoUpgrade(t *testing.T) {
 	for shortage, want := range map[string]bool{lowDisk: false, leak: true} {
 		if _, got := ObstacleToRestart(site(t, shortNode(shortage))); got != want {
 			t.Errorf("obstacle = %t, want %t, with %s", got, want, shortage)
+		}
+	}
+}
+
+func TestShortageHidesNoReleaseInSilence(t *testing.T) {
+	for since, want := range map[string]Health{"NOW": Progressing, "OLD": Degraded} {
+		in := site(t, shortNode(leak)+serviceWithTask("web", `"reason": "Starting"`)+
+			`Service/web "status": {"desired": 1, "rollout": {"phase": "Progressing", "revision": 2}, `+
+			`"conditions": [{"type": "Updated", "status": "False", "transitionTime": `+since+`}]}`)
+		web := get[v1.Service](&in, "web")
+		get[v1.Task](&in, "web-1-1").Metadata.Owner.UID = web.Metadata.UID
+		a := in.assessUpdate(web)
+		const message = "revision 2 is not judged or rolled back while node n1 is short of memory because of service/ads"
+		if a.Health != want || a.Message != message || a.Topic != v1.TopicRollout {
+			t.Errorf("since %s: got %+v, want %s: %s", since, a, want, message)
 		}
 	}
 }

@@ -34,6 +34,8 @@ type Evidence struct {
 	Recovering bool
 	// Excused is set while a node, a volume or another service explains its trouble.
 	Excused bool
+	// Victim is set if the excuse is a shortage that the change has not caused.
+	Victim bool
 	// Watch is how long the probation has to go on at least, and when the task is to be looked at again.
 	Watch time.Duration
 	// Problem names the task, and says what is wrong with it.
@@ -61,6 +63,9 @@ type record struct {
 	// excusedFailures is the number of failures in a row that are not the task's fault.
 	excusedFailures int
 	excusedSince    time.Time
+	// shortageFailures of the seenFailures in a row are due to a shortage, as is the exit at endedInShortage.
+	seenFailures, shortageFailures int
+	endedInShortage                time.Time
 	// created is when the task was first examined.
 	created time.Time
 }
@@ -112,10 +117,17 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	if excuse == weakExcuse && r.crashes >= maxCrashes { // each of its crashes may take down those that need it
 		excuse = noExcuse
 	}
+	isVictim, isEvicted := j.isVictim(r, t), j.IsEvicted(t)
+	r.noteShortage(t, isVictim, now)
+	if isVictim {
+		excuse = strongExcuse
+	} else if isEvicted && excuse == weakExcuse {
+		excuse = noExcuse
+	}
 	if st.Ready && st.Failures == 0 || excuse == strongExcuse {
 		r.excusedSince = time.Time{}
 	}
-	e := Evidence{Excused: r.isExcused(excuse, now, deadline)}
+	e := Evidence{Excused: r.isExcused(excuse, now, deadline), Victim: isVictim}
 	r.observe(svc, t, e.Excused, now, monitor)
 
 	var unreadyFor time.Duration
@@ -124,14 +136,15 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
-	failsInARow := st.Failures >= MaxFailures && st.Failures > r.excusedFailures
+	ownFailures := st.Failures - r.shortageFailures
+	failsInARow := ownFailures >= MaxFailures && st.Failures > r.excusedFailures
 	if cannotStart && now.Sub(r.created) < diskNoticeTime && !hasFailed(svc) {
 		failsInARow = false
 	}
-	keepsEnding := r.crashes >= maxCrashes || r.earlyExits >= MaxFailures
+	keepsEnding := isEvicted || r.crashes >= maxCrashes || r.earlyExits >= MaxFailures
 	if !e.Excused {
 		e.Fails = why.IsGivenUp(svc, t) || failsInARow || keepsEnding || staysUnready
-		crashesAgain := r.crashes >= maxCrashes-1 || r.crashes > 0 && st.Failures >= maxCrashes
+		crashesAgain := r.crashes >= maxCrashes-1 || r.crashes > 0 && ownFailures >= maxCrashes
 		e.Doubtful = e.Fails || crashesAgain || hangs
 	}
 	e.Recovering = st.Ready && !keepsEnding
@@ -143,6 +156,9 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	if !st.Ready || e.Doubtful {
 		e.Problem = t.Metadata.Name + " " + r.describe(t)
+	}
+	if isEvicted && st.PID != 0 { // its message is gone
+		e.Problem = t.Metadata.Name + " was stopped because it took what its neighbours need"
 	}
 	return e
 }
@@ -170,7 +186,7 @@ func (r *record) observe(svc *v1.Service, t *v1.Task, excused bool, now time.Tim
 	switch {
 	case excused:
 		r.excusedFailures = st.Failures
-	case r.readyAttempt > 0 && !r.failing && st.Failures > 0 && !endedWithNode(t):
+	case r.readyAttempt > 0 && !r.failing && st.Failures > 0 && !endedWithNode(t) && st.ExitReason != v1.ReasonPreempted:
 		r.crashes++
 		r.lastCrash = now
 	case r.exitedAttempt != attempt && why.ExitedEarly(svc, t):

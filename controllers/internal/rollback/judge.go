@@ -16,7 +16,9 @@ import (
 type Judge struct {
 	Tx      *control.Tx
 	History *History
-	absent  map[string][]*v1.Service // by set
+	// IsChanged reports whether another service or job, as in spec.service of a task, is part of the change. It may be nil.
+	IsChanged func(service string) bool
+	absent    map[string][]*v1.Service // by set
 }
 
 // excuse says how well something else explains the trouble of a task.
@@ -25,7 +27,7 @@ type excuse int
 const (
 	noExcuse     excuse = iota
 	weakExcuse          // its node has a problem, or a service is absent that it may need
-	strongExcuse        // its node, its volume or a declared dependency is down
+	strongExcuse        // its node, its volume or a declared dependency is down, or a neighbour causes a shortage
 )
 
 func (j *Judge) excuseOf(svc *v1.Service, t *v1.Task) excuse {
