@@ -29,6 +29,7 @@ type child struct {
 	notes  sync.WaitGroup // in the background, since a child that hangs may hold the lock of the state
 
 	stopping, restarting, confirmed bool
+	announcedStop, wasKilled        bool // the latter by somebody else than the guard
 	diskWasBroken, diskWasSlow      bool
 	lastWords                       string
 	exitError                       error
@@ -64,6 +65,7 @@ func (c *child) run(ctx context.Context) *verdict {
 	for m := range messages {
 		c.hear(m)
 	}
+	c.wasKilled = v == nil && diedOfKill(cmd.ProcessState)
 	if ctx.Err() != nil {
 		c.noteStop()
 		c.exitError = nil // the signal may have come before it could handle one
@@ -73,13 +75,25 @@ func (c *child) run(ctx context.Context) *verdict {
 		return v
 	case c.restarting:
 		return c.watchdog.restarted()
-	case c.stopping:
+	case c.endedByStop():
 		return nil
 	case c.lastWords != "":
 		return c.judgeError(ctx, fmt.Errorf("%s (%s): %s", c.howItEnded(), cmd.ProcessState, c.lastWords))
 	default:
 		return c.judgeError(ctx, fmt.Errorf("%s (%s)", c.howItEnded(), cmd.ProcessState))
 	}
+}
+
+// endedByStop reports whether a stop explains the end of the process. It may be the other way round: by default systemd
+// stops a unit in which the kernel has killed a process for lack of memory, and then starts it again.
+func (c *child) endedByStop() bool { return c.announcedStop || c.stopping && !c.wasKilled }
+
+func diedOfKill(p *os.ProcessState) bool {
+	if p == nil {
+		return false
+	}
+	status, _ := p.Sys().(syscall.WaitStatus)
+	return status.Signal() == syscall.SIGKILL
 }
 
 // judgeError blames the program for an error, unless the machine explains it.
@@ -206,6 +220,7 @@ func (c *child) hear(m message) {
 	case eventRestart:
 		c.restarting = true
 	case eventStop:
+		c.announcedStop = true
 		c.noteStop()
 	case eventError:
 		c.lastWords = m.Problem

@@ -95,7 +95,7 @@ func (l *launcher) guard(ctx context.Context) (stopped bool, err error) {
 	if v == nil {
 		v = c.run(ctx)
 	}
-	if c.stopping {
+	if c.endedByStop() {
 		return true, c.exitError
 	}
 	if state, err := l.dir.load(); err == nil {
@@ -105,6 +105,9 @@ func (l *launcher) guard(ctx context.Context) (stopped bool, err error) {
 	}
 	if v != nil && l.state.Trial.Dir == trial.Dir {
 		l.goBack(v)
+	}
+	if c.stopping {
+		return true, nil
 	}
 	return false, c.passOn()
 }

@@ -113,6 +113,30 @@ func TestSignalStopsWithoutBlame(t *testing.T) {
 	}
 }
 
+// With its default OOMPolicy, systemd stops the guard as soon as the kernel has chosen the child, before that has exited.
+func TestSignalDoesNotHideAKill(t *testing.T) {
+	for onSignal, fails := range map[string]bool{"kill -9 $$": true, "say stop; kill -9 $$": false, "exit 1": false} {
+		r := newRig(t)
+		r.putOnTrial("trap '" + onSignal + "' TERM; say alive; echo >trapped; live")
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() {
+			u, err := r.tryStart(ctx)
+			if u != nil {
+				err = errors.New("the old program runs in spite of the signal")
+			}
+			ended <- err
+		}()
+		r.await("the program handles the signal", func() bool { return r.read("trapped") != "" })
+		stop()
+		r.must(<-ended)
+		state := r.stored()
+		if failed := state.Setback.Blame == upgrade.Certain; failed != fails || state.Trial.Exists() == fails {
+			t.Errorf("%s: state = %+v, want a failed trial: %t", onSignal, state, fails)
+		}
+	}
+}
+
 func TestOnlyRepeatedResetsFail(t *testing.T) {
 	r := newRig(t)
 	r.putOnTrial("cp programs/state.json running; say stop")
