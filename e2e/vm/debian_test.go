@@ -24,11 +24,15 @@ func answers(address, text string) string {
 
 // TestDebian is the life of one machine with systemd.
 func TestDebian(t *testing.T) {
-	m := kiosk(t, Config{Name: "debian", Arch: "amd64", Wire: filepath.Join(t.TempDir(), "wire"), First: true})
+	m := kiosk(t, Config{Name: "debian", Arch: "amd64", Wire: filepath.Join(t.TempDir(), "wire"), First: true,
+		Files: map[string]string{"needrestart.conf": "../../hack/package/needrestart.conf"}})
 	for _, part := range []struct {
 		name string
 		test func(*machine)
-	}{{"place", place}, {"restart", restart}, {"reboot", reboot}, {"tunnel", tunnel}, {"power", power}} {
+	}{
+		{"place", place}, {"restart", restart}, {"needrestart", needrestart}, {"maintenance", maintenance},
+		{"reboot", reboot}, {"stop", stop}, {"tunnel", tunnel}, {"power", power},
+	} {
 		if !t.Run(part.name, func(t *testing.T) { part.test(&machine{m.Machine, t}) }) {
 			return
 		}
@@ -81,9 +85,12 @@ func guide(t *testing.T, chapter string) string {
 
 const reserved = `{apiVersion: warren.io/v1, kind: Service, metadata: {name: reserved}, spec: {image: "warren.io/hello:1", resources: {reservations: {cpu: 250m}}}}`
 
+// tasksUnit prints the name of the unit of tasks.
+const tasksUnit = "systemctl list-units --plain --no-legend 'warren-tasks-*' | cut -d' ' -f1"
+
 // place checks that everything that outlives warren is in a unit that systemd leaves alone.
 func place(m *machine) {
-	unit := m.sh("systemctl list-units --plain --no-legend 'warren-tasks-*' | cut -d' ' -f1")
+	unit := m.sh(tasksUnit)
 	for _, process := range []string{"/hello", "shim", "warren dns"} {
 		for _, pid := range strings.Fields(m.sh("pgrep -f '" + process + "' | grep -vx $$")) {
 			if group := m.sh("cat /proc/" + pid + "/cgroup"); !strings.Contains(group, "/"+unit+"/") {
@@ -95,6 +102,10 @@ func place(m *machine) {
 		m.t.Errorf("%s processes are in warren's own unit", own)
 	}
 	in := "cd /sys/fs/cgroup/" + unit + " && cat "
+	// Otherwise systemd, the kernel or systemd-oomd would end all tasks for the memory of one.
+	if got := m.sh("systemctl show -P OOMPolicy " + unit + " && " + in + "memory.oom.group warren-*/memory.oom.group"); got != "continue\n0\n0" {
+		m.t.Errorf("the OOMPolicy of %s, and memory.oom.group above the tasks:\n%s", unit, got)
+	}
 	// hello reserves 16Mi for each of its two tasks, which takes effect only if all parent groups reserve it, too.
 	if low := m.sh(in + "memory.low warren-*/memory.low warren-*/hello-*/memory.low"); low != "33554432\n33554432\n16777216\n16777216" {
 		m.t.Errorf("the unit, the node and the tasks of hello reserve these bytes:\n%s", low)
@@ -131,6 +142,58 @@ func restart(m *machine) {
 	}
 	if state := m.sh("systemctl is-system-running || systemctl --failed"); state != "running" {
 		m.t.Errorf("the system is %s", state)
+	}
+}
+
+// survives runs a script, after which the node has to run, with the same processes of tasks. It returns the output.
+func (m *machine) survives(script string) string {
+	m.t.Helper()
+	before := m.sh(tasks)
+	said := m.sh(script)
+	m.await(`[ -z "$(systemctl list-jobs --no-legend)" ]`)
+	m.sh("systemctl is-active warren && kill -0 " + before)
+	m.await(running)
+	return said
+}
+
+// needrestart reinstalls the program as a package does. The companions in the unit of tasks still run the deleted file.
+func needrestart(m *machine) {
+	const replace = "install bin/warren /usr/local/bin/new && mv /usr/local/bin/new /usr/local/bin/warren"
+	unit := m.sh(tasksUnit)
+	if said := m.survives(replace + " && systemctl restart warren && needrestart -l -r a"); !strings.Contains(said, unit) {
+		m.t.Errorf("needrestart has not tried to restart %s:\n%s", unit, said)
+	}
+	said := m.sh(replace + " && cp needrestart.conf /etc/needrestart/conf.d/warren.conf && needrestart -l -r l")
+	if strings.Contains(said, unit) || !strings.Contains(said, "systemctl restart warren.service") {
+		m.t.Errorf("with the package's settings, needrestart should list only warren.service:\n%s", said)
+	}
+}
+
+// maintenance tries what else would stop the tasks on the way to something else. Their unit is as 0.2.2 has left it.
+func maintenance(m *machine) {
+	unit := m.sh(tasksUnit)
+	m.sh("rm /run/systemd/transient/" + unit + ".d/50-warren.conf && systemctl daemon-reload && systemctl restart warren")
+	m.await(running)
+	for _, script := range []string{
+		"systemctl daemon-reexec",
+		"for verb in restart try-restart reload-or-restart; do systemctl $verb " + unit + "; done; true",
+		"systemctl isolate multi-user.target",
+	} {
+		m.survives(script)
+	}
+	before := m.sh(mainPID)
+	if m.survives("systemctl restart 'warren*' || true"); m.sh(mainPID) == before {
+		m.t.Error("warren was not restarted")
+	}
+}
+
+// stop checks that the deliberate ways to stop the tasks leave the node down, and nothing in the way of the next start.
+func stop(m *machine) {
+	for _, script := range []string{"systemctl stop 'warren-tasks-*'", "warren stop --all", "systemctl --no-block isolate rescue.target"} {
+		m.sh(script)
+		m.await(`[ "$(systemctl is-active warren)" = inactive ] && ! ` + taskPIDs + " && ! ls /run/systemd/transient | grep warren")
+		m.sh("systemctl isolate multi-user.target")
+		m.await(running)
 	}
 }
 

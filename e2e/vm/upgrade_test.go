@@ -31,7 +31,7 @@ func TestSelfUpgrade(t *testing.T) {
 	first, newer := buildPackages(t, u.newer.Program)
 	m := boot(t, Config{Name: "upgrade", Arch: "amd64", Files: map[string]string{
 		"first.deb": first, "newer.deb": newer, "good.release": u.good.File, "bad.release": u.bad.File,
-		"release-keys": testrelease.KeysFile(t),
+		"newer.release": u.newer.File, "release-keys": testrelease.KeysFile(t),
 	}})
 	for _, part := range []struct {
 		name string
@@ -43,6 +43,7 @@ func TestSelfUpgrade(t *testing.T) {
 		{"rollback", u.rollBack},
 		{"confirm", u.confirm},
 		{"bad release", u.cutPowerUnderBadRelease},
+		{"out of memory", u.runOutOfMemoryOnTrial},
 		{"reboot", u.rebootNode},
 		{"newer package", u.installNewer},
 	} {
@@ -157,7 +158,7 @@ func (u *upgradeStory) verifyPackage() {
 func (u *upgradeStory) install() {
 	u.sh("tar -xf /dev/vdb --exclude bin && install -D -m 644 release-keys /etc/warren/release-keys")
 	u.await("systemctl is-system-running | grep -E 'running|degraded'")
-	u.sh("dpkg -i first.deb")
+	u.sh("dpkg -i first.deb && test -f /etc/needrestart/conf.d/warren.conf")
 	u.await("warrenctl image import /usr/share/warren/hello.tar")
 	// The second service fails on purpose, which would hold up an upgrade.
 	u.sh("sed '/^---/,$d' /usr/share/warren/hello.yaml | warrenctl apply -f - --wait --timeout 7m")
@@ -219,6 +220,21 @@ func (u *upgradeStory) cutPowerUnderBadRelease() {
 	u.sh("warrenctl node logs " + u.node + reason)
 }
 
+// runOutOfMemoryOnTrial has the kernel kill the new program, under the unit of 0.2.2. systemd then stops the guard.
+func (u *upgradeStory) runOutOfMemoryOnTrial() {
+	defer u.keeps(taskPIDs)()
+	old := u.sh(nodeField("status.version"))
+	u.sh(`printf '[Service]\nOOMPolicy=stop\n' | install -D -m 644 /dev/stdin /run/systemd/system/warren.service.d/old.conf
+		systemctl daemon-reload`)
+	u.sh("warrenctl cluster upgrade newer.release --probation 1h --no-wait")
+	u.awaitProgram(u.newer.Version, old)
+	u.sh("echo 1000 >/proc/$(" + guardedPID + ")/oom_score_adj && echo f >/proc/sysrq-trigger")
+	u.await("journalctl --boot --unit warren | grep \"Failed with result 'oom-kill'\"")
+	u.awaitProgram(old, "")
+	u.awaitPhase(v1.UpgradeRolledBack)
+	u.sh(upgradeField("status.failure") + " | grep 'signal: killed'")
+}
+
 func (u *upgradeStory) rebootNode() {
 	const refusal = "not started at boot"
 	said := u.sh("systemctl disable warren; ! warrenctl node reboot " + u.node + " && systemctl enable warren")
@@ -236,7 +252,16 @@ func (u *upgradeStory) rebootNode() {
 	}
 	u.awaitProgram(u.good.Version, "")
 	u.sh("warrenctl node logs " + u.node + " | grep 'asked to reboot'")
+	u.checkCommandsOfTasksUnit()
 	u.verifyPackage()
+}
+
+// checkCommandsOfTasksUnit checks that systemd runs only the installed program: SELinux lets it run none below /var/lib.
+func (u *upgradeStory) checkCommandsOfTasksUnit() {
+	u.t.Helper()
+	if got := u.sh("systemctl show $(" + tasksUnit + ") | grep ^Exec | grep -o 'path=[^ ]*' | sort -u"); got != "path=/usr/bin/warren" {
+		u.t.Errorf("the unit of tasks runs %q", got)
+	}
 }
 
 func (u *upgradeStory) installNewer() {

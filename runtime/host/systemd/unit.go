@@ -61,17 +61,18 @@ func (u *Unit) SupervisorCgroup() string {
 	return u.Cgroup() + supervisorGroup
 }
 
-// Start starts the unit if necessary. At a shutdown it runs the command stop.
+// Start starts the unit if necessary. At a shutdown it runs the command stop, and never any other. That has to name an
+// installed program: SELinux does not let systemd run one in the data directory.
 func (u *Unit) Start(ctx context.Context, stop ...string) error {
 	if u == nil {
 		return nil
 	}
-	return u.withSystemd(ctx, func(ctx context.Context, bus *dbus.Conn) error {
+	err := u.withSystemd(ctx, func(ctx context.Context, bus *dbus.Conn) error {
 		state, err := bus.GetUnitPropertyContext(ctx, u.name, "ActiveState")
 		if err == nil && state.Value.Value() != "active" {
 			err = u.start(ctx, bus, stop)
 		}
-		// systemd removes the group of a unit whose only process has exited, and creates it again for a property.
+		// A unit without a process has no group, but systemd creates it for a property.
 		if err == nil {
 			err = bus.SetUnitPropertiesContext(ctx, u.name, true, property("CPUWeight", uint64(100)))
 		}
@@ -80,6 +81,10 @@ func (u *Unit) Start(ctx context.Context, stop ...string) error {
 		}
 		return err
 	})
+	if err == nil {
+		u.logError(u.withSystemd(ctx, u.protect))
+	}
+	return err
 }
 
 // withSystemd calls systemd directly, which works without a message bus. A connection does not survive systemctl daemon-reexec.
@@ -98,8 +103,7 @@ func (u *Unit) withSystemd(ctx context.Context, what func(context.Context, *dbus
 }
 
 func (u *Unit) start(ctx context.Context, bus *dbus.Conn, command []string) error {
-	self, err := os.Executable()
-	if err != nil {
+	if err := u.removeProtection(); err != nil {
 		return err
 	}
 	own, err := bus.GetUnitNameByPID(ctx, uint32(os.Getpid()))
@@ -113,7 +117,6 @@ func (u *Unit) start(ctx context.Context, bus *dbus.Conn, command []string) erro
 	if _, err := bus.StartTransientUnitContext(ctx, u.name, "ignore-dependencies", []dbus.Property{
 		dbus.PropDescription("Tasks of " + own),
 		dbus.PropType("oneshot"), dbus.PropRemainAfterExit(true),
-		dbus.PropExecStart([]string{self, "--version"}, false), // it has to start something
 		stop, property("TimeoutStopUSec", uint64(stopLimit.Microseconds())),
 		dbus.PropAfter(own), // so that it is stopped first, while warren can still tell others that the tasks stop
 		property("Delegate", true), property("TasksMax", uint64(math.MaxUint64)),
