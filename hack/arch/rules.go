@@ -53,6 +53,7 @@ var layers = map[string][]string{
 	"runtime/internal/sites/fleet":        {"apis/*", "runtime/store"},
 	"runtime/internal/machine/listeners":  {},
 	"runtime/internal/machine/shortage":   {"apis/*", "runtime/host"},
+	"runtime/internal/machine/noinotify":  {},
 	"runtime/internal/machine/idle":       {},
 	"runtime/internal/network/ipam":       {"runtime/host"},
 	"runtime/internal/logs/export":        {"apis/*", "runtime/textfile"},

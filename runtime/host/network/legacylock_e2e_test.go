@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/nftables"
+	"warren.io/warren/runtime/internal/machine/noinotify"
 )
 
 // Each report makes a node check its whole network, and the lock is also taken for other network namespaces.
@@ -31,6 +32,21 @@ func TestLockOfUnusedIptablesIsIgnored(t *testing.T) {
 		err := nftables.WatchLegacy(ctx, func() { reports++ })
 		if !errors.Is(err, context.DeadlineExceeded) || reports > 0 {
 			t.Errorf("%d reports, want none; the watch ended with %v", reports, err)
+		}
+	})
+}
+
+func TestWatchOfIptablesOutlastsLackOfInotify(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		ended := make(chan error)
+		noinotify.Go(t, func() { ended <- nftables.WatchLegacy(ctx, func() {}) })
+		if err := <-ended; !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the watch ended with %v, want it to last as long as its context", err)
 		}
 	})
 }

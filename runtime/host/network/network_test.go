@@ -13,6 +13,7 @@ import (
 	"github.com/moby/locker"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/machine/noinotify"
 )
 
 func TestAddressesSkipReservedAndCycle(t *testing.T) {
@@ -153,6 +154,11 @@ func TestResolvConfKeepsItsInode(t *testing.T) {
 }
 
 func TestFollow(t *testing.T) {
+	t.Run("watched", func(t *testing.T) { testFollow(t, func(_ *testing.T, f func()) { go f() }) })
+	t.Run("without inotify", func(t *testing.T) { testFollow(t, noinotify.Go) })
+}
+
+func testFollow(t *testing.T, run func(*testing.T, func())) {
 	dir := t.TempDir()
 	first, second, link := filepath.Join(dir, "1"), filepath.Join(dir, "2"), filepath.Join(dir, "resolv.conf")
 	put := func(path, server string) {
@@ -174,7 +180,7 @@ func TestFollow(t *testing.T) {
 		text, _ := os.ReadFile(path)
 		told <- string(text)
 	})
-	go func() { n.WatchResolvConf(ctx); close(ended) }()
+	run(t, func() { n.WatchResolvConf(ctx); close(ended) })
 	defer func() { cancel(); <-ended }()
 	until := func(server string) {
 		t.Helper()

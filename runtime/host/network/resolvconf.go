@@ -14,11 +14,13 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
 
 	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/internal/machine/idle"
 )
 
 const (
@@ -60,12 +62,38 @@ func (n *Network) UpdateResolvConf() error {
 	return n.dns.write(gateway(c.Subnet))
 }
 
-// WatchResolvConf updates the tasks' resolv.conf whenever that of the host changes, until ctx ends.
+// resolvConfPoll is the time between two looks at the host's resolv.conf while it cannot be watched.
+const resolvConfPoll = 2 * time.Second
+
+// WatchResolvConf updates the tasks' resolv.conf whenever that of the host changes, until ctx ends. It polls while
+// others have used up what inotify allows.
 func (n *Network) WatchResolvConf(ctx context.Context) {
+	var seen []byte
+	for err := n.followResolvConf(ctx); err != nil; err = n.followResolvConf(ctx) {
+		if seen == nil {
+			n.config.Log.Error(err, "cannot watch the host's resolv.conf; polling it instead")
+		}
+		if now := hostResolvConf(n.dns.config.HostResolvConf); seen == nil || !bytes.Equal(now, seen) {
+			seen = append([]byte{}, now...)
+			n.refreshResolvConf()
+		}
+		if !idle.Wait(ctx, resolvConfPoll) {
+			return
+		}
+	}
+}
+
+func (n *Network) refreshResolvConf() {
+	if err := n.UpdateResolvConf(); err != nil {
+		n.config.Log.Error(err, "cannot write the resolv.conf of tasks")
+	}
+}
+
+// followResolvConf returns nil when ctx ends, and an error if it cannot watch.
+func (n *Network) followResolvConf(ctx context.Context) error {
 	events, err := fsnotify.NewWatcher()
 	if err != nil {
-		n.config.Log.Error(err, "changes of the host's resolv.conf are noticed only when warren starts")
-		return
+		return err
 	}
 	defer events.Close()
 	for ctx.Err() == nil {
@@ -76,11 +104,11 @@ func (n *Network) WatchResolvConf(ctx context.Context) {
 			target = file // it does not exist now
 		}
 		for _, place := range []string{filepath.Dir(target), target} { // the file itself may be a mount
-			_ = events.Add(place)
+			if err := events.Add(place); errors.Is(err, syscall.ENOSPC) {
+				return err
+			}
 		}
-		if err := n.UpdateResolvConf(); err != nil {
-			n.config.Log.Error(err, "cannot write the resolv.conf of tasks")
-		}
+		n.refreshResolvConf()
 		for changed := false; !changed; {
 			select {
 			case e := <-events.Events:
@@ -88,10 +116,11 @@ func (n *Network) WatchResolvConf(ctx context.Context) {
 			case <-events.Errors: //nolint:errcheck // events were lost
 				changed = true
 			case <-ctx.Done():
-				return
+				return nil
 			}
 		}
 	}
+	return nil
 }
 
 // write names the node's own DNS server, or else the servers of the host. Never both: many programs ask all at once and take the first answer, and

@@ -8,8 +8,11 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/machine/idle"
 )
 
 // The legacy iptables has tables of its own, which nftables does not list; packets have to pass both. Whoever created rules there has its program
@@ -127,8 +130,27 @@ func removeLegacy() error {
 	return err
 }
 
-// WatchLegacy calls changed whenever a program may have changed the tables of the legacy iptables, until ctx ends.
+// legacyPoll is the time between two looks at the legacy tables while they cannot be watched.
+const legacyPoll = 15 * time.Second
+
+// WatchLegacy calls changed whenever a program may have changed the tables of the legacy iptables, until ctx ends. It
+// polls while others have used up what inotify allows.
 func WatchLegacy(ctx context.Context, changed func()) error {
+	for {
+		err := watchLegacyLock(ctx, changed)
+		if !errors.Is(err, unix.EMFILE) && !errors.Is(err, unix.ENOSPC) {
+			return err
+		}
+		if !idle.Wait(ctx, legacyPoll) {
+			return ctx.Err()
+		}
+		if hasLegacyFilter() {
+			changed()
+		}
+	}
+}
+
+func watchLegacyLock(ctx context.Context, changed func()) error {
 	lock, err := os.OpenFile(legacyLock, os.O_CREATE, 0o600) // as iptables creates it
 	if err != nil {
 		return err

@@ -37,20 +37,14 @@ const missing = "the reader fell behind the output of the task: lines may be mis
 // Read calls emit for each line in dir, oldest first, until the end, or with Follow until ctx ends or dir is removed. While files are rotated it
 // reads no line twice and misses none, unless a file is deleted before it could be read.
 func Read(ctx context.Context, dir string, o Options, emit func(Line) error) error {
-	var changes *fsnotify.Watcher
+	r := &reader{dir: dir, only: o, emit: emit}
 	if o.Follow { // before the files are opened, so that nothing is missed in between
-		w, err := watch(dir)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = w.Close() }()
-		changes = w
+		defer r.follow()()
 	}
 	files, err := openAll(dir)
 	if err != nil {
 		return err
 	}
-	r := &reader{dir: dir, changes: changes, only: o, emit: emit}
 	defer func() { osfile.CloseAll(files) }()
 	if o.Tail >= 0 {
 		if files, r.skip, err = tail(files, o); err != nil {
@@ -58,6 +52,21 @@ func Read(ctx context.Context, dir string, o Options, emit func(Line) error) err
 		}
 	}
 	return r.run(ctx, files)
+}
+
+// pollInterval is the time between two looks at a log that cannot be watched.
+const pollInterval = 250 * time.Millisecond
+
+// follow makes the reader learn of changes, until stop is called. It polls if others have used up what inotify allows.
+func (r *reader) follow() (stop func()) {
+	w, err := watch(r.dir)
+	if err != nil {
+		ticker := time.NewTicker(pollInterval)
+		r.ticks = ticker.C
+		return ticker.Stop
+	}
+	r.changes, r.errors = w.Events, w.Errors
+	return func() { _ = w.Close() }
 }
 
 func watch(dir string) (*fsnotify.Watcher, error) {
@@ -155,7 +164,9 @@ func countLines(f *os.File, o Options) (int, error) {
 // reader reads the files and joins records to lines.
 type reader struct {
 	dir     string
-	changes *fsnotify.Watcher // nil without Follow
+	changes <-chan fsnotify.Event // with errors; nil unless dir is watched
+	errors  <-chan error
+	ticks   <-chan time.Time // nil unless dir is polled
 	only    Options
 	skip    int
 	emit    func(Line) error
@@ -174,7 +185,7 @@ func (r *reader) run(ctx context.Context, files []*os.File) error {
 			return err
 		}
 	}
-	if r.changes == nil {
+	if !r.only.Follow {
 		return nil
 	}
 	follow := last
@@ -222,12 +233,14 @@ func (r *reader) next(ctx context.Context, f *os.File) (*os.File, error) {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case err := <-r.changes.Errors:
+		case <-r.ticks:
+			look = true
+		case err := <-r.errors:
 			if !errors.Is(err, fsnotify.ErrEventOverflow) {
 				return nil, err
 			}
 			look = true
-		case e := <-r.changes.Events:
+		case e := <-r.changes:
 			look = !e.Has(fsnotify.Write) || f == nil
 		}
 	}
