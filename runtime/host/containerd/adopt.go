@@ -151,7 +151,7 @@ func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, netw
 	w.rec, w.leftovers, w.adopted = rec, true, true
 	h.networks[c.ID] = network
 	h.mu.Unlock()
-	w.reportedOOMKills = readOOMKills(h.paths.oomKills(c.ID))
+	w.reportedOOMKills = readNumber(h.paths.oomKills(c.ID))
 	if rec.result == "" {
 		h.cfg.Devices.Hold(c.ID, rec.devices, rec.heldDevices...)
 	}
@@ -175,11 +175,12 @@ func (w *worker) adopt(p *tasktypes.Process) {
 		w.state = w.rec.state(w.name, host.Creating)
 	case p == nil:
 		w.rec.outcome = outcome{result: host.Exited, reason: host.ReasonLost, message: "it was not there any more", exitCode: 255, started: w.rec.started, exited: time.Now()}
+		w.blameShortage(&w.rec.outcome)
 		w.complete()
 	case p.Status == tasktypes.Status_STOPPED:
 		w.recordExit(exitStatus{code: int(p.ExitStatus), at: p.ExitedAt.AsTime()})
 	case p.Status == tasktypes.Status_UNKNOWN:
-		w.markLost(context.Canceled)
+		w.markLost(errShimHung)
 	default:
 		w.adoptRunning(p)
 	}
@@ -197,6 +198,6 @@ func (w *worker) adoptRunning(p *tasktypes.Process) {
 		}
 	}
 	w.watchRunning(true)
-	w.awaitExit()
+	w.awaitExit(w.pid)
 	w.oomReport = time.After(oomExitWindow) // for what has happened meanwhile
 }

@@ -43,6 +43,7 @@ type container struct {
 	reportedOOMKills int
 	hasLogOrigin     bool
 	hotplug          hotplug
+	supervision
 }
 
 // createTimeout is far more than a start takes.
@@ -60,6 +61,8 @@ func (c *container) create(want host.Task, img *images.Image) error {
 		return err
 	}
 	defer made.close()
+	c.supervision = supervision{}
+	c.h.hung.forget(c.name)
 	c.assignShim(want, spec)
 	if err := c.putContainer(ctx, want, img.Name, spec); err != nil {
 		return err
@@ -256,6 +259,7 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	for _, m := range rootfs {
 		request.Rootfs = append(request.Rootfs, &types.Mount{Type: m.Type, Source: m.Source, Target: m.Target, Options: m.Options})
 	}
+	defer c.h.shims.checkIfSlow(c.name)()
 	pid, err := c.createTask(ctx, request)
 	if err != nil {
 		if ctx.Err() != nil { // a shared shim may still be at work on it
@@ -275,7 +279,7 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	if err := c.checkNotForced(); err != nil {
 		return err
 	}
-	c.awaitExit()
+	c.awaitExit(pid)
 	r, err := c.h.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: c.name})
 	if err != nil {
 		c.exit = nil
@@ -297,27 +301,6 @@ func (c *container) createTask(ctx context.Context, r *tasks.CreateTaskRequest) 
 			return 0, ctx.Err()
 		}
 	}
-}
-
-// exitStatus is how a process has ended. err is set if that is not known because its shim is gone.
-type exitStatus struct {
-	code int
-	at   time.Time
-	err  error
-}
-
-// awaitExit makes exit receive how the process ends.
-func (c *container) awaitExit() {
-	exit := make(chan exitStatus, 1)
-	c.exit = exit
-	go func() {
-		r, err := c.h.client.TaskService().Wait(c.h.ctx, &tasks.WaitRequest{ContainerID: c.name})
-		if err != nil {
-			exit <- exitStatus{err: errgrpc.ToNative(err)}
-			return
-		}
-		exit <- exitStatus{code: int(r.ExitStatus), at: r.ExitedAt.AsTime()}
-	}()
 }
 
 // rlimitNames are in the order of the kernel's numbers.

@@ -173,17 +173,23 @@ func (w *worker) publishResult() {
 	publish()
 }
 
-// stopSettings returns how a container is stopped, from the copy of its record in the run directory.
-func (e *env) stopSettings(name string) (syscall.Signal, time.Duration) {
+// copiedLabels returns the labels of a container from the copy of its record in the run directory, or nil.
+func (e *env) copiedLabels(name string) map[string]string {
 	var kept recordCopy
 	if data, err := os.ReadFile(e.paths.recordCopy(name)); err == nil {
-		_ = json.Unmarshal(data, &kept) // without labels, the defaults apply
+		_ = json.Unmarshal(data, &kept)
 	}
-	sig, err := signal.ParseSignal(kept.Labels[labelSignal])
+	return kept.Labels
+}
+
+// stopSettings returns how a container is stopped. It does not use the disk.
+func (e *env) stopSettings(name string) (syscall.Signal, time.Duration) {
+	labels := e.copiedLabels(name) // without them, the defaults apply
+	sig, err := signal.ParseSignal(labels[labelSignal])
 	if err != nil {
 		sig = syscall.SIGTERM
 	}
-	grace, err := time.ParseDuration(kept.Labels[labelGrace])
+	grace, err := time.ParseDuration(labels[labelGrace])
 	if err != nil {
 		grace = defaultGrace
 	}

@@ -155,14 +155,14 @@ func (w *worker) shortageOf(afterKill bool) *eviction {
 }
 
 // blameShortage changes the outcome of an attempt if a shortage has ended it.
-func (w *worker) blameShortage() {
+func (w *worker) blameShortage(o *outcome) {
 	e := w.shortageOf(false)
-	if e == nil || !e.expires.IsZero() && w.rec.exitCode == 0 {
+	if e == nil || !e.expires.IsZero() && o.exitCode == 0 {
 		return
 	}
-	w.rec.reason, w.rec.message, w.rec.eviction = e.Reason, e.Message, &e.Eviction
+	o.reason, o.message, o.eviction = e.Reason, e.Message, &e.Eviction
 	if !e.expires.IsZero() && e.Reason == v1.ReasonEvicted {
-		w.rec.oomKilled, w.rec.reason = true, host.ReasonOOMKilled
+		o.oomKilled, o.reason = true, host.ReasonOOMKilled
 	}
 	w.h.mu.Lock()
 	e.expires = time.Time{}

@@ -123,6 +123,7 @@ type env struct {
 	crash      *images.CrashMarker
 	logs       *logstore.Store
 	shimPool   shimPool
+	hung       hungShims
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
 
 	makingEmptyDir sync.Mutex // sidecars start at the same time
@@ -194,9 +195,10 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, err
 	}
 	h.exec = taskexec.Tasks{Config: taskexec.Config{Client: h.client, Context: life, Dir: p.commands, Log: h.log,
-		State: h.runningState, Group: groups.Group, Slots: h.createSlots, Go: h.background.Go}}
+		State: h.runningState, Group: groups.Group, Slots: h.createSlots, Go: h.background.Go, Suspect: h.suspectShim}}
 	h.TaskExec = h.exec
 	h.reportSupport()
+	h.allowInotify()
 	h.background.Go(h.adoptAll)
 	h.background.Go(h.imageStore.Run)
 	h.background.Go(h.watchMemory)

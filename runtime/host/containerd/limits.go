@@ -99,14 +99,18 @@ func (h *Host) watchMemory() {
 		if err != nil {
 			return
 		}
-		h.mu.Lock()
-		w := h.workers[v.(*events.TaskOOM).ContainerID]
-		h.mu.Unlock()
-		if w != nil {
-			chans.Notify(w.outOfMemory)
-			h.lookAtMemory(true, false) // one small process is not the end of a shortage
-		}
+		h.handleOOMKill(v.(*events.TaskOOM).ContainerID)
 	})
+}
+
+func (h *Host) handleOOMKill(task string) {
+	h.mu.Lock()
+	w := h.workers[task]
+	h.mu.Unlock()
+	if w != nil {
+		chans.Notify(w.outOfMemory)
+		h.lookAtMemory(true, false) // one small process is not the end of a shortage
+	}
 }
 
 // newOOMKills returns how many processes of the task were killed for lack of memory since the last call.
@@ -118,10 +122,10 @@ func (c *container) newOOMKills() int {
 	return max(0, all-reported)
 }
 
-// readOOMKills returns how many kills an earlier run of this node has reported.
-func readOOMKills(file string) int {
+// readNumber returns the number in a file, or 0.
+func readNumber(file string) int {
 	text, _ := os.ReadFile(file)
-	n, _ := strconv.Atoi(string(text))
+	n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 	return n
 }
 

@@ -1,34 +1,25 @@
 package containerd
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
-	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/pkg/timeout"
 	"github.com/containerd/errdefs"
-	"github.com/containerd/ttrpc"
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
-	"github.com/prometheus/procfs"
 
+	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
 	"warren.io/warren/runtime/internal/osfile"
 )
-
-// hungTimeout is how long a shim may take to answer before its tasks are given up.
-const hungTimeout = 20 * time.Second
 
 // sharedSocket returns the socket of a shared shim, and "" for another process.
 func (p process) sharedSocket() string { return p.argument(sharedshim.Flag) }
@@ -40,15 +31,20 @@ func (s shims) linkFile(task string) string {
 
 // sharedSocketOf returns the socket of a task's shim if that is shared, and otherwise "".
 func (s shims) sharedSocketOf(task string) string {
-	var link struct{ Address string }
-	if osfile.ReadJSON(s.linkFile(task), &link) != nil {
-		return ""
-	}
-	socket := strings.TrimPrefix(link.Address, "unix://")
+	socket := readLink(s.linkFile(task))
 	if filepath.Dir(socket) != s.paths.sharedSockets {
 		return ""
 	}
 	return socket
+}
+
+// readLink returns the socket that a link file names, or "".
+func readLink(file string) string {
+	var link struct{ Address string }
+	if osfile.ReadJSON(file, &link) != nil {
+		return ""
+	}
+	return strings.TrimPrefix(link.Address, "unix://")
 }
 
 // abandon does to one task of a shared shim what the death of the shim would do: nobody learns how it ends.
@@ -61,11 +57,8 @@ func (s shims) abandon(task string) error {
 
 // leaveShared takes a killed task out of its shared shim. The other tasks go on, unless the shim hangs.
 func (s shims) leaveShared(task string, shim process) error {
-	if shim.hangs() {
-		if isBlockedInKernel(shim.pid) { // a kill would not help, and its tasks could not start again
-			return fmt.Errorf("shim %d is blocked, probably on a disk", shim.pid)
-		}
-		s.killHung(shim)
+	if err := s.killIfHung(shim); err != nil {
+		return err
 	}
 	return s.abandon(task)
 }
@@ -89,10 +82,14 @@ func (s shims) disconnect(task string) {
 // their tasks in turn and kill it. And whenever the shim exits, it would kill the tasks that have those names by then.
 func (s shims) prepareLoad() {
 	timeout.Set("io.containerd.timeout.shim.load", hungTimeout)
+	s.reportDead()
 	var checks sync.WaitGroup
 	for _, p := range s.all() {
 		checks.Go(func() {
-			if p.sharedSocket() != "" && p.hangs() {
+			if p.sharedSocket() == "" {
+				return
+			}
+			if silent, _ := s.probe(p); silent {
 				s.killHung(p)
 			}
 		})
@@ -101,40 +98,23 @@ func (s shims) prepareLoad() {
 	s.shimPool.removeDeadSockets(s.paths.sharedSockets)
 }
 
-func (s shims) killHung(shim process) {
-	s.log.Info("killing a shim that does not answer; its tasks are lost", "pid", shim.pid)
-	_ = syscall.Kill(shim.pid, syscall.SIGKILL)
-}
-
-// hangs reports whether a shared shim does not answer. It asks twice, since it may be this process that was held up.
-func (p process) hangs() bool {
-	for range 2 {
-		if err := pingShim(p.sharedSocket(), hungTimeout/2); !errors.Is(err, context.DeadlineExceeded) {
-			return false
+// reportDead reports the tasks of shared shims that have died while this node did not run. Those leave their sockets.
+func (s shims) reportDead() {
+	bundles, _ := os.ReadDir(s.paths.bundles(s.namespace, "")[0])
+	for _, b := range bundles {
+		socket := s.sharedSocketOf(b.Name())
+		sameBoot := s.copiedLabels(b.Name())[labelBoot] == images.BootID() // the run directory may be on a disk
+		if socket != "" && sameBoot && isDeadSocket(socket) {
+			s.reportLost(b.Name(), errShimDied)
 		}
 	}
-	return true
 }
 
-// pingShim sends a shim a request that needs neither runc nor the disk.
-func pingShim(socket string, limit time.Duration) error {
+// isDeadSocket reports whether a socket exists at which nobody listens.
+func isDeadSocket(socket string) bool {
 	conn, err := net.Dial("unix", socket)
-	if err != nil {
-		return err
+	if err == nil {
+		_ = conn.Close()
 	}
-	client := ttrpc.NewClient(conn)
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	_, err = taskapi.NewTTRPCTaskClient(client).Connect(ctx, &taskapi.ConnectRequest{})
-	return err
-}
-
-// isBlockedInKernel reports whether a thread of a process is in an uninterruptible wait.
-func isBlockedInKernel(pid int) bool {
-	threads, _ := procfs.AllThreads(pid)
-	return slices.ContainsFunc(threads, func(t procfs.Proc) bool {
-		stat, err := t.Stat()
-		return err == nil && stat.State == "D"
-	})
+	return errors.Is(err, syscall.ECONNREFUSED)
 }

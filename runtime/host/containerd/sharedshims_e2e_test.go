@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 )
 
 func replica(name string, slot int) host.Task {
@@ -89,6 +90,7 @@ func TestSharedShimKilled(t *testing.T) {
 			t.Errorf("state = %+v, want it lost and without a process", s)
 		}
 	}
+	w.checkLostShims("a", "b")
 	a.Attempt, b.Attempt = 2, 2
 	w.set(a, b)
 	commonShim(t, w.await("both run again", allIn(host.Running, 2)))
@@ -110,6 +112,22 @@ func TestSharedShimAfterStopProcesses(t *testing.T) {
 			t.Errorf("state = %+v, want it lost", s)
 		}
 	}
+	w.checkLostShims()
+}
+
+func TestSharedShimKilledWhileDown(t *testing.T) {
+	w := withImage(t)
+	c := w.child()
+	c.set(task("a", "sleep"), task("b", "sleep"))
+	shim := commonShim(t, c.await("both run", allIn(host.Running, 2)))
+	c.kill()
+	if err := syscall.Kill(shim, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	procwatch.Find(shim).Wait(t.Context())
+	w.open()
+	w.await("both have ended", allIn(host.Exited, 2))
+	w.checkLostShims("a", "b")
 }
 
 func TestSharedShimHangs(t *testing.T) {
@@ -118,9 +136,7 @@ func TestSharedShimHangs(t *testing.T) {
 	a, b := task("a", "sleep"), task("b", "sleep")
 	c.set(a, b)
 	shim := commonShim(t, c.await("both run", allIn(host.Running, 2)))
-	if err := syscall.Kill(shim, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	deadlock.freeze(t, shim)
 	c.set(a, b, task("c", "sleep"))
 	before := c.await("a new task starts elsewhere", allIn(host.Running, 3))
 	c.kill()
@@ -130,14 +146,13 @@ func TestSharedShimHangs(t *testing.T) {
 	if s := w.awaitPhase("c", host.Running); s.PID != before[2].PID || alive(shim) {
 		t.Errorf("PID of c = %d, want %d; the hung shim lives: %t", s.PID, before[2].PID, alive(shim))
 	}
+	w.checkLostShims("a", "b")
 }
 
 func TestRemovalFromHungShim(t *testing.T) {
 	w := newHarness(t)
 	w.set(task("a", "sleep"), task("b", "sleep"))
-	if err := syscall.Kill(commonShim(t, w.await("both run", allIn(host.Running, 2))), syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	deadlock.freeze(t, commonShim(t, w.await("both run", allIn(host.Running, 2))))
 	if err := w.host.shims.forceRemove("a"); err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,6 @@ package containerd
 import (
 	"cmp"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -188,11 +187,7 @@ func (p *shimPool) removeDeadSockets(dir string) {
 	defer p.mu.Unlock()
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		socket := filepath.Join(dir, e.Name())
-		conn, err := net.Dial("unix", socket)
-		if err == nil {
-			_ = conn.Close()
-		} else if errors.Is(err, syscall.ECONNREFUSED) {
+		if socket := filepath.Join(dir, e.Name()); isDeadSocket(socket) {
 			_ = os.Remove(socket)
 		}
 	}

@@ -44,22 +44,30 @@ func (w *worker) handleExit(e exitStatus) {
 // recordExit stores and publishes the result of an attempt whose process has ended.
 func (w *worker) recordExit(e exitStatus) {
 	w.h.cfg.Devices.Release(w.name) // nothing outlives the first process, and another container of the task may wait for them
-	stopped := w.rec.reason == host.ReasonStopped
-	w.rec.outcome = outcome{result: host.Exited, reason: host.ReasonExited, message: fmt.Sprintf("exit code %d", e.code), exitCode: e.code,
-		started: w.rec.started, exited: e.at}
-	if stopped {
-		w.rec.reason = host.ReasonStopped
-	} else if e.code == 0 {
-		w.reportOOMKills()
-	} else if w.newOOMKills() > 0 {
-		w.rec.oomKilled, w.rec.reason, w.rec.message = true, host.ReasonOOMKilled, "killed "+w.oomCause()
-	} else if w.leaseExpired(e) {
-		w.rec.reason, w.rec.message = host.ReasonLost, "managers no longer confirmed that it may write"
-	}
-	if !stopped {
-		w.blameShortage()
-	}
+	w.rec.outcome = w.outcomeOf(e)
 	w.complete()
+}
+
+// outcomeOf finds out why the process has ended.
+func (w *worker) outcomeOf(e exitStatus) outcome {
+	if w.kernelOutcome != nil { // the evidence is used up
+		return *w.kernelOutcome
+	}
+	o := outcome{result: host.Exited, reason: host.ReasonExited, message: fmt.Sprintf("exit code %d", e.code), exitCode: e.code,
+		started: w.rec.started, exited: e.at}
+	switch {
+	case w.rec.reason == host.ReasonStopped:
+		o.reason = host.ReasonStopped
+		return o
+	case e.code == 0:
+		w.reportOOMKills()
+	case w.newOOMKills() > 0:
+		o.oomKilled, o.reason, o.message = true, host.ReasonOOMKilled, "killed "+w.oomCause()
+	case w.leaseExpired(e):
+		o.reason, o.message = host.ReasonLost, "managers no longer confirmed that it may write"
+	}
+	w.blameShortage(&o)
+	return o
 }
 
 // complete stores and publishes the result that the record has.
@@ -79,12 +87,15 @@ func (w *worker) handleLostShim(cause error) {
 	for tries := 1; ; tries++ {
 		p, err := w.h.process(w.name)
 		switch {
-		case err == nil && p.Status == tasktypes.Status_RUNNING:
-			w.pid = int(p.Pid)
-			w.awaitExit()
-			return
 		case err == nil && p.Status == tasktypes.Status_STOPPED:
 			w.recordExit(exitStatus{code: int(p.ExitStatus), at: p.ExitedAt.AsTime()})
+			return
+		case errors.Is(cause, errUnreported):
+			w.markLost(cause)
+			return
+		case err == nil && p.Status == tasktypes.Status_RUNNING:
+			w.pid = int(p.Pid)
+			w.awaitExit(w.pid)
 			return
 		case errdefs.IsNotFound(err) || w.h.daemon != nil && tries > 5:
 			w.markLost(cause)
@@ -99,11 +110,17 @@ func (w *worker) handleLostShim(cause error) {
 
 func (w *worker) markLost(cause error) {
 	w.h.log.Info("lost a task", "task", w.name, "cause", cause.Error())
+	cause = w.h.shims.explainLoss(w.name, cause)
 	if err := w.h.shims.forceRemove(w.name); err != nil {
 		w.h.log.Error(err, "cannot clean up after a lost task", "task", w.name)
 	}
-	w.rec.outcome = outcome{result: host.Exited, reason: host.ReasonLost, message: "its shim ended", exitCode: 128 + int(syscall.SIGKILL),
+	if w.kernelOutcome != nil { // it had ended before
+		w.recordExit(exitStatus{})
+		return
+	}
+	w.rec.outcome = outcome{result: host.Exited, reason: host.ReasonLost, message: cause.Error(), exitCode: 128 + int(syscall.SIGKILL),
 		started: w.rec.started, exited: time.Now()}
+	w.blameShortage(&w.rec.outcome)
 	w.complete()
 }
 
@@ -133,7 +150,7 @@ func (w *worker) stop() bool {
 	grace := time.NewTimer(w.rec.grace)
 	defer grace.Stop()
 	signalled := w.pid != 0 && w.signalled.Load() == int64(w.pid) // see sendMissedSignal
-	if !signalled {
+	if !signalled && !w.first.HasEnded() {
 		w.inPreStop.Store(true)
 		exited := w.preStop(grace)
 		w.inPreStop.Store(false)
@@ -169,7 +186,7 @@ func (w *worker) stop() bool {
 	w.exit = nil
 	if err := w.h.shims.forceRemove(w.name); err != nil {
 		w.h.log.Error(err, "cannot kill a process, will try again", "task", w.name)
-		w.awaitExit()
+		w.awaitExit(w.pid)
 		return false
 	}
 	return true
@@ -189,13 +206,15 @@ func (c *container) stopped(e exitStatus) bool {
 	c.shimUnknown = c.shimUnknown || e.err != nil
 	if e.err == nil {
 		c.rec.exitCode, c.rec.exited = e.code, e.at
+	} else if c.h.daemon != nil { // an existing containerd may only be restarting
+		_ = c.h.shims.explainLoss(c.name, e.err)
 	}
 	return true
 }
 
 // reportKilled says that a task did not end within its grace period. deaf means that its first process ignores the stop signal.
 func (c *container) reportKilled(deaf bool) {
-	if c.rec.grace <= 0 {
+	if c.rec.grace <= 0 || c.first.HasEnded() { // its shim may be late
 		return
 	}
 	text := fmt.Sprintf("did not exit within %s of %s and was killed", c.rec.grace, c.rec.signal)
@@ -210,6 +229,13 @@ func (c *container) kill(sig syscall.Signal) error {
 	if c.h.diskIsBroken() && c.hasProcess() { // runc is on that disk
 		return syscall.Kill(c.pid, sig)
 	}
+	if c.h.shims.isSilent(c.name) { // the end of the process has the shim checked
+		if !c.hasProcess() {
+			return nil
+		}
+		return syscall.Kill(c.pid, sig)
+	}
+	defer c.h.shims.checkIfSlow(c.name)()
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
 	_, err := c.h.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: c.name, Signal: uint32(sig)})
@@ -247,7 +273,9 @@ func (w *worker) stopFailed(reason, message string) {
 func (c *container) removeAttempt() error {
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
+	done := c.h.shims.checkIfSlow(c.name)
 	err := c.h.deleteTask(ctx, c.name)
+	done()
 	if err != nil {
 		c.h.log.Info("containerd cannot delete a task", "task", c.name, "cause", err.Error())
 	}
@@ -257,6 +285,7 @@ func (c *container) removeAttempt() error {
 		}
 	}
 	c.h.shimPool.leave(c.name)
+	c.h.hung.forget(c.name)
 	c.h.reserveMemory()
 	c.h.cfg.Devices.Release(c.name)
 	if err := c.h.sources.Remove(c.name); err != nil {

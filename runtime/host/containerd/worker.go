@@ -40,6 +40,7 @@ type worker struct {
 	tenancy          tenancy
 	eviction         *eviction   // see currentEviction
 	forced           *forcedStop // nil unless it had to end during a fault of the disk
+	checkEnded       func()      // looks for an end of the process for which the kernel has no event; nil before the first
 
 	unstarted   bool               // the attempt has no running process yet, and was not reported as failed
 	leftovers   bool               // a container, task or snapshot of an earlier attempt may have to be removed
@@ -140,11 +141,15 @@ func (w *worker) waitForEvent() bool {
 	case <-w.wake:
 	case e := <-w.exit:
 		w.handleExit(e)
+	case at := <-w.unreported:
+		w.handleUnreported(at)
 	case <-w.outOfMemory:
 		w.oomReport = time.After(oomExitWindow)
 	case <-w.oomReport:
 		w.oomReport = nil
-		w.reportOOMKills()
+		if awaitsResult := w.exit != nil && w.first.HasEnded(); !awaitsResult { // for which the kills count
+			w.reportOOMKills()
+		}
 	case <-w.diskFull:
 		w.stopOverDiskLimit()
 	case reason := <-w.evicted:

@@ -16,7 +16,7 @@ import (
 )
 
 // maxEvents is how many events of the host may wait for the store. The log has all of them.
-const maxEvents = 64
+const maxEvents = 256 // one for each task of a full node
 
 // Events writes events that no controller can know of.
 type Events struct {

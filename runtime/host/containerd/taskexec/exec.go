@@ -28,6 +28,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/attach"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
@@ -132,6 +133,7 @@ func (e *execution) findTask(ctx context.Context) (client.Task, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find container: %w", err)
 	}
+	defer time.AfterFunc(ReportTimeout, func() { e.tasks.Suspect(e.task) }).Stop()
 	return loadTask(step, container)
 }
 
@@ -229,10 +231,14 @@ func execError(err error, command string) error {
 // wait passes events on until the command has ended, or kills it when ctx ends, and waits for the last of its output.
 func (e *execution) wait(ctx context.Context) (int, error) {
 	defer e.delete()
+	waiting, reported := context.WithCancel(e.tasks.Context)
+	defer reported()
+	go e.expectReport(waiting)
 	done := ctx.Done()
 	for {
 		select {
 		case s := <-e.ended:
+			reported()
 			e.killSession()
 			err := e.drain(ctx)
 			if s.Error() != nil {
@@ -253,6 +259,14 @@ func (e *execution) wait(ctx context.Context) (int, error) {
 			e.killSession()
 			e.kill(syscall.SIGKILL)
 		}
+	}
+}
+
+// expectReport suspects the shim if the command dies and ctx does not end. Until the shim has reaped the command, the
+// task's first process cannot die either, so this may be the only sign that the task has ended.
+func (e *execution) expectReport(ctx context.Context) {
+	if procwatch.Find(int(e.process.Pid())).Wait(ctx) && delay.Sleep(ctx, ReportTimeout) {
+		e.tasks.Suspect(e.task)
 	}
 }
 

@@ -29,7 +29,12 @@ type Config struct {
 	Slots chan struct{}
 	// Go runs a function in a goroutine that the host waits for.
 	Go func(func())
+	// Suspect is told, and does not wait, when the shim of a task is late.
+	Suspect func(task string)
 }
+
+// ReportTimeout is how long a shim may take to report the end of a process before it is late.
+const ReportTimeout = time.Second
 
 // Tasks are the running tasks of a node.
 type Tasks struct{ Config }

@@ -33,6 +33,16 @@ func main() {
 		time.Sleep(time.Hour)
 	case "lines":
 		lines(number)
+	case "flood": // fills any pipe once it is asked to
+		awaitUSR1()
+		lines(1 << 14)
+		time.Sleep(time.Hour)
+	case "serve": // listens at a port until it is asked not to
+		socket, _ := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+		_, _ = syscall.Bind(socket, &syscall.SockaddrInet4{Port: number}), syscall.Listen(socket, 1000)
+		awaitUSR1()
+		_ = syscall.Close(socket)
+		time.Sleep(time.Hour)
 	case "crash":
 		lines(number)
 		panic("the last words")
@@ -92,6 +102,13 @@ func wait(code int) {
 	fmt.Println("ready")
 	fmt.Println("got", <-c)
 	os.Exit(code)
+}
+
+func awaitUSR1() {
+	c := make(chan os.Signal, 1)
+	signal.Notify(c, syscall.SIGUSR1)
+	fmt.Println("ready")
+	<-c
 }
 
 func lines(n int) {
