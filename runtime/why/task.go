@@ -155,7 +155,7 @@ func (v *Input) warnings(t *v1.Task) (out []taskWarning) {
 		if e.Spec.Type != v1.EventWarning || e.Spec.Source != machine || e.Status.Last.Before(t.Status.StartedAt) {
 			continue
 		}
-		if isLasting(e.Spec.Reason) && (v.hasWarningInStatus(t) || isWithdrawn(e, events[i+1:])) {
+		if e.Spec.Reason == shimLost || isLasting(e.Spec.Reason) && (v.hasWarningInStatus(t) || isWithdrawn(e, events[i+1:])) {
 			continue
 		}
 		out = append(out, taskWarning{v1.TaskWarning{Reason: e.Spec.Reason, Message: e.Status.Message}, e.Status.Last})
