@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -25,8 +26,12 @@ func (s *syslog) messages(r Record) (all []string) {
 	if s.isUDP() {
 		limit = maxDatagram
 	}
-	header := fmt.Sprintf("<%d>1 %s %.255s %.48s %.128s %s", userInfo, r.Time.UTC().Format(syslogTime),
-		s.Node+"."+s.Site, cmp.Or(r.Source.Workload.Name, "-"), r.Source.Container, r.Stream)
+	nextHeader := func() string {
+		at := r.Time.Add(tick * time.Duration(len(all))) // pieces can be equal, too; see Record.Stamp
+		return fmt.Sprintf("<%d>1 %s %.255s %.48s %.128s %s", userInfo, at.UTC().Format(syslogTime),
+			s.Node+"."+s.Site, cmp.Or(r.Source.Workload.Name, "-"), r.Source.Container, r.Stream)
+	}
+	header := nextHeader()
 	room := limit - len(header) - len("+ - ")
 	text := escape(r.Text)
 	for len(text) > room {
@@ -35,7 +40,7 @@ func (s *syslog) messages(r Record) (all []string) {
 			end--
 		}
 		all = append(all, header+"+ - "+text[:end])
-		text = text[end:]
+		text, header = text[end:], nextHeader()
 	}
 	if r.Partial {
 		header += "+"

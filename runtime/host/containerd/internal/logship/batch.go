@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/internal/logs/export"
@@ -17,6 +18,7 @@ const maxBatch = 256 << 10
 type batch struct {
 	records    []export.Record
 	progress   map[*segment]progress
+	free       map[*cursor]time.Time // the next value of Free
 	size       int64
 	byWorkload map[string]int64
 	full       bool // more lines were waiting
@@ -45,7 +47,7 @@ func (s *shipper) nextBatch() *batch {
 		used := s.Budget.ByWorkload
 		return cmp.Or(cmp.Compare(used[x.workload()], used[y.workload()]), cmp.Compare(x.waiting(), y.waiting()))
 	})
-	b := &batch{progress: map[*segment]progress{}, byWorkload: map[string]int64{}}
+	b := &batch{progress: map[*segment]progress{}, free: map[*cursor]time.Time{}, byWorkload: map[string]int64{}}
 	for i := 0; i < len(ids) && !b.full; i++ {
 		id := ids[(i+s.failures)%len(ids)] // in case one log is the cause of the failures
 		s.withFiles(id, func(open map[*segment]*os.File) error {
@@ -90,6 +92,7 @@ func (s *shipper) fill(b *batch, c *cursor, file *segment, f *os.File) error {
 			b.full = true // compression may leave room for more
 			return false
 		}
+		b.free[c] = r.Stamp(cmp.Or(b.free[c], c.Free))
 		b.records = append(b.records, r)
 		b.progress[file] = progress{end: end, lines: b.progress[file].lines + 1}
 		b.size += size
@@ -107,6 +110,9 @@ func (s *shipper) commit(b *batch, rejected int, traffic int64) {
 	for file, p := range b.progress {
 		file.Sent = p.end
 		file.Waiting -= p.lines
+	}
+	for c, free := range b.free {
+		c.Free = free
 	}
 	for workload, size := range b.byWorkload {
 		s.Budget.attribute(workload, traffic*size/b.size)

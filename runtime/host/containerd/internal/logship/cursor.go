@@ -23,6 +23,8 @@ type cursor struct {
 	Final bool `json:"final,omitempty"`
 	// Since leaves out older lines. It applies to the first count only, after which no clock matters.
 	Since time.Time `json:"since,omitzero"`
+	// Free is the earliest time for the next line that is sent; see export.Record.Stamp.
+	Free time.Time `json:"free,omitzero"`
 
 	source   export.Source
 	unsynced bool // lines were counted that a power cut could take back
@@ -226,7 +228,7 @@ func (c *cursor) sweep() (deleted int64) {
 		return false
 	})
 	if c.Final && c.waiting() == 0 {
-		c.Files = nil
+		c.Files, c.Free = nil, time.Time{}
 	}
 	return deleted
 }
