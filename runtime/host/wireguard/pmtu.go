@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -119,12 +120,23 @@ func (d *devices) largestPacket(to netip.Addr, mtu int) int {
 		return mtu
 	}
 	routes, err := d.links.RouteGet(to.AsSlice())
-	if err != nil || len(routes) == 0 || routes[0].MTU == 0 {
+	if err != nil || len(routes) == 0 {
 		return mtu
+	}
+	outer := routes[0].MTU
+	if outer == 0 { // the link may have shrunk since the devices got their MTU
+		link, err := d.links.LinkByIndex(routes[0].LinkIndex)
+		if err != nil || !netif.IsUplink(link.Attrs().Name) {
+			return mtu
+		}
+		outer = link.Attrs().MTU
 	}
 	head := 20
 	if to.Is6() {
 		head = 40
 	}
-	return min(mtu, (routes[0].MTU-head-8-emptyMessage)&^15) // the content is padded to a multiple of 16
+	if room := outer - head - 8 - emptyMessage; room < mtu {
+		return room &^ 15 // the content is padded to a multiple of 16, but not beyond the MTU
+	}
+	return mtu
 }
