@@ -34,7 +34,7 @@ type Network interface {
 // NetworkConfig is a node's part of the task network.
 type NetworkConfig struct {
 	Subnet netip.Prefix // e.g. 10.0.1.0/24
-	MTU    int          // of the bridge and the links of tasks; 0 means 1500
+	MTU    int          // of what tasks send, at most; 0 means 1500
 	// Tasks is the network of the tasks of all nodes, e.g. 10.0.0.0/16, and Services that of the virtual IPs. Without Tasks there is only Subnet.
 	Tasks, Services netip.Prefix
 }

@@ -23,7 +23,7 @@ type Controller struct {
 	Node    string
 	Machine host.Machine
 	Network host.Network
-	MTU     func() int // of the tasks' interfaces
+	MTU     func() int // of what tasks send
 	Role    v1.Role
 	Address string // HOST:PORT at which other nodes reach this one, if it listens
 	// SetRole is called with the desired role of the node; "" means the current one.

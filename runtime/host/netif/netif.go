@@ -119,10 +119,37 @@ func WatchAddresses(ctx context.Context, routes bool, changed func()) error {
 const RouteProtocol = 88
 
 // WatchIPv4 is like WatchAddresses with routes, but ignores what Warren causes itself with each task and service: the
-// IPv6 addresses of links, and new routes of RouteProtocol.
+// IPv6 addresses of links, and new routes of RouteProtocol. It also reports a new MTU of an uplink.
 func WatchIPv4(ctx context.Context, changed func()) error {
-	matters := func(m syscall.NetlinkMessage) bool { return isNews(m) && !isOwnRoute(m, unix.RTM_NEWROUTE) }
-	return watch(ctx, []uint{unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE}, matters, changed)
+	mtus := linkMTUs{}
+	matters := func(m syscall.NetlinkMessage) bool {
+		if m.Header.Type == unix.RTM_NEWLINK || m.Header.Type == unix.RTM_DELLINK {
+			return mtus.update(m)
+		}
+		return isNews(m) && !isOwnRoute(m, unix.RTM_NEWROUTE)
+	}
+	return watch(ctx, []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE}, matters, changed)
+}
+
+// linkMTUs has the last reported MTU of links, by index. Wireless links report every scan.
+type linkMTUs map[int]int
+
+// update reports whether a message about a link has another MTU than the last one.
+func (known linkMTUs) update(m syscall.NetlinkMessage) bool {
+	l, err := netlink.LinkDeserialize(nil, m.Data)
+	if err != nil {
+		return false
+	}
+	a := l.Attrs()
+	if m.Header.Type == unix.RTM_DELLINK {
+		delete(known, a.Index)
+		return false
+	}
+	if !IsUplink(a.Name) || a.MTU == 0 || a.MTU == known[a.Index] {
+		return false
+	}
+	known[a.Index] = a.MTU
+	return true
 }
 
 func isOwnRoute(m syscall.NetlinkMessage, event uint16) bool {

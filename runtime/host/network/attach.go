@@ -2,6 +2,7 @@ package network
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -79,11 +80,11 @@ func (n *Network) attach(id string, want netip.Addr, internal bool, c host.Netwo
 		return netip.Prefix{}, err
 	}
 	if outer == nil {
-		if outer, inner, err = n.createVeth(id, inside, bridge, address.Addr(), c.MTU); err != nil {
+		if outer, inner, err = n.createVeth(id, inside, bridge, address.Addr(), linkMTU); err != nil {
 			return netip.Prefix{}, err
 		}
 	}
-	if err := n.ensureOuter(id, outer, bridge, c.MTU); err != nil {
+	if err := n.ensureOuter(id, outer, bridge, linkMTU); err != nil {
 		return netip.Prefix{}, err
 	}
 	if err := n.confine(outer, address.Addr(), internal, c); err != nil {
@@ -96,6 +97,9 @@ func (n *Network) attach(id string, want netip.Addr, internal bool, c host.Netwo
 		if err := setTaskIPv6(inside, inner, address.Addr(), !internal); err != nil {
 			n.config.Log.Error(err, "task starts without IPv6", "id", id)
 		}
+	}
+	if err := n.fitTask(id, inside); err != nil {
+		n.config.Log.Error(err, "task may send packets that are too large", "id", id)
 	}
 	if err := netns.Do(n.netnsPath(id), shareTimestamps); err != nil {
 		return netip.Prefix{}, err
@@ -226,7 +230,7 @@ func ensureInner(h *netlink.Handle, inner netlink.Link, address netip.Prefix, in
 	if err := netif.SetAddress(h, inner, address); err != nil {
 		return err
 	}
-	if err := ensureUp(h, inner, c.MTU); err != nil {
+	if err := ensureUp(h, inner, linkMTU); err != nil {
 		return err
 	}
 	if internal {
@@ -251,10 +255,8 @@ func ensureDefaultRoute(h *netlink.Handle, inner netlink.Link, gw netip.Addr) er
 
 // ensureUp sets the MTU, unless it is 0, and brings the link up.
 func ensureUp(h *netlink.Handle, l netlink.Link, mtu int) error {
-	if mtu != 0 && l.Attrs().MTU != mtu {
-		if err := h.LinkSetMTU(l, mtu); err != nil {
-			return fmt.Errorf("set MTU of %s to %d: %w", l.Attrs().Name, mtu, err)
-		}
+	if err := setMTU(h, l, cmp.Or(mtu, l.Attrs().MTU)); err != nil {
+		return err
 	}
 	if l.Attrs().Flags&net.FlagUp != 0 {
 		return nil

@@ -63,6 +63,7 @@ func (n *Network) configure(c host.NetworkConfig) error {
 		return err
 	}
 	n.keepOutsiders(c, m) // before the bridge takes their addresses
+	n.fitPackets(c, m)    // before the bridge grows beyond its ports
 	bridge, err := n.ensureBridge(c)
 	if err != nil {
 		return err
@@ -151,7 +152,7 @@ func (n *Network) ensureBridge(c host.NetworkConfig) (netlink.Link, error) {
 	mac := bridgeMAC(n.config.Instance)
 	if l == nil {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.MTU, attrs.HardwareAddr = Bridge, c.MTU, mac
+		attrs.Name, attrs.MTU, attrs.HardwareAddr = Bridge, linkMTU, mac
 		if err := n.links.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil {
 			return nil, fmt.Errorf("create bridge %s: %w", Bridge, err)
 		}
@@ -170,7 +171,7 @@ func (n *Network) ensureBridge(c host.NetworkConfig) (netlink.Link, error) {
 			return nil, fmt.Errorf("set MAC of %s: %w", Bridge, err)
 		}
 	}
-	return l, ensureUp(n.links, l, c.MTU)
+	return l, ensureUp(n.links, l, linkMTU)
 }
 
 // reattachLinks puts our links back on the bridge, in case somebody deleted it.

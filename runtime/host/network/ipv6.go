@@ -94,10 +94,11 @@ func (n *Network) ensureIPv6() error {
 	if err := n.setBridgeIPv6(true); err != nil {
 		return err
 	}
+	err := egress.LimitSegments() // tasks get IPv6 also if the kernel refuses this
 	if wasOn := n.hasIPv6.Swap(true); wasOn && n.ipv6Failure == "" {
-		return nil
+		return err
 	}
-	return n.updateTasksIPv6()
+	return errors.Join(err, n.updateTasksIPv6())
 }
 
 func (n *Network) removeIPv6() error {
@@ -152,7 +153,8 @@ func (n *Network) updateTaskIPv6(id string) error {
 	if inner == nil {
 		return err
 	}
-	return setTaskIPv6(inside, inner, address.Addr(), n.hasIPv6.Load() && !isInternal(outer))
+	err = setTaskIPv6(inside, inner, address.Addr(), n.hasIPv6.Load() && !isInternal(outer))
+	return errors.Join(err, n.fitTask(id, inside))
 }
 
 func setTaskIPv6(inside *netlink.Handle, inner netlink.Link, address netip.Addr, on bool) error {

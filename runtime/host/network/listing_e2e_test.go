@@ -42,6 +42,8 @@ func TestRulesetCanBeSaved(t *testing.T) {
 		if err := (nft.Tunnels{"wgd-0a1b2c3d", "wgr-0a1b2c3d"}).Apply(); err != nil {
 			t.Fatal(err)
 		}
+		w.shell("", "ip route add 203.0.113.0/24 via 192.0.2.2 advmss 1200", "ip route add default via 192.0.2.2 advmss 1300")
+		w.restart(false)
 		service := func(n int, change func(*v1.VIPSpec), tasks ...int) host.Service {
 			s := w.service(nil, tasks...)
 			s.Name, s.Address = fmt.Sprint("s", n), fmt.Sprint("10.1.0.", n)

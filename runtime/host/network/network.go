@@ -56,7 +56,8 @@ type Network struct {
 	configured  chan struct{}         // closed by the first Configure
 	firstTry    sync.Once
 	dns         taskDNS
-	hasIPv6     atomic.Bool // tasks get an IPv6 address
+	hasIPv6     atomic.Bool  // tasks get an IPv6 address
+	sendMTU     atomic.Int32 // of the routes of tasks
 
 	wanted   atomic.Pointer[host.NetworkConfig] // even if it was refused
 	overlaps atomic.Pointer[[]v1.Overlap]
@@ -69,6 +70,7 @@ type Network struct {
 	markedOpen       bool              // connections that are older than the packet rules are marked
 	outsidersFailure string            // as it was last logged
 	ipv6Failure      string            // likewise
+	segmentsFailure  string            // likewise
 }
 
 // Open reads the attachments that exist on the machine. It changes nothing, but removes links of ours that belong to no id.

@@ -32,6 +32,7 @@ type machine struct {
 	links     map[int]netlink.Link // by index, without Warren's
 	addresses []netlink.Addr       // of these links
 	routes    []netlink.Route      // of the main table, without Warren's
+	sizes     routeSizes
 
 	bridge   netlink.Link    // nil if there is none
 	subnet   netip.Prefix    // of the bridge
@@ -49,7 +50,7 @@ func readMachine(h *netlink.Handle) (*machine, error) {
 	if err := errors.Join(linkErr, addressErr, routeErr); err != nil {
 		return nil, fmt.Errorf("read the addresses and routes of this machine: %w", err)
 	}
-	m := &machine{links: map[int]netlink.Link{}}
+	m := &machine{links: map[int]netlink.Link{}, sizes: sizesOf(routes, links)}
 	for _, l := range links {
 		name := l.Attrs().Name
 		isTunnel := slices.ContainsFunc(netif.TunnelPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })

@@ -130,6 +130,7 @@ func (n *Network) followMachine() (*machine, error) {
 		return m, err
 	}
 	n.keepOutsiders(c, m)
+	n.fitPackets(c, m)
 	if err := n.setVIPRoutes(c); err != nil {
 		return nil, err
 	}

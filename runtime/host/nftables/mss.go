@@ -1,6 +1,7 @@
 package nftables
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,13 +62,34 @@ func (t Tunnels) setMSS(c *nftables.Conn) error {
 
 // clamp returns: oifname LINK tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu.
 func clamp(link string) []expr.Any {
-	const flags, syn, synOrReset, maxseg = 13, 2, 6, 2
-	return slices.Concat(nft.Interface(expr.MetaKeyOIFNAME, link, expr.CmpOpEq), nft.Protocol(unix.IPPROTO_TCP), []expr.Any{
+	return slices.Concat(nft.Interface(expr.MetaKeyOIFNAME, link, expr.CmpOpEq), withSYN(), clampToRoute())
+}
+
+// withSYN matches the two segments that open a TCP connection.
+func withSYN() []expr.Any {
+	const flags, syn, synOrReset = 13, 2, 6
+	return append(nft.Protocol(unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flags, Len: 1},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{synOrReset}, Xor: []byte{0}},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{syn}},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{syn}})
+}
+
+// clampToRoute lowers the segment size to what the routes to both ends carry.
+func clampToRoute() []expr.Any {
+	return []expr.Any{
 		&expr.Rt{Register: 1, Key: expr.RtTCPMSS},
 		&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 2, Size: 2},
-		&expr.Exthdr{SourceRegister: 1, Type: maxseg, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt},
-	})
+		lowerMSS(),
+	}
+}
+
+func clampTo(mss int) []expr.Any {
+	size := binary.BigEndian.AppendUint16(nil, uint16(mss))
+	return []expr.Any{&expr.Immediate{Register: 1, Data: size}, lowerMSS()}
+}
+
+// lowerMSS sets the segment size from register 1. The kernel never raises it.
+func lowerMSS() expr.Any {
+	const maxseg = 2
+	return &expr.Exthdr{SourceRegister: 1, Type: maxseg, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt}
 }

@@ -71,10 +71,7 @@ func (o Outsiders) Apply() (changed bool, err error) {
 		}
 	}
 	for _, x := range chains {
-		c.FlushChain(c.AddChain(x.Chain))
-		for _, r := range x.rules {
-			c.AddRule(&nftables.Rule{Table: x.Table, Chain: x.Chain, Exprs: r, UserData: tagOf(r)})
-		}
+		x.replace(c)
 	}
 	if err := c.Flush(); err != nil {
 		return false, fmt.Errorf("mark connections with other machines: %w", err)
@@ -180,6 +177,14 @@ func (c *ruleChain) isInstalled(kernel *nftables.Conn) bool {
 	return err == nil && slices.EqualFunc(have, c.rules, func(r *nftables.Rule, want []expr.Any) bool {
 		return slices.Equal(r.UserData, tagOf(want))
 	})
+}
+
+// replace adds the chain and its rules to a transaction.
+func (c *ruleChain) replace(kernel *nftables.Conn) {
+	kernel.FlushChain(kernel.AddChain(c.Chain))
+	for _, r := range c.rules {
+		kernel.AddRule(&nftables.Rule{Table: c.Table, Chain: c.Chain, Exprs: r, UserData: tagOf(r)})
+	}
 }
 
 // tagOf returns user data that identifies a rule. It is no comment, so nft neither shows nor saves it.
