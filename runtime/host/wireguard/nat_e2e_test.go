@@ -100,17 +100,17 @@ func TestWayShrinks(t *testing.T) {
 	if out, err := r.Command(t.Context(), "nft", mute).CombinedOutput(); err != nil {
 		t.Fatalf("%v %s", err, out)
 	}
-	w.shrink(r, 1400, a, m)
+	w.shrink(a, m, 1400, r)
 }
 
-// TestOwnLinkShrinks: the same for the uplink of the sender, whose kernel fragments single packets.
+// TestOwnLinkShrinks: the same for the uplinks of both ends, whose kernels fragment the probes.
 func TestOwnLinkShrinks(t *testing.T) {
 	w := newWorld(t)
 	m, a := w.node("m"), w.node("a")
 	w.relay = "m"
 	w.tell()
 	w.await("a knows what the way carries", 30*time.Second, func() bool { return a.ping(m, 1, 0) == 0 && a.peer(m).MTU == 1420 })
-	w.shrink(a, 1300, a, m) // too small for the smallest device
+	w.shrink(a, m, 1300, a, m) // too small for the smallest device
 }
 
 // TestRelayedWayShrinks: the same for relayed nodes, with a router that reports it. Then the kernel fragments single packets, which arrive, while
@@ -125,7 +125,7 @@ func TestRelayedWayShrinks(t *testing.T) {
 	w.await("b knows that it is relayed, and what the way carries", 40*time.Second, func() bool {
 		return b.ping(a, 1, 0) == 0 && a.peer(b).Relayed && b.peer(a).Relayed && b.peer(a).MTU == 1420
 	})
-	w.shrink(r, 1400, b, a)
+	w.shrink(b, a, 1400, r)
 }
 
 // commander is a router or a node.
@@ -133,13 +133,15 @@ type commander interface {
 	Command(ctx context.Context, name string, args ...string) *exec.Cmd
 }
 
-// shrink reduces the MTU of a machine on the way while a node sends to another one.
-func (w *world) shrink(r commander, mtu int, from, to *node) {
+// shrink reduces the MTU of machines on the way while a node sends to another one.
+func (w *world) shrink(from, to *node, mtu int, machines ...commander) {
 	w.t.Helper()
 	moved := from.transfer(to)
 	w.await("a transfer is under way", 30*time.Second, func() bool { return moved.Load() > 1<<20 })
-	if out, err := r.Command(w.t.Context(), "ip", "link", "set", "eth0", "mtu", strconv.Itoa(mtu)).CombinedOutput(); err != nil {
-		w.t.Fatalf("%v %s", err, out)
+	for _, r := range machines {
+		if out, err := r.Command(w.t.Context(), "ip", "link", "set", "eth0", "mtu", strconv.Itoa(mtu)).CombinedOutput(); err != nil {
+			w.t.Fatalf("%v %s", err, out)
+		}
 	}
 	began := time.Now()
 	w.await("it is known that the way carries less", 30*time.Second, func() bool { return from.peer(to).MTU <= (mtu-60)&^15 })
