@@ -80,7 +80,7 @@ func (p TaskPhase) Terminal() bool {
 	return p == TaskComplete || p == TaskFailed || p == TaskRejected
 }
 
-// TaskStatus is written by the agent, Pending by the scheduler, and Released and Announced by the vip controller.
+// TaskStatus is written by the agent, Pending and DisplacedBy by the scheduler, and Released and Announced by the vip controller.
 type TaskStatus struct {
 	// Phase is the progress of the task. It never goes back.
 	Phase TaskPhase `json:"phase,omitempty"`
@@ -96,6 +96,8 @@ type TaskStatus struct {
 	Message string `json:"message,omitempty"`
 	// Pending says why no node was chosen yet, with one entry for each cause.
 	Pending []PendingReason `json:"pending,omitempty"`
+	// DisplacedBy is the pending task for which this one has to stop. Since 0.2.3.
+	DisplacedBy string `json:"displacedBy,omitempty"`
 
 	// Released is set on a task that is being deleted when it gets no more connections and may be stopped.
 	Released bool `json:"released,omitempty"`

@@ -213,7 +213,7 @@ func (c *checker) reserve(t *v1.Task, op func(used, r v1.ResourceList) v1.Resour
 // rights are the fields that the leader and an agent may change, independent of their contracts. Users may change the others.
 var rights = map[string][]string{
 	"leader": {"Service.status", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
-		"Task.status.announced", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
+		"Task.status.announced", "Task.status.displacedBy", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
 		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData",
 		"Node.status.upgradeOrder"},
 	"agent": {"Task.status", "Task.metadata.finalizers", "Node.status"},

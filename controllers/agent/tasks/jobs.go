@@ -17,6 +17,7 @@ var stopMessages = map[string]string{
 	v1.StopDrained:                "its node is drained",
 	v1.StopDiskFault:              "its node cannot start it",
 	v1.StopDisplaced:              "one of its volumes is moved or restored, or a service needs it back",
+	v1.ReasonPreempted:            "a task with a higher priority needs its room",
 	v1.ReasonJobDeadlineExceeded:  "its job has exceeded activeDeadlineSeconds",
 	v1.ReasonBackoffLimitExceeded: "its job has exceeded backoffLimit",
 }

@@ -99,6 +99,7 @@ func (l localTasks) report(tx *control.Tx, t *v1.Task, d decision) {
 		d.end(v1.TaskFailed, host.ReasonLost, "its node has replaced it, or has forgotten it", tx.Now())
 	}
 	d.status.Released, d.status.Announced, d.status.Pending = shown.Status.Released, shown.Status.Announced, shown.Status.Pending
+	d.status.DisplacedBy = shown.Status.DisplacedBy
 	report(tx, shown, d)
 }
 

@@ -183,7 +183,7 @@ func same(a, b *v1.TaskStatus) bool {
 		a.ExitReason == b.ExitReason && a.StartedAt.Equal(b.StartedAt) && a.FinishedAt.Equal(b.FinishedAt) &&
 		slices.Equal(a.Platforms, b.Platforms) && slices.Equal(a.Pending, b.Pending) && slices.Equal(a.Devices, b.Devices) &&
 		slices.Equal(a.Unmounted, b.Unmounted) && slices.Equal(a.ContainerImages, b.ContainerImages) && a.ImageFallback == b.ImageFallback &&
-		a.Announced == b.Announced && a.Warning == b.Warning &&
+		a.Announced == b.Announced && a.DisplacedBy == b.DisplacedBy && a.Warning == b.Warning &&
 		(a.ExitCode == b.ExitCode || a.ExitCode != nil && b.ExitCode != nil && *a.ExitCode == *b.ExitCode)
 }
 
