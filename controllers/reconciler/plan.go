@@ -77,11 +77,12 @@ type planner struct {
 	image v1.ServiceImage
 	tasks map[slot]*v1.Task // the task that holds each slot
 	// leaving are outdated tasks and tasks that have to move. They run until the task that holds the slot is healthy.
-	leaving   map[slot]*v1.Task
-	standIns  map[slot]*v1.Task // those that wait for a node
-	resolving bool              // there is a task that resolves the image
-	moving    bool              // the task that the balancer moves has a successor
-	held      string            // for which updates of dependencies new tasks wait
+	leaving    map[slot]*v1.Task
+	standIns   map[slot]*v1.Task // those that wait for a node
+	displacers map[slot]string   // see findDisplacers
+	resolving  bool              // there is a task that resolves the image
+	moving     bool              // the task that the balancer moves has a successor
+	held       string            // for which updates of dependencies new tasks wait
 }
 
 // makePlan returns the next step towards the desired state.
@@ -95,6 +96,8 @@ func makePlan(w observed) plan {
 	d.standIns = map[slot]*v1.Task{}
 	d.plan = plan{status: w.svc.Status, causes: map[string]cause{}}
 	d.status.Inputs, d.status.Dependencies = w.inputs, w.dependsOn
+	d.findDisplacers()
+	d.dropPreempted()
 	d.resolveImage() // assignSlots depends on it
 	d.assignSlots()
 	d.rememberNodes()
@@ -149,7 +152,7 @@ func (d *planner) assignSlots() {
 func (w *observed) liveTasks() []*v1.Task {
 	var out []*v1.Task
 	for _, t := range w.all {
-		if t.Metadata.Owner.UID == w.svc.Metadata.UID && t.Metadata.Deleted.IsZero() {
+		if t.Metadata.Owner.UID == w.svc.Metadata.UID && t.Metadata.Deleted.IsZero() && t.Status.DisplacedBy == "" {
 			out = append(out, t)
 		}
 	}

@@ -37,6 +37,7 @@ func (d *planner) newTask(s slot) *v1.Task {
 		setLabel(t, set)
 	}
 	t.Metadata.Annotate(v1.AnnotationCreateHostPaths, d.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths])
+	t.Metadata.Annotate(v1.AnnotationDisplacedBy, d.displacers[s])
 	d.shareNetwork(t, s)
 	d.pinImages(t)
 	d.mount(t, s, d.perSlot)

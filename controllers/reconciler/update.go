@@ -190,9 +190,9 @@ func (w *observed) untilSettled(t *v1.Task, need time.Duration) time.Duration {
 	return max(w.untilHealthy(t, need), w.standby(t))
 }
 
-// unreachable reports whether a task waits for a node that is down or cannot write. It does not hold up the update, and
-// does not fail it.
-func (w *observed) unreachable(t *v1.Task) bool { return w.awaitedNode(t) != "" }
+// unreachable reports whether a task waits for a node that is down or cannot write, or for room that it has lost to
+// another task. It does not hold up the update, and does not fail it.
+func (w *observed) unreachable(t *v1.Task) bool { return w.awaitedNode(t) != "" || v1.IsDisplaced(t) }
 
 func (w *observed) awaitedNode(t *v1.Task) string {
 	return v1.Nodes{ByName: w.named, Volume: w.volume}.Awaited(w.svc, t)

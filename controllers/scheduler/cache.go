@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -52,6 +53,19 @@ func (p *nodeInfo) remove(t *v1.Task) {
 	}
 }
 
+// allTasks returns the tasks of the node in no particular order.
+func (p *nodeInfo) allTasks() iter.Seq[*v1.Task] {
+	return func(yield func(*v1.Task) bool) {
+		for _, tasks := range p.services {
+			for _, t := range tasks {
+				if !yield(t) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // free returns the unreserved resources. It is negative if more is reserved than there is.
 func (p *nodeInfo) free() v1.ResourceList { return p.node.Status.Capacity.Minus(p.used) }
 
@@ -77,6 +91,10 @@ type Cache struct {
 	ports       *ports
 	placements  placements
 	awaitedJobs awaitedJobs
+	priorities  priorities
+	failed      map[string]*v1.Task // tasks of services that their nodes have given up, by name
+	// awaitsReadiness is set if a task can displace another one as soon as a third is ready.
+	awaitsReadiness bool
 	// written are tasks that the last run has changed, whose commit may have failed, or has left to the next one.
 	written []string
 	// settled is set if the last run had nothing left to do, and no node has changed since.
@@ -102,9 +120,10 @@ func (s *Cache) update(tx *control.Tx) (changed []string, all bool) {
 	jobs, jobsKnown := control.ChangedSince[v1.Job](tx, s.cursor)
 	if s.cursor = tx.Cursor(); !known || !knownToo || !jobsKnown {
 		s.nodes, s.assigned, s.ports, s.placements = map[string]*nodeInfo{}, map[string]assignment{}, newPorts(), placements{}
-		s.awaitedJobs = awaitedJobs{}
+		s.awaitedJobs, s.priorities, s.failed = awaitedJobs{}, priorities{}, map[string]*v1.Task{}
 		for _, svc := range control.List[v1.Service](tx) {
 			s.awaitedJobs.set(svc.Metadata.Name, svc)
+			s.priorities.set(svc.Metadata.Name, svc)
 			s.ports.set(svc.Metadata.Name, svc)
 			s.placements.set(svc.Metadata.Name, svc)
 		}
@@ -119,6 +138,7 @@ func (s *Cache) update(tx *control.Tx) (changed []string, all bool) {
 	for _, name := range services {
 		svc, _ := control.Get[v1.Service](tx, name)
 		s.settled = !s.awaitedJobs.set(name, svc) && s.settled
+		s.settled = !s.priorities.set(name, svc) && s.settled
 		s.settled = !s.ports.set(name, svc) && s.settled
 		s.settled = !s.placements.set(name, svc) && s.settled
 	}
@@ -143,6 +163,9 @@ func (s *Cache) count(t *v1.Task) {
 	if t.Spec.Node != "" && !t.Status.Phase.Terminal() {
 		s.place(t, s.node(t.Spec.Node))
 	}
+	if t.Spec.Job == "" && (t.Status.Phase == v1.TaskFailed || t.Status.Phase == v1.TaskRejected) {
+		s.failed[t.Metadata.Name] = t
+	}
 }
 
 func (s *Cache) place(t *v1.Task, p *nodeInfo) {
@@ -151,6 +174,7 @@ func (s *Cache) place(t *v1.Task, p *nodeInfo) {
 }
 
 func (s *Cache) uncount(task string) {
+	delete(s.failed, task)
 	if old, ok := s.assigned[task]; ok {
 		old.place.remove(old.task)
 		delete(s.assigned, task)

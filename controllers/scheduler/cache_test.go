@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,12 +60,14 @@ func (w *twice) Commit(ctx context.Context, ops ...store.Op) (store.Revision, er
 	return w.Store.Commit(ctx, ops...)
 }
 
-func words(ops []store.Op) (out string) {
+func words(ops []store.Op) string {
+	var lines []string
 	for _, op := range ops {
 		task := op.Object.(*v1.Task)
-		out += fmt.Sprintf("%s on %q %v\n", op.Key.Name, task.Spec.Node, task.Status.Pending)
+		lines = append(lines, fmt.Sprintf("%s on %q %v %s\n", op.Key.Name, task.Spec.Node, task.Status.Pending, task.Status.DisplacedBy))
 	}
-	return out
+	slices.Sort(lines)
+	return strings.Join(lines, "")
 }
 
 // What is remembered from run to run is what a look at everything would find.
@@ -131,6 +135,7 @@ func someChange(rng *rand.Rand, mem *memstore.Store) store.Op {
 			s.Spec.Ports = append(s.Spec.Ports, v1.ServicePort{Port: 80, Protocol: v1.TCP, Publish: v1.PublishHost, HostPort: 8000 + rng.IntN(3)})
 		}
 		s.Spec.Placement = []v1.Placement{{}, {}, {Constraints: []string{"node.labels.zone == roof"}}, {MaxPerNode: 1}, {Spread: []string{"node.labels.zone"}}}[rng.IntN(5)]
+		s.Spec.Priority = rng.IntN(3)
 		o = s
 	default:
 		k, _ := old.(*v1.Task)
@@ -139,6 +144,9 @@ func someChange(rng *rand.Rand, mem *memstore.Store) store.Op {
 			k.Spec.Service, k.Spec.Slot = fmt.Sprintf("x%d", rng.IntN(30)), rng.IntN(3)
 			k.Spec.Resources.Reservations.Memory = meta.Bytes(rng.IntN(300))
 			k.SetDefaults()
+			if svc, err := mem.Get(context.Background(), meta.Key{Kind: "Service", Name: k.Spec.Service}); err == nil {
+				k.Metadata.Owner = meta.OwnerOf(svc)
+			}
 		}
 		k.Status.Phase = []v1.TaskPhase{"", v1.TaskRunning, v1.TaskFailed}[rng.IntN(3)]
 		if rng.IntN(5) == 0 {

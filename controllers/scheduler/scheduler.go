@@ -19,20 +19,20 @@ type Controller struct {
 }
 
 // Contract implements control.Controller.
-func (Controller) Contract() control.Contract {
+func (c Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: "scheduler", Runs: control.OnLeader,
-		Reads: []control.Input{{Kind: "Task", Items: taskChanged}, {Kind: "Node", Items: nodeChanged}, {Kind: "Service", Items: serviceChanged},
+		Reads: []control.Input{{Kind: "Task", Items: c.taskChanged}, {Kind: "Node", Items: nodeChanged}, {Kind: "Service", Items: serviceChanged},
 			{Kind: "Job", Items: jobChanged}, {Kind: "Volume", Items: volumeChanged}, {Kind: "VolumeOperation", Items: moveRequested},
 			{Kind: "CronJob", Items: bindingChanged}, {Kind: "Cluster", Items: control.NoItems}},
-		Writes: []string{"Task.spec.node", "Task.status.pending", "Volume.status.node",
+		Writes: []string{"Task.spec.node", "Task.status.{pending,displacedBy}", "Volume.status.node",
 			"Volume.status.move.{turn,to,phase,leftovers}",
 			"Volume.status.standby.{node,turn,maxLoss,obstacle,silentSince,images,left,failover}"},
 	}
 }
 
 // taskChanged triggers a run if a task needs a node, or has released resources.
-func taskChanged(old, new meta.Object) []string {
+func (c Controller) taskChanged(old, new meta.Object) []string {
 	if new == nil || new.(*v1.Task).Spec.Node == "" {
 		return control.One(old, new)
 	}
@@ -43,6 +43,9 @@ func taskChanged(old, new meta.Object) []string {
 		return control.One(old, new) // see awaitWriter
 	}
 	a, b := &old.(*v1.Task).Status, &new.(*v1.Task).Status
+	if !a.Ready && b.Ready && c.Cache != nil && c.Cache.awaitsReadiness {
+		return control.One(old, new)
+	}
 	if a.StartedAt.IsZero() && !b.StartedAt.IsZero() && len(new.(*v1.Task).Spec.Volumes()) > 0 {
 		return control.One(old, new) // a standby needs its images
 	}
@@ -65,14 +68,15 @@ func nodeChanged(old, new meta.Object) []string {
 	return control.One(old, new)
 }
 
-// serviceChanged triggers a run if a service is gone or its ports, placement or awaited jobs have changed: pending tasks may fit now.
+// serviceChanged triggers a run if a service is gone or its ports, placement, priority or awaited jobs have changed: pending
+// tasks may fit now.
 func serviceChanged(old, new meta.Object) []string {
 	if old == nil {
 		return nil
 	}
 	if new != nil && slices.Equal(jobsAwaitedBy(old.(*v1.Service)), jobsAwaitedBy(new.(*v1.Service))) {
 		a, b := &old.(*v1.Service).Spec, &new.(*v1.Service).Spec
-		if slices.Equal(a.Ports, b.Ports) && slices.Equal(a.NodePorts, b.NodePorts) && a.Placement.Equal(b.Placement) {
+		if slices.Equal(a.Ports, b.Ports) && slices.Equal(a.NodePorts, b.NodePorts) && a.Placement.Equal(b.Placement) && a.Priority == b.Priority {
 			return nil
 		}
 	}
@@ -98,33 +102,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (cont
 	places := s.list(tx)
 	after, room := s.stepMoves(tx, places)
 	s.placeForRuns(tx)
-	if all = all || !s.settled; all {
-		changed = pendingTasks(tx, "")
-	}
-	if len(changed) > tx.Room() {
-		if urgent := urgentAmong(tx, changed); len(urgent) > 0 {
-			changed, all = withFirst(urgent, pendingTasks(tx, "")), true
-		}
-	}
-	var result control.Result
-	s.written, s.settled = nil, true
-	s.departing = nil
-	for len(changed) > 0 {
-		t, ok := control.Get[v1.Task](tx, changed[0])
-		if tx.Room() == 0 || ok && tx.Room() <= len(s.unplacedVolumes(t)) {
-			if result.After = 1; s.settled { // else the next run looks at all tasks
-				s.written = append(s.written, changed...)
-			}
-			break
-		}
-		name := changed[0]
-		if ok && isPending(t) && !isOrphan(tx, t) && !s.moveChanged(t) {
-			s.assign(tx, t, places)
-		}
-		if changed = changed[1:]; !all && !s.settled { // there is less room now for all following tasks
-			all, changed = true, pendingTasks(tx, name)
-		}
-	}
+	result := control.Result{After: s.newRound(tx, places).run(changed, all)}
 	if s.revisit {
 		s.revisit, s.settled = false, false
 		result.After = cmp.Or(result.After, time.Second)
@@ -152,60 +130,107 @@ func isOrphan(tx *control.Tx, t *v1.Task) bool {
 	return !ok || !j.Metadata.Deleted.IsZero() || t.Metadata.Owner.UID != 0 && t.Metadata.Owner.UID != j.Metadata.UID
 }
 
-// pendingTasks returns the tasks without a node whose names follow after.
-func pendingTasks(tx *control.Tx, after string) (names []string) {
-	for _, t := range control.Where[v1.Task](tx, v1.ByNode, "") {
-		if t.Metadata.Name > after {
-			names = append(names, t.Metadata.Name)
-		}
+// run gives nodes to pending tasks, and returns when to run again. If nothing else has changed, the tasks that did not
+// fit still do not, so it only looks at the changed ones, unless one of these gets room.
+func (r *round) run(changed []string, all bool) (after time.Duration) {
+	defer r.release()
+	var pending, vacancies []*v1.Task
+	if all = all || !r.settled; !all {
+		pending = r.pendingAmong(changed)
+		all = len(pending) > 0 && (len(r.failed) > 0 || slices.ContainsFunc(r.places, isLost) || slices.ContainsFunc(pending, r.getsRoom))
 	}
-	return names
-}
-
-// urgentAmong returns those of some sorted tasks whose services a user has just changed.
-func urgentAmong(tx *control.Tx, sorted []string) (names []string) {
-	for _, service := range control.Urgent[v1.Service](tx) {
-		for _, t := range control.Where[v1.Task](tx, v1.ByService, service) {
-			if _, found := slices.BinarySearch(sorted, t.Metadata.Name); found && isPending(t) {
-				names = append(names, t.Metadata.Name)
+	if all {
+		pending = slices.DeleteFunc(control.Where[v1.Task](r.tx, v1.ByNode, ""), func(t *v1.Task) bool { return !r.needsNode(t) })
+		r.awaitsReadiness = false
+	}
+	if all && len(pending) > 0 {
+		vacancies, after = r.vacancies()
+	}
+	r.written, r.settled, r.departing = nil, true, nil
+	queue := r.queue(pending, vacancies)
+	for i, w := range queue {
+		switch t := w.task; {
+		case w.vacant:
+			rankSpread(t, r.places)
+			if best, _ := choose(t, r.places); best != nil {
+				r.hold(t, best)
 			}
+		case r.tx.Room() <= len(r.unplacedVolumes(t)):
+			r.postpone(queue[i:])
+			return 1
+		case !r.moveChanged(t):
+			r.assign(t)
 		}
 	}
-	slices.Sort(names)
-	return names
+	if len(r.held) == 0 {
+		return 0
+	}
+	return after
 }
 
-// withFirst returns the sorted names first, followed by the others of all.
-func withFirst(first, all []string) []string {
-	return slices.Concat(first, slices.DeleteFunc(all, func(name string) bool {
-		_, found := slices.BinarySearch(first, name)
-		return found
-	}))
+func isLost(p *nodeInfo) bool { return p.node.Status.State == v1.NodeDown && p.tasks > 0 }
+
+func (r *round) needsNode(t *v1.Task) bool { return isPending(t) && !isOrphan(r.tx, t) }
+
+func (r *round) pendingAmong(names []string) (tasks []*v1.Task) {
+	for _, name := range names {
+		if t, ok := control.Get[v1.Task](r.tx, name); ok && r.needsNode(t) {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
 }
 
-func (s *Cache) assign(tx *control.Tx, t *v1.Task, places []*nodeInfo) {
+func (r *round) getsRoom(t *v1.Task) bool {
+	best, _ := choose(t, r.places)
+	return best != nil || r.findClearance(t) != nil
+}
+
+// postpone leaves tasks to the next run, since the commit is full.
+func (r *round) postpone(rest []waiter) {
+	if !r.settled { // that run looks at all tasks
+		return
+	}
+	for _, w := range rest {
+		r.written = append(r.written, w.task.Metadata.Name)
+	}
+}
+
+func (r *round) assign(t *v1.Task) {
+	s, tx, places := r.Cache, r.tx, r.places
 	if isNeedlessStandIn(tx, t) {
 		s.revisit = true
 		return
 	}
 	rankSpread(t, places)
 	best, refused := choose(t, places)
+	if lacksRoom := best == nil || refusedBy(t, best) >= 0 && r.mustOverlap(t); lacksRoom && r.makeRoom(t, refused) {
+		return
+	}
 	if best == nil {
-		reasons := homeReasons(tx, t, places, s.volumeReasons(t, places, explain(t, refused, places)))
-		if !slices.Equal(t.Status.Pending, reasons) {
-			s.written = append(s.written, t.Metadata.Name)
-			tx.Warn(t, "Pending", "%s", sentence(reasons))
-			control.Modify(tx, t, func(t *v1.Task) { t.Status.Pending = reasons })
-		}
-		explainEach(tx, t, places)
+		r.reportUnfit(t, refused)
 		return
 	}
 	if s.holdBack(tx, t) || s.awaitWriter(tx, t, best) {
+		r.hold(t, best)
 		return
 	}
 	tx.Reason(t, nil, "%s", choice(t, best, refused, places))
 	s.written = append(s.written, t.Metadata.Name)
 	s.place(t, best)
+	r.served(t)
 	s.fixVolumes(tx, t, best.name)
 	control.Modify(tx, t, func(t *v1.Task) { t.Spec.Node, t.Status.Pending = best.name, nil })
+}
+
+// reportUnfit records why no node accepts a task.
+func (r *round) reportUnfit(t *v1.Task, refused []int) {
+	reasons := r.volumeReasons(t, r.places, explain(t, refused, r.places))
+	reasons = withDisplacement(t, homeReasons(r.tx, t, r.places, reasons))
+	if !slices.Equal(t.Status.Pending, reasons) {
+		r.written = append(r.written, t.Metadata.Name)
+		r.tx.Warn(t, "Pending", "%s", sentence(reasons))
+		control.Modify(r.tx, t, func(t *v1.Task) { t.Status.Pending = reasons })
+	}
+	explainEach(r.tx, t, r.places)
 }

@@ -84,7 +84,7 @@ func (p *nodeInfo) handingOver(tx *control.Tx, t *v1.Task) (all []*v1.Task) {
 // departs reports whether a task has to stop, even if no controller has told it so yet.
 func departs(tx *control.Tx, t *v1.Task) bool {
 	switch {
-	case !t.Metadata.Deleted.IsZero(), t.Spec.Stop != "":
+	case !t.Metadata.Deleted.IsZero(), t.Spec.Stop != "", t.Status.DisplacedBy != "":
 		return true
 	case t.Spec.Job != "":
 		return isOrphan(tx, t)

@@ -64,7 +64,8 @@ func excused(t *v1.Task) bool {
 	switch {
 	case t.Spec.Node == "":
 		return true
-	case t.Spec.Stop == v1.StopSuspended, t.Spec.Stop == v1.StopSurplus: // unless it had failed by itself before
+	case t.Spec.Stop == v1.StopSuspended, t.Spec.Stop == v1.StopSurplus, t.Spec.Stop == v1.ReasonPreempted:
+		// unless it had failed by itself before
 		return !t.Status.Phase.Terminal() || t.Status.Reason == t.Spec.Stop
 	case t.Status.Reason == v1.ReasonPlatformMismatch: // the next task goes to a node that fits
 		return len(t.Spec.Platforms) == 0 && len(t.Status.Platforms) > 0
@@ -124,11 +125,14 @@ func (p *planner) isBound(t *v1.Task) bool {
 	return t.Spec.OnlyNode != "" || len(t.Spec.Volumes()) > 0 || len(t.Spec.DataPaths()) > 0 || !slices.ContainsFunc(p.Nodes, fits)
 }
 
-// evicted returns the reason with which a task has to make way for a drain or for work on one of its volumes, or "". These wait for a
+// evicted returns the reason with which a task has to make way, or "". A drain and work on one of its volumes wait for a
 // process that runs, unless the drain is forced: its work would be lost, or done twice.
 func (p *planner) evicted(t *v1.Task) string {
 	if t.Spec.Node == "" {
 		return ""
+	}
+	if t.Status.DisplacedBy != "" {
+		return v1.ReasonPreempted
 	}
 	if p.InTheWay != nil && p.InTheWay(t) {
 		return v1.StopDisplaced

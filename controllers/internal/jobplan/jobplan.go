@@ -251,6 +251,9 @@ func (p *planner) stop(t *v1.Task, reason string) {
 		p.Remove = append(p.Remove, Action{t, "it has no node yet, and is not needed any more: " + reason})
 	default:
 		p.Stop = append(p.Stop, Action{t, reason})
+		if reason == v1.ReasonPreempted {
+			p.event(true, reason, "%s is stopped to make room for %s on node %s", t.Metadata.Name, t.Status.DisplacedBy, t.Spec.Node)
+		}
 	}
 }
 

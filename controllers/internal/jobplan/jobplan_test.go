@@ -96,3 +96,20 @@ func TestJobIsBlockedWhileItsTaskWaits(t *testing.T) {
 		t.Errorf("after the start: %s, want Running", got)
 	}
 }
+
+func TestDisplacedTaskIsNoFailure(t *testing.T) {
+	j := newJob(1)
+	*j.Spec.BackoffLimit = 0
+	task := step(j).Create[0]
+	task.Spec.Node = "n"
+	task.Status = v1.TaskStatus{Phase: v1.TaskRunning, PID: 1, StartedAt: now, DisplacedBy: "till-1-1"}
+	p := step(j, task)
+	if len(p.Stop) != 1 || len(p.Events) != 1 || !strings.Contains(p.Events[0].Message, "till-1-1") {
+		t.Fatalf("plan = %+v, want a stop and an event that names till-1-1", p)
+	}
+	task.Spec.Stop = p.Stop[0].Reason
+	task.Status.Phase, task.Status.Reason = v1.TaskFailed, task.Spec.Stop
+	if p := step(j, task); len(p.Create) != 1 || j.Status.Failed != 0 {
+		t.Errorf("%d new tasks and %d failures, want 1 and 0", len(p.Create), j.Status.Failed)
+	}
+}
