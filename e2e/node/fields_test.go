@@ -249,6 +249,7 @@ var provenElsewhere = map[string]string{
 	"placement.constraints":       "TestNodesGo in e2e/cluster: it takes several nodes",
 	"placement.spread":            "TestPlacementFollowsLabels in runtime/sim",
 	"placement.maxPerNode":        "TestMaxPerNode in runtime/sim",
+	"priority":                    "TestPreemption",
 	"restart.policy":              "TestRestartPolicies",
 	"restart.delay":               "TestDelaysGrow",
 	"restart.maxDelay":            "TestDelaysGrow",

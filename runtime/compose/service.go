@@ -58,6 +58,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	c.network()
 	c.allPorts(o)
 	deploy(s, x)
+	c.priority()
 	c.mounts()
 	c.createHostPaths(o)
 	c.devices()

@@ -43,7 +43,7 @@ var unsupported = map[string]string{
 	"services.*.mem_swappiness":      "it is that of the node",
 	"services.*.memswap_limit":       "it is that of the node",
 	"services.*.oom_kill_disable":    "a task that needs more memory than is available is killed",
-	"services.*.oom_score_adj":       "a task that needs more memory than is available is killed",
+	"services.*.oom_score_adj":       "to say who gives way in a shortage, write x-warren: {priority: 10}",
 	"services.*.pid":                 "each task sees its own processes",
 	"services.*.storage_opt":         "for a limit write resources.limits.disk in the Service: warrenctl convert",
 	"services.*.umask":               "it is that of the image",

@@ -15,7 +15,7 @@ import (
 // KeepNames returns objects with the names that those from Kubernetes manifests already have in a cluster, and notes for the user. Under
 // another name a workload would run twice, or find empty volumes. Names differ from those of Convert where release 0.2 has applied an
 // object, which ignored namespaces, and where the Services that select a workload have changed.
-// A hook that has changed gets a new name, so that it runs again.
+// A hook that has changed gets a new name, so that it runs again. Priorities are left out beside nodes that know none.
 //
 // It returns an error if an object would replace one of another namespace, or if only the user can tell what an object of release 0.2 is.
 func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept []meta.Object, notes []string, err error) {
@@ -61,6 +61,7 @@ func KeepNames(ctx context.Context, in store.Store, objects []meta.Object) (kept
 	for _, o := range data {
 		k.nameData(o)
 	}
+	k.dropPriorities(kept)
 	k.nameHooks(kept)
 	k.checkUnique(kept)
 	if k.failed != nil {
@@ -80,9 +81,11 @@ type keeper struct {
 	keptData map[string]string        // the nodes with data of deleted volumes, by the names of those
 	wanted   map[meta.Key]meta.Object // by the names of Convert
 	claimed  map[string]string        // the namespaces of services of release 0.2 that were recognized
-	notes    []string
-	refusals []error
-	failed   error // of the store
+	// oldNode and oldManager know no priorities. They are "" if there is no such node.
+	oldNode, oldManager string
+	notes               []string
+	refusals            []error
+	failed              error // of the store
 }
 
 func readCluster(ctx context.Context, in store.Store) (*keeper, error) {
@@ -105,6 +108,7 @@ func readCluster(ctx context.Context, in store.Store) (*keeper, error) {
 				k.users[key] = append(k.users[key], o)
 			}
 		case *v1.Node:
+			k.noteLackOfPriorities(o)
 			for _, data := range o.Status.Kept {
 				if name, _ := v1.ParseDataID(data.ID); data.Form == "" {
 					k.keptData[name] = o.Metadata.Name

@@ -24,7 +24,7 @@ func Load(files []manifest.Text) ([]meta.Object, error) {
 // returned as *manifest.Problems. The result does not depend on a cluster: see KeepNames.
 func Convert(files []manifest.Text) (objects []meta.Object, warnings []manifest.Problem, err error) {
 	c := &converter{data: map[meta.Key]meta.Object{}, added: map[meta.Key]document{}, selectable: map[label][]*workload{},
-		frontends: map[origin]frontend{}, configSums: map[meta.Key][]byte{}}
+		frontends: map[origin]frontend{}, configSums: map[meta.Key][]byte{}, priorities: newPriorityClasses()}
 	var all []document
 	for _, f := range files {
 		some, err := documents(f)
@@ -55,6 +55,8 @@ type converter struct {
 	data               map[meta.Key]meta.Object // the Configs and Secrets in the files
 	configSums         map[meta.Key][]byte      // of the Configs that hooks use
 	frontends          map[origin]frontend
+	priorities         priorityClasses
+	hasPods            bool              // the files have a workload or a job
 	writtenPaths       map[string]string // of the rules of Ingresses, by route
 	added              map[meta.Key]document
 	at                 document // the current document
@@ -63,6 +65,7 @@ type converter struct {
 
 func (c *converter) convertAll(all []document) {
 	slices.SortStableFunc(all, func(a, b document) int { return rank(a) - rank(b) })
+	c.hasPods = slices.ContainsFunc(all, func(d document) bool { return workloads[d.kind] || groups[d.kind] == "batch" })
 	seen := map[origin]document{}
 	var ingresses []document
 	for _, d := range all {
@@ -79,7 +82,8 @@ func (c *converter) convertAll(all []document) {
 		if c.leavesOut(d) {
 			continue
 		}
-		if first, twice := seen[d.origin]; twice && d.name != "" && withoutEffect[d.kind] == "" && d.kind != "Namespace" {
+		mayRepeat := withoutEffect[d.kind] != "" || d.kind == "Namespace" || d.kind == "PriorityClass"
+		if first, twice := seen[d.origin]; twice && d.name != "" && !mayRepeat {
 			reason := fmt.Sprintf("is defined twice; the first is at %s:%d", first.file, first.node.Line)
 			p := c.problem(d.node, "metadata.name", reason)
 			p.Duplicate = true
@@ -125,7 +129,6 @@ var withoutEffect = map[string]string{
 	"HorizontalPodAutoscaler": noScaling,
 	"VerticalPodAutoscaler":   "resources stay as they are written",
 	"PodDisruptionBudget":     "a drain moves one task of a service at a time",
-	"PriorityClass":           "no task displaces another",
 	"IngressClass":            oneClass,
 	"ServiceMonitor":          noMetrics, "PodMonitor": noMetrics, "PrometheusRule": noMetrics,
 }
@@ -135,6 +138,8 @@ func (c *converter) convert(d document) {
 	switch {
 	case withoutEffect[d.kind] != "":
 		c.warn(d.node, "kind", "has no effect here: %s", withoutEffect[d.kind])
+	case d.kind == "PriorityClass":
+		c.priorityClass(d)
 	case d.kind == "Kustomization" && group == "kustomize.config.k8s.io":
 		c.refuse(d.node, "kind", "a Kustomization is only followed in a file called kustomization.yaml: warrenctl help repository")
 	case grouped && group != "apps" && group != "extensions" && group != groups[d.kind]: // like the Service of Knative

@@ -14,6 +14,7 @@ import (
 func (c *converter) pod(w *workload, n *yaml.Node, path string) {
 	x := &w.service.Spec
 	w.account = cmp.Or(text(n, "serviceAccountName"), text(n, "serviceAccount"), "default")
+	x.Priority = c.priorityOf(n, path)
 	readFirst(n, path, "hostNetwork", into(c, &x.HostNetwork))
 	readFirst(n, path, "securityContext", c.podSecurity(w))
 	readFirst(n, path, "volumes", c.each(func(_ int, n *yaml.Node, path string) { c.volume(w, n, path) }))
@@ -101,9 +102,9 @@ func (c *converter) placement(w *workload) fields {
 		}),
 		"tolerations":       c.ignored("nodes have no taints"),
 		"schedulerName":     c.ignored("there is one scheduler", "default-scheduler"),
-		"priorityClassName": c.ignored(withoutEffect["PriorityClass"]),
-		"priority":          c.ignored(withoutEffect["PriorityClass"], "0"),
-		"preemptionPolicy":  c.ignored(withoutEffect["PriorityClass"], "Never"),
+		"priorityClassName": readBefore,
+		"priority":          readBefore,
+		"preemptionPolicy":  c.unless(func(*yaml.Node) bool { return w.service.Spec.Priority == 0 }, c.preemptionPolicy),
 	}
 }
 
