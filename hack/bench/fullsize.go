@@ -22,7 +22,15 @@ const servicesPerAgent, replicasPerService = 10, 10
 
 // measureFullSize deploys to a cluster of the promised size, and to one of a tenth of it for comparison. The managers are real and take no
 // tasks; the agents are simulated, and share the processors with them.
-func measureFullSize(ctx context.Context, b *bench) {
+func measureFullSize(ctx context.Context, b *bench) { b.withFullSize(ctx, (*fleet).operate) }
+
+// measureFullStart is the beginning of measureFullSize, for a fifth of its cost.
+func measureFullStart(ctx context.Context, b *bench) {
+	b.withFullSize(ctx, func(s *fleet, _ context.Context) { s.measureMemory("once it runs") })
+}
+
+// withFullSize deploys to both clusters, and then calls next for the large one.
+func (b *bench) withFullSize(ctx context.Context, next func(*fleet, context.Context)) {
 	defer debug.SetGCPercent(debug.SetGCPercent(200)) // of the agents
 	// With as many threads as processors, a heartbeat would wait for seconds behind the goroutines of all other agents.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(16, runtime.NumCPU())))
@@ -32,16 +40,21 @@ func measureFullSize(ctx context.Context, b *bench) {
 
 	s := b.startFleet(ctx, manyAgents)
 	b.report.add(row{Name: "processor time per task, against the small cluster", Value: s.deploy(ctx) / perTask, Unit: "x", Max: 1.5, Hard: true})
+	next(s, ctx)
+	b.report.add(row{Name: "running nodes that were not Ready at some time", Value: float64(s.progress.suspected()), Unit: "nodes", Zero: true})
+}
+
+// operate puts a running cluster through requests, an update and failures.
+func (s *fleet) operate(ctx context.Context) {
 	s.measureRequests(ctx)
 	s.measureMemory("once it runs")
-	if !b.quick {
+	if !s.quick {
 		s.update(ctx)
 		s.measureMemory("after the update")
 	}
 	s.loseNodes(ctx, manyAgents/10)
 	s.killLeader(ctx)
 	s.measureMemory("after it has taken over")
-	b.report.add(row{Name: "running nodes that were not Ready at some time", Value: float64(s.progress.suspected()), Unit: "nodes", Zero: true})
 }
 
 // fleet is a cluster of three managers and many simulated agents.

@@ -4,7 +4,7 @@
 //	-only NAMES   only these measures, separated by commas: size, cli, list, api, start, replicas, logs, import, database, idle, loss,
 //	              failover, alone, scale, growth, update, checks, backup, snapshot, move, secrets, gitops, vip, dns, mesh, floating, copies,
 //	              incremental, ingress, relay, metered, fullsize, ui, sim;
-//	              and, only if they are named, ageing, and peers, which compares with Docker Swarm
+//	              and, only if they are named, ageing, fullstart, which is the beginning of fullsize, and peers, which compares with Docker Swarm
 //	-quick        fewer rounds and shorter windows
 //
 // Bounds on times depend on the machine and are only reported. Bounds on ratios within one run and on bytes fail the run. The
@@ -40,7 +40,7 @@ var measures = []measure{
 }
 
 // onRequest run only if they are named: ageing takes an hour, and peers downloads Debian's packages of Docker.
-var onRequest = []measure{{"ageing", measureAgeing}, {"peers", measurePeers}}
+var onRequest = []measure{{"ageing", measureAgeing}, {"fullstart", measureFullStart}, {"peers", measurePeers}}
 
 // bench is a run of the program.
 type bench struct {
