@@ -167,6 +167,9 @@ func (r *run) examineTasks(v *verdict, m *member, in why.Input, svc *v1.Service)
 		if n, ok := control.Get[v1.Node](r.tx, t.Spec.Node); ok && n.Status.State == v1.NodeDown {
 			continue
 		}
+		if v1.IsDisplaced(t) && m.state == starting {
+			m.state = waiting
+		}
 		e := r.judge.Examine(svc, t, hasRun)
 		switch {
 		case e.Fails:

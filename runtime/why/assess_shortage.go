@@ -125,7 +125,9 @@ func IsEvicted(n *v1.Node, t *v1.Task) bool {
 }
 
 // IsPreempted reports whether a task is down because another has taken what it had.
-func IsPreempted(t *v1.Task) bool { return t.Status.Reason == v1.ReasonPreempted && !t.Status.Ready }
+func IsPreempted(t *v1.Task) bool {
+	return t.Status.Reason == v1.ReasonPreempted && !t.Status.Ready && t.Spec.Stop == "" // else its job has replaced it
+}
 
 // wasEvictedLately reports whether a task that runs again is likely to be stopped again.
 func (v *Input) wasEvictedLately(t *v1.Task) bool {

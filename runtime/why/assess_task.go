@@ -225,7 +225,7 @@ func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
 
 // waitsForStop reports whether a task gets a node as soon as another one has stopped.
 func waitsForStop(t *v1.Task) bool {
-	return v1.WaitsForPredecessor(t) || len(t.Status.Pending) == 1 && t.Status.Pending[0].Cause == v1.CauseWriter
+	return v1.WaitsForPredecessor(t) || v1.IsPreempting(t) || len(t.Status.Pending) == 1 && t.Status.Pending[0].Cause == v1.CauseWriter
 }
 
 func describeDiskFault(n *v1.Node) string {
