@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -39,6 +38,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "GitSource", Dependents: withFailedUpdates},
 			{Kind: "Bundle", Dependents: withFailedUpdates},
 			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
+			{Kind: "Node", Same: sameState, Dependents: concernedByState},
 			{Kind: "Node", Items: trigger.AllUnless(sameShortages)},
 			{Kind: "Secret", Dependents: servicesUsing},
 			{Kind: "Config", Dependents: servicesUsing},
@@ -55,18 +55,6 @@ func (Controller) Contract() control.Contract {
 			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions}",
 			"Revision", "Revision.spec", "Revision.status"},
 	}
-}
-
-// sameNode is false if a node's state, drain, release or labels change: services may lose tasks, and global ones gain or lose a slot.
-func sameNode(a, b *v1.Node) bool {
-	return a.Status.State == b.Status.State && a.Spec == b.Spec &&
-		v1.IsOverdue(a) == v1.IsOverdue(b) && a.Status.DiskFault.Reason == b.Status.DiskFault.Reason &&
-		v1.SameFeatures(a, b) && stateSince(a).Equal(stateSince(b)) && v1.SamePlacementAttributes(a, b)
-}
-
-// stateSince returns when a node entered its state.
-func stateSince(n *v1.Node) time.Time {
-	return n.Status.Conditions.Find(v1.ConditionReady).TransitionTime
 }
 
 // Reconcile implements control.Controller.

@@ -30,6 +30,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Service", Items: trigger.Unless(sameService, trigger.Itself)},
 			{Kind: "Task", Items: trigger.Unless(sameTask, trigger.ServiceOf)},
 			{Kind: "Node", Items: trigger.AllUnless(sameNode)},
+			{Kind: "Node", Same: sameState, Dependents: concernedByState},
 			{Kind: "VIP", Items: vipRemoved},
 			{Kind: "Cluster", Items: networkChanged},
 			{Kind: "Job", Items: control.NoItems},
@@ -51,7 +52,18 @@ func sameTask(a, b *v1.Task) bool {
 }
 
 func sameNode(a, b *v1.Node) bool {
-	return a.Status.State == b.Status.State && a.Status.Subnet == b.Status.Subnet && v1.SameFeatures(a, b)
+	return a.Status.Subnet == b.Status.Subnet && v1.SameFeatures(a, b)
+}
+
+func sameState(old, new meta.Object) bool {
+	return old.(*v1.Node).Status.State == new.(*v1.Node).Status.State
+}
+
+// concernedByState returns the services with a task on a node, and those whose new tasks may wait for all live nodes.
+// A departing task does, too, but checks again by itself.
+func concernedByState(s *control.Snapshot, node meta.Key) []string {
+	announces := func(v *v1.VIP) bool { return len(v.Spec.Networks) > 0 }
+	return append(trigger.ServicesOn(s, node), trigger.Names(s, v1.VIPKind, announces)...)
 }
 
 // vipRemoved triggers a run when the VIP of an earlier service of the same name is gone.

@@ -76,6 +76,8 @@ type Input struct {
 	Items func(old, new meta.Object) []string
 	// Dependents returns the work items that use an object, if that only follows from other objects. The snapshot includes the change.
 	Dependents func(s *Snapshot, key meta.Key) []string
+	// Same, if set, reports whether an update leaves an object the same for this input, and so concerns no work item.
+	Same func(old, new meta.Object) bool
 }
 
 // NoItems is for inputs whose changes do not trigger a run.
@@ -97,6 +99,8 @@ func (in Input) items(c *Contract, s *Snapshot, old, new meta.Object) []string {
 		o = old
 	}
 	switch {
+	case in.Same != nil && old != nil && new != nil && in.Same(old, new):
+		return nil
 	case in.Dependents != nil:
 		return in.Dependents(s, o.Key())
 	case in.Items != nil:

@@ -24,6 +24,12 @@ func ServiceOf(old, new meta.Object) []string {
 	return []string{cmp.Or(new, old).(*v1.Task).Spec.Service}
 }
 
+// ServicesOn returns the services of the tasks on a node.
+func ServicesOn(s *control.Snapshot, node meta.Key) (names []string) {
+	s.Where(v1.TaskKind.Name, v1.ByNode, node.Name, func(o meta.Object) { names = append(names, o.(*v1.Task).Spec.Service) })
+	return names
+}
+
 // Unless returns items, but ignores an update that leaves an object the same as far as the controller cares.
 func Unless[P meta.Object](same func(a, b P) bool, items Items) Items {
 	return func(old, new meta.Object) []string {
