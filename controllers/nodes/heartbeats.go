@@ -27,6 +27,7 @@ type Heartbeats struct {
 	silence    time.Duration
 	heard      map[string]time.Time
 	firstAsked map[string]incarnation
+	silences   map[string]silence // the latest of each node
 	// back are the nodes that have been heard since a cold start. It is nil if the term did not begin with one.
 	back map[string]bool
 	// isolated is set while the leader may be cut off. Until isolatedUntil no node goes Down.
@@ -42,7 +43,8 @@ type incarnation struct {
 
 // NewHeartbeats returns an empty table. The grace period of a node begins when it is first asked about.
 func NewHeartbeats(now time.Time, returned func(node string)) *Heartbeats {
-	return &Heartbeats{OnReturn: returned, lastUsed: now, heard: map[string]time.Time{}, firstAsked: map[string]incarnation{}}
+	return &Heartbeats{OnReturn: returned, lastUsed: now, heard: map[string]time.Time{}, firstAsked: map[string]incarnation{},
+		silences: map[string]silence{}}
 }
 
 // ColdStart records that this is the first leader since its machine has booted, so that the other nodes may be booting, too.

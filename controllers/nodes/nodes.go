@@ -60,6 +60,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if !heard && c.isBooting(n, tx.Now().Sub(last) >= time.Duration(times.SuspectAfter)) {
 		is = judgeBooting(tx.Now().Sub(last), times)
 	}
+	if wait := c.hesitation(n, is, last, tx.Now(), times); wait > 0 {
+		return control.Result{After: wait}, nil
+	}
 	is = c.allowAbsence(n, is, last, tx.Now(), times)
 	ready := n.Status.Conditions.Find(v1.ConditionReady)
 	turned := n.Status.State != is.state || hasGrace(is.ready) && (ready.Reason != is.ready.Reason || ready.Message != is.ready.Message)

@@ -27,10 +27,11 @@ type Heartbeats struct {
 	conns   *Connections
 	stalled func() bool // the disk of this manager does not respond
 	mu      sync.Mutex
-	pending map[string]int64 // the VIP revision that each node has applied, if the leader has not heard of it yet
-	applied map[string]int64 // the same of all nodes, as of their last heartbeat
-	ready   chan struct{}    // there are some pending
-	urgent  chan struct{}    // with a new revision, for which the leader may wait
+	pending map[string]int64     // the VIP revision that each node has applied, if the leader has not heard of it yet
+	applied map[string]int64     // the same of all nodes, as of their last heartbeat
+	heard   map[string]time.Time // when the last heartbeat of each node arrived
+	ready   chan struct{}        // there are some pending
+	urgent  chan struct{}        // with a new revision, for which the leader may wait
 }
 
 func newHeartbeats(c *Connections) *Heartbeats {
@@ -39,7 +40,7 @@ func newHeartbeats(c *Connections) *Heartbeats {
 		return m != nil && m.CheckStalled() != nil
 	}
 	return &Heartbeats{conns: c, stalled: stalled, pending: map[string]int64{}, applied: map[string]int64{},
-		ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
+		heard: map[string]time.Time{}, ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
 }
 
 // A heartbeat waits for others during a part of the interval between two of them, and a call to the leader ends soon, since newer ones follow. With
@@ -62,7 +63,7 @@ func (h *Heartbeats) RecordHeartbeat(node string, applied int64) {
 	}
 	h.mu.Lock()
 	changed := h.applied[node] != applied
-	h.pending[node], h.applied[node] = applied, applied
+	h.pending[node], h.applied[node], h.heard[node] = applied, applied, time.Now()
 	h.mu.Unlock()
 	if changed {
 		chans.Notify(h.urgent)
@@ -84,9 +85,11 @@ func (h *Heartbeats) RecordRelayed(applied map[string]int64) error {
 // Relay passes heartbeats on to the leader until ctx ends.
 func (h *Heartbeats) Relay(ctx context.Context) {
 	defer h.conns.close()
+	timeout := relayTimeout
 	for chans.Wait(ctx, h.ready) {
+		interval := min(cmp.Or(h.Interval(), v1.DefaultHeartbeat), v1.DefaultHeartbeat)
 		select {
-		case <-time.After(min(cmp.Or(h.Interval(), v1.DefaultHeartbeat), v1.DefaultHeartbeat) / relayPart):
+		case <-time.After(interval / relayPart):
 		case <-h.urgent:
 		case <-ctx.Done():
 		}
@@ -94,20 +97,41 @@ func (h *Heartbeats) Relay(ctx context.Context) {
 		applied := maps.Clone(h.pending)
 		clear(h.pending)
 		h.mu.Unlock()
-		if err := h.send(ctx, applied); err != nil && ctx.Err() == nil {
-			h.conns.Log.V(1).Info("cannot forward heartbeats to the leader", "cause", err.Error())
+		began := time.Now()
+		err := h.send(ctx, applied, timeout)
+		timeout = relayTimeout
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		h.conns.Log.V(1).Info("cannot forward heartbeats to the leader", "cause", err.Error())
+		if time.Since(began) >= relayTimeout { // the leader may only be busy
+			timeout = 2 * relayTimeout
+		}
+		h.requeue(applied, time.Now().Add(-interval))
+	}
+}
+
+// requeue takes back heartbeats that have not reached the leader. A single lost one makes its node Suspect, since the
+// next is due just as the grace period ends. One from before since is dropped: its node has sent another, or is dead.
+func (h *Heartbeats) requeue(failed map[string]int64, since time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for node := range failed {
+		if h.heard[node].After(since) {
+			h.pending[node] = h.applied[node]
+			chans.Notify(h.ready)
 		}
 	}
 }
 
-func (h *Heartbeats) send(ctx context.Context, applied map[string]int64) error {
+func (h *Heartbeats) send(ctx context.Context, applied map[string]int64, timeout time.Duration) error {
 	if h.IsLeader() { // by now
 		return h.RecordRelayed(applied)
 	}
 	err := errors.New("there is no leader")
 	for _, m := range h.conns.OtherMembers() {
 		if m.Leader || h.stalled() { // a stalled member does not learn who leads now
-			if err = h.sendTo(ctx, addressOf(m), applied); err == nil {
+			if err = h.sendTo(ctx, addressOf(m), applied, timeout); err == nil {
 				break
 			}
 		}
@@ -115,8 +139,8 @@ func (h *Heartbeats) send(ctx context.Context, applied map[string]int64) error {
 	return err
 }
 
-func (h *Heartbeats) sendTo(ctx context.Context, address string, applied map[string]int64) error {
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+func (h *Heartbeats) sendTo(ctx context.Context, address string, applied map[string]int64, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	manager, err := h.conns.Dial(address)
 	if err != nil {
