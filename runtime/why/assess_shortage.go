@@ -159,11 +159,15 @@ func (v *Input) assessSuspendedJudgement(svc *v1.Service) Assessment {
 	if r == nil || r.Failed || r.Phase != v1.RolloutProgressing && !(r.Phase == v1.RolloutComplete && r.Probation) {
 		return Assessment{}
 	}
+	set := get[v1.Set](v, svc.Metadata.Labels[v1.SetLabel])
+	isChanged := func(service string) bool { // together with it, so that the set judges both
+		return set != nil && set.Status.Changed[svc.Metadata.Name] != "" && set.Status.Changed[service] != ""
+	}
 	for _, t := range v.tasks(v1.ByService, svc.Metadata.Name) {
 		if t.Status.Ready || t.Status.Phase == v1.TaskComplete || !IsCurrent(svc, t) || IsEvicted(v.nodeOf(t), t) {
 			continue
 		}
-		problem, found := ShortageOutside(*v, t, nil)
+		problem, found := ShortageOutside(*v, t, isChanged)
 		if !found && !IsPreempted(t) {
 			continue
 		}
