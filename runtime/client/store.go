@@ -68,13 +68,19 @@ func (s *Store) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
 
 // List implements store.Store.
 func (s *Store) List(ctx context.Context) ([]meta.Object, store.Revision, error) {
+	return ListAs(ctx, s, func(o meta.Object) (meta.Object, bool) { return o, true })
+}
+
+// ListAs is like List, but keeps only what convert makes of each object, and nothing if that returns false. A long
+// list then needs little memory. convert is called concurrently.
+func ListAs[T any](ctx context.Context, s *Store, convert func(meta.Object) (T, bool)) ([]T, store.Revision, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	in, err := s.api.List(ctx, &rpc.ListRequest{Filter: s.wireFilter()})
 	if err != nil {
 		return nil, 0, s.explain(ctx, err)
 	}
-	d := listDecoder{conn: s.Conn, slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	d := listDecoder[T]{conn: s.Conn, convert: convert, slots: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	defer d.running.Wait()
 	var rev store.Revision
 	for {
@@ -101,21 +107,22 @@ func (s *Store) reportStaleRead(ctx context.Context, trailer metadata.MD) {
 }
 
 // listDecoder decodes the parts of a list in parallel, while more come in.
-type listDecoder struct {
+type listDecoder[T any] struct {
 	conn    *Conn
+	convert func(meta.Object) (T, bool)
 	slots   chan struct{}
 	running sync.WaitGroup
-	parts   []*decodedPart
+	parts   []*decodedPart[T]
 }
 
-type decodedPart struct {
-	objects []meta.Object
+type decodedPart[T any] struct {
+	objects []T
 	err     error
 }
 
 // add starts to decode a part when there is a slot.
-func (d *listDecoder) add(in []*rpc.Object) {
-	p := &decodedPart{objects: make([]meta.Object, 0, len(in))}
+func (d *listDecoder[T]) add(in []*rpc.Object) {
+	p := &decodedPart[T]{objects: make([]T, 0, len(in))}
 	d.parts = append(d.parts, p)
 	d.slots <- struct{}{}
 	d.running.Go(func() {
@@ -126,17 +133,20 @@ func (d *listDecoder) add(in []*rpc.Object) {
 				p.err = err
 				return
 			}
-			if o != nil {
-				p.objects = append(p.objects, o)
+			if o == nil {
+				continue
+			}
+			if kept, ok := d.convert(o); ok {
+				p.objects = append(p.objects, kept)
 			}
 		}
 	})
 }
 
 // result returns all objects in order, or the first error.
-func (d *listDecoder) result() ([]meta.Object, error) {
+func (d *listDecoder[T]) result() ([]T, error) {
 	d.running.Wait()
-	var out []meta.Object
+	var out []T
 	for _, p := range d.parts {
 		if p.err != nil {
 			return nil, p.err

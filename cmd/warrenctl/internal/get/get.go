@@ -154,14 +154,19 @@ func (q *query) parseKinds(words []string) error {
 
 // view restricts a store to the query, so that the server sends only what that needs. Objects that leave the view look deleted.
 func (q *query) view(s *client.Store) store.Store {
+	if len(q.requirements)+len(q.owners) == 0 {
+		return s.Filter(q.filter())
+	}
+	return store.View(s.Filter(q.filter()), q.matches)
+}
+
+// filter returns the part of the query that the server can apply.
+func (q *query) filter() client.Filter {
 	f := client.Filter{Labels: q.selector, Kinds: ctl.Collect(q.kinds, resource.NameOfKind)}
 	if len(q.keys) == 1 {
 		f.Name = q.keys[0].Name
 	}
-	if len(q.requirements)+len(q.owners) == 0 {
-		return s.Filter(f)
-	}
-	return store.View(s.Filter(f), q.matches)
+	return f
 }
 
 func (q *query) wantsKey(key meta.Key) bool {
@@ -170,6 +175,9 @@ func (q *query) wantsKey(key meta.Key) bool {
 
 // runGet prints the current objects, and reports missing ones as errors afterwards.
 func runGet(p *ctl.Program, c *cli.Context, s *client.Store, q *query) error {
+	if q.isTaskList() {
+		return printTaskList(c.Context, p, s, q)
+	}
 	var objects []meta.Object
 	var missing []error
 	if len(q.keys) == 0 {
@@ -191,12 +199,8 @@ func runGet(p *ctl.Program, c *cli.Context, s *client.Store, q *query) error {
 	if q.output == "wide" && slices.Contains(q.kinds, v1.NodeKind) {
 		p.Peers = fetchPeers(c.Context, s, "")
 	}
-	if q.showsTasks() {
-		related, _, err := s.Only(q.relatedKinds()...).List(c.Context)
-		if err != nil {
-			return err
-		}
-		q.rollouts = newRolloutIndex(related)
+	if err := q.loadRollouts(c.Context, s); err != nil {
+		return err
 	}
 	if len(objects) > 0 || len(missing) == 0 {
 		if err := printObjects(p, q, objects); err != nil {

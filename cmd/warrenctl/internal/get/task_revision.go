@@ -1,12 +1,14 @@
 package get
 
 import (
+	"context"
 	"time"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/printer"
+	"warren.io/warren/runtime/client"
 )
 
 // The roles of a task in a rollout.
@@ -22,6 +24,16 @@ func (q *query) relatedKinds() []string {
 		return []string{v1.ServiceKind.Name, v1.RevisionKind.Name}
 	}
 	return []string{v1.ServiceKind.Name}
+}
+
+// loadRollouts fills the rolloutIndex of a query that shows a table of tasks.
+func (q *query) loadRollouts(ctx context.Context, s *client.Store) error {
+	if !q.showsTasks() {
+		return nil
+	}
+	related, _, err := s.Only(q.relatedKinds()...).List(ctx)
+	q.rollouts = newRolloutIndex(related)
+	return err
 }
 
 // rolloutColumns end the wide table of tasks.

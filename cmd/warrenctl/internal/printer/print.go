@@ -179,47 +179,53 @@ func Objects(p *ctl.Program, form string, objects []meta.Object, single bool) er
 	return err
 }
 
-// WriteJSON writes one object, or a List, in a format that apply accepts. It encodes one object at a time to save memory.
+// WriteJSON writes one object, or a List, in a format that apply accepts.
 func WriteJSON(w io.Writer, objects []meta.Object, single bool) error {
-	if single {
-		return newIndenter("").write(w, objects[0], "\n")
+	items := make([][]byte, len(objects))
+	for i, o := range objects {
+		var err error
+		if items[i], err = CompactJSON(o); err != nil {
+			return err
+		}
 	}
+	if !single {
+		return WriteJSONList(w, items)
+	}
+	var text bytes.Buffer
+	if err := json.Indent(&text, items[0], "", "  "); err != nil {
+		return err
+	}
+	_, err := w.Write(append(text.Bytes(), '\n'))
+	return err
+}
+
+// CompactJSON encodes an object for WriteJSONList.
+func CompactJSON(o meta.Object) ([]byte, error) {
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(o)
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
+}
+
+// WriteJSONList writes encoded objects as a List. It indents one at a time to save memory.
+func WriteJSONList(w io.Writer, items [][]byte) error {
 	begin, end := "{\n  \"apiVersion\": %q,\n  \"items\": [", "],\n  \"kind\": %q\n}\n"
-	if len(objects) > 0 {
+	if len(items) > 0 {
 		end = "\n  " + end
 	}
 	out := bufio.NewWriterSize(w, 64<<10)
 	_, _ = fmt.Fprintf(out, begin, meta.APIVersion)
-	items := newIndenter("    ")
-	for i, o := range objects {
-		_, _ = out.WriteString("\n    ")
-		if err := items.write(out, o, ctl.When(i < len(objects)-1, ",")); err != nil {
+	var text bytes.Buffer
+	for i, item := range items {
+		text.WriteString(ctl.When(i > 0, ",") + "\n    ")
+		if err := json.Indent(&text, item, "    ", "  "); err != nil {
+			return err
+		}
+		if _, err := text.WriteTo(out); err != nil {
 			return err
 		}
 	}
 	_, _ = fmt.Fprintf(out, end, meta.ListKind)
 	return out.Flush()
-}
-
-// indenter writes objects as indented JSON, all with the same buffers.
-type indenter struct {
-	text    bytes.Buffer
-	encoder *json.Encoder
-}
-
-func newIndenter(prefix string) *indenter {
-	x := &indenter{}
-	x.encoder = json.NewEncoder(&x.text)
-	x.encoder.SetEscapeHTML(false)
-	x.encoder.SetIndent(prefix, "  ")
-	return x
-}
-
-func (x *indenter) write(w io.Writer, o meta.Object, after string) error {
-	x.text.Reset()
-	if err := x.encoder.Encode(o); err != nil {
-		return err
-	}
-	_, err := w.Write(append(bytes.TrimSuffix(x.text.Bytes(), []byte("\n")), after...))
-	return err
 }
