@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,6 +25,44 @@ import (
 // many crashes of a service. Both are compressed in time: nothing pauses between rounds, and the ages after which
 // unused images and logs may go are shortened to match. Nothing else that expires by the clock is covered.
 func measureAgeing(ctx context.Context, b *bench) {
+	s := b.startAgeingSite(ctx)
+	s.age(ctx, "deployment", b.rounds(365, 8), func(round int) float64 {
+		s.deploy(ctx, round)
+		return 1
+	})
+
+	s.startJobsAndCrashes(ctx)
+	minutes := b.rounds(60, 10)
+	s.age(ctx, fmt.Sprintf("%d jobs and crashes", minutes), b.rounds(24, 4), func(int) float64 {
+		return s.passMinutes(ctx, minutes)
+	})
+}
+
+// measureWear counts what an hour of minutely jobs and crashes writes. It is one round of the second part of
+// measureAgeing, after just enough work to fill the histories.
+func measureWear(ctx context.Context, b *bench) {
+	s := b.startAgeingSite(ctx)
+	for round := range b.rounds(14, 2) {
+		s.deploy(ctx, round+1)
+	}
+	s.startJobsAndCrashes(ctx)
+	s.passMinutes(ctx, b.rounds(20, 10))
+	manager, worker := usageOf(s.manager.pid), usageOf(s.worker.pid)
+	minutes := b.rounds(60, 20)
+	hours := s.passMinutes(ctx, minutes) * float64(minutes) / 60
+	report := func(n *node, before use) {
+		now := usageOf(n.pid)
+		b.report.add(row{
+			Name: "60 jobs and crashes: written, " + n.host.Name, Value: float64(now.written-before.written) / mib / hours, Unit: "MiB",
+			Samples: 1, Note: fmt.Sprintf("%.0f of the 120 starts; in %.0f s; processor time %.1f s",
+				float64(s.starts[n.host.Name])/hours, now.at.Sub(before.at).Seconds(), (now.cpu-before.cpu).Seconds()/hours),
+		})
+	}
+	report(s.manager, manager)
+	report(s.worker, worker)
+}
+
+func (b *bench) startAgeingSite(ctx context.Context) *ageingSite {
 	bed := b.network()
 	s := &ageingSite{b: b, base: readBaseImage(b.image)}
 	h := hostWithRunInMemory(bed, "manager")
@@ -35,20 +74,14 @@ func measureAgeing(ctx context.Context, b *bench) {
 	join := []string{"join", apiOf(h), "--token", b.token(ctx, h, "--role", "worker"), "--node-name", "worker"}
 	s.worker = must(b.startWarren(ctx, hostWithRunInMemory(bed, "worker"), append(join, shortAges...)...))
 	s.dir = must(os.MkdirTemp(filepath.Dir(h.DataDir), "ageing-"))
+	return s
+}
 
-	s.age(ctx, "deployment", b.rounds(365, 8), func(round int) float64 {
-		s.deploy(ctx, round)
-		return 1
-	})
-
+func (s *ageingSite) startJobsAndCrashes(ctx context.Context) {
 	for i := range 5 {
 		s.apply(ctx, fmt.Sprintf(frequentJob, i))
 	}
 	s.apply(ctx, crashLoop)
-	minutes := b.rounds(60, 10)
-	s.age(ctx, fmt.Sprintf("%d jobs and crashes", minutes), b.rounds(24, 4), func(int) float64 {
-		return s.passMinutes(ctx, minutes)
-	})
 }
 
 // knownFlags leaves out what the measured binary does not have, so that earlier releases can be compared.
@@ -72,6 +105,7 @@ type ageingSite struct {
 	manager, worker *node
 	base            baseImage
 	dir             string
+	starts          map[string]int // by node, in the last passMinutes
 }
 
 const smallDeployment = `
@@ -148,19 +182,23 @@ func (s *ageingSite) passMinutes(ctx context.Context, minutes int) float64 {
 	tasks := s.manager.Only("Task")
 	_, revision, err := tasks.List(ctx)
 	check(err)
-	runs, crashes := map[meta.Key]bool{}, map[int]bool{}
+	runs, crashes := map[meta.Key]string{}, map[int]string{} // with their nodes
 	for batch := range tasks.Watch(ctx, revision) {
 		check(batch.Err)
 		for _, c := range batch.Changes {
 			switch t, exists := c.Object.(*v1.Task); {
 			case !exists:
 			case t.Spec.Job != "" && t.Metadata.UID > revision && t.Status.Phase.Terminal():
-				runs[c.Key] = true
+				runs[c.Key] = t.Spec.Node
 			case t.Spec.Service == "crashing":
-				crashes[t.Status.Restarts] = true
+				crashes[t.Status.Restarts] = t.Spec.Node
 			}
 		}
 		if len(runs) >= minutes && len(crashes) > minutes {
+			s.starts = map[string]int{}
+			for _, node := range slices.AppendSeq(slices.Collect(maps.Values(runs)), maps.Values(crashes)) {
+				s.starts[node]++
+			}
 			return float64(len(runs)+len(crashes)-1) / float64(2*minutes)
 		}
 	}

@@ -4,7 +4,9 @@
 //	-only NAMES   only these measures, separated by commas: size, cli, list, api, start, replicas, logs, import, database, idle, loss,
 //	              failover, alone, scale, growth, update, checks, backup, snapshot, move, secrets, gitops, vip, dns, mesh, floating, copies,
 //	              incremental, ingress, relay, metered, fullsize, ui, sim;
-//	              and, only if they are named, ageing, fullstart, which is the beginning of fullsize, and peers, which compares with Docker Swarm
+//	              and, only if they are named, ageing, its short form wear, fullstart, which is the beginning of fullsize,
+//	              against, which compares with another build, and peers, which compares with Docker Swarm
+//	-baseline     the other build
 //	-quick        fewer rounds and shorter windows
 //
 // Bounds on times depend on the machine and are only reported. Bounds on ratios within one run and on bytes fail the run. The
@@ -39,14 +41,18 @@ var measures = []measure{
 	{"metered", measureMetered}, {"fullsize", measureFullSize}, {"ui", measureUI}, {"sim", measureSim},
 }
 
-// onRequest run only if they are named: ageing takes an hour, and peers downloads Debian's packages of Docker.
-var onRequest = []measure{{"ageing", measureAgeing}, {"fullstart", measureFullStart}, {"peers", measurePeers}}
+// onRequest run only if they are named: ageing takes an hour, wear repeats a part of it, against needs a second build,
+// and peers downloads Debian's packages of Docker.
+var onRequest = []measure{
+	{"ageing", measureAgeing}, {"wear", measureWear}, {"fullstart", measureFullStart}, {"against", measureAgainst}, {"peers", measurePeers},
+}
 
 // bench is a run of the program.
 type bench struct {
 	quick     bool
 	warren    string // path of the binary
 	warrenctl string
+	baseline  string // path of another build
 	image     string // path of the image archive
 	report    *report
 	cleanups  []func() error // of the present measure
@@ -76,6 +82,7 @@ func run() error {
 	quick := flag.Bool("quick", false, "fewer rounds and shorter windows")
 	out := flag.String("json", ".build/bench.json", "write the results to `FILE`, too")
 	warren := flag.String("warren", "bin/warren", "`PATH` of the binary to measure")
+	baseline := flag.String("baseline", "", "`PATH` of the binary with which the measure against compares")
 	flag.Parse()
 	chosen, err := choose(*only)
 	if err != nil {
@@ -91,6 +98,7 @@ func run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	b := &bench{quick: *quick, warren: path, warrenctl: filepath.Join(filepath.Dir(path), "warrenctl"), image: ".build/hello.tar", report: newReport(*quick)}
+	b.baseline = *baseline
 	failed := b.measure(ctx, chosen)
 	b.report.print(os.Stdout)
 	return errors.Join(failed, b.report.write(*out), b.report.failedBounds())
