@@ -84,6 +84,7 @@ func (h *Host) adopt() error {
 	if err != nil {
 		return err
 	}
+	h.roots.adopt(there, procs)
 	h.mu.Lock()
 	h.workers = map[string]*worker{}
 	h.mu.Unlock()

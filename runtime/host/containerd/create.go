@@ -140,36 +140,6 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	return spec, rootfs, made, err
 }
 
-// snapshotKey names the root file system of the attempt. A task that keeps its files has one for all attempts.
-func (c *container) snapshotKey() string {
-	attempt := c.rec.attempt
-	if c.rec.keepFiles {
-		attempt = 0
-	}
-	return fmt.Sprintf("%s%s-%d-%d", images.TaskPrefix, c.name, c.rec.uid, attempt)
-}
-
-// makeRootFS makes a new writable layer on the image, unless the task keeps that of an earlier attempt.
-func (c *container) makeRootFS(ctx context.Context, img *images.Image) ([]mount.Mount, error) {
-	s := c.h.client.SnapshotService(images.Snapshotter)
-	if c.rec.keepFiles {
-		switch kept, err := s.Stat(ctx, c.snapshotKey()); {
-		case err == nil && kept.Parent == img.ChainID:
-			return s.Mounts(ctx, c.snapshotKey())
-		case err != nil && !errdefs.IsNotFound(err):
-			return nil, err
-		}
-	}
-	mounts, err := s.Prepare(ctx, c.snapshotKey(), img.ChainID, images.GCRoot)
-	if !errdefs.IsAlreadyExists(err) {
-		return mounts, err
-	}
-	if err := s.Remove(ctx, c.snapshotKey()); err != nil {
-		return nil, err
-	}
-	return s.Prepare(ctx, c.snapshotKey(), img.ChainID, images.GCRoot)
-}
-
 // findUser finds the user that a task runs as. Layers do not change, so it is looked up once for each image, unless the task may have changed its files.
 func (h *Host) findUser(ctx context.Context, name string, img *images.Image, rootfs []mount.Mount, changed bool) (specs.User, error) {
 	if usr, ok := runtimespec.NumericUser(name); ok {

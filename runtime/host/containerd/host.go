@@ -124,6 +124,7 @@ type env struct {
 	logs       *logstore.Store
 	shimPool   shimPool
 	hung       hungShims
+	roots      rootPool
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
 
 	makingEmptyDir sync.Mutex // sidecars start at the same time
@@ -224,7 +225,7 @@ func (h *Host) start(ctx context.Context) error {
 		return err
 	}
 	store := images.Config{Namespace: h.namespace, DataDir: h.cfg.DataDir, Registry: from, GC: h.cfg.ImageGC, Crash: h.crash, Log: h.log,
-		OnEvent: h.emit, OnMeasurement: h.cfg.OnMeasurement, Wanted: h.wantedImages}
+		OnEvent: h.emit, OnMeasurement: h.cfg.OnMeasurement, Wanted: h.wantedImages, RemoveSpareRoots: h.removeSpareRoots}
 	if h.cfg.Socket != "" {
 		h.plain, err = client.New(h.cfg.Socket, client.WithDefaultNamespace(h.namespace))
 		if err == nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -19,6 +20,7 @@ import (
 // writableDir is a place on a disk of the machine where a container can write.
 type writableDir struct {
 	path   string
+	reuse  string // tells apart the attempts that have a pooled root file system one after the other
 	disk   string // the directory by which its disk is known: the data directory, or else the mount point
 	device uint64
 	isRoot bool // it has the container's own files
@@ -43,7 +45,11 @@ func (h *Host) findStorage(ctx context.Context, t *tenant, snapshot string) {
 	}
 	upper, _ := upperDirs(ctx, h.client.SnapshotService(images.Snapshotter), snapshot) // it may have ended already
 	for _, dir := range upper {
-		add(writableDir{path: dir, isRoot: true})
+		root := writableDir{path: dir, isRoot: true}
+		if strings.HasPrefix(snapshot, pooledPrefix) {
+			root.reuse = " " + t.state.StartedAt.String()
+		}
+		add(root)
 	}
 	for _, m := range h.mountsOf(ctx, t.w.name) {
 		isOurs := isBelow(m.Source, filepath.Dir(h.paths.tasks)) && !isBelow(m.Source, dataDir)
@@ -146,10 +152,11 @@ func (h *Host) measureStorage(of *shortage.Tracker, census *gauge.Census, all []
 		t := &all[i]
 		dirs := t.dirsOn(of.Path)
 		for _, dir := range dirs {
-			counters[dir.path] = func() gauge.Tally { return gauge.CountTree(dir.path, since) }
+			id := dir.path + dir.reuse
+			counters[id] = func() gauge.Tally { return gauge.CountTree(dir.path, since) }
 			// Compose files mount for writing even what a service only reads.
-			if other := owners[dir.path]; other == nil || other != t && t.sum(gauge.Written) > other.sum(gauge.Written) {
-				owners[dir.path] = t
+			if other := owners[id]; other == nil || other != t && t.sum(gauge.Written) > other.sum(gauge.Written) {
+				owners[id] = t
 			}
 		}
 		deleted, group := t.account(0, since)[0].ID, t.group

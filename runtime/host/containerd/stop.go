@@ -12,7 +12,6 @@ import (
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	tasktypes "github.com/containerd/containerd/api/types/task"
-	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/moby/sys/signal"
@@ -20,7 +19,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -269,7 +267,7 @@ func (w *worker) stopFailed(reason, message string) {
 	w.complete()
 }
 
-// removeAttempt removes the task of the recorded attempt, and its snapshot unless that is kept. The container stays, since it has the result.
+// removeAttempt removes the task of the recorded attempt, and its files unless they are kept. The container stays, since it has the result.
 func (c *container) removeAttempt() error {
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
@@ -294,40 +292,7 @@ func (c *container) removeAttempt() error {
 	if c.rec.keepFiles && c.rec.reason != host.ReasonDiskLimit {
 		return nil
 	}
-	return c.removeRootFS(ctx)
-}
-
-// removeRootFS removes what a task has written outside of its mounts.
-func (c *container) removeRootFS(ctx context.Context) error {
-	// containerd would remove the files later, and not at all on a full disk, since it has to write something first.
-	root := c.h.client.SnapshotService(images.Snapshotter)
-	layers, err := upperDirs(ctx, root, c.snapshotKey())
-	if errdefs.IsNotFound(err) {
-		err = nil
-	}
-	for _, dir := range layers {
-		err = errors.Join(err, os.RemoveAll(dir))
-	}
-	if err != nil {
-		return fmt.Errorf("remove files: %w", err)
-	}
-	if err := root.Remove(ctx, c.snapshotKey()); err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("remove root file system: %w", err)
-	}
-	return nil
-}
-
-// upperDirs returns the directories with what a task has written to its root file system.
-func upperDirs(ctx context.Context, all snapshots.Snapshotter, key string) (dirs []string, err error) {
-	layers, err := all.Mounts(ctx, key)
-	for _, layer := range layers {
-		for _, option := range layer.Options {
-			if upper, ok := strings.CutPrefix(option, "upperdir="); ok {
-				dirs = append(dirs, upper)
-			}
-		}
-	}
-	return dirs, err
+	return c.releaseRootFS(ctx)
 }
 
 // deleteTask ends what still runs, and removes the task, with its shim if that has no other.
@@ -384,10 +349,8 @@ func (c *container) removeAll(leftovers, failed bool) error {
 			return err
 		}
 	}
-	if c.rec.keepFiles {
-		if err := c.removeRootFS(ctx); err != nil {
-			return err
-		}
+	if err := c.removeRootFS(ctx); err != nil {
+		return err
 	}
 	if err := c.h.endLease(c.name); err != nil {
 		return err

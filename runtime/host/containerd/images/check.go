@@ -176,12 +176,7 @@ func (p *pacedReader) read(ctx context.Context, into hash.Hash, r io.Reader) err
 // when they are needed.
 func (c checker) checkLayers(ctx context.Context) error {
 	var damaged []string
-	children := map[string][]string{}
 	err := c.client.SnapshotService(Snapshotter).Walk(ctx, func(ctx context.Context, s snapshots.Info) error {
-		if s.Name == inspection {
-			return nil
-		}
-		children[s.Parent] = append(children[s.Parent], s.Name)
 		if s.Kind != snapshots.KindCommitted {
 			return nil
 		}
@@ -194,12 +189,48 @@ func (c checker) checkLayers(ctx context.Context) error {
 	if ignoreNotFound(err) != nil {
 		return fmt.Errorf("check unpacked layers: %w", err)
 	}
+	if len(damaged) == 0 {
+		return nil
+	}
+	children, err := c.snapshotsInUse(ctx)
+	if err != nil {
+		return fmt.Errorf("check unpacked layers: %w", err)
+	}
 	for _, name := range damaged {
 		if err := c.removeLayer(ctx, name, children); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// snapshotsInUse returns the children of each snapshot. It first removes the spare root file systems: a task that
+// crashes because of a damaged layer would keep that layer forever.
+func (c checker) snapshotsInUse(ctx context.Context) (map[string][]string, error) {
+	if c.cfg.RemoveSpareRoots != nil {
+		if err := c.cfg.RemoveSpareRoots(ctx); err != nil {
+			return nil, err
+		}
+	}
+	children := map[string][]string{}
+	return children, c.client.SnapshotService(Snapshotter).Walk(ctx, func(_ context.Context, s snapshots.Info) error {
+		if s.Name != inspection {
+			children[s.Parent] = append(children[s.Parent], s.Name)
+		}
+		return nil
+	})
+}
+
+// userOf returns the container that runs on a root file system, or else the name of that.
+func (c checker) userOf(ctx context.Context, root string) string {
+	all, _ := c.client.ContainerService().List(ctx)
+	name, latest := strings.TrimPrefix(root, TaskPrefix), time.Time{}
+	for _, container := range all { // its earlier users still name it
+		if container.SnapshotKey == root && container.UpdatedAt.After(latest) {
+			name, latest = container.ID, container.UpdatedAt
+		}
+	}
+	return name
 }
 
 // isLayerIntact compares a layer with its size when it was unpacked. One that is gone meanwhile counts as intact.
@@ -263,7 +294,7 @@ func (c checker) removeLayer(ctx context.Context, name string, children map[stri
 		c.cfg.Log.Info("an unpacked layer is damaged and in use", "layer", name, "by", all[i])
 		c.cfg.OnEvent(host.Event{Warning: true, Reason: host.ReasonImageDamaged, Message: fmt.Sprintf(
 			"an unpacked layer has lost files, and %s runs on it; stop the tasks of that image, then: warrenctl image rm and import or pull it again",
-			strings.TrimPrefix(all[i], TaskPrefix))})
+			c.userOf(ctx, all[i]))})
 		return nil
 	}
 	c.cfg.Log.Info("removing a damaged unpacked layer", "layer", name)

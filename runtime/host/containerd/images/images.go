@@ -56,6 +56,8 @@ type Config struct {
 	OnMeasurement func(host.Measurement)
 	// Wanted returns the images of all tasks that shall run here, by digest and by full name. ok is false while they are not known.
 	Wanted func() (wanted map[string]bool, ok bool)
+	// RemoveSpareRoots, if set, removes the root file systems that no task uses now.
+	RemoveSpareRoots func(context.Context) error
 }
 
 // Store has the images of a node.
