@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"warren.io/warren/runtime/internal/machine/idle"
 	"warren.io/warren/runtime/store"
 )
 
@@ -39,14 +40,7 @@ type maintenance struct {
 // run compacts history and makes room when the database is full. It writes only after somebody else has written: while nothing is
 // written, the disk is left alone.
 func (m *maintenance) run() {
-	ticks := time.NewTicker(compactInterval)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-m.ended.Done():
-			return
-		case <-ticks.C:
-		}
+	for idle.Wait(m.ended, compactInterval) {
 		if err := m.runOnce(context.Background()); err != nil && m.err() == nil {
 			m.log.Error(err, "Cannot compact the store")
 		}

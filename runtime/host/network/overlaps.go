@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host/nftables"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/machine/idle"
 )
 
 const (
@@ -86,8 +87,6 @@ func (n *Network) Overlaps() ([]v1.Overlap, bool) {
 func (n *Network) WatchMachine(ctx context.Context, changed func()) error {
 	ended := make(chan error, 1)
 	go func() { ended <- netif.WatchIPv4(ctx, n.lookAgain) }()
-	tick := time.NewTicker(outsidersInterval)
-	defer tick.Stop()
 	var m *machine
 	for {
 		select {
@@ -95,13 +94,14 @@ func (n *Network) WatchMachine(ctx context.Context, changed func()) error {
 			return err
 		case <-n.stale:
 			m = nil
-		case <-tick.C:
+		case <-idle.Next(outsidersInterval):
 		}
 		c := n.wanted.Load()
 		if c == nil {
 			continue
 		}
-		if m == nil {
+		reread := m == nil
+		if reread {
 			var err error
 			if m, err = n.followMachine(); err != nil {
 				n.config.Log.Error(err, "cannot follow the routes of this machine; retrying")
@@ -112,7 +112,9 @@ func (n *Network) WatchMachine(ctx context.Context, changed func()) error {
 		if old := n.overlaps.Swap(&found); old == nil || !slices.Equal(*old, found) {
 			changed()
 		}
-		delay.Sleep(ctx, routesPause)
+		if reread {
+			delay.Sleep(ctx, routesPause)
+		}
 	}
 }
 

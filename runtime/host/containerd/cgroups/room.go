@@ -1,9 +1,11 @@
 package cgroups
 
 import (
+	"bytes"
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 )
 
 // controllerRoot returns where the hierarchy with a controller is mounted, or "".
@@ -37,7 +39,8 @@ func (t *Tree) tightest(room Room, root, limitFile string, used func(dir string)
 	}
 	for group := t.parent; ; group = path.Dir(group) {
 		dir := filepath.Join(root, group)
-		if limit, ok := readInt(dir, limitFile); ok && limit < noLimit { // "max" is no number
+		text := bytes.TrimSpace(Poll(filepath.Join(dir, limitFile)))
+		if limit, err := strconv.ParseInt(string(text), 10, 64); err == nil && limit < noLimit { // "max" is no number
 			if free := max(limit-used(dir), 0); free < room.Free {
 				room.Free = free
 			}

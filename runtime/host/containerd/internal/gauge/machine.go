@@ -17,15 +17,15 @@ import (
 
 // Memory returns the memory that the tasks in a tree can still get. Free swap counts, since a site may rely on it.
 func Memory(tree *cgroups.Tree) shortage.Level {
-	info := read("/proc/meminfo")
+	info := cgroups.Poll("/proc/meminfo")
 	room := tree.MemoryRoom(cgroups.Room{Free: field(info, "MemAvailable:") << 10, Limit: field(info, "MemTotal:") << 10})
 	return shortage.Level{Free: room.Free + field(info, "SwapFree:")<<10, Size: room.Limit}
 }
 
 // Processes returns how many processes and threads the tasks in a tree can still start.
 func Processes(tree *cgroups.Tree) shortage.Level {
-	limit := min(field(read("/proc/sys/kernel/threads-max"), ""), field(read("/proc/sys/kernel/pid_max"), ""))
-	used := field(read("/proc/loadavg"), "/") // 0.20 0.18 0.12 1/80 11206
+	limit := min(field(cgroups.Poll("/proc/sys/kernel/threads-max"), ""), field(cgroups.Poll("/proc/sys/kernel/pid_max"), ""))
+	used := field(cgroups.Poll("/proc/loadavg"), "/") // 0.20 0.18 0.12 1/80 11206
 	room := tree.PIDRoom(cgroups.Room{Free: limit - used, Limit: limit})
 	return shortage.Level{Free: room.Free, Size: room.Limit}
 }
@@ -33,7 +33,7 @@ func Processes(tree *cgroups.Tree) shortage.Level {
 // Files returns how many files the processes of the machine can still open.
 func Files() shortage.Level {
 	var open, unused, limit int64
-	_, _ = fmt.Sscan(string(read("/proc/sys/fs/file-nr")), &open, &unused, &limit)
+	_, _ = fmt.Sscan(string(cgroups.Poll("/proc/sys/fs/file-nr")), &open, &unused, &limit)
 	return shortage.Level{Free: limit - open, Size: limit}
 }
 
