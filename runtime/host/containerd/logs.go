@@ -13,7 +13,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/tasklog"
-	"warren.io/warren/runtime/internal/osfile"
 )
 
 // taskLogs has what tasks have written.
@@ -83,7 +82,18 @@ func (l taskLogs) beginAttempt(task string, attempt int) {
 	for _, a := range all[max(0, len(all)-2):] {
 		fmt.Fprintf(&text, "%d %s\n", a.attempt, a.at.UTC().Format(time.RFC3339Nano))
 	}
-	if err := osfile.Replace(attemptsFile(dir), []byte(text.String()), 0o640); err != nil {
+	if err := writeAttempts(dir, text.String()); err != nil {
 		l.log.Error(err, "cannot record the start of an attempt in its log", "task", task)
 	}
+}
+
+// writeAttempts overwrites the file in place, which changes two blocks of the disk where replacing it changes eight.
+// The padding covers what was there before.
+func writeAttempts(dir, text string) error {
+	f, err := os.OpenFile(attemptsFile(dir), os.O_WRONLY|os.O_CREATE, 0o640)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(f, "%-128s", text)
+	return errors.Join(err, f.Close())
 }

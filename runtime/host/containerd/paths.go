@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"warren.io/warren/runtime/host/containerd/embedded"
 )
 
 // maxSocketDir is how long containerd allows the directory of the shims' sockets to be. With it, their names must fit into 108 bytes.
@@ -59,7 +61,11 @@ func (p paths) make() error {
 // bundles returns the directories that containerd has of a running task.
 func (p paths) bundles(namespace, task string) []string {
 	const runtime = "io.containerd.runtime.v2.task"
-	return []string{filepath.Join(p.containerdState, runtime, namespace, task), filepath.Join(p.containerdRoot, runtime, namespace, task)}
+	return []string{
+		filepath.Join(p.containerdState, runtime, namespace, task),
+		filepath.Join(p.containerdState, embedded.WorkDirs, namespace, task),
+		filepath.Join(p.containerdRoot, runtime, namespace, task), // the working directory before 0.2.3
+	}
 }
 
 func (p paths) runcState(namespace, task string) string {

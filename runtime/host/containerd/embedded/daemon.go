@@ -71,6 +71,7 @@ func start(ctx context.Context, c Config) (*Daemon, error) {
 	}
 	startMutex.Lock()
 	defer startMutex.Unlock()
+	moveWorkDirs()
 	directClient = nil
 	// containerd works until this context ends. The one of the caller is only for the start.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))

@@ -92,6 +92,9 @@ func (s *Store) SetOrigin(name string, uid int64, of host.LogOrigin) error {
 		return err
 	}
 	file := filepath.Join(dir, originFile)
+	if o.UID == 0 { // readers take an incomplete file for a missing one, and a rename would cost several blocks
+		return os.WriteFile(file, data, 0o640)
+	}
 	return osfile.Replace(file, data, 0o640)
 }
 
