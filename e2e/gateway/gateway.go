@@ -41,6 +41,8 @@ type Machine struct {
 	Dial func(context.Context) (net.Conn, error)
 	// FreeMemory returns the MiB that tasks can still get.
 	FreeMemory func() int
+	// KillNode kills warren, and starts it again.
+	KillNode func()
 	// Timeout limits everything that must happen.
 	Timeout time.Duration
 }
@@ -163,7 +165,7 @@ func (s *Shop) start(t *testing.T, project string, n Neighbour) (service string)
 }
 
 func (n Neighbour) writes() bool {
-	return n.Resource == "disk" || n.Resource == "inodes" || n.Resource == "bandwidth" || n.Resource == "tidy"
+	return slices.Contains([]string{"disk", "inodes", "bandwidth", "server", "tidy"}, n.Resource)
 }
 
 func (s *Shop) awaitLog(t *testing.T, service, line string) {
@@ -214,32 +216,16 @@ func (s *Shop) check(t *testing.T) {
 // Exhaust checks that a neighbour is stopped, held back and posted, and that the shop goes on.
 func (s *Shop) Exhaust(t *testing.T, n Neighbour) {
 	s.beside(t, n, func(service string) {
-		var hog v1.TaskStatus
-		hasEnded := func() bool {
-			for _, task := range s.tasks(t) {
-				if task.Spec.Service == service {
-					hog = task.Status
-				}
-			}
-			return hog.ExitReason != ""
+		posted := s.awaitPost(t, service, s.neighbours == 1)
+		hog := s.statusOf(t, service)
+		t.Logf("%s, posted after %s: %s", hog.ExitReason, posted.Sub(hog.FinishedAt).Round(time.Second), hog.Message)
+		if hog.Restarts > 0 || hog.Ready || hog.ExitReason == "" {
+			t.Errorf("the neighbour has %d restarts and the exit reason %q, want it held back", hog.Restarts, hog.ExitReason)
+		} else if delay := posted.Sub(hog.FinishedAt); delay >= maxDelay {
+			t.Errorf("posted after %s, want less than %s", delay, maxDelay)
 		}
-		s.awaitLog(t, service, "began")
-		s.await(t, "the neighbour is stopped", s.Timeout, func() bool {
-			s.awaitSales(t, 5) // each look starts a program on the small machine
-			return hasEnded()
-		})
-		t.Logf("%s: %s", hog.ExitReason, hog.Message)
-		s.await(t, "the neighbour is posted", maxDelay, func() bool {
-			alerts, _ := s.customer.request(t.Context(), http.MethodGet, "alerts")
-			return slices.ContainsFunc(strings.Split(alerts, "\n"), func(alert string) bool {
-				return strings.Contains(alert, service) && (s.neighbours > 1 || strings.Contains(alert, usualSite))
-			})
-		})
 		if why, _ := s.try(t, "warrenctl why service/"+service); !strings.Contains(why, service) || !strings.Contains(why, "shop-") {
 			t.Errorf("why does not name the offender and the shop:\n%s", why)
-		}
-		if hasEnded(); hog.Restarts > 0 || hog.Ready {
-			t.Errorf("the neighbour has %d restarts, want it held back", hog.Restarts)
 		}
 	})
 }
@@ -264,11 +250,70 @@ func (s *Shop) Fill(t *testing.T) {
 	})
 }
 
-func (s *Shop) checkRuns(t *testing.T, service string) {
+// Restart checks that a recorder stays stopped across a crash of the node, until there is room.
+func (s *Shop) Restart(t *testing.T) {
+	s.beside(t, Neighbour{Resource: "disk"}, func(service string) {
+		s.awaitPost(t, service, false)
+		const data = "${WARREN_DATA_DIR:-/var/lib/warren}"
+		s.sh(t, "fallocate -l $(($(df -BM --output=avail "+data+" | tr -dc 0-9) - 60))M "+data+"/filler")
+		s.KillNode()
+		s.await(t, "the node is back", s.Timeout, func() bool {
+			why, _ := s.try(t, "warrenctl why service/"+service)
+			return strings.Contains(why, "it waits for 128Mi of disk space")
+		})
+		s.sh(t, "find "+data+"/volumes -path '*film*' -size +1M -delete; rm "+data+"/filler")
+		s.await(t, "the neighbour waits only for its turn", s.Timeout, func() bool {
+			return strings.Contains(s.statusOf(t, service).Message, "; started again at ")
+		})
+	})
+}
+
+// Spare checks that a server with a volume loses processes for the sake of the database, and is not stopped.
+func (s *Shop) Spare(t *testing.T) {
+	s.beside(t, Neighbour{Resource: "server", Rate: 15, Many: true}, func(service string) {
+		s.await(t, "a process is killed", s.Timeout, func() bool {
+			s.awaitSales(t, 5)
+			return strings.Contains(s.sh(t, "warrenctl events"), "its largest process was killed")
+		})
+		s.awaitSales(t, 10)
+		s.checkRuns(t, service)
+	})
+}
+
+func (s *Shop) statusOf(t *testing.T, service string) (status v1.TaskStatus) {
 	t.Helper()
 	for _, task := range s.tasks(t) {
-		if task.Spec.Service == service && task.Status.ExitReason != "" {
-			t.Errorf("the neighbour has ended: %s", task.Status.Message)
+		if task.Spec.Service == service {
+			status = task.Status
 		}
+	}
+	return status
+}
+
+// awaitPost waits, with nobody on the machine, until the end of a service is posted. It returns the time by the
+// machine's clock.
+func (s *Shop) awaitPost(t *testing.T, service string, withDelay bool) (at time.Time) {
+	t.Helper()
+	s.await(t, "the end of the neighbour is posted", s.Timeout, func() bool {
+		s.awaitSales(t, 3)
+		alerts, _ := s.customer.request(t.Context(), http.MethodGet, "alerts")
+		for alert := range strings.Lines(alerts) {
+			isEnd := strings.Contains(alert, "stopped because") || strings.Contains(alert, "killed because")
+			if isEnd && strings.Contains(alert, service) && (!withDelay || strings.Contains(alert, usualSite)) {
+				var seconds int64
+				_, _ = fmt.Sscan(alert, &seconds)
+				at = time.Unix(seconds, 0)
+				return true
+			}
+		}
+		return false
+	})
+	return at
+}
+
+func (s *Shop) checkRuns(t *testing.T, service string) {
+	t.Helper()
+	if hog := s.statusOf(t, service); hog.ExitReason != "" {
+		t.Errorf("the neighbour has ended: %s", hog.Message)
 	}
 }

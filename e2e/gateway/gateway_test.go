@@ -46,6 +46,10 @@ func twin(t *testing.T) Machine {
 		Dial: func(ctx context.Context) (net.Conn, error) {
 			return outside.Dial(ctx, "tcp", fmt.Sprintf("%s:%d", n.Address.Addr(), Port))
 		},
+		KillNode: func() {
+			n.KillWarren()
+			n.StartManager()
+		},
 		FreeMemory: func() int { return int(limits.FreeMemory() >> 20) },
 	}
 }
@@ -63,5 +67,7 @@ func TestGateway(t *testing.T) {
 	for _, n := range []Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
 	}
+	t.Run("a server with a volume", shop.Spare)
+	t.Run("a crash of the node", shop.Restart)
 	t.Run("full but steady", shop.Fill)
 }

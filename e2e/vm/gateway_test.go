@@ -32,6 +32,7 @@ func TestGateway(t *testing.T) {
 	}
 	shop := gateway.Open(t, gateway.Machine{Sh: m.Run, Timeout: patience,
 		Dial:       func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", address) },
+		KillNode:   func() { m.sh("kill -9 $(systemctl show --value -p MainPID warren)") },
 		FreeMemory: func() int { return number("awk '/^MemAvailable/ { print int($2 / 1024) }' /proc/meminfo") },
 	})
 	if n := number("cat /proc/sys/net/netfilter/nf_conntrack_max"); n < 131072 {
@@ -40,7 +41,7 @@ func TestGateway(t *testing.T) {
 	m.sh("fallocate -l $(($(df -BM --output=avail / | tr -dc 0-9) - 500))M /filler")
 	m.sh("echo 20000 >/proc/sys/fs/file-max") // as without systemd, and as many guides advise
 	// The disk has too many inodes to use them up in an emulated machine. The twin does that.
-	all := slices.Concat(gateway.Neighbours("memory", 1), gateway.Neighbours("disk", 15), gateway.Neighbours("files", 1000))
+	all := slices.Concat(gateway.Neighbours("memory", 2), gateway.Neighbours("disk", 20), gateway.Neighbours("files", 1000))
 	m.sh("echo 1000 >/proc/sys/kernel/threads-max") // with more, memory ends first
 	for _, n := range append(all, gateway.Neighbours("processes", 30)...) {
 		if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
@@ -50,6 +51,7 @@ func TestGateway(t *testing.T) {
 	for _, n := range []gateway.Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
 	}
+	t.Run("a crash of the node", shop.Restart)
 	t.Run("full but steady", shop.Fill)
 }
 

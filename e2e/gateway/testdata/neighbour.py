@@ -1,6 +1,6 @@
 # Usage: neighbour.py RESOURCE PIECES-A-SECOND one|many [PIECES]
 # Takes a resource piece by piece, as fast as it can with a rate of 0, and goes on when that fails.
-import itertools, os, shutil, sys, threading, time
+import itertools, os, shutil, socket, sys, threading, time
 
 resource, rate, many = sys.argv[1], float(sys.argv[2]), sys.argv[3] == "many"
 pieces = range(int(sys.argv[4])) if len(sys.argv) > 4 else itertools.count()
@@ -46,6 +46,10 @@ if resource == "tidy":
     shutil.rmtree("/film", ignore_errors=True)
     print("done", flush=True)
     rest()
+
+if resource == "server":
+    kept.append(socket.create_server(("", 8080)))
+    resource = "memory"
 
 threading.stack_size(1 << 18)
 if many and resource not in ("memory", "processes"):

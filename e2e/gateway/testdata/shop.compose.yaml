@@ -39,7 +39,7 @@ configs:
       }
   till:
     content: |
-      import http.server, psycopg2
+      import http.server, psycopg2, time
 
       catalog = b"x" * (350 << 20)  # makes this the largest process, which the kernel would kill first
       alerts, db = [], None
@@ -61,7 +61,7 @@ configs:
               self.answer("sold")
 
           def do_POST(self):
-              alerts.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+              alerts.append("%d " % time.time() + self.rfile.read(int(self.headers["Content-Length"])).decode())
               self.answer("noted")
 
           def do_GET(self):

@@ -39,7 +39,7 @@ func (h *Host) lookAtMemory(afterKill, alert bool) time.Duration {
 		m.tracker.Recheck()
 	}
 	level := gauge.Memory(h.groups)
-	if m.tracker.IsShort() {
+	if m.tracker.MayThrash() {
 		level.Thrashing = m.thrash.Check(time.Now())
 	} else {
 		m.thrash = gauge.Thrash{}

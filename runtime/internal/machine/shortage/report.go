@@ -45,7 +45,7 @@ func (t *Tracker) updateReport() {
 	wasLow := p.isLow
 	p.isLow = free < t.warning || p.isLow && free < t.warning+t.warning/4
 	if t.Resource == v1.SharedMemory { // which may be scarce for months without harm
-		p.isOut = t.isThrashing()
+		p.isOut = t.isThrashing() && t.IsShort()
 	} else {
 		p.isOut = free < t.floor/4 || p.isOut && free < t.floor/2
 	}

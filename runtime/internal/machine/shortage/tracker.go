@@ -101,7 +101,11 @@ func (t *Tracker) isDue() bool {
 	return t.pending || hasMoved || hasCrossed || t.isThrashing()
 }
 
-func (t *Tracker) isThrashing() bool { return t.level.Thrashing && t.IsShort() }
+// MayThrash reports whether so little is free that Level.Thrashing counts. Programs may need more page cache than the
+// floor leaves them, and once the machine thrashes, a leak slows down and never reaches the floor.
+func (t *Tracker) MayThrash() bool { return t.level.Free < 3*t.floor }
+
+func (t *Tracker) isThrashing() bool { return t.level.Thrashing && t.MayThrash() }
 
 func (t *Tracker) isUrgent() bool { return t.IsShort() || t.timeLeft(t.rate) < 2*Interval }
 

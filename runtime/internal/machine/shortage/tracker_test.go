@@ -69,6 +69,8 @@ type machine struct {
 	programs []*program
 	outside  use
 	uptime   time.Duration
+	// workingSet is the free memory below which it thrashes.
+	workingSet float64
 
 	evictions    []Eviction
 	leastFree    float64
@@ -80,7 +82,7 @@ type machine struct {
 var boot = time.Unix(1e9, 0)
 
 func newMachine(r v1.SharedResource, programs ...*program) *machine {
-	m := &machine{tracker: Tracker{Resource: r}, programs: programs, outside: steady(100), leastFree: 1000}
+	m := &machine{tracker: Tracker{Resource: r}, programs: programs, outside: steady(100), workingSet: 5, leastFree: 1000}
 	m.tracker.Observe(boot.Add(-time.Second), Level{Free: 900 * mebibyte, Size: 1000 * mebibyte},
 		func(time.Time, bool) Usage { return Usage{} })
 	return m
@@ -117,7 +119,7 @@ func (m *machine) run(d time.Duration) {
 	for end := m.uptime + d; m.uptime < end; {
 		free := m.free()
 		m.leastFree = min(m.leastFree, free)
-		m.look(Level{Free: int64(free * mebibyte), Size: 1000 * mebibyte, Thrashing: free < 5})
+		m.look(Level{Free: int64(free * mebibyte), Size: 1000 * mebibyte, Thrashing: free < m.workingSet})
 		before, pause := m.uptime, m.tracker.Pause(false)
 		if m.uptime += pause; free-m.free() > 10 {
 			m.uptime = before + min(pause, m.tracker.Pause(true))
@@ -296,6 +298,16 @@ func TestOtherProgramsAreNoReasonToStopTasks(t *testing.T) {
 		m.run(4 * minute)
 		if s, _ := m.tracker.Report(); m.ends() != "" || !s.Acute || s.Offender != "" {
 			t.Errorf("%s: ends = %q and report = %+v, want no end, and an acute shortage without an offender", r, m.ends(), s)
+		}
+	}
+}
+
+func TestThrashingAboveTheFloor(t *testing.T) {
+	for want, p := range map[string]*program{"Evicted sign": app("sign", leak(0, 2, 285)), "": database("db", leak(0, 2, 285))} {
+		m := newMachine(v1.SharedMemory, app("till", steady(550)), p)
+		m.workingSet = 70
+		if m.run(10 * minute); m.ends() != want {
+			t.Errorf("ends = %q, want %q", m.ends(), want)
 		}
 	}
 }

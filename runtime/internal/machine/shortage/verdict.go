@@ -77,7 +77,7 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 	if killed >= 0 {
 		v.Killed = t.explainKills(r)
 	}
-	if free < t.floor {
+	if free < t.floor || t.isThrashing() {
 		v.Evict = t.choose(r, killed >= 0)
 	}
 	if v.Evict != nil {
@@ -91,7 +91,15 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 	return v
 }
 
-func (t *Tracker) hasGrown(c candidate) bool { return c.isHeavy && t.at.Sub(c.grewAt) < recent }
+// hasGrown reports whether a task is to blame although it does not grow at this moment. Above the floor, programs may
+// wait for the disk for other reasons, so it must have grown until just now.
+func (t *Tracker) hasGrown(c candidate) bool {
+	within := time.Minute
+	if t.history.newest().free < t.floor {
+		within = recent
+	}
+	return c.isHeavy && t.at.Sub(c.grewAt) < within
+}
 
 // choose returns the first task in the rank whose end helps, or nil. Without a growing task the machine is steady, or
 // no task is to blame.
@@ -119,7 +127,8 @@ func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
 		return t.evict(r, c)
 	}
 	harmsDatabase := !grower.IsReserved() && r.threatensDatabase(grower)
-	if kernelHasActed || !harmsDatabase && !t.isThrashing() {
+	isHopeless := t.isThrashing() && t.IsShort()
+	if kernelHasActed || !harmsDatabase && !isHopeless {
 		return nil
 	}
 	return t.evict(r, grower)
