@@ -30,10 +30,11 @@ func (p *report) raise(now time.Time, offender Task, victims []string, message s
 // note remembers who is growing.
 func (p *report) note(r ranking) {
 	c, ok := r.offender()
+	wasStopped := p.incident.Offender == p.offender.Service // its files count as those of others now
 	switch {
 	case ok && c.Task != p.offender.Name:
 		p.offender, p.victims = c.task, r.victims(c.task.Service)
-	case !ok && r.others >= r.depth*3/4:
+	case !ok && r.others >= r.depth*3/4 && !wasStopped:
 		p.offender, p.victims = Task{}, nil
 	}
 }

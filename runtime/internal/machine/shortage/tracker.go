@@ -105,7 +105,10 @@ func (t *Tracker) isDue() bool {
 // floor leaves them, and once the machine thrashes, a leak slows down and never reaches the floor.
 func (t *Tracker) MayThrash() bool { return t.level.Free < 3*t.floor }
 
-func (t *Tracker) isThrashing() bool { return t.level.Thrashing && t.MayThrash() }
+func (t *Tracker) isThrashing() bool {
+	isRecovering := t.at.Sub(t.report.incidentAt) < Interval // programs read their pages again
+	return t.level.Thrashing && t.MayThrash() && !isRecovering
+}
 
 func (t *Tracker) isUrgent() bool { return t.IsShort() || t.timeLeft(t.rate) < 2*Interval }
 
