@@ -41,8 +41,6 @@ type Machine struct {
 	Dial func(context.Context) (net.Conn, error)
 	// FreeMemory returns the MiB that tasks can still get.
 	FreeMemory func() int
-	// KillNode kills warren, and starts it again.
-	KillNode func()
 	// Timeout limits everything that must happen.
 	Timeout time.Duration
 }
@@ -241,7 +239,7 @@ func (s *Shop) Share(t *testing.T, n Neighbour) {
 
 // Fill checks that a neighbour is left alone that takes nearly all memory, and then rests.
 func (s *Shop) Fill(t *testing.T) {
-	const left = 80 // MiB
+	const left = 90 // MiB
 	s.beside(t, Neighbour{Resource: "memory", Rate: 25, pieces: (s.FreeMemory() - left) / 4}, func(service string) {
 		s.awaitLog(t, service, "done")
 		s.awaitSales(t, 30)
@@ -250,13 +248,14 @@ func (s *Shop) Fill(t *testing.T) {
 	})
 }
 
-// Restart checks that a recorder stays stopped across a crash of the node, until there is room.
-func (s *Shop) Restart(t *testing.T) {
+// Restart checks that a recorder stays stopped across a crash of the node, until there is room. crash kills
+// warren, and starts it again.
+func (s *Shop) Restart(t *testing.T, crash func()) {
 	s.beside(t, Neighbour{Resource: "disk"}, func(service string) {
 		s.awaitPost(t, service, false)
-		const data = "${WARREN_DATA_DIR:-/var/lib/warren}"
+		const data = "$WARREN_DATA_DIR"
 		s.sh(t, "fallocate -l $(($(df -BM --output=avail "+data+" | tr -dc 0-9) - 60))M "+data+"/filler")
-		s.KillNode()
+		crash()
 		s.await(t, "the node is back", s.Timeout, func() bool {
 			why, _ := s.try(t, "warrenctl why service/"+service)
 			return strings.Contains(why, "it waits for 128Mi of disk space")

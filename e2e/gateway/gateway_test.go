@@ -21,7 +21,7 @@ import (
 func TestMain(m *testing.M) { artifacts.Main(m) }
 
 // twin returns a host whose tasks have the memory and the disk of a gateway.
-func twin(t *testing.T) Machine {
+func twin(t *testing.T) (*harness.Node, Machine) {
 	t.Helper()
 	postgres.BuildImage(t)
 	c := harness.New(t)
@@ -34,7 +34,7 @@ func twin(t *testing.T) Machine {
 	n.StartManager()
 	n.AwaitNodes(v1.NodeReady, n.Name)
 	n.Ctl("image", "import", postgres.Image)
-	return Machine{
+	return n, Machine{
 		Timeout: harness.Timeout,
 		Sh: func(_ context.Context, script string) (string, error) {
 			out, errs, err := n.Run("", "sh", "-c", script)
@@ -46,10 +46,6 @@ func twin(t *testing.T) Machine {
 		Dial: func(ctx context.Context) (net.Conn, error) {
 			return outside.Dial(ctx, "tcp", fmt.Sprintf("%s:%d", n.Address.Addr(), Port))
 		},
-		KillNode: func() {
-			n.KillWarren()
-			n.StartManager()
-		},
 		FreeMemory: func() int { return int(limits.FreeMemory() >> 20) },
 	}
 }
@@ -57,7 +53,8 @@ func twin(t *testing.T) Machine {
 // TestGateway leaves out the table of open files, which the twin shares with this machine.
 func TestGateway(t *testing.T) {
 	t.Parallel()
-	shop := Open(t, twin(t))
+	node, machine := twin(t)
+	shop := Open(t, machine)
 	all := slices.Concat(Neighbours("memory", 15), Neighbours("disk", 60), Neighbours("inodes", 3000), Neighbours("processes", 80))
 	for _, n := range all {
 		if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
@@ -68,6 +65,11 @@ func TestGateway(t *testing.T) {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
 	}
 	t.Run("a server with a volume", shop.Spare)
-	t.Run("a crash of the node", shop.Restart)
+	t.Run("a crash of the node", func(t *testing.T) {
+		shop.Restart(t, func() {
+			node.KillWarren()
+			node.StartManager()
+		})
+	})
 	t.Run("full but steady", shop.Fill)
 }

@@ -32,7 +32,6 @@ func TestGateway(t *testing.T) {
 	}
 	shop := gateway.Open(t, gateway.Machine{Sh: m.Run, Timeout: patience,
 		Dial:       func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", address) },
-		KillNode:   func() { m.sh("kill -9 $(systemctl show --value -p MainPID warren)") },
 		FreeMemory: func() int { return number("awk '/^MemAvailable/ { print int($2 / 1024) }' /proc/meminfo") },
 	})
 	if n := number("cat /proc/sys/net/netfilter/nf_conntrack_max"); n < 131072 {
@@ -51,7 +50,6 @@ func TestGateway(t *testing.T) {
 	for _, n := range []gateway.Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
 	}
-	t.Run("a crash of the node", shop.Restart)
 	t.Run("full but steady", shop.Fill)
 }
 

@@ -54,6 +54,8 @@ func build(t *testing.T, name string) string {
 	} {
 		check(t, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600))
 	}
+	// A workspace reads the go.mod of every module in the graph, which building Warren does not fetch.
+	check(t, exec.CommandContext(t.Context(), "go", "mod", "graph").Run())
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-o", name)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOPROXY=off", "GOWORK="+filepath.Join(dir, "go.work"))
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -47,28 +47,31 @@ func Storage(dir string) (space, inodes shortage.Level) {
 	return space, shortage.Level{Free: int64(fs.Ffree), Size: int64(fs.Files)}
 }
 
+// A machine thrashes if it reads so many pages a second again that it has just dropped, and programs wait for so many
+// of them. The start of a program causes as many, but not for thrashTime. A database that is larger than the memory
+// causes only the first.
 const (
-	// thrashRate is the number of pages a second for which programs have to wait if the machine thrashes. A slow card
-	// serves some hundred. The start of a program causes as many, but not for thrashTime.
-	thrashRate = 100
-	thrashTime = 3 * time.Second
+	thrashRefaults, thrashFaults = 1000, 20
+	thrashTime                   = 3 * time.Second
 )
 
-// Thrash notices that the machine keeps reading pages that it has just dropped. Unlike pressure stall information,
-// every kernel counts those.
+// Thrash notices thrashing. It needs no pressure stall information, which many kernels lack.
 type Thrash struct {
-	faults    int64
-	at, since time.Time
+	refaults, faults int64
+	at, since        time.Time
 }
 
-// Check reports whether that has lasted. It is called at each look while memory is short.
+// Check reports whether the machine thrashes. It is called at each look while memory is low.
 func (t *Thrash) Check(now time.Time) bool {
-	if passed := now.Sub(t.at); passed >= time.Second/2 {
-		faults := field(read("/proc/vmstat"), "\npgmajfault")
-		if t.at.IsZero() || float64(faults-t.faults) < thrashRate*passed.Seconds() {
+	if passed := now.Sub(t.at).Seconds(); passed >= 1 {
+		counters := read("/proc/vmstat")
+		refaults := field(counters, "\nworkingset_refault_file") + field(counters, "\nworkingset_refault ") // before Linux 5.9
+		faults := field(counters, "\npgmajfault")
+		isCalm := float64(refaults-t.refaults) < thrashRefaults*passed || float64(faults-t.faults) < thrashFaults*passed
+		if t.at.IsZero() || isCalm {
 			t.since = now
 		}
-		t.faults, t.at = faults, now
+		t.refaults, t.faults, t.at = refaults, faults, now
 	}
 	return t.at.Sub(t.since) >= thrashTime
 }
