@@ -32,6 +32,9 @@ var workingDisk = filter{
 	cause: v1.CauseDiskFault,
 	admits: func(t *v1.Task, p *nodeInfo) bool {
 		fault := v1.DiskFaultOf(p.node)
+		if fault.Reason == v1.DiskNoInodes && t.Spec.Job != "" && len(t.Spec.Volumes()) > 0 {
+			return true // it may be there to delete files, and the node has a reserve for its start
+		}
 		return fault.Reason == "" || !fault.PreventsTasks() && standin.For(t) == "" // or it would bounce between full nodes
 	},
 	one:  "1 node cannot write to its disk",

@@ -92,7 +92,7 @@ func TestDamagedFiles(t *testing.T) {
 func (m *machine) files() (all []string) {
 	m.T.Helper()
 	err := fs.WalkDir(os.DirFS(m.DataDir), ".", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && slices.Contains([]string{"bin", "containerd", "etcd", "logs"}, path) {
+		if err == nil && d.IsDir() && slices.Contains([]string{"bin", "containerd", "etcd", "logs", "reserve-inodes"}, path) {
 			return fs.SkipDir
 		}
 		if err == nil && !d.IsDir() && !strings.HasSuffix(path, ".new") { // it is just being written

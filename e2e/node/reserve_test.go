@@ -4,7 +4,6 @@ package node
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -37,8 +36,8 @@ func (w *testNode) diskFull() meta.Condition {
 	return only[v1.Node](w, "nodes").Status.Conditions.Find(v1.ConditionDiskFull)
 }
 
-// TestReserve checks that whatever fills the disk to the last byte can be found, scaled and deleted as usual, also after a restart of
-// warren.
+// TestReserve checks that a disk that is full to the last byte is reported, and that services can be scaled and deleted as usual, also
+// after a restart of warren.
 func TestReserve(t *testing.T) {
 	t.Parallel()
 	w := newTestNode(t)
@@ -46,11 +45,11 @@ func TestReserve(t *testing.T) {
 	w.start()
 	w.ready()
 	w.Ctl("image", "import", artifacts.HelloTar)
-	w.Apply(service("web", image)+service("other", image+"replicas: 2")+service("writer", image), "--wait")
+	w.Apply(service("web", image)+service("other", image+"replicas: 2")+service("spare", image), "--wait")
 	kept := w.awaitTask("web", "runs", ready)
 	w.Await("there is a reserve", func() bool { return w.reserveSize() >= 32<<20 })
 
-	w.fillBy(w.path("writer"), 0)
+	ballast := w.fill(0) // a task that did this would be stopped, and its files removed
 	w.awaitStoreCheck("store is full", "MiB are free at")
 	// etcd may have been writing when the last byte went; warren then starts it again.
 	w.Await("a new service is refused", func() bool {
@@ -70,16 +69,13 @@ func TestReserve(t *testing.T) {
 	w.terminate()
 	w.start()
 	w.Await("the store answers", func() bool { return w.try("get", "services").code == 0 })
-	w.Ctl("delete", "service/writer", "--wait")
+	w.Ctl("delete", "service/spare", "--wait")
+	if err := os.Remove(ballast); err != nil {
+		t.Fatal(err)
+	}
 	w.Await("the node says that there is room", func() bool { return w.diskFull().Status == meta.False })
 	w.checkWorks("later", kept)
 	w.Await("the reserve is full again", func() bool { return w.reserveSize() >= 32<<20 })
-}
-
-// path returns a file that the only task of a service could write.
-func (w *testNode) path(service string) string {
-	w.T.Helper()
-	return fmt.Sprintf("/proc/%d/root/ballast", w.awaitTask(service, "runs", ready).Status.PID)
 }
 
 // TestVolumesDiskFull fills the disk of a volume, which is not the node's: the volume is named, and everything else works.

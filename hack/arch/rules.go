@@ -55,6 +55,7 @@ var layers = map[string][]string{
 	"runtime/internal/machine/shortage":   {"apis/*", "runtime/host"},
 	"runtime/internal/machine/noinotify":  {},
 	"runtime/internal/machine/idle":       {},
+	"runtime/internal/machine/reserve":    {"runtime/durable"},
 	"runtime/internal/network/ipam":       {"runtime/host"},
 	"runtime/internal/logs/export":        {"apis/*", "runtime/textfile"},
 	"runtime/internal/network/neighbours": {"runtime/host", "runtime/host/netif"},

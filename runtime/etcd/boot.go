@@ -87,8 +87,14 @@ type startup struct {
 
 // boot opens the files and starts etcd, in its own goroutine since etcd ends the one in which it fails fatally.
 func (st *startup) boot(settings config.ServerConfig) error {
-	if err := st.dir.truncateDatabase(); err != nil {
+	size, err := st.dir.truncateDatabase()
+	if err != nil {
 		return err
+	}
+	st.dir.renameNextSegment(firstSegment)
+	opened := func() { st.dir.keepRoom(size) }
+	if st.config.loan != nil {
+		opened = st.dir.prepareOnFullDisk(&settings, size)
 	}
 	over := make(chan struct{})
 	go func() {
@@ -98,7 +104,7 @@ func (st *startup) boot(settings config.ServerConfig) error {
 				st.stop(fmt.Errorf("%w: %w: etcd: %v", ErrBroken, ErrCorrupt, r))
 			}
 		}()
-		if err := st.startEtcd(settings); err != nil {
+		if err := st.startEtcd(settings, opened); err != nil {
 			st.stop(err)
 		}
 	}()
@@ -106,7 +112,8 @@ func (st *startup) boot(settings config.ServerConfig) error {
 	return markCorrupt(st.err())
 }
 
-func (st *startup) startEtcd(settings config.ServerConfig) error {
+// startEtcd calls opened between opening the files and the first write to the WAL.
+func (st *startup) startEtcd(settings config.ServerConfig, opened func()) error {
 	st.dir.removeBrokenLogs()
 	server, err := etcdserver.NewServer(settings)
 	st.dir.removeBrokenLogs()
@@ -132,6 +139,7 @@ func (st *startup) startEtcd(settings config.ServerConfig) error {
 	if st.config.snapshotAtStart || leadsLearners {
 		server.ForceSnapshot() // it takes no lock, so it is not safe once etcd runs
 	}
+	opened()
 	server.Start()
 	st.server = server
 	return nil

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/machine/reserve"
 	"warren.io/warren/runtime/store"
 )
 
@@ -44,7 +45,8 @@ var brokenDirs sync.Map
 // dataDir is the directory of one member, and the space in its file system.
 type dataDir struct {
 	*Config
-	lock *os.File
+	lock    *os.File
+	isAlone func() bool // whether the running member is the only voter
 }
 
 // open makes and locks the directory, and finds what is wrong with it before etcd does. For a join, there must be no member in it; its
@@ -60,11 +62,7 @@ func (d *dataDir) open(j *JoinInfo) error {
 	if err := os.Chmod(dir, 0o700); err != nil { // it may have existed before, and will contain secrets
 		return diskError(err)
 	}
-	need := int64(minStartFree)
-	if d.isNew() {
-		need = minNewFree
-	}
-	if err := d.ensureFree(need); err != nil {
+	if err := d.ensureStartRoom(); err != nil {
 		return err
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
@@ -75,7 +73,9 @@ func (d *dataDir) open(j *JoinInfo) error {
 		lock.Close()
 		return errors.New("another process is using this directory")
 	}
-	err = checkWritable(dir)
+	if err = checkWritable(dir); d.loan != nil && errors.Is(err, unix.ENOSPC) {
+		err = nil
+	}
 	_, marked := os.Stat(filepath.Join(dir, damagedMark))
 	switch {
 	case err != nil:
@@ -174,6 +174,23 @@ func (d *dataDir) free() (bytes, inodes int64, err error) {
 	return int64(s.Bavail) * s.Bsize, inodes, nil
 }
 
+// ensureStartRoom fails if the disk lacks what a start needs. For that, even the last part of the reserve is released.
+func (d *dataDir) ensureStartRoom() error {
+	if d.loan != nil {
+		return nil
+	}
+	need := int64(minStartFree)
+	if d.isNew() {
+		need = minNewFree
+	}
+	for {
+		err := d.ensureFree(need)
+		if bytes, _, _ := d.free(); !errors.Is(err, store.ErrNoSpace) || bytes >= need || !d.Reserve.Release() {
+			return err
+		}
+	}
+}
+
 // ensureFree is checkFree, but uses the reserve if necessary.
 func (d *dataDir) ensureFree(need int64) error {
 	for {
@@ -198,11 +215,14 @@ func (d *dataDir) checkFree(need int64) error {
 	return nil
 }
 
-// checkCommit refuses commits that must not reach etcd. On a full disk it allows small ones as long as there is a reserve: people must be
-// able to delete what fills the disk, and nodes to report it.
+// checkCommit refuses commits that must not reach etcd. On a full disk it allows small ones, since people must be able to delete what
+// fills the disk, and nodes to report it. One of several voters needs free space for them: it cannot refuse what the others commit.
 func (d *dataDir) checkCommit(ops []store.Op) error {
 	err := d.checkFree(d.MinFree)
 	if errors.Is(err, store.ErrNoSpace) && d.AllowOnLowSpace != nil && d.AllowOnLowSpace(ops) {
+		if d.Reserve != nil && d.isAlone() && reserve.WritesInPlace(d.DataDir) {
+			return nil
+		}
 		if bytes, _, _ := d.free(); bytes >= d.MinFree/2 {
 			return nil // even without inodes: the files that it grows exist
 		}

@@ -33,6 +33,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/machine/reserve"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/etcdstore"
 )
@@ -55,6 +56,8 @@ type Config struct {
 	// AllowOnLowSpace returns true; half of MinFree is enough for those.
 	ReleaseReserve  func() bool
 	AllowOnLowSpace func([]store.Op) bool
+	// Reserve, if set, lets the only voter start and make those commits without any free space.
+	Reserve *reserve.Reserve
 	// DefragAfter is how long nobody must have written before unused pages are returned to the disk. Default 10 minutes.
 	DefragAfter time.Duration
 	// Peer is set for a member that has others, or can get some.
@@ -71,6 +74,8 @@ type Config struct {
 
 	// snapshotAtStart has etcd write a snapshot as soon as it has applied its log.
 	snapshotAtStart bool
+	// loan is set for a start on a full disk.
+	loan *reserve.Loan
 	// divergedAfter replaces defaultDivergedAfter.
 	divergedAfter time.Duration
 }
@@ -128,8 +133,10 @@ type instance struct {
 
 // Start runs the member in DataDir, or makes one with a cluster of its own. A single member accepts commits when Start returns. One of
 // several does so as soon as a majority runs, see Ready; Start does not wait for that, so that the others can reach it through its Handler.
-// While the disk is full, Start fails with store.ErrNoSpace, leaves nothing behind, and can be called again.
+// While the disk is full and the reserve is empty, Start fails with store.ErrNoSpace, leaves nothing behind, and can be called again.
 func Start(ctx context.Context, config Config) (*Server, error) {
+	config.loan = config.borrowForStart()
+	defer config.loan.End()
 	srv, err := startOnce(ctx, config)
 	if config.SoleMember && errors.Is(err, ErrCorrupt) && truncateLog(config.DataDir) == nil {
 		config.Log.Error(err, "Using the log up to where it is damaged; the rest is kept beside it")
@@ -176,6 +183,7 @@ func newServer(config Config) (*Server, error) {
 	i := &instance{config: config, log: config.Log, disk: newDiskWatch(config)}
 	i.ended, i.stop = context.WithCancelCause(context.Background())
 	srv := &Server{instance: i, dir: &dataDir{Config: &i.config}, peers: &peers{instance: i}, readyCh: make(chan struct{})}
+	srv.dir.isAlone = srv.isOnlyVoter
 	var err error
 	if config.Peer.enabled() {
 		srv.watch = newLeaderWatch(srv.peers)
@@ -188,6 +196,9 @@ func newServer(config Config) (*Server, error) {
 	srv.maintenance = &maintenance{instance: i, dir: srv.dir, peers: srv.peers}
 	return srv, err
 }
+
+// isOnlyVoter reports whether nobody else could commit in the place of this member.
+func (srv *Server) isOnlyVoter() bool { return srv.leads() && !hasOtherVoters(srv.server) }
 
 // run starts etcd and everything around it.
 func (srv *Server) run(ctx context.Context, settings config.ServerConfig) error {
@@ -375,6 +386,7 @@ func (srv *Server) stopEtcd() bool {
 		srv.Leadership.Resign()
 		srv.maintenance.serving.Lock()
 		defer srv.maintenance.serving.Unlock()
+		srv.dir.renameNextSegment(keptSegment)
 		srv.server.HardStop()
 	}()
 	patience := srv.config.CloseTimeout

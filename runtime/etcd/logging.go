@@ -112,6 +112,7 @@ func (l *fatalHook) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field) {
 	if strings.HasSuffix(ce.Message, "member unknown") { // the database is of another member than the WAL
 		cause = ErrCorrupt
 	}
+	l.config.renameNextSegment(keptSegment)
 	l.stop(fmt.Errorf("%w: etcd: %s: %w", ErrBroken, ce.Message, cause))
 	runtime.Goexit()
 }

@@ -20,7 +20,7 @@ import (
 const (
 	// compactInterval is how often to look for something to do, in memory only.
 	compactInterval = 5 * time.Second
-	// minHistory is the history that is kept when the database is more than half full.
+	// minHistory is the history that is kept when the database is more than half full, or the disk is full.
 	minHistory = 100
 	// minReclaim is how many unused bytes justify a defragmentation while nobody writes. They cost memory, too.
 	minReclaim = 32 << 20
@@ -34,6 +34,7 @@ type maintenance struct {
 	reclaimedRev store.Revision // of the last reclaimSpace or defragmentAll
 	lastRev      store.Revision // last seen by canShrink
 	lastRevAt    time.Time      // when that was new
+	roomFor      int64          // the size of the database at the last keepRoom
 	serving      sync.Mutex     // held while a request of the leader uses the database, which must not be closed then
 }
 
@@ -51,6 +52,13 @@ func (m *maintenance) runOnce(ctx context.Context) error {
 	if m.checkResponsive() != nil {
 		return nil
 	}
+	isLow := m.dir.checkFree(m.config.MinFree) != nil
+	if size := m.server.Backend().Size(); isLow {
+		m.roomFor = 0
+	} else if size != m.roomFor {
+		m.roomFor = size
+		m.dir.keepRoom(size)
+	}
 	unwritable := m.dir.checkCommit(nil)
 	m.disk.setUnwritable(unwritable)
 	if unwritable != nil || !m.leads() {
@@ -63,7 +71,7 @@ func (m *maintenance) runOnce(ctx context.Context) error {
 		return m.defragmentAll(ctx)
 	}
 	keep := m.config.History
-	if m.server.Backend().SizeInUse() > m.config.Quota/2 {
+	if isLow || m.server.Backend().SizeInUse() > m.config.Quota/2 {
 		keep = min(keep, minHistory)
 	}
 	kv := m.server.KV()

@@ -17,29 +17,31 @@ import (
 
 // truncateDatabase removes the unused end of the database file. The file grows in steps of 16 MB, and etcd reads all of it into memory: on
 // a small machine, zeros would take most of the memory. It returns ErrCorrupt if the file is not readable as a database or has lost its
-// end, since etcd would end the process.
-func (d *dataDir) truncateDatabase() error {
+// end, since etcd would end the process. It returns the size of the pages.
+func (d *dataDir) truncateDatabase() (used int64, err error) {
 	path := databasePath(d.DataDir)
 	info, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) && d.isNew() {
-		return nil
+		return 0, nil
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return 0, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	if err := d.checkDatabase(path); err != nil {
-		return err
+		return 0, err
 	}
-	used, err := usedBytes(path)
+	used, err = usedBytes(path)
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout) || errors.Is(err, os.ErrPermission):
-		return fmt.Errorf("open %s: %w", path, err)
+		return 0, fmt.Errorf("open %s: %w", path, err)
 	case err != nil:
-		return fmt.Errorf("%w: %s: %w", ErrCorrupt, path, err)
+		return 0, fmt.Errorf("%w: %s: %w", ErrCorrupt, path, err)
 	case used > info.Size():
-		return fmt.Errorf("%w: %s: it ends after %d of %d bytes", ErrCorrupt, path, info.Size(), used)
+		return 0, fmt.Errorf("%w: %s: it ends after %d of %d bytes", ErrCorrupt, path, info.Size(), used)
+	case d.loan != nil: // the end has the room for the next commits
+		return used, nil
 	}
-	return os.Truncate(path, used)
+	return used, os.Truncate(path, used)
 }
 
 // checkDatabase makes sure that etcd can read the database. If the disk has lost part of the last commit, the WAL still has it.

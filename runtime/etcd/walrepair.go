@@ -141,17 +141,23 @@ var errNotDamaged = errors.New("the damage is elsewhere")
 
 // firstUnreadable returns where the first unreadable entry begins. It fails if all entries are readable, or none.
 func firstUnreadable(f *os.File) (end int64, err error) {
+	end, err = readRecords(f)
+	if errors.Is(err, io.EOF) || end == 0 {
+		return 0, errNotDamaged
+	}
+	return end, nil
+}
+
+// readRecords returns where the readable records of a WAL file end, and why: io.EOF if all are readable.
+func readRecords(f *os.File) (end int64, why error) {
 	entries, entry := wal.NewDecoder(fileutil.NewFileReader(f)), &walpb.Record{}
 	for {
 		end = entries.LastOffset()
 		switch err := entries.Decode(entry); {
 		case err == nil && entry.GetType() == wal.CrcType:
 			entries.UpdateCRC(entry.GetCrc())
-		case err == nil:
-		case errors.Is(err, io.EOF), end == 0:
-			return 0, errNotDamaged
-		default:
-			return end, nil
+		case err != nil:
+			return end, err
 		}
 	}
 }

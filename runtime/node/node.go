@@ -139,6 +139,9 @@ func (n *node) runToEnd(ctx, stopped context.Context) error {
 	if again {
 		n.api.Socket.KeepSocket()
 	}
+	if errors.Is(err, etcd.ErrBroken) {
+		defer n.replaceIfStuck(stopped, err).Stop()
+	}
 	within, done := context.WithTimeout(context.Background(), timeout)
 	defer done()
 	n.parts.Stop(within, func() { n.restart(nil) })
@@ -151,6 +154,18 @@ func (n *node) runToEnd(ctx, stopped context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// brokenStopTimeout is how long the parts have to stop after etcd has failed.
+const brokenStopTimeout = 5 * time.Second
+
+// replaceIfStuck replaces the process unless the timer is stopped. A broken etcd may hold locks for which parts wait.
+func (n *node) replaceIfStuck(stopped context.Context, why error) *time.Timer {
+	return time.AfterFunc(brokenStopTimeout, func() {
+		if stopped.Err() == nil {
+			n.parts.LogFailure("node", n.reexec(why))
+		}
+	})
 }
 
 // runParts starts the parts behind the API, and returns when the node ends.

@@ -53,6 +53,7 @@ func newNode(ctx context.Context, cfg Config) *node {
 	n.address = network.Address{Env: n.env, ListenFlag: n.ListenFlag, AdvertiseFlag: n.AdvertiseFlag,
 		Listen: n.Listen, Advertise: n.Advertise, Detected: n.AddressDetected}
 	n.disk = diskspace.New(n.DataDir)
+	n.disk.Reserve.Freeze = containerd.Freezer(n.DataDir, n.Log)
 	n.machine = machine.Health{Disk: n.disk, Hosts: &n.hosts}
 	n.leader = &leader.Leader{Log: n.Log, Metrics: n.metrics, GitDir: filepath.Join(n.DataDir, "git"), HostPaths: n.HostPaths,
 		Offline: n.address.IsOffline, LinkLost: n.address.IsLinkLost, FindImage: n.hosts.FindImage}
@@ -108,7 +109,7 @@ func (n *node) wireMembership() {
 	n.member = &membership.Member{
 		Env: n.env, MoreManagers: n.Managers, StopLeftTasks: n.leftTasks.StopSuperseded,
 		Config: etcd.Config{OnCommit: n.metrics.Committed, ReleaseReserve: n.disk.MakeRoom, AllowOnLowSpace: controlplane.CreatesNothing,
-			CloseTimeout: 2 * time.Second}, // it costs nothing, since no process opens the store twice
+			Reserve: n.disk.Reserve, CloseTimeout: 2 * time.Second}, // it costs nothing, since no process opens the store twice
 		StopTasks: func(ctx context.Context) {
 			if h, err := n.hosts.Local(); err == nil {
 				n.parts.LogFailure("tasks", h.StopAll(ctx))

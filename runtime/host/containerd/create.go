@@ -56,6 +56,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 	defer cancel()
 	c.h.orphans.sweeping.RLock()
 	defer c.h.orphans.sweeping.RUnlock()
+	defer c.h.borrow(purposeOf(want)).EndAfter(settleTime) // not before the lock: a sweep borrows, too
 	spec, rootfs, made, err := c.prepare(ctx, want, img)
 	if err != nil {
 		return err
@@ -306,7 +307,7 @@ func (e *env) prepareFiles(t host.Task) error {
 		return err
 	}
 	for _, dir := range []string{p.taskLogs(t.Name), p.taskFiles(t.Name)} {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
+		if err := os.MkdirAll(dir, 0o755); err != nil && !isNoSpace(err) { // create tries again, with the reserve
 			return fmt.Errorf("create directory: %w", err)
 		}
 	}

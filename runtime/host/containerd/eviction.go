@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -87,7 +88,13 @@ func (h *Host) evictTask(t *tenant, e shortage.Eviction) {
 		sig, grace = h.stopSettings(t.Name)
 	}
 	t.signal(sig)
-	time.AfterFunc(min(grace, maxEvictionGrace), func() { t.signal(syscall.SIGKILL) })
+	time.AfterFunc(min(grace, maxEvictionGrace), func() {
+		t.signal(syscall.SIGKILL)
+		if e.Path == filepath.Dir(h.paths.logs) { // its neighbours need room, which it can no longer take
+			awaitEmpty(h.ctx, t.group, blameTime)
+			h.cfg.FreeReserve()
+		}
+	})
 	go func() { // a disk may be involved
 		// Should warren die now, its next run must not take the exit code for a result.
 		if data, err := json.Marshal(eviction{Eviction: e, UID: t.state.UID, Attempt: t.state.Attempt}); err == nil {

@@ -29,6 +29,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/sources"
 	"warren.io/warren/runtime/host/containerd/taskexec"
 	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/internal/machine/reserve"
 )
 
 // Config says where a host keeps its files and what it works with. The functions are called often and must return at once. OnChange, OnMeasurement,
@@ -60,6 +61,8 @@ type Config struct {
 	KeptLogs *host.LogRetention
 	// FreeReserve gives a piece of the reserve back to a full disk. It returns false when there is none left.
 	FreeReserve func() bool
+	// Reserve, if set, lends what it takes to start and remove containers on a full disk.
+	Reserve *reserve.Reserve
 	// Decrypt returns the content of a Secret or Config by key.
 	Decrypt func(host.Source) (map[string][]byte, error)
 	// HostPaths are the files and directories of this machine that tasks may mount, with all below them.
@@ -191,7 +194,10 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	h.servers = &servers{env: e, table: h.table, sources: h.sources, leasedVolumes: h.admitWriter}
 	h.taskVolumes = newTaskVolumes(e, h.table)
 	h.thaw()
-	if err := h.start(ctx); err != nil {
+	loan := h.borrow(reserve.Store)
+	err = h.start(ctx)
+	loan.End()
+	if err != nil {
 		cancel()
 		return nil, err
 	}

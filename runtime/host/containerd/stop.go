@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -326,9 +325,6 @@ func (w *worker) remove() {
 	stopping.Phase = host.Stopping
 	w.publish(stopping)
 	if err := w.removeAll(w.leftovers, failed); err != nil {
-		if w.h.freedReserve(err) {
-			return
-		}
 		w.h.log.Error(err, "cannot remove a task, will try again", "task", w.name)
 		stopping.Message = err.Error()
 		w.publish(stopping)
@@ -345,17 +341,18 @@ func (c *container) removeAll(leftovers, failed bool) error {
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
 	if leftovers {
-		if err := c.removeAttempt(); err != nil {
+		if err := c.h.retryWithRoom(c.removeAttempt); err != nil {
 			return err
 		}
 	}
-	if err := c.removeRootFS(ctx); err != nil {
+	if err := c.h.retryWithRoom(func() error { return c.removeRootFS(ctx) }); err != nil {
 		return err
 	}
 	if err := c.h.endLease(c.name); err != nil {
 		return err
 	}
-	if err := c.h.client.ContainerService().Delete(ctx, c.name); err != nil && !errdefs.IsNotFound(err) {
+	err := c.h.retryWithRoom(func() error { return c.h.client.ContainerService().Delete(ctx, c.name) })
+	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container: %w", err)
 	}
 	c.h.imageStore.Touch(ctx, c.rec.digest)
@@ -369,9 +366,4 @@ func (c *container) removeAll(leftovers, failed bool) error {
 		errs = append(errs, c.h.retireLog(c.name, failed))
 	}
 	return errors.Join(errs...)
-}
-
-// freedReserve reports whether something that has failed on a full disk may work now: the reserve helps to remove what a task leaves.
-func (e *env) freedReserve(err error) bool {
-	return strings.Contains(err.Error(), unix.ENOSPC.Error()) && e.cfg.FreeReserve()
 }

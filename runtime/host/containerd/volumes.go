@@ -31,6 +31,7 @@ type taskVolumes struct {
 
 func newTaskVolumes(e *env, t *table) *taskVolumes {
 	v := &taskVolumes{env: e, table: t, volumes: volumes.Open(e.cfg.DataDir, e.log.WithName("volumes"))}
+	v.volumes.RetryWithRoom = e.retryWithRoom
 	v.snapshots = v.volumes.Snapshots(mountUsers{e})
 	return v
 }
@@ -76,7 +77,9 @@ func (v *taskVolumes) HasData(_ context.Context, id string) (host.DataState, err
 }
 
 // RemoveKept implements host.VolumeData.
-func (v *taskVolumes) RemoveKept(_ context.Context, id string) error { return v.volumes.RemoveKept(id) }
+func (v *taskVolumes) RemoveKept(_ context.Context, id string) error {
+	return v.retryWithRoom(func() error { return v.volumes.RemoveKept(id) })
+}
 
 // ReadDirect implements host.DirectReader.
 func (v *taskVolumes) ReadDirect(ctx context.Context, id string, read func(context.Context, string, func() error) error) error {
@@ -130,7 +133,7 @@ func (v *taskVolumes) RestoreSnapshot(ctx context.Context, id, name string, prog
 
 // RemoveSnapshot implements host.Snapshots.
 func (v *taskVolumes) RemoveSnapshot(ctx context.Context, id, name string) error {
-	return v.snapshots.RemoveContext(ctx, id, name)
+	return v.retryWithRoom(func() error { return v.snapshots.RemoveContext(ctx, id, name) })
 }
 
 // ReconcileSnapshots implements host.SnapshotScheduler.
@@ -161,6 +164,7 @@ func (v *taskVolumes) mountVolumes(made *taskMounts, t host.Task, fill func(m *v
 		if err != nil {
 			return err
 		}
+		_ = os.Mkdir(volumes.KeptDataPath(v.cfg.DataDir, ""), 0o700) // deleting the volume then needs no free block
 		made.list = append(made.list, runtimespec.Bind(from, m.Target(), runtimespec.Access(m.ReadOnly)))
 	}
 	return nil

@@ -204,11 +204,7 @@ func (w *worker) cleanUp() bool {
 	if !w.leftovers {
 		return true
 	}
-	err := w.removeAttempt()
-	for err != nil && w.h.freedReserve(err) {
-		err = w.removeAttempt()
-	}
-	if err != nil {
+	if err := w.h.retryWithRoom(w.removeAttempt); err != nil {
 		w.h.log.Error(err, "cannot clean up after a finished attempt, will try again", "task", w.name)
 		w.backOff()
 		return false

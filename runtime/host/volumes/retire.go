@@ -24,8 +24,15 @@ func (k *Store) startRetire(v host.Volume, x *volume) host.VolumeState {
 		defer x.mu.Unlock()
 		x.cancelReads()
 		s := host.VolumeState{Ended: true}
-		var err error
-		if s.Kept, err = k.retire(v); err != nil {
+		retire := func() (err error) {
+			s.Kept, err = k.retire(v)
+			return err
+		}
+		err := retire()
+		if err != nil && k.RetryWithRoom != nil {
+			err = k.RetryWithRoom(retire)
+		}
+		if err != nil {
 			s = host.VolumeState{Problem: err.Error()}
 		}
 		k.mu.Lock()

@@ -44,6 +44,9 @@ var ErrLost = errors.New("its data is lost")
 
 // Store implements host.Volumes.
 type Store struct {
+	// RetryWithRoom, if set, runs the removal of a volume, and repeats it with some room if the disk is full.
+	RetryWithRoom func(work func() error) error
+
 	dir string
 	log logr.Logger
 	// sizes is a map[string]host.VolumeState. Metrics read it without mu, whose holder may hang with the disk.

@@ -173,7 +173,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 		DataDir: a.DataDir, RunDir: a.RunDir, Socket: a.Containerd, NodeName: c.Node.Node, Cluster: c.Cluster, Network: a.network,
 		OnChange: a.enqueue(agentfloating.Name, tasks.Name, serviceproxy.Name), // services must not lead to what has ended
 		Log:      a.Log.WithName("containerd"), Registry: a.Registry, OnMeasurement: a.Metrics.Measured, ImageGC: a.ImageGC, OnEvent: a.hostEvent,
-		Decrypt: a.decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Devices: a.Devices,
+		Decrypt: a.decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Reserve: a.Disk.Reserve, Devices: a.Devices,
 		KeptLogs: a.KeptLogs, OnShortage: node,
 	})
 	if err != nil {

@@ -16,10 +16,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/machine/diskhealth"
 	"warren.io/warren/runtime/internal/machine/idle"
+	"warren.io/warren/runtime/internal/machine/reserve"
 	"warren.io/warren/runtime/internal/machine/stall"
 )
 
@@ -43,10 +43,11 @@ type Monitor struct {
 	// OnChange is called when a disk becomes full, when it has room again, and when Space changes.
 	OnChange func()
 	Record   func(context.Context, host.Event)
+	// Reserve is filled while there is room.
+	Reserve *reserve.Reserve
 
-	reserve durable.Reserve
-	full    atomic.Value // string
-	space   atomic.Value // space
+	full  atomic.Value // string
+	space atomic.Value // space
 
 	health       *diskhealth.Watcher
 	faultChanged chan struct{}
@@ -57,7 +58,7 @@ type Monitor struct {
 
 // New returns a monitor for a data directory.
 func New(dir string) *Monitor {
-	return &Monitor{Dir: dir, reserve: durable.Reserve{Path: filepath.Join(dir, "reserve")},
+	return &Monitor{Dir: dir, Reserve: reserve.In(dir),
 		health: diskhealth.NewWatcher(dir), faultChanged: make(chan struct{}, 1)}
 }
 
@@ -69,7 +70,7 @@ func (m *Monitor) Full() string {
 
 // MakeRoom frees a part of the reserve if the disk of the data directory is full, and reports whether it did: the file that could not be written may
 // be on another one. The disk still counts as full then, so that nothing new is created in the reserve.
-func (m *Monitor) MakeRoom() bool { return m.reserve.Release(minFree - durable.ReserveStep) }
+func (m *Monitor) MakeRoom() bool { return m.Reserve.Give() }
 
 // free returns how many bytes are free for a directory; where that is unknown, more than anybody needs.
 func free(dir string) int64 {
@@ -84,7 +85,7 @@ func free(dir string) int64 {
 func (m *Monitor) Run(ctx context.Context) error {
 	m.health.Pin()
 	for first := true; ; first = false {
-		if err := m.reserve.Fill(4 * minFree); err != nil && first {
+		if err := m.Reserve.Fill(); err != nil && first {
 			m.Log.Error(err, "no disk space is reserved for when the disk fills up")
 		}
 		m.measure()

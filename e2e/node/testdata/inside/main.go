@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -51,6 +52,18 @@ func main() {
 		lookup(arg[1])
 	case "lookups":
 		lookups(arg[1])
+	case "record":
+		record(arg[1], arg[2], arg[3])
+	case "daemon":
+		daemon()
+	case "remove":
+		files, _ := filepath.Glob(arg[1])
+		for _, file := range files {
+			exitOn(os.Remove(file))
+		}
+		if len(files) == 0 {
+			exitOn(os.ErrNotExist)
+		}
 	case "write":
 		if err := os.WriteFile(arg[1], []byte("x"), 0o644); err != nil {
 			fmt.Println(err)

@@ -138,9 +138,13 @@ func (m *ControlPlane) WatchStoreSpace(ctx context.Context) {
 }
 
 // CreatesNothing reports whether a commit creates nothing that people write. A full disk need not refuse it, and it may make room.
+// So may a Job without an owner, as that of warrenctl run: nothing else deletes files of a volume whose task cannot run.
 func CreatesNothing(ops []store.Op) bool {
 	return !slices.ContainsFunc(ops, func(op store.Op) bool {
 		kind, known := v1.Kinds.ByName(op.Key.Kind)
+		if job, ok := op.Object.(*v1.Job); ok && job.Metadata.Owner.UID == 0 {
+			return false
+		}
 		return op.Verb == store.Put && op.Guard == store.Absent && known && kind.UserWrites
 	})
 }

@@ -1,0 +1,256 @@
+//go:build e2e
+
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/store"
+)
+
+// fullNode is a single manager on an ext4 of its own. It runs the service web, which writes a file when it starts.
+type fullNode struct {
+	*testNode
+	disk  *testbed.Disk
+	tools string // has the program inside, and is /tools in tasks
+}
+
+func startFullNode(t *testing.T) *fullNode {
+	t.Helper()
+	w := &fullNode{testNode: newTestNode(t), tools: filepath.Dir(insideProgram(t))}
+	var err error
+	if w.disk, err = w.AddDisk(); err != nil {
+		t.Fatal(err)
+	}
+	w.startAgain()
+	w.ready()
+	w.Ctl("image", "import", artifacts.HelloTar)
+	w.Apply(w.inside("web", "daemon", "") + "  readiness: {tcp: {port: 8080}, interval: 200ms}\n")
+	w.Await("there is a reserve", func() bool { return w.reserveSize() >= 56<<20 })
+	return w
+}
+
+func (w *fullNode) startAgain() { w.start("--allow-host-path", w.tools) }
+
+// inside returns a service that runs that program, with a volume at /data unless its name is empty.
+func (w *fullNode) inside(name, args, volume string) string {
+	mounts := "{path: /tools, hostPath: " + w.tools + ", readOnly: true}"
+	if volume != "" {
+		w.Ctl("create", "volume", volume)
+		mounts += ", {path: /data, volume: " + volume + "}"
+	}
+	return service(name, image+"user: \"0\"\nrestart: {delay: 100ms}\ncommand: [/tools/inside, "+args+"]\nmounts: ["+mounts+"]")
+}
+
+// addLeftovers adds what an operator may remove: the volume old with the snapshot one, and an image.
+func (w *fullNode) addLeftovers() {
+	w.Apply(withVolume("old", ""))
+	w.awaitTask("old", "runs", ready)
+	w.Ctl("volume", "snapshot", "old", "one")
+	w.Ctl("patch", "service/old", "-p", `{"spec": {"replicas": 0}}`)
+	w.Ctl("image", "import", writeImage(w.T, "warren.io/other:1", "other"))
+}
+
+func (w *fullNode) free() (bytes, inodes int64) {
+	var disk syscall.Statfs_t
+	if err := syscall.Statfs(w.DataDir, &disk); err != nil {
+		w.T.Fatal(err)
+	}
+	return int64(disk.Bavail) * disk.Bsize, int64(disk.Ffree)
+}
+
+func (w *fullNode) awaitFull() {
+	w.T.Helper()
+	w.Await("the disk is full", func() bool {
+		bytes, inodes := w.free()
+		return bytes < 64<<10 || inodes == 0
+	})
+}
+
+// operate finds the fault, and removes the leftovers and the file /data/junk of a service.
+func (w *fullNode) operate(service string) {
+	w.T.Helper()
+	w.Await("the node reports its disk", func() bool { return v1.DiskFaultOf(only[v1.Node](w.testNode, "nodes")).Reason != "" })
+	w.Await("there is an event", func() bool {
+		return len(w.events("node/n1", v1.ConditionDiskFull))+len(w.events("node/n1", v1.ConditionDiskFault)) > 0
+	})
+	w.awaitWhy("node/n1", w.DataDir)
+	contains(w.T, "logs", w.Ctl("logs", "service/"+service), "recording")
+	w.Ctl("exec", "service/"+service, "--", "/tools/inside", "remove", "/data/junk")
+	w.Ctl("volume", "rm", "old@one")
+	w.Ctl("delete", "service/old", "volume/old", "--wait", "--timeout", "1m")
+	w.Ctl("volume", "rm", "--kept", strings.TrimSpace(w.Ctl("volume", "kept", "-o", "name")))
+	w.Ctl("image", "rm", "warren.io/other:1")
+}
+
+// awaitService waits until the store takes a change, and the services have processes other than in before.
+func (w *fullNode) awaitService(round string, before ...*v1.Task) {
+	w.T.Helper()
+	w.Await("the store answers after "+round, func() bool { return w.try("get", "services").code == 0 })
+	w.Ctl("patch", "service/web", "-p", `{"metadata": {"labels": {"round": "`+round+`"}}}`)
+	for _, old := range before {
+		w.awaitTask(old.Spec.Service, "runs after "+round, func(t *v1.Task) bool { return ready(t) && t.Status.PID != old.Status.PID })
+	}
+	w.awaitFull()
+}
+
+// restart stops warren and starts it again, once gently and once not.
+func (w *fullNode) restart() {
+	w.T.Helper()
+	w.terminate()
+	w.startAgain()
+	w.awaitService("a-restart")
+	w.KillWarren()
+	w.startAgain()
+	w.awaitService("a-kill")
+}
+
+func (w *fullNode) reboot() {
+	w.T.Helper()
+	if err := w.disk.Repair(); err != nil {
+		w.T.Fatal(err)
+	}
+	<-w.Exited
+	w.startAgain()
+}
+
+func (w *fullNode) stopRecorder() {
+	w.T.Helper()
+	w.Ctl("scale", "service/rec", "--replicas", "0")
+	w.Await("the recorder is gone", func() bool { return len(w.tasks("rec")) == 0 })
+}
+
+// removeFrom deletes the files of the volume rec that match a pattern, as the manual says.
+func (w *fullNode) removeFrom(pattern string) {
+	w.T.Helper()
+	w.stopRecorder()
+	w.Ctl("run", "--rm", "--timeout", "1m", "-u", "0", "-v", "rec:/data", "-v", w.tools+":/tools:ro", "--entrypoint", "/tools/inside",
+		"warren.io/hello:1", "remove", "/data/"+pattern)
+}
+
+// TestFullForEver has a database, which is never stopped, take whatever becomes free.
+func TestFullForEver(t *testing.T) {
+	t.Parallel()
+	for _, resource := range []string{"space", "inodes"} {
+		t.Run(resource, func(t *testing.T) {
+			t.Parallel()
+			w := startFullNode(t)
+			w.Apply(w.inside("rec", "record, /data, "+resource+", ':9000'", "rec"))
+			w.addLeftovers()
+			both := func() []*v1.Task {
+				return []*v1.Task{w.awaitTask("rec", "runs", ready), w.awaitTask("web", "runs", ready)}
+			}
+			both()
+			w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/junk")
+			w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/go")
+			w.awaitFull()
+			w.Await("the offender is named", func() bool {
+				all := only[v1.Node](w.testNode, "nodes").Status.Shortages
+				return slices.ContainsFunc(all, func(s v1.Shortage) bool { return s.Offender == "rec" })
+			})
+			w.operate("rec")
+			w.restart()
+
+			before := both()
+			w.reboot()
+			w.awaitService("a-power-cut", before...)
+
+			before = both()
+			if r := w.run("", artifacts.Warren, "stop", "--tasks"); r.code != 0 {
+				t.Fatalf("warren stop --tasks: %+v", r)
+			}
+			w.awaitEnd()
+			w.startAgain()
+			w.awaitService("a-stop", before...)
+
+			w.removeFrom("*")
+			w.Await("the node is ready", func() bool { return w.readyz().code == 200 })
+			w.Await("the reserve is complete", func() bool { return w.reserveSize() >= 56<<20 })
+		})
+	}
+}
+
+// TestFullByAnotherProgram has a writer that Warren can neither stop nor freeze.
+func TestFullByAnotherProgram(t *testing.T) {
+	t.Parallel()
+	w := startFullNode(t)
+	w.Apply(w.inside("rec", "record, /data, space", "rec"))
+	w.addLeftovers()
+	w.awaitTask("rec", "runs", ready)
+	w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/junk")
+	dir := filepath.Join(w.DataDir, "other")
+	write(t, filepath.Join(dir, "go"), "")
+	writer := w.Program(filepath.Join(w.tools, "inside"), "record", dir, "space")
+	if err := writer.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = writer.Process.Kill(), writer.Wait() })
+	w.awaitFull()
+	w.operate("rec")
+	w.restart()
+	w.stopRecorder()
+}
+
+// TestFullForLong commits two segments of the store's log, and more than its database has allocated.
+func TestFullForLong(t *testing.T) {
+	t.Parallel()
+	w := startFullNode(t)
+	w.Apply(w.inside("rec", "record, /data, space, ':9000'", "rec") + service("note", image+"replicas: 0"))
+	w.awaitTask("rec", "runs", ready)
+	w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/go")
+	w.awaitFull()
+	api, err := client.Dial("unix://"+w.socketPath(), client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	const commits, size = 280, 64 << 10
+	key := meta.New[v1.Service]("note").Key()
+	for n := range commits {
+		w.Await("commit "+strconv.Itoa(n), func() bool { // the store restarts when it needs a new block
+			o, err := api.Get(t.Context(), key)
+			if err != nil {
+				return false
+			}
+			if last, _ := strconv.Atoi(o.Meta().Annotations["count"]); last < n-1 {
+				t.Fatalf("the store has commit %d, but has acknowledged %d", last, n-1)
+			}
+			o.Meta().Annotations = map[string]string{"count": strconv.Itoa(n), "text": strings.Repeat("x", size)}
+			_, err = api.Commit(t.Context(), store.Op{Verb: store.Put, Key: key, Object: o, Guard: store.Any})
+			return err == nil
+		})
+	}
+	w.removeFrom("film")
+}
+
+// TestFullAtOnce has a recorder take the disk with one call. It is stopped, and held back until its file is deleted.
+func TestFullAtOnce(t *testing.T) {
+	t.Parallel()
+	w := startFullNode(t)
+	w.Apply(w.inside("rec", "record, /data, space", "rec"))
+	w.awaitTask("web", "runs", ready)
+	w.awaitTask("rec", "runs", ready)
+	w.try("exec", "service/rec", "--", "/tools/inside", "write", "/data/go") // which may be stopped with the task
+	w.Await("the recorder is stopped", func() bool { return strings.Contains(w.Ctl("events"), v1.ReasonEvicted) })
+	w.Await("its neighbours have room", func() bool {
+		bytes, _ := w.free()
+		return bytes > 16<<20
+	})
+	w.awaitTask("rec", "is held back", func(t *v1.Task) bool { return !ready(t) })
+	w.removeFrom("film")
+	if _, err := os.Stat(filepath.Join(only[v1.Volume](w.testNode, "volumes").Status.Path, "go")); err != nil {
+		t.Errorf("another file is gone, too: %v", err)
+	}
+	w.Await("the node is ready", func() bool { return w.readyz().code == 200 })
+}

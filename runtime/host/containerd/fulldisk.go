@@ -1,0 +1,101 @@
+package containerd
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/go-logr/logr"
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/freezer"
+	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/internal/machine/reserve"
+)
+
+const (
+	// loanSize is enough for the directories of a container, and the small files that a server writes when it starts.
+	loanSize = 1 << 20
+	// settleTime is how long a task that has started on a full disk has for those files, before the others run again.
+	settleTime = time.Second
+	// databaseRoom is allocated beyond the end of each database of containerd.
+	databaseRoom = 1 << 20
+)
+
+// Freezer returns a function that calls work while all tasks of the node with a data directory are frozen.
+// No host has to be open.
+func Freezer(dataDir string, log logr.Logger) func(ctx context.Context, work func(context.Context) error) error {
+	instance := InstanceOf(dataDir)
+	return func(ctx context.Context, work func(context.Context) error) error {
+		dirs, err := runningGroups(instance, log)
+		if err == nil {
+			_, err = freezer.WhileFrozen(ctx, dirs, work)
+		}
+		if err != nil {
+			log.Info("tasks may take the reserve, since they are not frozen", "cause", err.Error())
+		}
+		return err
+	}
+}
+
+// runningGroups returns the directories of the control groups that have processes of tasks.
+func runningGroups(instance string, log logr.Logger) (all []string, err error) {
+	groups, err := cgroups.NewTree(systemd.TasksUnit(instance, log).Cgroup(), instance)
+	if err != nil {
+		return nil, err
+	}
+	names, err := groups.Tasks()
+	for _, name := range names {
+		if pids, _ := cgroups.PIDs(groups.Group(name)); len(pids) > 0 {
+			dirs, _ := cgroups.Dirs(groups.Group(name)) // it may have ended
+			all = append(all, dirs...)
+		}
+	}
+	return all, err
+}
+
+// borrow makes room on a full disk. The caller ends the loan, which is nil on other disks, before it asks for another.
+func (e *env) borrow(p reserve.Purpose) *reserve.Loan {
+	loan := e.cfg.Reserve.Borrow(p, loanSize)
+	e.keepDatabaseRoom(loan)
+	loan.Free(loanSize)
+	return loan
+}
+
+// keepDatabaseRoom lets containerd record the end of tasks and the removal of images when the disk is full.
+func (e *env) keepDatabaseRoom(loan *reserve.Loan) {
+	if e.cfg.Reserve == nil {
+		return
+	}
+	for _, name := range []string{"io.containerd.metadata.v1.bolt/meta.db", "io.containerd.snapshotter.v1.overlayfs/metadata.db"} {
+		path := filepath.Join(e.paths.containerdRoot, name)
+		if info, err := os.Stat(path); err == nil {
+			loan.Preallocate(path, info.Size()+databaseRoom)
+		}
+	}
+}
+
+// purposeOf keeps crash loops and schedules from using up the reserve.
+func purposeOf(t host.Task) reserve.Purpose {
+	if t.Failures > 2 || t.Origin.CronJob != "" {
+		return reserve.Routine
+	}
+	return reserve.Repair
+}
+
+// retryWithRoom does work that removes something, and repeats it with a loan if it fails on a full disk.
+func (e *env) retryWithRoom(work func() error) error {
+	err := work()
+	if err == nil || !isNoSpace(err) {
+		return err
+	}
+	defer e.borrow(reserve.Repair).End()
+	return work()
+}
+
+// isNoSpace looks at the text, which is all that is left of an error that has passed through containerd.
+func isNoSpace(err error) bool { return strings.Contains(err.Error(), unix.ENOSPC.Error()) }
