@@ -39,7 +39,7 @@ func (h *Host) findStorage(ctx context.Context, t *tenant, snapshot string) {
 		if disk.Device == data.Device {
 			dir.disk = dataDir
 		}
-		if err == nil && (disk.IsLocal || dir.disk == dataDir) {
+		if err == nil && (disk.IsLocal && !disk.IsReadOnly || dir.disk == dataDir) {
 			found = append(found, dir)
 		}
 	}

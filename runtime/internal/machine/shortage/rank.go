@@ -101,9 +101,10 @@ func (r ranking) hasEqual(c candidate, is func(candidate) bool) bool {
 	})
 }
 
-// threatensDatabase reports whether a database would suffer that is worth at least as much as c.
+// threatensDatabase reports whether a database would suffer that is worth more than c. Among equals, c may be the one
+// with the data, and the other a cache or a web server with a volume.
 func (r ranking) threatensDatabase(c candidate) bool {
-	return r.hasEqual(c, func(x candidate) bool { return x.Database })
+	return r.hasEqual(c, func(x candidate) bool { return x.Database && compareWorth(x, c) > 0 })
 }
 
 // isSpared reports whether stopping a task for its growth would cost more than it saves, or break a promise.
@@ -113,7 +114,9 @@ func (r ranking) isSpared(c candidate) bool {
 
 // displacer returns a growing task for which c has to make room although it is steady.
 func (r ranking) displacer(c candidate) (candidate, bool) {
-	if c.Growing || c.IsReserved() || c.Used-c.Reserved < r.floor/2 { // the last would not help
+	mayServeGrower := c.Database || c.Needed
+	wouldHelp := c.Used-c.Reserved >= r.floor/2
+	if c.Growing || c.IsReserved() || mayServeGrower || !wouldHelp {
 		return candidate{}, false
 	}
 	return r.first(func(g candidate) bool {

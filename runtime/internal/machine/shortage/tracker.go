@@ -98,7 +98,8 @@ func (t *Tracker) isDue() bool {
 	last, free := t.history.newest().free, t.level.Free
 	hasMoved := max(last-free, free-last) >= t.stepAt(min(last, free))
 	hasCrossed := free < t.floor && last >= t.floor+t.step()/2
-	return t.pending || hasMoved || hasCrossed || t.isThrashing()
+	stillThrashes := t.isThrashing() && t.at.Sub(t.history.newest().at) >= settleTime // alarms cause many more looks
+	return t.pending || hasMoved || hasCrossed || stillThrashes
 }
 
 // MayThrash reports whether so little is free that Level.Thrashing counts. Programs may need more page cache than the

@@ -201,6 +201,12 @@ func TestWhoGivesWayForMemory(t *testing.T) {
 		"a server with a volume beside the database": {
 			[]*program{database("db", steady(400)).with(needed), database("flows", leak(0, 2, forever))},
 			10 * minute, "Evicted flows/1"},
+		"a database that grows and stops beside its equal": {
+			[]*program{database("db", leak(0, 5, 850)), database("cache", steady(20))}, 10 * minute, ""},
+		"a higher priority beside its database": {
+			[]*program{app("till", leak(0, 5, 580)).with(high), database("db", steady(300))}, 10 * minute, ""},
+		"a reservation beside what it depends on": {
+			[]*program{app("web", leak(0, 5, 580)).reserving(600), app("till", steady(300)).with(needed)}, 10 * minute, ""},
 		"a higher priority": {[]*program{app("till", leak(0, 5, 700)).with(high), app("ads", steady(300))},
 			10 * minute, "Preempted ads"},
 		"a higher priority beside a reservation": {
@@ -248,6 +254,8 @@ func TestWhoIsStoppedForDisk(t *testing.T) {
 		"a database that imports": {[]*program{database("db", leak(0, 4, forever)), app("web", steady(1))}, 10 * minute, ""},
 		"a needed database beside another": {
 			[]*program{database("db", leak(0, 4, forever)).with(needed), database("cache", steady(1))}, 10 * minute, ""},
+		"a database that imports beside its equal": {
+			[]*program{database("db", leak(0, 4, forever)).with(needed), database("cache", steady(1)).with(needed)}, 10 * minute, ""},
 		"one of two databases that grows as usual": {
 			[]*program{database("db", sum(steady(800), leak(0, slowly, forever))), database("cache", steady(1))}, 6 * day, ""},
 		"a lone application that grows as usual": {[]*program{app("pos", sum(steady(800), leak(0, slowly, forever)))}, 6 * day, ""},
@@ -343,6 +351,42 @@ func TestKernelKills(t *testing.T) {
 		if s, _ := m.tracker.Report(); m.ends() != c.ends || s.Offender != "leak" {
 			t.Errorf("after the kill of %s, ends = %q and report = %+v, want %q", c.killed, m.ends(), s, c.ends)
 		}
+	}
+}
+
+func TestTaskThatTakesAllAsItStartsIsTheOffender(t *testing.T) {
+	m := newMachine(v1.SharedMemory, database("db", steady(300)))
+	m.run(minute)
+	m.tracker.Recheck()
+	now := boot.Add(m.uptime)
+	v := m.tracker.Observe(now, Level{Free: 600 * mebibyte, Size: 1000 * mebibyte}, func(since time.Time, _ bool) Usage {
+		u := m.measure(since, false)
+		u.Tasks = append(u.Tasks, Task{Name: "jvm", Service: "jvm", StartedAt: now, Killed: true, Accounts: []Account{{ID: "jvm"}}})
+		return u
+	})
+	if len(v.Killed) != 1 || v.Killed[0].Reason != v1.ReasonEvicted {
+		t.Errorf("the kill is explained as %+v, want it to be the task's own failure", v.Killed)
+	}
+}
+
+func TestThrashingMachineIsMeasuredOnceASecond(t *testing.T) {
+	m := newMachine(v1.SharedMemory, database("db", steady(820)))
+	m.run(minute)
+	before := m.measurements
+	for range 200 {
+		m.look(Level{Free: 80 * mebibyte, Size: 1000 * mebibyte, Thrashing: true})
+		m.uptime += 50 * time.Millisecond
+	}
+	if got := m.measurements - before; got != 10 {
+		t.Errorf("%d measurements in 10 s, want 10", got)
+	}
+}
+
+func TestKernelKillsOutrankedDatabaseAfterItsPeers(t *testing.T) {
+	m := newMachine(v1.SharedMemory, database("db", steady(100)), app("ads", steady(100)),
+		app("till", steady(100)).with(host.Standing{Priority: 10}))
+	if m.run(minute); m.scores["db"] >= m.scores["ads"] {
+		t.Errorf("scores = %v, want a lower one for db than for ads", m.scores)
 	}
 }
 

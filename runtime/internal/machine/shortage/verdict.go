@@ -58,8 +58,8 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 	killed := slices.IndexFunc(u.Tasks, func(x Task) bool { return x.Killed && len(x.Accounts) > 0 })
 	if killed >= 0 { // Nothing was free a moment ago, so what is free now is what the process had.
 		a := &u.Tasks[killed].Accounts[0]
-		if a.Used += free; a.New > 0 {
-			a.New += free
+		if a.Used += free; u.Tasks[killed].StartedAt.After(t.history.newest().at) {
+			a.New = a.Used
 		}
 		free = 0
 	}
@@ -217,9 +217,9 @@ func (t *Tracker) scores(r ranking) map[string]Score {
 			scores[c.Task] = ScoreGrowing
 		case c.IsReserved():
 			scores[c.Task] = ScoreProtected
-		case isOutranked:
+		case isOutranked && !c.Database:
 			scores[c.Task] = ScoreLow
-		case c.Database:
+		case !isOutranked && c.Database:
 			scores[c.Task] = ScoreProtected
 		default:
 			scores[c.Task] = ScoreOrdinary

@@ -33,6 +33,9 @@ func (t *Tally) add(st *unix.Statx_t, since time.Time) {
 
 // CountTree counts the files below a path, without other file systems. Files with several names count once.
 func CountTree(top string, since time.Time) (t Tally) {
+	if target, err := filepath.EvalSymlinks(top); err == nil { // a host path may be a link to another disk
+		top = target
+	}
 	_, disk, _ := stat(top, 0)
 	seen := map[uint64]bool{}
 	_ = filepath.WalkDir(top, func(path string, e fs.DirEntry, _ error) error {
@@ -80,6 +83,8 @@ type Disk struct {
 	Top string
 	// IsLocal is set if it is on a block device of this machine.
 	IsLocal bool
+	// IsReadOnly is set if nobody can write to the path. An image like a squashfs has no free block, and lacks none.
+	IsReadOnly bool
 }
 
 // DiskOf returns the file system that has a path.
@@ -93,7 +98,8 @@ func DiskOf(path string) (d Disk, err error) {
 			break
 		}
 	}
-	err = unix.Statfs(d.Top, &info)
+	err = unix.Statfs(path, &info)
+	d.IsReadOnly = info.Flags&unix.ST_RDONLY != 0
 	const zfsMagic = 0x2fc12fc1
 	d.IsLocal = unix.Major(d.Device) != 0 || info.Type == unix.BTRFS_SUPER_MAGIC || info.Type == zfsMagic
 	return d, err

@@ -32,6 +32,9 @@ func TestCountTree(t *testing.T) {
 	if got.Inodes != 4 || got.Bytes > 2<<20 || got.NewInodes != 0 {
 		t.Errorf("tally = %+v, want 4 inodes, one film, and nothing new", got)
 	}
+	if got := CountTree(filepath.Join(dir, "link"), time.Time{}); got.Inodes != 2 {
+		t.Errorf("tally of a link = %+v, want the directory and the file behind it", got)
+	}
 	if got := CountTree(filepath.Join(dir, "gone"), time.Time{}); got != (Tally{}) {
 		t.Errorf("tally of a missing directory = %+v, want nothing", got)
 	}
@@ -51,6 +54,19 @@ func TestCountDeleted(t *testing.T) {
 	os.Remove(write(t, filepath.Join(dir, "log"), 1).Name())
 	if got := count() - before; got != 1 {
 		t.Errorf("%d deleted files, want 1", got)
+	}
+}
+
+func TestZFSCache(t *testing.T) {
+	const heading = "name                            type data\n"
+	for rows, want := range map[string]int64{
+		"": 0,
+		"c_min    4    44\nc_max    4    900\nsize    4    444\nhdr_size    4    7\n": 400,
+		"c_min    4    44\nsize    4    30\n":                                         0,
+	} {
+		if got := zfsCache([]byte(heading + rows)); got != want {
+			t.Errorf("zfsCache(%q) = %d, want %d", rows, got, want)
+		}
 	}
 }
 

@@ -18,8 +18,18 @@ import (
 // Memory returns the memory that the tasks in a tree can still get. Free swap counts, since a site may rely on it.
 func Memory(tree *cgroups.Tree) shortage.Level {
 	info := cgroups.Poll("/proc/meminfo")
-	room := tree.MemoryRoom(cgroups.Room{Free: field(info, "MemAvailable:") << 10, Limit: field(info, "MemTotal:") << 10})
+	available := field(info, "MemAvailable:")<<10 + zfsCache(cgroups.Poll("/proc/spl/kstat/zfs/arcstats"))
+	room := tree.MemoryRoom(cgroups.Room{Free: available, Limit: field(info, "MemTotal:") << 10})
 	return shortage.Level{Free: room.Free + field(info, "SwapFree:")<<10, Size: room.Limit}
+}
+
+// zfsCache returns the memory that ZFS gives back when programs need it. MemAvailable leaves that out.
+func zfsCache(stats []byte) int64 {
+	value := func(name string) int64 {
+		_, row, _ := bytes.Cut(stats, []byte("\n"+name+" "))
+		return field(row, "4 ") // the type of a 64-bit counter
+	}
+	return max(value("size")-value("c_min"), 0)
 }
 
 // Processes returns how many processes and threads the tasks in a tree can still start.
