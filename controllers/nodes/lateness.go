@@ -21,7 +21,7 @@ type lateness interface {
 // hesitation returns how long a ready node that seems silent stays ready, since the fault may be the leader's.
 func (c Controller) hesitation(n *v1.Node, is verdict, last, now time.Time, times v1.ClusterSpec) time.Duration {
 	memory, ok := c.Liveness.(lateness)
-	turns := n.Status.State == v1.NodeReady && (is.state == v1.NodeSuspect || is.state == v1.NodeDown)
+	turns := n.Status.State == v1.NodeReady && is.state == v1.NodeSuspect // a longer pause is for checkPause
 	if !ok || !turns {
 		return 0
 	}

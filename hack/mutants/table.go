@@ -174,7 +174,7 @@ var mutants = []mutant{
 	{"nodes: a time to come stays in the condition", "controllers/nodes/nodes.go", "all[i].TransitionTime = now\n", "all[i].TransitionTime = all[i].TransitionTime.Add(0)\n", wild},
 	{"update: an init container that ends is no progress", "controllers/reconciler/uptime.go", "return t.Status.Initialized + 1", "return 1", deadline},
 	{"update: init containers that run again have no time of their own", "controllers/reconciler/uptime.go", "far < m.best && m.again < rollback.MaxFailures", "far < m.best && m.again < 0", again},
-	{"reconciler: does not hear since when a node is down", "controllers/reconciler/reconciler.go", " && stateSince(a).Equal(stateSince(b))", "", wild},
+	{"reconciler: does not hear since when a node is down", "controllers/reconciler/nodes.go", " && stateSince(a).Equal(stateSince(b))", "", wild},
 	{"reconciler: replaces what is only suspected", "controllers/reconciler/plan.go", `t.Spec.Node != "" && (n == nil || n.Status.State == v1.NodeDown)`,
 		`t.Spec.Node != "" && (n == nil || n.Status.State != v1.NodeReady)`, flapping},
 	{"nodes: a new leader calls the silent ready", "controllers/nodes/nodes.go", "if !heard && worse(", "if heard && worse(", seeds},
