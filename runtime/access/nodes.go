@@ -29,6 +29,8 @@ type Nodes struct {
 	// OnMachineChanged is called when Machine returns another machine than before.
 	OnMachineChanged func(node string)
 
+	reports reports
+
 	mu        sync.RWMutex
 	keys      map[string]string // by node; "" for the first manager, whose key only the authority has certified
 	machines  map[string]string // by node, where several machines have its key
