@@ -37,7 +37,7 @@ func measureAgainst(ctx context.Context, b *bench) {
 			n.awaitTasks(ctx, idleTasks)
 		}
 	}
-	awaitQuiet(ctx, both[0].nodes[len(both[0].nodes)-1], both[1].nodes[len(both[1].nodes)-1]) // the others have had longer
+	sleep(ctx, 2*time.Minute) // on a busy machine, containerd collects the garbage of its start that late
 	compareIdle(ctx, b, both)
 	for i := range both[0].nodes {
 		for _, c := range both {
