@@ -27,8 +27,17 @@ func OpenOutput(writer, reader int) *Output {
 		}
 	}
 	o := &Output{}
-	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", reader))
-	for _, file := range files {
+	dir, err := os.Open(fmt.Sprintf("/proc/%d/fd", reader))
+	if err != nil {
+		return o
+	}
+	defer dir.Close()
+	numbers, _ := dir.Readdirnames(0)
+	for _, number := range slices.Backward(numbers) { // a shared shim has hundreds, and the newest tend to come last
+		if len(wanted) == 0 {
+			break
+		}
+		file := filepath.Join(dir.Name(), number)
 		name, _ := os.Readlink(file)
 		if !slices.Contains(wanted, name) {
 			continue
