@@ -115,7 +115,7 @@ var layers = map[string][]string{
 	"runtime/host/backups":                {"apis/*", "runtime/durable", "runtime/host", "runtime/host/volumes", "runtime/encryption", "runtime/volumebackup"},
 	"runtime/host/floating":               {"runtime/host", "runtime/host/daemon", "runtime/host/netif"},
 	"runtime/host/floating/election":      {},
-	"runtime/host/fake":                   {"apis/*", "runtime/host", "runtime/host/floating/election"},
+	"runtime/host/fake":                   {"apis/*", "runtime/host", "runtime/host/floating/election", "runtime/internal/machine/shortage"},
 	"runtime/host/leases":                 {},
 	"runtime/host/netif":                  {},
 	"runtime/host/network":                {"apis/*", "runtime/host", "runtime/host/netif", "runtime/host/nftables", "runtime/host/nftables/isolation", "runtime/host/nftables/nft"},

@@ -23,6 +23,8 @@ const (
 	crashesSoon    bug = "crashes after 40s"
 	hangsLate      bug = "hangs after its probation"
 	crashesLate    bug = "crashes in a loop after its probation"
+	leaks          bug = "leaks memory"
+	floods         bug = "floods its volume"
 )
 
 const (
@@ -48,6 +50,7 @@ type app struct {
 	waits bool
 	// oneShot exits 0 after its migration.
 	oneShot    bool
+	writes     int64 // what it adds to its volume each second
 	stopTime   time.Duration
 	imageDelay time.Duration // how long after the release its image can be pulled
 
@@ -57,6 +60,7 @@ type app struct {
 	unchecked bool // it has no readiness check
 	liveness  bool
 	replicas  int // at least 1
+	priority  int
 	dependsOn []v1.Dependency
 	change    func(*v1.Service) // of its manifest; may be nil
 }
@@ -97,6 +101,7 @@ func (a app) String() string {
 		add(a.unchecked, "no check")
 		add(a.liveness, "liveness check")
 		add(a.replicas > 1, "%d replicas", a.replicas)
+		add(a.priority != 0, "priority %d", a.priority)
 		add(a.stopTime > 0, "stops in %s", a.stopTime)
 	}
 	if len(traits) == 0 {
@@ -109,6 +114,7 @@ func (a app) String() string {
 func (a app) objects(others map[string]*build) []meta.Object {
 	s := Service(a.service(), a.image(), max(a.replicas, 1), nil)
 	all := []meta.Object{s}
+	s.Spec.Priority = a.priority
 	s.Spec.DependsOn = slices.Clone(a.dependsOn)
 	for i, on := range a.dependsOn {
 		if other := others[on.Service]; other != nil {
@@ -162,6 +168,8 @@ type appSite struct {
 	away    map[string]time.Time // when the outage of a service, the bank or git ends
 	commit  *Commit              // the head of the repository, also while git is away
 	story   []string
+	// neighbours are what the services take that are no part of the shop, by name.
+	neighbours map[string]fake.Use
 	// onSecond is called each second; it may be nil.
 	onSecond func()
 }
@@ -176,9 +184,12 @@ func newAppSite(seed uint64, way string) *appSite {
 		cameUp:  map[string]time.Time{},
 		schemas: map[string]int{},
 		away:    map[string]time.Time{},
+
+		neighbours: map[string]fake.Use{},
 	}
 	for _, n := range s.nodes {
 		n.machine.Behavior = s.behaviorOf
+		n.machine.MemorySize, n.machine.DiskSize = memorySize, diskSize
 	}
 	s.tick()
 	return s
@@ -275,6 +286,9 @@ func (s *appSite) serving(images ...string) func() error {
 }
 
 func (s *appSite) behaviorOf(t host.Task) fake.Behavior {
+	if use, ok := s.neighbours[t.Service]; ok {
+		return fake.Behavior{Use: use}
+	}
 	b := s.builds[t.Template.Image]
 	if b == nil {
 		return fates(t)
@@ -283,7 +297,7 @@ func (s *appSite) behaviorOf(t host.Task) fake.Behavior {
 		s.cameUp[b.name] = s.now
 	}
 	s.tasks[t.Name] = b
-	return fake.Behavior{Program: b, StopTime: b.stopTime, ImageArrives: b.released.Add(b.imageDelay)}
+	return fake.Behavior{Program: b, Use: b.use(), StopTime: b.stopTime, ImageArrives: b.released.Add(b.imageDelay)}
 }
 
 func (s *appSite) recordStart(b *build) {

@@ -68,6 +68,7 @@ func (n *node) stop(down time.Duration, power bool) {
 		n.port.Kill()
 	}
 	n.boot()
+	n.wake()
 	n.w.timers.set(n.w.now.Add(down), func() {
 		n.off = false
 		n.program.start()

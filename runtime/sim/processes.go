@@ -187,6 +187,7 @@ func (w *Cluster) newNode(name string) {
 	n.machine.StepTime = func() time.Duration { return w.upTo(w.StepTime) }
 	n.machine.Stall = n.stalledFor
 	n.machine.OnChange = n.changed
+	n.machine.OnShortage = func() { n.trigger(agentnode.Name, "") }
 	n.machine.Name = name
 	n.plug()
 	n.installProgram()
@@ -207,7 +208,7 @@ func (w *Cluster) newNode(name string) {
 		a := registry.Agent{
 			Cluster: clusterID,
 			Node: agentnode.Controller{Node: name, Machine: n.machine, Network: n.machine, SetHeartbeat: n.setHeartbeat, Role: v1.RoleWorker,
-				SetRole: func(v1.Role) {}, SealKey: n.sealKey, DiskFault: n.diskFault},
+				SetRole: func(v1.Role) {}, SealKey: n.sealKey, DiskFault: n.diskFault, Shortages: n.machine.Shortages},
 			Mesh: n.machine, Tasks: &notifyingMachine{n.machine, n}, Services: []host.Services{n.machine}, Applied: n.setApplied, Images: n.machine, Volumes: disks{n},
 		}
 		a.Floating, a.Upgrader = n.port, &n.program
@@ -237,7 +238,9 @@ func (n *node) wake() {
 	if at = at.Add(-n.skew); ok && !at.Equal(n.wakes) {
 		n.wakes = at
 		n.w.timers.set(at, func() {
-			n.wakes = time.Time{}
+			if n.wakes.Equal(at) { // or each timer that is outdated would set another one
+				n.wakes = time.Time{}
+			}
 			n.machine.Tick()
 			n.wake()
 		})

@@ -39,12 +39,19 @@ type shopDay struct {
 	faultsEnd time.Time
 	// renames is set if the shop renames its services and changes its networks.
 	renames bool
+	// scarce is set if releases may leak or flood, and calm if nothing else is wrong with them or what they need.
+	scarce, calm bool
 }
 
-func witnessed(seed uint64, fault func(*shopDay)) *witness {
+func witnessed(seed uint64, fault func(*shopDay)) *witness { return newShopDay(seed).live(fault) }
+
+func newShopDay(seed uint64) *shopDay {
 	way := []string{byGit, byApply, byKiosk, byGit, byApply, byBundle}[seed%6]
-	d := &shopDay{witness: newWitness(newAppSite(seed, way)), renames: seed%5 == 0}
-	d.hold = way != byApply && d.chance(150)
+	return &shopDay{witness: newWitness(newAppSite(seed, way)), renames: seed%5 == 0}
+}
+
+func (d *shopDay) live(fault func(*shopDay)) *witness {
+	d.hold = d.way != byApply && d.chance(150)
 	if d.hold {
 		d.tell("onFailure is Hold")
 	}
@@ -56,7 +63,7 @@ func witnessed(seed uint64, fault func(*shopDay)) *witness {
 			d.pass(d.seconds(2 * time.Minute))
 			d.renumber()
 		}
-		if d.chance(300) {
+		if !d.calm && d.chance(300) {
 			d.pass(d.seconds(2 * time.Minute))
 			d.outage(d.wanted["till"].needs, d.faultTime(3*time.Minute))
 		}
@@ -68,7 +75,7 @@ func witnessed(seed uint64, fault func(*shopDay)) *witness {
 	}
 	d.pass(max(d.faultsEnd.Sub(d.now), 0) + v1.DefaultMonitor)
 	d.awaitRepair()
-	if d.chance(250) { // what runs may still be unable to start
+	if !d.calm && d.chance(250) { // what runs may still be unable to start
 		d.powerCut()
 		d.pass(2 * steadyTime)
 		d.awaitRepair()
@@ -113,6 +120,9 @@ func (d *shopDay) firstVersions() []app {
 		if d.chance(300) {
 			a.stopTime = d.seconds(80 * time.Second)
 		}
+	}
+	if d.scarce {
+		db.writes, db.priority = databaseWrites, 2*d.rng.IntN(2)
 	}
 	afterDB := []v1.Dependency{{Service: db.name}}
 	switch d.rng.IntN(4) {
@@ -170,6 +180,12 @@ func (d *shopDay) nextVersion(a app) app {
 	if !a.unchecked { // without a check nobody can know that a process hangs
 		bugs = append(bugs, neverAnswers, hangsSoon, hangsLate)
 	}
+	if d.calm {
+		bugs = nil
+	}
+	if d.scarce {
+		bugs = append(bugs, a.greedyBugs()...)
+	}
 	migrates := 600
 	if d.chance(350) {
 		a.bug = bugs[d.rng.IntN(len(bugs))]
@@ -178,7 +194,7 @@ func (d *shopDay) nextVersion(a app) app {
 	if a.data != "" && d.chance(migrates) {
 		a.schema++
 	}
-	if d.chance(80) {
+	if !d.calm && d.chance(80) {
 		a.imageDelay = d.faultTime(15 * time.Minute)
 	}
 	return a

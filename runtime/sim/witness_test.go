@@ -43,6 +43,7 @@ type witness struct {
 	view       *control.Snapshot         // of the store, or nil
 	viewOf     uint64                    // the History that view shows
 	violations []string
+	scarcity   scarcity
 }
 
 // serviceRecord is what the witness knows of a service.
@@ -68,6 +69,7 @@ type serviceRecord struct {
 func newWitness(s *appSite) *witness {
 	w := &witness{appSite: s, records: map[string]*serviceRecord{}, homes: map[string]string{}}
 	s.onSecond = w.observe
+	w.watchMachines()
 	if err := s.notify(); err != nil {
 		s.fail("user: %v", err)
 	}
@@ -127,6 +129,7 @@ func (w *witness) observe() {
 		}
 	}
 	w.read = len(w.Webhook.Received)
+	w.checkShortages()
 	for _, name := range w.names {
 		switch r := w.records[name]; {
 		case r == nil || w.knowableFor(r) <= noticeTime:
@@ -218,6 +221,7 @@ func (r *serviceRecord) mayBeGood(b *build) {
 // receive reads an alert as the office. That an update has failed says nothing about whether the service is up.
 func (w *witness) receive(a v1.Alert) {
 	w.tell("office: %s %s %s %s: %.140s", a.Type, a.Topic, a.About, a.Reason, a.Message)
+	w.scarcity.receive(a)
 	r := w.records[appOf(a.About.Name)]
 	if r == nil || a.About.Kind != v1.ServiceKind.Name || a.Topic == v1.TopicRollout {
 		return
@@ -434,7 +438,7 @@ func (w *witness) overdue() *build {
 	cannotServe := func(b *build) bool { return !w.canServe(b) }
 	for _, name := range w.names {
 		switch wanted, r := w.wanted[name], w.records[name]; {
-		case wanted.oneShot, w.isSteady(name), w.awaitsOperator(wanted):
+		case wanted.oneShot, w.isSteady(name) && !r.last.bug.isGreedy(), w.awaitsOperator(wanted):
 		case w.canServe(wanted):
 			return wanted
 		case r != nil && w.rollsBack(wanted) && !slices.ContainsFunc(r.good, cannotServe):

@@ -24,6 +24,7 @@ type Machine struct {
 	Hooks
 	network
 	disks
+	resources
 
 	Info host.Facts
 	// Starts counts the processes that were started, by Incarnation of the task.
@@ -38,6 +39,7 @@ type Machine struct {
 	configured bool        // before the first Set nothing is removed
 	want       []host.Task // sorted by name
 	ready      bool
+	watch      watch
 }
 
 // Hooks control a machine and observe it. All but Now may be nil.
@@ -60,6 +62,10 @@ type Hooks struct {
 	OnStop  func(name string)
 	// OnChange is called when an observation has changed.
 	OnChange func()
+	// OnEvict is called when the node acts against a process, and OnStarve when one finds nothing left of a resource,
+	// or the kernel kills it. OnShortage is called when Shortages has changed.
+	OnEvict, OnStarve func(name string, lacks v1.SharedResource)
+	OnShortage        func()
 	// ConfirmLease reports whether managers confirm that a task may be the only writer of a share, or with begins start to be; nil means always.
 	ConfirmLease func(task string, uid int64, begins bool) bool
 	// OnWrite returns the data of a volume after a task has written to it, given the data before.
@@ -92,12 +98,15 @@ type container struct {
 	behavior     Behavior
 	volumes      []mount
 	process      process
+	holdings
+	tenancy
 	lease
 }
 
 func (b *container) exit(code int, reason string, now time.Time) {
 	b.Phase, b.PID, b.ExitCode, b.ExitedAt, b.Reason, b.Message = host.Exited, 0, code, now, reason, ""
 	b.nextStep, b.exitsAt, b.lease = time.Time{}, time.Time{}, lease{}
+	b.blameShortage()
 }
 
 // New returns a machine on which nothing runs.
@@ -105,6 +114,7 @@ func New(now func() time.Time) *Machine {
 	m := &Machine{Hooks: Hooks{Now: now}, Starts: map[string]int{}, containers: map[string]*container{}, ready: true,
 		Info: host.Facts{OS: "linux", Arch: "amd64", Version: meta.Release + "+fake", Capacity: v1.ResourceList{CPU: 64000, Memory: 256 << 30, Pids: 1 << 20}}}
 	m.disks = disks{machine: m, volumes: map[string]*volumeData{}}
+	m.stored, m.watch = map[string]int64{}, newWatch()
 	return m
 }
 
@@ -151,6 +161,7 @@ func (m *Machine) Next() (time.Time, bool) {
 			first = at
 		}
 	}
+	sooner(m.watch.lookAt)
 	for _, b := range m.containers {
 		sooner(b.nextStep)
 		sooner(b.exitsAt)
@@ -198,6 +209,12 @@ func (m *Machine) Tick() {
 		}
 		changed = true
 	}
+	if changed {
+		m.lookSoon()
+	}
+	if due(m.watch.lookAt) {
+		m.look()
+	}
 	if changed || m.hasNews {
 		m.hasNews = false
 		m.reconcile()
@@ -244,6 +261,7 @@ func (m *Machine) RemoveContainer(name string) bool {
 // SetReady ends the start of warren: from now on the host knows what runs.
 func (m *Machine) SetReady() {
 	m.ready = true
+	m.lookSoon()
 	m.changed()
 }
 
@@ -251,6 +269,8 @@ func (m *Machine) SetReady() {
 // the host does not know what runs.
 func (m *Machine) Restart() {
 	m.configured, m.want, m.ready = false, nil, false
+	m.watch = newWatch()
+	m.lookSoon()
 	for _, d := range m.volumes {
 		d.passEnds, d.near = time.Time{}, false
 		d.restart()

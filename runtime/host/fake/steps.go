@@ -24,6 +24,7 @@ type Behavior struct {
 	ImageArrives time.Time     // until then its image cannot be pulled
 	PullTime     time.Duration // how long the first try to pull its image takes
 	Program      Program       // what its process does; may be nil
+	Use          Use           // what its process takes
 }
 
 const (
@@ -98,6 +99,7 @@ func (m *Machine) stop(b *container) {
 func (m *Machine) start(w *host.Task) {
 	b := &container{State: host.State{Name: w.Name, Within: w.Within, UID: w.UID, Attempt: w.Attempt, Failures: w.Failures, Earlier: w.Earlier, Phase: host.Pulling},
 		hasReadiness: w.Template.Readiness != nil, volumes: mountsOf(w), lease: lease{length: w.Template.Lease()}}
+	b.tenancy = tenancyOf(w)
 	if m.OnStart != nil && w.Attempt > 0 {
 		m.OnStart(*w)
 	}
@@ -189,6 +191,7 @@ func (m *Machine) create(b *container) {
 		return
 	}
 	b.Phase, b.StartedAt, b.PID = host.Running, m.Now(), 1
+	b.holdings = holdings{oomScore: firstOOMScore(b.reserved)}
 	m.Starts[m.Incarnation(b.Name)]++
 	if b.behavior.Lives > 0 {
 		b.exitsAt = m.Now().Add(b.behavior.Lives)
@@ -202,10 +205,19 @@ func (m *Machine) create(b *container) {
 	}
 }
 
+// wanted returns the desired state of a container, or nil.
+func (m *Machine) wanted(name string) *host.Task {
+	i, ok := slices.BinarySearchFunc(m.want, name, func(t host.Task, n string) int { return strings.Compare(t.Name, n) })
+	if !ok {
+		return nil
+	}
+	return &m.want[i]
+}
+
 // admitted reports whether a container may start at its address.
 func (m *Machine) admitted(b *container) bool {
-	i, ok := slices.BinarySearchFunc(m.want, b.Name, func(t host.Task, n string) int { return strings.Compare(t.Name, n) })
-	return !ok || !m.want[i].NeedsAdmission || m.want[i].Admitted == b.Address
+	w := m.wanted(b.Name)
+	return w == nil || !w.NeedsAdmission || w.Admitted == b.Address
 }
 
 // freeAddress returns a free address for a container. The first address of all is the node's.
@@ -233,12 +245,11 @@ func (m *Machine) freeAddress(name string) netip.Addr {
 
 // resolve returns the digest of a task's image: the pinned one, if there is one.
 func (m *Machine) resolve(name string) string {
-	i, ok := slices.BinarySearchFunc(m.want, name, func(t host.Task, n string) int { return strings.Compare(t.Name, n) })
-	switch {
-	case ok && m.want[i].ImageDigest != "":
-		return m.want[i].ImageDigest
-	case ok && m.Resolve != nil:
-		return m.Resolve(m.want[i].Template.Image)
+	switch w := m.wanted(name); {
+	case w != nil && w.ImageDigest != "":
+		return w.ImageDigest
+	case w != nil && m.Resolve != nil:
+		return m.Resolve(w.Template.Image)
 	}
 	return Digest
 }

@@ -15,7 +15,7 @@ type disks struct {
 	machine *Machine
 	volumes map[string]*volumeData // by ID
 	kept    map[string]int64       // the data of deleted volumes, by ID
-	hasNews bool                   // a lease has changed what there is to report
+	hasNews bool                   // a lease or a shortage has changed what there is to report
 }
 
 // volumeData is the data of one volume: a number instead of files.

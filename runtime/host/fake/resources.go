@@ -1,0 +1,189 @@
+package fake
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/machine/shortage"
+)
+
+// Use is what each process of a task takes of the memory and the disk. The zero value takes nothing.
+type Use struct {
+	// Memory is what it has from its start.
+	Memory int64
+	// Calm is how long it runs before it takes more: Burst at once, and then Leak each second.
+	Calm        time.Duration
+	Burst, Leak int64
+	// MaxMemory is where its growth ends; 0 means nowhere.
+	MaxMemory int64
+	// Writes is what it then adds each second to the first volume that it writes. It crashes if the disk is full.
+	Writes int64
+	// Listens is set if it accepts connections.
+	Listens bool
+}
+
+// memoryAt returns what a process wants after it has run for a time.
+func (u Use) memoryAt(uptime time.Duration) int64 {
+	if uptime < u.Calm {
+		return u.Memory
+	}
+	wanted := u.Memory + u.Burst + amountIn(uptime-u.Calm, u.Leak)
+	return min(wanted, cmp.Or(u.MaxMemory, wanted))
+}
+
+func amountIn(d time.Duration, perSecond int64) int64 {
+	return int64(max(d, 0).Seconds() * float64(perSecond))
+}
+
+// resources are the memory and the disk of a machine, and its kernel's account of them.
+type resources struct {
+	// MemorySize and DiskSize are what there is for tasks. A size of 0 is without limit, and is not watched.
+	MemorySize, DiskSize int64
+	// GrewAt is when a process last took some of either.
+	GrewAt time.Time
+
+	stored map[string]int64 // by the ID of the volume
+}
+
+// holdings are what the process of a container has taken.
+type holdings struct {
+	memory, written int64
+	oomScore        int // as oom_score_adj
+}
+
+// firstOOMScore returns that of a process that the node has not measured yet.
+func firstOOMScore(reserved v1.ResourceList) int {
+	if reserved.Memory > 0 {
+		return int(shortage.ScoreProtected)
+	}
+	return int(shortage.ScoreOrdinary)
+}
+
+// FreeMemory returns the memory that no process has.
+func (m *Machine) FreeMemory() int64 {
+	free := m.MemorySize
+	for _, b := range m.containers {
+		if b.PID != 0 {
+			free -= b.memory
+		}
+	}
+	return free
+}
+
+// FreeDisk returns the space that no volume has.
+func (m *Machine) FreeDisk() int64 {
+	free := m.DiskSize
+	for _, size := range m.stored {
+		free -= size
+	}
+	return free
+}
+
+// DeleteFiles frees all that was written to volumes, as an operator does.
+func (m *Machine) DeleteFiles() {
+	clear(m.stored)
+	m.lookSoon()
+}
+
+// processes returns the containers that have one.
+func (m *Machine) processes() (all []*container) {
+	for _, name := range m.Names() {
+		if b := m.containers[name]; b.PID != 0 {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// writtenVolume returns the ID of the volume to which the process of a container writes, or "".
+func (b *container) writtenVolume() string {
+	if i := slices.IndexFunc(b.volumes, func(v mount) bool { return v.writes }); i >= 0 {
+		return b.volumes[i].ID()
+	}
+	return ""
+}
+
+// growsAt returns when a process next takes something, which may be in the past. ok is false if it never will.
+func (b *container) growsAt() (at time.Time, ok bool) {
+	u := b.behavior.Use
+	leaks := u.Leak > 0 && (u.MaxMemory == 0 || b.memory < u.MaxMemory)
+	bursts := u.Burst > 0 && b.memory == u.Memory
+	return b.StartedAt.Add(u.Calm), leaks || bursts || u.Writes > 0
+}
+
+// consume lets the processes take what they have wanted since the last call.
+func (m *Machine) consume() {
+	for _, b := range m.processes() {
+		u, uptime := b.behavior.Use, m.Now().Sub(b.StartedAt)
+		if m.MemorySize > 0 {
+			m.allocate(b, u.memoryAt(uptime))
+		}
+		if m.DiskSize > 0 && b.PID != 0 {
+			m.store(b, amountIn(uptime-u.Calm, u.Writes)-b.written)
+		}
+	}
+}
+
+// allocate lets a process grow to a size. Each time that the memory is gone, the kernel kills a process.
+func (m *Machine) allocate(b *container, size int64) {
+	badness := func(x *container) int { return x.oomScore + m.shareOf(x) }
+	for b.PID != 0 && b.memory < size {
+		m.GrewAt = m.Now()
+		if b.memory = min(size, b.memory+m.FreeMemory()); b.memory == size {
+			return
+		}
+		victim := slices.MaxFunc(m.processes(), func(x, y *container) int { return badness(x) - badness(y) })
+		m.starve(victim, v1.SharedMemory)
+		victim.memory = 0
+		m.explainKill(victim)
+		m.kill(victim, 137, host.ReasonOOMKilled)
+	}
+}
+
+// shareOf returns the size of a process in thousandths of the memory.
+func (m *Machine) shareOf(b *container) int { return int(1000 * b.memory / m.MemorySize) }
+
+// store lets a process write to its volume.
+func (m *Machine) store(b *container, size int64) {
+	volume, free := b.writtenVolume(), m.FreeDisk()
+	if size <= 0 || volume == "" {
+		return
+	}
+	if free > 0 {
+		m.GrewAt = m.Now()
+		m.stored[volume] += min(size, free)
+	}
+	if b.written += size; size > free {
+		m.starve(b, v1.SharedDisk)
+		m.kill(b, 1, host.ReasonExited)
+	}
+}
+
+func (m *Machine) starve(b *container, lacks v1.SharedResource) {
+	if m.OnStarve != nil {
+		m.OnStarve(b.Name, lacks)
+	}
+}
+
+// kill ends the process of a container at once, if it still has one.
+func (m *Machine) kill(b *container, code int, reason string) {
+	if b.PID == 0 {
+		return
+	}
+	m.write(b)
+	m.hasNews = true
+	if b.Phase == host.Stopping {
+		b.PID, b.nextStep = 0, m.Now()
+		return
+	}
+	b.exit(code, reason, m.Now())
+}
+
+// memoryLevel returns what the node reads. Programs begin to lose their own code when 1 % of the memory is left.
+func (m *Machine) memoryLevel() shortage.Level {
+	free := m.FreeMemory()
+	return shortage.Level{Free: free, Size: m.MemorySize, Thrashing: free < m.MemorySize/100}
+}

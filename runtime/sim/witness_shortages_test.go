@@ -1,0 +1,225 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host/fake"
+)
+
+const (
+	mebibyte = 1 << 20
+	// memorySize and diskSize are what each node of a shop has for its tasks.
+	memorySize = 800 * mebibyte
+	diskSize   = 4096 * mebibyte
+	// databaseWrites is how fast a database grows, each second.
+	databaseWrites = 4096
+	// holdTime is the least time between two starts of a task that is stopped for what it takes.
+	holdTime = 5 * time.Minute
+	// learnTime is how long a node that has just started may take to find out who is growing.
+	learnTime = 10 * time.Second
+)
+
+func (b bug) isGreedy() bool { return b == leaks || b == floods }
+
+// greedyBugs returns those that an application can have. Nothing stops a database from filling its disk.
+func (a app) greedyBugs() []bug {
+	if a.volume && a.name != "db" {
+		return []bug{leaks, floods}
+	}
+	return []bug{leaks}
+}
+
+// use returns what a process of an application takes. A greedy one exhausts its node during its probation.
+func (a app) use() fake.Use {
+	u := fake.Use{Memory: 40 * mebibyte, Writes: a.writes, Listens: !a.oneShot}
+	if a.name == "db" {
+		u.Memory = 200 * mebibyte
+	}
+	switch a.bug {
+	case leaks:
+		u.Calm, u.Leak = 20*time.Second, 10*mebibyte
+	case floods:
+		u.Calm, u.Writes = 20*time.Second, 50*mebibyte
+	}
+	return u
+}
+
+// scarcity is what the witness knows about shortages. It learns of them from the machines.
+type scarcity struct {
+	offences  map[string]*offence  // the first of each service
+	notBefore map[string]time.Time // when a task may start again, by its name
+	lastDown  map[string]time.Time // when warren last did not run on a node
+	// unseen has the nodes whose disk has run low while warren could not know why.
+	unseen map[string]bool
+	// onlyNeighbours is set while nothing but its neighbours can make a release fail.
+	onlyNeighbours bool
+	// ends counts the processes that have ended in a shortage, by service.
+	ends map[string]int
+}
+
+// offence is the end of a process that has exhausted its node.
+type offence struct {
+	service       string
+	node          *node
+	at            time.Time
+	named, posted bool
+	// excused is set if nobody could be told in time, or the offender is gone.
+	excused bool
+}
+
+func (w *witness) watchMachines() {
+	w.scarcity = scarcity{offences: map[string]*offence{}, notBefore: map[string]time.Time{},
+		lastDown: map[string]time.Time{}, unseen: map[string]bool{}, ends: map[string]int{}}
+	for _, n := range w.nodes {
+		n.machine.OnEvict = func(task string, lacks v1.SharedResource) {
+			w.tell("%s stops %s for %s", n.name, task, lacks)
+			w.checkEnd(n, task, lacks)
+		}
+		n.machine.OnStarve = func(task string, lacks v1.SharedResource) {
+			w.tell("%s dies on %s for lack of %s", task, n.name, lacks)
+			if w.isInnocent(task) && !w.wasUnseen(n, lacks) {
+				w.violated("offender not stopped", "%s has run out of %s", n.name, lacks)
+			}
+			w.checkEnd(n, task, lacks)
+		}
+	}
+}
+
+// serviceOfTask returns the service of a task, which may be gone from the store.
+func serviceOfTask(task string) string {
+	parts := strings.Split(task, "-")
+	return strings.Join(parts[:len(parts)-2], "-")
+}
+
+func (w *witness) isInnocent(task string) bool {
+	b := w.tasks[task]
+	return b != nil && !b.bug.isGreedy()
+}
+
+func (w *witness) wasUnseen(n *node, lacks v1.SharedResource) bool {
+	return lacks == v1.SharedDisk && w.scarcity.unseen[n.name]
+}
+
+// isWatching reports whether warren has run on a node for long enough to know who is growing.
+func (w *witness) isWatching(n *node) bool {
+	return !n.off && w.now.Sub(w.scarcity.lastDown[n.name]) > learnTime
+}
+
+// runsDatabase reports whether a node has a process of the database.
+func (w *witness) runsDatabase(n *node) bool {
+	return slices.ContainsFunc(n.machine.Running(), func(task string) bool {
+		return w.tasks[task] != nil && w.tasks[task].name == "db"
+	})
+}
+
+// checkEnd judges the end of a process in a shortage.
+func (w *witness) checkEnd(n *node, task string, lacks v1.SharedResource) {
+	s, service := &w.scarcity, serviceOfTask(task)
+	s.ends[service]++
+	if steadyFor := n.machine.Now().Sub(n.machine.GrewAt); lacks == v1.SharedMemory && steadyFor > noticeTime {
+		w.violated("steady node not left alone", "nothing has grown on %s for %s", n.name, steadyFor)
+	}
+	if w.isInnocent(task) {
+		if w.tasks[task].name == "db" && !w.wasUnseen(n, lacks) {
+			w.violated("database ended for a neighbour", "%s", task)
+		}
+		return
+	}
+	if !w.isWatching(n) {
+		return
+	}
+	if s.offences[service] == nil {
+		s.offences[service] = &offence{service: service, node: n, at: w.now}
+	}
+	if _, isNeighbour := w.neighbours[service]; isNeighbour && w.runsDatabase(n) {
+		c, _ := n.machine.Container(task)
+		s.notBefore[task] = c.StartedAt.Add(holdTime)
+	}
+}
+
+// receive reads an alert as the office.
+func (s *scarcity) receive(a v1.Alert) {
+	for _, o := range s.offences {
+		isAbout := a.About.Name == o.service || strings.Contains(a.Message, o.service)
+		o.posted = o.posted || a.Type == v1.AlertFailure && isAbout
+	}
+}
+
+// checkShortages runs each second.
+func (w *witness) checkShortages() {
+	s := &w.scarcity
+	for _, n := range w.nodes {
+		if n.off {
+			s.lastDown[n.name] = w.now
+		}
+		s.unseen[n.name] = n.machine.FreeDisk() < diskSize/10 && (s.unseen[n.name] || !w.isWatching(n))
+		w.checkHolds(n)
+	}
+	for _, service := range meta.SortedKeys(s.offences) {
+		w.checkOffence(s.offences[service])
+	}
+	if s.onlyNeighbours {
+		w.checkNoRollback()
+	}
+}
+
+// checkHolds checks that an offender does not flap.
+func (w *witness) checkHolds(n *node) {
+	for _, task := range n.machine.Names() {
+		c, _ := n.machine.Container(task)
+		due, isHeld := w.scarcity.notBefore[task]
+		if isHeld && c.StartedAt.After(due.Add(-holdTime)) && c.StartedAt.Before(due) {
+			w.violated("offender flaps", "%s starts %s early", task, due.Sub(c.StartedAt))
+		}
+	}
+}
+
+// checkOffence checks that the node names an offender within a minute, and that the office hears of it.
+func (w *witness) checkOffence(o *offence) {
+	if o.excused || o.named && o.posted {
+		return
+	}
+	if stored := w.check.nodes[o.node.name]; stored != nil {
+		isOffender := func(s v1.Shortage) bool { return s.Offender == o.service }
+		o.named = o.named || slices.ContainsFunc(stored.Status.Shortages, isOffender)
+	}
+	o.excused = o.node.cut || w.ledSince.After(o.at) || w.check.services[o.service] == nil
+	if r := w.records[appOf(o.service)]; r != nil && len(r.posted) > 0 {
+		o.posted = true // the office knows that it fails
+	}
+	switch {
+	case o.excused, w.now.Sub(o.at) <= noticeTime:
+	case !o.named:
+		w.violated("offender not named", "%s on %s", o.service, o.node.name)
+	case !o.posted:
+		w.violated("offender not posted", "%s on %s", o.service, o.node.name)
+	}
+}
+
+// checkNoRollback checks that nothing is taken back until a release has a bug.
+func (w *witness) checkNoRollback() {
+	for _, name := range w.names {
+		if w.wanted[name].bug != "" {
+			w.scarcity.onlyNeighbours = false
+			return
+		}
+	}
+	if len(w.scarcity.ends) == 0 {
+		return
+	}
+	set := w.set()
+	for _, name := range w.names {
+		hasFailed := func(s *v1.Service) bool {
+			return s.Status.Rollout != nil && s.Status.Rollout.Phase == v1.RolledBack
+		}
+		if set != nil && len(set.Status.Failed) > 0 || slices.ContainsFunc(w.servicesOf(name), hasFailed) {
+			w.violated("rolled back for a neighbour", "%s", w.statusOf(name))
+			w.scarcity.onlyNeighbours = false
+			return
+		}
+	}
+}
