@@ -82,6 +82,9 @@ func (u *update) followProbation() {
 		u.restartProbation() // it begins when a node is back
 		return
 	}
+	if r := u.history.of(u.hash); r != nil && !r.Status.Good && len(u.fresh) == 0 && !u.doubtful {
+		u.restartProbation() // it was complete only because its node was down, and has not served yet
+	}
 	left := time.Duration(*u.how.Monitor) - u.up.unchangedFor(u.probationTimer(), u.attempt(), 0, u.now)
 	for _, t := range tasks {
 		if e := u.examine(t); !e.Fails && !u.spare(t) {

@@ -82,6 +82,9 @@ func (p *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, s *d
 	r.Spec = v1.RevisionSpec{Hash: p.wanted, Cause: p.cause(tx, svc, sources), RestartedAt: svc.Metadata.Annotations[v1.AnnotationRestartedAt],
 		Sources: sources, Inputs: inputsOf(s.inputs, p.wanted), Template: *meta.CloneOf(&svc.Spec.TaskTemplate)}
 	r.Status = served
+	if old := p.of(p.wanted); old != nil && isRestoredBySet(tx, svc) { // nobody has asked to try it again
+		r.Status.Failure = old.Status.Failure
+	}
 	p.write(tx, own(r, svc))
 	p.prune(tx, tasks)
 }
@@ -146,7 +149,7 @@ func (p *history) write(tx *control.Tx, r *v1.Revision) {
 		return // it is recorded
 	}
 	again := old.Clone().(*v1.Revision)
-	again.Spec.Number, again.Spec.Cause, again.Spec.Sources, again.Status.Failure = number, r.Spec.Cause, r.Spec.Sources, ""
+	again.Spec.Number, again.Spec.Cause, again.Spec.Sources, again.Status.Failure = number, r.Spec.Cause, r.Spec.Sources, r.Status.Failure
 	again.Spec.Inputs = r.Spec.Inputs
 	control.Modify(tx, old, func(r *v1.Revision) { r.Spec, r.Status = again.Spec, again.Status })
 	p.all = append([]*v1.Revision{again}, slices.DeleteFunc(p.all, func(r *v1.Revision) bool { return r == old })...)

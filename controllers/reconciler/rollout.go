@@ -214,10 +214,11 @@ func (p *plan) finishRollout(tx *control.Tx, svc *v1.Service, all *history) {
 		return
 	}
 	changed := was == nil || was.Phase != r.Phase || was.Template != r.Template
+	hasPassed := !changed && r.Phase == v1.RolloutComplete && was.Probation && !r.Probation
 	control.Modify(tx, is, func(x *v1.Revision) {
 		if r.Phase == v1.RolledBack && changed {
 			x.Status.Failure = r.Message
-		} else if r.Retry != nil && changed {
+		} else if r.Retry != nil && changed || hasPassed {
 			x.Status.Failure = ""
 		}
 		switch {

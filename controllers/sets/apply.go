@@ -75,7 +75,13 @@ const quietRuns = 3
 // applyWanted applies the wanted revision.
 func (r *run) applyWanted() {
 	v, now := r.set.Spec.Wanted, r.tx.Now()
-	j := Job{Version: v, Record: func(st *v1.SetStatus, c Commit) { recordApplied(st, v, c, now) }}
+	neverRan := r.hasNeverRun()
+	j := Job{Version: v, Record: func(st *v1.SetStatus, c Commit) {
+		if neverRan && !v.Same(st.Applied) { // so it does not become good
+			setPhase(st, notRunning, "", now)
+		}
+		recordApplied(st, v, c, now)
+	}}
 	if v.Name != r.status.Applied.Name {
 		j.Confirm = r.policy.confirm
 	}
@@ -85,6 +91,25 @@ func (r *run) applyWanted() {
 	case p.Err != nil && p.Runs >= quietRuns:
 		r.report(v1.SourcePending, v.Title+": "+p.Err.Error())
 	}
+}
+
+// hasNeverRun reports whether the applied revision has only waited for nodes, so that nothing is known about it.
+func (r *run) hasNeverRun() bool {
+	if phaseOf(r.status) != nodeDown {
+		return false
+	}
+	hasStarted := func(t *v1.Task) bool { return !t.Status.StartedAt.IsZero() }
+	for entry := range r.status.Changed {
+		svc := r.service(keyOf(entry))
+		if svc == nil || probationOf(r.status, entry) >= 0 {
+			continue
+		}
+		revision, ok := control.Get[v1.Revision](r.tx, v1.RevisionName(entry, v1.WantedTemplate(svc)))
+		if ok && revision.Status.Good || slices.ContainsFunc(r.currentTasks(svc), hasStarted) {
+			return false
+		}
+	}
+	return true
 }
 
 // recordApplied makes a revision the applied one.

@@ -20,7 +20,13 @@ type Keep struct {
 	Faulty []meta.Key
 	// judged are those of the services that the set goes on judging, because they cannot go back by themselves.
 	judged []string
+	// earlier are such services in the probations of earlier revisions.
+	earlier []string
 }
+
+// unwatched is the template in status.changed of a service that goes back by itself. The set does not judge it, and
+// only remembers it, so that the rollback of an earlier revision can keep it.
+const unwatched = ""
 
 // keptPrefix precedes the services in the probation of a partial rollback. A leader of 0.2.2 must not recognize them,
 // since it would take all of them back if one failed.
@@ -33,7 +39,7 @@ func (r *run) keep() *Keep {
 	if v.all == nil { // it was refused in part, and never judged
 		v = r.verdict()
 	}
-	keep, back := &Keep{}, map[meta.Key]bool{}
+	keep, back := &Keep{earlier: r.earlierNewcomers()}, map[meta.Key]bool{}
 	cause := st.FailureOf(st.Applied).Cause
 	for _, m := range v.all {
 		faulty := v.blames(m) || m.key == cause
@@ -43,6 +49,7 @@ func (r *run) keep() *Keep {
 		back[m.key] = faulty || m.troubled && !r.hasTouchedData(m.key) || r.isDoubtfulNewcomer(m)
 	}
 	r.addWaiters(back, v.all)
+	r.keepMigrated(keep, back, v.all)
 	partial := rollback.FailedRollbacks(st.Retry) > 0 // taking back all of it has not helped
 	for _, m := range v.all {
 		svc := r.service(m.key)
@@ -54,7 +61,7 @@ func (r *run) keep() *Keep {
 		partial = partial || !isEarlier && (forwardOnly || r.hasTouchedData(m.key))
 		if svc != nil && !isEarlier {
 			keep.Services = append(keep.Services, m.key.Name)
-			if r.needsSet(m.key) && !forwardOnly && !why.IsOneShot(svc) {
+			if r.needsSet(m.key) && canGoBack(svc) {
 				keep.judged = append(keep.judged, m.key.Name)
 			}
 		}
@@ -65,25 +72,66 @@ func (r *run) keep() *Keep {
 	return keep
 }
 
+func canGoBack(svc *v1.Service) bool {
+	return !svc.Spec.EffectiveUpdate().ForwardOnly && !why.IsOneShot(svc)
+}
+
+// keepMigrated leaves the services whose migration has run and stays, since their earlier versions may not read the
+// data. One that is blamed goes back all the same, until that has failed and there is another suspect.
+func (r *run) keepMigrated(keep *Keep, back map[meta.Key]bool, all []member) {
+	hasMigrated := func(on v1.Dependency) bool {
+		isMember := slices.ContainsFunc(all, func(m member) bool {
+			return m.key == on.Key() && probationOf(r.status, m.entry) < 0
+		})
+		return on.Condition == v1.DependsCompleted && isMember && !back[on.Key()] && r.hasTouchedData(on.Key())
+	}
+	isMigrated := func(m member) bool {
+		svc := r.service(m.key)
+		return svc != nil && slices.ContainsFunc(svc.Spec.DependsOn, hasMigrated)
+	}
+	isOtherSuspect := func(m member) bool { return back[m.key] && !isMigrated(m) }
+	mayBeInnocent := rollback.FailedRollbacks(r.status.Retry) > 0 && slices.ContainsFunc(all, isOtherSuspect)
+	for _, m := range all {
+		if isMigrated(m) && (mayBeInnocent || !slices.Contains(keep.Faulty, m.key)) {
+			back[m.key] = false
+			keep.Faulty = slices.DeleteFunc(keep.Faulty, func(key meta.Key) bool { return key == m.key })
+		}
+	}
+}
+
+// earlierNewcomers returns the services that only the probation of an earlier revision can take back.
+func (r *run) earlierNewcomers() (names []string) {
+	for _, p := range r.status.Probations {
+		for _, name := range p.Services {
+			svc := r.service(keyOf(name))
+			if svc != nil && svc.Metadata.UID > p.Since && !r.hasRevisions(name) && canGoBack(svc) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
 // partialRollback returns the target of the rollback that is being judged, and the services that it has kept, if some
 // of these depend on the set for their way back.
 func (r *run) partialRollback() (p v1.SetProbation, ok bool) {
 	st := r.status
-	if len(st.Probations) != 1 || st.Probations[0].Since != st.Since { // each later revision moves Since
+	last := len(st.Probations) - 1
+	if last < 0 || st.Probations[last].Since != st.Since { // each later revision moves Since
 		return p, false
 	}
-	for _, entry := range st.Probations[0].Services {
+	for _, entry := range st.Probations[last].Services {
 		if name, isKept := strings.CutPrefix(entry, keptPrefix); isKept {
 			p.Services = append(p.Services, name)
 		}
 	}
-	p.Good, p.Since = st.Probations[0].Good, st.Since
+	p.Good, p.Since = st.Probations[last].Good, st.Since
 	return p, len(p.Services) > 0
 }
 
 // keepFewer returns what is still to be kept if a rollback fails only because of new services that it has kept, or nil.
 func (r *run) keepFewer(kept []string) *Keep {
-	v, keep := r.clock().verdict, &Keep{Services: slices.Clone(kept), judged: kept}
+	v, keep := r.clock().verdict, &Keep{Services: slices.Clone(kept), judged: kept, earlier: r.earlierNewcomers()}
 	for _, m := range v.all {
 		if !v.blames(m) {
 			continue
@@ -99,7 +147,11 @@ func (r *run) keepFewer(kept []string) *Keep {
 
 // needsSet reports whether a service is new and has no revision of its own, so that only its set can take it back.
 func (r *run) needsSet(key meta.Key) bool {
-	return r.isNewcomer(key) && len(control.Where[v1.Revision](r.tx, v1.ByService, key.Name)) == 0
+	return r.isNewcomer(key) && !r.hasRevisions(key.Name)
+}
+
+func (r *run) hasRevisions(service string) bool {
+	return len(control.Where[v1.Revision](r.tx, v1.ByService, service)) > 0
 }
 
 // isNewcomer reports whether a service is younger than the good revision, as after a rename.
@@ -152,22 +204,39 @@ func (r *run) hasTouchedData(key meta.Key) bool {
 	return svc.Status.Completed > 0
 }
 
-// endProbations leaves kept services to their own probations. Those of earlier revisions end, too: their way back
-// would take the kept services along. For services that are still judged, the target of the rollback is remembered.
+// endProbations leaves kept services, and those of earlier revisions, to their own probations. For those that have
+// none, it remembers the target of the rollback, or lets the probations of the earlier revisions go on.
 func (k *Keep) endProbations(st *v1.SetStatus, target v1.SetVersion) {
 	if len(k.Services) == 0 {
 		return
 	}
+	st.Probations = slices.DeleteFunc(st.Probations, func(p v1.SetProbation) bool { return p.Since == st.Since })
+	for name := range st.Changed {
+		if probationOf(st, name) >= 0 && !slices.Contains(k.earlier, name) {
+			st.Changed[name] = unwatched
+		}
+	}
 	p := v1.SetProbation{Good: target, Since: st.Since}
 	for _, name := range k.Services {
 		p.Services = append(p.Services, keptPrefix+name)
-		if !slices.Contains(k.judged, name) {
-			delete(st.Changed, name)
+		if slices.Contains(k.judged, name) {
+			continue
+		}
+		st.Changed[name] = unwatched
+		if last := len(st.Probations) - 1; last >= 0 && probationOf(st, name) < 0 {
+			st.Probations[last].Services = append(st.Probations[last].Services, name)
 		}
 	}
-	maps.DeleteFunc(st.Changed, func(name, _ string) bool { return probationOf(st, name) >= 0 })
-	st.Probations = nil
-	if len(k.judged) > 0 {
-		st.Probations = []v1.SetProbation{p}
+	if len(k.earlier) == 0 {
+		forgetProbations(st)
 	}
+	if len(k.judged) > 0 {
+		st.Probations = append(st.Probations, p)
+	}
+}
+
+// forgetProbations ends those of earlier revisions.
+func forgetProbations(st *v1.SetStatus) {
+	maps.DeleteFunc(st.Changed, func(_, template string) bool { return template == unwatched })
+	st.Probations = nil
 }

@@ -223,8 +223,9 @@ func (r *run) goesForward() bool {
 			}
 		}
 		if isPartial { // the next rollback chooses anew what it keeps
+			forgetProbations(st)
 			maps.Copy(kept, st.Changed)
-			st.Good, st.Since, st.Changed, st.Probations = p.Good, p.Since, kept, nil
+			st.Good, st.Since, st.Changed = p.Good, p.Since, kept
 		}
 		st.Retry = retry
 		setPhase(st, rolledForward, v.Title+" runs again: "+retry.Message, now)

@@ -64,7 +64,7 @@ func (r *run) verdict() (v verdict) {
 		m := member{entry: entry, key: keyOf(entry)}
 		switch o, _ := in.Snapshot.Get(m.key); o := o.(type) {
 		case *v1.Service:
-			if !r.hasPassed(o) {
+			if r.status.Changed[entry] != unwatched && !r.hasPassed(o) {
 				r.judgeService(&v, &m, in, o)
 				r.recordProgress(m)
 			}

@@ -304,6 +304,9 @@ func (s *appSite) recordStart(b *build) {
 	if s.started[b.name] != b && s.releases > 1 {
 		s.tell("%s starts", b.image())
 	}
+	if b.starts == 0 && b.unchecked { // its image may have come long after its task
+		s.cameUp[b.name] = s.now
+	}
 	s.started[b.name] = b
 	b.starts++
 }

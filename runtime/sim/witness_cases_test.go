@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -226,4 +227,89 @@ func TestFailedRollbackOfRenameGoesForward(t *testing.T) {
 	must(t, w.ship(till), w.Run(2*time.Minute))
 	w.outage(bank, 2*time.Minute)
 	must(t, w.Run(repairTime), w.runsAlone("till:3")(), w.verdict())
+}
+
+// A rename is still on probation when the next release is rolled back in part. When it fails, it goes back alone.
+func TestEarlierRenameGoesBack(t *testing.T) {
+	db := app{name: "db", version: 1, volume: true, data: "files", schema: 1}
+	till, sign := app{name: "till", version: 1, volume: true}, app{name: "sign", version: 1}
+	w := witnessing(t, 1, byGit, db, till, sign)
+	till.version, till.bug, till.renamed = 2, crashesSoon, true
+	must(t, w.ship(till), w.Run(25*time.Second))
+	db.version, db.schema = 2, 2
+	sign.version, sign.bug = 2, crashesAtStart
+	must(t, w.ship(db, sign), w.Run(repairTime), w.runsAlone("db:2", "till:1", "sign:1")(), w.verdict())
+}
+
+// An update is complete while its node is down, and its task first serves long after. The probation begins then.
+func TestProbationBeginsWithService(t *testing.T) {
+	till := app{name: "till", version: 1, volume: true, needs: bank, waits: true}
+	w := witnessing(t, 1, byApply, till)
+	till.version, till.bug = 2, crashesSoon
+	w.outage(bank, 9*time.Minute)
+	must(t, w.ship(till), w.Run(20*time.Second))
+	w.Cut(slices.Index(w.nodes, w.byName[w.homes["till"]]), 2*time.Minute)
+	must(t, w.Run(repairTime), w.serving("till:1")(), w.verdict())
+}
+
+// A migration has run, and the database fails before the till has its image. Only that version reads the data.
+func TestMigratedServiceStays(t *testing.T) {
+	for _, renamed := range []bool{false, true} {
+		db := app{name: "db", version: 1, volume: true}
+		migrate := app{name: "migrate", version: 1, oneShot: true, data: "sales", schema: 1, needs: "db"}
+		migrate.dependsOn = []v1.Dependency{{Service: "db"}}
+		till := app{name: "till", version: 1, hostPath: true, data: "sales", schema: 1, needs: "db", waits: true}
+		till.dependsOn = []v1.Dependency{{Service: "migrate", Condition: v1.DependsCompleted}}
+		w := witnessing(t, 1, byGit, db, migrate, till)
+		db.version, db.bug = 2, hangsSoon
+		migrate.version, migrate.schema = 2, 2
+		till.version, till.schema, till.renamed, till.imageDelay = 2, 2, renamed, 8*time.Minute
+		must(t, w.ship(db, migrate, till), w.Run(repairTime), w.runsAlone("db:1", "till:2")(), w.verdict())
+	}
+}
+
+// A rollback keeps a database, which then goes back by itself. It does so again when a later rollback restores it.
+func TestRestoredFailureGoesBackAgain(t *testing.T) {
+	for _, b := range []bug{crashesSoon, hangsSoon} {
+		db, sign := app{name: "db", version: 1, volume: true}, app{name: "sign", version: 1}
+		w := witnessing(t, 1, byGit, db, sign)
+		db.version, db.bug = 2, b
+		sign.version, sign.bug = 2, crashesAtStart
+		must(t, w.ship(db, sign), w.Run(15*time.Minute), w.serving("db:1", "sign:1")())
+		db.version, db.bug = 3, exitsZero
+		sign.version, sign.bug = 3, ""
+		must(t, w.ship(db, sign), w.Run(repairTime), w.serving("db:1")(), w.verdict())
+	}
+}
+
+// Two bad releases arrive while all nodes are away. The first one has never run, so it is none to return to.
+func TestReleaseThatNeverRanIsNotGood(t *testing.T) {
+	db, sign := app{name: "db", version: 1, volume: true}, app{name: "sign", version: 1}
+	d := &shopDay{witness: witnessing(t, 1, byGit, db, sign)}
+	d.UnplugManagers(5 * time.Minute)
+	for _, n := range d.nodes {
+		d.reportOnReturn(n)
+	}
+	for _, version := range []int{2, 3} {
+		db.version = version
+		sign.version, sign.bug, sign.renamed = version, crashesAtStart, true
+		must(t, d.Run(time.Minute), d.ship(db, sign))
+	}
+	must(t, d.Run(repairTime), d.runsAlone("sign:1")(), d.verdict())
+}
+
+// A renamed till waits for a migration, which waits for the update of a database that has been rolled back.
+func TestRenameBehindHeldMigrationIsPosted(t *testing.T) {
+	db := app{name: "db", version: 1, volume: true}
+	migrate := app{name: "migrate", version: 1, oneShot: true, dependsOn: []v1.Dependency{{Service: "db"}}}
+	till := app{name: "till", version: 1}
+	till.dependsOn = []v1.Dependency{{Service: "migrate", Condition: v1.DependsCompleted}}
+	w := witnessing(t, 1, byApply, db, migrate, till)
+	db.version, db.bug = 2, exitsZero
+	migrate.version = 2
+	till.version, till.renamed = 2, true
+	must(t, w.ship(db, migrate, till), w.Run(3*time.Minute))
+	if len(w.records["till"].posted) == 0 {
+		t.Errorf("nothing is posted: %s", w.statusOf("till"))
+	}
 }

@@ -319,7 +319,8 @@ func (w *witness) followsFirstStart(o meta.Object) bool {
 func (w *witness) answersDirectly(service string) bool {
 	for _, n := range w.nodes {
 		for _, task := range n.machine.Names() {
-			if n.severed == 0 && n.machine.Answers(task) && w.tasks[task].name == service {
+			wasLinked := n.severed == 0 || w.now.Sub(n.linked) <= time.Second // a link may flap between two requests
+			if wasLinked && n.machine.Answers(task) && w.tasks[task].name == service {
 				return true
 			}
 		}

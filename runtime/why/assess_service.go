@@ -66,9 +66,11 @@ func (v *Input) assessAvailability(svc *v1.Service) Assessment {
 
 // failedUpdateAwaitedBy returns a dependency whose update has failed, and for which a service goes on waiting, or nil.
 func (v *Input) failedUpdateAwaitedBy(svc *v1.Service) *v1.Service {
-	for _, other := range v.awaitedBy(svc) {
-		if r := other.Status.Rollout; r != nil && (r.Failed || r.Phase == v1.RolledBack) {
-			return other
+	for _, named := range v.awaitedBy(svc) {
+		for _, other := range append([]*v1.Service{named}, v.awaitedBy(named)...) { // a migration may wait in turn
+			if r := other.Status.Rollout; r != nil && (r.Failed || r.Phase == v1.RolledBack) {
+				return other
+			}
 		}
 	}
 	return nil

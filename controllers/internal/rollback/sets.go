@@ -39,7 +39,7 @@ func RolledBackFrom(st *v1.SetStatus) *v1.SetFailure {
 	return &st.Failed[0]
 }
 
-// GoesBackAlone reports whether the reconciler rolls back a service whose update has failed. It never does while a
+// GoesBackAlone reports whether the reconciler rolls back a service whose update has failed. It does not while a
 // set is in charge: two rollbacks of one change would go back too far, and could not be given up.
 func (j *Judge) GoesBackAlone(svc *v1.Service) bool {
 	wants := svc.Spec.EffectiveUpdate().FailureAction == v1.Rollback
@@ -59,7 +59,14 @@ func (j *Judge) GoesBackAlone(svc *v1.Service) bool {
 		exhausted := FailedRollbacks(st.Retry) >= MaxRetries
 		return (wants || !explicit) && !(judged && exhausted)
 	case RolledBackFrom(st) != nil: // what the rollback has kept is still owed one of its own
-		return (wants || !explicit) && !judged
+		return (wants || !explicit) && (!judged || j.isUnproven(svc))
 	}
 	return wants && (!judged || st.Good.Same(st.Applied))
+}
+
+// isUnproven reports whether the wanted revision of a service has failed before, or has never run well. A set restores
+// such a one if the service had gone back alone, or if its node was down. Another outage is then no likely cause.
+func (j *Judge) isUnproven(svc *v1.Service) bool {
+	r, ok := control.Get[v1.Revision](j.Tx, v1.RevisionName(svc.Metadata.Name, v1.WantedTemplate(svc)))
+	return ok && (!r.Status.Good || r.Status.Failure != "")
 }
