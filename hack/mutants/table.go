@@ -258,6 +258,17 @@ var mutants = []mutant{
 	{"witness: a task is available while its node boots", "controllers/reconciler/plan.go",
 		" && !d.overdue(t)\n}", "\n}", "WitnessOfReturningNodes$"},
 
+	// shortages
+	{"shortage: a flood may fill the disk", "runtime/internal/machine/shortage/verdict.go",
+		"return c.Growing && r.mayNotFill(c) }", "return false }", "WitnessOfShortages$"},
+	{"shortage: an offender starts again at once", "controllers/agent/tasks/decide.go",
+		"wait := max(delay(t, s, failures), s.Hold)", "wait := delay(t, s, failures)", "WitnessOfShortages$"},
+	{"shortage: the node keeps it to itself", "controllers/agent/node/node.go",
+		"n.Status.Shortages = c.Shortages()", "_ = c.Shortages", "WitnessOfShortages$"},
+	{"shortage: a database that fills its cache is stopped", "runtime/internal/machine/shortage/rank.go",
+		"return c.Database || c.IsReserved() || !r.hasEqual(c, func(candidate) bool { return true })",
+		"return c.IsReserved()", "FullNodeIsLeftAlone$"},
+
 	// the way in and the way back
 	{"work: a result wakes nobody", "runtime/control/work.go", "e.schedule(j.item.controller, j.item.name)", "_ = j.item", "RefusedHostBacksOffAlone$"},
 	{"sets: the next revision ends a probation", "controllers/sets/rollback.go", "i >= 0 { // an earlier revision is to blame", "i < -1 {", outlasts},

@@ -164,10 +164,10 @@ func TestNeighbourRollsNothingBack(t *testing.T) {
 // A good release stays although it crashes, since a database beside it has filled the disk.
 func TestFullDiskRollsNothingBack(t *testing.T) {
 	for _, way := range []string{byApply, byGit} {
-		w, n, db, till := crowdedShop(t, way)
+		w, n, _, till := crowdedShop(t, way)
 		n.machine.OnStarve = func(task string, _ v1.SharedResource) { w.scarcity.ends[serviceOfTask(task)]++ }
 		till.version, till.volume, till.writes = 2, true, databaseWrites
-		must(t, w.ship(db, till), w.Run(time.Minute))
+		must(t, w.ship(till), w.Run(time.Minute))
 		x := flood
 		x.priority, x.use.Listens = 1, true
 		name := w.moveIn(n, x)
@@ -184,9 +184,9 @@ func TestGreedyReleaseIsRolledBack(t *testing.T) {
 	for _, way := range []string{byApply, byGit} {
 		for _, b := range []bug{leaks, floods} {
 			t.Run(string(b)+" by "+way, func(t *testing.T) {
-				w, _, db, till := crowdedShop(t, way)
+				w, _, _, till := crowdedShop(t, way)
 				till.version, till.bug, till.volume = 2, b, b == floods
-				must(t, w.ship(db, till), w.Run(repairTime), w.verdict(), w.onlyEnded("till"), w.serving("db:1", "till:1")())
+				must(t, w.ship(till), w.Run(repairTime), w.verdict(), w.onlyEnded("till"), w.serving("db:1", "till:1")())
 			})
 		}
 	}

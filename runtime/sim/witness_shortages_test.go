@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -50,9 +51,11 @@ func (a app) use() fake.Use {
 
 // scarcity is what the witness knows about shortages. It learns of them from the machines.
 type scarcity struct {
-	offences  map[string]*offence  // the first of each service
-	notBefore map[string]time.Time // when a task may start again, by its name
-	lastDown  map[string]time.Time // when warren last did not run on a node
+	offences  map[string]*offence   // the first of each service
+	notBefore map[string]time.Time  // when a task may start again, by its name
+	lastDown  map[string]time.Time  // when warren last did not run on a node
+	open      map[string][]v1.Alert // the failures that the office has, by subject
+	cleared   map[string]time.Time  // when the office heard that the shortage of a service is over
 	// unseen has the nodes whose disk has run low while warren could not know why.
 	unseen map[string]bool
 	// onlyNeighbours is set while nothing but its neighbours can make a release fail.
@@ -73,7 +76,8 @@ type offence struct {
 
 func (w *witness) watchMachines() {
 	w.scarcity = scarcity{offences: map[string]*offence{}, notBefore: map[string]time.Time{},
-		lastDown: map[string]time.Time{}, unseen: map[string]bool{}, ends: map[string]int{}}
+		lastDown: map[string]time.Time{}, unseen: map[string]bool{}, ends: map[string]int{},
+		open: map[string][]v1.Alert{}, cleared: map[string]time.Time{}}
 	for _, n := range w.nodes {
 		n.machine.OnEvict = func(task string, lacks v1.SharedResource) {
 			w.tell("%s stops %s for %s", n.name, task, lacks)
@@ -116,6 +120,15 @@ func (w *witness) runsDatabase(n *node) bool {
 	})
 }
 
+// hasRival reports whether another greedy process runs beside a task, so that the witness cannot tell whose fault a
+// shortage is.
+func (w *witness) hasRival(n *node, task string) bool {
+	return slices.ContainsFunc(n.machine.Names(), func(other string) bool {
+		c, _ := n.machine.Container(other)
+		return other != task && c.PID != 0 && !w.isInnocent(other)
+	})
+}
+
 // checkEnd judges the end of a process in a shortage.
 func (w *witness) checkEnd(n *node, task string, lacks v1.SharedResource) {
 	s, service := &w.scarcity, serviceOfTask(task)
@@ -129,7 +142,7 @@ func (w *witness) checkEnd(n *node, task string, lacks v1.SharedResource) {
 		}
 		return
 	}
-	if !w.isWatching(n) {
+	if !w.isWatching(n) || w.hasRival(n, task) {
 		return
 	}
 	if s.offences[service] == nil {
@@ -142,11 +155,34 @@ func (w *witness) checkEnd(n *node, task string, lacks v1.SharedResource) {
 }
 
 // receive reads an alert as the office.
-func (s *scarcity) receive(a v1.Alert) {
-	for _, o := range s.offences {
-		isAbout := a.About.Name == o.service || strings.Contains(a.Message, o.service)
-		o.posted = o.posted || a.Type == v1.AlertFailure && isAbout
+func (s *scarcity) receive(a v1.Alert, now time.Time) {
+	subject := fmt.Sprint(a.Topic, a.About)
+	if a.Type == v1.AlertFailure {
+		s.open[subject] = append(s.open[subject], a)
+		return
 	}
+	for _, failure := range s.open[subject] {
+		if failure.Reason == v1.ReasonShortage {
+			s.cleared[failure.Cause.Name] = now
+		}
+	}
+	delete(s.open, subject)
+}
+
+// hasOpen reports whether the office has a failure that passes a test, and no recovery yet.
+func (s *scarcity) hasOpen(is func(v1.Alert) bool) bool {
+	for _, failures := range s.open {
+		if slices.ContainsFunc(failures, is) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayRelapse reports whether the recovery of a service waits for the end of a shortage that it has caused.
+func (s *scarcity) mayRelapse(service string, now time.Time) bool {
+	isItsShortage := func(a v1.Alert) bool { return a.Reason == v1.ReasonShortage && a.Cause.Name == service }
+	return s.hasOpen(isItsShortage) || now.Sub(s.cleared[service]) < noticeTime
 }
 
 // checkShortages runs each second.
@@ -188,9 +224,8 @@ func (w *witness) checkOffence(o *offence) {
 		o.named = o.named || slices.ContainsFunc(stored.Status.Shortages, isOffender)
 	}
 	o.excused = o.node.cut || w.ledSince.After(o.at) || w.check.services[o.service] == nil
-	if r := w.records[appOf(o.service)]; r != nil && len(r.posted) > 0 {
-		o.posted = true // the office knows that it fails
-	}
+	namesIt := func(a v1.Alert) bool { return a.About.Name == o.service || a.Cause.Name == o.service }
+	o.posted = o.posted || w.scarcity.hasOpen(namesIt)
 	switch {
 	case o.excused, w.now.Sub(o.at) <= noticeTime:
 	case !o.named:

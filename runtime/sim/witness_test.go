@@ -221,7 +221,7 @@ func (r *serviceRecord) mayBeGood(b *build) {
 // receive reads an alert as the office. That an update has failed says nothing about whether the service is up.
 func (w *witness) receive(a v1.Alert) {
 	w.tell("office: %s %s %s %s: %.140s", a.Type, a.Topic, a.About, a.Reason, a.Message)
-	w.scarcity.receive(a)
+	w.scarcity.receive(a, w.now)
 	r := w.records[appOf(a.About.Name)]
 	if r == nil || a.About.Kind != v1.ServiceKind.Name || a.Topic == v1.TopicRollout {
 		return
@@ -261,7 +261,9 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 	for range r.failures - 1 {
 		damping = min(4*damping, time.Hour)
 	}
-	isStale := slices.ContainsFunc(r.posted, func(service string) bool { return !w.isBrokenTwin(service) })
+	isStale := slices.ContainsFunc(r.posted, func(service string) bool {
+		return !w.isBrokenTwin(service) && !w.scarcity.mayRelapse(service, w.now)
+	})
 	if isStale && w.knowableFor(r) > damping+noticeTime {
 		w.violated("recovery not posted", "%s has served for %s; %s", name, w.now.Sub(r.since), w.statusOf(name))
 	}

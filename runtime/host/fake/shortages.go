@@ -16,6 +16,8 @@ const (
 	maxEvictionGrace = 2 * time.Second
 	// quietTime is longer than a Tracker reports an incident. After it, a look at the same levels finds nothing new.
 	quietTime = 3 * time.Minute
+	// alarmingRate is the growth in a second from which the kernel's alarms make the node look often.
+	alarmingRate = 1 << 20
 )
 
 // watch drives the real policy of shortages as runtime/host/containerd does. It is lost when warren ends. Unlike the
@@ -73,7 +75,7 @@ func (m *Machine) look() {
 	m.planLook()
 }
 
-// planLook sets the time of the next look. A process that grows stands for the alarms of the kernel.
+// planLook sets the time of the next look.
 func (m *Machine) planLook() {
 	w, now := &m.watch, m.Now()
 	if free := [2]int64{m.FreeMemory(), m.FreeDisk()}; free != w.free {
@@ -85,12 +87,13 @@ func (m *Machine) planLook() {
 			next = at
 		}
 	}
-	isAlert := false
+	isGrowing, isAlert := false, false
 	for _, b := range m.processes() {
 		if at, grows := b.growsAt(); grows && at.After(now) {
 			sooner(at)
 		} else if grows {
-			isAlert = true
+			u := b.behavior.Use
+			isGrowing, isAlert = true, isAlert || max(u.Burst, u.Leak, u.Writes) >= alarmingRate
 		}
 	}
 	pause := min(w.memory.Pause(isAlert), w.disk.Pause(isAlert))
@@ -98,7 +101,7 @@ func (m *Machine) planLook() {
 		pause = time.Second
 	}
 	isUnsettled := pause < shortage.Interval || len(w.reports) > 0 || w.memory.IsShort()
-	if isAlert || isUnsettled && now.Sub(w.movedAt) < quietTime {
+	if isGrowing || isUnsettled && now.Sub(w.movedAt) < quietTime {
 		sooner(now.Add(pause))
 	}
 	w.lookAt = next
