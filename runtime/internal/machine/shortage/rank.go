@@ -48,7 +48,11 @@ func rank(h *history, tasks []Task, t thresholds) ranking {
 		largestGrowth, largestRise = max(largestGrowth, c.Growth), max(largestRise, c.rise)
 		r.all = append(r.all, c)
 	}
-	heavy := max(largestGrowth/share, r.others/share, t.floor/share)
+	least := t.floor / share
+	if byTasks := h.fall(t.depth) - r.others; byTasks >= t.depth*3/4 { // several may have taken it together
+		least = min(least, t.depth/share/share)
+	}
+	heavy := max(largestGrowth/share, r.others/share, least)
 	for i := range r.all {
 		c := &r.all[i]
 		c.isRising = c.rise > 0 && c.rise >= largestRise/share

@@ -419,3 +419,12 @@ func TestSteadyMachineIsNotMeasured(t *testing.T) {
 		}
 	}
 }
+
+func TestFloodsAtOnceAreAllStopped(t *testing.T) {
+	flood := leak(0, 10, forever)
+	m := newMachine(v1.SharedDisk, database("db", steady(100)), app("a", flood), app("b", flood), app("c", flood))
+	m.run(minute)
+	if len(m.evictions) != 3 || m.leastFree == 0 {
+		t.Errorf("ends = %q with %.0f MiB left, want all three floods before the disk is full", m.ends(), m.leastFree)
+	}
+}
