@@ -268,6 +268,8 @@ var mutants = []mutant{
 	{"shortage: a database that fills its cache is stopped", "runtime/internal/machine/shortage/rank.go",
 		"return c.Database || c.IsReserved() || !r.hasEqual(c, func(candidate) bool { return true })",
 		"return c.IsReserved()", "FullNodeIsLeftAlone$"},
+	{"shortage: a higher priority waits for a lower one", "controllers/scheduler/victims.go",
+		"case v.claim.Priority < c.priority && (v.surplus || !c.needs[service]):", "case v.claim.Priority < c.priority && v.surplus:", seeds},
 
 	// the way in and the way back
 	{"work: a result wakes nobody", "runtime/control/work.go", "e.schedule(j.item.controller, j.item.name)", "_ = j.item", "RefusedHostBacksOffAlone$"},

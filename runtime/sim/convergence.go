@@ -30,7 +30,7 @@ type convergence struct{ *checker }
 func (c *convergence) converged() error {
 	counts := map[string]*census{}
 	for name := range c.services {
-		counts[name] = &census{}
+		counts[name] = &census{readySlots: map[string]bool{}}
 	}
 	for _, name := range meta.SortedKeys(c.tasks) {
 		t := c.tasks[name]
@@ -59,6 +59,7 @@ type census struct {
 	fresh                    int // with the template that users want
 	kept                     int // with the template that the service used last
 	givenUp                  int // with another template than that, so that only an update replaces them
+	readySlots               map[string]bool
 	digest                   string
 	split                    bool
 	holdsUpdate              bool // a task with the template that the service used last has failed for good
@@ -70,6 +71,7 @@ func (n *census) add(c *convergence, t *v1.Task) {
 	switch {
 	case t.Status.Ready:
 		n.ready++
+		n.readySlots[slotKey(t)] = true
 	case t.Status.Phase == v1.TaskComplete, t.Status.Phase == v1.TaskFailed && t.Spec.Restart.Policy == v1.RestartNever:
 		n.ended++
 	case c.awaitsPausedUpdate(t):
@@ -102,14 +104,15 @@ func (c *convergence) awaitsPausedUpdate(t *v1.Task) bool {
 	return isPaused && t.Status.Phase == v1.TaskFailed && t.Spec.TemplateHash != r.Template
 }
 
-// stuck reports whether a task is pending, says so, and really fits on no node.
+// stuck reports whether a task is pending, says so, and really fits on no node, not even in place of lower priorities.
 func (c *convergence) stuck(t *v1.Task) bool {
 	if t.Spec.Node != "" || len(t.Status.Pending) == 0 {
 		return false
 	}
 	r := t.Spec.Resources.Reservations
 	for _, n := range c.nodes {
-		if c.fits(c.services[t.Spec.Service], t, n) && (t.Spec.OnlyNode == "" || t.Spec.OnlyNode == n.Metadata.Name) && !exceeds(c.used[n.Metadata.Name].Plus(r), n.Status.Capacity, r) {
+		mayRunThere := c.fits(c.services[t.Spec.Service], t, n) && (t.Spec.OnlyNode == "" || t.Spec.OnlyNode == n.Metadata.Name)
+		if mayRunThere && !exceeds(c.claimed(n.Metadata.Name, t).Plus(r), n.Status.Capacity, r) {
 			return false
 		}
 	}
@@ -141,7 +144,7 @@ func (c *convergence) checkService(s *v1.Service, n *census) error {
 		n.fresh, st.Updated = n.kept, n.kept
 	}
 	good := n.ready+n.ended+n.stuck == n.all && (n.all == want || held && n.all <= want+1) && (n.fresh == want || held) &&
-		st.Ready == n.ready && st.Tasks == n.all && (st.Updated == n.fresh || held) && st.ObservedGeneration == s.Metadata.Generation
+		st.Ready == len(n.readySlots) && st.Tasks == n.all && (st.Updated == n.fresh || held) && st.ObservedGeneration == s.Metadata.Generation
 	if !good {
 		return fmt.Errorf("%s: wants %d tasks, has %+v; its status says %d tasks, %d ready, %d updated, generation %d of %d",
 			s.Key(), want, *n, st.Tasks, st.Ready, st.Updated, st.ObservedGeneration, s.Metadata.Generation)
@@ -155,7 +158,7 @@ func (c *convergence) checkService(s *v1.Service, n *census) error {
 	if n.astray && !held {
 		return fmt.Errorf("%s: it has a task on a node where it wants none", s.Key())
 	}
-	if n.split {
+	if n.split && !held { // the update replaces those with the other digest
 		return fmt.Errorf("%s: its tasks run different images", s.Key())
 	}
 	return nil

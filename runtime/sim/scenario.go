@@ -103,6 +103,9 @@ func (w scenario) randomize(s *v1.Service) {
 	if w.usesPlacement() {
 		w.placement(s)
 	}
+	if w.usesPriorities() {
+		w.prioritize(s)
+	}
 	if w.chance(700) {
 		s.Spec.Ports = []v1.ServicePort{{Port: 80}}
 	}

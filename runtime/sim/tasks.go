@@ -76,6 +76,9 @@ func (c *checker) updated(old, t *v1.Task) {
 	if old.Spec.Node == "" && t.Spec.Node != "" {
 		c.bound(t)
 	}
+	if old.Status.DisplacedBy == "" && t.Status.DisplacedBy != "" {
+		c.displaced(t)
+	}
 	c.reported(old, t)
 	if len(t.Metadata.Finalizers) == 0 && len(old.Metadata.Finalizers) > 0 && !slices.Equal(old.Metadata.Finalizers, []string{v1.JobFinalizer}) {
 		c.w.fail("%s: lost its finalizer and is still there", t.Key())

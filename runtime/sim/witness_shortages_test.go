@@ -235,16 +235,15 @@ func (w *witness) checkOffence(o *offence) {
 	}
 }
 
-// checkNoRollback checks that nothing is taken back until a release has a bug.
+// checkNoRollback checks that nothing is taken back until a release may fail by itself.
 func (w *witness) checkNoRollback() {
 	for _, name := range w.names {
-		if w.wanted[name].bug != "" {
+		b := w.wanted[name]
+		hidesNeed := w.way == byApply && b.needs == "db" && len(b.dependsOn) == 0 // so it fails with each update of that
+		if b.bug != "" || hidesNeed {
 			w.scarcity.onlyNeighbours = false
 			return
 		}
-	}
-	if len(w.scarcity.ends) == 0 {
-		return
 	}
 	set := w.set()
 	for _, name := range w.names {
@@ -252,7 +251,9 @@ func (w *witness) checkNoRollback() {
 			return s.Status.Rollout != nil && s.Status.Rollout.Phase == v1.RolledBack
 		}
 		if set != nil && len(set.Status.Failed) > 0 || slices.ContainsFunc(w.servicesOf(name), hasFailed) {
-			w.violated("rolled back for a neighbour", "%s", w.statusOf(name))
+			if len(w.scarcity.ends) > 0 {
+				w.violated("rolled back for a neighbour", "%s", w.statusOf(name))
+			}
 			w.scarcity.onlyNeighbours = false
 			return
 		}

@@ -12,7 +12,7 @@ import (
 
 // Use is what each process of a task takes of the memory and the disk. The zero value takes nothing.
 type Use struct {
-	// Memory is what it has from its start.
+	// Memory is what it takes in its first second.
 	Memory int64
 	// Calm is how long it runs before it takes more: Burst at once, and then Leak each second.
 	Calm        time.Duration
@@ -25,8 +25,14 @@ type Use struct {
 	Listens bool
 }
 
+// loadTime is how long a process takes to get the memory that it starts with.
+const loadTime = time.Second
+
 // memoryAt returns what a process wants after it has run for a time.
 func (u Use) memoryAt(uptime time.Duration) int64 {
+	if uptime < loadTime {
+		return amountIn(uptime, u.Memory)
+	}
 	if uptime < u.Calm {
 		return u.Memory
 	}
@@ -109,6 +115,9 @@ func (b *container) writtenVolume() string {
 // growsAt returns when a process next takes something, which may be in the past. ok is false if it never will.
 func (b *container) growsAt() (at time.Time, ok bool) {
 	u := b.behavior.Use
+	if b.memory < u.Memory {
+		return b.StartedAt, true
+	}
 	leaks := u.Leak > 0 && (u.MaxMemory == 0 || b.memory < u.MaxMemory)
 	bursts := u.Burst > 0 && b.memory == u.Memory
 	return b.StartedAt.Add(u.Calm), leaks || bursts || u.Writes > 0

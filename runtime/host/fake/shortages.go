@@ -93,7 +93,8 @@ func (m *Machine) planLook() {
 			sooner(at)
 		} else if grows {
 			u := b.behavior.Use
-			isGrowing, isAlert = true, isAlert || max(u.Burst, u.Leak, u.Writes) >= alarmingRate
+			isGrowing = true
+			isAlert = isAlert || max(u.Memory-b.memory, u.Burst, u.Leak, u.Writes) >= alarmingRate
 		}
 	}
 	pause := min(w.memory.Pause(isAlert), w.disk.Pause(isAlert))
