@@ -64,6 +64,8 @@ type serviceRecord struct {
 	failures int      // that the office has got
 	// alarmed is when the office last got a failure although the service served.
 	alarmed time.Time
+	// twinFailed is when a broken twin that was posted last existed. Its recovery is due from then on.
+	twinFailed time.Time
 }
 
 func newWitness(s *appSite) *witness {
@@ -183,6 +185,9 @@ func (w *witness) visit(name string) {
 			r.returned = w.now
 		}
 		r.answers = answers
+		if slices.ContainsFunc(r.posted, w.isBrokenTwin) {
+			r.twinFailed = w.now
+		}
 	}
 	switch {
 	case b == nil && r != nil && r.serves:
@@ -264,7 +269,7 @@ func (w *witness) checkServing(name string, r *serviceRecord) {
 	isStale := slices.ContainsFunc(r.posted, func(service string) bool {
 		return !w.isBrokenTwin(service) && !w.scarcity.mayRelapse(service, w.now)
 	})
-	if isStale && w.knowableFor(r) > damping+noticeTime {
+	if isStale && min(w.knowableFor(r), w.now.Sub(r.twinFailed)) > damping+noticeTime {
 		w.violated("recovery not posted", "%s has served for %s; %s", name, w.now.Sub(r.since), w.statusOf(name))
 	}
 }
