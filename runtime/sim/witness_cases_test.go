@@ -293,7 +293,7 @@ func TestReleaseThatNeverRanIsNotGood(t *testing.T) {
 	for _, version := range []int{2, 3} {
 		db.version = version
 		sign.version, sign.bug, sign.renamed = version, crashesAtStart, true
-		must(t, d.Run(time.Minute), d.ship(db, sign))
+		must(t, d.ship(db, sign), d.Run(25*time.Second))
 	}
 	must(t, d.Run(repairTime), d.runsAlone("sign:1")(), d.verdict())
 }

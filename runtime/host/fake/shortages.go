@@ -101,7 +101,7 @@ func (m *Machine) planLook() {
 	if !m.ready {
 		pause = time.Second
 	}
-	isUnsettled := pause < shortage.Interval || len(w.reports) > 0 || w.memory.IsShort()
+	isUnsettled := pause < shortage.Interval || len(w.reports) > 0 || w.memory.MayThrash()
 	if isGrowing || isUnsettled && now.Sub(w.movedAt) < quietTime {
 		sooner(now.Add(pause))
 	}
