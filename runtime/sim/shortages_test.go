@@ -186,6 +186,7 @@ func TestGreedyReleaseIsRolledBack(t *testing.T) {
 			t.Run(string(b)+" by "+way, func(t *testing.T) {
 				w, _, _, till := crowdedShop(t, way)
 				till.version, till.bug, till.volume = 2, b, b == floods
+				till.dependsOn = []v1.Dependency{{Service: "db"}} // or the node could not tell which one has the data
 				must(t, w.ship(till), w.Run(repairTime), w.verdict(), w.onlyEnded("till"), w.serving("db:1", "till:1")())
 			})
 		}

@@ -184,7 +184,7 @@ func (d *shopDay) nextVersion(a app) app {
 		bugs = nil
 	}
 	if d.scarce {
-		bugs = append(bugs, a.greedyBugs()...)
+		bugs = append(bugs, a.greedyBugs(d.wanted["db"].app)...)
 	}
 	migrates := 600
 	if d.chance(350) {

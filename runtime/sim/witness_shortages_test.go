@@ -26,9 +26,10 @@ const (
 
 func (b bug) isGreedy() bool { return b == leaks || b == floods }
 
-// greedyBugs returns those that an application can have. Nothing stops a database from filling its disk.
-func (a app) greedyBugs() []bug {
-	if a.volume && a.name != "db" {
+// greedyBugs returns those that an application can have beside a database. With a volume it counts as one, too, and
+// only a more important one keeps it from filling the disk.
+func (a app) greedyBugs(db app) []bug {
+	if a.volume && a.priority < db.priority {
 		return []bug{leaks, floods}
 	}
 	return []bug{leaks}
