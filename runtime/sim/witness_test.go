@@ -64,7 +64,7 @@ type serviceRecord struct {
 	failures int      // that the office has got
 	// alarmed is when the office last got a failure although the service served.
 	alarmed time.Time
-	// twinFailed is when a broken twin that was posted last existed. Its recovery is due from then on.
+	// twinFailed is when a broken twin last existed. Its recovery is due from then on.
 	twinFailed time.Time
 }
 
@@ -185,7 +185,7 @@ func (w *witness) visit(name string) {
 			r.returned = w.now
 		}
 		r.answers = answers
-		if slices.ContainsFunc(r.posted, w.isBrokenTwin) {
+		if w.isBrokenTwin(name) || w.isBrokenTwin(name+renamedSuffix) {
 			r.twinFailed = w.now
 		}
 	}
