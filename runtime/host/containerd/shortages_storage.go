@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/gauge"
 	"warren.io/warren/runtime/internal/machine/shortage"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // writableDir is a place on a disk of the machine where a container can write.
@@ -73,6 +75,7 @@ func (h *Host) mountsOf(ctx context.Context, container string) []specs.Mount {
 type diskWatch struct {
 	space, inodes shortage.Tracker
 	census        gauge.Census
+	hostPaths     map[string]hostPathUse
 }
 
 // watchStorage watches the disk of the data directory, and those that tasks write to or wait for.
@@ -139,20 +142,21 @@ func (h *Host) lookAtDisk(d *diskWatch) {
 			if t.IsLow() {
 				h.TriggerGC()
 			}
-			return h.measureStorage(t, &d.census, all, since, urgent)
+			return h.measureStorage(t, d, all, since, urgent)
 		})
 	}
 }
 
-func (h *Host) measureStorage(of *shortage.Tracker, census *gauge.Census, all []tenant, since time.Time, urgent bool) shortage.Usage {
+func (h *Host) measureStorage(of *shortage.Tracker, d *diskWatch, all []tenant, since time.Time, urgent bool) shortage.Usage {
 	began := time.Now()
 	all = slices.DeleteFunc(slices.Clone(all), func(t tenant) bool { return len(t.dirsOn(of.Path)) == 0 })
-	counters, owners := map[string]func() gauge.Tally{}, map[string]*tenant{}
+	counters, owners, isHostPath := map[string]func() gauge.Tally{}, map[string]*tenant{}, map[string]bool{}
 	for i := range all {
 		t := &all[i]
 		dirs := t.dirsOn(of.Path)
 		for _, dir := range dirs {
 			id := dir.path + dir.reuse
+			isHostPath[id] = dir.lasts && !isBelow(dir.path, filepath.Dir(h.paths.logs))
 			counters[id] = func() gauge.Tally { return gauge.CountTree(dir.path, since) }
 			// Compose files mount for writing even what a service only reads.
 			if other := owners[id]; other == nil || other != t && t.sum(gauge.Written) > other.sum(gauge.Written) {
@@ -165,11 +169,14 @@ func (h *Host) measureStorage(of *shortage.Tracker, census *gauge.Census, all []
 			return gauge.CountDeleted(pids, dirs[0].device, dirs[0].isRoot, since)
 		}
 	}
-	tallies, partial := census.Take(counters, urgent)
+	tallies, partial := d.census.Take(counters, urgent)
+	maps.DeleteFunc(d.hostPaths, func(id string, _ hostPathUse) bool { return !isHostPath[id] })
 	for id, n := range tallies {
 		account := shortage.Account{ID: id, Used: n.Bytes, New: n.NewBytes}
 		if of.Resource == v1.SharedInodes {
 			account.Used, account.New = n.Inodes, n.NewInodes
+		} else if isHostPath[id] {
+			account = d.chargeHostPath(account, owners[id].sum(gauge.Written))
 		}
 		owners[id].Accounts = append(owners[id].Accounts, account)
 	}
@@ -180,6 +187,20 @@ func (h *Host) measureStorage(of *shortage.Tracker, census *gauge.Census, all []
 	})
 	u.Took, u.Partial = time.Since(began), partial
 	return u
+}
+
+// hostPathUse is the last measurement of a host path.
+type hostPathUse struct{ size, written, charged int64 }
+
+// chargeHostPath lets the account of a host path grow by no more than its owner has written. Other programs write
+// there too, as in /var/log.
+func (d *diskWatch) chargeHostPath(a shortage.Account, written int64) shortage.Account {
+	now := hostPathUse{size: a.Used, written: written, charged: a.Used}
+	if last, known := d.hostPaths[a.ID]; known {
+		now.charged = max(last.charged+min(a.Used-last.size, max(written-last.written, 0)), 0)
+	}
+	nilmap.Set(&d.hostPaths, a.ID, now)
+	return shortage.Account{ID: a.ID, Used: now.charged, New: min(a.New, written)}
 }
 
 // dirsOn returns where the container writes on a disk, its own files first.

@@ -22,7 +22,7 @@ type thresholds struct {
 func thresholdsOf(r v1.SharedResource, size int64) thresholds {
 	switch r {
 	case v1.SharedMemory: // The floor is the page cache that the programs of a small machine need to keep running.
-		floor := clamp(size/20, 32*mebibyte, 256*mebibyte)
+		floor := clamp(size/20, 32*mebibyte, 128*mebibyte)
 		return thresholds{floor: floor, depth: 4 * floor, fastest: 2048 * mebibyte}
 	case v1.SharedDisk: // The floor is above the level at which the store refuses new objects.
 		floor := min(clamp(size/20, 64*mebibyte, 256*mebibyte), size/4)

@@ -184,6 +184,8 @@ func TestWhoGivesWayForMemory(t *testing.T) {
 		"a burst of the database after a leak": {
 			[]*program{database("db", sum(steady(400), leak(20*minute, 50, 80))), app("sign", leak(0, 0.35, forever))},
 			21 * minute, "Evicted sign"},
+		"a database that grows after the start of an application": {
+			[]*program{app("till", sum(steady(700), leak(0, 5, 100))), database("db", leak(5*minute, 2, 70))}, 10 * minute, ""},
 		"two leaks": {
 			[]*program{database("db", steady(400)), app("a", leak(0, 3, forever)), app("b", leak(0, 2, forever))},
 			20 * minute, "Evicted a, Evicted b"},
@@ -251,6 +253,9 @@ func TestWhoIsStoppedForDisk(t *testing.T) {
 			5 * day, "Evicted log"},
 		"a recorder with a web page": {
 			[]*program{database("db", steady(100)).with(needed), database("nvr", leak(0, 0.5, forever))}, 40 * minute, "Evicted nvr"},
+		"a lone database beyond its size": {[]*program{database("db", leak(0, 4, forever)).reserving(50)}, 10 * minute, ""},
+		"a server beyond its size": {
+			[]*program{database("db", steady(100)), database("nvr", leak(0, 4, forever)).reserving(50)}, 10 * minute, "Evicted nvr"},
 		"a database that imports": {[]*program{database("db", leak(0, 4, forever)), app("web", steady(1))}, 10 * minute, ""},
 		"a needed database beside another": {
 			[]*program{database("db", leak(0, 4, forever)).with(needed), database("cache", steady(1))}, 10 * minute, ""},

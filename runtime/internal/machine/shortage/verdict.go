@@ -52,6 +52,9 @@ const (
 // minCycle is the least time between two starts of a task that is stopped again and again.
 const minCycle = 5 * time.Minute
 
+// startTime is how long a program may take to reach its usual size.
+const startTime = 2 * time.Minute
+
 // judge records a measurement, and decides.
 func (t *Tracker) judge(u Usage) (v Verdict) {
 	free := t.level.Free
@@ -123,7 +126,10 @@ func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
 		}
 	}
 	// Only spared tasks grow now. A slow leak may have taken the room that they used to have.
-	if c, ok := r.first(func(c candidate) bool { return t.hasGrown(c) && !r.isSpared(c) }); ok {
+	leaks := func(c candidate) bool {
+		return t.hasGrown(c) && c.grewAt.Sub(c.task.StartedAt) > startTime && !r.isSpared(c)
+	}
+	if c, ok := r.first(leaks); ok {
 		return t.evict(r, c)
 	}
 	harmsDatabase := !grower.IsReserved() && r.threatensDatabase(grower)
