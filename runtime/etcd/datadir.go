@@ -185,6 +185,9 @@ func (d *dataDir) ensureStartRoom() error {
 	}
 	for {
 		err := d.ensureFree(need)
+		if errors.Is(err, store.ErrNoSpace) && d.worksOnFullDisk() && reserve.HasRoomForRoot(d.DataDir, need) {
+			return nil // what is released might only refill the blocks that ext4 keeps for root
+		}
 		if bytes, _, _ := d.free(); !errors.Is(err, store.ErrNoSpace) || bytes >= need || !d.Reserve.Release() {
 			return err
 		}

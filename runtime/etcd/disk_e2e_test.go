@@ -15,6 +15,7 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/internal/machine/reserve"
 	"warren.io/warren/runtime/store"
 )
 
@@ -90,6 +91,24 @@ func TestFullDisk(t *testing.T) {
 	if all, _, err := q.Store().List(t.Context()); err != nil || len(all) != 2 {
 		t.Fatalf("%d objects, %v", len(all), err)
 	}
+}
+
+// A database that does not run as root has filled the disk, and logs have taken some of what ext4 keeps for root.
+func TestStartInBlocksOfRoot(t *testing.T) {
+	image, disk := filepath.Join(smallDisk(t, 256), "image"), t.TempDir()
+	for _, args := range [][]string{{"mkfs.ext4", "-q", "-m", "40", image, "256M"}, {"mount", "-o", "loop", image, disk}} {
+		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", args[0], err, out)
+		}
+	}
+	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
+	config := Config{DataDir: filepath.Join(disk, "etcd"), SoleMember: true, Reserve: reserve.In(disk),
+		AllowOnLowSpace: func([]store.Op) bool { return true }}
+	if err := errors.Join(start(t, config).Close(), config.Reserve.Fill()); err != nil {
+		t.Fatal(err)
+	}
+	fill(t, disk, -32<<20)
+	commit(t, start(t, config).Store(), store.CreateOp(service("after")))
 }
 
 // The disk fills up behind the guard's back, so that etcd itself meets it: the member breaks, the process lives and

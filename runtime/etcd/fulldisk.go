@@ -28,9 +28,14 @@ const (
 	firstSegment, keptSegment = "0.tmp", "kept.tmp"
 )
 
+// worksOnFullDisk reports whether this member can start and commit without free space.
+func (c *Config) worksOnFullDisk() bool {
+	return c.Reserve != nil && c.SoleMember && Exists(c.DataDir) && reserve.WritesInPlace(c.DataDir)
+}
+
 // borrowForStart returns a loan if the disk is full, and this member can work on such a disk.
 func (c *Config) borrowForStart() *reserve.Loan {
-	if !c.SoleMember || !Exists(c.DataDir) || !reserve.WritesInPlace(c.DataDir) {
+	if !c.worksOnFullDisk() {
 		return nil
 	}
 	return c.Reserve.Borrow(reserve.Store, minStartFree)

@@ -56,6 +56,12 @@ func WritesInPlace(path string) bool {
 	return slices.Contains([]uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC}, look(path).kind)
 }
 
+// HasRoomForRoot reports whether the node can write so many bytes without a loan, even if nobody else can.
+func HasRoomForRoot(path string, bytes int64) bool {
+	d := look(path)
+	return d.forRoot >= bytes && d.free.inodes >= loanInodes
+}
+
 // allocated returns how much of the disk a file has.
 func allocated(path string) int64 {
 	var s unix.Stat_t
