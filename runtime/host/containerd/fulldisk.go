@@ -2,9 +2,11 @@ package containerd
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -24,7 +26,19 @@ const (
 	settleTime = time.Second
 	// databaseRoom is allocated beyond the end of each database of containerd.
 	databaseRoom = 1 << 20
+	// freezeTimeout is how long a task that hangs in the kernel may keep the others frozen for nothing.
+	freezeTimeout = 2 * time.Second
 )
+
+var errFreezeTimeout = errors.New("a task is busy in the kernel")
+
+// thawedAt is when the last freeze for a loan has ended, or will at the latest. A check that it made fail does not count.
+var thawedAt atomic.Pointer[time.Time]
+
+func frozenSince(t time.Time) bool {
+	end := thawedAt.Load()
+	return end != nil && end.After(t)
+}
 
 // Freezer returns a function that calls work while all tasks of the node with a data directory are frozen.
 // No host has to be open.
@@ -33,7 +47,9 @@ func Freezer(dataDir string, log logr.Logger) func(ctx context.Context, work fun
 	return func(ctx context.Context, work func(context.Context) error) error {
 		dirs, err := runningGroups(instance, log)
 		if err == nil {
-			_, err = freezer.WhileFrozen(ctx, dirs, work)
+			thawedAt.Store(new(time.Now().Add(freezer.MaxFreeze)))
+			_, err = freezer.WhileFrozen(freezer.WithMaxWait(ctx, freezeTimeout, errFreezeTimeout), dirs, work)
+			thawedAt.Store(new(time.Now()))
 		}
 		if err != nil {
 			log.Info("tasks may take the reserve, since they are not frozen", "cause", err.Error())

@@ -20,11 +20,11 @@ func (k *Store) startRetire(v host.Volume, x *volume) host.VolumeState {
 	}
 	x.ending = true
 	go func() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.cancelReads()
 		s := host.VolumeState{Ended: true}
 		retire := func() (err error) {
+			x.mu.Lock() // not while it waits for room: a start that has the room may wait for this lock
+			defer x.mu.Unlock()
+			x.cancelReads()
 			s.Kept, err = k.retire(v)
 			return err
 		}

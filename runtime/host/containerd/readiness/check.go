@@ -44,6 +44,8 @@ type Task struct {
 	Address netip.Addr
 	// Exec runs a command in the task, and returns its exit code and the end of its output. ErrUnsure is not the fault of the task.
 	Exec func(ctx context.Context, command []string) (code int, said string, err error)
+	// FrozenSince reports whether the node has frozen the task at any time since then. It may be nil.
+	FrozenSince func(time.Time) bool
 }
 
 // ErrUnsure means that a check could not be run.
@@ -51,6 +53,15 @@ var ErrUnsure = errors.New("the check could not be run")
 
 // ask runs one check and returns the problem, "" if there is none. Equal problems have equal texts. sure is false if the check could not be run.
 func (t Task) ask(ctx context.Context, c v1.Readiness) (problem string, sure bool) {
+	began := time.Now()
+	problem, sure = t.check(ctx, c)
+	if problem != "" && t.FrozenSince != nil && t.FrozenSince(began) {
+		return problem, false
+	}
+	return problem, sure
+}
+
+func (t Task) check(ctx context.Context, c v1.Readiness) (problem string, sure bool) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(*c.Timeout))
 	defer cancel()
 	sure = true
