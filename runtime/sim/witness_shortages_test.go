@@ -57,6 +57,7 @@ type scarcity struct {
 	lastDown  map[string]time.Time  // when warren last did not run on a node
 	open      map[string][]v1.Alert // the failures that the office has, by subject
 	cleared   map[string]time.Time  // when the office heard that the shortage of a service is over
+	hadSpace  map[string]time.Time  // when the disk of a node was last not full
 	// unseen has the nodes whose disk has run low while warren could not know why.
 	unseen map[string]bool
 	// onlyNeighbours is set while nothing but its neighbours can make a release fail.
@@ -78,7 +79,7 @@ type offence struct {
 func (w *witness) watchMachines() {
 	w.scarcity = scarcity{offences: map[string]*offence{}, notBefore: map[string]time.Time{},
 		lastDown: map[string]time.Time{}, unseen: map[string]bool{}, ends: map[string]int{},
-		open: map[string][]v1.Alert{}, cleared: map[string]time.Time{}}
+		open: map[string][]v1.Alert{}, cleared: map[string]time.Time{}, hadSpace: map[string]time.Time{}}
 	for _, n := range w.nodes {
 		n.machine.OnEvict = func(task string, lacks v1.SharedResource) {
 			w.tell("%s stops %s for %s", n.name, task, lacks)
@@ -194,6 +195,9 @@ func (w *witness) checkShortages() {
 			s.lastDown[n.name] = w.now
 		}
 		s.unseen[n.name] = n.machine.FreeDisk() < diskSize/10 && (s.unseen[n.name] || !w.isWatching(n))
+		if n.machine.FreeDisk() > 0 {
+			s.hadSpace[n.name] = w.now
+		}
 		w.checkHolds(n)
 	}
 	for _, service := range meta.SortedKeys(s.offences) {
@@ -202,6 +206,13 @@ func (w *witness) checkShortages() {
 	if s.onlyNeighbours {
 		w.checkNoRollback()
 	}
+}
+
+// foundDiskFull reports whether a version floods a disk that has been full since before the last release. Nobody can
+// tell it from a good one that crashes there.
+func (w *witness) foundDiskFull(b *build) bool {
+	isLater := func(name string) bool { return w.wanted[name].released.After(w.scarcity.hadSpace[w.homes[b.name]]) }
+	return b.bug == floods && slices.ContainsFunc(w.names, isLater)
 }
 
 // checkHolds checks that an offender does not flap.

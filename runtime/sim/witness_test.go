@@ -446,7 +446,8 @@ func (w *witness) overdue() *build {
 	cannotServe := func(b *build) bool { return !w.canServe(b) }
 	for _, name := range w.names {
 		switch wanted, r := w.wanted[name], w.records[name]; {
-		case wanted.oneShot, w.isSteady(name) && !r.last.bug.isGreedy(), w.awaitsOperator(wanted):
+		case wanted.oneShot, w.isSteady(name) && !r.last.bug.isGreedy():
+		case w.awaitsOperator(wanted), w.foundDiskFull(wanted):
 		case w.canServe(wanted):
 			return wanted
 		case r != nil && w.rollsBack(wanted) && !slices.ContainsFunc(r.good, cannotServe):
