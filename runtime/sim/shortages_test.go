@@ -215,3 +215,18 @@ func TestFullNodeIsLeftAlone(t *testing.T) {
 		t.Errorf("the machine wakes at %s", at)
 	}
 }
+
+// The time that a release has spent as a victim is no part of its probation.
+func TestProbationOutlastsShortage(t *testing.T) {
+	db, till := app{name: "db", version: 1, priority: 2}, app{name: "till", version: 1, volume: true}
+	w := witnessing(t, 1, byApply, db, till)
+	n := w.byName[w.homes["till"]]
+	n.machine.OnStarve = nil
+	x := flood
+	x.priority, x.use.Listens = 3, true
+	name := w.moveIn(n, x)
+	till.version, till.bug = 2, floods
+	must(t, w.Run(2*time.Minute), w.ship(till), w.Run(3*v1.DefaultMonitor), w.until(time.Minute, w.serving("till:2")))
+	w.moveOut(n, name)
+	must(t, w.Run(repairTime), w.serving("till:1")())
+}

@@ -284,18 +284,20 @@ func TestRestoredFailureGoesBackAgain(t *testing.T) {
 
 // Two bad releases arrive while all nodes are away. The first one has never run, so it is none to return to.
 func TestReleaseThatNeverRanIsNotGood(t *testing.T) {
-	db, sign := app{name: "db", version: 1, volume: true}, app{name: "sign", version: 1}
+	db, sign := app{name: "db", version: 1, volume: true}, app{name: "sign", version: 1, volume: true}
 	d := &shopDay{witness: witnessing(t, 1, byGit, db, sign)}
 	d.UnplugManagers(5 * time.Minute)
 	for _, n := range d.nodes {
 		d.reportOnReturn(n)
 	}
-	for _, version := range []int{2, 3} {
-		db.version = version
-		sign.version, sign.bug, sign.renamed = version, crashesAtStart, true
-		must(t, d.ship(db, sign), d.Run(25*time.Second))
+	db.version = 2
+	sign.version, sign.bug, sign.renamed = 2, crashesAtStart, true
+	must(t, d.ship(db, sign), d.Run(25*time.Second))
+	if c := d.set().Status.Conditions.Find(v1.ConditionHealthy); c.Reason != "NodeDown" {
+		t.Fatalf("condition = %+v, want the release to wait for its nodes", c)
 	}
-	must(t, d.Run(repairTime), d.runsAlone("sign:1")(), d.verdict())
+	sign.version = 3
+	must(t, d.ship(sign), d.Run(repairTime), d.runsAlone("sign:1")(), d.verdict())
 }
 
 // A renamed till waits for a migration, which waits for the update of a database that has been rolled back.

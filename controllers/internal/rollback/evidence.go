@@ -66,6 +66,8 @@ type record struct {
 	// shortageFailures of the seenFailures in a row are due to a shortage, as is the exit at endedInShortage.
 	seenFailures, shortageFailures int
 	endedInShortage                time.Time
+	// suffered is when it was last the victim of a shortage.
+	suffered time.Time
 	// created is when the task was first examined.
 	created time.Time
 }
@@ -150,6 +152,11 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	e.Recovering = st.Ready && !keepsEnding
 	if r.crashes+r.earlyExits > 0 {
 		e.Watch = monitor - now.Sub(r.lastCrash)
+	}
+	if isVictim {
+		r.suffered = now
+	} else if !r.suffered.IsZero() { // the time in a shortage has proved nothing
+		e.Watch = max(e.Watch, monitor-now.Sub(r.suffered))
 	}
 	if (!st.Ready || st.Failures > 0) && !st.Phase.Terminal() || e.Excused {
 		e.Watch = recheckInterval
