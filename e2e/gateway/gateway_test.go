@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -67,6 +68,9 @@ func TestGateway(t *testing.T) {
 	t.Run("a server with a volume", shop.Spare)
 	t.Run("a crash of the node", func(t *testing.T) {
 		shop.Restart(t, func() {
+			if _, metrics := node.Get("/metrics"); !strings.Contains(metrics, "\nwarren_shortage{") {
+				t.Error("the metric warren_shortage is missing")
+			}
 			node.KillWarren()
 			node.StartManager()
 		})

@@ -197,7 +197,7 @@ dns: {searches: [example.org], options: ["ndots:2"]}`, func(s *fieldCheck) {
 			if !testbed.IgnoresSoftLimit(s.T) {
 				s.cgroup("memory/memory.soft_limit_in_bytes", "25165824", "memory.low", "25165824")
 			}
-			s.cgroup("pids/pids.max", "max", "pids.max", "max") // a reservation is no limit
+			s.hasDefaultPIDLimit() // a reservation is no limit
 		}},
 	"reached": {"ports", `
 ports: [{port: 80, targetPort: 8080, publish: Host, hostPort: 8099}, {port: 81, targetPort: 8080}]`, func(s *fieldCheck) {
@@ -411,7 +411,7 @@ func checkDefaults(s *fieldCheck) {
 	if err := os.WriteFile(s.path("/tmp/proof"), []byte("x"), 0o600); err != nil {
 		s.Errorf("the root file system cannot be written: %v", err)
 	}
-	s.cgroup("pids/pids.max", "max", "pids.max", "max")
+	s.hasDefaultPIDLimit()
 	s.yamlOfDefaults()
 }
 
@@ -516,6 +516,17 @@ func (s *fieldCheck) cgroup(v1File, v1Want, v2File, v2Want string) {
 	if got := strings.TrimSpace(string(data)); err != nil || want != "" && got != want {
 		s.Errorf("%s is %q, want %q (%v)", file, got, want, err)
 	}
+}
+
+// hasDefaultPIDLimit checks that the task may have nearly all processes of the machine.
+func (s *fieldCheck) hasDefaultPIDLimit() {
+	s.Helper()
+	pids := s.spec.Linux.Resources.Pids
+	if pids == nil || *pids.Limit < 1000 {
+		s.Fatalf("limit of processes = %+v, want thousands", pids)
+	}
+	limit := fmt.Sprint(*pids.Limit)
+	s.cgroup("pids/pids.max", limit, "pids.max", limit)
 }
 
 // readSpec reads the specification for runc.

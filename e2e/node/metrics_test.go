@@ -143,7 +143,8 @@ func TestMetrics(t *testing.T) {
 	}
 	for _, found := range listed {
 		needsOtherDisk := found[1] == "warren_backup_newest_timestamp_seconds" // see TestSiteBacksUpToNodes
-		if !s.has(found[1]) && !needsOtherDisk {
+		needsShortage := found[1] == "warren_shortage"                         // see TestGateway
+		if !s.has(found[1]) && !needsOtherDisk && !needsShortage {
 			t.Errorf("the help tells of %s, which is not there", found[1])
 		}
 	}

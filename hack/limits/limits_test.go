@@ -69,6 +69,7 @@ var enforcedBy = map[string]string{
 	"Value of a label":                "apis/meta.MaxLabelValue",
 	"Labels of an object":             "apis/meta.MaxLabels",
 
+	"Priority":                                "apis/v1.MaxPriority",
 	"Replicas":                                "apis/v1.MaxReplicas",
 	"IPv6 clients of published ports":         "runtime/host/nftables/loadbalancer.maxIPv6Clients",
 	"Tasks behind one virtual IP":             "apis/v1.MaxBackends",

@@ -64,10 +64,10 @@ func memory(limit, reserved meta.Bytes, can cgroups.Support) *specs.LinuxMemory 
 	return &m
 }
 
-// oomScore makes the kernel kill tasks before the node's own processes, and tasks that have reserved no memory before those that have.
+// oomScore makes the kernel kill tasks before the node's own processes, and those with a reservation or with data last.
 // It lasts until the node has measured the task.
-func oomScore(r v1.Resources) int {
-	if r.Reservations.Memory > 0 {
+func oomScore(t *v1.TaskTemplate) int {
+	if t.Resources.Reservations.Memory > 0 || t.WritesStorage() {
 		return int(shortage.ScoreProtected)
 	}
 	return int(shortage.ScoreOrdinary)

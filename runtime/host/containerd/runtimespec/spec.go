@@ -66,7 +66,7 @@ func Build(in Input) (*specs.Spec, error) {
 	s.Process.User = in.User
 	s.Process.ApparmorProfile = in.AppArmor
 	s.Process.NoNewPrivileges = !in.Task.Template.AllowPrivilegeEscalation
-	s.Process.OOMScoreAdj = new(oomScore(in.Task.Template.Resources))
+	s.Process.OOMScoreAdj = new(oomScore(&in.Task.Template))
 	s.Process.Rlimits = rlimits(in)
 	s.Root.Readonly = in.Task.Template.ReadOnlyRootFilesystem
 	s.Hostname = Hostname(in.Task)

@@ -64,7 +64,7 @@ func (r *Reserve) Borrow(p Purpose, bytes int64) *Loan {
 // awaitTurn returns with the lock that a loan holds.
 func (r *Reserve) awaitTurn() {
 	r.lending.Lock()
-	time.Sleep(time.Until(r.nextLoan))
+	<-time.After(time.Until(r.nextLoan))
 }
 
 // begin returns when the tasks are frozen, or cannot be.

@@ -134,9 +134,8 @@ func (r ranking) displacer(c candidate) (candidate, bool) {
 func (r ranking) mayNotFill(c candidate) bool {
 	isFlood := c.lately >= r.depth
 	if c.Database {
-		exceedsSize := c.Reserved > 0 && !c.IsReserved() && !c.Needed
-		hasPeer := r.hasEqual(c, func(x candidate) bool { return x.Database })
-		return isFlood && (exceedsSize && hasPeer || r.threatensDatabase(c))
+		hasPeer := !c.Needed && r.hasEqual(c, func(x candidate) bool { return x.Database })
+		return isFlood && (hasPeer || r.threatensDatabase(c))
 	}
 	isPreferred := c.Priority > 0 && !slices.ContainsFunc(r.all, func(x candidate) bool {
 		return x.task.Service != c.task.Service && x.Priority >= c.Priority

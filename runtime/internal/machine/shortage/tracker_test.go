@@ -324,6 +324,20 @@ func TestThrashingAboveTheFloor(t *testing.T) {
 	}
 }
 
+func TestFloodBesideAnEqualDatabase(t *testing.T) {
+	nvr := database("nvr", leak(0, 4, forever))
+	m := newMachine(v1.SharedDisk, database("db", steady(100)), nvr)
+	for _, isHeld := range []bool{false, true} {
+		for n := len(m.evictions); len(m.evictions) == n && m.uptime < time.Hour; {
+			m.run(time.Second)
+		}
+		if !nvr.stopped || m.evictions[len(m.evictions)-1].Waits != isHeld || m.leastFree < 24 {
+			t.Fatalf("evictions = %+v with %.0f MiB left, want nvr stopped in time, and held = %t", m.evictions, m.leastFree, isHeld)
+		}
+		nvr.stopped, nvr.left = false, 0
+	}
+}
+
 func TestHold(t *testing.T) {
 	for rate, isHeld := range map[float64]bool{10: true, 0.5: false} {
 		m := newMachine(v1.SharedMemory, database("shop", steady(550)), app("sign", leak(0, rate, forever)))

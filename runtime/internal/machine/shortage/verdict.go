@@ -164,10 +164,18 @@ func (t *Tracker) evict(r ranking, c candidate) *Eviction {
 func (t *Tracker) blame(r ranking, c candidate) Eviction {
 	e := Eviction{Task: c.Task, Resource: t.Resource, Path: t.Path, Reason: v1.ReasonEvicted}
 	restartsAsUsual := !isStorage(t.Resource) && (c.task.Stateful || r.isSpared(c))
-	if !restartsAsUsual {
+	if !restartsAsUsual && !t.getsSecondChance(r, c) {
 		e.Hold, e.Waits = max(minCycle-t.at.Sub(c.task.StartedAt), 0), true
 	}
 	return e
+}
+
+// getsSecondChance reports whether a database that has flooded a disk starts again as usual. Beside an equal it may be
+// the one that matters, and the stop has ended its import. A recorder goes on, and is then held back.
+func (t *Tracker) getsSecondChance(r ranking, c candidate) bool {
+	exceedsSize := c.Reserved > 0 && !c.IsReserved()
+	wasStopped := t.report.incident.Task == c.Task && t.at.Sub(t.report.incidentAt) < recent
+	return c.Database && !r.threatensDatabase(c) && !exceedsSize && !wasStopped
 }
 
 // preempt ends a steady task for a growing one.
