@@ -24,7 +24,7 @@ const (
 	maxBytes, lastBytes   = 64 << 20, 16 << 20
 	maxInodes, lastInodes = 1024, 768
 	// giftBytes lets PostgreSQL add a segment to its log. The disk still counts as full, so no new service takes it.
-	giftBytes, giftInodes = 20 << 20, maxInodes - lastInodes
+	giftBytes, giftInodes = 20 << 20, 48
 	// plenty is how many gifts must stay free when the bytes beyond the last part are taken.
 	plenty = 5
 )
@@ -69,7 +69,7 @@ func (r *Reserve) Fill() error {
 	if d.free.bytes >= d.most().bytes-has.bytes+plenty*giftBytes {
 		want.bytes = d.most().bytes
 	}
-	if d.free.bytes >= giftBytes && d.free.inodes >= maxInodes-has.inodes+2*giftInodes {
+	if d.free.bytes >= giftBytes && d.free.inodes >= maxInodes-has.inodes+maxInodes/2 {
 		want.inodes = maxInodes
 	}
 	return r.grow(want)
@@ -85,8 +85,8 @@ func (r *Reserve) Give() bool {
 	if d.free.bytes < giftBytes-step {
 		gift.bytes = giftBytes - d.free.bytes
 	}
-	if d.free.inodes < loanInodes {
-		gift.inodes = giftInodes
+	if d.free.inodes < giftInodes/2 {
+		gift.inodes = giftInodes - d.free.inodes
 	}
 	return r.shrink(gift, d.last())
 }
