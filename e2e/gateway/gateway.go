@@ -267,15 +267,14 @@ func (s *Shop) Restart(t *testing.T, crash func()) {
 	})
 }
 
-// Spare checks that a server with a volume loses processes for the sake of the database, and is not stopped.
-func (s *Shop) Spare(t *testing.T) {
-	s.beside(t, Neighbour{Resource: "server", Rate: 15, Many: true}, func(service string) {
-		s.await(t, "a process is killed", s.Timeout, func() bool {
-			s.awaitSales(t, 5)
-			return strings.Contains(s.sh(t, "warrenctl events"), "its largest process was killed")
+// Spare checks that a server with a volume ends for the sake of the database, and is not held back.
+func (s *Shop) Spare(t *testing.T, n Neighbour) {
+	s.beside(t, n, func(service string) {
+		s.awaitPost(t, service, false)
+		s.await(t, "the neighbour starts again", s.Timeout, func() bool {
+			s.awaitSales(t, 3)
+			return s.statusOf(t, service).Restarts > 0
 		})
-		s.awaitSales(t, 10)
-		s.checkRuns(t, service)
 	})
 }
 

@@ -65,7 +65,11 @@ func TestGateway(t *testing.T) {
 	for _, n := range []Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
 	}
-	t.Run("a server with a volume", shop.Spare)
+	for _, n := range []Neighbour{{Resource: "server", Rate: 30}, {Resource: "server", Rate: 30, Many: true}} {
+		if !t.Run(n.String(), func(t *testing.T) { shop.Spare(t, n) }) {
+			return
+		}
+	}
 	t.Run("a crash of the node", func(t *testing.T) {
 		shop.Restart(t, func() {
 			if _, metrics := node.Get("/metrics"); !strings.Contains(metrics, "\nwarren_shortage{") {

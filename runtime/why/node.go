@@ -16,6 +16,9 @@ func (s *explainer) node(n *v1.Node) {
 	}
 	untold := ill[min(len(ill), 1):]
 	shortage, isShort := worstShortage(n, func(v1.Shortage) bool { return true })
+	if s, ok := worstShortage(n, isNotStorage); ok && s.Acute { // as in the assessment, which names the cause
+		shortage = s
+	}
 	switch here := s.Node == n.Metadata.Name; {
 	case isUnfit(n) && n.Status.State == v1.NodeReady:
 		s.setCause("gets no tasks, since it cannot run them: %s", n.Status.DiskFault.Message)

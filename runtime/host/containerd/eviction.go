@@ -124,8 +124,12 @@ func (h *Host) killLargest(t *tenant, e shortage.Eviction) {
 	for _, pid := range pids {
 		_, sizes[pid] = gauge.Resident(pid)
 	}
+	largest := slices.MaxFunc(pids, func(a, b int) int { return cmp.Compare(sizes[a], sizes[b]) })
+	if sizes[largest] < e.Least {
+		return
+	}
 	t.setEviction(e, time.Now().Add(blameTime))
-	_ = syscall.Kill(slices.MaxFunc(pids, func(a, b int) int { return cmp.Compare(sizes[a], sizes[b]) }), syscall.SIGKILL)
+	_ = syscall.Kill(largest, syscall.SIGKILL)
 	go h.announce(e, "its largest process was "+e.Message)
 }
 

@@ -49,7 +49,11 @@ func (h *Host) lookAtMemory(afterKill, alert bool) time.Duration {
 			m.trimmed = time.Now()
 			go idle.Trim()
 		}
-		return h.measure(all, func(t *tenant) { h.measureMemory(t, level, since) })
+		return h.measure(all, func(t *tenant) {
+			if h.measureMemory(t, level, since); m.tracker.MayThrash() {
+				t.Largest = t.largestProcess()
+			}
+		})
 	})
 	return m.tracker.Pause(alert)
 }
@@ -70,6 +74,16 @@ func (h *Host) measureMemory(t *tenant, level shortage.Level, since time.Time) {
 	// The page cache alone takes a group to its limit. That was the cause only if the machine had room beyond it.
 	limit := cgroups.ReachedMemoryLimit(t.group)
 	t.Killed = limit == 0 || used+level.Free < limit
+}
+
+// largestProcess returns the memory of the largest process. What no process has, as while one exits, counts as one.
+func (t *tenant) largestProcess() (largest int64) {
+	all := t.sum(func(pid int) int64 {
+		_, anonymous := gauge.Resident(pid)
+		largest = max(largest, anonymous)
+		return anonymous
+	})
+	return max(largest, t.Accounts[0].Used-all)
 }
 
 // setScores tells the kernel whom to kill first, should memory go faster than the watch can follow.

@@ -25,6 +25,7 @@ func serviceLines(s *v1.Service) [][2]string {
 		{"pull policy", string(v1.PullPolicyOf(&s.Metadata, ""))},
 		{"image cache", st.Image.Fallback},
 		{"readiness", formatReadiness(s.Spec.Readiness)},
+		{"priority", strings.TrimPrefix(fmt.Sprint(s.Spec.Priority), "0")},
 		{"node loss", formatNodeLoss(s.Spec.NodeLoss)},
 		{"stays on", strings.Join(slices.DeleteFunc(slices.Clone(st.Nodes), func(node string) bool { return node == "" }), ", ")},
 		{"image volumes", strings.Join(s.Spec.Unmounted(st.ImageVolumes), ", ")},

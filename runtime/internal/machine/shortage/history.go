@@ -26,8 +26,9 @@ type sample struct {
 type peak struct {
 	used   int64
 	at     time.Time
-	rise   int64 // with the newest sample
-	lately int64 // within about the time that counts as recent
+	since  time.Time // when it began to rise, without a long rest since
+	rise   int64     // with the newest sample
+	lately int64     // within about the time that counts as recent
 }
 
 func (h *history) newest() sample { return h.samples[len(h.samples)-1] }
@@ -68,6 +69,9 @@ func (p *peak) update(used int64, now time.Time, last sample, t thresholds) {
 	p.rise = 0
 	switch {
 	case used >= p.used+t.step()/2:
+		if now.Sub(p.at) > max(p.at.Sub(p.since), time.Minute) {
+			p.since = now
+		}
 		p.rise, p.used, p.at = used-p.used, used, now
 	case used < p.used-t.floor: // it has given much back, and may take that again
 		p.used = used

@@ -13,10 +13,10 @@ type candidate struct {
 	v1.Claim
 	task Task
 	// rise is by how much it has just exceeded its peak, lately by how much within about an hour.
-	rise, lately int64
-	grewAt       time.Time
-	isRising     bool // its rise is a large part of all
-	isHeavy      bool // its growth is
+	rise, lately       int64
+	grewAt, growsSince time.Time
+	isRising           bool // its rise is a large part of all
+	isHeavy            bool // its growth is
 }
 
 // ranking is the tasks of a node after a measurement, the first to give way first.
@@ -41,7 +41,7 @@ func rank(h *history, tasks []Task, t thresholds) ranking {
 			c.Used, c.Growth = c.Used+a.Used, c.Growth+h.growth(a.ID, t.depth)
 			c.rise, c.lately = c.rise+p.rise, c.lately+p.lately
 			if p.at.After(c.grewAt) {
-				c.grewAt = p.at
+				c.grewAt, c.growsSince = p.at, p.since
 			}
 		}
 		r.others -= c.Growth

@@ -9,7 +9,7 @@ import (
 )
 
 // aftermath is how long a shortage is reported as acute after a task has ended in it. Its victims recover meanwhile.
-const aftermath = 2 * time.Minute
+const aftermath = time.Minute
 
 // report is what the node says about a resource. It changes only with the facts, since each change is a write.
 type report struct {

@@ -34,6 +34,8 @@ type Task struct {
 	// Reserved is what it was promised of the resource.
 	Reserved int64
 	Accounts []Account
+	// Largest is the memory of its largest process, or 0 if that is not known.
+	Largest int64
 	// Killed is set if the kernel has killed one of its processes for the machine's memory since the last measurement.
 	Killed bool
 }

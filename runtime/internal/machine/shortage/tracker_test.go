@@ -57,6 +57,11 @@ func (p *program) with(s host.Standing) *program {
 	return p
 }
 
+func (p *program) inPieces(mib int64) *program {
+	p.Largest = mib * mebibyte
+	return p
+}
+
 func (p *program) reserving(mib int64) *program {
 	p.Reserved = mib * mebibyte
 	return p
@@ -186,6 +191,12 @@ func TestWhoGivesWayForMemory(t *testing.T) {
 			21 * minute, "Evicted sign"},
 		"a database that grows after the start of an application": {
 			[]*program{app("till", sum(steady(700), leak(0, 5, 100))), database("db", leak(5*minute, 2, 70))}, 10 * minute, ""},
+		"a release that starts beside a leak": {
+			[]*program{database("db", steady(40)), app("sign", sum(leak(0, 200, 640), leak(0, 1, forever))),
+				app("till", leak(50*time.Second, 300, 150))}, 2 * minute, "Evicted sign"},
+		"a server of small processes beside the database": {
+			[]*program{database("db", steady(400)).with(needed), database("flows", leak(0, 60, forever)).inPieces(4)},
+			minute, "Evicted flows"},
 		"two leaks": {
 			[]*program{database("db", steady(400)), app("a", leak(0, 3, forever)), app("b", leak(0, 2, forever))},
 			20 * minute, "Evicted a, Evicted b"},
@@ -406,6 +417,22 @@ func TestKernelKillsOutrankedDatabaseAfterItsPeers(t *testing.T) {
 		app("till", steady(100)).with(host.Standing{Priority: 10}))
 	if m.run(minute); m.scores["db"] >= m.scores["ads"] {
 		t.Errorf("scores = %v, want a lower one for db than for ads", m.scores)
+	}
+}
+
+// The kernel frees one process at a time, and may take a neighbour's.
+func TestKernelKillIsNotEnough(t *testing.T) {
+	for want, largest := range map[string]int64{"Evicted hi": 20, "Evicted hi/1": 700} {
+		hi, web := app("hi", leak(0, 50, 780)).with(host.Standing{Priority: 5}).inPieces(largest), app("web", steady(10))
+		m := newMachine(v1.SharedMemory, database("db", steady(100)), hi, web)
+		if m.run(20 * time.Second); m.scores["hi"] != ScoreGrowing || m.ends() != "" {
+			t.Errorf("scores = %v and ends = %q, want hi to be the kernel's first choice, and no end", m.scores, m.ends())
+		}
+		web.use, web.Killed = steady(0), true
+		m.tracker.Recheck()
+		if m.look(Level{Free: int64(m.free() * mebibyte), Size: 1000 * mebibyte}); m.ends() != want {
+			t.Errorf("ends = %q, want %q", m.ends(), want)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package shortage
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
@@ -26,8 +27,10 @@ type Eviction struct {
 	// Reason is v1.ReasonEvicted or v1.ReasonPreempted. Message begins with a participle: "stopped because ...".
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
-	// OneProcess asks to kill only the largest process, as the kernel would later.
-	OneProcess bool `json:"-"`
+	// OneProcess asks to kill only the largest process, as the kernel would later. If none has Least, that process is
+	// ending already.
+	OneProcess bool  `json:"-"`
+	Least      int64 `json:"-"`
 	// AtOnce is set if there is no time for a grace period.
 	AtOnce bool `json:"-"`
 	// Hold is the time from its end to its next start. If Waits is set, it also waits for the resource, and for Room
@@ -75,7 +78,7 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 	}
 	t.report.note(r)
 	if isStorage(t.Resource) {
-		free -= int64(t.rate * (2*u.Took + stopTime).Seconds())
+		free -= min(int64(t.rate*(2*u.Took+stopTime).Seconds()), t.floor) // a burst may end before that
 	}
 	if killed >= 0 {
 		v.Killed = t.explainKills(r)
@@ -89,7 +92,9 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 	t.pending = u.Partial || v.Evict != nil
 	if t.Resource == v1.SharedMemory {
 		v.Scores = t.scores(r)
-		t.pending = t.pending || slices.ContainsFunc(r.all, func(c candidate) bool { return c.isRising })
+		t.pending = t.pending || slices.ContainsFunc(r.all, func(c candidate) bool {
+			return c.isRising || v.Scores[c.Task] == ScoreGrowing
+		})
 	}
 	return v
 }
@@ -104,6 +109,15 @@ func (t *Tracker) hasGrown(c candidate) bool {
 	return c.isHeavy && t.at.Sub(c.grewAt) < within
 }
 
+// leakTime is how long a task has to keep growing to be told from a burst.
+const leakTime = 30 * time.Second
+
+// isLeaking reports whether a task that may be stopped has grown for long, and still does.
+func (t *Tracker) isLeaking(r ranking, c candidate) bool {
+	duration := c.grewAt.Sub(c.growsSince)
+	return c.isHeavy && duration > leakTime && t.at.Sub(c.grewAt) < duration/share && !r.isSpared(c)
+}
+
 // choose returns the first task in the rank whose end helps, or nil. Without a growing task the machine is steady, or
 // no task is to blame.
 func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
@@ -116,6 +130,14 @@ func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
 	grower, ok := r.first(func(c candidate) bool { return c.Growing })
 	if !ok {
 		return nil
+	}
+	// A burst, like the start of a release, would have fitted without an older and larger leak.
+	leaksMore := func(c candidate) bool {
+		isWorthNoMore := compareWorth(c, grower) <= 0 && c.Others >= grower.Others
+		return t.isLeaking(r, c) && c.Used > grower.Used && isWorthNoMore
+	}
+	if c, ok := r.first(leaksMore); ok {
+		return t.evict(r, c)
 	}
 	for _, c := range r.all {
 		if c.Growing && !r.isSpared(c) {
@@ -134,7 +156,10 @@ func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
 	}
 	harmsDatabase := !grower.IsReserved() && r.threatensDatabase(grower)
 	isHopeless := t.isThrashing() && t.IsShort()
-	if kernelHasActed || !harmsDatabase && !isHopeless {
+	if kernelHasActed { // that is enough, unless it has hit a neighbour or freed too little
+		harmsDatabase, isHopeless = false, (t.IsShort() || !grower.task.Killed) && !grower.IsReserved()
+	}
+	if !harmsDatabase && !isHopeless {
 		return nil
 	}
 	return t.evict(r, grower)
@@ -143,7 +168,10 @@ func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
 // evict ends a task for what it has taken.
 func (t *Tracker) evict(r ranking, c candidate) *Eviction {
 	e := t.blame(r, c)
-	e.OneProcess = t.Resource == v1.SharedMemory && r.isSpared(c)
+	hasLargeProcess := c.task.Largest == 0 || c.task.Largest >= t.floor/2
+	if e.OneProcess = t.Resource == v1.SharedMemory && r.isSpared(c) && hasLargeProcess; e.OneProcess {
+		e.Least = t.floor / 2
+	}
 	verb := "stopped"
 	if e.OneProcess {
 		verb = "killed"
@@ -156,7 +184,11 @@ func (t *Tracker) evict(r ranking, c candidate) *Eviction {
 	if e.OneProcess {
 		subject = "the largest process of " + subject
 	}
-	t.report.raise(t.at, c.task, victims, subject+" was "+e.Message)
+	last := t.report.incident
+	isStopping := strings.HasPrefix(last.Message, subject+" was "+verb) && t.at.Sub(t.report.incidentAt) < Interval
+	if !isStopping { // the task keeps the first message, too
+		t.report.raise(t.at, c.task, victims, subject+" was "+e.Message)
+	}
 	return &e
 }
 
@@ -225,7 +257,8 @@ func (t *Tracker) scores(r ranking) map[string]Score {
 	for _, c := range r.all {
 		_, isOutranked := r.first(func(x candidate) bool { return x.Priority > c.Priority })
 		// Or the kernel would kill all of its neighbours before it.
-		isAboutToExhaust := c.Growing && t.IsLow() && !otherRises && !c.IsReserved()
+		hasJustGrown := c.isHeavy && t.at.Sub(c.grewAt) < leakTime
+		isAboutToExhaust := hasJustGrown && t.MayThrash() && !otherRises && !c.IsReserved()
 		switch {
 		case c.isRising && !r.isSpared(c), isAboutToExhaust:
 			scores[c.Task] = ScoreGrowing
