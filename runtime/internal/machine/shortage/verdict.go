@@ -78,7 +78,7 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 	}
 	t.report.note(r)
 	if isStorage(t.Resource) {
-		free -= min(int64(t.rate*(2*u.Took+stopTime).Seconds()), t.floor) // a burst may end before that
+		free -= t.overrun(u)
 	}
 	if killed >= 0 {
 		v.Killed = t.explainKills(r)
@@ -97,6 +97,16 @@ func (t *Tracker) judge(u Usage) (v Verdict) {
 		})
 	}
 	return v
+}
+
+// overrun returns what a writer takes until the next measurement has ended. Space is quick to count, and a burst may end
+// before it is gone, so its overrun is limited. Files take as long to count as to create.
+func (t *Tracker) overrun(u Usage) int64 {
+	n := int64(t.rate * (2*u.Took + stopTime).Seconds())
+	if t.Resource == v1.SharedDisk {
+		return min(n, 2*t.floor)
+	}
+	return n
 }
 
 // hasGrown reports whether a task is to blame although it does not grow at this moment. Above the floor, programs may
