@@ -148,6 +148,11 @@ func TestWorkerDiskFault(t *testing.T) {
 			t.Errorf("the metrics lack %s", metric)
 		}
 
+		if w.fault.reason == v1.DiskNoInodes { // the reserve may have let it start
+			m.Ctl("delete", "service/late")
+			w.Await("the late task is gone", func() bool { return len(w.tasksOf("late")) == 0 })
+			w.applyHere("late", "replicas: 1")
+		}
 		w.Await("a wait names the node", func() bool {
 			_, errs, _ := m.Try("rollout", "status", "service/late", "--timeout", "1s")
 			return strings.Contains(errs, "; node w cannot write to its disk")
