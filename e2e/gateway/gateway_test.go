@@ -56,7 +56,7 @@ func TestGateway(t *testing.T) {
 	t.Parallel()
 	node, machine := twin(t)
 	shop := Open(t, machine)
-	all := slices.Concat(Neighbours("memory", 15), Neighbours("disk", 60), Neighbours("inodes", 3000), Neighbours("processes", 80))
+	all := slices.Concat(Neighbours("memory", 15), Neighbours("disk", 60), Neighbours("inodes", 6000), Neighbours("processes", 80))
 	for _, n := range all {
 		if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
 			return

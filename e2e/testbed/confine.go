@@ -31,7 +31,7 @@ const cgroupTop = "/sys/fs/cgroup"
 // Confine makes a host a small machine, until it is rebooted. The node must not have run yet.
 func (h *Host) Confine(l Limits) (*Confinement, error) {
 	disk := &Disk{h}
-	err := runTool("mkfs.ext4", "-q", "-N", "32768", "-E", "lazy_itable_init=0,lazy_journal_init=1", disk.image(), l.Disk)
+	err := runTool("mkfs.ext4", "-q", "-N", "65536", "-E", "lazy_itable_init=0,lazy_journal_init=1", disk.image(), l.Disk)
 	var mounted unix.Stat_t
 	if err := errors.Join(err, disk.Mount(), unix.Stat(h.DataDir, &mounted)); err != nil {
 		return nil, err
