@@ -15,12 +15,18 @@ import (
 )
 
 // dropPackets makes a socket ignore all that arrives, until restore is called.
-func dropPackets(c *net.TCPConn) (restore func()) {
+func dropPackets(t *testing.T, c *net.TCPConn) (restore func()) {
+	t.Helper()
 	raw := must(c.SyscallConn())
 	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
+	var err error
 	must(0, raw.Control(func(fd uintptr) {
-		must(0, unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll))
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
 	}))
+	if errors.Is(err, unix.EPERM) {
+		t.Skip("this kernel filters a TCP socket only with CAP_NET_ADMIN")
+	}
+	must(0, err)
 	return func() {
 		must(0, raw.Control(func(fd uintptr) {
 			must(0, unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0))
@@ -43,7 +49,7 @@ func TestWebSocketOutlivesAGap(t *testing.T) {
 	expect(t, "handshake", summary(must(http.ReadResponse(c.Reader, nil))), "101 ")
 	go func() { _, _ = io.Copy(conn, conn) }()
 
-	gap := time.AfterFunc(5*time.Second, dropPackets(conn))
+	gap := time.AfterFunc(5*time.Second, dropPackets(t, conn))
 	defer gap.Stop()
 	must(io.WriteString(c.Conn, "ping\n"))
 	if got, err := c.ReadString('\n'); got != "ping\n" {

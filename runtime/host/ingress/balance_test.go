@@ -93,7 +93,7 @@ func TestRequestToAVanishedBackendGoesToAnother(t *testing.T) {
 	must(http.ReadRequest(bufio.NewReader(conn)))
 	must(io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfirst"))
 	expect(t, "before", await(t, "it is answered", answer), "200 first")
-	dropPackets(conn)
+	dropPackets(t, conn)
 	_ = l.Close()
 	p.set(to(addressOf(l), startTask(t, says("other")).address))
 	for range 2 {
