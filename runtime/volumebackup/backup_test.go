@@ -166,6 +166,9 @@ func never() error { return nil }
 
 // TestRoundTrip: a restored tree is the same as the original, for each seed, even if either operation was interrupted.
 func TestRoundTrip(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root reads files of any mode")
+	}
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

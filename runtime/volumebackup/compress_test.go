@@ -76,6 +76,9 @@ func TestSlowTakersGetLess(t *testing.T) {
 
 // TestFirstFormat: format 1 only has zstd.
 func TestFirstFormat(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root restores owners")
+	}
 	f, err := os.Open("testdata/format1.volume")
 	must(t, err)
 	defer f.Close()

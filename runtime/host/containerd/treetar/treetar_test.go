@@ -77,6 +77,12 @@ func TestThereAndBack(t *testing.T) {
 		os.Symlink("/nowhere", src+"/a/b/gone"), os.Mkdir(src+"/a/locked", 0o755),
 		os.WriteFile(src+"/a/locked/f", nil, 0o400), os.Chmod(src+"/a/locked", 0o500), syscall.Mkfifo(src+"/a/pipe", 0o600),
 		os.Chtimes(src+"/a/run", at, at), os.Chtimes(src+"/a/b/empty", at, at), os.Chtimes(src+"/a/locked", at, at))
+	unlock := func() { // only root writes there otherwise
+		if os.Geteuid() != 0 {
+			must(t, os.Chmod(src+"/a/locked", 0o700), os.Chmod(dst+"/new/locked", 0o700))
+		}
+	}
+	t.Cleanup(unlock)
 	var archive bytes.Buffer
 	must(t, Pack(t.Context(), open(t, src), "a", &archive))
 	var skipped []string
@@ -90,6 +96,7 @@ func TestThereAndBack(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	// Again over what is there: the same, and what else is there stays.
+	unlock()
 	must(t, os.WriteFile(dst+"/new/own", nil, 0o600))
 	must(t, Unpack(open(t, dst), "new", bytes.NewReader(archive.Bytes()), Options{}))
 	if now := look(t, dst+"/new"); len(now) != len(got)+1 {
