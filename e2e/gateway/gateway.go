@@ -163,7 +163,7 @@ func (s *Shop) start(t *testing.T, project string, n Neighbour) (service string)
 }
 
 func (n Neighbour) writes() bool {
-	return slices.Contains([]string{"disk", "inodes", "bandwidth", "server", "tidy"}, n.Resource)
+	return slices.Contains([]string{"disk", "inodes", "bandwidth", "server", "shared", "tidy"}, n.Resource)
 }
 
 func (s *Shop) awaitLog(t *testing.T, service, line string) {

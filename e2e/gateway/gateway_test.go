@@ -65,7 +65,8 @@ func TestGateway(t *testing.T) {
 	for _, n := range []Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
 	}
-	for _, n := range []Neighbour{{Resource: "server", Rate: 30}, {Resource: "server", Rate: 30, Many: true}} {
+	servers := []Neighbour{{Resource: "server", Rate: 30}, {Resource: "server", Rate: 30, Many: true}, {Resource: "shared", Rate: 30}}
+	for _, n := range servers {
 		if !t.Run(n.String(), func(t *testing.T) { shop.Spare(t, n) }) {
 			return
 		}

@@ -21,6 +21,8 @@ type Limits struct {
 
 // Confinement is the control group of a host with Limits.
 type Confinement struct {
+	Disk *Disk
+
 	name    string
 	memory  int64
 	unified bool
@@ -44,7 +46,7 @@ func (h *Host) Confine(l Limits) (*Confinement, error) {
 		"blkio.throttle.read_bps_device": bytes, "blkio.throttle.write_bps_device": bytes,
 		"blkio.throttle.read_iops_device": requests, "blkio.throttle.write_iops_device": requests,
 	}
-	c := &Confinement{name: cgroupName(h.Instance), memory: l.Memory}
+	c := &Confinement{Disk: disk, name: cgroupName(h.Instance), memory: l.Memory}
 	if _, err := os.Stat(cgroupTop + "/cgroup.controllers"); err == nil {
 		c.unified = true
 		settings = map[string]string{"memory.max": memory, "memory.swap.max": "0", "pids.max": processes,

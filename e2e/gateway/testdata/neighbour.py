@@ -1,6 +1,6 @@
 # Usage: neighbour.py RESOURCE PIECES-A-SECOND one|many [PIECES]
 # Takes a resource piece by piece, as fast as it can with a rate of 0, and goes on when that fails.
-import itertools, os, shutil, socket, sys, threading, time
+import itertools, mmap, os, shutil, socket, sys, threading, time
 
 resource, rate, many = sys.argv[1], float(sys.argv[2]), sys.argv[3] == "many"
 pieces = range(int(sys.argv[4])) if len(sys.argv) > 4 else itertools.count()
@@ -15,6 +15,10 @@ def memory(n):
     elif os.fork() == 0:
         kept.append(block * 4)
         rest()
+
+def shared(n):
+    kept.append(mmap.mmap(-1, 4 << 20))
+    kept[-1].write(block * 4)
 
 def disk(n):
     with open("/film/%d" % os.getpid(), "ab") as f:
@@ -35,10 +39,10 @@ def files(n):
 def processor(n):
     pass
 
-def bandwidth(n):
+def bandwidth(n):  # in small files, since a node stops whoever is about to fill its disk
     f = os.open("/film/%d" % os.getpid(), os.O_WRONLY | os.O_CREAT)
-    os.pwrite(f, block, n % 32 << 20)
-    if n % 32 == 31:
+    os.pwrite(f, block, n % 8 << 20)
+    if n % 8 == 7:
         os.fsync(f)
     os.close(f)
 
@@ -47,8 +51,9 @@ if resource == "tidy":
     print("done", flush=True)
     rest()
 
-if resource == "server":
+if resource in ("server", "shared"):
     kept.append(socket.create_server(("", 8080)))
+if resource == "server":
     resource = "memory"
 
 threading.stack_size(1 << 18)

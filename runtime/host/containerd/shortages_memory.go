@@ -76,14 +76,15 @@ func (h *Host) measureMemory(t *tenant, level shortage.Level, since time.Time) {
 	t.Killed = limit == 0 || used+level.Free < limit
 }
 
-// largestProcess returns the memory of the largest process. What no process has, as while one exits, counts as one.
+// largestProcess returns the private memory of the largest process. One that is exiting shows only in its group's.
 func (t *tenant) largestProcess() (largest int64) {
+	inGroup := cgroups.AnonymousMemory(t.group)
 	all := t.sum(func(pid int) int64 {
 		_, anonymous := gauge.Resident(pid)
 		largest = max(largest, anonymous)
 		return anonymous
 	})
-	return max(largest, t.Accounts[0].Used-all)
+	return max(largest, inGroup-all)
 }
 
 // setScores tells the kernel whom to kill first, should memory go faster than the watch can follow.

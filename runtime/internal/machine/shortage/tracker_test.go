@@ -194,6 +194,9 @@ func TestWhoGivesWayForMemory(t *testing.T) {
 		"a release that starts beside a leak": {
 			[]*program{database("db", steady(40)), app("sign", sum(leak(0, 200, 640), leak(0, 1, forever))),
 				app("till", leak(50*time.Second, 300, 150))}, 2 * minute, "Evicted sign"},
+		"a release that starts beside its predecessor and a leak": {
+			[]*program{database("db", steady(40)), app("sign", sum(leak(0, 200, 640), leak(0, 1, forever))),
+				app("till", leak(50*time.Second, 300, 150)).with(host.Standing{Others: 1})}, 2 * minute, "Evicted sign"},
 		"a server of small processes beside the database": {
 			[]*program{database("db", steady(400)).with(needed), database("flows", leak(0, 60, forever)).inPieces(4)},
 			minute, "Evicted flows"},

@@ -142,8 +142,9 @@ func (t *Tracker) choose(r ranking, kernelHasActed bool) *Eviction {
 		return nil
 	}
 	// A burst, like the start of a release, would have fitted without an older and larger leak.
+	isStarting := t.at.Sub(grower.task.StartedAt) < startTime
 	leaksMore := func(c candidate) bool {
-		isWorthNoMore := compareWorth(c, grower) <= 0 && c.Others >= grower.Others
+		isWorthNoMore := compareWorth(c, grower) <= 0 && (c.Others >= grower.Others || isStarting)
 		return t.isLeaking(r, c) && c.Used > grower.Used && isWorthNoMore
 	}
 	if c, ok := r.first(leaksMore); ok {
