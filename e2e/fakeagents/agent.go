@@ -3,6 +3,7 @@ package fakeagents
 import (
 	"context"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"time"
 
@@ -73,7 +74,9 @@ func (a *agent) run(ctx context.Context) {
 	all.Go(func() {
 		if cache.Await(ctx) == nil {
 			engine := &control.Engine{Name: "agent", Store: cache, Kinds: v1.Kinds, Log: logr.Discard(), Record: a.newEvent}
-			engine.Controllers = a.controllers(engine, pace, turns)
+			for _, c := range a.controllers(engine, pace, turns) {
+				engine.Controllers = append(engine.Controllers, queued{c})
+			}
 			_ = engine.Run(ctx)
 		}
 	})
@@ -126,6 +129,20 @@ func (a *agent) controllers(engine *control.Engine, pace chan time.Duration, tur
 		serviceproxy.Controller{State: &serviceproxy.State{}, Node: a.name, Hosts: []host.Services{noRules{}}, Applied: latest(turns)},
 		images.Controller{Host: machine, State: &images.State{}},
 	}
+}
+
+// processors has a slot for each controller that may run. If all agents ran at once, they would outrun the garbage
+// collector that they share, which then holds up their heartbeats for seconds.
+var processors = make(chan struct{}, max(8, runtime.NumCPU()))
+
+// queued is a controller that waits for a processor.
+type queued struct{ control.Controller }
+
+// Reconcile implements control.Controller.
+func (c queued) Reconcile(ctx context.Context, tx *control.Tx, item string) (control.Result, error) {
+	processors <- struct{}{}
+	defer func() { <-processors }()
+	return c.Controller.Reconcile(ctx, tx, item)
 }
 
 // instant is a machine that takes all steps at once.
