@@ -130,7 +130,8 @@ func choice(t *v1.Task, best *nodeInfo, refused []int, places []*nodeInfo) strin
 		return fmt.Sprintf("%s is the only one of %d nodes that fits", best.name, len(places))
 	}
 	for _, x := range preferences {
-		worse := func(p *nodeInfo) bool { return x.rank(t, p) > x.rank(t, best) && refusedBy(t, p) < 0 }
+		ofBest := x.rank(t, best)
+		worse := func(p *nodeInfo) bool { return x.rank(t, p) > ofBest && refusedBy(t, p) < 0 }
 		if slices.ContainsFunc(places, worse) {
 			return fmt.Sprintf("%d of %d nodes fit, and %s %s", fit, len(places), best.name, x.best)
 		}

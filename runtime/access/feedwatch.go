@@ -75,7 +75,23 @@ func (f *feed) watch(ctx context.Context, node string, after store.Revision, emi
 		}
 		wasUnhurried = b.unhurried
 		if len(b.steps) > 0 {
-			delay.Sleep(ctx, min(time.Duration(workers)*pacePerWorker, maxPause))
+			f.pause(ctx, w, min(time.Duration(workers)*pacePerWorker, maxPause))
+		}
+	}
+}
+
+// In a storm, at least stormChanges objects change during a pause. It then lasts up to stormPauses times as long.
+const stormChanges, stormPauses = 10, 3
+
+// pause waits after a batch. In a storm most objects are about to change again, so it waits longer, unless a task waits
+// for the workers.
+func (f *feed) pause(ctx context.Context, w *watcher, length time.Duration) {
+	for n := 0; n < stormPauses && delay.Sleep(ctx, length); n++ {
+		f.mu.RLock()
+		mayWait := len(w.dirty) >= stormChanges && f.waiting == 0
+		f.mu.RUnlock()
+		if !mayWait {
+			return
 		}
 	}
 }
