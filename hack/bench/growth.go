@@ -31,6 +31,7 @@ func measureGrowth(ctx context.Context, b *bench) {
 			name string
 			wait func(context.Context, int)
 		}{{"a changed service has its new task", c.changeService}, {"a new port of a service is open", c.openPort}} {
+			c.awaitRest(ctx)
 			times := repeat(b.rounds(30, 10), func(n int) { effect.wait(ctx, n) })
 			value := milliseconds(times.median())
 			b.report.add(row{Name: fmt.Sprintf("%s, %d services", effect.name, many), Value: value, Unit: "ms", Samples: len(times),
@@ -92,6 +93,18 @@ func (c *loadedNode) grow(ctx context.Context, many int) {
 		delete(left, t.Spec.Service)
 		return len(left) == 0
 	})
+}
+
+// awaitRest waits until the node has worked off a burst, which would otherwise outlast all samples.
+func (c *loadedNode) awaitRest(ctx context.Context) {
+	check(await(ctx, 0, func() error {
+		before := usageOf(c.pid)
+		sleep(ctx, time.Second)
+		if busy := usageOf(c.pid).cpuSince(before); busy > 5 {
+			return fmt.Errorf("the node keeps using %.0f %% of a processor", busy)
+		}
+		return nil
+	}))
 }
 
 // awaitPending follows tasks that are known to be pending, until done returns true.
