@@ -254,7 +254,7 @@ func (s *Shop) Restart(t *testing.T, crash func()) {
 	s.beside(t, Neighbour{Resource: "disk"}, func(service string) {
 		s.awaitPost(t, service, false)
 		const data = "$WARREN_DATA_DIR"
-		s.sh(t, "fallocate -l $(($(df -BM --output=avail "+data+" | tr -dc 0-9) - 60))M "+data+"/filler")
+		s.sh(t, "free=$(df -BM --output=avail "+data+" | tr -dc 0-9); fallocate -l $((free > 60 ? free - 60 : 1))M "+data+"/filler")
 		crash()
 		s.await(t, "the node is back", s.Timeout, func() bool {
 			why, _ := s.try(t, "warrenctl why service/"+service)

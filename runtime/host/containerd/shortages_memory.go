@@ -40,7 +40,7 @@ func (h *Host) lookAtMemory(afterKill, alert bool) time.Duration {
 	}
 	level := gauge.Memory(h.groups)
 	if m.tracker.MayThrash() {
-		level.Thrashing = m.thrash.Check(time.Now())
+		level.Thrashing = m.thrash.Check(time.Now(), h.groups)
 	} else {
 		m.thrash = gauge.Thrash{}
 	}

@@ -65,6 +65,17 @@ func (t *Tree) MemoryRoom(machine Room) Room {
 	})
 }
 
+// PageFaults returns the refaults of files and the major faults of all tasks, if the kernel counts them for groups.
+func (t *Tree) PageFaults() (refaults, faults int64, ok bool) {
+	root, unified := controllerRoot("memory")
+	stat, prefix := readKeyedInts(filepath.Join(root, t.parent), "memory.stat"), "total_"
+	if unified {
+		prefix = ""
+	}
+	refaults, ok = stat[prefix+"workingset_refault_file"]
+	return refaults, stat[prefix+"pgmajfault"], ok
+}
+
 // PIDRoom is like MemoryRoom, for processes and threads.
 func (t *Tree) PIDRoom(machine Room) Room {
 	root, _ := controllerRoot("pids")

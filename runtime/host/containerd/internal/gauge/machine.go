@@ -72,11 +72,9 @@ type Thrash struct {
 }
 
 // Check reports whether the machine thrashes. It is called at each look while memory is low.
-func (t *Thrash) Check(now time.Time) bool {
+func (t *Thrash) Check(now time.Time, tree *cgroups.Tree) bool {
 	if passed := now.Sub(t.at).Seconds(); passed >= 1 {
-		counters := read("/proc/vmstat")
-		refaults := field(counters, "\nworkingset_refault_file") + field(counters, "\nworkingset_refault ") // before Linux 5.9
-		faults := field(counters, "\npgmajfault")
+		refaults, faults := pageFaults(tree)
 		isCalm := float64(refaults-t.refaults) < thrashRefaults*passed || float64(faults-t.faults) < thrashFaults*passed
 		if t.at.IsZero() || isCalm {
 			t.since = now
@@ -84,6 +82,20 @@ func (t *Thrash) Check(now time.Time) bool {
 		t.refaults, t.faults, t.at = refaults, faults, now
 	}
 	return t.at.Sub(t.since) >= thrashTime
+}
+
+// pageFaults counts the pages that were read again, and the waits for pages. If the tasks are confined to a group that
+// runs out before the machine does, what happens outside of it says nothing about them.
+func pageFaults(tree *cgroups.Tree) (refaults, faults int64) {
+	available := field(cgroups.Poll("/proc/meminfo"), "MemAvailable:") << 10
+	if isConfined := tree.MemoryRoom(cgroups.Room{Free: available}).Free < available; isConfined {
+		if refaults, faults, ok := tree.PageFaults(); ok {
+			return refaults, faults
+		}
+	}
+	counters := read("/proc/vmstat")
+	refaults = field(counters, "\nworkingset_refault_file") + field(counters, "\nworkingset_refault ") // before Linux 5.9
+	return refaults, field(counters, "\npgmajfault")
 }
 
 func read(file string) []byte {
