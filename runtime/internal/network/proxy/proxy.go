@@ -12,6 +12,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -174,7 +175,7 @@ func (d Dialer) through(ctx context.Context, address string) (net.Conn, error) {
 	return conn, nil
 }
 
-// connect asks a proxy for a tunnel (RFC 9110, section 9.3.6). Nothing follows its answer, since the client speaks first in TLS.
+// connect asks a proxy for a tunnel (RFC 9110, section 9.3.6).
 func connect(conn net.Conn, user *url.Userinfo, address string) error {
 	r := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{"User-Agent": {"warren"}}}
 	if user != nil {
@@ -184,7 +185,7 @@ func connect(conn net.Conn, user *url.Userinfo, address string) error {
 	if err := r.Write(conn); err != nil {
 		return err
 	}
-	answer, err := http.ReadResponse(bufio.NewReader(conn), r) //nolint:bodyclose // it is the tunnel
+	answer, err := http.ReadResponse(bufio.NewReader(byteReader{conn}), r) //nolint:bodyclose // it is the tunnel
 	if err != nil {
 		return fmt.Errorf("read the answer to CONNECT: %w", err)
 	}
@@ -199,3 +200,8 @@ func connect(conn net.Conn, user *url.Userinfo, address string) error {
 	}
 	return fmt.Errorf("CONNECT %s was answered with %d %s%s", address, answer.StatusCode, http.StatusText(answer.StatusCode), hint)
 }
+
+// byteReader keeps a buffer from reading beyond the proxy's answer. The greeting of an SSH server may arrive with it.
+type byteReader struct{ from io.Reader }
+
+func (r byteReader) Read(p []byte) (int, error) { return r.from.Read(p[:min(len(p), 1)]) }

@@ -149,3 +149,23 @@ func TestSilentProxy(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestServerSpeaksFirst(t *testing.T) {
+	const greeting = "SSH-2.0-OpenSSH_9.2\r\n"
+	for _, header := range []string{"", "Via: 1.1 squid\r\n", "Content-Length: 0\r\n", "Transfer-Encoding: chunked\r\n"} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			conn, _, _ := http.NewResponseController(w).Hijack()
+			defer conn.Close()
+			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n"+header+"\r\n"+greeting)
+		}))
+		defer s.Close()
+		conn, err := network(s.URL, "", refused).Dial(t.Context(), manager)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(conn); string(got) != greeting {
+			t.Errorf("after %q: read %q, %v; want %q", header, got, err, greeting)
+		}
+		conn.Close()
+	}
+}
