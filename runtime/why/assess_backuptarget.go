@@ -13,6 +13,14 @@ import (
 // ReasonRestorable is the state of a healthy BackupTarget or BackupSeries.
 const ReasonRestorable = "Restorable"
 
+// Reasons of the condition BackedUp of a BackupSeries.
+const (
+	// reasonArchived means that the newest backup cannot be read until the provider restores it.
+	reasonArchived = "Archived"
+	// reasonBucketSettings means that the newest backup is complete, and the message has advice.
+	reasonBucketSettings = "BucketSettings"
+)
+
 // BackupSeriesOf returns the series of a BackupTarget or a Volume.
 func BackupSeriesOf(v Input, o meta.Object) (all []*v1.BackupSeries) {
 	_, isVolume := o.(*v1.Volume)
@@ -121,6 +129,8 @@ func (v *Input) assessSeries(s *v1.BackupSeries) Assessment {
 		writer = worse(writer, ofCondition(Degraded, c))
 	}
 	switch {
+	case c.Reason == reasonArchived && found.Backups == 0:
+		return ofCondition(Failing, c)
 	case writer.Health != Healthy && found.Backups == 0 && found.ForeignTime.IsZero():
 		writer.Health = Failing
 		return writer.prefixed("there is no backup: ")

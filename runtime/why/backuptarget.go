@@ -61,5 +61,8 @@ func DescribeBackups(v Input, s *v1.BackupSeries) string {
 	if found.Foreign > 0 {
 		parts = append(parts, count(found.Foreign, "foreign backup")+", never pruned")
 	}
+	if c := s.Status.Conditions.Find(v1.ConditionBackedUp); c.Reason == reasonBucketSettings {
+		parts = append(parts, c.Message)
+	}
 	return strings.Join(parts, "; ")
 }

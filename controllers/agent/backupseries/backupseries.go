@@ -39,6 +39,9 @@ type Outcome struct {
 
 	WasEmpty   bool // the round began without a readable backup of this series
 	Unreadable int  // backups that did not open then
+
+	Archived bool   // the newest backup is complete, but in a storage class that cannot be read
+	Advice   string // on the settings of the bucket; it does not affect the newest backup
 }
 
 // Controller works on one BackupSeries at a time.

@@ -24,6 +24,9 @@ const (
 	reasonFailed  = "BackupFailed"
 	reasonOverdue = "Overdue"
 	reasonLost    = "BackupsLost"
+	// The assessment knows these two.
+	reasonArchived       = "Archived"
+	reasonBucketSettings = "BucketSettings"
 )
 
 // inputs are what a round does not survive a change of.
@@ -45,6 +48,8 @@ type seriesState struct {
 	newest      string // the ID that the target should have
 	loss        string // a warning that is yet to be reported
 	unavailable error
+	archived    bool
+	advice      string
 
 	last            time.Time // zero if a backup is due
 	failure         string
@@ -55,7 +60,8 @@ type seriesState struct {
 func newState(in inputs, series *v1.BackupSeries) *seriesState {
 	st := &series.Status
 	s := &seriesState{inputs: in, newest: st.Found.ID, last: st.Found.Time, request: st.Request, digest: st.Digest}
-	if c := st.Conditions.Find(v1.ConditionBackedUp); c.Status == meta.False && in.present {
+	c := st.Conditions.Find(v1.ConditionBackedUp)
+	if failed := c.Status == meta.False && c.Reason != reasonArchived; failed && in.present {
 		s.failure, s.last = c.Message, time.Time{}
 	}
 	return s
@@ -81,6 +87,7 @@ func (s *seriesState) plan(spec *v1.BackupSeriesSpec, src source) Plan {
 
 func (s *seriesState) end(o Outcome, now time.Time) {
 	s.found, s.unavailable = o.Found, o.Unavailable
+	s.archived, s.advice = o.Archived, o.Advice
 	s.Checked(now, o.Unavailable == nil)
 	if s.round.BackUp {
 		s.endBackup(&s.round.Series.Spec, o.Failed, now)
@@ -96,7 +103,7 @@ func (s *seriesState) end(o Outcome, now time.Time) {
 		}
 	}
 	lost := o.Found.ID != s.newest || o.Found.Backups == 0
-	if lost && !s.round.BackUp {
+	if lost && !s.round.BackUp && !o.Archived {
 		s.last = time.Time{}
 	}
 	s.newest = o.Found.ID
@@ -124,6 +131,12 @@ func (s *seriesState) report(tx *control.Tx, series *v1.BackupSeries, src source
 		c.Reason, c.Message = v1.ReasonBackupUnavailable, s.unavailable.Error()
 	case s.failure != "":
 		c.Reason, c.Message = reasonFailed, s.failure
+	case s.archived:
+		c.Reason = reasonArchived
+		c.Message = "the newest backup cannot be read, because its data is in an archive storage class, such as GLACIER; " +
+			"exempt the backups from the bucket's lifecycle rule, then send the data again: warrenctl backup run " + series.Spec.Target
+	case s.found.Backups > 0 && s.advice != "":
+		c.Status, c.Reason, c.Message = meta.True, reasonBucketSettings, s.advice
 	case s.found.Backups > 0:
 		c.Status, c.Reason, c.Message = meta.True, "BackedUp", "the last backup is complete"
 	case src.awaited != "":
@@ -131,7 +144,10 @@ func (s *seriesState) report(tx *control.Tx, series *v1.BackupSeries, src source
 	default:
 		c.Status, c.Reason, c.Message = meta.Unknown, "Running", "the first backup is running"
 	}
-	if c.Status == meta.False && series.Status.Conditions.Find(c.Type).Status != meta.False {
+	was := series.Status.Conditions.Find(c.Type)
+	newFailure := c.Status == meta.False && was.Status != meta.False
+	newAdvice := c.Reason == reasonBucketSettings && c.Message != was.Message
+	if newFailure || newAdvice {
 		tx.Warn(series, c.Reason, "%s", c.Message)
 	}
 	if s.loss != "" {

@@ -29,6 +29,7 @@ func TestAfterRestart(t *testing.T) {
 		"the interval goes on": {func(*state) {}, 20 * time.Minute, true},
 		"clock set back":       {func(s *state) { s.Status.Found.Time = now.AddDate(1, 0, 0) }, 0, true},
 		"emptied":              {func(s *state) { s.Found = v1.BackupInventory{} }, 0, true},
+		"archived":             {func(s *state) { s.Outcome = Outcome{Archived: true} }, 20 * time.Minute, true},
 		"another stick":        {func(s *state) { s.Found.ID = "older" }, 0, true},
 		"requested":            {func(s *state) { s.Spec.Request = "now" }, 0, true},
 		"changed by a user":    {func(s *state) { s.Spec.Digest = "new" }, 0, true},
@@ -97,6 +98,27 @@ func TestLostBackupsWarn(t *testing.T) {
 		s.report(tx, series, source{})
 		if got := tx.Events(); (len(got) == 1) != o.WasEmpty || !strings.Contains(fmt.Sprint(got), want) {
 			t.Errorf("events = %v, want %q", got, want)
+		}
+	}
+}
+
+func TestBucketIsReportedOnce(t *testing.T) {
+	for reason, o := range map[string]Outcome{
+		reasonArchived:       {Archived: true},
+		reasonBucketSettings: {Found: v1.BackupInventory{Backups: 1}, Advice: "add a rule"},
+	} {
+		series, contract := meta.New[v1.BackupSeries]("state"), new(Controller).Contract()
+		for restarts, events := range []int{1, 0} {
+			tx := control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{series}, 1), &contract, controltest.Start)
+			s := newState(inputs{present: true}, series)
+			s.end(o, tx.Now())
+			s.report(tx, series, source{})
+			if ops, _ := tx.Ops(); len(ops) > 0 {
+				series = ops[0].Object.(*v1.BackupSeries)
+			}
+			if c := series.Status.Conditions.Find(v1.ConditionBackedUp); c.Reason != reason || len(tx.Events()) != events {
+				t.Errorf("after %d restarts: %+v with events %v; want %s with %d", restarts, c, tx.Events(), reason, events)
+			}
 		}
 	}
 }

@@ -141,6 +141,7 @@ func (l localRestores) StageRestore(ctx context.Context, r *rpc.StageRestoreRequ
 	if err != nil {
 		return err
 	}
+	_ = source.Hold(ctx, b) // for other nodes that write the series; this one knows of its restores
 	if r.GetStaged() == "" {
 		return source.Rehearse(ctx, b)
 	}

@@ -214,7 +214,12 @@ func (t openTarget) remove() error {
 		if t.c.IsSet("at") || t.c.IsSet("backup") {
 			return ctl.Usagef("the times and IDs of unreadable backups are not known; leave out --at and --backup")
 		}
-		doomed = backup.Catalog{Unreadable: t.selected.Unreadable}
+		doomed = backup.Catalog{}
+		for _, u := range t.selected.Unreadable {
+			if !u.Archived {
+				doomed.Unreadable = append(doomed.Unreadable, u)
+			}
+		}
 	}
 	if err := t.print(doomed, doomed.Backups); err != nil {
 		return err
@@ -250,6 +255,7 @@ func (t openTarget) extract() error {
 	if err != nil {
 		return err
 	}
+	_ = t.Hold(t.c.Context, b) // the right to read is enough, and a failed extraction loses nothing
 	write := func(w io.Writer) error { return t.Write(t.c.Context, b, path, w) }
 	var skipped []string
 	switch {

@@ -212,6 +212,9 @@ func restoreFromURL(p *ctl.Program, c *cli.Context, s *client.Store, volume, url
 		return err
 	}
 	ctx := client.WithNode(c.Context, t.node)
+	if err := source.Hold(ctx, b); err != nil {
+		p.Note("warning: %v", err)
+	}
 	r := restorableOf(b, volume, url)
 	r.verify = func() error { return source.Rehearse(ctx, b) }
 	r.send = func() error { return sendEntry(p, ctx, s, source, b, r.staged) }

@@ -100,8 +100,8 @@ func (c *catalog) packsOf(extents []extent) (packs []pack) {
 }
 
 // retire forgets the blocks of the earlier packs that are not worth keeping for the live extents, and returns those
-// packs.
-func (c *catalog) retire(live []extent, packSize int) map[packID]bool {
+// packs. It leaves the archived ones, whose blocks cannot be copied.
+func (c *catalog) retire(live []extent, packSize int, isArchived func(pack) bool) map[packID]bool {
 	byPack := map[packID][]extent{}
 	for _, e := range live {
 		byPack[e.pack] = append(byPack[e.pack], e)
@@ -109,7 +109,7 @@ func (c *catalog) retire(live []extent, packSize int) map[packID]bool {
 	retired, small := map[packID]bool{}, map[packID]bool{}
 	for _, p := range c.packs {
 		switch {
-		case p.offsets == nil:
+		case p.offsets == nil, isArchived(p.pack):
 		case p.liveBytes(byPack[p.id])*sparseRatio < p.indexOffset():
 			retired[p.id] = true
 		case int(p.size) < packSize/smallRatio:

@@ -18,7 +18,16 @@ import (
 	"warren.io/warren/runtime/internal/backup/target/targettest"
 )
 
-func TestKillAtEveryStep(t *testing.T) {
+// withEachRecheck runs a test with writers that always list the packs, and with those that remember them.
+func withEachRecheck(t *testing.T, test func(*testing.T, time.Duration)) {
+	for _, recheck := range []time.Duration{0, time.Hour} {
+		t.Run(recheck.String(), func(t *testing.T) { test(t, recheck) })
+	}
+}
+
+func TestKillAtEveryStep(t *testing.T) { withEachRecheck(t, killAtEveryStep) }
+
+func killAtEveryStep(t *testing.T, recheck time.Duration) {
 	start, first := new(targettest.Memory), newNode(t, 1, 16)
 	first.backup(start)
 	first.change(5)
@@ -27,6 +36,7 @@ func TestKillAtEveryStep(t *testing.T) {
 	whole := first.clone(0).backup(start.Clone()).Sent
 	for step, killed := 0, true; killed; step++ {
 		m, n := start.Clone(), first.clone(0)
+		n.Recheck = recheck
 		killed = killAt(m, step, func() {
 			n.try(m)
 			n.Prune(t.Context(), m, n.about, Retention{Last: 1})
@@ -51,13 +61,16 @@ func TestKillAtEveryStep(t *testing.T) {
 }
 
 // A twin decides at any step of our backup to delete the packs that we build on, and deletes them when we are done.
-func TestSlowPruningByTwin(t *testing.T) {
+func TestSlowPruningByTwin(t *testing.T) { withEachRecheck(t, slowPruningByTwin) }
+
+func slowPruningByTwin(t *testing.T, recheck time.Duration) {
 	start, first := new(targettest.Memory), newNode(t, 1, 8)
 	first.backup(start)
 	for step := int64(1); ; step++ {
 		m, n, twin := start.Clone(), first.clone(2), first.clone(3)
 		n.change(1)
 		twin.change(100)
+		n.Recheck, twin.Recheck = recheck, recheck
 		var steps atomic.Int64
 		var theirs Result
 		doomed := make(chan string, 100)
@@ -95,7 +108,9 @@ func (s slowDeletes) Delete(ctx context.Context, name string) error {
 }
 
 // An original, a cloned disk and a restored site write one series at once, and are killed at random.
-func TestTwinsWithKills(t *testing.T) {
+func TestTwinsWithKills(t *testing.T) { withEachRecheck(t, twinsWithKills) }
+
+func twinsWithKills(t *testing.T, recheck time.Duration) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m, first := new(targettest.Memory), newNode(t, seed, 10)
@@ -107,6 +122,7 @@ func TestTwinsWithKills(t *testing.T) {
 			for range 12 {
 				killed := killAt(m, random.IntN(200), func() {
 					forEach(t.Context(), len(nodes), nodes, func(ctx context.Context, i int, n *node) error {
+						n.Recheck = recheck
 						n.change(1 + n.random.IntN(12))
 						if r, err := n.try(m); err == nil {
 							acknowledged[i] = r.Backup

@@ -69,14 +69,22 @@ type contents struct {
 	packs map[pack]target.Object
 	// marked are the packs with a record of damage among the roots.
 	marked map[pack]bool
+	// holds are in the folder of the roots, but a change among them says nothing about the packs.
+	holds []target.Object
+	// thawed means that the cold objects can be read.
+	thawed bool
 }
 
 func newContents() *contents {
-	return &contents{map[string]target.Object{}, map[pack]target.Object{}, map[pack]bool{}}
+	return &contents{roots: map[string]target.Object{}, packs: map[pack]target.Object{}, marked: map[pack]bool{}}
 }
 
 func (c *contents) add(s Series, o target.Object) {
 	rest := strings.TrimPrefix(o.Name, s.Prefix())
+	if strings.HasPrefix(rest, rootsFolder) && strings.HasSuffix(rest, holdSuffix) {
+		c.holds = append(c.holds, o)
+		return
+	}
 	var p pack
 	if name, ok := strings.CutPrefix(rest, rootsFolder); ok {
 		c.roots[name] = o
@@ -107,8 +115,11 @@ func (c *contents) uploads(suffix string) (found []upload) {
 }
 
 func (c *contents) sameRoots(o *contents) bool {
-	return maps.EqualFunc(c.roots, o.roots, func(a, b target.Object) bool { return a.Size == b.Size })
+	return maps.EqualFunc(c.roots, o.roots, func(a, b target.Object) bool { return a.Size == b.Size && a.Cold == b.Cold })
 }
+
+// takePacks completes a listing of the roots with the packs of an earlier one.
+func (c *contents) takePacks(earlier *contents) { c.packs, c.thawed = earlier.packs, earlier.thawed }
 
 // problem returns what the listing shows to be wrong with the first bad one of some packs.
 func (c *contents) problem(s Series, packs ...pack) error {
@@ -184,6 +195,9 @@ func (f *folder) describe(u upload, m *manifest, c *contents) Backup {
 		Series: f.Series, About: m.About, ID: fmt.Sprintf("%016x", u.id), Sequence: u.sequence,
 		Files: m.Files, Bytes: m.Bytes, Problem: c.problem(f.Series, m.Packs...), upload: u,
 	}
+	if b.Problem == nil && c.needsArchive(u, m) {
+		b.Problem = target.ErrArchived
+	}
 	for _, p := range m.Packs {
 		b.Stored += int64(p.size)
 	}
@@ -196,6 +210,7 @@ type view struct {
 	manifests map[upload]*manifest
 	backups   []Backup // newest first
 	damaged   []upload // manifests that do not open
+	archived  []upload // manifests that cannot be read
 }
 
 func (v *view) hasProblems() bool {
@@ -210,6 +225,7 @@ func (f *folder) view(ctx context.Context, c *contents) (*view, error) {
 	id := f.key.id()
 	uploads := slices.DeleteFunc(c.uploads(manifestSuffix), func(u upload) bool { return u.key != id })
 	read := make([]*manifest, len(uploads))
+	archived := make([]bool, len(uploads))
 	err := forEach(ctx, requests, uploads, func(ctx context.Context, i int, u upload) (err error) {
 		m := f.manifests[u]
 		if m != nil && m.size == c.roots[u.String()+manifestSuffix].Size && !c.has(u, damageSuffix) {
@@ -222,6 +238,9 @@ func (f *folder) view(ctx context.Context, c *contents) (*view, error) {
 			return errConflict
 		case errors.Is(err, encryption.ErrDamaged):
 			return nil
+		case errors.Is(err, target.ErrArchived):
+			archived[i] = true
+			return nil
 		}
 		return err
 	})
@@ -230,6 +249,10 @@ func (f *folder) view(ctx context.Context, c *contents) (*view, error) {
 	}
 	v := &view{contents: c, manifests: map[upload]*manifest{}}
 	for i, u := range uploads {
+		if archived[i] {
+			v.archived = append(v.archived, u)
+			continue
+		}
 		if read[i] == nil {
 			v.damaged = append(v.damaged, u)
 			continue
@@ -246,6 +269,9 @@ func (f *folder) view(ctx context.Context, c *contents) (*view, error) {
 func (f *folder) survey(ctx context.Context) (*view, error) {
 	return retry(func() (*view, error) {
 		c, err := f.list(ctx, rootsFolder, packsFolder)
+		if err == nil {
+			c.thawed, err = f.isThawed(ctx, c)
+		}
 		if err != nil {
 			return nil, err
 		}

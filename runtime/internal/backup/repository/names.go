@@ -17,12 +17,16 @@ const (
 	manifestSuffix = ".backup"
 	markerSuffix   = ".upload"
 	damageSuffix   = ".damaged"
+	holdSuffix     = ".hold"
 )
 
 // Prefix returns the folder that has all objects of the series, with a slash at its end.
 func (s Series) Prefix() string {
-	return topFolder + escape(s.Cluster) + "/" + escape(string(s.Kind)) + "." + escape(s.Name) + "/"
+	return s.ClusterPrefix() + escape(string(s.Kind)) + "." + escape(s.Name) + "/"
 }
+
+// ClusterPrefix returns the folder that has all series of the cluster.
+func (s Series) ClusterPrefix() string { return topFolder + escape(s.Cluster) + "/" }
 
 // commonPrefix returns the deepest folder that has all series that match s.
 func (s Series) commonPrefix() string {
@@ -30,7 +34,7 @@ func (s Series) commonPrefix() string {
 	case s.Cluster == "":
 		return topFolder
 	case s.Kind == "" || s.Name == "":
-		return topFolder + escape(s.Cluster) + "/"
+		return s.ClusterPrefix()
 	}
 	return s.Prefix()
 }

@@ -23,6 +23,8 @@ type Inventory struct {
 	Kept, Foreign []Backup
 	// Unreadable counts the backups that are damaged or have another passphrase.
 	Unreadable int
+	// Archived counts the backups of which not even the manifest can be read.
+	Archived int
 	// Stored is the size of the series. ForeignStored is the part that only foreign backups, and those with another
 	// passphrase, need.
 	Stored, ForeignStored int64
@@ -40,7 +42,7 @@ func (w *Writer) Inventory(ctx context.Context, t target.Target, about About) (I
 }
 
 func (w *Writer) inventory(v *view, about About) Inventory {
-	inv := Inventory{Unreadable: len(v.uploads(manifestSuffix)) - len(v.backups)}
+	inv := Inventory{Unreadable: len(v.uploads(manifestSuffix)) - len(v.backups) - len(v.archived), Archived: len(v.archived)}
 	inv.Kept, inv.Foreign = w.split(v, about)
 	own, foreign := v.packsOf(inv.Kept), v.packsOf(inv.Foreign)
 	key := w.folder.key.id()
@@ -76,12 +78,14 @@ func (w *Writer) Prune(ctx context.Context, t target.Target, about About, keep R
 	if err != nil {
 		return Inventory{}, err
 	}
-	expired, abandoned := w.expired(v, about, keep), w.abandoned(v)
-	if len(expired)+len(abandoned)+len(v.garbage()) == 0 {
+	held, staleHolds := v.held()
+	expired := slices.DeleteFunc(w.expired(v, about, keep), func(u upload) bool { return held[u] })
+	abandoned := w.abandoned(v)
+	if len(expired)+len(abandoned)+len(staleHolds)+len(v.garbage()) == 0 {
 		return w.inventory(v, about), nil
 	}
 	w.listing = nil
-	var names []string
+	names := staleHolds
 	for _, u := range expired {
 		names = append(names, f.root(u, manifestSuffix))
 	}
@@ -93,8 +97,9 @@ func (w *Writer) Prune(ctx context.Context, t target.Target, about About, keep R
 	}
 	kept := slices.DeleteFunc(slices.Clone(v.backups), func(b Backup) bool { return slices.Contains(expired, b.upload) })
 	left, err := f.collect(ctx, v.contents, v.packsOf(kept))
-	if err == nil && left.hasProblems() { // or a backup that is newer than the listing of the packs
-		left, err = f.survey(ctx)
+	newerThanListing := func(b Backup) bool { return v.manifests[b.upload] == nil }
+	if err == nil && slices.ContainsFunc(left.backups, newerThanListing) {
+		left, err = w.surveyAll(ctx)
 	}
 	if err != nil {
 		return Inventory{}, err
@@ -111,13 +116,14 @@ func (w *Writer) Prune(ctx context.Context, t target.Target, about About, keep R
 // expired returns the backups to remove. One that may not be restorable never displaces one that is.
 func (w *Writer) expired(v *view, about About, retention Retention) (expired []upload) {
 	own, _ := w.split(v, about)
-	sound := slices.DeleteFunc(slices.Clone(own), func(b Backup) bool { return b.Problem != nil || !v.confirmed(b) })
+	sound := slices.DeleteFunc(slices.Clone(own), func(b Backup) bool { return !b.isComplete() || !v.confirmed(b) })
 	if len(sound) == 0 {
 		return nil
 	}
 	keep := map[upload]bool{}
 	retention.mark(own, keep)
 	retention.mark(sound, keep)
+	retention.mark(slices.DeleteFunc(slices.Clone(sound), Backup.Archived), keep)
 	if w.Spare != nil {
 		for _, b := range w.Spare(sound) {
 			keep[b.upload] = true
@@ -217,7 +223,7 @@ func (f *folder) collect(ctx context.Context, earlier *contents, keep map[pack]b
 		if !c.sameRoots(first) {
 			return nil, errConflict
 		}
-		c.packs = earlier.packs
+		c.takePacks(earlier)
 		v, err := f.view(ctx, c)
 		if err != nil {
 			return nil, err

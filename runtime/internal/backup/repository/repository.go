@@ -62,11 +62,14 @@ type Backup struct {
 	Files    int64 // with directories and links
 	Bytes    int64 // in files, without holes
 	Stored   int64 // in the packs that it needs, most of which it shares with other backups
-	// Problem is set if an object that the backup needs is missing, truncated, or known to be damaged.
+	// Problem is set if an object that the backup needs is missing, truncated, archived, or known to be damaged.
 	Problem error
 
 	upload upload
 }
+
+// Object returns the name of the backup's manifest.
+func (b Backup) Object() string { return b.root(b.upload, manifestSuffix) }
 
 // Listing is the result of List.
 type Listing struct {
@@ -74,7 +77,7 @@ type Listing struct {
 	Unreadable []Unreadable
 }
 
-// Unreadable is a backup that is damaged, or has another passphrase.
+// Unreadable is a backup that is damaged or archived, or has another passphrase.
 type Unreadable struct {
 	Series Series
 	Object string
@@ -183,7 +186,7 @@ func (r *Repository) listSeries(ctx context.Context, s Series, c *contents, l *L
 		}
 		v, err := f.view(ctx, c)
 		if errors.Is(err, errConflict) || err == nil && v.hasProblems() {
-			// A listing is not atomic: it may have a new backup without its packs.
+			// A listing is not atomic: it may have a new backup without its packs. And cold objects may be readable.
 			v, err = f.survey(ctx)
 		}
 		if err != nil {
@@ -193,6 +196,9 @@ func (r *Repository) listSeries(ctx context.Context, s Series, c *contents, l *L
 		for _, u := range v.damaged {
 			name := s.root(u, manifestSuffix)
 			l.Unreadable = append(l.Unreadable, Unreadable{s, name, damaged(name)})
+		}
+		for _, u := range v.archived {
+			l.Unreadable = append(l.Unreadable, Unreadable{s, s.root(u, manifestSuffix), target.ErrArchived})
 		}
 	}
 	sortNewestFirst(backups)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/internal/volume/blocks"
 )
 
@@ -50,7 +51,7 @@ func (w *Writer) newRound(v *view, about About) *round {
 	candidates := slices.Concat(own, foreign)
 	if i := slices.IndexFunc(candidates, v.confirmed); i >= 0 {
 		r.base = &candidates[i]
-		r.baseIsCurrent = i == 0 && len(own) > 0 && r.base.Problem == nil
+		r.baseIsCurrent = i == 0 && len(own) > 0 && w.Accepts(*r.base)
 	}
 	return r
 }
@@ -164,7 +165,9 @@ func (r *round) usablePacks() (packs []pack) {
 			packs = append(packs, p)
 		}
 	}
-	return slices.DeleteFunc(packs, func(p pack) bool { return r.view.problem(r.folder.Series, p) != nil })
+	return slices.DeleteFunc(packs, func(p pack) bool {
+		return r.view.problem(r.folder.Series, p) != nil || r.ReplaceArchived && r.view.isArchived(p)
+	})
 }
 
 // loadCatalog reads the indexes of the usable packs, and returns the tree to compare the source with.
@@ -174,6 +177,9 @@ func (r *round) loadCatalog(ctx context.Context) (*blocks.Index, error) {
 	indexes := make([]*packIndex, len(packs))
 	err := forEach(ctx, requests, packs, func(ctx context.Context, i int, p pack) (err error) {
 		indexes[i], err = r.loadIndex(ctx, p)
+		if errors.Is(err, target.ErrArchived) {
+			return nil // its blocks are sent again
+		}
 		if d, ok := errors.AsType[*Damage](err); ok {
 			return markDamaged(ctx, r.folder.target, *d)
 		}
@@ -215,7 +221,7 @@ func (r *round) compact(ctx context.Context, live []extent) error {
 	if r.base != nil {
 		oldTree = newParser(r.view.manifests[r.base.upload].Tree).extents()
 	}
-	retired := r.catalog.retire(append(oldTree, live...), r.packSize)
+	retired := r.catalog.retire(append(oldTree, live...), r.packSize, r.view.isArchived)
 	live = slices.DeleteFunc(live, func(e extent) bool { return !retired[e.pack] })
 	err := r.folder.newPackReader(ctx, r.catalog.packsOf(live)).each(ctx, live, func(data []byte) error {
 		return r.packer.add(r.hashKey.Sum(data), data)
@@ -276,7 +282,7 @@ func (r *round) commit(ctx context.Context, m *manifest) (Backup, error) {
 	if err := r.put(ctx, name, f.key.seal(r.upload.purpose(), plain)); err != nil {
 		return Backup{}, err
 	}
-	v, err := f.survey(ctx)
+	v, err := r.surveyStored(ctx)
 	if err != nil {
 		return Backup{}, err
 	}
@@ -294,7 +300,6 @@ func (r *round) commit(ctx context.Context, m *manifest) (Backup, error) {
 		}
 		delete(v.roots, u.String()+markerSuffix)
 	}
-	r.remember(v.contents)
 	return f.describe(r.upload, m, v.contents), nil
 }
 
@@ -303,6 +308,9 @@ func (r *round) check(v *view, markers []upload) error {
 	lostMarker := slices.ContainsFunc(markers, func(u upload) bool { return !v.has(u, markerSuffix) })
 	if lostBase || lostMarker {
 		return errConflict
+	}
+	if slices.Contains(v.archived, r.upload) {
+		return errors.New("the bucket stores new objects in an archive storage class; choose one that can be read at once")
 	}
 	m := v.manifests[r.upload]
 	if m == nil {

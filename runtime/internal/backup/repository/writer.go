@@ -13,9 +13,14 @@ import (
 // Writer adds backups to a series on one target, and prunes them. Keep it between rounds, since it remembers what it
 // has read. Its methods wait for each other.
 type Writer struct {
-	// Recheck is how long a listing of the packs is trusted while nothing is written and the list of backups stays the
-	// same. With 0 each call lists them.
+	// Recheck is how long a listing of the packs is trusted while nobody else changes the list of backups.
+	// With 0 each call lists them.
 	Recheck time.Duration
+	// Metered lets a large series trust its listing for longer, as long as a sample of it holds at each Recheck.
+	Metered bool
+	// ReplaceArchived sends the blocks of archived packs again. Otherwise backups build on them, since the rule that has
+	// archived them would do the same to each new copy.
+	ReplaceArchived bool
 	// Spare, if set, returns which of the sound backups, newest first, are kept whatever the retention says.
 	Spare func([]Backup) []Backup
 
@@ -26,8 +31,9 @@ type Writer struct {
 
 	listing   *contents
 	listedAt  time.Time
-	fullCount int      // backups in a row that found the target full
-	outdated  []upload // unfinished, and not worth resuming
+	checkedAt time.Time // by a listing or a sample
+	fullCount int       // backups in a row that found the target full
+	outdated  []upload  // unfinished, and not worth resuming
 }
 
 // Result is the outcome of a backup.
@@ -78,32 +84,9 @@ func (w *Writer) Backup(ctx context.Context, t target.Target, about About, src S
 	return result, err
 }
 
-// survey is that of the folder, but spares a metered link the long listing of the packs.
-func (w *Writer) survey(ctx context.Context, t target.Target) (*view, error) {
-	f := w.folder
-	if f.Kind == "" || f.Name == "" {
-		return nil, errors.New("a writer needs the key of a series")
-	}
-	f.target = t
-	if w.listing != nil && time.Since(w.listedAt) < w.Recheck {
-		c, err := f.list(ctx, rootsFolder)
-		if err != nil {
-			return nil, err
-		}
-		if c.sameRoots(w.listing) {
-			return f.view(ctx, w.listing)
-		}
-	}
-	v, err := f.survey(ctx)
-	if err == nil {
-		w.remember(v.contents)
-	}
-	return v, err
-}
-
-func (w *Writer) remember(c *contents) {
-	w.listing = c
-	w.listedAt = time.Now()
+// Accepts reports whether a backup needs no replacement as long as its source stays the same.
+func (w *Writer) Accepts(b Backup) bool {
+	return b.Problem == nil || b.Archived() && !w.ReplaceArchived
 }
 
 // owns reports whether a backup is part of the history that this writer continues.

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/encryption"
 	"warren.io/warren/runtime/internal/backup/repository"
+	"warren.io/warren/runtime/internal/backup/target"
 	"warren.io/warren/runtime/volumebackup"
 )
 
@@ -75,6 +76,8 @@ type Backup struct {
 	volumebackup.Totals
 	// Problem is why it cannot be restored.
 	Problem string `json:"problem,omitempty"`
+	// Archived means that the problem ends when the provider restores the objects.
+	Archived bool `json:"archived,omitempty"`
 
 	stored repository.Backup
 }
@@ -90,10 +93,11 @@ func (b Backup) Made() string { return b.Time.UTC().Format(time.RFC3339) }
 
 // Unreadable is a backup of which not even the time is known.
 type Unreadable struct {
-	Cluster string  `json:"cluster"`
-	Of      Subject `json:"of"`
-	Object  string  `json:"object"`
-	Damaged bool    `json:"damaged"` // otherwise it has another passphrase
+	Cluster  string  `json:"cluster"`
+	Of       Subject `json:"of"`
+	Object   string  `json:"object"`
+	Damaged  bool    `json:"damaged"`
+	Archived bool    `json:"archived,omitempty"` // if it is neither, it has another passphrase
 }
 
 // Catalog is what a target has.
@@ -109,13 +113,14 @@ func catalogOf(l repository.Listing) Catalog {
 			Of: subjectOf(b.Series), Time: b.Time, Node: b.Node, UID: b.UID, Ancestors: b.Ancestors,
 			Totals: volumebackup.Totals{Entries: b.Files, Bytes: b.Bytes}, stored: b}
 		if b.Problem != nil {
-			one.Problem = b.Problem.Error()
+			one.Problem, one.Archived = b.Problem.Error(), b.Archived()
 		}
 		c.Backups = append(c.Backups, one)
 	}
 	for _, u := range l.Unreadable {
-		damaged := !errors.Is(u.Err, encryption.ErrWrongPassphrase)
-		c.Unreadable = append(c.Unreadable, Unreadable{u.Series.Cluster, subjectOf(u.Series), u.Object, damaged})
+		archived := errors.Is(u.Err, target.ErrArchived)
+		damaged := !archived && !errors.Is(u.Err, encryption.ErrWrongPassphrase)
+		c.Unreadable = append(c.Unreadable, Unreadable{u.Series.Cluster, subjectOf(u.Series), u.Object, damaged, archived})
 	}
 	return c
 }
@@ -138,6 +143,9 @@ func (c Catalog) Warnings() (lines []string) {
 		line := fmt.Sprintf("cluster %s has backups with another passphrase, which may be newer", u.Cluster)
 		if u.Damaged {
 			line = fmt.Sprintf("a backup of %s, which may be the newest, is damaged: %s", u.Of, u.Object)
+		}
+		if u.Archived {
+			line = fmt.Sprintf("backups of %s cannot be listed: %v", u.Of, target.ErrArchived)
 		}
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)

@@ -152,6 +152,9 @@ func (c Catalog) Choose(w Choice) (Backup, error) {
 	if newest.Problem == "" || w.ID != "" { // a single path in it may be intact
 		return newest, nil
 	}
+	if newest.Archived {
+		return Backup{}, fmt.Errorf("backup %s of %s cannot be read yet: %s", newest.ID, newest.Of, newest.Problem)
+	}
 	way := "no other one is intact"
 	if i := slices.IndexFunc(c.Backups, isIntact); i >= 0 {
 		way = fmt.Sprintf("the newest intact one is from %s: --backup %s", c.Backups[i].Made(), c.Backups[i].ID)

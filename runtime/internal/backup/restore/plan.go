@@ -84,12 +84,16 @@ func (p *Plan) warn(format string, args ...any) {
 }
 
 func (p *Plan) newestIntact(all []Backup) (Backup, bool) {
-	i := slices.IndexFunc(all, isIntact)
+	// Archived data is not lost, so only the user may decide to do without it.
+	i := slices.IndexFunc(all, func(b Backup) bool { return isIntact(b) || b.Archived })
 	if i != 0 && len(all) > 0 {
 		p.warn("the backup of %s from %s is damaged, and is not used: %s", all[0].Of, all[0].Made(), all[0].Problem)
 	}
 	if i < 0 {
 		return Backup{}, false
+	}
+	if b := all[i]; b.Archived {
+		p.warn("the backup of %s from %s cannot be read yet: %s", b.Of, b.Made(), b.Problem)
 	}
 	return all[i], true
 }

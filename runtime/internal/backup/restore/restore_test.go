@@ -31,6 +31,11 @@ func broken(b Backup) Backup {
 	return b
 }
 
+func archived(b Backup) Backup {
+	b.Problem, b.Archived = "the data is in an archive", true
+	return b
+}
+
 func TestChoose(t *testing.T) {
 	const db = "volume/db"
 	old, good := made("old", "A@0", db, 7, 1), made("good", "A@0", db, 7, 2)
@@ -54,6 +59,7 @@ func TestChoose(t *testing.T) {
 		"started anew":      {[]Backup{made("new", "A@0", db, 9, 3), good}, Choice{}, "--backup good"},
 		"got its kept data": {[]Backup{made("new", "A@0", db, 9, 3, "A/db-7"), good}, Choice{}, "=new"},
 		"damaged":           {[]Backup{broken(good), old}, Choice{}, "--backup old"},
+		"archived":          {[]Backup{archived(good)}, Choice{}, "cannot be read yet"},
 	} {
 		b, err := Catalog{Backups: c.all}.Choose(c.choice)
 		if got := fmt.Sprint("=", b.ID, " ", err); !strings.Contains(got, c.want) {
@@ -129,6 +135,7 @@ func TestPlan(t *testing.T) {
 		change     func(*shop)
 		want, node string
 	}{
+		"archived":        {func(s *shop) { s.backups[0] = archived(s.backups[0]) }, "T03:00:00Z cannot be read", "n1"},
 		"all lost":        {func(*shop) {}, "8h\t0B\twas on node n2", "n1"},
 		"earlier":         {func(s *shop) { s.At = hour(2) }, "T02:00", "n1"},
 		"damaged":         {func(s *shop) { s.backups[0] = broken(s.backups[0]) }, "T02:00", "n1"},

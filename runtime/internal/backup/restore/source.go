@@ -21,6 +21,7 @@ type Source struct {
 	repo        *repository.Repository
 	only        repository.Series
 	passphrases []string
+	releases    []func() // of its holds
 }
 
 // IsURL reports whether a user means a target rather than a backup file.
@@ -49,7 +50,7 @@ func Open(url, credentialsFile string, passphrases []string) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := target.Open(location, target.Options{Credentials: credentials})
+	t, err := target.Open(location, target.Options{Credentials: credentials, Visiting: true})
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +66,23 @@ func OpenVolume(t target.Target, key repository.Key, cluster, volume string) *So
 // Passphrase returns the passphrase with which a user has opened a source.
 func Passphrase(s *Source) string { return s.passphrases[0] }
 
-// Close closes the target.
-func (s *Source) Close() error { return s.target.Close() }
+// Hold keeps their site from pruning backups until Close. If it fails, they can still be read.
+func (s *Source) Hold(ctx context.Context, backups ...Backup) error {
+	release, err := s.repo.Hold(ctx, stored(backups)...)
+	s.releases = append(s.releases, release)
+	if err != nil {
+		return fmt.Errorf("if the site is running, it may prune a backup during the transfer: %w", err)
+	}
+	return nil
+}
+
+// Close releases the holds, and closes the target.
+func (s *Source) Close() error {
+	for _, release := range s.releases {
+		release()
+	}
+	return s.target.Close()
+}
 
 // List returns the backups of a subject, or with "" all. The other methods take only backups that it has returned.
 func (s *Source) List(ctx context.Context, of Subject) (Catalog, error) {

@@ -36,6 +36,7 @@ type writer struct {
 	busy   semaphore // guards the rest; a cancelled round may outlast the start of the next
 	key    repository.Key
 	*repository.Writer
+	versions versionCheck
 }
 
 // writerOf finds a writer by place and subject, so that it still knows its backups after a target was renamed.
@@ -89,12 +90,13 @@ func (n *Node) RetainSeries(names []string) error {
 // round is a backupseries.Round with an open target.
 type round struct {
 	backupseries.Round
-	node    *Node
-	link    *link
-	target  target.Target
-	writer  *repository.Writer
-	about   repository.About
-	readers *readers
+	node     *Node
+	link     *link
+	target   target.Target
+	writer   *repository.Writer
+	about    repository.About
+	readers  *readers
+	versions *versionCheck
 }
 
 // RunRound implements backupseries.Host.
@@ -102,7 +104,7 @@ func (n *Node) RunRound(ctx context.Context, asked backupseries.Round) (o backup
 	var sent int64
 	o.Unavailable = n.withRound(ctx, asked, func(r *round) error {
 		inventory, err := r.writer.Inventory(ctx, r.target, r.about)
-		o.WasEmpty, o.Unreadable = len(inventory.Kept) == 0, inventory.Unreadable
+		o.WasEmpty, o.Unreadable = len(inventory.Kept)+inventory.Archived == 0, inventory.Unreadable
 		if err == nil && r.BackUp {
 			sent, o.Failed = r.backUp(ctx, inventory)
 			// Also after a failure, since the target may be full.
@@ -114,6 +116,8 @@ func (n *Node) RunRound(ctx context.Context, asked backupseries.Round) (o backup
 		}
 		if err == nil {
 			o.Found = r.describe(inventory)
+			o.Archived = len(inventory.Kept) > 0 && inventory.Kept[0].Archived()
+			o.Advice = r.advice(ctx, inventory)
 		}
 		return err
 	})
@@ -157,12 +161,16 @@ func (n *Node) withRound(ctx context.Context, asked backupseries.Round, do func(
 		w.Inherit(siblingsOf(w.dir)...)
 	}
 	w.Recheck = time.Hour
-	if spec.Request != asked.Series.Status.Request { // somebody wants to be sure
+	w.Metered = l.location.Kind != target.Node
+	requested := spec.Request != asked.Series.Status.Request
+	w.ReplaceArchived = requested
+	if requested { // somebody wants to be sure
 		w.Recheck = 0
+		w.versions.at = time.Time{}
 	}
 	return do(&round{
 		Round: asked, node: n, link: l, target: l.targetFor(g), writer: w.Writer, about: n.about(asked),
-		readers: n.readersOf(g),
+		readers: n.readersOf(g), versions: &w.versions,
 	})
 }
 
@@ -196,6 +204,9 @@ func (r *round) backUp(ctx context.Context, has repository.Inventory) (sent int6
 		return 0, err
 	}
 	defer r.link.slots.release()
+	if len(has.Kept) > 0 && r.writer.Accepts(has.Kept[0]) {
+		has.Kept[0].Problem = nil // or an idle site would export its archived images in each round
+	}
 	var c content
 	switch r.Series.Spec.Content {
 	case v1.BackupOfState:

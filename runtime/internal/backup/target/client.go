@@ -23,6 +23,8 @@ type Options struct {
 	Timeout time.Duration
 	// RetryDelay is the longest pause before the first retry, and doubles with each; a second by default.
 	RetryDelay time.Duration
+	// Visiting means that this machine does not back up there, so it will not miss the disk of a directory.
+	Visiting bool
 }
 
 // Open returns the target at a location. It checks the form of the credentials, but neither connects nor writes.
@@ -33,7 +35,7 @@ func Open(l Location, o Options) (Target, error) {
 	var err error
 	switch l.Kind {
 	case Directory:
-		c.backend = files{&directory{path: l.Path, link: newLink(o)}, new(sweeper)}
+		c.backend = files{&directory{path: l.Path, link: newLink(o), visiting: o.Visiting}, new(sweeper)}
 	case S3:
 		c.backend, err = newBucket(l, o)
 	case SFTP:

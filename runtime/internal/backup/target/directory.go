@@ -17,9 +17,10 @@ import (
 
 // directory is a tree on this machine. Nothing stays open between calls, so a stick can be unmounted or swapped.
 type directory struct {
-	path   string
-	link   *link
-	marked sync.Once
+	path     string
+	link     *link
+	visiting bool
+	marked   sync.Once
 }
 
 // stuck has the directories with a system call that does not return, as on a dead NFS server.
@@ -65,7 +66,7 @@ func (d *directory) openRoot(a access) (*os.Root, error) {
 	if err := checkDisk(d.path); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	if a == creating {
+	if a == creating && !d.visiting {
 		d.marked.Do(func() { markDisk(d.path) })
 	}
 	root, err := os.OpenRoot(d.path)

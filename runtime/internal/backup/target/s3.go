@@ -195,7 +195,8 @@ func (b *bucket) list(ctx context.Context, folder, cursor string) (page []Object
 	}
 	for _, o := range result.Contents {
 		if strings.HasPrefix(o.Key, prefix) {
-			page = append(page, Object{Name: o.Key[len(b.prefix):], Size: o.Size, Modified: o.LastModified})
+			cold := o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"
+			page = append(page, Object{Name: o.Key[len(b.prefix):], Size: o.Size, Modified: o.LastModified, Cold: cold})
 		}
 	}
 	if result.IsTruncated {
@@ -249,6 +250,8 @@ func (b *bucket) explainAnswer(a minio.ErrorResponse) error {
 		return ErrNotFound
 	case "NoSuchBucket":
 		return fmt.Errorf("%w: there is no bucket %s; create it, or correct the URL", ErrUnreachable, b.name)
+	case "InvalidObjectState":
+		return ErrArchived
 	case "QuotaExceeded", "XMinioAdminBucketQuotaExceeded":
 		return full
 	case "SlowDown", "SlowDownRead", "SlowDownWrite", "Throttling", "RequestLimitExceeded":
@@ -262,7 +265,12 @@ func (b *bucket) explainAnswer(a minio.ErrorResponse) error {
 	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
 		return interrupted(errors.New(said))
 	}
+	message := strings.ToLower(a.Message) // Backblaze B2 reports all of its caps as AccessDenied
 	switch status := a.StatusCode; {
+	case strings.Contains(message, "storage cap exceeded"):
+		return fmt.Errorf("%w; pruned backups count until a lifecycle rule deletes their versions", full)
+	case strings.Contains(message, "cap exceeded"): // on the downloads or requests of a day, so no retry helps
+		return fmt.Errorf("%w: %s", ErrThrottled, said)
 	case status == http.StatusInsufficientStorage:
 		return full
 	case status == http.StatusTooManyRequests:

@@ -38,6 +38,7 @@ func TestS3Errors(t *testing.T) {
 		{403, "AccessDenied", target.ErrDenied, "not for ***", 1},
 		{403, "RequestTimeTooSkewed", target.ErrDenied, "clock", 1},
 		{400, "AuthorizationHeaderMalformed", target.ErrDenied, "region=eu", 1},
+		{403, "InvalidObjectState", target.ErrArchived, "restore it first", 1},
 		{403, "QuotaExceeded", target.ErrFull, "make room", 1},
 		{507, "XMinioStorageFull", target.ErrFull, "make room", 1},
 		{404, "NoSuchBucket", target.ErrUnreachable, "create it", 1},
@@ -98,4 +99,79 @@ func TestMissingPageIsNoMissingObject(t *testing.T) {
 	url, o = mockS3(t, func(w http.ResponseWriter, _ *http.Request) { refuse(w, http.StatusNotFound, "NoSuchKey") })
 	_, err = open(t, url, o).Get(t.Context(), "x", 0, target.All)
 	fails(t, err, target.ErrNotFound, "no such object")
+}
+
+func TestCapsOfBackblaze(t *testing.T) {
+	for message, kind := range map[string]error{
+		"Cannot upload files, storage cap exceeded.":                                      target.ErrFull,
+		"Cannot download file, download bandwidth or transaction (Class B) cap exceeded.": target.ErrThrottled,
+	} {
+		url, o := mockS3(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprintf(w, "<Error><Code>AccessDenied</Code><Message>%s</Message></Error>", message)
+		})
+		fails(t, open(t, url, o).Put(t.Context(), "x", []byte("x")), kind, message)
+		if got := o.Counters.Requests.Load(); got != 1 {
+			t.Errorf("%s: %d attempts, want 1", message, got)
+		}
+	}
+}
+
+func TestStorageClasses(t *testing.T) {
+	for class, want := range map[string]bool{"GLACIER": true, "DEEP_ARCHIVE": true, "GLACIER_IR": false, "STANDARD_IA": false} {
+		url, o := mockS3(t, func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, "<ListBucketResult><Name>bucket</Name><Contents><Key>x</Key>"+
+				"<StorageClass>%s</StorageClass></Contents></ListBucketResult>", class)
+		})
+		var got target.Object
+		must(t, open(t, url, o).List(t.Context(), "", func(o target.Object) error { got = o; return nil }))
+		if got.Name != "x" || got.Cold != want {
+			t.Errorf("%s: listed %+v, want Cold = %t", class, got, want)
+		}
+	}
+}
+
+func TestVersions(t *testing.T) {
+	const (
+		enabled  = "<Status>Enabled</Status>"
+		days     = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>"
+		expiry   = days + "</NoncurrentVersionExpiration>"
+		keepsOne = days + "<NewerNoncurrentVersions>1</NewerNoncurrentVersions></NoncurrentVersionExpiration>"
+	)
+	refusals := map[string]int{"AccessDenied": 403, "NoSuchLifecycleConfiguration": 404, "NotImplemented": 501, "SlowDown": 503}
+	for _, c := range []struct {
+		versioning, rule, versionID string
+		want                        target.Versions
+	}{
+		{"", "", "", target.VersionsFreed},
+		{"NotImplemented", "", "7", target.VersionsFreed},
+		{"AccessDenied", "AccessDenied", "null", target.VersionsFreed},
+		{"AccessDenied", "AccessDenied", "7", target.VersionsMaybeKept},
+		{enabled, "SlowDown", "", target.VersionsMaybeKept},
+		{enabled, "NoSuchLifecycleConfiguration", "", target.VersionsKept},
+		{enabled, enabled + expiry, "", target.VersionsFreed},
+		{enabled, enabled + expiry + "<Filter><Prefix>site</Prefix></Filter>", "", target.VersionsFreed},
+		{enabled, enabled + expiry + "<Filter><Prefix>logs/</Prefix></Filter>", "", target.VersionsKept},
+		{enabled, enabled + expiry + "<Filter><Tag><Key>a</Key><Value>b</Value></Tag></Filter>", "", target.VersionsKept},
+		{enabled, enabled + keepsOne, "", target.VersionsKept},
+		{enabled, "<Status>Disabled</Status>" + expiry, "", target.VersionsKept},
+	} {
+		url, o := mockS3(t, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+			w.Header().Set("X-Amz-Version-Id", c.versionID)
+			form, answer := "<VersioningConfiguration>%s</VersioningConfiguration>", c.versioning
+			if r.URL.Query().Has("lifecycle") {
+				form, answer = "<LifecycleConfiguration><Rule>%s</Rule></LifecycleConfiguration>", c.rule
+			}
+			if status := refusals[answer]; status != 0 && r.Method != http.MethodHead {
+				refuse(w, status, answer)
+				return
+			}
+			fmt.Fprintf(w, form, answer)
+		})
+		got, err := target.VersionsOf(t.Context(), open(t, url, o), "site/", "site/x")
+		if got != c.want || (err != nil) != (c.rule == "SlowDown") {
+			t.Errorf("%+v: got %v, %v", c, got, err)
+		}
+	}
 }

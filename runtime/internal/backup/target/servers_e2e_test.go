@@ -17,6 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/lifecycle"
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/e2e/backupservers"
@@ -66,8 +69,29 @@ func TestSeaweedFS(t *testing.T) {
 	targettest.Lists(t, slow, "many", putMany(t, to, 1010)) // a page has 1,000
 	checkBadLinks(t, s)
 
+	checkVersions(t, s)
+
 	s.URL = strings.Replace(s.URL, "backups", "missing", 1)
 	fails(t, list(t, openWith(t, s)), target.ErrUnreachable, "there is no bucket missing")
+}
+
+func checkVersions(t *testing.T, s backupservers.Server) {
+	login := credentials.NewStaticV4(string(s.Credentials["accessKeyID"]), string(s.Credentials["secretAccessKey"]), "")
+	admin, err := minio.New(s.Address, &minio.Options{Creds: login})
+	must(t, err)
+	expect := func(want target.Versions) {
+		t.Helper()
+		if got, err := target.VersionsOf(t.Context(), openWith(t, s), "many/", "many/1"); got != want || err != nil {
+			t.Errorf("VersionsOf = %v, %v; want %v", got, err, want)
+		}
+	}
+	expect(target.VersionsFreed)
+	must(t, admin.EnableVersioning(t.Context(), "backups"))
+	expect(target.VersionsKept)
+	rule := lifecycle.Rule{ID: "pruned", Status: minio.Enabled, RuleFilter: lifecycle.Filter{Prefix: "shop/"}}
+	rule.NoncurrentVersionExpiration.NoncurrentDays = 7
+	must(t, admin.SetBucketLifecycle(t.Context(), "backups", &lifecycle.Configuration{Rules: []lifecycle.Rule{rule}}))
+	expect(target.VersionsFreed)
 }
 
 func putMany(t *testing.T, to target.Target, n int) map[string]int64 {
@@ -206,4 +230,11 @@ func TestMissingStick(t *testing.T) {
 	fails(t, list(t, open(t, dir+"/site", target.Options{})), target.ErrUnreachable, "not mounted at "+dir)
 	must(t, unix.Rmdir(dir)) // the way out that the error names
 	targettest.MustPut(t, to, "x", nil)
+}
+
+func TestVisitorLeavesNoMark(t *testing.T) {
+	dir := smallDisk(t)
+	targettest.MustPut(t, open(t, dir+"/site", target.Options{Visiting: true}), "x", nil)
+	must(t, unix.Unmount(dir, 0))
+	must(t, list(t, open(t, dir+"/site", target.Options{})))
 }

@@ -42,6 +42,9 @@ type Object struct {
 	Name     string // as given to Put, with its folders
 	Size     int64
 	Modified time.Time // by the clock of the target, which may be wrong
+	// Cold means that its storage class is an archive. Only Get tells whether it can be read: the class stays when the
+	// provider restores a copy, and some servers read such a class like any other.
+	Cold bool
 }
 
 // The kinds of errors, for errors.Is. ErrNotFound is only ever about an object: if the bucket or the disk is missing,
@@ -52,6 +55,7 @@ var (
 	ErrFull        = errors.New("the target is full")
 	ErrThrottled   = errors.New("the target is throttling requests")
 	ErrUnreachable = errors.New("the target cannot be reached")
+	ErrArchived    = errors.New("the data is in an archive storage class, such as GLACIER; have the provider restore it first")
 )
 
 // Counters count the use of a target. Bytes are those on the wire, with headers, encryption and retries.

@@ -106,6 +106,8 @@ func WithRemedy(err error, b restore.Backup) error {
 	case errors.Is(err, encryption.ErrDamaged):
 		return fmt.Errorf("%w\ntry: warrenctl backup verify URL, after which this command avoids the damage; "+
 			"or an earlier backup with --at TIME%s", err, skip)
+	case b.Archived:
+		return fmt.Errorf("%w\ntry: the same command when the provider is done%s", err, skip)
 	case errors.Is(err, host.ErrNoSpace), errors.Is(err, unix.ENOSPC):
 		return fmt.Errorf("%w\ntry: a larger disk%s", err, skip)
 	case errors.Is(err, context.Canceled):
@@ -120,12 +122,18 @@ func (a Area) Fetch(ctx context.Context, source *restore.Source, plan *restore.P
 	if err := a.keepOnly(parts); err != nil {
 		return err
 	}
+	var missing []restore.Backup
 	for _, part := range parts {
-		if osfile.Exists(filepath.Join(a.dir, part.Backup.ID)) {
-			continue
+		if !osfile.Exists(filepath.Join(a.dir, part.Backup.ID)) {
+			missing = append(missing, part.Backup)
 		}
-		if err := a.fetch(ctx, source, part.Backup, report); err != nil {
-			return fmt.Errorf("%s: %w", part.Of, WithRemedy(err, part.Backup))
+	}
+	if err := source.Hold(ctx, missing...); err != nil {
+		_, _ = fmt.Fprintln(report, "warning:", err)
+	}
+	for _, b := range missing {
+		if err := a.fetch(ctx, source, b, report); err != nil {
+			return fmt.Errorf("%s: %w", b.Of, WithRemedy(err, b))
 		}
 	}
 	return nil

@@ -43,8 +43,9 @@ type Memory struct {
 }
 
 type object struct {
-	data     []byte // never changed in place
-	modified time.Time
+	data             []byte // never changed in place
+	modified         time.Time
+	cold, unreadable bool
 }
 
 func (m *Memory) call(ctx context.Context, op Op, name string, do func() error) error {
@@ -87,7 +88,7 @@ func (m *Memory) Put(ctx context.Context, name string, data []byte) error {
 			now = m.Now
 		}
 		m.size += int64(len(data) - len(m.objects[name].data))
-		m.objects[name] = object{bytes.Clone(data), now()}
+		m.objects[name] = object{data: bytes.Clone(data), modified: now()}
 		m.Sent.Add(int64(len(data)))
 		return nil
 	})
@@ -99,6 +100,9 @@ func (m *Memory) Get(ctx context.Context, name string, offset, length int64) (da
 		o, ok := m.objects[name]
 		if !ok {
 			return target.ErrNotFound
+		}
+		if o.unreadable {
+			return target.ErrArchived
 		}
 		data = o.data[min(offset, int64(len(o.data))):]
 		if length != target.All {
@@ -117,7 +121,7 @@ func (m *Memory) List(ctx context.Context, folder string, each func(target.Objec
 	err := m.call(ctx, List, folder, func() error {
 		for name, o := range m.objects {
 			if folder == "" || strings.HasPrefix(name, folder+"/") {
-				found = append(found, target.Object{Name: name, Size: int64(len(o.data)), Modified: o.modified})
+				found = append(found, target.Object{Name: name, Size: int64(len(o.data)), Modified: o.modified, Cold: o.cold})
 			}
 		}
 		return nil
@@ -169,4 +173,20 @@ func (m *Memory) Damage(name string, offset int) {
 	o.data = bytes.Clone(o.data)
 	o.data[offset] ^= 1
 	m.objects[name] = o
+}
+
+// Archive moves objects to an archive storage class.
+func (m *Memory) Archive(names ...string) { m.setCold(names, true) }
+
+// Thaw makes archived objects readable. They keep their class.
+func (m *Memory) Thaw(names ...string) { m.setCold(names, false) }
+
+func (m *Memory) setCold(names []string, unreadable bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, name := range names {
+		o := m.objects[name]
+		o.cold, o.unreadable = true, unreadable
+		m.objects[name] = o
+	}
 }

@@ -1,0 +1,60 @@
+package repository
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"warren.io/warren/runtime/internal/backup/target/targettest"
+)
+
+func TestHold(t *testing.T) {
+	for _, end := range []string{"released", "killed"} {
+		now := time.Now()
+		m, n := &targettest.Memory{Now: func() time.Time { return now }}, newNode(t, 1, 8)
+		n.Recheck = time.Hour
+		expect := func(want int) {
+			t.Helper()
+			if got := len(n.prune(m, 1).Kept); got != want {
+				t.Fatalf("%s: %d backups are kept, want %d", end, got, want)
+			}
+		}
+		another := func() Backup {
+			n.change(100)
+			return n.backup(m).Backup
+		}
+		b, r := another(), OpenWithKeys(m, clusterKey)
+		another()
+		ctx, interrupt := context.WithCancel(t.Context())
+		release := must(r.Hold(ctx, b))
+		must(r.Hold(ctx, b))() // another reader comes and goes
+		expect(2)
+		another()
+		expect(2)
+		wantRestorable(t, m, b)
+
+		interrupt()
+		if end == "released" {
+			release()
+		} else {
+			now = now.Add(holdLasts)
+			another()
+		}
+		expect(1)
+		wantNoGarbage(t, m)
+	}
+}
+
+func TestHoldIsRenewed(t *testing.T) {
+	m := new(targettest.Memory)
+	b := newNode(t, 1, 1).backup(m).Backup
+	synctest.Test(t, func(t *testing.T) {
+		defer must(OpenWithKeys(m, clusterKey).Hold(t.Context(), b))()
+		time.Sleep(2 * holdLasts)
+		holds := must(newFolder(m, clusterKey.For(Volume, "db")).list(t.Context(), rootsFolder)).holds
+		if len(holds) != 1 || time.Since(holds[0].Modified) > renewHoldEvery {
+			t.Errorf("holds = %v at %v, want a recent one", holds, time.Now())
+		}
+	})
+}
