@@ -141,6 +141,7 @@ func (h *Host) lookAtDisk(d *diskWatch) {
 		h.look(t, level, func(all []tenant, since time.Time, urgent bool) shortage.Usage {
 			if t.IsLow() {
 				h.TriggerGC()
+				h.volumes.FreeBaselines(t.Path)
 			}
 			return h.measureStorage(t, d, all, since, urgent)
 		})

@@ -28,29 +28,33 @@ func (s *Snapshots) Capture(ctx context.Context, id string, o blocks.Options) (b
 	// Tasks that are slow to freeze are waiting for the disk, which another file system would not change.
 	slow := &blocks.PauseError{Limit: cmp.Or(o.MaxPause, blocks.DefaultMaxPause), Reflinks: true}
 	ctx = freezer.WithMaxWait(ctx, slow.Limit, slow)
-	tree := blocks.Tree{
-		Dir:     dir,
-		Scratch: s.store.dir,
-		Reserve: func(n int64) error { return CheckWrite(int(n), s.store.dir) },
-		Pauses:  s.pausesOf(id),
-		Freeze: func(ctx context.Context, work func(context.Context) error) (time.Duration, error) {
-			return s.withWriters(id, dir, func(writers []string) (time.Duration, error) {
-				if err := checkInPlace(id, held); err != nil {
-					return 0, err
-				}
-				return s.tasks.WhileFrozen(ctx, writers, work)
-			})
-		},
-	}
-	if own, _ := onOtherDisk(s.store.dir, dir); own { // clones must be on the volume's disk; they have no names
-		tree.Scratch = dir
-		tree.Reserve = func(n int64) error { return CheckWrite(int(n), dir) }
+	tree := s.store.treeOf(id)
+	tree.Pauses = s.pausesOf(id)
+	tree.Freeze = func(ctx context.Context, work func(context.Context) error) (time.Duration, error) {
+		return s.withWriters(id, dir, func(writers []string) (time.Duration, error) {
+			if err := checkInPlace(id, held); err != nil {
+				return 0, err
+			}
+			return s.tasks.WhileFrozen(ctx, writers, work)
+		})
 	}
 	result, err := tree.Capture(ctx, o)
 	if err := checkInPlace(id, held); err != nil {
 		return blocks.Result{}, err
 	}
 	return result, err
+}
+
+// treeOf returns the data of a volume for a capture that freezes nothing.
+func (k *Store) treeOf(id string) blocks.Tree {
+	tree := blocks.Tree{Dir: k.path(id), Scratch: k.dir}
+	if own, _ := onOtherDisk(k.dir, tree.Dir); own { // clones must be on the volume's disk, where they may have no names
+		tree.Scratch = tree.Dir
+	} else {
+		tree.Tracker = k.trackerOf(id)
+	}
+	tree.Reserve = func(n int64) error { return CheckWrite(int(n), tree.Scratch) }
+	return tree
 }
 
 // checkInPlace returns an error if an open directory is no longer the data of a volume, as after a restore.

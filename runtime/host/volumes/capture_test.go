@@ -65,7 +65,7 @@ func TestMoveBetweenReleases(t *testing.T) {
 					if r.oldSender {
 						mirror.Send(t.Context(), from, far)
 					} else {
-						sendPass(t.Context(), from, far, &blocks.Sender{})
+						sendPass(t.Context(), blocks.Tree{Dir: from}, far, &blocks.Sender{})
 					}
 				}()
 				return near, nil

@@ -35,6 +35,7 @@ func (k *Store) finishInterrupted(ctx context.Context) error {
 			err = errors.Join(err, failed)
 		}
 	}
+	err = errors.Join(err, RemoveAll(filepath.Join(k.dir, baselinesDir))) // their copies would share nothing
 	snapshots := &Snapshots{store: k}
 	for _, id := range idsIn(filepath.Join(k.dir, snapshotsDir)) {
 		err = errors.Join(err, snapshots.recoverInterrupted(id))

@@ -36,7 +36,9 @@ type follower struct {
 	cancelRound context.CancelFunc
 	timer       *time.Timer
 
-	conn *peerConn // only the running round uses it
+	// Only the running round uses these.
+	conn   *peerConn
+	memory blocks.Memory
 }
 
 // peerConn is a connection to the primary that is kept between copies.
@@ -216,7 +218,7 @@ func (f *follower) exchangeCopy(ctx context.Context, v host.Volume) (at time.Tim
 	if _, err := exchange(conn, request); err != nil {
 		return at, reply, err
 	}
-	if at, err = f.store.receiveCopy(ctx, v, conn); err != nil {
+	if at, err = f.store.receiveCopy(ctx, v, conn, &f.memory); err != nil {
 		return at, reply, err
 	}
 	reply, err = exchange(conn, message{})

@@ -50,7 +50,7 @@ func (k *Store) Send(ctx context.Context, v host.Volume, conn io.ReadWriter) err
 	if made, err := k.exists(v, k.volume(v.ID())); err != nil || !made {
 		return errors.Join(err, fmt.Errorf("send volume %s: %w here", v.Name, host.ErrNotFound))
 	}
-	return sendPass(ctx, k.path(v.ID()), conn, k.moveSender(v.ID()))
+	return sendPass(ctx, k.treeOf(v.ID()), conn, k.moveSender(v.ID()))
 }
 
 // moveSender returns the sender for the passes of a move. With its index, the last pass hashes only what has changed.

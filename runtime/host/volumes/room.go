@@ -31,6 +31,10 @@ func (s *Snapshots) RoomFor(id string, need int64, discard bool) (room Room, err
 	if discard {
 		defer s.waitForLock(id)()
 	}
+	if CheckSpace(need, s.store.dir) != nil && mayExist(filepath.Join(s.store.dir, baselinesDir)) {
+		s.store.FreeBaselines(s.store.dir)
+		_ = Sync(s.store.dir) // frees their space
+	}
 	shortage := CheckSpace(need, s.store.dir)
 	if !errors.Is(shortage, host.ErrNoSpace) {
 		return room, shortage

@@ -222,10 +222,16 @@ func (x *volume) withDiverged(s host.VolumeState) host.VolumeState {
 }
 
 // receiveCopy applies the changes that the primary sends, and returns the time of the copy.
-func (k *Store) receiveCopy(ctx context.Context, v host.Volume, conn io.ReadWriter) (time.Time, error) {
-	round, err := k.replica(v.ID()).Receive(ctx, conn, blocks.ReceiveOptions{
+func (k *Store) receiveCopy(ctx context.Context, v host.Volume, conn io.ReadWriter, memory *blocks.Memory) (time.Time, error) {
+	replica := k.replica(v.ID())
+	replica.Memory = memory
+	round, err := replica.Receive(ctx, conn, blocks.ReceiveOptions{
 		Label: func(at time.Time) string { return copyLabel{v.Standby.Turn, at}.String() },
 	})
+	if round.Damaged != "" {
+		k.log.Error(errors.New("the disk may be failing"), "the copy of a standby was damaged, and is fetched again",
+			"volume", v.Name, "file", round.Damaged)
+	}
 	return round.At, err
 }
 

@@ -53,11 +53,11 @@ func (p movePass) receiveBlocks(ctx context.Context, conn io.ReadWriter) error {
 }
 
 // sendPass serves a movePass. It freezes nothing, since the tasks have stopped before the last one.
-func sendPass(ctx context.Context, dir string, conn io.ReadWriter, sender *blocks.Sender) error {
-	conn, served, err := serveMirror(ctx, dir, conn)
+func sendPass(ctx context.Context, tree blocks.Tree, conn io.ReadWriter, sender *blocks.Sender) error {
+	conn, served, err := serveMirror(ctx, tree.Dir, conn)
 	if served || err != nil {
 		return err
 	}
-	_, err = sender.Send(ctx, conn, blocks.Tree{Dir: dir}.Capture)
+	_, err = sender.Send(ctx, conn, tree.Capture)
 	return err
 }

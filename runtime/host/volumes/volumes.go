@@ -76,6 +76,7 @@ type volume struct {
 	copy incoming
 	step stepState
 	readers
+	tracking
 
 	primary  primary
 	follower atomic.Pointer[follower] // while this node is the standby
@@ -110,7 +111,9 @@ func (k *Store) Notify() {
 func (k *Store) sweep() {
 	entries, _ := os.ReadDir(k.dir)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), removedPrefix) {
+		if e.Name() == baselinesDir {
+			k.adoptBaselines()
+		} else if strings.HasPrefix(e.Name(), removedPrefix) {
 			if err := RemoveAll(filepath.Join(k.dir, e.Name())); err != nil {
 				k.log.Error(err, "cannot remove the data of a deleted volume", "directory", e.Name())
 			}
@@ -333,6 +336,7 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 	k.sizes.Store(sizes)
 	k.mu.Lock()
 	k.present = present
+	k.expireBaselines()
 	k.mu.Unlock()
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 
@@ -16,31 +17,39 @@ import (
 // applier changes a tree from one index to the next. It takes nothing out of the stage, and relies on nothing in the
 // tree that it changes itself. So it can start over, whichever of its changes a power cut has kept.
 type applier struct {
-	from, to   *Index
-	stage      stage
-	newFiles   map[uint64]uint64
-	top, links *root           // a hard link needs two directories at once
-	placed     map[string]bool // paths that got another inode
-	touched    map[string]bool // paths that need their attributes set
-	step       func() error
+	from, to      *Index
+	before, after *cursor // in these
+	notes         notes
+	save          func(notes) error
+	rounded       bool // a file has not got its exact time
+	stage         stage
+	newFiles      map[uint64]uint64
+	top, links    *root           // a hard link needs two directories at once
+	placed        map[string]bool // paths that got another inode
+	touched       map[string]bool // paths that need their attributes set
+	step          func() error
 }
 
 // apply carries out a pending round, and returns the notes that say so.
 func (r Replica) apply(ctx context.Context, n notes, from, to *Index) (_ notes, err error) {
 	a := &applier{from: from, to: to, stage: r.stage(n), placed: map[string]bool{}, touched: map[string]bool{}}
 	a.step = func() error { return errors.Join(ctx.Err(), r.step()) }
-	if err := a.run(r.Dir, n.Journal); err != nil {
+	a.before, a.after, a.notes, a.save = from.cursor(), to.cursor(), n, r.writeNotes
+	if err := a.run(r.Dir); err != nil {
 		return n, asDamage(err)
 	}
-	done := notes{State: n.State, Key: n.Key, Round: n.Round + 1, Index: n.Index}
-	done.Tree, err = r.fingerprint(ctx)
+	done := notes{State: n.State, Key: n.Key, Round: n.Round + 1, Index: n.Index, Tree: to.fingerprint()}
+	wasExact := r.Memory.exact == n.Tree
+	if r.Memory.exact = done.Tree; !wasExact || a.rounded {
+		done.Tree, err = r.fingerprint(ctx)
+	}
 	if err := errors.Join(err, mirror.Sync(r.Notes)); err != nil {
 		return n, err
 	}
 	return done, r.writeNotes(done)
 }
 
-func (a *applier) run(dir string, journaled int) (err error) {
+func (a *applier) run(dir string) (err error) {
 	if a.newFiles, err = a.stage.newFiles(); err != nil {
 		return err
 	}
@@ -58,7 +67,7 @@ func (a *applier) run(dir string, journaled int) (err error) {
 	if err := a.each(a.to.Entries, a.place); err != nil {
 		return err
 	}
-	if err := a.replay(journaled); err != nil {
+	if err := a.replay(); err != nil {
 		return err
 	}
 	contentFirst := slices.Clone(a.to.Entries) // the mode of a directory may lock us out
@@ -90,7 +99,7 @@ func keepsInode(old, e *Entry) bool {
 }
 
 func (a *applier) remove(old *Entry) error {
-	if a.to.Find(old.Path) != nil {
+	if a.after.find(old.Path) != nil {
 		return nil
 	}
 	parent, _ := split(old.Path)
@@ -107,8 +116,9 @@ func (a *applier) remove(old *Entry) error {
 
 // place makes a path lead to the right inode.
 func (a *applier) place(e *Entry) error {
-	old := a.from.Find(e.Path)
-	if !keeps(old, e) {
+	old := a.before.find(e.Path)
+	mayBeWritten := a.notes.Released > 0 // by the part of the journal that is gone
+	if !keeps(old, e) || mayBeWritten {
 		a.touched[e.Path] = true
 	}
 	if keepsInode(old, e) && !a.placed[e.Link] {
@@ -153,23 +163,36 @@ func create(dir int, name string, e *Entry) error {
 }
 
 // replay writes the blocks of the journal. Where it has several for one place, the last one is right.
-func (a *applier) replay(count int) (err error) {
-	f, err := os.Open(a.stage.journal())
+func (a *applier) replay() (err error) {
+	f, err := os.OpenFile(a.stage.journal(), os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+	at, err := f.Seek(a.notes.Released, io.SeekStart)
+	if err := errors.Join(err, deallocate(f, 0, at)); err != nil {
+		return err
+	}
 	in, files := &frameReader{in: bufio.NewReaderSize(f, 128<<10)}, a.to.files()
 	out := blockWriter{open: func(b Block) (*os.File, error) {
 		a.touched[files[b.file].Path] = true
 		return a.top.open(files[b.file].Path, unix.O_WRONLY, 0)
 	}}
 	defer func() { err = errors.Join(err, out.close()) }()
-	for range count {
+	for left := a.notes.Journal; left > 0; left-- {
+		if a.notes.Batch > 0 && a.notes.Journal-left >= a.notes.Batch {
+			if err := out.close(); err != nil {
+				return err
+			}
+			if err := a.release(f, at, left); err != nil {
+				return err
+			}
+		}
 		_, m, err := in.get()
 		if err != nil {
 			return fmt.Errorf("read %s: %w", f.Name(), err)
 		}
+		at += int64(len(in.raw))
 		b, err := parseBlock(m)
 		if err != nil {
 			return err
@@ -182,6 +205,25 @@ func (a *applier) replay(count int) (err error) {
 		}
 	}
 	return nil
+}
+
+// release frees the journal up to an offset, behind which so many blocks are left.
+func (a *applier) release(journal *os.File, at int64, left int) error {
+	if err := mirror.Sync(string(a.stage)); err != nil {
+		return err
+	}
+	a.notes.Released, a.notes.Journal = at, left
+	if err := a.save(a.notes); err != nil {
+		return err
+	}
+	return errors.Join(deallocate(journal, 0, at), journal.Sync()) // ext4 reuses the blocks only after a commit
+}
+
+func deallocate(f *os.File, at, end int64) error {
+	if at >= end {
+		return nil
+	}
+	return unix.Fallocate(fd(f), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, end-at)
 }
 
 // finish gives an entry its size, holes and attributes.
@@ -202,7 +244,10 @@ func (a *applier) finish(e *Entry) error {
 	if err != nil {
 		return err
 	}
-	return setAttributes(dir, name, e)
+	var st unix.Stat_t
+	err = errors.Join(setAttributes(dir, name, e), unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW))
+	a.rounded = a.rounded || e.Mtime != Time{st.Mtim.Sec, st.Mtim.Nsec}
+	return err
 }
 
 func punchHoles(f *os.File, e *Entry) error {
@@ -225,7 +270,7 @@ func punchHole(f *os.File, at, end int64) error {
 	if at == end {
 		return nil
 	}
-	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, end-at)
+	err := deallocate(f, at, end)
 	if !errors.Is(err, unix.EOPNOTSUPP) {
 		return err
 	}

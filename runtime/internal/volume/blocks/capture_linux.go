@@ -3,16 +3,15 @@ package blocks
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"warren.io/warren/runtime/internal/volume/reflink"
 	"warren.io/warren/runtime/mirror"
 )
 
@@ -27,15 +26,21 @@ const (
 type capture struct {
 	Tree
 	Options
-	fsType int64
-	index  *Index // what the sink has, or will have from the spool
-	lastID uint64
-	at     time.Time
+	fsType, fsBlock int64
+	index           *Index // what the sink has, or will have from the spool
+	lastID          uint64
+	at              time.Time
 
-	cloner   reflink.Cloner
-	clones   map[uint64]*os.File // by inode; nil for a file that cannot be cloned
-	reflinks bool                // a file was cloned
-	perByte  float64             // nanoseconds that the last pass took to read and compare a byte
+	mayShare  bool   // the file system may have reflinks
+	reader    uint64 // see version
+	extracted []*changedFile
+	// By inode:
+	baselines    map[uint64]*baseline // that are not the tracker's; nil for a file that cannot be cloned
+	baseVersions map[uint64]uint64    // that the sink still has if the capture fails
+	unscrubbed   map[uint64]blockSet
+
+	reflinks bool    // a file was cloned
+	perByte  float64 // nanoseconds that the last pass took to read and compare a byte
 
 	stats    Stats
 	tickedAt time.Time
@@ -56,8 +61,14 @@ func (t Tree) Capture(ctx context.Context, o Options) (Result, error) {
 	o.Base = cmp.Or(o.Base, &Index{})
 	o.MaxPause = cmp.Or(o.MaxPause, DefaultMaxPause)
 	o.limit = min(cmp.Or(o.limit, math.MaxInt64), memoryLimit()/(1+o.Overhead))
-	c := &capture{Tree: t, Options: o, fsType: fs.Type, index: o.Base, clones: map[uint64]*os.File{}}
+	if t.Tracker == nil {
+		t.Tracker = NewTracker("", func() bool { return false })
+	}
+	c := newCapture(t, o, &fs)
 	defer c.closeClones()
+	if err := c.scrub(); err != nil {
+		return Result{}, err
+	}
 	for _, e := range slices.Concat(o.Base.Entries, o.partial) {
 		c.lastID = max(c.lastID, e.id)
 	}
@@ -70,6 +81,16 @@ func (t Tree) Capture(ctx context.Context, o Options) (Result, error) {
 	}
 	changed := !slices.EqualFunc(o.Base.Entries, c.index.Entries, (*Entry).sameContent)
 	return Result{Index: c.index, Changed: changed, At: c.at, Stats: c.stats}, nil
+}
+
+func newCapture(t Tree, o Options, fs *unix.Statfs_t) *capture {
+	listsExtents := fs.Type == unix.XFS_SUPER_MAGIC || fs.Type == unix.BTRFS_SUPER_MAGIC
+	reader := o.Key.Sum(nil)
+	return &capture{
+		Tree: t, Options: o, fsType: fs.Type, fsBlock: fs.Bsize, index: o.Base,
+		mayShare: listsExtents && fs.Bsize <= Size, reader: binary.LittleEndian.Uint64(reader[:]),
+		baselines: map[uint64]*baseline{}, baseVersions: map[uint64]uint64{}, unscrubbed: map[uint64]blockSet{},
+	}
 }
 
 // once makes the only pass of a capture that freezes nothing.
@@ -103,14 +124,14 @@ func (c *capture) converge(ctx context.Context) error {
 			c.accept(l)
 			return nil
 		}
-		files, err := c.cloneBusy(ctx, l, n > 0)
+		deferred, files, err := c.deferBusy(ctx, l, n > 0)
 		if err != nil {
 			return err
 		}
 		busy := allocated(files)
 		pause := l.took + time.Duration(len(files))*perFile + time.Duration(float64(busy)*c.perByte)
 		if !freezer.NeedsPass(Forecast{Pause: pause, Fits: pause < c.MaxPause*4/5, Work: busy, Sent: sent}) {
-			return c.finish(ctx, l, freezer)
+			return c.finish(ctx, l, deferred, freezer)
 		}
 		before := c.stats.Sent
 		if err := c.pass(ctx, l, files, readLive); err != nil {
@@ -141,8 +162,14 @@ func (c *capture) pass(ctx context.Context, l *listing, files []*changedFile, mo
 			return err
 		}
 	}
+	if err := c.extractTracked(ctx, l, files); err != nil {
+		return err
+	}
 	c.accept(l)
-	return c.read(ctx, files, mode, c.send)
+	if err := c.read(ctx, files, mode, c.send); err != nil {
+		return err
+	}
+	return c.dropChurning(ctx, files)
 }
 
 // accept makes a listing the index. Its changed files have yet to be read.
@@ -157,39 +184,56 @@ func (c *capture) accept(l *listing) {
 }
 
 // finish freezes the writers for the last pass, if that is likely to end in time.
-func (c *capture) finish(ctx context.Context, latest *listing, freezer *Freezer) error {
+func (c *capture) finish(ctx context.Context, latest *listing, busy []*changedFile, freezer *Freezer) error {
 	if err := freezer.Check(allocated(latest.changed), c.reflinks); err != nil {
-		return err
-	}
-	if err := c.catchUpClones(ctx, latest); err != nil {
 		return err
 	}
 	held := &spool{dir: c.Scratch, reserve: c.Reserve}
 	defer held.close()
-	var cloned []*changedFile
-	pause, err := freezer.Freeze(ctx, c.Freeze, func(ctx context.Context) error {
-		for _, f := range cloned { // of an earlier call
+	var extracted []*changedFile
+	lastPass := func(ctx context.Context) (err error) {
+		for _, f := range extracted { // of an earlier call
 			f.skip()
 		}
-		l, err := c.list(ctx)
-		if err != nil {
+		extracted, err = c.frozenPass(ctx, held)
+		return err
+	}
+	err := c.Tracker.use(ctx, func() (err error) {
+		if err := c.preparePause(ctx, busy); err != nil {
 			return err
 		}
-		var others []*changedFile
-		if cloned, others, err = c.clone(ctx, l.changed, func(*changedFile) bool { return true }); err != nil {
+		if c.stats.Pause, err = freezer.Freeze(ctx, c.Freeze, lastPass); err != nil {
 			return err
 		}
-		c.accept(l)
-		return c.read(ctx, others, readFrozen, held.add)
+		return c.completeExtracts(extracted)
 	})
-	c.stats.Pause = pause
 	if err != nil {
 		return err
 	}
 	if err := held.drain(ctx, c.send); err != nil {
 		return err
 	}
-	return c.read(ctx, cloned, readStill, c.send)
+	if err := c.read(ctx, extracted, readStill, c.send); err != nil {
+		return err
+	}
+	return c.dropChurning(ctx, extracted)
+}
+
+// frozenPass begins extracts of the changed files, and returns those. It reads the others into a spool.
+func (c *capture) frozenPass(ctx context.Context, held *spool) ([]*changedFile, error) {
+	l, err := c.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	extracted, err := c.attach(ctx, l.changed, anyFile)
+	if err == nil {
+		extracted, err = c.beginExtracts(ctx, extracted)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.accept(l)
+	return extracted, c.read(ctx, slices.DeleteFunc(l.changed, (*changedFile).hasBaseline), readFrozen, held.add)
 }
 
 func (c *capture) send(b Block) error {

@@ -27,15 +27,20 @@ type deltaWriter struct {
 // writeDelta writes the difference between two indexes.
 func writeDelta(put func(kind byte, payload []byte) error, from, to *Index) error {
 	w := &deltaWriter{put: put}
+	files := map[uint64]*Entry{} // that are not the same in both
+	before, after := from.cursor(), to.cursor()
 	for _, old := range from.Entries {
-		if to.Find(old.Path) == nil {
+		now := after.find(old.Path)
+		if now != old && old.HasData() {
+			files[old.id] = old
+		}
+		if now == nil {
 			w.begin(recordRemove)
 			w.records = appendText(w.records, old.Path)
 		}
 	}
-	files := from.files()
 	for _, e := range to.Entries {
-		if old := from.Find(e.Path); old != nil && old.equal(e) {
+		if old := before.find(e.Path); old != nil && old.equal(e) {
 			continue
 		}
 		w.entry(e)
@@ -86,8 +91,10 @@ func (w *deltaWriter) entry(e *Entry) {
 		uint64(e.Mtime.Sec), uint64(e.Mtime.Nsec), e.Stamp.Inode, e.Stamp.Version)
 	b := appendText(appendText(appendText(w.records, e.Path), e.Link), e.Target)
 	b = appendNumbers(b, uint64(len(e.Xattrs)))
-	for _, name := range slices.Sorted(maps.Keys(e.Xattrs)) {
-		b = appendText(appendText(b, name), e.Xattrs[name])
+	if len(e.Xattrs) > 0 { // sorting none costs more than all the rest
+		for _, name := range slices.Sorted(maps.Keys(e.Xattrs)) {
+			b = appendText(appendText(b, name), e.Xattrs[name])
+		}
 	}
 	w.records = b
 }
@@ -110,6 +117,9 @@ func parseEntry(m *mirror.Reader) *Entry {
 }
 
 func (w *deltaWriter) group(old, now group) {
+	if old.sameHashes(now) {
+		return
+	}
 	var changed uint64
 	count := max(len(old.hashes), len(now.hashes))
 	for i := range count {
@@ -120,7 +130,7 @@ func (w *deltaWriter) group(old, now group) {
 	}
 	w.begin(recordGroup, uint64(now.number), changed)
 	for i := range count {
-		if h := now.at(i); h != old.at(i) {
+		if h := now.at(i); changed&(1<<i) != 0 {
 			w.records = appendText(w.records, h[:])
 		}
 	}
@@ -128,7 +138,8 @@ func (w *deltaWriter) group(old, now group) {
 
 // builder applies deltas to an index, which it leaves as it is.
 type builder struct {
-	paths  map[string]*Entry
+	base   *Index
+	paths  map[string]*Entry // that differ from the base; nil for one that is removed
 	files  map[uint64]*Entry
 	owned  map[uint64]bool // files whose groups are not shared with that index
 	last   *Entry
@@ -136,11 +147,20 @@ type builder struct {
 }
 
 func newBuilder(base *Index) *builder {
-	b := &builder{paths: map[string]*Entry{}, files: base.files(), owned: map[uint64]bool{}}
-	for _, e := range base.Entries {
-		b.paths[e.Path] = e
+	return &builder{base: base, paths: map[string]*Entry{}, files: base.files(), owned: map[uint64]bool{}}
+}
+
+// replace sets the entry with a path, and returns the one that it had.
+func (b *builder) replace(path string, e *Entry) *Entry {
+	old, differs := b.paths[path]
+	inBase := b.base.Find(path)
+	if b.paths[path] = e; e == nil && inBase == nil {
+		delete(b.paths, path)
 	}
-	return b
+	if !differs {
+		return inBase
+	}
+	return old
 }
 
 // readDelta returns the index that a delta makes of base.
@@ -153,7 +173,16 @@ func readDelta(in *frameReader, base *Index) (*Index, error) {
 }
 
 func (b *builder) index() *Index {
-	return &Index{slices.SortedFunc(maps.Values(b.paths), func(a, b *Entry) int { return comparePaths(a.Path, b.Path) })}
+	left := b.base.Entries
+	all := make([]*Entry, 0, len(left)+len(b.paths))
+	for _, path := range slices.SortedFunc(maps.Keys(b.paths), comparePaths) {
+		i, found := slices.BinarySearchFunc(left, path, (*Entry).compare)
+		all, left = append(all, left[:i]...), left[i+int(bit(found)):]
+		if e := b.paths[path]; e != nil {
+			all = append(all, e)
+		}
+	}
+	return &Index{append(all, left...)}
 }
 
 // read applies one delta.
@@ -194,9 +223,7 @@ func (b *builder) read(in *frameReader) error {
 func (b *builder) record(m *mirror.Reader) (old *Entry) {
 	switch m.Number() {
 	case recordRemove:
-		path := m.Text()
-		old = b.paths[path]
-		delete(b.paths, path)
+		old = b.replace(m.Text(), nil)
 	case recordEntry:
 		e := parseEntry(m)
 		if e.HasData() {
@@ -205,8 +232,7 @@ func (b *builder) record(m *mirror.Reader) (old *Entry) {
 			}
 			b.files[e.id] = e
 		}
-		old = b.paths[e.Path]
-		b.paths[e.Path], b.last = e, e
+		old, b.last = b.replace(e.Path, e), e
 		b.memory += e.memory()
 	case recordGroup:
 		b.group(m)
@@ -228,18 +254,14 @@ func (b *builder) group(m *mirror.Reader) {
 		b.owned[b.last.id] = true
 	}
 	var hashes [groupBlocks]Hash
-	copy(hashes[:], list.group(int64(number)).hashes)
-	count := 0
 	for i := range hashes {
 		if changed&(1<<i) != 0 {
 			hashes[i] = parseHash(m)
 		}
-		if hashes[i] != (Hash{}) {
-			count = i + 1
-		}
 	}
+	g := list.group(int64(number)).patched(changed, group{hashes: hashes[:]})
+	count := len(g.hashes)
 	b.memory += int64(count) * blockMemory
-	g := group{number: int64(number), hashes: slices.Clone(hashes[:count])}
 	switch i, found := list.search(g.number); {
 	case found && count == 0:
 		list.groups = slices.Delete(list.groups, i, i+1)
@@ -255,14 +277,18 @@ func (x *Index) validate() error {
 	if top := x.Find(""); top == nil || !top.Is(TypeDir) {
 		return fmt.Errorf("%w: the root is not a directory", errInvalid)
 	}
-	ids := map[uint64]bool{0: true}
+	ids, dirs := make(map[uint64]bool, len(x.Entries)), map[string]bool{}
+	ids[0] = true
 	for _, e := range x.Entries {
 		validID := e.id == 0
 		if e.HasData() {
 			validID = !ids[e.id]
 		}
 		ids[e.id] = true
-		if !validID || !x.validPath(e.Path) || !x.validContent(e) {
+		if e.Is(TypeDir) {
+			dirs[e.Path] = true
+		}
+		if !validID || !validPath(e.Path, dirs) || !x.validContent(e) {
 			return fmt.Errorf("%w: entry %q", errInvalid, e.Path)
 		}
 	}
@@ -274,7 +300,7 @@ func split(path string) (dir, name string) {
 	return path[:max(i, 0)], path[i+1:]
 }
 
-func (x *Index) validPath(path string) bool {
+func validPath(path string, dirs map[string]bool) bool {
 	dir, name := split(path)
 	switch name {
 	case "", ".", "..":
@@ -283,8 +309,7 @@ func (x *Index) validPath(path string) bool {
 	if path[0] == '/' || len(name) > 255 || strings.ContainsRune(name, 0) {
 		return false
 	}
-	parent := x.Find(dir)
-	return parent != nil && parent.Is(TypeDir)
+	return dirs[dir]
 }
 
 func (x *Index) validContent(e *Entry) bool {

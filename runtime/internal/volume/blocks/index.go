@@ -76,6 +76,7 @@ type Time struct{ Sec, Nsec int64 }
 type Stamp struct {
 	Inode uint64
 	// Version is derived from the ctime. It is 0 if the file was not settled: it could change and keep its times.
+	// For such a file, a Tracker makes up a version.
 	Version uint64
 }
 
@@ -103,13 +104,29 @@ func (e *Entry) sameContent(o *Entry) bool {
 
 // Find returns the entry with a path, or nil.
 func (x *Index) Find(path string) *Entry {
-	i, found := slices.BinarySearchFunc(x.Entries, path, func(e *Entry, path string) int {
-		return comparePaths(e.Path, path)
-	})
+	i, found := slices.BinarySearchFunc(x.Entries, path, (*Entry).compare)
 	if !found {
 		return nil
 	}
 	return x.Entries[i]
+}
+
+func (e *Entry) compare(path string) int { return comparePaths(e.Path, path) }
+
+// cursor finds entries faster than Find, if it is asked for paths in their order.
+type cursor struct{ left []*Entry }
+
+func (x *Index) cursor() *cursor { return &cursor{x.Entries} }
+
+func (c *cursor) find(path string) *Entry {
+	for ; len(c.left) > 0; c.left = c.left[1:] {
+		if e := c.left[0]; e.Path == path {
+			return e
+		} else if comparePaths(e.Path, path) > 0 {
+			break
+		}
+	}
+	return nil
 }
 
 // comparePaths orders paths as an index does: a slash comes before any other byte.
@@ -130,7 +147,7 @@ func comparePaths(a, b string) int {
 
 // files returns the entries with data by their ids.
 func (x *Index) files() map[uint64]*Entry {
-	files := map[uint64]*Entry{}
+	files := make(map[uint64]*Entry, len(x.Entries))
 	for _, e := range x.Entries {
 		if e.HasData() {
 			files[e.id] = e
@@ -159,6 +176,11 @@ func (g group) at(i int) Hash {
 		return Hash{}
 	}
 	return g.hashes[i]
+}
+
+func (g group) sameHashes(o group) bool {
+	areShared := len(g.hashes) == len(o.hashes) && len(g.hashes) > 0 && &g.hashes[0] == &o.hashes[0]
+	return areShared || slices.Equal(g.hashes, o.hashes)
 }
 
 func (l List) search(number int64) (int, bool) {
@@ -206,6 +228,6 @@ func (l *List) Append(n int64, h Hash) {
 // Equal reports whether two lists have the same blocks.
 func (l List) Equal(o List) bool {
 	return slices.EqualFunc(l.groups, o.groups, func(a, b group) bool {
-		return a.number == b.number && slices.Equal(a.hashes, b.hashes)
+		return a.number == b.number && a.sameHashes(b)
 	})
 }

@@ -31,7 +31,13 @@ type changedFile struct {
 	*Entry
 	base      *Entry // what the sink has of it
 	allocated int64
-	clone     *os.File // to read instead
+	sent      int64
+
+	baseline *baseline
+	update   update
+	extract  *os.File // to read instead
+	fresh    blockSet // in which the extract may differ from the baseline
+	dirty    dirtyBlocks
 }
 
 // skip leaves a file as the sink has it, for a later pass.
@@ -39,6 +45,9 @@ func (f *changedFile) skip() {
 	f.Size = f.base.Size
 	f.Blocks = f.base.Blocks
 	f.Stamp.Version = 0
+	if f.Stamp.Inode == f.base.Stamp.Inode { // a baseline knows these blocks by that version
+		f.Stamp = f.base.Stamp
+	}
 }
 
 const (
@@ -54,6 +63,10 @@ var boot = sync.OnceValue(func() uint64 {
 	sum := sha256.Sum256(id)
 	return binary.LittleEndian.Uint64(sum[:])
 })
+
+func stampOf(st *unix.Stat_t) Stamp {
+	return Stamp{Inode: st.Ino, Version: uint64(st.Ctim.Nano()) ^ boot()}
+}
 
 // settled reports whether the next change of a file is certain to give it another ctime.
 func (c *capture) settled(ctime unix.Timespec, now time.Time) bool {
@@ -73,8 +86,9 @@ func (c *capture) list(ctx context.Context) (*listing, error) {
 	l := &listing{began: time.Now(), same: true, entries: make([]*Entry, 0, len(c.index.Entries))}
 	firstNames := map[[2]uint64]string{}
 	var memory int64
+	before := c.index.cursor()
 	err := mirror.Walk(ctx, c.Dir, func(found *mirror.Entry) error {
-		st, old := &found.Stat, c.index.Find(found.Path)
+		st, old := &found.Stat, before.find(found.Path)
 		inode := [2]uint64{st.Dev, st.Ino}
 		e, err := c.describe(found, old, l)
 		if err != nil {
@@ -125,7 +139,7 @@ func (l *listing) asLink(e, old *Entry, first string) *Entry {
 // describe returns the entry for a name, without blocks. It returns old if that is certain to be up to date.
 func (c *capture) describe(found *mirror.Entry, old *Entry, l *listing) (_ *Entry, err error) {
 	st := &found.Stat
-	stamp := Stamp{Inode: st.Ino, Version: uint64(st.Ctim.Nano()) ^ boot()}
+	stamp := stampOf(st)
 	mtime := Time{st.Mtim.Sec, st.Mtim.Nsec}
 	var size int64
 	if found.Is(TypeFile) {
@@ -164,10 +178,10 @@ func (c *capture) describe(found *mirror.Entry, old *Entry, l *listing) (_ *Entr
 // A wrong match only costs traffic, since all blocks are compared.
 func (c *capture) match(l *listing) {
 	free, byInode := map[*Entry]bool{}, map[uint64]*Entry{}
-	now := &Index{l.entries}
 	for _, entries := range [][]*Entry{c.index.Entries, c.partial} {
+		now := &cursor{l.entries}
 		for _, old := range entries {
-			if old.HasData() && now.Find(old.Path) != old {
+			if old.HasData() && now.find(old.Path) != old {
 				free[old] = true
 				byInode[old.Stamp.Inode] = old
 			}

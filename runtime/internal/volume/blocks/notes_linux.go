@@ -29,6 +29,10 @@ type notes struct {
 	Pending  bool     `json:"pending,omitempty"`
 	Previous indexLog `json:"previous,omitzero"`
 	Journal  int      `json:"journal,omitempty"` // number of blocks
+	// Batch, if set, says that the journal gives up its space while it is applied, after each so many blocks.
+	// Its remaining blocks then start at the offset Released.
+	Batch    int   `json:"batch,omitempty"`
+	Released int64 `json:"released,omitempty"`
 }
 
 // indexLog says where an index is stored. Anything behind Length was not committed.

@@ -36,7 +36,12 @@ type Options struct {
 	partial []*Entry                // files of an interrupted round, which the sink has besides the base
 	dropped func(file uint64) error // the sink will not need a file
 	limit   int64                   // of the index's memory at the sink; 0 for none
+	// frequent says that the next capture follows soon, and should not have to read any large file whole.
+	frequent bool
+	scrubbed period // whose groups are compared although they seem unchanged
 }
+
+type period struct{ start, end time.Time }
 
 // Tree is a directory to capture.
 type Tree struct {
@@ -50,6 +55,8 @@ type Tree struct {
 	Reserve func(n int64) error
 	// Pauses, if set, remembers the pauses of earlier captures.
 	Pauses *Pauses
+	// Tracker, if set, remembers which blocks have changed since earlier captures.
+	Tracker *Tracker
 }
 
 // Source captures a tree, as Tree.Capture does.

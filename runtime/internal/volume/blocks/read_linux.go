@@ -39,14 +39,16 @@ var buffers = sync.Pool{New: func() any { return new([groupSize]byte) }}
 
 // job is the work on one group of a file. A job without blocks closes the file.
 type job struct {
-	file    *changedFile
-	from    *os.File
-	present uint64 // a bit for each block that is not a hole
-	old     group
-	done    chan struct{}
+	file     *changedFile
+	from     *os.File
+	present  uint64 // a bit for each block that is not a hole
+	old      group
+	uncached bool // see readUncached
+	done     chan struct{}
 
 	buffer *[groupSize]byte
 	result group
+	read   int
 	took   time.Duration
 	err    error
 }
@@ -57,6 +59,24 @@ func (j *job) length() int {
 }
 
 func (j *job) block(i int) []byte { return j.buffer[i*Size : min((i+1)*Size, j.length())] }
+
+// fill reads the blocks into the buffer.
+func (j *job) fill() error {
+	readAt := (*os.File).ReadAt
+	if j.uncached {
+		readAt = readUncached
+	}
+	for first, end := range runs(j.present) {
+		data := j.buffer[first*Size : min(end*Size, j.length())]
+		n, err := readAt(j.from, data, j.old.number*groupSize+int64(first)*Size)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		clear(data[n:]) // the file has shrunk, which the next pass will notice
+		j.read += len(data)
+	}
+	return nil
+}
 
 // read fills in the blocks of files, hashing in parallel, and hands those that have changed to sink in order.
 func (c *capture) read(ctx context.Context, files []*changedFile, mode readMode, sink Sink) error {
@@ -86,15 +106,18 @@ func (c *capture) read(ctx context.Context, files []*changedFile, mode readMode,
 		}
 	}()
 	var busy time.Duration
-	var memory int64
-	before := c.stats.Read
+	var memory, read int64
 	for j := range ordered {
 		if j.present == 0 {
+			j.file.Blocks = j.file.base.Blocks.patched(j.file.dirty, j.file.Blocks)
+			j.file.closeExtract()
 			j.from.Close()
 			continue
 		}
 		<-j.done
-		busy += j.took
+		if j.file.extract == nil { // no extract is read in a pause
+			busy, read = busy+j.took, read+int64(j.read)
+		}
 		memory += int64(len(j.result.hashes)) * blockMemory
 		if memory > c.limit { // the listing underestimates files with many small holes
 			cancel(tooLarge(c.limit))
@@ -106,7 +129,7 @@ func (c *capture) read(ctx context.Context, files []*changedFile, mode readMode,
 		}
 		buffers.Put(j.buffer)
 	}
-	if read := c.stats.Read - before; read >= groupSize {
+	if read >= groupSize {
 		c.perByte = float64(busy) / float64(workers) / float64(read)
 	}
 	return context.Cause(ctx)
@@ -133,7 +156,7 @@ func (c *capture) plan(ctx context.Context, files []*changedFile, mode readMode,
 			return fmt.Errorf("read /%s: %w", f.Path, err)
 		default:
 			planFile(ctx, f, from, emit)
-			emit(&job{from: from})
+			emit(&job{file: f, from: from})
 		}
 	}
 	return nil
@@ -142,8 +165,8 @@ func (c *capture) plan(ctx context.Context, files []*changedFile, mode readMode,
 // open opens a file for reading, and makes sure that its stamp holds.
 // A dirty page of a mapping can be written again without a change of times, until the kernel has written it back.
 func (c *capture) open(top *root, f *changedFile, mode readMode) (*os.File, error) {
-	if f.clone != nil {
-		return f.clone, nil
+	if f.extract != nil {
+		return f.extract, nil
 	}
 	from, err := top.open(f.Path, unix.O_RDONLY, f.Stamp.Inode)
 	if err != nil {
@@ -170,7 +193,18 @@ func (c *capture) writeBack(fd int) error {
 	return unix.Fdatasync(fd)
 }
 
+// isReadOnce reports whether a file is worth keeping out of the page cache. Without reflinks, one that changes has to
+// be there, since it is read again in the pause and in each round.
+func (f *changedFile) isReadOnce() bool {
+	isAtRest := f.Stamp.Version != 0 && !f.isOverwritten()
+	return f.extract != nil || isAtRest && f.allocated >= minClone
+}
+
 func planFile(ctx context.Context, f *changedFile, from *os.File, emit func(*job)) {
+	uncached := f.isReadOnce()
+	if uncached {
+		disableReadahead(from)
+	}
 	var j *job
 	for n := int64(0); n < blockCount(f.Size) && ctx.Err() == nil; {
 		start, end := mirror.NextData(int(from.Fd()), n*Size, f.Size)
@@ -178,12 +212,15 @@ func planFile(ctx context.Context, f *changedFile, from *os.File, emit func(*job
 			break
 		}
 		for n = start / Size; n < blockCount(max(end, start+1)) && ctx.Err() == nil; n++ {
+			if f.dirty.in(n/groupBlocks)&(1<<(n%groupBlocks)) == 0 {
+				continue
+			}
 			if j != nil && j.old.number != n/groupBlocks {
 				emit(j)
 				j = nil
 			}
 			if j == nil {
-				j = &job{file: f, from: from, old: f.base.Blocks.group(n / groupBlocks), done: make(chan struct{})}
+				j = &job{file: f, from: from, old: f.base.Blocks.group(n / groupBlocks), uncached: uncached, done: make(chan struct{})}
 			}
 			j.present |= 1 << (n % groupBlocks)
 		}
@@ -202,11 +239,12 @@ func (c *capture) collect(j *job, sink Sink) error {
 	}
 	f := j.file
 	f.Blocks.groups = append(f.Blocks.groups, j.result)
-	c.stats.Read += int64(j.length())
+	c.stats.Read += int64(j.read)
 	for i, h := range j.result.hashes {
 		if h == (Hash{}) || h == j.old.at(i) {
 			continue
 		}
+		f.sent += Size
 		number := j.old.number*groupBlocks + int64(i)
 		if err := sink(Block{Number: number, Hash: h, Data: j.block(i), file: f.id, inode: f.Stamp.Inode}); err != nil {
 			return err
@@ -225,13 +263,9 @@ func (h hasher) run(j *job) {
 	defer close(j.done)
 	began := time.Now()
 	j.buffer = buffers.Get().(*[groupSize]byte)
-	data := j.buffer[:j.length()]
-	n, err := j.from.ReadAt(data, j.old.number*groupSize)
-	if err != nil && !errors.Is(err, io.EOF) {
-		j.err = err
+	if j.err = j.fill(); j.err != nil {
 		return
 	}
-	clear(data[n:]) // the file has shrunk, which the next pass will notice
 	count := bits.Len64(j.present)
 	g := group{number: j.old.number, hashes: make([]Hash, count), checks: make([]uint64, count)}
 	for i := range count {

@@ -1,6 +1,7 @@
 package blocks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type Round struct {
 	Changed bool
 	// At is a time on this machine's clock. The copy has all that was written before it.
 	At time.Time
+	// Damaged is the path of a file in which the scrub has found other data than was stored, or "".
+	Damaged string
 	Stats
 }
 
@@ -49,6 +52,7 @@ type receiver struct {
 	journalFile *os.File
 	journal     *frameWriter
 	journaled   int
+	behind      writeBehind
 	room        int // blocks until the next look at the free space
 	full        bool
 }
@@ -56,19 +60,34 @@ type receiver struct {
 // Receive makes one round with the Sender at the other end of conn, and reads nothing that follows it.
 // The copy is on disk when it returns. To end a round early, cancel ctx and close conn.
 func (r Replica) Receive(ctx context.Context, conn io.ReadWriter, o ReceiveOptions) (Round, error) {
+	r.Memory = cmp.Or(r.Memory, &Memory{})
+	began, free := time.Now(), freeSpace(r.Notes)
+	if r.Memory.full.wouldRecur(free) {
+		return Round{}, r.Memory.full.err
+	}
 	if err := greet(conn); err != nil {
 		return Round{}, err
 	}
 	n, err := r.prepare(ctx)
+	r.Memory.left = notes{}
 	if err != nil {
 		return Round{}, err
 	}
 	c := &receiver{Replica: r, ReceiveOptions: o, notes: n, stage: r.stage(n), newFiles: map[uint64]uint64{}}
 	c.in, c.out = &frameReader{in: conn}, newFrameWriter(conn)
 	c.direct.open = c.openNew
-	if err = c.run(ctx); err != nil {
-		c.abandon(err)
+	if r.Memory.digest == n.Index.Digest {
+		c.base = r.Memory.index
 	}
+	if err = c.run(ctx); err == nil {
+		r.Memory.left, r.Memory.digest, r.Memory.index = c.notes, c.notes.Index.Digest, c.base
+		r.Memory.full = fullRound{}
+		return c.round, nil
+	}
+	if c.full = c.full || errors.Is(err, unix.ENOSPC); c.full && !c.notes.Pending {
+		r.Memory.full = fullRound{err, free, time.Now().Add(min(fullShare*time.Since(began), time.Hour))}
+	}
+	c.abandon()
 	return c.round, err
 }
 
@@ -87,18 +106,21 @@ func greet(conn io.ReadWriter) error {
 }
 
 // abandon gives back the space that a failed round does not need. What it fails to remove goes in the next round.
-func (c *receiver) abandon(cause error) {
+func (c *receiver) abandon() {
 	_ = c.closeFiles()
 	if c.notes.Pending || c.step() != nil {
 		return
 	}
 	_ = c.stage.reset()
-	if full := c.full || errors.Is(cause, unix.ENOSPC); full && c.notes.Whole {
+	if c.full && c.notes.Whole {
 		_ = os.RemoveAll(string(c.stage))
 	}
 }
 
 func (c *receiver) run(ctx context.Context) error {
+	if err := c.scrub(); err != nil {
+		return err
+	}
 	if err := c.request(ctx); err != nil {
 		return err
 	}
@@ -180,7 +202,7 @@ func (c *receiver) beginChanges() (err error) {
 		return err
 	}
 	c.existing = c.base.files()
-	for _, e := range c.existing {
+	for _, e := range c.base.Entries {
 		c.round.Bytes += e.Size
 	}
 	c.journalFile, err = os.OpenFile(c.stage.journal(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -231,8 +253,8 @@ func (c *receiver) block(m *mirror.Reader) error {
 		return c.direct.write(b)
 	}
 	c.journaled++
-	_, err = c.journal.Write(c.in.raw)
-	return err
+	n, err := c.journal.Write(c.in.raw)
+	return errors.Join(err, c.behind.wrote(c.journalFile, n))
 }
 
 func (c *receiver) openNew(b Block) (*os.File, error) {
@@ -256,7 +278,7 @@ func (c *receiver) result(ctx context.Context, m *mirror.Reader) error {
 	digest := parseHash(m)
 	// The sender counts from when it had the request, so neither its clock nor the network can make a copy look newer.
 	at := c.round.At.Add(min(time.Duration(m.Number()), time.Since(c.round.At)))
-	round := Round{At: at, Changed: m.Number() != 0, Stats: Stats{
+	round := Round{At: at, Damaged: c.round.Damaged, Changed: m.Number() != 0, Stats: Stats{
 		Files: int(m.Number()), Bytes: int64(m.Number()), Read: int64(m.Number()), Pause: time.Duration(m.Number()),
 		Sent: c.round.Sent,
 	}}
@@ -312,8 +334,11 @@ func (c *receiver) commit(ctx context.Context, next notes, digest Hash) error {
 	if next.Index, err = c.writeIndex(log, from, index, digest); err != nil {
 		return err
 	}
-	// Each block of the journal may fill a hole, or be copied on write.
-	if err := errors.Join(mirror.Sync(c.Notes), c.reserve(need+int64(c.journaled)*Size), ctx.Err()); err != nil {
+	if err := mirror.Sync(c.Notes); err != nil {
+		return err
+	}
+	next.Batch, err = c.reserveForJournal(need)
+	if err := errors.Join(err, ctx.Err()); err != nil {
 		return err
 	}
 	c.notes = next // even a failed write may have committed it
@@ -323,7 +348,31 @@ func (c *receiver) commit(ctx context.Context, next notes, digest Hash) error {
 	if next, err = c.apply(ctx, next, c.base, index); err != nil {
 		return err
 	}
+	c.notes, c.base = next, index
 	return c.tidy(next)
+}
+
+// batches is the number of steps in which a journal gives up its space.
+const batches = 32
+
+// reserveForJournal checks that there is room to apply the journal, besides other needs. It returns notes.Batch.
+func (c *receiver) reserveForJournal(other int64) (batch int, _ error) {
+	blocks := int64(c.journaled) * Size // each may fill a hole, or be copied on write
+	shortage := c.reserve(other + blocks)
+	if shortage == nil {
+		return 0, nil
+	}
+	f, err := os.OpenFile(c.stage.journal(), os.O_WRONLY, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	var st unix.Stat_t
+	if unix.Fstat(fd(f), &st) != nil || deallocate(f, st.Size, st.Size+Size) != nil {
+		return 0, shortage
+	}
+	batch, held := c.journaled/batches+1, min(st.Size, st.Blocks*512)
+	return batch, c.reserve(other + max(blocks-held, 0) + 2*int64(batch)*Size)
 }
 
 // stageEntries gives each file that gets a new path a name in the stage. It returns the space that the names will take.
@@ -333,8 +382,9 @@ func (c *receiver) stageEntries(ctx context.Context, index *Index) (need int64, 
 		return 0, err
 	}
 	defer top.close()
+	before := c.base.cursor()
 	for _, e := range index.Entries {
-		if keeps(c.base.Find(e.Path), e) {
+		if keeps(before.find(e.Path), e) {
 			continue
 		}
 		need += e.memory()

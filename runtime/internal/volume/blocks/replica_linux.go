@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 
 	"warren.io/warren/runtime/durable"
 	"warren.io/warren/runtime/mirror"
@@ -20,6 +21,8 @@ type Replica struct {
 	Dir, Notes string
 	// Reserve, if set, returns an error if there is no room for n more bytes.
 	Reserve func(n int64) error
+	// Memory, if set, makes rounds cheaper, and lets them scrub the copy.
+	Memory *Memory
 
 	// interrupt lets tests end a call between any two changes to the disk.
 	interrupt func() error
@@ -42,6 +45,7 @@ func (r Replica) State() (State, error) {
 // Recover completes a round that was interrupted after its commit, and says whether the copy is whole.
 // It is not if somebody else has added, removed or written a file.
 func (r Replica) Recover(ctx context.Context) (State, error) {
+	r.Memory = &Memory{} // which vouches for nothing
 	n, err := r.recover(ctx)
 	if err != nil {
 		return State{}, err
@@ -76,7 +80,7 @@ func (r Replica) recover(ctx context.Context) (notes, error) {
 	}
 	if n.Pending {
 		n, err = r.resume(ctx, n)
-	} else {
+	} else if !r.Memory.vouchesFor(n) {
 		err = r.verify(ctx, n)
 	}
 	if errors.Is(err, errDamaged) {
@@ -100,7 +104,9 @@ func asDamage(err error) error {
 }
 
 func (r Replica) verify(ctx context.Context, n notes) error {
+	began := time.Now()
 	tree, err := r.fingerprint(ctx)
+	r.Memory.nextWalk = began.Add(walkShare * time.Since(began))
 	if err == nil && tree != n.Tree {
 		return errDamaged
 	}
@@ -128,15 +134,36 @@ func (r Replica) fingerprint(ctx context.Context) (sum Hash, err error) {
 	h := sha256.New()
 	var b []byte
 	err = mirror.Walk(ctx, r.Dir, func(e *mirror.Entry) error {
-		b = appendNumbers(appendText(b[:0], e.Path), uint64(e.Stat.Mode&TypeMask))
-		if e.Is(TypeFile) {
-			b = appendNumbers(b, uint64(e.Stat.Size), uint64(e.Stat.Mtim.Nano()))
-		}
+		b = appendFingerprint(b[:0], e.Path, e.Stat.Mode, e.Stat.Size, e.Stat.Mtim.Nano())
 		_, err := h.Write(b)
 		return err
 	}, nil)
 	h.Sum(sum[:0])
 	return sum, err
+}
+
+// fingerprint returns that of a tree that is exactly as the index says.
+func (x *Index) fingerprint() (sum Hash) {
+	h := sha256.New()
+	var b []byte
+	for _, e := range x.Entries {
+		file := e
+		if e.Link != "" {
+			file = x.Find(e.Link)
+		}
+		b = appendFingerprint(b[:0], e.Path, e.Mode, file.Size, file.Mtime.Sec*1e9+file.Mtime.Nsec)
+		h.Write(b)
+	}
+	h.Sum(sum[:0])
+	return sum
+}
+
+func appendFingerprint(b []byte, path string, mode uint32, size, mtime int64) []byte {
+	b = appendNumbers(appendText(b, path), uint64(mode&TypeMask))
+	if mode&TypeMask == TypeFile {
+		b = appendNumbers(b, uint64(size), uint64(mtime))
+	}
+	return b
 }
 
 // prepare returns notes with an index of the tree, which it reads if there is none.

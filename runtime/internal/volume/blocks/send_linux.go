@@ -17,9 +17,10 @@ var ErrProtocol = errors.New("the other node runs a release of warren that canno
 // Sender serves the rounds of a Replica. It remembers the replica's index, so that the replica need only name it.
 // The zero value is ready for use.
 type Sender struct {
-	mu    sync.Mutex
-	key   Key
-	known map[Hash]*Index // by digest: the result of the last round, and its base in case it did not arrive
+	mu       sync.Mutex
+	key      Key
+	known    map[Hash]*Index // by digest: the result of the last round, and its base in case it did not arrive
+	scrubbed time.Time
 }
 
 // Send serves one round, and reads nothing from conn that follows it.
@@ -41,6 +42,9 @@ func (s *Sender) Send(ctx context.Context, conn io.ReadWriter, source Source) (R
 		return Result{}, err
 	}
 	began := time.Now()
+	s.mu.Lock()
+	o.frequent, o.scrubbed = true, periodSince(&s.scrubbed)
+	s.mu.Unlock()
 	var payload []byte
 	o.Sink = func(b Block) error {
 		payload = append(appendNumbers(payload[:0], b.file, b.inode, uint64(b.Number)), b.Data...)

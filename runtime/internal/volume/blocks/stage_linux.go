@@ -93,13 +93,15 @@ func (s stage) partial(ctx context.Context, tree string, key Key) (*Index, error
 // fsxattr is from linux/fs.h. A file cannot be linked into a directory of another quota project.
 type fsxattr struct {
 	flags, _, _, project uint32
-	_                    [3]uint32
+	cowExtentSize        uint32
+	_                    [2]uint32
 }
 
 const (
-	ioctlGetFsxattr = 0x801c581f
-	ioctlSetFsxattr = 0x401c5820
-	projectInherit  = 0x200
+	ioctlGetFsxattr  = 0x801c581f
+	ioctlSetFsxattr  = 0x401c5820
+	projectInherit   = 0x200
+	hasCowExtentSize = 0x10000
 )
 
 func projectOf(dir string) (a fsxattr) {
@@ -113,6 +115,10 @@ func (a *fsxattr) ioctl(dir string, request uintptr) error {
 		return err
 	}
 	defer f.Close()
+	return a.ioctlFile(f, request)
+}
+
+func (a *fsxattr) ioctlFile(f *os.File, request uintptr) error {
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), request, uintptr(unsafe.Pointer(a))); errno != 0 {
 		return errno
 	}
@@ -126,6 +132,7 @@ type blockWriter struct {
 	file    *os.File
 	at      int64
 	pending []byte
+	behind  writeBehind
 }
 
 func (w *blockWriter) write(b Block) (err error) {
@@ -148,11 +155,8 @@ func (w *blockWriter) write(b Block) (err error) {
 
 func (w *blockWriter) flush() error {
 	n, err := w.file.WriteAt(w.pending, w.at)
-	if n >= groupSize { // start to write it back while the rest arrives; the sync reports errors
-		_ = unix.SyncFileRange(int(w.file.Fd()), w.at, int64(n), unix.SYNC_FILE_RANGE_WRITE)
-	}
 	w.pending = w.pending[:0]
-	return err
+	return errors.Join(err, w.behind.wrote(w.file, n))
 }
 
 func (w *blockWriter) close() error {

@@ -37,6 +37,7 @@ type fiemapExtent struct {
 type extent struct {
 	start, end, physical int64
 	flags                uint32
+	shared               bool // with any other file
 }
 
 // sharedWith reports whether two extents are certain to have the same content where they overlap.
@@ -95,7 +96,8 @@ func (x *extents) at(offset int64) (extent, error) {
 			return extent{start: offset, end: min(e.logical, limit), flags: extentUnwritten}, nil
 		}
 		if end := x.end(e); end > offset {
-			return extent{e.logical, end, e.physical, e.flags &^ (extentLast | extentMerged | extentShared)}, nil
+			flags := e.flags &^ (extentLast | extentMerged | extentShared)
+			return extent{e.logical, end, e.physical, flags, e.flags&extentShared != 0}, nil
 		}
 	}
 	return extent{start: offset, end: x.listed, flags: extentUnwritten}, nil

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package blocks
+
+// Tracker does nothing on this system.
+type Tracker struct{}
