@@ -34,31 +34,57 @@ const cgroupTop = "/sys/fs/cgroup"
 func (h *Host) Confine(l Limits) (*Confinement, error) {
 	disk := &Disk{h}
 	err := runTool("mkfs.ext4", "-q", "-N", "65536", "-E", "lazy_itable_init=0,lazy_journal_init=1", disk.image(), l.Disk)
-	var mounted unix.Stat_t
-	if err := errors.Join(err, disk.Mount(), unix.Stat(h.DataDir, &mounted)); err != nil {
+	if err := errors.Join(err, disk.Mount()); err != nil {
 		return nil, err
 	}
-	device := fmt.Sprintf("%d:%d", unix.Major(mounted.Dev), unix.Minor(mounted.Dev))
 	memory, processes := strconv.FormatInt(l.Memory, 10), strconv.FormatInt(l.Processes, 10)
-	bytes, requests := fmt.Sprint(device, " ", l.Bandwidth), fmt.Sprint(device, " ", l.IOPS)
-	settings := map[string]string{
-		"memory.limit_in_bytes": memory, "memory.swappiness": "0", "pids.max": processes,
+	c := &Confinement{Disk: disk, name: cgroupName(h.Instance), memory: l.Memory, unified: isUnified()}
+	settings := map[string]string{"memory.limit_in_bytes": memory, "memory.swappiness": "0", "pids.max": processes}
+	if c.unified {
+		settings = map[string]string{"memory.max": memory, "memory.swap.max": "0", "pids.max": processes}
+	}
+	return c, errors.Join(c.set(settings), c.throttle(h.DataDir, l.Bandwidth, l.IOPS))
+}
+
+// Throttle limits the bytes and requests a second with which a process of the host reaches the disk of a directory.
+// The function that it returns ends that.
+func (h *Host) Throttle(pid int, dir string, bandwidth, iops int64) (end func() error, _ error) {
+	c := &Confinement{name: cgroupName(h.Instance) + "-throttled", unified: isUnified()}
+	group := filepath.Dir(c.path("blkio."))
+	moveTo := func(group string) error { return os.WriteFile(group+"/cgroup.procs", []byte(strconv.Itoa(pid)), 0) }
+	end = func() error { return errors.Join(moveTo(filepath.Dir(group)), os.Remove(group)) }
+	return end, errors.Join(c.throttle(dir, bandwidth, iops), moveTo(group))
+}
+
+func isUnified() bool {
+	_, err := os.Stat(cgroupTop + "/cgroup.controllers")
+	return err == nil
+}
+
+func (c *Confinement) throttle(dir string, bandwidth, iops int64) error {
+	var st unix.Stat_t
+	if err := unix.Stat(dir, &st); err != nil {
+		return err
+	}
+	device := fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
+	if c.unified {
+		return c.set(map[string]string{"io.max": fmt.Sprintf("%s rbps=%d wbps=%[2]d riops=%d wiops=%[3]d", device, bandwidth, iops)})
+	}
+	bytes, requests := fmt.Sprint(device, " ", bandwidth), fmt.Sprint(device, " ", iops)
+	return c.set(map[string]string{
 		"blkio.throttle.read_bps_device": bytes, "blkio.throttle.write_bps_device": bytes,
 		"blkio.throttle.read_iops_device": requests, "blkio.throttle.write_iops_device": requests,
-	}
-	c := &Confinement{Disk: disk, name: cgroupName(h.Instance), memory: l.Memory}
-	if _, err := os.Stat(cgroupTop + "/cgroup.controllers"); err == nil {
-		c.unified = true
-		settings = map[string]string{"memory.max": memory, "memory.swap.max": "0", "pids.max": processes,
-			"io.max": fmt.Sprintf("%s rbps=%d wbps=%[2]d riops=%d wiops=%[3]d", device, l.Bandwidth, l.IOPS)}
-	}
+	})
+}
+
+func (c *Confinement) set(settings map[string]string) error {
 	for file, value := range settings {
 		path := c.path(file)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(value), 0)); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return c, nil
+	return nil
 }
 
 func (c *Confinement) path(file string) string {

@@ -3,7 +3,7 @@
 //
 //	-only NAMES   only these measures, separated by commas: size, cli, list, api, start, replicas, logs, import, database, idle, loss,
 //	              failover, alone, scale, growth, update, checks, backup, snapshot, move, secrets, gitops, vip, dns, mesh, floating, copies,
-//	              incremental, ingress, relay, metered, fullsize, ui, sim;
+//	              incremental, ingress, pool, pause, standby, standbyload, relay, metered, fullsize, ui, sim;
 //	              and, only if they are named, ageing, its short form wear, fullstart, which is the beginning of fullsize,
 //	              against, which compares with another build, and peers, which compares with Docker Swarm
 //	-baseline     the other build
@@ -37,7 +37,7 @@ var measures = []measure{
 	{"size", measureSize}, {"cli", measureCLI}, {"list", measureList}, {"api", measureAPI}, {"start", measureStart}, {"replicas", measureReplicas},
 	{"logs", measureLogs}, {"import", measureImport}, {"database", measureDatabase}, {"idle", measureIdle}, {"loss", measureLoss}, {"failover", measureFailover}, {"alone", measureAlone}, {"scale", measureScale}, {"growth", measureGrowth}, {"update", measureUpdate}, {"checks", measureChecks},
 	{"backup", measureBackup}, {"incremental", measureIncremental}, {"snapshot", measureSnapshot}, {"move", measureMove}, {"secrets", measureSecrets}, {"gitops", measureGitOps}, {"vip", measureVIP}, {"dns", measureDNS}, {"ingress", measureIngress}, {"mesh", measureMesh}, {"floating", measureFloating}, {"copies", measureCopies},
-	{"pool", measurePool}, {"pause", measurePause}, {"relay", measureRelay},
+	{"pool", measurePool}, {"pause", measurePause}, {"standby", measureStandby}, {"standbyload", measureStandbyLoad}, {"relay", measureRelay},
 	{"metered", measureMetered}, {"fullsize", measureFullSize}, {"ui", measureUI}, {"sim", measureSim},
 }
 

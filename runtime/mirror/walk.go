@@ -95,17 +95,31 @@ func (e *Entry) Open() (int, error) {
 // walker walks a tree.
 type walker struct {
 	visit, leave func(*Entry) error
+	known        Known
 	buf          []byte
 }
 
 // Walk calls visit for everything in a tree, directories before their content, sorted by name. It calls leave, which may be nil, for each directory
 // after its content. Others may write to the tree meanwhile: entries that disappear are skipped, and symbolic links are not followed.
 func Walk(ctx context.Context, top string, visit, leave func(*Entry) error) error {
+	return (&walker{visit: visit, leave: leave}).walk(ctx, top)
+}
+
+// Known is what the caller of a walk knows about a directory that it has just visited. Paths are those of its entries,
+// in order, or nil if they have to be read. Unless skip is nil, it is asked before each entry is looked at.
+type Known func(dir *Entry) (paths []string, skip func(path string) bool)
+
+// WalkUnknown is like Walk, but spares the file system the questions to which the caller has the answer.
+func WalkUnknown(ctx context.Context, top string, visit func(*Entry) error, known Known) error {
+	return (&walker{visit: visit, known: known}).walk(ctx, top)
+}
+
+func (w *walker) walk(ctx context.Context, top string) error {
 	top, err := filepath.EvalSymlinks(top)
 	if err != nil {
 		return err
 	}
-	w := &walker{visit: visit, leave: leave, buf: make([]byte, 64<<10)}
+	w.buf = make([]byte, 64<<10)
 	return w.entry(ctx, unix.AT_FDCWD, top, "")
 }
 
@@ -149,12 +163,25 @@ func (w *walker) directory(ctx context.Context, e *Entry) error {
 	if err := w.visit(e); err != nil {
 		return err
 	}
-	names, err := list(fd, w.buf)
+	var paths []string
+	var skip func(string) bool
+	if w.known != nil {
+		paths, skip = w.known(e)
+	}
+	if paths == nil {
+		paths, err = list(fd, w.buf)
+		for i, name := range paths {
+			paths[i] = path.Join(e.Path, name)
+		}
+	}
 	if err != nil && !errors.Is(err, unix.ENOENT) { // the directory was removed
 		return fmt.Errorf("read %s: %w", e.Path, err)
 	}
-	for _, name := range names {
-		if err := w.entry(ctx, fd, name, path.Join(e.Path, name)); err != nil {
+	for _, at := range paths {
+		if skip != nil && skip(at) {
+			continue
+		}
+		if err := w.entry(ctx, fd, path.Base(at), at); err != nil {
 			return err
 		}
 	}

@@ -223,11 +223,15 @@ func (x *volume) withDiverged(s host.VolumeState) host.VolumeState {
 
 // receiveCopy applies the changes that the primary sends, and returns the time of the copy.
 func (k *Store) receiveCopy(ctx context.Context, v host.Volume, conn io.ReadWriter, memory *blocks.Memory) (time.Time, error) {
-	replica := k.replica(v.ID())
+	replica, began := k.replica(v.ID()), time.Now()
 	replica.Memory = memory
 	round, err := replica.Receive(ctx, conn, blocks.ReceiveOptions{
 		Label: func(at time.Time) string { return copyLabel{v.Standby.Turn, at}.String() },
 	})
+	if err == nil {
+		k.log.V(1).Info("copied a volume", "volume", v.Name, "read", round.Read, "sent", round.Sent,
+			"pause", round.Pause.String(), "took", time.Since(began).String())
+	}
 	if round.Damaged != "" {
 		k.log.Error(errors.New("the disk may be failing"), "the copy of a standby was damaged, and is fetched again",
 			"volume", v.Name, "file", round.Damaged)

@@ -32,12 +32,11 @@ type version struct {
 	dirty  blockSet
 }
 
-const (
-	// maxVersions is enough for a standby, a move and four backup targets. Each has two, in case the newer one is lost.
-	maxVersions = 12
-	// maxFragments is the number of fragments from which it is worth a second write to avoid more.
-	maxFragments = 256
-)
+// maxVersions is enough for a standby, a move and four backup targets. Each has two, in case the newer one is lost.
+const maxVersions = 12
+
+// maxFragments is the number of fragments from which it is worth a second write to avoid more.
+var maxFragments = 256
 
 func (b *baseline) close() {
 	if b.clone != nil {

@@ -31,6 +31,7 @@ type capture struct {
 	lastID          uint64
 	at              time.Time
 
+	mayWatch  bool   // see idleFiles
 	mayShare  bool   // the file system may have reflinks
 	reader    uint64 // see version
 	extracted []*changedFile
@@ -88,6 +89,7 @@ func newCapture(t Tree, o Options, fs *unix.Statfs_t) *capture {
 	reader := o.Key.Sum(nil)
 	return &capture{
 		Tree: t, Options: o, fsType: fs.Type, fsBlock: fs.Bsize, index: o.Base,
+		mayWatch: t.Freeze != nil && t.Tracker.dir != "" && (listsExtents || fs.Type == unix.EXT4_SUPER_MAGIC),
 		mayShare: listsExtents && fs.Bsize <= Size, reader: binary.LittleEndian.Uint64(reader[:]),
 		baselines: map[uint64]*baseline{}, baseVersions: map[uint64]uint64{}, unscrubbed: map[uint64]blockSet{},
 	}
@@ -95,7 +97,7 @@ func newCapture(t Tree, o Options, fs *unix.Statfs_t) *capture {
 
 // once makes the only pass of a capture that freezes nothing.
 func (c *capture) once(ctx context.Context) error {
-	l, err := c.list(ctx)
+	l, err := c.list(ctx, readStill)
 	if err != nil {
 		return err
 	}
@@ -104,7 +106,7 @@ func (c *capture) once(ctx context.Context) error {
 	}
 	if l.recent { // a short wait saves the next capture from reading these files again
 		<-time.After(clockTick)
-		if l, err = c.list(ctx); err != nil {
+		if l, err = c.list(ctx, readStill); err != nil {
 			return err
 		}
 	}
@@ -116,7 +118,7 @@ func (c *capture) converge(ctx context.Context) error {
 	freezer := &Freezer{Limit: c.MaxPause, Pauses: c.Pauses}
 	var sent int64 // by the last pass
 	for n := 0; ; n++ {
-		l, err := c.list(ctx)
+		l, err := c.list(ctx, readLive)
 		if err != nil {
 			return err
 		}
@@ -221,7 +223,7 @@ func (c *capture) finish(ctx context.Context, latest *listing, busy []*changedFi
 
 // frozenPass begins extracts of the changed files, and returns those. It reads the others into a spool.
 func (c *capture) frozenPass(ctx context.Context, held *spool) ([]*changedFile, error) {
-	l, err := c.list(ctx)
+	l, err := c.list(ctx, readFrozen)
 	if err != nil {
 		return nil, err
 	}

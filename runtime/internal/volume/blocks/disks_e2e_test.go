@@ -65,10 +65,18 @@ func (d disk) run(name string, args ...string) {
 
 // powerCut loses all data that was not synced, and the metadata unless keepLog is set.
 func (d disk) powerCut(keepLog bool) {
+	d.shutDown(keepLog)
+	d.remount()
+}
+
+func (d disk) shutDown(keepLog bool) {
 	const shutdown, noLogFlush = 0x8004587d, 2
 	f, err := os.Open(d.dir)
 	check(d.t, err)
 	check(d.t, errors.Join(unix.IoctlSetPointerInt(int(f.Fd()), shutdown, noLogFlush-int(bit(keepLog))), f.Close()))
+}
+
+func (d disk) remount() {
 	check(d.t, unix.Unmount(d.dir, 0))
 	d.run("mount", "-o", d.options, d.image, d.dir)
 }
@@ -138,15 +146,45 @@ func TestFullDisk(t *testing.T) {
 	check(t, writeAt(p.path("table"), noise(1, groupSize), 0))
 	p.sync()
 	before := describeTree(t, p.tree.Dir)
-	for _, size := range []int{9 << 20, 20 << 20} { // the journal of the first fits
-		check(t, writeAt(p.path("table"), noise(2, size), 0))
+	for _, data := range [][]byte{make([]byte, 20<<20), noise(2, 20<<20)} { // the journal of the first fits
+		check(t, writeAt(p.path("table"), data, 0))
 		if _, err := p.round(); !errors.Is(err, unix.ENOSPC) {
 			t.Fatalf("error = %v, want a full disk", err)
 		}
 		p.wantCopy(before)
 	}
+	p.replica.Memory = &Memory{}
+	p.round()
+	p.replica.Memory.full.retry = time.Now().Add(time.Hour)
+	if _, err := p.round(); !errors.Is(err, unix.ENOSPC) || p.traffic > 0 {
+		t.Errorf("error = %v after %d bytes, want the same error without another transfer", err, p.traffic)
+	}
+	p.replica.Memory = nil
 	check(t, os.Truncate(p.path("table"), 2<<20))
 	p.sync()
+}
+
+func TestFileGrowsToMostOfTheDisk(t *testing.T) {
+	d := newDisk(t, "ext4", "rw", 16<<20)
+	p := newPair(t, memoryDir(t), d.dir)
+	released := 0
+	for steps := 700; steps < 1600; steps += 97 {
+		check(t, os.WriteFile(p.path("table"), noise(1, groupSize), 0o600))
+		p.sync()
+		check(t, writeAt(p.path("table"), noise(uint64(steps), 10<<20), groupSize))
+		p.replica.interrupt = killAfter(steps)
+		if _, err := p.round(); err != nil && !errors.Is(err, errKilled) {
+			t.Fatal(err)
+		}
+		d.powerCut(steps%2 == 0)
+		n, _ := p.replica.readNotes()
+		released += int(bit(n.Released > 0))
+		p.replica.interrupt = nil
+		p.wantCopy(describeTree(t, p.tree.Dir))
+	}
+	if released == 0 {
+		t.Error("no round was interrupted while its journal gave up space")
+	}
 }
 
 var (

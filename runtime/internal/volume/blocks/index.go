@@ -120,9 +120,11 @@ func (x *Index) cursor() *cursor { return &cursor{x.Entries} }
 
 func (c *cursor) find(path string) *Entry {
 	for ; len(c.left) > 0; c.left = c.left[1:] {
-		if e := c.left[0]; e.Path == path {
-			return e
-		} else if comparePaths(e.Path, path) > 0 {
+		if c.left[0].Path == path {
+			return c.left[0]
+		}
+		isNext := len(c.left) > 1 && c.left[1].Path == path // the usual case, and quick to see
+		if !isNext && c.left[0].compare(path) > 0 {
 			break
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -50,12 +51,11 @@ func (f *changedFile) skip() {
 	}
 }
 
-const (
-	// clockTick is longer than the steps in which the kernel's file times advance.
-	clockTick = 20 * time.Millisecond
-	// writeTime is how long after setting the ctime an asynchronous write may still be on its way to the disk.
-	writeTime = time.Second
-)
+// clockTick is longer than the steps in which the kernel's file times advance.
+const clockTick = 20 * time.Millisecond
+
+// writeTime is how long after setting the ctime an asynchronous write may still be on its way to the disk.
+var writeTime = time.Second
 
 // boot is part of each version, because a power cut can keep a write and lose the time that goes with it.
 var boot = sync.OnceValue(func() uint64 {
@@ -81,39 +81,25 @@ func (c *capture) settled(ctime unix.Timespec, now time.Time) bool {
 	return now.Sub(changed) > margin || time.Until(changed) > time.Minute // the clock was set back
 }
 
+// lister is a walk that makes a listing.
+type lister struct {
+	*listing
+	c          *capture
+	before     *cursor
+	firstNames map[[2]uint64]string
+	memory     int64
+
+	watched, findsIdle bool
+	device             uint64 // of the root
+}
+
 // list walks the tree. It reads no data and writes nothing.
-func (c *capture) list(ctx context.Context) (*listing, error) {
+func (c *capture) list(ctx context.Context, mode readMode) (*listing, error) {
 	l := &listing{began: time.Now(), same: true, entries: make([]*Entry, 0, len(c.index.Entries))}
-	firstNames := map[[2]uint64]string{}
-	var memory int64
-	before := c.index.cursor()
-	err := mirror.Walk(ctx, c.Dir, func(found *mirror.Entry) error {
-		st, old := &found.Stat, before.find(found.Path)
-		inode := [2]uint64{st.Dev, st.Ino}
-		e, err := c.describe(found, old, l)
-		if err != nil {
-			return err
-		}
-		if st.Nlink > 1 && !e.Is(TypeDir) {
-			e = l.asLink(e, old, firstNames[inode])
-			if e.Link == "" {
-				firstNames[inode] = e.Path
-			}
-		}
-		allocated := min(e.Size, st.Blocks*512)
-		if e != old && e.HasData() {
-			l.changed = append(l.changed, &changedFile{Entry: e, allocated: allocated})
-		}
-		l.entries = append(l.entries, e)
-		l.same = l.same && e == old
-		l.bytes += e.Size
-		memory += e.memory() + allocated/Size*blockMemory
-		if memory > c.limit {
-			return tooLarge(c.limit)
-		}
-		return nil
-	}, nil)
-	if err != nil {
+	w := &lister{listing: l, c: c, before: c.index.cursor(), firstNames: map[[2]uint64]string{}}
+	w.watched = c.mayWatch && len(c.index.Entries) >= minWatched && c.Tracker.idle.update(c.Dir, mode == readLive)
+	w.findsIdle = w.watched && mode == readLive
+	if err := mirror.WalkUnknown(ctx, c.Dir, w.visit, w.known); err != nil {
 		return nil, err
 	}
 	l.same = l.same && len(l.entries) == len(c.index.Entries)
@@ -122,6 +108,79 @@ func (c *capture) list(ctx context.Context) (*listing, error) {
 	}
 	l.took = time.Since(l.began)
 	return l, nil
+}
+
+func (w *lister) visit(found *mirror.Entry) error {
+	st, old := &found.Stat, w.before.find(found.Path)
+	if found.Path == "" {
+		w.device = st.Dev
+	}
+	w.c.stats.visited++
+	inode := [2]uint64{st.Dev, st.Ino}
+	e, err := w.c.describe(found, old, w.listing)
+	if err != nil {
+		return err
+	}
+	if st.Nlink > 1 && !e.Is(TypeDir) {
+		e = w.asLink(e, old, w.firstNames[inode])
+		if e.Link == "" {
+			w.firstNames[inode] = e.Path
+		}
+	}
+	allocated := min(e.Size, st.Blocks*512)
+	if e != old && e.HasData() {
+		w.changed = append(w.changed, &changedFile{Entry: e, allocated: allocated})
+	}
+	if e == old && w.findsIdle && st.Dev == w.device {
+		w.c.Tracker.idle.add(found)
+	}
+	w.same = w.same && e == old
+	if w.add(e, allocated); w.memory > w.c.limit {
+		return tooLarge(w.c.limit)
+	}
+	return nil
+}
+
+func (w *lister) add(e *Entry, allocated int64) {
+	w.entries = append(w.entries, e)
+	w.bytes += e.Size
+	w.memory += e.memory() + allocated/Size*blockMemory
+}
+
+// known implements mirror.Known. An idle file has kept its name in its directory, wherever that is now.
+func (w *lister) known(dir *mirror.Entry) (paths []string, skip func(string) bool) {
+	old := w.before.find(dir.Path)
+	if !w.watched || old == nil || old.Stamp.Inode != dir.Stat.Ino || dir.Stat.Dev != w.device {
+		return nil, nil
+	}
+	if isUnchanged := old == w.entries[len(w.entries)-1]; isUnchanged {
+		paths = w.before.children()
+	}
+	return paths, w.skipIdle
+}
+
+func (w *lister) skipIdle(path string) bool {
+	old := w.before.find(path)
+	isIdle := old != nil && w.c.Tracker.idle.has(old.Stamp)
+	if isIdle {
+		w.add(old, min(old.Size, int64(len(old.Blocks.groups))*groupSize))
+	}
+	return isIdle
+}
+
+// children returns the paths in the directory that was found last.
+func (c *cursor) children() (paths []string) {
+	prefix := strings.TrimPrefix(c.left[0].Path+"/", "/")
+	for _, e := range c.left[1:] {
+		name, isBelow := strings.CutPrefix(e.Path, prefix)
+		if !isBelow {
+			break
+		}
+		if strings.IndexByte(name, '/') < 0 {
+			paths = append(paths, e.Path)
+		}
+	}
+	return paths
 }
 
 // asLink returns the entry for a further name of the file at first, or e if there is no such file.

@@ -79,6 +79,8 @@ type Stats struct {
 	Read  int64         // bytes, in all passes
 	Sent  int64         // bytes that went to the sink
 	Pause time.Duration // for which writers were frozen
+
+	visited int // entries, by all walks
 }
 
 // ErrTooLarge is returned for a tree whose index would take more than an eighth of the machine's memory.

@@ -82,6 +82,9 @@ func TestWholeAfterEveryInterruption(t *testing.T) {
 // interruptedRounds kills each round a little later than the one before, and the recovery from it, too.
 func interruptedRounds(p *pair, seed uint64, stride int, crash func()) {
 	s := p.scrambler(seed, 5*Size)
+	if seed%2 == 1 {
+		p.replica.Memory = &Memory{}
+	}
 	trees, whole, pending := map[string]string{}, false, 0
 	for steps, completed := 0, 0; completed < 3; steps += stride {
 		s.change(12)
@@ -286,5 +289,55 @@ func TestNothingIsReadBeyondTheRound(t *testing.T) {
 	check(t, err)
 	if asked.String() != "next" || answered.String() != "next" {
 		t.Errorf("the sender left %q and the replica %q, want next", &asked, &answered)
+	}
+}
+
+func TestScrubRepairsTheCopy(t *testing.T) {
+	p := newPair(t, diskDir(t), memoryDir(t))
+	p.replica.Memory = &Memory{}
+	check(t, errors.Join(writeAt(p.path("table"), noise(1, groupSize), 0), writeAt(p.path("table"), []byte("end"), 70*Size)))
+	p.sync()
+	for _, block := range []int64{3, 66} { // data, and a hole
+		copied := filepath.Join(p.replica.Dir, "table")
+		info, err := os.Stat(copied)
+		check(t, errors.Join(err, writeAt(copied, []byte("decay"), block*Size), os.Chtimes(copied, time.Time{}, info.ModTime())))
+		p.replica.Memory.scrubbed = time.Now().Add(-scrubCycle)
+		if r := p.sync(); r.Damaged != "table" || r.Sent > Size {
+			t.Errorf("round = %+v, want one block of table repaired", r)
+		}
+	}
+}
+
+func TestScrubFindsWhatAStampHides(t *testing.T) {
+	p := newPair(t, diskDir(t), memoryDir(t))
+	check(t, writeAt(p.path("table"), noise(1, 2*groupSize), 0))
+	o := Options{Sink: func(Block) error { return nil }}
+	r, err := p.tree.Capture(t.Context(), o)
+	check(t, err)
+	o.Base = r.Index
+	o.Base.Find("table").Blocks.groups[1] = group{number: 1, hashes: []Hash{damagedHash}}
+	for _, o.scrubbed = range []period{{}, {time.Now().Add(-scrubCycle), time.Now()}} {
+		r, err := p.tree.Capture(t.Context(), o)
+		if want := o.scrubbed != (period{}); err != nil || r.Changed != want {
+			t.Errorf("changed = %t, %v, want %t", r.Changed, err, want)
+		}
+	}
+}
+
+func TestScrubReadsEachGroupOnceInACycle(t *testing.T) {
+	e, seen := &Entry{}, map[int64]int{}
+	for n := range int64(100) {
+		e.Blocks.Append(n*groupBlocks, damagedHash)
+	}
+	start := time.Unix(1e9, 0)
+	for at := start; at.Before(start.Add(scrubCycle)); at = at.Add(time.Minute) {
+		for _, g := range (&Index{[]*Entry{e}}).due(period{at, at.Add(time.Minute)}) {
+			seen[g.number]++
+		}
+	}
+	for n := range int64(100) {
+		if seen[n] != 1 {
+			t.Errorf("group %d was read %d times, want once", n, seen[n])
+		}
 	}
 }

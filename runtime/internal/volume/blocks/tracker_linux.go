@@ -12,11 +12,12 @@ import (
 	"warren.io/warren/runtime/durable"
 )
 
-// Tracker keeps the baselines of a tree from one capture to the next, so that those read only what has changed.
-// All captures of the tree share it. It does nothing where files cannot share blocks.
+// Tracker remembers a tree from one capture to the next, so that those cost what has changed. It knows the idle files,
+// and where files can share blocks, it keeps baselines of the busy ones. All captures of the tree share it.
 type Tracker struct {
 	dir     string
 	hasRoom func() bool
+	idle    idleFiles
 
 	turn      chan struct{}        // a lock for the rest
 	baselines map[uint64]*baseline // by inode; nil until they are loaded
