@@ -14,9 +14,6 @@ import (
 // at their start, because of its prefix.
 const baselinesDir = removedPrefix + "baselines"
 
-// baselinesLife is how long baselines are kept without a capture. It covers a daily backup.
-const baselinesLife = 26 * time.Hour
-
 // tracking is the part of a volume's state that is about its baselines. The store's lock guards it.
 type tracking struct {
 	tracker *blocks.Tracker // never replaced, since a capture may be using it
@@ -26,26 +23,38 @@ type tracking struct {
 // trackerOf returns the tracker of a volume, and prolongs the life of its baselines.
 func (k *Store) trackerOf(id string) *blocks.Tracker {
 	x, dir := k.volume(id), filepath.Join(k.dir, baselinesDir, id)
+	if k.isNearItsSize(id) {
+		k.removeBaselines(dir)
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if x.tracker == nil {
-		x.tracker = blocks.NewTracker(dir, k.hasRoomForBaselines)
+		x.tracker = blocks.NewTracker(dir, func() bool { return k.hasRoomForBaselines(id) })
 	}
 	if x.expiry == nil {
-		x.expiry = time.AfterFunc(baselinesLife, func() { k.removeBaselines(dir) })
+		x.expiry = time.AfterFunc(blocks.MaxTrackedInterval, func() { k.removeBaselines(dir) })
 	}
-	x.expiry.Reset(baselinesLife)
+	x.expiry.Reset(blocks.MaxTrackedInterval)
 	return x.tracker
 }
 
-// hasRoomForBaselines reports whether half as much again is free as when the node calls FreeBaselines.
-func (k *Store) hasRoomForBaselines() bool {
+// hasRoomForBaselines reports whether half as much again is free as when they are removed.
+func (k *Store) hasRoomForBaselines(id string) bool {
+	return hasHeadroom(k.dir, 15, 192<<20) && hasHeadroom(k.path(id), 15, 0)
+}
+
+// isNearItsSize reports whether a volume may soon be unable to overwrite a shared block, which takes quota.
+func (k *Store) isNearItsSize(id string) bool { return !hasHeadroom(k.path(id), 10, 0) }
+
+// hasHeadroom reports whether a percentage of a directory's quota or disk is free, and at least so many bytes.
+// A large one counts as 20 GiB, as it does for the warning of a full disk.
+func hasHeadroom(dir string, percent, least int64) bool {
 	var disk unix.Statfs_t
-	if unix.Statfs(k.dir, &disk) != nil {
+	if unix.Statfs(dir, &disk) != nil {
 		return false
 	}
-	size, free := int64(disk.Blocks)*disk.Bsize, int64(disk.Bavail)*disk.Bsize
-	return free > min(max(size*15/100, 192<<20), 3<<30)
+	size, free := min(int64(disk.Blocks)*disk.Bsize, 20<<30), int64(disk.Bavail)*disk.Bsize
+	return free > max(size*percent/100, least)
 }
 
 // FreeBaselines gives back the space that only serves to make copies cheaper, if it is on the disk of a directory.
@@ -56,6 +65,9 @@ func (k *Store) FreeBaselines(disk string) {
 }
 
 func (k *Store) removeBaselines(dir string) {
+	if !mayExist(dir) { // even a removal that finds nothing waits for a frozen disk
+		return
+	}
 	if err := RemoveAll(dir); err != nil {
 		k.log.V(1).Info("cannot remove baselines", "cause", err.Error())
 	}
@@ -68,10 +80,10 @@ func (k *Store) adoptBaselines() {
 	}
 }
 
-// expireBaselines removes those of volumes whose data is gone or being replaced. The caller holds the lock.
+// expireBaselines removes those of volumes that are gone, being replaced or nearly full. The caller holds the lock.
 func (k *Store) expireBaselines() {
 	for id, x := range k.volumes {
-		if x.expiry != nil && !slices.Contains(k.present, id) {
+		if x.expiry != nil && (!slices.Contains(k.present, id) || k.isNearItsSize(id)) {
 			x.expiry.Reset(0)
 			x.expiry = nil
 		}

@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -12,6 +13,9 @@ import (
 	"warren.io/warren/runtime/host/freezer"
 	"warren.io/warren/runtime/internal/volume/blocks"
 )
+
+// errFailingDisk explains what a scrub has found.
+var errFailingDisk = errors.New("the disk may be failing")
 
 // Capture finds the blocks of a volume that differ from a base, as blocks.Tree.Capture does.
 // It holds the volume's lock only while the tasks are frozen, so a slow sink holds up nothing else.
@@ -39,6 +43,9 @@ func (s *Snapshots) Capture(ctx context.Context, id string, o blocks.Options) (b
 		})
 	}
 	result, err := tree.Capture(ctx, o)
+	if result.Damaged != "" {
+		s.store.log.Error(errFailingDisk, "a file has changed although nothing has written it", "volume", nameOf(id), "file", result.Damaged)
+	}
 	if err := checkInPlace(id, held); err != nil {
 		return blocks.Result{}, err
 	}

@@ -39,6 +39,7 @@ type follower struct {
 	// Only the running round uses these.
 	conn   *peerConn
 	memory blocks.Memory
+	turn   int64 // of the volume, when the memory was new
 }
 
 // peerConn is a connection to the primary that is kept between copies.
@@ -189,6 +190,9 @@ func (f *follower) run(ctx context.Context, r standby.Round) (result standby.Res
 
 // fetch gets the changes from the primary. Its errors stay the same while their cause does, since they are reported.
 func (f *follower) fetch(ctx context.Context, v host.Volume) (at time.Time, caughtUp bool, err error) {
+	if f.turn != v.Turn { // a switchover does not wait because an earlier round has found no room
+		f.turn, f.memory = v.Turn, blocks.Memory{}
+	}
 	at, reply, err := f.exchangeCopy(ctx, v)
 	if err != nil || v.Standby.Every > maxIdle {
 		f.hangUp()

@@ -233,7 +233,7 @@ func (k *Store) receiveCopy(ctx context.Context, v host.Volume, conn io.ReadWrit
 			"pause", round.Pause.String(), "took", time.Since(began).String())
 	}
 	if round.Damaged != "" {
-		k.log.Error(errors.New("the disk may be failing"), "the copy of a standby was damaged, and is fetched again",
+		k.log.Error(errFailingDisk, "the copy of a standby was damaged, and is fetched again",
 			"volume", v.Name, "file", round.Damaged)
 	}
 	return round.At, err

@@ -179,12 +179,12 @@ func (a *applier) replay() (err error) {
 		return a.top.open(files[b.file].Path, unix.O_WRONLY, 0)
 	}}
 	defer func() { err = errors.Join(err, out.close()) }()
-	for left := a.notes.Journal; left > 0; left-- {
-		if a.notes.Batch > 0 && a.notes.Journal-left >= a.notes.Batch {
+	for n := a.notes.Applied; n < a.notes.Journal; n++ {
+		if a.notes.Batch > 0 && n-a.notes.Applied >= a.notes.Batch {
 			if err := out.close(); err != nil {
 				return err
 			}
-			if err := a.release(f, at, left); err != nil {
+			if err := a.release(f, at, n); err != nil {
 				return err
 			}
 		}
@@ -207,12 +207,12 @@ func (a *applier) replay() (err error) {
 	return nil
 }
 
-// release frees the journal up to an offset, behind which so many blocks are left.
-func (a *applier) release(journal *os.File, at int64, left int) error {
+// release frees the journal up to an offset, before which it has so many blocks.
+func (a *applier) release(journal *os.File, at int64, blocks int) error {
 	if err := mirror.Sync(string(a.stage)); err != nil {
 		return err
 	}
-	a.notes.Released, a.notes.Journal = at, left
+	a.notes.Released, a.notes.Applied = at, blocks
 	if err := a.save(a.notes); err != nil {
 		return err
 	}

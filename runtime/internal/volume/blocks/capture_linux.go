@@ -31,10 +31,11 @@ type capture struct {
 	lastID          uint64
 	at              time.Time
 
-	mayWatch  bool   // see idleFiles
-	mayShare  bool   // the file system may have reflinks
-	reader    uint64 // see version
-	extracted []*changedFile
+	isRepeated bool   // another capture is likely to follow soon
+	mayWatch   bool   // see idleFiles
+	mayShare   bool   // the file system may have reflinks
+	reader     uint64 // see version
+	extracted  []*changedFile
 	// By inode:
 	baselines    map[uint64]*baseline // that are not the tracker's; nil for a file that cannot be cloned
 	baseVersions map[uint64]uint64    // that the sink still has if the capture fails
@@ -87,9 +88,11 @@ func (t Tree) Capture(ctx context.Context, o Options) (Result, error) {
 func newCapture(t Tree, o Options, fs *unix.Statfs_t) *capture {
 	listsExtents := fs.Type == unix.XFS_SUPER_MAGIC || fs.Type == unix.BTRFS_SUPER_MAGIC
 	reader := o.Key.Sum(nil)
+	isRepeated := t.Tracker.dir != "" && (t.Tracker.beginCapture() || o.frequent)
+	reportsAll := (listsExtents || fs.Type == unix.EXT4_SUPER_MAGIC) && !slices.ContainsFunc(o.Base.Entries, isOverlayWorkDir)
 	return &capture{
 		Tree: t, Options: o, fsType: fs.Type, fsBlock: fs.Bsize, index: o.Base,
-		mayWatch: t.Freeze != nil && t.Tracker.dir != "" && (listsExtents || fs.Type == unix.EXT4_SUPER_MAGIC),
+		isRepeated: isRepeated, mayWatch: isRepeated && t.Freeze != nil && reportsAll,
 		mayShare: listsExtents && fs.Bsize <= Size, reader: binary.LittleEndian.Uint64(reader[:]),
 		baselines: map[uint64]*baseline{}, baseVersions: map[uint64]uint64{}, unscrubbed: map[uint64]blockSet{},
 	}

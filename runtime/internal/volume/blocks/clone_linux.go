@@ -42,6 +42,8 @@ func (c *capture) isTracked(f *changedFile) bool {
 	switch {
 	case c.Tracker.baselines[f.Stamp.Inode] != nil:
 		return true
+	case !c.isRepeated:
+		return false
 	case isLarge && f.isOverwritten():
 		return count < maxTracked && c.Tracker.hasRoom()
 	case isLarge && c.frequent, f.allocated >= minTracked && f.isOverwritten():
@@ -211,7 +213,9 @@ func (c *capture) preparePause(ctx context.Context, busy []*changedFile) error {
 	}
 	_, err = c.forEach(ctx, busy, func(f *changedFile, from *os.File) (err error) {
 		f.baseline.layout, err = reflink.LayoutOf(fd(f.baseline.clone), maxLayout/len(busy))
-		return errors.Join(err, c.writeBack(fd(from)))
+		// This writes the dirty pages. A sync would also take their errors, which the file's writer has to see.
+		_, unwritten := reflink.LayoutOf(fd(from), 1)
+		return errors.Join(err, unwritten)
 	})
 	return err
 }

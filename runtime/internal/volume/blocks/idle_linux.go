@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"os"
+	"path"
 	"sync"
 	"time"
 
@@ -29,7 +30,6 @@ type idleFiles struct {
 const (
 	idleEvents = unix.FAN_OPEN | unix.FAN_MODIFY | unix.FAN_ATTRIB | unix.FAN_MOVE_SELF | unix.FAN_DELETE_SELF
 	// watchLife is how long a watch is trusted, and how long it takes until one that has failed is tried again.
-	// Older kernels do not report all that is written through an overlay file system.
 	watchLife = time.Hour
 	// eventPause lets the kernel merge the events of a busy file.
 	eventPause = 100 * time.Millisecond
@@ -37,6 +37,10 @@ const (
 
 // A tree is watched from minWatched entries on, and a file is idle after minIdle. Tests lower both.
 var minWatched, minIdle = 5000, time.Minute
+
+// isOverlayWorkDir reports whether an entry shows that a task has mounted an overlay on its volume. Before Linux 6.5,
+// what is written through that makes no event.
+func isOverlayWorkDir(e *Entry) bool { return e.Mode == TypeDir && path.Base(e.Path) == "work" }
 
 // update takes in all events up to now, and reports whether the file system of a directory is watched.
 // With mayStart it begins a watch that is due.

@@ -22,17 +22,26 @@ type Memory struct {
 	full     fullRound
 }
 
-// The most of its time that a replica spends looking for foreign changes, and fetching what it has no room for.
-const walkShare, fullShare = 200, 50
+// walkShare: a replica looks for foreign changes in at most this part of its time.
+const walkShare = 200
 
 // vouchesFor reports whether a round can do without a walk of the tree.
-func (m *Memory) vouchesFor(n notes) bool { return n == m.left && time.Now().Before(m.nextWalk) }
+func (m *Memory) vouchesFor(n notes) bool {
+	return n == m.left && n.Tree == m.exact && time.Now().Before(m.nextWalk)
+}
 
 // fullRound is a round that has failed for lack of space.
 type fullRound struct {
 	err   error
 	free  int64 // when it began
+	wait  time.Duration
 	retry time.Time
+}
+
+// next returns the record of another such round. The wait doubles, so that a brief shortage delays little.
+func (r fullRound) next(err error, free int64, took time.Duration) fullRound {
+	wait := min(2*max(r.wait, took), time.Hour)
+	return fullRound{err, free, wait, time.Now().Add(wait)}
 }
 
 // wouldRecur reports whether another round is likely to fail in the same way.

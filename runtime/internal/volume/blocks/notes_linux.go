@@ -30,8 +30,9 @@ type notes struct {
 	Previous indexLog `json:"previous,omitzero"`
 	Journal  int      `json:"journal,omitempty"` // number of blocks
 	// Batch, if set, says that the journal gives up its space while it is applied, after each so many blocks.
-	// Its remaining blocks then start at the offset Released.
+	// Applied is the number of blocks before the offset Released.
 	Batch    int   `json:"batch,omitempty"`
+	Applied  int   `json:"applied,omitempty"`
 	Released int64 `json:"released,omitempty"`
 }
 

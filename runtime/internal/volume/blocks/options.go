@@ -79,6 +79,8 @@ type Stats struct {
 	Read  int64         // bytes, in all passes
 	Sent  int64         // bytes that went to the sink
 	Pause time.Duration // for which writers were frozen
+	// Damaged is the path of a file on this machine that the scrub has found changed behind its times, or "".
+	Damaged string
 
 	visited int // entries, by all walks
 }

@@ -29,8 +29,6 @@ type Round struct {
 	Changed bool
 	// At is a time on this machine's clock. The copy has all that was written before it.
 	At time.Time
-	// Damaged is the path of a file in which the scrub has found other data than was stored, or "".
-	Damaged string
 	Stats
 }
 
@@ -85,7 +83,7 @@ func (r Replica) Receive(ctx context.Context, conn io.ReadWriter, o ReceiveOptio
 		return c.round, nil
 	}
 	if c.full = c.full || errors.Is(err, unix.ENOSPC); c.full && !c.notes.Pending {
-		r.Memory.full = fullRound{err, free, time.Now().Add(min(fullShare*time.Since(began), time.Hour))}
+		r.Memory.full = r.Memory.full.next(err, free, time.Since(began))
 	}
 	c.abandon()
 	return c.round, err
@@ -278,9 +276,9 @@ func (c *receiver) result(ctx context.Context, m *mirror.Reader) error {
 	digest := parseHash(m)
 	// The sender counts from when it had the request, so neither its clock nor the network can make a copy look newer.
 	at := c.round.At.Add(min(time.Duration(m.Number()), time.Since(c.round.At)))
-	round := Round{At: at, Damaged: c.round.Damaged, Changed: m.Number() != 0, Stats: Stats{
+	round := Round{At: at, Changed: m.Number() != 0, Stats: Stats{
 		Files: int(m.Number()), Bytes: int64(m.Number()), Read: int64(m.Number()), Pause: time.Duration(m.Number()),
-		Sent: c.round.Sent,
+		Sent: c.round.Sent, Damaged: c.round.Damaged,
 	}}
 	if err := m.Err; err != nil {
 		return err
@@ -404,6 +402,8 @@ func (c *receiver) stageFile(top *root, e *Entry) error {
 	old := c.existing[e.id]
 	_, staged := c.newFiles[e.id]
 	switch {
+	case old != nil && c.Memory.exact == c.notes.Tree && !top.hasSizeAndTime(old): // the round would hide that
+		return errDamaged
 	case old != nil && old.Path != e.Path:
 		dir, name, err := top.locate(old.Path)
 		if err != nil {

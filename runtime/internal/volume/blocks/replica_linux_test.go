@@ -341,3 +341,16 @@ func TestScrubReadsEachGroupOnceInACycle(t *testing.T) {
 		}
 	}
 }
+
+func TestRoundHidesNoForeignWrite(t *testing.T) {
+	p := newPair(t, memoryDir(t), memoryDir(t))
+	p.replica.Memory = &Memory{}
+	check(t, writeAt(p.path("table"), noise(1, 4*Size), 0))
+	p.sync()
+	p.replica.Memory.nextWalk = time.Now().Add(time.Hour)
+	check(t, errors.Join(writeAt(p.replica.Dir+"/table", []byte("x"), Size), writeAt(p.path("table"), []byte("row"), 0)))
+	if _, err := p.round(); !errors.Is(err, errDamaged) {
+		t.Errorf("error = %v, want a damaged copy", err)
+	}
+	p.sync()
+}

@@ -83,6 +83,16 @@ func (r *root) open(path string, flags int, inode uint64) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "/"+path), nil
 }
 
+// hasSizeAndTime reports whether a file has those of its entry.
+func (r *root) hasSizeAndTime(e *Entry) bool {
+	dir, name, err := r.locate(e.Path)
+	var st unix.Stat_t
+	if err != nil || unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+		return false
+	}
+	return st.Size == e.Size && e.Mtime == Time{st.Mtim.Sec, st.Mtim.Nsec}
+}
+
 // isGone reports whether an error of root means that a path leads to nothing, or to something of another type.
 func isGone(err error) bool {
 	errno, _ := errors.AsType[unix.Errno](err)

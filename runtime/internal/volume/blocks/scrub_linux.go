@@ -40,9 +40,13 @@ func (x *Index) due(p period) iter.Seq2[*Entry, group] {
 		for _, e := range x.Entries {
 			total += int64(len(e.Blocks.groups))
 		}
-		pace := int64(max(scrubCycle/time.Duration(max(total, 1)), scrubPace).Seconds())
-		first := p.start.Unix() / pace
-		count := min(p.end.Unix()/pace-first, maxScrubbed)
+		cycle := int64(scrubCycle.Seconds())
+		for cycle < total*int64(scrubPace.Seconds()) { // in steps, so that the position stays as the tree grows
+			cycle *= 2
+		}
+		position := func(t time.Time) int64 { return t.Unix()/cycle*total + t.Unix()%cycle*total/cycle }
+		first := position(p.start)
+		count := min(position(p.end)-first, maxScrubbed)
 		if count <= 0 {
 			return
 		}
@@ -108,6 +112,7 @@ func (c *capture) scrub() error {
 			c.unscrubbed[inode][g.number] = wholeGroup
 		} else if differs {
 			c.index, _ = c.index.withoutStamp(e.Path)
+			c.stats.Damaged = e.Path
 		}
 		f.Close()
 	}

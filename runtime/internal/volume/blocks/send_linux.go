@@ -115,8 +115,10 @@ func (s *Sender) readRequest(in *frameReader, out *frameWriter) (o Options, base
 	if err := errors.Join(out.put(frameMiss, nil), out.Flush()); err != nil {
 		return o, base, err
 	}
-	o.Base, err = readDelta(in, &Index{})
-	return o, base, err
+	if o.Base, err = readDelta(in, &Index{}); err != nil {
+		return o, base, err
+	}
+	return o, base, o.Base.validate() // the capture follows its paths
 }
 
 // senderError is the error of a Sender as a Replica gets it. It keeps the types that this package defines.

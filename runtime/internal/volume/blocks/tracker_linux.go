@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"warren.io/warren/runtime/durable"
@@ -15,9 +16,10 @@ import (
 // Tracker remembers a tree from one capture to the next, so that those cost what has changed. It knows the idle files,
 // and where files can share blocks, it keeps baselines of the busy ones. All captures of the tree share it.
 type Tracker struct {
-	dir     string
-	hasRoom func() bool
-	idle    idleFiles
+	dir         string
+	hasRoom     func() bool
+	lastCapture atomic.Pointer[time.Time]
+	idle        idleFiles
 
 	turn      chan struct{}        // a lock for the rest
 	baselines map[uint64]*baseline // by inode; nil until they are loaded
@@ -34,6 +36,15 @@ const (
 // writers replace, so it makes new ones only if hasRoom agrees. The directory may be removed at any time.
 func NewTracker(dir string, hasRoom func() bool) *Tracker {
 	return &Tracker{dir: dir, hasRoom: hasRoom, turn: make(chan struct{}, 1)}
+}
+
+// MaxTrackedInterval is the longest time between two captures for which a tracker is worth what it costs meanwhile.
+const MaxTrackedInterval = 90 * time.Minute
+
+// beginCapture reports whether the capture before was recent.
+func (t *Tracker) beginCapture() bool {
+	last := t.lastCapture.Swap(new(time.Now()))
+	return last != nil && time.Since(*last) < MaxTrackedInterval
 }
 
 // use calls work with the lock held, and saves what that has changed.

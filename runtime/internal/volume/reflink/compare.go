@@ -52,11 +52,12 @@ func LayoutOf(fd int, limit int) (l Layout, err error) {
 // each counts as a hole. The layout is that of the clone, or nil.
 func Compare(ctx context.Context, file, clone int, layout Layout, size int64) (d Difference, _ error) {
 	var fs unix.Statfs_t
-	if err := unix.Fstatfs(file, &fs); err != nil {
+	var st unix.Stat_t
+	if err := errors.Join(unix.Fstatfs(file, &fs), unix.Fstat(clone, &st)); err != nil {
 		return d, err
 	}
 	btrfs := fs.Type == unix.BTRFS_SUPER_MAGIC
-	if btrfs && btrfsListsStaleExtents() {
+	if btrfs && st.Size > 0 && btrfsListsStaleExtents() {
 		if err := unix.Syncfs(file); err != nil {
 			return d, err
 		}
