@@ -45,6 +45,8 @@ const (
 type VolumeStandbyStatus struct {
 	// Node keeps the copy. Since 0.2.2.
 	Node string `json:"node,omitempty"`
+	// Former is the previous standby, which keeps its last copy until node has a whole one. Since 0.2.3.
+	Former string `json:"former,omitempty"`
 	// Turn grows whenever node, maxLoss or the volume's node changes. Since 0.2.2.
 	Turn int64 `json:"turn,omitempty"`
 	// MaxLoss is that of the spec while the cluster can fail over by itself. Writers then need a lease. Since 0.2.2.
@@ -87,7 +89,8 @@ type StandbyWriter struct {
 	Turn int64 `json:"turn,omitempty"`
 	// Unleased are tasks that were started without a lease. Those of services are replaced. Since 0.2.2.
 	Unleased []string `json:"unleased,omitempty"`
-	// Behind is set while the standby may lack more than maxLoss. It is another number each time. Since 0.2.2.
+	// Behind is set while the standby may lack more than maxLoss. It is another number each time, and negative
+	// until the standby has copied the data that a restore or reset has put in place. Since 0.2.2.
 	Behind int64 `json:"behind,omitempty"`
 }
 
@@ -118,7 +121,8 @@ func (s *VolumeStandbyStatus) CopyTime(now time.Time) (t time.Time, ok bool) {
 
 // OnTime reports whether the standby is known to get its copies as the spec asks.
 func (s *VolumeStandbyStatus) OnTime() bool {
-	return s.Node != "" && s.Copy.Turn == s.Turn && s.Copy.Within != 0 && s.SilentSince.IsZero()
+	isReporting := s.Node != "" && s.Copy.Turn == s.Turn && s.SilentSince.IsZero()
+	return isReporting && s.Copy.Within != 0 && !s.PredatesRestore()
 }
 
 // Fenceable reports whether the writers of the volume stop by themselves when their lease is not renewed. The standby
@@ -127,6 +131,9 @@ func (s *VolumeStandbyStatus) Fenceable() bool {
 	leased := s.MaxLoss != 0 && s.Writer.Turn == s.Turn
 	return leased && s.Writer.Behind == 0 && !s.Copy.Outdated
 }
+
+// PredatesRestore reports whether the standby may still have data that a restore or reset has replaced.
+func (s *VolumeStandbyStatus) PredatesRestore() bool { return s.Writer.Behind < 0 }
 
 // Forced reports whether a move goes on without the node that has the data.
 func (m *VolumeMove) Forced() bool { return m.Phase == MoveFailingOver || m.Phase == MovePromoting }
@@ -174,6 +181,8 @@ func standbyAge(v *Volume, now time.Time) string {
 		return "none"
 	case !ok:
 		return s.Node + " (no copy)"
+	case s.PredatesRestore():
+		return s.Node + " (outdated)"
 	case s.OnTime():
 		return s.Node + " (<" + s.Copy.Within.String() + ")"
 	}

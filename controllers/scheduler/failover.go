@@ -120,6 +120,9 @@ func (s *standbys) nextFailover(v *volume) (at string, m v1.VolumeMove, what mov
 		what = moveEvent{reason: "FailedOver", warning: true, text: fmt.Sprintf(
 			"its data is on node %s now, as it was at %s; what was written later is only on node %s",
 			to, v.Status.Standby.Copy.Time.UTC().Format(time.RFC3339), at)}
+		if v.Status.Standby.PredatesRestore() {
+			what.text += "; that may undo the last restore or reset"
+		}
 		at, m.To, m.Phase = to, "", ""
 	}
 	return at, m, what, true

@@ -111,7 +111,7 @@ func (r *run) volume(v *v1.Volume, ops []*v1.VolumeOperation) {
 		}
 	}
 	if v.Status.Step.Turn != 0 {
-		r.followStep(v, owner)
+		r.followStep(v, owner, moves)
 	}
 	for _, op := range waiting {
 		if r.begin(v, op, moves) {
@@ -143,7 +143,7 @@ func (r *run) setStep(v *v1.Volume, s v1.VolumeStep) {
 }
 
 // followStep ends the step of a volume when it is over. op is nil if no operation waits for it.
-func (r *run) followStep(v *v1.Volume, op *v1.VolumeOperation) {
+func (r *run) followStep(v *v1.Volume, op *v1.VolumeOperation, moves []*v1.VolumeOperation) {
 	step, result := v.Status.Step, v.Status.StepResult
 	_, hasNode := control.Get[v1.Node](r.tx, step.Node)
 	done := result.Turn == step.Turn
@@ -163,6 +163,11 @@ func (r *run) followStep(v *v1.Volume, op *v1.VolumeOperation) {
 		control.Modify(r.tx, op, func(op *v1.VolumeOperation) { op.Status.Snapshot = result.Snapshot })
 		r.tx.Event(v, string(op.Spec.Type), "%s", describeReplacement(op, result))
 		r.setPhase(op, v1.OperationSucceeded, "")
+		for _, other := range moves {
+			if other.Spec.Type == v1.OperationPromote { // whoever asked for it did not know of this result
+				r.fail(other, "it would undo volumeoperation/%s, which has succeeded meanwhile", op.Metadata.Name)
+			}
+		}
 	}
 	r.setStep(v, v1.VolumeStep{})
 }

@@ -140,6 +140,8 @@ var mutants = []mutant{
 		"if p.behind == 0 && !p.covered(now) {", "if p.behind == 0 && !p.hasCopy {", "LossBeyondMaxLoss$"},
 	{"primary: vouches for a writer without a lease", "runtime/internal/volume/standby/primary.go",
 		"w.Unleased = unleased; !checked || len(unleased) > 0", "w.Unleased = nil; !checked", "FailoverTurnedOn$"},
+	{"primary: counts a copy from before a restore", "runtime/internal/volume/standby/primary.go",
+		`p.SetReplaced(p.Terms.Node != ""); err != nil`, "p.SetReplaced(false); err == nil", "FailoverUndoesNoRestore$"},
 	{"failover: does not wait for the standby", "controllers/scheduler/failover.go",
 		"(!m.Forced() || m.Arrived != m.Turn)", "!m.Forced()", failover},
 	{"failover: goes beyond maxLoss", "controllers/scheduler/failover.go",

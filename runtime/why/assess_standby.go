@@ -53,6 +53,9 @@ func (v *Input) assessCopy(x *v1.Volume) Assessment {
 		return assessed(Degraded, "NoCopy", "its standby, node %s, has no copy%s", st.Node, problem)
 	case !hasCopy:
 		return assessed(Progressing, "FirstCopy", "its standby, node %s, is making its first copy", st.Node)
+	case st.PredatesRestore() && v.within(at, maxCopyAge(x.Spec.Standby)):
+		return assessed(Progressing, "CopyOutdated", "its standby, node %s, has yet to copy the data of the last restore or reset%s",
+			st.Node, problem)
 	case v.within(at, maxCopyAge(x.Spec.Standby)):
 		return assessed(Progressing, "CopyLate", "the next copy to its standby, node %s, is late%s", st.Node, problem)
 	}

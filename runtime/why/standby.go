@@ -23,6 +23,8 @@ func DescribeCopy(x *v1.Volume, now time.Time) string {
 	switch {
 	case !hasCopy:
 		return "no copy yet"
+	case st.PredatesRestore():
+		return fmt.Sprintf("a copy from %s that may lack the last restore or reset", timestamp(at))
 	case st.OnTime():
 		return fmt.Sprintf("a copy that is at most %s old", st.Copy.Within)
 	}
@@ -73,6 +75,8 @@ func (s *explainer) addPromotion(x *v1.Volume) bool {
 		return true
 	case CanFailOver(x):
 		s.addDetail("node %s takes over by itself if node %s goes down", st.Node, x.Status.Node)
+	case st.PredatesRestore():
+		s.addDetail("it does not take over by itself: that could bring back the data that was replaced")
 	case len(st.MissingImages) > 0:
 		s.addDetail("it lacks these images: %s", strings.Join(st.MissingImages, ", "))
 	case st.Obstacle != "":

@@ -41,6 +41,7 @@ func TestStandbyHealth(t *testing.T) {
 		{manualStandby, `"node": "n2", "copy": {"turn": 2, "message": "refused"}`, "Degraded NoCopy", "refused"},
 		{manualStandby, `"node": "n2", "copy": {"turn": 2, "time": NOW}`, "Progressing CopyLate", "is late"},
 		{manualStandby, `"node": "n2", "copy": {"turn": 2, "time": FUTURE}`, "Degraded CopyTooOld", "2027"},
+		{manualStandby, copyOnTime + `, "writer": {"behind": -5}`, "Progressing CopyOutdated", "last restore"},
 		{manualStandby, oldCopy, "Degraded CopyTooOld", "no space left"},
 		{manualStandby, `"node": "n3"`, "Degraded StandbyDown", "why node/n3"},
 		{manualStandby, copyOnTime + `, "missingImages": ["db:1"]`, "Progressing ImagesMissing", "db:1"},

@@ -48,6 +48,13 @@ func (r *replication) asPrimary() *standby.Primary {
 	return r.primary
 }
 
+// outdateCopy comes with a step that replaces the data, which takes no time here.
+func (r *replication) outdateCopy(v host.Volume, now time.Duration) {
+	p := r.asPrimary()
+	_, _ = p.Accept(v.Standby), p.BeginReplace() // its disk never fails
+	p.EndReplace(now + 1)
+}
+
 // reportPrimary returns the report of the machine that has the data.
 func (s *disks) reportPrimary(v host.Volume, d *volumeData) *host.StandbyState {
 	p := d.asPrimary()

@@ -186,6 +186,7 @@ func (s *disks) takeStep(v host.Volume, d *volumeData) v1.VolumeStepResult {
 	case step.Action != v1.ActionEmpty && !kept:
 		d.step.Error = "there is no kept data " + step.Data
 	default:
+		d.outdateCopy(v, s.machine.uptime())
 		delete(s.kept, step.Data)
 		d.data, d.made, d.copy.whole = data, true, 0
 		if s.machine.OnReplace != nil {

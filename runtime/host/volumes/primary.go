@@ -272,9 +272,13 @@ func (k *Store) sendCopy(ctx context.Context, node string, m message, conn net.C
 	var reply message
 	var news bool
 	err = k.withPrimary(m.Data, func(p *standby.Primary) {
-		was := p.CaughtUp()
-		reply.CaughtUp = p.Copied(m.Request.Turn, began+max(0, sent.At.Sub(start)), leases.BootTime())
-		news = was != p.CaughtUp()
+		at := began + max(0, sent.At.Sub(start))
+		if p.IsOfReplacedData(at) { // after an error, the standby does not wait for its interval
+			reply.Error = "the data was replaced during the copy"
+		}
+		was, terms := p.CaughtUp(), p.Terms
+		reply.CaughtUp = p.Copied(m.Request.Turn, at, leases.BootTime())
+		news = was != p.CaughtUp() || terms != p.Terms
 	})
 	if news {
 		k.Notify()

@@ -55,14 +55,16 @@ func (s *Snapshots) recreate(ctx context.Context, id, from string) error {
 	x := s.store.volume(id)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	defer s.store.Notify()
+	defer s.store.endReplace(id)
 	if err := CheckSpace(DiskUsage(filepath.Join(from, contentDir)), from); err != nil && !mirror.CanReflink(from, s.store.dir) {
 		return err
 	}
 	name, uid := v1.ParseDataID(id)
 	return s.store.create(host.Volume{Name: name, UID: uid}, func(to string) error {
-		_, err := mirror.Pass(ctx, filepath.Join(from, contentDir), to, mirror.Options{Last: true})
-		return err
+		if _, err := mirror.Pass(ctx, filepath.Join(from, contentDir), to, mirror.Options{Last: true}); err != nil {
+			return err
+		}
+		return s.store.outdateForSnapshot(ctx, id)
 	})
 }
 
@@ -102,6 +104,10 @@ func (s *Snapshots) swap(ctx context.Context, id, from, tmp, data string, aside 
 	defer x.mu.Unlock()
 	if _, err := os.Lstat(filepath.Join(s.store.dir, frozenPrefix+id)); err == nil { // the other node would not get the restored data
 		return fmt.Errorf("%w: the volume is moving to another node", host.ErrNotReady)
+	}
+	defer s.store.endReplace(id)
+	if err := s.store.outdateForSnapshot(ctx, id); err != nil {
+		return err
 	}
 	x.cancelReads()
 	if err := s.tasks.Stop(ctx, data); err != nil {

@@ -98,6 +98,10 @@ func (s *Snapshots) replace(v host.Volume, x *volume) (snapshot string, err erro
 	} else if was.Step == v.Step.Turn { // it was interrupted between the renames
 		mark.Replaced = was.Replaced
 	}
+	if err := k.outdateForStep(v); err != nil {
+		return "", err
+	}
+	defer k.endReplace(id)
 	if err := writeMark(from, mark); err != nil {
 		return "", err
 	}
@@ -113,6 +117,10 @@ func (k *Store) reclaim(v host.Volume, top string) error {
 	if err := k.check(top); err != nil {
 		return err
 	}
+	if err := k.outdateForStep(v); err != nil {
+		return err
+	}
+	defer k.endReplace(v.ID())
 	mark := readMark(top)
 	mark.Step, mark.Replaced, mark.Turn = v.Step.Turn, "", v.Turn // the cluster has forgotten the later turns
 	return writeMark(top, mark)

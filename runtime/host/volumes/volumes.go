@@ -315,8 +315,10 @@ func (k *Store) ReconcileVolumes(_ context.Context, all []host.Volume) []host.Vo
 		} else if stuck != nil {
 			s.Problem = stuck.Error()
 		}
-		if made {
+		if made || x.primary.reportsRestore(v.Standby) {
 			s.Standby = k.reportPrimary(v)
+		}
+		if made {
 			k.measure(v.ID(), v.Size, x, &s)
 			if s.Enforced, err = setLimit(s.Path, v.Size); err != nil {
 				k.warnNotEnforced(err)

@@ -150,6 +150,9 @@ func (x *promotion) add(step why.PromotionStep, now time.Time) error {
 	default:
 		x.note("%s: volume %s continues on node %s, and loses what was written after %s (%s ago)",
 			step.Problem, name, x.to, step.Copied.UTC().Format(time.RFC3339), v1.Age(step.Copied, now))
+		if v.Status.Standby.PredatesRestore() {
+			x.note("warning: this may undo the last restore or reset of volume %s, which node %s is not known to have copied", name, x.to)
+		}
 		if v.Status.Standby.Fenceable() {
 			x.note("its writers on node %s are certain to have stopped before that happens", x.from)
 		} else {

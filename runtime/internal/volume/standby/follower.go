@@ -74,6 +74,11 @@ func sameWork(a, b host.Volume) bool {
 	return a.Turn == b.Turn && a.Move == b.Move && a.Standby.Turn == b.Standby.Turn
 }
 
+// fellBehind reports whether the primary has asked for a copy between two views, as after its restart or a restore.
+func fellBehind(was, is host.Volume) bool {
+	return is.Standby.Behind != 0 && is.Standby.Behind != was.Standby.Behind
+}
+
 func (f *Follower) forced() bool {
 	return f.view.Move == host.MoveFailOver || f.view.Move == host.MovePromote
 }
@@ -97,8 +102,7 @@ func (f *Follower) Next(v host.Volume, now time.Duration) (start *Round, cancel 
 	if !sameWork(v, f.view) {
 		f.quietSince, f.due, f.failures = now, now, 0
 	}
-	fellBehind := v.Standby.Behind != 0 && v.Standby.Behind != f.view.Standby.Behind // as after each restart of the primary
-	if fellBehind || v.Standby.Every != f.view.Standby.Every {
+	if fellBehind(f.view, v) || v.Standby.Every != f.view.Standby.Every {
 		f.due = now
 	}
 	f.view = v
@@ -142,7 +146,7 @@ func (f *Follower) End(res Result, now time.Duration) {
 		f.failures = 0
 		f.due = now + max(every, 4*took) // each attempt reads the busy files, which the tasks need the disk for
 	}
-	if !sameWork(r.Volume, f.view) || r.warnings != f.warnings {
+	if !sameWork(r.Volume, f.view) || r.warnings != f.warnings || fellBehind(r.Volume, f.view) {
 		f.due = now
 	}
 	if fetched {
@@ -196,7 +200,9 @@ func (f *Follower) State(now time.Duration) host.VolumeState {
 	}
 	within := v.Standby.Every + max(minSlack, (v.Standby.Every/4).Round(time.Second))
 	lateAt := f.copiedAt + within - reportTime
-	if hasRecentCopy := f.fetched && !f.Time.IsZero() && now < lateAt; hasRecentCopy && !f.forced() {
+	hasRecentCopy := f.fetched && !f.Time.IsZero() && now < lateAt
+	predatesRestore := v.Standby.Behind < 0
+	if hasRecentCopy && !predatesRestore && !f.forced() {
 		report.Copy.Within = meta.Duration(within)
 		wakeAt(lateAt)
 	} else {

@@ -1,0 +1,87 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/volume/standby"
+)
+
+// Whatever replaces the data of a volume first outdates the standby's copy, since a failover to that would undo it.
+
+// outdateForStep outdates the copy before a step, after which the caller calls endReplace. It waits for nobody: nothing
+// fails over during a step, and the agent reports the outdated copy in one commit with the step's result.
+func (k *Store) outdateForStep(v host.Volume) error {
+	var unsaved error
+	err := k.withPrimary(v.ID(), func(p *standby.Primary) {
+		if unsaved = p.Accept(v.Standby); unsaved == nil {
+			unsaved = p.BeginReplace()
+		}
+	})
+	return errors.Join(err, unsaved)
+}
+
+// outdateForSnapshot outdates the copy before a snapshot is restored, of which the leader knows nothing. It returns nil
+// once nothing can fail over by itself. The caller calls endReplace in any case.
+func (k *Store) outdateForSnapshot(ctx context.Context, id string) error {
+	var before standby.Terms
+	var request standby.Request
+	var unsaved error
+	err := k.withPrimary(id, func(p *standby.Primary) {
+		before = p.Terms
+		unsaved = p.BeginReplace()
+		request = p.Request(leases.BootTime())
+	})
+	if err := errors.Join(err, unsaved); err != nil || before.Node == "" {
+		return err
+	}
+	k.Notify()
+	verdict := k.awaitRecord(ctx, id, request)
+	if verdict == standby.Unknown && before.Leased() {
+		verdict = k.askForLease(ctx, before.Node, id, request)
+	}
+	mayFailOver := before.Leased() && before.Excuse == 0
+	switch {
+	case verdict == standby.Refused:
+		err = fmt.Errorf("%w: the volume is going to its standby on node %s", host.ErrNotPossible, before.Node)
+	case verdict == standby.Unknown && mayFailOver:
+		err = fmt.Errorf("%w: a failover could undo it, since neither the managers nor the standby on node %s answer",
+			host.ErrNotPossible, before.Node)
+	default:
+		return nil
+	}
+	_ = k.withPrimary(id, func(p *standby.Primary) { unsaved = p.SetReplaced(before.Replaced) }) // the terms have been read
+	return errors.Join(err, unsaved)
+}
+
+// awaitRecord gives the agent's report some time to reach the managers, and returns their verdict.
+func (k *Store) awaitRecord(ctx context.Context, id string, r standby.Request) standby.Verdict {
+	peers := k.peers.Load()
+	if peers == nil {
+		return standby.Unknown
+	}
+	ctx, cancel := context.WithTimeout(ctx, managersTimeout)
+	defer cancel()
+	for {
+		if verdict := peers.Confirm(ctx, id, r); verdict != standby.Unknown || !delay.Sleep(ctx, askAgain/5) {
+			return verdict
+		}
+	}
+}
+
+// endReplace lets the copies count that are made from now on.
+func (k *Store) endReplace(id string) {
+	_ = k.withPrimary(id, func(p *standby.Primary) { p.EndReplace(leases.BootTime()) }) // without terms, nothing has begun
+	k.Notify()
+}
+
+// reportsRestore reports whether an outdated copy has to be announced or withdrawn, even while the data is lost.
+func (p *primary) reportsRestore(view host.Standby) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.rules != nil && (p.rules.Terms.Replaced || view.Behind < 0)
+}
