@@ -27,7 +27,7 @@ func (c Controller) Contract() control.Contract {
 			{Kind: "CronJob", Items: bindingChanged}, {Kind: "Cluster", Items: control.NoItems}},
 		Writes: []string{"Task.spec.node", "Task.status.{pending,displacedBy}", "Volume.status.node",
 			"Volume.status.move.{turn,to,phase,leftovers}",
-			"Volume.status.standby.{node,turn,maxLoss,obstacle,silentSince,images,left,failover}"},
+			"Volume.status.standby.{node,former,turn,maxLoss,obstacle,silentSince,images,left,failover}"},
 	}
 }
 

@@ -45,7 +45,7 @@ func sameStandby(a, b *v1.Volume) bool {
 }
 
 func sameDecisions(x, y *v1.VolumeStandbyStatus) bool {
-	sameTerms := x.Turn == y.Turn && x.Left == y.Left
+	sameTerms := x.Turn == y.Turn && x.Left == y.Left && x.Former == y.Former
 	return sameTerms && x.Obstacle == y.Obstacle && x.SilentSince.Equal(y.SilentSince) && slices.Equal(x.Images, y.Images)
 }
 
@@ -278,6 +278,9 @@ func (s *standbys) settle(v *volume, at string, m *v1.VolumeMove) v1.VolumeStand
 	if is.Left != v.Spec.Node || is.Left == at {
 		is.Left = ""
 	}
+	if is.Former == at || is.Former == is.Node || s.nodeNamed(is.Former) == nil {
+		is.Former = ""
+	}
 	delete(m.Leftovers, is.Node)
 	if replacesLostData(v.Volume, switched) { // the standby then keeps its copy, which is newer than any backup
 		newTurn(m)
@@ -317,14 +320,20 @@ func (s *standbys) assignStandby(v *volume, is *v1.VolumeStandbyStatus, m *v1.Vo
 		node, obstacle = s.pick(v)
 	}
 	switch {
+	case s.needsFormer(v):
+		is.Node, is.Former = is.Former, is.Node
 	case node == is.Node:
 	case s.nodeNamed(is.Node) == nil, deleted && v1.DataMissing(v.Volume): // a copy stays as stray data
 		is.Node = node
 	case m.To != "" || !s.works(v): // the copy may be all that is left
 	default:
-		newTurn(m)
-		addLeftover(m, is.Node)
-		is.Node = node
+		s.changeStandby(is, node, m)
+	}
+	isReplaced := is.Node == v.Status.Standby.Node && is.OnTime()
+	isUnwanted := v.Spec.Standby.Every == 0 || deleted
+	if (isReplaced || isUnwanted) && m.To == "" && s.works(v) {
+		dropCopy(m, is.Former)
+		is.Former = ""
 	}
 	s.chosen[v.Metadata.Name] = is.Node
 	is.MaxLoss, is.Obstacle = 0, obstacle
@@ -344,6 +353,40 @@ func (s *standbys) assignStandby(v *volume, is *v1.VolumeStandbyStatus, m *v1.Vo
 		is.MaxLoss = v.Spec.Standby.MaxLoss
 	}
 	is.Obstacle = cmp.Or(is.Obstacle, why, s.manualCompanion(v))
+}
+
+// changeStandby makes another node the standby, or none. A whole copy stays where it is until that node has one.
+func (s *standbys) changeStandby(is *v1.VolumeStandbyStatus, node string, m *v1.VolumeMove) {
+	obsolete := is.Node
+	_, hasCopy := is.CopyTime(s.tx.Now())
+	if hasCopy && v1.ManagerLacking(control.List[v1.Node](s.tx), v1.FeatureFormerStandby) == nil {
+		obsolete, is.Former = is.Former, is.Node
+	}
+	dropCopy(m, obsolete)
+	is.Node = node
+}
+
+// dropCopy has a node remove its copy, unless the name is empty.
+func dropCopy(m *v1.VolumeMove, node string) {
+	if node != "" {
+		newTurn(m)
+		addLeftover(m, node)
+	}
+}
+
+// needsFormer reports whether the node of a volume has failed while only the former standby has a whole copy.
+func (s *standbys) needsFormer(v *volume) bool {
+	st := &v.Status.Standby
+	isAtRest := v.Status.Move.To == "" && v.Status.Step.Turn == 0 && v.Metadata.Deleted.IsZero()
+	if !s.isReady(st.Former) || !isAtRest || s.failure(v) == "" {
+		return false
+	}
+	_, hasCopy := st.CopyTime(s.tx.Now())
+	isAboutToReport := st.Copy.Turn != st.Turn && s.isReady(st.Node)
+	isWholeCopy := func(k v1.KeptData) bool {
+		return k.ID == v1.DataID(v.Metadata.Name, v.Metadata.UID) && k.Form == v1.KeptStray
+	}
+	return !hasCopy && !isAboutToReport && slices.ContainsFunc(s.nodeNamed(st.Former).Status.Kept, isWholeCopy)
 }
 
 // manualCompanion names a volume without which v does not fail over, and which never does by itself.

@@ -10,7 +10,7 @@ import (
 func TestReportsOnStandby(t *testing.T) {
 	old := meta.New[v1.Volume]("db")
 	old.Spec.Standby.Every = 1
-	old.Status.Node, old.Status.Standby = "primary", v1.VolumeStandbyStatus{Node: "standby", Turn: 5}
+	old.Status.Node, old.Status.Standby = "primary", v1.VolumeStandbyStatus{Node: "standby", Former: "other", Turn: 5}
 	for author, report := range map[string]func(*v1.VolumeStandbyStatus){
 		"primary": func(s *v1.VolumeStandbyStatus) { s.Writer.Turn = 5 },
 		"standby": func(s *v1.VolumeStandbyStatus) { s.Copy.Turn = 5 },
@@ -28,5 +28,9 @@ func TestReportsOnStandby(t *testing.T) {
 	restoreStandby(old, stripped)
 	if changes := meta.Diff(old, stripped); len(changes) > 0 {
 		t.Errorf("a node of an earlier release changes %v", changes)
+	}
+	stripped.Status.Standby.Former = ""
+	if restoreStandby(old, stripped); stripped.Status.Standby.Former != "other" {
+		t.Error("a node of 0.2.2 drops the former standby")
 	}
 }

@@ -163,6 +163,7 @@ func restoreStandby(old, new *v1.Volume) {
 	if isDecided(&old.Status.Standby) && !isDecided(&new.Status.Standby) {
 		new.Status.Standby = old.Status.Standby
 	}
+	new.Status.Standby.Former = old.Status.Standby.Former
 }
 
 // checkMove keeps a node from reporting on the data of a volume in place of the node that has it, or the one that gets it.

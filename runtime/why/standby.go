@@ -44,6 +44,9 @@ func (s *explainer) addStandby(x *v1.Volume) {
 			}
 		}
 	}
+	if st.Former != "" {
+		s.addDetail("its former standby, node %s, keeps what it has until the next one has a whole copy", st.Former)
+	}
 	if s.addPromotion(x) {
 		return
 	}
