@@ -28,6 +28,15 @@ func compareSubjects(a, b subject) int {
 // findings are the subjects that are not healthy. One that has not failed either is undecided, like a running update.
 type findings map[subject]why.Assessment
 
+func (found findings) failing() (n int) {
+	for _, f := range found {
+		if f.Failed() {
+			n++
+		}
+	}
+	return n
+}
+
 const (
 	// An assessment reads every task, so the pause between two grows with their number.
 	minPause     = time.Second

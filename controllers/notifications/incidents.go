@@ -27,6 +27,17 @@ const (
 // incidents are the reported failures.
 type incidents map[subject]v1.Incident
 
+// room returns how many more incidents can be opened.
+func (known incidents) room() int {
+	room := maxIncidents
+	for _, x := range known {
+		if isOpen(x) {
+			room--
+		}
+	}
+	return room
+}
+
 // report queues the failures and recoveries that are due, and returns when the next ones will be, or 0.
 func (r *run) report(found findings) time.Duration {
 	st, now, delay := r.status, r.tx.Now(), time.Duration(r.of.Spec.Delay)
@@ -36,6 +47,10 @@ func (r *run) report(found findings) time.Duration {
 		known[subject{x.Topic, x.About}] = x
 	}
 	c := r.Memory.of(r.of)
+	if losses := r.failovers(known); len(losses) > 0 {
+		st.Incidents = worthKeeping(known, now)
+		r.enqueue(losses, found.failing())
+	}
 	c.observe(known, found, now)
 	due := c.recoveries(known, found, now, delay)
 	maps.Copy(due, c.failures(known, found, now, delay))
@@ -69,8 +84,7 @@ func (r *run) report(found findings) time.Duration {
 		}
 	}
 	st.Incidents = worthKeeping(known, now)
-	maps.DeleteFunc(found, func(_ subject, f why.Assessment) bool { return !f.Failed() })
-	r.enqueue(alerts, len(found))
+	r.enqueue(alerts, found.failing())
 	return 0 // the commit triggers the next run
 }
 
@@ -120,7 +134,7 @@ func (c *clocks) isReported(s subject, x v1.Incident, f why.Assessment) bool {
 	switch {
 	case !isOpen(x):
 		return false
-	case !f.Failed(), f.Reason == v1.ReasonDiskLow:
+	case !f.Failed(), f.Reason == v1.ReasonDiskLow, f.Reason == why.ReasonFailedOver:
 		return true
 	case s.topic == v1.TopicNode, s.topic == v1.TopicVolume, s.topic == v1.TopicDisk && s.isNode():
 		// That a node is locked must not hide that it goes down, nor a warning that its disk is full.
@@ -151,12 +165,7 @@ func (c *clocks) failures(known incidents, found findings, now time.Time, delay 
 			c.failing[s] = failure{began: f.began, ended: now}
 		}
 	}
-	due, room := map[subject]time.Time{}, maxIncidents
-	for _, x := range known {
-		if isOpen(x) {
-			room--
-		}
-	}
+	due, room := map[subject]time.Time{}, known.room()
 	for _, s := range slices.SortedFunc(maps.Keys(found), compareSubjects) {
 		if !found[s].Failed() || isReported(s) || !isOpen(known[s]) && room <= 0 {
 			continue
@@ -205,6 +214,9 @@ func hold(delay time.Duration, relapses int) time.Duration {
 
 // opened returns the incident of a failure. was is the previous one of its subject, if any.
 func opened(was v1.Incident, s subject, f why.Assessment, began time.Time) v1.Incident {
+	if s.topic == v1.TopicVolume {
+		f.Revision = was.Revision // see failovers
+	}
 	x := v1.Incident{Topic: s.topic, About: s.about, Reason: f.Reason, Revision: f.Revision, Began: began}
 	if isOpen(was) && was.Revision == f.Revision {
 		x.Relapses = was.Relapses

@@ -9,7 +9,10 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// failoverNotice is how long a failover counts as a problem, so that it is posted even if the node is back at once.
+// ReasonFailedOver is the reason of a volume that has lost writes in a failover.
+const ReasonFailedOver = "FailedOver"
+
+// failoverNotice is how long a failover counts as a problem, so that it is noticed even if the node is back at once.
 const failoverNotice = 10 * time.Minute
 
 // assessFailover reports a recent loss of writes.
@@ -18,7 +21,7 @@ func (v *Input) assessFailover(x *v1.Volume) Assessment {
 	if f.Time.IsZero() || !v.within(f.Time, failoverNotice) {
 		return Assessment{}
 	}
-	return assessed(Degraded, "FailedOver", "%s", DescribeFailover(f)).since(f.Time)
+	return assessed(Degraded, ReasonFailedOver, "%s", DescribeFailover(f)).since(f.Time)
 }
 
 // assessStandby says whether the standby of a volume could take over as the spec asks. It is never Failing, and no
@@ -104,6 +107,22 @@ func (v *Input) assessStandbyImages(x *v1.Volume) Assessment {
 		return a.atMost(Progressing)
 	}
 	return a
+}
+
+// awaitsMove reports whether a pending task waits for a volume that changes its node as planned.
+func (v *Input) awaitsMove(t *v1.Task) bool {
+	reason := t.Status.Pending[0].Message
+	for name := range t.Spec.Volumes() {
+		x := get[v1.Volume](v, name)
+		if x == nil || DataUnavailable(*v, x) != "" {
+			continue
+		}
+		saysMoving := strings.HasPrefix(reason, "volume "+name+" is on its way") // also for a moment after the move
+		if saysMoving || x.Status.Move.To != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // StandbyIsReady reports whether the standby of a volume is up, and has a whole copy and the images.

@@ -212,7 +212,7 @@ func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
 	case st.Failures > 0:
 	case retriesPull:
 		a.Reason = v1.ReasonImagePull
-	case t.Spec.Node == "" && len(st.Pending) > 0 && !waitsForStop(t):
+	case t.Spec.Node == "" && len(st.Pending) > 0 && !waitsForStop(t) && !v.awaitsMove(t):
 		a.Reason = "Unschedulable"
 	case t.Spec.Node != "" && !slices.Contains(startReasons, st.Reason):
 	case v.within(t.Metadata.Created, startTime), v.within(st.StartedAt, startTime):

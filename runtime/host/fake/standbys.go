@@ -18,6 +18,7 @@ type replication struct {
 	terms    standby.Terms
 	outdated bool
 	copyTime time.Time // zero without a whole copy
+	frozenAt time.Time // for the last move; it dates the data that was handed over
 	tokens   int64
 
 	primary  *standby.Primary
@@ -161,7 +162,7 @@ func (s *disks) beginRound(round *standby.Round, d *volumeData) {
 	}
 	s.keepDiverged(v, d)
 	if d.made {
-		d.copy.data, d.copy.made, d.copyTime = d.data, true, time.Unix(1, 0)
+		d.copy.data, d.copy.made, d.copyTime = d.data, true, cmp.Or(d.frozenAt, time.Unix(1, 0))
 		d.made, d.arrivedIn = false, 0
 	}
 	d.copy.whole = 0

@@ -148,8 +148,8 @@ func (s *disks) reconcile(v host.Volume) (state host.VolumeState) {
 			state.Done = true
 		}
 		return state
-	case v.Move == host.MoveFreeze:
-		d.frozenFor = max(d.frozenFor, v.Turn)
+	case v.Move == host.MoveFreeze && v.Turn > d.frozenFor:
+		d.frozenFor, d.frozenAt = v.Turn, s.machine.Now()
 	}
 	if v.Move == "" && v.Turn > d.frozenFor {
 		d.frozenFor = 0

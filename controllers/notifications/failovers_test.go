@@ -1,0 +1,32 @@
+package notifications
+
+import (
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+func TestEachFailoverIsPostedOnce(t *testing.T) {
+	spec := plain
+	spec.Topics = []v1.Topic{v1.TopicVolume}
+	inSite(t, spec, func(t *testing.T, s *site) {
+		failedOver := func(turn int64) *v1.Volume {
+			v := meta.New[v1.Volume]("db")
+			v.Status.Node = "x"
+			v.Status.Standby.Failover = v1.VolumeFailover{Turn: turn, From: "y", Time: time.Now()}
+			return v
+		}
+		const loss = "Failure Volume Volume/db FailedOver"
+		s.put(nodeIn(v1.NodeReady, "x"), failedOver(10))
+		s.hears(loss)
+		s.put(failedOver(20))
+		s.hears(loss)
+		s.put(nodeIn(v1.NodeDown, "x"), failedOver(30))
+		s.hears(loss, "Failure Volume Volume/db NodeDown")
+		s.put(nodeIn(v1.NodeReady, "x"))
+		<-time.After(2 * relapseWithin)
+		s.hears("Recovery Volume Volume/db Recovered")
+	})
+}
