@@ -94,3 +94,20 @@ func TestPromotionComesFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingLeaseIsExplainedWithoutAMajority(t *testing.T) {
+	in := standbySite(t, automaticStandby, copyOnTime)
+	in.Stale, in.Node = true, "n1"
+	get[v1.Task](&in, "web-1-1").Status = v1.TaskStatus{Phase: v1.TaskRunning, Reason: v1.ReasonUndelivered,
+		Message: "waits for the lease to write volume db: neither the managers nor the standby on node n2 answer"}
+	for _, role := range []v1.Role{v1.RoleManager, v1.RoleWorker} {
+		get[v1.Node](&in, "n1").Status.Role = role
+		for _, key := range []meta.Key{{Kind: "Volume", Name: "db"}, {Kind: "Node", Name: "n1"}, serviceKey("web"), taskKey("web-1-1")} {
+			a, _ := Explain(in, key)
+			got := strings.Join(a.Lines(), "\n")
+			if !strings.Contains(got, "reconnect the standby") || strings.Contains(got, "takeover") != (role == v1.RoleManager) {
+				t.Errorf("answer of a %s = %q, want its way out", role, got)
+			}
+		}
+	}
+}

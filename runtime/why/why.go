@@ -71,6 +71,7 @@ func Explain(v Input, key meta.Key) (Answer, bool) {
 		s.addCauses(aspects)
 		if v.Stale {
 			s.markStale()
+			s.addMissingLease()
 		}
 	case key.Kind == v1.SetKind.Name: // a directory that was never read has no set
 		there = s.set(nil)

@@ -260,7 +260,10 @@ func (s *servers) takeLease(ctx context.Context, t host.Task) error {
 	if volume == "" {
 		return s.leases().Release(t.Name)
 	}
-	if err := s.leases().Acquire(ctx, t.Name, l); err != nil {
+	switch err := s.leases().Acquire(ctx, t.Name, l); {
+	case err != nil && len(l.Mounts) == 0:
+		return fmt.Errorf("the lease to write volume %s: %w", volume, err)
+	case err != nil:
 		return fmt.Errorf("a manager to confirm that no other task writes volume %s: %w", volume, err)
 	}
 	return nil
@@ -276,7 +279,10 @@ func (c *container) leaseExpired(e exitStatus) bool {
 	if len(l.Mounts) == 0 {
 		text = "was stopped, since neither the managers nor the standby of its volume confirmed for %s that it may continue"
 	}
-	c.h.emit(host.Event{Task: c.name, Warning: true, Reason: host.ReasonUnconfirmed, Message: fmt.Sprintf(text, l.For)})
+	text = fmt.Sprintf(text, l.For)
+	c.h.emit(host.Event{Task: c.name, Warning: true, Reason: host.ReasonUnconfirmed, Message: text})
+	// By the time the managers hear of it, they may have replaced the task. A worker can then only report on itself.
+	c.h.emit(host.Event{Warning: true, Reason: "LeaseExpired", Message: "task " + l.Task + " " + text})
 	return true
 }
 

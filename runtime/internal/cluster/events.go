@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -12,22 +13,32 @@ import (
 	"warren.io/warren/runtime/access"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/store"
 )
 
 // maxEvents is how many events of the host may wait for the store. The log has all of them.
 const maxEvents = 256 // one for each task of a full node
 
+// eventRetry is the wait before an event is offered again to managers that have no majority.
+const eventRetry = 2 * time.Second
+
 // Events writes events that no controller can know of.
 type Events struct {
 	log   logr.Logger
 	link  *Link
-	queue chan host.Event
+	queue chan datedEvent
+}
+
+// datedEvent is an event with the time at which it happened.
+type datedEvent struct {
+	host.Event
+	at time.Time
 }
 
 // NewEvents returns the events of a node. Only Enqueue may be called before the link has a store.
 func NewEvents(link *Link, log logr.Logger) *Events {
-	return &Events{log: log, link: link, queue: make(chan host.Event, maxEvents)}
+	return &Events{log: log, link: link, queue: make(chan datedEvent, maxEvents)}
 }
 
 // New returns an event of this node.
@@ -43,14 +54,22 @@ func (r *Events) As(source string) func(context.Context, control.Event) {
 }
 
 func (r *Events) record(ctx context.Context, s store.Store, source string, e control.Event) {
+	r.logDropped(ctx, e.Reason, r.commit(ctx, s, source, e, time.Now()))
+}
+
+func (r *Events) commit(ctx context.Context, s store.Store, source string, e control.Event, at time.Time) error {
 	find := func(k meta.Key) (meta.Object, bool) {
 		o, err := s.Get(ctx, k)
 		return o, err == nil
 	}
-	o := r.New(find, source, e, time.Now().UTC())
+	o := r.New(find, source, e, at.UTC())
 	_, err := s.Commit(ctx, store.Op{Verb: store.Put, Key: o.Key(), Object: o, Guard: store.Any})
+	return err
+}
+
+func (r *Events) logDropped(ctx context.Context, reason string, err error) {
 	if err != nil && ctx.Err() == nil {
-		r.log.Error(err, "an event was dropped", "reason", e.Reason)
+		r.log.Error(err, "an event was dropped", "reason", reason)
 	}
 }
 
@@ -61,19 +80,23 @@ func (r *Events) RecordHost(ctx context.Context, e host.Event) { r.hostEvent(ctx
 func (r *Events) Deliver(ctx context.Context, e host.Event) { r.hostEvent(ctx, r.link.uncached(), e) }
 
 func (r *Events) hostEvent(ctx context.Context, s store.Store, e host.Event) {
+	r.record(ctx, s, access.MachineSource, r.fromHost(e))
+}
+
+func (r *Events) fromHost(e host.Event) control.Event {
 	about := r.link.NodeKey()
 	if e.Task != "" {
 		about = meta.Key{Kind: v1.TaskKind.Name, Name: e.Task}
 	} else if e.Volume != "" {
 		about = meta.Key{Kind: v1.VolumeKind.Name, Name: e.Volume}
 	}
-	r.record(ctx, s, access.MachineSource, control.Event{About: about, Warning: e.Warning, Reason: e.Reason, Message: e.Message})
+	return control.Event{About: about, Warning: e.Warning, Reason: e.Reason, Message: e.Message}
 }
 
 // Enqueue has Run record an event. It does not wait.
 func (r *Events) Enqueue(e host.Event) {
 	select {
-	case r.queue <- e:
+	case r.queue <- datedEvent{e, time.Now()}:
 	default:
 	}
 }
@@ -83,8 +106,19 @@ func (r *Events) Run(ctx context.Context) {
 	for {
 		select {
 		case e := <-r.queue:
-			r.RecordHost(ctx, e)
+			r.recordQueued(ctx, e)
 		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// recordQueued waits for a majority of the managers. Some events, such as the end of a lease, only happen without one.
+func (r *Events) recordQueued(ctx context.Context, e datedEvent) {
+	for {
+		err := r.commit(ctx, r.link.Store, access.MachineSource, r.fromHost(e.Event), e.at)
+		if !errors.Is(err, store.ErrUnavailable) || !delay.Sleep(ctx, eventRetry) {
+			r.logDropped(ctx, e.Reason, err)
 			return
 		}
 	}
