@@ -158,6 +158,25 @@ func renameSet(d *day, a *app) {
 	rename(a.name+renamedSuffix, a.name)
 }
 
+// renameProject renames a Compose project that writes a host path, and renames it back. Each name is refused until the
+// service with the other one is deleted.
+func renameProject(d *day, a *app) {
+	renamed := &app{name: a.name + renamedSuffix, way: a.way, storage: a.storage, port: a.port,
+		version: a.version, replicas: a.replicas, rows: a.rows, slots: a.slots}
+	rename := func(from, to *app) {
+		file := d.write(to.file(), to.composeFile(d.path("srv")))
+		if _, all, code := d.try("apply", "-f", file, "--prune"); code == 0 || !strings.Contains(all, "delete "+from.ref()) {
+			d.t.Fatalf("exit code %d, want a refusal while %s exists\n%s", code, from.ref(), all)
+		}
+		d.ctl("delete", from.ref())
+		d.deliver(to)
+		d.settle(to)
+	}
+	rename(a, renamed)
+	rename(renamed, a)
+	d.deleteFile(renamed)
+}
+
 // renameKubernetes renames a Service alone, whose workload keeps its name and its task, and then with its Deployment.
 func renameKubernetes(d *day, a *app) {
 	check := d.rememberProcesses(a)

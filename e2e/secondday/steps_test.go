@@ -80,6 +80,7 @@ var longSteps = slices.Concat([]step{
 	{"flapping-link", current, hasVolume, flappingLink},
 	{"change-ranges", current, nil, changeRanges},
 	{"rename-set", current, func(a *app, _ release) bool { return a.way == &byFile }, renameSet},
+	{"rename-project", current, func(a *app, _ release) bool { return a.storage == hostPath }, renameProject},
 	{"rename-kubernetes", current, func(a *app, _ release) bool { return a.way.kubernetes }, renameKubernetes},
 	{"rename-settings", current, isCheckedSingle, renameSettings},
 	{"rename-user", current, byHand, renameUser},

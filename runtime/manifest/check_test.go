@@ -34,7 +34,9 @@ func TestRenameWithoutPrune(t *testing.T) {
 		{path: "/srv/", image: "db:1", want: true},
 		{path: "/srv/db", image: "other:1", oldSet: git, set: git, want: true},
 		{path: "/srv/db", image: "db:2", secret: "other", oldSet: git, set: git, refused: true},
-		{path: "/srv/db", image: "db:1", set: "store", prune: true, want: true},
+		{path: "/srv/db", image: "db:1", set: "store", prune: true, refused: true},
+		{path: "/srv/db", image: "db:2", set: git, refused: true},
+		{path: "/srv/db", image: "db:1", secret: "other", set: "store", want: true},
 		{path: "/srv/db", image: "backup:1", set: "store"},
 		{path: "/srv/db2", image: "db:1"},
 		{path: "/srv/db", image: "db:1", prune: true},
@@ -73,6 +75,32 @@ func TestRenameOfBuiltService(t *testing.T) {
 		_, err := manifest.Compare(t.Context(), memstore.New(old), []meta.Object{next}, manifest.Options{Set: "shop"})
 		if !errors.Is(err, want) {
 			t.Errorf("with the image %s: error = %v, want %v", image, err, want)
+		}
+	}
+}
+
+func TestRenamedProjectWritesHostPath(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(old, next *v1.Service)
+		want   error
+	}{
+		"nothing else": {func(_, _ *v1.Service) {}, manifest.ErrRenamed},
+		"built image":  {func(old, next *v1.Service) { old.Spec.Image, next.Spec.Image = "shop-db", "store-db" }, manifest.ErrRenamed},
+		"another built image": {func(old, next *v1.Service) {
+			old.Spec.Image, next.Spec.Image, next.Metadata.Name = "shop-db", "store-web", "store-web"
+		}, nil},
+		"scaled to zero": {func(old, _ *v1.Service) { old.Spec.Replicas = new(0) }, nil},
+		"reader":         {func(_, next *v1.Service) { next.Spec.Mounts[0].ReadOnly = true }, nil},
+		"cache": {func(old, next *v1.Service) {
+			old.Spec.Mounts[0].SameOnAllNodes, next.Spec.Mounts[0].SameOnAllNodes = true, true
+		}, nil},
+	} {
+		data := v1.Mount{Path: "/data", HostPath: "/srv/db"}
+		old, next := composeService("shop", "db", "db:1", data), composeService("store", "db", "db:1", data)
+		c.change(old, next)
+		_, err := manifest.Compare(t.Context(), memstore.New(old), []meta.Object{next}, manifest.Options{Set: "store"})
+		if !errors.Is(err, c.want) {
+			t.Errorf("%s: error = %v, want %v", name, err, c.want)
 		}
 	}
 }

@@ -21,6 +21,8 @@ type secondWriter struct {
 	mount     *v1.Mount // of next
 	// isRename is set if the new one evidently replaces the old one, and nothing keeps them from writing at once.
 	isRename bool
+	// inSet is set if the old one belongs to the set that is applied, so that pruning would remove it.
+	inSet bool
 }
 
 func (w secondWriter) storage() string { return cmp.Or(w.mount.HostPath, "volume "+w.mount.Volume) }
@@ -37,13 +39,18 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 				continue
 			}
 			w := secondWriter{old: old, next: next, mount: next.Spec.CommonStorage(&old.Spec.TaskTemplate, true)}
-			inSet := o.Set != "" && old.Metadata.Labels[SetLabel] == o.Set
+			w.inSet = o.Set != "" && old.Metadata.Labels[SetLabel] == o.Set
 			switch {
-			case w.mount == nil, inSet && o.Keeps != nil && o.Keeps(old.Key()):
-			case inSet:
-				w.isRename = !c.hasSingleWriter(w.mount) && w.replaces(o.Set)
+			case w.mount == nil, w.inSet && o.Keeps != nil && o.Keeps(old.Key()):
+			case w.inSet:
+				w.isRename = !o.Prune && !c.hasSingleWriter(w.mount) && w.replaces(o.Set)
 				all = append(all, w)
-			case !c.hasSingleWriter(w.mount) && w.sharesMount() && runAlike(old, next): // a renamed project, or a second one
+			case !old.Metadata.Deleted.IsZero(): // the new task waits for its tasks
+			case w.sharedData() != nil && hasSameImage(old, next) && old.Spec.Placement.Equal(next.Spec.Placement):
+				// A second project on the same data has other settings or ports. A renamed one has not.
+				w.mount, w.isRename = w.sharedData(), o.Set != "" && runAlike(old, next)
+				all = append(all, w)
+			case !c.hasSingleWriter(w.mount) && w.sharesMount() && runAlike(old, next): // storage that is made for sharing
 				all = append(all, w)
 			}
 		}
@@ -55,8 +62,7 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 // all of its services, so the old one was removed. Other sets may be applied file by file, so those have to be alike.
 func (w secondWriter) replaces(set string) bool {
 	if strings.HasPrefix(set, v1.GitSetPrefix) || isCompose(w.next) {
-		sameImage := imageBase(w.old) == imageBase(w.next) || builtAlike(w.old, w.next)
-		return sameImage && w.sharesMount()
+		return hasSameImage(w.old, w.next) && w.sharesMount()
 	}
 	return runAlike(w.old, w.next)
 }
@@ -70,6 +76,19 @@ func (w secondWriter) sharesMount() bool {
 		}
 	}
 	return false
+}
+
+// sharedData returns a mount of the new service at which both keep data in the same host path, or nil.
+func (w secondWriter) sharedData() *v1.Mount {
+	dataOf := func(m *v1.Mount) []string { return (&v1.TaskTemplate{Mounts: []v1.Mount{*m}}).DataPaths() }
+	for a := range w.old.Spec.AllMounts() {
+		for b := range w.next.Spec.AllMounts() {
+			if data := dataOf(b); len(data) > 0 && slices.Equal(data, dataOf(a)) && a.Target() == b.Target() {
+				return b
+			}
+		}
+	}
+	return nil
 }
 
 func isCompose(s *v1.Service) bool { return s.Metadata.Annotations[v1.AnnotationCompose] != "" }
@@ -86,7 +105,18 @@ func (c *checker) hasSingleWriter(m *v1.Mount) bool {
 // runAlike reports whether two services run one program in the same way, perhaps in different versions.
 func runAlike(a, b *v1.Service) bool {
 	samePlace := a.Spec.Placement.Equal(b.Spec.Placement) && slices.Equal(a.Spec.Ports, b.Spec.Ports)
-	return samePlace && programOf(a) == programOf(b)
+	return samePlace && hasSameImage(a, b) && settingsOf(a) == settingsOf(b)
+}
+
+// hasSameImage ignores the version, and a name that follows from that of the service.
+func hasSameImage(a, b *v1.Service) bool {
+	if imageBase(a) == imageBase(b) {
+		return true
+	}
+	setOfA, setOfB := a.Metadata.Labels[SetLabel], b.Metadata.Labels[SetLabel]
+	// Two projects build different programs, unless a service has the same name in both.
+	sameName := strings.TrimPrefix(a.Metadata.Name, setOfA) == strings.TrimPrefix(b.Metadata.Name, setOfB)
+	return builtAlike(a, b) && (setOfA == setOfB || sameName)
 }
 
 // imageBase returns the name of a service's image without its registry and version.
@@ -106,10 +136,13 @@ func builtAlike(a, b *v1.Service) bool {
 }
 
 // programOf identifies what a service runs, without what follows from its name.
-func programOf(s *v1.Service) string {
+func programOf(s *v1.Service) string { return imageBase(s) + " " + settingsOf(s) }
+
+// settingsOf is like programOf without the image.
+func settingsOf(s *v1.Service) string {
 	from := meta.CloneOf(s).Spec
 	t := v1.TaskTemplate{
-		Image: imageBase(s), Command: from.Command, Args: from.Args, WorkingDir: from.WorkingDir,
+		Command: from.Command, Args: from.Args, WorkingDir: from.WorkingDir,
 		Env: from.Env, EnvFrom: from.EnvFrom, Mounts: from.Mounts, Devices: from.Devices,
 	}
 	if isCompose(s) { // its other objects are named after it, or after its project
@@ -124,12 +157,19 @@ func programOf(s *v1.Service) string {
 
 // checkRenames refuses a rename that leaves the old service running. A warning would come too late for its data.
 func checkRenames(plan Plan, o Options, before State) error {
-	if o.Prune || o.Set == "" {
+	if o.Set == "" {
 		return nil
 	}
 	var all []error
 	for _, w := range newChecker(plan, before).secondWriters(o) {
 		if !w.isRename {
+			continue
+		}
+		if !w.inSet {
+			all = append(all, fmt.Errorf("service %s writes %s and is just like service %[3]s, which is not in this set, so %[4]w; "+
+				"if the project or set was renamed, first run: warrenctl delete service/%[3]s, or prune it from its source; "+
+				"to run both, make them differ, as in an environment variable",
+				w.next.Metadata.Name, w.storage(), w.old.Metadata.Name, ErrRenamed))
 			continue
 		}
 		remedy := "add --prune, or first run: warrenctl delete service/" + w.old.Metadata.Name
@@ -145,7 +185,7 @@ func checkRenames(plan Plan, o Options, before State) error {
 // forgottenWriters finds the second writers that may be meant.
 func (c *checker) forgottenWriters(o Options) {
 	for _, w := range c.secondWriters(o) {
-		if w.isRename && !o.Prune { // see checkRenames
+		if w.isRename { // see checkRenames
 			continue
 		}
 		effect := "both run, on the same data or on different nodes"
