@@ -40,6 +40,14 @@ func DiskFaultOf(n *Node) DiskFault {
 	return n.Status.DiskFault
 }
 
+// VolumesFaultOf is like DiskFaultOf for the disk of the node's volumes.
+func VolumesFaultOf(n *Node) DiskFault {
+	if n == nil || n.Status.VolumesFault.Reason == "" || Lacks(n, FeatureMachineProblems) {
+		return DiskFault{}
+	}
+	return n.Status.VolumesFault
+}
+
 // PreventsTasks reports whether a node with this fault gets no tasks. A full disk does not count: a new task may
 // replace the one that has filled it.
 func (f DiskFault) PreventsTasks() bool { return f.Reason != "" && f.Reason != DiskNoSpace }

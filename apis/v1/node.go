@@ -101,6 +101,8 @@ type NodeStatus struct {
 	DiskFull string `json:"diskFull,omitempty"`
 	// DiskFault is why the node cannot write to its data directory now, or cannot run tasks at all. Since 0.2.2.
 	DiskFault DiskFault `json:"diskFault,omitzero"`
+	// VolumesFault is why the node cannot write to its volume pool, or to a separate disk for volumes. Since 0.2.3.
+	VolumesFault DiskFault `json:"volumesFault,omitzero"`
 	// DiskFree is roughly the free space in the data directory. Only large changes are reported. Since 0.2.2.
 	DiskFree meta.Bytes `json:"diskFree,omitempty"`
 

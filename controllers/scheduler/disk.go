@@ -27,6 +27,29 @@ var fitMachine = filter{
 	detail: func(_ *v1.Task, p *nodeInfo) string { return "cannot run tasks: " + p.node.Status.DiskFault.Message },
 }
 
+// workingVolumesDisk keeps new volumes and standbys off a faulty disk, to which they would stay bound.
+var workingVolumesDisk = filter{
+	cause: v1.CauseDiskFault,
+	admits: func(t *v1.Task, p *nodeInfo) bool {
+		return !v1.VolumesFaultOf(p.node).PreventsTasks() || !p.gainsVolume(t)
+	},
+	one:  "1 node cannot write to its disk for volumes",
+	many: "%d nodes cannot write to their disks for volumes",
+	detail: func(_ *v1.Task, p *nodeInfo) string {
+		return "cannot write to its disk for volumes: " + p.node.Status.VolumesFault.Message
+	},
+}
+
+// gainsVolume reports whether a task has a volume that is not on the node yet.
+func (p *nodeInfo) gainsVolume(t *v1.Task) bool {
+	for name := range t.Spec.Volumes() {
+		if v := p.volumes[name]; v != nil && v.Status.Node != p.name {
+			return true
+		}
+	}
+	return false
+}
+
 // workingDisk is the last filter, so its cause means that the task fits once the disk works again.
 var workingDisk = filter{
 	cause: v1.CauseDiskFault,
@@ -69,8 +92,9 @@ func mayLackDisk(t *v1.Task, p *nodeInfo) int {
 }
 
 // hasFullDisk ranks a node without free space last.
-func hasFullDisk(_ *v1.Task, p *nodeInfo) int {
-	if v1.DiskFaultOf(p.node).Reason != "" {
+func hasFullDisk(t *v1.Task, p *nodeInfo) int {
+	lacksRoomForVolume := v1.VolumesFaultOf(p.node).Reason != "" && p.gainsVolume(t)
+	if v1.DiskFaultOf(p.node).Reason != "" || lacksRoomForVolume {
 		return 1
 	}
 	return 0

@@ -49,6 +49,7 @@ var filters = []filter{
 	}},
 	diskSpace,
 	fitMachine,
+	workingVolumesDisk,
 	workingDisk,
 }
 

@@ -61,7 +61,7 @@ func nodeChanged(old, new meta.Object) []string {
 		if old.(*v1.Node).Spec == new.(*v1.Node).Spec && a.State == b.State && a.Capacity == b.Capacity && a.Version == b.Version && maps.Equal(a.Devices, b.Devices) &&
 			maps.EqualFunc(a.DeviceNames, b.DeviceNames, slices.Equal) && v1.SameKept(old.(*v1.Node), new.(*v1.Node)) &&
 			a.DiskFault == b.DiskFault && a.DiskFree == b.DiskFree && v1.SameFeatures(old.(*v1.Node), new.(*v1.Node)) &&
-			v1.SamePlacementAttributes(old.(*v1.Node), new.(*v1.Node)) {
+			a.VolumesFault == b.VolumesFault && v1.SamePlacementAttributes(old.(*v1.Node), new.(*v1.Node)) {
 			return nil
 		}
 	}

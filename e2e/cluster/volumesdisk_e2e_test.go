@@ -39,15 +39,20 @@ func TestVolumesDiskFault(t *testing.T) {
 	}
 	m.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
   spec: {image: "warren.io/hello:1"}}`, "--wait")
+	m.Ctl("create", "volume", "cache")
+	m.Apply(`{apiVersion: warren.io/v1, kind: Service, metadata: {name: web},
+  spec: {image: "warren.io/hello:1", mounts: [{path: /data, volume: cache}]}}`)
+	awaitCause("service/web", "cannot write to its disk for volumes")
 	c.succeed(disk.Thaw())
 	awaitCause("volume/db", "has its data on node m")
+	awaitCause("volume/cache", "has its data on node m")
 
 	c.succeed(disk.Abort())
 	out, _, err := m.Run("", m.Binary("warren"), "check")
 	if err == nil || !strings.Contains(out, "volumes is on a read-only file system") {
 		t.Errorf("warren check does not name the fault: %v\n%s", err, out)
 	}
-	if left, _ := os.ReadDir(lender.DataDir); len(left) != 2 {
-		t.Errorf("the disk has %v, want the volume and lost+found", left)
+	if left, _ := os.ReadDir(lender.DataDir); len(left) != 4 {
+		t.Errorf("the disk has %v, want two volumes, kept and lost+found", left)
 	}
 }

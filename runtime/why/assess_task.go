@@ -263,6 +263,9 @@ func (v *Input) machineProblem(svc *v1.Service, t *v1.Task) (meta.Key, string) {
 	if n == nil && svc != nil && v.isAnyNodeOut() {
 		n = get[v1.Node](v, v.nodes().Awaited(svc, t))
 	}
+	if faulty := v.awaitedVolumesDisk(t); n == nil && faulty != nil {
+		return faulty.Key(), "node " + faulty.Metadata.Name + " takes no new volume: " + faulty.Status.VolumesFault.Message
+	}
 	shortage, isShort := foreignShortage(n, t)
 	switch {
 	case n == nil:

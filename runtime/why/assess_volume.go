@@ -1,6 +1,7 @@
 package why
 
 import (
+	"slices"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -68,6 +69,9 @@ func (v *Input) faultyVolume(t *v1.Task) string {
 
 // volumesFault returns why the volumes on a node cannot be written, or "".
 func (v *Input) volumesFault(n *v1.Node) (fault string) {
+	if reported := v1.VolumesFaultOf(n); reported.Reason != "" {
+		return reported.Message
+	}
 	v.Snapshot.Each(v1.VolumeKind.Name, func(o meta.Object) bool {
 		if x := o.(*v1.Volume); x.Status.Node == n.Metadata.Name {
 			fault = v.volumeFault(x)
@@ -75,6 +79,20 @@ func (v *Input) volumesFault(n *v1.Node) (fault string) {
 		return fault == ""
 	})
 	return fault
+}
+
+// awaitedVolumesDisk returns a node that refuses the new volume of a pending task because of its disk, or nil.
+func (v *Input) awaitedVolumesDisk(t *v1.Task) *v1.Node {
+	isDiskFault := func(r v1.PendingReason) bool { return r.Cause == v1.CauseDiskFault }
+	if !slices.ContainsFunc(t.Status.Pending, isDiskFault) || len(t.Spec.Volumes()) == 0 {
+		return nil
+	}
+	for _, n := range objectsOf[v1.Node](v) {
+		if v1.VolumesFaultOf(n).PreventsTasks() {
+			return n
+		}
+	}
+	return nil
 }
 
 func assessSize(x *v1.Volume) Assessment {

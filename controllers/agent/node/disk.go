@@ -26,6 +26,17 @@ func (c Controller) describeDisk(s *v1.NodeStatus, reportedSize meta.Bytes) {
 	s.DiskFree = roughlyFree(s.DiskFree, free)
 }
 
+// describeVolumesDisk reports a fault also while the node has no volume that could show it.
+func (c Controller) describeVolumesDisk(s *v1.NodeStatus, managersKnow func(v1.Feature) bool) {
+	if c.VolumesFault == nil || !managersKnow(v1.FeatureMachineProblems) {
+		s.VolumesFault = v1.DiskFault{}
+		return
+	}
+	if fault, known := c.VolumesFault(); known { // a fault from before a restart may still last
+		s.VolumesFault = fault
+	}
+}
+
 // roughlyFree returns the free space to report. The reported value stays while it is in a band below the truth, and
 // else moves to the middle of that, so a steady node writes nothing. It is never 0, which means unknown.
 func roughlyFree(reported, free meta.Bytes) meta.Bytes {

@@ -40,6 +40,8 @@ type Controller struct {
 	DiskFull func() string
 	// DiskFault returns why the data directory cannot be written. It may be nil. Changes trigger another run.
 	DiskFault func() v1.DiskFault
+	// VolumesFault is like DiskFault for the disk of the volumes, which is not known at first.
+	VolumesFault func() (fault v1.DiskFault, known bool)
 	// DiskSpace returns the size of its file system, 0 if unknown, and the free space. It may be nil. Changes trigger
 	// another run.
 	DiskSpace func() (size, free meta.Bytes)
@@ -71,7 +73,7 @@ func (c Controller) Contract() control.Contract {
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "Node", Items: c.nodeChanged}, {Kind: "Cluster"}, {Kind: "Task", Items: hostNetworkChanged}},
 		Writes: []string{"Node", "Node.status.{os,arch,hostname,kernel,version,features,capacity,role,address,trusts,signer,images,sealKey,locked,diskFull,devices,deviceNames,downloading,hostPaths}",
-			"Node.status.{diskFault,diskFree,problems,shortages,stopped,fallbackVersion}"},
+			"Node.status.{diskFault,volumesFault,diskFree,problems,shortages,stopped,fallbackVersion}"},
 	}
 }
 
@@ -132,6 +134,7 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 			n.Status.DiskFault, n.Status.DiskFree, n.Status.Capacity.Disk = v1.DiskFault{}, 0, 0
 		}
 		c.describeFitness(tx, n, managersKnow)
+		c.describeVolumesDisk(&n.Status, managersKnow)
 		n.Status.Stopped = false
 		n.Status.Features, n.Status.HostPaths, n.Status.Shortages = nil, nil, nil
 		if c.Shortages != nil && managersKnow(v1.FeatureShortages) {

@@ -32,7 +32,10 @@ const (
 
 func (j *Judge) excuseOf(svc *v1.Service, t *v1.Task) excuse {
 	st := &t.Status
+	isDiskFault := func(r v1.PendingReason) bool { return r.Cause == v1.CauseDiskFault }
 	switch {
+	case slices.ContainsFunc(st.Pending, isDiskFault) && len(t.Spec.Volumes()) > 0: // no disk can take its volume
+		return strongExcuse
 	case st.Reason == v1.ReasonDependency:
 	case st.Failures == 0 && (st.Ready || slices.Contains([]string{"", v1.ReasonStarting, v1.ReasonPrepared}, st.Reason)):
 		return noExcuse

@@ -3,6 +3,7 @@ package rollback
 import (
 	"testing"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 )
 
@@ -26,6 +27,17 @@ func TestSkips(t *testing.T) {
 		}
 		if got := Skips(restored, append(all, restored)); got != want {
 			t.Errorf("Skips after %s = %t, want %t", history, got, want)
+		}
+	}
+}
+
+func TestWaitingForADiskOfVolumesIsExcused(t *testing.T) {
+	for cause, want := range map[string]excuse{v1.CauseDiskFault: strongExcuse, "memory": noExcuse} {
+		task := meta.New[v1.Task]("db-1-2")
+		task.Spec.Mounts = []v1.Mount{{Path: "/data", Volume: "db"}}
+		task.Status.Pending = []v1.PendingReason{{Cause: cause}}
+		if got := new(Judge).excuseOf(meta.New[v1.Service]("db"), task); got != want {
+			t.Errorf("excuse of a task that is pending for %s = %d, want %d", cause, got, want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (a *Agent) guardDisk(ctx context.Context) {
 	c.Ledger = guardedLedger{c.Ledger, guard}
 
 	volumesGuard := a.Disk.NewVolumesGuard()
-	c.VolumesFault = a.Disk.VolumesFault
+	c.VolumesFault, c.Node.VolumesFault = a.Disk.VolumesFault, a.Disk.VolumesFault
 	c.Volumes = guardedVolumes{c.Volumes, volumesGuard}
 
 	wake := a.enqueue(agentnode.Name, tasks.Name, volumes.Name, agentimages.Name)
