@@ -12,9 +12,9 @@ import (
 // has said, and every manager writes that to its disk. So a node that reports too often pauses.
 const (
 	maxOwnReports = 60
-	// repeatWeight is how many reports one counts for if it repeats a value, which somebody must have overwritten.
+	// maxRepeats is how many reports may repeat a value, which somebody must have overwritten.
 	// A node that starts has much to report, but all of it is new.
-	repeatWeight    = 4
+	maxRepeats      = 15
 	ownReportWindow = 10 * time.Second
 	ownReportPause  = time.Minute
 )
@@ -23,27 +23,30 @@ var errDuplicateNode = errors.New("the description of this node keeps changing: 
 
 // reportLimiter counts what a node reports about itself.
 type reportLimiter struct {
-	since time.Time
-	count int
-	until time.Time // the pause ends
-	last  patch     // the values reported in this window, by path
+	since   time.Time
+	count   int
+	repeats int
+	until   time.Time // the pause ends
+	last    patch     // the values reported in this window, by path
 }
 
-// exceeded reports whether this was one report too many.
-func (c *reportLimiter) exceeded(now time.Time, report patch) bool {
-	if now.Sub(c.since) > ownReportWindow {
-		c.since, c.count, c.last = now, 0, patch{}
+// add counts a report, and reports whether the node seems to have a twin. Too much news only waits for the next window.
+func (c *reportLimiter) add(now time.Time, report patch) (hasTwin bool) {
+	if now.Sub(c.since) >= ownReportWindow {
+		*c = reportLimiter{since: now, last: patch{}}
 	}
+	c.count++
 	if c.record("", report) {
-		c.count += repeatWeight
-	} else {
-		c.count++
+		c.repeats++
 	}
-	if c.count < maxOwnReports {
-		return false
+	switch {
+	case c.repeats >= maxRepeats:
+		c.until = now.Add(ownReportPause)
+		return true
+	case c.count >= maxOwnReports:
+		c.until = c.since.Add(ownReportWindow)
 	}
-	c.since, c.until = time.Time{}, now.Add(ownReportPause)
-	return true
+	return false
 }
 
 // record remembers the values of a report, and reports whether one of them is the same as last time.

@@ -5,21 +5,28 @@ import (
 	"time"
 )
 
-func TestNewsIsLimitedLaterThanRepeats(t *testing.T) {
+func TestOnlyRepeatsSuggestACopiedDisk(t *testing.T) {
+	type outcome struct {
+		reports int
+		pause   time.Duration
+		hasTwin bool
+	}
 	for name, c := range map[string]struct {
 		value func(report int) int
-		want  int
+		want  outcome
 	}{
-		"news":    {func(report int) int { return report }, 60},
-		"repeats": {func(int) int { return 0 }, 16},
+		"news":                   {func(report int) int { return report }, outcome{60, ownReportWindow, false}},
+		"news and a few repeats": {func(report int) int { return max(report, 10) }, outcome{60, ownReportWindow, false}},
+		"repeats":                {func(int) int { return 0 }, outcome{16, ownReportPause, true}},
 	} {
 		var limiter reportLimiter
-		now, got := time.Now(), 1
-		for !limiter.exceeded(now, patch{"status": map[string]any{"images": c.value(got)}}) {
-			got++
+		var got outcome
+		for now := time.Now(); got.pause <= 0; got.reports++ {
+			got.hasTwin = limiter.add(now, patch{"status": map[string]any{"images": c.value(got.reports)}})
+			got.pause = limiter.until.Sub(now)
 		}
 		if got != c.want {
-			t.Errorf("%s: the node pauses after %d reports, want %d", name, got, c.want)
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }

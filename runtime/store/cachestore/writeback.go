@@ -128,7 +128,7 @@ func (r *reporter) acknowledged(what []sentObject, rev store.Revision) {
 	r.objects.rev++
 	var changes []store.Change
 	for _, x := range what {
-		if r.isOwnNode(x.key) && r.limiter.exceeded(time.Now(), x.change) {
+		if r.isOwnNode(x.key) && r.limiter.add(time.Now(), x.change) {
 			r.config.Log.Error(errDuplicateNode, "reporting to the managers less often", "wait", ownReportPause.String())
 		}
 		e := r.objects.entries[x.key]
