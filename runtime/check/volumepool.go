@@ -10,12 +10,14 @@ import (
 func (e *examination) volumePool() []Finding {
 	const manual = "warrenctl help storage"
 	p := pool.At(e.DataDir)
-	ignored := p.Ignored(e.VolumePool)
+	ignored, unreserved := p.Ignored(e.VolumePool), p.CheckReserved()
 	switch err := p.Check(e.VolumePool); {
 	case err != nil:
 		return []Finding{warning("volume pool: %v", err).try(manual).failedIf(!errors.Is(err, pool.ErrInUse))}
 	case p.Exists() && !p.Available() && e.running != nil:
 		return []Finding{failed("the volume pool %s is not mounted", p.Image()).try(manual)}
+	case unreserved != nil:
+		return []Finding{warning("%v", unreserved).try(manual)}
 	case ignored != "":
 		return []Finding{warning("%s", ignored).try(manual)}
 	case p.Exists():

@@ -2,6 +2,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +93,7 @@ func (v *Pool) keep(ctx context.Context) {
 		wait := poolInterval
 		if v.mount(ctx, p) {
 			failures = 0
-			v.setWarning("VolumePoolNotReserved", p.Grow(v.Size))
+			v.setWarning("VolumePoolNotReserved", cmp.Or(p.Grow(v.Size), p.CheckReserved()))
 		} else {
 			failures++
 			wait = delay.Backoff(failures, time.Second, poolInterval)

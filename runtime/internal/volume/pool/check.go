@@ -42,12 +42,36 @@ func (p Pool) Ignored(size meta.Bytes) string {
 		return fmt.Sprintf("--volume-pool %s is ignored: the pool has %s, and cannot shrink", size, p.Size())
 	case !p.Exists() && p.diskSharesBlocks():
 		return fmt.Sprintf("--volume-pool is ignored: %s is on XFS or Btrfs, which need no pool", p.volumes())
+	case !p.Exists() && p.copyOnWriteDisk() != "":
+		return fmt.Sprintf("--volume-pool is ignored: %s cannot reserve space for a pool; mount XFS at %s instead",
+			p.copyOnWriteDisk(), p.volumes())
 	}
 	return ""
 }
 
 func (p Pool) needsCreation(size meta.Bytes) bool {
-	return size > 0 && !p.Exists() && !p.diskSharesBlocks()
+	return size > 0 && !p.Exists() && !p.diskSharesBlocks() && p.copyOnWriteDisk() == ""
+}
+
+const zfsMagic = 0x2fc12fc1
+
+// copyOnWrite names the file systems that need a free block for each write, whatever fallocate has answered.
+var copyOnWrite = map[uint32]string{zfsMagic: "ZFS", unix.BTRFS_SUPER_MAGIC: "Btrfs", unix.BCACHEFS_SUPER_MAGIC: "bcachefs"}
+
+// copyOnWriteDisk returns the name of the image's file system if that cannot reserve space, or "".
+func (p Pool) copyOnWriteDisk() string {
+	disk, _ := statDisk(p.dir())
+	return copyOnWrite[uint32(disk.Type)]
+}
+
+// CheckReserved returns an error for a pool that works, but on a file system that cannot reserve its space.
+func (p Pool) CheckReserved() error {
+	kind := p.copyOnWriteDisk()
+	if kind == "" || !p.Exists() {
+		return nil
+	}
+	return fmt.Errorf("%s cannot reserve space for the volume pool, so all volumes fail if the disk of %s fills up; "+
+		"keep space free there, or remove the pool", kind, p.dataDir)
 }
 
 func (p Pool) diskSharesBlocks() bool {

@@ -49,6 +49,15 @@ func (p Pool) measure() (size, allocated meta.Bytes) {
 	return meta.Bytes(image.Size), meta.Bytes(image.Blocks) * 512
 }
 
+// missing returns how much has to be allocated for an image of some size. Holes do not count where they cannot be filled.
+func (p Pool) missing(size meta.Bytes) meta.Bytes {
+	length, allocated := p.measure()
+	if length >= size && p.copyOnWriteDisk() != "" {
+		return 0
+	}
+	return size - allocated
+}
+
 // Grow extends a pool that is available and smaller than size. It also completes an interrupted growth, and allocates
 // the holes of an image that was trimmed or copied. Otherwise it writes nothing.
 func (p Pool) Grow(size meta.Bytes) error {
@@ -67,8 +76,7 @@ func (p Pool) Grow(size meta.Bytes) error {
 
 // allocate gives the image a size, with a block on the disk for each of its own: XFS shuts down if a write fails.
 func (p Pool) allocate(size meta.Bytes) error {
-	before, allocated := p.measure()
-	if before >= size && allocated >= size {
+	if p.Size() >= size && p.missing(size) <= 0 {
 		return nil
 	}
 	if err := p.checkRoomForImage(size); err != nil {
@@ -91,8 +99,7 @@ func (p Pool) allocate(size meta.Bytes) error {
 }
 
 func (p Pool) checkRoomForImage(size meta.Bytes) error {
-	_, allocated := p.measure()
-	return p.checkRoom(size - allocated)
+	return p.checkRoom(p.missing(size))
 }
 
 // checkRoom fails unless the disk of the data directory can spare so much. The store, images and logs need it, too.

@@ -229,3 +229,30 @@ func TestRefusedCreation(t *testing.T) {
 	}
 	m.expect("rows")
 }
+
+// TestDiskThatCannotReserve lets ext4 pass for ZFS, which few kernels have.
+func TestDiskThatCannotReserve(t *testing.T) {
+	fresh, old := newMachine(t), newMachine(t)
+	succeed(t, errors.Join(old.prepare(MinSize), old.CheckReserved()))
+	old.run("fallocate", "--punch-hole", "--offset", "400M", "--length", "100M", old.Image())
+	copyOnWrite[unix.EXT4_SUPER_MAGIC] = "ZFS"
+	defer delete(copyOnWrite, unix.EXT4_SUPER_MAGIC)
+
+	succeed(t, errors.Join(fresh.prepare(MinSize), fresh.CheckReserved()))
+	if fresh.Exists() {
+		t.Error("a pool was created, want none")
+	}
+	failsWith(t, errors.New(fresh.Ignored(MinSize)), "ZFS cannot reserve")
+
+	succeed(t, old.prepare(MinSize))
+	if size, allocated := old.measure(); allocated >= size {
+		t.Error("the image was allocated again, which an idle node would repeat each minute")
+	}
+	failsWith(t, old.CheckReserved(), "ZFS cannot reserve")
+	succeed(t, old.prepare(2*MinSize))
+	if got := old.Size(); got != 2*MinSize {
+		t.Errorf("size = %s, want %s", got, 2*MinSize)
+	}
+	succeed(t, errors.Join(old.prepare(Off), old.CheckReserved()))
+	old.expect("rows")
+}
