@@ -12,6 +12,9 @@
 // All day a witness compares the clients' requests with what the cluster reports and posts to a webhook: what has not
 // served for a minute is called healthy nowhere and has been posted, and what serves is not posted as failed.
 //
+// TestPairsOnData takes two operations on data in a row, with a death between or right after them. What was reported
+// complete must not be undone silently. Its steps have names like restore,promote,backup.
+//
 // A failure prints the commands so far, and how to repeat them:
 //
 //	SEED=7 STEPS=40 make test-e2e RUN='TestSecondDay$'

@@ -177,7 +177,8 @@ func (c *client) copied(slot int, f func()) contents {
 
 // replaced records that f replaces the data of a replica. Only this and mayLose let a step discard rows.
 func (c *client) replaced(slot int, with contents, f func()) {
-	newer := slices.DeleteFunc(c.expected(slot).present, func(key int) bool { return key < with.until })
+	before := c.expected(slot)
+	newer := slices.DeleteFunc(slices.Concat(before.absent, before.present), func(key int) bool { return key < with.until })
 	f()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,11 +186,12 @@ func (c *client) replaced(slot int, with contents, f func()) {
 }
 
 // mayLose records a failover to a copy of some time. Requests from the key until on have not reached the old data.
+// Rows that a restore has brought back must stay, however old the copy is.
 func (c *client) mayLose(slot int, copied time.Time, until int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.ledger(slot)
-	l.present = slices.DeleteFunc(l.present, func(key int) bool { return key < until && c.acked[key].After(copied) })
+	l.present = slices.DeleteFunc(l.present, func(key int) bool { return l.from <= key && key < until && c.acked[key].After(copied) })
 }
 
 // compare returns an error unless the keys of a replica's rows are as expected.

@@ -87,6 +87,9 @@ func runDay(t *testing.T, steps []step, seed, count int) {
 		}
 	})
 	turns := d.plan(steps, seed, count, only)
+	if slices.ContainsFunc(turns, func(x turn) bool { return x.client != current }) {
+		d.buildReleasedClients()
+	}
 	d.open()
 	d.openDoor()
 	d.openOffice()

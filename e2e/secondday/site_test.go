@@ -62,13 +62,16 @@ func newSite(t *testing.T) *site {
 	c := harness.New(t)
 	s := &site{t: t, cluster: c, manager: c.Add("m"), worker: c.Add("w"), dir: t.TempDir(), release: current, client: current}
 	s.clients = map[release]string{current: artifacts.Warrenctl}
-	for _, r := range []release{v01, v02} {
-		s.clients[r] = filepath.Join(s.local("../../hack/released-build", r.String()), "warrenctl")
-	}
 	if !strings.Contains(s.local(artifacts.Warrenctl, "volume", "--help"), "export") {
 		s.release = v02
 	}
 	return s
+}
+
+func (s *site) buildReleasedClients() {
+	for _, r := range []release{v01, v02} {
+		s.clients[r] = filepath.Join(s.local("../../hack/released-build", r.String()), "warrenctl")
+	}
 }
 
 // open starts the nodes.

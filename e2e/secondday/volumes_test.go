@@ -236,6 +236,9 @@ func loseNode(d *day, a *app) {
 	}
 	d.join()
 	d.awaitPinned("w")
+	if d.release == current && strings.Contains(d.worker.Log(), "a copy of its disk") {
+		d.t.Error("the new w logs that its disk was copied")
+	}
 }
 
 // awaitPinned waits until the volumes whose spec.node names a node are there. warrenctl 0.2 moves a volume by that field, and no
@@ -322,12 +325,7 @@ func removeKept(d *day, a *app) {
 // restoreFromTarget backs up a volume twice to a BackupTarget on the other node, and restores the newer backup.
 func restoreFromTarget(d *day, a *app) {
 	s := d.anySlot(a)
-	file := d.write("target.yaml", fmt.Sprintf(`apiVersion: warren.io/v1
-kind: BackupTarget
-metadata: {name: offsite}
-spec: {url: "node://%s%s", volumes: [%s], passphrase: {secret: vault, key: passphrase}}
-`, d.otherNode(s.node), d.newDir("target"), s.volume))
-	d.ctl("apply", "-f", file)
+	file := d.addTarget(s, d.otherNode(s.node), d.newDir("target"))
 	var newest contents
 	for range 2 {
 		newest = a.rows.copied(s.number, func() { d.ctl("backup", "run", "offsite", "--timeout", "80s") })
@@ -335,4 +333,15 @@ spec: {url: "node://%s%s", volumes: [%s], passphrase: {secret: vault, key: passp
 	}
 	d.replaceData(a, s, newest, "volume", "restore", s.volume, "--from", "backuptarget/offsite")
 	d.ctl("delete", "-f", file, "--wait")
+}
+
+// addTarget applies the BackupTarget offsite for a volume, and returns its manifest.
+func (d *day) addTarget(s *slot, node, dir string) string {
+	file := d.write("target.yaml", fmt.Sprintf(`apiVersion: warren.io/v1
+kind: BackupTarget
+metadata: {name: offsite}
+spec: {url: "node://%s%s", volumes: [%s], passphrase: {secret: vault, key: passphrase}}
+`, node, dir, s.volume))
+	d.ctl("apply", "-f", file)
+	return file
 }
