@@ -44,8 +44,20 @@ func (w *Writer) surveyAll(ctx context.Context) (*view, error) {
 		w.listing = v.contents
 		w.listedAt = time.Now()
 		w.checkedAt = w.listedAt
+		w.verified = map[upload]bool{}
+		for _, b := range v.backups {
+			w.verified[b.upload] = b.Problem == nil
+		}
 	}
 	return v, err
+}
+
+// prunesAllVerified reports whether only backups would be left whose packs no listing has shown.
+func (w *Writer) prunesAllVerified(v *view, about About, keep Retention) bool {
+	own, _ := w.split(v, about)
+	expired := w.expired(v, about, keep)
+	stays := func(b Backup) bool { return w.verified[b.upload] && !slices.Contains(expired, b.upload) }
+	return len(expired) > 0 && !slices.ContainsFunc(own, stays)
 }
 
 func (w *Writer) trustsListing() bool {

@@ -36,7 +36,7 @@ func TestChangedBackupsRarelyListPacks(t *testing.T) {
 		n.age(30 * time.Minute)
 		n.change(2)
 		n.backup(m)
-		if inv := n.prune(m, 2); inv.Stored != m.Size() {
+		if inv := n.prune(m, 7); inv.Stored != m.Size() {
 			t.Fatalf("%d bytes are reported, want %d", inv.Stored, m.Size())
 		}
 	}
@@ -66,4 +66,19 @@ func TestNewPackIsCheckedWithoutListing(t *testing.T) {
 	}
 	n.change(1)
 	wantRestorable(t, m, n.backup(m).Backup)
+}
+
+func TestLostPackCostsNoIntactBackup(t *testing.T) {
+	m, n := newLargeSeries(t)
+	before := packNames(m)
+	n.change(2)
+	n.backup(m)
+	for _, name := range packNames(m) {
+		if !slices.Contains(before, name) {
+			check(m.Delete(t.Context(), name))
+		}
+	}
+	n.prune(m, 1)
+	left := list(t, m)
+	wantRestorable(t, m, left[len(left)-1])
 }

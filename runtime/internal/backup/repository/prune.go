@@ -75,6 +75,9 @@ func (w *Writer) Prune(ctx context.Context, t target.Target, about About, keep R
 	defer w.mu.Unlock()
 	f := w.folder
 	v, err := w.survey(ctx, t)
+	if err == nil && w.prunesAllVerified(v, about, keep) {
+		v, err = w.surveyAll(ctx)
+	}
 	if err != nil {
 		return Inventory{}, err
 	}

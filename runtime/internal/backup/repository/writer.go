@@ -29,8 +29,10 @@ type Writer struct {
 	local    *local
 	packSize int
 
-	listing   *contents
-	listedAt  time.Time
+	listing  *contents
+	listedAt time.Time
+	// verified are the backups that were restorable at listedAt.
+	verified  map[upload]bool
 	checkedAt time.Time // by a listing or a sample
 	fullCount int       // backups in a row that found the target full
 	outdated  []upload  // unfinished, and not worth resuming
