@@ -78,6 +78,16 @@ func TestTakeoverPromotesOnlyLostVolumes(t *testing.T) {
 	}
 }
 
+func TestTakeoverWarnsOfAnUndoneRestore(t *testing.T) {
+	v := copiedVolume("db", "a", "b")
+	v.Status.Standby.Writer.Behind = -5
+	p := takeoverPlan{self: "b", lost: []string{"a"}, contact: time.Now(), now: time.Now()}
+	err := p.build([]meta.Object{v})
+	if notes := strings.Join(p.notes, "\n"); err != nil || !strings.Contains(notes, "may undo the last restore") {
+		t.Errorf("plan: %v, want a warning in:\n%s", err, notes)
+	}
+}
+
 func TestRecoveredStandbyClaimsNothing(t *testing.T) {
 	v, now := copiedVolume("db", "a", "b"), time.Now()
 	v.Metadata.Created = now.Add(-time.Hour)

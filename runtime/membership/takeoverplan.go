@@ -93,6 +93,9 @@ func (p *takeoverPlan) planVolume(v *v1.Volume) {
 		return
 	}
 	p.note("volume %s continues on %s, and may lose what was written after %s", name, standby.Node, p.at(copied))
+	if standby.PredatesRestore() {
+		p.note("warning: this may undo the last restore or reset of volume %s", name)
+	}
 	op := meta.New[v1.VolumeOperation](fmt.Sprintf("takeover-%d-%d", p.epoch, len(p.operations)+1))
 	op.Spec = v1.VolumeOperationSpec{Type: v1.OperationPromote, Volume: name, Node: standby.Node}
 	p.create(op)

@@ -68,6 +68,9 @@ func correct(all []meta.Object, stopped map[string]host.State) corrections {
 		if t.Status.Ready {
 			unready[t.Spec.Service]++
 		}
+		if state.Phase == host.Exited {
+			state.Reason = cmp.Or(state.Reason, host.ReasonExited)
+		}
 		t = meta.CloneOf(t)
 		t.Status.Ready, t.Status.PID = false, 0
 		t.Status.Reason, t.Status.Message = cmp.Or(state.Reason, v1.ReasonStarting), state.Message
