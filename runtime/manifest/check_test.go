@@ -89,6 +89,11 @@ func TestRenamedProjectWritesHostPath(t *testing.T) {
 		"another built image": {func(old, next *v1.Service) {
 			old.Spec.Image, next.Spec.Image, next.Metadata.Name = "shop-db", "store-web", "store-web"
 		}, nil},
+		"another service": {func(_, next *v1.Service) { next.Metadata.Name = "store-web" }, nil},
+		"backups of two volumes": {func(old, next *v1.Service) {
+			old.Spec.Mounts = append(old.Spec.Mounts, v1.Mount{Path: "/from", Volume: "shop-data", ReadOnly: true})
+			next.Spec.Mounts = append(next.Spec.Mounts, v1.Mount{Path: "/from", Volume: "store-data", ReadOnly: true})
+		}, nil},
 		"scaled to zero": {func(old, _ *v1.Service) { old.Spec.Replicas = new(0) }, nil},
 		"reader":         {func(_, next *v1.Service) { next.Spec.Mounts[0].ReadOnly = true }, nil},
 		"cache": {func(old, next *v1.Service) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -48,7 +49,7 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 			case !old.Metadata.Deleted.IsZero(): // the new task waits for its tasks
 			case w.sharedData() != nil && hasSameImage(old, next) && old.Spec.Placement.Equal(next.Spec.Placement):
 				// A second project on the same data has other settings or ports. A renamed one has not.
-				w.mount, w.isRename = w.sharedData(), o.Set != "" && runAlike(old, next)
+				w.mount, w.isRename = w.sharedData(), o.Set != "" && runAlike(old, next) && c.hasSameRole(old, next)
 				all = append(all, w)
 			case !c.hasSingleWriter(w.mount) && w.sharesMount() && runAlike(old, next): // storage that is made for sharing
 				all = append(all, w)
@@ -113,10 +114,25 @@ func hasSameImage(a, b *v1.Service) bool {
 	if imageBase(a) == imageBase(b) {
 		return true
 	}
-	setOfA, setOfB := a.Metadata.Labels[SetLabel], b.Metadata.Labels[SetLabel]
 	// Two projects build different programs, unless a service has the same name in both.
-	sameName := strings.TrimPrefix(a.Metadata.Name, setOfA) == strings.TrimPrefix(b.Metadata.Name, setOfB)
-	return builtAlike(a, b) && (setOfA == setOfB || sameName)
+	return builtAlike(a, b) && (a.Metadata.Labels[SetLabel] == b.Metadata.Labels[SetLabel] || nameInSet(a) == nameInSet(b))
+}
+
+func nameInSet(s *v1.Service) string {
+	return strings.TrimPrefix(s.Metadata.Name, s.Metadata.Labels[SetLabel])
+}
+
+// hasSameRole compares what runAlike leaves out for Compose. Two projects may each back up their own volume to one
+// directory, or differ only in a file.
+func (c *checker) hasSameRole(a, b *v1.Service) bool {
+	sameContent := func(x, y v1.Mount) bool {
+		configOfX, okX := c.after(v1.ConfigKind, x.Config).(*v1.Config)
+		configOfY, okY := c.after(v1.ConfigKind, y.Config).(*v1.Config)
+		sameConfig := !okX || !okY || reflect.DeepEqual(configOfX.Spec, configOfY.Spec)
+		readsOtherVolume := x.ReadOnly && x.Volume != y.Volume
+		return x.Target() == y.Target() && sameConfig && !readsOtherVolume
+	}
+	return !isCompose(b) || nameInSet(a) == nameInSet(b) && slices.EqualFunc(a.Spec.Mounts, b.Spec.Mounts, sameContent)
 }
 
 // imageBase returns the name of a service's image without its registry and version.

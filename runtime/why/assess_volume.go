@@ -84,7 +84,12 @@ func (v *Input) volumesFault(n *v1.Node) (fault string) {
 // awaitedVolumesDisk returns a node that refuses the new volume of a pending task because of its disk, or nil.
 func (v *Input) awaitedVolumesDisk(t *v1.Task) *v1.Node {
 	isDiskFault := func(r v1.PendingReason) bool { return r.Cause == v1.CauseDiskFault }
-	if !slices.ContainsFunc(t.Status.Pending, isDiskFault) || len(t.Spec.Volumes()) == 0 {
+	isPlaced := func(name string) bool {
+		x := get[v1.Volume](v, name)
+		return x != nil && x.Status.Node != ""
+	}
+	volumes := meta.SortedKeys(t.Spec.Volumes())
+	if !slices.ContainsFunc(t.Status.Pending, isDiskFault) || len(volumes) == 0 || slices.ContainsFunc(volumes, isPlaced) {
 		return nil
 	}
 	for _, n := range objectsOf[v1.Node](v) {
