@@ -36,7 +36,7 @@ func TestRenameWithoutPrune(t *testing.T) {
 		{path: "/srv/db", image: "db:2", secret: "other", oldSet: git, set: git, refused: true},
 		{path: "/srv/db", image: "db:1", set: "store", prune: true, refused: true},
 		{path: "/srv/db", image: "db:2", set: git, refused: true},
-		{path: "/srv/db", image: "db:1", secret: "other", set: "store", want: true},
+		{path: "/srv/db", image: "db:1", secret: "other", set: "store"},
 		{path: "/srv/db", image: "backup:1", set: "store"},
 		{path: "/srv/db2", image: "db:1"},
 		{path: "/srv/db", image: "db:1", prune: true},

@@ -47,7 +47,7 @@ func (c *checker) secondWriters(o Options) (all []secondWriter) {
 				w.isRename = !o.Prune && !c.hasSingleWriter(w.mount) && w.replaces(o.Set)
 				all = append(all, w)
 			case !old.Metadata.Deleted.IsZero(): // the new task waits for its tasks
-			case w.sharedData() != nil && hasSameImage(old, next) && old.Spec.Placement.Equal(next.Spec.Placement):
+			case w.sharedData() != nil && (runAlike(old, next) || areNamesakes(old, next)):
 				// A second project on the same data has other settings or ports. A renamed one has not.
 				w.mount, w.isRename = w.sharedData(), o.Set != "" && runAlike(old, next) && c.hasSameRole(old, next)
 				all = append(all, w)
@@ -120,6 +120,11 @@ func hasSameImage(a, b *v1.Service) bool {
 
 func nameInSet(s *v1.Service) string {
 	return strings.TrimPrefix(s.Metadata.Name, s.Metadata.Labels[SetLabel])
+}
+
+// areNamesakes reports whether two services have the same name in their sets, and the same image and placement.
+func areNamesakes(a, b *v1.Service) bool {
+	return nameInSet(a) == nameInSet(b) && hasSameImage(a, b) && a.Spec.Placement.Equal(b.Spec.Placement)
 }
 
 // hasSameRole compares what runAlike leaves out for Compose. Two projects may each back up their own volume to one
