@@ -145,7 +145,7 @@ func Neighbours(resource string, slowRate int) []Neighbour {
 	return []Neighbour{{resource, slowRate, false, 0}, {resource, slowRate, true, 0}, {resource, 0, false, 0}, {resource, 0, true, 0}}
 }
 
-// start starts a neighbour as a service of a Compose project, or changes it.
+// start starts a neighbour as a service of a Compose project.
 func (s *Shop) start(t *testing.T, project string, n Neighbour) (service string) {
 	t.Helper()
 	command := []string{"python3", "-c", neighbourProgram, n.Resource, strconv.Itoa(n.Rate), n.processes()}
@@ -163,7 +163,7 @@ func (s *Shop) start(t *testing.T, project string, n Neighbour) (service string)
 }
 
 func (n Neighbour) writes() bool {
-	return slices.Contains([]string{"disk", "inodes", "bandwidth", "server", "shared", "tidy"}, n.Resource)
+	return slices.Contains([]string{"disk", "inodes", "bandwidth", "server", "shared"}, n.Resource)
 }
 
 func (s *Shop) awaitLog(t *testing.T, service, line string) {
@@ -181,9 +181,9 @@ func (s *Shop) beside(t *testing.T, n Neighbour, meanwhile func(service string))
 	project := "n" + strconv.Itoa(s.neighbours)
 	service := s.start(t, project, n)
 	meanwhile(service)
-	if n.writes() {
-		s.start(t, project, Neighbour{Resource: "tidy"})
-		s.awaitLog(t, service, "done")
+	if n.writes() { // as help troubleshooting says
+		s.sh(t, "warrenctl scale service/"+service+" --replicas 0")
+		s.sh(t, "warrenctl run --rm -u 0 -v "+project+"-film:/film --entrypoint find warren.io/notes:1 /film -mindepth 1 -delete")
 	}
 	s.sh(t, "warrenctl delete service/"+service)
 	s.awaitSales(t, 2)
@@ -264,6 +264,16 @@ func (s *Shop) Restart(t *testing.T, crash func()) {
 		s.await(t, "the neighbour waits only for its turn", s.Timeout, func() bool {
 			return strings.Contains(s.statusOf(t, service).Message, "; started again at ")
 		})
+	})
+}
+
+// Overrun checks that the files of a neighbour can be removed that was quick enough to take the last inode.
+func (s *Shop) Overrun(t *testing.T) {
+	s.beside(t, Neighbour{Resource: "inodes", Rate: 12000}, func(service string) {
+		s.awaitPost(t, service, false)
+		volume := strings.TrimSuffix(service, "hog") + "film"
+		s.sh(t, "cd $WARREN_DATA_DIR/volumes/"+volume+"-*/data && i=0 && while true >$((i += 1)); do :; done")
+		s.sh(t, "warrenctl wait node/gateway --for 'jsonpath={.status.diskFault.reason}=NoInodes'")
 	})
 }
 

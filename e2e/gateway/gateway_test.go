@@ -81,4 +81,5 @@ func TestGateway(t *testing.T) {
 		})
 	})
 	t.Run("full but steady", shop.Fill)
+	t.Run("no inode is left", shop.Overrun)
 }

@@ -1,6 +1,6 @@
 # Usage: neighbour.py RESOURCE PIECES-A-SECOND one|many [PIECES]
 # Takes a resource piece by piece, as fast as it can with a rate of 0, and goes on when that fails.
-import itertools, mmap, os, shutil, socket, sys, threading, time
+import itertools, mmap, os, socket, sys, threading, time
 
 resource, rate, many = sys.argv[1], float(sys.argv[2]), sys.argv[3] == "many"
 pieces = range(int(sys.argv[4])) if len(sys.argv) > 4 else itertools.count()
@@ -45,11 +45,6 @@ def bandwidth(n):  # in small files, since a node stops whoever is about to fill
     if n % 8 == 7:
         os.fsync(f)
     os.close(f)
-
-if resource == "tidy":
-    shutil.rmtree("/film", ignore_errors=True)
-    print("done", flush=True)
-    rest()
 
 if resource in ("server", "shared"):
     kept.append(socket.create_server(("", 8080)))
