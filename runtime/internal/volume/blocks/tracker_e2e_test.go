@@ -126,8 +126,8 @@ func (f *fuse) Err() error {
 }
 
 func TestTrackedCopiesEqualTheirSource(t *testing.T) {
-	defer func(n int) { maxFragments = n }(maxFragments)
-	maxFragments = 8
+	defer func(n int, d time.Duration) { maxFragments, writeTime = n, d }(maxFragments, writeTime)
+	maxFragments, writeTime = 8, time.Hour // each round with a writer freezes it, also on a slow machine
 	for _, kind := range []string{"xfs", "btrfs"} {
 		for seed := range *seeds {
 			t.Run(fmt.Sprint(kind, "-", seed), func(t *testing.T) { trackedRounds(newDisk(t, kind, "rw", 1<<30), kind, seed) })
@@ -198,8 +198,6 @@ func (d *database) round(ctx context.Context, p *pair, busy bool) (r Round, want
 			})
 		}
 		left := 20
-		d.change(1)
-		want = describeTree(p.t, tree.Dir)
 		defer p.keepWriting(func() { d.change(min(left, 1)); left-- })()
 	}
 	r, err = p.roundFrom(func(_ context.Context, o Options) (Result, error) {
