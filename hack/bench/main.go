@@ -3,9 +3,9 @@
 //
 //	-only NAMES   only these measures, separated by commas: size, cli, list, api, start, replicas, logs, import, database, idle, loss,
 //	              failover, alone, scale, growth, update, checks, backup, snapshot, move, secrets, gitops, vip, dns, mesh, floating, copies,
-//	              incremental, ingress, pool, pause, standby, standbyload, relay, metered, fullsize, ui, sim;
+//	              incremental, ingress, pool, pause, relay, metered, fullsize, ui, sim;
 //	              and, only if they are named, ageing, its short form wear, fullstart, which is the beginning of fullsize,
-//	              against, which compares with another build, and peers, which compares with Docker Swarm
+//	              standby, standbyload, against, which compares with another build, and peers, which compares with Docker Swarm
 //	-baseline     the other build
 //	-quick        fewer rounds and shorter windows
 //
@@ -37,14 +37,15 @@ var measures = []measure{
 	{"size", measureSize}, {"cli", measureCLI}, {"list", measureList}, {"api", measureAPI}, {"start", measureStart}, {"replicas", measureReplicas},
 	{"logs", measureLogs}, {"import", measureImport}, {"database", measureDatabase}, {"idle", measureIdle}, {"loss", measureLoss}, {"failover", measureFailover}, {"alone", measureAlone}, {"scale", measureScale}, {"growth", measureGrowth}, {"update", measureUpdate}, {"checks", measureChecks},
 	{"backup", measureBackup}, {"incremental", measureIncremental}, {"snapshot", measureSnapshot}, {"move", measureMove}, {"secrets", measureSecrets}, {"gitops", measureGitOps}, {"vip", measureVIP}, {"dns", measureDNS}, {"ingress", measureIngress}, {"mesh", measureMesh}, {"floating", measureFloating}, {"copies", measureCopies},
-	{"pool", measurePool}, {"pause", measurePause}, {"standby", measureStandby}, {"standbyload", measureStandbyLoad}, {"relay", measureRelay},
+	{"pool", measurePool}, {"pause", measurePause}, {"relay", measureRelay},
 	{"metered", measureMetered}, {"fullsize", measureFullSize}, {"ui", measureUI}, {"sim", measureSim},
 }
 
 // onRequest run only if they are named: ageing takes an hour, wear repeats a part of it, against needs a second build,
-// and peers downloads Debian's packages of Docker.
+// and peers downloads Debian's packages of Docker. The pools of the standbys take over 20 GB.
 var onRequest = []measure{
 	{"ageing", measureAgeing}, {"wear", measureWear}, {"fullstart", measureFullStart}, {"against", measureAgainst}, {"peers", measurePeers},
+	{"standby", measureStandby}, {"standbyload", measureStandbyLoad},
 }
 
 // bench is a run of the program.
