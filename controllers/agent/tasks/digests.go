@@ -14,18 +14,17 @@ type digests map[digestKey]string
 type digestKey struct {
 	container, image string
 	uid              int64
+	earlier          bool // the same tag may have meant another image before a trial
 }
 
 // pin gives each container that has no digest the one that it had before, and returns what is to be remembered now.
 func (known digests) pin(want []host.Task, states []host.State) digests {
-	next := digests{}
+	next := make(digests, len(want))
 	for i := range want {
 		w := &want[i]
-		key := digestKey{w.Name, w.Template.Image, w.UID}
-		if w.ImageDigest != "" {
-			if known[key] != "" { // the report may not have been committed
-				next[key] = w.ImageDigest
-			}
+		key := digestKey{w.Name, w.Template.Image, w.UID, w.Earlier}
+		if w.ImageDigest != "" { // it may be from a report that will not be committed
+			next[key] = w.ImageDigest
 			continue
 		}
 		at, ok := slices.BinarySearchFunc(states, w.Name, func(s host.State, name string) int { return strings.Compare(s.Name, name) })
