@@ -15,7 +15,9 @@ func (t *test) isCluster() bool { return slices.Contains(clusterPackages, t.pkg)
 // schedule calls run for each test, for up to slots at once. Tests of clusters get half of the slots and start first, since they take
 // longest. Tests that need the machine for themselves run at the end.
 func schedule(ctx context.Context, tests []*test, slots int, run func(*test)) {
-	waiting := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.alone })
+	early := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.alone || !t.early })
+	others := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.alone || t.early })
+	waiting := slices.Concat(early, others)
 	done := make(chan *test)
 	running, clusters := 0, 0
 	for {

@@ -19,7 +19,7 @@ type test struct {
 	pkg, name string // e2e/node, TestReset
 	tagged    bool   // its file has the build tag e2e
 
-	smoke, race, extra, long, slow, alone, strict, skip bool
+	smoke, race, extra, long, slow, early, alone, strict, skip bool
 }
 
 func (t *test) String() string { return t.pkg + " " + t.name }
@@ -87,11 +87,11 @@ func (s suite) markLine(words []string) error {
 		if t == nil {
 			return fmt.Errorf("%s has no test %s", words[1], name)
 		}
-		marks := map[string]*bool{"smoke": &t.smoke, "race": &t.race, "extra": &t.extra,
+		marks := map[string]*bool{"smoke": &t.smoke, "race": &t.race, "extra": &t.extra, "early": &t.early,
 			"long": &t.long, "slow": &t.slow, "alone": &t.alone, "strict": &t.strict, "skip": &t.skip}
 		mark, ok := marks[words[0]]
 		if !ok {
-			return fmt.Errorf("unknown mark %q; there are smoke, race, extra, long, slow, alone, strict and skip", words[0])
+			return fmt.Errorf("unknown mark %q; there are smoke, race, extra, long, slow, early, alone, strict and skip", words[0])
 		}
 		*mark = true
 	}

@@ -117,17 +117,25 @@ func (r *runner) raceUnit(ctx context.Context, packages ...string) {
 	r.goTest(ctx, "unit tests with -race", command{env: []string{"CGO_ENABLED=1"}, args: append([]string{"-race", "-p", "2"}, packages...)})
 }
 
+// long gives the processor time that its tests leave to the simulation and the builds for other systems.
 func (r *runner) long(ctx context.Context) {
-	if r.build(ctx) && r.fixtures(ctx) {
-		r.step(ctx, "the virtual machine of make run", command{args: []string{"hack/vm-image", "demo"}})
-		r.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
+	if !r.build(ctx) || !r.fixtures(ctx) {
+		return
 	}
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() {
+		r.goTest(ctx, "simulation", command{env: []string{"SEEDS=1000"}, idle: true, args: []string{"-short=false", "-timeout", "6h", simulation}})
+		r.step(ctx, "warrenctl for all systems", command{args: []string{"make", "-s", "warrenctl"}, idle: true, compiles: true})
+		r.step(ctx, "warren for arm64", command{args: []string{"make", "-s", "build", "GOARCH=arm64"}, idle: true, compiles: true})
+	})
+	r.step(ctx, "the virtual machine of make run", command{args: []string{"hack/vm-image", "demo"}})
+	soak := *r
+	soak.slots *= 2 // these tests wait for minutes
+	soak.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
 	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.smoke }))
 	r.raceUnit(ctx, r.tests.concurrentPackages()...)
 	r.raceUnit(ctx, "-run", "ImageCop", "./runtime/sim") // the only simulated clusters with goroutines
-	r.step(ctx, "simulation", command{args: []string{"make", "-s", "sim-long"}})
-	r.step(ctx, "warrenctl for all systems", command{args: []string{"make", "-s", "warrenctl"}})
-	r.step(ctx, "warren for arm64", command{args: []string{"make", "-s", "build", "GOARCH=arm64"}})
 }
 
 // concurrentPackages returns the packages of cmd and runtime with unit tests, but not the simulation. A simulated

@@ -157,6 +157,15 @@ func TestSilentStepShowsProgress(t *testing.T) {
 	})
 }
 
+func TestEarlyTestsStartFirst(t *testing.T) {
+	var got []string
+	tests := []*test{{name: "alone", alone: true}, {name: "other"}, {name: "early", early: true}}
+	schedule(t.Context(), tests, 1, func(x *test) { got = append(got, x.name) })
+	if want := []string{"early", "other", "alone"}; !slices.Equal(got, want) {
+		t.Errorf("order = %v, want %v", got, want)
+	}
+}
+
 func TestSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tests []*test
