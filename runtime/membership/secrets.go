@@ -26,6 +26,9 @@ type Secrets struct {
 	Keyring encryption.Keyring
 	Trust   *Trust
 
+	tried     chan struct{} // closed once Run has opened the authority, or knows why it cannot
+	markTried func()
+
 	failed  chan struct{} // an attempt to open the authority has failed
 	syncing sync.Mutex    // held while the authority is exchanged with the store
 
@@ -38,7 +41,8 @@ type Secrets struct {
 
 // NewSecrets returns the secrets of a node that is starting.
 func NewSecrets(m *Member) *Secrets {
-	s := &Secrets{Member: m, failed: make(chan struct{}, 1), lock: make(chan struct{})}
+	s := &Secrets{Member: m, tried: make(chan struct{}), failed: make(chan struct{}, 1), lock: make(chan struct{})}
+	s.markTried = sync.OnceFunc(func() { close(s.tried) })
 	s.Trust = &Trust{Member: m, secrets: s, status: make(chan v1.ClusterStatus, 1)}
 	return s
 }
@@ -230,6 +234,9 @@ func (s *Secrets) Run(ctx context.Context) {
 	create := s.Listen != "" || pki.AuthorityUnsealed(s.KeysDir())
 	for reported := false; ctx.Err() == nil; delay.Sleep(ctx, retryInterval) {
 		err := s.open(ctx, create)
+		if !errors.Is(err, store.ErrUnavailable) {
+			s.markTried()
+		}
 		switch {
 		case errors.Is(err, pki.ErrLocked):
 		case err == nil:

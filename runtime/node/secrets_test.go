@@ -193,6 +193,37 @@ func TestHalfSealedStart(t *testing.T) {
 	eventually(t, "it is sealed", func() bool { return !n.secrets.Keyring.Locked() && pki.AuthoritySealed(n.id.KeysDir()) })
 }
 
+// readPassword starts a manager again, and reads the Secret of setPassword before and while it opens its keys.
+func readPassword(t *testing.T, dir string, q *etcd.Server) (v1.Values, error) {
+	t.Helper()
+	n, _ := lonely(t, dir, q)
+	secrets, key := n.secrets.Encrypt(q.Store()), meta.Key{Kind: "Secret", Name: "db"}
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if _, err := secrets.Get(ctx, key); err == nil {
+		t.Error("Get has not waited for the keys")
+	}
+	settling(t, n)
+	o, err := secrets.Get(t.Context(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v1.ValuesOf(o)
+}
+
+func TestReadersOfSecretsWaitDuringAStart(t *testing.T) {
+	dir := t.TempDir()
+	q := aQuorum(t, dir)
+	_, people := lonely(t, dir, q)
+	setPassword(t, people, "s3cr3t")
+	if values, err := readPassword(t, dir, q); err != nil || string(values["password"]) != "s3cr3t" {
+		t.Errorf("values = %q, %v, want the password", values, err)
+	}
+	if _, err := readPassword(t, t.TempDir(), q); err == nil || !strings.Contains(err.Error(), "locked") {
+		t.Errorf("without the unlock key: %v, want that the secrets are locked", err)
+	}
+}
+
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(60 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {

@@ -59,7 +59,7 @@ func (m *ControlPlane) Open(ctx context.Context) error {
 			membership.ErrWrongCluster, m.Name, epoch, m.DataDir, rev))
 	}
 	// Without a majority a worker asks another manager: it must not get an old answer.
-	m.Service.SetStore(store.Encrypt(m.etcd().Store(), &m.Service.Secrets.Keyring), m.recorder())
+	m.Service.SetStore(m.Service.Secrets.Encrypt(m.etcd().Store()), m.recorder())
 	open := func() {
 		m.API.Open(m.Admit(s))
 		m.SetHealth("store", nil)
