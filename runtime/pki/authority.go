@@ -3,7 +3,6 @@ package pki
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
@@ -124,33 +123,17 @@ func sealedAuthority(dir string) (pair, *encryption.Keyring, error) {
 // unsealAny opens an Authority with the first key that fits, and returns that key.
 func unsealAny(a *v1.Authority, unlocks []string) (p pair, ring *encryption.Keyring, unlock string, err error) {
 	for _, unlock = range unlocks {
-		if p, ring, err = unsealCached(a, unlock); !errors.Is(err, encryption.ErrWrongUnlockKey) {
+		if p, ring, err = Unseal(a, unlock); !errors.Is(err, encryption.ErrWrongUnlockKey) {
 			break
 		}
 	}
 	return p, ring, unlock, lockedError(a, err)
 }
 
-// wrongUnlockKeys has hashes of data keys and unlock keys that do not open them.
-var wrongUnlockKeys sync.Map
-
-// unsealCached is Unseal, but does not repeat the 600,000 rounds for a key that has failed: a locked manager tries each second.
-func unsealCached(a *v1.Authority, unlock string) (pair, *encryption.Keyring, error) {
-	both := sha256.Sum256([]byte(a.Spec.DataKey + " " + unlock))
-	if _, known := wrongUnlockKeys.Load(both); known {
-		return pair{}, nil, fmt.Errorf("%w: %w", errSealed, encryption.ErrWrongUnlockKey)
-	}
-	p, ring, err := Unseal(a, unlock)
-	if errors.Is(err, encryption.ErrWrongUnlockKey) {
-		wrongUnlockKeys.Store(both, nil)
-	}
-	return p, ring, err
-}
-
 // Unseal opens an Authority as it is in the store.
 func Unseal(a *v1.Authority, unlock string) (pair, *encryption.Keyring, error) {
-	ring := &encryption.Keyring{}
-	if err := ring.Unlock(a.Spec.DataKey, unlock); err != nil {
+	ring, err := dataKeys.unwrap(a.Spec.DataKey, unlock)
+	if err != nil {
 		return pair{}, nil, fmt.Errorf("%w: %w", errSealed, err)
 	}
 	o := store.Decrypt(a, ring).(*v1.Authority)

@@ -70,6 +70,7 @@ func forgetUnlockKeys(dir string) {
 	delete(unlockCache.given, dir)
 	delete(unlockCache.next, dir)
 	delete(unlockCache.pairs, dir)
+	dataKeys.forget()
 }
 
 // removePlainKeys removes what would open the cluster to whoever has the disk: the unlock key and the administrator's key, with what a

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/encryption"
+	"warren.io/warren/runtime/internal/kdf/kdftest"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/store/memstore"
 )
@@ -238,17 +238,11 @@ func TestWrongKeyIsTriedOnce(t *testing.T) {
 	if err := SetUnlockKey(l.dir, encryption.NewUnlockKey()); err != nil {
 		t.Fatal(err)
 	}
-	begun := time.Now()
+	before := kdftest.Derivations()
 	l.settles(l.dir, ErrLocked)
-	first := time.Since(begun)
-	more := make([]time.Duration, 50)
-	for i := range more {
-		begun = time.Now()
-		l.settles(l.dir, ErrLocked)
-		more[i] = time.Since(begun)
-	}
-	if slices.Sort(more); more[len(more)/2] > first/2 { // a busy machine makes some of them slow
-		t.Errorf("the first time took %v, and half of 50 more longer than %v", first, more[len(more)/2])
+	l.settles(l.dir, ErrLocked)
+	if n := kdftest.Derivations() - before; n != 1 {
+		t.Errorf("%d derivations, want 1", n)
 	}
 	if err := Unlock(t.Context(), l.dir, key, l.s); err != nil {
 		t.Fatal(err)
@@ -313,4 +307,29 @@ func TestLockEndsForLocked(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.settles(other, nil)
+}
+
+func TestUnlockDerivesOnce(t *testing.T) {
+	l := newLocking(t)
+	key := encryption.NewUnlockKey()
+	l.sets(LockSettings{Autolock: true, UnlockKey: key})
+	for range 2 {
+		restarted(l.dir)
+		l.settles(l.dir, ErrLocked)
+		before := kdftest.Derivations()
+		if err := Unlock(t.Context(), l.dir, key, l.s); err != nil {
+			t.Fatal(err)
+		}
+		l.settles(l.dir, nil)
+		l.settles(l.dir, nil)
+		if err := CheckAuthority(l.dir); err != nil {
+			t.Fatal(err)
+		}
+		if n := kdftest.Derivations() - before; n != 1 {
+			t.Errorf("%d derivations, want 1", n)
+		}
+		if err := Unlock(t.Context(), l.dir, encryption.NewUnlockKey(), l.s); !errors.Is(err, encryption.ErrWrongUnlockKey) {
+			t.Errorf("another key after the right one: %v, want that it is refused", err)
+		}
+	}
 }

@@ -5,10 +5,16 @@ package kdftest
 import (
 	"encoding/binary"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"warren.io/warren/runtime/internal/kdf"
 )
+
+var derivations atomic.Int64
+
+// Derivations returns how many keys have been derived since UseOneRound.
+func Derivations() int64 { return derivations.Load() }
 
 // UseOneRound makes derivations quick for the rest of the process. A key still depends on the passphrase, the salt and
 // the number of rounds, but differs from the real one. Call it from init.
@@ -18,6 +24,7 @@ func UseOneRound() {
 	}
 	derive := kdf.Key
 	kdf.Key = func(passphrase string, salt []byte, rounds int) ([]byte, error) {
+		derivations.Add(1)
 		return derive(passphrase, binary.BigEndian.AppendUint64(slices.Clip(salt), uint64(rounds)), 1)
 	}
 }
