@@ -130,9 +130,7 @@ func (r *runner) long(ctx context.Context) {
 		r.step(ctx, "warren for arm64", command{args: []string{"make", "-s", "build", "GOARCH=arm64"}, idle: true, compiles: true})
 	})
 	r.step(ctx, "the virtual machine of make run", command{args: []string{"hack/vm-image", "demo"}})
-	soak := *r
-	soak.slots *= 2 // these tests wait for minutes
-	soak.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
+	r.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
 	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.smoke }))
 	r.raceUnit(ctx, r.tests.concurrentPackages()...)
 	r.raceUnit(ctx, "-run", "ImageCop", "./runtime/sim") // the only simulated clusters with goroutines
