@@ -44,7 +44,7 @@ func (d *planner) resolveImage() {
 		d.resolving = d.resolving || !d.lost(t) && !(t.Status.Phase == v1.TaskRejected && len(t.Status.Platforms) > 0)
 	}
 	d.status.PreviousImages = trimImages(d.status.PreviousImages, d.image.Digest)
-	d.status.PreviousContainerImages = d.earlierContainers()
+	d.status.PreviousContainerImages = append(d.earlierContainers(), d.earlierDigests()...)
 }
 
 // movedTag returns the digest that the tag means now if a task says that the registry has deleted the one before, and no task has that: it would be
@@ -80,6 +80,20 @@ func (w *observed) earlierContainers() (images []string) {
 		more := slices.DeleteFunc(all[0].AllImages()[1:], func(i string) bool { return slices.Contains(known, i) })
 		if len(more) > 0 {
 			images, known = append(images, more...), append(known, more...)
+			left--
+		}
+	}
+	return images
+}
+
+// earlierDigests returns what the tags of init containers and sidecars meant in earlier revisions. A tag that has moved
+// no longer keeps the image that a rollback needs.
+func (d *planner) earlierDigests() (images []string) {
+	isKnown := func(i string) bool { return slices.Contains(d.image.Containers, i) || slices.Contains(images, i) }
+	left := v1.KeptImages
+	for _, r := range d.history.all {
+		if more := slices.DeleteFunc(slices.Clone(r.Status.Image.Containers), isKnown); len(more) > 0 && left > 0 {
+			images = append(images, more...)
 			left--
 		}
 	}

@@ -43,12 +43,26 @@ func (s *dependencies) checkTrial(tx *control.Tx, svc *v1.Service) {
 		if !maps.Equal(r.Spec.Template.Volumes(), svc.Spec.Volumes()) {
 			return // others may write these volumes by now, which a disconnected node cannot know
 		}
-		e.Template, e.ImageDigest, e.Sources = &r.Spec.Template, r.Status.Image.Digest, r.Spec.Sources
+		e.Template, e.ImageDigest, e.Sources = pinnedTemplate(r), r.Status.Image.Digest, r.Spec.Sources
 		was := svc.Clone().(*v1.Service)
 		r.Spec.Restore(was)
 		s.trial.volumes = dependenciesOf(tx, was, nil).perSlot
 	}
 	s.trial.earlier = e
+}
+
+// pinnedTemplate returns the template of a revision with the digests that its init containers and sidecars have run.
+// A trial may move their tags on the node.
+func pinnedTemplate(r *v1.Revision) *v1.TaskTemplate {
+	t := meta.CloneOf(&r.Spec.Template)
+	for _, containers := range [][]v1.Container{t.InitContainers, t.Sidecars} {
+		for i, c := range containers {
+			if digest := r.Status.Image.Containers.Digest(c.Image); digest != "" {
+				containers[i].Image += "@" + digest
+			}
+		}
+	}
+	return t
 }
 
 // failTried marks the revisions of trials that were taken back. They have run, but no rollback may return to them: they may have cut off

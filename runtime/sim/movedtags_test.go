@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/sets"
+	"warren.io/warren/runtime/store"
 )
 
 func expectDigest(t *testing.T, w *Cluster, want, when string) {
@@ -144,5 +146,38 @@ func TestTagThatAwaitsAJobHasNotMoved(t *testing.T) {
 	}
 	if image := objects[0].(*v1.Service).Spec.Image; image != "shop:2" {
 		t.Errorf("image = %s, want shop:2", image)
+	}
+}
+
+// A node that a trial has cut off goes back to the sidecar that ran, although the trial has moved its tag there.
+func TestTrialPinsTheEarlierSidecar(t *testing.T) {
+	w := tagCluster(1)
+	web := Service("web", "hello:1", 1, func(s *v1.Service) { s.Spec.Sidecars = []v1.Container{{Name: "vpn", Image: "vpn:1"}} })
+	want := "vpn:1@" + w.pushes.resolve("vpn:1")
+	put(t, w, web)
+	run(t, w, 20*time.Minute)
+	w.pushes["vpn:1"]++
+
+	was := w.check.services["web"]
+	next := meta.CloneOf(was)
+	next.Spec.Args = []string{"-debug"}
+	trial := meta.New[v1.Trial]("t1")
+	trial.Spec.Within = meta.Duration(time.Hour)
+	trial.Spec.Before = []v1.TrialObject{{Kind: "Service", Name: "web", Was: v1.TemplateHash(was), Is: v1.TemplateHash(next)}}
+	must(t, trial.Spec.SetChanges([]v1.TrialChange{{Was: was, Is: next}}))
+	must(t, w.User(store.CreateOp(trial), store.UpdateOp(next)))
+	run(t, w, time.Minute)
+
+	var got []string
+	for _, task := range w.check.tasks {
+		if e := task.Spec.Earlier; e != nil {
+			got = append(got, e.Template.Sidecars[0].Image)
+		}
+	}
+	if !slices.Equal(got, []string{want}) {
+		t.Errorf("the earlier sidecars are %q, want %s", got, want)
+	}
+	if kept := w.check.services["web"].Status.PreviousContainerImages; !slices.Equal(kept, []string{want}) {
+		t.Errorf("nodes keep %q, want %s", kept, want)
 	}
 }
