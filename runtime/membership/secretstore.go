@@ -23,7 +23,7 @@ type secretStore struct {
 // Get implements store.Store.
 func (s secretStore) Get(ctx context.Context, key meta.Key) (meta.Object, error) {
 	o, err := s.Store.Get(ctx, key)
-	if err != nil || key == authorityKey || !hasLockedSecret(o) { // the keys come from the authority
+	if err != nil || key == authorityKey || !hasUnreadableSecret(o) { // the keys come from the authority
 		return o, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeSecretTimeout)
@@ -39,9 +39,9 @@ func (s secretStore) ListRaw(ctx context.Context, kinds ...string) ([]store.RawO
 	return store.ListRaw(ctx, s.Store, kinds...)
 }
 
-func hasLockedSecret(o meta.Object) bool {
+func hasUnreadableSecret(o meta.Object) bool {
 	for _, secret := range meta.SecretsOf(o) {
-		if secret.Locked {
+		if secret.DecryptError != "" { // Locked is not set if the keys have arrived just after the attempt
 			return true
 		}
 	}

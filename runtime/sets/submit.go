@@ -170,7 +170,7 @@ func (s Store) members(ctx context.Context, set string) (objects []meta.Object, 
 		if o.Meta().Labels[manifest.SetLabel] != set || !o.Meta().Deleted.IsZero() || o.Key().Kind == v1.TaskKind.Name {
 			continue
 		}
-		if secret, ok := o.(*v1.Secret); ok && secret.Spec.Content.Locked { // Get waits for the keys of a manager that starts
+		if secret, ok := o.(*v1.Secret); ok && secret.Spec.Content.DecryptError != "" { // Get waits for the keys of a manager that starts
 			if o, err = s.Store.Get(ctx, o.Key()); err != nil {
 				return nil, nil, err
 			}

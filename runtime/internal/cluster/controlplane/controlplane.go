@@ -206,7 +206,7 @@ func (m *ControlPlane) GitHook(ctx context.Context, name string, header http.Hea
 	if _, err := m.API.Get(ctx, cluster.Key); err != nil { // the API answers before there is a store
 		return err
 	}
-	return gitops.HandleWebhook(ctx, m.Service.Secrets.Encrypt(m.Link.Store), m.API, name, header, body)
+	return gitops.HandleWebhook(ctx, m.Service.Store, m.API, name, header, body)
 }
 
 // ApplyBundle implements server.Bundles.
