@@ -41,7 +41,11 @@ func (r *run) keep() *Keep {
 	}
 	keep, back := &Keep{earlier: r.earlierNewcomers()}, map[meta.Key]bool{}
 	cause := st.FailureOf(st.Applied).Cause
+	onlyStranded := slices.ContainsFunc(v.all, r.isStranded)
 	for _, m := range v.all {
+		if onlyStranded && !r.isStranded(m) {
+			continue
+		}
 		faulty := v.blames(m) || m.key == cause
 		if faulty {
 			keep.Faulty = append(keep.Faulty, m.key)

@@ -84,6 +84,21 @@ func (r *run) hold(message string) {
 	r.status.Conditions = r.status.Conditions.With(c, r.tx.Now())
 }
 
+func (r *run) isHeld() bool {
+	return r.status.Conditions.Find(rollback.ConditionHeld).Status == meta.True
+}
+
+// isStranded reports whether a service fails while the others go back one by one, and has no revision to do that.
+// One that has data or dependencies may need the versions that they have settled on, so it does not count.
+func (r *run) isStranded(m member) bool {
+	oneByOne := r.isHeld() && rollback.FailedRollbacks(r.status.Retry) > 0
+	if !oneByOne || m.state != failed || !r.needsSet(m.key) {
+		return false
+	}
+	svc := r.service(m.key)
+	return canGoBack(svc) && !svc.Spec.WritesStorage() && len(svc.Spec.DependsOn) == 0
+}
+
 // wayBack returns the revision to which the applied one has to be rolled back, if any.
 func (r *run) wayBack() (v1.SetVersion, bool) {
 	st := r.status
@@ -96,7 +111,7 @@ func (r *run) wayBack() (v1.SetVersion, bool) {
 	}
 	c := r.caseOf(*f)
 	c.Fails, c.FailingFor, c.Recovering = true, rollback.Forever, false
-	c.Several = st.Conditions.Find(rollback.ConditionHeld).Status == meta.True // they may have gone back alone by now
+	c.Several = r.isHeld() && !slices.ContainsFunc(r.clock().verdict.all, r.isStranded) // they may have gone back alone by now
 	return st.Good, rollback.Decide(c).Action == rollback.GoBack
 }
 

@@ -241,6 +241,17 @@ func TestEarlierRenameGoesBack(t *testing.T) {
 	must(t, w.ship(db, sign), w.Run(repairTime), w.runsAlone("db:2", "till:1", "sign:1")(), w.verdict())
 }
 
+// After a failed rollback the services go back one by one. A renamed one that fails later needs the set for that.
+func TestRenameGoesBackWhileHeld(t *testing.T) {
+	db := app{name: "db", version: 1, volume: true}
+	till, sign := app{name: "till", version: 1, volume: true, data: "sales", schema: 1, needs: "db"}, app{name: "sign", version: 1}
+	w := witnessing(t, 1, byGit, db, till, sign)
+	db.version, db.bug = 2, crashesSoon
+	till.version, till.schema = 2, 2
+	sign.version, sign.bug, sign.renamed, sign.imageDelay = 2, crashesSoon, true, 11*time.Minute
+	must(t, w.ship(db, till, sign), w.Run(repairTime), w.runsAlone("db:1", "till:2", "sign:1")(), w.verdict())
+}
+
 // An update is complete while its node is down, and its task first serves long after. The probation begins then.
 func TestProbationBeginsWithService(t *testing.T) {
 	till := app{name: "till", version: 1, volume: true, needs: bank, waits: true}
