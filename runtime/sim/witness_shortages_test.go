@@ -74,6 +74,8 @@ type offence struct {
 	named, posted bool
 	// excused is set if nobody could be told in time, or the offender is gone.
 	excused bool
+	// successors are the other offenders that its node has stopped since.
+	successors []string
 }
 
 func (w *witness) watchMachines() {
@@ -143,6 +145,11 @@ func (w *witness) checkEnd(n *node, task string, lacks v1.SharedResource) {
 			w.violated("database ended for a neighbour", "%s", task)
 		}
 		return
+	}
+	for _, o := range s.offences {
+		if o.node == n && o.service != service && !slices.Contains(o.successors, service) {
+			o.successors = append(o.successors, service)
+		}
 	}
 	if !w.isWatching(n) || w.hasRival(n, task) {
 		return
@@ -215,6 +222,19 @@ func (w *witness) foundDiskFull(b *build) bool {
 	return b.bug == floods && slices.ContainsFunc(w.names, isLater)
 }
 
+// givesWayToLeak reports whether a version shares a node with a more important one that leaks, and so is stopped
+// first in each round. Whether the other one has to be rolled back is checked separately.
+func (w *witness) givesWayToLeak(b *build) bool {
+	isOwn := func(task string) bool { return w.tasks[task] == b }
+	outranks := func(task string) bool {
+		other := w.tasks[task]
+		return other != nil && other.bug == leaks && other.priority > b.priority
+	}
+	return slices.ContainsFunc(w.nodes, func(n *node) bool {
+		return slices.ContainsFunc(n.machine.Names(), isOwn) && slices.ContainsFunc(n.machine.Names(), outranks)
+	})
+}
+
 // checkHolds checks that an offender does not flap.
 func (w *witness) checkHolds(n *node) {
 	for _, task := range n.machine.Names() {
@@ -238,10 +258,13 @@ func (w *witness) checkOffence(o *offence) {
 	o.excused = o.node.cut || w.ledSince.After(o.at) || w.check.services[o.service] == nil
 	namesIt := func(a v1.Alert) bool { return a.About.Name == o.service || a.Cause.Name == o.service }
 	o.posted = o.posted || w.scarcity.hasOpen(namesIt)
+	namesSuccessor := func(a v1.Alert) bool { return a.About.Name == o.node.name && slices.Contains(o.successors, a.Cause.Name) }
 	switch {
 	case o.excused, w.now.Sub(o.at) <= noticeTime:
 	case !o.named:
 		w.violated("offender not named", "%s on %s", o.service, o.node.name)
+	case !o.posted && w.scarcity.hasOpen(namesSuccessor): // a post names the latest offender, so its next offence counts
+		delete(w.scarcity.offences, o.service)
 	case !o.posted:
 		w.violated("offender not posted", "%s on %s", o.service, o.node.name)
 	}

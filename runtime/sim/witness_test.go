@@ -245,12 +245,25 @@ func (w *witness) receive(a v1.Alert) {
 // isBrokenTwin reports whether a service runs a version with a bug, while its application also runs under its other
 // name. A partial rollback of a rename leaves both, and that one of them answers says nothing about the other.
 func (w *witness) isBrokenTwin(service string) bool {
-	s := w.check.services[service]
-	if s == nil || w.builds[s.Spec.Image].bug == "" {
+	b := w.buildOfService(service)
+	if b == nil || b.bug == "" {
 		return false
 	}
-	otherAnswers := w.records[appOf(service)].last.renamed != w.builds[s.Spec.Image].renamed // even once it is deleted
+	otherAnswers := w.records[appOf(service)].last.renamed != b.renamed // even once it is deleted
 	return otherAnswers || len(w.servicesOf(appOf(service))) > 1
+}
+
+// buildOfService returns the version of a service, or the last that it ran if it was deleted while its post was queued.
+func (w *witness) buildOfService(service string) (last *build) {
+	if s := w.check.services[service]; s != nil {
+		return w.builds[s.Spec.Image]
+	}
+	for task, b := range w.tasks {
+		if b != nil && serviceOfTask(task) == service && (last == nil || b.released.After(last.released)) {
+			last = b
+		}
+	}
+	return last
 }
 
 // checkServing checks that what serves is not posted as failed. After each relapse a recovery has to last four times
@@ -447,7 +460,7 @@ func (w *witness) overdue() *build {
 	for _, name := range w.names {
 		switch wanted, r := w.wanted[name], w.records[name]; {
 		case wanted.oneShot, w.isSteady(name) && !r.last.bug.isGreedy():
-		case w.awaitsOperator(wanted), w.foundDiskFull(wanted):
+		case w.awaitsOperator(wanted), w.foundDiskFull(wanted), w.givesWayToLeak(wanted):
 		case w.canServe(wanted):
 			return wanted
 		case r != nil && w.rollsBack(wanted) && !slices.ContainsFunc(r.good, cannotServe):
