@@ -210,6 +210,7 @@ func storeAuthority(ctx context.Context, dir string, s store.Store) error {
 	if a.Spec.DataKey, err = ring.NewDataKey(unlock); err != nil {
 		return err
 	}
+	dataKeys.remember(a.Spec.DataKey, unlock, ring)
 	_, err = store.Encrypt(s, ring).Commit(ctx, store.CreateOp(a))
 	return err
 }

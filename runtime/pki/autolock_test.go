@@ -333,3 +333,11 @@ func TestUnlockDerivesOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstStartDerivesOnce(t *testing.T) {
+	before := kdftest.Derivations()
+	newLocking(t)
+	if n := kdftest.Derivations() - before; n != 1 {
+		t.Errorf("%d derivations, want 1", n)
+	}
+}

@@ -20,11 +20,15 @@ type dataKeyCache struct {
 // keyPairHash is the hash of a wrapped data key and an unlock key.
 type keyPairHash [sha256.Size]byte
 
+func hashKeyPair(wrapped, unlock string) keyPairHash {
+	return sha256.Sum256([]byte(wrapped + " " + unlock))
+}
+
 var dataKeys = dataKeyCache{wrong: map[keyPairHash]bool{}}
 
 // unwrap returns a new keyring with a data key.
 func (c *dataKeyCache) unwrap(wrapped, unlock string) (*encryption.Keyring, error) {
-	both := keyPairHash(sha256.Sum256([]byte(wrapped + " " + unlock)))
+	both := hashKeyPair(wrapped, unlock)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.wrong[both] {
@@ -41,6 +45,13 @@ func (c *dataKeyCache) unwrap(wrapped, unlock string) (*encryption.Keyring, erro
 	ring := &encryption.Keyring{}
 	ring.CopyFrom(c.ring)
 	return ring, nil
+}
+
+// remember takes over a keyring that has only a data key that was just made.
+func (c *dataKeyCache) remember(wrapped, unlock string, ring *encryption.Keyring) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.last, c.ring = hashKeyPair(wrapped, unlock), ring
 }
 
 func (c *dataKeyCache) forget() {
