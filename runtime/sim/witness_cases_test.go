@@ -252,6 +252,18 @@ func TestRenameGoesBackWhileHeld(t *testing.T) {
 	must(t, w.ship(db, till, sign), w.Run(repairTime), w.runsAlone("db:1", "till:2", "sign:1")(), w.verdict())
 }
 
+// A till that crashes until its renamed database has taken over the volume is no reason for a rollback.
+func TestSlowRenameIsNotRolledBack(t *testing.T) {
+	db := app{name: "db", version: 1, volume: true, stopTime: time.Minute}
+	till := app{name: "till", version: 1, volume: true, needs: "db"}
+	w := witnessing(t, 1, byGit, db, till)
+	db.version, db.renamed, till.version = 2, true, 2
+	must(t, w.ship(db, till), w.Run(repairTime), w.runsAlone("db:2", "till:2")(), w.verdict())
+	if st := w.set().Status; len(st.Failed) > 0 || st.Retry != nil {
+		t.Errorf("failed = %+v, retry = %+v, want no rollback", st.Failed, st.Retry)
+	}
+}
+
 // An update is complete while its node is down, and its task first serves long after. The probation begins then.
 func TestProbationBeginsWithService(t *testing.T) {
 	till := app{name: "till", version: 1, volume: true, needs: bank, waits: true}

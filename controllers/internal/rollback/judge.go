@@ -82,7 +82,8 @@ func (j *Judge) absentFrom(name string) []*v1.Service {
 		}
 		available := st.Conditions.Find(v1.ConditionAvailable)
 		justDown := set.Status.Changed[svc.Metadata.Name] == "" && j.Tx.Now().Sub(available.TransitionTime).Abs() < gracePeriod
-		if justDown || slices.ContainsFunc(control.Where[v1.Task](j.Tx, v1.ByService, svc.Metadata.Name), isStarting) {
+		tasks := control.Where[v1.Task](j.Tx, v1.ByService, svc.Metadata.Name)
+		if justDown || slices.ContainsFunc(tasks, isStarting) || slices.ContainsFunc(tasks, j.awaitsWriter) {
 			absent = append(absent, svc)
 		}
 	}
@@ -98,6 +99,23 @@ func isStarting(t *v1.Task) bool {
 	st := &t.Status
 	onItsWay := []string{"", v1.ReasonStarting, v1.ReasonPrepared, v1.ReasonInitializing}
 	return t.Spec.Node != "" && st.Failures == 0 && !st.Phase.Terminal() && slices.Contains(onItsWay, st.Reason)
+}
+
+// awaitsWriter reports whether a task is pending while the writer of its volume stops, as after a rename.
+func (j *Judge) awaitsWriter(t *v1.Task) bool {
+	if t.Spec.Node != "" {
+		return false
+	}
+	isStoppingWriter := func(old *v1.Task) bool {
+		return !old.Metadata.Deleted.IsZero() && t.Spec.CommonStorage(&old.Spec.TaskTemplate, true) != nil
+	}
+	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
+		v, ok := control.Get[v1.Volume](j.Tx, name)
+		if ok && slices.ContainsFunc(control.Where[v1.Task](j.Tx, v1.ByNode, v.Status.Node), isStoppingWriter) {
+			return true
+		}
+	}
+	return false
 }
 
 // Serves reports whether a task with the current template of a service serves. One that is being replaced does not
