@@ -39,6 +39,7 @@ type Controller struct {
 	started  time.Time // when this controller first ran
 	suspects suspects
 	digests  digests
+	endings  endings
 }
 
 // Contract implements control.Controller.
@@ -80,7 +81,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	want := make([]host.Task, 0, len(all))
 	gate := c.beginAdmissions(ctx, tx, all, states)
 	defer gate.end()
-	ranks := newStandings(tx, all)
+	ranks, ended := newStandings(tx, all), endings{}
 	var after time.Duration
 	var d decision // it and own are large, so all tasks use the same memory
 	var own []host.Task
@@ -91,7 +92,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		s := first(seen, t)
 		d = c.drain(tx, t, s)
 		if !d.wanted {
-			d = decide(t, s, tx.Now())
+			d = c.endings.decide(ended, t, s, tx.Now())
 			c.waitForRoom(tx, t, all, s, &d)
 		}
 		d.switchTemplate(given[i], t, s)
@@ -124,7 +125,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		local.report(tx, given[i], d)
 		after = trigger.Sooner(after, d.after)
 	}
-	c.digests = c.digests.pin(want, states)
+	c.digests, c.endings = c.digests.pin(want, states), ended
 	if err := c.Host.Set(ctx, append(want, local.prefetch(states)...)); err != nil {
 		return control.Result{}, err
 	}
