@@ -22,6 +22,9 @@ type Keep struct {
 	judged []string
 	// earlier are such services in the probations of earlier revisions.
 	earlier []string
+	// cause is the stranded service for which a held revision goes back, if any, and template is its template.
+	cause    meta.Key
+	template string
 }
 
 // unwatched is the template in status.changed of a service that goes back by itself. The set does not judge it, and
@@ -43,7 +46,9 @@ func (r *run) keep() *Keep {
 	cause := st.FailureOf(st.Applied).Cause
 	onlyStranded := slices.ContainsFunc(v.all, r.isStranded)
 	for _, m := range v.all {
-		if onlyStranded && !r.isStranded(m) {
+		if r.isStranded(m) {
+			keep.cause, keep.template = m.key, v1.WantedTemplate(r.service(m.key))
+		} else if onlyStranded {
 			continue
 		}
 		faulty := v.blames(m) || m.key == cause
@@ -65,7 +70,7 @@ func (r *run) keep() *Keep {
 		partial = partial || !isEarlier && (forwardOnly || r.hasTouchedData(m.key))
 		if svc != nil && !isEarlier {
 			keep.Services = append(keep.Services, m.key.Name)
-			if r.needsSet(m.key) && canGoBack(svc) {
+			if r.needsSet(m.key) && canGoBack(svc) && (!onlyStranded || r.isIndependent(svc)) {
 				keep.judged = append(keep.judged, m.key.Name)
 			}
 		}

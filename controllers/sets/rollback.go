@@ -89,14 +89,21 @@ func (r *run) isHeld() bool {
 }
 
 // isStranded reports whether a service fails while the others go back one by one, and has no revision to do that.
-// One that has data or dependencies may need the versions that they have settled on, so it does not count.
 func (r *run) isStranded(m member) bool {
 	oneByOne := r.isHeld() && rollback.FailedRollbacks(r.status.Retry) > 0
-	if !oneByOne || m.state != failed || !r.needsSet(m.key) {
-		return false
+	return oneByOne && m.state == failed && !m.recovering && r.needsSet(m.key) && r.isIndependent(r.service(m.key))
+}
+
+// isIndependent reports whether a service can be taken back whichever versions the others have settled on. Its Secrets
+// and Configs go back with it, and would restart those that share them.
+func (r *run) isIndependent(svc *v1.Service) bool {
+	own, _ := svc.Spec.Sources()
+	sharesSource := func(other *v1.Service) bool {
+		used, _ := other.Spec.Sources()
+		return other.Key() != svc.Key() && slices.ContainsFunc(used, func(key meta.Key) bool { return slices.Contains(own, key) })
 	}
-	svc := r.service(m.key)
-	return canGoBack(svc) && !svc.Spec.WritesStorage() && len(svc.Spec.DependsOn) == 0
+	hasTies := svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0
+	return canGoBack(svc) && !hasTies && !slices.ContainsFunc(control.List[v1.Service](r.tx), sharesSource)
 }
 
 // wayBack returns the revision to which the applied one has to be rolled back, if any.
@@ -135,6 +142,9 @@ func (r *run) wantRollback(to v1.SetVersion, keep *Keep) control.Progress[struct
 		f := cmp.Or(st.FailureOf(st.Applied), rollback.RolledBackFrom(st))
 		if f != nil && canRecord {
 			f.Kept = kept[:min(len(kept), maxKept)]
+			if keep != nil && keep.template != "" { // that the first cause is cured must not stop the way forward
+				f.Cause, f.Template = keep.cause, keep.template
+			}
 		}
 		if f != nil && len(c.Undone) > 0 {
 			f.Message += rollback.UndoneNote + listed(c.Undone)

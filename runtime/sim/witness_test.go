@@ -259,7 +259,8 @@ func (w *witness) buildOfService(service string) (last *build) {
 		return w.builds[s.Spec.Image]
 	}
 	for task, b := range w.tasks {
-		if b != nil && serviceOfTask(task) == service && (last == nil || b.released.After(last.released)) {
+		isOwn := b != nil && strings.HasPrefix(task, service+"-") && serviceOfTask(task) == service
+		if isOwn && (last == nil || b.released.After(last.released)) {
 			last = b
 		}
 	}
