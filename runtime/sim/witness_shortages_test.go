@@ -258,7 +258,9 @@ func (w *witness) checkOffence(o *offence) {
 	o.excused = o.node.cut || w.ledSince.After(o.at) || w.check.services[o.service] == nil
 	namesIt := func(a v1.Alert) bool { return a.About.Name == o.service || a.Cause.Name == o.service }
 	o.posted = o.posted || w.scarcity.hasOpen(namesIt)
-	namesSuccessor := func(a v1.Alert) bool { return a.About.Name == o.node.name && slices.Contains(o.successors, a.Cause.Name) }
+	namesSuccessor := func(a v1.Alert) bool {
+		return a.About.Name == o.node.name && slices.Contains(o.successors, a.Cause.Name)
+	}
 	switch {
 	case o.excused, w.now.Sub(o.at) <= noticeTime:
 	case !o.named:
