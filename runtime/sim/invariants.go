@@ -148,7 +148,9 @@ func (c *checker) node(n *v1.Node) {
 	switch n.Status.State {
 	case v1.NodeReady:
 		if unjudged := old == nil || old.Status.State == ""; unjudged {
-			silent = min(silent, c.w.now.Sub(c.w.managers.leader.began)) // it registered while there was no leader
+			// It may have registered while there was no leader, or one that could not read the store.
+			l := c.w.managers.leader
+			silent = min(silent, c.w.now.Sub(l.began), c.w.now.Sub(l.linked))
 		}
 		if silent >= time.Duration(c.times.SuspectAfter) {
 			c.w.fail("%s: called ready after %s of silence", n.Key(), silent)
