@@ -16,20 +16,27 @@ type endingKey struct {
 	uid  int64
 }
 
-// decide is like the function decide, but repeats a known ending. It adds to next what is to be remembered now.
-func (known endings) decide(next endings, t *v1.Task, s *host.State, now time.Time) decision {
-	d, key := decide(t, s, now), endingKey{t.Metadata.Name, t.Metadata.UID}
-	mayRunAgain := t.Spec.Earlier != nil // with its other template
-	if t.Status.Phase.Terminal() || !t.Metadata.Deleted.IsZero() || mayRunAgain {
-		return d
+// decide is like the function decide, but repeats a known ending. t is the task as it runs, and given as it is stored.
+func (e endings) decide(given, t *v1.Task, s *host.State, now time.Time) decision {
+	d, known := e[endingKey{t.Metadata.Name, t.Metadata.UID}]
+	if hasContainer := attemptOf(s) > 0; !known || hasContainer || !awaitsEnd(given, t) {
+		return decide(t, s, now)
 	}
-	if end, ok := known[key]; ok && s == nil {
-		d = end
-		st, stored := &d.status, &t.Status // the leader may have written its own fields since
-		st.Pending, st.Released, st.Announced, st.DisplacedBy = stored.Pending, stored.Released, stored.Announced, stored.DisplacedBy
-	}
-	if d.status.Phase.Terminal() {
-		next[key] = decision{status: d.status, event: d.event}
-	}
+	st, stored := &d.status, &t.Status // the leader may have written its own fields since
+	st.Pending, st.Released, st.Announced, st.DisplacedBy = stored.Pending, stored.Released, stored.Announced, stored.DisplacedBy
+	d.keep(t, s)
 	return d
+}
+
+// add remembers a decision that ends a task, also for a failed init container.
+func (e endings) add(given, t *v1.Task, d *decision) {
+	if d.status.Phase.Terminal() && awaitsEnd(given, t) {
+		e[endingKey{t.Metadata.Name, t.Metadata.UID}] = decision{status: d.status, event: d.event}
+	}
+}
+
+// awaitsEnd reports whether the end of a task would be news, and final. One that runs the template from before a trial
+// may run again with the other.
+func awaitsEnd(given, t *v1.Task) bool {
+	return t == given && !t.Status.Phase.Terminal() && t.Metadata.Deleted.IsZero()
 }

@@ -92,7 +92,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		s := first(seen, t)
 		d = c.drain(tx, t, s)
 		if !d.wanted {
-			d = c.endings.decide(ended, t, s, tx.Now())
+			d = c.endings.decide(given[i], t, s, tx.Now())
 			c.waitForRoom(tx, t, all, s, &d)
 		}
 		d.switchTemplate(given[i], t, s)
@@ -105,6 +105,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		c.checkPermissions(tx, t, s, &d)
 		inputs := func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) }
 		own = append(own[:0], d.otherContainers(t, s, states, tx.Now(), inputs)...)
+		ended.add(given[i], t, &d)
 		d.status.Devices = devicesOf(t, s, states)
 		d.status.Warning = c.warningOf(tx, t, s, states)
 		if d.wanted {
