@@ -27,6 +27,18 @@ type Keep struct {
 	template string
 }
 
+// blameStranded makes the stranded service, if any, the cause of a failure: that the first cause is cured must not stop
+// the way forward.
+func (k *Keep) blameStranded(f *v1.SetFailure) {
+	if k == nil || k.template == "" {
+		return
+	}
+	if f.Cause != k.cause {
+		f.Message += "; service " + k.cause.Name + " has failed, too"
+	}
+	f.Cause, f.Template = k.cause, k.template
+}
+
 // unwatched is the template in status.changed of a service that goes back by itself. The set does not judge it, and
 // only remembers it, so that the rollback of an earlier revision can keep it.
 const unwatched = ""

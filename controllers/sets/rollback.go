@@ -95,9 +95,11 @@ func (r *run) isStranded(m member) bool {
 }
 
 // isIndependent reports whether a service can be taken back whichever versions the others have settled on. Its Secrets
-// and Configs go back with it, and would restart those that share them.
+// and Configs go back with it, and would restart those that share them. Only the login for its registry stays.
 func (r *run) isIndependent(svc *v1.Service) bool {
-	own, _ := svc.Spec.Sources()
+	template := svc.Spec.TaskTemplate
+	template.ImageCredentials = ""
+	own, _ := template.Sources()
 	sharesSource := func(other *v1.Service) bool {
 		used, _ := other.Spec.Sources()
 		return other.Key() != svc.Key() && slices.ContainsFunc(used, func(key meta.Key) bool { return slices.Contains(own, key) })
@@ -142,9 +144,7 @@ func (r *run) wantRollback(to v1.SetVersion, keep *Keep) control.Progress[struct
 		f := cmp.Or(st.FailureOf(st.Applied), rollback.RolledBackFrom(st))
 		if f != nil && canRecord {
 			f.Kept = kept[:min(len(kept), maxKept)]
-			if keep != nil && keep.template != "" { // that the first cause is cured must not stop the way forward
-				f.Cause, f.Template = keep.cause, keep.template
-			}
+			keep.blameStranded(f)
 		}
 		if f != nil && len(c.Undone) > 0 {
 			f.Message += rollback.UndoneNote + listed(c.Undone)
