@@ -23,8 +23,8 @@ var kvmWorks = sync.OnceValue(func() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), kvmTimeout)
 	defer cancel()
 	m := Machine{Config: Config{Arch: runtime.GOARCH}}
-	board, console := m.board()
-	args := append(board, "-accel", "kvm", "-serial", "stdio", "-append", "panic=-1 console="+console,
+	board, console := m.board(true)
+	args := append(board, "-serial", "stdio", "-append", "panic=-1 console="+console,
 		"-kernel", filepath.Join(images, m.Arch, "vmlinuz"))
 	out, err := exec.CommandContext(ctx, m.program(), args...).Output()
 	if err == nil && bytes.Contains(out, []byte("Unable to mount root fs")) { // it has no disk

@@ -133,19 +133,22 @@ func (m *Machine) program() string {
 }
 
 // board returns the arguments for a machine without devices, and the name of its console.
-func (m *Machine) board() (args []string, console string) {
-	args = []string{"-smp", "2", "-m", "1024", "-display", "none", "-no-user-config", "-nodefaults", "-no-reboot"}
+func (m *Machine) board(withKVM bool) (args []string, console string) {
+	// Emulating a newer processor is slower, and on one from Intel the kernel switches page tables at each system call.
+	kind, model, console := "q35", "Nehalem,vendor=AuthenticAMD", "ttyS0"
 	if m.Arch == "arm64" {
-		return append(args, "-machine", "virt", "-cpu", "cortex-a72"), "ttyAMA0"
+		kind, model, console = "virt", "cortex-a72", "ttyAMA0"
 	}
-	return append(args, "-machine", "q35", "-cpu", "max"), "ttyS0"
+	args = []string{"-machine", kind, "-m", "1024", "-display", "none", "-no-user-config", "-nodefaults", "-no-reboot"}
+	if withKVM {
+		return append(args, "-accel", "kvm", "-cpu", "max", "-smp", "2"), console
+	}
+	// Two emulated processors spin while they wait for each other, and the kernel then reads a much slower clock.
+	return append(args, "-accel", "tcg", "-cpu", model, "-smp", "1"), console
 }
 
 func (m *Machine) arguments() []string {
-	board, console := m.board()
-	if m.Arch == runtime.GOARCH && kvmWorks() {
-		board = append(board, "-accel", "kvm")
-	}
+	board, console := m.board(m.Arch == runtime.GOARCH && kvmWorks())
 	boot := m.imageDir()
 	disk, outside := "if=none,id=disk,format=raw,cache=writeback,file=nbd:unix:"+m.path("disk"), "user,id=outside,restrict=on"
 	if m.Card {
@@ -154,7 +157,7 @@ func (m *Machine) arguments() []string {
 	if m.Forward != "" {
 		outside += ",hostfwd=tcp:" + m.Forward
 	}
-	args := append(board, "-accel", "tcg,thread=multi",
+	args := append(board,
 		"-rtc", "base="+time.Now().UTC().Add(m.Clock).Format("2006-01-02T15:04:05"),
 		"-kernel", filepath.Join(boot, "vmlinuz"), "-initrd", filepath.Join(boot, "initrd"),
 		"-append", "root=/dev/vda rw quiet net.ifnames=0 console="+console+" "+m.Kernel,
