@@ -49,7 +49,7 @@ func TestTechnician(t *testing.T) {
 		tom(false, command, "limited to the project shop")
 	}
 	for _, command := range []string{"scale service/till --replicas 0", "label service/till a=b", "delete service/till",
-		"delete task/till-1-2", "exec till-1-2 -- /hello", "get secrets"} {
+		"delete task/till-1-2", "exec till-1-2 -- /hello", "get secrets", "rollout undo service/till", "service rollback till"} {
 		tom(false, command, "requires the role operator")
 	}
 }

@@ -29,7 +29,7 @@ func Await(p *ctl.Program, ctx context.Context, s *client.Store, plan manifest.P
 // Undo changes a service back to its last good revision, as rollout undo does, and returns that revision and what the user has to know
 // about its Secrets and Configs.
 func Undo(ctx context.Context, s *client.Store, svc *v1.Service) (r *v1.Revision, note string, err error) {
-	all, err := listRevisions(ctx, s, svc.Metadata.Name)
+	all, err := revisionsForUndo(ctx, s, svc.Metadata.Name)
 	if err != nil {
 		return nil, "", err
 	}

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -10,7 +11,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
+	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
 )
 
 func rolloutUndo(p *ctl.Program, c *cli.Context) error {
@@ -21,7 +24,7 @@ func rolloutUndo(p *ctl.Program, c *cli.Context) error {
 	if len(keys) != 1 {
 		return ctl.Usagef("undo updates of one service at a time")
 	}
-	all, err := listRevisions(c.Context, s, keys[0].Name)
+	all, err := revisionsForUndo(c.Context, s, keys[0].Name)
 	if err != nil {
 		return err
 	}
@@ -52,6 +55,20 @@ func rolloutUndo(p *ctl.Program, c *cli.Context) error {
 		return nil
 	}
 	return w.Proving(c.Bool("proven")).Run(c.Context, WatchServices(s), ctl.TimeoutOf(c))
+}
+
+// revisionsForUndo lists the revisions of a service, unless the user is a technician. With their values hidden they can
+// look alike, and the server would take the undo for a restart.
+func revisionsForUndo(ctx context.Context, s *client.Store, service string) ([]*v1.Revision, error) {
+	me, err := s.Membership.Whoami(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if v1.Role(me.Role) == v1.RoleTechnician {
+		return nil, fmt.Errorf("%w: to roll back service/%s requires the role %s, but %s has the role %s",
+			store.ErrForbidden, service, v1.RoleOperator, me.Name, me.Role)
+	}
+	return listRevisions(ctx, s, service)
 }
 
 // CanUndo reports whether undo finds a revision to return to without --to. all are the revisions of the service, the newest first.
