@@ -121,7 +121,7 @@ func (r *reader) warnVariables(file string, before int, o meta.Object, n *yaml.N
 			return
 		}
 		r.Warn(Problem{File: file, Line: min(before+text.Line, r.last), Object: nameOf(o), Problem: meta.Problem{Path: path,
-			Reason: found + " is used literally; to substitute variables first: envsubst < FILE | warrenctl apply -f -"}})
+			Reason: found + " is used literally; give it a value with --env-file, or with the substitute field of a GitSource"}})
 	})
 }
 

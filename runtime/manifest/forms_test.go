@@ -148,7 +148,7 @@ func TestWarnings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const literally = " is used literally; to substitute variables first: envsubst < FILE | warrenctl apply -f -"
+	const literally = " is used literally; give it a value with --env-file, or with the substitute field of a GitSource"
 	want := []string{"d/a.yaml:7: Service/web: spec.workingDir: ${DIR}" + literally, "d/a.yaml:8: Service/web: spec.args[1]: ${NAME:-x}" + literally,
 		"d/a.yaml:9: Service/web: spec.env.A: ${B}" + literally, "d/b.YAML.txt: is left out: its name ends in .txt, which Windows may not show"}
 	if !slices.Equal(got, want) || keys(docs) != "Service/web at d/a.yaml:1, Service/api at d/c.yaml:1" {
