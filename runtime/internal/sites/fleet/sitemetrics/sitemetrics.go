@@ -2,6 +2,7 @@
 package sitemetrics
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,7 +26,7 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 	for _, site := range c.Sites() {
 		s := fleet.StatusOf(site)
 		out <- prometheus.MustNewConstMetric(info, prometheus.GaugeValue, 1,
-			s.Name, string(s.State), s.Verdict, string(s.Serving), strings.Join(s.Commits, ","), strings.Join(s.Releases, ","))
+			s.Name, string(s.State), s.Verdict, string(s.Serving), commitLabel(s.Commits), strings.Join(s.Releases, ","))
 		switch s.Serving {
 		case fleet.Serves:
 			out <- prometheus.MustNewConstMetric(serving, prometheus.GaugeValue, 1, s.Name)
@@ -33,4 +34,14 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(serving, prometheus.GaugeValue, 0, s.Name)
 		}
 	}
+}
+
+// commitLabel names a kiosk directory only if it is all that a site follows. Each site's has a time of its own, so sites
+// on the same commit could not be grouped.
+func commitLabel(all []string) string {
+	isKiosk := func(id string) bool { return strings.HasPrefix(id, "the manifests of ") }
+	if len(all) > 1 {
+		all = slices.DeleteFunc(slices.Clone(all), isKiosk)
+	}
+	return strings.Join(all, ",")
 }

@@ -214,7 +214,8 @@ func (f *fixture) metrics() string {
 func TestMetricsAreInTheHelp(t *testing.T) {
 	f := newFixture(t, 0)
 	a := f.link("a")
-	a.Reporter.SetSummary([]byte(`{"verdict":"Degraded","serving":"Yes","commits":["c1"],"releases":["0.2.3"]}`))
+	a.Reporter.SetSummary([]byte(`{"verdict":"Degraded","serving":"Yes","releases":["0.2.3"],
+		"commits":["c1","the manifests of 2026-10-01T08:00:00Z"]}`))
 	stop := f.run(a, "a")
 	f.awaitLinks("a")
 	for _, want := range []string{
