@@ -39,9 +39,8 @@ func (m *machine) heals(what, command string) {
 }
 
 // TestWrongClocks runs a manager, a worker and a user through clocks that are 100 days ahead, at a start and while they run, and then
-// two managers through a boot in 1970.
+// two managers through a boot in 1970. It runs alone, since its two machines need a processor each.
 func TestWrongClocks(t *testing.T) {
-	t.Parallel()
 	const (
 		anna   = "HOME=/root/anna warrenctl --context c "
 		login  = "HOME=/root/ben warrenctl login 192.0.2.1:7070 --user ben --token "

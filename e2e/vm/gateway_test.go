@@ -14,8 +14,8 @@ import (
 )
 
 // TestGateway runs the shop of e2e/gateway on a machine with 1 GB, no swap, and a small, slow disk.
+// It runs alone, since it measures how long the customer waits.
 func TestGateway(t *testing.T) {
-	t.Parallel()
 	postgres.BuildImage(t)
 	address := freeAddress(t)
 	m := boot(t, Config{Name: "gateway", Arch: "amd64", Card: true, Files: map[string]string{"notes.tar": postgres.Image},
