@@ -134,8 +134,7 @@ func (m *Machine) program() string {
 
 // board returns the arguments for a machine without devices, and the name of its console.
 func (m *Machine) board(withKVM bool) (args []string, console string) {
-	// Emulating a newer processor is slower, and on one from Intel the kernel switches page tables at each system call.
-	kind, model, console := "q35", "Nehalem,vendor=AuthenticAMD", "ttyS0"
+	kind, model, console := "q35", "Nehalem", "ttyS0" // a newer processor is slower to emulate
 	if m.Arch == "arm64" {
 		kind, model, console = "virt", "cortex-a72", "ttyAMA0"
 	}
@@ -148,7 +147,11 @@ func (m *Machine) board(withKVM bool) (args []string, console string) {
 }
 
 func (m *Machine) arguments() []string {
-	board, console := m.board(m.Arch == runtime.GOARCH && kvmWorks())
+	withKVM, kernel := m.Arch == runtime.GOARCH && kvmWorks(), m.Kernel
+	if !withKVM {
+		kernel += " mitigations=off" // they are for the speculation of real processors, and very slow to emulate
+	}
+	board, console := m.board(withKVM)
 	boot := m.imageDir()
 	disk, outside := "if=none,id=disk,format=raw,cache=writeback,file=nbd:unix:"+m.path("disk"), "user,id=outside,restrict=on"
 	if m.Card {
@@ -160,7 +163,7 @@ func (m *Machine) arguments() []string {
 	args := append(board,
 		"-rtc", "base="+time.Now().UTC().Add(m.Clock).Format("2006-01-02T15:04:05"),
 		"-kernel", filepath.Join(boot, "vmlinuz"), "-initrd", filepath.Join(boot, "initrd"),
-		"-append", "root=/dev/vda rw quiet net.ifnames=0 console="+console+" "+m.Kernel,
+		"-append", "root=/dev/vda rw quiet net.ifnames=0 console="+console+" "+kernel,
 		"-chardev", "file,id=console,append=on,path="+m.path("console"), "-serial", "chardev:console",
 		"-drive", disk, "-device", "virtio-blk-pci,drive=disk",
 		"-drive", "if=none,id=payload,format=raw,readonly=on,file="+m.Payload, "-device", "virtio-blk-pci,drive=payload",
