@@ -18,12 +18,12 @@ import (
 func TestGateway(t *testing.T) {
 	postgres.BuildImage(t)
 	address := freeAddress(t)
-	m := boot(t, Config{Name: "gateway", Arch: "amd64", Card: true, Files: map[string]string{"notes.tar": postgres.Image},
+	m := boot(t, Config{Name: "gateway", Arch: "amd64", Processors: 2, Card: true, Files: map[string]string{"notes.tar": postgres.Image},
 		Forward: address + "-:" + strconv.Itoa(gateway.Port)})
 	m.sh("tar -xf /dev/vdb --exclude notes.tar")
 	m.sh(guide(t, "On a machine with systemd"))
 	m.await("warrenctl get nodes | grep Ready")
-	m.sh("tar -xOf /dev/vdb notes.tar | warrenctl image import -")
+	m.shWithin(3*patience, "tar -xOf /dev/vdb notes.tar | warrenctl image import -") // 270 MB
 	number := func(script string) int {
 		n, err := strconv.Atoi(m.sh(script))
 		if err != nil {

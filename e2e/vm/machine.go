@@ -39,6 +39,8 @@ type Config struct {
 	First bool
 	// Clock is the offset of the machine's clock. It may change while the machine is off.
 	Clock time.Duration
+	// Processors is the number of emulated processors. The default is one, since several spin while they wait for each other.
+	Processors int
 	// Card limits the disk to 40 MB and 1,000 requests a second.
 	Card bool
 	// Forward connects an address of this machine to a port of that one, like 127.0.0.1:8000-:80.
@@ -142,14 +144,17 @@ func (m *Machine) board(withKVM bool) (args []string, console string) {
 	if withKVM {
 		return append(args, "-accel", "kvm", "-cpu", "max", "-smp", "2"), console
 	}
-	// Two emulated processors spin while they wait for each other, and the kernel then reads a much slower clock.
-	return append(args, "-accel", "tcg", "-cpu", model, "-smp", "1"), console
+	return append(args, "-accel", "tcg", "-cpu", model, "-smp", strconv.Itoa(max(1, m.Processors))), console
 }
 
 func (m *Machine) arguments() []string {
 	withKVM, kernel := m.Arch == runtime.GOARCH && kvmWorks(), m.Kernel
 	if !withKVM {
 		kernel += " mitigations=off" // they are for the speculation of real processors, and very slow to emulate
+		kernel += " highres=off"     // Go's runtime sleeps for 20 µs at a time, and waking it takes much longer than that
+		if m.Processors > 1 {
+			kernel += " tsc=reliable" // or the kernel reads a much slower clock
+		}
 	}
 	board, console := m.board(withKVM)
 	boot := m.imageDir()

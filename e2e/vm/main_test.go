@@ -120,7 +120,12 @@ func boot(t *testing.T, c Config) *machine {
 // sh runs a script, which must succeed.
 func (m *machine) sh(script string) string {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	return m.shWithin(patience, script)
+}
+
+func (m *machine) shWithin(limit time.Duration, script string) string {
+	m.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	began := time.Now()
 	out, err := m.Run(ctx, script)
@@ -136,12 +141,15 @@ func (m *machine) await(command string) {
 	m.t.Helper()
 	const done = "@done"
 	for end := time.Now().Add(patience); ; {
-		said := m.sh("(" + command + ") && echo " + done + " || sleep 0.5")
+		began := time.Now()
+		said := m.sh("(" + command + ") && echo " + done + " || true")
 		if strings.HasSuffix(said, done) {
 			return
 		}
 		if time.Now().After(end) {
 			m.t.Fatalf("%s: %q does not succeed:\n%s", m.Name, command, said)
 		}
+		// Asking takes the processor from what is awaited, so a slow machine is asked less often.
+		time.Sleep(min(max(2*time.Since(began), 500*time.Millisecond), 5*time.Second))
 	}
 }

@@ -122,6 +122,7 @@ func TestServers(t *testing.T) {
 	m.sh(nas)
 	m.sh("cat >w.sh <<'END'\n" + second + "\nEND\ncat >servers.yaml <<'END'" + fromServers + "END")
 	m.sh("warren run --node-name m --listen 10.9.1.1:7070 >warren.log 2>&1 & echo $! >m.pid")
+	m.await("warrenctl get nodes | grep '^m .*Ready'") // while it starts, it may answer too slowly for a join
 	m.await("warrenctl token create --role worker >token")
 	m.sh("sh w.sh join 10.9.1.1:7070 --token $(cat token) --node-name w & echo $! >w.pid")
 	m.await("warrenctl get nodes | grep '^w .*Ready'")
