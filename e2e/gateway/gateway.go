@@ -248,6 +248,15 @@ func (s *Shop) Fill(t *testing.T) {
 	})
 }
 
+// Hoard checks that the shop, which opens files for each sale, goes on beside a neighbour that keeps so many open.
+func (s *Shop) Hoard(t *testing.T, files int) {
+	s.beside(t, Neighbour{Resource: "files", pieces: files}, func(service string) {
+		s.awaitLog(t, service, "done")
+		s.awaitSales(t, 30)
+		s.checkRuns(t, service)
+	})
+}
+
 // Restart checks that a recorder stays stopped across a crash of the node, until there is room. crash kills
 // warren, and starts it again.
 func (s *Shop) Restart(t *testing.T, crash func()) {

@@ -39,15 +39,26 @@ func TestGateway(t *testing.T) {
 		t.Errorf("the kernel tracks %d connections, want at least 131072", n)
 	}
 	m.sh("fallocate -l $(($(df -BM --output=avail / | tr -dc 0-9) - 500))M /filler")
-	m.sh("echo 20000 >/proc/sys/fs/file-max") // as without systemd, and as many guides advise
-	// The disk has too many inodes to use them up in an emulated machine. The twin does that.
-	all := slices.Concat(gateway.Neighbours("memory", 2), gateway.Neighbours("disk", 20), gateway.Neighbours("files", 1000))
-	m.sh("echo 1000 >/proc/sys/kernel/threads-max") // with more, memory ends first
-	for _, n := range append(all, gateway.Neighbours("processes", 30)...) {
-		if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
-			return
+	exhaust := func(neighbours ...gateway.Neighbour) {
+		for _, n := range neighbours {
+			if !t.Run(n.String(), func(t *testing.T) { shop.Exhaust(t, n) }) {
+				t.FailNow()
+			}
 		}
 	}
+	m.sh("echo 1000 >/proc/sys/kernel/threads-max") // with more, memory ends first
+	// The disk has too many inodes to use them up in an emulated machine. The twin does that.
+	exhaust(slices.Concat(gateway.Neighbours("memory", 2), gateway.Neighbours("disk", 20), gateway.Neighbours("processes", 30))...)
+
+	// Many guides advise a limit of open files. At first the node cannot lift it, as in a container.
+	const fileMax = "/proc/sys/fs/file-max"
+	m.sh("mount --bind -o ro " + fileMax + " " + fileMax + " && unshare --mount-proc sh -c 'echo 20000 >" + fileMax + "'")
+	exhaust(gateway.Neighbour{Resource: "files", Rate: 1000}, gateway.Neighbour{Resource: "files", Rate: 1000, Many: true})
+	m.sh("umount " + fileMax)
+	m.await("grep -vx 20000 " + fileMax)
+	t.Run("files at once in one", func(t *testing.T) { shop.Hoard(t, 40000) })
+	exhaust(gateway.Neighbour{Resource: "files", Many: true}) // until memory ends
+
 	for _, n := range []gateway.Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })
 	}

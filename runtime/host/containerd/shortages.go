@@ -202,15 +202,20 @@ func (p *pacer) wait(done <-chan struct{}, pause time.Duration) bool {
 // watchKernelTables watches the numbers of processes and of open files. The kernel gives no sign of them.
 func (h *Host) watchKernelTables() {
 	processes, files := &shortage.Tracker{Resource: v1.SharedProcesses}, &shortage.Tracker{Resource: v1.SharedFiles}
+	limit := fileLimit{file: fileLimitFile, log: h.log, isCharged: h.support.Memory}
 	for p := (pacer{}); ; {
 		h.look(processes, gauge.Processes(h.groups), func(all []tenant, since time.Time, _ bool) shortage.Usage {
 			return h.measure(all, func(t *tenant) {
 				t.Reserved, t.Accounts = t.reservations().Pids, t.account(cgroups.Threads(t.group), since)
 			})
 		})
-		h.look(files, gauge.Files(), func(all []tenant, since time.Time, _ bool) shortage.Usage {
+		level := gauge.Files()
+		if limit.lift(level.Size) {
+			level = gauge.Files()
+		}
+		h.look(files, level, func(all []tenant, since time.Time, _ bool) shortage.Usage {
 			return h.measure(all, func(t *tenant) {
-				t.Accounts = t.account(t.sum(func(pid int) int64 { return int64(len(gauge.OpenFiles(pid))) }), since)
+				t.Accounts = t.account(t.sum(gauge.CountOpenFiles), since)
 			})
 		})
 		if !p.wait(h.ctx.Done(), min(processes.Pause(false), files.Pause(false))) {

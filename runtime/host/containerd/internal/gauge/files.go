@@ -61,7 +61,7 @@ func CountDeleted(pids []int, disk uint64, inRoot bool, since time.Time) (t Tall
 	seen := map[uint64]bool{}
 	for _, pid := range pids {
 		_, root, _ := stat(procFile(pid, "root"), 0)
-		for _, file := range OpenFiles(pid) {
+		for file := range openFiles(pid) {
 			if name, _ := os.Readlink(file); !strings.HasSuffix(name, " (deleted)") {
 				continue
 			}

@@ -107,3 +107,14 @@ func TestSlowCountDelaysNoOther(t *testing.T) {
 		t.Errorf("tallies = %v, want both", tallies)
 	}
 }
+
+func TestCountOpenFiles(t *testing.T) {
+	const opened = 600 // more than are read at once
+	for range opened {
+		write(t, os.DevNull, 0)
+	}
+	all, err := os.ReadDir("/proc/self/fd")
+	if got := CountOpenFiles(os.Getpid()); err != nil || got < opened || got > int64(len(all)) {
+		t.Errorf("CountOpenFiles = %d, want %d to %d: %v", got, opened, len(all), err)
+	}
+}

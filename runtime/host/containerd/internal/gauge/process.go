@@ -3,6 +3,7 @@ package gauge
 import (
 	"bufio"
 	"fmt"
+	"iter"
 	"os"
 	"strconv"
 	"strings"
@@ -27,18 +28,33 @@ func SetOOMScore(pid, score int) {
 // Written returns the bytes that a process and its ended children have written to disks.
 func Written(pid int) int64 { return field(read(procFile(pid, "io")), "\nwrite_bytes:") }
 
-// OpenFiles returns the paths in /proc of the files that a process has open.
-func OpenFiles(pid int) []string {
-	dir, err := os.Open(procFile(pid, "fd"))
-	if err != nil {
-		return nil
+// openFiles yields the paths in /proc of the files that a process has open. They can be hundreds of thousands, just
+// when memory is short.
+func openFiles(pid int) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		dir, err := os.Open(procFile(pid, "fd"))
+		if err != nil {
+			return
+		}
+		defer dir.Close()
+		for err == nil {
+			var names []string
+			names, err = dir.Readdirnames(256)
+			for _, name := range names {
+				if !yield(dir.Name() + "/" + name) {
+					return
+				}
+			}
+		}
 	}
-	defer dir.Close()
-	names, _ := dir.Readdirnames(0)
-	for i, name := range names {
-		names[i] = dir.Name() + "/" + name
+}
+
+// CountOpenFiles returns how many files a process has open.
+func CountOpenFiles(pid int) (n int64) {
+	for range openFiles(pid) {
+		n++
 	}
-	return names
+	return n
 }
 
 // Listens reports whether other machines or tasks can connect to a TCP port in the network of a process.
