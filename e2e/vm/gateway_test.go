@@ -57,7 +57,8 @@ func TestGateway(t *testing.T) {
 	m.sh("umount " + fileMax)
 	m.await("grep -vx 20000 " + fileMax)
 	t.Run("files at once in one", func(t *testing.T) { shop.Hoard(t, 40000) })
-	exhaust(gateway.Neighbour{Resource: "files", Many: true}) // until memory ends
+	// These go on until memory ends.
+	exhaust(gateway.Neighbour{Resource: "files", Many: true}, gateway.Neighbour{Resource: "sockets", Rate: 4000})
 
 	for _, n := range []gateway.Neighbour{{Resource: "processor", Many: true}, {Resource: "bandwidth", Many: true}} {
 		t.Run(n.String(), func(t *testing.T) { shop.Share(t, n) })

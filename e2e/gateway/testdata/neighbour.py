@@ -36,6 +36,9 @@ def processes(n):
 def files(n):
     os.open("/dev/null", os.O_RDONLY)
 
+def sockets(n):  # unlike files, each has an inode of its own
+    socket.socket(socket.AF_UNIX).detach()
+
 def processor(n):
     pass
 

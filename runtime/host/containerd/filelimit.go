@@ -1,9 +1,12 @@
 package containerd
 
 import (
+	"bytes"
 	"math"
 
 	"github.com/go-logr/logr"
+
+	"warren.io/warren/runtime/host/containerd/cgroups"
 )
 
 const fileLimitFile = "/proc/sys/fs/file-max"
@@ -16,6 +19,11 @@ type fileLimit struct {
 	// isCharged is set if open files count as a task's memory. If not, only the limit shows who leaks them.
 	isCharged bool
 	hasFailed bool
+}
+
+// chargesFiles reports whether a kernel with a command line counts open files as the memory of their control group.
+func chargesFiles(support cgroups.Support, commandLine []byte) bool {
+	return support.Memory && !bytes.Contains(commandLine, []byte("nokmem"))
 }
 
 // lift takes the present limit, or 0 if that is unknown, and reports whether it has changed it. It is called at each

@@ -7,7 +7,20 @@ import (
 	"testing"
 
 	"github.com/go-logr/logr/funcr"
+
+	"warren.io/warren/runtime/host/containerd/cgroups"
 )
+
+func TestChargesFiles(t *testing.T) {
+	for line, want := range map[string]bool{"ro quiet": true, "cgroup.memory=nosocket,nokmem quiet": false} {
+		if got := chargesFiles(cgroups.Support{Memory: true}, []byte(line)); got != want {
+			t.Errorf("%s: %t, want %t", line, got, want)
+		}
+	}
+	if chargesFiles(cgroups.Support{}, nil) {
+		t.Error("files count as charged without a memory controller")
+	}
+}
 
 func TestFileLimitIsLiftedWhereFilesAreCharged(t *testing.T) {
 	for isCharged, want := range map[bool]int{true: math.MaxInt, false: 20000} {

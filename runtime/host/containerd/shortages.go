@@ -3,6 +3,7 @@ package containerd
 import (
 	"cmp"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -202,7 +203,8 @@ func (p *pacer) wait(done <-chan struct{}, pause time.Duration) bool {
 // watchKernelTables watches the numbers of processes and of open files. The kernel gives no sign of them.
 func (h *Host) watchKernelTables() {
 	processes, files := &shortage.Tracker{Resource: v1.SharedProcesses}, &shortage.Tracker{Resource: v1.SharedFiles}
-	limit := fileLimit{file: fileLimitFile, log: h.log, isCharged: h.support.Memory}
+	commandLine, _ := os.ReadFile("/proc/cmdline")
+	limit := fileLimit{file: fileLimitFile, log: h.log, isCharged: chargesFiles(h.support, commandLine)}
 	for p := (pacer{}); ; {
 		h.look(processes, gauge.Processes(h.groups), func(all []tenant, since time.Time, _ bool) shortage.Usage {
 			return h.measure(all, func(t *tenant) {

@@ -60,7 +60,9 @@ func (h *Host) lookAtMemory(afterKill, alert bool) time.Duration {
 
 func (h *Host) measureMemory(t *tenant, level shortage.Level, since time.Time) {
 	used, kills, counted := cgroups.HeldMemory(t.group)
-	if !counted {
+	if counted {
+		used += t.pinnedMemory()
+	} else {
 		used = t.sum(func(pid int) int64 {
 			_, anonymous := gauge.Resident(pid)
 			return anonymous
@@ -74,6 +76,13 @@ func (h *Host) measureMemory(t *tenant, level shortage.Level, since time.Time) {
 	// The page cache alone takes a group to its limit. That was the cause only if the machine had room beyond it.
 	limit := cgroups.ReachedMemoryLimit(t.group)
 	t.Killed = limit == 0 || used+level.Free < limit
+}
+
+// pinnedMemory estimates the cache that the kernel cannot drop because of the container's open files.
+func (t *tenant) pinnedMemory() int64 {
+	// Processes may share their files, and their tables never shrink.
+	files := min(t.sum(gauge.FileSlots), gauge.FilesInUse())
+	return gauge.Pinned(cgroups.KernelCache(t.group), files)
 }
 
 // largestProcess returns the private memory of the largest process. One that is exiting shows only in its group's.

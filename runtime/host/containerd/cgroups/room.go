@@ -88,14 +88,29 @@ func (t *Tree) PIDRoom(machine Room) Room {
 // heldMemory returns the memory of a group that the kernel cannot drop, and what it has in swap.
 func heldMemory(dir string, unified bool) (resident, swapped int64, ok bool) {
 	stat := readKeyedInts(dir, "memory.stat")
+	cache := kernelCache(dir, unified, stat)
 	if unified {
 		resident, ok = readInt(dir, "memory.current")
 		swapped, _ = readInt(dir, "memory.swap.current")
-		return max(resident-stat["active_file"]-stat["inactive_file"]-stat["slab_reclaimable"], 0), swapped, ok
+		return max(resident-stat["active_file"]-stat["inactive_file"]-cache, 0), swapped, ok
 	}
 	resident, ok = readInt(dir, "memory.usage_in_bytes")
+	return max(resident-stat["total_active_file"]-stat["total_inactive_file"]-cache, 0), stat["total_swap"], ok
+}
+
+func kernelCache(dir string, unified bool, stat map[string]int64) int64 {
+	if unified {
+		return stat["slab_reclaimable"]
+	}
 	kernel, _ := readInt(dir, "memory.kmem.usage_in_bytes") // version 1 does not say how much of it is cache
-	return max(resident-stat["total_active_file"]-stat["total_inactive_file"]-kernel/2, 0), stat["total_swap"], ok
+	return kernel / 2
+}
+
+// KernelCache returns the memory of a group's inodes and directory entries, which HeldMemory leaves out.
+func KernelCache(group string) int64 {
+	root, unified := controllerRoot("memory")
+	dir := filepath.Join(root, group)
+	return kernelCache(dir, unified, readKeyedInts(dir, "memory.stat"))
 }
 
 // HeldMemory returns what the end of a group's processes would free, and how many of them the kernel has killed for
