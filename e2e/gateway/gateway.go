@@ -215,7 +215,11 @@ func (s *Shop) check(t *testing.T) {
 func (s *Shop) Exhaust(t *testing.T, n Neighbour) {
 	s.beside(t, n, func(service string) {
 		posted := s.awaitPost(t, service, s.neighbours == 1)
-		hog := s.statusOf(t, service)
+		var hog v1.TaskStatus
+		s.await(t, "the neighbour has ended", s.Timeout, func() bool { // the kernel takes long to close a million files
+			hog = s.statusOf(t, service)
+			return hog.ExitReason != "" || hog.Restarts > 0
+		})
 		t.Logf("%s, posted after %s: %s", hog.ExitReason, posted.Sub(hog.FinishedAt).Round(time.Second), hog.Message)
 		if hog.Restarts > 0 || hog.Ready || hog.ExitReason == "" {
 			t.Errorf("the neighbour has %d restarts and the exit reason %q, want it held back", hog.Restarts, hog.ExitReason)
