@@ -65,7 +65,8 @@ for n in pieces:
         take(n)
     except (OSError, RuntimeError):
         time.sleep(0.01)
-    if rate:
-        time.sleep(max(began + n / rate - time.monotonic(), 0))
+    ahead = began + n / rate - time.monotonic() if rate else 0
+    if ahead > 0:  # without fine timers, even a sleep of 0 lasts a tick
+        time.sleep(ahead)
 print("done", flush=True)
 rest()
