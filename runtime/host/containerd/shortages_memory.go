@@ -17,6 +17,7 @@ type memoryWatch struct {
 	mu      sync.Mutex
 	tracker shortage.Tracker
 	thrash  gauge.Thrash
+	pinned  gauge.PinnedTotal
 	trimmed time.Time
 }
 
@@ -38,7 +39,9 @@ func (h *Host) lookAtMemory(afterKill, alert bool) time.Duration {
 	if afterKill {
 		m.tracker.Recheck()
 	}
-	level := gauge.Memory(h.groups)
+	level, files := gauge.Memory(h.groups), gauge.Files()
+	pinned := m.pinned.Update(time.Now(), files.Size-files.Free, m.tracker.IsLow(), h.pinnedMemory)
+	level.Free = max(level.Free-pinned, 0)
 	if m.tracker.MayThrash() {
 		level.Thrashing = m.thrash.Check(time.Now(), h.groups)
 	} else {
@@ -80,9 +83,15 @@ func (h *Host) measureMemory(t *tenant, level shortage.Level, since time.Time) {
 
 // pinnedMemory estimates the cache that the kernel cannot drop because of the container's open files.
 func (t *tenant) pinnedMemory() int64 {
-	// Processes may share their files, and their tables never shrink.
-	files := min(t.sum(gauge.FileSlots), gauge.FilesInUse())
-	return gauge.Pinned(cgroups.KernelCache(t.group), files)
+	return gauge.Pinned(cgroups.KernelCache(t.group), t.sum(gauge.EstimateOpenFiles))
+}
+
+// pinnedMemory adds up that of all containers.
+func (h *Host) pinnedMemory() (sum int64) {
+	for _, t := range h.tenants() {
+		sum += t.pinnedMemory()
+	}
+	return sum
 }
 
 // largestProcess returns the private memory of the largest process. One that is exiting shows only in its group's.

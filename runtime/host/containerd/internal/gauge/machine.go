@@ -18,8 +18,8 @@ import (
 // Memory returns the memory that the tasks in a tree can still get. Free swap counts, since a site may rely on it.
 func Memory(tree *cgroups.Tree) shortage.Level {
 	info := cgroups.Poll("/proc/meminfo")
-	free := available(info, FilesInUse()) + zfsCache(cgroups.Poll("/proc/spl/kstat/zfs/arcstats"))
-	room := tree.MemoryRoom(cgroups.Room{Free: free, Limit: field(info, "MemTotal:") << 10})
+	available := field(info, "MemAvailable:")<<10 + zfsCache(cgroups.Poll("/proc/spl/kstat/zfs/arcstats"))
+	room := tree.MemoryRoom(cgroups.Room{Free: available, Limit: field(info, "MemTotal:") << 10})
 	return shortage.Level{Free: room.Free + field(info, "SwapFree:")<<10, Size: room.Limit}
 }
 
@@ -87,8 +87,8 @@ func (t *Thrash) Check(now time.Time, tree *cgroups.Tree) bool {
 // pageFaults counts the pages that were read again, and the waits for pages. If the tasks are confined to a group that
 // runs out before the machine does, what happens outside of it says nothing about them.
 func pageFaults(tree *cgroups.Tree) (refaults, faults int64) {
-	free := available(cgroups.Poll("/proc/meminfo"), FilesInUse())
-	if isConfined := tree.MemoryRoom(cgroups.Room{Free: free}).Free < free; isConfined {
+	available := field(cgroups.Poll("/proc/meminfo"), "MemAvailable:") << 10
+	if isConfined := tree.MemoryRoom(cgroups.Room{Free: available}).Free < available; isConfined {
 		if refaults, faults, ok := tree.PageFaults(); ok {
 			return refaults, faults
 		}

@@ -1,5 +1,12 @@
 package gauge
 
+import (
+	"os"
+	"time"
+
+	"warren.io/warren/runtime/internal/machine/shortage"
+)
+
 // pinnedPerFile is about the size of an inode and its directory entry. The kernel counts them as cache, but cannot drop
 // them while the file or socket is open.
 const pinnedPerFile = 1280
@@ -7,17 +14,30 @@ const pinnedPerFile = 1280
 // Pinned returns how much of some cache of the kernel so many open files may keep in memory.
 func Pinned(cache, files int64) int64 { return min(cache, files*pinnedPerFile) }
 
-// FilesInUse returns how many files are open on the machine.
-func FilesInUse() int64 {
-	level := Files()
-	return level.Size - level.Free
+// EstimateOpenFiles returns at least the number of files that a process has open, without listing them.
+func EstimateOpenFiles(pid int) int64 {
+	if dir, err := os.Stat(procFile(pid, "fd")); err == nil && dir.Size() > 0 { // since Linux 6.2
+		return dir.Size()
+	}
+	return field(read(procFile(pid, "status")), "\nFDSize:") // of a table that never shrinks
 }
 
-// FileSlots returns the size of a process's table of descriptors. Unlike a count of its files, it costs the same for a
-// million as for one.
-func FileSlots(pid int) int64 { return field(read(procFile(pid, "status")), "\nFDSize:") }
+// PinnedTotal follows the cache that all tasks pin, which is too expensive to measure at each look.
+type PinnedTotal struct {
+	bytes, files int64
+	at           time.Time
+}
 
-// available returns the memory that programs can still get, given /proc/meminfo.
-func available(info []byte, openFiles int64) int64 {
-	return max(field(info, "MemAvailable:")<<10-Pinned(field(info, "SReclaimable:")<<10, openFiles), 0)
+// pinnedStep is the change in the machine's open files that is worth a measurement.
+const pinnedStep = 1024
+
+// Update returns the total, given the number of open files of the machine. While memory is low it measures more often,
+// since the kernel then drops what was only taken for pinned.
+func (p *PinnedTotal) Update(now time.Time, files int64, isLow bool, measure func() int64) int64 {
+	hasMoved := max(files-p.files, p.files-files) >= pinnedStep
+	mayHaveShrunk := isLow && p.bytes >= pinnedStep*pinnedPerFile && now.Sub(p.at) >= shortage.Interval
+	if hasMoved || mayHaveShrunk {
+		*p = PinnedTotal{bytes: Pinned(measure(), files), files: files, at: now}
+	}
+	return p.bytes
 }
