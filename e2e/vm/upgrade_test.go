@@ -224,7 +224,7 @@ func (u *upgradeStory) cutPowerUnderBadRelease() {
 // runOutOfMemoryOnTrial has the kernel kill the new program, under the unit of 0.2.2. systemd then stops the guard.
 func (u *upgradeStory) runOutOfMemoryOnTrial() {
 	defer u.keeps(taskPIDs)()
-	old := u.sh(nodeField("status.version"))
+	old := u.sh(nodeField("status.version") + " 2>/dev/null") // on a slow machine, warrenctl also prints a warning
 	u.sh(`printf '[Service]\nOOMPolicy=stop\n' | install -D -m 644 /dev/stdin /run/systemd/system/warren.service.d/old.conf
 		systemctl daemon-reload`)
 	u.sh("warrenctl cluster upgrade newer.release --probation 1h --no-wait")
