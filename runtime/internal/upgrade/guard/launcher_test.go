@@ -235,10 +235,16 @@ func TestSlowCheckIsReportedAsSuch(t *testing.T) {
 	r := newRig(t)
 	p, file := r.store(""), r.dir.path("new/warren")
 	r.must(errors.Join(os.Remove(file), syscall.Mkfifo(file, 0o700)))
+	p.RollbackTo = "1.1.5"
 	err := r.self.Exec(r.dir, p, time.Millisecond)
 	r.must(os.WriteFile(file, nil, 0)) // ends the check
-	if want := "its check took more than 1ms"; !strings.Contains(err.Error(), want) {
-		t.Errorf("error = %v, want %q", err, want)
+	if !errors.Is(err, ErrTooOld) {
+		t.Fatalf("error = %v, want ErrTooOld", err)
+	}
+	for text, want := range map[string]bool{"took more than 1ms": true, "try again": true, "cannot be run": false} {
+		if got := strings.Contains(err.Error(), text); got != want {
+			t.Errorf("%q contains %q = %t, want %t", err, text, got, want)
+		}
 	}
 }
 

@@ -123,17 +123,21 @@ var ErrTooOld = errors.New("cannot read its data")
 // The digest is enough: the signature was checked for the trial, and its key may have been retired since.
 func (p *Process) Exec(d Dir, confirmed upgrade.Program, timeout time.Duration) error {
 	program, err := within(timeout, func() (*release.Program, error) { return d.open(confirmed, release.OpenIntact) })
-	if errors.Is(err, stall.ErrStalled) { // the digest takes a while on a healthy disk, too
-		err = fmt.Errorf("its check took more than %s; the machine is overloaded, or %w", timeout, err)
-	}
 	if err == nil {
 		err = p.execve(program.Path(), os.Args, append(os.Environ(), p.variable(confirmed, 0)))
 		err = errors.Join(err, program.Close())
 	}
-	err = fmt.Errorf("this node was upgraded to %s, which cannot be run: %w", confirmed.Version, err)
+	remedy := "install the package of " + confirmed.Version
+	if errors.Is(err, stall.ErrStalled) { // the digest takes a while on a healthy disk, too
+		remedy = "try again, or " + remedy
+		err = fmt.Errorf("this node was upgraded to %s, but checking that program took more than %s; "+
+			"the machine is overloaded, or %w", confirmed.Version, timeout, err)
+	} else {
+		err = fmt.Errorf("this node was upgraded to %s, which cannot be run: %w", confirmed.Version, err)
+	}
 	statement := release.Statement{Build: confirmed.Build(), RollbackTo: confirmed.RollbackTo}
 	if statement.CheckRollback(p.Base.Version) != nil {
-		return fmt.Errorf("%w; %s %w, so install the package of %s", err, p.Base.Version, ErrTooOld, confirmed.Version)
+		return fmt.Errorf("%w; %s %w, so %s", err, p.Base.Version, ErrTooOld, remedy)
 	}
 	return err
 }
