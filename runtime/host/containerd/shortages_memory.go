@@ -83,7 +83,8 @@ func (h *Host) measureMemory(t *tenant, level shortage.Level, since time.Time) {
 
 // pinnedMemory estimates the cache that the kernel cannot drop because of the container's open files.
 func (t *tenant) pinnedMemory() int64 {
-	return gauge.Pinned(cgroups.KernelCache(t.group), t.sum(gauge.EstimateOpenFiles))
+	pids, _ := cgroups.PIDs(t.group)
+	return gauge.Pinned(cgroups.KernelCache(t.group), gauge.EstimateOpenFiles(pids, gauge.Files()))
 }
 
 // pinnedMemory adds up that of all containers.

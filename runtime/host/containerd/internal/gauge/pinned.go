@@ -14,8 +14,16 @@ const pinnedPerFile = 1280
 // Pinned returns how much of some cache of the kernel so many open files may keep in memory.
 func Pinned(cache, files int64) int64 { return min(cache, files*pinnedPerFile) }
 
-// EstimateOpenFiles returns at least the number of files that a process has open, without listing them.
-func EstimateOpenFiles(pid int) int64 {
+// EstimateOpenFiles returns at least the number of files that some processes have open, without listing them.
+// They may share their files, so it is limited to the number that the whole machine has open.
+func EstimateOpenFiles(pids []int, machine shortage.Level) (n int64) {
+	for _, pid := range pids {
+		n += estimateDescriptors(pid)
+	}
+	return min(n, machine.Size-machine.Free)
+}
+
+func estimateDescriptors(pid int) int64 {
 	if dir, err := os.Stat(procFile(pid, "fd")); err == nil && dir.Size() > 0 { // since Linux 6.2
 		return dir.Size()
 	}

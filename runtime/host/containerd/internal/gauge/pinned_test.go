@@ -2,8 +2,11 @@ package gauge
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"time"
+
+	"warren.io/warren/runtime/internal/machine/shortage"
 )
 
 func TestPinnedTotal(t *testing.T) {
@@ -34,7 +37,11 @@ func TestEstimateOpenFiles(t *testing.T) {
 	for range opened {
 		write(t, os.DevNull, 0)
 	}
-	if n := EstimateOpenFiles(os.Getpid()); n < opened {
-		t.Errorf("EstimateOpenFiles = %d, want at least %d", n, opened)
+	self, machine := []int{os.Getpid()}, shortage.Level{Size: 9000, Free: 7000}
+	if n := EstimateOpenFiles(self, machine); n < opened || n >= 2000 {
+		t.Errorf("one process has %d files, want at least %d and fewer than the machine", n, opened)
+	}
+	if n := EstimateOpenFiles(slices.Repeat(self, 50), machine); n != 2000 {
+		t.Errorf("50 processes that share their files have %d, want the machine's 2000", n)
 	}
 }
