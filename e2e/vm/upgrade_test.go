@@ -106,6 +106,12 @@ func upgradeField(path string) string {
 	return "warrenctl get upgrade/warren -o 'jsonpath={." + path + "}'"
 }
 
+// readNode returns a field of the node, without the warnings that warrenctl prints on a slow machine.
+func (u *upgradeStory) readNode(path string) string {
+	u.t.Helper()
+	return u.sh(nodeField(path) + " 2>stderr || { cat stderr; false; }")
+}
+
 func (u *upgradeStory) awaitOutput(command, want string) {
 	u.t.Helper()
 	u.await(`got=$(` + command + `) && echo "$got" && [ "$got" = '` + want + `' ]`)
@@ -163,8 +169,8 @@ func (u *upgradeStory) install() {
 	u.await("warrenctl image import /usr/share/warren/hello.tar")
 	// The second service fails on purpose, which would hold up an upgrade.
 	u.sh("sed '/^---/,$d' /usr/share/warren/hello.yaml | warrenctl apply -f - --wait --timeout 7m")
-	u.node = u.sh(nodeField("metadata.name"))
-	u.installed = u.sh(nodeField("status.version"))
+	u.node = u.readNode("metadata.name")
+	u.installed = u.readNode("status.version")
 	u.awaitProgram(u.installed, "")
 	u.sh("sync") // for the files of this test; from here on, warren has to flush what it needs
 }
@@ -174,7 +180,7 @@ func (u *upgradeStory) cutPowerOnTrial() {
 	u.sh("warrenctl cluster upgrade good.release --probation 90s --no-wait")
 	u.awaitOutput(nodeField("status.version"), u.good.Version)
 	checkTasks()
-	if got := u.sh(nodeField("status.upgrade.state")); got == string(v1.UpgradePassed) {
+	if got := u.readNode("status.upgrade.state"); got == string(v1.UpgradePassed) {
 		u.t.Fatal("the probation has ended before the power cut")
 	}
 	u.cut(u.random)
@@ -224,7 +230,7 @@ func (u *upgradeStory) cutPowerUnderBadRelease() {
 // runOutOfMemoryOnTrial has the kernel kill the new program, under the unit of 0.2.2. systemd then stops the guard.
 func (u *upgradeStory) runOutOfMemoryOnTrial() {
 	defer u.keeps(taskPIDs)()
-	old := u.sh(nodeField("status.version") + " 2>/dev/null") // on a slow machine, warrenctl also prints a warning
+	old := u.readNode("status.version")
 	u.sh(`printf '[Service]\nOOMPolicy=stop\n' | install -D -m 644 /dev/stdin /run/systemd/system/warren.service.d/old.conf
 		systemctl daemon-reload`)
 	u.sh("warrenctl cluster upgrade newer.release --probation 1h --no-wait")
