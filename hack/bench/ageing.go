@@ -236,11 +236,11 @@ var gauges = []gauge{
 }
 
 // countFiles includes directories. It leaves out dns-clients, which slowly fills up to one file for each of the
-// node's addresses.
+// node's addresses, and reserve-inodes, whose many files would hide the growth of the rest.
 func countFiles(dir string) (count int) {
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err == nil { // else it has vanished meanwhile
-			if entry.Name() == "dns-clients" {
+			if name := entry.Name(); name == "dns-clients" || name == "reserve-inodes" {
 				return fs.SkipDir
 			}
 			count++
