@@ -24,7 +24,7 @@ func answers(address, text string) string {
 
 // TestDebian is the life of one machine with systemd.
 func TestDebian(t *testing.T) {
-	t.Parallel()
+	parallelFirst(t)
 	m := kiosk(t, Config{Name: "debian", Arch: "amd64", Wire: filepath.Join(t.TempDir(), "wire"), First: true,
 		Files: map[string]string{"needrestart.conf": "../../hack/package/needrestart.conf"}})
 	for _, part := range []struct {
@@ -42,7 +42,7 @@ func TestDebian(t *testing.T) {
 
 // TestNoMemoryGroup runs a machine as Raspberry Pi OS comes: memory limits have no effect, tasks run all the same, and users are told.
 func TestNoMemoryGroup(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	m := kiosk(t, Config{Name: "pi", Arch: "amd64", Kernel: "cgroup_disable=memory"})
 	const mend = "cgroup_enable=memory"
 	for name, command := range map[string]string{

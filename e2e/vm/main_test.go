@@ -20,7 +20,12 @@ import (
 	"warren.io/warren/e2e/artifacts"
 )
 
-func TestMain(m *testing.M) { artifacts.Main(m) }
+func TestMain(m *testing.M) {
+	if err := makeSlots(); err != nil {
+		panic(err)
+	}
+	artifacts.Main(m)
+}
 
 // patience limits everything that must happen. A machine without KVM is slow, and this one may be busy.
 const patience = 8 * time.Minute

@@ -9,7 +9,7 @@ import (
 
 // TestQuota runs a smaller machine of its own, with disks that enforce quotas.
 func TestQuota(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	script := exec.Command("../../hack/test-quota")
 	if !kvmWorks() {
 		script.Env = append(script.Environ(), "WARREN_KVM=no")

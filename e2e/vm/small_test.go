@@ -6,7 +6,7 @@ import "testing"
 
 // TestSmall runs a machine with a kernel, busybox and warren, and nothing else.
 func TestSmall(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	m := boot(t, Config{Name: "small", Arch: "arm64"})
 	m.sh("cd / && tar -xf /dev/vdb && ln -s warren bin/warrenctl")
 	m.sh("warren run --manifests /manifests/kiosk >/root/warren.log 2>&1 &")

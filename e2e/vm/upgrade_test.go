@@ -20,7 +20,7 @@ import (
 // TestSelfUpgrade upgrades a machine that was installed from the package. It is its own manager, so that nobody can
 // help it while a bad program runs.
 func TestSelfUpgrade(t *testing.T) {
-	t.Parallel()
+	parallelFirst(t)
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	u := &upgradeStory{
