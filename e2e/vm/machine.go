@@ -152,6 +152,7 @@ func (m *Machine) arguments() []string {
 	if !withKVM {
 		kernel += " mitigations=off" // they are for the speculation of real processors, and very slow to emulate
 		kernel += " highres=off"     // Go's runtime sleeps for 20 µs at a time, and waking it takes much longer than that
+		kernel += " norandmaps"      // QEMU translates a library again for each address, and is slow to drop those copies
 		if m.Processors > 1 {
 			kernel += " tsc=reliable" // or the kernel reads a much slower clock
 		}
