@@ -13,7 +13,7 @@ var clusterPackages = []string{
 func (t *test) isCluster() bool { return slices.Contains(clusterPackages, t.pkg) }
 
 // schedule calls run for each test, for up to slots at once. Tests of clusters get half of the slots and start first, since they take
-// longest. Tests that need the machine for themselves run at the end.
+// longest. Once the others are done, they get three quarters. Tests that need the machine for themselves run at the end.
 func schedule(ctx context.Context, tests []*test, slots int, run func(*test)) {
 	early := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.alone || !t.early })
 	others := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.alone || t.early })
@@ -24,6 +24,10 @@ func schedule(ctx context.Context, tests []*test, slots int, run func(*test)) {
 		next := slices.IndexFunc(waiting, func(t *test) bool { return t.isCluster() && clusters < max(1, slots/2) })
 		if next < 0 {
 			next = slices.IndexFunc(waiting, func(t *test) bool { return !t.isCluster() })
+		}
+		onlyClustersRemain := next < 0 && len(waiting) > 0 && running == clusters
+		if onlyClustersRemain && clusters < slots*3/4 {
+			next = 0
 		}
 		if next >= 0 && running < slots && ctx.Err() == nil {
 			t := waiting[next]

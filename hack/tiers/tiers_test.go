@@ -179,7 +179,7 @@ func TestSchedule(t *testing.T) {
 			mu.Lock()
 			running = append(running, x)
 			clusters := slices.DeleteFunc(slices.Clone(running), func(o *test) bool { return !o.isCluster() })
-			if len(clusters) > 2 || len(running) > 1 && slices.ContainsFunc(running, func(o *test) bool { return o.alone }) {
+			if len(clusters) > 2 && len(running) > 3 || len(running) > 1 && slices.ContainsFunc(running, func(o *test) bool { return o.alone }) {
 				t.Errorf("these run at once: %v", running)
 			}
 			ran, most = ran+1, max(most, len(running))
@@ -191,6 +191,18 @@ func TestSchedule(t *testing.T) {
 		})
 		if ran != len(tests) || most != 4 {
 			t.Errorf("%d of %d tests ran, at most %d at once; want 4", ran, len(tests), most)
+		}
+	})
+}
+
+func TestLastClustersGetMoreSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tests := slices.Repeat([]*test{{pkg: "e2e/cluster"}}, 14)
+		tests = append(tests, &test{pkg: "e2e/node"})
+		began := time.Now()
+		schedule(context.Background(), tests, 4, func(*test) { time.Sleep(time.Second) }) // of the fake clock
+		if took := time.Since(began); took != 5*time.Second {
+			t.Errorf("the tests took %v, want 5s: two clusters beside the node, then three at a time", took)
 		}
 	})
 }
