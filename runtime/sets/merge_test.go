@@ -95,6 +95,31 @@ func TestRollbackReconnectsRenamedService(t *testing.T) {
 	}
 }
 
+func TestRollbackReconnectsSharedNetwork(t *testing.T) {
+	site := func(name, owner string) []meta.Object {
+		app := meta.New[v1.Service](name)
+		app.Spec.Mounts, app.Spec.NetworkOf = []v1.Mount{{Path: "/data", Volume: "data"}}, owner
+		if owner == "" {
+			return []meta.Object{app}
+		}
+		return []meta.Object{app, meta.New[v1.Service](owner)}
+	}
+	for name, c := range map[string]struct {
+		earlier []meta.Object
+		want    string
+	}{
+		"the owner was renamed":     {site("app", "vpn"), "vpn"},
+		"both were renamed":         {site("old", "vpn"), "vpn"},
+		"a new VPN is not bypassed": {site("app", ""), "tunnel"},
+	} {
+		keep := &sets.Keep{Services: []string{"app"}}
+		got := merge(revision{objects: c.earlier}, site("app", "tunnel"), keep, map[meta.Key]bool{})
+		if owner := got.objects[0].(*v1.Service).Spec.NetworkOf; owner != c.want {
+			t.Errorf("%s: networkOf = %q, want %q", name, owner, c.want)
+		}
+	}
+}
+
 func TestRollbackLeavesOneDatabase(t *testing.T) {
 	writer := func(name, image, path string) meta.Object {
 		s := meta.New[v1.Service](name)

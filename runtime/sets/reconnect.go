@@ -93,7 +93,10 @@ func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, o
 		switch o := o.(type) {
 		case *v1.Service:
 			o.Spec.DependsOn = redirect(o.Spec.DependsOn, heirs)
-			o.Spec.NetworkOf = cmp.Or(heirs[o.Spec.NetworkOf], o.Spec.NetworkOf)
+			if heir, isGone := heirs[o.Spec.NetworkOf]; isGone {
+				was := cmp.Or(earlier[o.Key()], earlier[otherName[o.Key()]])
+				o.Spec.NetworkOf = cmp.Or(heir, networkOwner(was, present), o.Spec.NetworkOf)
+			}
 		case *v1.Job:
 			o.Spec.DependsOn = redirect(o.Spec.DependsOn, heirs)
 		case *v1.CronJob:
@@ -107,6 +110,20 @@ func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, o
 			}
 		}
 	}
+}
+
+// networkOwner returns the service whose network o shares, if that is present and has a network of its own. Such a
+// service rarely has storage, by which its rename would be known. o may be nil.
+func networkOwner(o meta.Object, present map[meta.Key]meta.Object) string {
+	svc, ok := o.(*v1.Service)
+	if !ok {
+		return ""
+	}
+	owner, ok := present[meta.Key{Kind: v1.ServiceKind.Name, Name: svc.Spec.NetworkOf}].(*v1.Service)
+	if !ok || owner.Spec.NetworkOf != "" {
+		return ""
+	}
+	return owner.Metadata.Name
 }
 
 // servicesOnlyIn returns the services of a that b lacks, sorted by name.
