@@ -39,6 +39,17 @@ func (k *Keep) blameStranded(f *v1.SetFailure) {
 	f.Cause, f.Template = k.cause, k.template
 }
 
+// retryOfStranded returns the record of attempts with the missing images of the stranded service in place of those of
+// the first cause, or nil if no service is stranded.
+func (r *run) retryOfStranded(k *Keep) *v1.Retry {
+	if k == nil || k.template == "" {
+		return nil
+	}
+	retry := *r.status.Retry
+	retry.Images, retry.ImageCredentials = nil, ""
+	return rollback.AwaitImages(&retry, r.currentTasks(r.service(k.cause)))
+}
+
 // unwatched is the template in status.changed of a service that goes back by itself. The set does not judge it, and
 // only remembers it, so that the rollback of an earlier revision can keep it.
 const unwatched = ""
@@ -190,7 +201,7 @@ func (r *run) isDoubtfulNewcomer(m member) bool {
 
 // addWaiters adds the services whose update waits, directly or not, for an object that is taken back.
 func (r *run) addWaiters(back map[meta.Key]bool, all []member) {
-	isBack := func(on v1.Dependency) bool { return back[on.Key()] }
+	isBack := func(key meta.Key) bool { return back[key] }
 	for grown := true; grown; {
 		grown = false
 		for _, m := range all {
@@ -198,7 +209,7 @@ func (r *run) addWaiters(back map[meta.Key]bool, all []member) {
 			if svc == nil || back[m.key] || m.state == runs || r.hasTouchedData(m.key) {
 				continue
 			}
-			if slices.ContainsFunc(svc.Spec.DependsOn, isBack) {
+			if awaited, _ := svc.Spec.Prerequisites(); slices.ContainsFunc(awaited, isBack) {
 				back[m.key], grown = true, true
 			}
 		}

@@ -94,17 +94,21 @@ func (r *run) isStranded(m member) bool {
 	return oneByOne && m.state == failed && !m.recovering && r.needsSet(m.key) && r.isIndependent(r.service(m.key))
 }
 
-// isIndependent reports whether a service can be taken back whichever versions the others have settled on. Its Secrets
-// and Configs go back with it, and would restart those that share them. Only the login for its registry stays.
+// isIndependent reports whether a service can be taken back whichever versions the others have settled on. Its changed
+// Secrets and Configs go back with it, and would restart those that share them. Only the login for its registry stays.
 func (r *run) isIndependent(svc *v1.Service) bool {
 	template := svc.Spec.TaskTemplate
 	template.ImageCredentials = ""
 	own, _ := template.Sources()
+	own = slices.DeleteFunc(own, func(key meta.Key) bool {
+		source, ok := r.tx.Snapshot(key.Kind).Get(key)
+		return ok && source.Meta().Revision <= r.status.Since
+	})
 	sharesSource := func(other *v1.Service) bool {
 		used, _ := other.Spec.Sources()
 		return other.Key() != svc.Key() && slices.ContainsFunc(used, func(key meta.Key) bool { return slices.Contains(own, key) })
 	}
-	hasTies := svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0
+	hasTies := svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0 || svc.Spec.NetworkOf != ""
 	return canGoBack(svc) && !hasTies && !slices.ContainsFunc(control.List[v1.Service](r.tx), sharesSource)
 }
 
@@ -139,12 +143,14 @@ func (r *run) wantRollback(to v1.SetVersion, keep *Keep) control.Progress[struct
 		j.Version.Content = "" // the trial has restored the objects, and has left alone what others have changed since
 	}
 	now, canRecord := r.tx.Now(), rollback.CanRecord(control.List[v1.Node](r.tx))
+	strandedRetry := r.retryOfStranded(keep)
 	j.Record = func(st *v1.SetStatus, c Commit) {
 		kept := rollback.RememberKept(&c.Version, c.Kept)
 		f := cmp.Or(st.FailureOf(st.Applied), rollback.RolledBackFrom(st))
 		if f != nil && canRecord {
 			f.Kept = kept[:min(len(kept), maxKept)]
 			keep.blameStranded(f)
+			st.Retry = cmp.Or(strandedRetry, st.Retry)
 		}
 		if f != nil && len(c.Undone) > 0 {
 			f.Message += rollback.UndoneNote + listed(c.Undone)

@@ -1,6 +1,7 @@
 package sets
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -9,12 +10,23 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
+// afterFailedRollback returns a run of a set whose good revision was replaced at revision 10 of the store.
+func afterFailedRollback(objects ...meta.Object) *run {
+	set, contract := meta.New[v1.Set]("site"), Controller{}.Contract()
+	set.Status.Since, set.Status.Retry = 10, &v1.Retry{Count: 1}
+	snapshot := control.NewSnapshot(v1.Kinds, append(objects, set), 11)
+	return &run{set: set, status: &set.Status, tx: control.NewTx(snapshot, &contract, time.Now())}
+}
+
 func TestStrandedService(t *testing.T) {
 	mounting := func(m v1.Mount) (s v1.ServiceSpec) {
 		s.Mounts = []v1.Mount{m}
 		return s
 	}
 	withSecret, withConfig := mounting(v1.Mount{Secret: "a"}), mounting(v1.Mount{Config: "a"})
+	changed, unchanged := meta.New[v1.Config]("a"), meta.New[v1.Config]("ca")
+	changed.Metadata.Revision, unchanged.Metadata.Revision = 11, 10
+	withUnchanged := mounting(v1.Mount{Config: "ca"})
 	withLogin := v1.ServiceSpec{TaskTemplate: v1.TaskTemplate{ImageCredentials: "registry"}}
 	for name, c := range map[string]struct {
 		web, other v1.ServiceSpec
@@ -25,16 +37,16 @@ func TestStrandedService(t *testing.T) {
 		"a shared registry login": {web: withLogin, other: withLogin, want: true},
 		"a shared Secret":         {web: withSecret, other: withSecret},
 		"a shared Config":         {web: withConfig, other: withConfig},
+		"an unchanged Config":     {web: withUnchanged, other: withUnchanged, want: true},
+		"another's network":       {web: v1.ServiceSpec{TaskTemplate: v1.TaskTemplate{NetworkOf: "other"}}},
 		"data":                    {web: mounting(v1.Mount{Volume: "data"})},
 		"a dependency":            {web: v1.ServiceSpec{DependsOn: []v1.Dependency{{Service: "other"}}}},
 	} {
-		set, web, other := meta.New[v1.Set]("site"), meta.New[v1.Service]("web"), meta.New[v1.Service]("other")
-		set.Status.Since, set.Status.Retry, web.Metadata.UID = 10, &v1.Retry{Count: 1}, 11
+		web, other := meta.New[v1.Service]("web"), meta.New[v1.Service]("other")
+		web.Metadata.UID = 11
 		web.Spec, other.Spec = c.web, c.other
 		web.SetDefaults()
-		contract := Controller{}.Contract()
-		r := &run{set: set, status: &set.Status}
-		r.tx = control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{set, web, other}, 11), &contract, time.Now())
+		r := afterFailedRollback(web, other, changed, unchanged)
 		failing := member{key: web.Key(), state: failed}
 		if r.isStranded(failing) {
 			t.Errorf("%s: stranded while the whole set can go back", name)
@@ -54,5 +66,29 @@ func TestFailureNamesStrandedService(t *testing.T) {
 	}
 	if want := "api crashes; service web has failed, too"; f.Message != want || f.Cause != keep.cause {
 		t.Errorf("the failure is %q of %s, want %q of %s", f.Message, f.Cause, want, keep.cause)
+	}
+}
+
+func TestStrandedServiceAwaitsItsOwnImages(t *testing.T) {
+	for reason, want := range map[string][]string{v1.ReasonImagePull: {"web:2"}, "": nil} {
+		web, task := meta.New[v1.Service]("web"), meta.New[v1.Task]("web-1-1")
+		task.Spec.Service, task.Spec.Image, task.Status.Reason = "web", "web:2", reason
+		r := afterFailedRollback(web, task)
+		r.status.Retry.Images = []string{"api:2"}
+		got := r.retryOfStranded(&Keep{cause: web.Key(), template: "b"})
+		if !slices.Equal(got.Images, want) || got.Count != 1 {
+			t.Errorf("reason %q: retry = %+v, want the same count and the images %v", reason, got, want)
+		}
+	}
+}
+
+func TestWaiterForNetworkGoesBack(t *testing.T) {
+	app := meta.New[v1.Service]("app")
+	app.Spec.NetworkOf = "vpn"
+	app.SetDefaults()
+	back := map[meta.Key]bool{keyOf("vpn"): true}
+	afterFailedRollback(app).addWaiters(back, []member{{key: app.Key(), state: failed}})
+	if !back[app.Key()] {
+		t.Error("the service stays although the owner of its network goes back")
 	}
 }
