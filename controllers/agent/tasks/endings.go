@@ -35,6 +35,12 @@ func (e endings) add(given, t *v1.Task, d *decision) {
 	}
 }
 
+// isComplete reports whether a task has succeeded, even if its status does not say so yet.
+func (e endings) isComplete(t *v1.Task) bool {
+	known := e[endingKey{t.Metadata.Name, t.Metadata.UID}].status.Phase
+	return t.Status.Phase == v1.TaskComplete || known == v1.TaskComplete
+}
+
 // awaitsEnd reports whether the end of a task would be news, and final. One that runs the template from before a trial
 // may run again with the other.
 func awaitsEnd(given, t *v1.Task) bool {

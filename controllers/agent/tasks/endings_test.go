@@ -88,3 +88,17 @@ func TestEndOnTrialAllowsRollback(t *testing.T) {
 		t.Error("the earlier template does not start")
 	}
 }
+
+func TestUnreportedSuccessOutlastsTrial(t *testing.T) {
+	for phase, want := range map[v1.TaskPhase]bool{v1.TaskComplete: false, v1.TaskFailed: true} {
+		task, trial := oneShotTask(), meta.New[v1.Trial]("change")
+		task.Spec.Earlier = &v1.Earlier{Trial: "change"}
+		agent := &Controller{Node: "n1", Disconnected: func() bool { return true }, endings: endings{}}
+		agent.endings.add(task, task, &decision{status: v1.TaskStatus{Phase: phase}})
+		contract := agent.Contract()
+		tx := control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{task, trial}, 1), &contract, time.Now())
+		if got := agent.effectiveTasks(tx, []*v1.Task{task}, nil)[0] != task; got != want {
+			t.Errorf("%s: runs the earlier template = %t, want %t", phase, got, want)
+		}
+	}
+}

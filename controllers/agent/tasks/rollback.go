@@ -17,7 +17,7 @@ import (
 func (c *Controller) effectiveTasks(tx *control.Tx, all []*v1.Task, seen []host.State) []*v1.Task {
 	out, back := all, map[int64]bool{}
 	for i, t := range all {
-		if t.Spec.Earlier == nil || t.Status.Phase == v1.TaskComplete {
+		if t.Spec.Earlier == nil || c.endings.isComplete(t) {
 			continue
 		}
 		s := stateOf(t, seen)
