@@ -201,7 +201,7 @@ func (r *run) isDoubtfulNewcomer(m member) bool {
 
 // addWaiters adds the services whose update waits, directly or not, for an object that is taken back.
 func (r *run) addWaiters(back map[meta.Key]bool, all []member) {
-	isBack := func(key meta.Key) bool { return back[key] }
+	isBack := func(on v1.Dependency) bool { return back[on.Key()] }
 	for grown := true; grown; {
 		grown = false
 		for _, m := range all {
@@ -209,7 +209,9 @@ func (r *run) addWaiters(back map[meta.Key]bool, all []member) {
 			if svc == nil || back[m.key] || m.state == runs || r.hasTouchedData(m.key) {
 				continue
 			}
-			if awaited, _ := svc.Spec.Prerequisites(); slices.ContainsFunc(awaited, isBack) {
+			// A writer may have run already, since its tasks are deleted with those whose network they share.
+			waitsForNetwork := back[keyOf(svc.Spec.NetworkOf)] && !svc.Spec.WritesStorage() && !why.IsOneShot(svc)
+			if waitsForNetwork || slices.ContainsFunc(svc.Spec.DependsOn, isBack) {
 				back[m.key], grown = true, true
 			}
 		}

@@ -108,7 +108,7 @@ func (r *run) isIndependent(svc *v1.Service) bool {
 		used, _ := other.Spec.Sources()
 		return other.Key() != svc.Key() && slices.ContainsFunc(used, func(key meta.Key) bool { return slices.Contains(own, key) })
 	}
-	hasTies := svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0 || svc.Spec.NetworkOf != ""
+	hasTies := svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0
 	return canGoBack(svc) && !hasTies && !slices.ContainsFunc(control.List[v1.Service](r.tx), sharesSource)
 }
 

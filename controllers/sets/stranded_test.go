@@ -38,7 +38,6 @@ func TestStrandedService(t *testing.T) {
 		"a shared Secret":         {web: withSecret, other: withSecret},
 		"a shared Config":         {web: withConfig, other: withConfig},
 		"an unchanged Config":     {web: withUnchanged, other: withUnchanged, want: true},
-		"another's network":       {web: v1.ServiceSpec{TaskTemplate: v1.TaskTemplate{NetworkOf: "other"}}},
 		"data":                    {web: mounting(v1.Mount{Volume: "data"})},
 		"a dependency":            {web: v1.ServiceSpec{DependsOn: []v1.Dependency{{Service: "other"}}}},
 	} {
@@ -83,12 +82,13 @@ func TestStrandedServiceAwaitsItsOwnImages(t *testing.T) {
 }
 
 func TestWaiterForNetworkGoesBack(t *testing.T) {
-	app := meta.New[v1.Service]("app")
-	app.Spec.NetworkOf = "vpn"
-	app.SetDefaults()
-	back := map[meta.Key]bool{keyOf("vpn"): true}
-	afterFailedRollback(app).addWaiters(back, []member{{key: app.Key(), state: failed}})
-	if !back[app.Key()] {
-		t.Error("the service stays although the owner of its network goes back")
+	for want, mounts := range map[bool][]v1.Mount{true: nil, false: {{Volume: "data"}}} {
+		app := meta.New[v1.Service]("app")
+		app.Spec.NetworkOf, app.Spec.Mounts = "vpn", mounts
+		back := map[meta.Key]bool{keyOf("vpn"): true}
+		afterFailedRollback(app).addWaiters(back, []member{{key: app.Key(), state: failed}})
+		if got := back[app.Key()]; got != want {
+			t.Errorf("with %d volumes: goes back = %t, want %t", len(mounts), got, want)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
 )
 
@@ -44,5 +45,17 @@ func TestHeldBack(t *testing.T) {
 	}
 	if got := undoneCredentials(edited("beta", "gamma"), edited()); !slices.Equal(got, []string{"secret/logins"}) {
 		t.Errorf("undone credentials = %q, want the Secret", got)
+	}
+}
+
+func TestOwnerOfNeededNetworkIsNotHeldBack(t *testing.T) {
+	site := func(owner, arg string) map[meta.Key]meta.Object {
+		app := meta.New[v1.Service]("app")
+		app.Spec.NetworkOf, app.Spec.Args = owner, []string{arg}
+		return byKey([]meta.Object{app, meta.New[v1.Service](owner)})
+	}
+	h := history{failed: site("tunnel", "a"), running: site("vpn", "a"), wanted: site("tunnel", "b")}
+	if held := h.heldBack(meta.Key{Kind: "Service", Name: "tunnel"}, meta.Key{}); len(held) > 0 {
+		t.Errorf("held back = %v, although the edited service needs the tunnel", held)
 	}
 }

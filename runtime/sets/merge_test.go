@@ -120,6 +120,20 @@ func TestRollbackReconnectsSharedNetwork(t *testing.T) {
 	}
 }
 
+func TestRollbackLeavesTemplateOfKeptMigration(t *testing.T) {
+	site := func(owner string) []meta.Object {
+		migrate, till := meta.New[v1.Service]("migrate"), meta.New[v1.Service]("till")
+		migrate.Spec.NetworkOf = owner
+		till.Spec.DependsOn = []v1.Dependency{{Service: "migrate", Condition: v1.DependsCompleted}}
+		return []meta.Object{migrate, till, meta.New[v1.Service](owner)}
+	}
+	keep := &sets.Keep{Services: []string{"migrate"}}
+	got := merge(revision{objects: site("vpn")}, site("tunnel"), keep, map[meta.Key]bool{}).objects[0]
+	if !sameManifest(got, site("tunnel")[0]) {
+		t.Errorf("the migration has changed: %+v", got)
+	}
+}
+
 func TestRollbackLeavesOneDatabase(t *testing.T) {
 	writer := func(name, image, path string) meta.Object {
 		s := meta.New[v1.Service](name)
