@@ -107,15 +107,19 @@ func TestRollbackReconnectsSharedNetwork(t *testing.T) {
 	for name, c := range map[string]struct {
 		earlier []meta.Object
 		want    string
+		isKept  bool
 	}{
-		"the owner was renamed":     {site("app", "vpn"), "vpn"},
-		"both were renamed":         {site("old", "vpn"), "vpn"},
-		"a new VPN is not bypassed": {site("app", ""), "tunnel"},
+		"the owner was renamed":     {site("app", "vpn"), "vpn", false},
+		"both were renamed":         {site("old", "vpn"), "vpn", true},
+		"a new VPN is not bypassed": {site("app", ""), "tunnel", true},
 	} {
 		keep := &sets.Keep{Services: []string{"app"}}
 		got := merge(revision{objects: c.earlier}, site("app", "tunnel"), keep, map[meta.Key]bool{})
 		if owner := got.objects[0].(*v1.Service).Spec.NetworkOf; owner != c.want {
 			t.Errorf("%s: networkOf = %q, want %q", name, owner, c.want)
+		}
+		if slices.Contains(got.kept, "service/app") != c.isKept {
+			t.Errorf("%s: kept = %v, want the service among them: %t", name, got.kept, c.isKept)
 		}
 	}
 }

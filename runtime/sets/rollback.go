@@ -180,6 +180,11 @@ func merge(
 	}
 	if (protects || len(keep.Services) > 0) && len(merged.kept) > 0 {
 		reconnect(merged.objects, earlier, later, otherName)
+		isBack := map[string]bool{} // a redirected reference may have been the only change
+		for _, o := range failed {
+			isBack[refOf(o.Key())] = isUnchanged(earlier[o.Key()], o)
+		}
+		merged.kept = slices.DeleteFunc(merged.kept, func(ref string) bool { return isBack[ref] })
 	}
 	return merged
 }
