@@ -312,7 +312,7 @@ func (d *planner) make(s slot, why cause) bool {
 		return false
 	}
 	volumes = slices.Concat(volumes, d.ownVolumes(s), d.newAnonymousVolumes(s))
-	completed := d.returnsToCompletedRun()
+	completed := d.returnsToCompletedRun() || d.undoesTriedRun(s)
 	awaitsDigest := d.image.Digest == "" && d.resolving && !completed
 	if d.room <= len(volumes) || awaitsDigest {
 		d.explain(nil, "the other tasks wait for the first one, which resolves the image")

@@ -11,6 +11,7 @@ import (
 
 // trial is what new tasks need to know about a change that may be rolled back: their nodes may be disconnected by then.
 type trial struct {
+	name    string // of the pending one
 	earlier *v1.Earlier
 	volumes []perSlot       // of the earlier template
 	all     map[string]bool // by name; true for those that were rolled back
@@ -30,6 +31,7 @@ func (s *dependencies) checkTrial(tx *control.Tx, svc *v1.Service) {
 	if t == nil {
 		return
 	}
+	s.trial.name = t.Metadata.Name
 	e := &v1.Earlier{Trial: t.Metadata.Name}
 	if there {
 		served := func(r *v1.Revision) bool {
@@ -84,8 +86,36 @@ func (t *trial) rolledBack(x *v1.Task) bool {
 	return back || !known && x.Status.Reason == v1.ReasonTakenBack
 }
 
+// isReplacedByNothing reports whether a task is on trial, and has no template to return to.
+func isReplacedByNothing(t *v1.Task) bool {
+	return t.Spec.Earlier != nil && t.Spec.Earlier.Template == nil
+}
+
+// triesAfterCompletedRun reports whether a trial has changed a one-shot service whose work in a slot was done.
+func (w *observed) triesAfterCompletedRun(s slot) bool {
+	return w.job && w.trial.name != "" && slices.ContainsFunc(w.liveTasks(), func(t *v1.Task) bool {
+		isTried := isReplacedByNothing(t) && t.Spec.Earlier.Trial == w.trial.name
+		hadCompleted := t.Status.Phase == v1.TaskComplete && t.Spec.TemplateHash != w.history.hash
+		return slotOf(t) == s && (isTried || hadCompleted)
+	})
+}
+
+// undoesTriedRun reports whether an undone trial has restored the template of such a service.
+func (d *planner) undoesTriedRun(s slot) bool {
+	t, r := d.tasks[s], d.history.of(d.hash)
+	if !d.job || t == nil || r == nil || !isReplacedByNothing(t) || !d.trial.rolledBack(t) {
+		return false
+	}
+	predatesTask := r.Metadata.UID != 0 && r.Metadata.UID <= t.Metadata.UID // unlike a template applied since
+	return predatesTask && t.Spec.TemplateHash != d.hash
+}
+
 // giveEarlier adds the earlier template to a task, with the volumes of its slot.
 func (w *observed) giveEarlier(t *v1.Task, s slot) {
+	if w.triesAfterCompletedRun(s) { // an old migration must not run on newer data
+		t.Spec.Earlier = &v1.Earlier{Trial: w.trial.name}
+		return
+	}
 	if w.trial.earlier == nil {
 		return
 	}

@@ -11,7 +11,6 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/sets"
-	"warren.io/warren/runtime/store"
 )
 
 func expectDigest(t *testing.T, w *Cluster, want, when string) {
@@ -158,14 +157,7 @@ func TestTrialPinsTheEarlierSidecar(t *testing.T) {
 	run(t, w, 20*time.Minute)
 	w.pushes["vpn:1"]++
 
-	was := w.check.services["web"]
-	next := meta.CloneOf(was)
-	next.Spec.Args = []string{"-debug"}
-	trial := meta.New[v1.Trial]("t1")
-	trial.Spec.Within = meta.Duration(time.Hour)
-	trial.Spec.Before = []v1.TrialObject{{Kind: "Service", Name: "web", Was: v1.TemplateHash(was), Is: v1.TemplateHash(next)}}
-	must(t, trial.Spec.SetChanges([]v1.TrialChange{{Was: was, Is: next}}))
-	must(t, w.User(store.CreateOp(trial), store.UpdateOp(next)))
+	changeOnTrial(t, w, "web", time.Hour, func(s *v1.Service) { s.Spec.Args = []string{"-debug"} })
 	run(t, w, time.Minute)
 
 	var got []string
