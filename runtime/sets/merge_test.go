@@ -129,12 +129,23 @@ func TestRollbackLeavesTemplateOfKeptMigration(t *testing.T) {
 		migrate, till := meta.New[v1.Service]("migrate"), meta.New[v1.Service]("till")
 		migrate.Spec.NetworkOf = owner
 		till.Spec.DependsOn = []v1.Dependency{{Service: "migrate", Condition: v1.DependsCompleted}}
-		return []meta.Object{migrate, till, meta.New[v1.Service](owner)}
+		vpn := meta.New[v1.Service](owner)
+		vpn.Spec.Mounts = []v1.Mount{{Path: "/keys", Volume: "keys"}}
+		return []meta.Object{migrate, till, vpn}
 	}
 	keep := &sets.Keep{Services: []string{"migrate"}}
 	got := merge(revision{objects: site("vpn")}, site("tunnel"), keep, map[meta.Key]bool{}).objects[0]
 	if !sameManifest(got, site("tunnel")[0]) {
 		t.Errorf("the migration has changed: %+v", got)
+	}
+	keep.Services = []string{"tunnel"}
+	target := revision{objects: site("vpn")}
+	restored := byKey(merge(target, site("tunnel"), keep, map[meta.Key]bool{}).objects)[got.Key()]
+	if owner := restored.(*v1.Service).Spec.NetworkOf; owner != "tunnel" {
+		t.Errorf("the restored migration has the network of %s, which is gone", owner)
+	}
+	if !slices.EqualFunc(target.objects, site("vpn"), sameManifest) {
+		t.Error("the objects of the target have changed")
 	}
 }
 

@@ -93,7 +93,7 @@ func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, o
 		switch o := o.(type) {
 		case *v1.Service:
 			o.Spec.DependsOn = redirect(o.Spec.DependsOn, heirs)
-			if heir, isGone := heirs[o.Spec.NetworkOf]; isGone && !isMigration(o, later) {
+			if heir, isGone := heirs[o.Spec.NetworkOf]; isGone && !isKeptMigration(o, later) {
 				was := cmp.Or(earlier[o.Key()], earlier[otherName[o.Key()]])
 				o.Spec.NetworkOf = cmp.Or(heir, networkOwner(was, present), o.Spec.NetworkOf)
 			}
@@ -112,11 +112,14 @@ func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, o
 	}
 }
 
-// isMigration reports whether something in a revision waits for a service to complete. If a rollback changed its
-// template, it would pass for restored, and so for complete.
-func isMigration(svc *v1.Service, objects map[meta.Key]meta.Object) bool {
+// isKeptMigration reports whether a service is from the later revision, in which something waits for it to complete.
+// If a rollback changed its template, it would pass for restored, and so for complete.
+func isKeptMigration(svc *v1.Service, later map[meta.Key]meta.Object) bool {
+	if later[svc.Key()] != svc {
+		return false
+	}
 	awaits := func(on v1.Dependency) bool { return on.Key() == svc.Key() && on.Condition == v1.DependsCompleted }
-	for _, o := range objects {
+	for _, o := range later {
 		if slices.ContainsFunc(v1.DependenciesOf(o), awaits) {
 			return true
 		}

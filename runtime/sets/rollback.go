@@ -179,6 +179,11 @@ func merge(
 		}
 	}
 	if (protects || len(keep.Services) > 0) && len(merged.kept) > 0 {
+		for i, o := range merged.objects {
+			if _, isService := o.(*v1.Service); isService && o == earlier[o.Key()] {
+				merged.objects[i] = o.Clone() // the target is applied as it is if nothing remains to be kept
+			}
+		}
 		reconnect(merged.objects, earlier, later, otherName)
 		isBack := map[string]bool{} // a redirected reference may have been the only change
 		for _, o := range failed {
