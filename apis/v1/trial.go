@@ -283,7 +283,7 @@ var trialColumns = []meta.Column{
 type Earlier struct {
 	// Trial is the name of the trial. Since 0.2.
 	Trial string `json:"trial"`
-	// Template is the earlier template of the service. Empty if there was no service, or it had completed. Since 0.2.
+	// Template is the earlier template of the service. Empty if there was no service. Since 0.2.
 	Template *TaskTemplate `json:"template,omitempty"`
 	// ImageDigest is the digest of the earlier image. Since 0.2.
 	ImageDigest string `json:"imageDigest,omitempty"`

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -86,34 +87,41 @@ func (t *trial) rolledBack(x *v1.Task) bool {
 	return back || !known && x.Status.Reason == v1.ReasonTakenBack
 }
 
-// isReplacedByNothing reports whether a task is on trial, and has no template to return to.
-func isReplacedByNothing(t *v1.Task) bool {
-	return t.Spec.Earlier != nil && t.Spec.Earlier.Template == nil
+// annotationCompleted is TRIAL/HASH on a task that a trial runs in a slot in which that template had completed.
+const annotationCompleted = "warren.io/completed-before"
+
+// completedBefore returns that annotation for a new task of a one-shot service, or "".
+func (w *observed) completedBefore(s slot) string {
+	if !w.job || w.trial.name == "" {
+		return ""
+	}
+	prefix := w.trial.name + "/"
+	for _, t := range w.liveTasks() {
+		switch note := t.Metadata.Annotations[annotationCompleted]; {
+		case slotOf(t) != s:
+		case strings.HasPrefix(note, prefix):
+			return note
+		case t.Status.Phase == v1.TaskComplete && t.Spec.TemplateHash != w.history.hash:
+			return prefix + t.Spec.TemplateHash
+		}
+	}
+	return ""
 }
 
-// triesAfterCompletedRun reports whether a trial has changed a one-shot service whose work in a slot was done.
-func (w *observed) triesAfterCompletedRun(s slot) bool {
-	return w.job && w.trial.name != "" && slices.ContainsFunc(w.liveTasks(), func(t *v1.Task) bool {
-		isTried := isReplacedByNothing(t) && t.Spec.Earlier.Trial == w.trial.name
-		hadCompleted := t.Status.Phase == v1.TaskComplete && t.Spec.TemplateHash != w.history.hash
-		return slotOf(t) == s && (isTried || hadCompleted)
-	})
-}
-
-// undoesTriedRun reports whether an undone trial has restored the template of such a service.
+// undoesTriedRun reports whether an undone trial has restored a template whose work in a slot is done.
 func (d *planner) undoesTriedRun(s slot) bool {
-	t, r := d.tasks[s], d.history.of(d.hash)
-	if !d.job || t == nil || r == nil || !isReplacedByNothing(t) || !d.trial.rolledBack(t) {
+	t := d.tasks[s]
+	if !d.job || t == nil {
 		return false
 	}
-	predatesTask := r.Metadata.UID != 0 && r.Metadata.UID <= t.Metadata.UID // unlike a template applied since
-	return predatesTask && t.Spec.TemplateHash != d.hash
+	name, hash, _ := strings.Cut(t.Metadata.Annotations[annotationCompleted], "/")
+	return d.trial.all[name] && hash == d.hash
 }
 
 // giveEarlier adds the earlier template to a task, with the volumes of its slot.
 func (w *observed) giveEarlier(t *v1.Task, s slot) {
-	if w.triesAfterCompletedRun(s) { // an old migration must not run on newer data
-		t.Spec.Earlier = &v1.Earlier{Trial: w.trial.name}
+	if note := w.completedBefore(s); note != "" { // an old migration must not run on newer data
+		t.Metadata.Annotate(annotationCompleted, note)
 		return
 	}
 	if w.trial.earlier == nil {

@@ -59,3 +59,20 @@ func TestUndoneTrialRepeatsNoMigration(t *testing.T) {
 		})
 	}
 }
+
+func TestUndoneTrialRunsAPendingMigration(t *testing.T) {
+	db := app{name: "db", version: 1}
+	migrate := app{name: "migrate", version: 1, oneShot: true, dependsOn: []v1.Dependency{{Service: "db"}}}
+	till := app{name: "till", version: 1, dependsOn: []v1.Dependency{{Service: "migrate", Condition: v1.DependsCompleted}}}
+	s := runningSite(t, byApply, db, migrate, till)
+	must(t, s.ship(db.next(crashesAtStart), migrate.next("")), s.Run(3*time.Minute), s.neverStarted("migrate:2"))
+	changeOnTrial(t, s.Cluster, "migrate", time.Minute, func(svc *v1.Service) {
+		svc.Spec.Args, svc.Spec.DependsOn = []string{"-dry-run"}, nil
+	})
+	must(t, s.Run(30*time.Second))
+	s.builds["migrate:2"].starts = 0
+	must(t, s.Run(2*time.Minute), s.ship(db.next("").next("")), s.Run(3*time.Minute))
+	if starts := s.builds["migrate:2"].starts; starts != 1 {
+		t.Errorf("the migration that had never run was started %d times, want once", starts)
+	}
+}

@@ -107,7 +107,7 @@ func (d *decision) switchTemplate(given, t *v1.Task, s *host.State) {
 			d.want.ImageDigest = cmp.Or(given.Spec.ImageDigest, given.Status.ImageDigest)
 		}
 	}
-	if back && given.Spec.Earlier.Template == nil { // there was no such task, or it had completed
+	if back && given.Spec.Earlier.Template == nil { // there was no such task
 		d.wanted = false
 	}
 }
@@ -125,6 +125,6 @@ func (d *decision) reportRollback(given, t *v1.Task) {
 	st.Reason = v1.ReasonTakenBack
 	if st.Message = "nobody confirmed trial " + given.Spec.Earlier.Trial + " in time: it runs as it did before"; given.Spec.Earlier.Template == nil {
 		st.Ready, st.PID = false, 0
-		st.Message = "nobody confirmed trial " + given.Spec.Earlier.Trial + " in time, and nothing runs in its place"
+		st.Message = "nobody confirmed trial " + given.Spec.Earlier.Trial + " in time, and before it there was no such task"
 	}
 }
