@@ -30,10 +30,21 @@ func valuesUnknownTo(o meta.Object, release string) (unknown []string) {
 	case *Revision:
 		t = &o.Spec.Template
 	}
-	if t == nil || meta.Supports(release, "Since 0.2.2.") {
+	if t == nil || meta.Supports(release, "Since 0.2.4.") {
 		return nil
 	}
-	unknown = unusualEnvNames(t.Env, t.EnvFrom)
+	if t.shortestHostname() != t.Hostname {
+		unknown = append(unknown, "the hostname "+t.Hostname)
+	}
+	for m := range t.AllMounts() {
+		if m.showsNodeFile() {
+			unknown = append(unknown, "a mount at "+m.Target())
+		}
+	}
+	if meta.Supports(release, "Since 0.2.2.") {
+		return unknown
+	}
+	unknown = append(unknown, unusualEnvNames(t.Env, t.EnvFrom)...)
 	for c := range t.containers() {
 		unknown = append(unknown, unusualEnvNames(c.Env, c.EnvFrom)...)
 	}

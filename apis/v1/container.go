@@ -97,6 +97,7 @@ func (t *TaskTemplate) ContainerTemplate(c *Container) TaskTemplate {
 	out.EnvFrom, out.ExpandEnv, out.RunAsGroup, out.RunAsNonRoot = c.EnvFrom, c.ExpandEnv, c.RunAsGroup, c.RunAsNonRoot
 	out.FSGroup, out.HostnameOrdinal, out.Domainname = t.FSGroup, t.HostnameOrdinal, t.Domainname
 	out.SupplementalGroups = numericGroups(t.SupplementalGroups)
+	out.Resources.CPUSet, out.HostIPC, out.HostPID = t.Resources.CPUSet, t.HostIPC, t.HostPID
 	out.copyNetwork(t)
 	out.Default()
 	return out
@@ -198,7 +199,7 @@ func (t *TaskTemplate) checkContainers(p *meta.Problems, at string) {
 			}
 			own.copyNetwork(&TaskTemplate{})
 			own.ImageCredentials, own.Hostname, own.Labels, own.StopGracePeriod, own.Restart = "", "", nil, nil, Restart{Policy: RestartAlways}
-			own.FSGroup, own.HostnameOrdinal, own.Domainname = nil, false, ""
+			own.FSGroup, own.HostnameOrdinal, own.Domainname, own.Resources.CPUSet = nil, false, "", ""
 			var wrong meta.Problems
 			own.Validate(&wrong, here)
 			for _, w := range wrong.List { // the limits of a container are not below resources

@@ -157,16 +157,16 @@ func (s *JobSpec) Prerequisites() (keys []meta.Key, at string) {
 // Prerequisites is like Dependencies, but includes jobs.
 func (s *ServiceSpec) Prerequisites() (keys []meta.Key, at string) {
 	keys = dependencyKeys(s.DependsOn)
-	if owner := (meta.Key{Kind: "Service", Name: s.NetworkOf}); owner.Name != "" && !slices.Contains(keys, owner) {
+	if owner := (meta.Key{Kind: "Service", Name: s.NamespaceOwner()}); owner.Name != "" && !slices.Contains(keys, owner) {
 		keys = append(keys, owner)
 	}
-	if len(s.DependsOn) == 0 && s.NetworkOf != "" {
-		return keys, "spec.networkOf"
+	if len(s.DependsOn) == 0 && s.NamespaceOwner() != "" {
+		return keys, "spec." + s.ownerField()
 	}
 	return keys, "spec.dependsOn"
 }
 
-// Dependencies implements meta.Dependent. Tasks also wait for the service whose network they share.
+// Dependencies implements meta.Dependent. Tasks also wait for the service whose namespaces they share.
 func (s *ServiceSpec) Dependencies() (names []string, at string) {
 	keys, at := s.Prerequisites()
 	for _, key := range keys {

@@ -2,6 +2,7 @@ package v1
 
 import (
 	"cmp"
+	"path"
 	"slices"
 	"strings"
 
@@ -17,6 +18,8 @@ type DeviceRequest struct {
 	Count int `json:"count,omitempty"`
 	// Shared lets other tasks that also set it use the same devices. By default, a task has exclusive use. Since 0.2.2.
 	Shared bool `json:"shared,omitempty"`
+	// Path is where the task finds the device, such as /dev/ttyACM0. Default: where the node has it. Since 0.2.4.
+	Path string `json:"path,omitempty"`
 }
 
 // MaxDevices limits the devices of a task.
@@ -24,6 +27,7 @@ const MaxDevices = 100
 
 var (
 	deviceClass = meta.Pattern(`^[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?$`)
+	deviceRule  = meta.Pattern(`^[abc] ([0-9]{1,7}|\*):([0-9]{1,7}|\*) [rwm]{1,3}$`)
 	cdiKind     = meta.Pattern(`^[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?/[A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?(=[A-Za-z0-9]([A-Za-z0-9_.:-]*[A-Za-z0-9])?)?$`)
 )
 
@@ -44,10 +48,37 @@ func (t *TaskTemplate) checkDevices(p *meta.Problems, at string) {
 			p.Add(here+".class", "%s is listed twice; write a count", r.Class)
 		}
 		seen[r.Class] = true
+		r.checkPath(p, here+".path", t.Devices[:i])
 		if r.Count < 0 || r.Count > MaxDevices {
 			p.Add(here+".count", "%d is out of range; 1 to %d are allowed", r.Count, MaxDevices)
 		} else if strings.Contains(r.Class, "=") && r.Count > 1 {
 			p.Add(here+".count", "%d is too many: there is only one %s", r.Count, r.Class)
+		}
+	}
+}
+
+func (r DeviceRequest) checkPath(p *meta.Problems, at string, earlier []DeviceRequest) {
+	samePath := func(o DeviceRequest) bool { return path.Clean(o.Path) == path.Clean(r.Path) }
+	switch {
+	case r.Path == "":
+	case !path.IsAbs(r.Path) || strings.ContainsRune(r.Path, 0) || isReserved(path.Clean(r.Path)):
+		p.Add(at, "%q is not a path for a device; write one like /dev/ttyACM0", r.Path)
+	case cdiKind().MatchString(r.Class):
+		p.Add(at, "has no effect with %s, whose driver chooses the paths; leave it out", r.Class)
+	case r.Number() > 1:
+		p.Add(at, "is for one device, and count is %d; leave one of them out", r.Count)
+	case slices.ContainsFunc(earlier, samePath):
+		p.Add(at, "%s is listed twice", r.Path)
+	}
+}
+
+func (t *TaskTemplate) checkDeviceRules(p *meta.Problems, at string) {
+	if len(t.DeviceCgroupRules) > MaxDevices {
+		p.Add(at, "has %d entries; at most %d are allowed", len(t.DeviceCgroupRules), MaxDevices)
+	}
+	for i, rule := range t.DeviceCgroupRules {
+		if !deviceRule().MatchString(rule) {
+			p.Add(at+index(i), "%q is not a rule; write the type, the numbers and the access, like \"c 188:* rwm\"", rule)
 		}
 	}
 }

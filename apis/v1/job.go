@@ -227,6 +227,12 @@ func (s *JobSpec) Validate(p *meta.Problems, at string) {
 	if s.NetworkOf != "" {
 		p.Add(at+".networkOf", "is not supported in a job; reach service %s by its name", s.NetworkOf)
 	}
+	if s.NetworkOf == "" && s.NamespaceOwner() != "" {
+		p.Add(at+"."+s.ownerField(), "is not supported in a job; make it a service")
+	}
+	if len(s.LAN) > 0 {
+		p.Add(at+".lan", "is not supported in a job, whose runs may overlap; make it a service")
+	}
 	s.checkDependencies(p, at+".dependsOn")
 	// These fields mean the same as in a service.
 	like := ServiceSpec{TaskTemplate: s.TaskTemplate, Placement: s.Placement, NodeLoss: s.NodeLoss, Networks: s.Networks}

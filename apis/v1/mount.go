@@ -265,6 +265,12 @@ func isReserved(target string) bool {
 	return slices.Contains(reserved, target) || strings.HasPrefix(target, "/proc/") || strings.HasPrefix(target, "/sys/")
 }
 
+// showsNodeFile reports whether a host path takes the place of a reserved path, as /dev:/dev does in Docker.
+// runc allows no mount at / or in /proc.
+func (m *Mount) showsNodeFile() bool {
+	return m.HostPath != "" && isReserved(m.Target()) && !nested(m.Target(), "/proc")
+}
+
 func (t *TaskTemplate) checkMounts(p *meta.Problems, at string) {
 	if len(t.Mounts) > MaxMounts {
 		p.Add(at, "has %d entries; at most %d are allowed", len(t.Mounts), MaxMounts)
@@ -283,7 +289,7 @@ func (t *TaskTemplate) checkMounts(p *meta.Problems, at string) {
 			p.Add(here+".path", "is required, e.g. /etc/myapp")
 		case m.Path != "" && !path.IsAbs(m.Path) || strings.ContainsRune(m.Path, 0):
 			p.Add(here+".path", "%q is not absolute; it must begin with '/'", m.Path)
-		case isReserved(target):
+		case isReserved(target) && !m.showsNodeFile():
 			p.Add(here+".path", "%s cannot be mounted over; choose another path", target)
 		case twice:
 			p.Add(here+".path", "%s is taken by %s[%d]; choose another path", target, at, other)

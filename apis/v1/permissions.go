@@ -12,8 +12,8 @@ type Permission string
 
 // The permissions.
 const (
-	AllowPrivileged  Permission = "Privileged"  // privileged: true, and capabilities that reach beyond the task
-	AllowHostNetwork Permission = "HostNetwork" // hostNetwork: true
+	AllowPrivileged  Permission = "Privileged"  // privileged: true, and capabilities, namespaces and device rules that reach beyond the task
+	AllowHostNetwork Permission = "HostNetwork" // hostNetwork: true, and lan
 )
 
 var permissions = []string{string(AllowPrivileged), string(AllowHostNetwork)}
@@ -34,6 +34,18 @@ func (t *TaskTemplate) permissionUses() (out []permissionUse) {
 	}
 	if t.HostNetwork {
 		out = append(out, permissionUse{"hostNetwork", AllowHostNetwork})
+	}
+	if len(t.LAN) > 0 {
+		out = append(out, permissionUse{"lan", AllowHostNetwork})
+	}
+	if t.HostIPC {
+		out = append(out, permissionUse{"hostIPC", AllowPrivileged})
+	}
+	if t.HostPID {
+		out = append(out, permissionUse{"hostPID", AllowPrivileged})
+	}
+	if len(t.DeviceCgroupRules) > 0 {
+		out = append(out, permissionUse{"deviceCgroupRules", AllowPrivileged})
 	}
 	out = append(out, t.Capabilities.permissionUses("")...)
 	for i := range t.InitContainers {
@@ -129,6 +141,12 @@ func (t *TaskTemplate) exclusiveField() string {
 	}
 	if t.NetworkOf != "" {
 		return "networkOf"
+	}
+	if len(t.LAN) > 0 {
+		return "lan"
+	}
+	if len(t.DeviceCgroupRules) > 0 {
+		return "deviceCgroupRules"
 	}
 	if t.HasDevices() {
 		return "devices"

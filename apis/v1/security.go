@@ -114,6 +114,7 @@ func (t *TaskTemplate) checkOptions(p *meta.Problems, at string) {
 	}
 	t.Capabilities.validate(p, at+".capabilities")
 	t.checkDevices(p, at+".devices")
+	t.checkDeviceRules(p, at+".deviceCgroupRules")
 	t.Sysctls.validate(p, at+".sysctls")
 	t.ExtraHosts.validate(p, at+".extraHosts")
 	t.DNS.validate(p, at+".dns")

@@ -37,7 +37,7 @@ type TaskSpec struct {
 	HostData []string `json:"hostData,omitempty"`
 	// Earlier is what the task runs again if the change that created it is not confirmed. Since 0.2.
 	Earlier *Earlier `json:"earlier,omitempty"`
-	// NetworkTask is the task of the service in networkOf whose network namespace this one shares. Since 0.2.1.
+	// NetworkTask is the task of the service in networkOf, ipcOf or pidOf whose namespaces this one shares. Since 0.2.1.
 	NetworkTask string `json:"networkTask,omitempty"`
 	// Job is the name of the job, if the task belongs to one. Since 0.2.1.
 	Job string `json:"job,omitempty"`

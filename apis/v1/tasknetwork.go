@@ -23,6 +23,8 @@ func HostPathsToCreate(t *Task) []string {
 
 // checkNamespace reports fields that contradict internal or networkOf.
 func (s *ServiceSpec) checkNamespace(p *meta.Problems, at string) {
+	s.checkIPCAndPID(p, at)
+	s.checkLAN(p, at+".lan")
 	if s.Internal && s.HostNetwork {
 		p.Add(at+".internal", "cannot be enforced with hostNetwork, where tasks are in the network of their node; leave one of them out")
 	}

@@ -30,6 +30,8 @@ type TaskTemplate struct {
 	// ExpandEnv expands $(NAME) in Command, Args and the values of Env when the task starts. NAME is a variable from EnvFrom or an earlier one in
 	// Env. $$ stands for $. An unknown name is left as written. Since 0.2.1.
 	ExpandEnv bool `json:"expandEnv,omitempty"`
+	// EnvTemplates replaces placeholders such as {{.Node.Hostname}} and {{.Task.Slot}} in the values of Env. Since 0.2.4.
+	EnvTemplates bool `json:"envTemplates,omitempty"`
 	// WorkingDir is the working directory, an absolute path. Default: that of the image.
 	WorkingDir string `json:"workingDir,omitempty"`
 	// User is "user", "uid", "user:group" or "uid:gid". Names are looked up in the image.
@@ -44,7 +46,8 @@ type TaskTemplate struct {
 	// SupplementalGroups are additional groups of the user, by name or number. Names are looked up in the image. Only the numeric ones apply to
 	// init containers and sidecars. Since 0.2.1.
 	SupplementalGroups []Group `json:"supplementalGroups,omitempty"`
-	// Hostname is the host name inside the container. Default: the name of the task.
+	// Hostname is the host name inside the container. It may have placeholders such as {{.Node.Hostname}} and
+	// {{.Task.Slot}}. Default: the name of the task.
 	Hostname string `json:"hostname,omitempty"`
 	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1. Since 0.2.1.
 	HostnameOrdinal bool `json:"hostnameOrdinal,omitempty"`
@@ -97,8 +100,21 @@ type TaskTemplate struct {
 	// NetworkOf is the name of another service. The tasks run in the network namespace of that service's first task, on the same node, and are
 	// replaced whenever that task is. Since 0.2.1.
 	NetworkOf string `json:"networkOf,omitempty"`
+	// LAN gives the task addresses of its own on local networks. The cluster must allow HostNetwork. Since 0.2.4.
+	LAN []LANInterface `json:"lan,omitempty"`
+	// HostIPC shares the node's shared memory and message queues. The cluster must allow Privileged. Since 0.2.4.
+	HostIPC bool `json:"hostIPC,omitempty"`
+	// HostPID lets the task see and signal the node's processes. The cluster must allow Privileged. Since 0.2.4.
+	HostPID bool `json:"hostPID,omitempty"`
+	// IPCOf is like networkOf, for shared memory and message queues. Since 0.2.4.
+	IPCOf string `json:"ipcOf,omitempty"`
+	// PIDOf is like networkOf, for processes. Since 0.2.4.
+	PIDOf string `json:"pidOf,omitempty"`
 	// Devices requests devices of the node for the task, such as [{class: serial}]. Since 0.2.
 	Devices []DeviceRequest `json:"devices,omitempty"`
+	// DeviceCgroupRules let the task open devices by their numbers, such as "c 188:* rw". The cluster must allow
+	// Privileged. Since 0.2.4.
+	DeviceCgroupRules []string `json:"deviceCgroupRules,omitempty"`
 	// Sysctls are kernel settings for this task only, such as net.core.somaxconn: 1024. Since 0.2.
 	Sysctls Sysctls `json:"sysctls,omitempty"`
 	// ExtraHosts are additional entries of /etc/hosts, as a list of NAME:ADDRESS or a map. The address host-gateway stands for the node.
@@ -120,6 +136,11 @@ type Resources struct {
 	Limits Limits `json:"limits,omitzero"`
 	// Reservations are the amounts that the scheduler sets aside on a node. The CPU reservation is also the task's weight under contention.
 	Reservations ResourceList `json:"reservations,omitzero"`
+	// CPUSet lists the processors on which the task may run, such as "0-2,5". Default: all. Since 0.2.4.
+	CPUSet string `json:"cpuset,omitempty"`
+	// CPUShares is the task's weight under contention, from 2 to 262144, where a reservation of one core has 1024.
+	// It reserves nothing. Since 0.2.4.
+	CPUShares int64 `json:"cpuShares,omitempty"`
 }
 
 // Limits are the most that a container may use of each resource.
@@ -283,10 +304,7 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	if t.User != "" && !userForm().MatchString(t.User) {
 		p.Add(at+".user", "%q is not a valid user; write name, uid, name:group or uid:gid", t.User)
 	}
-	if t.Hostname != "" && (len(t.Hostname) > maxHostname || !hostnameForm().MatchString(t.Hostname)) {
-		p.Add(at+".hostname", "%q is not a valid host name; use up to %d letters, digits, '-', '_' and '.'",
-			t.Hostname, maxHostname)
-	}
+	t.checkHostname(p, at+".hostname")
 	checkGroups(p, at+".supplementalGroups", t.SupplementalGroups)
 	t.Resources.validate(p, at+".resources")
 	t.Restart.validate(p, at+".restart")
@@ -322,6 +340,7 @@ func checkWords(p *meta.Problems, at string, words []string) {
 }
 
 func (r *Resources) validate(p *meta.Problems, at string) {
+	r.checkCPUs(p, at)
 	l, v := r.Limits, r.Reservations
 	if l.CPU != 0 && l.CPU < MinCPU {
 		p.Add(at+".limits.cpu", "%s is too small; at least %s is needed", l.CPU, MinCPU)

@@ -187,6 +187,7 @@ type converter struct {
 	tree               Tree
 	budget             budget
 	strict             bool
+	earlier            bool     // it converts as release 0.2.3 did
 	traefik            bool     // its labels become Ingresses
 	accessLog          bool     // of those Ingresses
 	trustedProxies     []string // likewise
