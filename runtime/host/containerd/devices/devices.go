@@ -36,6 +36,8 @@ type Device struct {
 	Class string
 	Path  string // as declared; "" for a CDI device
 	ID    string // the file behind all its names, or its full CDI name
+
+	requestedPath string // in the task; see v1.DeviceRequest
 }
 
 // Count returns how many devices there are by class, and for CDI devices also by full name. names has the further names of some, each with the full
@@ -75,7 +77,7 @@ func (p *Pool) list(specs *cdi.Cache) (all []Device) {
 			for _, path := range paths {
 				if id, err := filepath.EvalSymlinks(path); err == nil && !seen[id] && isDevice(id) {
 					seen[id] = true
-					all = append(all, Device{class, path, id})
+					all = append(all, Device{Class: class, Path: path, ID: id})
 				}
 			}
 		}
@@ -185,6 +187,7 @@ func (p *Pool) Allocate(task string, wants []v1.DeviceRequest, named ...string) 
 				others = append(others, v1.TaskOf(holder))
 				continue
 			}
+			d.requestedPath = want.Path
 			given = append(given, d)
 			taken.add(numbers, want.Shared)
 			left--

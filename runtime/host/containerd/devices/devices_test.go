@@ -87,15 +87,15 @@ func TestTakeByOtherNames(t *testing.T) {
 			t.Errorf("%s gets %s; want %s", task, got, want)
 		}
 	}
-	take("a", "=GPU-1a2b", "[{example.org/gpu  example.org/gpu=GPU-1a2b}] <nil>")
+	take("a", "=GPU-1a2b", "[{example.org/gpu  example.org/gpu=GPU-1a2b }] <nil>")
 	p = &Pool{SpecDirs: p.SpecDirs}
 	p.Hold("a", []string{"example.org/gpu=GPU-1a2b"})
 	take("b", "=1", "[] no device example.org/gpu=1 is free: taken by task a")
 	take("b", "=all", "[] no device example.org/gpu=all is free: taken by task a")
-	take("b", "", "[{example.org/gpu  example.org/gpu=0}] <nil>")
+	take("b", "", "[{example.org/gpu  example.org/gpu=0 }] <nil>")
 	p.Release("a")
 	p.Release("b")
-	take("c", "=all", "[{example.org/gpu  example.org/gpu=all}] <nil>")
+	take("c", "=all", "[{example.org/gpu  example.org/gpu=all }] <nil>")
 	take("d", "=GPU-1a2b", "[] no device example.org/gpu=GPU-1a2b is free: taken by task c")
 }
 

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 	"tags.cncf.io/container-device-interface/pkg/cdi"
@@ -41,7 +40,7 @@ type Sighting struct {
 type Plugged struct {
 	// Sources has for each device the declared path at which it was last seen, or its CDI name.
 	Sources []string
-	// Seen tells declared devices from others of their class. The key is the path in the container.
+	// Seen tells declared devices from others of their class. The key is the declared path at the start.
 	Seen map[string]Sighting
 	// IDs are those of the devices. One that is missing is listed by its source.
 	IDs []string
@@ -57,7 +56,8 @@ type Plugged struct {
 // binding is a device of a container.
 type binding struct {
 	v1.DeviceRequest
-	name   string // the path in the container, or the CDI name
+	name   string // the declared path at the start, or the CDI name
+	target string // see targetOf
 	source string // see Plugged.Sources
 }
 
@@ -84,7 +84,11 @@ func (c Container) bindings() (all []binding) {
 			return nil
 		}
 		for _, name := range given[kind][:r.Number()] {
-			all = append(all, binding{r, name, name})
+			target := targetOf(c.Spec, r.Path)
+			if target != "" {
+				name = cmp.Or(c.Spec.Annotations[declaredPathAnnotation+r.Class], name)
+			}
+			all = append(all, binding{DeviceRequest: r, name: name, target: target, source: name})
 		}
 		given[kind] = given[kind][r.Number():]
 	}
@@ -139,16 +143,23 @@ func (p *Pool) Follow(ctx context.Context, c Container) Plugged {
 }
 
 func (f *follower) followDeclared(ctx context.Context, b binding) {
-	f.drop(b.name)
+	var targets []string
+	for _, other := range f.bindings {
+		targets = append(targets, other.target)
+	}
+	inside := pathsOf(b.name, b.target, targets)
+	for _, path := range inside {
+		f.drop(path)
+	}
 	problem := fmt.Sprintf("device %s (%s) is unplugged", b.name, b.Class)
 	for _, path := range f.candidates(b) {
 		id, err := filepath.EvalSymlinks(path)
 		if err != nil {
 			continue
 		}
-		found := specs.Spec{Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
+		nodes, err := nodesAt(ctx, id, inside, f.container.Spec.Process.User)
 		keys := append(numbersOf(nil, id), id, path)
-		if oci.WithDevices(id, b.name, "rwm")(ctx, nil, nil, &found) != nil || f.claims.hasAny(keys) {
+		if err != nil || f.claims.hasAny(keys) {
 			continue
 		}
 		if holder := f.pool.holder(f.container.Name, keys, b.Shared); holder != "" {
@@ -159,10 +170,12 @@ func (f *follower) followDeclared(ctx context.Context, b binding) {
 			f.out.Contested = true
 			break
 		}
-		user := f.container.Spec.Process.User
-		for _, node := range found.Linux.Devices {
-			node.UID, node.GID = &user.UID, &user.GID
+		for _, node := range nodes {
 			f.add(node, "rwm")
+		}
+		if isHidden(f.container.Spec, b.Path, id) {
+			const hidden = "device %s (%s) is not at %s, because the task mounts /dev or a directory above that path"
+			f.out.Problems = append(f.out.Problems, fmt.Sprintf(hidden, b.name, b.Class, b.Path))
 		}
 		f.keep(b, path, id, keys)
 		f.recordSighting(b, path, id)
@@ -281,8 +294,7 @@ func (f *follower) keep(b binding, source, id string, keys []string) {
 
 func (f *follower) add(node specs.LinuxDevice, access string) {
 	f.out.Nodes = append(f.out.Nodes, node)
-	f.out.Rules = append(f.out.Rules,
-		specs.LinuxDeviceCgroup{Allow: true, Type: node.Type, Major: &node.Major, Minor: &node.Minor, Access: access})
+	f.out.Rules = append(f.out.Rules, ruleFor(node, access))
 }
 
 // drop removes the nodes at or below a path, each with one rule: another device may have got its number.
@@ -293,9 +305,11 @@ func (f *follower) drop(path string) {
 			kept = append(kept, node)
 			continue
 		}
-		at := slices.IndexFunc(f.out.Rules, func(r specs.LinuxDeviceCgroup) bool { return isRuleFor(r, node) })
-		if at >= 0 {
-			f.out.Rules = slices.Delete(f.out.Rules, at, at+1)
+		for i, rule := range slices.Backward(f.out.Rules) { // the task's deviceCgroupRules come first, and stay
+			if isRuleFor(rule, node) {
+				f.out.Rules = slices.Delete(f.out.Rules, i, i+1)
+				break
+			}
 		}
 	}
 	f.out.Nodes = kept

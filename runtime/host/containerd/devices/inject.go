@@ -3,18 +3,31 @@ package devices
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
-	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Inject adds devices to the specification of a container, with permission to use them. The program finds them in variables like
 // WARREN_DEVICE_SERIAL, separated by commas.
 func (p *Pool) Inject(ctx context.Context, s *specs.Spec, given []Device) error {
+	targets, err := findTargets(s, given)
+	if err != nil {
+		return err
+	}
+	// The labels of a task are annotations, too, and must not choose a device.
+	maps.DeleteFunc(s.Annotations, func(key, _ string) bool { return strings.HasPrefix(key, declaredPathAnnotation) })
+	// A privileged task has the machine's own device at such a path.
+	s.Linux.Devices = slices.DeleteFunc(s.Linux.Devices, func(node specs.LinuxDevice) bool {
+		return overlapsAny(node.Path, targets)
+	})
 	variables, named := map[string][]string{}, []string{}
 	var classes []string
-	for _, d := range given {
+	for i, d := range given {
 		if len(variables[d.Class]) == 0 {
 			classes = append(classes, d.Class)
 		}
@@ -23,13 +36,18 @@ func (p *Pool) Inject(ctx context.Context, s *specs.Spec, given []Device) error 
 			named = append(named, d.ID)
 			continue
 		}
-		variables[d.Class] = append(variables[d.Class], d.Path)
-		before := len(s.Linux.Devices)
-		if err := oci.WithDevices(d.ID, d.Path, "rwm")(ctx, nil, nil, s); err != nil {
+		paths := pathsOf(d.Path, targets[i], targets)
+		variables[d.Class] = append(variables[d.Class], paths[0])
+		if targets[i] != "" {
+			nilmap.Set(&s.Annotations, declaredPathAnnotation+d.Class, d.Path)
+		}
+		nodes, err := nodesAt(ctx, d.ID, paths, s.Process.User)
+		if err != nil {
 			return fmt.Errorf("add device %s: %w", d.Path, err)
 		}
-		for i := range s.Linux.Devices[before:] { // the device belongs to the user that the task runs as
-			s.Linux.Devices[before+i].UID, s.Linux.Devices[before+i].GID = new(s.Process.User.UID), new(s.Process.User.GID)
+		for _, node := range nodes {
+			s.Linux.Devices = append(s.Linux.Devices, node)
+			s.Linux.Resources.Devices = append(s.Linux.Resources.Devices, ruleFor(node, "rwm"))
 		}
 	}
 	if len(named) > 0 {
