@@ -98,6 +98,7 @@ func (t *TaskTemplate) ContainerTemplate(c *Container) TaskTemplate {
 	out.FSGroup, out.HostnameOrdinal, out.Domainname = t.FSGroup, t.HostnameOrdinal, t.Domainname
 	out.SupplementalGroups = numericGroups(t.SupplementalGroups)
 	out.Resources.CPUSet, out.HostIPC, out.HostPID = t.Resources.CPUSet, t.HostIPC, t.HostPID
+	out.Resources.CPUShares = t.Resources.CPUShares
 	out.copyNetwork(t)
 	out.Default()
 	return out
@@ -200,6 +201,7 @@ func (t *TaskTemplate) checkContainers(p *meta.Problems, at string) {
 			own.copyNetwork(&TaskTemplate{})
 			own.ImageCredentials, own.Hostname, own.Labels, own.StopGracePeriod, own.Restart = "", "", nil, nil, Restart{Policy: RestartAlways}
 			own.FSGroup, own.HostnameOrdinal, own.Domainname, own.Resources.CPUSet = nil, false, "", ""
+			own.Resources.CPUShares = 0
 			var wrong meta.Problems
 			own.Validate(&wrong, here)
 			for _, w := range wrong.List { // the limits of a container are not below resources

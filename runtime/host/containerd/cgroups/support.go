@@ -17,6 +17,7 @@ type Support struct {
 	ReservedMemory bool
 	CPU            bool // processor time can be reserved
 	Quota          bool // and limited
+	CPUSet         bool // tasks can be kept to some processors
 	PIDs           bool
 
 	memoryHint string // how to enable Memory
@@ -54,6 +55,7 @@ func readSupport(root string, enable func(top, controller string) bool) Support 
 		}
 		s.CPU = s.CPU || slices.Contains(h.controllers, "cpu")
 		s.Quota = s.Quota || has(h.dir, "cpu.cfs_quota_us")
+		s.CPUSet = s.CPUSet || slices.Contains(h.controllers, "cpuset")
 		s.PIDs = s.PIDs || slices.Contains(h.controllers, "pids")
 		s.Memory = s.Memory || slices.Contains(h.controllers, "memory")
 		s.Swap = s.Swap || has(h.dir, "memory.memsw.limit_in_bytes") // not on Debian, unless it is booted with swapaccount=1
@@ -70,6 +72,7 @@ func (s *Support) readUnified(top string, enable func(top, controller string) bo
 		return len(all) > 0
 	}
 	s.Unified, s.Memory, s.CPU, s.PIDs = true, has("memory"), has("cpu") && enable(top, "cpu"), has("pids")
+	s.CPUSet = has("cpuset")
 	s.Swap, s.ReservedMemory, s.Quota = s.Memory, s.Memory, s.CPU && (below("cpu.max") || !below("cpu.weight"))
 }
 
@@ -94,6 +97,8 @@ func (s Support) Ignored(r v1.Resources) (all []string) {
 		noQuota = "its kernel has no cpu control group, or not while real-time processes are in others (CONFIG_RT_GROUP_SCHED)"
 	}
 	add(r.Limits.CPU > 0, s.Quota, "limits.cpu", noQuota)
+	add(r.CPUShares > 0, s.CPU, "cpuShares", noQuota)
+	add(r.CPUSet != "", s.CPUSet, "cpuset", "its kernel has no cpuset control group")
 	add(r.Limits.Pids > 0, s.PIDs, "limits.pids", "its kernel has no pids control group")
 	return all
 }

@@ -26,18 +26,27 @@ const (
 func resources(to *specs.LinuxResources, r v1.Resources, can cgroups.Support) {
 	limit, reserved := r.Limits, r.Reservations
 	weight := uint64(max(int64(reserved.CPU), minCPUWeight))
+	shares := min(weight*1024/1000, 1<<18)
+	if r.CPUShares > 0 {
+		shares = uint64(r.CPUShares)
+		weight = max(shares*1000/1024, 1)
+	}
+	var cpu specs.LinuxCPU
 	switch {
 	case can.CPU && can.Unified: // runc would turn shares into a weight that is not proportional to them
 		to.Unified = map[string]string{"cpu.weight": strconv.FormatUint(min(weight, 10000), 10)}
 	case can.CPU:
-		to.CPU = &specs.LinuxCPU{Shares: new(min(weight*1024/1000, 1<<18))}
+		cpu.Shares = &shares
 	}
 	if limit.CPU > 0 && can.Quota {
-		if to.CPU == nil {
-			to.CPU = &specs.LinuxCPU{}
-		}
-		to.CPU.Period = new(uint64(cpuPeriod))
-		to.CPU.Quota = new(max(int64(limit.CPU)*cpuPeriod/1000, 1000)) // the kernel takes no less than 1 ms
+		cpu.Period = new(uint64(cpuPeriod))
+		cpu.Quota = new(max(int64(limit.CPU)*cpuPeriod/1000, 1000)) // the kernel takes no less than 1 ms
+	}
+	if can.CPUSet {
+		cpu.Cpus = r.CPUSet
+	}
+	if cpu != (specs.LinuxCPU{}) {
+		to.CPU = &cpu
 	}
 	to.Memory = memory(limit.Memory, reserved.Memory, can)
 	if limit.Pids > 0 && can.PIDs {
