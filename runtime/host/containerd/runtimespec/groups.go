@@ -23,11 +23,10 @@ func NumericGroups(groups []v1.Group) (ids []uint32, ok bool) {
 
 // LookUpGroups returns the numbers of groups, whose names are in the group file below root.
 func LookUpGroups(root string, groups []v1.Group) (ids []uint32, err error) {
-	f, err := openInside(root, "etc/group")
+	f, err := readUserFile(root, "/etc/group")
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }()
 	known, err := user.ParseGroup(f)
 	if err != nil {
 		return nil, fmt.Errorf("%w: read /etc/group of the image: %v", errInvalid, err)

@@ -1,11 +1,7 @@
 package runtimespec
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"strconv"
 	"strings"
 
@@ -38,16 +34,14 @@ func LookUpUser(root, spec string) (specs.User, error) {
 }
 
 func readUser(root, spec string) (specs.User, error) {
-	passwd, err := openInside(root, "etc/passwd")
+	passwd, err := readUserFile(root, "/etc/passwd")
 	if err != nil {
 		return specs.User{}, err
 	}
-	defer func() { _ = passwd.Close() }()
-	group, err := openInside(root, "etc/group")
+	group, err := readUserFile(root, "/etc/group")
 	if err != nil {
 		return specs.User{}, err
 	}
-	defer func() { _ = group.Close() }()
 	found, err := user.GetExecUser(spec, nil, passwd, group)
 	if err != nil {
 		return specs.User{}, fmt.Errorf("%w: user %q: %v", errInvalid, spec, err)
@@ -60,16 +54,4 @@ func readUser(root, spec string) (specs.User, error) {
 		}
 	}
 	return u, nil
-}
-
-// openInside opens a file without following links out of root. A missing file is an empty one.
-func openInside(root, name string) (io.ReadCloser, error) {
-	f, err := os.OpenInRoot(root, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return io.NopCloser(strings.NewReader("")), nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: read /%s of the image: %v", errInvalid, name, err)
-	}
-	return f, nil
 }
