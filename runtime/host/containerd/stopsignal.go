@@ -84,7 +84,7 @@ func handlesSignal(pid int, sig syscall.Signal) bool {
 		return true
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if strings.HasSuffix(exe, runtimespec.InitPath) { // init blocks all signals, and takes them one by one
+	if runtimespec.IsInit(exe) { // init blocks all signals, and takes them one by one
 		return err != nil || inSignalMasks(string(status), sig, "SigBlk")
 	}
 	return err != nil || !strings.Contains(exe, "runc") && inSignalMasks(string(status), sig, "SigIgn", "SigCgt")

@@ -3,18 +3,41 @@ package runtimespec
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"warren.io/warren/runtime/host/containerd/attach"
 )
 
-// Paths in a task. /dev is in memory, so they leave nothing in the task's own layer.
-const (
-	InitPath = "/dev/warren/init"
-	envPath  = "/dev/warren/env"
-	argsPath = "/dev/warren/args"
-)
+// InitPath is where a task has init, beside the files that it reads. /dev is in memory, so they leave nothing in the
+// task's own layer.
+const InitPath = "/dev/warren/init"
+
+// initOutsideDev is for tasks that have the machine's /dev.
+const initOutsideDev = "/.warren/init"
+
+// InitPathOf returns where a container with these mounts has init.
+func InitPathOf(mounts []specs.Mount) string {
+	if bindsDev(mounts) {
+		return initOutsideDev
+	}
+	return InitPath
+}
+
+// IsInit reports whether the file of a running program is init.
+func IsInit(file string) bool {
+	return strings.HasSuffix(file, InitPath) || strings.HasSuffix(file, initOutsideDev)
+}
+
+// RunsInit reports whether the arguments of a process begin with those of init.
+func RunsInit(args []string) bool {
+	end := slices.Index(args, "--")
+	hasProgram := end > 0 && end < len(args)-1
+	return hasProgram && (args[0] == InitPath || args[0] == initOutsideDev)
+}
+
+func beside(program, file string) string { return filepath.Join(filepath.Dir(program), file) }
 
 // The files in Input.Secrets with environment variables and arguments that come from Secrets.
 const (
@@ -25,23 +48,25 @@ const (
 // initArgs returns what comes before the task's own program: see init/init.c. Variables from Secrets take this way since containerd keeps the
 // specification on disk.
 func initArgs(in Input) []string {
+	program := InitPathOf(in.Mounts)
+	envPath, argsPath := beside(program, EnvFile), beside(program, ArgsFile)
 	switch stay := in.Task.Template.Init; {
 	case attach.Awaits(&in.Task.Template) && in.SecretArgs:
-		return []string{InitPath, waitFlag, "-e", envPath, "-a", argsPath, "--"}
+		return []string{program, waitFlag, "-e", envPath, "-a", argsPath, "--"}
 	case attach.Awaits(&in.Task.Template) && in.SecretEnv:
-		return []string{InitPath, waitFlag, "-e", envPath, "--"}
+		return []string{program, waitFlag, "-e", envPath, "--"}
 	case attach.Awaits(&in.Task.Template):
-		return []string{InitPath, waitFlag, "--"}
+		return []string{program, waitFlag, "--"}
 	case stay && in.SecretArgs:
-		return []string{InitPath, "-e", envPath, "-a", argsPath, "--"}
+		return []string{program, "-e", envPath, "-a", argsPath, "--"}
 	case in.SecretArgs:
-		return []string{InitPath, "-x", "-e", envPath, "-a", argsPath, "--"}
+		return []string{program, "-x", "-e", envPath, "-a", argsPath, "--"}
 	case stay && in.SecretEnv:
-		return []string{InitPath, "-e", envPath, "--"}
+		return []string{program, "-e", envPath, "--"}
 	case stay:
-		return []string{InitPath, "--"}
+		return []string{program, "--"}
 	case in.SecretEnv:
-		return execEnvArgs()
+		return execEnvArgs(program)
 	}
 	return nil
 }
@@ -52,30 +77,33 @@ const waitFlag = "-w"
 // AwaitedArgs returns the command that starts the program of a task that waits for a client, or nil if the task does not. first is its
 // first process.
 func AwaitedArgs(first []string) []string {
-	if len(first) < 2 || first[0] != InitPath || first[1] != waitFlag {
+	if !RunsInit(first) || first[1] != waitFlag {
 		return nil
 	}
-	return append([]string{InitPath, "-x"}, first[2:]...)
+	return append([]string{first[0], "-x"}, first[2:]...)
 }
 
-func execEnvArgs() []string { return []string{InitPath, "-x", "-e", envPath, "--"} }
+func execEnvArgs(program string) []string {
+	return []string{program, "-x", "-e", beside(program, EnvFile), "--"}
+}
 
 func initMounts(in Input) (all []specs.Mount) {
+	program := InitPathOf(in.Mounts)
 	if initArgs(in) != nil || in.Task.Template.HasExecChecks() {
-		all = append(all, Bind(in.Init, InitPath, "ro"))
+		all = append(all, Bind(in.Init, program, "ro"))
 	}
 	if in.SecretEnv {
-		all = append(all, Bind(filepath.Join(in.Secrets, EnvFile), envPath, "ro"))
+		all = append(all, Bind(filepath.Join(in.Secrets, EnvFile), beside(program, EnvFile), "ro"))
 	}
 	if in.SecretArgs {
-		all = append(all, Bind(filepath.Join(in.Secrets, ArgsFile), argsPath, "ro"))
+		all = append(all, Bind(filepath.Join(in.Secrets, ArgsFile), beside(program, ArgsFile), "ro"))
 	}
 	return all
 }
 
 // UserArgs returns the arguments of a process without those of init.
 func UserArgs(args []string) []string {
-	if args[0] == InitPath {
+	if RunsInit(args) {
 		return args[slices.Index(args, "--")+1:]
 	}
 	return args
@@ -83,8 +111,8 @@ func UserArgs(args []string) []string {
 
 // WithSecretEnv returns a command that has the variables from Secrets that the task's first process has.
 func WithSecretEnv(first, command []string) []string {
-	if first[0] == InitPath && slices.Contains(first[:slices.Index(first, "--")], "-e") {
-		return slices.Concat(execEnvArgs(), command)
+	if RunsInit(first) && slices.Contains(first[:slices.Index(first, "--")], "-e") {
+		return slices.Concat(execEnvArgs(first[0]), command)
 	}
 	return command
 }

@@ -28,20 +28,26 @@ func mounts(defaults []specs.Mount, in Input) ([]specs.Mount, error) {
 		access = "ro"
 	}
 	own = append(own, Bind(path.Join(in.Files, "hosts"), "/etc/hosts", access), Bind(path.Join(in.Files, "hostname"), "/etc/hostname", access))
+	own = slices.DeleteFunc(append(own, consoleMounts(in)...), func(m specs.Mount) bool {
+		return indexOfMount(in.Mounts, m.Destination) >= 0
+	})
 	own, err := sortMounts(slices.Concat(own, in.Mounts, initMounts(in)), in.Secrets)
 	if err != nil {
 		return nil, err
 	}
-	all := slices.DeleteFunc(slices.Clone(defaults), func(m specs.Mount) bool {
-		return m.Destination == "/run" || slices.ContainsFunc(own, func(o specs.Mount) bool { return o.Destination == m.Destination })
+	cgroup := specs.Mount{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup",
+		Options: []string{"nosuid", "noexec", "nodev", "relatime", "ro"}}
+	all := slices.DeleteFunc(append(slices.Clone(defaults), cgroup), func(m specs.Mount) bool {
+		// As in Docker, the machine's /dev and /sys come with what is mounted below them.
+		covered := slices.ContainsFunc(own, func(o specs.Mount) bool { return isWithin(m.Destination, o.Destination) })
+		return m.Destination == "/run" || covered
 	})
 	for i := range all {
 		if size := in.Task.Template.ShmSize; all[i].Destination == "/dev/shm" && size > 0 {
 			all[i].Options = append(slices.Clone(all[i].Options), "size="+strconv.FormatInt(int64(size), 10)) // the last one counts
 		}
 	}
-	all = append(all, specs.Mount{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{"nosuid", "noexec", "nodev", "relatime", "ro"}})
-	return append(all, own...), nil
+	return append(all, own...), checkMountsInDev(own)
 }
 
 // sortMounts puts mounts after those that they lie in. It makes the mount points in directories of secrets, where runc cannot, since they are

@@ -41,7 +41,8 @@ func security(ctx context.Context, s *specs.Spec, in Input) error {
 		return err
 	}
 	s.Linux.Seccomp = seccompProfile(s)
-	return nil
+	unmaskMounts(s)
+	return allowDevices(s.Linux.Resources, t.DeviceCgroupRules)
 }
 
 // capabilities writes those that root has and other users may reach. As in Docker they are never inherited: a program that root starts as another

@@ -157,7 +157,11 @@ func (e *execution) start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read specification: %w", err)
 	}
-	process := execSpec(spec.Process, e.command)
+	command := e.command
+	if runtimespec.RunsInit(command.Args) { // a probe does not know where this task has init
+		command.Args = append([]string{runtimespec.InitPathOf(spec.Mounts)}, command.Args[1:]...)
+	}
+	process := execSpec(spec.Process, command)
 	if e.id == attachID {
 		if process.Args = runtimespec.AwaitedArgs(spec.Process.Args); process.Args == nil {
 			return errors.New("it is not waiting for a client")
@@ -168,6 +172,9 @@ func (e *execution) start(ctx context.Context) error {
 		if process.User, err = e.tasks.findUser(running, e.command.User); err != nil {
 			return err
 		}
+	}
+	if hasUnreadablePasswd(running) {
+		runtimespec.SetDefaultHome(process)
 	}
 	if err := e.tasks.CheckProgram(running, process); err != nil {
 		return execError(err, e.command.Args[0])

@@ -143,10 +143,15 @@ func (t Tasks) findUser(s host.State, spec string) (specs.User, error) {
 	return runtimespec.LookUpUser(fmt.Sprintf("/proc/self/fd/%d", root), spec)
 }
 
+// hasUnreadablePasswd reports whether runc must be kept from the /etc/passwd that a task has now.
+func hasUnreadablePasswd(s host.State) bool {
+	return runtimespec.HasUnreadablePasswd(fmt.Sprintf("/proc/%d/root", s.PID))
+}
+
 // CheckProgram looks for the program of a process as runc does. Where runc finds our init instead, a mistake gets the same error in this way.
 func (t Tasks) CheckProgram(s host.State, p *specs.Process) error {
 	name := runtimespec.UserArgs(p.Args)[0]
-	if p.Args[0] != runtimespec.InitPath {
+	if !runtimespec.RunsInit(p.Args) {
 		return nil
 	}
 	if strings.Contains(name, "/") {
