@@ -81,6 +81,12 @@ func (c *container) create(want host.Task, img *images.Image) error {
 
 // prepare makes everything that the container refers to.
 func (c *container) prepare(ctx context.Context, want host.Task, img *images.Image) (*specs.Spec, []mount.Mount, *taskMounts, error) {
+	if err := expandPlaceholders(&want, c.h.cfg.NodeName); err != nil {
+		return nil, nil, nil, err
+	}
+	if err := c.h.groups.CheckCPUSet(want.Template.Resources.CPUSet); err != nil {
+		return nil, nil, nil, fmt.Errorf("%w: %w", errInvalid, err)
+	}
 	// The signal is stored, so that a restarted node can stop the task without the image.
 	if s := cmp.Or(want.Template.StopSignal, img.Config.StopSignal); s != "" {
 		if _, err := signal.ParseSignal(s); err != nil {
@@ -100,9 +106,10 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("create root file system: %w", err)
 	}
-	usr, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
+	var usr specs.User
+	found, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
 	if err == nil {
-		usr, err = runtimespec.RunAs(usr, &want.Template)
+		usr, err = runtimespec.RunAs(found.User, &want.Template)
 	}
 	if err == nil {
 		err = addGroups(ctx, &usr, want.Template.SupplementalGroups, rootfs)
@@ -129,6 +136,9 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		Init: c.h.programs.init, Mounts: made.list,
 		Support: c.h.support, AppArmor: c.h.appArmor.Load(), Limits: runtimespec.ReadProcessLimits(),
 	})
+	if err == nil && found.unreadablePasswd {
+		runtimespec.SetDefaultHome(spec.Process)
+	}
 	if err == nil {
 		err = c.h.sources.WriteEnvironment(c.name, env, usr)
 	}
@@ -141,19 +151,26 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	return spec, rootfs, made, err
 }
 
+// imageUser is what the files of an image say about a user.
+type imageUser struct {
+	specs.User
+	unreadablePasswd bool
+}
+
 // findUser finds the user that a task runs as. Layers do not change, so it is looked up once for each image, unless the task may have changed its files.
-func (h *Host) findUser(ctx context.Context, name string, img *images.Image, rootfs []mount.Mount, changed bool) (specs.User, error) {
-	if usr, ok := runtimespec.NumericUser(name); ok {
-		return usr, nil
-	}
+func (h *Host) findUser(ctx context.Context, name string, img *images.Image, rootfs []mount.Mount, changed bool) (imageUser, error) {
 	key := img.ChainID + " " + name
 	if known, ok := h.users.Load(key); ok && !changed {
-		return known.(specs.User), nil
+		return known.(imageUser), nil
 	}
-	var found specs.User
+	var found imageUser
 	var wrong error // without the path of the mount, which says nothing to people
 	err := mount.WithReadonlyTempMount(ctx, rootfs, func(root string) error {
-		found, wrong = runtimespec.LookUpUser(root, name)
+		found.unreadablePasswd = runtimespec.HasUnreadablePasswd(root)
+		var numeric bool
+		if found.User, numeric = runtimespec.NumericUser(name); !numeric {
+			found.User, wrong = runtimespec.LookUpUser(root, name)
+		}
 		return nil
 	})
 	if err = cmp.Or(wrong, err); err == nil && !changed {
@@ -327,8 +344,8 @@ func (e *env) writeHosts(t host.Task, network host.Attachment) error {
 	if t.Template.Domainname != "" {
 		names = name + "." + t.Template.Domainname + " " + names
 	}
-	hosts := "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n" +
-		network.Address.Addr().String() + "\t" + names + "\n" + extraHosts(&t.Template, network)
+	own := network.Address.Addr().String() + "\t" + names + "\n"
+	hosts := hostsFile(own, extraHosts(&t.Template, network), t.Template.HostNetwork)
 	for file, text := range map[string]string{"hosts": hosts, "hostname": name + "\n"} {
 		if err := os.WriteFile(filepath.Join(e.paths.taskFiles(t.Name), file), []byte(text), 0o644); err != nil {
 			return fmt.Errorf("write %s file: %w", file, err)
