@@ -139,11 +139,22 @@ func TestSecurityAndVolumes(t *testing.T) {
 }
 
 func TestWorkloadsAndServices(t *testing.T) {
+	annotatedPod := func(annotations string) string {
+		return "{apiVersion: v1, kind: Pod, metadata: {name: web, annotations: {" + annotations + "}}, " +
+			"spec: {containers: [{name: c, image: a}]}}"
+	}
 	stateful := func(spec string) string { return workload("StatefulSet", "default", "web", spec, "", "") }
 	check(t, []conversion{
-		{web("hostPID: false, affinity: {nodeAffinity: {}},", ""), "warned", "hostPID: has no equivalent here, and is ignored"},
+		{web("shareProcessNamespace: false, affinity: {nodeAffinity: {}},", ""), "warned", "shareProcessNamespace: has no equivalent here, and is ignored"},
 		{workload("Deployment", "default", "a/b", "", "", ""), "refused", "metadata.name"},
-		{web("hostPID: true,", ""), "refused", "hostPID"},
+		{web("hostPID: true, hostIPC: true,", ""), "kept", "hostIPC:true,hostPID:true"},
+		{web("hostNetwork: true,", ""), "kept", "hostname:{{.Node.Hostname}}"},
+		{annotatedPod("warren.io/cpuset: '1', warren.io/cpu-shares: '512'"), "kept", "resources:{cpuset:1,cpuShares:512}"},
+		{annotatedPod("warren.io/cpu-shares: many"), "refused", "warren.io/cpu-shares: has the wrong type"},
+		{annotatedPod("warren.io/ipc-of: display, warren.io/pid-of: display"), "kept", "ipcOf:display,pidOf:display"},
+		{annotatedPod("warren.io/lan-address: 192.0.2.5/24, warren.io/lan-parent: eth1"), "kept", "lan:[{address:192.0.2.5/24,parent:eth1}]"},
+		{annotatedPod("warren.io/lan-parent: eth1"), "refused", "lan[0].address"},
+		{web("shareProcessNamespace: true,", ""), "refused", "shareProcessNamespace"},
 		{web("serviceAccountName: a,", ""), "warned", "no rights"},
 		{web("", "") + object("HorizontalPodAutoscaler", "default", "web", ""), "warned", "warrenctl scale"},
 		{web("", "") + object("NetworkPolicy", "default", "web", ""), "refused", "NetworkPolicy has no equivalent"},

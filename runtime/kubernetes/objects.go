@@ -13,7 +13,10 @@ import (
 
 // top converts an object: its metadata, and the fields of its kind.
 func (c *converter) top(labels *map[string]string, own fields) {
-	own["apiVersion"], own["kind"], own["status"], own["metadata"] = readBefore, readBefore, descriptive, c.metadata(labels)
+	own["apiVersion"], own["kind"], own["status"] = readBefore, readBefore, descriptive
+	if own["metadata"] == nil {
+		own["metadata"] = c.metadata(labels)
+	}
 	c.read(c.at.node, "", own)
 }
 
@@ -29,7 +32,10 @@ func (c *converter) metadataFields(labels *map[string]string) fields {
 }
 
 // annotations warns about all but the notes that Kubernetes and kubectl make for themselves.
-func (c *converter) annotations(n *yaml.Node, path string) {
+func (c *converter) annotations(n *yaml.Node, path string) { c.otherAnnotations(n, path, nil) }
+
+// otherAnnotations is like annotations, where some have been converted.
+func (c *converter) otherAnnotations(n *yaml.Node, path string, converted fields) {
 	var all map[string]string
 	into(c, &all)(n, path)
 	maps.DeleteFunc(all, func(key, _ string) bool {
@@ -37,7 +43,7 @@ func (c *converter) annotations(n *yaml.Node, path string) {
 			return true
 		}
 		domain, _, _ := strings.Cut(key, "/")
-		return slices.Contains([]string{"kubectl.kubernetes.io", "deployment.kubernetes.io", "pv.kubernetes.io"}, domain)
+		return converted[key] != nil || slices.Contains([]string{"kubectl.kubernetes.io", "deployment.kubernetes.io", "pv.kubernetes.io"}, domain)
 	})
 	if len(all) > 0 {
 		c.warn(n, path, "have no effect here: %s", strings.Join(meta.SortedKeys(all), ", "))

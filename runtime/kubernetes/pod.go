@@ -26,6 +26,8 @@ func (c *converter) pod(w *workload, n *yaml.Node, path string) {
 				x.Sidecars = append(x.Sidecars, c.container(w, n, path, c.laterProbes(w, n)))
 			}
 		}),
+		"hostIPC":        into(c, &x.HostIPC),
+		"hostPID":        into(c, &x.HostPID),
 		"initContainers": c.initContainers(w),
 		"restartPolicy":  into(c, &x.Restart.Policy),
 		"terminationGracePeriodSeconds": func(n *yaml.Node, path string) {

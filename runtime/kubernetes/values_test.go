@@ -62,7 +62,7 @@ func TestSpellingsAgreeWithKubernetes(t *testing.T) {
 		for _, doc := range []string{
 			workload("Deployment", "default", "web",
 				"replicas: TWO, paused: NO, strategy: {rollingUpdate: {maxSurge: ZERO, partition: ZERO}},",
-				"hostPID: NO, hostUsers: YES, terminationGracePeriodSeconds: TWO, securityContext: {runAsUser: TWO}, "+
+				"shareProcessNamespace: NO, hostUsers: YES, terminationGracePeriodSeconds: TWO, securityContext: {runAsUser: TWO}, "+
 					"volumes: [{name: v, secret: {secretName: s, defaultMode: MODE, optional: YES}}], "+
 					"initContainers: [{name: i, image: a, securityContext: {privileged: NO}}],",
 				"tty: NO, tty: YES, args: [TEXT], env: [{name: A, value: TEXT}], ports: [{containerPort: PORT}], "+
@@ -153,7 +153,7 @@ func TestNamesWithDots(t *testing.T) {
 }
 
 func TestJSONThatIsNoYAML(t *testing.T) {
-	const pod = `{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "%s"}, "spec": {"hostPID": %s, "containers": ` +
+	const pod = `{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "%s"}, "spec": {"shareProcessNamespace": %s, "containers": ` +
 		`[{"name": "c", "image": "a\/b", "args": ["\ud83d\ude00", "no"], "ports": [{"containerPort": 80}]}]}}` + "\n"
 	first := fmt.Sprintf(pod, "a", "null")
 	check(t, []conversion{

@@ -40,7 +40,7 @@ func (w *workload) setDomain() {
 func (c *converter) podTemplate(w *workload) handler {
 	return func(n *yaml.Node, path string) {
 		w.peekMetadata(n)
-		c.read(n, path, fields{"metadata": c.metadata(&w.labels), "spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }})
+		c.read(n, path, fields{"metadata": c.podMetadata(w, &w.labels), "spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }})
 	}
 }
 
@@ -49,10 +49,14 @@ func (c *converter) workload(d document) {
 	x := &w.service.Spec
 	if d.kind == "Pod" {
 		w.peekMetadata(d.node)
-		c.top(&w.service.Metadata.Labels, fields{"spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }})
+		c.top(&w.service.Metadata.Labels, fields{"metadata": c.podMetadata(w, &w.service.Metadata.Labels),
+			"spec": func(n *yaml.Node, path string) { c.pod(w, n, path) }})
 	} else {
 		c.top(&w.service.Metadata.Labels, fields{"spec": func(n *yaml.Node, path string) { c.controller(w, n, path) }})
 		x.Labels = w.labels
+	}
+	if x.HostNetwork && x.Hostname == "" {
+		x.Hostname = "{{.Node.Hostname}}"
 	}
 	w.setDomain()
 	c.workloads = append(c.workloads, w)

@@ -1,0 +1,41 @@
+package kubernetes
+
+import (
+	"go.yaml.in/yaml/v3"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+)
+
+// podMetadata reads the metadata of a pod. Its annotations set the fields of a Service for which a pod has none.
+func (c *converter) podMetadata(w *workload, labels *map[string]string) handler {
+	x := &w.service.Spec
+	lan := func() *v1.LANInterface {
+		if len(x.LAN) == 0 {
+			x.LAN = make([]v1.LANInterface, 1)
+		}
+		return &x.LAN[0]
+	}
+	ours := fields{
+		"warren.io/ipc-of": into(c, &x.IPCOf),
+		"warren.io/pid-of": into(c, &x.PIDOf),
+		"warren.io/cpuset": into(c, &x.Resources.CPUSet),
+		"warren.io/cpu-shares": func(n *yaml.Node, path string) {
+			number := *n
+			number.Tag, number.Style = "", 0 // an annotation has to be quoted
+			into(c, &x.Resources.CPUShares)(&number, path)
+		},
+		"warren.io/lan-address": func(n *yaml.Node, path string) { into(c, &lan().Address)(n, path) },
+		"warren.io/lan-parent":  func(n *yaml.Node, path string) { into(c, &lan().Parent)(n, path) },
+		"warren.io/lan-gateway": func(n *yaml.Node, path string) { into(c, &lan().Gateway)(n, path) },
+		"warren.io/lan-mac":     func(n *yaml.Node, path string) { into(c, &lan().MAC)(n, path) },
+	}
+	known := c.metadataFields(labels)
+	known["annotations"] = func(n *yaml.Node, path string) {
+		for _, key := range meta.SortedKeys(ours) {
+			readFirst(n, path, key, ours[key])
+		}
+		c.otherAnnotations(n, path, ours)
+	}
+	return c.nested(known)
+}
