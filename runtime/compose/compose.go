@@ -35,6 +35,8 @@ type Options struct {
 	Tree Tree
 	// Strict rejects variables that are not set and missing directories, instead of warning. It is for sources that nobody attends.
 	Strict bool
+	// Uncorrected converts services as release 0.2.3 did, for a cluster that still has such nodes.
+	Uncorrected bool
 	// OnInclude and OnExtend, if not nil, are called with the absolute name of each file that include or extends names.
 	OnInclude, OnExtend func(name string)
 }
@@ -48,6 +50,11 @@ type Project struct {
 	// FormerImages are the names that release 0.2 gave to built images where they differ from Docker's, by service. A cluster may
 	// have an image only under that name.
 	FormerImages map[string]string
+	// Corrected is set if Options.Uncorrected would give other objects.
+	Corrected bool
+	// written maps the names of the services to those in sources.
+	written map[string]string
+	sources sources
 	// disabled are the services whose profiles are not enabled.
 	disabled map[string]bool
 	// services are the places of the services, by name.
@@ -105,16 +112,17 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 	}
 	c := &converter{sources: newSources(files), volumes: map[string]*v1.Volume{}, writers: map[string]int{}, configs: map[string]*v1.Config{},
 		secrets: map[string]*v1.Secret{}, healthAwaited: map[string]bool{}, origins: map[string]string{}, dirs: map[string][]string{},
-		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict}
+		sent: map[string][]string{}, globalWriters: map[string]int{}, strict: o.Strict, earlier: o.Uncorrected}
 	if err := c.load(ctx, files, o); err != nil {
 		return nil, err
 	}
 	out := &Project{Name: label(c.project.Name), FormerImages: map[string]string{}, disabled: map[string]bool{},
-		services: map[string]manifest.Document{}}
+		services: map[string]manifest.Document{}, written: map[string]string{}, sources: c.sources}
 	for name := range c.project.DisabledServices {
 		out.disabled[c.name(name)] = true
 	}
 	for _, s := range c.project.Services {
+		c.hasCPUShares = c.hasCPUShares || s.CPUShares != 0
 		for name, d := range s.DependsOn {
 			c.healthAwaited[name] = c.healthAwaited[name] || d.Condition == types.ServiceConditionHealthy
 		}
@@ -128,7 +136,10 @@ func Load(ctx context.Context, files []manifest.Text, o Options) (*Project, erro
 			out.FormerImages[o.Metadata.Name] = former
 		}
 		services = append(services, o)
+		out.written[o.Metadata.Name] = name
 	}
+	out.Corrected = c.corrected
+	c.warnOfFixedAddresses(services)
 	c.standbys()
 	if c.traefik {
 		ingresses = c.ingresses(services)
@@ -187,7 +198,9 @@ type converter struct {
 	tree               Tree
 	budget             budget
 	strict             bool
+	hasCPUShares       bool     // in any service
 	earlier            bool     // it converts as release 0.2.3 did
+	corrected          bool     // that release would have converted something differently
 	traefik            bool     // its labels become Ingresses
 	accessLog          bool     // of those Ingresses
 	trustedProxies     []string // likewise
@@ -249,7 +262,7 @@ var keys = map[string]string{
 	"env": "environment", "args": "command", "command": "entrypoint", "mounts": "volumes", "workingDir": "working_dir", "readiness": "healthcheck",
 	"placement": "deploy", "update": "deploy", "resources": "deploy", "replicas": "deploy", "shmSize": "shm_size", "stopSignal": "stop_signal",
 	"stopGracePeriod": "stop_grace_period", "extraHosts": "extra_hosts", "capabilities": "cap_add", "dependsOn": "depends_on",
-	"nodePorts": "ports",
+	"nodePorts": "ports", "hostIPC": "ipc", "hostPID": "pid", "deviceCgroupRules": "device_cgroup_rules", "lan": "networks",
 }
 
 // check validates an object, and reports problems at the place in the file from which it was converted.

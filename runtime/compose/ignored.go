@@ -78,9 +78,9 @@ func (c *serviceConverter) ignoredNetworkKeys(name string) {
 	if n := c.in.Networks[name]; n != nil {
 		c.warnIgnored(at("services", c.in.Name, "networks", name), []ignored{
 			{"driver_opts", len(n.DriverOpts) > 0, "they are for Docker's networks"},
-			{"gw_priority", n.GatewayPriority != 0, single},
+			{"gw_priority", n.GatewayPriority != 0 && len(c.spec.LAN) == 0, single},
 			{"interface_name", n.InterfaceName != "", single},
-			{"priority", n.Priority != 0, single},
+			{"priority", n.Priority != 0 && len(c.spec.LAN) == 0, single},
 			{"link_local_ips", len(n.LinkLocalIPs) > 0, "the cluster assigns the addresses"},
 			{"use_service_name_alias", isFalse(n.UseServiceNameAlias), "the project always finds a service by its name"},
 		})

@@ -36,13 +36,10 @@ func (c *serviceConverter) network() {
 	}
 	for _, name := range meta.SortedKeys(c.in.Networks) {
 		n := c.project.Networks[name]
-		switch {
-		case bool(n.External) && n.Name == "host":
+		if bool(n.External) && n.Name == "host" {
 			c.spec.HostNetwork, c.spec.Networks = true, nil
 			c.warn(at("networks", name), "needs the cluster's permission: warrenctl help devices")
 			return
-		case n.Driver == "macvlan" || n.Driver == "ipvlan":
-			c.warn(at("networks", name, "driver"), "tasks have no addresses on the outside network; write ports, or network_mode: host")
 		}
 		c.spec.Networks = append(c.spec.Networks, truncateName(label(n.Name)))
 	}

@@ -2,7 +2,6 @@ package compose
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -63,6 +62,11 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	c.createHostPaths(o)
 	c.devices()
 	c.respell()
+	c.namespaces()
+	c.processors()
+	c.deviceAccess()
+	c.placeholders()
+	c.addresses()
 	c.startFirst()
 	c.aliasLongName()
 	c.ignoredKeys()
@@ -306,11 +310,8 @@ func (c *serviceConverter) devices() {
 			c.spec.Devices = append(c.spec.Devices, v1.DeviceRequest{Class: d.Source})
 			continue
 		}
-		class, there := truncateName(label(strings.TrimPrefix(d.Source, "/dev/"))), ""
-		if d.Target != "" && d.Target != d.Source {
-			there = fmt.Sprintf("; the task finds it as %s, not as %s", d.Source, d.Target)
-		}
-		c.warn(at("services", c.in.Name, "devices", d.Source), "a node has to give it to tasks: warren run --device %s=%s%s", class, d.Source, there)
+		class := truncateName(label(strings.TrimPrefix(d.Source, "/dev/")))
+		c.warn(at("services", c.in.Name, "devices", d.Source), "a node has to give it to tasks: warren run --device %s=%s", class, d.Source)
 		c.spec.Devices = append(c.spec.Devices, v1.DeviceRequest{Class: class})
 	}
 	all := c.in.Gpus

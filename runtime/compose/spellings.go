@@ -33,11 +33,6 @@ func (c *serviceConverter) respell() {
 	for i, text := range x.Placement.Constraints {
 		x.Placement.Constraints[i] = caseless.ReplaceAllStringFunc(text, strings.ToLower)
 	}
-	if strings.Contains(x.Hostname, "{{") {
-		c.refuse(at("services", c.in.Name, "hostname"), "is a template of Docker Swarm, which is not expanded here; "+
-			"write a fixed name, or leave it out to get the name of the task")
-		x.Hostname = ""
-	}
 	if strings.HasPrefix(x.User, ":") {
 		c.warn(at("services", c.in.Name, "user"), "names no user, so the task runs as root, as in Docker")
 		x.User = "0" + x.User
