@@ -51,6 +51,8 @@ type Options struct {
 
 	// earlierSites are the outermost kustomizations that are read as in release 0.2.1.
 	earlierSites []string
+	// uncorrected converts services as release 0.2.3 did.
+	uncorrected bool
 }
 
 // Result is what a tree holds.
@@ -79,6 +81,8 @@ type input struct {
 	stdin   []byte
 	// corrected are the outermost kustomizations that release 0.2.1 may have read differently.
 	corrected []string
+	// correctedProjects are those that release 0.2.3 converted differently.
+	correctedProjects []*compose.Project
 }
 
 // File is a file that was read.

@@ -27,7 +27,7 @@ func unquoteDotenv(s string) string {
 	return s
 }
 
-// CompareWith names the cluster to which a client will apply the files. Load connects only if release 0.2.1 read
+// CompareWith names the cluster to which a client will apply the files. Load connects only if an earlier release read
 // them differently.
 func (d *Decrypter) CompareWith(connect func() (store.Store, error)) { d.connect = connect }
 
@@ -91,7 +91,7 @@ func (d *Decrypter) guardSite(ctx context.Context, r *loader.Result) error {
 		return errorOf(report(inUse, "%s would change, since the site has the value as release 0.2.1 misread it; "+
 			"to keep or correct it"))
 	default:
-		r.Documents, r.Project = earlier.Documents, earlier.Project
+		r.Documents, r.Project, d.misread = earlier.Documents, earlier.Project, earlier
 		warnings = report(inUse, "the site keeps %s as release 0.2.1 misread it; to correct it")
 	}
 	r.Warnings = append(warnings, r.Warnings...) // a status shows only the first ones

@@ -15,7 +15,7 @@ import (
 
 // Load is loader.Load for a tree that may have encrypted files. It sets Options.Decrypt.
 func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string) (*loader.Result, error) {
-	d.corrected = map[meta.Key][]string{}
+	d.corrected, d.misread = map[meta.Key][]string{}, nil
 	var closed []manifest.Problem
 	o.Decrypt = func(name string, data []byte) ([]byte, error) {
 		masked, err := d.mask(name, data)
@@ -48,11 +48,13 @@ func (d *Decrypter) Load(ctx context.Context, o loader.Options, paths ...string)
 		r.Documents = nil
 		return r, d.withFormatHint(err)
 	}
-	if err := d.guardSite(ctx, r); err != nil {
-		r.Documents = nil
-		return r, err
+	if err = d.guardSite(ctx, r); err == nil {
+		err = d.fitServices(ctx, r)
 	}
-	return r, nil
+	if err != nil {
+		r.Documents = nil
+	}
+	return r, err
 }
 
 // complete gives objects with tokens their values.

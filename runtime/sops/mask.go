@@ -17,6 +17,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 )
@@ -31,6 +32,9 @@ type Decrypter struct {
 	connect     func() (store.Store, error) // nil unless the files are about to be applied
 	onNode      bool
 	usedCluster bool
+	isRepeated  func(*loader.Result) (bool, error) // may be nil
+	// misread is what release 0.2.1 made of the files, if the site keeps that.
+	misread *loader.Result
 	// corrected are the keys of Secrets whose encrypted values release 0.2.1 read differently.
 	corrected map[meta.Key][]string
 

@@ -20,6 +20,7 @@ func (d Directory) read(ctx context.Context) (manifest.Contents, error) {
 		return manifest.Contents{}, err
 	}
 	keys := sops.WithSecret(ctx, d.Sets.Store, d.Decryption, "warren run --manifests-decryption")
+	keys.RepeatedIf(func(r *loader.Result) (bool, error) { return d.wasSubmitted(ctx, r.Visited) })
 	read, err := keys.Load(ctx, loader.Options{FS: files{os.DirFS(abs)}, Name: filepath.Base(abs)}, ".")
 	c := manifest.Contents{Documents: read.Documents, Listing: read.Listing}
 	for _, name := range read.Visited {

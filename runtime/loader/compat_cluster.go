@@ -1,0 +1,183 @@
+package loader
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/kubernetes"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/store"
+)
+
+// Release 0.2.3 left out keys of Compose files that now take effect, and named tasks in the host's network after
+// themselves. This file keeps such files working in a cluster that is not ready for what they mean.
+
+const nodeHostname = "{{.Node.Hostname}}"
+
+// HasCorrectedServices reports whether release 0.2.3 converted a service differently.
+func (r *Result) HasCorrectedServices() bool {
+	return len(r.input.correctedProjects) > 0 || slices.ContainsFunc(r.Objects(), isPodNamedAfterNode)
+}
+
+func isPodNamedAfterNode(o meta.Object) bool {
+	s, ok := o.(*v1.Service)
+	return ok && s.Metadata.Annotations[v1.AnnotationKubernetes] != "" && s.Spec.Hostname == nodeHostname
+}
+
+// ReloadUncorrected repeats the Load that has returned r, and converts services as release 0.2.3 did.
+func (r *Result) ReloadUncorrected(ctx context.Context) (*Result, error) {
+	earlier := *r
+	earlier.input.options.uncorrected = true
+	return earlier.Reload(ctx, slices.Clone)
+}
+
+// FitTo takes the services from the uncorrected result that a cluster cannot or must not change yet, and leaves out
+// what it does not permit. It warns of each. isRepeated says that nobody has asked to apply the files again.
+func (r *Result) FitTo(ctx context.Context, in store.Store, uncorrected *Result, isRepeated bool) error {
+	c, err := readCluster(ctx, in, r.Objects())
+	if err != nil {
+		return err
+	}
+	named, _, err := kubernetes.KeepNames(ctx, in, uncorrected.Objects())
+	if err != nil {
+		return err
+	}
+	index := map[meta.Key]int{}
+	for i, d := range uncorrected.Documents {
+		index[d.Object.Key()] = i
+	}
+	var warnings []manifest.Problem
+	needed := map[meta.Key]bool{}
+	for _, d := range r.Documents {
+		now, isService := d.Object.(*v1.Service)
+		i, known := index[d.Object.Key()]
+		if !isService || !known {
+			continue
+		}
+		earlier, stored := uncorrected.Documents[i].Object.(*v1.Service), c.services[named[i].Key()]
+		warnings = append(warnings, r.dropForbidden(d, earlier, stored, c.allowed)...)
+		if sameTemplate(now, earlier) {
+			continue
+		}
+		runsEarlier := stored != nil && sameTemplate(stored, named[i].(*v1.Service))
+		usesNewFields := stored != nil && len(v1.UnsupportedFields(stored, "0.2.3")) > 0
+		var until string
+		switch {
+		case runsEarlier && now.Spec.Hostname != earlier.Spec.Hostname:
+			until = "it changes, since it may keep data under its host name, which then becomes the node's; " +
+				"to keep that data, write the name of its task as hostname"
+		case c.oldNode != "" && !usesNewFields && !sameTemplate(stored, now):
+			until = "it is applied again after the upgrade of node " + c.oldNode
+		case runsEarlier && isRepeated:
+			until = "a file is saved again"
+		default:
+			continue
+		}
+		*now = *earlier
+		for _, key := range now.Spec.References() {
+			needed[key] = true
+		}
+		warnings = append(warnings, problem(d.File, d.Line,
+			"service %s runs as under release 0.2.3 until %s: warrenctl help upgrade", now.Metadata.Name, until))
+	}
+	r.addMissing(uncorrected.Documents, needed)
+	r.Warnings = append(warnings, r.Warnings...) // a status shows only the first ones
+	return nil
+}
+
+// addMissing adds the needed documents that r lacks.
+func (r *Result) addMissing(from []manifest.Document, needed map[meta.Key]bool) {
+	for _, d := range r.Documents {
+		delete(needed, d.Object.Key())
+	}
+	missing := slices.DeleteFunc(slices.Clone(from), func(d manifest.Document) bool { return !needed[d.Object.Key()] })
+	r.Documents = append(missing, r.Documents...)
+}
+
+// dropForbidden leaves out the fields that release 0.2.3 left out, too, if the cluster would now refuse the files for
+// them. A service that has a field already keeps it, since withdrawing a permission replaces no task.
+func (r *Result) dropForbidden(d manifest.Document, earlier, stored *v1.Service, allowed []v1.Permission) (warnings []manifest.Problem) {
+	now := d.Object.(*v1.Service)
+	x, was, has := &now.Spec, &earlier.Spec, &cmp.Or(stored, earlier).Spec
+	forbids := func(field string, p v1.Permission, isSet func(*v1.ServiceSpec) bool) bool {
+		isNew := isSet(x) && !isSet(was) && !isSet(has)
+		if !isNew || slices.Contains(allowed, p) {
+			return false
+		}
+		w := problem(d.File, d.Line, "%s of service %s is left out, since the cluster does not allow it; an administrator can: "+
+			"warrenctl edit cluster, and add allow: [%s] to its spec; then apply again", field, now.Metadata.Name, p)
+		for _, project := range r.input.correctedProjects {
+			if file, line := project.PlaceOfField(now.Metadata.Name, field); file != "" {
+				w.File, w.Line = file, line
+			}
+		}
+		warnings = append(warnings, w)
+		return true
+	}
+	if forbids("hostIPC", v1.AllowPrivileged, func(s *v1.ServiceSpec) bool { return s.HostIPC }) {
+		x.HostIPC, x.ShmSize = false, was.ShmSize
+	}
+	if forbids("hostPID", v1.AllowPrivileged, func(s *v1.ServiceSpec) bool { return s.HostPID }) {
+		x.HostPID = false
+	}
+	if forbids("deviceCgroupRules", v1.AllowPrivileged, func(s *v1.ServiceSpec) bool { return len(s.DeviceCgroupRules) > 0 }) {
+		x.DeviceCgroupRules = nil
+	}
+	if forbids("lan", v1.AllowHostNetwork, func(s *v1.ServiceSpec) bool { return len(s.LAN) > 0 }) {
+		x.LAN = nil
+	}
+	return warnings
+}
+
+// sameTemplate reports whether two services run the same tasks. a may be nil.
+func sameTemplate(a, b *v1.Service) bool {
+	hash := func(s *v1.Service) string {
+		s = meta.CloneOf(s)
+		s.SetDefaults()
+		s.Metadata.Annotations = nil // a restart is no change of the file
+		return v1.TemplateHash(s)
+	}
+	return a != nil && hash(a) == hash(b)
+}
+
+// clusterState is what FitTo knows about a cluster.
+type clusterState struct {
+	services map[meta.Key]*v1.Service
+	allowed  []v1.Permission
+	oldNode  string // runs release 0.2.3 or an earlier one, or can go back to it
+}
+
+// readCluster reads a cluster to which some objects are about to be applied.
+func readCluster(ctx context.Context, in store.Store, applied []meta.Object) (clusterState, error) {
+	c := clusterState{services: map[meta.Key]*v1.Service{}}
+	all, _, err := store.ListRaw(ctx, in, v1.ServiceKind.Name, v1.NodeKind.Name, v1.ClusterKind.Name)
+	if err != nil {
+		return c, err
+	}
+	for _, raw := range all {
+		o, err := v1.Kinds.Decode(raw.JSON)
+		if err != nil {
+			return c, fmt.Errorf("read %s: %w", raw.Key, err)
+		}
+		switch o := o.(type) {
+		case *v1.Service:
+			c.services[o.Key()] = o
+		case *v1.Cluster:
+			c.allowed = o.Spec.Allow
+		case *v1.Node:
+			if o.Status.Version != "" && !meta.Supports(v1.EffectiveRelease(o), "Since 0.2.4.") {
+				c.oldNode = o.Metadata.Name
+			}
+		}
+	}
+	for _, o := range applied {
+		if cluster, ok := o.(*v1.Cluster); ok {
+			c.allowed = cluster.Spec.Allow
+		}
+	}
+	return c, nil
+}

@@ -1,0 +1,92 @@
+package sops
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/loader"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
+)
+
+func TestServicesFitTheSite(t *testing.T) {
+	project := func(keys string) map[string]string {
+		return map[string]string{"compose.yaml": "name: shop\nservices:\n  web: {image: a,\n    " + keys + "}\n"}
+	}
+	pod := map[string]string{"pod.yaml": "apiVersion: v1\nkind: Pod\nmetadata: {name: web}\n" +
+		"spec: {hostNetwork: true, containers: [{name: c, image: a}]}"}
+	withCluster := project("pid: host")
+	withCluster["cluster.yaml"] = "apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {allow: [Privileged]}"
+	const hostname = "the hostname {{.Node.Hostname}}"
+	pinned, onHost := project("cpuset: '0'"), project("network_mode: host")
+	for name, c := range map[string]struct {
+		// files are applied now. byOld were applied by release 0.2.3, or byNew by this one.
+		files, byOld, byNew map[string]string
+		version, fallback   string
+		repeated, allowed   bool
+		newFields, warning  string
+	}{
+		"new service":          {files: pinned, newFields: "spec.resources.cpuset"},
+		"applied again":        {files: pinned, byOld: pinned, newFields: "spec.resources.cpuset"},
+		"start of a kiosk":     {files: pinned, byOld: pinned, repeated: true, warning: "until a file is saved again"},
+		"its next start":       {files: pinned, byNew: pinned, repeated: true, newFields: "spec.resources.cpuset"},
+		"old node":             {files: pinned, version: "0.2.3", warning: "upgrade of node n1"},
+		"unconfirmed upgrade":  {files: pinned, fallback: "0.2.3", warning: "upgrade of node n1"},
+		"old node joins later": {files: pinned, byNew: pinned, version: "0.2.3", newFields: "spec.resources.cpuset"},
+		"broker with data":     {files: onHost, byOld: onHost, warning: "data under its host name"},
+		"broker is updated":    {files: project("network_mode: host, user: a"), byOld: onHost, newFields: hostname},
+		"new pod":              {files: pod, newFields: hostname},
+		"pod with data":        {files: pod, byOld: pod, warning: "data under its host name"},
+		"not allowed":          {files: project("pid: host"), warning: "compose.yaml:4: hostPID of service shop-web is left out"},
+		"allowed":              {files: project("pid: host"), allowed: true, newFields: "spec.hostPID"},
+		"allowed by the files": {files: withCluster, newFields: "spec.hostPID"},
+		"no longer allowed":    {files: project("pid: host"), byNew: project("pid: host"), newFields: "spec.hostPID"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			must := func(r *loader.Result, err error) *loader.Result {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+				return r
+			}
+			node, cluster := meta.New[v1.Node]("n1"), meta.New[v1.Cluster](v1.ClusterName)
+			node.Status.Version, node.Status.FallbackVersion = cmp.Or(c.version, meta.Release), c.fallback
+			if c.allowed {
+				cluster.Spec.Allow = []v1.Permission{v1.AllowPrivileged}
+			}
+			stored := []meta.Object{node, cluster}
+			if c.byOld != nil {
+				stored = append(stored, must(must(load(WithoutKeys(), c.byOld)).ReloadUncorrected(t.Context())).Objects()...)
+			} else if c.byNew != nil {
+				stored = append(stored, must(load(WithoutKeys(), c.byNew)).Objects()...)
+			}
+			site := memstore.New()
+			for _, o := range stored {
+				o.SetDefaults()
+				if _, err := site.Commit(t.Context(), store.CreateOp(o)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			d := WithSecret(t.Context(), site, "", "")
+			d.RepeatedIf(func(*loader.Result) (bool, error) { return c.repeated, nil })
+			r := must(load(d, c.files))
+			var newFields []string
+			for _, o := range r.Objects() {
+				newFields = slices.Concat(newFields, v1.UnsupportedFields(o, "0.2.3"))
+			}
+			if got := strings.Join(newFields, ", "); got != c.newFields {
+				t.Errorf("new fields: %q, want %q", got, c.newFields)
+			}
+			said := fmt.Sprint(r.Warnings)
+			if !strings.Contains(said, c.warning) || c.warning == "" && strings.Contains(said, "0.2.3") {
+				t.Errorf("warnings: %s, want %q", said, c.warning)
+			}
+		})
+	}
+}
