@@ -326,7 +326,7 @@ func TestNoFieldIsForgotten(t *testing.T) {
 func TestExampleHasEveryField(t *testing.T) {
 	var specs []map[string]any
 	var text []byte
-	for _, file := range []string{"privileged/node-agent", "devices/serial", "examples/every-field", "examples/shared-network"} {
+	for _, file := range []string{"privileged/node-agent", "privileged/lan-address", "devices/serial", "examples/every-field", "examples/shared-network"} {
 		docs, err := manifest.Read(nil, "../../manifests/"+file+".yaml")
 		if err != nil {
 			t.Fatal(err)

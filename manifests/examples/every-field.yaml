@@ -15,6 +15,7 @@ spec:
     QUEUE_LENGTH: 100
   envFrom: [{name: NODE, field: Node.Name}] # variables from Secrets, Configs and the task itself
   expandEnv: true # expands $(NAME) in command, args and env. Default: false
+  envTemplates: true # replaces {{.Node.Hostname}}, {{.Task.Slot}} and the like in env. Default: false
   workingDir: /tmp # Default: that of the image
   user: "1000" # name, uid, name:group or uid:gid. Default: that of the image
   runAsGroup: 1000 # the primary group. Default: that of the user
@@ -46,6 +47,8 @@ spec:
   resources:
     limits: {cpu: 500m, memory: 64Mi, pids: 100, disk: 500Mi} # Default: no limits
     reservations: {cpu: 50m, memory: 16Mi, pids: 10, disk: 50Mi} # what a node must have available. Default: nothing
+    cpuset: "0" # the processors on which it may run. Default: all
+    cpuShares: 512 # its weight under contention. Default: 1024 for each reserved core
   restart:
     policy: Always # or OnFailure or Never
     delay: 1s # the wait before the first restart; it doubles with each consecutive failure

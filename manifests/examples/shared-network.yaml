@@ -14,6 +14,8 @@ spec:
   image: warren.io/hello:1
   env: {PORT: 9090}
   networkOf: gateway # runs on the same node as gateway, with the same address
+  ipcOf: gateway # shares its shared memory
+  pidOf: gateway # sees its processes
 ---
 apiVersion: warren.io/v1
 kind: Service

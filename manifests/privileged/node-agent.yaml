@@ -8,3 +8,6 @@ spec:
   mode: Global
   privileged: true # all rights of root on the node, and all of its devices. Default: false
   hostNetwork: true # listens on the node's own ports. Default: false
+  hostPID: true # sees the node's processes. Default: false
+  hostIPC: true # shares the node's shared memory. Default: false
+  deviceCgroupRules: ["c 188:* rw"] # the devices that it could open by their numbers without privileged
