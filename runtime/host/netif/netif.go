@@ -22,6 +22,9 @@ const FallbackMetric = 1 << 24
 // MeshProtocol identifies the routes to other nodes.
 const MeshProtocol = 87
 
+// RelayTable has the routes for the packets that a node relays.
+const RelayTable = 7073
+
 // TunnelPrefixes are the name prefixes of the links to other nodes.
 var TunnelPrefixes = []string{"wgd-", "wgr-"}
 
@@ -70,7 +73,11 @@ func Uplinks() (map[string][]netip.Addr, error) {
 
 // HasRouteTo reports whether this machine has a route to other hosts in a network, besides the default route.
 func HasRouteTo(network netip.Prefix) bool {
-	all, _ := List(func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_V4) })
+	all, _ := List(func() ([]netlink.Route, error) {
+		// A VPN may have a table of its own.
+		anyTable := &netlink.Route{Table: unix.RT_TABLE_UNSPEC}
+		return netlink.RouteListFiltered(netlink.FAMILY_V4, anyTable, netlink.RT_FILTER_TABLE)
+	})
 	return slices.ContainsFunc(all, func(r netlink.Route) bool {
 		to := Prefix(r.Dst)
 		if to.Bits() <= 0 || !to.Overlaps(network) {

@@ -80,6 +80,9 @@ func (n *Network) attach(id string, want netip.Addr, internal bool, c host.Netwo
 		return netip.Prefix{}, err
 	}
 	if outer == nil {
+		if err := netns.Do(n.netnsPath(id), forwardInTask); err != nil {
+			return netip.Prefix{}, err
+		}
 		if outer, inner, err = n.createVeth(id, inside, bridge, address.Addr(), linkMTU); err != nil {
 			return netip.Prefix{}, err
 		}

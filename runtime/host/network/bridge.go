@@ -20,10 +20,7 @@ import (
 // ErrSubnetInUse is returned by Configure while attachments have addresses of another subnet.
 var ErrSubnetInUse = errors.New("subnet cannot change while tasks are attached")
 
-const (
-	defaultMTU = 1500
-	ipForward  = "/proc/sys/net/ipv4/ip_forward"
-)
+const defaultMTU = 1500
 
 // Configure implements host.Network. It also puts links back on the bridge that were removed from it.
 func (n *Network) Configure(_ context.Context, c host.NetworkConfig) error {
@@ -77,7 +74,7 @@ func (n *Network) configure(c host.NetworkConfig) error {
 	if err := n.repairConfinement(c); err != nil {
 		return err
 	}
-	if err := enableForwarding(); err != nil {
+	if err := n.forwardForTasks(m); err != nil {
 		return err
 	}
 	if err := n.ensureServiceRoutes(bridge, c); err != nil {
@@ -200,16 +197,6 @@ func (n *Network) attachToBridge(l, bridge netlink.Link) error {
 	}
 	if err := n.links.LinkSetHairpin(l, true); err != nil {
 		return fmt.Errorf("set hairpin mode of %s: %w", l.Attrs().Name, err)
-	}
-	return nil
-}
-
-func enableForwarding() error {
-	if v, err := os.ReadFile(ipForward); err == nil && strings.TrimSpace(string(v)) == "1" {
-		return nil
-	}
-	if err := os.WriteFile(ipForward, []byte("1\n"), 0); err != nil {
-		return fmt.Errorf("enable IP forwarding: %w", err)
 	}
 	return nil
 }

@@ -52,13 +52,14 @@ func (n *Network) Adopt(_ context.Context, id string, pid int) error {
 	return nil
 }
 
-// Teardown removes everything that this node's network left on the machine: attachments, bridge, rules and files. It leaves the ip_forward setting
-// alone, since others may rely on it by now.
+// Teardown removes everything that this node's network left on the machine: attachments, bridge, settings of links,
+// rules and files.
 func (n *Network) Teardown(ctx context.Context) error {
 	ids, err := n.List(ctx)
 	errs := append(n.detachAll(ctx, ids), err)
 	defer n.lock("/configure")()
 	n.current.Store(nil)
+	errs = append(errs, n.restoreSysctls()) // while the rules still limit forwarding
 	errs = append(errs, n.removeIPv6(), n.removeLink(Bridge), nftables.Remove(), n.removeRouting())
 	for _, path := range []string{n.netnsDir(), n.dns.path} {
 		errs = append(errs, osfile.Remove(path))

@@ -95,6 +95,7 @@ func newNarrowTown(t *testing.T) (w *town, remote string) {
 	const tunnel = "wgd-0a1b2c3d"
 	w = newTown(t, 1)
 	remote = w.addNeighbour(tunnel, "9")
+	forwardAsTheMeshDoes(t, tunnel)
 	w.shell("", "ip link set "+tunnel+" mtu 1420", "ip address add 10.0.0.1/32 dev "+tunnel,
 		"ip route add 10.0.2.0/24 proto 87 dev "+tunnel, "ip route add default via 192.0.2.2", withoutOffload("uplink"))
 	w.shell(remote, "ip link set far mtu 1420", "ip address add 10.0.2.2/24 dev far",

@@ -43,6 +43,8 @@ type Config struct {
 	ConfineDNS func(task netip.Addr, internal bool) error
 	// IPv6Outbound lets tasks reach IPv6 hosts, once the machine has such an address.
 	IPv6Outbound bool
+	// DirectAccess lets other machines connect to the addresses of tasks.
+	DirectAccess bool
 }
 
 // Network is the task network of one node. It is safe for concurrent use.

@@ -88,11 +88,13 @@ func outside(t *testing.T, run string) string {
 	return peer
 }
 
+const bridgeForwarding = linkSysctls + Bridge + "/forwarding"
+
 func TestOutboundTrafficHasTheNodesAddress(t *testing.T) {
 	isolated(t, func(t *testing.T) {
 		run := runDir(t)
-		n := newNetwork(t, run)
 		peer := outside(t, run)
+		n := newNetwork(t, run)
 		a := mustAttach(t, n, "web-1-1")
 		serve(t, peer, "192.0.2.2:80")
 		if got := ask(t, a.NetNS, "192.0.2.2:80"); got != "192.0.2.1" {
@@ -125,8 +127,8 @@ func firewalls(t *testing.T, chain string, test func(t *testing.T, list func() s
 func TestIptablesThatDropsForwardingIsPassed(t *testing.T) {
 	firewalls(t, "FORWARD", func(t *testing.T, list func() string) {
 		run := runDir(t)
-		n := newNetwork(t, run)
 		peer := outside(t, run)
+		n := newNetwork(t, run)
 		a := mustAttach(t, n, "web-1-1")
 		serve(t, peer, "192.0.2.2:80")
 		if got := ask(t, a.NetNS, "192.0.2.2:80"); got != "192.0.2.1" {
@@ -292,7 +294,7 @@ func TestConfigureRepairs(t *testing.T) {
 				l, _ := netif.FindLink(n.links, Bridge)
 				return n.links.AddrDel(l, &netlink.Addr{IPNet: netif.IPNet(netip.MustParsePrefix("10.0.1.1/24"))})
 			},
-			"no forwarding": func() error { return os.WriteFile(ipForward, []byte("0"), 0) },
+			"no forwarding": func() error { return os.WriteFile(bridgeForwarding, []byte("0"), 0) },
 			"port taken off": func() error {
 				l, _ := netif.FindLink(n.links, n.linkName("a"))
 				return n.links.LinkSetNoMaster(l)
@@ -308,7 +310,7 @@ func TestConfigureRepairs(t *testing.T) {
 			if got := ask(t, b.NetNS, a.Address.Addr().String()+":80"); got != b.Address.Addr().String() {
 				t.Errorf("%s: seen as %s", name, got)
 			}
-			if v, _ := os.ReadFile(ipForward); strings.TrimSpace(string(v)) != "1" {
+			if v, _ := os.ReadFile(bridgeForwarding); strings.TrimSpace(string(v)) != "1" {
 				t.Errorf("%s: forwarding is off", name)
 			}
 		}

@@ -34,6 +34,10 @@ type machine struct {
 	routes    []netlink.Route      // of the main table, without Warren's
 	sizes     routeSizes
 
+	otherRoutes  []netlink.Route // of the tables of other programs
+	rules        []netlink.Rule  // with Warren's
+	onlyForTasks []string        // see linksOnlyForTasks
+
 	bridge   netlink.Link    // nil if there is none
 	subnet   netip.Prefix    // of the bridge
 	vips     []netlink.Route // to virtual IPs
@@ -47,10 +51,11 @@ func readMachine(h *netlink.Handle) (*machine, error) {
 	routes, routeErr := netif.List(func() ([]netlink.Route, error) {
 		return h.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	})
-	if err := errors.Join(linkErr, addressErr, routeErr); err != nil {
+	rules, ruleErr := listRules(h)
+	if err := errors.Join(linkErr, addressErr, routeErr, ruleErr); err != nil {
 		return nil, fmt.Errorf("read the addresses and routes of this machine: %w", err)
 	}
-	m := &machine{links: map[int]netlink.Link{}, sizes: sizesOf(routes, links)}
+	m := &machine{links: map[int]netlink.Link{}, sizes: sizesOf(routes, links), rules: rules}
 	for _, l := range links {
 		name := l.Attrs().Name
 		isTunnel := slices.ContainsFunc(netif.TunnelPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
@@ -71,7 +76,11 @@ func readMachine(h *netlink.Handle) (*machine, error) {
 		switch {
 		case r.Table == outsideTable && r.Protocol == protocol:
 			m.copies = append(m.copies, r)
+		case r.Table == unix.RT_TABLE_LOCAL:
 		case r.Table != unix.RT_TABLE_MAIN:
+			if r.LinkIndex == 0 || m.links[r.LinkIndex] != nil {
+				m.otherRoutes = append(m.otherRoutes, r)
+			}
 		case r.Protocol == protocol:
 			m.vips = append(m.vips, r)
 		case r.Protocol == netif.MeshProtocol:
@@ -80,7 +89,21 @@ func readMachine(h *netlink.Handle) (*machine, error) {
 			m.routes = append(m.routes, r)
 		}
 	}
+	m.onlyForTasks = m.linksOnlyForTasks()
 	return m, nil
+}
+
+// isRouted reports whether a link carries IPv4 of the machine to others, unlike a port of a bridge.
+func (m *machine) isRouted(index int) bool {
+	if m.links[index].Attrs().Flags&net.FlagLoopback != 0 {
+		return false
+	}
+	uses := func(r netlink.Route) bool {
+		isHop := func(hop *netlink.NexthopInfo) bool { return hop.LinkIndex == index }
+		return r.LinkIndex == index || slices.ContainsFunc(r.MultiPath, isHop)
+	}
+	hasAddress := slices.ContainsFunc(m.addresses, func(a netlink.Addr) bool { return a.LinkIndex == index })
+	return hasAddress || slices.ContainsFunc(m.routes, uses) || slices.ContainsFunc(m.otherRoutes, uses)
 }
 
 // has reports whether the machine has an address without Warren.
@@ -112,16 +135,18 @@ func (n *Network) keepOutsiders(c host.NetworkConfig, m *machine) {
 		return
 	}
 	routeErr := n.copyRoutes(m, c)
-	othersUseMarks, ruleErr := n.setRules(routingRules(c, *n.wanted.Load(), m, n.config.Instance))
+	first := m.aheadOfOthers(append(m.clusterRules(c, *n.wanted.Load(), n.config.Instance), m.arrivalRules(c)...))
+	bySource, sourceErr := m.followSources(c)
+	ruleErr := n.setRules(m, slices.Concat(first, bySource, m.outsiderRules(c, n.config.Instance)))
 	n.hasRules = ruleErr == nil
-	err := errors.Join(routeErr, ruleErr, n.markOutsiders(c, m))
+	err := errors.Join(routeErr, sourceErr, ruleErr, n.markOutsiders(c, m))
 	if n.hasRules {
-		err = errors.Join(err, m.filterByMark(othersUseMarks))
+		err = errors.Join(err, m.filterByMark())
 	}
 	if failure := fmt.Sprint(err); failure != n.outsidersFailure {
 		n.outsidersFailure = failure
 		if err != nil {
-			n.config.Log.Error(err, "machines with addresses that the cluster uses may not reach this one")
+			n.config.Log.Error(err, "clients on a second uplink, or with addresses that the cluster uses, may get no answer")
 		}
 	}
 }
@@ -179,7 +204,7 @@ func routesMissingIn(table, routes []netlink.Route) (missing []netlink.Route) {
 func (n *Network) markOutsiders(c host.NetworkConfig, m *machine) error {
 	changed, err := nftables.Outsiders{
 		Tasks: c.Tasks, Services: c.Services, Subnet: c.Subnet, Own: nodeAddresses(c),
-		Bridge: Bridge, Tunnels: netif.TunnelPrefixes,
+		Bridge: Bridge, Tunnels: netif.TunnelPrefixes, DirectAccess: n.config.DirectAccess,
 	}.Apply()
 	if err != nil {
 		return err
@@ -226,9 +251,7 @@ func (n *Network) removeRouting() error {
 	if err != nil {
 		return err
 	}
-	_, err = n.setRules(nil)
-	kernelHasNoRules := errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EAFNOSUPPORT)
-	if err != nil && !kernelHasNoRules {
+	if err := n.setRules(m, nil); err != nil {
 		return err
 	}
 	return n.changeRoutes(m.copies, nil)

@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -56,7 +57,7 @@ func (m *machine) overlaps(c host.NetworkConfig, resolvConf string) (all []v1.Ov
 	for _, a := range m.addresses {
 		add(netif.Prefix(a.IPNet).Masked(), "which the machine has on "+m.links[a.LinkIndex].Attrs().Name)
 	}
-	for _, r := range m.routes {
+	for _, r := range slices.Concat(m.routes, m.otherRoutes) {
 		// Wider routes, like the two halves that a VPN sets, stand for the default route.
 		if to := destination(r); to.Bits() >= 8 && r.Type == unix.RTN_UNICAST {
 			add(to, "to which the machine has a route")
@@ -133,7 +134,7 @@ func (n *Network) followMachine() (*machine, error) {
 	}
 	n.keepOutsiders(c, m)
 	n.fitPackets(c, m)
-	if err := n.setVIPRoutes(c); err != nil {
+	if err := errors.Join(n.forwardForTasks(m), n.setVIPRoutes(c)); err != nil {
 		return nil, err
 	}
 	m.vips = nil // they may be many

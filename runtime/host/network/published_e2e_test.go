@@ -34,8 +34,16 @@ func (w *town) addRemoteTask(number int) string {
 			w.t.Fatalf("%s: %v: %s", line, err, out)
 		}
 	}
+	forwardAsTheMeshDoes(w.t, "wgd-test")
 	w.answer(host.Attachment{NetNS: w.outside}, number)
 	return "10.0.2.2"
+}
+
+func forwardAsTheMeshDoes(t *testing.T, tunnel string) {
+	t.Helper()
+	if err := writeSysctl(tunnel, forwarding, on); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestPublishedPortIsOpenToOtherNetworks(t *testing.T) {

@@ -3,9 +3,7 @@ package network
 import (
 	"fmt"
 	"net"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -14,31 +12,26 @@ import (
 )
 
 const (
-	linkSysctls = "/proc/sys/net/ipv4/conf/"
+	validMark = "src_valid_mark"
 	// strictFilter is the value of rp_filter with which the way back has to use the link of the packet.
 	strictFilter = 1
 )
 
 // linkSysctl returns the value that is in effect for a link, or 0 if the link is gone.
-func linkSysctl(link, setting string) (value int) {
-	for _, scope := range []string{"all", link} {
-		text, _ := os.ReadFile(linkSysctls + scope + "/" + setting)
-		number, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-		value = max(value, number)
-	}
-	return value
+func linkSysctl(link, setting string) int {
+	return max(readSysctl("all", setting), readSysctl(link, setting))
 }
 
 // filtersIgnoringMarks returns the uplinks that need src_valid_mark and can safely get it, and the sysctls for the
 // others: with the marks of another program, a strict filter may find another link, and drop that program's packets.
-func (m *machine) filtersIgnoringMarks(othersUseMarks bool) (safe, sysctls []string) {
+func (m *machine) filtersIgnoringMarks() (safe, sysctls []string) {
 	for _, l := range m.links {
 		name := l.Attrs().Name
-		if !netif.IsUplink(name) || linkSysctl(name, "src_valid_mark") != 0 {
+		if !netif.IsUplink(name) || linkSysctl(name, validMark) != 0 {
 			continue
 		}
 		switch filter := linkSysctl(name, "rp_filter"); {
-		case filter == strictFilter && othersUseMarks:
+		case filter == strictFilter && m.othersUseMarks():
 			if l.Attrs().Flags&net.FlagUp != 0 {
 				sysctls = append(sysctls, "net.ipv4.conf."+strings.ReplaceAll(name, ".", "/")+".src_valid_mark=1")
 			}
@@ -50,11 +43,11 @@ func (m *machine) filtersIgnoringMarks(othersUseMarks bool) (safe, sysctls []str
 	return safe, sysctls
 }
 
-// filterByMark makes rp_filter, where it is on, look for the way back to an outsider with the mark of the packet.
-func (m *machine) filterByMark(othersUseMarks bool) error {
-	safe, sysctls := m.filtersIgnoringMarks(othersUseMarks)
+// filterByMark makes rp_filter, where it is on, look for the way back to a client with the mark of the packet.
+func (m *machine) filterByMark() error {
+	safe, sysctls := m.filtersIgnoringMarks()
 	for _, name := range safe {
-		if err := netif.IgnoreGone(os.WriteFile(linkSysctls+name+"/src_valid_mark", []byte("1\n"), 0)); err != nil {
+		if err := writeSysctl(name, validMark, onByWarren); err != nil {
 			return err
 		}
 	}
@@ -73,7 +66,6 @@ func MissingSysctls() []string {
 	if err != nil {
 		return nil
 	}
-	rules, _ := listRules(h) // the kernel may have none
-	_, sysctls := m.filtersIgnoringMarks(slices.ContainsFunc(rules, isForeignMarkRule))
+	_, sysctls := m.filtersIgnoringMarks()
 	return sysctls
 }

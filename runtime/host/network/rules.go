@@ -1,8 +1,7 @@
 package network
 
 import (
-	"errors"
-	"fmt"
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -14,41 +13,57 @@ import (
 	"warren.io/warren/runtime/host/nftables"
 )
 
-// The priorities of our routing rules. They are next to that of the main table, so that the machine's own come first.
+// The priorities of the rules for answers to outsiders. The machine's own rules come first.
 const (
 	relayPriority   = 7072 // before the rule of the mesh for relayed packets
-	routedPriority  = 32763
-	unusedPriority  = 32764
 	outsidePriority = 32765
 )
 
-// rule is one of our routing rules, as a comparable value. Those for outsideTable match marked packets, and the others
-// all other packets.
-type rule struct {
-	priority int
-	link     string // by which the packet has arrived
-	from, to netip.Prefix
-	table    int // 0 makes the destination unreachable
-}
+// The priorities of the rules for the cluster's packets, as long as the machine has no rules of its own.
+const (
+	earlyPriority   = 32762
+	routedPriority  = 32763
+	refusedPriority = 32764
+)
 
-// routingRules returns the rules in an order in which they can be added. next differs from c while the node moves to
-// other networks.
-func routingRules(c, next host.NetworkConfig, m *machine, instance string) (rules []rule) {
+// outsiderRules route the answers to outsiders.
+func (m *machine) outsiderRules(c host.NetworkConfig, instance string) (rules []rule) {
 	// Packets from an outsider have the mark, too, and may be for a task. So the rules name the links that answer.
 	direct, relay := netif.TunnelPrefixes[0]+instance, netif.TunnelPrefixes[1]+instance
 	for _, network := range []netip.Prefix{c.Tasks, c.Services} {
-		for _, link := range append(m.containerBridges(c), "lo", Bridge, direct) {
-			rules = append(rules, rule{priority: outsidePriority, link: link, to: network, table: outsideTable})
+		r := rule{priority: outsidePriority, to: network, mark: nftables.OutsideMark, table: outsideTable}
+		for _, r.link = range append(m.containerBridges(c), "lo", Bridge, direct) {
+			rules = append(rules, r)
 		}
-		rules = append(rules, rule{priority: relayPriority, link: relay, to: network, table: outsideTable})
+		r.priority, r.link = relayPriority, relay
+		rules = append(rules, r)
+	}
+	return rules
+}
+
+// routedByMain returns the rule for the addresses of a network that are in use.
+func routedByMain(network netip.Prefix) rule {
+	return rule{priority: routedPriority, to: network, table: unix.RT_TABLE_MAIN, minBits: network.Bits()}
+}
+
+// clusterRules keep the cluster's packets in the cluster. next differs from c while the node moves to other networks.
+func (m *machine) clusterRules(c, next host.NetworkConfig, instance string) (rules []rule) {
+	direct, relay := netif.TunnelPrefixes[0]+instance, netif.TunnelPrefixes[1]+instance
+	// These repeat rules that ours may overtake.
+	rules = append(rules, rule{priority: earlyPriority, link: relay, to: c.Tasks, table: netif.RelayTable})
+	if !m.looksUpLocalFirst() {
+		for _, network := range []netip.Prefix{c.Tasks, c.Services} {
+			rules = append(rules, rule{priority: earlyPriority, to: network, table: unix.RT_TABLE_LOCAL})
+		}
 	}
 
 	// The main table leaves unused addresses to the default route. What the cluster sends must not take that.
 	confine := func(r rule) {
-		routed := r
-		routed.priority, routed.table = routedPriority, unix.RT_TABLE_MAIN
-		r.priority = unusedPriority
-		rules = append(rules, routed, r)
+		if routed := routedByMain(r.to); !slices.Contains(rules, routed) {
+			rules = append(rules, routed)
+		}
+		r.priority = refusedPriority
+		rules = append(rules, r)
 	}
 	confine(rule{from: c.Subnet, to: c.Services, table: unix.RT_TABLE_DEFAULT})
 	for _, network := range []netip.Prefix{next.Tasks, next.Services} { // names resolve to them already
@@ -85,84 +100,60 @@ func (m *machine) containerBridges(c host.NetworkConfig) (names []string) {
 	return names
 }
 
-func (r rule) netlink() *netlink.Rule {
-	out := netlink.NewRule()
-	out.Family, out.Protocol, out.Priority = netlink.FAMILY_V4, protocol, r.priority
-	out.IifName, out.Dst, out.Table = r.link, netif.IPNet(r.to), r.table
-	out.Mask = new(uint32(nftables.OutsideMark))
-	if r.from.IsValid() {
-		out.Src = netif.IPNet(r.from)
+// arrivalRules lead outsiders to published ports, and refuse all else on the links that forward only for tasks.
+// Unlike packet rules, they outlast a firewall that flushes everything.
+func (m *machine) arrivalRules(c host.NetworkConfig) (rules []rule) {
+	if !m.looksUpLocalFirst() {
+		return nil // they would take the packets for the machine itself
 	}
-	switch r.table {
-	case outsideTable:
-		out.Mark = nftables.OutsideMark
-	case unix.RT_TABLE_MAIN:
-		out.SuppressPrefixlen = r.to.Bits() - 1
-	case 0:
-		out.Type = unix.FR_ACT_UNREACHABLE
+	answering := m.containerBridges(c)
+	for index, l := range m.links {
+		if name := l.Attrs().Name; m.isRouted(index) && !slices.Contains(answering, name) {
+			r := routedByMain(c.Tasks)
+			r.link, r.mark = name, nftables.OutsideMark
+			rules = append(rules, r)
+		}
 	}
-	return out
+	// A transparent proxy gets its packets by a local route in a table of its own.
+	if slices.ContainsFunc(m.otherRoutes, func(r netlink.Route) bool { return r.Type == unix.RTN_LOCAL }) {
+		return rules
+	}
+	for _, name := range m.onlyForTasks {
+		for _, mark := range []uint32{0, nftables.OutsideMark} {
+			rules = append(rules, rule{priority: refusedPriority, link: name, mark: mark})
+		}
+	}
+	return rules
 }
 
-// aheadOfVPN returns copies of the rules that confine the cluster's packets, if a VPN takes the default route before
-// those apply. No fixed priority would do: wg-quick puts its rules ahead of all that exist.
-func aheadOfVPN(ours []rule, all []netlink.Rule) (copies []rule) {
-	i := slices.IndexFunc(all, func(r netlink.Rule) bool {
-		return r.Protocol != protocol && r.Table == unix.RT_TABLE_MAIN && r.SuppressPrefixlen == 0
+// looksUpLocalFirst reports whether the kernel's first rule is in its place. Machines with VRFs move it.
+func (m *machine) looksUpLocalFirst() bool {
+	return slices.ContainsFunc(m.rules, func(r netlink.Rule) bool {
+		return isForeign(r) && r.Priority == 0 && r.Table == unix.RT_TABLE_LOCAL
 	})
-	if i < 0 || all[i].Priority >= unusedPriority {
-		return nil
-	}
-	shift := unusedPriority - all[i].Priority + 1
-	if shift >= routedPriority {
-		return nil // there is no room
-	}
-	for _, r := range ours {
-		if r.table != outsideTable {
-			r.priority -= shift
-			copies = append(copies, r)
-		}
-	}
-	return copies
 }
 
-func listRules(h *netlink.Handle) ([]netlink.Rule, error) {
-	all, err := netif.List(func() ([]netlink.Rule, error) { return h.RuleList(netlink.FAMILY_V4) })
-	if err != nil {
-		return nil, fmt.Errorf("list routing rules: %w", err)
+// aheadOfOthers sorts rules, and moves them just ahead of the first rule by which another program chooses a table.
+// No fixed priority would do: wg-quick puts its rules ahead of all that exist.
+func (m *machine) aheadOfOthers(rules []rule) []rule {
+	shift := 0
+	for _, r := range m.rules {
+		diverts := r.Table != 0 || r.Goto >= 0
+		if isForeign(r) && diverts && r.Priority > 0 {
+			shift = max(shift, refusedPriority+1-r.Priority)
+		}
 	}
-	return all, nil
+	slices.SortStableFunc(rules, func(a, b rule) int { return cmp.Compare(a.priority, b.priority) })
+	for i := range rules {
+		rules[i].priority = max(0, rules[i].priority-shift)
+	}
+	return rules
 }
 
-func isForeignMarkRule(r netlink.Rule) bool { return r.Protocol != protocol && r.Mark != 0 }
+func isForeign(r netlink.Rule) bool {
+	return r.Protocol != protocol && r.Protocol != netif.MeshProtocol
+}
 
-// setRules replaces our routing rules, and reports whether other programs route by marks.
-func (n *Network) setRules(want []rule) (othersUseMarks bool, err error) {
-	all, err := listRules(n.links)
-	if err != nil {
-		return false, err
-	}
-	want = slices.Concat(want, aheadOfVPN(want, all))
-	have := map[rule]bool{}
-	for _, found := range slices.Backward(all) {
-		r := rule{found.Priority, found.IifName, netif.Prefix(found.Src), netif.Prefix(found.Dst), found.Table}
-		switch {
-		case found.Protocol != protocol:
-		case slices.Contains(want, r):
-			have[r] = true
-		default:
-			if err := netif.IgnoreGone(n.links.RuleDel(r.netlink())); err != nil {
-				return false, fmt.Errorf("remove routing rule for %s: %w", r.to, err)
-			}
-		}
-	}
-	for _, r := range want {
-		if have[r] {
-			continue
-		}
-		if err := n.links.RuleAdd(r.netlink()); err != nil && !errors.Is(err, unix.EEXIST) {
-			return false, fmt.Errorf("add routing rule for %s: %w", r.to, err)
-		}
-	}
-	return slices.ContainsFunc(all, isForeignMarkRule), nil
+func (m *machine) othersUseMarks() bool {
+	return slices.ContainsFunc(m.rules, func(r netlink.Rule) bool { return isForeign(r) && r.Mark != 0 })
 }

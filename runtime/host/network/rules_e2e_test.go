@@ -40,6 +40,7 @@ func TestTunnelsAreConfined(t *testing.T) {
 		c.start()
 		c.ip("", "link add wgr-0a1b2c3d up type bridge")
 		for _, tunnel := range []string{"wgd-0a1b2c3d", "wgr-0a1b2c3d"} {
+			forwardAsTheMeshDoes(t, tunnel)
 			c.wantRoute("10.0.3.2 from 10.0.2.2 iif "+tunnel, "unreachable")
 			c.wantRoute("10.0.1.2 from 10.0.2.2 iif "+tunnel, "dev "+Bridge)
 		}

@@ -36,6 +36,7 @@ type town struct {
 
 func newTown(t *testing.T, tasks int) *town {
 	run := runDir(t)
+	far := outside(t, run)
 	n := newNetwork(t, run)
 	lo, err := n.links.LinkByName("lo")
 	if err == nil {
@@ -44,7 +45,7 @@ func newTown(t *testing.T, tasks int) *town {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &town{t: t, n: n, outside: outside(t, run), b: newBalancer(n)}
+	w := &town{t: t, n: n, outside: far, b: newBalancer(n)}
 	for i := range tasks {
 		a := mustAttach(t, n, fmt.Sprintf("web-%d", i+1))
 		w.tasks = append(w.tasks, a)

@@ -27,6 +27,7 @@ type Outsiders struct {
 	Own             []netip.Prefix // the addresses of this node on the bridge and in the mesh
 	Bridge          string
 	Tunnels         []string // name prefixes
+	DirectAccess    bool     // other machines may connect to the addresses in Own
 }
 
 // seenSet has the addresses of recent outsiders.
@@ -88,8 +89,8 @@ func (o Outsiders) chains(seen *nftables.Set) []ruleChain {
 	}
 	var (
 		isMarked    = nft.Flag(ct(expr.CtKeyMARK), OutsideMark, true)
-		fromOutside = o.otherLink(expr.MetaKeyIIFNAME)
-		toOutside   = o.otherLink(expr.MetaKeyOIFNAME)
+		fromOutside = nft.OtherLink(expr.MetaKeyIIFNAME, o.Bridge, o.Tunnels)
+		toOutside   = nft.OtherLink(expr.MetaKeyOIFNAME, o.Bridge, o.Tunnels)
 		fromTasks   = nft.InNetwork(nft.Source, o.Tasks, expr.CmpOpEq)
 		fromLocal   = isLocal(expr.Fib{FlagSADDR: true}, expr.CmpOpEq)
 		drop        = verdict(expr.VerdictDrop, "")
@@ -102,10 +103,13 @@ func (o Outsiders) chains(seen *nftables.Set) []ruleChain {
 
 	arriving := chain("outsiders-arriving")
 	arriving.hook(nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest-20)
+	unwelcome := fromOutside
+	if o.DirectAccess {
+		unwelcome = slices.Concat(fromOutside, fromTasks) // the DNS server knows tasks by their addresses
+	}
 	for _, own := range o.Own {
-		// The DNS server knows tasks by their addresses.
 		notOnThatLink := isLocal(expr.Fib{FlagDADDR: true, FlagIIF: true}, expr.CmpOpNeq)
-		arriving.add(fromOutside, fromTasks, nft.InNetwork(nft.Destination, own, expr.CmpOpEq), notOnThatLink, drop)
+		arriving.add(unwelcome, nft.InNetwork(nft.Destination, own, expr.CmpOpEq), notOnThatLink, drop)
 		// The kernel drops these packets, so that there will be no second one.
 		arriving.add(fromOutside, nft.InNetwork(nft.Source, own, expr.CmpOpEq), remember)
 	}
@@ -150,14 +154,6 @@ func (o Outsiders) chains(seen *nftables.Set) []ruleChain {
 // links returns the names of the cluster's links, as the kernel compares them.
 func (o Outsiders) links() [][]byte {
 	return append(namePrefixes(o.Tunnels), nft.InterfaceName(o.Bridge))
-}
-
-// otherLink matches the links that are neither the cluster's nor the loopback.
-func (o Outsiders) otherLink(key expr.MetaKey) (match []expr.Any) {
-	for _, link := range append(o.links(), nft.InterfaceName("lo")) {
-		match = append(match, onLink(key, link, expr.CmpOpNeq)...)
-	}
-	return match
 }
 
 // ruleChain is a chain with its rules.

@@ -16,7 +16,7 @@ const (
 	// protocol identifies our routes and rules.
 	protocol = netif.MeshProtocol
 	// relayTable has the routes for packets that this node relays. They always leave by the relay device, where the others expect them.
-	relayTable    = 7073
+	relayTable    = netif.RelayTable
 	relayPriority = 7073
 )
 
@@ -153,7 +153,7 @@ func (d *devices) setRule(on bool) error {
 func (d *devices) rules() (out []netlink.Rule, err error) {
 	all, err := netif.List(func() ([]netlink.Rule, error) { return d.links.RuleList(netlink.FAMILY_V4) })
 	for _, r := range all {
-		if r.IifName == d.name(relay) && r.Table == relayTable {
+		if r.IifName == d.name(relay) && r.Table == relayTable && r.Protocol != netif.RouteProtocol {
 			out = append(out, r)
 		}
 	}

@@ -42,6 +42,8 @@ type Balancer struct {
 	OnApply func(Stats)      // called after each change; may be nil
 	// OnHeldPorts is called when the result of HeldPorts has changed. It may be nil.
 	OnHeldPorts func()
+	// DirectAccess offers other machines the virtual IPs, and the ports at the addresses of all links.
+	DirectAccess bool
 
 	mu        sync.Mutex
 	kernel    *nftables.Conn      // nil: not connected
@@ -96,7 +98,11 @@ func (b *Balancer) apply(touched map[frontend]bool) error {
 	if !ok {
 		return host.ErrNotReady
 	}
-	if p := (networkConfig{Bridge: b.Bridge, Subnet: network.Subnet, Tasks: network.Tasks, Services: network.Services}); p != b.networks {
+	p := networkConfig{
+		Bridge: b.Bridge, Subnet: network.Subnet, Tasks: network.Tasks, Services: network.Services,
+		DirectAccess: b.DirectAccess,
+	}
+	if p != b.networks {
 		b.networks, b.installed = p, nil
 	}
 	known := b.installed != nil

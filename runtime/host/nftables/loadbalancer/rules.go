@@ -24,6 +24,8 @@ type networkConfig struct {
 	Subnet   netip.Prefix // of this node's tasks
 	Tasks    netip.Prefix // all nodes and tasks
 	Services netip.Prefix // virtual IPs
+
+	DirectAccess bool
 }
 
 // chain is a chain with its rules. Base chains have a hook, where they see packets; the others are used by their rules.
@@ -54,7 +56,9 @@ func (p networkConfig) chains() []chain {
 			join(nft.InNetwork(toAddress, p.Subnet, notEqual), toLocal(), gotoChain("published")),
 			join(nft.InNetwork(toAddress, p.Services, equal), gotoChain("vips"))),
 		baseChain("arriving", nat, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, slices.Insert(p.refuseUnknown(routeInterface()), 0,
-			join(nft.Interface(expr.MetaKeyIIFNAME, "lo", notEqual), nft.InNetwork(toAddress, loopback, equal), dropVerdict()), jumpToChain("services"))...),
+			join(nft.Interface(expr.MetaKeyIIFNAME, "lo", notEqual), nft.InNetwork(toAddress, loopback, equal), dropVerdict()),
+			p.divertOutside(), jumpToChain("services"))...),
+		regularChain(outsideChain, p.outsideRules()...),
 		baseChain("own", nat, nftables.ChainHookOutput, nftables.ChainPriorityNATDest,
 			slices.Insert(p.refuseUnknown(outInterface()), 0, join(nft.IsOutside(), returnVerdict()), jumpToChain("services"))...),
 		baseChain("answers", nat, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, p.masqueradeRules()...),

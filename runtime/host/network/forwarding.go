@@ -1,0 +1,75 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/nftables"
+)
+
+// The kernel forwards an IPv4 packet if the link by which it has arrived has the setting "forwarding". Warren sets it
+// for single links. So ip_forward, which sets it for all, always says what the owner of the machine wants.
+
+const forwarding = "forwarding"
+
+func ownerRoutes() bool { return readSysctl("all", forwarding) != off }
+
+// linksOnlyForTasks returns the links that tasks need, and on which the owner has not turned forwarding on.
+func (m *machine) linksOnlyForTasks() (names []string) {
+	if ownerRoutes() {
+		return nil
+	}
+	for index, l := range m.links {
+		name := l.Attrs().Name
+		value := readSysctl(name, forwarding)
+		if value == onByWarren || value == off && m.isRouted(index) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// forwardForTasks turns forwarding on, once rules confine it to tasks. It follows keepOutsiders, which sets the routing
+// rules. The caller holds the lock of the configuration.
+func (n *Network) forwardForTasks(m *machine) error {
+	err := nftables.Forwarding{
+		Bridge: Bridge, Tunnels: netif.TunnelPrefixes,
+		OnlyForTasks: m.onlyForTasks, DirectAccess: n.config.DirectAccess,
+	}.Apply()
+	// The node reports a kernel without nft_ct. Its tasks still run, confined by the routing rules alone.
+	canDoWithout := errors.Is(err, os.ErrNotExist) && n.hasRules
+	if err != nil && !canDoWithout {
+		return err
+	}
+	err = writeSysctl(Bridge, forwarding, on)
+	for _, name := range m.onlyForTasks {
+		err = errors.Join(err, replaceSysctl(name, forwarding, off, onByWarren))
+	}
+	if err != nil {
+		return fmt.Errorf("enable IP forwarding: %w", err)
+	}
+	return nil
+}
+
+// restoreSysctls turns off what Warren has turned on for the machine's links.
+func (n *Network) restoreSysctls() error {
+	links, err := netif.List(n.links.LinkList)
+	owners := readSysctl("all", forwarding)
+	for _, l := range links {
+		name := l.Attrs().Name
+		err = errors.Join(err,
+			replaceSysctl(name, forwarding, onByWarren, owners),
+			replaceSysctl(name, validMark, onByWarren, off))
+	}
+	return err
+}
+
+// forwardInTask turns forwarding on in a new namespace. Docker's containers inherit that from the machine, and VPN
+// servers rely on it.
+func forwardInTask() error {
+	return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1\n"), 0)
+}
