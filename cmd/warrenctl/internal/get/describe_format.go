@@ -115,13 +115,22 @@ func optionLines(t *v1.TaskTemplate) [][2]string {
 	if t.Privileged {
 		capabilities = append(capabilities, "all privileges of root on the node (privileged)")
 	}
+	namespace := func(onHost bool, owner string) string {
+		return ctl.When(onHost, "the node's") + ctl.When(owner != "", "that of service "+owner)
+	}
 	container := func(c v1.Container) string { return c.Name + " (" + t.ContainerTemplate(&c).Image + ")" }
 	return [][2]string{
 		{"init containers", ctl.CommaList(t.InitContainers, container)}, {"sidecars", ctl.CommaList(t.Sidecars, container)},
 		{"terminal", ctl.When(t.TTY, "yes")}, {"groups", ctl.CommaList(t.SupplementalGroups, func(g v1.Group) string { return string(g) })},
-		{"network", ctl.When(t.HostNetwork, "the node's") + ctl.When(t.Internal, "internal") +
-			ctl.When(t.NetworkOf != "", "that of service "+t.NetworkOf)},
-		{"devices", ctl.CommaList(t.Devices, func(r v1.DeviceRequest) string { return r.Class + " " + strconv.Itoa(r.Number()) })},
+		{"network", namespace(t.HostNetwork, t.NetworkOf) + ctl.When(t.Internal, "internal")},
+		{"lan", ctl.CommaList(t.LAN, func(l v1.LANInterface) string { return l.Address + ctl.When(l.Parent != "", " on "+l.Parent) })},
+		{"ipc namespace", namespace(t.HostIPC, t.IPCOf)}, {"pid namespace", namespace(t.HostPID, t.PIDOf)},
+		{"cpuset", t.Resources.CPUSet},
+		{"cpu shares", ctl.When(t.Resources.CPUShares != 0, strconv.FormatInt(t.Resources.CPUShares, 10))},
+		{"devices", ctl.CommaList(t.Devices, func(r v1.DeviceRequest) string {
+			return r.Class + " " + strconv.Itoa(r.Number()) + ctl.When(r.Path != "", " at "+r.Path)
+		})},
+		{"device rules", strings.Join(t.DeviceCgroupRules, ", ")},
 		{"capabilities", strings.Join(capabilities, ", ")},
 		{"sysctls", ctl.CommaList(meta.SortedKeys(t.Sysctls), func(name string) string { return name + "=" + string(t.Sysctls[name]) })},
 		{"extra hosts", strings.Join(t.ExtraHosts, ", ")}, {"dns", t.DNS.String()},
