@@ -1,15 +1,18 @@
 # Warren's build. `make` prints the targets. All output goes to bin/ and .build/.
 
 # Recipes run in the environment of hack/env.
-export GOFLAGS     := $(shell . hack/env && echo "$$GOFLAGS")
-export PATH        := $(shell . hack/env && echo "$$PATH")
+export GOTOOLCHAIN := $(shell . hack/env && echo "$$GOTOOLCHAIN")
+# A toolchain that cannot be fetched is tried only once.
+IN_ENV := export GOTOOLCHAIN=$(GOTOOLCHAIN) && . hack/env
+export GOFLAGS     := $(shell $(IN_ENV) && echo "$$GOFLAGS")
+export PATH        := $(shell $(IN_ENV) && echo "$$PATH")
 export CGO_ENABLED := 0
 
 GO     ?= go
 TAGS   := $(patsubst -tags=%,%,$(filter -tags=%,$(GOFLAGS)))
 SEEDS  ?= 200
 ARCHES ?= amd64 arm64
-HOST   := $(shell . hack/env && $(GO) env GOHOSTARCH)
+HOST   := $(shell $(IN_ENV) && $(GO) env GOHOSTARCH)
 GOARCH := $(or $(GOARCH),$(HOST))
 export GOARCH
 # Programs and tests that run on this machine are built for it, whatever GOARCH says.
@@ -44,6 +47,7 @@ package: build hello ## make a .deb, a .rpm and a .tar.gz in bin/packages for ea
 	@for arch in $(filter-out $(HOST),$(ARCHES)); do $(MAKE) --no-print-directory build hello GOARCH=$$arch || exit; done
 	@hack/package/build $(ARCHES)
 	@hack/package/release $(ARCHES)
+	@hack/package/check-go
 
 install: build hello ## install this build here as a service (as root), or only its files below DESTDIR
 	@DESTDIR='$(DESTDIR)' hack/package/install
