@@ -29,6 +29,9 @@ import (
 // that the release has written. Then the release gets the directory back, and reads a volume backup of this warren.
 func TestUpgradeSingleNode(t *testing.T) { testUpgradeSingleNode(t, release.Last) }
 
+// TestUpgradeSingleNodeFromFourthRelease is TestUpgradeSingleNode for 0.2.2.
+func TestUpgradeSingleNodeFromFourthRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2.2") }
+
 // TestUpgradeSingleNodeFromThirdRelease is TestUpgradeSingleNode for 0.2.1.
 func TestUpgradeSingleNodeFromThirdRelease(t *testing.T) { testUpgradeSingleNode(t, "0.2.1") }
 
@@ -68,7 +71,7 @@ func testUpgradeSingleNode(t *testing.T, version string) {
 
 	u.coldStart(u.old, m)
 	u.checkWiki(m, "wiki")
-	if version == release.Last {
+	if version != "0.2" && version != "0.2.1" {
 		m.Ctl("backup", "verify", u.path("new.backup"), pass)
 	} else if _, errs, err := m.Try("backup", "verify", u.path("new.backup"), pass); err == nil || !strings.Contains(errs, "unknown field") {
 		t.Errorf("the release must refuse a backup with newer fields, as help upgrade says: %v\n%s", err, errs)

@@ -24,6 +24,9 @@ import (
 // stored objects and the data of a volume stay, secrets reach a worker of the other release, and either warrenctl works with either node.
 func TestUpgrade(t *testing.T) { testUpgrade(t, release.Last) }
 
+// TestUpgradeFromFourthRelease is TestUpgrade for 0.2.2.
+func TestUpgradeFromFourthRelease(t *testing.T) { testUpgrade(t, "0.2.2") }
+
 // TestUpgradeFromThirdRelease is TestUpgrade for 0.2.1.
 func TestUpgradeFromThirdRelease(t *testing.T) { testUpgrade(t, "0.2.1") }
 
