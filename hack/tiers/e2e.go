@@ -12,18 +12,20 @@ import (
 	"time"
 )
 
-// variant is the build of warren that end-to-end tests run.
+// variant is how end-to-end tests run.
 type variant int
 
 const (
-	plain variant = iota
-	race
+	plain     variant = iota
+	race              // against a warren with the race detector
+	shortened         // with shortSoaks
 )
 
 // result is how one run of a test went.
 type result struct {
 	output    string
 	passed    bool
+	stopped   bool // for lack of time
 	took, cpu time.Duration
 }
 
@@ -47,7 +49,7 @@ func (r *runner) endToEnd(ctx context.Context, name string, tests []*test, v var
 	defer os.RemoveAll(dir)
 	cpu, ok := compile(ctx, s, dir, tests)
 	if ok {
-		cpu += r.runAll(ctx, s, tests, func(t *test) result { return runTest(ctx, dir, t, v) })
+		cpu += r.runAll(ctx, s, tests, func(ctx context.Context, t *test) result { return runTest(ctx, dir, t, v) })
 	}
 	s.end(cpu)
 }
@@ -82,6 +84,9 @@ func runTest(ctx context.Context, dir string, t *test, v variant) result {
 	}
 	c := command{args: []string{binary(dir, t.pkg), "-test.v", "-test.timeout=" + timeout, "-test.run=^" + t.name + "$"}, dir: t.pkg}
 	races := binary(dir, t.pkg) + "." + t.name + ".race"
+	if v == shortened {
+		c.env = shortSoaks
+	}
 	if v == race {
 		bin, _ := filepath.Abs("bin/race/warren") // if that fails, so does the test
 		// Reports go to files, since nobody reads the output of some of a node's processes.
@@ -100,23 +105,32 @@ func runTest(ctx context.Context, dir string, t *test, v variant) result {
 }
 
 // runAll runs the tests, then repeats failed ones where that is allowed. It returns the processor time of all runs.
-func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(*test) result) (cpu time.Duration) {
+func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(context.Context, *test) result) (cpu time.Duration) {
 	var mu sync.Mutex
 	var again []*test
-	runOnce := func(t *test) result {
-		res := run(t)
+	runOnce := func(ctx context.Context, t *test) result {
+		res := run(ctx, t)
+		res.stopped = ranOutOfTime(ctx) && !res.passed && !hasCrashed(res)
 		mu.Lock()
 		defer mu.Unlock()
 		cpu += res.cpu
-		r.report.test(t, res)
+		if !res.stopped {
+			r.report.test(t, res)
+		}
 		return res
 	}
+	limited, cancel := r.untilOvertime(ctx)
+	defer cancel()
 	schedule(ctx, tests, r.slots, func(t *test) {
-		if t.extra && r.isPastCutoff() {
-			r.report.leftOut([]*test{t}, outOfTime)
-			return
+		res := result{stopped: true}
+		if !t.rotates() {
+			res = runOnce(ctx, t)
+		} else if !r.isPastCutoff() {
+			res = runOnce(limited, t)
 		}
-		switch res := runOnce(t); {
+		switch {
+		case res.stopped:
+			r.report.leftOut([]*test{t}, outOfTime)
 		case res.passed:
 			r.succeeded(s, t, res.output)
 		case r.ci && mayRepeat(t, res):
@@ -133,9 +147,9 @@ func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(*t
 			s.fail(fmt.Sprintf("%s (not repeated, since more than %d tests failed)", t, maxRepeated), "")
 			continue
 		}
-		res := runOnce(t)
-		if res.passed {
-			res = runOnce(t)
+		res := runOnce(ctx, t)
+		if res.passed && !r.isPastCutoff() {
+			res = runOnce(ctx, t)
 		}
 		if !res.passed {
 			s.fail(t.String(), res.output)
@@ -151,11 +165,12 @@ func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(*t
 const maxRepeated = 6
 
 // mayRepeat reports whether a failure may be due to a busy machine. A lost write, a broken guard, a crash or a race never is.
-func mayRepeat(t *test, res result) bool {
-	crashed := slices.ContainsFunc([]string{"DATA RACE", "panic: ", "fatal error: "}, func(word string) bool {
+func mayRepeat(t *test, res result) bool { return !t.strict && !hasCrashed(res) }
+
+func hasCrashed(res result) bool {
+	return slices.ContainsFunc([]string{"DATA RACE", "panic: ", "fatal error: "}, func(word string) bool {
 		return strings.Contains(res.output, word)
 	})
-	return !t.strict && !crashed
 }
 
 // succeeded reports a test that has not failed, and the skips in its output.

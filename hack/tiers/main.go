@@ -8,8 +8,8 @@
 //	tiers e2e [RE]    the end-to-end tests of quick and rest, or all whose "package Test" matches RE
 //
 // tests.txt says which test belongs to which tier. With CI=true a skip that it does not list is a failure, and an end-to-end test that
-// has failed is repeated, unless it is strict. After the time in TIERS_CUTOFF, in Unix seconds, rest begins no extra test, no step
-// with the race detector and no mutants, and names those that it has left out.
+// has failed is repeated, unless it is strict. With a time in TIERS_CUTOFF, in Unix seconds, rest ends with the rotation: the extra
+// and long tests, the mutants and new seeds, in an order that depends on the commit. It names those that it has left out.
 package main
 
 import (

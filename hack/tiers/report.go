@@ -152,7 +152,7 @@ func (r *report) summary(tier string) bool {
 		lines []string
 	}{
 		{"Steps", r.times}, {"Skipped", r.skips}, {"Left out", r.left},
-		{"Flaky: failed once, then passed twice alone; mend these", r.flakes}, {"Output of failures", r.excerpts}, {"Failed", r.failure},
+		{"Flaky: failed once, then passed alone; mend these", r.flakes}, {"Output of failures", r.excerpts}, {"Failed", r.failure},
 	} {
 		if len(part.lines) > 0 {
 			r.printf("\n%s\n  %s\n", part.title, strings.Join(part.lines, "\n  "))

@@ -16,12 +16,12 @@ type runner struct {
 	report *report
 	ci     bool
 	slots  int // for end-to-end tests, which mostly wait
-	// cutoff is when the last extra test or step may begin. With the zero value, all of them run.
+	// cutoff is when the last test or step of the rotation may begin. With the zero value, there is no rotation.
 	cutoff time.Time
 }
 
 // outOfTime heads the list of what was left out after the cutoff.
-const outOfTime = "for lack of time; make test-all runs these:"
+const outOfTime = "for lack of time; make test-all and make test-long run these:"
 
 func (r *runner) isPastCutoff() bool { return !r.cutoff.IsZero() && time.Now().After(r.cutoff) }
 
@@ -79,33 +79,31 @@ func (r *runner) rest(ctx context.Context) {
 	})
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.extra && !t.long }), plain)
 	background.Wait()
-	if extra := r.tests.endToEnd(func(t *test) bool { return t.extra }); r.isPastCutoff() {
-		r.report.leftOut(extra, outOfTime)
-	} else {
-		r.endToEnd(ctx, "extra end-to-end tests", extra, plain)
-	}
 	r.race(ctx)
-	if r.hasTimeFor("mutants") {
-		r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
+	if !r.cutoff.IsZero() {
+		r.rotate(ctx)
+		return
 	}
+	r.endToEnd(ctx, "extra end-to-end tests", r.tests.endToEnd(func(t *test) bool { return t.extra }), plain)
+	r.mutants(ctx)
+}
+
+func (r *runner) mutants(ctx context.Context) {
+	r.step(ctx, "mutants", command{args: []string{"make", "-s", "mutants"}})
 }
 
 // race runs the tests of rest that use the race detector.
 func (r *runner) race(ctx context.Context) {
 	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.race }))
-	if r.hasTimeFor("unit tests with -race") {
-		r.raceUnit(ctx, racePackages...)
-	}
-	if r.hasTimeFor("tests of etcd with -race") {
-		r.raceUnit(ctx, "-run", raceEtcdTests, "./runtime/etcd")
-	}
+	r.raceUnit(ctx, racePackages...)
+	r.raceUnit(ctx, "-run", raceEtcdTests, "./runtime/etcd")
 }
 
 // raceNodes runs end-to-end tests against nodes with the race detector. These are so slow that only half as many run at once.
 func (r *runner) raceNodes(ctx context.Context, tests []*test) {
 	const name = "smoke tests with -race"
 	build := command{args: []string{"hack/build"}, env: []string{"RACE=1"}, compiles: true}
-	if r.hasTimeFor(name) && r.step(ctx, "build with -race", build) && r.hasTimeFor(name) {
+	if r.step(ctx, "build with -race", build) {
 		half := *r
 		half.slots = max(1, r.slots/2)
 		half.endToEnd(ctx, name, tests, race)

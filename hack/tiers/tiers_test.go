@@ -60,7 +60,7 @@ func TestRepeats(t *testing.T) {
 			var out strings.Builder
 			r := &runner{tests: suite{{pkg: "p", name: "TestA", strict: c.strict}}, report: newReport(&out), ci: c.ci, slots: 2}
 			runs := 0
-			r.runAll(t.Context(), r.report.begin("step"), r.tests, func(*test) result { runs++; return c.runs[runs-1] })
+			r.runAll(t.Context(), r.report.begin("step"), r.tests, func(context.Context, *test) result { runs++; return c.runs[runs-1] })
 			failed, flaky := !r.report.summary("tier"), strings.Contains(out.String(), "Flaky")
 			if runs != len(c.runs) || failed != c.failed || flaky != c.flaky {
 				t.Errorf("%d runs, failed %v, flaky %v:\n%s", runs, failed, flaky, &out)
@@ -127,7 +127,7 @@ func TestOnlyExtrasAreLeftOutAfterTheCutoff(t *testing.T) {
 		hadTime := r.hasTimeFor("early step")
 		var ran []string
 		s := r.report.begin("step")
-		r.runAll(t.Context(), s, tests, func(x *test) result {
+		r.runAll(t.Context(), s, tests, func(_ context.Context, x *test) result {
 			time.Sleep(2 * time.Second) // of the fake clock
 			ran = append(ran, x.name)
 			return result{passed: true}

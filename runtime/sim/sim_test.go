@@ -15,7 +15,7 @@ import (
 	"warren.io/warren/runtime/store"
 )
 
-// seeds is how many clusters TestSeeds lives through: SEEDS=n, or 30, 12 with -short. SEED=n runs that one only.
+// seeds is how many clusters TestSeeds lives through: SEEDS=n, or 30, 12 with -short, from FIRST_SEED or 1. SEED=n runs that one only.
 func seeds(t *testing.T) (from, to uint64) {
 	if s := os.Getenv("SEED"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 64)
@@ -32,7 +32,9 @@ func seeds(t *testing.T) (from, to uint64) {
 	default:
 		n = 30 // go test gives a package ten minutes
 	}
-	return 1, n + 1
+	from, _ = strconv.ParseUint(os.Getenv("FIRST_SEED"), 10, 64)
+	from = max(from, 1)
+	return from, from + n
 }
 
 // TestSeeds lives through its clusters.

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestEverythingComesFirstForSomeCommit(t *testing.T) {
+	all, err := findTests("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := all.mark(marksFile); err != nil {
+		t.Fatal(err)
+	}
+	r, first := &runner{tests: all}, map[string]bool{}
+	want := []string{"mutants", "the simulation from seed "}
+	for _, x := range all.endToEnd((*test).rotates) {
+		want = append(want, x.String())
+	}
+	for commit := range 2 * len(want) {
+		if head := r.turns(commit)[0]; head.step == nil {
+			first[head.tests[0].String()] = true
+		} else {
+			first[strings.TrimRight(head.name, "0123456789")] = true
+		}
+	}
+	for _, name := range want {
+		if !first[name] {
+			t.Errorf("%s never comes first", name)
+		}
+	}
+}
+
+func TestOvertime(t *testing.T) {
+	for name, c := range map[string]struct {
+		long            bool
+		output          string
+		passes, leftOut bool
+	}{
+		"a long test is stopped":     {long: true, passes: true, leftOut: true},
+		"its failure so far counts":  {long: true, output: "WARNING: DATA RACE"},
+		"another one is not stopped": {passes: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out strings.Builder
+			r := &runner{report: newReport(&out), ci: true, slots: 1, cutoff: time.Now().Add(time.Second)}
+			s := r.report.begin("step")
+			r.runAll(t.Context(), s, suite{{pkg: "p", name: "TestA", long: c.long, strict: true}}, func(ctx context.Context, _ *test) result {
+				select {
+				case <-ctx.Done():
+					return result{output: c.output}
+				case <-time.After(2 * overtime):
+					return result{passed: true}
+				}
+			})
+			s.end(0)
+			if r.report.summary("tier") != c.passes || strings.Contains(out.String(), outOfTime) != c.leftOut {
+				t.Errorf("%s:\n%s", name, &out)
+			}
+		})
+	}
+}
