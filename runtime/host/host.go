@@ -57,6 +57,10 @@ type Task struct {
 	NeedsImageVolumes bool
 	// NetworkOf is another task in whose network namespace the container runs, or "".
 	NetworkOf string
+	// Namespaces are the other namespaces that it has from another task.
+	Namespaces SharedNamespaces
+	// DependsOn are the services whose tasks stop after this one when the machine shuts down.
+	DependsOn []string
 	// NeedsAdmission gives the container its address, and starts its process only when Admitted is that address. Until then the State is
 	// Creating with AwaitsAdmission.
 	NeedsAdmission bool

@@ -36,6 +36,7 @@ func (h *Host) adoptAll() {
 		}
 	}
 	h.exec.KillStale(stale)
+	h.paths.unmountStaleShm()
 	h.startWorkers()
 	h.background.Go(h.watchShares)
 	h.watchShortages()

@@ -227,11 +227,11 @@ func StopProcesses(ctx context.Context, cfg Config) error {
 	}
 	s := shims{&env{cfg: cfg, paths: p, namespace: embeddedNamespace, groups: groups}}
 	errs := make([]error, len(names))
-	var stopping sync.WaitGroup
+	turns := make([]stopTurn, len(names))
 	for i, name := range names {
-		stopping.Go(func() { errs[i] = s.stopGroup(ctx, name) })
+		turns[i] = s.stopTurnOf(name)
 	}
-	stopping.Wait()
+	stopInTurns(ctx, turns, func(i int) { errs[i] = s.stopGroup(ctx, names[i]) })
 	return errors.Join(errs...)
 }
 

@@ -87,6 +87,7 @@ type record struct {
 	signal            string
 	grace             time.Duration
 	probes
+	ties
 	within      string
 	networkOf   string
 	hostNetwork bool
@@ -123,7 +124,7 @@ func newRecord(cluster string, t host.Task) *record {
 		cluster: cluster, boot: images.BootID(), within: t.Within, networkOf: t.NetworkOf, hostNetwork: t.Template.HostNetwork,
 		uid: t.UID, attempt: t.Attempt, failures: t.Failures, earlier: t.Earlier, service: t.Service, signal: "SIGTERM", grace: defaultGrace,
 		probes:    probes{readiness: t.Template.Readiness, startup: t.Template.Startup, liveness: t.Template.Liveness},
-		diskLimit: int64(t.Template.Resources.Limits.Disk), keepFiles: t.KeepFiles,
+		diskLimit: int64(t.Template.Resources.Limits.Disk), keepFiles: t.KeepFiles, ties: newTies(t),
 	}
 	if p := t.Template.StopGracePeriod; p != nil {
 		r.grace = time.Duration(*p)
@@ -159,6 +160,7 @@ func (r *record) labels(user map[string]string) map[string]string {
 	if command, err := json.Marshal(r.preStop); err == nil && r.preStop != nil {
 		l[labelPreStop] = string(command)
 	}
+	r.addLabels(l)
 	if r.within != "" {
 		l[labelWithin] = r.within
 	}
@@ -220,7 +222,7 @@ func (o outcome) labels() map[string]string {
 func readRecord(l map[string]string) (*record, error) {
 	r := &record{
 		cluster: l[labelCluster], within: l[labelWithin], boot: l[labelBoot], service: l[labelService], digest: l[labelDigest], signal: l[labelSignal],
-		networkOf:   l[labelNetworkOf],
+		networkOf: l[labelNetworkOf], ties: readTies(l),
 		hostNetwork: l[labelShared] == "true", earlier: l[labelEarlier] == "true", keepFiles: l[labelKeepFiles] == "true",
 		outcome: outcome{result: host.Phase(l[labelResult]), reason: l[labelReason], message: l[labelMessage], oomKilled: l[labelOOM] == "true"},
 	}

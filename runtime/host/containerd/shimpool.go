@@ -77,6 +77,9 @@ func (c *container) needsOwnShim(want host.Task, spec *specs.Spec) bool {
 	if c.h.cfg.Socket != "" { // the shims and bundles of an existing containerd are not ours
 		return true
 	}
+	if want.Template.HostPID || want.Namespaces.PID { // its shim kills what is left of it, and has to wait for that
+		return true
+	}
 	if _, leased := c.h.leases().Get(c.name); leased { // nothing may delay its end
 		return true
 	}

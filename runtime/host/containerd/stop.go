@@ -60,6 +60,8 @@ func (w *worker) outcomeOf(e exitStatus) outcome {
 		w.reportOOMKills()
 	case w.newOOMKills() > 0:
 		o.oomKilled, o.reason, o.message = true, host.ReasonOOMKilled, "killed "+w.oomCause()
+	case w.diedWithOwner(e):
+		o.reason, o.message = host.ReasonNamespaceLost, "killed with "+w.rec.pidOf+", whose PID namespace it shared"
 	case w.leaseExpired(e):
 		o.reason, o.message = host.ReasonLost, "managers no longer confirmed that it may write"
 	}

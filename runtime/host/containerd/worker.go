@@ -28,6 +28,7 @@ type worker struct {
 
 	// Guarded by the table's lock.
 	want             *host.Task // nil if the container shall not be there
+	dismissed        bool       // want is nil and counts, even if Set was never called
 	state            host.State
 	network          networkUse
 	failedBeforeStop bool               // see hasFailed
@@ -86,6 +87,8 @@ func (w *worker) step() bool {
 		}
 	case w.leftovers && w.exit == nil:
 		w.cleanUp()
+	case w.ownerHasRestarted(want):
+		w.stopFailed(host.ReasonNamespaceLost, "stopped for a restart of "+want.Namespaces.Owner)
 	default:
 		w.followDevices(want)
 		return w.waitForEvent()
@@ -96,7 +99,7 @@ func (w *worker) step() bool {
 func (w *worker) desired() (want *host.Task, known bool) {
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()
-	return w.want, w.h.desiredKnown
+	return w.want, w.h.desiredKnown || w.dismissed
 }
 
 // setDesired sets the desired state. The caller holds the lock.
@@ -311,9 +314,12 @@ func (w *worker) warnOnce(want host.Task) {
 
 // failStart publishes why an attempt could not be started, and cleans up after it.
 func (w *worker) failStart(want host.Task, err error) {
-	if errors.Is(err, errInvalid) {
+	switch {
+	case errors.Is(err, errOwnerEnded), w.hasLost(want.Namespaces.Owner):
+		w.rec.result, w.rec.reason = host.Failed, host.ReasonNamespaceLost
+	case errors.Is(err, errInvalid):
 		w.rec.result, w.rec.reason = host.Rejected, host.ReasonInvalidSpec
-	} else {
+	default:
 		w.rec.result, w.rec.reason = host.Failed, host.ReasonStartFailed
 	}
 	w.rec.message, w.rec.exited = err.Error(), time.Now() // from which the next attempt is delayed

@@ -150,7 +150,7 @@ func (a *API) StopNode(ctx context.Context, tasks bool) error {
 		if addresses := a.Floating.Load(); addresses != nil { // clients go elsewhere before the tasks stop
 			rejoin = addresses.Leave()
 		}
-		if err := h.StopAll(ctx); err != nil {
+		if err := h.StopInOrder(ctx); err != nil {
 			rejoin()
 			return err
 		}

@@ -49,7 +49,7 @@ func Stop(ctx context.Context, data, run, socket string, tasks bool) error {
 		return err
 	}
 	err = stopTasks(ctx, data, run, socket, func(h *containerd.Host, _ *network.Network) error {
-		return errors.Join(h.StopAll(ctx), h.Close())
+		return errors.Join(h.StopInOrder(ctx), h.Close())
 	})
 	return stopWithoutDisk(ctx, data, run, err)
 }

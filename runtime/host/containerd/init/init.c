@@ -22,6 +22,7 @@
 #define REPORT 64 // the last real-time signal, with its number in si_errno
 #define ATTACH_SECONDS 60
 #define WNOHANG 1
+#define PR_SET_CHILD_SUBREAPER 36
 #define O_CLOEXEC 02000000
 #define SEEK_END 2
 #define PROT_READ_WRITE 3
@@ -114,6 +115,7 @@ static void stay(char **args, char **env)
 {
 	unsigned long all = ~0UL, before;
 	call(__NR_rt_sigprocmask, SIG_SETMASK, &all, &before, sizeof all); // a blocked signal waits until it is read below
+	call(__NR_prctl, PR_SET_CHILD_SUBREAPER, 1, 0, 0); // in a shared PID namespace, orphans would go to its owner
 	long signals = call(__NR_signalfd4, -1, &all, sizeof all, O_CLOEXEC);
 	long program = signals < 0 ? signals : call(__NR_clone, SIGCHLD, 0, 0, 0);
 	if (program < 0)
@@ -154,7 +156,12 @@ static void hold(char **args, char **env)
 		if (signal == REPORT && info[1] >= 0)
 			call(__NR_exit_group, info[1], 0, 0, 0);
 		attached |= signal == REPORT;
-		long alone = call(__NR_kill, -1, signal == REPORT || signal == SIGALRM ? 0 : signal, 0, 0) == -ESRCH;
+		long forward = signal == REPORT || signal == SIGALRM ? 0 : signal;
+		// In a shared PID namespace, "all processes" are also those of others. The shim kills the task's when this one ends.
+		long shared = call(__NR_getpid, 0, 0, 0, 0) != 1;
+		if (shared && forward)
+			call(__NR_exit_group, 128 + forward, 0, 0, 0);
+		long alone = shared || call(__NR_kill, -1, forward, 0, 0) == -ESRCH;
 		if (!attached && alone) {
 			say("warren: no client has attached, so the program was not started\n");
 			call(__NR_exit_group, 125, 0, 0, 0);
