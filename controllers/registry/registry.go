@@ -157,9 +157,10 @@ type Agent struct {
 	BackupSeries backupseries.Host
 	// Upgrader replaces the program of the node. It may be nil.
 	Upgrader host.Upgrader
-	// Overlaps and HeldPorts are those of blockages.Controller.
+	// Overlaps, HeldPorts and Names are those of blockages.Controller.
 	Overlaps  func() ([]v1.Overlap, bool)
 	HeldPorts func() ([]v1.Blockage, bool)
+	Names     func() (v1.Blockage, bool)
 }
 
 // Controllers returns the controllers that run on every node.
@@ -190,7 +191,7 @@ func (a Agent) Controllers() []control.Controller {
 			Applied: a.Applied, Connections: a.Connections, Neighbours: a.Neighbours},
 		ingress,
 		&blockages.Controller{Node: node, Firewall: a.Firewall, Mesh: a.Mesh, Disconnected: a.Disconnected, Overlaps: a.Overlaps,
-			HeldPorts: a.HeldPorts},
+			HeldPorts: a.HeldPorts, Names: a.Names},
 		agentimages.Controller{Host: a.Images, State: &agentimages.State{}},
 		agentimages.Standby{Node: node, Host: a.Node.Images},
 		agentvolumes.Controller{Node: node, Host: a.Volumes, Local: bound.Local().Tasks, DiskFault: a.VolumesFault},

@@ -136,7 +136,7 @@ var layers = map[string][]string{
 	"runtime/check": {
 		"apis/*", "runtime/client", "runtime/host", "runtime/host/containerd", "runtime/host/containerd/cgroups", "runtime/host/firewall",
 		"runtime/host/netif", "runtime/host/network/*", "runtime/host/nftables/loadbalancer", "runtime/host/wireguard",
-		"runtime/membership", "runtime/node/nodeaddr", "runtime/server",
+		"runtime/host/dns", "runtime/membership", "runtime/node/nodeaddr", "runtime/server",
 	},
 	"runtime/node": {
 		"apis/*", "controllers/agent/node", "controllers/events", "controllers/jobs", "controllers/reconciler", "controllers/registry", "controllers/scheduler",
@@ -243,6 +243,7 @@ var externalImports = []struct {
 	{"github.com/pkg/sftp", []string{"runtime/internal/backup/target"}},
 	{"filippo.io/age", []string{"runtime/sops"}},
 	{"github.com/hiddeco/sshsig", []string{"runtime/signature"}},
+	{"github.com/cilium/ebpf", []string{"runtime/host/dns"}},
 	{"github.com/miekg/dns", []string{"runtime/host/dns"}},
 	{"github.com/coreos/go-systemd/v22/dbus", []string{"runtime/host/systemd"}},
 }

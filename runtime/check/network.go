@@ -14,6 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd"
+	"warren.io/warren/runtime/host/dns"
 	"warren.io/warren/runtime/host/firewall"
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network"
@@ -36,7 +37,7 @@ func (e *examination) ports() (out []Finding) {
 			try("ss -lnp --%s sport = :%s   # stop that program, or %s", protocol, port, otherwise)
 	}
 	// Only a server that listens at all addresses has the port at this one.
-	if errors.Is(bind("udp", "127.0.7.72:53"), syscall.EADDRINUSE) {
+	if errors.Is(bind("udp", "127.0.7.72:53"), syscall.EADDRINUSE) && !dns.CanSharePort() {
 		f := inUse("udp", ":53", "make it listen on specific addresses")
 		f.Message += " on all addresses, so tasks cannot resolve the names of services"
 		out = append(out, f)

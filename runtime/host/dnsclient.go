@@ -11,6 +11,10 @@ import (
 	"warren.io/warren/runtime/internal/osfile"
 )
 
+// LoopbackDNS is a second address of the node's DNS server, for tasks with the host's network. A forwarder like dnsmasq
+// takes the address of the bridge for its own, and would be left without a server.
+const LoopbackDNS = "127.0.7.72"
+
 // DNSClient is what the node's DNS server knows about the task at an address. It is in a file that is written before the task starts, so
 // that the answers are right from the first query on, also without a manager. The next task at the address replaces it.
 type DNSClient struct {

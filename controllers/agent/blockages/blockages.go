@@ -31,6 +31,9 @@ type Controller struct {
 	Overlaps func() ([]v1.Overlap, bool)
 	// HeldPorts returns the published ports that other programs hold, and false while they are not known. It may be nil.
 	HeldPorts func() ([]v1.Blockage, bool)
+	// Names returns what keeps tasks from resolving services, if anything, and false while that is not known.
+	// It may be nil.
+	Names func() (v1.Blockage, bool)
 
 	silentSince time.Time
 }
@@ -73,7 +76,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		return control.Result{}, err
 	}
 	silent, again := c.lastingSilence(n, others, tx.Now())
-	blocked = append(withTunnels(blocked, silent), c.heldPorts(tx, n)...)
+	blocked = append(c.withNames(withTunnels(blocked, silent), n), c.heldPorts(tx, n)...)
 	if v1.ManagerLacking(others, v1.FeatureBlockages) != nil {
 		blocked = nil // it would refuse the field
 	}

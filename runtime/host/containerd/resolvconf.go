@@ -44,9 +44,15 @@ type resolvConfs struct {
 // dnsSettingsFile is the file beside a task's own resolv.conf with its DNS settings. It can be found without knowing the task.
 const dnsSettingsFile = "dns.json"
 
+// dnsSettings is the content of dnsSettingsFile.
+type dnsSettings struct {
+	v1.DNS
+	HostNetwork bool `json:"hostNetwork,omitempty"`
+}
+
 // writeResolvConf makes a task known to the node's DNS server, and gives one with DNS settings a resolv.conf of its own.
 func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) error {
-	d := t.Template.DNS
+	d := dnsSettings{t.Template.DNS, t.Template.HostNetwork}
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	if network.Address.IsValid() && !t.Template.HostNetwork && t.Template.NetworkOf == "" { // the address is its own
@@ -58,7 +64,7 @@ func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) err
 			return err
 		}
 	}
-	if len(d.Nameservers)+len(d.Searches)+len(d.Options) == 0 {
+	if len(d.Nameservers)+len(d.Searches)+len(d.Options) == 0 && !d.HostNetwork {
 		return nil
 	}
 	dir := r.paths.taskFiles(t.Name)
@@ -80,7 +86,7 @@ func (r *resolvConfs) UpdateResolvConf(shared string) {
 	defer r.writing.Unlock()
 	all, _ := filepath.Glob(filepath.Join(r.paths.tasks, "*", dnsSettingsFile))
 	for _, file := range all {
-		var d v1.DNS
+		var d dnsSettings
 		err := osfile.ReadJSON(file, &d)
 		if err == nil {
 			err = writeResolvConf(filepath.Join(filepath.Dir(file), "resolv.conf"), shared, d)
@@ -92,7 +98,7 @@ func (r *resolvConfs) UpdateResolvConf(shared string) {
 }
 
 // writeResolvConf keeps the inode of the file, which the task has mounted.
-func writeResolvConf(path, shared string, d v1.DNS) error {
+func writeResolvConf(path, shared string, d dnsSettings) error {
 	text, err := os.ReadFile(shared)
 	if err != nil {
 		return fmt.Errorf("read resolv.conf of tasks: %w", err)
@@ -110,7 +116,7 @@ func writeResolvConf(path, shared string, d v1.DNS) error {
 }
 
 // resolvConf returns the shared file with the settings of a task in place of its own.
-func resolvConf(shared string, d v1.DNS) string {
+func resolvConf(shared string, d dnsSettings) string {
 	var servers, searches, options []string
 	for line := range strings.Lines(shared) {
 		switch f := strings.Fields(line); {
@@ -124,6 +130,9 @@ func resolvConf(shared string, d v1.DNS) string {
 		}
 	}
 	ownServer := slices.Contains(searches, clusterDomain) && len(d.Nameservers) == 0
+	if ownServer && d.HostNetwork {
+		servers = append(servers, host.LoopbackDNS)
+	}
 	if len(d.Nameservers) > 0 {
 		servers = d.Nameservers
 	}

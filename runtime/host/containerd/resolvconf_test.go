@@ -30,7 +30,7 @@ func TestResolvConf(t *testing.T) {
 			"nameserver 9.9.9.9\nnameserver 1.1.1.1\nsearch lan\noptions ndots:1 timeout:2 attempts:3\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := resolvConf(shared, c.dns); got != c.want {
+			if got := resolvConf(shared, dnsSettings{DNS: c.dns}); got != c.want {
 				t.Errorf("%q, want %q", got, c.want)
 			}
 		})

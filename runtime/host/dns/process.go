@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/go-logr/logr"
 
@@ -31,13 +32,20 @@ func Serve(self *daemon.Process, args []string) error {
 	defer stop()
 	files := self.Files()
 	if len(files) == 0 {
-		sockets, err := Listen(ctx, at)
+		sockets, err := listen(ctx, at)
 		if err != nil {
 			return err
 		}
-		files = []*os.File{os.NewFile(uintptr(sockets[0]), "udp"), os.NewFile(uintptr(sockets[1]), "tcp")}
+		for _, fd := range sockets {
+			files = append(files, os.NewFile(uintptr(fd), "socket"))
+		}
 	}
-	s, err := NewServer(files)
+	newServer := NewServer
+	if len(files) == steeredFiles {
+		newServer = newSteeredServer
+		ctx = detachFirst(ctx, files[linkFile])
+	}
+	s, err := newServer(files)
 	if err != nil {
 		return err
 	}
@@ -47,4 +55,16 @@ func Serve(self *daemon.Process, args []string) error {
 	}
 	go idle.Trim() // most of the heap is what package initializers have left
 	return s.Serve(ctx)
+}
+
+// detachFirst returns a context that ends a moment after ctx. After a downgrade nobody takes over our sockets, so the
+// steering has to end while the queries in them are still answered.
+func detachFirst(ctx context.Context, attachment *os.File) context.Context {
+	const lastQueries = 20 * time.Millisecond
+	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() {
+		attachment.Close()
+		time.AfterFunc(lastQueries, cancel)
+	})
+	return later
 }

@@ -29,6 +29,7 @@ type Server struct {
 
 	upstreamPort uint16 // for tests; 0 means 53
 
+	steered  *steeredConn // nil: UDP is bound to port 53
 	names    zoneReader
 	forward  forwarder
 	custom   forwarders
@@ -44,10 +45,14 @@ const (
 // Serve answers until ctx ends. Questions that were not read by then stay in the sockets, for other processes that have them.
 func (s *Server) Serve(ctx context.Context) error {
 	s.ResolvConf = cmp.Or(s.ResolvConf, "/etc/resolv.conf")
-	self := s.UDP.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
+	var packets net.PacketConn = s.UDP
+	if s.steered != nil {
+		packets = s.steered
+	}
+	self := packets.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 	s.names.path, s.names.log = filepath.Join(s.RunDir, FileName), s.Log
 	s.forward.upstream.path, s.forward.upstream.self, s.forward.upstream.port = s.ResolvConf, self, cmp.Or(s.upstreamPort, port)
-	udp := &dns.Server{PacketConn: s.UDP, Handler: s, UDPSize: maxUDPSize, ReadTimeout: 24 * time.Hour} // it wakes up at each timeout
+	udp := &dns.Server{PacketConn: packets, Handler: s, UDPSize: maxUDPSize, ReadTimeout: 24 * time.Hour} // it wakes up at each timeout
 	tcp := &dns.Server{Listener: s.TCP, Handler: s}
 	ended := make(chan error, 2)
 	go func() { ended <- udp.ActivateAndServe() }()
@@ -97,6 +102,9 @@ func (s *Server) answer(r *dns.Msg, network string, from client) *dns.Msg {
 	}
 	if (own == nil || yield) && s.isInternal(from.addr) {
 		return cmp.Or(own, failure(r, dns.RcodeServerFailure))
+	}
+	if (own == nil || yield) && s.mayLoop(from.addr) {
+		return cmp.Or(own, failure(r, dns.RcodeRefused))
 	}
 	if own == nil || yield {
 		m, cached := s.forwarderOf(from).resolve(r, network)

@@ -56,9 +56,19 @@ func (k *Supervisor) ServeAt(at netip.Addr) error {
 
 // open gets the sockets of the running process, or opens new ones. Where the kernel does not support that, only the process has them.
 func (k *Supervisor) open(ctx context.Context) error {
+	files, _ := daemon.Files(k.RunDir, ProcessName, steeredFiles)
+	if isSteeredAt(files, k.address) {
+		k.sockets = files
+		return nil
+	}
+	CloseSockets(files)
 	sockets, err := daemon.Files(k.RunDir, ProcessName, 2)
 	if err == nil && ListenAt(sockets, k.address) {
-		k.sockets = sockets
+		if k.steer() { // after an upgrade: port 53 is free once that process is replaced
+			CloseSockets(sockets)
+		} else {
+			k.sockets = sockets
+		}
 		return nil
 	}
 	if err == nil && !areSockets(sockets) { // it has opened its sockets itself, since it inherited none
@@ -72,11 +82,23 @@ func (k *Supervisor) open(ctx context.Context) error {
 	if err := daemon.KillOrphans(ctx, k.RunDir, ProcessName); err != nil {
 		return err
 	}
+	if k.steer() {
+		return nil
+	}
 	k.sockets, err = Listen(ctx, k.address)
 	if errors.Is(err, syscall.EADDRINUSE) && daemon.Running(k.RunDir, ProcessName) {
 		return nil // it has opened them itself; if another program has them, the next process reports that
 	}
 	return err
+}
+
+// steer opens sockets that leave port 53 free, and reports whether the kernel supports that.
+func (k *Supervisor) steer() bool {
+	var err error
+	if k.sockets, err = listenSteered(k.address); err != nil {
+		k.Log.Info("cannot share port 53 with a DNS server that listens on all addresses", "cause", err.Error())
+	}
+	return err == nil
 }
 
 // errExited is returned when the process was killed or has failed.
@@ -145,8 +167,12 @@ func (k *Supervisor) next(ctx context.Context, cancel context.CancelFunc) (p dae
 	if k.old = nil; k.sockets == nil {
 		err = k.open(ctx)
 	}
+	version := k.Version + " " + k.address.String()
+	if len(k.sockets) == steeredFiles { // a process that is bound to port 53 gets no more queries
+		version += " steered"
+	}
 	return daemon.Program{Name: ProcessName, RunDir: k.RunDir, Args: []string{k.RunDir, k.address.String()}, Env: ProcessEnv,
-		Version: k.Version + " " + k.address.String(), Files: k.sockets, OnRunning: k.OnRunning}, err
+		Version: version, Files: k.sockets, OnRunning: k.OnRunning}, err
 }
 
 // setError sets the result of ServeAt. After an error it closes the sockets, so that questions fail at once instead of waiting.

@@ -26,6 +26,8 @@ type ZoneFile struct {
 	RunDir string
 	// Networks returns the networks of tasks and services. Questions for names of their addresses are not forwarded.
 	Networks func() []netip.Prefix
+	// OnWrite, if set, gets the result each time that the file is replaced.
+	OnWrite func(error)
 
 	mu          sync.Mutex
 	services    map[string]host.Service // as they were last set
@@ -101,6 +103,9 @@ func (n *ZoneFile) rewrite() error {
 	if err == nil {
 		path := filepath.Join(n.RunDir, FileName)
 		err = osfile.Replace(path, data, 0o600)
+	}
+	if n.OnWrite != nil {
+		n.OnWrite(err)
 	}
 	if err != nil {
 		return fmt.Errorf("set names of services: %w", err)

@@ -20,6 +20,7 @@ import (
 	"github.com/fsnotify/fsnotify"
 
 	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/idle"
 )
 
@@ -39,11 +40,12 @@ type taskDNS struct {
 
 	probing            sync.Mutex
 	succeeded, blocked atomic.Bool
+	stale              chan struct{} // wakes WatchDNS
 }
 
 func newTaskDNS(c Config) taskDNS {
 	c.HostResolvConf = cmp.Or(c.HostResolvConf, defaultResolvConf)
-	return taskDNS{config: c, path: filepath.Join(c.RunDir, "resolv.conf")}
+	return taskDNS{config: c, path: filepath.Join(c.RunDir, "resolv.conf"), stale: make(chan struct{}, 1)}
 }
 
 // OnResolvConf calls f with the path of the tasks' resolv.conf now, and each time that it was written: some tasks have a file derived from it.
@@ -126,6 +128,7 @@ func (n *Network) followResolvConf(ctx context.Context) error {
 // write names the node's own DNS server, or else the servers of the host. Never both: many programs ask all at once and take the first answer, and
 // the host's servers do not know our services.
 func (d *taskDNS) write(bridge netip.Addr) error {
+	defer chans.Notify(d.stale)
 	defer func() {
 		if f := d.onWrite.Load(); f != nil {
 			(*f)(d.path)
@@ -247,6 +250,7 @@ func (d *taskDNS) probe(path string, bridge netip.Addr) (changed bool) {
 		return false
 	}
 	defer d.probing.Unlock()
+	defer chans.Notify(d.stale)
 	err := errDNSBlocked
 	for try := range probeAttempts {
 		if try > 0 {

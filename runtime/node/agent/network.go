@@ -105,10 +105,12 @@ func (a *Agent) openServices(ctx context.Context) {
 		a.Log.WithName("firewall"), a.enqueue(blockages.Name))
 	a.Controllers.Firewall, a.Controllers.Overlaps = filters, a.network.Overlaps
 	a.Controllers.HeldPorts = balancer.HeldPorts
+	a.watchNames(ctx, names)
+	rulesChanged := func() { filters.Changed(); a.network.RecheckDNS() }
 	a.work.Go(func() { filters.Run(ctx) })
 	a.work.Go(func() { a.checkKernel(ctx) })
 	for what, watch := range map[string]func() error{
-		"packet rules":   func() error { return nftables.Watch(ctx, repair, links, filters.Changed) },
+		"packet rules":   func() error { return nftables.Watch(ctx, repair, links, rulesChanged) },
 		"iptables rules": func() error { return nftables.WatchLegacy(ctx, func() { links(); filters.Changed() }) },
 		"addresses":      func() error { return netif.WatchAddresses(ctx, false, filters.Changed) },
 		"routes":         func() error { return a.network.WatchMachine(ctx, a.enqueue(blockages.Name)) },

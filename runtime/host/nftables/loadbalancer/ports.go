@@ -35,7 +35,7 @@ func (b *Balancer) skipOccupied(want, old map[frontend]pool) {
 		if own == nil {
 			own = ownAddresses(b.networks.Subnet)
 		}
-		if !f.inUse(own) {
+		if !f.inUse(own) && !f.conflictsWithDNS(want[f], b.networks.Subnet) {
 			continue
 		}
 		delete(want, f)
@@ -54,6 +54,18 @@ func (b *Balancer) skipOccupied(want, old map[frontend]pool) {
 	if len(spared) > 0 && b.Resync != nil {
 		b.recheck = time.AfterFunc(recheckInterval, b.Resync)
 	}
+}
+
+// conflictsWithDNS reports whether a published port would take queries from the node's DNS server, which binds no
+// socket to its port, or give it those for a task with the host's network.
+func (f frontend) conflictsWithDNS(w pool, subnet netip.Prefix) bool {
+	const dns = 53
+	if f.port != dns {
+		return false
+	}
+	address, bridge := netip.AddrFrom4(f.address), subnet.Addr().Next()
+	takes := address == bridge || address.String() == host.LoopbackDNS
+	return takes || slices.Contains(w.backends, backend{bridge.As4(), dns})
 }
 
 // ownAddresses returns the addresses of this machine at which published ports are open.

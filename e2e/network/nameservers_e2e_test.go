@@ -1,0 +1,218 @@
+//go:build e2e
+
+package network
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/testbed"
+)
+
+// The other DNS servers of these tests know one name.
+const printerName, printerAddress = "printer.example.", "192.0.2.9"
+
+// resolver is a machine with a task that looks up its own service.
+type resolver struct {
+	*machine
+	netns, server, vip string
+}
+
+func newResolver(m *machine) resolver {
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, m.Name)
+	m.ImportImage(m)
+	m.Apply(`apiVersion: warren.io/v1
+kind: Service
+metadata: {name: web}
+spec: {image: warren.io/hello:1, ports: [{port: 80, targetPort: 8080}]}
+`)
+	task := m.awaitTasks(1)[0]
+	bridge := strings.TrimSuffix(m.getNode(m.Name).Status.Subnet, "0/24") + "1"
+	r := resolver{m, filepath.Join(m.RunDir, "netns", task.Metadata.Name), bridge, m.vip("web", 1)}
+	m.Await("the task finds web", func() bool { return m.c.lookup(task, "web.warren") == r.vip })
+	return r
+}
+
+// resolves returns nil if a server has an address for a name, by UDP and by TCP.
+func (m *machine) resolves(netns, server, name, address string) error {
+	for _, network := range []string{"udp4", "tcp4"} {
+		conn, err := dial(netns)(m.T.Context(), network, server+":53")
+		if err != nil {
+			return err
+		}
+		client := dns.Client{Timeout: 20 * time.Second}
+		r, _, err := client.ExchangeWithConn(new(dns.Msg).SetQuestion(name, dns.TypeA), &dns.Conn{Conn: conn})
+		conn.Close()
+		if err != nil || len(r.Answer) != 1 || dns.Field(r.Answer[0], 1) != address {
+			return fmt.Errorf("%s by %s: %v %v", name, network, err, r)
+		}
+	}
+	return nil
+}
+
+func (r resolver) findWeb() error { return r.resolves(r.netns, r.server, "web.warren.", r.vip) }
+
+func (r resolver) check(when string) {
+	r.T.Helper()
+	if err := r.findWeb(); err != nil {
+		r.T.Fatalf("%s: %v", when, err)
+	}
+}
+
+func (r resolver) setRules(rules string) {
+	r.T.Helper()
+	if _, errs, err := r.Run(rules, "nft", "-f", "-"); err != nil {
+		r.T.Fatal(err, errs)
+	}
+}
+
+// isPort53Free binds the port at all addresses as a Go program does, such as AdGuard Home.
+func (r resolver) isPort53Free() bool {
+	closed := func(c io.Closer, err error) error {
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	}
+	return r.Do(func() error {
+		return errors.Join(closed(net.ListenPacket("udp", ":53")), closed(net.Listen("tcp", ":53")))
+	}) == nil
+}
+
+// TestOtherNameServers runs DNS servers at all addresses of a node: on the machine, and as tasks.
+func TestOtherNameServers(t *testing.T) {
+	if out, err := exec.Command("../../hack/name-servers").CombinedOutput(); err != nil {
+		t.Fatalf("hack/name-servers: %v\n%s", err, out)
+	}
+	root, _ := filepath.Abs("../../.build/name-servers")
+	c := newCluster(t)
+	m, pc := c.machine("m"), c.Add("pc")
+	awaitAnswer := func(who, name, address string) {
+		t.Helper()
+		c.Await(who+" answers the LAN for "+name, func() bool {
+			return m.resolves(pc.NetNS, m.Address.Addr().String(), name, address) == nil
+		})
+	}
+	start := func(program string, args ...string) (stop func()) {
+		cmd := m.Program(filepath.Join(root, "usr/sbin", program), args...)
+		cmd.Env, cmd.Stderr = append(cmd.Env, "LD_LIBRARY_PATH="+root+"/libraries"), t.Output()
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		stop = func() { cmd.Process.Kill(); cmd.Wait() }
+		t.Cleanup(stop)
+		awaitAnswer(program, printerName, printerAddress)
+		return stop
+	}
+	record := "--address=/printer.example/" + printerAddress
+	stop := start("dnsmasq", "-d", "--conf-file=/dev/null", "--no-resolv", record)
+	r := newResolver(m)
+	r.check("after dnsmasq")
+	if err := m.resolves(m.NetNS, r.server, "web.warren.", r.vip); err != nil {
+		t.Errorf("from the machine: %v", err)
+	}
+	awaitAnswer("dnsmasq", printerName, printerAddress)
+	if out, _, _ := m.Try("node", "check", "m"); strings.Contains(out, "port 53") {
+		t.Errorf("node check:\n%s", out)
+	}
+	stop()
+	c.Await("port 53 is free", r.isPort53Free)
+
+	// This takes the address of the bridge, too, as BIND does.
+	stop = start("dnsmasq", "-d", "--conf-file=/dev/null", "--no-resolv", "--bind-interfaces", record)
+	r.check("beside a server at each address")
+	stop()
+
+	config := filepath.Join(t.TempDir(), "unbound.conf")
+	os.WriteFile(config, fmt.Appendf(nil, `server: interface: 0.0.0.0 access-control: 0.0.0.0/0 allow
+		username: "" chroot: "" directory: "" pidfile: "" use-syslog: no module-config: iterator
+		local-zone: . static local-data: "%s A %s"`, printerName, printerAddress), 0o600)
+	stop = start("unbound", "-d", "-c", config)
+	r.check("beside unbound")
+	stop()
+
+	m.Apply("apiVersion: warren.io/v1\nkind: Cluster\nmetadata: {name: warren}\nspec: {allow: [HostNetwork]}\n")
+	m.Ctl("image", "import", root+"/image.tar")
+	for _, how := range []string{"network_mode: host", `ports: ["53:53", "53:53/udp"]`} {
+		m.Apply(fmt.Sprintf(`name: lan
+services:
+  dns: {image: "warren.io/dnsmasq:1", command: [/dnsmasq, -d, %q], %s}
+`, record, how))
+		awaitAnswer(how, printerName, printerAddress)
+		awaitAnswer(how, "web.warren.", r.vip) // it forwards to the servers in its resolv.conf
+		r.check("beside a task with " + how)
+		m.Ctl("delete", "service/lan-dns")
+		m.awaitTasks(1)
+	}
+}
+
+// TestNamesUnderFirewalls checks that tasks resolve services whatever becomes of the rules, or else that why tells.
+func TestNamesUnderFirewalls(t *testing.T) {
+	r := newResolver(newCluster(t).machine("m"))
+	r.setRules(`table ip own { chain early { type nat hook prerouting priority -150; udp dport 53 redirect to 5353; }; }`)
+	r.awaitWhy("service/web", "cannot resolve the names of services: a firewall")
+	r.setRules("delete table ip own")
+	r.awaitWhy("service/web", "is healthy")
+
+	r.KillWarren()
+	r.check("without warren")
+	r.setRules("flush ruleset")
+	r.check("after a flush")
+	r.setRules(`table inet own {
+		chain in {
+			type filter hook input priority 0; policy drop
+			iifname warren0 meta l4proto { tcp, udp } th dport 53 accept
+		}
+		chain out { type filter hook output priority 0; policy drop; ct state established accept; }
+	}`)
+	r.check("where only port 53 is open")
+}
+
+// TestNamesThroughUpgrade goes there and back from the last release that binds port 53, while a task sends queries.
+func TestNamesThroughUpgrade(t *testing.T) {
+	u := newUpgrade(t, "0.2.3")
+	r := newResolver(u.machine("m"))
+	done, failure := make(chan struct{}), make(chan error, 1)
+	go func() {
+		defer close(failure)
+		for tick := time.Tick(5 * time.Millisecond); ; {
+			select {
+			case <-done:
+				return
+			case <-tick:
+			}
+			// Each replacement of the server may close a TCP connection whose query it has not read yet.
+			if err := r.findWeb(); err != nil && (!strings.Contains(err.Error(), "tcp4") || r.findWeb() != nil) {
+				failure <- err
+				return
+			}
+		}
+	}()
+	record := func() string {
+		text, _ := os.ReadFile(filepath.Join(r.RunDir, "companions/dns"))
+		return string(text)
+	}
+	for _, r.BinDir = range []string{"", u.old, ""} {
+		before := record()
+		r.restart(testbed.Warren)
+		r.Await("the server is replaced", func() bool { now := record(); return now != "" && now != before })
+		r.check("after the replacement")
+	}
+	r.Await("port 53 is free", r.isPort53Free)
+	close(done)
+	if err := <-failure; err != nil {
+		t.Error(err)
+	}
+}
