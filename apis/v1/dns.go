@@ -142,5 +142,5 @@ func (d DNS) String() string {
 // copyNetwork copies the settings that the containers of a task share, since they are in one network.
 func (t *TaskTemplate) copyNetwork(of *TaskTemplate) {
 	t.HostNetwork, t.Sysctls, t.ExtraHosts, t.DNS = of.HostNetwork, of.Sysctls, of.ExtraHosts, of.DNS
-	t.Internal = of.Internal
+	t.Internal, t.LAN = of.Internal, of.LAN
 }

@@ -19,6 +19,16 @@ type LANInterface struct {
 	MAC string `json:"mac,omitempty"`
 }
 
+// HardwareAddr returns the MAC of the link, or nil if the interface is invalid. The default is that of Docker before
+// 28, so that the neighbours of a migrated container notice nothing.
+func (l *LANInterface) HardwareAddr() net.HardwareAddr {
+	if address, err := netip.ParsePrefix(l.Address); err == nil && l.MAC == "" {
+		return append(net.HardwareAddr{0x02, 0x42}, address.Addr().AsSlice()...)
+	}
+	mac, _ := net.ParseMAC(l.MAC)
+	return mac
+}
+
 const maxLANInterfaces = 8
 
 var linkNameForm = meta.Pattern(`^[^\s/:\x00]{1,15}$`)

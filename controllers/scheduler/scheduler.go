@@ -76,6 +76,9 @@ func serviceChanged(old, new meta.Object) []string {
 	}
 	if new != nil && slices.Equal(jobsAwaitedBy(old.(*v1.Service)), jobsAwaitedBy(new.(*v1.Service))) {
 		a, b := &old.(*v1.Service).Spec, &new.(*v1.Service).Spec
+		if failsOver(a) != failsOver(b) {
+			return control.One(old, new) // see awaitLAN
+		}
 		if slices.Equal(a.Ports, b.Ports) && slices.Equal(a.NodePorts, b.NodePorts) && a.Placement.Equal(b.Placement) && a.Priority == b.Priority {
 			return nil
 		}
@@ -211,7 +214,7 @@ func (r *round) assign(t *v1.Task) {
 		r.reportUnfit(t, refused)
 		return
 	}
-	if s.holdBack(tx, t) || s.awaitWriter(tx, t, best) {
+	if s.awaitLAN(tx, t) || s.holdBack(tx, t) || s.awaitWriter(tx, t, best) {
 		r.hold(t, best)
 		return
 	}
