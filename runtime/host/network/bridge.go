@@ -168,6 +168,9 @@ func (n *Network) ensureBridge(c host.NetworkConfig) (netlink.Link, error) {
 			return nil, fmt.Errorf("set MAC of %s: %w", Bridge, err)
 		}
 	}
+	if err := n.disableSnooping(l); err != nil {
+		return nil, err
+	}
 	return l, ensureUp(n.links, l, linkMTU)
 }
 

@@ -72,5 +72,5 @@ func ensureClusterRoutes(h *netlink.Handle, inner netlink.Link, c host.NetworkCo
 		Dst: netif.IPNet(netip.PrefixFrom(netip.IPv4Unspecified(), 0))})); err != nil {
 		return fmt.Errorf("remove default route: %w", err)
 	}
-	return nil
+	return ensureMulticastRoutes(h, inner)
 }

@@ -56,6 +56,8 @@ type Balancer struct {
 	recheck   *time.Timer         // checks occupied again
 	down      []netip.Prefix      // networks of nodes that are down
 	ipv6      *ipv6Publisher      // nil: ports are published on IPv4 only
+
+	broadcasts *broadcasts // nil: none are relayed
 }
 
 // Stats is the result of a change, for metrics.
@@ -135,6 +137,7 @@ func (b *Balancer) applyOnce(touched map[frontend]bool) (err error) {
 		return err
 	}
 	b.updateIPv6(touched)
+	b.updateBroadcasts(touched)
 	b.updateHeld()
 	return nil
 }
