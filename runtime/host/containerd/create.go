@@ -344,7 +344,7 @@ func (e *env) writeHosts(t host.Task, network host.Attachment) error {
 	if t.Template.Domainname != "" {
 		names = name + "." + t.Template.Domainname + " " + names
 	}
-	own := network.Address.Addr().String() + "\t" + names + "\n"
+	own := lanHosts(&t.Template, names) + network.Address.Addr().String() + "\t" + names + "\n"
 	hosts := hostsFile(own, extraHosts(&t.Template, network), t.Template.HostNetwork)
 	for file, text := range map[string]string{"hosts": hosts, "hostname": name + "\n"} {
 		if err := os.WriteFile(filepath.Join(e.paths.taskFiles(t.Name), file), []byte(text), 0o644); err != nil {

@@ -23,6 +23,9 @@ func (t *table) warningOf(w *worker) v1.TaskWarning {
 	if w.hotplug.problem != "" && w.hotplug.attempt == w.state.Attempt {
 		return v1.TaskWarning{Reason: reasonDeviceMissing, Message: w.hotplug.problem}
 	}
+	if problem := w.lanProblem(); problem != "" {
+		return v1.TaskWarning{Reason: reasonLANUnavailable, Message: problem}
+	}
 	if w.filesProblem != "" {
 		return v1.TaskWarning{Reason: host.ReasonFilesReplaced, Message: w.filesProblem}
 	}

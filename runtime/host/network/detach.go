@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"warren.io/warren/runtime/host/network/internal/lan"
 	"warren.io/warren/runtime/host/network/netns"
 	"warren.io/warren/runtime/host/nftables"
 	"warren.io/warren/runtime/internal/osfile"
@@ -18,7 +19,7 @@ func (n *Network) Detach(_ context.Context, id string) error {
 		return err
 	}
 	defer n.lock(id)()
-	err := n.removeLink(n.linkName(id))
+	err := errors.Join(n.lan.Remove(n.netnsPath(id)), n.removeLink(n.linkName(id)))
 	if err == nil {
 		err = netns.Remove(n.netnsPath(id))
 	}
@@ -56,7 +57,7 @@ func (n *Network) Adopt(_ context.Context, id string, pid int) error {
 // rules and files.
 func (n *Network) Teardown(ctx context.Context) error {
 	ids, err := n.List(ctx)
-	errs := append(n.detachAll(ctx, ids), err)
+	errs := append(n.detachAll(ctx, ids), err, lan.RemoveVLANs())
 	defer n.lock("/configure")()
 	n.current.Store(nil)
 	errs = append(errs, n.restoreSysctls()) // while the rules still limit forwarding

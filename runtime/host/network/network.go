@@ -24,6 +24,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/internal/lan"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
@@ -58,6 +59,7 @@ type Network struct {
 	configured  chan struct{}         // closed by the first Configure
 	firstTry    sync.Once
 	dns         taskDNS
+	lan         lan.Links
 	hasIPv6     atomic.Bool  // tasks get an IPv6 address
 	sendMTU     atomic.Int32 // of the routes of tasks
 
@@ -109,7 +111,10 @@ func (n *Network) Current() (host.NetworkConfig, bool) {
 func (n *Network) Configured() <-chan struct{} { return n.configured }
 
 // Close closes the connection to the kernel. Attachments stay.
-func (n *Network) Close() { n.links.Close() }
+func (n *Network) Close() {
+	n.lan.Close()
+	n.links.Close()
+}
 
 // recover reads the addresses in use, and removes links that were created but not yet named when an earlier process was killed.
 func (n *Network) recover() error {
