@@ -129,6 +129,7 @@ func (w *worker) forceStop(ctx context.Context, f *forcedStop) {
 		if h.endLease(w.name) != nil {
 			continue // another node must not write to its shares yet
 		}
+		_ = w.detachLAN() // if the address stays, a successor finds that out and waits
 		h.mu.Lock()
 		f.done = true
 		h.mu.Unlock()

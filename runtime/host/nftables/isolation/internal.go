@@ -25,6 +25,7 @@ func internalTable() *nftables.Table {
 }
 
 // ConfineInternal drops what links of InternalGroup send, except for ARP and for IPv4 packets to some networks.
+// Their multicast reaches only other tasks, since a program of the machine might pass it on.
 func ConfineInternal(allowed ...netip.Prefix) error {
 	c, err := nftables.New()
 	if err != nil {
@@ -37,7 +38,7 @@ func ConfineInternal(allowed ...netip.Prefix) error {
 		{&expr.Meta{Key: expr.MetaKeyIIFGROUP, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: native(InternalGroup)}, pass},
 		append(nft.EtherType(unix.ETH_P_ARP), pass),
 	}
-	for _, network := range allowed {
+	for _, network := range slices.Concat(allowed, nft.MulticastDestinations) {
 		toNetwork := nft.InNetwork(nft.Destination, network, expr.CmpOpEq)
 		rules = append(rules, slices.Concat(nft.EtherType(unix.ETH_P_IP), toNetwork, []expr.Any{pass}))
 	}
@@ -53,10 +54,28 @@ func ConfineInternal(allowed ...netip.Prefix) error {
 	for _, rule := range rules {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule, UserData: comment})
 	}
+	keepMulticastFromMachine(c)
 	if err := c.Flush(); err != nil {
 		return fmt.Errorf("confine internal tasks: %w", err)
 	}
 	return nil
+}
+
+func keepMulticastFromMachine(c *nftables.Conn) {
+	chain := c.AddChain(&nftables.Chain{
+		Name: "machine", Table: internalTable(), Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
+	})
+	c.FlushChain(chain)
+	isInternal := []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyIIFGROUP, Register: 1},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: native(InternalGroup)},
+	}
+	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
+	for _, to := range nft.MulticastDestinations {
+		toGroup := nft.InNetwork(nft.Destination, to, expr.CmpOpEq)
+		addRules(c, chain, slices.Concat(isInternal, nft.EtherType(unix.ETH_P_IP), toGroup, drop))
+	}
 }
 
 func removeInternal() error {

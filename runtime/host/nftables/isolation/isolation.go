@@ -37,6 +37,8 @@ const TableName = "warren-networks"
 type Guard struct {
 	Bridge  string // of the tasks
 	Network func() (host.NetworkConfig, bool)
+	// Links returns the port of the bridge for each task of this node. Without it, multicast is not filtered.
+	Links func() map[netip.Addr]string
 
 	mu        sync.Mutex
 	services  map[string]host.Service // that name their networks
@@ -49,6 +51,7 @@ type policy struct {
 	members    map[netip.Addr]string // the group of each task or virtual IP
 	groups     map[string][]string   // the networks of each group, by the name of its chain
 	restricted []netip.Addr          // addresses that are not on the default network
+	links      map[netip.Addr]string // the ports of the members on this node
 	network    netip.Prefix
 	services   netip.Prefix
 	mac        string
@@ -91,6 +94,7 @@ func (g *Guard) apply() error {
 		all = append(all, g.services[name])
 	}
 	want := policyFor(append(all, g.localServices()...))
+	want.links = want.linksOfMembers(g.links())
 	if len(want.members) > 0 {
 		network, ok := g.Network()
 		if !ok {
@@ -175,7 +179,8 @@ func (w policy) write() error {
 		c.DelTable(table)
 	}
 	if len(w.members) > 0 {
-		if err := errors.Join(w.redirect(c), w.forward(c), w.queueChanges(c, &policy{})); err != nil {
+		err := errors.Join(w.redirect(c), w.forward(c), filterMulticast(c), w.queueChanges(c, &policy{}))
+		if err != nil {
 			return err
 		}
 		dropIPv6(c)

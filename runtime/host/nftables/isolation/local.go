@@ -21,7 +21,8 @@ func (g *Guard) SetLocalTasks(_ context.Context, networks map[netip.Addr][]strin
 	switch {
 	case g.services == nil: // the rules in the kernel may know tasks of other nodes
 		return host.ErrNotReady
-	case same && g.installed != nil:
+	case !same || g.installed == nil:
+	case maps.Equal(g.installed.links, g.installed.linksOfMembers(g.links())): // a successor may have the same address
 		return nil
 	}
 	return g.apply()

@@ -57,6 +57,7 @@ func (w policy) redirect(c *nftables.Conn) error {
 	}
 	chain := c.AddChain(&nftables.Chain{Name: "turn", Table: table, Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(0)})
+	addRules(c, chain, append(isMulticast(true), pass)) // see filterMulticast
 	for _, offset := range []uint32{nft.Source, nft.Destination} {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
 			&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1},
@@ -104,6 +105,7 @@ func (w policy) forward(c *nftables.Conn) error {
 	addRules(c, chain, slices.Concat(w.exempt(nft.Source), w.exempt(nft.Destination))...)
 	addRules(c, chain, append(isToMachine(true), pass))
 	addRules(c, chain, decisions(refusal)...)
+	addRules(c, refuse, passBroadcasts())
 	addRules(c, refuse, nft.Refuse()...)
 	w.masqueradePublished(c)
 	return nil

@@ -67,7 +67,7 @@ func (w policy) queueChanges(c *nftables.Conn, old *policy) (err error) {
 			c.DelSet(networkSet(name))
 		}
 	}
-	return err
+	return errors.Join(err, w.ports().queueChanges(c, old.ports()))
 }
 
 // networks returns the addresses on each network of the groups.
