@@ -37,7 +37,7 @@ const TableName = "warren-networks"
 type Guard struct {
 	Bridge  string // of the tasks
 	Network func() (host.NetworkConfig, bool)
-	// Links returns the port of the bridge for each task of this node. Without it, multicast is not filtered.
+	// Links returns the port of the bridge for each task of this node. If it is nil, named networks have no multicast.
 	Links func() map[netip.Addr]string
 
 	mu        sync.Mutex
@@ -51,7 +51,7 @@ type policy struct {
 	members    map[netip.Addr]string // the group of each task or virtual IP
 	groups     map[string][]string   // the networks of each group, by the name of its chain
 	restricted []netip.Addr          // addresses that are not on the default network
-	links      map[netip.Addr]string // the ports of the members on this node
+	links      map[netip.Addr]string // the ports of the members on this node; nil: unknown
 	network    netip.Prefix
 	services   netip.Prefix
 	mac        string
@@ -94,7 +94,7 @@ func (g *Guard) apply() error {
 		all = append(all, g.services[name])
 	}
 	want := policyFor(append(all, g.localServices()...))
-	want.links = want.linksOfMembers(g.links())
+	want.links = g.linksOf(want.members)
 	if len(want.members) > 0 {
 		network, ok := g.Network()
 		if !ok {

@@ -22,7 +22,7 @@ func (g *Guard) SetLocalTasks(_ context.Context, networks map[netip.Addr][]strin
 	case g.services == nil: // the rules in the kernel may know tasks of other nodes
 		return host.ErrNotReady
 	case !same || g.installed == nil:
-	case maps.Equal(g.installed.links, g.installed.linksOfMembers(g.links())): // a successor may have the same address
+	case maps.Equal(g.installed.links, g.linksOf(g.installed.members)): // a successor may have the same address
 		return nil
 	}
 	return g.apply()

@@ -2,6 +2,7 @@ package isolation
 
 import (
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -21,12 +22,14 @@ type ports struct {
 	apart     []string // not on the default network
 }
 
-// links returns the port of each task of this node.
-func (g *Guard) links() map[netip.Addr]string {
-	if g.Links == nil {
+// linksOf leaves out the tasks that name no network, whose starts change no rule.
+func (g *Guard) linksOf(members map[netip.Addr]string) map[netip.Addr]string {
+	if g.Links == nil || len(members) == 0 {
 		return nil
 	}
-	return g.Links()
+	links := g.Links()
+	maps.DeleteFunc(links, func(address netip.Addr, _ string) bool { return members[address] == "" })
+	return links
 }
 
 func (w policy) ports() ports {
@@ -38,17 +41,6 @@ func (w policy) ports() ports {
 		}
 		if !slices.Contains(networks, v1.DefaultNetwork) {
 			out.apart = append(out.apart, link)
-		}
-	}
-	return out
-}
-
-// linksOfMembers leaves out the tasks that name no network, whose starts change no rule.
-func (w policy) linksOfMembers(all map[netip.Addr]string) map[netip.Addr]string {
-	out := map[netip.Addr]string{}
-	for address, link := range all {
-		if w.members[address] != "" {
-			out[address] = link
 		}
 	}
 	return out

@@ -57,7 +57,9 @@ func (w policy) redirect(c *nftables.Conn) error {
 	}
 	chain := c.AddChain(&nftables.Chain{Name: "turn", Table: table, Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(0)})
-	addRules(c, chain, append(isMulticast(true), pass)) // see filterMulticast
+	if w.links != nil {
+		addRules(c, chain, append(isMulticast(true), pass)) // see filterMulticast
+	}
 	for _, offset := range []uint32{nft.Source, nft.Destination} {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
 			&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: 1},
