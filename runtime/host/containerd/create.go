@@ -62,6 +62,10 @@ func (c *container) create(want host.Task, img *images.Image) error {
 		return err
 	}
 	defer made.close()
+	defer unmountShm(c.h.paths.sharedShm(c.name))
+	if err := c.shareNamespaces(want, spec); err != nil {
+		return err
+	}
 	c.supervision = supervision{}
 	c.h.hung.forget(c.name)
 	c.assignShim(want, spec)
