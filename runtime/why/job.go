@@ -56,6 +56,9 @@ func (s *explainer) job(j *v1.Job) {
 		s.addDetail("%s %s", failed.Metadata.Name, s.describeTask(failed))
 		s.addLogLines(failed)
 		s.addCommand("warrenctl logs job/%s --tail 20", j.Metadata.Name)
+		s.addPrivilegeHint(failed)
+	} else {
+		s.addPrivilegeHint(open...)
 	}
 	s.addExplanations(s.key)
 	s.events(s.changes())

@@ -88,6 +88,7 @@ func (s *explainer) addServiceDetails(svc *v1.Service, tasks, ill []*v1.Task) {
 	for _, t := range ill[:min(len(ill), maxTasks-1)] {
 		s.addDetail("%s %s", t.Metadata.Name, s.describeTask(t))
 	}
+	s.addPrivilegeHint(tasks...)
 	s.addLostShim(tasks)
 	s.events(s.changes())
 }

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/internal/compat"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 // Reasons of the host that are described here; runtime/host declares them.
@@ -44,6 +45,7 @@ func (s *explainer) task(t *v1.Task) {
 	s.addOrigin(t)
 	s.events(false)
 	s.addNextCommand(t)
+	s.addPrivilegeHint(t)
 }
 
 // describeTask returns the state of a task and its cause as a clause: "is pending: no node fits: ...".
@@ -290,15 +292,22 @@ func (v *Input) readyMessage(n *v1.Node) string {
 // addLogLines adds the last log lines of a task with a problem.
 func (s *explainer) addLogLines(t *v1.Task) {
 	other := otherContainer(t)
-	if s.LastLogLines == nil || t.Status.Ready && t.Status.Restarts == 0 || t.Status.ExitCode == nil && other == "" {
+	if t.Status.Ready && t.Status.Restarts == 0 || t.Status.ExitCode == nil && other == "" {
 		return
 	}
-	for _, line := range s.LastLogLines(v1.ContainerName(t.Metadata.Name, other)) {
+	const quoted = 3
+	log := s.logOf(v1.ContainerName(t.Metadata.Name, other))
+	for _, line := range log[max(0, len(log)-quoted):] {
 		s.addDetail("%s wrote: %s", cmp.Or(other, "it"), line)
-		if strings.Contains(line, "no new privileges") && !t.Spec.AllowPrivilegeEscalation { // a message of sudo
-			s.addCommand("warrenctl explain service.spec.allowPrivilegeEscalation   # tasks gain no privileges unless it is true")
-		}
 	}
+}
+
+// logOf returns the last lines of a container. It asks only once, since the node may be slow.
+func (s *explainer) logOf(container string) []string {
+	if _, asked := s.logs[container]; !asked && s.LastLogLines != nil {
+		nilmap.Set(&s.logs, container, s.LastLogLines(container))
+	}
+	return s.logs[container]
 }
 
 // addOrigin adds why the task was created, and why it is on its node.

@@ -97,6 +97,8 @@ type explainer struct {
 	paraphrased string
 	// remedies is the number of commands that stay first, since they end an outage.
 	remedies int
+	// logs has the results of LastLogLines.
+	logs map[string][]string
 }
 
 func (s *explainer) setCause(format string, args ...any) {

@@ -118,7 +118,7 @@ func (e Explainer) askControllers(ctx context.Context, snap *control.Snapshot, n
 
 // lastLogLines returns the end of a task's log, if there is one.
 func (e Explainer) lastLogLines(ctx context.Context, task string) []string {
-	const lines = 3
+	const lines = 200 // why searches these for known messages, and quotes only the last few
 	out, _ := e.Logs.Tail(ctx, task, lines)
 	return out
 }

@@ -43,10 +43,20 @@ func (f Finder) Explain(ctx context.Context, snap *control.Snapshot, key meta.Ke
 		a.More = append(a.More, last.Log.Name+" wrote: "+line)
 	}
 	a.More = append(a.More, last.Gaps...)
-	if _, container, ok := strings.Cut(last.Log.Name, "_"); ok {
+	_, container, _ := strings.Cut(last.Log.Name, "_")
+	if container != "" {
 		command += " -c " + container
 	}
 	a.Try = append(a.Try, command)
+	a.AddPrivilegeHint(selectedTemplate(snap, sel), container, last.Lines)
+}
+
+// selectedTemplate returns the template of the selected revision, or one with the defaults if that is gone.
+func selectedTemplate(snap *control.Snapshot, sel selection) *v1.TaskTemplate {
+	if o, ok := snap.Get(meta.Key{Kind: v1.RevisionKind.Name, Name: v1.RevisionName(sel.of.Name, sel.template)}); ok {
+		return &o.(*v1.Revision).Spec.Template
+	}
+	return &v1.TaskTemplate{}
 }
 
 // revisionName returns the number of the selected revision, or its template hash if it has no number any more.
