@@ -340,6 +340,9 @@ func (p *puller) fetchMissing(ctx context.Context, img images.Image) error {
 // trackProgress shows how far a pull is.
 func (p *puller) trackProgress(inner images.Handler, progress *registry.Pull) images.Handler {
 	return images.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+		if err := checkMetadataSize(d); err != nil {
+			return nil, err
+		}
 		progress.Need(d, func() int64 { return p.presentBytes(ctx, d) })
 		if t, _ := progress.Target(); t.Digest == d.Digest && !images.IsIndexType(d.MediaType) && !images.IsManifestType(d.MediaType) {
 			return nil, fmt.Errorf("unexpected media type %s: a proxy or captive portal answered instead of the registry", d.MediaType)
