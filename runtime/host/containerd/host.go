@@ -104,7 +104,7 @@ type Host struct {
 	daemon      *embedded.Daemon // nil with an existing containerd
 	cancel      context.CancelFunc
 	createSlots chan struct{} // has an element for each process that is being made
-	users       sync.Map      // specs.User by image and name
+	users       sync.Map      // imageUser by image and name
 	orphans     orphans
 	shutdown    shutdown
 	short       shortages
@@ -210,6 +210,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	h.TaskExec = h.exec
 	h.reportSupport()
 	h.allowInotify()
+	h.background.Go(func() { h.appArmor.Load() }) // an upgrade starts no task
 	h.background.Go(h.adoptAll)
 	h.background.Go(h.imageStore.Run)
 	h.background.Go(h.watchMemory)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	profiles "github.com/containerd/containerd/v2/contrib/apparmor"
 	"github.com/containerd/containerd/v2/pkg/apparmor"
 	"github.com/go-logr/logr"
 )
@@ -16,32 +17,62 @@ import (
 // appArmorDir is where the kernel lists the profiles that it has, and takes the names of those to remove.
 const appArmorDir = "/sys/kernel/security/apparmor/"
 
-// AppArmor is the profile of a node's tasks.
+// AppArmor is the profile of a node's tasks: containerd's default, under a name of its own.
 type AppArmor struct {
 	Name string
 	Log  logr.Logger
 	once sync.Once // for the log
+
+	mu      sync.Mutex
+	current bool // this process has loaded it, so it is not that of another release
 }
 
-// Load returns the name of the profile, or "" if the machine has no AppArmor. It loads the profile if the kernel lacks it, also after somebody has
-// unloaded all that AppArmor's own directory does not have.
+// Load returns the name of the profile, or "" if the machine has no AppArmor. The first call replaces the profile,
+// also for the tasks that run. Later ones load it again if somebody has unloaded it.
 func (a *AppArmor) Load() string {
 	if !apparmor.HostSupports() {
 		return ""
 	}
-	loaded, err := os.ReadFile(appArmorDir + "profiles")
-	if err == nil && !strings.Contains("\n"+string(loaded), "\n"+a.Name+" ") {
-		cmd := exec.Command("/sbin/apparmor_parser", "--replace", "--skip-cache")
-		cmd.Stdin = strings.NewReader(appArmorProfile(a.Name, "/etc/apparmor.d/"))
-		if out, failed := cmd.CombinedOutput(); failed != nil {
-			err = fmt.Errorf("apparmor_parser: %w: %s", failed, strings.TrimSpace(string(out)))
-		}
-	}
-	if err != nil {
+	loaded, err := a.load(appArmorDir+"profiles", func(profile string) error {
+		return runParser("/sbin/apparmor_parser", "--replace", profile)
+	})
+	if !loaded {
 		a.once.Do(func() { a.Log.Error(err, "cannot load the AppArmor profile; tasks run without one") })
 		return ""
 	}
+	if err != nil {
+		a.once.Do(func() { a.Log.Error(err, "cannot update the AppArmor profile; tasks run with the earlier one") })
+	}
 	return a.Name
+}
+
+// load reports whether the kernel has a profile of this name afterwards. list is the file in which it lists them.
+func (a *AppArmor) load(list string, replace func(profile string) error) (loaded bool, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	names, err := os.ReadFile(list)
+	if err != nil {
+		return false, err
+	}
+	loaded = strings.Contains("\n"+string(names), "\n"+a.Name+" ")
+	if loaded && a.current {
+		return true, nil
+	}
+	profile, err := profiles.DumpDefaultProfile(a.Name)
+	if err == nil {
+		err = replace(profile)
+	}
+	a.current = err == nil
+	return loaded || a.current, err
+}
+
+func runParser(parser, action, profile string) error {
+	cmd := exec.Command(parser, action, "--skip-cache")
+	cmd.Stdin = strings.NewReader(profile)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("apparmor_parser: %w: %s", err, strings.TrimSpace(string(out)))
+	}
+	return nil
 }
 
 // Unload removes the profile from the kernel. No task may run.
@@ -55,46 +86,3 @@ func (a *AppArmor) Unload() error {
 	}
 	return nil
 }
-
-// appArmorProfile allows what Docker's profile does: everything but to mount, to reach processes outside of the task, and to write to what /proc and
-// /sys have of the machine. dir has the files that profiles may include. Small systems lack some.
-func appArmorProfile(name, dir string) string {
-	has := func(file, line string) string {
-		if _, err := os.Stat(dir + file); err != nil {
-			return ""
-		}
-		return line + "\n"
-	}
-	head := has("abi/3.0", "abi <abi/3.0>,") + has("tunables/global", "include <tunables/global>")
-	if !strings.Contains(head, "tunables") {
-		head += "@{PROC}=/proc/\n"
-	}
-	return head + "profile " + name + " flags=(attach_disconnected,mediate_deleted) {\n" +
-		has("abstractions/base", "  include <abstractions/base>") + strings.ReplaceAll(appArmorRules, "SELF", name) + "}\n"
-}
-
-const appArmorRules = `
-  file,
-  network,
-  capability,
-  umount,
-  deny mount,
-
-  signal (receive) peer=unconfined,
-  signal (send, receive) peer=SELF,
-  ptrace (trace, tracedby, read, readby) peer=SELF,
-
-  # In /proc, a task may write to its processes and to the limits of shared memory.
-  deny @{PROC}/* w,
-  deny @{PROC}/{acpi,asound,bus,driver,fs,irq,scsi,tty}/** w,
-  deny @{PROC}/sys/[^k]** w,
-  deny @{PROC}/sys/kernel/[^s]** w,
-  deny @{PROC}/sys/kernel/s[^h]** w,
-  deny @{PROC}/{kcore,sysrq-trigger} rwklx,
-
-  # In /sys, it may write to its control group.
-  deny /sys/[^f]** wklx,
-  deny /sys/f[^s]** wklx,
-  deny /sys/fs/[^c]** wklx,
-  deny /sys/{firmware,kernel/security,devices/virtual/powercap}/** rwklx,
-`

@@ -1,6 +1,7 @@
 package runtimespec
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,27 +9,48 @@ import (
 	"testing"
 )
 
-// A profile includes what the machine has, and AppArmor's compiler takes it where it is installed.
+// AppArmor's compiler accepts the profile. It needs no kernel for that.
 func TestAppArmorProfile(t *testing.T) {
-	full := machineFiles(t, map[string]string{"abi/3.0": "", "tunables/global": "@{PROC}=/proc/\n", "abstractions/base": "/etc/localtime r,\n"})
-	small := appArmorProfile("warren-0a1b2c3d", t.TempDir()+"/")
-	for _, part := range []string{"@{PROC}=/proc/\nprofile warren-0a1b2c3d ", "peer=warren-0a1b2c3d,"} {
-		if !strings.Contains(small, part) || strings.Contains(small, "include") {
-			t.Errorf("without files to include: %s", small)
-		}
-	}
-	if text := appArmorProfile("x", full+"/"); strings.Count(text, "include <") != 2 || !strings.HasPrefix(text, "abi <abi/3.0>,\n") {
-		t.Errorf("with files to include: %s", text)
-	}
+	unpacked, _ := filepath.Abs("../../../../.build/apparmor")
+	t.Setenv("PATH", os.Getenv("PATH")+":"+unpacked+"/sbin:"+unpacked+"/usr/sbin")
 	parser, err := exec.LookPath("apparmor_parser")
 	if err != nil {
-		t.Skip("apparmor_parser is not installed")
+		t.Skip("apparmor_parser is missing; run hack/apparmor")
 	}
-	file := filepath.Join(t.TempDir(), "profile")
-	if err := os.WriteFile(file, []byte(small), 0o600); err != nil {
-		t.Fatal(err)
+	a := AppArmor{Name: "warren-0a1b2c3d"}
+	_, err = a.load(os.DevNull, func(profile string) error { return runParser(parser, "--skip-kernel-load", profile) })
+	if err != nil {
+		t.Error(err)
 	}
-	if out, err := exec.Command(parser, "--skip-kernel-load", "--skip-cache", "--base", full, file).CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+}
+
+func TestAppArmorReplacesEarlierProfile(t *testing.T) {
+	listed := machineFiles(t, map[string]string{"profiles": "other (enforce)\nours (enforce)\n"}) + "/profiles"
+	broken := errors.New("the parser has failed")
+	a := AppArmor{Name: "ours"}
+	for _, step := range []struct {
+		what, list       string
+		result           error
+		parses, confined bool
+	}{
+		{"the old profile stays in use", listed, broken, true, true},
+		{"it is replaced", listed, nil, true, true},
+		{"only once", listed, nil, false, true},
+		{"somebody has unloaded it", os.DevNull, nil, true, true},
+		{"there is none", os.DevNull, broken, true, false},
+	} {
+		parsed := ""
+		confined, _ := a.load(step.list, func(profile string) error {
+			parsed = profile
+			return step.result
+		})
+		if confined != step.confined {
+			t.Errorf("%s: confined is %t", step.what, confined)
+		}
+		for _, rule := range []string{"deny network alg,", "deny network vsock,", "peer=ours//&unconfined,"} {
+			if strings.Contains(parsed, rule) != step.parses {
+				t.Errorf("%s: looking for %q in %q", step.what, rule, parsed)
+			}
+		}
 	}
 }
