@@ -159,9 +159,9 @@ func jsonName(f *ast.Field) string {
 	return name
 }
 
-// word matches a capitalized word, with what marks it as something other than a field: a value ("Signal"), a kind (a Secret) or a
-// release (Since 0.2).
-var word = regexp.MustCompile(`(?:"|\ba )?\b(?:Since \d|[A-Z][A-Za-z]*\b)`)
+// word matches a capitalized word, with what marks it as something other than a field: a value ("Signal"), a kind (a Secret), a
+// placeholder ({{.Node.Hostname}}) or a release (Since 0.2).
+var word = regexp.MustCompile(`(?:"|\ba |\{\{[. A-Za-z]*\.)?\b(?:Since \d|[A-Z][A-Za-z]*\b)`)
 
 // jsonNames replaces the Go names of fields by their JSON names.
 func jsonNames(text string, names map[string]string) string {
