@@ -194,6 +194,7 @@ func (t *TaskTemplate) checkContainers(p *meta.Problems, at string) {
 				p.Add(here, "needs an image or a command: otherwise it would duplicate the main container")
 				continue
 			}
+			refuseWritable(p, here, c.Mounts)
 			own := t.ContainerTemplate(c)
 			if c.Image == "" || t.Image == "" {
 				own.Image = "x" // problems of the main container are reported there

@@ -210,6 +210,7 @@ func (s *JobSpec) Default() {
 // Validate implements meta.Spec.
 func (s *JobSpec) Validate(p *meta.Problems, at string) {
 	s.TaskTemplate.Validate(p, at)
+	refuseWritable(p, at, s.Mounts)
 	checkRange(p, at+".completions", s.Completions, MaxCompletions)
 	checkRange(p, at+".parallelism", s.Parallelism, MaxJobParallelism)
 	checkRange(p, at+".backoffLimit", s.BackoffLimit, 1<<31-1)

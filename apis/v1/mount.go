@@ -24,6 +24,7 @@ type Mount struct {
 	EmptyDir *EmptyDir `json:"emptyDir,omitempty"`
 	// HostPath is a file or directory of the node. The node must allow it with warren run --allow-host-path. A file system that the node unmounts
 	// below this path disappears from the task too, unless the mount is ReadOnly.
+	// All nodes allow reading /etc/localtime and /etc/timezone.
 	HostPath string `json:"hostPath,omitempty"`
 	// SameOnAllNodes says that any node's HostPath will do, as with a network file system, a socket or a cache. Without
 	// it, a task that writes the path stays on its node, and waits while that is down. Since 0.2.2.
@@ -32,8 +33,11 @@ type Mount struct {
 	Key string `json:"key,omitempty"`
 	// Optional mounts an empty directory while the Secret or Config does not exist, and nothing while Key does not exist. Since 0.2.1.
 	Optional bool `json:"optional,omitempty"`
-	// ReadOnly prevents the task from writing to the mount. Secrets and Configs are always read-only.
+	// ReadOnly prevents the task from writing to the mount. Secrets and Configs are read-only unless they are Writable.
 	ReadOnly bool `json:"readOnly,omitempty"`
+	// Writable lets the tasks of a service change the files of a Secret or Config. The changes of a replica stay on the
+	// disk of its node, unencrypted. A file that changes in the source replaces the replica's version. Since 0.2.4.
+	Writable bool `json:"writable,omitempty"`
 	// UID is the numeric owner of the files. Default: the user of the task.
 	UID *int64 `json:"uid,omitempty"`
 	// GID is the numeric group of the files. Default: the group of the task.
@@ -124,6 +128,11 @@ func (m *Mount) Source() (key meta.Key, ok bool) {
 
 // Follows reports whether the files of a running task are updated when their source changes.
 func (m *Mount) Follows() bool { return m.OnChange == ChangeSignals || m.OnChange == ChangeSilent }
+
+// ReadsTimeZone reports whether a mount only shows the time zone of the node, which every node allows.
+func (m *Mount) ReadsTimeZone() bool {
+	return m.ReadOnly && (m.HostPath == "/etc/localtime" || m.HostPath == "/etc/timezone")
+}
 
 // WritesStorage reports whether a task can write to storage that outlives it: a volume or a host path.
 func (t *TaskTemplate) WritesStorage() bool {
@@ -283,6 +292,7 @@ func (t *TaskTemplate) checkMounts(p *meta.Problems, at string) {
 		}
 		m.checkFiles(p, here)
 		m.checkArchives(p, here)
+		m.checkWritable(p, here)
 		target := m.Target()
 		switch other, twice := seen[target]; {
 		case m.Path == "" && m.Secret == "":

@@ -120,6 +120,8 @@ type TaskStatus struct {
 	Devices []string `json:"devices,omitempty"`
 	// Unmounted are the paths that the image declares as volumes, and at which the task has no mount. Since 0.2.1.
 	Unmounted []string `json:"unmounted,omitempty"`
+	// ChangedFiles reports whether its replica has data on the node, in a writable Secret or Config. Since 0.2.4.
+	ChangedFiles bool `json:"changedFiles,omitempty"`
 	// PID is the process ID of its first process on the node.
 	PID int `json:"pid,omitempty"`
 	// StartedAt is when the last process started, FinishedAt when the last one ended.
