@@ -21,7 +21,7 @@ func (c *checker) hostPaths() {
 		}
 		if t := v1.LiveTemplateOf(o); t != nil {
 			for m := range t.AllMounts() {
-				if m.HostPath != "" {
+				if m.HostPath != "" && !m.ReadsTimeZone() {
 					wanted = append(wanted, path.Clean(m.HostPath))
 				}
 			}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // fstab lists the file systems that the machine should have mounted.
@@ -104,8 +106,17 @@ func resolveExisting(name string) string {
 	return path.Join(resolveExisting(path.Dir(name)), path.Base(name))
 }
 
-// create makes the directory rest below top, with its parents. It never makes top, and follows no link out of it.
+// create makes the directory rest below top, with its parents. It follows no link out of top, and makes that
+// only where a boot clears it.
 func (d hostDisks) create(top, rest string) error {
+	if name := resolveExisting(path.Join(top, rest)); isBelow(name, "/dev") && !isClearedByBoot(name) {
+		return errors.New("a directory would be in the way of the device when it is plugged in")
+	}
+	if !osfile.Exists(top) && isClearedByBoot(top) {
+		name := path.Join(top, rest)
+		top = existingParent(top)
+		rest = strings.Trim(strings.TrimPrefix(name, top), "/")
+	}
 	if _, err := os.Stat(top); err != nil {
 		return fmt.Errorf("%s, which the node allows, does not exist; create it, or mount its disk", top)
 	}
@@ -136,6 +147,9 @@ func (e *env) openOrCreateHostPath(name string) (*os.File, error) {
 	name = path.Clean(name)
 	f, err := e.openHostPath(name)
 	if i := slices.IndexFunc(e.cfg.HostPaths, func(top string) bool { return isBelow(name, top) }); errors.Is(err, errNoHostPath) && i >= 0 {
+		if osfile.Exists(e.fileMark(name)) {
+			return nil, fmt.Errorf("%w, and is not created: it was a file or a socket before", err)
+		}
 		top := e.cfg.HostPaths[i]
 		if why := e.hostDisks().create(top, strings.Trim(strings.TrimPrefix(name, top), "/")); why != nil {
 			return nil, fmt.Errorf("%w, and is not created: %w", err, why)
@@ -149,7 +163,7 @@ func (e *env) openOrCreateHostPath(name string) (*os.File, error) {
 }
 
 func (e *env) rememberDisk(name string) {
-	if err := e.hostDisks().remember(resolveExisting(name)); err != nil {
+	if err := errors.Join(e.hostDisks().remember(resolveExisting(name)), e.rememberKind(name)); err != nil {
 		e.log.Error(err, "cannot record the disk of a host path", "path", name)
 	}
 }

@@ -17,14 +17,24 @@ func TestCreateHostPath(t *testing.T) {
 	in := func(name string) string { return filepath.Join(top, name) }
 	err := errors.Join(os.MkdirAll(in("srv/disk"), 0o755), os.Mkdir(in("other"), 0o755), os.Symlink("../other", in("srv/far")),
 		os.Symlink("../other/new", in("srv/dangling")), os.Symlink("disk", in("srv/near")),
-		os.WriteFile(filepath.Join(data, "host-path-disks"), []byte(in("srv/disk")+"\n"), 0o600))
+		os.WriteFile(filepath.Join(data, "host-path-disks"), []byte(in("srv/disk")+"\n"+in("run/disk")), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &env{cfg: Config{NodeName: "n1", DataDir: data, HostPaths: []string{in("srv"), in("gone")}}}
+	e := &env{cfg: Config{NodeName: "n1", DataDir: data, HostPaths: []string{in("srv"), in("gone"), in("run/x")}}}
+	defer func(dirs []string) { temporaryDirs = dirs }(temporaryDirs)
+	defer func(dirs []string) { mediaDirs = dirs }(mediaDirs)
+	temporaryDirs, mediaDirs = []string{in("run")}, []string{in("run/media")}
+	e.cfg.HostPaths = append(e.cfg.HostPaths, in("run/y"), in("run/media/stick"), in("run/disk/db"), in("run/socket"))
+	os.Mkdir(in("run"), 0o755)
+	os.WriteFile(in("run/socket"), nil, 0o600)
+	e.rememberDisk(in("run/socket"))
+	os.Remove(in("run/socket"))
 	for name, want := range map[string]string{
 		"srv/a/b": "", "srv/far/new": "points outside", "srv/dangling/x": "points outside", "other/new": "does not allow",
-		"gone": "does not exist", "gone/a": "does not exist", "srv/disk/db": "is not mounted", "srv/near/db": "is not mounted",
+		"run/x": "", "run/y/z": "", "run/media/stick": "mount its disk", "run/disk/db": "is not mounted",
+		"run/socket": "was a file or a socket",
+		"gone":       "does not exist", "gone/a": "does not exist", "srv/disk/db": "is not mounted", "srv/near/db": "is not mounted",
 	} {
 		f, err := e.openOrCreateHostPath(in(name))
 		if err == nil {

@@ -77,6 +77,10 @@ func (e *env) mountHostPaths(made *taskMounts, t host.Task) error {
 		if m.HostPath == "" {
 			continue
 		}
+		if m.ReadsTimeZone() {
+			made.list = append(made.list, timeZoneMounts(m)...)
+			continue
+		}
 		open := e.openHostPath
 		if slices.Contains(t.CreateHostPaths, m.HostPath) {
 			open = e.openOrCreateHostPath
