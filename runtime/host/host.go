@@ -166,4 +166,6 @@ type State struct {
 	Lacks string
 
 	Warning v1.TaskWarning // zero unless Running
+	// ChangedFiles is set while it is Running, once a writable Secret or Config differs from its source.
+	ChangedFiles bool
 }

@@ -144,6 +144,9 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		runtimespec.SetDefaultHome(spec.Process)
 	}
 	if err == nil {
+		err = c.h.makeWritable(want, spec)
+	}
+	if err == nil {
 		err = c.h.sources.WriteEnvironment(c.name, env, usr)
 	}
 	if err == nil {

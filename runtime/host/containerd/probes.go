@@ -77,6 +77,7 @@ func (w *worker) watchRunning(adopted bool) {
 		w.h.background.Go(func() { w.h.enforceDiskLimit(ctx, w.name, key, limit, exceeded) })
 	}
 	w.evicted = w.watchEmptyDirs(ctx)
+	w.watchChangedFiles(ctx)
 	files := fileUpdater{h: w.h, task: s}
 	w.h.background.Go(func() { files.run(ctx, w) })
 	for _, c := range []**v1.Readiness{&w.rec.startup, &w.rec.readiness, &w.rec.liveness} {

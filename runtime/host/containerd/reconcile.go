@@ -113,6 +113,7 @@ func (t *table) Observe(context.Context) ([]host.State, error) {
 			continue
 		}
 		state.Warning = t.warningOf(w)
+		state.ChangedFiles = state.Phase == host.Running && w.changedFiles.Load()
 		if e := w.currentEviction(); e != nil && state.Phase == host.Exited {
 			state.Hold, state.Lacks = e.Hold, e.lacks
 		}

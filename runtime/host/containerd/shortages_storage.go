@@ -54,6 +54,9 @@ func (h *Host) findStorage(ctx context.Context, t *tenant, snapshot string) {
 		}
 		add(root)
 	}
+	for _, dir := range h.overlays().UpperDirs(t.w.name) {
+		add(writableDir{path: dir, lasts: t.w.changedFiles.Load()})
+	}
 	for _, m := range h.mountsOf(ctx, t.w.name) {
 		isOurs := isBelow(m.Source, filepath.Dir(h.paths.tasks)) && !isBelow(m.Source, dataDir)
 		hasAllTasks := isBelow(dataDir, m.Source) // as the root directory of an agent for monitoring has

@@ -95,6 +95,7 @@ func (h *Host) orphanKinds() []orphanKind {
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
 		{"files", listDir(h.paths.tasks), sameName, removeIn(h.paths.tasks)},
 		{"emptyDirs", listDir(h.paths.emptyDirs), sameName, removeIn(h.paths.emptyDirs)},
+		{"overlays", listDir(h.overlays().TasksDir()), sameName, plain(h.overlays().Release)},
 		{"secrets", listDir(h.paths.secrets), sameName, plain(h.sources.Remove)},
 		{"log", func(context.Context) ([]string, error) {
 			if h.keepLogs.Load() {

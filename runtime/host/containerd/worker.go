@@ -26,6 +26,8 @@ type worker struct {
 	inPreStop atomic.Bool
 	signalled atomic.Int64 // the last PID that has got its stop signal
 
+	changedFiles atomic.Bool // see host.State
+
 	// Guarded by the table's lock.
 	want             *host.Task // nil if the container shall not be there
 	dismissed        bool       // want is nil and counts, even if Set was never called

@@ -18,6 +18,7 @@ type Behavior struct {
 	StartFails   bool          // its process cannot be started
 	Unready      bool          // it never passes its readiness check, if it has one
 	ImageVolume  bool          // its image declares a volume at which nothing is mounted
+	ChangesFiles bool          // it has data in a writable Secret or Config
 	Lives        time.Duration // how long each of its processes runs; 0 means forever
 	ExitCode     int           // of those that exit
 	StopTime     time.Duration // how long its process takes to exit when it is asked to
@@ -107,6 +108,7 @@ func (m *Machine) start(w *host.Task) {
 		b.behavior = m.Behavior(*w)
 	}
 	b.process.hasLiveness = w.Template.Liveness != nil
+	b.ChangedFiles = b.behavior.ChangesFiles && w.Attempt > 0
 	if b.behavior.ImageVolume {
 		b.Unmounted = []string{"/data"}
 	}

@@ -1,0 +1,95 @@
+package containerd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/overlays"
+)
+
+// Reasons of the events about writable mounts.
+const (
+	reasonNotWritable    = "NotWritable"
+	reasonChangeReplaced = "ChangeReplaced"
+)
+
+func (e *env) overlays() *overlays.Store {
+	return &overlays.Store{
+		DataDir:    filepath.Join(filepath.Dir(e.paths.logs), "changes"),
+		RunDir:     filepath.Join(filepath.Dir(e.paths.tasks), "changes"),
+		OnReplaced: e.reportReplacedChange,
+	}
+}
+
+func (e *env) reportReplacedChange(task, kept string) {
+	message := fmt.Sprintf("another version has replaced what a task wrote; that is kept in %s on node %s",
+		kept, e.cfg.NodeName)
+	e.log.Info(message, "task", task)
+	e.emit(host.Event{Task: task, Warning: true, Reason: reasonChangeReplaced, Message: message})
+}
+
+// makeWritable puts overlays in the place of the writable Secrets and Configs in a specification. That has made the
+// mount points in them already, which would count as changes otherwise.
+func (h *Host) makeWritable(t host.Task, spec *specs.Spec) error {
+	if err := h.overlays().Release(t.Name); err != nil { // of an interrupted attempt
+		return err
+	}
+	for i := range spec.Mounts {
+		m := &spec.Mounts[i]
+		asksForIt := func(x v1.Mount) bool { return x.Writable && x.Target() == m.Destination }
+		if !slices.ContainsFunc(t.Template.Mounts, asksForIt) {
+			continue
+		}
+		if err := h.mountOverlay(t, m); err != nil {
+			return fmt.Errorf("make %s writable: %w", m.Destination, err)
+		}
+	}
+	return nil
+}
+
+func (h *Host) mountOverlay(t host.Task, m *specs.Mount) error {
+	lower, err := os.MkdirTemp(h.sources.Path(t.Name), "lower")
+	if err != nil {
+		return err
+	}
+	files := filepath.Join(lower, overlays.Top)
+	if err := os.Rename(m.Source, files); err != nil {
+		return err
+	}
+	key := overlays.Key(t.Service, t.Slot, m.Destination)
+	merged, err := h.overlays().Mount(t.Name, key, lower)
+	switch {
+	case err == nil:
+		m.Source, m.Options = merged, []string{"rbind", "rprivate", "rw", "nosuid", "nodev"}
+	case isNoSpace(err), h.overlays().MayHaveChanges(key): // on a full disk the caller tries again, with the reserve
+		return err
+	default: // most tasks only read, and have to start on a disk that takes no overlay, too
+		m.Source = files
+		message := fmt.Sprintf("%s is read-only: %v", m.Destination, err)
+		h.emit(host.Event{Task: t.Name, Warning: true, Reason: reasonNotWritable, Message: message})
+	}
+	return nil
+}
+
+// watchChangedFiles reports when the task has data in a writable mount. What it has inherited is known before it is
+// published as running, or the cluster would let its replica go.
+func (w *worker) watchChangedFiles(ctx context.Context) {
+	if w.h.overlays().HasData(w.name) {
+		w.changedFiles.Store(true)
+		return
+	}
+	w.changedFiles.Store(false)
+	w.h.background.Go(func() {
+		if w.h.overlays().AwaitData(ctx, w.name) {
+			w.changedFiles.Store(true)
+			w.h.cfg.OnChange()
+		}
+	})
+}
