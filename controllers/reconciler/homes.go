@@ -45,13 +45,13 @@ func writesOwnPath(t *v1.TaskTemplate) bool {
 // node which does not allow the path is not chosen for good.
 func (w *observed) hasWritten(t *v1.Task) bool {
 	isOwn := t.Spec.Slot > 0 && t.Metadata.Owner.UID == w.svc.Metadata.UID
-	return isOwn && !t.Status.StartedAt.IsZero() && t.Spec.WritesHostPath()
+	return isOwn && !t.Status.StartedAt.IsZero() && (t.Spec.WritesHostPath() || t.Status.ChangedFiles)
 }
 
 // rememberNodes records the homes of the slots in the status.
 func (d *planner) rememberNodes() {
 	if !d.staysOnNodes() {
-		d.status.Nodes = nil
+		d.status.Nodes = d.homesOfChangedFiles()
 		return
 	}
 	homes := slices.Clone(d.status.Nodes)
@@ -171,7 +171,7 @@ func (d *planner) tieToHome(t *v1.Task, s slot) {
 	t.Spec.HostData = d.expectedData(t, s)
 	switch home := d.home(s); {
 	case home == "", len(t.Spec.HostData) > 0 && d.dataElsewhere(t, home):
-	case d.keepsApart(t):
+	case d.keepsApart(t), t.Spec.HasWritableSources() && d.svc.Spec.EffectiveUpdate().Order != v1.StartFirst:
 		t.Metadata.Annotate(v1.AnnotationFollowsOn, home)
 	default:
 		t.Metadata.Annotate(v1.AnnotationHome, home)
@@ -306,6 +306,11 @@ func (d *planner) waitsAtHome(s slot, t *v1.Task) bool {
 	if d.home(s) != t.Spec.Node || d.named[t.Spec.Node] == nil {
 		return false
 	}
-	d.explain(t, "node %s is down, and has the host path that the task writes; it resumes there when the node is back", t.Spec.Node)
+	data := "host path"
+	if !t.Spec.WritesHostPath() {
+		data = "files"
+	}
+	d.explain(t, "node %s is down, and has the %s that the task writes; it resumes there when the node is back",
+		t.Spec.Node, data)
 	return true
 }

@@ -12,7 +12,7 @@ const oneWriter = "the service writes a volume or a host path"
 
 // keepsApart reports whether a task has to stop before its successor starts, because one of them writes storage that outlives it.
 func (w *observed) keepsApart(t *v1.Task) bool {
-	return w.svc.Spec.KeepsApart(&t.Spec.TaskTemplate, &w.svc.Spec.TaskTemplate)
+	return v1.StopsBeforeSuccessor(w.svc, t)
 }
 
 // followsOnNode reports whether the successor of an outdated task pulls its image on the same node, and starts there when the task has

@@ -96,5 +96,10 @@ func homeReasons(tx *control.Tx, t *v1.Task, places []*nodeInfo, reasons []v1.Pe
 			what = "is drained"
 		}
 	}
-	return []v1.PendingReason{{Cause: cause, Nodes: len(places), Message: fmt.Sprintf("its host path is on node %s, which %s", home, what)}}
+	data := "its host path is"
+	if t.Spec.HasWritableSources() && !t.Spec.WritesHostPath() {
+		data = "its changed files are"
+	}
+	message := fmt.Sprintf("%s on node %s, which %s", data, home, what)
+	return []v1.PendingReason{{Cause: cause, Nodes: len(places), Message: message}}
 }

@@ -98,6 +98,7 @@ func (d *decision) observe(t *v1.Task, s *host.State, now time.Time) {
 		st.ImageDigest, st.Platforms = s.ImageDigest, s.Platforms
 	}
 	st.ImageFallback = cmp.Or(st.ImageFallback, s.ImageFallback)
+	st.ChangedFiles = st.ChangedFiles || s.ChangedFiles
 	if s.Unmounted != nil && !s.Earlier {
 		st.Unmounted = s.Unmounted
 	}

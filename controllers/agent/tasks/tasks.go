@@ -186,6 +186,7 @@ func same(a, b *v1.TaskStatus) bool {
 		slices.Equal(a.Platforms, b.Platforms) && slices.Equal(a.Pending, b.Pending) && slices.Equal(a.Devices, b.Devices) &&
 		slices.Equal(a.Unmounted, b.Unmounted) && slices.Equal(a.ContainerImages, b.ContainerImages) && a.ImageFallback == b.ImageFallback &&
 		a.Announced == b.Announced && a.DisplacedBy == b.DisplacedBy && a.Warning == b.Warning &&
+		a.ChangedFiles == b.ChangedFiles &&
 		(a.ExitCode == b.ExitCode || a.ExitCode != nil && b.ExitCode != nil && *a.ExitCode == *b.ExitCode)
 }
 

@@ -40,11 +40,11 @@ func WhyStays(tx *control.Tx, svc *v1.Service, t *v1.Task) string {
 // HasData reports whether a task has files that outlast a restart, or that its image calls a volume.
 func HasData(t *v1.Task) bool {
 	for m := range t.Spec.AllMounts() {
-		if m.Volume != "" || m.HostPath != "" || m.EmptyDir != nil {
+		if m.Volume != "" || m.HostPath != "" && !m.ReadsTimeZone() || m.EmptyDir != nil {
 			return true
 		}
 	}
-	return len(t.Status.Unmounted) > 0
+	return len(t.Status.Unmounted) > 0 || t.Status.ChangedFiles
 }
 
 // KeepsRoot reports whether a task keeps what it writes to its root file system.

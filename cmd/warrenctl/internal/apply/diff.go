@@ -188,7 +188,7 @@ func stopsFirst(s *v1.Service, t *v1.Task, updated bool, there []meta.Object) bo
 	if updated && s.Spec.EffectiveUpdate().Order == v1.StopFirst {
 		return true
 	}
-	apart := s.Spec.KeepsApart(&t.Spec.TaskTemplate, &s.Spec.TaskTemplate)
+	apart := v1.StopsBeforeSuccessor(s, t)
 	for _, o := range there {
 		switch x := o.(type) {
 		case *v1.Volume:

@@ -47,6 +47,7 @@ func formatMount(m *v1.Mount) string {
 	text := ctl.RefName(key.Kind, key.Name)
 	text += ctl.When(m.Key != "", ", key "+m.Key)
 	text += ctl.When(m.Extract != "", ", extracted")
+	text += ctl.When(m.Writable, ", writable")
 	switch m.OnChange {
 	case v1.ChangeSignals:
 		text += "; a change updates the files and sends " + cmp.Or(m.Signal, "SIGHUP")
