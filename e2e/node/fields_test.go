@@ -69,6 +69,17 @@ hostname: box`, func(s *fieldCheck) {
 		s.equal("host name", s.hello.Hostname, "box")
 		contains(s.T, "hosts", s.file("/etc/hosts"), s.task.Status.Address+"\tbox\n")
 	}},
+	"placeholders": {"hostname envTemplates", `
+hostname: "{{.Node.Name}}-{{.Task.Slot}}"
+envTemplates: true
+env: {ID: "{{.Service.Name}}.{{.Task.Slot}}"}`, func(s *fieldCheck) {
+		s.equal("host name", s.hello.Hostname, "n1-1")
+		s.env("ID=placeholders.1", "HOSTNAME=n1-1")
+	}},
+	"processors": {"resources.cpuset resources.cpuShares", `resources: {cpuset: "0", cpuShares: 512}`, func(s *fieldCheck) {
+		contains(s.T, "status", s.proc("status"), "Cpus_allowed_list:\t0\n")
+		s.cgroup("cpu/cpu.shares", "512", "cpu.weight", "500")
+	}},
 	"user-name":   {"user", `user: app`, func(s *fieldCheck) { s.user(1000, 1000) }},
 	"user-number": {"user", `user: "1234"`, func(s *fieldCheck) { s.user(1234, 0) }},
 	"user-group":  {"user", `user: "1234:4321"`, func(s *fieldCheck) { s.user(1234, 4321) }},
@@ -242,6 +253,7 @@ var provenElsewhere = map[string]string{
 	"preStop": "TestContainers", "initContainers": "TestContainers", "sidecars": "TestContainers", "dependsOn": "TestDependsOn",
 	"replicas":                    "TestFieldsOfNumbers",
 	"affinity":                    "TestServiceIsReached",
+	"deviceCgroupRules":           "TestDevicePathsAndRules in runtime/host/containerd",
 	"devices":                     "TestDevices",
 	"resources.reservations.pids": "TestFieldsOfNumbers",
 	"resources.reservations.disk": "TestFieldsOfNumbers",
