@@ -111,7 +111,7 @@ func (e *examination) networks() (out []Finding) {
 		out = possibleOverlaps(tasks, services)
 	}
 	for _, setting := range network.MissingSysctls() {
-		f := warning("a strict rp_filter may drop clients with addresses in %s", examined)
+		f := warning("a strict rp_filter may drop clients with addresses in %s, or on a second uplink", examined)
 		out = append(out, f.try("sysctl -w %s   # warren does not, since another program routes by packet marks", setting))
 	}
 	return or(out, ok("this machine has no address in %s", examined))

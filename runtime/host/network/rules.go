@@ -154,6 +154,12 @@ func isForeign(r netlink.Rule) bool {
 	return r.Protocol != protocol && r.Protocol != netif.MeshProtocol
 }
 
+// othersUseMarks reports whether the marks of another program lead to a table of its own. Those of Tailscale only
+// restore the usual way, which rp_filter accepts.
 func (m *machine) othersUseMarks() bool {
-	return slices.ContainsFunc(m.rules, func(r netlink.Rule) bool { return isForeign(r) && r.Mark != 0 })
+	usual := []int{unix.RT_TABLE_UNSPEC, unix.RT_TABLE_MAIN, unix.RT_TABLE_DEFAULT}
+	return slices.ContainsFunc(m.rules, func(r netlink.Rule) bool {
+		diverts := r.Goto >= 0 || !slices.Contains(usual, r.Table)
+		return isForeign(r) && r.Mark != 0 && diverts
+	})
 }

@@ -86,7 +86,7 @@ func TestForeignMarks(t *testing.T) {
 		const sysctl = "net.ipv4.conf.uplink.src_valid_mark=1"
 		c := newCompany(t)
 		c.setFilter("1")
-		c.ip("", "rule add priority 5210 fwmark 0x80000/0xff0000 table main")
+		c.ip("", "rule add priority 5210 fwmark 1 table 100")
 		c.start()
 		if got := MissingSysctls(); !slices.Equal(got, []string{sysctl}) || !strings.Contains(c.n.outsidersFailure, sysctl) {
 			t.Errorf("missing = %v, logged %q, want %s in both", got, c.n.outsidersFailure, sysctl)
