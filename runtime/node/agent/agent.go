@@ -63,6 +63,7 @@ type Options struct {
 
 	IPv6Publish  bool // published ports answer on IPv6
 	IPv6Outbound bool // tasks reach IPv6 hosts
+	DirectAccess bool // other machines reach tasks and virtual IPs
 }
 
 // MeshOptions are about this node's end of the mesh.

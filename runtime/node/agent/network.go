@@ -45,6 +45,7 @@ func (a *Agent) openNetwork(ctx context.Context) (err error) {
 	}}
 	a.network, err = network.Open(network.Config{RunDir: a.RunDir, Instance: instance, Log: a.Log.WithName("network"), StartDNS: names.ServeAt,
 		IPv6Outbound: a.IPv6Outbound,
+		DirectAccess: a.DirectAccess,
 		ConfineDNS:   func(task netip.Addr, internal bool) error { return dns.SetInternal(a.RunDir, task, internal) }})
 	if err != nil {
 		return err
@@ -82,6 +83,7 @@ func (a *Agent) openServices(ctx context.Context) {
 	services := a.enqueue(serviceproxy.Name)
 	balancer := &loadbalancer.Balancer{Node: a.Controllers.Node.Node, Bridge: network.Bridge, Network: a.network.Current, Log: a.Log.WithName("services"),
 		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.enqueue(blockages.Name)}
+	balancer.DirectAccess = a.DirectAccess
 	a.openIPv6Ports(ctx, balancer)
 	guard := &isolation.Guard{Bridge: network.Bridge, Network: a.network.Current}
 	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.enqueue(tasks.Name)}
