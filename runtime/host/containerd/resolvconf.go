@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -35,7 +34,7 @@ func extraHosts(t *v1.TaskTemplate, network host.Attachment) string {
 	return b.String()
 }
 
-// resolvConfs are the resolv.conf files of tasks with DNS settings. All other tasks share that of the node.
+// resolvConfs are the resolv.conf files of tasks, which are derived from a shared one.
 type resolvConfs struct {
 	*env
 	writing sync.Mutex
@@ -48,11 +47,14 @@ const dnsSettingsFile = "dns.json"
 type dnsSettings struct {
 	v1.DNS
 	HostNetwork bool `json:"hostNetwork,omitempty"`
+	// Written has the contents that the node may have left in the file. Any other is the task's.
+	// It is nil for a new file, and for the read-only one of an earlier release.
+	Written []string `json:"written,omitempty"`
 }
 
-// writeResolvConf makes a task known to the node's DNS server, and gives one with DNS settings a resolv.conf of its own.
+// writeResolvConf makes a task known to the node's DNS server, and gives it a resolv.conf of its own.
 func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) error {
-	d := dnsSettings{t.Template.DNS, t.Template.HostNetwork}
+	d := dnsSettings{DNS: t.Template.DNS, HostNetwork: t.Template.HostNetwork}
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	if network.Address.IsValid() && !t.Template.HostNetwork && t.Template.NetworkOf == "" { // the address is its own
@@ -64,19 +66,12 @@ func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) err
 			return err
 		}
 	}
-	if len(d.Nameservers)+len(d.Searches)+len(d.Options) == 0 && !d.HostNetwork {
+	shared := network.ResolvConf
+	if shared == "" {
 		return nil
 	}
-	dir := r.paths.taskFiles(t.Name)
-	settings, err := json.Marshal(d)
-	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, dnsSettingsFile), settings, 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("write the task's DNS settings: %w", err)
-	}
-	shared := network.ResolvConf
-	network.ResolvConf = filepath.Join(dir, "resolv.conf")
+	network.ResolvConf = filepath.Join(r.paths.taskFiles(t.Name), "resolv.conf")
+	_ = os.Remove(network.ResolvConf) // with what an earlier attempt has done to it
 	return writeResolvConf(network.ResolvConf, shared, d)
 }
 
@@ -95,24 +90,6 @@ func (r *resolvConfs) UpdateResolvConf(shared string) {
 			r.log.Error(err, "a task still uses the name servers that this node had before", "task", filepath.Base(filepath.Dir(file)))
 		}
 	}
-}
-
-// writeResolvConf keeps the inode of the file, which the task has mounted.
-func writeResolvConf(path, shared string, d dnsSettings) error {
-	text, err := os.ReadFile(shared)
-	if err != nil {
-		return fmt.Errorf("read resolv.conf of tasks: %w", err)
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
-	if err != nil {
-		return fmt.Errorf("write resolv.conf: %w", err)
-	}
-	defer f.Close()
-	content := resolvConf(string(text), d)
-	if _, err := f.WriteString(content); err != nil {
-		return fmt.Errorf("write resolv.conf: %w", err)
-	}
-	return f.Truncate(int64(len(content)))
 }
 
 // resolvConf returns the shared file with the settings of a task in place of its own.

@@ -20,12 +20,14 @@ import (
 // name hosts and what the task mounts.
 func mounts(defaults []specs.Mount, in Input) ([]specs.Mount, error) {
 	var own []specs.Mount
-	if in.Attachment.ResolvConf != "" {
-		own = append(own, Bind(in.Attachment.ResolvConf, "/etc/resolv.conf", "ro"))
-	}
 	access := "rw"
 	if in.Task.Template.ReadOnlyRootFilesystem {
 		access = "ro"
+	}
+	if file := in.Attachment.ResolvConf; path.Dir(file) == in.Files {
+		own = append(own, Bind(file, "/etc/resolv.conf", access))
+	} else if file != "" { // others have it, too
+		own = append(own, Bind(file, "/etc/resolv.conf", "ro"))
 	}
 	own = append(own, Bind(path.Join(in.Files, "hosts"), "/etc/hosts", access), Bind(path.Join(in.Files, "hostname"), "/etc/hostname", access))
 	own = slices.DeleteFunc(append(own, consoleMounts(in)...), func(m specs.Mount) bool {

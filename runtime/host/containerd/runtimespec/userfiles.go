@@ -13,6 +13,8 @@ import (
 	cfs "github.com/containerd/continuity/fs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // The limits of /etc/passwd and /etc/group. The parser takes a hundred bytes of memory for each line.
@@ -40,11 +42,8 @@ func readUserFile(root, name string) (io.Reader, error) {
 	if bytes.Count(data, []byte("\n")) > maxUserFileLines {
 		err = fmt.Errorf("it has more than %d lines", maxUserFileLines)
 	}
-	if p, ok := errors.AsType[*fs.PathError](err); ok { // its path would be one of ours
-		err = p.Err
-	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: read %s of the image: %v", errInvalid, name, err)
+		return nil, fmt.Errorf("%w: read %s of the image: %v", errInvalid, name, osfile.Cause(err))
 	}
 	return bytes.NewReader(data), nil
 }

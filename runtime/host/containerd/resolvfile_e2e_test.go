@@ -1,0 +1,41 @@
+//go:build e2e
+
+package containerd
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host"
+)
+
+// TestTaskWritesResolvConf keeps the edit while the node's servers change, and from all other tasks.
+func TestTaskWritesResolvConf(t *testing.T) {
+	const file, edited = "/etc/resolv.conf", "nameserver 127.0.0.1\n"
+	w := newHarness(t)
+	vpn, other := task("vpn", "sleep"), task("other", "sleep")
+	other.Template.ReadOnlyRootFilesystem = true
+	edit := func(name string) error {
+		return os.WriteFile(fmt.Sprintf("/proc/%d/root%s", w.awaitPhase(name, host.Running).PID, file), []byte(edited), 0)
+	}
+	for ; vpn.Attempt <= 2; vpn.Attempt++ {
+		w.set(vpn, other)
+		pid := w.awaitPhase("vpn", host.Running).PID
+		w.expectText("vpn", file, "nameserver 10.0.1.1\n")
+		w.succeeds(edit("vpn"))
+		if edit("other") == nil {
+			t.Error("the file is writable in a read-only task")
+		}
+		for _, servers := range []string{"nameserver 192.0.2.100\n", "nameserver 192.0.2.1\n"} {
+			w.succeeds(os.WriteFile(w.run+"/resolv.conf", []byte(servers), 0o644))
+			w.host.UpdateResolvConf(w.run + "/resolv.conf")
+			w.expectText("vpn", file, edited)
+			w.expectText("other", file, servers)
+		}
+		w.succeeds(unix.Kill(pid, unix.SIGKILL))
+		w.awaitPhase("vpn", host.Exited)
+	}
+}
