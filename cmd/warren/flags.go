@@ -64,6 +64,8 @@ func runFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "device", Usage: "offer tasks the device `CLASS=PATH`, like serial=/dev/ttyUSB0; PATH may be a pattern"},
 		&cli.BoolFlag{Name: "ipv6-publish", Usage: "open published ports at the IPv6 addresses of this machine, too"},
 		&cli.BoolFlag{Name: "ipv6-outbound", Usage: "let tasks connect to IPv6 hosts, from the address of this machine"},
+		&cli.BoolFlag{Name: "direct-access",
+			Usage: "let other machines reach tasks, virtual IPs, and ports that are published on another network card"},
 		volumePoolFlag(),
 		rebootFlag(),
 		&cli.StringFlag{Name: "containerd", Usage: "use the containerd at this `SOCKET` instead of the built-in one"},
@@ -87,6 +89,7 @@ func readConfig(c *cli.Context) (node.Config, error) {
 	cfg.Containerd = c.String("containerd")
 	cfg.IPv6Publish = c.Bool("ipv6-publish")
 	cfg.IPv6Outbound = c.Bool("ipv6-outbound")
+	cfg.DirectAccess = c.Bool("direct-access")
 	cfg.ReleaseKeys = c.String("release-keys")
 	cfg.WatchConfig = func(ctx context.Context, report func(error)) { watchConfig(ctx, os.Args, report) }
 	cfg.Examine = func() host.Fitness { return check.Fitness(checkConfig(cfg, "")) } // when cfg is complete

@@ -80,7 +80,7 @@ func TestServices(t *testing.T) {
 // breakRules does what network and firewall tools do to rules that they do not know. Warren repairs them.
 func (m *machine) breakRules() {
 	m.T.Helper()
-	const script = `echo 0 >/proc/sys/net/ipv4/ip_forward
+	const script = `echo 1 >/proc/sys/net/ipv4/ip_forward; echo 0 >/proc/sys/net/ipv4/ip_forward
 ip route flush proto 87 && ip address flush dev warren0 && ip link set warren0 down &&
 nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }'`
 	if out, err := m.Program("sh", "-c", script).CombinedOutput(); err != nil {

@@ -85,6 +85,9 @@
 #ipv6-publish: false
 #ipv6-outbound: false
 
+# Let other machines reach tasks and virtual IPs, and not only published ports: warrenctl help networking
+#direct-access: false
+
 # The ports of the ingress, open only while an Ingress selects this node: warrenctl help ingress
 #ingress-http-port: 80
 #ingress-https-port: 443

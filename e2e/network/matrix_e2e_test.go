@@ -1,0 +1,148 @@
+//go:build e2e
+
+package network
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+)
+
+// TestWhoReachesWhat compares a gateway with what it was before Warren. What worked still works, and nothing else
+// becomes reachable but published ports.
+func TestWhoReachesWhat(t *testing.T) {
+	t.Run("host", func(t *testing.T) { testWhoReachesWhat(newSite(newCluster(t), ownRules)) })
+	t.Run("router", func(t *testing.T) { testWhoReachesWhat(newSite(newCluster(t), routerRules, "vpn > plc")) })
+}
+
+func testWhoReachesWhat(s *site) {
+	settings := s.settings()
+	s.startWarren()
+	s.want("with Warren", s.before, withWarren)
+
+	s.gateway.shell("ip link del vpn; ip rule del priority 5270")
+	s.connectVPN()
+	s.gateway.shell(exitNode)
+	s.want("with a VPN that has started later, and takes everything", s.before, withWarren)
+
+	s.reloadFirewall()
+	s.want("after a firewall's reload", s.before, withWarren)
+
+	s.warren("stop")
+	s.want("while warren is stopped", s.before, withWarren)
+
+	// NAT is gone now, and nothing tells a connection to a task from one to a published port.
+	s.reloadFirewall()
+	s.withoutTasks().want("after a reload while warren is stopped", s.before)
+
+	s.gateway.StartManager("--direct-access")
+	s.want("with direct access", s.before, withWarren, withDirectAccess)
+
+	s.warren("stop")
+	s.gateway.StartManager()
+	s.Await("direct access ends", func() bool { return !slices.Contains(s.probe(), "office > virtual IP") })
+	s.want("without direct access again", s.before, withWarren)
+
+	s.warren("stop")
+	s.warren("reset", "--yes")
+	delete(s.clients, "task")
+	s.want("after a reset", s.before)
+	s.gateway.shell("ip rule del priority 5000")
+	if left := s.settings(); left != settings {
+		s.T.Errorf("the machine had\n%s\nand is left with\n%s", settings, left)
+	}
+}
+
+// TestGatewayFromRoutingRelease upgrades from the last release that turned ip_forward on, and goes back to it.
+func TestGatewayFromRoutingRelease(t *testing.T) {
+	u := newUpgrade(t, "0.2.3")
+	s := newSite(u.cluster, ownRules)
+	s.gateway.shell("ip route replace throw 10.0.0.0/15 table 52") // that release needs it
+	s.startWarren()
+	worked := []string{"office > published port", "office > remote port", "task > plc", "gateway > virtual IP"}
+	s.awaitOpen("with 0.2.3", append(worked, "office > plc", "office > task"))
+	rules := func() string { return s.gateway.shell("ip rule | grep -v /0xf000000 | sort") }
+	oldRules := rules()
+	replace := func(binDir string) {
+		s.warren("stop")
+		s.gateway.BinDir = binDir
+		s.gateway.StartManager()
+	}
+
+	replace("")
+	s.awaitOpen("after the upgrade", append(withWarren, "office > plc")) // the owner may rely on it
+	s.Await("tasks are closed", func() bool { return !slices.Contains(s.probe(), "office > task") })
+	s.gateway.shell("echo 0 >/proc/sys/net/ipv4/ip_forward")
+	s.want("once the owner has turned routing off", s.before, withWarren)
+
+	replace(u.old)
+	s.Await("0.2.3 has its routing rules back", func() bool { return rules() == oldRules })
+	s.awaitOpen("after the way back", append(worked, "office > virtual IP"))
+	s.gateway.shell("nft delete chain ip warren forwarding") // as the help says
+	s.awaitOpen("without the chain", append(worked, "office > plc", "office > task"))
+}
+
+var (
+	neighbours = []string{"office", "plc", "vpn"}
+
+	withWarren = slices.Concat(
+		pairs(append(neighbours, "gateway", "task"), "published port", "remote port"),
+		pairs(append(neighbours, "gateway", "task", "internet"), "published port on lte", "remote port on lte"),
+		pairs([]string{"plc", "gateway", "task"}, "port of the field"),
+		pairs([]string{"gateway", "task"}, "task", "remote task", "virtual IP", "names of tasks"),
+		pairs([]string{"task"}, "office", "plc", "vpn", "ssh", "ssh on lte", "console", "dnsmasq"),
+	)
+	// A task of another node does not answer by way of this one.
+	withDirectAccess = pairs(neighbours, "task", "virtual IP", "names of tasks", "port of the field")
+)
+
+// pairs returns the cells of the matrix for some clients and targets.
+func pairs(clients []string, targets ...string) (cells []string) {
+	for _, client := range clients {
+		for _, target := range targets {
+			cells = append(cells, cell(client, target))
+		}
+	}
+	return cells
+}
+
+func cell(client, target string) string { return client + " > " + target }
+
+func except(cells, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(cells), func(c string) bool { return slices.Contains(others, c) })
+}
+
+// awaitOpen waits until some cells are open, and returns all that are.
+func (s *site) awaitOpen(when string, cells []string) (open []string) {
+	s.T.Helper()
+	logged := "[]"
+	s.Await(when+", all connections work", func() bool {
+		open = s.probe()
+		missing := except(cells, open)
+		if text := fmt.Sprintf("%q", missing); text != logged {
+			s.T.Logf("%s, waiting for %s", when, text)
+			logged = text
+		}
+		return len(missing) == 0
+	})
+	return open
+}
+
+// want checks that exactly these cells are open.
+func (s *site) want(when string, lists ...[]string) {
+	s.T.Helper()
+	cells := slices.Concat(lists...)
+	s.awaitOpen(when, cells)
+	if extra := except(s.probe(), cells); len(extra) > 0 {
+		s.T.Errorf("%s, these are open, too: %q", when, extra)
+	}
+}
+
+// withoutTasks returns the part of the matrix that is about the machines alone.
+func (s *site) withoutTasks() *site {
+	part := *s
+	part.clients, part.targets = maps.Clone(s.clients), s.machineTargets()
+	delete(part.clients, "task")
+	return &part
+}

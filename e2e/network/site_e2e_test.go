@@ -1,0 +1,256 @@
+//go:build e2e
+
+package network
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/miekg/dns"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// site is a gateway with a strict rp_filter and dnsmasq, and the machines around it:
+//
+//	eth0   the office, and a second node
+//	field  a PLC
+//	lte    a client on the internet, which a rule by source address leads back to
+//	vpn    a server of the company, in a table of its own as with Tailscale
+type site struct {
+	*cluster
+	gateway, office, vpn *machine
+	firewall             string            // the owner's script
+	clients              map[string]string // network namespaces
+	targets              map[string]string // addresses with ports
+	before               []string          // the cells of the matrix that were open without Warren
+}
+
+const (
+	ownRules = `nft flush ruleset
+iptables -A INPUT -i eth0 -p tcp --dport 23 -j DROP
+`
+	// routerRules are as with Docker and a subnet router.
+	routerRules = ownRules + `iptables -P FORWARD DROP
+iptables -A FORWARD -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+iptables -A FORWARD -i vpn -o field -j ACCEPT
+echo 1 >/proc/sys/net/ipv4/ip_forward
+`
+	// exitNode leaves out the local networks, and the client on the other uplink.
+	exitNode = `for lan in 198.51.100.0/24 192.168.7.0/24 192.0.2.0/24 203.0.113.0/24; do
+	ip route add throw $lan table 52
+done
+ip route add default via 100.64.0.2 table 52
+ip rule add priority 5000 table 52
+`
+	siteServices = `apiVersion: warren.io/v1
+kind: Service
+metadata: {name: db}
+spec:
+  image: warren.io/hello:1
+  placement: {constraints: [node.name == gateway]}
+  ports: [{port: 80, targetPort: 8080}]
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: remote}
+spec:
+  image: warren.io/hello:1
+  placement: {constraints: [node.name == worker]}
+  ports: [{port: 8002, targetPort: 8080, publish: Cluster}]
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: web}
+spec:
+  image: warren.io/hello:1
+  placement: {constraints: [node.name == gateway]}
+  ports: [{port: 8000, targetPort: 8080, publish: Cluster}]
+  nodePorts: [{hostIP: 192.168.7.1, hostPort: 8001, targetPort: 8080}]
+`
+)
+
+// newSite builds the site, and records who reaches what. The firewall has to open the routed cells.
+func newSite(c *cluster, firewall string, routed ...string) *site {
+	s := &site{cluster: c, firewall: firewall}
+	s.gateway, s.office, s.vpn = c.machine("gateway"), c.machine("office"), c.machine("vpn")
+	plc, internet := c.machine("plc"), c.machine("internet")
+	s.gateway.shell("cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 0 >conf/default/rp_filter; echo 1 >conf/all/rp_filter")
+	s.office.shell("ip route replace default via " + s.gateway.Address.Addr().String())
+	s.connect("field", plc, "192.168.7", "192.168.7.2")
+	s.connect("lte", internet, "203.0.113", "192.0.2.77")
+	s.gateway.shell(`ip route add default via 203.0.113.2 table 100
+		ip route add throw 198.51.100.0/24 table 100
+		ip route add throw 192.168.7.0/24 table 100
+		ip rule add from 203.0.113.1 table 100
+		ip rule add priority 5210 fwmark 0x80000/0xff0000 table main
+		ip rule add priority 5230 fwmark 0x80000/0xff0000 table default
+		ip rule add priority 5250 fwmark 0x80000/0xff0000 unreachable`)
+	s.connectVPN()
+	s.reloadFirewall()
+	s.startDnsmasq()
+
+	s.clients, s.targets = map[string]string{}, s.machineTargets()
+	for _, m := range c.machines {
+		s.clients[m.Name] = m.NetNS
+		m.acceptAt(":22")
+	}
+	s.gateway.acceptAt(":23")
+	s.before = s.awaitOpen("before Warren", slices.Concat(routed,
+		pairs(append(neighbours, "gateway"), "ssh", "ssh on lte", "dnsmasq"),
+		pairs([]string{"gateway"}, neighbours...),
+		pairs([]string{"gateway", "plc", "vpn"}, "console"),
+		pairs([]string{"internet"}, "ssh on lte")))
+	if slices.Contains(s.before, "office > plc") || slices.Contains(s.before, "office > console") {
+		c.T.Fatalf("too much is open before Warren: %q", s.before)
+	}
+	return s
+}
+
+func (s *site) machineTargets() map[string]string {
+	own := s.gateway.Address.Addr().String()
+	return map[string]string{
+		"office": s.office.Address.Addr().String() + ":22", "plc": "192.168.7.2:22", "vpn": "10.9.0.7:22",
+		"ssh": own + ":22", "ssh on lte": "203.0.113.1:22", "console": own + ":23", "dnsmasq": own + ":53",
+	}
+}
+
+// connect moves a machine behind a link of the gateway. The network is given by its first three bytes.
+func (s *site) connect(link string, m *machine, network, source string) {
+	s.gateway.shell(fmt.Sprintf(`ip link add %[1]s up type veth peer far netns %[2]s
+		ip address add %[3]s.1/24 dev %[1]s`, link, m.NetNS, network))
+	m.shell(fmt.Sprintf(`ip address flush eth0
+		ip link set far up
+		echo 2 >/proc/sys/net/ipv4/conf/far/arp_announce
+		ip address add %[1]s.2/24 dev far
+		ip address replace %[2]s dev lo
+		ip route add %[1]s.1 dev far src %[2]s
+		ip route replace default via %[1]s.1 src %[2]s`, network, source))
+}
+
+func (s *site) connectVPN() {
+	s.connect("vpn", s.vpn, "100.64.0", "10.9.0.7")
+	s.gateway.shell("ip route add 10.0.0.0/8 via 100.64.0.2 table 52; ip rule add priority 5270 table 52")
+}
+
+func (s *site) reloadFirewall() { s.gateway.shell(s.firewall) }
+
+func (s *site) startDnsmasq() {
+	if out, err := exec.Command("../../hack/name-servers").CombinedOutput(); err != nil {
+		s.T.Fatalf("hack/name-servers: %v\n%s", err, out)
+	}
+	root, _ := filepath.Abs("../../.build/name-servers")
+	cmd := s.gateway.Program(root+"/usr/sbin/dnsmasq", "-d", "--conf-file=/dev/null", "--no-resolv",
+		"--address=/printer.example/"+printerAddress)
+	cmd.Env = append(cmd.Env, "LD_LIBRARY_PATH="+root+"/libraries")
+	if err := cmd.Start(); err != nil {
+		s.T.Fatal(err)
+	}
+	s.T.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+}
+
+// acceptAt accepts connections until the test ends.
+func (m *machine) acceptAt(address string) {
+	var l net.Listener
+	if err := m.Do(func() (err error) { l, err = net.Listen("tcp4", address); return err }); err != nil {
+		m.T.Fatal(err)
+	}
+	m.T.Cleanup(func() { l.Close() })
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			conn.Close()
+		}
+	}()
+}
+
+// startWarren makes the gateway a manager, with networks that the VPN has a route to.
+func (s *site) startWarren() {
+	m, worker := s.gateway, s.machine("worker")
+	m.StartManager("--task-network", "10.0.0.0/16", "--service-network", "10.1.0.0/16")
+	m.AwaitNodes(v1.NodeReady, m.Name)
+	worker.Join(m)
+	m.AwaitNodes(v1.NodeReady, m.Name, worker.Name)
+	m.ImportImage(m)
+	worker.ImportImage(m)
+	m.Apply(siteServices)
+	tasks := m.awaitTasks(3)
+	db, remote, web := tasks[0], tasks[1], tasks[2]
+	s.clients["task"] = filepath.Join(m.RunDir, "netns", web.Metadata.Name)
+	own := m.Address.Addr().String()
+	maps.Copy(s.targets, map[string]string{
+		"published port": own + ":8000", "published port on lte": "203.0.113.1:8000",
+		"remote port": own + ":8002", "remote port on lte": "203.0.113.1:8002",
+		"port of the field": "192.168.7.1:8001",
+		"task":              db.Status.Address + ":8080",
+		"remote task":       remote.Status.Address + ":8080",
+		"virtual IP":        m.vip("db", 1) + ":80",
+		"names of tasks":    "10.0.1.1:53",
+	})
+}
+
+// warren runs a command that ends the gateway's node.
+func (s *site) warren(args ...string) {
+	s.T.Helper()
+	if out, err := s.gateway.Warren(args...).CombinedOutput(); err != nil {
+		s.T.Fatalf("warren %s: %v\n%s", args, err, out)
+	}
+	<-s.gateway.Exited
+}
+
+// settings returns what a reset has to restore.
+func (s *site) settings() string {
+	return s.gateway.shell("ip rule; iptables -S; nft list tables; grep -r . /proc/sys/net/ipv4/conf | sort")
+}
+
+// probe returns the cells of the matrix that are open.
+func (s *site) probe() (open []string) {
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	for client, namespace := range s.clients {
+		for target, address := range s.targets {
+			all.Go(func() {
+				if s.reaches(namespace, target, address) {
+					mu.Lock()
+					defer mu.Unlock()
+					open = append(open, cell(client, target))
+				}
+			})
+		}
+	}
+	all.Wait()
+	slices.Sort(open)
+	return open
+}
+
+func (s *site) reaches(namespace, target, address string) bool {
+	ctx, cancel := context.WithTimeout(s.T.Context(), 900*time.Millisecond)
+	defer cancel()
+	isDNS := strings.HasSuffix(address, ":53")
+	network := "tcp4"
+	if isDNS {
+		network = "udp4"
+	}
+	conn, err := dial(namespace)(ctx, network, address)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	if !isDNS {
+		return true
+	}
+	name := "db.warren."
+	if target == "dnsmasq" {
+		name = printerName
+	}
+	query := new(dns.Msg).SetQuestion(name, dns.TypeA)
+	reply, _, err := new(dns.Client).ExchangeWithConnContext(ctx, query, &dns.Conn{Conn: conn})
+	return err == nil && len(reply.Answer) > 0
+}
