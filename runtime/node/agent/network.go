@@ -85,7 +85,8 @@ func (a *Agent) openServices(ctx context.Context) {
 		Resync: services, OnEvent: a.OnEvent, OnApply: a.Metrics.VIPsUpdated, OnHeldPorts: a.enqueue(blockages.Name)}
 	balancer.DirectAccess = a.DirectAccess
 	a.openIPv6Ports(ctx, balancer)
-	guard := &isolation.Guard{Bridge: network.Bridge, Network: a.network.Current}
+	balancer.RelayBroadcasts(ctx)
+	guard := &isolation.Guard{Bridge: network.Bridge, Network: a.network.Current, Links: a.network.Links}
 	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.enqueue(tasks.Name)}
 	a.Controllers.Admission.Addresses = a.openAddresses(ctx)
 	a.Controllers.Clients = taskClients
