@@ -93,6 +93,7 @@ func (w *worker) step() bool {
 		w.stopFailed(host.ReasonNamespaceLost, "stopped for a restart of "+want.Namespaces.Owner)
 	default:
 		w.followDevices(want)
+		w.adoptLAN(want)
 		return w.waitForEvent()
 	}
 	return true
@@ -268,7 +269,7 @@ func (w *worker) startAttempt(want host.Task) {
 		w.publishPulling("its image is there; it starts when there is room", time.Time{}, v1.ReasonPrepared)
 		return
 	}
-	if !w.awaitNetwork(want) || !w.awaitAdmission(want) {
+	if !w.awaitNetwork(want) || !w.awaitAdmission(want) || !w.awaitLAN(want) {
 		return
 	}
 	want.Template.ImageCredentials = "" // they do not get into the container
