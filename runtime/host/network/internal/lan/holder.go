@@ -152,7 +152,7 @@ func (h *holder) listen(ctx context.Context, conn *arpConn) {
 
 func (h *holder) reportUnavailable(cause error, pending bool) {
 	h.endListening()
-	problem := fmt.Sprintf("its LAN address %s is unavailable: %v", h.address.Addr(), cause)
+	problem := fmt.Sprintf("cannot use its LAN address %s: %v", h.address.Addr(), cause)
 	h.publish(host.LANState{Pending: pending, Problem: problem})
 }
 
