@@ -30,7 +30,11 @@ func (c *container) ownSnapshotKey() string {
 	if c.rec.keepFiles {
 		attempt = 0
 	}
-	return fmt.Sprintf("%s%s-%d-%d", images.TaskPrefix, c.name, c.rec.uid, attempt)
+	return rootKey(c.name, c.rec.uid, attempt)
+}
+
+func rootKey(container string, uid int64, attempt int) string {
+	return fmt.Sprintf("%s%s-%d-%d", images.TaskPrefix, container, uid, attempt)
 }
 
 // makeRootFS returns an empty writable layer on the image, unless the task keeps that of an earlier attempt.

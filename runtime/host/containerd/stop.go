@@ -350,8 +350,10 @@ func (c *container) removeAll(leftovers, failed bool) error {
 			return err
 		}
 	}
-	if err := c.h.retryWithRoom(func() error { return c.removeRootFS(ctx) }); err != nil {
-		return err
+	if !c.leavesRootFS() {
+		if err := c.h.retryWithRoom(func() error { return c.removeRootFS(ctx) }); err != nil {
+			return err
+		}
 	}
 	if err := c.h.endLease(c.name); err != nil {
 		return err

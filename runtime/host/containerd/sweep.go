@@ -91,7 +91,7 @@ func (h *Host) orphanKinds() []orphanKind {
 		// containerd puts a dot before the name of a bundle while it removes it.
 		{"bundle", h.shims.listBundles, func(name string) string { return strings.TrimPrefix(name, ".") }, plain(h.shims.removeBundle)},
 		{"socket", h.listSockets, nobody, removeIn(h.paths.shimSockets)},
-		{"root file system", h.listSnapshots, nobody, h.removeSnapshot},
+		{"root file system", h.orphanedRoots, nobody, h.removeSnapshot},
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
 		{"files", listDir(h.paths.tasks), sameName, removeIn(h.paths.tasks)},
 		{"emptyDirs", listDir(h.paths.emptyDirs), sameName, removeIn(h.paths.emptyDirs)},
