@@ -270,6 +270,9 @@ func taskIndex(o meta.Object) []meta.IndexEntry {
 	for _, s := range t.Spec.AllSources() {
 		out = append(out, meta.IndexEntry{Index: BySource, Value: s.Key().String()})
 	}
+	for _, name := range ServicesNeededBy(t) {
+		out = append(out, meta.IndexEntry{Index: BySource, Value: meta.Key{Kind: "Service", Name: name}.String()})
+	}
 	return out
 }
 

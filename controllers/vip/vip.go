@@ -25,7 +25,7 @@ type Controller struct {
 // Contract implements control.Controller.
 func (Controller) Contract() control.Contract {
 	return control.Contract{
-		Name: "vip", Kind: "Service", Runs: control.OnLeader, Batch: true, OtherItems: isolatedJobs,
+		Name: "vip", Kind: "Service", Runs: control.OnLeader, Batch: true, OtherItems: otherItems,
 		Reads: []control.Input{
 			{Kind: "Service", Items: trigger.Unless(sameService, trigger.Itself)},
 			{Kind: "Task", Items: trigger.Unless(sameTask, trigger.ServiceOf)},
@@ -38,6 +38,15 @@ func (Controller) Contract() control.Contract {
 		},
 		Writes: []string{"VIP", "VIP.spec", "Task.status.{released,announced}"},
 	}
+}
+
+// otherItems returns the work items that are no services: jobs, and the VIPs of deleted services.
+func otherItems(s *control.Snapshot) []string {
+	isOrphan := func(v *v1.VIP) bool {
+		_, exists := s.Get(meta.Key{Kind: v.Metadata.Owner.Kind, Name: v.Metadata.Owner.Name})
+		return !exists
+	}
+	return append(isolatedJobs(s), trigger.Names(s, v1.VIPKind, isOrphan)...)
 }
 
 // sameService ignores changes of the status, except for the template that gets connections.
@@ -80,12 +89,13 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		return c.reconcileJob(tx, job), nil
 	}
 	svc, ok := control.Get[v1.Service](tx, name)
-	if !ok {
-		return control.Result{}, nil // its VIP is removed with its owner
-	}
 	vip, there := control.Get[v1.VIP](tx, name)
-	if there && vip.Metadata.Owner != meta.OwnerOf(svc) {
-		return control.Result{}, nil // it belongs to an earlier service; its removal triggers another run
+	if there && (!ok || vip.Metadata.Owner != meta.OwnerOf(svc)) {
+		windDown(tx, vip)
+		return control.Result{}, nil // its removal triggers another run
+	}
+	if !ok {
+		return control.Result{}, nil
 	}
 	var had v1.VIPSpec
 	if there {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"warren.io/warren/apis/meta"
 )
@@ -12,7 +13,11 @@ import (
 // GarbageCollector deletes objects whose owner is gone, and releases deleted objects that are only held by finalizers of something
 // that is gone. It is the only controller in this package. Its items are owners and hosts that may be gone; the item "" checks all
 // objects once at the start.
-type GarbageCollector struct{ Kinds meta.Kinds }
+type GarbageCollector struct {
+	Kinds meta.Kinds
+	// Delay, if set, keeps an orphan for as long as it returns a time after which to ask again.
+	Delay func(tx *Tx, orphan meta.Object) time.Duration
+}
 
 // Contract implements Controller.
 func (c GarbageCollector) Contract() Contract {
@@ -52,11 +57,8 @@ func ownerKey(w meta.Owner) string { return w.Kind + "/" + w.Name + "/" + strcon
 
 // Reconcile implements Controller.
 func (c GarbageCollector) Reconcile(_ context.Context, tx *Tx, name string) (Result, error) {
-	drop := func(o meta.Object) {
-		if tx.Room() > 0 && o.Meta().Deleted.IsZero() && !tx.ownerExists(o.Meta().Owner) {
-			tx.deleteOrphan(o)
-		}
-	}
+	var candidates []meta.Object
+	consider := func(o meta.Object) { candidates = append(candidates, o) }
 	forsake := func(o meta.Object) {
 		if tx.Room() > 0 && c.hostGone(tx, o) {
 			tx.Reason(o, nil, "%s, where it was, is gone", hostOf(c.Kinds, o))
@@ -65,19 +67,38 @@ func (c GarbageCollector) Reconcile(_ context.Context, tx *Tx, name string) (Res
 	}
 	switch home, isHome := strings.CutPrefix(name, "on "); {
 	case name == "":
-		tx.all(drop)
+		tx.all(consider)
 		tx.all(forsake)
 	case isHome:
 		if kind, name, _ := strings.Cut(home, "/"); !tx.exists(meta.Key{Kind: kind, Name: name}) {
 			tx.where("", byHost, home, forsake)
 		}
 	default:
-		tx.where("", byOwner, name, drop)
+		tx.where("", byOwner, name, consider)
+	}
+	return c.Collect(tx, candidates), nil
+}
+
+// Collect deletes those of some objects whose owner is gone.
+func (c GarbageCollector) Collect(tx *Tx, candidates []meta.Object) (next Result) {
+	for _, o := range candidates {
+		if tx.Room() == 0 || !o.Meta().Deleted.IsZero() || tx.ownerExists(o.Meta().Owner) {
+			continue
+		}
+		var delay time.Duration
+		if c.Delay != nil {
+			delay = c.Delay(tx, o)
+		}
+		if delay == 0 {
+			tx.deleteOrphan(o)
+		} else if next.After == 0 || delay < next.After {
+			next.After = delay
+		}
 	}
 	if tx.Room() == 0 {
-		return Result{After: 1}, nil // the rest with the next commit
+		return Result{After: 1} // the rest with the next commit
 	}
-	return Result{}, nil
+	return next
 }
 
 // hostGone reports whether an object is only held by finalizers of something that is gone.

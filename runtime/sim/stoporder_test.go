@@ -1,0 +1,49 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/store"
+)
+
+// TestStopOrder deletes services on three nodes. Each serves until its clients are gone, and then nothing is left.
+func TestStopOrder(t *testing.T) {
+	for seed := range uint64(5) {
+		w := New(Config{Seed: seed, Nodes: 3, Lag: 200 * time.Millisecond, StepTime: time.Second, LostAnswers: 20})
+		chain := []string{"db", "api", "till"}
+		var deletions []store.Op
+		for i, name := range chain {
+			w.mustCommit(store.CreateOp(Service(name, "hello:1", 2, func(s *v1.Service) {
+				s.Spec.Networks = []string{"shop"}
+				if i > 0 {
+					s.Spec.DependsOn = []v1.Dependency{{Service: chain[i-1]}}
+				}
+			})))
+			key := meta.Key{Kind: v1.ServiceKind.Name, Name: name}
+			deletions = append(deletions, store.Op{Verb: store.Delete, Key: key, Guard: store.Any})
+		}
+		if err := w.Run(time.Minute); err != nil || len(w.check.tasks) != 6 {
+			t.Fatalf("seed %d: %d tasks, %v", seed, len(w.check.tasks), err)
+		}
+		w.mustCommit(deletions...)
+		// No timeout ends this early, so each step has to be triggered by the one before.
+		for end := w.now.Add(14 * time.Second); len(w.check.tasks)+len(w.check.vips) > 0; {
+			if err := w.Run(20 * time.Millisecond); err != nil || w.now.After(end) {
+				t.Fatalf("seed %d: %d tasks and %d VIPs are left, %v", seed, len(w.check.tasks), len(w.check.vips), err)
+			}
+			for name, client := range w.check.tasks {
+				if w.check.vips[client.Spec.Service] == nil {
+					t.Fatalf("seed %d: %s has lost its network", seed, name)
+				}
+				for _, needed := range v1.ServicesNeededBy(client) {
+					if vip := w.check.vips[needed]; vip == nil || len(vip.Spec.Backends) != 2 {
+						t.Fatalf("seed %d: %s has lost %s", seed, name, needed)
+					}
+				}
+			}
+		}
+	}
+}
