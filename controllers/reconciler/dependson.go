@@ -10,11 +10,11 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// relatedServices returns the services that follow a service, and the one whose network it shares.
+// relatedServices returns the services that follow a service, and the one whose namespaces it shares.
 func relatedServices(s *control.Snapshot, key meta.Key) []string {
 	names := servicesUsing(s, key)
-	if o, ok := s.Get(key); ok && o.(*v1.Service).Spec.NetworkOf != "" {
-		names = append(names, o.(*v1.Service).Spec.NetworkOf)
+	if o, ok := s.Get(key); ok && o.(*v1.Service).Spec.NamespaceOwner() != "" {
+		names = append(names, o.(*v1.Service).Spec.NamespaceOwner())
 	}
 	return names
 }

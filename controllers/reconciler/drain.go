@@ -94,7 +94,7 @@ func worksBetter(successor, older *v1.Task) bool {
 func (d *planner) keepMoving(s slot, t, newest *v1.Task) {
 	switch why, _ := d.whyMoves(t); {
 	case v1.WaitsForPredecessor(newest):
-		d.drop(t, asked("%s, and %s starts only when it has stopped: %s", why, newest.Metadata.Name, oneWriter))
+		d.drop(t, asked("%s, and %s starts only when it has stopped: %s", why, newest.Metadata.Name, whyApart(t)))
 		return
 	case d.keepsApart(t):
 		d.explain(t, "%s; it stops when a node can take its successor %s", why, newest.Metadata.Name)

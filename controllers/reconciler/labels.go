@@ -18,13 +18,16 @@ func setOf(svc *v1.Service, nodes []*v1.Node) string {
 	return set
 }
 
-// labelTasks updates the label of the set and the host paths to create on existing tasks, in place. It reports whether the commit had
-// room for all of them.
+// labelTasks updates the label of the set, the host paths to create and the dependencies on existing tasks, in place.
+// It reports whether the commit had room for all of them.
 func labelTasks(tx *control.Tx, w *observed, removed []*v1.Task) bool {
 	set, paths := setOf(w.svc, w.nodes), w.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths]
+	needs := dependencyList(w.svc)
 	for _, t := range w.liveTasks() {
 		want := cmp.Or(set, t.Spec.Labels[v1.SetLabel])
-		if t.Metadata.Labels[v1.SetLabel] == want && t.Metadata.Annotations[v1.AnnotationCreateHostPaths] == paths || slices.Contains(removed, t) {
+		has := t.Metadata.Annotations
+		isAnnotated := has[v1.AnnotationCreateHostPaths] == paths && has[v1.AnnotationDependsOn] == needs
+		if t.Metadata.Labels[v1.SetLabel] == want && isAnnotated || slices.Contains(removed, t) {
 			continue
 		}
 		if tx.Room() == 0 {
@@ -33,6 +36,7 @@ func labelTasks(tx *control.Tx, w *observed, removed []*v1.Task) bool {
 		control.Modify(tx, t, func(t *v1.Task) {
 			setLabel(t, want)
 			t.Metadata.Annotate(v1.AnnotationCreateHostPaths, paths)
+			t.Metadata.Annotate(v1.AnnotationDependsOn, needs)
 		})
 	}
 	return true

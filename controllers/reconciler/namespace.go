@@ -8,35 +8,78 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// sharing is how a service is tied to others by a shared network namespace.
+// sharing is how a service is tied to others by shared namespaces.
 type sharing struct {
-	// owners are the tasks of the service in networkOf that have a node, the one for new tasks first.
+	// owners are the tasks of its NamespaceOwner that have a node, the one for new tasks first.
 	owners []*v1.Task
-	// exists reports whether a task is there and not being deleted. It is nil if no task shares a network.
+	// exists reports whether a task is there and not being deleted. It is nil if no task shares a namespace.
 	exists func(task string) bool
-	// anchor is the node with the data of guest, a service that shares the network of this one's first task; "" if there is none.
+	// anchor is the node with the data of guest, a service that shares namespaces of this one's first task; "" if there is none.
 	anchor, guest string
+	guestShares   string // see sharedPart
 }
 
-// checkSharing finds the services that a service shares a network namespace with.
+// namespace is where a template gets one of the namespaces that tasks can share.
+type namespace struct {
+	name, field, hostField string
+	owner                  string
+	onHost                 bool
+}
+
+func namespacesOf(t *v1.TaskTemplate) []namespace {
+	return []namespace{
+		{"network", "networkOf", "hostNetwork", t.NetworkOf, t.HostNetwork},
+		{"IPC namespace", "ipcOf", "hostIPC", t.IPCOf, t.HostIPC},
+		{"PID namespace", "pidOf", "hostPID", t.PIDOf, t.HostPID},
+	}
+}
+
+// sharedBy returns the namespaces that a template has from another service.
+func sharedBy(guest *v1.TaskTemplate) []namespace {
+	return slices.DeleteFunc(namespacesOf(guest), func(n namespace) bool { return n.owner == "" })
+}
+
+// sharedPart names them in a message.
+func sharedPart(guest *v1.TaskTemplate) string {
+	if shared := sharedBy(guest); len(shared) == 1 {
+		return shared[0].name
+	}
+	return "namespaces"
+}
+
+// notOwned returns a namespace that a guest asks for and that is not the owner's to share, or nil. So a guest never
+// gets one of the node without the permission for that.
+func notOwned(guest, owner *v1.TaskTemplate) *namespace {
+	wanted := namespacesOf(guest)
+	for i, n := range namespacesOf(owner) {
+		if wanted[i].owner != "" && (n.owner != "" || n.onHost) {
+			return &n
+		}
+	}
+	return nil
+}
+
+// checkSharing finds the services that a service shares namespaces with.
 func (s *dependencies) checkSharing(tx *control.Tx, svc *v1.Service) {
 	s.exists = func(name string) bool {
 		t, ok := control.Get[v1.Task](tx, name)
 		return ok && t.Metadata.Deleted.IsZero()
 	}
 	s.findAnchor(tx, svc)
-	name := svc.Spec.NetworkOf
+	guest, name := &svc.Spec.TaskTemplate, svc.Spec.NamespaceOwner()
 	if name == "" {
 		return
 	}
 	switch other, ok := control.Get[v1.Service](tx, name); {
 	case !ok:
-		s.setMissing("service %s, which networkOf names, does not exist", name)
-	case other.Spec.NetworkOf != "" || other.Spec.HostNetwork:
-		s.setMissing("service %s, which networkOf names, has no network of its own: it has networkOf or hostNetwork", name)
+		s.setMissing("service %s, which %s names, does not exist", name, sharedBy(guest)[0].field)
+	case notOwned(guest, &other.Spec.TaskTemplate) != nil:
+		n := notOwned(guest, &other.Spec.TaskTemplate)
+		s.setMissing("service %s, which %s names, has no %s of its own: it has %[2]s or %[4]s",
+			name, n.field, n.name, n.hostField)
 	default:
 		s.owners = slices.DeleteFunc(liveTasksOf(tx, other), func(t *v1.Task) bool {
-			return t.Spec.Node == "" || t.Spec.NetworkOf != "" || t.Spec.HostNetwork
+			return t.Spec.Node == "" || notOwned(guest, &t.Spec.TaskTemplate) != nil
 		})
 		slices.SortFunc(s.owners, func(a, b *v1.Task) int {
 			return cmp.Or(cmp.Compare(a.Spec.Slot, b.Spec.Slot), cmp.Compare(a.Spec.OnlyNode, b.Spec.OnlyNode), cmp.Compare(countOf(b), countOf(a)))
@@ -44,20 +87,30 @@ func (s *dependencies) checkSharing(tx *control.Tx, svc *v1.Service) {
 	}
 }
 
-// findAnchor keeps a service on the node where a service that shares its network has data, unless it has data of its own.
+// findAnchor keeps a service on the node where a service that shares its namespaces has data, unless it has data of its own.
 func (s *dependencies) findAnchor(tx *control.Tx, svc *v1.Service) {
-	if svc.Spec.Mode != v1.Replicated {
+	if svc.Spec.Mode != v1.Replicated || svc.Spec.NamespaceOwner() != "" { // a guest follows its owner
 		return
 	}
-	for _, guest := range control.Where[v1.Service](tx, v1.BySource, svc.Key().String()) {
-		if guest.Spec.NetworkOf != svc.Metadata.Name || dataNode(tx, svc) != "" {
-			continue
+	for _, guest := range guestsOf(tx, svc) {
+		if dataNode(tx, svc) != "" {
+			return
 		}
 		if n, ok := control.Get[v1.Node](tx, dataNode(tx, guest)); ok {
-			s.anchor, s.guest = n.Metadata.Name, guest.Metadata.Name
+			s.anchor, s.guest, s.guestShares = n.Metadata.Name, guest.Metadata.Name, sharedPart(&guest.Spec.TaskTemplate)
 			return
 		}
 	}
+}
+
+// guestsOf returns the services that share namespaces of a service without an owner, and their guests in turn.
+func guestsOf(tx *control.Tx, svc *v1.Service) (all []*v1.Service) {
+	for _, other := range control.Where[v1.Service](tx, v1.BySource, svc.Key().String()) {
+		if other.Spec.NamespaceOwner() == svc.Metadata.Name {
+			all = append(append(all, other), guestsOf(tx, other)...)
+		}
+	}
+	return all
 }
 
 // dataNode returns the node that has a volume of a service, or a host path that it has written, or "".
@@ -76,7 +129,7 @@ func dataNode(tx *control.Tx, svc *v1.Service) string {
 	return cmp.Or(svc.Status.Nodes...)
 }
 
-// sharedNode returns the node on which the next task of a slot has to run for the sake of a shared network, or "".
+// sharedNode returns the node on which the next task of a slot has to run for the sake of shared namespaces, or "".
 func (w *observed) sharedNode(s slot) string {
 	switch {
 	case len(w.owners) > 0:
@@ -87,18 +140,18 @@ func (w *observed) sharedNode(s slot) string {
 	return ""
 }
 
-// lacksOwner reports whether new tasks have no network namespace to run in.
-func (w *observed) lacksOwner() bool { return w.svc.Spec.NetworkOf != "" && len(w.owners) == 0 }
+// lacksOwner reports whether new tasks have no task whose namespaces they could share.
+func (w *observed) lacksOwner() bool { return w.svc.Spec.NamespaceOwner() != "" && len(w.owners) == 0 }
 
-// shareNetwork ties a new task to the one whose network it shares.
-func (d *planner) shareNetwork(t *v1.Task, s slot) {
+// shareNamespaces ties a new task to the one whose namespaces it shares.
+func (d *planner) shareNamespaces(t *v1.Task, s slot) {
 	t.Metadata.Annotate(v1.AnnotationSharedNetworkNode, d.sharedNode(s))
 	if len(d.owners) > 0 {
 		t.Spec.NetworkTask = d.owners[0].Metadata.Name
 	}
 }
 
-// dropStranded removes the tasks whose network namespace is going, and pending tasks that wait for the wrong node. Their slots are
+// dropStranded removes the tasks whose shared namespaces are going, and pending tasks that wait for the wrong node. Their slots are
 // filled again like any other.
 func (d *planner) dropStranded() {
 	for _, t := range d.liveTasks() {
@@ -108,7 +161,7 @@ func (d *planner) dropStranded() {
 		case d.tasks[s] != t && d.leaving[s] != t, done, d.room == 0:
 			continue
 		case t.Spec.NetworkTask != "" && !d.exists(t.Spec.NetworkTask):
-			why = happened("%s, whose network it shared, is gone", t.Spec.NetworkTask)
+			why = happened("%s, whose %s it shared, is gone", t.Spec.NetworkTask, sharedPart(&t.Spec.TaskTemplate))
 		case t.Spec.NetworkTask == "" && t.Spec.Node == "" && pinned != "" && pinned != d.sharedNode(s):
 			why = happened("it no longer needs to run on node %s", pinned)
 		default:
@@ -125,12 +178,12 @@ func (d *planner) dropStranded() {
 	}
 }
 
-// awayFromAnchor returns why a task has to move to the data of a service that shares its network, or "".
+// awayFromAnchor returns why a task has to move to the data of a service that shares its namespaces, or "".
 func (w *observed) awayFromAnchor(t *v1.Task) string {
 	if w.anchor == "" || t.Spec.Slot != 1 || t.Spec.Node == "" || t.Spec.Node == w.anchor {
 		return ""
 	}
-	return "service " + w.guest + " shares its network, and has its data on node " + w.anchor
+	return "service " + w.guest + " shares its " + w.guestShares + ", and has its data on node " + w.anchor
 }
 
 // waitsAtAnchor reports whether a task stays on a node that is down, since its successor could run nowhere else.
@@ -138,6 +191,7 @@ func (d *planner) waitsAtAnchor(t *v1.Task) bool {
 	if t.Spec.Slot != 1 || t.Spec.Node != d.anchor {
 		return false
 	}
-	d.explain(t, "node %s is down, and has the data of service %s, which shares the network of the task", d.anchor, d.guest)
+	d.explain(t, "node %s is down, and has the data of service %s, which shares the %s of the task",
+		d.anchor, d.guest, d.guestShares)
 	return true
 }

@@ -43,6 +43,6 @@ func isUnsettled(svc *v1.Service) bool {
 	moving, _ := v1.MovingTask(svc)
 	isUpdating := st.Rollout != nil && (st.Rollout.Phase != v1.RolloutComplete || st.Rollout.Probation)
 	isComplete := st.Tasks == st.Desired && st.Ready == st.Desired && st.Updated == st.Desired
-	follows := len(svc.Spec.DependsOn) > 0 || svc.Spec.NetworkOf != ""
+	follows := len(svc.Spec.DependsOn) > 0 || svc.Spec.NamespaceOwner() != ""
 	return svc.Spec.Mode == v1.Global || moving != "" || isUpdating || !isComplete || follows
 }

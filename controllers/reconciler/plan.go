@@ -304,7 +304,12 @@ func (d *planner) drop(t *v1.Task, why cause) {
 // make creates the next task of a slot. Until the digest of the image is known, only one task is created, which resolves it.
 func (d *planner) make(s slot, why cause) bool {
 	if d.lacksOwner() {
-		d.explain(nil, "its tasks wait until a task of service %s has a node, since they share its network", d.svc.Spec.NetworkOf)
+		d.explain(nil, "its tasks wait until a task of service %s has a node, since they share its %s",
+			d.svc.Spec.NamespaceOwner(), sharedPart(&d.svc.Spec.TaskTemplate))
+		return false
+	}
+	if d.earlierServiceRemains() {
+		d.explain(nil, "its tasks wait until the clients of the deleted service of that name have stopped")
 		return false
 	}
 	volumes, ok := d.newImageVolumes(s)

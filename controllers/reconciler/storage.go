@@ -7,8 +7,13 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// oneWriter says why a task stops before its successor starts.
-const oneWriter = "the service writes a volume or a host path"
+// whyApart says why a task stops before its successor starts.
+func whyApart(t *v1.Task) string {
+	if len(t.Spec.LAN) > 0 {
+		return "only one task may answer at its LAN address"
+	}
+	return "the service writes a volume or a host path"
+}
 
 // keepsApart reports whether a task has to stop before its successor starts, because one of them writes storage that outlives it.
 func (w *observed) keepsApart(t *v1.Task) bool {

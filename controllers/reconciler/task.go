@@ -38,12 +38,14 @@ func (d *planner) newTask(s slot) *v1.Task {
 	}
 	t.Metadata.Annotate(v1.AnnotationCreateHostPaths, d.svc.Metadata.Annotations[v1.AnnotationCreateHostPaths])
 	t.Metadata.Annotate(v1.AnnotationDisplacedBy, d.displacers[s])
-	d.shareNetwork(t, s)
+	t.Metadata.Annotate(v1.AnnotationDependsOn, dependencyList(d.svc))
+	d.shareNamespaces(t, s)
 	d.pinImages(t)
 	d.mount(t, s, d.perSlot)
 	d.giveEarlier(t, s)
 	d.mountImageVolumes(t, s)
 	d.tieToHome(t, s)
+	d.followUnlessListening(t)
 	return t
 }
 

@@ -248,10 +248,14 @@ func (d *planner) keepOutdated(s slot, t, newest *v1.Task) {
 		d.drop(t, asked("the template of service %s changed, and its order is StopFirst", name))
 		return
 	case d.keepsApart(t) || v1.WaitsForPredecessor(newest):
-		d.drop(t, asked("the template of service %s changed, and %s starts only when it has stopped: %s", name, newest.Metadata.Name, oneWriter))
+		d.drop(t, asked("the template of service %s changed, and %s starts only when it has stopped: %s", name, newest.Metadata.Name, whyApart(t)))
 		return
 	case how.Order == v1.StartFirst || how.Strategy == v1.BlueGreen:
 		d.explain(t, "its successor %s does not fit alongside it, and the service forbids stopping it first", newest.Metadata.Name)
+	case newest.Metadata.Annotations[v1.AnnotationFollowsUnlessListening] != "":
+		d.drop(t, asked("the template of service %s changed, and it listens on no port or leaves no room for %s",
+			name, newest.Metadata.Name))
+		return
 	default:
 		d.drop(t, asked("the template of service %s changed, and there is no room for %s beside it", name, newest.Metadata.Name))
 		return

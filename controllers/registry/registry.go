@@ -29,6 +29,7 @@ import (
 	"warren.io/warren/controllers/backuptargets"
 	"warren.io/warren/controllers/bundles"
 	"warren.io/warren/controllers/certificates"
+	"warren.io/warren/controllers/collector"
 	"warren.io/warren/controllers/cronjobs"
 	"warren.io/warren/controllers/datakey"
 	"warren.io/warren/controllers/events"
@@ -112,7 +113,7 @@ func (l Leader) Controllers() []control.Controller {
 		bundles.Controller{},
 		trials.Controller{RollBack: l.RollBackTrial, Ends: map[string]time.Time{}},
 		writers.Controller{Expiring: &writers.ExpiringLeases{}, From: l.WritersFrom},
-		control.GarbageCollector{Kinds: v1.Kinds},
+		collector.Controller{},
 		tokens.Controller{Seen: map[string]time.Time{}},
 		managers.Controller{Members: l.Members},
 		authority.Controller{Keys: l.Keys, Self: l.Node},
@@ -135,6 +136,7 @@ type Agent struct {
 	Disconnected func() bool      // see tasks.Controller
 	Admission    *tasks.Admission // may be nil
 	Clients      tasks.Clients    // may be nil
+	Listens      tasks.Listens    // may be nil
 	Services     []host.Services
 	Ingress      *agentingress.Controller // may be nil
 	Connections  host.Conntrack
@@ -181,7 +183,7 @@ func (a Agent) Controllers() []control.Controller {
 	bound := &runs.Controller{Node: node, Ledger: a.Ledger, Wake: a.Wake, Tasks: tasks.Name}
 	all := []control.Controller{
 		&tasks.Controller{Node: node, Host: a.Tasks, Disconnected: a.Disconnected, Admission: a.Admission,
-			Local: bound.Local(), Clients: a.Clients},
+			Local: bound.Local(), Clients: a.Clients, Listens: a.Listens},
 		bound,
 		runs.Reports{Runs: bound},
 		a.Node,

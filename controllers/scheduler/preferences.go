@@ -18,6 +18,7 @@ var preferences = [...]struct {
 	{lastTried, "has not failed to fetch the image, or longest ago"},
 	{opensPort, "has the published port open already"},
 	{blocksTasks, "blocks no traffic of tasks"},
+	{lacksPredecessor, "runs the task that it replaces"},
 	{lessSpread, "is in the group of nodes with the fewest tasks of the service"},
 	{others, "had the fewest tasks of the service"},
 	{mayLackDisk, "has free space beyond all reservations"},
@@ -63,6 +64,14 @@ func lastTried(t *v1.Task, p *nodeInfo) int {
 		return 1
 	}
 	return 0
+}
+
+// lacksPredecessor prefers the one node that can keep a task from running beside its predecessor.
+func lacksPredecessor(t *v1.Task, p *nodeInfo) int {
+	if t.Metadata.Annotations[v1.AnnotationFollowsUnlessListening] == p.name {
+		return 0
+	}
+	return 1
 }
 
 // opensPort prefers the node of the predecessor for tasks with host ports: clients know its address.

@@ -209,9 +209,9 @@ func (r *run) addWaiters(back map[meta.Key]bool, all []member) {
 			if svc == nil || back[m.key] || m.state == runs || r.hasTouchedData(m.key) {
 				continue
 			}
-			// A writer may have run already, since its tasks are deleted with those whose network they share.
-			waitsForNetwork := back[keyOf(svc.Spec.NetworkOf)] && !svc.Spec.WritesStorage() && !why.IsOneShot(svc)
-			if waitsForNetwork || slices.ContainsFunc(svc.Spec.DependsOn, isBack) {
+			// A writer may have run already, since its tasks are deleted with those whose namespaces they share.
+			waitsForOwner := back[keyOf(svc.Spec.NamespaceOwner())] && !svc.Spec.WritesStorage() && !why.IsOneShot(svc)
+			if waitsForOwner || slices.ContainsFunc(svc.Spec.DependsOn, isBack) {
 				back[m.key], grown = true, true
 			}
 		}

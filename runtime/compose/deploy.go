@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"reflect"
 	"strings"
 	"time"
 
@@ -47,11 +48,16 @@ func cores(n float32) meta.CPU { return meta.CPU(n*1000 + 0.5) }
 
 // mode returns whether a service is written for a swarm. Files for a single machine use deploy, too, for resources and restarts.
 func mode(d *types.DeployConfig) string {
-	if d == nil || d.Mode == "" && d.Replicas == nil && d.UpdateConfig == nil &&
+	if d == nil || d.Mode == "" && d.Replicas == nil && updatesLikeCompose(d.UpdateConfig) &&
 		len(d.Placement.Constraints)+len(d.Placement.Preferences) == 0 && d.Placement.MaxReplicas == 0 {
 		return v1.ComposeStandalone
 	}
 	return v1.ComposeSwarm
+}
+
+// updatesLikeCompose reports whether update_config asks for no more than Docker Compose does on one machine.
+func updatesLikeCompose(u *types.UpdateConfig) bool {
+	return u == nil || reflect.DeepEqual(update(u), &v1.Update{Order: v1.StopFirst})
 }
 
 // startFirst converts the order start-first where it differs from the default, which is for tasks that write storage. Tasks that need

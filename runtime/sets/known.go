@@ -195,8 +195,8 @@ func needsOf(objects map[meta.Key]meta.Object, key meta.Key) []meta.Key {
 		for _, on := range v1.DependenciesOf(o) {
 			direct = append(direct, on.Key())
 		}
-		if svc, ok := o.(*v1.Service); ok && svc.Spec.NetworkOf != "" {
-			direct = append(direct, meta.Key{Kind: v1.ServiceKind.Name, Name: svc.Spec.NetworkOf})
+		if svc, ok := o.(*v1.Service); ok && svc.Spec.NamespaceOwner() != "" {
+			direct = append(direct, meta.Key{Kind: v1.ServiceKind.Name, Name: svc.Spec.NamespaceOwner()})
 		}
 		if ing, ok := o.(*v1.Ingress); ok {
 			for _, name := range ing.Spec.Services() {

@@ -93,9 +93,9 @@ func reconnect(mixture []meta.Object, earlier, later map[meta.Key]meta.Object, o
 		switch o := o.(type) {
 		case *v1.Service:
 			o.Spec.DependsOn = redirect(o.Spec.DependsOn, heirs)
-			if heir, isGone := heirs[o.Spec.NetworkOf]; isGone && !isKeptMigration(o, later) {
+			if heir, isGone := heirs[o.Spec.NamespaceOwner()]; isGone && !isKeptMigration(o, later) {
 				was := cmp.Or(earlier[o.Key()], earlier[otherName[o.Key()]])
-				o.Spec.NetworkOf = cmp.Or(heir, networkOwner(was, present), o.Spec.NetworkOf)
+				setNamespaceOwner(&o.Spec, cmp.Or(heir, namespaceOwner(was, present), o.Spec.NamespaceOwner()))
 			}
 		case *v1.Job:
 			o.Spec.DependsOn = redirect(o.Spec.DependsOn, heirs)
@@ -127,15 +127,23 @@ func isKeptMigration(svc *v1.Service, later map[meta.Key]meta.Object) bool {
 	return false
 }
 
-// networkOwner returns the service whose network o shares, if that is present and has a network of its own. Such a
+func setNamespaceOwner(s *v1.ServiceSpec, owner string) {
+	for _, field := range []*string{&s.NetworkOf, &s.IPCOf, &s.PIDOf} {
+		if *field != "" {
+			*field = owner
+		}
+	}
+}
+
+// namespaceOwner returns the service whose namespaces o shares, if that is present and is no guest itself. Such a
 // service rarely has storage, by which its rename would be known. o may be nil.
-func networkOwner(o meta.Object, present map[meta.Key]meta.Object) string {
+func namespaceOwner(o meta.Object, present map[meta.Key]meta.Object) string {
 	svc, ok := o.(*v1.Service)
 	if !ok {
 		return ""
 	}
-	owner, ok := present[meta.Key{Kind: v1.ServiceKind.Name, Name: svc.Spec.NetworkOf}].(*v1.Service)
-	if !ok || owner.Spec.NetworkOf != "" {
+	owner, ok := present[meta.Key{Kind: v1.ServiceKind.Name, Name: svc.Spec.NamespaceOwner()}].(*v1.Service)
+	if !ok || owner.Spec.NamespaceOwner() != "" {
 		return ""
 	}
 	return owner.Metadata.Name

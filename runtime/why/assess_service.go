@@ -158,7 +158,7 @@ func (v *Input) worstTask(svc *v1.Service, tasks []*v1.Task) (worst Assessment) 
 // missingDependency returns a service that svc needs and that does not serve, and its state. It looks one step far, so
 // that the cost does not grow with the depth of the dependencies.
 func (v *Input) missingDependency(svc *v1.Service) (key meta.Key, worst Assessment) {
-	names := []string{svc.Spec.NetworkOf}
+	names := []string{svc.Spec.NamespaceOwner()}
 	for _, on := range svc.Spec.DependsOn {
 		if !on.Optional {
 			names = append(names, on.Service)

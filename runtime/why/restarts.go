@@ -6,6 +6,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
+// namespaceLost is the exit reason of a task that has ended with the one whose IPC or PID namespace it shares.
+const namespaceLost = "NamespaceLost"
+
 // A service keeps restarting if its tasks have been restarted manyRestarts times within restartPeriod.
 const (
 	manyRestarts  = 3
@@ -32,7 +35,8 @@ func (v *Input) recentRestarts(t *v1.Task) int {
 	switch {
 	case st.Restarts == 0 || st.Phase != v1.TaskRunning || !recent(st.StartedAt):
 		return 0
-	case st.ExitReason == lost, st.ExitReason == v1.ReasonPreempted: // a reboot or a neighbour is not the task's fault
+	case st.ExitReason == lost, st.ExitReason == v1.ReasonPreempted, st.ExitReason == namespaceLost:
+		// A reboot or a neighbour is not the task's fault.
 		return st.Failures
 	case v.Now.Sub(t.Metadata.Created) < time.Duration(st.Restarts)*restartPeriod/manyRestarts: // as often for all of its life
 		return st.Restarts

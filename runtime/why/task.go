@@ -252,6 +252,8 @@ func (v *Input) exitWords(t *v1.Task) string {
 		return fmt.Sprintf("it was stopped for exceeding its disk limit of %s", v1.Size(t.Spec.Resources.Limits.Disk))
 	case st.ExitReason == lost:
 		return "it was lost when the machine or its shim went down"
+	case st.ExitReason == namespaceLost:
+		return "it ended with " + t.Spec.NetworkTask + ", whose namespaces it shares"
 	case st.ExitReason == renumbered:
 		return "it was stopped since the networks of the cluster have changed"
 	case st.ExitCode == nil:

@@ -172,6 +172,10 @@ func (d *decision) ended(t *v1.Task, s *host.State, now time.Time) {
 		code := s.ExitCode
 		st.ExitCode, st.ExitReason = &code, s.Reason
 	}
+	if s.Reason == host.ReasonNamespaceLost { // whatever its policy, as when its owner is replaced
+		d.restart(t, s, countFailures(t, s, true), now)
+		return
+	}
 	lost := s.Reason == host.ReasonLost || s.Reason == host.ReasonRenumbered
 	failed := s.Phase == host.Failed || s.ExitCode != 0 || s.OOMKilled || lost || s.Reason == host.ReasonDiskLimit || s.Reason == host.ReasonUnhealthy ||
 		s.Reason == host.ReasonStopped || endedInShortage(s)
@@ -261,7 +265,7 @@ func describe(s *host.State) string {
 		return s.Message
 	case s.Reason == host.ReasonLost:
 		return "lost when the machine or its shim went down"
-	case s.Reason == host.ReasonRenumbered:
+	case s.Reason == host.ReasonRenumbered, s.Reason == host.ReasonNamespaceLost:
 		return s.Message
 	case s.ExitCode > 128 && s.ExitCode < 160:
 		return fmt.Sprintf("killed by signal %d", s.ExitCode-128)

@@ -8,8 +8,8 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// networkOwner returns the task whose network namespace t shares, or nil if there is none on this node.
-func networkOwner(t *v1.Task, all []*v1.Task) *v1.Task {
+// namespaceOwner returns the task whose namespaces t shares, or nil if there is none on this node.
+func namespaceOwner(t *v1.Task, all []*v1.Task) *v1.Task {
 	if t.Spec.NetworkTask == "" {
 		return nil
 	}
@@ -19,19 +19,39 @@ func networkOwner(t *v1.Task, all []*v1.Task) *v1.Task {
 	return nil
 }
 
-// waitForNetworkOwner keeps a task from starting while the one whose network namespace it shares does not run. That one may set the
-// namespace up, as a VPN client does.
-func (d *decision) waitForNetworkOwner(t *v1.Task, s *host.State, all []*v1.Task, seen []host.State) {
-	if t.Spec.NetworkOf == "" || !d.wanted || d.status.Phase.Terminal() || d.want.Attempt <= attemptOf(s) {
+// waitForNamespaceOwner keeps a task from starting while the one whose namespaces it shares does not run. That one may set
+// them up, as a VPN client does.
+func (d *decision) waitForNamespaceOwner(t *v1.Task, s *host.State, all []*v1.Task, seen []host.State) {
+	if t.Spec.NamespaceOwner() == "" || !d.wanted || d.status.Phase.Terminal() || d.want.Attempt <= attemptOf(s) {
 		return
 	}
-	if owner := networkOwner(t, all); owner != nil && owner.Metadata.Deleted.IsZero() {
+	if owner := namespaceOwner(t, all); owner != nil && owner.Metadata.Deleted.IsZero() {
 		if o := stateOf(owner, seen); o != nil && o.Phase == host.Running {
 			d.clearPrepared()
 			return
 		}
 	}
-	d.hold(s, v1.ReasonDependency, "waits until task "+t.Spec.NetworkTask+" runs, whose network it shares")
+	shared := "namespaces"
+	if t.Spec.NetworkOf != "" {
+		shared = "network"
+	}
+	d.hold(s, v1.ReasonDependency, "waits until task "+t.Spec.NetworkTask+" runs, whose "+shared+" it shares")
+}
+
+// joinNamespaces puts the containers of a task into the IPC and PID namespaces of another one.
+func joinNamespaces(t *v1.Task, all []*v1.Task, seen []host.State, containers []host.Task) {
+	shared := host.SharedNamespaces{Owner: t.Spec.NetworkTask, IPC: t.Spec.IPCOf != "", PID: t.Spec.PIDOf != ""}
+	if !shared.IPC && !shared.PID {
+		return
+	}
+	if owner := namespaceOwner(t, all); owner != nil {
+		if s := stateOf(owner, seen); s != nil && s.Phase == host.Running {
+			shared.Attempt = s.Attempt
+		}
+	}
+	for i := range containers {
+		containers[i].Namespaces = shared
+	}
 }
 
 // joinNetwork puts the containers of a task into the network namespace of another one, with its settings.
@@ -39,7 +59,7 @@ func joinNetwork(t *v1.Task, all []*v1.Task, containers []host.Task) {
 	if t.Spec.NetworkOf == "" {
 		return
 	}
-	owner := networkOwner(t, all)
+	owner := namespaceOwner(t, all)
 	for i := range containers {
 		c := &containers[i]
 		c.NetworkOf = t.Spec.NetworkTask

@@ -17,6 +17,9 @@ import (
 // vipChanged triggers a run if a VIP is gone, since then nobody needs the tasks of its service, or if other nodes start or stop to
 // serve it, for which tasks here may wait, or if its networks change.
 func (c *Controller) vipChanged(old, new meta.Object) []string {
+	if len(c.draining) > 0 { // the VIP of a deleted service loses its ports before it goes
+		return control.One(old, new)
+	}
 	if len(c.suspects) > 0 || old != nil && new != nil && !slices.Equal(old.(*v1.VIP).Spec.Networks, new.(*v1.VIP).Spec.Networks) {
 		return control.One(old, new)
 	}
@@ -197,12 +200,12 @@ func (c *Controller) waitForRoom(tx *control.Tx, t *v1.Task, all []*v1.Task, s *
 
 // mustWait reports whether a task has to wait for its predecessor, because there is no room, or because there must never be two.
 func (c *Controller) mustWait(tx *control.Tx, t *v1.Task, all []*v1.Task) bool {
-	older := slices.ContainsFunc(all, func(x *v1.Task) bool { return v1.SameSlot(x, t) && x.Metadata.UID < t.Metadata.UID })
+	older := slices.ContainsFunc(all, func(x *v1.Task) bool { return precedes(x, t) })
 	n, ok := control.Get[v1.Node](tx, c.Node)
 	if !older || !ok {
 		return false
 	}
-	if t.Metadata.Annotations[v1.AnnotationFollowsOn] != "" {
+	if t.Metadata.Annotations[v1.AnnotationFollowsOn] != "" || c.followsNonListener(t, all) {
 		return true
 	}
 	free, want := n.Status.Capacity, t.Spec.Resources.Reservations

@@ -31,6 +31,8 @@ type Controller struct {
 	Local Local
 	// Clients lets departing tasks finish their requests from the ingress. If it is nil, they do not wait for those.
 	Clients Clients
+	// Listens tells which tasks have requests to lose in an update. If it is nil, all have.
+	Listens Listens
 
 	trials     map[string]time.Time // when each trial expires, by the clock of this machine
 	rolledBack map[int64]bool       // UIDs of tasks that run their earlier template until their trial is confirmed
@@ -40,6 +42,8 @@ type Controller struct {
 	suspects suspects
 	digests  digests
 	endings  endings
+
+	listeners map[string]bool // see findListeners
 }
 
 // Contract implements control.Controller.
@@ -52,7 +56,7 @@ func (c *Controller) Contract() control.Contract {
 			{Kind: "Delivery"}, {Kind: "Trial"}, {Kind: "Volume", Items: trigger.OneUnless(sameVolume)},
 			{Kind: "Ingress", Items: control.NoItems}},
 		Writes: []string{"Task.status.{phase,ready,restarts,failures,initialized,reason,message,imageDigest,platforms,address,pid," +
-			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback,warning}"},
+			"startedAt,finishedAt,exitCode,exitReason,devices,unmounted,containerImages,imageFallback,warning,changedFiles}"},
 		Finalizer: []string{"Task"},
 	}
 }
@@ -60,7 +64,8 @@ func (c *Controller) Contract() control.Contract {
 // sameTask ignores the reports of this controller.
 func sameTask(a, b *v1.Task) bool {
 	return a.Metadata.Generation == b.Metadata.Generation && a.Metadata.Deleted.Equal(b.Metadata.Deleted) &&
-		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced
+		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced &&
+		a.Metadata.Annotations[v1.AnnotationDependsOn] == b.Metadata.Annotations[v1.AnnotationDependsOn]
 }
 
 // Reconcile implements control.Controller.
@@ -78,6 +83,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 	all := c.effectiveTasks(tx, given, seen)
 	delivered := control.Where[v1.Delivery](tx, v1.ByNode, c.Node)
 	running := processesOf(all, seen)
+	c.listeners = c.findListeners(all, seen)
 	want := make([]host.Task, 0, len(all))
 	gate := c.beginAdmissions(ctx, tx, all, states)
 	defer gate.end()
@@ -100,7 +106,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 		d.waitForWriters(t, s, all, running)
 		d.addSources(t, s, delivered)
 		c.checkDependencies(tx, t, s, all, states, &d)
-		d.waitForNetworkOwner(t, s, all, states)
+		d.waitForNamespaceOwner(t, s, all, states)
 		c.checkDevices(tx, t, s, all, &d)
 		c.checkPermissions(tx, t, s, &d)
 		inputs := func() host.Task { return c.sidecarInputs(tx, t, s, all, running, delivered) }
@@ -112,6 +118,8 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 			own = append(own, d.want)
 		}
 		joinNetwork(t, all, own)
+		joinNamespaces(t, all, states, own)
+		setStopOrder(tx, t, own)
 		allowHostPaths(t, own)
 		gate.admit(t, &d, own)
 		own = d.endJobTask(t, s, states, own)

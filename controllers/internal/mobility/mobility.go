@@ -21,8 +21,10 @@ func WhyStays(tx *control.Tx, svc *v1.Service, t *v1.Task) string {
 		return "they use devices of their nodes"
 	case t.Spec.HostNetwork || slices.ContainsFunc(s.Published(), isHostPort):
 		return "clients reach them at the addresses of their nodes"
-	case t.Spec.NetworkOf != "" || sharesItsNetwork(tx, svc):
-		return "they share a network with another service"
+	case t.Spec.NamespaceOwner() != "" || hasGuests(tx, svc):
+		return "they share a namespace with another service"
+	case t.Spec.HostIPC || t.Spec.HostPID:
+		return "they share a namespace with their nodes"
 	case s.Affinity == v1.AffinityClientIP:
 		return "clients are bound to them (affinity)"
 	case t.Spec.Restart.Policy != v1.RestartAlways:
@@ -52,7 +54,7 @@ func KeepsRoot(svc *v1.Service, t *v1.Task) bool {
 	return svc.Metadata.Annotations[v1.AnnotationCompose] == v1.ComposeStandalone && !t.Spec.ReadOnlyRootFilesystem
 }
 
-func sharesItsNetwork(tx *control.Tx, svc *v1.Service) bool {
-	isGuest := func(s *v1.Service) bool { return s.Spec.NetworkOf == svc.Metadata.Name }
+func hasGuests(tx *control.Tx, svc *v1.Service) bool {
+	isGuest := func(s *v1.Service) bool { return s.Spec.NamespaceOwner() == svc.Metadata.Name }
 	return slices.ContainsFunc(control.Where[v1.Service](tx, v1.BySource, svc.Key().String()), isGuest)
 }

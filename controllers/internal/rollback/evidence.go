@@ -213,9 +213,14 @@ func (r *record) observe(svc *v1.Service, t *v1.Task, excused bool, now time.Tim
 	}
 }
 
-// endedWithNode reports whether the last process of a task has ended with its machine, or with its node's connection.
+// endedWithNode reports whether the last process of a task has ended with its machine, with its node's connection, or
+// with the task whose namespaces it shares.
 func endedWithNode(t *v1.Task) bool {
-	return t.Status.ExitReason == "Lost" || t.Status.ExitReason == "Unconfirmed" || t.Status.ExitReason == "Renumbered"
+	switch t.Status.ExitReason {
+	case "Lost", "Unconfirmed", "Renumbered", "NamespaceLost":
+		return true
+	}
+	return false
 }
 
 func (r *record) describe(t *v1.Task) string {

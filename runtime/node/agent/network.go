@@ -89,7 +89,7 @@ func (a *Agent) openServices(ctx context.Context) {
 	guard := &isolation.Guard{Bridge: network.Bridge, Network: a.network.Current, Links: a.network.Links}
 	a.Controllers.Admission = &tasks.Admission{Isolation: guard, Wake: a.enqueue(tasks.Name)}
 	a.Controllers.Admission.Addresses = a.openAddresses(ctx)
-	a.Controllers.Clients = taskClients
+	a.Controllers.Clients, a.Controllers.Listens = taskClients, taskListens
 	a.Controllers.Neighbours = a.openNeighbours(ctx)
 	names := &dns.ZoneFile{RunDir: a.RunDir, Networks: func() []netip.Prefix {
 		c, _ := a.network.Current()

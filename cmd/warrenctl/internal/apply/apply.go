@@ -57,6 +57,7 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 			return err
 		}
 		printSteps(p, plan, " (dry run)")
+		noteOverlaps(p, plan)
 		resource.Warn(p, plan.Findings)
 		return nil
 	}
@@ -79,6 +80,7 @@ func runApply(p *ctl.Program, c *cli.Context) error {
 	}
 	printSteps(p, plan, "")
 	rollout.PrintTrial(p, plan)
+	noteOverlaps(p, plan)
 	resource.Warn(p, plan.Findings)
 	var changed []meta.Object
 	for _, step := range plan.Steps {

@@ -115,7 +115,7 @@ func Consequences(s manifest.Step, there []meta.Object) (out [][2]string) {
 	if updated && hasOwnStrategy(now) {
 		return append(out, strategyLines(now, replaced, there)...)
 	}
-	return append(out, replacementLines(replaced, func(t *v1.Task) bool { return stopsFirst(now, t, updated, there) })...)
+	return append(out, replacementLines(replaced, func(t *v1.Task) string { return orderOf(now, t, updated, there) })...)
 }
 
 // consequencesOfContent returns which tasks a change of a Secret or Config replaces.
@@ -133,7 +133,7 @@ func consequencesOfContent(s manifest.Step, there []meta.Object) [][2]string {
 			rolling = append(rolling, t)
 		}
 	}
-	out := replacementLines(rolling, func(t *v1.Task) bool { return stopsFirst(services[t.Spec.Service], t, true, there) })
+	out := replacementLines(rolling, func(t *v1.Task) string { return orderOf(services[t.Spec.Service], t, true, there) })
 	for _, name := range meta.SortedKeys(others) {
 		out = append(out, strategyLines(services[name], others[name], there)...)
 	}
@@ -156,7 +156,7 @@ func strategyLines(svc *v1.Service, tasks []*v1.Task, there []meta.Object) [][2]
 			"one that has run before skips them"
 		return [][2]string{{"replaces at most", names + ctl.When(hasGap, ", "+stopsFirstOrder)}, {"strategy", how}}
 	case strategy == v1.Rolling && hasGap: // a leader of 0.2 leaves no gap, and keeps to BlueGreen
-		return replacementLines(tasks, stops)
+		return replacementLines(tasks, func(t *v1.Task) string { return orderOf(svc, t, true, there) })
 	}
 	return [][2]string{{"replaces at most", names}, {"strategy", "BlueGreen: connections switch to all new tasks at once"}}
 }
@@ -164,13 +164,10 @@ func strategyLines(svc *v1.Service, tasks []*v1.Task, there []meta.Object) [][2]
 const stopsFirstOrder = "each stops before its successor starts"
 
 // replacementLines lists the tasks that run until their successors are ready, and those that stop first.
-func replacementLines(tasks []*v1.Task, stops func(*v1.Task) bool) (out [][2]string) {
+func replacementLines(tasks []*v1.Task, orderOf func(*v1.Task) string) (out [][2]string) {
 	byOrder := map[string][]string{}
 	for _, t := range tasks {
-		order := "each when its successor is ready"
-		if stops(t) {
-			order = stopsFirstOrder
-		}
+		order := orderOf(t)
 		byOrder[order] = append(byOrder[order], t.Metadata.Name)
 	}
 	for _, order := range meta.SortedKeys(byOrder) {
@@ -178,6 +175,17 @@ func replacementLines(tasks []*v1.Task, stops func(*v1.Task) bool) (out [][2]str
 		out = append(out, [2]string{"replaces", strings.Join(names, ", ") + ctl.When(len(names) > 1, ", one by one") + ", " + order})
 	}
 	return out
+}
+
+// orderOf says when a task stops.
+func orderOf(s *v1.Service, t *v1.Task, updated bool, there []meta.Object) string {
+	switch {
+	case stopsFirst(s, t, updated, there):
+		return stopsFirstOrder
+	case s != nil && updated && why.StopsFirstUnlessListening(s):
+		return "each when its successor is ready, or first if it listens on no port"
+	}
+	return "each when its successor is ready"
 }
 
 // stopsFirst reports whether a task of a service stops before its successor starts, in an update or in a move to another node.

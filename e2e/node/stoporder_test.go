@@ -1,0 +1,144 @@
+//go:build e2e
+
+package node
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+)
+
+// lifecycleDir returns a directory with the program testdata/lifecycle.
+func lifecycleDir(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	cmd := exec.Command("go", "build", "-o", dir, "./testdata/lifecycle")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if text, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build: %v\n%s", err, text)
+	}
+	return dir
+}
+
+func TestClientStopsBeforeItsDependency(t *testing.T) {
+	t.Parallel()
+	dir, file := lifecycleDir(t), t.TempDir()+"/compose.yaml"
+	w := startNode(t, "--allow-host-path", dir)
+	write(t, file, fmt.Sprintf(`name: shop
+services:
+  db: {image: "warren.io/hello:1", ports: ["8088:8080"]}
+  till:
+    image: warren.io/hello:1
+    user: root
+    entrypoint: [/t/lifecycle, till, "db:8080", /t/result]
+    depends_on: [db]
+    stop_grace_period: 30s
+    volumes: ["%s:/t"]
+`, dir))
+	stopTasks := func() { w.warrenExits(0, "stop", "--tasks") }
+	start := func() { w.start("--allow-host-path", dir); w.ready() }
+	const renamed = `{name: shop, services: {web: {image: "warren.io/hello:1", ports: ["8088:8080"]}}}`
+	lastPID := 0
+	for _, way := range []struct {
+		name string
+		stop func()
+	}{
+		{"stop --tasks", func() { stopTasks(); w.awaitEnd(); start() }},
+		{"stop --tasks after kill -9", func() { w.KillWarren(); stopTasks(); start() }},
+		{"delete -f", func() { w.Ctl("delete", "-f", file, "--wait") }},
+		{"delete --set, and apply", func() { w.Ctl("delete", "--set", "shop"); w.Ctl("apply", "-f", file) }},
+		{"prune", func() { w.Apply(renamed, "--prune", "--force") }},
+	} {
+		w.Ctl("apply", "-f", file)
+		isNew := func(t *v1.Task) bool { return ready(t) && t.Status.PID != lastPID }
+		lastPID = w.awaitTask("shop-till", "runs", isNew).Status.PID
+		w.Await("the till reaches its database", func() bool {
+			return w.try("exec", "service/shop-till", "--", "/hello", "-connect", "db:8080", "-exit", "0").code == 0
+		})
+		way.stop()
+		var result []byte
+		w.Await("the till has stopped", func() bool {
+			result, _ = os.ReadFile(dir + "/result")
+			return len(result) > 0
+		})
+		if string(result) != "saved" {
+			t.Errorf("%s: %s", way.name, result)
+		}
+		os.Remove(dir + "/result")
+	}
+	w.Await("only web is left", func() bool { return len(w.list("tasks")) == 1 && len(w.list("vips")) == 1 })
+}
+
+func TestComposePollerNeverRunsTwice(t *testing.T) {
+	t.Parallel()
+	dir := lifecycleDir(t)
+	w := startNode(t, "--allow-host-path", dir)
+	file := t.TempDir() + "/compose.yaml"
+	apply := func(version int) result {
+		write(t, file, fmt.Sprintf(`name: site
+x-tool: &tool {image: "warren.io/hello:1", user: root, restart: always, volumes: ["%s:/t:ro"]}
+services:
+  plc: {<<: *tool, entrypoint: [/t/lifecycle, plc]}
+  poller: {<<: *tool, entrypoint: [/t/lifecycle, poller, "plc:502"], depends_on: [plc], environment: [V=%d]}
+  backend: {image: "warren.io/hello:1", container_name: backend, environment: [V=%[2]d]}
+`, dir, version))
+		return w.try("apply", "-f", file)
+	}
+	expectConnections := func(want ...string) {
+		t.Helper()
+		var got []string
+		w.Await("the poller connects", func() bool {
+			got = regexp.MustCompile("opened|closed").FindAllString(w.try("logs", "service/site-plc").out, -1)
+			return len(got) >= len(want)
+		})
+		if fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Fatalf("the PLC has seen %v, want %v", got, want)
+		}
+	}
+	if r := apply(1); r.code != 0 || strings.Contains(r.err, "stop-first") {
+		t.Fatalf("the first apply: %+v", r)
+	}
+	expectConnections("opened")
+	w.visit(w.awaitTask("site-backend", "runs", ready))
+
+	contains(t, "the note of apply", apply(2).err, "site-backend, site-poller: unlike with Docker", "order: stop-first")
+	w.Await("the backend runs beside its successor", func() bool {
+		all := w.current("site-backend")
+		return len(all) == 2 && ready(all[0]) && ready(all[1])
+	})
+	expectConnections("opened", "closed", "opened")
+	w.Ctl("delete", "task", w.awaitTask("site-poller", "runs", ready).Metadata.Name)
+	expectConnections("opened", "closed", "opened", "closed", "opened")
+}
+
+func TestComposeTaskKeepsItsFilesOverShutdown(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	w.Apply(`{name: shop, services: {web: {image: "warren.io/hello:1"}}}`)
+	pid := w.awaitTask("shop-web", "runs", ready).Status.PID
+	write(t, fmt.Sprintf("/proc/%d/root/note", pid), "kept")
+	copies := func() int {
+		found, _ := filepath.Glob(w.DataDir + "/containerd/*/snapshots/*/fs/note")
+		return len(found)
+	}
+	for _, flag := range []string{"--tasks", "--all"} {
+		w.warrenExits(0, "stop", flag)
+		w.awaitEnd()
+		w.start()
+		w.ready()
+		pid = w.awaitTask("shop-web", "runs", func(t *v1.Task) bool { return ready(t) && t.Status.PID != pid }).Status.PID
+		if _, err := os.Stat(fmt.Sprintf("/proc/%d/root/note", pid)); err != nil || copies() != 1 {
+			t.Fatalf("after stop %s: %d copies, %v", flag, copies(), err)
+		}
+	}
+	w.Ctl("delete", "--set", "shop", "--wait")
+	if copies() > 0 {
+		t.Error("the files of a deleted task are left")
+	}
+}
