@@ -29,7 +29,7 @@ func TestIs(t *testing.T) {
 	}
 }
 
-// Tasks have the time zone of this machine if the file asks for that of its own, as many do.
+// Tasks have the time zone of their node if the file asks for that of the machine, as many do.
 func TestClock(t *testing.T) {
 	p, err := compose.Load(context.Background(), []manifest.Text{{Name: "stdin", Data: []byte(
 		"name: clock\nservices: {web: {image: a, volumes: ['/etc/localtime:/etc/localtime:ro']}}\n")}}, compose.Options{})
@@ -40,9 +40,9 @@ func TestClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, missing := os.Stat("/etc/localtime")
-	if there := strings.Contains(string(text), "config: clock-localtime"); there != (missing == nil) || len(p.Warnings) != 0 && there {
-		t.Errorf("%v, remarks %v:\n%s", missing, p.Warnings, text)
+	isOfNode := strings.Contains(string(text), "hostPath: /etc/localtime")
+	if !isOfNode || strings.Contains(string(text), "create-host-paths") || len(p.Warnings) != 0 {
+		t.Errorf("remarks %v:\n%s", p.Warnings, text)
 	}
 }
 

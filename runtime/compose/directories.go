@@ -22,12 +22,13 @@ func visible(tree Tree, dir string) ([]fs.DirEntry, error) {
 	}), err
 }
 
-// isConfigDir reports whether programs only read files in a directory.
+// isConfigDir reports whether a directory follows the files of the project, instead of becoming a volume. Tasks can
+// write to both. The choice cannot change, since projects have their data in those volumes.
 func isConfigDir(target string) bool {
 	return strings.HasPrefix(target, "/etc/") || strings.HasPrefix(target, "/docker-entrypoint")
 }
 
-// isWritten reports whether a service of the project may write a directory. The others then have to see what it writes.
+// isWritten reports whether a service of the project keeps its data in a directory. The others then have to see what it writes.
 func (c *converter) isWritten(dir string) bool {
 	for _, s := range c.project.Services {
 		if slices.ContainsFunc(s.Volumes, func(m types.ServiceVolumeConfig) bool {
@@ -59,13 +60,16 @@ func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near s
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		c.warn(here, "is the volume %s here, without the files of %s: %v; to bring them: sudo warrenctl volume import %[1]s %[2]s", name, near,
 			osfile.Cause(err))
-	case !c.reportMissing(here, m.Source, near, name):
+	case c.reportMissing(here, m.Source, near, name):
+	case err != nil && filepath.Ext(near) != "":
+		c.warn(here, "is a directory, the volume %s, since there is no %s; if you mean a file, create it", name, near)
+	default:
 		c.warn(here, "is the volume %s here, since other machines do not have %s", name, near)
 	}
 	return out, true
 }
 
-// sendDirectory converts a directory that tasks only read. It is a Config if that can say all about it, and an archive otherwise.
+// sendDirectory converts a directory that follows its files. It is a Config if that can say all about it, and an archive otherwise.
 func (c *converter) sendDirectory(here []string, m types.ServiceVolumeConfig, near string, entries []fs.DirEntry) (v1.Mount, bool) {
 	out := v1.Mount{Path: m.Target}
 	c.sent[near] = here
@@ -76,9 +80,6 @@ func (c *converter) sendDirectory(here []string, m types.ServiceVolumeConfig, ne
 		return out, c.addFiles(here, &out, files...)
 	}
 	out.Secret, out.Key, out.Extract = c.scoped("dir-"+near), archiveKey, "."
-	if !m.ReadOnly {
-		c.warn(here, "is included as the secret %s, which the task can only read; if it writes there, name a volume in its place", out.Secret)
-	}
 	// Among mere files a link stands for its file, as it does in a Config.
 	return out, c.archive(here, out.Secret, near, func() ([]byte, error) { return pack(c.tree, m.Source, ".", files == nil) })
 }

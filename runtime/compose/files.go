@@ -20,34 +20,31 @@ import (
 // dockerSockets are the sockets of container engines.
 var dockerSockets = []string{"/var/run/docker.sock", "/run/docker.sock", "/run/podman/podman.sock"}
 
-// timezoneFiles contain the time zone of a machine. Tasks get those of this machine.
-var timezoneFiles = []string{"/etc/localtime", "/etc/timezone"}
-
-// bind converts a bind mount. Files next to the Compose file do not exist on other machines: those that tasks only read come along,
-// and a directory that they write becomes a volume. Other paths are those of the node.
+// bind converts a bind mount. Files next to the Compose file do not exist on other machines, so they are uploaded, or
+// become a volume. Other paths are those of the node.
 func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Mount) (v1.Mount, bool) {
 	near, err := filepath.Rel(c.project.WorkingDir, m.Source)
 	near = filepath.ToSlash(near)
 	inside := err == nil && (filepath.IsLocal(near) || c.sources.writes(near))
 	info, err := c.tree.Stat(m.Source)
 	missing := errors.Is(err, fs.ErrNotExist)
+	zone := v1.Mount{Path: m.Target, HostPath: m.Source, ReadOnly: true}
 	switch {
 	case slices.Contains(dockerSockets, m.Source):
 		c.refuse(here, "there is no Docker daemon for it to talk to")
 		return out, false
-	case slices.Contains(timezoneFiles, m.Source):
-		if err != nil {
-			c.warn(here, "is left out, since it does not exist; set TZ in environment")
-			return out, false
+	case zone.ReadsTimeZone() && c.earlier:
+		return c.uploadTimeZone(here, m, out)
+	case zone.ReadsTimeZone():
+		if !m.ReadOnly {
+			c.warn(here, "is read-only, since no task may change the time zone of its node; write :ro")
 		}
-		near = filepath.Base(m.Source)
+		c.corrected = true
+		return zone, true
 	case !inside:
 		out.HostPath = m.Source
 		c.warn(here, "%s is a path on the node where the task runs, which has to allow it: warren run --allow-host-path %s", m.Source, m.Source)
 		return out, true
-	case missing && filepath.Ext(near) != "" && filepath.Ext(near) == filepath.Ext(m.Target):
-		c.refuse(here, "there is no file %s", near)
-		return out, false
 	case missing && mustExist(m):
 		c.refuse(here, "there is no %s, and create_host_path is false", near)
 		return out, false
@@ -55,10 +52,16 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		c.refuse(here, "%v", osfile.Cause(err))
 		return out, false
 	}
+	var ok bool
 	if missing || info.IsDir() {
-		return c.directory(here, m, near, out)
+		out, ok = c.directory(here, m, near, out)
+	} else {
+		out, ok = c.bindFile(here, m, near, info, out)
 	}
-	return c.bindFile(here, m, near, info, out)
+	if ok {
+		c.allowWrites(here, m, near, &out)
+	}
+	return out, ok
 }
 
 func mustExist(m types.ServiceVolumeConfig) bool {
@@ -67,14 +70,11 @@ func mustExist(m types.ServiceVolumeConfig) bool {
 
 // bindFile converts a single file. One that is too large for a Config may fit when it is compressed.
 func (c *converter) bindFile(here []string, m types.ServiceVolumeConfig, near string, info fs.FileInfo, out v1.Mount) (v1.Mount, bool) {
-	out.ReadOnly = false // it always is
+	out.ReadOnly = false // that is the default
 	name, key := c.scoped(near), dataKey(near)
 	large, kind := info.Size()+int64(len(key)) > v1.MaxData, "config"
 	if large || isSecret(info) {
 		kind = "secret"
-	}
-	if !m.ReadOnly {
-		c.warn(here, "is included as the %s %s, which the task can only read", kind, name)
 	}
 	if large {
 		out.Secret, out.Key, out.Extract = name, archiveKey, key

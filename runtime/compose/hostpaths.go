@@ -14,7 +14,9 @@ import (
 func (c *serviceConverter) createHostPaths(o *v1.Service) {
 	var paths []string
 	for _, m := range c.in.Volumes {
-		mounted := slices.ContainsFunc(c.spec.Mounts, func(x v1.Mount) bool { return x.HostPath != "" && x.HostPath == m.Source })
+		mounted := slices.ContainsFunc(c.spec.Mounts, func(x v1.Mount) bool {
+			return x.HostPath != "" && x.HostPath == m.Source && !x.ReadsTimeZone()
+		})
 		if m.Type == types.VolumeTypeBind && m.Bind != nil && bool(m.Bind.CreateHostPath) && mounted && !slices.Contains(paths, m.Source) {
 			paths = append(paths, m.Source)
 		}
