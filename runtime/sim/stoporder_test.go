@@ -28,7 +28,9 @@ func TestStopOrder(t *testing.T) {
 		if err := w.Run(time.Minute); err != nil || len(w.check.tasks) != 6 {
 			t.Fatalf("seed %d: %d tasks, %v", seed, len(w.check.tasks), err)
 		}
-		w.mustCommit(deletions...)
+		if err := w.User(deletions...); err != nil {
+			t.Fatal(err)
+		}
 		// No timeout ends this early, so each step has to be triggered by the one before.
 		for end := w.now.Add(14 * time.Second); len(w.check.tasks)+len(w.check.vips) > 0; {
 			if err := w.Run(20 * time.Millisecond); err != nil || w.now.After(end) {
