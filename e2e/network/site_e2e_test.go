@@ -83,7 +83,10 @@ func newSite(c *cluster, firewall string, routed ...string) *site {
 	s := &site{cluster: c, firewall: firewall}
 	s.gateway, s.office, s.vpn = c.machine("gateway"), c.machine("office"), c.machine("vpn")
 	plc, internet := c.machine("plc"), c.machine("internet")
-	s.gateway.shell("cd /proc/sys/net/ipv4; echo 0 >ip_forward; echo 0 >conf/default/rp_filter; echo 1 >conf/all/rp_filter")
+	s.gateway.shell(`cd /proc/sys/net/ipv4
+		echo 0 >ip_forward
+		echo 0 >conf/default/rp_filter
+		echo 1 >conf/all/rp_filter`)
 	s.office.shell("ip route replace default via " + s.gateway.Address.Addr().String())
 	s.connect("field", plc, "192.168.7", "192.168.7.2")
 	s.connect("lte", internet, "203.0.113", "192.0.2.77")

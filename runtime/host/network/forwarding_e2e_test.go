@@ -192,7 +192,8 @@ func TestVPNWithItsOwnTable(t *testing.T) {
 				if order == "after" {
 					p.start()
 				}
-				p.ip("", "route add "+map[string]string{"subnet": "10.0.0.0/8", "exit": "default"}[kind]+" dev field table 52")
+				routes := map[string]string{"subnet": "10.0.0.0/8", "exit": "default"}
+				p.ip("", "route add "+routes[kind]+" dev field table 52")
 				p.ip("", "route add throw 192.0.2.0/24 table 52")
 				p.ip("", "rule add priority 5270 table 52")
 				if order == "before" {

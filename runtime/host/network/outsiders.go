@@ -146,7 +146,7 @@ func (n *Network) keepOutsiders(c host.NetworkConfig, m *machine) {
 	if failure := fmt.Sprint(err); failure != n.outsidersFailure {
 		n.outsidersFailure = failure
 		if err != nil {
-			n.config.Log.Error(err, "clients on a second uplink, or with addresses that the cluster uses, may get no answer")
+			n.config.Log.Error(err, "clients on a second uplink or in the cluster's ranges may get no answer")
 		}
 	}
 }

@@ -102,9 +102,10 @@ func (s Sources) hooks(marks string) []ruleChain {
 
 // connectedTo matches the destination that a connection had before NAT.
 func connectedTo(network netip.Prefix) []expr.Any {
+	mask := net.CIDRMask(network.Bits(), 32)
 	return []expr.Any{
 		ct(expr.CtKeyDST),
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: net.CIDRMask(network.Bits(), 32), Xor: native(0)},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: mask, Xor: native(0)},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: network.Masked().Addr().AsSlice()},
 	}
 }
