@@ -36,6 +36,8 @@ type Identity struct {
 	Role v1.Role `json:"role,omitempty"`
 	// Managers are the addresses of the managers; for a manager, those of the others.
 	Managers []string `json:"managers,omitempty"`
+	// JoinedThrough is the IP:PORT of the manager that admitted this node. Tunnels prefer its network.
+	JoinedThrough string `json:"joinedThrough,omitempty"`
 	// Standbys are the addresses of the other managers that have no vote. One of them may have taken over.
 	Standbys []string `json:"standbys,omitempty"`
 	// TakingOver is set while the store of a takeover is complete, but not in its place yet.

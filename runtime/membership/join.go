@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -94,6 +95,9 @@ func (j Joiner) join(ctx context.Context, manager string, token pki.Token) (admi
 		return true, err
 	}
 	id := Identity{Name: name, Cluster: joined.Cluster, Role: v1.Role(joined.Role), Listen: j.Listen, Advertise: j.Advertise, Managers: joined.Managers}
+	if at, err := net.ResolveTCPAddr("tcp", manager); err == nil { // only a proxy may know the name
+		id.JoinedThrough = at.String()
+	}
 	if !slices.Contains(id.Managers, manager) {
 		id.Managers = append([]string{manager}, id.Managers...)
 	}

@@ -99,6 +99,7 @@ func (m *Mesh) updatePeers(now time.Time) error {
 			p.testDirect(now)
 		}
 		p.want, p.essential = w, m.want.Relay == "" || m.want.Relay == w.Name
+		m.updatePreference(p)
 		m.updateIdle(p, now)
 	}
 	maps.DeleteFunc(m.peers, func(name string, _ *peer) bool { return !wanted[name] })

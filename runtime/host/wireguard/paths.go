@@ -80,6 +80,8 @@ type peer struct {
 
 	nextKeyAt, confirmedAt time.Time // when nextKey became known, and when the peer was last told so
 
+	preference preference
+
 	tries
 	idleness
 }
@@ -146,11 +148,20 @@ func (p *peer) noteReply(which int, now time.Time) {
 	p.paths[which].noteReply(now)
 }
 
-// endpoints returns the endpoints of the peer, those on a network of this node first.
+// endpoints returns the endpoints of the peer: those on the preferred network, on other local ones, and the rest.
 func (p *peer) endpoints(uplinks []uplink) []netip.AddrPort {
-	isNear := func(at netip.AddrPort) bool { return onSameNetwork(uplinks, at) }
-	isFar := func(at netip.AddrPort) bool { return !onSameNetwork(uplinks, at) }
-	return append(slices.DeleteFunc(slices.Clone(p.want.Endpoints), isFar), slices.DeleteFunc(slices.Clone(p.want.Endpoints), isNear)...)
+	var preferred, near, far []netip.AddrPort
+	for _, at := range p.want.Endpoints {
+		switch {
+		case p.isPreferred(at):
+			preferred = append(preferred, at)
+		case onSameNetwork(uplinks, at):
+			near = append(near, at)
+		default:
+			far = append(far, at)
+		}
+	}
+	return slices.Concat(preferred, near, far)
 }
 
 func (p *peer) firstEndpoint(uplinks []uplink) netip.AddrPort {

@@ -106,6 +106,7 @@ func (m *Mesh) checkPeer(p *peer, now time.Time) (changed, busy bool) {
 	changed = m.updateIdle(p, now) || changed
 	busy = m.probePeer(p, now)
 	m.testRelay(p, now)
+	m.probePreferred(p, now)
 	measured, waits := m.measurePMTU(p, now)
 	m.confirmNextKey(p, now)
 	return changed || measured, busy || waits
@@ -275,6 +276,10 @@ func (m *Mesh) handleReply(a probeReply) {
 	defer m.mu.Unlock()
 	p := m.peers[a.peer]
 	if p == nil || !m.up {
+		return
+	}
+	if a.which == outsideTunnels {
+		m.moveToPreferred(p, time.Now())
 		return
 	}
 	if a.at.Before(p.paths[a.which].reset) { // the tunnel that carried the probe is gone

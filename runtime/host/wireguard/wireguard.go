@@ -47,6 +47,8 @@ type Config struct {
 	Log       logr.Logger
 	// Disconnected reports whether the node has lost its managers, one of which is the relay. It may be nil.
 	Disconnected func() bool
+	// Preferred are addresses in the networks that tunnels should use if there is a choice, the best first.
+	Preferred []netip.Addr
 }
 
 // Mesh is this node's end of all tunnels. It is safe for concurrent use.
@@ -192,7 +194,7 @@ func (m *Mesh) Mesh() host.MeshState { return *m.state.Load() }
 
 // publish updates what Mesh returns.
 func (m *Mesh) publish() {
-	s := host.MeshState{PublicKey: m.rotation.keys.announced().PublicKey().String(), Endpoints: endpoints(m.config.Endpoints, m.uplinks, m.config.Port), MTU: m.mtu,
+	s := host.MeshState{PublicKey: m.rotation.keys.announced().PublicKey().String(), Endpoints: m.ownEndpoints(), MTU: m.mtu,
 		Received: m.counters.total.received, Sent: m.counters.total.sent}
 	for _, p := range m.peers {
 		s.Peers = append(s.Peers, p.state(m.want.Relay))

@@ -1,0 +1,19 @@
+package network
+
+import (
+	"net/netip"
+
+	"warren.io/warren/runtime/node/nodeaddr"
+)
+
+// Preferred returns addresses in the networks that the node's tunnels should use, the best first. The first node of a
+// cluster has joined nowhere, and releases before 0.2.4 kept no record of it.
+func (a *Address) Preferred() (all []netip.Addr) {
+	id := a.Env.Identity()
+	for _, address := range append([]string{id.JoinedThrough, a.Advertise}, id.Managers...) {
+		if ip := nodeaddr.Fixed(address); ip.IsValid() {
+			all = append(all, ip)
+		}
+	}
+	return all
+}
