@@ -49,6 +49,9 @@ var featureSince = map[Feature]string{
 	FeatureFormerStandby:   "0.2.3",
 	FeatureMachineProblems: "0.2.3",
 	FeatureShortages:       "0.2.3",
+
+	FeatureConnectionTable: "0.2.4",
+	FeatureSourceNAT:       "0.2.4",
 }
 
 // versionHas reports whether the release of a version came with a feature.

@@ -52,6 +52,9 @@ const (
 	FeatureFormerStandby   Feature = "FormerStandby"   // status.standby.former and writer.lost of a volume
 	FeatureMachineProblems Feature = "MachineProblems" // status.problems and volumesFault of a node, and reports of ports that other programs hold
 	FeatureShortages       Feature = "Shortages"       // status.shortages of a node, and the priorities of tasks
+
+	FeatureConnectionTable Feature = "ConnectionTable" // a shortage of connections
+	FeatureSourceNAT       Feature = "SourceNAT"       // spec.sourceNAT of a VIP
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

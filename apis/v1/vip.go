@@ -46,8 +46,18 @@ type VIPSpec struct {
 	// HostnamePrefix is the hostname of a service with hostnameOrdinal: with db, the task in slot 1 is called db-0.
 	// Since 0.2.1.
 	HostnamePrefix string `json:"hostnamePrefix,omitempty"`
+	// SourceNAT says which connections between tasks come from an allPortsAddress. Since 0.2.4.
+	SourceNAT *SourceNAT `json:"sourceNAT,omitempty"`
 	// Turn grows with every change of any VIP: a node that has applied one change has applied all earlier ones.
 	Turn int64 `json:"turn,omitempty"`
+}
+
+// SourceNAT gives a connection the virtual IP of the client's service as its source, if both ends ask for that.
+type SourceNAT struct {
+	// Outgoing asks for it where a task of this service is the client.
+	Outgoing bool `json:"outgoing,omitempty"`
+	// Incoming asks for it where a task of this service is the server.
+	Incoming bool `json:"incoming,omitempty"`
 }
 
 // Backend is a task that gets connections.

@@ -20,6 +20,7 @@ func assignAddress(tx *control.Tx, svc *v1.Service, had, want *v1.VIPSpec) (err 
 	if allPorts {
 		want.AllPortsAddress = address
 	}
+	want.SourceNAT = sourceNAT(tx, svc, had, want)
 	return err
 }
 

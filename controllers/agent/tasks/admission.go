@@ -75,7 +75,7 @@ func (c *Controller) beginAdmissions(ctx context.Context, tx *control.Tx, all []
 	if c.Admission.Isolation == nil {
 		return r
 	}
-	local := map[netip.Addr][]string{}
+	local, services := map[netip.Addr][]string{}, map[netip.Addr]string{}
 	for _, t := range all {
 		networks := t.Spec.Networks
 		if t.Spec.Job == "" {
@@ -84,8 +84,12 @@ func (c *Controller) beginAdmissions(ctx context.Context, tx *control.Tx, all []
 		if len(networks) > 0 {
 			if s := attachedState(t, seen); s != nil && !t.Spec.HostNetwork {
 				local[s.Address] = networks
+				services[s.Address] = cmp.Or(t.Spec.NetworkOf, t.Spec.Service)
 			}
 		}
+	}
+	if nat, ok := c.Admission.Isolation.(host.SourceNAT); ok {
+		nat.SetLocalServices(services)
 	}
 	r.isolated = c.Admission.Isolation.SetLocalTasks(ctx, local) == nil // the service proxy reports errors, and tries again
 	return r

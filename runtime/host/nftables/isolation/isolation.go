@@ -44,6 +44,9 @@ type Guard struct {
 	services  map[string]host.Service // that name their networks
 	local     map[netip.Addr][]string // the networks of this node's tasks
 	installed *policy                 // nil: unknown
+
+	owners        map[netip.Addr]string // the services of this node's tasks
+	ownersChanged bool                  // since the last SetLocalTasks
 }
 
 // policy has everything that the rules depend on.
@@ -55,6 +58,7 @@ type policy struct {
 	network    netip.Prefix
 	services   netip.Prefix
 	mac        string
+	sources    sourceNAT
 }
 
 // SetServices implements host.Services.
@@ -105,8 +109,10 @@ func (g *Guard) apply() error {
 			return fmt.Errorf("isolate networks: find bridge %s: %w", g.Bridge, err)
 		}
 		want.network, want.services, want.mac = network.Tasks.Masked(), network.Services.Masked(), string(link.HardwareAddr)
+		want.sources = g.sourceNATFor(all, network.Subnet)
 	}
 	if old := g.installed; old != nil {
+		defer want.sources.forgetFlows(old.sources)
 		if reflect.DeepEqual(*old, want) || want.hasRulesOf(old) && want.update(old) == nil { // it fails if somebody has changed the tables
 			g.installed = &want
 			return nil
@@ -179,7 +185,7 @@ func (w policy) write() error {
 		c.DelTable(table)
 	}
 	if len(w.members) > 0 {
-		err := errors.Join(w.redirect(c), w.forward(c), filterMulticast(c), w.queueChanges(c, &policy{}))
+		err := errors.Join(w.redirect(c), w.forward(c), translateSources(c), filterMulticast(c), w.queueChanges(c, &policy{}))
 		if err != nil {
 			return err
 		}

@@ -16,8 +16,8 @@ var _ host.Isolation = (*Guard)(nil)
 func (g *Guard) SetLocalTasks(_ context.Context, networks map[netip.Addr][]string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	same := maps.EqualFunc(g.local, networks, slices.Equal)
-	g.local = networks
+	same := maps.EqualFunc(g.local, networks, slices.Equal) && !g.ownersChanged
+	g.local, g.ownersChanged = networks, false
 	switch {
 	case g.services == nil: // the rules in the kernel may know tasks of other nodes
 		return host.ErrNotReady

@@ -67,7 +67,7 @@ func (w policy) queueChanges(c *nftables.Conn, old *policy) (err error) {
 			c.DelSet(networkSet(name))
 		}
 	}
-	return errors.Join(err, w.ports().queueChanges(c, old.ports()))
+	return errors.Join(err, w.ports().queueChanges(c, old.ports()), w.sources.queueChanges(c, old.sources))
 }
 
 // networks returns the addresses on each network of the groups.
