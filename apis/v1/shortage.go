@@ -2,7 +2,7 @@ package v1
 
 // Shortage is something that the tasks of a node share, and that is running out or just has. Since 0.2.3.
 type Shortage struct {
-	// Resource is memory, disk, inodes, processes or files.
+	// Resource is memory, disk, inodes, processes, files or connections.
 	Resource SharedResource `json:"resource"`
 	// Path is a directory on the file system that lacks disk space or inodes.
 	Path string `json:"path,omitempty"`
@@ -54,6 +54,8 @@ const (
 	SharedInodes    SharedResource = "inodes"
 	SharedProcesses SharedResource = "processes" // and threads
 	SharedFiles     SharedResource = "files"     // open ones
+
+	SharedConnections SharedResource = "connections" // that the kernel tracks
 )
 
 // Reasons for which a task has ended in a shortage.

@@ -169,6 +169,7 @@ func (n *node) agentConfig(unknown *agent.UnknownTasks) agent.Config {
 	if ip, err := netip.ParseAddr(nodeaddr.Host(n.address.AdvertiseFlag)); err == nil && ip.IsGlobalUnicast() { // who reaches the API there may reach the mesh
 		options.Mesh.Endpoints = append(slices.Clip(options.Mesh.Endpoints), netip.AddrPortFrom(ip, uint16(options.Mesh.Port)))
 	}
+	options.Mesh.Preferred = n.address.Preferred()
 	options.Registry.Peers, options.Registry.Elsewhere = n.hosts.ImagePeers.Find, n.images.ResolveElsewhere
 	return agent.Config{
 		Options: options, Version: Version, DataDir: n.DataDir, RunDir: n.RunDir, KeysDir: n.id.KeysDir(), APIPort: firewall.PublicPort(n.address.Listen),

@@ -46,6 +46,8 @@ func (s *explainer) addWaysOut(n *v1.Node, x v1.Shortage) {
 	switch offender := offenderOf(x); {
 	case isStorage(x):
 		s.addCommandOnce("warrenctl get volumes   # shows what takes the space")
+	case x.Resource == v1.SharedConnections:
+		s.addCommandOnce("sysctl -w net.netfilter.nf_conntrack_max=NUMBER   # raises the limit, on " + n.Metadata.Name)
 	case offender == meta.Key{}:
 		s.addCommandOnce("warrenctl top nodes   # no task is to blame, so look at other programs on " + n.Metadata.Name)
 	case x.Resource != v1.SharedFiles:

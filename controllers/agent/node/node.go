@@ -51,6 +51,8 @@ type Controller struct {
 	Fitness func() host.Fitness
 	// Shortages returns what is running out. It may be nil. Changes trigger another run.
 	Shortages func() []v1.Shortage
+	// Connections is like Shortages, for the connection table. The zero value is no shortage.
+	Connections func() v1.Shortage
 	// SetExcused is told whether the node is of use whatever its machine lacks, as a witness is. It may be nil.
 	SetExcused func(bool)
 	// HostPaths are what tasks may mount of the machine.
@@ -141,6 +143,11 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		n.Status.Features, n.Status.HostPaths, n.Status.Shortages = nil, nil, nil
 		if c.Shortages != nil && managersKnow(v1.FeatureShortages) {
 			n.Status.Shortages = c.Shortages()
+		}
+		if c.Connections != nil && managersKnow(v1.FeatureConnectionTable) {
+			if s := c.Connections(); s.Acute {
+				n.Status.Shortages = append(n.Status.Shortages, s)
+			}
 		}
 		if managersKnow(v1.FeatureFeatures) {
 			n.Status.Features = v1.AnnouncedFeatures(n.Status.Version)

@@ -71,6 +71,7 @@ type MeshOptions struct {
 	Port      int
 	Endpoints []netip.AddrPort // where other nodes reach it, besides those that it detects
 	KeyAge    time.Duration
+	Preferred []netip.Addr // see wireguard.Config
 }
 
 // Config is what an Agent works with.
@@ -173,7 +174,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	tunnels, err := wireguard.Open(wireguard.Config{
 		DataDir: a.DataDir, RunDir: a.RunDir, Instance: containerd.InstanceOf(a.DataDir), Port: a.Mesh.Port, Endpoints: a.Mesh.Endpoints, KeyAge: a.Mesh.KeyAge,
 		OnChange: a.enqueue(mesh.Name, serviceproxy.Name, blockages.Name), OnEvent: a.OnEvent, Log: a.Log.WithName("mesh"),
-		Disconnected: c.Disconnected,
+		Disconnected: c.Disconnected, Preferred: a.Mesh.Preferred,
 	})
 	if err != nil {
 		return err
@@ -209,6 +210,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	}
 	a.openStandbys()
 	a.guardDisk(ctx)
+	a.watchConnections(ctx)
 	a.engine.Controllers = c.Controllers()
 	a.work.Go(func() { a.host.WatchImages(ctx, node) })
 	a.work.Go(func() { a.watchDevices(ctx, node) })
