@@ -122,7 +122,7 @@ var layers = map[string][]string{
 	"runtime/host/netif":                  {},
 	"runtime/host/network":                {"apis/*", "runtime/host", "runtime/host/netif", "runtime/host/nftables", "runtime/host/nftables/isolation", "runtime/host/nftables/nft"},
 	"runtime/host/network/internal/lan":   {"apis/*", "runtime/host", "runtime/host/internal/arp", "runtime/host/netif", "runtime/host/network/netns", "runtime/host/nftables/nft"},
-	"runtime/host/nftables":               {"apis/*", "runtime/host", "runtime/host/daemon", "runtime/host/nftables/nft"},
+	"runtime/host/nftables":               {"apis/*", "runtime/host", "runtime/host/daemon", "runtime/host/netif", "runtime/host/nftables/nft"},
 	"runtime/host/daemon":                 {},
 	"runtime/host/systemd":                {},
 	"runtime/host/firewall":               {"apis/*", "runtime/host", "runtime/host/netif", "runtime/host/nftables", "runtime/host/nftables/nft"},
