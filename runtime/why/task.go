@@ -167,11 +167,14 @@ func (v *Input) warnings(t *v1.Task) (out []taskWarning) {
 
 // isLasting reports whether a warning is about a state, and not about a moment.
 func isLasting(reason string) bool {
-	return reason == serverSilent || reason == filesReplaced || reason == deviceMissing
+	return reason == serverSilent || reason == filesReplaced || reason == deviceMissing || reason == lanUnavailable
 }
 
 // deviceMissing is the reason of a host's warning about a device that is unplugged.
 const deviceMissing = "DeviceMissing"
+
+// lanUnavailable is the reason of a host's warning about an address on a local network.
+const lanUnavailable = "LANUnavailable"
 
 // fullDisk returns which of the task's volumes is on a full disk: error messages of programs rarely say that.
 func (v *Input) fullDisk(t *v1.Task) string {
