@@ -138,6 +138,13 @@ ports: [{port: 80, targetPort: 8080}]`, func(s *fieldCheck) {
 		contains(s.T, fmt.Sprint("what a task gets at the virtual IP ", err), string(answer), s.task.Metadata.Name)
 		contains(s.T, "resolv.conf", s.file("/etc/resolv.conf"), "nameserver 10.0.1.1\n")
 	}},
+	"lan": {"lan", `
+lan: [{address: 203.0.113.50/24, parent: eth0, gateway: 203.0.113.1, mac: "02:00:00:00:00:50"}]`, func(s *fieldCheck) {
+		s.equal("MAC", s.file("/sys/class/net/eth1/address"), "02:00:00:00:00:50\n")
+		contains(s.T, "addresses", s.proc("net/fib_trie"), "203.0.113.50")
+		contains(s.T, "default route", s.proc("net/route"), "eth1\t00000000\t017100CB")
+		contains(s.T, "hosts", s.file("/etc/hosts"), "203.0.113.50\t"+s.task.Metadata.Name)
+	}},
 	"terminal": {"tty", "tty: true", func(s *fieldCheck) {
 		out, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/1", s.task.Status.PID))
 		s.equal("output", fmt.Sprint(strings.HasPrefix(out, "/dev/pts/") || out == "/0", err), "true <nil>")
