@@ -164,13 +164,22 @@ func (s *site) record() {
 	}
 	must(t, s.relay.Cmd.Process.Signal(os.Interrupt))
 	must(t, <-s.relay.Exited)
-	if _, err := os.Stat(filepath.Join(m.DataDir, "volume-pool", "volumes.img")); err != nil {
-		t.Fatalf("the manager has no pool, as on XFS and Btrfs: %v", err)
-	}
+	s.releasePool(m, "volume-pool")
+	s.releasePool(s.standby, "volumes/pool") // the automatic one
 	s.pack("repository", repository)
 	for _, n := range s.Nodes {
 		s.pack(n.Name, n.DataDir)
 	}
+}
+
+// releasePool waits until the kernel has let go of a pool. A copy that is made before then is torn.
+func (s *site) releasePool(n *harness.Node, dir string) {
+	image := filepath.Join(n.DataDir, dir, "volumes.img")
+	if _, err := os.Stat(image); err != nil {
+		s.T.Fatalf("%s has no pool, as on XFS and Btrfs: %v", n.Name, err)
+	}
+	must(s.T, n.Reboot())
+	s.Await("the pool of "+n.Name+" is detached", func() bool { return output(s.T, ".", "losetup", "--associated", image) == "" })
 }
 
 // pack leaves out containerd's files and programs, which are large, and which the upgrade tests of e2e/network cover.
