@@ -30,7 +30,7 @@ type TaskTemplate struct {
 	// ExpandEnv expands $(NAME) in Command, Args and the values of Env when the task starts. NAME is a variable from EnvFrom or an earlier one in
 	// Env. $$ stands for $. An unknown name is left as written. Since 0.2.1.
 	ExpandEnv bool `json:"expandEnv,omitempty"`
-	// EnvTemplates replaces placeholders such as {{.Node.Hostname}} and {{.Task.Slot}} in the values of Env. Since 0.2.4.
+	// EnvTemplates replaces templates such as {{.Node.Hostname}} and {{.Task.Slot}} in the values of Env. Since 0.2.4.
 	EnvTemplates bool `json:"envTemplates,omitempty"`
 	// WorkingDir is the working directory, an absolute path. Default: that of the image.
 	WorkingDir string `json:"workingDir,omitempty"`
@@ -46,7 +46,7 @@ type TaskTemplate struct {
 	// SupplementalGroups are additional groups of the user, by name or number. Names are looked up in the image. Only the numeric ones apply to
 	// init containers and sidecars. Since 0.2.1.
 	SupplementalGroups []Group `json:"supplementalGroups,omitempty"`
-	// Hostname is the host name inside the container. It may have placeholders such as {{.Node.Hostname}} and
+	// Hostname is the host name inside the container. It may have templates such as {{.Node.Hostname}} and
 	// {{.Task.Slot}}. Default: the name of the task.
 	Hostname string `json:"hostname,omitempty"`
 	// HostnameOrdinal appends the number of the replica, counted from 0, to hostname: db-0, db-1. Since 0.2.1.

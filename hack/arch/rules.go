@@ -96,7 +96,7 @@ var layers = map[string][]string{
 	"runtime/bundle":                      {"apis/meta", "runtime/durable", "runtime/signature"},
 	"runtime/git":                         {"apis/meta", "apis/v1", "runtime/signature"},
 	"runtime/compose":                     {"apis/*", "runtime/manifest", "runtime/textfile"},
-	"runtime/loader":                      {"apis/*", "runtime/bundle", "runtime/compose", "runtime/kubernetes", "runtime/manifest", "runtime/textfile"},
+	"runtime/loader":                      {"apis/*", "runtime/bundle", "runtime/compose", "runtime/kubernetes", "runtime/manifest", "runtime/store", "runtime/textfile"},
 	"runtime/kubernetes":                  {"apis/*", "runtime/manifest", "runtime/store"},
 	"runtime/gitops":                      {"apis/*", "controllers/gitops", "runtime/git", "runtime/loader", "runtime/manifest", "runtime/sets", "runtime/sops", "runtime/store"},
 	"runtime/sets":                        {"apis/*", "controllers/sets", "runtime/apistore", "runtime/control", "runtime/encryption", "runtime/kubernetes", "runtime/manifest", "runtime/store"},

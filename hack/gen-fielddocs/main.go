@@ -160,7 +160,7 @@ func jsonName(f *ast.Field) string {
 }
 
 // word matches a capitalized word, with what marks it as something other than a field: a value ("Signal"), a kind (a Secret), a
-// placeholder ({{.Node.Hostname}}) or a release (Since 0.2).
+// template ({{.Node.Hostname}}) or a release (Since 0.2).
 var word = regexp.MustCompile(`(?:"|\ba |\{\{[. A-Za-z]*\.)?\b(?:Since \d|[A-Z][A-Za-z]*\b)`)
 
 // jsonNames replaces the Go names of fields by their JSON names.

@@ -65,7 +65,7 @@ func (all *converter) service(s *types.ServiceConfig) *v1.Service {
 	c.namespaces()
 	c.processors()
 	c.deviceAccess()
-	c.placeholders()
+	c.templates()
 	c.addresses()
 	c.startFirst()
 	c.aliasLongName()

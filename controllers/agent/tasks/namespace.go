@@ -69,7 +69,7 @@ func joinNetwork(t *v1.Task, all []*v1.Task, containers []host.Task) {
 		own, of := &c.Template, &owner.Spec
 		own.ExtraHosts, own.DNS = of.ExtraHosts, of.DNS
 		named := host.Task{Name: owner.Metadata.Name, UID: owner.Metadata.UID, Service: of.Service, Slot: of.Slot}
-		own.Hostname = cmp.Or(own.Hostname, named.ExpandPlaceholders(of.Hostname), named.Name)
+		own.Hostname = cmp.Or(own.Hostname, named.ExpandTemplates(of.Hostname), named.Name)
 	}
 }
 

@@ -85,7 +85,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 
 // prepare makes everything that the container refers to.
 func (c *container) prepare(ctx context.Context, want host.Task, img *images.Image) (*specs.Spec, []mount.Mount, *taskMounts, error) {
-	if err := expandPlaceholders(&want, c.h.cfg.NodeName); err != nil {
+	if err := expandTemplates(&want, c.h.cfg.NodeName); err != nil {
 		return nil, nil, nil, err
 	}
 	if err := c.h.groups.CheckCPUSet(want.Template.Resources.CPUSet); err != nil {

@@ -115,7 +115,7 @@ func (v Verb) Apply(p *ctl.Program, c *cli.Context, s *v1.Service) error {
 		}
 		if v != Run && hasTemplate(c, name) {
 			wrong = append(wrong, ctl.Usagef("--%s: templates like {{.Task.Slot}} are not expanded; a manifest has envFrom, "+
-				"envTemplates, placeholders in hostname, and volumes with perSlot", name))
+				"envTemplates, templates in hostname, and volumes with perSlot", name))
 		} else if err := b.do(c, target{&s.Spec, s, p.Getenv}); err != nil {
 			wrong = append(wrong, ctl.Usagef("--%s: %w", name, err))
 		}

@@ -9,15 +9,15 @@ import (
 // swarmTemplate matches a template that reads what Docker Swarm provides.
 var swarmTemplate = regexp.MustCompile(`\{\{[^{}]*\.(Node|Task|Service)\.[A-Z]`)
 
-// placeholders has the node fill in Swarm's templates in variables, and reports those that stay text.
-func (c *serviceConverter) placeholders() {
+// templates has the node fill in Swarm's templates in variables, and reports those that stay text.
+func (c *serviceConverter) templates() {
 	found := false
 	for _, v := range c.spec.Env {
-		rest := v1.ExpandPlaceholders(v.Value, func(string) string { return "" })
+		rest := v1.ExpandTemplates(v.Value, func(string) string { return "" })
 		found = found || rest != v.Value
 		if swarmTemplate.MatchString(rest) {
 			c.warn(at("services", c.in.Name, "environment", v.Name),
-				"stays text: only plain placeholders such as {{.Node.Hostname}} and {{.Task.Slot}} are replaced")
+				"stays text: only plain templates such as {{.Node.Hostname}} and {{.Task.Slot}} are replaced")
 		}
 	}
 	if found {

@@ -9,7 +9,7 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-func TestPlaceholders(t *testing.T) {
+func TestTemplates(t *testing.T) {
 	const text = "{{.Service.Name}} {{ .Task.Slot }} {{.Task.Name}} {{.Task.ID}} {{.Node.Platform.OS}} {{.Own}}"
 	for _, c := range []struct {
 		slot    int
@@ -23,7 +23,7 @@ func TestPlaceholders(t *testing.T) {
 		env := v1.Env{{Name: "A", Value: text}}
 		task := host.Task{Name: "web-2-5_proxy", Within: "web-2-5", UID: 7, Service: "web", Slot: c.slot,
 			Template: v1.TaskTemplate{Env: env, EnvTemplates: c.enabled}}
-		if err := expandPlaceholders(&task, "n1"); err != nil || task.Template.Env[0].Value != c.want {
+		if err := expandTemplates(&task, "n1"); err != nil || task.Template.Env[0].Value != c.want {
 			t.Errorf("got %v, %v; want %s", task.Template.Env, err, c.want)
 		}
 		if env[0].Value != text {
@@ -34,7 +34,7 @@ func TestPlaceholders(t *testing.T) {
 
 func TestHostnameBecomesTooLong(t *testing.T) {
 	task := host.Task{Template: v1.TaskTemplate{Hostname: "db-{{.Node.Name}}"}}
-	if err := expandPlaceholders(&task, strings.Repeat("n", 62)); !errors.Is(err, errInvalid) {
+	if err := expandTemplates(&task, strings.Repeat("n", 62)); !errors.Is(err, errInvalid) {
 		t.Error(err)
 	}
 }

@@ -7,39 +7,39 @@ import (
 	"warren.io/warren/apis/meta"
 )
 
-// placeholders are those of Docker Swarm, and Node.Name.
-var placeholders = []string{
+// templateFields are those of Docker Swarm, and Node.Name.
+var templateFields = []string{
 	"Node.Hostname", "Node.Name", "Node.ID", "Node.Platform.Architecture", "Node.Platform.OS",
 	"Service.Name", "Service.ID", "Task.Name", "Task.ID", "Task.Slot",
 }
 
-var placeholderForm = meta.Pattern(`\{\{\s*\.[A-Za-z.]+\s*\}\}`)
+var templateForm = meta.Pattern(`\{\{\s*\.[A-Za-z.]+\s*\}\}`)
 
-// ExpandPlaceholders replaces each placeholder in a text, such as {{.Task.Slot}}, by value("Task.Slot").
+// ExpandTemplates replaces each template in a text, such as {{.Task.Slot}}, by value("Task.Slot").
 // Other text in braces stays as it is, since programs have templates of their own.
-func ExpandPlaceholders(text string, value func(name string) string) string {
+func ExpandTemplates(text string, value func(name string) string) string {
 	if !strings.Contains(text, "{{") {
 		return text
 	}
-	return placeholderForm().ReplaceAllStringFunc(text, func(written string) string {
+	return templateForm().ReplaceAllStringFunc(text, func(written string) string {
 		name := strings.TrimPrefix(strings.TrimSpace(strings.Trim(written, "{}")), ".")
-		if !slices.Contains(placeholders, name) {
+		if !slices.Contains(templateFields, name) {
 			return written
 		}
 		return value(name)
 	})
 }
 
-// shortestHostname returns the host name with one letter for each placeholder.
+// shortestHostname returns the host name with one letter for each template.
 func (t *TaskTemplate) shortestHostname() string {
-	return ExpandPlaceholders(t.Hostname, func(string) string { return "x" })
+	return ExpandTemplates(t.Hostname, func(string) string { return "x" })
 }
 
 func (t *TaskTemplate) checkHostname(p *meta.Problems, at string) {
 	switch name := t.shortestHostname(); {
 	case name == "":
 	case strings.Contains(name, "{{"):
-		p.Add(at, "%q has an unknown placeholder; use {{.%s}}", t.Hostname, strings.Join(placeholders, "}}, {{."))
+		p.Add(at, "%q has an unknown template; use {{.%s}}", t.Hostname, strings.Join(templateFields, "}}, {{."))
 	case len(name) > maxHostname || !hostnameForm().MatchString(name):
 		p.Add(at, "%q is not a valid host name; use up to %d letters, digits, '-', '_' and '.'", t.Hostname, maxHostname)
 	}

@@ -7,9 +7,9 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// ExpandPlaceholders replaces the placeholders for the task and its service. Those for the node are left to the host.
-func (t *Task) ExpandPlaceholders(text string) string {
-	return v1.ExpandPlaceholders(text, func(name string) string {
+// ExpandTemplates replaces the templates for the task and its service. Those for the node are left to the host.
+func (t *Task) ExpandTemplates(text string) string {
+	return v1.ExpandTemplates(text, func(name string) string {
 		switch name {
 		case "Service.Name", "Service.ID":
 			workload, _ := v1.JobOfService(t.Service)

@@ -14,8 +14,8 @@ import (
 // maxHostname is the kernel's limit.
 const maxHostname = 64
 
-// expandPlaceholders replaces the placeholders in the host name and the variables of a task that is about to start.
-func expandPlaceholders(t *host.Task, node string) error {
+// expandTemplates replaces the templates in the host name and the variables of a task that is about to start.
+func expandTemplates(t *host.Task, node string) error {
 	var machine unix.Utsname
 	if err := unix.Uname(&machine); err != nil {
 		return fmt.Errorf("read the machine's host name: %w", err)
@@ -28,7 +28,7 @@ func expandPlaceholders(t *host.Task, node string) error {
 		"Node.Platform.OS":           runtime.GOOS,
 	}
 	expand := func(text string) string {
-		return v1.ExpandPlaceholders(t.ExpandPlaceholders(text), func(name string) string { return ofNode[name] })
+		return v1.ExpandTemplates(t.ExpandTemplates(text), func(name string) string { return ofNode[name] })
 	}
 	name := expand(t.Template.Hostname)
 	if len(name) > maxHostname {
