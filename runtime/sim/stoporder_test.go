@@ -49,3 +49,29 @@ func TestStopOrder(t *testing.T) {
 		}
 	}
 }
+
+// Only the node of a poller can keep its successor waiting, so that goes there although the other one is emptier.
+func TestComposeSuccessorStaysOnNode(t *testing.T) {
+	w := New(Config{Nodes: 2})
+	nodes := map[string]bool{}
+	for _, image := range []string{"hello:1", "hello:2", "hello:3"} {
+		s := Service("poller", image, 1, func(s *v1.Service) {
+			s.Spec.Ports = nil
+			s.Metadata.Annotate(v1.AnnotationCompose, v1.ComposeStandalone)
+		})
+		w.mustCommit(store.Op{Verb: store.Put, Key: s.Key(), Object: s, Guard: store.Any})
+		if err := w.Run(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		for name, task := range w.check.tasks {
+			nodes[task.Spec.Node] = true
+			follows := task.Metadata.Annotations[v1.AnnotationFollowsUnlessListening] == task.Spec.Node
+			if task.Spec.Image != image || follows == (image == "hello:1") {
+				t.Errorf("%s has %s and %v", name, task.Spec.Image, task.Metadata.Annotations)
+			}
+		}
+	}
+	if len(nodes) != 1 {
+		t.Errorf("it has run on %v", nodes)
+	}
+}
