@@ -80,6 +80,9 @@ func dataWords(t *v1.Task) string {
 	if paths := t.Spec.DataPaths(); len(names) == 0 && len(paths) > 0 {
 		return "; it writes " + strings.Join(paths, " and ") + " on that node"
 	}
+	if len(names) == 0 && t.Status.ChangedFiles {
+		return "; the mounted files that it has changed are on that node"
+	}
 	if len(names) == 0 {
 		return ""
 	}
