@@ -54,7 +54,7 @@ var refusals = []string{
 	`(memory|mem_limit): 1k`, `ulimits.x.(soft: (-1|1000)|hard: (0|-1))$`, `volumes.*target: (./)?y`, `target: 0$`,
 	// A Service cannot express these. The help topics compose and limits say so.
 	`monitor: 48h`, `count: 1000`, `node\.id`, `entrypoint: \[\]`,
-	`hostname: '\{\{`, `type: "(cluster|npipe|image)"`, `sctp`}
+	`type: "(cluster|npipe|image)"`, `sctp`}
 
 // TestValuesOfTheParser gives each supported field the values of its type, of the schema and of spellings. What the
 // library accepts, the converter has to accept.
