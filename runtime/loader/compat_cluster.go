@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -36,8 +37,9 @@ func (r *Result) ReloadUncorrected(ctx context.Context) (*Result, error) {
 }
 
 // FitTo takes the services from the uncorrected result that a cluster cannot or must not change yet, and leaves out
-// what it does not permit. It warns of each. isRepeated says that nobody has asked to apply the files again.
-func (r *Result) FitTo(ctx context.Context, in store.Store, uncorrected *Result, isRepeated bool) error {
+// what it does not permit. It warns of each. If nobody has asked to apply the files again, submitted are the objects
+// that they gave before. The cluster may have others, as after a rollback.
+func (r *Result) FitTo(ctx context.Context, in store.Store, uncorrected *Result, submitted []meta.Object) error {
 	c, err := readCluster(ctx, in, r.Objects())
 	if err != nil {
 		return err
@@ -63,16 +65,18 @@ func (r *Result) FitTo(ctx context.Context, in store.Store, uncorrected *Result,
 		if sameTemplate(now, earlier) {
 			continue
 		}
-		runsEarlier := stored != nil && sameTemplate(stored, named[i].(*v1.Service))
+		isEarlier := func(o meta.Object) bool { return r.wasMadeFrom(o, named[i].(*v1.Service)) }
+		runsEarlier := stored != nil && isEarlier(stored)
+		runsCorrected := stored != nil && r.wasMadeFrom(stored, now)
 		usesNewFields := stored != nil && len(v1.UnsupportedFields(stored, "0.2.3")) > 0
 		var until string
 		switch {
 		case runsEarlier && now.Spec.Hostname != earlier.Spec.Hostname:
 			until = "it changes, since it may keep data under its host name, which then becomes the node's; " +
 				"to keep that data, write the name of its task as hostname"
-		case c.oldNode != "" && !usesNewFields && !sameTemplate(stored, now):
+		case c.oldNode != "" && !usesNewFields && !runsCorrected:
 			until = "it is applied again after the upgrade of node " + c.oldNode
-		case runsEarlier && isRepeated:
+		case slices.ContainsFunc(submitted, isEarlier):
 			until = "a file is saved again"
 		default:
 			continue
@@ -133,7 +137,36 @@ func (r *Result) dropForbidden(d manifest.Document, earlier, stored *v1.Service,
 	return warnings
 }
 
-// sameTemplate reports whether two services run the same tasks. a may be nil.
+// wasMadeFrom reports whether an applied object is a loaded service, with the same template. Images change on the way:
+// kiosks and bundles add digests, and warrenctl keeps the names of release 0.2.
+func (r *Result) wasMadeFrom(applied meta.Object, loaded *v1.Service) bool {
+	if applied.Key() != loaded.Key() {
+		return false
+	}
+	s := applied.Clone().(*v1.Service)
+	if r.Project != nil && r.Project.FormerImages[s.Metadata.Name] == s.Spec.Image {
+		s.Spec.Image = loaded.Spec.Image
+	}
+	has, written := imagesOf(s), imagesOf(loaded)
+	for i := range min(len(has), len(written)) {
+		if strings.HasPrefix(*has[i], *written[i]+"@") {
+			*has[i] = *written[i]
+		}
+	}
+	return sameTemplate(s, loaded)
+}
+
+func imagesOf(s *v1.Service) []*string {
+	images := []*string{&s.Spec.Image}
+	for _, containers := range [][]v1.Container{s.Spec.InitContainers, s.Spec.Sidecars} {
+		for i := range containers {
+			images = append(images, &containers[i].Image)
+		}
+	}
+	return images
+}
+
+// sameTemplate reports whether two services run the same tasks.
 func sameTemplate(a, b *v1.Service) bool {
 	hash := func(s *v1.Service) string {
 		s = meta.CloneOf(s)
@@ -141,7 +174,7 @@ func sameTemplate(a, b *v1.Service) bool {
 		s.Metadata.Annotations = nil // a restart is no change of the file
 		return v1.TemplateHash(s)
 	}
-	return a != nil && hash(a) == hash(b)
+	return hash(a) == hash(b)
 }
 
 // clusterState is what FitTo knows about a cluster.

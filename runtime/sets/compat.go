@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/kubernetes"
 	"warren.io/warren/runtime/manifest"
@@ -21,4 +22,9 @@ func (s Store) ApplyDirectly(ctx context.Context, r Request) (_ manifest.Plan, e
 	}
 	return manifest.Apply(store.WithAuthor(ctx, r.Version.By), s.Admit(s.Store), withoutImports(r.Objects...),
 		s.requestOptions(ctx, &v1.Set{}, r))
+}
+
+// WantedObjects returns the objects that were last submitted to a set, possibly by an earlier release.
+func (s Store) WantedObjects(ctx context.Context, set *v1.Set) ([]meta.Object, error) {
+	return s.objects(ctx, set.Spec.Wanted)
 }

@@ -5,14 +5,15 @@ import (
 	"context"
 	"errors"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/store"
 )
 
-// RepeatedIf tells how to recognize files that are read again although nobody has touched them, as at the start of a
-// kiosk. These replace no task only because Warren was upgraded.
-func (d *Decrypter) RepeatedIf(isRepeated func(*loader.Result) (bool, error)) {
-	d.isRepeated = isRepeated
+// KeepSubmitted is for files that are read again unasked, as at the start of a kiosk, and must replace no task only
+// because Warren was upgraded. submitted returns the objects that they gave before, or nil if one was saved since.
+func (d *Decrypter) KeepSubmitted(submitted func(*loader.Result) ([]meta.Object, error)) {
+	d.submitted = submitted
 }
 
 // fitServices adapts the services that release 0.2.3 converted differently to the site.
@@ -32,13 +33,13 @@ func (d *Decrypter) fitServices(ctx context.Context, r *loader.Result) error {
 	if err != nil {
 		return err
 	}
-	isRepeated := false
-	if d.isRepeated != nil {
-		if isRepeated, err = d.isRepeated(r); err != nil {
+	var submitted []meta.Object
+	if d.submitted != nil {
+		if submitted, err = d.submitted(r); err != nil {
 			return err
 		}
 	}
-	if err := r.FitTo(ctx, site, uncorrected, isRepeated); !errors.Is(err, store.ErrForbidden) {
+	if err := r.FitTo(ctx, site, uncorrected, submitted); !errors.Is(err, store.ErrForbidden) {
 		return err
 	}
 	return nil // whoever may not read the site cannot apply to it either, and is told so then

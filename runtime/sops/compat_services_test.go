@@ -28,6 +28,7 @@ func TestServicesFitTheSite(t *testing.T) {
 		// files are applied now. byOld were applied by release 0.2.3, or byNew by this one.
 		files, byOld, byNew map[string]string
 		version, fallback   string
+		storedImage         string
 		repeated, allowed   bool
 		newFields, warning  string
 	}{
@@ -39,6 +40,8 @@ func TestServicesFitTheSite(t *testing.T) {
 		"unconfirmed upgrade":  {files: pinned, fallback: "0.2.3", warning: "upgrade of node n1"},
 		"old node joins later": {files: pinned, byNew: pinned, version: "0.2.3", newFields: "spec.resources.cpuset"},
 		"broker with data":     {files: onHost, byOld: onHost, warning: "data under its host name"},
+		"broker of a bundle":   {files: onHost, byOld: onHost, storedImage: "a@sha256:1", warning: "its host name"},
+		"broker's new image":   {files: onHost, byOld: onHost, storedImage: "b@sha256:1", newFields: hostname},
 		"broker is updated":    {files: project("network_mode: host, user: a"), byOld: onHost, newFields: hostname},
 		"new pod":              {files: pod, newFields: hostname},
 		"pod with data":        {files: pod, byOld: pod, warning: "data under its host name"},
@@ -68,13 +71,18 @@ func TestServicesFitTheSite(t *testing.T) {
 			}
 			site := memstore.New()
 			for _, o := range stored {
+				if s, ok := o.(*v1.Service); ok {
+					s.Spec.Image = cmp.Or(c.storedImage, s.Spec.Image)
+				}
 				o.SetDefaults()
 				if _, err := site.Commit(t.Context(), store.CreateOp(o)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			d := WithSecret(t.Context(), site, "", "")
-			d.RepeatedIf(func(*loader.Result) (bool, error) { return c.repeated, nil })
+			if c.repeated {
+				d.KeepSubmitted(func(*loader.Result) ([]meta.Object, error) { return stored, nil })
+			}
 			r := must(load(d, c.files))
 			var newFields []string
 			for _, o := range r.Objects() {

@@ -32,7 +32,7 @@ type Decrypter struct {
 	connect     func() (store.Store, error) // nil unless the files are about to be applied
 	onNode      bool
 	usedCluster bool
-	isRepeated  func(*loader.Result) (bool, error) // may be nil
+	submitted   func(*loader.Result) ([]meta.Object, error) // may be nil
 	// misread is what release 0.2.1 made of the files, if the site keeps that.
 	misread *loader.Result
 	// corrected are the keys of Secrets whose encrypted values release 0.2.1 read differently.

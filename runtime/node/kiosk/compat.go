@@ -4,17 +4,27 @@ import (
 	"context"
 	"errors"
 
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 
-// wasSubmitted reports whether none of some files has been saved since the last revision.
-func (d Directory) wasSubmitted(ctx context.Context, names []string) (bool, error) {
+// submitted returns the objects of the last revision, or nil if one of some files has been saved since.
+func (d Directory) submitted(ctx context.Context, names []string) ([]meta.Object, error) {
 	set, err := d.Sets.Get(ctx, Set)
-	if errors.Is(err, store.ErrNotFound) {
-		return true, nil // release 0.2 kept no revisions
-	} else if err != nil {
-		return false, err
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return nil, err
 	}
-	return set.Spec.Wanted.Name == d.request(manifest.Contents{Uses: d.paths(names)}).Version.Name, nil
+	if err == nil && set.Spec.Wanted.Name != "" {
+		if set.Spec.Wanted.Name != d.request(manifest.Contents{Uses: d.paths(names)}).Version.Name {
+			return nil, nil
+		}
+		if objects, err := d.Sets.WantedObjects(ctx, set); err == nil || sets.IsTemporary(err) {
+			return objects, err
+		}
+	}
+	// Release 0.2 kept no revisions, and a damaged one must not keep the files from replacing it.
+	return manifest.ListKinds(ctx, d.Sets.Store, v1.ServiceKind.Name)
 }

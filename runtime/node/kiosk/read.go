@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/loader"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/sops"
@@ -20,7 +21,7 @@ func (d Directory) read(ctx context.Context) (manifest.Contents, error) {
 		return manifest.Contents{}, err
 	}
 	keys := sops.WithSecret(ctx, d.Sets.Store, d.Decryption, "warren run --manifests-decryption")
-	keys.RepeatedIf(func(r *loader.Result) (bool, error) { return d.wasSubmitted(ctx, r.Visited) })
+	keys.KeepSubmitted(func(r *loader.Result) ([]meta.Object, error) { return d.submitted(ctx, r.Visited) })
 	read, err := keys.Load(ctx, loader.Options{FS: files{os.DirFS(abs)}, Name: filepath.Base(abs)}, ".")
 	c := manifest.Contents{Documents: read.Documents, Listing: read.Listing}
 	for _, name := range read.Visited {

@@ -1,0 +1,54 @@
+package kiosk
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/manifest"
+	"warren.io/warren/runtime/sets"
+	"warren.io/warren/runtime/store"
+	"warren.io/warren/runtime/store/memstore"
+)
+
+// No leader applies the revision, so the cluster differs from it as after a rollback.
+func TestUpgradeChangesNoRevision(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	d := Directory{Path: t.TempDir(), Sets: sets.Store{Store: memstore.New(), Now: time.Now,
+		Admit:       func(s store.Store) store.Store { return store.Admit(s, v1.Kinds, time.Now) },
+		OpenSecrets: func(context.Context, meta.Object) error { return nil },
+	}}
+	file := filepath.Join(d.Path, "compose.yaml")
+	must(os.WriteFile(file, []byte("name: shop\nservices: {web: {image: a, cpuset: '0'}}"), 0o600))
+	read := func() (manifest.Contents, *v1.Resources) {
+		c, err := d.read(t.Context())
+		must(err)
+		return c, &v1.TemplateOf(c.Documents[0].Object).Resources
+	}
+	submit := func(c manifest.Contents) int64 {
+		number, err := d.Sets.Submit(t.Context(), d.request(c))
+		must(err)
+		return number
+	}
+
+	earlier, resources := read()
+	resources.CPUSet = "" // as release 0.2.3 read it
+	before := submit(earlier)
+	if again, _ := read(); submit(again) != before {
+		t.Error("files that nobody has touched became a new revision")
+	}
+
+	must(os.Chtimes(file, time.Time{}, time.Now().Add(time.Hour)))
+	if _, resources := read(); resources.CPUSet == "" {
+		t.Error("a saved file is read as before")
+	}
+}
