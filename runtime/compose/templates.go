@@ -15,6 +15,11 @@ func (c *serviceConverter) templates() {
 	for _, v := range c.spec.Env {
 		rest := v1.ExpandTemplates(v.Value, func(string) string { return "" })
 		found = found || rest != v.Value
+		if rest != v.Value && mode(c.in.Deploy) == v1.ComposeStandalone {
+			c.warn(at("services", c.in.Name, "environment", v.Name),
+				"is filled in as in a swarm, unlike with Docker Compose; "+
+					"to leave a template to the program, write it like {{(.Node.Name)}}")
+		}
 		if swarmTemplate.MatchString(rest) {
 			c.warn(at("services", c.in.Name, "environment", v.Name),
 				"stays text: only plain templates such as {{.Node.Hostname}} and {{.Task.Slot}} are replaced")
