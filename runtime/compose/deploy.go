@@ -64,7 +64,8 @@ func updatesLikeCompose(u *types.UpdateConfig) bool {
 // the same ports or devices cannot overlap.
 func (c *serviceConverter) startFirst() {
 	d := c.in.Deploy
-	if d != nil && d.UpdateConfig != nil && d.UpdateConfig.Order == "start-first" && c.spec.WritesStorage() &&
+	mayWrite := c.spec.WritesStorage() || c.spec.HasWritableSources()
+	if d != nil && d.UpdateConfig != nil && d.UpdateConfig.Order == "start-first" && mayWrite &&
 		c.spec.EffectiveUpdate().Order == v1.OrderAuto {
 		c.spec.Update.Order = v1.StartFirst
 	}

@@ -45,6 +45,9 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		out.HostPath = m.Source
 		c.warn(here, "%s is a path on the node where the task runs, which has to allow it: warren run --allow-host-path %s", m.Source, m.Source)
 		return out, true
+	case missing && c.strict && looksLikeFile(near, m.Target): // half a copy must not stop the task that serves
+		c.refuse(here, "there is no file %s; if you mean an empty directory, create it with a file .gitkeep", near)
+		return out, false
 	case missing && mustExist(m):
 		c.refuse(here, "there is no %s, and create_host_path is false", near)
 		return out, false
@@ -62,6 +65,12 @@ func (c *converter) bind(here []string, m types.ServiceVolumeConfig, out v1.Moun
 		c.allowWrites(here, m, near, &out)
 	}
 	return out, ok
+}
+
+// looksLikeFile reports whether both sides of a mount have the same extension, other than as in conf.d.
+func looksLikeFile(source, target string) bool {
+	ext := filepath.Ext(source)
+	return ext == filepath.Ext(target) && !slices.Contains([]string{"", ".d"}, ext)
 }
 
 func mustExist(m types.ServiceVolumeConfig) bool {

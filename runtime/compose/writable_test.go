@@ -42,6 +42,26 @@ func TestWritableBinds(t *testing.T) {
 	}
 }
 
+func TestMissingFileWithNobodyThere(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for bind, isRefused := range map[string]bool{"./a.conf:/etc/a.conf": true, "./dnsmasq.d:/etc/dnsmasq.d": false} {
+		file := manifest.Text{Name: "compose.yaml", Data: []byte("services: {a: {image: a, volumes: ['" + bind + "']}}")}
+		_, err := compose.Load(t.Context(), []manifest.Text{file}, compose.Options{Name: "p", Strict: true})
+		if (err != nil) != isRefused {
+			t.Errorf("%s: %v", bind, err)
+		}
+	}
+}
+
+func TestWritableBindStartsFirst(t *testing.T) {
+	t.Chdir(t.TempDir())
+	put(t, "a", 0o644, nil)
+	p := project(t, "services: {a: {image: a, volumes: ['./a:/a'], deploy: {update_config: {order: start-first}}}}")
+	if order := named[v1.Service](p, "p-a").Spec.Update.Order; order != v1.StartFirst {
+		t.Errorf("the order is %q", order)
+	}
+}
+
 func TestMissingPathIsDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	p := project(t, "services: {a: {image: a, volumes: ['./dnsmasq.d:/etc/dnsmasq.d', './.ssh:/root/.ssh']}}")
