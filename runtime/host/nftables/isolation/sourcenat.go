@@ -1,6 +1,7 @@
 package isolation
 
 import (
+	"encoding/binary"
 	"errors"
 	"maps"
 	"net/netip"
@@ -74,6 +75,22 @@ func (g *Guard) sourceNATFor(all []host.Service, subnet netip.Prefix) sourceNAT 
 	return out
 }
 
+// subnetPorts are those of servers that commonly admit clients by the subnets of their own links, which contain no
+// virtual IP. Their clients keep the addresses of tasks.
+var subnetPorts = []uint16{
+	25, 465, 587, // Postfix with mynetworks_style
+	53,   // dnsmasq and Pi-hole with local-service, BIND with localnets
+	631,  // CUPS with @LOCAL
+	5432, // PostgreSQL with samenet
+}
+
+func toPort(port uint16) []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.BigEndian.AppendUint16(nil, port)},
+	}
+}
+
 // translateSources adds the rules. They come before those with which the load balancer masquerades.
 func translateSources(c *nftables.Conn) error {
 	if err := errors.Join(c.AddSet(sendersMap(), nil), c.AddSet(receiversSet(), nil)); err != nil {
@@ -83,6 +100,9 @@ func translateSources(c *nftables.Conn) error {
 		Name: "sources", Table: ipTable, Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting,
 		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource - 5),
 	})
+	for _, port := range subnetPorts {
+		addRules(c, chain, append(toPort(port), pass))
+	}
 	addRules(c, chain,
 		append(nft.IsOutside(), pass),
 		append(isToMachine(true), pass), // through a published port
