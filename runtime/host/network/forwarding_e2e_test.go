@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/network/netns"
+	"warren.io/warren/runtime/internal/chans"
 )
 
 // plant is a company whose machine has a second card, with a PLC behind it.
@@ -231,4 +233,40 @@ func (p *plant) askFromField(client, network string) (seen string) {
 	defer conn.Close()
 	_, seen = p.hear(conn, network == "udp4")
 	return seen
+}
+
+// With an exit node, Tailscale routes the networks of all links into its tunnel, so that nothing leaks there.
+func TestVPNRouteToOurOwnSubnetIsNoOverlap(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		p := newPlant(t)
+		p.start()
+		p.sh("ip rule add priority 5270 table 52; for n in 1 50; do ip route add 10.0.$n.0/24 dev field table 52; done")
+		p.repair()
+		p.wantOnlyPublished("with an exit node")
+		config, _ := p.n.Current()
+		m, err := readMachine(p.n.links)
+		p.must(err)
+		if got := m.overlaps(config, "/dev/null"); len(got) != 1 || got[0].Network != "10.0.50.0/24" {
+			t.Errorf("overlaps = %v, want only 10.0.50.0/24", got)
+		}
+	})
+}
+
+func TestNetworkManagerResetsALink(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		p := newPlant(t)
+		p.start()
+		calls := make(chan struct{}, 1)
+		go func() { _ = netif.WatchRemovals(t.Context(), func() { chans.Notify(calls) }) }()
+		<-calls
+		p.sysctl("conf/uplink/forwarding=0")
+		select {
+		case <-calls:
+		case <-time.After(20 * time.Second):
+			t.Fatal("the reset was not noticed")
+		}
+		p.repair()
+		p.wantOpen("afterwards", plcAddress, false)
+		p.wantOnlyPublished("afterwards")
+	})
 }

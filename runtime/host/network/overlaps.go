@@ -58,6 +58,9 @@ func (m *machine) overlaps(c host.NetworkConfig, resolvConf string) (all []v1.Ov
 		add(netif.Prefix(a.IPNet).Masked(), "which the machine has on "+m.links[a.LinkIndex].Attrs().Name)
 	}
 	for _, r := range slices.Concat(m.routes, m.otherRoutes) {
+		if r.Table != unix.RT_TABLE_MAIN && destination(r) == m.subnet {
+			continue // with an exit node, Tailscale has a route for the network of each link, also of our bridge
+		}
 		// Wider routes, like the two halves that a VPN sets, stand for the default route.
 		if to := destination(r); to.Bits() >= 8 && r.Type == unix.RTN_UNICAST {
 			add(to, "to which the machine has a route")
