@@ -14,6 +14,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/nftables/isolation"
 )
 
@@ -88,8 +89,10 @@ func TestPublishedPortIsOpenToOtherNetworks(t *testing.T) {
 			}
 			wantSource(red, "192.0.2.1:8002", w.tasks[1].Address.Addr().String())
 			for _, from := range []string{blue, plain} {
-				wantSource(from, "192.0.2.1:8001", "10.0.1.1")
-				wantSource(from, "192.0.2.1:8002", "10.0.0.1") // the other node would refuse the task's address
+				for _, machine := range []string{"192.0.2.1", "10.0.1.1"} {
+					wantSource(from, machine+":8001", "10.0.1.1")
+					wantSource(from, machine+":8002", "10.0.0.1") // the other node would refuse the task's address
+				}
 				for _, address := range []string{"10.1.0.1:8080", near.Backends[0].Address + ":80", "10.0.2.2:80"} {
 					if _, err := w.dial(from, "tcp4", address); !errors.Is(err, unix.ECONNREFUSED) {
 						t.Errorf("%s: got %v, want a refusal", address, err)
@@ -97,5 +100,44 @@ func TestPublishedPortIsOpenToOtherNetworks(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestPublishedPortAtHostGateway(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		w := newTown(t, 2)
+		service := func(name, vip string, hostPort int) host.Service {
+			s := w.service(nil, 1)
+			s.Name, s.Address = name, vip
+			for i := range s.Ports {
+				s.Ports[i].Publish, s.Ports[i].HostPort = v1.PublishCluster, hostPort
+			}
+			return s
+		}
+		onHosts := service("hosts", "10.1.0.3", 80)
+		onHosts.Backends = []v1.Backend{{Node: "n2", Address: "10.0.2.1"}}
+		w.set(service("web", "10.1.0.1", 8000), service("names", "10.1.0.2", 53), onHosts)
+		client := w.tasks[1]
+		for _, address := range []string{"10.0.1.1:53", "10.0.1.1:80"} {
+			serve(t, "", address)
+			if got := ask(t, client.NetNS, address); got != client.Address.Addr().String() {
+				t.Errorf("%s answers %q, want the program of the machine", address, got)
+			}
+		}
+
+		internal, err := w.n.AttachInternal(t.Context(), "internal", netip.Addr{})
+		w.must(err)
+		runNft(t, "add table ip vpn; "+ // as wg-quick does
+			"add chain ip vpn marks { type filter hook prerouting priority -150; meta mark set ct mark; }")
+		for _, bridgeFilter := range []string{"1", "0"} {
+			w.must(netif.IgnoreGone(os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte(bridgeFilter), 0)))
+			for _, task := range w.tasks {
+				w.who(task.NetNS, "tcp4", "10.0.1.1:8000")
+			}
+			if _, err := w.dial(internal.NetNS, "tcp4", "10.0.1.1:8000"); !errors.Is(err, unix.ECONNREFUSED) {
+				t.Errorf("an internal task: got %v, want a refusal", err)
+			}
+		}
+		runNft(t, "flush ruleset\n"+runNft(t, "list ruleset"))
 	})
 }

@@ -37,7 +37,8 @@ var (
 	pingSet, vacantSet = newSet("pings", nftables.TypeIPAddr), newSet("vacant", nftables.TypeIPAddr)
 	// directSet has the backends of direct pools. Each address is paired with itself, because a rule cannot compare two fields of a packet.
 	directSet = newSet("direct", nftables.TypeIPAddr, nftables.TypeIPAddr)
-	sets      = slices.Concat(onePort.sets(), allPorts.sets(), published.sets(), []*nftables.Set{pingSet, vacantSet, directSet, releasedScope.slots})
+	sets      = slices.Concat(onePort.sets(), allPorts.sets(), published.sets(),
+		[]*nftables.Set{pingSet, vacantSet, directSet, gatewaySet, releasedScope.slots})
 	// refusedSet has the clients, by address and port, whose connections were refused a moment ago. The kernel fills it.
 	refusedSet = &nftables.Set{Table: table, Name: "refused", Concatenation: true, Dynamic: true, HasTimeout: true, Timeout: 10 * time.Second, Size: 1 << 16,
 		KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)}
@@ -130,6 +131,9 @@ func elementsOf(ways map[frontend]pool) elements {
 			if i == 0 && s.port {
 				out[releasedScope.slots][string(append(releasedScope.key(f), 0, 0, 0, 0))] = s.value(t)
 			}
+		}
+		if f.isOpenAtGateway(w) {
+			out[gatewaySet][string(key)] = ""
 		}
 		for i := 0; w.direct && i < len(w.backends); i++ {
 			out[directSet][string(bytes.Repeat(w.backends[i].address[:], 2))] = ""
