@@ -139,7 +139,7 @@ func (n *Network) keepOutsiders(c host.NetworkConfig, m *machine) {
 	bySource, sourceErr := m.followSources(c)
 	ruleErr := n.setRules(m, slices.Concat(first, bySource, m.outsiderRules(c, n.config.Instance)))
 	n.hasRules = ruleErr == nil
-	err := errors.Join(routeErr, sourceErr, ruleErr, n.markOutsiders(c, m))
+	err := errors.Join(routeErr, sourceErr, ruleErr, n.markOutsiders(c, m), nftables.ShareAddresses(m.sharedAddresses()))
 	if n.hasRules {
 		err = errors.Join(err, m.filterByMark())
 	}

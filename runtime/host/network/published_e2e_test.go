@@ -141,3 +141,21 @@ func TestPublishedPortAtHostGateway(t *testing.T) {
 		runNft(t, "flush ruleset\n"+runNft(t, "list ruleset"))
 	})
 }
+
+func TestPortAtOneAddressAnswersItsNetwork(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		p := newPlant(t)
+		p.sh(`ip link add wlan up type bridge; ip address add 192.0.2.7/24 dev wlan metric 600
+			ip address add 198.51.100.7/32 dev lo`)
+		p.start()
+		for address, open := range map[string]bool{
+			"192.0.2.1": true, "192.0.2.7": true, "198.51.100.7": true, "203.0.113.1": false,
+		} {
+			port := v1.NodePort{HostIP: address, HostPort: 9000, TargetPort: 80, Count: 1, Publish: v1.PublishHost}
+			p.set(p.service(func(s *v1.VIPSpec) { s.NodePorts = []v1.OpenPort{{NodePort: port}} }, 1))
+			p.who("", "tcp4", address+":9000")
+			p.wantOpen("from the office", address+":9000", open)
+		}
+		runNft(t, "flush ruleset\n"+runNft(t, "list ruleset"))
+	})
+}

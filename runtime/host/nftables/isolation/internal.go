@@ -37,7 +37,7 @@ func ConfineInternal(allowed ...netip.Prefix) error {
 	rules := [][]expr.Any{
 		{&expr.Meta{Key: expr.MetaKeyIIFGROUP, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: native(InternalGroup)}, pass},
 		append(nft.EtherType(unix.ETH_P_ARP), pass),
-		nft.TagInternal(),
+		nft.FromInternal.Set(),
 	}
 	for _, network := range slices.Concat(allowed, nft.MulticastDestinations) {
 		toNetwork := nft.InNetwork(nft.Destination, network, expr.CmpOpEq)

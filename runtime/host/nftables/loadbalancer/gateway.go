@@ -24,5 +24,6 @@ func (p networkConfig) publishAtGateway() []expr.Any {
 	fromTask := nft.Interface(expr.MetaKeyIIFNAME, p.Bridge, equal)
 	toGateway := nft.InNetwork(toAddress, netip.PrefixFrom(p.Subnet.Addr().Next(), 32), equal)
 	front, _ := published.load()
-	return join(fromTask, toGateway, nft.IsNotInternal(), front, inSet(gatewaySet), jumpToChain(published.name))
+	mayLeave := nft.FromInternal.Match(notEqual)
+	return join(fromTask, toGateway, mayLeave, front, inSet(gatewaySet), jumpToChain(published.name))
 }

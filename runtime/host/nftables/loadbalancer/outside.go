@@ -17,7 +17,7 @@ func (p networkConfig) divertOutside() []expr.Any {
 	return join(nft.OtherLink(expr.MetaKeyIIFNAME, p.Bridge, netif.TunnelPrefixes), gotoChain(outsideChain))
 }
 
-// outsideRules offer other machines only the published ports, and those of one address only on its link.
+// outsideRules offer other machines only the published ports, and those of one address only in its network.
 func (p networkConfig) outsideRules() [][]expr.Any {
 	if p.DirectAccess {
 		return append([][]expr.Any{jumpToChain("services")}, p.refuseUnknown(routeInterface())...)
@@ -27,6 +27,7 @@ func (p networkConfig) outsideRules() [][]expr.Any {
 		&expr.Cmp{Op: equal, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
 	}
 	return [][]expr.Any{
+		join(nft.InNetwork(toAddress, p.Services, notEqual), nft.ToSharedAddress.Match(equal), jumpToChain("ports")),
 		join(nft.InNetwork(toAddress, p.Services, notEqual), toAddressOfLink, jumpToChain("ports")),
 		join(nft.InNetwork(toAddress, p.Subnet, notEqual), toLocal(), gotoChain("published")),
 	}

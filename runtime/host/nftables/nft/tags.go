@@ -1,0 +1,34 @@
+package nft
+
+import (
+	"encoding/binary"
+
+	"github.com/google/nftables/expr"
+)
+
+// Tag is what an earlier table tells the load balancer about an arriving packet. It is kept in the packet's priority,
+// since wg-quick and many firewalls overwrite its mark.
+type Tag uint32
+
+const (
+	// FromInternal is set on the bridge, whose ports the rules for IP do not see.
+	FromInternal Tag = 0x57490000 + iota
+	// ToSharedAddress says that the destination counts as an address of the link by which the packet has arrived.
+	ToSharedAddress
+)
+
+// Set gives a packet the tag.
+func (t Tag) Set() []expr.Any {
+	return []expr.Any{
+		&expr.Immediate{Register: 1, Data: binary.NativeEndian.AppendUint32(nil, uint32(t))},
+		&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: 1, SourceRegister: true},
+	}
+}
+
+// Match compares the tag with that of a packet.
+func (t Tag) Match(op expr.CmpOp) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyPRIORITY, Register: 1},
+		&expr.Cmp{Op: op, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, uint32(t))},
+	}
+}
