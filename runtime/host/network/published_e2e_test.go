@@ -130,7 +130,8 @@ func TestPublishedPortAtHostGateway(t *testing.T) {
 		runNft(t, "add table ip vpn; "+ // as wg-quick does
 			"add chain ip vpn marks { type filter hook prerouting priority -150; meta mark set ct mark; }")
 		for _, bridgeFilter := range []string{"1", "0"} {
-			w.must(netif.IgnoreGone(os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte(bridgeFilter), 0)))
+			err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte(bridgeFilter), 0)
+			w.must(netif.IgnoreGone(err))
 			for _, task := range w.tasks {
 				w.who(task.NetNS, "tcp4", "10.0.1.1:8000")
 			}

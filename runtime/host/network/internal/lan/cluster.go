@@ -100,7 +100,7 @@ func ignoreExisting(err error) error {
 	return err
 }
 
-// protect sets the packet rules inside a namespace. It may forward, since it inherits that setting from the machine.
+// protect sets the packet rules inside a namespace. Like that of every task, it has forwarding on.
 func (c Cluster) protect(namespace string) error {
 	kernel := &nftables.Conn{}
 	kernel.AddTable(table)
