@@ -1,2 +1,6 @@
-// Package compose runs one Compose project with a real Docker engine and with Warren, and makes the same observations on both.
+// Package compose runs the same Compose files with a real Docker engine and with Warren.
+//
+// TestProbe compares what a program can see under each key of the specification. It fails for a difference that the
+// help topic "differences" does not list, and for an entry there that is no difference any more. The other tests have
+// real programs do their jobs. To run one of those alone: -run TestFieldPrograms/warren/modbus.
 package compose

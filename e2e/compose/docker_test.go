@@ -34,7 +34,7 @@ type observation struct {
 	what, service string
 	replica       int // default 1
 	script, want  string
-	// onWarren is what Warren prints instead: a difference that help compose names.
+	// onWarren is what Warren prints instead: a difference that help differences lists.
 	onWarren string
 	// byChance is set if Docker's result depends on the order in which containers get their addresses, so that only Warren is asked.
 	byChance bool

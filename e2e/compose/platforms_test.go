@@ -3,6 +3,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -22,20 +23,27 @@ import (
 type platform struct {
 	*harness.Node
 	dir string
+	// project is the name of the project in the cluster. Default: that of testdata/shop.txtar.
+	project string
 	// up and down are the commands of those names. in returns the command that runs a program in a replica of a service.
 	up, down []string
 	in       func(service string, replica int) []string
+	// boot starts the engine, and shutDown ends it with all that it runs, as the machine's init system would.
+	boot, shutDown func()
 }
 
 func (p *platform) files() []string {
 	return []string{"-f", filepath.Join(p.dir, "compose.yaml"), "--env-file", filepath.Join(p.dir, "site.env")}
 }
 
-func (p *platform) must(command ...string) {
+// must runs a command on the machine, and returns what it printed.
+func (p *platform) must(command ...string) string {
 	p.T.Helper()
-	if out, errs, err := p.Run("", command[0], command[1:]...); err != nil {
-		p.T.Fatalf("%s: %q: %v\n%s%s", p.Name, command, err, out, errs)
+	out, err := p.Program(command[0], command[1:]...).CombinedOutput()
+	if err != nil {
+		p.T.Fatalf("%s: %q: %v\n%s", p.Name, command, err, out)
 	}
+	return string(out)
 }
 
 // build runs a script that makes something in .build, and returns the path of that.
@@ -58,43 +66,64 @@ func (p *platform) useDocker(image string) {
 	socket, config := "unix://"+filepath.Join(home, "docker.sock"), filepath.Join(home, "daemon.json")
 	write(p.T, config, fmt.Sprintf(`{"deprecated-key-path": %q}`, filepath.Join(home, "key.json")))
 	p.Env = []string{"HOME=" + home, "DOCKER_HOST=" + socket, "PATH=" + usr + "/sbin:" + usr + "/bin:" + os.Getenv("PATH") + ":/usr/sbin"}
-	log, err := os.Create(p.LogFile)
-	if err != nil {
-		p.T.Fatal(err)
+	stopEngine := func() {}
+	p.boot = func() {
+		stopEngine = p.background(usr+"/sbin/dockerd", "--config-file", config, "--data-root", p.DataDir,
+			"--exec-root", p.RunDir, "--pidfile", filepath.Join(home, "pid"), "--host", socket,
+			"--cgroup-parent", "/warren-"+p.Instance,
+			"--default-cgroupns-mode", "private") // the default with cgroup v2
+		p.Await("docker answers", func() bool { _, _, err := p.Run("", "docker", "version"); return err == nil })
 	}
-	defer log.Close()
-	engine := p.Command(context.Background(), usr+"/sbin/dockerd", "--config-file", config, "--data-root", p.DataDir, "--exec-root", p.RunDir,
-		"--pidfile", filepath.Join(home, "pid"), "--host", socket, "--cgroup-parent", "/warren-"+p.Instance)
-	engine.Env, engine.Stdout, engine.Stderr = append(engine.Env, p.Env...), log, log
-	if err := engine.Start(); err != nil {
-		p.T.Fatal(err)
-	}
-	p.T.Cleanup(func() {
-		_ = engine.Process.Signal(syscall.SIGTERM)
-		_ = engine.Wait()
-	})
-	p.Await("docker answers", func() bool { _, _, err := p.Run("", "docker", "version"); return err == nil })
+	p.T.Cleanup(func() { stopEngine() }) // that of the last boot
+	p.boot()
 	p.must("docker", "load", "-i", image)
 	compose := func(args ...string) []string { return append(append([]string{program}, p.files()...), args...) }
 	p.up, p.down = compose("up", "-d"), compose("down")
+	p.shutDown = func() {
+		p.must(compose("stop")...) // the engine alone knows no order, so a project's unit does this
+		stopEngine()
+	}
 	p.in = func(service string, replica int) []string {
 		return compose("exec", "-T", "--index", strconv.Itoa(replica), service)
 	}
 }
 
+// background starts a program that writes to the machine's log, and returns what ends it.
+func (p *platform) background(program string, args ...string) (stop func()) {
+	log, err := os.OpenFile(p.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	check(p.T, err)
+	defer log.Close()
+	cmd := p.Command(context.Background(), program, args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Env, p.Env...), log, log
+	check(p.T, cmd.Start())
+	return func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Wait()
+	}
+}
+
 // useWarren starts a cluster of one node on the machine.
-func (p *platform) useWarren(image, allowed string) {
-	p.StartManager("--allow-host-path", allowed)
-	p.AwaitNodes(v1.NodeReady, p.Name)
-	p.Ctl("image", "import", image)
+func (p *platform) useWarren(image, allowed string, flags ...string) {
+	p.startWarren(append(flags, "--allow-host-path", allowed)...)
+	p.must(p.Binary("warrenctl"), "image", "import", image)
+}
+
+func (p *platform) startWarren(flags ...string) {
+	p.boot = func() {
+		p.StartManager(flags...)
+		p.AwaitNodes(v1.NodeReady, p.Name)
+	}
+	p.shutDown = func() { p.must(p.Binary("warren"), "stop", "--tasks") }
+	p.boot()
 	ctl := p.Binary("warrenctl")
 	p.up, p.down = append([]string{ctl, "apply", "--wait"}, p.files()...), append([]string{ctl, "delete"}, p.files()...)
 	p.in = func(service string, replica int) []string {
 		var tasks struct{ Items []v1.Task }
 		_, body := p.Get("/v1/tasks")
 		_ = json.Unmarshal([]byte(body), &tasks) // the command fails without a task
+		service = cmp.Or(p.project, "my-shop") + "-" + strings.ReplaceAll(service, "_", "-")
 		for _, t := range tasks.Items {
-			if t.Spec.Service == "my-shop-"+strings.ReplaceAll(service, "_", "-") && t.Spec.Slot == replica && t.Metadata.Deleted.IsZero() {
+			if t.Spec.Service == service && t.Spec.Slot == replica && t.Metadata.Deleted.IsZero() {
 				return []string{ctl, "exec", t.Metadata.Name, "--"}
 			}
 		}
