@@ -21,18 +21,14 @@ const (
 )
 
 // limitSilence has etcd's connections to other members end when a machine is gone. Otherwise they last for minutes, and a member that has moved cannot
-// learn meanwhile that this one has, too. etcd means to limit streams, by a Dial that net/http ignores beside a DialContext, and does not limit single
-// requests. It has neither a setting for that nor a public way to its transport, so this uses private fields; TestConnectionsEnd fails if they change.
+// learn meanwhile that this one has, too. etcd limits its streams, but not single requests. It has neither a setting for that
+// nor a public way to its transport, so this uses private fields; TestConnectionsEnd fails if they change.
 // The server must not have started.
 func limitSilence(server *etcdserver.EtcdServer) {
 	t := transportOf(server)
-	// etcd calls the others already. RemoveAllPeers waits for its goroutines, but not for the dials that net/http has begun for them. Those still
-	// read the http.Transport of the streams, which is therefore replaced and not changed.
+	// etcd calls the others already. RemoveAllPeers waits for its goroutines.
 	t.RemoveAllPeers()
 	t.Raft = raftReceiver{server}
-	streams := (*roundTripper(t, "streamRt")).(*http.Transport).Clone()
-	streams.DialContext = nil
-	*roundTripper(t, "streamRt") = streams
 	sends := (*roundTripper(t, "pipelineRt")).(*http.Transport) // unused until the server starts, or the prober first asks, after proberInterval
 	dial := sends.DialContext
 	sends.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {

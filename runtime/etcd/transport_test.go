@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -27,8 +28,14 @@ func TestConnectionsEnd(t *testing.T) {
 	defer l.Close()
 	all := transportOf(n.server)
 	streams, sends := (*roundTripper(all, "streamRt")).(*http.Transport), (*roundTripper(all, "pipelineRt")).(*http.Transport)
-	if streams.DialContext != nil || streams.Dial == nil { //nolint:staticcheck // that is the one of etcd
-		t.Error("streams have no time limits")
+	stream, err := streams.DialContext(t.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stream.Close()
+	defer time.AfterFunc(time.Minute, func() { stream.Close() }).Stop()
+	if _, err := stream.Read(make([]byte, 1)); !os.IsTimeout(err) {
+		t.Errorf("a silent stream ends with %v, want a timeout", err)
 	}
 	c, err := sends.DialContext(t.Context(), "tcp", l.Addr().String())
 	if err != nil {
