@@ -90,6 +90,7 @@ func (*ServiceSpec) FieldHints() map[string]string {
 		"imagePullSecrets": "imageCredentials", "hostAliases": "extraHosts", "dnsConfig": "dns", "dns_search": "dns.searches", "dns_opt": "dns.options",
 		"network_mode": "hostNetwork", "restartPolicy": "restart.policy", "nodeSelector": "placement.constraints",
 		"mem_limit": "resources.limits.memory", "cpus": "resources.limits.cpu", "pids_limit": "resources.limits.pids", "mem_reservation": "resources.reservations.memory",
+		"pids": "resources.limits.pids", "pid": "hostPID", "ipc": "hostIPC",
 		"scale": "replicas", "expose": "ports", "links": "dependsOn", "strategy": "update.strategy", "minReadySeconds": "update.minHealthyTime",
 		"progressDeadlineSeconds": "update.progressDeadline", "update_config": "update",
 		"revisionHistoryLimit": "ten revisions are kept; leave it out",
