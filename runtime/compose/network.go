@@ -43,10 +43,20 @@ func (c *serviceConverter) network() {
 		}
 		c.spec.Networks = append(c.spec.Networks, truncateName(label(n.Name)))
 	}
+	c.warnOfTunnel()
 	if c.spec.Internal = c.isInternal(); !c.spec.Internal {
 		c.ports()
 	} else if len(c.in.Ports) > 0 {
 		c.warn(at("services", c.in.Name, "ports"), "are not published, as in Docker, since all networks of the service are internal; add another one")
+	}
+}
+
+// warnOfTunnel warns of a possible VPN client. Under Docker its siblings are in its own subnet, which no tunnel takes.
+func (c *serviceConverter) warnOfTunnel() {
+	isNetAdmin := func(name string) bool { return strings.TrimPrefix(name, "CAP_") == "NET_ADMIN" }
+	if len(c.project.Services) > 1 && slices.ContainsFunc(c.spec.Capabilities.Add, isNetAdmin) {
+		c.warn(at("services", c.in.Name, "cap_add"), "unlike in Docker, a tunnel for all traffic would cut the task off from "+
+			"services; if it opens one, exclude the task and service networks: warrenctl describe cluster")
 	}
 }
 
