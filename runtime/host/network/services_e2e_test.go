@@ -610,6 +610,8 @@ func TestServicesComeBack(t *testing.T) {
 				case <-told:
 					return true
 				case <-time.After(100 * time.Millisecond):
+					w.b.Invalidate() // flushing an empty map would tell nothing
+					w.set(w.service(nil, 1))
 					return false
 				}
 			})
