@@ -86,6 +86,7 @@ func Check(plan Plan, o Options, before State) []Finding {
 	for _, step := range plan.Steps {
 		if step.writes() {
 			c.data(step)
+			c.hiddenChanges(step)
 		}
 	}
 	c.unusedSeeds()
