@@ -80,6 +80,9 @@ func (l layer) mount(lower string, source listing) error {
 	if err := l.setBase(source); err != nil {
 		return err
 	}
+	if err := l.restore(source); err != nil {
+		return err
+	}
 	if err := l.claim(); err != nil { // first, so that a kill leaves no mount without a task
 		return err
 	}
@@ -129,19 +132,22 @@ func (l layer) remove() error {
 // abandon removes a layer that is not mounted, but keeps its files for the user.
 func (l layer) abandon() error {
 	if l.isTouched() {
-		if err := l.moveAside(Top); err != nil {
+		if err := l.moveAside(Top, nil); err != nil {
 			return err
 		}
 	}
 	return l.remove()
 }
 
-// moveAside takes a file or directory out of a layer that is not mounted.
-func (l layer) moveAside(name string) error {
+// moveAside takes a file or directory out of a layer that is not mounted. With a record, it can come back.
+func (l layer) moveAside(name string, record *replacement) error {
 	if err := os.MkdirAll(l.replaced(), 0o700); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp(l.replaced(), "")
+	if err == nil && record != nil {
+		err = record.write(dir)
+	}
 	if err != nil {
 		return err
 	}

@@ -198,3 +198,24 @@ func TestAwaitData(t *testing.T) {
 		f.Close()
 	}
 }
+
+func TestRollbackBringsChangesBack(t *testing.T) {
+	n, good, own := newNode(t), files{"a": "1", "d/b": "1"}, files{"a": "1", "d/b": "calibrated", "d/c": "created"}
+	n.start("good", good)
+	n.run("good", "echo calibrated >d/b; echo created >d/c")
+	n.stop("good")
+	for _, version := range []string{"2", "3"} {
+		bad := files{"a": version, "d/b": version, "d/c": version}
+		n.start("bad", bad)
+		n.expect("bad", bad)
+		n.stop("bad")
+	}
+	n.start("back", good)
+	n.expect("back", own)
+
+	n.run("back", "rm d/c") // what has come back once does not do so again
+	n.cutPower()
+	n.start("later", good)
+	delete(own, "d/c")
+	n.expect("later", own)
+}

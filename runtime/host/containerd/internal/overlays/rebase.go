@@ -67,7 +67,7 @@ func (r rebasing) visit(name, lowerDir string) error {
 	case own.Content.Kind == directory:
 		return r.visitDir(name, origin)
 	case isOutdated && hasOwnData:
-		return r.moveAside(name)
+		return r.moveAside(name, &replacement{Name: name, Covered: old.Content})
 	case isOutdated, hasLostData:
 		return r.root.Remove(name)
 	case own.Content.Kind != missing && old.Access != next.Access:
@@ -80,7 +80,7 @@ func (r rebasing) visitDir(name, origin string) error {
 	old, next, dir := r.old[name], r.next[name], filepath.Join(r.upper(), name)
 	isInTheWay := next.Content.Kind != directory || origin != name
 	if r.news[name] && isInTheWay {
-		return r.moveAside(name)
+		return r.moveAside(name, nil)
 	}
 	children, err := os.ReadDir(dir)
 	if err != nil {
