@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,7 +25,8 @@ func TestOnlyManagerMoves(t *testing.T) {
 		t.Helper()
 		c.Await(when+", the worker has saved the manager's address alone", func() bool {
 			text, _ := os.ReadFile(filepath.Join(w.DataDir, "node.json"))
-			return strings.Contains(string(text), m.APIAddress()) && strings.Count(string(text), ":7070") == 1
+			var saved struct{ Managers []string }
+			return json.Unmarshal(text, &saved) == nil && len(saved.Managers) == 1 && saved.Managers[0] == m.APIAddress()
 		})
 		m.AwaitNodes(v1.NodeReady, "m", "w")
 		c.Await(when+", the manager calls the worker, which reaches it through the mesh", func() bool {
