@@ -123,10 +123,12 @@ func (r *runner) runAll(ctx context.Context, s *step, tests []*test, run func(co
 	defer cancel()
 	schedule(ctx, tests, r.slots, func(t *test) {
 		res := result{stopped: true}
-		if !t.rotates() {
-			res = runOnce(ctx, t)
-		} else if !r.isPastCutoff() {
+		switch {
+		case t.rotates() && r.isPastCutoff():
+		case t.rotates():
 			res = runOnce(limited, t)
+		case t.strict || t.smoke || !ranOutOfTime(limited): // a machine with empty caches may get that late
+			res = runOnce(ctx, t)
 		}
 		switch {
 		case res.stopped:

@@ -64,3 +64,17 @@ func TestOvertime(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyStrictTestsBeginAfterOvertime(t *testing.T) {
+	var out, ran strings.Builder
+	r := &runner{report: newReport(&out), ci: true, slots: 1, cutoff: time.Now().Add(-2 * overtime)}
+	s := r.report.begin("step")
+	r.runAll(t.Context(), s, suite{{name: "TestUsual"}, {name: "TestStrict", strict: true}}, func(_ context.Context, x *test) result {
+		ran.WriteString(x.name)
+		return result{passed: true}
+	})
+	s.end(0)
+	if r.report.summary("tier"); ran.String() != "TestStrict" || !strings.Contains(out.String(), "TestUsual") {
+		t.Errorf("ran %s:\n%s", &ran, &out)
+	}
+}

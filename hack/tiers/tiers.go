@@ -66,11 +66,12 @@ func (r *runner) quick(ctx context.Context, noNodes string) {
 }
 
 // rest gives the processor time that end-to-end tests leave to the linter and the simulation.
-// The extra tests and steps come last, so that a slow machine leaves out nothing else.
+// The race detector comes first and the extra tests last, since a slow machine leaves out the end.
 func (r *runner) rest(ctx context.Context) {
 	if !r.build(ctx) || !r.fixtures(ctx) {
 		return
 	}
+	r.race(ctx)
 	var background sync.WaitGroup
 	background.Go(func() {
 		r.step(ctx, "lint", command{args: []string{"make", "-s", "lint"}, idle: true})
@@ -79,7 +80,6 @@ func (r *runner) rest(ctx context.Context) {
 	})
 	r.endToEnd(ctx, "end-to-end tests", r.tests.endToEnd(func(t *test) bool { return !t.smoke && !t.extra && !t.long }), plain)
 	background.Wait()
-	r.race(ctx)
 	if !r.cutoff.IsZero() {
 		r.rotate(ctx)
 		return
