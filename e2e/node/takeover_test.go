@@ -46,7 +46,5 @@ func TestKioskTakesOverAndKeepsData(t *testing.T) {
 	moved := w.awaitTask("shop-web", "has the new volume", func(x *v1.Task) bool {
 		return ready(x) && x.Spec.Mounts[0].Volume == "shop-dir-media"
 	})
-	if rows := w.rows(moved); rows != "1" {
-		t.Errorf("it has %s rows", rows)
-	}
+	w.Await("it has its row", func() bool { return w.rows(moved) == "1" }) // without a check, it is ready before it listens
 }
