@@ -87,8 +87,13 @@ func TestLANBesideTheCluster(t *testing.T) {
 				t.Errorf("beyond the LAN it is seen as %s, want %s", got, seenAs)
 			}
 			listener := w.joinGroup(task, "", discoveryPort)
-			w.sendTo(w.joinGroup(w.outside, "far", 0), discoveryGroup, discoveryPort, "?")
-			w.receive(listener)
+			sender := w.joinGroup(w.outside, "far", 0)
+			w.await("multicast from the LAN", func() bool { // the kernel may update the link's filter later
+				w.sendTo(sender, discoveryGroup, discoveryPort, "?")
+				w.must(listener.SetReadDeadline(time.Now().Add(100 * time.Millisecond)))
+				_, err := listener.Read(make([]byte, 1))
+				return err == nil
+			})
 		}
 
 		w.shell(task, "echo 0 >/proc/sys/net/ipv4/conf/all/rp_filter")
