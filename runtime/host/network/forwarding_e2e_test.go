@@ -270,3 +270,21 @@ func TestNetworkManagerResetsALink(t *testing.T) {
 		p.wantOnlyPublished("afterwards")
 	})
 }
+
+// A change of release must not leave a moment in which a refusal lacks its exemption.
+func TestRulesBesideThoseOfLastRelease(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		w := newTown(t, 1)
+		w.set(w.service(nil, 1))
+		c, _ := w.n.Current()
+		w.must(w.n.Configure(t.Context(), c))
+		const list = "ip rule | sort"
+		before := w.shell("", list)
+		w.shell("", "while ip rule del priority 32762; do :; done") // as 0.2.3 does first
+		w.shell("", "ip route get 10.1.0.5 from 10.0.1.1")
+		w.must(w.n.Configure(t.Context(), c))
+		if after := w.shell("", list); after != before {
+			t.Errorf("one pass gives the rules\n%s\nwant\n%s", after, before)
+		}
+	})
+}
