@@ -132,7 +132,7 @@ func TestRebalanceLeavesAlone(t *testing.T) {
 		"Keep":                {func(s *v1.Service) { s.Spec.NodeLoss = &v1.NodeLoss{Action: v1.Keep} }, "nodeLoss"},
 		"ordinal":             {func(s *v1.Service) { s.Spec.Hostname, s.Spec.HostnameOrdinal = "db", true }, "hostnameOrdinal"},
 		"affinity":            {func(s *v1.Service) { withPort(s); s.Spec.Affinity = v1.AffinityClientIP }, "affinity"},
-		"networkOf":           {func(s *v1.Service) { s.Spec.NetworkOf = "other" }, "share a network"},
+		"networkOf":           {func(s *v1.Service) { s.Spec.NetworkOf = "other" }, "share a namespace"},
 		"constraint":          {func(s *v1.Service) { s.Spec.Placement.Constraints = []string{"node.name == n001"} }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
