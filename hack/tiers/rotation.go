@@ -41,6 +41,9 @@ func (r *runner) rotate(ctx context.Context) {
 		case t.step == nil && r.isPastCutoff():
 			r.report.leftOut(t.tests, outOfTime)
 		case t.step == nil:
+			if slices.ContainsFunc(t.tests, func(x *test) bool { return x.long && x.pkg == "e2e/demo" }) {
+				r.demoMachine(ctx)
+			}
 			r.endToEnd(ctx, t.name, t.tests, shortened)
 		case r.hasTimeFor(t.name):
 			limited, cancel := r.untilOvertime(ctx)

@@ -127,7 +127,7 @@ func (r *runner) long(ctx context.Context) {
 		r.step(ctx, "warrenctl for all systems", command{args: []string{"make", "-s", "warrenctl"}, idle: true, compiles: true})
 		r.step(ctx, "warren for arm64", command{args: []string{"make", "-s", "build", "GOARCH=arm64"}, idle: true, compiles: true})
 	})
-	r.step(ctx, "the virtual machine of make run", command{args: []string{"hack/vm-image", "demo"}})
+	r.demoMachine(ctx)
 	r.endToEnd(ctx, "soak tests", r.tests.endToEnd(func(t *test) bool { return t.long }), plain)
 	r.raceNodes(ctx, r.tests.endToEnd(func(t *test) bool { return t.smoke }))
 	r.raceUnit(ctx, r.tests.concurrentPackages()...)
@@ -154,6 +154,11 @@ func (r *runner) build(ctx context.Context) bool {
 // fixtures makes what tests would otherwise make on first use, while their time runs and they slow down their neighbours.
 func (r *runner) fixtures(ctx context.Context) bool {
 	return r.step(ctx, "fixtures", command{args: []string{"hack/fixtures"}, compiles: true})
+}
+
+// demoMachine is the fixture of the long tests in e2e/demo.
+func (r *runner) demoMachine(ctx context.Context) {
+	r.step(ctx, "the virtual machine of make run", command{args: []string{"hack/vm-image", "demo"}})
 }
 
 func (r *runner) unit(ctx context.Context) {
