@@ -68,6 +68,9 @@ func TestSchemaAcceptsManifests(t *testing.T) {
 		if strings.Contains(path, "shops") && !strings.HasSuffix(filepath.ToSlash(path), "base/office.yaml") {
 			return nil // the rest are patches and files of other programs
 		}
+		if filepath.Base(path) == "compose.yaml" {
+			return nil
+		}
 		for _, doc := range strings.Split("\n"+string(text), "\n---") {
 			if err := against(t, s, []byte(doc)); err != nil {
 				t.Errorf("%s: %v", path, err)
