@@ -62,6 +62,8 @@ const (
 	FeatureNodeSettings    Feature = "NodeSettings"    // settings from the cluster, and status.settings of a node
 	FeatureSourceNAT       Feature = "SourceNAT"       // spec.sourceNAT of a VIP
 	FeatureUndoSteps       Feature = "UndoSteps"       // the steps and origins in the status of a set, and spec.tried of a task
+
+	FeatureOverrides Feature = "Overrides" // sources leave overridden objects alone
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.
