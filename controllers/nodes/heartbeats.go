@@ -28,6 +28,7 @@ type Heartbeats struct {
 	heard      map[string]time.Time
 	firstAsked map[string]incarnation
 	silences   map[string]silence // the latest of each node
+	load       load
 	// back are the nodes that have been heard since a cold start. It is nil if the term did not begin with one.
 	back map[string]bool
 	// isolated is set while the leader may be cut off. Until isolatedUntil no node goes Down.

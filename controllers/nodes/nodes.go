@@ -38,6 +38,7 @@ func (Controller) Contract() control.Contract {
 		Reads: []control.Input{
 			{Kind: "Node"},
 			{Kind: "Cluster", Items: func(_, _ meta.Object) []string { return control.All }},
+			{Kind: "Task", Items: control.NoItems},
 		},
 		Writes: []string{"Node.status.{state,subnet,conditions}"},
 	}
@@ -60,7 +61,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if !heard && c.isBooting(n, tx.Now().Sub(last) >= time.Duration(times.SuspectAfter)) {
 		is = judgeBooting(tx.Now().Sub(last), times)
 	}
-	if wait := c.hesitation(n, is, last, tx.Now(), times); wait > 0 {
+	if wait := c.hesitation(tx, n, is, last, times); wait > 0 {
 		return control.Result{After: wait}, nil
 	}
 	is = c.allowAbsence(n, is, last, tx.Now(), times)

@@ -93,6 +93,10 @@ func (h *Heartbeats) RecordRelayed(applied map[string]int64) error {
 // Relay passes heartbeats on to the leader until ctx ends.
 func (h *Heartbeats) Relay(ctx context.Context) {
 	defer h.conns.close()
+	h.relay(ctx, h.send)
+}
+
+func (h *Heartbeats) relay(ctx context.Context, send func(context.Context, map[string]int64, time.Duration) error) {
 	timeout := relayTimeout
 	for chans.Wait(ctx, h.ready) {
 		interval := min(cmp.Or(h.Interval(), v1.DefaultHeartbeat), v1.DefaultHeartbeat)
@@ -106,7 +110,7 @@ func (h *Heartbeats) Relay(ctx context.Context) {
 		clear(h.pending)
 		h.mu.Unlock()
 		began := time.Now()
-		err := h.send(ctx, applied, timeout)
+		err := send(ctx, applied, timeout)
 		timeout = relayTimeout
 		if err == nil || ctx.Err() != nil {
 			delay.Sleep(ctx, min(time.Duration(nodes)*relayPausePerNode, interval/relayPausePart))
@@ -115,6 +119,7 @@ func (h *Heartbeats) Relay(ctx context.Context) {
 		h.conns.Log.V(1).Info("cannot forward heartbeats to the leader", "cause", err.Error())
 		if time.Since(began) >= relayTimeout { // the leader may only be busy
 			timeout = 2 * relayTimeout
+			chans.Notify(h.urgent) // these heartbeats have waited long enough
 		}
 		h.requeue(applied, time.Now().Add(-interval))
 	}

@@ -1,11 +1,14 @@
 package membership
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/internal/machine/stall"
 )
 
@@ -36,4 +39,26 @@ func TestFailedRelayIsRepeatedWhileItIsNews(t *testing.T) {
 	if want := map[string]int64{"alive": 1}; !maps.Equal(h.pending, want) {
 		t.Errorf("pending = %v, want %v", h.pending, want)
 	}
+}
+
+func TestSlowLeaderHearsOfANodeBeforeItIsSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHeartbeats(newConnections(&Member{Env: Env{Self: &Self{Name: "manager"}}}))
+		h.IsLeader, h.Interval = func() bool { return false }, func() time.Duration { return 0 }
+		const latency = relayTimeout * 5 / 4
+		delivered := make(chan time.Time, 1)
+		go h.relay(t.Context(), func(_ context.Context, _ map[string]int64, timeout time.Duration) error {
+			<-time.After(min(latency, timeout))
+			if timeout < latency {
+				return context.DeadlineExceeded
+			}
+			delivered <- time.Now()
+			return nil
+		})
+		sent := time.Now()
+		h.RecordHeartbeat("worker", 0)
+		if took, most := (<-delivered).Sub(sent), v1.DefaultSuspectAfter-v1.DefaultHeartbeat; took >= most {
+			t.Errorf("the heartbeat has taken %s, want less than %s", took, most)
+		}
+	})
 }
