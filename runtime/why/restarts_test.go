@@ -76,3 +76,11 @@ func TestCrashLoopDoesNotServeWithWrongClock(t *testing.T) {
 		}
 	}
 }
+
+func TestCauseOfARestartIsNotGuessed(t *testing.T) {
+	r := restartRig(t, time.Hour)
+	r.status("web-2-2", func(s *v1.TaskStatus) { s.Restarts = 1 })
+	r.says("Service", "web", healthy, "after 1 restart: the cause is unknown")
+	r.restarted("web-2-2", 1, 0, "Unconfirmed")
+	r.says("Service", "web", healthy, "after 1 restart: it was stopped since no manager confirmed")
+}

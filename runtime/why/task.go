@@ -20,6 +20,9 @@ const (
 	oomKilled = "OOMKilled"
 	diskLimit = "DiskLimit"
 	lost      = "Lost"
+	unhealthy = "Unhealthy"
+
+	unconfirmed = "Unconfirmed"
 
 	notEnforced   = "NotEnforced"
 	unmounted     = "Unmounted"
@@ -74,6 +77,8 @@ func (s *explainer) describeTask(t *v1.Task) string {
 		return s.describeStopping(t)
 	case wasNotRun(t):
 		return "was not run: " + st.Message
+	case st.Phase == v1.TaskComplete && !hasExited(t):
+		return "has finished successfully " + s.ago(st.FinishedAt)
 	case st.Phase == v1.TaskComplete:
 		return fmt.Sprintf("has finished successfully, %s, %s", s.exitWords(t), s.ago(st.FinishedAt))
 	case st.Phase == v1.TaskFailed:
@@ -226,7 +231,7 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 	case st.Reason == v1.ReasonPrepared && saysWhatItAwaits(t):
 		return fmt.Sprintf("is not running yet: node %s has its image, and it %s", t.Spec.Node, st.Message)
 	case st.Reason == v1.ReasonPrepared:
-		return fmt.Sprintf("is not running yet: node %s has its image, and will have room for it once the previous task is gone", t.Spec.Node)
+		return fmt.Sprintf("is not running yet: node %s has its image, and starts it once the previous task is gone", t.Spec.Node)
 	case st.PID != 0 && (st.Reason == v1.ReasonStarting || st.Reason == v1.ReasonNotReady):
 		return s.describeUnready(t)
 	case st.Reason == v1.ReasonSidecar:
@@ -284,8 +289,12 @@ func (v *Input) exitWords(t *v1.Task) string {
 		return "it ended with " + t.Spec.NetworkTask + ", whose namespaces it shares"
 	case st.ExitReason == renumbered:
 		return "it was stopped since the networks of the cluster have changed"
-	case !hasExited(t):
-		return "an earlier attempt to start it failed"
+	case st.ExitReason == unconfirmed:
+		return "it was stopped since no manager confirmed that it may write to its share"
+	case st.ExitReason == unhealthy:
+		return "it was stopped since its startup or liveness check failed"
+	case !hasExited(t): // the start may have failed, or the report of the end was lost
+		return "the cause is unknown"
 	case *st.ExitCode > 128 && *st.ExitCode < 160:
 		return fmt.Sprintf("its process was killed by signal %d", *st.ExitCode-128)
 	}

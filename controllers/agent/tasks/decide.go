@@ -103,6 +103,9 @@ func (d *decision) observe(t *v1.Task, s *host.State, now time.Time) {
 	d.start(t, s.Attempt, s.Failures)
 	st := &d.status
 	st.Failures, st.Ready = s.Failures, false
+	if hasMissedEnd(t, s) { // an earlier exit must not pass for the cause of this restart
+		st.ExitCode, st.ExitReason = nil, ""
+	}
 	if s.Attempt > 0 { // while a task that has lost its container is held, only its status has the count
 		st.Restarts = s.Attempt - 1
 	}
@@ -137,6 +140,12 @@ func (d *decision) observe(t *v1.Task, s *host.State, now time.Time) {
 		d.end(v1.TaskRejected, s.Reason, s.Message, now)
 	case host.Stopping: // a new attempt is on its way
 	}
+}
+
+// hasMissedEnd reports whether the host has begun another attempt although the status still shows the previous process.
+// The report of its end is lost if the managers have no majority at that time.
+func hasMissedEnd(t *v1.Task, s *host.State) bool {
+	return t.Status.PID != 0 && s.Attempt-1 > t.Status.Restarts
 }
 
 // pulling reports why an image cannot be pulled, even during the next attempt: without a network that is most of the time. Progress is
