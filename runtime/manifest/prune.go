@@ -60,7 +60,7 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 			continue // its controller has copied the labels of its owner, with which it goes
 		}
 		members++
-		if !wanted[x.Key()] && o.Prunes != nil && !o.Prunes(x) {
+		if !wanted[x.Key()] && !o.deletes(x) {
 			free := x.Clone()
 			setLabel(free, "")
 			steps = append(steps, Step{Key: x.Key(), Action: Configured, From: x, To: free, op: store.UpdateOp(free)})
@@ -88,6 +88,18 @@ func prune(all []meta.Object, wanted map[meta.Key]bool, o Options) ([]Step, erro
 			Enumerate(o.Skipped), names(steps))
 	}
 	return steps, nil
+}
+
+// deletes reports whether pruning deletes an object. Otherwise the object leaves the set, and stays as it is.
+func (o Options) deletes(x meta.Object) bool {
+	kind, _ := v1.Kinds.ByName(x.Key().Kind)
+	switch {
+	case !kind.UserWrites && !kind.UserDeletes, kind.CheckDelete != nil && kind.CheckDelete(x) != "":
+		return false // admission would refuse that, and with it every later revision of the set
+	case kind == v1.NodeKind && o.KeepData:
+		return false // its file has only labelled it, and nobody is there to tell whether it is down for good
+	}
+	return o.Prunes == nil || o.Prunes(x)
 }
 
 // keepData sets retain to Keep in the volumes that the plan deletes, and in those that go with an object that it deletes, like the
