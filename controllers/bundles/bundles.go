@@ -3,6 +3,7 @@ package bundles
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"warren.io/warren/apis/meta"
@@ -40,6 +41,11 @@ func (Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (con
 	control.Modify(tx, b, func(b *v1.Bundle) {
 		st := &b.Status
 		st.Services = set.Status.Services
+		if overridden := set.Status.Conditions.Find(v1.ConditionOverridden); overridden.Status != "" {
+			st.Conditions = st.Conditions.With(overridden, tx.Now())
+		} else {
+			st.Conditions = slices.DeleteFunc(st.Conditions, func(c meta.Condition) bool { return c.Type == v1.ConditionOverridden })
+		}
 		was := st.Conditions.Find(v1.ConditionHealthy)
 		changed := was.Reason != healthy.Reason || was.Message != healthy.Message && healthy.Status != meta.True
 		if changed || was.Message != healthy.Message {

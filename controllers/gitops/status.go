@@ -83,6 +83,11 @@ func mirror(tx *control.Tx, st *v1.GitSourceStatus, set *v1.Set) {
 	if healthy.Reason != "" {
 		st.Conditions = st.Conditions.With(healthy, tx.Now())
 	}
+	if overridden := set.Status.Conditions.Find(v1.ConditionOverridden); overridden.Status != "" {
+		st.Conditions = st.Conditions.With(overridden, tx.Now())
+	} else {
+		st.Conditions = slices.DeleteFunc(st.Conditions, func(c meta.Condition) bool { return c.Type == v1.ConditionOverridden })
+	}
 	st.Failed = nil
 	for _, f := range set.Status.Failed {
 		st.Failed = append(st.Failed, v1.FailedRevision{Revision: f.Version.Name, Reason: f.Reason, Message: f.Message})

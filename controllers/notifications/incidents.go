@@ -142,6 +142,8 @@ func (c *clocks) isReported(s subject, x v1.Incident, f why.Assessment) bool {
 		// That a node is locked must not hide that it goes down, nor a warning that its disk is full.
 		_, told := c.told[newsOf(s, f.Reason, f.Revision)]
 		return told
+	case (x.Reason == v1.ConditionOverridden) != (f.Reason == v1.ConditionOverridden):
+		return false // an override lasts long, and must not hide that its source fails or recovers
 	case s.topic == v1.TopicUpgrade: // nor a refusal that the release then fails
 		_, told := c.told[newsOf(s, f.Reason, "")]
 		return told && f.Revision == x.Revision

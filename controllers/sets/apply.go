@@ -38,6 +38,8 @@ type Job struct {
 	Known *KnownFailure
 	// After, if set, is the revision that has failed last.
 	After v1.SetVersion
+	// Only, if not nil, are the only objects that the commit may change.
+	Only []meta.Key
 	// Confirm, if not 0, puts the changes on trial.
 	Confirm time.Duration
 	// Record changes the status of the set in the same commit. It is nil for a commit that only reverts manual changes.

@@ -105,7 +105,9 @@ func (r *run) revisionsOfServices() map[string]string {
 			continue
 		}
 		step, _ := stepOf(applied, svc.Key())
-		if own := svc.Status.Rollout; own != nil && own.Phase == v1.RolledBack {
+		if slices.Contains(r.overridden, svc.Key()) {
+			step.From = "an override"
+		} else if own := svc.Status.Rollout; own != nil && own.Phase == v1.RolledBack {
 			step.From = fmt.Sprintf("its own revision %d", own.To)
 		} else if v1.AwaitedUpdates(svc) != "" && svc.Status.Tasks > svc.Status.Updated {
 			step.From = "an earlier revision" // which may last as long as a migration

@@ -43,9 +43,9 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Trial", Items: trigger.All}, {Kind: "ImageCopy", Items: trigger.All}, {Kind: "Revision", Items: control.NoItems},
 			{Kind: "Service", Items: trigger.All}, {Kind: "Task", Items: trigger.All}, {Kind: "Node", Items: trigger.All},
 			{Kind: "Ingress", Items: trigger.All}, {Kind: "FloatingAddress", Items: trigger.All}, {Kind: "Job", Items: trigger.All},
-			control.On(download.SetsOf),
+			control.On(download.SetsOf), control.On(overridesChanged),
 		}),
-		Writes:  []string{"Set.status", "SetRevision", "Node.status.imageOrders"},
+		Writes:  []string{"Set.status", "Set.metadata.annotations", "SetRevision", "Node.status.imageOrders"},
 		Commits: []string{control.Manifests},
 	}
 }
@@ -68,6 +68,10 @@ type run struct {
 	policy policy
 	judge  *rollback.Judge
 	ready  readiness
+	// overridden are the objects that the set leaves alone.
+	overridden []meta.Key
+	// notes are the annotations that the run gives the set. An empty one is removed.
+	notes map[string]string
 }
 
 // Reconcile implements control.Controller.
@@ -78,13 +82,14 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		download.Write(tx, name, nil)
 		return control.Result{}, nil
 	}
-	r := &run{Controller: c, tx: tx, set: set, status: meta.CloneOf(&set.Status)}
+	r := &run{Controller: c, tx: tx, set: set, status: meta.CloneOf(&set.Status), overridden: overriddenIn(tx, set), notes: map[string]string{}}
 	rollback.Upgrade(r.status)
 	if r.policy, ok = policyOf(tx, set); !ok {
 		return control.Result{}, nil
 	}
 	r.judge = &rollback.Judge{Tx: tx, History: &c.Memory.history, IsChanged: r.isChanged}
 	active := r.followTrial() && !r.policy.suspended
+	r.followOverrides()
 	r.assess(active)
 	if active || r.policy.suspended {
 		r.ready = r.prepare()
@@ -96,7 +101,12 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	if r.hasOldManager() {
 		rollback.Downgrade(stored)
 	}
-	control.Modify(tx, set, func(s *v1.Set) { s.Status = *stored })
+	control.Modify(tx, set, func(s *v1.Set) {
+		s.Status = *stored
+		for name, text := range r.notes {
+			s.Metadata.Annotate(name, text)
+		}
+	})
 	r.collect()
 	return tx.Result(), nil
 }
@@ -211,7 +221,7 @@ func (r *run) report(reason, message string) {
 	st, wanted := r.status, r.set.Spec.Wanted
 	was, is := st.Conditions.Find(v1.ConditionApplied), meta.Condition{Type: v1.ConditionApplied, Status: meta.False, Reason: reason, Message: short(message)}
 	if reason == v1.SourceApplied {
-		is.Status, is.Message = meta.True, "the cluster has what the "+r.policy.noun+" has"+retryNote(st.Retry)+remarks(wanted.Files)
+		is.Status, is.Message = meta.True, "the cluster has what the "+r.policy.noun+" has"+r.overrideNote()+retryNote(st.Retry)+remarks(wanted.Files)
 	}
 	switch {
 	case reason == v1.SourceApplied && IsUndecided(st, wanted) && wanted.Name != "":

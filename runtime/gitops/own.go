@@ -19,6 +19,12 @@ func (r *Repositories) checkOwnSource(ctx context.Context, c *localCopy, s *v1.G
 	if err := commit.Files.Err(); err != nil {
 		return err
 	}
+	overridden, err := r.Sets.Overridden(ctx, v1.GitSetPrefix+s.Metadata.Name)
+	if err != nil {
+		return err
+	}
+	// The commit will not change these, so a login that it has outdated is no reason to refuse it.
+	objects = slices.DeleteFunc(slices.Clone(objects), func(o meta.Object) bool { return slices.Contains(overridden, o.Key()) })
 	to := s
 	if o, ok := findObject(objects, s.Key()).(*v1.GitSource); ok {
 		to = o
@@ -71,7 +77,12 @@ func (r *Repositories) checkSubstitutes(ctx context.Context, s, to *v1.GitSource
 		if err != nil {
 			return fmt.Errorf("config %s: %w", name, err)
 		}
-		if s.Spec.Prune && o.Meta().Labels[manifest.SetLabel] == v1.GitSetPrefix+s.Metadata.Name {
+		set := v1.GitSetPrefix + s.Metadata.Name
+		overridden, err := r.Sets.Overridden(ctx, set)
+		if err != nil {
+			return err
+		}
+		if s.Spec.Prune && o.Meta().Labels[manifest.SetLabel] == set && !slices.Contains(overridden, key) {
 			return fmt.Errorf("config %s: this commit would delete it", name)
 		}
 	}

@@ -185,7 +185,7 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 	}
 	var plan manifest.Plan
 	if j.Back || j.Record == nil { // nothing that is new
-		plan, err = manifest.Compare(ctx, s.Admit(s.Store), withoutImports(withoutNetworks(objects)...), o)
+		plan, err = s.changesTo(ctx, withoutNetworks(objects), o)
 		if err == nil {
 			err = s.dropForbidden(ctx, o.Set, &plan)
 		}
@@ -194,6 +194,9 @@ func (s Store) plan(ctx context.Context, j sets.Job, set *v1.Set, objects []meta
 		}
 	} else {
 		plan, err = s.compare(ctx, j.Version, objects, o)
+	}
+	if j.Only != nil {
+		limitTo(&plan, j.Only)
 	}
 	// The Upgrade of an earlier revision would cancel a good release, or try a failed one again.
 	if j.Version.Number != set.Spec.Wanted.Number {

@@ -12,7 +12,7 @@ import (
 )
 
 // ApplyDirectly applies a revision as release 0.2 does, without a way back. It is for the time in which a manager runs that release.
-func (s Store) ApplyDirectly(ctx context.Context, r Request) (_ manifest.Plan, err error) {
+func (s Store) ApplyDirectly(ctx context.Context, r Request) (plan manifest.Plan, err error) {
 	if r.Objects, _, err = kubernetes.KeepNames(ctx, s.Admit(s.Store), r.Objects); err != nil {
 		return manifest.Plan{}, err
 	}
@@ -20,8 +20,14 @@ func (s Store) ApplyDirectly(ctx context.Context, r Request) (_ manifest.Plan, e
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return manifest.Plan{}, err
 	}
-	return manifest.Apply(store.WithAuthor(ctx, r.Version.By), s.Admit(s.Store), withoutImports(r.Objects...),
-		s.requestOptions(ctx, &v1.Set{}, r))
+	ctx = store.WithAuthor(ctx, r.Version.By)
+	err = retryConflicts(func() error {
+		if plan, err = s.changesTo(ctx, r.Objects, s.requestOptions(ctx, &v1.Set{}, r)); err == nil {
+			_, err = plan.Commit(ctx, s.Admit(s.Store))
+		}
+		return err
+	})
+	return plan, err
 }
 
 // WantedObjects returns the objects that were last submitted to a set, possibly by an earlier release.

@@ -69,8 +69,8 @@ func (s Store) warnings(ctx context.Context, set *v1.Set, r Request) (lines []st
 	if o.Prune { // what has left the files is no second writer
 		o.Keeps = func(meta.Key) bool { return true }
 	}
-	o.Check, o.Prune = true, false                                                      // pruning lists the whole store, and adds no findings
-	plan, _ := manifest.Compare(ctx, s.Admit(s.Store), withoutImports(r.Objects...), o) // the controller reports mistakes
+	o.Check, o.Prune = true, false            // pruning lists the whole store, and adds no findings
+	plan, _ := s.changesTo(ctx, r.Objects, o) // the controller reports mistakes
 	for _, f := range s.noteLeftOut(ctx, set, r.Objects, forSource(plan.Findings)) {
 		line := "on arrival: " + f.Line()
 		if f.ListsGrants() && len(line) > maxFinding { // a path that is cut short would grant more
@@ -136,7 +136,7 @@ func (s Store) checkFiles(ctx context.Context, set *v1.Set, r Request) error {
 		return err
 	}
 	o.Guard, o.Keeps = manifest.GuardNone, keeps
-	if _, err := manifest.Compare(ctx, s.Admit(s.Store), withoutImports(r.Objects...), o); errors.Is(err, manifest.ErrSkipped) || IsTemporary(err) {
+	if _, err := s.changesTo(ctx, r.Objects, o); errors.Is(err, manifest.ErrSkipped) || IsTemporary(err) {
 		return err
 	}
 	return nil // the controller reports other mistakes

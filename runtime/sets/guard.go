@@ -17,7 +17,7 @@ import (
 // compare compares a new revision with the cluster. Unless it is forced, it refuses one that would start a service on an empty volume in
 // place of its data: that runs well, so nothing else would notice.
 func (s Store) compare(ctx context.Context, v v1.SetVersion, objects []meta.Object, o manifest.Options) (manifest.Plan, error) {
-	plan, err := manifest.Compare(ctx, s.Admit(s.Store), withoutImports(objects...), o)
+	plan, err := s.changesTo(ctx, objects, o)
 	if other := (*manifest.OtherSetError)(nil); errors.As(err, &other) && other.Set == v1.KioskSet {
 		err = fmt.Errorf("%w\nto take over from a kiosk's directory: run its node without --manifests, and then warrenctl delete set/%s, "+
 			"which leaves its objects running", err, v1.KioskSet)

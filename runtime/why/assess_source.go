@@ -10,10 +10,10 @@ import (
 func (v *Input) gitSourceAspects(g *v1.GitSource) []Assessment {
 	name := v1.GitSetPrefix + g.Metadata.Name
 	members := AssessMembers(*v, name)
-	if v1.IsSuspended(g) {
-		return []Assessment{assessed(Paused, "Suspended", "it is suspended").in(v1.TopicSource), members}
-	}
 	set := get[v1.Set](v, name)
+	if v1.IsSuspended(g) {
+		return []Assessment{withOverrides(assessed(Paused, "Suspended", "it is suspended").in(v1.TopicSource), set), members}
+	}
 	a := assessRevision(v1.StateOfGitSource(g), set)
 	if set == nil || a.Reason != v1.SourceUnreachable {
 		return []Assessment{a, members}
@@ -61,7 +61,22 @@ func assessRevision(state v1.SourceState, set *v1.Set) (a Assessment) {
 		}
 	}
 	a.Revision = state.Revision
-	return a.in(v1.TopicSource)
+	return withOverrides(a.in(v1.TopicSource), set)
+}
+
+// withOverrides makes a source Degraded while it is overridden, so that nobody forgets. Its set may be nil.
+func withOverrides(a Assessment, set *v1.Set) Assessment {
+	if overridden := overridesOf(set); overridden.Status == meta.True {
+		return worse(a, ofCondition(Degraded, overridden).in(v1.TopicSource))
+	}
+	return a
+}
+
+func overridesOf(set *v1.Set) meta.Condition {
+	if set == nil {
+		return meta.Condition{}
+	}
+	return set.Status.Conditions.Find(v1.ConditionOverridden)
 }
 
 // IsSetback reports whether the condition Healthy of a source is false although its revision has run.

@@ -31,6 +31,7 @@ func (s *explainer) gitSource(g *v1.GitSource) {
 		}
 		s.source(state, "commit "+v1.ShortCommit(state.Revision), set, retry)
 	}
+	s.addOverrides(set)
 	s.events(false)
 }
 
@@ -45,6 +46,7 @@ func (s *explainer) bundle(b *v1.Bundle) {
 		s.setCause("has not received a bundle yet")
 		s.addCommand("warrenctl bundle apply FILE --wait")
 	}
+	s.addOverrides(set)
 	s.events(false)
 }
 
@@ -67,8 +69,21 @@ func (s *explainer) set(set *v1.Set) bool {
 	default:
 		s.setCauseUpTo(Progressing, "has %s, which the leader has not applied yet", title)
 	}
+	s.addOverrides(set)
 	s.events(false)
 	return true
+}
+
+// addOverrides says what the source of a set, which may be nil, leaves alone.
+func (s *explainer) addOverrides(set *v1.Set) {
+	overridden := overridesOf(set)
+	if overridden.Status != meta.True {
+		return
+	}
+	if !strings.Contains(s.Cause, overridden.Message) {
+		s.addDetail("%s", overridden.Message)
+	}
+	s.addCommand("warrenctl gitops resume --object KIND/NAME   # once the manifests have what it should be")
 }
 
 // source explains the newest revision of a source. set may be nil. retry is the command that tries it again, if any.
@@ -95,6 +110,8 @@ func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retr
 	}
 	if state.Applied.Status != meta.True {
 		s.addRunning(set)
+	} else if set != nil {
+		s.More = append(s.More, describeMix(set.Status.Services)...)
 	}
 	if cause := causeOfFailure(set); state.Failed && cause.Name != "" { // others are only on their way back
 		s.addCommand("warrenctl why %s", name(cause))
