@@ -10,7 +10,7 @@ import (
 
 // TestGatewayExample boots manifests/examples/gateway as its README says, with nobody there to run a command.
 func TestGatewayExample(t *testing.T) {
-	image, images := build(t, "gateway-image", "gateway.tar"), t.TempDir()
+	image, images := build(t, "../../hack/gateway-image", "gateway.tar"), t.TempDir()
 	check(t, os.Symlink(image, filepath.Join(images, "gateway.tar")))
 	s := newSite(t, "warren")
 	s.project = "gateway"

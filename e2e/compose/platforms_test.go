@@ -49,8 +49,8 @@ func (p *platform) must(command ...string) string {
 // build runs a script that makes something in .build, and returns the path of that.
 func build(t *testing.T, script, made string) string {
 	t.Helper()
-	if out, err := exec.Command("../../hack/" + script).CombinedOutput(); err != nil {
-		t.Fatalf("hack/%s: %v\n%s", script, err, out)
+	if out, err := exec.Command(script).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
 	}
 	path, err := filepath.Abs("../../.build/" + made)
 	if err != nil {
@@ -61,7 +61,8 @@ func build(t *testing.T, script, made string) string {
 
 // useDocker starts Debian's Docker on the machine, with all its files in the directories of that.
 func (p *platform) useDocker(image string) {
-	usr, program := build(p.T, "docker", "docker/usr"), build(p.T, "docker-compose", "docker-compose/bin/docker-compose")
+	usr := build(p.T, "../../hack/docker", "docker/usr")
+	program := build(p.T, "../../hack/docker-compose", "docker-compose/bin/docker-compose")
 	home := p.T.TempDir()
 	socket, config := "unix://"+filepath.Join(home, "docker.sock"), filepath.Join(home, "daemon.json")
 	write(p.T, config, fmt.Sprintf(`{"deprecated-key-path": %q}`, filepath.Join(home, "key.json")))

@@ -34,7 +34,7 @@ type programs map[string]func(*site)
 
 // runPrograms runs the projects one after the other. They share a machine, since the image is large.
 func runPrograms(t *testing.T, all programs) {
-	image := build(t, "gateway-image", "gateway.tar")
+	image := build(t, "../../hack/gateway-image", "gateway.tar")
 	for _, engine := range []string{"docker", "warren"} {
 		t.Run(engine, func(machine *testing.T) {
 			s := newSite(machine, engine)

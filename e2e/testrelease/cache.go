@@ -61,7 +61,8 @@ func (c cache) stamped(t testing.TB, stamp string) []byte {
 
 func (c cache) link(t testing.TB, file string) {
 	t.Helper()
-	const files = `{"Replace": {"cmd/warren/testrelease.go": "e2e/testrelease/testdata/faults.go"}}`
+	const faults = "e2e/testrelease/testdata/faults.go"
+	const files = `{"Replace": {"cmd/warren/testrelease.go": "` + faults + `"}}`
 	const script = `. hack/env && go build -overlay "$1" -ldflags '-s -w -checklinkname=0' -o "$2" ./cmd/warren`
 	overlay := filepath.Join(c.dir, "overlay.json")
 	must(t, os.WriteFile(overlay, []byte(files), 0o644))

@@ -24,7 +24,7 @@ var bin = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	install := exec.Command(filepath.Join(filepath.Dir(strings.TrimSpace(string(mod))), "hack", "sops"))
+	install := exec.Command(filepath.Join(filepath.Dir(strings.TrimSpace(string(mod))), "hack/sops"))
 	install.Stderr = os.Stderr
 	dir, err := install.Output()
 	return strings.TrimSpace(string(dir)), err
