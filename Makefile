@@ -27,10 +27,10 @@ HELLO := .build/hello-$(GOARCH).tar
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help deps assets build package install warrenctl size hello run lint vuln test test-all test-rest test-long test-race test-unit test-e2e test-vm sim sim-long mutants linear bench bench-peers clean
+.PHONY: help deps assets build package install warrenctl size hello run lint vuln test test-changed test-all test-rest test-long test-race test-unit test-e2e test-vm sim sim-long mutants linear bench bench-peers clean
 
 help: ## print this
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 	@echo '  GOARCH=arm64 with build and size makes bin/arm64/warren, with hello .build/hello-arm64.tar'
 
 deps: ## install what a build needs (as root on Debian), or list it
@@ -65,7 +65,7 @@ hello: ## pack the demo web server into an OCI image archive, .build/hello.tar
 run: ## run the demo stack on a node, or on NODES=3, in a virtual machine if need be; Ctrl-C cleans up
 	@exec hack/run
 
-lint: ## run gofmt and golangci-lint, and check that the code compiles for arm64, macOS and Windows
+lint: ## run gofmt and golangci-lint, and check the types and vet the files for arm64, macOS and Windows
 	@unformatted=$$(gofmt -l apis cmd controllers e2e hack runtime 2>/dev/null); \
 		[ -z "$$unformatted" ] || { echo "run gofmt on:"; echo "$$unformatted"; exit 1; }
 	@hack/golangci-lint
@@ -78,6 +78,10 @@ vuln: ## look for known vulnerabilities in warren, the shim and runc; VULNDB=URL
 test: ## run the unit tests, the simulation and, where nodes can run, the smoke tests on real nodes
 	@hack/deps test
 	@$(GO_HERE) run ./hack/tiers quick
+
+test-changed: ## run the tests that your changes can affect, or those since the commit SINCE=REV; LIST=1 only names them and says why
+	@hack/deps test
+	@SINCE='$(SINCE)' LIST='$(LIST)' $(GO_HERE) run ./hack/tiers changed
 
 test-all: ## run make test, then the linter, vet, the simulation's scenarios, the race detector, mutants and the other end-to-end tests (as root)
 	@$(MAKE) --no-print-directory test

@@ -36,7 +36,7 @@ var (
 
 // endToEnd runs tests side by side, each in a process of its own, as a step.
 func (r *runner) endToEnd(ctx context.Context, name string, tests []*test, v variant) {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || len(tests) == 0 {
 		return
 	}
 	s := r.report.begin(name)

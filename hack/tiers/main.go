@@ -5,11 +5,13 @@
 //	tiers long        soak tests, more unit tests with the race detector, and builds for all systems
 //	tiers race        the part of rest that uses the race detector
 //	tiers unit        the unit tests
+//	tiers changed     the tests that the changes since the commit in SINCE can affect; with LIST=1 it only names them
 //	tiers e2e [RE]    the end-to-end tests of quick and rest, or all whose "package Test" matches RE
 //
 // tests.txt says which test belongs to which tier. With CI=true a skip that it does not list is a failure, and an end-to-end test that
 // has failed is repeated, unless it is strict. With a time in TIERS_CUTOFF, in Unix seconds, rest ends with the rotation: the extra
 // and long tests, the mutants and new seeds, in an order that depends on the commit. It names those that it has left out.
+// The extra and long tests that recent commits affect, or those since SINCE, come before the rotation.
 package main
 
 import (
@@ -45,9 +47,9 @@ var errFailed = errors.New("tests failed")
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("name a tier: quick, rest, long, race, unit or e2e")
+		return errors.New("name a tier: quick, rest, long, race, unit, changed or e2e")
 	}
-	all, err := findTests(".")
+	all, err := findTests(os.DirFS("."))
 	if err != nil {
 		return err
 	}
@@ -63,7 +65,7 @@ func run(ctx context.Context, args []string) error {
 		r.cutoff = time.Unix(seconds, 0)
 	}
 	noNodes := machine.CannotRunNodes()
-	needsNodes := args[0] != "unit" && (args[0] != "quick" || r.ci)
+	needsNodes := args[0] != "unit" && args[0] != "changed" && (args[0] != "quick" || r.ci)
 	if noNodes != "" && needsNodes {
 		return fmt.Errorf("these tests need real nodes, but %s; make test runs the others", noNodes)
 	}
@@ -80,6 +82,12 @@ func run(ctx context.Context, args []string) error {
 		}
 	case "unit":
 		r.unit(ctx)
+	case "changed":
+		chosen, err := r.chooseChanged(ctx, os.Getenv("SINCE"))
+		if err != nil || os.Getenv("LIST") != "" {
+			return err
+		}
+		r.changed(ctx, chosen, noNodes)
 	case "e2e":
 		chosen, err := all.matching(args[1:])
 		if err != nil {
@@ -89,7 +97,7 @@ func run(ctx context.Context, args []string) error {
 			r.endToEnd(ctx, "end-to-end tests", chosen, plain)
 		}
 	default:
-		return fmt.Errorf("unknown tier %q; there are quick, rest, long, race, unit and e2e", args[0])
+		return fmt.Errorf("unknown tier %q; there are quick, rest, long, race, unit, changed and e2e", args[0])
 	}
 	if ctx.Err() != nil {
 		r.report.add(&r.report.failure, "interrupted")

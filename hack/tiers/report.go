@@ -48,6 +48,12 @@ func (r *report) add(list *[]string, line string) {
 	}
 }
 
+func (r *report) hasFailed() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.failure) > 0
+}
+
 func (r *report) skip(line string)  { r.add(&r.skips, line) }
 func (r *report) flaky(line string) { r.add(&r.flakes, line) }
 

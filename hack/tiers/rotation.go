@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
+	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -30,27 +29,79 @@ const (
 var shortSoaks = []string{"STEPS=8", "WARREN_FAILOVER_ROUNDS=4", "WARREN_LINEAR=2m"}
 
 // rotate fills the time until the cutoff with the extra and long tests, the mutants and new seeds of the simulation.
+// The tests that recent commits affect come first.
 func (r *runner) rotate(ctx context.Context) {
 	commit, err := commitNumber(ctx)
 	if err != nil {
 		r.report.add(&r.report.failure, "cannot order the rotation by the commit: "+err.Error())
 		return
 	}
-	for _, t := range r.turns(commit) {
+	affected, err := r.recentlyAffected(ctx)
+	if err != nil {
+		r.report.add(&r.report.failure, "cannot find the tests that recent commits affect: "+err.Error())
+	}
+	for _, t := range withFirst(affected, r.turns(commit)) {
 		switch {
 		case t.step == nil && r.isPastCutoff():
 			r.report.leftOut(t.tests, outOfTime)
 		case t.step == nil:
-			if slices.ContainsFunc(t.tests, func(x *test) bool { return x.long && x.pkg == "e2e/demo" }) {
-				r.demoMachine(ctx)
-			}
-			r.endToEnd(ctx, t.name, t.tests, shortened)
+			r.soak(ctx, t.name, t.tests)
 		case r.hasTimeFor(t.name):
 			limited, cancel := r.untilOvertime(ctx)
 			t.step(limited)
 			cancel()
 		}
 	}
+}
+
+// soak runs tests that may be long, with shortSoaks.
+func (r *runner) soak(ctx context.Context, name string, tests []*test) {
+	if slices.ContainsFunc(tests, func(t *test) bool { return t.long && t.pkg == "e2e/demo" }) {
+		r.demoMachine(ctx)
+	}
+	r.endToEnd(ctx, name, tests, shortened)
+}
+
+// recentlyAffected prints and returns the tests of the rotation that recent commits affect, the most affected first.
+func (r *runner) recentlyAffected(ctx context.Context) ([]*test, error) {
+	clone, since := repository("."), os.Getenv("SINCE")
+	// A forge names no commit, or one that is gone, for a new branch and after a forced push.
+	if _, err := clone.changedSince(ctx, since); err != nil {
+		if since, err = clone.beforeRecentCommits(ctx); since == "" {
+			return nil, err
+		}
+	}
+	causes, err := r.causesSince(ctx, since)
+	chosen := chooseForRotation(causes, len(r.tests.endToEnd((*test).rotates)))
+	chosen.explain(r.report.out)
+	return chosen.tests, err
+}
+
+// chooseForRotation returns the extra and long tests that the causes affect. It ignores a cause that affects more than
+// half of all of those, since the rotation is the fairer order for them.
+func chooseForRotation(causes []cause, all int) selection {
+	var specific []cause
+	for _, c := range causes {
+		tests := slices.DeleteFunc(slices.Clone(c.tests), func(t *test) bool { return !t.rotates() })
+		if len(tests) <= all/2 {
+			specific = append(specific, cause{reason: c.reason, tests: tests})
+		}
+	}
+	return choose(specific)
+}
+
+// withFirst returns turns for some tests, followed by the rotation without them.
+func withFirst(first []*test, rotation []turn) (all []turn) {
+	for tests := range slices.Chunk(first, testsPerTurn) {
+		all = append(all, turn{name: fmt.Sprintf("tests that recent commits affect, part %d", len(all)+1), tests: tests})
+	}
+	for _, t := range rotation {
+		t.tests = slices.DeleteFunc(slices.Clone(t.tests), func(x *test) bool { return slices.Contains(first, x) })
+		if t.step != nil || len(t.tests) > 0 {
+			all = append(all, t)
+		}
+	}
+	return all
 }
 
 // turns returns the rotation in the order for a commit. Each test and step is the first for some commits.
@@ -91,11 +142,11 @@ func rotated[T any](all []T, by int) []T {
 
 // commitNumber returns the beginning of the commit's hash. A shallow clone could not count the commits.
 func commitNumber(ctx context.Context) (int, error) {
-	out, err := exec.CommandContext(ctx, "git", "rev-parse", "HEAD").Output()
+	out, err := repository(".").git(ctx, "rev-parse", "HEAD")
 	if err != nil {
 		return 0, err
 	}
-	n, err := strconv.ParseInt(fmt.Sprintf("%.7s", strings.TrimSpace(string(out))), 16, 32)
+	n, err := strconv.ParseInt(fmt.Sprintf("%.7s", out), 16, 32)
 	return int(n), err
 }
 

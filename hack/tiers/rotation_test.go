@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,13 +10,7 @@ import (
 )
 
 func TestEverythingComesFirstForSomeCommit(t *testing.T) {
-	all, err := findTests("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := all.mark(marksFile); err != nil {
-		t.Fatal(err)
-	}
+	all := allTests(t)
 	r, first := &runner{tests: all}, map[string]bool{}
 	want := []string{"mutants", "the simulation from seed "}
 	for _, x := range all.endToEnd((*test).rotates) {
@@ -32,6 +27,26 @@ func TestEverythingComesFirstForSomeCommit(t *testing.T) {
 		if !first[name] {
 			t.Errorf("%s never comes first", name)
 		}
+	}
+}
+
+func TestAffectedTestsComeBeforeTheRotation(t *testing.T) {
+	r := &runner{tests: allTests(t)}
+	rotating, usual := r.tests.endToEnd((*test).rotates), r.tests.find("e2e/node", "TestReset")
+	once, twice := rotating[3], rotating[40]
+	causes := []cause{{tests: rotating}, {tests: []*test{usual, once, twice}}, {tests: []*test{rotating[50], twice}}}
+	var got []*test
+	steps := 0
+	for _, turn := range withFirst(chooseForRotation(causes, len(rotating)).tests, r.turns(7)) {
+		if got = append(got, turn.tests...); turn.step != nil {
+			steps++
+		}
+	}
+	if want := []*test{twice, once, rotating[50]}; !slices.Equal(got[:3], want) {
+		t.Errorf("the first tests are %v, want %v", got[:3], want)
+	}
+	if len(got) != len(rotating) || steps != 2 {
+		t.Errorf("%d tests and %d steps run, want %d and 2", len(got), steps, len(rotating))
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	_ "embed"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -17,6 +16,7 @@ var marksFile string
 // test is a top-level test. tests.txt explains the marks.
 type test struct {
 	pkg, name string // e2e/node, TestReset
+	file      string // e2e/node/stop_test.go
 	tagged    bool   // its file has the build tag e2e
 
 	smoke, race, extra, long, slow, early, alone, strict, skip bool
@@ -33,9 +33,9 @@ var (
 )
 
 // findTests reads the names of the tests below root. Those on virtual machines have a target of their own.
-func findTests(root string) (suite, error) {
+func findTests(root fs.FS) (suite, error) {
 	var all suite
-	err := fs.WalkDir(os.DirFS(root), ".", func(path string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(root, ".", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -44,10 +44,10 @@ func findTests(root string) (suite, error) {
 		case !strings.HasSuffix(path, "_test.go"):
 			return nil
 		}
-		text, err := os.ReadFile(filepath.Join(root, path))
+		text, err := fs.ReadFile(root, path)
 		head, _, _ := bytes.Cut(text, []byte("\npackage "))
 		for _, m := range testFunc.FindAllSubmatch(text, -1) {
-			all = append(all, &test{pkg: filepath.Dir(path), name: string(m[1]), tagged: e2eTag.Match(head)})
+			all = append(all, &test{pkg: filepath.Dir(path), name: string(m[1]), file: path, tagged: e2eTag.Match(head)})
 		}
 		return err
 	})

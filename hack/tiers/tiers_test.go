@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -11,14 +12,20 @@ import (
 	"time"
 )
 
-func TestMarksNameTests(t *testing.T) {
-	all, err := findTests("../..")
+func allTests(t *testing.T) suite {
+	t.Helper()
+	all, err := findTests(os.DirFS("../.."))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := all.mark(marksFile); err != nil {
 		t.Fatal(err)
 	}
+	return all
+}
+
+func TestMarksNameTests(t *testing.T) {
+	all := allTests(t)
 	for _, x := range all {
 		isExtraAndMore := x.extra && (x.smoke || x.long || x.strict)
 		if isExtraAndMore || x.smoke && x.long || (x.smoke || x.extra || x.long || x.alone || x.strict) && !x.tagged && !x.slow {
