@@ -28,6 +28,7 @@ jobs:
         - /lib/modules:/lib/modules:ro
     env:
       GOTOOLCHAIN: auto # that of go.mod
+      GOCACHE: /go/cache
     steps:
       - uses: actions/checkout@v6
         with:
@@ -40,4 +41,26 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - name: Restore the modules and the build cache
+        id: restored
+        uses: actions/cache/restore@v5
+        with:
+          path: |
+            /go/pkg/mod
+            /go/cache
+          key: go-${{ hashFiles('go.mod', 'go.sum', 'hack/env') }}-${{ github.sha }}
+          restore-keys: go-${{ hashFiles('go.mod', 'go.sum', 'hack/env') }}-
+      - name: Forget the results of earlier tests
+        run: go clean -testcache
       - run: .ci/run
+        env:
+          SINCE: ${{ github.event.pull_request.base.sha || github.event.before }} # the long tests that these commits affect run first
+      # Also after a failure, since the run with the fix needs the cache most. Pull requests read that of main.
+      - name: Save the modules and the build cache
+        if: ${{ !cancelled() && github.ref == 'refs/heads/main' && steps.restored.outputs.cache-hit != 'true' }}
+        uses: actions/cache/save@v5
+        with:
+          path: |
+            /go/pkg/mod
+            /go/cache
+          key: ${{ steps.restored.outputs.cache-primary-key }}
