@@ -24,6 +24,9 @@ import (
 // stored objects and the data of a volume stay, secrets reach a worker of the other release, and either warrenctl works with either node.
 func TestUpgrade(t *testing.T) { testUpgrade(t, release.Last) }
 
+// TestUpgradeFromFifthRelease is TestUpgrade for 0.2.3.
+func TestUpgradeFromFifthRelease(t *testing.T) { testUpgrade(t, "0.2.3") }
+
 // TestUpgradeFromFourthRelease is TestUpgrade for 0.2.2.
 func TestUpgradeFromFourthRelease(t *testing.T) { testUpgrade(t, "0.2.2") }
 
@@ -44,7 +47,7 @@ func testUpgrade(t *testing.T, version string) {
 	u.testOtherCtl(managers[1], u.old)
 	u.testOtherCtl(managers[2], "")
 	u.awaitAnnouncing(managers[0])
-	if version == release.Last { // which fails if the others have stored anything newer
+	if meta.Supports(version, "Since 0.2.3.") { // which fails if the others have stored anything newer
 		managers[2].Ctl("backup", "create", "-o", u.path("mixed.backup"), "--passphrase-file", u.path("pass"))
 	}
 	u.replaceAll(x, "the upgrade", "", managers[2])
