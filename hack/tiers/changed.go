@@ -31,38 +31,24 @@ func (r *runner) chooseChanged(ctx context.Context, since string) (selection, er
 	return chosen, err
 }
 
-// changed runs the chosen tests, the fastest first. It stops after a step that has failed, since the rest may take hours.
+// stage is a part of make test-changed.
+type stage struct {
+	name string
+	run  func(name string)
+}
+
+// changed runs the chosen tests, the fastest first. It stops after a stage that has failed, since the rest may take hours.
 func (r *runner) changed(ctx context.Context, chosen selection, noNodes string) {
-	type stage struct {
-		name string
-		run  func(name string)
-	}
-	var stages []stage
-	var packages []string
-	for _, pkg := range chosen.packages {
-		if module+pkg != simulation {
-			packages = append(packages, module+pkg)
-		}
-	}
-	if len(packages) > 0 {
-		stages = append(stages, stage{"unit tests", func(name string) { r.goTest(ctx, name, command{args: packages}) }})
-	}
-	if len(packages) < len(chosen.packages) {
-		stages = append(stages,
-			stage{"simulation", func(name string) { r.goTest(ctx, name, command{args: []string{"-run", quickSimulation, simulation}}) }},
-			stage{"scenarios of the simulation", func(name string) { r.simulate(ctx, name, "-skip") }})
-	}
-	usual := slices.DeleteFunc(slices.Clone(chosen.tests), func(t *test) bool { return t.long })
-	long := slices.DeleteFunc(slices.Clone(chosen.tests), func(t *test) bool { return !t.long })
+	stages := r.unitStages(ctx, chosen)
 	if len(chosen.tests) > 0 && noNodes != "" {
 		r.report.leftOut(chosen.tests, "end-to-end tests, because "+noNodes+":")
 	} else if len(chosen.tests) > 0 {
-		stages = append(stages,
-			stage{"dependencies", func(name string) { r.step(ctx, name, command{args: []string{"hack/deps", "all"}}) }},
-			stage{"build", func(string) { _ = r.build(ctx) && r.fixtures(ctx) }},
-			stage{"end-to-end tests", func(name string) { r.endToEnd(ctx, name, usual, plain) }},
-			stage{"long tests", func(name string) { r.soak(ctx, name, long) }})
+		stages = append(stages, r.endToEndStages(ctx, chosen.tests)...)
 	}
+	r.runStages(stages)
+}
+
+func (r *runner) runStages(stages []stage) {
 	for _, s := range stages {
 		if r.report.hasFailed() {
 			r.report.stepLeftOut(s.name, "after the failure:")
@@ -70,4 +56,45 @@ func (r *runner) changed(ctx context.Context, chosen selection, noNodes string) 
 		}
 		s.run(s.name)
 	}
+}
+
+func (r *runner) unitStages(ctx context.Context, chosen selection) (stages []stage) {
+	isSimulation := func(dir string) bool { return module+dir == simulation }
+	addPackages := func(name string, dirs []string) {
+		var args []string
+		for _, dir := range dirs {
+			if !isSimulation(dir) {
+				args = append(args, module+dir)
+			}
+		}
+		if len(args) > 0 {
+			stages = append(stages, stage{name, func(name string) { r.goTest(ctx, name, command{args: args}) }})
+		}
+	}
+	affected, readers := chosen.packages()
+	simulates := slices.ContainsFunc(slices.Concat(affected, readers), isSimulation)
+	addPackages("unit tests", affected)
+	if simulates {
+		seeds := command{args: []string{"-run", quickSimulation, simulation}}
+		stages = append(stages, stage{"simulation", func(name string) { r.goTest(ctx, name, seeds) }})
+	}
+	addPackages("tests that read the whole source", readers)
+	if simulates {
+		stages = append(stages, stage{"scenarios of the simulation", func(name string) { r.simulate(ctx, name, "-skip") }})
+	}
+	return stages
+}
+
+func (r *runner) endToEndStages(ctx context.Context, tests []*test) []stage {
+	usual := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.long })
+	long := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return !t.long })
+	stages := []stage{{"build", func(string) { r.build(ctx) }}}
+	if slices.ContainsFunc(tests, func(t *test) bool { return t.tagged && !t.smoke }) {
+		stages = append(stages,
+			stage{"dependencies", func(name string) { r.step(ctx, name, command{args: []string{"hack/deps", "all"}}) }},
+			stage{"fixtures", func(string) { r.fixtures(ctx) }})
+	}
+	return append(stages,
+		stage{"end-to-end tests", func(name string) { r.endToEnd(ctx, name, usual, plain) }},
+		stage{"long tests", func(name string) { r.soak(ctx, name, long) }})
 }

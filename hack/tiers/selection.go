@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -16,6 +17,9 @@ type cause struct {
 	packages []string // whose unit tests it affects, the closest first
 	tests    []*test
 }
+
+// readsSource is the reason of the tests that any change affects, because they check rules for the whole source.
+const readsSource = "they read the whole source"
 
 // causes returns the ways in which a change to a file, or its removal, affects tests.
 func (g *graph) causes(file string) []cause {
@@ -35,7 +39,7 @@ func (g *graph) causes(file string) []cause {
 	}
 	all := []cause{
 		g.cause("they use "+changed, start...),
-		g.cause("they read the whole source", node{pathNode, "."}),
+		g.cause(readsSource, node{pathNode, "."}),
 	}
 	// The manual is in the program, but does not change what a node does.
 	if !g.product[pkg] || path.Ext(file) == ".md" {
@@ -90,23 +94,29 @@ func (g *graph) subjectsOf(pkg string) []string {
 // selection is what some changes can affect.
 type selection struct {
 	// causes name each package and test once, under the cause that affects the fewest.
-	causes   []cause
-	packages []string
-	tests    []*test // the most affected first
+	causes []cause
+	tests  []*test // the most affected first
+}
+
+// breadth is the higher, the less a cause says about each of its tests.
+func (c cause) breadth() int {
+	if c.reason == readsSource {
+		return math.MaxInt
+	}
+	return len(c.tests) + len(c.packages)
 }
 
 // choose returns what the causes affect.
 func choose(causes []cause) selection {
-	slices.SortStableFunc(causes, func(a, b cause) int {
-		return cmp.Compare(len(a.tests)+len(a.packages), len(b.tests)+len(b.packages))
-	})
+	slices.SortStableFunc(causes, func(a, b cause) int { return cmp.Compare(a.breadth(), b.breadth()) })
 	var s selection
-	weight := map[*test]float64{}
+	weight, hasPackage := map[*test]float64{}, map[string]bool{}
 	for _, c := range causes {
 		own := cause{reason: c.reason}
 		for _, pkg := range c.packages {
-			if !slices.Contains(s.packages, pkg) {
-				s.packages, own.packages = append(s.packages, pkg), append(own.packages, pkg)
+			if !hasPackage[pkg] {
+				hasPackage[pkg] = true
+				own.packages = append(own.packages, pkg)
 			}
 		}
 		for _, t := range c.tests {
@@ -121,6 +131,18 @@ func choose(causes []cause) selection {
 	}
 	slices.SortStableFunc(s.tests, func(a, b *test) int { return cmp.Compare(weight[b], weight[a]) })
 	return s
+}
+
+// packages returns the chosen packages, and apart from them those that are only chosen because they read the source.
+func (s selection) packages() (affected, readers []string) {
+	for _, c := range s.causes {
+		if c.reason == readsSource {
+			readers = append(readers, c.packages...)
+		} else {
+			affected = append(affected, c.packages...)
+		}
+	}
+	return affected, readers
 }
 
 func (g *graph) causesOfAll(files []string) (all []cause) {

@@ -125,12 +125,15 @@ func TestChangesChooseTests(t *testing.T) {
 		{"a script in a comment", "hack/other", "", ""},
 		{"a file in subjects.txt", "Makefile", "", "Smoke"},
 		{"the build", "hack/ldflags", "", "Forgotten GitOps Jobs Logs Shipper Smoke"},
-		{"the dependencies", "go.mod", "cmd/warren controllers/jobs controllers/sets", "Forgotten GitOps Jobs Logs Shipper Smoke"},
+		{"the dependencies", "go.mod", "cmd/warren controllers/jobs controllers/sets hack/arch", "Forgotten GitOps Jobs Logs Shipper Smoke"},
 	} {
 		chosen := choose(g.causes(c.file))
-		want := strings.TrimSpace(c.packages + " hack/arch") // which reads the whole source
-		if got := strings.Join(slices.Sorted(slices.Values(chosen.packages)), " "); got != want {
-			t.Errorf("%s chooses the unit tests of %q, want %q", c.what, got, want)
+		affected, readers := chosen.packages()
+		if got := strings.Join(slices.Sorted(slices.Values(affected)), " "); got != c.packages {
+			t.Errorf("%s chooses the unit tests of %q, want %q", c.what, got, c.packages)
+		}
+		if !slices.Contains(slices.Concat(affected, readers), "hack/arch") {
+			t.Errorf("%s does not choose the tests that read the whole source", c.what)
 		}
 		if got := strings.Join(slices.Sorted(slices.Values(names(chosen.tests))), " "); got != c.tests {
 			t.Errorf("%s chooses %q, want %q", c.what, got, c.tests)
@@ -158,6 +161,27 @@ func TestSelectionSaysWhy(t *testing.T) {
 	}
 	if order := names(chosen.tests); slices.Index(order, "Jobs") > slices.Index(order, "GitOps") {
 		t.Errorf("order = %v, want the subject before what only the core affects", order)
+	}
+}
+
+func TestFastStagesComeFirst(t *testing.T) {
+	var out strings.Builder
+	r := &runner{report: newReport(&out)}
+	chosen := choose([]cause{{reason: readsSource, packages: []string{"hack/arch"}}, {packages: []string{"runtime/sim", "p"}}})
+	stages, ran := r.unitStages(t.Context(), chosen), []string{}
+	for i := range stages {
+		stages[i].run = func(name string) {
+			if ran = append(ran, name); name == "simulation" {
+				r.report.add(&r.report.failure, name)
+			}
+		}
+	}
+	r.runStages(stages)
+	if want := []string{"unit tests", "simulation"}; !slices.Equal(ran, want) {
+		t.Errorf("ran %q, want %q", ran, want)
+	}
+	if r.report.summary("tier") || !strings.Contains(out.String(), "after the failure:\n    tests that read the whole source\n    scenarios") {
+		t.Errorf("the summary passes, or does not name what was left out:\n%s", &out)
 	}
 }
 
@@ -232,7 +256,7 @@ func TestSelectionInThisSource(t *testing.T) {
 			t.Errorf("%s must choose %q and not %q, but chooses %q", c.file, c.chosen, c.notChosen, got)
 		}
 	}
-	if got := choose(g.causes("controllers/floating/a.go")).packages; !slices.Contains(got, "runtime/sim") {
+	if got, _ := choose(g.causes("controllers/floating/a.go")).packages(); !slices.Contains(got, "runtime/sim") {
 		t.Errorf("a controller does not choose the simulation, but only %v", got)
 	}
 }
