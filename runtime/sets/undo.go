@@ -48,6 +48,11 @@ func (s Store) planRollback(ctx context.Context, j sets.Job, to *revision) error
 		in.Touched = append(in.Touched, meta.Key{Kind: v1.ServiceKind.Name, Name: name})
 	}
 	plan := undo.New(in)
+	if j.Back { // otherwise a trial has restored the objects already
+		if err := s.checkUndo(ctx, in.Wanted, plan.Objects); err != nil {
+			return err
+		}
+	}
 	to.Steps, to.Undone = plan.Steps, plan.UndoneCredentials(in.Wanted, sets.UndoneVariables)
 	to.Kept = named(plan, true, undo.Diff(in.Good, plan.Objects))
 	if len(to.Kept) == 0 {
@@ -73,8 +78,34 @@ func (s Store) planAfterFailure(ctx context.Context, j sets.Job, to *revision) e
 	case j.Known.Unsettled:
 		return errUnsettled
 	}
+	if err := s.checkUndo(ctx, in.Good, plan.Objects); err != nil {
+		return err
+	}
 	to.Steps, to.LeftOut = plan.Steps, leftOut
 	return s.writeMix(ctx, j, to, plan)
+}
+
+// checkUndo refuses the result of an undo if the checks of apply find that an object lacks a key which it has now.
+// The plan cannot know of Secrets and Configs outside the set. Admission makes the other checks that refuse a change.
+func (s Store) checkUndo(ctx context.Context, applied, result undo.Objects) error {
+	var change, noChange manifest.Plan
+	for _, key := range undo.Keys(result) {
+		step := manifest.Step{Key: key, Action: manifest.Configured, From: applied[key], To: result[key]}
+		change.Steps = append(change.Steps, step)
+		if step.To = step.From; step.To != nil {
+			noChange.Steps = append(noChange.Steps, step)
+		}
+	}
+	state := manifest.StateOf(ctx, s.Store)
+	before := manifest.Check(noChange, manifest.Options{}, state)
+	var problems []error
+	for _, f := range manifest.Check(change, manifest.Options{}, state) {
+		isOld := slices.ContainsFunc(before, func(was manifest.Finding) bool { return was.Reason == f.Reason && was.Object == f.Object })
+		if f.Reason == manifest.KeyMissing && !isOld {
+			problems = append(problems, errors.New(f.Message))
+		}
+	}
+	return errors.Join(problems...)
 }
 
 // leaveOut plans a revision without a known failure, which may be nil, and names what it lacks.
@@ -90,10 +121,11 @@ func leaveOut(in undo.Input, known *sets.KnownFailure) (undo.Plan, []string) {
 	return plan, named(plan, false, undo.Diff(plan.Objects, in.Wanted))
 }
 
-// named returns those of some objects that stay, or those that go back.
+// named returns those of some objects that stay, or those that go back. A Secret or Config may do both, key by key.
 func named(plan undo.Plan, stays bool, among []string) (refs []string) {
 	for _, step := range plan.Steps {
-		if ref := undo.Ref(step.Object); step.Stays == stays && slices.Contains(among, ref) {
+		isSource := step.Object.Kind == v1.SecretKind.Name || step.Object.Kind == v1.ConfigKind.Name
+		if ref := undo.Ref(step.Object); (step.Stays == stays || isSource) && slices.Contains(among, ref) {
 			refs = append(refs, ref)
 		}
 	}

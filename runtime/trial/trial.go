@@ -76,7 +76,7 @@ func oneByOne(ctx context.Context, in store.Store, ops []store.Op, said report, 
 }
 
 // report has what users must know about a rollback.
-type report struct{ leftAlone, kept, credentials []string }
+type report struct{ leftAlone, kept, credentials, warnings []string }
 
 func (r report) describe(done int) string {
 	text := fmt.Sprintf("%d objects were restored", done)
@@ -91,6 +91,9 @@ func (r report) describe(done int) string {
 	}
 	if len(r.credentials) > 0 {
 		text += "; these credentials have their earlier values again: " + strings.Join(r.credentials, ", ")
+	}
+	for _, warning := range r.warnings {
+		text += "; warning: " + warning
 	}
 	return text
 }
@@ -123,18 +126,29 @@ func plan(ctx context.Context, in store.Store, t *v1.Trial) (ops []store.Op, sai
 	}
 	p := undo.New(undo.Input{Good: earlier, Failed: now, Wanted: now, Unconfirmed: true})
 	said.credentials = p.UndoneCredentials(now, sets.UndoneVariables)
+	var result manifest.Plan
 	for _, step := range p.Steps {
 		if step.Stays {
 			said.kept = append(said.kept, step.String())
 		}
-		switch from, to := now[step.Object], p.Objects[step.Object]; {
+		change := manifest.Step{Key: step.Object, From: now[step.Object], To: p.Objects[step.Object]}
+		switch from, to := change.From, change.To; {
 		case from == to:
 		case from == nil:
-			ops = append(ops, store.CreateOp(to))
+			ops, change.Action = append(ops, store.CreateOp(to)), manifest.Created
 		case to == nil:
-			ops = append(ops, store.DeleteOp(from))
+			ops, change.Action = append(ops, store.DeleteOp(from)), manifest.Deleted
 		case len(meta.Diff(from, to)) > 0:
-			ops = append(ops, store.UpdateOp(to))
+			ops, change.Action = append(ops, store.UpdateOp(to)), manifest.Configured
+		}
+		if change.Action != "" {
+			result.Steps = append(result.Steps, change)
+		}
+	}
+	// A trial is undone whatever the checks of apply find, since the user may be locked out.
+	for _, f := range manifest.Check(result, manifest.Options{}, manifest.StateOf(ctx, in)) {
+		if f.Reason == manifest.KeyMissing || f.Reason == manifest.ReferenceBroken {
+			said.warnings = append(said.warnings, f.Line())
 		}
 	}
 	slices.SortStableFunc(ops, func(a, b store.Op) int { return cmp.Compare(a.Verb, b.Verb) }) // create objects before others refer to them, and delete last

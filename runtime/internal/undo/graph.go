@@ -58,35 +58,52 @@ type graph struct {
 	changed []meta.Key
 	// needs leads from an object to the changes that its later version needs, and neededBy back.
 	needs, neededBy map[meta.Key][]meta.Key
-	// readers leads from a Secret or Config to the objects that refer to it.
-	readers map[meta.Key][]meta.Key
+	// heirs leads from a service to those that have taken over its storage, and givers back unless it was deleted.
+	heirs, givers map[meta.Key][]meta.Key
+	// values has the keys in which the two versions of a Secret or Config differ.
+	values map[meta.Key][]value
+	// readers leads from such a value to the objects whose later version reads it, and earlierReaders likewise.
+	readers, earlierReaders map[value][]meta.Key
+	// others are the objects of the cluster that no revision has.
+	others Objects
 }
 
 func newGraph(in Input) *graph {
 	g := &graph{
-		Input: in, access: in.accessKeys(),
+		Input: in, access: in.accessKeys(), others: in.others(),
 		differs: map[meta.Key]bool{}, edited: map[meta.Key]bool{}, suspect: map[meta.Key]bool{},
-		needs: map[meta.Key][]meta.Key{}, neededBy: map[meta.Key][]meta.Key{}, readers: map[meta.Key][]meta.Key{},
+		needs: map[meta.Key][]meta.Key{}, neededBy: map[meta.Key][]meta.Key{},
+		heirs: map[meta.Key][]meta.Key{}, givers: map[meta.Key][]meta.Key{},
+		values: map[meta.Key][]value{}, readers: map[value][]meta.Key{}, earlierReaders: map[value][]meta.Key{},
 	}
 	keys := Keys(in.Good, in.Failed, in.Wanted)
 	for _, key := range keys {
 		g.differs[key] = !isUnchanged(in.Good[key], in.Wanted[key])
 		g.edited[key] = !sameManifest(in.Failed[key], in.Wanted[key])
 		g.suspect[key] = !isUnchanged(in.Good[key], in.Failed[key])
+		if isSource(key) && g.differs[key] && !g.access[key] {
+			g.values[key] = changedValues(key, in.Good[key], in.Wanted[key])
+		}
 	}
 	for _, key := range keys {
-		for _, source := range g.changedSources(key) {
-			g.readers[source] = append(g.readers[source], key)
-			g.suspect[key] = g.suspect[key] || g.suspect[source]
+		for _, v := range g.changedValuesOf(in.Wanted[key]) {
+			g.readers[v] = append(g.readers[v], key)
+			g.suspect[key] = g.suspect[key] || g.suspect[v.source]
+		}
+		for _, v := range g.changedValuesOf(in.Good[key]) {
+			g.earlierReaders[v] = append(g.earlierReaders[v], key)
 		}
 		if g.isChanged(key) {
 			g.changed = append(g.changed, key)
 		}
 	}
 	for _, key := range g.changed {
-		for _, need := range g.Wanted.reachable(key, g.isNewVersion) {
-			if g.isChanged(need) && (g.isNewVersion(key) || g.Good[need] == nil) {
-				g.needs[key] = append(g.needs[key], need)
+		g.addNeeds(key)
+		g.addHeirs(key)
+	}
+	for _, key := range Keys(g.others) {
+		for _, need := range needsOf(g.others[key]) {
+			if in.Good[need] == nil {
 				g.neededBy[need] = append(g.neededBy[need], key)
 			}
 		}
@@ -94,11 +111,56 @@ func newGraph(in Input) *graph {
 	return g
 }
 
-func (g *graph) isChanged(key meta.Key) bool { return g.differs[key] || len(g.changedSources(key)) > 0 }
+// others returns the objects of the cluster that somebody else has applied. A finished job needs nothing any more.
+func (in Input) others() Objects {
+	others := Objects{}
+	for key, o := range in.Cluster {
+		job, isJob := o.(*v1.Job)
+		isOwn := in.Good[key] != nil || in.Failed[key] != nil || in.Wanted[key] != nil || o.Meta().Owner.Kind != ""
+		if !isOwn && (!isJob || !job.Status.Finished()) {
+			others[key] = o
+		}
+	}
+	return others
+}
 
-func (g *graph) changedSources(key meta.Key) []meta.Key {
-	return slices.DeleteFunc(referencesOf(g.Wanted[key]), func(used meta.Key) bool {
-		return !isSource(used) || !g.differs[used] || g.access[used]
+func (g *graph) addNeeds(key meta.Key) {
+	for _, need := range g.Wanted.reachable(key, g.isNewVersion) {
+		if g.isChanged(need) && !g.isMerged(need) && (g.isNewVersion(key) || g.Good[need] == nil) {
+			g.needs[key] = append(g.needs[key], need)
+			g.neededBy[need] = append(g.neededBy[need], key)
+		}
+	}
+}
+
+func (g *graph) addHeirs(key meta.Key) {
+	was, is := g.Good[key], g.Wanted[key]
+	g.heirs[key] = successors(key, g.Good, g.Wanted)
+	if is == nil || !shareStorage(was, was) {
+		return
+	}
+	for _, other := range g.changed {
+		isHandedOver := shareStorage(was, g.Wanted[other]) && !shareStorage(is, g.Wanted[other]) && !shareStorage(was, g.Good[other])
+		if isHandedOver {
+			g.heirs[key] = append(g.heirs[key], other)
+			g.givers[other] = append(g.givers[other], key)
+		}
+	}
+}
+
+func (g *graph) isChanged(key meta.Key) bool {
+	return g.differs[key] || len(g.changedValuesOf(g.Wanted[key])) > 0
+}
+
+func (g *graph) isForwardOnly(key meta.Key) bool {
+	svc, ok := g.Wanted[key].(*v1.Service)
+	return ok && !g.isUnapplied && svc.Spec.EffectiveUpdate().ForwardOnly
+}
+
+// clientsOf returns the changed objects that wait for the completion of a migration.
+func (g *graph) clientsOf(migration meta.Key) []meta.Key {
+	return slices.DeleteFunc(slices.Clone(g.neededBy[migration]), func(key meta.Key) bool {
+		return !slices.Contains(migrationsOf(g.Wanted[key]), migration)
 	})
 }
 

@@ -39,37 +39,7 @@ func (in Input) isEdited(key meta.Key) bool {
 	}
 	o := in.Wanted[key]
 	return !sameManifest(in.Failed[key], o) || slices.ContainsFunc(referencesOf(o), func(source meta.Key) bool {
-		was, is := in.Failed[source], in.Wanted[source]
-		if !isSource(source) || sameManifest(was, is) {
-			return false
-		}
-		// A source that was taken back can only be applied whole, with the value that may have failed.
-		isTakenBack := !sameManifest(was, in.Good[source])
-		return isTakenBack || readsChange(o, source, was, is)
+		changed := changedValues(source, in.Failed[source], in.Wanted[source])
+		return slices.ContainsFunc(changed, func(v value) bool { return reads(o, v) })
 	})
-}
-
-// readsChange reports whether an object uses a value in which two versions of one of its sources differ.
-func readsChange(o meta.Object, source meta.Key, was, is meta.Object) bool {
-	t := v1.TemplateOf(o)
-	if t == nil || source == secretKey(t.ImageCredentials) {
-		return true
-	}
-	for _, use := range t.SourceUses() {
-		if use.From == source && (use.Key == "" || valueOf(was, use.Key) != valueOf(is, use.Key)) {
-			return true
-		}
-	}
-	return false
-}
-
-// valueOf returns a value in the manifest of a Secret or Config.
-func valueOf(source meta.Object, key string) string {
-	switch o := source.(type) {
-	case *v1.Secret:
-		return o.Spec.StringData.Values[key] + string(o.Spec.Data.Values[key])
-	case *v1.Config:
-		return o.Spec.Data[key] + string(o.Spec.BinaryData[key])
-	}
-	return ""
 }

@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -53,9 +54,13 @@ func TestRollbackKeepsSecretsThatWarrenUses(t *testing.T) {
 		"login": true, "vault": true, "registry": true,
 		"settings": false, "perhaps-mistyped": false, "other-server": false,
 	} {
-		later := Index([]meta.Object{web, meta.New[v1.Secret](name)})
+		secret := meta.New[v1.Secret](name)
+		earlier := maps.Clone(earlier)
+		earlier[secret.Key()] = secret.Clone()
+		secret.Spec.StringData.Values = map[string]string{"password": "new"}
+		later := Index([]meta.Object{web, secret})
 		plan := New(Input{Good: earlier, Failed: later, Wanted: later, Cluster: cluster, Faulty: []meta.Key{web.Key()}})
-		if got := plan.Objects[secretKey(name)] != nil; got != want {
+		if got := has(plan.Objects[secretKey(name)], "password"); got != want {
 			t.Errorf("secret %s stays = %t, want %t", name, got, want)
 		}
 	}

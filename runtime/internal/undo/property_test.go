@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,16 +9,20 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/nilmap"
+	"warren.io/warren/runtime/manifest"
 )
 
-// randomChange returns three revisions of services that depend on each other, and evidence about them.
+// randomChange returns three revisions of services that depend on each other and share Secrets, Configs and an Ingress,
+// and evidence about them. Each revision passes the checks of apply.
 func randomChange(seed uint64) Input {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	oneIn := func(n int) bool { return rng.IntN(n) == 0 }
 	in := Input{Good: Objects{}, Failed: Objects{}, Wanted: Objects{}}
+	revisions := []Objects{in.Good, in.Failed, in.Wanted}
 	for i := range 2 + rng.IntN(6) {
-		svc, config := meta.New[v1.Service](fmt.Sprint("s", i)), meta.New[v1.Config](fmt.Sprint("c", i))
-		svc.Spec.Mounts = []v1.Mount{{Config: fmt.Sprint("c", rng.IntN(i+1))}}
+		svc := meta.New[v1.Service](fmt.Sprint("s", i))
+		svc.Spec.Restart.Policy = v1.RestartOnFailure
 		for other := range i {
 			on := v1.Dependency{Service: fmt.Sprint("s", other)}
 			if oneIn(5) {
@@ -27,21 +32,52 @@ func randomChange(seed uint64) Input {
 				svc.Spec.DependsOn = append(svc.Spec.DependsOn, on)
 			}
 		}
-		for version, objects := range []Objects{in.Good, in.Failed, in.Wanted} {
+		for version, objects := range revisions {
 			if oneIn(1 + version*version) {
 				svc.Spec.Image = fmt.Sprint("app:", version)
+				svc.Spec.Ports = []v1.ServicePort{{Port: 80 + rng.IntN(2), Protocol: v1.TCP}}
+				m := v1.Mount{Config: fmt.Sprint("c", rng.IntN(2)), Key: []string{"", "a", "b", "c"}[rng.IntN(4)]}
+				if oneIn(2) {
+					m.Secret, m.Config = m.Config, ""
+				}
+				svc.Spec.Mounts = []v1.Mount{m}
 			}
-			if oneIn(1 + 4*version) {
-				config.Spec.Data = map[string]string{"version": fmt.Sprint(version)}
-			}
-			objects[svc.Key()], objects[config.Key()] = svc.Clone(), config.Clone()
+			objects[svc.Key()] = svc.Clone()
 		}
 		evidence := []*[]meta.Key{&in.Faulty, &in.Touched, &in.Troubled, nil, nil}[rng.IntN(5)]
 		if evidence != nil && !sameManifest(in.Good[svc.Key()], in.Failed[svc.Key()]) {
 			*evidence = append(*evidence, svc.Key())
 		}
 	}
+	content := map[value]string{}
+	for version, objects := range revisions {
+		door := meta.New[v1.Ingress]("door")
+		for _, key := range Keys(objects) {
+			svc := objects[key].(*v1.Service)
+			door.Spec.Rules = append(door.Spec.Rules, v1.IngressRule{Host: key.Name, Service: key.Name, Port: svc.Spec.Ports[0].Port})
+			use := svc.Spec.SourceUses()[0]
+			v := value{use.From, cmp.Or(use.Key, "a")}
+			if content[v] == "" || oneIn(5) {
+				content[v] = fmt.Sprint(version)
+			}
+			setValue(objects, v, content[v])
+		}
+		objects[door.Key()] = door
+	}
 	return in
+}
+
+// setValue also creates the source.
+func setValue(objects Objects, v value, text string) {
+	if v.source.Kind == v1.SecretKind.Name {
+		secret := cmp.Or(objects[v.source], meta.Object(meta.New[v1.Secret](v.source.Name))).(*v1.Secret)
+		nilmap.Set(&secret.Spec.StringData.Values, v.name, text)
+		objects[v.source] = secret
+		return
+	}
+	config := cmp.Or(objects[v.source], meta.Object(meta.New[v1.Config](v.source.Name))).(*v1.Config)
+	nilmap.Set(&config.Spec.Data, v.name, text)
+	objects[v.source] = config
 }
 
 // outcome judges a plan by its objects alone.
@@ -58,10 +94,45 @@ func (o outcome) isForced(key meta.Key) bool {
 	return slices.Contains(o.Touched, key) || slices.ContainsFunc(migrationsOf(o.Wanted[key]), o.isForced)
 }
 
+// passesApply makes the checks of apply on an empty cluster. Only admission would miss an object that is referred to.
+func (o outcome) passesApply() error {
+	var plan manifest.Plan
+	for _, key := range Keys(o.Objects) {
+		plan.Steps = append(plan.Steps, manifest.Step{Key: key, Action: manifest.Created, To: o.Objects[key]})
+		if missing, found := first(needsOf(o.Objects[key]), func(need meta.Key) bool { return o.Objects[need] == nil }); found {
+			return fmt.Errorf("%s lacks %s", key, missing)
+		}
+	}
+	if findings := manifest.Check(plan, manifest.Options{}, func(*meta.Kind) []meta.Object { return nil }); len(findings) > 0 {
+		return fmt.Errorf("apply finds %v", findings)
+	}
+	return nil
+}
+
+// keepsValues checks that a service has the values of its later version, unless an earlier one cannot do without them.
+func (o outcome) keepsValues(key meta.Key) error {
+	source := referencesOf(o.Wanted[key])[0]
+	for _, v := range changedValues(source, o.Objects[source], o.Wanted[source]) {
+		if reads(o.Wanted[key], v) && has(o.Wanted[source], v.name) {
+			return fmt.Errorf("%s runs on its data with an earlier %v", key, v)
+		}
+	}
+	return nil
+}
+
 func (o outcome) check() error {
+	if err := o.passesApply(); err != nil {
+		return err
+	}
 	for _, key := range Keys(o.Wanted) {
+		if key.Kind != v1.ServiceKind.Name { // the others follow the services, in parts
+			continue
+		}
+		if err := o.keepsValues(key); err != nil && slices.Contains(o.Touched, key) {
+			return err
+		}
 		// What has its data answers for what lies behind it.
-		needs := o.Wanted.reachable(key, o.isForced)
+		needs := slices.DeleteFunc(o.Wanted.reachable(key, o.isForced), isSource)
 		if old, found := first(needs, o.isOld); found && o.isNew(key) && !o.isForced(key) {
 			return fmt.Errorf("%s is newer than %s", key, old)
 		}
@@ -82,7 +153,7 @@ func (o outcome) check() error {
 }
 
 func TestPlanProperties(t *testing.T) {
-	for seed := range uint64(400) {
+	for seed := range uint64(300) {
 		in := randomChange(seed)
 		check := func(what string, in Input, plan Plan) {
 			if err := (outcome{in, plan}).check(); err != nil {

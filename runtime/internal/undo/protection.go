@@ -102,6 +102,7 @@ func (p *planner) keepIngress(key meta.Key) {
 		for _, used := range ing.Spec.References() {
 			if p.Good[used] == nil || slices.Contains(ing.Spec.PasswordSecrets(), used.Name) {
 				p.steps[used] = v1.UndoStep{Object: used, Stays: true, Reason: v1.UndoNeeded, Cause: key}
+				p.access[used] = true // so that none of its values goes back
 			}
 		}
 	}
@@ -123,13 +124,14 @@ func shareRoute(a, b meta.Object) bool {
 func (p Plan) UndoneCredentials(later Objects, variables func(later, restored v1.Env) []string) (names []string) {
 	for _, step := range p.Steps {
 		key := step.Object
-		if step.Stays || p.Objects[key] == nil {
+		if p.Objects[key] == nil {
 			continue
 		}
-		if key.Kind == v1.SecretKind.Name {
+		isRestored := func(v value) bool { return has(p.Objects[key], v.name) }
+		if key.Kind == v1.SecretKind.Name && slices.ContainsFunc(changedValues(key, later[key], p.Objects[key]), isRestored) {
 			names = append(names, Ref(key))
 		}
-		if was := v1.TemplateOf(later[key]); was != nil {
+		if was := v1.TemplateOf(later[key]); was != nil && !step.Stays {
 			for _, name := range variables(was.Env, v1.TemplateOf(p.Objects[key]).Env) {
 				names = append(names, name+" of "+Ref(key))
 			}

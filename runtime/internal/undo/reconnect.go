@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/network/routing"
 )
 
 func shareStorage(a, b meta.Object) bool {
@@ -44,23 +45,6 @@ func repository(image string) string {
 		return image[:colon]
 	}
 	return image
-}
-
-// secondWriter finds a service that has to go back, because it has taken over the storage of one that does.
-func (p *planner) secondWriter() (v1.UndoStep, bool) {
-	for _, giver := range p.changed {
-		was, is := p.Good[giver], p.Wanted[giver]
-		if is == nil || p.stays(giver) || !shareStorage(was, was) {
-			continue
-		}
-		for _, key := range p.changed {
-			handedOver := shareStorage(was, p.Wanted[key]) && !shareStorage(is, p.Wanted[key]) && !shareStorage(was, p.Good[key])
-			if handedOver && p.stays(key) {
-				return v1.UndoStep{Object: key, Reason: v1.UndoStorage, Cause: giver}, true
-			}
-		}
-	}
-	return v1.UndoStep{}, false
 }
 
 // otherName returns the name that a service has in the other revision, or "" unless that is certain.
@@ -110,6 +94,7 @@ func (p *planner) reconnect(mix Objects) Objects {
 		case *v1.Ingress:
 			for i, rule := range o.Spec.Rules {
 				o.Spec.Rules[i].Service = cmp.Or(heirs[rule.Service], rule.Service)
+				p.followPorts(key, &o.Spec.Rules[i])
 				if a := rule.ForwardAuth; a != nil {
 					a.Service = cmp.Or(heirs[a.Service], a.Service)
 				}
@@ -117,6 +102,29 @@ func (p *planner) reconnect(mix Objects) Objects {
 		}
 	}
 	return mix
+}
+
+// followPorts gives a rule the ports that its Ingress names in the revision from which the mix has the service.
+func (p *planner) followPorts(ingress meta.Key, rule *v1.IngressRule) {
+	beside := func(service string) v1.IngressRule {
+		rules := routing.Rules(p.Good[ingress])
+		if p.stays(serviceKey(service)) {
+			rules = routing.Rules(p.Wanted[ingress])
+		}
+		i := slices.IndexFunc(rules, func(other v1.IngressRule) bool { return other.Route() == rule.Route() })
+		if i < 0 || !p.differs[serviceKey(service)] {
+			return *rule
+		}
+		return rules[i]
+	}
+	if other := beside(rule.Service); other.Service == rule.Service {
+		rule.Port, rule.Protocol = other.Port, other.Protocol
+	}
+	if auth := rule.ForwardAuth; auth != nil {
+		if other := beside(auth.Service).ForwardAuth; other != nil && other.Service == auth.Service {
+			auth.Port = other.Port
+		}
+	}
 }
 
 // setNamespaceOwner does nothing without a possible owner. The service then waits, rather than bypass what may be a VPN.

@@ -50,7 +50,7 @@ func TestLaterPasswordKeepsNoFault(t *testing.T) {
 	}
 	good := site("api:1", "right", "a")
 	for name, c := range map[string]struct{ failed, wanted, want Objects }{
-		"a wrong password": {site("api:1", "wrong", "a"), site("api:1", "wrong", "b"), good},
+		"a wrong password": {site("api:1", "wrong", "a"), site("api:1", "wrong", "b"), site("api:1", "right", "b")},
 		"a bad image":      {site("api:2", "right", "b"), site("api:2", "right", "c"), site("api:1", "right", "c")},
 	} {
 		plan := New(Input{Good: good, Failed: c.failed, Wanted: c.wanted, Faulty: []meta.Key{serviceKey("api")}})
