@@ -67,10 +67,31 @@ func UndoTarget(s *v1.Service, all []*v1.Revision, to int64) (*v1.Revision, erro
 	return nil, fmt.Errorf("%s %w", refName(s.Key()), ErrNoGoodRevision)
 }
 
-// RestoreRevision changes a service back to a revision, and returns what the user has to know about its Secrets
-// and Configs. get returns one of those, or a ContentRevision, or nil.
+// RestoreRevision changes a service back to a revision, and returns what the user has to know about its data, Secrets
+// and Configs. get returns a Secret, a Config or a ContentRevision, or nil.
 func RestoreRevision(svc *v1.Service, r *v1.Revision, withSources bool,
 	get func(meta.Key) meta.Object) (note string, err error) {
+	warning := dataWarning(svc, r)
+	note, err = restoreRevision(svc, r, withSources, get)
+	if err != nil || warning == "" {
+		return note, err
+	}
+	return strings.TrimPrefix(note+"; "+warning, "; "), nil
+}
+
+// dataWarning says that a revision will run on the data of a later one, which only a user may ask for. It may be "".
+func dataWarning(svc *v1.Service, r *v1.Revision) string {
+	now, then := &svc.Spec.TaskTemplate, &r.Spec.Template
+	runsAlready := svc.Status.Image.Template == r.Spec.Hash
+	hasOwnData := len(svc.Status.ImageVolumes) > 0 || now.HasWritableSources() && then.HasWritableSources()
+	hasData := hasOwnData || v1.HasToComplete(svc) || now.CommonStorage(then, true) != nil
+	if runsAlready || !hasData {
+		return ""
+	}
+	return fmt.Sprintf("revision %d will run on data that a later revision may have changed, since an undo restores no data", r.Spec.Number)
+}
+
+func restoreRevision(svc *v1.Service, r *v1.Revision, withSources bool, get func(meta.Key) meta.Object) (note string, err error) {
 	before := v1.TemplateHash(svc)
 	r.Spec.Restore(svc)
 	if last := svc.Status.Rollout; last != nil && movedSince(r, svc) {
