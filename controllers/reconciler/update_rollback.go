@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/rollback"
@@ -85,7 +86,7 @@ func (u *update) missedDeadline() string {
 	for _, t := range waits {
 		far += startProgress(t)
 		isDeferred := u.plan.isHeld(u.slots.leaving[slotOf(t)])
-		suspends := suspendsDeadline(t) || isDeferred || awaitsStop && why.AwaitsTurn(t)
+		suspends := suspendsDeadline(t) || why.IsMigrating(t) || isDeferred || awaitsStop && why.AwaitsTurn(t)
 		suspended = suspended || suspends
 		if own := u.up.stuckFor(t, is, suspends, u.now); last == nil || own > still {
 			last, still = t, own
@@ -128,6 +129,13 @@ func (u *update) caseOf(failure string) rollback.Case {
 		c.Traits = u.judge.TraitsOf(u.svc.Key(), r.Template)
 		good := u.history.lastGood(u.tx, u.svc)
 		c.Hold = u.onlyRestarts() || good == nil || !u.judge.GoesBackAlone(u.svc, u.pauseLeavesItDown(c.Traits, good))
+		if !c.Hold && !c.RolledBack {
+			later := u.history.all[:slices.Index(u.history.all, good)]
+			c.Data = u.judge.DataOf(u.svc.Key(), rollback.Change{Revisions: later})
+			earlier := meta.CloneOf(u.svc)
+			good.Spec.Restore(earlier)
+			c.Missing = referencesOf(u.tx, earlier, good).missing
+		}
 	}
 	return c.WithRetry(r.Retry, u.managers)
 }

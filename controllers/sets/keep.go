@@ -1,18 +1,18 @@
 package sets
 
 import (
+	"cmp"
 	"slices"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // Keep is the evidence from which the Applier plans what a rollback leaves as the applied revision has it.
 type Keep struct {
-	// Services and Jobs may have changed data.
+	// Services and Jobs may have changed data. Jobs includes CronJobs.
 	Services []string
 	Jobs     []meta.Key
 	// Faulty are the objects that have failed, and Troubled those that have a problem.
@@ -32,14 +32,15 @@ func (r *run) evidence() *Keep {
 	if v.all == nil { // it was refused in part, and never judged
 		v = r.verdict()
 	}
-	keep, cause := &Keep{Jobs: r.formerJobs()}, st.FailureOf(st.Applied).Cause
+	keep, cause := &Keep{Jobs: r.unjudgedWriters()}, st.FailureOf(st.Applied).Cause
 	var blamed []string
 	for _, m := range v.all {
 		if probationOf(st, m.entry) >= 0 { // the revision that is restored has it, too
 			continue
 		}
-		switch touched := r.hasTouchedData(m.key); {
-		case m.key == cause, v.blames(m) && !r.isOneByOne():
+		data := r.dataOf(m.key)
+		switch touched := data != rollback.Untouched; {
+		case m.key == cause, v.blames(m) && !r.isOneByOne() && data != rollback.Owned:
 			keep.Faulty, blamed = append(keep.Faulty, m.key), append(blamed, m.entry)
 		case touched && m.key.Kind == v1.JobKind.Name:
 			keep.Jobs = append(keep.Jobs, m.key)
@@ -58,39 +59,46 @@ func (r *run) evidence() *Keep {
 	return keep
 }
 
-// formerJobs returns the jobs that have worked since the good revision, and that a later commit or a rollback has
-// ceased to judge. What they have done to the data remains.
-func (r *run) formerJobs() (keys []meta.Key) {
-	for _, job := range control.List[v1.Job](r.tx) {
-		m := &job.Metadata
-		_, isMember := r.status.Changed[JobPrefix+m.Name]
-		isRecent := m.Labels[v1.SetLabel] == r.set.Metadata.Name && m.Revision > r.status.Since
-		if isRecent && !isMember && r.hasTouchedData(job.Key()) {
-			keys = append(keys, job.Key())
-		}
+// unjudgedWriters returns the CronJobs whose runs have written data since the good revision, and the jobs that have
+// worked since then and that a later commit or a rollback has ceased to judge. What they have done to the data remains.
+func (r *run) unjudgedWriters() (keys []meta.Key) {
+	for _, kind := range []*meta.Kind{v1.CronJobKind, v1.JobKind} {
+		r.tx.Each(kind.Name, func(o meta.Object) {
+			m := o.Meta()
+			_, isMember := r.status.Changed[JobPrefix+m.Name]
+			isRecent := m.Labels[v1.SetLabel] == r.set.Metadata.Name && m.Revision > r.status.Since
+			if isRecent && (!isMember || kind != v1.JobKind) && r.dataOf(o.Key()) != rollback.Untouched {
+				keys = append(keys, o.Key())
+			}
+		})
 	}
 	return keys
 }
 
-// hasTouchedData reports whether the new version of a writer, a one-shot service or a job has started. Once a rollback
-// has failed, any service counts as a writer: its data may be in a database.
-func (r *run) hasTouchedData(key meta.Key) bool {
-	hasStarted := func(t *v1.Task) bool { return !t.Status.StartedAt.IsZero() || t.Status.Phase == v1.TaskStarting }
-	if job, ok := control.Get[v1.Job](r.tx, key.Name); ok && job.Key() == key {
-		tasks := control.Where[v1.Task](r.tx, v1.ByService, v1.JobService(key.Name))
-		return job.Status.Succeeded > 0 || slices.ContainsFunc(tasks, hasStarted)
+// dataOf returns what a workload has done to data since the revision that its rollback would restore.
+func (r *run) dataOf(key meta.Key) rollback.Data {
+	st := r.status
+	c := rollback.Change{Since: st.Since, At: st.AppliedAt, AllWrite: rollback.FailedRollbacks(st.Retry) > 0}
+	if key.Kind != v1.ServiceKind.Name {
+		return r.judge.DataOf(key, c)
 	}
-	svc := r.service(key)
-	if svc == nil || v1.AwaitedUpdates(svc) != "" {
-		return false
+	if i := probationOf(st, key.Name); i >= 0 {
+		c.Since = st.Probations[i].Since
 	}
-	if svc.Spec.WritesStorage() || why.IsOneShot(svc) || rollback.FailedRollbacks(r.status.Retry) > 0 {
-		// A task that is prepared starts as soon as its predecessor has stopped, which may be before the rollback.
-		isPrepared := func(t *v1.Task) bool { return t.Status.Reason == v1.ReasonPrepared }
-		tasks := r.currentTasks(svc)
-		return slices.ContainsFunc(tasks, hasStarted) || slices.ContainsFunc(tasks, isPrepared)
+	step, _ := stepOf(st.Applied, key)
+	c.WasKept = step.Reason == v1.UndoData
+	all := slices.Clone(control.Where[v1.Revision](r.tx, v1.ByService, key.Name))
+	slices.SortFunc(all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
+	// Not every change of a service makes a revision, and its first one is recorded only with the second.
+	for i, revision := range all[:min(len(all), max(len(originsOf(st, key.Name)), 1))] {
+		m := &revision.Metadata
+		isLater := i == 0 && m.Revision > c.Since || m.UID > c.Since
+		if !isLater || revision.Spec.Number == 1 {
+			break
+		}
+		c.Revisions = append(c.Revisions, revision)
 	}
-	return svc.Status.Completed > 0
+	return r.judge.DataOf(key, c)
 }
 
 // goesBackAlone reports whether the set leaves a kept service to the policy and the history of that service.

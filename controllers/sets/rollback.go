@@ -23,6 +23,7 @@ func (r *run) caseOf(f v1.SetFailure) rollback.Case {
 		FailingFor: r.tx.Now().Sub(clock.failingSince),
 		Recovering: clock.verdict.recovering,
 		Hold:       r.policy.onFailure == v1.SourceHold || st.Good.Content == "",
+		Data:       r.dataOf(f.Cause),
 		Traits:     r.judge.TraitsOf(f.Cause, f.Template),
 	}
 	failing := 0
@@ -138,6 +139,9 @@ func (r *run) wayBack() (v1.SetVersion, bool) {
 	c := r.caseOf(*f)
 	c.Fails, c.FailingFor, c.Recovering = true, rollback.Forever, false
 	c.Several = isLeftToServices
+	if !r.isHeld() { // the failure was judged when it was recorded, and a crashing task is ready at times
+		c.Data = min(c.Data, rollback.Written)
+	}
 	return st.Good, rollback.Decide(c).Action == rollback.GoBack
 }
 

@@ -38,7 +38,7 @@ type member struct {
 	message string
 	// troubled is set if a task has a problem, and recovering if those that have failed are ready again.
 	troubled, recovering bool
-	// follows is set if it has failed, and so has a service that it depends on.
+	// follows is set if it has failed, and so has a service that it depends on, or if its update only waits for another.
 	follows bool
 }
 
@@ -101,6 +101,9 @@ func (r *run) verdict() (v verdict) {
 
 func (r *run) followsFailure(m member, all []member) bool {
 	svc := r.service(m.key)
+	if m.state == starting && svc != nil {
+		return v1.AwaitedUpdates(svc) != ""
+	}
 	if m.state != failed || svc == nil || why.IsOneShot(svc) {
 		return false
 	}
@@ -191,7 +194,27 @@ func (r *run) judgeService(v *verdict, m *member, in why.Input, svc *v1.Service)
 	if why.IsOnProbation(svc) { // or the service would be left to go back alone
 		v.watch = max(v.watch, assessEvery)
 	}
-	r.examineTasks(v, m, in, svc)
+	// While it waits for a job, its tasks have the earlier template, which may not cope with half-migrated data.
+	if v1.AwaitedUpdates(svc) == "" || svc.Status.Image.Template == v1.WantedTemplate(svc) {
+		r.examineTasks(v, m, in, svc)
+	}
+	if m.state == starting && r.awaitsMigration(svc) {
+		m.state = waiting
+	}
+}
+
+// awaitsMigration reports whether a service is a migration at work, or its update waits for one. A rollback would leave
+// the migration to finish, and the earlier version on its data.
+func (r *run) awaitsMigration(svc *v1.Service) bool {
+	isMigrating := func(service string) bool {
+		return slices.ContainsFunc(control.Where[v1.Task](r.tx, v1.ByService, service), why.IsMigrating)
+	}
+	if isMigrating(svc.Metadata.Name) {
+		return true
+	}
+	return v1.AwaitedUpdates(svc) != "" && slices.ContainsFunc(svc.Spec.DependsOn, func(on v1.Dependency) bool {
+		return on.Job == "" && isMigrating(on.Service) || on.Job != "" && isMigrating(v1.JobService(on.Job))
+	})
 }
 
 // examineTasks adds what the tasks of a service tell about its revision.

@@ -204,7 +204,7 @@ func TestMigrationFinishesBeforeTheNext(t *testing.T) {
 
 func TestMigrationOutlastsItsFailedCommit(t *testing.T) {
 	s := newMigrationSite(t, byGit, oneShotService("migrate", firstMigration))
-	s.deploy(oneShotService("migrate", slowMigration))
+	s.deploy(oneShotService("migrate", slowMigration), Service("till-sign", crashingImage, 1, nil))
 	s.expect(12*time.Minute, slowMigration)
 	if len(s.set().Status.Failed) != 1 {
 		t.Fatalf("set = %+v, want a failed commit", s.set().Status)

@@ -142,6 +142,7 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
+	staysUnready = staysUnready && !why.IsMigrating(t) // it may have the check of its application's image
 	ownFailures := st.Failures - r.shortageFailures
 	failsInARow := ownFailures >= MaxFailures && st.Failures > r.excusedFailures
 	if cannotStart && now.Sub(r.created) < diskNoticeTime && !hasFailed(svc) {

@@ -47,6 +47,10 @@ type Case struct {
 	Recovering, Serves bool
 	// Hold is set if the user wants no rollback, or there is no earlier revision.
 	Hold bool
+	// Data is what the new revision of the service that has failed has done to data.
+	Data Data
+	// Missing, if not empty, says what the earlier revision lacks to start.
+	Missing string
 	// Retries is how often the new revision was tried again because its rollback had failed, and ImageRetries because
 	// its images had arrived. Unrecorded is set while that cannot be counted.
 	Retries, ImageRetries int
@@ -98,6 +102,10 @@ func Decide(c Case) Decision {
 		return Decision{Action: Stay, Note: "it is not rolled back, because update.forwardOnly is set"}
 	case c.Hold:
 		return Decision{Action: Stay}
+	case c.Data == Owned:
+		return Decision{Action: Stay, Note: "it is not rolled back past a version that has written data and has not failed"}
+	case c.Missing != "":
+		return Decision{Action: Stay, Note: "it is not rolled back, because the earlier revision could not start: " + c.Missing}
 	case c.Several && c.Retries > 0: // each may need another revision
 		return Decision{Action: Stay, Note: "its rollback has failed, so its services are rolled back one by one"}
 	case !c.HasServed:
