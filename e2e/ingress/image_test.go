@@ -32,16 +32,23 @@ http {
 }
 `
 
-// nginxImage writes the archive of warren.io/nginx:1, which has the nginx of this machine and the configurations /1.conf to /9.conf.
+// nginxImage writes the archive of warren.io/nginx:1, which has Debian's nginx and the configurations /1.conf to /9.conf.
 func nginxImage(t *testing.T) (path string) {
 	t.Helper()
+	if out, err := exec.Command("../../hack/servers").CombinedOutput(); err != nil {
+		t.Fatalf("hack/servers: %v\n%s", err, out)
+	}
 	const nginx = "/usr/sbin/nginx"
-	libraries, err := exec.Command("ldd", nginx).Output()
+	const unpacked = "../../.build/servers" + nginx
+	libraries, err := exec.Command("ldd", unpacked).Output()
 	if err != nil {
-		t.Fatalf("ldd %s: %v (try: hack/deps)", nginx, err)
+		t.Fatalf("ldd %s: %v", unpacked, err)
 	}
 	files := map[string][]byte{"etc/passwd": []byte("root:x:0:0::/:\n"), "etc/group": []byte("root:x:0:\n"), "var/lib/nginx/.keep": nil}
-	for _, name := range append(regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1), nginx) {
+	if files[strings.TrimPrefix(nginx, "/")], err = os.ReadFile(unpacked); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1) {
 		if files[strings.TrimPrefix(name, "/")], err = os.ReadFile(name); err != nil {
 			t.Fatal(err)
 		}

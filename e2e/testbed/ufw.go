@@ -11,9 +11,13 @@ import (
 // is called, and it refuses to run in that of the test.
 func UFW(t testing.TB) (bin string) {
 	t.Helper()
-	program, err := exec.LookPath("ufw")
+	module, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
-		t.Fatalf("%v; try: hack/deps all", err)
+		t.Fatal(err)
+	}
+	source := filepath.Dir(string(module))
+	if out, err := exec.Command(filepath.Join(source, "hack/servers")).CombinedOutput(); err != nil {
+		t.Fatalf("hack/servers: %v\n%s", err, out)
 	}
 	own, err := os.Readlink("/proc/self/ns/net")
 	if err != nil {
@@ -22,12 +26,15 @@ func UFW(t testing.TB) (bin string) {
 	bin = t.TempDir()
 	script := `#!/bin/sh -e
 [ "$(readlink /proc/self/ns/net)" != '` + own + `' ]
+unpacked='` + filepath.Join(source, ".build/servers") + `'
 cd '` + bin + `'
 if [ ! -d etc ]; then
-	mkdir -p etc/applications.d && cp /usr/share/ufw/ufw.conf /usr/share/ufw/iptables/*.rules etc
-	sed 's/^IPV6=.*/IPV6=no/; s/^IPT_SYSCTL=.*/IPT_SYSCTL=/; s/^IPT_MODULES=.*/IPT_MODULES=/' /etc/default/ufw >default
+	mkdir -p etc/ufw/applications.d etc/default lib
+	cp -r "$unpacked/lib/ufw" lib
+	cp "$unpacked/usr/share/ufw/ufw.conf" "$unpacked"/usr/share/ufw/iptables/*.rules etc/ufw
+	sed 's/^IPV6=.*/IPV6=no/; s/^IPT_SYSCTL=.*/IPT_SYSCTL=/; s/^IPT_MODULES=.*/IPT_MODULES=/' "$unpacked/etc/default/ufw" >etc/default/ufw
 fi
-exec unshare -m sh -ec 'mount --bind etc /etc/ufw; mount --bind default /etc/default/ufw; mount -t tmpfs none /run; exec "$@"' - '` + program + `' "$@"
+PYTHONPATH=$unpacked/usr/lib/python3/dist-packages exec "$unpacked/usr/sbin/ufw" --rootdir="$PWD" --datadir="$PWD" "$@"
 `
 	if err := os.WriteFile(filepath.Join(bin, "ufw"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)

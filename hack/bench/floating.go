@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"time"
@@ -56,18 +55,18 @@ func measureFloating(ctx context.Context, b *bench) {
 	b.report.add(row{Name: "holder turned off, until the floating address answers", Value: warren.median().Seconds(), Unit: "s", Samples: len(warren)},
 		row{Name: "the worst of these", Value: warren.quantile(1).Seconds(), Unit: "s", Max: 3})
 
-	program := must(exec.LookPath("keepalived"))
-	peer := b.outages(ctx, till, keepalivedAddress, theirs, func(h *testbed.Host, _ bool) { startKeepalived(ctx, h, program) })
+	peer := b.outages(ctx, till, keepalivedAddress, theirs, func(h *testbed.Host, _ bool) { startKeepalived(ctx, h) })
 	b.report.add(row{Name: "the same with keepalived", Value: peer.median().Seconds(), Unit: "s", Samples: len(peer),
 		Note: fmt.Sprintf("worst %.2f s; its defaults", peer.quantile(1).Seconds())},
 		row{Name: "floating address / keepalived", Value: float64(warren.median()) / float64(peer.median()), Unit: "x", Max: 1, Hard: true})
 }
 
-func startKeepalived(ctx context.Context, h *testbed.Host, program string) {
+func startKeepalived(ctx context.Context, h *testbed.Host) {
 	config := filepath.Join(h.RunDir, "keepalived.conf")
 	check(os.WriteFile(config, []byte(keepalivedConfig), 0o600))
-	cmd := h.Command(context.WithoutCancel(ctx), program, "--dont-fork", "--vrrp", "--no-syslog", "--use-file", config,
-		"--pid", filepath.Join(h.RunDir, "main.pid"), "--vrrp_pid", filepath.Join(h.RunDir, "vrrp.pid"))
+	cmd := h.Command(context.WithoutCancel(ctx), unpacked(ctx, "usr/sbin/keepalived"), "--dont-fork", "--vrrp", "--no-syslog",
+		"--use-file", config, "--pid", filepath.Join(h.RunDir, "main.pid"), "--vrrp_pid", filepath.Join(h.RunDir, "vrrp.pid"))
+	cmd.Env = append(cmd.Environ(), "LD_LIBRARY_PATH="+unpacked(ctx, "libraries"))
 	check(cmd.Start())
 	go func() { _ = cmd.Wait() }() // it ends with its machine
 }

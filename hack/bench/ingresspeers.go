@@ -78,10 +78,19 @@ func (s *proxySite) start(ctx context.Context, cmd *exec.Cmd, port int) (pid int
 	return pid
 }
 
+// unpacked returns the path of a file that hack/servers unpacks.
+func unpacked(ctx context.Context, name string) string {
+	must(output(exec.CommandContext(ctx, "hack/servers")))
+	return must(filepath.Abs(filepath.Join(".build/servers", name)))
+}
+
 func (s *proxySite) runNginx(ctx context.Context, name, workers string, port int, servers string) (pid int) {
 	config := s.write(name+".conf", fmt.Sprintf(`daemon off; pid %s/%s.pid; worker_processes %s; events { worker_connections 4096; }
-http { access_log off; keepalive_requests 100000000; %s }`, s.dir, name, workers, servers))
-	return s.start(ctx, s.host.Command(ctx, "nginx", "-e", "stderr", "-c", config), port)
+http {
+	client_body_temp_path %[1]s/tmp; proxy_temp_path %[1]s/tmp; fastcgi_temp_path %[1]s/tmp; uwsgi_temp_path %[1]s/tmp; scgi_temp_path %[1]s/tmp;
+	access_log off; keepalive_requests 100000000; %[4]s
+}`, s.dir, name, workers, servers))
+	return s.start(ctx, s.host.Command(ctx, unpacked(ctx, "usr/sbin/nginx"), "-e", "stderr", "-c", config), port)
 }
 
 // startNginx and startCaddy keep their connections to the backend, set forwarding headers, and neither log nor compress, like the ingress.
@@ -120,7 +129,7 @@ https://h0.test:%d {
 	import proxy
 }
 `, proxyBackend, port, port+1, s.dir))
-	cmd := s.host.Command(ctx, "caddy", "run", "--adapter", "caddyfile", "--config", config)
+	cmd := s.host.Command(ctx, unpacked(ctx, "usr/bin/caddy"), "run", "--adapter", "caddyfile", "--config", config)
 	cmd.Env = append(cmd.Env, "XDG_CONFIG_HOME="+s.dir, "XDG_DATA_HOME="+s.dir)
 	return &proxyProcess{s.start(ctx, cmd, port+1), port, 1}
 }
