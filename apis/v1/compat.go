@@ -60,7 +60,8 @@ var featureSince = map[Feature]string{
 	FeatureUndoSteps:       "0.2.4",
 	FeatureSourceNAT:       "0.2.4",
 
-	FeatureOverrides: "0.2.5",
+	FeatureOverrides:        "0.2.5",
+	FeatureFilesSavedAtStop: "0.2.5",
 }
 
 // versionHas reports whether the release of a version came with a feature.

@@ -63,7 +63,8 @@ const (
 	FeatureSourceNAT       Feature = "SourceNAT"       // spec.sourceNAT of a VIP
 	FeatureUndoSteps       Feature = "UndoSteps"       // the steps and origins in the status of a set, and spec.tried of a task
 
-	FeatureOverrides Feature = "Overrides" // sources leave overridden objects alone
+	FeatureOverrides        Feature = "Overrides"        // sources leave overridden objects alone
+	FeatureFilesSavedAtStop Feature = "FilesSavedAtStop" // the leader records status.changedFiles of a deleted task
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

@@ -26,7 +26,8 @@ func (d *decision) commit(tx *control.Tx, o *observed) {
 		o.recordHostnames(s)
 	})
 	// The notes on nodes and tasks get the room that is left.
-	allFit := o.recordHomes(tx, d.status.Nodes) && labelTasks(tx, o, p.remove) && p.requestStops(tx, o.live)
+	dataFit := o.recordHomes(tx, d.status.Nodes) && o.recordNodeNames(tx)
+	allFit := dataFit && labelTasks(tx, o, p.remove) && p.requestStops(tx, o.live)
 	missedFit := d.markMissed(tx, o)
 	if !allFit || !missedFit {
 		tx.Requeue()

@@ -7,17 +7,22 @@ import (
 	"strconv"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/why"
 )
 
 // annotationHostnames on a Service has the result of keptHostnames as JSON, for the time when a slot has no task.
 const annotationHostnames = "warren.io/hostnames"
 
 // keptHostnames returns the host names by slot, if release 0.2.3 converted the service without the name of the node.
-// Its program expects a name that stays, and may keep data under it.
+// Its program expects a name that stays, and may keep data under it. So does that of any other service in the host's
+// network that writes a volume.
 func (o *observed) keptHostnames() map[string]string {
 	annotations := o.svc.Metadata.Annotations
 	isConverted := annotations[v1.AnnotationCompose] != "" || annotations[v1.AnnotationKubernetes] != ""
-	if !isConverted || !o.svc.Spec.HostNetwork || o.svc.Spec.Hostname != "" {
+	if !o.svc.Spec.HostNetwork || o.svc.Spec.Hostname != "" {
+		return nil
+	}
+	if !isConverted && why.TiesOf(o.svc, nil).Hostname == why.Untied {
 		return nil
 	}
 	var names map[string]string

@@ -120,6 +120,9 @@ func (o *observed) mustMove(t *v1.Task) bool {
 	if o.letsFinish(t) && !o.lost(t) {
 		return false
 	}
+	if !t.Status.Ready && why.ReturnsTo(t, o.named[t.Spec.Node]) { // it has come back to serve until it can leave
+		return false
+	}
 	return (o.drain(t.Spec.Node) != "" || o.misplaced(t) != "") && !t.Status.Phase.Terminal()
 }
 
@@ -223,13 +226,16 @@ func (o *observed) takesFrom(n *v1.Node, t *v1.Task) bool {
 // keepsApart reports whether a task has to stop before its successor starts, because one of them writes storage
 // that outlives it.
 func (o *observed) keepsApart(t *v1.Task) bool {
-	return v1.StopsBeforeSuccessor(o.svc, t)
+	return v1.StopsBeforeSuccessor(o.svc, t) || t.Spec.HasWritableSources() && o.svc.Spec.EffectiveUpdate().Order != v1.StartFirst
 }
 
 // whyApart says why a task stops before its successor starts.
 func whyApart(t *v1.Task) string {
 	if len(t.Spec.LAN) > 0 {
 		return "only one task may answer at its LAN address"
+	}
+	if t.Spec.HasWritableSources() && !t.Spec.WritesStorage() {
+		return "the service may write to its uploaded files"
 	}
 	return "the service writes a volume or a host path"
 }

@@ -66,6 +66,10 @@ type Controller struct {
 
 // Reconcile implements control.Controller.
 func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (control.Result, error) {
+	if recordChangedFiles(tx, name) {
+		tx.Requeue()
+		return tx.Result(), nil
+	}
 	svc, ok := control.Get[v1.Service](tx, name)
 	if !ok {
 		return tx.Result(), nil // its tasks are removed with their owner

@@ -8,6 +8,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
 )
 
 // slotData is where the slots have data that their template does not tell of.
@@ -28,28 +29,15 @@ func locateData(p *plan, sl *slots) slotData {
 // staysOnNodes reports whether each slot keeps the node on which it has run. Earlier releases of warrenctl remove the
 // annotation when they apply the same file, which must not release the slots.
 func (o *observed) staysOnNodes() bool {
-	spec := &o.svc.Spec
-	switch mode := o.svc.Metadata.Annotations[v1.AnnotationCompose]; {
-	case spec.Mode != v1.Replicated, mode == v1.ComposeSwarm, !writesOwnPath(&spec.TaskTemplate):
+	if o.svc.Spec.Mode != v1.Replicated || why.TiesOf(o.svc, nil).HostPaths != why.TieHolds {
 		return false
-	case mode == v1.ComposeStandalone:
-		return true
 	}
-	return len(spec.DataPaths()) > 0 && (len(o.svc.Status.Nodes) > 0 || o.tracksHostData())
+	isCompose := o.svc.Metadata.Annotations[v1.AnnotationCompose] == v1.ComposeStandalone
+	return isCompose || len(o.svc.Status.Nodes) > 0 || o.tracksHostData()
 }
 
 func (o *observed) tracksHostData() bool {
 	return v1.ManagerLacking(o.nodes, v1.FeatureHostData) == nil
-}
-
-// writesOwnPath reports whether a task writes a host path that differs from node to node.
-func writesOwnPath(t *v1.TaskTemplate) bool {
-	for m := range t.AllMounts() {
-		if m.HostPath != "" && !m.ReadOnly && !m.SameOnAllNodes {
-			return true
-		}
-	}
-	return false
 }
 
 // hasWritten reports whether a task may have written a host path. One that has never started does not count, so
@@ -196,18 +184,20 @@ func (sl *slots) homesOfChangedFiles() []string {
 func (sl *slots) homeOfChangedFiles(s slot) string {
 	t, known := sl.holder[s], homeIn(sl.svc.Status.Nodes, s.number)
 	switch {
+	case t != nil && why.TiesOf(sl.svc, t).Uploads == why.TieHolds:
+		return t.Spec.Node
 	case t != nil && sl.nodeOfVolumes(t) != "": // it stays anyway, and has to follow a move or a failover
 		return ""
-	case t != nil && t.Status.ChangedFiles:
-		return t.Spec.Node
 	case t != nil && t.Status.Ready: // its node has looked, and has none
 		return ""
-	case t != nil, known != "":
+	case known != "":
 		return known
 	}
 	name := homeName(sl.svc.Metadata.Name, s.number)
-	for _, n := range sl.nodes { // the service may have been deleted and applied again
-		if sl.placement.unfit[n.Metadata.Name] == "" && slices.Contains(n.Status.Homes, name) {
+	for _, n := range sl.nodes {
+		// Either the last task has saved files as it stopped, or the service was deleted and applied again.
+		isCandidate := t == nil && sl.placement.unfit[n.Metadata.Name] == "" || t != nil && v1.RequiredNode(t) == n.Metadata.Name
+		if isCandidate && slices.Contains(n.Status.Homes, name) {
 			return n.Metadata.Name
 		}
 	}

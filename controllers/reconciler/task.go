@@ -59,6 +59,7 @@ func (b *taskBuilder) newTask(s slot, count int64) *v1.Task {
 	b.tieToHome(t, s)
 	b.followUnlessListening(t)
 	b.inheritHostname(t)
+	b.keepNodeName(t)
 	return t
 }
 

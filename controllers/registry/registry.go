@@ -134,11 +134,12 @@ type Agent struct {
 	Node         agentnode.Controller // names the node for all others, too
 	Mesh         host.Mesh
 	Tasks        host.Tasks
-	Disconnected func() bool      // see tasks.Controller
-	Admission    *tasks.Admission // may be nil
-	Clients      tasks.Clients    // may be nil
-	Listens      tasks.Listens    // may be nil
-	Memory       tasks.Memory     // may be nil
+	Disconnected func() bool        // see tasks.Controller
+	Admission    *tasks.Admission   // may be nil
+	Clients      tasks.Clients      // may be nil
+	Listens      tasks.Listens      // may be nil
+	Memory       tasks.Memory       // may be nil
+	ChangedFiles tasks.ChangedFiles // may be nil
 	Services     []host.Services
 	Ingress      *agentingress.Controller // may be nil
 	Connections  host.Conntrack
@@ -187,7 +188,7 @@ func (a Agent) Controllers() []control.Controller {
 	bound := &runs.Controller{Node: node, Ledger: a.Ledger, Wake: a.Wake, Tasks: tasks.Name}
 	all := []control.Controller{
 		&tasks.Controller{Node: node, Host: a.Tasks, Disconnected: a.Disconnected, Admission: a.Admission,
-			Local: bound.Local(), Clients: a.Clients, Listens: a.Listens, Memory: a.Memory},
+			Local: bound.Local(), Clients: a.Clients, Listens: a.Listens, Memory: a.Memory, ChangedFiles: a.ChangedFiles},
 		bound,
 		runs.Reports{Runs: bound},
 		a.Node,

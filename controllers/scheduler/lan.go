@@ -7,6 +7,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
 )
 
 const lanCause = "lan"
@@ -42,7 +43,7 @@ func (r *round) lanObstacle(t, other *v1.Task, address string) *v1.PendingReason
 		// The address is moving between two tasks of a service, and no third one may take it on the way.
 	case node == nil: // it runs nowhere
 		return nil
-	case node.Status.State == v1.NodeDown && isGivenUp(r.tx, other, node):
+	case node.Status.State == v1.NodeDown && isGivenUp(r.tx, t, other, node):
 		return nil
 	case node.Status.State == v1.NodeDown:
 		return because(lanCause, "%s may still answer at %s, although its node is down; "+
@@ -68,10 +69,15 @@ func (c *clusterInfo) nodeOf(t *v1.Task) *v1.Node {
 	return nil
 }
 
-// isGivenUp reports whether a user has said that a task on a node that is down need not be waited for.
-func isGivenUp(tx *control.Tx, t *v1.Task, node *v1.Node) bool {
-	svc, ok := control.Get[v1.Service](tx, t.Spec.Service)
-	return node.Spec.Drain != "" || ok && failsOver(&svc.Spec)
+// isGivenUp reports whether t need not wait for a task on a node that is down. A task with a volume gets this far only
+// once that has left the node, and so does one that shares its network with such a task.
+func isGivenUp(tx *control.Tx, t, lost *v1.Task, node *v1.Node) bool {
+	svc, _ := control.Get[v1.Service](tx, lost.Spec.Service)
+	if node.Spec.Drain != "" || svc != nil && failsOver(&svc.Spec) {
+		return true
+	}
+	followsGuest := t.Metadata.Annotations[v1.AnnotationSharedNetworkNode] != ""
+	return lost.Spec.Service == t.Spec.Service && (followsGuest || why.TiesOf(svc, t).LAN == why.TieFollows)
 }
 
 // failsOver reports whether a service asks for the replacement of lost tasks, instead of getting it by default.

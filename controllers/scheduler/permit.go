@@ -25,7 +25,7 @@ func (r *round) waitForPredecessor(t *v1.Task) *v1.PendingReason {
 		return nil
 	}
 	migrates := t.Metadata.Annotations[v1.AnnotationAwaitedBy] != "" // its data may be in a database
-	writes := migrates || t.Spec.WritesStorage()
+	writes := migrates || t.Spec.WritesStorage() || t.Spec.HasWritableSources()
 	isUpdating := svc.Status.Rollout != nil && svc.Status.Rollout.Phase != v1.RolloutComplete
 	if !writes && !isUpdating {
 		return nil // saves the search for most tasks
@@ -41,6 +41,10 @@ func (r *round) waitForPredecessor(t *v1.Task) *v1.PendingReason {
 		if svc.Spec.KeepsApart(&old.Spec.TaskTemplate, &t.Spec.TaskTemplate) && !r.cluster.waitsOnNode(t, old) {
 			return because(v1.CausePredecessor,
 				"waits until %s has stopped, since the service writes a volume or a host path", old.Metadata.Name)
+		}
+		maySave := old.Spec.HasWritableSources() && svc.Spec.EffectiveUpdate().Order != v1.StartFirst
+		if maySave && !r.cluster.waitsOnNode(t, old) {
+			return because(v1.CausePredecessor, "waits until %s has stopped, which may write to its uploaded files", old.Metadata.Name)
 		}
 	}
 	return nil

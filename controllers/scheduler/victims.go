@@ -7,6 +7,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
 )
 
 // preemptible are the tasks of a node whose room another task may get.
@@ -76,11 +77,7 @@ func mayHaveRun(t *v1.Task) bool {
 
 // hasOwnFiles reports whether a task may have data that would be deleted with it.
 func hasOwnFiles(t *v1.Task) bool {
-	found := len(t.Status.Unmounted) > 0
-	for m := range t.Spec.AllMounts() {
-		found = found || m.EmptyDir != nil
-	}
-	return found && mayHaveRun(t)
+	return mayHaveRun(t) && why.TiesOf(nil, t).Scratch != why.Untied
 }
 
 // rank returns some tasks of one service as candidates. Those that do not serve go first, then the highest slots.

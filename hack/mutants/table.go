@@ -203,6 +203,8 @@ var mutants = []mutant{
 	{"rebalance: the node need not fit", "controllers/scheduler/balancer_plan.go", "isFeasible(successorOf(x.svc, t), to) && ", "", "RebalancePlacement$"},
 	{"rebalance: a node is tried for ever", "controllers/scheduler/balancer_plan.go", "if f.Attempts >= maxAttempts {", "if f.Attempts < 0 {", "RebalanceFails$"},
 	{"rebalance: a flapping node is like any other", "controllers/scheduler/balancer_memory.go", "is.outages = was.outages + 1", "is.outages = 1", "RebalanceFlapping$"},
+	{"ties: changed files hold nothing", "runtime/why/ties.go", "case r.Status.ChangedFiles:", "case r.Status.ChangedFiles && false:", "FilesSavedAtStopReachSuccessor$"},
+	{"ties: the host name stays behind", "runtime/why/ties.go", "ties.Hostname = TieFollows", "ties.Hostname = Untied", "IdentityFollowsVolume$"},
 	{"rebalance: tasks with data move", "controllers/internal/mobility/mobility.go",
 		"case HasData(t):", "case HasData(t) && false:", "RebalanceLeavesAlone$"},
 	{"rebalance: tasks move while a change is judged", "controllers/scheduler/balancer_rules.go", `if why := r.whyJudged(svc); why != "" {`, `if why := r.whyJudged(svc); why == "x" {`, "RebalanceWaitsForSet$"},

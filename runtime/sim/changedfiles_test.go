@@ -40,9 +40,7 @@ func TestChangedFilesKeepReplica(t *testing.T) {
 func TestUnchangedFilesLeaveReplicaFree(t *testing.T) {
 	s := newSite(1, byApply)
 	s.mustSubmit(t, Service("web", "hello:1", 1, writableConfig))
-	s.check.leastReady = map[string]int{"web": 1}
 	s.mustSubmit(t, Service("web", "hello:2", 1, writableConfig))
-	s.check.leastReady = nil
 	node := s.tasksOf("web")[0].Spec.Node
 	s.Cut(slices.Index(s.nodes, s.byName[node]), 10*time.Minute)
 	run(t, s.Cluster, 3*time.Minute)

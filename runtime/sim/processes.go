@@ -212,7 +212,7 @@ func (w *Cluster) newNode(name string) {
 				HostPaths: []string{"/"}},
 			Mesh: n.machine, Tasks: &notifyingMachine{n.machine, n}, Services: []host.Services{n.machine}, Applied: n.setApplied, Images: n.machine, Volumes: disks{n},
 		}
-		a.Memory = n.machine
+		a.Memory, a.ChangedFiles = n.machine, n.machine.HasChangedFiles
 		a.Prefetcher = n.machine
 		a.Floating, a.Upgrader = n.port, &n.program
 		a.Admission = &tasks.Admission{Wake: func() { n.engine.Enqueue(tasks.Name, "") }}

@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/controllers/agent/tasks"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/why"
 )
 
 // task checks a changed task; nil means that it was removed.
@@ -122,7 +123,7 @@ func (c *checker) bound(t *v1.Task) {
 		c.w.fail("%s: bound to %s, which is not ready", t.Key(), t.Spec.Node)
 		return
 	}
-	if n.Spec.Unschedulable && t.Spec.OnlyNode == "" && c.known(c.nodeWanted[t.Spec.Node]) {
+	if n.Spec.Unschedulable && t.Spec.OnlyNode == "" && !why.ReturnsTo(t, n) && c.known(c.nodeWanted[t.Spec.Node]) {
 		c.w.fail("%s: bound to %s, which is cordoned", t.Key(), t.Spec.Node)
 	}
 	if only := t.Spec.OnlyNode; only != "" && only != t.Spec.Node {
@@ -218,7 +219,7 @@ var rights = map[string][]string{
 	"leader": {"Service.status", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
 		"Task.status.announced", "Task.status.displacedBy", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
 		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData",
-		"Task.status.stopRequest", "Node.status.upgradeOrder", "Node.status.imageOrders"},
+		"Task.status.stopRequest", "Service.metadata.annotations", "Node.status.upgradeOrder", "Node.status.imageOrders"},
 	"agent": {"Task.status", "Task.metadata.finalizers", "Node.status"},
 }
 

@@ -15,6 +15,8 @@ type LocalData struct {
 	nodes   []string
 	// isUploaded tells writable Secrets and Configs from host paths.
 	isUploaded bool
+	// isUnwritten is set if no task has changed them yet.
+	isUnwritten bool
 }
 
 // LocalDataOf returns the local data of all services.
@@ -72,9 +74,21 @@ func uploadedData(svc *v1.Service, tasks []*v1.Task) LocalData {
 	return d
 }
 
-// LocalDataOn returns the local data on a node.
+// LocalDataOn returns the local data on a node, and that which tasks may leave there as they stop.
 func LocalDataOn(v Input, node string) []LocalData {
-	return slices.DeleteFunc(LocalDataOf(v), func(d LocalData) bool { return !slices.Contains(d.nodes, node) })
+	all := slices.DeleteFunc(LocalDataOf(v), func(d LocalData) bool { return !slices.Contains(d.nodes, node) })
+	for _, t := range objectsOf[v1.Task](&v) {
+		svc := get[v1.Service](&v, t.Spec.Service)
+		if t.Spec.Node != node || svc == nil || TiesOf(svc, t).Uploads != TieLeftBehind {
+			continue
+		}
+		isListed := slices.ContainsFunc(all, func(d LocalData) bool { return d.isUploaded && d.service == t.Spec.Service })
+		if d := uploadedData(svc, nil); !isListed && len(d.paths) > 0 {
+			d.isUnwritten = true
+			all = append(all, d)
+		}
+	}
+	return all
 }
 
 // LocalDataBeside returns what the services that use a volume leave on its node when they follow it to another.
@@ -90,6 +104,10 @@ func LocalDataBeside(v Input, x *v1.Volume) []LocalData {
 
 // Describe returns a sentence with a predicate such as "is in no backup", and with the remedy.
 func (d LocalData) Describe(predicate string) string {
+	if d.isUnwritten {
+		return fmt.Sprintf("what service %s may still save in %s %s; to keep it in a volume: warrenctl help compose",
+			d.service, strings.Join(d.paths, " or "), predicate)
+	}
 	if d.isUploaded {
 		return fmt.Sprintf("what service %s has changed in %s %s; to keep it in a volume: warrenctl help compose",
 			d.service, strings.Join(d.paths, " or "), predicate)

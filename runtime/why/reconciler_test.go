@@ -2,7 +2,8 @@ package why_test
 
 import (
 	"warren.io/warren/controllers/reconciler"
+	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/runtime/why"
 )
 
-func init() { why.Reconciler = reconciler.Controller{} }
+func init() { why.Reconciler, why.Scheduler = reconciler.Controller{}, scheduler.Controller{} }

@@ -13,7 +13,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/events"
-	"warren.io/warren/controllers/scheduler"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
@@ -60,7 +59,7 @@ func (r *rig) node(name string, state v1.NodeState) {
 func (r *rig) settle() {
 	r.t.Helper()
 	e := &control.Engine{Name: "leader", Store: r.mem, Kinds: v1.Kinds, Log: logr.Discard(), Record: events.Record, Trace: r.trace, Now: func() time.Time { return r.now },
-		Controllers: []control.Controller{Reconciler, scheduler.Controller{}, control.GarbageCollector{Kinds: v1.Kinds}}}
+		Controllers: []control.Controller{Reconciler, Scheduler, control.GarbageCollector{Kinds: v1.Kinds}}}
 	all, rev, err := r.mem.List(r.t.Context())
 	if err != nil {
 		r.t.Fatal(err)
@@ -138,7 +137,7 @@ func (r *rig) ask(kind, name string) string {
 	for _, c := range []struct {
 		control.Controller
 		item string
-	}{{scheduler.Controller{}, ""}, {Reconciler, "web"}} {
+	}{{Scheduler, ""}, {Reconciler, "web"}} {
 		words, err := control.Explain(r.t.Context(), c, v.Snapshot, r.now, c.item)
 		if err != nil {
 			r.t.Fatal(err)
@@ -385,5 +384,5 @@ func TestTraceIsBounded(t *testing.T) {
 	}
 }
 
-// Reconciler is set from outside of the package, which the reconciler imports.
-var Reconciler control.Controller
+// Reconciler and Scheduler are set from outside of the package, which they import.
+var Reconciler, Scheduler control.Controller

@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/changedfiles"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 )
@@ -34,6 +35,8 @@ type Controller struct {
 	Listens Listens
 	// Memory tells whether a task fits beside its predecessor. If it is nil, only reservations count.
 	Memory Memory
+	// ChangedFiles finds what a task has saved as it ended. If it is nil, only what running tasks write counts.
+	ChangedFiles ChangedFiles
 
 	trials     map[string]time.Time // when each trial expires, by the clock of this machine
 	rolledBack map[int64]bool       // UIDs of tasks that run their earlier template until their trial is confirmed
@@ -70,6 +73,7 @@ func sameTask(a, b *v1.Task) bool {
 	return a.Metadata.Generation == b.Metadata.Generation && a.Metadata.Deleted.Equal(b.Metadata.Deleted) &&
 		a.Status.Released == b.Status.Released && a.Status.Announced == b.Status.Announced &&
 		a.Status.StopRequest.Deadline.Equal(b.Status.StopRequest.Deadline) &&
+		changedfiles.AreRecorded(a) == changedfiles.AreRecorded(b) &&
 		a.Metadata.Annotations[v1.AnnotationDependsOn] == b.Metadata.Annotations[v1.AnnotationDependsOn]
 }
 
@@ -141,6 +145,7 @@ func (c *Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (c
 			continue
 		}
 		d.reportRollback(given[i], t)
+		c.reportChangedFiles(tx, t, all, &d)
 		local.report(tx, given[i], d)
 		tx.RequeueAfter(d.after)
 	}

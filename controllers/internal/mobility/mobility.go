@@ -6,6 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
 )
 
 // WhyStays returns why a task that serves is never moved, or "".
@@ -39,19 +40,16 @@ func WhyStays(tx *control.Tx, svc *v1.Service, t *v1.Task) string {
 	return ""
 }
 
-// HasData reports whether a task has files that outlast a restart, or that its image calls a volume.
+// HasData reports whether a task has files that outlast a restart, or that its image calls a volume. It may yet save
+// some in a writable upload.
 func HasData(t *v1.Task) bool {
-	for m := range t.Spec.AllMounts() {
-		if m.Volume != "" || m.HostPath != "" && !m.ReadsTimeZone() || m.EmptyDir != nil {
-			return true
-		}
-	}
-	return len(t.Status.Unmounted) > 0 || t.Status.ChangedFiles
+	ties := why.TiesOf(nil, t)
+	return max(ties.Volumes, ties.HostPaths, ties.Uploads, ties.Scratch) != why.Untied
 }
 
 // KeepsRoot reports whether a task keeps what it writes to its root file system.
 func KeepsRoot(svc *v1.Service, t *v1.Task) bool {
-	return svc.Metadata.Annotations[v1.AnnotationCompose] == v1.ComposeStandalone && !t.Spec.ReadOnlyRootFilesystem
+	return why.TiesOf(svc, t).Root != why.Untied
 }
 
 func hasGuests(tx *control.Tx, svc *v1.Service) bool {

@@ -111,6 +111,13 @@ func (h *Host) mountOverlay(store *overlays.Store, t host.Task, m *specs.Mount) 
 	return nil
 }
 
+// HasChangedFiles reports whether a slot has data in the writable mounts of a template. It needs no container.
+func (h *Host) HasChangedFiles(service string, slot int, t *v1.TaskTemplate) bool {
+	return slices.ContainsFunc(t.Mounts, func(m v1.Mount) bool {
+		return m.Writable && h.overlays().KeyHasData(overlays.Key(service, slot, m.Target()))
+	})
+}
+
 // watchChangedFiles reports when the task has data in a writable mount. What it has inherited is known before it is
 // published as running, or the cluster would let its replica go.
 func (w *worker) watchChangedFiles(ctx context.Context) {

@@ -41,6 +41,7 @@ type Machine struct {
 	ready      bool
 	watch      watch
 	prefetched map[string]time.Time // by image: when its download began
+	files      map[replica]int64    // see SavedFiles
 }
 
 // Hooks control a machine and observe it. All but Now may be nil.
@@ -71,6 +72,9 @@ type Hooks struct {
 	ConfirmLease func(task string, uid int64, begins bool) bool
 	// OnWrite returns the data of a volume after a task has written to it, given the data before.
 	OnWrite func(volume string, found int64) int64
+	// OnSaveFiles returns the version of the files that a task writes to its Secrets and Configs, given the one that it
+	// found at its start; nil means the next number.
+	OnSaveFiles func(service string, slot int, found int64) int64
 	// OnReplace is called when a step has replaced the data of a volume.
 	OnReplace func(step v1.VolumeStep)
 	// ReadRemote reads a volume on another node; ok is false if that cannot be reached.
@@ -100,6 +104,7 @@ type container struct {
 	behavior     Behavior
 	volumes      []mount
 	process      process
+	identity
 	holdings
 	tenancy
 	lease
@@ -117,7 +122,7 @@ func New(now func() time.Time) *Machine {
 		Info: host.Facts{OS: "linux", Arch: "amd64", Version: meta.Release + "+fake", Capacity: v1.ResourceList{CPU: 64000, Memory: 256 << 30, Pids: 1 << 20}}}
 	m.disks = disks{machine: m, volumes: map[string]*volumeData{}}
 	m.stored, m.watch = map[string]int64{}, newWatch()
-	m.evictions = evictions{}
+	m.evictions, m.files = evictions{}, map[replica]int64{}
 	return m
 }
 

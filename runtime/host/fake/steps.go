@@ -19,6 +19,7 @@ type Behavior struct {
 	Unready      bool          // it never passes its readiness check, if it has one
 	ImageVolume  bool          // its image declares a volume at which nothing is mounted
 	ChangesFiles bool          // it has data in a writable Secret or Config
+	SavesAtStop  bool          // it writes there when it is asked to stop
 	Lives        time.Duration // how long each of its processes runs; 0 means forever
 	ExitCode     int           // of those that exit
 	StopTime     time.Duration // how long its process takes to exit when it is asked to
@@ -90,6 +91,7 @@ func (m *Machine) stop(b *container) {
 	ran := b.Phase == host.Running
 	if ran {
 		m.write(b)
+		m.closeFiles(b)
 	}
 	b.exit(143, host.ReasonStopped, m.Now())
 	if b.Address, b.AwaitsAdmission = (netip.Addr{}), false; !ran {
@@ -100,7 +102,7 @@ func (m *Machine) stop(b *container) {
 func (m *Machine) start(w *host.Task) {
 	b := &container{State: host.State{Name: w.Name, Within: w.Within, UID: w.UID, Attempt: w.Attempt, Failures: w.Failures, Earlier: w.Earlier, Phase: host.Pulling},
 		hasReadiness: w.Template.Readiness != nil, volumes: mountsOf(w), lease: lease{length: w.Template.Lease()}}
-	b.tenancy = tenancyOf(w)
+	b.tenancy, b.identity = tenancyOf(w), m.identityOf(w)
 	m.inheritEviction(b, w)
 	if m.OnStart != nil && w.Attempt > 0 {
 		m.OnStart(*w)
@@ -109,7 +111,6 @@ func (m *Machine) start(w *host.Task) {
 		b.behavior = m.Behavior(*w)
 	}
 	b.process.hasLiveness = w.Template.Liveness != nil
-	b.ChangedFiles = b.behavior.ChangesFiles && w.Attempt > 0
 	if b.behavior.ImageVolume {
 		b.Unmounted = []string{"/data"}
 	}
@@ -161,6 +162,7 @@ func (m *Machine) advance(b *container) {
 	case host.Stopping:
 		if b.PID != 0 { // it writes until its last moment
 			m.write(b)
+			m.closeFiles(b)
 		}
 		m.remove(b.Name)
 	}
@@ -194,6 +196,7 @@ func (m *Machine) create(b *container) {
 		return
 	}
 	b.Phase, b.StartedAt, b.PID = host.Running, m.Now(), 1
+	m.openFiles(b)
 	b.holdings = holdings{oomScore: firstOOMScore(b.reserved)}
 	m.Starts[m.Incarnation(b.Name)]++
 	if b.behavior.Lives > 0 {

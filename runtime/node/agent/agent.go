@@ -221,7 +221,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 	c.Node.Images, c.Node.Shortages = a.host, a.host.Shortages
 	c.Node.SealKey, c.Node.DiskFull, c.Node.Downloads = a.secretKey.Public(), a.Disk.Full, a.Registry.Link
 	c.Node.HostPaths, c.Node.FullVolumes = a.AllowedPaths.Or(a.HostPaths), a.Disk.FullVolumes
-	c.Memory = a.host
+	c.Memory, c.ChangedFiles = a.host, a.host.HasChangedFiles
 	c.Mesh, c.Tasks, c.Images, c.Volumes, c.Snapshots = joinedMesh{tunnels, a.OnMesh, a.fitness}, a.host, a.host, a.host, a.host
 	c.Ledger = ledger.Dir{Path: filepath.Join(a.DataDir, "cronjobs"), Log: a.Log.WithName("cronjobs"), MakeRoom: a.Disk.MakeRoom}
 	c.Prefetcher = a.host

@@ -281,6 +281,9 @@ func (d *drainWatcher) remaining() []string {
 	var stop, wait, turn []string
 	for _, name := range meta.SortedKeys(d.tasks) {
 		t := d.tasks[name]
+		if t.Spec.Node == "" && why.ReturnsTo(t, d.object) {
+			wait = append(wait, name+" stays with the files that its predecessor has changed")
+		}
 		if t.Spec.Node != d.name || t.Status.Phase.Terminal() {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/control"
+	"warren.io/warren/runtime/why"
 )
 
 // usersOf returns the tasks of services that use a volume or wait for it.
@@ -62,6 +63,11 @@ func (p *planner) whyUnfit(v *Volume, n *v1.Node) (why string, lasting bool) {
 	if len(tasks) == 0 { // the node still has to be one that takes tasks
 		tasks = []*v1.Task{{}}
 	}
+	for _, t := range tasks { // a task cannot start without the one whose namespaces it shares
+		if owner, ok := control.Get[v1.Task](p.tx, t.Spec.NetworkTask); ok {
+			tasks = append(tasks, owner)
+		}
+	}
 	for _, t := range tasks {
 		if why := p.tiedElsewhere(t, n.Metadata.Name); why != "" {
 			return why, true
@@ -88,7 +94,11 @@ func (p *planner) tiedElsewhere(t *v1.Task, node string) string {
 		return ""
 	}
 	if home := svc.Status.Nodes[t.Spec.Slot-1]; home != "" && home != node {
-		return fmt.Sprintf("lacks the host path that service %s writes on node %s", t.Spec.Service, home)
+		data := "host path"
+		if why.TiesOf(svc, t).HostPaths != why.TieHolds {
+			data = "uploaded files"
+		}
+		return fmt.Sprintf("lacks the %s that service %s writes on node %s", data, t.Spec.Service, home)
 	}
 	return ""
 }

@@ -51,14 +51,18 @@ func hasOwnData(upper, name string, source listing) bool {
 func (s *Store) DirsWithData() (dirs []string) {
 	keys, _ := os.ReadDir(s.DataDir) // most nodes have none
 	for _, key := range keys {
-		mounted, idle, err := s.layers("", key.Name())
-		isWritten := func(l layer) bool { return hasOwnData(l.upper(), Top, l.base()) }
-		l := layer{store: s, key: key.Name()}
-		if err != nil || slices.ContainsFunc(append(mounted, idle...), isWritten) || l.keepsReplacedData() {
-			dirs = append(dirs, l.keyDir())
+		if s.KeyHasData(key.Name()) {
+			dirs = append(dirs, layer{store: s, key: key.Name()}.keyDir())
 		}
 	}
 	return dirs
+}
+
+// KeyHasData reports whether tasks may have written something under a key. It needs no mounts.
+func (s *Store) KeyHasData(key string) bool {
+	mounted, idle, err := s.layers("", key)
+	isWritten := func(l layer) bool { return hasOwnData(l.upper(), Top, l.base()) }
+	return err != nil || slices.ContainsFunc(append(mounted, idle...), isWritten) || layer{store: s, key: key}.keepsReplacedData()
 }
 
 func (l layer) keepsReplacedData() bool {
