@@ -16,7 +16,8 @@ type Update struct {
 	// Delay is the time between two replacements. Default 0s.
 	Delay meta.Duration `json:"delay,omitempty"`
 	// Order is Auto, StartFirst or StopFirst. Default Auto: a task runs until its successor is healthy. It stops first if there is no room for
-	// both, or if either of them can write a volume or a host path, uses devices, or uses the host network.
+	// both, or if the service writes a volume or a host path, or uses devices, the host network or the API socket. The order also
+	// holds in a drain, and for a task that is deleted.
 	Order UpdateOrder `json:"order,omitempty"`
 	// MinHealthyTime is how long a new task must be ready before its predecessor is stopped and the next task is replaced. Default: 10s, or 500ms
 	// with a readiness check.

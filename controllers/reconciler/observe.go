@@ -149,7 +149,9 @@ func (o *observed) isScaledToZero() bool {
 // paused reports whether somebody has paused the update.
 func (o *observed) paused() bool { return o.svc.Metadata.Annotations[v1.AnnotationPaused] == "true" }
 
-func (o *observed) stopsFirst() bool { return o.svc.Spec.EffectiveUpdate().Order == v1.StopFirst }
+// updatesInPlace reports whether the successor of an outdated task runs on no other node, whose devices or ports it
+// would have instead.
+func (o *observed) updatesInPlace() bool { return o.svc.Spec.EffectiveUpdate().Order == v1.StopFirst }
 
 // setGoesBack reports whether a revision of the service's set has failed, and none has run well since.
 func setGoesBack(tx *control.Tx, svc *v1.Service) bool {

@@ -207,7 +207,7 @@ func (o *observed) mayLeaveNode(t *v1.Task) bool {
 
 // shouldLeaveDisk reports whether the successor of a task has to look for another node, since its own takes none.
 func (o *observed) shouldLeaveDisk(t *v1.Task) bool {
-	return o.onFaultyDisk(t) && !o.stopsFirst() && o.mayLeaveNode(t)
+	return o.onFaultyDisk(t) && !o.updatesInPlace() && o.mayLeaveNode(t)
 }
 
 func (o *observed) hasOtherNode(t *v1.Task) bool {
@@ -223,21 +223,9 @@ func (o *observed) takesFrom(n *v1.Node, t *v1.Task) bool {
 	return n.Metadata.Name != t.Spec.Node && isSchedulable && o.placement.unfit[n.Metadata.Name] == ""
 }
 
-// keepsApart reports whether a task has to stop before its successor starts, because one of them writes storage
-// that outlives it.
-func (o *observed) keepsApart(t *v1.Task) bool {
-	return v1.StopsBeforeSuccessor(o.svc, t) || t.Spec.HasWritableSources() && o.svc.Spec.EffectiveUpdate().Order != v1.StartFirst
-}
-
-// whyApart says why a task stops before its successor starts.
-func whyApart(t *v1.Task) string {
-	if len(t.Spec.LAN) > 0 {
-		return "only one task may answer at its LAN address"
-	}
-	if t.Spec.HasWritableSources() && !t.Spec.WritesStorage() {
-		return "the service may write to its uploaded files"
-	}
-	return "the service writes a volume or a host path"
+// stopsFirst reports whether a task has to stop before a successor with the current template starts.
+func (o *observed) stopsFirst(t *v1.Task) bool {
+	return v1.WhyStopsFirst(o.svc, t, &o.svc.Spec.TaskTemplate) != ""
 }
 
 // writesFirst reports whether a task writes a volume that its successor can only write when it has stopped.
@@ -261,15 +249,16 @@ func writesAny(t *v1.TaskTemplate, volumes []string) bool {
 // there when the task has stopped. Other successors that must not overlap wait for their turn at a volume, or are
 // held back by the scheduler.
 func (o *observed) followsOnNode(t *v1.Task) bool {
-	if o.stopsFirst() {
-		return true
-	}
 	n := o.named[t.Spec.Node]
-	if o.shouldLeaveDisk(t) {
+	if n == nil || !o.canWait(t.Spec.Node) || o.shouldLeaveDisk(t) {
 		return false
 	}
-	takesIt := n != nil && (!n.Spec.Unschedulable || t.Spec.OnlyNode != "") && o.canWait(t.Spec.Node)
-	return takesIt && o.keepsApart(t) && !o.writesFirst(t)
+	if o.updatesInPlace() {
+		return true
+	}
+	apart := v1.WhyStopsFirst(o.svc, t, &o.svc.Spec.TaskTemplate)
+	takesIt := !n.Spec.Unschedulable || t.Spec.OnlyNode != ""
+	return takesIt && apart != "" && apart != v1.StopUnlessListening && !o.writesFirst(t)
 }
 
 // runsElsewhere reports whether its data takes a successor to another node, where it cannot wait for the older task.

@@ -79,9 +79,14 @@ func (sl *slots) handOver(p *plan, s slot, t, next *v1.Task) {
 	case sl.drain(t.Spec.Node) == v1.DrainForce: // which waits for no successor
 		p.removeTask(t, asked("node %s is drained", t.Spec.Node))
 	case sl.mustMove(t):
-		sl.keepOrStopMoving(p, s, t, next)
+		reason, _ := sl.whyMoves(t)
+		if why, stops := sl.stopsFor(p, s, t, next, reason); stops {
+			sl.retire(p, s, t, why)
+		}
 	case sl.outdated(t) && !sl.outdated(next): // the usual update
-		sl.keepOrStopOutdated(p, s, t, next)
+		if why, stops := sl.stopsFor(p, s, t, next, "the template of service "+sl.svc.Metadata.Name+" changed"); stops {
+			sl.makeWay(p, s, t, why)
+		}
 	case worksBetter(next, t): // the replacement is off, but to go back would be worse
 		p.removeTask(t, replacedBy(next, "runs in its place"))
 	default: // a rollback, a further change, or a drain that was canceled
@@ -112,54 +117,44 @@ func (want *target) canTakeOver(p *plan, t, older *v1.Task) bool {
 	return t.Status.Ready
 }
 
-// keepOrStopOutdated decides whether an outdated task stays beside a current one that is not healthy yet.
-func (sl *slots) keepOrStopOutdated(p *plan, s slot, t, newest *v1.Task) {
-	name, how := sl.svc.Metadata.Name, sl.svc.Spec.EffectiveUpdate()
-	next := newest.Metadata.Name
-	stop := func(why string) { sl.makeWay(p, s, t, asked("the template of service %s changed, and %s", name, why)) }
-	keep := func(format string, args ...any) {
-		p.explain(t, format, args...)
+// stopsFor reports whether a task has to stop now for a successor that is not healthy yet. Every replacement comes
+// through here, and its reason only goes into the messages. If the task stays, it is leaving.
+func (sl *slots) stopsFor(p *plan, s slot, t, next *v1.Task, reason string) (why cause, stops bool) {
+	how, name := sl.svc.Spec.EffectiveUpdate(), next.Metadata.Name
+	stop := func(because string) (cause, bool) { return asked("%s, and %s", reason, because), true }
+	keep := func(format string, args ...any) (cause, bool) {
+		p.explain(t, "%s; "+format, append([]any{reason}, args...)...)
 		sl.leaving[s] = t
+		return cause{}, false
 	}
-	isBlocked := newest.Status.Reason == v1.ReasonPrepared || v1.WaitsForPredecessor(newest)
+	apart := v1.WhyStopsFirst(sl.svc, t, &next.Spec.TaskTemplate)
+	isBlocked := next.Status.Reason == v1.ReasonPrepared || v1.WaitsForPredecessor(next)
 	switch {
-	case sl.holdsUpDependency(t, newest): // or they would wait for each other
-		stop("a service that it depends on gets its host path")
-	case !isBlocked && sl.keepsApart(t): // the successor may still be pulling its image
-		keep("the template of service %s changed; it stops when its successor %s can start", name, next)
-	case !isBlocked: // the usual case
-		keep("the template of service %s changed; it stops when its successor %s is ready and stays so for %s",
-			name, next, sl.svc.Spec.MinHealthyTime())
-	case sl.writesFirst(t) || sharesImageVolume(t, newest):
-		stop(next + " can write its volume only when it has stopped")
-	case how.Order == v1.StopFirst:
-		stop("its order is StopFirst")
-	case sl.keepsApart(t) || v1.WaitsForPredecessor(newest):
-		stop(next + " starts only when it has stopped: " + whyApart(t))
+	case sl.holdsUpDependency(t, next): // or they would wait for each other
+		return stop("a service that it depends on gets its host path")
+	case !isBlocked && apart != "" && !asksNode(next, t): // the successor may still be pulling its image
+		return keep("it stops when its successor %s can start", name)
+	case !isBlocked && sl.outdated(t): // the usual update
+		return keep("it stops when its successor %s is ready and stays so for %s", name, sl.svc.Spec.MinHealthyTime())
+	case !isBlocked:
+		return keep("it stops when its successor %s is ready", name)
+	case sl.writesFirst(t) || sharesImageVolume(t, next):
+		return stop(name + " can write its volume only when it has stopped")
+	case apart == v1.StopUnlessListening && asksNode(next, t):
+		return stop("it listens on no port or leaves no room for " + name)
+	case apart != "":
+		return stop(name + " starts only when it has stopped: " + string(apart))
+	case v1.WaitsForPredecessor(next): // as a migration does
+		return stop(name + " starts only when it has stopped")
 	case how.Order == v1.StartFirst || how.Strategy == v1.BlueGreen:
-		keep("its successor %s does not fit alongside it, and the service forbids stopping it first", next)
-	case newest.Metadata.Annotations[v1.AnnotationFollowsUnlessListening] != "":
-		stop("it listens on no port or leaves no room for " + next)
-	default:
-		stop("there is no room for " + next + " beside it")
+		return keep("its successor %s does not fit alongside it, and the service forbids stopping it first", name)
 	}
+	return stop("there is no room for " + name + " beside it")
 }
 
-// keepOrStopMoving decides whether a task that has to leave its node stays beside a successor that is not healthy yet.
-func (sl *slots) keepOrStopMoving(p *plan, s slot, t, newest *v1.Task) {
-	switch why, _ := sl.whyMoves(t); {
-	case newest.Status.Reason == v1.ReasonPrepared && sl.writesFirst(t):
-		sl.retire(p, s, t, asked("%s, and %s can write its volume only when it has stopped", why, newest.Metadata.Name))
-		return
-	case v1.WaitsForPredecessor(newest):
-		sl.retire(p, s, t, asked("%s, and %s starts only when it has stopped: %s", why, newest.Metadata.Name, whyApart(t)))
-		return
-	case sl.keepsApart(t):
-		p.explain(t, "%s; it stops when a node can take its successor %s", why, newest.Metadata.Name)
-	default:
-		p.explain(t, "%s; it stops when its successor %s is ready", why, newest.Metadata.Name)
-	}
-	sl.leaving[s] = t
+// asksNode reports whether a successor is on the node of a task, and leaves it to that node whether the two overlap.
+func asksNode(next, t *v1.Task) bool {
+	return next.Spec.Node == t.Spec.Node && next.Metadata.Annotations[v1.AnnotationFollowsUnlessListening] != ""
 }
 
 // retire removes the second task of a slot, or keeps it until its lock is free.
@@ -224,7 +219,7 @@ func (o *observed) outlastsAbsence(p *plan, t, next *v1.Task) bool {
 	if n == nil || o.mustMove(t) {
 		return false
 	}
-	mayOverlap := !o.stopsFirst() && !o.keepsApart(t)
+	mayOverlap := !o.stopsFirst(t)
 	lacksRoom := next.Spec.Node == "" && v1.RequiredNode(next) == ""
 	isStuck := next.Spec.Node == t.Spec.Node || lacksRoom && mayOverlap
 	left := predecessorGrace - o.now.Sub(stateSince(n)).Abs()

@@ -52,8 +52,6 @@ func (rs *replicas) fill() filled {
 func (rs *replicas) fillSlot(s slot) {
 	t := rs.slots.holder[s]
 	switch {
-	case t == nil && rs.awaitsDeleted(s):
-		rs.plan.explain(nil, "a deleted task is replaced when it has stopped, since the order is StopFirst")
 	case t == nil:
 		rs.create(s, rs.whyEmpty(s))
 	case rs.holdsUpVolume(rs.plan, t): // its volume is to move, but it has its update lock
@@ -82,18 +80,6 @@ func (o *observed) whyEmpty(s slot) cause {
 	}
 	return asked("service %s wants %s, and slot %d was empty",
 		o.svc.Metadata.Name, count(*o.svc.Spec.Replicas, "replica"), s.number)
-}
-
-// awaitsDeleted reports whether an empty slot stays so because its last task may still run, and there must not be
-// two. The scheduler sees to that for tasks that write data.
-func (o *observed) awaitsDeleted(s slot) bool {
-	return o.stopsFirst() && slices.ContainsFunc(o.all, func(t *v1.Task) bool {
-		isOwn := t.Metadata.Owner.UID == o.svc.Metadata.UID && slotOf(t) == s
-		if !isOwn || t.Metadata.Deleted.IsZero() || t.Status.DisplacedBy != "" || o.keepsApart(t) {
-			return false
-		}
-		return t.Spec.Node != "" && !t.Status.Phase.Terminal() && !o.lost(t)
-	})
 }
 
 // replace removes the task of a slot and creates its successor in the same commit.

@@ -21,7 +21,7 @@ func (rs *replicas) move(s slot, t *v1.Task) {
 		if rs.replace(s, asked("%s", why)) {
 			rs.plan.event(reason, "%s is replaced: %s", t.Metadata.Name, why)
 		}
-	case len(rs.slots.leaving) > 0 || rs.keepsApart(t) && rs.slots.anotherStarts():
+	case len(rs.slots.leaving) > 0 || rs.stopsFirst(t) && rs.slots.anotherStarts():
 		rs.plan.explain(t, "%s; another task of the service goes first", why)
 	case rs.create(s, asked("%s", why)):
 		rs.plan.event(reason, "%s gets a successor: %s", t.Metadata.Name, why)
@@ -53,18 +53,15 @@ func (rs *replicas) replaceLost(s slot, t *v1.Task) {
 
 // waitForNode reports whether the service waits for a node that is down.
 func (o *observed) waitForNode(p *plan, t *v1.Task, n *v1.Node) bool {
-	loss := o.svc.Spec.NodeLoss
-	if loss.Action == v1.Keep {
+	left, waits := standin.Patience(o.svc, n, o.now)
+	switch {
+	case left > 0:
+		p.explain(t, "node %s is down; it is replaced in %s if the node is not back", t.Spec.Node, left.Round(time.Second))
+		p.requeueAfter(left)
+	case waits:
 		p.explain(t, "node %s is down; spec.nodeLoss of the service keeps it there", t.Spec.Node)
-		return true
 	}
-	since := stateSince(n)
-	wait := since.Add(time.Duration(loss.After)).Sub(o.now)
-	if wait > 0 {
-		p.explain(t, "node %s is down; it is replaced in %s if the node is not back", t.Spec.Node, wait.Round(time.Second))
-		p.requeueAfter(wait)
-	}
-	return wait > 0
+	return waits
 }
 
 // waitsForData reports whether a task stays on a node that is down, since its data is only there.

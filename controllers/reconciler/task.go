@@ -112,7 +112,7 @@ func (b *taskBuilder) shareNamespaces(t *v1.Task, s slot) {
 
 // followUnlessListening sends a new task to the node of its predecessor. Only that node can see whether it listens.
 func (b *taskBuilder) followUnlessListening(t *v1.Task) {
-	if !why.StopsFirstUnlessListening(b.svc) || t.Spec.WritesStorage() { // the service may not list its image volumes yet
+	if v1.WhyStopsFirst(b.svc, t, &t.Spec.TaskTemplate) != v1.StopUnlessListening {
 		return
 	}
 	for _, old := range b.all {

@@ -184,7 +184,7 @@ func (b *taskBuilder) tieToHome(t *v1.Task, s slot) {
 	t.Spec.HostData = b.expectedData(t, s)
 	switch home := b.home(s); {
 	case home == "", len(t.Spec.HostData) > 0 && b.dataElsewhere(t, home):
-	case b.keepsApart(t):
+	case b.stopsFirst(t):
 		t.Metadata.Annotate(v1.AnnotationFollowsOn, home)
 	default:
 		t.Metadata.Annotate(v1.AnnotationHome, home)

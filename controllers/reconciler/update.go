@@ -165,30 +165,21 @@ func (u *update) waits(w wait) bool {
 // slot does that.
 func (u *update) replaceOutdated(s slot) {
 	t, why := u.slots.holder[s], asked("the template of service %s changed", u.svc.Metadata.Name)
-	successorCannotWait := u.stopsFirst() && !u.canWait(t.Spec.Node)
-	stopsUnderLock := t.Spec.UpdateLock != nil && u.stopsFirst()
 	switch {
 	case u.slots.standIns[s] != nil: // its node is away, and a successor exists already
 		u.slots.holder[s] = u.slots.standIns[s]
 		u.plan.removeTask(t, why)
 	case t.Status.Ready && u.plan.isHeld(u.slots.leaving[s]): // the slot has two tasks that serve
-	case !worthKeeping(t) || u.slots.leaving[s] != nil || successorCannotWait: // both in one commit
+	case !worthKeeping(t) || u.slots.leaving[s] != nil: // both in one commit
 		if !u.passes(u.plan, u.gate(), t) {
 			return
 		}
 		u.plan.event("Updating", "%s is replaced: the service changed", t.Metadata.Name)
 		u.replicas.replace(s, why)
-	case stopsUnderLock && u.runsElsewhere(u.replicas.builder.newTask(s, 0), t) && !u.passes(u.plan, u.gate(), t):
-		// A successor on another node would start at once, so it is not created before the lock is free.
 	case u.replicas.create(s, why): // the usual case; handOver removes the task in a later run
 		u.plan.event("Updating", "%s gets a successor: the service changed", t.Metadata.Name)
 		u.slots.leaving[s] = t
-		elsewhere := u.runsElsewhere(u.slots.holder[s], t)
-		switch {
-		case elsewhere && u.stopsFirst() && u.plan.writesLeft > 0: // only the same node could hold the successor back
-			u.plan.removeTask(t, why)
-			delete(u.slots.leaving, s)
-		case !elsewhere && u.followsOnNode(t):
+		if !u.runsElsewhere(u.slots.holder[s], t) && u.followsOnNode(t) {
 			u.slots.holder[s].Metadata.Annotate(v1.AnnotationFollowsOn, t.Spec.Node)
 		}
 	}
@@ -233,7 +224,7 @@ func (u *update) pauseOnRequest() {
 // bypassFaultyDisks returns how many more tasks may be replaced, since as many new ones only wait for a disk. Tasks
 // on such disks get no extra turns, or all of them would be replaced at once when it works again.
 func (u *update) bypassFaultyDisks() int {
-	if u.stopsFirst() || slices.ContainsFunc(u.unready, u.keepsApart) { // a second replica would be down
+	if slices.ContainsFunc(u.unready, u.stopsFirst) { // a second replica would be down
 		return 0
 	}
 	stuck, others := 0, 0

@@ -149,7 +149,7 @@ func (u *update) pauseLeavesItDown(traits rollback.Traits, good *v1.Revision) bo
 	if traits.HasServed || mayBeScript || u.how.Order != v1.OrderAuto {
 		return false
 	}
-	hasData := good.Spec.Template.WritesStorage() || slices.ContainsFunc(u.all, u.keepsApart)
+	hasData := good.Spec.Template.WritesStorage() || slices.ContainsFunc(u.all, func(t *v1.Task) bool { return v1.StopsBeforeSuccessor(u.svc, t) })
 	hasOldTask := len(u.old) > 0 || len(u.slots.leaving) > 0
 	return !hasData && !hasOldTask && !mayServe(u.tx, u.svc)
 }

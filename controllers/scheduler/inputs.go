@@ -67,7 +67,8 @@ func serviceChanged(old, new *v1.Service) bool {
 	a, b := &old.Spec, &new.Spec
 	samePorts := slices.Equal(a.Ports, b.Ports) && slices.Equal(a.NodePorts, b.NodePorts)
 	sameRules := a.Placement.Equal(b.Placement) && a.Priority == b.Priority
-	sameWaits := failsOver(a) == failsOver(b) && slices.Equal(jobsAwaitedBy(old), jobsAwaitedBy(new))
+	sameLoss := a.NodeLoss == b.NodeLoss || a.NodeLoss != nil && b.NodeLoss != nil && *a.NodeLoss == *b.NodeLoss
+	sameWaits := sameLoss && slices.Equal(jobsAwaitedBy(old), jobsAwaitedBy(new))
 	return !samePorts || !sameRules || !sameWaits
 }
 

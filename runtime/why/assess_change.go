@@ -62,7 +62,7 @@ func assessReadiness(ready meta.Condition, permanent bool) Assessment {
 // with BlueGreen, which would stop all of them at once.
 func UpdateOptions(svc *v1.Service, tasks []*v1.Task) v1.Update {
 	how := svc.Spec.EffectiveUpdate()
-	keepsApart := func(t *v1.Task) bool { return v1.StopsBeforeSuccessor(svc, t) }
+	keepsApart := func(t *v1.Task) bool { return v1.WhyStopsFirst(svc, t, &svc.Spec.TaskTemplate) != "" }
 	if how.Strategy == v1.BlueGreen && slices.ContainsFunc(tasks, keepsApart) {
 		how.Strategy = v1.Rolling
 	}

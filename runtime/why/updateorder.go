@@ -45,5 +45,6 @@ func (s *explainer) addOverlapHint(svc *v1.Service, tasks []*v1.Task) {
 // StopsFirstUnlessListening reports whether the tasks of a service overlap with their successors only if they listen
 // on a port. Otherwise they have no request to lose. A service that declares ports is taken at its word.
 func StopsFirstUnlessListening(svc *v1.Service) bool {
-	return OverlapsUnlikeCompose(svc) && len(svc.Spec.Ports)+len(svc.Spec.NodePorts) == 0
+	t := &v1.Task{Spec: v1.TaskSpec{TaskTemplate: svc.Spec.TaskTemplate}}
+	return OverlapsUnlikeCompose(svc) && v1.WhyStopsFirst(svc, t, &svc.Spec.TaskTemplate) == v1.StopUnlessListening
 }

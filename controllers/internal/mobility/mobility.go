@@ -32,7 +32,7 @@ func WhyStays(tx *control.Tx, svc *v1.Service, t *v1.Task) string {
 		return "they would begin their work again (restart.policy)"
 	case t.Spec.HostnameOrdinal:
 		return "each has an identity (hostnameOrdinal)"
-	case s.EffectiveUpdate().Order == v1.StopFirst:
+	case v1.WhyStopsFirst(svc, t, &t.Spec.TaskTemplate) != "":
 		return "they must not run twice (update.order)"
 	case s.NodeLoss != nil && s.NodeLoss.Action == v1.Keep:
 		return "they belong to their nodes (nodeLoss)"

@@ -3,7 +3,11 @@
 // nowhere else to go is not restarted when its node returns.
 package standin
 
-import v1 "warren.io/warren/apis/v1"
+import (
+	"time"
+
+	v1 "warren.io/warren/apis/v1"
+)
 
 // annotation is not a field, since a stand-in may go to a node of an earlier release.
 const annotation = "warren.io/stands-in-for"
@@ -22,4 +26,16 @@ func Needed(t *v1.Task, n *v1.Node) bool {
 // FailsWithDisk reports whether a task that should run does not, while its node cannot write.
 func FailsWithDisk(t *v1.Task, n *v1.Node) bool {
 	return v1.DiskFaultOf(n).Reason != "" && !t.Status.Ready && !t.Status.Phase.Terminal()
+}
+
+// Patience reports whether the nodeLoss of a service has its tasks wait for a node that is down, and for how much
+// longer. The time is 0 if the wait has no end.
+func Patience(svc *v1.Service, n *v1.Node, now time.Time) (left time.Duration, waits bool) {
+	loss := svc.Spec.NodeLoss
+	if loss == nil || loss.Action == v1.Keep {
+		return 0, loss != nil
+	}
+	downSince := n.Status.Conditions.Find(v1.ConditionReady).TransitionTime
+	left = max(downSince.Add(time.Duration(loss.After)).Sub(now), 0)
+	return left, left > 0
 }

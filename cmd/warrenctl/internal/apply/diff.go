@@ -228,7 +228,8 @@ func stopsFirst(s *v1.Service, t *v1.Task, updated bool, there []meta.Object) bo
 	if updated && s.Spec.EffectiveUpdate().Order == v1.StopFirst {
 		return true
 	}
-	apart := v1.StopsBeforeSuccessor(s, t)
+	cause := v1.WhyStopsFirst(s, t, &s.Spec.TaskTemplate)
+	apart := cause != "" && (cause != v1.StopUnlessListening || !updated) // in a move, its node is not asked
 	for _, o := range there {
 		switch x := o.(type) {
 		case *v1.Volume:
