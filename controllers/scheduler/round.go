@@ -83,11 +83,21 @@ func (r *round) scheduleOne(t *v1.Task) {
 	r.bind(t, best)
 }
 
+// agentFinalizer keeps a deleted task until its node has seen that nothing of it is left.
+const agentFinalizer = "agent/tasks"
+
 func (r *round) bind(t *v1.Task, n *nodeInfo) {
 	r.countReplica(t)
 	r.cluster.assume(t, n)
 	r.cluster.volumes.Bind(r.tx, t, n.name)
-	control.Modify(r.tx, t, func(t *v1.Task) { t.Spec.Node, t.Status.Pending = n.name, nil })
+	svc := r.ownerOf(t)
+	control.Modify(r.tx, t, func(t *v1.Task) {
+		t.Spec.Node, t.Status.Pending = n.name, nil
+		// A node that is cut off may start a task before it can report that. A successor has to know of it all the same.
+		if svc != nil && runsAlone(svc, t) && !slices.Contains(t.Metadata.Finalizers, agentFinalizer) {
+			t.Metadata.Finalizers = append(t.Metadata.Finalizers, agentFinalizer)
+		}
+	})
 	r.queue.activateAll() // unschedulable tasks may lack something else now
 }
 

@@ -60,6 +60,7 @@ func (c Controller) Contract() control.Contract {
 		Writes: []string{"Task.spec.node", "Task.status.{pending,displacedBy}", "Volume.status.node",
 			"Volume.status.move.{turn,to,phase,leftovers}",
 			"Volume.status.standby.{node,former,turn,maxLoss,obstacle,silentSince,images,left,failover}"},
+		Finalizer: []string{"Task"}, // that of the agent; see bind
 	}
 }
 

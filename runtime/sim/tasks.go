@@ -216,7 +216,7 @@ func (c *checker) reserve(t *v1.Task, op func(used, r v1.ResourceList) v1.Resour
 
 // rights are the fields that the leader and an agent may change, independent of their contracts. Users may change the others.
 var rights = map[string][]string{
-	"leader": {"Service.status", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
+	"leader": {"Service.status", "Service.metadata.annotations", "Task.spec.node", "Task.status.pending", "Task.status.released", "Task.metadata.deleted",
 		"Task.status.announced", "Task.status.displacedBy", "Task.spec.stop", "Task.spec.dependsOn", "Task.metadata.labels", "Task.metadata.annotations",
 		"Node.status.state", "Node.status.subnet", "Node.status.conditions", "Node.status.homes", "Node.status.hostData",
 		"Task.status.stopRequest", "Service.metadata.annotations", "Node.status.upgradeOrder", "Node.status.imageOrders"},
@@ -240,6 +240,9 @@ func (c *checker) mayChange(old, new meta.Object, node string) {
 		path := new.Key().Kind + "." + p
 		if t, ok := old.(*v1.Task); ok && role == "leader" && p == "metadata.finalizers" && (t.Spec.Lease() > 0 || t.Spec.Job != "") {
 			continue
+		}
+		if t, ok := old.(*v1.Task); ok && role == "leader" && p == "metadata.finalizers" && t.Spec.Node == "" {
+			continue // the scheduler adds that of the agent with the node
 		}
 		if p != "metadata.revision" && p != "metadata.generation" && !has(rights[role], path) || role == "agent" && has(rights["leader"], path) {
 			c.w.fail("%s: %s was changed by %s", new.Key(), p, w.name)
