@@ -222,3 +222,13 @@ func TestRevertOfUndeletableObjects(t *testing.T) {
 		}
 	})
 }
+
+func TestOverrideOutlastsTrialOfItsSource(t *testing.T) {
+	s := newSite(1, byGit)
+	must(t, s.succeeds(first), s.deliver(second))
+	must(t, s.edits(meta.Key{Kind: v1.GitSourceKind.Name, Name: "site"}, func(o meta.Object) {
+		o.(*v1.GitSource).Spec.Confirm = meta.Duration(5 * time.Minute)
+	}))
+	must(t, s.until(2*time.Minute, s.runs(second)), s.takesOver(meta.Key{Kind: v1.ConfigKind.Name, Name: "web"}))
+	must(t, s.Run(8*time.Minute), s.runs(release{image: first.image, config: second.config})())
+}

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/internal/customkinds"
 	"warren.io/warren/runtime/internal/undo"
 	"warren.io/warren/runtime/manifest"
+	runtimesets "warren.io/warren/runtime/sets"
 	"warren.io/warren/runtime/store"
 )
 
@@ -108,10 +109,18 @@ func plan(ctx context.Context, in store.Store, t *v1.Trial) (ops []store.Op, sai
 	if err != nil {
 		return nil, said, err
 	}
+	isOverridden, err := overridesFor(ctx, in, t)
+	if err != nil {
+		return nil, said, err
+	}
 	// All objects take part, since one that the trial has not changed may read its Configs or share its routes.
 	now, earlier := undo.Index(present), undo.Index(present)
 	for i := range t.Spec.Before {
 		key := t.Spec.Before[i].Key()
+		if isOverridden(key) {
+			said.leftAlone = append(said.leftAlone, undo.Ref(key)+", which is overridden")
+			continue
+		}
 		o, note, err := without(changes[key], now[key], undo.Ref(key))
 		if err != nil {
 			return nil, said, err
@@ -153,6 +162,24 @@ func plan(ctx context.Context, in store.Store, t *v1.Trial) (ops []store.Op, sai
 	}
 	slices.SortStableFunc(ops, func(a, b store.Op) int { return cmp.Compare(a.Verb, b.Verb) }) // create objects before others refer to them, and delete last
 	return ops, said, nil
+}
+
+// overridesFor returns a function that selects the objects which a trial has to leave alone. Only the trial of a source
+// has any: a user's own trial of an overridden object is undone as usual.
+func overridesFor(ctx context.Context, in store.Store, t *v1.Trial) (func(meta.Key) bool, error) {
+	var overrides []v1.Override
+	if t.Metadata.Annotations[runtimesets.TrialOf] != "" {
+		clusters, err := manifest.ListKinds(ctx, in, v1.ClusterKind.Name)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range clusters {
+			overrides = v1.Overrides(c.(*v1.Cluster))
+		}
+	}
+	return func(key meta.Key) bool {
+		return slices.ContainsFunc(overrides, func(o v1.Override) bool { return o.Object == key })
+	}, nil
 }
 
 // without returns an object as it would be without a change, and names what others have done since. nil is no object.
