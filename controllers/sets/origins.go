@@ -96,6 +96,9 @@ func mixOf(c Commit, earlier, later v1.SetVersion) v1.SetVersion {
 	return mix
 }
 
+// overriddenTitle takes the place of a revision for a service that is overridden.
+const overriddenTitle = "an override"
+
 // revisionsOfServices returns status.services.
 func (r *run) revisionsOfServices() map[string]string {
 	applied := r.status.Applied
@@ -106,11 +109,13 @@ func (r *run) revisionsOfServices() map[string]string {
 		}
 		step, _ := stepOf(applied, svc.Key())
 		if slices.Contains(r.overridden, svc.Key()) {
-			step.From = "an override"
+			step.From = overriddenTitle
 		} else if own := svc.Status.Rollout; own != nil && own.Phase == v1.RolledBack {
 			step.From = fmt.Sprintf("its own revision %d", own.To)
 		} else if v1.AwaitedUpdates(svc) != "" && svc.Status.Tasks > svc.Status.Updated {
 			step.From = "an earlier revision" // which may last as long as a migration
+		} else {
+			step.From = r.withOutdatedTasks(svc, step.From)
 		}
 		all[svc.Metadata.Name] = step.From
 		if step.From != titleOf(applied) && len(others) < maxSteps {
@@ -124,4 +129,65 @@ func (r *run) revisionsOfServices() map[string]string {
 		return others
 	}
 	return all
+}
+
+// withOutdatedTasks returns the revisions that the tasks of a service run, given the one that its spec is from.
+func (r *run) withOutdatedTasks(svc *v1.Service, current string) string {
+	titles, outdated := map[string]bool{}, map[string]*v1.Task{} // the latter by template
+	for _, t := range control.Where[v1.Task](r.tx, v1.ByService, svc.Metadata.Name) {
+		switch {
+		case t.Status.Phase != v1.TaskRunning || !t.Metadata.Deleted.IsZero():
+		case t.Spec.TemplateHash == v1.WantedTemplate(svc):
+			titles[current] = true
+		default:
+			outdated[t.Spec.TemplateHash] = t
+		}
+	}
+	// A task may outlast the verdict on its successor, after which only the last status knows its revision.
+	known := strings.Split(r.set.Status.Services[svc.Metadata.Name], " and ")
+	known = slices.DeleteFunc(known, func(title string) bool { return title == current || title == "" || title == overriddenTitle })
+	for _, t := range outdated {
+		title := r.revisionOfOutdated(svc, t)
+		if title == "" && len(known) == 1 && len(outdated) == 1 {
+			title = known[0]
+		}
+		titles[cmp.Or(title, "an earlier revision")] = true
+	}
+	return cmp.Or(strings.Join(meta.SortedKeys(titles), " and "), current)
+}
+
+// revisionOfOutdated names the revision of the set from which an outdated task is, or returns "".
+func (r *run) revisionOfOutdated(svc *v1.Service, t *v1.Task) string {
+	st, name := r.status, svc.Metadata.Name
+	if failure := rollback.RolledBackFrom(st); failure != nil && rollback.IsRestored(st, svc) {
+		if t.Metadata.UID > st.Since { // the failed revision has created it
+			return titleOf(failure.Version)
+		}
+	} else if good, ok := r.lastGoodFor(name); ok && r.isPrevious(svc, t) {
+		step, _ := stepOf(good, svc.Key())
+		return step.From
+	}
+	return ""
+}
+
+// lastGoodFor returns the revision that a service had before the change that is being judged, if there was only one.
+func (r *run) lastGoodFor(service string) (_ v1.SetVersion, ok bool) {
+	st := r.status
+	good := st.Good
+	if i := probationOf(st, service); i >= 0 {
+		good = st.Probations[i].Good
+	}
+	return good, st.Changed[service] != "" && good.Title != "" && len(originsOf(st, service)) == 1
+}
+
+// isPrevious reports whether a task has the template that its service had before its last change.
+func (r *run) isPrevious(svc *v1.Service, t *v1.Task) bool {
+	var previous *v1.Revision
+	for _, revision := range control.Where[v1.Revision](r.tx, v1.ByService, svc.Metadata.Name) {
+		isEarlier := revision.Spec.Hash != v1.WantedTemplate(svc)
+		if isEarlier && (previous == nil || revision.Spec.Number > previous.Spec.Number) {
+			previous = revision
+		}
+	}
+	return previous != nil && previous.Spec.Hash == t.Spec.TemplateHash
 }

@@ -35,20 +35,40 @@ func (s *appSite) namesWhatRuns() error {
 		if set == nil || svc.Metadata.Labels[v1.SetLabel] != set.Metadata.Name || !svc.Metadata.Deleted.IsZero() {
 			continue
 		}
-		release := set.Status.Applied.Name
+		named := []string{"release " + set.Status.Applied.Name}
 		if len(set.Status.Services) > 0 {
-			_, release, _ = strings.Cut(set.Status.Services[name], " ")
+			named = strings.Split(set.Status.Services[name], " and ")
 		}
-		isTrue := slices.ContainsFunc(s.shipped[release], func(o meta.Object) bool {
-			return o.Key() == svc.Key() && v1.TemplateOf(o).Image == svc.Spec.Image
-		})
+		has := func(image string) func(title string) bool {
+			return func(title string) bool {
+				_, release, _ := strings.Cut(title, " ")
+				return slices.ContainsFunc(s.shipped[release], func(o meta.Object) bool {
+					return o.Key() == svc.Key() && v1.TemplateOf(o).Image == image
+				})
+			}
+		}
+		var running []string
+		for _, t := range s.check.tasks {
+			if t.Spec.Service != name || t.Status.Phase != v1.TaskRunning || !t.Metadata.Deleted.IsZero() {
+				continue
+			}
+			if !why.IsCurrent(svc, t) && slices.Contains(named, "an earlier revision") {
+				running = append(running, "") // any image will do
+			} else {
+				running = append(running, t.Spec.Image)
+			}
+		}
+		if len(running) == 0 {
+			running = []string{svc.Spec.Image}
+		}
+		isTrue := !slices.ContainsFunc(running, func(image string) bool { return image != "" && !slices.ContainsFunc(named, has(image)) })
 		if r := svc.Status.Rollout; r != nil && r.Phase == v1.RolledBack {
-			isTrue = release == fmt.Sprint("own revision ", r.To)
+			isTrue = named[0] == fmt.Sprint("its own revision ", r.To)
 		} else if v1.AwaitedUpdates(svc) != "" && svc.Status.Tasks > svc.Status.Updated {
-			isTrue = release == "earlier revision"
+			isTrue = named[0] == "an earlier revision"
 		}
-		if !isTrue {
-			return fmt.Errorf("%s has %s, and the set names release %q", name, svc.Spec.Image, release)
+		if !isTrue && named[0] != "an override" {
+			return fmt.Errorf("%s runs %q, and the set names %q", name, running, named)
 		}
 	}
 	return nil
