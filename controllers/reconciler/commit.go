@@ -27,9 +27,8 @@ func (d *decision) commit(tx *control.Tx, o *observed) {
 	})
 	// The notes on nodes and tasks get the room that is left.
 	dataFit := o.recordHomes(tx, d.status.Nodes) && o.recordNodeNames(tx)
-	allFit := dataFit && labelTasks(tx, o, p.remove) && p.requestStops(tx, o.live)
-	missedFit := d.markMissed(tx, o)
-	if !allFit || !missedFit {
+	allFit := dataFit && labelTasks(tx, o, p.remove) && p.requestStops(tx, o)
+	if !allFit {
 		tx.Requeue()
 	}
 	p.recordEvents(tx, svc)
@@ -173,42 +172,6 @@ func labelTasks(tx *control.Tx, o *observed, removed []*v1.Task) bool {
 			t.Metadata.Annotate(v1.AnnotationCreateHostPaths, paths)
 			t.Metadata.Annotate(v1.AnnotationDependsOn, needs)
 		})
-	}
-	return true
-}
-
-// requestStops asks for the locks of the held tasks, and withdraws all other requests. It reports whether the commit
-// had room for that.
-func (p *plan) requestStops(tx *control.Tx, tasks []*v1.Task) bool {
-	requests := map[*v1.Task]v1.StopRequest{}
-	for _, h := range p.holds {
-		requests[h.task] = h.request
-	}
-	for _, t := range tasks {
-		has, want := t.Status.StopRequest, requests[t]
-		isCurrent := has.Deadline.Equal(want.Deadline) && has.Remaining == want.Remaining
-		if isCurrent || p.removes(t) {
-			continue
-		}
-		if tx.Room() == 0 {
-			return false
-		}
-		control.Modify(tx, t, func(t *v1.Task) { t.Status.StopRequest = want })
-	}
-	return true
-}
-
-// markMissed lets the windows outlast the verdict on a commit. It reports whether the commit had room for that.
-func (d *decision) markMissed(tx *control.Tx, o *observed) bool {
-	for _, t := range d.missed {
-		update := missedUpdate(o.windowSource, &o.history)
-		if t.Metadata.Annotations[annotationMissedUpdate] == update {
-			continue
-		}
-		if tx.Room() == 0 {
-			return false
-		}
-		control.Modify(tx, t, func(t *v1.Task) { t.Metadata.Annotate(annotationMissedUpdate, update) })
 	}
 	return true
 }

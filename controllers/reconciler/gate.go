@@ -5,9 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/controllers/internal/window"
+	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/runtime/control"
 )
 
@@ -18,38 +17,22 @@ type hold struct {
 	until   time.Time
 }
 
-// gate decides whether a task may be replaced voluntarily now. It never holds one that is not ready.
+// gate decides whether a task may be stopped voluntarily now. It never holds one that is not ready. Nor does it keep a
+// task from getting a successor: the program could not work for as long as that takes to arrive.
 type gate struct {
 	now time.Time
-	// window is set while the service's set allows no updates.
-	window hold
 	// lock is that of the service's current template. A shorter timeout there also applies to older tasks.
 	lock *v1.UpdateLock
 }
 
-// mayBegin returns what keeps a task from getting a successor. Its lock does not: the node would have to keep that,
-// and the program could not work, for as long as the successor takes to arrive.
-func (g gate) mayBegin(t *v1.Task) hold {
-	if !t.Status.Ready {
-		return hold{}
-	}
-	return g.window
-}
-
 // mayStop returns what keeps a task from being stopped, and what its node is to be asked meanwhile.
 func (g gate) mayStop(t *v1.Task) (hold, v1.StopRequest) {
-	closed := g.mayBegin(t)
 	if !t.Status.Ready || t.Spec.UpdateLock == nil {
-		return closed, v1.StopRequest{}
+		return hold{}, v1.StopRequest{}
 	}
 	deadline := g.deadline(t)
-	left := deadline.Sub(g.now)
-	if closed.reason != "" {
-		// The time adds up over several windows, or a timeout that is longer than one would never end.
-		return closed, v1.StopRequest{Remaining: meta.Duration(max(left, time.Second))}
-	}
 	request := v1.StopRequest{Deadline: deadline}
-	if left <= 0 || t.Status.UpdateLock == v1.LockTaken {
+	if !deadline.After(g.now) || t.Status.UpdateLock == v1.LockTaken {
 		return hold{}, request
 	}
 	message := fmt.Sprintf("waits for the update lock of %s, until %s at most",
@@ -63,7 +46,7 @@ func (g gate) deadline(t *v1.Task) time.Time {
 	if g.lock != nil {
 		timeout = min(timeout, *g.lock.Timeout)
 	}
-	if request.Remaining > 0 {
+	if request.Remaining > 0 { // a leader of release 0.2.4 has waited in an earlier window
 		timeout = min(timeout, request.Remaining)
 	}
 	latest := g.now.Add(time.Duration(timeout)).UTC()
@@ -81,7 +64,7 @@ type heldTask struct {
 }
 
 func (o *observed) gate() gate {
-	return gate{now: o.now, window: o.window, lock: o.svc.Spec.UpdateLock}
+	return gate{now: o.now, lock: o.svc.Spec.UpdateLock}
 }
 
 // passes reports whether a gate lets a task stop now. If not, the plan records the wait.
@@ -104,12 +87,8 @@ func (o *observed) passes(p *plan, g gate, t *v1.Task) bool {
 	return false
 }
 
-// isUnlocked is passes for the stops that no window restricts: moves, and those of tasks whose successor serves.
-func (o *observed) isUnlocked(p *plan, t *v1.Task) bool {
-	g := o.gate()
-	g.window = hold{}
-	return o.passes(p, g, t)
-}
+// isUnlocked reports whether a task may stop now. If not, the plan records the wait.
+func (o *observed) isUnlocked(p *plan, t *v1.Task) bool { return o.passes(p, o.gate(), t) }
 
 // isHeld reports whether the gate holds a task, which may be nil.
 func (p *plan) isHeld(t *v1.Task) bool {
@@ -117,9 +96,9 @@ func (p *plan) isHeld(t *v1.Task) bool {
 }
 
 // isGatedOnDownNode reports whether a task that the gate may hold is on a node that is cut off. If it were deleted now,
-// it would be stopped whenever the node is back: in the middle of its work, or outside the window.
+// it would be stopped whenever the node is back: in the middle of its work.
 func (o *observed) isGatedOnDownNode(t *v1.Task) bool {
-	mayHold := (t.Spec.UpdateLock != nil || o.windowSource != nil) && t.Status.Ready
+	mayHold := t.Spec.UpdateLock != nil && t.Status.Ready
 	return mayHold && o.lost(t) && o.named[t.Spec.Node] != nil && !o.mustMove(t)
 }
 
@@ -137,55 +116,41 @@ func (o *observed) holdsUpNode(p *plan, t *v1.Task) bool {
 	return t.Spec.OnlyNode != "" && !o.isScaledToZero() && !o.isUnlocked(p, t)
 }
 
-// windowRecheck limits one wait for a window, since the clock may be set meanwhile.
-const windowRecheck = 5 * time.Minute
-
-// annotationMissedUpdate marks a task whose node was away when a commit changed its service. See missedUpdate.
-const annotationMissedUpdate = "warren.io/missed-update"
-
-// missedUpdate identifies the update of a repository. Any later change, such as a restart, has another template.
-func missedUpdate(source *v1.GitSource, h *history) string {
-	return source.Metadata.Name + " " + h.wanted
-}
-
-// windowSourceOf returns the repository whose windows restrict the update of a service, or nil. A rollback has none.
-func windowSourceOf(tx *control.Tx, svc *v1.Service, h *history) *v1.GitSource {
-	if h.rolledBack() {
-		return nil
+// requestStops asks for the locks of the held tasks and of those that a set waits for, and withdraws all other requests.
+// It reports whether the commit had room for that.
+func (p *plan) requestStops(tx *control.Tx, o *observed) bool {
+	requests := map[*v1.Task]v1.StopRequest{}
+	for _, h := range p.holds {
+		requests[h.task] = h.request
 	}
-	return window.SourceOf(tx, svc, func(source *v1.GitSource) bool {
-		update := missedUpdate(source, h)
-		return slices.ContainsFunc(liveTasksOf(tx, svc), func(t *v1.Task) bool {
-			return t.Metadata.Annotations[annotationMissedUpdate] == update
-		})
-	})
-}
-
-// missedTasks returns the outdated tasks for which the verdict on a commit does not wait.
-func (want *target) missedTasks(p *plan) (missed []*v1.Task) {
-	if want.windowSource == nil {
-		return nil
-	}
-	for _, t := range want.live {
-		if want.outdated(t) && want.awaitsNodeOrRoom(t) && !p.removes(t) {
-			missed = append(missed, t)
+	for _, t := range o.live {
+		has := t.Status.StopRequest
+		want, isHeld := requests[t]
+		if !isHeld && o.isAboutToBeReplaced(t) {
+			want.Deadline = o.gate().deadline(t)
 		}
+		isCurrent := has.Deadline.Equal(want.Deadline) && has.Remaining == want.Remaining
+		if isCurrent || p.removes(t) {
+			continue
+		}
+		if tx.Room() == 0 {
+			return false
+		}
+		control.Modify(tx, t, func(t *v1.Task) { t.Status.StopRequest = want })
 	}
-	return missed
+	return true
 }
 
-// windowOf returns the hold of an update while the windows of its source, which may be nil, are closed.
-func windowOf(tx *control.Tx, source *v1.GitSource) hold {
-	if source == nil {
-		return hold{}
+// isAboutToBeReplaced reports whether the lock of a task is wanted before its turn in an update. That is so while a set
+// waits for it. If the set has given up, it remains so until that piece of work ends, or its timeout would count twice.
+func (o *observed) isAboutToBeReplaced(t *v1.Task) bool {
+	if t.Spec.UpdateLock == nil || !t.Status.Ready {
+		return false
 	}
-	isOpen, opens := v1.InWindow(source.Spec.Windows, source.Spec.TimeZone, tx.Now())
-	if isOpen || opens.IsZero() {
-		return hold{}
+	isStillHeld := t.Status.UpdateLock == v1.LockHeld && !t.Status.StopRequest.Deadline.IsZero()
+	isOutdated := t.Spec.TemplateHash != o.templateHash()
+	if isStillHeld && isOutdated && !o.paused() {
+		return true
 	}
-	return hold{
-		reason:  v1.ReasonWindow,
-		message: "waits for its window, which opens at " + window.Describe(opens),
-		until:   tx.Now().Add(min(opens.Sub(tx.Now()), windowRecheck)),
-	}
+	return slices.Contains(lockwait.AskedFor(o.tx, t.Spec.Service), t.Metadata.Name)
 }

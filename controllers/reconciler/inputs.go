@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/controllers/internal/trigger"
 	"warren.io/warren/runtime/control"
@@ -24,8 +25,7 @@ func (Controller) Contract() control.Contract {
 			{Kind: "Job", Dependents: followersOfJob},
 			{Kind: "Set", Dependents: withFailedUpdates},
 			{Kind: "GitSource", Dependents: withFailedUpdates},
-			{Kind: "Set", Dependents: awaitingWindows},
-			{Kind: "GitSource", Dependents: awaitingWindows},
+			control.On(lockwait.Services),
 			{Kind: "Bundle", Dependents: withFailedUpdates},
 			control.On(trigger.ManagerChanged),
 			{Kind: "Node", Same: control.Same(sameNode), Dependents: concernedByNode},
@@ -113,13 +113,6 @@ func followersOfJob(s *control.Snapshot, key meta.Key) (names []string) {
 // withFailedUpdates returns the services whose rollback may depend on a set or its source.
 func withFailedUpdates(s *control.Snapshot, _ meta.Key) []string {
 	return trigger.Names(s, v1.ServiceKind, func(svc *v1.Service) bool { return svc.Status.Rollout != nil && svc.Status.Rollout.Failed })
-}
-
-// awaitingWindows returns the services that a change of a set or its source may let go on.
-func awaitingWindows(s *control.Snapshot, _ meta.Key) []string {
-	return trigger.Names(s, v1.ServiceKind, func(svc *v1.Service) bool {
-		return svc.Status.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonWindow
-	})
 }
 
 // awaitingImages returns the services that are tried again when an image arrives.

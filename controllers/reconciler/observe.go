@@ -30,8 +30,6 @@ type observed struct {
 	sharing      sharing
 	dependencies dependencies
 	undo         undo
-	window       hold          // see gate
-	windowSource *v1.GitSource // set if windows restrict the update, also while one is open
 }
 
 // cluster is what surrounds a service.
@@ -82,8 +80,6 @@ func (c Controller) observe(tx *control.Tx, svc *v1.Service, revisions history) 
 	o.options = why.UpdateOptions(o.svc, o.all)
 	o.mounted = mountedBy(tx, o.svc, o.all)
 	o.placement = placementOf(o.svc, o.live, nodes)
-	o.windowSource = windowSourceOf(tx, svc, &o.history)
-	o.window = windowOf(tx, o.windowSource)
 	o.undo = undo{
 		setGoesBack:   setGoesBack(tx, svc),
 		restoredBySet: isRestoredBySet(tx, svc),

@@ -15,8 +15,7 @@ import (
 type decision struct {
 	plan     *plan
 	status   v1.ServiceStatus
-	doubtful bool       // see progress
-	missed   []*v1.Task // see missedTasks
+	doubtful bool // see progress
 }
 
 // plan lists the steps of a decision, each with its reason. Stages add steps, and never take one back.

@@ -33,7 +33,7 @@
 //  5. When no outdated task is left, the rollout is complete, and its probation begins.
 //
 // If web-1-2 fails instead, stopIfFailed pauses the rollout or marks it as rolled back. Then observe chooses the last
-// good Revision, web-1-2 is the outdated task, and the same steps lead back. Update locks and windows can delay a
+// good Revision, web-1-2 is the outdated task, and the same steps lead back. Update locks can delay a
 // stop; see gate.
 //
 // Every other replacement begins in fillSlot:
@@ -105,7 +105,7 @@ func decide(o *observed, limit int) decision {
 	result := advance(scaled)
 	status := statusOf(p, scaled, result)
 
-	return decision{plan: p, status: status, doubtful: result.doubtful, missed: want.missedTasks(p)}
+	return decision{plan: p, status: status, doubtful: result.doubtful}
 }
 
 // advance fills the slots and updates their tasks, unless the service has to wait.

@@ -166,7 +166,7 @@ func (sl *slots) retire(p *plan, s slot, t *v1.Task, why cause) {
 	}
 }
 
-// makeWay is retire for an outdated task whose successor cannot start beside it. That gap belongs inside the window.
+// makeWay is retire for an outdated task whose successor cannot start beside it.
 func (sl *slots) makeWay(p *plan, s slot, t *v1.Task, why cause) {
 	if sl.passes(p, sl.gate(), t) {
 		p.removeTask(t, why)

@@ -93,8 +93,7 @@ func (u *update) isOver() bool {
 	if u.rollout == nil {
 		return true
 	}
-	// A complete update stays so until the window opens, or any crash during the day would roll it back.
-	return u.rollout.Phase == v1.RolloutComplete && len(u.withinWindow(u.old)) == 0 && u.passesProbation()
+	return u.rollout.Phase == v1.RolloutComplete && len(u.old) == 0 && u.passesProbation()
 }
 
 // mayContinue judges the new tasks. If they fail, it pauses the rollout or turns it around.
@@ -146,8 +145,8 @@ func (u *update) step() {
 		u.explainWait(need)
 		return
 	}
-	batch := u.withinWindow(u.old[:min(most, len(u.old))])
-	if len(batch) == 0 || u.waits(u.result.wait.forMigration(u.slots.awaitedMigration(u.plan, batch))) {
+	batch := u.old[:min(most, len(u.old))]
+	if u.waits(u.result.wait.forMigration(u.slots.awaitedMigration(u.plan, batch))) {
 		return
 	}
 	for _, s := range batch {
@@ -194,15 +193,6 @@ func (u *update) replaceGivenUp(most int) {
 			most--
 		}
 	}
-}
-
-// withinWindow returns those of some slots whose replacement may begin now, and records the wait of the others.
-func (u *update) withinWindow(slots []slot) []slot {
-	g := u.gate()
-	return slices.DeleteFunc(slices.Clone(slots), func(s slot) bool {
-		t := u.slots.holder[s]
-		return g.mayBegin(t).reason != "" && !u.passes(u.plan, g, t)
-	})
 }
 
 // judgeFirstTask lets an update fail while empty slots wait for the task that resolves the image, which may never

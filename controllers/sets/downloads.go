@@ -13,15 +13,17 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// Needs is what the nodes have to download for a revision.
+// Needs is what has to be ready for a revision: images on the nodes, and update locks.
 type Needs struct {
 	// Workloads are the services, jobs and CronJobs that it creates or changes.
 	Workloads []meta.Object
 	// ChangesAccess is set if it changes their logins for registries, or the Cluster with its mirrors and proxies.
 	ChangesAccess bool
+	// Replaces are the services whose tasks it replaces, as they will be.
+	Replaces []*v1.Service
 }
 
-// readiness says why the wanted revision cannot be applied yet, apart from its window. The zero value holds nothing.
+// readiness says why the wanted revision cannot be applied yet. The zero value holds nothing.
 type readiness struct {
 	// isUnknown is set while an answer is expected too soon to be worth a report.
 	isUnknown bool
@@ -30,6 +32,8 @@ type readiness struct {
 	reason, message string
 	// hasImages is set if all nodes that were asked have them.
 	hasImages bool
+	// replaces is Needs.Replaces.
+	replaces []*v1.Service
 }
 
 // downloadClock measures one round of orders.
@@ -78,7 +82,9 @@ func (r *run) findNeeds() readiness {
 	}.Want(r.tx)
 	switch {
 	case p.Done():
-		return r.orderImages(p.Value)
+		ready := r.orderImages(p.Value)
+		ready.replaces = p.Value.Replaces
+		return ready
 	case control.IsPermanent(p.Err):
 		r.withdrawOrders()
 		return readiness{refusal: p.Err}
@@ -143,14 +149,4 @@ func (r *run) failureReason(c *downloadClock) string {
 	}
 	r.wake(left)
 	return v1.SourcePending
-}
-
-// windowOpens returns when the wanted revision may be applied, or the zero time if it may now.
-func (r *run) windowOpens() time.Time {
-	open, next := v1.InWindow(r.policy.windows, r.policy.timeZone, r.tx.Now())
-	if open || !r.bringsChanges() {
-		return time.Time{}
-	}
-	r.wake(min(next.Sub(r.tx.Now()), r.policy.interval)) // the clock may be set meanwhile
-	return next
 }

@@ -267,7 +267,7 @@ func (r *run) goesForward() bool {
 	if cause := r.service(f.Cause); cause != nil && r.judge.Serves(cause) {
 		c.Cured = c.HasServed || cause.Spec.WritesStorage() // otherwise its old tasks outlast a failed update
 	}
-	c.ImageArrived = wanted.Same(v) && rollback.ImagesArrived(r.tx, st.Retry, r.FindImage) && r.isInWindow()
+	c.ImageArrived = wanted.Same(v) && rollback.ImagesArrived(r.tx, st.Retry, r.FindImage) && r.mayRetry(v)
 	if r.decide(c).Action != rollback.GoForward {
 		return false
 	}
@@ -292,15 +292,6 @@ func (r *run) goesForward() bool {
 	}}
 	j.Version.Force = true // the guards have seen it
 	return !control.IsPermanent(r.want("forward", j, time.Minute).Err)
-}
-
-// isInWindow reports whether changes are allowed now, and otherwise asks for a run when they may be.
-func (r *run) isInWindow() bool {
-	open, next := v1.InWindow(r.policy.windows, r.policy.timeZone, r.tx.Now())
-	if !open {
-		r.wake(min(next.Sub(r.tx.Now()), r.policy.interval))
-	}
-	return open
 }
 
 // reportRollback ends the condition Applied in the commit of a rollback, so that no status has both.

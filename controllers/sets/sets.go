@@ -16,9 +16,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/download"
+	"warren.io/warren/controllers/internal/lockwait"
 	"warren.io/warren/controllers/internal/rollback"
 	"warren.io/warren/controllers/internal/trigger"
-	"warren.io/warren/controllers/internal/window"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -82,7 +82,8 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 		download.Write(tx, name, nil)
 		return control.Result{}, nil
 	}
-	r := &run{Controller: c, tx: tx, set: set, status: meta.CloneOf(&set.Status), overridden: overriddenIn(tx, set), notes: map[string]string{}}
+	r := &run{Controller: c, tx: tx, set: set, status: meta.CloneOf(&set.Status), overridden: overriddenIn(tx, set)}
+	r.notes = map[string]string{lockwait.Annotation: ""} // a wait ends unless this run continues it
 	rollback.Upgrade(r.status)
 	if r.policy, ok = policyOf(tx, set); !ok {
 		return control.Result{}, nil
@@ -92,7 +93,7 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	r.followOverrides()
 	r.assess(active)
 	if active || r.policy.suspended {
-		r.ready = r.prepare()
+		r.ready = r.maySwitch(r.prepare())
 	}
 	if active {
 		r.advance()
@@ -170,16 +171,10 @@ func (r *run) blocked() string {
 	} else if f != nil {
 		return fmt.Sprintf("%s: has the same manifests as %s", describe(wanted), f.Message)
 	}
-	opens := r.windowOpens()
-	switch {
-	case r.ready.message != "":
+	if r.ready.message != "" {
 		return describe(wanted) + ": " + r.ready.message
-	case opens.IsZero(), r.ready.isUnknown, r.ready.refusal != nil:
-		return ""
-	case r.ready.hasImages:
-		return describe(wanted) + ": ready, waits for " + window.Describe(opens)
 	}
-	return fmt.Sprintf("%s: waits for its window, which opens at %s", describe(wanted), opens.Format("Mon 2006-01-02 15:04 MST"))
+	return ""
 }
 
 // rollbackNote returns the words that say that the wanted revision gives way to another one, or "".

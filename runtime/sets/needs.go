@@ -32,6 +32,9 @@ func (s Store) needsOf(ctx context.Context, j sets.Job, to revision) (needs sets
 	if err != nil {
 		return needs, err
 	}
+	if needs.Replaces, err = s.replaced(ctx, plan); err != nil {
+		return needs, err
+	}
 	var changed []meta.Key
 	for _, step := range plan.Steps {
 		if step.To != nil && step.Action != manifest.Unchanged {
@@ -55,6 +58,35 @@ func (s Store) needsOf(ctx context.Context, j sets.Job, to revision) (needs sets
 	needs.ChangesAccess = slices.Contains(changed, cluster) || slices.ContainsFunc(needs.Workloads, getsLogin)
 	first, _ := plan.Batch()
 	return needs, first.DryRun(ctx, s.Admit(s.Store), cluster)
+}
+
+// replaced returns the services whose tasks a plan replaces, as they will be. It leaves out those that it deletes or
+// scales to zero, since that waits for no lock.
+func (s Store) replaced(ctx context.Context, plan manifest.Plan) (replaced []*v1.Service, err error) {
+	steps := map[meta.Key]manifest.Step{}
+	for _, step := range plan.Steps {
+		if step.Action != manifest.Unchanged {
+			steps[step.Key] = step
+		}
+	}
+	services, _, err := list[v1.Service](ctx, s.Store)
+	for _, from := range services {
+		to := from
+		if step, ok := steps[from.Key()]; ok {
+			to, _ = step.To.(*v1.Service)
+		}
+		if to == nil || to.Spec.Replicas != nil && *to.Spec.Replicas == 0 {
+			continue
+		}
+		differs := func(key meta.Key) bool {
+			step := steps[key]
+			return step.To != nil && (step.From == nil || v1.DigestOf(to.Spec.UsedPart(step.From)) != v1.DigestOf(to.Spec.UsedPart(step.To)))
+		}
+		if _, pinned := to.Spec.Sources(); manifest.ReplacesTasks(from, to) || slices.ContainsFunc(pinned, differs) {
+			replaced = append(replaced, to)
+		}
+	}
+	return replaced, err
 }
 
 // keepsImages reports whether a service goes on with the images that it runs, as when it is only scaled. What its tags

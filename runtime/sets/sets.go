@@ -68,8 +68,9 @@ func list[R any, P meta.Ptr[R]](ctx context.Context, s store.Store) ([]P, store.
 	return all, rev, err
 }
 
-// ErrDownloading says that a revision is accepted, and will be applied when the nodes have its images.
-var ErrDownloading = errors.New("its images are being downloaded")
+// ErrDownloading says that a revision is accepted, and will be applied when the nodes have its images and the update
+// locks of the tasks that it replaces.
+var ErrDownloading = errors.New("its images are being downloaded, or it waits for an update lock")
 
 // AwaitImages waits until the nodes have the images of a revision, one of them cannot be had, or it is superseded.
 func (s Store) AwaitImages(ctx context.Context, name string, number int64) error {

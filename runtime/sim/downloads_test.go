@@ -11,11 +11,9 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
 	"warren.io/warren/runtime/store"
-	"warren.io/warren/runtime/why"
 )
 
 // slow changes everything, and one of its images takes longer than any deadline.
@@ -170,20 +168,16 @@ func TestDownloadEndsWithItsSet(t *testing.T) {
 	})
 }
 
-// TestWindowClosesDuringUpdate has a first window that is too short for both replicas.
+// TestWindowClosesDuringUpdate has a window that is too short for both replicas.
 func TestWindowClosesDuringUpdate(t *testing.T) {
 	behindSlowLink(t, []string{byGit}, func(s *site) []func() error {
 		s.update = "delay: 4m"
 		s.addWindow(40*time.Minute, 42*time.Minute)
-		s.addWindow(90*time.Minute, 120*time.Minute)
-		waits := s.shows(v1.ConditionHealthy, "service web: waits for its window")
 		return []func() error{
 			s.gets(slow),
 			s.soon(20*time.Minute, s.shows(v1.ConditionApplied, "ready, waits for "+s.windows[0].From)),
 			s.rests(s.runs(first), s.keeps("till:slow", "n003")),
-			s.soon(30*time.Minute, waits),
-			s.rests(waits), s.rests(waits), s.rests(waits),
-			s.soon(time.Hour, s.runs(slow), s.reports(v1.SourceApplied, true)),
+			s.soon(30*time.Minute, s.runs(slow), s.reports(v1.SourceApplied, true)),
 		}
 	})
 }
@@ -254,7 +248,7 @@ func TestScalingDownloadsNothing(t *testing.T) {
 	})
 }
 
-// The successor is prepared all day, which is no fault.
+// The release has not begun when its window closes, so it waits for the next one.
 func TestSaleOutlastsWindow(t *testing.T) {
 	till := app{name: "till", version: 1, volume: true, change: withLock}
 	s := runningSite(t, byGit, till)
@@ -265,11 +259,6 @@ func TestSaleOutlastsWindow(t *testing.T) {
 	sale.end()
 	must(t, s.Run(30*time.Minute))
 	sale.wantRunning(true)
-	objects, revision, err := s.store.List(t.Context())
-	must(t, err)
-	in := why.Input{Snapshot: control.NewSnapshot(v1.Kinds, objects, revision), Now: s.now}
-	if a := why.Assess(in, s.check.services["till"]); a.Health != why.Progressing {
-		t.Errorf("the service is %s: %s", a.Health, a.Message)
-	}
+	must(t, s.shows(v1.ConditionApplied, "ready, waits for")(), s.reports(v1.SourcePending, true)())
 	must(t, s.until(30*time.Minute, allOf(s.serving("till:2"), s.reports(v1.SourceApplied, true))))
 }

@@ -77,7 +77,7 @@ func TestSetForgetsReleasedLock(t *testing.T) {
 	till := app{name: "till", version: 1, change: withLock}
 	s := runningSite(t, byGit, till)
 	sale := beginSales(t, s.Cluster)[0]
-	must(t, s.ship(till.next("")), s.until(5*time.Minute, s.shows(v1.ConditionHealthy, "update lock")))
+	must(t, s.ship(till.next("")), s.until(5*time.Minute, s.shows(v1.ConditionApplied, "update lock")))
 	sale.end()
 	must(t, s.until(time.Minute, s.shows(v1.ConditionHealthy, "has only just started")))
 }

@@ -99,9 +99,9 @@ func eligible(tx *control.Tx, p v1.Placement) []*v1.Node {
 	})
 }
 
-// isOff reports whether a node is not worth waiting for. One that has only missed heartbeats is: a download may have
+// IsOff reports whether a node is not worth waiting for. One that has only missed heartbeats is: a download may have
 // filled its link.
-func isOff(n *v1.Node) bool {
+func IsOff(n *v1.Node) bool {
 	if v1.DiskFaultOf(n).PreventsTasks() {
 		return true
 	}

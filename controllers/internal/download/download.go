@@ -55,7 +55,7 @@ func (p *Plan) add(image v1.ImageOrder, d demand) {
 		case !v1.Supports(n, v1.FeatureImageOrders): // its tasks pull for themselves
 			served++
 			continue
-		case isOff(n):
+		case IsOff(n):
 			p.keep(n, image)
 			continue
 		case isResolving:

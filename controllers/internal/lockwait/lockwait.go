@@ -1,0 +1,63 @@
+// Package lockwait is how a set asks for the update locks of the tasks that its next revision would replace. The set
+// records its wait, and the reconciler, which owns the requests to the nodes, passes it on.
+package lockwait
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/control"
+)
+
+// Annotation on a Set has its Wait. A leader of release 0.2.4 ignores it, and withdraws the requests.
+const Annotation = "warren.io/lock-wait"
+
+// Wait is the wait of a revision for update locks.
+type Wait struct {
+	// Tasks are those whose locks the nodes are to take, by service. Asked is when they last changed.
+	Tasks map[string][]string `json:"tasks,omitempty"`
+	Asked time.Time           `json:"asked,omitzero"`
+	// Since is when the wait began or was resumed. It is zero while the revision waits for something else.
+	Since time.Time `json:"since,omitzero"`
+	// Earlier is the time before that, as in earlier windows.
+	Earlier meta.Duration `json:"earlier,omitempty"`
+}
+
+// Of returns the wait of a set, which may be nil.
+func Of(set *v1.Set) (w Wait) {
+	if set != nil && set.Metadata.Annotations[Annotation] != "" {
+		_ = json.Unmarshal([]byte(set.Metadata.Annotations[Annotation]), &w) // a wait that is damaged begins anew
+	}
+	return w
+}
+
+// Has reports whether the lock of a task is asked for.
+func (w Wait) Has(t *v1.Task) bool { return slices.Contains(w.Tasks[t.Spec.Service], t.Metadata.Name) }
+
+// Elapsed returns how long the revision has waited for locks in all.
+func (w Wait) Elapsed(now time.Time) time.Duration {
+	if w.Since.IsZero() {
+		return time.Duration(w.Earlier)
+	}
+	return time.Duration(w.Earlier) + max(now.Sub(w.Since), 0)
+}
+
+// AskedFor returns the names of the tasks of a service for whose locks any set asks. A revision also replaces the tasks
+// of services outside its set if they use its Secrets or Configs.
+func AskedFor(tx *control.Tx, service string) (tasks []string) {
+	for _, set := range control.List[v1.Set](tx) {
+		tasks = append(tasks, Of(set).Tasks[service]...)
+	}
+	return tasks
+}
+
+// Services returns the services that a change of a set's wait concerns.
+func Services(old, new *v1.Set) []string {
+	if old != nil && new != nil && old.Metadata.Annotations[Annotation] == new.Metadata.Annotations[Annotation] {
+		return nil
+	}
+	return append(meta.SortedKeys(Of(old).Tasks), meta.SortedKeys(Of(new).Tasks)...)
+}
