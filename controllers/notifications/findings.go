@@ -105,6 +105,10 @@ func (r *run) recovery(s subject, reason string) why.Assessment {
 		return why.Assessment{Reason: ReasonDeleted, Message: "it no longer exists"}
 	}
 	a := why.Assessment{Reason: "Recovered", Message: recovered[s.topic]}
+	if reason == why.ReasonRequirementMissing {
+		a.Message = "nothing that it needs is missing any more"
+		return a
+	}
 	if s.topic == v1.TopicService {
 		if svc, ok := o.(*v1.Service); !ok {
 			a.Message = "none of its services is down any more"

@@ -144,6 +144,10 @@ func (c *clocks) isReported(s subject, x v1.Incident, f why.Assessment) bool {
 		return told
 	case (x.Reason == v1.ConditionOverridden) != (f.Reason == v1.ConditionOverridden):
 		return false // an override lasts long, and must not hide that its source fails or recovers
+	case (x.Reason == why.ReasonRequirementMissing) != (f.Reason == why.ReasonRequirementMissing):
+		// The warning that a service cannot start again must not hide the outage that follows.
+		_, told := c.told[newsOf(s, f.Reason, f.Revision)]
+		return told
 	case s.topic == v1.TopicUpgrade: // nor a refusal that the release then fails
 		_, told := c.told[newsOf(s, f.Reason, "")]
 		return told && f.Revision == x.Revision

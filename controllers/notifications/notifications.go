@@ -24,7 +24,7 @@ type Controller struct {
 
 // Contract implements control.Controller.
 func (c Controller) Contract() control.Contract {
-	reads := []control.Input{{Kind: "Notification"}, {Kind: "Secret", Items: trigger.All}, {Kind: "Cluster", Items: control.NoItems}}
+	reads := []control.Input{{Kind: "Notification"}, {Kind: "Secret", Items: trigger.All}, {Kind: "Cluster", Items: c.Memory.firstChange}}
 	for _, kind := range why.Kinds() {
 		if kind != v1.NotificationKind {
 			reads = append(reads, control.Input{Kind: kind.Name, Items: c.Memory.firstChange})

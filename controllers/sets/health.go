@@ -156,13 +156,34 @@ func (r *run) reportMembers() {
 	if until, runs := why.ProbationOf(&v1.Set{Status: *r.status}); runs {
 		c.Message += ", " + why.DescribeProbation(until)
 	}
-	if a := why.AssessMembers(why.InputOf(r.tx), r.set.Metadata.Name); a.Health != why.Healthy {
-		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: why.ReasonUnavailable, Message: short(a.Message)}
+	members, wait := why.AssessMembers(why.InputOf(r.tx), r.set.Metadata.Name), r.describeWindowWait()
+	allServe := members.Health == why.Healthy
+	if members.Reason == why.ReasonRequirementMissing {
+		// A leader from before 0.2.5 would take that reason for a phase, and judge the revision again.
+		allServe = v1.ManagerLacking(control.List[v1.Node](r.tx), v1.FeatureOverrides) == nil
+	}
+	switch {
+	case !allServe:
+		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: why.ReasonUnavailable, Message: short(members.Message)}
 		r.wake(reassessAfter)
-	} else if wait := r.describeWindowWait(); wait != "" {
+	case wait != "":
 		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: v1.ReasonWindow, Message: short(wait)}
+	case members.Health != why.Healthy:
+		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: members.Reason, Message: short(members.Message)}
+	}
+	if r.awaitsController() {
+		r.wake(reassessAfter)
 	}
 	r.status.Conditions = r.status.Conditions.With(c, r.tx.Now())
+}
+
+// awaitsController reports whether time alone may turn a custom object of the set into one that nobody answers for.
+func (r *run) awaitsController() bool {
+	isProgressing := func(a why.Assessment) bool { return a.Health == why.Progressing }
+	return slices.ContainsFunc(control.List[v1.CustomResource](r.tx), func(o *v1.CustomResource) bool {
+		isMember := o.Metadata.Labels[v1.SetLabel] == r.set.Metadata.Name
+		return isMember && slices.ContainsFunc(why.Aspects(why.InputOf(r.tx), o), isProgressing)
+	})
 }
 
 // describeWindowWait names a service with a task that has missed the revision while its node was away, or returns "".

@@ -280,6 +280,12 @@ var mutants = []mutant{
 	{"shortage: a higher priority waits for a lower one", "controllers/scheduler/victims.go",
 		"case v.claim.Priority < c.priority && (v.surplus || !c.needs[service]):", "case v.claim.Priority < c.priority && v.surplus:", seeds},
 
+	// what runs can start again
+	{"requirements: nothing is ever missing", "runtime/internal/requirements/requirements.go",
+		"if !slices.Contains(c.missing, r) {", "if slices.Contains(c.missing, r) {", "RemovedPermissionFailsNoCommit$"},
+	{"cleanup: a controller goes with its objects", "runtime/manifest/cleanup.go",
+		"if len(o.Meta().Finalizers) == 0 {", "if len(o.Meta().Finalizers) >= 0 {", "CommitRemovesObjectsBeforeTheirController$"},
+
 	// the way in and the way back
 	{"work: a result wakes nobody", "runtime/control/work.go", "e.schedule(j.item.controller, j.item.name)", "_ = j.item", "RefusedHostBacksOffAlone$"},
 	{"sets: the next revision ends a probation", "controllers/sets/rollback.go", "i >= 0 { // an earlier revision is to blame", "i < -1 {", outlasts},

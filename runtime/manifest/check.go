@@ -33,32 +33,33 @@ type FindingReason string
 
 // The reasons of findings. The help topic api describes them.
 const (
-	AddressesChanged FindingReason = "AddressesChanged"
-	DataAbandoned    FindingReason = "DataAbandoned"
-	DataCovered      FindingReason = "DataCovered"
-	DataHidden       FindingReason = "DataHidden"
-	DataOnDownNode   FindingReason = "DataOnDownNode"
-	DefinitionKept   FindingReason = "DefinitionKept"
-	GrantMissing     FindingReason = "GrantMissing"
-	GrantRevoked     FindingReason = "GrantRevoked"
-	HostPathRefused  FindingReason = "HostPathRefused"
-	JobFailed        FindingReason = "JobFailed"
-	KeyMissing       FindingReason = "KeyMissing"
-	NotUndone        FindingReason = "NotUndone"
-	PlainStorage     FindingReason = "PlainStorage"
-	PortKept         FindingReason = "PortKept"
-	ReferenceBroken  FindingReason = "ReferenceBroken"
-	RejectedRevision FindingReason = "RejectedRevision"
-	RouteInterrupted FindingReason = "RouteInterrupted"
-	RouteOpened      FindingReason = "RouteOpened"
-	ScheduleRemoved  FindingReason = "ScheduleRemoved"
-	SchemaMismatch   FindingReason = "SchemaMismatch"
-	SecondWriter     FindingReason = "SecondWriter"
-	SeedUnused       FindingReason = "SeedUnused"
-	ServiceMissing   FindingReason = "ServiceMissing"
-	SingleWriter     FindingReason = "SingleWriter"
-	UpgradeUndone    FindingReason = "UpgradeUndone"
-	VersionKept      FindingReason = "VersionKept"
+	AddressesChanged   FindingReason = "AddressesChanged"
+	DataAbandoned      FindingReason = "DataAbandoned"
+	DataCovered        FindingReason = "DataCovered"
+	DataHidden         FindingReason = "DataHidden"
+	DataOnDownNode     FindingReason = "DataOnDownNode"
+	DefinitionKept     FindingReason = "DefinitionKept"
+	GrantMissing       FindingReason = "GrantMissing"
+	GrantRevoked       FindingReason = "GrantRevoked"
+	HostPathRefused    FindingReason = "HostPathRefused"
+	JobFailed          FindingReason = "JobFailed"
+	KeyMissing         FindingReason = "KeyMissing"
+	NotUndone          FindingReason = "NotUndone"
+	PlainStorage       FindingReason = "PlainStorage"
+	PortKept           FindingReason = "PortKept"
+	ReferenceBroken    FindingReason = "ReferenceBroken"
+	RejectedRevision   FindingReason = "RejectedRevision"
+	RequirementRemoved FindingReason = "RequirementRemoved"
+	RouteInterrupted   FindingReason = "RouteInterrupted"
+	RouteOpened        FindingReason = "RouteOpened"
+	ScheduleRemoved    FindingReason = "ScheduleRemoved"
+	SchemaMismatch     FindingReason = "SchemaMismatch"
+	SecondWriter       FindingReason = "SecondWriter"
+	SeedUnused         FindingReason = "SeedUnused"
+	ServiceMissing     FindingReason = "ServiceMissing"
+	SingleWriter       FindingReason = "SingleWriter"
+	UpgradeUndone      FindingReason = "UpgradeUndone"
+	VersionKept        FindingReason = "VersionKept"
 )
 
 // State returns the objects of a kind as they are before a plan is committed, sorted by name.
@@ -106,7 +107,7 @@ func check(plan Plan, o Options, before State) ([]Finding, error) {
 	c.rejectedRevisions()
 	c.failedJobs()
 	c.keptDefinitions(o)
-	c.revokedGrants(o)
+	c.removedRequirements(o)
 	c.grants(o.Asked)
 	for _, step := range plan.Steps {
 		if step.writes() {

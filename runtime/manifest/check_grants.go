@@ -195,14 +195,14 @@ func byEffort(a, b []lack) int {
 	return cmp.Or(cmp.Compare(logins(a), logins(b)), cmp.Compare(len(a), len(b)))
 }
 
-// nodesAfter returns the nodes that have said what they give, with the labels that they have after the plan.
+// nodesAfter returns the nodes that have said what they give, with their labels and settings after the plan.
 func (c *checker) nodesAfter() (nodes []*v1.Node) {
 	for _, o := range c.before(v1.NodeKind) {
 		if step, ok := c.byKey[o.Key()]; ok {
 			o = step.To
 		}
 		if n, ok := o.(*v1.Node); ok && cmp.Or(n.Status.OS, n.Status.Version) != "" {
-			nodes = append(nodes, n)
+			nodes = append(nodes, c.withSettingsAfter(n))
 		}
 	}
 	return nodes

@@ -17,6 +17,7 @@ func CheckDeletion(keys []meta.Key, before State) []Finding {
 	}
 	c := newChecker(plan, before)
 	c.references()
+	c.removedRequirements(Options{})
 	return c.findings
 }
 

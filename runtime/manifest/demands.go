@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/internal/requirements"
 	"warren.io/warren/runtime/nodesettings"
 )
 
@@ -122,10 +123,9 @@ func permissionsOf(o meta.Object, asked []Grant) (all []v1.NodeSetting) {
 	if t == nil {
 		return all
 	}
-	known := []v1.Permission{v1.AllowPrivileged, v1.AllowHostNetwork}
-	for i, p := range known {
-		without := v1.ClusterSpec{Allow: slices.Delete(slices.Clone(known), i, i+1)}
-		if without.ForbiddenField(t) != "" || slices.Contains(asked, Grant{Permission: p, LeftOutOf: o.Key()}) {
+	needed := requirements.Permissions(t)
+	for _, p := range []v1.Permission{v1.AllowPrivileged, v1.AllowHostNetwork} {
+		if slices.Contains(needed, p) || slices.Contains(asked, Grant{Permission: p, LeftOutOf: o.Key()}) {
 			all = append(all, v1.NodeSetting{Name: nodesettings.Allow, Value: string(p)})
 		}
 	}

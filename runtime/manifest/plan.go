@@ -65,6 +65,8 @@ type Options struct {
 	Documents []Document
 	// Asked completes the findings with what only the files know, see Listing.
 	Asked []Grant
+	// Notify, if not nil, gets messages for the user while Apply waits for a controller, see Plan.AwaitCleanup.
+	Notify func(message string)
 }
 
 // Note adds annotations to an object.
@@ -386,11 +388,34 @@ func updateOf(o, have meta.Object) {
 const attempts = 8
 
 // Apply applies the objects in a single commit, and returns what has changed. If somebody else changes one of the objects meanwhile,
-// it compares again.
+// it compares again. Only custom objects that are pruned along with their controller go first, see Plan.AwaitCleanup.
 func Apply(ctx context.Context, to store.Store, objects []meta.Object, o Options) (Plan, error) {
+	plan, err := Compare(ctx, to, objects, o)
+	if err != nil {
+		return Plan{Findings: plan.Findings}, err
+	}
+	hasWaited, err := plan.AwaitCleanup(ctx, to, o.Notify)
+	if err != nil {
+		return Plan{Findings: plan.Findings}, fmt.Errorf("apply: %w", err)
+	}
+	var ahead []Step
+	if hasWaited {
+		ahead = slices.DeleteFunc(slices.Clone(plan.Steps), func(s Step) bool { return !s.deletesCustomObject() })
+		plan.Steps = slices.DeleteFunc(plan.Steps, Step.deletesCustomObject)
+	}
+	plan, err = plan.commitOrRepeat(ctx, to, objects, o)
+	plan.Steps = append(plan.Steps, ahead...)
+	return plan, err
+}
+
+// commitOrRepeat commits a plan. After a conflict, it compares the objects again and commits that plan.
+func (p Plan) commitOrRepeat(ctx context.Context, to store.Store, objects []meta.Object, o Options) (Plan, error) {
 	var tried Plan // a commit with an unknown result
-	for try := 1; ; try++ {
-		plan, err := Compare(ctx, to, objects, o)
+	for try, plan := 1, p; ; try++ {
+		var err error
+		if try > 1 {
+			plan, err = Compare(ctx, to, objects, o)
+		}
 		if err != nil {
 			return Plan{Findings: plan.Findings}, err
 		}

@@ -100,6 +100,10 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 	if err != nil {
 		return err
 	}
+	own := store.Op{Verb: store.Check, Key: set.Key(), Guard: set.Metadata.Revision}
+	if err := s.cleanUp(ctx, j, plan, own); err != nil {
+		return err
+	}
 	retryJobs(j, plan)
 	c, whole := to.Commit, plan
 	c.Revision, c.Released = rev, released(plan)
@@ -108,7 +112,6 @@ func (s Store) commit(ctx context.Context, j sets.Job, to revision) error {
 	} else if plan.Trial != nil {
 		c.Trial = plan.Trial.Metadata.Name
 	}
-	own := store.Op{Verb: store.Check, Key: set.Key(), Guard: set.Metadata.Revision}
 	if j.Record != nil {
 		if c.Changed, err = s.changed(ctx, plan); err != nil {
 			return err

@@ -93,7 +93,7 @@ func StateOfSource(v Input, o meta.Object) (state v1.SourceState, ok bool) {
 	default:
 		return state, false
 	}
-	if state.Healthy.Status != meta.True {
+	if state.Healthy.Status != meta.True && state.Healthy.Reason != ReasonRequirementMissing {
 		return state, true
 	}
 	if a := AssessMembers(v, set); a.Health != Healthy {

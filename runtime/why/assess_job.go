@@ -11,7 +11,7 @@ import (
 func (v *Input) jobAspects(j *v1.Job) []Assessment {
 	a := AssessJob(*v, j)
 	a.Revision = strconv.FormatInt(j.Metadata.UID, 10)
-	all := []Assessment{a.in(v1.TopicJob)}
+	all := []Assessment{a.in(v1.TopicJob), v.assessRequirements(j)}
 	if a.Health == Progressing && j.Status.Failures > 0 { // shown, but posted only if it fails for good
 		all = append(all, assessed(Degraded, "Retrying", "it has failed, and is retried"))
 	}
@@ -95,7 +95,8 @@ func (v *Input) cronJobAspects(c *v1.CronJob) []Assessment {
 			a = worse(a, AssessJob(*v, j).prefixed("job "+name+" is stuck: ").because(j.Key()))
 		}
 	}
-	return []Assessment{worse(a, assessMissedRuns(c)).in(v1.TopicJob)}
+	a = worse(a, assessMissedRuns(c))
+	return []Assessment{worse(a, v.assessRequirements(c)).in(v1.TopicJob)}
 }
 
 // toleratedOverlaps is how many runs in a row may be skipped because an earlier one is still at work.

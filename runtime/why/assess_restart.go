@@ -32,6 +32,8 @@ func holdsRestart(kind *meta.Kind, a Assessment) bool {
 	switch {
 	case a.Reason == reasonCheckFailed, a.Reason == reasonSettingsFailed, a.Reason == reasonPortInUse, a.Reason == v1.ReasonDiskLow:
 		return false
+	case a.Reason == ReasonRequirementMissing: // tasks outlast a restart of warren
+		return false
 	case kind == v1.NodeKind:
 		return a.Health >= Progressing && (a.Topic == v1.TopicNode || a.Topic == v1.TopicDisk)
 	case kind != v1.ServiceKind:

@@ -19,10 +19,11 @@ func (v *Input) serviceAspects(svc *v1.Service) []Assessment {
 		return []Assessment{v.assessDeletion(svc)}
 	}
 	present := v.assessAvailability(svc)
+	var future Assessment
 	if present.Health == Healthy {
-		present = v.assessQuality(svc)
+		present, future = v.assessQuality(svc), v.assessRequirements(svc).in(v1.TopicService)
 	}
-	return []Assessment{present, v.assessUpdate(svc), v.assessPorts(svc), v.assessMigration(svc)}
+	return []Assessment{present, v.assessUpdate(svc), v.assessPorts(svc), v.assessMigration(svc), future}
 }
 
 // Serves reports whether a task of a service serves now, with whichever template.

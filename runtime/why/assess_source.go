@@ -52,6 +52,7 @@ func assessRevision(state v1.SourceState, set *v1.Set) (a Assessment) {
 		a = ofCondition(Failing, state.Applied)
 	case state.Healthy.Status == "":
 		a = assessed(Progressing, ReasonPending, "its health is not known yet")
+	case state.Healthy.Reason == ReasonRequirementMissing: // the revision runs, and the aspect of the members tells the rest
 	case state.Healthy.Status != meta.True:
 		a = ofCondition(Progressing, state.Healthy)
 	}
@@ -81,11 +82,12 @@ func overridesOf(set *v1.Set) meta.Condition {
 
 // IsSetback reports whether the condition Healthy of a source is false although its revision has run.
 func IsSetback(healthy meta.Condition) bool {
-	return healthy.Reason == ReasonUnavailable || healthy.Reason == v1.ReasonWindow
+	return healthy.Reason == ReasonUnavailable || healthy.Reason == v1.ReasonWindow || healthy.Reason == ReasonRequirementMissing
 }
 
 // AssessMembers says whether the services, Ingresses and floating addresses of a set serve now, whichever revision
-// has brought them. The cause is the member that does worst.
+// has brought them. The cause is the member that does worst. If all serve but one lacks something that it will need,
+// the reason is ReasonRequirementMissing.
 func AssessMembers(v Input, set string) (worst Assessment) {
 	for _, kind := range []*meta.Kind{v1.ServiceKind, v1.IngressKind, v1.FloatingAddressKind} {
 		v.Snapshot.Each(kind.Name, func(o meta.Object) bool {
@@ -97,6 +99,9 @@ func AssessMembers(v Input, set string) (worst Assessment) {
 			}
 			return worst.Health < Failing
 		})
+	}
+	if worst.Health == Healthy {
+		worst = v.assessRequirementsOfMembers(set)
 	}
 	return worst.in(v1.TopicService)
 }

@@ -27,7 +27,7 @@ var startReasons = []string{"", v1.ReasonStarting, v1.ReasonPrepared, v1.ReasonI
 	v1.ReasonUndelivered, v1.ReasonImageVolumes}
 
 func (v *Input) taskAspects(t *v1.Task) []Assessment {
-	return []Assessment{v.assessTask(get[v1.Service](v, t.Spec.Service), t)}
+	return []Assessment{v.assessTask(get[v1.Service](v, t.Spec.Service), t), v.assessRequirements(t)}
 }
 
 // assessTask assesses a task. Its service is nil if it belongs to a job. The message continues the task's name.

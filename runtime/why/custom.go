@@ -11,31 +11,70 @@ import (
 	v1 "warren.io/warren/apis/v1"
 )
 
-// customAspects assesses an object of a declared kind by its condition Ready, if it has one.
+// customAspects assesses an object of a declared kind by its condition Ready, if it has one, and by whether a
+// controller answers for it.
 //
-// The result is only reported. Sets, trials and upgrades do not look at it: Warren cannot tell whether a camera is
+// The result is only reported. Rollbacks, trials and upgrades do not look at it: Warren cannot tell whether a camera is
 // offline because of a change.
 func (v *Input) customAspects(r *v1.CustomResource) []Assessment {
-	if !r.Metadata.Deleted.IsZero() {
-		a := v.assessDeletion(r)
-		a.Message = "its deletion waits for the controller " + plainLine(strings.Join(r.Metadata.Finalizers, " and "))
-		return []Assessment{a.in(v1.TopicCustom)}
+	answer := v.assessAnswer(r)
+	ready := customReady(r)
+	if ready.Status == "" || !r.Metadata.Deleted.IsZero() {
+		return []Assessment{answer.in(v1.TopicCustom)}
 	}
-	var all []Assessment
-	if ready := customReady(r); ready.Status != "" {
-		a := v.assessReady(r, ready)
-		if ready.Status == meta.Unknown && v.within(ready.TransitionTime, startTime) { // the controller is at work
-			a = a.atMost(Progressing)
-		}
-		all = append(all, a.in(v1.TopicCustom))
+	a := v.assessReady(r, ready)
+	if ready.Status == meta.Unknown && v.within(ready.TransitionTime, startTime) { // the controller is at work
+		a = a.atMost(Progressing)
 	}
-	if isBehind(r) {
-		all = append(all, customPending)
+	if answer.Health > a.Health && answer.Health >= Degraded {
+		return []Assessment{answer.in(v1.TopicCustom), a}
 	}
-	return all
+	return []Assessment{a.in(v1.TopicCustom), answer}
 }
 
-var customPending = assessed(Progressing, ReasonPending, "its controller has not processed the latest change yet")
+const reasonNoController = "NoController"
+
+// assessAnswer is Progressing while a custom object waits for its controller. It is Degraded if that has lasted for too
+// long, or if the controller is known to be gone.
+func (v *Input) assessAnswer(r *v1.CustomResource) (a Assessment) {
+	switch {
+	case !r.Metadata.Deleted.IsZero():
+		a = v.assessDeletion(r)
+		a.Message = "its deletion waits for the controller " + plainLine(strings.Join(r.Metadata.Finalizers, " and "))
+	case isBehind(r):
+		a = customPending.since(v.lastChangeOf(r))
+	case customReady(r).Status == "" && v.expectsReady(r):
+		a = customUnreported.since(r.Metadata.Created)
+	}
+	if a.Reason == ReasonPending && !v.within(a.Since, startTime) {
+		a.Health, a.Reason = Degraded, reasonNoController
+	}
+	if gone := v.assessRequirements(r); gone.Health > a.Health {
+		a.Health, a.Reason, a.Message = gone.Health, reasonNoController, cmp.Or(a.Message, gone.Message)
+	}
+	return a
+}
+
+// lastChangeOf returns the latest time at which the spec of a custom object may have changed. A commit records events
+// for only some of its objects, so that of the object's set counts, too, unless the last write is known to have one.
+func (v *Input) lastChangeOf(r *v1.CustomResource) time.Time {
+	times := []time.Time{r.Metadata.Created}
+	if e := get[v1.Event](v, v1.EventName(r.Key(), v1.ReasonChanged)); e != nil {
+		if e.Metadata.Revision == r.Metadata.Revision {
+			return e.Status.Last
+		}
+		times = append(times, e.Status.Last)
+	}
+	if set := get[v1.Set](v, r.Metadata.Labels[v1.SetLabel]); set != nil {
+		times = append(times, set.Status.AppliedAt)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+var (
+	customPending    = assessed(Progressing, ReasonPending, "its controller has not processed the latest change yet")
+	customUnreported = assessed(Progressing, ReasonPending, "no controller has set its condition Ready yet")
+)
 
 // isBehind reports whether the status is known to be about an earlier spec.
 func isBehind(r *v1.CustomResource) bool {
@@ -48,7 +87,7 @@ func assessCustomChange(r *v1.CustomResource) Assessment {
 	ready := customReady(r)
 	switch {
 	case ready.Status == "":
-		return assessed(Progressing, ReasonPending, "no controller has set its condition Ready yet")
+		return customUnreported
 	case isBehind(r):
 		return customPending
 	}
@@ -79,7 +118,7 @@ func (s *explainer) custom(r *v1.CustomResource) {
 		s.setCause("was deleted %s, and %s", s.ago(r.Metadata.Deleted), s.assessment.Message)
 		s.addCommand("warrenctl delete %s --remove-finalizers   # only if that controller will never run again", name(s.key))
 	case ready.Status == "" && s.expectsReady(r):
-		s.setCauseUpTo(Healthy, "has no condition Ready: no controller has reported on it")
+		s.setCause("has no condition Ready: no controller has reported on it")
 		s.suggestController(r.Key().Unwrap().Kind)
 	case ready.Status == "":
 		s.setCauseUpTo(Healthy, "has no condition Ready, so its health is not assessed")

@@ -40,6 +40,7 @@ func TestDeclaredKinds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := meta.New[v1.CustomResource](meta.CustomKey("Camera", "front").Name)
 			r.Metadata.Generation, r.Metadata.Labels = 2, map[string]string{v1.SetLabel: "shop"}
+			r.Metadata.Created = now.Add(-time.Minute)
 			r.Metadata.Deleted, r.Metadata.Finalizers = c.deleted, []string{"cameras"}
 			r.Status.Conditions, r.Status.ObservedGeneration = meta.Conditions{c.condition}, c.observed
 			in := Input{Snapshot: control.NewSnapshot(v1.Kinds, []meta.Object{r}, 1), Now: now}
@@ -54,8 +55,8 @@ func TestDeclaredKinds(t *testing.T) {
 			if got := strings.Join(answer.Lines(), "\n"); !strings.Contains(got, c.says) {
 				t.Errorf("Explain = %q, want %q in it", got, c.says)
 			}
-			if a := AssessMembers(in, "shop"); a.Health != Healthy {
-				t.Errorf("it counts against its set: %+v", a)
+			if a := AssessMembers(in, "shop"); (a.Health != Healthy) != (name == "stuck") {
+				t.Errorf("the members of its set are %+v, want only a missing controller to count", a)
 			}
 			if _, found := ObstacleToRestart(in); found {
 				t.Error("it holds an upgrade")

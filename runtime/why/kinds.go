@@ -73,7 +73,8 @@ func Kinds() (all []*meta.Kind) {
 
 // AssessedKinds returns the names of the kinds that assessments read.
 func AssessedKinds() []string {
-	names := []string{v1.EventKind.Name, v1.SecretKind.Name, v1.ConfigKind.Name}
+	names := []string{v1.EventKind.Name, v1.SecretKind.Name, v1.ConfigKind.Name, v1.ClusterKind.Name,
+		v1.CustomResourceDefinitionKind.Name}
 	for _, kind := range Kinds() {
 		names = append(names, kind.Name)
 	}

@@ -97,7 +97,7 @@ func (s *explainer) source(state v1.SourceState, title string, set *v1.Set, retr
 		s.setProblem("has failed", is.Message)
 	case is.Status != meta.True:
 		s.setProblem("is still in progress", is.Message)
-	case state.Healthy.Status == meta.True:
+	case state.Healthy.Status == meta.True, state.Healthy.Reason == ReasonRequirementMissing:
 		s.setCauseUpTo(Healthy, "has applied %s, and its services are running", title)
 		return
 	default:

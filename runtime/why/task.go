@@ -40,6 +40,9 @@ func (s *explainer) task(t *v1.Task) {
 	if t.Status.Ready && !s.lost(t) || t.Status.Phase == v1.TaskComplete { // its status alone looks good
 		limit = Degraded
 	}
+	if s.assessment.Reason == ReasonRequirementMissing { // which its status does not show
+		limit = Progressing
+	}
 	if a := s.assessment; a.Reason == v1.ReasonWindow || a.Reason == v1.ReasonUpdateLock {
 		s.setCause("is not running yet: it %s", a.Message)
 	} else {

@@ -71,6 +71,7 @@ func Explain(v Input, key meta.Key) (Answer, bool) {
 			s.assessment = aspects[0]
 		}
 		kind.explain(s, o)
+		s.addRequirements(o, aspects)
 		s.addCauses(aspects)
 		if v.Stale {
 			s.markStale()

@@ -88,6 +88,7 @@ func (x *change) refuse(err error) error {
 }
 
 func (x *change) commit(ctx context.Context) (err error) {
+	x.options.Notify = func(message string) { x.p.Note("%s", message) }
 	x.plan, err = manifest.Apply(ctx, resource.WritableKinds(x.s), x.objects, x.options)
 	if isInvalid(err) { // the store cannot tell that an Ingress was renamed
 		if _, taken := x.compare(ctx); isInvalid(taken) {

@@ -186,7 +186,9 @@ func printGitSource(p *ctl.Program, x *v1.GitSource, probation string) {
 			p.Printf("  to retry it: warrenctl gitops sync %s --retry\n", x.Metadata.Name)
 		}
 	}
-	if runs.Status == meta.False && st.Revision != st.Healthy || why.IsSetback(runs) {
+	if runs.Reason == why.ReasonRequirementMissing {
+		p.Printf("  not healthy: %s\n", runs.Message)
+	} else if runs.Status == meta.False && st.Revision != st.Healthy || why.IsSetback(runs) {
 		p.Printf("  waiting for its services: %s\n", runs.Message)
 	}
 }

@@ -53,6 +53,7 @@ func removeFromOne(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	}
 	noteOtherNames(p, before, c.Args().Slice())
 	warnAboutUpgrade(p, c, s, before)
+	warnAboutWorkloads(p, c, s, before)
 	return nil
 }
 
@@ -72,6 +73,34 @@ func warnAboutUpgrade(p *ctl.Program, c *cli.Context, s *client.Store, before []
 		if slices.ContainsFunc(before, func(i host.Image) bool { return isRelease(i) && isRemoved(i) }) {
 			p.Note("warning: upgrade/%s needs %s for nodes that have not fetched it; import it again", v1.UpgradeName, image)
 			return
+		}
+	}
+}
+
+// warnAboutWorkloads names those that use a removed image. A node refuses to remove the image of a container, but knows
+// nothing of the next run of a CronJob, or of the tasks of other nodes.
+func warnAboutWorkloads(p *ctl.Program, c *cli.Context, s *client.Store, before []host.Image) {
+	ctx, cancel := context.WithTimeout(c.Context, 2*time.Second) // images can be removed without a quorum
+	defer cancel()
+	workloads, _, err := s.Only(v1.WorkloadKinds...).List(ctx)
+	if err != nil {
+		return
+	}
+	had := []host.NodeImages{{Images: before}}
+	for _, ref := range c.Args().Slice() {
+		isRemoved := namesOfImage(had, ref)
+		removed := []host.NodeImages{{Images: slices.DeleteFunc(slices.Clone(before), func(i host.Image) bool { return !isRemoved(i) })}}
+		isAffected := func(image string) bool {
+			return slices.ContainsFunc(removed[0].Images, namesOfImage(removed, cmp.Or(v1.ImageDigest(image), image)))
+		}
+		var users []string
+		for _, o := range workloads {
+			if t := v1.LiveTemplateOf(o); t != nil && slices.ContainsFunc(t.AllImages(), isAffected) {
+				users = append(users, ctl.RefName(o.Key().Kind, o.Key().Name))
+			}
+		}
+		if len(users) > 0 {
+			p.Note("warning: %s is used by %s; new tasks start only if another node or a registry has it", ref, shortList(users, false))
 		}
 	}
 }
@@ -140,6 +169,7 @@ func removeFromAll(p *ctl.Program, c *cli.Context, s *client.Store) error {
 	}
 	noteOtherNames(p, before, c.Args().Slice())
 	warnAboutUpgrade(p, c, s, before)
+	warnAboutWorkloads(p, c, s, before)
 	if len(failed) > 0 {
 		return ctl.WithHint(fmt.Errorf("not removed from all nodes: %s", strings.Join(meta.SortedKeys(failed), ", ")), "warrenctl get images")
 	}

@@ -14,6 +14,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/runtime/client"
+	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )
@@ -26,8 +27,14 @@ func Delete(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) er
 	}
 	brought := gitManaged(c.Context, s, keys)
 	findings, dryRun := CheckDeletion(c.Context, s, keys), c.Bool("dry-run")
-	if err := Commit(p, c.Context, s, dryRun, ctl.Collect(keys, DeleteOp)...); err != nil {
-		return missingError(p, c, keys, err)
+	rest := keys
+	if !dryRun {
+		if rest, err = awaitCleanup(p, c.Context, s, keys); err != nil {
+			return missingError(p, c, keys, err)
+		}
+	}
+	if err := Commit(p, c.Context, s, dryRun, ctl.Collect(rest, DeleteOp)...); err != nil {
+		return missingError(p, c, rest, err)
 	}
 	for _, key := range keys {
 		p.Printf("%s deleted%s\n", ctl.RefName(key.Kind, key.Name), ctl.When(dryRun, DryRunSuffix))
@@ -38,6 +45,18 @@ func Delete(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) er
 	Warn(p, findings)
 	WarnGitManaged(p, c.Context, s, brought)
 	return stopMigrations(c.Context, p, s, keys, dryRun)
+}
+
+// awaitCleanup deletes custom objects ahead of their controller, and returns the keys that are left to delete.
+func awaitCleanup(p *ctl.Program, ctx context.Context, s *client.Store, keys []meta.Key) ([]meta.Key, error) {
+	plan := manifest.Plan{Steps: ctl.Collect(keys, func(key meta.Key) manifest.Step {
+		return manifest.Step{Key: key, Action: manifest.Deleted}
+	})}
+	hasWaited, err := plan.AwaitCleanup(ctx, byKind{s}, func(message string) { p.Note("%s", message) })
+	if hasWaited {
+		keys = slices.DeleteFunc(slices.Clone(keys), IsCustom)
+	}
+	return keys, err
 }
 
 // stopMigrations deletes the running migrations of deleted services and jobs. The cluster would let them finish, since

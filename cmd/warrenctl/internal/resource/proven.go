@@ -101,7 +101,7 @@ func (d *Deployment) probation(in why.Input) (string, error) {
 	if d.hasOnlyImages(set) {
 		return "", errors.New("it has only images, and so no probation")
 	}
-	isCurrent := strings.HasPrefix(set.Status.Applied.Name, d.Revision) && v1.StateOfSet(set).Healthy.Status == meta.True
+	isCurrent := strings.HasPrefix(set.Status.Applied.Name, d.Revision) && revisionRuns(v1.StateOfSet(set))
 	runs := !isCurrent || len(set.Status.Changed) > 0
 	for _, s := range d.services(in) { // the set does not judge what an earlier rollback has kept
 		switch r := s.Status.Rollout; {

@@ -132,7 +132,7 @@ func (d *Deployment) look(p *ctl.Program, in why.Input) bool {
 	git, isGit := o.(*v1.GitSource)
 	switch {
 	case d.Requested != nil && !d.Requested(o):
-	case isGit && v1.IsSuspended(git) && state.Healthy.Status != meta.True:
+	case isGit && v1.IsSuspended(git) && !revisionRuns(state):
 		end("it was suspended")
 	case state.Applied.Status == "":
 	case state.Revision == "" && d.Revision != "": // a later fetch or another bundle has failed, which decides nothing
@@ -141,9 +141,9 @@ func (d *Deployment) look(p *ctl.Program, in why.Input) bool {
 		end("%s was replaced by %s before it was %s", d.title(d.Revision), d.title(state.Revision), d.goal())
 	case state.Failed:
 		end("%s", state.Applied.Message)
-	case state.Healthy.Status == meta.True:
+	case revisionRuns(state):
 		d.Revision = state.Revision
-		if err := d.takeHealthy(p, in, state.Applied, isGit && v1.IsSuspended(git)); err != nil {
+		if err := d.takeHealthy(p, in, state, isGit && v1.IsSuspended(git)); err != nil {
 			end("%s is not proven: %v", d.title(d.Revision), err)
 		}
 	case state.Applied.Status == meta.True:
@@ -155,8 +155,13 @@ func (d *Deployment) look(p *ctl.Program, in why.Input) bool {
 	return !d.ended
 }
 
+// revisionRuns reports whether all of a revision serves. What a member would lack at its next start is no reason to wait.
+func revisionRuns(state v1.SourceState) bool {
+	return state.Healthy.Status == meta.True || state.Healthy.Reason == why.ReasonRequirementMissing
+}
+
 // takeHealthy ends the wait for a healthy revision, unless that has yet to be proven.
-func (d *Deployment) takeHealthy(p *ctl.Program, in why.Input, applied meta.Condition, suspended bool) error {
+func (d *Deployment) takeHealthy(p *ctl.Program, in why.Input, state v1.SourceState, suspended bool) error {
 	switch probation, err := d.probation(in); {
 	case err != nil:
 		return err
@@ -167,8 +172,13 @@ func (d *Deployment) takeHealthy(p *ctl.Program, in why.Input, applied meta.Cond
 		return nil
 	}
 	d.ended = true
-	for _, remark := range Remarks(applied) {
+	for _, remark := range Remarks(state.Applied) {
 		p.Note("%s", remark)
+	}
+	if state.Healthy.Status != meta.True {
+		p.Printf("%s: %s runs\n", d.ref(), d.title(d.Revision))
+		p.Note("warning: %s", ctl.Sanitize(state.Healthy.Message))
+		return nil
 	}
 	p.Printf("%s: %s is %s\n", d.ref(), d.title(d.Revision), d.goal())
 	return nil

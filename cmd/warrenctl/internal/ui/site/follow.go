@@ -21,7 +21,7 @@ import (
 
 // kinds are those that pages show. Every role may read them, and none holds a secret's value.
 var kinds = append(why.Kinds(), v1.RevisionKind, v1.VIPKind, v1.EventKind, v1.VolumeOperationKind, v1.TrialKind,
-	v1.CustomResourceDefinitionKind)
+	v1.CustomResourceDefinitionKind, v1.ClusterKind)
 
 const (
 	// probeInterval is the time between probes, and probeTimeout how long one may take.
