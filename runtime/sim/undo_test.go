@@ -52,7 +52,8 @@ func (s *appSite) namesWhatRuns() error {
 			if t.Spec.Service != name || t.Status.Phase != v1.TaskRunning || !t.Metadata.Deleted.IsZero() {
 				continue
 			}
-			if !why.IsCurrent(svc, t) && slices.Contains(named, "an earlier revision") {
+			isNoRelease := func(title string) bool { return title == "an earlier revision" || strings.HasPrefix(title, "its own ") }
+			if !why.IsCurrent(svc, t) && slices.ContainsFunc(named, isNoRelease) {
 				running = append(running, "") // any image will do
 			} else {
 				running = append(running, t.Spec.Image)
