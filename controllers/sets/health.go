@@ -156,7 +156,7 @@ func (r *run) reportMembers() {
 	if until, runs := why.ProbationOf(&v1.Set{Status: *r.status}); runs {
 		c.Message += ", " + why.DescribeProbation(until)
 	}
-	members, wait := why.AssessMembers(why.InputOf(r.tx), r.set.Metadata.Name), r.describeWindowWait()
+	members := why.AssessMembers(why.InputOf(r.tx), r.set.Metadata.Name)
 	allServe := members.Health == why.Healthy
 	if members.Reason == why.ReasonRequirementMissing {
 		// A leader from before 0.2.5 would take that reason for a phase, and judge the revision again.
@@ -166,8 +166,6 @@ func (r *run) reportMembers() {
 	case !allServe:
 		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: why.ReasonUnavailable, Message: short(members.Message)}
 		r.wake(reassessAfter)
-	case wait != "":
-		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: v1.ReasonWindow, Message: short(wait)}
 	case members.Health != why.Healthy:
 		c = meta.Condition{Type: c.Type, Status: meta.False, Reason: members.Reason, Message: short(members.Message)}
 	}
@@ -184,20 +182,6 @@ func (r *run) awaitsController() bool {
 		isMember := o.Metadata.Labels[v1.SetLabel] == r.set.Metadata.Name
 		return isMember && slices.ContainsFunc(why.Aspects(why.InputOf(r.tx), o), isProgressing)
 	})
-}
-
-// describeWindowWait names a service with a task that has missed the revision while its node was away, or returns "".
-func (r *run) describeWindowWait() string {
-	if len(r.policy.windows) == 0 {
-		return ""
-	}
-	for _, svc := range control.List[v1.Service](r.tx) {
-		updated := svc.Status.Conditions.Find(v1.ConditionUpdated)
-		if svc.Metadata.Labels[v1.SetLabel] == r.set.Metadata.Name && updated.Reason == v1.ReasonWindow {
-			return "service " + svc.Metadata.Name + ": " + updated.Message
-		}
-	}
-	return ""
 }
 
 // judgeRevision decides whether the applied revision is good or has failed.
