@@ -115,6 +115,7 @@ var movesData = regexp.MustCompile(`^backup (list|verify|extract|rm) \S+://| --f
 	`^cluster upgrade .|^(why|wait|delete) upgrade/|` +
 	`^site |^label site[ /]|^(delete|why) relay|` +
 	`^volume (import|export|adopt|reset|promote|rm --kept) | backups[/ ]| --pull|^image pull |^notification test |^why (notification|gitsource)/|` +
+	`^gitops (suspend|resume) --object |^patch gitsource/|^set image service/web web=registry|` +
 	`^cluster takeover|^node promote .*--role|^(gitops sync|bundle apply) .*--wait|^wait gitsource/|^certificate |^(why|describe) certificate/|^delete issuer/|(^|--context \S+ )ui( |$)`)
 
 // helps runs one command of a help text with the names of the demo cluster in it.

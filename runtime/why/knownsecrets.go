@@ -208,8 +208,12 @@ func secretRemedy(o meta.Object, key string) string {
 	case *v1.Certificate:
 		return "warrenctl certificate renew " + name
 	}
-	if set := o.Meta().Labels[v1.SetLabel]; set != "" {
+	overwrite := "warrenctl create secret " + name + " --overwrite --from-file DIR"
+	switch set := o.Meta().Labels[v1.SetLabel]; {
+	case set == v1.KioskSet, strings.HasPrefix(set, v1.GitSetPrefix), strings.HasPrefix(set, v1.BundleSetPrefix):
+		return "the manifests of set/" + set + ", or warrenctl gitops suspend --object secret/" + name + " && " + overwrite
+	case set != "":
 		return "the manifests of set/" + set // which would undo any other change
 	}
-	return "warrenctl create secret " + name + " --overwrite --from-file DIR"
+	return overwrite
 }

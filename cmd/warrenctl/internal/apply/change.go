@@ -129,11 +129,12 @@ func (x *change) warn(ctx context.Context) {
 	resource.Warn(x.p, x.plan.Findings)
 	var changed []meta.Object
 	for _, step := range x.plan.Steps {
-		if step.Action == manifest.Configured {
+		isAppliedByHand := x.options.Set == v1.KioskSet // as the manual advises for a large removal
+		if step.Action == manifest.Configured && !isAppliedByHand {
 			changed = append(changed, step.To)
 		}
 	}
-	resource.WarnGitManaged(x.p, ctx, x.s, changed)
+	resource.WarnManaged(x.p, ctx, x.s, changed)
 }
 
 func (x *change) noteDeletedData() {

@@ -127,6 +127,9 @@ func createObject(p *ctl.Program, c *cli.Context, o meta.Object, hint string, dr
 		return "", resource.WithApplyHint(err)
 	}
 	resource.Warn(p, plan.Findings)
+	if step := plan.Steps[0]; step.Action == manifest.Configured {
+		resource.WarnManaged(p, c.Context, s, []meta.Object{step.From})
+	}
 	return string(plan.Steps[0].Action), nil
 }
 

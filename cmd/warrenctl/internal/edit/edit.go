@@ -123,7 +123,7 @@ func saveEdited(p *ctl.Program, ctx context.Context, s store.Store, was meta.Obj
 		return fmt.Errorf("the text must describe only %s; edit cannot change names", ctl.RefName(was.Key().Kind, was.Meta().Name))
 	}
 	text := docs[0].Object
-	return resource.ModifyDeclared(p, ctx, s, []meta.Key{was.Key()}, func(o meta.Object) (string, error) {
+	return resource.Modify(p, ctx, s, []meta.Key{was.Key()}, func(o meta.Object) (string, error) {
 		if !resource.Unchanged(was, o) {
 			return "", fmt.Errorf("%s was changed by someone else in the meantime", ctl.RefName(was.Key().Kind, was.Meta().Name))
 		}

@@ -35,7 +35,7 @@ func ScaleCommand(p *ctl.Program) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return resource.ModifyDeclared(p, c.Context, s, keys, func(o meta.Object) (string, error) {
+			return resource.Modify(p, c.Context, s, keys, func(o meta.Object) (string, error) {
 				return x.scale(o.(*v1.Service))
 			})
 		},

@@ -40,15 +40,15 @@ func Command(p *ctl.Program) *cli.Command {
 			{Name: "diff", Usage: "show what a repository would change in the cluster", ArgsUsage: "NAME",
 				Flags: []cli.Flag{ctl.TimeoutFlag("how long to wait for the result")}, Action: p.Action(gitopsDiff),
 				Description: "Exit code 3 means that there are changes, 0 that there are none. This also works while the source is suspended."},
-			steer("suspend", "stop following a repository for now", func(s *v1.GitSource) (string, error) {
+			withOverride(p, steer("suspend", "stop following a repository for now, or override single objects", func(s *v1.GitSource) (string, error) {
 				s.Metadata.Annotate(v1.AnnotationSuspended, "true")
 				return "suspended", nil
-			}),
-			steer("resume", "resume following a repository", func(s *v1.GitSource) (string, error) {
+			})),
+			withRelease(p, steer("resume", "resume following a repository, or release single objects", func(s *v1.GitSource) (string, error) {
 				s.Metadata.Annotate(v1.AnnotationSuspended, "")
 				s.Spec.Suspend = false
 				return "resumed", nil
-			}),
+			})),
 		},
 	}
 }
@@ -149,8 +149,13 @@ func gitopsStatus(p *ctl.Program, c *cli.Context) error {
 	if len(all) == 0 {
 		p.Printf("the cluster follows no repository; see warrenctl help gitops\n")
 	}
+	overrides := resource.Overrides(c.Context, s)
 	for _, x := range all {
 		printGitSource(p, x, resource.RunningProbation(c.Context, s, x.Key()))
+		printOverrides(p, overrides, v1.GitSetPrefix+x.Metadata.Name)
+	}
+	if len(keys) == 0 {
+		printOtherOverrides(p, overrides, all)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func Delete(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) er
 	if err != nil {
 		return err
 	}
-	brought := gitManaged(c.Context, s, keys)
+	brought := managed(c.Context, s, keys)
 	findings, dryRun := CheckDeletion(c.Context, s, keys), c.Bool("dry-run")
 	rest := keys
 	if !dryRun {
@@ -43,7 +43,7 @@ func Delete(p *ctl.Program, c *cli.Context, s *client.Store, keys []meta.Key) er
 		}
 	}
 	Warn(p, findings)
-	WarnGitManaged(p, c.Context, s, brought)
+	WarnManaged(p, c.Context, s, brought)
 	return stopMigrations(c.Context, p, s, keys, dryRun)
 }
 

@@ -17,22 +17,6 @@ const maxAttempts = 8
 // Modify changes objects in one commit, all or none, and prints what was done to each. change modifies a copy and returns that
 // text. It is called again if somebody else has changed an object meanwhile.
 func Modify(p *ctl.Program, ctx context.Context, s store.Store, keys []meta.Key, change func(meta.Object) (string, error)) error {
-	_, err := modifyAndPrint(p, ctx, s, keys, change)
-	return err
-}
-
-// ModifyDeclared is like Modify for fields that manifests declare, and that any source therefore reverts.
-func ModifyDeclared(p *ctl.Program, ctx context.Context, s store.Store, keys []meta.Key,
-	change func(meta.Object) (string, error)) error {
-	changed, err := modifyAndPrint(p, ctx, s, keys, change)
-	if err == nil {
-		WarnFileManaged(p, changed)
-	}
-	return err
-}
-
-func modifyAndPrint(p *ctl.Program, ctx context.Context, s store.Store, keys []meta.Key,
-	change func(meta.Object) (string, error)) ([]meta.Object, error) {
 	checked := &checkedStore{Store: s, dryRun: p.DryRun, before: map[meta.Key]meta.Object{}}
 	text, changed, err := ModifySilently(ctx, checked, keys, func(o meta.Object) (string, error) {
 		was := o.Clone()
@@ -45,10 +29,10 @@ func modifyAndPrint(p *ctl.Program, ctx context.Context, s store.Store, keys []m
 	})
 	if err == nil {
 		p.Printf("%s", text)
-		WarnGitManaged(p, ctx, s, changed)
+		WarnManaged(p, ctx, s, changed)
 		Warn(p, checked.findings)
 	}
-	return changed, err
+	return err
 }
 
 // checkedStore collects the findings about updates. In a dry run it checks rights and validity, and stores nothing.

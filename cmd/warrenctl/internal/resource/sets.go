@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -34,49 +35,79 @@ func SetName(files []string) (string, error) {
 	return name, nil
 }
 
-// gitManaged returns the objects that come from a git repository. It makes one request if the cluster follows none.
-func gitManaged(ctx context.Context, s *client.Store, keys []meta.Key) (out []meta.Object) {
-	if sources, _, err := s.Only(v1.GitSourceKind.Name).List(ctx); err != nil || len(sources) == 0 {
+// managed returns those of some objects that belong to a set. It makes one request if the cluster has no source.
+func managed(ctx context.Context, s *client.Store, keys []meta.Key) (out []meta.Object) {
+	if sources, _, err := s.Only(v1.GitSourceKind.Name, v1.SetKind.Name).List(ctx); err != nil || len(sources) == 0 {
 		return nil
 	}
 	all, _, _ := s.Only(ctl.Collect(KindsOf(keys), NameOfKind)...).List(ctx) // no warning without read permission
 	for _, o := range all {
-		if strings.HasPrefix(SetLabel(o), v1.GitSetPrefix) && slices.Contains(keys, o.Key()) {
+		if SetLabel(o) != "" && o.Key().Kind != v1.TaskKind.Name && slices.Contains(keys, o.Key()) {
 			out = append(out, o)
 		}
 	}
 	return out
 }
 
-// WarnGitManaged warns that a repository will revert a manual change.
-func WarnGitManaged(p *ctl.Program, ctx context.Context, s store.Store, changed []meta.Object) {
-	told := map[string]bool{}
+// Overrides returns the overrides of the cluster, or none if it cannot be read.
+func Overrides(ctx context.Context, s store.Store) []v1.Override {
+	o, _ := s.Get(ctx, meta.Key{Kind: v1.ClusterKind.Name, Name: v1.ClusterName})
+	cluster, _ := o.(*v1.Cluster)
+	return v1.Overrides(cluster)
+}
+
+// IsOverridden reports whether the source of an object leaves it alone.
+func IsOverridden(all []v1.Override, o meta.Object) bool {
+	return slices.Contains(all, v1.Override{Set: SetLabel(o), Object: o.Key()})
+}
+
+// WarnManaged warns that a repository, a bundle or the kiosk directory will revert a manual change, and names the way out.
+func WarnManaged(p *ctl.Program, ctx context.Context, s store.Store, changed []meta.Object) {
+	overrides := sync.OnceValue(func() []v1.Override { return Overrides(ctx, s) })
+	bySet := map[string][]meta.Object{}
 	for _, o := range changed {
-		name, ok := strings.CutPrefix(SetLabel(o), v1.GitSetPrefix)
-		if !ok || told[name] {
-			continue
+		if set := SetLabel(o); set != "" && !IsOverridden(overrides(), o) {
+			bySet[set] = append(bySet[set], o)
 		}
-		told[name] = true
-		from, err := s.Get(ctx, meta.Key{Kind: v1.GitSourceKind.Name, Name: name})
-		if source, ok := from.(*v1.GitSource); err == nil && ok && !v1.IsSuspended(source) {
-			p.Note("%s comes from the repository of gitsource %s, which will revert this change; "+
-				"change it there, or first run: warrenctl gitops suspend %s",
-				ctl.RefName(o.Key().Kind, o.Meta().Name), name, name)
+	}
+	for _, set := range meta.SortedKeys(bySet) {
+		if origin := describeOrigin(ctx, s, set); origin != "" {
+			key := bySet[set][0].Key()
+			p.Note("%s comes from %s; change it there, or have an admin override it: %s",
+				ctl.RefName(key.Kind, key.Name), origin, overrideCommand(ctx, s, bySet[set]))
 		}
 	}
 }
 
-// WarnFileManaged warns that a bundle or the kiosk directory will revert a manual change.
-func WarnFileManaged(p *ctl.Program, changed []meta.Object) {
-	for _, o := range changed {
-		ref := ctl.RefName(o.Key().Kind, o.Key().Name)
-		if name, ok := strings.CutPrefix(SetLabel(o), v1.BundleSetPrefix); ok {
-			p.Note("%s comes from bundle %s; the next one will revert this change", ref, name)
-		} else if SetLabel(o) == v1.KioskSet {
-			p.Note("%s comes from the directory of warren run --manifests, "+
-				"which will revert this change when it is applied again", ref)
+// describeOrigin says which source reverts changes to the objects of a set, or returns "" if none does.
+func describeOrigin(ctx context.Context, s store.Store, set string) string {
+	if name, ok := strings.CutPrefix(set, v1.GitSetPrefix); ok {
+		from, _ := s.Get(ctx, meta.Key{Kind: v1.GitSourceKind.Name, Name: name})
+		if source, ok := from.(*v1.GitSource); ok && !v1.IsSuspended(source) {
+			return "the repository of gitsource " + name + ", which will revert this change"
 		}
+	} else if name, ok := strings.CutPrefix(set, v1.BundleSetPrefix); ok {
+		return "bundle " + name + "; the next one will revert this change"
+	} else if set == v1.KioskSet {
+		return "the directory of warren run --manifests, which will revert this change when it is applied again, as at a restart"
 	}
+	return ""
+}
+
+// overrideCommand returns the command that overrides some objects of one set.
+func overrideCommand(ctx context.Context, s store.Store, objects []meta.Object) string {
+	const shown = 5
+	command := "warrenctl gitops suspend"
+	for _, o := range objects[:min(len(objects), shown)] {
+		command += " --object " + ctl.RefName(o.Key().Kind, o.Key().Name)
+	}
+	if len(objects) > shown {
+		command += " --object ..."
+	}
+	if now, err := s.Get(ctx, objects[0].Key()); err != nil || !now.Meta().Deleted.IsZero() {
+		command += " --set " + SetLabel(objects[0])
+	}
+	return command
 }
 
 // WithApplyHint adds the next step to errors of apply.

@@ -105,8 +105,8 @@ func declare(p *ctl.Program, c *cli.Context) error {
 	}
 	p.Printf("%s %s\n", ref, plan.Steps[0].Action)
 	resource.Warn(p, plan.Findings)
-	if set := resource.SetLabel(u); set != "" && plan.Changes() > 0 {
-		p.Note("warning: %s belongs to the set %s, whose next revision overrides this change", ref, set)
+	if set := resource.SetLabel(u); set != "" && plan.Changes() > 0 && !isOverridden(c.Context, s, u) {
+		p.Note("warning: %s belongs to the set %s, whose next revision reverts this change; to prevent that: %s", ref, set, override)
 	}
 	starts := w.version != "" || c.Bool("resume") || c.Bool("ignore-health")
 	if !starts || c.Bool("no-wait") || c.Bool("pause") {
@@ -214,11 +214,18 @@ func applyFlags(c *cli.Context, spec *v1.UpgradeSpec) (err error) {
 	return validate(*spec)
 }
 
+// override is the command after which no source changes the Upgrade.
+const override = "warrenctl gitops suspend --object " + ref
+
+func isOverridden(ctx context.Context, s store.Store, u *v1.Upgrade) bool {
+	return resource.IsOverridden(resource.Overrides(ctx, s), u)
+}
+
 // checkKiosk refuses another release than that of the kiosk directory. A manager applies the directory whenever it
 // starts, so its own turn would take all nodes back.
 func checkKiosk(ctx context.Context, s store.Store, was, u *v1.Upgrade) error {
 	sameRelease := was.Spec.Version == u.Spec.Version && was.Spec.EffectiveImage() == u.Spec.EffectiveImage()
-	if sameRelease || resource.SetLabel(u) != v1.KioskSet {
+	if sameRelease || resource.SetLabel(u) != v1.KioskSet || isOverridden(ctx, s, u) {
 		return nil
 	}
 	_, err := s.Get(ctx, meta.Key{Kind: v1.SetKind.Name, Name: v1.KioskSet})
@@ -229,13 +236,13 @@ func checkKiosk(ctx context.Context, s store.Store, was, u *v1.Upgrade) error {
 		return err
 	}
 	return ctl.WithHint(fmt.Errorf("%s comes from the kiosk directory, which would revert this change", ref),
-		"change it there or, if no manager runs with --manifests any more: warrenctl delete set/%s", v1.KioskSet)
+		"change it there, or first run: %s; if no manager runs with --manifests any more: warrenctl delete set/%s", override, v1.KioskSet)
 }
 
 // checkRepository refuses a change that a repository would revert: the nodes would restart twice for nothing.
 func checkRepository(ctx context.Context, s store.Store, u *v1.Upgrade) error {
 	name, fromGit := strings.CutPrefix(resource.SetLabel(u), v1.GitSetPrefix)
-	if !fromGit {
+	if !fromGit || isOverridden(ctx, s, u) {
 		return nil
 	}
 	source, err := s.Get(ctx, meta.Key{Kind: v1.GitSourceKind.Name, Name: name})
@@ -246,5 +253,5 @@ func checkRepository(ctx context.Context, s store.Store, u *v1.Upgrade) error {
 		return err
 	}
 	return ctl.WithHint(fmt.Errorf("%s comes from gitsource %s, which would revert this change", ref, name),
-		"change it in the repository, or first run: warrenctl gitops suspend %s", name)
+		"change it in the repository, or first run: warrenctl gitops suspend %s, or %s", name, override)
 }

@@ -105,13 +105,15 @@ func warnManaged(p *ctl.Program, ctx context.Context, s store.Store, steps []man
 		}
 		set := resource.SetLabel(step.From)
 		if set != "" && changesOnlyNodeSettings(step) {
-			p.Note("%s comes from set %s, which will revert this change if its file has nodeSettings", refOf(step.From), set)
+			if !resource.IsOverridden(resource.Overrides(ctx, s), step.From) {
+				p.Note("%s comes from set %s, which will revert this change if its file has nodeSettings; "+
+					"to prevent that: warrenctl gitops suspend --object %[1]s", refOf(step.From), set)
+			}
 			continue
 		}
 		changed = append(changed, step.From)
 	}
-	resource.WarnFileManaged(p, changed)
-	resource.WarnGitManaged(p, ctx, s, changed)
+	resource.WarnManaged(p, ctx, s, changed)
 }
 
 func changesOnlyNodeSettings(step manifest.Step) bool {
