@@ -90,10 +90,8 @@ func (r *run) dataOf(key meta.Key) rollback.Data {
 	all := slices.Clone(control.Where[v1.Revision](r.tx, v1.ByService, key.Name))
 	slices.SortFunc(all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
 	// Not every change of a service makes a revision, and its first one is recorded only with the second.
-	for i, revision := range all[:min(len(all), max(len(originsOf(st, key.Name)), 1))] {
-		m := &revision.Metadata
-		isLater := i == 0 && m.Revision > c.Since || m.UID > c.Since
-		if !isLater || revision.Spec.Number == 1 {
+	for _, revision := range all[:min(len(all), max(len(originsOf(st, key.Name)), 1))] {
+		if revision.Metadata.Revision <= c.Since || revision.Spec.Number == 1 {
 			break
 		}
 		c.Revisions = append(c.Revisions, revision)

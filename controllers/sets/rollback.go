@@ -285,6 +285,11 @@ func (r *run) goesForward() bool {
 		} else if st.Good.Same(st.Applied) {
 			st.Since = c.Revision
 		}
+		for i, origin := range st.Origins { // or the next revision would not know of the versions that run again
+			if origin.Version.Same(v) {
+				st.Origins[i].Since = max(origin.Since, st.Since)
+			}
+		}
 		st.Applied, st.AppliedAt, st.Incomplete, st.Changed = v, now, c.More, maps.Clone(judged)
 		watch(st, c, now)
 		st.Retry = retry
