@@ -100,9 +100,9 @@ func TestShopsWithoutALogin(t *testing.T) {
 	all.run(inTill("mkdir", "/run/updates/lock")...)
 	opens := time.Now().Add(time.Minute).Truncate(time.Minute)
 	all.setWindow(opens)
-	all[0].awaits("till:2", "get", "service/till", "-o", "yaml")
+	all[0].awaits("waits for the update lock", "describe", "gitsource/shops")
 	if now := time.Now(); now.Before(opens) {
-		t.Errorf("the release was applied at %s, before the window at %s", now, opens)
+		t.Errorf("the release asked for the lock at %s, before the window at %s", now, opens)
 	}
 	all.await("update lock", "why", "service/till")
 	checkUntouched()
