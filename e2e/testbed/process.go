@@ -19,6 +19,7 @@ type Kind string
 // Kinds of processes.
 const (
 	Warren Kind = "warren" // the node itself
+	Guard  Kind = "guard"  // ends a task with its lease
 	Shim   Kind = "shim"   // the parent of one task or of several
 	Runc   Kind = "runc"   // working on a task, for a moment
 	Task   Kind = "task"   // a process inside a task
@@ -169,6 +170,8 @@ func (p *Process) classify(exe, cgroupTask, spaceTask string) {
 		p.Task = spaceTask
 	}
 	switch {
+	case len(p.Args) > 1 && p.Args[1] == "guard-lease":
+		p.Kind = Guard
 	case strings.Contains(program, "shim") || len(p.Args) > 0 && strings.Contains(filepath.Base(p.Args[0]), "shim"):
 		p.Kind = Shim
 		if i := slices.Index(p.Args, "-id"); i >= 0 && i+1 < len(p.Args) {

@@ -284,6 +284,9 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	if err := c.checkNotForced(); err != nil {
 		return err
 	}
+	if err := c.guardLease(&want, pid); err != nil {
+		return err
+	}
 	c.awaitExit(pid)
 	r, err := c.h.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: c.name})
 	if err != nil {

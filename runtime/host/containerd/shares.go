@@ -106,6 +106,9 @@ func (s *servers) mountShares(t host.Task, w *worker) error {
 		if err == nil || errors.Is(err, errInvalid) {
 			return err
 		}
+		if len(t.Template.LAN) > 0 { // without a lease, its successor on another node may need the addresses
+			err = errors.Join(err, w.detachLAN())
+		}
 		if !hasShare {
 			w.tries = min(w.tries, 3) // asking is cheap, and a database is waiting
 		}

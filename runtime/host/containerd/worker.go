@@ -51,6 +51,7 @@ type worker struct {
 	unstarted   bool               // the attempt has no running process yet, and was not reported as failed
 	leftovers   bool               // a container, task or snapshot of an earlier attempt may have to be removed
 	released    *record            // the record for which an ended container has given up all that it held
+	guarded     *record            // the record whose process is known to have a guard, if it has a lease
 	warnedUID   int64              // the last task that warnOnce has looked at
 	tries       int                // failed steps in a row
 	stopProbes  context.CancelFunc // nil if none run
@@ -98,6 +99,7 @@ func (w *worker) step() bool {
 		w.stopFailed(host.ReasonNamespaceLost, "stopped for a restart of "+want.Namespaces.Owner)
 	default:
 		w.followDevices(want)
+		w.adoptLease(want)
 		w.adoptLAN(want)
 		w.adoptAPISocket(want)
 		w.followUpdateLock(want)
@@ -299,7 +301,7 @@ func (w *worker) createAttempt(want host.Task, img *images.Image) {
 		w.failStart(want, err)
 		return
 	}
-	w.unstarted = false
+	w.unstarted, w.guarded = false, w.rec
 	w.h.rememberHostData(&want)
 	w.watchRunning(false)
 	w.measureStart("started", time.Since(since))

@@ -18,12 +18,17 @@ import (
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
 
+	"warren.io/warren/runtime/host/containerd/internal/leaseguard"
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
 )
 
 var sharedSocket = flag.String(sharedshim.Flag[1:], "", "serve several containers at this inherited socket")
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == leaseguard.Command {
+		leaseguard.Main(os.Args[2:])
+		return
+	}
 	shared := len(os.Args) > 1 && os.Args[1] == sharedshim.Flag // RunShim parses the flags
 	if shared {
 		syscall.CloseOnExec(3)

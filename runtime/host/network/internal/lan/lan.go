@@ -15,11 +15,12 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/internal/arp"
 	"warren.io/warren/runtime/internal/chans"
 )
 
 // linkGroup marks the links that this package creates, from their first instant.
-const linkGroup = 0x574c414e
+const linkGroup = arp.TaskLinkGroup
 
 // config is a parsed v1.LANInterface.
 type config struct {
