@@ -3,6 +3,8 @@
 package volumes
 
 import (
+	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -296,47 +298,87 @@ func TestInnocentEventsAreNoDamage(t *testing.T) {
 	}
 }
 
+// rewrite overwrites one page of 8 KiB in each stride of a file from an offset on, as a database does, and returns them.
+func (c *card) rewrite(name string, from, to, stride int64) (pages map[int64][]byte) {
+	f, err := os.OpenFile(c.file(name), os.O_WRONLY|os.O_CREATE, 0o600)
+	c.ok(err)
+	pages = map[int64][]byte{}
+	for at := from; at < to; at += stride {
+		pages[at] = make([]byte, 8<<10)
+		_, _ = rand.Read(pages[at]) // it never fails
+		_, err := f.WriteAt(pages[at], at)
+		c.ok(err)
+	}
+	c.ok(f.Sync(), f.Close())
+	return pages
+}
+
+// The volume takes more than half of the disk. Both nodes write all over its table, and the new primary goes on until
+// no block is as it was.
 func TestEqualNodeBecomesTheStandbyAgain(t *testing.T) {
+	const table, page = 64 << 20, 8 << 10
 	for name, c := range map[string]struct {
-		disk                 string
-		pooled, tableDiffers bool
-		kept                 string
+		disk      string
+		pooled    bool
+		newStride int64 // of the new primary's writes before the old one returns
+		needsUser bool
 	}{
-		"pool":           {"2G", true, true, "db-diverged-15"},
-		"ext4":           {"128M", false, false, "db-partial-15"},
-		"ext4, one file": {"128M", false, true, "db-diverged-15"},
+		"pool":                {"2G", true, 256 << 10, false},
+		"ext4":                {"128M", false, 256 << 10, false},
+		"ext4, all rewritten": {"128M", false, 2 * page, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			const table = 70 << 20
 			n1, n2 := ordersPair(t, c.disk, c.pooled)
-			n1.ok(os.WriteFile(n1.file("table"), []byte(strings.Repeat("x", table)), 0o600), n2.copyOnce())
+			n1.rewrite("table", 0, table, page)
+			n1.ok(n2.copyOnce())
 			if c.pooled {
 				n1.run("fallocate", "-l", fmt.Sprint(int64(n1.pool().Leeway())), filepath.Join(n1.dataDir, "filler"))
-				n1.run("fallocate", "-l", fmt.Sprint(int64(spaceOf(n1.pool()).free-table/2)), n1.beside(n1.file(""), "filler"))
+				space := spaceOf(n1.pool())
+				forTasks := (space.used + space.free) / 50
+				n1.run("fallocate", "-l", fmt.Sprint(int64(space.free-forTasks-table/2)), n1.beside(n1.file(""), "filler"))
 			}
 			n1.write("never copied")
-			if c.tableDiffers {
-				n1.ok(os.Truncate(n1.file("table"), table+1))
-			}
+			lost := n1.rewrite("table", 5*page, table, 1<<20)
 			n2.await(n2.view(firstLayout, 15, host.MovePromote), isDone)
 			l := layout{primary: "n2", standby: "n1", turn: 20, failover: 15}
 			n2.await(n2.view(l, 16, ""), isMade)
+			n2.rewrite("table", 0, table, c.newStride)
 
 			v := n1.view(l, 16, host.MoveFollow)
 			v.Used, v.Pooled = table, c.pooled
 			err := n1.copyFor(v)
-			if got := read(t, n1.find(keptDir, c.kept, contentDir)); got != "never copied" {
-				t.Errorf("the kept data has %q", got)
+			keptAs := func(id string) {
+				t.Helper()
+				if got := read(t, n1.find(keptDir, id, contentDir)); got != "never copied" {
+					t.Errorf("%s has %q", id, got)
+				}
+				data, err := os.ReadFile(n1.find(keptDir, id, contentDir, "table"))
+				n1.ok(err)
+				for at, want := range lost {
+					if !bytes.Equal(data[at:at+page], want) {
+						t.Fatalf("%s lacks the page at %d, which no other node has", id, at)
+					}
+				}
 			}
-			if needsUser := !c.pooled && c.tableDiffers; needsUser {
-				if err == nil || !strings.Contains(err.Error(), "volume rm --kept "+c.kept) {
+			if c.pooled || c.needsUser { // it stays whole for as long as giving up a part gains nothing
+				keptAs("db-diverged-15")
+			}
+			if c.needsUser {
+				if err == nil || !strings.Contains(err.Error(), "volume rm --kept db-diverged-15") {
 					t.Fatalf("error = %v, want the way out", err)
 				}
-				n1.ok(n1.RemoveKept(c.kept), Sync(n1.dir))
+				n1.ok(n1.RemoveKept("db-diverged-15"), Sync(n1.dir))
 				err = n1.copyFor(v)
 			}
 			n1.ok(err)
+			for from := int64(0); from < table; from += table / 8 {
+				n2.rewrite("table", from, from+table/8, page)
+				n1.ok(n1.copyFor(v))
+			}
 			n1.run("diff", "-r", n1.replica("db-7").Dir, n2.path("db-7"))
+			if !c.needsUser {
+				keptAs("db-partial-15")
+			}
 		})
 	}
 }

@@ -240,6 +240,11 @@ func (f *follower) fetch(ctx context.Context, v host.Volume) (at time.Time, caug
 	if err == nil {
 		return at, reply.CaughtUp, nil
 	}
+	if isFull(err) && f.store.dropCommon(ctx, v) {
+		f.memory = blocks.Memory{}
+		f.store.Notify()
+		return f.fetch(ctx, v)
+	}
 	f.store.log.V(1).Info("a copy for the standby has failed", "volume", v.Name, "cause", err.Error())
 	if ctx.Err() != nil || isBrokenConnection(err) {
 		return at, false, fmt.Errorf("node %s does not answer on TCP port %d inside the mesh", v.From, host.ImagePort)

@@ -1,12 +1,14 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -17,9 +19,10 @@ import (
 )
 
 // A node that returns after a failover may have no room for a copy beside the data that it keeps. The copy then takes
-// what the two have in common: by sharing blocks, or else by taking the files that the new primary has, too.
+// what the two have in common: by sharing blocks, or else by taking the files and blocks that the new primary has, too.
+// The kept data never loses what only this node had when it returned.
 
-// The names of kept data end in these. Partial data has given up files, and must not pass for a whole volume.
+// The names of kept data end in these. Partial data has given up files or blocks, and must not pass for a whole volume.
 const divergedSuffix, partialSuffix = "-diverged", "-partial"
 
 // keptAtFailover returns the directory that this node has last put aside for a failover or a restore, or "".
@@ -36,13 +39,30 @@ func (k *Store) keptAtFailover(v host.Volume) (dir string) {
 	return dir
 }
 
-// isCrowdedOut reports whether the first copy after a failover does not fit beside the kept data.
+// isCrowdedOut reports whether the copy after a failover has yet to be made, and does not fit beside the kept data.
 func (k *Store) isCrowdedOut(v host.Volume) bool {
-	if _, whole := k.wholeCopy(v.ID()); whole || k.keptAtFailover(v) == "" {
+	if _, whole := k.wholeCopy(v.ID()); whole {
 		return false
 	}
-	top := k.copyDir(v.ID())
-	return k.checkSpaceFreeing(v.Used+v.Used/10-DiskUsage(top), top) != nil // the status rounds by a tenth
+	kept, top := k.keptAtFailover(v), k.copyDir(v.ID())
+	if kept == "" {
+		return false
+	}
+	need := v.Used + v.Used/10 // the status rounds by a tenth
+	if k.storageOf(kept) == v1.StoragePlain {
+		return k.checkSpaceFreeing(need-DiskUsage(top), top) != nil
+	}
+	// A copy that shares its blocks takes no room at first, but all of it once the primary has rewritten them.
+	return !mayFit(max(need, DiskUsage(kept)), kept) || !mayFit(need-DiskUsage(top), top)
+}
+
+// mayFit is like CheckSpace, but does not grow a pool.
+func mayFit(need int64, dir string) bool {
+	var disk unix.Statfs_t
+	if unix.Statfs(dir, &disk) != nil {
+		return true // the round reports that
+	}
+	return need+int64(disk.Blocks)*disk.Bsize/50 <= int64(disk.Bavail)*disk.Bsize+RoomToGrow(dir)
 }
 
 // reuseKept begins the copy from the kept data. conn leads to the primary's Sender, and is useless afterwards.
@@ -54,29 +74,52 @@ func (k *Store) reuseKept(ctx context.Context, v host.Volume, conn io.ReadWriter
 	if damage, _ := k.readDamage(filepath.Base(kept)); damage.Sign != "" { // the copy would get the bad sectors
 		return nil
 	}
-	from := filepath.Join(kept, contentDir)
-	if k.storageOf(kept) != v1.StoragePlain {
+	from, sharesBlocks := filepath.Join(kept, contentDir), k.storageOf(kept) != v1.StoragePlain
+	if sharesBlocks {
 		if err := k.restartCopyBeside(v, kept); err != nil {
 			return err
 		}
 		k.seedCopy(ctx, from, k.replica(v.ID()).Dir)
-		return nil
 	}
-	if readMark(kept).WasCopy { // a database is of no use without all of its files
+	if readMark(kept).WasCopy { // it may be the last good state of a database, which is of no use in parts
 		return nil
 	}
 	common, err := blocks.CommonFiles(ctx, conn, from)
 	if err != nil || len(common) == 0 {
 		return err
 	}
-	missing := v.Used - DiskUsage(k.copyDir(v.ID()))
-	for _, e := range common {
-		missing -= e.Size
+	if sharesBlocks {
+		return writeCommon(kept, common)
 	}
-	if wouldFit := CheckSpace(missing, kept) == nil; !wouldFit { // the kept data is worth more whole
+	needed := neededOf(common, v.Used-DiskUsage(k.copyDir(v.ID())), v.Used/10, kept)
+	if needed == nil { // the kept data is worth more whole
 		return nil
 	}
-	return k.takeFiles(v, kept, common)
+	return k.takeCommon(ctx, v, kept, needed)
+}
+
+// neededOf returns what a copy has to take from kept data to get the missing bytes, or nil if all of it would not do.
+// That is every equal file, and as few as possible of those that differ. They also make some spare room if they can.
+func neededOf(common []blocks.CommonFile, missing, spare int64, kept string) (needed []blocks.CommonFile) {
+	var differing []blocks.CommonFile
+	for _, f := range common {
+		if f.Whole {
+			needed, missing = append(needed, f), missing-f.Size
+		} else {
+			differing = append(differing, f)
+		}
+	}
+	slices.SortFunc(differing, func(a, b blocks.CommonFile) int { return cmp.Compare(b.Bytes(), a.Bytes()) })
+	for _, f := range differing {
+		if CheckSpace(missing+spare, kept) == nil {
+			break
+		}
+		needed, missing = append(needed, f), missing-f.Bytes()
+	}
+	if CheckSpace(missing, kept) != nil {
+		return nil
+	}
+	return needed
 }
 
 // restartCopyBeside makes a copy that is not whole begin anew, on the file system of another directory.
@@ -88,29 +131,42 @@ func (k *Store) restartCopyBeside(v host.Volume, other string) error {
 	return k.prepareCopy(v)
 }
 
-// takeFiles moves files from kept data into the copy. It can be repeated after a crash.
-func (k *Store) takeFiles(v host.Volume, kept string, files []*blocks.Entry) error {
-	k.keptMu.Lock()
-	defer k.keptMu.Unlock()
+// markPartial renames kept data that is about to give something up, and returns its content. The caller holds keptMu.
+func (k *Store) markPartial(v host.Volume, kept string) (content string, _ error) {
 	_, number := v1.ParseDataID(filepath.Base(kept))
 	id := v1.DataID(v.Name+partialSuffix, number)
 	if filepath.Base(kept) != id {
+		if err := k.rename(kept, keptDir, id); err != nil {
+			return "", err
+		}
+		k.Warn(v.Name, "DataKept", fmt.Sprintf("there is no room for a copy beside the kept data %s; it is now %s, "+
+			"and has only what differed from the data on node %s", filepath.Base(kept), id, v.From))
+	}
+	return k.find(keptDir, id, contentDir), nil
+}
+
+// takeCommon moves files and blocks from kept data into the copy. It can be repeated after a crash.
+func (k *Store) takeCommon(ctx context.Context, v host.Volume, kept string, files []blocks.CommonFile) error {
+	defer k.Notify()
+	k.keptMu.Lock()
+	defer k.keptMu.Unlock()
+	if isFirstTry := nameOf(filepath.Base(kept)) != v.Name+partialSuffix; isFirstTry {
 		if err := k.restartCopyBeside(v, kept); err != nil {
 			return err
 		}
-		if err := k.rename(kept, keptDir, id); err != nil {
-			return err
-		}
-		k.Warn(v.Name, "DataKept", fmt.Sprintf("there is no room for a copy beside the kept data %s; it is now %s, "+
-			"and has only the files that differ from those on node %s", filepath.Base(kept), id, v.From))
-		defer k.Notify()
 	}
-	replica, partial := k.replica(v.ID()), k.find(keptDir, id, contentDir)
-	if err := replica.Forget(); err != nil {
+	partial, err := k.markPartial(v, kept)
+	replica := k.replica(v.ID())
+	if err := errors.Join(err, replica.Forget()); err != nil {
 		return err
 	}
-	for _, e := range files {
-		if err := takeFile(partial, replica.Dir, e.Path); err != nil {
+	for _, f := range files {
+		if f.Whole {
+			err = takeFile(partial, replica.Dir, f.Path)
+		} else {
+			err = takeBlocks(ctx, partial, replica.Dir, f)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -143,11 +199,12 @@ func makeDirIn(top, dir string) error {
 	return root.MkdirAll(dir, 0o700)
 }
 
+func isFull(err error) bool { return errors.Is(err, host.ErrNoSpace) || errors.Is(err, unix.ENOSPC) }
+
 // blameKept adds the way out to a lack of space in which kept data has a part.
 func (k *Store) blameKept(v host.Volume, err error) error {
 	kept := k.keptAtFailover(v)
-	isFull := errors.Is(err, host.ErrNoSpace) || errors.Is(err, unix.ENOSPC)
-	if kept == "" || !isFull {
+	if kept == "" || !isFull(err) {
 		return err
 	}
 	return fmt.Errorf("%w, which keeps earlier data that may exist nowhere else; to give that up: warrenctl volume rm --kept %s",

@@ -14,6 +14,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/volume/blocks"
+	"warren.io/warren/runtime/internal/volume/fsxattr"
 	"warren.io/warren/runtime/internal/volume/standby"
 	"warren.io/warren/runtime/mirror"
 )
@@ -148,8 +149,23 @@ func (k *Store) seedCopy(ctx context.Context, from, to string) {
 	if !mirror.CanReflink(from, filepath.Dir(to)) && checkRoomForCopy(from, to) != nil {
 		return
 	}
+	limitCopyOnWrite(to)
 	if _, err := mirror.Pass(ctx, from, to, mirror.Options{Progress: progress}); err != nil {
 		k.log.Info("the standby fetches data that it cannot copy locally", "cause", err.Error())
+	}
+}
+
+// limitCopyOnWrite keeps XFS from setting aside 128 KiB for each write to a shared block in the new files of a directory.
+// The scattered changes of a database would take many times their size.
+func limitCopyOnWrite(dir string) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	if a, err := fsxattr.Get(f); err == nil {
+		a.Flags, a.CowExtentSize = a.Flags|fsxattr.HasCowExtentSize, 4<<10
+		_ = fsxattr.Set(f, a) // other file systems have no such setting
 	}
 }
 

@@ -8,9 +8,27 @@ import (
 	"io"
 )
 
-// CommonFiles returns the files of a directory that the Sender at the other end of conn has, too, with the same path,
-// metadata and content. It takes the traffic of a round, but stores nothing, and pauses no writer.
-func CommonFiles(ctx context.Context, conn io.ReadWriter, dir string) (common []*Entry, _ error) {
+// CommonFile is a file that two trees have at the same path, with the same data in some places.
+type CommonFile struct {
+	Path string
+	Size int64
+	// Whole is set if the two have the same content and metadata.
+	Whole bool
+	// Ranges are the start and end of each place, in order. They leave out holes.
+	Ranges [][2]int64
+}
+
+// Bytes returns the size of the common data.
+func (f CommonFile) Bytes() (sum int64) {
+	for _, r := range f.Ranges {
+		sum += r[1] - r[0]
+	}
+	return sum
+}
+
+// CommonFiles returns what a directory has in common with the tree of the Sender at the other end of conn. It takes
+// the traffic of a round, but stores nothing, and pauses no writer.
+func CommonFiles(ctx context.Context, conn io.ReadWriter, dir string) (common []CommonFile, _ error) {
 	if err := greet(conn); err != nil {
 		return nil, err
 	}
@@ -26,11 +44,39 @@ func CommonFiles(ctx context.Context, conn io.ReadWriter, dir string) (common []
 	}
 	other := theirs.cursor()
 	for _, e := range ours.Entries {
-		if same := other.find(e.Path); same != nil && e.HasData() && e.sameContent(same) {
-			common = append(common, e)
+		same := other.find(e.Path)
+		if same == nil || !e.HasData() || !same.HasData() {
+			continue
+		}
+		f := CommonFile{Path: e.Path, Size: e.Size, Whole: e.sameContent(same)}
+		if f.Ranges, err = commonRanges(e, same); err != nil {
+			return nil, err
+		}
+		if f.Whole || len(f.Ranges) > 0 {
+			common = append(common, f)
 		}
 	}
 	return common, nil
+}
+
+func commonRanges(ours, theirs *Entry) (all [][2]int64, _ error) {
+	var reader groupReader
+	other := group{number: -1}
+	err := ours.Blocks.Each(func(n int64, h Hash) (err error) {
+		if other.number != n/groupBlocks {
+			other, err = reader.read(theirs.Blocks, n/groupBlocks)
+		}
+		start, end := n*Size, min((n+1)*Size, ours.Size)
+		switch last := len(all) - 1; {
+		case err != nil, other.hashes[n%groupBlocks] != h:
+		case last >= 0 && all[last][1] == start:
+			all[last][1] = end
+		default:
+			all = append(all, [2]int64{start, end})
+		}
+		return err
+	})
+	return all, err
 }
 
 // fetchIndex asks for a round from a base, and drops its blocks.
