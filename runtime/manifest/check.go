@@ -44,6 +44,7 @@ const (
 	HostPathRefused    FindingReason = "HostPathRefused"
 	JobFailed          FindingReason = "JobFailed"
 	KeyMissing         FindingReason = "KeyMissing"
+	NoTakeover         FindingReason = "NoTakeover"
 	NotUndone          FindingReason = "NotUndone"
 	PlainStorage       FindingReason = "PlainStorage"
 	PortKept           FindingReason = "PortKept"
@@ -117,6 +118,7 @@ func check(plan Plan, o Options, before State) ([]Finding, error) {
 			c.stricterSchema(step)
 		}
 	}
+	c.standbys()
 	c.unusedSeeds()
 	c.oldAddresses()
 	c.changedNetworks()
