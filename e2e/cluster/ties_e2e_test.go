@@ -1,0 +1,195 @@
+//go:build e2e
+
+package cluster
+
+import (
+	"bytes"
+	"crypto/rand"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/harness"
+	"warren.io/warren/e2e/testbed"
+	"warren.io/warren/runtime/why"
+)
+
+// startTwoWorkers returns a manager that runs no tasks, and two equal workers.
+func startTwoWorkers(t *testing.T, flags ...string) (c *cluster, m, a, b *machine) {
+	t.Helper()
+	c = newCluster(t)
+	m, a, b = c.machine("m"), c.machine("a"), c.machine("b")
+	a.Flags, b.Flags = flags, flags
+	m.StartManager()
+	m.AwaitNodes(v1.NodeReady, "m")
+	a.Join(m)
+	b.Join(m)
+	m.AwaitNodes(v1.NodeReady, "a", "b")
+	m.Ctl("node", "cordon", "m")
+	m.ImportImage(m)
+	return c, m, a, b
+}
+
+// awaitTaskOn returns the ready task on a node.
+func (m *machine) awaitTaskOn(node string) (task *v1.Task) {
+	m.T.Helper()
+	m.Await("a task is ready on "+node, func() bool {
+		for _, x := range tasksOn(m.readyTasks(), node) {
+			if x.Metadata.Deleted.IsZero() {
+				task = &x
+			}
+		}
+		return task != nil
+	})
+	return task
+}
+
+func fileOf(task *v1.Task, name string) string {
+	return fmt.Sprintf("/proc/%d/root%s", task.Status.PID, name)
+}
+
+func (m *machine) runsHello() bool {
+	all, err := m.Processes(testbed.Task)
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	return slices.ContainsFunc(all, func(p testbed.Process) bool { return slices.Contains(p.Args, "-rows") })
+}
+
+// TestLeaseOutlastsWarrenAndShim kills both beside a writer that logs nothing, and so does not notice. Its successor
+// does not overlap with it, and has its host name and its LAN address.
+func TestLeaseOutlastsWarrenAndShim(t *testing.T) {
+	t.Parallel()
+	c, m, a, b := startTwoWorkers(t)
+	m.Ctl("cluster", "set", "allow="+string(v1.AllowHostNetwork))
+	octets := a.Address.Addr().As4()
+	octets[3] = 100
+	address := netip.PrefixFrom(netip.AddrFrom4(octets), a.Address.Bits())
+	volume := "spec: {node: a, standby: {every: 10s, node: b, failover: Automatic, maxLoss: 2m}}\n---"
+	identity := fmt.Sprintf("  hostname: 'db-{{.Node.Name}}'\n  lan: [{address: %s}]\n", address)
+	m.Apply(strings.Replace(rows, "---", volume, 1)+identity, "--wait")
+	m.awaitStandby("b")
+	m.Await("b can take over", func() bool { return why.CanFailOver(&v1.Volume{Status: m.volumeStatus("db")}) })
+
+	c.succeed(a.Kill(testbed.Warren))
+	c.succeed(a.Kill(testbed.Shim))
+	if !a.runsHello() {
+		t.Fatal("the writer has died with its shim, so nothing is tested")
+	}
+	m.Await("the writer runs on b", b.runsHello)
+	if a.runsHello() {
+		t.Fatal("the writer runs on both nodes")
+	}
+	name, err := os.ReadFile(fileOf(m.awaitTaskOn("b"), "/etc/hostname"))
+	if got := strings.TrimSpace(string(name)); err != nil || got != "db-a" {
+		t.Errorf("the host name on b is %q (%v), want db-a", got, err)
+	}
+	m.Await("it answers at its LAN address", func() bool { return m.rows("GET", address.Addr().String()) == "0" })
+
+	c.succeed(b.Kill(testbed.Warren))
+	c.succeed(b.Kill(testbed.Shim))
+	c.succeed(b.Kill(testbed.Guard))
+	m.Await("the kernel has ended the writer", func() bool { return !b.runsHello() })
+}
+
+const savesAtStop = `apiVersion: warren.io/v1
+kind: Config
+metadata: {name: conf}
+spec: {data: {app.conf: "1"}}
+---
+apiVersion: warren.io/v1
+kind: Service
+metadata: {name: till}
+spec:
+  image: warren.io/hello:1
+  args: [-stop-slow, 10s]
+  stopGracePeriod: 20s
+  mounts: [{path: /etc/app, config: conf, writable: true}]
+`
+
+// TestFilesSavedAtStopStay drains a task that first writes to its upload while it stops.
+func TestFilesSavedAtStopStay(t *testing.T) {
+	t.Parallel()
+	c, m, _, _ := startTwoWorkers(t)
+	m.Apply(savesAtStop, "--wait")
+	first := m.readyTasks()[0]
+	m.Ctl("patch", "node/"+first.Spec.Node, "-p", `{"spec": {"unschedulable": true, "drain": "`+string(v1.DrainGentle)+`"}}`)
+	m.Await("the task stops", func() bool {
+		for _, x := range harness.Items[v1.Task](m, "tasks") {
+			if x.Metadata.Name == first.Metadata.Name {
+				return x.Status.Reason == v1.ReasonStopping
+			}
+		}
+		return false
+	})
+	c.succeed(os.WriteFile(fileOf(&first, "/etc/app/state"), []byte("saved"), 0o644))
+	next := m.awaitTaskOn(first.Spec.Node)
+	if got, err := os.ReadFile(fileOf(next, "/etc/app/state")); string(got) != "saved" {
+		t.Errorf("%s has %q (%v)", next.Metadata.Name, got, err)
+	}
+}
+
+// TestEqualNodeStaysTheStandby has a table that takes more than half of each pool. Both nodes write all over it, and
+// the new primary then rewrites all of it.
+func TestEqualNodeStaysTheStandby(t *testing.T) {
+	t.Parallel()
+	const size, page = 256 << 20, 8 << 10
+	c, m, a, b := startTwoWorkers(t, "--volume-pool", "512Mi")
+	m.Apply(strings.Replace(rows, "---", "spec: {node: a, standby: {every: 10s, node: b}}\n---", 1), "--wait")
+	rewrite := func(task *v1.Task, from, to, stride int64) (last []byte) {
+		table, err := os.OpenFile(fileOf(task, "/data/table"), os.O_WRONLY|os.O_CREATE, 0o600)
+		c.succeed(err)
+		defer table.Close()
+		last = make([]byte, page)
+		for at := from; at < to; at += stride {
+			_, _ = rand.Read(last) // it never fails
+			_, err := table.WriteAt(last, at)
+			c.succeed(err)
+		}
+		c.succeed(table.Sync())
+		return last
+	}
+	hasPage := func(on *machine, dir string, at int64, want []byte) bool {
+		found, _ := filepath.Glob(filepath.Join(on.DataDir, "volumes", dir, "*", "table")) // the pattern is valid
+		if len(found) != 1 {
+			return false
+		}
+		table, err := os.Open(found[0])
+		if err != nil {
+			return false
+		}
+		defer table.Close()
+		got := make([]byte, page)
+		_, err = table.ReadAt(got, at)
+		return err == nil && bytes.Equal(got, want)
+	}
+	awaitCopy := func(on *machine, at int64, want []byte) {
+		t.Helper()
+		m.Await(fmt.Sprint(on.Name, " has the page at ", at), func() bool { return hasPage(on, ".coming-*", at, want) })
+		m.awaitStandby(on.Name)
+	}
+	awaitCopy(b, size-page, rewrite(m.awaitTaskOn("a"), 0, size, page))
+
+	onA := m.awaitTaskOn("a")
+	c.succeed(a.Kill(testbed.Warren)) // from here on, what is written on a is lost
+	lost := rewrite(onA, 1<<20-page, size, 1<<20)
+	c.succeed(a.Reboot())
+	m.AwaitNodes(v1.NodeDown, "a")
+	m.Ctl("volume", "promote", "db", "--yes")
+	onB := m.awaitTaskOn("b")
+	last := rewrite(onB, 0, size, 512<<10)
+	a.Start("run")
+	awaitCopy(a, size-512<<10, last)
+
+	for from := int64(0); from < size; from += size / 4 {
+		awaitCopy(a, from+size/4-page, rewrite(onB, from, from+size/4, page))
+	}
+	if !hasPage(a, "kept/db-partial-*", size-page, lost) {
+		t.Errorf("a has not kept the last page that only it had:\n%s", m.Ctl("volume", "kept"))
+	}
+}
