@@ -100,8 +100,8 @@ func (k *Store) reuseKept(ctx context.Context, v host.Volume, conn io.ReadWriter
 
 // neededOf returns what a copy has to take from kept data to get the missing bytes, or nil if all of it would not do.
 // That is every equal file, and as few as possible of those that differ. They also make some spare room if they can.
-func neededOf(common []blocks.CommonFile, missing, spare int64, kept string) (needed []blocks.CommonFile) {
-	var differing []blocks.CommonFile
+func neededOf(common []blocks.Overlap, missing, spare int64, kept string) (needed []blocks.Overlap) {
+	var differing []blocks.Overlap
 	for _, f := range common {
 		if f.Whole {
 			needed, missing = append(needed, f), missing-f.Size
@@ -109,7 +109,7 @@ func neededOf(common []blocks.CommonFile, missing, spare int64, kept string) (ne
 			differing = append(differing, f)
 		}
 	}
-	slices.SortFunc(differing, func(a, b blocks.CommonFile) int { return cmp.Compare(b.Bytes(), a.Bytes()) })
+	slices.SortFunc(differing, func(a, b blocks.Overlap) int { return cmp.Compare(b.Bytes(), a.Bytes()) })
 	for _, f := range differing {
 		if CheckSpace(missing+spare, kept) == nil {
 			break
@@ -146,7 +146,7 @@ func (k *Store) markPartial(v host.Volume, kept string) (content string, _ error
 }
 
 // takeCommon moves files and blocks from kept data into the copy. It can be repeated after a crash.
-func (k *Store) takeCommon(ctx context.Context, v host.Volume, kept string, files []blocks.CommonFile) error {
+func (k *Store) takeCommon(ctx context.Context, v host.Volume, kept string, files []blocks.Overlap) error {
 	defer k.Notify()
 	k.keptMu.Lock()
 	defer k.keptMu.Unlock()

@@ -42,7 +42,7 @@ func openIn(top, name string, flags int) (*os.File, error) {
 
 // takeBlocks moves the common blocks of a file from kept data into the copy. A crash loses nothing that the primary
 // does not have.
-func takeBlocks(ctx context.Context, kept, replica string, f blocks.CommonFile) error {
+func takeBlocks(ctx context.Context, kept, replica string, f blocks.Overlap) error {
 	from, err := openIn(kept, f.Path, os.O_RDWR)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func commonFile(kept string) string {
 	return filepath.Join(kept, fmt.Sprint("common-", number))
 }
 
-func writeCommon(kept string, common []blocks.CommonFile) error {
+func writeCommon(kept string, common []blocks.Overlap) error {
 	var list bytes.Buffer
 	if err := gob.NewEncoder(&list).Encode(common); err != nil { // JSON would change names that are not UTF-8
 		return err
@@ -93,7 +93,7 @@ func writeCommon(kept string, common []blocks.CommonFile) error {
 	return durable.Write(commonFile(kept), list.Bytes())
 }
 
-func readCommon(kept string) (common []blocks.CommonFile, _ error) {
+func readCommon(kept string) (common []blocks.Overlap, _ error) {
 	list, err := os.ReadFile(commonFile(kept))
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (k *Store) dropCommon(ctx context.Context, v host.Volume) bool {
 }
 
 // unsharedBytes returns how much of the common data of a kept file is no longer shared with the copy.
-func unsharedBytes(ctx context.Context, kept, replica string, f blocks.CommonFile) (sum int64) {
+func unsharedBytes(ctx context.Context, kept, replica string, f blocks.Overlap) (sum int64) {
 	old, err := openIn(kept, f.Path, os.O_RDONLY)
 	if err != nil {
 		return 0
@@ -164,7 +164,7 @@ func unsharedBytes(ctx context.Context, kept, replica string, f blocks.CommonFil
 }
 
 // dropBlocks removes the common blocks from a file of kept data, or the file if it has no others.
-func dropBlocks(kept string, f blocks.CommonFile) error {
+func dropBlocks(kept string, f blocks.Overlap) error {
 	if f.Whole {
 		return osfile.Remove(filepath.Join(kept, f.Path))
 	}

@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// CommonFile is a file that two trees have at the same path, with the same data in some places.
-type CommonFile struct {
+// Overlap is a file that two trees have at the same path, with the same data in some places.
+type Overlap struct {
 	Path string
 	Size int64
 	// Whole is set if the two have the same content and metadata.
@@ -19,7 +19,7 @@ type CommonFile struct {
 }
 
 // Bytes returns the size of the common data.
-func (f CommonFile) Bytes() (sum int64) {
+func (f Overlap) Bytes() (sum int64) {
 	for _, r := range f.Ranges {
 		sum += r[1] - r[0]
 	}
@@ -28,7 +28,7 @@ func (f CommonFile) Bytes() (sum int64) {
 
 // CommonFiles returns what a directory has in common with the tree of the Sender at the other end of conn. It takes
 // the traffic of a round, but stores nothing, and pauses no writer.
-func CommonFiles(ctx context.Context, conn io.ReadWriter, dir string) (common []CommonFile, _ error) {
+func CommonFiles(ctx context.Context, conn io.ReadWriter, dir string) (common []Overlap, _ error) {
 	if err := greet(conn); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func CommonFiles(ctx context.Context, conn io.ReadWriter, dir string) (common []
 		if same == nil || !e.HasData() || !same.HasData() {
 			continue
 		}
-		f := CommonFile{Path: e.Path, Size: e.Size, Whole: e.sameContent(same)}
+		f := Overlap{Path: e.Path, Size: e.Size, Whole: e.sameContent(same)}
 		if f.Ranges, err = commonRanges(e, same); err != nil {
 			return nil, err
 		}
