@@ -25,7 +25,8 @@ func TestRemovedSettingsAreReported(t *testing.T) {
 	lacksPath, lacksDevice := "node n1 does not allow hostPath "+dir, "node n1 lacks a device scanner"
 	contains(t, "the warning", w.try("cluster", "unset", "allow-host-path").err, "service/till cannot start again: "+lacksPath)
 	contains(t, "the warning", w.try("cluster", "unset", "device").err, "service/till cannot start again: "+lacksDevice)
-	w.awaitWhy("service/till", "is degraded: it cannot start again", lacksPath, lacksDevice)
+	w.awaitWhy("service/till", "is degraded: it cannot start again", lacksPath)
+	w.Await("why names the device, too", func() bool { return strings.Contains(w.try("why", "service/till").out, lacksDevice) })
 	w.checkAlive(till)
 
 	t.Log("it stays down after a reboot, until the settings are back")
@@ -36,7 +37,7 @@ func TestRemovedSettingsAreReported(t *testing.T) {
 	w.start()
 	w.awaitWhy("service/till", "0 of 1 task ready", dir)
 	w.Ctl(grant...)
-	w.awaitWhy("service/till", "is healthy")
+	w.awaitTask("till", "runs again", func(t *v1.Task) bool { return ready(t) && t.Status.Restarts > 0 })
 }
 
 func TestObjectsAreDeletedBeforeTheirController(t *testing.T) {

@@ -155,7 +155,7 @@ func (c *containers) add(x *v1.Container, begins, once bool) bool {
 	case r.Policy == v1.RestartAlways:
 		r.Policy = v1.RestartOnFailure
 	}
-	d := decide(p, s, c.now)
+	d := decide(p, retryable(c.t, s), c.now)
 	c.reportImage(x, &d)
 	d.want.Attempt = max(d.want.Attempt, 1)
 	d.fillInLabels(p, s, c.t.Spec.Node, c.d.nodeLabels)

@@ -48,7 +48,7 @@ func decide(t *v1.Task, s *host.State, now time.Time) (d decision) {
 		d.setPhase(v1.TaskPreparing)
 		d.status.Ready, d.status.PID = false, 0
 	default:
-		d.observe(t, s, now)
+		d.observe(t, retryable(t, s), now)
 	}
 	return d
 }
@@ -140,6 +140,18 @@ func (d *decision) observe(t *v1.Task, s *host.State, now time.Time) {
 		d.end(v1.TaskRejected, s.Reason, s.Message, now)
 	case host.Stopping: // a new attempt is on its way
 	}
+}
+
+// retryable returns the state of a container, which may be nil, with a rejection turned into a failure if its task has
+// run before. The spec is the same, so the node has changed, and may change back: a host path may be allowed again.
+func retryable(t *v1.Task, s *host.State) *host.State {
+	isRefused := s != nil && s.Phase == host.Rejected && s.Reason == host.ReasonInvalidSpec
+	if !isRefused || t.Status.Phase != v1.TaskRunning {
+		return s
+	}
+	failed := *s
+	failed.Phase, failed.Reason = host.Failed, host.ReasonStartFailed
+	return &failed
 }
 
 // hasMissedEnd reports whether the host has begun another attempt although the status still shows the previous process.
