@@ -17,14 +17,6 @@ import (
 // An object stays on the list after its release, until the set has restored it.
 const annotationOverridden = "warren.io/overridden"
 
-// overridesChanged returns all sets if an object was overridden or released.
-func overridesChanged(old, new *v1.Cluster) []string {
-	if slices.Equal(v1.Overrides(old), v1.Overrides(new)) {
-		return nil
-	}
-	return control.All
-}
-
 func overriddenIn(tx *control.Tx, set *v1.Set) []meta.Key {
 	cluster, _ := control.Get[v1.Cluster](tx, v1.ClusterName)
 	return v1.OverriddenIn(cluster, set.Metadata.Name)
