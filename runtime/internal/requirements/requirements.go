@@ -129,9 +129,7 @@ func Missing(in State, user meta.Object, tasks []*v1.Task) []Requirement {
 	}
 	switch user := user.(type) {
 	case *v1.Service:
-		if len(user.Spec.Placement.Constraints) > 0 && slices.ContainsFunc(tasks, Runs) {
-			c.candidates(user.Spec.Placement, "")
-		}
+		c.placement(user.Spec.Placement, tasks)
 	case *v1.CronJob:
 		c.onAnyNode(template, c.candidates(user.Spec.JobTemplate.Placement, user.Spec.Node))
 	}
@@ -259,10 +257,9 @@ func (c *checker) onOwnNode(t *v1.Task) {
 		rivals = slices.DeleteFunc(slices.Clone(c.in.TasksOn(t.Spec.Node)), func(other *v1.Task) bool {
 			return !Runs(other) || other.Metadata.Name == t.Metadata.Name || v1.SameSlot(other, t)
 		})
+		t = &v1.Task{Metadata: t.Metadata, Spec: t.Spec} // without a status, since its init containers run again, too
 	}
-	again := *t
-	again.Status = v1.TaskStatus{} // its init containers run again, too
-	c.add(c.missingOn(n, &again, rivals)...)
+	c.add(c.missingOn(n, t, rivals)...)
 }
 
 // onAnyNode reports what the first of some nodes lacks, if each of them lacks something.
@@ -293,6 +290,19 @@ func (c *checker) missingOn(n *v1.Node, t *v1.Task, rivals []*v1.Task) (missing 
 
 // nodesReport is false while an old manager drops a field from the status of nodes.
 func (c *checker) nodesReport(f v1.Feature) bool { return v1.ManagerLacking(c.in.Nodes(), f) == nil }
+
+// placement checks that some node still meets the constraints of a service that runs. Usually that of its first task
+// does, which spares a look at all nodes.
+func (c *checker) placement(p v1.Placement, tasks []*v1.Task) {
+	first := slices.IndexFunc(tasks, Runs)
+	if len(p.Constraints) == 0 || first < 0 {
+		return
+	}
+	n, ok := c.in.Object(meta.Key{Kind: v1.NodeKind.Name, Name: tasks[first].Spec.Node}).(*v1.Node)
+	if !ok || p.ParseConstraints().FirstUnmet(n) != "" {
+		c.candidates(p, "")
+	}
+}
 
 // candidates returns the nodes that meet a placement, and have a name unless that is "". It reports if there are none.
 func (c *checker) candidates(p v1.Placement, name string) (nodes []*v1.Node) {
