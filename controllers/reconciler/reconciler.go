@@ -29,7 +29,7 @@
 //  3. assignSlots finds two tasks in the slot. The newer one is the holder; the older one is leaving, and still serves.
 //  4. When web-1-2 has been ready for long enough, handOver removes web-1-1, and step turns to the next slot.
 //     If the two cannot run side by side, v1.WhyStopsFirst says so to the scheduler or the agent, which hold
-//     web-1-2 back. Then stopsFor has web-1-1 removed as soon as web-1-2 waits for nothing else.
+//     web-1-2 back. Then keepOrStop removes web-1-1 as soon as web-1-2 waits for nothing else.
 //  5. When no outdated task is left, the rollout is complete, and its probation begins.
 //
 // If web-1-2 fails instead, stopIfFailed pauses the rollout or marks it as rolled back. Then observe chooses the last

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -80,13 +81,9 @@ func (sl *slots) handOver(p *plan, s slot, t, next *v1.Task) {
 		p.removeTask(t, asked("node %s is drained", t.Spec.Node))
 	case sl.mustMove(t):
 		reason, _ := sl.whyMoves(t)
-		if why, stops := sl.stopsFor(p, s, t, next, reason); stops {
-			sl.retire(p, s, t, why)
-		}
+		sl.keepOrStop(p, s, t, next, reason)
 	case sl.outdated(t) && !sl.outdated(next): // the usual update
-		if why, stops := sl.stopsFor(p, s, t, next, "the template of service "+sl.svc.Metadata.Name+" changed"); stops {
-			sl.makeWay(p, s, t, why)
-		}
+		sl.keepOrStop(p, s, t, next, "the template of service "+sl.svc.Metadata.Name+" changed")
 	case worksBetter(next, t): // the replacement is off, but to go back would be worse
 		p.removeTask(t, replacedBy(next, "runs in its place"))
 	default: // a rollback, a further change, or a drain that was canceled
@@ -117,39 +114,39 @@ func (want *target) canTakeOver(p *plan, t, older *v1.Task) bool {
 	return t.Status.Ready
 }
 
-// stopsFor reports whether a task has to stop now for a successor that is not healthy yet. Every replacement comes
-// through here, and its reason only goes into the messages. If the task stays, it is leaving.
-func (sl *slots) stopsFor(p *plan, s slot, t, next *v1.Task, reason string) (why cause, stops bool) {
+// keepOrStop decides whether a task stays beside a successor that is not healthy yet. Every replacement comes through
+// here, and its reason only goes into the messages.
+func (sl *slots) keepOrStop(p *plan, s slot, t, next *v1.Task, reason string) {
 	how, name := sl.svc.Spec.EffectiveUpdate(), next.Metadata.Name
-	stop := func(because string) (cause, bool) { return asked("%s, and %s", reason, because), true }
-	keep := func(format string, args ...any) (cause, bool) {
-		p.explain(t, "%s; "+format, append([]any{reason}, args...)...)
+	stop := func(because string) { sl.retire(p, s, t, asked("%s, and %s", reason, because)) }
+	keep := func(format string, args ...any) {
+		p.explain(t, "%s; %s", reason, fmt.Sprintf(format, args...))
 		sl.leaving[s] = t
-		return cause{}, false
 	}
 	apart := v1.WhyStopsFirst(sl.svc, t, &next.Spec.TaskTemplate)
 	isBlocked := next.Status.Reason == v1.ReasonPrepared || v1.WaitsForPredecessor(next)
 	switch {
 	case sl.holdsUpDependency(t, next): // or they would wait for each other
-		return stop("a service that it depends on gets its host path")
+		stop("a service that it depends on gets its host path")
 	case !isBlocked && apart != "" && !asksNode(next, t): // the successor may still be pulling its image
-		return keep("it stops when its successor %s can start", name)
+		keep("it stops when its successor %s can start", name)
 	case !isBlocked && sl.outdated(t): // the usual update
-		return keep("it stops when its successor %s is ready and stays so for %s", name, sl.svc.Spec.MinHealthyTime())
+		keep("it stops when its successor %s is ready and stays so for %s", name, sl.svc.Spec.MinHealthyTime())
 	case !isBlocked:
-		return keep("it stops when its successor %s is ready", name)
+		keep("it stops when its successor %s is ready", name)
 	case sl.writesFirst(t) || sharesImageVolume(t, next):
-		return stop(name + " can write its volume only when it has stopped")
+		stop(name + " can write its volume only when it has stopped")
 	case apart == v1.StopUnlessListening && asksNode(next, t):
-		return stop("it listens on no port or leaves no room for " + name)
+		stop("it listens on no port or leaves no room for " + name)
 	case apart != "":
-		return stop(name + " starts only when it has stopped: " + string(apart))
+		stop(name + " starts only when it has stopped: " + string(apart))
 	case v1.WaitsForPredecessor(next): // as a migration does
-		return stop(name + " starts only when it has stopped")
+		stop(name + " starts only when it has stopped")
 	case how.Order == v1.StartFirst || how.Strategy == v1.BlueGreen:
-		return keep("its successor %s does not fit alongside it, and the service forbids stopping it first", name)
+		keep("its successor %s does not fit alongside it, and the service forbids stopping it first", name)
+	default:
+		stop("there is no room for " + name + " beside it")
 	}
-	return stop("there is no room for " + name + " beside it")
 }
 
 // asksNode reports whether a successor is on the node of a task, and leaves it to that node whether the two overlap.
@@ -160,15 +157,6 @@ func asksNode(next, t *v1.Task) bool {
 // retire removes the second task of a slot, or keeps it until its lock is free.
 func (sl *slots) retire(p *plan, s slot, t *v1.Task, why cause) {
 	if sl.isUnlocked(p, t) {
-		p.removeTask(t, why)
-	} else {
-		sl.leaving[s] = t
-	}
-}
-
-// makeWay is retire for an outdated task whose successor cannot start beside it.
-func (sl *slots) makeWay(p *plan, s slot, t *v1.Task, why cause) {
-	if sl.passes(p, sl.gate(), t) {
 		p.removeTask(t, why)
 	} else {
 		sl.leaving[s] = t

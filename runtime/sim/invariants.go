@@ -210,7 +210,7 @@ func (c *checker) audit() {
 			}
 			who := v1.TaskOf(name) + strings.TrimPrefix(n.machine.Incarnation(name), name)
 			s, _ := n.machine.Container(name)
-			finishesWork := s.UpdateLock != "" // its node had given the lock back
+			finishesWork := s.UpdateLock != ""          // its node had given the lock back
 			_, hasMain := n.machine.Container(s.Within) // a sidecar stops after it
 			if s.Phase == host.Running && !finishesWork && !hasMain && c.w.now.Sub(c.gone[who]) > maxOverlap {
 				c.w.fail("%s still runs %s, %s after it was given up there", n.name, who, c.w.now.Sub(c.gone[who]))

@@ -112,6 +112,8 @@ func (r *rig) status(task string, change func(*v1.TaskStatus)) {
 	}
 	n := o.Clone().(*v1.Task)
 	change(&n.Status)
+	// The rig has no agent that would remove its finalizer.
+	n.Metadata.Finalizers = slices.DeleteFunc(n.Metadata.Finalizers, func(name string) bool { return name == "agent/tasks" })
 	r.put(n)
 }
 
