@@ -181,13 +181,53 @@ func (v *Input) missingDependency(svc *v1.Service) (key meta.Key, worst Assessme
 	return key, worst
 }
 
-// OutsideCause returns the node, volume or dependency whose state explains why a task of a service does not serve.
+// OutsideCause returns the node, volume, migration or dependency whose state explains why a task of a service does not serve.
 func OutsideCause(v Input, svc *v1.Service, t *v1.Task) (meta.Key, bool) {
 	if cause := v.assessTask(svc, t).Cause; isMachine(cause) {
 		return cause, true
 	}
+	if n := v.cordonedHome(t); n != nil {
+		return n.Key(), true
+	}
+	if job := v.undeclaredMigration(svc, t); job != nil {
+		return job.Key(), true
+	}
 	cause, a := v.missingDependency(svc)
 	return cause, a.Health != Healthy
+}
+
+// cordonedHome returns the only node on which a pending task can run, if that is cordoned. Otherwise it returns nil.
+func (v *Input) cordonedHome(t *v1.Task) *v1.Node {
+	if t.Spec.Node != "" {
+		return nil
+	}
+	home := v1.RequiredNode(t)
+	for _, name := range meta.SortedKeys(t.Spec.Volumes()) {
+		if x := get[v1.Volume](v, name); x != nil {
+			home = cmp.Or(home, x.Status.Node)
+		}
+	}
+	if n := get[v1.Node](v, home); n != nil && n.Spec.Unschedulable {
+		return n
+	}
+	return nil
+}
+
+// undeclaredMigration returns a job of a service's set that is at work with the image of a task that has started, or
+// nil. Many applications wait for their migration by themselves, and their manifests do not say so.
+func (v *Input) undeclaredMigration(svc *v1.Service, t *v1.Task) *v1.Job {
+	set := svc.Metadata.Labels[v1.SetLabel]
+	if set == "" || t.Status.StartedAt.IsZero() || t.Status.Phase.Terminal() {
+		return nil
+	}
+	isAtWork := func(run *v1.Task) bool { return run.Status.PID != 0 && run.Metadata.Deleted.IsZero() }
+	for _, job := range objectsOf[v1.Job](v) {
+		isOwn := job.Metadata.Labels[v1.SetLabel] == set && job.Metadata.Owner.Kind == "" && job.Spec.Image == t.Spec.Image
+		if isOwn && slices.ContainsFunc(v.tasks(v1.ByService, v1.JobService(job.Metadata.Name)), isAtWork) {
+			return job
+		}
+	}
+	return nil
 }
 
 // assessQuality says how well a service runs that is available.

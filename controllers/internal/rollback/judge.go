@@ -27,16 +27,17 @@ type excuse int
 const (
 	noExcuse     excuse = iota
 	weakExcuse          // its node has a problem, or a service is absent that it may need
-	strongExcuse        // its node, its volume or a declared dependency is down, or a neighbour causes a shortage
+	strongExcuse        // its node, its volume or a declared dependency is away, its migration runs, or a neighbour causes a shortage
 )
 
 func (j *Judge) excuseOf(svc *v1.Service, t *v1.Task) excuse {
 	st := &t.Status
 	isDiskFault := func(r v1.PendingReason) bool { return r.Cause == v1.CauseDiskFault }
+	isCordon := func(r v1.PendingReason) bool { return r.Cause == "cordoned" }
 	switch {
 	case slices.ContainsFunc(st.Pending, isDiskFault) && len(t.Spec.Volumes()) > 0: // no disk can take its volume
 		return strongExcuse
-	case st.Reason == v1.ReasonDependency:
+	case st.Reason == v1.ReasonDependency, t.Spec.Node == "" && slices.ContainsFunc(st.Pending, isCordon):
 	case st.Failures == 0 && (st.Ready || slices.Contains([]string{"", v1.ReasonStarting, v1.ReasonPrepared}, st.Reason)):
 		return noExcuse
 	case st.Phase == v1.TaskComplete:
@@ -45,7 +46,8 @@ func (j *Judge) excuseOf(svc *v1.Service, t *v1.Task) excuse {
 	if cause, found := why.OutsideCause(why.InputOf(j.Tx), svc, t); found {
 		n, ok := control.Get[v1.Node](j.Tx, cause.Name)
 		isUp := ok && n.Key() == cause && n.Status.State == v1.NodeReady
-		if isUp && !v1.DiskFaultOf(n).PreventsTasks() && st.Reason != v1.ReasonHostDataMissing {
+		keepsItOut := isUp && n.Spec.Unschedulable && t.Spec.Node == ""
+		if isUp && !keepsItOut && !v1.DiskFaultOf(n).PreventsTasks() && st.Reason != v1.ReasonHostDataMissing {
 			return weakExcuse
 		}
 		return strongExcuse
