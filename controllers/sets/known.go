@@ -119,6 +119,8 @@ func (r *run) leftOutNote() string {
 func recordLeftOut(st *v1.SetStatus, whole v1.SetVersion, f v1.SetFailure, c Commit) v1.SetVersion {
 	f.Message = short(whole.About() + rollback.AppliedWithout + listed(c.LeftOut) + rollback.FailedBefore + f.Problem)
 	f.Version, f.Kept, f.LeftOut = whole, nil, true
+	// An earlier revision that was applied without it has not failed itself, so a revert may bring it back.
+	st.Failed = slices.DeleteFunc(st.Failed, func(earlier v1.SetFailure) bool { return earlier.LeftOut })
 	addFailure(st, f)
 	return restOf(whole, mixOf(c, st.Applied, whole))
 }

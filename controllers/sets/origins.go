@@ -112,7 +112,7 @@ func (r *run) revisionsOfServices() map[string]string {
 			step.From = overriddenTitle
 		} else if own := svc.Status.Rollout; own != nil && own.Phase == v1.RolledBack {
 			step.From = fmt.Sprintf("its own revision %d", own.To)
-		} else if v1.AwaitedUpdates(svc) != "" && svc.Status.Tasks > svc.Status.Updated {
+		} else if r.cannotBegin(svc) && svc.Status.Tasks > svc.Status.Updated {
 			step.From = "an earlier revision" // which may last as long as a migration
 		} else {
 			step.From = r.withOutdatedTasks(svc, step.From)
@@ -129,6 +129,13 @@ func (r *run) revisionsOfServices() map[string]string {
 		return others
 	}
 	return all
+}
+
+// cannotBegin reports whether the update of a service waits for another one, or lacks a Secret or Config. Its status
+// then describes the template from before.
+func (r *run) cannotBegin(svc *v1.Service) bool {
+	lacksSource := svc.Status.Conditions.Find(v1.ConditionUpdated).Reason == v1.ReasonSourceMissing
+	return v1.AwaitedUpdates(svc) != "" || lacksSource && r.status.Changed[svc.Metadata.Name] != ""
 }
 
 // withOutdatedTasks returns the revisions that the tasks of a service run, given the one that its spec is from.

@@ -30,6 +30,16 @@ func (s *appSite) says(want string) error {
 	return nil
 }
 
+func TestRevertBesideKnownFailureIsApplied(t *testing.T) {
+	db, sign := app{name: "db", version: 1}, app{name: "sign", version: 1}
+	s := runningSite(t, byGit, db, sign)
+	must(t, s.ship(db.next(crashesAtStart)), s.until(5*time.Minute, func() error { return s.says("rolled back") }))
+	second := sign.next("")
+	must(t, s.ship(second), s.Run(7*time.Minute), s.serving("sign:2")())
+	must(t, s.ship(second.next("")), s.Run(7*time.Minute), s.serving("sign:3")())
+	must(t, s.ship(second), s.Run(2*time.Minute), s.serving("db:1", "sign:2")())
+}
+
 func TestKnownFailureIsLeftOut(t *testing.T) {
 	for _, way := range []string{byGit, byKiosk, byBundle} {
 		t.Run(way, func(t *testing.T) {
