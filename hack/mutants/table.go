@@ -163,7 +163,7 @@ var mutants = []mutant{
 	{"drain: a task goes before its successor is ready", "controllers/reconciler/slots.go", "return t.Status.Ready\n}", "return true\n}", drain},
 	{"drain: all tasks of a service at once", "controllers/reconciler/slots_move.go", "case len(rs.slots.leaving) > 0 ||", "case len(rs.slots.leaving) < 0 ||", drain},
 	{"drain: the old task stays for ever", "controllers/reconciler/slots.go", "case sl.canTakeOver(p, next, t):", "case !sl.canTakeOver(p, next, t) && p.writesLeft < 0:", drain},
-	{"loss: a service that keeps its tasks is not asked", "controllers/reconciler/slots_move.go", "if loss.Action == v1.Keep {", "if loss.Action == v1.Keep && p.writesLeft < 0 {", loss},
+	{"loss: a service that keeps its tasks is not asked", "controllers/internal/standin/standin.go", "return 0, loss != nil", "return 0, false", loss},
 	{"collector: what a removed node held stays", "runtime/control/collector.go", "return terminating(o) && home != (meta.Key{}) && !tx.exists(home)", "return false && home == (meta.Key{})", removed},
 	{"loss: a task is given up before its stand-in has room", "controllers/reconciler/slots_move.go",
 		"case hasRoom || !sl.mayAwaitNode(s, t):", "case hasRoom || sl.mayAwaitNode(s, t):", "FlappingLink$"},
@@ -279,6 +279,16 @@ var mutants = []mutant{
 		"return u.isWriting || offender.wasStoppedFor(u.Task)", "return true", "EvictionAgainstNone$"},
 	{"shortage: a higher priority waits for a lower one", "controllers/scheduler/victims.go",
 		"case v.claim.Priority < c.priority && (v.surplus || !c.needs[service]):", "case v.claim.Priority < c.priority && v.surplus:", seeds},
+
+	// one at a time
+	{"one at a time: StopFirst overlaps", "apis/v1/stopcause.go", "case how.Order == StopFirst:", "case how.Order == StopFirst && false:", "Crossings$/stop_first"},
+	{"one at a time: controllers overlap", "apis/v1/stopcause.go", "case t.Spec.APISocket && next.APISocket:", "case t.Spec.APISocket && false:", "Crossings$/API_socket"},
+	{"one at a time: a poller overlaps in a drain", "controllers/scheduler/permit.go", "follows := on == old.Spec.Node && on == n.name &&",
+		"follows := on == old.Spec.Node &&", "Crossings$/compose_poller"},
+	{"one at a time: nodeLoss is ignored", "controllers/scheduler/permit.go", "case r.outlastsNode(svc, old):", "case r.outlastsNode(svc, old) && false:",
+		"Crossings$/stop_first"},
+	{"one at a time: an unreported task is forgotten", "controllers/scheduler/round.go", "if svc != nil && runsAlone(svc, t) &&",
+		"if svc != nil && false &&", "Crossings$/stop_first"},
 
 	// what runs can start again
 	{"requirements: nothing is ever missing", "runtime/internal/requirements/requirements.go",

@@ -36,8 +36,9 @@ func (r *runner) hasTimeFor(step string) bool {
 
 const simulation = module + "runtime/sim"
 
-// quickSimulation are the tests of the simulation in quick: random clusters with faults. Tier rest has the scenarios.
-const quickSimulation = "^Test(Seeds|SameSeedSameHistory)$"
+// quickSimulation are the tests of the simulation in quick: random clusters with faults, and whether the generator of
+// the promises knows all fields. Tier rest has the scenarios and that generator.
+const quickSimulation = "^Test(Seeds|SameSeedSameHistory|EveryFieldIsDrawn|VerbsNameTheirCauses)$"
 
 // racePackages run their unit tests under the race detector in rest: those in which goroutines share the most. Tier long has the others.
 var racePackages = []string{

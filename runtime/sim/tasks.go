@@ -175,7 +175,8 @@ func (c *checker) leave(t *v1.Task) {
 func (c *checker) checkSlot(t *v1.Task) {
 	k := slotKey(t)
 	for _, name := range meta.SortedKeys(c.slots[k]) {
-		if len(c.slots[k]) == 2 && c.isInTrouble(c.tasks[name].Spec.Node) {
+		followsGuest := t.Metadata.Annotations[v1.AnnotationSharedNetworkNode] != "" // to the data of one in its namespaces
+		if len(c.slots[k]) == 2 && (followsGuest || c.isInTrouble(c.tasks[name].Spec.Node)) {
 			continue
 		}
 		if other := c.tasks[name]; name != t.Metadata.Name && (len(c.slots[k]) > 2 || !c.drained(other.Spec.Node) && !c.surpassed(other, t) && !c.misplaced(other) && !c.isMoving(other, t)) {
