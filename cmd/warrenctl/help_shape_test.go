@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
+	"warren.io/warren/cmd/warrenctl/internal/markdown"
 )
 
 // guides are the topics that e2e/guides follows on real nodes.
@@ -74,6 +75,15 @@ func TestHelpForProductionIsShort(t *testing.T) {
 	t.Logf("the topics for a production site have %d words above their references", words)
 	if words > maxWords {
 		t.Errorf("got %d words, want at most %d", words, maxWords)
+	}
+}
+
+func TestPromisesFitOneScreen(t *testing.T) {
+	_, section, _ := strings.Cut(markdownOf(t, "concepts"), "\n## Six promises\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	lines := strings.Count(markdown.Render([]byte(section), markdown.Style{Width: 100}), "\n")
+	if lines == 0 || lines > 22 {
+		t.Errorf("the promises take %d lines, want 1 to 22 below their heading", lines)
 	}
 }
 
