@@ -86,7 +86,8 @@ func Main(args []string) {
 
 	runtime.LockOSThread() // the tracer is a thread
 	stops := make(chan os.Signal, 1)
-	signal.Notify(stops, unix.SIGCHLD)
+	// Requests to stop only wake the guard. Its end would kill a writer that is shutting down for the same request.
+	signal.Notify(stops, unix.SIGCHLD, unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
 	report := os.NewFile(3, "report")
 	g, err := newGuard(w)
 	if err != nil {
@@ -94,6 +95,7 @@ func Main(args []string) {
 	}
 	_ = report.Close()
 	if g != nil && g.watch(stops) {
+		signal.Stop(stops)
 		g.withdrawAddresses()
 	}
 }
@@ -143,7 +145,7 @@ func (g *guard) readLease() bool {
 func (g *guard) isLifted() bool { return g.until-leases.BootTime() > unlimited }
 
 // watch returns when the writer has ended, or needs no guard any more. It reports whether it has ended.
-func (g *guard) watch(stops <-chan os.Signal) (ended bool) {
+func (g *guard) watch(stops chan os.Signal) (ended bool) {
 	check := time.NewTimer(0)
 	for {
 		select {
@@ -159,7 +161,12 @@ func (g *guard) watch(stops <-chan os.Signal) (ended bool) {
 			check.Reset(min(left, checkInterval))
 			g.tracee.follow(!g.isLifted())
 		}
-		g.tracee.resume()
+		if more := g.tracee.resume(); more {
+			select {
+			case stops <- unix.SIGCHLD:
+			default:
+			}
+		}
 		switch {
 		case g.tracee.hasExited():
 			g.tracee.resume() // or its parent would not see that

@@ -5,12 +5,15 @@ package leaseguard
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/leases"
 )
@@ -121,6 +124,35 @@ func TestGuardedWriterGetsItsSignals(t *testing.T) {
 	g.expect("trap 'echo caught' USR1; kill -USR1 $$", "caught")
 	g.run("ulimit -c 0; ulimit -s 256; f() { f; }; f")
 	g.awaitDeathBy(syscall.SIGSEGV)
+}
+
+// A shutdown without systemd sends SIGTERM to all processes, and a database needs time to stop.
+func TestGuardOutlastsRequestsToStop(t *testing.T) {
+	g := startGuarded(t, time.Hour)
+	g.expect("trap 'echo caught' USR1; echo ready", "ready")
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
+		g.must(syscall.Kill(g.guard, signal))
+		g.expect("kill -USR1 $$", "caught") // which passes through the guard
+	}
+	g.expect("sleep 1; echo alive", "alive")
+}
+
+// Under a real-time policy, the writer has stopped for its next signal whenever its guard gets to run.
+func TestFloodOfSignalsHoldsUpNoRenewal(t *testing.T) {
+	g := startGuarded(t, 4*time.Second)
+	g.renew(time.Hour)
+	var allowed, one unix.CPUSet
+	g.must(unix.SchedGetaffinity(0, &allowed))
+	for cpu := 0; one.Count() == 0; cpu++ {
+		if allowed.IsSet(cpu) {
+			one.Set(cpu)
+		}
+	}
+	g.must(errors.Join(unix.SchedSetaffinity(g.guard, &one), unix.SchedSetaffinity(g.shell.Process.Pid, &one)))
+	if err := unix.SchedSetAttr(g.shell.Process.Pid, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1}, 0); err != nil {
+		t.Skipf("needs a real-time policy: %v", err)
+	}
+	g.expect("SECONDS=0; while ((SECONDS < 8)); do kill -WINCH $$; done; echo alive", "alive")
 }
 
 func TestLiftedLeaseEndsOnlyTheGuard(t *testing.T) {

@@ -67,22 +67,26 @@ func (t *tracee) follow(wanted bool) {
 	}
 }
 
-// resume lets all threads go on that have stopped for their tracer.
-func (t *tracee) resume() {
-	for {
+// stopsAtOnce keeps a flood of signals from holding up the renewal of the guard's timer.
+const stopsAtOnce = 100
+
+// resume lets threads go on that have stopped for their tracer. It reports whether more may be waiting.
+func (t *tracee) resume() (more bool) {
+	for range stopsAtOnce {
 		var status unix.WaitStatus
 		tid, err := unix.Wait4(-1, &status, unix.WALL|unix.WNOHANG, nil)
 		if errors.Is(err, unix.ECHILD) {
 			t.isTraced = false
 		}
 		if tid <= 0 {
-			return
+			return false
 		}
 		if status.Stopped() {
 			request, signal := t.answer(tid, status)
 			_ = ptrace(request, tid, uintptr(signal)) // it may have been killed meanwhile
 		}
 	}
+	return true
 }
 
 // answer returns how a stopped thread goes on as it would without a tracer.
