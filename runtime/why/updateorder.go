@@ -9,8 +9,15 @@ func OverlapsUnlikeCompose(svc *v1.Service) bool {
 		return false
 	}
 	how := svc.Spec.EffectiveUpdate()
-	writes := svc.Spec.WritesStorage() || len(svc.Status.ImageVolumes) > 0
-	return how.Order == v1.OrderAuto && how.Strategy == v1.Rolling && !writes
+	cause := stopCauseOf(svc)
+	mayOverlap := (cause == "" || cause == v1.StopUnlessListening) && len(svc.Status.ImageVolumes) == 0
+	return how.Order == v1.OrderAuto && how.Strategy == v1.Rolling && mayOverlap
+}
+
+// stopCauseOf returns why a task of a service has to stop before a successor like itself starts, or "".
+func stopCauseOf(svc *v1.Service) v1.StopCause {
+	t := &v1.Task{Spec: v1.TaskSpec{TaskTemplate: svc.Spec.TaskTemplate}}
+	return v1.WhyStopsFirst(svc, t, &svc.Spec.TaskTemplate)
 }
 
 // OverlapHint returns the remedy for a task that is in trouble beside its predecessor, which Docker Compose would have
@@ -45,6 +52,5 @@ func (s *explainer) addOverlapHint(svc *v1.Service, tasks []*v1.Task) {
 // StopsFirstUnlessListening reports whether the tasks of a service overlap with their successors only if they listen
 // on a port. Otherwise they have no request to lose. A service that declares ports is taken at its word.
 func StopsFirstUnlessListening(svc *v1.Service) bool {
-	t := &v1.Task{Spec: v1.TaskSpec{TaskTemplate: svc.Spec.TaskTemplate}}
-	return OverlapsUnlikeCompose(svc) && v1.WhyStopsFirst(svc, t, &svc.Spec.TaskTemplate) == v1.StopUnlessListening
+	return OverlapsUnlikeCompose(svc) && stopCauseOf(svc) == v1.StopUnlessListening
 }

@@ -30,3 +30,20 @@ func TestOverlapHint(t *testing.T) {
 		expect("the update does not go on", want)
 	}
 }
+
+func TestServiceThatStopsFirstIsLikeCompose(t *testing.T) {
+	for name, x := range map[string]struct {
+		template v1.TaskTemplate
+		overlaps bool
+	}{
+		"plain":           {v1.TaskTemplate{}, true},
+		"writable upload": {v1.TaskTemplate{Mounts: []v1.Mount{{Writable: true}}}, false},
+		"controller":      {v1.TaskTemplate{APISocket: true}, false},
+	} {
+		svc := &v1.Service{Spec: v1.ServiceSpec{TaskTemplate: x.template}}
+		svc.Metadata.Annotate(v1.AnnotationCompose, v1.ComposeStandalone)
+		if got := OverlapsUnlikeCompose(svc); got != x.overlaps {
+			t.Errorf("%s: it overlaps: %t", name, got)
+		}
+	}
+}
