@@ -33,6 +33,7 @@ func NodeCommand(p *ctl.Program) *cli.Command {
 				Action: nodeAction(p, "uncordoned", func(s *v1.NodeSpec) { s.Unschedulable, s.Drain = false, "" })},
 			{Name: "drain", Usage: "cordon a node and replace its tasks on other nodes", ArgsUsage: "NAME", Action: p.Action(drainNode),
 				Description: "A task stops when its successor on another node is ready, one at a time in each service. Tasks of global services stop.\n" +
+					"A task that must not overlap stops before its successor starts.\n" +
 					"The drain waits for the running task of a job; with --force it is stopped, and counts as failed.\n" +
 					"A volume with a standby switches over to it, and loses nothing.\n" +
 					"The cluster continues the drain when this command ends, until warrenctl node uncordon NAME.",

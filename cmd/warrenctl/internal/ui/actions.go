@@ -45,8 +45,8 @@ var actions = map[string]action{
 	"undo": {"rollout undo service/NAME --to NUMBER", true, "Restores the task template of an earlier revision, which gets a new number. " +
 		"Replicas and ports stay."},
 	"promote": {"rollout promote service/NAME", false, "Completes the current step of the canary update, which then replaces more tasks."},
-	"drain": {"node drain NAME", false, "Cordons the node and moves its tasks to other nodes. Each task stops when its successor is ready. " +
-		"The drain lasts until you uncordon the node."},
+	"drain": {"node drain NAME", false, "Cordons the node and moves its tasks to other nodes. Each task stops when its successor is ready, " +
+		"or first if the two must not overlap. The drain lasts until you uncordon the node."},
 	"uncordon": {"node uncordon NAME", false, "Ends a drain, and lets the node take tasks again."},
 	"sync": {"gitops sync NAME", true, "Fetches the repository now and applies its newest commit, even one that was rolled back before. " +
 		"With prune, objects that the commit lacks are deleted."},
