@@ -86,7 +86,7 @@ func (r *run) dataOf(key meta.Key) rollback.Data {
 		c.Since = st.Probations[i].Since
 	}
 	step, _ := stepOf(st.Applied, key)
-	c.WasKept = step.Reason == v1.UndoData
+	c.WasKept, c.TookOver = step.Reason == v1.UndoData, r.tookOverStorage(key, c.Since)
 	all := slices.Clone(control.Where[v1.Revision](r.tx, v1.ByService, key.Name))
 	slices.SortFunc(all, func(a, b *v1.Revision) int { return cmp.Compare(b.Spec.Number, a.Spec.Number) })
 	// Not every change of a service makes a revision, and its first one is recorded only with the second.
@@ -97,6 +97,21 @@ func (r *run) dataOf(key meta.Key) rollback.Data {
 		c.Revisions = append(c.Revisions, revision)
 	}
 	return r.judge.DataOf(key, c)
+}
+
+// tookOverStorage reports whether a service was created after a revision of the store, and writes a host path or a
+// volume from before it. A rollback may give that storage back to an earlier version with another name.
+func (r *run) tookOverStorage(key meta.Key, since int64) bool {
+	svc := r.service(key)
+	if svc == nil || since == 0 || svc.Metadata.UID <= since {
+		return false
+	}
+	for name, writes := range svc.Spec.Volumes() {
+		if volume, ok := control.Get[v1.Volume](r.tx, name); ok && writes && volume.Metadata.UID <= since {
+			return true
+		}
+	}
+	return svc.Spec.WritesHostPath()
 }
 
 // goesBackAlone reports whether the set leaves a kept service to the policy and the history of that service.

@@ -255,3 +255,13 @@ func TestWaitingVersionIsNotBlamedForEarlierOne(t *testing.T) {
 		t.Errorf("failed = %+v, want none", failed)
 	}
 }
+
+// The renamed database works, and uses up healthTimeout only because its second replica finds no place.
+func TestRenamedWriterOwnsItsData(t *testing.T) {
+	db := app{name: "db", version: 1, volume: true, data: "rows", schema: 1}
+	s := runningSite(t, byGit, db)
+	db = db.migrating()
+	db.renamed, db.replicas = true, 2
+	must(t, s.ship(db), s.Run(20*time.Minute), s.neverStarted("db:1"), s.serving("db:2")())
+	must(t, s.shows(v1.ConditionApplied, "a version that has written data")())
+}

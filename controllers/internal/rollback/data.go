@@ -33,6 +33,9 @@ type Change struct {
 	At    time.Time
 	// AllWrite makes every service a writer, since its data may be in a database.
 	AllWrite bool
+	// TookOver is set for a service that the change has created on storage which may be older, as after a rename. It
+	// has no revision yet, and all of its tasks would go.
+	TookOver bool
 	// WasKept is set if an earlier rollback has kept a service for its data. The tasks that showed that may be gone.
 	WasKept bool
 }
@@ -76,7 +79,8 @@ func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 		data = Written
 	}
 	for _, t := range control.Where[v1.Task](j.Tx, v1.ByService, svc.Metadata.Name) {
-		isLater := slices.ContainsFunc(c.Revisions, func(r *v1.Revision) bool { return r.Spec.Hash == t.Spec.TemplateHash })
+		isOfTask := func(r *v1.Revision) bool { return r.Spec.Hash == t.Spec.TemplateHash }
+		isLater := c.TookOver || slices.ContainsFunc(c.Revisions, isOfTask)
 		isCurrent := !isAwaiting && why.IsCurrent(svc, t)
 		isWriter := writesData(svc, &t.Spec.TaskTemplate) || t.Status.ChangedFiles
 		mayWrite := isWriter || c.AllWrite || why.IsOneShot(svc)
