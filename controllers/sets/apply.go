@@ -94,8 +94,8 @@ const quietRuns = 3
 
 // applyWanted applies the wanted revision.
 func (r *run) applyWanted() {
-	if r.status.Applied.Partial && r.isRetry() && r.isSettling() {
-		return // or the rest would not be good yet, and the next rollback would undo it
+	if r.awaitsOutcome() {
+		return
 	}
 	title := r.set.Spec.Wanted.Title
 	if r.ready.refusal != nil {
@@ -113,6 +113,10 @@ func (r *run) applyWanted() {
 		r.report(v1.SourcePending, title+": "+p.Err.Error())
 	}
 }
+
+// awaitsOutcome reports whether the retry of a revision waits for the rest of it, which is applied. That would not be
+// good yet, and the next rollback would undo it.
+func (r *run) awaitsOutcome() bool { return r.status.Applied.Partial && r.isRetry() && r.isSettling() }
 
 // wantedJob returns the job that applies the wanted revision, and the kind of its work.
 func (r *run) wantedJob() (string, Job) {

@@ -86,6 +86,7 @@ type clock struct {
 	// inheritsDoubt is set if an earlier leader has seen crashes, which this one cannot know to be over.
 	inheritsDoubt bool
 	download      downloadClock // of the wanted revision
+	locks         lockClock     // likewise
 }
 
 func (m *Memory) forget(set string) {

@@ -267,7 +267,10 @@ func (r *run) goesForward() bool {
 	if cause := r.service(f.Cause); cause != nil && r.judge.Serves(cause) {
 		c.Cured = c.HasServed || cause.Spec.WritesStorage() // otherwise its old tasks outlast a failed update
 	}
-	c.ImageArrived = wanted.Same(v) && rollback.ImagesArrived(r.tx, st.Retry, r.FindImage) && r.mayRetry(v)
+	c.ImageArrived = wanted.Same(v) && rollback.ImagesArrived(r.tx, st.Retry, r.FindImage)
+	if c.ImageArrived && rollback.Decide(c).Action == rollback.GoForward { // no lock is taken for a retry that is not due
+		c.ImageArrived = r.mayRetry(v)
+	}
 	if r.decide(c).Action != rollback.GoForward {
 		return false
 	}

@@ -23,6 +23,8 @@ func (r *run) maySwitch(ready readiness) readiness {
 		delete(r.notes, lockwait.Annotation)
 		return ready
 	case ready.message != "", ready.refusal != nil:
+	case opens.IsZero() && len(ready.replaces) > 0 && r.awaitsOutcome(): // it is too early to take locks
+		ready.isUnknown = true
 	case opens.IsZero():
 		return r.takeLocks(ready.replaces)
 	case ready.hasImages:
@@ -30,6 +32,7 @@ func (r *run) maySwitch(ready readiness) readiness {
 	default:
 		ready.message = "waits for its window, which opens at " + opens.Format("Mon 2006-01-02 15:04 MST")
 	}
+	r.clock().locks = lockClock{}
 	// The time adds up over several windows, or a timeout that is longer than one would never end.
 	if elapsed := lockwait.Of(r.set).Elapsed(r.tx.Now()); elapsed > 0 {
 		r.writeNote(lockwait.Annotation, lockwait.Wait{Earlier: meta.Duration(elapsed)})
@@ -63,12 +66,28 @@ func (r *run) windowOpens() time.Time {
 // lockAnswerTime is how long the nodes have to answer, before the other programs get their locks back.
 const lockAnswerTime = 10 * time.Second
 
+// lockUseTime is how long the nodes keep all locks for a revision that then fails to be applied, as when it is refused.
+// It ends before a node gives a lock back by itself, which would look like a busy task.
+const lockUseTime = 15 * time.Second
+
+// lockClock says since when the nodes have had all locks for a revision.
+type lockClock struct {
+	number int64
+	taken  time.Time
+}
+
 // takeLocks holds a revision until the nodes have the update locks of all tasks of some services at once.
 //
 // A program cannot work while its node has the lock. So if some tasks are busy, only these are asked for until each has
-// been free, and then all are asked for again.
+// been free, and then all are asked for again. For the same reason, a revision that has not used the locks in time goes on
+// trying without them, and each task then waits for its own.
 func (r *run) takeLocks(services []*v1.Service) readiness {
 	now, wait := r.tx.Now().UTC(), lockwait.Of(r.set)
+	clock, number := &r.clock().locks, r.set.Spec.Wanted.Number
+	hadAll := clock.number == number && !clock.taken.IsZero()
+	if hadAll && now.Sub(clock.taken) >= lockUseTime {
+		return readiness{}
+	}
 	if wait.Since.IsZero() || wait.Since.After(now) { // the clock may have been set back
 		wait.Since = now
 	}
@@ -91,6 +110,15 @@ func (r *run) takeLocks(services []*v1.Service) readiness {
 		ask = busy
 		ready = readiness{reason: v1.SourcePending, message: fmt.Sprintf("waits for the update lock of %s, until %s at most",
 			busy[0].Metadata.Name, now.Add(busy[0].left).Round(time.Second).Format(time.RFC3339))}
+	}
+	switch hasAll := asksAll && len(busy) == 0; {
+	case !hasAll:
+		*clock = lockClock{}
+	case hadAll:
+		r.wake(lockUseTime - now.Sub(clock.taken))
+	default:
+		*clock = lockClock{number, now}
+		r.wake(lockUseTime)
 	}
 	for _, t := range all {
 		r.wake(t.left)

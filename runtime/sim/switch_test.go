@@ -173,3 +173,23 @@ func TestRetriedReleaseWaitsForLock(t *testing.T) {
 	sale.end()
 	must(t, s.until(3*time.Minute, s.serving("api:2", "till:2")))
 }
+
+// A commit that cannot wait for its confirmation is refused only when the nodes have the locks.
+func TestRefusedReleaseGivesLocksBack(t *testing.T) {
+	s, api, till := lockingShop(t, byGit)
+	secret := func(value string) []meta.Object { return shopValues(v1.SecretKind, map[string]string{"key": value}) }
+	must(t, s.shipBeside(secret("a")), s.Run(2*time.Minute))
+	must(t, s.shipBeside(secret("b"), api.next(""), till.next("")))
+	must(t, s.edits(meta.Key{Kind: v1.GitSourceKind.Name, Name: "site"}, func(o meta.Object) {
+		o.(*v1.GitSource).Spec.Confirm = meta.Duration(5 * time.Minute)
+	}))
+	must(t, s.Run(3*time.Minute), s.shows(v1.ConditionApplied, "cannot wait for confirmation")())
+	must(t, s.writesNothing(10*time.Minute))
+	for _, task := range s.tasksOf("till") {
+		if !s.byName[task.Spec.Node].machine.BeginWork(task.Metadata.Name) {
+			t.Fatalf("%s cannot sell while the release is refused", task.Metadata.Name)
+		}
+	}
+	must(t, s.shipBeside(secret("a")), s.Run(5*time.Minute), s.neverStarted("api:2"))
+	must(t, s.shows(v1.ConditionApplied, "waits for the update lock")())
+}
