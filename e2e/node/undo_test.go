@@ -5,6 +5,7 @@ package node
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -44,7 +45,11 @@ func TestFrontEndGoesBackWithAPI(t *testing.T) {
 	w.awaitPage("http://127.0.0.1:8072/env", "front-v2")
 	w.exits(3, "except for service/stock", "wait", "gitsource/site", "--proven")
 	serves("api-v1", "front-v1", "stock-v2")
-	contains(t, "status", w.try("gitops", "status").out, "service front: commit "+first, "service stock: commit "+second)
+	w.Await("the status names only the first commit for front", func() bool { // both, until it has seen the other task go
+		status := w.try("gitops", "status").out
+		return strings.Contains(status, "service stock: commit "+second) &&
+			regexp.MustCompile(`service front: commit `+first+`\w*\n`).MatchString(status)
+	})
 	contains(t, "why", w.try("why", "gitsource/site").out, "service/front goes back, because it needs service/api")
 
 	commit(3, broken)
