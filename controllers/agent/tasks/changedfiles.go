@@ -17,9 +17,11 @@ const recordRetry = 10 * time.Second
 
 // reportChangedFiles looks at the files of a task that has ended, since it may have saved them at the last moment. A
 // deleted task stays until the leader has recorded that, unless its successor is on this node and finds them itself.
+// That successor reports them before it starts, or the leader would not know of them if the node were cut off by then.
 func (c *Controller) reportChangedFiles(tx *control.Tx, t *v1.Task, all []*v1.Task, d *decision) {
 	hasEnded := d.gone || d.status.Phase.Terminal()
-	if !hasEnded || c.ChangedFiles == nil || !t.Spec.HasWritableSources() {
+	awaitsStart := d.wanted && d.status.StartedAt.IsZero()
+	if !hasEnded && !awaitsStart || c.ChangedFiles == nil || !t.Spec.HasWritableSources() {
 		return
 	}
 	d.status.ChangedFiles = d.status.ChangedFiles || c.ChangedFiles(t.Spec.Service, t.Spec.Slot, &t.Spec.TaskTemplate)
