@@ -93,7 +93,8 @@ func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 		}
 		if isWriter && isLater && hasBegun(t) && t.Metadata.Deleted.IsZero() {
 			e := j.Examine(svc, t, false)
-			isFailing := e.Doubtful || !t.Status.Ready && !e.Excused
+			restartsWithNode := endedWithNode(t) && (t.Status.PID == 0 || t.Status.Reason == v1.ReasonStarting)
+			isFailing := e.Doubtful || !t.Status.Ready && !e.Excused && !restartsWithNode
 			works, fails = works || !isFailing, fails || isFailing
 		}
 	}

@@ -194,7 +194,7 @@ func (g *guard) withdrawAddresses() {
 		return
 	}
 	g.readLease()
-	for last := g.until; leases.BootTime() < last; time.Sleep(exitInterval) {
+	for last := g.until; leases.BootTime() < last; time.Sleep(exitInterval) { //nolint:forbidigo // with a deadline; the guard has no watcher of files
 		g.timer.set(last + kernelDelay)
 		if !g.readLease() || g.until != last {
 			return
