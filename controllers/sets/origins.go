@@ -103,12 +103,14 @@ const overriddenTitle = "an override"
 func (r *run) revisionsOfServices() map[string]string {
 	applied := r.status.Applied
 	all, others := map[string]string{}, map[string]string{}
+	var unrestored []meta.Key // a suspended source restores nothing that is released
+	r.readNote(annotationOverridden, &unrestored)
 	for _, svc := range control.List[v1.Service](r.tx) {
 		if svc.Metadata.Labels[v1.SetLabel] != r.set.Metadata.Name || !svc.Metadata.Deleted.IsZero() {
 			continue
 		}
 		step, _ := stepOf(applied, svc.Key())
-		if slices.Contains(r.overridden, svc.Key()) {
+		if slices.Contains(r.overridden, svc.Key()) || slices.Contains(unrestored, svc.Key()) {
 			step.From = overriddenTitle
 		} else if own := svc.Status.Rollout; own != nil && own.Phase == v1.RolledBack {
 			step.From = fmt.Sprintf("its own revision %d", own.To)

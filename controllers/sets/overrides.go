@@ -53,8 +53,10 @@ func (r *run) followOverrides() {
 func (r *run) restore(released []meta.Key) control.Progress[struct{}] {
 	v := r.status.Applied
 	switch {
-	case len(released) == 0, v.Content == "", r.policy.suspended: // a repository corrects drift when it is resumed
+	case len(released) == 0, v.Content == "":
 		return control.Progress[struct{}]{Runs: 1}
+	case r.policy.suspended:
+		return control.Progress[struct{}]{}
 	case r.status.Incomplete, r.status.Previous != nil: // the applied revision is about to change
 		return control.Progress[struct{}]{}
 	}

@@ -265,7 +265,9 @@ func (r *run) goesForward() bool {
 		c.Serves = r.judge.Serves(svc)
 	}
 	if cause := r.service(f.Cause); cause != nil && r.judge.Serves(cause) {
-		c.Cured = c.HasServed || cause.Spec.WritesStorage() // otherwise its old tasks outlast a failed update
+		like := &v1.Task{Spec: v1.TaskSpec{TaskTemplate: cause.Spec.TaskTemplate}}
+		stopsFirst := v1.WhyStopsFirst(cause, like, &like.Spec.TaskTemplate) != ""
+		c.Cured = c.HasServed || stopsFirst // otherwise its old tasks outlast a failed update
 	}
 	c.ImageArrived = wanted.Same(v) && rollback.ImagesArrived(r.tx, st.Retry, r.FindImage)
 	if c.ImageArrived && rollback.Decide(c).Action == rollback.GoForward { // no lock is taken for a retry that is not due
