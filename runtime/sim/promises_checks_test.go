@@ -471,10 +471,13 @@ func (s *story) lacksToStart(p *instance) string {
 
 // checkCamera checks that an object is not left behind by its controller, while the source is called healthy.
 func (s *story) checkCamera(a *application) {
-	set := s.set()
 	camera, exists := storedObject[v1.CustomResource](s, cameraOf(a.name))
+	var reporter meta.Object = camera // apply has no source, and only warrenctl waits for the controller
+	if set := s.set(); set != nil {
+		reporter = set
+	}
 	isAbandoned := exists && !camera.Metadata.Deleted.IsZero() && s.serviceOf(a) == nil
-	isHidden := isAbandoned && (set == nil || why.Judge(s.input(), set) == why.Healthy)
+	isHidden := isAbandoned && why.Judge(s.input(), reporter) == why.Healthy
 	if s.persists("camera of "+a.name, isHidden && s.now.Sub(s.lastEvent) > quietTime/2) {
 		s.violated(startsAgain, "the controller of %s is gone, and its finalizer stays", camera.Key())
 	}

@@ -329,8 +329,10 @@ func (s *story) ship(r shipment, o manifest.Options) bool {
 	o.Set, o.Prune, o.Check = "stack", true, true
 	isAccepted := s.command(func(ctx context.Context, to store.Store) error {
 		if s.way == byApply {
-			plan, err := manifest.Apply(ctx, to, objects, o)
-			s.warnings += fmt.Sprintln(plan.Findings)
+			plan, err := manifest.Compare(ctx, to, objects, o) // manifest.Apply would wait for controllers in real time
+			if s.warnings += fmt.Sprintln(plan.Findings); err == nil {
+				_, err = plan.Commit(ctx, to)
+			}
 			return err
 		}
 		return s.submitToSource(ctx, to, objects)

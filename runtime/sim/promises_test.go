@@ -165,7 +165,8 @@ func TestCrossings(t *testing.T) {
 		{"compose poller, by apply", "drain, cordon"},
 		{"slow migration, volume, by git", "update, cordon"},
 		{"slow migration, by kiosk", "bad neighbour in the release"},
-		{"shared secret, by git", "override, update"},
+		{"shared secret, by git", "override, update, override, suspension"},
+		{"saves at its stop, by apply", "cut, cut, drain"},
 	} {
 		t.Run(c.features, func(t *testing.T) {
 			for seed := range uint64(3) {
