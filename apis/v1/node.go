@@ -30,7 +30,7 @@ type DrainMode string
 
 // The values of DrainMode.
 const (
-	DrainGentle DrainMode = "Gentle" // a task stops when its successor on another node is ready, one at a time for each service
+	DrainGentle DrainMode = "Gentle" // a task stops once another node can take over, one at a time for each service
 	DrainForce  DrainMode = "Force"  // all tasks stop at once, even if no other node can take them
 )
 

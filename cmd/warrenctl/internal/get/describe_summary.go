@@ -58,7 +58,7 @@ func nodeLines(n *v1.Node) [][2]string {
 	case n.Spec.Drain == v1.DrainForce:
 		wish = "forced drain: all tasks stop at once"
 	case n.Spec.Drain != "":
-		wish = "draining: a task stops when its successor on another node is ready"
+		wish = "draining: a task stops once another node can take over"
 	case n.Spec.Unschedulable:
 		wish = "cordoned: gets no new tasks"
 	}
