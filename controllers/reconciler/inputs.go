@@ -139,6 +139,15 @@ func volumeUsers(s *control.Snapshot, key meta.Key) []string {
 			names = append(names, servicesUsing(s, meta.Key{Kind: key.Kind, Name: key.Name[:at]})...)
 		}
 	}
+	for i := 0; i < len(names); i++ { // the owner of a service's namespaces has to follow the volume, too
+		o, ok := s.Get(meta.Key{Kind: v1.ServiceKind.Name, Name: names[i]})
+		if !ok {
+			continue
+		}
+		if owner := o.(*v1.Service).Spec.NamespaceOwner(); owner != "" && !slices.Contains(names, owner) {
+			names = append(names, owner)
+		}
+	}
 	return names
 }
 

@@ -166,6 +166,7 @@ func TestCrossings(t *testing.T) {
 		{"slow migration, volume, by git", "update, cordon"},
 		{"slow migration, by kiosk", "bad neighbour in the release"},
 		{"shared secret, by git", "override, update, override, suspension"},
+		{"namespaces of another service, volume, by bundle", "volume move, volume move"},
 		{"saves at its stop, by apply", "cut, cut, drain"},
 	} {
 		t.Run(c.features, func(t *testing.T) {
