@@ -3,6 +3,7 @@ package sets
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -156,6 +157,10 @@ func (r *run) withOutdatedTasks(svc *v1.Service, current string) string {
 	known := strings.Split(r.set.Status.Services[svc.Metadata.Name], " and ")
 	known = slices.DeleteFunc(known, func(title string) bool { return title == current || title == "" || title == overriddenTitle })
 	for _, t := range outdated {
+		if r.isOutdatedFromOutside(svc, t) {
+			titles[current] = true
+			continue
+		}
 		title := r.revisionOfOutdated(svc, t)
 		if title == "" && len(known) == 1 && len(outdated) == 1 {
 			title = known[0]
@@ -163,6 +168,21 @@ func (r *run) withOutdatedTasks(svc *v1.Service, current string) string {
 		titles[cmp.Or(title, "an earlier revision")] = true
 	}
 	return cmp.Or(strings.Join(meta.SortedKeys(titles), " and "), current)
+}
+
+// isOutdatedFromOutside reports whether a task differs from its service only in what no manifest of the set says: a
+// restart, or the content of a Secret or Config from elsewhere.
+func (r *run) isOutdatedFromOutside(svc *v1.Service, t *v1.Task) bool {
+	own, hasOwn := control.Get[v1.Revision](r.tx, v1.RevisionName(svc.Metadata.Name, t.Spec.TemplateHash))
+	wanted, hasWanted := control.Get[v1.Revision](r.tx, v1.RevisionName(svc.Metadata.Name, v1.WantedTemplate(svc)))
+	if !hasOwn || !hasWanted || !reflect.DeepEqual(own.Spec.Template, wanted.Spec.Template) {
+		return false
+	}
+	return !slices.ContainsFunc(wanted.Spec.Sources, func(source v1.Source) bool {
+		o, exists := r.tx.Snapshot(source.Kind).Get(source.Key())
+		isForeign := exists && o.Meta().Labels[v1.SetLabel] != r.set.Metadata.Name
+		return !isForeign && !slices.Contains(own.Spec.Sources, source)
+	})
 }
 
 // revisionOfOutdated names the revision of the set from which an outdated task is, or returns "".

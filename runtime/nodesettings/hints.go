@@ -35,7 +35,7 @@ func CommandFor(name v1.SettingName, value string) string {
 
 // HostPathHint says how to allow a host path on a node. It names both ways, since the machine may have locked the setting.
 func HostPathHint(node, path string) string {
-	return "add --allow-host-path " + path + " to warren run there, or: " + Command + " node/" + node + " " + Argument(HostPath, path)
+	return "add --allow-host-path " + path + " to warren run there, or run " + Command + " node/" + node + " " + Argument(HostPath, path)
 }
 
 // Obstacle says why a node does not take a value from the cluster, or returns "".

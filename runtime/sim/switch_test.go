@@ -68,6 +68,16 @@ func TestReleaseWaitsForLockAsAWhole(t *testing.T) {
 	})
 }
 
+// A task that only waits for its restart is of the applied revision.
+func TestRestartThatWaitsForLockKeepsRevision(t *testing.T) {
+	s, api, till := lockingShop(t, byGit)
+	must(t, s.ship(api, till.next("")), s.until(4*time.Minute, allOf(s.serving("till:2"), s.reports(v1.SourceApplied, true))))
+	sale := oneSale(t, s)
+	must(t, s.edits(keyOfService("till"), func(o meta.Object) { o.Meta().Annotate(v1.AnnotationRestartedAt, "now") }))
+	must(t, s.Run(2*time.Minute), s.namesServices(nil)())
+	sale.wantRunning(true)
+}
+
 func TestReleaseIgnoresLockOfUnchangedService(t *testing.T) {
 	s, api, _ := lockingShop(t, byGit)
 	sale := oneSale(t, s)

@@ -83,7 +83,7 @@ func (s *explainer) addOverrides(set *v1.Set) {
 	if !strings.Contains(s.Cause, overridden.Message) {
 		s.addDetail("%s", overridden.Message)
 	}
-	s.addCommand("warrenctl gitops resume --object KIND/NAME   # once the manifests have what it should be")
+	s.addCommand("warrenctl gitops resume --object KIND/NAME   # for each, once a revision with the fix is applied")
 }
 
 // source explains the newest revision of a source. set may be nil. retry is the command that tries it again, if any.

@@ -35,7 +35,7 @@ func withOverride(p *ctl.Program, suspend *cli.Command) *cli.Command {
 
 // withRelease gives the command resume its form for single objects.
 func withRelease(p *ctl.Program, resume *cli.Command) *cli.Command {
-	resume.Description = "With --object, the source restores that object at once, as its manifests have it."
+	resume.Description = "With --object, the source restores that object at once, as the applied revision has it."
 	resume.Flags = []cli.Flag{&cli.StringSliceFlag{Name: "object", Usage: "release the override of this `KIND/NAME`"}}
 	return forObjects(p, resume, "released", func(c *cli.Context, s *client.Store, keys []meta.Key) error {
 		return manifest.ReleaseOverride(c.Context, s, keys...)
