@@ -21,6 +21,7 @@ func (d *decision) commit(tx *control.Tx, o *observed) {
 	}
 	p.writeSteps(tx, svc)
 	d.markMigrations(tx, o)
+	d.noteLeavingTasks(tx, o)
 	control.Modify(tx, svc, func(s *v1.Service) {
 		s.Status = d.status
 		o.recordHostnames(s)
@@ -112,6 +113,23 @@ func (d *decision) markRevision(tx *control.Tx, svc *v1.Service, all *history) {
 			x.Status.Image = d.status.Image
 		}
 	})
+}
+
+// noteLeavingTasks keeps what a rollback has to know about the tasks that an update in progress loses.
+func (d *decision) noteLeavingTasks(tx *control.Tx, o *observed) {
+	r := o.history.of(o.history.wanted)
+	goesBack := o.history.rolledBack() || d.status.Rollout != nil && d.status.Rollout.Phase == v1.RolledBack
+	if r == nil || r.Status.Good || goesBack {
+		return
+	}
+	for _, t := range d.plan.remove {
+		rollback.NoteLeavingTask(tx, o.stored, r, t)
+	}
+	for _, t := range o.all {
+		if !t.Metadata.Deleted.IsZero() {
+			rollback.NoteLeavingTask(tx, o.stored, r, t)
+		}
+	}
 }
 
 // markMigrations keeps the revisions of a one-shot service true to what its tasks have done.

@@ -42,7 +42,7 @@ func (Controller) Contract() control.Contract {
 		Writes: []string{"Task", "Task.metadata.{labels,annotations}", "Volume", "Volume.metadata.annotations", "Node.status.{homes,hostData}",
 			"Service.status.{observedGeneration,desired,tasks,updated,ready,unready,completed,count,image,previousImages,previousContainerImages}",
 			"Service.status.{rollout,inputs,nodes,imageVolumes,dependencies,conditions}", "Service.metadata.annotations",
-			"Task.status.stopRequest", "Revision", "Revision.spec", "Revision.status"},
+			"Task.status.stopRequest", "Revision", "Revision.metadata.annotations", "Revision.spec", "Revision.status"},
 	}
 }
 

@@ -290,6 +290,12 @@ var mutants = []mutant{
 	{"one at a time: an unreported task is forgotten", "controllers/scheduler/round.go", "if svc != nil && runsAlone(svc, t) &&",
 		"if svc != nil && false &&", "Crossings$/stop_first"},
 
+	// what a rollback knows
+	{"undo: a stopped writer is forgotten", "controllers/internal/rollback/data.go",
+		"isWriter && hasBegun(t) && !hasLostWriter(r) {", "isWriter && hasBegun(t) && false {", "StoppedWriterKeepsItsVersion$"},
+	{"status: a restart is taken for a commit", "controllers/sets/origins.go",
+		"if r.isOutdatedFromOutside(svc, t) {", "if r.isOutdatedFromOutside(svc, t) && false {", "RestartThatWaitsForLockKeepsRevision$"},
+
 	// what runs can start again
 	{"requirements: nothing is ever missing", "runtime/internal/requirements/requirements.go",
 		"if !slices.Contains(c.missing, r) {", "if slices.Contains(c.missing, r) {", "RemovedPermissionFailsNoCommit$"},

@@ -265,3 +265,16 @@ func TestRenamedWriterOwnsItsData(t *testing.T) {
 	must(t, s.ship(db), s.Run(20*time.Minute), s.neverStarted("db:1"), s.serving("db:2")())
 	must(t, s.shows(v1.ConditionApplied, "a version that has written data")())
 }
+
+// A backup removes the only task that shows that the new version has run, and its successor waits.
+func TestStoppedWriterKeepsItsVersion(t *testing.T) {
+	db, web := app{name: "db", version: 1, volume: true, data: "rows", schema: 1}, app{name: "web", version: 1}
+	s := runningSite(t, byGit, db, web)
+	backup := meta.New[v1.VolumeOperation]("backup")
+	backup.Spec = v1.VolumeOperationSpec{Type: v1.OperationBackup, Volume: "db", Node: s.tasksOf("db")[0].Spec.Node, StopTasks: true, Renewals: 1}
+	must(t, s.ship(db.migrating(), web.next(crashesAtStart)))
+	for end := s.now.Add(time.Minute); s.schemas["rows"] == 1 && s.now.Before(end); {
+		must(t, s.Run(10*time.Millisecond))
+	}
+	must(t, s.User(store.CreateOp(backup)), s.Run(10*time.Minute), s.neverStarted("db:1"), s.serving("db:2", "web:1")())
+}

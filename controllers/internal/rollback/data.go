@@ -3,6 +3,7 @@ package rollback
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -75,7 +76,7 @@ func (j *Judge) hasRunSince(cronJob *v1.CronJob, c Change) bool {
 func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 	isAwaiting := v1.AwaitedUpdates(svc) != "" // its current tasks may have an earlier template
 	data, works, fails := Untouched, false, false
-	if c.WasKept || svc.Status.Completed > 0 && !isAwaiting {
+	if c.WasKept || slices.ContainsFunc(c.Revisions, hasLostWriter) || svc.Status.Completed > 0 && !isAwaiting {
 		data = Written
 	}
 	for _, t := range control.Where[v1.Task](j.Tx, v1.ByService, svc.Metadata.Name) {
@@ -112,6 +113,24 @@ func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 		return Owned
 	}
 	return data
+}
+
+// annotationLostWriter on a Revision says that a task which could write data has gone before the revision was good.
+// Its value is the number of the revision, so that it does not count when the revision is restored.
+const annotationLostWriter = "warren.io/lost-writer"
+
+// NoteLeavingTask records on its revision that a task has run, if nothing else will show that once the task is gone.
+// Its successor may wait long, as for a backup or a move of the volume.
+func NoteLeavingTask(tx *control.Tx, svc *v1.Service, r *v1.Revision, t *v1.Task) {
+	isWriter := writesData(svc, &t.Spec.TaskTemplate) || t.Status.ChangedFiles
+	if r.Spec.Hash == t.Spec.TemplateHash && isWriter && hasBegun(t) && !hasLostWriter(r) {
+		number := strconv.FormatInt(r.Spec.Number, 10)
+		control.Modify(tx, r, func(r *v1.Revision) { r.Metadata.Annotate(annotationLostWriter, number) })
+	}
+}
+
+func hasLostWriter(r *v1.Revision) bool {
+	return r.Metadata.Annotations[annotationLostWriter] == strconv.FormatInt(r.Spec.Number, 10)
 }
 
 // writesData reports whether a template of a service can change data that outlasts its tasks: in a volume, also that of
