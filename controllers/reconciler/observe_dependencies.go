@@ -218,7 +218,7 @@ func (d desired) keepingTemplate(tx *control.Tx) (desired, bool) {
 		return d, false
 	}
 	refs.inputs = d.refs.inputs
-	return desired{svc: earlier, refs: refs, history: d.history, trial: trial{all: d.trial.all}}, true
+	return desired{svc: earlier, refs: refs, history: d.history, trial: trial{all: d.trial.all, undoing: d.trial.undoing}}, true
 }
 
 // lendVolumes decides whether the service stops for a job that writes one of its SingleWriter volumes. It stops

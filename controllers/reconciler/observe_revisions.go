@@ -273,6 +273,7 @@ type trial struct {
 	earlier *v1.Earlier
 	volumes []perSlot       // of the earlier template
 	all     map[string]bool // by name; true for those that were rolled back
+	undoing []string        // those of them that have not restored all their objects yet
 }
 
 // trialOf finds the pending trial that changed a service, and the earlier template of its tasks.
@@ -284,6 +285,9 @@ func trialOf(tx *control.Tx, svc *v1.Service, h *history) (found trial) {
 	found.all = map[string]bool{}
 	for _, t := range trials {
 		found.all[t.Metadata.Name] = !v1.TrialPending(t) && t.Status.Phase != v1.TrialConfirmed && t.Spec.Decision != v1.TrialKeep
+		if found.all[t.Metadata.Name] && t.Status.Phase == "" {
+			found.undoing = append(found.undoing, t.Metadata.Name)
+		}
 	}
 	t, there := v1.TrialOf(trials, svc)
 	if t == nil || svc.Spec.EffectiveUpdate().ForwardOnly { // which the end of a trial leaves as it is
@@ -330,6 +334,9 @@ func (d *desired) failTried(tx *control.Tx, tasks []*v1.Task) {
 		if r := d.history.of(t.Spec.TemplateHash); r != nil && r.Spec.Hash != d.history.wanted && d.trial.rolledBack(t) {
 			control.Modify(tx, r, func(r *v1.Revision) { r.Status.Good, r.Status.Failure = false, "it was not confirmed" })
 		}
+		if d.trial.isUndoing(t) { // the end of a trial triggers no run
+			tx.RequeueAfter(time.Second)
+		}
 	}
 }
 
@@ -340,4 +347,10 @@ func (t *trial) rolledBack(x *v1.Task) bool {
 	}
 	back, known := t.all[x.Spec.Earlier.Trial]
 	return back || !known && x.Status.Reason == v1.ReasonTakenBack
+}
+
+// isUndoing reports whether the trial of a task is yet to restore its service. A successor would have the template that
+// was just rejected.
+func (t *trial) isUndoing(x *v1.Task) bool {
+	return x.Spec.Earlier != nil && slices.Contains(t.undoing, x.Spec.Earlier.Trial)
 }

@@ -47,7 +47,8 @@ func resolveTarget(p *plan, o *observed) *target {
 
 // outdated reports whether an update has to replace a task.
 func (want *target) outdated(t *v1.Task) bool {
-	differs := t.Spec.TemplateHash != want.hash || want.hasOtherImage(t) || want.trial.rolledBack(t)
+	isTakenBack := want.trial.rolledBack(t) && !want.trial.isUndoing(t)
+	differs := t.Spec.TemplateHash != want.hash || want.hasOtherImage(t) || isTakenBack
 	return differs || want.predatesRestart(t) || want.predatesDependency(t) || want.failedInRollback(t)
 }
 
