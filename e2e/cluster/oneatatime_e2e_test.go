@@ -54,7 +54,7 @@ func TestPollersNeverOverlap(t *testing.T) {
 	m.bePatient()
 	m.ImportImage(m)
 	w.ImportImage(m)
-	m.Ctl("cluster", "set", "allow-host-path="+dir, "api-read=bot:Service", "rebalance=false")
+	m.Ctl("cluster", "set", "allow-host-path="+dir, "api-read=bot:Service")
 
 	// The pollers wait for their PLCs, which wait for m.
 	m.Ctl("node", "cordon", "m")

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"runtime/debug"
 	"slices"
@@ -21,14 +22,17 @@ func TestPromises(t *testing.T) {
 	var mu sync.Mutex
 	drawn := map[pair]bool{}
 	each(t, func(seed uint64) error {
-		s := newStory(drawPlot(seed))
-		s.live()
-		mu.Lock()
-		defer mu.Unlock()
-		for p := range s.drawn {
-			drawn[p] = true
+		for _, p := range drawPlots(seed) {
+			s := newStory(p)
+			s.live()
+			mu.Lock()
+			maps.Copy(drawn, s.drawn)
+			mu.Unlock()
+			if err := s.verdict(); err != nil {
+				return err
+			}
 		}
-		return s.verdict()
+		return nil
 	})
 	missing := missingPairs(drawn)
 	report := t.Logf
@@ -74,22 +78,42 @@ type scene struct {
 	target int
 }
 
-// drawPlot draws a story. Pure chance would need far more seeds to meet the rare pairs, so each seed is due for one
-// feature and a few causes, which rotate through all pairs. The rest is chance.
-func drawPlot(seed uint64) plot {
+// drawPlots draws the stories of a seed. Pure chance would need far more seeds to meet the rare pairs, so each seed is
+// due for one feature and a few causes, which rotate through all pairs. Causes that exclude each other, as a trial and
+// a window do, take a second story.
+func drawPlots(seed uint64) (plots []plot) {
+	all := allFeatures()
+	rounds := seedsForAllPairs / len(all)
+	count := (len(causes) + rounds - 1) / rounds
+	number, round := int(seed)%len(all), int(seed)/len(all)
+	feature := all[number].Name
+	var due []*cause
+	for i := range count {
+		due = append(due, causes[(round*count+i+7*number)%len(causes)])
+	}
+	for range count {
+		p, left := drawPlot(seed, feature, due)
+		plots = append(plots, p)
+		due = slices.DeleteFunc(left, func(c *cause) bool {
+			_, isPossible := c.prepare(nil, feature)
+			return !isPossible
+		})
+		if len(due) == 0 {
+			break
+		}
+	}
+	return plots
+}
+
+// drawPlot draws a story in which causes hit a feature, and returns those that did not fit in. The rest is chance.
+func drawPlot(seed uint64, feature string, due []*cause) (p plot, left []*cause) {
 	const applications, moreFeatures, moreCauses = 3, 5, 3
 	r := random{rand.New(rand.NewPCG(seed, 2))}
 	all := allFeatures()
-	rounds := seedsForAllPairs / len(all)
-	due := (len(causes) + rounds - 1) / rounds
-	number, round := int(seed)%len(all), int(seed)/len(all)
-	p := plot{seed: seed, applications: make([]features, applications)}
-	for i := range due {
-		c := causes[(round*due+i+7*number)%len(causes)]
-		for _, target := range r.rng.Perm(applications) {
-			if p.add(c, target, all[number].Name) {
-				break
-			}
+	p = plot{seed: seed, applications: make([]features, applications)}
+	for _, c := range due {
+		if !slices.ContainsFunc(r.rng.Perm(applications), func(target int) bool { return p.add(c, target, feature) }) {
+			left = append(left, c)
 		}
 	}
 	for range 1 + r.rng.IntN(moreCauses) {
@@ -104,7 +128,7 @@ func drawPlot(seed uint64) plot {
 		}
 	}
 	r.rng.Shuffle(len(p.scenes), func(i, j int) { p.scenes[i], p.scenes[j] = p.scenes[j], p.scenes[i] })
-	return p
+	return p, left
 }
 
 // add adds a scene, and gives its target what the cause needs and some more features. It reports whether that is possible.
