@@ -62,7 +62,7 @@ func TestPollersNeverOverlap(t *testing.T) {
 	m.Apply(fmt.Sprintf(controllerAsPoller, dir))
 	pollers := []string{"site-plain", "site-strict", "bot"}
 	c.Await("the pollers are on w", func() bool {
-		out, _, _ := m.Try("get", "tasks", "--node", "w", "-o", "name")
+		out, _, _ := m.Try("get", "tasks", "--field-selector", "spec.node=w", "-o", "name")
 		return len(regexp.MustCompile("task/").FindAllString(out, -1)) == len(pollers)
 	})
 	m.Ctl("node", "uncordon", "m")
