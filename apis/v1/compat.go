@@ -62,6 +62,7 @@ var featureSince = map[Feature]string{
 
 	FeatureOverrides:        "0.2.5",
 	FeatureFilesSavedAtStop: "0.2.5",
+	FeatureEvictionSetting:  "0.2.5",
 }
 
 // versionHas reports whether the release of a version came with a feature.

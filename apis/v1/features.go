@@ -65,6 +65,7 @@ const (
 
 	FeatureOverrides        Feature = "Overrides"        // sources leave overridden objects alone
 	FeatureFilesSavedAtStop Feature = "FilesSavedAtStop" // the leader records status.changedFiles of a deleted task
+	FeatureEvictionSetting  Feature = "EvictionSetting"  // eviction is among the settings from the cluster
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

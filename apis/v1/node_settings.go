@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,7 +52,18 @@ type NodeSettings struct {
 	IPv6Publish *bool `json:"ipv6Publish,omitempty"`
 	// IPv6Outbound lets tasks connect to IPv6 hosts.
 	IPv6Outbound *bool `json:"ipv6Outbound,omitempty"`
+	// Eviction is what the node does when memory or disk runs out. Default: auto. Since 0.2.5.
+	Eviction EvictionMode `json:"eviction,omitempty"`
 }
+
+// EvictionMode says whether a node stops tasks in a shortage.
+type EvictionMode string
+
+// The values of EvictionMode. They are spelled as for the flag.
+const (
+	EvictionModeAuto EvictionMode = "auto" // it stops a task if another service is about to suffer
+	EvictionModeOff  EvictionMode = "off"  // it only reports shortages, and leaves them to the kernel
+)
 
 // SettingName names a field of NodeSettings as a flag does, like allow-host-path.
 type SettingName string
@@ -186,6 +198,10 @@ func (s *NodeSettings) checkLimits(p *meta.Problems, at string) {
 	}
 	if size := s.KeptLogsSize; size != nil && *size != 0 && *size < minLogs {
 		p.Add(at+".keptLogsSize", "use at least %s, or 0 to keep none", minLogs)
+	}
+	modes := []string{string(EvictionModeAuto), string(EvictionModeOff)}
+	if s.Eviction != "" && !slices.Contains(modes, string(s.Eviction)) {
+		p.Add(at+".eviction", "%s", notAllowed(string(s.Eviction), modes))
 	}
 }
 
