@@ -16,6 +16,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -36,10 +37,10 @@ func (h *Host) adoptAll() {
 		}
 	}
 	h.exec.KillStale(stale)
-	h.paths.unmountStaleShm()
+	unmountStaleShm(h.paths)
 	h.startWorkers()
 	h.background.Go(h.watchShares)
-	h.watchShortages()
+	h.background.Go(h.short.Run)
 	h.cfg.OnChange()
 }
 
@@ -153,18 +154,18 @@ func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, netw
 	w.rec, w.leftovers, w.adopted = rec, true, true
 	h.networks[c.ID] = network
 	h.mu.Unlock()
-	w.reportedOOMKills = readNumber(h.paths.oomKills(c.ID))
+	w.reportedOOMKills = proc.ReadNumber(h.paths.OOMKills(c.ID))
 	if rec.result == "" {
 		h.cfg.Devices.Hold(c.ID, rec.devices, rec.heldDevices...)
 	}
-	w.adoptEviction()
+	h.short.Adopt(w.runningState(), rec.eviction)
 	w.adopt(p)
 }
 
 // adopt finds out in what state an earlier run has left a container.
 func (w *worker) adopt(p *tasktypes.Process) {
 	w.shimUnknown = p == nil // if the run directory was removed, containerd does not know what still runs
-	_, marker := os.Stat(w.h.paths.marker(w.name))
+	_, marker := os.Stat(w.h.paths.Marker(w.name))
 	switch {
 	case w.rec.result == host.Exited && w.rec.within != "" && w.rec.rebooted:
 		// What an init container has done to the network, or to what is in memory, is gone since the machine was off.
@@ -189,9 +190,9 @@ func (w *worker) adopt(p *tasktypes.Process) {
 }
 
 func (w *worker) adoptRunning(p *tasktypes.Process) {
-	_ = os.Remove(w.h.paths.marker(w.name))
+	_ = os.Remove(w.h.paths.Marker(w.name))
 	w.pid = int(p.Pid)
-	if at, ok := startedAt(w.pid); ok {
+	if at, ok := proc.StartedAt(w.pid); ok {
 		w.rec.started = at
 	}
 	if !w.rec.hostNetwork {

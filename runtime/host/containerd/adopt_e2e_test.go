@@ -22,6 +22,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/internal/layout"
 )
 
 // child is a host in a process of its own.
@@ -218,9 +219,9 @@ func TestAllKilledWhileDown(t *testing.T) {
 	w.assertClean()
 }
 
-func mustPaths(t *testing.T, w *harness) paths {
+func mustPaths(t *testing.T, w *harness) layout.Paths {
 	t.Helper()
-	p, err := newPaths(Config{DataDir: w.data, RunDir: w.run, Instance: InstanceOf(w.data)})
+	p, err := layout.New(w.data, w.run, InstanceOf(w.data))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +239,7 @@ func (w *harness) reboot() {
 	}
 	// The containerd of before sees that, as it is in this process, and must not clean up after the next one has begun.
 	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && slices.ContainsFunc(running, func(s taskShim) bool {
-		_, err := os.Stat(left.paths.bundles("warren", s.task)[0])
+		_, err := os.Stat(left.bundles(s.task)[0])
 		return err == nil
 	}); time.Sleep(5 * time.Millisecond) {
 	}
@@ -432,7 +433,7 @@ func TestKillAtRandomMoments(t *testing.T) {
 }
 
 // killSome kills shims and tasks' processes, each with some chance.
-func killSome(rnd *rand.Rand, p paths, cgroup string) {
+func killSome(rnd *rand.Rand, p layout.Paths, cgroup string) {
 	left := shims{&env{namespace: "warren", paths: p}}
 	for _, s := range left.running() {
 		if rnd.IntN(4) == 0 {
@@ -510,7 +511,7 @@ func TestNewVersionOfPrograms(t *testing.T) {
 	w.set(task("a", "sleep"), task("b", "sleep"))
 	before := w.await("both run", allIn(host.Running, 2))
 	old := w.host.programs
-	next := programs{dir: filepath.Join(w.host.paths.bin, "next")}
+	next := programs{dir: filepath.Join(w.host.paths.Bin, "next")}
 	next.shim, next.runc = filepath.Join(next.dir, "shim"), filepath.Join(next.dir, "runc")
 	if out, err := exec.Command("cp", "-a", old.dir, next.dir).CombinedOutput(); err != nil {
 		t.Fatalf("%s %v", out, err)

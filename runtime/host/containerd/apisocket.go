@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/apisocket"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/host/internal/layout"
 )
 
 // openAPISocket serves the socket of a task that asks for one, until its container is removed.
@@ -24,7 +25,7 @@ func (c *container) openAPISocket(want *host.Task) error {
 	}
 	ctx, cancel := context.WithCancel(c.h.ctx)
 	serve := func(ctx context.Context, conn net.Conn) { c.h.cfg.ServeAPI(ctx, c.name, conn) }
-	if err := apisocket.Listen(ctx, c.h.paths.taskFiles(c.name), serve); err != nil {
+	if err := apisocket.Listen(ctx, c.h.paths.TaskFiles(c.name), serve); err != nil {
 		cancel()
 		return err
 	}
@@ -49,9 +50,9 @@ func (c *container) closeAPISocket() {
 	}
 }
 
-func (p paths) apiSocketMounts(t host.Task) []specs.Mount {
+func apiSocketMounts(p layout.Paths, t host.Task) []specs.Mount {
 	if !t.Template.APISocket {
 		return nil
 	}
-	return []specs.Mount{runtimespec.Bind(apisocket.Dir(p.taskFiles(t.Name)), path.Dir(v1.APISocketPath), "ro")}
+	return []specs.Mount{runtimespec.Bind(apisocket.Dir(p.TaskFiles(t.Name)), path.Dir(v1.APISocketPath), "ro")}
 }

@@ -88,7 +88,7 @@ type plain struct {
 
 func newPlain(t *testing.T, w *harness) *plain {
 	t.Helper()
-	c, err := client.New(w.host.paths.socket)
+	c, err := client.New(w.host.paths.Socket)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func (p *plain) start(id string) time.Duration {
 
 func (p *plain) begin(id string) (client.Task, error) {
 	c, err := p.client.NewContainer(p.ctx, id, client.WithNewSnapshot(id, p.image), client.WithSnapshotter(images.Snapshotter),
-		client.WithRuntime(p.w.host.programs.shim, &options.Options{BinaryName: p.w.host.programs.runc, Root: p.w.host.paths.runc}),
+		client.WithRuntime(p.w.host.programs.shim, &options.Options{BinaryName: p.w.host.programs.runc, Root: p.w.host.paths.Runc}),
 		client.WithNewSpec(oci.WithImageConfig(p.image), oci.WithProcessArgs("/prog", "sleep"), seccomp.WithDefaultProfile()))
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func TestExistingContainerd(t *testing.T) {
 		default:
 		}
 	})
-	cfg.Socket = owner.host.paths.socket
+	cfg.Socket = owner.host.paths.Socket
 	h, err := Open(bg(), cfg)
 	if err != nil {
 		t.Fatal(err)

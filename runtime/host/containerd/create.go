@@ -63,7 +63,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 		return err
 	}
 	defer made.close()
-	defer unmountShm(c.h.paths.sharedShm(c.name))
+	defer unmountShm(c.h.paths.SharedShm(c.name))
 	if err := c.shareNamespaces(want, spec); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 		return err
 	}
 	c.h.reserveMemory()
-	_ = os.Remove(c.h.paths.marker(c.name)) // if it stays, a restarted node sees all the same that the task runs
+	_ = os.Remove(c.h.paths.Marker(c.name)) // if it stays, a restarted node sees all the same that the task runs
 	return nil
 }
 
@@ -136,12 +136,12 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	}
 	want.Template = env.Template
 	if limits := &want.Template.Resources.Limits; limits.Pids == 0 {
-		limits.Pids = c.h.defaultPIDLimit()
+		limits.Pids = c.h.short.DefaultPIDLimit()
 	}
 	secretEnv, secretArgs := env.HasSecrets()
 	spec, err := runtimespec.Build(runtimespec.Input{
 		Task: want, Image: img.Config, User: usr, Attachment: network, Node: c.h.cfg.NodeName, Cgroup: c.h.groups.NewGroup(c.name),
-		Files: c.h.paths.taskFiles(c.name), Secrets: c.h.sources.Path(c.name), SecretEnv: secretEnv, SecretArgs: secretArgs,
+		Files: c.h.paths.TaskFiles(c.name), Secrets: c.h.sources.Path(c.name), SecretEnv: secretEnv, SecretArgs: secretArgs,
 		Init: c.h.programs.init, Mounts: made.list,
 		Support: c.h.support, AppArmor: c.h.appArmor.Load(), Limits: runtimespec.ReadProcessLimits(),
 	})
@@ -219,7 +219,7 @@ func (c *container) putContainer(ctx context.Context, want host.Task, image stri
 	if err != nil {
 		return fmt.Errorf("write specification: %w", err)
 	}
-	runc, err := typeurl.MarshalAny(&options.Options{BinaryName: c.h.programs.runc, Root: c.h.paths.runc, ShimCgroup: c.h.shimGroup()})
+	runc, err := typeurl.MarshalAny(&options.Options{BinaryName: c.h.programs.runc, Root: c.h.paths.Runc, ShimCgroup: c.h.shimGroup()})
 	if err != nil {
 		return fmt.Errorf("write runtime options: %w", err)
 	}
@@ -252,14 +252,14 @@ func (c *container) putContainer(ctx context.Context, want host.Task, image stri
 
 // start makes the task's process and lets it run.
 func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *specs.Process, want host.Task, files []hostFile) error {
-	q := logQuery(&want, c.h.paths.taskFiles(c.name))
+	q := logQuery(&want, c.h.paths.TaskFiles(c.name))
 	if want.Template.Stdin {
 		q.Set("stdin", "open")
 	}
 	if _, leased := c.h.leases().Get(c.name); leased {
 		q.Set("lease", c.h.leases().Path(c.name))
 	}
-	out := (&url.URL{Scheme: "warrenlog", Path: c.h.paths.taskLogs(c.name), RawQuery: q.Encode()}).String()
+	out := (&url.URL{Scheme: "warrenlog", Path: c.h.paths.TaskLogs(c.name), RawQuery: q.Encode()}).String()
 	request := &tasks.CreateTaskRequest{ContainerID: c.name, Stdout: out, Stderr: out, Terminal: process.Terminal}
 	for _, m := range rootfs {
 		request.Rootfs = append(request.Rootfs, &types.Mount{Type: m.Type, Source: m.Source, Target: m.Target, Options: m.Options})
@@ -340,15 +340,15 @@ func startError(err error) error {
 // prepareFiles makes the directories of the task before it has a container. A marker says that there is none yet.
 func (e *env) prepareFiles(t host.Task) error {
 	p := e.paths
-	if err := p.make(); err != nil { // somebody may have removed them
+	if err := p.Make(); err != nil { // somebody may have removed them
 		return err
 	}
-	for _, dir := range []string{p.taskLogs(t.Name), p.taskFiles(t.Name)} {
+	for _, dir := range []string{p.TaskLogs(t.Name), p.TaskFiles(t.Name)} {
 		if err := os.MkdirAll(dir, 0o755); err != nil && !isNoSpace(err) { // create tries again, with the reserve
 			return fmt.Errorf("create directory: %w", err)
 		}
 	}
-	if err := os.WriteFile(p.marker(t.Name), nil, 0o600); err != nil {
+	if err := os.WriteFile(p.Marker(t.Name), nil, 0o600); err != nil {
 		return fmt.Errorf("create marker: %w", err)
 	}
 	return nil
@@ -367,7 +367,7 @@ func (e *env) writeHosts(t host.Task, network host.Attachment) error {
 	own := lanHosts(&t.Template, names) + network.Address.Addr().String() + "\t" + names + "\n"
 	hosts := hostsFile(own, extraHosts(&t.Template, network), t.Template.HostNetwork)
 	for file, text := range map[string]string{"hosts": hosts, "hostname": name + "\n"} {
-		if err := os.WriteFile(filepath.Join(e.paths.taskFiles(t.Name), file), []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(e.paths.TaskFiles(t.Name), file), []byte(text), 0o644); err != nil {
 			return fmt.Errorf("write %s file: %w", file, err)
 		}
 	}

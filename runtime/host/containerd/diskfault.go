@@ -15,6 +15,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/internal/layout"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/machine/diskhealth"
@@ -27,8 +29,6 @@ const (
 	removalTimeout = 3 * time.Second
 	// resultTimeout is how long the disk may delay the news that a process has ended.
 	resultTimeout = time.Second
-	// groupPoll is the time between two looks at a control group. Version 1 does not say when one is empty.
-	groupPoll = 250 * time.Millisecond
 )
 
 // forcedStop ends an unwanted container while the disk has a fault, at which its worker may fail or hang in any step.
@@ -118,12 +118,12 @@ func (w *worker) forceStop(ctx context.Context, f *forcedStop) {
 	}
 	group := h.groups.Group(w.name)
 	sig, grace := h.stopSettings(w.name)
-	awaitEmpty(ctx, group, signalTimeout)
+	proc.AwaitEmpty(ctx, group, signalTimeout)
 	pids, _ := cgroups.PIDs(group) // without them, only the kill remains
 	if ctx.Err() == nil && !w.sendMissedSignal(f, sig, pids) {
 		grace -= signalTimeout // it began with the worker's stop
 	}
-	awaitEmpty(ctx, group, grace)
+	proc.AwaitEmpty(ctx, group, grace)
 	for wait := removalTimeout; delay.Sleep(ctx, wait) && stillNeeded(); {
 		_ = cgroups.Kill(group) // what survives is inside a system call, and never returns to its program
 		if h.endLease(w.name) != nil {
@@ -177,7 +177,7 @@ func (w *worker) publishResult() {
 // copiedLabels returns the labels of a container from the copy of its record in the run directory, or nil.
 func (e *env) copiedLabels(name string) map[string]string {
 	var kept recordCopy
-	if data, err := os.ReadFile(e.paths.recordCopy(name)); err == nil {
+	if data, err := os.ReadFile(e.paths.RecordCopy(name)); err == nil {
 		_ = json.Unmarshal(data, &kept)
 	}
 	return kept.Labels
@@ -197,24 +197,11 @@ func (e *env) stopSettings(name string) (syscall.Signal, time.Duration) {
 	return sig, grace
 }
 
-// awaitEmpty waits until a control group has no process, up to a timeout.
-func awaitEmpty(ctx context.Context, group string, timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	for {
-		pids, err := cgroups.PIDs(group)
-		isEmpty := err == nil && len(pids) == 0
-		if isEmpty || !delay.Sleep(ctx, groupPoll) {
-			return
-		}
-	}
-}
-
 // StopProcesses stops the tasks of a host that is not open, each with its signal and grace period. It does not use the
 // data directory. The next Open finds the tasks lost, as after a reboot.
 func StopProcesses(ctx context.Context, cfg Config) error {
 	cfg.setDefaults()
-	p, err := newPaths(cfg)
+	p, err := layout.New(cfg.DataDir, cfg.RunDir, cfg.Instance)
 	if err != nil {
 		return err
 	}
@@ -247,13 +234,13 @@ func (s shims) stopGroup(ctx context.Context, name string) error {
 	sig, grace := s.stopSettings(name)
 	var parents []int
 	for _, pid := range pids {
-		parent := processStat(pid).PPID
+		parent := proc.Stat(pid).PPID
 		if !slices.Contains(pids, parent) { // the first process passes the signal on
 			parents = append(parents, parent)
 			_ = syscall.Kill(pid, sig)
 		}
 	}
-	awaitEmpty(ctx, group, grace)
+	proc.AwaitEmpty(ctx, group, grace)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -60,7 +60,7 @@ func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit
 		e.log.Error(err, "the disk limit of a task has no effect", "task", task)
 		return
 	}
-	if sum := awaitDiskUsage(ctx, append(dirs, e.paths.taskLogs(task)), limit); sum > 0 {
+	if sum := awaitDiskUsage(ctx, append(dirs, e.paths.TaskLogs(task)), limit); sum > 0 {
 		e.log.Info("a task exceeds its disk limit", "task", task, "bytes", sum, "limit", limit)
 		exceeded <- struct{}{}
 	}

@@ -15,6 +15,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/host/internal/layout"
 )
 
 // An emptyDir is the directory emptydirs/TASK/UID/NAME in DATA_DIR, with these entries.
@@ -23,13 +24,9 @@ const (
 	emptyDirLimit = "limit" // a link whose target is the size in bytes, if it has one: making a link is atomic
 )
 
-func (p paths) taskEmptyDirs(task string, uid int64) string {
-	return filepath.Join(p.emptyDirs, task, strconv.FormatInt(uid, 10))
-}
-
 // emptyDirsOf returns the directory that all containers of a task share.
-func (p paths) emptyDirsOf(t host.Task) string {
-	return p.taskEmptyDirs(cmp.Or(t.Within, t.Name), t.UID)
+func emptyDirsOf(p layout.Paths, t host.Task) string {
+	return p.TaskEmptyDirs(cmp.Or(t.Within, t.Name), t.UID)
 }
 
 // mountEmptyDirs adds the emptyDirs of a container to its mounts. The first container of a task that uses one makes it.
@@ -39,7 +36,7 @@ func (e *env) mountEmptyDirs(made *taskMounts, t host.Task) error {
 		if m.EmptyDir == nil {
 			continue
 		}
-		dir := filepath.Join(e.paths.emptyDirsOf(t), m.EmptyDir.Name)
+		dir := filepath.Join(emptyDirsOf(e.paths, t), m.EmptyDir.Name)
 		if err := e.makeEmptyDir(dir, m.EmptyDir.Size); err != nil {
 			return fmt.Errorf("create emptyDir %s: %w", m.EmptyDir.Name, err)
 		}
@@ -76,7 +73,7 @@ func (w *worker) watchEmptyDirs(ctx context.Context) <-chan string {
 	if w.rec.within != "" {
 		return nil // the main container starts last, and watches for all
 	}
-	top := w.h.paths.taskEmptyDirs(w.name, w.rec.uid)
+	top := w.h.paths.TaskEmptyDirs(w.name, w.rec.uid)
 	entries, _ := os.ReadDir(top) // most tasks have none
 	exceeded := make(chan string, len(entries))
 	for _, e := range entries {
@@ -110,14 +107,14 @@ func (w *worker) evict(reason string) {
 // never held while the disk is used.
 func (h *Host) abandonEmptyDirs(container string) string {
 	task := v1.TaskOf(container)
-	dir := filepath.Join(h.paths.emptyDirs, task)
+	dir := filepath.Join(h.paths.EmptyDirs, task)
 	if _, err := os.Lstat(dir); err != nil {
 		return ""
 	}
 	if h.hasContainerOf(task) {
 		return ""
 	}
-	aside := filepath.Join(h.paths.emptyDirs, "."+task)
+	aside := filepath.Join(h.paths.EmptyDirs, "."+task)
 	if err := os.Rename(dir, aside); err != nil {
 		return dir // a full disk may have no room for another name
 	}

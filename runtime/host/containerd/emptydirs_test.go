@@ -12,7 +12,7 @@ import (
 // The permissions that an init container gives a directory last for the task, even if it is still empty. The next task begins anew.
 func TestInitContainerChoosesTheMode(t *testing.T) {
 	e := &env{}
-	e.paths.emptyDirs = t.TempDir()
+	e.paths.EmptyDirs = t.TempDir()
 	template := v1.TaskTemplate{FSGroup: new(int64(os.Getgid())), Mounts: []v1.Mount{{Path: "/data", EmptyDir: &v1.EmptyDir{Name: "data"}}}}
 	start := func(container host.Task, want fs.FileMode) string {
 		t.Helper()
@@ -21,7 +21,7 @@ func TestInitContainerChoosesTheMode(t *testing.T) {
 		if err := e.mountEmptyDirs(made, container); err != nil {
 			t.Fatal(err)
 		}
-		if err := applyFSGroup(&template, made.list, e.paths.emptyDirsOf(container)); err != nil {
+		if err := applyFSGroup(&template, made.list, emptyDirsOf(e.paths, container)); err != nil {
 			t.Fatal(err)
 		}
 		dir := made.list[0].Source

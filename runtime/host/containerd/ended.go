@@ -60,7 +60,7 @@ func (w *worker) release() error {
 	w.h.mu.Unlock()
 	err := errors.Join(w.h.endLease(w.name), w.detachNetwork(ctx))
 	if last {
-		err = errors.Join(err, os.RemoveAll(w.h.paths.taskEmptyDirs(task, w.rec.uid)))
+		err = errors.Join(err, os.RemoveAll(w.h.paths.TaskEmptyDirs(task, w.rec.uid)))
 	}
 	return err
 }

@@ -227,7 +227,7 @@ func itoa(n int) string { b, _ := json.Marshal(n); return string(b) }
 // TestFullDiskDoesNotStopATask gives the logs a disk that is full at once.
 func TestFullDiskDoesNotStopATask(t *testing.T) {
 	w := newHarness(t)
-	logs := w.host.paths.logs
+	logs := w.host.paths.Logs
 	if err := unix.Mount("tmpfs", logs, "tmpfs", 0, "size=256k"); err != nil {
 		t.Fatal(err)
 	}

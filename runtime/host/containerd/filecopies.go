@@ -29,7 +29,7 @@ func (h *Host) copySharedFiles(t host.Task, s *specs.Spec) error {
 		if m.Source != h.programs.init && !isTimeZone[m.Destination] {
 			continue
 		}
-		own := filepath.Join(h.paths.taskFiles(t.Name), fmt.Sprint("copy-", i))
+		own := filepath.Join(h.paths.TaskFiles(t.Name), fmt.Sprint("copy-", i))
 		if err := copyUnshared(m.Source, own); err != nil {
 			return fmt.Errorf("copy %s for the task: %w", m.Source, err)
 		}

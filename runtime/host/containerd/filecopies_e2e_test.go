@@ -67,7 +67,7 @@ func TestTasksSeeNoFileOfOursOnXFS(t *testing.T) {
 			t.Errorf("%s is on a file system of type %#x, want tmpfs: %v", file, on.Type, err)
 		}
 	}
-	copies := w.host.paths.binCopies
+	copies := w.host.paths.BinCopies
 	if err := w.host.Reset(t.Context()); err != nil {
 		t.Error(err)
 	}

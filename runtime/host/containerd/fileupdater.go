@@ -17,6 +17,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/sources"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -65,7 +66,7 @@ func (f *fileUpdater) update(ctx context.Context, want host.Task) error {
 	}
 	f.seen = nil // an attempt that fails may leave files of both versions
 	// An earlier run may have mounted the directory where this process does not see it, but the shim does.
-	shim := strconv.Itoa(processStat(f.task.PID).PPID)
+	shim := strconv.Itoa(proc.Stat(f.task.PID).PPID)
 	top, err := os.OpenRoot(filepath.Join("/proc", shim, "root", f.h.sources.Path(f.task.Name)))
 	if err != nil {
 		return fmt.Errorf("open the files of secrets and configs: %w", err)

@@ -88,7 +88,7 @@ func (e *env) keepDatabaseRoom(loan *reserve.Loan) {
 		return
 	}
 	for _, name := range []string{"io.containerd.metadata.v1.bolt/meta.db", "io.containerd.snapshotter.v1.overlayfs/metadata.db"} {
-		path := filepath.Join(e.paths.containerdRoot, name)
+		path := filepath.Join(e.paths.ContainerdRoot, name)
 		if info, err := os.Stat(path); err == nil {
 			loan.Preallocate(path, info.Size()+databaseRoom)
 		}

@@ -29,6 +29,8 @@ import (
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/sources"
 	"warren.io/warren/runtime/host/containerd/taskexec"
+	"warren.io/warren/runtime/host/internal/eviction"
+	"warren.io/warren/runtime/host/internal/layout"
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/internal/machine/hostpaths"
 	"warren.io/warren/runtime/internal/machine/reserve"
@@ -116,7 +118,7 @@ type Host struct {
 	users       sync.Map      // imageUser by image and name
 	orphans     orphans
 	shutdown    shutdown
-	short       shortages
+	short       *eviction.Supervisor
 }
 
 // embeddedNamespace is our namespace in the containerd inside this process.
@@ -129,7 +131,7 @@ type imageStore = images.Store
 type env struct {
 	cfg        Config
 	log        logr.Logger
-	paths      paths
+	paths      layout.Paths
 	namespace  string // in containerd
 	client     *client.Client
 	plain      *client.Client  // with an existing containerd: has the images of client
@@ -181,7 +183,7 @@ func (c *Config) setDefaults() {
 // Observe is host.ErrNotReady.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	cfg.setDefaults()
-	p, err := newPaths(cfg)
+	p, err := layout.New(cfg.DataDir, cfg.RunDir, cfg.Instance)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +192,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read control groups: %w", err)
 	}
-	e := &env{cfg: cfg, log: cfg.Log, paths: p, namespace: embeddedNamespace, groups: groups, logs: logstore.New(p.logs)}
+	e := &env{cfg: cfg, log: cfg.Log, paths: p, namespace: embeddedNamespace, groups: groups, logs: logstore.New(p.Logs)}
 	if cfg.Socket != "" {
 		e.namespace = "warren-" + cfg.Instance // others may use that containerd, too, even another node of ours
 	}
@@ -199,11 +201,11 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	h := &Host{env: e, table: newTable(), cancel: cancel, shims: shims{e}, taskLogs: taskLogs{e}, resolvConfs: &resolvConfs{env: e},
 		limits:   &limits{env: e, service: service, support: cgroups.ReadSupport("/"), reserved: -1},
 		appArmor: runtimespec.AppArmor{Name: "warren-" + cfg.Instance, Log: cfg.Log},
-		sources:  sources.Store{Dir: p.secrets, Node: cfg.NodeName, Decrypt: cfg.Decrypt},
+		sources:  sources.Store{Dir: p.Secrets, Node: cfg.NodeName, Decrypt: cfg.Decrypt},
 		shutdown: shutdown{now: make(chan struct{})},
 		// A start costs about 60 ms of processor time in several processes. More at once only make each one later.
 		createSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0)+2)}
-	h.short.init()
+	h.short = h.newShortages()
 	h.servers = &servers{env: e, table: h.table, sources: h.sources, leasedVolumes: h.admitWriter}
 	h.taskVolumes = newTaskVolumes(e, h.table)
 	h.thaw()
@@ -214,7 +216,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		cancel()
 		return nil, err
 	}
-	h.exec = taskexec.Tasks{Config: taskexec.Config{Client: h.client, Context: life, Dir: p.commands, Log: h.log,
+	h.exec = taskexec.Tasks{Config: taskexec.Config{Client: h.client, Context: life, Dir: p.Commands, Log: h.log,
 		State: h.runningState, Group: groups.Group, Slots: h.createSlots, Go: h.background.Go, Suspect: h.suspectShim}}
 	h.TaskExec = h.exec
 	h.reportSupport()
@@ -232,7 +234,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 // start runs containerd.
 func (h *Host) start(ctx context.Context) error {
 	h.lacksHostPathMarks = h.predatesHostPathMarks()
-	if err := h.paths.make(); err != nil {
+	if err := h.paths.Make(); err != nil {
 		return err
 	}
 	from, err := registry.New(h.cfg.Registry)
@@ -241,15 +243,15 @@ func (h *Host) start(ctx context.Context) error {
 	}
 	from.OnReceived = func(bytes int) { h.cfg.OnMeasurement(host.Measurement{Kind: host.ImageBytes, Bytes: int64(bytes)}) }
 	h.crash = images.OpenCrashMarker(h.cfg.DataDir, h.log)
-	if h.programs, err = unpack(embeddedAssets, h.paths.bin, h.crash.MachineCrashed()); err != nil {
+	if h.programs, err = unpack(embeddedAssets, h.paths.Bin, h.crash.MachineCrashed()); err != nil {
 		return err
 	}
-	if runc, err := runcOffXFS(h.programs, h.paths.binCopies); err == nil {
+	if runc, err := runcOffXFS(h.programs, h.paths.BinCopies); err == nil {
 		h.programs.runc = runc
 	} else { // a run directory without room for it must not stop all tasks
 		h.runcCopyErr = fmt.Errorf("cannot copy it to %s: %w (try: make room there, and restart warren)",
-			h.paths.binCopies, err)
-		h.log.Error(err, "cannot copy runc off XFS; use a kernel with the fix for CVE-2026-64600", "to", h.paths.binCopies)
+			h.paths.BinCopies, err)
+		h.log.Error(err, "cannot copy runc off XFS; use a kernel with the fix for CVE-2026-64600", "to", h.paths.BinCopies)
 	}
 	store := images.Config{Namespace: h.namespace, DataDir: h.cfg.DataDir, Registry: from, GC: h.cfg.ImageGC, Crash: h.crash, Log: h.log,
 		OnEvent: h.emit, OnMeasurement: h.cfg.OnMeasurement, Wanted: h.wantedImages, RemoveSpareRoots: h.removeSpareRoots,
@@ -264,7 +266,7 @@ func (h *Host) start(ctx context.Context) error {
 			return fmt.Errorf("connect to containerd at %s: %w", h.cfg.Socket, err)
 		}
 	} else {
-		if err := h.paths.finishRemovals(h.namespace); err != nil {
+		if err := h.shims.finishRemovals(); err != nil {
 			return fmt.Errorf("clean up after a killed containerd: %w", err)
 		}
 		h.shims.prepareLoad()
@@ -272,12 +274,12 @@ func (h *Host) start(ctx context.Context) error {
 			return err
 		}
 		p := h.paths
-		if h.daemon, err = embedded.Start(ctx, embedded.Config{Root: p.containerdRoot, State: p.containerdState, TempMounts: p.tempMounts,
-			Socket: p.socket, ShimSockets: p.shimSockets, Log: h.log}); err != nil {
+		if h.daemon, err = embedded.Start(ctx, embedded.Config{Root: p.ContainerdRoot, State: p.ContainerdState, TempMounts: p.TempMounts,
+			Socket: p.Socket, ShimSockets: p.ShimSockets, Log: h.log}); err != nil {
 			return err
 		}
 		h.client = h.daemon.Client
-		store.ContentDir = filepath.Join(p.containerdRoot, "io.containerd.content.v1.content")
+		store.ContentDir = filepath.Join(p.ContainerdRoot, "io.containerd.content.v1.content")
 	}
 	store.Client = h.client
 	h.imageStore = images.New(h.ctx, store)

@@ -138,7 +138,7 @@ func (e *env) predatesHostPathMarks() bool {
 	if _, err := os.Stat(e.hostPathMarks()); err == nil {
 		return osfile.Exists(e.pendingHostPaths())
 	}
-	if _, err := os.Stat(e.paths.bin); err == nil {
+	if _, err := os.Stat(e.paths.Bin); err == nil {
 		return true
 	}
 	_ = os.MkdirAll(e.hostPathMarks(), 0o700) // the next directory reports a disk that takes none

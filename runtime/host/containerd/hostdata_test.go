@@ -49,7 +49,7 @@ func TestEarlierHostPathsAreTrustedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		earlier, later := t.TempDir(), t.TempDir()
 		e := &env{cfg: Config{DataDir: t.TempDir(), HostPaths: []string{earlier, later}}, log: logr.Discard()}
-		e.paths.bin = t.TempDir()
+		e.paths.Bin = t.TempDir()
 		start := func(paths ...string) {
 			want := map[string]*host.Task{}
 			for _, name := range paths {

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/internal/layout"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -36,7 +37,7 @@ func (e *env) hostDisks() hostDisks {
 
 // remember records the mount point of the file system that has a directory.
 func (d hostDisks) remember(dir string) error {
-	mounts, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { return !isBelow(dir, m.Mountpoint), false })
+	mounts, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { return !layout.IsBelow(dir, m.Mountpoint), false })
 	if err != nil {
 		return err
 	}
@@ -76,7 +77,7 @@ func (d hostDisks) unmounted(name string) (string, error) {
 		if !path.IsAbs(point) { // swap
 			continue
 		}
-		if point = resolveExisting(path.Clean(point)); point == "/" || !isBelow(name, point) {
+		if point = resolveExisting(path.Clean(point)); point == "/" || !layout.IsBelow(name, point) {
 			continue
 		}
 		if mounted, err := mountinfo.Mounted(point); err != nil && !errors.Is(err, fs.ErrNotExist) || !mounted {
@@ -94,10 +95,6 @@ func readLines(file string) ([]string, error) {
 	return strings.Split(string(data), "\n"), err
 }
 
-func isBelow(name, dir string) bool {
-	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
-}
-
 // resolveExisting resolves the links in the part of a clean, absolute path that exists.
 func resolveExisting(name string) string {
 	if resolved, err := filepath.EvalSymlinks(name); err == nil || name == "/" {
@@ -109,7 +106,7 @@ func resolveExisting(name string) string {
 // create makes the directory rest below top, with its parents. It follows no link out of top, and makes that
 // only where a boot clears it.
 func (d hostDisks) create(top, rest string) error {
-	if name := resolveExisting(path.Join(top, rest)); isBelow(name, "/dev") && !isClearedByBoot(name) {
+	if name := resolveExisting(path.Join(top, rest)); layout.IsBelow(name, "/dev") && !isClearedByBoot(name) {
 		return errors.New("a directory would be in the way of the device when it is plugged in")
 	}
 	if !osfile.Exists(top) && isClearedByBoot(top) {
@@ -147,7 +144,7 @@ func (e *env) openOrCreateHostPath(name string) (*os.File, error) {
 	name = path.Clean(name)
 	f, err := e.openHostPath(name)
 	allowed := e.cfg.AllowedPaths.Or(e.cfg.HostPaths)
-	if i := slices.IndexFunc(allowed, func(top string) bool { return isBelow(name, top) }); errors.Is(err, errNoHostPath) && i >= 0 {
+	if i := slices.IndexFunc(allowed, func(top string) bool { return layout.IsBelow(name, top) }); errors.Is(err, errNoHostPath) && i >= 0 {
 		if osfile.Exists(e.fileMark(name)) {
 			return nil, fmt.Errorf("%w, and is not created: it was a file or a socket before", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/host/internal/layout"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -23,7 +24,7 @@ var (
 // not enough: with a read-only root, / and /mnt often are.
 func isClearedByBoot(name string) bool {
 	name = resolveExisting(name)
-	contains := func(dir string) bool { return isBelow(name, resolveExisting(dir)) }
+	contains := func(dir string) bool { return layout.IsBelow(name, resolveExisting(dir)) }
 	if slices.ContainsFunc(mediaDirs, contains) {
 		return false
 	}

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/devices"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -43,7 +44,7 @@ func (w *worker) followDevices(want *host.Task) {
 	}
 	w.h.deviceWatch.Do(func() { w.h.background.Go(w.h.watchDevices) })
 	now, err := w.updateDevices(want)
-	exited := err != nil && processStat(w.pid).PID == 0
+	exited := err != nil && proc.Stat(w.pid).PID == 0
 	if exited || w.h.ctx.Err() != nil {
 		return
 	}
@@ -121,7 +122,7 @@ func (w *worker) plug(spec *specs.Spec, now devices.Plugged) error {
 		return err
 	}
 	// A task with devices has its own shim, which runs in the bundle, wherever containerd keeps that.
-	rootfs := fmt.Sprintf("/proc/%d/cwd/%s", processStat(w.pid).PPID, spec.Root.Path)
+	rootfs := fmt.Sprintf("/proc/%d/cwd/%s", proc.Stat(w.pid).PPID, spec.Root.Path)
 	target := devices.Target{Spec: spec, Cgroups: dirs, Rootfs: rootfs, OpenRoot: w.openRoot}
 	return target.Update(w.hotplug.nodes, now)
 }

@@ -18,6 +18,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 
@@ -121,12 +122,12 @@ func (s shims) probe(shim process) (silent, waitsForDisk bool) {
 	if socket == "" { // it runs in the bundle of its task
 		socket = readLink(fmt.Sprintf("/proc/%d/cwd/%s", shim.pid, sharedshim.LinkFile))
 	}
-	faults := processStat(shim.pid).MajFlt
+	faults := proc.Stat(shim.pid).MajFlt
 	for range 2 {
 		if err := pingShim(socket, hungTimeout/2); !errors.Is(err, context.DeadlineExceeded) {
 			return false, false
 		}
-		stat := processStat(shim.pid)
+		stat := proc.Stat(shim.pid)
 		if stat.State == "T" {
 			s.log.Info("continuing a shim that a signal has stopped", "pid", shim.pid)
 			_ = syscall.Kill(shim.pid, syscall.SIGCONT)

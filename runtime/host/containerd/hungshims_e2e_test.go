@@ -23,6 +23,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
+	"warren.io/warren/runtime/host/internal/eviction"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/machine/shortage"
 )
 
@@ -87,7 +89,7 @@ func (s *shimScene) add(tasks ...host.Task) (shim int) {
 		})
 	}
 	s.host.shimPool.retire(tasks[0].Name)
-	return processStat(s.pids[tasks[0].Name]).PPID
+	return proc.Stat(s.pids[tasks[0].Name]).PPID
 }
 
 func (s *shimScene) state(name string) host.State {
@@ -191,9 +193,9 @@ func TestHungShim(t *testing.T) {
 	for _, name := range []string{"job", "own", "visited", "served", "chatty"} {
 		s.signal(name, syscall.SIGUSR1)
 	}
-	all := s.host.tenants()
-	evicted := &all[slices.IndexFunc(all, func(t tenant) bool { return t.Name == "evicted" })]
-	s.host.evictTask(evicted, shortage.Eviction{Task: "evicted", Reason: v1.ReasonEvicted, Message: "stopped", AtOnce: true})
+	evicted := s.state("evicted") // Begin kills an attempt whose eviction is under way
+	s.host.short.Adopt(evicted, &shortage.Eviction{Task: "evicted", Reason: v1.ReasonEvicted, Message: "stopped"})
+	s.host.short.Begin(eviction.Attempt{State: evicted, Dirs: func() []eviction.Dir { return nil }})
 	s.tasks = slices.DeleteFunc(s.tasks, func(t host.Task) bool { return t.Name == "removed" })
 	s.set(s.tasks...)
 
@@ -278,7 +280,7 @@ func hideExit(t *testing.T, pid int) (release func()) {
 		traced <- unix.PtraceSeize(pid)
 		for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
 			var status unix.WaitStatus
-			if processStat(pid).State == "t" {
+			if proc.Stat(pid).State == "t" {
 				unix.Wait4(pid, &status, unix.WALL, nil)
 				unix.PtraceCont(pid, int(status.StopSignal()))
 			}

@@ -23,8 +23,8 @@ import (
 	"warren.io/warren/runtime/host/containerd/treetar"
 )
 
-// layout makes an OCI layout of an archive in docker's form, with what its index says of the name; nothing for "".
-func layout(t *testing.T, archive []byte, ref string) []byte {
+// ociLayout makes an OCI layout of an archive in docker's form, with what its index says of the name; nothing for "".
+func ociLayout(t *testing.T, archive []byte, ref string) []byte {
 	t.Helper()
 	parts := map[string][]byte{}
 	for in := tar.NewReader(bytes.NewReader(archive)); ; {
@@ -65,7 +65,7 @@ func layout(t *testing.T, archive []byte, ref string) []byte {
 func TestImagesWithoutAName(t *testing.T) {
 	w := emptyHarness(t)
 	w.open()
-	got, err := w.host.ImportImage(bg(), bytes.NewReader(layout(t, testImage(t), "latest")), host.ImportOptions{Pin: true})
+	got, err := w.host.ImportImage(bg(), bytes.NewReader(ociLayout(t, testImage(t), "latest")), host.ImportOptions{Pin: true})
 	if err != nil || len(got) != 1 || got[0].Name != got[0].Digest {
 		t.Fatalf("%+v %v", got, err)
 	}
@@ -90,7 +90,7 @@ func TestImagesWithoutAName(t *testing.T) {
 func TestImportForms(t *testing.T) {
 	w := emptyHarness(t)
 	w.open()
-	plain := layout(t, testImage(t), "")
+	plain := ociLayout(t, testImage(t), "")
 	var packed bytes.Buffer
 	x, err := xz.NewWriter(&packed)
 	if err == nil {
@@ -148,7 +148,7 @@ func TestFailedImports(t *testing.T) {
 	}{
 		{"a damaged layer", "is damaged", unknown},
 		{"a damaged layer that is unpacked already", "is damaged", bytes.Replace(good, []byte("root:x:0:0"), []byte("root:x:0:1"), 1)},
-		{"another platform", "has no variant for", layout(t, packImage(t, otherArch, "prog:1"), "docker.io/library/prog:1")},
+		{"another platform", "has no variant for", ociLayout(t, packImage(t, otherArch, "prog:1"), "docker.io/library/prog:1")},
 	} {
 		_, err := w.host.ImportImage(bg(), bytes.NewReader(x.archive), host.ImportOptions{})
 		after, unlisted := w.host.ListImages(bg())

@@ -24,7 +24,7 @@ case " $* " in *" create "*) %s; kill -9 $PPID;; esac
 
 func TestShimKilledDuringStart(t *testing.T) {
 	w := newHarness(t)
-	group, runc, record := w.host.groups.Group("a"), w.host.programs.runc, w.host.paths.runcState(w.host.namespace, "a")
+	group, runc, record := w.host.groups.Group("a"), w.host.programs.runc, w.host.shims.runcState("a")
 	for left, command := range map[string]string{
 		"process and record": "true",
 		"process":            "rm -r " + record,
@@ -54,14 +54,14 @@ func TestShimKilledDuringStart(t *testing.T) {
 // containerd keeps the bundle of a task if it cannot clean up after its shim, and makes no other of that name.
 func TestBundleLeftBehind(t *testing.T) {
 	w := newHarness(t)
-	if err := os.MkdirAll(w.host.paths.bundles(w.host.namespace, "other")[0], 0o700); err != nil {
+	if err := os.MkdirAll(w.host.shims.bundles("other")[0], 0o700); err != nil {
 		t.Fatal(err)
 	}
 	a := task("a", "sleep")
 	w.set(a)
 	w.awaitNoOrphans() // the sweep is over, and cannot be what removes the next bundle
 	b := task("b", "sleep")
-	if err := os.Mkdir(w.host.paths.bundles(w.host.namespace, "b")[0], 0o700); err != nil {
+	if err := os.Mkdir(w.host.shims.bundles("b")[0], 0o700); err != nil {
 		t.Fatal(err)
 	}
 	w.startNext(&b, a)

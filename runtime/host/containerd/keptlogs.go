@@ -53,5 +53,5 @@ func (e *env) retireLog(name string, failed bool) error {
 		return nil
 	}
 	e.log.Error(err, "cannot keep the log of a removed task; deleting it", "task", name)
-	return os.RemoveAll(e.paths.taskLogs(name))
+	return os.RemoveAll(e.paths.TaskLogs(name))
 }

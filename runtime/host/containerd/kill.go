@@ -17,8 +17,11 @@ import (
 	"github.com/containerd/containerd/v2/pkg/shim"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
+	"github.com/prometheus/procfs"
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/containerd/embedded"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 )
@@ -39,11 +42,11 @@ func (s shims) running() (found []taskShim) {
 	for _, p := range slices.DeleteFunc(s.all(), process.isTransient) {
 		if socket := p.sharedSocket(); socket == "" {
 			found = append(found, taskShim{p, p.argument("-id")})
-		} else if processStat(p.pid).Session == p.pid { // not a child that is about to become runc
+		} else if proc.Stat(p.pid).Session == p.pid { // not a child that is about to become runc
 			shared[socket] = p
 		}
 	}
-	bundles, _ := os.ReadDir(s.paths.bundles(s.namespace, "")[0])
+	bundles, _ := os.ReadDir(s.bundles("")[0])
 	for _, b := range bundles {
 		isBeingRemoved := strings.HasPrefix(b.Name(), ".")
 		if p, ok := shared[s.sharedSocketOf(b.Name())]; ok && !isBeingRemoved {
@@ -67,13 +70,13 @@ func (p process) isTransient() bool {
 
 // address returns the socket of containerd.
 func (s shims) address() string {
-	return cmp.Or(s.cfg.Socket, s.paths.socket)
+	return cmp.Or(s.cfg.Socket, s.paths.Socket)
 }
 
 // killStrays kills transient processes of a run that was killed. They would start a shim that nobody knows.
 func (s shims) killStrays() {
 	for _, p := range s.all() {
-		if p.isTransient() && processStat(p.pid).PPID != os.Getpid() {
+		if p.isTransient() && proc.Stat(p.pid).PPID != os.Getpid() {
 			_ = syscall.Kill(p.pid, syscall.SIGKILL)
 		}
 	}
@@ -91,9 +94,9 @@ func (s shims) killAll() (err error) {
 // hasLeftovers reports whether a task that containerd no longer knows still has a process, a bundle or a record of runc. containerd forgets a task whose
 // shim was killed even if it could not clean up after it, as during a start, and each of the three makes all later attempts fail.
 func (s shims) hasLeftovers(task string) bool {
-	dirs := []string{s.paths.runcState(s.namespace, task)}
+	dirs := []string{s.runcState(task)}
 	if s.cfg.Socket == "" {
-		dirs = append(dirs, s.paths.bundles(s.namespace, task)...)
+		dirs = append(dirs, s.bundles(task)...)
 	}
 	for _, dir := range dirs {
 		if _, err := os.Lstat(dir); err == nil {
@@ -102,7 +105,7 @@ func (s shims) hasLeftovers(task string) bool {
 	}
 	group := s.groups.Group(task)
 	pids, _ := cgroups.PIDs(group)
-	return len(pids) > 0 && !blockedOnServer(group)
+	return len(pids) > 0 && !proc.BlockedOnServer(group)
 }
 
 // forceRemove removes a task that containerd cannot remove. It kills every process of the task, and its shim unless
@@ -122,7 +125,7 @@ func (s shims) forceRemove(task string) error {
 		}
 	}
 	group := s.groups.Group(task)
-	if err := cgroups.Kill(group); err != nil && !blockedOnServer(group) {
+	if err := cgroups.Kill(group); err != nil && !proc.BlockedOnServer(group) {
 		return err
 	}
 	if shared != nil {
@@ -134,7 +137,7 @@ func (s shims) forceRemove(task string) error {
 		s.disconnect(task)
 	}
 	s.awaitCleanup(task)
-	s.shimPool.removeDeadSockets(s.paths.sharedSockets)
+	s.shimPool.removeDeadSockets(s.paths.SharedSockets)
 	return s.removeBundle(task)
 }
 
@@ -160,9 +163,9 @@ func (s shims) awaitCleanup(task string) {
 
 // removeBundle removes the files that containerd and runc have of a task that does not run, and the socket of its shim.
 func (s shims) removeBundle(task string) error {
-	errs := []error{os.RemoveAll(s.paths.runcState(s.namespace, task))}
+	errs := []error{os.RemoveAll(s.runcState(task))}
 	if s.cfg.Socket == "" {
-		for _, dir := range s.paths.bundles(s.namespace, task) {
+		for _, dir := range s.bundles(task) {
 			errs = append(errs, removeMounted(dir))
 		}
 		errs = append(errs, osfile.Remove(s.socket(task)))
@@ -172,7 +175,7 @@ func (s shims) removeBundle(task string) error {
 
 // socket returns where the shim of a task listens. A shim that is killed does not remove it.
 func (s shims) socket(task string) string {
-	address, err := shim.CreateSocketAddress(s.scoped(context.Background()), s.paths.shimSockets, s.address(), task, false)
+	address, err := shim.CreateSocketAddress(s.scoped(context.Background()), s.paths.ShimSockets, s.address(), task, false)
 	if err != nil {
 		return "" // only without a namespace in the context
 	}
@@ -186,7 +189,7 @@ func (s shims) removeGroup(task string) error {
 		return nil
 	}
 	group := s.groups.Group(task)
-	if blockedOnServer(group) {
+	if proc.BlockedOnServer(group) {
 		s.log.Info("killed processes of a removed task are blocked on a file server", "task", task)
 		return nil
 	}
@@ -206,13 +209,58 @@ func removeMounted(dir string) error {
 
 // finishRemovals removes the bundles that containerd was removing when it was killed. It puts a dot before their names first, and could not do that
 // again. containerd must not run.
-func (p paths) finishRemovals(namespace string) error {
+func (s shims) finishRemovals() error {
 	var errs []error
-	for _, pattern := range p.bundles(namespace, ".*") {
+	for _, pattern := range s.bundles(".*") {
 		found, _ := filepath.Glob(pattern)
 		for _, dir := range found {
 			errs = append(errs, removeMounted(dir))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// bundles returns the directories that containerd has of a running task.
+func (s shims) bundles(task string) []string {
+	const runtime = "io.containerd.runtime.v2.task"
+	return []string{
+		filepath.Join(s.paths.ContainerdState, runtime, s.namespace, task),
+		filepath.Join(s.paths.ContainerdState, embedded.WorkDirs, s.namespace, task),
+		filepath.Join(s.paths.ContainerdRoot, runtime, s.namespace, task), // the working directory before 0.2.3
+	}
+}
+
+func (s shims) runcState(task string) string {
+	return filepath.Join(s.paths.Runc, s.namespace, task)
+}
+
+// process is a running program.
+type process struct {
+	pid  int
+	exe  string
+	args []string
+}
+
+// processes returns all that this process can see, without kernel threads.
+func processes() (all []process) {
+	procs, _ := procfs.AllProcs()
+	for _, p := range procs {
+		exe, err := p.Executable()
+		if err != nil || exe == "" {
+			continue
+		}
+		args, _ := p.CmdLine()
+		all = append(all, process{p.PID, strings.TrimSuffix(exe, " (deleted)"), args})
+	}
+	return all
+}
+
+// argument returns the argument after a flag.
+func (p process) argument(flag string) string {
+	for i, a := range p.args {
+		if a == flag && i+1 < len(p.args) {
+			return p.args[i+1]
+		}
+	}
+	return ""
 }

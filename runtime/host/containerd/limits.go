@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -12,10 +11,9 @@ import (
 	"github.com/containerd/containerd/v2/core/runtime"
 	"github.com/containerd/typeurl/v2"
 
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/internal/chans"
 )
@@ -40,7 +38,7 @@ func (l *limits) shimGroup() string {
 
 // keepShim moves the shim of a process to where it outlives this one. The shims of an existing containerd are not ours.
 func (l *limits) keepShim(pid int) {
-	if shim := processStat(pid).PPID; shim > 1 && l.cfg.Socket == "" {
+	if shim := proc.Stat(pid).PPID; shim > 1 && l.cfg.Socket == "" {
 		l.service.Adopt(shim)
 	}
 }
@@ -109,7 +107,7 @@ func (h *Host) handleOOMKill(task string) {
 	h.mu.Unlock()
 	if w != nil {
 		chans.Notify(w.outOfMemory)
-		h.lookAtMemory(true, false) // one small process is not the end of a shortage
+		h.short.AfterOOMKill() // one small process is not the end of a shortage
 	}
 }
 
@@ -117,16 +115,9 @@ func (h *Host) handleOOMKill(task string) {
 func (c *container) newOOMKills() int {
 	all, reported := cgroups.OOMKills(c.h.groups.Group(c.name)), c.reportedOOMKills
 	if c.reportedOOMKills = all; all != reported {
-		_ = os.WriteFile(c.h.paths.oomKills(c.name), []byte(strconv.Itoa(all)), 0o600) // for a restarted node; the file is in memory
+		_ = os.WriteFile(c.h.paths.OOMKills(c.name), []byte(strconv.Itoa(all)), 0o600) // for a restarted node; the file is in memory
 	}
 	return max(0, all-reported)
-}
-
-// readNumber returns the number in a file, or 0.
-func readNumber(file string) int {
-	text, _ := os.ReadFile(file)
-	n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-	return n
 }
 
 // reportOOMKills reports processes that were killed while the task goes on, since nothing else shows that.
@@ -140,17 +131,5 @@ func (w *worker) reportOOMKills() {
 		what = fmt.Sprintf("%d of its processes were killed", n)
 	}
 	w.h.log.Info("a task ran out of memory", "task", w.name, "killed", n)
-	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + w.oomCause()})
-}
-
-// oomCause says whose memory had run out when a process of a task was killed.
-func (w *worker) oomCause() string {
-	if e := w.shortageOf(true); e != nil {
-		if e.KillCause != "" {
-			return e.KillCause
-		}
-	} else if limit := cgroups.ReachedMemoryLimit(w.h.groups.Group(w.name)); limit > 0 {
-		return "for using more memory than its limit of " + v1.Size(meta.Bytes(limit))
-	}
-	return "because the machine ran out of memory"
+	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + w.h.short.KillCause(w.runningState())})
 }

@@ -57,7 +57,7 @@ func logQuery(t *host.Task, meterDir string) url.Values {
 // reportDrops tells people what the log of a running container drops, until ctx ends.
 func (e *env) reportDrops(ctx context.Context, task string) {
 	pause := minDropPause
-	err := logmeter.WatchDrops(ctx, e.paths.taskFiles(task), func(c logmeter.Counts) {
+	err := logmeter.WatchDrops(ctx, e.paths.TaskFiles(task), func(c logmeter.Counts) {
 		e.emit(host.Event{Task: task, Warning: true, Reason: reasonOutputDropped, Message: fmt.Sprintf(
 			"at least %d lines of its output were dropped for exceeding %s per second; to keep all, raise logging.maxRate: warrenctl help inside",
 			c.Dropped, meta.Bytes(c.Rate))})

@@ -72,7 +72,7 @@ func readAttempts(dir string) (all []attemptStart) {
 
 // beginAttempt notes that an attempt begins now. A start does not fail because of it: without the note, only the choice of an attempt's lines is lost.
 func (l taskLogs) beginAttempt(task string, attempt int) {
-	dir := l.paths.taskLogs(task)
+	dir := l.paths.TaskLogs(task)
 	all := readAttempts(dir)
 	for len(all) > 0 && all[len(all)-1].attempt >= attempt { // it began before, but was interrupted
 		all = all[:len(all)-1]

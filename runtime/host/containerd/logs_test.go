@@ -11,13 +11,14 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/tasklog"
+	"warren.io/warren/runtime/host/internal/layout"
 )
 
 // TestPreviousAttempt: the marks tell the lines of two attempts apart, also after one that was begun twice.
 func TestPreviousAttempt(t *testing.T) {
-	h := taskLogs{&env{log: logr.Discard(), paths: paths{logs: t.TempDir()}}}
-	h.logs = logstore.New(h.paths.logs)
-	dir := h.paths.taskLogs("web-1")
+	h := taskLogs{&env{log: logr.Discard(), paths: layout.Paths{Logs: t.TempDir()}}}
+	h.logs = logstore.New(h.paths.Logs)
+	dir := h.paths.TaskLogs("web-1")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func (m *taskMounts) close() {
 
 // makeMounts makes what the mounts of a task need. Nothing is made if a hostPath is not allowed.
 func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, rootfs []mount.Mount) (*taskMounts, error) {
-	m := &taskMounts{list: h.paths.apiSocketMounts(t)}
+	m := &taskMounts{list: apiSocketMounts(h.paths, t)}
 	err := h.mountHostPaths(m, t)
 	if err == nil {
 		for i := range t.Template.Mounts {
@@ -57,7 +57,7 @@ func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, root
 		err = h.mountEmptyDirs(m, t)
 	}
 	if err == nil {
-		err = applyFSGroup(&t.Template, m.list, h.paths.emptyDirsOf(t))
+		err = applyFSGroup(&t.Template, m.list, emptyDirsOf(h.paths, t))
 	}
 	if err != nil {
 		m.close()

@@ -243,7 +243,7 @@ func TestSecretsAreNowhereElse(t *testing.T) {
 	a.Template.Mounts = []v1.Mount{{Secret: "db"}}
 	w.set(a)
 	s := w.awaitPhase("a", host.Running)
-	secrets := w.host.paths.secrets
+	secrets := w.host.paths.Secrets
 	if got := found(t, "canary-7", secrets); len(got) != 2 {
 		t.Errorf("in memory: %v", got)
 	}
@@ -306,7 +306,7 @@ func TestSecretsAfterAKill(t *testing.T) {
 	w.set(a)
 	w.await("one is gone", func(s []host.State) bool { return len(s) == 1 && s[0].PID == before[0].PID })
 	w.until("the change is seen", func() bool { return slices.Equal(texts(w.log("a")), []string{"one", "two"}) })
-	if got := mountsBelow(t, w.host.paths.secrets); len(got) != 1 {
+	if got := mountsBelow(t, w.host.paths.Secrets); len(got) != 1 {
 		t.Errorf("mounted: %v", got)
 	}
 	w.set()

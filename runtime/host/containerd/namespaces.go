@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/host/internal/proc"
 )
 
 // shareNamespaces puts a container into the IPC and PID namespaces of the node or of another task, if it asks for
@@ -39,7 +40,7 @@ func (c *container) shareNamespaces(want host.Task, s *specs.Spec) error {
 	}
 	if shared.IPC {
 		runtimespec.ShareNamespace(s, specs.IPCNamespace, fmt.Sprintf("/proc/%d/ns/ipc", owner.PID))
-		dir := c.h.paths.sharedShm(c.name)
+		dir := c.h.paths.SharedShm(c.name)
 		if err := mountShm(owner.PID, dir); err != nil {
 			return fmt.Errorf("share /dev/shm of task %s: %w", shared.Owner, err)
 		}
@@ -57,7 +58,7 @@ func (h *Host) liveState(task string) (s host.State, runs bool) {
 		s = w.state
 	}
 	h.mu.Unlock()
-	return s, s.PID != 0 && isInGroup(s.PID, h.groups.Group(task)) && !procwatch.Find(s.PID).HasEnded()
+	return s, s.PID != 0 && proc.IsInGroup(s.PID, h.groups.Group(task)) && !procwatch.Find(s.PID).HasEnded()
 }
 
 // hasLost reports whether the attempt whose namespaces the container has joined is over.

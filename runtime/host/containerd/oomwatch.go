@@ -2,13 +2,12 @@ package containerd
 
 import (
 	"context"
-	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -26,17 +25,9 @@ func (l *limits) allowInotify() {
 	if !l.support.Unified {
 		return
 	}
-	if err := raiseLimit(inotifyLimitFile, minInotifyLimit); err != nil {
+	if err := proc.RaiseLimit(inotifyLimitFile, minInotifyLimit); err != nil {
 		l.log.Error(err, "cannot raise fs.inotify.max_user_instances; each container takes one of root's instances")
 	}
-}
-
-// raiseLimit sets the number in a file, unless it is as high already.
-func raiseLimit(file string, least int) error {
-	if readNumber(file) >= least {
-		return nil
-	}
-	return os.WriteFile(file, []byte(strconv.Itoa(least)), 0o644)
 }
 
 // watchOOMKills does with version 2 what the shim does, which may hang, or may have got no inotify instance.

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/readiness"
+	"warren.io/warren/runtime/host/internal/eviction"
 )
 
 // resolveProbes resolves all probes of an attempt.
@@ -95,7 +96,10 @@ func (w *worker) watchRunning(adopted bool) {
 			break
 		}
 	}
-	w.beginTenancy(ctx, s)
+	w.publish(s)
+	snapshot := w.snapshotKey()
+	w.h.short.Begin(eviction.Attempt{State: s, Service: w.rec.service, OOMKills: w.reportedOOMKills,
+		Dirs: func() []eviction.Dir { return w.h.writableDirs(ctx, s, snapshot, w.changedFiles.Load()) }})
 	if w.h.support.Unified {
 		go w.h.watchOOMKills(ctx, w.name, w.reportedOOMKills)
 	}

@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/internal/tasklist"
 )
 
 // table has the workers of all tasks.
@@ -102,28 +103,37 @@ func (h *Host) newWorker(name string) *worker {
 }
 
 // Observe implements host.Tasks.
-func (t *table) Observe(context.Context) ([]host.State, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.ready {
+func (h *Host) Observe(context.Context) ([]host.State, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.ready {
 		return nil, host.ErrNotReady
 	}
-	states := make([]host.State, 0, len(t.workers))
-	for _, w := range t.workers {
+	states := make([]host.State, 0, len(h.workers))
+	for _, w := range h.workers {
 		state, exists := w.observed()
 		if !exists {
 			continue
 		}
 		state.UpdateLock = w.updateLockState()
-		state.Warning = t.warningOf(w)
+		state.Warning = h.warningOf(w)
 		state.ChangedFiles = state.Phase == host.Running && w.changedFiles.Load()
-		if e := w.currentEviction(); e != nil && !e.isOver && state.Phase == host.Exited {
-			state.Hold = e.Hold
-		}
+		state.Hold = h.short.Hold(state)
 		states = append(states, state)
 	}
 	slices.SortFunc(states, func(a, b host.State) int { return strings.Compare(a.Name, b.Name) })
 	return states, nil
+}
+
+// list implements tasklist.Source.
+func (t *table) list() tasklist.List {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := make([]tasklist.Task, 0, len(t.workers))
+	for name, w := range t.workers {
+		all = append(all, tasklist.Task{Name: name, Want: w.want, State: w.state, Standing: w.standing})
+	}
+	return tasklist.List{Tasks: all, Complete: t.ready, DesiredKnown: t.desiredKnown}
 }
 
 // runningState returns the state of a running task.

@@ -47,17 +47,6 @@ func TestRecordSurvivesLabels(t *testing.T) {
 	}
 }
 
-func TestSocketsFitWhereRunIsLong(t *testing.T) {
-	short, err := newPaths(Config{DataDir: "/d", RunDir: "/run/warren", Instance: "0a1b2c3d"})
-	if err != nil || short.shimSockets != "/run/warren/s" || short.shortRun != "" {
-		t.Errorf("%+v %v", short, err)
-	}
-	long, err := newPaths(Config{DataDir: "/d", RunDir: "/" + strings.Repeat("long/", 20), Instance: "0a1b2c3d"})
-	if err != nil || len(long.shimSockets) > maxSocketDir || long.shortRun == "" || len(long.socket) > 100 {
-		t.Errorf("%+v %v", long, err)
-	}
-}
-
 // A pull that breaks on a slow link and has brought something is no failure, for which the task would be sent to another node.
 func TestReasonOfPulls(t *testing.T) {
 	broke := errors.New("connection reset")

@@ -21,7 +21,7 @@ import (
 
 // repairDatabases rebuilds databases that containerd cannot open. What cannot be repaired now is tried again at the next start.
 func (h *Host) repairDatabases(ctx context.Context) error {
-	s := repair.Store{Root: h.paths.containerdRoot, Namespace: h.namespace, Running: h.runningContainers, End: h.shims.killAll}
+	s := repair.Store{Root: h.paths.ContainerdRoot, Namespace: h.namespace, Running: h.runningContainers, End: h.shims.killAll}
 	found, err := s.Databases(ctx)
 	if err != nil || found == "" {
 		return err
@@ -44,7 +44,7 @@ func (e *env) copyRecord(c containers.Container) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(e.paths.recordCopy(c.ID), data, 0o600)
+	return os.WriteFile(e.paths.RecordCopy(c.ID), data, 0o600)
 }
 
 // runningContainers returns the containers that have a shim and a copy of their record. The others are ended and started again.
@@ -60,15 +60,15 @@ func (h *Host) runningContainers() (all []containers.Container) {
 func (h *Host) readRecordCopy(id, shim string) (c containers.Container, err error) {
 	var kept recordCopy
 	var spec specs.Spec
-	bundle := h.paths.bundles(h.namespace, id)[0]
-	for path, into := range map[string]any{h.paths.recordCopy(id): &kept, filepath.Join(bundle, "config.json"): &spec} {
+	bundle := h.shims.bundles(id)[0]
+	for path, into := range map[string]any{h.paths.RecordCopy(id): &kept, filepath.Join(bundle, "config.json"): &spec} {
 		if err := osfile.ReadJSON(path, into); err != nil {
 			return c, err
 		}
 	}
 	c = containers.Container{ID: id, Image: kept.Image, Labels: kept.Labels, Snapshotter: images.Snapshotter, SnapshotKey: kept.SnapshotKey}
 	c.Runtime.Name = shim
-	c.Runtime.Options, err = typeurl.MarshalAny(&options.Options{BinaryName: h.programs.runc, Root: h.paths.runc})
+	c.Runtime.Options, err = typeurl.MarshalAny(&options.Options{BinaryName: h.programs.runc, Root: h.paths.Runc})
 	if err == nil {
 		c.Spec, err = typeurl.MarshalAny(&spec)
 	}

@@ -20,7 +20,7 @@ import (
 // run; those whose files are not lost run on.
 func TestDamagedDatabases(t *testing.T) {
 	w := newHarness(t)
-	root := w.host.paths.containerdRoot
+	root := w.host.paths.ContainerdRoot
 	records := filepath.Join(root, "io.containerd.metadata.v1.bolt/meta.db")
 	layers := filepath.Join(root, "io.containerd.snapshotter.v1.overlayfs/metadata.db")
 	a := task("a", "sleep")

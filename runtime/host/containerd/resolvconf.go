@@ -62,7 +62,7 @@ func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) err
 		if i := slices.IndexFunc(d.Searches, inCluster); i >= 0 {
 			client.Domain = d.Searches[i]
 		}
-		if err := client.Write(filepath.Dir(r.paths.tasks), network.Address.Addr()); err != nil {
+		if err := client.Write(r.paths.Run, network.Address.Addr()); err != nil {
 			return err
 		}
 	}
@@ -71,13 +71,13 @@ func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) err
 		return nil
 	}
 	if t.NetworkOf != "" { // as in Docker, it follows a VPN client to the servers of its tunnel
-		owners := filepath.Join(r.paths.taskFiles(t.NetworkOf), "resolv.conf")
+		owners := filepath.Join(r.paths.TaskFiles(t.NetworkOf), "resolv.conf")
 		if _, err := os.Stat(owners); err == nil {
 			network.ResolvConf = owners
 			return nil
 		}
 	}
-	network.ResolvConf = filepath.Join(r.paths.taskFiles(t.Name), "resolv.conf")
+	network.ResolvConf = filepath.Join(r.paths.TaskFiles(t.Name), "resolv.conf")
 	resetResolvConf(network.ResolvConf)
 	return writeResolvConf(network.ResolvConf, shared, d)
 }
@@ -86,7 +86,7 @@ func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) err
 func (r *resolvConfs) UpdateResolvConf(shared string) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	all, _ := filepath.Glob(filepath.Join(r.paths.tasks, "*", dnsSettingsFile))
+	all, _ := filepath.Glob(filepath.Join(r.paths.Tasks, "*", dnsSettingsFile))
 	for _, file := range all {
 		var d dnsSettings
 		err := osfile.ReadJSON(file, &d)

@@ -9,6 +9,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/internal/layout"
 )
 
 func TestResolvConf(t *testing.T) {
@@ -42,8 +43,8 @@ func TestResolvConf(t *testing.T) {
 func TestResolvConfFollowsTheNode(t *testing.T) {
 	run := t.TempDir()
 	shared := filepath.Join(run, "resolv.conf")
-	r := &resolvConfs{env: &env{paths: paths{tasks: filepath.Join(run, "tasks")}}}
-	own := r.paths.taskFiles("web-1-1")
+	r := &resolvConfs{env: &env{paths: layout.Paths{Run: run, Tasks: filepath.Join(run, "tasks")}}}
+	own := r.paths.TaskFiles("web-1-1")
 	put := func(text string) {
 		if err := errors.Join(os.MkdirAll(own, 0o755), os.WriteFile(shared, []byte(text), 0o644)); err != nil {
 			t.Fatal(err)

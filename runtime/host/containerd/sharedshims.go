@@ -26,13 +26,13 @@ func (p process) sharedSocket() string { return p.argument(sharedshim.Flag) }
 
 // linkFile returns the file that connects a task with its shim.
 func (s shims) linkFile(task string) string {
-	return filepath.Join(s.paths.bundles(s.namespace, task)[0], sharedshim.LinkFile)
+	return filepath.Join(s.bundles(task)[0], sharedshim.LinkFile)
 }
 
 // sharedSocketOf returns the socket of a task's shim if that is shared, and otherwise "".
 func (s shims) sharedSocketOf(task string) string {
 	socket := readLink(s.linkFile(task))
-	if filepath.Dir(socket) != s.paths.sharedSockets {
+	if filepath.Dir(socket) != s.paths.SharedSockets {
 		return ""
 	}
 	return socket
@@ -95,12 +95,12 @@ func (s shims) prepareLoad() {
 		})
 	}
 	checks.Wait()
-	s.shimPool.removeDeadSockets(s.paths.sharedSockets)
+	s.shimPool.removeDeadSockets(s.paths.SharedSockets)
 }
 
 // reportDead reports the tasks of shared shims that have died while this node did not run. Those leave their sockets.
 func (s shims) reportDead() {
-	bundles, _ := os.ReadDir(s.paths.bundles(s.namespace, "")[0])
+	bundles, _ := os.ReadDir(s.bundles("")[0])
 	for _, b := range bundles {
 		socket := s.sharedSocketOf(b.Name())
 		sameBoot := s.copiedLabels(b.Name())[labelBoot] == images.BootID() // the run directory may be on a disk

@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
+	"warren.io/warren/runtime/host/internal/proc"
 )
 
 func replica(name string, slot int) host.Task {
@@ -23,7 +24,7 @@ func replica(name string, slot int) host.Task {
 // commonShim returns the PID of the parent of two tasks.
 func commonShim(t *testing.T, states []host.State) int {
 	t.Helper()
-	first, second := processStat(states[0].PID).PPID, processStat(states[1].PID).PPID
+	first, second := proc.Stat(states[0].PID).PPID, proc.Stat(states[1].PID).PPID
 	if first != second || first <= 1 {
 		t.Fatalf("shims = %d and %d, want one", first, second)
 	}
@@ -64,7 +65,7 @@ func TestSharedShimKeepsTasksApart(t *testing.T) {
 	const late = 3 // two logs and the connection for events
 	w.until("the shim has closed the files of the jobs", func() bool { return descriptors() <= open+late })
 
-	if err := os.RemoveAll(w.host.paths.runcState(w.host.namespace, "a")); err != nil { // forces its removal
+	if err := os.RemoveAll(w.host.shims.runcState("a")); err != nil { // forces its removal
 		t.Fatal(err)
 	}
 	w.startNext(&a, b)
@@ -167,7 +168,7 @@ func TestSharedShimHasTaskWithoutRecord(t *testing.T) {
 	before := c.await("both run", allIn(host.Running, 2))
 	c.kill()
 	p := mustPaths(t, w)
-	for _, file := range []string{p.recordCopy("a"), p.containerdRoot + "/io.containerd.metadata.v1.bolt/meta.db"} {
+	for _, file := range []string{p.RecordCopy("a"), p.ContainerdRoot + "/io.containerd.metadata.v1.bolt/meta.db"} {
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
 		}

@@ -9,13 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/host/internal/layout"
 )
-
-// sharedShm returns where runc finds the /dev/shm of another task while it makes a container. That is not among the
-// container's files: after a kill -9, their removal would empty it.
-func (p paths) sharedShm(container string) string {
-	return filepath.Join(p.tempMounts, "shm-"+container)
-}
 
 // mountShm mounts the /dev/shm of a process at a directory. So a task can get guests without a restart, and one
 // without guests costs no mount on the node.
@@ -38,8 +33,8 @@ func unmountShm(dir string) {
 }
 
 // unmountStaleShm removes the mounts of a run that was killed while it made containers.
-func (p paths) unmountStaleShm() {
-	dirs, _ := filepath.Glob(p.sharedShm("*"))
+func unmountStaleShm(p layout.Paths) {
+	dirs, _ := filepath.Glob(p.SharedShm("*"))
 	for _, dir := range dirs {
 		unmountShm(dir)
 	}

@@ -19,6 +19,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/sources"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/host/shares"
 	"warren.io/warren/runtime/internal/delay"
@@ -37,10 +38,10 @@ type servers struct {
 }
 
 func (s *servers) shareTable() *shares.Table {
-	return shares.ForDir(filepath.Join(filepath.Dir(s.paths.tasks), "shares"), s.log)
+	return shares.ForDir(filepath.Join(s.paths.Run, "shares"), s.log)
 }
 
-func (s *servers) leasesDir() string { return filepath.Join(filepath.Dir(s.paths.tasks), "leases") }
+func (s *servers) leasesDir() string { return filepath.Join(s.paths.Run, "leases") }
 
 func (s *servers) leases() *leases.Table { return leases.ForDir(s.leasesDir()) }
 
@@ -303,7 +304,7 @@ func (s *servers) endLease(task string) error {
 
 // unmountExclusive unmounts what a container wrote alone whose process has ended. Its next attempt mounts it again.
 func (s *servers) unmountExclusive(task string) error {
-	ended := func() bool { return len(threadsIn(s.groups.Group(task))) == 0 }
+	ended := func() bool { return len(proc.ThreadsIn(s.groups.Group(task))) == 0 }
 	l, _ := s.leases().Get(task)
 	for _, at := range l.Mounts {
 		shared := false // with another container of the task

@@ -198,8 +198,8 @@ func (p *shimPool) removeDeadSockets(dir string) {
 
 // startSharedShim starts a shim without containers. It inherits this process's protection from the OOM killer.
 func (h *Host) startSharedShim() (*sharedShim, error) {
-	s := &sharedShim{socket: filepath.Join(h.paths.sharedSockets, rand.Text()), exited: make(chan struct{})}
-	if err := os.MkdirAll(h.paths.sharedSockets, 0o700); err != nil {
+	s := &sharedShim{socket: filepath.Join(h.paths.SharedSockets, rand.Text()), exited: make(chan struct{})}
+	if err := os.MkdirAll(h.paths.SharedSockets, 0o700); err != nil {
 		return nil, err
 	}
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: s.socket})
@@ -217,9 +217,9 @@ func (h *Host) startSharedShim() (*sharedShim, error) {
 		return nil, err
 	}
 	defer input.Close()
-	cmd := exec.Command(h.programs.shim, sharedshim.Flag, s.socket, "-namespace", h.namespace, "-address", h.paths.socket)
+	cmd := exec.Command(h.programs.shim, sharedshim.Flag, s.socket, "-namespace", h.namespace, "-address", h.paths.Socket)
 	// With a second processor, neither a flood of output nor the start of runc holds up the other containers.
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=2", "TTRPC_ADDRESS="+h.paths.socket+".ttrpc")
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=2", "TTRPC_ADDRESS="+h.paths.Socket+".ttrpc")
 	cmd.Dir = "/"
 	cmd.Stdin = input
 	cmd.ExtraFiles = []*os.File{socket}

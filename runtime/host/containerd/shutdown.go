@@ -136,10 +136,10 @@ func (h *Host) reset(ctx context.Context) error {
 	}
 	errs = append(errs, h.Close(), h.groups.RemoveAll(), h.appArmor.Unload())
 	p := h.paths
-	dirs := []string{p.containerdState, p.containerdRoot, p.bin, p.logs, p.tasks, p.commands, p.secrets, p.runc, p.shimSockets, h.leasesDir()}
-	dirs = append(dirs, p.sharedSockets, p.binCopies)
-	if p.shortRun != "" {
-		dirs = append(dirs, p.shortRun)
+	dirs := []string{p.ContainerdState, p.ContainerdRoot, p.Bin, p.Logs, p.Tasks, p.Commands, p.Secrets, p.Runc, p.ShimSockets, h.leasesDir()}
+	dirs = append(dirs, p.SharedSockets, p.BinCopies)
+	if p.ShortRun != "" {
+		dirs = append(dirs, p.ShortRun)
 	}
 	for _, d := range dirs {
 		if err := mount.UnmountRecursive(d, syscall.MNT_DETACH); err != nil && !os.IsNotExist(err) {

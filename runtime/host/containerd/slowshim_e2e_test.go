@@ -19,13 +19,14 @@ import (
 	"github.com/containerd/containerd/v2/core/containers"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/internal/proc"
 )
 
 // stallShim stops the shim of a task and starts f. It returns when f has had time to run into containerd's timeout.
 // resume lets the shim go on, and waits for f.
 func (w *harness) stallShim(s host.State, f func()) (resume func()) {
 	w.t.Helper()
-	shim := processStat(s.PID).PPID
+	shim := proc.Stat(s.PID).PPID
 	if shim <= 1 {
 		w.t.Fatalf("%s has no shim", s.Name)
 	}

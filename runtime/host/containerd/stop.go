@@ -59,7 +59,7 @@ func (w *worker) outcomeOf(e exitStatus) outcome {
 	case e.code == 0:
 		w.reportOOMKills()
 	case w.newOOMKills() > 0:
-		o.oomKilled, o.reason, o.message = true, host.ReasonOOMKilled, "killed "+w.oomCause()
+		o.oomKilled, o.reason, o.message = true, host.ReasonOOMKilled, "killed "+w.h.short.KillCause(w.runningState())
 	case w.diedWithOwner(e):
 		o.reason, o.message = host.ReasonNamespaceLost, "killed with "+w.rec.pidOf+", whose PID namespace it shared"
 	case w.leaseExpired(e):
@@ -368,7 +368,7 @@ func (c *container) removeAll(leftovers, failed bool) error {
 		c.detachNetwork(ctx),
 		c.h.shims.removeBundle(c.name), // containerd leaves one if its own removal was interrupted before
 		c.h.shims.removeGroup(c.name),
-		os.RemoveAll(c.h.paths.taskFiles(c.name)),
+		os.RemoveAll(c.h.paths.TaskFiles(c.name)),
 	}
 	if !c.h.keepLogs.Load() {
 		errs = append(errs, c.h.retireLog(c.name, failed))

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/containerd/taskexec"
+	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -60,7 +61,7 @@ func (c *container) awaitExit(pid int) {
 		}
 	}
 	h.mu.Unlock()
-	go procwatch.OpenOutput(pid, processStat(pid).PPID).Watch(running, outputInterval, func() { h.suspectShim(name) })
+	go procwatch.OpenOutput(pid, proc.Stat(pid).PPID).Watch(running, outputInterval, func() { h.suspectShim(name) })
 	go func() {
 		first.Wait(running)
 		ended()

@@ -90,13 +90,13 @@ func (h *Host) orphanKinds() []orphanKind {
 		})},
 		// containerd puts a dot before the name of a bundle while it removes it.
 		{"bundle", h.shims.listBundles, func(name string) string { return strings.TrimPrefix(name, ".") }, plain(h.shims.removeBundle)},
-		{"socket", h.listSockets, nobody, removeIn(h.paths.shimSockets)},
+		{"socket", h.listSockets, nobody, removeIn(h.paths.ShimSockets)},
 		{"root file system", h.orphanedRoots, nobody, h.removeSnapshot},
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
-		{"files", listDir(h.paths.tasks), sameName, removeIn(h.paths.tasks)},
-		{"emptyDirs", listDir(h.paths.emptyDirs), sameName, removeIn(h.paths.emptyDirs)},
+		{"files", listDir(h.paths.Tasks), sameName, removeIn(h.paths.Tasks)},
+		{"emptyDirs", listDir(h.paths.EmptyDirs), sameName, removeIn(h.paths.EmptyDirs)},
 		{"overlays", listDir(h.overlays().TasksDir()), sameName, plain(h.releaseOverlays)},
-		{"secrets", listDir(h.paths.secrets), sameName, plain(h.sources.Remove)},
+		{"secrets", listDir(h.paths.Secrets), sameName, plain(h.sources.Remove)},
 		{"log", func(context.Context) ([]string, error) {
 			if h.keepLogs.Load() {
 				return nil, nil
@@ -104,13 +104,13 @@ func (h *Host) orphanKinds() []orphanKind {
 			return h.logs.Current()
 		}, sameName, plain(func(name string) error { return h.retireLog(name, false) })},
 		{"programs", h.unusedPrograms, nobody, func(ctx context.Context, version string) error {
-			return errors.Join(removeIn(h.paths.binCopies)(ctx, version), removeIn(h.paths.bin)(ctx, version))
+			return errors.Join(removeIn(h.paths.BinCopies)(ctx, version), removeIn(h.paths.Bin)(ctx, version))
 		}},
 	}
 }
 
 func (s shims) listBundles(ctx context.Context) (names []string, err error) {
-	for _, d := range append(s.paths.bundles(s.namespace, ""), s.paths.runcState(s.namespace, "")) {
+	for _, d := range append(s.bundles(""), s.runcState("")) {
 		found, err := listDir(d)(ctx)
 		if err != nil {
 			return nil, err
@@ -123,7 +123,7 @@ func (s shims) listBundles(ctx context.Context) (names []string, err error) {
 // listSockets returns the sockets of shims of which there is no task. A socket is named after its task, and that of the next attempt is in the same
 // place, so those that killed shims have left of a task that is there stay.
 func (h *Host) listSockets(ctx context.Context) (orphans []string, err error) {
-	names, err := listDir(h.paths.shimSockets)(ctx)
+	names, err := listDir(h.paths.ShimSockets)(ctx)
 	if err != nil || h.daemon == nil {
 		return nil, err
 	}
@@ -170,10 +170,10 @@ func (e *env) removeSnapshot(ctx context.Context, name string) error {
 
 // unusedPrograms returns the directories of other versions of shim and runc from which nothing runs.
 func (h *Host) unusedPrograms(ctx context.Context) ([]string, error) {
-	names, err := listDir(h.paths.bin)(ctx)
+	names, err := listDir(h.paths.Bin)(ctx)
 	used := map[string]bool{filepath.Base(h.programs.dir): true}
 	for _, p := range processes() {
-		if rest, ok := strings.CutPrefix(p.exe, h.paths.bin+"/"); ok {
+		if rest, ok := strings.CutPrefix(p.exe, h.paths.Bin+"/"); ok {
 			used[strings.Split(rest, "/")[0]] = true
 		}
 	}

@@ -15,8 +15,8 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/containerd/internal/gauge"
 	"warren.io/warren/runtime/host/containerd/internal/logmeter"
+	"warren.io/warren/runtime/host/internal/gauge"
 )
 
 var _ host.Meter = (*Host)(nil)
@@ -34,7 +34,7 @@ func (h *Host) Usage(ctx context.Context) (host.Usage, error) {
 	u := host.Usage{Node: h.cfg.NodeName, Time: time.Now(), Cores: runtime.NumCPU()}
 	u.Total = machineCounters()
 	var disk unix.Statfs_t
-	if err := unix.Statfs(h.paths.logs, &disk); err == nil {
+	if err := unix.Statfs(h.paths.Logs, &disk); err == nil {
 		u.DiskSize = int64(disk.Blocks) * disk.Bsize
 		u.DiskUsed = int64(disk.Blocks-disk.Bfree) * disk.Bsize
 	}
@@ -45,7 +45,7 @@ func (h *Host) Usage(ctx context.Context) (host.Usage, error) {
 		t := host.TaskUsage{Name: s.Name, Service: h.serviceOf(s.Name), Attempt: s.Attempt}
 		t.Counters = counters(h.groups.Group(s.Name))
 		t.Wrote = max(t.Wrote, h.writtenByProcesses(s.Name))
-		t.Wrote += logmeter.Read(h.paths.taskFiles(s.Name)).Written        // the kernel charges those to the shim
+		t.Wrote += logmeter.Read(h.paths.TaskFiles(s.Name)).Written        // the kernel charges those to the shim
 		if p, err := procfs.NewProc(s.PID); err == nil && s.Within == "" { // a sidecar is counted with its task
 			t.Received, t.Sent = networkBytes(p.NetDev, func(link string) bool { return link != "lo" })
 		}

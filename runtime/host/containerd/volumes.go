@@ -18,8 +18,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/gauge"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/host/volumes"
 )
 

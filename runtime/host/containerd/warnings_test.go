@@ -9,13 +9,14 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/internal/eviction"
 )
 
 // hostRunning returns a host with one running task, which calls changed with the task's warning after each change.
 func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) (*Host, *worker) {
 	t.Helper()
 	w := &worker{want: task, adopted: true, state: host.State{Phase: host.Running}}
-	h := &Host{env: &env{}, table: newTable()}
+	h := &Host{env: &env{}, table: newTable(), short: &eviction.Supervisor{}}
 	h.servers = &servers{env: h.env, table: h.table}
 	h.ready = true
 	h.workers[task.Name] = w

@@ -13,8 +13,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/internal/gauge"
 	"warren.io/warren/runtime/host/containerd/internal/updatelock"
+	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -41,10 +41,7 @@ type worker struct {
 	adopted          bool               // an earlier run has started the running attempt
 	filesProblem     string             // why the running attempt lacks the current Secrets or Configs
 	interrupt        context.CancelFunc // ends the pull or the pause in progress
-	service          string             // of the running attempt
 	standing         host.Standing
-	tenancy          tenancy
-	eviction         *eviction   // see currentEviction
 	forced           *forcedStop // nil unless it had to end during a fault of the disk
 	checkEnded       func()      // looks for an end of the process for which the kernel has no event; nil before the first
 
@@ -183,6 +180,7 @@ func (w *worker) retire() bool {
 	gone, files := w.want == nil, ""
 	if gone {
 		delete(w.h.workers, w.name)
+		w.h.short.Forget(w.name)
 	}
 	w.h.mu.Unlock()
 	if gone {

@@ -30,8 +30,8 @@ func ChangedFileDirs(data string) []string {
 
 func (e *env) overlays() *overlays.Store {
 	return &overlays.Store{
-		DataDir: filepath.Join(filepath.Dir(e.paths.logs), changesDir),
-		RunDir:  filepath.Join(filepath.Dir(e.paths.tasks), changesDir),
+		DataDir: filepath.Join(e.paths.Data, changesDir),
+		RunDir:  filepath.Join(e.paths.Run, changesDir),
 	}
 }
 

@@ -1,43 +1,38 @@
-package containerd
+package eviction
 
 import (
-	"context"
-	"encoding/json"
 	"maps"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/opencontainers/runtime-spec/specs-go"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/containerd/images"
-	"warren.io/warren/runtime/host/containerd/internal/gauge"
+	"warren.io/warren/runtime/host/internal/gauge"
+	"warren.io/warren/runtime/host/internal/layout"
+	"warren.io/warren/runtime/host/internal/tasklist"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/machine/shortage"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 
-// writableDir is a place on a disk of the machine where a container can write.
-type writableDir struct {
-	path   string
-	reuse  string // tells apart the attempts that have a pooled root file system one after the other
+// Dir is a place on the machine where a container can write.
+type Dir struct {
+	Path   string
+	Reuse  string // tells apart the attempts that have a pooled root file system one after the other
+	IsRoot bool   // it has the container's own files
+	Lasts  bool   // it is a volume or a host path
+
 	disk   string // the directory by which its disk is known: the data directory, or else the mount point
 	device uint64
-	isRoot bool // it has the container's own files
-	lasts  bool // it is a volume or a host path
 }
 
-// findStorage finds out where the running attempt of a container can write. It asks containerd, since the desired state
-// may be unknown. It may hang with a file server.
-func (h *Host) findStorage(ctx context.Context, t *tenant, snapshot string) {
-	dataDir := filepath.Dir(h.paths.logs)
+// findStorage records which directories of a container are on disks of the machine. It may hang with a file server.
+func (s *Supervisor) findStorage(t *tenant, dirs func() []Dir) {
+	dataDir := s.cfg.Paths.Data
 	data, _ := gauge.DiskOf(dataDir)
-	var found []writableDir
-	add := func(dir writableDir) {
-		disk, err := gauge.DiskOf(dir.path)
+	var found []Dir
+	for _, dir := range dirs() {
+		disk, err := gauge.DiskOf(dir.Path)
 		dir.disk, dir.device = disk.Top, disk.Device
 		if disk.Device == data.Device {
 			dir.disk = dataDir
@@ -46,33 +41,7 @@ func (h *Host) findStorage(ctx context.Context, t *tenant, snapshot string) {
 			found = append(found, dir)
 		}
 	}
-	upper, _ := upperDirs(ctx, h.client.SnapshotService(images.Snapshotter), snapshot) // it may have ended already
-	for _, dir := range upper {
-		root := writableDir{path: dir, isRoot: true}
-		if strings.HasPrefix(snapshot, pooledPrefix) {
-			root.reuse = " " + t.state.StartedAt.String()
-		}
-		add(root)
-	}
-	for _, dir := range h.overlays().UpperDirs(t.w.name) {
-		add(writableDir{path: dir, lasts: t.w.changedFiles.Load()})
-	}
-	for _, m := range h.mountsOf(ctx, t.w.name) {
-		isOurs := isBelow(m.Source, filepath.Dir(h.paths.tasks)) && !isBelow(m.Source, dataDir)
-		hasAllTasks := isBelow(dataDir, m.Source) // as the root directory of an agent for monitoring has
-		if m.Type == "bind" && slices.Contains(m.Options, "rw") && !isOurs && !hasAllTasks {
-			add(writableDir{path: m.Source, lasts: !isBelow(m.Source, h.paths.emptyDirs)})
-		}
-	}
-	h.updateTenancy(t, func(x *tenancy) { x.storage = found })
-}
-
-func (h *Host) mountsOf(ctx context.Context, container string) []specs.Mount {
-	var spec struct{ Mounts []specs.Mount }
-	if c, err := h.client.ContainerService().Get(ctx, container); err == nil && c.Spec != nil {
-		_ = json.Unmarshal(c.Spec.GetValue(), &spec) // we have written it
-	}
-	return spec.Mounts
+	s.updateTenancy(t, func(x *tenancy) { x.storage = found })
 }
 
 // diskWatch follows the space and the inodes of one file system.
@@ -84,17 +53,17 @@ type diskWatch struct {
 }
 
 // watchStorage watches the disk of the data directory, and those that tasks write to or wait for.
-func (h *Host) watchStorage() {
-	p := &h.short.storage
-	writes := gauge.OpenWriteAlarm(h.ctx, p.alarm)
+func (s *Supervisor) watchStorage() {
+	p := &s.storage
+	writes := gauge.OpenWriteAlarm(s.ctx, p.alarm)
 	watches := map[string]*diskWatch{}
-	for pause := time.Duration(0); p.wait(h.ctx.Done(), pause); {
-		disks := h.disksInUse()
+	for pause := time.Duration(0); p.wait(s.ctx.Done(), pause); {
+		disks := s.disksInUse()
 		for dir := range watches {
 			if !slices.Contains(disks, dir) {
 				delete(watches, dir)
-				h.forget(sharedResource{v1.SharedDisk, dir})
-				h.forget(sharedResource{v1.SharedInodes, dir})
+				s.forget(sharedResource{v1.SharedDisk, dir})
+				s.forget(sharedResource{v1.SharedInodes, dir})
 			}
 		}
 		pause = shortage.Interval
@@ -104,7 +73,7 @@ func (h *Host) watchStorage() {
 					inodes: shortage.Tracker{Resource: v1.SharedInodes, Path: dir}}
 			}
 			d := watches[dir]
-			h.lookAtDisk(d)
+			s.lookAtDisk(d)
 			pause = min(pause, d.pause(p.isAlert()))
 			if canFillUnseen := d.pause(true) < shortage.Interval; canFillUnseen && !p.isAlert() {
 				writes.Arm(dir)
@@ -117,68 +86,63 @@ func (d *diskWatch) pause(alert bool) time.Duration {
 	return min(d.space.Pause(alert), d.inodes.Pause(alert))
 }
 
-func (h *Host) disksInUse() []string {
-	disks := []string{filepath.Dir(h.paths.logs)}
+func (s *Supervisor) disksInUse() []string {
+	disks := []string{s.cfg.Paths.Data}
 	add := func(dir string) {
 		if dir != "" && !slices.Contains(disks, dir) {
 			disks = append(disks, dir)
 		}
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, w := range h.workers {
-		for _, dir := range w.tenancy.storage {
+	s.each(func(t *tasklist.Task, c *container) {
+		for _, dir := range c.tenancy.storage {
 			add(dir.disk)
 		}
-		if e := w.openEviction(); e != nil {
+		if e := c.openEviction(t.State); e != nil {
 			add(e.Path)
 		}
-	}
+	})
 	return disks
 }
 
-func (h *Host) lookAtDisk(d *diskWatch) {
+func (s *Supervisor) lookAtDisk(d *diskWatch) {
 	room := volumes.RoomToGrow(d.space.Path)
 	if room == 0 {
 		gauge.ReleasePreallocation(d.space.Path, 50*time.Millisecond)
 	}
 	for _, t := range []*shortage.Tracker{&d.space, &d.inodes} {
-		t.Starting = h.startingOn(t.Path)
+		t.Starting = s.startingOn(t.Path)
 		level, inodes := gauge.Storage(t.Path)
 		level.Free, level.Size = level.Free+room, level.Size+room
 		if t.Resource == v1.SharedInodes {
 			level = inodes
 		}
-		h.look(t, level, func(all []tenant, since time.Time, urgent bool) shortage.Usage {
+		s.look(t, level, func(all []tenant, since time.Time, urgent bool) shortage.Usage {
 			if t.IsLow() {
-				h.TriggerGC()
-				h.volumes.FreeBaselines(t.Path)
+				s.cfg.Reclaim(t.Path)
 			}
-			d.pool = h.poolOn(t.Path)
-			return h.measureStorage(t, d, all, since, urgent)
+			d.pool = s.poolOn(t.Path)
+			return s.measureStorage(t, d, all, since, urgent)
 		})
 	}
 }
 
 // startingOn returns the tasks without a process that need room on a disk. Every start needs some in the data directory.
-func (h *Host) startingOn(disk string) (all []shortage.Task) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for name, w := range h.workers {
-		if w.state.PID != 0 || w.openEviction() != nil || !shortage.NeedsRoom(w.want, w.state) {
-			continue
+func (s *Supervisor) startingOn(disk string) (all []shortage.Task) {
+	s.each(func(t *tasklist.Task, c *container) {
+		if t.State.PID != 0 || c.openEviction(t.State) != nil || !shortage.NeedsRoom(t.Want, t.State) {
+			return
 		}
-		wroteThere := slices.ContainsFunc(w.tenancy.storage, func(d writableDir) bool { return d.disk == disk })
-		if wroteThere || disk == filepath.Dir(h.paths.logs) {
-			all = append(all, shortage.Task{Name: name, Service: w.want.Service, Standing: w.standing})
+		wroteThere := slices.ContainsFunc(c.tenancy.storage, func(d Dir) bool { return d.disk == disk })
+		if wroteThere || disk == s.cfg.Paths.Data {
+			all = append(all, shortage.Task{Name: t.Name, Service: t.Want.Service, Standing: t.Standing})
 		}
-	}
+	})
 	return all
 }
 
 // poolOn returns the device of the automatic pool if its image is on the disk of a directory, or 0.
-func (h *Host) poolOn(dir string) uint64 {
-	pool := volumes.PoolOf(filepath.Dir(h.paths.logs))
+func (s *Supervisor) poolOn(dir string) uint64 {
+	pool := volumes.PoolOf(s.cfg.Paths.Data)
 	disk, _ := gauge.DiskOf(dir)
 	if below, _ := gauge.DiskOf(pool.Dir); below.Device != disk.Device || !pool.IsMounted() {
 		return 0
@@ -194,9 +158,9 @@ func (d *diskWatch) addPoolCounters(counters map[string]func() gauge.Tally, all 
 	for i := range all {
 		t := &all[i]
 		for _, dir := range t.storage {
-			if d.pool != 0 && dir.device == d.pool && t.writesMoreThan(writers[dir.path]) {
-				writers[dir.path] = t
-				counters[dir.path] = func() gauge.Tally { return gauge.CountTree(dir.path, time.Time{}) }
+			if d.pool != 0 && dir.device == d.pool && t.writesMoreThan(writers[dir.Path]) {
+				writers[dir.Path] = t
+				counters[dir.Path] = func() gauge.Tally { return gauge.CountTree(dir.Path, time.Time{}) }
 			}
 		}
 	}
@@ -208,7 +172,7 @@ func (t *tenant) writesMoreThan(other *tenant) bool {
 	return other == nil || other != t && t.sum(gauge.Written) > other.sum(gauge.Written)
 }
 
-func (h *Host) measureStorage(of *shortage.Tracker, d *diskWatch, all []tenant, since time.Time, urgent bool) shortage.Usage {
+func (s *Supervisor) measureStorage(of *shortage.Tracker, d *diskWatch, all []tenant, since time.Time, urgent bool) shortage.Usage {
 	began := time.Now()
 	all = slices.DeleteFunc(slices.Clone(all), func(t tenant) bool { return len(t.dirsOn(of.Path)) == 0 })
 	counters, owners, isHostPath := map[string]func() gauge.Tally{}, map[string]*tenant{}, map[string]bool{}
@@ -216,9 +180,9 @@ func (h *Host) measureStorage(of *shortage.Tracker, d *diskWatch, all []tenant, 
 		t := &all[i]
 		dirs := t.dirsOn(of.Path)
 		for _, dir := range dirs {
-			id := dir.path + dir.reuse
-			isHostPath[id] = dir.lasts && !isBelow(dir.path, filepath.Dir(h.paths.logs))
-			counters[id] = func() gauge.Tally { return gauge.CountTree(dir.path, since) }
+			id := dir.Path + dir.Reuse
+			isHostPath[id] = dir.Lasts && !layout.IsBelow(dir.Path, s.cfg.Paths.Data)
+			counters[id] = func() gauge.Tally { return gauge.CountTree(dir.Path, since) }
 			if t.writesMoreThan(owners[id]) {
 				owners[id] = t
 			}
@@ -226,10 +190,10 @@ func (h *Host) measureStorage(of *shortage.Tracker, d *diskWatch, all []tenant, 
 		deleted, group := t.account(0, since)[0].ID, t.group
 		owners[deleted], counters[deleted] = t, func() gauge.Tally {
 			pids, _ := cgroups.PIDs(group)
-			return gauge.CountDeleted(pids, dirs[0].device, dirs[0].isRoot, since)
+			return gauge.CountDeleted(pids, dirs[0].device, dirs[0].IsRoot, since)
 		}
 	}
-	d.census.NoWait = slices.ContainsFunc(h.tenants(), func(t tenant) bool { // this goroutine has to watch the try
+	d.census.NoWait = slices.ContainsFunc(s.tenants(), func(t tenant) bool { // this goroutine has to watch the try
 		return t.IsOnTry(began) && t.Last.Path != ""
 	})
 	poolWriters := d.addPoolCounters(counters, all)
@@ -255,7 +219,7 @@ func (h *Host) measureStorage(of *shortage.Tracker, d *diskWatch, all []tenant, 
 			owner.WroteAt = n.Modified
 		}
 	}
-	u := h.measure(all, func(t *tenant) {
+	u := s.measure(all, func(t *tenant) {
 		if of.Resource == v1.SharedDisk {
 			t.Reserved = t.reservedDisk()
 		}
@@ -283,8 +247,8 @@ func (d *diskWatch) chargeHostPath(a shortage.Account, written int64) shortage.A
 }
 
 // dirsOn returns where the container writes on a disk, its own files first.
-func (t *tenant) dirsOn(disk string) []writableDir {
-	return slices.DeleteFunc(slices.Clone(t.storage), func(d writableDir) bool { return d.disk != disk })
+func (t *tenant) dirsOn(disk string) []Dir {
+	return slices.DeleteFunc(slices.Clone(t.storage), func(d Dir) bool { return d.disk != disk })
 }
 
 // reservedDisk returns the space that the container has declared, or 0 if it has left a part open.

@@ -1,4 +1,4 @@
-package containerd
+package eviction
 
 import (
 	"math"
@@ -9,6 +9,7 @@ import (
 	"github.com/go-logr/logr/funcr"
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/internal/proc"
 )
 
 func TestChargesFiles(t *testing.T) {
@@ -29,8 +30,8 @@ func TestFileLimitIsLiftedWhereFilesAreCharged(t *testing.T) {
 			if err := os.WriteFile(f.file, []byte("20000\n"), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			if lifted := f.lift(20000); lifted != isCharged || readNumber(f.file) != want {
-				t.Errorf("charged %t: lifted %t to %d, want %d", isCharged, lifted, readNumber(f.file), want)
+			if lifted := f.lift(20000); lifted != isCharged || proc.ReadNumber(f.file) != want {
+				t.Errorf("charged %t: lifted %t to %d, want %d", isCharged, lifted, proc.ReadNumber(f.file), want)
 			}
 		}
 	}

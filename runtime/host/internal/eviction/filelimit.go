@@ -1,4 +1,4 @@
-package containerd
+package eviction
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/internal/proc"
 )
 
 const fileLimitFile = "/proc/sys/fs/file-max"
@@ -32,7 +33,7 @@ func (f *fileLimit) lift(limit int64) bool {
 	if !f.isCharged || limit == 0 || limit == math.MaxInt {
 		return false
 	}
-	err := raiseLimit(f.file, math.MaxInt)
+	err := proc.RaiseLimit(f.file, math.MaxInt)
 	if err == nil {
 		f.log.Info("raised fs.file-max to its maximum, so that no task can take all open files", "from", limit)
 	} else if !f.hasFailed {

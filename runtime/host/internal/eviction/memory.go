@@ -1,4 +1,4 @@
-package containerd
+package eviction
 
 import (
 	"slices"
@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/containerd/internal/gauge"
+	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/internal/machine/idle"
 	"warren.io/warren/runtime/internal/machine/shortage"
 )
 
-// memoryWatch is the state of the watch on memory. Workers use it too, to learn why the kernel has killed.
+// memoryWatch is the state of the watch on memory. AfterOOMKill uses it too, to learn why the kernel has killed.
 type memoryWatch struct {
 	pacer
 
@@ -27,44 +27,46 @@ type memoryWatch struct {
 // trimInterval limits how often the node returns its own unused memory while the machine has little.
 const trimInterval = time.Minute
 
-func (h *Host) watchMemoryLevel() {
-	m := &h.short.memory
-	h.background.Go(func() { gauge.WatchReclaim(h.ctx, m.alarm) })
-	for m.wait(h.ctx.Done(), h.lookAtMemory(false, m.isAlert())) {
+func (s *Supervisor) watchMemoryLevel() {
+	m := &s.memory
+	for m.wait(s.ctx.Done(), s.lookAtMemory(false, m.isAlert())) {
 	}
 }
 
+// AfterOOMKill looks at the memory at once, to find out whether the kernel has killed a process in a shortage.
+func (s *Supervisor) AfterOOMKill() { s.lookAtMemory(true, false) }
+
 // lookAtMemory returns the time until the next look.
-func (h *Host) lookAtMemory(afterKill, alert bool) time.Duration {
-	m := &h.short.memory
+func (s *Supervisor) lookAtMemory(afterKill, alert bool) time.Duration {
+	m := &s.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if afterKill {
 		m.tracker.Recheck()
 	}
-	level, files := gauge.Memory(h.groups), gauge.Files()
+	level, files := gauge.Memory(s.cfg.Groups), gauge.Files()
 	if m.tracker.IsFallingShort(level) {
 		m.program.Lock()
 		defer m.program.Unlock() // locked pages do not count as available
 	}
-	pinned := m.pinned.Update(time.Now(), files.Size-files.Free, m.tracker.IsLow(), h.pinnedMemory)
+	pinned := m.pinned.Update(time.Now(), files.Size-files.Free, m.tracker.IsLow(), s.pinnedMemory)
 	level.Free = max(level.Free-pinned, 0)
 	if m.tracker.MayThrash() {
-		level.Thrashing = m.thrash.Check(time.Now(), h.groups)
+		level.Thrashing = m.thrash.Check(time.Now(), s.cfg.Groups)
 	} else {
 		m.thrash, m.readers = gauge.Thrash{}, gauge.Readers{}
 	}
-	h.look(&m.tracker, level, func(all []tenant, since time.Time, _ bool) shortage.Usage {
+	s.look(&m.tracker, level, func(all []tenant, since time.Time, _ bool) shortage.Usage {
 		if m.tracker.IsLow() && !m.tracker.IsShort() && time.Since(m.trimmed) > trimInterval {
 			m.trimmed = time.Now()
 			go idle.Trim()
 		}
 		began := time.Now()
-		u := h.measure(all, func(t *tenant) {
-			if h.measureMemory(t, level, since); m.tracker.MayThrash() {
+		u := s.measure(all, func(t *tenant) {
+			if s.measureMemory(t, level, since); m.tracker.MayThrash() {
 				_, t.LargestChild = t.largestChild()
 			}
-			t.Stalled = level.Thrashing && h.isStalled(t)
+			t.Stalled = level.Thrashing && s.isStalled(t)
 		})
 		u.Took = time.Since(began)
 		return u
@@ -72,13 +74,13 @@ func (h *Host) lookAtMemory(afterKill, alert bool) time.Duration {
 	return m.tracker.Pause(alert)
 }
 
-func (h *Host) measureMemory(t *tenant, level shortage.Level, since time.Time) {
+func (s *Supervisor) measureMemory(t *tenant, level shortage.Level, since time.Time) {
 	used, kills := t.heldMemory(), cgroups.OOMKills(t.group)
 	t.Reserved, t.Accounts = int64(t.reservations().Memory), t.account(used, since)
 	if kills <= t.seenKills {
 		return
 	}
-	h.updateTenancy(t, func(x *tenancy) { x.seenKills = kills })
+	s.updateTenancy(t, func(x *tenancy) { x.seenKills = kills })
 	// The page cache alone takes a group to its limit. That was the cause only if the machine had room beyond it.
 	limit := cgroups.ReachedMemoryLimit(t.group)
 	t.Killed = limit == 0 || used+level.Free < limit
@@ -100,8 +102,8 @@ func (t *tenant) pinnedMemory() int64 {
 }
 
 // pinnedMemory adds up that of all containers.
-func (h *Host) pinnedMemory() (sum int64) {
-	for _, t := range h.tenants() {
+func (s *Supervisor) pinnedMemory() (sum int64) {
+	for _, t := range s.tenants() {
 		sum += t.pinnedMemory()
 	}
 	return sum
@@ -125,11 +127,11 @@ func (t *tenant) largestChild() (child int, size int64) {
 }
 
 // isStalled reports whether a container has had to fetch pages since the last call, and is waiting for a disk now.
-func (h *Host) isStalled(t *tenant) bool {
+func (s *Supervisor) isStalled(t *tenant) bool {
 	faults := t.sum(gauge.MajorFaults)
-	h.updateTenancy(t, func(x *tenancy) { x.seenFaults = faults })
+	s.updateTenancy(t, func(x *tenancy) { x.seenFaults = faults })
 	pids, _ := cgroups.PIDs(t.group)
-	return faults != t.seenFaults && slices.ContainsFunc(pids, h.short.memory.readers.IsStarved)
+	return faults != t.seenFaults && slices.ContainsFunc(pids, s.memory.readers.IsStarved)
 }
 
 // setScores tells the kernel whom to kill first, should memory go faster than the watch can follow.
@@ -148,4 +150,15 @@ func setScores(scores map[string]shortage.Score, all []tenant, memory int64) {
 			gauge.SetOOMScore(pid, adjustment)
 		}
 	}
+}
+
+// SpareMemory returns the bytes that tasks can take without causing a shortage.
+func (s *Supervisor) SpareMemory() (bytes int64, known bool) {
+	return shortage.SpareMemory(gauge.Memory(s.cfg.Groups))
+}
+
+// UsedMemory returns the bytes that the end of a container would free.
+func (s *Supervisor) UsedMemory(container string) int64 {
+	t := tenant{group: s.cfg.Groups.Group(container)}
+	return t.heldMemory()
 }
