@@ -9,8 +9,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/stoporder"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // Controller is the garbage collector of the engine, with more work items for the orphans that it has had to keep.
@@ -46,7 +46,7 @@ func waitingFor(old, new *v1.Task) (items []string) {
 		}
 		return items
 	}
-	if old != nil && why.IsMigrating(old) && !why.IsMigrating(t) {
+	if old != nil && policy.IsMigrating(old) && !policy.IsMigrating(t) {
 		return []string{serviceItem + t.Spec.Service}
 	}
 	if old != nil && old.Status.Address != t.Status.Address { // it needs a VIP of its own service now

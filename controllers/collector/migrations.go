@@ -7,8 +7,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/controllers/internal/stoporder"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // delay is stoporder.Delay. It takes the last chance to report a migration, whose task may be gone at once.
@@ -46,8 +46,8 @@ func reportInterruption(tx *control.Tx, t *v1.Task) {
 	if !migration.WasInterrupted(t, true) {
 		return
 	}
-	e, ok := control.Get[v1.Event](tx, v1.EventName(t.Key(), why.ConditionInterrupted))
+	e, ok := control.Get[v1.Event](tx, v1.EventName(t.Key(), policy.ConditionInterrupted))
 	if !ok || e.Metadata.Revision < t.Metadata.UID { // an earlier task may have had its name
-		tx.Warn(t, why.ConditionInterrupted, "%s", migration.DescribeInterruption(t))
+		tx.Warn(t, policy.ConditionInterrupted, "%s", migration.DescribeInterruption(t))
 	}
 }

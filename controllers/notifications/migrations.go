@@ -2,6 +2,7 @@ package notifications
 
 import (
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -13,7 +14,7 @@ func (r *run) interruptions(known incidents) (alerts []v1.Alert) {
 		return nil
 	}
 	for _, e := range control.List[v1.Event](r.tx) {
-		if e.Spec.Reason != why.ConditionInterrupted || e.Spec.About.Kind != v1.TaskKind.Name {
+		if e.Spec.Reason != policy.ConditionInterrupted || e.Spec.About.Kind != v1.TaskKind.Name {
 			continue
 		}
 		s, at := subject{v1.TopicJob, e.Spec.About}, e.Status.Last

@@ -5,8 +5,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/changedfiles"
+	"warren.io/warren/internal/policy"
+	"warren.io/warren/internal/ties"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // recordChangedFiles answers a deleted task of a service that has left changed files on its node; see package changedfiles.
@@ -24,7 +25,7 @@ func recordChangedFiles(tx *control.Tx, service string) bool {
 
 	svc, _ := control.Get[v1.Service](tx, service)
 	node, hasNode := control.Get[v1.Node](tx, ended.Spec.Node)
-	if !hasNode || ended.Spec.Slot == 0 || why.TiesOf(svc, ended).Uploads != why.TieHolds {
+	if !hasNode || ended.Spec.Slot == 0 || ties.Of(svc, ended).Uploads != ties.Holds {
 		return true
 	}
 	var successors []*v1.Task
@@ -61,6 +62,6 @@ func sendBack(tx *control.Tx, t, predecessor *v1.Task) {
 	tx.Event(t, "Staying", "it stays on node %s, where %s has changed its uploaded files", node, predecessor.Metadata.Name)
 	control.Modify(tx, t, func(t *v1.Task) {
 		t.Metadata.Annotate(v1.AnnotationFollowsOn, node)
-		t.Metadata.Annotate(why.AnnotationReturnsTo, node)
+		t.Metadata.Annotate(policy.AnnotationReturnsTo, node)
 	})
 }

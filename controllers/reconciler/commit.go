@@ -9,8 +9,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/migration"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // commit writes a decision to the transaction.
@@ -144,7 +144,7 @@ func (d *decision) markMigrations(tx *control.Tx, o *observed) {
 	for _, t := range o.all {
 		if d.plan.wasInterrupted(t) {
 			o.markIncomplete(tx, t, t.Metadata.Name+" was interrupted")
-		} else if why.IsMigration(t) && t.Status.Phase == v1.TaskFailed {
+		} else if policy.IsMigration(t) && t.Status.Phase == v1.TaskFailed {
 			o.markIncomplete(tx, t, t.Metadata.Name+" has failed: "+v1.TaskProblem(t))
 		}
 	}
@@ -176,7 +176,7 @@ func labelTasks(tx *control.Tx, o *observed, removed []*v1.Task) bool {
 		mayComplete := !t.Status.Phase.Terminal() && t.Spec.Restart.Policy != v1.RestartAlways
 		if o.dependencies.oneShot && mayComplete { // it may be older than its clients
 			clients = o.dependencies.clients
-			isAnnotated = isAnnotated && why.IsMigration(t)
+			isAnnotated = isAnnotated && policy.IsMigration(t)
 		}
 		if t.Metadata.Labels[v1.SetLabel] == want && isAnnotated || slices.Contains(removed, t) {
 			continue

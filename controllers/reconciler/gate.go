@@ -7,6 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/lockwait"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 
@@ -113,7 +114,7 @@ func (o *observed) holdsUpVolume(p *plan, t *v1.Task) bool {
 
 // holdsUpNode reports whether the task of a global service stays for its lock on a node that it has to leave.
 func (o *observed) holdsUpNode(p *plan, t *v1.Task) bool {
-	return t.Spec.OnlyNode != "" && !o.isScaledToZero() && !o.isUnlocked(p, t)
+	return t.Spec.OnlyNode != "" && !policy.IsScaledToZero(o.svc) && !o.isUnlocked(p, t)
 }
 
 // requestStops asks for the locks of the held tasks and of those that a set waits for, and withdraws all other requests.

@@ -10,8 +10,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/nodeset"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // observed are the facts about a service. No later stage changes them.
@@ -24,7 +24,7 @@ type observed struct {
 	live      []*v1.Task // see liveTasks
 	lastCount int64      // of the newest task that there has been
 
-	options      v1.Update    // see why.UpdateOptions
+	options      v1.Update    // see policy.UpdateOptions
 	mounted      []*v1.Volume // of the service and its tasks
 	placement    placement
 	sharing      sharing
@@ -77,7 +77,7 @@ func (c Controller) observe(tx *control.Tx, svc *v1.Service, revisions history) 
 	o.sharing = sharingOf(tx, o.svc)
 	o.refs.missing = cmp.Or(o.refs.missing, o.sharing.missing)
 	o.dependencies = dependenciesOf(tx, svc, &o.desired)
-	o.options = why.UpdateOptions(o.svc, o.all)
+	o.options = policy.UpdateOptions(o.svc, o.all)
 	o.mounted = mountedBy(tx, o.svc, o.all)
 	o.placement = placementOf(o.svc, o.live, nodes)
 	o.undo = undo{
@@ -136,10 +136,6 @@ func liveTasks(svc *v1.Service, tasks []*v1.Task) (live []*v1.Task) {
 
 func liveTasksOf(tx *control.Tx, svc *v1.Service) []*v1.Task {
 	return liveTasks(svc, control.Where[v1.Task](tx, v1.ByService, svc.Metadata.Name))
-}
-
-func (o *observed) isScaledToZero() bool {
-	return o.svc.Spec.Replicas != nil && *o.svc.Spec.Replicas == 0
 }
 
 // paused reports whether somebody has paused the update.

@@ -11,8 +11,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // history are the revisions of a service.
@@ -78,7 +78,7 @@ func (h *history) record(tx *control.Tx, svc *v1.Service, tasks []*v1.Task, s *r
 			served = servedBy(t)
 		}
 	}
-	rest := len(tasks) > 0 && svc.Spec.Replicas != nil && *svc.Spec.Replicas == 0
+	rest := len(tasks) > 0 && policy.IsScaledToZero(svc)
 	if len(h.all) == 0 && len(before) == 0 && !rest {
 		return
 	}
@@ -128,7 +128,7 @@ func revisionOf(tx *control.Tx, svc *v1.Service, t *v1.Task) *v1.Revision {
 	}
 	r.Status = servedBy(t)
 	r.Status.Good = r.Status.Good || servedBeforeOutage(svc)
-	if why.IsMigration(t) {
+	if policy.IsMigration(t) {
 		r.Status.Good = hasCompletedRun(t)
 	}
 	return own(r, svc)
@@ -148,7 +148,7 @@ func servedBy(t *v1.Task) v1.RevisionStatus {
 	if len(image.Platforms) == 0 {
 		image.Platforms = t.Status.Platforms
 	}
-	return v1.RevisionStatus{Good: t.Status.Ready && !why.IsMigration(t), Image: image}
+	return v1.RevisionStatus{Good: t.Status.Ready && !policy.IsMigration(t), Image: image}
 }
 
 // write makes a revision the newest one.

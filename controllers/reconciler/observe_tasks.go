@@ -10,6 +10,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -120,7 +121,7 @@ func (o *observed) mustMove(t *v1.Task) bool {
 	if o.letsFinish(t) && !o.lost(t) {
 		return false
 	}
-	if !t.Status.Ready && why.ReturnsTo(t, o.named[t.Spec.Node]) { // it has come back to serve until it can leave
+	if !t.Status.Ready && policy.ReturnsTo(t, o.named[t.Spec.Node]) { // it has come back to serve until it can leave
 		return false
 	}
 	return (o.drain(t.Spec.Node) != "" || o.misplaced(t) != "") && !t.Status.Phase.Terminal()
@@ -157,7 +158,7 @@ func (o *observed) mayHang(t *v1.Task) string {
 
 // letsFinish reports whether a task is a running migration, and no user has asked for its end.
 func (o *observed) letsFinish(t *v1.Task) bool {
-	return why.IsMigrating(t) && !o.isScaledToZero() && o.drain(t.Spec.Node) != v1.DrainForce
+	return policy.IsMigrating(t) && !policy.IsScaledToZero(o.svc) && o.drain(t.Spec.Node) != v1.DrainForce
 }
 
 // whyVolumeStops returns why a task has to stop because one of its volumes is worked on, moves to another node or

@@ -9,8 +9,8 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/stoporder"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // replicas are the slots that a service should have. All tasks are created through them.
@@ -206,7 +206,7 @@ func (rs *replicas) giveImageVolumes(s slot, t *v1.Task) {
 
 // wantedSlots returns the desired slots in order.
 func (sl *slots) wantedSlots() []slot {
-	if sl.isScaledToZero() {
+	if policy.IsScaledToZero(sl.svc) {
 		return nil
 	}
 	var out []slot
@@ -260,7 +260,7 @@ func (sl *slots) removeUnwanted(p *plan, wanted []slot) {
 
 func (o *observed) whyUnwanted(s slot) cause {
 	switch {
-	case o.svc.Spec.Mode == v1.Global && o.isScaledToZero():
+	case o.svc.Spec.Mode == v1.Global && policy.IsScaledToZero(o.svc):
 		return asked("service %s is stopped", o.svc.Metadata.Name)
 	case s.node != "" && o.svc.Spec.Mode == v1.Global && o.drain(s.node) != "":
 		return asked("node %s is drained", s.node)
@@ -340,7 +340,7 @@ func (o *observed) removePreempted(p *plan) {
 // stopPrunedMigrations lets a site without an operator end a migration whose service was pruned.
 func (o *observed) stopPrunedMigrations(p *plan) {
 	for _, t := range o.all {
-		if o.isScaledToZero() && why.IsMigrating(t) && t.Metadata.Owner.UID != o.svc.Metadata.UID {
+		if policy.IsScaledToZero(o.svc) && policy.IsMigrating(t) && t.Metadata.Owner.UID != o.svc.Metadata.UID {
 			p.removeTask(t, asked("service %s has no replicas", o.svc.Metadata.Name))
 		}
 	}

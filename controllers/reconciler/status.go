@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/why"
 )
 
@@ -253,7 +254,7 @@ func (p *plan) wasInterrupted(t *v1.Task) bool {
 
 // reportMigrations sets the conditions that say that a migration is awaited, or was interrupted.
 func (o *observed) reportMigrations(p *plan, st *v1.ServiceStatus, w wait) {
-	const migrating, interrupted = why.ConditionMigrating, why.ConditionInterrupted
+	const migrating, interrupted = policy.ConditionMigrating, policy.ConditionInterrupted
 	if w.migration != nil {
 		st.Conditions = st.Conditions.With(condition(migrating, true, migrating, w.message), o.now)
 	} else {

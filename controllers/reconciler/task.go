@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/migration"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/internal/policy"
 )
 
 // taskBuilder builds the next task of a slot, and its volumes. It has no say in whether they are created.
@@ -248,7 +248,7 @@ func (want *target) revertsUnfinishedRun(p *plan, s slot) bool {
 		endedLater := updated.Status == meta.False && t.Status.FinishedAt.After(updated.TransitionTime)
 		return endedLater || p.wasInterrupted(t)
 	}
-	return conditions.Find(why.ConditionInterrupted).Status == meta.True || slices.ContainsFunc(want.all, wasUnfinished)
+	return conditions.Find(policy.ConditionInterrupted).Status == meta.True || slices.ContainsFunc(want.all, wasUnfinished)
 }
 
 // notRunAgain returns the status of a task that stands for an earlier run. It never gets a node.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/ties"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // A program may keep its data under its host name, as RabbitMQ does. So a replica that is named after its node keeps
@@ -51,7 +51,7 @@ func namedAfter(v *v1.Volume) map[string]nodeNames {
 func (o *observed) namers() map[int]*v1.Task {
 	var all map[int]*v1.Task
 	for _, t := range o.all {
-		if t.Spec.Hostname == "" || o.named[t.Spec.Node] == nil || why.TiesOf(o.svc, t).Hostname == why.Untied {
+		if t.Spec.Hostname == "" || o.named[t.Spec.Node] == nil || ties.Of(o.svc, t).Hostname == ties.None {
 			continue
 		}
 		if all == nil {
@@ -93,7 +93,7 @@ func (o *observed) firstNodeOf(t *v1.Task) (names nodeNames, known bool) {
 
 // keepNodeName gives a new task the host name that its replica had on its first node.
 func (o *observed) keepNodeName(t *v1.Task) {
-	if why.TiesOf(o.svc, t).Hostname == why.Untied {
+	if ties.Of(o.svc, t).Hostname == ties.None {
 		return
 	}
 	names, known := o.firstNodeOf(t)

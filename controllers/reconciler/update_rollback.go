@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -82,11 +83,11 @@ func (u *update) missedDeadline() string {
 	is := fmt.Sprint(u.attempt(), u.rollout.Step, u.paused(), excused, u.isUnplaceable(), len(waits) < len(u.unready))
 	var last *v1.Task // the one without progress for the longest time
 	var still time.Duration
-	awaitsStop := slices.ContainsFunc(waits, why.AwaitsTurn) && why.AwaitedStop(why.InputOf(u.tx), waits...) != nil
+	awaitsStop := slices.ContainsFunc(waits, policy.AwaitsTurn) && why.AwaitedStop(why.InputOf(u.tx), waits...) != nil
 	for _, t := range waits {
 		far += startProgress(t)
 		isDeferred := u.plan.isHeld(u.slots.leaving[slotOf(t)])
-		suspends := suspendsDeadline(t) || why.IsMigrating(t) || isDeferred || awaitsStop && why.AwaitsTurn(t)
+		suspends := suspendsDeadline(t) || policy.IsMigrating(t) || isDeferred || awaitsStop && policy.AwaitsTurn(t)
 		suspended = suspended || suspends
 		if own := u.up.stuckFor(t, is, suspends, u.now); last == nil || own > still {
 			last, still = t, own

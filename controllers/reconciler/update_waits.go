@@ -10,6 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/migration"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -77,7 +78,7 @@ func (o *observed) hasWaitedFor(service string) bool {
 	}
 	was := jobplan.DependencyStatus(o.svc)
 	unrecorded := len(was.AwaitedServices)+len(was.AwaitedJobs) == 0 // beside a manager of an earlier release
-	awaitsMigration := o.svc.Status.Conditions.Find(why.ConditionMigrating).Status == meta.True
+	awaitsMigration := o.svc.Status.Conditions.Find(policy.ConditionMigrating).Status == meta.True
 	return unrecorded && !awaitsMigration || slices.Contains(was.AwaitedServices, service)
 }
 
@@ -108,7 +109,7 @@ func awaitedUpdate(tx *control.Tx, on v1.Dependency, s *v1.Service, hasWaited bo
 	if s.Status.ObservedGeneration != s.Metadata.Generation || refs.hashOf(s, &all) != v1.WantedTemplate(s) {
 		return waits
 	}
-	if c := s.Status.Conditions.Find(why.ConditionMigrating); c.Status == meta.True {
+	if c := s.Status.Conditions.Find(policy.ConditionMigrating); c.Status == meta.True {
 		waits = subject + ", which " + c.Message
 	}
 	if keepsTemplateForJobs(s) { // its tasks say nothing about the update
@@ -200,7 +201,7 @@ func (sl *slots) migrationUsing(replaced []slot) *v1.Task {
 		return nil
 	}
 	for _, t := range control.Where[v1.Task](sl.tx, v1.BySource, sl.svc.Key().String()) {
-		if why.IsMigrating(t) && !sl.lost(t) {
+		if policy.IsMigrating(t) && !sl.lost(t) {
 			return t
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/platform"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/internal/policy"
 )
 
 // filter is a requirement on a node. It can explain itself, so that the reasons why a task is pending cost nothing.
@@ -137,7 +137,7 @@ func isSchedulable(t *v1.Task, n *nodeInfo) bool {
 		return true
 	}
 	isExempt := t.Spec.OnlyNode == n.name && n.node.Spec.Drain == ""
-	return !n.node.Spec.Unschedulable || isExempt || why.ReturnsTo(t, n.node)
+	return !n.node.Spec.Unschedulable || isExempt || policy.ReturnsTo(t, n.node)
 }
 
 func hasPlatform(t *v1.Task, n *nodeInfo) bool { return platform.Fits(t, n.node) }

@@ -5,6 +5,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/standin"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 
@@ -27,7 +28,7 @@ func (r *round) waitForPredecessor(t *v1.Task, n *nodeInfo) *v1.PendingReason {
 	if !ok {
 		return nil
 	}
-	migrates := t.Metadata.Annotations[v1.AnnotationAwaitedBy] != "" // its data may be in a database
+	migrates := policy.IsMigration(t) // its data may be in a database
 	isUpdating := svc.Status.Rollout != nil && svc.Status.Rollout.Phase != v1.RolloutComplete
 	if !migrates && !isUpdating && !runsAlone(svc, t) {
 		return nil // saves the search for most tasks

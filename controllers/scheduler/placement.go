@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/internal/policy"
 )
 
 // placementRules are the rules of a service for the nodes of its tasks. Tasks do not contain them: a change only replaces tasks that
@@ -56,7 +56,7 @@ func unmet(t *v1.Task, n *nodeInfo) string {
 	if label := t.Spec.MissingNodeLabel(n.node.Metadata.Labels); label != "" {
 		return "the label " + label + ", which a variable needs"
 	}
-	if w := n.placements[t.Spec.Service]; w != nil && !why.ReturnsTo(t, n.node) {
+	if w := n.placements[t.Spec.Service]; w != nil && !policy.ReturnsTo(t, n.node) {
 		return w.rules.FirstUnmet(n.node)
 	}
 	return ""

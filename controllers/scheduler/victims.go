@@ -6,8 +6,9 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
+	"warren.io/warren/internal/policy"
+	"warren.io/warren/internal/ties"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // preemptible are the tasks of a node whose room another task may get.
@@ -57,7 +58,7 @@ func (r *round) preemptibleOn(n *nodeInfo) *preemptible {
 
 // mayStop reports whether the leader can stop a task, and its replacement would find all that it has written.
 func (r *round) mayStop(t *v1.Task) bool {
-	if t.Metadata.Annotations[v1.AnnotationAwaitedBy] != "" && mayHaveRun(t) { // a migration is left to finish
+	if policy.IsMigration(t) && mayHaveRun(t) { // a migration is left to finish
 		return false
 	}
 	svc := r.ownerOf(t)
@@ -77,7 +78,7 @@ func mayHaveRun(t *v1.Task) bool {
 
 // hasOwnFiles reports whether a task may have data that would be deleted with it.
 func hasOwnFiles(t *v1.Task) bool {
-	return mayHaveRun(t) && why.TiesOf(nil, t).Scratch != why.Untied
+	return mayHaveRun(t) && ties.Of(nil, t).Scratch != ties.None
 }
 
 // rank returns some tasks of one service as candidates. Those that do not serve go first, then the highest slots.

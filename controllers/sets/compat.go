@@ -3,8 +3,8 @@ package sets
 import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 func (r *run) hasOldManager() bool {
@@ -37,5 +37,5 @@ func (r *run) compatible(record func(*v1.SetStatus, Commit)) func(*v1.SetStatus,
 // oldLeaderMisjudges reports whether a manager of release 0.2.3 would take a kept service for a restored one, if the
 // set went on judging it.
 func (r *run) oldLeaderMisjudges(svc *v1.Service) bool {
-	return r.hasOldManager() && (!r.needsSet(svc.Key()) || why.IsOneShot(svc))
+	return r.hasOldManager() && (!r.needsSet(svc.Key()) || policy.IsOneShot(svc))
 }

@@ -11,8 +11,8 @@ import (
 	"warren.io/warren/runtime/control"
 )
 
-// policy says when the revisions of a set are applied, and what happens if they fail.
-type policy struct {
+// sourcePolicy says when the revisions of a set are applied, and what happens if they fail.
+type sourcePolicy struct {
 	source meta.Object // whose events these are
 	noun   string      // for it in messages
 	// inputs changes with everything of the source that matters here.
@@ -30,15 +30,15 @@ type policy struct {
 
 // policyOf returns the policy of a set. It is read from the source, not copied, so that a suspension counts at once. ok is false if the
 // source is gone.
-func policyOf(tx *control.Tx, set *v1.Set) (p policy, ok bool) {
-	p = policy{source: set, noun: "directory", healthTimeout: time.Duration(set.Spec.HealthTimeout)}
+func policyOf(tx *control.Tx, set *v1.Set) (p sourcePolicy, ok bool) {
+	p = sourcePolicy{source: set, noun: "directory", healthTimeout: time.Duration(set.Spec.HealthTimeout)}
 	switch owner := set.Metadata.Owner; owner.Kind {
 	case v1.GitSourceKind.Name:
 		s, ok := control.Get[v1.GitSource](tx, owner.Name)
 		if !ok || s.Metadata.UID != owner.UID {
 			return p, false
 		}
-		p = policy{source: s, noun: "repository", inputs: Inputs(s), generation: s.Metadata.Generation,
+		p = sourcePolicy{source: s, noun: "repository", inputs: Inputs(s), generation: s.Metadata.Generation,
 			healthTimeout: time.Duration(s.Spec.HealthTimeout),
 			confirm:       time.Duration(s.Spec.Confirm), interval: time.Duration(s.Spec.Interval), windows: s.Spec.Windows, timeZone: s.Spec.TimeZone}
 	case v1.BundleKind.Name:
@@ -46,7 +46,7 @@ func policyOf(tx *control.Tx, set *v1.Set) (p policy, ok bool) {
 		if !ok || b.Metadata.UID != owner.UID {
 			return p, false
 		}
-		p = policy{source: b, noun: "bundle", healthTimeout: time.Duration(b.Spec.HealthTimeout)}
+		p = sourcePolicy{source: b, noun: "bundle", healthTimeout: time.Duration(b.Spec.HealthTimeout)}
 	}
 	p.onFailure, p.suspended = rollback.SettingsOf(tx, set)
 	p.healthTimeout = cmp.Or(p.healthTimeout, time.Duration(v1.DefaultHealthTimeout))

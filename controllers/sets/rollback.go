@@ -11,8 +11,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // caseOf returns the facts on which the policy of rollbacks decides about a failure, as of the last verdict.
@@ -112,7 +112,7 @@ func (r *run) blameNewService(f *v1.SetFailure) bool {
 		if !fails || !r.isOneByOne() || !r.needsSet(m.key) {
 			continue
 		}
-		if svc := r.service(m.key); svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0 || why.IsOneShot(svc) {
+		if svc := r.service(m.key); svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0 || policy.IsOneShot(svc) {
 			continue
 		}
 		if own, tasks := r.failureOf(m.key); f.Cause != own.Cause {

@@ -66,7 +66,7 @@ type run struct {
 	tx     *control.Tx
 	set    *v1.Set
 	status *v1.SetStatus // as it will be
-	policy policy
+	policy sourcePolicy
 	judge  *rollback.Judge
 	ready  readiness
 	// overridden are the objects that the set leaves alone.

@@ -9,6 +9,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/rollback"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -104,7 +105,7 @@ func (r *run) followsFailure(m member, all []member) bool {
 	if m.state == starting && svc != nil {
 		return v1.AwaitedUpdates(svc) != ""
 	}
-	if m.state != failed || svc == nil || why.IsOneShot(svc) {
+	if m.state != failed || svc == nil || policy.IsOneShot(svc) {
 		return false
 	}
 	return slices.ContainsFunc(all, func(other member) bool { return other.state == failed && r.judge.DependsOn(svc, other.key) })
@@ -191,7 +192,7 @@ func (r *run) judgeService(v *verdict, m *member, in why.Input, svc *v1.Service)
 	if a.Reason == why.ReasonPending {
 		return
 	}
-	if why.IsOnProbation(svc) { // or the service would be left to go back alone
+	if policy.IsOnProbation(svc) { // or the service would be left to go back alone
 		v.watch = max(v.watch, assessEvery)
 	}
 	// While it waits for a job, its tasks have the earlier template, which may not cope with half-migrated data.
@@ -207,7 +208,7 @@ func (r *run) judgeService(v *verdict, m *member, in why.Input, svc *v1.Service)
 // the migration to finish, and the earlier version on its data.
 func (r *run) awaitsMigration(svc *v1.Service) bool {
 	isMigrating := func(service string) bool {
-		return slices.ContainsFunc(control.Where[v1.Task](r.tx, v1.ByService, service), why.IsMigrating)
+		return slices.ContainsFunc(control.Where[v1.Task](r.tx, v1.ByService, service), policy.IsMigrating)
 	}
 	if isMigrating(svc.Metadata.Name) {
 		return true
@@ -262,7 +263,7 @@ func (r *run) isToBlame(in why.Input, svc *v1.Service, t *v1.Task) bool {
 
 func (r *run) currentTasks(svc *v1.Service) []*v1.Task {
 	all := slices.Clone(control.Where[v1.Task](r.tx, v1.ByService, svc.Metadata.Name))
-	return slices.DeleteFunc(all, func(t *v1.Task) bool { return !why.IsCurrent(svc, t) })
+	return slices.DeleteFunc(all, func(t *v1.Task) bool { return !policy.IsCurrent(svc, t) })
 }
 
 // ingressLag is how long the status of an Ingress may describe the services and other Ingresses of the last revision.

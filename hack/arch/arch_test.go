@@ -107,6 +107,8 @@ var violations = []violation{
 	{rule: "gofmt", path: "runtime/a/a.go", bad: "var  x int", want: "gofmt", ok: "var x int"},
 	{rule: "package comment", path: "runtime/a/a.go", bad: "-package a", want: "no package comment", ok: "var x int"},
 	{rule: "package comment", path: "e2e/a_test.go", bad: "-package a", want: "no package comment", ok: "var x int"},
+	{rule: "controllers touch only resources", path: "controllers/a/a.go", bad: "var x = why.IsMigrating",
+		want: "use policy.IsMigrating", ok: "var x = why.Assess"},
 	{rule: "top folder", path: "pkg/a.go", bad: "", want: "pkg", okPath: "hack/a/a.go"},
 	{rule: "plain folders", path: "runtime/a.go", bad: "", want: "not a package", okPath: "runtime/a/a.go"},
 }

@@ -2,6 +2,7 @@ package arch
 
 import (
 	"go/ast"
+	"go/types"
 	"slices"
 	"strings"
 )
@@ -29,9 +30,9 @@ func checkOutside(f *File) []string {
 	return found
 }
 
-// checkController checks that a controller deals with resources only.
+// checkController checks that the controllers and their policy deal with resources only.
 func checkController(f *File) []string {
-	if !below(f.Dir(), "controllers") {
+	if !below(f.Dir(), "controllers") && !below(f.Dir(), "internal") {
 		return nil
 	}
 	var found []string
@@ -50,6 +51,9 @@ func checkController(f *File) []string {
 		case *ast.SelectorExpr:
 			if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" && timeCalls[n.Sel.Name] {
 				return f.At(n, "a controller may not use time.%s: time is tx.Now()", n.Sel.Name)
+			}
+			if types.ExprString(n.X) == "why" && policyInWhy[n.Sel.Name] {
+				return f.At(n, "why.%[1]s is only kept for other programs: use policy.%[1]s", n.Sel.Name)
 			}
 		}
 		return ""

@@ -17,6 +17,7 @@ var layers = []struct {
 	members packages
 }{
 	{"resources", `apis/...`},
+	{"policy", `internal/...`},
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/nodesettings runtime/audit runtime/boltfile
 		runtime/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
 		runtime/volumetar runtime/host runtime/host/freezer runtime/host/leases runtime/host/netif
@@ -51,6 +52,15 @@ var bans = []struct {
 		banned:    "runtime/...",
 		allowed:   "runtime/control runtime/nodesettings runtime/why",
 		reason:    "a controller works on resources only",
+	},
+	{
+		importers: "controllers/...",
+		// These act on the assessment of health, or put its wording into a status.
+		exempt: `controllers/backuptargets controllers/gitops controllers/internal/rollback controllers/jobs
+			controllers/logtargets controllers/notifications controllers/reconciler controllers/sets
+			controllers/upgrades`,
+		banned: "runtime/why",
+		reason: "why assesses and explains; the rules for decisions are in internal/policy",
 	},
 	{
 		importers: "controllers/agent/... controllers/registry",

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
@@ -353,7 +354,7 @@ func TestPrunedMigrationIsPosted(t *testing.T) {
 			c.end(s)
 			must(t, s.Run(5*time.Minute))
 			for _, x := range s.notification().Incidents {
-				if x.About.Name == task && x.Reason == why.ConditionInterrupted {
+				if x.About.Name == task && x.Reason == policy.ConditionInterrupted {
 					posts += 1 + x.Relapses
 				}
 			}

@@ -2,7 +2,7 @@ package sim
 
 import (
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/why"
+	"warren.io/warren/internal/policy"
 )
 
 // usesPlacement reports whether services in this cluster have placement rules.
@@ -50,7 +50,7 @@ func (c *checker) placed(old, t *v1.Task) {
 	if old == nil || old.Spec.Node == t.Spec.Node || n == nil || s == nil || s.Metadata.UID != t.Metadata.Owner.UID || !c.known(c.changed[t.Spec.Service]) || !c.known(c.nodeWanted[t.Spec.Node]) {
 		return
 	}
-	if !c.fits(s, t, n) && !why.ReturnsTo(t, n) {
+	if !c.fits(s, t, n) && !policy.ReturnsTo(t, n) {
 		c.w.fail("%s: bound to %s with labels %v, where its service does not want it: %+v", t.Key(), t.Spec.Node, n.Metadata.Labels, s.Spec.Placement)
 	}
 }

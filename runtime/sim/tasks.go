@@ -8,9 +8,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/tasks"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
-	"warren.io/warren/runtime/why"
 )
 
 // task checks a changed task; nil means that it was removed.
@@ -123,7 +123,7 @@ func (c *checker) bound(t *v1.Task) {
 		c.w.fail("%s: bound to %s, which is not ready", t.Key(), t.Spec.Node)
 		return
 	}
-	if n.Spec.Unschedulable && t.Spec.OnlyNode == "" && !why.ReturnsTo(t, n) && c.known(c.nodeWanted[t.Spec.Node]) {
+	if n.Spec.Unschedulable && t.Spec.OnlyNode == "" && !policy.ReturnsTo(t, n) && c.known(c.nodeWanted[t.Spec.Node]) {
 		c.w.fail("%s: bound to %s, which is cordoned", t.Key(), t.Spec.Node)
 	}
 	if only := t.Spec.OnlyNode; only != "" && only != t.Spec.Node {

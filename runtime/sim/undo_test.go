@@ -11,6 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )
@@ -53,7 +54,7 @@ func (s *appSite) namesWhatRuns() error {
 				continue
 			}
 			isNoRelease := func(title string) bool { return title == "an earlier revision" || strings.HasPrefix(title, "its own ") }
-			if !why.IsCurrent(svc, t) && slices.ContainsFunc(named, isNoRelease) {
+			if !policy.IsCurrent(svc, t) && slices.ContainsFunc(named, isNoRelease) {
 				running = append(running, "") // any image will do
 			} else {
 				running = append(running, t.Spec.Image)

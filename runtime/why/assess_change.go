@@ -58,17 +58,6 @@ func assessReadiness(ready meta.Condition, permanent bool) Assessment {
 	return ofCondition(Progressing, ready)
 }
 
-// UpdateOptions returns how the tasks of a service are updated. Tasks that must not overlap are replaced one by one even
-// with BlueGreen, which would stop all of them at once.
-func UpdateOptions(svc *v1.Service, tasks []*v1.Task) v1.Update {
-	how := svc.Spec.EffectiveUpdate()
-	keepsApart := func(t *v1.Task) bool { return v1.WhyStopsFirst(svc, t, &svc.Spec.TaskTemplate) != "" }
-	if how.Strategy == v1.BlueGreen && slices.ContainsFunc(tasks, keepsApart) {
-		how.Strategy = v1.Rolling
-	}
-	return how
-}
-
 // Census counts the slots of a service that run, and those that wait for a node.
 func Census(v Input, svc *v1.Service) v1.Census {
 	return v.nodes().Count(svc, v.tasks(v1.ByService, svc.Metadata.Name))

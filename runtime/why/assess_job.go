@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 func (v *Input) jobAspects(j *v1.Job) []Assessment {
@@ -33,9 +34,9 @@ func AssessJob(v Input, j *v1.Job) Assessment {
 		return assessed(Paused, "Suspended", "it is suspended")
 	case blocked.Reason == v1.ReasonDependency && !slices.ContainsFunc(j.Spec.DependsOn, v.isHopeless):
 		return ofCondition(Progressing, blocked)
-	case blocked.Reason == ConditionMigrating && v.within(blocked.TransitionTime, startTime):
+	case blocked.Reason == policy.ConditionMigrating && v.within(blocked.TransitionTime, startTime):
 		return assessed(Progressing, ReasonWaiting, "it %s", blocked.Message)
-	case blocked.Reason == ConditionMigrating:
+	case blocked.Reason == policy.ConditionMigrating:
 		return assessed(Degraded, ReasonWaiting, "it %s", blocked.Message)
 	case cannotCreateTask(j):
 		return ofCondition(Degraded, blocked)
@@ -48,7 +49,7 @@ func AssessJob(v Input, j *v1.Job) Assessment {
 	case len(tasks) == 0 && !st.RetryAt.IsZero():
 		return assessed(Progressing, ReasonWaiting, "it is about to be retried")
 	}
-	if old := AwaitedStop(v, tasks...); old != nil && !IsMigrating(old) {
+	if old := AwaitedStop(v, tasks...); old != nil && !policy.IsMigrating(old) {
 		a := v.worstTask(nil, tasks).atMost(Degraded)
 		a.Reason = ReasonWaiting
 		return a
@@ -69,7 +70,7 @@ func (v *Input) isHopeless(on v1.Dependency) bool {
 	}
 	if on.Job == "" {
 		svc := get[v1.Service](v, on.Service)
-		return svc == nil || isScaledDown(svc)
+		return svc == nil || policy.IsScaledToZero(svc)
 	}
 	j := get[v1.Job](v, on.Job)
 	return j == nil || v1.JobResult(j).Type == v1.ConditionFailed

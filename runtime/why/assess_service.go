@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 // gapTime is how long a service may be without a ready task while its tasks are replaced or restarted without an error.
@@ -134,10 +135,8 @@ func isFirstStart(svc *v1.Service, tasks []*v1.Task) bool {
 	hasRun := func(t *v1.Task) bool { return t.Status.Ready || t.Status.Restarts > 0 }
 	available := svc.Status.Conditions.Find(v1.ConditionAvailable)
 	neverAvailable := available.TransitionTime.Sub(svc.Metadata.Created) < gapTime && svc.Status.Rollout == nil
-	return IsOneShot(svc) || neverAvailable && !slices.ContainsFunc(tasks, hasRun)
+	return policy.IsOneShot(svc) || neverAvailable && !slices.ContainsFunc(tasks, hasRun)
 }
-
-func isScaledDown(svc *v1.Service) bool { return svc.Spec.Replicas != nil && *svc.Spec.Replicas == 0 }
 
 func isMachine(cause meta.Key) bool {
 	return cause.Kind == v1.NodeKind.Name || cause.Kind == v1.VolumeKind.Name
@@ -171,7 +170,7 @@ func (v *Input) missingDependency(svc *v1.Service) (key meta.Key, worst Assessme
 			continue
 		}
 		a := assessed(Progressing, v1.ReasonDependency, "is not ready yet")
-		if isScaledDown(other) || v.worstTask(other, v.tasks(v1.ByService, name)).Health == Failing {
+		if policy.IsScaledToZero(other) || v.worstTask(other, v.tasks(v1.ByService, name)).Health == Failing {
 			a = assessed(Failing, v1.ReasonDependency, "is down")
 		}
 		if a.Health > worst.Health {
@@ -245,7 +244,7 @@ func (v *Input) assessQuality(svc *v1.Service) Assessment {
 		node := meta.Key{Kind: v1.NodeKind.Name, Name: blocked[0].node}
 		a = worse(a, assessed(Degraded, "Blocked", "on node %s %s", node.Name, blocked[0].Message).because(node))
 	}
-	wantsNodes := svc.Spec.Mode == v1.Global && !isScaledDown(svc)
+	wantsNodes := svc.Spec.Mode == v1.Global && !policy.IsScaledToZero(svc)
 	if wantsNodes && st.Desired == 0 && st.ObservedGeneration == svc.Metadata.Generation {
 		a = worse(a, assessed(Degraded, "NoNodes", "%s", v.whyNoTasks(svc)).in(v1.TopicService))
 	}
@@ -322,9 +321,9 @@ func AssessRollout(v Input, svc *v1.Service) Assessment {
 	nodes, tasks := v.nodes(), v.tasks(v1.ByService, svc.Metadata.Name)
 	census := nodes.Count(svc, tasks)
 	waitsForDisk := slices.ContainsFunc(tasks, func(t *v1.Task) bool {
-		return IsCurrent(svc, t) && v1.DiskFaultOf(nodes.ByName[nodes.Awaited(svc, t)]).PreventsTasks()
+		return policy.IsCurrent(svc, t) && v1.DiskFaultOf(nodes.ByName[nodes.Awaited(svc, t)]).PreventsTasks()
 	})
-	tasks = slices.DeleteFunc(tasks, func(t *v1.Task) bool { return !IsCurrent(svc, t) || nodes.Awaited(svc, t) != "" })
+	tasks = slices.DeleteFunc(tasks, func(t *v1.Task) bool { return !policy.IsCurrent(svc, t) || nodes.Awaited(svc, t) != "" })
 	problem := v.firstProblem(svc, tasks)
 	progress := assessed(Progressing, ReasonUpdating, "%d of %d tasks run with the new template", census.Running, st.Desired)
 	if v1.HasToComplete(svc) {
@@ -371,17 +370,11 @@ func (v *Input) withAwaitedStop(progress Assessment, svc *v1.Service, current []
 		return progress
 	case defersStop(old):
 		progress.Message = describeLockWait(old)
-	case IsMigrating(old):
+	case policy.IsMigrating(old):
 		progress.Message = DescribeMigrationWait(old)
 	}
 	progress.Reason = ReasonWaiting
 	return progress
-}
-
-// IsCurrent reports whether a task has the template that its service runs now, and is not being deleted.
-func IsCurrent(svc *v1.Service, t *v1.Task) bool {
-	own := t.Metadata.Owner.UID == svc.Metadata.UID
-	return own && t.Metadata.Deleted.IsZero() && t.Spec.TemplateHash == svc.Status.Image.Template
 }
 
 // firstProblem returns what keeps the tasks of a change from running well. It is Failing only if one never will.
@@ -390,7 +383,7 @@ func (v *Input) firstProblem(svc *v1.Service, tasks []*v1.Task) (problem Assessm
 		st := &t.Status
 		a := Assessment{Health: Progressing, Message: DescribeProblem(t)}
 		switch serves := v.serves(svc, t); {
-		case IsGivenUp(svc, t):
+		case policy.IsGivenUp(svc, t):
 			a = v.assessTask(svc, t)
 		case serves && (st.Failures == 0 || st.Phase == v1.TaskComplete):
 			continue
@@ -402,14 +395,4 @@ func (v *Input) firstProblem(svc *v1.Service, tasks []*v1.Task) (problem Assessm
 		problem = worse(problem, a.prefixed(t.Metadata.Name+" ").because(t.Key()))
 	}
 	return problem
-}
-
-// IsGivenUp reports whether a task of a service should run, and never will again.
-func IsGivenUp(svc *v1.Service, t *v1.Task) bool {
-	if t.Status.Phase == v1.TaskComplete {
-		return isServer(svc)
-	}
-	// Once the platforms of the image are known, the task is replaced on a node that has one of them.
-	fitsElsewhere := t.Status.Reason == v1.ReasonPlatformMismatch && len(t.Spec.Platforms) == 0
-	return t.Status.Phase.Terminal() && !fitsElsewhere
 }

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 func isStorage(s v1.Shortage) bool {
@@ -103,30 +104,9 @@ func assessDisks(n *v1.Node) (a Assessment) {
 	return a
 }
 
-// ownShortage returns an acute shortage that a task has caused.
-func ownShortage(n *v1.Node, t *v1.Task) (v1.Shortage, bool) {
-	return worstShortage(n, func(s v1.Shortage) bool { return s.Acute && s.Task == t.Metadata.Name })
-}
-
 // foreignShortage returns an acute shortage that another task has caused, or none.
 func foreignShortage(n *v1.Node, t *v1.Task) (v1.Shortage, bool) {
 	return worstShortage(n, func(s v1.Shortage) bool { return s.Acute && s.Task != t.Metadata.Name })
-}
-
-// IsEvicted reports whether a task is held back for what it has taken from its neighbours, or just has been. Its node
-// may be nil.
-func IsEvicted(n *v1.Node, t *v1.Task) bool {
-	st := &t.Status
-	if st.ExitReason != v1.ReasonEvicted && st.ExitReason != oomKilled {
-		return false
-	}
-	_, isOffender := ownShortage(n, t)
-	return isOffender || st.ExitReason == v1.ReasonEvicted && st.PID == 0
-}
-
-// IsPreempted reports whether a task is down because another has taken what it had.
-func IsPreempted(t *v1.Task) bool {
-	return t.Status.Reason == v1.ReasonPreempted && !t.Status.Ready && t.Spec.Stop == "" // else its job has replaced it
 }
 
 // wasEvictedLately reports whether a task that runs again is likely to be stopped again.
@@ -135,7 +115,7 @@ func (v *Input) wasEvictedLately(t *v1.Task) bool {
 	if st.ExitReason == v1.ReasonEvicted && v.hasOptedOut(t) {
 		return false
 	}
-	return st.ExitReason == v1.ReasonEvicted && v.within(st.StartedAt, restartPeriod) || IsEvicted(v.nodeOf(t), t)
+	return st.ExitReason == v1.ReasonEvicted && v.within(st.StartedAt, restartPeriod) || policy.IsEvicted(v.nodeOf(t), t)
 }
 
 func (v *Input) hasOptedOut(t *v1.Task) bool {
@@ -154,7 +134,7 @@ func ShortageOutside(v Input, t *v1.Task, isChanged func(service string) bool) (
 			return s.Acute
 		}
 		svc := get[v1.Service](&v, s.Offender)
-		return s.Acute && svc != nil && !IsCurrent(svc, offender) // the change may be the cure
+		return s.Acute && svc != nil && !policy.IsCurrent(svc, offender) // the change may be the cure
 	}
 	s, found := worstShortage(v.nodeOf(t), isOutside)
 	if !found {
@@ -174,11 +154,11 @@ func (v *Input) assessSuspendedJudgement(svc *v1.Service) Assessment {
 		return set != nil && set.Status.Changed[svc.Metadata.Name] != "" && set.Status.Changed[service] != ""
 	}
 	for _, t := range v.tasks(v1.ByService, svc.Metadata.Name) {
-		if t.Status.Ready || t.Status.Phase == v1.TaskComplete || !IsCurrent(svc, t) || IsEvicted(v.nodeOf(t), t) {
+		if t.Status.Ready || t.Status.Phase == v1.TaskComplete || !policy.IsCurrent(svc, t) || policy.IsEvicted(v.nodeOf(t), t) {
 			continue
 		}
 		problem, found := ShortageOutside(*v, t, isChanged)
-		if !found && !IsPreempted(t) {
+		if !found && !policy.IsPreempted(t) {
 			continue
 		}
 		problem = cmp.Or(problem, t.Metadata.Name+" is down for a shortage that it has not caused")

@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 // Reasons of assessments, besides those that are taken from the status of an object.
@@ -34,7 +35,7 @@ func (v *Input) taskAspects(t *v1.Task) []Assessment {
 func (v *Input) assessTask(svc *v1.Service, t *v1.Task) Assessment {
 	node := meta.Key{Kind: v1.NodeKind.Name, Name: t.Spec.Node}
 	switch st := &t.Status; {
-	case st.Phase == v1.TaskComplete && isServer(svc):
+	case st.Phase == v1.TaskComplete && policy.IsServer(svc):
 		return assessed(Failing, ReasonExited, "has exited with code 0, and its restart policy does not start it again")
 	case st.Phase == v1.TaskComplete:
 		return Assessment{}
@@ -61,9 +62,9 @@ func (v *Input) assessTask(svc *v1.Service, t *v1.Task) Assessment {
 	}
 	a := v.assessUnreadyTask(svc, t)
 	switch {
-	case IsEvicted(v.nodeOf(t), t): // the state of its node is the effect, and not the cause
+	case policy.IsEvicted(v.nodeOf(t), t): // the state of its node is the effect, and not the cause
 		return a
-	case IsPreempted(t): // its message names the other task
+	case policy.IsPreempted(t): // its message names the other task
 		return a.because(node)
 	}
 	if cause, problem := v.machineProblem(svc, t); problem != "" && a.Health >= Degraded {
@@ -73,36 +74,17 @@ func (v *Input) assessTask(svc *v1.Service, t *v1.Task) Assessment {
 	return a
 }
 
-// isServer reports whether clients connect to a service, which may be nil, so that it must not end.
-func isServer(svc *v1.Service) bool {
-	if svc == nil || IsOneShot(svc) {
-		return false
-	}
-	checked := svc.Spec.Readiness != nil && !svc.Spec.Readiness.Image // a one-shot may share the image of a server
-	return checked || len(svc.Spec.Ports)+len(svc.Spec.NodePorts) > 0
-}
-
-// IsOneShot reports whether others wait for the completion of a service, as for a migration.
-func IsOneShot(svc *v1.Service) bool {
-	return v1.HasToComplete(svc) || svc.Status.Conditions.Find(v1.ConditionAvailable).Reason == "AllCompleted"
-}
-
 // serves reports whether a task does now what it is there for.
 func (v *Input) serves(svc *v1.Service, t *v1.Task) bool {
 	switch st := &t.Status; {
 	case st.Phase == v1.TaskComplete:
-		return !isServer(svc)
+		return !policy.IsServer(svc)
 	case v.lost(t), v.overdue(t):
 		return false
 	case st.Ready:
 		return !v.isBetweenCrashes(svc, t) && !v.awaitsReport(svc, t)
 	}
-	return IsBetweenRounds(svc, t)
-}
-
-// IsBetweenRounds reports whether a task that works in rounds has completed one, and waits for the next.
-func IsBetweenRounds(svc *v1.Service, t *v1.Task) bool {
-	return awaitsRestart(t) && !isServer(svc) && !ExitedEarly(svc, t)
+	return policy.IsBetweenRounds(svc, t)
 }
 
 // TaskServes reports whether a task of a service serves now.
@@ -135,37 +117,7 @@ func (v *Input) isBetweenCrashes(svc *v1.Service, t *v1.Task) bool {
 		window := t.Spec.Restart.Window
 		return window != nil && time.Duration(*window) <= settleTime || v.within(st.StartedAt, settleTime)
 	}
-	return exitedCleanly(t) && v.within(st.StartedAt, shortestRun(svc, t)) && v.recentRestarts(t) >= manyRestarts
-}
-
-func exitedCleanly(t *v1.Task) bool {
-	st := &t.Status
-	return st.ExitReason == ReasonExited && st.ExitCode != nil && *st.ExitCode == 0
-}
-
-// awaitsRestart reports whether the process of a task has exited with code 0, and the next has not started yet.
-func awaitsRestart(t *v1.Task) bool {
-	return exitedCleanly(t) && t.Status.Reason == ReasonExited && !t.Status.Phase.Terminal()
-}
-
-// shortestInterval is the restart.delay from which a task is taken to work in rounds, however short these are.
-const shortestInterval = 10 * time.Second
-
-// shortestRun is how long a process has to run before an exit with code 0 is taken for the end of its work.
-func shortestRun(svc *v1.Service, t *v1.Task) time.Duration {
-	switch restart := t.Spec.Restart; {
-	case isServer(svc):
-		return min(time.Duration(*restart.Window), settleTime)
-	case time.Duration(*restart.Delay) >= shortestInterval:
-		return 0
-	}
-	return time.Second
-}
-
-// ExitedEarly reports whether a task waits for its restart after it has exited with code 0 right at its start. Nodes
-// do not count that as a failure.
-func ExitedEarly(svc *v1.Service, t *v1.Task) bool {
-	return awaitsRestart(t) && t.Status.FinishedAt.Sub(t.Status.StartedAt) < shortestRun(svc, t)
+	return policy.ExitedCleanly(t) && v.within(st.StartedAt, policy.ShortestRun(svc, t)) && v.recentRestarts(t) >= manyRestarts
 }
 
 func (v *Input) assessServingTask(t *v1.Task) Assessment {
@@ -214,9 +166,9 @@ func (v *Input) assessUnreadyTask(svc *v1.Service, t *v1.Task) Assessment {
 	case st.Phase.Terminal():
 	case st.Reason == v1.ReasonPullWindow:
 		a.Health = Paused
-	case ExitedEarly(svc, t), st.Ready && st.Failures == 0:
+	case policy.ExitedEarly(svc, t), st.Ready && st.Failures == 0:
 		a.Reason, a.Message = ReasonExited, "exits with code 0 right after its start"
-	case IsPreempted(t):
+	case policy.IsPreempted(t):
 	case st.Failures >= manyRestarts:
 		a.Reason = v1.ReasonCrashLoop
 	case st.Failures > 0:
@@ -254,7 +206,7 @@ func DescribeProblem(t *v1.Task) string {
 		return "has been restarted after a failure"
 	case problem == "":
 		return "has not started yet"
-	case st.Failures > 1 && !IsPreempted(t):
+	case st.Failures > 1 && !policy.IsPreempted(t):
 		return "keeps failing: " + problem
 	}
 	return "is not ready: " + problem

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/ties"
 )
 
 // LocalData is what a service keeps on nodes outside of volumes. No backup, standby or move takes it along.
@@ -79,7 +80,7 @@ func LocalDataOn(v Input, node string) []LocalData {
 	all := slices.DeleteFunc(LocalDataOf(v), func(d LocalData) bool { return !slices.Contains(d.nodes, node) })
 	for _, t := range objectsOf[v1.Task](&v) {
 		svc := get[v1.Service](&v, t.Spec.Service)
-		if t.Spec.Node != node || svc == nil || TiesOf(svc, t).Uploads != TieLeftBehind {
+		if t.Spec.Node != node || svc == nil || ties.Of(svc, t).Uploads != ties.LeftBehind {
 			continue
 		}
 		isListed := slices.ContainsFunc(all, func(d LocalData) bool { return d.isUploaded && d.service == t.Spec.Service })

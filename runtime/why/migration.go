@@ -7,27 +7,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
-
-// Conditions of a service that is a migration. They are absent unless they are true.
-const (
-	ConditionMigrating   = "Migrating"   // its tasks wait for the end of an earlier migration
-	ConditionInterrupted = "Interrupted" // a run was cut short, and none has completed since
-)
-
-// IsMigration reports whether services wait for the completion of a task, or did.
-func IsMigration(t *v1.Task) bool { return t.Metadata.Annotations[v1.AnnotationAwaitedBy] != "" }
-
-// IsMigrating reports whether a task is a migration at work that nobody has told to stop. It is left to finish.
-func IsMigrating(t *v1.Task) bool {
-	st := &t.Status
-	hasToStop := !t.Metadata.Deleted.IsZero() || t.Spec.Stop != ""
-	if !IsMigration(t) || hasToStop || st.Phase.Terminal() {
-		return false
-	}
-	isStarting := st.Phase == v1.TaskStarting && st.Reason == "" // the report of its process may be on its way
-	return st.PID != 0 || isStarting
-}
 
 // DescribeMigrationWait says that something waits for a running migration, and how to end that.
 func DescribeMigrationWait(t *v1.Task) string {
@@ -41,10 +22,10 @@ func DescribeMigrationWait(t *v1.Task) string {
 
 // assessMigration reports an interrupted migration, and one that holds up its successor for long.
 func (v *Input) assessMigration(svc *v1.Service) Assessment {
-	if c := svc.Status.Conditions.Find(ConditionInterrupted); c.Status == meta.True {
+	if c := svc.Status.Conditions.Find(policy.ConditionInterrupted); c.Status == meta.True {
 		return ofCondition(Degraded, c).in(v1.TopicJob)
 	}
-	c := svc.Status.Conditions.Find(ConditionMigrating)
+	c := svc.Status.Conditions.Find(policy.ConditionMigrating)
 	if c.Status == meta.True && !v.within(c.TransitionTime, time.Duration(*svc.Spec.EffectiveUpdate().ProgressDeadline)) {
 		return ofCondition(Degraded, c).prefixed("it ").in(v1.TopicJob)
 	}
@@ -56,19 +37,19 @@ func wasNotRun(t *v1.Task) bool { return t.Status.Phase == v1.TaskComplete && t.
 
 // addMigration adds what migrations mean for a service.
 func (s *explainer) addMigration(svc *v1.Service, tasks []*v1.Task) {
-	if old := AwaitedStop(s.Input, tasks...); old != nil && IsMigrating(old) {
+	if old := AwaitedStop(s.Input, tasks...); old != nil && policy.IsMigrating(old) {
 		s.addDetail("it %s", DescribeMigrationWait(old))
 	}
-	if c := svc.Status.Conditions.Find(ConditionMigrating); c.Status == meta.True && v1.AwaitedUpdates(svc) == "" {
+	if c := svc.Status.Conditions.Find(policy.ConditionMigrating); c.Status == meta.True && v1.AwaitedUpdates(svc) == "" {
 		s.addDetail("it %s", c.Message)
 	}
-	c := svc.Status.Conditions.Find(ConditionInterrupted)
+	c := svc.Status.Conditions.Find(policy.ConditionInterrupted)
 	if c.Status != meta.True {
 		return
 	}
 	s.More = slices.Insert(s.More, 0, s.Cause)
 	s.setCause("has not completed: %s", c.Message)
-	if len(tasks) > 0 && !slices.ContainsFunc(tasks, IsMigrating) {
+	if len(tasks) > 0 && !slices.ContainsFunc(tasks, policy.IsMigrating) {
 		s.addCommand("warrenctl restart %s   # runs it again; check the data first", name(svc.Key()))
 	}
 }

@@ -28,9 +28,3 @@ func ProbationOf(set *v1.Set) (until time.Time, runs bool) {
 	until = cmp.Or(set.Status.ProbationEnd, probationEndIn(c))
 	return until, c.Status == meta.True || c.Reason == "Crashing"
 }
-
-// IsOnProbation reports whether the probation of a service runs. That of a service without replicas waits for them.
-func IsOnProbation(svc *v1.Service) bool {
-	isStopped := svc.Spec.Replicas != nil && *svc.Spec.Replicas == 0
-	return svc.Status.Rollout != nil && svc.Status.Rollout.Probation && !isStopped
-}

@@ -8,6 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 func (s *explainer) service(svc *v1.Service) {
@@ -203,7 +204,7 @@ func others(n int) string {
 
 func (v *Input) whyNoTasks(svc *v1.Service) string {
 	if svc.Spec.Mode == v1.Global {
-		if isScaledDown(svc) {
+		if policy.IsScaledToZero(svc) {
 			return "it is stopped; to start it: warrenctl scale service/" + svc.Metadata.Name + "=1"
 		}
 		if len(svc.Spec.Placement.Constraints) > 0 {
@@ -272,7 +273,7 @@ func (s *explainer) changes() bool {
 
 // updateBlocker returns the task that an update waits for, or nil.
 func updateBlocker(svc *v1.Service, tasks, ill []*v1.Task) *v1.Task {
-	current := func(t *v1.Task) bool { return IsCurrent(svc, t) }
+	current := func(t *v1.Task) bool { return policy.IsCurrent(svc, t) }
 	outdated := func(t *v1.Task) bool { return !current(t) }
 	r := svc.Status.Rollout
 	updating := r != nil && (r.Failed || slices.ContainsFunc(tasks, outdated))

@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 // addShortagesOfNode adds the shortages that the cause does not tell, and the ways out.
@@ -33,7 +34,7 @@ func (s *explainer) addShortagesOfTasks(tasks ...*v1.Task) {
 				told++
 			}
 		}
-		if s.wasEvictedLately(t) || IsPreempted(t) {
+		if s.wasEvictedLately(t) || policy.IsPreempted(t) {
 			if !s.hasOptedOut(t) {
 				s.addCommandOnce(optOut(t))
 			}

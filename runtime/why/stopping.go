@@ -6,6 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 // stopMargin is what a stop may take beyond its grace period: for requests in flight, the kill, and the reports.
@@ -14,7 +15,7 @@ const stopMargin = time.Minute
 // AwaitedStop returns a task that keeps one of some new tasks from starting and may take its time, or nil. That time
 // says nothing about the new tasks, so it counts for no deadline.
 func AwaitedStop(v Input, tasks ...*v1.Task) *v1.Task {
-	waiting := slices.DeleteFunc(slices.Clone(tasks), func(t *v1.Task) bool { return !AwaitsTurn(t) })
+	waiting := slices.DeleteFunc(slices.Clone(tasks), func(t *v1.Task) bool { return !policy.AwaitsTurn(t) })
 	if len(waiting) == 0 {
 		return nil
 	}
@@ -28,20 +29,12 @@ func AwaitedStop(v Input, tasks ...*v1.Task) *v1.Task {
 			found = old
 		case defersStop(old) && slices.ContainsFunc(waiting, sharesData):
 			found = old
-		case IsMigrating(old) && slices.ContainsFunc(waiting, sharesData):
+		case policy.IsMigrating(old) && slices.ContainsFunc(waiting, sharesData):
 			found = old
 		}
 		return found == nil
 	})
 	return found
-}
-
-// AwaitsTurn reports whether a task may lack only what another one has: room, a port, a device or storage.
-func AwaitsTurn(t *v1.Task) bool {
-	if t.Spec.Node == "" {
-		return len(t.Status.Pending) > 0
-	}
-	return t.Status.Reason == v1.ReasonPrepared || t.Status.Reason == v1.ReasonDevice
 }
 
 // mayHoldUp reports whether a stopping task may have what a waiting one lacks.
@@ -73,6 +66,6 @@ func (v *Input) stopsInTime(t *v1.Task) bool {
 // or those of a deleted service of its name, which outlast their clients.
 func (v *Input) awaitsEarlierTasks(svc *v1.Service) bool {
 	isLeftOver := func(t *v1.Task) bool { return t.Metadata.Owner.UID != svc.Metadata.UID }
-	return svc.Status.Conditions.Find(ConditionMigrating).Status == meta.True ||
+	return svc.Status.Conditions.Find(policy.ConditionMigrating).Status == meta.True ||
 		slices.ContainsFunc(v.tasks(v1.ByService, svc.Metadata.Name), isLeftOver)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 )
 
 // defersStop reports whether the leader waits for the update lock of a task.
@@ -23,7 +24,7 @@ func firstDeferring(tasks []*v1.Task) *v1.Task {
 
 // deferringPredecessor returns the task whose update lock keeps a new one from starting, or nil.
 func (v *Input) deferringPredecessor(t *v1.Task) *v1.Task {
-	if !AwaitsTurn(t) {
+	if !policy.AwaitsTurn(t) {
 		return nil
 	}
 	inOtherSlot := func(old *v1.Task) bool { return !v1.SameSlot(old, t) }

@@ -10,8 +10,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // How many ended tasks a job keeps, with their logs.
@@ -304,7 +304,7 @@ func (p *planner) start(n int) {
 		p.set(v1.ConditionJobBlocked, "CannotCreateTask", p.Blocked)
 		return
 	case p.Migration != "":
-		p.set(v1.ConditionJobBlocked, why.ConditionMigrating, p.Migration)
+		p.set(v1.ConditionJobBlocked, policy.ConditionMigrating, p.Migration)
 		return
 	case p.Awaited != "":
 		p.set(v1.ConditionJobBlocked, v1.ReasonDependency, p.Awaited)

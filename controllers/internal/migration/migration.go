@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/stoporder"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // Clients returns the services that wait for the completion of a job or a service, also through jobs, sorted.
@@ -46,11 +46,11 @@ func Mark(t *v1.Task, clients []string) {
 // removes is set if the caller is about to delete the task.
 func WasInterrupted(t *v1.Task, removes bool) bool {
 	st := &t.Status
-	if !why.IsMigration(t) || st.Phase == v1.TaskComplete {
+	if !policy.IsMigration(t) || st.Phase == v1.TaskComplete {
 		return false
 	}
 	isRemoved := removes || !t.Metadata.Deleted.IsZero()
-	wasEnded := st.ExitReason != "" && st.ExitReason != why.ReasonExited
+	wasEnded := st.ExitReason != "" && st.ExitReason != policy.ReasonExited
 	return wasEnded || isRemoved && st.PID != 0
 }
 
@@ -61,7 +61,7 @@ func DescribeInterruption(t *v1.Task) string {
 
 // isStopping reports whether a migration still has a process on a node that will report its end.
 func isStopping(tx *control.Tx, t *v1.Task) bool {
-	if !why.IsMigration(t) || t.Status.PID == 0 {
+	if !policy.IsMigration(t) || t.Status.PID == 0 {
 		return false
 	}
 	n, ok := control.Get[v1.Node](tx, t.Spec.Node)
@@ -78,7 +78,7 @@ func Superseded(tx *control.Tx, clients []string) *v1.Task {
 		return nil
 	}
 	for _, t := range control.List[v1.Task](tx) {
-		if !why.IsMigrating(t) && !isStopping(tx, t) {
+		if !policy.IsMigrating(t) && !isStopping(tx, t) {
 			continue
 		}
 		var present []string

@@ -8,8 +8,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // Data says what the versions that a rollback would take back have done to data.
@@ -82,9 +82,9 @@ func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 	for _, t := range control.Where[v1.Task](j.Tx, v1.ByService, svc.Metadata.Name) {
 		isOfTask := func(r *v1.Revision) bool { return r.Spec.Hash == t.Spec.TemplateHash }
 		isLater := c.TookOver || slices.ContainsFunc(c.Revisions, isOfTask)
-		isCurrent := !isAwaiting && why.IsCurrent(svc, t)
+		isCurrent := !isAwaiting && policy.IsCurrent(svc, t)
 		isWriter := writesData(svc, &t.Spec.TaskTemplate) || t.Status.ChangedFiles
-		mayWrite := isWriter || c.AllWrite || why.IsOneShot(svc)
+		mayWrite := isWriter || c.AllWrite || policy.IsOneShot(svc)
 		if !mayWrite || !isLater && !isCurrent {
 			continue
 		}
@@ -109,7 +109,7 @@ func (j *Judge) dataOfService(svc *v1.Service, c Change) Data {
 			data, works = Written, true // even if its tasks cannot start now
 		}
 	}
-	if works && !fails && !why.IsOneShot(svc) { // the earlier version of a migration does not run again
+	if works && !fails && !policy.IsOneShot(svc) { // the earlier version of a migration does not run again
 		return Owned
 	}
 	return data

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -112,7 +113,7 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 		return Evidence{}
 	}
 	r := j.History.recordOf(svc, t, now)
-	if why.IsBetweenRounds(svc, t) {
+	if policy.IsBetweenRounds(svc, t) {
 		r.unreadySince = time.Time{}
 		return Evidence{}
 	}
@@ -142,7 +143,7 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	hangs := r.readyAttempt == st.Restarts+1 && st.Reason == v1.ReasonNotReady
 	staysUnready := hangs && unreadyFor >= min(maxHang, cmp.Or(monitor, maxHang)) || hasRun && unreadyFor >= deadline
-	staysUnready = staysUnready && !why.IsMigrating(t) // it may have the check of its application's image
+	staysUnready = staysUnready && !policy.IsMigrating(t) // it may have the check of its application's image
 	ownFailures := st.Failures - r.shortageFailures
 	failsInARow := ownFailures >= MaxFailures && st.Failures > r.excusedFailures
 	if cannotStart && now.Sub(r.created) < diskNoticeTime && !hasFailed(svc) {
@@ -150,7 +151,7 @@ func (j *Judge) Examine(svc *v1.Service, t *v1.Task, hasRun bool) Evidence {
 	}
 	keepsEnding := isEvicted || r.crashes >= maxCrashes || r.earlyExits >= MaxFailures
 	if !e.Excused {
-		e.Fails = why.IsGivenUp(svc, t) || failsInARow || keepsEnding || staysUnready
+		e.Fails = policy.IsGivenUp(svc, t) || failsInARow || keepsEnding || staysUnready
 		crashesAgain := r.crashes >= maxCrashes-1 || r.crashes > 0 && ownFailures >= maxCrashes
 		e.Doubtful = e.Fails || crashesAgain || hangs
 	}
@@ -211,7 +212,7 @@ func (r *record) observe(svc *v1.Service, t *v1.Task, excused bool, now time.Tim
 	case r.readyAttempt > 0 && !r.failing && st.Failures > 0 && !endedWithNode(t) && st.ExitReason != v1.ReasonPreempted:
 		r.crashes++
 		r.lastCrash = now
-	case r.exitedAttempt != attempt && why.ExitedEarly(svc, t):
+	case r.exitedAttempt != attempt && policy.ExitedEarly(svc, t):
 		r.earlyExits++
 		r.exitedAttempt = attempt
 		r.lastCrash = now

@@ -7,6 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -125,7 +126,7 @@ func (j *Judge) awaitsWriter(t *v1.Task) bool {
 func (j *Judge) Serves(svc *v1.Service) bool {
 	in := why.InputOf(j.Tx)
 	return slices.ContainsFunc(control.Where[v1.Task](j.Tx, v1.ByService, svc.Metadata.Name), func(t *v1.Task) bool {
-		return why.IsCurrent(svc, t) && t.Status.Ready && why.Judge(in, t) < why.Failing
+		return policy.IsCurrent(svc, t) && t.Status.Ready && why.Judge(in, t) < why.Failing
 	})
 }
 
@@ -162,9 +163,9 @@ func (j *Judge) TraitsOf(key meta.Key, template string) Traits {
 	revision, recorded := control.Get[v1.Revision](j.Tx, v1.RevisionName(key.Name, template))
 	return Traits{
 		ForwardOnly: how.ForwardOnly,
-		HasServed:   recorded && revision.Status.Image.Template != "" && !why.IsOneShot(svc),
+		HasServed:   recorded && revision.Status.Image.Template != "" && !policy.IsOneShot(svc),
 		Stateful:    svc.Spec.WritesStorage() || len(svc.Spec.DependsOn) > 0,
-		RunsOnce:    why.IsOneShot(svc),
+		RunsOnce:    policy.IsOneShot(svc),
 		Monitor:     time.Duration(*how.Monitor),
 	}
 }

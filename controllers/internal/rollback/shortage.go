@@ -4,6 +4,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )
@@ -15,7 +16,7 @@ func (j *Judge) IsEvicted(t *v1.Task) bool {
 		return false
 	}
 	n, _ := control.Get[v1.Node](j.Tx, t.Spec.Node)
-	return why.IsEvicted(n, t)
+	return policy.IsEvicted(n, t)
 }
 
 // IsVictim reports whether a task of a job is in trouble for a shortage that the change has not caused.
@@ -31,7 +32,7 @@ func (j *Judge) isVictim(r *record, t *v1.Task) bool {
 		return false
 	}
 	_, isShort := why.ShortageOutside(why.InputOf(j.Tx), t, j.IsChanged)
-	if isShort || why.IsPreempted(t) {
+	if isShort || policy.IsPreempted(t) {
 		r.endedInShortage = st.FinishedAt
 		return true
 	}

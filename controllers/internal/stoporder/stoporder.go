@@ -7,8 +7,8 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
-	"warren.io/warren/runtime/why"
 )
 
 // margin is what a node may need beyond a grace period to learn of a deletion, kill the task and report that.
@@ -28,7 +28,7 @@ func Delay(tx *control.Tx, orphan meta.Object) time.Duration {
 // taskDelay keeps a running migration, and a task while a client of its service is on its way out. Clients that stay do not count. A task that
 // has completed is kept, too: it may be the link between a client and a database.
 func taskDelay(tx *control.Tx, t *v1.Task) time.Duration {
-	if why.IsMigrating(t) && mayFinishOn(tx, t.Spec.Node) {
+	if policy.IsMigrating(t) && mayFinishOn(tx, t.Spec.Node) {
 		return margin
 	}
 	if t.Status.StartedAt.IsZero() && !t.Status.Phase.Terminal() {

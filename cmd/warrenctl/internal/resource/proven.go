@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/why"
 )
@@ -108,7 +109,7 @@ func (d *Deployment) probation(in why.Input) (string, error) {
 		case r == nil || !isCurrent:
 		case r.Failed || r.Phase == v1.RolledBack:
 			return "", fmt.Errorf("the update of service/%s has failed: %s", s.Metadata.Name, r.Message)
-		case why.IsOnProbation(s):
+		case policy.IsOnProbation(s):
 			runs = true
 		}
 	}

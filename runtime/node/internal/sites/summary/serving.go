@@ -5,6 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/why"
 )
@@ -15,7 +16,7 @@ func servingOf(in why.Input, findings []why.Finding) fleet.Serving {
 	var parts []fleet.Serving
 	in.Snapshot.Each(v1.ServiceKind.Name, func(o meta.Object) bool {
 		switch svc := o.(*v1.Service); {
-		case why.IsOneShot(svc), !svc.Metadata.Deleted.IsZero():
+		case policy.IsOneShot(svc), !svc.Metadata.Deleted.IsZero():
 		case svc.Status.Desired == 0 && svc.Spec.Mode == v1.Global && svc.Spec.Replicas == nil:
 			// It has lost its nodes, or is meant for other sites.
 			parts = append(parts, fleet.Unknown)

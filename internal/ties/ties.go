@@ -1,5 +1,4 @@
 // Package ties decides what has to follow a replica to another node, and what holds it on its own.
-// Controllers reach it through package why.
 package ties
 
 import (
