@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
+	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -57,7 +58,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 	defer cancel()
 	c.h.orphans.sweeping.RLock()
 	defer c.h.orphans.sweeping.RUnlock()
-	defer c.h.borrow(purposeOf(want)).EndAfter(settleTime) // not before the lock: a sweep borrows, too
+	defer c.h.room.Borrow(fulldisk.PurposeOf(want)).EndAfter(fulldisk.SettleTime) // not before the lock: a sweep borrows, too
 	spec, rootfs, made, err := c.prepare(ctx, want, img)
 	if err != nil {
 		return err
@@ -344,7 +345,7 @@ func (e *env) prepareFiles(t host.Task) error {
 		return err
 	}
 	for _, dir := range []string{p.TaskLogs(t.Name), p.TaskFiles(t.Name)} {
-		if err := os.MkdirAll(dir, 0o755); err != nil && !isNoSpace(err) { // create tries again, with the reserve
+		if err := os.MkdirAll(dir, 0o755); err != nil && !fulldisk.IsNoSpace(err) { // create tries again, with the reserve
 			return fmt.Errorf("create directory: %w", err)
 		}
 	}

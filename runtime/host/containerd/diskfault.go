@@ -185,7 +185,10 @@ func (e *env) copiedLabels(name string) map[string]string {
 
 // stopSettings returns how a container is stopped. It does not use the disk.
 func (e *env) stopSettings(name string) (syscall.Signal, time.Duration) {
-	labels := e.copiedLabels(name) // without them, the defaults apply
+	return readStopSettings(e.copiedLabels(name)) // without them, the defaults apply
+}
+
+func readStopSettings(labels map[string]string) (syscall.Signal, time.Duration) {
 	sig, err := signal.ParseSignal(labels[labelSignal])
 	if err != nil {
 		sig = syscall.SIGTERM

@@ -30,8 +30,11 @@ import (
 	"warren.io/warren/runtime/host/containerd/sources"
 	"warren.io/warren/runtime/host/containerd/taskexec"
 	"warren.io/warren/runtime/host/internal/eviction"
+	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/layout"
+	"warren.io/warren/runtime/host/internal/taskvolumes"
 	"warren.io/warren/runtime/host/systemd"
+	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/machine/hostpaths"
 	"warren.io/warren/runtime/internal/machine/reserve"
 )
@@ -105,6 +108,7 @@ type Host struct {
 	*resolvConfs
 	taskLogs
 	host.TaskExec
+	volumes *volumes.Store
 
 	exec        taskexec.Tasks
 	sources     sources.Store
@@ -124,8 +128,11 @@ type Host struct {
 // embeddedNamespace is our namespace in the containerd inside this process.
 const embeddedNamespace = "warren"
 
-// imageStore names the field of Host.
-type imageStore = images.Store
+// These aliases keep the embedded fields of Host unexported.
+type (
+	imageStore  = images.Store
+	taskVolumes = taskvolumes.Supervisor
+)
 
 // env is what all parts of a host work with.
 type env struct {
@@ -138,6 +145,7 @@ type env struct {
 	ctx        context.Context // ends with Close; carries the namespace
 	background sync.WaitGroup
 	groups     *cgroups.Tree
+	room       fulldisk.Lender
 	crash      *images.CrashMarker
 	logs       *logstore.Store
 	shimPool   shimPool
@@ -198,6 +206,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	life, cancel := context.WithCancel(namespaces.WithNamespace(context.WithoutCancel(ctx), e.namespace))
 	e.ctx = life
+	e.room = fulldisk.Lender{Reserve: cfg.Reserve, ContainerdRoot: p.ContainerdRoot}
 	h := &Host{env: e, table: newTable(), cancel: cancel, shims: shims{e}, taskLogs: taskLogs{e}, resolvConfs: &resolvConfs{env: e},
 		limits:   &limits{env: e, service: service, support: cgroups.ReadSupport("/"), reserved: -1},
 		appArmor: runtimespec.AppArmor{Name: "warren-" + cfg.Instance, Log: cfg.Log},
@@ -205,11 +214,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		shutdown: shutdown{now: make(chan struct{})},
 		// A start costs about 60 ms of processor time in several processes. More at once only make each one later.
 		createSlots: make(chan struct{}, 2*runtime.GOMAXPROCS(0)+2)}
-	h.short = h.newShortages()
-	h.servers = &servers{env: e, table: h.table, sources: h.sources, leasedVolumes: h.admitWriter}
-	h.taskVolumes = newTaskVolumes(e, h.table)
-	h.thaw()
-	loan := h.borrow(reserve.Store)
+	h.makeParts()
+	fulldisk.Thaw(groups, h.log)
+	loan := h.room.Borrow(reserve.Store)
 	err = h.start(ctx)
 	loan.End()
 	if err != nil {
@@ -229,6 +236,17 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		h.background.Go(func() { h.logs.Run(life, *cfg.KeptLogs, h.log) })
 	}
 	return h, nil
+}
+
+// makeParts makes the parts that are needed before containerd runs.
+func (h *Host) makeParts() {
+	cfg := &h.cfg
+	h.volumes = volumes.Open(cfg.DataDir, h.log.WithName("volumes"))
+	h.volumes.RetryWithRoom, h.volumes.PoolOff = h.room.Retry, cfg.PoolOff
+	h.servers = &servers{env: h.env, table: h.table, sources: h.sources, leasedVolumes: h.admitWriter}
+	h.taskVolumes = taskvolumes.New(h.ctx, h.volumes, taskvolumes.Config{NodeName: cfg.NodeName, Log: h.log,
+		Groups: h.groups, Leases: h.leases(), Tasks: h.list, Emit: h.emit, Go: h.background.Go, SignalStop: h.signalStop})
+	h.short = h.newShortages()
 }
 
 // start runs containerd.

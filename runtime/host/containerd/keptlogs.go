@@ -48,7 +48,7 @@ func (c *container) setLogOrigin(want *host.Task) {
 // retireLog keeps the log of a container that is removed. If it cannot, as on a full disk, it deletes the log: that
 // must not hold up the removal of a task.
 func (e *env) retireLog(name string, failed bool) error {
-	err := e.retryWithRoom(func() error { return e.logs.Keep(name, failed) })
+	err := e.room.Retry(func() error { return e.logs.Keep(name, failed) })
 	if err == nil {
 		return nil
 	}

@@ -7,10 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
+	cfs "github.com/containerd/continuity/fs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
@@ -159,4 +162,89 @@ func (f hostFile) verify(tasks taskexec.Tasks, s host.State) error {
 		return fmt.Errorf("hostPath %s was replaced while it was being mounted", f.Name())
 	}
 	return nil
+}
+
+// mountVolumes adds the volumes of a task to its mounts. It calls fill for those that have never had data.
+func (h *Host) mountVolumes(made *taskMounts, t host.Task, fill func(m *v1.Mount, dir string) error) error {
+	for i := range t.Template.Mounts {
+		m := &t.Template.Mounts[i]
+		if m.Volume == "" || m.Share != nil {
+			continue
+		}
+		at := slices.IndexFunc(t.Volumes, func(v host.Volume) bool { return v.Name == m.Volume })
+		if at < 0 {
+			return fmt.Errorf("volume %s is not on this node", m.Volume)
+		}
+		from, err := h.volumes.Provide(t.Volumes[at], func(dir string) error { return fill(m, dir) })
+		if err != nil {
+			return err
+		}
+		_ = os.Mkdir(filepath.Join(from, "../../kept"), 0o700) // deleting the volume then needs no free block
+		made.list = append(made.list, runtimespec.Bind(from, m.Target(), runtimespec.Access(m.ReadOnly)))
+	}
+	return nil
+}
+
+// fillVolume gives a new volume its first content: its seed, or else what the image has at the path.
+func (h *Host) fillVolume(ctx context.Context, t host.Task, m *v1.Mount, usr specs.User, rootfs []mount.Mount, dir string) error {
+	var err error
+	what := "its seed"
+	if m.Seed.Secret != "" {
+		err = h.sources.Seed(t, m, usr, dir)
+	} else if !m.NoCopy {
+		what = "what the image has there"
+		err = withImageFiles(ctx, rootfs, func(root string) error { return copyImageDir(root, m.Target(), dir) })
+	}
+	if err != nil {
+		return fmt.Errorf("fill it with %s: %w", what, err)
+	}
+	return nil
+}
+
+// withImageFiles mounts an image for a function. The error is the same at each try, though the mount point is not: a task that fails again and again
+// reports one thing.
+func withImageFiles(ctx context.Context, rootfs []mount.Mount, work func(root string) error) error {
+	var failed error
+	err := mount.WithReadonlyTempMount(ctx, rootfs, func(root string) error {
+		failed = work(root)
+		return failed
+	})
+	if failed != nil {
+		err = failed
+	}
+	if err != nil {
+		return &imageError{err}
+	}
+	return nil
+}
+
+// imageError leaves the temporary mount point of an image out of an error.
+type imageError struct{ error }
+
+var tempMountPath = regexp.MustCompile(`[^ ]*/containerd-mount[0-9]+`)
+
+func (e *imageError) Error() string { return tempMountPath.ReplaceAllString(e.error.Error(), "IMAGE") }
+
+func (e *imageError) Unwrap() error { return e.error }
+
+// copyImageDir copies a directory of an image, if there is one, with owners, modes, links and extended attributes.
+func copyImageDir(root, path, to string) error {
+	from, err := cfs.RootPath(root, path)
+	if err != nil {
+		return err
+	}
+	switch info, err := os.Stat(from); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%w: %s is a file in the image, and a volume is a directory", errInvalid, path)
+	}
+	return cfs.CopyDir(to, from, cfs.WithXAttrErrorHandler(func(_, _, _ string, err error) error {
+		if errors.Is(err, unix.ENOTSUP) { // the disk of the volume has none
+			return nil
+		}
+		return err
+	}))
 }

@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/internal/eviction"
+	"warren.io/warren/runtime/host/internal/fulldisk"
 )
 
 // resolveProbes resolves all probes of an attempt.
@@ -88,7 +89,7 @@ func (w *worker) watchRunning(adopted bool) {
 	failed := make(chan string, 1)
 	w.probeFailed = failed
 	p := prober{w: w, failed: failed, startup: w.rec.startup, readiness: w.rec.readiness, liveness: w.rec.liveness, started: w.rec.started, adopted: adopted,
-		task: readiness.Task{Address: w.rec.address, Exec: w.h.probeCommand(ctx, w.name), FrozenSince: frozenSince}}
+		task: readiness.Task{Address: w.rec.address, Exec: w.h.probeCommand(ctx, w.name), FrozenSince: fulldisk.FrozenSince}}
 	for _, c := range []*v1.Readiness{p.startup, p.readiness} {
 		if c != nil {
 			first := p.watch(*c).First()

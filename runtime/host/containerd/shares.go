@@ -322,3 +322,21 @@ func (s *servers) unmountExclusive(task string) error {
 	}
 	return nil
 }
+
+// admitWriter returns the IDs of the local volumes for which a container needs a lease.
+func (h *Host) admitWriter(ctx context.Context, t host.Task) (leased []string, _ error) {
+	writes := t.Template.Volumes()
+	for _, v := range t.Volumes {
+		if !writes[v.Name] {
+			continue
+		}
+		needsLease, err := h.volumes.AdmitWriter(ctx, v)
+		if err != nil {
+			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+		if needsLease {
+			leased = append(leased, v.ID())
+		}
+	}
+	return leased, nil
+}

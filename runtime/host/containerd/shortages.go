@@ -6,12 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/go-logr/logr"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/internal/eviction"
+	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/layout"
 )
 
@@ -76,4 +78,10 @@ func (h *Host) mountsOf(ctx context.Context, container string) []specs.Mount {
 		_ = json.Unmarshal(c.Spec.GetValue(), &spec) // we have written it
 	}
 	return spec.Mounts
+}
+
+// Freezer returns a function that calls work while all tasks of the node with a data directory are frozen.
+// No host has to be open.
+func Freezer(dataDir string, log logr.Logger) func(ctx context.Context, work func(context.Context) error) error {
+	return fulldisk.Freezer(InstanceOf(dataDir), log)
 }

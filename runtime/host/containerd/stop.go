@@ -237,8 +237,7 @@ func (c *container) kill(sig syscall.Signal) error {
 	defer c.h.shims.checkIfSlow(c.name)()
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
-	_, err := c.h.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: c.name, Signal: uint32(sig)})
-	if err = errgrpc.ToNative(err); !errdefs.IsNotFound(err) {
+	if err := c.h.signal(ctx, c.name, sig); !errdefs.IsNotFound(err) {
 		return err
 	}
 	// It has ended, or runc's record of it is gone with the run directory.
@@ -347,19 +346,19 @@ func (c *container) removeAll(leftovers, failed bool) error {
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
 	if leftovers {
-		if err := c.h.retryWithRoom(c.removeAttempt); err != nil {
+		if err := c.h.room.Retry(c.removeAttempt); err != nil {
 			return err
 		}
 	}
 	if !c.leavesRootFS() {
-		if err := c.h.retryWithRoom(func() error { return c.removeRootFS(ctx) }); err != nil {
+		if err := c.h.room.Retry(func() error { return c.removeRootFS(ctx) }); err != nil {
 			return err
 		}
 	}
 	if err := c.h.endLease(c.name); err != nil {
 		return err
 	}
-	err := c.h.retryWithRoom(func() error { return c.h.client.ContainerService().Delete(ctx, c.name) })
+	err := c.h.room.Retry(func() error { return c.h.client.ContainerService().Delete(ctx, c.name) })
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container: %w", err)
 	}

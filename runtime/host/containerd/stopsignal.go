@@ -10,6 +10,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
+
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/taskexec"
@@ -103,4 +107,24 @@ func inSignalMasks(status string, sig syscall.Signal, masks ...string) bool {
 		}
 	}
 	return false
+}
+
+// signalStop sends a container its stop signal without its worker, and returns its grace period.
+func (e *env) signalStop(name string) (time.Duration, error) {
+	c, err := e.client.ContainerService().Get(e.ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	sig, grace := readStopSettings(c.Labels)
+	err = e.signal(e.ctx, name, sig)
+	if errdefs.IsNotFound(err) {
+		err = nil
+	}
+	return grace, err
+}
+
+// signal has the shim signal the first process of a container.
+func (e *env) signal(ctx context.Context, name string, sig syscall.Signal) error {
+	_, err := e.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: name, Signal: uint32(sig)})
+	return errgrpc.ToNative(err)
 }

@@ -217,7 +217,7 @@ func (w *worker) cleanUp() bool {
 	if !w.leftovers {
 		return true
 	}
-	if err := w.h.retryWithRoom(w.removeAttempt); err != nil {
+	if err := w.h.room.Retry(w.removeAttempt); err != nil {
 		w.h.log.Error(err, "cannot clean up after a finished attempt, will try again", "task", w.name)
 		w.backOff()
 		return false

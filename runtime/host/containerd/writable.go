@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/overlays"
+	"warren.io/warren/runtime/host/internal/fulldisk"
 )
 
 // Reasons of the events about writable mounts.
@@ -101,7 +102,7 @@ func (h *Host) mountOverlay(store *overlays.Store, t host.Task, m *specs.Mount) 
 	switch {
 	case err == nil:
 		m.Source, m.Options = merged, []string{"rbind", "rprivate", "rw", "nosuid", "nodev"}
-	case isNoSpace(err), store.MayHaveChanges(key): // on a full disk the caller tries again, with the reserve
+	case fulldisk.IsNoSpace(err), store.MayHaveChanges(key): // on a full disk the caller tries again, with the reserve
 		return err
 	default: // most tasks only read, and have to start on a disk that takes no overlay, too
 		m.Source = files

@@ -1,17 +1,17 @@
-package containerd
+package taskvolumes
 
 import (
 	"testing"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/internal/tasklist"
 )
 
 // The sidecar of a job's task outlasts the task, and a move must not take the data for still meanwhile.
 func TestEndedContainerUsesVolumesUntilItHasStopped(t *testing.T) {
-	v, w := &taskVolumes{table: newTable()}, &worker{want: &host.Task{UID: 1, Ended: true}}
-	v.ready, v.workers["a.1_side"] = true, w
 	for phase, want := range map[host.Phase]bool{host.Stopping: true, host.Exited: false} {
-		if w.state = (host.State{UID: 1, Phase: phase}); v.volumeInUse("data") != want {
+		task := tasklist.Task{Want: &host.Task{UID: 1, Ended: true}, State: host.State{UID: 1, Phase: phase}}
+		if volumeInUse(tasklist.List{Tasks: []tasklist.Task{task}, Complete: true}, "data") != want {
 			t.Errorf("%s: in use is not %t", phase, want)
 		}
 	}

@@ -1,4 +1,5 @@
-package containerd
+// Package fulldisk lets containers start and go on a full disk, with loans from the reserve.
+package fulldisk
 
 import (
 	"context"
@@ -22,8 +23,8 @@ import (
 const (
 	// loanSize is enough for the directories of a container, and the small files that a server writes when it starts.
 	loanSize = 1 << 20
-	// settleTime is how long a task that has started on a full disk has for those files, before the others run again.
-	settleTime = time.Second
+	// SettleTime is how long a task that has started on a full disk has for those files, before the others run again.
+	SettleTime = time.Second
 	// databaseRoom is allocated beyond the end of each database of containerd.
 	databaseRoom = 1 << 20
 	// freezeTimeout is how long a task that hangs in the kernel may keep the others frozen for nothing.
@@ -35,15 +36,15 @@ var errFreezeTimeout = errors.New("a task is busy in the kernel")
 // thawedAt is when the last freeze for a loan has ended, or will at the latest. A check that it made fail does not count.
 var thawedAt atomic.Pointer[time.Time]
 
-func frozenSince(t time.Time) bool {
+// FrozenSince reports whether a loan has kept the tasks frozen after a time.
+func FrozenSince(t time.Time) bool {
 	end := thawedAt.Load()
 	return end != nil && end.After(t)
 }
 
-// Freezer returns a function that calls work while all tasks of the node with a data directory are frozen.
+// Freezer returns a function that calls work while all tasks of a node are frozen.
 // No host has to be open.
-func Freezer(dataDir string, log logr.Logger) func(ctx context.Context, work func(context.Context) error) error {
-	instance := InstanceOf(dataDir)
+func Freezer(instance string, log logr.Logger) func(ctx context.Context, work func(context.Context) error) error {
 	return func(ctx context.Context, work func(context.Context) error) error {
 		dirs, err := runningGroups(instance, log)
 		if err == nil {
@@ -74,44 +75,64 @@ func runningGroups(instance string, log logr.Logger) (all []string, err error) {
 	return all, err
 }
 
-// borrow makes room on a full disk. The caller ends the loan, which is nil on other disks, before it asks for another.
-func (e *env) borrow(p reserve.Purpose) *reserve.Loan {
-	loan := e.cfg.Reserve.Borrow(p, loanSize)
-	e.keepDatabaseRoom(loan)
+// Lender borrows from the reserve for a host.
+type Lender struct {
+	Reserve        *reserve.Reserve // may be nil
+	ContainerdRoot string
+}
+
+// Borrow makes room on a full disk. The caller ends the loan, which is nil on other disks, before it asks for another.
+func (l Lender) Borrow(p reserve.Purpose) *reserve.Loan {
+	loan := l.Reserve.Borrow(p, loanSize)
+	l.keepDatabaseRoom(loan)
 	loan.Free(loanSize)
 	return loan
 }
 
 // keepDatabaseRoom lets containerd record the end of tasks and the removal of images when the disk is full.
-func (e *env) keepDatabaseRoom(loan *reserve.Loan) {
-	if e.cfg.Reserve == nil {
+func (l Lender) keepDatabaseRoom(loan *reserve.Loan) {
+	if l.Reserve == nil {
 		return
 	}
 	for _, name := range []string{"io.containerd.metadata.v1.bolt/meta.db", "io.containerd.snapshotter.v1.overlayfs/metadata.db"} {
-		path := filepath.Join(e.paths.ContainerdRoot, name)
+		path := filepath.Join(l.ContainerdRoot, name)
 		if info, err := os.Stat(path); err == nil {
 			loan.Preallocate(path, info.Size()+databaseRoom)
 		}
 	}
 }
 
-// purposeOf keeps crash loops and schedules from using up the reserve.
-func purposeOf(t host.Task) reserve.Purpose {
+// PurposeOf keeps crash loops and schedules from using up the reserve.
+func PurposeOf(t host.Task) reserve.Purpose {
 	if t.Failures > 2 || t.Origin.CronJob != "" {
 		return reserve.Routine
 	}
 	return reserve.Repair
 }
 
-// retryWithRoom does work that removes something, and repeats it with a loan if it fails on a full disk.
-func (e *env) retryWithRoom(work func() error) error {
+// Retry does work that removes something, and repeats it with a loan if it fails on a full disk.
+func (l Lender) Retry(work func() error) error {
 	err := work()
-	if err == nil || !isNoSpace(err) {
+	if err == nil || !IsNoSpace(err) {
 		return err
 	}
-	defer e.borrow(reserve.Repair).End()
+	defer l.Borrow(reserve.Repair).End()
 	return work()
 }
 
-// isNoSpace looks at the text, which is all that is left of an error that has passed through containerd.
-func isNoSpace(err error) bool { return strings.Contains(err.Error(), unix.ENOSPC.Error()) }
+// IsNoSpace looks at the text, which is all that is left of an error that has passed through containerd.
+func IsNoSpace(err error) bool { return strings.Contains(err.Error(), unix.ENOSPC.Error()) }
+
+// Thaw resumes tasks that were frozen when this process and the one that guards the freezer were killed together.
+func Thaw(groups *cgroups.Tree, log logr.Logger) {
+	names, _ := groups.Tasks() // adoption reports errors
+	for _, name := range names {
+		dirs, err := cgroups.Dirs(groups.Group(name))
+		if err == nil {
+			err = freezer.Thaw(dirs)
+		}
+		if err != nil {
+			log.Error(err, "cannot make sure that a task is not frozen", "task", name)
+		}
+	}
+}

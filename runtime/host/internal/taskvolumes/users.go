@@ -1,4 +1,4 @@
-package containerd
+package taskvolumes
 
 import (
 	"context"
@@ -10,14 +10,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
-	"github.com/containerd/containerd/api/services/tasks/v1"
-	"github.com/containerd/errdefs"
-	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/moby/sys/mountinfo"
-	"github.com/moby/sys/signal"
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
@@ -25,21 +20,7 @@ import (
 )
 
 // mountUsers finds tasks by what they have mounted. That includes tasks that nobody wants any more. It implements volumes.Tasks.
-type mountUsers struct{ *env }
-
-// thaw resumes tasks that were frozen when this process and the one that guards the freezer were killed together.
-func (e *env) thaw() {
-	names, _ := e.groups.Tasks() // adoption reports errors
-	for _, name := range names {
-		dirs, err := cgroups.Dirs(e.groups.Group(name))
-		if err == nil {
-			err = freezer.Thaw(dirs)
-		}
-		if err != nil {
-			e.log.Error(err, "cannot make sure that a task is not frozen", "task", name)
-		}
-	}
-}
+type mountUsers struct{ *Config }
 
 // Writers implements volumes.Tasks.
 func (m mountUsers) Writers(dir string) ([]string, error) { return m.tasksMounting(dir, true) }
@@ -50,12 +31,12 @@ func (m mountUsers) tasksMounting(dir string, writes bool) (found []string, err 
 	if err := unix.Stat(dir, &at); err != nil {
 		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
-	names, err := m.groups.Tasks()
+	names, err := m.Groups.Tasks()
 	if err != nil {
 		return nil, fmt.Errorf("list tasks: %w", err)
 	}
 	for _, name := range names {
-		pids, err := cgroups.PIDs(m.groups.Group(name))
+		pids, err := cgroups.PIDs(m.Groups.Group(name))
 		if err != nil {
 			return nil, fmt.Errorf("list processes of %s: %w", name, err)
 		}
@@ -104,7 +85,7 @@ func mountPointsOf(r io.Reader, device uint64, writes bool) (all []string, known
 func (m mountUsers) WhileFrozen(ctx context.Context, names []string, work func(context.Context) error) (time.Duration, error) {
 	var all []string
 	for _, name := range names {
-		dirs, err := cgroups.Dirs(m.groups.Group(name))
+		dirs, err := cgroups.Dirs(m.Groups.Group(name))
 		if err != nil {
 			return 0, err
 		}
@@ -131,26 +112,15 @@ func (m mountUsers) Stop(ctx context.Context, dir string) error {
 
 // stop ends the processes of a task with its own signal and grace period, and returns when none is left.
 func (m mountUsers) stop(ctx context.Context, name string) error {
-	c, err := m.client.ContainerService().Get(m.ctx, name)
+	period, err := m.SignalStop(name)
 	if err != nil {
-		return fmt.Errorf("stop %s: %w", name, err)
-	}
-	period, sig := defaultGrace, syscall.SIGTERM
-	if r, err := readRecord(c.Labels); err == nil {
-		period = r.grace
-		if s, err := signal.ParseSignal(r.signal); err == nil {
-			sig = s
-		}
-	}
-	_, err = m.client.TaskService().Kill(m.ctx, &tasks.KillRequest{ContainerID: name, Signal: uint32(sig)})
-	if err = errgrpc.ToNative(err); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("stop %s: %w", name, err)
 	}
 	grace := time.NewTimer(period)
 	defer grace.Stop()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	group := m.groups.Group(name)
+	group := m.Groups.Group(name)
 	for {
 		if pids, err := cgroups.PIDs(group); err != nil || len(pids) == 0 {
 			return err

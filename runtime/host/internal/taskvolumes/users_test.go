@@ -1,4 +1,4 @@
-package containerd
+package taskvolumes
 
 import (
 	"slices"
