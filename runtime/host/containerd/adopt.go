@@ -39,7 +39,7 @@ func (h *Host) adoptAll() {
 	h.exec.KillStale(stale)
 	unmountStaleShm(h.paths)
 	h.startWorkers()
-	h.background.Go(h.watchShares)
+	h.background.Go(func() { h.shares.Run(h.ctx) })
 	h.background.Go(h.short.Run)
 	h.cfg.OnChange()
 }
@@ -151,7 +151,8 @@ func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, netw
 	rec.rebooted = rec.boot != "" && rec.boot != images.BootID() || !rec.hostNetwork && rec.result != host.Failed && !slices.Contains(networks, network)
 	h.mu.Lock()
 	w := h.newWorker(c.ID)
-	w.rec, w.leftovers, w.adopted = rec, true, true
+	w.rec, w.leftovers = rec, true
+	h.shares.Adopt(c.ID)
 	h.networks[c.ID] = network
 	h.mu.Unlock()
 	w.reportedOOMKills = proc.ReadNumber(h.paths.OOMKills(c.ID))

@@ -257,8 +257,8 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	if want.Template.Stdin {
 		q.Set("stdin", "open")
 	}
-	if _, leased := c.h.leases().Get(c.name); leased {
-		q.Set("lease", c.h.leases().Path(c.name))
+	if _, leased := c.h.shares.Leases().Get(c.name); leased {
+		q.Set("lease", c.h.shares.Leases().Path(c.name))
 	}
 	out := (&url.URL{Scheme: "warrenlog", Path: c.h.paths.TaskLogs(c.name), RawQuery: q.Encode()}).String()
 	request := &tasks.CreateTaskRequest{ContainerID: c.name, Stdout: out, Stderr: out, Terminal: process.Terminal}
@@ -285,7 +285,7 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	if err := c.checkNotForced(); err != nil {
 		return err
 	}
-	if err := c.guardLease(&want, pid); err != nil {
+	if err := c.h.shares.GuardLease(&want, pid, c.h.programs.shim); err != nil {
 		return err
 	}
 	c.awaitExit(pid)

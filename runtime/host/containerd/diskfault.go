@@ -126,7 +126,7 @@ func (w *worker) forceStop(ctx context.Context, f *forcedStop) {
 	proc.AwaitEmpty(ctx, group, grace)
 	for wait := removalTimeout; delay.Sleep(ctx, wait) && stillNeeded(); {
 		_ = cgroups.Kill(group) // what survives is inside a system call, and never returns to its program
-		if h.endLease(w.name) != nil {
+		if h.shares.EndLease(w.name) != nil {
 			continue // another node must not write to its shares yet
 		}
 		_ = w.detachLAN() // if the address stays, a successor finds that out and waits

@@ -50,15 +50,15 @@ func (w *worker) release() error {
 	ctx, cancel := w.h.cleanupContext()
 	defer cancel()
 	task, last := v1.TaskOf(w.name), true
+	w.h.shares.Forget(w.name)
 	w.h.mu.Lock()
-	w.shares, w.adopted = nil, false
 	for name, other := range w.h.workers {
 		if p := other.state.Phase; v1.TaskOf(name) == task && (p == host.Creating || p == host.Running || p == host.Stopping) {
 			last = false
 		}
 	}
 	w.h.mu.Unlock()
-	err := errors.Join(w.h.endLease(w.name), w.detachNetwork(ctx))
+	err := errors.Join(w.h.shares.EndLease(w.name), w.detachNetwork(ctx))
 	if last {
 		err = errors.Join(err, os.RemoveAll(w.h.paths.TaskEmptyDirs(task, w.rec.uid)))
 	}

@@ -25,6 +25,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/embedded"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
+	"warren.io/warren/runtime/host/containerd/internal/taskshares"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/sources"
@@ -103,11 +104,11 @@ type Host struct {
 	*table
 	*imageStore
 	*limits
-	*servers
 	*taskVolumes
 	*resolvConfs
 	taskLogs
 	host.TaskExec
+	shares  *taskshares.Supervisor
 	volumes *volumes.Store
 
 	exec        taskexec.Tasks
@@ -243,9 +244,10 @@ func (h *Host) makeParts() {
 	cfg := &h.cfg
 	h.volumes = volumes.Open(cfg.DataDir, h.log.WithName("volumes"))
 	h.volumes.RetryWithRoom, h.volumes.PoolOff = h.room.Retry, cfg.PoolOff
-	h.servers = &servers{env: h.env, table: h.table, sources: h.sources, leasedVolumes: h.admitWriter}
+	h.shares = &taskshares.Supervisor{RunDir: h.paths.Run, Log: h.log, Groups: h.groups, Unit: h.service,
+		Sources: h.sources, Volumes: h.volumes, Tasks: h.list, Emit: h.emit, OnChange: cfg.OnChange}
 	h.taskVolumes = taskvolumes.New(h.ctx, h.volumes, taskvolumes.Config{NodeName: cfg.NodeName, Log: h.log,
-		Groups: h.groups, Leases: h.leases(), Tasks: h.list, Emit: h.emit, Go: h.background.Go, SignalStop: h.signalStop})
+		Groups: h.groups, Leases: h.shares.Leases(), Tasks: h.list, Emit: h.emit, Go: h.background.Go, SignalStop: h.signalStop})
 	h.short = h.newShortages()
 }
 

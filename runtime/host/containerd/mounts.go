@@ -21,6 +21,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/taskexec"
+	"warren.io/warren/runtime/host/shares"
 	"warren.io/warren/runtime/nodesettings"
 )
 
@@ -51,7 +52,7 @@ func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, root
 		m.list = append(m.list, files...)
 	}
 	if err == nil {
-		err = h.bindShares(ctx, m, t, usr)
+		err = h.shares.Open(ctx, t, usr, m.bindShare)
 	}
 	if err == nil {
 		err = h.mountVolumes(m, t, func(x *v1.Mount, dir string) error { return h.fillVolume(ctx, t, x, usr, rootfs, dir) })
@@ -67,6 +68,24 @@ func (h *Host) makeMounts(ctx context.Context, t host.Task, usr specs.User, root
 		return nil, err
 	}
 	return m, nil
+}
+
+// keep takes over the open source of a mount, and returns its path.
+func (m *taskMounts) keep(f *os.File, of *v1.Mount) (string, error) {
+	file := hostFile{f, of.Target()}
+	m.files = append(m.files, file)
+	return file.source()
+}
+
+func (m *taskMounts) bindShare(of *v1.Mount, f *os.File) error {
+	from, err := m.keep(f, of)
+	if err != nil {
+		return err
+	}
+	bind := runtimespec.Bind(from, of.Target(), runtimespec.Access(of.ReadOnly))
+	bind.Options = append(bind.Options, shares.BindOptions(of.Share.Options)...)
+	m.list = append(m.list, bind)
+	return nil
 }
 
 // hostFile is a file or directory of this machine that a task mounts.
@@ -93,9 +112,7 @@ func (e *env) mountHostPaths(made *taskMounts, t host.Task) error {
 		if err != nil {
 			return err
 		}
-		file := hostFile{f, m.Target()}
-		made.files = append(made.files, file)
-		from, err := file.source()
+		from, err := made.keep(f, m)
 		if err != nil {
 			return err
 		}

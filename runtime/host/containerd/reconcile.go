@@ -26,7 +26,6 @@ type table struct {
 	desiredChanged chan struct{}     // closed and replaced when a desired task changes
 	rejoined       chan struct{}     // from LeaveNetwork until RejoinNetwork, which closes it
 	frozen         bool              // StopAll was called
-	silentShares   []host.Share      // whose servers do not answer
 	deviceWatch    sync.Once         // starts with the first task that has devices
 	diskFault      v1.DiskFault      // see SetDiskFault
 	locksChanged   chan struct{}     // see UpdateLocksChanged
@@ -116,7 +115,7 @@ func (h *Host) Observe(context.Context) ([]host.State, error) {
 			continue
 		}
 		state.UpdateLock = w.updateLockState()
-		state.Warning = h.warningOf(w)
+		state.Warning = w.warning()
 		state.ChangedFiles = state.Phase == host.Running && w.changedFiles.Load()
 		state.Hold = h.short.Hold(state)
 		states = append(states, state)

@@ -67,7 +67,7 @@ func TestShares(t *testing.T) {
 	w.awaitPhase("c", host.Running)
 	w.set()
 	w.awaitNone()
-	w.host.shareTable().Prune(w.host.usesShare)
+	w.host.shares.Table().Prune(w.host.shares.InUse)
 	w.until("nothing is mounted any more", func() bool {
 		entries, err := os.ReadDir(dir)
 		return err == nil && len(entries) == 0
@@ -106,7 +106,7 @@ func TestLease(t *testing.T) {
 	}
 	at := leases.BootTime()
 	w.until("its lease was renewed", func() bool {
-		l, _ := w.host.leases().Get("db")
+		l, _ := w.host.shares.Leases().Get("db")
 		return l.Until > at+length+time.Second
 	})
 	end()

@@ -80,12 +80,10 @@ func (c *container) needsOwnShim(want host.Task, spec *specs.Spec) bool {
 	if want.Template.HostPID || want.Namespaces.PID { // its shim kills what is left of it, and has to wait for that
 		return true
 	}
-	if _, leased := c.h.leases().Get(c.name); leased { // nothing may delay its end
+	if _, leased := c.h.shares.Leases().Get(c.name); leased { // nothing may delay its end
 		return true
 	}
-	c.h.mu.Lock()
-	defer c.h.mu.Unlock()
-	mayBlockInKernel := len(c.h.workers[c.name].shares) > 0 || len(want.Template.Devices) > 0
+	mayBlockInKernel := c.h.shares.HasShares(c.name) || len(want.Template.Devices) > 0
 	return mayBlockInKernel || spec.Process.Terminal
 }
 

@@ -109,7 +109,7 @@ func (h *Host) Release(ctx context.Context) error {
 	if err := h.StopAll(ctx); err != nil {
 		return errors.Join(err, h.Close())
 	}
-	return errors.Join(h.shareTable().Close(), h.Close(), h.groups.RemoveAll(), h.appArmor.Unload())
+	return errors.Join(h.shares.Table().Close(), h.Close(), h.groups.RemoveAll(), h.appArmor.Unload())
 }
 
 // Reset removes every trace of this node's containers: tasks, without a grace period, images, root file systems, logs, programs, control groups and
@@ -131,12 +131,12 @@ func (h *Host) reset(ctx context.Context) error {
 	if h.cfg.Socket != "" { // otherwise all of containerd is deleted
 		errs = append(errs, h.imageStore.RemoveAll(ctx), h.client.NamespaceService().Delete(h.scoped(ctx), h.namespace))
 	}
-	if err := h.shareTable().Close(); err != nil { // before anything is removed
+	if err := h.shares.Table().Close(); err != nil { // before anything is removed
 		return fmt.Errorf("unmount shares: %w", err)
 	}
 	errs = append(errs, h.Close(), h.groups.RemoveAll(), h.appArmor.Unload())
 	p := h.paths
-	dirs := []string{p.ContainerdState, p.ContainerdRoot, p.Bin, p.Logs, p.Tasks, p.Commands, p.Secrets, p.Runc, p.ShimSockets, h.leasesDir()}
+	dirs := []string{p.ContainerdState, p.ContainerdRoot, p.Bin, p.Logs, p.Tasks, p.Commands, p.Secrets, p.Runc, p.ShimSockets, h.shares.LeasesDir()}
 	dirs = append(dirs, p.SharedSockets, p.BinCopies)
 	if p.ShortRun != "" {
 		dirs = append(dirs, p.ShortRun)

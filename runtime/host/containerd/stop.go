@@ -62,7 +62,7 @@ func (w *worker) outcomeOf(e exitStatus) outcome {
 		o.oomKilled, o.reason, o.message = true, host.ReasonOOMKilled, "killed "+w.h.short.KillCause(w.runningState())
 	case w.diedWithOwner(e):
 		o.reason, o.message = host.ReasonNamespaceLost, "killed with "+w.rec.pidOf+", whose PID namespace it shared"
-	case w.leaseExpired(e):
+	case w.h.shares.LeaseExpired(w.name, e.code):
 		o.reason, o.message = host.ReasonLost, "managers no longer confirmed that it may write"
 	}
 	w.blameShortage(&o)
@@ -74,7 +74,7 @@ func (w *worker) complete() {
 	w.unstarted, w.leftovers = false, true
 	w.cancelProbes()
 	w.measureExit()
-	if err := w.h.unmountExclusive(w.name); err != nil { // the leader may take an ended attempt for the last one
+	if err := w.h.shares.UnmountExclusive(w.name); err != nil { // the leader may take an ended attempt for the last one
 		w.h.log.Error(err, "a task has exited, and some of its writes have not reached its file server", "task", w.name)
 	}
 	w.publishResult()
@@ -355,7 +355,7 @@ func (c *container) removeAll(leftovers, failed bool) error {
 			return err
 		}
 	}
-	if err := c.h.endLease(c.name); err != nil {
+	if err := c.h.shares.EndLease(c.name); err != nil {
 		return err
 	}
 	err := c.h.room.Retry(func() error { return c.h.client.ContainerService().Delete(ctx, c.name) })

@@ -3,21 +3,21 @@ package containerd
 import (
 	"context"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/taskshares"
 	"warren.io/warren/runtime/host/internal/eviction"
 )
 
 // hostRunning returns a host with one running task, which calls changed with the task's warning after each change.
 func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) (*Host, *worker) {
 	t.Helper()
-	w := &worker{want: task, adopted: true, state: host.State{Phase: host.Running}}
+	w := &worker{want: task, state: host.State{Phase: host.Running}}
 	h := &Host{env: &env{}, table: newTable(), short: &eviction.Supervisor{}}
-	h.servers = &servers{env: h.env, table: h.table}
+	w.h, h.shares = h, &taskshares.Supervisor{}
 	h.ready = true
 	h.workers[task.Name] = w
 	h.cfg.OnEvent = func(host.Event) {}
@@ -29,22 +29,6 @@ func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) (*
 		changed(states[0].Warning)
 	}
 	return h, w
-}
-
-func TestWarningLastsUntilAllServersAnswer(t *testing.T) {
-	media, films := host.Share{ID: "1", Source: "nas:/media"}, host.Share{ID: "2", Source: "//pc/films"}
-	mounts := []v1.Mount{{Share: &v1.Share{Source: media.Source}}, {Share: &v1.Share{Source: films.Source}}}
-	var sources []string
-	h, _ := hostRunning(t, &host.Task{Template: v1.TaskTemplate{Mounts: mounts}}, func(w v1.TaskWarning) {
-		source, _, _ := strings.Cut(w.Message, " ")
-		sources = append(sources, source)
-	})
-	for _, silent := range [][]host.Share{{media, films}, {media, films}, {films}, {{ID: "3", Source: "nas:/other"}}} {
-		h.setSilentShares(silent)
-	}
-	if want := []string{media.Source, films.Source, ""}; !slices.Equal(sources, want) {
-		t.Errorf("warnings are about %q, want %q", sources, want)
-	}
 }
 
 func TestWarningAboutFilesIsWithdrawn(t *testing.T) {

@@ -37,8 +37,6 @@ type worker struct {
 	state            host.State
 	network          networkUse
 	failedBeforeStop bool               // see hasFailed
-	shares           []string           // the shares of the running attempt, by ID
-	adopted          bool               // an earlier run has started the running attempt
 	filesProblem     string             // why the running attempt lacks the current Secrets or Configs
 	interrupt        context.CancelFunc // ends the pull or the pause in progress
 	standing         host.Standing
@@ -181,6 +179,7 @@ func (w *worker) retire() bool {
 	if gone {
 		delete(w.h.workers, w.name)
 		w.h.short.Forget(w.name)
+		w.h.shares.Forget(w.name)
 	}
 	w.h.mu.Unlock()
 	if gone {
@@ -230,9 +229,7 @@ func (w *worker) cleanUp() bool {
 func (w *worker) startAttempt(want host.Task) {
 	last := w.rec
 	w.rec = newRecord(w.h.cfg.Cluster, want)
-	w.h.mu.Lock()
-	w.shares, w.adopted = nil, false
-	w.h.mu.Unlock()
+	w.h.shares.Forget(w.name)
 	if last != nil {
 		w.rec.address = last.address
 	}
