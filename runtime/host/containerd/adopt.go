@@ -1,21 +1,16 @@
 package containerd
 
 import (
-	"cmp"
-	"context"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/containerd/containerd/api/services/tasks/v1"
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/core/containers"
-	"github.com/containerd/errdefs"
-	"github.com/containerd/errdefs/pkg/errgrpc"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
 )
@@ -69,7 +64,7 @@ func (h *Host) adopt() error {
 	ctx, cancel := h.cleanupContext()
 	defer cancel()
 	if h.daemon != nil { // otherwise they are children of that containerd
-		h.shims.killStrays()
+		h.shims.KillStrays()
 	}
 	there, err := h.client.ContainerService().List(ctx)
 	if err != nil {
@@ -82,7 +77,7 @@ func (h *Host) adopt() error {
 	if err != nil {
 		return err
 	}
-	procs, err := h.processes(ctx, there)
+	procs, err := h.shims.Statuses(ctx, there)
 	if err != nil {
 		return err
 	}
@@ -94,45 +89,6 @@ func (h *Host) adopt() error {
 		h.adoptContainer(c, procs[i], networks)
 	}
 	return nil
-}
-
-// processes returns the process of each container, or nil where there is none.
-func (h *Host) processes(ctx context.Context, all []containers.Container) ([]*tasktypes.Process, error) {
-	list, err := h.client.TaskService().List(ctx, &tasks.ListTasksRequest{})
-	if err != nil && !errdefs.IsNotFound(errgrpc.ToNative(err)) { // the namespace, before the first container
-		return nil, errgrpc.ToNative(err)
-	}
-	listed := map[string]*tasktypes.Process{}
-	for _, p := range list.GetTasks() {
-		listed[p.ID] = p
-	}
-	procs := make([]*tasktypes.Process, len(all))
-	errs := make([]error, len(all))
-	var queries sync.WaitGroup
-	for i, c := range all {
-		// A task whose shim took more than two seconds to answer is omitted, or has no status.
-		if procs[i] = listed[c.ID]; procs[i].GetStatus() == tasktypes.Status_UNKNOWN {
-			queries.Go(func() { procs[i], errs[i] = h.awaitProcess(c.ID) })
-		}
-	}
-	queries.Wait()
-	return procs, cmp.Or(errs...)
-}
-
-// awaitProcess asks for the process of a task until its status is known, it is gone, or its shim counts as hung.
-func (h *Host) awaitProcess(task string) (*tasktypes.Process, error) {
-	deadline := time.Now().Add(hungTimeout)
-	for tries := 1; ; tries++ {
-		p, err := h.process(task)
-		if h.daemon == nil && errdefs.IsUnavailable(err) {
-			return nil, err // an existing containerd is down, which says nothing about the task
-		}
-		answered := errdefs.IsNotFound(err) || p.GetStatus() != tasktypes.Status_UNKNOWN
-		hung := time.Now().After(deadline)
-		if answered || hung || !delay.Sleep(h.ctx, delay.JitteredBackoff(tries, 50*time.Millisecond, 2*time.Second)) {
-			return p, h.ctx.Err()
-		}
-	}
 }
 
 func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, networks []string) {
@@ -184,7 +140,7 @@ func (w *worker) adopt(p *tasktypes.Process) {
 	case p.Status == tasktypes.Status_STOPPED:
 		w.recordExit(exitStatus{code: int(p.ExitStatus), at: p.ExitedAt.AsTime()})
 	case p.Status == tasktypes.Status_UNKNOWN:
-		w.markLost(errShimHung)
+		w.markLost(shims.ErrHung)
 	default:
 		w.adoptRunning(p)
 	}

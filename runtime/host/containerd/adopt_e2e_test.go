@@ -22,6 +22,8 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/programs"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/layout"
 )
 
@@ -170,9 +172,9 @@ func TestShimKilled(t *testing.T) {
 	w.set(replica("a", 1), replica("b", 2))
 	w.await("both run", allIn(host.Running, 2))
 	states, _ := w.host.Observe(bg())
-	for _, p := range w.host.shims.running() {
-		if p.task == "a" {
-			_ = syscall.Kill(p.pid, syscall.SIGKILL)
+	for _, p := range w.host.shims.Running() {
+		if p.Task == "a" {
+			_ = syscall.Kill(p.PID, syscall.SIGKILL)
 		}
 	}
 	if s := w.awaitPhase("a", host.Exited); s.Reason != host.ReasonLost {
@@ -204,9 +206,9 @@ func TestAllKilledWhileDown(t *testing.T) {
 	w.set(task("a", "sleep"), task("b", "sleep"))
 	w.await("both run", allIn(host.Running, 2))
 	w.close()
-	left := shims{&env{namespace: "warren", paths: mustPaths(t, w)}}
-	for _, p := range left.running() {
-		_ = syscall.Kill(p.pid, syscall.SIGKILL)
+	left := &shims.Set{Namespace: "warren", Paths: mustPaths(t, w)}
+	for _, p := range left.Running() {
+		_ = syscall.Kill(p.PID, syscall.SIGKILL)
 	}
 	w.open()
 	for _, name := range []string{"a", "b"} {
@@ -231,15 +233,15 @@ func mustPaths(t *testing.T, w *harness) layout.Paths {
 // reboot does what a power cut does: processes and everything below RUN are gone, the rest is as it was.
 func (w *harness) reboot() {
 	w.t.Helper()
-	left := shims{&env{namespace: "warren", paths: w.host.paths}}
+	left := &shims.Set{Namespace: "warren", Paths: w.host.paths}
 	w.close()
-	running := left.running()
+	running := left.Running()
 	for _, s := range running {
-		_ = syscall.Kill(s.pid, syscall.SIGKILL)
+		_ = syscall.Kill(s.PID, syscall.SIGKILL)
 	}
 	// The containerd of before sees that, as it is in this process, and must not clean up after the next one has begun.
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && slices.ContainsFunc(running, func(s taskShim) bool {
-		_, err := os.Stat(left.bundles(s.task)[0])
+	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && slices.ContainsFunc(running, func(s shims.TaskShim) bool {
+		_, err := os.Stat(left.Bundles(s.Task)[0])
 		return err == nil
 	}); time.Sleep(5 * time.Millisecond) {
 	}
@@ -424,7 +426,7 @@ func TestKillAtRandomMoments(t *testing.T) {
 		return allIn(host.Running, 2)(s) && s[0].Attempt == a.Attempt && s[1].Attempt == b.Attempt
 	})
 	w.awaitNoOrphans()
-	if n := len(w.host.shims.running()); n != 2 {
+	if n := len(w.host.shims.Running()); n != 2 {
 		t.Errorf("%d shims", n)
 	}
 	w.set()
@@ -434,10 +436,10 @@ func TestKillAtRandomMoments(t *testing.T) {
 
 // killSome kills shims and tasks' processes, each with some chance.
 func killSome(rnd *rand.Rand, p layout.Paths, cgroup string) {
-	left := shims{&env{namespace: "warren", paths: p}}
-	for _, s := range left.running() {
+	left := &shims.Set{Namespace: "warren", Paths: p}
+	for _, s := range left.Running() {
 		if rnd.IntN(4) == 0 {
-			_ = syscall.Kill(s.pid, syscall.SIGKILL)
+			_ = syscall.Kill(s.PID, syscall.SIGKILL)
 		}
 	}
 	pids, _ := cgroups.PIDs(cgroup)
@@ -511,9 +513,9 @@ func TestNewVersionOfPrograms(t *testing.T) {
 	w.set(task("a", "sleep"), task("b", "sleep"))
 	before := w.await("both run", allIn(host.Running, 2))
 	old := w.host.programs
-	next := programs{dir: filepath.Join(w.host.paths.Bin, "next")}
-	next.shim, next.runc = filepath.Join(next.dir, "shim"), filepath.Join(next.dir, "runc")
-	if out, err := exec.Command("cp", "-a", old.dir, next.dir).CombinedOutput(); err != nil {
+	next := programs.Paths{Dir: filepath.Join(w.host.paths.Bin, "next")}
+	next.Shim, next.Runc = filepath.Join(next.Dir, "shim"), filepath.Join(next.Dir, "runc")
+	if out, err := exec.Command("cp", "-a", old.Dir, next.Dir).CombinedOutput(); err != nil {
 		t.Fatalf("%s %v", out, err)
 	}
 	w.close()
@@ -525,21 +527,21 @@ func TestNewVersionOfPrograms(t *testing.T) {
 		t.Error("the other task was restarted")
 	}
 	exes := map[string]string{}
-	for _, p := range w.host.shims.running() {
-		exes[p.task] = p.exe
+	for _, p := range w.host.shims.Running() {
+		exes[p.Task] = p.Exe
 	}
-	if exes["a"] != next.shim || exes["b"] != old.shim {
+	if exes["a"] != next.Shim || exes["b"] != old.Shim {
 		t.Errorf("%v", exes)
 	}
 	w.host.sweep()
-	if _, err := os.Stat(old.shim); err != nil {
+	if _, err := os.Stat(old.Shim); err != nil {
 		t.Error("programs in use were removed")
 	}
 	w.set(again)
 	w.await("b is gone", func(s []host.State) bool { return len(s) == 1 })
 	w.until("unused programs are removed", func() bool { // its shim may need a moment to end
 		w.host.sweep()
-		_, err := os.Stat(old.shim)
+		_, err := os.Stat(old.Shim)
 		return err != nil
 	})
 }
@@ -578,7 +580,7 @@ func TestRunDirectoryRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("stopped within %s", time.Since(began))
-	if left := w.host.shims.running(); len(left) > 0 {
+	if left := w.host.shims.Running(); len(left) > 0 {
 		t.Errorf("shims are left: %+v", left)
 	}
 }

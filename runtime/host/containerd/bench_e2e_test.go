@@ -64,8 +64,8 @@ func TestStartLatency(t *testing.T) {
 
 func (w *harness) shimPSS() float64 {
 	total, n := 0.0, 0
-	for _, p := range w.host.shims.all() {
-		data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", p.pid))
+	for _, p := range w.host.shims.All() {
+		data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", p.PID))
 		for line := range strings.Lines(string(data)) {
 			var kb float64
 			if k, _ := fmt.Sscanf(line, "Pss: %f kB", &kb); k == 1 {
@@ -136,7 +136,7 @@ func (p *plain) start(id string) time.Duration {
 
 func (p *plain) begin(id string) (client.Task, error) {
 	c, err := p.client.NewContainer(p.ctx, id, client.WithNewSnapshot(id, p.image), client.WithSnapshotter(images.Snapshotter),
-		client.WithRuntime(p.w.host.programs.shim, &options.Options{BinaryName: p.w.host.programs.runc, Root: p.w.host.paths.Runc}),
+		client.WithRuntime(p.w.host.programs.Shim, &options.Options{BinaryName: p.w.host.programs.Runc, Root: p.w.host.paths.Runc}),
 		client.WithNewSpec(oci.WithImageConfig(p.image), oci.WithProcessArgs("/prog", "sleep"), seccomp.WithDefaultProfile()))
 	if err != nil {
 		return nil, err

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,8 +16,6 @@ import (
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/mount"
-	"github.com/containerd/errdefs"
-	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/typeurl/v2"
 	"github.com/moby/sys/signal"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -26,9 +23,9 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/internal/fulldisk"
-	"warren.io/warren/runtime/internal/delay"
 )
 
 // container has what containerd and the machine have of a task. Only its worker uses it.
@@ -69,8 +66,10 @@ func (c *container) create(want host.Task, img *images.Image) error {
 		return err
 	}
 	c.supervision = supervision{}
-	c.h.hung.forget(c.name)
-	c.assignShim(want, spec)
+	c.h.shims.Forget(c.name)
+	if !c.needsOwnShim(want, spec) {
+		c.h.shims.Assign(want, spec, c.h.programs.Shim)
+	}
 	if err := c.putContainer(ctx, want, img.Name, spec); err != nil {
 		return err
 	}
@@ -143,7 +142,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	spec, err := runtimespec.Build(runtimespec.Input{
 		Task: want, Image: img.Config, User: usr, Attachment: network, Node: c.h.cfg.NodeName, Cgroup: c.h.groups.NewGroup(c.name),
 		Files: c.h.paths.TaskFiles(c.name), Secrets: c.h.sources.Path(c.name), SecretEnv: secretEnv, SecretArgs: secretArgs,
-		Init: c.h.programs.init, Mounts: made.list,
+		Init: c.h.programs.Init, Mounts: made.list,
 		Support: c.h.support, AppArmor: c.h.appArmor.Load(), Limits: runtimespec.ReadProcessLimits(),
 	})
 	if err == nil && c.h.cfg.EvictionOff {
@@ -220,13 +219,13 @@ func (c *container) putContainer(ctx context.Context, want host.Task, image stri
 	if err != nil {
 		return fmt.Errorf("write specification: %w", err)
 	}
-	runc, err := typeurl.MarshalAny(&options.Options{BinaryName: c.h.programs.runc, Root: c.h.paths.Runc, ShimCgroup: c.h.shimGroup()})
+	runc, err := typeurl.MarshalAny(&options.Options{BinaryName: c.h.programs.Runc, Root: c.h.paths.Runc, ShimCgroup: c.h.shims.Group()})
 	if err != nil {
 		return fmt.Errorf("write runtime options: %w", err)
 	}
 	next := containers.Container{
 		ID: c.name, Image: image, Labels: c.rec.labels(want.Labels), Spec: data, Snapshotter: images.Snapshotter, SnapshotKey: c.snapshotKey(),
-		Runtime: containers.RuntimeInfo{Name: c.h.programs.shim, Options: runc},
+		Runtime: containers.RuntimeInfo{Name: c.h.programs.Shim, Options: runc},
 	}
 	if err := c.h.copyRecord(next); err != nil {
 		return fmt.Errorf("copy the container's record: %w", err)
@@ -265,13 +264,13 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 	for _, m := range rootfs {
 		request.Rootfs = append(request.Rootfs, &types.Mount{Type: m.Type, Source: m.Source, Target: m.Target, Options: m.Options})
 	}
-	defer c.h.shims.checkIfSlow(c.name)()
-	pid, err := c.createTask(ctx, request)
+	defer c.h.shims.CheckIfSlow(c.name)()
+	pid, err := c.h.shims.Create(ctx, request)
 	if err != nil {
 		if ctx.Err() != nil { // a shared shim may still be at work on it
-			c.h.shimPool.retire(c.name)
+			c.h.shims.Retire(c.name)
 		}
-		return startError(err)
+		return shims.StartError(err)
 	}
 	made := host.State{Name: c.name, PID: pid}
 	for _, f := range files {
@@ -280,62 +279,23 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 		}
 	}
 	if err := c.h.exec.CheckProgram(made, process); err != nil {
-		return commandError(err.Error())
+		return shims.CommandError(err.Error())
 	}
 	if err := c.checkNotForced(); err != nil {
 		return err
 	}
-	if err := c.h.shares.GuardLease(&want, pid, c.h.programs.shim); err != nil {
+	if err := c.h.shares.GuardLease(&want, pid, c.h.programs.Shim); err != nil {
 		return err
 	}
 	c.awaitExit(pid)
 	r, err := c.h.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: c.name})
 	if err != nil {
 		c.exit = nil
-		return startError(err)
+		return shims.StartError(err)
 	}
 	c.pid = int(r.Pid)
 	c.rec.started = time.Now()
 	return nil
-}
-
-// createTask waits while containerd is still removing an earlier task of that name, after its shim was killed.
-func (c *container) createTask(ctx context.Context, r *tasks.CreateTaskRequest) (pid int, err error) {
-	for tries := 1; ; tries++ {
-		made, err := c.h.client.TaskService().Create(ctx, r)
-		if !errdefs.IsAlreadyExists(errgrpc.ToNative(err)) || tries > 10 {
-			return int(made.GetPid()), err
-		}
-		if !delay.Sleep(ctx, delay.JitteredBackoff(tries, 20*time.Millisecond, 2*time.Second)) {
-			return 0, ctx.Err()
-		}
-	}
-}
-
-// rlimitNames are in the order of the kernel's numbers.
-var rlimitNames = strings.Fields("cpu fsize data stack core rss nproc nofile memlock as locks sigpending msgqueue nice rtprio rttime")
-
-// startError tells a task that can never run from a start that has failed.
-func startError(err error) error {
-	text := errgrpc.ToNative(err).Error()
-	for _, cause := range []string{
-		"executable file not found", "no such file or directory", "permission denied", "is a directory", "exec format error",
-	} {
-		if strings.Contains(text, "exec: ") && strings.HasSuffix(text, cause) || strings.HasSuffix(text, "executable file not found in $PATH") ||
-			strings.HasSuffix(text, "exec format error") && !strings.Contains(text, "start shim") { // which is ours
-			_, short, _ := strings.Cut(text, "error during container init: ")
-			return commandError(cmp.Or(short, text))
-		}
-	}
-	if err := runtimespec.SysctlError(text); err != nil {
-		return err
-	}
-	if _, kind, found := strings.Cut(text, "error setting rlimit type "); found && strings.HasSuffix(kind, ": operation not permitted") {
-		number, _ := strconv.Atoi(strings.TrimSuffix(kind, ": operation not permitted"))
-		return fmt.Errorf("%w: ulimits.%s exceeds what this node can grant: warren itself has a lower limit there, or the kernel allows less (sysctl fs.nr_open)",
-			errInvalid, rlimitNames[number%len(rlimitNames)])
-	}
-	return fmt.Errorf("start container: %s", text)
 }
 
 // prepareFiles makes the directories of the task before it has a container. A marker says that there is none yet.
@@ -373,4 +333,19 @@ func (e *env) writeHosts(t host.Task, network host.Attachment) error {
 		}
 	}
 	return nil
+}
+
+// needsOwnShim reports whether a container must not depend on others, or could hold them up.
+func (c *container) needsOwnShim(want host.Task, spec *specs.Spec) bool {
+	if c.h.cfg.Socket != "" { // the shims and bundles of an existing containerd are not ours
+		return true
+	}
+	if want.Template.HostPID || want.Namespaces.PID { // its shim kills what is left of it, and has to wait for that
+		return true
+	}
+	if _, leased := c.h.shares.Leases().Get(c.name); leased { // nothing may delay its end
+		return true
+	}
+	mayBlockInKernel := c.h.shares.HasShares(c.name) || len(want.Template.Devices) > 0
+	return mayBlockInKernel || spec.Process.Terminal
 }

@@ -15,6 +15,8 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/containerd/internal/graceful"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/layout"
 	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/host/systemd"
@@ -24,7 +26,7 @@ import (
 
 const (
 	// signalTimeout is how long a worker has to send the stop signal during a fault.
-	signalTimeout = handlerTimeout + time.Second
+	signalTimeout = graceful.HandlerTimeout + time.Second
 	// removalTimeout is how long a worker has to remove a stopped container from a faulty disk.
 	removalTimeout = 3 * time.Second
 	// resultTimeout is how long the disk may delay the news that a process has ended.
@@ -216,45 +218,13 @@ func StopProcesses(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	s := shims{&env{cfg: cfg, paths: p, namespace: embeddedNamespace, groups: groups}}
+	e := &env{paths: p}
+	s := &shims.Set{Paths: p, Namespace: embeddedNamespace, Groups: groups, StopSettings: e.stopSettings}
 	errs := make([]error, len(names))
-	turns := make([]stopTurn, len(names))
+	turns := make([]graceful.Turn, len(names))
 	for i, name := range names {
-		turns[i] = s.stopTurnOf(name)
+		turns[i] = e.stopTurnOf(name)
 	}
-	stopInTurns(ctx, turns, func(i int) { errs[i] = s.stopGroup(ctx, names[i]) })
+	graceful.StopInTurns(ctx, turns, func(i int) { errs[i] = s.StopGroup(ctx, names[i]) })
 	return errors.Join(errs...)
-}
-
-// stopGroup stops the processes of a container, and then kills or leaves its shim.
-// Otherwise the exit code would pass for a result.
-func (s shims) stopGroup(ctx context.Context, name string) error {
-	group := s.groups.Group(name)
-	pids, err := cgroups.PIDs(group)
-	if err != nil {
-		return err
-	}
-	sig, grace := s.stopSettings(name)
-	var parents []int
-	for _, pid := range pids {
-		parent := proc.Stat(pid).PPID
-		if !slices.Contains(pids, parent) { // the first process passes the signal on
-			parents = append(parents, parent)
-			_ = syscall.Kill(pid, sig)
-		}
-	}
-	proc.AwaitEmpty(ctx, group, grace)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	err = cgroups.Kill(group)
-	if len(pids) > 0 {
-		err = errors.Join(err, s.abandon(name))
-	}
-	for _, p := range processes() {
-		if slices.Contains(parents, p.pid) && p.argument("-id") == name {
-			_ = syscall.Kill(p.pid, syscall.SIGKILL)
-		}
-	}
-	return err
 }

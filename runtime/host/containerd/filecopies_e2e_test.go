@@ -33,7 +33,7 @@ func TestTasksSeeNoFileOfOursOnXFS(t *testing.T) {
 	})
 	w.open()
 	// A file takes the place of the copy's directory.
-	blocked := filepath.Dir(w.host.programs.runc)
+	blocked := filepath.Dir(w.host.programs.Runc)
 	w.close()
 	if err := errors.Join(os.RemoveAll(blocked), os.WriteFile(blocked, nil, 0o600)); err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestTasksSeeNoFileOfOursOnXFS(t *testing.T) {
 	w.close()
 	w.open()
 
-	files := []string{process + "/exe", w.host.programs.runc}
+	files := []string{process + "/exe", w.host.programs.Runc}
 	if _, err := os.Stat("/etc/localtime"); err == nil {
 		files = append(files, process+"/root/zone")
 	}

@@ -16,6 +16,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/containerd/sources"
 	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
@@ -111,7 +112,7 @@ func (f *fileUpdater) signal(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	f.h.awaitHandler(ctx, f.task, sig)
+	graceful.AwaitHandler(ctx, f.h.shutdown.now, f.task, sig)
 	_, err = f.h.client.TaskService().Kill(ctx, &tasks.KillRequest{ContainerID: f.task.Name, Signal: uint32(sig)})
 	if err = errgrpc.ToNative(err); err != nil {
 		return fmt.Errorf("send %s: %w", name, err)

@@ -5,6 +5,7 @@ package containerd
 import (
 	"context"
 	"crypto/sha256"
+	"embed"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ import (
 	"warren.io/warren/runtime/host/containerd/embedded"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
+	"warren.io/warren/runtime/host/containerd/internal/programs"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/internal/taskshares"
 	"warren.io/warren/runtime/host/containerd/registry"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
@@ -113,9 +116,9 @@ type Host struct {
 
 	exec        taskexec.Tasks
 	sources     sources.Store
-	shims       shims
+	shims       *shims.Set
 	appArmor    runtimespec.AppArmor
-	programs    programs
+	programs    programs.Paths
 	runcCopyErr error
 	daemon      *embedded.Daemon // nil with an existing containerd
 	cancel      context.CancelFunc
@@ -149,8 +152,6 @@ type env struct {
 	room       fulldisk.Lender
 	crash      *images.CrashMarker
 	logs       *logstore.Store
-	shimPool   shimPool
-	hung       hungShims
 	roots      rootPool
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
 
@@ -208,7 +209,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	life, cancel := context.WithCancel(namespaces.WithNamespace(context.WithoutCancel(ctx), e.namespace))
 	e.ctx = life
 	e.room = fulldisk.Lender{Reserve: cfg.Reserve, ContainerdRoot: p.ContainerdRoot}
-	h := &Host{env: e, table: newTable(), cancel: cancel, shims: shims{e}, taskLogs: taskLogs{e}, resolvConfs: &resolvConfs{env: e},
+	h := &Host{env: e, table: newTable(), cancel: cancel, taskLogs: taskLogs{e}, resolvConfs: &resolvConfs{env: e},
 		limits:   &limits{env: e, service: service, support: cgroups.ReadSupport("/"), reserved: -1},
 		appArmor: runtimespec.AppArmor{Name: "warren-" + cfg.Instance, Log: cfg.Log},
 		sources:  sources.Store{Dir: p.Secrets, Node: cfg.NodeName, Decrypt: cfg.Decrypt},
@@ -248,6 +249,9 @@ func (h *Host) makeParts() {
 		Sources: h.sources, Volumes: h.volumes, Tasks: h.list, Emit: h.emit, OnChange: cfg.OnChange}
 	h.taskVolumes = taskvolumes.New(h.ctx, h.volumes, taskvolumes.Config{NodeName: cfg.NodeName, Log: h.log,
 		Groups: h.groups, Leases: h.shares.Leases(), Tasks: h.list, Emit: h.emit, Go: h.background.Go, SignalStop: h.signalStop})
+	h.shims = &shims.Set{Ctx: h.ctx, Log: h.log, Paths: h.paths, Namespace: h.namespace, External: cfg.Socket,
+		Groups: h.groups, Unified: h.support.Unified, Unit: h.service, Emit: h.emit, StopSettings: h.stopSettings,
+		IsOfThisBoot: func(name string) bool { return h.copiedLabels(name)[labelBoot] == images.BootID() }}
 	h.short = h.newShortages()
 }
 
@@ -263,11 +267,11 @@ func (h *Host) start(ctx context.Context) error {
 	}
 	from.OnReceived = func(bytes int) { h.cfg.OnMeasurement(host.Measurement{Kind: host.ImageBytes, Bytes: int64(bytes)}) }
 	h.crash = images.OpenCrashMarker(h.cfg.DataDir, h.log)
-	if h.programs, err = unpack(embeddedAssets, h.paths.Bin, h.crash.MachineCrashed()); err != nil {
+	if h.programs, err = programs.Unpack(embeddedAssets, h.paths.Bin, h.crash.MachineCrashed()); err != nil {
 		return err
 	}
-	if runc, err := runcOffXFS(h.programs, h.paths.BinCopies); err == nil {
-		h.programs.runc = runc
+	if runc, err := programs.RuncOffXFS(h.programs, h.paths.BinCopies); err == nil {
+		h.programs.Runc = runc
 	} else { // a run directory without room for it must not stop all tasks
 		h.runcCopyErr = fmt.Errorf("cannot copy it to %s: %w (try: make room there, and restart warren)",
 			h.paths.BinCopies, err)
@@ -286,10 +290,10 @@ func (h *Host) start(ctx context.Context) error {
 			return fmt.Errorf("connect to containerd at %s: %w", h.cfg.Socket, err)
 		}
 	} else {
-		if err := h.shims.finishRemovals(); err != nil {
+		if err := h.shims.FinishRemovals(); err != nil {
 			return fmt.Errorf("clean up after a killed containerd: %w", err)
 		}
-		h.shims.prepareLoad()
+		h.shims.PrepareLoad()
 		if err := h.repairDatabases(ctx); err != nil {
 			return err
 		}
@@ -301,7 +305,7 @@ func (h *Host) start(ctx context.Context) error {
 		h.client = h.daemon.Client
 		store.ContentDir = filepath.Join(p.ContainerdRoot, "io.containerd.content.v1.content")
 	}
-	store.Client = h.client
+	store.Client, h.shims.Client = h.client, h.client
 	h.imageStore = images.New(h.ctx, store)
 	return nil
 }
@@ -310,7 +314,7 @@ func (h *Host) start(ctx context.Context) error {
 func (h *Host) Close() error {
 	h.cancel()
 	h.background.Wait()
-	h.shimPool.release()
+	h.shims.Close()
 	h.imageStore.Close()
 	if h.daemon != nil {
 		h.daemon.Stop()
@@ -335,3 +339,9 @@ func (h *Host) Version() string {
 	}
 	return "containerd " + version.Version
 }
+
+//go:embed assets
+var embeddedAssets embed.FS
+
+// RuncCopyError returns why runc has to run from XFS, or nil.
+func (h *Host) RuncCopyError() error { return h.runcCopyErr }

@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/eviction"
 	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/machine/shortage"
@@ -88,7 +89,7 @@ func (s *shimScene) add(tasks ...host.Task) (shim int) {
 			return state.Phase == host.Running && state.Reason == "" && len(s.log(t.Name)) > 0
 		})
 	}
-	s.host.shimPool.retire(tasks[0].Name)
+	s.host.shims.Retire(tasks[0].Name)
 	return proc.Stat(s.pids[tasks[0].Name]).PPID
 }
 
@@ -129,7 +130,7 @@ func (w *harness) checkLostShims(want ...string) {
 	w.events.mu.Lock()
 	defer w.events.mu.Unlock()
 	for _, e := range w.events.all {
-		if e.Reason == reasonShimLost {
+		if e.Reason == shims.ReasonLost {
 			tasks = append(tasks, e.Task)
 		}
 	}
@@ -243,7 +244,7 @@ func TestLateShimIsSpared(t *testing.T) {
 	for name, shim := range shims {
 		s.awaitEnd(name, shim)
 	}
-	if err := s.host.shims.killIfHung(shimProcess(t, s.host, shims["blocked"])); err == nil {
+	if err := s.host.shims.KillIfHung(shimProcess(t, s.host, shims["blocked"])); err == nil {
 		t.Error("a shim that waits in the kernel was taken for hung")
 	}
 	thaw()
@@ -260,10 +261,10 @@ func TestLateShimIsSpared(t *testing.T) {
 	s.checkLostShims("forgetful")
 }
 
-func shimProcess(t *testing.T, h *Host, pid int) process {
+func shimProcess(t *testing.T, h *Host, pid int) shims.Process {
 	t.Helper()
-	all := h.shims.all()
-	i := slices.IndexFunc(all, func(p process) bool { return p.pid == pid })
+	all := h.shims.All()
+	i := slices.IndexFunc(all, func(p shims.Process) bool { return p.PID == pid })
 	if i < 0 {
 		t.Fatalf("shim %d is gone", pid)
 	}

@@ -24,20 +24,20 @@ case " $* " in *" create "*) %s; kill -9 $PPID;; esac
 
 func TestShimKilledDuringStart(t *testing.T) {
 	w := newHarness(t)
-	group, runc, record := w.host.groups.Group("a"), w.host.programs.runc, w.host.shims.runcState("a")
+	group, runc, record := w.host.groups.Group("a"), w.host.programs.Runc, w.host.shims.RuncState("a")
 	for left, command := range map[string]string{
 		"process and record": "true",
 		"process":            "rm -r " + record,
 		"record":             fmt.Sprintf("%s --root %s kill a KILL", runc, filepath.Dir(record)),
 	} {
-		w.host.programs.runc = filepath.Join(t.TempDir(), "runc")
-		if err := os.WriteFile(w.host.programs.runc, fmt.Appendf(nil, interruptedRunc, runc, command), 0o755); err != nil {
+		w.host.programs.Runc = filepath.Join(t.TempDir(), "runc")
+		if err := os.WriteFile(w.host.programs.Runc, fmt.Appendf(nil, interruptedRunc, runc, command), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		a := task("a", "sleep")
 		w.set(a)
 		w.awaitPhase("a", host.Failed)
-		w.host.programs.runc = runc
+		w.host.programs.Runc = runc
 		if pids, err := cgroups.PIDs(group); err != nil || len(pids) > 0 {
 			t.Errorf("%s: processes %v are left: %v", left, pids, err)
 		}
@@ -54,14 +54,14 @@ func TestShimKilledDuringStart(t *testing.T) {
 // containerd keeps the bundle of a task if it cannot clean up after its shim, and makes no other of that name.
 func TestBundleLeftBehind(t *testing.T) {
 	w := newHarness(t)
-	if err := os.MkdirAll(w.host.shims.bundles("other")[0], 0o700); err != nil {
+	if err := os.MkdirAll(w.host.shims.Bundles("other")[0], 0o700); err != nil {
 		t.Fatal(err)
 	}
 	a := task("a", "sleep")
 	w.set(a)
 	w.awaitNoOrphans() // the sweep is over, and cannot be what removes the next bundle
 	b := task("b", "sleep")
-	if err := os.Mkdir(w.host.shims.bundles("b")[0], 0o700); err != nil {
+	if err := os.Mkdir(w.host.shims.Bundles("b")[0], 0o700); err != nil {
 		t.Fatal(err)
 	}
 	w.startNext(&b, a)
@@ -82,7 +82,7 @@ func TestRemovalKillsWhatIsInTheGroup(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dirs[0], "cgroup.procs"), []byte(strconv.Itoa(stray.Process.Pid)), 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.host.shims.removeGroup("a"); err != nil {
+	if err := w.host.shims.RemoveGroup("a"); err != nil {
 		t.Fatal(err)
 	}
 	if err := stray.Wait(); err == nil {

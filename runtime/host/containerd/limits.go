@@ -13,7 +13,6 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/internal/chans"
 )
@@ -25,29 +24,6 @@ type limits struct {
 	support  cgroups.Support
 	reserve  sync.Mutex
 	reserved int64 // bytes of memory that service reserves; -1 if that is not known
-}
-
-// shimGroup returns the control group of new shims, "" for that of this process. In version 1 a shim moves only when its task runs.
-func (l *limits) shimGroup() string {
-	group := l.service.SupervisorCgroup()
-	if _, err := os.Stat(cgroups.Mountpoint + group); err != nil || l.cfg.Socket != "" || !l.support.Unified {
-		return "" // a start would fail if the group were missing
-	}
-	return group
-}
-
-// keepShim moves the shim of a process to where it outlives this one. The shims of an existing containerd are not ours.
-func (l *limits) keepShim(pid int) {
-	if shim := proc.Stat(pid).PPID; shim > 1 && l.cfg.Socket == "" {
-		l.service.Adopt(shim)
-	}
-}
-
-// keepSharedShim moves a new shared shim to shimGroup, as containerd does with the others. keepShim tries again.
-func (l *limits) keepSharedShim(pid int) {
-	if group := l.shimGroup(); group != "" {
-		_ = os.WriteFile(cgroups.Mountpoint+group+"/cgroup.procs", []byte(strconv.Itoa(pid)), 0)
-	}
 }
 
 // reserveMemory is called after each start and end of a task.

@@ -69,7 +69,7 @@ func resolveProbe(c *v1.Readiness, h *images.Healthcheck, start time.Duration) (
 
 // watchRunning publishes that the process runs. Until it ends, its probes run, its files follow their sources, and its disk limit holds.
 func (w *worker) watchRunning(adopted bool) {
-	defer w.h.keepShim(w.pid)
+	defer w.h.shims.Keep(w.pid)
 	s := w.runningState()
 	ctx, cancel := context.WithCancel(w.h.ctx)
 	w.stopProbes = cancel

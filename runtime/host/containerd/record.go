@@ -338,7 +338,7 @@ func (c *container) createEmpty(ctx context.Context, user map[string]string) err
 	spec, err := typeurl.MarshalAny(&specs.Spec{})
 	if err == nil {
 		_, err = c.h.client.ContainerService().Create(ctx, containers.Container{ID: c.name, Labels: c.rec.labels(user), Spec: spec,
-			Runtime: containers.RuntimeInfo{Name: c.h.programs.shim}})
+			Runtime: containers.RuntimeInfo{Name: c.h.programs.Shim}})
 	}
 	return err
 }

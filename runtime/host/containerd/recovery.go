@@ -21,7 +21,7 @@ import (
 
 // repairDatabases rebuilds databases that containerd cannot open. What cannot be repaired now is tried again at the next start.
 func (h *Host) repairDatabases(ctx context.Context) error {
-	s := repair.Store{Root: h.paths.ContainerdRoot, Namespace: h.namespace, Running: h.runningContainers, End: h.shims.killAll}
+	s := repair.Store{Root: h.paths.ContainerdRoot, Namespace: h.namespace, Running: h.runningContainers, End: h.shims.KillAll}
 	found, err := s.Databases(ctx)
 	if err != nil || found == "" {
 		return err
@@ -49,8 +49,8 @@ func (e *env) copyRecord(c containers.Container) error {
 
 // runningContainers returns the containers that have a shim and a copy of their record. The others are ended and started again.
 func (h *Host) runningContainers() (all []containers.Container) {
-	for _, p := range h.shims.running() {
-		if c, err := h.readRecordCopy(p.task, p.exe); err == nil {
+	for _, p := range h.shims.Running() {
+		if c, err := h.readRecordCopy(p.Task, p.Exe); err == nil {
 			all = append(all, c)
 		}
 	}
@@ -60,7 +60,7 @@ func (h *Host) runningContainers() (all []containers.Container) {
 func (h *Host) readRecordCopy(id, shim string) (c containers.Container, err error) {
 	var kept recordCopy
 	var spec specs.Spec
-	bundle := h.shims.bundles(id)[0]
+	bundle := h.shims.Bundles(id)[0]
 	for path, into := range map[string]any{h.paths.RecordCopy(id): &kept, filepath.Join(bundle, "config.json"): &spec} {
 		if err := osfile.ReadJSON(path, into); err != nil {
 			return c, err
@@ -68,7 +68,7 @@ func (h *Host) readRecordCopy(id, shim string) (c containers.Container, err erro
 	}
 	c = containers.Container{ID: id, Image: kept.Image, Labels: kept.Labels, Snapshotter: images.Snapshotter, SnapshotKey: kept.SnapshotKey}
 	c.Runtime.Name = shim
-	c.Runtime.Options, err = typeurl.MarshalAny(&options.Options{BinaryName: h.programs.runc, Root: h.paths.Runc})
+	c.Runtime.Options, err = typeurl.MarshalAny(&options.Options{BinaryName: h.programs.Runc, Root: h.paths.Runc})
 	if err == nil {
 		c.Spec, err = typeurl.MarshalAny(&spec)
 	}
@@ -84,10 +84,10 @@ func (h *Host) reconcileRecords(ctx context.Context, all []containers.Container)
 	}
 	store := h.client.ContainerService()
 	var errs []error
-	for _, p := range h.shims.running() {
-		id := p.task
+	for _, p := range h.shims.Running() {
+		id := p.Task
 		labels, there := known[id]
-		c, err := h.readRecordCopy(id, p.exe)
+		c, err := h.readRecordCopy(id, p.Exe)
 		if err == nil {
 			_, err = h.client.SnapshotService(images.Snapshotter).Stat(ctx, c.SnapshotKey)
 		}
@@ -97,7 +97,7 @@ func (h *Host) reconcileRecords(ctx context.Context, all []containers.Container)
 			continue
 		case err != nil || broken != nil:
 			h.log.Info("stopping a task that has no record", "task", id)
-			errs = append(errs, h.shims.forceRemove(id))
+			errs = append(errs, h.shims.ForceRemove(id))
 			continue
 		case there:
 			errs = append(errs, store.Delete(ctx, id))

@@ -107,7 +107,7 @@ func TestDamagedFiles(t *testing.T) {
 	w.awaitPhase("a", host.Exited)
 	// An exit is published before its cleanup. A host that closes in between leaves the shim to the next one.
 	closeWithoutShims := func() {
-		w.until("the shim has exited", func() bool { return len(w.host.shims.all()) == 0 })
+		w.until("the shim has exited", func() bool { return len(w.host.shims.All()) == 0 })
 		w.close()
 	}
 	closeWithoutShims()

@@ -65,14 +65,14 @@ func TestSharedShimKeepsTasksApart(t *testing.T) {
 	const late = 3 // two logs and the connection for events
 	w.until("the shim has closed the files of the jobs", func() bool { return descriptors() <= open+late })
 
-	if err := os.RemoveAll(w.host.shims.runcState("a")); err != nil { // forces its removal
+	if err := os.RemoveAll(w.host.shims.RuncState("a")); err != nil { // forces its removal
 		t.Fatal(err)
 	}
 	w.startNext(&a, b)
 	if alive(before[0].PID) || !alive(before[1].PID) {
 		t.Errorf("a lives: %t, b lives: %t; want only b", alive(before[0].PID), alive(before[1].PID))
 	}
-	if err := w.host.shims.forceRemove("b"); err != nil {
+	if err := w.host.shims.ForceRemove("b"); err != nil {
 		t.Fatal(err)
 	}
 	w.until("the shim exits with its last task", func() bool { return !alive(shim) })
@@ -154,7 +154,7 @@ func TestRemovalFromHungShim(t *testing.T) {
 	w := newHarness(t)
 	w.set(task("a", "sleep"), task("b", "sleep"))
 	deadlock.freeze(t, commonShim(t, w.await("both run", allIn(host.Running, 2))))
-	if err := w.host.shims.forceRemove("a"); err != nil {
+	if err := w.host.shims.ForceRemove("a"); err != nil {
 		t.Fatal(err)
 	}
 	w.await("both have ended", allIn(host.Exited, 2))

@@ -53,7 +53,7 @@ func (w *worker) adoptLease(want *host.Task) {
 		return
 	}
 	w.guarded = w.rec
-	if err := w.h.shares.GuardLease(want, w.pid, w.h.programs.shim); err != nil {
+	if err := w.h.shares.GuardLease(want, w.pid, w.h.programs.Shim); err != nil {
 		w.h.log.Error(err, "only its shim enforces the lease of a task", "task", w.name)
 	}
 }

@@ -101,7 +101,7 @@ func TestLease(t *testing.T) {
 	}
 	end := keep()
 	pid := w.awaitPhase("db", host.Running).PID
-	if w.host.shims.sharedSocketOf("db") != "" {
+	if w.host.shims.SharedSocketOf("db") != "" {
 		t.Error("its shim is shared, want one of its own")
 	}
 	at := leases.BootTime()

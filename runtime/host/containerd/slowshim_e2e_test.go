@@ -34,7 +34,7 @@ func (w *harness) stallShim(s host.State, f func()) (resume func()) {
 		w.t.Fatal(err)
 	}
 	awaitTimeout := func() {
-		w.until("the shim is silent", func() bool { return w.host.shims.isSilent(s.Name) }) // the signal takes a moment
+		w.until("the shim is silent", func() bool { return w.host.shims.IsSilent(s.Name) }) // the signal takes a moment
 	}
 	awaitTimeout()
 	var running sync.WaitGroup
@@ -58,7 +58,7 @@ func TestSlowShim(t *testing.T) {
 		resume := w.stallShim(running, func() {
 			ctx, cancel := w.host.cleanupContext()
 			defer cancel()
-			got, err := w.host.processes(ctx, []containers.Container{{ID: "a"}, {ID: "gone"}})
+			got, err := w.host.shims.Statuses(ctx, []containers.Container{{ID: "a"}, {ID: "gone"}})
 			if err != nil || int(got[0].GetPid()) != running.PID || got[1] != nil {
 				t.Errorf("processes = %v, %v; want PID %d and nil", got, err, running.PID)
 			}

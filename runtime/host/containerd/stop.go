@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,15 +8,15 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/containerd/containerd/api/services/tasks/v1"
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/errdefs"
-	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/moby/sys/signal"
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/containerd/internal/graceful"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/internal/delay"
 )
 
@@ -84,12 +83,12 @@ func (w *worker) complete() {
 // follow: a task without a shim can be neither watched nor stopped properly.
 func (w *worker) handleLostShim(cause error) {
 	for tries := 1; ; tries++ {
-		p, err := w.h.process(w.name)
+		p, err := w.h.shims.Status(w.name)
 		switch {
 		case err == nil && p.Status == tasktypes.Status_STOPPED:
 			w.recordExit(exitStatus{code: int(p.ExitStatus), at: p.ExitedAt.AsTime()})
 			return
-		case errors.Is(cause, errUnreported):
+		case errors.Is(cause, shims.ErrUnreported):
 			w.markLost(cause)
 			return
 		case err == nil && p.Status == tasktypes.Status_RUNNING:
@@ -109,8 +108,8 @@ func (w *worker) handleLostShim(cause error) {
 
 func (w *worker) markLost(cause error) {
 	w.h.log.Info("lost a task", "task", w.name, "cause", cause.Error())
-	cause = w.h.shims.explainLoss(w.name, cause)
-	if err := w.h.shims.forceRemove(w.name); err != nil {
+	cause = w.h.shims.ExplainLoss(w.name, cause)
+	if err := w.h.shims.ForceRemove(w.name); err != nil {
 		w.h.log.Error(err, "cannot clean up after a lost task", "task", w.name)
 	}
 	if w.kernelOutcome != nil { // it had ended before
@@ -123,17 +122,6 @@ func (w *worker) markLost(cause error) {
 	w.complete()
 }
 
-// process asks containerd about a task's process.
-func (e *env) process(task string) (*tasktypes.Process, error) {
-	ctx, cancel := e.cleanupContext()
-	defer cancel()
-	r, err := e.client.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: task})
-	if err != nil {
-		return nil, errgrpc.ToNative(err)
-	}
-	return r.Process, nil
-}
-
 // stop ends the running process: preStop, the stop signal, the grace period, SIGKILL. It returns false if that failed, or the host is being closed.
 func (w *worker) stop() bool {
 	w.cancelProbes()
@@ -144,8 +132,8 @@ func (w *worker) stop() bool {
 	if err != nil {
 		sig = syscall.SIGTERM
 	}
-	w.h.awaitHandler(w.h.ctx, stopping, sig)
-	deaf := !handlesSignal(w.pid, sig)
+	graceful.AwaitHandler(w.h.ctx, w.h.shutdown.now, stopping, sig)
+	deaf := !graceful.HandlesSignal(w.pid, sig)
 	grace := time.NewTimer(w.rec.grace)
 	defer grace.Stop()
 	signalled := w.pid != 0 && w.signalled.Load() == int64(w.pid) // see sendMissedSignal
@@ -183,7 +171,7 @@ func (w *worker) stop() bool {
 	case <-time.After(killTimeout):
 	}
 	w.exit = nil
-	if err := w.h.shims.forceRemove(w.name); err != nil {
+	if err := w.h.shims.ForceRemove(w.name); err != nil {
 		w.h.log.Error(err, "cannot kill a process, will try again", "task", w.name)
 		w.awaitExit(w.pid)
 		return false
@@ -206,7 +194,7 @@ func (c *container) stopped(e exitStatus) bool {
 	if e.err == nil {
 		c.rec.exitCode, c.rec.exited = e.code, e.at
 	} else if c.h.daemon != nil { // an existing containerd may only be restarting
-		_ = c.h.shims.explainLoss(c.name, e.err)
+		_ = c.h.shims.ExplainLoss(c.name, e.err)
 	}
 	return true
 }
@@ -228,13 +216,13 @@ func (c *container) kill(sig syscall.Signal) error {
 	if c.h.diskIsBroken() && c.hasProcess() { // runc is on that disk
 		return syscall.Kill(c.pid, sig)
 	}
-	if c.h.shims.isSilent(c.name) { // the end of the process has the shim checked
+	if c.h.shims.IsSilent(c.name) { // the end of the process has the shim checked
 		if !c.hasProcess() {
 			return nil
 		}
 		return syscall.Kill(c.pid, sig)
 	}
-	defer c.h.shims.checkIfSlow(c.name)()
+	defer c.h.shims.CheckIfSlow(c.name)()
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
 	if err := c.h.signal(ctx, c.name, sig); !errdefs.IsNotFound(err) {
@@ -271,19 +259,9 @@ func (w *worker) stopFailed(reason, message string) {
 func (c *container) removeAttempt() error {
 	ctx, cancel := c.h.cleanupContext()
 	defer cancel()
-	done := c.h.shims.checkIfSlow(c.name)
-	err := c.h.deleteTask(ctx, c.name)
-	done()
-	if err != nil {
-		c.h.log.Info("containerd cannot delete a task", "task", c.name, "cause", err.Error())
+	if err := c.h.shims.Remove(ctx, c.name, c.shimUnknown); err != nil {
+		return err
 	}
-	if err != nil || c.shimUnknown || c.h.shims.hasLeftovers(c.name) {
-		if err := c.h.shims.forceRemove(c.name); err != nil {
-			return err
-		}
-	}
-	c.h.shimPool.leave(c.name)
-	c.h.hung.forget(c.name)
 	c.h.reserveMemory()
 	c.h.cfg.Devices.Release(c.name)
 	if err := c.h.releaseOverlays(c.name); err != nil {
@@ -296,25 +274,6 @@ func (c *container) removeAttempt() error {
 		return nil
 	}
 	return c.releaseRootFS(ctx)
-}
-
-// deleteTask ends what still runs, and removes the task, with its shim if that has no other.
-func (e *env) deleteTask(ctx context.Context, name string) error {
-	service := e.client.TaskService()
-	p, err := e.process(name)
-	if errdefs.IsNotFound(err) {
-		return nil
-	}
-	if err == nil && p.Status != tasktypes.Status_STOPPED {
-		if _, err := service.Kill(ctx, &tasks.KillRequest{ContainerID: name, Signal: uint32(syscall.SIGKILL), All: true}); err == nil {
-			_, _ = service.Wait(ctx, &tasks.WaitRequest{ContainerID: name})
-		}
-	}
-	_, err = service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: name})
-	if err = errgrpc.ToNative(err); err != nil && !errdefs.IsNotFound(err) {
-		return err
-	}
-	return nil
 }
 
 // remove removes everything of a task that is not wanted any more.
@@ -365,8 +324,8 @@ func (c *container) removeAll(leftovers, failed bool) error {
 	c.h.imageStore.Touch(ctx, c.rec.digest)
 	errs := []error{
 		c.detachNetwork(ctx),
-		c.h.shims.removeBundle(c.name), // containerd leaves one if its own removal was interrupted before
-		c.h.shims.removeGroup(c.name),
+		c.h.shims.RemoveBundle(c.name), // containerd leaves one if its own removal was interrupted before
+		c.h.shims.RemoveGroup(c.name),
 		os.RemoveAll(c.h.paths.TaskFiles(c.name)),
 	}
 	if !c.h.keepLogs.Load() {

@@ -3,10 +3,6 @@ package containerd
 import (
 	"context"
 	"fmt"
-	"os"
-	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -15,7 +11,6 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/taskexec"
 )
 
@@ -59,54 +54,6 @@ func (c *container) execPreStop(ctx context.Context) string {
 		return fmt.Sprintf("ended with exit code %d: %s", code, output.String())
 	}
 	return ""
-}
-
-// handlerTimeout is how long a new process may take to say what it does on its stop signal.
-const handlerTimeout = time.Second
-
-// awaitHandler waits until a task that was started a moment ago has said what it does on a signal. The kernel delivers to the first process of a
-// container only signals that it has a handler for, so an earlier one would be lost, and with it the grace period.
-func (h *Host) awaitHandler(ctx context.Context, s host.State, sig syscall.Signal) {
-	tick := time.NewTicker(2 * time.Millisecond) // there is no event for a new handler
-	defer tick.Stop()
-	for time.Since(s.StartedAt).Abs() < handlerTimeout && !handlesSignal(s.PID, sig) {
-		select {
-		case <-tick.C:
-		case <-h.shutdown.now:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// handlesSignal reports whether a process handles or ignores a signal, or has ended. The handlers of runc, before it becomes the task's program, do not
-// count.
-func handlesSignal(pid int, sig syscall.Signal) bool {
-	exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
-	if err != nil {
-		return true
-	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if runtimespec.IsInit(exe) { // init blocks all signals, and takes them one by one
-		return err != nil || inSignalMasks(string(status), sig, "SigBlk")
-	}
-	return err != nil || !strings.Contains(exe, "runc") && inSignalMasks(string(status), sig, "SigIgn", "SigCgt")
-}
-
-// inSignalMasks reports whether a signal is in any of these masks of /proc/PID/status.
-func inSignalMasks(status string, sig syscall.Signal, masks ...string) bool {
-	for line := range strings.Lines(status) {
-		name, mask, _ := strings.Cut(line, ":")
-		if !slices.Contains(masks, name) {
-			continue
-		}
-		bits, err := strconv.ParseUint(strings.TrimSpace(mask), 16, 64)
-		if err == nil && bits&(1<<(sig-1)) != 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // signalStop sends a container its stop signal without its worker, and returns its grace period.

@@ -3,7 +3,6 @@ package containerd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -11,6 +10,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/containerd/taskexec"
 	"warren.io/warren/runtime/host/internal/proc"
@@ -19,9 +19,6 @@ import (
 
 // outputInterval is how long a task may wait at a full pipe before its shim is checked.
 const outputInterval = 10 * time.Second
-
-// errUnreported is why the wait for a shim that works otherwise was given up.
-var errUnreported = errors.New("its shim did not report that its process had ended")
 
 // exitStatus is how a process has ended. err is set if its shim has not said that.
 type exitStatus struct {
@@ -68,7 +65,7 @@ func (c *container) awaitExit(pid int) {
 		if at := time.Now(); delay.Sleep(waiting, taskexec.ReportTimeout) {
 			unreported <- at
 			h.demandReport(waiting, name, first)
-			giveUp(errUnreported)
+			giveUp(shims.ErrUnreported)
 		}
 	}()
 }
@@ -77,10 +74,10 @@ func (c *container) awaitExit(pid int) {
 // the shim keeps answering other requests, so that no disk is to blame.
 func (h *Host) demandReport(ctx context.Context, task string, first procwatch.Process) {
 	const pause = 5 * time.Second
-	for due := time.Now().Add(hungTimeout); ctx.Err() == nil && time.Now().Before(due); {
-		delayed := h.shims.check(task) || h.diskIsBroken() || !first.IsDead()
+	for due := time.Now().Add(shims.HungTimeout); ctx.Err() == nil && time.Now().Before(due); {
+		delayed := h.shims.Check(task) || h.diskIsBroken() || !first.IsDead()
 		if delayed {
-			due = time.Now().Add(hungTimeout)
+			due = time.Now().Add(shims.HungTimeout)
 		}
 		delay.Sleep(ctx, pause)
 	}
@@ -97,7 +94,7 @@ func (h *Host) suspectShim(task string) {
 	checkEnded := w.checkEnded
 	h.mu.Unlock()
 	checkEnded()
-	go h.shims.check(task)
+	go h.shims.Check(task)
 }
 
 // handleUnreported publishes that the process has ended, and keeps what the kernel knows about that until the shim is
@@ -110,7 +107,7 @@ func (w *worker) handleUnreported(at time.Time) {
 	w.probeFailed, w.diskFull = nil, nil
 	s := w.rec.state(w.name, host.Stopping)
 	s.Reason, s.Message = host.ReasonExited, "its process has ended, and the node waits for its shim"
-	if code, known := w.first.ExitCode(); w.h.hung.has(w.name) {
+	if code, known := w.first.ExitCode(); w.h.shims.WasHung(w.name) {
 		s.Reason = host.ReasonLost
 	} else if known {
 		o := w.outcomeOf(exitStatus{code: code, at: at})
@@ -126,7 +123,7 @@ func (h *Host) probeCommand(life context.Context, task string) func(context.Cont
 	return func(ctx context.Context, command []string) (int, string, error) {
 		silent := make(chan bool, 1)
 		inTime := context.AfterFunc(ctx, func() { // Run may return only when the shim is back
-			isSilent := life.Err() == nil && h.shims.isSilent(task)
+			isSilent := life.Err() == nil && h.shims.IsSilent(task)
 			if isSilent {
 				h.suspectShim(task)
 			}

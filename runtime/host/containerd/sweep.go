@@ -15,6 +15,8 @@ import (
 
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // orphans is what no task owns: left by a kill at the wrong moment, a power cut or a failed removal.
@@ -78,18 +80,19 @@ func (h *Host) orphanKinds() []orphanKind {
 	plain := func(remove func(string) error) func(context.Context, string) error {
 		return func(_ context.Context, name string) error { return remove(name) }
 	}
+	bundles := append(h.shims.Bundles(""), h.shims.RuncState(""))
 	return []orphanKind{
 		{"shim", func(context.Context) (tasks []string, err error) {
-			for _, p := range h.shims.running() {
-				tasks = append(tasks, p.task)
+			for _, p := range h.shims.Running() {
+				tasks = append(tasks, p.Task)
 			}
 			return tasks, nil
-		}, sameName, plain(h.shims.forceRemove)},
+		}, sameName, plain(h.shims.ForceRemove)},
 		{"cgroup", func(context.Context) ([]string, error) { return h.groups.Tasks() }, sameName, plain(func(task string) error {
 			return errors.Join(cgroups.Kill(h.groups.Group(task)), h.groups.Remove(task))
 		})},
 		// containerd puts a dot before the name of a bundle while it removes it.
-		{"bundle", h.shims.listBundles, func(name string) string { return strings.TrimPrefix(name, ".") }, plain(h.shims.removeBundle)},
+		{"bundle", listDir(bundles...), func(name string) string { return strings.TrimPrefix(name, ".") }, plain(h.shims.RemoveBundle)},
 		{"socket", h.listSockets, nobody, removeIn(h.paths.ShimSockets)},
 		{"root file system", h.orphanedRoots, nobody, h.removeSnapshot},
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
@@ -109,17 +112,6 @@ func (h *Host) orphanKinds() []orphanKind {
 	}
 }
 
-func (s shims) listBundles(ctx context.Context) (names []string, err error) {
-	for _, d := range append(s.bundles(""), s.runcState("")) {
-		found, err := listDir(d)(ctx)
-		if err != nil {
-			return nil, err
-		}
-		names = append(names, found...)
-	}
-	return names, nil
-}
-
 // listSockets returns the sockets of shims of which there is no task. A socket is named after its task, and that of the next attempt is in the same
 // place, so those that killed shims have left of a task that is there stay.
 func (h *Host) listSockets(ctx context.Context) (orphans []string, err error) {
@@ -130,10 +122,10 @@ func (h *Host) listSockets(ctx context.Context) (orphans []string, err error) {
 	owned := map[string]bool{}
 	h.mu.Lock()
 	for name := range h.workers {
-		owned[filepath.Base(h.shims.socket(name))] = true
+		owned[filepath.Base(h.shims.Socket(name))] = true
 	}
 	for name := range h.foreign {
-		owned[filepath.Base(h.shims.socket(name))] = true
+		owned[filepath.Base(h.shims.Socket(name))] = true
 	}
 	h.mu.Unlock()
 	return without(names, owned), nil
@@ -171,9 +163,9 @@ func (e *env) removeSnapshot(ctx context.Context, name string) error {
 // unusedPrograms returns the directories of other versions of shim and runc from which nothing runs.
 func (h *Host) unusedPrograms(ctx context.Context) ([]string, error) {
 	names, err := listDir(h.paths.Bin)(ctx)
-	used := map[string]bool{filepath.Base(h.programs.dir): true}
-	for _, p := range processes() {
-		if rest, ok := strings.CutPrefix(p.exe, h.paths.Bin+"/"); ok {
+	used := map[string]bool{filepath.Base(h.programs.Dir): true}
+	for _, p := range shims.Processes() {
+		if rest, ok := strings.CutPrefix(p.Exe, h.paths.Bin+"/"); ok {
 			used[strings.Split(rest, "/")[0]] = true
 		}
 	}
@@ -189,16 +181,18 @@ func without(names []string, drop map[string]bool) (rest []string) {
 	return rest
 }
 
-func listDir(dir string) func(context.Context) ([]string, error) {
+func listDir(dirs ...string) func(context.Context) ([]string, error) {
 	return func(context.Context) (names []string, err error) {
-		entries, err := os.ReadDir(dir)
-		if os.IsNotExist(err) || errors.Is(err, syscall.ENOTDIR) {
-			return nil, nil
+		for _, dir := range dirs {
+			entries, err := os.ReadDir(dir)
+			if osfile.IgnoreMissing(err) != nil && !errors.Is(err, syscall.ENOTDIR) {
+				return nil, err
+			}
+			for _, e := range entries {
+				names = append(names, e.Name())
+			}
 		}
-		for _, e := range entries {
-			names = append(names, e.Name())
-		}
-		return names, err
+		return names, nil
 	}
 }
 

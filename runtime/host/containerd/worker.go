@@ -13,6 +13,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/internal/updatelock"
 	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/internal/chans"
@@ -329,8 +330,8 @@ func (w *worker) failStart(want host.Task, err error) {
 	default:
 		w.rec.result, w.rec.reason = host.Failed, host.ReasonStartFailed
 	}
-	if command, ok := errors.AsType[commandError](err); ok {
-		w.rec.exitCode = command.exitCode()
+	if command, ok := errors.AsType[shims.CommandError](err); ok {
+		w.rec.exitCode = command.ExitCode()
 	}
 	w.rec.message, w.rec.exited = err.Error(), time.Now() // from which the next attempt is delayed
 	w.measureStart(strings.ToLower(string(w.rec.result)), 0)

@@ -1,4 +1,4 @@
-package containerd
+package graceful
 
 import (
 	"context"
@@ -27,10 +27,10 @@ func TestHandles(t *testing.T) {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGUSR2)
 	defer signal.Stop(c)
-	if !handlesSignal(os.Getpid(), syscall.SIGUSR2) {
+	if !HandlesSignal(os.Getpid(), syscall.SIGUSR2) {
 		t.Error("a handler of ours is not seen")
 	}
-	if !handlesSignal(1<<30, syscall.SIGUSR2) {
+	if !HandlesSignal(1<<30, syscall.SIGUSR2) {
 		t.Error("a process that is no more is waited for")
 	}
 }
@@ -45,7 +45,7 @@ func TestYouthAfterClockSetBack(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s := host.State{PID: sleeper.Process.Pid, StartedAt: time.Now().Add(time.Hour).Round(0)}
-	if (&Host{}).awaitHandler(ctx, s, syscall.SIGTERM); ctx.Err() != nil {
+	if AwaitHandler(ctx, nil, s, syscall.SIGTERM); ctx.Err() != nil {
 		t.Error("its signal waits for the clock")
 	}
 }

@@ -1,8 +1,8 @@
-package containerd
+// Package programs unpacks the shim, runc and init that warren carries.
+package programs
 
 import (
 	"crypto/sha256"
-	"embed"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -10,22 +10,22 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/durable"
+	"warren.io/warren/runtime/internal/osfile"
 )
-
-//go:embed assets
-var embeddedAssets embed.FS
 
 // errNoAssets is the error of a binary that was built without hack/build-assets.
 var errNoAssets = errors.New("this binary does not include the shim and runc: build it with hack/build-assets")
 
-// programs are the paths of the executables that tasks need.
-type programs struct {
-	dir              string // DATA/bin/<hash>
-	shim, runc, init string
+// Paths are the paths of the executables that tasks need.
+type Paths struct {
+	Dir              string // DATA/bin/<hash>
+	Shim, Runc, Init string
 }
 
 type asset struct {
@@ -35,27 +35,27 @@ type asset struct {
 
 var assetNames = []string{"shim", "runc", "init"}
 
-// unpack unpacks the programs into a directory of bin that is named after their content, unless they are there. Directories of other versions stay:
+// Unpack unpacks the programs into a directory of bin that is named after their content, unless they are there. Directories of other versions stay:
 // shims that were started from them may still run. After a crash of the machine the content is verified.
-func unpack(from fs.FS, bin string, crashed bool) (programs, error) {
+func Unpack(from fs.FS, bin string, crashed bool) (Paths, error) {
 	data, err := fs.ReadFile(from, "assets/manifest.json")
 	if errors.Is(err, fs.ErrNotExist) {
-		return programs{}, errNoAssets
+		return Paths{}, errNoAssets
 	}
 	if err != nil {
-		return programs{}, fmt.Errorf("read assets: %w", err)
+		return Paths{}, fmt.Errorf("read assets: %w", err)
 	}
 	manifest := map[string]asset{}
 	if err := json.Unmarshal(data, &manifest); err != nil {
-		return programs{}, fmt.Errorf("read assets/manifest.json: %w", err)
+		return Paths{}, fmt.Errorf("read assets/manifest.json: %w", err)
 	}
 	dir := filepath.Join(bin, folderName(manifest))
-	p := programs{dir: dir, shim: filepath.Join(dir, "shim"), runc: filepath.Join(dir, "runc"), init: filepath.Join(dir, "init")}
+	p := Paths{Dir: dir, Shim: filepath.Join(dir, "shim"), Runc: filepath.Join(dir, "runc"), Init: filepath.Join(dir, "init")}
 	if isUnpacked(dir, manifest, crashed) {
 		return p, nil
 	}
 	if err := unpackTo(from, dir, manifest); err != nil {
-		return programs{}, fmt.Errorf("unpack programs to %s: %w", dir, err)
+		return Paths{}, fmt.Errorf("unpack programs to %s: %w", dir, err)
 	}
 	return p, nil
 }
@@ -138,4 +138,57 @@ func unpackFile(from fs.FS, name, to string, want asset, before []byte) ([]byte,
 	}
 	_, err = f.Write(raw)
 	return raw, errors.Join(err, f.Sync(), f.Close())
+}
+
+// RuncOffXFS returns the runc to use. It runs inside each container for a moment, where /proc shows its file. A copy
+// costs megabytes, so only XFS gets one.
+func RuncOffXFS(p Paths, copies string) (string, error) {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(p.Runc, &disk); err != nil || disk.Type != unix.XFS_SUPER_MAGIC {
+		return p.Runc, err
+	}
+	if err := makeProgramDir(copies); err != nil {
+		return "", err
+	}
+	runc := filepath.Join(copies, filepath.Base(p.Dir), "runc")
+	if osfile.Exists(runc) {
+		return runc, nil
+	}
+	if err := os.MkdirAll(filepath.Dir(runc), 0o700); err != nil {
+		return "", err
+	}
+	return runc, CopyUnshared(p.Runc, runc)
+}
+
+// makeProgramDir makes a directory that is not on XFS, and from which programs can run: /run is often noexec.
+func makeProgramDir(dir string) error {
+	var disk unix.Statfs_t
+	if err := errors.Join(os.MkdirAll(dir, 0o700), unix.Statfs(dir, &disk)); err != nil {
+		return err
+	}
+	if disk.Type != unix.XFS_SUPER_MAGIC && disk.Flags&unix.ST_NOEXEC == 0 {
+		return nil
+	}
+	return os.NewSyscallError("mount", unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700"))
+}
+
+// CopyUnshared writes the bytes itself, since io.Copy may let both files share their blocks.
+func CopyUnshared(from, to string) error {
+	info, err := os.Stat(from)
+	if err != nil {
+		return err
+	}
+	content, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	// A program cannot run while a child that was forked meanwhile has it open for writing.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	partial := to + ".partial"
+	if err := errors.Join(os.WriteFile(partial, content, 0o600), os.Chmod(partial, info.Mode().Perm())); err != nil {
+		_ = os.Remove(partial) // it may have taken the last free memory of /run
+		return err
+	}
+	return os.Rename(partial, to)
 }

@@ -1,4 +1,4 @@
-package containerd
+package programs
 
 import (
 	"bytes"
@@ -35,54 +35,54 @@ func pack(t *testing.T, content map[string]string) fstest.MapFS {
 func TestUnpack(t *testing.T) {
 	bin := filepath.Join(t.TempDir(), "bin")
 	one := pack(t, map[string]string{"shim": "shim one", "runc": "runc one", "init": "init"})
-	p, err := unpack(one, bin, false)
+	p, err := Unpack(one, bin, false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if data, err := os.ReadFile(p.shim); string(data) != "shim one" || err != nil {
+	if data, err := os.ReadFile(p.Shim); string(data) != "shim one" || err != nil {
 		t.Errorf("%s %v", data, err)
 	}
-	if info, err := os.Stat(p.runc); err != nil || info.Mode().Perm() != 0o755 {
+	if info, err := os.Stat(p.Runc); err != nil || info.Mode().Perm() != 0o755 {
 		t.Errorf("%v %v", info, err)
 	}
-	before, _ := os.Stat(p.shim)
-	if q, err := unpack(one, bin, false); err != nil || q != p {
+	before, _ := os.Stat(p.Shim)
+	if q, err := Unpack(one, bin, false); err != nil || q != p {
 		t.Errorf("again: %+v %v", q, err)
 	}
-	if after, _ := os.Stat(p.shim); !os.SameFile(before, after) {
+	if after, _ := os.Stat(p.Shim); !os.SameFile(before, after) {
 		t.Error("unpacked twice")
 	}
-	if err := os.WriteFile(p.runc, []byte("cut"), 0o755); err != nil {
+	if err := os.WriteFile(p.Runc, []byte("cut"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if q, err := unpack(one, bin, false); err != nil || q != p {
+	if q, err := Unpack(one, bin, false); err != nil || q != p {
 		t.Errorf("damaged: %+v %v", q, err)
 	}
-	if data, _ := os.ReadFile(p.runc); string(data) != "runc one" {
+	if data, _ := os.ReadFile(p.Runc); string(data) != "runc one" {
 		t.Errorf("not repaired: %q", data)
 	}
-	if err := os.WriteFile(p.shim, []byte("shim  ne"), 0o755); err != nil { // of the same size
+	if err := os.WriteFile(p.Shim, []byte("shim  ne"), 0o755); err != nil { // of the same size
 		t.Fatal(err)
 	}
-	if _, err := unpack(one, bin, true); err != nil {
+	if _, err := Unpack(one, bin, true); err != nil {
 		t.Error(err)
 	}
-	if data, _ := os.ReadFile(p.shim); string(data) != "shim one" {
+	if data, _ := os.ReadFile(p.Shim); string(data) != "shim one" {
 		t.Errorf("not repaired after a crash of the machine: %q", data)
 	}
-	two, err := unpack(pack(t, map[string]string{"shim": "shim two", "runc": "runc one", "init": "init"}), bin, false)
-	if err != nil || two.dir == p.dir {
+	two, err := Unpack(pack(t, map[string]string{"shim": "shim two", "runc": "runc one", "init": "init"}), bin, false)
+	if err != nil || two.Dir == p.Dir {
 		t.Errorf("%+v %v", two, err)
 	}
-	if _, err := os.Stat(p.shim); err != nil {
+	if _, err := os.Stat(p.Shim); err != nil {
 		t.Error("the other version is gone")
 	}
 	wrong := pack(t, map[string]string{"shim": "a", "runc": "b", "init": "c"})
 	wrong["assets/shim.zst"] = one["assets/shim.zst"]
-	if _, err := unpack(wrong, bin, false); err == nil {
+	if _, err := Unpack(wrong, bin, false); err == nil {
 		t.Error("a wrong checksum was accepted")
 	}
-	if _, err := unpack(fstest.MapFS{}, bin, false); !errors.Is(err, errNoAssets) {
+	if _, err := Unpack(fstest.MapFS{}, bin, false); !errors.Is(err, errNoAssets) {
 		t.Error(err)
 	}
 	if entries, _ := os.ReadDir(bin); len(entries) != 2 {

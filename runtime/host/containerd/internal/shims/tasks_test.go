@@ -1,4 +1,4 @@
-package containerd
+package shims
 
 import (
 	"context"
@@ -41,9 +41,9 @@ func TestProcessesOfUnlistedTasks(t *testing.T) {
 		wantRunning bool
 		wantErr     bool
 	}{
-		{name: "slow shim", err: context.DeadlineExceeded, failsFor: hungTimeout / 2, wantRunning: true},
-		{name: "hung shim", err: context.DeadlineExceeded, failsFor: hungTimeout * 3 / 2},
-		{name: "gone", err: errdefs.ErrNotFound, failsFor: hungTimeout / 2},
+		{name: "slow shim", err: context.DeadlineExceeded, failsFor: HungTimeout / 2, wantRunning: true},
+		{name: "hung shim", err: context.DeadlineExceeded, failsFor: HungTimeout * 3 / 2},
+		{name: "gone", err: errdefs.ErrNotFound, failsFor: HungTimeout / 2},
 		{name: "containerd down", err: errdefs.ErrUnavailable, failsFor: time.Hour, wantErr: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -53,8 +53,8 @@ func TestProcessesOfUnlistedTasks(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				h := &Host{env: &env{ctx: t.Context(), client: c}}
-				procs, err := h.processes(t.Context(), []containers.Container{{ID: "a"}, {ID: "b"}})
+				s := &Set{Ctx: t.Context(), Client: c, External: "containerd.sock"}
+				procs, err := s.Statuses(t.Context(), []containers.Container{{ID: "a"}, {ID: "b"}})
 				if (err != nil) != tt.wantErr {
 					t.Fatalf("error = %v, want one: %v", err, tt.wantErr)
 				}

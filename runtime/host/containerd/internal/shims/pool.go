@@ -1,4 +1,4 @@
-package containerd
+package shims
 
 import (
 	"cmp"
@@ -52,39 +52,20 @@ type shimMember struct {
 	slot          int
 }
 
-// assignShim names a shared shim in the specification, unless the container needs one of its own.
-func (c *container) assignShim(want host.Task, spec *specs.Spec) {
-	if c.needsOwnShim(want, spec) {
-		return
-	}
-	pool := &c.h.shimPool
+// Assign names a shared shim in the specification of a container, if one works. A new shim runs program.
+func (s *Set) Assign(want host.Task, spec *specs.Spec, program string) {
 	member := shimMember{task: cmp.Or(want.Within, want.Name), service: want.Service, slot: want.Slot}
-	socket, err := pool.join(c.name, member, c.h.startSharedShim)
+	socket, err := s.pool.join(want.Name, member, func() (*sharedShim, error) { return s.startSharedShim(program) })
 	if err == nil {
 		err = pingShim(socket, joinTimeout)
 	}
 	if err != nil {
-		c.h.log.Info("cannot use a shared shim; the task gets its own", "task", c.name, "cause", err.Error())
-		pool.retire(c.name)
-		pool.leave(c.name)
+		s.Log.Info("cannot use a shared shim; the task gets its own", "task", want.Name, "cause", err.Error())
+		s.Retire(want.Name)
+		s.pool.leave(want.Name)
 		return
 	}
 	nilmap.Set(&spec.Annotations, sharedshim.Annotation, socket)
-}
-
-// needsOwnShim reports whether a container must not depend on others, or could hold them up.
-func (c *container) needsOwnShim(want host.Task, spec *specs.Spec) bool {
-	if c.h.cfg.Socket != "" { // the shims and bundles of an existing containerd are not ours
-		return true
-	}
-	if want.Template.HostPID || want.Namespaces.PID { // its shim kills what is left of it, and has to wait for that
-		return true
-	}
-	if _, leased := c.h.shares.Leases().Get(c.name); leased { // nothing may delay its end
-		return true
-	}
-	mayBlockInKernel := c.h.shares.HasShares(c.name) || len(want.Template.Devices) > 0
-	return mayBlockInKernel || spec.Process.Terminal
 }
 
 // join adds a container to a shim, which it starts if none is suitable, and returns its socket.
@@ -143,12 +124,12 @@ func (p *shimPool) find(name string) *sharedShim {
 	return nil
 }
 
-// retire keeps new containers away from the shim of this one.
-func (p *shimPool) retire(name string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if s := p.find(name); s != nil {
-		s.retired = true
+// Retire keeps new containers away from the shim of this one.
+func (s *Set) Retire(name string) {
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	if shim := s.pool.find(name); shim != nil {
+		shim.retired = true
 	}
 }
 
@@ -172,14 +153,14 @@ func (p *shimPool) leave(name string) {
 	}
 }
 
-// release lets each shim exit with its last container.
-func (p *shimPool) release() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, s := range p.all {
-		_ = s.hold.Close()
+// Close lets each shim exit with its last container.
+func (s *Set) Close() {
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	for _, shim := range s.pool.all {
+		_ = shim.hold.Close()
 	}
-	p.all = nil
+	s.pool.all = nil
 }
 
 // removeDeadSockets removes the sockets that killed shims have left in dir.
@@ -195,12 +176,12 @@ func (p *shimPool) removeDeadSockets(dir string) {
 }
 
 // startSharedShim starts a shim without containers. It inherits this process's protection from the OOM killer.
-func (h *Host) startSharedShim() (*sharedShim, error) {
-	s := &sharedShim{socket: filepath.Join(h.paths.SharedSockets, rand.Text()), exited: make(chan struct{})}
-	if err := os.MkdirAll(h.paths.SharedSockets, 0o700); err != nil {
+func (s *Set) startSharedShim(program string) (*sharedShim, error) {
+	shim := &sharedShim{socket: filepath.Join(s.Paths.SharedSockets, rand.Text()), exited: make(chan struct{})}
+	if err := os.MkdirAll(s.Paths.SharedSockets, 0o700); err != nil {
 		return nil, err
 	}
-	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: s.socket})
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: shim.socket})
 	if err != nil {
 		return nil, err
 	}
@@ -215,9 +196,9 @@ func (h *Host) startSharedShim() (*sharedShim, error) {
 		return nil, err
 	}
 	defer input.Close()
-	cmd := exec.Command(h.programs.shim, sharedshim.Flag, s.socket, "-namespace", h.namespace, "-address", h.paths.Socket)
+	cmd := exec.Command(program, sharedshim.Flag, shim.socket, "-namespace", s.Namespace, "-address", s.Paths.Socket)
 	// With a second processor, neither a flood of output nor the start of runc holds up the other containers.
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=2", "TTRPC_ADDRESS="+h.paths.Socket+".ttrpc")
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=2", "TTRPC_ADDRESS="+s.Paths.Socket+".ttrpc")
 	cmd.Dir = "/"
 	cmd.Stdin = input
 	cmd.ExtraFiles = []*os.File{socket}
@@ -227,14 +208,14 @@ func (h *Host) startSharedShim() (*sharedShim, error) {
 		return nil, fmt.Errorf("start shim: %w", err)
 	}
 	listener.SetUnlinkOnClose(false)
-	s.hold = hold
-	h.keepSharedShim(cmd.Process.Pid)
+	shim.hold = hold
+	s.keepSharedShim(cmd.Process.Pid)
 	go func() {
-		if err := cmd.Wait(); err != nil && h.ctx.Err() == nil {
-			h.log.Info("a shared shim has died", "pid", cmd.Process.Pid, "cause", err.Error())
+		if err := cmd.Wait(); err != nil && s.Ctx.Err() == nil {
+			s.Log.Info("a shared shim has died", "pid", cmd.Process.Pid, "cause", err.Error())
 		}
-		_ = os.Remove(s.socket)
-		close(s.exited)
+		_ = os.Remove(shim.socket)
+		close(shim.exited)
 	}()
-	return s, nil
+	return shim, nil
 }

@@ -1,4 +1,4 @@
-package containerd
+package shims
 
 import (
 	"errors"
@@ -16,23 +16,22 @@ import (
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/sharedshim"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
 // sharedSocket returns the socket of a shared shim, and "" for another process.
-func (p process) sharedSocket() string { return p.argument(sharedshim.Flag) }
+func (p Process) sharedSocket() string { return p.argument(sharedshim.Flag) }
 
 // linkFile returns the file that connects a task with its shim.
-func (s shims) linkFile(task string) string {
-	return filepath.Join(s.bundles(task)[0], sharedshim.LinkFile)
+func (s *Set) linkFile(task string) string {
+	return filepath.Join(s.Bundles(task)[0], sharedshim.LinkFile)
 }
 
-// sharedSocketOf returns the socket of a task's shim if that is shared, and otherwise "".
-func (s shims) sharedSocketOf(task string) string {
+// SharedSocketOf returns the socket of a task's shim if that is shared, and otherwise "".
+func (s *Set) SharedSocketOf(task string) string {
 	socket := readLink(s.linkFile(task))
-	if filepath.Dir(socket) != s.paths.SharedSockets {
+	if filepath.Dir(socket) != s.Paths.SharedSockets {
 		return ""
 	}
 	return socket
@@ -48,26 +47,26 @@ func readLink(file string) string {
 }
 
 // abandon does to one task of a shared shim what the death of the shim would do: nobody learns how it ends.
-func (s shims) abandon(task string) error {
-	if s.sharedSocketOf(task) == "" {
+func (s *Set) abandon(task string) error {
+	if s.SharedSocketOf(task) == "" {
 		return nil
 	}
 	return os.RemoveAll(s.linkFile(task))
 }
 
 // leaveShared takes a killed task out of its shared shim. The other tasks go on, unless the shim hangs.
-func (s shims) leaveShared(task string, shim process) error {
-	if err := s.killIfHung(shim); err != nil {
+func (s *Set) leaveShared(task string, shim Process) error {
+	if err := s.KillIfHung(shim); err != nil {
 		return err
 	}
 	return s.abandon(task)
 }
 
 // disconnect makes containerd drop an abandoned task, which it does by itself only when the shim exits.
-func (s shims) disconnect(task string) {
+func (s *Set) disconnect(task string) {
 	ctx, cancel := s.cleanupContext()
 	defer cancel()
-	store := s.client.ContainerService()
+	store := s.Client.ContainerService()
 	if _, err := store.Get(ctx, task); errdefs.IsNotFound(err) { // containerd deletes no task without a container
 		spec, _ := typeurl.MarshalAny(&specs.Spec{})
 		temporary := containers.Container{ID: task, Spec: spec, Runtime: containers.RuntimeInfo{Name: "none"}}
@@ -75,16 +74,16 @@ func (s shims) disconnect(task string) {
 			defer func() { _ = store.Delete(ctx, task) }() // otherwise the next run removes it
 		}
 	}
-	_, _ = s.client.TaskService().Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: task}) // answers "not found"
+	_, _ = s.Client.TaskService().Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: task}) // answers "not found"
 }
 
-// prepareLoad kills the shared shims that hang, before containerd connects to them. containerd would wait for each of
+// PrepareLoad kills the shared shims that hang, before containerd connects to them. containerd would wait for each of
 // their tasks in turn and kill it. And whenever the shim exits, it would kill the tasks that have those names by then.
-func (s shims) prepareLoad() {
-	timeout.Set("io.containerd.timeout.shim.load", hungTimeout)
+func (s *Set) PrepareLoad() {
+	timeout.Set("io.containerd.timeout.shim.load", HungTimeout)
 	s.reportDead()
 	var checks sync.WaitGroup
-	for _, p := range s.all() {
+	for _, p := range s.All() {
 		checks.Go(func() {
 			if p.sharedSocket() == "" {
 				return
@@ -95,15 +94,15 @@ func (s shims) prepareLoad() {
 		})
 	}
 	checks.Wait()
-	s.shimPool.removeDeadSockets(s.paths.SharedSockets)
+	s.pool.removeDeadSockets(s.Paths.SharedSockets)
 }
 
 // reportDead reports the tasks of shared shims that have died while this node did not run. Those leave their sockets.
-func (s shims) reportDead() {
-	bundles, _ := os.ReadDir(s.bundles("")[0])
+func (s *Set) reportDead() {
+	bundles, _ := os.ReadDir(s.Bundles("")[0])
 	for _, b := range bundles {
-		socket := s.sharedSocketOf(b.Name())
-		sameBoot := s.copiedLabels(b.Name())[labelBoot] == images.BootID() // the run directory may be on a disk
+		socket := s.SharedSocketOf(b.Name())
+		sameBoot := s.IsOfThisBoot(b.Name()) // the run directory may be on a disk
 		if socket != "" && sameBoot && isDeadSocket(socket) {
 			s.reportLost(b.Name(), errShimDied)
 		}
