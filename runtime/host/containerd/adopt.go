@@ -81,7 +81,7 @@ func (h *Host) adopt() error {
 	if err != nil {
 		return err
 	}
-	h.roots.adopt(there, procs)
+	h.roots.Adopt(there, procs, labelResult)
 	h.mu.Lock()
 	h.workers = map[string]*worker{}
 	h.mu.Unlock()

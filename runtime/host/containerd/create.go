@@ -107,21 +107,15 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	if err := cmp.Or(c.h.writeHosts(want, network), c.h.writeResolvConf(want, &network)); err != nil {
 		return nil, nil, nil, err
 	}
-	rootfs, err := c.makeRootFS(ctx, img)
+	rootfs, err := c.h.roots.Make(ctx, c.root(), img)
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("create root file system: %w", err)
 	}
-	var usr specs.User
-	found, err := c.h.findUser(ctx, cmp.Or(want.Template.User, img.Config.User, "root"), img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
-	if err == nil {
-		usr, err = runtimespec.RunAs(found.User, &want.Template)
-	}
-	if err == nil {
-		err = addGroups(ctx, &usr, want.Template.SupplementalGroups, rootfs)
-	}
+	found, err := c.h.users.Find(ctx, &want.Template, img, rootfs, c.rec.keepFiles && c.rec.attempt > 1)
 	if err != nil {
 		return nil, nil, nil, err
 	}
+	usr := found.User
 	env, err := c.h.sources.Environment(want, network)
 	if err != nil {
 		return nil, nil, nil, err
@@ -148,7 +142,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	if err == nil && c.h.cfg.EvictionOff {
 		spec.Process.OOMScoreAdj = new(0)
 	}
-	if err == nil && found.unreadablePasswd {
+	if err == nil && found.UnreadablePasswd {
 		runtimespec.SetDefaultHome(spec.Process)
 	}
 	if err == nil {
@@ -167,34 +161,6 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		made.close()
 	}
 	return spec, rootfs, made, err
-}
-
-// imageUser is what the files of an image say about a user.
-type imageUser struct {
-	specs.User
-	unreadablePasswd bool
-}
-
-// findUser finds the user that a task runs as. Layers do not change, so it is looked up once for each image, unless the task may have changed its files.
-func (h *Host) findUser(ctx context.Context, name string, img *images.Image, rootfs []mount.Mount, changed bool) (imageUser, error) {
-	key := img.ChainID + " " + name
-	if known, ok := h.users.Load(key); ok && !changed {
-		return known.(imageUser), nil
-	}
-	var found imageUser
-	var wrong error // without the path of the mount, which says nothing to people
-	err := mount.WithReadonlyTempMount(ctx, rootfs, func(root string) error {
-		found.unreadablePasswd = runtimespec.HasUnreadablePasswd(root)
-		var numeric bool
-		if found.User, numeric = runtimespec.NumericUser(name); !numeric {
-			found.User, wrong = runtimespec.LookUpUser(root, name)
-		}
-		return nil
-	})
-	if err = cmp.Or(wrong, err); err == nil && !changed {
-		h.users.Store(key, found)
-	}
-	return found, err
 }
 
 // allocateDevices gives the container the devices that the task asks for. It has them until its attempt is removed.
@@ -224,7 +190,7 @@ func (c *container) putContainer(ctx context.Context, want host.Task, image stri
 		return fmt.Errorf("write runtime options: %w", err)
 	}
 	next := containers.Container{
-		ID: c.name, Image: image, Labels: c.rec.labels(want.Labels), Spec: data, Snapshotter: images.Snapshotter, SnapshotKey: c.snapshotKey(),
+		ID: c.name, Image: image, Labels: c.rec.labels(want.Labels), Spec: data, Snapshotter: images.Snapshotter, SnapshotKey: c.h.roots.Key(c.root()),
 		Runtime: containers.RuntimeInfo{Name: c.h.programs.Shim, Options: runc},
 	}
 	if err := c.h.copyRecord(next); err != nil {

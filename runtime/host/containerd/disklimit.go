@@ -10,7 +10,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/idle"
@@ -55,7 +54,7 @@ func (d *taskDiskUsage) count(used int64, began, now time.Time) {
 
 // enforceDiskLimit watches what a task has on disk until ctx ends, and sends once if that exceeds the limit.
 func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit int64, exceeded chan<- struct{}) {
-	dirs, err := upperDirs(ctx, e.client.SnapshotService(images.Snapshotter), snapshot)
+	dirs, err := e.roots.UpperDirs(ctx, snapshot)
 	if err != nil {
 		e.log.Error(err, "the disk limit of a task has no effect", "task", task)
 		return

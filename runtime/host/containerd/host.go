@@ -27,6 +27,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/internal/programs"
+	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/internal/taskshares"
 	"warren.io/warren/runtime/host/containerd/registry"
@@ -123,7 +124,7 @@ type Host struct {
 	daemon      *embedded.Daemon // nil with an existing containerd
 	cancel      context.CancelFunc
 	createSlots chan struct{} // has an element for each process that is being made
-	users       sync.Map      // imageUser by image and name
+	users       roots.Users
 	orphans     orphans
 	shutdown    shutdown
 	short       *eviction.Supervisor
@@ -152,7 +153,7 @@ type env struct {
 	room       fulldisk.Lender
 	crash      *images.CrashMarker
 	logs       *logstore.Store
-	roots      rootPool
+	roots      roots.Pool
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
 
 	makingEmptyDir sync.Mutex // sidecars start at the same time
@@ -278,7 +279,7 @@ func (h *Host) start(ctx context.Context) error {
 		h.log.Error(err, "cannot copy runc off XFS; use a kernel with the fix for CVE-2026-64600", "to", h.paths.BinCopies)
 	}
 	store := images.Config{Namespace: h.namespace, DataDir: h.cfg.DataDir, Registry: from, GC: h.cfg.ImageGC, Crash: h.crash, Log: h.log,
-		OnEvent: h.emit, OnMeasurement: h.cfg.OnMeasurement, Wanted: h.wantedImages, RemoveSpareRoots: h.removeSpareRoots,
+		OnEvent: h.emit, OnMeasurement: h.cfg.OnMeasurement, Wanted: h.wantedImages, RemoveSpareRoots: h.roots.RemoveSpares,
 		RollbackImages: h.cfg.RollbackImages}
 	if h.cfg.Socket != "" {
 		h.plain, err = client.New(h.cfg.Socket, client.WithDefaultNamespace(h.namespace))
@@ -305,7 +306,7 @@ func (h *Host) start(ctx context.Context) error {
 		h.client = h.daemon.Client
 		store.ContentDir = filepath.Join(p.ContainerdRoot, "io.containerd.content.v1.content")
 	}
-	store.Client, h.shims.Client = h.client, h.client
+	store.Client, h.shims.Client, h.roots.Client = h.client, h.client, h.client
 	h.imageStore = images.New(h.ctx, store)
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host/containerd/internal/roots"
 )
 
 // minFreeToKeep is the free space below which a planned stop deletes the files of all tasks. They may be what has
@@ -32,7 +34,7 @@ func (c *container) leavesRootFS() bool {
 // orphanedRoots returns the root file systems without a container, except for those that a planned stop has left for
 // a task that is wanted again.
 func (h *Host) orphanedRoots(ctx context.Context) ([]string, error) {
-	names, err := h.listSnapshots(ctx)
+	names, err := h.roots.Unused(ctx)
 	select {
 	case <-h.shutdown.now: // a reset
 		return names, err
@@ -46,8 +48,14 @@ func (h *Host) orphanedRoots(ctx context.Context) ([]string, error) {
 	wanted := map[string]bool{}
 	for name, w := range h.workers {
 		if w.want != nil && w.want.KeepFiles {
-			wanted[rootKey(name, w.want.UID, 0)] = true
+			wanted[roots.Attempt{Container: name, UID: w.want.UID, KeepFiles: true}.OwnKey()] = true
 		}
 	}
 	return without(names, wanted), err
+}
+
+// root identifies the root file system of the recorded attempt.
+func (c *container) root() roots.Attempt {
+	r := c.rec
+	return roots.Attempt{Container: c.name, UID: r.uid, Number: r.attempt, KeepFiles: r.keepFiles, HasDiskLimit: r.diskLimit != 0}
 }

@@ -8,17 +8,16 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
-	cfs "github.com/containerd/continuity/fs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/taskexec"
 	"warren.io/warren/runtime/host/shares"
@@ -210,58 +209,10 @@ func (h *Host) fillVolume(ctx context.Context, t host.Task, m *v1.Mount, usr spe
 		err = h.sources.Seed(t, m, usr, dir)
 	} else if !m.NoCopy {
 		what = "what the image has there"
-		err = withImageFiles(ctx, rootfs, func(root string) error { return copyImageDir(root, m.Target(), dir) })
+		err = roots.CopyDir(ctx, rootfs, m.Target(), dir)
 	}
 	if err != nil {
 		return fmt.Errorf("fill it with %s: %w", what, err)
 	}
 	return nil
-}
-
-// withImageFiles mounts an image for a function. The error is the same at each try, though the mount point is not: a task that fails again and again
-// reports one thing.
-func withImageFiles(ctx context.Context, rootfs []mount.Mount, work func(root string) error) error {
-	var failed error
-	err := mount.WithReadonlyTempMount(ctx, rootfs, func(root string) error {
-		failed = work(root)
-		return failed
-	})
-	if failed != nil {
-		err = failed
-	}
-	if err != nil {
-		return &imageError{err}
-	}
-	return nil
-}
-
-// imageError leaves the temporary mount point of an image out of an error.
-type imageError struct{ error }
-
-var tempMountPath = regexp.MustCompile(`[^ ]*/containerd-mount[0-9]+`)
-
-func (e *imageError) Error() string { return tempMountPath.ReplaceAllString(e.error.Error(), "IMAGE") }
-
-func (e *imageError) Unwrap() error { return e.error }
-
-// copyImageDir copies a directory of an image, if there is one, with owners, modes, links and extended attributes.
-func copyImageDir(root, path, to string) error {
-	from, err := cfs.RootPath(root, path)
-	if err != nil {
-		return err
-	}
-	switch info, err := os.Stat(from); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err != nil:
-		return err
-	case !info.IsDir():
-		return fmt.Errorf("%w: %s is a file in the image, and a volume is a directory", errInvalid, path)
-	}
-	return cfs.CopyDir(to, from, cfs.WithXAttrErrorHandler(func(_, _, _ string, err error) error {
-		if errors.Is(err, unix.ENOTSUP) { // the disk of the volume has none
-			return nil
-		}
-		return err
-	}))
 }

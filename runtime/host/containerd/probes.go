@@ -74,7 +74,7 @@ func (w *worker) watchRunning(adopted bool) {
 	ctx, cancel := context.WithCancel(w.h.ctx)
 	w.stopProbes = cancel
 	if w.diskFull = nil; w.rec.diskLimit > 0 {
-		exceeded, key, limit := make(chan struct{}, 1), w.snapshotKey(), w.rec.diskLimit
+		exceeded, key, limit := make(chan struct{}, 1), w.h.roots.Key(w.root()), w.rec.diskLimit
 		w.diskFull = exceeded
 		w.h.background.Go(func() { w.h.enforceDiskLimit(ctx, w.name, key, limit, exceeded) })
 	}
@@ -98,7 +98,7 @@ func (w *worker) watchRunning(adopted bool) {
 		}
 	}
 	w.publish(s)
-	snapshot := w.snapshotKey()
+	snapshot := w.h.roots.Key(w.root())
 	w.h.short.Begin(eviction.Attempt{State: s, Service: w.rec.service, OOMKills: w.reportedOOMKills,
 		Dirs: func() []eviction.Dir { return w.h.writableDirs(ctx, s, snapshot, w.changedFiles.Load()) }})
 	if w.h.support.Unified {

@@ -23,7 +23,7 @@ func (w *harness) rootOf(name string) (key, upper string) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	dirs, err := upperDirs(w.host.ctx, w.host.client.SnapshotService(images.Snapshotter), c.SnapshotKey)
+	dirs, err := w.host.roots.UpperDirs(w.host.ctx, c.SnapshotKey)
 	if err != nil || len(dirs) != 1 {
 		w.t.Fatalf("upper directories of %s = %q, %v, want one", name, dirs, err)
 	}
@@ -34,9 +34,7 @@ func (w *harness) rootOf(name string) (key, upper string) {
 func (w *harness) awaitSpare(name string) {
 	w.t.Helper()
 	w.until("the root file system of "+name+" is spare", func() bool {
-		w.host.roots.mu.Lock()
-		defer w.host.roots.mu.Unlock()
-		return w.host.roots.held[name].offer > 0
+		return w.host.roots.IsSpare(name)
 	})
 }
 
@@ -124,7 +122,7 @@ func TestTaskStartsAfterSpareIsRemoved(t *testing.T) {
 	ended := task("a", "exit", "0")
 	w.set(ended)
 	w.awaitSpare("a")
-	if err := w.host.removeSpareRoots(w.host.ctx); err != nil {
+	if err := w.host.roots.RemoveSpares(w.host.ctx); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitNoRoots()

@@ -11,7 +11,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/internal/eviction"
 	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/layout"
@@ -51,10 +51,10 @@ func (w *worker) blameShortage(o *outcome) {
 
 // writableDirs returns where a running attempt can write. It asks containerd, since the desired state may be unknown.
 func (h *Host) writableDirs(ctx context.Context, s host.State, snapshot string, changed bool) (all []eviction.Dir) {
-	upper, _ := upperDirs(ctx, h.client.SnapshotService(images.Snapshotter), snapshot) // it may have ended already
+	upper, _ := h.roots.UpperDirs(ctx, snapshot) // it may have ended already
 	for _, dir := range upper {
 		root := eviction.Dir{Path: dir, IsRoot: true}
-		if strings.HasPrefix(snapshot, pooledPrefix) {
+		if strings.HasPrefix(snapshot, roots.PooledPrefix) {
 			root.Reuse = " " + s.StartedAt.String()
 		}
 		all = append(all, root)

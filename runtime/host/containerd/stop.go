@@ -273,7 +273,7 @@ func (c *container) removeAttempt() error {
 	if c.rec.keepFiles && c.rec.reason != host.ReasonDiskLimit {
 		return nil
 	}
-	return c.releaseRootFS(ctx)
+	return c.h.roots.Release(ctx, c.root())
 }
 
 // remove removes everything of a task that is not wanted any more.
@@ -310,7 +310,7 @@ func (c *container) removeAll(leftovers, failed bool) error {
 		}
 	}
 	if !c.leavesRootFS() {
-		if err := c.h.room.Retry(func() error { return c.removeRootFS(ctx) }); err != nil {
+		if err := c.h.room.Retry(func() error { return c.h.roots.Remove(ctx, c.root()) }); err != nil {
 			return err
 		}
 	}

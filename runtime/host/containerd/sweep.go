@@ -10,11 +10,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/containerd/containerd/v2/core/snapshots"
-	"github.com/containerd/errdefs"
-
 	"warren.io/warren/runtime/host/containerd/cgroups"
-	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/internal/osfile"
 )
@@ -94,7 +90,7 @@ func (h *Host) orphanKinds() []orphanKind {
 		// containerd puts a dot before the name of a bundle while it removes it.
 		{"bundle", listDir(bundles...), func(name string) string { return strings.TrimPrefix(name, ".") }, plain(h.shims.RemoveBundle)},
 		{"socket", h.listSockets, nobody, removeIn(h.paths.ShimSockets)},
-		{"root file system", h.orphanedRoots, nobody, h.removeSnapshot},
+		{"root file system", h.orphanedRoots, nobody, h.roots.RemoveSnapshot},
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
 		{"files", listDir(h.paths.Tasks), sameName, removeIn(h.paths.Tasks)},
 		{"emptyDirs", listDir(h.paths.EmptyDirs), sameName, removeIn(h.paths.EmptyDirs)},
@@ -129,35 +125,6 @@ func (h *Host) listSockets(ctx context.Context) (orphans []string, err error) {
 	}
 	h.mu.Unlock()
 	return without(names, owned), nil
-}
-
-// listSnapshots returns the root file systems that no container refers to.
-func (e *env) listSnapshots(ctx context.Context) (names []string, err error) {
-	used := map[string]bool{}
-	all, err := e.client.ContainerService().List(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range all {
-		used[c.SnapshotKey] = true
-	}
-	err = e.client.SnapshotService(images.Snapshotter).Walk(ctx, func(_ context.Context, s snapshots.Info) error {
-		if strings.HasPrefix(s.Name, images.TaskPrefix) {
-			names = append(names, s.Name)
-		}
-		return nil
-	})
-	if errdefs.IsNotFound(err) {
-		err = nil
-	}
-	return without(names, used), err
-}
-
-func (e *env) removeSnapshot(ctx context.Context, name string) error {
-	if err := e.client.SnapshotService(images.Snapshotter).Remove(ctx, name); !errdefs.IsNotFound(err) {
-		return err
-	}
-	return nil
 }
 
 // unusedPrograms returns the directories of other versions of shim and runc from which nothing runs.

@@ -1,4 +1,4 @@
-package containerd
+package roots
 
 import (
 	"crypto/rand"
@@ -7,27 +7,30 @@ import (
 	"sync"
 
 	tasktypes "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
 
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 
-// pooledPrefix begins the names of the snapshots in a rootPool. They are named after no task, since release 0.2.2
+// PooledPrefix begins the names of the snapshots in a Pool. They are named after no task, since release 0.2.2
 // deletes the files in the snapshot that has the name of an ended attempt.
-const pooledPrefix = images.TaskPrefix + "root."
+const PooledPrefix = images.TaskPrefix + "root."
 
-// rootPool passes root file systems from attempts that have ended to new ones of the same image. Making and removing
+// Pool passes root file systems from attempts that have ended to new ones of the same image. Making and removing
 // a snapshot takes seven commits to containerd's databases, and reusing one takes none.
 //
 // A snapshot has one holder, and goes when that container does. The records of earlier holders may still name it.
-type rootPool struct {
+type Pool struct {
+	Client *client.Client
+
 	mu     sync.Mutex
 	held   map[string]pooledRoot // by container
 	offers int
 }
 
-// pooledRoot is a snapshot in a rootPool.
+// pooledRoot is a snapshot in a Pool.
 type pooledRoot struct {
 	key string
 	// chain names the layers below it, and fresh is its top directory when it was new. Without them it is not reused.
@@ -37,17 +40,17 @@ type pooledRoot struct {
 	offer int
 }
 
-func newPooledRoot() pooledRoot { return pooledRoot{key: pooledPrefix + rand.Text()} }
+func newPooledRoot() pooledRoot { return pooledRoot{key: PooledPrefix + rand.Text()} }
 
 // hold records that a container uses a root.
-func (p *rootPool) hold(container string, r pooledRoot) {
+func (p *Pool) hold(container string, r pooledRoot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	nilmap.Set(&p.held, container, r)
 }
 
 // claim returns the root that a container holds, and keeps others from taking it.
-func (p *rootPool) claim(container string) (pooledRoot, bool) {
+func (p *Pool) claim(container string) (pooledRoot, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r, ok := p.held[container]
@@ -58,7 +61,7 @@ func (p *rootPool) claim(container string) (pooledRoot, bool) {
 }
 
 // offer lets others take the root of a container, whose files are gone.
-func (p *rootPool) offer(container string, r pooledRoot) {
+func (p *Pool) offer(container string, r pooledRoot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.offers++
@@ -66,14 +69,21 @@ func (p *rootPool) offer(container string, r pooledRoot) {
 	p.held[container] = r
 }
 
-func (p *rootPool) forget(container string) {
+// IsSpare reports whether others may take the root of a container.
+func (p *Pool) IsSpare(container string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.held[container].offer > 0
+}
+
+func (p *Pool) forget(container string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.held, container)
 }
 
 // take gives a spare to a container that holds no root. It chooses the oldest, whose holder is the next to go.
-func (p *rootPool) take(container, chain string) (found pooledRoot, ok bool) {
+func (p *Pool) take(container, chain string) (found pooledRoot, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var from string
@@ -90,7 +100,7 @@ func (p *rootPool) take(container, chain string) (found pooledRoot, ok bool) {
 }
 
 // dropSpares forgets all spares, and returns their keys.
-func (p *rootPool) dropSpares() (keys []string) {
+func (p *Pool) dropSpares() (keys []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for holder, r := range p.held {
@@ -102,22 +112,22 @@ func (p *rootPool) dropSpares() (keys []string) {
 	return keys
 }
 
-// adopt finds the holders after a restart. Of the containers that name a snapshot, at most one has a process. None of
-// these snapshots is reused: after a power cut, nobody knows what is in them.
-func (p *rootPool) adopt(all []containers.Container, procs []*tasktypes.Process) {
+// Adopt finds the holders after a restart. Of the containers that name a snapshot, at most one has a process. None of
+// these snapshots is reused: after a power cut, nobody knows what is in them. An ended attempt has resultLabel.
+func (p *Pool) Adopt(all []containers.Container, procs []*tasktypes.Process, resultLabel string) {
 	holders := map[string]string{}
 	rank := func(i int) int {
 		switch {
 		case procs[i] != nil:
 			return 2
-		case all[i].Labels[labelResult] == "": // it may have processes that containerd has lost
+		case all[i].Labels[resultLabel] == "": // it may have processes that containerd has lost
 			return 1
 		}
 		return 0
 	}
 	ranks := map[string]int{}
 	for i, c := range all {
-		if strings.HasPrefix(c.SnapshotKey, pooledPrefix) && rank(i) >= ranks[c.SnapshotKey] {
+		if strings.HasPrefix(c.SnapshotKey, PooledPrefix) && rank(i) >= ranks[c.SnapshotKey] {
 			holders[c.SnapshotKey], ranks[c.SnapshotKey] = c.ID, rank(i)
 		}
 	}

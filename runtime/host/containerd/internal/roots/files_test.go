@@ -1,4 +1,4 @@
-package containerd
+package roots
 
 import (
 	"errors"
@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/host/containerd/ociarchive"
 )
 
 // A database finds its directory as the image has it.
@@ -54,7 +56,7 @@ func TestCopyOut(t *testing.T) {
 		t.Errorf("extended attribute: %q, %v", value[:max(n, 0)], err)
 	}
 	must(copyImageDir(root, "/not/there", t.TempDir()))
-	if err := copyImageDir(root, "/var/lib/db/a", t.TempDir()); !errors.Is(err, errInvalid) {
+	if err := copyImageDir(root, "/var/lib/db/a", t.TempDir()); !errors.Is(err, ociarchive.ErrInvalid) {
 		t.Errorf("a file: %v", err)
 	}
 }
