@@ -10,6 +10,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
@@ -32,7 +33,7 @@ func (h *Host) adoptAll() {
 		}
 	}
 	h.exec.KillStale(stale)
-	unmountStaleShm(h.paths)
+	mounts.UnmountStaleShm(h.paths)
 	h.startWorkers()
 	h.background.Go(func() { h.shares.Run(h.ctx) })
 	h.background.Go(h.short.Run)

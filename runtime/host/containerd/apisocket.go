@@ -4,15 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"path"
 
-	"github.com/opencontainers/runtime-spec/specs-go"
-
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/apisocket"
-	"warren.io/warren/runtime/host/containerd/runtimespec"
-	"warren.io/warren/runtime/host/internal/layout"
 )
 
 // openAPISocket serves the socket of a task that asks for one, until its container is removed.
@@ -48,11 +42,4 @@ func (c *container) closeAPISocket() {
 		c.stopAPI()
 		c.stopAPI = nil
 	}
-}
-
-func apiSocketMounts(p layout.Paths, t host.Task) []specs.Mount {
-	if !t.Template.APISocket {
-		return nil
-	}
-	return []specs.Mount{runtimespec.Bind(apisocket.Dir(p.TaskFiles(t.Name)), path.Dir(v1.APISocketPath), "ro")}
 }

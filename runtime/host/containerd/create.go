@@ -23,6 +23,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/internal/fulldisk"
@@ -60,8 +61,8 @@ func (c *container) create(want host.Task, img *images.Image) error {
 	if err != nil {
 		return err
 	}
-	defer made.close()
-	defer unmountShm(c.h.paths.SharedShm(c.name))
+	defer made.Close()
+	defer mounts.UnmountShm(c.h.paths.SharedShm(c.name))
 	if err := c.shareNamespaces(want, spec); err != nil {
 		return err
 	}
@@ -76,7 +77,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 	c.setLogOrigin(&want)
 	c.h.beginAttempt(c.name, c.rec.attempt)
 	c.reportedOOMKills = cgroups.OOMKills(c.h.groups.Group(c.name)) // of an earlier attempt, if its group was left
-	if err := c.start(ctx, rootfs, spec.Process, want, made.files); err != nil {
+	if err := c.start(ctx, rootfs, spec.Process, want, made); err != nil {
 		return err
 	}
 	c.h.reserveMemory()
@@ -85,7 +86,7 @@ func (c *container) create(want host.Task, img *images.Image) error {
 }
 
 // prepare makes everything that the container refers to.
-func (c *container) prepare(ctx context.Context, want host.Task, img *images.Image) (*specs.Spec, []mount.Mount, *taskMounts, error) {
+func (c *container) prepare(ctx context.Context, want host.Task, img *images.Image) (*specs.Spec, []mount.Mount, *mounts.Set, error) {
 	if err := expandTemplates(&want, c.h.cfg.NodeName); err != nil {
 		return nil, nil, nil, err
 	}
@@ -124,7 +125,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	if err := c.openAPISocket(&want); err != nil {
 		return nil, nil, nil, err
 	}
-	made, err := c.h.makeMounts(ctx, want, usr, rootfs)
+	made, err := c.h.mounts.Make(ctx, want, usr, rootfs)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -136,7 +137,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 	spec, err := runtimespec.Build(runtimespec.Input{
 		Task: want, Image: img.Config, User: usr, Attachment: network, Node: c.h.cfg.NodeName, Cgroup: c.h.groups.NewGroup(c.name),
 		Files: c.h.paths.TaskFiles(c.name), Secrets: c.h.sources.Path(c.name), SecretEnv: secretEnv, SecretArgs: secretArgs,
-		Init: c.h.programs.Init, Mounts: made.list,
+		Init: c.h.programs.Init, Mounts: made.List,
 		Support: c.h.support, AppArmor: c.h.appArmor.Load(), Limits: runtimespec.ReadProcessLimits(),
 	})
 	if err == nil && c.h.cfg.EvictionOff {
@@ -146,10 +147,10 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		runtimespec.SetDefaultHome(spec.Process)
 	}
 	if err == nil {
-		err = c.h.copySharedFiles(want, spec)
+		err = c.h.mounts.CopySharedFiles(want, spec, c.h.programs.Init)
 	}
 	if err == nil {
-		err = c.h.makeWritable(want, spec)
+		err = c.h.mounts.MakeWritable(want, spec)
 	}
 	if err == nil {
 		err = c.h.sources.WriteEnvironment(c.name, env, usr)
@@ -158,7 +159,7 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		err = c.allocateDevices(ctx, want, spec)
 	}
 	if err != nil {
-		made.close()
+		made.Close()
 	}
 	return spec, rootfs, made, err
 }
@@ -217,7 +218,7 @@ func (c *container) putContainer(ctx context.Context, want host.Task, image stri
 }
 
 // start makes the task's process and lets it run.
-func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *specs.Process, want host.Task, files []hostFile) error {
+func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *specs.Process, want host.Task, mounted *mounts.Set) error {
 	q := logQuery(&want, c.h.paths.TaskFiles(c.name))
 	if want.Template.Stdin {
 		q.Set("stdin", "open")
@@ -239,10 +240,8 @@ func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *sp
 		return shims.StartError(err)
 	}
 	made := host.State{Name: c.name, PID: pid}
-	for _, f := range files {
-		if err := f.verify(c.h.exec, made); err != nil {
-			return err
-		}
+	if err := mounted.Verify(c.h.exec, made); err != nil {
+		return err
 	}
 	if err := c.h.exec.CheckProgram(made, process); err != nil {
 		return shims.CommandError(err.Error())

@@ -25,7 +25,9 @@ import (
 	"warren.io/warren/runtime/host/containerd/devices"
 	"warren.io/warren/runtime/host/containerd/embedded"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/hostdata"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
+	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/programs"
 	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
@@ -112,8 +114,10 @@ type Host struct {
 	*resolvConfs
 	taskLogs
 	host.TaskExec
-	shares  *taskshares.Supervisor
-	volumes *volumes.Store
+	hostPaths hostdata.Paths
+	mounts    mounts.Maker
+	shares    *taskshares.Supervisor
+	volumes   *volumes.Store
 
 	exec        taskexec.Tasks
 	sources     sources.Store
@@ -155,8 +159,6 @@ type env struct {
 	logs       *logstore.Store
 	roots      roots.Pool
 	keepLogs   atomic.Bool // tasks are stopped that start again with this node
-
-	makingEmptyDir sync.Mutex // sidecars start at the same time
 }
 
 var (
@@ -253,12 +255,16 @@ func (h *Host) makeParts() {
 	h.shims = &shims.Set{Ctx: h.ctx, Log: h.log, Paths: h.paths, Namespace: h.namespace, External: cfg.Socket,
 		Groups: h.groups, Unified: h.support.Unified, Unit: h.service, Emit: h.emit, StopSettings: h.stopSettings,
 		IsOfThisBoot: func(name string) bool { return h.copiedLabels(name)[labelBoot] == images.BootID() }}
+	h.hostPaths = hostdata.Paths{DataDir: cfg.DataDir, NodeName: cfg.NodeName, Fixed: cfg.HostPaths,
+		Allowed: cfg.AllowedPaths, Log: h.log}
+	h.mounts = mounts.Maker{Paths: h.paths, NodeName: cfg.NodeName, Log: h.log, Emit: h.emit, Sources: h.sources,
+		HostPaths: &h.hostPaths, Shares: h.shares, Volumes: h.volumes}
 	h.short = h.newShortages()
 }
 
 // start runs containerd.
 func (h *Host) start(ctx context.Context) error {
-	h.lacksHostPathMarks = h.predatesHostPathMarks()
+	h.hostPaths.Init(h.paths.Bin)
 	if err := h.paths.Make(); err != nil {
 		return err
 	}

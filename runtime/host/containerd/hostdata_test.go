@@ -1,83 +1,45 @@
 package containerd
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 
-	"github.com/go-logr/logr"
-
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/hostdata"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
-func TestMissingHostData(t *testing.T) {
-	dir := t.TempDir()
-	e := &env{cfg: Config{DataDir: t.TempDir(), HostPaths: []string{dir}}, log: logr.Discard()}
-	task := host.Task{Template: v1.TaskTemplate{Mounts: []v1.Mount{{Path: "/data", HostPath: dir}}}}
-	check := func(what string, err error, want string) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+// A task that runs since release 0.2 is allowed to create its host paths by the next apply, which does not restart it.
+func TestDiskOfRunningTask(t *testing.T) {
+	data := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		h := &Host{table: newTable(), hostPaths: hostdata.Paths{DataDir: data, Fixed: []string{"/proc"}}}
+		w := h.newWorker("db-1-1")
+		w.setDesired(&host.Task{Name: "db-1-1"})
+		w.setDesired(&host.Task{Name: "db-1-1", CreateHostPaths: []string{"/proc/sys", "/dev/shm"}})
+		synctest.Wait()
+		known, err := os.ReadFile(filepath.Join(data, "host-path-disks"))
+		if !strings.Contains(string(known), "/proc") || strings.Contains(string(known), "/dev") {
+			t.Errorf("remembered: %q, %v", known, err)
 		}
-		if got := e.missingHostData(task); (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%s: problem = %q, want %q", what, got, want)
-		}
-	}
-	check("a first start", nil, "")
-	task.HostData = []string{dir}
-	lostFound := filepath.Join(dir, "lost+found")
-	check("a new disk in a new machine", os.Mkdir(lostFound, 0o700), "is not on this machine")
-	e.rememberHostData(&task)
-	check("its own machine", nil, "")
-	unmount := errors.Join(os.Remove(lostFound), os.WriteFile(e.hostDisks().known, []byte(dir), 0o600))
-	check("a bare mount point", unmount, "is not mounted")
-	hadDisk := func(point string) error { return os.WriteFile(e.hostDisks().known, []byte(point), 0o600) }
-	check("a disk with a similar name", hadDisk(dir[:len(dir)-1]), "")
-	check("below a bare mount point", hadDisk(filepath.Dir(dir)), filepath.Dir(dir)+" is not mounted")
-	check("a retired disk", nil, "remove its line from "+e.hostDisks().known)
-	check("without its line", hadDisk(""), "")
-	check("with its line", hadDisk(dir), "is not mounted")
-	check("the way out", os.WriteFile(filepath.Join(dir, "empty"), nil, 0o600), "")
+	})
 }
 
-// After an upgrade the paths of tasks are trusted once. Stopping all tasks does not use that up.
-func TestEarlierHostPathsAreTrustedOnce(t *testing.T) {
+// Stopping all tasks after an upgrade does not use up the trust in the paths of the earlier release.
+func TestStopAllMarksNoHostPaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		earlier, later := t.TempDir(), t.TempDir()
-		e := &env{cfg: Config{DataDir: t.TempDir(), HostPaths: []string{earlier, later}}, log: logr.Discard()}
-		e.paths.Bin = t.TempDir()
-		start := func(paths ...string) {
-			want := map[string]*host.Task{}
-			for _, name := range paths {
-				want[name] = &host.Task{Template: v1.TaskTemplate{Mounts: []v1.Mount{{Path: "/data", HostPath: name}}}}
-			}
-			h := &Host{env: e, table: newTable()}
-			h.lacksHostPathMarks = h.predatesHostPathMarks()
-			h.keepLogs.Store(len(paths) == 0)
-			h.markEarlierHostPaths(want)
+		h := &Host{env: &env{}, table: newTable(), hostPaths: hostdata.Paths{DataDir: t.TempDir()}}
+		h.hostPaths.Init(t.TempDir())
+		for _, stopsAll := range []bool{true, false} {
+			h.keepLogs.Store(stopsAll)
+			h.apply(nil)
 			synctest.Wait()
-		}
-		start()
-		start(earlier)
-		start(earlier, later)
-		if first, second := e.hasHadHostPath(earlier), e.hasHadHostPath(later); !first || second {
-			t.Errorf("marked = %t and %t, want only the first", first, second)
-		}
-
-		killed := errors.Join(os.Remove(e.hostPathMark(earlier)), os.WriteFile(e.pendingHostPaths(), []byte(earlier), 0o600))
-		if killed != nil {
-			t.Fatal(killed)
-		}
-		start(earlier, later)
-		if first, second := e.hasHadHostPath(earlier), e.hasHadHostPath(later); !first || second {
-			t.Errorf("after a kill: marked = %t and %t, want only the first", first, second)
-		}
-		if e.predatesHostPathMarks() {
-			t.Error("paths are still pending after a complete start")
+			if marked := osfile.Exists(filepath.Join(h.hostPaths.DataDir, "host-paths")); marked == stopsAll {
+				t.Errorf("stopping all: %t, marked: %t", stopsAll, marked)
+			}
 		}
 	})
 }

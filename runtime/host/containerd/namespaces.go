@@ -8,13 +8,14 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/internal/proc"
 )
 
 // shareNamespaces puts a container into the IPC and PID namespaces of the node or of another task, if it asks for
-// that. The caller calls unmountShm once the container is made.
+// that. The caller calls mounts.UnmountShm once the container is made.
 func (c *container) shareNamespaces(want host.Task, s *specs.Spec) error {
 	if want.Template.HostPID {
 		runtimespec.ShareNamespace(s, specs.PIDNamespace, "")
@@ -41,7 +42,7 @@ func (c *container) shareNamespaces(want host.Task, s *specs.Spec) error {
 	if shared.IPC {
 		runtimespec.ShareNamespace(s, specs.IPCNamespace, fmt.Sprintf("/proc/%d/ns/ipc", owner.PID))
 		dir := c.h.paths.SharedShm(c.name)
-		if err := mountShm(owner.PID, dir); err != nil {
+		if err := mounts.MountShm(owner.PID, dir); err != nil {
 			return fmt.Errorf("share /dev/shm of task %s: %w", shared.Owner, err)
 		}
 		runtimespec.ShareShm(s, &want.Template, dir)

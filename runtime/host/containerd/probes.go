@@ -78,7 +78,9 @@ func (w *worker) watchRunning(adopted bool) {
 		w.diskFull = exceeded
 		w.h.background.Go(func() { w.h.enforceDiskLimit(ctx, w.name, key, limit, exceeded) })
 	}
-	w.evicted = w.watchEmptyDirs(ctx)
+	if w.rec.within == "" { // the main container starts last, and watches for all
+		w.evicted = w.h.mounts.WatchEmptyDirs(ctx, w.name, w.rec.uid, w.h.background.Go)
+	}
 	w.watchChangedFiles(ctx)
 	w.h.background.Go(func() { w.h.reportDrops(ctx, w.name) })
 	files := fileUpdater{h: w.h, task: s}

@@ -29,8 +29,6 @@ type table struct {
 	deviceWatch    sync.Once         // starts with the first task that has devices
 	diskFault      v1.DiskFault      // see SetDiskFault
 	locksChanged   chan struct{}     // see UpdateLocksChanged
-
-	lacksHostPathMarks bool
 }
 
 func newTable() *table {
@@ -75,7 +73,9 @@ func (h *Host) Set(_ context.Context, want []host.Task) error {
 
 // apply gives each worker its part of the desired state. The caller holds the lock.
 func (h *Host) apply(byName map[string]*host.Task) {
-	h.markEarlierHostPaths(byName)
+	if stopsAll := h.keepLogs.Load(); !stopsAll { // a stop of all says nothing about the tasks of this node
+		h.hostPaths.MarkEarlier(byName)
+	}
 	standings := make(map[string]host.Standing, len(byName))
 	for name, t := range byName { // a change of it must not interrupt a pull
 		standings[name], t.Standing = t.Standing, host.Standing{}
@@ -206,4 +206,15 @@ func (t *table) namedDevices(except string) (names []string) {
 		}
 	}
 	return names
+}
+
+func (t *table) hasContainerOf(task string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name := range t.workers {
+		if v1.TaskOf(name) == task {
+			return true
+		}
+	}
+	return false
 }

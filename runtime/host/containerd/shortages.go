@@ -59,7 +59,7 @@ func (h *Host) writableDirs(ctx context.Context, s host.State, snapshot string, 
 		}
 		all = append(all, root)
 	}
-	for _, dir := range h.overlays().UpperDirs(s.Name) {
+	for _, dir := range h.mounts.Overlays().UpperDirs(s.Name) {
 		all = append(all, eviction.Dir{Path: dir, Lasts: changed})
 	}
 	for _, m := range h.mountsOf(ctx, s.Name) {

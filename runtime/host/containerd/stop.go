@@ -264,7 +264,7 @@ func (c *container) removeAttempt() error {
 	}
 	c.h.reserveMemory()
 	c.h.cfg.Devices.Release(c.name)
-	if err := c.h.releaseOverlays(c.name); err != nil {
+	if err := c.h.mounts.ReleaseOverlays(c.name); err != nil {
 		return err
 	}
 	if err := c.h.sources.Remove(c.name); err != nil {

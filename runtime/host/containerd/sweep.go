@@ -94,7 +94,7 @@ func (h *Host) orphanKinds() []orphanKind {
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
 		{"files", listDir(h.paths.Tasks), sameName, removeIn(h.paths.Tasks)},
 		{"emptyDirs", listDir(h.paths.EmptyDirs), sameName, removeIn(h.paths.EmptyDirs)},
-		{"overlays", listDir(h.overlays().TasksDir()), sameName, plain(h.releaseOverlays)},
+		{"overlays", listDir(h.mounts.Overlays().TasksDir()), sameName, plain(h.mounts.ReleaseOverlays)},
 		{"secrets", listDir(h.paths.Secrets), sameName, plain(h.sources.Remove)},
 		{"log", func(context.Context) ([]string, error) {
 			if h.keepLogs.Load() {

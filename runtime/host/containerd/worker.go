@@ -115,7 +115,7 @@ func (w *worker) setDesired(t *host.Task) {
 	if reflect.DeepEqual(w.want, t) {
 		return
 	}
-	w.h.rememberDisks(w.want, t)
+	w.h.hostPaths.RememberDisks(w.want, t)
 	if addsDigest(w.want, t, w.state.ImageDigest) { // the worker has found it out itself, and goes on with its pull
 		w.want = t
 		return
@@ -174,26 +174,21 @@ func (w *worker) waitForEvent() bool {
 
 // retire removes the worker if its container is still unwanted.
 func (w *worker) retire() bool {
-	w.h.makingEmptyDir.Lock()
 	w.h.mu.Lock()
-	gone, files := w.want == nil, ""
-	if gone {
-		delete(w.h.workers, w.name)
-		w.h.short.Forget(w.name)
-		w.h.shares.Forget(w.name)
+	if w.want != nil {
+		w.h.mu.Unlock()
+		return false
 	}
+	delete(w.h.workers, w.name)
+	w.h.short.Forget(w.name)
+	w.h.shares.Forget(w.name)
 	w.h.mu.Unlock()
-	if gone {
-		files = w.h.abandonEmptyDirs(w.name)
-	}
-	w.h.makingEmptyDir.Unlock()
-	if gone {
-		w.h.cfg.OnChange()
-	}
+	files := w.h.mounts.AbandonEmptyDirs(w.name, w.h.hasContainerOf)
+	w.h.cfg.OnChange()
 	if err := os.RemoveAll(files); err != nil { // the next sweep tries again
 		w.h.log.Error(err, "cannot remove the emptyDirs of a task", "task", w.name)
 	}
-	return gone
+	return true
 }
 
 // publish sets the observed state.
@@ -298,7 +293,7 @@ func (w *worker) createAttempt(want host.Task, img *images.Image) {
 		return
 	}
 	w.unstarted, w.guarded = false, w.rec
-	w.h.rememberHostData(&want)
+	w.h.hostPaths.Remember(&want)
 	w.watchRunning(false)
 	w.measureStart("started", time.Since(since))
 	w.warnOnce(want)

@@ -2,133 +2,36 @@ package containerd
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-
-	"github.com/opencontainers/runtime-spec/specs-go"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/overlays"
-	"warren.io/warren/runtime/host/internal/fulldisk"
 )
-
-// Reasons of the events about writable mounts.
-const (
-	reasonNotWritable    = "NotWritable"
-	reasonChangeReplaced = "ChangeReplaced"
-)
-
-const changesDir = "changes" // in the data and the run directory
 
 // ChangedFileDirs returns the places in a data directory that have what tasks wrote to Secrets and Configs.
 func ChangedFileDirs(data string) []string {
-	return (&overlays.Store{DataDir: filepath.Join(data, changesDir)}).DirsWithData()
-}
-
-func (e *env) overlays() *overlays.Store {
-	return &overlays.Store{
-		DataDir: filepath.Join(e.paths.Data, changesDir),
-		RunDir:  filepath.Join(e.paths.Run, changesDir),
-	}
-}
-
-// maxReplacedFiles is how many files an event names.
-const maxReplacedFiles = 8
-
-// overlaysFor returns a store that can mount and release, and a function that reports what this has replaced.
-// It makes one event, since only the last message of several would be kept.
-func (e *env) overlaysFor(task string) (store *overlays.Store, report func()) {
-	var files []string
-	store = e.overlays()
-	store.OnReplaced = func(kept string) {
-		e.log.Info("another version has replaced what a task wrote", "task", task, "keptIn", kept)
-		files = append(files, strings.TrimPrefix(kept, store.DataDir+"/"))
-	}
-	return store, func() {
-		if len(files) == 0 {
-			return
-		}
-		if more := len(files) - maxReplacedFiles; more > 0 {
-			files = append(files[:maxReplacedFiles], fmt.Sprintf("and %d more, which its log names", more))
-		}
-		message := fmt.Sprintf("another version has replaced what a task wrote; node %s keeps that in %s: %s",
-			e.cfg.NodeName, store.DataDir, strings.Join(files, ", "))
-		e.emit(host.Event{Task: task, Warning: true, Reason: reasonChangeReplaced, Message: message})
-	}
-}
-
-func (e *env) releaseOverlays(task string) error {
-	store, report := e.overlaysFor(task)
-	defer report()
-	return store.Release(task)
-}
-
-// makeWritable puts overlays in the place of the writable Secrets and Configs in a specification. That has made the
-// mount points in them already, which would count as changes otherwise.
-func (h *Host) makeWritable(t host.Task, spec *specs.Spec) error {
-	store, report := h.overlaysFor(t.Name)
-	defer report()
-	if err := store.Release(t.Name); err != nil { // of an interrupted attempt
-		return err
-	}
-	for i := range spec.Mounts {
-		m := &spec.Mounts[i]
-		asksForIt := func(x v1.Mount) bool { return x.Writable && x.Target() == m.Destination }
-		if !slices.ContainsFunc(t.Template.Mounts, asksForIt) {
-			continue
-		}
-		if err := h.mountOverlay(store, t, m); err != nil {
-			return fmt.Errorf("make %s writable: %w", m.Destination, err)
-		}
-	}
-	return nil
-}
-
-func (h *Host) mountOverlay(store *overlays.Store, t host.Task, m *specs.Mount) error {
-	lower, err := os.MkdirTemp(h.sources.Path(t.Name), "lower")
-	if err != nil {
-		return err
-	}
-	files := filepath.Join(lower, overlays.Top)
-	if err := os.Rename(m.Source, files); err != nil {
-		return err
-	}
-	key := overlays.Key(t.Service, t.Slot, m.Destination)
-	merged, err := store.Mount(t.Name, key, lower)
-	switch {
-	case err == nil:
-		m.Source, m.Options = merged, []string{"rbind", "rprivate", "rw", "nosuid", "nodev"}
-	case fulldisk.IsNoSpace(err), store.MayHaveChanges(key): // on a full disk the caller tries again, with the reserve
-		return err
-	default: // most tasks only read, and have to start on a disk that takes no overlay, too
-		m.Source = files
-		message := fmt.Sprintf("%s is read-only: %v", m.Destination, err)
-		h.emit(host.Event{Task: t.Name, Warning: true, Reason: reasonNotWritable, Message: message})
-	}
-	return nil
+	return (&overlays.Store{DataDir: filepath.Join(data, mounts.ChangesDir)}).DirsWithData()
 }
 
 // HasChangedFiles reports whether a slot has data in the writable mounts of a template. It needs no container.
 func (h *Host) HasChangedFiles(service string, slot int, t *v1.TaskTemplate) bool {
 	return slices.ContainsFunc(t.Mounts, func(m v1.Mount) bool {
-		return m.Writable && h.overlays().KeyHasData(overlays.Key(service, slot, m.Target()))
+		return m.Writable && h.mounts.Overlays().KeyHasData(overlays.Key(service, slot, m.Target()))
 	})
 }
 
 // watchChangedFiles reports when the task has data in a writable mount. What it has inherited is known before it is
 // published as running, or the cluster would let its replica go.
 func (w *worker) watchChangedFiles(ctx context.Context) {
-	if w.h.overlays().HasData(w.name) {
+	if w.h.mounts.Overlays().HasData(w.name) {
 		w.changedFiles.Store(true)
 		return
 	}
 	w.changedFiles.Store(false)
 	w.h.background.Go(func() {
-		if w.h.overlays().AwaitData(ctx, w.name) {
+		if w.h.mounts.Overlays().AwaitData(ctx, w.name) {
 			w.changedFiles.Store(true)
 			w.h.cfg.OnChange()
 		}

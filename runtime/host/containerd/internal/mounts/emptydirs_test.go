@@ -1,4 +1,4 @@
-package containerd
+package mounts
 
 import (
 	"io/fs"
@@ -11,20 +11,20 @@ import (
 
 // The permissions that an init container gives a directory last for the task, even if it is still empty. The next task begins anew.
 func TestInitContainerChoosesTheMode(t *testing.T) {
-	e := &env{}
-	e.paths.EmptyDirs = t.TempDir()
+	mk := &Maker{}
+	mk.Paths.EmptyDirs = t.TempDir()
 	template := v1.TaskTemplate{FSGroup: new(int64(os.Getgid())), Mounts: []v1.Mount{{Path: "/data", EmptyDir: &v1.EmptyDir{Name: "data"}}}}
 	start := func(container host.Task, want fs.FileMode) string {
 		t.Helper()
 		container.Template = template
-		made := &taskMounts{}
-		if err := e.mountEmptyDirs(made, container); err != nil {
+		made := &Set{}
+		if err := mk.mountEmptyDirs(made, container); err != nil {
 			t.Fatal(err)
 		}
-		if err := applyFSGroup(&template, made.list, emptyDirsOf(e.paths, container)); err != nil {
+		if err := applyFSGroup(&template, made.List, emptyDirsOf(mk.Paths, container)); err != nil {
 			t.Fatal(err)
 		}
-		dir := made.list[0].Source
+		dir := made.List[0].Source
 		if info, err := os.Stat(dir); err != nil {
 			t.Fatal(err)
 		} else if info.Mode() != fs.ModeDir|want {

@@ -1,4 +1,4 @@
-package containerd
+package disklimit
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package containerd
+package mounts
 
 import (
 	"fmt"
@@ -12,9 +12,9 @@ import (
 	"warren.io/warren/runtime/host/internal/layout"
 )
 
-// mountShm mounts the /dev/shm of a process at a directory. So a task can get guests without a restart, and one
+// MountShm mounts the /dev/shm of a process at a directory. So a task can get guests without a restart, and one
 // without guests costs no mount on the node.
-func mountShm(pid int, dir string) error {
+func MountShm(pid int, dir string) error {
 	tree, err := cloneMount(pid, runtimespec.ShmPath)
 	if err != nil {
 		return err
@@ -26,17 +26,17 @@ func mountShm(pid int, dir string) error {
 	return os.NewSyscallError("move_mount", unix.MoveMount(tree, "", unix.AT_FDCWD, dir, unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
-// unmountShm undoes mountShm, if there is anything to undo.
-func unmountShm(dir string) {
+// UnmountShm undoes MountShm, if there is anything to undo.
+func UnmountShm(dir string) {
 	_ = unix.Unmount(dir, unix.MNT_DETACH)
 	_ = os.Remove(dir)
 }
 
-// unmountStaleShm removes the mounts of a run that was killed while it made containers.
-func unmountStaleShm(p layout.Paths) {
+// UnmountStaleShm removes the mounts of a run that was killed while it made containers.
+func UnmountStaleShm(p layout.Paths) {
 	dirs, _ := filepath.Glob(p.SharedShm("*"))
 	for _, dir := range dirs {
-		unmountShm(dir)
+		UnmountShm(dir)
 	}
 }
 

@@ -1,14 +1,14 @@
-package containerd
+package hostdata
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 
-	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/ociarchive"
 )
 
 // TestCreateHostPath creates directories below an allowed path, but not through a link out of it, nor where a disk is missing.
@@ -21,14 +21,14 @@ func TestCreateHostPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &env{cfg: Config{NodeName: "n1", DataDir: data, HostPaths: []string{in("srv"), in("gone"), in("run/x")}}}
+	p := &Paths{NodeName: "n1", DataDir: data, Fixed: []string{in("srv"), in("gone"), in("run/x")}}
 	defer func(dirs []string) { temporaryDirs = dirs }(temporaryDirs)
 	defer func(dirs []string) { mediaDirs = dirs }(mediaDirs)
 	temporaryDirs, mediaDirs = []string{in("run")}, []string{in("run/media")}
-	e.cfg.HostPaths = append(e.cfg.HostPaths, in("run/y"), in("run/media/stick"), in("run/disk/db"), in("run/socket"))
+	p.Fixed = append(p.Fixed, in("run/y"), in("run/media/stick"), in("run/disk/db"), in("run/socket"))
 	os.Mkdir(in("run"), 0o755)
 	os.WriteFile(in("run/socket"), nil, 0o600)
-	e.rememberDisk(in("run/socket"))
+	p.rememberDisk(in("run/socket"))
 	os.Remove(in("run/socket"))
 	for name, want := range map[string]string{
 		"srv/a/b": "", "srv/far/new": "points outside", "srv/dangling/x": "points outside", "other/new": "does not allow",
@@ -36,7 +36,7 @@ func TestCreateHostPath(t *testing.T) {
 		"run/socket": "was a file or a socket",
 		"gone":       "does not exist", "gone/a": "does not exist", "srv/disk/db": "is not mounted", "srv/near/db": "is not mounted",
 	} {
-		f, err := e.openOrCreateHostPath(in(name))
+		f, err := p.OpenOrCreate(in(name))
 		if err == nil {
 			f.Close()
 		}
@@ -64,19 +64,46 @@ func TestDiskOfFstab(t *testing.T) {
 	}
 }
 
-// A task that runs since release 0.2 is allowed to create its host paths by the next apply, which does not restart it.
-func TestDiskOfRunningTask(t *testing.T) {
-	data := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		e := &env{cfg: Config{DataDir: data, HostPaths: []string{"/proc"}}}
-		h := &Host{env: e, table: &table{workers: map[string]*worker{}, desiredChanged: make(chan struct{})}}
-		w := h.newWorker("db-1-1")
-		w.setDesired(&host.Task{Name: "db-1-1"})
-		w.setDesired(&host.Task{Name: "db-1-1", CreateHostPaths: []string{"/proc/sys", "/dev/shm"}})
-		synctest.Wait()
-		known, err := os.ReadFile(e.hostDisks().known)
-		if !strings.Contains(string(known), "/proc") || strings.Contains(string(known), "/dev") {
-			t.Errorf("remembered: %q, %v", known, err)
+// TestHostPaths opens what is allowed, and nothing by a link that leads out of it.
+func TestHostPaths(t *testing.T) {
+	top := t.TempDir()
+	allowed := filepath.Join(top, "allowed")
+	for _, dir := range []string{"allowed/in", "other"} {
+		if err := os.MkdirAll(filepath.Join(top, dir), 0o755); err != nil {
+			t.Fatal(err)
 		}
-	})
+	}
+	if err := os.WriteFile(filepath.Join(allowed, "file"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, to := range map[string]string{"near": "in", "far": "../other", "absolute": top + "/other"} {
+		if err := os.Symlink(to, filepath.Join(allowed, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := &Paths{NodeName: "n1", Fixed: []string{allowed}}
+	for name, want := range map[string]string{
+		"allowed": "allowed", "allowed/file": "allowed/file", "allowed/in/": "allowed/in", "allowed/near": "allowed/in", "allowed/in/../near": "allowed/in",
+		"allowed/none": "does not exist on node n1", "allowed/far": "a link in hostPath", "allowed/absolute": "a link in hostPath",
+		"other": "does not allow hostPath " + top + "/other", "allowed/../other": "--allow-host-path " + top + "/other", "allowed-too": "does not allow",
+	} {
+		f, err := p.Open(top + "/" + name)
+		got := ""
+		if err == nil {
+			got, err = os.Readlink(fmt.Sprintf("/proc/self/fd/%d", f.Fd()))
+			_ = f.Close()
+		}
+		switch opens := strings.HasPrefix(want, "allowed"); {
+		case opens != (err == nil), err != nil && !strings.Contains(err.Error(), want), opens && got != top+"/"+want:
+			t.Errorf("%s: %q %v, want %s", name, got, err, want)
+		case err != nil && errors.Is(err, ociarchive.ErrInvalid) == strings.HasPrefix(want, "does not exist"): // which may come yet
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	p.Fixed = []string{"/"}
+	f, err := p.Open(allowed + "/absolute")
+	if err != nil {
+		t.Fatalf("all is allowed: %v", err)
+	}
+	_ = f.Close()
 }
