@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -23,6 +21,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/runtimespec"
@@ -75,7 +74,9 @@ func (c *container) create(want host.Task, img *images.Image) error {
 		return err
 	}
 	c.setLogOrigin(&want)
-	c.h.beginAttempt(c.name, c.rec.attempt)
+	if err := c.h.logs.BeginAttempt(c.name, c.rec.attempt); err != nil {
+		c.h.log.Error(err, "cannot record the start of an attempt in its log", "task", c.name)
+	}
 	c.reportedOOMKills = cgroups.OOMKills(c.h.groups.Group(c.name)) // of an earlier attempt, if its group was left
 	if err := c.start(ctx, rootfs, spec.Process, want, made); err != nil {
 		return err
@@ -105,7 +106,8 @@ func (c *container) prepare(ctx context.Context, want host.Task, img *images.Ima
 		return nil, nil, nil, fmt.Errorf("attach to network: %w", err)
 	}
 	c.rec.address = network.Address.Addr()
-	if err := cmp.Or(c.h.writeHosts(want, network), c.h.writeResolvConf(want, &network)); err != nil {
+	err = c.h.etc.WriteHosts(want, runtimespec.Hostname(want), network)
+	if err := cmp.Or(err, c.h.etc.WriteResolvConf(want, &network)); err != nil {
 		return nil, nil, nil, err
 	}
 	rootfs, err := c.h.roots.Make(ctx, c.root(), img)
@@ -219,7 +221,7 @@ func (c *container) putContainer(ctx context.Context, want host.Task, image stri
 
 // start makes the task's process and lets it run.
 func (c *container) start(ctx context.Context, rootfs []mount.Mount, process *specs.Process, want host.Task, mounted *mounts.Set) error {
-	q := logQuery(&want, c.h.paths.TaskFiles(c.name))
+	q := logstore.ShimQuery(&want, c.h.paths.TaskFiles(c.name))
 	if want.Template.Stdin {
 		q.Set("stdin", "open")
 	}
@@ -276,26 +278,6 @@ func (e *env) prepareFiles(t host.Task) error {
 	}
 	if err := os.WriteFile(p.Marker(t.Name), nil, 0o600); err != nil {
 		return fmt.Errorf("create marker: %w", err)
-	}
-	return nil
-}
-
-// writeHosts writes the files with host names.
-func (e *env) writeHosts(t host.Task, network host.Attachment) error {
-	name := runtimespec.Hostname(t)
-	names := name
-	if short, _, _ := strings.Cut(name, "."); short != name {
-		names += " " + short
-	}
-	if t.Template.Domainname != "" {
-		names = name + "." + t.Template.Domainname + " " + names
-	}
-	own := lanHosts(&t.Template, names) + network.Address.Addr().String() + "\t" + names + "\n"
-	hosts := hostsFile(own, extraHosts(&t.Template, network), t.Template.HostNetwork)
-	for file, text := range map[string]string{"hosts": hosts, "hostname": name + "\n"} {
-		if err := os.WriteFile(filepath.Join(e.paths.TaskFiles(t.Name), file), []byte(text), 0o644); err != nil {
-			return fmt.Errorf("write %s file: %w", file, err)
-		}
 	}
 	return nil
 }

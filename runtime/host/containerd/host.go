@@ -36,6 +36,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/runtimespec"
 	"warren.io/warren/runtime/host/containerd/sources"
 	"warren.io/warren/runtime/host/containerd/taskexec"
+	"warren.io/warren/runtime/host/internal/etcfiles"
 	"warren.io/warren/runtime/host/internal/eviction"
 	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/layout"
@@ -111,9 +112,8 @@ type Host struct {
 	*imageStore
 	*limits
 	*taskVolumes
-	*resolvConfs
-	taskLogs
 	host.TaskExec
+	etc       etcfiles.Writer
 	hostPaths hostdata.Paths
 	mounts    mounts.Maker
 	shares    *taskshares.Supervisor
@@ -212,7 +212,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	life, cancel := context.WithCancel(namespaces.WithNamespace(context.WithoutCancel(ctx), e.namespace))
 	e.ctx = life
 	e.room = fulldisk.Lender{Reserve: cfg.Reserve, ContainerdRoot: p.ContainerdRoot}
-	h := &Host{env: e, table: newTable(), cancel: cancel, taskLogs: taskLogs{e}, resolvConfs: &resolvConfs{env: e},
+	h := &Host{env: e, table: newTable(), cancel: cancel, etc: etcfiles.Writer{Paths: p, Log: cfg.Log},
 		limits:   &limits{env: e, service: service, support: cgroups.ReadSupport("/"), reserved: -1},
 		appArmor: runtimespec.AppArmor{Name: "warren-" + cfg.Instance, Log: cfg.Log},
 		sources:  sources.Store{Dir: p.Secrets, Node: cfg.NodeName, Decrypt: cfg.Decrypt},
@@ -332,6 +332,9 @@ func (h *Host) Close() error {
 
 // SetKeptLogs replaces Config.KeptLogs, unless that is nil.
 func (h *Host) SetKeptLogs(limits host.LogRetention) { h.logs.SetLimits(limits) }
+
+// UpdateResolvConf updates the files of all tasks after the shared one has changed.
+func (h *Host) UpdateResolvConf(shared string) { h.etc.UpdateResolvConf(shared) }
 
 // ImageReader returns how other nodes read the images that are here.
 func (h *Host) ImageReader() host.ImageReader { return images.NewReader(h.imageStore) }

@@ -3,7 +3,6 @@ package containerd
 import (
 	"fmt"
 	"reflect"
-	"strings"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
@@ -114,13 +113,4 @@ func (w *worker) lanChanged() {
 	}
 	w.h.mu.Unlock()
 	w.h.cfg.OnChange()
-}
-
-// lanHosts returns lines for /etc/hosts. Programs advertise the first address of their host name.
-func lanHosts(t *v1.TaskTemplate, names string) (lines string) {
-	for _, l := range t.LAN {
-		address, _, _ := strings.Cut(l.Address, "/")
-		lines += address + "\t" + names + "\n"
-	}
-	return lines
 }

@@ -2,98 +2,75 @@ package containerd
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"time"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/tasklog"
+	"warren.io/warren/runtime/host/containerd/internal/logship"
 )
 
-// taskLogs has what tasks have written.
-type taskLogs struct{ *env }
-
 // ReadLogs implements host.Logs.
-func (l taskLogs) ReadLogs(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error {
-	dir, kept, err := l.logs.Locate(task)
-	if err != nil {
-		return fmt.Errorf("read log of %q: %w", task, err)
-	}
-	opts := tasklog.Options{Follow: o.Follow && !kept, Tail: o.Tail, Since: o.Since}
-	if o.Previous {
-		all := readAttempts(dir)
-		if len(all) < 2 {
-			return fmt.Errorf("read log of %s: an attempt before the latest one: %w", task, host.ErrNotFound)
-		}
-		opts.Follow, opts.Until = false, all[1].at
-		if all[0].at.After(opts.Since) {
-			opts.Since = all[0].at
+func (h *Host) ReadLogs(ctx context.Context, task string, o host.LogOptions, emit func(host.LogLine) error) error {
+	return h.logs.ReadLogs(ctx, task, o, emit)
+}
+
+// ListLogs returns the logs of all containers, including the kept ones of those that were removed.
+func (h *Host) ListLogs() ([]host.LogInfo, error) {
+	all, err := h.logs.List()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i, l := range all {
+		if w := h.workers[l.Name]; w != nil && l.Removed.IsZero() {
+			all[i].Failed = w.hasFailed()
 		}
 	}
-	err = tasklog.Read(ctx, dir, opts, func(line tasklog.Line) error {
-		return emit(host.LogLine{Time: line.Time, Stream: line.Stream, Text: line.Text})
+	return all, err
+}
+
+// hasFailed reports whether the container has failed, or does not pass its check. How it ends once it is no longer
+// wanted does not count. The caller holds the lock.
+func (w *worker) hasFailed() bool {
+	s := &w.state
+	switch s.Phase {
+	case host.Stopping:
+		return w.failedBeforeStop
+	case host.Failed, host.Rejected:
+		return true
+	case host.Exited:
+		return s.ExitCode != 0 || s.Reason == host.ReasonUnhealthy || s.Failures > 0
+	case host.Running:
+		return s.Reason == host.ReasonStarting || s.Reason == host.ReasonNotReady || s.Failures > 0
+	}
+	return s.Failures > 0
+}
+
+// setLogOrigin notes what the log belongs to. A start does not fail because of it: without the note, the log is still
+// found by the name of its task.
+func (c *container) setLogOrigin(want *host.Task) {
+	c.hasLogOrigin = true
+	if err := c.h.logs.SetOrigin(c.name, want.UID, want.Origin); err != nil {
+		c.h.log.Error(err, "cannot record which service or job a log belongs to", "task", c.name)
+	}
+}
+
+// retireLog keeps the log of a container that is removed. If it cannot, as on a full disk, it deletes the log: that
+// must not hold up the removal of a task.
+func (e *env) retireLog(name string, failed bool) error {
+	err := e.room.Retry(func() error { return e.logs.Keep(name, failed) })
+	if err == nil {
+		return nil
+	}
+	e.log.Error(err, "cannot keep the log of a removed task; deleting it", "task", name)
+	return os.RemoveAll(e.paths.TaskLogs(name))
+}
+
+// LogShipping sends the logs of a node to receivers outside the cluster.
+type LogShipping = logship.Node
+
+// OpenLogShipping returns the host's LogShipping, which the caller closes. onChange is called when a report changes.
+func (h *Host) OpenLogShipping(onChange func()) *LogShipping {
+	return logship.New(logship.Config{
+		Logs: h.logs, Dir: filepath.Join(h.cfg.DataDir, "log-shipping"), AuditDir: filepath.Join(h.cfg.DataDir, "audit"),
+		Decrypt: h.cfg.Decrypt, OnChange: onChange, Log: h.log.WithName("log-shipping"),
 	})
-	if errors.Is(err, fs.ErrNotExist) {
-		err = host.ErrNotFound
-	}
-	if err != nil && ctx.Err() == nil {
-		return fmt.Errorf("read log of %s: %w", task, err)
-	}
-	return err
-}
-
-// attemptStart is when an attempt began. Everything that it wrote came later, and everything of the attempt before came earlier, since nothing is
-// started before the log of what has ended is complete.
-type attemptStart struct {
-	attempt int
-	at      time.Time
-}
-
-func attemptsFile(dir string) string { return filepath.Join(dir, "attempts") }
-
-// readAttempts returns the last two attempts of a log, the older one first.
-func readAttempts(dir string) (all []attemptStart) {
-	data, _ := os.ReadFile(attemptsFile(dir))
-	for line := range strings.Lines(string(data)) {
-		number, at, _ := strings.Cut(strings.TrimSpace(line), " ")
-		n, err := strconv.Atoi(number)
-		t, invalid := time.Parse(time.RFC3339Nano, at)
-		if err == nil && invalid == nil {
-			all = append(all, attemptStart{n, t})
-		}
-	}
-	return all
-}
-
-// beginAttempt notes that an attempt begins now. A start does not fail because of it: without the note, only the choice of an attempt's lines is lost.
-func (l taskLogs) beginAttempt(task string, attempt int) {
-	dir := l.paths.TaskLogs(task)
-	all := readAttempts(dir)
-	for len(all) > 0 && all[len(all)-1].attempt >= attempt { // it began before, but was interrupted
-		all = all[:len(all)-1]
-	}
-	all = append(all, attemptStart{attempt, time.Now()})
-	var text strings.Builder
-	for _, a := range all[max(0, len(all)-2):] {
-		fmt.Fprintf(&text, "%d %s\n", a.attempt, a.at.UTC().Format(time.RFC3339Nano))
-	}
-	if err := writeAttempts(dir, text.String()); err != nil {
-		l.log.Error(err, "cannot record the start of an attempt in its log", "task", task)
-	}
-}
-
-// writeAttempts overwrites the file in place, which changes two blocks of the disk where replacing it changes eight.
-// The padding covers what was there before.
-func writeAttempts(dir, text string) error {
-	f, err := os.OpenFile(attemptsFile(dir), os.O_WRONLY|os.O_CREATE, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(f, "%-128s", text)
-	return errors.Join(err, f.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/internal/eviction"
 	"warren.io/warren/runtime/host/internal/fulldisk"
@@ -82,7 +83,7 @@ func (w *worker) watchRunning(adopted bool) {
 		w.evicted = w.h.mounts.WatchEmptyDirs(ctx, w.name, w.rec.uid, w.h.background.Go)
 	}
 	w.watchChangedFiles(ctx)
-	w.h.background.Go(func() { w.h.reportDrops(ctx, w.name) })
+	w.h.background.Go(func() { logstore.ReportDrops(ctx, w.name, w.h.paths.TaskFiles(w.name), w.h.emit, w.h.log) })
 	files := fileUpdater{h: w.h, task: s}
 	w.h.background.Go(func() { files.run(ctx, w) })
 	for _, c := range []**v1.Readiness{&w.rec.startup, &w.rec.readiness, &w.rec.liveness} {

@@ -1,4 +1,4 @@
-package containerd
+package logstore
 
 import (
 	"fmt"
@@ -28,7 +28,7 @@ func TestLogQuery(t *testing.T) {
 	} {
 		task := host.Task{Origin: c.origin}
 		task.Template.Logging, task.Template.Resources.Limits.Disk = c.logging, c.disk
-		q := logQuery(&task, "")
+		q := ShimQuery(&task, "")
 		if got, want := q.Get("max")+" "+q.Get("keep")+" "+q.Get("burst"), fmt.Sprint(c.size, c.keep, c.burst); got != want {
 			t.Errorf("%s: size, files and burst = %s, want %s", name, got, want)
 		}

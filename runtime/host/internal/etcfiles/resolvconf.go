@@ -1,14 +1,17 @@
-package containerd
+package etcfiles
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
+
+	"golang.org/x/sys/unix"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
@@ -20,25 +23,6 @@ const clusterDomain = "warren"
 
 // inCluster reports whether a search domain is that of a project.
 func inCluster(domain string) bool { return strings.HasSuffix(domain, "."+clusterDomain) }
-
-// extraHosts returns the lines of /etc/hosts that a task adds.
-func extraHosts(t *v1.TaskTemplate, network host.Attachment) string {
-	var b strings.Builder
-	for _, line := range t.ExtraHosts {
-		name, address, _ := strings.Cut(line, ":")
-		if address == v1.HostGateway {
-			address = network.Gateway.String()
-		}
-		fmt.Fprintf(&b, "%s\t%s\n", address, name)
-	}
-	return b.String()
-}
-
-// resolvConfs are the resolv.conf files of tasks, which are derived from a shared one.
-type resolvConfs struct {
-	*env
-	writing sync.Mutex
-}
 
 // dnsSettingsFile is the file beside a task's own resolv.conf with its DNS settings. It can be found without knowing the task.
 const dnsSettingsFile = "dns.json"
@@ -52,17 +36,17 @@ type dnsSettings struct {
 	Written []string `json:"written,omitempty"`
 }
 
-// writeResolvConf makes a task known to the node's DNS server, and gives it a resolv.conf.
-func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) error {
+// WriteResolvConf makes a task known to the node's DNS server, and gives it a resolv.conf.
+func (w *Writer) WriteResolvConf(t host.Task, network *host.Attachment) error {
 	d := dnsSettings{DNS: t.Template.DNS, HostNetwork: t.Template.HostNetwork}
-	r.writing.Lock()
-	defer r.writing.Unlock()
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	if network.Address.IsValid() && !t.Template.HostNetwork && t.NetworkOf == "" { // the address is its own
 		client := host.DNSClient{Service: t.Service, Forwarders: d.Forwarders}
 		if i := slices.IndexFunc(d.Searches, inCluster); i >= 0 {
 			client.Domain = d.Searches[i]
 		}
-		if err := client.Write(r.paths.Run, network.Address.Addr()); err != nil {
+		if err := client.Write(w.Paths.Run, network.Address.Addr()); err != nil {
 			return err
 		}
 	}
@@ -71,22 +55,22 @@ func (r *resolvConfs) writeResolvConf(t host.Task, network *host.Attachment) err
 		return nil
 	}
 	if t.NetworkOf != "" { // as in Docker, it follows a VPN client to the servers of its tunnel
-		owners := filepath.Join(r.paths.TaskFiles(t.NetworkOf), "resolv.conf")
+		owners := filepath.Join(w.Paths.TaskFiles(t.NetworkOf), "resolv.conf")
 		if _, err := os.Stat(owners); err == nil {
 			network.ResolvConf = owners
 			return nil
 		}
 	}
-	network.ResolvConf = filepath.Join(r.paths.TaskFiles(t.Name), "resolv.conf")
+	network.ResolvConf = filepath.Join(w.Paths.TaskFiles(t.Name), "resolv.conf")
 	resetResolvConf(network.ResolvConf)
 	return writeResolvConf(network.ResolvConf, shared, d)
 }
 
 // UpdateResolvConf updates the files of all tasks after the shared one has changed.
-func (r *resolvConfs) UpdateResolvConf(shared string) {
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	all, _ := filepath.Glob(filepath.Join(r.paths.Tasks, "*", dnsSettingsFile))
+func (w *Writer) UpdateResolvConf(shared string) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
+	all, _ := filepath.Glob(filepath.Join(w.Paths.Tasks, "*", dnsSettingsFile))
 	for _, file := range all {
 		var d dnsSettings
 		err := osfile.ReadJSON(file, &d)
@@ -94,7 +78,7 @@ func (r *resolvConfs) UpdateResolvConf(shared string) {
 			err = writeResolvConf(filepath.Join(filepath.Dir(file), "resolv.conf"), shared, d)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // it goes with its task
-			r.log.Error(err, "a task still uses the name servers that this node had before", "task", filepath.Base(filepath.Dir(file)))
+			w.Log.Error(err, "a task still uses the name servers that this node had before", "task", filepath.Base(filepath.Dir(file)))
 		}
 	}
 }
@@ -142,4 +126,66 @@ func resolvConf(shared string, d dnsSettings) string {
 		}
 	}
 	return b.String()
+}
+
+// maxResolvConf is how much is read of a file that a task can fill.
+const maxResolvConf = 64 << 10
+
+// writeResolvConf keeps the inode of the file, which the task has mounted.
+// As in Docker, it leaves a file alone that the task has changed, as a VPN client does.
+func writeResolvConf(path, shared string, d dnsSettings) error {
+	text, err := os.ReadFile(shared)
+	if err != nil {
+		return fmt.Errorf("read resolv.conf of tasks: %w", err)
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, 0o644) // the task may have a lease on it
+	if err != nil {
+		return fmt.Errorf("write resolv.conf: %w", err)
+	}
+	defer f.Close()
+	old, err := io.ReadAll(io.LimitReader(f, maxResolvConf))
+	if err != nil {
+		return fmt.Errorf("read resolv.conf: %w", err)
+	}
+	content := resolvConf(string(text), d)
+	has, wants := strings.TrimSpace(string(old)), strings.TrimSpace(content)
+	isOurs := slices.Contains(d.Written, has)
+	isCurrent := isOurs && has == wants
+	isEdited := d.Written != nil && !isOurs && has != wants
+	if isCurrent || isEdited {
+		return nil
+	}
+	d.Written = []string{wants}
+	if has != "" {
+		d.Written = append(d.Written, has)
+	}
+	if err := d.store(filepath.Dir(path)); err != nil {
+		return fmt.Errorf("write the task's DNS settings: %w", err)
+	}
+	// The padding covers the old content, so the file is ours even if warren is killed before it truncates.
+	if _, err := f.WriteAt(fmt.Appendf(nil, "%-*s", len(old), content), 0); err != nil {
+		return fmt.Errorf("write resolv.conf: %w", err)
+	}
+	return f.Truncate(int64(len(content)))
+}
+
+// resetResolvConf undoes what an earlier attempt has done to the file.
+// It keeps the inode if it can, since the tasks that share the network have mounted it.
+func resetResolvConf(path string) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_TRUNC|unix.O_NONBLOCK, 0)
+	if err == nil {
+		err = errors.Join(f.Chown(os.Geteuid(), os.Getegid()), f.Chmod(0o644), f.Close())
+	}
+	if err != nil {
+		_ = os.Remove(path) // writeResolvConf reports a lasting fault
+	}
+}
+
+// store needs no sync: the directory does not outlast a boot.
+func (d dnsSettings) store(dir string) error {
+	data, err := json.Marshal(d)
+	if err != nil {
+		return err
+	}
+	return osfile.Replace(filepath.Join(dir, dnsSettingsFile), data, 0o600)
 }

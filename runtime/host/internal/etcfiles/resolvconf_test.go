@@ -1,4 +1,4 @@
-package containerd
+package etcfiles
 
 import (
 	"errors"
@@ -43,8 +43,8 @@ func TestResolvConf(t *testing.T) {
 func TestResolvConfFollowsTheNode(t *testing.T) {
 	run := t.TempDir()
 	shared := filepath.Join(run, "resolv.conf")
-	r := &resolvConfs{env: &env{paths: layout.Paths{Run: run, Tasks: filepath.Join(run, "tasks")}}}
-	own := r.paths.TaskFiles("web-1-1")
+	w := &Writer{Paths: layout.Paths{Run: run, Tasks: filepath.Join(run, "tasks")}}
+	own := w.Paths.TaskFiles("web-1-1")
 	put := func(text string) {
 		if err := errors.Join(os.MkdirAll(own, 0o755), os.WriteFile(shared, []byte(text), 0o644)); err != nil {
 			t.Fatal(err)
@@ -53,7 +53,7 @@ func TestResolvConfFollowsTheNode(t *testing.T) {
 	put("nameserver 192.0.2.1\nnameserver 192.0.2.2\nsearch lan\n")
 	task, att := host.Task{Name: "web-1-1"}, host.Attachment{ResolvConf: shared}
 	task.Template.DNS = v1.DNS{Options: []string{"ndots:2"}}
-	if err := r.writeResolvConf(task, &att); err != nil {
+	if err := w.WriteResolvConf(task, &att); err != nil {
 		t.Fatal(err)
 	}
 	before, err := os.Stat(att.ResolvConf)
@@ -61,7 +61,7 @@ func TestResolvConfFollowsTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	put("nameserver 192.0.2.3\n")
-	(&resolvConfs{env: r.env}).UpdateResolvConf(shared)
+	(&Writer{Paths: w.Paths}).UpdateResolvConf(shared)
 	if got, _ := os.ReadFile(att.ResolvConf); string(got) != "nameserver 192.0.2.3\noptions ndots:2\n" {
 		t.Errorf("%q", got)
 	}

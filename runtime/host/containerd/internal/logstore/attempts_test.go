@@ -1,24 +1,20 @@
-package containerd
+package logstore
 
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/go-logr/logr"
-
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/tasklog"
-	"warren.io/warren/runtime/host/internal/layout"
 )
 
 // TestPreviousAttempt: the marks tell the lines of two attempts apart, also after one that was begun twice.
 func TestPreviousAttempt(t *testing.T) {
-	h := taskLogs{&env{log: logr.Discard(), paths: layout.Paths{Logs: t.TempDir()}}}
-	h.logs = logstore.New(h.paths.Logs)
-	dir := h.paths.TaskLogs("web-1")
+	h := New(t.TempDir())
+	dir := filepath.Join(h.dir, "web-1")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -34,15 +30,15 @@ func TestPreviousAttempt(t *testing.T) {
 		l.Copy("stdout", strings.NewReader(text+"\n"))
 		l.Close()
 	}
-	h.beginAttempt("web-1", 1)
+	must(t, h.BeginAttempt("web-1", 1))
 	write("one")
 	if _, err := read(); !errors.Is(err, host.ErrNotFound) {
 		t.Errorf("with one attempt: %v", err)
 	}
-	h.beginAttempt("web-1", 2)
+	must(t, h.BeginAttempt("web-1", 2))
 	write("two")
-	h.beginAttempt("web-1", 3)
-	h.beginAttempt("web-1", 3)
+	must(t, h.BeginAttempt("web-1", 3))
+	must(t, h.BeginAttempt("web-1", 3))
 	write("three")
 	if lines, err := read(); strings.Join(lines, " ") != "two" || err != nil {
 		t.Errorf("%q %v", lines, err)

@@ -1,4 +1,4 @@
-package containerd
+package logstore
 
 import (
 	"cmp"
@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/go-logr/logr"
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
@@ -39,8 +41,8 @@ func logLimits(t *v1.TaskTemplate) (size int64, keep int) {
 	return total / int64(keep), keep
 }
 
-// logQuery returns the limits of a log as the shim takes them.
-func logQuery(t *host.Task, meterDir string) url.Values {
+// ShimQuery returns the limits of a log as the shim takes them.
+func ShimQuery(t *host.Task, meterDir string) url.Values {
 	size, keep := logLimits(&t.Template)
 	burst := max(size*int64(keep), minLogBurst)
 	if t.Origin.Workload.Kind == v1.JobKind.Name && t.Origin.CronJob == "" {
@@ -54,17 +56,17 @@ func logQuery(t *host.Task, meterDir string) url.Values {
 	}
 }
 
-// reportDrops tells people what the log of a running container drops, until ctx ends.
-func (e *env) reportDrops(ctx context.Context, task string) {
+// ReportDrops tells people what the log of a running container drops, until ctx ends.
+func ReportDrops(ctx context.Context, task, meterDir string, emit func(host.Event), log logr.Logger) {
 	pause := minDropPause
-	err := logmeter.WatchDrops(ctx, e.paths.TaskFiles(task), func(c logmeter.Counts) {
-		e.emit(host.Event{Task: task, Warning: true, Reason: reasonOutputDropped, Message: fmt.Sprintf(
+	err := logmeter.WatchDrops(ctx, meterDir, func(c logmeter.Counts) {
+		emit(host.Event{Task: task, Warning: true, Reason: reasonOutputDropped, Message: fmt.Sprintf(
 			"at least %d lines of its output were dropped for exceeding %s per second; to keep all, raise logging.maxRate: warrenctl help inside",
 			c.Dropped, meta.Bytes(c.Rate))})
 		delay.Sleep(ctx, pause)
 		pause = min(10*pause, maxDropPause)
 	})
 	if err != nil && ctx.Err() == nil {
-		e.log.Error(err, "cannot report the lines that a log drops", "task", task)
+		log.Error(err, "cannot report the lines that a log drops", "task", task)
 	}
 }
