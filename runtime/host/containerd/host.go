@@ -29,6 +29,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
 	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/programs"
+	"warren.io/warren/runtime/host/containerd/internal/pulls"
 	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/internal/taskshares"
@@ -45,6 +46,7 @@ import (
 	"warren.io/warren/runtime/host/volumes"
 	"warren.io/warren/runtime/internal/machine/hostpaths"
 	"warren.io/warren/runtime/internal/machine/reserve"
+	"warren.io/warren/runtime/internal/upgrade/release"
 )
 
 // Config says where a host keeps its files and what it works with. The functions are called often and must return at once. OnChange, OnMeasurement,
@@ -110,9 +112,11 @@ type Host struct {
 	*env
 	*table
 	*imageStore
+	*pullService
 	*limits
 	*taskVolumes
 	host.TaskExec
+	puller    pulls.Puller
 	etc       etcfiles.Writer
 	hostPaths hostdata.Paths
 	mounts    mounts.Maker
@@ -140,6 +144,7 @@ const embeddedNamespace = "warren"
 // These aliases keep the embedded fields of Host unexported.
 type (
 	imageStore  = images.Store
+	pullService = pulls.Service
 	taskVolumes = taskvolumes.Supervisor
 )
 
@@ -163,6 +168,7 @@ type env struct {
 
 var (
 	_ host.Tasks     = (*Host)(nil)
+	_ release.Images = (*Host)(nil)
 	_ host.Logs      = (*Host)(nil)
 	_ host.Volumes   = (*Host)(nil)
 	_ host.Snapshots = (*Host)(nil)
@@ -314,6 +320,8 @@ func (h *Host) start(ctx context.Context) error {
 	}
 	store.Client, h.shims.Client, h.roots.Client = h.client, h.client, h.client
 	h.imageStore = images.New(h.ctx, store)
+	h.puller = pulls.Puller{Store: h.imageStore, Sources: h.sources}
+	h.pullService = pulls.NewService(h.puller, h.namespace, h.list)
 	return nil
 }
 
@@ -335,6 +343,11 @@ func (h *Host) SetKeptLogs(limits host.LogRetention) { h.logs.SetLimits(limits) 
 
 // UpdateResolvConf updates the files of all tasks after the shared one has changed.
 func (h *Host) UpdateResolvConf(shared string) { h.etc.UpdateResolvConf(shared) }
+
+// PullImage implements host.Images. The store has a method of this name, too, which knows no credentials.
+func (h *Host) PullImage(ctx context.Context, r host.PullRequest, progress func(host.Pull) error) (host.Image, error) {
+	return h.pullService.PullImage(ctx, r, progress)
+}
 
 // ImageReader returns how other nodes read the images that are here.
 func (h *Host) ImageReader() host.ImageReader { return images.NewReader(h.imageStore) }

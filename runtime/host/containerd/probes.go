@@ -1,16 +1,17 @@
 package containerd
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"slices"
+	"syscall"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/fileupdater"
+	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/containerd/internal/logstore"
+	"warren.io/warren/runtime/host/containerd/internal/prober"
 	"warren.io/warren/runtime/host/containerd/readiness"
 	"warren.io/warren/runtime/host/internal/eviction"
 	"warren.io/warren/runtime/host/internal/fulldisk"
@@ -18,54 +19,15 @@ import (
 
 // resolveProbes resolves all probes of an attempt.
 func (r *record) resolveProbes(h *images.Healthcheck) (err error) {
-	if r.startup, err = resolveProbe(r.startup, h, 5*time.Minute); err != nil {
+	if r.startup, err = prober.Resolve(r.startup, h, 5*time.Minute); err != nil {
 		return err
 	}
 	for _, c := range []**v1.Readiness{&r.readiness, &r.liveness} {
-		if *c, err = resolveProbe(*c, h, 0); err != nil {
+		if *c, err = prober.Resolve(*c, h, 0); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// resolveProbe returns a probe that can be run. One that refers to the image's HEALTHCHECK gets its command from there, and what the service leaves
-// out, with Docker's defaults. start is the default start period.
-func resolveProbe(c *v1.Readiness, h *images.Healthcheck, start time.Duration) (*v1.Readiness, error) {
-	if c == nil || !c.Image {
-		return c, nil
-	}
-	if h == nil || len(h.Test) == 0 || h.Test[0] == "NONE" {
-		return nil, fmt.Errorf("%w: the image has no HEALTHCHECK; give the service a check of its own", errInvalid)
-	}
-	out := *c
-	out.Image = false
-	switch h.Test[0] {
-	case "CMD":
-		out.Exec = &v1.ExecCheck{Command: h.Test[1:]}
-	case "CMD-SHELL":
-		out.Exec = &v1.ExecCheck{Command: slices.Concat(h.Shell, h.Test[1:])}
-	default:
-		return nil, fmt.Errorf("%w: the image's HEALTHCHECK begins with %q, which is neither CMD nor CMD-SHELL", errInvalid, h.Test[0])
-	}
-	for _, x := range []struct {
-		to               **meta.Duration
-		image, byDefault time.Duration
-	}{{&out.Interval, h.Interval, 30 * time.Second}, {&out.Timeout, h.Timeout, 30 * time.Second}, {&out.StartPeriod, h.StartPeriod, start}} {
-		if *x.to != nil {
-			continue
-		}
-		x.image = cmp.Or(x.image, x.byDefault)
-		*x.to = new(max(meta.Duration(x.image), 0))
-	}
-	out.Retries = cmp.Or(out.Retries, min(max(h.Retries, 0), v1.MaxRetries))
-	*out.Interval = max(*out.Interval, v1.MinCheckInterval)
-	out.Default()
-	var problems meta.Problems
-	if out.Validate(&problems, "HEALTHCHECK"); problems.Err() != nil {
-		return nil, fmt.Errorf("%w: the image's %w", errInvalid, problems.Err())
-	}
-	return &out, nil
 }
 
 // watchRunning publishes that the process runs. Until it ends, its probes run, its files follow their sources, and its disk limit holds.
@@ -84,21 +46,19 @@ func (w *worker) watchRunning(adopted bool) {
 	}
 	w.watchChangedFiles(ctx)
 	w.h.background.Go(func() { logstore.ReportDrops(ctx, w.name, w.h.paths.TaskFiles(w.name), w.h.emit, w.h.log) })
-	files := fileUpdater{h: w.h, task: s}
-	w.h.background.Go(func() { files.run(ctx, w) })
+	files := w.fileUpdater(s)
+	w.h.background.Go(func() { files.Run(ctx) })
 	for _, c := range []**v1.Readiness{&w.rec.startup, &w.rec.readiness, &w.rec.liveness} {
-		*c = withDefaults(*c) // an earlier release may have stored less
+		*c = prober.WithDefaults(*c) // an earlier release may have stored less
 	}
 	failed := make(chan string, 1)
 	w.probeFailed = failed
-	p := prober{w: w, failed: failed, startup: w.rec.startup, readiness: w.rec.readiness, liveness: w.rec.liveness, started: w.rec.started, adopted: adopted,
-		task: readiness.Task{Address: w.rec.address, Exec: w.h.probeCommand(ctx, w.name), FrozenSince: fulldisk.FrozenSince}}
-	for _, c := range []*v1.Readiness{p.startup, p.readiness} {
-		if c != nil {
-			first := p.watch(*c).First()
-			s.Reason, s.Message = first.Reason, first.Message
-			break
-		}
+	p := prober.Prober{Startup: w.rec.startup, Readiness: w.rec.readiness, Liveness: w.rec.liveness,
+		Started: w.rec.started, Adopted: adopted, Failed: failed,
+		Task:    readiness.Task{Address: w.rec.address, Exec: w.h.probeCommand(ctx, w.name), FrozenSince: fulldisk.FrozenSince},
+		Publish: func(v readiness.Verdict) { w.publishVerdict(ctx, v) }}
+	if first := p.First(); first.Reason != "" {
+		s.Reason, s.Message = first.Reason, first.Message
 	}
 	w.publish(s)
 	snapshot := w.h.roots.Key(w.root())
@@ -107,21 +67,7 @@ func (w *worker) watchRunning(adopted bool) {
 	if w.h.support.Unified {
 		go w.h.watchOOMKills(ctx, w.name, w.reportedOOMKills)
 	}
-	w.h.background.Go(func() { p.run(ctx) })
-}
-
-// withDefaults returns a copy, since tasks with the same template share their probes.
-func withDefaults(probe *v1.Readiness) *v1.Readiness {
-	if probe == nil {
-		return nil
-	}
-	out := *probe
-	if probe.HTTP != nil {
-		check := *probe.HTTP
-		out.HTTP = &check
-	}
-	out.Default()
-	return &out
+	w.h.background.Go(func() { p.Run(ctx) })
 }
 
 // cancelProbes ends what watchRunning has started.
@@ -133,54 +79,28 @@ func (w *worker) cancelProbes() {
 	}
 }
 
-// prober runs the probes of one process.
-type prober struct {
-	w                            *worker
-	failed                       chan<- string
-	startup, readiness, liveness *v1.Readiness
-	task                         readiness.Task
-	started                      time.Time
-	adopted                      bool
-}
-
-func (p prober) watch(c v1.Readiness) readiness.Watch {
-	return readiness.Watch{Check: c, Task: p.task, Started: p.started, Adopted: p.adopted}
-}
-
-// run runs the startup probe until it has passed, and then the others.
-func (p prober) run(ctx context.Context) {
-	if c := p.startup; c != nil {
-		started := p.started
-		if p.adopted { // it has most likely passed long ago
-			started = time.Now()
-		}
-		if problem := (readiness.Vital{Check: *c, Task: p.task, Started: started, Once: true}).Run(ctx); problem != "" {
-			p.failed <- "did not pass its startup check: " + problem
-			return
-		}
-		if p.readiness == nil {
-			p.publish(ctx, readiness.Verdict{})
-		}
-		p.started = time.Now() // the start periods of the other probes begin now
-	}
-	if c := p.liveness; c != nil {
-		p.w.h.background.Go(func() {
-			if problem := (readiness.Vital{Check: *c, Task: p.task, Started: p.started}).Run(ctx); problem != "" {
-				p.failed <- "failed its liveness check: " + problem
-			}
-		})
-	}
-	if c := p.readiness; c != nil {
-		p.watch(*c).Run(ctx, func(v readiness.Verdict) { p.publish(ctx, v) })
-	}
-}
-
-// publish publishes whether the task is ready, unless its process has ended.
-func (p prober) publish(ctx context.Context, v readiness.Verdict) {
-	p.w.h.mu.Lock()
+// publishVerdict publishes whether the task is ready, unless ctx has ended with its process.
+func (w *worker) publishVerdict(ctx context.Context, v readiness.Verdict) {
+	w.h.mu.Lock()
 	if ctx.Err() == nil {
-		p.w.state.Reason, p.w.state.Message = v.Reason, v.Message
+		w.state.Reason, w.state.Message = v.Reason, v.Message
 	}
-	p.w.h.mu.Unlock()
-	p.w.h.cfg.OnChange()
+	w.h.mu.Unlock()
+	w.h.cfg.OnChange()
+}
+
+func (w *worker) fileUpdater(s host.State) *fileupdater.Updater {
+	h := w.h
+	return &fileupdater.Updater{Task: s, Sources: h.sources, Log: h.log, Emit: h.emit,
+		OnProblem: func(problem string) { h.setFilesProblem(w, problem) },
+		Desired: func() (*host.Task, <-chan struct{}) {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			return w.want, h.desiredChanged
+		},
+		Signal: func(ctx context.Context, sig syscall.Signal) error {
+			graceful.AwaitHandler(ctx, h.shutdown.now, s, sig)
+			return h.signal(ctx, s.Name, sig)
+		},
+	}
 }

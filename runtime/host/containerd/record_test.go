@@ -1,8 +1,6 @@
 package containerd
 
 import (
-	"errors"
-	"fmt"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -12,7 +10,6 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/host/containerd/images"
 )
 
 func TestRecordSurvivesLabels(t *testing.T) {
@@ -44,16 +41,5 @@ func TestRecordSurvivesLabels(t *testing.T) {
 		if _, err := readRecord(l); err == nil {
 			t.Errorf("%v was accepted", l)
 		}
-	}
-}
-
-// A pull that breaks on a slow link and has brought something is no failure, for which the task would be sent to another node.
-func TestReasonOfPulls(t *testing.T) {
-	broke := errors.New("connection reset")
-	if got := pullReason(fmt.Errorf("pull web:1: %w", images.PartialPullError{Err: broke})); got != "" {
-		t.Errorf("one that goes on: %q", got)
-	}
-	if got := pullReason(broke); got != host.ReasonImagePull {
-		t.Errorf("one that brings nothing: %q", got)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"warren.io/warren/runtime/host/internal/eviction"
 )
 
-// hostRunning returns a host with one running task, which calls changed with the task's warning after each change.
-func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) (*Host, *worker) {
+// hostRunning returns the only worker of a host, which calls changed with the task's warning after each change.
+func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) *worker {
 	t.Helper()
 	w := &worker{want: task, state: host.State{Phase: host.Running}}
 	h := &Host{env: &env{}, table: newTable(), short: &eviction.Supervisor{}}
@@ -28,7 +28,7 @@ func hostRunning(t *testing.T, task *host.Task, changed func(v1.TaskWarning)) (*
 		}
 		changed(states[0].Warning)
 	}
-	return h, w
+	return w
 }
 
 func TestWarningAboutFilesIsWithdrawn(t *testing.T) {
@@ -40,15 +40,14 @@ func TestWarningAboutFilesIsWithdrawn(t *testing.T) {
 			Sources:  []host.Source{{Source: v1.Source{Kind: v1.ConfigKind.Name, Name: "menu"}}},
 		}
 		var reasons []string
-		h, w := hostRunning(t, task, func(w v1.TaskWarning) {
+		w := hostRunning(t, task, func(w v1.TaskWarning) {
 			task.Sources = nil // the next attempt has nothing to replace
 			reasons = append(reasons, w.Reason)
 			if w.Reason == "" {
 				cancel()
 			}
 		})
-		f := fileUpdater{h: h}
-		f.run(ctx, w) // the first attempt fails, because the task has no process
+		w.fileUpdater(host.State{}).Run(ctx) // the first attempt fails, because the task has no process
 		if want := []string{host.ReasonFilesReplaced, ""}; !slices.Equal(reasons, want) {
 			t.Errorf("reasons = %q, want %q", reasons, want)
 		}

@@ -1,0 +1,21 @@
+package pulls
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/containerd/images"
+)
+
+// A pull that breaks on a slow link and has brought something is no failure, for which the task would be sent to another node.
+func TestReasonOfPulls(t *testing.T) {
+	broke := errors.New("connection reset")
+	if got := Reason(fmt.Errorf("pull web:1: %w", images.PartialPullError{Err: broke})); got != "" {
+		t.Errorf("one that goes on: %q", got)
+	}
+	if got := Reason(broke); got != host.ReasonImagePull {
+		t.Errorf("one that brings nothing: %q", got)
+	}
+}
