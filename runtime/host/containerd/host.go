@@ -107,7 +107,8 @@ func InstanceOf(dataDir string) string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// Host runs the containers of a node. It is made of parts, each with its own state, whose methods are also those of the host.
+// Host runs the containers of a node. It is made of parts, each with its own state. The exported methods of the
+// embedded ones are public API.
 type Host struct {
 	*env
 	*table
@@ -116,13 +117,13 @@ type Host struct {
 	*limits
 	*taskVolumes
 	host.TaskExec
-	puller    pulls.Puller
-	etc       etcfiles.Writer
-	hostPaths hostdata.Paths
-	mounts    mounts.Maker
-	shares    *taskshares.Supervisor
-	volumes   *volumes.Store
 
+	puller      pulls.Puller
+	etc         etcfiles.Writer
+	hostPaths   hostdata.Paths
+	mounts      mounts.Maker
+	shares      *taskshares.Supervisor
+	volumes     *volumes.Store
 	exec        taskexec.Tasks
 	sources     sources.Store
 	shims       *shims.Set
