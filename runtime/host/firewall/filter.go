@@ -105,6 +105,9 @@ type filter struct {
 	// opened means that Warren adds its rules to this chain. comments are those of the rules that it has added.
 	opened   bool
 	comments []string
+	place    int // the index at which it adds them
+	// handles identify the rules of a chain of nftables.
+	handles []uint64
 }
 
 func (f *filter) String() string {
@@ -122,14 +125,21 @@ func (f *filter) willOpen(link string) bool {
 	return f.opened && link != "" && !slices.ContainsFunc(f.comments, func(c string) bool { return strings.Contains(c, link) })
 }
 
-// drops reports whether a packet is dropped for certain.
-func (f *filter) drops(p *packet) bool {
+// dropsAt returns the index of the rule by which a packet is dropped for certain, the number of rules if that takes the
+// policy, or -1 if the packet may pass.
+func (f *filter) dropsAt(p *packet) int {
 	got := f.follow(f.name, p, map[string]outcomes{})
-	return !got.accepted && (f.policyDrop || !got.returned)
+	if got.accepted || got.returned && !f.policyDrop {
+		return -1
+	}
+	return got.last
 }
 
 // outcomes are what may become of a packet in a chain, besides being dropped.
-type outcomes struct{ accepted, returned bool }
+type outcomes struct {
+	accepted, returned bool
+	last               int // the index of the rule that it does not get past, or the number of rules
+}
 
 func (f *filter) follow(chain string, p *packet, known map[string]outcomes) (out outcomes) {
 	if out, ok := known[chain]; ok {
@@ -137,7 +147,7 @@ func (f *filter) follow(chain string, p *packet, known map[string]outcomes) (out
 	}
 	known[chain] = outcomes{accepted: true} // chains that are read while they change may form a loop
 	defer func() { known[chain] = out }()
-	for _, r := range f.rules(chain) {
+	for i, r := range f.rules(chain) {
 		matches, v := r(p)
 		if matches == no {
 			continue
@@ -158,8 +168,9 @@ func (f *filter) follow(chain string, p *packet, known map[string]outcomes) (out
 		case proceed, drop:
 		}
 		if ends && matches == yes {
+			out.last = i
 			return out
 		}
 	}
-	return outcomes{returned: true}
+	return outcomes{returned: true, last: len(f.rules(chain))}
 }

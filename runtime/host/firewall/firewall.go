@@ -70,10 +70,14 @@ var ErrLegacy = errors.New("cannot read the rules of the legacy iptables")
 func (n Node) examine(filters []*filter, uplinks []string) (out []v1.Blockage) {
 	for _, f := range n.flows() {
 		for _, filter := range filters {
-			if filter.hook != f.hook || filter.willOpen(f.link) || !f.droppedBy(filter, uplinks) {
+			if filter.hook != f.hook {
 				continue
 			}
-			b := v1.Blockage{Traffic: f.traffic, Message: fmt.Sprintf("%s drops %s", filter, f.what), Remedy: n.remedy(filter, f)}
+			at := f.droppedAt(filter, uplinks)
+			if at < 0 || filter.willOpen(f.link) && at >= filter.place {
+				continue
+			}
+			b := v1.Blockage{Traffic: f.traffic, Message: fmt.Sprintf("%s drops %s", filter, f.what), Remedy: n.remedy(filter, f, at)}
 			if !slices.Contains(out, b) {
 				out = append(out, b)
 			}
@@ -94,20 +98,26 @@ type flow struct {
 // anyUplink stands for each link to other machines.
 const anyUplink = "*"
 
-// droppedBy reports whether a filter drops the flow, on whichever uplink.
-func (f flow) droppedBy(filter *filter, uplinks []string) bool {
+// droppedAt is dropsAt for a flow, which has to be dropped on every uplink.
+func (f flow) droppedAt(filter *filter, uplinks []string) int {
 	if f.in != anyUplink && f.out != anyUplink {
-		return filter.drops(&f.packet)
+		return filter.dropsAt(&f.packet)
 	}
-	return len(uplinks) > 0 && !slices.ContainsFunc(uplinks, func(name string) bool {
+	last := -1
+	for _, name := range uplinks {
 		p := f.packet
 		if p.in == anyUplink {
 			p.in = name
 		} else {
 			p.out = name
 		}
-		return !filter.drops(&p)
-	})
+		at := filter.dropsAt(&p)
+		if at < 0 {
+			return -1
+		}
+		last = max(last, at)
+	}
+	return last
 }
 
 // flows returns the traffic of a node, the most important first.

@@ -52,6 +52,10 @@ table inet firewalld {
 }
 END`
 
+// banning begins with a rule that no remedy may overtake.
+const banning = `nft 'add table ban
+	add chain ban f { type filter hook forward priority 0; %s ip daddr 192.0.2.9 drop; %s }'`
+
 // TestExamine has real programs write the rules. Warren's own rules make no difference to the result, and the remedies leave nothing blocked.
 func TestExamine(t *testing.T) {
 	n := Node{Bridge: "warren0", Instance: "0a1b2c3d", MeshPort: 7072, APIPort: 7070,
@@ -83,6 +87,12 @@ func TestExamine(t *testing.T) {
 		{name: "iptables", rules: closed("iptables"), want: "API Tunnels", by: "the iptables chain INPUT "},
 		{name: "legacy", rules: closed("iptables-legacy"), want: "API Tunnels", by: "the iptables-legacy chain INPUT "},
 		{name: "a rule against tasks", rules: "iptables -A FORWARD -i warren0 -o eth0 -j REJECT", want: "Tasks Outbound", byHand: true},
+		{name: "the same with a strict policy", want: "Tasks Outbound", byHand: true,
+			rules: "iptables -P FORWARD DROP; iptables -A FORWARD -i warren0 -o eth0 -j REJECT"},
+		{name: "the same in legacy", want: "Tasks Outbound", byHand: true,
+			rules: "iptables-legacy -P FORWARD DROP; iptables-legacy -A FORWARD -i warren0 -o eth0 -j REJECT"},
+		{name: "a ban and a policy", rules: fmt.Sprintf(banning, "policy drop;", ""), want: "Tasks Outbound"},
+		{name: "a ban and a last rule", rules: fmt.Sprintf(banning, "", "reject;"), want: "Tasks Outbound"},
 		{name: "ufw", rules: "ufw default deny outgoing; ufw allow 80,443/tcp; ufw --force enable", want: "API Tunnels Images", by: "ufw "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -121,6 +131,9 @@ func TestExamine(t *testing.T) {
 				if remedies := expect("with Warren's rules", c.want); !c.byHand {
 					shell(strings.Join(remedies, "\n"))
 					expect("after the remedies", "")
+				}
+				if strings.Contains(c.rules, "table ban") {
+					shell("nft list chain ban f | grep -A 1 'hook forward' | grep 192.0.2.9")
 				}
 			})
 			if err != nil {

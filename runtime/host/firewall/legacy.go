@@ -2,13 +2,13 @@ package firewall
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/internal/iptables"
 	own "warren.io/warren/runtime/host/nftables"
 )
 
@@ -21,14 +21,11 @@ func readLegacy() ([]*filter, error) {
 	return parseLegacy(lines), nil
 }
 
-// quoted matches a comment or the prefix of a log line.
-var quoted = regexp.MustCompile(`"(\\.|[^"\\])*"`)
-
 // parseLegacy parses the filter table as iptables-save writes it.
-func parseLegacy(lines []string) (out []*filter) {
+func parseLegacy(lines iptables.Saved) (out []*filter) {
 	chains, policies := map[string][]rule{}, map[string]string{}
 	for _, line := range lines {
-		switch words := strings.Fields(quoted.ReplaceAllString(line, "text")); {
+		switch words := iptables.Words(line); {
 		case len(words) >= 2 && strings.HasPrefix(line, ":"):
 			policies[words[0][1:]] = words[1]
 		case len(words) >= 2 && words[0] == "-A":
@@ -44,6 +41,7 @@ func parseLegacy(lines []string) (out []*filter) {
 	for _, h := range []hook{input, forward, output} {
 		f := &filter{program: program, name: string(h), hook: h, policyDrop: policies[string(h)] == "DROP",
 			rules: func(chain string) []rule { return chains[chain] }, opened: h != output && own.OpensLegacy(lines, string(h))}
+		f.place = lines.Place(f.name)
 		for _, line := range lines {
 			if strings.HasPrefix(line, "-A "+f.name+" ") && strings.Contains(line, `"`+own.CommentPrefix) {
 				f.comments = append(f.comments, line)

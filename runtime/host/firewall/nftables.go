@@ -11,6 +11,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/internal/iptables"
 	own "warren.io/warren/runtime/host/nftables"
 )
 
@@ -44,8 +45,12 @@ func readNftables() (out []*filter, done func(), err error) {
 			}
 			f := &filter{program: programOf(chain, inTable), family: families[t.Family], table: t.Name, name: chain.Name, hook: hooks[*chain.Hooknum],
 				policyDrop: chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop, rules: reader.rules, opened: own.Opens(c, chain)}
+			rules, _ := c.GetRules(t, chain) // an unreadable chain blocks nothing
+			for _, r := range rules {
+				f.handles = append(f.handles, r.Handle)
+			}
 			if f.opened {
-				f.comments = own.OwnComments(c, chain)
+				f.comments, f.place = own.OwnComments(c, chain), iptables.Place(c, t, rules)
 			}
 			out = append(out, f)
 		}

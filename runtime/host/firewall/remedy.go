@@ -12,7 +12,8 @@ import (
 )
 
 // remedy returns a command that makes a filter accept a flow, and no more than the program at hand has to.
-func (n Node) remedy(filter *filter, f flow) string {
+// The filter drops the flow at the given index.
+func (n Node) remedy(filter *filter, f flow, at int) string {
 	protocol := map[byte]string{unix.IPPROTO_TCP: "tcp", unix.IPPROTO_UDP: "udp"}[f.protocol]
 	ports := func(separator string) string {
 		if f.ports[0] == f.ports[1] {
@@ -33,7 +34,7 @@ func (n Node) remedy(filter *filter, f flow) string {
 	case filter.program == firewalld:
 		return fmt.Sprintf("firewall-cmd --list-all-policies   # allow %s port %s in the policy for outgoing traffic", protocol, ports("-"))
 	case filter.program == plainNftables:
-		return n.nftRemedy(filter, f, protocol, ports("-"))
+		return n.nftRemedy(filter, f, at, protocol, ports("-"))
 	case f.link != "": // Warren's own rule is there, or the chain accepts by default
 		program := plainIptables
 		if filter.table == "" {
@@ -61,7 +62,7 @@ func (n Node) remedy(filter *filter, f flow) string {
 // plainName matches names that need no quotes. The others could end the quotes of the command, which someone will paste into a shell.
 var plainName = regexp.MustCompile(`^[a-zA-Z_.][a-zA-Z0-9_./-]*$`)
 
-func (n Node) nftRemedy(filter *filter, f flow, protocol, ports string) string {
+func (n Node) nftRemedy(filter *filter, f flow, at int, protocol, ports string) string {
 	var rules []string
 	onTunnels := func(direction, match string) {
 		for _, prefix := range netif.TunnelPrefixes {
@@ -88,8 +89,15 @@ func (n Node) nftRemedy(filter *filter, f flow, protocol, ports string) string {
 	if !plainName.MatchString(filter.table) || !plainName.MatchString(filter.name) {
 		return "# add to that chain: " + strings.Join(rules, " accept; ") + " accept"
 	}
-	for i, r := range rules {
-		rules[i] = fmt.Sprintf("insert rule %s %s %s %s accept", filter.family, filter.table, filter.name, r)
+	// The owner's earlier rules, such as a ban of one address, have to stay ahead.
+	chain := filter.family + " " + filter.table + " " + filter.name
+	command, save := "add rule "+chain, "and add that to /etc/nftables.conf"
+	if at < len(filter.handles) {
+		command = fmt.Sprintf("insert rule %s position %d", chain, filter.handles[at])
+		save = "and put these rules at the same place in /etc/nftables.conf"
 	}
-	return "nft '" + strings.Join(rules, "; ") + "'   # and add that to /etc/nftables.conf"
+	for i, r := range rules {
+		rules[i] = command + " " + r + " accept"
+	}
+	return "nft '" + strings.Join(rules, "; ") + "'   # " + save
 }

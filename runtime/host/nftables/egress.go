@@ -15,6 +15,7 @@ import (
 	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/internal/iptables"
 	"warren.io/warren/runtime/host/nftables/isolation"
 	"warren.io/warren/runtime/host/nftables/loadbalancer"
 	"warren.io/warren/runtime/host/nftables/nft"
@@ -58,7 +59,7 @@ func (e Egress) setMasquerade(c *nftables.Conn) error {
 	chain := &nftables.Chain{Name: egressChain, Table: table, Type: nftables.ChainTypeNAT,
 		Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource}
 	comment := fmt.Sprintf("outbound %s not on %s nor %s", e.Subnet.Masked(), e.Bridge, strings.Join(e.Tunnels, ", "))
-	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == 1 && commentOf(rules[0]) == comment {
+	if rules, err := c.GetRules(table, chain); err == nil && len(rules) == 1 && iptables.Comment(rules[0]) == comment {
 		return nil
 	}
 	c.AddTable(table)

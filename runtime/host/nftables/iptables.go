@@ -1,10 +1,12 @@
 package nftables
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -12,15 +14,16 @@ import (
 	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/internal/iptables"
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
 // Docker, ufw and other programs make the chains FORWARD and INPUT of iptables drop by default, which would cut off our tasks. Accept rules in our
-// own table cannot help, because a packet must pass every chain of the hook. So ours go to the top of those two, as Docker's own do. Each is for
-// one of our links. Other chains belong to the administrator; package firewall reports what they drop.
+// own table cannot help, because a packet must pass every chain of the hook. So ours go into those two, behind the owner's rules.
+// Each is for one of our links. Other chains belong to the administrator; package firewall reports what they drop.
 
 // CommentPrefix begins the comments of our rules in chains of iptables.
-const CommentPrefix = "warren: "
+const CommentPrefix = iptables.CommentPrefix
 
 // rule accepts packets that arrive by a link, or leave by it.
 type rule struct {
@@ -53,8 +56,14 @@ func AcceptDNS(bridge string) error {
 	return nil
 }
 
-// accept adds rules to a chain of both kinds of iptables, if that drops by default.
+// accepting orders the changes for the bridge and for the tunnels, each of which may move the rules of the other.
+var accepting sync.Mutex
+
+// accept adds rules to a chain of both kinds of iptables, if that drops by default. In any case it moves all our rules
+// there to their place: the owner may have appended a rule, and releases up to 0.2.4 put ours first.
 func accept(c *nftables.Conn, name string, rules ...rule) error {
+	accepting.Lock()
+	defer accepting.Unlock()
 	if err := acceptIn(c, nftables.TableFamilyIPv4, name, rules); err != nil {
 		return err
 	}
@@ -67,11 +76,14 @@ func acceptIn(c *nftables.Conn, family nftables.TableFamily, name string, rules 
 		return fmt.Errorf("list chains: %w", err)
 	}
 	for _, chain := range chains {
-		if chain.Name == name && Opens(c, chain) {
-			if err := insert(c, chain, rules); err != nil {
-				return err
-			}
+		if chain.Name != name || !isIptables(chain) {
+			continue
 		}
+		err := arrange(c, chain, rules)
+		if errors.Is(err, unix.ENOENT) { // a firewall that is reloading has deleted a rule meanwhile
+			err = arrange(c, chain, rules)
+		}
+		return err
 	}
 	return nil
 }
@@ -81,26 +93,53 @@ func Opens(c *nftables.Conn, chain *nftables.Chain) bool {
 	return isIptables(chain) && chain.Hooknum != nil && (chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop || dropsAll(c, chain))
 }
 
-// insert inserts the rules if they are not there.
-func insert(c *nftables.Conn, chain *nftables.Chain, rules []rule) error {
+// arrange does the work of accept in one transaction.
+func arrange(c *nftables.Conn, chain *nftables.Chain, rules []rule) error {
+	opens := Opens(c, chain)
 	have, err := c.GetRules(chain.Table, chain)
-	if err != nil {
+	if err != nil && opens {
 		return fmt.Errorf("read chain %s: %w", chain.Name, err)
 	}
-	have = slices.DeleteFunc(have, func(old *nftables.Rule) bool {
-		return !slices.ContainsFunc(rules, func(r rule) bool { return commentOf(old) == CommentPrefix+r.comment })
-	})
-	if len(have) == len(rules) {
+	ours := slices.DeleteFunc(slices.Clone(have), func(r *nftables.Rule) bool { return !iptables.IsOurs(r) })
+	if opens {
+		ours = including(ours, rules)
+	}
+	place := iptables.Place(c, chain.Table, have)
+	if hasPrefix(have[place:], ours) {
 		return nil
 	}
 	if err := deleteOurs(c, have); err != nil {
 		return err
 	}
-	for _, r := range rules {
-		c.InsertRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: r.expressions(),
-			UserData: userdata.AppendString(nil, userdata.TypeComment, CommentPrefix+r.comment)})
+	for _, r := range slices.Backward(ours) {
+		moved := &nftables.Rule{Table: chain.Table, Chain: chain, Exprs: r.Exprs, UserData: r.UserData}
+		if place == 0 {
+			c.InsertRule(moved)
+		} else {
+			moved.Position = have[place-1].Handle
+			c.AddRule(moved)
+		}
 	}
 	return c.Flush()
+}
+
+// including returns our rules with exactly one of each wanted rule.
+func including(ours []*nftables.Rule, wanted []rule) []*nftables.Rule {
+	out := slices.DeleteFunc(slices.Clone(ours), func(old *nftables.Rule) bool {
+		return slices.ContainsFunc(wanted, func(r rule) bool { return iptables.Comment(old) == CommentPrefix+r.comment })
+	})
+	if len(out)+len(wanted) == len(ours) {
+		return ours
+	}
+	for _, r := range wanted {
+		comment := userdata.AppendString(nil, userdata.TypeComment, CommentPrefix+r.comment)
+		out = append(out, &nftables.Rule{Exprs: r.expressions(), UserData: comment})
+	}
+	return out
+}
+
+func hasPrefix[T comparable](all, prefix []T) bool {
+	return len(all) >= len(prefix) && slices.Equal(all[:len(prefix)], prefix)
 }
 
 // expressions are as iptables writes them, since older versions cannot list any other form, nor a rule without a counter.
@@ -122,7 +161,7 @@ func (r rule) expressions() []expr.Any {
 	return append(out, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept})
 }
 
-// arguments returns the rule for the legacy iptables, and its comment there.
+// arguments returns the rule for the legacy iptables-restore, and its quoted comment there.
 func (r rule) arguments() (args []string, comment string) {
 	args, comment = []string{"-i", r.link}, CommentPrefix+r.comment
 	if r.leaving {
@@ -134,20 +173,8 @@ func (r rule) arguments() (args []string, comment string) {
 	if r.port != 0 {
 		args = append(args, "--dport", strconv.Itoa(int(r.port)))
 	}
+	comment = strconv.Quote(comment)
 	return append(args, "-m", "comment", "--comment", comment, "-j", "ACCEPT"), comment
-}
-
-// commentOf returns the comment of a rule. It has become a match if iptables-restore has loaded the rule.
-func commentOf(r *nftables.Rule) string {
-	for _, e := range r.Exprs {
-		if m, ok := e.(*expr.Match); ok {
-			if comment, ok := m.Info.(*xt.Comment); ok {
-				return string(*comment)
-			}
-		}
-	}
-	comment, _ := userdata.GetString(r.UserData, userdata.TypeComment)
-	return comment
 }
 
 // removeForward deletes our rules from the chains of iptables, whatever their policy is now.
@@ -174,7 +201,7 @@ func removeForward(c *nftables.Conn, family nftables.TableFamily) error {
 // deleteOurs queues the deletion of our rules; the caller flushes.
 func deleteOurs(c *nftables.Conn, rules []*nftables.Rule) error {
 	for _, r := range rules {
-		if !strings.HasPrefix(commentOf(r), CommentPrefix) {
+		if !iptables.IsOurs(r) {
 			continue
 		}
 		if err := c.DelRule(r); err != nil {
@@ -212,7 +239,7 @@ func isIptables(c *nftables.Chain) bool {
 func OwnComments(c *nftables.Conn, chain *nftables.Chain) (out []string) {
 	rules, _ := c.GetRules(chain.Table, chain)
 	for _, r := range rules {
-		if comment := commentOf(r); strings.HasPrefix(comment, CommentPrefix) {
+		if comment := iptables.Comment(r); strings.HasPrefix(comment, CommentPrefix) {
 			out = append(out, comment)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/internal/iptables"
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
@@ -42,7 +43,7 @@ func (e EgressIPv6) install(c *nftables.Conn) error {
 	chains, comment := e.chains(), "outbound "+e.Tasks.String()
 	differs := func(chain ruleChain) bool {
 		have, err := c.GetRules(chain.Table, chain.Chain)
-		isOther := func(r *nftables.Rule) bool { return commentOf(r) != comment }
+		isOther := func(r *nftables.Rule) bool { return iptables.Comment(r) != comment }
 		return err != nil || len(have) != len(chain.rules) || slices.ContainsFunc(have, isOther)
 	}
 	if !slices.ContainsFunc(chains, differs) {

@@ -5,102 +5,74 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"warren.io/warren/runtime/host/internal/iptables"
 	"warren.io/warren/runtime/internal/machine/idle"
 )
 
-// The legacy iptables has tables of its own, which nftables does not list; packets have to pass both. Whoever created rules there has its program
-// installed, so we use that to read and change them.
-
-// legacyLock is opened by every program that changes these tables.
+// legacyLock is opened by every program that changes the tables of the legacy iptables.
 const legacyLock = "/run/xtables.lock"
 
-// legacy is the program of the legacy iptables.
-type legacy string
-
-// hasLegacyFilter reports whether the filter table exists in this network namespace.
-func hasLegacyFilter() bool {
-	tables, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // does not exist if the kernel does not have them
-	return slices.Contains(strings.Fields(string(tables)), "filter")
-}
-
-// findLegacy reports whether these tables have any rules, and returns the program, or "" if it is not installed.
-func findLegacy() (program legacy, used bool) {
-	if !hasLegacyFilter() {
-		return "", false
-	}
-	for _, name := range []string{"iptables-legacy", "iptables"} {
-		path, err := exec.LookPath(name)
-		if err != nil {
-			continue
-		}
-		if about, err := exec.Command(path, "--version").Output(); err == nil && !strings.Contains(string(about), "nf_tables") {
-			return legacy(path), true
-		}
-	}
-	return "", true
-}
+// usesLegacy reports whether this network namespace has a legacy table that concerns us.
+func usesLegacy() bool { return iptables.HasLegacy("filter") || iptables.HasLegacy("nat") }
 
 // LegacyRules returns the filter table of the legacy iptables as iptables-save writes it, or nothing if it is not in use.
-func LegacyRules() ([]string, error) {
-	program, used := findLegacy()
-	switch {
-	case !used:
-		return nil, nil
-	case program == "":
-		return nil, errors.New("iptables-legacy is not installed")
+func LegacyRules() ([]string, error) { return iptables.Save("filter") }
+
+// changeLegacy runs the commands that plan returns for the filter table.
+func changeLegacy(plan func(iptables.Saved) []string) (err error) {
+	for range 2 { // a firewall that is reloading may delete a rule meanwhile
+		var saved iptables.Saved
+		saved, err = iptables.Save("filter")
+		if err == nil {
+			err = iptables.Restore(plan(saved))
+		}
+		if err == nil || errors.Is(err, iptables.ErrNotInstalled) {
+			return nil
+		}
 	}
-	return program.list()
+	return err
 }
 
-// acceptLegacy inserts rules at the top of a chain if that drops by default.
+// acceptLegacy does the work of accept in the legacy iptables.
 func acceptLegacy(chain string, rules []rule) error {
-	program, _ := findLegacy()
-	if program == "" {
-		return nil
-	}
-	have, err := program.list()
-	if err != nil || !OpensLegacy(have, chain) {
-		return err
-	}
-	for _, r := range rules {
-		args, comment := r.arguments()
-		if slices.ContainsFunc(have, func(line string) bool {
-			return strings.Contains(line, `"`+comment+`"`) && strings.HasPrefix(line, "-A "+chain+" ")
-		}) {
-			continue
+	return changeLegacy(func(saved iptables.Saved) []string {
+		have, place := saved.Rules(chain), saved.Place(chain)
+		ours := ownLegacy(have)
+		for _, r := range rules {
+			args, comment := r.arguments()
+			exists := slices.ContainsFunc(ours, func(old string) bool { return strings.Contains(old, comment) })
+			if !exists && OpensLegacy(saved, chain) {
+				ours = append(ours, strings.Join(args, " "))
+			}
 		}
-		if _, err := program.run("", append([]string{"-I", chain}, args...)...); err != nil {
-			return err
+		if hasPrefix(have[place:], ours) {
+			return nil
 		}
-	}
-	return nil
+		commands := deletions(saved, chain)
+		first := place - len(ownLegacy(have[:place])) + 1
+		for i, r := range ours {
+			commands = append(commands, fmt.Sprintf("-I %s %d %s", chain, first+i, r))
+		}
+		return commands
+	})
 }
 
-// list returns the filter table as written by iptables-save, which does not take the lock, and so does not trigger WatchLegacy.
-func (l legacy) list() ([]string, error) {
-	out, err := l.run("-save", "-t", "filter")
-	return strings.Split(out, "\n"), err
+func ownLegacy(rules []string) []string {
+	return slices.DeleteFunc(slices.Clone(rules), func(r string) bool { return !iptables.IsOursLegacy(r) })
 }
 
-func (l legacy) run(suffix string, args ...string) (string, error) {
-	if suffix == "" {
-		args = append([]string{"-w"}, args...) // another program may hold the lock
+// deletions returns the commands that delete our rules from a chain.
+func deletions(saved iptables.Saved, chain string) (commands []string) {
+	for _, r := range ownLegacy(saved.Rules(chain)) {
+		commands = append(commands, "-D "+chain+" "+r)
 	}
-	out, err := exec.Command(string(l)+suffix, args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
-	}
-	if err != nil {
-		return "", fmt.Errorf("%s%s %s: %w", l, suffix, strings.Join(args, " "), err)
-	}
-	return string(out), nil
+	return commands
 }
 
 // OpensLegacy is Opens for LegacyRules: it reports whether a chain drops or rejects what no rule accepts, by its policy or by a rule for all packets.
@@ -112,22 +84,9 @@ func OpensLegacy(lines []string, chain string) bool {
 
 // removeLegacy deletes our rules.
 func removeLegacy() error {
-	program, used := findLegacy()
-	if !used || program == "" {
-		return nil
-	}
-	have, err := program.list()
-	for _, line := range have {
-		before, rest, ours := strings.Cut(line, ` --comment "`+CommentPrefix)
-		comment, after, _ := strings.Cut(rest, `"`)
-		if !ours || !strings.HasPrefix(before, "-A ") {
-			continue
-		}
-		args := slices.Concat([]string{"-D"}, strings.Fields(before)[1:], []string{"--comment", CommentPrefix + comment}, strings.Fields(after))
-		_, err2 := program.run("", args...)
-		err = errors.Join(err, err2)
-	}
-	return err
+	return changeLegacy(func(saved iptables.Saved) []string {
+		return append(deletions(saved, "INPUT"), deletions(saved, "FORWARD")...)
+	})
 }
 
 // legacyPoll is the time between two looks at the legacy tables while they cannot be watched.
@@ -144,7 +103,7 @@ func WatchLegacy(ctx context.Context, changed func()) error {
 		if !idle.Wait(ctx, legacyPoll) {
 			return ctx.Err()
 		}
-		if hasLegacyFilter() {
+		if usesLegacy() {
 			changed()
 		}
 	}
@@ -170,7 +129,7 @@ func watchLegacyLock(ctx context.Context, changed func()) error {
 		if _, err := events.Read(buffer); err != nil {
 			return ctx.Err()
 		}
-		if hasLegacyFilter() { // all tables and network namespaces share the lock
+		if usesLegacy() { // all tables and network namespaces share the lock
 			changed()
 		}
 	}

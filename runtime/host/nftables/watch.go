@@ -64,18 +64,14 @@ func Watch(ctx context.Context, changed, gates, rules func()) error {
 	return ctx.Err()
 }
 
-// changesFilter reports whether a message is about a chain that may need our accept rules: it was created, or its policy or rules have changed.
+// changesFilter reports whether a message is about a chain or rule in the filter table of iptables. Any chain there
+// may decide whether our accept rules are needed, and where.
 func changesFilter(m netlink.Message) bool {
-	name := uint16(unix.NFTA_CHAIN_NAME)
 	switch m.Header.Type & 0xff {
-	case unix.NFT_MSG_NEWCHAIN:
-	case unix.NFT_MSG_NEWRULE, unix.NFT_MSG_DELRULE:
-		name = unix.NFTA_RULE_CHAIN
-	default:
-		return false
+	case unix.NFT_MSG_NEWCHAIN, unix.NFT_MSG_NEWRULE, unix.NFT_MSG_DELRULE:
+		return string(bytes.TrimRight(attribute(m, 1), "\x00")) == "filter"
 	}
-	chain := string(bytes.TrimRight(attribute(m, name), "\x00"))
-	return string(bytes.TrimRight(attribute(m, 1), "\x00")) == "filter" && (chain == "FORWARD" || chain == "INPUT")
+	return false
 }
 
 // attribute returns an attribute of a message of nftables, whose first four bytes are a header of its own.

@@ -1,0 +1,102 @@
+package iptables
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// The legacy iptables has tables of its own, which nftables does not list; packets have to pass both. Whoever created
+// rules there has its programs installed, so we use those to read and change them.
+
+// ErrNotInstalled means that a legacy table is in use, but cannot be read or changed.
+var ErrNotInstalled = errors.New("iptables-legacy is not installed")
+
+// HasLegacy reports whether a legacy table exists in this network namespace.
+func HasLegacy(table string) bool {
+	tables, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // missing if the kernel has no legacy tables
+	return slices.Contains(strings.Fields(string(tables)), table)
+}
+
+// Saved has the lines of a legacy table, as iptables-save writes them.
+type Saved []string
+
+// Save returns a legacy table, or nothing if it is not in use. It does not take the lock, whose watchers would wake.
+func Save(table string) (Saved, error) {
+	if !HasLegacy(table) {
+		return nil, nil
+	}
+	out, err := runLegacy("-save", "", "-t", table)
+	return strings.Split(out, "\n"), err
+}
+
+// Restore changes the legacy filter table in one step, by commands like "-D FORWARD -j DROP".
+func Restore(commands []string) error {
+	if len(commands) == 0 {
+		return nil
+	}
+	_, err := runLegacy("-restore", "*filter\n"+strings.Join(commands, "\n")+"\nCOMMIT\n", "--wait", "--noflush")
+	return err
+}
+
+func runLegacy(suffix, input string, args ...string) (string, error) {
+	for _, name := range []string{"iptables-legacy", "iptables"} {
+		about, err := exec.Command(name, "--version").Output()
+		if err != nil || strings.Contains(string(about), "nf_tables") {
+			continue
+		}
+		cmd := exec.Command(name+suffix, args...)
+		cmd.Stdin = strings.NewReader(input)
+		out, err := cmd.Output()
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
+		}
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", cmd, err)
+		}
+		return string(out), nil
+	}
+	return "", ErrNotInstalled
+}
+
+// Rules returns the rules of a chain, without the "-A CHAIN".
+func (s Saved) Rules(chain string) (rules []string) {
+	for _, line := range s {
+		if rest, ok := strings.CutPrefix(line+" ", "-A "+chain+" "); ok {
+			rules = append(rules, strings.TrimSpace(rest))
+		}
+	}
+	return rules
+}
+
+// Place returns the index among the rules of a chain at which Warren's rules have to begin.
+func (s Saved) Place(chain string) int { return table(s.outlines).place(s.outlines(chain)) }
+
+func (s Saved) outlines(chain string) (out []rule) {
+	for _, text := range s.Rules(chain) {
+		r, words := rule{ours: IsOursLegacy(text)}, Words(text)
+		if at := slices.Index(words, "-j"); at >= 0 && at+1 < len(words) {
+			r.target, words = words[at+1], words[:at]
+		}
+		for option := range slices.Chunk(words, 2) {
+			isComment := option[0] == "--comment" || slices.Equal(option, []string{"-m", "comment"})
+			r.byProtocol = r.byProtocol || option[0] == "-p"
+			r.selective = r.selective || option[0] != "-p" && !isComment
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
+// IsOursLegacy reports whether Warren has added a rule.
+func IsOursLegacy(rule string) bool { return strings.Contains(rule, `--comment "`+CommentPrefix) }
+
+// quoted matches a comment or the prefix of a log line.
+var quoted = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+
+// Words splits a rule. Quoted text becomes one fixed word, so that it is not taken for options.
+func Words(rule string) []string { return strings.Fields(quoted.ReplaceAllString(rule, "text")) }

@@ -1,0 +1,83 @@
+package iptables
+
+import (
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+	"github.com/google/nftables/xt"
+)
+
+// Place returns the index among the rules of a chain at which Warren's rules have to begin.
+func Place(c *nftables.Conn, t *nftables.Table, rules []*nftables.Rule) int {
+	return table(func(chain string) []rule {
+		if chain == "" { // the kernel would list all chains
+			return nil
+		}
+		inner, _ := c.GetRules(t, &nftables.Chain{Name: chain, Table: t}) // we stay behind an unreadable chain
+		return outlines(inner)
+	}).place(outlines(rules))
+}
+
+func outlines(all []*nftables.Rule) (out []rule) {
+	for _, r := range all {
+		out = append(out, outline(r))
+	}
+	return out
+}
+
+func outline(r *nftables.Rule) rule {
+	out := rule{ours: IsOurs(r)}
+	for i, e := range r.Exprs {
+		switch e := e.(type) {
+		case *expr.Counter, *expr.Meta, *expr.Payload:
+		case *expr.Cmp:
+			if i > 0 && e.Op == expr.CmpOpEq && loadsProtocol(r.Exprs[i-1]) {
+				out.byProtocol = true
+			} else {
+				out.selective = true
+			}
+		case *expr.Match:
+			out.selective = out.selective || e.Name != "comment"
+		case *expr.Log:
+			out.target = "LOG"
+		case *expr.Reject:
+			out.target = "REJECT"
+		case *expr.Target:
+			out.target = e.Name
+		case *expr.Verdict:
+			out.target = map[expr.VerdictKind]string{
+				expr.VerdictAccept: "ACCEPT", expr.VerdictDrop: "DROP", expr.VerdictJump: e.Chain,
+			}[expr.VerdictKind(int32(e.Kind))]
+		default: // it may have a verdict of its own, as a map does
+			out.selective, out.target = true, ""
+		}
+	}
+	return out
+}
+
+func loadsProtocol(e expr.Any) bool {
+	const protocolOffset = 9
+	if p, ok := e.(*expr.Payload); ok {
+		return p.Base == expr.PayloadBaseNetworkHeader && p.Offset == protocolOffset && p.Len == 1
+	}
+	m, ok := e.(*expr.Meta)
+	return ok && m.Key == expr.MetaKeyL4PROTO
+}
+
+// IsOurs reports whether Warren has added a rule.
+func IsOurs(r *nftables.Rule) bool { return strings.HasPrefix(Comment(r), CommentPrefix) }
+
+// Comment returns the comment of a rule. It has become a match if iptables-restore has loaded the rule.
+func Comment(r *nftables.Rule) string {
+	for _, e := range r.Exprs {
+		if m, ok := e.(*expr.Match); ok {
+			if comment, ok := m.Info.(*xt.Comment); ok {
+				return string(*comment)
+			}
+		}
+	}
+	comment, _ := userdata.GetString(r.UserData, userdata.TypeComment)
+	return comment
+}

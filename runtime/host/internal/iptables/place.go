@@ -1,0 +1,104 @@
+// Package iptables reads the chains of both kinds of iptables, and decides where Warren's accept rules belong in them.
+//
+// Those rules replace only the default of a chain. They follow every rule that may forbid some packets, so the owner's
+// rules hold as they would with the policy ACCEPT.
+package iptables
+
+import (
+	"slices"
+	"strings"
+)
+
+// CommentPrefix begins the comments of Warren's rules.
+const CommentPrefix = "warren: "
+
+// effect is what a rule means for the place of Warren's rules.
+type effect int
+
+const (
+	mayForbid       effect = iota // also any rule that is not understood
+	permits                       // accepts or adjusts some packets
+	passive                       // only logs, or is Warren's
+	rejectsProtocol               // rejects all packets of one protocol
+	dropsAll
+)
+
+// rule is the outline of a rule.
+type rule struct {
+	target     string // ACCEPT, LOG, the name of a chain, and so on
+	byProtocol bool
+	selective  bool // it matches by something other than the protocol
+	ours       bool
+}
+
+// table returns the rules of a chain, or none if there is no such chain.
+type table func(chain string) []rule
+
+// place returns the index in a chain at which Warren's rules have to begin.
+func (t table) place(chain []rule) int {
+	place := len(chain)
+	atDefault, beforeDrop := true, false // what follows the rule at hand
+	for i, r := range slices.Backward(chain) {
+		switch t.effectOf(r) {
+		case mayForbid:
+			return place
+		case dropsAll:
+			atDefault, beforeDrop = true, true
+		case rejectsProtocol: // just before a rule for all packets, it only chooses the form of the refusal
+			if !beforeDrop {
+				return place
+			}
+		case permits:
+			atDefault, beforeDrop = false, false
+		case passive: // a log just before the default would list our packets as dropped
+		}
+		if atDefault {
+			place = i
+		}
+	}
+	return place
+}
+
+func (t table) effectOf(r rule) effect {
+	own := r.effect()
+	if own != mayForbid || r.selective || r.byProtocol || r.target == "DOCKER-USER" {
+		return own
+	}
+	// A chain that only logs and drops is a way to write the default.
+	for _, inner := range t(r.target) {
+		if e := inner.effect(); e == dropsAll {
+			return dropsAll
+		} else if e != passive && e != rejectsProtocol {
+			break
+		}
+	}
+	if isDefaultOfUFW(r.target) {
+		return passive
+	}
+	return mayForbid // even an empty chain, which may be filled while warren is not running
+}
+
+// effect does not follow jumps.
+func (r rule) effect() effect {
+	switch {
+	case r.ours || r.target == "LOG" || r.target == "NFLOG":
+		return passive
+	case r.target == "ACCEPT" || r.target == "TCPMSS":
+		return permits
+	case r.selective:
+		return mayForbid
+	case r.target == "REJECT" && r.byProtocol:
+		return rejectsProtocol
+	case (r.target == "DROP" || r.target == "REJECT") && !r.byProtocol:
+		return dropsAll
+	}
+	return mayForbid
+}
+
+// isDefaultOfUFW reports whether a chain is one of those with which ufw carries out its default policy.
+func isDefaultOfUFW(chain string) bool {
+	chain = strings.Replace(chain, "ufw6-", "ufw-", 1)
+	return slices.ContainsFunc([]string{"ufw-after-logging-", "ufw-reject-", "ufw-track-"}, func(prefix string) bool {
+		return strings.HasPrefix(chain, prefix)
+	})
+}
