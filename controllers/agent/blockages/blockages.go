@@ -1,6 +1,6 @@
 // Package blockages reports network traffic of a node that is blocked: packets that the machine's firewall drops, and UDP packets
-// that are lost on the way to other nodes. It also reports published ports that other programs hold, and networks around
-// the machine that overlap with the cluster's.
+// that are lost on the way to other nodes. It also reports published ports that other programs hold or forward,
+// and networks around the machine that overlap with the cluster's.
 package blockages
 
 import (
@@ -41,7 +41,7 @@ type Controller struct {
 func (c *Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
-		Reads:  []control.Input{control.On(c.nodeChanged), {Kind: "Cluster"}},
+		Reads:  []control.Input{control.On(c.nodeChanged), control.On(c.vipChanged), {Kind: "Cluster"}},
 		Writes: []string{"Node.status.{blocked,overlaps}"},
 	}
 }
@@ -67,6 +67,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		return control.Result{}, err
 	}
 	others := slices.DeleteFunc(slices.Clone(control.List[v1.Node](tx)), func(o *v1.Node) bool { return o.Metadata.Name == c.Node })
+	c.watchPorts(tx)
 	blocked, err := c.Firewall.Blocked(host.Needs{Subnet: subnet, Tasks: tasks, Peers: len(others) > 0, IngressPorts: host.IngressPortsOf(n)})
 	if errors.Is(err, host.ErrNotReady) {
 		return control.Result{}, nil
@@ -74,7 +75,7 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 		return control.Result{}, err
 	}
 	silent, again := c.lastingSilence(n, others, tx.Now())
-	blocked = append(c.withNames(withTunnels(blocked, silent), n), c.heldPorts(tx, n)...)
+	blocked = c.withPorts(tx, c.withNames(withTunnels(blocked, silent), n), n)
 	if v1.ManagerLacking(others, v1.FeatureBlockages) != nil {
 		blocked = nil // it would refuse the field
 	}
@@ -87,17 +88,6 @@ func (c *Controller) Reconcile(_ context.Context, tx *control.Tx, _ string) (con
 	overlaps := c.overlaps(tx, n, others)
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.Blocked, n.Status.Overlaps = blocked, overlaps })
 	return control.Result{After: again}, nil
-}
-
-// heldPorts keeps what was reported while a restarted node does not know better.
-func (c *Controller) heldPorts(tx *control.Tx, n *v1.Node) []v1.Blockage {
-	if c.HeldPorts == nil || v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureMachineProblems, c.Node) != nil {
-		return nil
-	}
-	if held, known := c.HeldPorts(); known {
-		return held
-	}
-	return slices.DeleteFunc(slices.Clone(n.Status.Blocked), func(b v1.Blockage) bool { return b.Traffic != v1.TrafficPort })
 }
 
 // silenceGrace is how long a node has to be silent in the mesh while it is Ready. One that has just died or returned is so for a moment.

@@ -20,10 +20,26 @@ type machine struct {
 	Heard        []string      `json:"heard"`
 	Silent       []string      `json:"silent"` // since the start
 	Disconnected bool          `json:"disconnected"`
+	Forwarded    int           `json:"forwarded"` // a port
+
+	lostPorts []v1.Blockage
 }
 
 // Blocked implements host.Firewall.
-func (m *machine) Blocked(host.Needs) ([]v1.Blockage, error) { return m.Drops, nil }
+func (m *machine) Blocked(host.Needs) ([]v1.Blockage, error) {
+	return slices.Concat(m.Drops, m.lostPorts), nil
+}
+
+// SetPublished implements portWatcher.
+func (m *machine) SetPublished(byService map[string][]v1.NodePort) {
+	m.lostPorts = nil
+	for service, ports := range byService {
+		if ports[0].HostPort == m.Forwarded {
+			b := v1.Blockage{Traffic: v1.TrafficPort, Service: service, Message: "the port is forwarded"}
+			m.lostPorts = append(m.lostPorts, b)
+		}
+	}
+}
 
 // SetMesh implements host.Mesh.
 func (m *machine) SetMesh(context.Context, host.MeshConfig) error { return nil }

@@ -95,6 +95,8 @@ func (t *tableReader) evaluate(all []expr.Any, p *packet) (truth, verdict) {
 			r.store(e.DestRegister, p.payload(e.Base, int(e.Offset), int(e.Len)))
 		case *expr.Ct:
 			r.store(e.Register, p.conntrack(e.Key))
+		case *expr.Fib:
+			r.store(e.Register, p.route(e))
 		case *expr.Immediate:
 			r.store(e.Register, valueOf(e.Data...))
 		case *expr.Bitwise:
@@ -119,7 +121,7 @@ func (t *tableReader) evaluate(all []expr.Any, p *packet) (truth, verdict) {
 			matches = min(matches, p.extension(e))
 		case *expr.Verdict:
 			return matches, verdictOf(e)
-		case *expr.Reject:
+		case *expr.Reject, *expr.NAT, *expr.Redir:
 			return matches, verdict{action: drop}
 		case *expr.Target:
 			return matches, targetVerdict(e.Name)
@@ -167,6 +169,14 @@ func (p *packet) meta(key expr.MetaKey) value {
 	default:
 		return unknownValue(16)
 	}
+}
+
+// route returns the result of a lookup in the routing table.
+func (p *packet) route(e *expr.Fib) value {
+	if p.hook == prerouting && e.FlagDADDR && e.ResultADDRTYPE {
+		return number(unix.RTN_LOCAL)
+	}
+	return unknownValue(16)
 }
 
 // linkIndex is 0 for a link that does not exist yet, which no rule can name by its index.
@@ -245,6 +255,10 @@ func (p *packet) extension(m *expr.Match) truth {
 		if xt.ConntrackFlags(info.MatchFlags)&^xt.ConntrackStateAlias == xt.ConntrackState {
 			return truthOf(uint32(info.StateMask)&state != 0).invertedIf(xt.ConntrackFlags(info.InvertFlags)&xt.ConntrackState != 0)
 		}
+	case *xt.AddrTypeV1:
+		if p.hook == prerouting && info.Source == 0 && info.Flags == 0 {
+			return truthOf(xt.AddrTypeFlags(info.Dest)&xt.AddrTypeLocal != 0)
+		}
 	case *xt.Unknown:
 		if m.Name == "multiport" && m.Rev == 1 {
 			return p.multiport(*info)
@@ -278,5 +292,6 @@ func (p *packet) multiport(data []byte) truth {
 
 // targetVerdict returns what a target of iptables does that is no chain.
 func targetVerdict(name string) verdict {
-	return verdict{action: map[string]action{"ACCEPT": accept, "NFQUEUE": accept, "QUEUE": accept, "DROP": drop, "REJECT": drop, "RETURN": leave}[name]}
+	return verdict{action: map[string]action{"ACCEPT": accept, "NFQUEUE": accept, "QUEUE": accept, "DROP": drop, "REJECT": drop, "RETURN": leave,
+		"DNAT": drop, "REDIRECT": drop, "NETMAP": drop}[name]}
 }

@@ -13,6 +13,8 @@ const (
 	input   hook = "INPUT"
 	forward hook = "FORWARD"
 	output  hook = "OUTPUT"
+	// prerouting stands for NAT chains. Their packets are addressed to the machine, and a redirection counts as a drop.
+	prerouting hook = "PREROUTING"
 )
 
 // packet is a sample of IPv4. Addresses and ports that are zero may be any.

@@ -41,7 +41,10 @@ func PublicPort(listen string) int {
 
 // Examine returns what the packet filters of this network namespace drop of a node's traffic. If it cannot read some of them, it returns an
 // error, too.
-func Examine(n Node) ([]v1.Blockage, error) {
+func Examine(n Node) ([]v1.Blockage, error) { return n.examineMachine(nil) }
+
+// examineMachine is Examine, and adds the published ports that the machine forwards elsewhere.
+func (n Node) examineMachine(published map[string][]v1.NodePort) ([]v1.Blockage, error) {
 	links, err := netif.Uplinks()
 	if err != nil {
 		return nil, err
@@ -61,7 +64,8 @@ func Examine(n Node) ([]v1.Blockage, error) {
 	if err != nil {
 		err = errors.Join(ErrLegacy, err)
 	}
-	return n.examine(append(filters, legacy...), uplinks), err
+	filters = append(filters, legacy...)
+	return append(n.examine(filters, uplinks), portForwards{filters, links}.blockages(published)...), err
 }
 
 // ErrLegacy means that the machine has rules of the legacy iptables that could not be read.

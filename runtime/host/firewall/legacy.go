@@ -18,11 +18,12 @@ func readLegacy() ([]*filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parseLegacy(lines), nil
+	nat, err := iptables.Save("nat")
+	return append(parseLegacy(lines, input, forward, output), parseLegacy(nat, prerouting)...), err
 }
 
-// parseLegacy parses the filter table as iptables-save writes it.
-func parseLegacy(lines iptables.Saved) (out []*filter) {
+// parseLegacy returns the filters of a table at some hooks.
+func parseLegacy(lines iptables.Saved, hooks ...hook) (out []*filter) {
 	chains, policies := map[string][]rule{}, map[string]string{}
 	for _, line := range lines {
 		switch words := iptables.Words(line); {
@@ -38,7 +39,7 @@ func parseLegacy(lines iptables.Saved) (out []*filter) {
 	} else if policies["INPUT_ZONES"] != "" {
 		program = firewalld
 	}
-	for _, h := range []hook{input, forward, output} {
+	for _, h := range hooks {
 		f := &filter{program: program, name: string(h), hook: h, policyDrop: policies[string(h)] == "DROP",
 			rules: func(chain string) []rule { return chains[chain] }, opened: h != output && own.OpensLegacy(lines, string(h))}
 		f.place = lines.Place(f.name)
@@ -75,7 +76,7 @@ func (p *packet) option(name, arg string) truth {
 	list := strings.Split(arg, ",")
 	switch name {
 	case "-m":
-		if slices.Contains([]string{"tcp", "udp", "multiport", "conntrack", "state", "comment"}, arg) { // their options decide
+		if slices.Contains([]string{"tcp", "udp", "multiport", "conntrack", "state", "comment", "addrtype"}, arg) { // their options decide
 			return yes
 		}
 	case "--comment":
@@ -88,6 +89,10 @@ func (p *packet) option(name, arg string) truth {
 		address := map[string]netip.Addr{"-s": p.from, "-d": p.to}[name]
 		if network, err := netip.ParsePrefix(arg); err == nil && address.IsValid() {
 			return truthOf(network.Contains(address))
+		}
+	case "--dst-type":
+		if p.hook == prerouting {
+			return truthOf(slices.Contains(list, "LOCAL"))
 		}
 	case "-p":
 		return truthOf(arg == map[byte]string{unix.IPPROTO_TCP: "tcp", unix.IPPROTO_UDP: "udp"}[p.protocol] || arg == strconv.Itoa(int(p.protocol)))

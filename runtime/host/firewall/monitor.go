@@ -3,6 +3,7 @@ package firewall
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -23,10 +24,11 @@ type Monitor struct {
 	onChange func()
 	changed  chan struct{}
 
-	mu       sync.Mutex
-	node     Node
-	examined host.Needs
-	blocked  []v1.Blockage
+	mu        sync.Mutex
+	node      Node
+	published map[string][]v1.NodePort // by service
+	examined  host.Needs
+	blocked   []v1.Blockage
 }
 
 // NewMonitor returns a Monitor for a node whose Needs come later.
@@ -48,6 +50,16 @@ func (m *Monitor) Blocked(needs host.Needs) ([]v1.Blockage, error) {
 	return m.blocked, nil
 }
 
+// SetPublished has Blocked also report which of these ports the machine forwards elsewhere.
+func (m *Monitor) SetPublished(byService map[string][]v1.NodePort) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !maps.EqualFunc(m.published, byService, slices.Equal) {
+		m.published = byService
+		m.Changed()
+	}
+}
+
 // Changed tells the Monitor that rules or links may have changed. It does not wait.
 func (m *Monitor) Changed() {
 	chans.Notify(m.changed)
@@ -67,12 +79,12 @@ func (m *Monitor) Run(ctx context.Context) {
 			return
 		}
 		m.mu.Lock()
-		n := m.node
+		n, published := m.node, m.published
 		m.mu.Unlock()
 		if !n.Subnet.IsValid() {
 			continue
 		}
-		blocked, err := Examine(n)
+		blocked, err := n.examineMachine(published)
 		if err != nil && err.Error() != failure {
 			failure = err.Error()
 			m.log.Error(err, "cannot examine the firewall")

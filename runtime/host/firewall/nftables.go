@@ -32,7 +32,6 @@ func readNftables() (out []*filter, done func(), err error) {
 		return nil, nil, err
 	}
 	families := map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyINet: "inet"}
-	hooks := map[nftables.ChainHook]hook{*nftables.ChainHookInput: input, *nftables.ChainHookForward: forward, *nftables.ChainHookOutput: output}
 	for _, t := range tables {
 		if families[t.Family] == "" || strings.HasPrefix(t.Name, own.TableName) || isDormant(t) {
 			continue
@@ -40,10 +39,10 @@ func readNftables() (out []*filter, done func(), err error) {
 		reader := &tableReader{conn: c, table: t, chains: map[string][]rule{}, sets: map[string]*set{}}
 		inTable := slices.DeleteFunc(slices.Clone(chains), func(x *nftables.Chain) bool { return x.Table.Family != t.Family || x.Table.Name != t.Name })
 		for _, chain := range inTable {
-			if chain.Hooknum == nil || hooks[*chain.Hooknum] == "" || chain.Type != nftables.ChainTypeFilter {
+			if hookOf(chain) == "" {
 				continue
 			}
-			f := &filter{program: programOf(chain, inTable), family: families[t.Family], table: t.Name, name: chain.Name, hook: hooks[*chain.Hooknum],
+			f := &filter{program: programOf(chain, inTable), family: families[t.Family], table: t.Name, name: chain.Name, hook: hookOf(chain),
 				policyDrop: chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop, rules: reader.rules, opened: own.Opens(c, chain)}
 			rules, _ := c.GetRules(t, chain) // an unreadable chain blocks nothing
 			for _, r := range rules {
@@ -58,6 +57,20 @@ func readNftables() (out []*filter, done func(), err error) {
 	return out, done, nil
 }
 
+// hookOf returns "" for a chain that is not examined.
+func hookOf(chain *nftables.Chain) hook {
+	switch {
+	case chain.Hooknum == nil:
+	case chain.Type == nftables.ChainTypeNAT && *chain.Hooknum == *nftables.ChainHookPrerouting:
+		return prerouting
+	case chain.Type == nftables.ChainTypeFilter:
+		return map[nftables.ChainHook]hook{
+			*nftables.ChainHookInput: input, *nftables.ChainHookForward: forward, *nftables.ChainHookOutput: output,
+		}[*chain.Hooknum]
+	}
+	return ""
+}
+
 // isDormant reports whether a table is switched off. The library reads the flags in the byte order of the machine, not that of the network.
 func isDormant(t *nftables.Table) bool {
 	return (t.Flags|binary.BigEndian.Uint32(binary.NativeEndian.AppendUint32(nil, t.Flags)))&unix.NFT_TABLE_F_DORMANT != 0
@@ -67,6 +80,8 @@ func programOf(chain *nftables.Chain, inTable []*nftables.Chain) program {
 	switch t := chain.Table; {
 	case t.Name == "firewalld":
 		return firewalld
+	case t.Family == nftables.TableFamilyIPv4 && t.Name == "nat" && hook(chain.Name) == prerouting:
+		return plainIptables
 	case t.Family != nftables.TableFamilyIPv4 || t.Name != "filter" || !slices.Contains([]hook{input, forward, output}, hook(chain.Name)):
 		return plainNftables
 	case slices.ContainsFunc(inTable, func(c *nftables.Chain) bool { return c.Name == ufwChain }):

@@ -100,9 +100,11 @@ func redirect() []expr.Any { return []expr.Any{&expr.Redir{}} }
 func routeInterface() expr.Any { return &expr.Fib{Register: 1, ResultOIFNAME: true, FlagDADDR: true} }
 func outInterface() expr.Any   { return &expr.Meta{Key: expr.MetaKeyOIFNAME, Register: 1} }
 
-func toLocal() []expr.Any {
+func toLocal() []expr.Any { return localDestination(equal) }
+
+func localDestination(op expr.CmpOp) []expr.Any {
 	return []expr.Any{&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagDADDR: true},
-		&expr.Cmp{Op: equal, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)}}
+		&expr.Cmp{Op: op, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)}}
 }
 
 // isDNAT matches redirected connections.

@@ -10,17 +10,19 @@ import (
 	"warren.io/warren/runtime/host/nftables/nft"
 )
 
-const outsideChain = "from-outside"
+// outsideChain must not have the name that it has in 0.2.4, so that it is created after the chain that uses it.
+// Earlier releases delete unknown chains in the order of their creation.
+const outsideChain = "other-machines"
 
-// divertOutside sends the connections of other machines to outsideChain.
-func (p networkConfig) divertOutside() []expr.Any {
-	return join(nft.OtherLink(expr.MetaKeyIIFNAME, p.Bridge, netif.TunnelPrefixes), gotoChain(outsideChain))
+// fromOutside matches the connections of other machines.
+func (p networkConfig) fromOutside() []expr.Any {
+	return nft.OtherLink(expr.MetaKeyIIFNAME, p.Bridge, netif.TunnelPrefixes)
 }
 
 // outsideRules offer other machines only the published ports, and those of one address only in its network.
 func (p networkConfig) outsideRules() [][]expr.Any {
 	if p.DirectAccess {
-		return append([][]expr.Any{jumpToChain("services")}, p.refuseUnknown(routeInterface())...)
+		return [][]expr.Any{jumpToChain("services")}
 	}
 	toAddressOfLink := []expr.Any{
 		&expr.Fib{Register: 1, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: true},
@@ -29,6 +31,6 @@ func (p networkConfig) outsideRules() [][]expr.Any {
 	return [][]expr.Any{
 		join(nft.InNetwork(toAddress, p.Services, notEqual), nft.ToSharedAddress.Match(equal), jumpToChain("ports")),
 		join(nft.InNetwork(toAddress, p.Services, notEqual), toAddressOfLink, jumpToChain("ports")),
-		join(nft.InNetwork(toAddress, p.Subnet, notEqual), toLocal(), gotoChain("published")),
+		join(nft.InNetwork(toAddress, p.Subnet, notEqual), gotoChain("published")),
 	}
 }

@@ -49,25 +49,48 @@ func (p networkConfig) chains() []chain {
 	all := []chain{
 		regularChain("vips", join(nft.Protocol(icmp), toAnyOf(pingSet), redirect()),
 			jumpToChain("ports"), jumpToChain("all-ports"), delayRefusal()),
-		regularChain("services",
-			join(nft.InNetwork(toAddress, p.Services, notEqual), toLocal(), jumpToChain("ports")), // published at one address
+		regularChain("services", // at the addresses of the machine
+			join(nft.InNetwork(toAddress, p.Services, notEqual), jumpToChain("ports")), // published at one address
 			// Other addresses belong to programs, like 127.0.0.53.
 			join(nft.InNetwork(toAddress, loopback, equal), nft.InNetwork(toAddress, localhost, notEqual), returnVerdict()),
-			join(nft.InNetwork(toAddress, p.Subnet, notEqual), toLocal(), gotoChain("published")),
-			join(nft.InNetwork(toAddress, p.Services, equal), gotoChain("vips"))),
-		baseChain("arriving", nat, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, slices.Insert(p.refuseUnknown(routeInterface()), 0,
-			join(nft.Interface(expr.MetaKeyIIFNAME, "lo", notEqual), nft.InNetwork(toAddress, loopback, equal), dropVerdict()),
-			join(nft.IsBroadcastTo(p.Services), returnVerdict()), // of tasks with a wide subnet
-			p.divertOutside(), p.publishAtGateway(), jumpToChain("services"))...),
+			join(nft.InNetwork(toAddress, p.Subnet, notEqual), gotoChain("published"))),
+		baseChain("arriving", nat, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, p.arrivingRules()...),
+		baseChain("arriving-published", nat, nftables.ChainHookPrerouting, afterOwner,
+			join(localDestination(notEqual), returnVerdict()),
+			join(p.fromOutside(), gotoChain(outsideChain)), p.publishAtGateway(), jumpToChain("services")),
 		regularChain(outsideChain, p.outsideRules()...),
 		baseChain("own", nat, nftables.ChainHookOutput, nftables.ChainPriorityNATDest,
-			slices.Insert(p.refuseUnknown(outInterface()), 0, join(nft.IsOutside(), returnVerdict()), jumpToChain("services"))...),
+			slices.Insert(p.vipRules(outInterface()), 0, join(nft.IsOutside(), returnVerdict()))...),
+		baseChain("own-published", nat, nftables.ChainHookOutput, afterOwner,
+			join(nft.IsOutside(), returnVerdict()), join(toLocal(), jumpToChain("services"))),
 		baseChain("answers", nat, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, p.masqueradeRules()...),
 		baseChain("refusals", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, refusals()...),
 		baseChain("own-refusals", nftables.ChainTypeFilter, nftables.ChainHookInput, nftables.ChainPriorityFilter, refusals()...),
 	}
 	// The machine itself answers at a published port without a task.
 	return slices.Concat(all, onePort.chains(), allPorts.chains(), published.chains())
+}
+
+// afterOwner is the priority of published ports, which get only what the machine's own port forwards leave. It orders
+// NAT chains among themselves: the kernel runs them all at the usual priority, until one translates the connection.
+var afterOwner = nftables.ChainPriorityRef(1000)
+
+func (p networkConfig) arrivingRules() [][]expr.Any {
+	rules := [][]expr.Any{
+		join(nft.Interface(expr.MetaKeyIIFNAME, "lo", notEqual), nft.InNetwork(toAddress, loopback, equal), dropVerdict()),
+		join(nft.IsBroadcastTo(p.Services), returnVerdict()), // of tasks with a wide subnet
+	}
+	if !p.DirectAccess {
+		rules = append(rules, join(p.fromOutside(), returnVerdict()))
+	}
+	return append(rules, p.vipRules(routeInterface())...)
+}
+
+// vipRules direct or refuse the connections to virtual IPs. They do not wait for the owner's rules, which often match
+// a port at any address.
+func (p networkConfig) vipRules(way expr.Any) [][]expr.Any {
+	toVIP := join(nft.InNetwork(toAddress, p.Services, equal), localDestination(notEqual), jumpToChain("vips"))
+	return slices.Insert(p.refuseUnknown(way), 0, toVIP)
 }
 
 // delayRefusal drops the first packet of a connection to a virtual IP for all ports that has no task. A task may have started a moment ago,
