@@ -30,9 +30,10 @@ func Serve(self *daemon.Process, args []string) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	log := logr.FromSlogHandler(slog.NewTextHandler(self, nil))
 	files := self.Files()
 	if len(files) == 0 {
-		sockets, err := listen(ctx, at)
+		sockets, err := listen(ctx, at, log)
 		if err != nil {
 			return err
 		}
@@ -49,7 +50,7 @@ func Serve(self *daemon.Process, args []string) error {
 	if err != nil {
 		return err
 	}
-	s.RunDir, s.Log = args[0], logr.FromSlogHandler(slog.NewTextHandler(self, nil))
+	s.RunDir, s.Log = args[0], log
 	if err := self.Ready(); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package dns
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -10,9 +11,11 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/link"
+	"github.com/go-logr/logr"
 	"golang.org/x/sys/unix"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/internal/machine/memlock"
 )
 
 // A socket that is bound to port 53 would keep other DNS servers from listening on all addresses, and the reverse.
@@ -43,11 +46,20 @@ func CanSharePort() bool {
 }
 
 // listen opens the descriptors of a server, with steering if possible.
-func listen(ctx context.Context, at netip.Addr) ([]int, error) {
-	if files, err := listenSteered(at); err == nil {
+func listen(ctx context.Context, at netip.Addr, log logr.Logger) ([]int, error) {
+	if files := trySteering(at, log); files != nil {
 		return files, nil
 	}
 	return Listen(ctx, at)
+}
+
+// trySteering returns the descriptors of listenSteered, or logs why there are none.
+func trySteering(at netip.Addr, log logr.Logger) []int {
+	files, err := listenSteered(at)
+	if err != nil {
+		log.Info("cannot share port 53 with a DNS server that listens on all addresses", "cause", err.Error())
+	}
+	return files
 }
 
 // listenSteered is like Listen, but leaves port 53 free.
@@ -127,7 +139,18 @@ func attachSteering(at netip.Addr, sockets []int) (int, error) {
 	return unix.FcntlInt(uintptr(attachment.FD()), unix.F_DUPFD_CLOEXEC, 0)
 }
 
-func loadSteering(at netip.Addr, sockets []int) (*ebpf.Program, error) {
+func loadSteering(at netip.Addr, sockets []int) (program *ebpf.Program, err error) {
+	load := func() error {
+		program, err = newSteering(at, sockets)
+		return err
+	}
+	if errors.Is(load(), unix.EPERM) { // this is how Linux 5.9 and 5.10 report RLIMIT_MEMLOCK
+		err = memlock.Lifted(load)
+	}
+	return program, err
+}
+
+func newSteering(at netip.Addr, sockets []int) (*ebpf.Program, error) {
 	const name = "warren_dns"
 	byProtocol, err := ebpf.NewMap(&ebpf.MapSpec{
 		Name: name, Type: ebpf.SockMap, KeySize: 4, ValueSize: 8, MaxEntries: unix.IPPROTO_UDP + 1,

@@ -94,11 +94,8 @@ func (k *Supervisor) open(ctx context.Context) error {
 
 // steer opens sockets that leave port 53 free, and reports whether the kernel supports that.
 func (k *Supervisor) steer() bool {
-	var err error
-	if k.sockets, err = listenSteered(k.address); err != nil {
-		k.Log.Info("cannot share port 53 with a DNS server that listens on all addresses", "cause", err.Error())
-	}
-	return err == nil
+	k.sockets = trySteering(k.address, k.Log)
+	return k.sockets != nil
 }
 
 // errExited is returned when the process was killed or has failed.
