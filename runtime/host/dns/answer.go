@@ -39,6 +39,11 @@ func (t *table) answer(r *dns.Msg, from client) (m *dns.Msg, yield bool) {
 	if len(m.Answer) == 0 {
 		m.Ns = []dns.RR{soaRecord(found.zone)}
 	}
+	// Other records of a public name, such as MX and TXT, still come from outside.
+	isOurType := len(m.Answer) > 0 || q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA
+	if known == upstreamFirst && isOurType && t.isProjectName(from, name, found) {
+		return m, false
+	}
 	return m, known == upstreamFirst || found.zone != zone && isDelegationType(q.Qtype)
 }
 

@@ -3,9 +3,11 @@ package dns
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 )
 
@@ -34,6 +36,34 @@ func (t *table) findFor(c client, name string) (target, nameStatus) {
 		known = upstreamFirst
 	}
 	return own, known
+}
+
+// isProjectName reports whether a name belongs to the client's project, and so hides an outside name from that client.
+// As in Docker, these are the names on the client's networks: no other project can take over a public domain.
+func (t *table) isProjectName(c client, name string, found target) bool {
+	project, inProject := strings.CutSuffix(strings.ToLower(c.task().Domain)+".", "."+zone)
+	if !inProject || found.mayBePublic(name) {
+		return false
+	}
+	var networks []string
+	if own := t.services[c.task().Service]; own != nil {
+		networks = slices.DeleteFunc(slices.Clone(own.networks), func(n string) bool { return n == v1.DefaultNetwork })
+	}
+	if len(networks) == 0 { // as in a namespace of Kubernetes
+		return strings.HasPrefix(found.service.name, project+"-")
+	}
+	return slices.ContainsFunc(networks, func(n string) bool { return slices.Contains(found.service.networks, n) })
+}
+
+// mayBePublic reports whether a name may match the target by accident, as tasks.example.org does with the alias
+// example.org.
+func (g *target) mayBePublic(name string) bool {
+	name = strings.TrimSuffix(name, ".")
+	isAbove := func(alias string) bool { return strings.Contains(alias, ".") && strings.HasSuffix(name, "."+alias) }
+	if slices.Contains(g.service.aliases, name) {
+		return false
+	}
+	return g.ambiguous || strings.Contains(g.service.name, ".") || slices.ContainsFunc(g.service.aliases, isAbove)
 }
 
 // maxForwarderLists limits the lists of servers that are remembered with their answers.

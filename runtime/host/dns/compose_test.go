@@ -2,6 +2,7 @@ package dns
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
@@ -41,7 +42,44 @@ func TestNamesOfDocker(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, addressesIn(m), want)
 		}
 	}
-	if _, yields := table.answer(ask("web.net", "A"), from); !yields {
-		t.Error("the network net hides the public name web.net")
+}
+
+func TestProjectsNamesGoBeforeOutsideNames(t *testing.T) {
+	on := func(networks, name string, aliases ...string) host.Service {
+		spec := v1.VIPSpec{Address: "10.1.0.1", Networks: strings.Fields(networks), Aliases: aliases}
+		return host.Service{Name: name, VIPSpec: spec}
+	}
+	table := newTable([]host.Service{
+		on("shop-default proxy default", "shop-app"), on("shop-default", "shop-db", "db.example.test"),
+		on("shop-back", "shop-mock", "pay.example.test"), on("proxy", "edge-login", "login.example.test"),
+		on("shop-eu-default default", "shop-eu-bank", "bank.example.test"), on("proxy", "shop.org"),
+		on("", "prod-app"), on("", "prod-db"),
+	}, someNetworks)
+	for _, c := range []struct {
+		project, name, kind string
+		wins                bool
+	}{
+		{"shop", "DB.example.test", "A", true},
+		{"shop", "db.example.test", "AAAA", true},
+		{"shop", "tasks.db", "A", true},
+		{"shop", "db.shop", "A", true},
+		{"shop", "db.shop_default", "A", true},
+		{"shop", "login.example.test", "A", true},
+		{"prod", "db.prod", "A", true},
+		{"prod", "db.shop", "A", false},
+		{"prod", "db.example.test", "A", false},
+		{"shop", "db.example.test", "TXT", false},
+		{"shop", "_imap._tcp.db.example.test", "SRV", false},
+		{"shop", "tasks.db.example.test", "A", false},
+		{"shop", "pay.example.test", "A", false},
+		{"shop", "bank.example.test", "A", false},
+		{"shop", "shop.org", "A", false},
+	} {
+		from := client{task: func() host.DNSClient {
+			return host.DNSClient{Service: c.project + "-app", Domain: c.project + ".warren"}
+		}}
+		if m, yields := table.answer(ask(c.name, c.kind), from); m == nil || yields == c.wins {
+			t.Errorf("%+v:\n%s", c, render(m, yields))
+		}
 	}
 }
