@@ -13,13 +13,23 @@ import (
 // becomes reachable but published ports.
 func TestWhoReachesWhat(t *testing.T) {
 	t.Run("host", func(t *testing.T) { testWhoReachesWhat(newSite(newCluster(t), ownRules)) })
-	t.Run("router", func(t *testing.T) { testWhoReachesWhat(newSite(newCluster(t), routerRules, "vpn > plc")) })
+	t.Run("router", func(t *testing.T) {
+		testWhoReachesWhat(newSite(newCluster(t), routerRules, "vpn > plc", "office > camera"))
+	})
 }
 
 func testWhoReachesWhat(s *site) {
 	settings := s.settings()
 	s.startWarren()
 	s.want("with Warren", s.before, withWarren)
+	if slices.Contains(s.before, "office > camera") {
+		s.gateway.awaitWhy("service/web", "the iptables chain PREROUTING forwards TCP port 8003")
+	}
+
+	const ban = " FORWARD -i warren0 -o field -p tcp --dport 22 -j DROP"
+	s.gateway.shell("iptables -A" + ban)
+	s.Await("a rule that is appended later holds", func() bool { return !slices.Contains(s.probe(), "task > plc") })
+	s.gateway.shell("iptables -D" + ban)
 
 	s.gateway.shell("ip link del vpn; ip rule del priority 5270")
 	s.connectVPN()
@@ -89,6 +99,7 @@ var (
 	withWarren = slices.Concat(
 		pairs(append(neighbours, "gateway", "task"), "published port", "remote port"),
 		pairs(append(neighbours, "gateway", "task", "internet"), "published port on lte", "remote port on lte"),
+		pairs([]string{"plc", "vpn", "gateway", "task"}, "restricted port"),
 		pairs([]string{"plc", "gateway", "task"}, "port of the field"),
 		pairs([]string{"gateway", "task"}, "task", "remote task", "virtual IP", "names of tasks"),
 		pairs([]string{"task"}, "office", "plc", "vpn", "ssh", "ssh on lte", "console", "dnsmasq"),

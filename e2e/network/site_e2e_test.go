@@ -22,7 +22,7 @@ import (
 // site is a gateway with a strict rp_filter and dnsmasq, and the machines around it:
 //
 //	eth0   the office, and a second node
-//	field  a PLC
+//	field  a PLC, which is also a camera
 //	lte    a client on the internet, which a rule by source address leads back to
 //	vpn    a server of the company, in a table of its own as with Tailscale
 type site struct {
@@ -35,13 +35,20 @@ type site struct {
 }
 
 const (
+	// ownRules forbid Modbus to all but the gateway, and one published port to the office.
 	ownRules = `nft flush ruleset
 iptables -A INPUT -i eth0 -p tcp --dport 23 -j DROP
+iptables -N DOCKER-USER
+iptables -A FORWARD -j DOCKER-USER
+iptables -A DOCKER-USER -p tcp --dport 502 -j DROP
+iptables -A FORWARD -i eth0 -p tcp -m conntrack --ctorigdstport 8004 -j DROP
 `
-	// routerRules are as with Docker and a subnet router.
+	// routerRules are as with Docker and a subnet router, and forward a port to the camera.
 	routerRules = ownRules + `iptables -P FORWARD DROP
 iptables -A FORWARD -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
 iptables -A FORWARD -i vpn -o field -j ACCEPT
+iptables -t nat -A PREROUTING -i eth0 -p tcp --dport 8003 -j DNAT --to 192.168.7.2:554
+iptables -A FORWARD -i eth0 -p tcp --dport 554 -j ACCEPT
 echo 1 >/proc/sys/net/ipv4/ip_forward
 `
 	// exitNode leaves out the local networks, and the client on the other uplink.
@@ -53,8 +60,9 @@ ip rule add priority 5000 table 52
 `
 	siteServices = `apiVersion: warren.io/v1
 kind: Service
-metadata: {name: db}
+metadata: {name: shop-db}
 spec:
+  aliases: [db, db.example.test]
   image: warren.io/hello:1
   placement: {constraints: [node.name == gateway]}
   ports: [{port: 80, targetPort: 8080}]
@@ -74,7 +82,11 @@ spec:
   image: warren.io/hello:1
   placement: {constraints: [node.name == gateway]}
   ports: [{port: 8000, targetPort: 8080, publish: Cluster}]
-  nodePorts: [{hostIP: 192.168.7.1, hostPort: 8001, targetPort: 8080}]
+  nodePorts:
+    - {hostIP: 192.168.7.1, hostPort: 8001, targetPort: 8080}
+    - {hostPort: 8003, targetPort: 9} # closed, so that only the camera answers
+    - {hostPort: 8004, targetPort: 8080}
+  dns: {searches: [shop.warren], forwarders: [192.168.7.1]}
 `
 )
 
@@ -107,10 +119,13 @@ func newSite(c *cluster, firewall string, routed ...string) *site {
 		m.acceptAt(":22")
 	}
 	s.gateway.acceptAt(":23")
+	plc.acceptAt(":502")
+	plc.acceptAt(":554")
 	s.before = s.awaitOpen("before Warren", slices.Concat(routed,
 		pairs(append(neighbours, "gateway"), "ssh", "ssh on lte", "dnsmasq"),
 		pairs([]string{"gateway"}, neighbours...),
 		pairs([]string{"gateway", "plc", "vpn"}, "console"),
+		pairs([]string{"gateway", "plc"}, "modbus"),
 		pairs([]string{"internet"}, "ssh on lte")))
 	if slices.Contains(s.before, "office > plc") || slices.Contains(s.before, "office > console") {
 		c.T.Fatalf("too much is open before Warren: %q", s.before)
@@ -123,6 +138,7 @@ func (s *site) machineTargets() map[string]string {
 	return map[string]string{
 		"office": s.office.Address.Addr().String() + ":22", "plc": "192.168.7.2:22", "vpn": "10.9.0.7:22",
 		"ssh": own + ":22", "ssh on lte": "203.0.113.1:22", "console": own + ":23", "dnsmasq": own + ":53",
+		"modbus": "192.168.7.2:502", "camera": own + ":8003",
 	}
 }
 
@@ -152,7 +168,7 @@ func (s *site) startDnsmasq() {
 	}
 	root, _ := filepath.Abs("../../.build/name-servers")
 	cmd := s.gateway.Program(root+"/usr/sbin/dnsmasq", "-d", "--conf-file=/dev/null", "--no-resolv",
-		"--address=/printer.example/"+printerAddress)
+		"--address=/#/"+printerAddress) // every name, like a captive portal
 	cmd.Env = append(cmd.Env, "LD_LIBRARY_PATH="+root+"/libraries")
 	if err := cmd.Start(); err != nil {
 		s.T.Fatal(err)
@@ -185,7 +201,7 @@ func (s *site) startWarren() {
 	worker.ImportImage(m)
 	m.Apply(siteServices)
 	tasks := m.awaitTasks(3)
-	db, remote, web := tasks[0], tasks[1], tasks[2]
+	remote, db, web := tasks[0], tasks[1], tasks[2]
 	s.clients["task"] = filepath.Join(m.RunDir, "netns", web.Metadata.Name)
 	own := m.Address.Addr().String()
 	maps.Copy(s.targets, map[string]string{
@@ -194,8 +210,9 @@ func (s *site) startWarren() {
 		"port of the field": "192.168.7.1:8001",
 		"task":              db.Status.Address + ":8080",
 		"remote task":       remote.Status.Address + ":8080",
-		"virtual IP":        m.vip("db", 1) + ":80",
+		"virtual IP":        m.vip("shop-db", 1) + ":80",
 		"names of tasks":    "10.0.1.1:53",
+		"restricted port":   own + ":8004",
 	})
 }
 
@@ -249,11 +266,22 @@ func (s *site) reaches(namespace, target, address string) bool {
 	if !isDNS {
 		return true
 	}
-	name := "db.warren."
+	names := []string{"db.warren."}
 	if target == "dnsmasq" {
-		name = printerName
+		names = []string{printerName}
+	} else if namespace == s.clients["task"] {
+		names = append(names, "db.example.test.", "tasks.db.", "db.shop.")
 	}
-	query := new(dns.Msg).SetQuestion(name, dns.TypeA)
-	reply, _, err := new(dns.Client).ExchangeWithConnContext(ctx, query, &dns.Conn{Conn: conn})
-	return err == nil && len(reply.Answer) > 0
+	for _, name := range names {
+		query := new(dns.Msg).SetQuestion(name, dns.TypeA)
+		reply, _, err := new(dns.Client).ExchangeWithConnContext(ctx, query, &dns.Conn{Conn: conn})
+		if err != nil || len(reply.Answer) == 0 {
+			return false
+		}
+		isFromDnsmasq := strings.HasSuffix(reply.Answer[0].String(), printerAddress)
+		if isFromDnsmasq != (target == "dnsmasq") {
+			return false
+		}
+	}
+	return true
 }
