@@ -191,6 +191,9 @@ func (c *convergence) checkMachines() error {
 
 // checkMachine compares the containers on a node with the store, and the number of starts with the number of faults.
 func (c *convergence) checkMachine(n *node, tasks []*v1.Task) error {
+	if err := n.machine.Audit(); err != nil {
+		c.w.fail("on %s, %v", n.name, err)
+	}
 	for _, name := range n.machine.Names() {
 		if t := c.tasks[name]; t == nil || t.Spec.Node != n.name {
 			return fmt.Errorf("%s runs %s, which it should not", n.name, name)

@@ -35,6 +35,11 @@ type Machine struct {
 	CopiesFail bool
 
 	containers map[string]*container
+	orphans    []*container // without a record; they have what a killed warren had acquired
+	reboots    int
+	newsAt     time.Time   // when to tell of what Set has changed; zero if there is nothing
+	isKilled   bool        // by Hooks.Fault, during the present action
+	violation  error       // see Audit
 	names      []string    // of the containers, sorted; nil if they have changed
 	configured bool        // before the first Set nothing is removed
 	want       []host.Task // sorted by name
@@ -55,6 +60,8 @@ type Hooks struct {
 	ChooseAddress func(name string, free []netip.Addr) (address netip.Addr, kept bool)
 	// StartFails reports whether the present start fails.
 	StartFails func() bool
+	// Fault returns what goes wrong at an action of the lifecycle, such as "acquire network".
+	Fault func(container, action string) Fault
 	// Stall returns how long the present start has to wait for the disk.
 	Stall func() time.Duration
 	// Behavior returns what happens to a task; nil means that nothing goes wrong.
@@ -94,28 +101,6 @@ func (h *Hooks) after(d time.Duration) time.Time {
 	return at
 }
 
-type container struct {
-	host.State
-	ending       bool      // its next step ends it, see host.Task.Ended
-	nextStep     time.Time // when the present step ends; zero if there is none
-	exitsAt      time.Time // when its process exits by itself; zero if it does not
-	hasReadiness bool      // it has a readiness check, which it passes when the step that began with its process ends
-	isAtWork     bool      // its process holds the update lock
-	behavior     Behavior
-	volumes      []mount
-	process      process
-	identity
-	holdings
-	tenancy
-	lease
-}
-
-func (b *container) exit(code int, reason string, now time.Time) {
-	b.Phase, b.PID, b.ExitCode, b.ExitedAt, b.Reason, b.Message = host.Exited, 0, code, now, reason, ""
-	b.nextStep, b.exitsAt, b.lease = time.Time{}, time.Time{}, lease{}
-	b.blameShortage()
-}
-
 // New returns a machine on which nothing runs.
 func New(now func() time.Time) *Machine {
 	m := &Machine{Hooks: Hooks{Now: now}, Starts: map[string]int{}, containers: map[string]*container{}, ready: true,
@@ -146,7 +131,6 @@ func (m *Machine) Set(_ context.Context, want []host.Task) error {
 		m.want = slices.SortedFunc(slices.Values(want), byName)
 	}
 	m.reconcile()
-	m.followUpdateLocks()
 	return nil
 }
 
@@ -171,8 +155,10 @@ func (m *Machine) Next() (time.Time, bool) {
 		}
 	}
 	sooner(m.watch.lookAt)
+	sooner(m.newsAt)
 	for _, b := range m.containers {
-		sooner(b.nextStep)
+		sooner(b.wakeAt)
+		sooner(b.checkAt)
 		sooner(b.exitsAt)
 		sooner(b.renewAt)
 		sooner(b.expiresAt)
@@ -186,8 +172,9 @@ func (m *Machine) Next() (time.Time, bool) {
 
 // Tick ends the steps that are due.
 func (m *Machine) Tick() {
-	changed := false
-	due := func(at time.Time) bool { return !at.IsZero() && !at.After(m.Now()) }
+	now := m.Now()
+	due := func(at time.Time) bool { return !at.IsZero() && !at.After(now) }
+	changed := due(m.newsAt)
 	for _, name := range m.Names() {
 		b := m.containers[name]
 		if due(b.renewAt) {
@@ -195,16 +182,17 @@ func (m *Machine) Tick() {
 		}
 		switch {
 		case due(b.expiresAt):
-			changed = m.expireLease(b) || changed
-		case due(b.exitsAt) && b.Phase == host.Running:
-			m.write(b)
-			b.exit(b.behavior.ExitCode, host.ReasonExited, m.Now())
-			changed = true
-		case due(b.nextStep):
-			m.advance(b)
-			changed = true
+			m.expireLease(b)
+		case due(b.exitsAt):
+			m.exit(b)
+		case due(b.checkAt):
+			m.check(b)
+		default:
+			continue
 		}
+		changed = true
 	}
+	changed = m.advanceDue() || changed
 	for _, id := range m.VolumeIDs() {
 		switch d := m.volumes[id]; {
 		case due(d.passEnds) && d.round != nil:
@@ -225,10 +213,15 @@ func (m *Machine) Tick() {
 		m.look()
 	}
 	if changed || m.hasNews {
-		m.hasNews = false
-		m.reconcile()
-		m.changed()
+		m.settle()
 	}
+}
+
+// settle has warren react to what has happened to processes, and tells of it.
+func (m *Machine) settle() {
+	m.advanceDue()
+	m.hasNews, m.newsAt = false, time.Time{}
+	m.changed()
 }
 
 // Crash ends the process of a task with an exit code. It reports whether one was running.
@@ -237,9 +230,8 @@ func (m *Machine) Crash(name string, code int) bool {
 	if !ok || b.Phase != host.Running {
 		return false
 	}
-	m.write(b)
-	b.exit(code, host.ReasonExited, m.Now())
-	m.changed()
+	m.kill(b, code, host.ReasonExited)
+	m.settle()
 	return true
 }
 
@@ -249,8 +241,7 @@ func (m *Machine) FailReadiness(name string) bool {
 	if !ok || !b.hasReadiness || b.Phase != host.Running || b.Reason != "" {
 		return false
 	}
-	b.Reason, b.Message = host.ReasonNotReady, "as it was told to"
-	b.nextStep = m.after(0)
+	b.beginChecks(host.ReasonNotReady, errAsTold.Error())
 	m.changed()
 	return true
 }
@@ -270,11 +261,16 @@ func (m *Machine) RemoveContainer(name string) bool {
 // SetReady ends the start of warren: from now on the host knows what runs.
 func (m *Machine) SetReady() {
 	m.ready = true
+	for _, name := range m.Names() {
+		if b := m.containers[name]; m.ready && b.life == nil {
+			b.adopt()
+		}
+	}
 	m.lookSoon()
 	m.changed()
 }
 
-// Restart kills warren and starts it again. What is wanted is forgotten, what runs goes on, and what was half done is undone. Until SetReady is called
+// Restart kills warren and starts it again. What is wanted is forgotten, and what runs goes on. Until SetReady is called
 // the host does not know what runs.
 func (m *Machine) Restart() {
 	m.configured, m.want, m.ready = false, nil, false
@@ -285,15 +281,11 @@ func (m *Machine) Restart() {
 		d.restart()
 	}
 	for _, name := range m.Names() {
-		switch b := m.containers[name]; b.Phase {
-		case host.Pulling, host.Creating:
+		b := m.containers[name]
+		b.worker, b.checkAt, b.UpdateLock = worker{}, time.Time{}, ""
+		if b.stored == nil {
 			m.remove(name)
-		case host.Running:
-			if b.hasReadiness {
-				b.Reason, b.Message = host.ReasonUnchecked, ""
-				b.nextStep = m.after(0)
-			}
-		case host.Stopping: // goes on once it is known that nobody wants it
+			m.orphans = append(m.orphans, b)
 		}
 	}
 }
@@ -301,19 +293,11 @@ func (m *Machine) Restart() {
 // Reboot is a power cut: every process is gone.
 func (m *Machine) Reboot() {
 	m.Restart()
-	m.Services = nil
+	m.Services, m.orphans = nil, nil
+	m.reboots++
 	for _, b := range m.containers {
-		b.Cold = true
-		switch b.Phase {
-		case host.Exited:
-			if b.Within != "" {
-				b.Reason = host.ReasonLost
-			}
-		case host.Running:
-			b.exit(255, host.ReasonLost, m.Now())
-		case host.Stopping:
-			b.PID = 0
-		}
+		b.end(255, host.ReasonLost)
+		b.volatile = volatile{}
 	}
 }
 

@@ -35,19 +35,9 @@ func (m *Machine) Configure(_ context.Context, c host.NetworkConfig) error {
 	}
 	for _, name := range m.Names() {
 		b := m.containers[name]
-		b.Address = netip.Addr{}
-		switch {
-		case b.Phase == host.Running:
-			m.write(b)
-			b.Cold = true
-			b.exit(143, host.ReasonRenumbered, m.Now())
-		case b.Phase == host.Exited && b.Within != "":
-			b.Reason = host.ReasonRenumbered
-		case b.AwaitsAdmission:
-			b.AwaitsAdmission, b.nextStep = false, m.after(0)
-		}
+		b.address, b.isDisplaced, b.wakeAt = netip.Addr{}, true, m.Now()
 	}
-	m.changed()
+	m.settle()
 	return nil
 }
 

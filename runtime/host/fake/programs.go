@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 )
 
 // Program is an application that reacts to its surroundings.
@@ -49,10 +50,10 @@ func (m *Machine) RunPrograms() {
 		reason := b.Reason
 		m.execute(b)
 		m.probe(b)
-		changed = changed || b.Reason != reason || !b.runsProgram()
+		changed = changed || b.Reason != reason || !b.runsProgram() || len(b.events) > 0
 	}
 	if changed {
-		m.changed()
+		m.settle()
 	}
 }
 
@@ -63,15 +64,7 @@ func (m *Machine) Answers(task string) bool {
 }
 
 func (b *container) runsProgram() bool {
-	exiting := b.ending || !b.exitsAt.IsZero()
-	return b.behavior.Program != nil && b.Phase == host.Running && !exiting
-}
-
-func (b *container) stopTime() time.Duration {
-	if b.Phase != host.Running {
-		return 0
-	}
-	return b.behavior.StopTime
+	return b.behavior.Program != nil && b.Phase == host.Running && b.exitsAt.IsZero()
 }
 
 func (m *Machine) execute(b *container) {
@@ -82,6 +75,27 @@ func (m *Machine) execute(b *container) {
 	case Fail:
 		b.exitsAt = m.Now().Add(exitTime)
 		b.behavior.ExitCode = 1
+	}
+}
+
+// beginChecks makes a process that has a readiness check unready for a step.
+func (b *container) beginChecks(reason, message string) {
+	b.Phase, b.Reason, b.Message = host.Running, "", ""
+	if b.hasReadiness {
+		b.Reason, b.Message, b.checkAt = reason, message, b.machine.after(0)
+	}
+}
+
+// check ends that step.
+func (m *Machine) check(b *container) {
+	b.checkAt = time.Time{}
+	switch {
+	case b.behavior.Program != nil:
+		m.probe(b)
+	case b.behavior.Unready:
+		b.Reason, b.Message = host.ReasonNotReady, errAsTold.Error()
+	default:
+		b.Reason, b.Message = "", ""
 	}
 }
 
@@ -101,7 +115,7 @@ func (m *Machine) probe(b *container) {
 		b.Reason, b.Message = "", ""
 	case now.Before(deadline):
 	case p.hasLiveness:
-		b.exit(137, host.ReasonUnhealthy, now)
+		b.post(lifecycle.Unhealthy{Problem: "failed its liveness check: no answer"})
 	case b.hasReadiness:
 		b.Reason, b.Message = host.ReasonNotReady, "no answer"
 	}

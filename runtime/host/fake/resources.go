@@ -210,20 +210,6 @@ func (m *Machine) starve(b *container, lacks v1.SharedResource) {
 	}
 }
 
-// kill ends the process of a container at once, if it still has one.
-func (m *Machine) kill(b *container, code int, reason string) {
-	if b.PID == 0 {
-		return
-	}
-	m.write(b)
-	m.hasNews = true
-	if b.Phase == host.Stopping {
-		b.PID, b.nextStep = 0, m.Now()
-		return
-	}
-	b.exit(code, reason, m.Now())
-}
-
 // isStarved reports whether programs wait for their own pages. That begins when 1 % of the memory is left, or when half
 // of the swap space is taken.
 func (m *Machine) isStarved() bool { return m.FreeMemory() < max(m.MemorySize/100, m.SwapSize/2) }

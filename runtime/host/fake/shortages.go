@@ -230,7 +230,7 @@ func (m *Machine) standingOf(b *container) host.Standing {
 func (m *Machine) carryOut(v shortage.Plan) {
 	for _, e := range v.Killed {
 		if b := m.containers[e.Task]; !b.isEvicted {
-			b.blameKill(e)
+			b.eviction = &e
 		}
 	}
 	if m.EvictionOff {
@@ -264,22 +264,6 @@ func (m *Machine) evict(b *container, e shortage.Eviction) {
 		return
 	}
 	m.kill(b, 137, host.ReasonExited)
-}
-
-// blameKill records why the only process of a container is killed.
-func (b *container) blameKill(e shortage.Eviction) {
-	if e.Reason == v1.ReasonEvicted {
-		e.Reason = host.ReasonOOMKilled
-	}
-	b.eviction = &e
-}
-
-// blameShortage changes the outcome of an attempt if a shortage has ended it.
-func (b *container) blameShortage() {
-	if e := b.eviction; e != nil {
-		b.Reason, b.Message, b.Hold = e.Reason, e.Message, e.Hold
-	}
-	b.OOMKilled = b.Reason == host.ReasonOOMKilled
 }
 
 func (m *Machine) updateReports() {

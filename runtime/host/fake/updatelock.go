@@ -19,30 +19,21 @@ func (m *Machine) BeginWork(name string) bool {
 func (m *Machine) EndWork(name string) {
 	if b, ok := m.containers[name]; ok {
 		b.isAtWork = false
-		m.followUpdateLocks()
+		b.followUpdateLock()
 	}
 }
 
-// followUpdateLocks takes and releases the locks as desired.
-func (m *Machine) followUpdateLocks() {
-	for i := range m.want {
-		w := &m.want[i]
-		if w.Template.UpdateLock == nil {
-			continue
-		}
-		if b, ok := m.containers[w.Name]; ok && b.UpdateLock != b.lockState(w) {
-			b.UpdateLock = b.lockState(w)
-			m.watch.lookAt, m.hasNews = m.Now(), true // the caller hears of it with the next tick
-		}
-	}
-}
-
-func (b *container) lockState(w *host.Task) v1.LockState {
-	switch {
-	case !w.TakeUpdateLock || b.Phase != host.Running:
-		return ""
+// followUpdateLock takes or releases the lock as desired.
+func (b *container) followUpdateLock() {
+	var state v1.LockState
+	switch w := b.want; {
+	case w == nil || w.Template.UpdateLock == nil || !w.TakeUpdateLock || b.Phase != host.Running:
 	case b.isAtWork:
-		return v1.LockHeld
+		state = v1.LockHeld
+	default:
+		state = v1.LockTaken
 	}
-	return v1.LockTaken
+	if b.UpdateLock != state {
+		b.UpdateLock, b.machine.newsAt = state, b.machine.Now()
+	}
 }
