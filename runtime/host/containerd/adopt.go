@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"os"
 	"slices"
 	"time"
 
@@ -12,8 +11,10 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/internal/mounts"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/internal/delay"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // adoptAll takes over the containers that are there. Only then is the desired state acted on.
@@ -82,7 +83,7 @@ func (h *Host) adopt() error {
 	if err != nil {
 		return err
 	}
-	h.roots.Adopt(there, procs, labelResult)
+	h.roots.Adopt(there, procs)
 	h.mu.Lock()
 	h.workers = map[string]*worker{}
 	h.mu.Unlock()
@@ -93,72 +94,55 @@ func (h *Host) adopt() error {
 }
 
 func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, networks []string) {
-	rec, err := readRecord(c.Labels)
-	if err == nil && rec.cluster != h.cfg.Cluster {
-		h.log.Info("leaving a container of another cluster alone", "container", c.ID, "cluster", rec.cluster)
+	rec, err := lifecycle.ReadRecord(c.Labels)
+	if err == nil && rec.Cluster != h.cfg.Cluster {
+		h.log.Info("leaving a container of another cluster alone", "container", c.ID, "cluster", rec.Cluster)
 		h.foreign[c.ID] = true
 		return
 	}
 	if err != nil {
 		h.log.Error(err, "removing a container that is not ours", "container", c.ID)
-		rec = &record{uid: -1, outcome: outcome{result: host.Failed, reason: host.ReasonLost, message: err.Error()}}
+		rec = lifecycle.Record{UID: -1, Outcome: lifecycle.Outcome{Result: host.Failed, Reason: host.ReasonLost, Message: err.Error()}}
 	}
-	network := rec.networkID(c.ID)
-	// A network goes when the machine does.
-	rec.rebooted = rec.boot != "" && rec.boot != images.BootID() || !rec.hostNetwork && rec.result != host.Failed && !slices.Contains(networks, network)
+	life := &lifecycle.Container{Name: c.ID, Record: rec}
+	life.Report(lifecycle.Wait{Phase: host.Creating})
 	h.mu.Lock()
-	w := h.newWorker(c.ID)
-	w.rec, w.leftovers = rec, true
-	h.shares.Adopt(c.ID)
-	h.networks[c.ID] = network
+	w := h.newWorker(life)
 	h.mu.Unlock()
-	w.reportedOOMKills = proc.ReadNumber(h.paths.OOMKills(c.ID))
-	if rec.result == "" {
-		h.cfg.Devices.Hold(c.ID, rec.devices, rec.heldDevices...)
+	w.isAdopted, w.reportedOOMKills = true, proc.ReadNumber(h.paths.OOMKills(c.ID))
+	h.shares.Adopt(c.ID)
+	h.short.Adopt(life.State(), rec.Eviction)
+	found := lifecycle.Found{Starting: osfile.Exists(h.paths.Marker(c.ID)), Boot: images.BootID(),
+		HasNetwork: slices.Contains(networks, w.networkID())}
+	found.Process, found.Exit = w.findProcess(p)
+	life.Adopt(found, time.Now())
+	for step := w.next(nil); life.IsUrgent(); {
+		step = w.next([]lifecycle.Event{w.perform(step.Action)})
 	}
-	h.short.Adopt(w.runningState(), rec.eviction)
-	w.adopt(p)
 }
 
-// adopt finds out in what state an earlier run has left a container.
-func (w *worker) adopt(p *tasktypes.Process) {
-	w.shimUnknown = p == nil // if the run directory was removed, containerd does not know what still runs
-	_, marker := os.Stat(w.h.paths.Marker(w.name))
+// findProcess finds out in what state an earlier run has left the process. p is nil if containerd knows none.
+func (w *worker) findProcess(p *tasktypes.Process) (_ lifecycle.Process, exit lifecycle.Exit) {
+	// If the run directory was removed, containerd does not know what still runs.
+	w.shimUnknown = p == nil || p.Status == tasktypes.Status_CREATED
 	switch {
-	case w.rec.result == host.Exited && w.rec.within != "" && w.rec.rebooted:
-		// What an init container has done to the network, or to what is in memory, is gone since the machine was off.
-		w.rec.reason, w.rec.message = host.ReasonLost, "the machine was off since"
-		w.complete()
-	case w.rec.result != "":
-		w.state = w.rec.state(w.name, w.rec.result)
-	case p == nil && marker == nil, p != nil && p.Status == tasktypes.Status_CREATED:
-		w.unstarted, w.shimUnknown = true, true
-		w.state = w.rec.state(w.name, host.Creating)
+	case w.life.Result != "":
+		return lifecycle.Absent, exit
 	case p == nil:
-		w.rec.outcome = outcome{result: host.Exited, reason: host.ReasonLost, message: "it was not there any more", exitCode: 255, started: w.rec.started, exited: time.Now()}
-		w.blameShortage(&w.rec.outcome)
-		w.complete()
+		return lifecycle.Absent, w.withShortage(lifecycle.Exit{Code: lifecycle.CodeKilled})
+	case p.Status == tasktypes.Status_CREATED:
+		return lifecycle.Created, exit
 	case p.Status == tasktypes.Status_STOPPED:
-		w.recordExit(exitStatus{code: int(p.ExitStatus), at: p.ExitedAt.AsTime()})
+		return lifecycle.Exited, w.explainExit(int(p.ExitStatus), p.ExitedAt.AsTime())
 	case p.Status == tasktypes.Status_UNKNOWN:
-		w.markLost(shims.ErrHung)
-	default:
-		w.adoptRunning(p)
+		return lifecycle.Exited, w.giveUp(shims.ErrHung)
 	}
-}
-
-func (w *worker) adoptRunning(p *tasktypes.Process) {
-	_ = os.Remove(w.h.paths.Marker(w.name))
-	w.pid = int(p.Pid)
-	if at, ok := proc.StartedAt(w.pid); ok {
-		w.rec.started = at
+	w.life.PID = int(p.Pid)
+	if at, ok := proc.StartedAt(w.life.PID); ok {
+		w.life.Started = at
 	}
-	if !w.rec.hostNetwork {
-		if err := w.h.cfg.Network.Adopt(w.h.ctx, w.rec.networkID(w.name), w.pid); err != nil {
-			w.h.log.Error(err, "cannot adopt the network of a running task", "task", w.name)
-		}
-	}
-	w.watchRunning(true)
-	w.awaitExit(w.pid)
+	w.noteRunning()
+	w.awaitExit(w.life.PID)
 	w.oomReport = time.After(oomExitWindow) // for what has happened meanwhile
+	return lifecycle.Running, exit
 }

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"encoding/json"
 	"maps"
 	"os"
 	"path/filepath"
@@ -8,11 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/opencontainers/runtime-spec/specs-go"
-
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/devices"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 )
 
 const twoGPUs = `{"cdiVersion": "0.6.0", "kind": "example.org/gpu", "devices": [
@@ -30,9 +30,8 @@ func equipped(t *testing.T, asks map[string]string) (h *Host, file string) {
 	pool := &devices.Pool{SpecDirs: []string{filepath.Dir(file)}, Declared: map[string][]string{"null": {"/dev/null"}}}
 	h = &Host{env: &env{cfg: Config{Devices: pool}}, table: newTable()}
 	for name, class := range asks {
-		u := h.newWorker(name)
-		u.rec = &record{uid: 1}
-		u.want = &host.Task{Name: name, Template: v1.TaskTemplate{Devices: []v1.DeviceRequest{{Class: class}}}}
+		want := &host.Task{Name: name, Template: v1.TaskTemplate{Devices: []v1.DeviceRequest{{Class: class}}}}
+		h.newWorker(lifecycle.New(want)).want = want
 	}
 	return h, file
 }
@@ -40,8 +39,8 @@ func equipped(t *testing.T, asks map[string]string) (h *Host, file string) {
 func (h *Host) equip(t *testing.T, name string) (string, error) {
 	t.Helper()
 	u := h.workers[name]
-	err := u.allocateDevices(t.Context(), *u.want, &specs.Spec{Process: &specs.Process{}, Linux: &specs.Linux{Resources: &specs.LinuxResources{}}})
-	return strings.Join(u.rec.devices, " "), err
+	err := u.allocateDevices()
+	return strings.Join(u.life.Devices, " "), err
 }
 
 // Who asks for any device of a kind does not get the one that somebody else asks for by a name of it, whoever comes first.
@@ -67,15 +66,15 @@ func TestDevicesHeldWithoutTheirFile(t *testing.T) {
 	if _, err := h.equip(t, "web-1-1"); err != nil {
 		t.Fatal(err)
 	}
-	rec, err := readRecord(h.workers["web-1-1"].rec.labels(nil))
-	if err != nil || !slices.Equal(rec.devices, []string{"example.org/gpu=GPU-1a2b"}) {
+	rec, err := lifecycle.ReadRecord(h.workers["web-1-1"].life.Labels(nil))
+	if err != nil || !slices.Equal(rec.Devices, []string{"example.org/gpu=GPU-1a2b"}) {
 		t.Fatalf("%+v, %v", rec, err)
 	}
 	next, again := equipped(t, map[string]string{"a": "example.org/gpu=0", "b": "null", "c": "example.org/gpu=GPU-1a2b", "d": "example.org/gpu=1"})
 	if err := os.Remove(again); err != nil {
 		t.Fatal(err)
 	}
-	next.cfg.Devices.Hold("web-1-1", rec.devices, rec.heldDevices...)
+	next.cfg.Devices.Hold("web-1-1", rec.Devices, rec.HeldDevices...)
 	if err := os.Rename(file, again); err != nil {
 		t.Fatal(err)
 	}
@@ -91,8 +90,10 @@ func TestDevicesHeldWithoutTheirFile(t *testing.T) {
 
 func TestSightingsSurviveRestart(t *testing.T) {
 	seen := map[string]devices.Sighting{"/dev/ttyUSB0": {NewestOther: 1<<60 + 1, USB: "0403:6001:A,1"}}
-	rec, err := readRecord((&record{seenDevices: seen}).labels(nil))
-	if err != nil || !maps.Equal(rec.seenDevices, seen) {
-		t.Errorf("seen = %v, %v; want %v", rec.seenDevices, err, seen)
+	text, _ := json.Marshal(seen)
+	rec, err := lifecycle.ReadRecord(lifecycle.Record{SeenDevices: string(text)}.Labels(nil))
+	w := worker{life: &lifecycle.Container{Record: rec}}
+	if err != nil || !maps.Equal(w.seenDevices(), seen) {
+		t.Errorf("seen = %v, %v; want %v", w.seenDevices(), err, seen)
 	}
 }

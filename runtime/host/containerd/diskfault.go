@@ -2,15 +2,10 @@ package containerd
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"os"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
-
-	"github.com/moby/sys/signal"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
@@ -29,8 +24,6 @@ const (
 	signalTimeout = graceful.HandlerTimeout + time.Second
 	// removalTimeout is how long a worker has to remove a stopped container from a faulty disk.
 	removalTimeout = 3 * time.Second
-	// resultTimeout is how long the disk may delay the news that a process has ended.
-	resultTimeout = time.Second
 )
 
 // forcedStop ends an unwanted container while the disk has a fault, at which its worker may fail or hang in any step.
@@ -50,9 +43,7 @@ func (h *Host) SetDiskFault(fault v1.DiskFault) {
 	defer h.mu.Unlock()
 	h.diskFault = fault
 	h.updateForcedStops()
-	for _, w := range h.workers {
-		w.notify() // ends its back-off
-	}
+	h.notifyAll() // ends their back-off
 }
 
 func (t *table) diskIsBroken() bool {
@@ -157,49 +148,13 @@ func (w *worker) sendMissedSignal(f *forcedStop, sig syscall.Signal, pids []int)
 }
 
 // checkNotForced keeps a start that has waited for the disk from running a task that was given up meanwhile.
-func (c *container) checkNotForced() error {
-	c.h.mu.Lock()
-	defer c.h.mu.Unlock()
-	if f := c.h.workers[c.name].forced; f != nil && f.uid == c.rec.uid {
+func (w *worker) checkNotForced() error {
+	w.h.mu.Lock()
+	defer w.h.mu.Unlock()
+	if f := w.forced; f != nil && f.uid == w.life.UID {
 		return errForcedStop
 	}
 	return nil
-}
-
-// publishResult stores the result of an attempt and publishes it, without letting a stalled disk hold back the news.
-func (w *worker) publishResult() {
-	state := w.rec.state(w.name, w.rec.result)
-	publish := sync.OnceFunc(func() { w.publish(state) })
-	early := time.AfterFunc(resultTimeout, publish)
-	defer early.Stop()
-	w.storeResult(nil)
-	publish()
-}
-
-// copiedLabels returns the labels of a container from the copy of its record in the run directory, or nil.
-func (e *env) copiedLabels(name string) map[string]string {
-	var kept recordCopy
-	if data, err := os.ReadFile(e.paths.RecordCopy(name)); err == nil {
-		_ = json.Unmarshal(data, &kept)
-	}
-	return kept.Labels
-}
-
-// stopSettings returns how a container is stopped. It does not use the disk.
-func (e *env) stopSettings(name string) (syscall.Signal, time.Duration) {
-	return readStopSettings(e.copiedLabels(name)) // without them, the defaults apply
-}
-
-func readStopSettings(labels map[string]string) (syscall.Signal, time.Duration) {
-	sig, err := signal.ParseSignal(labels[labelSignal])
-	if err != nil {
-		sig = syscall.SIGTERM
-	}
-	grace, err := time.ParseDuration(labels[labelGrace])
-	if err != nil {
-		grace = defaultGrace
-	}
-	return sig, grace
 }
 
 // StopProcesses stops the tasks of a host that is not open, each with its signal and grace period. It does not use the

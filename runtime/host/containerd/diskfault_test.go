@@ -12,7 +12,7 @@ import (
 
 func workerOnFaultyDisk(t *testing.T, reason v1.DiskFaultReason) *worker {
 	h := &Host{env: &env{}, table: &table{diskFault: v1.DiskFault{Reason: reason}}}
-	w := &worker{container: container{h: h}, state: host.State{PID: os.Getpid()}}
+	w := &worker{h: h, state: host.State{PID: os.Getpid()}}
 	h.ctx = t.Context()
 	h.workers = map[string]*worker{"web": w}
 	return w

@@ -56,26 +56,3 @@ func (e *env) subscribe(ctx context.Context, filter string, started func(), each
 func (e *env) WatchImages(ctx context.Context, changed func()) {
 	e.subscribe(e.scoped(ctx), `topic~="^/images/"`, changed, func(typeurl.Any) { changed() })
 }
-
-// measureStart reports how an attempt to start the task ended, and how long that took if it runs now.
-func (c *container) measureStart(outcome string, took time.Duration) {
-	c.h.cfg.OnMeasurement(host.Measurement{Kind: host.TaskStart, Outcome: outcome, Restart: c.rec.attempt > 1, Duration: took})
-}
-
-// measureExit reports that a process has ended by itself.
-func (c *container) measureExit() {
-	outcome := "failed"
-	switch {
-	case c.rec.oomKilled:
-		outcome = "oom_killed"
-	case c.rec.eviction != nil:
-		outcome = "evicted"
-	case c.rec.reason == host.ReasonDiskLimit:
-		outcome = "disk_limit"
-	case c.rec.reason == host.ReasonLost:
-		outcome = "lost"
-	case c.rec.exitCode == 0:
-		outcome = "completed"
-	}
-	c.h.cfg.OnMeasurement(host.Measurement{Kind: host.TaskExit, Outcome: outcome})
-}

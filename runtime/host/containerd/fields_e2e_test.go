@@ -109,8 +109,8 @@ func TestEveryFieldIsReal(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("label", c.Labels["team"], "x")
-	expect("stop signal", c.Labels[labelSignal], "SIGINT")
-	expect("grace", c.Labels[labelGrace], "3s")
+	expect("stop signal", c.Labels["warren.io/stop-signal"], "SIGINT")
+	expect("grace", c.Labels["warren.io/grace"], "3s")
 	var spec oci.Spec
 	if err := typeurl.UnmarshalTo(c.Spec, &spec); err != nil {
 		t.Fatal(err)

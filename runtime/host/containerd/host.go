@@ -261,7 +261,7 @@ func (h *Host) makeParts() {
 		Groups: h.groups, Leases: h.shares.Leases(), Tasks: h.list, Emit: h.emit, Go: h.background.Go, SignalStop: h.signalStop})
 	h.shims = &shims.Set{Ctx: h.ctx, Log: h.log, Paths: h.paths, Namespace: h.namespace, External: cfg.Socket,
 		Groups: h.groups, Unified: h.support.Unified, Unit: h.service, Emit: h.emit, StopSettings: h.stopSettings,
-		IsOfThisBoot: func(name string) bool { return h.copiedLabels(name)[labelBoot] == images.BootID() }}
+		IsOfThisBoot: func(name string) bool { return h.copiedRecord(name).Boot == images.BootID() }}
 	h.hostPaths = hostdata.Paths{DataDir: cfg.DataDir, NodeName: cfg.NodeName, Fixed: cfg.HostPaths,
 		Allowed: cfg.AllowedPaths, Log: h.log}
 	h.mounts = mounts.Maker{Paths: h.paths, NodeName: cfg.NodeName, Log: h.log, Emit: h.emit, Sources: h.sources,

@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/hostdata"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -17,7 +18,7 @@ func TestDiskOfRunningTask(t *testing.T) {
 	data := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		h := &Host{table: newTable(), hostPaths: hostdata.Paths{DataDir: data, Fixed: []string{"/proc"}}}
-		w := h.newWorker("db-1-1")
+		w := h.newWorker(&lifecycle.Container{Name: "db-1-1"})
 		w.setDesired(&host.Task{Name: "db-1-1"})
 		w.setDesired(&host.Task{Name: "db-1-1", CreateHostPaths: []string{"/proc/sys", "/dev/shm"}})
 		synctest.Wait()

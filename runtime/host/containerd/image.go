@@ -1,32 +1,58 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
+	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/containerd/internal/prober"
 	"warren.io/warren/runtime/host/containerd/internal/pulls"
 	"warren.io/warren/runtime/host/containerd/registry"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/delay"
 )
 
-// ensureImage finds the task's image here or pulls it, however long that takes. It returns nil if the desired state has changed, or the image was
-// rejected.
-func (w *worker) ensureImage(want host.Task) *images.Image {
-	ctx, done := w.interruptible(want)
-	if ctx == nil {
-		return nil
+// acquireImage gets the image, and completes the record from it.
+func (w *worker) acquireImage() error {
+	r := w.life
+	err := w.untilSuperseded(func(ctx context.Context) (err error) {
+		w.image, err = w.ensureImage(ctx, *r.Task)
+		return err
+	})
+	if other, ok := errors.AsType[*images.PlatformError](err); ok {
+		r.Platforms, r.Digest = other.Platforms, other.Digest
+		return lifecycle.Failure{Phase: host.Rejected, Reason: host.ReasonPlatformMismatch, Message: err.Error()}
 	}
-	defer done()
+	if err != nil {
+		return err
+	}
+	r.Digest, r.Platforms = w.image.Digest, w.image.Platforms
+	r.Unmounted = r.Task.Template.Unmounted(meta.SortedKeys(w.image.Config.Volumes))
+	var errs [3]error
+	r.Startup, errs[0] = prober.Resolve(r.Startup, w.image.Healthcheck, 5*time.Minute)
+	r.Readiness, errs[1] = prober.Resolve(r.Readiness, w.image.Healthcheck, 0)
+	r.Liveness, errs[2] = prober.Resolve(r.Liveness, w.image.Healthcheck, 0)
+	return cmp.Or(errs[:]...)
+}
+
+func (w *worker) publishPulling(message string, retry time.Time, reason string) {
+	w.life.Report(lifecycle.Wait{Phase: host.Pulling, Reason: reason, Message: message, RetryAt: retry})
+	w.publish(w.life.State())
+}
+
+// ensureImage finds the task's image here or pulls it, until ctx ends or it turns out that the image can never run here.
+func (w *worker) ensureImage(ctx context.Context, want host.Task) (*images.Image, error) {
 	// A failure stays published until the registry answers: each change is written to the store of a cluster that is idle.
 	given := want.ImageDigest
 	begins, failed := func() { w.publishPulling("pulling "+want.Template.Image, time.Time{}, "") }, false
 	news := func(known *images.Image) {
 		if known != nil { // all further tries are for the same image, whatever its tag means then, since other tasks use it now
-			want.ImageDigest, w.rec.digest, w.rec.platforms = known.Digest, known.Digest, known.Platforms
+			want.ImageDigest, w.life.Digest, w.life.Platforms = known.Digest, known.Digest, known.Platforms
 		}
 		begins()
 	}
@@ -38,11 +64,9 @@ func (w *worker) ensureImage(want host.Task) *images.Image {
 			starts = func() {}
 		}
 		img, err := w.fetchImage(ctx, &want, &choice, added, starts, news)
-		if err == nil {
-			return img
-		}
-		if ctx.Err() != nil || w.rejectImage(err) {
-			return nil
+		isFinal := errors.As(err, new(*images.PlatformError)) || errors.Is(err, errInvalid)
+		if err == nil || isFinal || ctx.Err() != nil {
+			return img, err
 		}
 		choice.PeersOnly = false // the other node may be gone
 		if errors.As(err, new(images.PartialPullError)) && pulls.Reason(err) == "" {
@@ -53,13 +77,13 @@ func (w *worker) ensureImage(want host.Task) *images.Image {
 			tries, message, wait = 0, closed.Error(), closed.Wait()
 		}
 		if moved := (images.MovedTagError{}); errors.As(err, &moved) { // a task that was given its digest gets the new one only if its service says so
-			want.ImageDigest, w.rec.digest, w.rec.platforms = given, moved.Now, nil
+			want.ImageDigest, w.life.Digest, w.life.Platforms = given, moved.Now, nil
 		}
 		failed = true
 		w.publishPulling(message, time.Now().Add(wait), pulls.Reason(err))
 		select {
 		case <-ctx.Done():
-			return nil
+			return nil, ctx.Err()
 		case <-added:
 			tries = 0
 		case <-pulled: // or the task would be moved for lack of an image that its node has
@@ -80,7 +104,7 @@ func (w *worker) fetchImage(ctx context.Context, want *host.Task, choice *images
 		if err != nil {
 			return nil, err
 		}
-		want.ImageDigest, w.rec.fallback = choice.Digest, pulls.Stable(choice.Fallback)
+		want.ImageDigest, w.life.Fallback = choice.Digest, pulls.Stable(choice.Fallback)
 	}
 	img, err = store.Find(ctx, ref, want.ImageDigest)
 	if errors.Is(err, host.ErrNotFound) {
@@ -90,29 +114,11 @@ func (w *worker) fetchImage(ctx context.Context, want *host.Task, choice *images
 	switch {
 	case !choice.Current:
 	case err != nil: // a task on a node that reaches the registry can fetch it for this one
-		w.rec.digest = choice.Digest
+		w.life.Digest = choice.Digest
 	default:
 		if err := store.MoveTag(ctx, ref, img); err != nil { // tasks go by the digest
 			w.h.cfg.Log.Error(err, "cannot move the tag of an image", "image", ref)
 		}
 	}
 	return img, err
-}
-
-// rejectImage rejects the task if the error says that its image can never run here.
-func (w *worker) rejectImage(err error) bool {
-	var other *images.PlatformError
-	switch {
-	case errors.As(err, &other):
-		w.rec.platforms, w.rec.digest, w.rec.reason = other.Platforms, other.Digest, host.ReasonPlatformMismatch
-	case errors.Is(err, errInvalid):
-		w.rec.reason = host.ReasonInvalidSpec
-	default:
-		return false
-	}
-	w.rec.result, w.rec.message = host.Rejected, err.Error()
-	w.measureStart("rejected", 0)
-	w.unstarted = false
-	w.publish(w.rec.state(w.name, host.Rejected))
-	return true
 }

@@ -2,53 +2,17 @@ package containerd
 
 import (
 	"fmt"
-	"reflect"
-	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 )
 
 const reasonLANUnavailable = "LANUnavailable"
 
-// awaitLAN gives the task its addresses on local networks, and waits until the container may start. It returns false
-// if the attempt has failed, the desired state has changed, or the host is being closed.
-func (w *worker) awaitLAN(want host.Task) bool {
-	if err := w.attachLAN(want); err != nil {
-		w.failStart(want, err)
-		return false
-	}
-	if len(want.Template.LAN) == 0 {
-		return true
-	}
-	for w.mayStillStart(want) {
-		switch state := w.lanState(); {
-		case !state.Pending:
-			return true
-		case state.Problem == "":
-			w.publish(w.rec.state(w.name, host.Creating))
-		default:
-			w.publishPulling(state.Problem, time.Time{}, reasonLANUnavailable)
-		}
-		if !chans.Wait(w.h.ctx, w.wake) {
-			break
-		}
-	}
-	return false
-}
-
-// mayStillStart reports whether an attempt that has waited is wanted as before, apart from its admission.
-func (w *worker) mayStillStart(want host.Task) bool {
-	now, _ := w.desired()
-	if now == nil || w.isDisplaced() {
-		return false
-	}
-	want.Admitted = now.Admitted
-	return reflect.DeepEqual(*now, want) || addsDigest(&want, now, w.rec.digest)
-}
-
-func (w *worker) attachLAN(want host.Task) error {
+// attachLAN gives the task its addresses on local networks. lanChanged ends the wait for them.
+func (w *worker) attachLAN() error {
+	want := w.life.Task
 	network, isSupported := w.h.cfg.Network.(host.LAN)
 	switch hasLAN := len(want.Template.LAN) > 0; {
 	case !hasLAN && want.Attempt > 1: // a task on trial changes its template between attempts
@@ -58,18 +22,32 @@ func (w *worker) attachLAN(want host.Task) error {
 	case !isSupported:
 		return fmt.Errorf("%w: the network of this node does not support lan", errInvalid)
 	}
-	attachment, err := w.attachNetwork(w.h.ctx, want)
-	if err != nil {
-		return fmt.Errorf("attach to network: %w", err)
+	if err := network.AttachLAN(w.attachment.ID, want.Template.LAN, w.lanChanged); err != nil {
+		return err
 	}
-	w.rec.address = attachment.Address.Addr()
-	return network.AttachLAN(attachment.ID, want.Template.LAN, w.lanChanged)
+	switch state := w.lanState(); {
+	case !state.Pending:
+		return nil
+	case state.Problem == "":
+		return lifecycle.Wait{Phase: host.Creating}
+	default:
+		return lifecycle.Wait{Phase: host.Pulling, Reason: reasonLANUnavailable, Message: state.Problem}
+	}
+}
+
+func (w *worker) releaseLAN() error {
+	if w.life.IsLeaving() { // they go with the network, in which a sidecar may still be at work
+		return nil
+	}
+	return w.detachLAN()
 }
 
 // adoptLAN resumes the care of the addresses that an earlier run has given to the task.
-func (w *worker) adoptLAN(want *host.Task) {
+func (w *worker) adoptLAN() {
+	want := w.desired()
 	network, ok := w.h.cfg.Network.(host.LAN)
-	if !ok || len(want.Template.LAN) == 0 || want.Within != "" {
+	ownsLAN := want != nil && len(want.Template.LAN) > 0 && want.Within == ""
+	if !ok || !ownsLAN {
 		return
 	}
 	if err := network.AdoptLAN(w.name, want.Template.LAN, w.lanChanged); err != nil {

@@ -13,8 +13,6 @@ import (
 	"github.com/containerd/containerd/v2/core/runtime"
 	"github.com/containerd/typeurl/v2"
 
-	"warren.io/warren/apis/meta"
-	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
@@ -96,10 +94,10 @@ func (h *Host) handleOOMKill(task string) {
 }
 
 // newOOMKills returns how many processes of the task were killed for lack of memory since the last call.
-func (c *container) newOOMKills() int {
-	all, reported := cgroups.OOMKills(c.h.groups.Group(c.name)), c.reportedOOMKills
-	if c.reportedOOMKills = all; all != reported {
-		_ = os.WriteFile(c.h.paths.OOMKills(c.name), []byte(strconv.Itoa(all)), 0o600) // for a restarted node; the file is in memory
+func (w *worker) newOOMKills() int {
+	all, reported := cgroups.OOMKills(w.h.groups.Group(w.name)), w.reportedOOMKills
+	if w.reportedOOMKills = all; all != reported {
+		_ = os.WriteFile(w.h.paths.OOMKills(w.name), []byte(strconv.Itoa(all)), 0o600) // for a restarted node; the file is in memory
 	}
 	return max(0, all-reported)
 }
@@ -115,7 +113,7 @@ func (w *worker) reportOOMKills() {
 		what = fmt.Sprintf("%d of its processes were killed", n)
 	}
 	w.h.log.Info("a task ran out of memory", "task", w.name, "killed", n)
-	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + w.h.short.KillCause(w.runningState())})
+	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonOOMKilled, Message: what + " " + w.h.short.KillCause(w.life.State())})
 }
 
 const (
@@ -150,9 +148,6 @@ func (h *Host) watchOOMKills(ctx context.Context, task string, known int) {
 	})
 }
 
-// maxDiskGrace limits the grace period of a task that fills the disk.
-const maxDiskGrace = 2 * time.Second
-
 // enforceDiskLimit watches what a task has on disk until ctx ends, and sends once if that exceeds the limit.
 func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit int64, exceeded chan<- struct{}) {
 	dirs, err := e.roots.UpperDirs(ctx, snapshot)
@@ -164,23 +159,4 @@ func (e *env) enforceDiskLimit(ctx context.Context, task, snapshot string, limit
 		e.log.Info("a task exceeds its disk limit", "task", task, "bytes", sum, "limit", limit)
 		exceeded <- struct{}{}
 	}
-}
-
-func (w *worker) stopOverDiskLimit() {
-	limit := v1.Size(meta.Bytes(w.rec.diskLimit))
-	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonDiskLimit,
-		Message: fmt.Sprintf("its own files and logs take up more than its limit of %s; it is stopped, and they are removed", limit)})
-	w.rec.grace = min(w.rec.grace, maxDiskGrace)
-	w.stopFailed(host.ReasonDiskLimit, "stopped for having more on disk than its limit of "+limit)
-}
-
-// evict ends a task for good, so that a new one replaces it. A restart would lack what its init containers have put into the emptyDirs.
-func (w *worker) evict(reason string) {
-	w.h.emit(host.Event{Task: w.name, Warning: true, Reason: host.ReasonDiskLimit, Message: reason + "; it is stopped and replaced"})
-	if w.rec.grace = min(w.rec.grace, maxDiskGrace); !w.stop() {
-		return
-	}
-	w.rec.result, w.rec.reason, w.rec.message, w.rec.exited = host.Rejected, host.ReasonDiskLimit, reason, time.Now()
-	w.leftovers = true
-	w.publish(w.rec.state(w.name, host.Rejected))
 }

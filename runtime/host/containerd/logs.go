@@ -46,10 +46,10 @@ func (w *worker) hasFailed() bool {
 
 // setLogOrigin notes what the log belongs to. A start does not fail because of it: without the note, the log is still
 // found by the name of its task.
-func (c *container) setLogOrigin(want *host.Task) {
-	c.hasLogOrigin = true
-	if err := c.h.logs.SetOrigin(c.name, want.UID, want.Origin); err != nil {
-		c.h.log.Error(err, "cannot record which service or job a log belongs to", "task", c.name)
+func (w *worker) setLogOrigin(want *host.Task) {
+	w.hasLogOrigin = true
+	if err := w.h.logs.SetOrigin(w.name, want.UID, want.Origin); err != nil {
+		w.h.log.Error(err, "cannot record which service or job a log belongs to", "task", w.name)
 	}
 }
 

@@ -3,7 +3,6 @@ package containerd
 import (
 	"errors"
 	"fmt"
-	"syscall"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
@@ -16,7 +15,7 @@ import (
 
 // shareNamespaces puts a container into the IPC and PID namespaces of the node or of another task, if it asks for
 // that. The caller calls mounts.UnmountShm once the container is made.
-func (c *container) shareNamespaces(want host.Task, s *specs.Spec) error {
+func (w *worker) shareNamespaces(want host.Task, s *specs.Spec) error {
 	if want.Template.HostPID {
 		runtimespec.ShareNamespace(s, specs.PIDNamespace, "")
 	}
@@ -31,17 +30,17 @@ func (c *container) shareNamespaces(want host.Task, s *specs.Spec) error {
 	if !shared.IPC && !shared.PID {
 		return nil
 	}
-	owner, runs := c.h.liveState(shared.Owner)
+	owner, runs := w.h.liveState(shared.Owner)
 	if !runs {
 		return errOwnerEnded
 	}
-	c.rec.ownerAttempt = owner.Attempt
+	w.life.OwnerAttempt = owner.Attempt
 	if shared.PID {
 		runtimespec.ShareNamespace(s, specs.PIDNamespace, fmt.Sprintf("/proc/%d/ns/pid", owner.PID))
 	}
 	if shared.IPC {
 		runtimespec.ShareNamespace(s, specs.IPCNamespace, fmt.Sprintf("/proc/%d/ns/ipc", owner.PID))
-		dir := c.h.paths.SharedShm(c.name)
+		dir := w.h.paths.SharedShm(w.name)
 		if err := mounts.MountShm(owner.PID, dir); err != nil {
 			return fmt.Errorf("share /dev/shm of task %s: %w", shared.Owner, err)
 		}
@@ -63,20 +62,10 @@ func (h *Host) liveState(task string) (s host.State, runs bool) {
 }
 
 // hasLost reports whether the attempt whose namespaces the container has joined is over.
-func (c *container) hasLost(owner string) bool {
-	if c.rec.ownerAttempt == 0 || owner == "" {
+func (w *worker) hasLost(owner string) bool {
+	if w.life.OwnerAttempt == 0 || owner == "" {
 		return false
 	}
-	s, runs := c.h.liveState(owner)
-	return !runs || s.Attempt != c.rec.ownerAttempt
-}
-
-// diedWithOwner reports whether the kernel has killed the process with the first one of its PID namespace.
-func (c *container) diedWithOwner(e exitStatus) bool {
-	return e.code == 128+int(syscall.SIGKILL) && c.hasLost(c.rec.pidOf)
-}
-
-// ownerHasRestarted reports whether the container runs in namespaces that their owner has left for new ones.
-func (c *container) ownerHasRestarted(want *host.Task) bool {
-	return c.exit != nil && c.rec.ownerAttempt > 0 && want.Namespaces.Attempt > c.rec.ownerAttempt
+	s, runs := w.h.liveState(owner)
+	return !runs || s.Attempt != w.life.OwnerAttempt
 }

@@ -6,67 +6,79 @@ import (
 	"fmt"
 
 	"warren.io/warren/runtime/host"
-	"warren.io/warren/runtime/internal/chans"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 )
 
-// awaitNetwork waits until the node has configured its network. After a reboot tasks may be wanted earlier, and an attempt that failed for that would
-// count against them. It returns false if the desired state has changed, or the host is being closed.
-func (w *worker) awaitNetwork(want host.Task) bool {
-	ready := w.enterNetwork()
-	if ready == nil {
-		return true
+func (w *worker) attachNetwork() (err error) {
+	// After a reboot, tasks may be wanted before the node has its network. That must not count against them.
+	w.networkReady = w.enterNetwork()
+	if w.networkReady != nil {
+		return lifecycle.Wait{Phase: host.Creating, Message: "waits for the network of its node"}
 	}
-	ctx, done := w.interruptible(want)
-	if ctx == nil {
-		return false
+	ctx, cancel := w.h.cleanupContext()
+	defer cancel()
+	w.attachment, err = w.attach(ctx, w.life.Task)
+	if err != nil {
+		return fmt.Errorf("attach to network: %w", err)
 	}
-	defer done()
-	s := w.rec.state(w.name, host.Creating)
-	s.Message = "waits for the network of its node"
-	w.publish(s)
-	for ; ready != nil; ready = w.enterNetwork() {
-		if !chans.Wait(ctx, ready) {
-			return false
-		}
-	}
-	return true
+	w.life.Address = w.attachment.Address.Addr()
+	return nil
 }
 
-// attachNetwork returns the network of the container: its own, that of the task whose sidecar it is or whose network it shares, or that of the node.
-func (c *container) attachNetwork(ctx context.Context, want host.Task) (host.Attachment, error) {
+// adoptNetwork takes over the network that an earlier run has given to the container.
+func (w *worker) adoptNetwork() {
+	if !w.isAdopted || w.attachment.ID != "" {
+		return
+	}
+	w.attachment.ID = w.networkID()
+	w.h.mu.Lock()
+	w.h.networks[w.name] = w.attachment.ID
+	w.h.mu.Unlock()
+	if w.exit == nil || w.life.HostNetwork {
+		return
+	}
+	if err := w.h.cfg.Network.Adopt(w.h.ctx, w.attachment.ID, w.life.PID); err != nil {
+		w.h.log.Error(err, "cannot adopt the network of a running task", "task", w.name)
+	}
+}
+
+// attach returns the network of the container: its own, that of the task whose sidecar it is or whose network it shares, or that of the node.
+func (w *worker) attach(ctx context.Context, want *host.Task) (host.Attachment, error) {
 	t := &want.Template
 	if t.HostNetwork {
-		return c.h.cfg.Network.HostNetwork(ctx)
+		return w.h.cfg.Network.HostNetwork(ctx)
 	}
-	network := c.rec.networkID(c.name)
-	c.h.mu.Lock()
-	c.h.networks[c.name] = network
-	c.h.mu.Unlock()
-	wide, canWiden := c.h.cfg.Network.(host.WideNetwork)
+	network := w.networkID()
+	w.h.mu.Lock()
+	w.h.networks[w.name] = network
+	w.h.mu.Unlock()
+	wide, canWiden := w.h.cfg.Network.(host.WideNetwork)
 	switch {
-	case c.rec.networkOf != "":
-		return c.h.cfg.Network.Join(ctx, network)
+	case w.life.NetworkOf != "":
+		return w.h.cfg.Network.Join(ctx, network)
 	case want.WideSubnet && canWiden:
-		return wide.AttachWide(ctx, network, c.rec.address, t.Internal)
+		return wide.AttachWide(ctx, network, w.life.Address, t.Internal)
 	case t.Internal:
-		return c.h.cfg.Network.AttachInternal(ctx, network, c.rec.address)
+		return w.h.cfg.Network.AttachInternal(ctx, network, w.life.Address)
 	}
-	return c.h.cfg.Network.Attach(ctx, network, c.rec.address)
+	return w.h.cfg.Network.Attach(ctx, network, w.life.Address)
 }
 
-// networkID returns the attachment that a container is in.
-func (r *record) networkID(container string) string { return cmp.Or(r.networkOf, r.within, container) }
+// networkID returns the attachment that the container is in.
+func (w *worker) networkID() string { return cmp.Or(w.life.NetworkOf, w.life.Within, w.name) }
 
 // detachNetwork removes the network, unless another container is in it.
-func (c *container) detachNetwork(ctx context.Context) error {
-	network := c.rec.networkID(c.name)
-	c.h.mu.Lock()
-	delete(c.h.networks, c.name)
-	c.h.mu.Unlock()
-	if c.h.networkUser(network) != "" {
+func (w *worker) detachNetwork() error {
+	ctx, cancel := w.h.cleanupContext()
+	defer cancel()
+	network := w.networkID()
+	w.h.mu.Lock()
+	delete(w.h.networks, w.name)
+	w.h.mu.Unlock()
+	if w.h.networkUser(network) != "" {
 		return nil
 	}
-	if err := c.h.cfg.Network.Detach(ctx, network); err != nil {
+	if err := w.h.cfg.Network.Detach(ctx, network); err != nil {
 		return fmt.Errorf("detach from network: %w", err)
 	}
 	return nil

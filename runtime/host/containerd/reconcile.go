@@ -11,6 +11,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/ociarchive"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/host/internal/tasklist"
 )
 
@@ -63,9 +64,7 @@ func (h *Host) Set(_ context.Context, want []host.Task) error {
 	h.desiredKnown = true
 	h.apply(byName)
 	if first {
-		for _, w := range h.workers { // the desired state of an adopted task that is not wanted has not changed
-			w.notify()
-		}
+		h.notifyAll() // the desired state of an adopted task that is not wanted has not changed
 		h.background.Go(h.sweep)
 	}
 	return nil
@@ -86,19 +85,25 @@ func (h *Host) apply(byName map[string]*host.Task) {
 	}
 	for name, t := range byName {
 		if h.workers[name] == nil {
-			w := h.newWorker(name)
+			w := h.newWorker(lifecycle.New(t))
 			w.want, w.standing = t, standings[name]
-			w.state = (&record{uid: t.UID, attempt: t.Attempt, failures: t.Failures}).state(name, host.Pulling)
 			h.background.Go(w.run)
 		}
 	}
 	h.updateForcedStops()
 }
 
-func (h *Host) newWorker(name string) *worker {
-	w := &worker{container: container{h: h, name: name}, wake: make(chan struct{}, 1), outOfMemory: make(chan struct{}, 1)}
-	h.workers[name] = w
+func (h *Host) newWorker(c *lifecycle.Container) *worker {
+	w := &worker{h: h, name: c.Name, life: c, state: c.State(), wake: make(chan struct{}, 1), outOfMemory: make(chan struct{}, 1)}
+	h.workers[w.name] = w
 	return w
+}
+
+// notifyAll wakes all workers. The caller holds the lock.
+func (t *table) notifyAll() {
+	for _, w := range t.workers {
+		w.notify()
+	}
 }
 
 // Observe implements host.Tasks.

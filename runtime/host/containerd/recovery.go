@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/containerd/repair"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -91,7 +92,7 @@ func (h *Host) reconcileRecords(ctx context.Context, all []containers.Container)
 		if err == nil {
 			_, err = h.client.SnapshotService(images.Snapshotter).Stat(ctx, c.SnapshotKey)
 		}
-		rec, broken := readRecord(c.Labels)
+		rec, broken := lifecycle.ReadRecord(c.Labels)
 		switch {
 		case there && (err != nil || broken != nil || sameAttempt(labels, rec)):
 			continue

@@ -1,15 +1,13 @@
 package containerd
 
 import (
-	"time"
-
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/internal/chans"
 )
 
 // networkUse is how a container stands to the network of its node. It is guarded by the table's lock.
 type networkUse struct {
-	starting  bool // it has passed awaitNetwork in the present step
+	starting  bool // it has its address, and no process yet
 	displaced bool // it has to leave the network, and has not yet
 }
 
@@ -48,9 +46,7 @@ func (h *Host) RejoinNetwork() {
 	}
 	close(h.rejoined)
 	h.rejoined = nil
-	for _, w := range h.workers {
-		w.notify()
-	}
+	h.notifyAll()
 }
 
 // usesNetwork reports whether the container has a process, or is about to. The caller holds the lock.
@@ -70,40 +66,11 @@ func (w *worker) enterNetwork() <-chan struct{} {
 	return w.h.rejoined
 }
 
-func (w *worker) isDisplaced() bool {
-	w.h.mu.Lock()
-	defer w.h.mu.Unlock()
-	return w.network.displaced
-}
-
-// leaveNetwork does the worker's part of LeaveNetwork, if that is due. Each step begins with it.
-func (w *worker) leaveNetwork() {
-	w.h.mu.Lock()
-	w.network.starting = false
+// mustLeaveNetwork reports once that it is the container's turn in LeaveNetwork. The caller holds the lock.
+func (w *worker) mustLeaveNetwork() bool {
 	task := w.h.workers[w.state.Within]
 	outlivesTask := w.exit != nil && task != nil && task.usesNetwork() // as a sidecar does
 	due := w.network.displaced && (!outlivesTask || w.h.rejoined == nil)
 	w.network.displaced = w.network.displaced && !due
-	restarts := w.want != nil && !w.want.Ended
-	w.h.mu.Unlock()
-
-	if !due || !restarts || w.rec == nil {
-		return
-	}
-	// An init container runs again: it may have set routes, or written an address into a file.
-	runsAgain := w.exit != nil || w.rec.within != "" && w.rec.result == host.Exited
-	if !runsAgain {
-		return
-	}
-	if w.exit != nil {
-		w.rec.reason = host.ReasonStopped // if warren ends meanwhile, its next run must not take the exit code for a result
-		w.storeResult(nil)
-		if !w.stop() {
-			return
-		}
-		w.rec.result, w.rec.exited = host.Exited, time.Now()
-	}
-	w.rec.reason, w.rec.message = host.ReasonRenumbered, "stopped since the networks of the cluster have changed"
-	w.rec.rebooted = true // its address is gone, and its dependencies start anew
-	w.complete()
+	return due
 }

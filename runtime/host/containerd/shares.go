@@ -1,59 +1,67 @@
 package containerd
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
+	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/internal/delay"
 )
 
-// errSuperseded ends an attempt without a report: the desired state has changed.
-var errSuperseded = errors.New("is no longer needed with its previous settings")
+func hasShares(t *host.Task) bool {
+	return slices.ContainsFunc(t.Template.Mounts, func(m v1.Mount) bool { return m.Share != nil })
+}
 
-// mountShares returns when all shares of a task are mounted. It keeps trying, and publishes why, until the desired state changes: a server that boots
-// more slowly than this machine is no failure of the task.
-func (h *Host) mountShares(t host.Task, w *worker) error {
-	hasShare := slices.ContainsFunc(t.Template.Mounts, func(m v1.Mount) bool { return m.Share != nil })
-	hasStandby := slices.ContainsFunc(t.Volumes, func(v host.Volume) bool { return v.Standby.Node != "" })
-	if t.Attempt == 0 || !hasShare && !hasStandby {
+func mayNeedLease(t *host.Task) bool {
+	return hasShares(t) || slices.ContainsFunc(t.Volumes, func(v host.Volume) bool { return v.Standby.Node != "" })
+}
+
+func (w *worker) takeLease() error {
+	if !mayNeedLease(w.life.Task) {
 		return nil
 	}
-	ctx, done := w.interruptible(t)
-	if ctx == nil {
-		return errSuperseded
+	return w.awaitStorage(w.h.shares.TakeLease, 1600*time.Millisecond) // asking is cheap, and a database is waiting
+}
+
+func (w *worker) mountShares() error {
+	w.h.shares.Forget(w.name) // those of the last attempt
+	if !hasShares(w.life.Task) {
+		return nil
 	}
-	defer done()
-	defer func() { w.tries = 0 }()
-	for published := ""; ; w.backOff() {
-		if ctx.Err() != nil {
-			return errSuperseded // it may also be wanted with another password
-		}
-		err := h.shares.Mount(ctx, t)
+	return w.awaitStorage(w.h.shares.Mount, 30*time.Second)
+}
+
+// awaitStorage makes one try. A manager or a server that boots more slowly than this machine is no failure of the task.
+func (w *worker) awaitStorage(try func(context.Context, host.Task) error, maxPause time.Duration) error {
+	return w.untilSuperseded(func(ctx context.Context) error {
+		err := try(ctx, *w.life.Task)
 		if err == nil || errors.Is(err, errInvalid) {
 			return err
 		}
-		if len(t.Template.LAN) > 0 { // without a lease, its successor on another node may need the addresses
-			err = errors.Join(err, w.detachLAN())
-		}
-		if !hasShare {
-			w.tries = min(w.tries, 3) // asking is cheap, and a database is waiting
-		}
-		if err.Error() != published {
-			published = err.Error()
-			w.publishPulling("waits for "+published, time.Time{}, v1.ReasonUndelivered)
-		}
+		return lifecycle.Wait{Retry: delay.JitteredBackoff(w.life.Tries+1, 200*time.Millisecond, maxPause),
+			Phase: host.Pulling, Reason: v1.ReasonUndelivered, Message: "waits for " + err.Error()}
+	})
+}
+
+// guardLease guards a process that an earlier release has started.
+func (w *worker) guardLease() {
+	want := w.desired()
+	if want == nil || w.exit == nil || w.isGuarded {
+		return
+	}
+	w.isGuarded = true
+	if err := w.h.shares.GuardLease(want, w.life.PID, w.h.programs.Shim); err != nil {
+		w.h.log.Error(err, "only its shim enforces the lease of a task", "task", w.name)
 	}
 }
 
-// adoptLease guards a process that an earlier release has started.
-func (w *worker) adoptLease(want *host.Task) {
-	if w.exit == nil || w.guarded == w.rec {
-		return
-	}
-	w.guarded = w.rec
-	if err := w.h.shares.GuardLease(want, w.pid, w.h.programs.Shim); err != nil {
-		w.h.log.Error(err, "only its shim enforces the lease of a task", "task", w.name)
-	}
+func (w *worker) unmountShares() error { return w.h.shares.UnmountExclusive(w.name) }
+
+func (w *worker) endLease() error {
+	w.h.shares.Forget(w.name)
+	return w.h.shares.EndLease(w.name)
 }

@@ -38,17 +38,6 @@ func (h *Host) SpareMemory() (bytes int64, known bool) { return h.short.SpareMem
 // UsedMemory returns the bytes that the end of a container would free.
 func (h *Host) UsedMemory(container string) int64 { return h.short.UsedMemory(container) }
 
-// blameShortage changes the outcome of an attempt if a shortage has ended it.
-func (w *worker) blameShortage(o *outcome) {
-	e, oomKilled := w.h.short.Blame(w.runningState(), o.exitCode)
-	if e != nil {
-		o.reason, o.message, o.eviction = e.Reason, e.Message, e
-	}
-	if oomKilled {
-		o.oomKilled, o.reason = true, host.ReasonOOMKilled
-	}
-}
-
 // writableDirs returns where a running attempt can write. It asks containerd, since the desired state may be unknown.
 func (h *Host) writableDirs(ctx context.Context, s host.State, snapshot string, changed bool) (all []eviction.Dir) {
 	upper, _ := h.roots.UpperDirs(ctx, snapshot) // it may have ended already

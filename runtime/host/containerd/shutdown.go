@@ -123,6 +123,9 @@ func (h *Host) Reset(ctx context.Context) error {
 
 func (h *Host) reset(ctx context.Context) error {
 	h.shutdown.once.Do(func() { close(h.shutdown.now) })
+	h.mu.Lock()
+	h.notifyAll()
+	h.mu.Unlock()
 	if err := h.StopAll(ctx); err != nil {
 		return err
 	}

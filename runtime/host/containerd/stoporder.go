@@ -4,15 +4,14 @@ import (
 	"context"
 
 	"warren.io/warren/runtime/host/containerd/internal/graceful"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/machine/diskhealth"
 )
 
 // stopTurnOf reads the turn of a container. It does not use the disk.
 func (e *env) stopTurnOf(name string) graceful.Turn {
-	labels := e.copiedLabels(name)
-	_, grace := e.stopSettings(name)
-	return graceful.Turn{Name: name, Service: labels[labelService], Within: labels[labelWithin],
-		DependsOn: readTies(labels).dependsOn, Timeout: grace + killTimeout}
+	r := e.copiedRecord(name)
+	return graceful.Turn{Name: name, Service: r.Service, Within: r.Within, DependsOn: r.DependsOn, Timeout: r.Grace + lifecycle.KillTimeout}
 }
 
 // StopInOrder is StopAll for a planned stop: a task runs until those that depend on it have ended.

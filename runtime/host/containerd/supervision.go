@@ -8,7 +8,6 @@ import (
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
-	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/internal/procwatch"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/containerd/readiness"
@@ -27,18 +26,26 @@ type exitStatus struct {
 	err  error
 }
 
-// supervision is what the kernel tells about the first process of a container, whatever its shim does.
+// supervision is what the shim and the kernel tell about the first process of a container.
 type supervision struct {
-	first         procwatch.Process
-	unreported    <-chan time.Time // gets the time at which it has ended, if the shim is late with that
-	kernelOutcome *outcome         // nil unless the shim was late
+	exit        <-chan exitStatus // nil if none runs
+	first       procwatch.Process
+	unreported  <-chan time.Time // gets the time at which it has ended, if the shim is late with that
+	isExplained bool             // the lifecycle has what the kernel knew about its end
+	// shimUnknown is set if there may be a shim that containerd does not know, or a process without a shim.
+	shimUnknown      bool
+	reportedOOMKills int
+	oomReport        <-chan time.Time // when to report further kills, if the task goes on
+	hookEnded        <-chan string    // gets what went wrong with its preStop, or ""
+	isDeaf           bool             // it had no handler for its stop signal
+	cancelHook       context.CancelFunc
 }
 
 // awaitExit makes exit receive how a process ends. Until then, the kernel is asked for signs that the shim hangs.
-func (c *container) awaitExit(pid int) {
+func (w *worker) awaitExit(pid int) {
 	exit, unreported, first := make(chan exitStatus, 1), make(chan time.Time, 1), procwatch.Find(pid)
-	c.exit, c.first, c.unreported = exit, first, unreported
-	h, name := c.h, c.name
+	w.exit, w.first, w.unreported = exit, first, unreported
+	h, name := w.h, w.name
 	waiting, giveUp := context.WithCancelCause(h.ctx)
 	go func() {
 		defer giveUp(nil)
@@ -52,7 +59,7 @@ func (c *container) awaitExit(pid int) {
 
 	running, ended := context.WithCancel(waiting)
 	h.mu.Lock()
-	h.workers[name].checkEnded = func() {
+	w.checkEnded = func() {
 		if first.HasEnded() {
 			ended()
 		}
@@ -95,25 +102,6 @@ func (h *Host) suspectShim(task string) {
 	h.mu.Unlock()
 	checkEnded()
 	go h.shims.Check(task)
-}
-
-// handleUnreported publishes that the process has ended, and keeps what the kernel knows about that until the shim is
-// killed. The result has to wait: the next attempt cannot start yet, and the log may lack its last lines.
-func (w *worker) handleUnreported(at time.Time) {
-	if w.exit == nil {
-		return
-	}
-	w.cancelProbes()
-	w.probeFailed, w.diskFull = nil, nil
-	s := w.rec.state(w.name, host.Stopping)
-	s.Reason, s.Message = host.ReasonExited, "its process has ended, and the node waits for its shim"
-	if code, known := w.first.ExitCode(); w.h.shims.WasHung(w.name) {
-		s.Reason = host.ReasonLost
-	} else if known {
-		o := w.outcomeOf(exitStatus{code: code, at: at})
-		w.kernelOutcome, s.Reason = &o, o.reason
-	}
-	w.publish(s)
 }
 
 // probeCommand returns a function that runs the command of a probe. The shim passes on its answer, so a timeout says

@@ -16,6 +16,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -96,7 +97,7 @@ func (h *Host) orphanKinds() []orphanKind {
 		{"socket", h.listSockets, nobody, removeIn(h.paths.ShimSockets)},
 		{"root file system", h.orphanedRoots, nobody, h.roots.RemoveSnapshot},
 		{"network", h.cfg.Network.List, func(n string) string { return cmp.Or(h.networkUser(n), n) }, h.cfg.Network.Detach},
-		{"files", listDir(h.paths.Tasks), sameName, removeIn(h.paths.Tasks)},
+		{"files", listDir(h.paths.Tasks), sameName, plain(h.releaseOrphan)},
 		{"emptyDirs", listDir(h.paths.EmptyDirs), sameName, removeIn(h.paths.EmptyDirs)},
 		{"overlays", listDir(h.mounts.Overlays().TasksDir()), sameName, plain(h.mounts.ReleaseOverlays)},
 		{"secrets", listDir(h.paths.Secrets), sameName, plain(h.sources.Remove)},
@@ -110,6 +111,17 @@ func (h *Host) orphanKinds() []orphanKind {
 			return errors.Join(removeIn(h.paths.BinCopies)(ctx, version), removeIn(h.paths.Bin)(ctx, version))
 		}},
 	}
+}
+
+// releaseOrphan releases what a killed run had acquired for a container that it never made.
+func (h *Host) releaseOrphan(name string) error {
+	w := &worker{h: h, name: name, life: &lifecycle.Container{Name: name}}
+	for _, a := range lifecycle.OrphanPlan {
+		if err := resources.Perform(a, w); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // listSockets returns the sockets of shims of which there is no task. A socket is named after its task, and that of the next attempt is in the same
@@ -176,16 +188,15 @@ func removeIn(dir string) func(context.Context, string) error {
 const minFreeToKeep = 16 << 20
 
 // leavesRootFS reports whether the files of a container stay when it is removed, for its start after a planned stop.
-func (c *container) leavesRootFS() bool {
-	c.h.mu.Lock()
-	w := c.h.workers[c.name]
-	isPlanned := w != nil && w.dismissed
-	c.h.mu.Unlock()
-	if !isPlanned || !c.rec.keepFiles {
+func (w *worker) leavesRootFS() bool {
+	w.h.mu.Lock()
+	isPlanned := w.dismissed
+	w.h.mu.Unlock()
+	if !isPlanned || !w.life.KeepFiles {
 		return false
 	}
 	var disk unix.Statfs_t
-	if err := unix.Statfs(c.h.cfg.DataDir, &disk); err != nil {
+	if err := unix.Statfs(w.h.cfg.DataDir, &disk); err != nil {
 		return true
 	}
 	hasInodes := disk.Files == 0 || disk.Ffree > 0
@@ -216,7 +227,7 @@ func (h *Host) orphanedRoots(ctx context.Context) ([]string, error) {
 }
 
 // root identifies the root file system of the recorded attempt.
-func (c *container) root() roots.Attempt {
-	r := c.rec
-	return roots.Attempt{Container: c.name, UID: r.uid, Number: r.attempt, KeepFiles: r.keepFiles, HasDiskLimit: r.diskLimit != 0}
+func (w *worker) root() roots.Attempt {
+	r := w.life
+	return roots.Attempt{Container: w.name, UID: r.UID, Number: r.Attempt, KeepFiles: r.KeepFiles, HasDiskLimit: r.DiskLimit != 0}
 }

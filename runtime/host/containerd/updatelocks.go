@@ -12,13 +12,14 @@ import (
 	"warren.io/warren/runtime/internal/chans"
 )
 
-// followUpdateLock takes or releases the update lock of a running process.
-func (w *worker) followUpdateLock(want *host.Task) {
-	if want.Template.UpdateLock == nil || w.exit == nil {
+// adoptUpdateLock takes or releases the update lock of a running process.
+func (w *worker) adoptUpdateLock() {
+	want := w.desired()
+	if want == nil || want.Template.UpdateLock == nil || w.exit == nil {
 		return
 	}
 	if w.updateLock.Load() == nil {
-		dir, err := w.h.exec.OpenFile(w.runningState(), path.Dir(v1.UpdateLockPath), unix.O_DIRECTORY)
+		dir, err := w.h.exec.OpenFile(w.life.State(), path.Dir(v1.UpdateLockPath), unix.O_DIRECTORY)
 		if err != nil { // it has just ended
 			w.h.log.V(1).Info("cannot open the update lock", "task", w.name, "error", err.Error())
 			return
@@ -35,10 +36,11 @@ func (w *worker) followUpdateLock(want *host.Task) {
 	w.updateLock.Load().Set(updatelock.Leader, claim)
 }
 
-func (w *worker) closeUpdateLock() {
+func (w *worker) closeUpdateLock() error {
 	if lock := w.updateLock.Swap(nil); lock != nil {
 		lock.Close()
 	}
+	return nil
 }
 
 func (w *worker) updateLockState() v1.LockState {

@@ -14,8 +14,8 @@ func (w *worker) warning() v1.TaskWarning {
 	if problem := w.h.shares.Warning(w.name, w.want); problem != "" {
 		return v1.TaskWarning{Reason: host.ReasonServerSilent, Message: problem}
 	}
-	if w.hotplug.problem != "" && w.hotplug.attempt == w.state.Attempt {
-		return v1.TaskWarning{Reason: reasonDeviceMissing, Message: w.hotplug.problem}
+	if w.deviceProblem != "" {
+		return v1.TaskWarning{Reason: reasonDeviceMissing, Message: w.deviceProblem}
 	}
 	if problem := w.lanProblem(); problem != "" {
 		return v1.TaskWarning{Reason: reasonLANUnavailable, Message: problem}
@@ -26,12 +26,13 @@ func (w *worker) warning() v1.TaskWarning {
 	return v1.TaskWarning{}
 }
 
-func (h *Host) setFilesProblem(w *worker, problem string) {
-	h.mu.Lock()
-	changed := w.filesProblem != problem
-	w.filesProblem = problem
-	h.mu.Unlock()
+// setProblem sets one of the worker's causes for a warning.
+func (w *worker) setProblem(field *string, problem string) {
+	w.h.mu.Lock()
+	changed := *field != problem
+	*field = problem
+	w.h.mu.Unlock()
 	if changed {
-		h.cfg.OnChange()
+		w.h.cfg.OnChange()
 	}
 }

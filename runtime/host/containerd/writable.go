@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"context"
 	"path/filepath"
 	"slices"
 
@@ -19,21 +18,5 @@ func ChangedFileDirs(data string) []string {
 func (h *Host) HasChangedFiles(service string, slot int, t *v1.TaskTemplate) bool {
 	return slices.ContainsFunc(t.Mounts, func(m v1.Mount) bool {
 		return m.Writable && h.mounts.Overlays().KeyHasData(overlays.Key(service, slot, m.Target()))
-	})
-}
-
-// watchChangedFiles reports when the task has data in a writable mount. What it has inherited is known before it is
-// published as running, or the cluster would let its replica go.
-func (w *worker) watchChangedFiles(ctx context.Context) {
-	if w.h.mounts.Overlays().HasData(w.name) {
-		w.changedFiles.Store(true)
-		return
-	}
-	w.changedFiles.Store(false)
-	w.h.background.Go(func() {
-		if w.h.mounts.Overlays().AwaitData(ctx, w.name) {
-			w.changedFiles.Store(true)
-			w.h.cfg.OnChange()
-		}
 	})
 }

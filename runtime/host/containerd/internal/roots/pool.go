@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/core/containers"
 
 	"warren.io/warren/runtime/host/containerd/images"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/internal/nilmap"
 )
 
@@ -113,14 +114,14 @@ func (p *Pool) dropSpares() (keys []string) {
 }
 
 // Adopt finds the holders after a restart. Of the containers that name a snapshot, at most one has a process. None of
-// these snapshots is reused: after a power cut, nobody knows what is in them. An ended attempt has resultLabel.
-func (p *Pool) Adopt(all []containers.Container, procs []*tasktypes.Process, resultLabel string) {
+// these snapshots is reused: after a power cut, nobody knows what is in them.
+func (p *Pool) Adopt(all []containers.Container, procs []*tasktypes.Process) {
 	holders := map[string]string{}
 	rank := func(i int) int {
 		switch {
 		case procs[i] != nil:
 			return 2
-		case all[i].Labels[resultLabel] == "": // it may have processes that containerd has lost
+		case all[i].Labels[lifecycle.LabelResult] == "": // it may have processes that containerd has lost
 			return 1
 		}
 		return 0

@@ -23,8 +23,11 @@ func (s *Supervisor) LeasesDir() string { return filepath.Join(s.RunDir, "leases
 // Leases returns the leases of this node.
 func (s *Supervisor) Leases() *leases.Table { return leases.ForDir(s.LeasesDir()) }
 
-// takeLease has managers confirm that a task may write a volume that only one task writes. From then on its shim ends it when they no longer do.
-func (s *Supervisor) takeLease(ctx context.Context, t host.Task) error {
+// ErrNoLease is returned by Open if the lease of a task was not confirmed.
+var ErrNoLease = errors.New("no lease")
+
+// TakeLease has managers confirm that a task may write a volume that only one task writes. From then on its shim ends it when they no longer do.
+func (s *Supervisor) TakeLease(ctx context.Context, t host.Task) error {
 	l := leases.Lease{Task: cmp.Or(t.Within, t.Name), UID: t.UID, For: t.Template.Lease()}
 	volume := ""
 	for i := range t.Template.Mounts {

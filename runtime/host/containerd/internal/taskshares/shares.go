@@ -125,7 +125,7 @@ func shareID(t *host.Task, m *v1.Mount) string {
 
 // Mount tries once to take the lease of a task and to mount its shares.
 func (s *Supervisor) Mount(ctx context.Context, t host.Task) error {
-	if err := s.takeLease(ctx, t); err != nil {
+	if err := s.TakeLease(ctx, t); err != nil {
 		return err
 	}
 	for i := range t.Template.Mounts {
@@ -148,8 +148,8 @@ func (s *Supervisor) Mount(ctx context.Context, t host.Task) error {
 func (s *Supervisor) Open(ctx context.Context, t host.Task, usr specs.User, bind func(*v1.Mount, *os.File) error) error {
 	var ids []string
 	defer func() { s.setUse(t.Name, use{ids: ids}) }() // they stay in use if the password changes while the task runs
-	if err := s.takeLease(ctx, t); err != nil {        // again, since the image may have taken its time
-		return fmt.Errorf("no lease: waits for %w", err)
+	if err := s.TakeLease(ctx, t); err != nil {        // again, since the image may have taken its time
+		return fmt.Errorf("%w: waits for %w", ErrNoLease, err)
 	}
 	for i := range t.Template.Mounts {
 		m := &t.Template.Mounts[i]

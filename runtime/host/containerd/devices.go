@@ -27,24 +27,45 @@ const (
 
 // hotplug is what a worker knows about the devices in its running container.
 type hotplug struct {
-	rec       *record // of the attempt that the next two are about
+	isHeld    bool // the pool knows that the container has them
+	isRead    bool // the next two are known
 	nodes     []specs.LinuxDevice
 	uncertain bool // the container may have other nodes and rules, so they have to be set
 	retry     *time.Timer
-
-	// Guarded by the table's lock.
-	problem string
-	attempt int // that has the problem
 }
 
-// followDevices gives a running container the devices that were plugged in again, and takes those away that are gone.
-func (w *worker) followDevices(want *host.Task) {
-	if w.exit == nil || len(w.rec.devices) == 0 {
+func (w *worker) allocateDevices() (err error) {
+	pool, requests := w.h.cfg.Devices, w.life.Task.Template.Devices
+	pool.Release(w.name) // those of an attempt that has started over
+	if len(requests) == 0 {
+		return nil
+	}
+	w.devices, err = pool.Allocate(w.name, requests, w.h.namedDevices(w.name)...)
+	for _, d := range w.devices {
+		w.life.Devices = append(w.life.Devices, d.ID)
+	}
+	w.life.HeldDevices, w.hotplug.isHeld = pool.Held(w.name), true
+	return err
+}
+
+func (w *worker) releaseDevices() error {
+	w.h.cfg.Devices.Release(w.name)
+	return nil
+}
+
+// adoptDevices gives a running container the devices that were plugged in again, and takes those away that are gone.
+func (w *worker) adoptDevices() {
+	if !w.hotplug.isHeld && w.life.Result == "" {
+		w.hotplug.isHeld = true
+		w.h.cfg.Devices.Hold(w.name, w.life.Devices, w.life.HeldDevices...)
+	}
+	want := w.desired()
+	if want == nil || w.exit == nil || len(w.life.Devices) == 0 {
 		return
 	}
 	w.h.deviceWatch.Do(func() { w.h.background.Go(w.h.watchDevices) })
 	now, err := w.updateDevices(want)
-	exited := err != nil && proc.Stat(w.pid).PID == 0
+	exited := err != nil && proc.Stat(w.life.PID).PID == 0
 	if exited || w.h.ctx.Err() != nil {
 		return
 	}
@@ -57,7 +78,7 @@ func (w *worker) followDevices(want *host.Task) {
 	if err != nil || now.Contested {
 		w.hotplug.retry = time.AfterFunc(deviceRetryInterval, w.notify)
 	}
-	w.publishDevices(strings.Join(now.Problems, "; "))
+	w.setProblem(&w.deviceProblem, strings.Join(now.Problems, "; "))
 }
 
 func (w *worker) updateDevices(want *host.Task) (now devices.Plugged, err error) {
@@ -70,13 +91,13 @@ func (w *worker) updateDevices(want *host.Task) (now devices.Plugged, err error)
 		return now, err
 	}
 	state := &w.hotplug
-	if state.rec != w.rec {
-		state.rec, state.nodes = w.rec, spec.Linux.Devices
-		state.uncertain = len(w.rec.replugged) > 0
+	if !state.isRead {
+		state.isRead, state.nodes = true, spec.Linux.Devices
+		state.uncertain = len(w.life.Replugged) > 0
 	}
 	now = w.h.cfg.Devices.Follow(w.h.ctx, devices.Container{
-		Name: w.name, Requests: want.Template.Devices, Spec: &spec, Started: w.rec.started, Sources: w.rec.replugged,
-		Seen: w.rec.seenDevices,
+		Name: w.name, Requests: want.Template.Devices, Spec: &spec, Started: w.life.Started, Sources: w.life.Replugged,
+		Seen: w.seenDevices(),
 	})
 	if len(now.IDs) == 0 {
 		return now, nil
@@ -98,17 +119,18 @@ func (w *worker) updateDevices(want *host.Task) (now devices.Plugged, err error)
 // recordDevices stores what a container holds, if that has changed. A bad disk does not keep a device from its task.
 func (w *worker) recordDevices(stored containers.Container, now devices.Plugged, outdated bool) {
 	held := w.h.cfg.Devices.Held(w.name)
-	moved := outdated || !slices.Equal(w.rec.devices, now.IDs)
-	newSources := moved && !slices.Equal(w.rec.replugged, now.Sources)
-	if !newSources && slices.Equal(w.rec.heldDevices, held) && maps.Equal(w.rec.seenDevices, now.Seen) {
+	moved := outdated || !slices.Equal(w.life.Devices, now.IDs)
+	newSources := moved && !slices.Equal(w.life.Replugged, now.Sources)
+	if !newSources && slices.Equal(w.life.HeldDevices, held) && maps.Equal(w.seenDevices(), now.Seen) {
 		return
 	}
 	if newSources {
-		w.rec.replugged = now.Sources
+		w.life.Replugged = now.Sources
 	}
-	w.rec.devices, w.rec.heldDevices = now.IDs, held
-	w.rec.seenDevices = now.Seen
-	stored.Labels = w.rec.labels(stored.Labels)
+	w.life.Devices, w.life.HeldDevices = now.IDs, held
+	seen, _ := json.Marshal(now.Seen) // these are plain values
+	w.life.SeenDevices = string(seen)
+	stored.Labels = w.life.Labels(stored.Labels)
 	_, err := w.h.client.ContainerService().Update(w.h.ctx, stored, "labels")
 	if err = errors.Join(err, w.h.copyRecord(stored)); err != nil {
 		w.h.log.Error(err, "cannot store which devices a task has", "task", w.name)
@@ -122,29 +144,22 @@ func (w *worker) plug(spec *specs.Spec, now devices.Plugged) error {
 		return err
 	}
 	// A task with devices has its own shim, which runs in the bundle, wherever containerd keeps that.
-	rootfs := fmt.Sprintf("/proc/%d/cwd/%s", proc.Stat(w.pid).PPID, spec.Root.Path)
+	rootfs := fmt.Sprintf("/proc/%d/cwd/%s", proc.Stat(w.life.PID).PPID, spec.Root.Path)
 	target := devices.Target{Spec: spec, Cgroups: dirs, Rootfs: rootfs, OpenRoot: w.openRoot}
 	return target.Update(w.hotplug.nodes, now)
 }
 
 func (w *worker) openRoot() (int, error) {
-	root, err := w.h.exec.OpenFile(host.State{Name: w.name, PID: w.pid}, "/", unix.O_DIRECTORY)
+	root, err := w.h.exec.OpenFile(host.State{Name: w.name, PID: w.life.PID}, "/", unix.O_DIRECTORY)
 	if errors.Is(err, host.ErrNotRunning) { // this is reported only if the process still exists
 		return -1, errors.New("its program has left its cgroup or ended its main thread; restart the task")
 	}
 	return root, err
 }
 
-func (w *worker) publishDevices(problem string) {
-	w.h.mu.Lock()
-	sameProblem := w.hotplug.problem == problem && w.hotplug.attempt == w.rec.attempt
-	changed := !sameProblem || !slices.Equal(w.state.Devices, w.rec.devices)
-	w.hotplug.problem, w.hotplug.attempt = problem, w.rec.attempt
-	w.state.Devices = w.rec.devices
-	w.h.mu.Unlock()
-	if changed {
-		w.h.cfg.OnChange()
-	}
+func (w *worker) seenDevices() (seen map[string]devices.Sighting) {
+	_ = json.Unmarshal([]byte(w.life.SeenDevices), &seen) // it is empty until the first look
+	return seen
 }
 
 func (h *Host) watchDevices() {
