@@ -7,15 +7,21 @@ import (
 	"testing"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/e2e/artifacts"
 	"warren.io/warren/runtime/host"
 )
 
 // TestChecks runs each kind of check on a task and checks the effect of a failure.
+// The node has no temporary directory, which neither commands nor terminals may need.
 func TestChecks(t *testing.T) {
 	t.Parallel()
-	w := startNode(t)
+	w := newTestNode(t)
+	w.Env = append(w.Env, "TMPDIR=/proc/none", "XDG_RUNTIME_DIR=/proc/none")
+	w.start()
+	w.ready()
+	w.Ctl("image", "import", artifacts.HelloTar)
 	const soon = "interval: 100ms, startPeriod: 0s, retries: 2}\n"
-	w.Apply(service("own", image+"\nreadiness: {image: true, interval: 100ms}") +
+	w.Apply(service("own", image+"\ntty: true\nreadiness: {image: true, interval: 100ms}") +
 		service("well", image+"\nenv: {X: {secret: s, key: k}}\nstartup: {exec: {command: [/hello, -exit, \"0\"]}}\nliveness: {tcp: {port: 8080}, "+soon) +
 		service("unready", image+"\nreadiness: {exec: {command: [/hello, -exit, \"3\"]}, "+soon) +
 		service("no-rpc", image+"\nreadiness: {grpc: {port: 8080}, timeout: 1s, "+soon) +

@@ -4,8 +4,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"os"
+	"path/filepath"
 	"runtime"
 	"syscall"
 
@@ -54,6 +56,9 @@ func main() {
 }
 
 func taskService(ic *plugin.InitContext) (any, error) {
+	if err := useTempDir(filepath.Dir(ic.Properties[plugins.PropertyGRPCAddress])); err != nil {
+		return nil, err
+	}
 	pub, err := ic.GetByID(plugins.EventPlugin, "publisher")
 	if err != nil {
 		return nil, err
@@ -77,4 +82,10 @@ func taskService(ic *plugin.InitContext) (any, error) {
 		go s.closeAfter(os.Stdin)
 	}
 	return s, nil
+}
+
+// useTempDir sets where the shim and runc put the specification of each command and the socket of each terminal.
+// /tmp may be full or read-only, and an inherited XDG_RUNTIME_DIR vanishes when its user logs out.
+func useTempDir(dir string) error {
+	return errors.Join(os.Setenv("XDG_RUNTIME_DIR", dir), os.Setenv("TMPDIR", dir))
 }
