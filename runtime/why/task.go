@@ -22,6 +22,7 @@ const (
 	lost      = "Lost"
 	unhealthy = "Unhealthy"
 
+	checkNotRun = "CheckNotRun"
 	unconfirmed = "Unconfirmed"
 
 	notEnforced   = "NotEnforced"
@@ -263,10 +264,16 @@ func (s *explainer) describeNotRunning(t *v1.Task) string {
 // describeUnready describes a running task that does not pass its readiness check.
 func (v *Input) describeUnready(t *v1.Task) string {
 	st := &t.Status
+	problem := ", and its readiness check " + st.Message
 	if st.Reason == v1.ReasonNotReady {
-		return fmt.Sprintf("has been running on node %s for %s but gets no connections, because it is not ready: %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
+		problem = " but gets no connections, because it is not ready: " + st.Message
 	}
-	return fmt.Sprintf("has been running on node %s for %s, and its readiness check %s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), st.Message)
+	for _, w := range v.warnings(t) {
+		if w.Reason == checkNotRun && !strings.HasSuffix(problem, w.Message) {
+			problem += "; " + v.ago(w.at) + " " + w.Message
+		}
+	}
+	return fmt.Sprintf("has been running on node %s for %s%s", t.Spec.Node, v1.Age(st.StartedAt, v.Now), problem)
 }
 
 func inARow(failures int) string {

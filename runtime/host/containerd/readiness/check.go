@@ -46,6 +46,8 @@ type Task struct {
 	Exec func(ctx context.Context, command []string) (code int, said string, err error)
 	// FrozenSince reports whether the node has frozen the task at any time since then. It may be nil.
 	FrozenSince func(time.Time) bool
+	// Warn posts an event about the task. It may be nil.
+	Warn func(reason, message string)
 }
 
 // ErrUnsure means that a check could not be run.

@@ -22,17 +22,18 @@ func (v Vital) Run(ctx context.Context) string {
 	now := time.Now()
 	grace := now.Add(time.Duration(*v.Check.StartPeriod) - max(now.Sub(v.Started), 0))
 	interval := time.Duration(*v.Check.Interval)
-	pause := interval
+	probe, pause := "liveness", interval
 	if v.Once {
-		pause = min(firstPause, interval)
+		probe, pause = "startup", min(firstPause, interval)
 	}
+	task := v.Task.reportingObstacles(v.Check, func(cause string) { v.Task.warn(probe, cause) })
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for failed := 0; ; timer.Reset(pause) {
 		if !chans.Wait(ctx, timer.C) {
 			return ""
 		}
-		problem, sure := v.Task.ask(ctx, v.Check)
+		problem, sure := task.ask(ctx, v.Check)
 		switch {
 		case ctx.Err() != nil, sure && problem == "" && v.Once:
 			return ""

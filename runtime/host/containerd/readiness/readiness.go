@@ -37,14 +37,22 @@ const firstPause = 50 * time.Millisecond
 // Run checks until ctx ends, and reports each verdict that differs from the last one.
 func (w Watch) Run(ctx context.Context, tell func(Verdict)) {
 	j := newJudge(w, time.Now())
+	task := w.Task.reportingObstacles(w.Check, func(cause string) {
+		w.Task.warn("readiness", cause)
+		if j.told.Reason == host.ReasonStarting {
+			j.told.Message = cause
+			tell(j.told)
+		}
+	})
 	timer := time.NewTimer(firstPause)
 	defer timer.Stop()
 	for chans.Wait(ctx, timer.C) {
-		problem, sure := w.Task.ask(ctx, w.Check)
+		problem, sure := task.ask(ctx, w.Check)
 		if ctx.Err() != nil {
 			return
 		}
 		if !sure {
+			j.slowDown()
 			timer.Reset(j.pause)
 			continue
 		}
@@ -76,6 +84,8 @@ func newJudge(w Watch, now time.Time) *judge {
 	return j
 }
 
+func (j *judge) slowDown() { j.pause = min(j.pause*3/2, time.Duration(*j.check.Interval)) }
+
 // hear takes the result of a check, "" if it has passed. Only a lasting message replaces another one, since each is written to the store.
 func (j *judge) hear(problem string, now time.Time) Verdict {
 	interval := time.Duration(*j.check.Interval)
@@ -88,7 +98,7 @@ func (j *judge) hear(problem string, now time.Time) Verdict {
 	}
 	j.failed, j.same = j.failed+1, j.same+1
 	lasts := j.same >= j.check.Retries && j.pause == interval
-	j.pause = min(j.pause*3/2, interval)
+	j.slowDown()
 	if served := j.told.Reason == "" || j.told.Reason == host.ReasonUnchecked; served && j.failed < j.check.Retries {
 		return j.told
 	}

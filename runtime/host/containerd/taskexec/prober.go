@@ -59,10 +59,14 @@ func (p *Prober) Run(ctx context.Context, command []string) (int, string, error)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.e == nil {
-		if err := p.start(ctx, x, command); errors.Is(err, host.ErrNoCommand) || err != nil && ctx.Err() != nil {
+		switch err := p.start(ctx, x, command); {
+		case err == nil:
+		case errors.Is(err, host.ErrNoCommand), ctx.Err() != nil:
 			return 0, "", err
-		} else if err != nil {
+		case errors.Is(err, host.ErrNotRunning): // the end of the task is reported anyway
 			return 0, "", fmt.Errorf("%w: %w", readiness.ErrUnsure, err)
+		default:
+			return 0, "", readiness.Obstacle{Cause: err}
 		}
 	}
 	delay := outputDelay
@@ -105,7 +109,7 @@ func (p *Prober) lost(x *probeProcess) error {
 	if p.life.Err() != nil {
 		return context.Cause(p.life)
 	}
-	return fmt.Errorf("%w: its process has exited", readiness.ErrUnsure)
+	return readiness.Obstacle{Cause: errors.New("its process has exited")}
 }
 
 func (p *Prober) start(ctx context.Context, x *probeProcess, command []string) error {
