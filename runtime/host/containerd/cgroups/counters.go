@@ -43,18 +43,7 @@ func readUnified(dir string, c *host.Counters) {
 		c.MemoryLimit, _ = readInt(dir, "memory.max") // "max" is no number
 	}
 	readPIDs(dir, c)
-	for _, words := range readFields(dir, "io.stat") { // 8:0 rbytes=1 wbytes=2 rios=3 ...
-		for _, w := range words {
-			name, value, _ := strings.Cut(w, "=")
-			n, _ := strconv.ParseInt(value, 10, 64)
-			switch name {
-			case "rbytes":
-				c.Read += n
-			case "wbytes":
-				c.Wrote += n
-			}
-		}
-	}
+	readUnifiedDisk(dir, c)
 }
 
 // readers are the controllers of version 1 that have counters.
@@ -79,21 +68,6 @@ func readMemory(dir string, c *host.Counters) {
 	c.Memory = max(n-readKeyedInts(dir, "memory.stat")["total_inactive_file"], 0)
 	if limit, ok := readInt(dir, "memory.limit_in_bytes"); ok && limit < noLimit {
 		c.MemoryLimit = limit
-	}
-}
-
-func readDisk(dir string, c *host.Counters) {
-	for _, words := range readFields(dir, "blkio.throttle.io_service_bytes") { // 8:0 Read 1
-		if len(words) != 3 {
-			continue
-		}
-		n, _ := strconv.ParseInt(words[2], 10, 64)
-		switch words[1] {
-		case "Read":
-			c.Read += n
-		case "Write":
-			c.Wrote += n
-		}
 	}
 }
 
