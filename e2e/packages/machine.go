@@ -31,7 +31,7 @@ func newMachine(t *testing.T) *machine {
 	t.Helper()
 	m := &machine{t: t, root: filepath.Join(t.TempDir(), "root")}
 	install := exec.Command("unshare", "--mount", "mmdebstrap", "--quiet", "--variant=minbase", "--include=systemd-sysv,dbus,procps,iproute2,nftables,rpm",
-		"--dpkgopt=path-exclude=/usr/share/locale/*", "bookworm", m.root)
+		"--include=ca-certificates,network-manager", "--dpkgopt=path-exclude=/usr/share/locale/*", "bookworm", m.root)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

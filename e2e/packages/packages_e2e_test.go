@@ -12,6 +12,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	"warren.io/warren/e2e/artifacts"
+	"warren.io/warren/runtime/host/netif"
 )
 
 func TestMain(m *testing.M) { artifacts.Main(m) }
@@ -54,7 +55,10 @@ func TestPackage(t *testing.T) {
 	for _, step := range []struct {
 		name string
 		run  func(*machine)
-	}{{"clean", clean}, {"starts", starts}, {"stopped", removedWhileStopped}, {"previous", previous}, {"rpm", rpm}, {"released", released}} {
+	}{
+		{"links", unmanagedLinks}, {"clean", clean}, {"starts", starts}, {"stopped", removedWhileStopped},
+		{"previous", previous}, {"rpm", rpm}, {"released", released},
+	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(&machine{t, m.root, m.init}) }) {
 			return
 		}
@@ -66,6 +70,31 @@ func (m *machine) demo() {
 	m.t.Helper()
 	m.sh("warrenctl image import /usr/share/warren/hello.tar && warrenctl apply -f /usr/share/warren/hello.yaml")
 	m.await(running)
+}
+
+// unmanagedLinks installs the package beside network managers that want every link.
+func unmanagedLinks(m *machine) {
+	m.sh(`mkdir -p /run/systemd/network
+		printf '[Match]\nName=w*\n' >/run/systemd/network/10-all.network
+		systemctl start systemd-networkd NetworkManager
+		apt-get install -y ./first.deb`)
+	m.demo()
+	// A single node has no tunnels. The owner's link comes last, so whoever has seen it has seen the others.
+	tunnels := strings.Join(netif.TunnelPrefixes, "0a1b2c3d ") + "0a1b2c3d"
+	forEachLink := "for link in " + tunnels + " wvlan0; do "
+	m.sh(forEachLink + "ip link add $link up type bridge; done; ip address add 192.0.2.1/24 dev wvlan0")
+	for _, list := range []string{
+		"networkctl list --no-legend | awk '{print $2, $5}'",
+		"nmcli -t -f DEVICE,STATE device | tr : ' '",
+	} {
+		m.await(list + ` | tee links
+			[ "$(awk '/^w/ && $2 != "unmanaged" {print $1}' links)" = wvlan0 ]`)
+	}
+	m.sh(forEachLink + `ip link delete $link; done
+		systemctl stop systemd-networkd.socket systemd-networkd NetworkManager
+		rm /run/systemd/network/10-all.network
+		apt-get purge -y warren`)
+	m.stopped()
 }
 
 // starts checks that a node with a problem holds up neither systemd nor apt, and is not killed for it.
@@ -146,7 +175,17 @@ func rpm(m *machine) {
 	m.bring(build(m.t, "rpm", meta.Release+"+test1"), "first.rpm")
 	m.sh("rpm -i --nodeps first.rpm && echo 'listen: 127.0.0.1:7070' >>/etc/warren/config.yaml && systemctl enable --now warren")
 	m.demo()
-	m.sh(`rpm -U --nodeps --force first.rpm
+	m.sh(`rpm -qR warren | grep -x ca-certificates
+		dpkg-deb -f first.deb Depends | grep ca-certificates
+		[ "$(stat -c %a /var/backups/warren)" = 700 ]
+		rmdir /var/lib/warren-images`)
+	// rpm-ostree runs the script with a read-only /var, and without systemd.
+	m.sh(`rpm -q --queryformat '%{POSTIN}' warren >postin
+		unshare --mount sh -ec 'mount -o bind,ro /var /var; mount -t tmpfs none /run; sh postin 1'`)
+	m.sh(`chmod 750 /var/backups/warren
+		rpm -U --nodeps --force first.rpm
+		[ -d /var/lib/warren-images ]
+		[ "$(stat -c %a /var/backups/warren)" = 750 ]
 		grep ^listen /etc/warren/config.yaml
 		systemctl stop warren
 		rpm -e --nodeps warren
