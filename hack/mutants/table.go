@@ -37,7 +37,10 @@ const (
 	second      = "SecondImageCopy$"
 	waysIn      = "WaysIn$"
 	outlasts    = "ProbationOutlastsNextRevision$"
+	everyAction = "LifecycleFaults$"
 )
+
+const lifecycle = "runtime/host/internal/lifecycle/"
 
 var mutants = []mutant{
 	// the ground
@@ -227,6 +230,38 @@ var mutants = []mutant{
 	{"agent: a task that does not pass its check is called ready", "controllers/agent/tasks/decide.go", "st.Ready = s.Reason == \"\"", "st.Ready = true", seeds},
 	{"agent: does not hear of new images", "controllers/agent/images/images.go", " && slices.Equal(imagesOf(old), imagesOf(new))", "", seeds},
 	{"agent: an exited process is called ready", "controllers/agent/tasks/decide.go", "= s.Failures, false", "= s.Failures, st.Ready", seeds},
+
+	// the lifecycle of a container
+	{"lifecycle: acts before it knows what is wanted", lifecycle + "lifecycle.go",
+		"case !w.Known || c.goal == remove:", "case c.goal == remove:", everyAction},
+	{"lifecycle: a failed cleanup is not repeated", lifecycle + "lifecycle.go",
+		"case d.Err == nil:", "case d.Err == nil || action.Verb == Release:", everyAction},
+	{"lifecycle: a failed start leaves nothing", lifecycle + "lifecycle.go",
+		"c.leftovers = action.Verb == Start", "c.leftovers = action.Verb == Start && d.Err == nil", everyAction},
+	{"lifecycle: an ended job keeps its address", lifecycle + "lifecycle.go",
+		"c.setGoal(retire, retirementPlan)", "c.setGoal(retire, cleanupPlan)", everyAction},
+	{"lifecycle: a removal does not stop the process", lifecycle + "lifecycle.go",
+		"\t\tc.beginStop(Outcome{})\n", "", everyAction},
+	{"lifecycle: a removal keeps the lease", lifecycle + "resources.go",
+		"if shortest <= r.lifetime &&", "if r.kind != Lease && shortest <= r.lifetime &&", everyAction},
+	{"lifecycle: a stop gives up the devices first", lifecycle + "stop.go",
+		"releases(untilStop, untilStop)", "releases(untilStop, untilExit)", everyAction},
+	{"lifecycle: the cause of a stop is not stored", lifecycle + "stop.go",
+		"\t\tc.urgent = append(c.urgent, Action{Verb: Store})\n", "", everyAction},
+	{"lifecycle: the grace period never ends", lifecycle + "stop.go",
+		"\t\tc.step.Timer = s.deadline\n", "\t\ts.deadline = now.Add(time.Hour)\n", everyAction},
+	{"lifecycle: a result is not stored", lifecycle + "exit.go",
+		"c.goal != remove && o.Result != host.Rejected", "o.Result == host.Failed", everyAction},
+	{"lifecycle: an exit is reported with its shares", lifecycle + "exit.go",
+		"releases(untilStop, untilExit)", "releases(untilStop, untilStop)", everyAction},
+	{"lifecycle: an interrupted start counts as running", lifecycle + "adopt.go",
+		"case f.Process == Created, f.Process", "case f.Process", everyAction},
+	{"lifecycle: a lost process runs again in the same attempt", lifecycle + "adopt.go",
+		"f.Process == Absent && f.Starting:", "f.Process == Absent && c.Attempt > 0:", everyAction},
+	{"lifecycle: an adopted container leaves nothing", lifecycle + "adopt.go",
+		"= running, true,", "= running, false,", everyAction},
+	{"lifecycle: a failed preparation is final", lifecycle + "start.go",
+		"c.Attempt == 0 && f.Phase == host.Failed", "c.Attempt < 0", everyAction},
 
 	// floating addresses
 	{"floating: a drained node keeps the address", "controllers/agent/floating/floating.go", `case n.Spec.Drain != "":`, `case n.Spec.Drain == "never":`, "FloatingAddressMoves$"},

@@ -211,13 +211,17 @@ func (d Done) apply(c *Container, now time.Time) {
 	case waits:
 		c.wait(action, wait)
 	case action.Verb == Acquire || action.Verb == Start:
-		c.failStart(d.Err, now)
+		c.failStart(action, d.Err, now)
 	default:
-		c.wait(action, Wait{Retry: delay.Backoff(c.Tries+1, 200*time.Millisecond, 30*time.Second)})
+		c.wait(action, Wait{Retry: c.backoff()})
 		if c.goal == remove {
 			c.Report(Wait{Phase: host.Stopping, Message: d.Err.Error()})
 		}
 	}
+}
+
+func (c *Container) backoff() time.Duration {
+	return delay.Backoff(c.Tries+1, 200*time.Millisecond, 30*time.Second)
 }
 
 func (c *Container) warn(reason, message string) {

@@ -87,7 +87,7 @@ func (c *Container) wait(a Action, w Wait) {
 	}
 }
 
-func (c *Container) failStart(err error, now time.Time) {
+func (c *Container) failStart(a Action, err error, now time.Time) {
 	if errors.Is(err, ErrStartOver) {
 		c.setGoal(restart, cleanupPlan)
 		return
@@ -95,6 +95,10 @@ func (c *Container) failStart(err error, now time.Time) {
 	f, ok := errors.AsType[Failure](err)
 	if !ok {
 		f = Failure{Phase: host.Failed, Reason: host.ReasonStartFailed, Message: err.Error()}
+	}
+	if c.Attempt == 0 && f.Phase == host.Failed { // the agent asks for no other attempt until this one is prepared
+		c.wait(a, Wait{Retry: c.backoff(), Phase: host.Pulling, Reason: f.Reason, Message: f.Message})
+		return
 	}
 	c.step.Measurements = append(c.step.Measurements,
 		host.Measurement{Kind: host.TaskStart, Outcome: strings.ToLower(string(f.Phase)), Restart: c.Attempt > 1})
