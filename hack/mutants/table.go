@@ -251,7 +251,7 @@ var mutants = []mutant{
 	{"lifecycle: the grace period never ends", lifecycle + "stop.go",
 		"\t\tc.step.Timer = s.deadline\n", "\t\ts.deadline = now.Add(time.Hour)\n", everyAction},
 	{"lifecycle: a result is not stored", lifecycle + "exit.go",
-		"c.goal != remove && o.Result != host.Rejected", "o.Result == host.Failed", everyAction},
+		"c.wantsResult() && o.Result != host.Rejected", "o.Result == host.Failed", everyAction},
 	{"lifecycle: an exit is reported with its shares", lifecycle + "exit.go",
 		"releases(untilStop, untilExit)", "releases(untilStop, untilStop)", everyAction},
 	{"lifecycle: an interrupted start counts as running", lifecycle + "adopt.go",

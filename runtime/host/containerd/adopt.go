@@ -110,6 +110,7 @@ func (h *Host) adoptContainer(c containers.Container, p *tasktypes.Process, netw
 	w := h.newWorker(life)
 	h.mu.Unlock()
 	w.isAdopted, w.reportedOOMKills = true, proc.ReadNumber(h.paths.OOMKills(c.ID))
+	w.readStopCause()
 	h.shares.Adopt(c.ID)
 	h.short.Adopt(life.State(), rec.Eviction)
 	found := lifecycle.Found{Starting: osfile.Exists(h.paths.Marker(c.ID)), Boot: images.BootID(),

@@ -36,7 +36,6 @@ type hotplug struct {
 
 func (w *worker) allocateDevices() (err error) {
 	pool, requests := w.h.cfg.Devices, w.life.Task.Template.Devices
-	pool.Release(w.name) // those of an attempt that has started over
 	if len(requests) == 0 {
 		return nil
 	}

@@ -27,7 +27,7 @@ func (w *worker) handleExit(e exitStatus) lifecycle.Event {
 	case w.h.daemon != nil: // an existing containerd may only be restarting
 		_ = w.h.shims.ExplainLoss(w.name, e.err)
 	}
-	w.shimUnknown = true
+	w.shimUnknown = w.h.shims.ForceRemove(w.name) != nil // the process must be gone before its devices and shares go
 	return lifecycle.Exit{Code: lifecycle.CodeKilled, At: time.Now()}
 }
 

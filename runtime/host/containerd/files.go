@@ -12,6 +12,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 	"warren.io/warren/runtime/host/internal/fulldisk"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // hostDataInterval is how often a waiting task looks for its data. No single watch covers a mount, a rename and
@@ -36,7 +37,7 @@ func (w *worker) makeFiles() error {
 	if err := os.WriteFile(p.Marker(w.name), nil, 0o600); err != nil {
 		return fmt.Errorf("create marker: %w", err)
 	}
-	return nil
+	return osfile.Remove(w.stopFile())
 }
 
 func (w *worker) removeFiles() error {

@@ -3,7 +3,11 @@ package containerd
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -59,27 +63,40 @@ func (w *worker) putContainer(ctx context.Context, want host.Task, image string,
 // resultTimeout is how long the disk may delay the news that a process has ended.
 const resultTimeout = time.Second
 
-// Store implements lifecycle.Driver. If there is no container, it makes one that has nothing but its labels.
+// Store implements lifecycle.Driver.
 func (w *worker) Store() error {
-	if state := w.life.ResultState(); state.Phase != "" {
-		publish := sync.OnceFunc(func() { w.publish(state) })
-		early := time.AfterFunc(resultTimeout, publish)
-		defer func() {
-			if !early.Stop() {
-				publish() // waits for the timer's call, which must not overwrite a later state
-			}
-		}()
-	} else if w.h.diskIsBroken() { // the stop signal must not wait for it
-		return nil
+	if w.life.Result == "" { // the stop signal must not wait for the disk, which the task may be flooding
+		cause := fmt.Sprintf("%d\n%s\n%s", w.life.Attempt, w.life.Reason, w.life.Message)
+		return errors.Join(os.WriteFile(w.stopFile(), []byte(cause), 0o600), w.labelStop())
 	}
+	state := w.life.ResultState()
+	publish := sync.OnceFunc(func() { w.publish(state) })
+	defer publish() // it waits for the timer's call, which must not overwrite a later state
+	defer time.AfterFunc(resultTimeout, publish).Stop()
+	return w.storeLabels(w.life.Record)
+}
+
+// stopFile returns the file in the run directory that has the cause of a stop.
+func (w *worker) stopFile() string { return filepath.Join(w.h.paths.TaskFiles(w.name), "stopping") }
+
+// readStopCause completes an adopted record. The file may be of an earlier attempt, if another release has run since.
+func (w *worker) readStopCause() {
+	text, _ := os.ReadFile(w.stopFile()) // most containers have none
+	if cause, ok := strings.CutPrefix(string(text), fmt.Sprintln(w.life.Attempt)); ok && w.life.Result == "" {
+		w.life.Reason, w.life.Message, _ = strings.Cut(cause, "\n")
+	}
+}
+
+// storeLabels writes a record. If there is no container, it makes one that has nothing else.
+func (w *worker) storeLabels(r lifecycle.Record) error {
 	ctx, cancel := w.h.cleanupContext()
 	defer cancel()
 	store := w.h.client.ContainerService()
 	c, err := store.Get(ctx, w.name)
-	if w.life.Task != nil && !sameAttempt(c.Labels, w.life.Record) {
+	if w.life.Task != nil && !sameAttempt(c.Labels, r) {
 		c.Labels = w.life.Task.Labels
 	}
-	c.Labels = w.life.Labels(c.Labels)
+	c.Labels = r.Labels(c.Labels)
 	if err == nil {
 		_, err = store.Update(ctx, c, "labels")
 	} else if errdefs.IsNotFound(err) {

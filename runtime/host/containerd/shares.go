@@ -24,7 +24,7 @@ func (w *worker) takeLease() error {
 	if !mayNeedLease(w.life.Task) {
 		return nil
 	}
-	return w.awaitStorage(w.h.shares.TakeLease, 1600*time.Millisecond) // asking is cheap, and a database is waiting
+	return w.awaitStorage(w.h.shares.TakeLease)
 }
 
 func (w *worker) mountShares() error {
@@ -32,11 +32,15 @@ func (w *worker) mountShares() error {
 	if !hasShares(w.life.Task) {
 		return nil
 	}
-	return w.awaitStorage(w.h.shares.Mount, 30*time.Second)
+	return w.awaitStorage(w.h.shares.Mount)
 }
 
 // awaitStorage makes one try. A manager or a server that boots more slowly than this machine is no failure of the task.
-func (w *worker) awaitStorage(try func(context.Context, host.Task) error, maxPause time.Duration) error {
+func (w *worker) awaitStorage(try func(context.Context, host.Task) error) error {
+	maxPause := 1600 * time.Millisecond // asking a standby is cheap, and a database is waiting
+	if hasShares(w.life.Task) {
+		maxPause = 30 * time.Second
+	}
 	return w.untilSuperseded(func(ctx context.Context) error {
 		err := try(ctx, *w.life.Task)
 		if err == nil || errors.Is(err, errInvalid) {

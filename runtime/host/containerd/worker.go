@@ -70,8 +70,11 @@ type attempt struct {
 
 // run works until the container is gone or the host is closed.
 func (w *worker) run() {
-	for events := []lifecycle.Event(nil); w.h.ctx.Err() == nil; {
+	for events := []lifecycle.Event(nil); ; {
 		step := w.next(events)
+		if w.h.ctx.Err() != nil && !w.life.IsUrgent() { // the next run would lack the evidence for a result
+			return
+		}
 		events = nil
 		switch step.Verb {
 		case lifecycle.Forget:
@@ -200,7 +203,6 @@ func (w *worker) retire() bool {
 	}
 	delete(w.h.workers, w.name)
 	w.h.short.Forget(w.name)
-	w.h.shares.Forget(w.name)
 	w.h.mu.Unlock()
 	files := w.h.mounts.AbandonEmptyDirs(w.name, w.h.hasContainerOf)
 	w.h.cfg.OnChange()

@@ -48,7 +48,7 @@ func (c *Container) Adopt(f Found, now time.Time) {
 		f.Exit.apply(c, now)
 	case f.Process == Exited:
 		f.Exit.apply(c, now)
-	case c.Reason != "": // it may have had its signal already
+	case c.Reason != "": // its stop had begun, and nobody knows how far that came
 		c.beginStop(c.Outcome)
 	default:
 		c.Report(Wait{Phase: host.Running})

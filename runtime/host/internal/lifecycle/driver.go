@@ -12,7 +12,8 @@ type Driver interface {
 	Kill() error
 	// Abandon gets rid of a process that Kill has not ended. No Exit follows.
 	Abandon() error
-	// Store writes the Record.
+	// Store writes the Record. If the disk is slow, it may publish the ResultState meanwhile. The cause of a stop need
+	// not outlast a reboot.
 	Store() error
 	// Delete removes what Start has made, except for the record and the files that a task keeps between attempts.
 	Delete() error

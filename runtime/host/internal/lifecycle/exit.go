@@ -39,11 +39,13 @@ func (e Exit) apply(c *Container, _ time.Time) {
 		o = Outcome{Result: cmp.Or(c.stop.result, host.Exited), Reason: c.Reason, Message: cmp.Or(c.Message, o.Message),
 			ExitCode: e.Code, Started: c.Started, Exited: e.At}
 	}
-	if c.goal == keep || c.goal == retire {
+	if c.wantsResult() {
 		c.step.Measurements = append(c.step.Measurements, host.Measurement{Kind: host.TaskExit, Outcome: o.metric()})
 	}
 	c.finish(o)
 }
+
+func (c *Container) wantsResult() bool { return c.goal == keep || c.goal == retire }
 
 // outcomeOf judges the end of a process that the lifecycle has not stopped.
 func (c *Container) outcomeOf(e Exit) Outcome {
@@ -90,7 +92,7 @@ func (c *Container) finish(o Outcome) {
 	c.Cold = c.Cold || o.Reason == host.ReasonRenumbered // its dependencies start anew, too
 	c.urgent = append(c.urgent, releases(untilStop, untilExit)...)
 	// A rejection is not stored, since another run of warren may have settings that allow the task.
-	if c.goal != remove && o.Result != host.Rejected {
+	if c.wantsResult() && o.Result != host.Rejected {
 		c.urgent = append(c.urgent, Action{Verb: Store})
 	}
 	if c.goal == keep {

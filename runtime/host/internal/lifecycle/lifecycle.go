@@ -93,6 +93,9 @@ func (c *Container) Next(w Wanted, events []Event, now time.Time) Step {
 	for _, e := range events {
 		e.apply(c, now)
 	}
+	if c.stage == ended && c.goal == keep && !c.IsUrgent() { // the agent may know it already, see Driver.Store
+		c.step.State = c.ResultState()
+	}
 	c.chooseGoal(w, now)
 	c.step.Timer = time.Time{}
 	c.step.Action = c.chooseAction(w, now, needsAdopt)
@@ -121,8 +124,10 @@ func (c *Container) chooseGoal(w Wanted, now time.Time) {
 			c.Outcome = Outcome{Result: host.Failed, Reason: host.ReasonStopped, Message: "stopped on request", Exited: now}
 		}
 	case t.Attempt > c.Attempt, c.stage == starting && Supersedes(t, c.Task, c.Digest):
-		c.setGoal(restart, cleanupPlan)
+		c.setGoal(restart, restartPlan)
 		c.beginStop(Outcome{Reason: host.ReasonLost, Message: "stopped for its next attempt"})
+	case c.goal == restart && c.stage == ended: // the agent holds the next attempt back after all
+		c.setGoal(keep, cleanupPlan)
 	case c.OwnerAttempt > 0 && t.Namespaces.Attempt > c.OwnerAttempt:
 		c.beginStop(Outcome{Reason: host.ReasonNamespaceLost, Message: "stopped for a restart of " + t.Namespaces.Owner})
 	}
@@ -175,7 +180,7 @@ func (c *Container) reportProgress() {
 	switch {
 	case c.goal == remove && c.Tries == 0: // otherwise the state says why the removal fails
 		c.Report(Wait{Phase: host.Stopping})
-	case c.goal == remove, c.goal == restart: // the agent would take the result for a failure
+	case !c.wantsResult(): // the agent would take the result for a failure
 	case c.stage == ended:
 		c.step.State = c.ResultState()
 	case c.stage == running && c.stop.dying == nil:

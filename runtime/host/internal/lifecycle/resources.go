@@ -61,6 +61,7 @@ var (
 	startPlan      = append(acquisitions(), Action{Verb: Start})
 	pullPlan       = []Action{{Acquire, Files}, {Acquire, HostData}, {Acquire, Image}}
 	cleanupPlan    = []Action{{Verb: Delete}}
+	restartPlan    = []Action{{Verb: Delete}, {Release, Devices}} // an attempt that starts over may wait for long
 	retirementPlan = slices.Concat(cleanupPlan, releases(untilStop, untilRetired))
 	removalPlan    = slices.Concat(retirementPlan, []Action{{Verb: Remove}}, releases(untilRemoved, untilRemoved))
 )
@@ -89,7 +90,7 @@ type Resource[D Driver] struct {
 	// Acquire is called for each attempt. It returns a Wait if the resource is not available yet.
 	Acquire func(D) error
 	// Adopt looks after what the container holds. It is called after a start, after a restart of warren, and whenever
-	// something may have changed. The desired state may be unknown, and the process may have ended.
+	// a container that stays is woken. The desired state may be unknown, and the process may have ended.
 	Adopt func(D)
 	// Release is also called for what was never acquired, since a killed warren leaves no note of that.
 	Release func(D) error

@@ -89,7 +89,7 @@ func (c *Container) wait(a Action, w Wait) {
 
 func (c *Container) failStart(a Action, err error, now time.Time) {
 	if errors.Is(err, ErrStartOver) {
-		c.setGoal(restart, cleanupPlan)
+		c.setGoal(restart, restartPlan)
 		return
 	}
 	f, ok := errors.AsType[Failure](err)

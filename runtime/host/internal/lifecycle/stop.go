@@ -125,7 +125,7 @@ func (Renumbered) apply(c *Container, _ time.Time) {
 	switch {
 	case c.goal != keep:
 	case c.stage == starting:
-		c.setGoal(restart, cleanupPlan)
+		c.setGoal(restart, restartPlan)
 	case c.stage == running:
 		c.beginStop(cause)
 	default:
