@@ -93,9 +93,6 @@ func (c *Container) Next(w Wanted, events []Event, now time.Time) Step {
 	for _, e := range events {
 		e.apply(c, now)
 	}
-	if c.stage == ended && c.goal == keep && !c.IsUrgent() { // the agent may know it already, see Driver.Store
-		c.step.State = c.ResultState()
-	}
 	c.chooseGoal(w, now)
 	c.step.Timer = time.Time{}
 	c.step.Action = c.chooseAction(w, now, needsAdopt)
@@ -207,6 +204,9 @@ func (d Done) apply(c *Container, now time.Time) {
 	switch {
 	case len(c.urgent) > 0:
 		c.urgent = c.urgent[1:]
+		if action.Verb == Store && c.stage == ended { // the driver may have published it, whatever the goal is now
+			c.step.State = c.ResultState()
+		}
 	case action.Verb == Adopt:
 	case c.stage == stopping:
 		c.advanceStop(d.Err, now)
