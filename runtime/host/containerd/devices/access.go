@@ -5,13 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/opencontainers/cgroups"
 	_ "github.com/opencontainers/cgroups/devices" // sets cgroups.DevicesSetV1 and DevicesSetV2
 	"github.com/opencontainers/cgroups/devices/config"
 	"github.com/opencontainers/runtime-spec/specs-go"
-	"golang.org/x/sys/unix"
+
+	"warren.io/warren/runtime/internal/machine/memlock"
 )
 
 // SetAccess replaces the rules of a running container, which runc update cannot do. dirs are those of its cgroup.
@@ -52,9 +52,6 @@ func runcRules() []*config.Rule {
 	}
 }
 
-// memlock guards RLIMIT_MEMLOCK of this process.
-var memlock sync.Mutex
-
 func setRules(dirs []string, rules []*config.Rule) error {
 	with := func(file string) int {
 		return slices.IndexFunc(dirs, func(dir string) bool {
@@ -71,11 +68,5 @@ func setRules(dirs []string, rules []*config.Rule) error {
 		return errors.New("the task has no cgroup for devices")
 	}
 	// The library lifts this limit for its eBPF program, and later tasks would inherit that.
-	memlock.Lock()
-	defer memlock.Unlock()
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
-		return err
-	}
-	return errors.Join(cgroups.DevicesSetV2(dirs[i], resources), unix.Setrlimit(unix.RLIMIT_MEMLOCK, &limit))
+	return memlock.Lifted(func() error { return cgroups.DevicesSetV2(dirs[i], resources) })
 }
