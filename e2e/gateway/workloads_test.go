@@ -5,6 +5,7 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -29,10 +30,12 @@ var workloads = []struct {
 	{"dump", loadDump},
 	{"mapped file", mappedFile},
 	{"cache", fillCache},
+	{"model", loadModel},
 	{"bad release", badRelease}, // before the shortages, whose end it would have to await
 	{"leaking display", leakingDisplay},
 	{"leak beside a till", leakBesideTill},
 	{"flood beside a journal", floodBesideJournal},
+	{"flood beside an idle till", floodBesideIdleTill},
 	{"update without room", updateWithoutRoom},
 	{"updates with room", updatesWithRoom},
 	{"export that barely fits", exportBesideJournal},
@@ -114,6 +117,17 @@ func fillCache(x *experiment) {
 	x.completes("cache")
 }
 
+// loadModel takes the machine to 96 % of its memory, as fast as it can and then slowly.
+func loadModel(x *experiment) {
+	const left = 41 // MiB
+	x.start(server("web", 0))
+	x.start(program("model", "model", x.draw(10, 40)))
+	x.sh(x.t, fmt.Sprintf("warrenctl exec service/model -- sh -c 'echo %d >/tmp/size'", x.FreeMemory()-left))
+	x.completes("model")
+	x.t.Logf("%d MiB are free", x.FreeMemory())
+	x.checkProtected("web")
+}
+
 func leakingDisplay(x *experiment) {
 	x.start(program("display", "grow", 100, endless, x.draw(200, 400)), server("web", 0))
 	for range 3 {
@@ -141,6 +155,21 @@ func floodBesideJournal(x *experiment) {
 	}
 	x.comesBack("recorder")
 	x.checkProtected("journal")
+}
+
+// floodBesideIdleTill has a till that has written nothing since its start.
+func floodBesideIdleTill(x *experiment) {
+	if x.eviction == "off" { // see floodBesideJournal
+		return
+	}
+	x.start(program("recorder", "record", x.draw(30, 60)).withVolume(""), server("till", 0).withVolume(""))
+	x.leaveDisk(x.draw(200, 300))
+	x.comesBack("recorder")
+	x.sh(x.t, `warrenctl exec service/till -- python3 -c 'open("/v/sales", "wb").write(bytes(16 << 20))'`)
+	x.checkProtected("till")
+	if reason := x.status("recorder").ExitReason; reason != v1.ReasonEvicted {
+		x.t.Errorf("the recorder has ended as %s, want %s", reason, v1.ReasonEvicted)
+	}
 }
 
 // exportBesideJournal takes one stop to show that it cleans up.

@@ -139,6 +139,9 @@ func (w *fullNode) removeFrom(pattern string) {
 		"warren.io/hello:1", "remove", "/data/"+pattern)
 }
 
+// outranksAll leaves a service without victims.
+const outranksAll = "  priority: 1\n"
+
 // TestFullForEver has a recorder without a victim, which is never stopped, take whatever becomes free.
 func TestFullForEver(t *testing.T) {
 	t.Parallel()
@@ -146,7 +149,7 @@ func TestFullForEver(t *testing.T) {
 		t.Run(resource, func(t *testing.T) {
 			t.Parallel()
 			w := startFullNode(t)
-			w.Apply(w.inside("rec", "record, /data, "+resource+", ':9000'", "rec"))
+			w.Apply(w.inside("rec", "record, /data, "+resource+", ':9000'", "rec") + outranksAll)
 			w.addLeftovers()
 			both := func() []*v1.Task {
 				return []*v1.Task{w.awaitTask("rec", "runs", ready), w.awaitTask("web", "runs", ready)}
@@ -206,7 +209,7 @@ func TestFullByAnotherProgram(t *testing.T) {
 func TestFullForLong(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
-	w.Apply(w.inside("rec", "record, /data, space, ':9000'", "rec") + service("note", image+"replicas: 0"))
+	w.Apply(w.inside("rec", "record, /data, space, ':9000'", "rec") + outranksAll + service("note", image+"replicas: 0"))
 	w.awaitTask("rec", "runs", ready)
 	w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/go")
 	w.awaitFull()
@@ -255,11 +258,8 @@ func TestEvictionOptOut(t *testing.T) {
 	w.Apply(w.inside("rec", "record, /data, space", "rec"))
 	pid = w.awaitTask("rec", "runs", ready).Status.PID
 	w.Ctl("patch", "service/rec", "-p", `{"spec": {"eviction": "Never"}}`)
-	write := func() { w.try("exec", "service/web", "--", "/tools/inside", "write", "/pid") }
-	write()
 	w.Ctl("exec", "service/rec", "--", "/tools/inside", "write", "/data/go")
 	w.Await("the offender is named", func() bool {
-		write()
 		all := only[v1.Node](w.testNode, "nodes").Status.Shortages
 		return slices.ContainsFunc(all, func(s v1.Shortage) bool { return s.Acute && s.Offender == "rec" })
 	})
@@ -268,7 +268,6 @@ func TestEvictionOptOut(t *testing.T) {
 	}
 	w.Ctl("patch", "service/rec", "-p", `{"spec": {"eviction": "Auto"}}`)
 	w.Await("the recorder is stopped", func() bool {
-		write()
 		return strings.Contains(w.Ctl("events"), v1.ReasonEvicted)
 	})
 }
@@ -291,23 +290,20 @@ spec:
 		return w.try("exec", "rec.1", "--", "/tools/inside", "write", "/data/go").code == 0
 	})
 	w.Await("a retry is stopped as a try", func() bool {
-		w.try("exec", "service/web", "--", "/tools/inside", "write", "/pid")
 		return strings.Contains(w.Ctl("get", "events", "-o", "json"), "went on filling when it ran again")
 	})
 	w.Ctl("get", "task/rec.2") // and not a restart of the first task
 }
 
-// TestFullAtOnce has a recorder take the disk with one call. It is stopped once a neighbour writes.
+// TestFullAtOnce has a recorder take the disk with one call. Its victim has written only as it started.
 func TestFullAtOnce(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
 	w.Apply(w.inside("rec", "record, /data, space", "rec"))
 	w.awaitTask("web", "runs", ready)
 	w.awaitTask("rec", "runs", ready)
-	w.Ctl("exec", "service/web", "--", "/tools/inside", "write", "/pid")
 	w.try("exec", "service/rec", "--", "/tools/inside", "write", "/data/go") // which may be stopped with the task
 	w.Await("the recorder is stopped", func() bool {
-		w.try("exec", "service/web", "--", "/tools/inside", "write", "/pid")
 		return strings.Contains(w.Ctl("events"), v1.ReasonEvicted)
 	})
 	w.Await("its neighbours have room", func() bool {

@@ -305,13 +305,19 @@ var mutants = []mutant{
 
 	// shortages
 	{"shortage: a flood may fill the disk", "runtime/internal/machine/shortage/plan.go",
-		"if isImminent || f.isExhausted {", "if isImminent && f.free == 0 {", "EvictionAgainstNone$"},
+		"if f.takesLastRoom(offender) {", "if f.takesLastRoom(offender) && f.free == 0 {", "EvictionAgainstNone$"},
 	{"shortage: an offender starts again at once", "controllers/agent/tasks/decide.go",
 		"wait := max(delay(t, s, failures), s.Hold)", "wait := delay(t, s, failures)", "BadNeighbourIsStopped$"},
 	{"shortage: the node keeps it to itself", "controllers/agent/node/node.go",
 		"n.Status.Shortages = c.Shortages()", "_ = c.Shortages", "WitnessOfShortages$"},
-	{"shortage: an idle neighbour is a victim", "runtime/internal/machine/shortage/plan.go",
-		"return u.isWriting || offender.wasStoppedFor(u.Task)", "return true", "EvictionAgainstNone$"},
+	{"shortage: a till that has not written is no victim", "runtime/internal/machine/shortage/plan.go",
+		"return u.Last == nil ||", "return u.Last == nil && u.used > 0 ||", "EvictionAgainstNone$"},
+	{"shortage: a read-only neighbour is a victim", "runtime/internal/machine/shortage/absent.go",
+		"return !t.ReadOnlyRootFilesystem || t.WritesStorage()", "return true", "EvictionAgainstNone$"},
+	{"shortage: what just fits is stopped", "runtime/internal/machine/shortage/plan.go",
+		"return !f.isHalfGone &&", "return !f.isRunningOut &&", "EvictionAgainstNone$"},
+	{"shortage: a leak gets nearly all of the page cache", "runtime/internal/machine/shortage/plan.go",
+		"return !f.isHalfGone &&", "return !f.isNearlyGone &&", "EvictionAgainstNone$"},
 	{"shortage: a higher priority waits for a lower one", "controllers/scheduler/victims.go",
 		"case v.claim.Priority < c.priority && (v.surplus || !c.needs[service]):", "case v.claim.Priority < c.priority && v.surplus:", seeds},
 

@@ -27,6 +27,8 @@ type workload struct {
 	optsOut  bool
 	// isStateless leaves out the volumes.
 	isStateless bool
+	// isShopReadOnly leaves the shop no place to write.
+	isShopReadOnly bool
 	// isJob makes app a job, which tries again with a new task.
 	isJob bool
 	// stops is how often an innocent app may be stopped: it takes one to show that it cleans up.
@@ -43,6 +45,7 @@ func drawWorkload(seed uint64) workload {
 	calm := time.Duration(2+rng.IntN(20)) * time.Second
 	idle := fake.Use{Memory: mib(5, 400)}
 	busy := fake.Use{Memory: idle.Memory, Writes: databaseWrites}
+	opensLate := fake.Use{Memory: idle.Memory, Writes: databaseWrites, Calm: 5 * time.Minute}
 	reader := fake.Use{Memory: idle.Memory, Mapped: 2 * memorySize}
 	disk, room, swap := mib(1024, 2400), memorySize-idle.Memory, mib(512, 1024)
 	writes := func(total int64) fake.Use {
@@ -61,12 +64,15 @@ func drawWorkload(seed uint64) workload {
 	}
 	all := []workload{
 		{name: "a temporary file", app: writes(mib(400, 599)), disk: 600 * mebibyte},
-		{name: "a queue on a disk of its own", app: queue(mib(150, 199)), shop: idle, disk: 200 * mebibyte},
-		{name: "a dump beside an idle volume", app: writes(disk - mib(1, 300)), shop: idle, disk: disk},
+		{name: "a queue on a disk of its own", app: queue(mib(150, 199)), shop: idle, disk: 200 * mebibyte, isShopReadOnly: true},
+		{name: "a dump beside a read-only shop", app: writes(disk - mib(1, 50)), shop: idle, disk: disk, isShopReadOnly: true},
+		{name: "a recorder beside a till before its first sale", app: writes(0), shop: opensLate, disk: disk, isGuilty: true},
+		{name: "a model at 96 %", app: fake.Use{Memory: room - memorySize/25}, shop: idle, isStateless: true},
+		{name: "a migration at 96 %", app: grows(room - memorySize/25), shop: idle, isStateless: true, isJob: true},
 		{name: "a dump beside a writer", app: writes(disk - mib(85, 300)), shop: busy, disk: disk},
 		{name: "a growing pool", app: writes(1400 * mebibyte), shop: busy, disk: 2400 * mebibyte, poolStep: mib(256, 768)},
 		{name: "a cache", app: grows(room - mib(25, 100)), shop: idle},
-		{name: "a cache without a volume", app: grows(room - mib(52, 100)), shop: idle, isStateless: true},
+		{name: "a cache without a volume", app: grows(room - mib(22, 100)), shop: idle, isStateless: true},
 		{name: "a lone cache", app: grows(memorySize - mib(9, 50))},
 		{name: "a cache beside a mapped file", app: grows(room - mib(25, 35)), shop: reader},
 		{name: "a cache that needs swap", app: grows(room + swap/3), shop: idle, swap: swap},
@@ -107,7 +113,8 @@ func (x workload) start(seed uint64) *Cluster {
 			continue
 		}
 		s := Service(name, name+":1", 1, nil)
-		if !x.isStateless {
+		s.Spec.ReadOnlyRootFilesystem = x.isShopReadOnly && name == "shop"
+		if !x.isStateless && !s.Spec.ReadOnlyRootFilesystem {
 			s.Spec.Mounts = []v1.Mount{{Volume: name, Path: "/data"}}
 		}
 		if x.optsOut && name == "app" {
@@ -143,6 +150,7 @@ func (x workload) run(seed uint64, evicts bool) (workloadResult, error) {
 	m.OnEvict = func(task string, _ v1.SharedResource) {
 		r.ends[workloadOf(task)]++
 		r.evictions++
+		r.leastMemory = min(r.leastMemory, m.FreeMemory())
 		evictedAt = w.now
 	}
 	m.OnStart = func(host.Task) {
@@ -187,6 +195,8 @@ func (x workload) compare(with, without workloadResult) string {
 		return "the shop is not hurt"
 	case with.leastMemory < x.swap/8:
 		return "the node does not wait for the swap to be full"
+	case x.isStateless && with.leastMemory < memorySize/60:
+		return "a leak leaves the others a part of their page cache"
 	case len(with.outages) == 0 || with.outages[0] > seconds:
 		return "the first try comes within seconds"
 	case x.app.Leak > 0 && slices.Max(with.outages) > seconds:

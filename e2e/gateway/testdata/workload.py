@@ -44,6 +44,28 @@ def grow(first, size, rate):
     cue()
     take(size - first, rate)
 
+def model(rate):  # the test knows the size only once this program runs
+    print("set up")
+    cue()
+    size = int(open("/tmp/size").read())
+    weights = mmap.mmap(-1, size << 20, mmap.MAP_PRIVATE)
+    for _ in range(size):
+        weights.write(block)
+    time.sleep(3)
+    weights.seek(size - 100 << 20)
+    weights.madvise(mmap.MADV_DONTNEED, weights.tell())
+    for _ in paced(100, rate):
+        weights.write(block)
+    kept.append(weights)
+    time.sleep(3)
+
+def record(rate):
+    with open("/v/film", "ab") as f:
+        print("set up")
+        cue()
+        for _ in paced(sys.maxsize, rate):
+            f.write(block)
+
 def export(size, rate):  # only it knows that its file can go
     with open("/v/export", "wb") as f:
         print("set up")

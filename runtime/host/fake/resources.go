@@ -73,7 +73,6 @@ type evictions map[taskID]*shortage.Eviction
 // holdings are what the process of a container has taken.
 type holdings struct {
 	memory, written int64
-	wroteAt         time.Time
 	oomScore        int // as oom_score_adj
 }
 
@@ -193,7 +192,6 @@ func (m *Machine) store(b *container, size int64) {
 	if size <= 0 || volume == "" {
 		return
 	}
-	b.wroteAt = m.Now()
 	if free > 0 {
 		m.GrewAt = m.Now()
 		m.stored[volume] += min(size, free)

@@ -43,6 +43,7 @@ type tenancy struct {
 	service  string
 	standing host.Standing
 	stateful bool
+	canWrite bool
 	reserved v1.ResourceList
 	eviction *shortage.Eviction // why its attempt ends, or nil
 	// isEvicted is set once the node has told it to stop.
@@ -58,7 +59,7 @@ type taskID struct {
 func (b *container) id() taskID { return taskID{b.Name, b.UID} }
 
 func tenancyOf(w *host.Task) tenancy {
-	return tenancy{service: w.Service, standing: w.Standing,
+	return tenancy{service: w.Service, standing: w.Standing, canWrite: shortage.CanWrite(&w.Template),
 		stateful: w.Template.WritesStorage(), reserved: w.Template.Resources.Reservations}
 }
 
@@ -171,7 +172,7 @@ func (m *Machine) lookAtDisk() {
 			t.Accounts = []shortage.Account{{ID: id, Used: m.stored[id], New: max(m.stored[id]-w.measured[id], 0)}}
 			w.measured[id] = m.stored[id]
 		}
-		t.Reserved, t.WroteAt = int64(b.reserved.Disk), b.wroteAt
+		t.Reserved = int64(b.reserved.Disk)
 	})
 }
 
@@ -182,6 +183,9 @@ func (m *Machine) observe(t *shortage.Tracker, level shortage.Level, fill func(*
 	}
 	var tasks []shortage.Task
 	for _, b := range m.processes() {
+		if t.Resource == v1.SharedDisk && !b.canWrite {
+			continue
+		}
 		task := shortage.Task{Name: b.Name, Service: b.service, Standing: m.standingOf(b), StartedAt: b.StartedAt, Stateful: b.stateful}
 		if e := m.evictions[b.id()]; e != nil && e.Resource == t.Resource {
 			task.Last, task.Written = e, b.written

@@ -66,7 +66,8 @@ func (s *Supervisor) lookAtMemory(afterKill, alert bool) time.Duration {
 			if s.measureMemory(t, level, since); m.tracker.MayThrash() {
 				_, t.LargestChild = t.largestChild()
 			}
-			t.Stalled = level.Thrashing && s.isStalled(t)
+			mayStall := level.Thrashing || m.tracker.IsLow()
+			t.Stalled = mayStall && s.isStalled(t)
 		})
 		u.Took = time.Since(began)
 		return u

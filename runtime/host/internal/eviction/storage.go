@@ -151,20 +151,17 @@ func (s *Supervisor) poolOn(dir string) uint64 {
 	return inside.Device
 }
 
-// addPoolCounters adds the volumes in the automatic pool, and returns a writer of each. The pool gives its room to
-// whoever fills its disk, so they are victims there.
-func (d *diskWatch) addPoolCounters(counters map[string]func() gauge.Tally, all []tenant) map[string]*tenant {
-	writers := map[string]*tenant{}
-	for i := range all {
-		t := &all[i]
-		for _, dir := range t.storage {
-			if d.pool != 0 && dir.device == d.pool && t.writesMoreThan(writers[dir.Path]) {
-				writers[dir.Path] = t
-				counters[dir.Path] = func() gauge.Tally { return gauge.CountTree(dir.Path, time.Time{}) }
-			}
+// canWrite reports whether a container can write to the file system of a tracker. The automatic pool gives its room to
+// whoever fills its disk, so a volume in the pool counts for the space of that disk.
+func (d *diskWatch) canWrite(t *tenant, to *shortage.Tracker) bool {
+	isRootReadOnly := t.want != nil && t.want.Template.ReadOnlyRootFilesystem
+	return slices.ContainsFunc(t.storage, func(dir Dir) bool {
+		if dir.IsRoot && isRootReadOnly {
+			return false
 		}
-	}
-	return writers
+		isInPool := d.pool != 0 && dir.device == d.pool
+		return dir.disk == to.Path || isInPool && to.Resource == v1.SharedDisk
+	})
 }
 
 // writesMoreThan chooses the owner of a shared directory. Compose files mount for writing even what a service only reads.
@@ -174,11 +171,14 @@ func (t *tenant) writesMoreThan(other *tenant) bool {
 
 func (s *Supervisor) measureStorage(of *shortage.Tracker, d *diskWatch, all []tenant, since time.Time, urgent bool) shortage.Usage {
 	began := time.Now()
-	all = slices.DeleteFunc(slices.Clone(all), func(t tenant) bool { return len(t.dirsOn(of.Path)) == 0 })
+	all = slices.DeleteFunc(slices.Clone(all), func(t tenant) bool { return !d.canWrite(&t, of) })
 	counters, owners, isHostPath := map[string]func() gauge.Tally{}, map[string]*tenant{}, map[string]bool{}
 	for i := range all {
 		t := &all[i]
 		dirs := t.dirsOn(of.Path)
+		if len(dirs) == 0 { // the pool's own watch charges for what is in the pool
+			continue
+		}
 		for _, dir := range dirs {
 			id := dir.Path + dir.Reuse
 			isHostPath[id] = dir.Lasts && !layout.IsBelow(dir.Path, s.cfg.Paths.Data)
@@ -196,14 +196,7 @@ func (s *Supervisor) measureStorage(of *shortage.Tracker, d *diskWatch, all []te
 	d.census.NoWait = slices.ContainsFunc(s.tenants(), func(t tenant) bool { // this goroutine has to watch the try
 		return t.IsOnTry(began) && t.Last.Path != ""
 	})
-	poolWriters := d.addPoolCounters(counters, all)
 	tallies, partial := d.census.Take(counters, urgent)
-	for id, t := range poolWriters {
-		if at := tallies[id].Modified; of.Resource == v1.SharedDisk && at.After(t.WroteAt) {
-			t.WroteAt = at
-		}
-		delete(tallies, id) // the pool's own watch charges for them
-	}
 	maps.DeleteFunc(d.hostPaths, func(id string, _ hostPathUse) bool { return !isHostPath[id] })
 	for id, n := range tallies {
 		account := shortage.Account{ID: id, Used: n.Bytes, New: n.NewBytes}
@@ -214,10 +207,6 @@ func (s *Supervisor) measureStorage(of *shortage.Tracker, d *diskWatch, all []te
 		}
 		owner := owners[id]
 		owner.Accounts = append(owner.Accounts, account)
-		isOwnWrite := !isHostPath[id] || owner.sum(gauge.Written) > 0
-		if isOwnWrite && n.Modified.After(owner.WroteAt) {
-			owner.WroteAt = n.Modified
-		}
 	}
 	u := s.measure(all, func(t *tenant) {
 		if of.Resource == v1.SharedDisk {

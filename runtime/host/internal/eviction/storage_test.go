@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/internal/tasklist"
 	"warren.io/warren/runtime/internal/machine/shortage"
 )
@@ -24,24 +25,30 @@ func TestHostPathGrowsByWhatItsOwnerWrites(t *testing.T) {
 	}
 }
 
-func TestWriterOfThePoolNeedsItsDisk(t *testing.T) {
-	db := tenant{group: "none"}
-	db.storage = []Dir{
-		{Path: t.TempDir() + "/unwritten", disk: "/data", device: 1, IsRoot: true},
-		{Path: t.TempDir(), disk: "/pool", device: 2, Lasts: true},
-	}
-	for resource, isNeeded := range map[v1.SharedResource]bool{v1.SharedDisk: true, v1.SharedInodes: false} {
-		s := New(t.Context(), Config{Tasks: func() tasklist.List { return tasklist.List{} }})
-		d, u := &diskWatch{pool: 2}, shortage.Usage{Partial: true}
-		for u.Partial {
-			u = s.measureStorage(&shortage.Tracker{Resource: resource, Path: "/data"}, d, []tenant{db}, time.Now(), false)
-		}
-		if at := u.Tasks[0].WroteAt; at.IsZero() == isNeeded {
-			t.Errorf("%s: last write = %v", resource, at)
-		}
-		for _, a := range u.Tasks[0].Accounts {
-			if a.Used != 0 {
-				t.Errorf("%s: it is charged with %+v", resource, a)
+func TestWhoCanWriteToADisk(t *testing.T) {
+	root := Dir{Path: t.TempDir(), disk: "/data", device: 1, IsRoot: true}
+	volume := Dir{Path: t.TempDir(), disk: "/data", device: 1, Lasts: true}
+	pooled := Dir{Path: t.TempDir(), disk: "/pool", device: 2, Lasts: true}
+	elsewhere := Dir{Path: t.TempDir(), disk: "/usb", device: 3, Lasts: true}
+	readOnly := &host.Task{Template: v1.TaskTemplate{ReadOnlyRootFilesystem: true}}
+	for name, c := range map[string]struct {
+		task          *host.Task
+		dirs          []Dir
+		space, inodes bool
+	}{
+		"its own files":        {nil, []Dir{root}, true, true},
+		"a read-only root":     {readOnly, []Dir{root}, false, false},
+		"a volume":             {readOnly, []Dir{root, volume}, true, true},
+		"a volume in the pool": {readOnly, []Dir{pooled}, true, false},
+		"another disk":         {readOnly, []Dir{root, elsewhere}, false, false},
+	} {
+		for resource, want := range map[v1.SharedResource]bool{v1.SharedDisk: c.space, v1.SharedInodes: c.inodes} {
+			s := New(t.Context(), Config{Tasks: func() tasklist.List { return tasklist.List{} }})
+			all := []tenant{{group: "none", want: c.task, tenancy: tenancy{storage: c.dirs}}}
+			tracker := &shortage.Tracker{Resource: resource, Path: "/data"}
+			u := s.measureStorage(tracker, &diskWatch{pool: 2}, all, time.Now(), false)
+			if got := len(u.Tasks) == 1; got != want {
+				t.Errorf("a task with %s needs %s: %t, want %t", name, resource, got, want)
 			}
 		}
 	}

@@ -15,12 +15,10 @@ type Tally struct {
 	Bytes, Inodes int64
 	// NewBytes and NewInodes are the part of the files that were created after a given time.
 	NewBytes, NewInodes int64
-	// Modified is when the last of them was written.
-	Modified time.Time
 }
 
 func stat(path string, flags int) (st unix.Statx_t, dev uint64, err error) {
-	const fields = unix.STATX_TYPE | unix.STATX_NLINK | unix.STATX_INO | unix.STATX_BLOCKS | unix.STATX_BTIME | unix.STATX_MTIME
+	const fields = unix.STATX_TYPE | unix.STATX_NLINK | unix.STATX_INO | unix.STATX_BLOCKS | unix.STATX_BTIME
 	err = unix.Statx(unix.AT_FDCWD, path, flags|unix.AT_STATX_DONT_SYNC|unix.AT_NO_AUTOMOUNT, fields, &st)
 	return st, unix.Mkdev(st.Dev_major, st.Dev_minor), err
 }
@@ -28,10 +26,6 @@ func stat(path string, flags int) (st unix.Statx_t, dev uint64, err error) {
 func (t *Tally) add(st *unix.Statx_t, since time.Time) {
 	bytes := int64(st.Blocks) * 512
 	t.Bytes, t.Inodes = t.Bytes+bytes, t.Inodes+1
-	// An archive, or a clock that was wrong, can leave times in the future.
-	if at := time.Unix(st.Mtime.Sec, int64(st.Mtime.Nsec)); at.After(t.Modified) && !at.After(time.Now()) {
-		t.Modified = at
-	}
 	if st.Mask&unix.STATX_BTIME != 0 && time.Unix(st.Btime.Sec, int64(st.Btime.Nsec)).After(since) {
 		t.NewBytes, t.NewInodes = t.NewBytes+bytes, t.NewInodes+1
 	}

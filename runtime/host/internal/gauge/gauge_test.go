@@ -34,9 +34,6 @@ func TestCountTree(t *testing.T) {
 	if got.Inodes != 4 || got.Bytes > 2<<20 || got.NewInodes != 0 {
 		t.Errorf("tally = %+v, want 4 inodes, one film, and nothing new", got)
 	}
-	if got.Modified.IsZero() {
-		t.Error("the tally has no time of the last write")
-	}
 	if got := CountTree(filepath.Join(dir, "link"), time.Time{}); got.Inodes != 2 {
 		t.Errorf("tally of a link = %+v, want the directory and the file behind it", got)
 	}

@@ -9,15 +9,23 @@ import (
 	"warren.io/warren/runtime/host"
 )
 
-// NeedsRoom reports whether a task without a process is about to start and write. A database that has died of a full
-// disk would otherwise be no victim.
+// CanWrite reports whether a task can write to a disk, be it only to its own files.
+func CanWrite(t *v1.TaskTemplate) bool { return !t.ReadOnlyRootFilesystem || t.WritesStorage() }
+
+// NeedsRoom reports whether a task without a process is about to start, and can write. A database that has died of a
+// full disk would otherwise be no victim.
 func NeedsRoom(want *host.Task, s host.State) bool {
-	if want == nil || want.Ended || !want.Template.WritesStorage() {
+	if want == nil || want.Ended || !CanWrite(&want.Template) {
 		return false
 	}
-	hasFailed := s.Phase == host.Failed || s.Phase == host.Exited && s.ExitCode != 0
-	restarts := want.Template.Restart.Policy != v1.RestartNever
-	return s.Phase == host.Creating || hasFailed && restarts
+	policy := want.Template.Restart.Policy
+	switch {
+	case s.Phase == host.Exited && s.ExitCode == 0:
+		return policy == v1.RestartAlways
+	case s.Phase == host.Exited, s.Phase == host.Failed:
+		return policy != v1.RestartNever
+	}
+	return s.Phase == host.Creating
 }
 
 // leaveTime is how long a service has to be without a task to count as gone, and not as being updated.

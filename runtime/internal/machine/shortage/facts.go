@@ -17,6 +17,7 @@ type facts struct {
 
 	free, swap   int64 // swap is a part of free
 	isRunningOut bool  // free is below the floor, or will be before a stop takes effect
+	isHalfGone   bool  // the same, for half of the floor
 	isNearlyGone bool  // the same, for a quarter of the floor
 	isExhausted  bool  // so little is left that nobody can grow
 	isUrgent     bool  // there is no time for a grace period
@@ -40,22 +41,11 @@ type user struct {
 	isHeavy   bool  // its growth is a large part of all
 	isRising  bool  // it has just exceeded its peak
 	isGrowing bool  // it has not been seen to stop
-	isWriting bool  // to this file system
 	cleansUp  bool  // see cleanup
 	stalls    uint8 // a bit for each of the last seconds in which it waited for its own pages
 }
 
 func (u user) isReserved() bool { return u.Reserved > 0 && u.used <= u.Reserved }
-
-// writes reports whether a task needs room on a file system for its work.
-func (t Task) writes(now time.Time) bool {
-	const longestRest = 7 * 24 * time.Hour // a shop is closed at night and on holidays
-	rest, uptime := now.Sub(t.WroteAt), t.WroteAt.Sub(t.StartedAt)
-	if uptime < time.Minute { // nearly every program writes as it starts
-		return rest < uptime
-	}
-	return rest < longestRest
-}
 
 // compareUsers is negative if a gives way before b. By their gain, an old leak goes before the burst that meets it.
 func compareUsers(a, b user) int {
@@ -111,6 +101,7 @@ func (t *Tracker) levelFacts(took time.Duration) facts {
 	f := facts{thresholds: t.thresholds, resource: t.Resource, path: t.Path, now: t.at, free: t.level.Free, swap: t.level.Swap}
 	overrun := min(int64(t.rate*(2*took+t.stopTime).Seconds()), t.maxOverrun)
 	f.isRunningOut = f.free-overrun < t.floor
+	f.isHalfGone = f.free-overrun < t.floor/2
 	f.isNearlyGone = f.free-overrun < t.floor/4
 	f.isUrgent = t.isThrashing() || t.rate > float64(f.free-overrun)/2
 	f.isExhausted = t.isFull() || t.isThrashing() && t.IsShort()
@@ -123,7 +114,7 @@ func (t *Tracker) gather(usage Usage) facts {
 	f.rewindKill(usage.Tasks, t.history.newest().at)
 	t.history.add(t.at, f.free, usage.Tasks, t.thresholds)
 	t.recordStalls(usage.Tasks)
-	f.users, f.outside = t.history.users(usage.Tasks, t.thresholds)
+	f.users, f.outside = t.history.users(usage.Tasks, t.thresholds, t.Resource == v1.SharedMemory && t.IsShort())
 
 	anyRises := slices.ContainsFunc(f.users, func(u user) bool { return u.isHeavy && u.isRising })
 	for i := range f.users {
@@ -137,12 +128,11 @@ func (t *Tracker) gather(usage Usage) facts {
 		default: // thrashing slows a leak down
 			u.isGrowing = t.isThrashing() && rest < 2*Interval
 		}
-		u.isWriting = u.Last == nil && u.writes(t.at)
 		u.cleansUp = t.cleanups[u.Service].isDone
 		u.stalls = t.stalls[u.Name]
 	}
 	for _, task := range t.Starting {
-		f.users = append(f.users, user{Task: task, isWriting: true})
+		f.users = append(f.users, user{Task: task})
 	}
 	slices.SortFunc(f.users, compareUsers)
 	return f

@@ -97,7 +97,7 @@ func (p *peak) patience() time.Duration { return 2 * min(p.gaps[0], p.gaps[1]) }
 const share = 4
 
 // users returns what the tasks of the newest sample have taken, and the growth that none of them accounts for.
-func (h *history) users(tasks []Task, t thresholds) (users []user, outside int64) {
+func (h *history) users(tasks []Task, t thresholds, lacksMemory bool) (users []user, outside int64) {
 	outside = h.fall(t.depth)
 	largest := t.depth / share
 	for _, task := range tasks {
@@ -113,7 +113,11 @@ func (h *history) users(tasks []Task, t thresholds) (users []user, outside int64
 			}
 		}
 		outside -= u.growth
-		largest = max(largest, u.growth)
+		// A program that has come to rest near the floor leaves a later leak too little room to rival its growth.
+		hasSettled := !u.isGrowing && h.newest().at.Sub(u.grewAt) > 2*Interval
+		if !hasSettled || !lacksMemory {
+			largest = max(largest, u.growth)
+		}
 		users = append(users, u)
 	}
 	for i, u := range users {

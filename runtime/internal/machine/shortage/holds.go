@@ -98,7 +98,7 @@ func (t *Tracker) HasRoom(e Eviction) bool {
 // IsOnTry reports whether the task has just started after a hold.
 func (t Task) IsOnTry(now time.Time) bool { return t.Last != nil && now.Sub(t.StartedAt) < tryTime }
 
-// wasStoppedFor keeps a victim's room safe from tries while the victim rests, as a shop does at night.
+// wasStoppedFor reports whether the task's last stop was for the sake of a task, which still has a claim to the room.
 func (t Task) wasStoppedFor(victim Task) bool {
 	return t.Last != nil && victim.Priority >= t.Priority && slices.Contains(t.Last.Victims, victim.Service)
 }

@@ -39,26 +39,47 @@ const minStalls = 3
 // victimsOf returns the other services that are about to suffer from a task, and need not put up with that.
 func (f facts) victimsOf(offender user) []string {
 	peers := filter(f.neighboursOf(offender), func(u user) bool { return u.Priority >= offender.Priority })
-	// A writer that is stopped may lose work, so it gets the page cache of the others for as long as nobody starves.
-	// Thrashing alone does not show that: it may come from a task that reads through a mapped file.
-	anyStarves := f.isExhausted && stalledSeconds(f.users) > 0
-	mayUseCache := f.resource == v1.SharedMemory && offender.Stateful && !anyStarves
 	switch {
 	case isStorage(f.resource):
-		isImminent := f.isRunningOut && offender.lately >= f.free/2 // at a slow pace, the rest lasts for days
-		if offender.cleansUp {
-			isImminent = isImminent && f.isNearlyGone
-		}
-		if isImminent || f.isExhausted {
-			return services(filter(peers, func(u user) bool { return u.isWriting || offender.wasStoppedFor(u.Task) }))
+		if f.takesLastRoom(offender) {
+			// A task that was stopped for this disk has no claim to the room that the stop has saved.
+			return services(filter(peers, func(u user) bool { return u.Last == nil || offender.wasStoppedFor(u.Task) }))
 		}
 	case offender.isReserved():
-	case f.isNearlyGone, f.isRunningOut && !mayUseCache:
+	case f.isNearlyGone, f.isRunningOut && !f.mayUseCache(offender, peers):
 		return services(peers)
 	case stalledSeconds(peers) >= minStalls:
 		return services(filter(peers, func(u user) bool { return u.stalls != 0 }))
 	}
 	return nil
+}
+
+// takesLastRoom reports whether a task takes the room on a file system that is kept for the others. A slow writer may
+// use most of that room, or a till would be stopped for the sales that the room was kept for.
+func (f facts) takesLastRoom(u user) bool {
+	isSlow := u.Last == nil && u.lately < f.floor/2
+	switch {
+	case u.lately < f.free/2: // the pace of so short a burst predicts nothing
+		return f.free < f.floor/4
+	case isSlow, u.cleansUp:
+		return f.isNearlyGone
+	}
+	return f.isRunningOut
+}
+
+// mayUseCache reports whether a task may go on growing below the floor of memory, where it takes the page cache of the
+// others. A program that just fits looks like a leak until it stops growing, so it gets that chance while nobody waits.
+func (f facts) mayUseCache(u user, peers []user) bool {
+	// Thrashing alone does not show that a task starves: it may come from one that reads through a mapped file.
+	anyStarves := f.isExhausted && stalledSeconds(f.users) > 0
+	switch {
+	case f.resource != v1.SharedMemory, anyStarves:
+		return false
+	case u.Stateful: // it may lose work if it is stopped
+		return true
+	}
+	anyWaits := slices.ContainsFunc(peers, func(peer user) bool { return peer.Stalled })
+	return !f.isHalfGone && !anyWaits && !f.hasKilled
 }
 
 // harmsNode reports whether the machine as a whole is about to fail.

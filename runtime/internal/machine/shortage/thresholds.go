@@ -26,9 +26,9 @@ type thresholds struct {
 // thresholdsOf returns those of a resource of a size.
 func thresholdsOf(r v1.SharedResource, size int64) thresholds {
 	switch r {
-	case v1.SharedMemory: // What is free is also the page cache. With less, the node's own code waits for the disk.
+	case v1.SharedMemory: // What is free is also the page cache. With less, programs may wait for their own code.
 		floor := clamp(size/20, 32*mebibyte, 128*mebibyte)
-		return thresholds{floor: floor, depth: 4 * floor, fastest: 2048 * mebibyte, maxOverrun: floor / 2}
+		return thresholds{floor: floor, depth: 4 * floor, fastest: 2048 * mebibyte, maxOverrun: floor / 8}
 	case v1.SharedDisk: // Half of the floor is above the level at which the store refuses new objects.
 		floor := min(64*mebibyte, size/16)
 		return thresholds{floor: floor, depth: floor / 2, fastest: 2048 * mebibyte,

@@ -21,6 +21,7 @@ type Level struct {
 
 // Usage is what the running tasks have of a resource. It is expensive to measure.
 type Usage struct {
+	// Tasks leaves out, for a file system, those that cannot write to it.
 	Tasks []Task
 	// Took is how long the measurement took. Partial is set if some of it is still in progress.
 	Took    time.Duration
@@ -44,8 +45,6 @@ type Task struct {
 	// Reserved is what it was promised of the resource.
 	Reserved int64
 	Accounts []Account
-	// WroteAt is when it last changed a file on this file system.
-	WroteAt time.Time
 	// Stalled is set if it is waiting for pages of its code, or from swap.
 	Stalled bool
 	// LargestChild is the memory of its largest process other than the first.
@@ -173,15 +172,17 @@ func (t *Tracker) plan(usage Usage) Plan {
 // hasMoved reports whether the level differs enough from that of the last measurement.
 func (t *Tracker) hasMoved() bool {
 	last, free := t.history.newest().free, t.level.Free
-	hasCrossed := free < t.floor && last >= t.floor+t.step()/2
-	return hasCrossed || max(last-free, free-last) >= t.stepAt(min(last, free))
+	isCrossed := func(line int64) bool { return free < line && last >= line }
+	hasCrossed := isCrossed(t.floor) || isCrossed(t.floor/2) || isCrossed(t.floor/4)
+	showsGrowth := last-free >= t.step()/2 // see peak.update
+	return hasCrossed && showsGrowth || max(last-free, free-last) >= t.stepAt(min(last, free))
 }
 
 func (t *Tracker) isDue() bool {
 	switch {
 	case t.pending, t.hasMoved():
 		return true
-	case t.isFull(): // an idle neighbour may begin to write
+	case t.isFull(): // a victim may arrive, or an opt-out end
 		return t.hasOffender && t.at.Sub(t.history.newest().at) >= Interval
 	}
 	return t.isThrashing() && t.at.Sub(t.stallsAt) >= settleTime
@@ -240,6 +241,9 @@ func (t *Tracker) Pause(alert bool) time.Duration {
 	}
 	if t.pending || t.isThrashing() {
 		pause = min(pause, settleTime)
+	}
+	if t.Resource == v1.SharedMemory && t.IsLow() { // a fast leak takes half of the floor within minPause
+		return clamp(pause, minPause/4, Interval)
 	}
 	return clamp(pause, minPause, Interval)
 }

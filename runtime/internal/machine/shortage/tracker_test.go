@@ -46,7 +46,7 @@ type program struct {
 
 func app(name string, u use) *program { return &program{Task: Task{Name: name, Service: name}, use: u} }
 
-// database returns a program that keeps writing to its volume.
+// database returns a program with a volume.
 func database(name string, u use) *program {
 	p := app(name, u)
 	p.Stateful = true
@@ -76,6 +76,8 @@ type machine struct {
 	uptime   time.Duration
 	// workingSet is the free memory below which it thrashes.
 	workingSet float64
+	// hidesThrashing stands for the first seconds, in which tasks wait but the counters of the machine prove nothing.
+	hidesThrashing bool
 
 	evictions    []Eviction
 	leastFree    float64
@@ -112,9 +114,6 @@ func (m *machine) measure(since time.Time, _ bool) (u Usage) {
 		task, used := p.Task, int64(p.use(m.uptime)*mebibyte)
 		task.StartedAt, task.Accounts = boot, []Account{{ID: p.Name, Used: used}}
 		task.Stalled = m.free() < m.workingSet
-		if p.Stateful {
-			task.WroteAt = boot.Add(m.uptime)
-		}
 		if boot.After(since) && m.tracker.Resource == v1.SharedMemory {
 			task.Accounts[0].New = used
 		}
@@ -128,7 +127,7 @@ func (m *machine) run(d time.Duration) {
 	for end := m.uptime + d; m.uptime < end; {
 		free := m.free()
 		m.leastFree = min(m.leastFree, free)
-		m.look(Level{Free: int64(free * mebibyte), Size: 1000 * mebibyte, Thrashing: free < m.workingSet})
+		m.look(Level{Free: int64(free * mebibyte), Size: 1000 * mebibyte, Thrashing: free < m.workingSet && !m.hidesThrashing})
 		before, pause := m.uptime, m.tracker.Pause(false)
 		if m.uptime += pause; free-m.free() > 10 {
 			m.uptime = before + min(pause, m.tracker.Pause(true))
@@ -219,6 +218,11 @@ func TestWhoGivesWayForMemory(t *testing.T) {
 			10 * minute, ""},
 		"a database that grows until the machine thrashes": {[]*program{database("db", leak(0, 5, forever)), app("web", steady(20))},
 			10 * minute, "Evicted db"},
+		"a model that loads up to 96 %":  {[]*program{app("model", leak(0, 800, 840)), app("web", steady(20))}, 10 * minute, ""},
+		"a cache that creeps up to 97 %": {[]*program{app("cache", leak(0, 0.1, 850)), app("web", steady(20))}, day, ""},
+		"a leak beside that model": {
+			[]*program{app("model", leak(0, 800, 840)), app("web", sum(steady(20), leak(10*minute, 1, forever)))},
+			20 * minute, "Evicted web"},
 		"a lone task that grows and stops": {[]*program{app("till", leak(0, 5, 885))}, 10 * minute, ""},
 		"a server with a volume beside the database": {
 			[]*program{database("db", steady(400)).with(needed), database("flows", leak(0, 2, forever)).withChild(400)},
@@ -278,7 +282,14 @@ func TestWhoIsStoppedForDisk(t *testing.T) {
 		"a lone database beyond its size": {[]*program{database("db", leak(0, 4, forever)).reserving(50)}, 10 * minute, ""},
 		"a server beyond its size": {
 			[]*program{database("db", steady(100)), database("nvr", leak(0, 4, forever)).reserving(50)}, 10 * minute, "Evicted nvr"},
-		"a database that imports": {[]*program{database("db", leak(0, 4, forever)), app("web", steady(1))}, 10 * minute, ""},
+		"a recorder beside a till that has not written yet": {
+			[]*program{database("rec", leak(0, 4, forever)), app("till", steady(0))}, 10 * minute, "Evicted rec"},
+		"a till that uses the room that was kept for it": {
+			[]*program{app("rec", leak(0, 4, forever)), database("till", leak(10*minute, 0.1, 30)), app("web", steady(1))},
+			time.Hour, "Evicted rec"},
+		"a second recorder in that room": {
+			[]*program{app("a", leak(0, 4, forever)), app("b", leak(10*minute, 4, forever)), database("till", steady(1))},
+			time.Hour, "Evicted a, Evicted b"},
 		"a higher priority": {
 			[]*program{app("rec", leak(0, 4, forever)).with(host.Standing{Priority: 1}), database("db", steady(1))}, 10 * minute, ""},
 		"an opt-out": {[]*program{app("rec", leak(0, 4, forever)).with(exempt), database("db", steady(1))}, 10 * minute, ""},
@@ -294,8 +305,8 @@ func TestWhoIsStoppedForDisk(t *testing.T) {
 			if c.want != "" && m.leastFree < 4 {
 				t.Errorf("free space fell to %.0f MiB", m.leastFree)
 			}
-			if len(m.reports) == 0 || len(m.reports) > 4 {
-				t.Errorf("reports = %v, want 1 to 4", m.reports)
+			if len(m.reports) == 0 || len(m.reports) > 4*max(len(m.evictions), 1) {
+				t.Errorf("reports = %v, want 1 to 4 for each offender", m.reports)
 			}
 		})
 	}
@@ -343,14 +354,29 @@ func TestThrashingAboveTheFloor(t *testing.T) {
 	}
 }
 
-func TestIdleNeighbourBecomesAVictimWhenItWrites(t *testing.T) {
-	db := app("db", steady(100))
-	m := newMachine(v1.SharedDisk, db, app("rec", leak(0, 4, 800)))
-	db.WroteAt = boot.Add(time.Second)
-	if m.run(2 * time.Hour); m.ends() != "" {
-		t.Fatalf("ends = %q beside a task that wrote only as it started", m.ends())
+func TestLeakIsStoppedAsSoonAsANeighbourWaits(t *testing.T) {
+	m := newMachine(v1.SharedMemory, app("till", steady(550)), app("sign", leak(0, 10, forever)))
+	m.workingSet, m.hidesThrashing = 45, true
+	if m.run(minute); m.ends() != "Evicted sign" || m.leastFree < 35 {
+		t.Errorf("ends = %q with %.0f MiB left, want the sign soon after 45", m.ends(), m.leastFree)
 	}
-	db.WroteAt = boot.Add(m.uptime)
+}
+
+// While files are counted slowly, the pace of a short burst predicts a full disk.
+func TestShortBurstIsNoFlood(t *testing.T) {
+	f := facts{thresholds: thresholdsOf(v1.SharedDisk, 1<<32), resource: v1.SharedDisk, free: 120 * mebibyte,
+		isRunningOut: true, isNearlyGone: true}
+	if f.takesLastRoom(user{lately: 16 * mebibyte}) {
+		t.Error("a database is stopped for one segment of its log")
+	}
+}
+
+func TestVictimArrivesOnAFullDisk(t *testing.T) {
+	m := newMachine(v1.SharedDisk, app("rec", leak(0, 4, 900)))
+	if m.run(2 * time.Hour); m.ends() != "" {
+		t.Fatalf("ends = %q without a victim", m.ends())
+	}
+	m.programs = append(m.programs, app("till", steady(0)))
 	if m.run(2 * Interval); m.ends() != "Evicted rec" {
 		t.Errorf("ends = %q, want rec", m.ends())
 	}
@@ -430,8 +456,8 @@ func TestFastLeakIsStoppedWithoutAlarm(t *testing.T) {
 	runUntil(minute)
 	sign.stopped, sign.use = false, leak(66*time.Second, 300, forever) // the task is old by now, but its child is new
 	runUntil(3 * minute)
-	if len(m.evictions) != 2 || m.leastFree < 32 {
-		t.Errorf("ends = %q with %.0f MiB left, want two near the floor", m.ends(), m.leastFree)
+	if len(m.evictions) != 2 || m.leastFree < 16 {
+		t.Errorf("ends = %q with %.0f MiB left, want two near half of the floor", m.ends(), m.leastFree)
 	}
 	if pause := m.tracker.Pause(false); pause != Interval {
 		t.Errorf("an idle node looks every %s, want %s", pause, Interval)
