@@ -36,6 +36,9 @@ func readSettings(c *cli.Context, cfg *node.Config) (err error) {
 	if c.IsSet("pull-parallel") {
 		cfg.OwnSettings.PullParallel = cfg.Registry.Parallel
 	}
+	if c.IsSet("eviction") {
+		cfg.OwnSettings.Eviction = v1.EvictionMode(c.String("eviction"))
+	}
 	if cfg.Registry.CA != "" { // the status shows the name of the file
 		cfg.OwnSettings.RegistryCAs = []string{cfg.Registry.CA}
 	}

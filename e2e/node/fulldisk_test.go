@@ -241,6 +241,7 @@ func TestFullForLong(t *testing.T) {
 }
 
 // TestEvictionOptOut starts a task on a node without eviction, and then lets a recorder that has opted out fill the disk.
+// Last, the cluster turns eviction off and on.
 func TestEvictionOptOut(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
@@ -249,8 +250,12 @@ func TestEvictionOptOut(t *testing.T) {
 	w.ready()
 	w.Apply(w.inside("plain", "daemon", ""))
 	pid := w.awaitTask("plain", "runs", ready).Status.PID
-	if score, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/oom_score_adj"); string(score) != "0\n" {
-		t.Errorf("oom_score_adj = %q, want 0 as under Docker", score)
+	score := func() string {
+		text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/oom_score_adj")
+		return strings.TrimSpace(string(text))
+	}
+	if score() != "0" {
+		t.Errorf("oom_score_adj = %q, want 0 as under Docker", score())
 	}
 	w.terminate()
 	w.startAgain()
@@ -266,10 +271,15 @@ func TestEvictionOptOut(t *testing.T) {
 	if now := w.awaitTask("rec", "runs", ready).Status.PID; now != pid {
 		t.Errorf("the recorder has process %d, want %d", now, pid)
 	}
+	w.Ctl("cluster", "set", "eviction=off")
+	w.Await("the recorder is left to the kernel", func() bool { return score() == "0" })
 	w.Ctl("patch", "service/rec", "-p", `{"spec": {"eviction": "Auto"}}`)
-	w.Await("the recorder is stopped", func() bool {
-		return strings.Contains(w.Ctl("events"), v1.ReasonEvicted)
-	})
+	w.AwaitIdle()
+	if score() != "0" {
+		t.Errorf("without eviction, the recorder has ended or has the score %q", score())
+	}
+	w.Ctl("cluster", "unset", "eviction")
+	w.Await("the recorder is stopped", func() bool { return strings.Contains(w.Ctl("events"), v1.ReasonEvicted) })
 }
 
 func TestRetryOfAJobIsATry(t *testing.T) {

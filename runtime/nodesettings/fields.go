@@ -30,6 +30,7 @@ const (
 	KeptLogsSize     v1.SettingName = "kept-logs-size"
 	IPv6Publish      v1.SettingName = "ipv6-publish"
 	IPv6Outbound     v1.SettingName = "ipv6-outbound"
+	Eviction         v1.SettingName = "eviction"
 
 	// All stands for every setting in a list of locked ones.
 	All v1.SettingName = "all"
@@ -60,6 +61,7 @@ func fieldsOf(s *v1.NodeSettings) []field {
 		optional(KeptLogsSize, "256Mi", &s.KeptLogsSize, meta.ParseBytes),
 		optional(IPv6Publish, "false", &s.IPv6Publish, parseBool),
 		optional(IPv6Outbound, "false", &s.IPv6Outbound, parseBool),
+		single(Eviction, string(v1.EvictionModeAuto), &s.Eviction, parseEviction),
 	}
 }
 
@@ -133,6 +135,14 @@ func parseBool(text string) (bool, error) {
 		return false, errors.New("write true or false")
 	}
 	return on, nil
+}
+
+func parseEviction(text string) (v1.EvictionMode, error) {
+	mode := v1.EvictionMode(text)
+	if mode != v1.EvictionModeAuto && mode != v1.EvictionModeOff {
+		return "", errors.New("write auto or off")
+	}
+	return mode, nil
 }
 
 func find(s *v1.NodeSettings, name v1.SettingName) (field, error) {

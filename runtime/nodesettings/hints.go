@@ -38,13 +38,22 @@ func HostPathHint(node, path string) string {
 	return "add --allow-host-path " + path + " to warren run there, or run " + Command + " node/" + node + " " + Argument(HostPath, path)
 }
 
+// FeatureOf returns the feature that a node needs to take a setting from the cluster, and to report it.
+func FeatureOf(name v1.SettingName) v1.Feature {
+	if name == Eviction {
+		return v1.FeatureEvictionSetting
+	}
+	return v1.FeatureNodeSettings
+}
+
 // Obstacle says why a node does not take a value from the cluster, or returns "".
 func Obstacle(n *v1.Node, v v1.NodeSetting) string {
 	replaces := func(own v1.NodeSetting) bool { return own.Source == Machine && Compete(own, v) }
+	isUnknown := v1.Lacks(n, FeatureOf(v.Name))
 	switch status := n.Status.Settings; {
-	case v1.Lacks(n, v1.FeatureNodeSettings) && v1.AwaitsConfirmation(n):
+	case isUnknown && v1.AwaitsConfirmation(n):
 		return "its upgrade is not confirmed"
-	case v1.Lacks(n, v1.FeatureNodeSettings):
+	case isUnknown:
 		return "it runs an earlier release"
 	case IsLocked(status.Locked, v.Name):
 		return "the machine has locked it"

@@ -203,7 +203,7 @@ func (a *Agent) Start(ctx context.Context) (err error) {
 		Log:      a.Log.WithName("containerd"), Registry: now.Registry, OnMeasurement: a.Metrics.Measured, ImageGC: a.ImageGC, OnEvent: a.hostEvent,
 		Decrypt: a.decrypt, HostPaths: a.HostPaths, FreeReserve: a.Disk.MakeRoom, Reserve: a.Disk.Reserve, Devices: a.Devices,
 		AllowedPaths: a.AllowedPaths, ServeAPI: a.ServeAPI,
-		KeptLogs: now.KeptLogs, OnShortage: node, PoolOff: a.PoolOff, EvictionOff: a.EvictionOff, RollbackImages: a.RollbackImages,
+		KeptLogs: now.KeptLogs, OnShortage: node, PoolOff: a.PoolOff, EvictionOff: a.isEvictionOff(), RollbackImages: a.RollbackImages,
 	})
 	if err != nil {
 		return fmt.Errorf("start containerd: %w", err)

@@ -45,6 +45,15 @@ func (a *Agent) currentOptions() Options {
 	return o
 }
 
+// isEvictionOff reports whether the machine or the cluster has turned eviction off.
+func (a *Agent) isEvictionOff() bool {
+	if a.EvictionOff || a.Settings == nil {
+		return a.EvictionOff
+	}
+	s, _ := a.Settings.Settings()
+	return s.Eviction == v1.EvictionModeOff
+}
+
 func (a *Agent) registryWith(s v1.NodeSettings) imageregistry.Config {
 	c := a.Registry
 	c.Authorities = s.RegistryCAs // the name of the machine's own file is among them, and is skipped as no PEM
@@ -89,6 +98,7 @@ func (a *Agent) applyOptions(ctx context.Context, o Options) {
 	a.Registry.Link.SetLimits(o.Registry.Rate, o.Registry.Window)
 	a.host.ConfigureRegistry(o.Registry)
 	a.host.SetKeptLogs(*o.KeptLogs)
+	a.host.SetEvictionOff(a.isEvictionOff())
 	a.network.SetIPv6Outbound(o.IPv6Outbound)
 	a.setIPv6Ports(ctx, o.IPv6Publish)
 }

@@ -20,13 +20,14 @@ func printSettings(p *ctl.Program, n *v1.Node, related []meta.Object) {
 		declared = nodesettings.Shown(nodesettings.Declared(cluster.Spec.NodeSettings, n))
 	}
 	nodes := resource.All[*v1.Node](resource.OfKind(v1.NodeKind, related))
-	// Otherwise a value that is missing need not be the default.
-	reports := v1.Supports(n, v1.FeatureNodeSettings) && v1.ManagerLacking(nodes, v1.FeatureNodeSettings) == nil
+	managersKnow := v1.ManagerLacking(nodes, v1.FeatureNodeSettings) == nil
 
 	status, t := n.Status.Settings, printer.Table{{"SETTING", "VALUE", "FROM"}}
 	for _, byDefault := range nodesettings.Defaults() {
 		name := byDefault.Name
 		inForce := settingsNamed(name, status.Values)
+		// Otherwise a value that is missing need not be the default.
+		reports := managersKnow && v1.Supports(n, nodesettings.FeatureOf(name))
 		if len(inForce) == 0 && reports {
 			inForce = append(inForce, byDefault)
 		}

@@ -59,7 +59,7 @@ func (s *Supervisor) carryOut(v shortage.Plan, all []tenant, level shortage.Leve
 		s.evictTask(find(e.Task), *e)
 		delete(v.Scores, e.Task) // it may have thousands of processes
 	}
-	if len(v.Scores) > 0 && !s.cfg.Off {
+	if len(v.Scores) > 0 && !s.IsOff() {
 		setScores(v.Scores, all, level.Size+gauge.SwapSize())
 	}
 }
@@ -131,7 +131,7 @@ func (s *Supervisor) endHolds(key sharedResource, hasRoom func(shortage.Eviction
 		if e == nil || key != (sharedResource{e.Resource, e.Path}) {
 			return
 		}
-		if hasRoom(e.Eviction) || t.Standing.Exempt || s.cfg.Off {
+		if hasRoom(e.Eviction) || t.Standing.Exempt || s.IsOff() {
 			e.isOver, changed = true, true
 		}
 	})

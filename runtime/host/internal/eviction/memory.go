@@ -22,6 +22,7 @@ type memoryWatch struct {
 	pinned  gauge.PinnedTotal
 	program gauge.Program
 	trimmed time.Time
+	wasOff  bool // at the last look
 }
 
 // trimInterval limits how often the node returns its own unused memory while the machine has little.
@@ -44,6 +45,7 @@ func (s *Supervisor) lookAtMemory(afterKill, alert bool) time.Duration {
 	if afterKill {
 		m.tracker.Recheck()
 	}
+	s.followSetting()
 	level, files := gauge.Memory(s.cfg.Groups), gauge.Files()
 	if m.tracker.IsFallingShort(level) {
 		m.program.Lock()
@@ -133,6 +135,25 @@ func (s *Supervisor) isStalled(t *tenant) bool {
 	s.updateTenancy(t, func(x *tenancy) { x.seenFaults = faults })
 	pids, _ := cgroups.PIDs(t.group)
 	return faults != t.seenFaults && slices.ContainsFunc(pids, s.memory.readers.IsStarved)
+}
+
+// followSetting brings the scores of running tasks in line after SetOff. The caller holds the lock of the memory watch.
+func (s *Supervisor) followSetting() {
+	m, isOff := &s.memory, s.IsOff()
+	if isOff == m.wasOff {
+		return
+	}
+	m.wasOff = isOff
+	if !isOff {
+		m.tracker.Recheck()
+		return
+	}
+	for _, t := range s.tenants() {
+		pids, _ := cgroups.PIDs(t.group)
+		for _, pid := range pids {
+			gauge.SetOOMScore(pid, 0)
+		}
+	}
 }
 
 // setScores tells the kernel whom to kill first, should memory go faster than the watch can follow.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/host/internal/layout"
 	"warren.io/warren/runtime/host/internal/tasklist"
+	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/idle"
 	"warren.io/warren/runtime/internal/machine/shortage"
 )
@@ -33,7 +35,7 @@ type Config struct {
 	Support cgroups.Support
 	Log     logr.Logger
 	Tasks   tasklist.Source
-	// Off leaves shortages to the kernel. They are still reported.
+	// Off leaves shortages to the kernel. They are still reported. SetOff changes it.
 	Off bool
 	// StopSettings returns the stop signal and the grace period of a container. It must not use the disk.
 	StopSettings func(container string) (syscall.Signal, time.Duration)
@@ -53,6 +55,7 @@ type Supervisor struct {
 	cfg     Config
 	memory  memoryWatch
 	storage pacer
+	off     atomic.Bool
 
 	mu         sync.Mutex // never held during a call of a function in Config
 	reports    map[sharedResource]v1.Shortage
@@ -88,7 +91,20 @@ func New(ctx context.Context, cfg Config) *Supervisor {
 	s.memory.alarm, s.memory.tracker.Resource = make(chan struct{}, 1), v1.SharedMemory
 	s.memory.program = gauge.OwnProgram()
 	s.storage = pacer{alarm: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	s.off.Store(cfg.Off)
+	s.memory.wasOff = cfg.Off
 	return s
+}
+
+// IsOff reports whether shortages are left to the kernel.
+func (s *Supervisor) IsOff() bool { return s.off.Load() }
+
+// SetOff replaces Config.Off, also for the tasks that run or are held back.
+func (s *Supervisor) SetOff(off bool) {
+	if s.off.Swap(off) != off {
+		chans.Notify(s.memory.alarm)
+		chans.Notify(s.storage.wake)
+	}
 }
 
 // Run runs the watches. At their end it does not wait for a disk that hangs.
@@ -119,7 +135,7 @@ func (s *Supervisor) tenants() (all []tenant) {
 		}
 		t := tenant{c: c, state: state, want: task.Want, tenancy: c.tenancy, group: s.cfg.Groups.Group(name)}
 		t.Task = shortage.Task{Name: name, Service: c.service, Standing: task.Standing, StartedAt: state.StartedAt}
-		t.Exempt = t.Exempt || s.cfg.Off
+		t.Exempt = t.Exempt || s.IsOff()
 		if e := c.openEviction(state); e != nil && e.Attempt < state.Attempt {
 			t.Last = &e.Eviction
 		}
@@ -267,7 +283,7 @@ func (s *Supervisor) watchKernelTables() {
 			})
 		})
 		level := gauge.Files()
-		if !s.cfg.Off && limit.lift(level.Size) {
+		if !s.IsOff() && limit.lift(level.Size) {
 			level = gauge.Files()
 		}
 		s.look(files, level, func(all []tenant, since time.Time, _ bool) shortage.Usage {
@@ -293,7 +309,7 @@ func (t *tenant) sum(of func(pid int) int64) (sum int64) {
 // DefaultPIDLimit returns the limit of a container that has none. A fork bomb is faster than any watch, and a node
 // that cannot start a thread dies. The limit lies beyond the level at which the watch acts.
 func (s *Supervisor) DefaultPIDLimit() int64 {
-	if s.cfg.Off {
+	if s.IsOff() {
 		return 0
 	}
 	level := gauge.Processes(s.cfg.Groups)
