@@ -95,6 +95,10 @@ func (h *holder) reconcile(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := checkNotWiFi(parent); err != nil { // release 0.2.4 has made the link, or the card has changed its mode
+		h.reportUnavailable(err, false)
+		return nil
+	}
 	return h.beginListening(ctx, link)
 }
 

@@ -29,10 +29,13 @@ func (c config) findParent() (netlink.Link, error) {
 	}
 	parent := linkNamed(links, c.parent)
 	if parent != nil && parent.Attrs().Group != linkGroup {
-		return parent, nil
+		return parent, checkNotWiFi(parent)
 	}
 	name, id := splitVLAN(c.parent)
 	if trunk := linkNamed(links, name); trunk != nil {
+		if err := checkNotWiFi(trunk); err != nil {
+			return nil, err
+		}
 		return ensureVLAN(c.parent, trunk, id)
 	}
 	return nil, fmt.Errorf("the node has no Ethernet link %s; it has %s", name, uplinkNames(links))
@@ -56,14 +59,14 @@ func linkNamed(links []netlink.Link, name string) netlink.Link {
 func uplinkNames(links []netlink.Link) string {
 	var names []string
 	for _, l := range links {
-		if name := l.Attrs().Name; netif.IsUplink(name) {
+		if name := l.Attrs().Name; netif.IsUplink(name) && !isWiFiClient(l) {
 			names = append(names, name)
 		}
 	}
 	return cmp.Or(strings.Join(names, ", "), "none")
 }
 
-// linkOnSubnet does not choose among several links: they may lead to different networks, or one may be wireless.
+// linkOnSubnet does not choose among several wired links, since they may lead to different networks.
 func (c config) linkOnSubnet(links []netlink.Link) (netlink.Link, error) {
 	addresses, err := machineAddresses()
 	if err != nil {
@@ -75,11 +78,15 @@ func (c config) linkOnSubnet(links []netlink.Link) (netlink.Link, error) {
 			return a.LinkIndex == l.Attrs().Index && subnet.Contains(netif.Prefix(a.IPNet).Addr())
 		})
 	})
-	switch len(found) {
+	wired := slices.DeleteFunc(slices.Clone(found), isWiFiClient)
+	if len(wired) == 0 && len(found) > 0 {
+		return found[0], checkNotWiFi(found[0])
+	}
+	switch len(wired) {
 	case 0:
 		return nil, fmt.Errorf("the node has no address in %s; set parent to one of: %s", subnet, uplinkNames(links))
 	case 1:
-		return found[0], nil
+		return wired[0], nil
 	}
 	return nil, fmt.Errorf("the node has several links to %s; set parent to one of: %s", subnet, uplinkNames(found))
 }
