@@ -153,7 +153,7 @@ func KeyLess(a, b Key) bool {
 	return a.Name < b.Name
 }
 
-// Claim is something that only one object can have. Objects of different kinds with the same name count as one.
+// Claim is something that only one object can have. A Service and its VIP count as one.
 type Claim struct {
 	At     string // the field that makes the claim: spec.ports[0].hostPort
 	What   string // for people: TCP port 80 of the nodes

@@ -61,6 +61,7 @@ var featureSince = map[Feature]string{
 	FeatureSourceNAT:       "0.2.4",
 
 	FeatureOverrides:        "0.2.5",
+	FeatureExclusiveLAN:     "0.2.5",
 	FeatureFilesSavedAtStop: "0.2.5",
 	FeatureEvictionSetting:  "0.2.5",
 }

@@ -64,6 +64,7 @@ const (
 	FeatureUndoSteps       Feature = "UndoSteps"       // the steps and origins in the status of a set, and spec.tried of a task
 
 	FeatureOverrides        Feature = "Overrides"        // sources leave overridden objects alone
+	FeatureExclusiveLAN     Feature = "ExclusiveLAN"     // exclusive in lan, and spec.lan of a VIP
 	FeatureFilesSavedAtStop Feature = "FilesSavedAtStop" // the leader records status.changedFiles of a deleted task
 	FeatureEvictionSetting  Feature = "EvictionSetting"  // eviction is among the settings from the cluster
 )

@@ -3,6 +3,7 @@ package v1
 import (
 	"net"
 	"net/netip"
+	"strings"
 
 	"warren.io/warren/apis/meta"
 )
@@ -17,6 +18,9 @@ type LANInterface struct {
 	Gateway string `json:"gateway,omitempty"`
 	// MAC is the hardware address, such as 02:42:c0:a8:01:32. Default: derived from the address.
 	MAC string `json:"mac,omitempty"`
+	// Exclusive leaves the task no way out but its LANs: it cannot connect to nodes or through them, and publishes no
+	// ports. It still resolves names, and reaches the services of its networks. Since 0.2.5.
+	Exclusive bool `json:"exclusive,omitempty"`
 }
 
 // HardwareAddr returns the MAC of the link, or nil if the interface is invalid. The default is that of Docker before
@@ -80,6 +84,9 @@ func (s *ServiceSpec) checkLAN(p *meta.Problems, at string) {
 	seen := map[netip.Addr]bool{}
 	for i := range s.LAN {
 		s.LAN[i].validate(p, at+index(i))
+		if s.LAN[i].Exclusive && len(s.Published()) > 0 {
+			p.Add(at+index(i)+".exclusive", "keeps the task from answering at published ports; leave one of them out")
+		}
 		if address, err := netip.ParsePrefix(s.LAN[i].Address); err == nil {
 			if seen[address.Addr()] {
 				p.Add(at+index(i)+".address", "%s is listed twice", address.Addr())
@@ -87,4 +94,14 @@ func (s *ServiceSpec) checkLAN(p *meta.Problems, at string) {
 			seen[address.Addr()] = true
 		}
 	}
+}
+
+// lanClaims keeps FloatingAddresses from the LAN addresses of a service. Services share the claim, since the scheduler
+// lets them take turns, as after a rename.
+func (s *ServiceSpec) lanClaims() (all []meta.Claim) {
+	for i, l := range s.LAN {
+		address, _, _ := strings.Cut(l.Address, "/")
+		all = append(all, meta.Claim{At: "spec.lan" + index(i) + ".address", What: "address " + address, Shared: true})
+	}
+	return all
 }

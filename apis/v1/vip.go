@@ -51,6 +51,8 @@ type VIPSpec struct {
 	// DefaultPort was the only TCP port of the service before it got others. Rules of Ingresses that name no port keep it.
 	// Since 0.2.4.
 	DefaultPort int `json:"defaultPort,omitempty"`
+	// LAN has the addresses of the service on local networks. Since 0.2.5.
+	LAN []LANInterface `json:"lan,omitempty"`
 	// Turn grows with every change of any VIP: a node that has applied one change has applied all earlier ones.
 	Turn int64 `json:"turn,omitempty"`
 }
@@ -232,10 +234,10 @@ func validatePorts(all *meta.Problems, at string, ports []ServicePort) {
 	}
 }
 
-// serviceClaims returns the ports that a service claims on all nodes. Several services may publish the same port in mode Host; the
-// scheduler puts their tasks on different nodes.
+// serviceClaims returns the LAN addresses of a service, and the ports that it claims on all nodes. Several services may
+// publish the same port in mode Host; the scheduler puts their tasks on different nodes.
 func serviceClaims(o meta.Object) []meta.Claim {
-	var out []meta.Claim
+	out := o.(*Service).Spec.lanClaims()
 	for i, p := range o.(*Service).Spec.Ports {
 		if p.Publish != "" {
 			out = append(out, meta.Claim{At: fmt.Sprintf("spec.ports[%d].hostPort", i), What: fmt.Sprintf("%s port %d of the nodes", p.Protocol, p.HostPort),

@@ -109,6 +109,9 @@ func (c Controller) Reconcile(_ context.Context, tx *control.Tx, name string) (c
 	want := decide(svc, tasks)
 	want.Turn, want.NodePorts = had.Turn, openPorts(tx, svc, had.NodePorts)
 	want.DefaultPort = defaultPort(tx, &had, &want)
+	if len(svc.Spec.LAN) > 0 && v1.ManagerLacking(control.List[v1.Node](tx), v1.FeatureExclusiveLAN) == nil {
+		want.LAN = slices.Clone(svc.Spec.LAN)
+	}
 	if err := assignAddress(tx, svc, &had, &want); err != nil {
 		return control.Result{}, err
 	}

@@ -139,7 +139,9 @@ ports: [{port: 80, targetPort: 8080}]`, func(s *fieldCheck) {
 		contains(s.T, "resolv.conf", s.file("/etc/resolv.conf"), "nameserver 10.0.1.1\n")
 	}},
 	"lan": {"lan", `
-lan: [{address: 203.0.113.50/24, parent: eth0, gateway: 203.0.113.1, mac: "02:00:00:00:00:50"}]`, func(s *fieldCheck) {
+lan: [{address: 203.0.113.50/24, parent: eth0, gateway: 203.0.113.1, mac: "02:00:00:00:00:50",
+  exclusive: true}]`, func(s *fieldCheck) {
+		s.equal("default route through the node", fmt.Sprint(strings.Contains(s.proc("net/route"), "eth0\t00000000")), "false")
 		s.equal("MAC", s.file("/sys/class/net/eth1/address"), "02:00:00:00:00:50\n")
 		contains(s.T, "addresses", s.proc("net/fib_trie"), "203.0.113.50")
 		contains(s.T, "default route", s.proc("net/route"), "eth1\t00000000\t017100CB")

@@ -4,4 +4,5 @@ kind: Service
 metadata: {name: printer}
 spec:
   image: warren.io/hello:1
-  lan: [{address: 192.0.2.50/24, parent: eth0, gateway: 192.0.2.1, mac: "02:42:c0:00:02:32"}] # only address is required
+  lan: # only address is required
+    - {address: 192.0.2.50/24, parent: eth0, gateway: 192.0.2.1, mac: "02:42:c0:00:02:32", exclusive: true}

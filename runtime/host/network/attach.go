@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -16,6 +17,7 @@ import (
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/netif"
+	"warren.io/warren/runtime/host/network/internal/lan"
 	"warren.io/warren/runtime/host/network/netns"
 )
 
@@ -33,7 +35,11 @@ func (n *Network) Attach(_ context.Context, id string, want netip.Addr) (host.At
 type attachOptions struct {
 	address        netip.Addr // used if it is valid and free
 	internal, wide bool
+	exclusive      bool // its LANs are its only way out
 }
+
+// isConfined reports whether the node routes nothing out of the cluster for the task.
+func (o attachOptions) isConfined() bool { return o.internal || o.exclusive }
 
 func (n *Network) attachAs(id string, want attachOptions) (host.Attachment, error) {
 	if err := checkID(id); err != nil {
@@ -48,6 +54,7 @@ func (n *Network) attachAs(id string, want attachOptions) (host.Attachment, erro
 		}
 		return host.Attachment{}, fmt.Errorf("attach %s: network is not configured: %w", id, err)
 	}
+	want.exclusive = n.lan.IsExclusive(n.netnsPath(id))
 	address, err := n.attach(id, want, *c)
 	if err != nil {
 		return host.Attachment{}, fmt.Errorf("attach %s: %w", id, err)
@@ -95,14 +102,19 @@ func (n *Network) attach(id string, want attachOptions, c host.NetworkConfig) (n
 	if err := n.ensureOuter(id, outer, bridge, linkMTU); err != nil {
 		return netip.Prefix{}, err
 	}
-	if err := n.confine(outer, address.Addr(), want.internal, c); err != nil {
+	if want.exclusive || isInternal(outer) { // a task on trial may have been exclusive in its last attempt
+		if err := lan.BlockNodes(n.netnsPath(id), c, want.exclusive); err != nil {
+			return netip.Prefix{}, err
+		}
+	}
+	if err := n.confine(outer, address.Addr(), want, c); err != nil {
 		return netip.Prefix{}, err
 	}
-	if err := ensureInner(inside, inner, address, want.internal, c); err != nil {
+	if err := ensureInner(inside, inner, address, want, c); err != nil {
 		return netip.Prefix{}, err
 	}
 	if n.hasIPv6.Load() {
-		if err := setTaskIPv6(inside, inner, address.Addr(), !want.internal); err != nil {
+		if err := setTaskIPv6(inside, inner, address.Addr(), !want.isConfined()); err != nil {
 			n.config.Log.Error(err, "task starts without IPv6", "id", id)
 		}
 	}
@@ -112,6 +124,7 @@ func (n *Network) attach(id string, want attachOptions, c host.NetworkConfig) (n
 	if err := netns.Do(n.netnsPath(id), shareTimestamps); err != nil {
 		return netip.Prefix{}, err
 	}
+	n.attached.set(id, want)
 	return netip.PrefixFrom(address.Addr(), c.Subnet.Bits()), awaitCarrier(n.links, n.linkName(id), Bridge)
 }
 
@@ -226,7 +239,7 @@ func (n *Network) ensureOuter(id string, outer, bridge netlink.Link, mtu int) er
 }
 
 // ensureInner brings up lo and eth0, with its address and routes.
-func ensureInner(h *netlink.Handle, inner netlink.Link, address netip.Prefix, internal bool, c host.NetworkConfig) error {
+func ensureInner(h *netlink.Handle, inner netlink.Link, address netip.Prefix, want attachOptions, c host.NetworkConfig) error {
 	lo, err := h.LinkByName("lo")
 	if err != nil {
 		return fmt.Errorf("find lo in the namespace: %w", err)
@@ -250,7 +263,10 @@ func ensureInner(h *netlink.Handle, inner netlink.Link, address netip.Prefix, in
 	if err := ensureWideRoutes(h, inner, address, c); err != nil {
 		return err
 	}
-	if internal {
+	switch {
+	case want.internal:
+		return errors.Join(ensureClusterRoutes(h, inner, c), ensureMulticastRoutes(h, inner))
+	case want.exclusive: // multicast goes to the LAN
 		return ensureClusterRoutes(h, inner, c)
 	}
 	return ensureDefaultRoute(h, inner, gateway(c.Subnet))

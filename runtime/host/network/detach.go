@@ -27,6 +27,7 @@ func (n *Network) Detach(_ context.Context, id string) error {
 		return fmt.Errorf("detach %s: %w", id, err)
 	}
 	n.addresses.release(id)
+	n.attached.remove(id)
 	return nil
 }
 

@@ -30,15 +30,15 @@ func clusterNetworks(c host.NetworkConfig) (all []netip.Prefix) {
 }
 
 // confine sets whether the node lets a task's packets and queries out of the cluster.
-func (n *Network) confine(outer netlink.Link, address netip.Addr, internal bool, c host.NetworkConfig) error {
+func (n *Network) confine(outer netlink.Link, address netip.Addr, want attachOptions, c host.NetworkConfig) error {
 	group := 0
-	if internal {
+	if want.isConfined() {
 		group = isolation.InternalGroup
 		if err := isolation.ConfineInternal(clusterNetworks(c)...); err != nil {
 			return err
 		}
 	}
-	if internal != isInternal(outer) {
+	if want.isConfined() != isInternal(outer) {
 		if err := n.links.LinkSetGroup(outer, group); err != nil {
 			return fmt.Errorf("set group of link %s: %w", outer.Attrs().Name, err)
 		}
@@ -46,7 +46,7 @@ func (n *Network) confine(outer netlink.Link, address netip.Addr, internal bool,
 	if n.config.ConfineDNS == nil {
 		return nil
 	}
-	return n.config.ConfineDNS(address, internal)
+	return n.config.ConfineDNS(address, want.internal)
 }
 
 func isInternal(l netlink.Link) bool { return l.Attrs().Group == isolation.InternalGroup }
@@ -72,5 +72,5 @@ func ensureClusterRoutes(h *netlink.Handle, inner netlink.Link, c host.NetworkCo
 		Dst: netif.IPNet(netip.PrefixFrom(netip.IPv4Unspecified(), 0))})); err != nil {
 		return fmt.Errorf("remove default route: %w", err)
 	}
-	return ensureMulticastRoutes(h, inner)
+	return nil
 }

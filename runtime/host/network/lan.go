@@ -1,9 +1,12 @@
 package network
 
 import (
+	"sync"
+
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/network/internal/lan"
+	"warren.io/warren/runtime/internal/nilmap"
 )
 
 var _ host.LAN = (*Network)(nil)
@@ -18,6 +21,12 @@ func (n *Network) AttachLAN(id string, want []v1.LANInterface, changed func()) e
 	address, err := n.addressOf(id, c.Subnet)
 	if err != nil {
 		return err
+	}
+	if options := n.attached.get(id); options.exclusive != lan.IsExclusive(want) {
+		options.exclusive = !options.exclusive
+		if _, err := n.attach(id, options, c); err != nil {
+			return err
+		}
 	}
 	cluster := lan.Cluster{Link: taskLink, Address: address, Gateway: gateway(c.Subnet), Networks: clusterNetworks(c)}
 	return n.lan.Set(n.netnsPath(id), cluster, want, changed)
@@ -37,3 +46,27 @@ func (n *Network) DetachLAN(id string) error {
 
 // LANState implements host.LAN.
 func (n *Network) LANState(id string) host.LANState { return n.lan.State(n.netnsPath(id)) }
+
+// attachments remembers how each task was last attached, so that AttachLAN can repeat that with one option changed.
+type attachments struct {
+	mu   sync.Mutex
+	byID map[string]attachOptions
+}
+
+func (a *attachments) get(id string) attachOptions {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.byID[id]
+}
+
+func (a *attachments) set(id string, options attachOptions) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	nilmap.Set(&a.byID, id, options)
+}
+
+func (a *attachments) remove(id string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.byID, id)
+}

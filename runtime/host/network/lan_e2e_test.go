@@ -226,3 +226,68 @@ func TestLANOnVLAN(t *testing.T) {
 		}
 	})
 }
+
+// TestLANRefusesWiFi imitates the sysfs entry of a card, since few kernels can simulate one.
+func TestLANRefusesWiFi(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		w := newTown(t, 1)
+		w.attachLAN("web-1", onUplink)
+		w.awaitLAN("web-1", false, "")
+		w.shell("", "mount -t tmpfs none /sys/class/net", "mkdir -p /sys/class/net/uplink/phy80211")
+		w.n.lan.Close()
+		w.must(w.n.AdoptLAN("web-1", []v1.LANInterface{onUplink}, func() {}))
+		w.awaitLAN("web-1", false, "uplink is Wi-Fi")
+
+		for _, parent := range []string{"uplink", "uplink.10", ""} {
+			w.attachLAN("web-1", v1.LANInterface{Address: onUplink.Address, Parent: parent})
+			w.awaitLAN("web-1", true, "uplink is Wi-Fi")
+		}
+		w.shell("", "ip link add cable type veth peer name switch", "ip address add 192.0.2.3/24 dev cable",
+			"ip link set switch up", "ip link set cable up")
+		w.awaitLAN("web-1", false, "")
+	})
+}
+
+func TestLANExclusive(t *testing.T) {
+	isolated(t, func(t *testing.T) {
+		w := newTown(t, 2)
+		task, own := w.tasks[0].NetNS, w.tasks[0].Address.Addr().String()
+		w.set(w.service(publishAt8000, 2))
+		w.shell("", "ip link add usb0 up type veth peer name plc", "ip link set plc up",
+			"ip address add 10.0.0.7/32 dev lo", "ip address add 10.0.7.1/32 dev lo") // as another node has them
+		serve(t, "", ":81")
+		serve(t, "", ":53")
+		serve(t, w.outside, ":81")
+		nodes := []string{"10.0.1.1:81", "10.0.0.7:81", "10.0.7.1:81"}
+		attempt := func(exclusive bool) {
+			mustAttach(t, w.n, "web-1")
+			w.attachLAN("web-1",
+				v1.LANInterface{Address: "198.51.100.50/24", Parent: "usb0", Gateway: "198.51.100.1", Exclusive: exclusive})
+			w.awaitLAN("web-1", false, "")
+			for _, to := range []string{"203.0.113.1", discoveryGroup} {
+				if route := w.shell(task, "ip route get "+to); !strings.Contains(route, "dev eth1") {
+					t.Errorf("the route does not lead to the LAN: %s", route)
+				}
+			}
+		}
+		attempt(true)
+		attempt(false) // as when a trial ends
+		for _, address := range nodes {
+			ask(t, task, address)
+		}
+		attempt(true)
+		attempt(true)
+		ask(t, task, "10.0.1.1:53")
+		w.wantTask("", "tcp4", own+":80", 1, "10.0.1.1")
+		w.wantTask(task, "tcp4", w.tasks[1].Address.Addr().String()+":80", 2, own)
+
+		w.shell("", "ip link del usb0")
+		if route := w.shell(task, "ip route show default"); route != "" {
+			t.Errorf("without its LAN the task has the route %s", route)
+		}
+		w.shell(task, "ip route add default via 10.0.1.1")
+		for _, address := range append(nodes, "10.0.1.1:8000", "192.0.2.1:81", "192.0.2.2:81") {
+			w.wantSilence(task, address)
+		}
+	})
+}

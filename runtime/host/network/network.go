@@ -63,6 +63,7 @@ type Network struct {
 	firstTry    sync.Once
 	dns         taskDNS
 	lan         lan.Links
+	attached    attachments
 	hasIPv6     atomic.Bool  // tasks get an IPv6 address
 	ipv6Enabled chans.Signal // by SetIPv6Outbound
 	sendMTU     atomic.Int32 // of the routes of tasks

@@ -29,7 +29,7 @@ func downgrade(objects []meta.Object) (map[meta.Key][]byte, error) {
 			reconciler.Downgrade(o)
 			o.Status.StopRequest, o.Status.UpdateLock, o.Status.ChangedFiles = v1.StopRequest{}, "", false
 		case *v1.VIP:
-			o.Spec.SourceNAT, o.Spec.DefaultPort = nil, 0
+			o.Spec.SourceNAT, o.Spec.DefaultPort, o.Spec.LAN = nil, 0, nil
 		case *v1.Volume:
 			o.Status.Standby.Writer.Delegation = 0
 		case *v1.Trial:

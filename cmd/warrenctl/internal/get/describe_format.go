@@ -124,7 +124,9 @@ func optionLines(t *v1.TaskTemplate) [][2]string {
 		{"init containers", ctl.CommaList(t.InitContainers, container)}, {"sidecars", ctl.CommaList(t.Sidecars, container)},
 		{"terminal", ctl.When(t.TTY, "yes")}, {"groups", ctl.CommaList(t.SupplementalGroups, func(g v1.Group) string { return string(g) })},
 		{"network", namespace(t.HostNetwork, t.NetworkOf) + ctl.When(t.Internal, "internal")},
-		{"lan", ctl.CommaList(t.LAN, func(l v1.LANInterface) string { return l.Address + ctl.When(l.Parent != "", " on "+l.Parent) })},
+		{"lan", ctl.CommaList(t.LAN, func(l v1.LANInterface) string {
+			return l.Address + ctl.When(l.Parent != "", " on "+l.Parent) + ctl.When(l.Exclusive, " (exclusive)")
+		})},
 		{"ipc namespace", namespace(t.HostIPC, t.IPCOf)}, {"pid namespace", namespace(t.HostPID, t.PIDOf)},
 		{"cpuset", t.Resources.CPUSet},
 		{"cpu shares", ctl.When(t.Resources.CPUShares != 0, strconv.FormatInt(t.Resources.CPUShares, 10))},

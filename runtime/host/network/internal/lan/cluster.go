@@ -141,7 +141,7 @@ func (c Cluster) protect(namespace string) error {
 	return nil
 }
 
-func isProtected(namespace string) bool {
+func hasTable(namespace string, table *nftables.Table) bool {
 	err := netns.Do(namespace, func() error {
 		_, err := (&nftables.Conn{}).ListTableOfFamily(table.Name, table.Family)
 		return err

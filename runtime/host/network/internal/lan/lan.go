@@ -103,7 +103,7 @@ func (l *Links) Set(namespace string, cluster Cluster, want []v1.LANInterface, c
 
 // Adopt continues to maintain the links of a namespace for which an earlier process has called Set.
 func (l *Links) Adopt(namespace string, want []v1.LANInterface, changed func()) error {
-	if l.task(namespace) != nil || !isProtected(namespace) {
+	if l.task(namespace) != nil || !hasTable(namespace, table) {
 		return nil
 	}
 	all, err := parse(want)
