@@ -39,10 +39,14 @@ func (p Plan) Batch() (first Plan, more bool) {
 // orderByClaims moves each step behind those whose objects have what it claims. Steps that swap claims have to be in one commit: splits[i]
 // reports whether a step before i needs one from i on.
 func orderByClaims(steps []Step) (ordered []Step, splits []bool) {
-	holders := map[string][]int{}
+	type holder struct {
+		step  int
+		claim meta.Claim
+	}
+	holders := map[string][]holder{}
 	for i, s := range steps {
-		for _, c := range exclusiveClaims(s.From) {
-			holders[c.What] = append(holders[c.What], i)
+		for _, c := range allClaims(s.From) {
+			holders[c.What] = append(holders[c.What], holder{i, c})
 		}
 	}
 	const unseen, open, placed = 0, 1, 2
@@ -51,9 +55,12 @@ func orderByClaims(steps []Step) (ordered []Step, splits []bool) {
 	place = func(i int) {
 		state[i] = open
 		var later []int
-		for _, c := range exclusiveClaims(steps[i].To) {
-			for _, j := range holders[c.What] {
-				if state[j] == unseen {
+		for _, c := range allClaims(steps[i].To) {
+			for _, h := range holders[c.What] {
+				if !c.Conflicts(h.claim) {
+					continue
+				}
+				if j := h.step; state[j] == unseen {
 					place(j)
 				} else if state[j] == open && j != i {
 					later = append(later, j)
@@ -74,7 +81,7 @@ func orderByClaims(steps []Step) (ordered []Step, splits []bool) {
 	return ordered, splits
 }
 
-func exclusiveClaims(o meta.Object) []meta.Claim {
+func allClaims(o meta.Object) []meta.Claim {
 	if o == nil {
 		return nil
 	}
@@ -82,7 +89,7 @@ func exclusiveClaims(o meta.Object) []meta.Claim {
 	if !ok || kind.Claims == nil {
 		return nil
 	}
-	return slices.DeleteFunc(kind.Claims(o), func(c meta.Claim) bool { return c.Shared })
+	return kind.Claims(o)
 }
 
 func (s Step) rank() int {

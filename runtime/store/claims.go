@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"warren.io/warren/apis/meta"
+	v1 "warren.io/warren/apis/v1"
 )
 
 // claims has the claims of all objects. Each check reads only what has changed since the last one.
@@ -85,7 +86,7 @@ func (c *claims) conflicts(key meta.Key, fresh []meta.Claim) error {
 	for _, x := range fresh {
 		var holder meta.Key
 		for other, has := range c.holders[x.What] {
-			if other.Name != key.Name && x.Conflicts(has) && (holder == meta.Key{} || meta.KeyLess(other, holder)) {
+			if claimant(other) != claimant(key) && x.Conflicts(has) && (holder == meta.Key{} || meta.KeyLess(other, holder)) {
 				holder = other
 			}
 		}
@@ -98,6 +99,14 @@ func (c *claims) conflicts(key meta.Key, fresh []meta.Claim) error {
 		return invalid
 	}
 	return nil
+}
+
+// claimant returns the object on whose behalf another one claims: a VIP holds the ports that were chosen for its service.
+func claimant(key meta.Key) meta.Key {
+	if key.Kind == v1.VIPKind.Name {
+		key.Kind = v1.ServiceKind.Name
+	}
+	return key
 }
 
 // maxCatchUp is how many commits are read one by one. A list is faster for more.

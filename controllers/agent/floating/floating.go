@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"warren.io/warren/apis/meta"
@@ -34,7 +35,7 @@ func (Controller) Contract() control.Contract {
 	return control.Contract{
 		Name: Name, Runs: control.OnEveryNode,
 		Reads: []control.Input{{Kind: "FloatingAddress"}, {Kind: "Cluster"},
-			{Kind: "Node", Dependents: ifUsed}, {Kind: "Task", Dependents: ifUsed}},
+			{Kind: "Node", Dependents: ifUsed}, {Kind: "Task", Dependents: ifUsed}, {Kind: "VIP", Dependents: ifUsed}},
 		Writes: []string{"Node.status.floatingAddresses"},
 	}
 }
@@ -76,6 +77,8 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 		r := v1.NodeFloatingAddress{Name: a.Metadata.Name, UID: a.Metadata.UID, Generation: a.Metadata.Generation, Problem: problem}
 		if owner := v1.NodeWithAddress(nodes, address); owner != "" { // it would be taken whenever that node is off
 			r.State, r.Problem = v1.FloatingUnable, a.Spec.Address+" belongs to node "+owner
+		} else if service := c.serviceWithAddress(tx, a); service != "" {
+			r.State, r.Problem = v1.FloatingUnable, a.Spec.Address+" is the LAN address of service "+service
 		} else {
 			want = append(want, host.FloatingAddress{Address: address, LastResort: problem != ""})
 		}
@@ -93,6 +96,24 @@ func (c Controller) Reconcile(ctx context.Context, tx *control.Tx, _ string) (co
 	}
 	control.Modify(tx, n, func(n *v1.Node) { n.Status.FloatingAddresses = reports })
 	return control.Result{}, nil
+}
+
+// serviceWithAddress returns the service to which a floating address has to give way, or "". The API refuses such a
+// pair, but a rollback, two writers at once or release 0.2.4 can have stored one, and a task outlives its spec.
+func (c Controller) serviceWithAddress(tx *control.Tx, a *v1.FloatingAddress) string {
+	isSame := func(l v1.LANInterface) bool { return strings.HasPrefix(l.Address, a.Spec.Address+"/") }
+	for _, v := range control.List[v1.VIP](tx) { // the address would be taken whenever the task is replaced
+		cameFirst := v.Metadata.UID < a.Metadata.UID
+		if cameFirst && slices.ContainsFunc(v.Spec.LAN, isSame) {
+			return v.Metadata.Name
+		}
+	}
+	for _, t := range control.Where[v1.Task](tx, v1.ByNode, c.Node) { // a node's ARP probes do not reach its own tasks
+		if !t.Status.StartedAt.IsZero() && slices.ContainsFunc(t.Spec.LAN, isSame) {
+			return t.Spec.Service
+		}
+	}
+	return ""
 }
 
 func addState(r *v1.NodeFloatingAddress, s host.FloatingState) {

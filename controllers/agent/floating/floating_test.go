@@ -18,6 +18,7 @@ type world struct {
 	node, other *v1.Node
 	address     *v1.FloatingAddress
 	task        *v1.Task
+	vip         *v1.VIP
 	state       host.State
 	err         error
 	set         string
@@ -35,6 +36,8 @@ func (w *world) SetFloating(want []host.FloatingAddress) (states []host.Floating
 
 func TestReconcile(t *testing.T) {
 	const healthy, lastResort, noTask = "[{192.0.2.50 false}]", "[{192.0.2.50 true}]", "Holding it has no ready task of service web"
+	const ofService = "Unable 192.0.2.50 is the LAN address of service web"
+	lan := []v1.LANInterface{{Address: "192.0.2.50/24"}}
 	for name, c := range map[string]struct {
 		change      func(*world)
 		set, report string
@@ -53,6 +56,11 @@ func TestReconcile(t *testing.T) {
 		"old manager":   {func(w *world) { w.other.Status.Role, w.other.Status.Version = v1.RoleManager, "0.2" }, healthy, ""},
 		"own address":   {func(w *world) { w.other.Status.Endpoints = []string{"192.0.2.50:7072"} }, "[]", "Unable 192.0.2.50 belongs to node b"},
 
+		"earlier service":   {func(w *world) { w.vip.Spec.LAN, w.vip.Metadata.UID = lan, 4 }, "[]", ofService},
+		"later service":     {func(w *world) { w.vip.Spec.LAN, w.vip.Metadata.UID = lan, 6 }, healthy, "Holding "},
+		"task has it":       {func(w *world) { w.task.Spec.LAN, w.task.Status.StartedAt = lan, time.Unix(1, 0) }, "[]", ofService},
+		"task waits for it": {func(w *world) { w.task.Spec.LAN = lan }, healthy, "Holding "},
+
 		"blocked": {func(w *world) { w.node.Status.Blocked = []v1.Blockage{{Traffic: v1.TrafficIngress}} },
 			lastResort, "Holding its firewall drops connections to its tasks or its ingress"},
 	} {
@@ -60,10 +68,11 @@ func TestReconcile(t *testing.T) {
 			task: meta.New[v1.Task]("web-1"), state: host.State{Name: "web-1", Phase: host.Running}}
 		w.address.Spec = v1.FloatingAddressSpec{Address: "192.0.2.50", Service: "web"}
 		w.task.Spec.Service, w.task.Status.Ready = "web", true
+		w.vip, w.task.Spec.Node, w.address.Metadata.UID = meta.New[v1.VIP]("web"), "a", 5
 		c.change(w)
 		k := Controller{Node: "a", Host: w, Tasks: w}
 		contract := k.Contract()
-		tx := control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{w.node, w.other, w.address, w.task}, 1), &contract, time.Unix(1e9, 0))
+		tx := control.NewTx(control.NewSnapshot(v1.Kinds, []meta.Object{w.node, w.other, w.address, w.task, w.vip}, 1), &contract, time.Unix(1e9, 0))
 		if _, err := k.Reconcile(t.Context(), tx, ""); err != nil {
 			t.Fatal(err)
 		}
