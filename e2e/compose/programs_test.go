@@ -17,7 +17,8 @@ import (
 )
 
 func TestProgramsWithData(t *testing.T) {
-	runPrograms(t, programs{"rabbitmq": rabbitMQ, "cups": cups, "till": till, "mosquitto": mosquitto})
+	runPrograms(t, programs{"rabbitmq": rabbitMQ, "cups": cups, "till": till, "mosquitto": mosquitto,
+		"certbot": certbot})
 }
 
 func TestFieldPrograms(t *testing.T) {
@@ -26,7 +27,7 @@ func TestFieldPrograms(t *testing.T) {
 }
 
 func TestNetworkPrograms(t *testing.T) {
-	runPrograms(t, programs{"sentinel": sentinel, "dnsmasq": dnsmasq, "vpn": vpn, "lan": lan})
+	runPrograms(t, programs{"sentinel": sentinel, "dnsmasq": dnsmasq, "vpn": vpn, "lan": lan, "plant": plant})
 }
 
 // programs has what to do with projects of testdata/programs, by their names.
@@ -156,6 +157,16 @@ func mosquitto(s *site) {
 	s.expect("sensor", "mosquitto_sub -h $MACHINE -t door -C 1 -W 5", "open")
 }
 
+func certbot(s *site) {
+	const read = "cat /etc/nginx/certs/live/cert.pem"
+	s.deploy()
+	s.expect("nginx", read, "first")
+	s.expect("certbot", "cd /etc/letsencrypt && echo renewed >2.pem && ln -sf ../2.pem live/cert.pem && echo done", "done")
+	s.expect("nginx", read, "renewed")
+	s.deploy()
+	s.expect("nginx", read, "renewed")
+}
+
 func modbus(s *site) {
 	plc := s.startPLC()
 	s.beforeAndAfterUpdate(func() {
@@ -245,4 +256,23 @@ func lan(s *site) {
 		}
 		s.expect("names", "redis-cli -h db ping", "PONG")
 	})
+}
+
+func plant(s *site) {
+	const tries = `tries() { for to; do socat -u /dev/null TCP:$to,connect-timeout=1 2>/dev/null && echo open || echo closed; done; }; tries `
+	s.must("sh", "-c", "ip link add plant up type veth peer name switch && ip link set switch up")
+	s.must("sysctl", "net.ipv4.conf.switch.arp_ignore=8") // it stands for a switch, not for a card of the machine
+	s.deploy()
+	s.expect("historian", tries+"camera:80 panel:80 $OUTSIDE:80 node:8087", "open open open open")
+	s.expect("camera", "socat -u TCP:203.0.113.66:80 -", "203.0.113.65")
+	s.expect("camera", tries+"panel:80 historian:80 $OUTSIDE:80 node:8087", "open open closed closed")
+	s.expect("camera", "busybox ip route | grep default | cut -d' ' -f3", "203.0.113.1")
+	officeReaches := func(port int) bool {
+		_, _, err := s.outside.Run("", "timeout", "2", "bash", "-c", fmt.Sprintf(": </dev/tcp/%s/%d", s.Address.Addr(), port))
+		return err == nil
+	}
+	s.eventually("the office reaches the historian", func() bool { return officeReaches(8087) })
+	if officeReaches(8086) {
+		s.T.Error("the office reaches a device of the plant")
+	}
 }

@@ -22,8 +22,8 @@ func visible(tree Tree, dir string) ([]fs.DirEntry, error) {
 	}), err
 }
 
-// isConfigDir reports whether a directory follows the files of the project, instead of becoming a volume. Tasks can
-// write to both. The choice cannot change, since projects have their data in those volumes.
+// isConfigDir reports whether a directory follows the files of the project, instead of becoming a volume, unless
+// services share it. Tasks can write to both. The choice cannot change, since projects have their data in those volumes.
 func isConfigDir(target string) bool {
 	return strings.HasPrefix(target, "/etc/") || strings.HasPrefix(target, "/docker-entrypoint")
 }
@@ -44,7 +44,7 @@ func (c *converter) isWritten(dir string) bool {
 func (c *converter) directory(here []string, m types.ServiceVolumeConfig, near string, out v1.Mount) (v1.Mount, bool) {
 	entries, err := visible(c.tree, m.Source)
 	name := c.scoped("dir-" + near)
-	if len(entries) > 0 && !c.isWritten(m.Source) {
+	if len(entries) > 0 && !c.isWritten(m.Source) && !c.shareDirectory(m.Source) {
 		return c.sendDirectory(here, m, near, entries)
 	}
 	out.Volume = name

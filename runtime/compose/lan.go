@@ -45,6 +45,35 @@ func (c *serviceConverter) addresses() {
 		})
 	}
 	c.warnIgnored(at("services", c.in.Name), []ignored{{"mac_address", c.in.MacAddress != "" && !usesServiceMAC, chosenByNodes}})
+	if c.isOnlyOnLAN() && !c.earlier {
+		c.confineToLAN()
+	}
+}
+
+// isOnlyOnLAN reports whether macvlan networks are the only ones of the service that lead outside.
+func (c *serviceConverter) isOnlyOnLAN() bool {
+	for name := range c.in.Networks {
+		if n := c.project.Networks[name]; !n.Internal && n.Driver != macvlan {
+			return false
+		}
+	}
+	return len(c.in.Networks) > 0 && !c.isInternal()
+}
+
+// confineToLAN takes from a service what only a bridge network gives in Docker. Its ports stay declared, for Ingresses.
+func (c *serviceConverter) confineToLAN() {
+	x := c.spec
+	for i := range x.LAN {
+		x.LAN[i].Exclusive = true
+	}
+	for i := range x.Ports {
+		x.Ports[i].Publish, x.Ports[i].HostPort = "", 0
+	}
+	x.NodePorts, c.corrected = nil, true
+	if len(c.in.Ports) > 0 {
+		c.warn(at("services", c.in.Name, "ports"), "are not published, as in Docker, since only macvlan networks lead to "+
+			"the service; to publish them, add the network default")
+	}
 }
 
 func (c *serviceConverter) lanInterface(name, mac string) {

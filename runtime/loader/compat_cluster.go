@@ -52,7 +52,10 @@ func (r *Result) FitTo(ctx context.Context, in store.Store, uncorrected *Result,
 	for i, d := range uncorrected.Documents {
 		index[d.Object.Key()] = i
 	}
-	var warnings []manifest.Problem
+	warnings, err := r.keepUploads(ctx, in, c, uncorrected, submitted)
+	if err != nil {
+		return err
+	}
 	needed := map[meta.Key]bool{}
 	for _, d := range r.Documents {
 		now, isService := d.Object.(*v1.Service)
@@ -62,6 +65,7 @@ func (r *Result) FitTo(ctx context.Context, in store.Store, uncorrected *Result,
 		}
 		earlier, stored := uncorrected.Documents[i].Object.(*v1.Service), c.services[named[i].Key()]
 		warnings = append(warnings, r.dropForbidden(d, earlier, stored, c.allowed)...)
+		warnings = append(warnings, r.keepOnBridge(d, earlier, c, submitted)...)
 		if sameTemplate(now, earlier) {
 			continue
 		}
@@ -181,6 +185,7 @@ func sameTemplate(a, b *v1.Service) bool {
 // clusterState is what FitTo knows about a cluster.
 type clusterState struct {
 	services map[meta.Key]*v1.Service
+	nodes    []*v1.Node
 	allowed  []v1.Permission
 	oldNode  string // runs release 0.2.3 or an earlier one, or can go back to it
 }
@@ -203,6 +208,7 @@ func readCluster(ctx context.Context, in store.Store, applied []meta.Object) (cl
 		case *v1.Cluster:
 			c.allowed = o.Spec.Allow
 		case *v1.Node:
+			c.nodes = append(c.nodes, o)
 			if o.Status.Version != "" && !meta.Supports(v1.EffectiveRelease(o), "Since 0.2.4.") {
 				c.oldNode = o.Metadata.Name
 			}

@@ -1,0 +1,80 @@
+package compose
+
+import (
+	"iter"
+	"path/filepath"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// shareDirectory reports whether a directory below /etc becomes a volume after all, so that one service sees what
+// another writes, as nginx has to see the certificates of certbot. The loader undoes that for a deployed project.
+func (c *converter) shareDirectory(dir string) bool {
+	if c.earlier || !c.isWrittenForOthers(dir) || c.overlapsVolume(dir) {
+		return false
+	}
+	if c.hasFile(dir, isDecrypted) { // a volume would have it on disk in the clear
+		return false
+	}
+	c.corrected = true
+	return true
+}
+
+// isWrittenForOthers reports whether several services mount a directory, and one of them can write it below /etc.
+func (c *converter) isWrittenForOthers(dir string) bool {
+	users, hasWriter := map[string]bool{}, false
+	for s, m := range c.bindMounts() {
+		if m.Source != dir {
+			continue
+		}
+		if choosesNodes(s.Deploy) { // a volume would tie all of them to one node
+			return false
+		}
+		users[s.Name] = true
+		hasWriter = hasWriter || !m.ReadOnly && strings.HasPrefix(m.Target, "/etc/")
+	}
+	return hasWriter && len(users) > 1
+}
+
+func choosesNodes(d *types.DeployConfig) bool {
+	if d == nil {
+		return false
+	}
+	p := d.Placement
+	return strings.HasPrefix(d.Mode, "global") || len(p.Constraints)+len(p.Preferences) > 0 || p.MaxReplicas > 0
+}
+
+// overlapsVolume reports whether a directory above or below dir may be a volume. checkNestedDirs refuses two of them.
+func (c *converter) overlapsVolume(dir string) bool {
+	isBelow := func(child, parent string) bool { return strings.HasPrefix(child, parent+string(filepath.Separator)) }
+	for _, m := range c.bindMounts() {
+		if !isBelow(m.Source, dir) && !isBelow(dir, m.Source) {
+			continue
+		}
+		if _, inside := c.relative(m.Source); !inside {
+			continue
+		}
+		if info, err := c.tree.Stat(m.Source); err == nil && !info.IsDir() {
+			continue
+		}
+		entries, _ := visible(c.tree, m.Source) // a missing directory is a volume, too
+		if len(entries) == 0 || c.isWritten(m.Source) || c.isWrittenForOthers(m.Source) {
+			return true
+		}
+	}
+	return false
+}
+
+// bindMounts includes the services of other profiles, so that enabling one moves no data.
+func (c *converter) bindMounts() iter.Seq2[*types.ServiceConfig, types.ServiceVolumeConfig] {
+	return func(yield func(*types.ServiceConfig, types.ServiceVolumeConfig) bool) {
+		for _, s := range c.project.AllServices() {
+			for _, m := range s.Volumes {
+				if m.Type == types.VolumeTypeBind && !yield(&s, m) {
+					return
+				}
+			}
+		}
+	}
+}
