@@ -21,7 +21,8 @@ func TestWhoReachesWhat(t *testing.T) {
 func testWhoReachesWhat(s *site) {
 	settings := s.settings()
 	s.startWarren()
-	s.want("with Warren", s.before, withWarren)
+	s.startSensor()
+	s.want("with Warren", s.before, withWarren, withSensor)
 	if slices.Contains(s.before, "office > camera") {
 		s.gateway.awaitWhy("service/web", "the iptables chain PREROUTING forwards TCP port 8003")
 	}
@@ -34,29 +35,30 @@ func testWhoReachesWhat(s *site) {
 	s.gateway.shell("ip link del vpn; ip rule del priority 5270")
 	s.connectVPN()
 	s.gateway.shell(exitNode)
-	s.want("with a VPN that has started later, and takes everything", s.before, withWarren)
+	s.want("with a VPN that has started later, and takes everything", s.before, withWarren, withSensor)
 
 	s.reloadFirewall()
-	s.want("after a firewall's reload", s.before, withWarren)
+	s.want("after a firewall's reload", s.before, withWarren, withSensor)
 
 	s.warren("stop")
-	s.want("while warren is stopped", s.before, withWarren)
+	s.want("while warren is stopped", s.before, withWarren, withSensor)
 
 	// NAT is gone now, and nothing tells a connection to a task from one to a published port.
 	s.reloadFirewall()
 	s.withoutTasks().want("after a reload while warren is stopped", s.before)
 
 	s.gateway.StartManager("--direct-access")
-	s.want("with direct access", s.before, withWarren, withDirectAccess)
+	s.want("with direct access", s.before, withWarren, withSensor, withDirectAccess)
 
 	s.warren("stop")
 	s.gateway.StartManager()
 	s.Await("direct access ends", func() bool { return !slices.Contains(s.probe(), "office > virtual IP") })
-	s.want("without direct access again", s.before, withWarren)
+	s.want("without direct access again", s.before, withWarren, withSensor)
 
 	s.warren("stop")
 	s.warren("reset", "--yes")
 	delete(s.clients, "task")
+	delete(s.clients, "sensor")
 	s.want("after a reset", s.before)
 	s.gateway.shell("ip rule del priority 5000")
 	if left := s.settings(); left != settings {
@@ -103,6 +105,11 @@ var (
 		pairs([]string{"plc", "gateway", "task"}, "port of the field"),
 		pairs([]string{"gateway", "task"}, "task", "remote task", "virtual IP", "names of tasks"),
 		pairs([]string{"task"}, "office", "plc", "vpn", "ssh", "ssh on lte", "console", "dnsmasq"),
+	)
+	// The sensor is a device of the field, which also reaches the services of its network.
+	withSensor = slices.Concat(
+		pairs([]string{"plc", "sensor"}, "sensor"),
+		pairs([]string{"sensor"}, "plc", "modbus", "task", "remote task", "virtual IP", "names of tasks"),
 	)
 	// A task of another node does not answer by way of this one.
 	withDirectAccess = pairs(neighbours, "task", "virtual IP", "names of tasks", "port of the field")
@@ -155,5 +162,6 @@ func (s *site) withoutTasks() *site {
 	part := *s
 	part.clients, part.targets = maps.Clone(s.clients), s.machineTargets()
 	delete(part.clients, "task")
+	delete(part.clients, "sensor")
 	return &part
 }

@@ -216,6 +216,24 @@ func (s *site) startWarren() {
 	})
 }
 
+// startSensor adds a Compose service that is only on a macvlan network.
+func (s *site) startSensor() {
+	m := s.gateway
+	m.Ctl("cluster", "set", "allow=HostNetwork")
+	m.Apply(`name: field
+networks:
+  field: {name: default, driver: macvlan, driver_opts: {parent: field}, ipam: {config: [{subnet: 192.168.7.0/24}]}}
+services:
+  sensor:
+    image: warren.io/hello:1
+    ports: ["8086:8080"]
+    networks: {field: {ipv4_address: 192.168.7.65}}
+    deploy: {placement: {constraints: [node.name == gateway]}}
+`)
+	s.clients["sensor"] = filepath.Join(m.RunDir, "netns", m.awaitTasks(4)[0].Metadata.Name)
+	s.targets["sensor"], s.targets["port of the sensor"] = "192.168.7.65:8080", m.Address.Addr().String()+":8086"
+}
+
 // warren runs a command that ends the gateway's node.
 func (s *site) warren(args ...string) {
 	s.T.Helper()
