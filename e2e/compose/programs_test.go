@@ -267,6 +267,10 @@ func plant(s *site) {
 	s.expect("camera", "socat -u TCP:203.0.113.66:80 -", "203.0.113.65")
 	s.expect("camera", tries+"panel:80 historian:80 $OUTSIDE:80 node:8087", "open open closed closed")
 	s.expect("camera", "busybox ip route | grep default | cut -d' ' -f3", "203.0.113.1")
+	const resolve = `resolve() { for name; do getent ahostsv4 $name | head -n 1 | cut -d' ' -f1; done; }; resolve `
+	s.expect("camera", resolve+"camera panel historian", "203.0.113.65 203.0.113.66 203.0.113.67")
+	s.expect("historian", resolve+"camera", "203.0.113.65")
+	s.expect("camera", "socat -u TCP:panel:80 -", "203.0.113.65")
 	officeReaches := func(port int) bool {
 		_, _, err := s.outside.Run("", "timeout", "2", "bash", "-c", fmt.Sprintf(": </dev/tcp/%s/%d", s.Address.Addr(), port))
 		return err == nil

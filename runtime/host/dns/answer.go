@@ -34,6 +34,7 @@ func (t *table) answer(r *dns.Msg, from client) (m *dns.Msg, yield bool) {
 	if known == missing {
 		m.Rcode = dns.RcodeNameError
 	} else if found.service != nil {
+		found.onLAN = t.lanAddress(found.service, from)
 		found.addRecords(m, q, from)
 	}
 	if len(m.Answer) == 0 {
@@ -75,6 +76,10 @@ func (g *target) addRecords(m *dns.Msg, q dns.Question, from client) {
 //
 // A task of a service with all ports gets its own address, as in Docker: programs listen at their own name, and check their health by it.
 func (g *target) addresses(from client) []netip.Addr {
+	hasAddress := !g.perTask || len(g.tasks) > 0
+	if hasAddress && g.onLAN.IsValid() {
+		return []netip.Addr{g.onLAN}
+	}
 	if !g.perTask && g.service.allPorts && from.task().Service == g.service.name {
 		return []netip.Addr{from.addr}
 	}

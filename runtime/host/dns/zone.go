@@ -37,6 +37,7 @@ type service struct {
 	allPorts             bool   // its own tasks get their own address instead of the virtual IP
 	hostname             string // with which the host names of its tasks begin, if they are numbered
 	networks             []string
+	lan                  []v1.LANInterface
 	replicated           bool // known to have several replicas, ready or not
 }
 
@@ -96,7 +97,7 @@ func (t *table) remove(name string) {
 
 func newService(h host.Service) *service {
 	s := &service{name: h.Name, ports: h.Ports, aliases: slices.Concat(h.Aliases, h.TaskAliases), taskAliases: h.TaskAliases,
-		allPorts: h.AllPortsAddress != "", hostname: h.HostnamePrefix}
+		allPorts: h.AllPortsAddress != "", hostname: h.HostnamePrefix, lan: h.LAN}
 	s.networks, s.replicated = h.Networks, h.SourceNAT != nil && !h.SourceNAT.Outgoing
 	s.vip, _ = netip.ParseAddr(h.Address)
 	published, blocked := h.Backends, h.Blocked
@@ -231,6 +232,7 @@ type target struct {
 	perTask   bool // the addresses of its tasks, not the virtual IP
 	tasks     []task
 	ports     []v1.ServicePort // for its SRV records
+	onLAN     netip.Addr       // if valid, the client gets this address instead of one in the cluster
 	ambiguous bool             // may be the name of a task, but none is ready: home-server.home, if there is a service home
 }
 
