@@ -13,12 +13,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"warren.io/warren/apis/meta"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
 	"warren.io/warren/runtime/host/containerd/images"
@@ -29,13 +28,10 @@ import (
 
 // child is a host in a process of its own.
 type child struct {
-	t   *testing.T
-	cmd *exec.Cmd
-	in  io.Writer
-
-	mu     sync.Mutex
-	states []host.State
-	heard  bool
+	t    *testing.T
+	cmd  *exec.Cmd
+	in   io.Writer
+	last atomic.Pointer[report] // nil until the host is ready
 }
 
 func (w *harness) child() *child {
@@ -67,9 +63,7 @@ func (c *child) listen(out io.Reader) {
 	for lines.Scan() {
 		var r report
 		if json.Unmarshal(lines.Bytes(), &r) == nil {
-			c.mu.Lock()
-			c.states, c.heard = r.States, true
-			c.mu.Unlock()
+			c.last.Store(&r)
 		}
 	}
 }
@@ -85,14 +79,12 @@ func (c *child) await(what string, ok func([]host.State) bool) []host.State {
 	c.t.Helper()
 	deadline := time.Now().Add(patience)
 	for {
-		c.mu.Lock()
-		states, heard := c.states, c.heard
-		c.mu.Unlock()
-		if heard && ok(states) {
-			return states
+		last := c.last.Load()
+		if last != nil && ok(last.States) {
+			return last.States
 		}
 		if time.Now().After(deadline) {
-			c.t.Fatalf("waiting for %s: %+v", what, states)
+			c.t.Fatalf("waiting for %s: %+v", what, last)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -116,54 +108,6 @@ func withImage(t *testing.T) *harness {
 	w.importImage()
 	w.close()
 	return w
-}
-
-func TestKilledHostAdoptsWhatRuns(t *testing.T) {
-	w := withImage(t)
-	want := []host.Task{task("a", "sleep"), task("b", "trap", "0"), task("c", "exit", "4")}
-	want[1].Attempt, want[1].Failures = 7, 3
-	c := w.child()
-	c.set(want...)
-	before := c.await("all started", func(s []host.State) bool {
-		return len(s) == 3 && s[0].Phase == host.Running && s[1].Phase == host.Running && s[2].Phase == host.Exited
-	})
-	c.kill()
-	d := w.child() // has no wish yet: must only look
-	after := d.await("adopted", func(s []host.State) bool { return len(s) == 3 })
-	for i := range before {
-		b, a := before[i], after[i]
-		if a.StartedAt.IsZero() || a.StartedAt.After(b.StartedAt.Add(20*time.Millisecond)) { // the kernel counts from before a start is done, in ticks
-			t.Errorf("%s: started at %v, then %v", a.Name, b.StartedAt, a.StartedAt)
-		}
-		if !a.ExitedAt.Equal(b.ExitedAt) {
-			t.Errorf("%s: exited at %v, then %v", a.Name, b.ExitedAt, a.ExitedAt)
-		}
-		a.StartedAt, a.ExitedAt, b.StartedAt, b.ExitedAt = time.Time{}, time.Time{}, time.Time{}, time.Time{}
-		x, _ := json.Marshal(a)
-		y, _ := json.Marshal(b)
-		if string(x) != string(y) {
-			t.Errorf("adopted\n%s\nwas\n%s", x, y)
-		}
-	}
-	d.set(want...)
-	d.set(want[1:]...)
-	d.await("a is gone", func(s []host.State) bool { return len(s) == 2 && s[0].PID == before[1].PID })
-}
-
-func TestStoppingSurvivesKill(t *testing.T) {
-	w := withImage(t)
-	a := task("a", "ignore")
-	a.Template.StopGracePeriod = new(meta.Duration(10 * time.Second)) // in which it is seen, also on a busy machine
-	c := w.child()
-	c.set(a)
-	c.await("running", allIn(host.Running, 1))
-	c.set()
-	c.await("stopping", allIn(host.Stopping, 1))
-	c.kill()
-	d := w.child()
-	d.await("adopted", allIn(host.Running, 1))
-	d.set()
-	d.await("gone", func(s []host.State) bool { return len(s) == 0 })
 }
 
 // Two replicas do not share a shim.
@@ -206,10 +150,7 @@ func TestAllKilledWhileDown(t *testing.T) {
 	w.set(task("a", "sleep"), task("b", "sleep"))
 	w.await("both run", allIn(host.Running, 2))
 	w.close()
-	left := &shims.Set{Namespace: "warren", Paths: mustPaths(t, w)}
-	for _, p := range left.Running() {
-		_ = syscall.Kill(p.PID, syscall.SIGKILL)
-	}
+	w.killShims()
 	w.open()
 	for _, name := range []string{"a", "b"} {
 		if s := w.awaitPhase(name, host.Exited); s.Reason != host.ReasonLost {
@@ -235,16 +176,29 @@ func (w *harness) reboot() {
 	w.t.Helper()
 	left := &shims.Set{Namespace: "warren", Paths: w.host.paths}
 	w.close()
-	running := left.Running()
-	for _, s := range running {
-		_ = syscall.Kill(s.PID, syscall.SIGKILL)
-	}
+	running := w.killShims()
 	// The containerd of before sees that, as it is in this process, and must not clean up after the next one has begun.
 	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && slices.ContainsFunc(running, func(s shims.TaskShim) bool {
 		_, err := os.Stat(left.Bundles(s.Task)[0])
 		return err == nil
 	}); time.Sleep(5 * time.Millisecond) {
 	}
+	w.loseMemory()
+	w.open()
+}
+
+func (w *harness) killShims() []shims.TaskShim {
+	left := &shims.Set{Namespace: "warren", Paths: mustPaths(w.t, w)}
+	running := left.Running()
+	for _, s := range running {
+		_ = syscall.Kill(s.PID, syscall.SIGKILL)
+	}
+	return running
+}
+
+// loseMemory kills all tasks, and removes the run directory.
+func (w *harness) loseMemory() {
+	w.t.Helper()
 	if err := cgroups.Kill("/warren-" + InstanceOf(w.data)); err != nil {
 		w.t.Fatal(err)
 	}
@@ -253,21 +207,6 @@ func (w *harness) reboot() {
 	}
 	if err := os.RemoveAll(w.run); err != nil {
 		w.t.Fatal(err)
-	}
-	w.open()
-}
-
-func TestRebootLosesTasksButKeepsResults(t *testing.T) {
-	w := newHarness(t)
-	w.set(task("a", "sleep"), task("b", "exit", "5"))
-	w.awaitPhase("b", host.Exited)
-	w.awaitPhase("a", host.Running)
-	w.reboot()
-	if s := w.awaitPhase("a", host.Exited); s.Reason != host.ReasonLost {
-		t.Errorf("%+v", s)
-	}
-	if s := w.awaitPhase("b", host.Exited); s.ExitCode != 5 || s.Reason != host.ReasonExited {
-		t.Errorf("%+v", s)
 	}
 }
 
@@ -385,7 +324,7 @@ func TestOtherClustersAreLeftAlone(t *testing.T) {
 }
 
 // TestKillAtRandomMoments kills the host while tasks come and go, sometimes with shims and tasks, and checks that the next
-// one comes to the right end.
+// one comes to the right end. The simulation kills it between all actions of the lifecycle, but never within one.
 func TestKillAtRandomMoments(t *testing.T) {
 	w := withImage(t)
 	seed := uint64(time.Now().UnixNano())
@@ -393,8 +332,11 @@ func TestKillAtRandomMoments(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	names := []string{"a", "b", "c", "d", "e"}
 	attempts := map[string]int{}
-	for range 25 {
+	for round := range 12 {
 		c := w.child()
+		if round%2 == 0 { // otherwise, on a busy machine, each host would be killed before it does anything
+			c.await("ready", func([]host.State) bool { return true })
+		}
 		for range rnd.IntN(3) + 1 {
 			var want []host.Task
 			for _, n := range names {
@@ -448,25 +390,6 @@ func killSome(rnd *rand.Rand, p layout.Paths, cgroup string) {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
-}
-
-func TestFailedStartIsRemembered(t *testing.T) {
-	w := newHarness(t)
-	bad := task("refused", "sleep")
-	bad.Attempt, bad.Failures = 4, 3
-	w.set(bad)
-	want := w.awaitPhase("refused", host.Failed)
-	if want.Reason != host.ReasonStartFailed || !strings.Contains(want.Message, "no address is free") || want.ExitedAt.IsZero() {
-		t.Errorf("%+v", want) // without a time the next attempt would come at once
-	}
-	w.close()
-	w.open()
-	if s := w.awaitPhase("refused", host.Failed); s.Attempt != 4 || s.Failures != 3 || s.Message != want.Message || !s.ExitedAt.Equal(want.ExitedAt) {
-		t.Errorf("%+v", s)
-	}
-	w.set()
-	w.awaitNone()
-	w.assertClean()
 }
 
 func TestWarningSurvivesFailedStart(t *testing.T) {

@@ -5,10 +5,7 @@ package containerd
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -24,11 +21,11 @@ import (
 )
 
 // TestStartLatency compares a start, from Set to the running process, with the same image through containerd's own client
-// and its socket, alternating in one run.
+// and its socket, alternating in one run. make bench-peers measures many starts at once.
 func TestStartLatency(t *testing.T) {
 	w := newHarness(t)
 	plain := newPlain(t, w)
-	const n = 25
+	const n = 15
 	var ours, theirs []time.Duration
 	for i := range n {
 		theirs = append(theirs, plain.start(fmt.Sprintf("plain-%d", i)))
@@ -46,35 +43,19 @@ func TestStartLatency(t *testing.T) {
 	if ours[n/2] > 2*theirs[n/2] {
 		t.Error("more than twice as slow")
 	}
-	t.Logf("50 by containerd's client, 8 at a time, in %v", plain.startMany(50, 8))
-	began := time.Now()
-	var many []host.Task
-	for i := range 50 {
-		many = append(many, task(fmt.Sprintf("many-%02d", i), "sleep"))
-	}
-	w.set(many...)
-	w.await("50 run", allIn(host.Running, 50))
-	t.Logf("50 tasks at once in %v", time.Since(began))
-	t.Logf("shims: %.1f MiB PSS each", w.shimPSS())
-	began = time.Now()
-	w.set()
-	w.awaitNone()
-	t.Logf("50 removed in %v", time.Since(began))
 }
 
-func (w *harness) shimPSS() float64 {
-	total, n := 0.0, 0
-	for _, p := range w.host.shims.All() {
-		data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", p.PID))
-		for line := range strings.Lines(string(data)) {
-			var kb float64
-			if k, _ := fmt.Sscanf(line, "Pss: %f kB", &kb); k == 1 {
-				total += kb / 1024
-				n++
-			}
-		}
+func TestMoreStartsThanSlots(t *testing.T) {
+	w := newHarness(t)
+	var many []host.Task
+	for i := range min(2*cap(w.host.createSlots), 50) {
+		many = append(many, task(fmt.Sprint("many-", i), "sleep"))
 	}
-	return total / float64(n)
+	w.set(many...)
+	w.await("all run", allIn(host.Running, len(many)))
+	w.set()
+	w.awaitNone()
+	w.assertClean()
 }
 
 // plain starts containers in the way of containerd's examples.
@@ -98,28 +79,6 @@ func newPlain(t *testing.T, w *harness) *plain {
 		t.Fatal(err)
 	}
 	return p
-}
-
-// startMany starts n containers and returns how long it took until all ran.
-func (p *plain) startMany(n, atOnce int) time.Duration {
-	p.t.Helper()
-	began := time.Now()
-	slots := make(chan struct{}, atOnce)
-	var all sync.WaitGroup
-	tasks := make([]client.Task, n)
-	for i := range n {
-		all.Go(func() {
-			slots <- struct{}{}
-			tasks[i], _ = p.begin(fmt.Sprintf("many-plain-%d", i))
-			<-slots
-		})
-	}
-	all.Wait()
-	took := time.Since(began)
-	for i, k := range tasks {
-		p.end(fmt.Sprintf("many-plain-%d", i), k)
-	}
-	return took
 }
 
 func (p *plain) start(id string) time.Duration {

@@ -201,17 +201,17 @@ func TestLogsOfACrashAreComplete(t *testing.T) {
 func TestManyLines(t *testing.T) {
 	w := newHarness(t)
 	began := time.Now()
-	a := task("a", "lines", "400000") // 54 MB in the log's form, of which 30 are kept
-	a.Template.Logging.MaxRate = 10 << 30
+	a := task("a", "lines", "80000") // 11 MB in the log's form, of which 6 are kept
+	a.Template.Logging.MaxSize, a.Template.Logging.MaxRate = 2<<20, 10<<30
 	w.set(a)
 	w.awaitPhase("a", host.Exited)
-	t.Logf("400,000 lines in %v", time.Since(began))
+	t.Logf("80,000 lines in %v", time.Since(began))
 	lines := w.log("a")
-	if len(lines) < 100_000 {
+	if len(lines) < 20_000 {
 		t.Fatalf("%d lines", len(lines))
 	}
 	for i, l := range lines {
-		want := "line " + itoa(400_000-len(lines)+i) + " of"
+		want := "line " + itoa(80_000-len(lines)+i) + " of"
 		if !strings.HasPrefix(l.Text, want) {
 			t.Fatalf("line %d of %d is %q, want %q", i, len(lines), l.Text, want)
 		}

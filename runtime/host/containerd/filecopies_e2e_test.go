@@ -20,7 +20,7 @@ func TestTasksSeeNoFileOfOursOnXFS(t *testing.T) {
 	w, dir := emptyHarness(t), t.TempDir()
 	disk := filepath.Join(dir, "disk")
 	for _, c := range [][]string{
-		{"mkdir", w.data, w.run}, {"truncate", "-s", "4G", disk}, {"mkfs.xfs", "-q", disk},
+		{"mkdir", "-p", w.data, w.run}, {"truncate", "-s", "4G", disk}, {"mkfs.xfs", "-q", disk},
 		{"mount", "-o", "loop", disk, w.data}, {"mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", w.run},
 	} {
 		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {

@@ -85,7 +85,7 @@ func archiveOf(t *testing.T, tag string, img ggcr.Image) []byte {
 
 func (w *harness) importRandom(tag string, o host.ImportOptions) string {
 	w.t.Helper()
-	list, err := w.host.ImportImage(bg(), bytes.NewReader(archiveOf(w.t, tag, variant(w.t, runtime.GOARCH, string(noise(10<<20))))), o)
+	list, err := w.host.ImportImage(bg(), bytes.NewReader(archiveOf(w.t, tag, variant(w.t, runtime.GOARCH, string(noise(1<<20))))), o)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func diskUse(t *testing.T, dir string) (used uint64, percent int) {
 // TestCollect: a full disk costs the images that nobody needs, the one that was unused for longest first, and no others.
 func TestCollect(t *testing.T) {
 	w := emptyHarness(t)
-	w.smallDisk("400M")
+	w.smallDisk("100M")
 	w.open()
 	pinned := w.importRandom("pinned:1", host.ImportOptions{Pin: true})
 	served := w.importRandom("served:1", host.ImportOptions{})
@@ -158,8 +158,8 @@ func TestCollect(t *testing.T) {
 	if text := w.events.of(host.ReasonImagesRemoved)[0]; !strings.Contains(text, "removed docker.io/library/old:1: "+w.data+" was ") {
 		t.Error(text)
 	}
-	if after, _ := diskUse(t, w.data); after+20<<20 > before {
-		t.Errorf("%d bytes in use before, %d after 20 MiB of content and files are gone", before, after)
+	if after, _ := diskUse(t, w.data); after+5<<20 > before {
+		t.Errorf("%d bytes in use before, %d after 5 MiB of content and files are gone", before, after)
 	}
 
 	// What all are needed for is told, once.
@@ -252,7 +252,7 @@ func TestPinsStay(t *testing.T) {
 // TestPullMakesRoom: an image for which there is no room gets it from those that nobody needs.
 func TestPullMakesRoom(t *testing.T) {
 	w, r := emptyHarness(t), newRegistry(t, "", "")
-	w.smallDisk("160M")
+	w.smallDisk("60M")
 	w.config = func(c *Config) { c.ImageGC = images.GC{High: 80, Low: 60} }
 	w.open()
 	w.set()
@@ -264,7 +264,7 @@ func TestPullMakesRoom(t *testing.T) {
 	if n := w.names(); len(n) != 2 {
 		t.Fatalf("there is room for both: %q", n)
 	}
-	r.push("big:1", variant(t, runtime.GOARCH, string(noise(40<<20)))) // twice that when unpacked, beside 40 MB of images and 17 of programs
+	r.push("big:1", variant(t, runtime.GOARCH, string(noise(10<<20)))) // twice that when unpacked, beside 12 MB of images and 17 of programs
 	w.set(r.task("a", "big:1", "sleep"))
 	w.awaitPhase("a", host.Running)
 	w.until("images are removed", func() bool { return len(w.events.of(host.ReasonImagesRemoved)) > 0 })

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -32,6 +31,13 @@ import (
 )
 
 func bg() context.Context { return context.Background() }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 // harness is a node's folders and the node that works on them.
 type harness struct {
@@ -84,6 +90,7 @@ func emptyHarness(t *testing.T) *harness {
 		w.clean()
 		_ = os.RemoveAll(dir)
 	})
+	w.linkPrograms()
 	return w
 }
 
@@ -212,25 +219,13 @@ func task(name string, args ...string) host.Task {
 		Image: "prog:1", Args: args, StopGracePeriod: new(meta.Duration(time.Second))}}
 }
 
-// testImage is an archive in docker's form with the test program, which is built once.
-var testImage = func() func(*testing.T) []byte {
-	var once sync.Once
-	var data []byte
-	return func(t *testing.T) []byte {
-		once.Do(func() { data = packImage(t, runtime.GOARCH, "prog:1") })
-		if data == nil {
-			t.Fatal("the test image could not be made")
-		}
-		return data
-	}
-}()
-
-func packImage(t *testing.T, arch, tag string) []byte {
+// testImage is an archive in docker's form with the test program.
+func testImage(t *testing.T) []byte {
 	t.Helper()
-	prog, err := os.ReadFile(progFile(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	return packImage(runtime.GOARCH, "prog:1", testProgram(t))
+}
+
+func packImage(arch, tag string, prog []byte) []byte {
 	layer := tarOf(
 		file{"prog", prog, 0o755}, file{"etc/passwd", []byte("root:x:0:0::/:/x\nweb:x:101:102::/home:/x\n"), 0o644},
 		file{"etc/group", []byte("root:x:0:\nweb:x:102:\nextra:x:103:web\n"), 0o644}, file{"work/here", nil, 0o644},
@@ -245,18 +240,6 @@ func packImage(t *testing.T, arch, tag string) []byte {
 	manifest, _ := json.Marshal([]any{map[string]any{
 		"Config": "config.json", "RepoTags": []string{tag}, "Layers": []string{"layer.tar"}}})
 	return tarOf(file{"layer.tar", layer, 0o644}, file{"config.json", config, 0o644}, file{"manifest.json", manifest, 0o644})
-}
-
-// progFile is the test program, built once. Go's cache makes that quick.
-func progFile(t *testing.T) string {
-	t.Helper()
-	bin := filepath.Join(t.TempDir(), "prog")
-	build := exec.Command("go", "build", "-o", bin, "./testdata/prog")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", roleEnv+"=")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v", out, err)
-	}
-	return bin
 }
 
 type file struct {
@@ -330,7 +313,7 @@ func (n *fakeNetwork) Attach(_ context.Context, id string, want netip.Addr) (hos
 	path := filepath.Join(n.dir, id)
 	resolv := filepath.Join(filepath.Dir(n.dir), "resolv.conf")
 	if !want.IsValid() {
-		sum := sha256.Sum256([]byte(id))
+		sum := sha256.Sum256([]byte(id + itoa(os.Getpid()))) // a restarted host gets an address back only if it asks for it
 		want = netip.AddrFrom4([4]byte{10, 0, sum[0], sum[1]})
 	}
 	a := host.Attachment{ID: id, NetNS: path, Address: netip.PrefixFrom(want, 24), ResolvConf: resolv}

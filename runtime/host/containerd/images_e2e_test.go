@@ -79,20 +79,14 @@ func (r *registryAt) restart() {
 	r.serve(l)
 }
 
-// variant is an image with the test program for one architecture, told apart by mark.
+// variant is an image for one architecture, told apart by mark. If it can run here, it has the test program.
 func variant(t *testing.T, arch, mark string) ggcr.Image {
 	t.Helper()
-	prog, err := os.ReadFile(progFile(t))
-	if err != nil {
-		t.Fatal(err)
+	files := []file{{"mark", []byte(mark), 0o644}}
+	if arch == runtime.GOARCH {
+		files = append(files, file{"prog", testProgram(t), 0o755})
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
-		return io.NopCloser(bytes.NewReader(tarOf(file{"prog", prog, 0o755}, file{"mark", []byte(mark), 0o644}))), nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	img, err := mutate.AppendLayers(empty.Image, layer)
+	img, err := mutate.AppendLayers(empty.Image, layerOf(t, files...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,6 +95,16 @@ func variant(t *testing.T, arch, mark string) ggcr.Image {
 		t.Fatal(err)
 	}
 	return img
+}
+
+// layerOf returns a layer in the format of gzip. It is not compressed, which would take longer than most tests.
+func layerOf(t *testing.T, files ...file) ggcr.Layer {
+	t.Helper()
+	data := tarOf(files...)
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil },
+		tarball.WithCompressionLevel(gzip.NoCompression))
+	must(t, err)
+	return layer
 }
 
 func withConfig(img ggcr.Image, arch string) *ggcr.ConfigFile {
@@ -277,7 +281,7 @@ func TestImportListRemove(t *testing.T) {
 	w.open()
 	plain := testImage(t)
 	var zipped, packed bytes.Buffer
-	g := gzip.NewWriter(&zipped)
+	g, _ := gzip.NewWriterLevel(&zipped, gzip.BestSpeed)
 	_, _ = g.Write(plain)
 	_ = g.Close()
 	z, _ := zstd.NewWriter(&packed)
@@ -306,7 +310,7 @@ func TestImportListRemove(t *testing.T) {
 	if err := w.host.RemoveImage(bg(), "prog:1"); !errors.Is(err, host.ErrNotFound) {
 		t.Errorf("%v", err)
 	}
-	if _, err := w.host.ImportImage(bg(), bytes.NewReader(packImage(t, otherArch(), "alien:1")), host.ImportOptions{}); err == nil || !strings.Contains(err.Error(), "no variant") {
+	if _, err := w.host.ImportImage(bg(), bytes.NewReader(packImage(otherArch(), "alien:1", nil)), host.ImportOptions{}); err == nil || !strings.Contains(err.Error(), "no variant") {
 		t.Errorf("%v", err)
 	}
 	if _, err := w.host.ImportImage(bg(), strings.NewReader("this is no archive"), host.ImportOptions{}); err == nil {

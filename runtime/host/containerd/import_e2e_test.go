@@ -90,7 +90,7 @@ func TestImagesWithoutAName(t *testing.T) {
 func TestImportForms(t *testing.T) {
 	w := emptyHarness(t)
 	w.open()
-	plain := ociLayout(t, testImage(t), "")
+	plain := ociLayout(t, packImage(runtime.GOARCH, "prog:1", noise(128<<10)), "") // xz is slow
 	var packed bytes.Buffer
 	x, err := xz.NewWriter(&packed)
 	if err == nil {
@@ -148,7 +148,7 @@ func TestFailedImports(t *testing.T) {
 	}{
 		{"a damaged layer", "is damaged", unknown},
 		{"a damaged layer that is unpacked already", "is damaged", bytes.Replace(good, []byte("root:x:0:0"), []byte("root:x:0:1"), 1)},
-		{"another platform", "has no variant for", ociLayout(t, packImage(t, otherArch, "prog:1"), "docker.io/library/prog:1")},
+		{"another platform", "has no variant for", ociLayout(t, packImage(otherArch, "prog:1", nil), "docker.io/library/prog:1")},
 	} {
 		_, err := w.host.ImportImage(bg(), bytes.NewReader(x.archive), host.ImportOptions{})
 		after, unlisted := w.host.ListImages(bg())

@@ -8,14 +8,17 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/go-logr/logr"
 	"github.com/go-logr/logr/funcr"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/freezer"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 )
 
 const (
@@ -107,8 +110,9 @@ type childConfig struct{ Data, Run, Cluster string }
 
 // report is what it tells its parent, one a line.
 type report struct {
-	States []host.State
-	Err    string
+	States    []host.State
+	IsStoring bool     // a slow disk still lacks a result that is among the states
+	Leftovers []string // only if there are no states
 }
 
 // runHost is a node that can be killed: it takes wishes on stdin and tells what it observes on stdout.
@@ -132,9 +136,17 @@ func runHost() int {
 		out := json.NewEncoder(os.Stdout)
 		for range changed {
 			states, err := h.Observe(bg())
-			if err == nil {
-				_ = out.Encode(report{States: states})
+			if err != nil {
+				continue
 			}
+			r := report{States: states, IsStoring: isStoring(h, states)}
+			if r.IsStoring {
+				time.AfterFunc(20*time.Millisecond, poke)
+			}
+			if len(states) == 0 {
+				r.Leftovers = leftovers(h)
+			}
+			_ = out.Encode(r)
 		}
 	}()
 	in := bufio.NewScanner(os.Stdin)
@@ -147,8 +159,19 @@ func runHost() int {
 		if err := h.Set(bg(), want); err != nil {
 			return code(err)
 		}
+		poke()
 	}
 	return code(h.Close())
+}
+
+func isStoring(h *Host, states []host.State) bool {
+	return slices.ContainsFunc(states, func(s host.State) bool {
+		if s.Phase != host.Exited && s.Reason != host.ReasonStartFailed {
+			return false
+		}
+		c, err := h.client.ContainerService().Get(h.ctx, s.Name)
+		return err != nil || c.Labels[lifecycle.LabelResult] == ""
+	})
 }
 
 func testLog() logr.Logger {

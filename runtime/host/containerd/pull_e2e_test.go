@@ -3,10 +3,8 @@
 package containerd
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -16,7 +14,6 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/images"
@@ -30,12 +27,7 @@ func counted(t *testing.T, size int) (r *registryAt, count *registrytest.Registr
 	count = registrytest.New(r.handler)
 	data := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(data)
-	l, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
-		return io.NopCloser(bytes.NewReader(tarOf(file{"noise", data, 0o644}))), nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := layerOf(t, file{"noise", data, 0o644})
 	img, err := mutate.AppendLayers(variant(t, runtime.GOARCH, "big"), l)
 	if err != nil {
 		t.Fatal(err)

@@ -101,7 +101,10 @@ func TestDamagedDatabases(t *testing.T) {
 // TestDamagedFiles: a power cut may leave any other file empty, cut off or with zeros in it. The node starts, tells what was written to logs
 // as far as it is there, and tasks run.
 func TestDamagedFiles(t *testing.T) {
-	w := newHarness(t)
+	w := emptyHarness(t)
+	must(t, os.RemoveAll(w.data)) // it needs programs of its own to damage
+	w.open()
+	w.importImage()
 	a := task("a", "exit", "1")
 	w.set(a)
 	w.awaitPhase("a", host.Exited)

@@ -20,6 +20,7 @@ import (
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/leases"
 	"warren.io/warren/runtime/host/shares"
+	"warren.io/warren/runtime/internal/osfile"
 )
 
 // fakeServers have a tmpfs each, where nfs and cifs would be. One that is away holds who asks for it.
@@ -127,5 +128,33 @@ func TestLease(t *testing.T) {
 	w.clean()
 	if _, err := os.Stat(filepath.Join(w.run, "leases")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after a reset there are leases: %v", err)
+	}
+}
+
+// A lease is taken before the container is made. If warren ends in between, no record says that it is held.
+func TestLeaseWithoutContainer(t *testing.T) {
+	w := newHarness(t)
+	servers := fakeServers{away: make(chan struct{})}
+	shares.SetSystem(filepath.Join(w.run, "shares"), servers, logr.Discard())
+	table := w.host.shares.Leases()
+	table.SetConfirm(func(context.Context, string, int64, bool) error { return nil })
+	writer := func(name, source string) host.Task {
+		t := task(name, "sleep")
+		share := &v1.Share{Driver: v1.DriverNFS, Source: source, Lease: meta.Duration(time.Hour)}
+		t.Template.Mounts = []v1.Mount{{Path: "/db", Volume: name, Share: share}}
+		return t
+	}
+	w.set(writer("db", "away:/db"))
+	w.until("db has its lease", func() bool { return osfile.Exists(table.Path("db")) })
+	w.close()
+	w.open()
+	w.awaitNone()
+	if !osfile.Exists(table.Path("db")) {
+		t.Fatal("the lease is gone before the first Set")
+	}
+	w.set()
+	w.awaitNoOrphans()
+	if osfile.Exists(table.Path("db")) || len(table.All()) > 0 {
+		t.Errorf("leases are left: %+v", table.All())
 	}
 }

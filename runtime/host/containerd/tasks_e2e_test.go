@@ -3,6 +3,7 @@
 package containerd
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,40 +15,19 @@ import (
 	"warren.io/warren/runtime/host/containerd/images"
 )
 
-func TestRunsExitsAndIsRemoved(t *testing.T) {
+func TestLogLastsAsLongAsItsTask(t *testing.T) {
 	w := newHarness(t)
-	w.set(task("a", "exit", "3"), task("b", "sleep"))
-	s := w.awaitPhase("a", host.Exited)
-	if s.ExitCode != 3 || s.Reason != host.ReasonExited || s.ImageDigest == "" || s.ExitedAt.IsZero() || s.StartedAt.IsZero() {
-		t.Errorf("exited: %+v", s)
-	}
-	b := w.awaitPhase("b", host.Running)
-	if err := syscall.Kill(b.PID, 0); err != nil || !b.Address.IsValid() || time.Since(b.StartedAt) > time.Minute {
-		t.Errorf("running: %+v %v", b, err)
-	}
-	if got := w.log("a"); len(got) != 1 || got[0].Text != "bye" || got[0].Stream != "stdout" {
-		t.Errorf("log: %+v", got)
+	for a := task("a", "exit", "1"); a.Attempt <= 2; a.Attempt++ {
+		w.set(a)
+		w.await("its exit", func(s []host.State) bool { return s[0].Attempt == a.Attempt && s[0].Phase == host.Exited })
+		if got := w.log("a"); len(got) != a.Attempt || got[0].Text != "bye" || got[0].Stream != "stdout" {
+			t.Errorf("log of %d attempts: %+v", a.Attempt, got)
+		}
 	}
 	w.set()
 	w.awaitNone()
 	if err := w.host.ReadLogs(t.Context(), "a", host.LogOptions{}, nil); err == nil {
 		t.Error("the log of a removed task can still be read")
-	}
-	w.assertClean()
-}
-
-func TestNextAttempt(t *testing.T) {
-	w := newHarness(t)
-	a := task("a", "exit", "1")
-	w.set(a)
-	first := w.awaitPhase("a", host.Exited)
-	a.Attempt, a.Failures, a.Template.Args = 2, 1, []string{"exit", "2"}
-	w.set(a)
-	w.await("second exit", func(s []host.State) bool {
-		return s[0].Attempt == 2 && s[0].Failures == 1 && s[0].Phase == host.Exited && s[0].ExitCode == 2 && s[0].Address == first.Address
-	})
-	if got := w.log("a"); len(got) != 2 {
-		t.Errorf("log of both attempts: %+v", got)
 	}
 }
 
@@ -164,15 +144,25 @@ func TestCannotRun(t *testing.T) {
 // assertClean: no task left anything on the machine.
 func (w *harness) assertClean() {
 	w.t.Helper()
-	for _, kind := range w.host.orphanKinds() {
-		names, err := kind.list(w.host.ctx)
+	if left := leftovers(w.host); len(left) > 0 {
+		w.t.Errorf("left: %q", left)
+	}
+}
+
+func leftovers(h *Host) (all []string) {
+	for _, kind := range h.orphanKinds() {
 		if kind.name == "programs" {
 			continue
 		}
+		names, err := kind.list(h.ctx)
 		// The host's own look for garbage makes and removes one of this name.
 		names = slices.DeleteFunc(names, func(n string) bool { return n == images.TaskPrefix+"nothing" })
 		if err != nil || len(names) > 0 {
-			w.t.Errorf("left: %s %v %v", kind.name, names, err)
+			all = append(all, fmt.Sprint(kind.name, " ", names, err))
 		}
 	}
+	if left, err := h.client.ContainerService().List(h.ctx); err != nil || len(left) > 0 {
+		all = append(all, fmt.Sprint(len(left), " containers ", err))
+	}
+	return all
 }

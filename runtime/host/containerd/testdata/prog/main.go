@@ -27,6 +27,8 @@ func main() {
 		os.Exit(number)
 	case "trap": // ends in good order on any signal that it is asked with
 		wait(number)
+	case "work":
+		work(number)
 	case "ignore":
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("ready")
@@ -102,6 +104,20 @@ func wait(code int) {
 	fmt.Println("ready")
 	fmt.Println("got", <-c)
 	os.Exit(code)
+}
+
+// work exits with code 0 at SIGUSR1. At SIGTERM it exits with a code, or goes on if that is 0. The name of its process
+// says how far it has come.
+func work(code int) {
+	c := make(chan os.Signal, 8)
+	signal.Notify(c, syscall.SIGTERM, syscall.SIGUSR1)
+	_ = os.WriteFile("/proc/self/comm", []byte("working"), 0)
+	for <-c == syscall.SIGTERM {
+		if code != 0 {
+			os.Exit(code)
+		}
+		_ = os.WriteFile("/proc/self/comm", []byte("signalled"), 0)
+	}
 }
 
 func awaitUSR1() {
