@@ -144,7 +144,10 @@ func TestLeaseWithoutContainer(t *testing.T) {
 		t.Template.Mounts = []v1.Mount{{Path: "/db", Volume: name, Share: share}}
 		return t
 	}
-	w.set(writer("db", "away:/db"))
+	mounted := writer("mounted", "nas:/db")
+	mounted.NeedsAdmission = true
+	w.set(writer("db", "away:/db"), mounted)
+	w.await("one has its share", func(all []host.State) bool { return all[1].AwaitsAdmission })
 	w.until("db has its lease", func() bool { return osfile.Exists(table.Path("db")) })
 	w.close()
 	w.open()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -17,6 +18,8 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/roots"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/lifecycle"
+	"warren.io/warren/runtime/host/leases"
+	"warren.io/warren/runtime/internal/delay"
 	"warren.io/warren/runtime/internal/osfile"
 )
 
@@ -24,6 +27,7 @@ import (
 type orphans struct {
 	sweeping sync.RWMutex // held for writing while orphans are removed, and for reading while a container is made
 	once     sync.Once    // for containerd's own
+	retries  int          // guarded by sweeping
 }
 
 // sweep removes orphans.
@@ -61,8 +65,18 @@ func (h *Host) sweep() {
 	if len(removed) > 0 {
 		h.log.Info("removed leftovers that no task owned", "count", len(removed), "what", removed)
 	}
-	if err := errors.Join(errs...); err != nil {
+	err := errors.Join(errs...)
+	if err != nil {
 		h.log.Error(err, "cannot remove everything that no task owns")
+	}
+	if errors.Is(err, leases.ErrUnflushed) { // a share is still being unmounted, and its lease has to go after it
+		h.orphans.retries++
+		pause := delay.Backoff(h.orphans.retries, 200*time.Millisecond, 30*time.Second)
+		h.background.Go(func() {
+			if delay.Sleep(h.ctx, pause) {
+				h.sweep()
+			}
+		})
 	}
 }
 
