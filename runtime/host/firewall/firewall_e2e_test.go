@@ -93,11 +93,13 @@ func TestExamine(t *testing.T) {
 			rules: "iptables-legacy -P FORWARD DROP; iptables-legacy -A FORWARD -i warren0 -o eth0 -j REJECT"},
 		{name: "a ban and a policy", rules: fmt.Sprintf(banning, "policy drop;", ""), want: "Tasks Outbound"},
 		{name: "a ban and a last rule", rules: fmt.Sprintf(banning, "", "reject;"), want: "Tasks Outbound"},
+		{name: "ufw behind a last rule", rules: "iptables -A FORWARD -j REJECT; ufw deny 53; ufw allow 80,443/tcp; ufw --force enable",
+			want: "API Tunnels", by: "ufw "},
 		{name: "ufw", rules: "ufw default deny outgoing; ufw allow 80,443/tcp; ufw --force enable", want: "API Tunnels Images", by: "ufw "},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := os.Getenv("PATH")
-			if c.name == "ufw" {
+			if strings.HasPrefix(c.name, "ufw") {
 				path = testbed.UFW(t) + ":" + path
 			}
 			shell := func(script string) {

@@ -49,7 +49,7 @@ func readNftables() (out []*filter, done func(), err error) {
 				f.handles = append(f.handles, r.Handle)
 			}
 			if f.opened {
-				f.comments, f.place = own.OwnComments(c, chain), iptables.Place(c, t, rules)
+				f.comments, f.place = own.OwnComments(c, chain), iptables.Place(c, chain, rules)
 			}
 			out = append(out, f)
 		}

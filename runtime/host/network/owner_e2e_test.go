@@ -48,6 +48,7 @@ func TestOwnersBansHold(t *testing.T) {
 		"appended":  {strict, bans("X -A FORWARD")},
 		"restored":  {strict, "X-save | X-restore; " + bans("X -A FORWARD")},
 		"last-rule": {bans("X -A FORWARD") + "X -A FORWARD -p tcp -j REJECT; X -A FORWARD -j REJECT"},
+		"dead-jump": {bans("X -A FORWARD") + "X -A FORWARD -j REJECT", "X -N L; X -A L -j RETURN; X -A FORWARD -j L"},
 		"logged":    {strict + bans("X -A FORWARD") + "X -N L; X -A L -j LOG; X -A L -j DROP; X -A FORWARD -j L"},
 		"upgrade":   {strict + bans("X -A FORWARD") + released},
 		"leftovers": {bans("X -A FORWARD") + released},

@@ -19,7 +19,7 @@ import (
 )
 
 // Docker, ufw and other programs make the chains FORWARD and INPUT of iptables drop by default, which would cut off our tasks. Accept rules in our
-// own table cannot help, because a packet must pass every chain of the hook. So ours go into those two, behind the owner's rules.
+// own table cannot help, because a packet must pass every chain of the hook. So ours go into those two, where package iptables says.
 // Each is for one of our links. Other chains belong to the administrator; package firewall reports what they drop.
 
 // CommentPrefix begins the comments of our rules in chains of iptables.
@@ -104,7 +104,7 @@ func arrange(c *nftables.Conn, chain *nftables.Chain, rules []rule) error {
 	if opens {
 		ours = including(ours, rules)
 	}
-	place := iptables.Place(c, chain.Table, have)
+	place := iptables.Place(c, chain, have)
 	if hasPrefix(have[place:], ours) {
 		return nil
 	}

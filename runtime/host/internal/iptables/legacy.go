@@ -74,13 +74,14 @@ func (s Saved) Rules(chain string) (rules []string) {
 }
 
 // Place returns the index among the rules of a chain at which Warren's rules have to begin.
-func (s Saved) Place(chain string) int { return table(s.outlines).place(s.outlines(chain)) }
+func (s Saved) Place(chain string) int { return table(s.outlines).place(chain, s.outlines(chain)) }
 
 func (s Saved) outlines(chain string) (out []rule) {
 	for _, text := range s.Rules(chain) {
 		r, words := rule{ours: IsOursLegacy(text)}, Words(text)
 		if at := slices.Index(words, "-j"); at >= 0 && at+1 < len(words) {
 			r.target, words = words[at+1], words[:at]
+			r.jumps = s.hasChain(r.target)
 		}
 		for option := range slices.Chunk(words, 2) {
 			isComment := option[0] == "--comment" || slices.Equal(option, []string{"-m", "comment"})
@@ -90,6 +91,18 @@ func (s Saved) outlines(chain string) (out []rule) {
 		out = append(out, r)
 	}
 	return out
+}
+
+func (s Saved) hasChain(name string) bool {
+	for _, line := range s {
+		if strings.HasPrefix(line, ":"+name+" ") {
+			return true
+		}
+		if strings.HasPrefix(line, "-A ") { // all chains are declared before the rules, of which there may be thousands
+			break
+		}
+	}
+	return false
 }
 
 // IsOursLegacy reports whether Warren has added a rule.

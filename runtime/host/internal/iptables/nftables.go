@@ -10,14 +10,15 @@ import (
 )
 
 // Place returns the index among the rules of a chain at which Warren's rules have to begin.
-func Place(c *nftables.Conn, t *nftables.Table, rules []*nftables.Rule) int {
+func Place(c *nftables.Conn, base *nftables.Chain, rules []*nftables.Rule) int {
+	t := base.Table
 	return table(func(chain string) []rule {
 		if chain == "" { // the kernel would list all chains
 			return nil
 		}
 		inner, _ := c.GetRules(t, &nftables.Chain{Name: chain, Table: t}) // we stay behind an unreadable chain
 		return outlines(inner)
-	}).place(outlines(rules))
+	}).place(base.Name, outlines(rules))
 }
 
 func outlines(all []*nftables.Rule) (out []rule) {
@@ -47,9 +48,12 @@ func outline(r *nftables.Rule) rule {
 		case *expr.Target:
 			out.target = e.Name
 		case *expr.Verdict:
+			kind := expr.VerdictKind(int32(e.Kind))
+			out.jumps = kind == expr.VerdictJump
 			out.target = map[expr.VerdictKind]string{
 				expr.VerdictAccept: "ACCEPT", expr.VerdictDrop: "DROP", expr.VerdictJump: e.Chain,
-			}[expr.VerdictKind(int32(e.Kind))]
+				expr.VerdictReturn: "RETURN",
+			}[kind]
 		default: // it may have a verdict of its own, as a map does
 			out.selective, out.target = true, ""
 		}

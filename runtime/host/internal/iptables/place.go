@@ -1,6 +1,6 @@
 // Package iptables reads the chains of both kinds of iptables, and decides where Warren's accept rules belong in them.
 //
-// Those rules replace only the default of a chain. They follow every rule that may forbid some packets, so the owner's
+// In FORWARD, those rules replace only the default. They follow every rule that may forbid some packets, so the owner's
 // rules hold as they would with the policy ACCEPT.
 package iptables
 
@@ -26,6 +26,7 @@ const (
 // rule is the outline of a rule.
 type rule struct {
 	target     string // ACCEPT, LOG, the name of a chain, and so on
+	jumps      bool   // the target is a chain
 	byProtocol bool
 	selective  bool // it matches by something other than the protocol
 	ours       bool
@@ -35,7 +36,41 @@ type rule struct {
 type table func(chain string) []rule
 
 // place returns the index in a chain at which Warren's rules have to begin.
-func (t table) place(chain []rule) int {
+func (t table) place(name string, chain []rule) int {
+	// The rules in INPUT admit only Warren's own traffic on its own links. A rule like "ufw deny 53" is not meant for
+	// that, and does not stop Docker's DNS either. So they begin at the top, and stay behind what is inserted later.
+	if name == "INPUT" {
+		return max(0, slices.IndexFunc(chain, func(r rule) bool { return r.ours }))
+	}
+	return t.placeAtDefault(t.withoutDeadRules(chain))
+}
+
+// withoutDeadRules ends a chain at its first rule that drops all packets: programs like ufw append their jumps behind
+// the REJECT with which RHEL ends it. If a ban follows, the chain stays whole, since Warren must not overtake that.
+func (t table) withoutDeadRules(chain []rule) []rule {
+	end := 1 + slices.IndexFunc(chain, func(r rule) bool { return t.effectOf(r) == dropsAll })
+	isBan := func(r rule) bool { return t.effectOf(r) != dropsAll && !t.isHarmless(r, maxJumps) }
+	if end == 0 || slices.ContainsFunc(chain[end:], isBan) {
+		return chain
+	}
+	return chain[:end]
+}
+
+// maxJumps limits the depth of a search, since chains that are read while they change may form a loop.
+const maxJumps = 8
+
+// isHarmless reports whether a rule forbids nothing, not even in the chains below it.
+func (t table) isHarmless(r rule, jumpsLeft int) bool {
+	if !r.jumps || jumpsLeft == 0 {
+		return r.effect() == permits || r.effect() == passive
+	}
+	return !slices.ContainsFunc(t(r.target), func(inner rule) bool {
+		return inner.target != "RETURN" && !t.isHarmless(inner, jumpsLeft-1)
+	})
+}
+
+// placeAtDefault returns the index at which the default of a chain begins.
+func (t table) placeAtDefault(chain []rule) int {
 	place := len(chain)
 	atDefault, beforeDrop := true, false // what follows the rule at hand
 	for i, r := range slices.Backward(chain) {

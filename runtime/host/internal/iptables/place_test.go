@@ -9,27 +9,33 @@ import (
 func TestPlace(t *testing.T) {
 	const ours = `-i warren0 -m comment --comment "warren: from warren0" -j ACCEPT`
 	chains := Saved{
+		":open - [0:0]", ":empty - [0:0]", ":nested - [0:0]", ":allowed - [0:0]", ":ufw-reject-forward - [0:0]",
 		"-A logdrop -m limit --limit 3/min -j LOG", "-A logdrop -j DROP", "-A DOCKER-USER -j DROP",
 		"-A allowed -s 192.0.2.1/32 -j RETURN", "-A allowed -j DROP", "-A ufw-reject-input -j REJECT",
+		"-A open -p icmp -j ACCEPT", "-A open -j empty", "-A open -j RETURN", "-A nested -j allowed",
 	}
 	for name, text := range map[string]string{
-		"empty":                   "HERE",
-		"after an upgrade":        ours + "; -d 192.0.2.1/32 -j DROP; HERE",
-		"in place":                "-d 192.0.2.1/32 -j DROP; HERE; " + ours + "; -j DROP",
-		"an empty chain":          "-j empty; HERE",
-		"a list of the allowed":   "-j allowed; HERE",
-		"all of Docker is closed": "-j DOCKER-USER; HERE",
-		"a switch above the bans": "-j DROP; -d 192.0.2.1/32 -j DROP; HERE",
-		"a dead accept":           "-i lo -j ACCEPT; HERE; -j REJECT; -i wg0 -j ACCEPT",
-		"a log of all":            "-j LOG; -i lo -j ACCEPT; HERE",
-		"a logged default":        `HERE; -j LOG; -m comment --comment "the -j rest" -j DROP`,
-		"a default in a chain":    "-p udp -j logdrop; HERE; -j logdrop",
-		"forms of refusal":        "HERE; -p udp -j REJECT; -p tcp -j REJECT --reject-with tcp-reset; -j REJECT",
-		"a banned protocol":       "-p udp -j REJECT; HERE",
-		"an inverted protocol":    "! -p udp -j REJECT; HERE; -j REJECT",
-		"ufw denies":              "-j ufw-after-forward; HERE; -j ufw-after-logging-forward; -j ufw-reject-forward",
-		"ufw rejects":             "HERE; -j ufw-reject-input; -j ufw-track-input; -i wg0 -j ACCEPT",
-		"a ban behind ufw":        "-j ufw-reject-forward; -d 192.0.2.1/32 -j DROP; HERE",
+		"empty":                     "HERE",
+		"after an upgrade":          ours + "; -d 192.0.2.1/32 -j DROP; HERE",
+		"in place":                  "-d 192.0.2.1/32 -j DROP; HERE; " + ours + "; -j DROP",
+		"an empty chain":            "-j empty; HERE",
+		"a list of the allowed":     "-j allowed; HERE",
+		"all of Docker is closed":   "-j DOCKER-USER; HERE",
+		"a switch above the bans":   "-j DROP; -d 192.0.2.1/32 -j DROP; HERE",
+		"a dead accept":             "-i lo -j ACCEPT; HERE; -j REJECT; -i wg0 -j ACCEPT",
+		"a log of all":              "-j LOG; -i lo -j ACCEPT; HERE",
+		"a logged default":          `HERE; -j LOG; -m comment --comment "the -j rest" -j DROP`,
+		"a default in a chain":      "-p udp -j logdrop; HERE; -j logdrop",
+		"forms of refusal":          "HERE; -p udp -j REJECT; -p tcp -j REJECT --reject-with tcp-reset; -j REJECT",
+		"a banned protocol":         "-p udp -j REJECT; HERE",
+		"an inverted protocol":      "! -p udp -j REJECT; HERE; -j REJECT",
+		"ufw denies":                "-j ufw-after-forward; HERE; -j ufw-after-logging-forward; -j ufw-reject-forward",
+		"ufw rejects":               "HERE; -j ufw-reject-input; -j ufw-track-input; -i wg0 -j ACCEPT",
+		"a ban behind ufw":          "-j ufw-reject-forward; -d 192.0.2.1/32 -j DROP; HERE",
+		"ufw behind RHEL's default": "HERE; -j REJECT; -j open; -j ufw-reject-forward",
+		"a dead jump for some":      "-j allowed; HERE; -j REJECT; -o wg0 -j open; -j REJECT",
+		"a switch above a chain":    "-j REJECT; -j nested; HERE",
+		"a switch above a queue":    "-j REJECT; -j NFQUEUE; HERE",
 	} {
 		rules, saved := strings.Split(text, "; "), slices.Clone(chains)
 		want := slices.Index(rules, "HERE")
@@ -38,6 +44,19 @@ func TestPlace(t *testing.T) {
 		}
 		if got := saved.Place("FORWARD"); got != want {
 			t.Errorf("%s: at %d, want %s", name, got, text)
+		}
+	}
+}
+
+func TestPlaceInInput(t *testing.T) {
+	const ours = `-A INPUT -i warren0 -m comment --comment "warren: names for warren0, udp" -j ACCEPT`
+	const ban = "-A INPUT -p udp -m udp --dport 53 -j DROP"
+	for _, c := range []struct {
+		saved Saved
+		want  int
+	}{{Saved{ban}, 0}, {Saved{ours, "-A INPUT ! -i lo -j LOGDROPIN"}, 0}, {Saved{ban, ours, ban}, 1}} {
+		if got := c.saved.Place("INPUT"); got != c.want {
+			t.Errorf("%q: at %d, want %d", c.saved, got, c.want)
 		}
 	}
 }
