@@ -3,6 +3,7 @@ package compose
 import (
 	"iter"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -21,9 +22,16 @@ func (c *converter) shareDirectory(dir string) bool {
 	return true
 }
 
-// isWrittenForOthers reports whether several services mount a directory, and one of them can write it below /etc.
+// certificatePath matches the usual names of directories in which a service renews certificates.
+var certificatePath = regexp.MustCompile(`(?i)(^|[^a-z])(certs?|certificates|certbot|letsencrypt|acme|ssl|tls)($|[^a-z])`)
+
+// isWrittenForOthers reports whether several services mount a directory, and one of them writes it below /etc. A
+// missing :ro does not show that: many files omit it for settings, whose edits have to keep arriving. So another mount
+// must have :ro, or the directory must be one for certificates.
 func (c *converter) isWrittenForOthers(dir string) bool {
-	users, hasWriter := map[string]bool{}, false
+	near, _ := c.relative(dir)
+	users, hasCertificates := map[string]bool{}, certificatePath.MatchString(near)
+	var hasWriter, hasReader bool
 	for s, m := range c.bindMounts() {
 		if m.Source != dir {
 			continue
@@ -33,8 +41,11 @@ func (c *converter) isWrittenForOthers(dir string) bool {
 		}
 		users[s.Name] = true
 		hasWriter = hasWriter || !m.ReadOnly && strings.HasPrefix(m.Target, "/etc/")
+		hasReader = hasReader || m.ReadOnly
+		hasCertificates = hasCertificates || certificatePath.MatchString(m.Target)
 	}
-	return hasWriter && len(users) > 1
+	isMeantForWrites := hasReader || hasCertificates
+	return hasWriter && isMeantForWrites && len(users) > 1
 }
 
 func choosesNodes(d *types.DeployConfig) bool {
