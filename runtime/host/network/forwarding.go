@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 
 	"warren.io/warren/runtime/host/netif"
 	"warren.io/warren/runtime/host/nftables"
@@ -68,8 +69,14 @@ func (n *Network) restoreSysctls() error {
 	return err
 }
 
+// ipForwardMutex lets one thread at a time write ip_forward. That write spins until the kernel's lock for all links is
+// free, so the writes of many starting tasks would keep the holder of that lock from the processors.
+var ipForwardMutex sync.Mutex
+
 // forwardInTask turns forwarding on in a new namespace. Docker's containers inherit that from the machine, and VPN
 // servers rely on it.
 func forwardInTask() error {
+	ipForwardMutex.Lock()
+	defer ipForwardMutex.Unlock()
 	return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1\n"), 0)
 }
