@@ -110,7 +110,8 @@ func serverConfig(c Config) *srvconfig.Config {
 			"io.containerd.server.v1.ttrpc": map[string]any{"address": c.Socket + ".ttrpc"},
 			// What counts as unpacked is on the disk, and not only in the memory of a machine that may lose power.
 			"io.containerd.service.v1.diff-service": map[string]any{"sync_fs": true},
-			"io.containerd.shim.v1.manager":         map[string]any{"socket_dir": c.ShimSockets},
+			// The shim's program runs for each start and removal. Reducing its processors later would slow it down.
+			"io.containerd.shim.v1.manager": map[string]any{"socket_dir": c.ShimSockets, "env": []string{"GOMAXPROCS=1"}},
 			// The smaller this share of its time, the less often it wakes up to look for garbage: every 2.5 s, where the default is 4 times a
 			// second for as long as the node runs.
 			"io.containerd.gc.v1.scheduler": map[string]any{"pause_threshold": 0.002},

@@ -59,6 +59,10 @@ func taskService(ic *plugin.InitContext) (any, error) {
 	if err := useTempDir(filepath.Dir(ic.Properties[plugins.PropertyGRPCAddress])); err != nil {
 		return nil, err
 	}
+	// runc inherits this. It does one thing at a time, and Go takes longer to start with more processors.
+	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
+		return nil, err
+	}
 	pub, err := ic.GetByID(plugins.EventPlugin, "publisher")
 	if err != nil {
 		return nil, err
