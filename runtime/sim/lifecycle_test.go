@@ -83,7 +83,7 @@ func TestLifecycleFaults(t *testing.T) {
 			if err := calm.Err(); err != nil {
 				t.Fatalf("without a fault: %v", err)
 			}
-			t.Logf("%d actions", len(calm.actions))
+			defer t.Logf("%d actions", len(calm.actions))
 			for at, action := range calm.actions {
 				for _, fault := range []lifecycleFault{actionFails, warrenIsKilled, powerIsCut, deletedWhileOff} {
 					r := runLifecycle(story, at, fault)

@@ -174,8 +174,10 @@ func (c *Container) chooseAction(w Wanted, now time.Time, needsAdopt bool) Actio
 
 // reportProgress updates the state of a container that has nothing urgent to do.
 func (c *Container) reportProgress() {
+	// A removal is reported once, since each report makes the agent look at all its tasks.
+	isReported := c.step.State.Phase == host.Stopping && c.step.State.PID == 0
 	switch {
-	case c.goal == remove && c.Tries == 0: // otherwise the state says why the removal fails
+	case c.goal == remove && !isReported:
 		c.Report(Wait{Phase: host.Stopping})
 	case !c.wantsResult(): // the agent would take the result for a failure
 	case c.stage == ended:
