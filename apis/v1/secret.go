@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
+	"warren.io/warren/internal/upload"
 )
 
 // Secret holds passwords, keys and tokens that services need. Since 0.2.
@@ -158,6 +159,9 @@ func (s *SecretSpec) Prepare(old any, p *meta.Problems) {
 		}
 	}
 	s.StringData, s.Data = WriteOnlyTexts{}, WriteOnlyBlobs{}
+	if isRecompressed(had.Values, values) { // the same files must restart no task
+		values = had.Values
+	}
 	now := NewContent(values)
 	if len(had.MAC) > 0 {
 		now.MAC = had.MAC
@@ -165,6 +169,13 @@ func (s *SecretSpec) Prepare(old any, p *meta.Problems) {
 	if s.Keys, s.Content = now.Keys(), (meta.Secret{Plain: now.Encode()}); was != nil && bytes.Equal(was.Content.Plain, s.Content.Plain) {
 		s.Content = was.Content
 	}
+}
+
+// isRecompressed reports whether two versions of a Secret are uploads that differ in nothing but their compression.
+func isRecompressed(was, is Values) bool {
+	earlier, later := was[upload.Key], is[upload.Key]
+	isChangedUpload := len(was) == 1 && len(is) == 1 && !bytes.Equal(earlier, later)
+	return isChangedUpload && upload.Identity(earlier) == upload.Identity(later)
 }
 
 // content returns the existing content. unreadable is set if there is some that cannot be decrypted here.

@@ -16,7 +16,7 @@ var layers = []struct {
 	name    string
 	members packages
 }{
-	{"resources", `apis/...`},
+	{"resources", `apis/... internal/upload`},
 	{"policy", `internal/...`},
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/nodesettings runtime/audit runtime/boltfile
 		runtime/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup

@@ -2,16 +2,19 @@ package compose_test
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/tools/txtar"
 
+	"warren.io/warren/internal/upload"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
 )
@@ -38,7 +41,7 @@ func TestGolden(t *testing.T) {
 					a.Files = append(a.Files, txtar.File{Name: file, Data: []byte(got)})
 				case *update:
 					a.Files[i].Data = []byte(got)
-				case i < 0 || string(a.Files[i].Data) != got:
+				case i < 0 || withoutCompression(string(a.Files[i].Data)) != withoutCompression(got):
 					t.Errorf("%s is now:\n%s", file, got)
 				}
 			}
@@ -50,6 +53,14 @@ func TestGolden(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withoutCompression replaces the archives in manifests, whose bytes depend on the version of Go.
+func withoutCompression(manifests string) string {
+	return regexp.MustCompile(`H4sI\S+`).ReplaceAllStringFunc(manifests, func(text string) string {
+		archive, _ := base64.StdEncoding.DecodeString(text)
+		return upload.Identity(archive)
+	})
 }
 
 func order(name string) int { return slices.Index([]string{"manifests.yaml", "remarks.txt"}, name) }

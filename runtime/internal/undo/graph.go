@@ -9,6 +9,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/internal/upload"
 )
 
 // Objects are the manifests of a revision.
@@ -264,7 +265,18 @@ func sameManifest(a, b meta.Object) bool {
 	if a == b || a == nil || b == nil {
 		return a == b
 	}
-	x, errA := meta.Encode(a)
-	y, errB := meta.Encode(b)
+	x, errA := meta.Encode(withoutCompression(a))
+	y, errB := meta.Encode(withoutCompression(b))
 	return errA == nil && errB == nil && bytes.Equal(x, y)
+}
+
+// withoutCompression returns an object for comparisons, in which an uploaded archive counts only by its files.
+func withoutCompression(o meta.Object) meta.Object {
+	s, ok := o.(*v1.Secret)
+	if !ok || s.Spec.Data.Values[upload.Key] == nil || len(contentOf(s)) > 1 {
+		return o
+	}
+	plain := *s
+	plain.Spec.Data.Values = map[string][]byte{upload.Key: []byte(upload.Identity(s.Spec.Data.Values[upload.Key]))}
+	return &plain
 }
