@@ -66,7 +66,7 @@ run: ## run the demo stack on a node, or on NODES=3, in a virtual machine if nee
 	@exec hack/run
 
 lint: ## run gofmt and golangci-lint, and check the types and vet the files for arm64, macOS and Windows
-	@unformatted=$$(gofmt -l apis cmd controllers e2e hack internal runtime 2>/dev/null); \
+	@unformatted=$$(gofmt -l apis cmd controllers e2e hack runtime 2>/dev/null); \
 		[ -z "$$unformatted" ] || { echo "run gofmt on:"; echo "$$unformatted"; exit 1; }
 	@hack/golangci-lint
 	@$(GO_HERE) run ./hack/portable

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/internal/upload"
 )
 
 // Secret holds passwords, keys and tokens that services need. Since 0.2.
@@ -173,9 +172,9 @@ func (s *SecretSpec) Prepare(old any, p *meta.Problems) {
 
 // isRecompressed reports whether two versions of a Secret are uploads that differ in nothing but their compression.
 func isRecompressed(was, is Values) bool {
-	earlier, later := was[upload.Key], is[upload.Key]
+	earlier, later := was[UploadKey], is[UploadKey]
 	isChangedUpload := len(was) == 1 && len(is) == 1 && !bytes.Equal(earlier, later)
-	return isChangedUpload && upload.Identity(earlier) == upload.Identity(later)
+	return isChangedUpload && UploadIdentity(earlier) == UploadIdentity(later)
 }
 
 // content returns the existing content. unreadable is set if there is some that cannot be decrypted here.

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"warren.io/warren/apis/meta"
-	"warren.io/warren/internal/upload"
 )
 
 func TestUploadIsComparedByItsFiles(t *testing.T) {
@@ -26,10 +25,10 @@ func TestUploadIsComparedByItsFiles(t *testing.T) {
 		value   []byte
 		changes bool
 	}{
-		"compressed differently": {upload.Key, same, false},
-		"other files":            {upload.Key, compress("others", gzip.BestCompression), true},
-		"truncated":              {upload.Key, same[:len(same)-8], true},
-		"no archive":             {upload.Key, []byte("files"), true},
+		"compressed differently": {UploadKey, same, false},
+		"other files":            {UploadKey, compress("others", gzip.BestCompression), true},
+		"truncated":              {UploadKey, same[:len(same)-8], true},
+		"no archive":             {UploadKey, []byte("files"), true},
 		"no upload":              {"dump.gz", same, true},
 	} {
 		var was, is SecretSpec

@@ -2,7 +2,7 @@ package notifications
 
 import (
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )

@@ -5,8 +5,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/changedfiles"
-	"warren.io/warren/internal/policy"
-	"warren.io/warren/internal/ties"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 
@@ -25,7 +24,7 @@ func recordChangedFiles(tx *control.Tx, service string) bool {
 
 	svc, _ := control.Get[v1.Service](tx, service)
 	node, hasNode := control.Get[v1.Node](tx, ended.Spec.Node)
-	if !hasNode || ended.Spec.Slot == 0 || ties.Of(svc, ended).Uploads != ties.Holds {
+	if !hasNode || ended.Spec.Slot == 0 || policy.TiesOf(svc, ended).Uploads != policy.TieHolds {
 		return true
 	}
 	var successors []*v1.Task

@@ -7,7 +7,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/lockwait"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 

@@ -10,8 +10,8 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/controllers/internal/rollback"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 

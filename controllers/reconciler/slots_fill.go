@@ -8,8 +8,8 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/controllers/internal/stoporder"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 

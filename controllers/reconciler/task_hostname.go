@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/ties"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 
@@ -51,7 +51,7 @@ func namedAfter(v *v1.Volume) map[string]nodeNames {
 func (o *observed) namers() map[int]*v1.Task {
 	var all map[int]*v1.Task
 	for _, t := range o.all {
-		if t.Spec.Hostname == "" || o.named[t.Spec.Node] == nil || ties.Of(o.svc, t).Hostname == ties.None {
+		if t.Spec.Hostname == "" || o.named[t.Spec.Node] == nil || policy.TiesOf(o.svc, t).Hostname == policy.Untied {
 			continue
 		}
 		if all == nil {
@@ -93,7 +93,7 @@ func (o *observed) firstNodeOf(t *v1.Task) (names nodeNames, known bool) {
 
 // keepNodeName gives a new task the host name that its replica had on its first node.
 func (o *observed) keepNodeName(t *v1.Task) {
-	if ties.Of(o.svc, t).Hostname == ties.None {
+	if policy.TiesOf(o.svc, t).Hostname == policy.Untied {
 		return
 	}
 	names, known := o.firstNodeOf(t)

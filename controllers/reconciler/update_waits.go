@@ -10,7 +10,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/jobplan"
 	"warren.io/warren/controllers/internal/migration"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )

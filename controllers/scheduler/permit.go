@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/controllers/internal/standin"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 

@@ -6,8 +6,7 @@ import (
 
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/internal/mobility"
-	"warren.io/warren/internal/policy"
-	"warren.io/warren/internal/ties"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 
@@ -78,7 +77,7 @@ func mayHaveRun(t *v1.Task) bool {
 
 // hasOwnFiles reports whether a task may have data that would be deleted with it.
 func hasOwnFiles(t *v1.Task) bool {
-	return mayHaveRun(t) && ties.Of(nil, t).Scratch != ties.None
+	return mayHaveRun(t) && policy.TiesOf(nil, t).Scratch != policy.Untied
 }
 
 // rank returns some tasks of one service as candidates. Those that do not serve go first, then the highest slots.

@@ -2,8 +2,8 @@ package sets
 
 import (
 	v1 "warren.io/warren/apis/v1"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/controllers/internal/rollback"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 

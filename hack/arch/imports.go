@@ -32,7 +32,7 @@ func checkOutside(f *File) []string {
 
 // checkController checks that the controllers and their policy deal with resources only.
 func checkController(f *File) []string {
-	if !below(f.Dir(), "controllers") && !below(f.Dir(), "internal") {
+	if !below(f.Dir(), "controllers") && !below(f.Dir(), "runtime/internal/policy") {
 		return nil
 	}
 	var found []string
@@ -52,8 +52,8 @@ func checkController(f *File) []string {
 			if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" && timeCalls[n.Sel.Name] {
 				return f.At(n, "a controller may not use time.%s: time is tx.Now()", n.Sel.Name)
 			}
-			if types.ExprString(n.X) == "why" && policyInWhy[n.Sel.Name] {
-				return f.At(n, "why.%[1]s is only kept for other programs: use policy.%[1]s", n.Sel.Name)
+			if types.ExprString(n.X) == "why" && policyInWhy[n.Sel.Name] && f.AST.Name.Name != "policy" {
+				return f.At(n, "why.%[1]s is a rule, not an assessment: use policy.%[1]s", n.Sel.Name)
 			}
 		}
 		return ""

@@ -16,8 +16,7 @@ var layers = []struct {
 	name    string
 	members packages
 }{
-	{"resources", `apis/... internal/upload`},
-	{"policy", `internal/...`},
+	{"resources", `apis/...`},
 	{"libraries", `runtime/internal/... apis/rpc runtime/store runtime/nodesettings runtime/audit runtime/boltfile
 		runtime/durable runtime/encryption runtime/mirror runtime/signature runtime/textfile runtime/volumebackup
 		runtime/volumetar runtime/host runtime/host/freezer runtime/host/leases runtime/host/netif
@@ -58,9 +57,9 @@ var bans = []struct {
 		// These act on the assessment of health, or put its wording into a status.
 		exempt: `controllers/backuptargets controllers/gitops controllers/internal/rollback controllers/jobs
 			controllers/logtargets controllers/notifications controllers/reconciler controllers/sets
-			controllers/upgrades`,
+			controllers/upgrades controllers/internal/policy`,
 		banned: "runtime/why",
-		reason: "why assesses and explains; the rules for decisions are in internal/policy",
+		reason: "why assesses and explains; the rules for decisions are in controllers/internal/policy",
 	},
 	{
 		importers: "controllers/agent/... controllers/registry",

@@ -72,9 +72,9 @@ var controllerImportsAllowed = []string{"net/netip", "net/url"}
 // timeCalls read or wait for this machine's clock; a controller has tx.Now() and Result.After.
 var timeCalls = words("Now Since Until After AfterFunc Sleep Tick NewTimer NewTicker")
 
-// policyInWhy are the names in runtime/why/compat_policy.go.
+// policyInWhy are the rules in runtime/why/policy.go.
 var policyInWhy = words(`ConditionInterrupted ConditionMigrating AwaitsTurn ExitedEarly IsBetweenRounds IsCurrent
-	IsEvicted IsGivenUp IsMigrating IsMigration IsOnProbation IsOneShot IsPreempted UpdateOptions`)
+	IsEvicted IsGivenUp IsMigrating IsMigration IsOnProbation IsOneShot IsPreempted ReturnsTo TiesOf UpdateOptions`)
 
 // forbiddenWords are not part of the names of packages or types: they say nothing, or have another meaning here (a manager is a role of a
 // node).
@@ -85,10 +85,10 @@ var interfaceMethods = words(`String GoString Format Error Unwrap Is As Len Less
 	MarshalText UnmarshalText MarshalYAML UnmarshalYAML ServeHTTP Write Enabled Handle WithAttrs WithGroup`)
 
 // topEntries are the files and folders at the top. Names with a leading dot are free, bin is built.
-var topEntries = words("cmd controllers apis internal runtime manifests hack e2e go.mod go.sum Makefile LICENSE README.md bin")
+var topEntries = words("cmd controllers apis runtime manifests hack e2e go.mod go.sum Makefile LICENSE README.md bin")
 
 // plainFolders contain packages but are none themselves.
-var plainFolders = words("cmd apis internal runtime controllers hack manifests")
+var plainFolders = words("cmd apis runtime controllers hack manifests")
 
 // shipped limits a check to code that is written and shipped: no tests, nothing generated.
 func shipped(check func(*File) []string) func(*File) []string {

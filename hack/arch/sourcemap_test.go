@@ -14,7 +14,7 @@ import (
 
 const mapHeading = "## Find your way in the source"
 
-var mappedPath = regexp.MustCompile("`((?:apis|cmd|controllers|e2e|hack|internal|manifests|runtime)/[^`]*)`")
+var mappedPath = regexp.MustCompile("`((?:apis|cmd|controllers|e2e|hack|manifests|runtime)/[^`]*)`")
 
 // TestSourceMap checks that the map in CONTRIBUTING.md leads to all of the source, and to nothing else.
 func TestSourceMap(t *testing.T) {

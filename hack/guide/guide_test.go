@@ -26,7 +26,7 @@ func TestGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"apis", "controllers", "internal", "runtime", "manifests", "e2e", "cmd", "hack/examples", "hack/gen-fielddocs", "hack/gen-fieldref", "hack/machine"} {
+	for _, name := range []string{"apis", "controllers", "runtime", "manifests", "e2e", "cmd", "hack/examples", "hack/gen-fielddocs", "hack/gen-fieldref", "hack/machine"} {
 		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS("../../"+name)); err != nil {
 			t.Fatal(err)
 		}

@@ -13,13 +13,12 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/upload"
 	"warren.io/warren/runtime/internal/osfile"
 	"warren.io/warren/runtime/internal/winfs"
 )
 
 // archiveKey is the key of an archive in its Secret. It is never a Config: a directory may have keys and passwords of any mode.
-const archiveKey = upload.Key
+const archiveKey = v1.UploadKey
 
 // errTooLarge states the limits of an archive.
 var errTooLarge = fmt.Errorf("is too large: at most %s when compressed, %s when not, and %d files and directories can be included",

@@ -14,7 +14,6 @@ import (
 
 	"golang.org/x/tools/txtar"
 
-	"warren.io/warren/internal/upload"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
 )
@@ -59,7 +58,7 @@ func TestGolden(t *testing.T) {
 func withoutCompression(manifests string) string {
 	return regexp.MustCompile(`H4sI\S+`).ReplaceAllStringFunc(manifests, func(text string) string {
 		archive, _ := base64.StdEncoding.DecodeString(text)
-		return upload.Identity(archive)
+		return v1.UploadIdentity(archive)
 	})
 }
 

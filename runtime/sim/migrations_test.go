@@ -8,10 +8,10 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/internal/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )

@@ -8,9 +8,9 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/agent/tasks"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/fake"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 // task checks a changed task; nil means that it was removed.

@@ -11,7 +11,7 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/controllers/registry"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/runtime/internal/policy"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
 )

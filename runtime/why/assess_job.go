@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 func (v *Input) jobAspects(j *v1.Job) []Assessment {

@@ -8,7 +8,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 // gapTime is how long a service may be without a ready task while its tasks are replaced or restarted without an error.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/ties"
+	"warren.io/warren/runtime/internal/volume/ties"
 )
 
 // LocalData is what a service keeps on nodes outside of volumes. No backup, standby or move takes it along.

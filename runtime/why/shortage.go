@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 // addShortagesOfNode adds the shortages that the cause does not tell, and the ways out.

@@ -6,7 +6,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 // stopMargin is what a stop may take beyond its grace period: for requests in flight, the kill, and the reports.

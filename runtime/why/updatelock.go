@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/runtime/internal/policy"
 )
 
 // defersStop reports whether the leader waits for the update lock of a task.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 	"warren.io/warren/runtime/why"
 )

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 

@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/upload"
 )
 
 // Objects are the manifests of a revision.
@@ -273,10 +272,10 @@ func sameManifest(a, b meta.Object) bool {
 // withoutCompression returns an object for comparisons, in which an uploaded archive counts only by its files.
 func withoutCompression(o meta.Object) meta.Object {
 	s, ok := o.(*v1.Secret)
-	if !ok || s.Spec.Data.Values[upload.Key] == nil || len(contentOf(s)) > 1 {
+	if !ok || s.Spec.Data.Values[v1.UploadKey] == nil || len(contentOf(s)) > 1 {
 		return o
 	}
 	plain := *s
-	plain.Spec.Data.Values = map[string][]byte{upload.Key: []byte(upload.Identity(s.Spec.Data.Values[upload.Key]))}
+	plain.Spec.Data.Values = map[string][]byte{v1.UploadKey: []byte(v1.UploadIdentity(s.Spec.Data.Values[v1.UploadKey]))}
 	return &plain
 }

@@ -8,7 +8,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/upload"
 )
 
 func TestCompressionIsNoChange(t *testing.T) {
@@ -19,7 +18,7 @@ func TestCompressionIsNoChange(t *testing.T) {
 			t.Fatal("cannot compress")
 		}
 		s := meta.New[v1.Secret]("site")
-		s.Spec.Put(upload.Key, out.Bytes())
+		s.Spec.Put(v1.UploadKey, out.Bytes())
 		return s
 	}
 	good := uploadOf("files", gzip.BestCompression)

@@ -14,7 +14,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/printer"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/rollout"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/why"
@@ -134,7 +133,7 @@ func interruptions(s manifest.Step, there []meta.Object) (out [][2]string) {
 		return nil
 	}
 	for _, o := range resource.OfKind(v1.TaskKind, there) {
-		if t := o.(*v1.Task); v1.WorkloadOf(t) == s.Key && policy.IsMigrating(t) {
+		if t := o.(*v1.Task); v1.WorkloadOf(t) == s.Key && why.IsMigrating(t) {
 			out = append(out, [2]string{"interrupts", "the running migration " + t.Metadata.Name + ", which may leave its work half done"})
 		}
 	}
@@ -183,7 +182,7 @@ func strategyLines(svc *v1.Service, tasks []*v1.Task, there []meta.Object) [][2]
 	names := strings.Join(ctl.Collect(tasks, func(t *v1.Task) string { return t.Metadata.Name }), ", ")
 	stops := func(t *v1.Task) bool { return stopsFirst(svc, t, true, there) }
 	hasGap := slices.ContainsFunc(tasks, stops)
-	switch strategy := policy.UpdateOptions(svc, tasks).Strategy; {
+	switch strategy := why.UpdateOptions(svc, tasks).Strategy; {
 	case strategy == v1.Canary:
 		const how = "Canary: a new revision goes in steps, and waits to be promoted at a step without a pause; " +
 			"one that has run before skips them"

@@ -15,7 +15,6 @@ import (
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
 	"warren.io/warren/cmd/warrenctl/internal/volume"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/store"
 	"warren.io/warren/runtime/why"
@@ -283,7 +282,7 @@ func (d *drainWatcher) remaining() []string {
 	var stop, wait, turn []string
 	for _, name := range meta.SortedKeys(d.tasks) {
 		t := d.tasks[name]
-		if t.Spec.Node == "" && policy.ReturnsTo(t, d.object) {
+		if t.Spec.Node == "" && why.ReturnsTo(t, d.object) {
 			wait = append(wait, name+" stays with the files that its predecessor has changed")
 		}
 		if t.Spec.Node != d.name || t.Status.Phase.Terminal() {

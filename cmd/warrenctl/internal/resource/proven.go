@@ -9,7 +9,6 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/why"
 )
@@ -109,7 +108,7 @@ func (d *Deployment) probation(in why.Input) (string, error) {
 		case r == nil || !isCurrent:
 		case r.Failed || r.Phase == v1.RolledBack:
 			return "", fmt.Errorf("the update of service/%s has failed: %s", s.Metadata.Name, r.Message)
-		case policy.IsOnProbation(s):
+		case why.IsOnProbation(s):
 			runs = true
 		}
 	}

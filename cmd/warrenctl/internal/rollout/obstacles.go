@@ -7,7 +7,6 @@ import (
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/why"
 )
 
@@ -49,7 +48,7 @@ func (w *Waiter) lackingHostPath(s *v1.Service) *v1.Task {
 		return nil
 	}
 	for _, t := range w.tasksOf(s.Metadata.Name) {
-		if policy.IsCurrent(s, t) && why.LacksHostPath(t) {
+		if why.IsCurrent(s, t) && why.LacksHostPath(t) {
 			return t
 		}
 	}

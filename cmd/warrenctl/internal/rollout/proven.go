@@ -11,7 +11,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/resource"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/client"
 	"warren.io/warren/runtime/why"
 )
@@ -45,7 +44,7 @@ func (w *Waiter) awaitsProbation(s *v1.Service) bool {
 		return false
 	}
 	r := s.Status.Rollout
-	return r != nil && (policy.IsOnProbation(s) || r.Phase != v1.RolloutComplete) || w.remainingTrial(s) > 0
+	return r != nil && (why.IsOnProbation(s) || r.Phase != v1.RolloutComplete) || w.remainingTrial(s) > 0
 }
 
 // longestProbation returns how long the wait may see no progress because of a probation.

@@ -7,7 +7,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/ties"
+	"warren.io/warren/controllers/internal/policy"
 	"warren.io/warren/runtime/control"
 )
 
@@ -95,7 +95,7 @@ func (p *planner) tiedElsewhere(t *v1.Task, node string) string {
 	}
 	if home := svc.Status.Nodes[t.Spec.Slot-1]; home != "" && home != node {
 		data := "host path"
-		if ties.Of(svc, t).HostPaths != ties.Holds {
+		if policy.TiesOf(svc, t).HostPaths != policy.TieHolds {
 			data = "uploaded files"
 		}
 		return fmt.Sprintf("lacks the %s that service %s writes on node %s", data, t.Spec.Service, home)

@@ -10,7 +10,6 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/cmd/warrenctl/internal/ctl"
 	"warren.io/warren/cmd/warrenctl/internal/get"
-	"warren.io/warren/internal/policy"
 	"warren.io/warren/runtime/manifest"
 	"warren.io/warren/runtime/why"
 )
@@ -115,7 +114,7 @@ func (v *view) rollout(svc *v1.Service, tasks, related []meta.Object) *rolloutBo
 		number, _ := of(t)
 		byRevision[number] = append(byRevision[number], t)
 		started := t.Status.Ready || t.Status.Phase == v1.TaskComplete
-		if started && policy.IsCurrent(svc, t) && *v.health(t) != why.Failing {
+		if started && why.IsCurrent(svc, t) && *v.health(t) != why.Failing {
 			out.Done++
 		}
 	}

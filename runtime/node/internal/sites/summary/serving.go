@@ -5,7 +5,7 @@ import (
 
 	"warren.io/warren/apis/meta"
 	v1 "warren.io/warren/apis/v1"
-	"warren.io/warren/internal/policy"
+	"warren.io/warren/runtime/internal/policy"
 	"warren.io/warren/runtime/internal/sites/fleet"
 	"warren.io/warren/runtime/why"
 )
