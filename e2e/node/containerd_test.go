@@ -19,6 +19,7 @@ func TestContainerdOfSomebodyElse(t *testing.T) {
 	socket := filepath.Join(owner.Host.RunDir, "containerd", "containerd.sock")
 
 	w := newTestNode(t)
+	w.Env = append(w.Env, "TMPDIR=/proc/none") // a node needs no temporary directory
 	w.start("--containerd", socket)
 	w.ready()
 	w.Ctl("image", "import", artifacts.HelloTar)

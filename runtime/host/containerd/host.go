@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 
 	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/containerd/v2/version"
 	"github.com/go-logr/logr"
@@ -295,6 +296,9 @@ func (h *Host) start(ctx context.Context) error {
 		OnEvent: h.emit, OnMeasurement: h.cfg.OnMeasurement, Wanted: h.wantedImages, RemoveSpareRoots: h.roots.RemoveSpares,
 		RollbackImages: h.cfg.RollbackImages}
 	if h.cfg.Socket != "" {
+		if err := mount.SetTempMountLocation(h.paths.TempMounts); err != nil { // the default is /tmp
+			return fmt.Errorf("create directory: %w", err)
+		}
 		h.plain, err = client.New(h.cfg.Socket, client.WithDefaultNamespace(h.namespace))
 		if err == nil {
 			h.client, err = client.New(h.cfg.Socket, client.WithDefaultNamespace(h.namespace),

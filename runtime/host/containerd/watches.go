@@ -71,6 +71,9 @@ func (w *worker) startWatches() {
 	}
 	p, failed := w.prober(), make(chan string, 1)
 	p.Task = readiness.Task{Address: s.Address, Exec: h.probeCommand(ctx, w.name), FrozenSince: fulldisk.FrozenSince}
+	p.Task.Warn = func(reason, message string) {
+		h.emit(host.Event{Task: w.name, Warning: true, Reason: reason, Message: message})
+	}
 	p.Publish = func(v readiness.Verdict) { w.publishVerdict(ctx, v) }
 	p.Failed, w.probeFailed = failed, failed
 	h.background.Go(func() { p.Run(ctx) })
