@@ -180,7 +180,7 @@ func (w *worker) prepare(ctx context.Context, want host.Task, img *images.Image)
 		Init: w.h.programs.Init, Mounts: made.List,
 		Support: w.h.support, AppArmor: w.h.appArmor.Load(), Limits: runtimespec.ReadProcessLimits(),
 	})
-	if err == nil && w.h.cfg.EvictionOff {
+	if err == nil && w.h.short.IsOff() {
 		spec.Process.OOMScoreAdj = new(0)
 	}
 	if err == nil && found.UnreadablePasswd {

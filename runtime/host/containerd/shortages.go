@@ -74,3 +74,6 @@ func (h *Host) mountsOf(ctx context.Context, container string) []specs.Mount {
 func Freezer(dataDir string, log logr.Logger) func(ctx context.Context, work func(context.Context) error) error {
 	return fulldisk.Freezer(InstanceOf(dataDir), log)
 }
+
+// SetEvictionOff replaces Config.EvictionOff, also for running tasks.
+func (h *Host) SetEvictionOff(off bool) { h.short.SetOff(off) }
