@@ -21,6 +21,7 @@ type facts struct {
 	isNearlyGone bool  // the same, for a quarter of the floor
 	isExhausted  bool  // so little is left that nobody can grow
 	isUrgent     bool  // there is no time for a grace period
+	isRoomKept   bool  // a task has been stopped for what is free
 
 	hasKilled     bool // the kernel has; free is that of the moment before
 	freeAfterKill int64
@@ -41,6 +42,7 @@ type user struct {
 	isHeavy   bool  // its growth is a large part of all
 	isRising  bool  // it has just exceeded its peak
 	isGrowing bool  // it has not been seen to stop
+	isIdle    bool  // it runs without a volume or host path to write to, and has no growth
 	cleansUp  bool  // see cleanup
 	stalls    uint8 // a bit for each of the last seconds in which it waited for its own pages
 }
@@ -114,7 +116,9 @@ func (t *Tracker) gather(usage Usage) facts {
 	f.rewindKill(usage.Tasks, t.history.newest().at)
 	t.history.add(t.at, f.free, usage.Tasks, t.thresholds)
 	t.recordStalls(usage.Tasks)
-	f.users, f.outside = t.history.users(usage.Tasks, t.thresholds, t.Resource == v1.SharedMemory && t.IsShort())
+	f.isRoomKept = t.lastStop != nil
+	lacksMemory := t.Resource == v1.SharedMemory && (f.isNearlyGone || f.isExhausted)
+	f.users, f.outside = t.history.users(usage.Tasks, t.thresholds, lacksMemory)
 
 	anyRises := slices.ContainsFunc(f.users, func(u user) bool { return u.isHeavy && u.isRising })
 	for i := range f.users {
@@ -128,6 +132,7 @@ func (t *Tracker) gather(usage Usage) facts {
 		default: // thrashing slows a leak down
 			u.isGrowing = t.isThrashing() && rest < 2*Interval
 		}
+		u.isIdle = !u.Stateful && u.growth <= 0
 		u.cleansUp = t.cleanups[u.Service].isDone
 		u.stalls = t.stalls[u.Name]
 	}

@@ -42,8 +42,7 @@ func (f facts) victimsOf(offender user) []string {
 	switch {
 	case isStorage(f.resource):
 		if f.takesLastRoom(offender) {
-			// A task that was stopped for this disk has no claim to the room that the stop has saved.
-			return services(filter(peers, func(u user) bool { return u.Last == nil || offender.wasStoppedFor(u.Task) }))
+			return services(filter(peers, func(u user) bool { return f.hasClaim(u, offender) }))
 		}
 	case offender.isReserved():
 	case f.isNearlyGone, f.isRunningOut && !f.mayUseCache(offender, peers):
@@ -54,17 +53,29 @@ func (f facts) victimsOf(offender user) []string {
 	return nil
 }
 
-// takesLastRoom reports whether a task takes the room on a file system that is kept for the others. A slow writer may
-// use most of that room, or a till would be stopped for the sales that the room was kept for.
+// takesLastRoom reports whether a task takes the room on a file system that is kept for the others. After a stop, slow
+// writers may use most of that room, or a till would be stopped for the sales that the room was kept for.
 func (f facts) takesLastRoom(u user) bool {
-	isSlow := u.Last == nil && u.lately < f.floor/2
 	switch {
-	case u.lately < f.free/2: // the pace of so short a burst predicts nothing
+	case u.lately < f.free/2: // the rest lasts for hours, and the pace of a short burst predicts nothing
 		return f.free < f.floor/4
-	case isSlow, u.cleansUp:
+	case f.isRoomKept && f.isSlow(u), u.cleansUp:
 		return f.isNearlyGone
 	}
 	return f.isRunningOut
+}
+
+// isSlow reports whether a task writes at the pace of ordinary work.
+func (f facts) isSlow(u user) bool { return u.Last == nil && u.lately < f.floor/2 }
+
+// hasClaim reports whether the last room on a file system is kept for a task, against an offender.
+func (f facts) hasClaim(u, offender user) bool {
+	mayBeWorking := f.isSlow(offender) && (offender.Stateful || !f.isNearlyGone)
+	if u.isIdle && mayBeWorking { // a till is not stopped for a web server that writes nothing
+		return false
+	}
+	// A task that was stopped for this disk has no claim to the room that the stop has saved.
+	return u.Last == nil || offender.wasStoppedFor(u.Task)
 }
 
 // mayUseCache reports whether a task may go on growing below the floor of memory, where it takes the page cache of the
@@ -79,7 +90,7 @@ func (f facts) mayUseCache(u user, peers []user) bool {
 		return true
 	}
 	anyWaits := slices.ContainsFunc(peers, func(peer user) bool { return peer.Stalled })
-	return !f.isHalfGone && !anyWaits && !f.hasKilled
+	return !f.isHalfGone && !anyWaits && !f.isExhausted // a JVM or a browser starves without counting as stalled
 }
 
 // harmsNode reports whether the machine as a whole is about to fail.

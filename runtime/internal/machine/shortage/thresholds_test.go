@@ -24,7 +24,7 @@ func (g growth) leftAtStop(size int64) int64 {
 	for used, now := int64(0), boot; used < size; used, now = used+piece, now.Add(pause) {
 		tasks := []Task{
 			{Name: "app", Service: "app", Stateful: g.isStateful, Accounts: []Account{{ID: "app", Used: used}}},
-			{Name: "web", Service: "web", Stalled: g.stalls},
+			{Name: "web", Service: "web", Stateful: true, Stalled: g.stalls},
 		}
 		measure := func(time.Time, bool) Usage { return Usage{Tasks: tasks} }
 		if tracker.Observe(now, Level{Free: size - used, Size: size}, tasks, measure).Evict != nil {
@@ -62,12 +62,13 @@ func TestNodeActsAtTheThresholdsOfTheHelp(t *testing.T) {
 		growth
 		sizes []int64
 	}{
-		{"Memory | makes another service wait", growth{v1.SharedMemory, fast, false, true}, bytes},
-		{"Memory | harms nobody so far |", growth{v1.SharedMemory, fast, false, false}, bytes},
-		{"Memory | harms nobody so far, and has a volume", growth{v1.SharedMemory, fast, true, false}, bytes},
-		{"Disk | has taken 32 MiB within about an hour", growth{v1.SharedDisk, 36 * mebibyte, true, false}, bytes},
-		{"Disk | writes less", growth{v1.SharedDisk, 28 * mebibyte, true, false}, bytes[1:]},
+		{"Memory | has no volume, and makes others wait", growth{v1.SharedMemory, fast, false, true}, bytes},
+		{"Memory | has no volume, and harms nobody", growth{v1.SharedMemory, fast, false, false}, bytes},
+		{"Memory | has a volume", growth{v1.SharedMemory, fast, true, true}, bytes},
+		{"Disk | writes more than 32 MiB an hour", growth{v1.SharedDisk, 36 * mebibyte, true, false}, bytes},
+		{"Disk | writes less than 8 MiB an hour", growth{v1.SharedDisk, 7 * mebibyte, true, false}, bytes[1:]},
 		{"Inodes", growth{v1.SharedInodes, 36000, true, false}, counts},
+		{"Inodes | creates few", growth{v1.SharedInodes, 400, true, false}, counts},
 		{"Processes", growth{v1.SharedProcesses, 36000, false, false}, counts},
 		{"Files", growth{v1.SharedFiles, 36000, false, false}, counts},
 	}

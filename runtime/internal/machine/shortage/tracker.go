@@ -3,6 +3,7 @@
 package shortage
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -85,6 +86,7 @@ type Tracker struct {
 
 	cleanups cleanups
 	presence presence
+	lastStop *Eviction // until there is room for that task again
 
 	hasOffender bool // in the last measurement
 	tries       map[try]tryStart
@@ -126,6 +128,10 @@ func (t *Tracker) Observe(now time.Time, level Level, tasks []Task, measure Meas
 		t.report.raise(now, "the largest process of ", e)
 	} else if e != nil {
 		t.report.raise(now, "", e)
+	}
+	t.lastStop = cmp.Or(plan.Evict, t.lastStop)
+	if t.lastStop != nil && t.HasRoom(*t.lastStop) {
+		t.lastStop = nil
 	}
 	t.updateReport()
 	return plan

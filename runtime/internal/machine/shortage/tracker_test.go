@@ -78,6 +78,8 @@ type machine struct {
 	workingSet float64
 	// hidesThrashing stands for the first seconds, in which tasks wait but the counters of the machine prove nothing.
 	hidesThrashing bool
+	// hidesStalls stands for programs that keep so many mapped pages that they never count as stalled.
+	hidesStalls bool
 
 	evictions    []Eviction
 	leastFree    float64
@@ -113,7 +115,7 @@ func (m *machine) measure(since time.Time, _ bool) (u Usage) {
 		}
 		task, used := p.Task, int64(p.use(m.uptime)*mebibyte)
 		task.StartedAt, task.Accounts = boot, []Account{{ID: p.Name, Used: used}}
-		task.Stalled = m.free() < m.workingSet
+		task.Stalled = m.free() < m.workingSet && !m.hidesStalls
 		if boot.After(since) && m.tracker.Resource == v1.SharedMemory {
 			task.Accounts[0].New = used
 		}
@@ -223,6 +225,12 @@ func TestWhoGivesWayForMemory(t *testing.T) {
 		"a leak beside that model": {
 			[]*program{app("model", leak(0, 800, 840)), app("web", sum(steady(20), leak(10*minute, 1, forever)))},
 			20 * minute, "Evicted web"},
+		"a small burst beside a database that rests below the floor": {
+			[]*program{database("db", leak(0, 5, 840)), app("web", sum(steady(20), leak(10*minute, 10, 20)))},
+			20 * minute, ""},
+		"a small burst between two of a leak": {
+			[]*program{app("sign", sum(leak(0, 5, 840), leak(15*minute, 5, forever))),
+				app("web", sum(steady(20), leak(10*minute, 10, 20)))}, 20 * minute, "Evicted sign"},
 		"a lone task that grows and stops": {[]*program{app("till", leak(0, 5, 885))}, 10 * minute, ""},
 		"a server with a volume beside the database": {
 			[]*program{database("db", steady(400)).with(needed), database("flows", leak(0, 2, forever)).withChild(400)},
@@ -359,6 +367,43 @@ func TestLeakIsStoppedAsSoonAsANeighbourWaits(t *testing.T) {
 	m.workingSet, m.hidesThrashing = 45, true
 	if m.run(minute); m.ends() != "Evicted sign" || m.leastFree < 35 {
 		t.Errorf("ends = %q with %.0f MiB left, want the sign soon after 45", m.ends(), m.leastFree)
+	}
+}
+
+func TestLeakIsStoppedAtTheFloorOfAThrashingMachine(t *testing.T) {
+	m := newMachine(v1.SharedMemory, app("jvm", steady(550)), app("sign", leak(0, 0.01, forever)))
+	m.workingSet, m.hidesStalls = 55, true
+	if m.run(day); m.ends() != "Evicted sign" || m.leastFree < 45 {
+		t.Errorf("ends = %q with %.0f MiB left, want the sign near 50", m.ends(), m.leastFree)
+	}
+}
+
+func TestSlowWriters(t *testing.T) {
+	slow, idle := leak(10*minute, 28.0/3600, forever), steady(1)
+	recorder := func() *program { return app("rec", leak(0, 4, forever)) }
+	for name, c := range map[string]struct {
+		programs []*program
+		starting []Task
+		want     string
+		left     float64 // MiB, or up to a step less
+	}{
+		"beside a database":         {[]*program{app("log", slow), database("db", idle)}, nil, "Evicted log", 56},
+		"beside a task that starts": {[]*program{database("log", slow)}, []Task{{Service: "db"}}, "Evicted log", 56},
+		"beside a till without a volume": {
+			[]*program{database("log", slow), app("till", leak(0, 1e-5, forever))}, nil, "Evicted log", 56},
+		"beside an idle server":                {[]*program{app("log", slow), app("web", idle)}, nil, "Evicted log", 16},
+		"with a volume, beside an idle server": {[]*program{database("till", slow), app("web", idle)}, nil, "", 0},
+		"in the kept room, beside an idle server": {
+			[]*program{recorder(), database("till", slow), app("web", idle)}, nil, "Evicted rec", 0},
+		"in the kept room, beside a database": {
+			[]*program{recorder(), database("till", slow), database("db", idle)}, nil, "Evicted rec, Evicted till", 16},
+	} {
+		m := newMachine(v1.SharedDisk, c.programs...)
+		m.tracker.Starting = c.starting
+		m.run(2 * day)
+		if m.ends() != c.want || m.leastFree > c.left || m.leastFree < c.left-8 {
+			t.Errorf("%s: ends = %q with %.1f MiB left, want %q with %.0f", name, m.ends(), m.leastFree, c.want, c.left)
+		}
 	}
 }
 
