@@ -47,7 +47,7 @@ func (s *explainer) addShortagesOfTasks(tasks ...*v1.Task) {
 func optOut(t *v1.Task) string {
 	owner := workloadKey(t.Spec.Service)
 	return "warrenctl patch " + strings.ToLower(owner.Kind) + "/" + owner.Name + ` -p '{"spec": {"eviction": "Never"}}'` +
-		"   # opts out; a node does with --eviction off"
+		"   # opts out; for all tasks: warrenctl cluster set eviction=off"
 }
 
 const helpShortages = "warrenctl help shortages   # set a limit or a priority, or free space"

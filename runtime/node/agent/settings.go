@@ -50,7 +50,10 @@ func (a *Agent) isEvictionOff() bool {
 	if a.EvictionOff || a.Settings == nil {
 		return a.EvictionOff
 	}
-	s, _ := a.Settings.Settings()
+	s, known := a.Settings.Settings()
+	if !known && s.Eviction == "" { // the default might stop a task that the cluster wants left alone
+		return true
+	}
 	return s.Eviction == v1.EvictionModeOff
 }
 

@@ -9,6 +9,7 @@ import (
 	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/host"
 	"warren.io/warren/runtime/host/containerd/cgroups"
+	"warren.io/warren/runtime/host/internal/gauge"
 	"warren.io/warren/runtime/host/internal/tasklist"
 	"warren.io/warren/runtime/internal/chans"
 	"warren.io/warren/runtime/internal/machine/shortage"
@@ -91,6 +92,10 @@ func (s *Supervisor) Begin(a Attempt) {
 	t := &tenant{c: c, state: a.State, group: s.cfg.Groups.Group(name)}
 	if wasEvicted { // by an earlier run, which died during the grace period
 		s.signal(t, syscall.SIGKILL)
+	}
+	// Eviction may have been on when the task started. If not, its processes keep the scores that they have chosen.
+	if s.IsOff() && gauge.OOMScore(a.State.PID) > 0 {
+		t.resetScores()
 	}
 	go s.findStorage(t, a.Dirs)
 }

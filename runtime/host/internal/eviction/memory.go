@@ -69,7 +69,7 @@ func (s *Supervisor) lookAtMemory(afterKill, alert bool) time.Duration {
 				_, t.LargestChild = t.largestChild()
 			}
 			mayStall := level.Thrashing || m.tracker.IsLow()
-			t.Stalled = mayStall && s.isStalled(t)
+			t.Stalled = mayStall && s.isStalled(t, level.Thrashing)
 		})
 		u.Took = time.Since(began)
 		return u
@@ -129,12 +129,28 @@ func (t *tenant) largestChild() (child int, size int64) {
 	return child, size
 }
 
-// isStalled reports whether a container has had to fetch pages since the last call, and is waiting for a disk now.
-func (s *Supervisor) isStalled(t *tenant) bool {
-	faults := t.sum(gauge.MajorFaults)
+// faultSample is the sum of the major faults of a container's processes.
+type faultSample struct {
+	count int64
+	at    time.Time
+}
+
+// showsPaging reports whether the container has just had to fetch pages. Old faults prove nothing: with them, any
+// fsync would pass for a stall.
+func (f faultSample) showsPaging(last faultSample, isThrashing bool) bool {
+	if isThrashing { // the looks may be late now, and the machine's counters are evidence enough
+		return f.count != last.count
+	}
+	const fresh = 2 * time.Second // a task that has grown is measured every second
+	return f.count > last.count && f.at.Sub(last.at) <= fresh
+}
+
+// isStalled reports whether a container has just had to fetch pages, and is waiting for a disk now.
+func (s *Supervisor) isStalled(t *tenant, isThrashing bool) bool {
+	faults := faultSample{count: t.sum(gauge.MajorFaults), at: time.Now()}
 	s.updateTenancy(t, func(x *tenancy) { x.seenFaults = faults })
 	pids, _ := cgroups.PIDs(t.group)
-	return faults != t.seenFaults && slices.ContainsFunc(pids, s.memory.readers.IsStarved)
+	return faults.showsPaging(t.seenFaults, isThrashing) && slices.ContainsFunc(pids, s.memory.readers.IsStarved)
 }
 
 // followSetting brings the scores of running tasks in line after SetOff. The caller holds the lock of the memory watch.
@@ -149,10 +165,15 @@ func (s *Supervisor) followSetting() {
 		return
 	}
 	for _, t := range s.tenants() {
-		pids, _ := cgroups.PIDs(t.group)
-		for _, pid := range pids {
-			gauge.SetOOMScore(pid, 0)
-		}
+		t.resetScores()
+	}
+}
+
+// resetScores gives the processes of a container the score that they would have under Docker.
+func (t *tenant) resetScores() {
+	pids, _ := cgroups.PIDs(t.group)
+	for _, pid := range pids {
+		gauge.SetOOMScore(pid, 0)
 	}
 }
 

@@ -70,7 +70,7 @@ type sharedResource struct {
 
 // tenancy is what the watches know about the running attempt of a container.
 type tenancy struct {
-	seenFaults int64
+	seenFaults faultSample
 	seenKills  int
 	storage    []Dir
 }

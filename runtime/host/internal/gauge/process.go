@@ -82,6 +82,9 @@ func SetOOMScore(pid, score int) {
 	_ = os.WriteFile(procFile(pid, "oom_score_adj"), []byte(strconv.Itoa(score)), 0) // it may have ended
 }
 
+// OOMScore returns what SetOOMScore sets, or 0 if the process has ended.
+func OOMScore(pid int) int { return int(field(read(procFile(pid, "oom_score_adj")), "")) }
+
 // Written returns the bytes that a process and its ended children have written to disks.
 func Written(pid int) int64 { return field(read(procFile(pid, "io")), "\nwrite_bytes:") }
 
