@@ -20,9 +20,9 @@ func readUnifiedDisk(dir string, c *host.Counters) {
 			case !isCounter: // some kernels put idle devices at the start of the next device's line
 				device = word
 			case name == "rbytes":
-				read.add(device, value)
+				read.add(device, value, 0)
 			case name == "wbytes":
-				wrote.add(device, value)
+				wrote.add(device, value, mirrorsOf(device))
 			}
 		}
 	}
@@ -35,9 +35,9 @@ func readDisk(dir string, c *host.Counters) {
 		switch {
 		case len(words) != 3:
 		case words[1] == "Read":
-			read.add(words[0], words[2])
+			read.add(words[0], words[2], 0)
 		case words[1] == "Write":
-			wrote.add(words[0], words[2])
+			wrote.add(words[0], words[2], mirrorsOf(words[0]))
 		}
 	}
 	c.Read, c.Wrote = c.Read+read.total(), c.Wrote+wrote.total()
@@ -46,10 +46,28 @@ func readDisk(dir string, c *host.Counters) {
 // traffic is the bytes of a group in one direction, by the level of the device.
 type traffic map[int]int64
 
-func (t traffic) add(device, bytes string) {
-	if n, _ := strconv.ParseInt(bytes, 10, 64); n > 0 {
-		t[levelOf(blockDevices+"/"+device)] += n
+// add counts the bytes of a device, and takes the extra copies that it makes of them off the levels beneath it.
+func (t traffic) add(device, bytes string, copies int64) {
+	n, _ := strconv.ParseInt(bytes, 10, 64)
+	if n <= 0 {
+		return
 	}
+	level := levelOf(blockDevices + "/" + device)
+	t[level] += n
+	for beneath := 0; copies > 0 && beneath < level; beneath++ {
+		t[beneath] -= copies * n
+	}
+}
+
+// mirrorsOf returns how many members a RAID 1 has besides the first, or 0 for another device.
+func mirrorsOf(device string) int64 {
+	dir := blockDevices + "/" + device
+	kind, _ := os.ReadFile(dir + "/md/level")
+	if string(kind) != "raid1\n" {
+		return 0
+	}
+	members, _ := os.ReadDir(dir + "/slaves")
+	return int64(len(members) - 1)
 }
 
 // total returns the traffic of the busiest level. With LVM, LUKS, RAID or a loop device, the same bytes pass several

@@ -44,3 +44,14 @@ func TestStackedDisksCountOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestMirroredWritesCountOnce(t *testing.T) {
+	defer func(was string) { blockDevices = was }(blockDevices)
+	blockDevices = write(t, map[string]string{"9:0/md/level": "raid1\n", "9:0/slaves/sda": "", "9:0/slaves/sdb": ""})
+	dir := write(t, map[string]string{"io.stat": "9:0 rbytes=10 wbytes=20\n" +
+		"8:0 rbytes=6 wbytes=20\n8:16 rbytes=4 wbytes=20\n8:32 rbytes=1 wbytes=2\n"}) // the last is no member
+	got, want := readCounters([]hierarchy{{dir: dir, unified: true}}, "/"), host.Counters{Read: 11, Wrote: 22}
+	if got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+}
