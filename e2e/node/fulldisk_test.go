@@ -245,6 +245,7 @@ func TestFullForLong(t *testing.T) {
 func TestEvictionOptOut(t *testing.T) {
 	t.Parallel()
 	w := startFullNode(t)
+	w.awaitTask("web", "runs", ready)
 	w.terminate()
 	w.start("--allow-host-path", w.tools, "--eviction", "off")
 	w.ready()
@@ -257,6 +258,8 @@ func TestEvictionOptOut(t *testing.T) {
 	if score() != "0" {
 		t.Errorf("oom_score_adj = %q, want 0 as under Docker", score())
 	}
+	pid = w.awaitTask("web", "runs", ready).Status.PID
+	w.Await("the adopted task is left to the kernel", func() bool { return score() == "0" })
 	w.terminate()
 	w.startAgain()
 	w.ready()
