@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/tools/txtar"
 
+	v1 "warren.io/warren/apis/v1"
 	"warren.io/warren/runtime/compose"
 	"warren.io/warren/runtime/manifest"
 )
