@@ -109,6 +109,17 @@ func TestStopTasks(t *testing.T) {
 	}
 }
 
+// A node whose stop is interrupted must not run on without its tasks, and report them as running.
+func TestInterruptedStopOfTasks(t *testing.T) {
+	t.Parallel()
+	w := startNode(t)
+	w.Apply(service("web", image+"args: [-stop-slow, 3s]"), "--wait")
+	const script = `"$0" stop --tasks & until grep -rqs stopping "$1"/logs/web-*; do sleep 0.1; done; kill $!`
+	w.run("", "/bin/sh", "-c", "PATH=/usr/bin:/bin; "+script, artifacts.Warren, w.DataDir)
+	w.awaitEnd()
+	w.awaitNoProcesses()
+}
+
 func TestReset(t *testing.T) {
 	t.Parallel()
 	w := startNode(t)

@@ -150,7 +150,8 @@ func (a *API) StopNode(ctx context.Context, tasks bool) error {
 		if addresses := a.Floating.Load(); addresses != nil { // clients go elsewhere before the tasks stop
 			rejoin = addresses.Leave()
 		}
-		if err := h.StopInOrder(ctx); err != nil {
+		// The host takes no more tasks from now on, so this process has to end even if the caller gives up.
+		if err := h.StopInOrder(context.WithoutCancel(ctx)); err != nil {
 			rejoin()
 			return err
 		}
