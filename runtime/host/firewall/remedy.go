@@ -40,7 +40,7 @@ func (n Node) remedy(filter *filter, f flow, at int) string {
 		if filter.table == "" {
 			program = legacyIptables
 		}
-		return fmt.Sprintf("%s -S   # delete the rule that drops it, in or below the chain %s", program, filter.name)
+		return fmt.Sprintf("%s -S   # delete the rule that drops it, in or below the chain %s; one that drops everything must come last", program, filter.name)
 	}
 	var network string // inside the tunnels
 	if f.traffic == v1.TrafficImages {
