@@ -158,11 +158,10 @@ func (r *lifecycleRun) inflict(fault lifecycleFault) fake.Fault {
 func (r *lifecycleRun) checkReports() {
 	states, _ := r.machine.Observe(context.Background())
 	for _, s := range states {
-		task := r.check.tasks[v1.TaskOf(s.Name)]
 		if starts := r.machine.Starts[r.machine.Incarnation(s.Name)]; starts > s.Attempt {
 			r.fail("%s was started %d times in %d attempts", s.Name, starts, s.Attempt)
 		}
-		if s.Phase != host.Exited || task == nil || !live(task) {
+		if s.Phase != host.Exited {
 			continue
 		}
 		if r.holds[s.Name+" shares"] || r.holds[s.Name+" devices"] {

@@ -13,6 +13,7 @@ import (
 	"warren.io/warren/runtime/host/containerd/internal/graceful"
 	"warren.io/warren/runtime/host/containerd/internal/shims"
 	"warren.io/warren/runtime/host/internal/layout"
+	"warren.io/warren/runtime/host/internal/lifecycle"
 	"warren.io/warren/runtime/host/internal/proc"
 	"warren.io/warren/runtime/host/systemd"
 	"warren.io/warren/runtime/internal/delay"
@@ -180,6 +181,11 @@ func StopProcesses(ctx context.Context, cfg Config) error {
 	for i, name := range names {
 		turns[i] = e.stopTurnOf(name)
 	}
-	graceful.StopInTurns(ctx, turns, func(i int) { errs[i] = s.StopGroup(ctx, names[i]) })
+	graceful.StopInTurns(ctx, turns, func(i int) {
+		if pids, _ := cgroups.PIDs(groups.Group(names[i])); len(pids) > 0 { // otherwise it has its own result
+			_ = e.writeStopCause(names[i], e.copiedRecord(names[i]).Attempt, lifecycle.Dismissed) // in case this is killed
+		}
+		errs[i] = s.StopGroup(ctx, names[i])
+	})
 	return errors.Join(errs...)
 }

@@ -37,7 +37,7 @@ func (w *worker) makeFiles() error {
 	if err := os.WriteFile(p.Marker(w.name), nil, 0o600); err != nil {
 		return fmt.Errorf("create marker: %w", err)
 	}
-	return osfile.Remove(w.stopFile())
+	return osfile.Remove(w.h.stopFile(w.name))
 }
 
 func (w *worker) removeFiles() error {

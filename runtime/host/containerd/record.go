@@ -66,8 +66,7 @@ const resultTimeout = time.Second
 // Store implements lifecycle.Driver.
 func (w *worker) Store() error {
 	if w.life.Result == "" { // the stop signal must not wait for the disk, which the task may be flooding
-		cause := fmt.Sprintf("%d\n%s\n%s", w.life.Attempt, w.life.Reason, w.life.Message)
-		return errors.Join(os.WriteFile(w.stopFile(), []byte(cause), 0o600), w.labelStop())
+		return errors.Join(w.h.writeStopCause(w.name, w.life.Attempt, w.life.Outcome), w.labelStop())
 	}
 	state := w.life.ResultState()
 	publish := sync.OnceFunc(func() { w.publish(state) })
@@ -77,11 +76,15 @@ func (w *worker) Store() error {
 }
 
 // stopFile returns the file in the run directory that has the cause of a stop.
-func (w *worker) stopFile() string { return filepath.Join(w.h.paths.TaskFiles(w.name), "stopping") }
+func (e *env) stopFile(name string) string { return filepath.Join(e.paths.TaskFiles(name), "stopping") }
+
+func (e *env) writeStopCause(name string, attempt int, cause lifecycle.Outcome) error {
+	return os.WriteFile(e.stopFile(name), fmt.Appendf(nil, "%d\n%s\n%s", attempt, cause.Reason, cause.Message), 0o600)
+}
 
 // readStopCause completes an adopted record. The file may be of an earlier attempt, if another release has run since.
 func (w *worker) readStopCause() {
-	text, _ := os.ReadFile(w.stopFile()) // most containers have none
+	text, _ := os.ReadFile(w.h.stopFile(w.name)) // most containers have none
 	if cause, ok := strings.CutPrefix(string(text), fmt.Sprintln(w.life.Attempt)); ok && w.life.Result == "" {
 		w.life.Reason, w.life.Message, _ = strings.Cut(cause, "\n")
 	}

@@ -81,7 +81,7 @@ func (b *container) Signal() error {
 	if b.isSignalled || b.PID == 0 {
 		return nil
 	}
-	if isRemoved := b.life.Reason == ""; isRemoved && m.OnStop != nil {
+	if b.life.Message == lifecycle.Dismissed.Message && m.OnStop != nil {
 		m.OnStop(b.Name)
 	}
 	b.isSignalled, b.behavior.ExitCode, b.exitsAt = true, 143, m.after(b.behavior.StopTime)

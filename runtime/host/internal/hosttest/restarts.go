@@ -75,7 +75,7 @@ func adoption(s *suite) {
 func interruptedStop(s *suite) {
 	const grace = 2 * time.Second
 	slow := s.task("slow", Lingers)
-	stuck, removed := withGrace(s.task("stuck", Lingers), grace), withGrace(s.task("removed", Lingers), grace)
+	stuck, removed := withGrace(s.task("stuck", Lingers), grace), withGrace(s.task("removed", Lingers), time.Hour)
 	s.set(slow, stuck, removed)
 	processes := []host.State{s.awaitRunning(slow), s.awaitRunning(stuck), s.awaitRunning(removed)}
 	slow.Ended, stuck.Ended = true, true
@@ -86,10 +86,12 @@ func interruptedStop(s *suite) {
 
 	s.KillWarren()
 	s.Finish(processes[0])
+	s.Finish(processes[2])
 	s.awaitProcess(processes[0], Gone)
 	s.StartWarren()
 	s.awaitExit(slow, host.ReasonStopped, 0)
 	s.awaitExit(stuck, host.ReasonStopped, codeKilled)
+	s.awaitExit(removed, host.ReasonLost, 0) // after a stop of the whole node, it would be wanted again
 	s.removeAll()
 	s.expectProcess(processes[2], Gone)
 }

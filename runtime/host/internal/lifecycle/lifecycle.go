@@ -112,7 +112,7 @@ func (c *Container) chooseGoal(w Wanted, now time.Time) {
 	case !w.Known || c.goal == remove:
 	case t == nil || t.UID != c.UID:
 		c.setGoal(remove, removalPlan)
-		c.beginStop(Outcome{})
+		c.beginStop(Dismissed)
 	case t.Ended:
 		c.setGoal(retire, retirementPlan)
 		c.beginStop(Outcome{Reason: host.ReasonStopped, Message: "stopped on request"})

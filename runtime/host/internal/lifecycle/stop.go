@@ -16,6 +16,10 @@ const (
 	shortGrace = 2 * time.Second
 )
 
+// Dismissed is the cause of the stop of a container that has to go. After an interrupted stop of the whole node, its task
+// is wanted again.
+var Dismissed = Outcome{Reason: host.ReasonLost, Message: "stopped by its node"}
+
 // stop is the progress of a stop.
 type stop struct {
 	next     Verb
@@ -26,19 +30,18 @@ type stop struct {
 }
 
 // IsStopping reports whether the end of the process has been decided, and so needs no explanation.
-func (c *Container) IsStopping() bool { return c.stage == stopping || c.Reason != "" && c.Result == "" }
+func (c *Container) IsStopping() bool { return c.Reason != "" && c.Result == "" }
 
-// beginStop stops the process, if one runs. cause becomes the outcome. A container that is removed needs none.
+// beginStop stops the process, if one runs. cause becomes the outcome.
 func (c *Container) beginStop(cause Outcome) {
 	if c.stage != running {
 		return
 	}
 	c.stage, c.stop.next, c.stop.result = stopping, PreStop, cause.Result
 	c.urgent = append(c.urgent, releases(untilStop, untilStop)...)
-	if cause.Reason != "" { // if warren is killed, its next run must not take the exit code for the program's result
-		c.Reason, c.Message = cause.Reason, cause.Message
-		c.urgent = append(c.urgent, Action{Verb: Store})
-	}
+	// If warren is killed, its next run must not take the exit code for the program's result.
+	c.Reason, c.Message = cause.Reason, cause.Message
+	c.urgent = append(c.urgent, Action{Verb: Store})
 	if cause.Reason == host.ReasonDiskLimit {
 		c.Grace = min(c.Grace, shortGrace)
 	}
@@ -114,6 +117,7 @@ func (c *Container) evict(cause Outcome, warning string) {
 	if c.stage == running && c.stop.dying == nil {
 		c.warn(cause.Reason, warning)
 		c.beginStop(cause)
+		c.Report(Wait{Phase: host.Stopping, Reason: v1.ReasonStopping, Message: cause.Message})
 	}
 }
 
