@@ -51,7 +51,7 @@ func (w *Cluster) writesNothing(d time.Duration) error {
 	if err := w.Run(d); err != nil || w.Revision() == before {
 		return err
 	}
-	return fmt.Errorf("idling wrote %d commits; status: %+v", w.Revision()-before, w.notification())
+	return fmt.Errorf("idling wrote %d commits", w.Revision()-before)
 }
 
 // TestSourcesAreReported: whichever way a release comes and whoever leads, the webhook hears once that it has failed, and of the recovery
