@@ -64,6 +64,8 @@ var featureSince = map[Feature]string{
 	FeatureExclusiveLAN:     "0.2.5",
 	FeatureFilesSavedAtStop: "0.2.5",
 	FeatureEvictionSetting:  "0.2.5",
+	FeaturePlatforms:        "0.2.5",
+	FeatureRegistryLogins:   "0.2.5",
 }
 
 // versionHas reports whether the release of a version came with a feature.

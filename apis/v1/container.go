@@ -101,6 +101,9 @@ func (t *TaskTemplate) ContainerTemplate(c *Container) TaskTemplate {
 	out.Resources.CPUShares = t.Resources.CPUShares
 	out.Logging = t.Logging
 	out.EnvTemplates = t.EnvTemplates
+	if out.Image == t.Image {
+		out.Platform = t.Platform
+	}
 	out.copyNetwork(t)
 	out.Default()
 	return out
@@ -204,7 +207,7 @@ func (t *TaskTemplate) checkContainers(p *meta.Problems, at string) {
 			own.copyNetwork(&TaskTemplate{})
 			own.ImageCredentials, own.Hostname, own.Labels, own.StopGracePeriod, own.Restart = "", "", nil, nil, Restart{Policy: RestartAlways}
 			own.FSGroup, own.HostnameOrdinal, own.Domainname, own.Resources.CPUSet = nil, false, "", ""
-			own.Resources.CPUShares = 0
+			own.Resources.CPUShares, own.Platform = 0, ""
 			var wrong meta.Problems
 			own.Validate(&wrong, here)
 			for _, w := range wrong.List { // the limits of a container are not below resources

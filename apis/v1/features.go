@@ -67,6 +67,8 @@ const (
 	FeatureExclusiveLAN     Feature = "ExclusiveLAN"     // exclusive in lan, and spec.lan of a VIP
 	FeatureFilesSavedAtStop Feature = "FilesSavedAtStop" // the leader records status.changedFiles of a deleted task
 	FeatureEvictionSetting  Feature = "EvictionSetting"  // eviction is among the settings from the cluster
+	FeaturePlatforms        Feature = "Platforms"        // status.platforms of a node, and the platform of a template
+	FeatureRegistryLogins   Feature = "RegistryLogins"   // registry-login is among the settings from the cluster
 )
 
 // Supports reports whether a node is known to have a feature. A node that has not reported yet supports none.

@@ -39,6 +39,9 @@ type NodeStatus struct {
 	// OS and Arch are named as in Go: linux, amd64.
 	OS   string `json:"os,omitempty"`
 	Arch string `json:"arch,omitempty"`
+	// Platforms are those of the images that the processor and the kernel can run, like linux/amd64/v2. Of an image with
+	// several, the node runs the first. Since 0.2.5.
+	Platforms []string `json:"platforms,omitempty"`
 	// Hostname is the host name of the machine.
 	Hostname string `json:"hostname,omitempty"`
 	// Kernel is the version of the kernel.

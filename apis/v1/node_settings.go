@@ -30,6 +30,9 @@ type NodeSettings struct {
 	RegistryMirrors []string `json:"registryMirrors,omitempty"`
 	// RegistryCAs are more certificate authorities to trust for registries, in PEM.
 	RegistryCAs []string `json:"registryCAs,omitempty"`
+	// RegistryLogins name the Secret with the login for a registry, as REGISTRY=SECRET. Only admins can change or use such a
+	// Secret. Since 0.2.5.
+	RegistryLogins []string `json:"registryLogins,omitempty"`
 	// HTTPProxy is the URL of the proxy for HTTP, without a login.
 	HTTPProxy string `json:"httpProxy,omitempty"`
 	// HTTPSProxy is the URL of the proxy for HTTPS, without a login.
@@ -96,6 +99,10 @@ func (s *ClusterSpec) References() (keys []meta.Key) {
 		if name := rule.Set.ProxyCredentials; name != "" {
 			keys = append(keys, meta.Key{Kind: "Secret", Name: name})
 		}
+		for _, text := range rule.Set.RegistryLogins {
+			_, name, _ := strings.Cut(text, "=")
+			keys = append(keys, meta.Key{Kind: "Secret", Name: name})
+		}
 	}
 	return keys
 }
@@ -105,6 +112,7 @@ func (s *ClusterSpec) checkNodeSettings(p *meta.Problems, at string) {
 		rule.checkNodes(p, at+index(i)+".nodes")
 		rule.Set.checkGrants(p, at+index(i)+".set")
 		rule.Set.checkServers(p, at+index(i)+".set")
+		rule.Set.checkLogins(p, at+index(i)+".set.registryLogins")
 		rule.Set.checkLimits(p, at+index(i)+".set")
 	}
 }
@@ -138,12 +146,31 @@ func (s *NodeSettings) checkGrants(p *meta.Problems, at string) {
 var mirroredRegistry = meta.Pattern(strings.ReplaceAll(`^(LABEL:\d+|(localhost|LABEL(\.LABEL)+|\[[0-9a-f:]+\])(:\d+)?)$`,
 	"LABEL", `[a-z0-9]([a-z0-9-]*[a-z0-9])?`))
 
+// isRegistryName reports whether images call a registry by a name. They call Docker Hub docker.io.
+func isRegistryName(name string) bool {
+	return mirroredRegistry().MatchString(name) && name != "index.docker.io"
+}
+
+// checkLogins quotes no value, since a wrong one may be the password.
+func (s *NodeSettings) checkLogins(p *meta.Problems, at string) {
+	seen := map[string]bool{}
+	for i, text := range s.RegistryLogins {
+		registry, secret, _ := strings.Cut(text, "=")
+		switch {
+		case !isRegistryName(registry) || registry == "registry-1.docker.io" || meta.CheckName(secret) != "":
+			p.Add(at+index(i), "write REGISTRY=SECRET, like docker.io=hub-login or registry.example:5000=shop-login")
+		case seen[registry]:
+			p.Add(at+index(i), "%s is given twice", registry)
+		}
+		seen[registry] = true
+	}
+}
+
 // checkServers quotes no value, since a wrong one may contain a password or a key.
 func (s *NodeSettings) checkServers(p *meta.Problems, at string) {
 	for i, text := range s.RegistryMirrors {
 		registry, mirror, _ := strings.Cut(text, "=")
-		isRegistry := mirroredRegistry().MatchString(registry) && registry != "index.docker.io" // which images call docker.io
-		if !isRegistry || !isServerURL(mirror) {
+		if !isRegistryName(registry) || !isServerURL(mirror) {
 			p.Add(at+".registryMirrors"+index(i), "write REGISTRY=URL without a login, like docker.io=https://mirror.example:5000")
 		}
 	}

@@ -17,6 +17,9 @@ type TaskTemplate struct {
 	Image string `json:"image"`
 	// ImageCredentials is the name of a Secret with a login for the registry of the image. Since 0.2.
 	ImageCredentials string `json:"imageCredentials,omitempty"`
+	// Platform chooses the variant of the image, like linux/arm/v7 or linux/amd64/v3. Tasks run only on nodes that can run
+	// it. Default: the variant that suits the node. Since 0.2.5.
+	Platform string `json:"platform,omitempty"`
 	// Command replaces the entrypoint of the image.
 	Command []string `json:"command,omitempty"`
 	// Args replaces the command (CMD) of the image.
@@ -300,6 +303,7 @@ func (t *TaskTemplate) Validate(p *meta.Problems, at string) {
 	if why := meta.CheckName(t.ImageCredentials); t.ImageCredentials != "" && why != "" {
 		p.Add(at+".imageCredentials", "%s; it is the name of a Secret", why)
 	}
+	checkPlatform(p, at+".platform", t.Platform)
 	checkWords(p, at+".command", t.Command)
 	checkWords(p, at+".args", t.Args)
 	t.Env.validate(p, at+".env")

@@ -360,7 +360,7 @@ func TestExampleHasEveryField(t *testing.T) {
 	var specs []map[string]any
 	var text []byte
 	for _, file := range []string{"privileged/node-agent", "privileged/lan-address", "privileged/api-client",
-		"devices/serial", "examples/every-field", "examples/shared-network"} {
+		"devices/serial", "examples/every-field", "examples/shared-network", "examples/site/platform"} {
 		docs, err := manifest.Read(nil, "../../manifests/"+file+".yaml")
 		if err != nil {
 			t.Fatal(err)

@@ -1,5 +1,5 @@
-# A service that sets every field, except those in shared-network.yaml, ../devices and ../privileged. Only image is required.
-# The full reference is: warrenctl help fields
+# A service that sets every field, except those in shared-network.yaml, site/platform.yaml, ../devices and ../privileged.
+# Only image is required. The full reference is: warrenctl help fields
 apiVersion: warren.io/v1
 kind: Service
 metadata:
