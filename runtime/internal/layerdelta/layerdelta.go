@@ -1,0 +1,75 @@
+// Package layerdelta turns one layer of an image into another, with a delta that is much smaller than either.
+//
+// Applying a delta gives the exact bytes of the layer, so the digest in the image's manifest verifies the result, and
+// nothing else on a node has to know where the layer came from. Compression hides what two layers share. A delta
+// therefore compares their expanded forms, and names the codec that expands the base and packs the result again.
+//
+// A delta is a line of JSON, the Header, followed by segments. Each segment gives the next part of the expanded layer:
+//
+//	uvarint  how far the window on the expanded base moves forward
+//	uvarint  the length of the window
+//	uvarint  the length of a zstd frame, or 0 if the part equals the window
+//	bytes    the frame, which has the window as its dictionary
+//
+// The window never moves back. So a node reads the base once, from its compressed blob, and needs no temporary file.
+package layerdelta
+
+import (
+	_ "crypto/sha256" // for package digest
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/opencontainers/go-digest"
+)
+
+// MediaType is the media type of a delta, and the first field of its header.
+const MediaType = "application/vnd.warren.layer-delta.v1"
+
+// These limits are part of the format. They bound the memory and the time that a delta can cost a node.
+const (
+	maxHeader  = 4 << 10
+	maxWindow  = 12 << 20
+	maxSegment = 4 << 20
+	minSegment = 16 << 10 // except for the last one
+	maxFrame   = maxSegment + 64<<10
+)
+
+// ErrInvalid means that a delta cannot give the layer, however often it is applied.
+var ErrInvalid = errors.New("invalid delta")
+
+func invalidf(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", ErrInvalid, fmt.Errorf(format, args...))
+}
+
+// Header says what a delta needs, and what it gives.
+type Header struct {
+	MediaType string        `json:"mediaType"`
+	Codec     Codec         `json:"codec"`
+	Base      digest.Digest `json:"base"`
+	Layer     digest.Digest `json:"layer"`
+	Size      int64         `json:"size"` // of the layer
+}
+
+// Blob is a layer as an image has it, usually compressed.
+type Blob struct {
+	Digest digest.Digest
+	Size   int64
+	Data   io.ReaderAt
+}
+
+func (b Blob) reader() io.Reader { return io.NewSectionReader(b.Data, 0, b.Size) }
+
+// produce returns a reader of what write writes. stop ends write, and waits for it.
+func produce(write func(io.Writer) error) (_ io.Reader, stop func()) {
+	r, w := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		w.CloseWithError(write(w))
+	}()
+	return r, func() {
+		_ = r.Close()
+		<-done
+	}
+}
