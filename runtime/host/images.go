@@ -185,6 +185,10 @@ type Pull struct {
 	Total   int64     `json:"total"` // bytes in all, as far as known
 	Rate    int64     `json:"rate"`  // bytes per second over the last seconds
 	Started time.Time `json:"started"`
+	// Downloaded is how many bytes have come over the network in this attempt, and Saved how many more it would have
+	// taken without deltas and the parts of other layers.
+	Downloaded int64 `json:"downloaded,omitempty"`
+	Saved      int64 `json:"saved,omitempty"`
 }
 
 // PullPhase is the progress of a pull.
